@@ -160,9 +160,6 @@ func (o *owner) undo() {
 func (o *owner) proposeFence() {
 	if s := &o.state; s.Fence != nil {
 		s.Fence.Propose = fencing.ProposeAt(o.l.nodes.Voters, s.RoutingKey, s.RoundStart.Mono)
-		if s.Redeems == nil { // redeeming a ticket always draws new numbers
-			s.Fence.LoadLeftover(&o.l.leftovers, o.l.nodes.Deployment, s.RoundStart.Instant)
-		}
 	}
 }
 

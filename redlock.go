@@ -81,7 +81,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/carry"
 	"github.com/redlock-go/redlock/internal/core/events"
-	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/schedule"
@@ -102,7 +101,6 @@ type Locker struct {
 	nodes         *nodeset.Set
 	sched         *schedule.Scheduler[*owner]
 	lines         *waiters.Lines[*owner, *lockSettings]
-	leftovers     fencing.Leftovers // fencing tokens that released leases had reserved but not used
 	subscriptions *waiters.Subscriptions
 	lists         nodeset.Lists
 	log           *events.Log

@@ -131,9 +131,6 @@ func (o *owner) beginDelete(p *releasePlan) {
 		if s.MinHold > 0 {
 			s.KeepUntil = s.HeldSince.Mono + s.MinHold
 		}
-		if s.Fence != nil {
-			s.Fence.SaveLeftover(&o.l.leftovers, s.HandOvers) // no hand-over can use these fencing tokens any more
-		}
 	}
 	p.step, p.left = stepDelete, o.left
 	o.releaseReported = true

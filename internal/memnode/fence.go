@@ -41,13 +41,6 @@ func (n *Node) nextFence(c *backend.Call) (int64, error) {
 
 // acquireFenced models acquire_fenced.lua, and the two shortcuts that avoid that script.
 func (n *Node) acquireFenced(c *backend.Call) backend.Reply {
-	if c.Fresh && !c.InTurn {
-		return n.acquireFresh(c)
-	}
-	if c.Known > 0 && !c.InTurn {
-		last, ok, err := n.counter(c.FenceKey)
-		return n.acquireKnown(c, ok && err == nil && last == c.Known)
-	}
 	fence, err := n.nextFence(c)
 	if err != nil {
 		return refused(err)
@@ -69,56 +62,6 @@ func (n *Node) acquireFenced(c *backend.Call) backend.Reply {
 		n.data[c.LabelKey] = entry{value: c.Label, expiresAt: n.millis() + ms}
 	}
 	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: fence}
-}
-
-// fallBackToScript completes an Acquire whose shortcut did not find the counter as expected. The shortcut has set the
-// lock, so the lock remains even if the script fails.
-func (n *Node) fallBackToScript(c *backend.Call) backend.Reply {
-	script := *c
-	script.Fresh, script.Known = false, 0
-	r := n.acquireFenced(&script)
-	if r.Code == backend.Error {
-		n.data[c.Key] = entry{value: c.Token, expiresAt: n.millis() + c.TTL.Milliseconds()}
-	}
-	return r
-}
-
-// acquireKnown models the shortcut for a counter with a known value. matches reports that the counter has that value.
-func (n *Node) acquireKnown(c *backend.Call, matches bool) backend.Reply {
-	ms := c.TTL.Milliseconds()
-	if err := n.writable(ms); err != nil {
-		return refused(err)
-	}
-	if _, held := n.get(c.Key); held {
-		return backend.Reply{Code: backend.Held, Time: n.micros}
-	}
-	if !matches {
-		return n.fallBackToScript(c)
-	}
-	n.data[c.Key] = entry{value: c.Token, expiresAt: n.millis() + ms}
-	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: c.Known}
-}
-
-// acquireFresh models the shortcut that creates the counter if there is none.
-func (n *Node) acquireFresh(c *backend.Call) backend.Reply {
-	for _, ttl := range []int64{c.TTL.Milliseconds(), c.FenceTTL.Milliseconds()} {
-		if err := n.writable(ttl); err != nil {
-			return refused(err)
-		}
-	}
-	_, held := n.get(c.Key)
-	_, counted := n.get(c.FenceKey)
-	if !counted {
-		n.data[c.FenceKey] = entry{value: strconv.FormatInt(c.Fence, 10), expiresAt: n.millis() + c.FenceTTL.Milliseconds()}
-	}
-	if held {
-		return backend.Reply{Code: backend.Held, Time: n.micros}
-	}
-	if counted || c.Fence < n.micros || c.Fence > n.micros+maxAhead {
-		return n.fallBackToScript(c)
-	}
-	n.data[c.Key] = entry{value: c.Token, expiresAt: n.millis() + c.TTL.Milliseconds()}
-	return backend.Reply{Code: backend.OK, Time: n.micros, Fence: c.Fence}
 }
 
 // isTooFar reports whether a write-back is more than c.Limit ahead of the clock. If the counter is already that far

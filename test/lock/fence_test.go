@@ -4,8 +4,6 @@ import (
 	"context"
 	"database/sql/driver"
 	"fmt"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -205,69 +203,28 @@ func TestWithFencing_NamesNodesRetiredBeforeTheWriteBack(t *testing.T) {
 	})
 }
 
-// This needs a near node. The next Locker has not seen the name, and finds the counter.
-func TestWithFencing_RunsNoScriptForANewName_OnRedis(t *testing.T) {
-	t.Parallel()
-	servers := startServers(t, 1)
-	a, b := servers.locker(t, redlock.WithFencing()), servers.locker(t, redlock.WithFencing())
-	locktest.StopListWatch(a, b) // their look runs a script
-	require.NoError(t, a.Init(t.Context()))
-	locktest.GrantedFence(t, a, redlock.WithLabel("warm"))
-	admin := servers[0].admin
-	var last redlock.Fence
-	for i, l := range []*redlock.Locker{a, b, a, b} {
-		require.NoError(t, admin.ConfigResetStat(t.Context()).Err())
-		locktest.SeemNear(l)
-		lease := acquire(t, l, "new")
-		stats := admin.Info(t.Context(), "commandstats").Val()
-		require.Equal(t, i > 0, strings.Contains(stats, "cmdstat_eval"), "grant %d: %s", i, stats)
-		require.Greater(t, lease.Fence(), last)
-		last = lease.Fence()
-		require.NoError(t, lease.Release(t.Context()))
-	}
-}
-
-// A counter that another Locker has made then costs no second round trip.
-func TestWithFencing_RunsTheScriptAtOnceOnAFarNode(t *testing.T) {
-	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
-		for _, trip := range []time.Duration{node.NearLink, 2 * node.NearLink} {
+// A counter that another Locker has made costs no second round trip.
+func TestWithFencing_TakesOneRoundTripAtAnyDistance(t *testing.T) {
+	for _, trip := range []time.Duration{node.NearLink, 20 * time.Millisecond} {
+		inWorld(t, setup{nodes: 1, opts: []redlock.Option{redlock.WithFencing()}}, func(t *testing.T, w *world) {
 			w.mems.Delay(trip)
-			var guessed atomic.Bool
-			l := w.through(func(b batch) error {
-				guessed.CompareAndSwap(false, slices.ContainsFunc(b.calls, func(c backend.Call) bool { return c.Fresh || c.Known > 0 }))
-				return b.send()
-			}, redlock.WithFencing())
-			for range 3 {
-				locktest.GrantedFence(t, l)
+			a, b := w.connected(), w.connected()
+			var last redlock.Fence
+			for _, l := range []*redlock.Locker{a, a, b, a} {
+				time.Sleep(2 * trip) // nothing is in flight
+				start := time.Now()
+				lease := acquire(t, l, "x")
+				require.Equal(t, trip, time.Since(start))
+				require.Greater(t, lease.Fence(), last)
+				last = lease.Fence()
+				require.NoError(t, lease.Release(t.Context()))
 			}
-			require.Equal(t, trip == node.NearLink, guessed.Load(), "at %v", trip)
-			require.NoError(t, l.Close())
-		}
-	})
+		})
+	}
 }
 
 // fencedSetup is for the tests of fencing, whose limits follow from the max TTL.
 var fencedSetup = setup{ttl: time.Second, opts: []redlock.Option{redlock.WithFencing()}}
-
-// Only every ninth acquire runs the script.
-func TestFence_ComesFromOneBlockForRepeatedAcquires(t *testing.T) {
-	inWorld(t, fencedSetup, func(t *testing.T, w *world) {
-		a := w.process()
-		var all []redlock.Fence
-		ends := make(map[string]int)
-		for range 3 * protocol.FenceBlock {
-			all = append(all, locktest.GrantedFence(t, a))
-			synctest.Wait() // the slowest node may not have answered
-			end, _, _ := w.mems[0].Get("redlock:f:lock:x")
-			ends[end]++
-		}
-		for i := range all[1:] {
-			require.Greater(t, all[i+1], all[i])
-		}
-		delete(ends, "") // where the others were faster, the first grant went without this node
-		require.Len(t, ends, 3)
-	})
-}
 
 // That node answers by its clock, which is then far ahead of the block's end, and its vote is needed.
 func TestFence_RisesBesideANodeThatMissedTheBlock(t *testing.T) {
@@ -353,7 +310,7 @@ func TestFence_RisesWhenTheVotesOutlastAQuarantine(t *testing.T) {
 	})
 }
 
-// The process's lease begins inside a block.
+// Earlier leases of the process do not change the limit.
 func TestWithFencing_KeepsTheLimitOfHandOvers(t *testing.T) {
 	for before := range 4 {
 		inWorld(t, fencedSetup, func(t *testing.T, w *world) {

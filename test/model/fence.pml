@@ -2,7 +2,7 @@
  *
  * Mutual exclusion is taken from lock.pml, so attempts come one after another. Each may be given
  * up at any point. A grant takes a block of two numbers from a counter, which stores the block's end. The
- * lease has the first number. The second is left over for the next lease of the same Locker.
+ * lease has the first number. The second is left over for the next lease of the same Locker, if that is an older client.
  *
  * A node without a counter goes on from its clock. Numbers are therefore times, and the model keeps them relative
  * to the true time NOW: every tick moves them down by PER_TICK. The library's numbers are microseconds, so attempts

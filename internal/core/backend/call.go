@@ -225,19 +225,8 @@ type Call struct {
 	Block    int64         // Acquire: how many fencing tokens a grant reserves, > 0
 	FenceTTL time.Duration // the counter's TTL, whole milliseconds
 	Limit    int64         // Raise: how far Fence may be ahead of the node's TIME, in µs
-	// Fresh marks an Acquire that expects no counter yet. The call must have a FenceKey, a single lock and no other
-	// options. A missing counter is created with the value Fence, even if the lock is Held. If it was created and is
-	// between TIME and [FenceReach] after TIME, the grant uses that value. Otherwise the call proceeds as without
-	// Fresh, from the counter's current value. The expected case takes three plain commands, which a server runs
-	// several times faster than a script.
-	Fresh bool
-	// Known, if positive, is the value that an Acquire expects the counter to have. The call is restricted as for
-	// Fresh. If the counter matches, the grant uses that value, and neither the counter nor its TTL changes. Otherwise
-	// the call proceeds as without Known, except that the lock may remain set after an Error.
-	Known int64
 
-	// Repeated marks an Acquire that may already have run on a connection that broke. It always runs as a script, and
-	// has neither Fresh nor Known.
+	// Repeated marks an Acquire that may already have run on a connection that broke. It always runs as a script.
 	Repeated bool
 	// Resumes has the reasons why earlier runs of the call were unfinished. It is 0 for the first run.
 	Resumes Unfinished

@@ -31,7 +31,7 @@ import (
 //     has the turn if the queue is empty, or if Who has the turn and is stored with Number or a higher number. A reader
 //     without an entry has the turn if only readers are queued. During a pause nobody has the turn at a lock whose key
 //     is absent. A caller with the turn treats a reserved lock as free. A lock that is already Token needs no turn. If
-//     a holder or a claim prevents the acquire, Queued is not set. Fresh and Known are ignored, and a Queued reply has
+//     a holder or a claim prevents the acquire, Queued is not set. A Queued reply has
 //     neither Time nor Seen.
 //   - Release with a WakeKey wakes the first entry, and reserves the lock for it if the lock is then free: the value
 //     becomes [Reserved] followed by the entry, until the entry expires. The Release also ends a pause. If the queue is

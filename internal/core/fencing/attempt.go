@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
@@ -20,8 +19,6 @@ const usualNodes = 5
 // Attempt holds the fencing state of an attempt, and of the lease that results from it.
 type Attempt struct {
 	node.Proposal
-	left  leftover      // numbers that an earlier lease left, usable if the counters still show the end of its block
-	since clock.Instant // when this attempt began
 	nodes []answer
 	votes []vote.Vote // the result of Votes
 }
@@ -130,19 +127,12 @@ func (f *Attempt) ChooseBlock(votes []vote.Vote, need int) bool {
 			f.Value = end
 		}
 	}
-	if f.left.end > 0 && f.Value > f.left.end {
-		f.Value = max(f.Value, f.left.end+f.Block) // a node that showed the old end did not take a new block
-	}
 	return false
 }
 
-// Number returns the fencing token of the lease after handed hand-overs: the first number of the block, or of its
-// leftover, plus one for each hand-over.
+// Number returns the fencing token of the lease after handed hand-overs: the first number of the block, plus one for
+// each hand-over.
 func (f *Attempt) Number(handed int32) int64 {
-	first := f.Value - f.Block + 1
-	//mutant:BlockStart return f.Value + int64(handed)
-	if f.IsReused() {
-		first = f.left.next
-	}
+	first := f.Value - f.Block + 1 //mutant:BlockStart f.Value
 	return first + int64(handed)
 }

@@ -7,7 +7,6 @@
 //  2. [Attempt.Votes] discounts the vote of a node whose clock or counter is far from the others'.
 //  3. [Attempt.ChooseBlock] chooses the block. Unless a majority returned that block, the Locker writes it back to a
 //     majority in a second round.
-//  4. [Attempt.SaveLeftover] puts the unused numbers into [Leftovers], for this Locker's next lease of the lock.
 //
 // So every block is stored on a majority before it is used, and any later majority includes a node that has it.
 //

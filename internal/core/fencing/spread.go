@@ -29,18 +29,10 @@ func (f *Attempt) medians() (clock, end int64) {
 	clock = median(clocks)
 	for i := range f.nodes {
 		if n := &f.nodes[i]; n.end > 0 && f.isNear(n.clock-clock) {
-			ends = append(ends, f.current(n))
+			ends = append(ends, n.end)
 		}
 	}
 	return clock, median(ends)
-}
-
-// current returns the block end that the node would have returned if it had run the script.
-func (f *Attempt) current(n *answer) int64 {
-	if f.left.end > 0 && n.end == f.left.end {
-		return max(n.end, f.Propose)
-	}
-	return n.end
 }
 
 // isNear reports whether a distance from a median is within the limit for fencing.
@@ -61,7 +53,7 @@ func (f *Attempt) checkSpread(n *answer, clock, end int64) error {
 	for _, d := range [...]struct {
 		by   int64
 		what string
-	}{{n.clock - clock, "clock"}, {f.current(n) - end, "counter"}} {
+	}{{n.clock - clock, "clock"}, {n.end - end, "counter"}} {
 		if !f.isNear(d.by) {
 			return &spreadError{what: d.what, by: micros(d.by), limit: micros(f.Limit), key: f.Key}
 		}

@@ -197,8 +197,9 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		if t.Redeems != nil {
 			k = p.n.Deployment.takeCall(t, c.TTL)
 		}
-		if t.Proposal != nil {
-			p.n.addFence(&k, t, now.Instant)
+		if f := t.Proposal; f != nil {
+			k.FenceKey, k.Fence, k.Block, k.FenceTTL = f.Key, f.Propose, f.Block, f.Keep
+			//mutant:BlockStart k.Block = 1
 		}
 		if turn := t.Turn; turn != nil {
 			k.Queue = backend.Queue{QueueKey: t.QueueKey, EndsKey: t.EndsKey, InTurn: true, Who: turn.Who, Number: turn.Number}

@@ -100,7 +100,7 @@ func (s *State) Win(now clock.Moment) bool {
 	s.Validity = s.validFrom(s.RoundStart, s.TTL)
 	//mutant:ValidFromReply s.Validity.From = now
 	s.HeldSince = now.Instant
-	if s.Validity.Left(now.Instant) <= 0 || s.isFenceStale(now.Instant) { //mutant:WonLate false
+	if s.Validity.Left(now.Instant) <= 0 { //mutant:WonLate false
 		s.Phase = Failed
 		return false
 	}

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/vote"
@@ -94,12 +93,3 @@ func (s *State) FencingToken() int64 {
 	}
 	return s.Fence.Number(s.HandOvers)
 }
-
-// isBlockSpent reports whether no fencing token is left for a hand-over.
-func (s *State) isBlockSpent() bool {
-	return s.Fence != nil && s.FencingToken() >= s.Fence.Value //mutant:PastBlock,BlockStart false
-}
-
-// isFenceStale reports whether the attempt relies on fencing tokens left over from an earlier lease that are now too
-// old.
-func (s *State) isFenceStale(now clock.Instant) bool { return s.Fence != nil && s.Fence.IsStale(now) }

@@ -19,14 +19,20 @@ const MaxHandOvers = 8
 // CanHandOver reports whether the lease may pass to another caller of this process.
 func (s *State) CanHandOver(now clock.Moment) bool {
 	switch {
-	case s.HandOvers >= MaxHandOvers: //mutant:NoStandBack false
+	case s.HandOvers >= s.handOverLimit():
 		return false
 	case now.Mono-s.HeldSince.Mono < s.MinHold: // the release keeps the key for the rest of the min hold
 		return false
-	case s.isBlockSpent():
-		return false
 	}
 	return s.IsAlive(now.Instant)
+}
+
+// handOverLimit returns how often the lease may be handed over. With fencing, each holder needs a number of the block.
+func (s *State) handOverLimit() int32 {
+	if s.Fence != nil {
+		return int32(s.Fence.Block) - 1 //mutant:PastBlock FenceBlock
+	}
+	return MaxHandOvers //mutant:NoStandBack 1 << 30
 }
 
 // HandOver gives the lease to another caller, whose hold begins now.

@@ -201,7 +201,6 @@ func (w *twins) one() backend.Call {
 		w.fence(&c, key)
 		w.also(&c)
 		w.queue(&c, key)
-		w.scriptless(&c)
 		w.takes(&c, key)
 	case 15:
 		c.Op, c.LabelKey = backend.Raise, ""
@@ -391,7 +390,6 @@ func TestDifferentialMemnodeAgainstRedis(t *testing.T) {
 				for i := range batch {
 					batch[i] = w.one()
 				}
-				inOrder(batch)
 				w.compare(batch)
 				done += len(batch)
 				w.heard()

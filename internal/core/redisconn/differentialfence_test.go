@@ -37,35 +37,6 @@ func (w *twins) fence(c *backend.Call, key string) {
 	}
 }
 
-// inOrder lets an acquire expect nothing of the counter where others of the batch are about the
-// same name: if it is not as expected, it runs again behind them.
-func inOrder(batch []backend.Call) {
-	for i := range batch {
-		for j := range batch {
-			if i != j && batch[i].Key == batch[j].Key || len(batch[j].Also) > 0 {
-				batch[i].Fresh, batch[i].Known = false, 0
-			}
-		}
-	}
-}
-
-// scriptless lets an Acquire expect something of the counter, where it may.
-func (w *twins) scriptless(c *backend.Call) {
-	if c.Repeated || c.FenceKey == "" || c.LabelKey != "" || c.QueueKey != "" || len(c.Also) > 0 {
-		return
-	}
-	switch w.rnd.IntN(8) {
-	case 0, 1, 2:
-		c.Fresh = true
-	case 3, 4, 5:
-		c.Known = 1
-		real7, _ := w.admin.Get(w.t.Context(), c.FenceKey).Result()
-		if mem, _, _ := w.mem.Get(c.FenceKey); mem == real7 { // else their clocks have made them different
-			c.Known, _ = strconv.ParseInt(mem, 10, 64)
-		}
-	}
-}
-
 // sameCounter says whether two counters took the time of two clocks that were asked
 // one after the other.
 func sameCounter(a, b string, slack time.Duration) bool {

@@ -294,3 +294,13 @@ func replicas(replication infoText) (all []map[string]string) {
 
 // maxReplicas limits how many replicas are read from INFO.
 const maxReplicas = 100
+
+// timeOf returns the answer to TIME in µs, or 0 if it is malformed.
+func timeOf(v *value) int64 {
+	if len(v.list) != 2 {
+		return 0
+	}
+	sec, _ := strconv.ParseInt(v.list[0].word(), 10, 64)
+	micro, _ := strconv.ParseInt(v.list[1].word(), 10, 64)
+	return sec*1_000_000 + micro
+}

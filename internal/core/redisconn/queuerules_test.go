@@ -303,7 +303,7 @@ func TestAReleaseReservesForTheFirstEntry(t *testing.T) {
 	q.do(entering("c.0w", 1))
 	q.queued(trying("t", "c.1w", 1), "a reservation is no turn")
 	fenced := trying("t", "c.0w", 1)
-	fenced.FenceKey, fenced.Block, fenced.FenceTTL, fenced.LabelKey, fenced.Label, fenced.Fresh = "fk", 1, time.Minute, "lk", "me", true
+	fenced.FenceKey, fenced.Block, fenced.FenceTTL, fenced.LabelKey, fenced.Label = "fk", 1, time.Minute, "lk", "me"
 	q.granted(fenced, "the first entry takes what was reserved for another")
 	require.Positive(t, q.last.Fence)
 	require.Equal(t, "me", q.holder("lk"))

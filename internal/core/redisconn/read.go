@@ -29,9 +29,6 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	case backend.Keys:
 		return c.readKeys(r)
 	}
-	if isScriptless(k) {
-		return c.readScriptless(k, r)
-	}
 	v, err := c.next(c.net)
 	if err != nil || readRefusal(&v, r) {
 		return err
@@ -346,9 +343,4 @@ func field(info []byte, name string) []byte {
 		rest = after
 	}
 	return nil
-}
-
-// isScriptless reports whether k is an Acquire that gets its fencing token by plain commands (counter.go).
-func isScriptless(k *backend.Call) bool {
-	return (k.Fresh || k.Known > 0) && k.Resumes&backend.NeedsScript == 0 && !k.InTurn
 }

@@ -137,45 +137,6 @@ func TestOnConnectMaySayHello3(t *testing.T) {
 	}}, 5*time.Second)
 }
 
-// Where a name had a counter after all, its acquire is unfinished, and no other call of the batch is. The resumed
-// acquire gets its fencing token from the script.
-func TestOnlyWhatIsConcernedIsUnfinished(t *testing.T) {
-	c, nc := scripted("+OK\r\n", "$-1\r\n", "*2\r\n$1\r\n1\r\n$1\r\n2\r\n", ":1\r\n", "*2\r\n$-1\r\n$-1\r\n", bulk("role:master\r\nmaster_replid:x\r\n"),
-		"*3\r\n:1\r\n:1000003\r\n:1000020\r\n")
-	acquire := backend.Call{Op: backend.Acquire, Key: "a", Token: "t", TTL: time.Second, FenceKey: "f", Fence: 1_000_010, FenceTTL: time.Hour, Fresh: true}
-	r := make([]backend.Reply, 3)
-	require.NoError(t, backend.Do(c, []backend.Call{acquire, releaseOf("b", "t"), checkOf()}, r))
-	require.Equal(t, []backend.Code{backend.Error, backend.Deleted, backend.OK}, redistest.Codes(r))
-	require.Equal(t, []backend.Unfinished{backend.NeedsScript, 0, 0}, []backend.Unfinished{r[0].Unfinished, r[1].Unfinished, r[2].Unfinished})
-	require.Equal(t, []string{"set", "set", "time", "eval", "mget", "info"}, nc.sent)
-
-	nc.sent, acquire.Resumes = nil, backend.NeedsScript
-	require.Equal(t, backend.Reply{Code: backend.OK, Time: 1_000_003, Fence: 1_000_020}, redistest.Do(t, c, acquire)[0])
-	require.Equal(t, []string{"eval"}, nc.sent)
-}
-
-// A lease may have been extended, by other nodes' votes, when a slow one gets to its acquire. That the
-// counter is another one there does not shorten what the extend has promised.
-func TestANumberDoesNotShortenAnExtend(t *testing.T) {
-	server := redistest.Start(t, 1, redisproc.Options{})[0]
-	admin := redistest.Admin(t, server)
-	conn, err := New(&redis.Options{Addr: server.Addr()}).Dial(t.Context(), 5*time.Second)
-	require.NoError(t, err)
-	defer conn.Close()
-	now := admin.Time(t.Context()).Val().UnixMicro()
-	acquire := backend.Call{Op: backend.Acquire, Key: "x", Token: "t", TTL: time.Second, FenceKey: "redlock:f:x", Fence: now, Block: 9, FenceTTL: time.Hour}
-	known, fresh := acquire, acquire
-	known.Known, fresh.Fresh = 500, true
-	for _, first := range []backend.Call{known, fresh} {
-		require.NoError(t, admin.Set(t.Context(), "redlock:f:x", "1000", time.Hour).Err())
-		replies := redistest.Do(t, conn, first, backend.Call{Op: backend.Extend, Key: "x", Token: "t", MarkKey: "redlock:b:x:t", TTL: time.Minute})
-		require.Equal(t, []backend.Code{backend.OK, backend.Mine}, redistest.Codes(replies))
-		require.GreaterOrEqual(t, replies[0].Fence, now)
-		require.Greater(t, admin.PTTL(t.Context(), "x").Val(), 50*time.Second)
-		require.NoError(t, admin.Del(t.Context(), "x").Err())
-	}
-}
-
 // Tokens are compared byte by byte, whatever is in them, by SET's holder and in every
 // script: one that differs in a byte, or in how it would read, is another.
 func TestSYS13_TokensAreComparedByteByByte(t *testing.T) {

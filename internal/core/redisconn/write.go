@@ -144,21 +144,6 @@ func (c *Conn) writeSeal(k *backend.Call) {
 
 func (c *Conn) writeAcquire(k *backend.Call) {
 	switch {
-	case k.Resumes&backend.NeedsScript != 0:
-		// The first run has set the lock, and a later extend may already have counted, so do not set it again.
-		c.script(fencedScript, 2, k.Key, k.FenceKey, k.Token, 0, k.Fence, k.Block, ms(k.FenceTTL))
-	case k.Known > 0:
-		// The order matters: an unchanged counter, read after our SET, proves that nobody else was granted the lock in
-		// between.
-		c.command("set", k.Key, k.Token, "nx", "px", ms(k.TTL))
-		c.command("get", k.FenceKey)
-		c.command("time")
-	case k.Fresh:
-		// The order matters: if the counter is still absent after our SET, we are the first to create it. In the
-		// reverse order, another client could get the lock and a higher fencing token between the two commands.
-		c.command("set", k.Key, k.Token, "nx", "px", ms(k.TTL))
-		c.command("set", k.FenceKey, k.Fence, "nx", "px", ms(k.FenceTTL))
-		c.command("time")
 	case k.FenceKey != "" && k.LabelKey != "":
 		c.script(fencedScript, 3, k.Key, k.FenceKey, k.LabelKey, k.Token, ms(k.TTL), k.Fence, k.Block, ms(k.FenceTTL), k.Label)
 	case k.FenceKey != "":

@@ -107,16 +107,6 @@ func IsConfirmedBy(lease *redlock.Lease, i int) bool {
 // SetLag sets by how much the quarantine of a node that was not used yet is longer.
 func SetLag(v *node.Voter, lag time.Duration) { *peek[time.Duration](v, "state", "Lag") = lag }
 
-// SeemNear makes the nodes of a Locker count as near for the next few batches, however busy this machine is.
-func SeemNear(l *redlock.Locker) {
-	for _, v := range NodesOf(l).SealSites {
-		mu := peek[sync.Mutex](v, "mu")
-		mu.Lock()
-		*peek[time.Duration](v, "state", "rtt", "current") = time.Nanosecond
-		mu.Unlock()
-	}
-}
-
 // RoutingKeyOf returns what decides the bucket of a lease's keys in a Cluster.
 func RoutingKeyOf(lease *redlock.Lease) string {
 	return *peek[string](lease, "owner", "state", "RoutingKey")

@@ -61,10 +61,6 @@ func (c *simClient) fencing(h *protocol.State) {
 	if c.g.Rand.IntN(2) == 0 { // else as one that knows no clock yet
 		h.Fence.Propose = c.propose()
 	}
-	if c.g.Rand.IntN(4) == 0 {
-		c.leftovers = fencing.Leftovers{} // as another process would know nothing of the name
-	}
-	h.Fence.LoadLeftover(&c.leftovers, c.deployment, h.RoundStart.Instant)
 }
 
 // propose is what a client asks the nodes for.
@@ -166,10 +162,6 @@ func (c *simClient) settled(h *protocol.State) {
 		return
 	}
 	switch {
-	case h.Fence != nil && h.Fence.IsReused():
-		c.g.sometimes["fence that an earlier lease left"]++
-	case h.Fence != nil && h.Fence.WriteBack.Votes == nil && h.Fence.Fresh:
-		c.g.sometimes["fence of a name that looked new"]++
 	case h.Fence != nil && h.Fence.WriteBack.Votes == nil:
 		c.g.sometimes["fence in one round"]++
 	case h.Fence != nil:

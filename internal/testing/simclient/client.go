@@ -8,7 +8,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/cluster"
-	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/seal"
@@ -63,13 +62,12 @@ type simClient struct {
 	got     time.Duration   // …when one was granted…
 	passed  time.Duration   // …and when somebody else got the same name after that
 
-	start     time.Duration // when the lease was won, or handed over
-	fenced    bool
-	leftovers fencing.Leftovers
-	rate      float64       // of its clock…
-	base      time.Duration // …since it showed mono, at the true time since
-	since     time.Duration
-	offset    time.Duration // of the wall clock
+	start  time.Duration // when the lease was won, or handed over
+	fenced bool
+	rate   float64       // of its clock…
+	base   time.Duration // …since it showed mono, at the true time since
+	since  time.Duration
+	offset time.Duration // of the wall clock
 }
 
 func newSimClient(g *Simulation, names []string) *simClient {

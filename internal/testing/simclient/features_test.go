@@ -22,7 +22,7 @@ func TestSimulationVerbs(t *testing.T) {
 		{"AcquireAll", "had several names", sim.Settings{}, Severally},
 		{"AcquireShared", "read beside another", sim.Settings{}, Readily},
 		{"Semaphore", "had a permit beside another", sim.Settings{}, Permitting},
-		{"WithFencing", "fence that an earlier lease left", NearRun, Seldom},
+		{"WithFencing", "fence in one round", NearRun, Seldom},
 		{"Break", "ended by Break", CalmRun, Breaking},
 		{"Redeem", "redeemed a ticket", sim.Settings{}, Travelling},
 	} {

@@ -71,9 +71,6 @@ func (c *simClient) free(h *protocol.State) {
 	if h.Phase != protocol.Held {
 		return
 	}
-	if h.Fence != nil {
-		h.Fence.SaveLeftover(&c.leftovers, h.HandOvers)
-	}
 	if h.MinHold > 0 {
 		h.KeepUntil = h.HeldSince.Mono + h.MinHold
 	}

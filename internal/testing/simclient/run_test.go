@@ -25,7 +25,7 @@ var simRare = []string{
 	"a new connection overtook an old one", "won from the queue", "lost in its turn", "entry got another number", "wake-up lost", "wake-up late",
 	"woken after it had left the queue", "woken while its process holds", "subscription lost", "went on with votes that were split",
 	"grant after a renewal began", "extended with another TTL", "could not register",
-	"fence in one round", "fence of a name that looked new", "fence written back", "fence not written back",
+	"fence in one round", "fence written back", "fence not written back",
 }
 
 func TestSimulationReplaysExactly(t *testing.T) {

@@ -62,8 +62,7 @@ func Deletes(g *Simulation) {
 	})
 }
 
-// Alternately lets processes take the name in turn, with fences, and hold it for moments: who comes
-// back has numbers left.
+// Alternately lets processes take the name in turn, with fences, and hold it for moments.
 func Alternately(g *Simulation) {
 	g.brief = true
 	for _, c := range g.clients {
@@ -148,7 +147,7 @@ var CalmRun = sim.Settings{Only: "connections reset", Steady: true}
 // FencedRun is one in which clocks are near enough for fences.
 var FencedRun = sim.Settings{Only: "connections reset", Steady: true, Clocks: 350 * time.Millisecond}
 
-// NearRun has such clocks, all faults, and nodes so near that a process reuses the fencing tokens that it has left.
+// NearRun has such clocks, all faults, and nodes so near that only one batch is in flight at a time.
 var NearRun = sim.Settings{Clocks: FencedRun.Clocks, Far: node.NearLink / 3}
 
 // CalmThree is CalmRun with three nodes, where two majorities meet in one.

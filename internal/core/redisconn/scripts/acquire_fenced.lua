@@ -2,8 +2,7 @@
 -- end of the block. The counter follows this server's clock, so that tokens keep increasing even if the counter is lost
 -- (hazard H35).
 -- KEYS: lock, counter [, label]
--- ARGV: token, ttl ms (0 = an earlier SET has set the lock, which only needs its fencing token), proposal in µs (0 =
---       none), block size, counter ttl ms [, label]
+-- ARGV: token, ttl ms, proposal in µs (0 = none), block size, counter ttl ms [, label]
 -- reply: {1, TIME µs, end of the block} the caller holds the lock, {0, TIME µs} it does not
 local t = redis.call('TIME')
 local now = t[1] * 1000000 + t[2]
@@ -19,7 +18,7 @@ if far or fence < now or fence < last + ARGV[4] then
   fence = math.max(now, last + ARGV[4], far and 0 or fence)
   text = string.format('%.0f', fence)
 end
-local set = ARGV[2] ~= '0' and redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2])
+local set = redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2])
 if not set and redis.pcall('GET', KEYS[1]) ~= ARGV[1] then
   return {0, now}
 end
