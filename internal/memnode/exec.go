@@ -37,7 +37,7 @@ func (n *Node) exec(s *Session, calls []backend.Call, replies []backend.Reply) e
 			continue
 		}
 		if n.checkNoScript(&calls[i]) {
-			replies[i] = backend.Reply{Code: backend.Error, Err: errNoScript, Unfinished: backend.NoScript}
+			replies[i] = backend.Reply{Code: backend.Error, Err: errNoScript, NoScript: true}
 			continue
 		}
 		if n.lacksReplicas && isPlainWrite(&calls[i]) {

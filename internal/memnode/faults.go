@@ -105,7 +105,7 @@ func (n *Node) checkNoScript(c *backend.Call) bool {
 	if !n.flushed[c.Op] || isPlainWrite(c) && !c.Repeated && c.From == "" {
 		return false
 	}
-	n.flushed[c.Op] = c.Resumes&backend.NoScript == 0
+	n.flushed[c.Op] = !c.Resumed
 	return n.flushed[c.Op]
 }
 

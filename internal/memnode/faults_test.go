@@ -123,9 +123,9 @@ func TestFlushedScriptsLeaveCallsUnfinished(t *testing.T) {
 	require.Equal(t, backend.OK, b.do(acquire("k", "a", time.Second)).Code, "a plain command needs none")
 	extend := backend.Call{Op: backend.Extend, Key: "k", Token: "a", TTL: time.Minute}
 	resumed := extend
-	resumed.Resumes = backend.NoScript
+	resumed.Resumed = true
 	for range 2 {
-		require.Equal(t, backend.NoScript, b.do(extend).Unfinished)
+		require.True(t, b.do(extend).NoScript)
 	}
 	b.stands("k", "a", 1000)
 	require.Equal(t, backend.Reply{Code: backend.Mine}, b.do(resumed))

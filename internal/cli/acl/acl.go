@@ -63,8 +63,8 @@ func Rules(n Need) (string, error) {
 	return b.String(), nil
 }
 
-// deletes returns the rule for the command that releases a lock without a script, if the server has one. Without that
-// command the lock still works, but is slower.
+// deletes returns the rule for the server's compare-and-delete command, if it has one. Older clients, which may share
+// the user, release with it.
 func deletes(valkey bool, major, minor int) string {
 	switch {
 	case valkey && major >= 9:

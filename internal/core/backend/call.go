@@ -59,7 +59,7 @@ const (
 	// returns Error if the server refuses writes outside scripts.
 	Check
 	// Hello is the connection check, which is the first call on every connection and is repeated once a minute. It runs
-	// CLIENT ID, CLIENT INFO, TIME, several sections of INFO, look.lua (seal.lua with a ChangeKey) and deletes.lua. It
+	// CLIENT ID, CLIENT INFO, TIME, several sections of INFO, and look.lua (seal.lua with a ChangeKey). It
 	// returns OK and sets Reply.Facts, Master, Replid and Former, and also Seal, Quarantined and QuarantineTTL as Seal
 	// does. Without a SealKey it accesses no key and returns no seal.
 	Hello
@@ -228,8 +228,8 @@ type Call struct {
 
 	// Repeated marks an Acquire that may already have run on a connection that broke. It always runs as a script.
 	Repeated bool
-	// Resumes has the reasons why earlier runs of the call were unfinished. It is 0 for the first run.
-	Resumes Unfinished
+	// Resumed marks a call that runs again after [Reply.NoScript]. Its script is sent with the source.
+	Resumed bool
 
 	From        string     // Ticket, Acquire that takes a ticket: the token of the ticket's giver
 	Step        TicketStep // the step of a call with a From
@@ -277,7 +277,9 @@ type Reply struct {
 	Code Code
 	Err  error // for Code Error: the server's error
 
-	Unfinished Unfinished // why the call needs another run; 0 if it does not
+	// NoScript reports that the server no longer has the call's script, so nothing was written. A Conn never resends a
+	// call by itself, because only its user knows which calls were sent afterwards, and whether they rule out a second run.
+	NoScript bool
 
 	TTL    time.Duration // Probe, Inspect
 	Type   string        // Probe, Inspect

@@ -24,7 +24,7 @@ type Conn interface {
 	Close()
 }
 
-// Do runs one batch on a connection that nobody else uses. It does not resume unfinished calls.
+// Do runs one batch on a connection that nobody else uses. It does not resume a call that met NOSCRIPT.
 func Do(conn Conn, calls []Call, replies []Reply) error {
 	conn.Send(calls)
 	return conn.Receive(calls, replies)
@@ -81,16 +81,3 @@ type AwaitingConn interface {
 	// the only batch in flight.
 	Await(d time.Duration) bool
 }
-
-// Unfinished is a set of reasons why a call must run again. A Conn never resends a call by itself, because only its
-// user knows which calls were sent afterwards, and whether they rule out a second run.
-type Unfinished uint8
-
-const (
-	// NoScript means that the server no longer has the call's script. Nothing was written. The next run sends the
-	// source.
-	NoScript Unfinished = 1 << iota
-	// NeedsScript means that plain commands did only part of the work: a Release has deleted the lock but not woken its
-	// waiters, or an Acquire has set the lock but has no fencing token. The next run uses the script, and sets no lock.
-	NeedsScript
-)

@@ -182,7 +182,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		b.Calls = append(b.Calls, *c.Own)
 		k := &b.Calls[len(b.Calls)-1]
 		p.n.AddTermAndOrigin(k, now.Instant)
-		k.Resumes = c.resumes
+		k.Resumed = c.resumed
 		return c.Op == backend.Check || c.Op == backend.Try || c.Op == backend.Record || c.Op == backend.Ticket
 	}
 	t := c.Token
@@ -235,7 +235,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		k = backend.Call{Op: backend.Probe, Key: t.Key}
 		check = true
 	}
-	k.Resumes = c.resumes
+	k.Resumed = c.resumed
 	b.Calls = append(b.Calls, k)
 	return check
 }

@@ -27,15 +27,14 @@ type Call struct {
 	Sink  Sink          // receives the answer; may be nil
 	set   *CallSet      // the set that the call belongs to; nil for a single call
 
-	resumes   backend.Unfinished // why earlier runs of the call were unfinished
-	deleted   bool               // an earlier run deleted the lock
-	retried   bool               // the single retry is used up, by a broken connection or a Stale extend
-	abandoned bool               // the caller has been told that the node is silent; the reply only updates the pipeline
-	Renews    bool               // this Extend keeps a lease alive, so the node timeout does not end it
-	Patient   bool               // if the node is down, wait for the next dial instead of failing fast
-	Owed      bool               // resend Own, like an owed delete, until the node has run it
-	Refills   bool               // this Extend may set an absent key even though Token.OnlyMine is set
-	Undo      bool               // this Release undoes a failed attempt, and is skipped if nothing was sent to the node
+	resumed   bool // an earlier run met NOSCRIPT
+	retried   bool // the single retry is used up, by a broken connection or a Stale extend
+	abandoned bool // the caller has been told that the node is silent; the reply only updates the pipeline
+	Renews    bool // this Extend keeps a lease alive, so the node timeout does not end it
+	Patient   bool // if the node is down, wait for the next dial instead of failing fast
+	Owed      bool // resend Own, like an owed delete, until the node has run it
+	Refills   bool // this Extend may set an absent key even though Token.OnlyMine is set
+	Undo      bool // this Release undoes a failed attempt, and is skipped if nothing was sent to the node
 }
 
 // Sink receives the answers to calls. Answered must not block, and must not retain a or a.Reply.

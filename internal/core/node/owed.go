@@ -17,11 +17,11 @@ type owedDelete struct {
 	crashKey             string
 	also                 []backend.Names // for AcquireAll: the locks after the first
 	shared               bool
-	keepUntil            time.Duration      // monotonic: the lock stays taken until then (WithMinHold)
-	until                time.Duration      // monotonic: stop repeating the delete then; 0 until it is first answered
-	call                 *backend.Call      // a ticket step to send instead of the delete
-	resumes              backend.Unfinished // why its last run was unfinished
-	cancelled            bool               // another release of the token has succeeded
+	keepUntil            time.Duration // monotonic: the lock stays taken until then (WithMinHold)
+	until                time.Duration // monotonic: stop repeating the delete then; 0 until it is first answered
+	call                 *backend.Call // a ticket step to send instead of the delete
+	resumed              bool          // its last run met NOSCRIPT
+	cancelled            bool          // another release of the token has succeeded
 }
 
 // ledger holds a pipeline's owed deletes, oldest first. It is indexed by token, because a partitioned process with ten
@@ -162,18 +162,18 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 // appendCalls appends the calls that perform the delete.
 func (d *owedDelete) appendCalls(calls []backend.Call, now time.Duration) []backend.Call {
 	if d.call != nil {
-		d.call.Resumes = d.resumes
+		d.call.Resumed = d.resumed
 		return append(calls, *d.call)
 	}
 	keep := max(0, clock.CeilMillis(d.keepUntil-now))
 	calls = append(calls, backend.Call{
-		Op: backend.Release, Key: d.Key, Token: d.Token, LabelKey: d.labelKey, KeepFor: keep, Resumes: d.resumes,
+		Op: backend.Release, Key: d.Key, Token: d.Token, LabelKey: d.labelKey, KeepFor: keep, Resumed: d.resumed,
 		MarkerKey: d.crashKey,
 		Shared:    d.shared, //mutant:UnsharedDebt false
 	})
 	for i := range d.also {
 		n := &d.also[i]
-		calls = append(calls, backend.Call{Op: backend.Release, Key: n.Key, Token: d.Token, LabelKey: n.LabelKey, KeepFor: keep, Resumes: d.resumes})
+		calls = append(calls, backend.Call{Op: backend.Release, Key: n.Key, Token: d.Token, LabelKey: n.LabelKey, KeepFor: keep, Resumed: d.resumed})
 	}
 	return calls
 }
@@ -208,9 +208,9 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 	at := b.owedAt
 	for _, d := range b.owed {
 		done := true
-		d.resumes = 0
+		d.resumed = false
 		for _, r := range b.Replies[at : at+d.calls()] {
-			d.resumes |= r.Unfinished
+			d.resumed = d.resumed || r.NoScript
 			done = done && r.Code != backend.None && r.Code != backend.Error
 		}
 		at += d.calls()

@@ -129,7 +129,7 @@ func (r *rig) reply(forgotten ...int) []Result {
 	r.now = max(r.now, b.sentAt.Mono+r.trip)
 	for i := range b.Calls {
 		if slices.Contains(forgotten, i) {
-			b.Replies[i] = backend.Reply{Code: backend.Error, Err: errForgotten, Unfinished: backend.NoScript}
+			b.Replies[i] = backend.Reply{Code: backend.Error, Err: errForgotten, NoScript: true}
 			continue
 		}
 		require.NoError(r.t, r.mem.Exec(r.session, b.Calls[i:i+1], b.Replies[i:i+1]))

@@ -96,7 +96,7 @@ func (p *Pipeline) recordRoundTrip(b *Batch, heldUp bool, now clock.Moment) {
 // readChecks processes the replies to the closing check and the Seal call of b, and returns whether b's answers count.
 func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 	p.n.asked = b.sentAt.Mono
-	//mutant:ResumedUnchecked if slices.ContainsFunc(b.Out, func(c *Call) bool { return c.resumes != 0 }) { return eligibility{ok: true} }
+	//mutant:ResumedUnchecked if slices.ContainsFunc(b.Out, func(c *Call) bool { return c.resumed }) { return eligibility{ok: true} }
 	switch {
 	case p.unfit != nil: //mutant:UnfitVotes false
 		st = eligibility{vote: failVote(p.unfit), err: p.unfit}
@@ -115,16 +115,18 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 	return st
 }
 
-// resume prepares call i of b for another run if the server left it unfinished, and reports whether it did. The call
+// resume prepares call i of b for another run if the server lacked its script, and reports whether it did. The call
 // goes into a new batch, with its own closing check. It never runs after the call that undoes it: a token ends before
 // its release is sent, which isNeedless checks, and isOvertaken covers the remaining cases.
 func (p *Pipeline) resume(b *Batch, i int) bool {
 	c, r := b.Out[i], &b.Replies[b.outAt+i]
-	if r.Unfinished == 0 || p.isOvertaken(c, b.Out[i+1:]) { //mutant:ResumedLate r.Unfinished == 0
+	if !r.NoScript {
 		return false
 	}
-	c.resumes |= r.Unfinished
-	c.deleted = c.deleted || r.Code == backend.Deleted
+	if p.isOvertaken(c, b.Out[i+1:]) { //mutant:ResumedLate false
+		return false
+	}
+	c.resumed = true
 	return true
 }
 
@@ -179,9 +181,6 @@ func (p *Pipeline) repeat(c *Call, err error) bool {
 
 // read converts the reply r into the answer to c. If again is true, the call must be sent again instead.
 func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, err error, now clock.Moment) (a Answer, again bool) {
-	if c.deleted { // the first run deleted the lock; this run only woke the waiters
-		r.Code = backend.Deleted
-	}
 	a = Answer{Code: r.Code, Reply: r, Quarantined: st.quarantined, foreign: st.foreign, Left: st.left}
 	switch r.Code {
 	case backend.Error:

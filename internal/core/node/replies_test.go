@@ -22,8 +22,8 @@ func TestResumedCallsAreAheadOfNewerOnes(t *testing.T) {
 	require.Empty(t, r.reply(0))
 	b := r.sends(backend.Acquire, backend.Acquire, backend.Acquire, backend.Check)
 	require.Equal(t, calls, b.Out)
-	for i, want := range []backend.Unfinished{backend.NoScript, backend.NoScript, 0} {
-		require.Equal(t, want, b.Calls[i].Resumes)
+	for i, want := range []bool{true, true, false} {
+		require.Equal(t, want, b.Calls[i].Resumed)
 	}
 	for _, res := range r.reply() {
 		require.Equal(t, vote.Granted, res.Answer.Vote)
@@ -85,20 +85,4 @@ func TestACallIsNotResumedBehindItsUndoing(t *testing.T) {
 			require.Equal(t, []*Call{do, undo}, r.sends().Out)
 		})
 	}
-}
-
-// The script that wakes the waiters finds the lock gone, since the first run has deleted it.
-func TestAResumedReleaseHasDeleted(t *testing.T) {
-	r := newRig(t, Plain, near)
-	c := acquire("a")
-	r.sendEach(c)
-	r.reply()
-	r.submit(release(c))
-	r.sends(backend.Release).Replies[0] = backend.Reply{Code: backend.Deleted, Unfinished: backend.NeedsScript}
-	r.mem.Delete(c.Token.Key)
-	require.Empty(t, r.p.Replied(nil, r.at()))
-	require.Equal(t, backend.NeedsScript, r.sends(backend.Release).Calls[0].Resumes)
-	results := r.reply()
-	require.Len(t, results, 1)
-	require.Equal(t, backend.Deleted, results[0].Answer.Code)
 }

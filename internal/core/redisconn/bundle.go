@@ -25,15 +25,14 @@ type bundling struct {
 	between []int // the calls after the open bundle's first call that are not in that bundle
 }
 
-// plan groups the releases in calls into bundles, except those that are marked in plain.
-func (g *bundling) plan(calls []backend.Call, plain []bool) {
+// plan groups the releases in calls into bundles.
+func (g *bundling) plan(calls []backend.Call) {
 	g.leads, g.sizes, g.nth, g.between = g.leads[:0], g.sizes[:0], g.nth[:0], g.between[:0]
 	open := -1
 	for i := range calls {
 		c := &calls[i]
 		g.leads, g.sizes, g.nth = append(g.leads, i), append(g.sizes, 1), append(g.nth, 0)
 		switch {
-		case plain[i]:
 		case canBundle(c) && open >= 0 && g.sizes[open] < maxBundle && !g.wouldOvertake(calls, c.Key):
 			g.leads[i], g.sizes[i], g.nth[i] = open, 0, g.sizes[open]
 			g.sizes[open]++

@@ -22,7 +22,7 @@ func freeCall(key, token string) backend.Call {
 // bundles are the releases that go out as one, by their place in the batch.
 func bundles(calls []backend.Call) (all [][]int) {
 	g := bundling{}
-	g.plan(calls, make([]bool, len(calls)))
+	g.plan(calls)
 	at := map[int]int{}
 	for i, lead := range g.leads {
 		if g.sizes[lead] == 1 {
@@ -110,7 +110,6 @@ func TestDifferentialBundles(t *testing.T) {
 // A server that forgot the scripts gets the releases of a bundle one by one.
 func TestABundleMeetsAServerThatForgotTheScripts(t *testing.T) {
 	w := newTwins(t, 1)
-	w.frees = ""
 	var take, free []backend.Call
 	for i := range 50 {
 		key := fmt.Sprint("lock:", i)
@@ -136,9 +135,9 @@ func TestAResumedBundleBringsTheSource(t *testing.T) {
 	calls, r := []backend.Call{freeCall("a", "t"), freeCall("b", "t")}, make([]backend.Reply, 2)
 	redistest.Do(t, c, calls...)
 	require.NoError(t, backend.Do(c, calls, r))
-	require.Equal(t, backend.NoScript, r[0].Unfinished)
-	require.Equal(t, backend.NoScript, r[1].Unfinished)
-	calls[1].Resumes = backend.NoScript // it need not lead its bundle
+	require.True(t, r[0].NoScript)
+	require.True(t, r[1].NoScript)
+	calls[1].Resumed = true // it need not lead its bundle
 	require.Equal(t, []backend.Reply{{Code: backend.Deleted}, {Code: backend.Deleted, Woken: true}}, redistest.Do(t, c, calls...))
 	require.Equal(t, []string{"eval", "evalsha", "eval"}, nc.sent)
 }

@@ -4,7 +4,6 @@ import (
 	"io"
 	"net"
 	"runtime"
-	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -18,10 +17,8 @@ type Conn struct {
 	socket  io.Closer // the connection below TLS, since closing TLS would wait for a server that does not read
 	timeout time.Duration
 
-	inFlight       chan *plan             // the plans of batches that are not received yet, oldest first
-	spare          chan *plan             // plans for reuse
-	deletes        atomic.Pointer[string] // delIfEq or delEx; nil if the server has neither, or the user may not run it
-	scriptReleases atomic.Int32           // how many more releases use the script before plain ones are tried again
+	inFlight chan *plan // the plans of batches that are not received yet, oldest first
+	spare    chan *plan // plans for reuse
 
 	// Used only by the sender.
 	name     string          // the client name, until the first batch has set it
@@ -39,10 +36,9 @@ type Conn struct {
 // plan records how a batch was written, so that the receiver can match the replies to the calls.
 type plan struct {
 	bundling
-	plain    []bool // for each call, whether it is a release without a script
-	setsName bool   // the batch begins with CLIENT SETNAME
-	buffered bool   // Await has read all replies
-	err      error  // why the batch could not be written
+	setsName bool  // the batch begins with CLIENT SETNAME
+	buffered bool  // Await has read all replies
+	err      error // why the batch could not be written
 }
 
 // sparePlans is how many plans a Conn keeps for later batches.
@@ -77,7 +73,7 @@ func (c *Conn) Send(calls []backend.Call) {
 	p.err = c.writeErr
 }
 
-// planBatch decides which releases use no script, and which are bundled into one script.
+// planBatch decides which releases are bundled into one script.
 func (c *Conn) planBatch(calls []backend.Call) (p *plan) {
 	select {
 	case p = <-c.spare:
@@ -85,8 +81,7 @@ func (c *Conn) planBatch(calls []backend.Call) (p *plan) {
 		p = new(plan)
 	}
 	p.setsName, p.buffered = c.name != "", false
-	p.plain = c.planPlain(calls, p.plain[:0])
-	p.plan(calls, p.plain)
+	p.plan(calls)
 	return p
 }
 
@@ -97,15 +92,13 @@ func (c *Conn) writeBatch(calls []backend.Call, p *plan) {
 		c.name = ""
 	}
 	for i := range calls {
-		if calls[i].Resumes&backend.NoScript != 0 {
+		if calls[i].Resumed {
 			clear(c.known) // a server forgets all scripts at once
 			break
 		}
 	}
 	for i := range calls {
 		switch {
-		case p.plain[i]:
-			c.writePlain(&calls[i])
 		case p.sizes[i] > 1:
 			c.writeBundle(calls, &p.bundling, i)
 		case p.leads[i] == i:
@@ -139,7 +132,7 @@ func (c *Conn) CanAwait() bool {
 // Await implements [backend.AwaitingConn]. It leaves every error to Receive.
 func (c *Conn) Await(d time.Duration) bool {
 	p := c.last
-	p.buffered = p.err == nil && c.expect(len(p.plain), d) == nil && c.buffer(c.net, c.commands) == nil
+	p.buffered = p.err == nil && c.expect(len(p.leads), d) == nil && c.buffer(c.net, c.commands) == nil
 	return p.buffered
 }
 
@@ -173,17 +166,11 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 		_, err = c.next(c.net) // locks work without the client name, so a refusal is ignored
 	}
 	for i := 0; err == nil && i < len(calls); i++ {
-		r := &replies[i]
 		switch {
-		case p.plain[i]:
-			err = c.readPlain(&calls[i], r)
 		case p.sizes[i] > 1:
 			err = c.readBundle(replies, &p.bundling, i)
 		case p.leads[i] == i:
-			err = c.read(&calls[i], r)
-		}
-		if calls[i].Op == backend.Release {
-			c.countWaiters(r)
+			err = c.read(&calls[i], &replies[i])
 		}
 	}
 	if err == nil && c.from < len(c.in) && len(c.inFlight) == 0 {

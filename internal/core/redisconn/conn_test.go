@@ -111,7 +111,6 @@ func TestConnScriptFlush(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, s)
 	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
-	c.deletes.Store(nil) // a release without a script has none to miss
 	for _, row := range []struct {
 		name   string
 		loaded []script // what the server knows again by the time of the batch

@@ -32,7 +32,6 @@ type twins struct {
 	facts         [2]*backend.Facts
 	log           []string
 	slow          time.Duration // the longest that a batch on both took
-	frees         string        // the server's command for releases without a script
 	subscriptions [2][]*twinEar
 }
 
@@ -46,7 +45,7 @@ func newTwins(t *testing.T, seed uint64) *twins {
 		t: t, rnd: rand.New(rand.NewPCG(seed, 0)), server: server,
 		admin: redis.NewClient(&redis.Options{Addr: server.Addr()}), mem: memnode.New("twin", nil),
 	}
-	w.dialer, w.frees = plainDialer(t, server)
+	w.dialer = New(&redis.Options{Addr: server.Addr()})
 	w.connect()
 	t.Cleanup(func() {
 		w.deafen()
@@ -79,7 +78,6 @@ func (w *twins) connect() {
 // ask runs a batch on both, and notes how long after the one the other was asked.
 func (w *twins) ask(calls []backend.Call) (replies [2][]backend.Reply) {
 	w.t.Helper()
-	w.take()
 	began := time.Now()
 	for i, c := range w.conns {
 		replies[i] = redistest.Do(w.t, c, calls...)

@@ -66,7 +66,6 @@ func (c *Conn) writeHello(k *backend.Call) {
 		c.command("eval", lookScript.source, 4, k.SealKey, none, cmp.Or(k.TermKey, none), cmp.Or(k.OriginKey, none))
 	}
 	c.command("evalsha", lookScript.sha, 4, k.SealKey, none, none, none)
-	c.command("eval", deletesScript.source, 1, k.SealKey)
 }
 
 // readHello reads the connection check.
@@ -83,15 +82,6 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 			return err
 		}
 		replies[i] = v.clone()
-	}
-	if k.SealKey != "" {
-		v, err := c.next(c.net)
-		if err != nil {
-			return err
-		}
-		if command := v.word(); command != "" {
-			c.deletes.Store(&command)
-		}
 	}
 	if readGreeting(replies, k.SealKey != "", r); r.Facts != nil {
 		r.Facts.Clients = int(clients.number("connected_clients") + clients.number("cluster_connections"))

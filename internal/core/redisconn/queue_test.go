@@ -49,25 +49,6 @@ func TestTheCostOfAGrantDoesNotGrowWithTheQueue(t *testing.T) {
 	require.Equal(t, cost(20, backend.RoleReader, poll), cost(500, backend.RoleReader, poll))
 }
 
-// A connection that knows of waiters releases by the script, which leaves no gap before the reservation.
-func TestWaitersEndPlainReleases(t *testing.T) {
-	for name, c := range map[string]struct {
-		call  backend.Call
-		plain bool
-	}{
-		"a first poll":        {entering("c.1w", 0), true},
-		"a first try":         {trying("t", "", 0), true},
-		"an entry":            {entering("c.1w", 1), false},
-		"a try with an entry": {trying("t", "c.1w", 1), false},
-		"a pause":             {yielding("t", ""), false},
-	} {
-		conn := new(Conn)
-		conn.freeBy(delIfEq)
-		conn.planPlain([]backend.Call{onQueue(c.call)}, nil)
-		require.Equal(t, []bool{c.plain}, conn.planPlain([]backend.Call{freeCall("a", "t")}, nil), name)
-	}
-}
-
 // The caller indexes its locks by a Sight, so no other shape than the scripts' may pass.
 func TestStrangeAnswersOfTheQueueAreErrors(t *testing.T) {
 	keyState := func(index int) string {

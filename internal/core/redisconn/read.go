@@ -82,7 +82,7 @@ func readRefusal(v *value, r *backend.Reply) bool {
 		r.Code, r.Err = backend.Error, err
 	}
 	if isNoScript(v) {
-		r.Unfinished = backend.NoScript
+		r.NoScript = true
 	}
 	return err != nil
 }

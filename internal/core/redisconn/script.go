@@ -104,8 +104,6 @@ var (
 	listsSource string
 	//go:embed scripts/raise.lua
 	raiseSource string
-	//go:embed scripts/deletes.lua
-	deletesSource string
 	//go:embed scripts/look.lua
 	lookSource string
 	//go:embed scripts/record.lua
@@ -143,7 +141,6 @@ var (
 	listsScript   = newScript(listsSource)
 	fencedScript  = newScript(fencedSource)
 	raiseScript   = newScript(raiseSource)
-	deletesScript = newScript(deletesSource)
 	lookScript    = newScript(lookSource)
 	recordScript  = newScript(recordSource)
 	idleScript    = newScript("return 0")

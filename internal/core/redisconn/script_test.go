@@ -19,7 +19,7 @@ import (
 func allScripts() []script {
 	return []script{
 		acquireScript, ticketScript, extendScript, releaseScript, inspectScript, breakScript, sealScript, rightsScript, peekScript, listsScript,
-		fencedScript, raiseScript, deletesScript, lookScript, idleScript,
+		fencedScript, raiseScript, lookScript, idleScript,
 		acquireAllScript, extendAllScript, releaseAllScript, raiseAllScript, releaseManyScript,
 		acquireInTurnScript, fencedInTurnScript, allInTurnScript, registerScript, leaveScript, yieldScript, notifyScript, readScript,
 		acquireSharedScript, extendSharedScript, releaseSharedScript, claimScript, recordScript,
@@ -93,11 +93,11 @@ func TestAForgottenScriptLeavesItsCallUnfinished(t *testing.T) {
 	r := make([]backend.Reply, 2)
 	require.NoError(t, backend.Do(c, []backend.Call{extend, releaseOf("k", "t")}, r))
 	require.Equal(t, []backend.Code{backend.Error, backend.Deleted}, redistest.Codes(r))
-	require.Equal(t, backend.NoScript, r[0].Unfinished)
+	require.True(t, r[0].NoScript)
 	require.Zero(t, admin.Exists(t.Context(), "k").Val())
 
 	clear(r)
-	extend.Resumes = backend.NoScript
+	extend.Resumed = true
 	require.NoError(t, backend.Do(c, []backend.Call{extend, labelledOf("j", "t")}, r))
 	require.Equal(t, []backend.Reply{{Code: backend.Readded}, {Code: backend.OK}}, r, "the other scripts are sent anew, too")
 }

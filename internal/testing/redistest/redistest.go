@@ -14,17 +14,15 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// Do runs calls as one batch, which has to pass. A call that is unfinished runs again, alone.
+// Do runs calls as one batch, which has to pass. A call that meets NOSCRIPT runs again, alone.
 func Do(tb testing.TB, conn backend.Conn, calls ...backend.Call) []backend.Reply {
 	tb.Helper()
 	replies := make([]backend.Reply, len(calls))
 	require.NoError(tb, backend.Do(conn, calls, replies))
 	for i, c := range calls {
-		if first := replies[i]; first.Unfinished != 0 {
-			c.Resumes |= first.Unfinished
-			if replies[i] = Do(tb, conn, c)[0]; first.Code == backend.Deleted {
-				replies[i].Code = backend.Deleted
-			}
+		if replies[i].NoScript {
+			c.Resumed = true
+			replies[i] = Do(tb, conn, c)[0]
 		}
 	}
 	return replies

@@ -67,7 +67,7 @@ func TestPipelineSearchReachesItsSubject(t *testing.T) {
 	}
 	for _, c := range p.calls.values {
 		for _, op := range []backend.Op{backend.Acquire, backend.Extend, backend.Release} {
-			note(fmt.Sprint("a resumed ", op), c.Op == op && c.Resumes != 0)
+			note(fmt.Sprint("a resumed ", op), c.Op == op && c.Resumed)
 		}
 		note("a repeated acquire", c.Repeated)
 		note("a kill", c.Op == backend.Kill)

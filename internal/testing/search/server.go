@@ -105,7 +105,7 @@ func (s *server) apply(e serverEvent) (reply byte) {
 	case serverFlushesScripts:
 		s.node.FlushScripts()
 	case serverLoadsScript: // the call writes nothing: it has no TTL, is stale, and has no token
-		s.run(s.others, backend.Call{Op: e.script, Repeated: true, NotAfter: 1, Resumes: backend.NoScript})
+		s.run(s.others, backend.Call{Op: e.script, Repeated: true, NotAfter: 1, Resumed: true})
 	}
 	return 0
 }
