@@ -66,13 +66,6 @@ type Lagging interface {
 	Lag() time.Duration
 }
 
-// OnlyNodeConn is implemented by a [Conn] that can optimize for a deployment with a single node.
-type OnlyNodeConn interface {
-	// SetOnlyNode declares that this is the only node, so the connection cannot delay another node's batches. It must
-	// be called before the first batch.
-	SetOnlyNode()
-}
-
 // AwaitingConn is implemented by a [Conn] on which a caller can wait for replies, and leave them to another goroutine.
 type AwaitingConn interface {
 	// CanAwait reports whether Await may be called.

@@ -74,9 +74,6 @@ func (v *Voter) open(ctx context.Context) (dialled, error) {
 	if err != nil {
 		return dialled{}, err
 	}
-	if sole, ok := conn.(backend.OnlyNodeConn); ok && v.state.Deployment.N == 1 {
-		sole.SetOnlyNode()
-	}
 	return dialled{conn: conn}, nil
 }
 

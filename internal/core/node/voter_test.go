@@ -22,10 +22,10 @@ import (
 // shell is a Voter over a node in memory. It is the Voter's dialer, and counts what happens to the connections.
 type shell struct {
 	backend.Dialer
-	v                 *Voter
-	mem               *memnode.Node
-	answers           chan Answer
-	dials, open, sole atomic.Int32
+	v           *Voter
+	mem         *memnode.Node
+	answers     chan Answer
+	dials, open atomic.Int32
 }
 
 type shellConn struct {
@@ -43,8 +43,6 @@ func (s *shell) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, 
 	s.open.Add(1)
 	return &shellConn{Conn: conn, s: s}, nil
 }
-
-func (c *shellConn) SetOnlyNode() { c.s.sole.Add(1) }
 
 func (c *shellConn) Close() {
 	c.once.Do(func() { c.s.open.Add(-1) })
@@ -109,16 +107,6 @@ func TestAnAnswerThatIsHandedOutKeepsItsCallerWaiting(t *testing.T) {
 		synctest.Wait()
 		require.Zero(t, s.v.Patience())
 	})
-}
-
-func TestAConnectionIsToldOnlyOfASingleNode(t *testing.T) {
-	for _, names := range [][]string{{"a"}, {"a", "b", "c"}} {
-		synctest.Test(t, func(t *testing.T) {
-			s := newShell(t, near, names...)
-			s.connect()
-			require.Equal(t, len(names) == 1, s.sole.Load() == 1)
-		})
-	}
 }
 
 func TestALoneCallerWaitsForNobody(t *testing.T) {

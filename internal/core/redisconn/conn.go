@@ -3,7 +3,6 @@ package redisconn
 import (
 	"io"
 	"net"
-	"runtime"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -13,7 +12,7 @@ import (
 // only the data that its reply keeps. The sender and the receiver use separate fields, and need no lock.
 type Conn struct {
 	resp
-	net     *spinReader
+	net     net.Conn
 	socket  io.Closer // the connection below TLS, since closing TLS would wait for a server that does not read
 	timeout time.Duration
 
@@ -46,7 +45,7 @@ const sparePlans = 8
 
 func newConn(nc net.Conn, socket io.Closer, timeout time.Duration) *Conn {
 	return &Conn{
-		net: newSpinReader(nc), socket: socket, timeout: timeout, known: make(map[string]bool),
+		net: nc, socket: socket, timeout: timeout, known: make(map[string]bool),
 		inFlight: make(chan *plan, backend.MaxBatches), spare: make(chan *plan, sparePlans),
 	}
 }
@@ -117,22 +116,19 @@ func (c *Conn) flush() error {
 	return err
 }
 
-// expect prepares for reading the replies to a batch of so many calls within d.
-func (c *Conn) expect(calls int, d time.Duration) error {
-	c.net.expect(calls)
-	return c.net.SetReadDeadline(time.Now().Add(d))
-}
+// expect gives the server d for the replies to a batch.
+func (c *Conn) expect(d time.Duration) error { return c.net.SetReadDeadline(time.Now().Add(d)) }
 
 // CanAwait implements [backend.AwaitingConn]. A userConn does not survive a missed deadline.
 func (c *Conn) CanAwait() bool {
-	_, fragile := c.net.Conn.(*userConn)
+	_, fragile := c.net.(*userConn)
 	return !fragile
 }
 
 // Await implements [backend.AwaitingConn]. It leaves every error to Receive.
 func (c *Conn) Await(d time.Duration) bool {
 	p := c.last
-	p.buffered = p.err == nil && c.expect(len(p.leads), d) == nil && c.buffer(c.net, c.commands) == nil
+	p.buffered = p.err == nil && c.expect(d) == nil && c.buffer(c.net, c.commands) == nil
 	return p.buffered
 }
 
@@ -160,7 +156,7 @@ func (c *Conn) Receive(calls []backend.Call, replies []backend.Reply) error {
 func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan) error {
 	err := p.err
 	if err == nil && !p.buffered {
-		err = c.expect(len(calls), c.timeout)
+		err = c.expect(c.timeout)
 	}
 	if err == nil && p.setsName {
 		_, err = c.next(c.net) // locks work without the client name, so a refusal is ignored
@@ -178,9 +174,6 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 	}
 	return err
 }
-
-// SetOnlyNode implements [backend.OnlyNodeConn].
-func (c *Conn) SetOnlyNode() { c.net.setOnlyNode(runtime.GOMAXPROCS(0)) }
 
 // Close closes the connection, even if batches are in flight.
 func (c *Conn) Close() { _ = c.socket.Close() }

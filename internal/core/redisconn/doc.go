@@ -6,7 +6,6 @@
 //   - write.go turns calls into commands, and read.go turns the answers into replies. A call uses a plain command if
 //     one suffices, and otherwise one of the Lua scripts in scripts/.
 //   - bundle.go sends many releases as one script.
-//   - spin_linux.go busy-waits for replies that arrive within a fraction of a millisecond.
 //   - hello.go implements the connection check, subscribe.go receives wake-ups, and hints.go explains connection
 //     errors.
 //

@@ -160,7 +160,7 @@ func (s *socket) encrypt(ctx context.Context) error {
 	return secure.HandshakeContext(ctx)
 }
 
-// bare returns the connection without paced, if possible, since spinReader needs the raw socket.
+// bare returns the connection without paced, if possible, so that [Conn.CanAwait] sees its type.
 func (s *socket) bare() net.Conn {
 	if s.Conn == net.Conn(s.paced) {
 		return s.paced.Conn
