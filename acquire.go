@@ -158,9 +158,17 @@ func (o *owner) undo() {
 
 // proposeFence chooses the fencing token to propose to the nodes. It does nothing without WithFencing.
 func (o *owner) proposeFence() {
-	if s := &o.state; s.Fence != nil {
-		s.Fence.Propose = fencing.ProposeAt(o.l.nodes.Voters, s.RoutingKey, s.RoundStart.Mono)
+	s := &o.state
+	if s.Fence == nil {
+		return
 	}
+	clocks := make([]int64, 0, inlineNodes)
+	for _, v := range o.l.nodes.Voters {
+		if ahead := v.ForKey(s.RoutingKey).ClockAhead(); ahead != 0 {
+			clocks = append(clocks, ahead)
+		}
+	}
+	s.Fence.Propose = fencing.Propose(clocks, s.RoundStart.Mono)
 }
 
 // commitFence settles the fencing token of a round that has a quorum. If no quorum stores that token yet, it writes
@@ -222,7 +230,7 @@ type request struct {
 	outer     *Lease        // the lease on this lock that the context carries, or nil
 	names     []string      // the locks of AcquireAll, or the permits of a semaphore; nil for a single lock
 	semaphore bool          // the call needs only one of names
-	turn      *node.Turn    // the queue entry for which a semaphore's caller tries this permit, or nil
+	turn      *token.Turn   // the queue entry for which a semaphore's caller tries this permit, or nil
 	shared    bool          // the call is an AcquireShared
 	ticket    *token.Ticket // the ticket of a Redeem call, or nil
 
@@ -311,16 +319,16 @@ func (r *request) wait(ctx context.Context) (*Lease, error) {
 
 // firstTurn returns the turn for an attempt that is made outside a line. A nil turn means a plain SET NX; with any
 // other, the attempt does not overtake queued waiters.
-func (r *request) firstTurn() *node.Turn {
+func (r *request) firstTurn() *token.Turn {
 	if r.opts.fair || r.shared || r.names != nil && r.l.lines.HasYielded(r.name) {
-		return &node.Turn{}
+		return &token.Turn{}
 	}
 	return r.turn
 }
 
 // attempt runs one round, and returns the lease or the reason for the failure. If it finds that an obstacle has gone
 // (request.cleared), it retries, at most once per call.
-func (r *request) attempt(ctx context.Context, turn *node.Turn) (*Lease, error) {
+func (r *request) attempt(ctx context.Context, turn *token.Turn) (*Lease, error) {
 	if r.l.isStopping() {
 		return nil, ErrClosed
 	}
@@ -348,7 +356,7 @@ func (l *Locker) prepareNodes(ctx context.Context) {
 }
 
 // newAttempt returns the owner of a new token, set up for the kind of call.
-func (r *request) newAttempt(turn *node.Turn) *owner {
+func (r *request) newAttempt(turn *token.Turn) *owner {
 	r.attempts++
 	o := r.l.newOwner(r.name, r.leaseSettings())
 	o.state.Shared, o.state.Turn, o.hiddenFromHooks = r.shared, turn, r.hasSteps()

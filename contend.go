@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/holders"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/waiters"
@@ -50,7 +51,7 @@ func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
 // splitVote is the state of a call's effort to resolve a split vote.
 type splitVote struct {
 	dead  []string          // tokens that are still on nodes, although their owners have given up
-	seen  *inspect.Snapshot // the result of the attempt's latest read of the nodes
+	seen  *holders.Snapshot // the result of the attempt's latest read of the nodes
 	reads int               // the number of times the attempt has read the nodes
 	until time.Duration     // the deadline, on the monotonic clock; 0 before the first read
 }
@@ -240,7 +241,7 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 
 // describe adds the holder's label and any foreign keys to q. It also deletes the keys of dead tickets, and reports
 // whether there were any.
-func (r *request) describe(ctx context.Context, s *inspect.Snapshot, q *QuorumError) (cleared bool) {
+func (r *request) describe(ctx context.Context, s *holders.Snapshot, q *QuorumError) (cleared bool) {
 	for _, k := range s.Foreign {
 		q.Nodes = appendNode(q.Nodes, r.l.nodes.Names[k.Node], "acquire", k.Err)
 	}

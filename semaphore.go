@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strconv"
 
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
@@ -106,7 +106,7 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 }
 
 // tryPermit tries to acquire permit i without waiting. A *QuorumError is changed to name the semaphore, not the permit.
-func (r *request) tryPermit(ctx context.Context, i int, turn *node.Turn) (*Lease, error) {
+func (r *request) tryPermit(ctx context.Context, i int, turn *token.Turn) (*Lease, error) {
 	one := &request{l: r.l, name: r.names[i], opts: r.opts, turn: turn, settleBy: r.settleBy, verdict: r.latestVerdict()}
 	one.opts.wait = 0
 	lease, err := one.acquireAndAdmit(ctx)

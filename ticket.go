@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/holders"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/token"
@@ -332,7 +333,7 @@ func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease
 }
 
 // sweepTickets deletes the keys of dead tickets among the holders in s, and reports whether it deleted any.
-func (l *Locker) sweepTickets(ctx context.Context, s *inspect.Snapshot, bucket string) (swept bool) {
+func (l *Locker) sweepTickets(ctx context.Context, s *holders.Snapshot, bucket string) (swept bool) {
 	for _, long := range s.Outlasting(l.settings.maxTTL) {
 		swept = marker.NewTicket(l.nodes, strings.TrimPrefix(long.Key, l.settings.prefix), cmp.Or(bucket, long.Key), long.Token).Sweep(ctx) || swept
 	}

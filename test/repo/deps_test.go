@@ -221,13 +221,13 @@ var clockReadings = map[string][]string{
 	"clock": {"Read", "Quick", "System"},
 }
 
-// pureFiles has what each may import. Package protocol takes data types, and their pure methods, from packages that
-// also do I/O.
+// pureFiles has what each may import.
 var pureFiles = map[string][]string{
 	"quorum.go":                   {"vote", "diag", "github.com/hashicorp/go-multierror"},
 	"clock.go":                    nil,
-	"internal/core/vote/*.go":     nil,
-	"internal/core/protocol/*.go": {"vote", "diag", "clock", "backend", "token", "fencing", "node", "inspect", "waiters"},
+	"internal/core/vote/*.go":     {"backend"},
+	"internal/core/holders/*.go":  {"backend", "clock", "token"},
+	"internal/core/protocol/*.go": {"vote", "diag", "clock", "backend", "token", "fencing", "holders"},
 }
 
 func TestPureFiles(t *testing.T) {
@@ -256,7 +256,7 @@ func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second; _ = clo
 // layers are the packages that the lock is made of, the lowest first. Each may import those before
 // it, and no other of this module.
 var layers = []string{
-	"clock", "vote", "diag", "backend", "hedge", "usercode", "seal", "config", "token", "schedule", "redisconn",
+	"clock", "diag", "backend", "vote", "seal", "token", "holders", "hedge", "usercode", "config", "schedule", "redisconn",
 	"node", "sentinel", "cluster", "events", "fencing", "nodeset", "marker", "carry", "inspect", "waiters", "protocol",
 }
 

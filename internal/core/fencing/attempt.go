@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -18,7 +18,7 @@ const usualNodes = 5
 
 // Attempt holds the fencing state of an attempt, and of the lease that results from it.
 type Attempt struct {
-	node.Proposal
+	token.Proposal
 	nodes []answer
 	votes []vote.Vote // the result of Votes
 }
@@ -34,7 +34,7 @@ type answer struct {
 // NewAttempt begins an attempt that asks n nodes for a block of numbers. q is the quarantine.
 func NewAttempt(n int, key string, block int64, ttl, q time.Duration) Attempt {
 	return Attempt{
-		Proposal: node.Proposal{Key: key, Keep: max(10*ttl, CounterLife, q), Block: block, Limit: q.Microseconds() / 4},
+		Proposal: token.Proposal{Key: key, Keep: max(10*ttl, CounterLife, q), Block: block, Limit: q.Microseconds() / 4},
 		nodes:    make([]answer, n), votes: make([]vote.Vote, n),
 	}
 }
@@ -47,26 +47,15 @@ func Propose(clocks []int64, now time.Duration) int64 {
 	}
 	most := median(clocks)
 	for _, c := range clocks {
-		if c > most && c-most <= (backend.FenceReach-node.FenceLead).Microseconds() {
+		if c > most && c-most <= (backend.FenceReach-token.FenceLead).Microseconds() {
 			most = c
 		}
 	}
-	return most + (now + node.FenceLead).Microseconds()
-}
-
-// ProposeAt calls Propose with the clocks of the servers that hold the keys for routingKey.
-func ProposeAt(voters []*node.Voter, routingKey string, now time.Duration) int64 {
-	clocks := make([]int64, 0, usualNodes)
-	for _, v := range voters {
-		if ahead := v.ForKey(routingKey).ClockAhead(); ahead != 0 {
-			clocks = append(clocks, ahead)
-		}
-	}
-	return Propose(clocks, now)
+	return most + (now + token.FenceLead).Microseconds()
 }
 
 // RecordAnswer records the answer of node i, unless that node has already answered.
-func (f *Attempt) RecordAnswer(i int, v vote.Vote, a *node.Answer) {
+func (f *Attempt) RecordAnswer(i int, v vote.Vote, a *vote.Answer) {
 	if n := &f.nodes[i]; n.vote == vote.Pending {
 		n.vote = v
 		if a.Reply != nil && a.Reply.Time > 0 {

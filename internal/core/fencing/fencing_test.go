@@ -6,11 +6,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 func TestProposal(t *testing.T) {
-	lead := node.FenceLead.Microseconds()
+	lead := token.FenceLead.Microseconds()
 	require.Zero(t, Propose(nil, time.Second))
 	require.Equal(t, 1_000_005+lead, Propose([]int64{5}, time.Second))
 	require.Equal(t, 900+lead, Propose([]int64{100, 900, 500}, 0))

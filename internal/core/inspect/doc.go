@@ -1,6 +1,6 @@
 // Package inspect reads who holds a lock and who waits for it. It changes no lock.
 //
-//   - [Probe] returns a [Snapshot] of what blocked a failed attempt: a holder, the callers of a split vote, or a
+//   - [Probe] returns a [holders.Snapshot] of what blocked a failed attempt: a holder, the callers of a split vote, or a
 //     foreign client's key.
 //   - [Names] finds the locks that may be held, and [Busy] also those that may have waiters. Both scan the servers'
 //     keys, unless the pattern is one exact name.

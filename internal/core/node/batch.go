@@ -186,7 +186,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		return c.Op == backend.Check || c.Op == backend.Try || c.Op == backend.Record || c.Op == backend.Ticket
 	}
 	t := c.Token
-	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.alsoKeys(), Shared: t.Shared}
+	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.AlsoKeys(), Shared: t.Shared}
 	switch c.Op {
 	case backend.Acquire:
 		k.TTL, k.Label, k.Repeated = c.TTL, t.Label, c.retried //mutant:RepeatRefused false
@@ -221,7 +221,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		t.Sent[p.n.Index] = true
 		check = true
 	case backend.Release:
-		k.KeepFor = t.keepFor(now.Mono)
+		k.KeepFor = t.KeepFor(now.Mono)
 		if !c.Undo { //mutant:UndoWakes true
 			k.WakeKey = t.WakeKey // undoing a failed attempt wakes no waiter and ignores the queue
 			k.QueueKey, k.EndsKey, k.MarkerKey = t.QueueKey, t.EndsKey, t.CrashKey

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -42,17 +43,13 @@ type Sink interface {
 	Answered(c *Call, a *Answer)
 }
 
-// Answer is the outcome of a call.
-type Answer struct {
-	Code        backend.Code   // None if the outcome is unknown or the call was never sent
-	Vote        vote.Vote      // acquires only
-	Err         error          // why the call failed, or why it does not count
-	Left        time.Duration  // remaining quarantine of the node, or zero
-	Quarantined bool           // the node is in quarantine
-	foreign     bool           // a foreign seal was seen, so the answer does not count
-	Clock       int64          // the node's TIME minus our monotonic clock in µs; set for acquires with fencing
-	Reply       *backend.Reply // the node's reply; nil if there was none
-}
+// The subject and the outcome of a call are declared in packages without I/O, so that package protocol can use them.
+type (
+	// Token is the state of one lock value on the nodes.
+	Token = token.Token
+	// Answer is the outcome of a call.
+	Answer = vote.Answer
+)
 
 // deliver passes an answer to the call's sink. The call may be reused afterwards, and must not be accessed again.
 func deliver(c *Call, a *Answer) {

@@ -22,7 +22,6 @@ type eligibility struct {
 	err              error         // the reason if !ok
 	left             time.Duration // remaining quarantine
 	quarantined      bool
-	foreign          bool
 	renews           bool // extends count although !ok
 	oldMasterStopped bool // no replaced master grants locks during this quarantine
 	needsHello       bool // a connection check (Hello) is needed to tell whether the server has lost data
@@ -66,7 +65,7 @@ func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s eligibility, r
 	s = n.readSeal(r, now)
 	if err := n.Deployment.ForeignError(); err != nil {
 		// A foreign seal on any node invalidates the votes of all nodes (promise P2).
-		return eligibility{vote: vote.Foreign, err: err, foreign: true, renews: s.ok && n.Deployment.allowsRenewals()}, true
+		return eligibility{vote: vote.Foreign, err: err, renews: s.ok && n.Deployment.allowsRenewals()}, true
 	}
 	return s, true
 }
@@ -202,7 +201,7 @@ func (n *State) readForeignSeal(spec seal.Spec, got seal.Seal, text string) elig
 	if got.IsLeftOver(spec) {
 		return eligibility{vote: vote.Misconfigured, err: err}
 	}
-	return eligibility{vote: vote.Foreign, foreign: true, err: err}
+	return eligibility{vote: vote.Foreign, err: err}
 }
 
 // checkSealAge is the second guard of a quarantine, after the quarantine key. That key expires by the node's wall

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // This file notices failovers, by confirming regularly that a node's server is still the master. The confirmation comes
@@ -19,7 +20,7 @@ import (
 const (
 	// SentinelEvery applies to a Sentinel group. Clients leave an old master within this time, long before its successor
 	// may grant locks.
-	SentinelEvery = time.Second
+	SentinelEvery = vote.OldMasterPoll
 	// ConfirmEvery applies to a Cluster, whose reply is large, and to an endpoint, which needs a new connection each time.
 	ConfirmEvery = ConfirmationTTL / 3
 )

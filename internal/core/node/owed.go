@@ -107,7 +107,7 @@ func (p *Pipeline) oweRelease(c *Call) {
 	if c.Token.Recurs { //mutant:RecurringDebt false
 		return
 	}
-	d := owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.alsoKeys(), shared: c.Token.Shared, keepUntil: c.Token.KeepUntil}
+	d := owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.AlsoKeys(), shared: c.Token.Shared, keepUntil: c.Token.KeepUntil}
 	//mutant:KeptNot d.keepUntil = 0
 	if d.call = p.n.Deployment.restoreCall(c.Token); !c.Undo {
 		d.crashKey = c.Token.CrashKey

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"slices"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -32,10 +31,6 @@ type Predecessors struct {
 
 // MaxOld is the most old masters that are tracked. With more, no extend counts until the quarantine ends.
 const MaxOld = 8
-
-// ErrOldMaster is the error of an extend that does not count because a replaced master may still grant locks.
-var ErrOldMaster = errors.New("its master was replaced, or may have been after a restart, and the old master may still grant locks; " +
-	"renewals count here again once the old master reports that it is no longer a master, or the quarantine ends")
 
 // Add records that old was replaced. newMaster is the ID of its successor, or "" if that is unknown.
 func (p *Predecessors) Add(old OldMaster, newMaster string) {

@@ -2,7 +2,6 @@ package node
 
 import (
 	"cmp"
-	"errors"
 	"slices"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -181,13 +180,13 @@ func (p *Pipeline) repeat(c *Call, err error) bool {
 
 // read converts the reply r into the answer to c. If again is true, the call must be sent again instead.
 func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, err error, now clock.Moment) (a Answer, again bool) {
-	a = Answer{Code: r.Code, Reply: r, Quarantined: st.quarantined, foreign: st.foreign, Left: st.left}
+	a = Answer{Code: r.Code, Reply: r, Quarantined: st.quarantined, Left: st.left}
 	switch r.Code {
 	case backend.Error:
 		a.Err = diag.Explain(r.Err)
 		p.hangUp = p.hangUp || DropsConn(r.Err)
 	case backend.None:
-		a.Err = cmp.Or(err, ErrNoReply)
+		a.Err = cmp.Or(err, vote.ErrNoReply)
 	}
 	switch c.Op {
 	case backend.Acquire:
@@ -239,9 +238,6 @@ func (p *Pipeline) readRelease(c *Call, code backend.Code, checked bool) (again 
 	return true
 }
 
-// ErrNoReply is the error of a call that was sent but not answered.
-var ErrNoReply = errors.New("no reply")
-
 // readAcquire sets the vote in a from the reply to an acquire and the closing check's verdict st. If a grant does not
 // count, its key stays until the owner ends the token: other nodes may still make the token a lease, and a late delete
 // would then remove a key that counts.
@@ -285,7 +281,7 @@ func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 		a.Err = st.err // of the nodes that do not vote, only those in quarantine may count for an extend
 		a.Code = backend.Error
 	case p.n.mayHaveReplaced() && !st.oldMasterStopped && !p.n.Predecessors.AllRetired():
-		a.Err = ErrOldMaster
+		a.Err = vote.ErrOldMaster
 		if has := len(p.n.events); has == 0 || !p.n.events[has-1].AskOldMaster {
 			p.n.events = append(p.n.events, Event{AskOldMaster: true})
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // This file writes a node's seal: a new one with its quarantine, or a refreshed copy of a valid one.
@@ -46,7 +47,7 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 		n.wantTerm, n.wantTime, n.sealHasTime = false, false, false
 		return
 	}
-	n.sealErr = ErrNoReply
+	n.sealErr = vote.ErrNoReply
 	if r.Code == backend.Error {
 		n.sealErr = diag.Explain(r.Err)
 		n.events = append(n.events, Event{SealRefused: true, Err: n.sealErr})

@@ -57,7 +57,7 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 	if n.testModeErr != nil {
 		n.needSeal = false
 		n.observeSeal(seal.Foreign, false, false)
-		return eligibility{vote: vote.Foreign, foreign: true, err: n.testModeErr}
+		return eligibility{vote: vote.Foreign, err: n.testModeErr}
 	}
 	if r.Seal != "" && !n.sealIgnored {
 		n.sealIgnored, n.events = true, append(n.events, Event{SealIgnored: true})

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -9,17 +8,6 @@ import (
 )
 
 // This file builds the calls that redeem a ticket, and that restore it after a failed attempt.
-
-// Redemption describes the ticket that an attempt redeems.
-type Redemption struct {
-	From        string // the token of the lease that issued the ticket
-	CrashMarker string // the lock's crash marker, which any further ticket must contain for older clients
-	NeedsRecord bool   // false for a ticket from a version that wrote no ticket record
-
-	// Won is set once the attempt has become a lease. Until then, its release restores the ticket instead of deleting the
-	// lock.
-	Won atomic.Bool
-}
 
 // TicketCall returns the call for one step of the ticket that the token from issued for the lock at key. With best
 // effort and in test mode, tickets do not depend on the seal, just as votes do not.

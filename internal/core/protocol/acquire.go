@@ -6,13 +6,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/inspect"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/holders"
+	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // RecordVote records the answer of node i to the acquire, and returns the round's verdict.
-func (s *State) RecordVote(i int, a *node.Answer) vote.Verdict {
+func (s *State) RecordVote(i int, a *vote.Answer) vote.Verdict {
 	if s.Phase == Acquiring {
 		s.Nodes[i].Err, s.Nodes[i].Code = a.Err, a.Code
 		if a.Left > 0 {
@@ -43,7 +43,7 @@ func (s *State) recordRefusal(i int, r *backend.Reply) {
 		return
 	}
 	if s.Refusals == nil {
-		s.Refusals = inspect.NewSnapshot(s.LockKeys())
+		s.Refusals = holders.NewSnapshot(s.LockKeys())
 	}
 	s.Refusals.Add(i, r.Seen)
 }
@@ -62,7 +62,7 @@ func (s *State) IsBeaten() bool {
 
 // IsShutOut reports whether snapshot shows that the vote was not split: either the lock is held, or the attempt has no
 // turn and so many nodes are reserved for waiters that the rest cannot form a quorum.
-func (s *State) IsShutOut(snapshot *inspect.Snapshot) bool {
+func (s *State) IsShutOut(snapshot *holders.Snapshot) bool {
 	return snapshot.Held(s.Round.Need) > 0 || s.Turn == nil && s.lacksQuorumWithout(snapshot.Reserved())
 }
 
@@ -137,7 +137,7 @@ func (s *State) SplitVote(noWait bool) (refused []int) {
 
 // ShouldGoOn reports whether this attempt is the one to continue after a split vote: it has a vote, it is not shut out,
 // and no rival has a smaller token. dead lists the tokens whose owners are known to have given up.
-func (s *State) ShouldGoOn(snapshot *inspect.Snapshot, dead []string) bool {
+func (s *State) ShouldGoOn(snapshot *holders.Snapshot, dead []string) bool {
 	if s.Round.Granted == 0 || s.IsShutOut(snapshot) {
 		return false
 	}
@@ -157,7 +157,7 @@ func (s *State) Reopen() (refused []int) {
 
 // JoinNames turns the attempt into one for all the named locks. The token must already have the keys of all[0].
 func (s *State) JoinNames(prefix string, all []string) {
-	s.Several = &node.Several{Names: all}
+	s.Several = &token.Several{Names: all}
 	if s.Fence != nil {
 		s.Fence.Block = 1 // a multi-lock is never handed over
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // ExtendOutcome is the result of an extend round, or ExtendOpen while it is undecided.
@@ -48,7 +48,7 @@ func (s *State) RenewAt() time.Duration {
 	}
 	pause := min(max(s.TTL/50, time.Millisecond)<<min(s.FailedExtends-1, 8), s.TTL/20)
 	if s.isWaitingForOldMaster() {
-		pause = min(pause, node.SentinelEvery) // the old master is polled at this rate, and may step down just in time
+		pause = min(pause, vote.OldMasterPoll) // the old master is polled at this rate, and may step down just in time
 	}
 	return s.RoundStart.Mono + pause
 }
@@ -81,7 +81,7 @@ func (s *State) IsLastChance(now clock.Instant) bool {
 // still grant locks.
 func (s *State) isWaitingForOldMaster() bool {
 	for i := range s.Nodes {
-		if s.Nodes[i].Err == node.ErrOldMaster { //nolint:errorlint // it is never wrapped here
+		if s.Nodes[i].Err == vote.ErrOldMaster { //nolint:errorlint // it is never wrapped here
 			return true
 		}
 	}
@@ -102,7 +102,7 @@ func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
 }
 
 // AskAgainAt returns when the round in flight should next call AskAgain, on the monotonic clock.
-func (s *State) AskAgainAt() time.Duration { return s.AskedAt + min(s.TTL/20, node.SentinelEvery) }
+func (s *State) AskAgainAt() time.Duration { return s.AskedAt + min(s.TTL/20, vote.OldMasterPoll) }
 
 // AskAgain returns the nodes that have failed the round in flight but may still count in it, and forgets their answers.
 // The caller sends them the round's extend again. So a round can wait for a slow node, and still use one that has come
@@ -121,7 +121,7 @@ func (s *State) AskAgain(now clock.Moment) (nodes []int) {
 
 // RecordExtend records the answer of node i to extend round seq. It returns ExtendOpen unless this answer decides the
 // round.
-func (s *State) RecordExtend(i int, seq uint32, a *node.Answer, now clock.Moment) ExtendOutcome {
+func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment) ExtendOutcome {
 	n := &s.Nodes[i]
 	if s.Phase != Held {
 		return ExtendOpen
@@ -149,7 +149,7 @@ func (s *State) RecordExtend(i int, seq uint32, a *node.Answer, now clock.Moment
 }
 
 // whyUncounted returns why the answer of node i to an extend does not count, and nil if it does.
-func (s *State) whyUncounted(i int, a *node.Answer, now clock.Instant) error {
+func (s *State) whyUncounted(i int, a *vote.Answer, now clock.Instant) error {
 	switch n := &s.Nodes[i]; {
 	case a.Err != nil:
 		return a.Err
@@ -182,7 +182,7 @@ func extendError(c backend.Code) error {
 	case backend.Stale:
 		return errStale
 	}
-	return node.ErrNoReply
+	return vote.ErrNoReply
 }
 
 // decideExtend decides the round as early as the answers allow.

@@ -7,7 +7,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
@@ -69,7 +68,7 @@ func (s *State) GiveAway() {
 
 // Redeem makes the attempt take over the keys of a ticket.
 func (s *State) Redeem(t *token.Ticket) {
-	s.Redeems = &node.Redemption{From: t.Token, CrashMarker: t.CrashMarker, NeedsRecord: t.Recorded}
+	s.Redeems = &token.Redemption{From: t.Token, CrashMarker: t.CrashMarker, NeedsRecord: t.Recorded}
 }
 
 // TakeValue applies the terms of a lock of package redsync to the attempt.
@@ -87,16 +86,16 @@ func (s *State) MayRefill(i int) bool {
 
 // AdoptionVote converts an answer to an extend into a vote, for a caller that knows the key only by its value. A node
 // in quarantine does not vote, because the caller has no earlier vote from it that could still back the key.
-func AdoptionVote(a *node.Answer) *node.Answer {
+func AdoptionVote(a *vote.Answer) *vote.Answer {
 	switch {
 	case a.Err != nil:
-		return &node.Answer{Code: a.Code, Vote: vote.Failed, Err: a.Err}
+		return &vote.Answer{Code: a.Code, Vote: vote.Failed, Err: a.Err}
 	case a.Quarantined: //mutant:AdoptsInQuarantine false
-		return &node.Answer{Code: a.Code, Vote: vote.Failed, Err: &diag.Quarantined{Left: a.Left, Why: "it may have forgotten another holder"}, Left: a.Left}
+		return &vote.Answer{Code: a.Code, Vote: vote.Failed, Err: &diag.Quarantined{Left: a.Left, Why: "it may have forgotten another holder"}, Left: a.Left}
 	case a.Code == backend.Mine, a.Code == backend.Readded:
-		return &node.Answer{Code: a.Code, Vote: vote.Granted}
+		return &vote.Answer{Code: a.Code, Vote: vote.Granted}
 	case a.Code == backend.Other, a.Code == backend.Broken:
-		return &node.Answer{Code: a.Code, Vote: vote.Held}
+		return &vote.Answer{Code: a.Code, Vote: vote.Held}
 	}
-	return &node.Answer{Code: a.Code, Vote: vote.Failed, Err: extendError(a.Code)}
+	return &vote.Answer{Code: a.Code, Vote: vote.Failed, Err: extendError(a.Code)}
 }

@@ -5,7 +5,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // ReleaseOutcome is the result of a release round, or ReleaseOpen while it is undecided.
@@ -37,7 +37,7 @@ func (s *State) BeginRelease() uint32 {
 }
 
 // RecordRelease records the answer of node i to release round seq, and returns the round's outcome.
-func (s *State) RecordRelease(i int, seq uint32, a *node.Answer) ReleaseOutcome {
+func (s *State) RecordRelease(i int, seq uint32, a *vote.Answer) ReleaseOutcome {
 	n := &s.Nodes[i]
 	if s.Phase != Releasing || seq != s.Seq {
 		return ReleaseOpen
@@ -51,7 +51,7 @@ func (s *State) RecordRelease(i int, seq uint32, a *node.Answer) ReleaseOutcome 
 	case a.Code != backend.Deleted:
 		n.owed = true
 		if n.Err == nil {
-			n.Err = node.ErrNoReply
+			n.Err = vote.ErrNoReply
 		}
 	}
 	return s.judgeRelease(false)

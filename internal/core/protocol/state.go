@@ -6,8 +6,8 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/inspect"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/holders"
+	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -35,7 +35,7 @@ const (
 
 // State is the state of one attempt, and of the lease that it becomes.
 type State struct {
-	node.Token
+	token.Token
 	Rules      Rules
 	Fence      *Fence // nil without WithFencing
 	TTL        time.Duration
@@ -48,7 +48,7 @@ type State struct {
 	// While acquiring.
 	Round       vote.Round
 	Quarantines []time.Duration   // the remaining time of each quarantine that a node reported
-	Refusals    *inspect.Snapshot // the holders that nodes reported when they refused several locks, or nil
+	Refusals    *holders.Snapshot // the holders that nodes reported when they refused several locks, or nil
 
 	// While held.
 	Validity      Validity

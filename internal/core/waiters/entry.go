@@ -7,6 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // This file builds the calls that keep a line's entry in the queues, and turns their replies into a View.
@@ -144,7 +145,7 @@ func (v *View) Add(kind Kind, call *PollCall, a *node.Answer) {
 	case call.IgnoreReply, call.Locks == nil && a.Code != backend.OK: // permits can be acquired even if their queue is unusable
 		return
 	case a.Err != nil || a.Code != backend.OK:
-		v.Err = cmp.Or(v.Err, a.Err, node.ErrNoReply)
+		v.Err = cmp.Or(v.Err, a.Err, vote.ErrNoReply)
 		return
 	}
 	if p := a.Reply.QueuePosition; p != nil {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // This file manages the callers of a line and decides when they try. poll.go decides when the line polls, and turn.go
@@ -45,7 +45,7 @@ type Caller[T any] struct {
 	Data   T
 	Since  time.Duration // when the caller joined the line
 	Trying bool          // the caller was selected for an attempt, and has not yet reported the result
-	Turn   *node.Turn    // the turn to present in that attempt; nil if the attempt ignores the queue
+	Turn   *token.Turn   // the turn to present in that attempt; nil if the attempt ignores the queue
 	Permit int           // the permit to try in that attempt
 	Full   int           // the number of nodes whose queue is too full for the caller
 
@@ -291,9 +291,9 @@ func (l *Line[T]) beginTry(c *Caller[T]) {
 	switch {
 	case l.Kind == Permit && c.Permit != l.anchor:
 	case l.written != 0 && l.number() != 0:
-		c.Turn = &node.Turn{Who: l.Who, Number: l.number()}
+		c.Turn = &token.Turn{Who: l.Who, Number: l.number()}
 		//mutant:DepartedTurn c.Turn.Number = l.written
 	case l.offer != 0 || l.Fair || l.Kind == Shared:
-		c.Turn = &node.Turn{}
+		c.Turn = &token.Turn{}
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // Lines drives the lines of one Locker. A line exists only while it has callers. L is the type of a lease, and W the
@@ -227,7 +228,7 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 	}
 	for _, w := range step.Try {
 		if w.Turn == nil && li.Kind != Permit && ls.hasMemo(memo{li.name, yielded}, now) {
-			w.Turn = &node.Turn{}
+			w.Turn = &token.Turn{}
 		}
 		Notify(w.Data.Signal)
 	}
@@ -272,12 +273,12 @@ func (ls *Lines[L, W]) setTimer(li *line[L, W], at, now time.Duration) {
 
 // Move is what a caller has to do next. The zero Move means to block on [CallerData.Signal].
 type Move[L any] struct {
-	HandedLease *Holder[L] // a lease that was handed to the caller
-	Full        int        // if positive, give up: the queue is full on this many nodes
-	Report      *Report    // a report to read, and to answer with AckReport
-	Try         bool       // make an attempt, and report its result with Exit or HandleLoss
-	Turn        *node.Turn // the turn to present in the attempt
-	Permit      int        // the permit to try in the attempt
+	HandedLease *Holder[L]  // a lease that was handed to the caller
+	Full        int         // if positive, give up: the queue is full on this many nodes
+	Report      *Report     // a report to read, and to answer with AckReport
+	Try         bool        // make an attempt, and report its result with Exit or HandleLoss
+	Turn        *token.Turn // the turn to present in the attempt
+	Permit      int         // the permit to try in the attempt
 }
 
 // NextMove returns what w has to do next. A handed lease or a report is returned only once.

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/holders"
 )
 
 // This file interprets the answers to a poll: whether the line has the turn, and if not, how long it pauses.
@@ -29,8 +29,8 @@ type Report struct {
 }
 
 // Snapshot returns the state of the locks according to r. keys are the keys of the line's locks.
-func (r *Report) Snapshot(keys []string) *inspect.Snapshot {
-	s := inspect.NewSnapshot(keys)
+func (r *Report) Snapshot(keys []string) *holders.Snapshot {
+	s := holders.NewSnapshot(keys)
 	for i, v := range r.Views {
 		if v != nil && v.Err == nil {
 			s.Add(i, v.Seen)
@@ -118,7 +118,7 @@ func (l *Line[T]) isNext() bool {
 	return l.count(func(v *View) bool { return v.Err == nil && v.Ahead == 0 }) >= l.quorum
 }
 
-func (l *Line[T]) snapshot() *inspect.Snapshot {
+func (l *Line[T]) snapshot() *holders.Snapshot {
 	return (&Report{Views: l.views}).Snapshot(make([]string, l.Locks))
 }
 

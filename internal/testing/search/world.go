@@ -242,8 +242,8 @@ var refusals = []node.Answer{
 	{Vote: vote.Held, Code: backend.Broken},
 	{Vote: vote.Failed, Code: backend.Stale},
 	{Vote: vote.Failed, Code: backend.Error, Err: diag.ErrSilent},
-	{Vote: vote.Failed, Code: backend.Mine, Err: node.ErrOldMaster},
-	{Vote: vote.Failed, Code: backend.Readded, Err: node.ErrOldMaster},
+	{Vote: vote.Failed, Code: backend.Mine, Err: vote.ErrOldMaster},
+	{Vote: vote.Failed, Code: backend.Readded, Err: vote.ErrOldMaster},
 }
 
 // refuse answers A's newest round, and sets no key.

@@ -6,9 +6,11 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/fencing"
+	"github.com/redlock-go/redlock/internal/core/holders"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -17,7 +19,7 @@ import (
 // This file is one simulated attempt, from its first call to the hold that follows it.
 
 // attempt starts a round for these locks. turn is nil for one that does not heed the queue.
-func (c *simClient) attempt(names []string, turn *node.Turn) {
+func (c *simClient) attempt(names []string, turn *token.Turn) {
 	n := len(c.nodes)
 	c.tokens++
 	h := &protocol.State{Rules: locktest.Rules(), TTL: max(c.g.drawTTL(), c.minHold), Nodes: make([]protocol.Node, n), Round: vote.NewRound(locktest.Rules(), n, nil)}
@@ -128,7 +130,7 @@ func (c *simClient) retrySplitVote(h *protocol.State) bool {
 	}
 	trip := time.Duration(c.g.Rand.IntN(1000)) * time.Microsecond
 	c.after(trip, func() {
-		seen := inspect.NewSnapshot(h.LockKeys())
+		seen := holders.NewSnapshot(h.LockKeys())
 		for _, i := range refused {
 			var r [1]backend.Reply
 			if n := c.host(i); n.Exec(n.NewSession(), []backend.Call{inspect.ReadCall(h.LockKeys(), "")}, r[:]) == nil {
@@ -141,7 +143,7 @@ func (c *simClient) retrySplitVote(h *protocol.State) bool {
 }
 
 // asksAgain goes on with a round if it is this client who does.
-func (c *simClient) asksAgain(h *protocol.State, seen *inspect.Snapshot) {
+func (c *simClient) asksAgain(h *protocol.State, seen *holders.Snapshot) {
 	switch {
 	case c.try != h || h.Phase != protocol.Acquiring:
 		return

@@ -9,6 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -64,7 +65,7 @@ func (c *simClient) next() {
 		return
 	}
 	if c.wish.Kind == waiters.Shared {
-		w.Turn = &node.Turn{} // it gives way to the writers in the queue
+		w.Turn = &token.Turn{} // it gives way to the writers in the queue
 	}
 	c.tryFor(w)
 }

@@ -1,4 +1,4 @@
-package inspect
+package holders
 
 import "github.com/redlock-go/redlock/internal/core/backend"
 

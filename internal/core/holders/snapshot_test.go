@@ -1,4 +1,4 @@
-package inspect_test
+package holders_test
 
 import (
 	"testing"
@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/holders"
 )
 
 func TestForeignKeysAreOneHolder(t *testing.T) {
@@ -22,7 +22,7 @@ func TestForeignKeysAreOneHolder(t *testing.T) {
 		"a hash and readers":    {hash, readers, 0},
 		"a hash and a token":    {hash, endless, 0},
 	} {
-		s := inspect.NewSnapshot([]string{"lock:x"})
+		s := holders.NewSnapshot([]string{"lock:x"})
 		s.Add(0, []backend.KeyState{c.first})
 		s.Add(1, []backend.KeyState{c.second})
 		require.Equal(t, c.held, s.Held(2), what)

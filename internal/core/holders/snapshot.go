@@ -1,14 +1,11 @@
-package inspect
+package holders
 
 import (
-	"context"
 	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/node"
-	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
@@ -31,32 +28,6 @@ type occupant struct {
 // NewSnapshot returns an empty Snapshot of the locks with the given keys.
 func NewSnapshot(keys []string) *Snapshot {
 	return &Snapshot{keys: keys, occupants: make([][]occupant, len(keys))}
-}
-
-// Probe reads the locks of the attempt t on the nodes at, with one call for each node. It returns nil if ctx ends before
-// they have answered.
-func Probe(ctx context.Context, set *nodeset.Set, t *node.Token, at []int) *Snapshot {
-	read := ReadCall(t.LockKeys(), t.RoutingKey)
-	answers, err := set.Ask(ctx, at, func(int) backend.Call { return read })
-	if err != nil {
-		return nil
-	}
-	s := NewSnapshot(t.LockKeys())
-	for _, i := range at {
-		if answers[i].Code == backend.OK && answers[i].Err == nil {
-			s.Add(i, answers[i].Reply.Seen)
-		}
-	}
-	return s
-}
-
-// ReadCall returns the call that reads the locks at keys, and their labels.
-func ReadCall(keys []string, routingKey string) backend.Call {
-	c := backend.Call{Op: backend.Read, Key: keys[0], LabelKey: backend.LabelKey(keys[0]), RoutingKey: routingKey}
-	for _, key := range keys[1:] {
-		c.Also = append(c.Also, backend.Names{Key: key, LabelKey: backend.LabelKey(key)})
-	}
-	return c
 }
 
 // Add records a node's answer. seen lists the locks that are not free on that node.

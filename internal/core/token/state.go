@@ -1,11 +1,8 @@
-package node
+package token
 
 import (
-	"crypto/rand"
 	"sync/atomic"
 	"time"
-
-	"github.com/google/uuid"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -30,7 +27,7 @@ type Token struct {
 	Several    *Several      // for AcquireAll; nil for a single lock
 	Shared     bool          // for AcquireShared
 	Recurs     bool          // a later lease may have the same ID, so its deletes never become owed deletes
-	OnlyMine   bool          // extends do not set an absent key, unless Call.Refills is set
+	OnlyMine   bool          // extends do not set an absent key, unless node.Call.Refills is set
 	Proposal   *Proposal     // the requested fencing token; nil without WithFencing
 	Turn       *Turn         // nil unless the acquire respects the queue
 
@@ -65,8 +62,8 @@ type Several struct {
 	Also  []backend.Names // the keys of the locks after the first
 }
 
-// alsoKeys returns the keys of the locks after the first.
-func (t *Token) alsoKeys() []backend.Names {
+// AlsoKeys returns the keys of the locks after the first.
+func (t *Token) AlsoKeys() []backend.Names {
 	if t.Several == nil {
 		return nil
 	}
@@ -76,7 +73,7 @@ func (t *Token) alsoKeys() []backend.Names {
 // LockKeys returns the keys of all the token's locks.
 func (t *Token) LockKeys() []string {
 	keys := []string{t.Key}
-	for _, n := range t.alsoKeys() {
+	for _, n := range t.AlsoKeys() {
 		keys = append(keys, n.Key)
 	}
 	return keys
@@ -85,23 +82,24 @@ func (t *Token) LockKeys() []string {
 // IsDeletable reports whether the token has ended and its keys may be deleted. No delete is sent before that.
 func (t *Token) IsDeletable() bool { return t.Ended.Load() && !t.KeepUntilExpiry.Load() }
 
-// keepFor returns how long the lock must stay taken after a release that is sent now.
-func (t *Token) keepFor(now time.Duration) time.Duration {
+// KeepFor returns how long the lock must stay taken after a release that is sent now.
+func (t *Token) KeepFor(now time.Duration) time.Duration {
 	return max(0, clock.CeilMillis(t.KeepUntil-now))
-}
-
-// NewID returns a random UUID. It reads crypto/rand directly instead of calling uuid.NewString, so that
-// TestInterleavings can seed it: the IDs of waiters help to decide a split vote.
-func NewID() string {
-	var u uuid.UUID
-	_, _ = rand.Read(u[:])  // never fails
-	u[6] = u[6]&0x0f | 0x40 // version 4
-	u[8] = u[8]&0x3f | 0x80 // RFC 9562
-	return u.String()
 }
 
 // Turn identifies the queue entry on whose behalf an attempt acquires. The zero Turn succeeds only if the queue is empty.
 type Turn struct {
 	Who    string
 	Number int64
+}
+
+// Redemption describes the ticket that an attempt redeems.
+type Redemption struct {
+	From        string // the token of the lease that issued the ticket
+	CrashMarker string // the lock's crash marker, which any further ticket must contain for older clients
+	NeedsRecord bool   // false for a ticket from a version that wrote no ticket record
+
+	// Won is set once the attempt has become a lease. Until then, its release restores the ticket instead of deleting the
+	// lock.
+	Won atomic.Bool
 }

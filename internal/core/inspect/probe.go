@@ -1,0 +1,36 @@
+package inspect
+
+import (
+	"context"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/holders"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+)
+
+// Probe reads the locks of the attempt t on the nodes at, with one call for each node. It returns nil if ctx ends before
+// they have answered.
+func Probe(ctx context.Context, set *nodeset.Set, t *node.Token, at []int) *holders.Snapshot {
+	read := ReadCall(t.LockKeys(), t.RoutingKey)
+	answers, err := set.Ask(ctx, at, func(int) backend.Call { return read })
+	if err != nil {
+		return nil
+	}
+	s := holders.NewSnapshot(t.LockKeys())
+	for _, i := range at {
+		if answers[i].Code == backend.OK && answers[i].Err == nil {
+			s.Add(i, answers[i].Reply.Seen)
+		}
+	}
+	return s
+}
+
+// ReadCall returns the call that reads the locks at keys, and their labels.
+func ReadCall(keys []string, routingKey string) backend.Call {
+	c := backend.Call{Op: backend.Read, Key: keys[0], LabelKey: backend.LabelKey(keys[0]), RoutingKey: routingKey}
+	for _, key := range keys[1:] {
+		c.Also = append(c.Also, backend.Names{Key: key, LabelKey: backend.LabelKey(key)})
+	}
+	return c
+}

@@ -1,0 +1,19 @@
+package token
+
+import (
+	"time"
+)
+
+// FenceLead is the minimum by which a proposed fencing token is ahead of the highest node clock, so that no clock has
+// passed it even if the call waits for a batch. The network delay is already included in a node's measured clock.
+const FenceLead = 20 * time.Millisecond
+
+// Proposal describes the fencing token that an attempt requests from the nodes.
+type Proposal struct {
+	Key     string        // key of the fencing counter
+	Keep    time.Duration // TTL of the counter
+	Block   int64         // how many tokens the grant reserves; 1 unless the lease can be handed over
+	Propose int64         // the proposed token, in µs; 0 for none
+	Limit   int64         // how far a node's clock may be from the median, in µs: a quarter of the quarantine
+	Value   int64         // the end of the block that was won; set before any Raise is sent
+}
