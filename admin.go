@@ -7,14 +7,16 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 
+	"github.com/redlock-go/redlock/internal/core/admin/change"
+	"github.com/redlock-go/redlock/internal/core/admin/check"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
-	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
-// This file has the methods with which operators check, seal and change a list of nodes.
+// This file has the methods with which operators check, seal and change a list of nodes. The packages in
+// internal/core/admin do the work.
 
 // Severity says how much a Finding matters.
 type Severity int
@@ -72,7 +74,7 @@ func (r *NodeReport) add(s Severity, what, do string) {
 // The reports are in the order of the Locker's nodes. A check that could not be made, for example because ctx ended, is
 // reported as a Finding.
 func (l *Locker) Check(ctx context.Context) []NodeReport {
-	all := l.nodes.Check(ctx)
+	all := check.Nodes(ctx, l.nodes)
 	reports := make([]NodeReport, len(all))
 	for i, r := range all {
 		reports[i] = reportOf(r)
@@ -80,7 +82,7 @@ func (l *Locker) Check(ctx context.Context) []NodeReport {
 	return reports
 }
 
-func reportOf(r nodeset.Report) NodeReport {
+func reportOf(r check.Report) NodeReport {
 	report := NodeReport{Node: r.Node, OK: r.OK, RoundTrip: r.RoundTrip, OtherPrefixes: r.OtherPrefixes}
 	for _, f := range r.Findings {
 		// Package nodeset numbers the severities in the same order.
@@ -190,12 +192,12 @@ func (l *Locker) countLeases() (n int) {
 //
 // Other errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for seals of other settings and
 // for keys under the prefix; nothing is written then. Concurrent calls with the same settings all succeed.
-func (l *Locker) Init(ctx context.Context) error { return l.nodes.Init(ctx, false) }
+func (l *Locker) Init(ctx context.Context) error { return change.Init(ctx, l.nodes, false) }
 
 // InitForce prepares new nodes as [Locker.Init] does, even if they have keys under the prefix. Use it for a
 // server that keeps other data there, or the locks of another library during a migration. The caller must be sure
 // that no process holds a lock of this library on these nodes.
-func (l *Locker) InitForce(ctx context.Context) error { return l.nodes.Init(ctx, true) }
+func (l *Locker) InitForce(ctx context.Context) error { return change.Init(ctx, l.nodes, true) }
 
 // SealReport is the result of [Locker.Seal] for one node. For a vote on a Cluster it covers all buckets of the vote.
 type SealReport struct {
@@ -216,7 +218,7 @@ type SealReport struct {
 // The reports are in the order of the Locker's nodes. The error is nil if all nodes are sealed, and otherwise has a
 // *[NodeError] for each node that may not be. If ctx is done or the Locker is closed, there are no reports.
 func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, error) {
-	all, err := l.nodes.SealAll(ctx, clock.Bound(wait))
+	all, err := change.SealAll(ctx, l.nodes, clock.Bound(wait))
 	if err != nil {
 		return nil, err
 	}
@@ -241,7 +243,7 @@ func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, er
 // Reseal returns a *[QuorumError] if a node does not answer. The error matches [ErrConfig] if the list has fewer nodes
 // than the seals record, the list version differs, a node is retired, or an outstanding ticket could not be redeemed
 // with the new settings.
-func (l *Locker) Reseal(ctx context.Context) error { return l.nodes.Reseal(ctx) }
+func (l *Locker) Reseal(ctx context.Context) error { return change.Reseal(ctx, l.nodes) }
 
 // Reconfigure moves a deployment from another list of nodes to this Locker's. It first closes every node of both lists,
 // so that none grants locks, and copies fencing counters, run records and crash pauses to the new list. Then it opens
@@ -269,7 +271,7 @@ func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) err
 	if err := errors.Join(checkOptionalNodes(from), checkOptionalNodes(gone)); err != nil {
 		return err
 	}
-	return l.nodes.Reconfigure(ctx, sites(from), sites(gone))
+	return change.Reconfigure(ctx, l.nodes, sites(from), sites(gone))
 }
 
 // UndoReconfigure cancels a [Locker.Reconfigure] that has not opened the new list. This Locker must have the old
@@ -284,7 +286,7 @@ func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) e
 	if err := errors.Join(checkOptionalNodes(to), checkOptionalNodes(gone)); err != nil {
 		return err
 	}
-	return l.nodes.UndoReconfigure(ctx, sites(to), sites(gone))
+	return change.UndoReconfigure(ctx, l.nodes, sites(to), sites(gone))
 }
 
 // Retire removes all nodes of this Locker from whichever list they belonged to, by giving each a seal that no client
@@ -294,7 +296,7 @@ func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) e
 //
 // All nodes must answer, and the call may be repeated. A retired node must not lose its data while clients of its
 // old list still run: shut the node down, or stop those clients.
-func (l *Locker) Retire(ctx context.Context) error { return l.nodes.Retire(ctx) }
+func (l *Locker) Retire(ctx context.Context) error { return change.Retire(ctx, l.nodes) }
 
 // checkOptionalNodes is checkNodes for a list that may be empty.
 func checkOptionalNodes(nodes []Node) error {

@@ -14,10 +14,10 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/admin/check"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
-	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/schedule"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/waiters"
@@ -111,8 +111,8 @@ func TestSYS08_OtherVersionsVote(t *testing.T) {
 			}
 
 			l := overMem(t, memNodes(1))
-			r := nodeset.Report{OK: true}
-			l.nodes.CheckServer(&r, 0, reply)
+			r := check.Report{OK: true}
+			check.Server(l.nodes, &r, 0, reply)
 			if c.warns == "" {
 				require.Empty(t, found(reportOf(r), Warning))
 			} else {

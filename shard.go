@@ -10,7 +10,8 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/redlock-go/redlock/internal/core/carry"
+	"github.com/redlock-go/redlock/internal/core/admin/change"
+	"github.com/redlock-go/redlock/internal/core/admin/change/carry"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
@@ -294,7 +295,7 @@ func (s *Sharded) initAll(ctx context.Context, seal func(*Locker, context.Contex
 // Reseal adds nodes to all groups at once, or changes their max TTL, as [Locker.Reseal] does. If any group refuses the
 // change ([ErrConfig]), for example because of a ticket, no group is changed. Other failures are handled as in Init.
 func (s *Sharded) Reseal(ctx context.Context) error {
-	if err := s.all(func(_ int, l *Locker) error { return l.nodes.JudgeReseal(ctx) }); errors.Is(err, ErrConfig) {
+	if err := s.all(func(_ int, l *Locker) error { return change.JudgeReseal(ctx, l.nodes) }); errors.Is(err, ErrConfig) {
 		return err
 	}
 	return s.all(func(_ int, l *Locker) error { return l.Reseal(ctx) })

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/admin/check"
 )
 
 // checkCmd reports on the nodes.
@@ -44,7 +44,7 @@ func (c *checkCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
-	out := checkJSON{Sound: true, MaxTTLFromSeal: a.flags.MaxTTL != own, Nodes: l.Check(nodeset.WithScanLimit(a.ctx, time.Duration(c.ScanFor)))}
+	out := checkJSON{Sound: true, MaxTTLFromSeal: a.flags.MaxTTL != own, Nodes: l.Check(check.WithScanLimit(a.ctx, time.Duration(c.ScanFor)))}
 	for i := range out.Nodes {
 		r := &out.Nodes[i]
 		if out.MaxTTLFromSeal {

@@ -8,7 +8,7 @@ import (
 	"syscall"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/admin/change"
 )
 
 // reconfigureCmd moves a deployment to another list of nodes.
@@ -69,10 +69,10 @@ func (c *reconfigureCmd) Run(a *app) error {
 
 // change runs a command that writes seals, and returns its outcome. After a signal it returns the command's own error,
 // which says how far the change got.
-func (a *app) change(command func(context.Context) error) (did nodeset.Outcome, err error) {
+func (a *app) change(command func(context.Context) error) (did change.Outcome, err error) {
 	ctx, stop := untilSignal(a.ctx)
 	defer stop()
-	err = command(nodeset.WithOutcome(ctx, &did))
+	err = command(change.WithOutcome(ctx, &did))
 	if by, ok := errors.AsType[*interrupted](err); ok {
 		if by.signal == syscall.SIGINT {
 			a.interrupt = groupInterrupted

@@ -3,7 +3,7 @@
  * Two operators run commands from one shell history (histories.pml), in any order. A command may be paused or interrupted
  * before any write. Nodes restart empty, are retired by hand, or die for good; operators name the dead ones as gone.
  * Clients get a list once a command has reported it, keep it for ever, and seal its empty nodes. The parts of judge have
- * the names of their functions in internal/core/nodeset.
+ * the names of their functions in internal/core/admin/change.
  *
  * Left out: leases and time, unless LEASES is set; the length of a quarantine; restarts from snapshots; what a move
  * copies; the seals of older versions.

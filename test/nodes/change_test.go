@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/admin/change"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -249,8 +250,8 @@ func TestAChangeWithNothingToDo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
 		isIdle := func(command func(context.Context) error) bool {
-			before, did := f.Seals(), nodeset.Outcome{}
-			require.NoError(t, command(nodeset.WithOutcome(t.Context(), &did)))
+			before, did := f.Seals(), change.Outcome{}
+			require.NoError(t, command(change.WithOutcome(t.Context(), &did)))
 			require.Equal(t, did.Idle, slices.Equal(before, f.Seals()))
 			return did.Idle
 		}
@@ -315,17 +316,6 @@ func TestClientsLeaveClosedAndRetiredSealsAlone(t *testing.T) {
 	}
 }
 
-// endsAfterCheck is a Carrier whose caller gives up just as the checks have passed.
-type endsAfterCheck struct {
-	nodeset.Carrier
-	cancel context.CancelFunc
-}
-
-func (c endsAfterCheck) Check(ctx context.Context, m nodeset.Move) error {
-	defer c.cancel()
-	return c.Carrier.Check(ctx, m)
-}
-
 // Ctrl-C between the last read and the first write closes no node.
 func TestAChangeThatEndsBeforeItsFirstPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -333,8 +323,11 @@ func TestAChangeThatEndsBeforeItsFirstPass(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		before, l := f.Seals(), f.Client("345", 1)
-		set := locktest.NodesOf(l)
-		set.Carrier = endsAfterCheck{set.Carrier, cancel}
+		ctx = nodeset.WithProgress(ctx, func(p nodeset.Progress) {
+			if p.Done { // the old list is empty, so its scan is the last read
+				cancel()
+			}
+		})
 		err := l.Reconfigure(ctx, f.Nodes("012"))
 		require.ErrorIs(t, err, context.Canceled)
 		require.ErrorContains(t, err, "has written nothing")

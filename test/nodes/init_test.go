@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/admin/change"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
@@ -50,7 +51,7 @@ func TestInitWaitsForNobodyElseInVain(t *testing.T) {
 		mems[1].Forget()
 		begin := time.Now()
 		require.ErrorIs(t, locktest.OverMem(t, mems).Init(t.Context()), redlock.ErrQuarantined)
-		require.Less(t, time.Since(begin), nodeset.ConcurrentInitWait+100*time.Millisecond)
+		require.Less(t, time.Since(begin), change.ConcurrentInitWait+100*time.Millisecond)
 	})
 }
 

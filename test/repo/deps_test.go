@@ -257,7 +257,8 @@ func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second; _ = clo
 // it, and no other of this module.
 var layers = []string{
 	"clock", "diag", "backend", "vote", "seal", "token", "holders", "hedge", "usercode", "config", "schedule", "redisconn",
-	"node", "sentinel", "cluster", "events", "fencing", "nodeset", "marker", "carry", "inspect", "waiters", "protocol",
+	"node", "sentinel", "cluster", "events", "fencing", "nodeset", "marker", "inspect", "waiters", "protocol",
+	"admin/check", "admin/change/carry", "admin/change",
 }
 
 // upward are the imports of a build that do not run down.
@@ -295,5 +296,36 @@ func TestImportsRunDownRejectsBadInput(t *testing.T) {
 		if !strings.Contains(bad, want) {
 			t.Errorf("no finding says %q in\n%s", want, bad)
 		}
+	}
+}
+
+// adminImports are the imports of operators' code by the rest of internal/core.
+func (g graph) adminImports() (bad []string) {
+	const admin = core + "/admin"
+	for path, p := range g {
+		if !within(path, core) || within(path, admin) {
+			continue
+		}
+		for _, next := range p.Imports {
+			if within(next, admin) {
+				bad = append(bad, path+" → "+next)
+			}
+		}
+	}
+	return bad
+}
+
+func TestCoreImportsNoAdmin(t *testing.T) {
+	for _, bad := range listDeps(t, "linux", self).adminImports() {
+		t.Errorf("%s\nLocking does not depend on operators' code: move what both need to nodeset.", bad)
+	}
+}
+
+func TestCoreImportsNoAdminRejectsBadInput(t *testing.T) {
+	const carry = core + "/admin/change/carry"
+	importer := pkg{Imports: []string{carry}}
+	g := graph{self: importer, core + "/admin/change": importer, core + "/waiters": importer}
+	if got, want := g.adminImports(), []string{core + "/waiters → " + carry}; !slices.Equal(got, want) {
+		t.Errorf("findings: %q, want %q", got, want)
 	}
 }

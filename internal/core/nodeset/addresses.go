@@ -16,9 +16,9 @@ import (
 // This file detects addresses that lead to several servers, such as a load balancer, a Kubernetes service or a DNS name
 // with several addresses. Each caller may then acquire the same lock on a different server.
 
-// findMultiServerNodes returns the nodes whose address leads to several servers. errs[i] is the reason if node i could
+// FindMultiServerNodes returns the nodes whose address leads to several servers. errs[i] is the reason if node i could
 // not be checked.
-func (s *Set) findMultiServerNodes(ctx context.Context) (nodes []int, errs []error) {
+func (s *Set) FindMultiServerNodes(ctx context.Context) (nodes []int, errs []error) {
 	many, errs := make([]bool, len(s.Voters)), make([]error, len(s.Voters))
 	var wg sync.WaitGroup
 	for i, v := range s.Voters {
@@ -75,16 +75,16 @@ func runID(r *backend.Reply) string {
 // compareAddresses warns about nodes whose address leads to several servers.
 func (w *Lists) compareAddresses() {
 	var names []string
-	many, _ := w.findMultiServerNodes(w.following) // locking does not need the extra connection, so ignore its errors
+	many, _ := w.FindMultiServerNodes(w.following) // locking does not need the extra connection, so ignore its errors
 	for _, i := range many {
 		names = append(names, w.Names[i])
 	}
 	if len(names) > 0 && allowWarning(&w.lastWarning[1], clock.Quick(w.Clock).Mono) {
 		w.Warn("addresses", "redlock: several servers answer at the address of one node, so several callers may hold the same lock",
-			"node", strings.Join(names, ", "), "do", oneServerAdvice)
+			"node", strings.Join(names, ", "), "do", OneServerAdvice)
 		w.OnMismatch(names, nil)
 	}
 }
 
-// oneServerAdvice is the fix for an address that leads to several servers.
-const oneServerAdvice = "list each server's own address, not that of a load balancer, service or DNS name that they share"
+// OneServerAdvice is the fix for an address that leads to several servers.
+const OneServerAdvice = "list each server's own address, not that of a load balancer, service or DNS name that they share"

@@ -143,7 +143,7 @@ func (w *Lists) Finish() {
 
 // compareLists publishes our list, and warns if another client uses a different one.
 func (w *Lists) compareLists() {
-	if !w.canListsDiffer() {
+	if !w.CanListsDiffer() {
 		return
 	}
 	own := w.identifyNodes(w.following)
@@ -171,19 +171,19 @@ func (w *Lists) compareLists() {
 		if allowWarning(&w.lastWarning[0], clock.Quick(w.Clock).Mono) {
 			nodes, instead := own.names(lacks), own.extraNames(&other.nodeList)
 			w.Warn("lists", "redlock: another client votes on other servers, so both may hold the same lock",
-				"node", strings.Join(nodes, ", "), "instead", strings.Join(instead, ", "), "do", oneListAdvice)
+				"node", strings.Join(nodes, ", "), "instead", strings.Join(instead, ", "), "do", OneListAdvice)
 			w.OnMismatch(nodes, instead)
 		}
 		return
 	}
 }
 
-// oneListAdvice is the fix for lists that differ.
-const oneListAdvice = "give every client the same list of nodes, or a different key prefix to clients that are meant to be independent"
+// OneListAdvice is the fix for lists that differ.
+const OneListAdvice = "give every client the same list of nodes, or a different key prefix to clients that are meant to be independent"
 
-// canListsDiffer reports whether a client could share some of our nodes but not all. That is impossible with a single
+// CanListsDiffer reports whether a client could share some of our nodes but not all. That is impossible with a single
 // node, or if all votes are in one Cluster.
-func (s *Set) canListsDiffer() bool {
+func (s *Set) CanListsDiffer() bool {
 	return len(s.Voters) > 1 && (len(s.Owners) != 1 || slices.ContainsFunc(s.Voters, func(v *node.Voter) bool { return v.Config().Kind != node.Bucket }))
 }
 

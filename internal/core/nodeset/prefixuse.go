@@ -23,7 +23,7 @@ type PrefixUse struct {
 // ReadPrefixUse connects to the nodes only to find out whether set.Prefix is in use.
 func ReadPrefixUse(nodes []Site, set Settings) PrefixUse {
 	s := New(nodes, set, func(*node.Voter, node.Event) {})
-	defer s.close()
+	defer s.Close()
 	return s.readPrefixUse(context.Background())
 }
 

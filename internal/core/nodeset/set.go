@@ -35,7 +35,6 @@ type Settings struct {
 	Clock    clock.Source
 	Majority int         // the size of a quorum
 	Holds    func() bool // reports whether the client holds leases
-	Carrier  Carrier
 
 	// These functions build the errors that users inspect, whose types belong to the root package.
 	Failed     func(all *multierror.Error, node, op string, err error) *multierror.Error
@@ -72,7 +71,7 @@ func New(nodes []Site, set Settings, onEvent func(*node.Voter, node.Event)) *Set
 		if lagging, ok := n.Dialer.(backend.Lagging); ok {
 			c.Lag, c.ConfirmationTTL = lagging.Lag(), node.ConfirmationTTL
 		}
-		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: onEvent, OnObserved: s.notifyAll, OnNeedsSeal: s.startAll})
+		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: onEvent, OnObserved: s.NotifyAll, OnNeedsSeal: s.startAll})
 		s.Names, s.Where = append(s.Names, c.Name), append(s.Where, n.Where)
 		s.Voters, s.SealSites = append(s.Voters, v), append(s.SealSites, sealSites...)
 	}
@@ -141,7 +140,7 @@ func (s *Set) startAll() {
 	for _, f := range s.Owners {
 		f.Start()
 	}
-	s.notifyAll() // the need may have been found before sealing was enabled
+	s.NotifyAll() // the need may have been found before sealing was enabled
 }
 
 // Following returns the context for connections other than the voters' own. [Set.Unfollow] cancels it.
@@ -158,8 +157,8 @@ func (s *Set) Unfollow() {
 	}
 }
 
-// close marks the Set as closed, and ends its look-ups and connections.
-func (s *Set) close() {
+// Close marks the Set as closed, and ends its look-ups and connections.
+func (s *Set) Close() {
 	close(s.Closed)
 	s.Unfollow()
 	s.Disconnect()
@@ -192,8 +191,8 @@ func (s *Set) Serving() int {
 	return n
 }
 
-// notifyAll wakes all pipelines, so that those waiting to write a seal can proceed.
-func (s *Set) notifyAll() {
+// NotifyAll wakes all pipelines, so that those waiting to write a seal can proceed.
+func (s *Set) NotifyAll() {
 	for _, v := range s.SealSites {
 		v.Notify()
 	}

@@ -1,4 +1,4 @@
-package nodeset
+package check
 
 import (
 	"fmt"

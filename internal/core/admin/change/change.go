@@ -1,4 +1,4 @@
-package nodeset
+package change
 
 import (
 	"context"
@@ -9,15 +9,17 @@ import (
 
 	"github.com/hashicorp/go-multierror"
 
+	"github.com/redlock-go/redlock/internal/core/admin/change/carry"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file is the state machine that changes the list of nodes. A run of a command reads all nodes (changeread.go),
-// decides whether the change is safe (changejudge.go), and then makes four passes of writes:
+// This file is the state machine that changes the list of nodes. A run of a command reads all nodes (read.go),
+// decides whether the change is safe (judge.go), and then makes four passes of writes:
 //
 //   - closeNode closes both lists, so that neither grants locks;
 //   - commit records that the new list may be opened;
@@ -36,12 +38,12 @@ const (
 	opRetire = "retire"
 )
 
-// Reseal seals the nodes again with this Set's settings.
-func (s *Set) Reseal(ctx context.Context) error { return s.runChange(ctx, opReseal, nil, nil) }
+// Reseal seals the nodes again with the Set's settings.
+func Reseal(ctx context.Context, s *nodeset.Set) error { return runChange(ctx, s, opReseal, nil, nil) }
 
 // JudgeReseal returns the error with which Reseal would be refused now, or nil. It writes nothing.
-func (s *Set) JudgeReseal(ctx context.Context) error {
-	c := s.newChange(opReseal, nil, nil)
+func JudgeReseal(ctx context.Context, s *nodeset.Set) error {
+	c := newChange(s, opReseal, nil, nil)
 	defer c.end()
 	if err := c.read(ctx); err != nil {
 		return err
@@ -49,29 +51,29 @@ func (s *Set) JudgeReseal(ctx context.Context) error {
 	if _, err := c.judge(); err != nil {
 		return err
 	}
-	return s.Carrier.Check(ctx, c.move())
+	return carry.Check(ctx, c.move())
 }
 
-// Reconfigure moves a deployment from the list from to this Set's list. gone are the nodes that are permanently shut
+// Reconfigure moves a deployment from the list from to the Set's list. gone are the nodes that are permanently shut
 // down, and need not answer.
-func (s *Set) Reconfigure(ctx context.Context, from, gone []Site) error {
-	return s.runChange(ctx, opMove, from, gone)
+func Reconfigure(ctx context.Context, s *nodeset.Set, from, gone []nodeset.Site) error {
+	return runChange(ctx, s, opMove, from, gone)
 }
 
-// UndoReconfigure rolls back a move from this Set's list to the list to, which must not have been opened yet.
-func (s *Set) UndoReconfigure(ctx context.Context, to, gone []Site) error {
-	return s.runChange(ctx, opUndo, to, gone)
+// UndoReconfigure rolls back a move from the Set's list to the list to, which must not have been opened yet.
+func UndoReconfigure(ctx context.Context, s *nodeset.Set, to, gone []nodeset.Site) error {
+	return runChange(ctx, s, opUndo, to, gone)
 }
 
 // Retire removes all nodes of the Set from whichever list they belong to.
-func (s *Set) Retire(ctx context.Context) error { return s.runChange(ctx, opRetire, nil, nil) }
+func Retire(ctx context.Context, s *nodeset.Set) error { return runChange(ctx, s, opRetire, nil, nil) }
 
 // change is the state of one run of a command.
 type change struct {
 	op, runID    string
-	set          *Set   // the list that is in force after the command
-	other        []Site // the old list of a move, or the new list of an undo
-	otherOnly    *Set   // the nodes that are only in other; nil if there are none
+	set          *nodeset.Set   // the list that is in force after the command
+	other        []nodeset.Site // the old list of a move, or the new list of an undo
+	otherOnly    *nodeset.Set   // the nodes that are only in other; nil if there are none
 	gone         map[string]bool
 	participants []*participant
 
@@ -91,15 +93,15 @@ const (
 )
 
 // runChange runs a command. If the command fails midway, the error describes the state that it has left.
-func (s *Set) runChange(ctx context.Context, op string, other, gone []Site) error {
-	c := s.newChange(op, other, gone)
+func runChange(ctx context.Context, s *nodeset.Set, op string, other, gone []nodeset.Site) error {
+	c := newChange(s, op, other, gone)
 	defer c.end()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(s.following, cancel)() // Close does not close the other list's connections
+	defer context.AfterFunc(s.Following(), cancel)() // Close does not close the other list's connections
 	err := c.advance(ctx)
 	_, ended := errors.AsType[*diag.Ended](err)
-	if ended && s.following.Err() != nil {
+	if ended && s.Following().Err() != nil {
 		err = diag.ErrClosed
 	}
 	switch {
@@ -152,21 +154,21 @@ func (c *change) closeLists(ctx context.Context) error {
 	}
 	move := c.move()
 	if c.op == opMove {
-		move.From = c.newSetOf(func(Site) bool { return true })
-		defer move.From.close()
+		move.From = c.newSetOf(func(nodeset.Site) bool { return true })
+		defer move.From.Close()
 	}
-	if err := c.set.Carrier.Check(ctx, move); err != nil {
+	if err := carry.Check(ctx, move); err != nil {
 		return err
 	}
 	if err := c.write(ctx, c.closeNode); err != nil {
 		return err
 	}
-	return c.set.Carrier.Copy(ctx, move)
+	return carry.Copy(ctx, move)
 }
 
-// move describes the change for the Carrier. Both From and To are c.set; the caller replaces From for a Reconfigure.
-func (c *change) move() Move {
-	m := Move{From: c.set, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets(), Unused: c.isUnused()}
+// move describes the change for package carry. Both From and To are c.set; the caller replaces From for a Reconfigure.
+func (c *change) move() carry.Move {
+	m := carry.Move{From: c.set, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets(), Unused: c.isUnused()}
 	if c.was.Mode == "" { // an older release closed all nodes, and wrote no record
 		m.N, m.MaxTTL = c.oldList().N, maxTTLOf(c.quarantine)
 	}
@@ -285,7 +287,7 @@ func (c *change) write(ctx context.Context, pass func(*participant) step) error 
 	var all *multierror.Error
 	for i, p := range participants {
 		//mutant:BlindWrite if a := answers[i]; a.Code == backend.Other { calls[i].Expect, calls[i].ExpectChange = a.Reply.Seal, a.Reply.Change; again, _ := c.set.AskOf(ctx, voters[i:i+1], nil, func(int) backend.Call { return calls[i] }); answers[i] = again[0] }
-		if err := p.set.recordSealAnswer(p.index, &answers[i]); err != nil {
+		if err := recordSealAnswer(p.set, p.index, &answers[i]); err != nil {
 			all = c.set.Failed(all, p.name(), c.op, err)
 			continue
 		}
@@ -309,7 +311,7 @@ func (c *change) callFor(p *participant, s step) backend.Call {
 	if s.phase == seal.Committed && s.seal == "" { // other nodes may not have committed yet, so keep the old lists
 		record.Open = withList(c.open, record.To)
 	}
-	call := p.set.aboutChange(backend.Seal)
+	call := aboutChange(p.set, backend.Seal)
 	call.Expect, call.Value, call.TTL = p.sealText, s.seal, s.quarantine
 	call.ExpectChange, call.Change = p.recordText, record.Text()
 	return call

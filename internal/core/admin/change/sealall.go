@@ -1,4 +1,4 @@
-package nodeset
+package change
 
 import (
 	"cmp"
@@ -11,13 +11,14 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
 // This file makes the pipelines seal every site that needs it, as they would for an acquire, and reports the result. It
 // writes nothing itself, so all rules about when a node may be sealed apply here too.
 
-// SealReport is the result of [Set.SealAll] for one node. For a Cluster's vote it covers all buckets.
+// SealReport is the result of [SealAll] for one node. For a Cluster's vote it covers all buckets.
 type SealReport struct {
 	Node       string
 	Sealed     bool          // the node got a new seal during the call
@@ -32,7 +33,7 @@ var errNotSealedYet = errors.New("it needs a seal, which is not written yet; try
 
 // SealAll seals every site that needs a seal. It retries for up to wait, unless all remaining failures are
 // configuration errors. It returns an error only if ctx ends or the Set is closed.
-func (s *Set) SealAll(ctx context.Context, wait time.Duration) ([]SealReport, error) {
+func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration) ([]SealReport, error) {
 	began := clock.Read(s.Clock)
 	hello := func(int) backend.Call { return s.About(backend.Hello) }
 	before, err := s.AskOf(ctx, s.SealSites, nil, hello)
@@ -40,14 +41,14 @@ func (s *Set) SealAll(ctx context.Context, wait time.Duration) ([]SealReport, er
 		return nil, err
 	}
 	s.Deployment.EnableSealing()
-	s.notifyAll()
+	s.NotifyAll()
 	for {
 		s.AwaitSeals(ctx)
 		after, err := s.AskOf(ctx, s.SealSites, nil, hello)
 		if err != nil {
 			return nil, err
 		}
-		reports := s.sealReports(before, after, began.Wall)
+		reports := sealReports(s, before, after, began.Wall)
 		left := wait - (clock.Quick(s.Clock).Mono - began.Mono)
 		if left <= 0 || !slices.ContainsFunc(reports, isTransient) {
 			return reports, nil
@@ -63,13 +64,13 @@ func isTransient(r SealReport) bool { return r.Err != nil && !errors.Is(r.Err, d
 
 // sealReports builds the reports from the sites' answers before and after sealing. began is the wall time at which
 // before was requested.
-func (s *Set) sealReports(before, after []node.Answer, began time.Duration) []SealReport {
+func sealReports(s *nodeset.Set, before, after []node.Answer, began time.Duration) []SealReport {
 	reports := make([]SealReport, len(s.Voters))
 	for i, v := range s.SealSites {
 		vote := v.Config().Index
 		r, a := &reports[vote], &after[i]
 		r.Node = s.Names[vote]
-		if err := s.whyUnsealed(i, a); err != nil {
+		if err := whyUnsealed(s, i, a); err != nil {
 			r.Err = cmp.Or(r.Err, err)
 			continue
 		}
@@ -92,7 +93,7 @@ func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
 }
 
 // whyUnsealed returns why a site may still need a seal, given its answer to a Hello, or nil if it needs none.
-func (s *Set) whyUnsealed(site int, a *node.Answer) error {
+func whyUnsealed(s *nodeset.Set, site int, a *node.Answer) error {
 	v := s.SealSites[site]
 	if a.Err != nil {
 		return a.Err

@@ -1,4 +1,4 @@
-package nodeset
+package check
 
 import (
 	"context"
@@ -8,12 +8,13 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // checkClocks reports clocks that are far from ours or from each other. A node reads its clock at some point between
 // request and reply, so only an offset that the round trip cannot explain is a finding. The nodes are asked again,
 // since the time of Check's first request includes connecting and waiting for silent nodes.
-func (s *Set) checkClocks(ctx context.Context, reports []Report, nodes []int) {
+func checkClocks(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int) {
 	sent := clock.Read(s.Clock)
 	answers, _ := s.Ask(ctx, nodes, func(int) backend.Call { return s.About(backend.Hello) }) // errors are also in the answers
 	took := clock.Read(s.Clock).Mono - sent.Mono

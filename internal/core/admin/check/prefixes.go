@@ -1,4 +1,4 @@
-package nodeset
+package check
 
 import (
 	"context"
@@ -10,13 +10,14 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // This file finds the other prefixes for which the nodes are sealed. No key lists them, so this needs a scan.
 
 type scanLimitKey struct{}
 
-// WithScanLimit returns a context that limits the scan of [Set.Check] to the given duration; 0 means no limit. A scan
+// WithScanLimit returns a context that limits the scan of [Nodes] to the given duration; 0 means no limit. A scan
 // takes a round trip per page, which adds up to minutes on a large and distant server.
 func WithScanLimit(ctx context.Context, limit time.Duration) context.Context {
 	return context.WithValue(ctx, scanLimitKey{}, limit)
@@ -24,7 +25,7 @@ func WithScanLimit(ctx context.Context, limit time.Duration) context.Context {
 
 // checkPrefixes scans each node for seal keys, and reports on their prefixes. If a scan ends early, it reports that as
 // well as the prefixes found so far.
-func (s *Set) checkPrefixes(ctx context.Context, reports []Report, nodes []int) {
+func checkPrefixes(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int) {
 	limited := ctx
 	limit, _ := ctx.Value(scanLimitKey{}).(time.Duration)
 	if limit > 0 {
@@ -34,7 +35,7 @@ func (s *Set) checkPrefixes(ctx context.Context, reports []Report, nodes []int) 
 	}
 	ours := make([]bool, len(s.Voters))
 	others := make([][]string, len(s.Voters))
-	failed, _ := s.Scan(limited, Search{Glob: backend.SealPrefix + "*", Found: func(at *node.Voter, key string) error {
+	failed, _ := s.Scan(limited, nodeset.Search{Glob: backend.SealPrefix + "*", Found: func(at *node.Voter, key string) error {
 		if i := at.Config().Index; key == s.Deployment.SealKey {
 			ours[i] = true
 		} else {
@@ -55,13 +56,13 @@ func (s *Set) checkPrefixes(ctx context.Context, reports []Report, nodes []int) 
 			r.addUnchecked(ctx, "the seals of other prefixes", failed[i])
 		}
 		r.OtherPrefixes = slices.Compact(slices.Sorted(slices.Values(others[i])))
-		s.judgePrefixes(r, !ours[i] && failed[i] == nil)
+		judgePrefixes(s, r, !ours[i] && failed[i] == nil)
 	}
 }
 
 // judgePrefixes adds the findings about r.OtherPrefixes. lacksOurs says that the node has no seal for our prefix, so
 // either the prefix is new or it is the wrong one.
-func (s *Set) judgePrefixes(r *Report, lacksOurs bool) {
+func judgePrefixes(s *nodeset.Set, r *Report, lacksOurs bool) {
 	if len(r.OtherPrefixes) == 0 {
 		return
 	}

@@ -1,4 +1,4 @@
-package nodeset
+package check
 
 import (
 	"cmp"
@@ -13,6 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
@@ -21,7 +22,7 @@ import (
 
 // checkRights tests the user's rights on the given nodes. It tries the commands of the lock's scripts on unused keys,
 // CLIENT KILL on a connection ID that cannot exist, and the SUBSCRIBE that waiters need.
-func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
+func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int) {
 	name := node.NewID()
 	key := s.Prefix + name
 	try := func(int) backend.Call {
@@ -48,7 +49,7 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 				r.add(Problem, "the user may not "+strings.ReplaceAll(what, name, "…"), diag.RightsAdvice)
 			}
 		}
-		unexplained := [...]error{tried[i].Err, written[i].Err, killed[i].Err, s.checkSubscriptions(ctx, r, i, backend.ChannelPrefix+name)}
+		unexplained := [...]error{tried[i].Err, written[i].Err, killed[i].Err, checkSubscriptions(ctx, s, r, i, backend.ChannelPrefix+name)}
 		if diag.LacksRight(tried[i].Err) {
 			what, do := diag.Advice(tried[i].Err, diag.RightsAdvice)
 			r.add(Problem, what, do)
@@ -76,7 +77,7 @@ func (s *Set) checkRights(ctx context.Context, reports []Report, nodes []int) {
 
 // checkSubscriptions tries SUBSCRIBE on node i and on its sentinels, and adds a finding if it is refused. It returns an
 // error if the node could not be checked.
-func (s *Set) checkSubscriptions(ctx context.Context, r *Report, i int, channel string) error {
+func checkSubscriptions(ctx context.Context, s *nodeset.Set, r *Report, i int, channel string) error {
 	if w, ok := s.Voters[i].Dialer().(*sentinel.Watch); ok {
 		if refused, err := w.CheckSubscribe(); refused {
 			r.add(Warning, "SUBSCRIBE is refused by a sentinel, so a failover may be noticed a second later", sentinel.RightsAdvice)
@@ -116,7 +117,7 @@ func (r *Report) addWritesRefused(why string) {
 }
 
 // checkHosts reports nodes on the same machine, which can fail together.
-func (s *Set) checkHosts(reports []Report) {
+func checkHosts(s *nodeset.Set, reports []Report) {
 	first := make(map[string]int)
 	for i, v := range s.Voters {
 		d, ok := v.Dialer().(*redisconn.Dialer)

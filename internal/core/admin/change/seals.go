@@ -1,4 +1,4 @@
-package nodeset
+package change
 
 import (
 	"context"
@@ -10,6 +10,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
@@ -19,7 +20,7 @@ import (
 var errSealedMeanwhile = errors.New("another client or command wrote the seal at the same time; try again")
 
 // writeSeals writes a seal to each of the given sites. callFor supplies the seal's Value and the quarantine's TTL.
-func (s *Set) writeSeals(ctx context.Context, op string, nodes []int, callFor func(i int) backend.Call) error {
+func writeSeals(ctx context.Context, s *nodeset.Set, op string, nodes []int, callFor func(i int) backend.Call) error {
 	answers, err := s.AskOf(ctx, s.SealSites, nodes, func(i int) backend.Call {
 		c := callFor(i)
 		c.Op, c.SealKey, c.QuarantineKey = backend.Seal, s.Deployment.SealKey, s.Deployment.QuarantineKey
@@ -30,7 +31,7 @@ func (s *Set) writeSeals(ctx context.Context, op string, nodes []int, callFor fu
 	}
 	var all *multierror.Error
 	for _, i := range nodes {
-		if err := s.recordSealAnswer(i, &answers[i]); err != nil {
+		if err := recordSealAnswer(s, i, &answers[i]); err != nil {
 			all = s.Failed(all, s.Deployment.Names[i], op, err)
 		}
 	}
@@ -42,7 +43,7 @@ func (s *Set) writeSeals(ctx context.Context, op string, nodes []int, callFor fu
 
 // quarantineAfter returns a quarantine that outlasts every lease that the sites' seals and quarantines allow for, and
 // is no shorter than any site's own. seen has each site's answer to a Hello, or the zero Answer.
-func (s *Set) quarantineAfter(seen []node.Answer) (q time.Duration) {
+func quarantineAfter(s *nodeset.Set, seen []node.Answer) (q time.Duration) {
 	for i, v := range s.SealSites {
 		q = max(q, v.Quarantine())
 		if r := seen[i].Reply; r != nil {
@@ -54,7 +55,7 @@ func (s *Set) quarantineAfter(seen []node.Answer) (q time.Duration) {
 }
 
 // recordSealAnswer passes a site's answer to a Seal call on to its voter, or returns why the seal was not written.
-func (s *Set) recordSealAnswer(site int, a *node.Answer) error {
+func recordSealAnswer(s *nodeset.Set, site int, a *node.Answer) error {
 	switch {
 	case a.Err != nil:
 		return a.Err
@@ -66,10 +67,10 @@ func (s *Set) recordSealAnswer(site int, a *node.Answer) error {
 }
 
 // beginManualSeal stops the pipelines from sealing nodes, which they would do with a quarantine, until end is called.
-func (s *Set) beginManualSeal() (end func()) {
+func beginManualSeal(s *nodeset.Set) (end func()) {
 	s.Deployment.BeginManualSeal()
 	return func() {
 		s.Deployment.EndManualSeal()
-		s.notifyAll()
+		s.NotifyAll()
 	}
 }

@@ -1,4 +1,4 @@
-package nodeset
+package check
 
 import (
 	"cmp"
@@ -12,6 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
@@ -31,7 +32,7 @@ type Finding struct {
 	What, Do string
 }
 
-// Report is the result of [Set.Check] for one node.
+// Report is the result of [Nodes] for one node.
 type Report struct {
 	Node          string
 	OK            bool // no finding is a Problem
@@ -57,8 +58,8 @@ func (r *Report) addUnchecked(ctx context.Context, what string, why error) {
 	r.add(Warning, "not checked: "+what+": "+text, do)
 }
 
-// Check diagnoses every node, and returns one Report per node.
-func (s *Set) Check(ctx context.Context) []Report {
+// Nodes diagnoses every node, and returns one Report per node.
+func Nodes(ctx context.Context, s *nodeset.Set) []Report {
 	answers, err := s.Ask(ctx, nil, func(int) backend.Call { return s.About(backend.Hello) })
 	if err != nil && answers == nil {
 		answers = make([]node.Answer, len(s.Voters))
@@ -83,21 +84,21 @@ func (s *Set) Check(ctx context.Context) []Report {
 			continue
 		}
 		answered = append(answered, i)
-		s.CheckServer(r, i, a.Reply)
-		s.checkSeal(r, i, a.Reply, now)
-		s.checkRoundTrip(r, i)
+		Server(s, r, i, a.Reply)
+		checkSeal(s, r, i, a.Reply, now)
+		checkRoundTrip(s, r, i)
 	}
 	if len(answered) > 0 {
-		s.checkClocks(ctx, reports, answered)
-		s.checkRights(ctx, reports, answered)
-		s.checkDatabases(ctx, reports, answered)
+		checkClocks(ctx, s, reports, answered)
+		checkRights(ctx, s, reports, answered)
+		checkDatabases(ctx, s, reports, answered)
 	}
-	s.checkHosts(reports)
-	s.checkPlacements(reports, answers)
-	s.checkAddresses(ctx, reports, answered)
-	s.checkLists(ctx, reports, answers)
+	checkHosts(s, reports)
+	checkPlacements(s, reports, answers)
+	checkAddresses(ctx, s, reports, answered)
+	checkLists(ctx, s, reports, answers)
 	if len(answered) > 0 {
-		s.checkPrefixes(ctx, reports, answered) // last, since its scan may use up ctx
+		checkPrefixes(ctx, s, reports, answered) // last, since its scan may use up ctx
 	}
 	if n := len(reports); n > 0 && n%2 == 0 {
 		reports[0].add(Warning, fmt.Sprintf("N = %d is even: it tolerates no more node failures than %d would", n, n-1),
@@ -107,15 +108,15 @@ func (s *Set) Check(ctx context.Context) []Report {
 }
 
 // checkRoundTrip sets r.RoundTrip, and warns if it is close to the node timeout.
-func (s *Set) checkRoundTrip(r *Report, i int) {
+func checkRoundTrip(s *nodeset.Set, r *Report, i int) {
 	if r.RoundTrip = s.Voters[i].RoundTrip(); 5*r.RoundTrip > 4*s.Timeout {
 		r.add(Warning, fmt.Sprintf("a round trip takes %v, and an answer that takes longer than the node timeout of %v does not count", r.RoundTrip.Round(time.Millisecond), s.Timeout),
 			"set the node timeout to two round trips or more (WithNodeTimeout, --node-timeout)")
 	}
 }
 
-// CheckServer adds to r the findings about the server's version and configuration. reply is node i's reply to a Hello.
-func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
+// Server adds to r the findings about the server's version and configuration. reply is node i's reply to a Hello.
+func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 	if err := s.Voters[i].HelloError(reply); err != nil {
 		what, do := diag.Advice(err, "see the message; the node does not vote until that is fixed")
 		r.add(Problem, what, do)
@@ -163,7 +164,7 @@ func (s *Set) CheckServer(r *Report, i int, reply *backend.Reply) {
 }
 
 // checkSeal reports on the node's seal and quarantine.
-func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment) {
+func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock.Moment) {
 	if s.Deployment.Mode == seal.Test {
 		if err := s.Voters[i].TestModeError(); err != nil {
 			what, do := diag.Advice(err, "")
@@ -182,9 +183,9 @@ func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment
 		r.add(Problem, fmt.Sprintf("it is sealed for another setting: it has %s, this client has %s", got.Describe(reply.Seal), spec),
 			got.Advice(spec))
 	case seal.Missing:
-		r.add(Problem, "it has no seal: it is new, or it lost its data", s.sealAdvice(i, "redlock init, if no node of the list was ever used; otherwise ")+"; in tests use "+diag.TestMode)
+		r.add(Problem, "it has no seal: it is new, or it lost its data", sealAdvice(s, i, "redlock init, if no node of the list was ever used; otherwise ")+"; in tests use "+diag.TestMode)
 	case seal.Stale:
-		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", s.sealAdvice(i, ""))
+		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", sealAdvice(s, i, ""))
 	case seal.Ours:
 		if left := s.Voters[i].UnprovenFor(reply); left > 0 && !reply.Quarantined {
 			what := "its sentinels have known it as the master for only a short time, so it may have been replaced before that"
@@ -203,7 +204,7 @@ func (s *Set) checkSeal(r *Report, i int, reply *backend.Reply, now clock.Moment
 
 // sealAdvice returns advice on how node i gets the seal that it needs. prefix precedes the advice, unless foreign seals
 // must be fixed first.
-func (s *Set) sealAdvice(i int, prefix string) string {
+func sealAdvice(s *nodeset.Set, i int, prefix string) string {
 	if s.Deployment.ForeignError() != nil {
 		return "first fix the nodes that are sealed for another setting"
 	}

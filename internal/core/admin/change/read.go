@@ -1,4 +1,4 @@
-package nodeset
+package change
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
@@ -18,7 +19,7 @@ import (
 
 // participant is a seal site (a node, or a bucket of a Cluster) in either list of a change.
 type participant struct {
-	set      *Set
+	set      *nodeset.Set
 	index    int    // index in set.SealSites
 	addr     string // the node's address
 	stays    bool   // in the list that is in force after the command
@@ -92,13 +93,13 @@ func (p *participant) votes() []string {
 }
 
 // newChange prepares a run, without I/O. The pipelines write no seals until the caller calls end.
-func (s *Set) newChange(op string, other, gone []Site) *change {
+func newChange(s *nodeset.Set, op string, other, gone []nodeset.Site) *change {
 	c := &change{op: op, runID: node.NewID(), set: s, other: other, gone: make(map[string]bool)}
 	for _, n := range gone {
 		c.gone[n.Where] = true
 	}
 	s.Deployment.BeginManualSeal()
-	c.otherOnly = c.newSetOf(func(n Site) bool { return !slices.Contains(s.Where, n.Where) })
+	c.otherOnly = c.newSetOf(func(n nodeset.Site) bool { return !slices.Contains(s.Where, n.Where) })
 	for _, set := range c.sets() {
 		for i, v := range set.SealSites {
 			where := set.Where[v.Config().Index]
@@ -110,14 +111,14 @@ func (s *Set) newChange(op string, other, gone []Site) *change {
 
 // newSetOf returns a Set of the nodes in c.other that match and are not gone, or nil if there are none. The Set is
 // never used for locking, so its pipelines write no seals.
-func (c *change) newSetOf(match func(Site) bool) *Set {
-	sites := slices.DeleteFunc(slices.Clone(c.other), func(n Site) bool { return c.gone[n.Where] || !match(n) })
+func (c *change) newSetOf(match func(nodeset.Site) bool) *nodeset.Set {
+	sites := slices.DeleteFunc(slices.Clone(c.other), func(n nodeset.Site) bool { return c.gone[n.Where] || !match(n) })
 	if len(sites) == 0 {
 		return nil
 	}
 	settings := c.set.Settings
 	settings.Majority = len(c.other)/2 + 1
-	s := New(sites, settings, func(*node.Voter, node.Event) {})
+	s := nodeset.New(sites, settings, func(*node.Voter, node.Event) {})
 	s.Deployment.N = len(c.other)
 	return s
 }
@@ -125,17 +126,17 @@ func (c *change) newSetOf(match func(Site) bool) *Set {
 // end closes the connections that the run has opened, and lets the pipelines write seals again.
 func (c *change) end() {
 	if c.otherOnly != nil {
-		c.otherOnly.close()
+		c.otherOnly.Close()
 	}
 	c.set.Deployment.EndManualSeal()
-	c.set.notifyAll()
+	c.set.NotifyAll()
 }
 
-func (c *change) sets() []*Set {
+func (c *change) sets() []*nodeset.Set {
 	if c.otherOnly == nil {
-		return []*Set{c.set}
+		return []*nodeset.Set{c.set}
 	}
-	return []*Set{c.set, c.otherOnly}
+	return []*nodeset.Set{c.set, c.otherOnly}
 }
 
 func (c *change) otherList() seal.List {
@@ -157,7 +158,7 @@ func (c *change) count(match func(*participant) bool) (n int) {
 }
 
 // aboutChange is like About, but the call also has the key of the change record.
-func (s *Set) aboutChange(op backend.Op) backend.Call {
+func aboutChange(s *nodeset.Set, op backend.Op) backend.Call {
 	call := s.About(op)
 	call.ChangeKey = backend.ChangePrefix + s.Prefix
 	return call
@@ -175,12 +176,12 @@ func (c *change) read(ctx context.Context) error {
 	for _, s := range c.sets() {
 		participants := slices.DeleteFunc(slices.Clone(c.participants), func(p *participant) bool { return p.set != s })
 		isExcluded := func(i int) bool { return participants[i].excluded }
-		hellos, err := s.survey(ctx, c.op, isExcluded)
+		hellos, err := survey(ctx, s, c.op, isExcluded)
 		//mutant:OldStaysOpen if err != nil && s == c.otherOnly { c.participants = slices.DeleteFunc(c.participants, func(p *participant) bool { return !p.stays }); c.op, c.other = opReseal, nil; continue }
 		if err != nil {
 			return c.explainUnanswered(s, err)
 		}
-		for _, i := range slices.DeleteFunc(s.allSealSites(), isExcluded) {
+		for _, i := range slices.DeleteFunc(allSealSites(s), isExcluded) {
 			p, id := participants[i], hellos[i].Reply.Facts.RunID
 			if q := servers[id]; q != nil && (q.set != s || p.voter().Config().Votes == 0) {
 				return duplicateServerError(p, q)
@@ -192,7 +193,7 @@ func (c *change) read(ctx context.Context) error {
 			}
 			p.names = slices.Compact(slices.Sorted(slices.Values(p.names)))
 		}
-		c.quarantine = max(c.quarantine, s.quarantineAfter(hellos))
+		c.quarantine = max(c.quarantine, quarantineAfter(s, hellos))
 	}
 	return nil
 }
@@ -225,7 +226,7 @@ func (c *change) tooManyGoneError(l seal.List) error {
 }
 
 // explainUnanswered adds advice about a permanently dead node to err, the error of a survey of s.
-func (c *change) explainUnanswered(s *Set, err error) error {
+func (c *change) explainUnanswered(s *nodeset.Set, err error) error {
 	const asGone = "a node that leaves the list and is permanently shut down need not answer: name it as gone (--gone)"
 	_, silent := errors.AsType[*unansweredError](err)
 	switch {

@@ -1,24 +1,23 @@
-package nodeset
+package change
 
 import (
 	"context"
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // This file has the requests of commands that need an answer from every seal site.
 
 // allSealSites returns all indexes of s.SealSites.
-func (s *Set) allSealSites() []int {
+func allSealSites(s *nodeset.Set) []int {
 	all := make([]int, len(s.SealSites))
 	for i := range all {
 		all[i] = i
@@ -28,12 +27,12 @@ func (s *Set) allSealSites() []int {
 
 // survey sends a Hello, which also reads the seal and the change record, to every site that is not excused. It returns
 // an error unless all of them answer and are usable. excused may be nil.
-func (s *Set) survey(ctx context.Context, op string, excused func(site int) bool) ([]node.Answer, error) {
-	nodes := s.allSealSites()
+func survey(ctx context.Context, s *nodeset.Set, op string, excused func(site int) bool) ([]node.Answer, error) {
+	nodes := allSealSites(s)
 	if excused != nil {
 		nodes = slices.DeleteFunc(nodes, excused)
 	}
-	answers, err := s.AskWithRetries(ctx, s.SealSites, nodes, isSlow, func(int) backend.Call { return s.aboutChange(backend.Hello) })
+	answers, err := s.AskWithRetries(ctx, s.SealSites, nodes, isSlow, func(int) backend.Call { return aboutChange(s, backend.Hello) })
 	if err != nil {
 		return nil, err
 	}
@@ -79,51 +78,12 @@ func (e *unansweredError) Error() string {
 
 func (e *unansweredError) Unwrap() error { return e.err }
 
-// RetryFor is how long a site that must answer is retried before it counts as silent. The time starts when the first
-// attempt ends, so there is always a second attempt.
-const RetryFor = 2 * time.Second
-
-// AskWithRetries is [Set.AskOf] for a command that needs every answer, and should survive a brief failure of a node. It
-// repeats each call for whose answer retry reports true, until there has been no progress for [RetryFor]. A call may
-// therefore run more than once.
-func (s *Set) AskWithRetries(ctx context.Context, voters []*node.Voter, nodes []int, retry func(*node.Answer) bool, callFor func(i int) backend.Call) ([]node.Answer, error) {
-	answers, err := s.AskOf(ctx, voters, nodes, callFor)
-	if err != nil {
-		return nil, err
-	}
-	pending := slices.Clone(nodes)
-	if nodes == nil {
-		for i := range voters {
-			pending = append(pending, i)
-		}
-	}
-	for lastProgress := clock.Quick(s.Clock).Mono; ; {
-		before, now := len(pending), clock.Quick(s.Clock).Mono
-		if pending = slices.DeleteFunc(pending, func(i int) bool { return !retry(&answers[i]) }); len(pending) < before {
-			lastProgress = now
-		}
-		if len(pending) == 0 || now-lastProgress >= RetryFor {
-			return answers, nil
-		}
-		if err := s.Sleep(ctx, RetryFor/20, nil); err != nil {
-			return nil, err
-		}
-		next, err := s.AskOf(ctx, voters, pending, callFor)
-		if err != nil {
-			return nil, err
-		}
-		for _, i := range pending {
-			answers[i] = next[i]
-		}
-	}
-}
-
 // isSlow reports whether a call timed out. A refused connection is not a timeout.
 func isSlow(a *node.Answer) bool { return diag.IsTimeout(a.Err) || errors.Is(a.Err, diag.ErrSilent) }
 
 // requireNoKeys returns an error if any node has a key with the prefix that could be a lock, or cannot be scanned.
-func (s *Set) requireNoKeys(ctx context.Context) error {
-	failed, err := s.Scan(ctx, Search{Glob: backend.GlobEscape(s.Prefix) + "*", Locks: true, Found: func(at *node.Voter, key string) error {
+func requireNoKeys(ctx context.Context, s *nodeset.Set) error {
+	failed, err := s.Scan(ctx, nodeset.Search{Glob: backend.GlobEscape(s.Prefix) + "*", Locks: true, Found: func(at *node.Voter, key string) error {
 		return diag.Wrong("node "+at.Config().Name, "", fmt.Sprintf("has no seal but holds keys of the prefix %q (%.64q), so somebody may hold a lock there; "+
 			"let them expire, or confirm that they are not locks of this library (InitForce, redlock init --force)", s.Prefix, key))
 	}})

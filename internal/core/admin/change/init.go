@@ -1,4 +1,4 @@
-package nodeset
+package change
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
@@ -23,13 +24,13 @@ const initSteps = 12
 
 // Init seals the nodes that have no seal. If no node has one, they can vote at once, but Init refuses nodes that have
 // keys with the prefix unless force is set. If only some lack a seal, Init quarantines them and returns an error.
-func (s *Set) Init(ctx context.Context, force bool) error {
+func Init(ctx context.Context, s *nodeset.Set, force bool) error {
 	if s.Deployment.Mode == seal.Test {
-		return s.initInTestMode(ctx)
+		return initInTestMode(ctx, s)
 	}
-	defer s.beginManualSeal()()
+	defer beginManualSeal(s)()
 	for begin, first := clock.Quick(s.Clock).Mono, true; ; first = false {
-		seen, fresh, err := s.findUnsealed(ctx)
+		seen, fresh, err := findUnsealed(ctx, s)
 		if err != nil {
 			return err
 		}
@@ -39,7 +40,7 @@ func (s *Set) Init(ctx context.Context, force bool) error {
 			outcomeOf(ctx).Idle = first // otherwise a concurrent Init has just sealed them
 			return nil
 		case len(fresh) == len(seen): //mutant:InitTrusts true
-			if err = s.initNew(ctx, fresh, seen, force); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > RetryFor+initSteps*s.RoundTrip() {
+			if err = initNew(ctx, s, fresh, seen, force); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > nodeset.RetryFor+initSteps*s.RoundTrip() {
 				return err
 			}
 		case waited < ConcurrentInitWait+initSteps*s.RoundTrip():
@@ -48,23 +49,23 @@ func (s *Set) Init(ctx context.Context, force bool) error {
 			case <-ctx.Done(): // reported by the next findUnsealed
 			}
 		default:
-			return s.initWithQuarantine(ctx, fresh, seen)
+			return initWithQuarantine(ctx, s, fresh, seen)
 		}
 	}
 }
 
 // initInTestMode writes nothing, and fails if acquiring a lock would.
-func (s *Set) initInTestMode(ctx context.Context) error {
+func initInTestMode(ctx context.Context, s *nodeset.Set) error {
 	outcomeOf(ctx).Idle = true
-	if _, err := s.survey(ctx, "init", nil); err != nil {
+	if _, err := survey(ctx, s, "init", nil); err != nil {
 		return err
 	}
 	return s.Deployment.ForeignError()
 }
 
 // findUnsealed reads all seals, and returns the answers and the sites that have no seal. A foreign seal is an error.
-func (s *Set) findUnsealed(ctx context.Context) (seen []node.Answer, fresh []int, err error) {
-	if seen, err = s.survey(ctx, "init", nil); err != nil {
+func findUnsealed(ctx context.Context, s *nodeset.Set) (seen []node.Answer, fresh []int, err error) {
+	if seen, err = survey(ctx, s, "init", nil); err != nil {
 		return nil, nil, err
 	}
 	for i, a := range seen {
@@ -81,25 +82,25 @@ func (s *Set) findUnsealed(ctx context.Context) (seen []node.Answer, fresh []int
 }
 
 // initNew seals a list in which no node has a seal, without a quarantine.
-func (s *Set) initNew(ctx context.Context, fresh []int, seen []node.Answer, force bool) error {
+func initNew(ctx context.Context, s *nodeset.Set, fresh []int, seen []node.Answer, force bool) error {
 	if !force {
-		if err := s.requireNoKeys(ctx); err != nil {
-			if _, still, askErr := s.findUnsealed(ctx); askErr == nil && len(still) < len(fresh) {
+		if err := requireNoKeys(ctx, s); err != nil {
+			if _, still, askErr := findUnsealed(ctx, s); askErr == nil && len(still) < len(fresh) {
 				return errSealedMeanwhile // the keys are locks of a client that has just sealed the nodes
 			}
 			return err
 		}
 	}
-	return s.writeSeals(ctx, "init", fresh, func(i int) backend.Call {
+	return writeSeals(ctx, s, "init", fresh, func(i int) backend.Call {
 		return backend.Call{Value: s.SealSites[i].FormatSeal(s.SealSites[i].Spec(), 0, seen[i].Reply.Replid)}
 	})
 }
 
 // initWithQuarantine seals nodes that have lost their data, with a quarantine. It always returns an error, which names
 // these nodes if the seals were written.
-func (s *Set) initWithQuarantine(ctx context.Context, nodes []int, seen []node.Answer) error {
-	q := s.quarantineAfter(seen)
-	err := s.writeSeals(ctx, "init", nodes, func(i int) backend.Call {
+func initWithQuarantine(ctx context.Context, s *nodeset.Set, nodes []int, seen []node.Answer) error {
+	q := quarantineAfter(s, seen)
+	err := writeSeals(ctx, s, "init", nodes, func(i int) backend.Call {
 		return backend.Call{
 			Value: s.SealSites[i].FormatSeal(s.SealSites[i].Spec(), clock.Read(s.Clock).Wall+q-s.SealSites[i].Quarantine(), seen[i].Reply.Replid),
 			TTL:   clock.CeilMillis(q),

@@ -2,7 +2,7 @@
 // crash markers and crash pauses. A ticket is bound to its servers and cannot be copied, so a change that would
 // invalidate one is refused.
 //
-// The [Carrier] scans each old server once per call, and then reads and writes in batches. Every write is conditional
+// [Check] and [Copy] scan each old server once, and then read and write in batches. Every write is conditional
 // on what was read, so a copy may be interrupted and repeated. The seals are closed during the copy, so replies are
 // used although the nodes do not vote. Every node must answer.
 //

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -12,11 +13,23 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// Carrier is the [nodeset.Carrier] of a Locker.
-type Carrier struct{}
+// Move describes the two lists of a change.
+type Move struct {
+	// From is the old list without the nodes that are gone, but with the Majority of the whole old list. To is the new
+	// list. They may share servers, and in a Reseal they are the same Set.
+	From, To *nodeset.Set
+	N        int           // size of the old list, including nodes that are gone
+	MaxTTL   time.Duration // max TTL of the old list
+	// Unused reports that To has granted no lock since From came into force, so any state that only To has is left from
+	// earlier use.
+	Unused bool
+	// EndsTickets reports that tickets of the old list cannot be redeemed after the change.
+	EndsTickets bool
+}
 
-// Check returns an error if the move would invalidate a ticket or could make fencing tokens decrease.
-func (Carrier) Check(ctx context.Context, m nodeset.Move) error {
+// Check returns an error if the move would invalidate a ticket or could make fencing tokens decrease. It writes
+// nothing, and runs before the old list is closed.
+func Check(ctx context.Context, m Move) error {
 	mv, err := prepare(ctx, m)
 	if err != nil {
 		return err
@@ -30,7 +43,11 @@ func (Carrier) Check(ctx context.Context, m nodeset.Move) error {
 // Copy copies the fence counters, run records and crash markers of the old list to the new one. It waits until running
 // jobs and holders with a crash marker have released their locks or expired, because their records are not final
 // before.
-func (Carrier) Copy(ctx context.Context, m nodeset.Move) error {
+//
+// Copy runs while both lists are closed, and repeats the tests of Check, since clients were active until then. It may be
+// repeated. It never lowers or deletes state on the new list, except for records that have ended or are left from
+// earlier use.
+func Copy(ctx context.Context, m Move) error {
 	mv, err := prepare(ctx, m)
 	if err != nil {
 		return err
@@ -46,16 +63,16 @@ func (Carrier) Copy(ctx context.Context, m nodeset.Move) error {
 	return nil
 }
 
-// move is a [nodeset.Move] in progress, with the inventory of its old list.
+// move is a [Move] in progress, with the inventory of its old list.
 type move struct {
-	nodeset.Move
+	Move
 	*inventory
 	began clock.Instant
 }
 
 // prepare takes the inventory of the old list. It returns an error if the old clocks are too far ahead, or if the move
 // would invalidate a ticket.
-func prepare(ctx context.Context, m nodeset.Move) (*move, error) {
+func prepare(ctx context.Context, m Move) (*move, error) {
 	mv := &move{Move: m, began: clock.Read(m.To.Clock).Instant}
 	old, err := askHello(ctx, m.From)
 	if err != nil {
@@ -117,7 +134,7 @@ func Count(ctx context.Context, set *nodeset.Set, match func(name string) bool) 
 	if err != nil {
 		return Counts{}, err
 	}
-	mv := &move{Move: nodeset.Move{From: set, To: set, N: len(set.Voters)}, inventory: newInventory(set, hellos, set.MaxTTL)}
+	mv := &move{Move: Move{From: set, To: set, N: len(set.Voters)}, inventory: newInventory(set, hellos, set.MaxTTL)}
 	if err := mv.walk(ctx, true, match); err != nil {
 		return Counts{}, err
 	}

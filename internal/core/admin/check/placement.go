@@ -1,4 +1,4 @@
-package nodeset
+package check
 
 import (
 	"fmt"
@@ -7,13 +7,14 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // checkPlacements warns about lock names that have several votes on one master of a Cluster. Such a lock survives fewer
 // failures than the list promises, unless the list tolerates none anyway. It also warns about a single master that has
 // replicas but no min-replicas-to-write. The findings go to the report of the Cluster's first vote. answers are the
 // answers to a Hello.
-func (s *Set) checkPlacements(reports []Report, answers []node.Answer) {
+func checkPlacements(s *nodeset.Set, reports []Report, answers []node.Answer) {
 	spare := len(s.Voters) - s.Majority
 	for _, owners := range s.Owners {
 		p := owners.Placement()
