@@ -256,8 +256,9 @@ func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second; _ = clo
 // layers are the packages that the lock is made of, the lowest first. Each may import those before
 // it, and no other of this module.
 var layers = []string{
-	"clock", "diag", "backend", "vote", "seal", "token", "holders", "hedge", "usercode", "config", "schedule", "redisconn",
-	"node", "sentinel", "cluster", "events", "fencing", "nodeset", "marker", "inspect", "waiters", "protocol",
+	"clock", "diag", "backend", "vote", "seal", "token", "holders", "fencing", "protocol",
+	"hedge", "usercode", "config", "schedule", "redisconn", "node", "sentinel", "cluster", "events",
+	"nodeset", "marker", "inspect", "waiters",
 	"admin/check", "admin/change/carry", "admin/change",
 }
 
@@ -326,6 +327,51 @@ func TestCoreImportsNoAdminRejectsBadInput(t *testing.T) {
 	importer := pkg{Imports: []string{carry}}
 	g := graph{self: importer, core + "/admin/change": importer, core + "/waiters": importer}
 	if got, want := g.adminImports(), []string{core + "/waiters → " + carry}; !slices.Equal(got, want) {
+		t.Errorf("findings: %q, want %q", got, want)
+	}
+}
+
+// withoutIO are the packages that protocol may reach. Each has those of its imports that could do I/O, and what it
+// takes from them.
+var withoutIO = map[string][]string{
+	"protocol": nil, "fencing": nil, "holders": nil, "seal": nil, "vote": nil, "backend": nil,
+	"clock": {"golang.org/x/sys/unix"},                           // the boot clock, which TestPureFiles keeps protocol from reading
+	"diag":  {"net", "os", "github.com/hashicorp/go-multierror"}, // error types
+	"token": {"github.com/google/uuid"},                          // the format of a token
+}
+
+// waysToIO are the chains of imports that lead from package protocol to something that could do I/O.
+func (g graph) waysToIO() (bad []string) {
+	for name, excused := range withoutIO {
+		path := core + "/" + name
+		for _, next := range g[path].Imports {
+			_, listed := withoutIO[strings.TrimPrefix(next, core+"/")]
+			harmless := g[next].Standard && !within(next, "net", "os", "syscall", "log", "crypto/tls")
+			if !listed && !harmless && !slices.Contains(excused, next) {
+				bad = append(bad, g.chain(core+"/protocol", path)+" → "+next)
+			}
+		}
+	}
+	slices.Sort(bad)
+	return bad
+}
+
+func TestProtocolReachesNoIO(t *testing.T) {
+	for _, bad := range listDeps(t, "linux", core+"/protocol").waysToIO() {
+		t.Errorf("%s\nMove the type that protocol needs to a package without I/O.", bad)
+	}
+}
+
+func TestProtocolReachesNoIORejectsBadInput(t *testing.T) {
+	g := graph{
+		core + "/protocol": {Imports: []string{"time", "net", core + "/diag", core + "/fencing"}},
+		core + "/diag":     {Imports: []string{"net"}},
+		core + "/fencing":  {Imports: []string{core + "/node"}},
+		"time":             {Standard: true},
+		"net":              {Standard: true},
+	}
+	want := []string{core + "/protocol → " + core + "/fencing → " + core + "/node", core + "/protocol → net"}
+	if got := g.waysToIO(); !slices.Equal(got, want) {
 		t.Errorf("findings: %q, want %q", got, want)
 	}
 }
