@@ -316,7 +316,7 @@ func TestClientsLeaveClosedAndRetiredSealsAlone(t *testing.T) {
 	}
 }
 
-// Ctrl-C between the last read and the first write closes no node.
+// Ctrl-C during the last read closes no node.
 func TestAChangeThatEndsBeforeItsFirstPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
