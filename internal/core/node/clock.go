@@ -3,23 +3,11 @@ package node
 import (
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
 // This file estimates a node's clock and round-trip time.
-
-// learnFacts records the facts of a connection check that was sent at sent.
-func (n *State) learnFacts(f *backend.Facts, sent, now clock.Instant) {
-	n.facts, n.haveFacts = *f, true
-	n.correctTime(f.Time, sent, now)
-	if f.KillRefused != nil {
-		n.killRefused = f.KillRefused
-	}
-	n.rtt.measure(now.Mono-sent.Mono, now.Mono)
-	n.learnReplicas(f)
-}
 
 // notAfter returns the deadline for an extend that is sent now: the node's TIME when the node timeout will have
 // elapsed, or 0 if its clock is unknown. The estimate is late by up to one round trip, so a healthy node does not

@@ -25,8 +25,8 @@
 // together with a quarantine key (beginSeal in sealing.go). The node votes again when the quarantine has ended, by
 // which time every lease that it may have lost has expired. A restart from a snapshot or a promotion leaves
 // a seal with an outdated replication ID, and has the same effect. So does an eviction, since the client appends the
-// count of evicted keys to that ID. The quarantine is skipped or shortened only if the servers prove that less was
-// lost (origin.go, inquiry.go).
+// count of evicted keys to that ID (identity.go). The quarantine is skipped or shortened only if the servers prove that
+// less was lost (origin.go, inquiry.go).
 //
 // # How a failover is noticed
 //

@@ -107,52 +107,11 @@ type State struct {
 	term         term          // the epoch under which the server is the master
 }
 
-// Event reports that a node went down or came up, or a condition to warn about or act on.
-type Event struct {
-	Up           bool
-	Replaceable  bool // the master has or had replicas, and nothing is configured to stop it after a failover
-	SealRefused  bool // the server refused to store its seal; Err says why
-	SealIgnored  bool // the server has another client's seal, which test mode ignores
-	Moved        bool // another server is the master now
-	AskOldMaster bool // the replaced master should be asked whether it has stepped down
-	Err          error
-}
-
 // NewState returns the state of a node that has not been contacted yet.
 func NewState(c Config) *State {
 	n := &State{Config: c}
 	n.Pipeline.n = n
 	return n
-}
-
-// TakeEvents returns and clears the pending events. asked reports whether the other pipelines must be woken.
-func (n *State) TakeEvents() (events []Event, asked bool) {
-	events, asked = n.events, n.wakeOthers
-	n.events, n.wakeOthers = nil, false
-	return events, asked
-}
-
-// Quarantine returns how long the node does not vote after it may have lost locks: the deployment's quarantine, plus
-// the time for which a replaced master of this vote may continue to grant locks (hazard H12).
-func (n *State) Quarantine() time.Duration {
-	//mutant:NoLag return n.Deployment.Quarantine
-	return n.Deployment.Quarantine + n.PredecessorLag()
-}
-
-// PredecessorLag returns how long a master that this server may have replaced can continue to grant locks. A Plain node
-// has no configured lag, so DeposedFor is assumed if it turns out to be a promoted replica.
-func (n *State) PredecessorLag() time.Duration {
-	if n.wasReplica && n.Lag == 0 { //mutant:PlainHeir false
-		return DeposedFor
-	}
-	return n.Lag
-}
-
-// mayHaveReplaced reports whether the server may have replaced a master that still grants locks. If so, an extend does
-// not count here during the quarantine until the old master has reported that it stepped down (predecessor.go), and
-// the lease depends on the other nodes.
-func (n *State) mayHaveReplaced() bool {
-	return n.PredecessorLag() > 0 //mutant:CopyCounts false
 }
 
 // Spec returns the settings that the node's seal should have.

@@ -1,0 +1,144 @@
+package node
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// This file derives a server's identity from the reply to any check, and records whether a replica may take its place.
+
+// readIdentities records the origins in a batch's replies. It rewrites Replid in the reply to each check into the
+// identity that a valid seal must contain.
+func (n *State) readIdentities(calls []backend.Call, replies []backend.Reply) {
+	for i := range replies {
+		c, r := &calls[i], &replies[i]
+		if c.OriginKey != "" {
+			n.readOrigin(r)
+		}
+		if c.Op == backend.Hello || c.Op == backend.Check {
+			n.assumeHidden(r)
+			n.keepID(r)
+			n.addEvictions(c, r)
+		}
+	}
+}
+
+// The code below handles servers whose INFO omits a field that votes depend on, as some managed services do. A missing
+// field is treated as unknown, and never as harmless.
+
+// HiddenReplid replaces the replication ID of a server that reports none. It cannot reveal a restart, so it is never
+// used in strict mode.
+const HiddenReplid = "hidden"
+
+// assumeHidden fills in the role and replication ID that a server omits, except in strict mode.
+func (n *State) assumeHidden(r *backend.Reply) {
+	if n.Deployment.Mode == seal.Strict {
+		return
+	}
+	if r.Roleless {
+		r.Master = true
+	}
+	if r.Master && r.Replid == "" {
+		r.Replid = HiddenReplid
+	}
+}
+
+// hiddenFieldError returns the error for a server whose INFO lacks field. without describes the consequence.
+func (n *State) hiddenFieldError(field, without string) error {
+	return diag.Wrong("node "+n.Name, "", "shows no "+field+" in INFO (as Redis Cloud, Redis Enterprise, Azure Managed Redis, Upstash or miniredis), without which "+without+"; "+
+		"use a server that shows it, or best effort, which allows two holders after a restart or a failover (WithBestEffort, --best-effort), "+
+		"or in tests "+diag.TestMode)
+}
+
+// The code below handles servers that evict keys, as most managed services do by default. Such a server votes as long
+// as it has evicted nothing. Its eviction count reveals lost keys in the same way as master_replid reveals a restart,
+// so the count is appended to the replication ID in the seal. An increase makes the seal stale.
+
+// evictionsSep separates a replication ID from the eviction count. Until the first eviction the ID has no suffix.
+const evictionsSep = "/e"
+
+const whyEvicted = "it evicted keys, and locks may be among them (give it more memory, or use a dedicated server for locks)"
+
+// Evicts reports whether the server is configured to evict keys.
+func Evicts(f *backend.Facts) bool { return f.MaxMemory != 0 && f.Policy != "noeviction" }
+
+// orEvicted adds eviction to the possible reasons for a quarantine, if the server may evict keys.
+func (n *State) orEvicted(why string) string {
+	if n.evicts {
+		return why + ", or it evicted keys"
+	}
+	return why
+}
+
+// addEvictions appends the eviction count to r.Replid. It clears r.Replid if the count is needed and r lacks it.
+func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {
+	if r.Replid == "" || n.Deployment.Mode != seal.Strict { //mutant:Evicting true
+		return
+	}
+	if r.Facts != nil {
+		hasEvicted := r.Evicted > 0 //mutant:PolicyNow false // the policy may have changed after an eviction
+		n.evicts = Evicts(r.Facts) || hasEvicted
+	}
+	n.sealedByCount = strings.Contains(r.Seal, evictionsSep)
+	switch {
+	case !n.evicts && !n.sealedByCount:
+	case r.Facts == nil && (!c.Evictions || r.Evicted < 0):
+		r.Replid = "" // the next check requests the count
+	case r.Evicted > 0:
+		r.Replid = fmt.Sprint(r.Replid, evictionsSep, r.Evicted)
+	}
+}
+
+// WhyStale returns the reason why a seal written for the replication ID sealed is invalid under replid.
+func WhyStale(sealed, replid string) string {
+	if evictedSince(sealed, replid) {
+		return whyEvicted
+	}
+	return "it restarted or was promoted, and may have lost locks"
+}
+
+// evictedSince reports whether evictions are the only reason why a seal is stale.
+func evictedSince(sealed, replid string) bool {
+	return bareID(sealed) == bareID(replid) && sealed != replid
+}
+
+// bareID returns a replication ID without its eviction count.
+func bareID(replid string) string {
+	id, _, _ := strings.Cut(replid, evictionsSep)
+	return id
+}
+
+// evictions returns the eviction count in a replication ID.
+func evictions(replid string) int64 {
+	_, count, _ := strings.Cut(replid, evictionsSep)
+	n, _ := strconv.ParseInt(count, 10, 64) // 0 without one
+	return n
+}
+
+// The code below concerns the master's replicas. One of them may be promoted while the master continues to grant locks
+// (hazard H12). The setting min-replicas-to-write makes such a master stop.
+
+// MinReplicasAdvice names the settings that make an isolated master stop accepting writes.
+const MinReplicasAdvice = "set min-replicas-to-write to one less than the number of its replicas, at least 1, and min-replicas-max-lag to at most 10, on every server of the group"
+
+// DeclareAdvice is the advice for a master that has replicas but is listed as a plain server.
+const DeclareAdvice = "list it as redis+sentinel:// if sentinels watch it, and else as redis+endpoint://"
+
+// learnReplicas records what a connection check shows about replication. It emits a Replaceable event, once, if the
+// user seems not to have prepared for a failover.
+func (n *State) learnReplicas(f *backend.Facts) {
+	n.wasReplica = f.Promoted && n.Votes == 0
+	n.scriptsBypass = f.MinReplicas >= 0 && LetsScriptsWrite(f.Version) //mutant:LaxScripts false
+	if n.warned || n.Votes > 0 || n.Kind == Endpoint {
+		return
+	}
+	if n.IsGroup() && f.MinReplicas < 0 || !n.IsGroup() && (f.Replicas > 0 || f.Promoted) {
+		n.warned = true
+		n.events = append(n.events, Event{Replaceable: true})
+	}
+}
