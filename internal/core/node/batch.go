@@ -74,7 +74,7 @@ func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
 }
 
 // isNear reports whether the link is so fast that only one batch is in flight at a time (see NearLink).
-func (p *Pipeline) isNear() bool { return p.n.rtt.least() <= NearLink }
+func (p *Pipeline) isNear() bool { return p.n.pace.rtt.least() <= NearLink }
 
 // hasRoom reports whether another batch may be sent now.
 func (p *Pipeline) hasRoom() bool {

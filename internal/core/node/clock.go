@@ -1,6 +1,7 @@
 package node
 
 import (
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -9,27 +10,41 @@ import (
 
 // This file estimates a node's clock and round-trip time.
 
+// serverClock is the estimate of a node's clock.
+type serverClock struct {
+	at     clock.Instant // the local instant that corresponds to micros
+	micros int64         // the node's TIME at that instant in µs, corrected by later replies
+	ahead  atomic.Int64  // the node's TIME minus our monotonic clock, in µs; 0 if unknown
+}
+
+// timeAt estimates the node's TIME at the given instant, in µs.
+func (c *serverClock) timeAt(at clock.Instant) int64 {
+	return c.micros + (at.Mono - c.at.Mono).Microseconds()
+}
+
+// pace is how quickly a node answers.
+type pace struct {
+	rtt         roundTrip
+	lastTrip    time.Duration // how long the last batch took
+	extendSlack time.Duration // 0 unless an extend was too slow for its deadline, and none has been quick since
+}
+
 // notAfter returns the deadline for an extend that is sent now: the node's TIME when the node timeout will have
 // elapsed, or 0 if its clock is unknown. The estimate is late by up to one round trip, so a healthy node does not
 // reject the extend as stale. A node that has shown itself slow gets some slack.
 func (n *State) notAfter(now clock.Instant) int64 {
-	if !n.haveFacts { //mutant:NoStamp true
+	if !n.server.known { //mutant:NoStamp true
 		return 0
 	}
-	return n.timeAt(now) + (n.Timeout + n.extendSlack).Microseconds()
+	return n.clock.timeAt(now) + (n.Timeout + n.pace.extendSlack).Microseconds()
 }
 
 // adjustExtendSlack gives the next extends two round trips more if the last batch was late, and nothing more otherwise.
 func (n *State) adjustExtendSlack() {
-	n.extendSlack = 0
-	if n.lastTrip > n.Timeout {
-		n.extendSlack = min(2*n.lastTrip, hedge.Overtime)
+	n.pace.extendSlack = 0
+	if n.pace.lastTrip > n.Timeout {
+		n.pace.extendSlack = min(2*n.pace.lastTrip, hedge.Overtime)
 	}
-}
-
-// timeAt estimates the node's TIME at the given instant, in µs.
-func (n *State) timeAt(at clock.Instant) int64 {
-	return n.nodeTime + (at.Mono - n.factsAt.Mono).Microseconds()
 }
 
 // correctTime updates the estimate of the node's clock with the TIME in a reply to a request sent at sent. If this
@@ -38,8 +53,8 @@ func (n *State) timeAt(at clock.Instant) int64 {
 // lets a hung node restore a key.
 func (n *State) correctTime(micros int64, sent, now clock.Instant) {
 	sent.Mono = max(sent.Mono, now.Mono-n.Timeout)
-	n.nodeTime, n.factsAt = micros, sent
-	n.ahead.Store(micros - sent.Mono.Microseconds())
+	n.clock.micros, n.clock.at = micros, sent
+	n.clock.ahead.Store(micros - sent.Mono.Microseconds())
 }
 
 // roundTrip estimates the link's round-trip time without the delay that load adds, as the minimum of recent samples. It

@@ -31,7 +31,7 @@ func TestTheRoundTripFollowsALinkThatChanges(t *testing.T) {
 			r.now += trip
 			r.reply()
 		}
-		return r.n.rtt.least()
+		return r.n.pace.rtt.least()
 	}
 	require.Equal(t, near, pass(windowTrips, far), "load is no distance")
 	require.Equal(t, far, pass(windowTrips, far))
@@ -40,5 +40,5 @@ func TestTheRoundTripFollowsALinkThatChanges(t *testing.T) {
 		r.now += windowTime
 		pass(1, far)
 	}
-	require.Equal(t, far, r.n.rtt.least())
+	require.Equal(t, far, r.n.pace.rtt.least())
 }

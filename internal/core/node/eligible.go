@@ -28,6 +28,20 @@ type eligibility struct {
 	drop             bool // close the connection: it does not lead to the current master
 }
 
+// lastSeal is the seal that was read last.
+type lastSeal struct {
+	text        string
+	replid      string
+	term        string        // the term that was stored with the seal
+	read        clock.Instant // when the seal key was last read, present or not; zero if never
+	seen        clock.Instant // when this exact seal was first read
+	after       clock.Instant // the last read before this seal appeared; zero if unknown
+	passed      bool          // the seal's quarantine is known to be over; evaluated once per seal and connection
+	hasTime     bool          // the seal has a timestamp, for which other clients may have to wait
+	recheckTerm bool          // the next check must compare the term again
+	asked       time.Duration // monotonic time at which the reply now being read was requested
+}
+
 // readClosingCheck evaluates the closing check of a batch. A SET followed by the check is safe without a script: the
 // check detects any flush, restart or role change that preceded the SET, and one that follows the check loses only our
 // own key.
@@ -82,10 +96,10 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	if n.Deployment.Mode == seal.Test {
 		return n.readInTestMode(r, now)
 	}
-	before := n.sealRead
-	n.sealRead = now.Instant
+	before := n.seal.read
+	n.seal.read = now.Instant
 	// Fast path: nothing has changed since the seal was accepted.
-	if n.sealPassed && r.Seal == n.sealText && r.Replid == n.sealReplid && r.Term == n.sealTerm && !n.recheckTerm && !r.Quarantined {
+	if n.seal.passed && r.Seal == n.seal.text && r.Replid == n.seal.replid && r.Term == n.seal.term && !n.seal.recheckTerm && !r.Quarantined {
 		if n.Deployment.needsAttention.Load() {
 			n.observeSeal(seal.Ours, false, false)
 		}
@@ -109,21 +123,21 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	}
 	wasReplaced := kind == seal.Ours && n.wasReplacedSince(got, r)
 	needsSeal := kind != seal.Ours || wasReplaced
-	n.observeSeal(shown, needsSeal && (!n.needSeal || n.expect != r.Seal || n.replid != r.Replid), wasReplaced)
+	n.observeSeal(shown, needsSeal && (!n.newSeal.needed || n.newSeal.expect != r.Seal || n.newSeal.replid != r.Replid), wasReplaced)
 	if needsSeal {
 		n.wantSeal(shown, got, r, before, now)
 		if bestEffort {
 			return eligibility{ok: true}
 		}
-		s := n.quarantined(n.quarantineOf(n.cause), whyUnsealed(kind, got, r))
-		s.oldMasterStopped = n.cause.oldMasterStopped
+		s := n.quarantined(n.quarantineOf(n.newSeal.cause), whyUnsealed(kind, got, r))
+		s.oldMasterStopped = n.newSeal.cause.oldMasterStopped
 		return s
 	}
-	if n.needSeal = false; !r.Quarantined {
-		n.sealErr, n.sealWait = nil, 0 // another client wrote it
+	if n.newSeal.needed = false; !r.Quarantined {
+		n.sealing.endBackoff() // another client wrote it
 	}
 	if bestEffort {
-		n.sealText, n.sealReplid, n.sealTerm, n.sealPassed = r.Seal, r.Replid, r.Term, true
+		n.seal.text, n.seal.replid, n.seal.term, n.seal.passed = r.Seal, r.Replid, r.Term, true
 		return eligibility{ok: true}
 	}
 	return n.readOwnSeal(got, r, before, now)
@@ -131,34 +145,34 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 
 // readOwnSeal evaluates the quarantine of a node whose seal is valid. before is the time of the previous read.
 func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instant, now clock.Moment) eligibility {
-	n.sealTerm, n.recheckTerm = r.Term, false
-	if r.Facts == nil && r.Seal != n.sealText && n.quarantineLeft(now.Instant) > 0 {
-		n.wantRead = true // another client may have shortened the quarantine
+	n.seal.term, n.seal.recheckTerm = r.Term, false
+	if r.Facts == nil && r.Seal != n.seal.text && n.quarantine.left(now.Instant) > 0 {
+		n.sealing.wantRead = true // another client may have shortened the quarantine
 	}
-	if r.Replid == n.sealReplid && r.Seal != n.sealText && got.Corrects(n.sealText) {
-		n.sealText = r.Seal
+	if r.Replid == n.seal.replid && r.Seal != n.seal.text && got.Corrects(n.seal.text) {
+		n.seal.text = r.Seal
 	}
-	if r.Seal != n.sealText || r.Replid != n.sealReplid {
-		n.sealText, n.sealReplid, n.sealSeen, n.sealPassed = r.Seal, r.Replid, now.Instant, false
-		n.sealAfter = before
+	if r.Seal != n.seal.text || r.Replid != n.seal.replid {
+		n.seal.text, n.seal.replid, n.seal.seen, n.seal.passed = r.Seal, r.Replid, now.Instant, false
+		n.seal.after = before
 	}
 	//mutant:NoQuarantine return eligibility{ok: true}
 	if r.Quarantined {
-		left := n.quarantineLeft(now.Instant)
+		left := n.quarantine.left(now.Instant)
 		if left <= 0 {
-			left, n.wantRead = n.sealQuarantine(), true
+			left, n.sealing.wantRead = n.sealQuarantine(), true
 		}
-		s := n.quarantined(left, n.orEvicted("it restarted, was promoted or lost its data"))
+		s := n.quarantined(left, n.eviction.orEvicted("it restarted, was promoted or lost its data"))
 		s.oldMasterStopped = n.originOf(r.Seal).oldMasterStopped && n.unprovenFor(r, now.Instant) == 0
 		return s
 	}
 	if left := n.unprovenFor(r, now.Instant); left > 0 {
-		n.sealPassed = false //mutant:DoubtedOnce skip // so that the next check does not take the fast path
+		n.seal.passed = false //mutant:DoubtedOnce skip // so that the next check does not take the fast path
 		return n.quarantined(left, "its sentinels have known it as the master only for a short time, and it may have been replaced before that")
 	}
 	s := n.checkSealAge(got, now)
 	s.oldMasterStopped = n.originOf(r.Seal).oldMasterStopped
-	n.wantTerm = s.ok && (n.shouldRenewTerm(r, now.Instant) || n.shouldRenewOrigin(r))
+	n.sealing.wantTerm = s.ok && (n.shouldRenewTerm(r, now.Instant) || n.shouldRenewOrigin(r))
 	return s
 }
 
@@ -166,16 +180,16 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 // previous read.
 func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, before clock.Instant, now clock.Moment) {
 	switch {
-	case r.Seal == n.sealText:
-		n.staleAfter = n.sealAfter
-	case !n.needSeal || r.Seal != n.expect:
-		n.staleAfter = before
+	case r.Seal == n.seal.text:
+		n.newSeal.staleAfter = n.seal.after
+	case !n.newSeal.needed || r.Seal != n.newSeal.expect:
+		n.newSeal.staleAfter = before
 	}
-	n.needSeal, n.expect, n.replid, n.sealPassed, n.cause = true, r.Seal, r.Replid, false, origin{}
+	n.newSeal.needed, n.newSeal.expect, n.newSeal.replid, n.seal.passed, n.newSeal.cause = true, r.Seal, r.Replid, false, origin{}
 	if shown == seal.Stale {
-		n.evicted, n.cause = evictedSince(got.Replid, r.Replid), n.explainStaleSeal(got, r, now)
+		n.eviction.causedQuarantine, n.newSeal.cause = evictedSince(got.Replid, r.Replid), n.explainStaleSeal(got, r, now)
 	}
-	if n.Kind == Endpoint && !n.cause.oldMasterStopped {
+	if n.Kind == Endpoint && !n.newSeal.cause.oldMasterStopped {
 		n.term.epoch = max(n.term.from+1, n.Deployment.sealTime(now).Milliseconds())
 	}
 }
@@ -217,11 +231,11 @@ func failVote(err error) vote.Vote {
 // connection check, which may reveal that the server now evicts keys.
 func (n *State) closingCheck(hello bool) backend.Call {
 	c := n.SealCall(backend.Check)
-	c.Evictions = n.evicts || n.sealedByCount || hello
-	if n.sealPassed && !c.Evictions {
+	c.Evictions = n.eviction.needsCount() || hello
+	if n.seal.passed && !c.Evictions {
 		c.OriginKey = "" // only needed for short quarantines, which follow an eviction or a new connection
 	}
-	if n.scriptsBypass {
+	if n.replication.scriptsBypass {
 		c.TryKey = n.Deployment.TryKey
 	}
 	return c

@@ -13,9 +13,27 @@ type Event struct {
 	Err          error
 }
 
+// reports holds what the Voter has yet to pass to its Watcher.
+type reports struct {
+	events     []Event
+	wakeOthers bool // the other pipelines must be woken, to read their seals or to write one
+	up         bool // the node has come up, and has not gone down since
+}
+
+func (r *reports) add(e Event) { r.events = append(r.events, e) }
+
+// askOldMaster adds an AskOldMaster event, unless the last pending event is one.
+func (r *reports) askOldMaster() {
+	if has := len(r.events); has == 0 || !r.events[has-1].AskOldMaster {
+		r.add(Event{AskOldMaster: true})
+	}
+}
+
+func (r *reports) isPending() bool { return len(r.events) > 0 || r.wakeOthers }
+
 // TakeEvents returns and clears the pending events. asked reports whether the other pipelines must be woken.
 func (n *State) TakeEvents() (events []Event, asked bool) {
-	events, asked = n.events, n.wakeOthers
-	n.events, n.wakeOthers = nil, false
+	events, asked = n.reports.events, n.reports.wakeOthers
+	n.reports.events, n.reports.wakeOthers = nil, false
 	return events, asked
 }

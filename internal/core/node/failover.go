@@ -59,7 +59,7 @@ func (n *State) IsUnconfirmed(now clock.Moment) bool {
 // mustAwaitConfirmation reports whether a batch must wait for a confirmation, because the current one might expire
 // before the replies arrive.
 func (n *State) mustAwaitConfirmation(now clock.Moment) bool {
-	now.Mono += min(max(n.Timeout, n.lastTrip), n.ConfirmationTTL/3)
+	now.Mono += min(max(n.Timeout, n.pace.lastTrip), n.ConfirmationTTL/3)
 	return n.IsUnconfirmed(now)
 }
 
@@ -100,7 +100,7 @@ func (p *Pipeline) Confirmed(err error, now clock.Moment) []Result {
 // recordConfirmation records that a lookup that started at asked has confirmed the master.
 func (n *State) recordConfirmation(asked, now clock.Moment) {
 	if n.mustAwaitConfirmation(now) { //mutant:RestedTrust false
-		n.recheckTerm, n.Pipeline.progressAt = true, now.Mono // a failover may have been missed, and calls may have waited
+		n.seal.recheckTerm, n.Pipeline.progressAt = true, now.Mono // a failover may have been missed, and calls may have waited
 	}
 	n.confirmedAt = asked.Instant
 }
@@ -114,7 +114,7 @@ func (n *State) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Moment)
 		return
 	}
 	if m.Epoch != n.term.epoch || m.Age < n.term.reportedAge {
-		n.recheckTerm = true
+		n.seal.recheckTerm = true
 	}
 	// A slow sentinel may have measured the age just now, so the time since the request must not be added to it.
 	n.term.learn(m, now.Instant, !moved && now.Since(n.confirmedAt) <= n.ConfirmationTTL)
@@ -134,7 +134,7 @@ type MasterInfo struct {
 func (n *State) ConfirmOwner(epoch int64, same bool, asked, now clock.Moment) {
 	n.recordConfirmation(asked, now)
 	t := &n.term
-	same = same && t.known && now.Since(n.sealRead) <= n.Lag
+	same = same && t.known && now.Since(n.seal.read) <= n.Lag
 	if epoch < t.epoch {
 		return
 	}
@@ -158,7 +158,7 @@ func (n *State) ConfirmEpoch(epoch int64, asked, now clock.Moment) {
 	if n.recordConfirmation(asked, now); epoch < t.epoch {
 		return
 	}
-	n.recheckTerm = n.recheckTerm || epoch > t.epoch
+	n.seal.recheckTerm = n.seal.recheckTerm || epoch > t.epoch
 	t.epoch, t.at = epoch, asked.Instant
 }
 

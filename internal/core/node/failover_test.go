@@ -21,10 +21,10 @@ func TestAMasterThatStaysHasItsTermRenewed(t *testing.T) {
 		n.Pipeline.phase = phaseOpen
 		n.ConfirmOwner(1, false, at(time.Hour), at(time.Hour))
 		n.ConfirmEpoch(1, at(time.Hour), at(time.Hour))
-		n.recheckTerm = false
+		n.seal.recheckTerm = false
 		next := at(time.Hour + n.Lag + gap)
 		n.ConfirmEpoch(2, next, next)
-		require.Equal(t, stayed, n.recheckTerm, "%v more than the lag later", gap)
+		require.Equal(t, stayed, n.seal.recheckTerm, "%v more than the lag later", gap)
 		require.Equal(t, stayed, n.term.epoch == 2)
 		require.Equal(t, stayed, n.Pipeline.Serves())
 		require.EqualValues(t, 1, n.term.from, "a seal of the term before is good")

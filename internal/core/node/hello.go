@@ -13,6 +13,13 @@ import (
 // This file handles the connection check (backend.Hello), which runs before a connection carries any call, and again
 // once a minute.
 
+// server is what the server has reported about itself.
+type server struct {
+	known       bool          // a connection check has passed
+	facts       backend.Facts // from the latest connection check
+	killRefused error         // why the server refuses CLIENT KILL
+}
+
 // HelloError returns the reason why the server that sent the connection check r cannot vote, or nil if it can. It
 // records the server's run_id, to detect a server that is listed twice.
 func (n *State) HelloError(r *backend.Reply) error {
@@ -116,7 +123,7 @@ func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
 	if n.HelloError(&replies[0]) != nil {
 		return // the greeting may be out of date, so run our own check
 	}
-	if f := g.Reply.Facts; !n.haveFacts || f.RunID != n.facts.RunID {
+	if f := g.Reply.Facts; !n.server.known || f.RunID != n.server.facts.RunID {
 		n.learnFacts(f, g.Sent, g.Answered)
 	}
 	p.markOpen(g.Reply.Facts, now)
@@ -126,11 +133,11 @@ func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
 // learnHello records a connection check that has passed. It also evaluates the seal, so that a quarantine starts early.
 func (n *State) learnHello(r *backend.Reply, sent clock.Instant, now clock.Moment) {
 	n.learnFacts(r.Facts, sent, now.Instant)
-	n.asked = sent.Mono
+	n.seal.asked = sent.Mono
 	if r.Quarantined {
-		n.quarFrom, n.quarLen = now.Instant, r.QuarantineTTL
+		n.quarantine = quarantine{from: now.Instant, length: r.QuarantineTTL}
 	} else {
-		n.quarLen = 0
+		n.quarantine.length = 0
 	}
 	n.readSeal(r, now)
 	n.readQuarantine(r, now)
@@ -138,11 +145,11 @@ func (n *State) learnHello(r *backend.Reply, sent clock.Instant, now clock.Momen
 
 // learnFacts records the facts of a connection check that was sent at sent.
 func (n *State) learnFacts(f *backend.Facts, sent, now clock.Instant) {
-	n.facts, n.haveFacts = *f, true
+	n.server.facts, n.server.known = *f, true
 	n.correctTime(f.Time, sent, now)
 	if f.KillRefused != nil {
-		n.killRefused = f.KillRefused
+		n.server.killRefused = f.KillRefused
 	}
-	n.rtt.measure(now.Mono-sent.Mono, now.Mono)
+	n.pace.rtt.measure(now.Mono-sent.Mono, now.Mono)
 	n.learnReplicas(f)
 }

@@ -68,7 +68,7 @@ func TestASharedGreetingSavesARoundTrip(t *testing.T) {
 		r := coldRig(t, Plain)
 		r.submit(acquire("x"))
 		r.dial(r.greeting())
-		require.Equal(t, far, r.n.rtt.least())
+		require.Equal(t, far, r.n.pace.rtt.least())
 		r.sends(backend.Hello, backend.Acquire, backend.Check)
 		if !passes {
 			r.mem.Refuse(backend.Hello, errors.New("NOPERM"))

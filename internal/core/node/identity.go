@@ -64,12 +64,22 @@ const evictionsSep = "/e"
 
 const whyEvicted = "it evicted keys, and locks may be among them (give it more memory, or use a dedicated server for locks)"
 
+// eviction is what checks have shown about the server's eviction of keys.
+type eviction struct {
+	possible         bool // the server may evict keys
+	causedQuarantine bool // an eviction caused the current quarantine
+	inSeal           bool // the seal contains an eviction count
+}
+
 // Evicts reports whether the server is configured to evict keys.
 func Evicts(f *backend.Facts) bool { return f.MaxMemory != 0 && f.Policy != "noeviction" }
 
+// needsCount reports whether the eviction count is a part of the server's identity.
+func (e *eviction) needsCount() bool { return e.possible || e.inSeal }
+
 // orEvicted adds eviction to the possible reasons for a quarantine, if the server may evict keys.
-func (n *State) orEvicted(why string) string {
-	if n.evicts {
+func (e *eviction) orEvicted(why string) string {
+	if e.possible {
 		return why + ", or it evicted keys"
 	}
 	return why
@@ -82,11 +92,11 @@ func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {
 	}
 	if r.Facts != nil {
 		hasEvicted := r.Evicted > 0 //mutant:PolicyNow false // the policy may have changed after an eviction
-		n.evicts = Evicts(r.Facts) || hasEvicted
+		n.eviction.possible = Evicts(r.Facts) || hasEvicted
 	}
-	n.sealedByCount = strings.Contains(r.Seal, evictionsSep)
+	n.eviction.inSeal = strings.Contains(r.Seal, evictionsSep)
 	switch {
-	case !n.evicts && !n.sealedByCount:
+	case !n.eviction.needsCount():
 	case r.Facts == nil && (!c.Evictions || r.Evicted < 0):
 		r.Replid = "" // the next check requests the count
 	case r.Evicted > 0:
@@ -129,16 +139,23 @@ const MinReplicasAdvice = "set min-replicas-to-write to one less than the number
 // DeclareAdvice is the advice for a master that has replicas but is listed as a plain server.
 const DeclareAdvice = "list it as redis+sentinel:// if sentinels watch it, and else as redis+endpoint://"
 
+// replication is what connection checks have shown about the server's replication.
+type replication struct {
+	wasReplica    bool // the server is a promoted replica outside a Cluster, so its old master may still grant locks
+	scriptsBypass bool // scripts can write even when min-replicas-to-write blocks plain commands
+	warned        bool // the Replaceable event has been emitted
+}
+
 // learnReplicas records what a connection check shows about replication. It emits a Replaceable event, once, if the
 // user seems not to have prepared for a failover.
 func (n *State) learnReplicas(f *backend.Facts) {
-	n.wasReplica = f.Promoted && n.Votes == 0
-	n.scriptsBypass = f.MinReplicas >= 0 && LetsScriptsWrite(f.Version) //mutant:LaxScripts false
-	if n.warned || n.Votes > 0 || n.Kind == Endpoint {
+	n.replication.wasReplica = f.Promoted && n.Votes == 0
+	n.replication.scriptsBypass = f.MinReplicas >= 0 && LetsScriptsWrite(f.Version) //mutant:LaxScripts false
+	if n.replication.warned || n.Votes > 0 || n.Kind == Endpoint {
 		return
 	}
 	if n.IsGroup() && f.MinReplicas < 0 || !n.IsGroup() && (f.Replicas > 0 || f.Promoted) {
-		n.warned = true
-		n.events = append(n.events, Event{Replaceable: true})
+		n.replication.warned = true
+		n.reports.add(Event{Replaceable: true})
 	}
 }

@@ -64,26 +64,26 @@ type inquiry struct {
 
 // canShortenQuarantine reports whether the node is in a quarantine that another inquiry round may shorten.
 func (n *State) canShortenQuarantine() bool {
-	return n.origin.former.run != "" && n.origin.seal == n.sealText && !n.needSeal &&
-		n.quarLen > 0 && n.inquiry.next < n.quarFrom.Mono+n.quarLen && n.Deployment.mayRenew()
+	return n.origin.former.run != "" && n.origin.seal == n.seal.text && !n.newSeal.needed &&
+		n.quarantine.length > 0 && n.inquiry.next < n.quarantine.end() && n.Deployment.mayRenew()
 }
 
 // isInquiryDue reports whether an inquiry round should begin now.
 func (n *State) isInquiryDue(now clock.Moment) bool {
-	return n.canShortenQuarantine() && !n.inquiry.out && !n.wantRead && !n.sealing && now.Mono >= n.inquiry.next
+	return n.canShortenQuarantine() && !n.inquiry.out && !n.sealing.wantRead && !n.sealing.out && now.Mono >= n.inquiry.next
 }
 
 // beginInquiry marks a round as in progress, and returns the step that performs it.
 func (n *State) beginInquiry() Step {
 	n.inquiry.out = true
-	return Step{Want: WantInquiry, Question: Question{Former: n.origin.former.run, Epoch: n.origin.former.epoch, seal: n.sealText}}
+	return Step{Want: WantInquiry, Question: Question{Former: n.origin.former.run, Epoch: n.origin.former.epoch, seal: n.seal.text}}
 }
 
 // Inquired completes a WantInquiry. The seal is reread in any case, because another client may have found a proof.
 func (p *Pipeline) Inquired(q Question, peers Peers, now clock.Moment) {
 	n := p.n
 	wait := min(max(n.inquiry.wait*5/4, firstInquiryWait), maxInquiryWait)
-	n.inquiry, n.wantRead = inquiry{wait: wait, next: now.Mono + wait, of: q.seal}, true
+	n.inquiry, n.sealing.wantRead = inquiry{wait: wait, next: now.Mono + wait, of: q.seal}, true
 	n.inquiry.found = n.judgePeers(n.originOf(q.seal), peers)
 }
 
@@ -151,18 +151,18 @@ func (n *State) shorten(c backend.Call, now clock.Moment) backend.Call {
 	n.inquiry.found = noProof
 	var at time.Duration
 	switch q := n.Deployment.Quarantine; {
-	case found == noProof, o.former.run == "", o.seal != n.sealText, n.needSeal:
+	case found == noProof, o.former.run == "", o.seal != n.seal.text, n.newSeal.needed:
 		return c
 	case found == fullyReplicated:
 		o.former = former{}
-	case o.oldMasterStopped || n.quarantineLeft(now.Instant) <= q:
+	case o.oldMasterStopped || n.quarantine.left(now.Instant) <= q:
 		return c
 	default:
 		at, c.TTL = n.Deployment.sealTime(now), clock.CeilMillis(q)
 	}
 	got, _ := seal.Parse(o.seal)
 	c.Expect, c.Value, c.Shortens = o.seal, n.FormatSeal(got.Spec, at, got.Replid), true
-	c.Term = n.termText(n.renewedEpoch(n.sealTerm, n.sealText), c.Value, now.Instant)
+	c.Term = n.termText(n.renewedEpoch(n.seal.term, n.seal.text), c.Value, now.Instant)
 	o.oldMasterStopped, o.seal = true, c.Value
 	c.Origin = o.text()
 	return c

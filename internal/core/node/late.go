@@ -133,8 +133,8 @@ func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []R
 		results = append(results, Result{c, Answer{Vote: failVote(p.failure), Err: p.failure}})
 		return true
 	})
-	p.requeued, n.up = 0, false
-	n.events = append(n.events, Event{Err: p.failure})
+	p.requeued, n.reports.up = 0, false
+	n.reports.add(Event{Err: p.failure})
 	return results
 }
 
@@ -152,7 +152,7 @@ func (p *Pipeline) outwaitsStall(c *Call) bool {
 
 // endStall lets callers use the connection again, after a reply in time or a late confirmation.
 func (p *Pipeline) endStall() {
-	if (p.failure != nil || !p.n.up) && p.Serves() && !p.isLate() {
+	if (p.failure != nil || !p.n.reports.up) && p.Serves() && !p.isLate() {
 		p.markUp()
 	}
 }

@@ -213,20 +213,20 @@ func (d *Deployment) sealTime(now clock.Moment) time.Duration {
 
 // observeSilence records that the node did not answer.
 func (n *State) observeSilence(now clock.Instant) {
-	if n.Deployment.observe(n.SealIndex, observation{asked: now.Mono, unsealed: n.needSeal}, false, 0) {
-		n.wakeOthers = true
+	if n.Deployment.observe(n.SealIndex, observation{asked: now.Mono, unsealed: n.newSeal.needed}, false, 0) {
+		n.reports.wakeOthers = true
 	}
 }
 
 // observeSeal records the kind of seal that the node has. wasReplaced says that the seal is valid, but another master
 // has replaced this one since it was written.
 func (n *State) observeSeal(kind seal.Kind, newlyUnsealed, wasReplaced bool) {
-	s := observation{asked: n.asked, answered: true, seal: kind, vouches: kind == seal.Ours && !wasReplaced || kind == seal.Stale && n.facts.AOF}
+	s := observation{asked: n.seal.asked, answered: true, seal: kind, vouches: kind == seal.Ours && !wasReplaced || kind == seal.Stale && n.server.facts.AOF}
 	s.unsealed = kind == seal.Missing || kind == seal.Stale || wasReplaced
-	if ahead := n.ahead.Load(); ahead != 0 {
+	if ahead := n.clock.ahead.Load(); ahead != 0 {
 		s.ahead = time.Duration(ahead) * time.Microsecond
 	}
 	if n.Deployment.observe(n.SealIndex, s, newlyUnsealed, n.Timeout) {
-		n.wakeOthers = true
+		n.reports.wakeOthers = true
 	}
 }

@@ -81,7 +81,7 @@ func (n *State) readOrigin(r *backend.Reply) {
 	}
 	if r.Facts != nil {
 		p := process{r.Facts.RunID, r.Replid, r.Former, r.Facts.Promoted}
-		n.process, n.recheckTerm = p, n.recheckTerm || p != n.process
+		n.process, n.seal.recheckTerm = p, n.seal.recheckTerm || p != n.process
 	}
 }
 
@@ -144,7 +144,7 @@ func (n *State) quarantineOf(o origin) time.Duration {
 }
 
 // sealQuarantine returns the full length of the quarantine of the seal that was read last.
-func (n *State) sealQuarantine() time.Duration { return n.quarantineOf(n.originOf(n.sealText)) }
+func (n *State) sealQuarantine() time.Duration { return n.quarantineOf(n.originOf(n.seal.text)) }
 
 // explainStaleSeal returns the cause of the quarantine that follows the stale seal got. The zero origin means that
 // nothing is known, and the full quarantine applies.
@@ -176,7 +176,7 @@ func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Mome
 // checkSealAge).
 func (n *State) isQuarantineOver(got seal.Seal, r *backend.Reply, now clock.Moment) bool {
 	q := n.quarantineOf(n.originOf(r.Seal))
-	watched := n.staleAfter == clock.Instant{} || now.Mono-n.staleAfter.Mono >= q
+	watched := n.newSeal.staleAfter == clock.Instant{} || now.Mono-n.newSeal.staleAfter.Mono >= q
 	return !r.Quarantined && (got.At == 0 || got.At+q <= now.Wall && watched)
 }
 

@@ -192,10 +192,10 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 		if c.call >= 0 {
 			switch r := &b.Replies[c.call]; r.Code {
 			case backend.OK:
-				p.n.killRefused = nil
+				p.n.server.killRefused = nil
 				continue
 			case backend.Error:
-				p.n.killRefused = r.Err
+				p.n.server.killRefused = r.Err
 				if c.until == 0 {
 					c.until = now.Mono + p.n.Deployment.MaxTTL
 				}

@@ -192,7 +192,7 @@ func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 	p.conn = lostConn{ID: f.ClientID, Addr: f.Addr, RunID: f.RunID}
 	p.phase, p.progressAt = phaseOpen, now.Mono
 	p.hangUp = p.dropsAtDial != p.drops // the dial may have gone to the old master
-	p.n.sealPassed = false              // the seal is evaluated again on every connection
+	p.n.seal.passed = false             // the seal is evaluated again on every connection
 	if p.fresh = true; !p.slow {
 		p.markUp()
 	}
@@ -201,9 +201,9 @@ func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 // markUp ends a failure. The deletes that became owed during it are sent next.
 func (p *Pipeline) markUp() {
 	p.backoff, p.failure, p.fresh = 0, nil, true
-	if !p.n.up {
-		p.n.up = true
-		p.n.events = append(p.n.events, Event{Up: true})
+	if !p.n.reports.up {
+		p.n.reports.up = true
+		p.n.reports.add(Event{Up: true})
 	}
 }
 

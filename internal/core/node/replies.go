@@ -80,11 +80,11 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 func (p *Pipeline) recordRoundTrip(b *Batch, heldUp bool, now clock.Moment) {
 	trip := now.Mono - b.sentAt.Mono
 	if p.isNear() && trip > p.n.Timeout/4 {
-		p.n.rtt = roundTrip{} // the link may have become slow, and then calls must not wait for each other
+		p.n.pace.rtt = roundTrip{} // the link may have become slow, and then calls must not wait for each other
 	}
-	p.n.rtt.measure(trip, now.Mono)
-	p.n.lastTrip = trip
-	if p.n.extendSlack > 0 && b.renews() { // a check may be quick on a node whose writes are slow
+	p.n.pace.rtt.measure(trip, now.Mono)
+	p.n.pace.lastTrip = trip
+	if p.n.pace.extendSlack > 0 && b.renews() { // a check may be quick on a node whose writes are slow
 		p.n.adjustExtendSlack()
 	}
 	if p.breaks = 0; heldUp || len(p.queue) > 0 && trip <= p.n.Timeout {
@@ -94,7 +94,7 @@ func (p *Pipeline) recordRoundTrip(b *Batch, heldUp bool, now clock.Moment) {
 
 // readChecks processes the replies to the closing check and the Seal call of b, and returns whether b's answers count.
 func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
-	p.n.asked = b.sentAt.Mono
+	p.n.seal.asked = b.sentAt.Mono
 	//mutant:ResumedUnchecked if slices.ContainsFunc(b.Out, func(c *Call) bool { return c.resumed }) { return eligibility{ok: true} }
 	switch {
 	case p.unfit != nil: //mutant:UnfitVotes false
@@ -282,9 +282,7 @@ func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 		a.Code = backend.Error
 	case p.n.mayHaveReplaced() && !st.oldMasterStopped && !p.n.Predecessors.AllRetired():
 		a.Err = vote.ErrOldMaster
-		if has := len(p.n.events); has == 0 || !p.n.events[has-1].AskOldMaster {
-			p.n.events = append(p.n.events, Event{AskOldMaster: true})
-		}
+		p.n.reports.askOldMaster()
 	}
 	return false
 }

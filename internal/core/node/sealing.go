@@ -17,44 +17,73 @@ import (
 // is also the interval of the checks while a seal waits for the other nodes.
 const MaxSealWait = time.Second
 
+// newSeal is the seal that is to replace a missing or invalid one.
+type newSeal struct {
+	needed     bool          // a new seal must be written
+	expect     string        // the text that the new seal replaces
+	replid     string        // the replication ID for the new seal
+	cause      origin        // what is known about the cause of the new seal's quarantine
+	staleAfter clock.Instant // lastSeal.after of the seal that is to be replaced
+}
+
+// sealing is the progress of a node's Seal calls, and the reasons for one other than a new seal.
+type sealing struct {
+	wantRead bool          // a quarantine was seen, and its remaining time must be read
+	wantTerm bool          // the seal is valid, but its term or origin must be rewritten
+	wantTime bool          // the seal is valid, but was dated in the future by a clock that was ahead
+	out      bool          // a Seal call is in flight
+	renewing bool          // the call in flight only refreshes a valid seal for other clients
+	err      error         // why the last Seal call failed
+	wait     time.Duration // the current backoff between Seal calls
+	next     clock.Instant // earliest time of the next Seal call
+}
+
+// backOff delays the next Seal call after a failed one.
+func (s *sealing) backOff(now clock.Instant) {
+	s.wait = min(max(2*s.wait, firstWait), MaxSealWait)
+	s.next = now
+	s.next.Mono += s.wait
+}
+
+// endBackoff forgets the failed Seal calls.
+func (s *sealing) endBackoff() { s.err, s.wait = nil, 0 }
+
 // readSealReply processes the reply to a Seal call. It backs off after a failure, because a server that is out of
 // memory, cannot save, or denies access to the key refuses every attempt immediately.
 func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
-	renewed := n.renewing
-	n.sealing, n.renewing = false, false
+	renewed := n.sealing.renewing
+	n.sealing.out, n.sealing.renewing = false, false
 	if renewed && r.Code == backend.Other && r.Seal == "" {
 		// The node has lost the seal. The closing check detects that too, and the state that it sets must be kept.
-		n.wantTerm, n.wantTime, n.sealHasTime = false, false, false
+		n.sealing.wantTerm, n.sealing.wantTime, n.seal.hasTime = false, false, false
 		return
 	}
 	if r.Code == backend.OK || r.Code == backend.Other {
-		n.needSeal, n.wantRead, n.wantTerm, n.wantTime = false, false, false, false
-		n.sealErr, n.sealWait = nil, 0
+		n.newSeal.needed, n.sealing.wantRead, n.sealing.wantTerm, n.sealing.wantTime = false, false, false, false
+		n.sealing.endBackoff()
 		n.learnEndpointTerm(r)
-		n.quarFrom, n.quarLen = now.Instant, r.QuarantineTTL
+		n.quarantine = quarantine{from: now.Instant, length: r.QuarantineTTL}
 		n.readQuarantine(r, now)
-		if got, ok := seal.Parse(r.Seal); ok && got.Corrects(n.sealText) {
-			n.sealText, n.sealTerm, n.sealHasTime = r.Seal, r.Term, got.At != 0 && n.sealHasTime
-		} else if ok && r.Seal != n.sealText {
-			n.sealText, n.sealReplid, n.sealTerm = r.Seal, got.Replid, r.Term
-			n.sealSeen, n.sealAfter, n.sealPassed = now.Instant, n.sealRead, false
+		if got, ok := seal.Parse(r.Seal); ok && got.Corrects(n.seal.text) {
+			n.seal.text, n.seal.term, n.seal.hasTime = r.Seal, r.Term, got.At != 0 && n.seal.hasTime
+		} else if ok && r.Seal != n.seal.text {
+			n.seal.text, n.seal.replid, n.seal.term = r.Seal, got.Replid, r.Term
+			n.seal.seen, n.seal.after, n.seal.passed = now.Instant, n.seal.read, false
 			// Only our own seal may be rewritten: a change record is bound to the exact text of a closed or retired seal.
-			n.sealHasTime = got.At != 0 && got.Spec == n.Spec()
+			n.seal.hasTime = got.At != 0 && got.Spec == n.Spec()
 		}
 		return
 	}
-	if !n.needSeal && !n.wantRead { // only a refresh for other clients failed; the next connection retries it
-		n.wantTerm, n.wantTime, n.sealHasTime = false, false, false
+	if !n.newSeal.needed && !n.sealing.wantRead { // only a refresh for other clients failed; the next connection retries it
+		n.sealing.wantTerm, n.sealing.wantTime, n.seal.hasTime = false, false, false
 		return
 	}
-	n.sealErr = vote.ErrNoReply
+	n.sealing.err = vote.ErrNoReply
 	if r.Code == backend.Error {
-		n.sealErr = diag.Explain(r.Err)
-		n.events = append(n.events, Event{SealRefused: true, Err: n.sealErr})
+		n.sealing.err = diag.Explain(r.Err)
+		n.reports.add(Event{SealRefused: true, Err: n.sealing.err})
 	}
-	n.sealWait = min(max(2*n.sealWait, firstWait), MaxSealWait)
-	n.sealNext = now.Instant
-	n.sealNext.Mono += n.sealWait
+	n.sealing.backOff(now.Instant)
 }
 
 // readQuarantine records a quarantine that is longer than ours because an earlier setting allowed longer leases. The
@@ -64,7 +93,7 @@ func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 	if !ok || r.QuarantineTTL <= 0 || got.Spec != n.Spec() {
 		return
 	}
-	n.wantTime = got.At-n.Deployment.sealTime(now) > r.QuarantineTTL
+	n.sealing.wantTime = got.At-n.Deployment.sealTime(now) > r.QuarantineTTL
 	q := n.quarantineOf(n.originOf(r.Seal))
 	remaining, lag := min(r.QuarantineTTL, got.At+q-now.Wall), q-n.Deployment.Quarantine
 	if left := got.QuarantineAfter(remaining, lag) - lag; left > n.Deployment.Quarantine {
@@ -84,13 +113,13 @@ func (n *State) nextSealAt() (time.Duration, bool) {
 // nextSealCallAt is like nextSealAt, but leaves out the checks.
 func (n *State) nextSealCallAt() (time.Duration, bool) {
 	switch {
-	case n.sealing:
+	case n.sealing.out:
 		return 0, false
-	case n.wantRead, n.needSeal && n.Deployment.MaySeal():
-		return n.sealNext.Mono, n.sealWait > 0
+	case n.sealing.wantRead, n.newSeal.needed && n.Deployment.MaySeal():
+		return n.sealing.next.Mono, n.sealing.wait > 0
 	case n.canShortenQuarantine():
 		return n.inquiry.next, !n.inquiry.out
-	case n.sealHasTime && !n.needSeal && n.Deployment.mayRenew():
+	case n.seal.hasTime && !n.newSeal.needed && n.Deployment.mayRenew():
 		return n.sealTimeObsoleteAt(), true
 	}
 	return 0, false
@@ -99,41 +128,41 @@ func (n *State) nextSealCallAt() (time.Duration, bool) {
 // wantsSeal reports whether the node needs a Seal call now.
 func (n *State) wantsSeal(now clock.Moment) bool {
 	switch {
-	case n.sealing, n.sealWait > 0 && now.Mono < n.sealNext.Mono: //mutant:SealAtOnce false
+	case n.sealing.out, n.sealing.wait > 0 && now.Mono < n.sealing.next.Mono: //mutant:SealAtOnce false
 		return false
-	case n.wantRead:
+	case n.sealing.wantRead:
 		return true
-	case n.needSeal:
+	case n.newSeal.needed:
 		return n.Deployment.MaySeal()
-	case !n.isSealTimeObsolete(now) && !n.wantTerm && !n.wantTime:
+	case !n.isSealTimeObsolete(now) && !n.sealing.wantTerm && !n.sealing.wantTime:
 		return false // the hot path: do not parse the seal unless it is needed
 	}
-	_, ok := seal.Parse(n.sealText)
+	_, ok := seal.Parse(n.seal.text)
 	return ok && n.Deployment.mayRenew()
 }
 
 // beginSeal returns the Seal call that the node needs, and marks it as in flight.
 func (n *State) beginSeal(now clock.Moment) backend.Call {
 	c := n.SealCall(backend.Seal)
-	n.sealing = true
+	n.sealing.out = true
 	switch {
 	case n.Deployment.Mode == seal.Test:
 		return n.copySeal(c)
-	case n.needSeal && n.Deployment.MaySeal():
+	case n.newSeal.needed && n.Deployment.MaySeal():
 		extra := n.Deployment.extraQuarantine(now.Mono)
-		c.Expect = n.expect
-		c.Value = n.FormatSeal(n.Spec(), n.Deployment.sealTime(now)+extra, n.replid)
+		c.Expect = n.newSeal.expect
+		c.Value = n.FormatSeal(n.Spec(), n.Deployment.sealTime(now)+extra, n.newSeal.replid)
 		if n.Deployment.Mode == seal.Strict {
-			c.TTL = clock.CeilMillis(n.quarantineOf(n.cause) + extra)
+			c.TTL = clock.CeilMillis(n.quarantineOf(n.newSeal.cause) + extra)
 		}
 		if extra > 0 { //mutant:LongerLeases false
-			n.cause.former = former{} // the old master cannot vouch for the longer leases
+			n.newSeal.cause.former = former{} // the old master cannot vouch for the longer leases
 		}
-		c.Term, c.Origin = n.termText(n.term.epoch, c.Value, now.Instant), n.originText(n.cause, c.Value)
-	case n.wantRead:
+		c.Term, c.Origin = n.termText(n.term.epoch, c.Value, now.Instant), n.originText(n.newSeal.cause, c.Value)
+	case n.sealing.wantRead:
 		return n.shorten(c, now)
-	case !n.needSeal:
-		n.renewing = true
+	case !n.newSeal.needed:
+		n.sealing.renewing = true
 		return n.renewSeal(c, now)
 	}
 	return c
@@ -141,12 +170,12 @@ func (n *State) beginSeal(now clock.Moment) backend.Call {
 
 // isSealTimeObsolete reports whether the seal has a timestamp, and we have watched it for a full quarantine.
 func (n *State) isSealTimeObsolete(now clock.Moment) bool {
-	return n.sealHasTime && now.Mono >= n.sealTimeObsoleteAt()
+	return n.seal.hasTime && now.Mono >= n.sealTimeObsoleteAt()
 }
 
 // sealTimeObsoleteAt returns the monotonic time at which we will have watched the seal for a full quarantine.
 func (n *State) sealTimeObsoleteAt() time.Duration {
-	return max(n.sealSeen.Mono+n.sealQuarantine(), n.quarFrom.Mono+n.quarLen)
+	return max(n.seal.seen.Mono+n.sealQuarantine(), n.quarantine.end())
 }
 
 // renewSeal turns c into a call that refreshes a valid seal for the benefit of other clients. It clears the timestamp
@@ -154,19 +183,19 @@ func (n *State) sealTimeObsoleteAt() time.Duration {
 // after the node's own quarantine: that came from a clock that was ahead, and clients that run for less than a
 // quarantine would never see it pass.
 func (n *State) renewSeal(c backend.Call, now clock.Moment) backend.Call {
-	got, _ := seal.Parse(n.sealText)
-	c.Expect, c.Value = n.sealText, n.sealText
+	got, _ := seal.Parse(n.seal.text)
+	c.Expect, c.Value = n.seal.text, n.seal.text
 	switch {
 	case n.isSealTimeObsolete(now), got.At == 0:
 		c.Value = n.FormatSeal(got.Spec, 0, got.Replid)
-	case n.wantTime:
+	case n.sealing.wantTime:
 		at := n.Deployment.sealTime(now)
-		if left := n.quarantineLeft(now.Instant); left > 0 {
+		if left := n.quarantine.left(now.Instant); left > 0 {
 			at += left - n.sealQuarantine() // so that the seal's age reaches a quarantine when the key expires
 		}
 		c.Value = n.FormatSeal(got.Spec, at, got.Replid)
 	}
-	c.Term = n.termText(n.renewedEpoch(n.sealTerm, n.sealText), c.Value, now.Instant)
-	c.Origin = n.originText(n.originOf(n.sealText), c.Value)
+	c.Term = n.termText(n.renewedEpoch(n.seal.term, n.seal.text), c.Value, now.Instant)
+	c.Origin = n.originText(n.originOf(n.seal.text), c.Value)
 	return c
 }

@@ -19,7 +19,7 @@ func TestANodeThatForgotWhileItsSealWasRenewed(t *testing.T) {
 	n := NewState(Config{Name: "a", Deployment: d, Timeout: time.Second})
 	p := &n.Pipeline
 	p.phase, p.checked = phaseOpen, at(time.Minute).Instant
-	n.sealText, n.sealReplid, n.sealPassed, n.sealHasTime = d.Spec(0).Text(time.Second, "id"), "id", true, true
+	n.seal.text, n.seal.replid, n.seal.passed, n.seal.hasTime = d.Spec(0).Text(time.Second, "id"), "id", true, true
 
 	now := at(time.Minute)
 	token := &Token{Key: "lock:x", ID: "1", Sent: make([]bool, 1)}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -42,66 +41,27 @@ func (c Config) IsGroup() bool { return c.Kind == Sentinel || c.Kind == Endpoint
 type State struct {
 	Config
 	Pipeline Pipeline
+	reports  reports
 
-	// The seal that was read last.
-	sealText    string
-	sealReplid  string
-	sealRead    clock.Instant // when the seal key was last read, present or not; zero if never
-	sealSeen    clock.Instant // when this exact seal was first read
-	sealAfter   clock.Instant // the last read before this seal appeared; zero if unknown
-	sealPassed  bool          // the seal's quarantine is known to be over; evaluated once per seal and connection
-	sealHasTime bool          // the seal has a timestamp, for which other clients may have to wait
-	sealTerm    string        // the term that was stored with the seal
-	recheckTerm bool          // the next check must compare the term again
-	asked       time.Duration // monotonic time at which the reply now being read was requested
+	// The server.
+	server      server
+	process     process
+	clock       serverClock
+	pace        pace
+	eviction    eviction
+	replication replication
 
-	needSeal bool          // a new seal must be written
-	expect   string        // the text that the new seal replaces
-	replid   string        // the replication ID for the new seal
-	cause    origin        // what is known about the cause of the new seal's quarantine
-	wantRead bool          // a quarantine was seen, and its remaining time must be read
-	wantTerm bool          // the seal is valid, but its term or origin must be rewritten
-	wantTime bool          // the seal is valid, but was dated in the future by a clock that was ahead
-	sealing  bool          // a Seal call is in flight
-	renewing bool          // the call in flight only refreshes a valid seal for other clients
-	sealErr  error         // why the last Seal call failed
-	sealWait time.Duration // the current backoff between Seal calls
-	sealNext clock.Instant // earliest time of the next Seal call
-
-	staleAfter clock.Instant // sealAfter of the seal that is to be replaced
-	origin     origin        // the origin that was read last
-	originRead string        // the text from which origin was parsed
-	process    process
+	// Its seal and quarantine.
+	seal       lastSeal
+	origin     origin // the origin that was read last
+	originRead string // the text from which origin was parsed
+	newSeal    newSeal
+	sealing    sealing
+	quarantine quarantine
 	inquiry    inquiry
+	testMode   testMode
 
-	quarFrom clock.Instant // when the remaining quarantine was last read
-	quarLen  time.Duration // the remaining quarantine at quarFrom
-
-	facts     backend.Facts // from the latest connection check
-	factsAt   clock.Instant // the local instant that corresponds to nodeTime
-	haveFacts bool
-	nodeTime  int64        // the node's TIME at factsAt in µs, corrected by later replies
-	ahead     atomic.Int64 // the node's TIME minus our monotonic clock, in µs; 0 if unknown
-	rtt       roundTrip
-
-	lastTrip    time.Duration // how long the last batch took
-	extendSlack time.Duration // 0 unless an extend was too slow for its deadline, and none has been quick since
-
-	wakeOthers    bool // the other pipelines must be woken, to read their seals or to write one
-	killRefused   error
-	events        []Event // events for the Voter to report
-	up            bool
-	warned        bool // the Replaceable event has been emitted
-	wasReplica    bool // the server is a promoted replica outside a Cluster, so its old master may still grant locks
-	scriptsBypass bool // scripts can write even when min-replicas-to-write blocks plain commands
-
-	evicts        bool // the server may evict keys
-	evicted       bool // an eviction caused the current quarantine
-	sealedByCount bool // the seal contains an eviction count
-
-	testModeErr error // why test mode refuses the node
-	sealIgnored bool  // the SealIgnored event has been emitted
-
+	// Its failovers.
 	confirmedAt  clock.Instant // when the last successful confirmation of the master was requested
 	Predecessors Predecessors  // the masters that the current one has replaced
 	term         term          // the epoch under which the server is the master
@@ -128,11 +88,11 @@ func (n *State) SealCall(op backend.Op) backend.Call {
 }
 
 // RunID returns the run_id of the server that the node was last connected to.
-func (n *State) RunID() string { return n.facts.RunID }
+func (n *State) RunID() string { return n.server.facts.RunID }
 
 // ClockAhead returns the node's TIME minus our monotonic clock in µs, or 0 if that is unknown. It may be called without
 // the Voter's mutex.
-func (n *State) ClockAhead() int64 { return n.ahead.Load() }
+func (n *State) ClockAhead() int64 { return n.clock.ahead.Load() }
 
 // termKey returns the key of the term, or "" for a server that does not fail over.
 func (n *State) termKey() string {

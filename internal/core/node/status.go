@@ -58,7 +58,7 @@ func (v *Voter) longest(f func(n *State, now clock.Moment) time.Duration) (d tim
 
 // RoundTrip returns the node's round-trip time, or the longest of its buckets. It is 0 before the first reply.
 func (v *Voter) RoundTrip() time.Duration {
-	return v.longest(func(n *State, _ clock.Moment) time.Duration { return n.rtt.least() })
+	return v.longest(func(n *State, _ clock.Moment) time.Duration { return n.pace.rtt.least() })
 }
 
 // Patience is [Pipeline.Patience].
@@ -112,8 +112,8 @@ func (v *Voter) IsConnecting() bool {
 // IsInquiring reports whether the first inquiry round may still shorten the node's quarantine.
 func (v *Voter) IsInquiring() bool {
 	return guarded(v, func(n *State, _ clock.Moment) bool {
-		first := n.inquiry.wait == 0 || n.inquiry.wait == firstInquiryWait && n.wantRead
-		return first && n.canShortenQuarantine() && n.sealErr == nil && n.Pipeline.Serves()
+		first := n.inquiry.wait == 0 || n.inquiry.wait == firstInquiryWait && n.sealing.wantRead
+		return first && n.canShortenQuarantine() && n.sealing.err == nil && n.Pipeline.Serves()
 	})
 }
 
@@ -124,14 +124,16 @@ func (v *Voter) HasInquired() bool {
 
 // AwaitsSeal reports whether the node is connected, needs a seal, and has not refused one.
 func (v *Voter) AwaitsSeal() bool {
-	return guarded(v, func(n *State, _ clock.Moment) bool { return n.needSeal && n.sealErr == nil && n.Pipeline.Serves() })
+	return guarded(v, func(n *State, _ clock.Moment) bool {
+		return n.newSeal.needed && n.sealing.err == nil && n.Pipeline.Serves()
+	})
 }
 
 // NeedsSeal reports whether the last check found that the node needs a seal, and why the last Seal call failed.
 func (v *Voter) NeedsSeal() (needs bool, refused error) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.state.needSeal, v.state.sealErr
+	return v.state.newSeal.needed, v.state.sealing.err
 }
 
 // HelloError is [State.HelloError]. It is nil for a Cluster's vote, whose buckets are checked individually.
@@ -145,7 +147,7 @@ func (v *Voter) HelloError(r *backend.Reply) error {
 // KillRefused returns the error with which the server refuses CLIENT KILL, or nil.
 func (v *Voter) KillRefused() error {
 	for _, part := range v.parts() {
-		if err := guarded(part, func(n *State, _ clock.Moment) error { return n.killRefused }); err != nil {
+		if err := guarded(part, func(n *State, _ clock.Moment) error { return n.server.killRefused }); err != nil {
 			return err
 		}
 	}
@@ -192,7 +194,7 @@ func (v *Voter) ConfirmMaster(m MasterInfo, moved bool, asked clock.Moment) {
 	v.change(func(p *Pipeline) {
 		if p.n.ConfirmMaster(m, moved, asked, clock.Quick(v.clock)); moved {
 			p.Drop()
-			p.n.events = append(p.n.events, Event{Moved: true})
+			p.n.reports.add(Event{Moved: true})
 		}
 	})
 }

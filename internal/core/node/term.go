@@ -54,7 +54,7 @@ func (n *State) termText(epoch int64, seal string, now clock.Instant) string {
 	if !n.term.known {
 		return ""
 	}
-	return TermFormat + "|" + strconv.FormatInt(epoch, 10) + "|" + strconv.FormatInt(n.timeAt(now), 10) + "|" + seal
+	return TermFormat + "|" + strconv.FormatInt(epoch, 10) + "|" + strconv.FormatInt(n.clock.timeAt(now), 10) + "|" + seal
 }
 
 // parseTerm parses the term of a seal. It returns false if there is no term, or if the term belongs to another seal:
@@ -99,7 +99,7 @@ func (n *State) unprovenFor(r *backend.Reply, now clock.Instant) time.Duration {
 	}
 	age := n.term.since(now)
 	t, ok := parseTerm(r.Term, r.Seal)
-	if ok && t.epoch == n.term.epoch && t.at >= n.timeAt(now)-age.Microseconds() {
+	if ok && t.epoch == n.term.epoch && t.at >= n.clock.timeAt(now)-age.Microseconds() {
 		return 0
 	}
 	return max(0, n.Quarantine()-age)
@@ -113,7 +113,7 @@ func (n *State) shouldRenewTerm(r *backend.Reply, now clock.Instant) bool {
 	}
 	t, ok := parseTerm(r.Term, r.Seal)
 	reportedAge := n.term.reportedAge + max(0, now.Waited(n.term.at))
-	return !ok || t.epoch != n.renewedEpoch(r.Term, r.Seal) || t.at < n.timeAt(now)-reportedAge.Microseconds()
+	return !ok || t.epoch != n.renewedEpoch(r.Term, r.Seal) || t.at < n.clock.timeAt(now)-reportedAge.Microseconds()
 }
 
 // renewedEpoch returns the epoch to write when refreshing a valid seal with the given stored term. A Cluster's epochs

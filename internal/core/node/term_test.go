@@ -33,7 +33,7 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 			n.ConfirmOwner(c.own, false, now, now)
 			text := n.FormatSeal(n.Spec(), time.Second, "id")
 			stands := &backend.Reply{Seal: text, Term: TermFormat + "|7|0|" + text}
-			n.sealText, n.sealTerm, n.sealHasTime = stands.Seal, stands.Term, true
+			n.seal.text, n.seal.term, n.seal.hasTime = stands.Seal, stands.Term, true
 
 			require.Equal(t, c.want != 7, n.shouldRenewTerm(stands, now.Instant))
 			require.True(t, n.wantsSeal(now), "the end of a quarantine is written in any case")
@@ -73,7 +73,7 @@ func TestAnOldMasterWantsTheOthersAsked(t *testing.T) {
 	n := NewState(Config{Name: "a", Deployment: w, Timeout: time.Second})
 	other := NewState(Config{Index: 1, SealIndex: 1, Name: "b", Deployment: w, Timeout: time.Second})
 	other.observeSeal(seal.Ours, false, false)
-	n.Lag, n.asked = DeposedFor, time.Minute
+	n.Lag, n.seal.asked = DeposedFor, time.Minute
 	n.ConfirmOwner(3, false, clock.Moment{}, clock.Moment{})
 	text := n.FormatSeal(n.Spec(), 0, "replid")
 	r := backend.Reply{Code: backend.OK, Master: true, Replid: "replid", Seal: text, Term: TermFormat + "|2|0|" + text}
@@ -82,7 +82,7 @@ func TestAnOldMasterWantsTheOthersAsked(t *testing.T) {
 	require.False(t, w.MaySeal())
 	other.observeSilence(clock.Instant{Mono: 2 * time.Minute})
 	require.False(t, w.MaySeal(), "the old master does not know whether its list was replaced")
-	other.asked = 3 * time.Minute
+	other.seal.asked = 3 * time.Minute
 	other.observeSeal(seal.Ours, false, false)
 	require.True(t, w.MaySeal())
 }

@@ -27,6 +27,12 @@ const (
 	copiedFor = 24 * time.Hour // longer than a test run; a client that stays longer is a real service
 )
 
+// testMode is what test mode has concluded from other clients' seals.
+type testMode struct {
+	err    error // why test mode refuses the node
+	warned bool  // the SealIgnored event has been emitted
+}
+
 // isBegunWithin reports whether the seal was written by a lock request, and its quarantine ended less than span ago.
 // Init writes no timestamp, and a client that outlasts the quarantine clears it.
 func isBegunWithin(s seal.Seal, span, wall time.Duration) bool {
@@ -49,39 +55,40 @@ func isReal(r *backend.Reply, wall time.Duration) bool {
 // readInTestMode replaces readSeal in test mode.
 func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 	got, _ := seal.Parse(r.Seal)
-	if n.testModeErr == nil && isReal(r, now.Wall) { //mutant:TestModeAnywhere false
-		n.testModeErr = diag.Wrong("node "+n.Name, "", fmt.Sprintf("belongs to a real deployment, which test mode would make unsafe: it has %s; "+
+	if n.testMode.err == nil && isReal(r, now.Wall) { //mutant:TestModeAnywhere false
+		n.testMode.err = diag.Wrong("node "+n.Name, "", fmt.Sprintf("belongs to a real deployment, which test mode would make unsafe: it has %s; "+
 			"leave out %s, or if it is a throw-away server, set test mode on all its clients, flush it and restart them", got.Describe(r.Seal), diag.TestMode))
-		n.Deployment.setForeign(n.SealIndex, foreignSeal{err: n.testModeErr, blocksAll: true, permanent: true})
+		n.Deployment.setForeign(n.SealIndex, foreignSeal{err: n.testMode.err, blocksAll: true, permanent: true})
 	}
-	if n.testModeErr != nil {
-		n.needSeal = false
+	if n.testMode.err != nil {
+		n.newSeal.needed = false
 		n.observeSeal(seal.Foreign, false, false)
-		return eligibility{vote: vote.Foreign, err: n.testModeErr}
+		return eligibility{vote: vote.Foreign, err: n.testMode.err}
 	}
-	if r.Seal != "" && !n.sealIgnored {
-		n.sealIgnored, n.events = true, append(n.events, Event{SealIgnored: true})
+	if r.Seal != "" && !n.testMode.warned {
+		n.testMode.warned = true
+		n.reports.add(Event{SealIgnored: true})
 	}
 	// Like a seal, the copy is written only after the other nodes were checked: one of them may show a real deployment.
 	wants, shown := r.Seal != "" && !got.Corrects(r.Origin), seal.Ours
 	if wants {
 		shown = seal.Missing
 	}
-	n.observeSeal(shown, wants && !n.needSeal, false)
-	n.needSeal, n.expect = wants, r.Seal
+	n.observeSeal(shown, wants && !n.newSeal.needed, false)
+	n.newSeal.needed, n.newSeal.expect = wants, r.Seal
 	return eligibility{ok: true}
 }
 
 // copySeal turns c into a Seal call that writes the copy, and leaves the seal and its quarantine unchanged.
 func (n *State) copySeal(c backend.Call) backend.Call {
-	c.Expect, c.Value, c.Origin = n.expect, n.expect, n.expect
+	c.Expect, c.Value, c.Origin = n.newSeal.expect, n.newSeal.expect, n.newSeal.expect
 	return c
 }
 
 // TestModeError returns the reason why test mode refuses the node, or nil.
 func (v *Voter) TestModeError() error {
 	for _, part := range v.parts() {
-		if err := guarded(part, func(n *State, _ clock.Moment) error { return n.testModeErr }); err != nil {
+		if err := guarded(part, func(n *State, _ clock.Moment) error { return n.testMode.err }); err != nil {
 			return err
 		}
 	}

@@ -335,9 +335,9 @@ func (v *Voter) update(f func(p *Pipeline, now clock.Moment) []Result) {
 	n := v.state
 	results := f(&n.Pipeline, clock.Quick(v.clock))
 	v.abortIfDue()
-	pending := len(n.events) > 0 || n.wakeOthers
+	pending := n.reports.isPending()
 	v.serves.Store(n.Pipeline.phase == phaseOpen && n.Pipeline.failure == nil)
-	v.needsSeal.Store(n.needSeal)
+	v.needsSeal.Store(n.newSeal.needed)
 	v.mu.Unlock()
 	deliverAll(results)
 	for pending {
