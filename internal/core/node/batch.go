@@ -78,7 +78,10 @@ func (p *Pipeline) isNear() bool { return p.n.pace.rtt.least() <= NearLink }
 
 // hasRoom reports whether another batch may be sent now.
 func (p *Pipeline) hasRoom() bool {
-	return len(p.out) == 0 || !p.isNear() && len(p.out) < backend.MaxBatches && p.inFlight < maxInFlight
+	if len(p.out) == 0 {
+		return true
+	}
+	return !p.isNear() && len(p.out) < backend.MaxBatches && p.inFlight < maxInFlight
 }
 
 // nextBatch returns the next step of an open pipeline.
@@ -90,10 +93,12 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	if !p.hasRoom() {
 		return Step{}
 	}
-	observes, seals := n.wantsCheck(now) || p.slow && !p.closing, n.wantsSeal(now)
-	opens := p.fresh && (p.checked == clock.Instant{} || len(p.lost)+len(p.owed.of) > 0)
+	probes := p.slow && !p.closing
+	observes, seals := n.wantsCheck(now) || probes, n.wantsSeal(now)
+	checksNow := observes && len(p.out) == 0
+	hasUpkeep := seals || p.hasOpeningCalls() || checksNow
 	switch {
-	case !p.hasSendable() && !seals && !opens && (!observes || len(p.out) > 0):
+	case !p.hasSendable() && !hasUpkeep:
 		p.fresh = false
 		return Step{}
 	case p.isConfirmDue(now):
@@ -106,7 +111,7 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	if p.checked == (clock.Instant{}) || now.Since(p.checked) > factsAge {
 		p.addHello(b, now)
 	}
-	if !p.cleaningUp && (len(p.queue) > 0 || p.fresh || p.slow) {
+	if p.isCleanupDue() {
 		p.addOwed(b, now)
 	}
 	p.fresh = false
@@ -124,6 +129,22 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	step := p.send(b, now)
 	step.Cancelled = cancelled
 	return step
+}
+
+// hasOpeningCalls reports whether a fresh connection has a connection check, kills or owed deletes to send.
+func (p *Pipeline) hasOpeningCalls() bool {
+	if !p.fresh {
+		return false
+	}
+	return p.checked == clock.Instant{} || len(p.lost)+len(p.owed.of) > 0
+}
+
+// isCleanupDue reports whether the next batch carries the kills and owed deletes, if there are any.
+func (p *Pipeline) isCleanupDue() bool {
+	if p.cleaningUp {
+		return false
+	}
+	return len(p.queue) > 0 || p.fresh || p.slow
 }
 
 // addWaiting moves calls from the queue into b. It returns whether any of them needs the closing check, and the answers
@@ -162,15 +183,17 @@ var ErrCancelled = errors.New("not sent: the attempt had already ended")
 
 // isNeedless reports whether a call must not, or need not, be sent any more.
 func (p *Pipeline) isNeedless(c *Call) bool {
-	switch {
-	case c.Token == nil:
+	if c.Token == nil {
 		return false
-	case c.Op == backend.Extend && c.Seq < c.Token.Newest.Load():
+	}
+	if c.Op == backend.Extend && c.Seq < c.Token.Newest.Load() {
 		return true
-	case c.Op == backend.Acquire || c.Op == backend.Extend || c.Op == backend.Raise || c.Op == backend.Ticket:
+	}
+	switch c.Op {
+	case backend.Acquire, backend.Extend, backend.Raise, backend.Ticket:
 		return c.Token.Ended.Load() //mutant:SendsAfterEnd false // promise P8, checked just before the bytes are written
-	case c.Op == backend.Release && c.Undo:
-		return !c.Token.Sent[p.n.Index]
+	case backend.Release:
+		return c.Undo && !c.Token.Sent[p.n.Index]
 	}
 	return false
 }
@@ -183,7 +206,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		k := &b.Calls[len(b.Calls)-1]
 		p.n.AddTermAndOrigin(k, now.Instant)
 		k.Resumed = c.resumed
-		return c.Op == backend.Check || c.Op == backend.Try || c.Op == backend.Record || c.Op == backend.Ticket
+		return isOwnCallChecked(c.Op)
 	}
 	t := c.Token
 	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.AlsoKeys(), Shared: t.Shared}
@@ -238,4 +261,13 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 	k.Resumed = c.resumed
 	b.Calls = append(b.Calls, k)
 	return check
+}
+
+// isOwnCallChecked reports whether a call that its caller has built (Call.Own) needs the closing check.
+func isOwnCallChecked(op backend.Op) bool {
+	switch op {
+	case backend.Check, backend.Try, backend.Record, backend.Ticket:
+		return true
+	}
+	return false
 }

@@ -84,7 +84,7 @@ func (w *worst) Answered(c *Call, a *Answer) {
 // judge ranks the answer of bucket i. A higher rank is worse.
 func (f *buckets) judge(i int, a *Answer) (rank int, b Answer) {
 	v, b := f.parts[i], *a
-	if b.Err == nil && b.Reply != nil && b.Reply.Code == backend.OK && b.Reply.Facts != nil {
+	if b.Err == nil && b.Reply != nil && hasFacts(b.Reply) {
 		if b.Err = v.HelloError(b.Reply); b.Err == nil {
 			kind, _ := v.Spec().Kind(b.Reply.Seal, b.Reply.Replid)
 			rank = slices.Index([]seal.Kind{seal.Ours, seal.Stale, seal.Missing, seal.Foreign}, kind) * 2

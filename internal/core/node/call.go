@@ -38,6 +38,11 @@ type Call struct {
 	Undo      bool // this Release undoes a failed attempt, and is skipped if nothing was sent to the node
 }
 
+// hasEndedToken reports whether the call belongs to an attempt or a lease that has ended.
+func (c *Call) hasEndedToken() bool {
+	return c.Token != nil && c.Token.Ended.Load()
+}
+
 // Sink receives the answers to calls. Answered must not block, and must not retain a or a.Reply.
 type Sink interface {
 	Answered(c *Call, a *Answer)

@@ -85,12 +85,21 @@ func (d *Deployment) RecordRunID(i int, runID string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for j, id := range d.runIDs {
-		if j != i && id == runID && (d.Groups == nil || d.Groups[i] != d.Groups[j]) && runID != "" { //mutant:SameServer false
+		sameServer := id == runID && runID != ""
+		if sameServer && !d.mayShareServer(i, j) { //mutant:SameServer false
 			return diag.Wrong("node "+d.Names[i], "", fmt.Sprintf("is the same server as node %s (run_id %.8s…); list every server once", d.Names[j], runID))
 		}
 	}
 	d.runIDs[i] = runID
 	return nil
+}
+
+// mayShareServer reports whether nodes i and j are allowed to have the same run_id.
+func (d *Deployment) mayShareServer(i, j int) bool {
+	if i == j {
+		return true
+	}
+	return d.Groups != nil && d.Groups[i] == d.Groups[j]
 }
 
 // forgetRunID clears the run_id of node i, after its connection has closed.

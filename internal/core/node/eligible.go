@@ -42,6 +42,14 @@ type lastSeal struct {
 	asked       time.Duration // monotonic time at which the reply now being read was requested
 }
 
+// isStillAccepted reports whether the seal was accepted, and the check r shows that nothing has changed since.
+func (s *lastSeal) isStillAccepted(r *backend.Reply) bool {
+	if !s.passed || s.recheckTerm || r.Quarantined {
+		return false
+	}
+	return r.Seal == s.text && r.Replid == s.replid && r.Term == s.term
+}
+
 // readClosingCheck evaluates the closing check of a batch. A SET followed by the check is safe without a script: the
 // check detects any flush, restart or role change that preceded the SET, and one that follows the check loses only our
 // own key.
@@ -98,8 +106,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	}
 	before := n.seal.read
 	n.seal.read = now.Instant
-	// Fast path: nothing has changed since the seal was accepted.
-	if n.seal.passed && r.Seal == n.seal.text && r.Replid == n.seal.replid && r.Term == n.seal.term && !n.seal.recheckTerm && !r.Quarantined {
+	if n.seal.isStillAccepted(r) { // the fast path
 		if n.Deployment.needsAttention.Load() {
 			n.observeSeal(seal.Ours, false, false)
 		}
@@ -109,21 +116,22 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	kind, got := spec.Kind(r.Seal, r.Replid)
 	shown := kind // what the other nodes' membership checks learn of this seal
 	n.learnEndpointTerm(r)
-	if kind == seal.Foreign && got.IsLeftOver(spec) && got.List < spec.List && n.Deployment.hasOwnSeal() {
+	ofEarlierList := kind == seal.Foreign && got.IsLeftOver(spec) && got.List < spec.List
+	if ofEarlierList && n.Deployment.hasOwnSeal() {
 		kind, shown = seal.Stale, seal.Missing // an earlier list's seal is no evidence for this list
 	}
 	if kind == seal.Foreign {
 		return n.readForeignSeal(spec, got, r.Seal)
 	}
 	bestEffort := n.Deployment.Mode == seal.BestEffort
-	if shown == seal.Stale && !bestEffort && r.Facts == nil && !n.isProcessID(r.Replid) {
+	if shown == seal.Stale && !bestEffort && n.isFromUnknownProcess(r) {
 		s := n.quarantined(n.Quarantine(), WhyStale(got.Replid, r.Replid))
 		s.needsHello = true
 		return s
 	}
 	wasReplaced := kind == seal.Ours && n.wasReplacedSince(got, r)
 	needsSeal := kind != seal.Ours || wasReplaced
-	n.observeSeal(shown, needsSeal && (!n.newSeal.needed || n.newSeal.expect != r.Seal || n.newSeal.replid != r.Replid), wasReplaced)
+	n.observeSeal(shown, needsSeal && !n.newSeal.isPlannedFor(r), wasReplaced)
 	if needsSeal {
 		n.wantSeal(shown, got, r, before, now)
 		if bestEffort {
@@ -172,8 +180,13 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 	}
 	s := n.checkSealAge(got, now)
 	s.oldMasterStopped = n.originOf(r.Seal).oldMasterStopped
-	n.sealing.wantTerm = s.ok && (n.shouldRenewTerm(r, now.Instant) || n.shouldRenewOrigin(r))
+	n.sealing.wantTerm = s.ok && n.shouldRenewSeal(r, now.Instant)
 	return s
+}
+
+// shouldRenewSeal reports whether a valid seal should be written again for its term or its origin.
+func (n *State) shouldRenewSeal(r *backend.Reply, now clock.Instant) bool {
+	return n.shouldRenewTerm(r, now) || n.shouldRenewOrigin(r)
 }
 
 // wantSeal records that the node needs a new seal. shown classifies its current seal, and before is the time of the

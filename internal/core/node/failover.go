@@ -76,7 +76,8 @@ func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 	if n.Kind == Plain || p.confirming || p.closing {
 		return false
 	}
-	return now.Since(n.confirmedAt) >= n.confirmEvery() && now.Mono >= p.confirmAt || n.mustAwaitConfirmation(now)
+	intervalOver := now.Since(n.confirmedAt) >= n.confirmEvery() && now.Mono >= p.confirmAt
+	return intervalOver || n.mustAwaitConfirmation(now)
 }
 
 // Confirmed completes a WantConfirm, after ConfirmMaster, ConfirmEpoch or Drop has recorded the result. err is the

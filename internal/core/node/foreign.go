@@ -90,7 +90,8 @@ func (d *Deployment) ForeignNodes() []int {
 	var nodes []int
 	ours := d.isInForce()
 	for i, f := range d.foreign {
-		if f.blocksAll || f.err != nil && !ours {
+		mayBeInForce := f.err != nil && !ours
+		if f.blocksAll || mayBeInForce {
 			nodes = append(nodes, i)
 		}
 	}

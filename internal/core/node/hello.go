@@ -23,10 +23,11 @@ type server struct {
 // HelloError returns the reason why the server that sent the connection check r cannot vote, or nil if it can. It
 // records the server's run_id, to detect a server that is listed twice.
 func (n *State) HelloError(r *backend.Reply) error {
-	if errors.Is(r.Err, diag.ErrSentinel) || r.Facts != nil && r.Facts.Mode == "sentinel" {
+	inSentinelMode := r.Facts != nil && r.Facts.Mode == "sentinel"
+	if errors.Is(r.Err, diag.ErrSentinel) || inSentinelMode {
 		return diag.Wrong("node "+n.Name, "", "is a Sentinel, not a Redis master; list the master, or the group as redis+sentinel://")
 	}
-	if r.Code != backend.OK || r.Facts == nil {
+	if !hasFacts(r) {
 		if r.Err == nil {
 			return errors.New("no answer to the connection check")
 		}
@@ -55,6 +56,11 @@ func (n *State) HelloError(r *backend.Reply) error {
 		return n.hiddenFieldError("evicted_keys", "the eviction of locks cannot be detected")
 	}
 	return nil
+}
+
+// hasFacts reports whether r is a successful reply that describes the server.
+func hasFacts(r *backend.Reply) bool {
+	return r.Code == backend.OK && r.Facts != nil
 }
 
 // ErrReplica is the error of a server that is not a master.

@@ -95,9 +95,10 @@ func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {
 		n.eviction.possible = Evicts(r.Facts) || hasEvicted
 	}
 	n.eviction.inSeal = strings.Contains(r.Seal, evictionsSep)
+	hasCount := c.Evictions && r.Evicted >= 0
 	switch {
 	case !n.eviction.needsCount():
-	case r.Facts == nil && (!c.Evictions || r.Evicted < 0):
+	case r.Facts == nil && !hasCount:
 		r.Replid = "" // the next check requests the count
 	case r.Evicted > 0:
 		r.Replid = fmt.Sprint(r.Replid, evictionsSep, r.Evicted)
@@ -154,8 +155,17 @@ func (n *State) learnReplicas(f *backend.Facts) {
 	if n.replication.warned || n.Votes > 0 || n.Kind == Endpoint {
 		return
 	}
-	if n.IsGroup() && f.MinReplicas < 0 || !n.IsGroup() && (f.Replicas > 0 || f.Promoted) {
+	if n.isUnpreparedForFailover(f) {
 		n.replication.warned = true
 		n.reports.add(Event{Replaceable: true})
 	}
+}
+
+// isUnpreparedForFailover reports whether a group's master lacks min-replicas-to-write, or a server that is listed as
+// plain takes part in replication.
+func (n *State) isUnpreparedForFailover(f *backend.Facts) bool {
+	if n.IsGroup() {
+		return f.MinReplicas < 0
+	}
+	return f.Replicas > 0 || f.Promoted
 }

@@ -64,13 +64,24 @@ type inquiry struct {
 
 // canShortenQuarantine reports whether the node is in a quarantine that another inquiry round may shorten.
 func (n *State) canShortenQuarantine() bool {
-	return n.origin.former.run != "" && n.origin.seal == n.seal.text && !n.newSeal.needed &&
-		n.quarantine.length > 0 && n.inquiry.next < n.quarantine.end() && n.Deployment.mayRenew()
+	if n.origin.former.run == "" || n.origin.seal != n.seal.text || n.newSeal.needed {
+		return false
+	}
+	return n.quarantine.length > 0 && n.inquiry.next < n.quarantine.end() && n.Deployment.mayRenew()
 }
 
 // isInquiryDue reports whether an inquiry round should begin now.
 func (n *State) isInquiryDue(now clock.Moment) bool {
-	return n.canShortenQuarantine() && !n.inquiry.out && !n.sealing.wantRead && !n.sealing.out && now.Mono >= n.inquiry.next
+	busy := n.inquiry.out || n.sealing.wantRead || n.sealing.out
+	return n.canShortenQuarantine() && !busy && now.Mono >= n.inquiry.next
+}
+
+// isInFirstInquiry reports whether the first inquiry round, or the Seal call that applies its proof, has yet to end.
+func (n *State) isInFirstInquiry() bool {
+	if n.inquiry.wait == 0 {
+		return true
+	}
+	return n.inquiry.wait == firstInquiryWait && n.sealing.wantRead
 }
 
 // beginInquiry marks a round as in progress, and returns the step that performs it.
@@ -90,7 +101,10 @@ func (p *Pipeline) Inquired(q Question, peers Peers, now clock.Moment) {
 // judgePeers returns what the servers' replies prove about the quarantine with origin o.
 func (n *State) judgePeers(o origin, peers Peers) proof {
 	at := slices.IndexFunc(peers.Others, func(r Peer) bool {
-		if !r.isReplica() { //mutant:StillMaster r.Facts == nil
+		if r.Facts == nil {
+			return false
+		}
+		if !r.isReplica() { //mutant:StillMaster false
 			return false
 		}
 		return r.Facts.RunID == o.former.run //mutant:AnyReplica true
@@ -98,7 +112,8 @@ func (n *State) judgePeers(o origin, peers Peers) proof {
 	if o.former.run == "" || at < 0 {
 		return noProof
 	}
-	inCluster := n.Kind == Bucket                                                                    // any other server of the shard may have been its master in between
+	// In a Cluster, any other server of the shard may have been its master in between.
+	inCluster := n.Kind == Bucket
 	if inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return !r.isReplica() }) { //mutant:MasterBetween false
 		return noProof
 	}
@@ -120,13 +135,16 @@ func (n *State) judgePeers(o origin, peers Peers) proof {
 }
 
 func (r *Peer) isReplica() bool {
-	return r.Code == backend.OK && r.Facts != nil && !r.Master && !r.Roleless
+	return hasFacts(&r.Reply) && !r.Master && !r.Roleless
 }
 
 // hasFollowed reports whether the replica has followed only the old master and the new one. A replica that was promoted
 // in between also shows the old master's ID as its former one, but has a current ID of its own.
 func (r *Peer) hasFollowed(master *backend.Reply) bool {
-	return r.Replid == master.Former || r.Replid == master.Replid && r.Former == master.Former
+	if r.Replid == master.Former {
+		return true
+	}
+	return r.Replid == master.Replid && r.Former == master.Former
 }
 
 // isYounger reports whether the process may have started less than d ago. Loading a snapshot may then have erased the

@@ -45,7 +45,10 @@ func (p *Pipeline) MarkSilent(now clock.Moment) (results []Result) {
 // wasLate reports whether the replies to b, which have just come, are late. Replies to other batches may have kept the
 // connection from falling silent. If there were none, a long time without a silence was a pause of this process.
 func (p *Pipeline) wasLate(b *Batch, now clock.Moment) bool {
-	return p.silent || !b.alone && now.Mono-b.sentAt.Mono > p.n.Timeout
+	if p.silent {
+		return true
+	}
+	return !b.alone && now.Mono-b.sentAt.Mono > p.n.Timeout
 }
 
 // judgePace records whether the replies to b came in time, and returns the calls that fail if not. After one late batch
@@ -53,7 +56,10 @@ func (p *Pipeline) wasLate(b *Batch, now clock.Moment) bool {
 func (p *Pipeline) judgePace(b *Batch, late bool, now clock.Moment) []Result {
 	if p.slow = late; !late {
 		p.endStall()
-	} else if b.probes && p.Serves() && (p.backoff == 0 || len(p.queue) > 0) {
+		return nil
+	}
+	hasCallersToFail := p.backoff == 0 || len(p.queue) > 0
+	if b.probes && p.Serves() && hasCallersToFail {
 		return p.MarkStalled(errLate, now)
 	}
 	return nil
@@ -68,7 +74,10 @@ func (p *Pipeline) isStalled() bool { return p.isLate() && p.backoff > 0 }
 // holdsBack reports whether c must wait for a reply that comes in time. behind says that an earlier call does, which only
 // a renewal may overtake. Close sends what is left, as long as the connection answers.
 func (p *Pipeline) holdsBack(c *Call, behind bool) bool {
-	return p.isLate() && !p.closing && !c.Renews && (behind || c.Op != backend.Release || !p.slow)
+	if !p.isLate() || p.closing || c.Renews {
+		return false
+	}
+	return behind || c.Op != backend.Release || !p.slow
 }
 
 // hasSendable reports whether a queued call is not held back.
@@ -152,7 +161,8 @@ func (p *Pipeline) outwaitsStall(c *Call) bool {
 
 // endStall lets callers use the connection again, after a reply in time or a late confirmation.
 func (p *Pipeline) endStall() {
-	if (p.failure != nil || !p.n.reports.up) && p.Serves() && !p.isLate() {
+	wasDown := p.failure != nil || !p.n.reports.up
+	if wasDown && p.Serves() && !p.isLate() {
 		p.markUp()
 	}
 }
@@ -170,5 +180,8 @@ func (p *Pipeline) MustAbort() bool {
 	if !p.silent {
 		return false
 	}
-	return p.hangUp || p.closing //mutant:SlowOldMaster p.closing
+	if p.closing {
+		return true
+	}
+	return p.hangUp //mutant:SlowOldMaster false
 }

@@ -92,7 +92,8 @@ func (d *Deployment) IsInForce() bool {
 func (d *Deployment) isInForce() bool {
 	own := 0
 	for _, s := range d.observations {
-		if s.answered && (s.seal == seal.Ours || s.seal == seal.Stale) {
+		hasOurSettings := s.seal == seal.Ours || s.seal == seal.Stale
+		if s.answered && hasOurSettings {
 			own++
 		}
 	}
@@ -101,7 +102,7 @@ func (d *Deployment) isInForce() bool {
 
 // shouldObserve reports whether node i must be checked again because another node needs a seal.
 func (d *Deployment) shouldObserve(i int) bool {
-	if !d.needsAttention.Load() || !d.sealingEnabled.Load() || d.manualSeals.Load() > 0 {
+	if !d.needsAttention.Load() || !d.letsPipelinesSeal() {
 		return false
 	}
 	d.mu.Lock()
@@ -112,7 +113,7 @@ func (d *Deployment) shouldObserve(i int) bool {
 // nextCheckAt returns the monotonic time at which node i is checked again, or false if no seal is waiting for the list
 // to be verified. By then a node that refused its check may answer, or another client may have written the seal.
 func (d *Deployment) nextCheckAt(i int) (time.Duration, bool) {
-	if !d.needsAttention.Load() || !d.sealingEnabled.Load() || d.manualSeals.Load() > 0 {
+	if !d.needsAttention.Load() || !d.letsPipelinesSeal() {
 		return 0, false
 	}
 	d.mu.Lock()
@@ -123,14 +124,15 @@ func (d *Deployment) nextCheckAt(i int) (time.Duration, bool) {
 // wantsCheck reports whether the node's seal must be read now, even if no call is queued.
 func (n *State) wantsCheck(now clock.Moment) bool {
 	at, ok := n.Deployment.nextCheckAt(n.SealIndex)
-	return ok && now.Mono >= at || n.Deployment.shouldObserve(n.SealIndex)
+	due := ok && now.Mono >= at
+	return due || n.Deployment.shouldObserve(n.SealIndex)
 }
 
 // MaySeal reports whether a pipeline may seal its node now. The list must be verified, and no node may have a foreign
 // seal that blocks all votes. Otherwise a client with N = 3 and one with N = 5 could both win after a single restart
 // (hazard H21).
 func (d *Deployment) MaySeal() bool {
-	if !d.sealingEnabled.Load() || d.manualSeals.Load() > 0 {
+	if !d.letsPipelinesSeal() {
 		return false
 	}
 	//mutant:SealEarly return true
@@ -141,7 +143,7 @@ func (d *Deployment) MaySeal() bool {
 
 // SealsSoon reports whether the nodes that need a seal can be sealed now, or may be once the pending checks finish.
 func (d *Deployment) SealsSoon() bool {
-	if !d.needsAttention.Load() || !d.sealingEnabled.Load() || d.manualSeals.Load() > 0 || d.nForeign.Load() > 0 {
+	if !d.needsAttention.Load() || !d.letsPipelinesSeal() || d.nForeign.Load() > 0 {
 		return false
 	}
 	d.mu.Lock()
@@ -151,7 +153,12 @@ func (d *Deployment) SealsSoon() bool {
 
 // mayRenew reports whether a pipeline may rewrite a valid seal.
 func (d *Deployment) mayRenew() bool {
-	return d.sealingEnabled.Load() && d.manualSeals.Load() == 0 && d.Mode == seal.Strict
+	return d.letsPipelinesSeal() && d.Mode == seal.Strict
+}
+
+// letsPipelinesSeal reports whether sealing is enabled, and no Init or Reseal is in progress.
+func (d *Deployment) letsPipelinesSeal() bool {
+	return d.sealingEnabled.Load() && d.manualSeals.Load() == 0
 }
 
 var errListUnverified = errors.New("no reachable node has this list's seal, and other nodes are unreachable, so the list may have been replaced; " +
@@ -164,7 +171,11 @@ func (d *Deployment) MembershipError() error {
 	defer d.mu.Unlock()
 	silent := false
 	for _, s := range d.observations {
-		if !s.known || s.asked < d.freshAfter || s.answered && (s.vouches || s.seal == seal.Foreign) {
+		if !s.known || s.asked < d.freshAfter {
+			return nil
+		}
+		showsList := s.vouches || s.seal == seal.Foreign
+		if s.answered && showsList {
 			return nil
 		}
 		silent = silent || !s.answered
@@ -221,7 +232,13 @@ func (n *State) observeSilence(now clock.Instant) {
 // observeSeal records the kind of seal that the node has. wasReplaced says that the seal is valid, but another master
 // has replaced this one since it was written.
 func (n *State) observeSeal(kind seal.Kind, newlyUnsealed, wasReplaced bool) {
-	s := observation{asked: n.seal.asked, answered: true, seal: kind, vouches: kind == seal.Ours && !wasReplaced || kind == seal.Stale && n.server.facts.AOF}
+	s := observation{asked: n.seal.asked, answered: true, seal: kind}
+	switch kind {
+	case seal.Ours:
+		s.vouches = !wasReplaced
+	case seal.Stale:
+		s.vouches = n.server.facts.AOF
+	}
 	s.unsealed = kind == seal.Missing || kind == seal.Stale || wasReplaced
 	if ahead := n.clock.ahead.Load(); ahead != 0 {
 		s.ahead = time.Duration(ahead) * time.Microsecond

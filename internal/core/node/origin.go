@@ -111,6 +111,11 @@ func (n *State) isProcessID(replid string) bool {
 	return id == n.process.replid || id == n.continuousID()
 }
 
+// isFromUnknownProcess reports whether only a connection check can tell which process has sent r.
+func (n *State) isFromUnknownProcess(r *backend.Reply) bool {
+	return r.Facts == nil && !n.isProcessID(r.Replid)
+}
+
 // originText returns the origin to store with the seal text, taking the cause of the quarantine from o. It returns ""
 // if the process that the seal refers to is unknown.
 func (n *State) originText(o origin, text string) string {
@@ -132,7 +137,10 @@ func (n *State) originOf(text string) origin {
 // shouldRenewOrigin reports whether the origin of a valid seal is missing or no longer describes the server.
 func (n *State) shouldRenewOrigin(r *backend.Reply) bool {
 	o, p := n.origin, n.process
-	return p.run != "" && n.isProcessID(r.Replid) && (o.run != p.run || o.replid != p.replid || sealedID(o.seal) != sealedID(r.Seal))
+	if p.run == "" || !n.isProcessID(r.Replid) {
+		return false
+	}
+	return o.run != p.run || o.replid != p.replid || sealedID(o.seal) != sealedID(r.Seal)
 }
 
 // quarantineOf returns how long a quarantine with this origin lasts.
@@ -175,9 +183,15 @@ func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Mome
 // isQuarantineOver reports whether a stale seal's own quarantine has ended, by both its key and its age (see
 // checkSealAge).
 func (n *State) isQuarantineOver(got seal.Seal, r *backend.Reply, now clock.Moment) bool {
+	if r.Quarantined {
+		return false
+	}
+	if got.At == 0 {
+		return true
+	}
 	q := n.quarantineOf(n.originOf(r.Seal))
 	watched := n.newSeal.staleAfter == clock.Instant{} || now.Mono-n.newSeal.staleAfter.Mono >= q
-	return !r.Quarantined && (got.At == 0 || got.At+q <= now.Wall && watched)
+	return got.At+q <= now.Wall && watched
 }
 
 // followsTerm reports whether the terms show no other master between t and the current term. Sentinels count every

@@ -217,9 +217,10 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 		if done && d.until == 0 {
 			d.until = now.Mono + p.n.Deployment.MaxTTL
 		}
+		repeats := unsure && now.Mono < d.until
 		switch {
 		case d.cancelled:
-		case done && (!unsure || now.Mono >= d.until):
+		case done && !repeats:
 			delete(p.owed.of, d.Token)
 		default:
 			p.owed.list = append(p.owed.list, d) // at the end, so that the others go first

@@ -30,12 +30,19 @@ func AskPeers(master Asker, first backend.Reply, others []Asker) Peers {
 	all.Wait()
 	for i, ask := range others {
 		r := &peers.Others[i]
-		for n := 0; n < clockSamples && r.Behind > MaxClockAhead && r.isReplica() && first.Code == backend.OK && r.sharesForkWith(&first); n++ {
+		for n := 0; n < clockSamples && r.Behind > MaxClockAhead && r.mayBeReplicatedTo(&first); n++ {
 			// The new master's clock is read second, so the delay between the reads can only overstate the offset.
-			if old, newMaster := ask(), master(); old.Time > 0 && newMaster.Time > 0 && old.Replid == r.Replid && newMaster.Replid == first.Replid {
+			old, newMaster := ask(), master()
+			unchanged := old.Replid == r.Replid && newMaster.Replid == first.Replid
+			if old.Time > 0 && newMaster.Time > 0 && unchanged {
 				r.Behind = min(r.Behind, clock.Of(newMaster.Time-old.Time, time.Microsecond))
 			}
 		}
 	}
 	return peers
+}
+
+// mayBeReplicatedTo reports whether the server may be an old master all of whose writes have reached master.
+func (r *Peer) mayBeReplicatedTo(master *backend.Reply) bool {
+	return r.isReplica() && master.Code == backend.OK && r.sharesForkWith(master)
 }

@@ -143,17 +143,39 @@ func (p *Pipeline) Next(now clock.Moment) Step {
 		b.isGreeting = true
 		p.addHello(b, now)
 		return p.send(b, now)
-	case p.phase == phaseCold && (p.probe || len(p.queue) > 0), p.phase == phaseDown && (p.probe || now.Mono >= p.retryAt):
+	case p.isAboutToDial(), p.isRedialDue(now):
 		p.phase, p.probe, p.dropsAtDial, p.dialledAt = phaseDialing, false, p.drops, now.Mono
 		return Step{Want: WantDial}
 	}
 	return Step{}
 }
 
+// isAboutToDial reports whether a pipeline that is neither connected nor down has a reason to connect.
+func (p *Pipeline) isAboutToDial() bool {
+	if p.phase != phaseCold {
+		return false
+	}
+	return p.probe || len(p.queue) > 0
+}
+
+// isRedialDue reports whether a node that is down should be dialled now.
+func (p *Pipeline) isRedialDue(now clock.Moment) bool {
+	if p.phase != phaseDown {
+		return false
+	}
+	return p.probe || now.Mono >= p.retryAt
+}
+
 // hasWork reports whether the result of Next or WakeAt may have changed, after a batch has returned.
 func (p *Pipeline) hasWork(now clock.Moment) bool {
 	n := p.n
-	if len(p.queue) > 0 || !p.Serves() || p.closing || p.fresh || p.slow || n.wantsSeal(now) || n.Deployment.shouldObserve(n.SealIndex) {
+	if !p.Serves() || p.closing {
+		return true
+	}
+	if len(p.queue) > 0 || p.fresh || p.slow {
+		return true
+	}
+	if n.wantsSeal(now) || n.Deployment.shouldObserve(n.SealIndex) {
 		return true
 	}
 	_, later := n.nextSealAt()
@@ -180,11 +202,16 @@ func (p *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Resu
 		return p.markDown(diag.Explain(err), now, nil)
 	}
 	p.phase = phaseGreeting
-	if shared != nil && (p.backoff == 0 || diag.IsTimeout(p.failure)) { // after a refusal, that check is not trusted
+	if shared != nil && !p.wasRefused() { // after a refusal, that check is not trusted
 		p.slow = p.backoff > 0 || shared.Answered.Mono-shared.Sent.Mono > p.n.Timeout
 		p.adopt(shared, now)
 	}
 	return nil
+}
+
+// wasRefused reports whether the node is down for another reason than a timeout.
+func (p *Pipeline) wasRefused() bool {
+	return p.backoff > 0 && !diag.IsTimeout(p.failure)
 }
 
 // markOpen opens the pipeline after a successful connection check.
@@ -292,7 +319,8 @@ func (p *Pipeline) Waiting() []*Call { return p.queue }
 
 // isConnecting reports whether the pipeline is establishing a connection, or is about to.
 func (p *Pipeline) isConnecting() bool {
-	return p.isLate() || p.phase == phaseDialing || p.phase == phaseGreeting || p.phase == phaseCold && (len(p.queue) > 0 || p.probe)
+	underWay := p.phase == phaseDialing || p.phase == phaseGreeting
+	return p.isLate() || underWay || p.isAboutToDial()
 }
 
 // Patience returns how much longer a caller should wait after its node timeout has elapsed. The node timeout applies to

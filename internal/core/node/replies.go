@@ -57,7 +57,7 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 			p.read(b, c, r, &st, err, now)
 			continue
 		}
-		if p.resume(b, i) || st.needsHello && p.askAgain(b, i) || r.Code == backend.None && p.repeat(c, err) {
+		if p.prepareRerun(b, i, st.needsHello, err) {
 			//mutant:DeleteAhead if r.Code == backend.None && c.Op == backend.Acquire && c.Token.Redeems == nil { again = append(again, &Call{Op: backend.Release, Node: c.Node, Token: c.Token, Undo: true}) }
 			again = append(again, c)
 			continue
@@ -87,7 +87,9 @@ func (p *Pipeline) recordRoundTrip(b *Batch, heldUp bool, now clock.Moment) {
 	if p.n.pace.extendSlack > 0 && b.renews() { // a check may be quick on a node whose writes are slow
 		p.n.adjustExtendSlack()
 	}
-	if p.breaks = 0; heldUp || len(p.queue) > 0 && trip <= p.n.Timeout {
+	p.breaks = 0
+	inTimeForQueue := len(p.queue) > 0 && trip <= p.n.Timeout
+	if heldUp || inTimeForQueue {
 		p.progressAt = now.Mono // the queued calls waited for this batch, so their node timeout starts now
 	}
 }
@@ -109,9 +111,22 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 	if b.sealAt >= 0 {
 		r := &b.Replies[b.sealAt]
 		p.n.readSealReply(r, now)
-		p.hangUp = p.hangUp || r.Code == backend.Error && DropsConn(r.Err)
+		if r.Code == backend.Error {
+			p.hangUp = p.hangUp || DropsConn(r.Err)
+		}
 	}
 	return st
+}
+
+// prepareRerun prepares call i of b for another run if its reply settles nothing, and reports whether it did.
+func (p *Pipeline) prepareRerun(b *Batch, i int, needsHello bool, err error) bool {
+	if p.resume(b, i) {
+		return true
+	}
+	if needsHello && p.askAgain(b, i) {
+		return true
+	}
+	return b.Replies[b.outAt+i].Code == backend.None && p.repeat(b.Out[i], err)
 }
 
 // resume prepares call i of b for another run if the server lacked its script, and reports whether it did. The call
@@ -134,10 +149,11 @@ func (p *Pipeline) resume(b *Batch, i int) bool {
 // broken connection. An extend that had to set the key again is not repeated, because a second run would hide that.
 func (p *Pipeline) askAgain(b *Batch, i int) bool {
 	c, code := b.Out[i], b.Replies[b.outAt+i].Code
-	if code == backend.None || code == backend.Error || code == backend.Readded || !slices.Contains(checkedOps, c.Op) {
+	failed := code == backend.None || code == backend.Error
+	if failed || code == backend.Readded || !slices.Contains(checkedOps, c.Op) {
 		return false
 	}
-	if c.retried || c.Token != nil && c.Token.Ended.Load() || p.isOvertaken(c, b.Out[i+1:]) {
+	if c.retried || c.hasEndedToken() || p.isOvertaken(c, b.Out[i+1:]) {
 		return false
 	}
 	c.retried = true
@@ -171,10 +187,13 @@ func changesQueueEntry(c *Call) bool { return c.Op == backend.Register || c.Op =
 // have given up by then. No delete is sent ahead of a repeated acquire: it could arrive late, when the token has become
 // a lease (hazard H5).
 func (p *Pipeline) repeat(c *Call, err error) bool {
-	if err == nil || c.retried || diag.IsTimeout(err) && !c.Renews {
+	if err == nil || c.retried {
 		return false
 	}
-	c.retried = c.Token == nil || c.Op == backend.Release || c.Op == OpRecheck || !c.Token.Ended.Load()
+	if diag.IsTimeout(err) && !c.Renews {
+		return false
+	}
+	c.retried = c.Op == backend.Release || c.Op == OpRecheck || !c.hasEndedToken()
 	return c.retried
 }
 
@@ -199,7 +218,8 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 			a.Code, a.Err = backend.Error, st.err
 		}
 	case backend.Record, backend.Ticket:
-		if c.Owed && (a.Err != nil || len(p.lost) > 0) {
+		unsure := a.Err != nil || len(p.lost) > 0
+		if c.Owed && unsure {
 			p.oweIfNeeded(c)
 		}
 		a.Err = cmp.Or(a.Err, st.err) // keep the reply: a node that does not vote may still have the record
@@ -231,7 +251,10 @@ func (p *Pipeline) readRelease(c *Call, code backend.Code, checked bool) (again 
 	default:
 		p.owed.cancel(c.Token.ID)
 	}
-	if code != backend.Gone || c.Undo || checked || c.Token != nil && !c.Token.Sent[p.n.Index] { // !Sent: the key was never there
+	if code != backend.Gone || c.Undo || checked {
+		return false
+	}
+	if c.Token != nil && !c.Token.Sent[p.n.Index] { // the key was never there
 		return false
 	}
 	c.Op = OpRecheck

@@ -26,6 +26,11 @@ type newSeal struct {
 	staleAfter clock.Instant // lastSeal.after of the seal that is to be replaced
 }
 
+// isPlannedFor reports whether an earlier check with the seal and the replication ID of r has asked for a new seal.
+func (s *newSeal) isPlannedFor(r *backend.Reply) bool {
+	return s.needed && s.expect == r.Seal && s.replid == r.Replid
+}
+
 // sealing is the progress of a node's Seal calls, and the reasons for one other than a new seal.
 type sealing struct {
 	wantRead bool          // a quarantine was seen, and its remaining time must be read
@@ -104,7 +109,11 @@ func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 // nextSealAt returns the monotonic time of the next deferred check, Seal call or inquiry round, or false if there is none.
 func (n *State) nextSealAt() (time.Duration, bool) {
 	at, ok := n.nextSealCallAt()
-	if checkAt, checks := n.Deployment.nextCheckAt(n.SealIndex); checks && (!ok || checkAt < at) {
+	checkAt, checks := n.Deployment.nextCheckAt(n.SealIndex)
+	if !checks {
+		return at, ok
+	}
+	if !ok || checkAt < at {
 		return checkAt, true
 	}
 	return at, ok
@@ -123,6 +132,11 @@ func (n *State) nextSealCallAt() (time.Duration, bool) {
 		return n.sealTimeObsoleteAt(), true
 	}
 	return 0, false
+}
+
+// acceptsSeal reports whether the node is connected, and its last Seal call has not failed.
+func (n *State) acceptsSeal() bool {
+	return n.sealing.err == nil && n.Pipeline.Serves()
 }
 
 // wantsSeal reports whether the node needs a Seal call now.

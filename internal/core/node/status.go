@@ -105,15 +105,17 @@ func (v *Voter) RunID() string {
 func (v *Voter) IsConnecting() bool {
 	return guarded(v, func(n *State, _ clock.Moment) bool {
 		p := &n.Pipeline
-		return p.isConnecting() && p.backoff == 0 || p.adopted && !p.isStalled()
+		if p.isConnecting() && p.backoff == 0 {
+			return true
+		}
+		return p.adopted && !p.isStalled()
 	})
 }
 
 // IsInquiring reports whether the first inquiry round may still shorten the node's quarantine.
 func (v *Voter) IsInquiring() bool {
 	return guarded(v, func(n *State, _ clock.Moment) bool {
-		first := n.inquiry.wait == 0 || n.inquiry.wait == firstInquiryWait && n.sealing.wantRead
-		return first && n.canShortenQuarantine() && n.sealing.err == nil && n.Pipeline.Serves()
+		return n.isInFirstInquiry() && n.canShortenQuarantine() && n.acceptsSeal()
 	})
 }
 
@@ -125,7 +127,7 @@ func (v *Voter) HasInquired() bool {
 // AwaitsSeal reports whether the node is connected, needs a seal, and has not refused one.
 func (v *Voter) AwaitsSeal() bool {
 	return guarded(v, func(n *State, _ clock.Moment) bool {
-		return n.newSeal.needed && n.sealing.err == nil && n.Pipeline.Serves()
+		return n.newSeal.needed && n.acceptsSeal()
 	})
 }
 

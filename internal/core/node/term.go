@@ -78,7 +78,10 @@ func (n *State) wasReplacedSince(got seal.Seal, r *backend.Reply) bool {
 		return false
 	}
 	t, ok := parseTerm(r.Term, r.Seal)
-	return ok && t.epoch < n.term.from || !ok && got.Termed
+	if !ok {
+		return got.Termed
+	}
+	return t.epoch < n.term.from
 }
 
 // learnEndpointTerm records the highest term seen on an endpoint. Nothing counts an endpoint's failovers except the

@@ -10,7 +10,10 @@ import (
 // LetsScriptsWrite reports whether scripts bypass min-replicas-to-write on this version: Redis before 6.2.7, and KeyDB,
 // the only server that calls itself Redis 6.3. Some late 6.0 releases have the fix; including them is harmless.
 func LetsScriptsWrite(version string) bool {
-	return version != "" && !AtLeast(version, 6, 2, 7) || strings.HasPrefix(version, "6.3.")
+	if version == "" {
+		return false
+	}
+	return !AtLeast(version, 6, 2, 7) || strings.HasPrefix(version, "6.3.")
 }
 
 // AtLeast reports whether version is want or later. It returns true for a version that it cannot parse.

@@ -129,7 +129,16 @@ func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, driv
 		return a, false, false
 	}
 	drives = v.claim()
-	return nil, drives, drives && inline && p.Serves() && !v.busy && !v.receiving && !p.slow && p.isNear() && canAwait(v.conn)
+	return nil, drives, drives && inline && v.canDriveInline()
+}
+
+// canDriveInline reports whether the connection is idle and quick enough for a caller to drive. v.mu must be held.
+func (v *Voter) canDriveInline() bool {
+	p := &v.state.Pipeline
+	if !p.Serves() || v.busy || v.receiving {
+		return false
+	}
+	return !p.slow && p.isNear() && canAwait(v.conn)
 }
 
 // canAwait reports whether a caller can wait on conn, and leave at the node timeout without ending it.
@@ -158,7 +167,15 @@ func (v *Voter) change(f func(p *Pipeline)) {
 	p := &v.state.Pipeline
 	f(p)
 	v.abortIfDue()
-	if (v.started || p.probe && !p.closing) && v.claim() {
+	starts := p.probe && !p.closing
+	if v.started || starts {
+		v.wakeDriver()
+	}
+}
+
+// wakeDriver passes the pipeline to the driver goroutine, unless a goroutine is driving. v.mu must be held.
+func (v *Voter) wakeDriver() {
+	if v.claim() {
 		v.kick <- struct{}{} // never blocks: there is one send per claim
 	}
 }
@@ -241,7 +258,8 @@ func (v *Voter) nextTurn(inline, stepped bool) (t turn) {
 	}
 	switch t.Want {
 	case WantSend:
-		t.reads = !v.receiving && (p.isNear() || t.Batch.isGreeting)
+		staysAlone := p.isNear() || t.Batch.isGreeting
+		t.reads = !v.receiving && staysAlone
 		v.busy = len(t.Batch.Out) > 1
 		t.yields = v.busy
 	case WantHangUp:
@@ -276,7 +294,10 @@ func (v *Voter) send(conn backend.Conn, b *Batch, reads, inline bool) {
 		v.watchdog.ExpectLate()
 	}
 	conn.Send(b.Calls)
-	if reads && (!inline || conn.(backend.AwaitingConn).Await(v.state.Timeout)) {
+	if reads && inline {
+		reads = conn.(backend.AwaitingConn).Await(v.state.Timeout)
+	}
+	if reads {
 		v.receive(conn, b)
 		return
 	}
@@ -301,8 +322,8 @@ func (v *Voter) nextUnread() (backend.Conn, *Batch) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	p := &v.state.Pipeline
-	if (v.unread == 0 || p.hasWork(clock.Quick(v.clock))) && v.claim() {
-		v.kick <- struct{}{}
+	if v.unread == 0 || p.hasWork(clock.Quick(v.clock)) {
+		v.wakeDriver()
 	}
 	if v.unread == 0 {
 		v.receiving = false
