@@ -18,8 +18,7 @@ linters:
     - funcorder         # files read from the caller's view down, not by visibility
     - gochecknoglobals  # embedded scripts and sentinel errors are globals; state is not, reviewed by hand
     - gocyclo           # as cyclop
-    - godoclint         # test/repo demands doc comments; their style is the reviewer's
-    - godox             # test/repo, which also names the file
+    - godoclint         # revive demands doc comments; their style is the reviewer's
     - goconst           # a string said twice is often clearer than a name for it
     - goprintffuncname  # note, problem, charge: short verbs of their own packages
     - gomoddirectives   # nested modules need replace
@@ -88,6 +87,8 @@ linters:
         - exitAfterDefer # examples end with log.Fatal, as a reader's main does
     gocognit:
       min-complexity: 30
+    godox:
+      keywords: [TODO, FIXME, XXX]
     gosec:
       excludes:
         - G115 # counts of nodes and milliseconds of a TTL, which New bounds
@@ -109,6 +110,8 @@ linters:
         - name: errorf
         - name: exported
           arguments: [disableStutteringCheck]
+        - name: file-length-limit
+          arguments: [{max: 600}]
         - name: increment-decrement
         - name: indent-error-flow
         - name: range
@@ -124,7 +127,10 @@ linters:
       - common-false-positives
     rules:
       - path: _test\.go|^internal/testing/(locktest|simclient|search)/ # tests, and what only tests import
-        linters: [errcheck, funlen, gocognit, gosec, musttag, noctx, unparam]
+        linters: [errcheck, gocognit, gosec, musttag, noctx, unparam]
+      - path: _test\.go # a test file may have 800 lines, and revive has only one limit
+        linters: [revive]
+        text: file length is ([67]\d\d|800) lines
       - path: ^(bench|chaos_test|examples|test/interop|\.ci)/
         linters: [depguard, gosec, noctx]
       - path: ^examples/(first|fromenv)/ # as the README and Getting started show them

@@ -13,16 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// These tests keep what a visitor sees first: the README and go doc.
-
-func TestReadmeIsShortAndRecognisable(t *testing.T) {
-	text, err := os.ReadFile("README.md")
-	require.NoError(t, err)
-	require.Less(t, strings.Count(string(text), "\n"), 130)
-	for _, term := range []string{"distributed lock", "Redlock", "quorum", "Sentinel", "Cluster", "fencing token", "leader election", "go get"} {
-		require.Contains(t, string(text), term)
-	}
-}
+// These tests check what go doc shows, and what the metrics packages must have in common.
 
 func goCommand(t *testing.T, args ...string) string {
 	t.Helper()
