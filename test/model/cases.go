@@ -16,6 +16,7 @@ type check struct {
 	model   string
 	scope   string   // the defines, in words
 	defines []string // of the preprocessor
+	rule    string   // what the guard that is taken away demands; "" if all guards are on
 	breaks  bool     // the search has to find a counterexample
 }
 
@@ -49,17 +50,20 @@ var guardScopes = map[string]map[string][]string{"queue": queueGuards, "change":
 
 var (
 	guardList = regexp.MustCompile(`(?s)\nmtype = \{(.*?)\n\};`)
-	guardName = regexp.MustCompile(`(?m)^\s*(\w+),?\s*(?:/\*.*)?$`)
+	guardName = regexp.MustCompile(`(?m)^\s*(\w+),?\s*(?:/\* (.*) \*/)?$`)
 )
 
+// guard is a rule of a model that a search can take away.
+type guard struct{ name, rule string }
+
 // guardsOf returns the guards that a model lists. Taking them from there leaves none without its check.
-func guardsOf(source []byte) (guards []string) {
+func guardsOf(source []byte) (guards []guard) {
 	for _, list := range guardList.FindAllSubmatch(source, -1) {
 		for _, m := range guardName.FindAllSubmatch(list[1], -1) {
-			guards = append(guards, string(m[1]))
+			guards = append(guards, guard{string(m[1]), string(m[2])})
 		}
 	}
-	return slices.DeleteFunc(guards, func(name string) bool { return name == "none" })
+	return slices.DeleteFunc(guards, func(g guard) bool { return g.name == "none" })
 }
 
 // guardChecks takes each guard of each model away. A model's default scope lies within one of gateChecks,
@@ -70,9 +74,9 @@ func guardChecks() (checks []check, err error) {
 		if err != nil {
 			return nil, err
 		}
-		for _, guard := range guardsOf(source) {
-			c := check{model: model, scope: "without " + guard, defines: []string{"WITHOUT=" + guard}, breaks: true}
-			c.defines = append(c.defines, guardScopes[model][guard]...)
+		for _, g := range guardsOf(source) {
+			c := check{model: model, scope: "without " + g.name, rule: g.rule, defines: []string{"WITHOUT=" + g.name}, breaks: true}
+			c.defines = append(c.defines, guardScopes[model][g.name]...)
 			checks = append(checks, c)
 		}
 	}

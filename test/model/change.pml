@@ -22,7 +22,7 @@ mtype = {
 	keep_old,      /* a node that has committed still names the old list */
 	carry_open,    /* a closed node names all lists that its command has found */
 	report_last,   /* clients get a list only after the last pass */
-	seal_majority, /* a command reaches a majority of the list of each seal in force */
+	seal_majority, /* a command reaches a quorum of the list of each seal in force */
 	open_majority, /* and of each list that a closed node names */
 	not_retired,   /* retired nodes do not count for that */
 	some_list,     /* a move or an undo needs a node that is in force or closed */
@@ -32,9 +32,9 @@ mtype = {
 	quarantine,    /* a node that is opened does not vote until the old leases have expired */
 	successor,     /* a retired node counts if the command reaches the list that has replaced it */
 	by_address,    /* where an unfinished change names a list, its empty nodes count */
-	not_done,      /* those of a finished change's list do not */
+	not_done,      /* the empty nodes of a finished change's list do not count */
 	same_old,      /* an undo goes back to the list and the settings that its move began with */
-	no_swap,       /* init --replace that changes no setting takes in no empty node that no record names */
+	no_swap,       /* init --replace that changes no setting accepts an empty node only if a record names it */
 	open_first,    /* no node is retired or done before all of the new list are open */
 	version_rises, /* a move is refused where its version is, or was, in force for another list */
 	only_finish    /* a repeated command opens nothing again */

@@ -17,30 +17,30 @@
 mtype = {
 	none,
 	term,            /* a seal of an earlier epoch is stale */
-	lag,             /* a quarantine is longer by the time for which an old master may go on */
-	calm_renewal,    /* a renewal in quarantine counts only if no old master goes on */
-	exact_text,      /* calm and former count only beside the very seal that they were written with */
+	lag,             /* a quarantine is longer by the time for which an old master may keep serving */
+	calm_renewal,    /* a renewal in quarantine counts only if no old master is still serving */
+	exact_text,      /* an origin's facts about the quarantine count only beside the very seal that they were written with */
 	same_run,        /* a new replication id is harmless only in the process that was sealed */
-	never_replica,   /* and only if that shows no second id */
+	never_replica,   /* and only if that shows no master_replid2 */
 	only_evicted,    /* an eviction has the short quarantine only if id and term are right */
-	calm_before,     /* and only if the seal before was calm, or past its quarantine */
-	from_origin,     /* former: the new master's second id is the origin's last one */
-	was_replica,     /* former: this process has read from a master */
-	past_quarantine, /* former: the copied seal is past its quarantine */
-	next_epoch,      /* former: the sentinels' epoch is the one after the copied term */
-	former_run,      /* the process that answers is the former master */
-	stood_down,      /* it is a replica */
-	others_down,     /* so is every server of the shard that may have been a master since */
-	conditional,     /* a quarantine is cut only beside the seal that the inquiry began with */
+	calm_before,     /* and only if the previous seal was not waiting for an old master, or was past its quarantine */
+	from_origin,     /* to name a former master: the new master's master_replid2 is the last id in the origin */
+	was_replica,     /* and this process has read from a master */
+	past_quarantine, /* and the replicated seal is past its quarantine */
+	next_epoch,      /* and the sentinels' epoch is the one after the replicated term */
+	former_run,      /* to shorten a quarantine: the process that answers is the former master */
+	stood_down,      /* and it is a replica */
+	others_down,     /* in a Cluster, so is every server of the shard that may have been a master since */
+	conditional,     /* a quarantine is shortened only if the seal is still the one that the inquiry began with */
 	leases_expire,   /* a quarantine that is shortened still lasts for the max TTL */
-	heir_unchanged,  /* no pause: the new master has the replication id that it was sealed with */
-	same_id,         /* no pause: the former master shows the new one's replication id */
-	same_id2,        /* no pause: both show the same second id */
-	former_kept,     /* no pause: the former master has the sealed count of evictions */
-	heir_kept,       /* no pause: the new master has evicted nothing */
-	clock_behind,    /* no pause: the new master's clock is not ahead */
-	others_followed, /* no pause: no other server of the shard has a history of its own */
-	others_stayed    /* no pause: none has restarted within a quarantine */
+	heir_unchanged,  /* to delete a quarantine: the new master has the replication id that it was sealed with */
+	same_id,         /* and the former master shows the new one's replication id */
+	same_id2,        /* and both show the same master_replid2 */
+	former_kept,     /* and the former master has the sealed count of evictions */
+	heir_kept,       /* and the new master has evicted nothing */
+	clock_behind,    /* and the new master's clock is not ahead */
+	others_followed, /* and no other server of the shard has a history of its own */
+	others_stayed    /* and none of them has restarted within a quarantine */
 };
 
 #define SENTINEL 1

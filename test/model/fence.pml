@@ -13,14 +13,14 @@
 
 mtype = {
 	none,
-	highest,         /* a lease takes the highest block of its majority */
-	write_back,      /* a block that the majority did not give alike is written back */
-	write_back_most, /* it is written back to a majority */
+	highest,         /* a lease takes the highest block of its quorum */
+	write_back,      /* a block on which the quorum disagreed is written back */
+	write_back_most, /* the block is written back to a quorum */
 	block_end,       /* a counter stores the end of the block */
 	quarantine,      /* a node that forgot does not vote for a quarantine */
-	near_clocks,     /* a node refuses a write-back that is far ahead of its clock, and far clocks do not vote together */
-	leftover_stands, /* a leftover is used only if the counters of a majority have not moved */
-	leftover_age     /* no attempt wins that has looked for a leftover a quarantine old */
+	near_clocks,     /* a node refuses a write-back that is far ahead of its clock, and nodes whose clocks are far apart do not vote together */
+	leftover_stands, /* a leftover is used only if the counters of a quorum have not changed */
+	leftover_age     /* an attempt cannot win with a leftover that is a quarantine old */
 };
 
 #ifndef FORGETFUL

@@ -12,7 +12,7 @@
 mtype = {
 	none,
 	majority,         /* an acquire needs two nodes of three */
-	renewal_majority, /* so does a renewal */
+	renewal_majority, /* a renewal needs two nodes of three */
 	from_request,     /* a validity is counted from the start of the round, not from the verdict */
 	quarantine,       /* a grant in quarantine does not count */
 	backed_renewal,   /* a renewal in quarantine counts only while the node backs the token */

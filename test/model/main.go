@@ -94,6 +94,9 @@ func (c *check) report(out io.Writer, r result, verbose bool) error {
 	if broke {
 		outcome = fmt.Sprintf("counterexample of %d steps", len(r.counterexample))
 	}
+	if c.rule != "" {
+		outcome += "; the rule: " + c.rule
+	}
 	fmt.Fprintf(out, "%-12s %-48s %10d states %6.1f s  %s\n", c.model+".pml", c.scope, r.states, r.took.Seconds(), outcome)
 	if broke && (verbose || !c.breaks) {
 		fmt.Fprintf(out, "    %s\n", strings.Join(r.counterexample, "\n    "))

@@ -16,6 +16,16 @@ import (
 
 func TestMain(m *testing.M) { testmain.Run(m) }
 
+// guardNames returns the names of a model's guards, each of which must state its rule.
+func guardNames(t *testing.T, source []byte) (names []string) {
+	t.Helper()
+	for _, g := range guardsOf(source) {
+		require.NotEmpty(t, g.rule, "say in a comment what %s demands", g.name)
+		names = append(names, g.name)
+	}
+	return names
+}
+
 func TestEveryGuardOfAModelIsTakenAway(t *testing.T) {
 	for _, model := range models {
 		source, err := sources.ReadFile(model + ".pml")
@@ -25,7 +35,7 @@ func TestEveryGuardOfAModelIsTakenAway(t *testing.T) {
 			used = append(used, string(m[1]))
 		}
 		require.NotEmpty(t, used, model)
-		require.ElementsMatch(t, slices.Compact(slices.Sorted(slices.Values(used))), guardsOf(source), model)
+		require.ElementsMatch(t, slices.Compact(slices.Sorted(slices.Values(used))), guardNames(t, source), model)
 	}
 }
 
@@ -33,7 +43,7 @@ func TestEveryGuardHasItsScope(t *testing.T) {
 	for model, scopes := range guardScopes {
 		source, err := sources.ReadFile(model + ".pml")
 		require.NoError(t, err)
-		require.ElementsMatch(t, guardsOf(source), slices.Collect(maps.Keys(scopes)), model)
+		require.ElementsMatch(t, guardNames(t, source), slices.Collect(maps.Keys(scopes)), model)
 	}
 }
 

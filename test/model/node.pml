@@ -20,10 +20,10 @@ mtype = {
 	token_per_attempt, /* each attempt has a new token */
 	no_early_delete,   /* no delete is sent for a token that can still win */
 	never_shorten,     /* no call shortens the key of its token */
-	from_request,      /* a backing is counted from the start of the round, not from the answer */
+	from_request,      /* a backing is counted from the start of the round, not from the reply */
 	drift,             /* a backing is shorter than the TTL by the drift */
 	late_grant,        /* a grant that arrives after a renewal began does not count */
-	late_renewal,      /* an answer to an earlier renewal does not count */
+	late_renewal,      /* a reply to an earlier renewal does not count */
 	check_after_write, /* the seal is read after the write */
 	replication_id,    /* a seal is valid only for the process on which it was written */
 	quarantine,        /* a grant in quarantine does not count */

@@ -22,16 +22,16 @@ mtype = {
 	no_vote,       /* a reservation is never a vote */
 	take_reserved, /* an acquire in turn takes only a reservation, never a holder's key */
 	reserve_free,  /* a release reserves only a lock that is free then */
-	pass_reserved, /* a Leave passes on only a reservation */
+	pass_reserved, /* a waiter that leaves passes on only a reservation */
 	one_number,    /* an entry has one number on all nodes */
 	renumber,      /* a poll replaces the entry's number */
 	in_turn,       /* a fair caller needs the turn, also where the lock is free */
-	largest_offer, /* a number is the largest offer of a majority */
+	largest_offer, /* a number is the largest offer of a quorum */
 	raise_counter, /* a poll raises the counter to the highest number of the process's callers */
-	own_number,    /* a caller has no turn by the number of the caller before it */
+	own_number,    /* a caller does not get its turn by the previous caller's number */
 	keep_entry,    /* an entry moves to the next caller's number without leaving the queue */
 	wake_on_leave, /* a first entry that leaves wakes the next */
-	wake_on_move   /* so does one that moves back */
+	wake_on_move   /* a first entry that moves back wakes the next */
 };
 
 #define EXCLUSION 1

@@ -14,14 +14,14 @@
 
 mtype = {
 	none,
-	seen,           /* a write replaces only a record that the writer has merged */
-	stamps,         /* a record is known by its stamp, and not by a version at or below the writer's */
+	seen,           /* a write replaces only a record that its writer has merged */
+	stamps,         /* a record is identified by its stamp, not by a version at or below the writer's */
 	majority,       /* a run needs its write on two nodes of three */
 	quarantine,     /* a node that restarts during a round has no vote in it */
-	judge_again,    /* a host judges again before it repeats a write that was refused */
+	judge_again,    /* a host decides again whether to run before it repeats a refused write */
 	outranks,       /* in a merge, a withdrawal outranks its run */
 	withdraw_most,  /* a withdrawal is done when two nodes have it */
-	read_most       /* a host is turned away only on the answers of two nodes */
+	read_most       /* a host skips its run only on the replies of two nodes */
 };
 
 #ifndef LOSSES

@@ -15,17 +15,17 @@
 
 mtype = {
 	none,
-	replication_id, /* a node votes for a ticket only under the replication id that Offer recorded */
-	restore_own,    /* Restore puts back only what its own attempt took */
-	restore_old_id, /* Restore keeps the recorded replication id */
-	revoke_own,     /* Revoke deletes only the offer of its own call */
+	replication_id, /* a node votes for a ticket only under the replication id of the offer */
+	restore_own,    /* a failed Redeem puts back only what its own attempt took */
+	restore_old_id, /* a failed Redeem puts back the replication id that was recorded */
+	revoke_own,     /* a failed Ticket revokes only its own offer */
 	end_first,      /* the giver's lease ends before the ticket exists */
 	cut_only,       /* a healer deletes no key while the giver's lease may be valid */
-	cut_offered,    /* a healer cuts a key only where the record is still an offer */
-	count_after,    /* a healer deletes only on a count that began after it saw the ticket given */
+	cut_offered,    /* a healer shortens a key only where the ticket is still an offer */
+	count_after,    /* a healer deletes only on a count that began after it saw that the giver's lease had ended */
 	silent_could,   /* a node that does not answer counts as one that could redeem */
-	taken_could,    /* so does a node that an attempt has taken, since Restore may follow */
-	taken_expires   /* but not after the key of that attempt has expired */
+	taken_could,    /* a node that an attempt has taken, and may give back, counts as one that could redeem */
+	taken_expires   /* such a node stops counting when the key of that attempt has expired */
 };
 
 #ifndef GIVES
