@@ -9,11 +9,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/fencing"
-	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/vote"
-	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // This file acquires a lock. runRound is the Redlock algorithm; quorum.go counts its votes, and clock.go computes how
@@ -39,7 +37,8 @@ import (
 //   - [ErrConfig], at once, for a bad argument or deployment;
 //   - [ErrClosed].
 func (l *Locker) Acquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
-	r := &request{l: l, name: name, opts: l.settings.lock, defaults: len(opts) == 0}
+	r := l.newRequest(kindExclusive, name)
+	r.defaults = len(opts) == 0
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
@@ -49,9 +48,13 @@ func (l *Locker) Acquire(ctx context.Context, name string, opts ...LockOption) (
 // TryAcquire acquires the lock on name if it is free, and does not wait for a holder. Otherwise it is like
 // [Locker.Acquire]. Of several simultaneous callers exactly one acquires a free lock.
 func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
-	r := &request{l: l, name: name, opts: l.settings.lock, defaults: len(opts) == 0, noWait: true}
+	r := l.newRequest(kindExclusive, name)
+	r.defaults, r.noWait = len(opts) == 0, true
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
+	}
+	if terms := r.opts.byValue; terms != nil && terms.Adopts {
+		r.kind = kindAdopt
 	}
 	return r.dispatch(ctx)
 }
@@ -196,64 +199,6 @@ func (o *owner) commitFence(ctx context.Context) error {
 	return o.await(ctx)
 }
 
-// applyOptions applies the options of a call and checks its arguments, before any I/O.
-func (r *request) applyOptions(ctx context.Context, opts []LockOption) error {
-	if err := r.l.checkName(r.name); err != nil {
-		return err
-	}
-	if err := r.opts.apply(opts, &r.l.settings); err != nil {
-		return err
-	}
-	if r.noWait || r.opts.wait == 0 {
-		_ = r.l.fitOptions(callTry, &r.opts, &noOptions) // callTry rejects no option
-	}
-	r.outer = r.l.leaseIn(ctx, r.name)
-	if err := r.checkSharedNesting(); err != nil {
-		return err
-	}
-	if r.outer != nil && !r.opts.reentry {
-		return &ConfigError{"name", `"` + r.name + `"`, "is held by the lease in this context, so acquiring it would wait for itself; " +
-			"allow it (WithReentry), use that lease (FromContext), or a context without it"}
-	}
-	return nil
-}
-
-// request holds the state of one acquire call across all its attempts.
-type request struct {
-	l        *Locker
-	name     string
-	opts     lockSettings
-	defaults bool // opts are the Locker's own, except for the wait
-	noWait   bool // the call is a TryAcquire
-
-	// The kind of call.
-	outer     *Lease        // the lease on this lock that the context carries, or nil
-	names     []string      // the locks of AcquireAll, or the permits of a semaphore; nil for a single lock
-	semaphore bool          // the call needs only one of names
-	turn      *token.Turn   // the queue entry for which a semaphore's caller tries this permit, or nil
-	shared    bool          // the call is an AcquireShared
-	ticket    *token.Ticket // the ticket of a Redeem call, or nil
-
-	// The steps that admit the caller once the lock is won (admit.go).
-	job   *marker.Job   // nil without a period or tick
-	crash *marker.Crash // nil without WithCrashPause
-
-	// The attempts so far.
-	attempts  int
-	verdict   error      // the error of the last round
-	oneHolder bool       // the last round lost to a holder, and not to a split vote
-	cleared   bool       // an obstacle has gone (a dead ticket's keys, or a quarantine), so a retry may win
-	last      *owner     // the last attempt of a call that does not wait
-	split     *splitVote // nil unless a call that does not wait has backed off in a split vote
-	settleBy  time.Time  // the deadline of WithWait, which also limits a split vote; zero if none
-
-	// The wait.
-	waiter *waiter       // the call's place in its line; nil while it is not in one
-	joined chan struct{} // signaled once the call is in the queue on the nodes; may be nil
-	pauses int           // the number of calls to Backoff
-	until  time.Time     // the deadline of WithWait; zero for Forever, and for a call that does not wait
-}
-
 // dispatch runs a call whose options have been checked, and reports its start and end to the hooks.
 func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	l := r.l
@@ -274,9 +219,9 @@ func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	started := l.notifyAcquireStart(ctx, r.name, few[:0])
 	start := clock.Quick(l.settings.clock).Mono
 	lease, err := r.acquireAndAdmit(ctx)
-	e := AcquireEvent{Name: r.name, Shared: r.shared, Attempts: r.attempts, Waited: clock.Quick(l.settings.clock).Mono - start, Err: err}
+	e := AcquireEvent{Name: r.name, Shared: r.kind == kindShared, Attempts: r.attempts, Waited: clock.Quick(l.settings.clock).Mono - start, Err: err}
 	switch {
-	case !r.semaphore:
+	case r.kind != kindSemaphore:
 		e.Names = r.names
 	case lease != nil:
 		e.Name = lease.owner.state.Name
@@ -290,18 +235,18 @@ func (r *request) wait(ctx context.Context) (*Lease, error) {
 	switch {
 	case ctx.Err() != nil:
 		return nil, r.contextError(ctx) // before anything is sent
-	case r.ticket != nil:
+	case r.kind == kindRedeem:
 		return r.redeem(ctx)
-	case r.opts.byValue != nil && r.opts.byValue.Adopts:
+	case r.kind == kindAdopt:
 		return r.adopt(ctx)
-	case r.opts.wait == 0 && r.semaphore:
+	case r.opts.wait == 0 && r.kind == kindSemaphore:
 		return r.waitInLine(ctx)
 	case r.opts.wait == 0:
 		return r.acquireNoWait(ctx)
 	}
 	r.until = r.opts.deadline()
 	r.settleBy = r.until
-	if kind := r.want().Kind; kind == waiters.Shared || kind == waiters.Multi { // these join a line only after a refusal
+	if r.kind == kindShared || r.kind == kindMulti { // these join a line only after a refusal
 		if lease, err := r.attempt(ctx, r.firstTurn()); err == nil || isFinal(err) {
 			return lease, err
 		}
@@ -320,7 +265,7 @@ func (r *request) wait(ctx context.Context) (*Lease, error) {
 // firstTurn returns the turn for an attempt that is made outside a line. A nil turn means a plain SET NX; with any
 // other, the attempt does not overtake queued waiters.
 func (r *request) firstTurn() *token.Turn {
-	if r.opts.fair || r.shared || r.names != nil && r.l.lines.HasYielded(r.name) {
+	if r.opts.fair || r.kind == kindShared || r.kind == kindMulti && r.l.lines.HasYielded(r.name) {
 		return &token.Turn{}
 	}
 	return r.turn
@@ -359,17 +304,17 @@ func (l *Locker) prepareNodes(ctx context.Context) {
 func (r *request) newAttempt(turn *token.Turn) *owner {
 	r.attempts++
 	o := r.l.newOwner(r.name, r.leaseSettings())
-	o.state.Shared, o.state.Turn, o.hiddenFromHooks = r.shared, turn, r.hasSteps()
+	o.state.Shared, o.state.Turn, o.hiddenFromHooks = r.kind == kindShared, turn, r.hasSteps()
 	if r.opts.wait == 0 {
 		r.last, o.noWait = o, true
 	}
 	if r.split != nil {
 		o.splitVote = &splitVote{dead: r.split.dead, until: r.split.until}
 	}
-	if r.names != nil {
+	if r.kind == kindMulti {
 		o.state.JoinNames(r.l.settings.prefix, r.names)
 	}
-	if r.ticket != nil {
+	if r.kind == kindRedeem {
 		o.state.Redeem(r.ticket)
 	}
 	return o

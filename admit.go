@@ -53,7 +53,7 @@ func (r *request) hasSteps() bool { return r.job != nil || r.crash != nil }
 // returns an error at once.
 func (r *request) prepareSteps(ctx context.Context) error {
 	opts := &r.opts
-	if opts.crashPause > 0 && r.ticket == nil && !r.semaphore {
+	if opts.crashPause > 0 && r.kind != kindRedeem && r.kind != kindSemaphore {
 		r.crash = marker.NewCrash(r.l.nodes, r.name, opts.bucket)
 	}
 	if !opts.isJob() {

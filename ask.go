@@ -53,18 +53,10 @@ func WithAsking() LockOption {
 	return lockOption(func(s *lockSettings) { s.asking, s.given = true, s.given|optAsking })
 }
 
-// lockNames returns the names of all locks that the call wants.
-func (r *request) lockNames() []string {
-	if r.names == nil {
-		return []string{r.name}
-	}
-	return r.names
-}
-
 // namesToAsk returns the locks whose holders the call asks to release: all of its locks, or for a semaphore one random
 // permit that ctx does not carry.
 func (r *request) namesToAsk(ctx context.Context) []string {
-	if !r.semaphore {
+	if r.kind != kindSemaphore {
 		return r.lockNames()
 	}
 	others := slices.DeleteFunc(slices.Clone(r.names), func(name string) bool { return r.l.leaseIn(ctx, name) != nil })

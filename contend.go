@@ -34,7 +34,7 @@ func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
 	}
 	r.oneHolder = false
 	if q, ok := asQuorum(err); ok {
-		if q.isHeld() && r.ticket == nil && r.opts.wait == 0 { // a waiter gets these details from its next poll
+		if q.isHeld() && r.kind != kindRedeem && r.opts.wait == 0 { // a waiter gets these details from its next poll
 			r.probe(ctx, o, q)
 		}
 		if errors.Is(q, ErrQuarantined) {
@@ -135,7 +135,7 @@ func splitVotePause(n int) time.Duration {
 func (r *request) acquireNoWait(ctx context.Context) (*Lease, error) {
 	for {
 		lease, err := r.attempt(ctx, r.firstTurn())
-		if q, ok := asQuorum(err); !ok || !q.isHeld() || r.oneHolder || r.shared || !r.awaitRivals(ctx, q) {
+		if q, ok := asQuorum(err); !ok || !q.isHeld() || r.oneHolder || r.kind == kindShared || !r.awaitRivals(ctx, q) {
 			return lease, err
 		}
 	}
@@ -212,7 +212,7 @@ func (r *request) probe(ctx context.Context, o *owner, q *QuorumError) {
 func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *QuorumError, cleared bool) {
 	l := r.l
 	q = &QuorumError{Name: r.name, N: len(report.Views), Need: l.nodes.Majority}
-	if r.want().Kind == waiters.Multi {
+	if r.kind == kindMulti {
 		q.Name = strings.Join(r.names, ", ")
 	}
 	for i, v := range report.Views {
@@ -230,7 +230,7 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 		keys[i] = l.settings.prefix + keys[i]
 	}
 	s := report.Snapshot(keys)
-	if q.RetryAfter = s.UntilAllFree(q.Need); r.semaphore {
+	if q.RetryAfter = s.UntilAllFree(q.Need); r.kind == kindSemaphore {
 		q.RetryAfter = s.UntilOneFree(q.Need)
 	}
 	if endless := s.NoTTLError(); endless != nil && r.opts.wait > 0 {
@@ -245,7 +245,7 @@ func (r *request) describe(ctx context.Context, s *holders.Snapshot, q *QuorumEr
 	for _, k := range s.Foreign {
 		q.Nodes = appendNode(q.Nodes, r.l.nodes.Names[k.Node], "acquire", k.Err)
 	}
-	if !r.semaphore {
+	if r.kind != kindSemaphore {
 		q.Holder = s.Label(q.Need)
 	}
 	if cleared = r.l.sweepTickets(ctx, s, r.opts.bucket); cleared {

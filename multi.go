@@ -28,7 +28,7 @@ const maxNames = waiters.MaxLocks
 // buckets. With more than one name, [WithFair], [WithCrashPause] and the options of a job are a *ConfigError too. The
 // other errors are those of Acquire.
 func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOption) (*Lease, error) {
-	r := &request{l: l, opts: l.settings.lock}
+	r := l.newRequest(kindMulti, "")
 	for _, name := range names {
 		if !slices.Contains(r.names, name) {
 			r.names = append(r.names, name)
@@ -55,7 +55,7 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 		}
 	}
 	if r.name = r.names[0]; len(r.names) == 1 {
-		r.names = nil
+		r.kind, r.names = kindExclusive, nil
 	} else if err := l.fitOptions(callAll, &r.opts, &noOptions); err != nil {
 		return nil, err
 	}

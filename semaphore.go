@@ -77,7 +77,8 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 	if s.err != nil {
 		return nil, s.err
 	}
-	r := &request{l: s.l, name: s.name, names: *s.permits, semaphore: true, opts: s.l.settings.lock}
+	r := s.l.newRequest(kindSemaphore, s.name)
+	r.names = *s.permits
 	if err := r.opts.apply(opts, &s.l.settings); err != nil {
 		return nil, err
 	}
@@ -91,7 +92,9 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 	for _, name := range *s.permits {
 		if outer := s.l.leaseIn(ctx, name); outer != nil {
 			if carried++; r.opts.reentry {
-				return (&request{l: s.l, name: name, opts: r.opts, outer: outer}).dispatch(ctx)
+				nested := s.l.newRequest(kindExclusive, name)
+				nested.opts, nested.outer = r.opts, outer
+				return nested.dispatch(ctx)
 			}
 		}
 	}
@@ -107,7 +110,9 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 
 // tryPermit tries to acquire permit i without waiting. A *QuorumError is changed to name the semaphore, not the permit.
 func (r *request) tryPermit(ctx context.Context, i int, turn *token.Turn) (*Lease, error) {
-	one := &request{l: r.l, name: r.names[i], opts: r.opts, turn: turn, settleBy: r.settleBy, verdict: r.latestVerdict()}
+	one := r.l.newRequest(kindExclusive, r.names[i])
+	one.opts, one.turn = r.opts, turn
+	one.settleBy, one.verdict = r.settleBy, r.latestVerdict()
 	one.opts.wait = 0
 	lease, err := one.acquireAndAdmit(ctx)
 	r.attempts++

@@ -21,7 +21,7 @@ import (
 // lease of the same lock: the call would wait for itself, as a writer would under a reader. The other errors are those
 // of Acquire.
 func (l *Locker) AcquireShared(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
-	r := &request{l: l, name: name, opts: l.settings.lock, shared: true}
+	r := l.newRequest(kindShared, name)
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
@@ -48,7 +48,7 @@ func (r *request) checkSharedNesting() error {
 	switch {
 	case r.outer == nil:
 		return nil
-	case r.shared:
+	case r.kind == kindShared:
 		return &ConfigError{"name", fmt.Sprintf("%q", r.name), "is held by the lease in this context; AcquireShared has no reentry, so use that lease (FromContext)"}
 	case !r.outer.owner.state.Shared: //mutant:Upgrades true
 		return nil

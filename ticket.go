@@ -253,7 +253,8 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 	if here := l.namespace(); t.Namespace != here {
 		return nil, &ConfigError{"ticket", "", fmt.Sprintf("was issued by a Locker with %s, and this one has %s; redeem it with a Locker that has the same settings", t.Namespace, here)}
 	}
-	r := &request{l: l, name: t.Name, opts: l.settings.lock, ticket: t}
+	r := l.newRequest(kindRedeem, t.Name)
+	r.ticket = t
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}

@@ -22,12 +22,12 @@ type waiter = waiters.Waiter[*owner, *lockSettings]
 // want describes what the call waits for, which selects its line.
 func (r *request) want() waiters.Want {
 	w := waiters.Want{Locks: max(1, len(r.names)), Bucket: r.opts.bucket, Fair: r.opts.fair, Asking: r.opts.asking, NoWait: r.opts.wait == 0}
-	switch {
-	case r.semaphore:
+	switch r.kind {
+	case kindSemaphore:
 		w.Kind = waiters.Permit
-	case r.names != nil:
+	case kindMulti:
 		w.Kind = waiters.Multi
-	case r.shared:
+	case kindShared:
 		w.Kind = waiters.Shared
 	}
 	return w
@@ -76,7 +76,7 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 
 // tryInLine makes the attempt that the line has asked for.
 func (r *request) tryInLine(ctx context.Context, m waiters.Move[*owner]) (*Lease, error) {
-	if r.semaphore {
+	if r.kind == kindSemaphore {
 		return r.tryPermit(ctx, m.Permit, m.Turn)
 	}
 	return r.attempt(ctx, m.Turn)

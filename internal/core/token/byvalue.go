@@ -8,7 +8,7 @@ package token
 //   - it is never handed over, and waiters of its own process ask the nodes, since another process may have released it.
 type ByValue struct {
 	Value     string // the token; "" to create a new one for each attempt
-	Adopts    bool   // the call extends the keys that have Value, instead of acquiring the lock
+	Adopts    bool   // TryAcquire extends the keys that have Value, instead of acquiring the lock
 	SetsAgain bool   // an extension sets the key again on nodes where the lock is free
 	FailsFast bool   // the call does not wait for more nodes than a quorum
 }

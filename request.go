@@ -1,0 +1,112 @@
+package redlock
+
+import (
+	"context"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/token"
+)
+
+// This file has the state of a call that acquires a lock. Each exported method builds a request and runs its dispatch.
+
+// request holds the state of one acquire call across all its attempts.
+type request struct {
+	l     *Locker
+	kind  requestKind
+	name  string
+	outer *Lease // the lease on this lock that the context carries, or nil
+
+	kindArguments
+	callOptions
+	admission
+	attemptHistory
+	waitState
+}
+
+// requestKind is what a call acquires. It is set before dispatch, and does not change. Reentry is no kind, because a
+// nested call becomes an ordinary one if its outer lease ends.
+type requestKind uint8
+
+const (
+	kindExclusive requestKind = iota // one lock, which may be a permit that a semaphore tries
+	kindShared                       // one lock, as a reader
+	kindMulti                        // all of several locks
+	kindSemaphore                    // any one permit
+	kindRedeem                       // the lock of a ticket
+	kindAdopt                        // the keys that already have the call's value, for package redsync
+)
+
+// kindArguments are the arguments that only some kinds of request have.
+type kindArguments struct {
+	names  []string      // the locks of kindMulti, or the permits of kindSemaphore
+	ticket *token.Ticket // the ticket of kindRedeem
+	turn   *token.Turn   // for kindExclusive: the queue entry for which a semaphore's caller tries this permit, or nil
+}
+
+// callOptions are the settings of one call.
+type callOptions struct {
+	opts     lockSettings
+	defaults bool // opts are the Locker's own, except for the wait
+	noWait   bool // the call is a TryAcquire
+}
+
+// admission has the steps that admit the caller once the lock is won (admit.go).
+type admission struct {
+	job   *marker.Job   // nil without a period or tick
+	crash *marker.Crash // nil without WithCrashPause
+}
+
+// attemptHistory is what a call has learned from its attempts so far (contend.go).
+type attemptHistory struct {
+	attempts  int
+	verdict   error      // the error of the last round
+	oneHolder bool       // the last round lost to a holder, and not to a split vote
+	cleared   bool       // an obstacle has gone (a dead ticket's keys, or a quarantine), so a retry may win
+	last      *owner     // the last attempt of a call that does not wait
+	split     *splitVote // nil unless a call that does not wait has backed off in a split vote
+}
+
+// waitState is where and until when a call waits between its attempts (wait.go).
+type waitState struct {
+	waiter   *waiter       // the call's place in its line; nil while it is not in one
+	joined   chan struct{} // signaled once the call is in the queue on the nodes; may be nil
+	pauses   int           // the number of calls to Backoff
+	until    time.Time     // the deadline of WithWait; zero for Forever, and for a call that does not wait
+	settleBy time.Time     // the deadline of WithWait, which also limits a split vote; zero if none
+}
+
+// newRequest returns a request with the Locker's default options.
+func (l *Locker) newRequest(kind requestKind, name string) *request {
+	return &request{l: l, kind: kind, name: name, callOptions: callOptions{opts: l.settings.lock}}
+}
+
+// applyOptions applies the options of a call and checks its arguments, before any I/O.
+func (r *request) applyOptions(ctx context.Context, opts []LockOption) error {
+	if err := r.l.checkName(r.name); err != nil {
+		return err
+	}
+	if err := r.opts.apply(opts, &r.l.settings); err != nil {
+		return err
+	}
+	if r.noWait || r.opts.wait == 0 {
+		_ = r.l.fitOptions(callTry, &r.opts, &noOptions) // callTry rejects no option
+	}
+	r.outer = r.l.leaseIn(ctx, r.name)
+	if err := r.checkSharedNesting(); err != nil {
+		return err
+	}
+	if r.outer != nil && !r.opts.reentry {
+		return &ConfigError{"name", `"` + r.name + `"`, "is held by the lease in this context, so acquiring it would wait for itself; " +
+			"allow it (WithReentry), use that lease (FromContext), or a context without it"}
+	}
+	return nil
+}
+
+// lockNames returns the names of all locks that the call wants.
+func (r *request) lockNames() []string {
+	if r.names == nil {
+		return []string{r.name}
+	}
+	return r.names
+}
