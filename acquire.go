@@ -129,7 +129,8 @@ func (o *owner) decide(ctx context.Context, ctxErr error) error {
 	if hasQuorum && ctxErr == nil {
 		ctxErr = ctx.Err() // a caller that did the I/O itself has not checked ctx yet
 	}
-	if hasQuorum && ctxErr == nil && s.IsFenced() && s.Win(clock.Read(o.l.settings.clock)) {
+	mayWin := hasQuorum && ctxErr == nil && s.IsFenced()
+	if mayWin && s.Win(clock.Read(o.l.settings.clock)) {
 		return nil
 	}
 	s.Fail()
@@ -265,10 +266,18 @@ func (r *request) wait(ctx context.Context) (*Lease, error) {
 // firstTurn returns the turn for an attempt that is made outside a line. A nil turn means a plain SET NX; with any
 // other, the attempt does not overtake queued waiters.
 func (r *request) firstTurn() *token.Turn {
-	if r.opts.fair || r.kind == kindShared || r.kind == kindMulti && r.l.lines.HasYielded(r.name) {
+	if r.respectsQueue() {
 		return &token.Turn{}
 	}
 	return r.turn
+}
+
+// respectsQueue reports whether even the call's first attempt must let queued waiters go first.
+func (r *request) respectsQueue() bool {
+	if r.opts.fair || r.kind == kindShared {
+		return true
+	}
+	return r.kind == kindMulti && r.l.lines.HasYielded(r.name)
 }
 
 // attempt runs one round, and returns the lease or the reason for the failure. If it finds that an obstacle has gone

@@ -83,7 +83,8 @@ func (r *request) prepareSteps(ctx context.Context) error {
 // winLock waits for the lock. Meanwhile it asks the holders to release (WithAsking), and ends the wait if the call's
 // job has run elsewhere.
 func (r *request) winLock(ctx context.Context) (*Lease, error) {
-	if r.opts.wait == 0 || !r.opts.asking && r.job == nil {
+	needsWatchers := r.opts.asking || r.job != nil
+	if r.opts.wait == 0 || !needsWatchers {
 		return r.wait(ctx)
 	}
 	return r.waitWithWatchers(ctx)
@@ -130,10 +131,11 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 		err = r.runSteps(ctx, lease.Token(), marked)
 	}
 	lost := lease.Err()
+	stillValid := lost == nil //mutant:LateAdmission true
 	switch {
 	case l.isStopping():
 		err = ErrClosed
-	case err == nil && lost == nil: //mutant:LateAdmission err == nil
+	case err == nil && stillValid:
 		if r.crash != nil {
 			o.markCrash()
 		}

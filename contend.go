@@ -110,7 +110,10 @@ func (o *owner) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
 	o.mu.Lock() // votes may have arrived during the read
 	goesOn := o.state.ShouldGoOn(split.seen, split.dead)
 	o.mu.Unlock()
-	if !goesOn || split.isOver(o.l) || split.reads > 1 && !o.l.nodes.Pause(ctx, splitVotePause(split.reads)) {
+	if !goesOn || split.isOver(o.l) {
+		return false
+	}
+	if split.reads > 1 && !o.l.nodes.Pause(ctx, splitVotePause(split.reads)) {
 		return false
 	}
 	o.mu.Lock()
@@ -135,10 +138,15 @@ func splitVotePause(n int) time.Duration {
 func (r *request) acquireNoWait(ctx context.Context) (*Lease, error) {
 	for {
 		lease, err := r.attempt(ctx, r.firstTurn())
-		if q, ok := asQuorum(err); !ok || !q.isHeld() || r.oneHolder || r.kind == kindShared || !r.awaitRivals(ctx, q) {
+		if q, ok := asQuorum(err); !ok || !r.lostToRivals(q) || !r.awaitRivals(ctx, q) {
 			return lease, err
 		}
 	}
+}
+
+// lostToRivals reports whether q may be the result of a split vote that the call has to see resolved.
+func (r *request) lostToRivals(q *QuorumError) bool {
+	return q.isHeld() && !r.oneHolder && r.kind != kindShared
 }
 
 // awaitRivals watches the nodes after the call has backed off in a split vote. It returns true if all rivals have given

@@ -236,7 +236,8 @@ func appendNode(all *multierror.Error, node, op string, err error) *multierror.E
 // isFinal reports whether retrying after err is pointless: the context is done, the Locker is closed, or the
 // configuration is wrong, and not just that of a minority of the nodes.
 func isFinal(err error) bool {
-	_, ended := errors.AsType[*diag.Ended](err)
-	return ended || errors.Is(err, ErrClosed) ||
-		errors.Is(err, ErrConfig) && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, ErrHeld)
+	if _, ended := errors.AsType[*diag.Ended](err); ended || errors.Is(err, ErrClosed) {
+		return true
+	}
+	return errors.Is(err, ErrConfig) && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, ErrHeld)
 }

@@ -194,7 +194,10 @@ func (l *Locker) LastRun(ctx context.Context, name string) (*Run, error) {
 		s, err = marker.ReadStatus(ctx, l.nodes, name, l.settings.lock.bucket)
 		return err
 	})
-	if s.Period == nil || err != nil && !errors.Is(err, ErrNoQuorum) { // a run counts even if only one node shows it
+	if s.Period == nil {
+		return nil, err
+	}
+	if err != nil && !errors.Is(err, ErrNoQuorum) { // a run counts even if only one node shows it
 		return nil, err
 	}
 	return &Run{Since: token.Since(s.Period.ID), Label: s.Period.Label, Left: s.Left}, nil

@@ -163,7 +163,10 @@ func (e *DoneError) Error() string {
 
 // Is reports whether target is [ErrDone], or [ErrRunFailed] for a run that failed or was lost.
 func (e *DoneError) Is(target error) bool {
-	return target == ErrDone || target == ErrRunFailed && e.Outcome.IsFailure()
+	if target == ErrDone {
+		return true
+	}
+	return target == ErrRunFailed && e.Outcome.IsFailure()
 }
 
 // doneError converts a refusal into the caller's error.

@@ -325,7 +325,7 @@ func (s *settings) complete() error {
 	if s.nodeTimeout < time.Millisecond || s.nodeTimeout > time.Minute {
 		bad("node timeout", s.nodeTimeout.String(), "must be from 1ms to 1m")
 	}
-	if !(s.drift.Rate >= 0 && s.drift.Rate < 0.5) || s.drift.Fixed < 0 || s.drift == (Drift{}) {
+	if !s.drift.isValid() {
 		bad("drift", "", "the rate must be from 0 to below 0.5, the fixed part not below 0, and one of them above 0")
 	}
 	if s.clock == nil {
@@ -339,6 +339,12 @@ func (s *settings) complete() error {
 	}
 	errs = append(errs, s.lock.check(s))
 	return errors.Join(errs...)
+}
+
+// isValid reports whether both parts of d are in range, and allow for some drift.
+func (d Drift) isValid() bool {
+	rateInRange := d.Rate >= 0 && d.Rate < 0.5 // false for NaN
+	return rateInRange && d.Fixed >= 0 && d != (Drift{})
 }
 
 // apply applies the options of a call, and checks the result.

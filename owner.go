@@ -112,7 +112,7 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 		}
 	case backend.Extend:
 		fx = o.handleExtendOutcome(o.state.RecordExtend(i, c.Seq, a, clock.Read(o.l.settings.clock)))
-		if s := &o.state; o.decided != nil && (s.Phase == protocol.Left || s.Phase == protocol.Held && !s.AwaitsAny()) {
+		if o.decided != nil && o.isDoneExtending() {
 			o.signal() // only extendToAllNodes waits in these phases
 		}
 	case backend.Raise:
@@ -130,9 +130,18 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 	}
 	o.mu.Unlock()
 	o.apply(&fx)
-	if c.Op == backend.Extend && a.Code == backend.Other && !o.state.Ended.Load() && !o.sweeping.Swap(true) {
+	metOtherToken := c.Op == backend.Extend && a.Code == backend.Other
+	if metOtherToken && !o.state.Ended.Load() && !o.sweeping.Swap(true) {
 		go func() { o.sweepAt(i) }()
 	}
+}
+
+// isDoneExtending reports whether the lease was left, or is held and awaits no more answers. o.mu must be held.
+func (o *owner) isDoneExtending() bool {
+	if o.state.Phase == protocol.Held {
+		return !o.state.AwaitsAny()
+	}
+	return o.state.Phase == protocol.Left
 }
 
 // newSignal returns an empty channel for owner.decided, from the pool if possible.
@@ -245,7 +254,8 @@ func (o *owner) abandon() {
 	}
 	held := o.state.Phase == protocol.Held
 	o.renew = false
-	if (held || o.awaitsRelease()) && o.opts.byValue != nil { // a redsync lock is meant to stay until it expires, so just forget it
+	hasKeys := held || o.awaitsRelease()
+	if hasKeys && o.opts.byValue != nil { // a redsync lock is meant to stay until it expires, so just forget it
 		o.state.End(protocol.Stopped)
 		o.l.sched.Drop(&o.due)
 		held = false
@@ -365,7 +375,8 @@ func (o *owner) Expire(now clock.Moment) bool {
 // the holder may rely; before that time it schedules another call. o.mu must be held.
 func (o *owner) takeExpiredKeys(now clock.Moment) (free bool) {
 	s := &o.state
-	if (s.KeepUntilExpiry.Load() || o.awaitsRelease()) && s.Validity.Left(now.Instant) > 0 {
+	keepsKeys := s.KeepUntilExpiry.Load() || o.awaitsRelease()
+	if keepsKeys && s.Validity.Left(now.Instant) > 0 {
 		o.l.sched.Set(&o.due, s.Validity.End(), s.Validity.End())
 		return false
 	}

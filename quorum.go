@@ -163,10 +163,11 @@ var (
 // quorum granted the lock, late is the reason why the round failed anyway. o.mu must be held.
 func (o *owner) roundError(late error) error {
 	s := &o.state
+	metNoHolder := late != nil || s.Round.Verdict == vote.BadConfig || s.Round.Verdict == vote.NoQuorum
 	switch sealErr := o.l.nodes.Deployment.SealMismatch(); {
 	case s.Round.Verdict == vote.Undecided:
 		return nil
-	case sealErr != nil && (late != nil || s.Round.Verdict == vote.BadConfig || s.Round.Verdict == vote.NoQuorum):
+	case sealErr != nil && metNoHolder:
 		// If the other nodes do not vote, a round can end before the node with the foreign seal has answered. Report
 		// the mismatch anyway, or the caller would wait forever.
 		return sealErr

@@ -125,7 +125,8 @@ func (o *owner) cancelAll(cause error) {
 		o.cancel(cause)
 	}
 	for _, g := range o.handles.nested {
-		if g.cancel != nil && (!g.finishing || cause != ErrShutdown) { //nolint:errorlint // it is never wrapped here
+		mayFinish := g.finishing && cause == ErrShutdown //nolint:errorlint // it is never wrapped here
+		if g.cancel != nil && !mayFinish {
 			g.cancel(cause)
 		}
 	}

@@ -219,7 +219,8 @@ func (o *owner) finishRelease(left time.Duration) error {
 // The token keeps its owner, so the pipelines and the owed deletes are not affected. Only the Lease that the owner
 // serves changes, atomically under o.mu.
 func (o *owner) handOver(now clock.Moment) *waiter {
-	if o.asked || o.opts.fair || !o.state.CanHandOver(now) || o.l.isStopping() {
+	owedToQueue := o.asked || o.opts.fair
+	if owedToQueue || !o.state.CanHandOver(now) || o.l.isStopping() {
 		return nil
 	}
 	t := o.l.lines.NextWaiter(&o.inLine, func(wants *lockSettings) bool { return wants.leaseOptions == o.opts.leaseOptions })
@@ -260,7 +261,11 @@ func (r *request) acceptHandOver(ctx context.Context, o *owner) *Lease {
 		alive = o.extend(until, o.state.TTL, gen) == nil
 		cancel()
 	}
-	if !alive || ctx.Err() != nil || o.check(gen) != nil { //mutant:StaleGift !alive || ctx.Err() != nil
+	if !alive || ctx.Err() != nil {
+		l.declineHandOver(o)
+		return nil
+	}
+	if o.check(gen) != nil { //mutant:StaleGift false
 		l.declineHandOver(o)
 		return nil
 	}

@@ -252,7 +252,8 @@ func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error
 		if err != nil {
 			return &diag.Ended{Ctx: err, Cause: context.Cause(ctx)}
 		}
-		if !decided && (sent || !first) { // another's round gets a second wait, in which a dropped connection is replaced
+		waitsAgain := first && !sent // another's round gets a second wait, in which a dropped connection is replaced
+		if !decided && !waitsAgain {
 			if err := o.leaveExtend(done); err != nil {
 				return cmp.Or(o.check(gen), err)
 			}

@@ -302,7 +302,8 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 		if !state.Redeemable && slices.ContainsFunc(state.Unanswered, func(i int) bool { return l.nodes.Voters[i].WasSent(&r.last.state.Token) }) {
 			return nil, fmt.Errorf("%w; %w", err, ErrRedeemUnknown)
 		}
-		if metAnother := refused && (state.Redeemable || state.BeingRedeemed); !metAnother || isFinal(err) || tries == redeemTries {
+		unspent := state.Redeemable || state.BeingRedeemed
+		if metAnother := refused && unspent; !metAnother || isFinal(err) || tries == redeemTries {
 			return nil, err
 		}
 		if err := l.nodes.Sleep(ctx, r.opts.pauseAfter(tries), err); err != nil {

@@ -93,7 +93,10 @@ func (r *request) lossOf(err error) waiters.Loss {
 
 // isLastTry reports whether err ends a call that does not wait, because trying another permit would not help.
 func (r *request) isLastTry(err error) bool {
-	return r.opts.wait == 0 && (!errors.Is(err, ErrHeld) || r.attempts >= len(r.names))
+	if r.opts.wait != 0 {
+		return false
+	}
+	return !errors.Is(err, ErrHeld) || r.attempts >= len(r.names)
 }
 
 // readReport turns the result of a poll into an error that explains the wait, and passes it to the line. For a call
@@ -102,7 +105,9 @@ func (r *request) readReport(ctx context.Context, report *waiters.Report) error 
 	bounded, cancel := r.withWaitDeadline(ctx)
 	defer cancel()
 	verdict, cleared := r.explainPoll(bounded, report)
-	if r.verdict = verdict; r.opts.wait == 0 && (!cleared || r.cleared) {
+	r.verdict = verdict
+	newlyCleared := cleared && !r.cleared
+	if r.opts.wait == 0 && !newlyCleared {
 		return verdict
 	}
 	r.cleared = r.cleared || cleared

@@ -161,7 +161,17 @@ func (v *View) Add(kind Kind, call *PollCall, a *node.Answer) {
 		}
 		x.Index = call.Locks[x.Index]
 		v.Seen = append(v.Seen, x)
-		open := kind != Permit && x.IsReservation() || x.Token == backend.Reserved+call.Who || kind == Shared && x.Type == backend.Readers
-		v.Blocked[x.Index] = v.Blocked[x.Index] || !open
+		v.Blocked[x.Index] = v.Blocked[x.Index] || !kind.canAcquireOver(&x, call.Who)
 	}
+}
+
+// canAcquireOver reports whether a line of this kind, whose entry is who, can acquire a lock although its key exists.
+func (k Kind) canAcquireOver(key *backend.KeyState, who string) bool {
+	if k != Permit && key.IsReservation() {
+		return true
+	}
+	if key.Token == backend.Reserved+who {
+		return true
+	}
+	return k == Shared && key.Type == backend.Readers
 }

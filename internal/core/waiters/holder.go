@@ -67,7 +67,9 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 			}
 		}
 	}
-	if !wanted && !h.yields { //mutant:NoYield !h.yields //mutant:OlderIgnored !wanted
+	yieldsToAsker := wanted    //mutant:NoYield false
+	yieldsToLegacy := h.yields //mutant:OlderIgnored false
+	if !yieldsToAsker && !yieldsToLegacy {
 		return
 	}
 	for _, key := range h.Token.LockKeys() {
@@ -196,7 +198,7 @@ func (ls *Lines[L, W]) RecordReleaseRequest(name string, d time.Duration) {
 	ls.addMemo(memo{name, asked}, d)
 	for _, li := range ls.byName {
 		for ; li != nil; li = li.next {
-			if li.name == name || li.Kind == Multi && slices.Contains(li.names, name) {
+			if li.waitsFor(name) {
 				li.Promote()
 				ls.advance(li, ls.now())
 			}
@@ -204,10 +206,21 @@ func (ls *Lines[L, W]) RecordReleaseRequest(name string, d time.Duration) {
 	}
 }
 
+// waitsFor reports whether li waits for the named lock, alone or as part of a multi-lock.
+func (li *line[L, W]) waitsFor(name string) bool {
+	if li.name == name {
+		return true
+	}
+	return li.Kind == Multi && slices.Contains(li.names, name)
+}
+
 // hasAsked reports whether this process has recently asked for a lock that li waits for. ls.mu must be held.
 func (ls *Lines[L, W]) hasAsked(li *line[L, W], now time.Duration) bool {
 	isAsked := func(name string) bool { return ls.hasMemo(memo{name, asked}, now) }
-	return isAsked(li.name) || li.Kind == Multi && slices.ContainsFunc(li.names, isAsked)
+	if isAsked(li.name) {
+		return true
+	}
+	return li.Kind == Multi && slices.ContainsFunc(li.names, isAsked)
 }
 
 // HasYielded reports whether this process has just left the lock to other processes.
@@ -228,7 +241,9 @@ func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W]
 	}
 	for li := ls.byName[h.Token.Name]; li != nil; li = li.next {
 		w := li.Callers[0]
-		if li.Kind == Exclusive && !li.Fair && w.Data.blocked && !w.Trying && w.Data.handedLease == nil && fits(w.Data.Options) {
+		takesHandOvers := li.Kind == Exclusive && !li.Fair
+		idle := w.Data.blocked && !w.Trying && w.Data.handedLease == nil
+		if takesHandOvers && idle && fits(w.Data.Options) {
 			w.Data.handedLease, h.served = h, li.Want
 			return w
 		}

@@ -187,7 +187,8 @@ func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 		if l.pollAfterMiss(now); l.failed && l.Kind != Permit { // the polls fail, so fall back on the backoff
 			l.planTry(now, loss.Backoff)
 		}
-		if l.Kind == Permit && (loss.Paused || l.NoWait) {
+		retryIsFutile := loss.Paused || l.NoWait
+		if l.Kind == Permit && retryIsFutile {
 			l.avoidPermit(c.Permit, loss.RetryAfter, now)
 		}
 		return
@@ -199,7 +200,8 @@ func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	if l.planTry(now, pause); l.written != 0 {
 		l.shortenBackoff(now) // others may be waiting for this caller
 	}
-	if loss.Late || !l.failed && l.answeredAt > c.failedAt {
+	pollsSucceed := !l.failed && l.answeredAt > c.failedAt
+	if loss.Late || pollsSucceed {
 		c.failures, c.failedAt = c.failures+1, now
 		if c.failures >= maxFailures { //mutant:HopelessFirst false
 			l.sendToBack(c, now)
@@ -264,8 +266,9 @@ func (l *Line[T]) Next(s *Situation) (step Step[T]) {
 
 // choose returns the callers that are to try now, and how many entries to wake.
 func (l *Line[T]) choose(s *Situation) (try []*Caller[T], notify int) {
+	oneAtATime := l.Kind == Exclusive || l.Kind == Multi
 	switch {
-	case l.trying == len(l.Callers), l.trying > 0 && (l.Kind == Exclusive || l.Kind == Multi):
+	case l.trying == len(l.Callers), l.trying > 0 && oneAtATime:
 		return nil, 0
 	case l.tryAt <= s.Now && l.trying == 0:
 		if l.Kind == Permit && !l.pickAnyPermit(s) {

@@ -98,7 +98,7 @@ func (ls *Lines[L, W]) Enter(name string, names []string, want Want, data Caller
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	li := ls.byName[name]
-	for li != nil && (li.Want != want || want.NoWait) {
+	for li != nil && !li.admits(want) {
 		li = li.next
 	}
 	if li == nil {
@@ -116,6 +116,9 @@ func (ls *Lines[L, W]) Enter(name string, names []string, want Want, data Caller
 	}
 	return w
 }
+
+// admits reports whether a caller with want may join li. A caller that does not wait gets a line of its own.
+func (li *line[L, W]) admits(want Want) bool { return li.Want == want && !want.NoWait }
 
 // maxUnused limits how many lines are kept for reuse. Most lines have one caller, and last for one round trip.
 const maxUnused = 64
@@ -148,7 +151,8 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) 
 	case matters:
 		ls.advance(li, now)
 	}
-	if won && w.Data.ExpiresEarly && li.HasEntry() && !ls.closed {
+	wonShortLease := won && w.Data.ExpiresEarly
+	if wonShortLease && li.HasEntry() && !ls.closed {
 		for _, key := range li.entry.nextQueues() {
 			ls.notify(key, li.Bucket, 1) // the next waiter has to poll, to learn when the lease expires
 		}

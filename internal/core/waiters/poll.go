@@ -81,7 +81,12 @@ func (l *Line[T]) HasEntry() bool { return l.written != 0 }
 
 // HasJoined reports whether a quorum has stored the line's entry, with numbers for all fair and asking callers. It is
 // also true if the queue is unusable, since there is then nothing to wait for.
-func (l *Line[T]) HasJoined() bool { return l.failed || l.joined && !l.polling && !l.isOutdated() }
+func (l *Line[T]) HasJoined() bool {
+	if l.failed {
+		return true
+	}
+	return l.joined && !l.polling && !l.isOutdated()
+}
 
 // HasLegacyWaiter reports whether a legacy waiter should get the lock right after this line.
 func (l *Line[T]) HasLegacyWaiter() bool { return slices.Contains(l.legacy, true) }
@@ -106,7 +111,10 @@ func (l *Line[T]) isOutdated() bool {
 			return true
 		}
 	}
-	return l.number() != l.written && l.number() != 0 || l.highest > l.raised || l.anchor != l.polledAnchor && l.seq > 0
+	renumbered := l.number() != l.written && l.number() != 0
+	counterBehind := l.highest > l.raised
+	anchorMoved := l.anchor != l.polledAnchor && l.seq > 0
+	return renumbered || counterBehind || anchorMoved
 }
 
 // pollDue returns when the next poll is due. For a line behind a local holder it also schedules the first poll.
@@ -115,12 +123,13 @@ func (l *Line[T]) pollDue(s *Situation) time.Duration {
 		return l.pollAt
 	}
 	idle := s.HeldLocally && !l.isNumberedByNodes(l.Callers[0]) // a hand-over is likely, and needs no node
+	readyToJoin := l.written == 0 && l.offer != 0
 	//mutant:NoPoll if l.HasJoined() { return l.earlyPollAt }
 	switch {
 	case idle && l.pollAt == Never:
 		l.pollAt = s.Now + PollEvery // poll eventually, so that operators see these callers too
 		return l.pollAt
-	case idle && (l.written != 0 || l.offer == 0) || l.trying == len(l.Callers):
+	case idle && !readyToJoin, l.trying == len(l.Callers):
 		return l.pollAt
 	case !l.failed && !l.NoWait && l.isOutdated():
 		return s.Now
@@ -206,7 +215,7 @@ func (l *Line[T]) HandleSubscriptionChange(now time.Duration) {
 
 // HandleView records a node's answer to the poll with the given Seq.
 func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
-	l.legacy[node] = v.Err == nil && v.LegacySince != 0 && (v.LegacySince < l.written || l.written == 0)
+	l.legacy[node] = l.isBehindLegacyWaiter(v)
 	if seq != l.seq || l.views == nil || len(l.Callers) == 0 {
 		return
 	}
@@ -220,6 +229,14 @@ func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
 	case l.polling && l.count(func(v *View) bool { return v.Err != nil }) > l.nodes-l.quorum:
 		l.giveUpPoll(now)
 	}
+}
+
+// isBehindLegacyWaiter reports whether v shows a legacy waiter that came before the line's entry.
+func (l *Line[T]) isBehindLegacyWaiter(v *View) bool {
+	if v.Err != nil || v.LegacySince == 0 {
+		return false
+	}
+	return v.LegacySince < l.written || l.written == 0
 }
 
 // giveUpPoll ends a poll that got no quorum, and schedules an attempt. Only an attempt gives the caller an error that
@@ -254,7 +271,8 @@ func (l *Line[T]) assignNumbers(now time.Duration) {
 	}
 	l.offer, l.answeredAt, l.failed = offer, now, offer == 0 // permits can be read even if the queue is unusable
 	for i, c := range l.Callers {
-		if !l.isNumberedByNodes(c) || c.number != 0 || c.after >= l.seq || offer == 0 {
+		needsNumber := l.isNumberedByNodes(c) && c.number == 0
+		if !needsNumber || c.after >= l.seq || offer == 0 {
 			continue
 		}
 		if full := l.countFull(i); l.Fair && full > l.nodes-l.quorum {

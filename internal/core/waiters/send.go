@@ -86,7 +86,8 @@ func (ls *Lines[L, W]) handleView(li *line[L, W], seq uint32, node int, v *View,
 	defer ls.mu.Unlock()
 	now := ls.now()
 	li.HandleView(seq, node, v, now)
-	if own != nil && own == ls.holderOf(li) && seq == li.seq && li.showsGone(own.Token.ID) {
+	sameHolder := own != nil && own == ls.holderOf(li)
+	if sameHolder && seq == li.seq && li.showsGone(own.Token.ID) {
 		own.broken = true // otherwise the line would keep the turn unused until the holder notices its loss
 		ls.resumeLines(li.name)
 	}

@@ -65,13 +65,22 @@ func (s *Subscriptions) Open() (canWake bool) {
 	defer s.mu.Unlock()
 	for i, v := range s.set.Voters {
 		a := &s.at[i]
-		if to, ok := v.Dialer().(backend.Listener); ok && !a.busy && !s.closed && v.Serves() && !time.Now().Before(a.retryAt) {
+		if to, ok := v.Dialer().(backend.Listener); ok && s.shouldSubscribe(i) {
 			a.busy, a.stale, a.dialled = true, false, time.Now()
 			s.wg.Go(func() { s.listen(i, to) })
 		}
-		canWake = canWake || a.conn != nil || a.busy && a.retryAt.IsZero()
+		expectedSoon := a.busy && a.retryAt.IsZero()
+		canWake = canWake || a.conn != nil || expectedSoon
 	}
 	return canWake
+}
+
+// shouldSubscribe reports whether a new subscription at node i is due. s.mu must be held.
+func (s *Subscriptions) shouldSubscribe(i int) bool {
+	if s.at[i].busy || s.closed {
+		return false
+	}
+	return s.set.Voters[i].Serves() && !time.Now().Before(s.at[i].retryAt)
 }
 
 // listen subscribes at node i, and passes each wake-up to the lines until the connection ends. It runs in its own

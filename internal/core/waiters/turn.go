@@ -42,7 +42,9 @@ func (r *Report) Snapshot(keys []string) *holders.Snapshot {
 // takeReport returns the Report of a poll that started no attempt, or nil. It returns each poll's Report only once.
 func (l *Line[T]) takeReport(s *Situation) *Report {
 	switch {
-	case l.answers < l.quorum || l.reported || s.HeldLocally || l.tryAt != Never:
+	case l.answers < l.quorum || l.reported: // there is nothing new to report
+		return nil
+	case s.HeldLocally || l.tryAt != Never: // the line already knows what it waits for
 		return nil
 	case l.NoWait && s.Now < l.pollAt && l.mayFindPermit(s.Now):
 		return nil
@@ -58,14 +60,21 @@ func (l *Line[T]) checkTurn(s *Situation) bool {
 	wakeIsEnough := l.Kind != Multi && !l.HasLegacyWaiter()
 	open := 0
 	for i, v := range l.views {
-		if l.woken[i] && wakeIsEnough || v != nil && v.Err == nil && !slices.Contains(v.Blocked[:l.Locks], true) {
+		woken := l.woken[i] && wakeIsEnough
+		if woken || l.isOpenIn(v) {
 			open++
 		}
 	}
 	if l.Kind == Multi {
 		return l.moveAnchor(open >= l.quorum, s)
 	}
-	return open >= l.quorum || wakeIsEnough && l.wakes >= l.quorum
+	wokenByQuorum := wakeIsEnough && l.wakes >= l.quorum
+	return open >= l.quorum || wokenByQuorum
+}
+
+// isOpenIn reports whether v shows that the line could acquire all its locks. v may be nil.
+func (l *Line[T]) isOpenIn(v *View) bool {
+	return v != nil && v.Err == nil && !slices.Contains(v.Blocked[:l.Locks], true)
 }
 
 // gatherFor returns how long a multi-lock keeps its turn at some locks while it waits for the others. The wait may be in
@@ -83,7 +92,8 @@ func (l *Line[T]) gatherFor(s *Situation) time.Duration {
 func (l *Line[T]) moveAnchor(open bool, s *Situation) bool {
 	switch {
 	case l.polledAnchor != NoAnchor:
-		if l.anchor != NoAnchor && (open || l.wakes >= l.quorum) {
+		hasTurn := open || l.wakes >= l.quorum
+		if l.anchor != NoAnchor && hasTurn {
 			l.anchor, l.gatherUntil = NoAnchor, s.Now+l.gatherFor(s)
 			l.gathers++
 		}
@@ -109,7 +119,10 @@ func (l *Line[T]) showsWriter() bool {
 
 // showsGone reports whether the last poll shows that the holder of token can no longer have a quorum.
 func (l *Line[T]) showsGone(token string) bool {
-	lacks := func(v *View) bool { return v.Err == nil && (len(v.Seen) == 0 || v.Seen[0].Token != token) }
+	lacks := func(v *View) bool {
+		hasToken := len(v.Seen) > 0 && v.Seen[0].Token == token
+		return v.Err == nil && !hasToken
+	}
 	return l.count(lacks) > l.nodes-l.quorum
 }
 
@@ -128,7 +141,10 @@ func (l *Line[T]) isBlocked() bool {
 		return true
 	}
 	held := l.snapshot().Held(l.quorum)
-	return held == l.Locks || held > 0 && l.Kind != Permit
+	if l.Kind == Permit {
+		return held == l.Locks
+	}
+	return held > 0
 }
 
 // pause returns how long after the last answers the line polls again, unless it is woken first.
@@ -146,7 +162,10 @@ func (l *Line[T]) pause(s *Situation) time.Duration {
 	switch {
 	case !l.isNext():
 		for _, v := range l.views {
-			if v != nil && v.Wait > 0 && (expires == 0 || v.Wait < expires) {
+			if v == nil || v.Wait <= 0 {
+				continue
+			}
+			if expires == 0 || v.Wait < expires {
 				expires = v.Wait // the process of the first entry may have died
 			}
 		}
@@ -268,7 +287,8 @@ func (l *Line[T]) watchPermits() {
 	snapshot := l.snapshot()
 	for permit := range l.Locks {
 		l.holders = append(l.holders, snapshot.Token(permit, l.quorum))
-		if before != nil && before[permit] != l.holders[permit] && l.holders[permit] != "" && l.anchor == NoAnchor && l.trying == 0 {
+		changedHands := before != nil && before[permit] != l.holders[permit] && l.holders[permit] != ""
+		if changedHands && l.anchor == NoAnchor && l.trying == 0 {
 			l.anchor = permit
 		}
 	}
