@@ -31,7 +31,7 @@ func (s *State) handOverLimit() int32 {
 	if s.Fence != nil {
 		return int32(s.Fence.Block) - 1 //mutant:PastBlock FenceBlock
 	}
-	return MaxHandOvers //mutant:NoStandBack 1 << 30
+	return MaxHandOvers //mutant:NoStandBack int32(1 << 30)
 }
 
 // HandOver gives the lease to another caller, whose hold begins now.
