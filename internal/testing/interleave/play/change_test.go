@@ -35,10 +35,7 @@ func (w *world) playChange() {
 	}
 	operator, first := w.begin(is), w.begin(was)
 	w.init(first)
-	saved := make([]memnode.Snapshot, len(w.nodes))
-	for i, n := range w.nodes {
-		saved[i] = n.Snapshot()
-	}
+	saved := w.snapshots()
 	run(was)
 	run(was)
 	interleave.Sleep(w.upTo(time.Second))

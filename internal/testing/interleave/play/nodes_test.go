@@ -96,11 +96,25 @@ func (e subscription) Next() (string, error) {
 	return e.Subscription.Next()
 }
 
-// clock is the bubble's.
-type clock struct{}
-
-func (clock) Now() time.Time { return interleave.Now() }
-
-func (clock) AfterFunc(d time.Duration, f func()) func() bool {
-	return interleave.AfterFunc(d, f).Stop
+// clock is a process's clock. It agrees with the bubble's at origin, and runs faster by the fraction skew.
+type clock struct {
+	origin time.Time
+	skew   float64
 }
+
+func (c clock) Now() time.Time {
+	now := interleave.Now()
+	return now.Add(time.Duration(float64(now.Sub(c.origin)) * c.skew))
+}
+
+func (c clock) AfterFunc(d time.Duration, f func()) func() bool {
+	return interleave.AfterFunc(c.trueDuration(d), f).Stop
+}
+
+// trueDuration returns how long c takes to advance by d.
+func (c clock) trueDuration(d time.Duration) time.Duration {
+	return d - time.Duration(float64(d)*c.skew/(1+c.skew))
+}
+
+// trueTime returns when c shows t.
+func (c clock) trueTime(t time.Time) time.Time { return c.origin.Add(c.trueDuration(t.Sub(c.origin))) }

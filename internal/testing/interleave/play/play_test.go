@@ -18,17 +18,19 @@ import (
 )
 
 var (
-	seeds    = flag.Int("seeds", 100, "how many schedules are played")
-	first    = flag.Uint64("first", 0, "the first of them")
-	change   = flag.Bool("change", false, "play changes of a deployment's setting, see change_test.go")
-	guardOff = flag.String("mutant", "", "the name of the guard to turn off, in a program that has the switches")
-	brief    = flag.Bool("brief", false, "processes end soon, and others follow")
-	tickets  = flag.Bool("tickets", false, "some leases are given away, and others redeem the tickets")
-	allKinds = flag.Bool("kinds", false, "callers also read, ask, and want several locks or a permit")
-	orderly  = flag.Bool("orderly", false, "processes end by Shutdown, and their holders rely on their leases meanwhile")
-	tame     = flag.Bool("tame", false, "no caller has code of its own that blocks, calls back or panics")
-	trace    = flag.Bool("trace", false, "print who goes on, step by step")
-	stacks   = flag.Bool("stacks", false, "print all goroutines with a violation")
+	seeds        = flag.Int("seeds", 100, "how many schedules are played")
+	first        = flag.Uint64("first", 0, "the first of them")
+	change       = flag.Bool("change", false, "play changes of a deployment's setting, see change_test.go")
+	guardOff     = flag.String("mutant", "", "the name of the guard to turn off, in a program that has the switches")
+	brief        = flag.Bool("brief", false, "processes end soon, and others follow")
+	tickets      = flag.Bool("tickets", false, "some leases are given away, and others redeem the tickets")
+	allKinds     = flag.Bool("kinds", false, "callers also read, ask, and want several locks or a permit")
+	orderly      = flag.Bool("orderly", false, "processes end by Shutdown, and their holders rely on their leases meanwhile")
+	tame         = flag.Bool("tame", false, "no caller has code of its own that blocks, calls back or panics")
+	faultsName   = flag.String("faults", "", "play storms with these faults, see faults_test.go")
+	workloadName = flag.String("workload", "locks", "what the callers of a storm do, see storm_test.go")
+	trace        = flag.Bool("trace", false, "print who goes on, step by step")
+	stacks       = flag.Bool("stacks", false, "print all goroutines with a violation")
 )
 
 // TestPlay prints a line for each seed, so that the same seeds can be compared, and ends the
@@ -37,6 +39,7 @@ func TestPlay(t *testing.T) {
 	mutant.Turn(mutant.Mutant(*guardOff))
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(-1) // a collection between two stops changes who comes first
+	play := chosenRun(t)
 	steps, grants := 0, 0
 	for seed := *first; seed < *first+uint64(*seeds); seed++ {
 		synctest.Test(t, func(*testing.T) {
@@ -44,11 +47,7 @@ func TestPlay(t *testing.T) {
 			if *trace {
 				w.s.Trace = func(line string) { fmt.Println(line) }
 			}
-			play := w.play
-			if *change {
-				play = w.playChange
-			}
-			if !w.s.Play(limit, play) && w.broken == "" {
+			if !w.s.Play(limit, func() { play(w) }) && w.broken == "" {
 				w.violated("%v long these have not returned: %v", limit, w.calls)
 			}
 			if w.broken != "" {
@@ -67,6 +66,25 @@ func TestPlay(t *testing.T) {
 		}
 	}
 	fmt.Printf("%d seeds, %d steps, %d grants\n", *seeds, steps, grants)
+}
+
+// chosenRun returns the kind of run that the flags ask for.
+func chosenRun(t *testing.T) func(*world) {
+	if *change {
+		return (*world).playChange
+	}
+	if *faultsName == "" {
+		return (*world).play
+	}
+	faults, ok := faultSets[*faultsName]
+	if !ok {
+		t.Fatalf("-faults: %q is not in faultSets", *faultsName)
+	}
+	load, ok := workloads[*workloadName]
+	if !ok {
+		t.Fatalf("-workload: %q is not in workloads", *workloadName)
+	}
+	return func(w *world) { w.playStorm(load, faults) }
 }
 
 const (

@@ -38,13 +38,15 @@ const (
 
 // process is one Locker and its callers.
 type process struct {
-	w     *world
-	id    int
-	l     *redlock.Locker
-	set   setting
-	began time.Time // when the Locker was made
-	kind  int
-	cut   []bool // no way to these nodes
+	w      *world
+	id     int
+	l      *redlock.Locker
+	set    setting
+	began  time.Time // when the Locker was made
+	kind   int
+	cut    []bool // no way to these nodes
+	clock  clock
+	closed bool
 }
 
 // live lets a process work until it ends, and the next one after it where they are brief.
@@ -99,6 +101,7 @@ func (w *world) init(p *process) {
 
 // close ends a Locker. Its leases are over then.
 func (p *process) close() {
+	p.closed = true
 	var before []*grant
 	for _, g := range p.w.held {
 		if g.p == p {
@@ -155,8 +158,8 @@ func (p *process) acquire(name string, kind wish) (lease *redlock.Lease, err err
 	if p.kind != plain && w.rand.IntN(3) == 0 {
 		opts = append(opts, redlock.WithBackoff(p.backoff))
 	}
-	if given := w.tickets[name]; len(given) > 0 && w.rand.IntN(2) == 0 {
-		return p.redeem(ctx, given[max(0, len(given)-1-w.rand.IntN(3))])
+	if len(w.tickets[name]) > 0 && w.rand.IntN(2) == 0 {
+		return p.redeem(ctx, w.drawTicket(name))
 	}
 	defer w.calling("Acquire of %s by %d", name, p.id)()
 	if w.rand.IntN(4) == 0 {
@@ -164,6 +167,11 @@ func (p *process) acquire(name string, kind wish) (lease *redlock.Lease, err err
 	} else if kind == askedLock {
 		opts = append(opts, redlock.WithAsking())
 	}
+	return p.request(ctx, name, kind, opts)
+}
+
+// request calls the method that grants a wish.
+func (p *process) request(ctx context.Context, name string, kind wish, opts []redlock.LockOption) (*redlock.Lease, error) {
 	switch kind {
 	case readLock:
 		return p.l.AcquireShared(ctx, name, opts...)
@@ -173,6 +181,12 @@ func (p *process) acquire(name string, kind wish) (lease *redlock.Lease, err err
 		return redlock.NewSemaphore(p.l, "s", 2).Acquire(ctx, opts...)
 	}
 	return p.l.Acquire(ctx, name, opts...)
+}
+
+// drawTicket draws one of the latest tickets of a lock.
+func (w *world) drawTicket(name string) string {
+	given := w.tickets[name]
+	return given[max(0, len(given)-1-w.rand.IntN(3))]
 }
 
 // redeem is a call with a ticket that others may have, too.

@@ -36,27 +36,41 @@ type world struct {
 	changed   time.Time
 	seal      []string // …as the nodes have it
 	broken    string   // the first violation
+	storm     *storm   // nil unless the run is one
 }
 
 // grant is a lease whose holder works.
 type grant struct {
-	p     *process
-	name  string // of all its locks
-	reads bool
-	lease *redlock.Lease
-	ctx   context.Context
+	p        *process
+	name     string // of all its locks
+	reads    bool
+	lease    *redlock.Lease
+	ctx      context.Context
+	released bool // the holder has given it up
 }
+
+// until returns the lease's Until by the bubble's clock.
+func (g *grant) until() time.Time { return g.p.clock.trueTime(g.lease.Until()) }
 
 // stands says whether its holder may rely on it.
 func (g *grant) stands() bool {
+	if s := g.p.w.storm; s != nil {
+		return s.isPromised(g)
+	}
 	finishes := *orderly && errors.Is(context.Cause(g.ctx), redlock.ErrShutdown) && g.lease.Err() == nil
-	return (finishes || !over(g.ctx)) && time.Now().Before(g.lease.Until())
+	if !finishes && over(g.ctx) {
+		return false
+	}
+	return time.Now().Before(g.until())
 }
 
 // excludes reports whether the two leases have a lock in common, which not both only read.
 func (g *grant) excludes(o *grant) bool {
 	shares := func(name string) bool { return slices.Contains(o.lease.Names(), name) }
-	return (!g.reads || !o.reads) && slices.ContainsFunc(g.lease.Names(), shares)
+	if g.reads && o.reads {
+		return false
+	}
+	return slices.ContainsFunc(g.lease.Names(), shares)
 }
 
 func newWorld(seed uint64) *world {
@@ -73,6 +87,14 @@ func (w *world) serve(n int) {
 	}
 }
 
+// snapshots returns a copy of each node's data.
+func (w *world) snapshots() (saved []memnode.Snapshot) {
+	for _, n := range w.nodes {
+		saved = append(saved, n.Snapshot())
+	}
+	return saved
+}
+
 // setting is what the clients of a deployment have alike.
 type setting struct {
 	nodes int // the first ones
@@ -86,9 +108,14 @@ func (w *world) usual() setting { return setting{nodes: len(w.nodes), ttl: ttl} 
 // begin makes a Locker.
 func (w *world) begin(set setting) *process {
 	p := &process{w: w, id: len(w.processes), set: set, began: time.Now(), cut: make([]bool, set.nodes)}
+	p.clock.origin = p.began
+	nodeTimeout := timeout
+	if w.storm != nil {
+		nodeTimeout, p.clock.skew = stormTimeout, w.storm.drawSkew()
+	}
 	opts := []redlock.Option{
-		redlock.WithClock(clock{}), redlock.WithTTL(set.ttl), redlock.WithMaxTTL(set.ttl),
-		redlock.WithNodeTimeout(timeout), redlock.WithLogger(slog.New(slog.DiscardHandler)),
+		redlock.WithClock(p.clock), redlock.WithTTL(set.ttl), redlock.WithMaxTTL(set.ttl),
+		redlock.WithNodeTimeout(nodeTimeout), redlock.WithLogger(slog.New(slog.DiscardHandler)),
 	}
 	if set.list > 0 {
 		opts = append(opts, redlock.WithListVersion(set.list))
@@ -109,7 +136,12 @@ func (p *process) list(n int) (nodes []redlock.Node) {
 		if i < len(p.cut) {
 			cut = &p.cut[i]
 		}
-		nodes = append(nodes, redlock.NodeOver(dialer{p.w.nodes[i], cut}))
+		direct := dialer{p.w.nodes[i], cut}
+		if p.w.storm == nil {
+			nodes = append(nodes, redlock.NodeOver(direct))
+		} else {
+			nodes = append(nodes, redlock.NodeOver(route{direct, p.w.storm}))
+		}
 	}
 	return nodes
 }
@@ -207,6 +239,7 @@ func (w *world) granted(p *process, lease *redlock.Lease, reads bool) *grant {
 }
 
 func (w *world) gaveUp(g *grant) {
+	g.released = true
 	w.held = slices.DeleteFunc(w.held, func(o *grant) bool { return o == g })
 }
 
@@ -214,12 +247,12 @@ func (w *world) gaveUp(g *grant) {
 // schedule has let go of whoever it held up.
 func (w *world) watch(g *grant) {
 	for !over(g.ctx) {
-		end := g.lease.Until()
+		end := g.until()
 		if held := w.s.HeldUp(); held.After(end) {
 			end = held
 		}
 		if time.Since(end) > ttl {
-			w.violated("the Context of %s, of process %d, lives on %v after its Until", g.name, g.p.id, time.Since(g.lease.Until()))
+			w.violated("the Context of %s, of process %d, lives on %v after its Until", g.name, g.p.id, time.Since(g.until()))
 			return
 		}
 		select {

@@ -1,0 +1,203 @@
+//go:build instrumented
+
+package play
+
+import (
+	"context"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/interleave"
+)
+
+// This file is the faults of the storms. All but Break are within the assumptions of the lock.
+
+// faultSet is what goes wrong in a storm.
+type faultSet struct {
+	prepare  func(*storm) // runs before the first client connects; may be nil
+	inject   func(*storm) // returns when the faults are over
+	skews    []float64    // each process draws the skew of its clock from these, if there are any
+	tidy     bool         // no process dies and no deleted key comes back, so the clients must delete all their keys
+	punctual bool         // nothing is delayed or cancelled, so no waiter may depend on its polls
+	deaf     bool         // all wake-ups are lost
+}
+
+// maxSkew keeps any two clocks within the default drift of 1 %.
+const maxSkew = 0.0045
+
+// faultSets are the values of the flag -faults. "mixed" has most kinds of fault, and so seldom gets to where one of them
+// matters. The others aim at one kind.
+var faultSets = map[string]faultSet{
+	"none":     {inject: (*storm).wait, tidy: true, punctual: true},
+	"mixed":    {prepare: (*storm).skewNodes, inject: (*storm).mixFaults, skews: []float64{-maxSkew, 0, maxSkew}},
+	"drift":    {prepare: (*storm).speedUpNodes, inject: (*storm).wait, skews: []float64{-maxSkew}},
+	"late":     {inject: (*storm).delayMessages, tidy: true},
+	"reboot":   {inject: (*storm).rebootAll},
+	"rollback": {inject: (*storm).rollBackAll},
+	"eviction": {prepare: (*storm).limitMemory, inject: (*storm).evictEverywhere},
+	"break":    {inject: (*storm).breakLeases},
+
+	// This one must fail: it tests checkWokenInTime.
+	"deaf": {inject: (*storm).wait, punctual: true, deaf: true},
+}
+
+// wait lets the callers work.
+func (*storm) wait() { interleave.Sleep(2 * stormTTL) }
+
+// drawSkew draws the skew of a new process's clock.
+func (s *storm) drawSkew() float64 {
+	if len(s.faults.skews) == 0 {
+		return 0
+	}
+	return s.faults.skews[s.rand.IntN(len(s.faults.skews))]
+}
+
+// skewNodes lets the nodes' clocks differ, by less than fencing tokens tolerate.
+func (s *storm) skewNodes() {
+	for _, n := range s.nodes {
+		n.SkewClock(s.upTo(350*time.Millisecond), 1+maxSkew*(2*s.rand.Float64()-1))
+	}
+}
+
+// speedUpNodes makes keys expire as early as the drift allows.
+func (s *storm) speedUpNodes() {
+	for _, n := range s.nodes {
+		n.DriftClock(1 + maxSkew)
+	}
+}
+
+// delayMessages makes the network lossy. Only the last faults can leave a key that has not expired at the end. So many
+// connections are reset then, and the holders release while one node is out of reach.
+func (s *storm) delayMessages() {
+	s.lossy = true
+	interleave.Sleep(s.upTo(2 * stormTTL))
+	s.resetOdds = 5
+	interleave.Sleep(longestDelay / 2)
+	node := s.rand.IntN(len(s.nodes))
+	for _, p := range s.processes {
+		p.cut[node] = true
+	}
+	s.endHolds()
+	interleave.Sleep(briefHold)
+	for _, p := range s.processes {
+		p.cut[node] = false
+	}
+}
+
+// rebootAll restarts all nodes empty. Their clocks then step past the end of the quarantine.
+func (s *storm) rebootAll() {
+	interleave.Sleep(s.upTo(stormTTL / 2))
+	for _, n := range s.nodes {
+		n.Forget()
+	}
+	interleave.Sleep(s.upTo(stormTTL / 2))
+	for _, n := range s.nodes {
+		n.StepClock(2 * seal.Quarantine(stormTTL))
+	}
+	s.wait()
+}
+
+// rollBackAll replaces all nodes with replicas that have the seal but no lock. No connection breaks.
+func (s *storm) rollBackAll() {
+	saved := s.snapshots()
+	interleave.Sleep(s.upTo(stormTTL))
+	for i, n := range s.nodes {
+		n.Restore(saved[i])
+	}
+	s.wait()
+}
+
+func (s *storm) limitMemory() {
+	for _, n := range s.nodes {
+		n.SetMaxMemory(1<<20, "allkeys-lru")
+	}
+}
+
+// evictEverywhere lets all nodes evict the lock.
+func (s *storm) evictEverywhere() {
+	interleave.Sleep(s.upTo(stormTTL))
+	for _, n := range s.nodes {
+		n.Evict(keyPrefix + contested)
+	}
+	s.wait()
+}
+
+// breakLeases calls Break on one holder after another. Two may hold the lock then, but a broken lease must not go on.
+func (s *storm) breakLeases() {
+	for range 5 {
+		interleave.Sleep(s.upTo(stormTTL / 2))
+		if len(s.held) == 0 {
+			continue
+		}
+		g := s.held[s.rand.IntN(len(s.held))]
+		name, token := g.lease.Names()[0], g.lease.Token()
+		s.brokenTokens[token] = true
+		keys := s.keysToBreak(name, token)
+		if s.drawProcess().l.Break(context.Background(), name, token) == nil {
+			s.checkStaysBroken(g, keys)
+		}
+	}
+}
+
+// mixFaults makes the network lossy, while faults hit the nodes and the processes.
+func (s *storm) mixFaults() {
+	s.lossy = true
+	s.all.Go(func() {
+		for s.sleepUnlessCalm(s.upTo(stormTTL)); !s.calm; s.sleepUnlessCalm(s.upTo(stormTTL)) {
+			s.hitProcess(s.drawProcess())
+		}
+	})
+	for range 3 {
+		n := s.nodes[s.rand.IntN(len(s.nodes))]
+		saved := n.Snapshot()
+		interleave.Sleep(s.upTo(2 * stormTTL))
+		s.hitNode(n, saved)
+	}
+	interleave.Sleep(stormTTL)
+}
+
+// hitNode injects one fault into n, which may fall back to the data in saved.
+func (s *storm) hitNode(n *memnode.Node, saved memnode.Snapshot) {
+	switch s.rand.IntN(7) {
+	case 0:
+		n.Forget()
+	case 1:
+		n.Flush()
+	case 2:
+		n.Restore(saved)
+	case 3:
+		n.Reset()
+	case 4:
+		s.restart(n)
+	case 5:
+		n.Restore(saved)
+		s.restart(n)
+	case 6:
+		for _, key := range n.Keys() {
+			if s.rand.IntN(2) == 0 {
+				n.Delete(key)
+			}
+		}
+		s.restart(n)
+	}
+}
+
+func (s *storm) restart(n *memnode.Node) {
+	n.Kill()
+	interleave.Sleep(s.upTo(stormTTL))
+	n.Start()
+}
+
+// hitProcess replaces p with a process that knows nothing of the nodes, or cuts p off from one node for a while.
+func (s *storm) hitProcess(p *process) {
+	if s.rand.IntN(3) == 0 {
+		p.close()
+		s.startCaller(s.begin(s.setting()))
+		return
+	}
+	node := s.rand.IntN(len(s.nodes))
+	p.cut[node] = true
+	s.sleepUnlessCalm(s.upTo(2 * stormTTL))
+	p.cut[node] = false
+}

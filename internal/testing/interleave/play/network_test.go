@@ -1,0 +1,177 @@
+//go:build instrumented
+
+package play
+
+import (
+	"context"
+	"os"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/testing/interleave"
+)
+
+// This file is the network of a storm. A batch takes time to reach its node, and may arrive after its sender has given
+// up, behind the batches of a newer connection, or never.
+
+const (
+	usualDelay   = time.Millisecond // of a message, at most
+	longestDelay = stormTTL / 3
+)
+
+// disturbs draws whether a fault hits a message, which happens once in so many while the network is lossy.
+func (s *storm) disturbs(oneIn int) bool { return s.lossy && s.rand.IntN(oneIn) == 0 }
+
+// drawDelay draws how long a message takes.
+func (s *storm) drawDelay() time.Duration {
+	if s.disturbs(20) {
+		return s.upTo(longestDelay >> s.rand.IntN(5))
+	}
+	return s.upTo(usualDelay)
+}
+
+// route leads from one process to one node.
+type route struct {
+	dialer
+	s *storm
+}
+
+func (r route) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+	defer interleave.Stop()
+	if *r.cut {
+		interleave.Sleep(timeout)
+		return nil, errCut
+	}
+	interleave.Sleep(r.s.upTo(usualDelay))
+	server, err := r.n.Dialer().Dial(ctx, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return &link{route: r, server: server, timeout: hedge.Limit(ctx, timeout), changed: make(chan struct{}, 1)}, nil
+}
+
+func (r route) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
+	sub, err := r.dialer.Listen(ctx, channel, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return lossySubscription{sub, r.s}, nil
+}
+
+// lossySubscription delays and loses wake-ups.
+type lossySubscription struct {
+	backend.Subscription
+	s *storm
+}
+
+func (l lossySubscription) Next() (string, error) {
+	for {
+		message, err := l.Subscription.Next()
+		if err != nil {
+			return "", err
+		}
+		if !l.s.faults.deaf && !l.s.disturbs(10) {
+			interleave.Sleep(l.s.drawDelay())
+			return message, nil
+		}
+	}
+}
+
+// link is a connection over a route. Like TCP it keeps the order of its batches, and delivers them after Close too.
+type link struct {
+	route       route
+	server      backend.Conn // answers at once
+	timeout     time.Duration
+	inTransit   []func() // what each message does when it reaches the node, oldest first
+	lastArrival time.Time
+	unread      []*batch
+	lost        bool          // a batch was lost, so no later one arrives
+	err         error         // why the client cannot use the link any more
+	changed     chan struct{} // wakes Receive
+}
+
+// batch is the outcome of one Send.
+type batch struct {
+	replies  []backend.Reply
+	err      error
+	answered bool // the outcome has reached the client
+}
+
+func (l *link) Send(calls []backend.Call) {
+	interleave.Stop()
+	s, b := l.route.s, &batch{replies: make([]backend.Reply, len(calls))}
+	l.unread = append(l.unread, b)
+	l.lost = l.lost || *l.route.cut || s.disturbs(100)
+	if l.lost || l.err != nil {
+		return
+	}
+	calls = slices.Clone(calls)
+	delay := s.drawDelay()
+	if s.disturbs(s.resetOdds) { // a proxy resets the client's side, and still forwards what it has read
+		delay = s.upTo(longestDelay)
+		l.fail(syscall.ECONNRESET)
+	}
+	l.transmit(delay, func() {
+		b.err = backend.Do(l.server, calls, b.replies)
+		s.checkBrokenKeys()
+		interleave.AfterFunc(s.drawDelay(), func() {
+			b.answered = true
+			l.wake()
+		})
+	})
+}
+
+// transmit calls arrive after the delay, and after all earlier messages have arrived.
+func (l *link) transmit(delay time.Duration, arrive func()) {
+	delay = max(delay, time.Until(l.lastArrival))
+	l.lastArrival = time.Now().Add(delay)
+	l.inTransit = append(l.inTransit, arrive)
+	interleave.AfterFunc(delay, func() {
+		oldest := l.inTransit[0] // the schedule may run the timers in any order
+		l.inTransit = l.inTransit[1:]
+		oldest()
+	})
+}
+
+func (l *link) Receive(_ []backend.Call, replies []backend.Reply) error {
+	b := l.unread[0]
+	l.unread = l.unread[1:]
+	timer := interleave.AfterFunc(l.timeout, func() {
+		if !b.answered {
+			l.fail(errCut)
+		}
+	})
+	defer timer.Stop()
+	for l.err == nil && !b.answered {
+		<-l.changed
+		interleave.Stop()
+	}
+	if l.err == nil {
+		l.err = b.err
+		copy(replies, b.replies)
+	}
+	return l.err
+}
+
+func (l *link) Close() {
+	l.fail(os.ErrClosed)
+	l.transmit(usualDelay, l.server.Close)
+}
+
+// fail makes the link unusable for the client.
+func (l *link) fail(err error) {
+	if l.err == nil {
+		l.err = err
+	}
+	l.wake()
+}
+
+func (l *link) wake() {
+	select {
+	case l.changed <- struct{}{}:
+	default:
+	}
+}

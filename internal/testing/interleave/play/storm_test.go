@@ -1,0 +1,209 @@
+//go:build instrumented
+
+package play
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testing/interleave"
+)
+
+// This file is the storms: runs that expose one workload to one set of faults (faults_test.go), over a network that
+// takes time (network_test.go). invariants_test.go has what must hold in them.
+
+const (
+	// stormTTL is much longer than a client needs to reconnect, so that expiry does not hide a forgotten key.
+	stormTTL     = 5 * time.Second
+	stormTimeout = 100 * time.Millisecond
+	briefHold    = stormTTL / 20
+)
+
+// workload is what the callers of a storm do.
+type workload struct {
+	wishes  []wish // each call draws one
+	fenced  bool   // exclusive leases have fencing tokens
+	tickets bool   // leases are given away, and tickets are redeemed, also late and twice
+	expires bool   // leases are not renewed, and are held until they expire
+}
+
+// workloads are the values of the flag -workload.
+var workloads = map[string]workload{
+	"locks":    {wishes: []wish{oneLock}},
+	"expiring": {wishes: []wish{oneLock}, expires: true},
+	"readers":  {wishes: []wish{oneLock, readLock, readLock}},
+	"multi":    {wishes: []wish{oneLock, bothLocks}, fenced: true},
+	"permits":  {wishes: []wish{permit}, fenced: true},
+	"tickets":  {wishes: []wish{oneLock}, fenced: true, tickets: true},
+}
+
+// contested is the lock that the callers of a storm compete for. It is the second lock of their multi-locks.
+const contested = "b"
+
+// storm is one such run.
+type storm struct {
+	*world
+	workload workload
+	faults   faultSet
+
+	lossy     bool          // the network delays and loses messages
+	resetOdds int           // a lossy network resets a connection at one batch in so many
+	ending    chan struct{} // closed when the long holds have to end
+	owed      int           // calls that began before the ending and have not returned
+
+	fences       map[string]redlock.Fence // the latest fencing token of each lock
+	brokenTokens map[string]bool          // those that were passed to Break
+	brokenKeys   []brokenKey
+	lastRelease  time.Time
+}
+
+// playStorm is a whole run: the faults, then a calm in which every waiter must be served, then the cleanup.
+func (w *world) playStorm(load workload, faults faultSet) {
+	s := &storm{
+		world: w, workload: load, faults: faults, resetOdds: 50, ending: make(chan struct{}),
+		fences: make(map[string]redlock.Fence), brokenTokens: make(map[string]bool),
+	}
+	w.storm = s
+	if faults.punctual {
+		w.s.Calm()
+	}
+	w.serve([]int{3, 3, 3, 5}[w.rand.IntN(4)])
+	if faults.prepare != nil {
+		faults.prepare(s)
+	}
+	for range 3 {
+		w.begin(s.setting())
+	}
+	w.init(w.processes[0])
+	for _, p := range w.processes {
+		s.startCaller(p)
+	}
+	s.startCaller(w.processes[0]) // for hand-overs
+
+	faults.inject(s)
+	s.endHolds()
+	s.lossy = false
+	w.s.Calm()
+	s.awaitCallers()
+	if faults.tidy {
+		s.checkNoLockLeft()
+	}
+	for _, p := range w.processes {
+		p.close()
+	}
+	w.regainVotes(w.begin(s.setting()))
+	s.checkNoQueueLeft()
+	interleave.Sleep(stormTimeout) // the last messages arrive
+}
+
+func (s *storm) setting() setting { return setting{nodes: len(s.nodes), ttl: stormTTL} }
+
+// endHolds makes the holders release their leases. Later holds are brief.
+func (s *storm) endHolds() {
+	if !s.calm {
+		s.calm = true
+		close(s.ending)
+	}
+}
+
+// startCaller starts a caller in p. After the faults it keeps competing until all earlier calls have returned, so that
+// a waiter that starves is noticed.
+func (s *storm) startCaller(p *process) {
+	s.all.Go(func() {
+		for !s.calm || s.owed > 0 {
+			kind := s.workload.wishes[s.rand.IntN(len(s.workload.wishes))]
+			began := time.Now()
+			lease, err := s.acquire(p, kind)
+			if errors.Is(err, redlock.ErrClosed) {
+				return
+			}
+			if err == nil {
+				g := s.granted(p, lease, kind == readLock)
+				s.checkFence(g)
+				s.checkWokenInTime(p, began)
+				s.hold(g)
+			}
+			interleave.Sleep(s.drawPause())
+		}
+	})
+}
+
+// drawPause draws the time until a caller's next call. A rival of an expiring lease calls just before that lease's
+// Until, since only then can the drift of the clocks matter.
+func (s *storm) drawPause() time.Duration {
+	pause := s.upTo(stormTTL / 5)
+	if !s.workload.expires || len(s.held) == 0 {
+		return pause
+	}
+	if left := time.Until(s.held[len(s.held)-1].until()) - s.upTo(stormTTL/100); left > 0 {
+		return min(pause, left)
+	}
+	return pause
+}
+
+// acquire makes one call, which tries once, gives up after a while, or waits without a limit.
+func (s *storm) acquire(p *process, kind wish) (*redlock.Lease, error) {
+	if !s.calm {
+		s.owed++
+		defer func() { s.owed-- }()
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	if !s.faults.punctual && s.rand.IntN(4) == 0 {
+		defer interleave.AfterFunc(s.upTo(stormTTL>>s.rand.IntN(12)), cancel).Stop()
+	}
+	if len(s.tickets[contested]) > 0 && s.rand.IntN(2) == 0 {
+		return p.redeem(ctx, s.drawTicket(contested))
+	}
+	var opts []redlock.LockOption
+	if s.workload.expires {
+		opts = append(opts, redlock.WithoutRenewal())
+	}
+	if s.workload.expires || s.rand.IntN(2) == 0 {
+		opts = append(opts, redlock.WithWait(0))
+	}
+	if s.workload.fenced && kind != readLock {
+		opts = append(opts, redlock.WithFencing())
+	}
+	defer s.calling("Acquire by %d", p.id)()
+	return p.request(ctx, contested, kind, opts)
+}
+
+// hold keeps a lease for a while, and then releases it or gives it away.
+func (s *storm) hold(g *grant) {
+	interleave.Sleep(s.upTo(briefHold))
+	switch {
+	case s.workload.expires:
+		s.sleepUnlessCalm(stormTTL)
+	case s.rand.IntN(4) == 0:
+		s.sleepUnlessCalm(s.upTo(2 * stormTTL))
+	}
+	s.gaveUp(g)
+	s.lastRelease = time.Now()
+	defer s.calling("the end of the hold of %s by %d", g.name, g.p.id)()
+	if s.workload.tickets && !s.calm && s.rand.IntN(3) > 0 {
+		if ticket, err := g.lease.Ticket(context.Background(), s.upTo(3*stormTTL)); err == nil {
+			s.tickets[contested] = append(s.tickets[contested], ticket)
+			return
+		}
+	}
+	_ = g.lease.Release(context.Background())
+}
+
+// sleepUnlessCalm sleeps for d, or until endHolds is called.
+func (s *storm) sleepUnlessCalm(d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-s.ending:
+	}
+	interleave.Stop()
+}
+
+// drawProcess draws a process that has not been closed.
+func (s *storm) drawProcess() *process {
+	running := slices.DeleteFunc(slices.Clone(s.processes), func(p *process) bool { return p.closed })
+	return running[s.rand.IntN(len(running))]
+}
