@@ -105,7 +105,8 @@ var races = []struct {
 // maxSchedules is the number of schedules within which a race has to show.
 const maxSchedules = 1000
 
-// TestInterleavingsFindRegressions turns the guards against races off, one after the other.
+// TestInterleavingsFindRegressions turns the guards against races off, one after the other, and then those that the
+// storms aim at.
 func TestInterleavingsFindRegressions(t *testing.T) {
 	testmain.Plain(t)
 	testmain.Long(t)
@@ -126,27 +127,32 @@ func TestInterleavingsFindRegressions(t *testing.T) {
 			t.Logf("seed %d: %s", seed, broken)
 		})
 	}
+	testStormsCatchMutants(t, path)
 }
 
-// TestInterleavings plays schedules of whole Lockers, and a tenth as many, which take ten
-// times as long, in which the deployment gets another setting:
+// TestInterleavings plays schedules of whole Lockers with all guards on, and fewer of each special kind and storm:
 // `make interleavings SEEDS=10000`.
 func TestInterleavings(t *testing.T) {
 	testmain.Plain(t)
 	testmain.Long(t)
 	path := buildPlayer(t, "")
-	for _, c := range []struct {
+	type run struct {
 		name  string
 		seeds int
 		flags []string
-	}{
+	}
+	runs := []run{
 		{"usual", *playFor, nil},
 		{"brief", (*playFor + 9) / 10, []string{"-brief"}},
 		{"kinds", (*playFor + 3) / 4, []string{"-kinds"}},
 		{"orderly", (*playFor + 9) / 10, []string{"-orderly"}},
 		{"change", (*playFor + 9) / 10, []string{"-change"}},
 		{"tickets", (*playFor + 9) / 10, []string{"-tickets"}},
-	} {
+	}
+	for _, s := range storms {
+		runs = append(runs, run{s.name(), (*playFor + 9) / 10, s.flags()})
+	}
+	for _, c := range runs {
 		t.Run(c.name, func(t *testing.T) {
 			broken, seed, heard := playOn(t, path, *playFirst, c.seeds, c.flags...)
 			require.Empty(t, broken, "seed %d: make interleavings SEEDS=1 FIRSTSEED=%d PLAYFLAGS='-stacks -trace'", seed, seed)

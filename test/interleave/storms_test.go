@@ -1,0 +1,61 @@
+package interleave_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/mutant"
+)
+
+// storm is a kind of run in which whole Lockers meet the faults of the simulator.
+type storm struct {
+	faults, workload string          // keys of faultSets and workloads in internal/testing/interleave/play
+	catches          []mutant.Mutant // each in a tenth of the seeds or more
+}
+
+var storms = []storm{
+	{"none", "readers", []mutant.Mutant{"JoinsReaders"}},
+	{"none", "multi", []mutant.Mutant{"ExtendsFirst"}},
+	{"none", "permits", nil},
+	{"mixed", "readers", nil},
+	{"mixed", "multi", nil},
+	{"mixed", "permits", []mutant.Mutant{"HalfQuorum"}},
+	{"mixed", "tickets", nil},
+	{"drift", "expiring", []mutant.Mutant{"NoDrift", "FreedEarly"}},
+	{"reboot", "expiring", []mutant.Mutant{"NoSeal", "NoQuarantine", "NodeClockOnly"}},
+	{"rollback", "expiring", []mutant.Mutant{"NoInfo"}},
+	{"eviction", "expiring", []mutant.Mutant{"Evicting"}},
+	{"late", "locks", []mutant.Mutant{"NoKill", "NoDebts", "UndoGranted", "NoPoll"}},
+	{"late", "readers", []mutant.Mutant{"UnsharedDebt"}},
+	{"late", "multi", nil},
+	{"late", "tickets", []mutant.Mutant{"AnyTicket", "TicketNumber"}},
+	{"break", "locks", []mutant.Mutant{"NoBreakMark"}},
+}
+
+func (s storm) name() string { return s.faults + "-" + s.workload }
+
+func (s storm) flags() []string { return []string{"-faults", s.faults, "-workload", s.workload} }
+
+// maxStorms is the number of seeds within which a storm has to catch a mutant. It is far more than any needs, because
+// every change of the library shifts the schedules. Only a mutant that survives uses it up.
+const maxStorms = 300
+
+// testStormsCatchMutants plays each storm without the guards that it aims at. The program at path has the switches.
+func testStormsCatchMutants(t *testing.T, path string) {
+	for _, s := range storms {
+		for _, m := range s.catches {
+			t.Run(string(m), func(t *testing.T) {
+				broken, seed, _ := playOn(t, path, *playFirst, maxStorms, append(s.flags(), "-mutant", string(m))...)
+				require.NotEmpty(t, broken, "the mutant survived %d seeds of %s", maxStorms, s.name())
+				t.Logf("%s, seed %d: %s", s.name(), seed, broken)
+				broken, _, _ = playOn(t, path, seed, 1, s.flags()...)
+				require.Empty(t, broken, "the seed fails with the guard, too")
+			})
+		}
+	}
+	t.Run("no wake-up arrives", func(t *testing.T) {
+		broken, _, _ := playOn(t, path, *playFirst, maxStorms, "-faults", "deaf")
+		require.Contains(t, broken, "was not woken")
+	})
+}
