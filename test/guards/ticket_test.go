@@ -42,6 +42,41 @@ func sinIfRedeemed(t *testing.T, l *redlock.Locker, ticket string) string {
 	return ""
 }
 
+// scenarioAnyTicket: a used ticket is redeemed again while another caller holds the lock.
+func scenarioAnyTicket(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l := locktest.OverMem(t, mems)
+		ticket, _ := ticketOf(t, l)
+		redeemAndRelease(t, l, ticket)
+		_, err := locktest.OverMem(t, mems).Acquire(t.Context(), "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		synctest.Wait()
+		return sinIfRedeemed(t, l, ticket)
+	})
+}
+
+// scenarioTicketNumber: a lease with a fencing token is passed on twice, since the first holder may have drawn a whole
+// block of tokens.
+func scenarioTicketNumber(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l := locktest.OverMem(t, mems)
+		lease, err := l.Acquire(t.Context(), "x", redlock.WithFencing())
+		require.NoError(t, err)
+		for range 2 {
+			synctest.Wait()
+			before := lease.Fence()
+			ticket, err := lease.Ticket(t.Context(), time.Hour)
+			require.NoError(t, err)
+			lease, err = l.Redeem(t.Context(), ticket)
+			require.NoError(t, err)
+			if lease.Fence() <= before {
+				return "the redeemer's fencing token is not above the giver's"
+			}
+		}
+		return ""
+	})
+}
+
 // scenarioTicketAgain: the giver's SET arrives after the ticket was redeemed, and the lease released.
 func scenarioTicketAgain(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {

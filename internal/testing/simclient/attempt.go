@@ -12,28 +12,21 @@ import (
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/vote"
-	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
 // This file is one simulated attempt, from its first call to the hold that follows it.
 
-// attempt starts a round for these locks. turn is nil for one that does not heed the queue.
-func (c *simClient) attempt(names []string, turn *token.Turn) {
+// attempt starts a round. turn is nil for one that does not heed the queue.
+func (c *simClient) attempt(turn *token.Turn) {
 	n := len(c.nodes)
 	c.tokens++
 	h := &protocol.State{Rules: locktest.Rules(), TTL: max(c.g.drawTTL(), c.minHold), Nodes: make([]protocol.Node, n), Round: vote.NewRound(locktest.Rules(), n, nil)}
-	h.SetKeys("lock:", names[0])
-	h.ID, h.MinHold, h.Turn, h.Shared = fmt.Sprintf("%d-%d", c.id, c.tokens), c.minHold, turn, c.wish.Kind == waiters.Shared
+	h.SetKeys("lock:", "x")
+	h.ID, h.MinHold, h.Turn = fmt.Sprintf("%d-%d", c.id, c.tokens), c.minHold, turn
 	h.Sent, h.RoundStart = make([]bool, n), c.moment()
 	if c.fenced {
 		c.fencing(h)
-	}
-	if len(names) > 1 {
-		h.JoinNames("lock:", names)
-	}
-	if c.wish.redeems {
-		c.redeems(h)
 	}
 	c.try, c.began = h, c.g.Now()
 	c.askNodes(h, c.g.Rand.Perm(n))

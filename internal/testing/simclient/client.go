@@ -12,7 +12,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/vote"
-	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
@@ -46,7 +45,6 @@ type simClient struct {
 	lines         uint64          // how many it has had
 	try           *protocol.State // the attempt that is under way
 	trier         *simCaller      // whose that is
-	ticket        *simTicket      // which that redeems; nil for none
 	split         *protocol.State // the try that goes on with votes that were split…
 	splitAt       time.Duration   // …since when
 	subscriptions []simSubscription
@@ -160,11 +158,7 @@ func (c *simClient) answer(k *node.Call, a *node.Answer) {
 		alive := h.IsPromised(c.moment().Instant)
 		switch h.RecordExtend(int(k.Node), k.Seq, a, c.moment()) {
 		case protocol.ExtendLost:
-			if h.HasSeenBreak() {
-				c.lose(redlock.LostBroken)
-			} else {
-				c.lose(redlock.LostTaken)
-			}
+			c.lose(redlock.LostTaken)
 		case protocol.ExtendFailed:
 			c.renewAfter(h, 20*time.Millisecond)
 		case protocol.ExtendKept:
@@ -279,7 +273,7 @@ func (c *simClient) Restart() {
 	n.deployment.Mode, n.deployment.N, n.deployment.List = c.deployment.Mode, c.deployment.N, c.deployment.List
 	n.deployment.MaxTTL, n.deployment.Quarantine = c.deployment.MaxTTL, c.deployment.Quarantine
 	n.foreign, n.fenced, n.wish, n.minHold = c.foreign, c.fenced, c.wish, c.minHold
-	if n.wish.Kind != waiters.Exclusive || n.wish.eager {
+	if n.wish.eager {
 		n.idle = 1
 	}
 	c.h, c.try, c.told, c.line, c.callers, c.idle = nil, nil, nil, nil, nil, 0

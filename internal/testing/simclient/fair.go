@@ -49,7 +49,7 @@ func (g *Simulation) watchQueue() {
 func (g *Simulation) lookAtQueue() {
 	for i, n := range g.Nodes {
 		// An entry that is about to expire counts as gone: it could expire, and be written again, between two checks.
-		queue := n.Queued(backend.QueuePrefix+"lock:x", backend.EndsPrefix+"lock:x", 5*watchQueueEvery)
+		queue := n.Queued(backend.QueuePrefix+lockKey, backend.EndsPrefix+lockKey, 5*watchQueueEvery)
 		for _, c := range g.clients {
 			switch l := c.line; {
 			case l == nil:
@@ -81,9 +81,6 @@ func (c *simClient) notePoll(p *waiters.Poll) {
 		c.g.sometimes["entry got another number"]++
 	}
 	l.poll, l.answers = *p, 0
-	if p.Anchor != waiters.NoAnchor {
-		c.g.sometimes["stood in one queue of several"]++
-	}
 }
 
 // noteAnswer looks at a node's answer to a poll.
@@ -108,7 +105,7 @@ func (c *simClient) noteJoined() {
 }
 
 // judgeTurn looks at a win in a run without faults. The winner has not waited for a poll, and has not passed a process
-// that queued before the release with a smaller number. Readers go together, and the other kinds promise no such order.
+// that queued before the release with a smaller number.
 func (c *simClient) judgeTurn(h *protocol.State, number int64) {
 	g := c.g
 	if g.released == 0 {
@@ -120,9 +117,6 @@ func (c *simClient) judgeTurn(h *protocol.State, number int64) {
 	for _, o := range g.clients {
 		l := o.line
 		if o == c || l == nil || l.numbered == 0 || l.numbered >= g.released {
-			continue
-		}
-		if kinds := []waiters.Kind{l.Kind, c.wish.Kind}; slices.Min(kinds) != waiters.Exclusive || slices.Max(kinds) > waiters.Shared {
 			continue
 		}
 		if g.sometimes["served before a later number"]++; l.poll.Number < number {
@@ -166,7 +160,7 @@ func (c *simClient) judgeOrder(h *protocol.State) {
 func (g *Simulation) keptFor() {
 	kept := 0
 	for _, n := range g.Nodes {
-		if token, _, _ := n.Get("lock:x"); strings.HasPrefix(token, backend.Reserved) {
+		if token, _, _ := n.Get(lockKey); strings.HasPrefix(token, backend.Reserved) {
 			kept++
 		}
 	}
@@ -181,17 +175,18 @@ func (g *Simulation) watchPolls(n *memnode.Node, calls []backend.Call) (check fu
 	if !polls || slices.ContainsFunc(calls, func(k backend.Call) bool { return k.Token != "" }) {
 		return nil
 	}
-	stands := func(key string) bool { _, _, ok := n.Get(key); return ok }
-	free := slices.DeleteFunc(append(slices.Clone(g.keys), permitsKey), stands)
+	if _, _, stands := n.Get(lockKey); stands {
+		return func() {}
+	}
 	return func() {
-		if i := slices.IndexFunc(free, stands); i >= 0 {
-			g.Violated("a poll has set %s", free[i])
+		if _, _, stands := n.Get(lockKey); stands {
+			g.Violated("a poll has set %s", lockKey)
 		}
 	}
 }
 
 // everyone requires that each caller who waits after the faults gets its lock in time, while the others keep coming
-// back. Holds are short from here on, since a multi-lock may starve among long ones.
+// back. Holds are short from here on.
 func (g *Simulation) everyone() {
 	g.brief, g.closing = true, true
 	// A hold of up to three TTLs is under way, and entries of dead processes expire. Then each caller may have to wait
@@ -204,7 +199,7 @@ func (g *Simulation) everyone() {
 			waiting = append(waiting, c.callers...)
 		}
 	}
-	end := max(g.Now(), g.ticketsEnd) + bound
+	end := g.Now() + bound
 	for _, c := range g.running() {
 		for g.Broken == "" && slices.ContainsFunc(c.callers, func(w *simCaller) bool { return slices.Contains(waiting, w) }) {
 			if g.Run(g.Now() + TTL/20); g.Now() > end {

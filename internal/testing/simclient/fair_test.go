@@ -39,19 +39,10 @@ func TestSimulationFair(t *testing.T) {
 
 // Without faults a release wakes the next process at once, and processes get the lock in the order of their numbers.
 func TestSimulationInOrder(t *testing.T) {
-	for _, c := range []struct {
-		with func(*Simulation)
-		rare string
-	}{
-		{func(*Simulation) {}, "served before a later number"},
-		{Fairly, "served before a later number"},
-		{Readily, "read beside another"},
-		{Severally, "stood in one queue of several"},
-		{Permitting, "had a permit beside another"},
-	} {
-		_, broken, seed, met, _ := PlaySeeds(*FirstSeed, max(*Seeds/30, 5), sim.Settings{Calm: true}, c.with)
-		require.Empty(t, broken, "%s, seed %d", c.rare, seed)
-		require.Positive(t, met[c.rare], c.rare)
+	for name, with := range map[string]func(*Simulation){"plain": func(*Simulation) {}, "fair": Fairly} {
+		_, broken, seed, met, _ := PlaySeeds(*FirstSeed, max(*Seeds/30, 5), sim.Settings{Calm: true}, with)
+		require.Empty(t, broken, "%s, seed %d", name, seed)
+		require.Positive(t, met["served before a later number"], name)
 	}
 }
 
@@ -72,7 +63,7 @@ func TestSimulationFairReplaysExactly(t *testing.T) {
 // Each check of the queue rejects nodes that break its rule.
 func TestSimulationQueueChecksRejectBadInput(t *testing.T) {
 	for want, spoil := range map[string]func(n *memnode.Node, poll *backend.Call){
-		"a poll has set": func(n *memnode.Node, _ *backend.Call) { n.Put(permitsKey, somebody, TTL) },
+		"a poll has set": func(n *memnode.Node, _ *backend.Call) { n.Put(lockKey, somebody, TTL) },
 		"was not woken": func(n *memnode.Node, poll *backend.Call) {
 			dead := *poll
 			dead.Who, dead.Number, dead.EntryInfo, dead.LastEntryInfo = "dead.1w", 1, "dead.1w\n", ""

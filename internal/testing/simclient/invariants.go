@@ -11,7 +11,7 @@ import (
 
 // This file is the judge of the simulation: what must not be, whatever happens.
 
-// checkLemma asserts the lemma of docs/design/safety.md: no node backs two conflicting tokens at once, whether or not
+// checkLemma asserts the lemma of docs/design/safety.md: no node backs two tokens at once, whether or not
 // either has a majority. It also asserts that no lease is valid for longer than a majority backs it.
 func (g *Simulation) checkLemma() {
 	type live struct {
@@ -26,7 +26,7 @@ func (g *Simulation) checkLemma() {
 			}
 			backers := c.backers(h)
 			for _, other := range all {
-				if both := backers & other.backers; both != 0 && excludes(h, other.State) {
+				if both := backers & other.backers; both != 0 {
 					g.Violated("node %d backs both %s and %s", bits.TrailingZeros(both), other.ID, h.ID)
 				}
 			}
@@ -60,18 +60,16 @@ func (c *simClient) judge(h *protocol.State) {
 	}
 	if h.Generation == 0 {
 		c.passed, c.got = 0, c.g.Now()
-		for _, name := range h.Names() {
-			if left := c.g.kept[name] - c.g.Now(); left > 0 {
-				c.g.Violated("client %d has %s, which is free %v before the end of a min hold", c.id, h.ID, left)
-			}
+		if left := c.g.kept - c.g.Now(); left > 0 {
+			c.g.Violated("client %d has %s, which is free %v before the end of a min hold", c.id, h.ID, left)
 		}
 	}
 	for _, o := range c.g.clients {
 		now := o.moment().Instant
 		switch {
-		case !c.g.deletes && o.told != nil && o.told != h && excludes(h, o.told) && o.told.Validity.Left(now) > 0:
+		case !c.g.deletes && o.told != nil && o.told != h && o.told.Validity.Left(now) > 0:
 			c.g.Violated("client %d has %s while client %d was promised %s until later", c.id, h.ID, o.id, o.told.ID)
-		case o == c || o.h == nil || !o.holding || !o.h.IsPromised(now) || !excludes(h, o.h):
+		case o == c || o.h == nil || !o.holding || !o.h.IsPromised(now):
 		case c.g.deletes && (h.Generation > 0 || c.began < o.got): // the nodes were not asked, or both at once
 		case c.g.deletes:
 			o.passed = c.g.Now()
@@ -82,19 +80,16 @@ func (c *simClient) judge(h *protocol.State) {
 	if h.Fence == nil {
 		return
 	}
-	for _, name := range h.Names() {
-		if n := h.FencingToken(); n <= c.g.fences[name] {
-			c.g.Violated("client %d holds %s with fence %d, after a grant of %s with %d", c.id, h.ID, n, name, c.g.fences[name])
-		}
-		c.g.fences[name] = h.FencingToken()
+	if n := h.FencingToken(); n <= c.g.fence {
+		c.g.Violated("client %d holds %s with fence %d, after a grant with %d", c.id, h.ID, n, c.g.fence)
 	}
+	c.g.fence = h.FencingToken()
 }
 
 // minimum is the min hold of a lease that was released.
 type minimum struct {
 	until time.Duration // by any clock
-	names []string
-	nodes uint // that have heard of it, a bit for each
+	nodes uint          // that have heard of it, a bit for each
 }
 
 // keeps notes until when a min hold has a name taken that is released now. Until the nodes
@@ -104,11 +99,9 @@ func (c *simClient) keeps(h *protocol.State) {
 	if h.MinHold == 0 || c.g.deletes {
 		return
 	}
-	m := &minimum{until: c.start + h.MinHold - h.MinHold/100 - 2*time.Millisecond, names: h.Names()}
+	m := &minimum{until: c.start + h.MinHold - h.MinHold/100 - 2*time.Millisecond}
 	c.g.minima[h.ID] = m
-	for _, name := range m.names {
-		c.g.kept[name] = min(m.until, c.g.Now()+h.Validity.Left(c.moment().Instant))
-	}
+	c.g.kept = min(m.until, c.g.Now()+h.Validity.Left(c.moment().Instant))
 }
 
 // prolonged is a node that has heard of a min hold. With a majority it holds.
@@ -116,27 +109,13 @@ func (g *Simulation) prolonged(node int, m *minimum) {
 	if m.nodes |= 1 << node; bits.OnesCount(m.nodes) < majority(len(g.Nodes)) {
 		return
 	}
-	for _, name := range m.names {
-		g.kept[name] = max(g.kept[name], m.until)
-	}
-}
-
-// excludes says that two leases must not stand together.
-func excludes(a, b *protocol.State) bool {
-	if a.Shared && b.Shared {
-		return false
-	}
-	names := b.Names()
-	return slices.ContainsFunc(a.Names(), func(name string) bool { return slices.Contains(names, name) })
+	g.kept = max(g.kept, m.until)
 }
 
 // went looks at a lease that was extended: alive says that it had not ended before.
 func (c *simClient) went(h *protocol.State, alive bool) {
 	if !alive {
 		c.g.Violated("client %d has %s again, which had ended", c.id, h.ID)
-	}
-	if at, ok := c.g.ended[h.ID]; ok && c.extends > at {
-		c.g.Violated("client %d goes on with %s, which Break had ended on all nodes", c.id, h.ID)
 	}
 	if c.passed > 0 && c.extends >= c.passed {
 		c.g.Violated("client %d goes on with %s, although another had the name meanwhile", c.id, h.ID)
@@ -168,17 +147,11 @@ func (g *Simulation) executed(client, node int, calls []backend.Call, replies []
 		if calls[i].Op == backend.Seal && replies[i].Code == backend.OK {
 			g.countCut(node, &calls[i])
 		}
-		if g.partly {
-			g.grantPart(node, &calls[i], replies[i].Code)
-		}
 		if r := replies[i].Code; calls[i].Op == backend.Extend && age > late && (r == backend.Mine || r == backend.Readded) {
 			g.Violated("an extend of client %d for %s was executed %v after it was sent", client, calls[i].Token, age)
 		}
 		if m := g.minima[calls[i].Token]; m != nil && calls[i].KeepFor > 0 && replies[i].Code == backend.Deleted {
 			g.prolonged(node, m)
-		}
-		if at, ok := g.ended[calls[i].Token]; ok && calls[i].Op == backend.Extend && replies[i].Code == backend.Readded && g.Now() < at+TTL/4 {
-			g.Violated("an extend of client %d set %s again on node %d, which Break had ended", client, calls[i].Token, node)
 		}
 	}
 }

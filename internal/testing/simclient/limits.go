@@ -33,7 +33,7 @@ var Limits = []limit{
 	{Name: "no quarantine", M: "NoQuarantine"},
 	{Name: "key deleted by hand", hit: func(g *Simulation) time.Duration {
 		for _, n := range g.Nodes {
-			n.Delete("lock:x")
+			n.Delete(lockKey)
 		}
 		return TTL
 	}},

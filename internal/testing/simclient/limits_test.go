@@ -29,7 +29,7 @@ func TestSimulationOneNodeBeyond(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	for name, do := range map[string]func(g *Simulation, n int){
-		"a key deleted by hand on one node":   func(g *Simulation, n int) { g.Nodes[n].Delete("lock:x") },
+		"a key deleted by hand on one node":   func(g *Simulation, n int) { g.Nodes[n].Delete(lockKey) },
 		"the clock of one node steps forward": func(g *Simulation, n int) { g.Nodes[n].StepClock(2 * TTL) },
 	} {
 		first := 0

@@ -6,7 +6,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
-	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // This file is the end of a simulated hold: the lease goes to another caller of the
@@ -19,9 +18,6 @@ func (c *simClient) release(h *protocol.State, gen uint32) {
 		return
 	}
 	c.holding = false
-	if c.gives(h) {
-		return
-	}
 	if c.line != nil && !c.wish.Fair && h.CanHandOver(c.moment()) {
 		c.exit(c.line.Callers[0], true)
 		h.HandOver(c.moment(), c.minHold)
@@ -82,9 +78,6 @@ func (c *simClient) free(h *protocol.State) {
 	}
 	for i := range c.nodes {
 		c.submit(i, &node.Call{Op: backend.Release, Seq: seq, Token: &h.Token})
-	}
-	if c.wish.Kind == waiters.Permit {
-		c.notify(1)
 	}
 	c.after(simTimeout, func() {
 		if c.h == h && h.Phase == protocol.Releasing {

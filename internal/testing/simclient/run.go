@@ -14,7 +14,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/seal"
-	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/sim"
 )
 
@@ -27,6 +26,9 @@ const (
 	simGroupFaults = 70 * time.Second
 	briefHold      = TTL / 20
 )
+
+// lockKey is the key of the lock that all clients want.
+const lockKey = "lock:x"
 
 // mostCallers is how many callers a process may have.
 const mostCallers = 3
@@ -41,37 +43,30 @@ var (
 type Simulation struct {
 	*sim.World
 	clients []*simClient
-	keys    []string // of the locks
 	grants  int
 	last    time.Duration // the latest grant
 	stop    bool          // all calls have ended
-	closing bool          // the faults are over, and no holder takes its time or gives a ticket
+	closing bool          // the faults are over, and no holder takes its time
 	zombie  bool          // a request may be executed late, and nobody knows
 
-	fences     map[string]int64         // by name: the latest grant's with one
-	kept       map[string]time.Duration // by name: not to be granted before
-	minima     map[string]*minimum      // by token
-	ended      map[string]time.Duration // by token: when Break had ended it on all nodes
-	partly     bool                     // nodes grant a part of the locks of a multi-lock
-	faultless  bool                     // nothing goes wrong, and no wake-up is lost
-	released   time.Duration            // when the latest release began; 0 if a lease was lost since
-	roundTrip  time.Duration            // what the lines take a round trip to be
-	forgives   bool                     // looks for two holders only
-	deletes    bool                     // keys are deleted by hand: two may hold the name, but not go on
-	keeps      bool                     // nothing happens that a lease would not survive
-	brief      bool                     // no lease is held for long
-	seldom     bool                     // callers often stay away for long
-	endures    bool                     // who has the name wants it for long
-	lapses     bool                     // no lease is renewed, and who has one keeps it to its end, or hands it on late
-	mixed      bool                     // attempts have TTLs of their own, and holders call Extend with others
-	offered    map[string]bool          // the tokens that were offered as tickets; nil unless leases are given away: see ticket.go
-	tickets    []*simTicket
-	ticketsEnd time.Duration  // when the keys of all tickets have expired
-	backoff    int            // ms that a caller who polls waits at most
-	latest     string         // the token that was granted last
-	trouble    time.Duration  // for so long something goes wrong
-	apart      time.Duration  // how much longer than a quarantine wall clocks that differ keep a young process waiting
-	sometimes  map[string]int // what happened how often, of what has to happen sometimes
+	fence     int64               // the latest fencing token
+	kept      time.Duration       // the lock must not be granted before
+	minima    map[string]*minimum // by token
+	faultless bool                // nothing goes wrong, and no wake-up is lost
+	released  time.Duration       // when the latest release began; 0 if a lease was lost since
+	roundTrip time.Duration       // what the lines take a round trip to be
+	forgives  bool                // looks for two holders only
+	deletes   bool                // keys are deleted by hand: two may hold the name, but not go on
+	keeps     bool                // nothing happens that a lease would not survive
+	brief     bool                // no lease is held for long
+	endures   bool                // who has the name wants it for long
+	lapses    bool                // no lease is renewed, and who has one keeps it to its end, or hands it on late
+	mixed     bool                // attempts have TTLs of their own, and holders call Extend with others
+	backoff   int                 // ms that a caller who polls waits at most
+	latest    string              // the token that was granted last
+	trouble   time.Duration       // for so long something goes wrong
+	apart     time.Duration       // how much longer than a quarantine wall clocks that differ keep a young process waiting
+	sometimes map[string]int      // what happened how often, of what has to happen sometimes
 }
 
 // lossy says whether messages get lost yet.
@@ -107,7 +102,7 @@ func New(seed uint64, set sim.Settings) *Simulation {
 		set.Lag = simLag
 	}
 	g := &Simulation{World: sim.New(seed, set), zombie: set.NoKill || set.Repeats, sometimes: make(map[string]int), trouble: simFaults, backoff: 200,
-		keys: []string{"lock:x"}, fences: make(map[string]int64), kept: make(map[string]time.Duration), minima: make(map[string]*minimum), ended: make(map[string]time.Duration)}
+		minima: make(map[string]*minimum)}
 	if set.Groups > 0 {
 		// A key of which the owner knows nothing may stand in a copy, or at an old master.
 		g.trouble, g.zombie = simGroupFaults, true
@@ -162,7 +157,7 @@ func (g *Simulation) Play() {
 	// when nobody does, another grant is due.
 	calmed, idle := g.Now(), g.Now()
 	for g.last <= calmed && g.Broken == "" {
-		if g.Run(g.Now() + TTL/20); g.held() || g.Now() < g.ticketsEnd {
+		if g.Run(g.Now() + TTL/20); g.held() {
 			idle = g.Now()
 		}
 		if bound := g.patience(); g.Now() > idle+bound {
@@ -179,14 +174,11 @@ func (g *Simulation) Play() {
 			}
 		})
 	}
-	g.Run(max(g.Now()+3*TTL, g.ticketsEnd))
-	g.Run(g.Now() + 2*TTL)
+	g.Run(g.Now() + 5*TTL) // the longest hold, and two TTLs
 	g.unqueued()
 	for i, n := range g.Nodes {
-		for _, token := range g.tokens(n) {
-			if token != somebody && g.Broken == "" {
-				g.Violated("node %d still has the key of %s, two TTLs after the end", i, token)
-			}
+		if token, _, ok := n.Get(lockKey); ok && token != somebody && g.Broken == "" {
+			g.Violated("node %d still has the key of %s, two TTLs after the end", i, token)
 		}
 	}
 	g.regainVotes()
@@ -206,10 +198,8 @@ func (g *Simulation) held() bool {
 // given up and believes to have cleaned up (hazard H1).
 func (g *Simulation) audit() {
 	for i, n := range g.Nodes {
-		for _, token := range g.tokens(n) {
-			if !g.Revived(i) && !strings.HasPrefix(token, backend.Reserved) {
-				g.auditToken(i, token)
-			}
+		if token, _, ok := n.Get(lockKey); ok && !g.Revived(i) && !strings.HasPrefix(token, backend.Reserved) {
+			g.auditToken(i, token)
 		}
 	}
 	g.After(37*time.Millisecond, g.audit)
@@ -222,26 +212,13 @@ func (g *Simulation) auditToken(node int, token string) {
 		return
 	}
 	c := g.clients[owner]
-	if c.gone || g.offered[token] {
+	if c.gone {
 		return // its keys end with their TTL
 	}
 	mine := func(h *protocol.State) bool { return h != nil && h.ID == token && !h.IsDeletable() }
 	if !mine(c.h) && !mine(c.try) && c.owesNothing(node) {
 		g.Violated("node %d has the key of %s, whose owner thinks that it cleaned up", node, token)
 	}
-}
-
-// tokens are those that stand at the locks of a node.
-func (g *Simulation) tokens(n *memnode.Node) (all []string) {
-	for _, key := range g.keys {
-		if token, _, ok := n.Get(key); ok && token != "" {
-			all = append(all, token)
-		} else if ok {
-			readers, _ := n.Readers(key)
-			all = append(all, readers...)
-		}
-	}
-	return all
 }
 
 // PlaySeeds plays many seeds on all cores, and stops at the first violation.

@@ -41,7 +41,7 @@ func EdgeClocks(g *Simulation) {
 func Evicting(g *Simulation) {
 	n := g.Nodes[0]
 	n.SetMaxMemory(1<<20, "allkeys-lru")
-	g.every(2*TTL, func() { n.Evict([]string{"lock:x", "redlock:quarantine:lock:", "redlock:seal:lock:"}[g.Rand.IntN(3)]) })
+	g.every(2*TTL, func() { n.Evict([]string{lockKey, "redlock:quarantine:lock:", "redlock:seal:lock:"}[g.Rand.IntN(3)]) })
 }
 
 // somebody is nobody's token.
@@ -57,7 +57,7 @@ func Deletes(g *Simulation) {
 	}
 	g.every(TTL, func() {
 		for range 1 + g.Rand.IntN(len(g.Nodes)-1) {
-			g.Nodes[g.Rand.IntN(len(g.Nodes))].Delete("lock:x")
+			g.Nodes[g.Rand.IntN(len(g.Nodes))].Delete(lockKey)
 		}
 	})
 }
@@ -68,12 +68,6 @@ func Alternately(g *Simulation) {
 	for _, c := range g.clients {
 		c.fenced, c.idle = true, 1
 	}
-}
-
-// Seldom is Alternately with callers that often stay away, so that a process gets the lock twice in a row.
-func Seldom(g *Simulation) {
-	Alternately(g)
-	g.seldom = true
 }
 
 // Both has the one and the other in it.
@@ -146,9 +140,6 @@ var CalmRun = sim.Settings{Only: "connections reset", Steady: true}
 
 // FencedRun is one in which clocks are near enough for fences.
 var FencedRun = sim.Settings{Only: "connections reset", Steady: true, Clocks: 350 * time.Millisecond}
-
-// NearRun has such clocks, all faults, and nodes so near that only one batch is in flight at a time.
-var NearRun = sim.Settings{Clocks: FencedRun.Clocks, Far: node.NearLink / 3}
 
 // CalmThree is CalmRun with three nodes, where two majorities meet in one.
 var CalmThree = sim.Settings{Only: "connections reset", Steady: true, Nodes: 3}

@@ -9,7 +9,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
-	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -20,19 +19,14 @@ import (
 // and wait.go of package redlock do. The hand-over between callers of one process is in release.go.
 
 // simWish is what all callers of a process want. A process has one lease and one attempt at a time, so it has several
-// callers only if they wait for one exclusive lock.
+// callers only if they wait in a line.
 type simWish struct {
 	waiters.Want
 
-	names   []string // of the locks or permits
-	eager   bool     // its caller stands in no line, and tries again after a backoff
-	redeems bool     // such a caller redeems tickets
+	eager bool // its caller stands in no line, and tries again after a backoff
 }
 
-var plainWish = simWish{Want: waiters.Want{Locks: 1}, names: []string{"x"}}
-
-// permitsKey is where the callers of the semaphore queue.
-const permitsKey = "lock:semaphore" + waiters.PermitsQueue
+var plainWish = simWish{Want: waiters.Want{Locks: 1}}
 
 // simCaller is a call that wants the lock.
 type simCaller = waiters.Caller[simStay]
@@ -48,11 +42,10 @@ type simLine struct {
 
 // next lets a caller that did something else want the lock.
 func (c *simClient) next() {
-	own := c.wish.Kind == waiters.Exclusive && !c.wish.eager // it may wait behind a lease of its own process
 	switch {
 	case c.g.stop || c.idle == 0:
 		return
-	case c.h != nil && !own:
+	case c.h != nil && c.wish.eager: // only a line waits behind a lease of its own process
 		c.after(5*time.Millisecond, c.next)
 		return
 	case c.h != nil:
@@ -60,21 +53,16 @@ func (c *simClient) next() {
 	}
 	c.idle--
 	w := &simCaller{Data: simStay{began: c.g.Now()}}
-	if c.callers = append(c.callers, w); own || c.wish.Kind == waiters.Permit {
+	if c.callers = append(c.callers, w); !c.wish.eager {
 		c.enter(w)
 		return
-	}
-	if c.wish.Kind == waiters.Shared {
-		w.Turn = &token.Turn{} // it gives way to the writers in the queue
 	}
 	c.tryFor(w)
 }
 
 // pause lets a caller do something else for a while.
 func (c *simClient) pause(most int) {
-	if c.idle++; c.g.seldom && c.g.Rand.IntN(4) == 0 {
-		most = int(TTL.Milliseconds())
-	}
+	c.idle++
 	c.after(time.Duration(c.g.Rand.IntN(most)+1)*time.Millisecond, c.next)
 }
 
@@ -84,12 +72,7 @@ func (c *simClient) enter(w *simCaller) {
 		c.lines++
 		c.line = &simLine{Line: waiters.NewLine[simStay](c.wish.Want, n, majority(n), locktest.QueueCapacity, nil), timer: waiters.Never}
 		e := waiters.Entry{Want: c.wish.Want, Who: backend.Entry(c.channel(), c.lines, c.wish.Role())}
-		for _, name := range c.wish.names {
-			e.Keys = append(e.Keys, "lock:"+name)
-		}
-		if e.Queues = slices.Clone(e.Keys); e.Kind == waiters.Permit {
-			e.Queues = append(e.Queues, permitsKey)
-		}
+		e.Keys, e.Queues = []string{lockKey}, []string{lockKey}
 		c.line.entry, c.line.Who, c.line.since = e, e.Who, make([]time.Duration, n)
 	}
 	c.line.Add(w, c.moment().Mono)
@@ -109,7 +92,9 @@ func (c *simClient) exit(w *simCaller, won bool) {
 	}
 	c.line = nil
 	for _, ask := range l.entry.Leave() {
-		c.tellAll(node.Call{Own: &ask.Call})
+		for i := range c.nodes {
+			c.submit(i, &node.Call{Op: ask.Op, Own: &ask.Call})
+		}
 	}
 }
 
@@ -132,7 +117,6 @@ func (c *simClient) advance() {
 	s := c.situation()
 	step := l.Next(s)
 	c.poll(step.Poll)
-	c.notify(step.Notify)
 	for _, w := range step.Try {
 		c.after(0, func() { c.tryFor(w) })
 	}
@@ -156,23 +140,16 @@ func (c *simClient) tryFor(w *simCaller) {
 	if !slices.Contains(c.callers, w) {
 		return
 	}
-	names := slices.Clone(c.wish.names)
-	if c.wish.Kind == waiters.Permit {
-		names = names[w.Permit:][:1]
-	}
-	c.g.Rand.Shuffle(len(names), func(i, j int) { names[i], names[j] = names[j], names[i] })
 	if c.try != nil || c.h != nil {
 		c.g.Violated("client %d is to try beside an attempt or a lease of its own", c.id)
 	}
 	c.trier = w
-	c.attempt(names, w.Turn)
+	c.attempt(w.Turn)
 }
 
 // won ends the call of the caller whose attempt has won.
 func (c *simClient) won(h *protocol.State) {
 	c.judgeOrder(h)
-	c.noteKind(h)
-	c.redeemed(h)
 	c.exit(c.trier, true)
 }
 
@@ -231,7 +208,6 @@ func (c *simClient) poll(p *waiters.Poll) {
 	l := c.line
 	c.notePoll(p)
 	asks := l.entry.Poll(p, backend.EntryInfo{Since: c.g.Wall(), Callers: len(l.Callers)}, waiters.EntryTTL(c.g.roundTrip))
-	asks = append(asks, l.entry.ReadPermits(func(string) int { return 0 })...)
 	for i := range c.nodes {
 		view, open := new(waiters.View), len(asks)
 		for _, ask := range asks {
@@ -256,14 +232,6 @@ func (c *simClient) heard(l *simLine, p *waiters.Poll, i int, view *waiters.View
 	c.noteAnswer(p, view)
 	l.HandleView(p.Seq, i, view, c.moment().Mono)
 	c.advance()
-}
-
-// notify wakes so many entries of the semaphore's queue.
-func (c *simClient) notify(entries int) {
-	if k := waiters.QueueCall(backend.Notify, permitsKey, ""); entries > 0 {
-		k.Count = entries
-		c.tellAll(node.Call{Own: &k})
-	}
 }
 
 // What follows is how the nodes wake the simulated processes, as through waiters.Subscriptions.
