@@ -17,6 +17,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/scripts"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
@@ -113,8 +114,8 @@ func TestConnScriptFlush(t *testing.T) {
 	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
 	for _, row := range []struct {
 		name   string
-		loaded []script // what the server knows again by the time of the batch
-		held   string   // token at key k
+		loaded []*scripts.Script // what the server knows again by the time of the batch
+		held   string            // token at key k
 		calls  []backend.Call
 		want   []backend.Code
 		left   string // what stands at k afterwards
@@ -123,22 +124,22 @@ func TestConnScriptFlush(t *testing.T) {
 			[]backend.Code{backend.Mine, backend.Held, backend.Deleted, backend.Other, backend.Gone, backend.OK}, ""},
 		{"plain acquire between", nil, "", []backend.Call{releaseOf("j", "t"), redistest.Acquire("k", "t"), extendOf("k", "t")},
 			[]backend.Code{backend.Gone, backend.OK, backend.Mine}, "t"},
-		{"the break ran, the extend comes late", []script{breakScript}, "v", []backend.Call{extendOf("k", "v"), breakOf("k", "v")},
+		{"the break ran, the extend comes late", []*scripts.Script{breakScript}, "v", []backend.Call{extendOf("k", "v"), breakOf("k", "v")},
 			[]backend.Code{backend.Broken, backend.Deleted}, ""},
-		{"the acquire ran", []script{acquireScript}, "", []backend.Call{extendOf("j", "t"), labelledOf("k", "w"), releaseOf("j", "t")},
+		{"the acquire ran", []*scripts.Script{acquireScript}, "", []backend.Call{extendOf("j", "t"), labelledOf("k", "w"), releaseOf("j", "t")},
 			[]backend.Code{backend.Readded, backend.OK, backend.Deleted}, "w"},
-		{"the re-adding extend ran", []script{extendScript}, "", []backend.Call{releaseOf("j", "t"), extendOf("k", "t")},
+		{"the re-adding extend ran", []*scripts.Script{extendScript}, "", []backend.Call{releaseOf("j", "t"), extendOf("k", "t")},
 			[]backend.Code{backend.Gone, backend.Readded}, "t"},
-		{"the seal ran", []script{sealScript}, "", []backend.Call{releaseOf("j", "t"), sealOf("", "new")}, []backend.Code{backend.Gone, backend.OK}, ""},
+		{"the seal ran", []*scripts.Script{sealScript}, "", []backend.Call{releaseOf("j", "t"), sealOf("", "new")}, []backend.Code{backend.Gone, backend.OK}, ""},
 	} {
 		t.Run(row.name, func(t *testing.T) {
 			require.NoError(t, admin.FlushDB(t.Context()).Err())
 			require.NoError(t, admin.ScriptFlush(t.Context()).Err())
-			for _, sc := range allScripts() {
-				c.known[sc.sha] = true
+			for _, sc := range scripts.All() {
+				c.known[sc.SHA] = true
 			}
 			for _, sc := range row.loaded {
-				require.Equal(t, sc.sha, admin.ScriptLoad(t.Context(), sc.source).Val())
+				require.Equal(t, sc.SHA, admin.ScriptLoad(t.Context(), sc.Source).Val())
 			}
 			if row.held != "" {
 				require.NoError(t, admin.Set(t.Context(), "k", row.held, time.Minute).Err())
@@ -323,8 +324,7 @@ func TestConnAllocations(t *testing.T) {
 // Each batch is read by its own plan, although the sender has planned many others meanwhile.
 func TestBatchesInFlightKeepTheirOrderAndPlans(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
-	d, command := plainDialer(t, s)
-	c := connTo(t, &d.Options, 5*time.Second)
+	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
 	type batch struct {
 		calls []backend.Call
 		want  []backend.Code
@@ -339,10 +339,6 @@ func TestBatchesInFlightKeepTheirOrderAndPlans(t *testing.T) {
 				key, token := fmt.Sprint(k), fmt.Sprint(i)
 				take = batch{append(take.calls, redistest.Acquire(key, token), labelledOf(key, "other")), append(take.want, backend.OK, backend.Held)}
 				free = batch{append(free.calls, freeCall(key, token)), append(free.want, backend.Deleted)}
-			}
-			c.freeBy("")
-			if i < ahead && i%3 == 0 { // plain, while nobody receives
-				c.freeBy(command)
 			}
 			for _, b := range []batch{take, free} {
 				c.Send(b.calls)

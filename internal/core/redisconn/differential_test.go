@@ -15,6 +15,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/scripts"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -310,8 +311,8 @@ func (w *twins) forgetScripts(ctx context.Context) {
 		seen[c.Op] = true
 	}
 	w.compare([]backend.Call{{Op: backend.Acquire, Key: "lock:0", Token: "token0", TTL: w.ttl(), LabelKey: "redlock:l:lock:0", Label: "label"}})
-	for _, sc := range allScripts() { // those of calls that were not among them
-		require.NoError(w.t, w.admin.ScriptLoad(ctx, sc.source).Err())
+	for _, sc := range scripts.All() { // those of calls that were not among them
+		require.NoError(w.t, w.admin.ScriptLoad(ctx, sc.Source).Err())
 	}
 }
 

@@ -55,17 +55,17 @@ func (c *Conn) writeHello(k *backend.Call) {
 		c.command("info", section)
 	}
 	if k.SealKey == "" {
-		c.command("eval", idleScript.source, 0)
-		c.command("evalsha", idleScript.sha, 0)
+		c.command("eval", idleScript.Source, 0)
+		c.command("evalsha", idleScript.SHA, 0)
 		return
 	}
 	none := k.QuarantineKey
 	if k.ChangeKey != "" {
 		c.writeSeal(k) // without a Value and a Change it only reads
 	} else {
-		c.command("eval", lookScript.source, 4, k.SealKey, none, cmp.Or(k.TermKey, none), cmp.Or(k.OriginKey, none))
+		c.command("eval", lookScript.Source, 4, k.SealKey, none, cmp.Or(k.TermKey, none), cmp.Or(k.OriginKey, none))
 	}
-	c.command("evalsha", lookScript.sha, 4, k.SealKey, none, none, none)
+	c.command("evalsha", lookScript.SHA, 4, k.SealKey, none, none, none)
 }
 
 // readHello reads the connection check.

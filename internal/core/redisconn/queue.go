@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/scripts"
 )
 
 // This file writes and reads the calls about a lock's queue.
@@ -45,7 +46,7 @@ func (c *Conn) writeQueue(k *backend.Call) {
 }
 
 // writeInTurn appends an acquire script, with the keys and arguments of turn.lua added after keys and args.
-func (c *Conn) writeInTurn(k *backend.Call, sc script, keys []any, args ...any) {
+func (c *Conn) writeInTurn(k *backend.Call, sc *scripts.Script, keys []any, args ...any) {
 	n, reader := 1+len(k.Also), 0
 	if k.Shared {
 		reader = 1

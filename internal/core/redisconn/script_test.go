@@ -1,10 +1,6 @@
 package redisconn
 
 import (
-	"os"
-	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -13,62 +9,18 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/scripts"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
-func allScripts() []script {
-	return []script{
-		acquireScript, ticketScript, extendScript, releaseScript, inspectScript, breakScript, sealScript, rightsScript, peekScript, listsScript,
-		fencedScript, raiseScript, lookScript, idleScript,
-		acquireAllScript, extendAllScript, releaseAllScript, raiseAllScript, releaseManyScript,
-		acquireInTurnScript, fencedInTurnScript, allInTurnScript, registerScript, leaveScript, yieldScript, notifyScript, readScript,
-		acquireSharedScript, extendSharedScript, releaseSharedScript, claimScript, recordScript,
-	}
-}
-
 func TestAllScriptsCompileWithoutTheirComments(t *testing.T) {
-	source, err := os.ReadFile("script.go")
-	require.NoError(t, err)
-	require.Len(t, allScripts(), strings.Count(string(source), "= newScript("), "allScripts lists them all")
 	admin := redistest.Admin(t, redistest.Start(t, 1, redisproc.Options{})[0])
-	for _, sc := range allScripts() {
-		require.NotContains(t, sc.source, "--")
-		sha, err := admin.ScriptLoad(t.Context(), sc.source).Result()
+	for _, sc := range scripts.All() {
+		require.NotContains(t, sc.Source, "--")
+		sha, err := admin.ScriptLoad(t.Context(), sc.Source).Result()
 		require.NoError(t, err)
-		require.Equal(t, sc.sha, sha)
+		require.Equal(t, sc.SHA, sha)
 	}
-}
-
-// luaText finds the strings of Lua, the beginnings of its long strings and long comments, and its other comments.
-var luaText = regexp.MustCompile(`'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|(?:--)?\[=*\[|--.*`)
-
-// misread returns the first piece of Lua that withoutComments would damage, "" if there is none.
-func misread(source string) string {
-	for _, text := range luaText.FindAllString(source, -1) {
-		isString, isLong := text[0] == '\'' || text[0] == '"', strings.Trim(text, "-=") != "" && strings.Trim(text, "-[=") == ""
-		if isLong || isString && strings.Contains(text, "--") {
-			return text
-		}
-	}
-	return ""
-}
-
-func TestNoScriptHasDashesInAString(t *testing.T) {
-	files, err := filepath.Glob("scripts/*.lua")
-	require.NoError(t, err)
-	require.NotEmpty(t, files)
-	for _, file := range files {
-		source, err := os.ReadFile(file)
-		require.NoError(t, err)
-		require.Empty(t, misread(string(source)), file)
-	}
-}
-
-func TestMisreadRejectsBadInput(t *testing.T) {
-	for _, source := range []string{`x = 'a--b'`, `x = "it's" .. "--"`, `x = 'a\'--'`, "x = [[a]]", "--[==[ a\nb ]==]", "-- it's\nx = '--'"} {
-		require.NotEmpty(t, misread(source), source)
-	}
-	require.Empty(t, misread("x = 'a' -- 'b--c'\ny = t[u[1]]"))
 }
 
 func TestASourceIsSentOncePerConnection(t *testing.T) {

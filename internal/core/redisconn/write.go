@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/scripts"
 )
 
 // This file turns calls into commands, which the write methods append to the output buffer. The header of each script
@@ -14,20 +15,20 @@ import (
 func ms(d time.Duration) int64 { return d.Milliseconds() }
 
 // script appends a call of sc. The first keys elements of words are its KEYS, and the rest are its ARGV.
-func (c *Conn) script(sc script, keys int, words ...any) {
+func (c *Conn) script(sc *scripts.Script, keys int, words ...any) {
 	c.scriptHead(sc, keys, len(words))
 	c.words(words...)
 }
 
 // scriptHead begins a call of sc. The first call on a connection uses EVAL, which caches the script on the server.
-func (c *Conn) scriptHead(sc script, keys, words int) {
+func (c *Conn) scriptHead(sc *scripts.Script, keys, words int) {
 	c.head('*', int64(3+words))
-	if c.known[sc.sha] {
-		c.words("evalsha", sc.sha, keys)
+	if c.known[sc.SHA] {
+		c.words("evalsha", sc.SHA, keys)
 		return
 	}
-	c.known[sc.sha] = true
-	c.words("eval", sc.source, keys)
+	c.known[sc.SHA] = true
+	c.words("eval", sc.Source, keys)
 }
 
 // write appends the commands of a call.
@@ -132,7 +133,7 @@ func (c *Conn) writeQuery(k *backend.Call) {
 
 // writeSeal calls seal.lua.
 func (c *Conn) writeSeal(k *backend.Call) {
-	delete(c.known, sealScript.sha) // Seal is rare and never resumed, so it always sends the source
+	delete(c.known, sealScript.SHA) // Seal is rare and never resumed, so it always sends the source
 	shortens := ""
 	if k.Shortens {
 		shortens = "1"

@@ -13,7 +13,7 @@
 //     ([Subscriptions.Open]).
 //  3. The holder releases the lock. On each node the release script deletes the key, reserves the lock for the first
 //     entry of the queue, and publishes a wake-up on that entry's channel (release.lua, next.lua and rouse.lua in
-//     redisconn/scripts).
+//     scripts).
 //  4. Subscriptions.listen, which runs in one goroutine for each node, receives the message and passes it to
 //     [Lines.HandleWakeUp]. That finds the line, records the wake-up with [Line.HandleWakeUp], and calls Lines.advance.
 //  5. Lines.advance asks [Line.Next] what to do. When a quorum of nodes has woken the line, Next selects the first

@@ -1,4 +1,8 @@
--- Shared by leave.lua and register.lua. Requires wake.lua, queue.lua, rouse.lua and sight.lua.
+-- Shared by leave.lua and register.lua.
+-- include lib/wake.lua
+-- include lib/queue.lua
+-- include lib/rouse.lua
+-- include lib/sight.lua
 
 -- Pass on an entry's reservation, and its turn if it was first (led). A reader wakes only the next entry, which may
 -- have been behind a writer that has left. Waking all of them would take n * n messages for n readers.
@@ -24,4 +28,3 @@ local function pass(lock, waiters, queue, ends, who, led, now)
     rouse(queue, ends, head)
   end
 end
-

@@ -26,5 +26,5 @@ end
 if redis.pcall('EXISTS', unpack(KEYS, mine + 1)) == 0 then
   return freed
 end
--- include next.lua
+-- include lib/next.lua
 return freed + tell(KEYS[1], KEYS[mine + 1], KEYS[mine + 2], KEYS[mine + 3], ARGV[1])

@@ -1,14 +1,15 @@
--- Prepended, after shared.lua, to an acquire that respects the queue. The acquire runs only if the caller has the turn
+-- The beginning of an acquire that respects the queue. The acquire runs only if the caller has the turn
 -- or would be refused anyway. Reservations are deleted only in the first case.
 -- KEYS: those of the acquire, which begin with its n locks; then for each lock queue, ends
 -- ARGV: those of the acquire; then entry, number, n, '1' for a reader
 -- reply: the status QUEUED, or that of the acquire
+-- include lib/shared.lua
 local keys, who, number, n, reader = KEYS, unpack(ARGV, #ARGV - 3)
 local KEYS, ARGV = {unpack(keys, 1, #keys - 2 * n)}, {unpack(ARGV, 1, #ARGV - 4)}
 n, reader = tonumber(n), reader == '1' -- the Lua of miniredis rejects a string as a loop limit
 -- Most readers find neither a queue nor a reservation, and the code below would double their cost.
 if not reader or redis.call('EXISTS', keys[3], keys[4]) > 0 or redis.call('TYPE', keys[1])['ok'] == 'string' then
-  -- include queue.lua
+  -- include lib/queue.lua
 
   local function has_turn(queue, ends, free, now)
     if redis.call('EXISTS', queue, ends) == 0 then

@@ -2,6 +2,7 @@
 -- KEYS: n locks [, n labels] [, n waiters [, n queues, n ends]]
 -- ARGV: token, ms to keep the keys (0 = delete), n, number of labels
 -- reply: 1 the caller held all locks, 0 it did not; plus 2 if an older client's waiter was woken
+-- include lib/next.lua
 local keep, n, labels = tonumber(ARGV[2]), tonumber(ARGV[3]), tonumber(ARGV[4])
 local function free(key)
   if keep == 0 then

@@ -16,4 +16,3 @@ local function sight(index, lock, labelled)
   end
   return {index, what, redis.call('PTTL', lock), token, type(label) == 'string' and label or ''}
 end
-

@@ -54,4 +54,3 @@ local function front(queue, ends, visit)
     end
   end
 end
-

@@ -2,6 +2,7 @@
 -- KEYS: queue, ends [, counter]
 -- ARGV: the holder's token, ms, channel ('' = whichever entry is first)
 -- reply: 1
+-- include lib/queue.lua
 local now, ms = clock(), tonumber(ARGV[2])
 local head = first(KEYS[1], KEYS[2], now)
 -- Only fair and asking waiters raise the counter to their number, so a higher number belongs to a plain waiter.

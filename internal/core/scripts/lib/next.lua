@@ -1,4 +1,7 @@
--- Pass a released lock on to the next waiter. Requires wake.lua, queue.lua and rouse.lua.
+-- Pass a released lock on to the next waiter.
+-- include lib/wake.lua
+-- include lib/queue.lua
+-- include lib/rouse.lua
 
 -- End another holder's pause, reserve a free lock for the first entry, and wake that entry. Returns whether the lock is
 -- left open to callers outside the queue.
@@ -31,4 +34,3 @@ local function tell(lock, waiters, ...)
   local ok, open = pcall(reserve, lock, ...)
   return (open or not ok) and 2 * wake(waiters, lock) or 0
 end
-

@@ -24,7 +24,7 @@ end
 local mine, seen = {}, {} -- mine: locks that an earlier run of this acquire set; they keep their expiry
 for i = 1, n do
   if redis.call('EXISTS', KEYS[i]) == 1 then
-    -- include sight.lua
+    -- include lib/sight.lua
     mine[i] = redis.pcall('GET', KEYS[i]) == ARGV[1]
     seen[#seen + 1] = not mine[i] and sight(i - 1, KEYS[i], KEYS[rest + i]) or nil
   end

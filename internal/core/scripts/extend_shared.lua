@@ -3,6 +3,7 @@
 -- KEYS: lock, mark
 -- ARGV: token, ttl ms, not-after in µs of this server's TIME (0 = none)
 -- reply: {1} extended, {2} set again, {0} another holder, {3, TIME µs} stale, {4} broken
+-- include lib/shared.lua
 local t = redis.call('TIME')
 local micros, stamp = tonumber(t[1]) * 1000000 + tonumber(t[2]), tonumber(ARGV[3])
 if stamp > 0 and micros > stamp then

@@ -2,6 +2,7 @@
 -- KEYS: lock [, waiters [, queue, ends]]
 -- ARGV: token, ms to keep the reader (0 = remove)
 -- reply: 1 the reader was present, 0 it was not; plus 2 if an older client's waiter was woken
+-- include lib/shared.lua
 local now, keep, freed = clock(), tonumber(ARGV[2]), 0
 local what = kind(KEYS[1], now)
 local till = what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1])
@@ -19,5 +20,5 @@ end
 if keep > 0 or #KEYS == 1 or redis.call('EXISTS', KEYS[1]) == 1 then
   return freed
 end
--- include next.lua
+-- include lib/next.lua
 return freed + tell(KEYS[1], KEYS[2], KEYS[3], KEYS[4], ARGV[1], true)

@@ -1,8 +1,8 @@
--- Add a reader to a lock, unless a writer holds it or an older client's waiting writer has claimed it. This script runs
--- after turn.lua.
--- KEYS: lock, claim
--- ARGV: token, ttl ms
+-- Add a reader to a lock, unless a writer holds it or an older client's waiting writer has claimed it.
+-- KEYS: lock, claim; then those of turn.lua
+-- ARGV: token, ttl ms; then those of turn.lua
 -- reply: 1 the caller is a reader, 0 refused
+-- include lib/turn.lua
 local now = clock()
 local what = kind(KEYS[1], now)
 if what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1]) then

@@ -2,6 +2,7 @@
 -- KEYS: lock, queue, ends [, waiters]
 -- ARGV: entry, entry info ('' = none)
 -- reply: 1
+-- include lib/pass.lua
 local now = clock()
 local led = first(KEYS[2], KEYS[3], now) == ARGV[1]
 redis.call('ZREM', KEYS[2], ARGV[1])

@@ -15,7 +15,7 @@ for n = 1, #ARGV do
     freed = 1
   end
   if redis.pcall('EXISTS', KEYS[at + 1], KEYS[at + 2], KEYS[at + 3]) ~= 0 then
-    -- include next.lua
+    -- include lib/next.lua
     freed = freed + tell(KEYS[at], KEYS[at + 1], KEYS[at + 2], KEYS[at + 3], ARGV[n])
   end
   reply[n] = freed

@@ -5,6 +5,7 @@
 --       the counter to (0 = unchanged), cap on the count of entries ahead
 -- reply: {offer, counter, length, entries ahead, ms to wait for them, arrival of an older client's first waiter, {the
 --        lock's state, see sight.lua}}
+-- include lib/pass.lua
 local MOST = 9006099743113216 -- 2^53 - 2^40, well within the integers that a Lua number holds exactly
 local lock, queue, ends, who, lease = KEYS[1], KEYS[2], KEYS[3], ARGV[1], tonumber(ARGV[3])
 local function key(i)

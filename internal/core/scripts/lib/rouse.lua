@@ -13,4 +13,3 @@ local function rouse(queue, ends, head)
     call(head)
   end
 end
-

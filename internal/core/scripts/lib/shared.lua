@@ -1,4 +1,4 @@
--- Prepended to all scripts that handle readers. A lock that readers hold is a sorted set at the lock's own key, so a
+-- Shared by all scripts that handle readers. A lock that readers hold is a sorted set at the lock's own key, so a
 -- writer's SET NX fails. Its members are the readers, scored by expiry in ms of this server's TIME.
 local SHARED = 'shared:'
 
@@ -29,4 +29,3 @@ local function read(lock, who, till, ttl)
     redis.call('PEXPIRE', lock, ttl)
   end
 end
-

@@ -3,6 +3,7 @@
 -- KEYS: lock, mark, label
 -- ARGV: token, mark ttl ms
 -- reply: {1, ''} deleted, {0, ''} absent, {2, holder} another holder, which is '' for a key of another type
+-- include lib/shared.lua
 redis.call('SET', KEYS[2], ARGV[1], 'PX', ARGV[2])
 local what = kind(KEYS[1], clock())
 if what == 'none' then

@@ -4,6 +4,7 @@
 -- reply: {type, pttl, token, label, {entry, number, …}, {a reader's token, …},
 --        {an older client's channel, its arrival in µs, …}, {entry info, …}, number of further entries}
 --        Each list has at most the first thousand items. token is empty if the type is not string.
+-- include lib/shared.lua
 local now = clock()
 local looked, what = pcall(kind, KEYS[1], now)
 if not looked or what == 'shared' then -- kind fails on a server that refuses writes, but TYPE works
