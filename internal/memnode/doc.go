@@ -1,8 +1,10 @@
-// Package memnode is an in-memory model of a Redis master. It answers the calls of package backend as redis-server 7.0
-// does with the scripts of this module, and can inject the faults that tests, the demo and the simulator need. A
-// differential test in package redisconn checks that it behaves like a real server.
+// Package memnode is an in-memory Redis master, with the faults that tests, the demo and the simulator need.
 //
-// The exported methods of [Node] lock Node.mu. Most unexported ones model a script or a command, and require it to be held.
+// It has the few commands that the lock uses (commands.go), and runs the lock's own scripts on gopher-lua (lua.go). Every
+// call passes through the encoder and the decoder of package redisconn (exec.go). So a new script needs no change here.
+// The differential tests of package redisconn compare the commands and the interpreter with a real server.
+//
+// The exported methods of [Node] lock Node.mu, and the unexported ones require it to be held.
 //
 // This package knows nothing about leases, votes or majorities.
 package memnode

@@ -88,9 +88,10 @@ func (n *Node) Flush() {
 // source. If ops are given, only their scripts are flushed, as if another client had reloaded the rest.
 func (n *Node) FlushScripts(ops ...backend.Op) {
 	if len(ops) == 0 {
-		ops = []backend.Op{
-			backend.Acquire, backend.Extend, backend.Release, backend.Raise, backend.Leave, backend.Claim,
-			backend.Register, backend.Yield, backend.Notify, backend.Read, backend.Inspect, backend.Break, backend.Lists, backend.Rights,
+		for op := range backend.Op(backend.Ops) {
+			if op != backend.Hello && op != backend.Seal { // these always send the source
+				ops = append(ops, op)
+			}
 		}
 	}
 	n.mu.Lock()
@@ -98,15 +99,6 @@ func (n *Node) FlushScripts(ops ...backend.Op) {
 	for _, op := range ops {
 		n.flushed[op] = true
 	}
-}
-
-// checkNoScript reports whether c fails with NOSCRIPT. If c carries the script's source, the script is loaded instead.
-func (n *Node) checkNoScript(c *backend.Call) bool {
-	if !n.flushed[c.Op] || isPlainWrite(c) && !c.Repeated && c.From == "" {
-		return false
-	}
-	n.flushed[c.Op] = !c.Resumed
-	return n.flushed[c.Op]
 }
 
 // Hang stops the node as SIGSTOP does. Connections and calls are accepted, and the calls are executed when the node
@@ -229,13 +221,16 @@ func (n *Node) MinReplicas(good bool) {
 }
 
 // Cut sets whether the node is cut off from its replica, which then appears silent. Like Redis, the node stops
-// reporting that silence after a minute, when a server would drop the replica.
+// reporting that silence after a minute, when a server would drop the replica. A node without a replica gets one.
 func (n *Node) Cut(cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.silentSince = time.Time{}
 	if cut {
 		n.silentSince = n.now()
+	}
+	if len(n.replicaAddrs) == 0 {
+		n.replicaAddrs = []string{"replica:6379"}
 	}
 }
 
@@ -245,12 +240,6 @@ func (n *Node) silence() time.Duration {
 		return d.Truncate(time.Second)
 	}
 	return 0
-}
-
-// isPlainWrite reports whether c writes without a script.
-func isPlainWrite(c *backend.Call) bool {
-	return c.Op == backend.Try || c.Op == backend.Check && c.TryKey != "" ||
-		c.Op == backend.Acquire && c.LabelKey == "" && c.FenceKey == "" && !c.InTurn && !c.Shared && len(c.Also) == 0
 }
 
 // Snapshot is a copy of the data set.

@@ -96,7 +96,7 @@ func TestRefusals(t *testing.T) {
 	require.Equal(t, oom, b.do(acquire("k", "a", time.Second)).Err)
 	b.Refuse(backend.Acquire, nil)
 	require.Equal(t, backend.OK, b.do(acquire("k", "a", time.Second)).Code)
-	require.Error(t, b.do(backend.Call{}).Err) // what no server knows
+	require.Error(t, b.do(backend.Call{Op: backend.Members}).Err, "it is no Cluster")
 	require.Equal(t, 7, b.Commands())
 }
 

@@ -81,6 +81,7 @@ func New(name string, now func() time.Time) *Node {
 		refuse: make(map[backend.Op]error), subscriptions: make(map[string][]*subscription), rate: 1, policy: "noeviction", base: now(),
 	}
 	n.startProcess()
+	shipped() // takes milliseconds, which no call should have to wait
 	return n
 }
 

@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
 // This file models how replication changes a server's replication IDs.
@@ -68,23 +66,4 @@ func (n *Node) isUnchangedSince(s Snapshot) bool {
 	return maps.EqualFunc(live(n.data), live(s.data), func(a, b entry) bool {
 		return a.value == b.value && a.expiresAt == b.expiresAt && slices.Equal(a.set.all(), b.set.all())
 	})
-}
-
-// identify reports which server this is. Offsets are not modelled: all nodes that left a history did so at the same one.
-func (n *Node) identify(c *backend.Call) backend.Reply {
-	r := backend.Reply{
-		Code: backend.OK, Master: !n.replica, Replid: n.replid, Former: n.former, Values: slices.Clone(n.replicaAddrs),
-		Facts: &backend.Facts{RunID: n.runID, Silence: n.silence(), ForkOffset: -1, UptimeSecond: int64(n.now().Sub(n.startedAt).Seconds())},
-	}
-	r.Facts.Silences = make(map[string]time.Duration)
-	for _, addr := range n.replicaAddrs {
-		r.Facts.Silences[addr] = n.silence()
-	}
-	if n.former != "" {
-		r.Facts.ForkOffset = 1
-	}
-	if c.Evictions {
-		r.Evicted, r.Time = n.evicted, n.micros
-	}
-	return r
 }

@@ -171,6 +171,7 @@ func TestReplicaRefusesWrites(t *testing.T) {
 	for _, c := range []backend.Call{
 		acquire("k", "a", time.Second),
 		{Op: backend.Extend, Key: "k", Token: "a", TTL: time.Hour},
+		{Op: backend.Extend, Key: "k", Token: "a", TTL: time.Millisecond},
 		{Op: backend.Extend, Key: "k", Token: "a", TTL: time.Second, LabelKey: "label"},
 		{Op: backend.Extend, Key: "none", Token: "a", TTL: time.Second},
 		{Op: backend.Release, Key: "k", Token: "a"},
@@ -181,7 +182,7 @@ func TestReplicaRefusesWrites(t *testing.T) {
 		require.ErrorContains(t, b.do(c).Err, "READONLY", "%+v", c)
 	}
 	// What does not write is answered.
-	require.Equal(t, backend.Mine, b.do(backend.Call{Op: backend.Extend, Key: "k", Token: "a", TTL: time.Second}).Code)
+	require.Equal(t, backend.Other, b.do(backend.Call{Op: backend.Extend, Key: "k", Token: "b", TTL: time.Second}).Code)
 	require.Equal(t, backend.Other, b.do(backend.Call{Op: backend.Seal, SealKey: "seal"}).Code)
 	require.False(t, b.hello().Master)
 	b.Promote()

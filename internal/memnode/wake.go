@@ -4,8 +4,8 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"regexp"
 	"slices"
+	"strconv"
 	"syscall"
 	"time"
 
@@ -18,12 +18,19 @@ func (n *Node) RegisterWaiter(wakeKey, channel string, ttl time.Duration) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tick()
-	since, known := n.score(wakeKey, channel)
+	waiters := n.setAt(wakeKey)
+	since, known := waiters.scores[channel]
 	if !known {
-		// On a real server a script takes more than a microsecond, so an earlier waiter always has a lower score.
-		since = max(n.micros, n.edgeScore(wakeKey, true)+1)
+		since = n.micros
+		for _, m := range waiters.sorted { // on a real server a script takes more than a microsecond
+			since = max(since, m.score+1)
+		}
 	}
-	_ = n.zaddFor(wakeKey, channel, since, ttl.Milliseconds()) // fails on a replica, or for a key of another type
+	c := client{Node: n}
+	_, err := c.do([]string{"zadd", wakeKey, strconv.FormatInt(since, 10), channel}) // fails on a replica, or for a key of another type
+	if err == nil && n.pttl(wakeKey) < ttl.Milliseconds() {
+		_, _ = c.do([]string{"pexpire", wakeKey, strconv.FormatInt(ttl.Milliseconds(), 10)})
+	}
 }
 
 // Unlist removes an older client's waiter from the list at wakeKey.
@@ -31,38 +38,18 @@ func (n *Node) Unlist(wakeKey, channel string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tick()
-	_ = n.zrem(wakeKey, channel) // as in RegisterWaiter
+	_, _ = client{Node: n}.do([]string{"zrem", wakeKey, channel}) // as in RegisterWaiter
 }
 
-// inBucket matches the key of a lock on a Cluster.
-var inBucket = regexp.MustCompile(`^\{b\d+-\d+\}`)
-
-// wake models wake.lua.
-func (n *Node) wake(c *backend.Call) bool {
-	for {
-		all, _ := n.zrange(c.WakeKey)
-		if len(all) == 0 {
-			return false
-		}
-		channel := all[0].name
-		if n.zrem(c.WakeKey, channel) != nil {
-			return false
-		}
-		if n.publish(channel, "0"+c.Key) || inBucket.MatchString(c.Key) {
-			return true
-		}
-	}
-}
-
-// publish models PUBLISH. It reports whether the channel has a subscriber.
-func (n *Node) publish(channel, message string) (delivered bool) {
-	for _, e := range n.subscriptions[channel] {
+func cmdPublish(c client, args []string) (backend.Value, error) {
+	receivers := 0
+	for _, e := range c.subscriptions[args[0]] {
 		if !e.c.s.dead {
-			delivered = true
-			e.deliver(message)
+			receivers++
+			e.deliver(args[1])
 		}
 	}
-	return delivered
+	return integer(receivers), nil
 }
 
 // unsubscribe removes the subscriptions of a channel for which gone is true.

@@ -1,11 +1,9 @@
 // Package backend defines the only interface through which the lock reaches a server: a connection runs a batch of
 // calls in order, and returns a reply for each.
 //
-// A [Call] describes an operation, not the Redis commands that implement it. So the in-memory node needs no parser and
-// no Lua, and the pipeline that builds a batch can reason about its calls. Each [Op] documents its semantics.
-//
-// There are two backends: real Redis (package redisconn, with its Lua scripts) and the in-memory node (package
-// memnode). Differential tests check that they behave alike, so that simulations on the in-memory node apply to Redis.
+// A [Call] describes an operation, not the Redis commands that implement it, so the pipeline that builds a batch can
+// reason about its calls. Each [Op] documents its semantics. Package redisconn implements them, for real servers and for
+// the in-memory node (package memnode).
 //
 // A new backend implements [Dialer], and also [Listener] or [Lagging] if they apply.
 //

@@ -1,4 +1,4 @@
-package redisconn
+package redisconn_test
 
 import (
 	"context"
@@ -15,6 +15,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/scripts"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
@@ -28,7 +29,7 @@ type twins struct {
 	server        *redisproc.Server
 	admin         *redis.Client
 	mem           *memnode.Node
-	dialer        *Dialer
+	dialer        *redisconn.Dialer
 	conns         [2]backend.Conn
 	facts         [2]*backend.Facts
 	log           []string
@@ -46,7 +47,7 @@ func newTwins(t *testing.T, seed uint64) *twins {
 		t: t, rnd: rand.New(rand.NewPCG(seed, 0)), server: server,
 		admin: redis.NewClient(&redis.Options{Addr: server.Addr()}), mem: memnode.New("twin", nil),
 	}
-	w.dialer = New(&redis.Options{Addr: server.Addr()})
+	w.dialer = redisconn.New(&redis.Options{Addr: server.Addr()})
 	w.connect()
 	t.Cleanup(func() {
 		w.deafen()

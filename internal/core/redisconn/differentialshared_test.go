@@ -1,4 +1,4 @@
-package redisconn
+package redisconn_test
 
 import (
 	"testing"

@@ -13,7 +13,7 @@
 // replies are missing, and is unusable. Calls that were sent may still be executed, and only the caller, package node,
 // knows which must be undone or sent again.
 //
-// Package memnode implements the same calls in memory. The differential tests here check that the two behave alike.
+// Package memnode runs the same commands in memory, through a [Codec]. The differential tests here compare it with Redis.
 //
 // This package knows nothing of leases, votes or quorums.
 package redisconn

@@ -1,4 +1,4 @@
-package redisconn
+package redisconn_test
 
 import (
 	"fmt"
@@ -12,13 +12,14 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 // A poll, a release, a grant and a Leave run as many commands in a long queue as in a short one.
 func TestTheCostOfAGrantDoesNotGrowWithTheQueue(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
-	admin, conn := redistest.Admin(t, s), connTo(t, &redis.Options{Addr: s.Addr()}, time.Minute)
+	admin, conn := redistest.Admin(t, s), redisconn.ConnTo(t, &redis.Options{Addr: s.Addr()}, time.Minute)
 	calls := regexp.MustCompile(`cmdstat_(z\w+|publish):calls=(\d+)`)
 	cost := func(length int, role backend.Role, round func(last string) []backend.Call) (commands int) {
 		require.NoError(t, admin.FlushAll(t.Context()).Err())
@@ -52,7 +53,7 @@ func TestTheCostOfAGrantDoesNotGrowWithTheQueue(t *testing.T) {
 // The caller indexes its locks by a Sight, so no other shape than the scripts' may pass.
 func TestStrangeAnswersOfTheQueueAreErrors(t *testing.T) {
 	keyState := func(index int) string {
-		return fmt.Sprintf("*5\r\n:%d\r\n%s:5\r\n%s%s", index, bulk("string"), bulk("t"), bulk(""))
+		return fmt.Sprintf("*5\r\n:%d\r\n%s:5\r\n%s%s", index, redisconn.Bulk("string"), redisconn.Bulk("t"), redisconn.Bulk(""))
 	}
 	read := backend.Call{Op: backend.Read, Also: []backend.Names{namesOf("j")}}
 	all := read
@@ -75,9 +76,9 @@ func TestStrangeAnswersOfTheQueueAreErrors(t *testing.T) {
 		"a negative offer":   {entering("c.1w", 1), "*7\r\n:-1\r\n" + five + "*0\r\n", backend.Error},
 		"no list of sights":  {entering("c.1w", 1), "*7\r\n:1\r\n" + five + ":0\r\n", backend.Error},
 	} {
-		conn, _ := scripted(c.says)
+		conn, _ := redisconn.Scripted(c.says)
 		require.Equal(t, c.want, redistest.Do(t, conn, onQueue(c.call))[0].Code, name)
 	}
-	conn, _ := scripted("+OK\r\n")
-	require.ErrorIs(t, backend.Do(conn, []backend.Call{onQueue(trying("t", "", 0))}, make([]backend.Reply, 1)), errProtocol)
+	conn, _ := redisconn.Scripted("+OK\r\n")
+	require.ErrorIs(t, backend.Do(conn, []backend.Call{onQueue(trying("t", "", 0))}, make([]backend.Reply, 1)), redisconn.ErrProtocol)
 }

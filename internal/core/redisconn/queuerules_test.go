@@ -1,4 +1,4 @@
-package redisconn
+package redisconn_test
 
 import (
 	"fmt"
@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
@@ -515,7 +516,7 @@ func TestAUserThatCannotWakeReleases(t *testing.T) {
 	several.Also = []backend.Names{namesOf("j")}
 	for _, lacks := range []string{"-publish", "-@sortedset", "-exists"} {
 		require.NoError(t, q.admin.Do(t.Context(), "acl", "setuser", "app", "reset", "on", ">hunter2", "~*", "+@all", lacks).Err())
-		conn := connTo(t, &redis.Options{Addr: q.server.Addr(), Username: "app", Password: "hunter2"}, 5*time.Second)
+		conn := redisconn.ConnTo(t, &redis.Options{Addr: q.server.Addr(), Username: "app", Password: "hunter2"}, 5*time.Second)
 		for _, batch := range [][]backend.Call{{onQueue(freeing("t"))}, {onQueue(freeing("t")), onQueue(freeing("u"))}, {onQueue(several)}} {
 			q.put("k", "t")
 			q.put("j", "t")

@@ -5,7 +5,7 @@
 -- include lib/turn.lua
 local now = clock()
 local what = kind(KEYS[1], now)
-if what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1]) then
+if what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1]) then --mutant:LateReader false
   return 1 -- a late or repeated acquire must not shorten a lease that a renewal has extended
 end
 if what ~= 'none' and what ~= 'shared' or redis.call('EXISTS', KEYS[2]) > 0 then

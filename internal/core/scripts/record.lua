@@ -13,14 +13,15 @@ local marker = redis.call('GET', KEYS[2]) or ''
 local history = KEYS[3] and redis.call('GET', KEYS[3]) or ''
 local t = redis.call('TIME')
 local reply = {0, t[1] * 1000000 + t[2], holder, marker, redis.call('PTTL', KEYS[2]), history}
-if #ARGV == 0 or ARGV[1] ~= '' and ARGV[1] ~= holder then
+local may_write = ARGV[1] == '' or ARGV[1] == holder --mutant:LateRecord true
+if #ARGV == 0 or not may_write then
   return reply
 end
 local seen = {[''] = true, [ARGV[2]] = true}
 for i = 6, #ARGV do
   seen[ARGV[i]] = true
 end
-if not seen[marker] or not seen[string.match(history, '^[^ ]*')] then
+if not seen[marker] or not seen[string.match(history, '^[^ ]*')] then --mutant:UnseenRecord false
   reply[1] = 2
   return reply
 end

@@ -27,6 +27,7 @@ if ARGV[6] ~= '0' and key(4) then
 end
 if ARGV[2] ~= '0' then
   local led, expiry = head == who, string.format('%.0f', now + lease)
+  --mutant:ArrivalTicket local had = tonumber(redis.call('ZSCORE', queue, who) or 0) ARGV[2] = had >= ARGV[2] + 0 and had or math.max(ARGV[2] + 0, micros)
   redis.call('ZADD', queue, ARGV[2], who)
   redis.call('ZADD', ends, expiry, who, expiry, ARGV[4] ~= '' and ARGV[4] or who)
   if ARGV[5] ~= '' and ARGV[5] ~= ARGV[4] then

@@ -15,8 +15,10 @@ local replid = string.match(redis.call('GET', KEYS[3]) or '', '.*|([^/]*)') or '
 local marked = redis.call('GET', KEYS[4]) == token
 local state = marked and 4 or 3
 if holder == token then
-  local intact = phase == '' or (phase == 'offered' or phase == 'given') and sealed == replid
+  local same_history = sealed == replid --mutant:TicketSnapshot true
+  local intact = phase == '' or (phase == 'offered' or phase == 'given') and same_history
   state = intact and not marked and 0 or 2
+  --mutant:TicketAgain if marked then state = 0 end
 elseif phase == 'taken' and holder == by then
   state = 1
 end
@@ -46,7 +48,8 @@ end
 if step == 'take' then
   local t = redis.call('TIME')
   local now = t[1] * 1000000 + t[2]
-  if holder ~= id and (state ~= 0 or phase == '' and ARGV[7] == '1') then
+  local valid = state == 0 and (phase ~= '' or ARGV[7] ~= '1') --mutant:AnyTicket type(holder) == 'string'
+  if holder ~= id and not valid then
     return {0, now}
   end
   local fence = 0
@@ -56,6 +59,7 @@ if step == 'take' then
       return redis.error_reply('FENCE the counter ' .. KEYS[7] .. ' is no number below 2^53 - 2^40')
     end
     fence = math.max(now, last + ARGV[9], proposed <= now + 1000000 and proposed or 0)
+    --mutant:TicketNumber if last > 0 then fence = last end
     redis.call('SET', KEYS[7], string.format('%.0f', fence), 'PX', ARGV[10])
   end
   if holder ~= id then

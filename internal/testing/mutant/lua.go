@@ -8,6 +8,20 @@ import (
 // A real server has no redis.mutant, so there a switched script keeps its guards.
 var lua = language{comment: "--", reach: "redis.mutant and redis.mutant(%q, %q)", or: " or ", rewrite: rewriteLua}
 
+// luaHook is the file that gives the scripts of in-memory nodes redis.mutant.
+var luaHook = &file{name: "internal/memnode/switches.go", lines: []string{`package memnode
+
+import (
+	lua "github.com/yuin/gopher-lua"
+	` + importPath + `
+)
+
+func init() {
+	redisLibrary["mutant"] = func(m *machine) lua.LValue {
+		return lua.LBool(mutant.Reach(mutant.Mutant(m.lua.CheckString(1)), m.lua.CheckString(2)))
+	}
+}`}}
+
 // luaValues match a line as three parts, of which a mutant replaces the second.
 var luaValues = []*regexp.Regexp{
 	regexp.MustCompile(`^(\s*(?:else)?if )(.+?)( then\b.*)$`),

@@ -23,7 +23,7 @@ func Overlay(root, to string) (overlay string, err error) {
 		return "", err
 	}
 	replace := make(map[string]string)
-	for _, f := range files {
+	for _, f := range append(files, luaHook) {
 		copied := filepath.Join(to, strings.ReplaceAll(f.name, "/", "_"))
 		replace[filepath.Join(root, filepath.FromSlash(f.name))] = copied
 		if err := os.WriteFile(copied, []byte(strings.Join(f.lines, "\n")), 0o600); err != nil {

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"strconv"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -49,7 +48,7 @@ func (w *World) shardFailover(i int) {
 	}
 	for k, n := range s.servers {
 		if n != old && n.Replid() == old.Replid() {
-			n.Follow(old, strconv.Itoa(k)) // what it was sent meanwhile
+			n.Follow(old, Addr(k)) // what it was sent meanwhile
 		}
 	}
 	w.trouble[i] = max(w.trouble[i], w.now+lag+w.unsure(i)+w.set.TTL)
@@ -63,7 +62,7 @@ func (w *World) shardFailover(i int) {
 			late := []time.Duration{w.set.TTL / 10, w.set.TTL / 10, 3 * w.set.Q}[w.Rand.IntN(3)]
 			w.then(w.upTo(late), func() {
 				if k != heir && s.serves == heir {
-					n.Follow(master, strconv.Itoa(k))
+					n.Follow(master, Addr(k))
 				}
 			})
 		}
@@ -101,6 +100,6 @@ func (w *World) Describe(c, i, server int, calls []backend.Call, answered func(b
 // replicate makes the other servers of a slot replicas of its master.
 func (s *slot) replicate() {
 	for k, n := range s.servers[1:] {
-		n.Follow(s.servers[0], strconv.Itoa(k+1))
+		n.Follow(s.servers[0], Addr(k+1))
 	}
 }

@@ -286,7 +286,7 @@ func (w *World) depose(g *group, old *memnode.Node, now said) {
 	w.Note("%s is told", old.RunID()[:6])
 	old.Cut(false)
 	old.Reset()
-	old.Follow(g.servers[g.serves], strconv.Itoa(1-g.serves))
+	old.Follow(g.servers[g.serves], Addr(1-g.serves))
 	for _, op := range writes {
 		old.Refuse(op, nil)
 	}
@@ -303,3 +303,6 @@ func (w *World) unsure(i int) time.Duration {
 	}
 	return w.set.Q
 }
+
+// Addr is the address at which a master lists that server of its vote as a replica.
+func Addr(server int) string { return "server:" + strconv.Itoa(server) }

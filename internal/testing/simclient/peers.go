@@ -2,7 +2,6 @@ package simclient
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -27,7 +26,7 @@ func (c *simClient) askPeers(i int, then func(node.Peers)) {
 		peers := node.Peers{Master: first}
 		var ask func(server int)
 		ask = func(server int) {
-			switch listed := slices.Contains(first.Values, strconv.Itoa(server)); {
+			switch listed := slices.Contains(first.Values, sim.Addr(server)); {
 			case server == c.g.Servers(i):
 				then(peers)
 			case server == master, c.nodes[i].Kind == node.Sentinel && !listed:

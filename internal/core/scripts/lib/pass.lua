@@ -7,6 +7,7 @@
 -- Pass on an entry's reservation, and its turn if it was first (led). A reader wakes only the next entry, which may
 -- have been behind a writer that has left. Waking all of them would take n * n messages for n readers.
 local function pass(lock, waiters, queue, ends, who, led, now)
+  --mutant:NoPassOn return
   local head, till = first(queue, ends, now)
   local seen = sight(0, lock)
   local kept = seen and seen[4] == RESERVED .. who

@@ -20,6 +20,7 @@ if not reader or redis.call('EXISTS', keys[3], keys[4]) > 0 or redis.call('TYPE'
     if free and redis.call('ZSCORE', ends, 'yield') or stands and tonumber(stands) < tonumber(number) then
       return false
     end
+    --mutant:ReadersPass if reader then return true end
     return not head or head == who or reader and front(queue, ends, function(other) return other == who end)
   end
 

@@ -1,0 +1,73 @@
+package redisconn_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/scripts"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+)
+
+// TestDifferentialBundles runs batches of releases among acquires of few names on both,
+// over servers that forget the scripts now and then.
+func TestDifferentialBundles(t *testing.T) {
+	w := newTwins(t, 1)
+	rnd := rand.New(rand.NewPCG(7, 7))
+	bundled := 0
+	for turn := range 400 {
+		var calls []backend.Call
+		for range 1 + rnd.IntN(30) {
+			key, token := fmt.Sprint("lock:", rnd.IntN(6)), fmt.Sprint("token", rnd.IntN(2))
+			c := redisconn.FreeCall(key, token)
+			switch rnd.IntN(5) {
+			case 0, 1:
+				c = redistest.Acquire(key, token)
+			case 2:
+				c.Op, c.InTurn = [...]backend.Op{backend.Acquire, backend.Register}[rnd.IntN(2)], true
+				c.TTL, c.Who, c.Number, c.Lease = time.Minute, fmt.Sprint("channel.", rnd.IntN(3), "w"), int64(rnd.IntN(3)), time.Minute
+			}
+			calls = append(calls, c)
+		}
+		if turn%50 == 25 { // what stands at some keys is no lock
+			w.admin.Del(t.Context(), "lock:1", backend.WakePrefix+"lock:2")
+			w.admin.RPush(t.Context(), "lock:1", "x")
+			w.admin.RPush(t.Context(), backend.WakePrefix+"lock:2", "x")
+			w.mem.Delete("lock:1")
+			w.mem.Delete(backend.WakePrefix + "lock:2")
+			w.mem.PutList("lock:1")
+			w.mem.PutList(backend.WakePrefix + "lock:2")
+		}
+		bundled += len(redisconn.Bundles(calls))
+		w.compare(calls)
+	}
+	require.Greater(t, bundled, 300)
+	w.state(t.Context())
+}
+
+// A server that forgot the scripts gets the releases of a bundle one by one.
+func TestABundleMeetsAServerThatForgotTheScripts(t *testing.T) {
+	w := newTwins(t, 1)
+	var take, free []backend.Call
+	for i := range 50 {
+		key := fmt.Sprint("lock:", i)
+		take, free = append(take, redistest.Acquire(key, "t")), append(free, redisconn.FreeCall(key, "t"))
+	}
+	w.compare(take)
+	w.compare(free)
+	w.compare(take)
+	require.NoError(t, w.admin.ScriptFlush(t.Context()).Err())
+	w.compare(free)
+	w.compare(take)
+	w.compare(free)
+	known, err := w.admin.ScriptExists(t.Context(), scripts.Load("release_many").SHA).Result()
+	require.NoError(t, err)
+	require.Equal(t, []bool{true}, known, "the next ones go together again")
+	require.Empty(t, w.mem.Keys())
+	w.state(t.Context())
+}
