@@ -11,16 +11,18 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
 )
 
 // This file is the network of a storm. A batch takes time to reach its node, and may arrive after its sender has given
 // up, behind the batches of a newer connection, or never.
 
-const (
-	usualDelay   = time.Millisecond // of a message, at most
-	longestDelay = stormTTL / 3
-)
+// latencies has the values of storm.latency. With the first, a pipeline has only one batch in flight at a time.
+var latencies = []time.Duration{node.NearLink / 3, time.Millisecond, 3 * time.Millisecond}
+
+// longestDelay is how long a message may take in a lossy network.
+const longestDelay = stormTTL / 3
 
 // disturbs draws whether a fault hits a message, which happens once in so many while the network is lossy.
 func (s *storm) disturbs(oneIn int) bool { return s.lossy && s.rand.IntN(oneIn) == 0 }
@@ -30,7 +32,7 @@ func (s *storm) drawDelay() time.Duration {
 	if s.disturbs(20) {
 		return s.upTo(longestDelay >> s.rand.IntN(5))
 	}
-	return s.upTo(usualDelay)
+	return s.upTo(s.latency)
 }
 
 // route leads from one process to one node.
@@ -45,7 +47,7 @@ func (r route) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, e
 		interleave.Sleep(timeout)
 		return nil, errCut
 	}
-	interleave.Sleep(r.s.upTo(usualDelay))
+	interleave.Sleep(r.s.upTo(r.s.latency))
 	server, err := r.n.Dialer().Dial(ctx, timeout)
 	if err != nil {
 		return nil, err
@@ -158,7 +160,7 @@ func (l *link) Receive(_ []backend.Call, replies []backend.Reply) error {
 
 func (l *link) Close() {
 	l.fail(os.ErrClosed)
-	l.transmit(usualDelay, l.server.Close)
+	l.transmit(l.route.s.latency, l.server.Close)
 }
 
 // fail makes the link unusable for the client.

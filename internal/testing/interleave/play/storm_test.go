@@ -49,6 +49,7 @@ type storm struct {
 	workload workload
 	faults   faultSet
 
+	latency   time.Duration // how long a message takes at most, unless a fault hits it
 	lossy     bool          // the network delays and loses messages
 	resetOdds int           // a lossy network resets a connection at one batch in so many
 	ending    chan struct{} // closed when the long holds have to end
@@ -66,6 +67,7 @@ func (w *world) playStorm(load workload, faults faultSet) {
 		world: w, workload: load, faults: faults, resetOdds: 50, ending: make(chan struct{}),
 		fences: make(map[string]redlock.Fence), brokenTokens: make(map[string]bool),
 	}
+	s.latency = latencies[w.rand.IntN(len(latencies))]
 	w.storm = s
 	if faults.punctual {
 		w.s.Calm()
