@@ -137,9 +137,9 @@ type Waiting struct {
 const maxQueueListed = 1000
 
 // setWaiters sets the fields of s that describe the waiters.
-func (s *Status) setWaiters(answers []node.Answer, need int) {
+func (s *Status) setWaiters(states []*inspect.State, need int) {
 	var all []inspect.Waiter
-	all, s.Unlisted = inspect.Waiters(answers, need)
+	all, s.Unlisted = inspect.Waiters(states, need)
 	for _, w := range all {
 		s.Waiting = append(s.Waiting, Waiting(w))
 		if w.Fair {
@@ -163,19 +163,22 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 	labels := make(map[string]string)
 	var foreign []time.Duration
 	var foreignType string
+	var states []*inspect.State
 	for i := range answers {
 		a := &answers[i]
 		ns := NodeStatus{Node: l.nodes.Names[i], Err: a.Err}
 		quarantined := at[i].Quarantined()
 		if a.Code == backend.OK {
-			if !quarantined || a.Reply.Type != "none" {
+			state := inspect.StateIn(a.Reply)
+			states = append(states, state)
+			if !quarantined || state.Type != "none" {
 				known++ // a node in quarantine may have lost the key, so a missing key proves nothing there
 			}
-			ns.Token, ns.Label, ns.TTL, ns.Type = a.Reply.Value, a.Reply.Label, a.Reply.TTL, a.Reply.Type
-			if w, reserved := inspect.ReservedFor(a.Reply); reserved {
+			ns.Token, ns.Label, ns.TTL, ns.Type = state.Value, state.Label, state.TTL, state.Type
+			if w, reserved := inspect.ReservedFor(state); reserved {
 				ns.Token, ns.Reserved = "", w.String()
 			}
-			ns.Shared = a.Reply.Values
+			ns.Shared = state.Readers
 			for _, id := range ns.Shared {
 				shared[id] = append(shared[id], ns.TTL)
 			}
@@ -191,7 +194,7 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 		s.Nodes = append(s.Nodes, ns)
 	}
 	s.Known = known >= need
-	s.setWaiters(answers, need)
+	s.setWaiters(states, need)
 	if len(foreign) >= need {
 		s.Held, s.Foreign, s.TTL = true, foreignType, nthLongest(foreign, need)
 	}
@@ -290,9 +293,7 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 	key := l.settings.prefix + name
 	l.lines.MarkBroken(name, token)
 	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call {
-		return backend.Call{
-			Op: backend.Break, Key: key, RoutingKey: l.settings.lock.bucket, Token: token, MarkKey: backend.MarkKey(key, token), LabelKey: backend.LabelKey(key), TTL: l.settings.maxTTL,
-		}
+		return inspect.BreakCall(key, l.settings.lock.bucket, token, l.settings.maxTTL)
 	})
 	if err != nil {
 		return err

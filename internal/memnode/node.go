@@ -175,7 +175,7 @@ func (n *Node) Get(key string) (value string, ttl time.Duration, ok bool) {
 	if !ok {
 		return "", 0, false
 	}
-	return e.value, pttlOf(n.pttl(key)), true
+	return e.value, backend.PTTL(n.pttl(key)), true
 }
 
 // Keys returns all unexpired keys, sorted.
@@ -212,14 +212,6 @@ func (n *Node) Replid() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.replid
-}
-
-// pttlOf converts a result of PTTL to a Duration, leaving -1 and -2 unscaled.
-func pttlOf(ms int64) time.Duration {
-	if ms < 0 {
-		return time.Duration(ms)
-	}
-	return clock.Of(ms, time.Millisecond)
 }
 
 // Connections returns how many connections the node has accepted so far, and how many of them are open.

@@ -54,7 +54,7 @@ func (b *bench) stands(key, value string, ms int64) {
 	v, ttl, ok := b.Get(key)
 	require.True(b.t, ok, "%s is not there", key)
 	require.Equal(b.t, value, v)
-	require.Equal(b.t, pttlOf(ms), ttl)
+	require.Equal(b.t, backend.PTTL(ms), ttl)
 }
 
 func (b *bench) absent(key string) {
@@ -76,7 +76,7 @@ func TestExpiryIsByTheNodesClock(t *testing.T) {
 	b.advance(time.Millisecond)
 	b.absent("k")
 	require.Empty(t, b.Keys())
-	require.Equal(t, pttlOf(-2), b.do(backend.Call{Op: backend.Probe, Key: "k"}).TTL)
+	require.Equal(t, backend.PTTL(-2), b.do(backend.Call{Op: backend.Probe, Key: "k"}).TTL)
 	require.Equal(t, backend.OK, b.do(acquire("k", "b", 1500*time.Microsecond)).Code)
 	b.stands("k", "b", 1)
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
 )
 
 func TestAcquire(t *testing.T) {
@@ -83,17 +84,15 @@ func TestRelease(t *testing.T) {
 
 func TestBreak(t *testing.T) {
 	b := newBench(t)
-	c := backend.Call{Op: backend.Break, Key: "k", Token: "a", MarkKey: "mark", LabelKey: "label", TTL: time.Second}
+	c, mark := inspect.BreakCall("k", "", "a", time.Second), backend.MarkKey("k", "a")
 	require.Equal(t, backend.Gone, b.do(c).Code)
-	b.stands("mark", "a", 1000)
+	b.stands(mark, "a", 1000)
 	b.Put("k", "b", 0)
-	r := b.do(c)
-	require.Equal(t, backend.Other, r.Code)
-	require.Equal(t, "b", r.Value)
+	require.Equal(t, backend.Other, b.do(c).Code)
 	b.Put("k", "a", 0)
-	b.Put("label", "me", 0)
+	b.Put(backend.LabelKey("k"), "me", 0)
 	require.Equal(t, backend.Deleted, b.do(c).Code)
-	require.Equal(t, []string{"mark"}, b.Keys())
+	require.Equal(t, []string{mark}, b.Keys())
 }
 
 func TestSealAndCheck(t *testing.T) {
@@ -119,16 +118,17 @@ func TestSealAndCheck(t *testing.T) {
 
 func TestInspectAndProbe(t *testing.T) {
 	b := newBench(t)
-	c := backend.Call{Op: backend.Inspect, Key: "k", LabelKey: "label"}
-	require.Equal(t, backend.Reply{Code: backend.OK, Type: "none", TTL: -2}, b.do(c))
-	b.Put("label", "me", 0)
+	state := func() inspect.State {
+		r := b.do(inspect.Call("k", ""))
+		return *inspect.StateIn(&r)
+	}
+	require.Equal(t, inspect.State{Type: "none", TTL: -2}, state())
+	b.Put(backend.LabelKey("k"), "me", 0)
 	b.Put("k", "a", time.Second)
-	require.Equal(t, backend.Reply{Code: backend.OK, Type: "string", TTL: time.Second, Value: "a", Label: "me"}, b.do(c))
-	c.Op = backend.Probe
-	require.Equal(t, backend.Reply{Code: backend.OK, Type: "string", TTL: time.Second}, b.do(c))
+	require.Equal(t, inspect.State{Type: "string", TTL: time.Second, Value: "a", Label: "me"}, state())
+	require.Equal(t, backend.Reply{Code: backend.OK, Type: "string", TTL: time.Second}, b.do(backend.Call{Op: backend.Probe, Key: "k"}))
 	b.PutList("k")
-	c.Op = backend.Inspect
-	require.Equal(t, backend.Reply{Code: backend.OK, Type: "list", TTL: -1}, b.do(c))
+	require.Equal(t, inspect.State{Type: "list", TTL: -1}, state())
 }
 
 func TestScans(t *testing.T) {
@@ -155,11 +155,11 @@ func TestAnotherTypeIsRefused(t *testing.T) {
 		require.ErrorContains(t, r.Err, "WRONGTYPE", "%v", c.Op)
 	}
 	// Calls on a lock take it for another holder's.
-	require.Equal(t, backend.Other, b.do(backend.Call{Op: backend.Break, Key: "list", MarkKey: "mark", TTL: time.Second}).Code)
+	require.Equal(t, backend.Other, b.do(inspect.BreakCall("list", "", "a", time.Second)).Code)
 	require.Equal(t, backend.Other, b.do(backend.Call{Op: backend.Raise, Key: "list"}).Code)
 	require.Equal(t, backend.Gone, b.do(backend.Call{Op: backend.Release, Key: "list"}).Code)
 	require.Equal(t, backend.Other, b.do(backend.Call{Op: backend.Extend, Key: "list", TTL: time.Second}).Code)
-	require.Equal(t, []string{"list", "mark"}, b.Keys()) // break.lua marks first
+	require.Equal(t, []string{"list", backend.MarkKey("list", "a")}, b.Keys()) // break.lua marks first
 }
 
 func TestReplicaRefusesWrites(t *testing.T) {
@@ -176,7 +176,7 @@ func TestReplicaRefusesWrites(t *testing.T) {
 		{Op: backend.Extend, Key: "none", Token: "a", TTL: time.Second},
 		{Op: backend.Release, Key: "k", Token: "a"},
 		{Op: backend.Release, Key: "k", Token: "a", KeepFor: time.Second},
-		{Op: backend.Break, Key: "k", Token: "b", MarkKey: "mark", TTL: time.Second},
+		inspect.BreakCall("k", "", "b", time.Second),
 		{Op: backend.Seal, SealKey: "seal", Value: "s"},
 	} {
 		require.ErrorContains(t, b.do(c).Err, "READONLY", "%+v", c)

@@ -54,5 +54,5 @@ func (n *Node) Readers(key string) (tokens []string, ttl time.Duration) {
 		}
 	}
 	slices.Sort(tokens)
-	return tokens, pttlOf(n.pttl(key))
+	return tokens, backend.PTTL(n.pttl(key))
 }

@@ -32,7 +32,7 @@ func runOnce(t *testing.T, mems []*memnode.Node, opts ...redlock.LockOption) err
 }
 
 func writesRecord(calls []backend.Call) bool {
-	return slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Write != nil && c.Token != "" })
+	return slices.ContainsFunc(calls, locktest.IsHolderWrite)
 }
 
 // stallsAtRecord returns a host that stands still for d, just before or just after its first record reaches the nodes.
@@ -79,7 +79,7 @@ func scenarioUnseenRun(t *testing.T) string {
 				return err
 			}
 			for i := range replies {
-				if calls[i].Write != nil {
+				if locktest.IsRecordWrite(calls[i]) {
 					replies[i] = backend.Reply{Code: backend.Error, Err: io.ErrUnexpectedEOF}
 				}
 			}
@@ -111,7 +111,7 @@ func scenarioOneRemembers(t *testing.T) string {
 		host := locktest.Through(t, mems, func(node int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
 			err := next(calls, replies)
 			for i := range calls {
-				if node == 2 && calls[i].Op == backend.Record && calls[i].Write == nil {
+				if node == 2 && calls[i].Name() == "record" && !locktest.IsRecordWrite(calls[i]) {
 					replies[i] = backend.Reply{Code: backend.Error, Err: io.ErrUnexpectedEOF}
 				}
 			}

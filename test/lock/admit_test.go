@@ -25,7 +25,7 @@ func TestAdmission_IsRetriedAfterTheLeaseExpired(t *testing.T) {
 		var late atomic.Bool
 		l := w.through(func(b batch) error {
 			err := b.send()
-			if b.calls[0].Write != nil && !late.Swap(true) {
+			if locktest.IsRecordWrite(b.calls[0]) && !late.Swap(true) {
 				time.Sleep(2 * time.Second)
 			}
 			return err
@@ -123,8 +123,8 @@ func TestAdmission_IsWithdrawnWithoutAQuorum(t *testing.T) {
 			if b.node == 2 || !full.Load() || !b.writesARecord() {
 				return b.send()
 			}
-			w.mems[b.node].Refuse(backend.Record, errOOM)
-			defer w.mems[b.node].Refuse(backend.Record, nil)
+			w.mems[b.node].Refuse(backend.Eval, errOOM)
+			defer w.mems[b.node].Refuse(backend.Eval, nil)
 			return b.send()
 		})
 		err := runJob(t, l, nil, step, redlock.WithWait(0))

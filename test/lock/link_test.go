@@ -42,7 +42,7 @@ func (b batch) has(op backend.Op) bool {
 }
 
 func (b batch) writesARecord() bool {
-	return slices.ContainsFunc(b.calls, func(c backend.Call) bool { return c.Write != nil })
+	return slices.ContainsFunc(b.calls, locktest.IsRecordWrite)
 }
 
 // pause waits, and reports whether the connection is still open.

@@ -300,9 +300,9 @@ func TestACopyThatFailsIsRepeated(t *testing.T) {
 		c, mems := otherServers()
 		was := c.start(t)
 		require.NoError(t, tryOnce(t, was, "job", hourly))
-		mems[4].Refuse(backend.Record, errors.New("OOM command not allowed"))
+		mems[4].Refuse(backend.Eval, errors.New("OOM command not allowed"))
 		silent := locktest.Through(t, mems[3:], func(i int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-			if i == 0 && slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Op == backend.Record }) {
+			if i == 0 && slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Name() == "record" }) {
 				return os.ErrDeadlineExceeded
 			}
 			return next(calls, replies)
@@ -313,7 +313,7 @@ func TestACopyThatFailsIsRepeated(t *testing.T) {
 		require.ErrorContains(t, err, "OOM")
 		time.Sleep(time.Minute)
 		require.ErrorIs(t, tryOnce(t, now, "job", hourly), redlock.ErrConfig, "the new list is not open")
-		mems[4].Refuse(backend.Record, nil)
+		mems[4].Refuse(backend.Eval, nil)
 		require.ErrorIs(t, tryOnce(t, c.changed(t), "job", hourly), redlock.ErrDone)
 	})
 }
@@ -325,7 +325,7 @@ func TestACopyAsksASilentNodeAgain(t *testing.T) {
 		require.NoError(t, tryOnce(t, c.start(t), "job", hourly))
 		var asked [3]atomic.Int32
 		now := locktest.Through(t, mems[3:], func(i int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-			if slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Write != nil }) && asked[i].Add(1) == 1 {
+			if slices.ContainsFunc(calls, locktest.IsRecordWrite) && asked[i].Add(1) == 1 {
 				time.Sleep(nodeset.RetryFor + time.Second)
 				return os.ErrDeadlineExceeded
 			}
@@ -348,7 +348,7 @@ func TestACopyIsWrittenAgainOverWhatHasChanged(t *testing.T) {
 		before := locktest.GrantedFence(t, c.start(t), redlock.WithFencing())
 		var raised [3]atomic.Bool
 		now := locktest.Through(t, mems[3:], func(i int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-			if slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Write != nil }) && !raised[i].Swap(true) {
+			if slices.ContainsFunc(calls, locktest.IsRecordWrite) && !raised[i].Swap(true) {
 				mems[3+i].Put("redlock:f:lock:x", "7", time.Hour)
 			}
 			return next(calls, replies)

@@ -487,7 +487,7 @@ func TestACopyGivesUpOnARecordThatKeepsChanging(t *testing.T) {
 		f.Mems[0].Put(backend.FencePrefix+"lock:x", "1000", time.Hour)
 		changes := 0
 		l := locktest.Through(t, f.Mems[3:4], func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-			if slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Write != nil }) {
+			if slices.ContainsFunc(calls, locktest.IsRecordWrite) {
 				changes++
 				f.Mems[3].Put(backend.FencePrefix+"lock:x", fmt.Sprint(changes), time.Hour)
 			}

@@ -115,7 +115,7 @@ func TestCheckSaysWhatItCouldNotCheck(t *testing.T) {
 		says  string
 	}{
 		{refuse(backend.Keys), "the seals of other prefixes: ERR not now"},
-		{refuse(backend.Rights), "the user's rights: ERR not now"},
+		{refuse(backend.Eval), "the user's rights: ERR not now"},
 		{refuse(backend.Kill), "the user's rights: ERR not now"},
 		{refuse(backend.Check), "the user's rights: ERR not now"},
 		{refuse(backend.Lists), "whether other clients vote on the same servers"},

@@ -258,7 +258,7 @@ func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second; _ = clo
 var layers = []string{
 	"clock", "diag", "scripts", "backend", "vote", "seal", "token", "holders", "fencing", "protocol",
 	"hedge", "usercode", "config", "schedule", "redisconn", "node", "sentinel", "cluster", "events",
-	"nodeset", "marker", "inspect", "waiters",
+	"nodeset", "inspect", "marker", "waiters",
 	"admin/check", "admin/change/carry", "admin/change",
 }
 

@@ -2,9 +2,6 @@ package backend
 
 import "time"
 
-// NoWritesPrefix begins the line with which a [Rights] reply reports that the server accepts no writes from any user.
-const NoWritesPrefix = "!"
-
 // FenceReach is how far a proposed fencing token may be ahead of a node's clock and still be accepted. The scripts of
 // all versions hard-code this value. A proposal beyond it costs a write-back, but no vote.
 const FenceReach = time.Second
@@ -46,13 +43,6 @@ const (
 	// Probe reads the type and TTL of Key, and returns OK. Reply.Type is the result of TYPE ("none", "string", "list",
 	// …). Reply.TTL is the result of PTTL: -1 ns for a key without a TTL, and -2 ns for a missing key.
 	Probe
-	// Inspect reads the lock's holder (inspect.lua), and returns OK. Reply.Type and TTL are as for Probe, Value is the
-	// token and Label is the label. A key that is not a string has no Value. With a QueueKey, Reply.Queue lists the
-	// live entries among the first thousand. If there is also a WakeKey, Reply.Waiting lists older clients' waiters.
-	Inspect
-	// Break deletes the lock if its value is Token, and always sets MarkKey to Token for TTL (break.lua). It returns
-	// Deleted, Gone if the key is absent, or Other if the lock has another holder, whose token is in Reply.Value.
-	Break
 	// Check is the closing check of a batch: MGET SealKey QuarantineKey, and INFO replication. It returns OK and sets
 	// Reply.Seal, Quarantined, Master and Replid. In Check, Hello and Seal, a TermKey also requests Reply.Term, and an
 	// OriginKey requests Reply.Origin. With a TryKey, which must not exist, Check first deletes that key, and so
@@ -94,10 +84,6 @@ const (
 	Raise
 	// Leave removes the entry Who from the queue (leave.lua), and returns OK: see queue.go.
 	Leave
-	// Rights tests the user's permissions (rights.lua). It tries the scripts' commands on Channel and on the lock's
-	// keys, which must not exist, and writes nothing. It returns OK. Reply.Values has a line for each denied command,
-	// and one that begins with [NoWritesPrefix] if the server accepts no writes at all. Only Locker.Check uses it.
-	Rights
 	// Claim asks a holder to release (claim.lua). It sets ClaimKey to Token for TTL, replacing any value. Without a TTL
 	// it deletes ClaimKey if its value is Token. It returns OK.
 	Claim
@@ -116,19 +102,17 @@ const (
 	Keys
 	// Members asks a Cluster node who owns which slots (CLUSTER NODES). It returns OK, and the text in Reply.Value.
 	Members
-	// Record reads a marker and a job's history, and writes them for the lock's holder: see record.go.
-	Record
 	// Ticket performs one step on a ticket: see ticket.go.
 	Ticket
 	// Try is a write that changes nothing if Key does not exist (SET key "" XX PX 1). It returns OK, or Error if the
 	// server would refuse an Acquire. DEL would not show this, since a server that is out of memory accepts it.
 	Try
-	// Peek reads the string at Key if it has at most 64 bytes, and its remaining time is above TTL and below KeepFor
-	// (peek.lua). It returns OK, and the string or "" in Reply.Value.
-	Peek
 	// Read reads the locks in [Call.Names] (read.lua), and writes nothing. It returns OK, and lists the locks that are
 	// not free in Reply.Seen, in order. Expired readers are ignored.
 	Read
+	// Eval runs a script that its caller has chosen: see [Evaluation]. It serves every operation that the pipeline need
+	// not understand.
+	Eval
 
 	opsEnd // one more than the last
 )
@@ -145,12 +129,8 @@ func (o Op) String() string {
 		return "extend"
 	case Release:
 		return "release"
-	case Probe, Peek, Read:
+	case Probe, Read:
 		return "probe"
-	case Inspect:
-		return "inspect"
-	case Break:
-		return "break"
 	case Check:
 		return "check"
 	case Hello:
@@ -169,14 +149,10 @@ func (o Op) String() string {
 		return "fence"
 	case Leave:
 		return "leave"
-	case Rights:
-		return "rights"
 	case Claim:
 		return "claim"
 	case Lists:
 		return "lists"
-	case Record:
-		return "record"
 	case Ticket:
 		return "ticket"
 	}
@@ -191,7 +167,7 @@ type Call struct {
 	Token    string // the lock's value, which identifies the holder
 	Label    string // free text that the holder shows to others
 	LabelKey string // "" if the lease has no label
-	MarkKey  string // set by Break, read by Extend
+	MarkKey  string // Extend, tickets: the mark of a token that must not come back
 
 	// Also has the further locks of an Acquire, Extend, Release, Raise or Read of several locks (the _all scripts).
 	// Acquire sets all or none. Extend and Raise need all of them. Release deletes those that are Token, and returns
@@ -199,7 +175,7 @@ type Call struct {
 	Also []Names
 
 	TTL      time.Duration // whole milliseconds, > 0 wherever a key is written
-	KeepFor  time.Duration // Release: whole milliseconds, 0 = delete; tickets: see TicketStep; Peek: see there
+	KeepFor  time.Duration // Release: whole milliseconds, 0 = delete; tickets: see TicketStep
 	NotAfter int64         // Extend, Lists: deadline in µs of the node's TIME, 0 = none
 
 	SealKey       string
@@ -235,20 +211,21 @@ type Call struct {
 	Step        TicketStep // the step of a call with a From
 	NeedsRecord bool       // Acquire with a From: the ticket's format requires a record
 
-	MarkerKey string       // Record; Release ("" = none)
-	RecordKey string       // Record: the history, "" = none; with a From: the ticket's record
-	Write     *RecordWrite // Record: nil = read only
+	MarkerKey string // Release, tickets: the crash marker, "" = none
+	RecordKey string // with a From: the ticket's record
+
+	Eval *Evaluation // Eval
 
 	Shared   bool   // Acquire, Extend, Release: the caller is a reader; see shared.go
-	ClaimKey string // Acquire that is Shared, Register of a reader, Claim, Rights
+	ClaimKey string // Acquire that is Shared, Register of a reader, Claim
 
-	Queue // Acquire, Release, Inspect, Register, Leave, Yield, Notify; unused without a QueueKey
+	Queue // Acquire, Release, Register, Leave, Yield, Notify; unused without a QueueKey
 
 	Evictions bool // Check, Identify: also read Reply.Evicted
 
 	TryKey  string // Check: a key that never exists; see TryPrefix
-	WakeKey string // Release ("" = wake nobody), Leave, Register, Inspect
-	Channel string // Yield, Rights
+	WakeKey string // Release ("" = wake nobody), Leave, Register
+	Channel string // Yield
 	// RoutingKey selects the bucket of a Cluster that has the call's keys. If it is "", Key is used.
 	RoutingKey string
 }
@@ -263,11 +240,11 @@ const (
 	Held    // Acquire: the key exists
 	Mine    // Extend: the lock was ours, and is extended; Raise: done
 	Readded // Extend: the lock was absent, and is set again
-	Other   // Extend, Break, Raise: the lock is not Token; Seal: not written
+	Other   // Extend, Raise: the lock is not Token; Seal: not written
 	Stale   // Extend: arrived too late, nothing written
 	Broken  // Extend: the lock is absent, and Break has marked our token
-	Deleted // Release, Break
-	Gone    // Release, Break: the lock is absent; Release: or it has another holder
+	Deleted // Release
+	Gone    // Release: the lock is absent, or has another holder
 	Error   // the server refused: Reply.Err says why
 	Ahead   // Raise: too far ahead of the node's TIME, nothing written
 )
@@ -281,25 +258,16 @@ type Reply struct {
 	// call by itself, because only its user knows which calls were sent afterwards, and whether they rule out a second run.
 	NoScript bool
 
-	TTL    time.Duration // Probe, Inspect
-	Type   string        // Probe, Inspect
-	Value  string        // Inspect, Break, Members, Peek, Ticket; Keys: the next cursor
-	Values []string      // Keys, Lists, Rights, Identify; Inspect: the first thousand readers' tokens, sorted
-	Label  string        // Inspect
-	Time   int64         // stale Extend, Acquire with a FenceKey, Lists, Identify, Record: the node's TIME in µs
+	TTL    time.Duration // Probe
+	Type   string        // Probe
+	Value  string        // Members, Ticket; Keys: the next cursor
+	Values []string      // Keys, Lists, Identify
+	Time   int64         // stale Extend, Acquire with a FenceKey, Lists, Identify: the node's TIME in µs
 	Fence  int64         // Acquire with a FenceKey: the last fencing token of the block
 
 	Queued        bool           // Acquire that was Held: another waiter has the turn
 	Seen          []KeyState     // Read, Register, Acquire of several names: the locks that are not free
 	QueuePosition *QueuePosition // Register
-	Queue         []Waiter       // Inspect with a QueueKey: the entries, in order
-	// EntryInfos has the latest-expiring [EntryInfo] member of each entry in Queue that has one. Unlisted is the number
-	// of entries after the first thousand, including expired ones that no script has removed yet.
-	EntryInfos []string
-	Unlisted   int
-	// Waiting lists older clients' waiters in order, for an Inspect with a WakeKey. Who is a waiter's channel, and
-	// Number is its arrival in µs of the node's TIME.
-	Waiting []Waiter
 
 	// The results of Check, Hello and Seal.
 	Seal          string        // "" = none
@@ -314,8 +282,8 @@ type Reply struct {
 	Change        string        // Hello and Seal with a ChangeKey; "" = none
 	Evicted       int64         // Hello; Check, Identify with Evictions: evicted_keys, -1 if INFO does not show it
 
-	Facts  *Facts    // Hello, Identify
-	Record *Recorded // Record
+	Facts  *Facts // Hello, Identify
+	Result Value  // Eval
 
 	Woken bool // Release: an older client's waiter received the wake-up
 }

@@ -89,21 +89,27 @@ func TestTagsReachEveryKey(t *testing.T) {
 	var c backend.Call
 	v := reflect.ValueOf(&c).Elem()
 	keys := 0
-	for i := range v.NumField() {
-		if f := v.Type().Field(i); isKey(f) {
-			v.Field(i).SetString("k")
+	for _, f := range reflect.VisibleFields(v.Type()) {
+		if isKey(f) {
+			v.FieldByIndex(f.Index).SetString("k")
 			keys++
 		}
 	}
 	tagCall(&c, "{b}")
 	require.GreaterOrEqual(t, keys, 5)
-	for i := range v.NumField() {
-		if f := v.Type().Field(i); isKey(f) {
-			require.Equal(t, "{b}k", v.Field(i).String(), f.Name)
+	for _, f := range reflect.VisibleFields(v.Type()) {
+		if isKey(f) {
+			require.Equal(t, "{b}k", v.FieldByIndex(f.Index).String(), f.Name)
 		}
 	}
 
 	c = backend.Call{Op: backend.Acquire, Key: "k"}
 	tagCall(&c, "{b}")
 	require.Empty(t, c.LabelKey, "no label stays no label")
+
+	own := backend.Evaluation{Keys: []string{"k", "j"}, Args: []string{"a"}}.Call("")
+	c = own
+	tagCall(&c, "{b}")
+	require.Equal(t, &backend.Evaluation{Keys: []string{"{b}k", "{b}j"}, Args: []string{"a"}}, c.Eval)
+	require.Equal(t, []string{"k", "j"}, own.Eval.Keys, "it may go to other buckets, too")
 }

@@ -94,6 +94,14 @@ func tagCall(c *backend.Call, tag string) {
 			*key = tag + *key
 		}
 	}
+	if c.Eval != nil {
+		e := *c.Eval // do not modify the caller's
+		e.Keys = nil
+		for _, key := range c.Eval.Keys {
+			e.Keys = append(e.Keys, tag+key)
+		}
+		c.Eval = &e
+	}
 	also := c.Also
 	c.Also = nil // do not modify the caller's slice
 	for _, n := range also {

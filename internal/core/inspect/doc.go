@@ -1,10 +1,10 @@
-// Package inspect reads who holds a lock and who waits for it. It changes no lock.
+// Package inspect reads who holds a lock and who waits for it. Only [BreakCall] changes a lock.
 //
 //   - [Probe] returns a [holders.Snapshot] of what blocked a failed attempt: a holder, the callers of a split vote, or a
 //     foreign client's key.
 //   - [Names] finds the locks that may be held, and [Busy] also those that may have waiters. Both scan the servers'
 //     keys, unless the pattern is one exact name.
-//   - [Waiters] extracts the waiters from the answers to a [Call].
+//   - [Call] reads a node's [State] of a lock, and [Waiters] combines the waiters of several.
 //
 // The results may be out of date by the time they are returned. They only tell a caller when to try again, and an
 // operator what is going on. No lease is ever granted on their basis.

@@ -37,7 +37,7 @@ func TestDifferentialHeld(t *testing.T) {
 		do(backend.Call{Op: backend.Acquire, Key: "lx:1", Token: "t", TTL: time.Minute})
 		entry := func(k int) string { return backend.Entry("p", uint64(k), backend.RoleOther) }
 		register := func(k int, lease time.Duration, callers int) {
-			c := inspect.Call("l?:001", "")
+			c := backend.Call{Key: "l?:001", Queue: backend.Queue{QueueKey: backend.QueuePrefix + "l?:001", EndsKey: backend.EndsPrefix + "l?:001"}}
 			c.Op, c.CounterKey, c.Count, c.Who, c.Number, c.Lease = backend.Register, "counter", 1, entry(k), int64(k+1), lease
 			if callers > 0 {
 				c.EntryInfo = backend.EntryInfo{Who: c.Who, Since: time.UnixMilli(5), Callers: callers, Label: "a b"}.Member()
@@ -62,7 +62,7 @@ func TestDifferentialHeld(t *testing.T) {
 		}
 		require.Len(t, keys, 700)
 		for _, name := range []string{"l?:001", "l?:002"} {
-			r := do(inspect.Call(name, ""))
+			r := inspect.StateIn(new(do(inspect.Call(name, ""))))
 			if r.TTL = 0; name == "l?:001" {
 				require.Len(t, r.Queue, 1000)
 				require.Equal(t, 3, r.Unlisted)

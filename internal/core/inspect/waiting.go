@@ -7,16 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
 )
-
-// Call returns the call that reads everything a node knows about a lock.
-func Call(key, routingKey string) backend.Call {
-	return backend.Call{
-		Op: backend.Inspect, Key: key, RoutingKey: routingKey, LabelKey: backend.LabelKey(key), WakeKey: backend.WakePrefix + key,
-		Queue: backend.Queue{QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key},
-	}
-}
 
 // Waiter describes the callers of one process that wait together for a lock.
 type Waiter struct {
@@ -53,9 +44,9 @@ func waiterOf(entry backend.Waiter, infos map[string]backend.EntryInfo) Waiter {
 	return w
 }
 
-// readEntryInfos adds the EntryInfos of r to infos, keyed by entry.
-func readEntryInfos(infos map[string]backend.EntryInfo, r *backend.Reply) {
-	for _, member := range r.EntryInfos {
+// readEntryInfos adds the EntryInfos of s to infos, keyed by entry.
+func readEntryInfos(infos map[string]backend.EntryInfo, s *State) {
+	for _, member := range s.EntryInfos {
 		if info, ok := backend.ParseEntryInfo(member); ok {
 			infos[info.Who] = info
 		}
@@ -63,41 +54,38 @@ func readEntryInfos(infos map[string]backend.EntryInfo, r *backend.Reply) {
 }
 
 // ReservedFor returns the waiter for which a node has reserved the lock, if any.
-func ReservedFor(r *backend.Reply) (w Waiter, reserved bool) {
-	who, reserved := strings.CutPrefix(r.Value, backend.Reserved)
+func ReservedFor(s *State) (w Waiter, reserved bool) {
+	who, reserved := strings.CutPrefix(s.Value, backend.Reserved)
 	if !reserved {
 		return Waiter{}, false
 	}
 	infos := make(map[string]backend.EntryInfo)
-	readEntryInfos(infos, r)
+	readEntryInfos(infos, s)
 	return waiterOf(backend.Waiter{Who: who}, infos), true
 }
 
 // Waiters returns the entries that at least need nodes have, in queue order, followed by older clients' plain waiters.
 // A node lists only its first thousand entries; unlisted is how many more at least need nodes have.
-func Waiters(answers []node.Answer, need int) (all []Waiter, unlisted int) {
-	var replies []*backend.Reply
+func Waiters(states []*State, need int) (all []Waiter, unlisted int) {
 	var beyond []int
-	for i := range answers {
-		if a := &answers[i]; a.Code == backend.OK {
-			replies, beyond = append(replies, a.Reply), append(beyond, a.Reply.Unlisted)
-		}
+	for _, s := range states {
+		beyond = append(beyond, s.Unlisted)
 	}
 	if slices.Sort(beyond); len(beyond) >= need {
 		unlisted = beyond[len(beyond)-need]
 	}
-	return append(queued(replies, need), legacyWaiters(replies)...), unlisted
+	return append(queued(states, need), legacyWaiters(states)...), unlisted
 }
 
-// queued returns the entries that at least need replies have, in queue order. The nodes disagree about the number of an
+// queued returns the entries that at least need nodes have, in queue order. The nodes disagree about the number of an
 // entry that is being moved back, so each entry is sorted by the number at which a quorum would give it the turn.
-func queued(replies []*backend.Reply, need int) (all []Waiter) {
+func queued(states []*State, need int) (all []Waiter) {
 	numbers, infos := make(map[string][]int64), make(map[string]backend.EntryInfo)
-	for _, r := range replies {
-		for _, e := range r.Queue {
+	for _, s := range states {
+		for _, e := range s.Queue {
 			numbers[e.Who] = append(numbers[e.Who], e.Number)
 		}
-		readEntryInfos(infos, r)
+		readEntryInfos(infos, s)
 	}
 	var entries []backend.Waiter
 	for who, each := range numbers {
@@ -114,10 +102,10 @@ func queued(replies []*backend.Reply, need int) (all []Waiter) {
 
 // legacyWaiters returns the plain waiters of older clients, longest wait first. Such a waiter waits at one node at a
 // time, but may still be listed at another, so duplicates are removed.
-func legacyWaiters(replies []*backend.Reply) (all []Waiter) {
+func legacyWaiters(states []*State) (all []Waiter) {
 	var entries []backend.Waiter
-	for _, r := range replies {
-		entries = append(entries, r.Waiting...)
+	for _, s := range states {
+		entries = append(entries, s.Waiting...)
 	}
 	slices.SortFunc(entries, byNumber)
 	seen := make(map[string]bool)

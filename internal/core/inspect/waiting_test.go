@@ -8,7 +8,6 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/inspect"
-	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 const channel = backend.ChannelPrefix
@@ -17,23 +16,17 @@ func at(who string, number int64) backend.Waiter {
 	return backend.Waiter{Who: channel + who, Number: number}
 }
 
-func answersOf(replies ...backend.Reply) []node.Answer {
-	answers := make([]node.Answer, len(replies))
-	for i := range replies {
-		answers[i].Code, answers[i].Reply = backend.OK, &replies[i]
-	}
-	return answers
-}
+func statesOf(states ...*inspect.State) []*inspect.State { return states }
 
 func TestWaitersOfEveryKind(t *testing.T) {
 	since := time.UnixMilli(77)
-	r := backend.Reply{
+	r := &inspect.State{
 		Value:      backend.Reserved + channel + "af.1w",
 		Queue:      []backend.Waiter{at("af.1w", 1), at("af.2r", 2), at("b.3f", 3), at("old.4 an older f", 4), at("old.5", 5)},
 		EntryInfos: []string{backend.EntryInfo{Who: channel + "af.1w", Since: since, Callers: 200, Label: "web 1"}.Member(), channel + "b.3f\nno note"},
 		Waiting:    []backend.Waiter{at("plain", 0)},
 	}
-	all, unlisted := inspect.Waiters(answersOf(r, r, r), 2)
+	all, unlisted := inspect.Waiters(statesOf(r, r, r), 2)
 	require.Zero(t, unlisted)
 	require.Equal(t, []inspect.Waiter{
 		{Process: "af", ID: "af.1", Since: since, Label: "web 1", Callers: 200},
@@ -43,7 +36,7 @@ func TestWaitersOfEveryKind(t *testing.T) {
 		{Process: "old", ID: "old.5", Since: time.UnixMicro(5), Callers: 1, Fair: true},
 		{Process: "plain", Since: time.UnixMicro(0), Callers: 1},
 	}, all)
-	w, reserved := inspect.ReservedFor(&r)
+	w, reserved := inspect.ReservedFor(r)
 	require.True(t, reserved)
 	require.Equal(t, "af.1 web 1", w.String())
 	require.Equal(t, "old.5", all[4].String())
@@ -51,20 +44,20 @@ func TestWaitersOfEveryKind(t *testing.T) {
 
 // An entry that moves to the back is listed once, whichever nodes know of that. One that a minority has is not.
 func TestWaitersWhereNodesDiffer(t *testing.T) {
-	before := backend.Reply{Queue: []backend.Waiter{at("a.1w", 1), at("b.1w", 2)}, Unlisted: 5}
-	after := backend.Reply{Queue: []backend.Waiter{at("b.1w", 2), at("a.1w", 3)}, Unlisted: 7}
-	further := backend.Reply{Queue: []backend.Waiter{at("b.1w", 2), at("a.1w", 3), at("c.1w", 4)}, Unlisted: 9}
+	before := &inspect.State{Queue: []backend.Waiter{at("a.1w", 1), at("b.1w", 2)}, Unlisted: 5}
+	after := &inspect.State{Queue: []backend.Waiter{at("b.1w", 2), at("a.1w", 3)}, Unlisted: 7}
+	further := &inspect.State{Queue: []backend.Waiter{at("b.1w", 2), at("a.1w", 3), at("c.1w", 4)}, Unlisted: 9}
 	for what, c := range map[string]struct {
-		answers  []node.Answer
+		states   []*inspect.State
 		order    string
 		unlisted int
 	}{
-		"a minority knows": {answersOf(before, before, further), "ab", 5},
-		"a majority knows": {answersOf(before, after, further), "ba", 7},
-		"a node is down":   {append(answersOf(before, after), node.Answer{}), "ba", 5},
-		"no quorum":        {append(answersOf(before), node.Answer{}, node.Answer{}), "", 0},
+		"a minority knows": {statesOf(before, before, further), "ab", 5},
+		"a majority knows": {statesOf(before, after, further), "ba", 7},
+		"a node is down":   {statesOf(before, after), "ba", 5},
+		"no quorum":        {statesOf(before), "", 0},
 	} {
-		all, unlisted := inspect.Waiters(c.answers, 2)
+		all, unlisted := inspect.Waiters(c.states, 2)
 		order := ""
 		for _, w := range all {
 			order += w.Process

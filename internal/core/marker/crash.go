@@ -22,18 +22,18 @@ type Crash struct {
 
 // NewCrash returns a Crash for the named lock.
 func NewCrash(set *nodeset.Set, name, bucket string) *Crash {
-	return &Crash{site: newSite(set, backend.CrashPrefix, name, bucket)}
+	return &Crash{site: newSite(set, backend.CrashPrefix, "", name, bucket)}
 }
 
 // Enter writes the marker of the holder of token. If the previous holder never released the lock, Enter starts a pause
 // instead. It returns the remaining pause, or 0 if the holder may proceed. After an error the caller must call Withdraw.
 func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (left time.Duration, err error) {
 	c.own = append(c.own, token)
-	answers, err := c.ask(ctx, c.call(token, &backend.RecordWrite{Marker: token, MarkerTTL: MaxPeriod, Seen: c.own}), isHolding)
+	answers, err := c.ask(ctx, c.call(token, &RecordWrite{Marker: token, MarkerTTL: MaxPeriod, Seen: c.own}), isHolding)
 	if err != nil {
 		return 0, err
 	}
-	w := &backend.RecordWrite{Seen: append(markers(answers), token)}
+	w := &RecordWrite{Seen: append(markers(answers), token)}
 	for i := range answers {
 		otherHolder := answers[i].Code == backend.Other
 		//mutant:AnyCrashMarker if r := recordOf(&answers[i]); r != nil && r.Marker != "" { otherHolder = true }
@@ -62,13 +62,13 @@ func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (l
 // start a second pause later. This needs no lock, because a handled marker never matters again.
 func (c *Crash) deleteHandled(markers []string) {
 	if len(markers) > 0 {
-		c.broadcast(c.call("", &backend.RecordWrite{Seen: markers}))
+		c.broadcast(c.call("", &RecordWrite{Seen: markers}))
 	}
 }
 
 // Withdraw deletes the markers of a call that returns no lease. It does not wait for the nodes.
 func (c *Crash) Withdraw(token string) {
-	c.broadcast(c.call(token, &backend.RecordWrite{Seen: slices.Clone(c.own)}))
+	c.broadcast(c.call(token, &RecordWrite{Seen: slices.Clone(c.own)}))
 }
 
 // Status returns the remaining pause, and whether a majority shows a holder that disappeared without releasing the lock.
@@ -93,7 +93,7 @@ func (c *Crash) Reset(ctx context.Context, token string) (bool, error) {
 	if err != nil || len(seen) == 0 {
 		return false, err
 	}
-	if _, err := c.ask(ctx, c.call(token, &backend.RecordWrite{Seen: seen}), hasWritten); err != nil {
+	if _, err := c.ask(ctx, c.call(token, &RecordWrite{Seen: seen}), hasWritten); err != nil {
 		return false, err
 	}
 	c.deleteHandled(seen)

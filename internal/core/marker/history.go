@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
@@ -129,7 +128,7 @@ const keptStamps = 32
 
 // addStamp records that h.runs includes everything in the stored history text.
 func (h *history) addStamp(text string) {
-	stamp := backend.HistoryStamp(text)
+	stamp := HistoryStamp(text)
 	h.stamps = append(slices.DeleteFunc(h.stamps, func(s string) bool { return s == stamp }), stamp)
 	h.stamps = h.stamps[max(0, len(h.stamps)-keptStamps):]
 }

@@ -70,7 +70,7 @@ func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 		return nil, err
 	}
 	refusal := j.refusal("")
-	if refusal == nil || j.set.Majority > j.countNodes(func(r *backend.Recorded) bool {
+	if refusal == nil || j.set.Majority > j.countNodes(func(r *Recorded) bool {
 		return strings.Contains(r.Marker, refusal.Run.ID) || strings.Contains(r.History, refusal.Run.ID)
 	}) {
 		return nil, nil //nolint:nilnil // no run is in the way

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
@@ -15,15 +16,15 @@ import (
 // This file merges the records of several nodes for a change of the node list. The seals are closed during a change,
 // so no answer counts as a vote, and these functions take raw replies.
 
-// MergeJob returns the history and the period to write to the new nodes. old are the replies to a Record call from set,
+// MergeJob returns the history and the period to write to the new nodes. old are the replies to record.lua from set,
 // the list that was in force. others are the replies from any other server, whose records may be left from earlier use.
 // isOpen reports that the holder of a run still holds the lock.
 //
 // The period keeps its remaining time. The clocks of the new nodes are not consulted.
-func MergeJob(set *nodeset.Set, old, others []*backend.Reply) (w backend.RecordWrite, isOpen bool) {
+func MergeJob(set *nodeset.Set, old, others []*backend.Reply) (w RecordWrite, isOpen bool) {
 	v := view{site: site{set: set}, readAt: clock.Read(set.Clock).Instant}
 	for _, r := range slices.Concat(old, others) {
-		v.merge(r.Record.History)
+		v.merge(RecordedIn(r).History)
 	}
 	w.History, w.HistoryTTL = v.text()
 	var best period
@@ -32,7 +33,7 @@ func MergeJob(set *nodeset.Set, old, others []*backend.Reply) (w backend.RecordW
 	}
 	isOpen = slices.ContainsFunc(v.runs, func(r *Run) bool { return v.resolve(r, "").Outcome == Running })
 	for _, p := range v.periodsOf(others) {
-		judged := slices.ContainsFunc(old, func(r *backend.Reply) bool { return r.Record.Marker == p.marker })
+		judged := slices.ContainsFunc(old, func(r *backend.Reply) bool { return RecordedIn(r).Marker == p.marker })
 		if !judged && !v.isReplaced(p.run) && (best.run == nil || best.run.Order > 0 && p.run.Order > best.run.Order) {
 			best = p
 		}
@@ -46,7 +47,7 @@ func MergeJob(set *nodeset.Set, old, others []*backend.Reply) (w backend.RecordW
 func (v *view) periodsOf(replies []*backend.Reply) []period {
 	v.answers = nil
 	for _, r := range replies {
-		if r.Record.Marker != "" || r.Record.History != "" {
+		if RecordedIn(r).Marker != "" || RecordedIn(r).History != "" {
 			v.answers = append(v.answers, node.Answer{Code: r.Code, Reply: r})
 		}
 	}
@@ -58,15 +59,15 @@ func (h *history) isReplaced(r *Run) bool {
 	return r.Order > 0 && slices.ContainsFunc(h.runs, func(later *Run) bool { return later.Order > r.Order && later.Period > 0 && later.counts() })
 }
 
-// MergeCrash returns the crash marker or pause to write to the new nodes, given the old nodes' replies to a Record call.
+// MergeCrash returns the crash marker or pause to write to the new nodes, given the old nodes' replies to record.lua.
 // A marker on one node is enough, as in [Crash.Enter]. If nodes differ, the most common marker wins, and then the newest.
 // isOpen reports that a marked holder still holds the lock, so its release may yet delete the marker.
-func MergeCrash(old []*backend.Reply) (w backend.RecordWrite, isOpen bool) {
+func MergeCrash(old []*backend.Reply) (w RecordWrite, isOpen bool) {
 	nodes := make(map[string]int)
 	for _, r := range old {
-		if m := r.Record.Marker; m != "" {
+		if m := RecordedIn(r).Marker; m != "" {
 			nodes[m]++
-			isOpen = isOpen || r.Record.Holder != "" && !strings.HasPrefix(m, pausePrefix)
+			isOpen = isOpen || RecordedIn(r).Holder != "" && !strings.HasPrefix(m, pausePrefix)
 		}
 	}
 	for m, n := range nodes {
@@ -76,17 +77,16 @@ func MergeCrash(old []*backend.Reply) (w backend.RecordWrite, isOpen bool) {
 		}
 	}
 	for _, r := range old {
-		if r.Record.Marker == w.Marker {
-			w.MarkerTTL = max(w.MarkerTTL, r.Record.MarkerLeft, time.Millisecond)
+		if RecordedIn(r).Marker == w.Marker {
+			w.MarkerTTL = max(w.MarkerTTL, RecordedIn(r).MarkerLeft, time.Millisecond)
 		}
 	}
 	return w, isOpen
 }
 
-// TicketKeys is one node's state of a ticket: its replies to an Inspect of the lock and of the ticket's record, and its
-// replication ID.
+// TicketKeys is one node's state of a ticket: the lock, the ticket's record, and the node's replication ID.
 type TicketKeys struct {
-	Lock, Record *backend.Reply
+	Lock, Record *inspect.State
 	Replid       string
 }
 

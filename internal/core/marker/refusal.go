@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
@@ -122,7 +121,7 @@ type Overdue struct {
 func (j *Job) overdue() *Overdue {
 	var holder string
 	for i := range j.answers {
-		if r := recordOf(&j.answers[i]); r != nil && j.countNodes(func(s *backend.Recorded) bool { return s.Holder == r.Holder }) >= j.set.Majority {
+		if r := recordOf(&j.answers[i]); r != nil && j.countNodes(func(s *Recorded) bool { return s.Holder == r.Holder }) >= j.set.Majority {
 			holder = r.Holder
 		}
 	}

@@ -14,7 +14,7 @@ type ReleaseRequest struct{ site }
 
 // NewReleaseRequest returns a ReleaseRequest for the named lock.
 func NewReleaseRequest(set *nodeset.Set, name, bucket string) *ReleaseRequest {
-	return &ReleaseRequest{newSite(set, backend.AskPrefix, name, bucket)}
+	return &ReleaseRequest{newSite(set, backend.AskPrefix, "", name, bucket)}
 }
 
 // IsFor reports whether any node that answered has a request for the holder of token.
@@ -37,5 +37,5 @@ func (w *ReleaseRequest) Withdraw(ctx context.Context, token string) {
 }
 
 func (w *ReleaseRequest) claim(token string) backend.Call {
-	return backend.Call{Op: backend.Claim, Key: w.read.Key, RoutingKey: w.read.RoutingKey, ClaimKey: w.read.MarkerKey, Token: token}
+	return backend.Call{Op: backend.Claim, Key: w.read.Key, RoutingKey: w.read.RoutingKey, ClaimKey: w.keys.Marker, Token: token}
 }

@@ -19,19 +19,19 @@ const MaxPeriod = 366 * 24 * time.Hour
 type site struct {
 	set  *nodeset.Set
 	name string
+	keys RecordKeys   // none for a ticket
 	read backend.Call // the call that reads the records
 }
 
-func newSite(set *nodeset.Set, markerPrefix, name, bucket string) site {
-	key := set.Prefix + name
-	return site{set, name, backend.Call{Op: backend.Record, Key: key, MarkerKey: markerPrefix + key, RoutingKey: set.RoutingKey(name, bucket)}}
+// newSite returns the site of a marker and, unless historyPrefix is "", of a history.
+func newSite(set *nodeset.Set, markerPrefix, historyPrefix, name, bucket string) site {
+	keys := KeysOf(set.Prefix+name, markerPrefix, historyPrefix)
+	return site{set: set, name: name, keys: keys, read: keys.Call(set.RoutingKey(name, bucket), "", nil)}
 }
 
 // call returns the call that writes w if token holds the lock. With a nil w it only reads.
-func (s *site) call(token string, w *backend.RecordWrite) backend.Call {
-	c := s.read
-	c.Token, c.Write = token, w
-	return c
+func (s *site) call(token string, w *RecordWrite) backend.Call {
+	return s.keys.Call(s.read.RoutingKey, token, w)
 }
 
 // ask sends c to all nodes, and waits until counts accepts the answers of a majority. It returns the answers even with
@@ -55,11 +55,11 @@ func (s *site) noMajority(answers []node.Answer, counts func(*node.Answer) bool)
 		switch a := &answers[i]; {
 		case counts(a):
 		case a.Err != nil:
-			failed = s.set.Failed(failed, s.set.Names[i], s.read.Op.String(), a.Err)
+			failed = s.set.Failed(failed, s.set.Names[i], s.read.Name(), a.Err)
 		case a.Code == backend.Other && recordOf(a) != nil:
-			failed = s.set.Failed(failed, s.set.Names[i], s.read.Op.String(), errChanged)
+			failed = s.set.Failed(failed, s.set.Names[i], s.read.Name(), errChanged)
 		default:
-			failed = s.set.Failed(failed, s.set.Names[i], s.read.Op.String(), errNotHeld)
+			failed = s.set.Failed(failed, s.set.Names[i], s.read.Name(), errNotHeld)
 		}
 	}
 	return s.set.NoMajority(s.name, n, failed)
@@ -80,12 +80,7 @@ func (s *site) broadcast(c backend.Call) {
 }
 
 // recordOf returns the records in a node's answer, or nil if there are none.
-func recordOf(a *node.Answer) *backend.Recorded {
-	if a.Reply == nil {
-		return nil
-	}
-	return a.Reply.Record
-}
+func recordOf(a *node.Answer) *Recorded { return RecordedIn(a.Reply) }
 
 // isEligible reports whether a node answered and may vote. Only such a node is believed when it shows no record.
 func isEligible(a *node.Answer) bool { return recordOf(a) != nil && a.Err == nil }

@@ -23,7 +23,7 @@ type Ticket struct {
 func NewTicket(set *nodeset.Set, name, routingKey, token string) *Ticket {
 	read := set.Deployment.TicketCall(backend.TicketRead, set.Prefix+name, token)
 	read.RoutingKey = routingKey
-	return &Ticket{site: site{set, name, read}}
+	return &Ticket{site: site{set: set, name: name, read: read}}
 }
 
 // step returns the call for one step. A key whose TTL the step shortens still lives for the max TTL, since a lease may

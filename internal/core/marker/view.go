@@ -28,9 +28,7 @@ type view struct {
 }
 
 func newView(set *nodeset.Set, name, bucket string) view {
-	v := view{site: newSite(set, backend.RunPrefix, name, bucket)}
-	v.read.RecordKey = backend.HistoryPrefix + v.read.Key
-	return v
+	return view{site: newSite(set, backend.RunPrefix, backend.HistoryPrefix, name, bucket)}
 }
 
 // exchange sends c as ask does, and merges the answers into v.
@@ -44,7 +42,7 @@ func (v *view) exchange(ctx context.Context, c backend.Call, counts func(*node.A
 			v.merge(r.History)
 		}
 		if isEligible(a) {
-			times = append(times, a.Reply.Time/1000)
+			times = append(times, recordOf(a).Time/1000)
 		}
 	}
 	if slices.Sort(times); len(times) >= v.set.Majority {
@@ -68,7 +66,7 @@ func (v *view) since(then clock.Instant) time.Duration {
 }
 
 // countNodes returns the number of nodes whose latest answer has records for which fits is true.
-func (v *view) countNodes(fits func(*backend.Recorded) bool) int {
+func (v *view) countNodes(fits func(*Recorded) bool) int {
 	return nodeset.Count(v.answers, func(a *node.Answer) bool { return recordOf(a) != nil && fits(recordOf(a)) })
 }
 
@@ -108,7 +106,7 @@ func (v *view) runOf(marker string) *Run {
 // hasExpired reports whether a majority has seen p expire. A node whose clock was set back keeps the marker for longer.
 func (v *view) hasExpired(p period) bool {
 	return p.run.Period > 0 && v.set.Majority <= nodeset.Count(v.answers, func(a *node.Answer) bool {
-		return isEligible(a) && recordOf(a).Marker != p.marker && a.Reply.Time/1000 >= p.run.At+p.run.Period
+		return isEligible(a) && recordOf(a).Marker != p.marker && recordOf(a).Time/1000 >= p.run.At+p.run.Period
 	})
 }
 
@@ -118,7 +116,7 @@ func (v *view) resolve(r *Run, own string) Run {
 	resolved := *r
 	if r.isOpen() {
 		newest := !slices.ContainsFunc(v.runs, func(later *Run) bool { return later.Order > r.Order && later.Outcome != void })
-		held := v.countNodes(func(s *backend.Recorded) bool { // the token of a ticket's redeemer is not recorded
+		held := v.countNodes(func(s *Recorded) bool { // the token of a ticket's redeemer is not recorded
 			return s.Holder != own && s.Holder != "" && (s.Holder == r.Holder || r.Outcome == HandedOn)
 		})
 		if resolved.Outcome = cmp.Or(r.Outcome, Running); !newest || held == 0 {
@@ -129,11 +127,11 @@ func (v *view) resolve(r *Run, own string) Run {
 }
 
 // prepareWrite trims the history, and returns the write that stores it on a node together with the marker in force.
-func (v *view) prepareWrite() *backend.RecordWrite {
+func (v *view) prepareWrite() *RecordWrite {
 	seen, last := markers(v.answers), v.lastTick(nil)
 	before := v.lastTick(last) // kept too, since the last one may still be withdrawn
 	v.trim(v.now(), func(r *Run) bool { return r == last || r == before || slices.Contains(seen, r.marker()) })
-	w := &backend.RecordWrite{Seen: slices.Concat(seen, v.stamps)}
+	w := &RecordWrite{Seen: slices.Concat(seen, v.stamps)}
 	w.History, w.HistoryTTL = v.text()
 	v.addStamp(w.History)
 	if all := v.periods(); len(all) > 0 {

@@ -206,7 +206,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		k := &b.Calls[len(b.Calls)-1]
 		p.n.AddTermAndOrigin(k, now.Instant)
 		k.Resumed = c.resumed
-		return isOwnCallChecked(c.Op)
+		return c.isChecked()
 	}
 	t := c.Token
 	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.AlsoKeys(), Shared: t.Shared}
@@ -261,13 +261,4 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 	k.Resumed = c.resumed
 	b.Calls = append(b.Calls, k)
 	return check
-}
-
-// isOwnCallChecked reports whether a call that its caller has built (Call.Own) needs the closing check.
-func isOwnCallChecked(op backend.Op) bool {
-	switch op {
-	case backend.Check, backend.Try, backend.Record, backend.Ticket:
-		return true
-	}
-	return false
 }

@@ -43,6 +43,17 @@ func (c *Call) hasEndedToken() bool {
 	return c.Token != nil && c.Token.Ended.Load()
 }
 
+// isChecked reports whether the answer to c counts only if the closing check passes.
+func (c *Call) isChecked() bool {
+	switch c.Op {
+	case backend.Acquire, backend.Extend, backend.Raise, backend.Ticket, backend.Try, backend.Check:
+		return true
+	case backend.Eval:
+		return c.Own.Eval.Checked
+	}
+	return false
+}
+
 // Sink receives the answers to calls. Answered must not block, and must not retain a or a.Reply.
 type Sink interface {
 	Answered(c *Call, a *Answer)

@@ -150,7 +150,7 @@ func (p *Pipeline) resume(b *Batch, i int) bool {
 func (p *Pipeline) askAgain(b *Batch, i int) bool {
 	c, code := b.Out[i], b.Replies[b.outAt+i].Code
 	failed := code == backend.None || code == backend.Error
-	if failed || code == backend.Readded || !slices.Contains(checkedOps, c.Op) {
+	if failed || code == backend.Readded || !c.isChecked() {
 		return false
 	}
 	if c.retried || c.hasEndedToken() || p.isOvertaken(c, b.Out[i+1:]) {
@@ -159,9 +159,6 @@ func (p *Pipeline) askAgain(b *Batch, i int) bool {
 	c.retried = true
 	return true
 }
-
-// checkedOps are the operations whose answers count only if the closing check passes.
-var checkedOps = []backend.Op{backend.Acquire, backend.Extend, backend.Raise, backend.Record, backend.Ticket, backend.Try, backend.Check}
 
 // isOvertaken reports whether a call that undoes c was sent after it, in the rest of its batch or in a later batch.
 func (p *Pipeline) isOvertaken(c *Call, rest []*Call) bool {
@@ -217,12 +214,14 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 		if !st.ok && a.Err == nil {
 			a.Code, a.Err = backend.Error, st.err
 		}
-	case backend.Record, backend.Ticket:
+	case backend.Eval, backend.Ticket:
 		unsure := a.Err != nil || len(p.lost) > 0
 		if c.Owed && unsure {
 			p.oweIfNeeded(c)
 		}
-		a.Err = cmp.Or(a.Err, st.err) // keep the reply: a node that does not vote may still have the record
+		if c.isChecked() {
+			a.Err = cmp.Or(a.Err, st.err) // keep the reply: a node that does not vote may still have the record
+		}
 	case backend.Extend:
 		again = p.readExtend(c, &a, st, b.sentAt, now)
 	case backend.Release:

@@ -25,9 +25,9 @@ type Search struct {
 	Glob string
 	// Locks skips the keys whose name or type shows that they are not locks.
 	Locks bool
-	// Peek is optional. It returns a backend.Peek call for a key, or nil. The scan sets the call's Key and sends it on
-	// its own connection. Such a key is not passed to Found; Peeked gets it instead, if the call returns a value.
-	Peek   func(at *node.Voter, key string) *backend.Call
+	// Peek is optional. It returns a script that reads a key, or nil. The scan sets its Keys and runs it on
+	// its own connection. Such a key is not passed to Found; Peeked gets it instead, if the script returns a text.
+	Peek   func(at *node.Voter, key string) *backend.Evaluation
 	Peeked func(at *node.Voter, key, value string)
 	// Found is called with each key, without a bucket's hash tag, and with its site; at.Config().Index is the node.
 	// Calls are never concurrent. A key may be reported twice. An error ends the scan.
@@ -285,8 +285,8 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 			continue
 		}
 		if peek := w.peekAt(h); peek != nil {
-			peek.Key = key
-			peeked, peeks = append(peeked, h), append(peeks, *peek)
+			peek.Keys = []string{key}
+			peeked, peeks = append(peeked, h), append(peeks, peek.Call(""))
 			continue
 		}
 		if hits = append(hits, h); w.Locks {
@@ -305,7 +305,7 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	return nil, nil
 }
 
-func (w *walk) peekAt(h hit) *backend.Call {
+func (w *walk) peekAt(h hit) *backend.Evaluation {
 	if w.Peek == nil {
 		return nil
 	}
@@ -324,8 +324,8 @@ func (w *walk) peek(conn backend.Conn, hits []hit, calls []backend.Call) (refusa
 		if values[i].Err != nil {
 			return diag.Explain(values[i].Err), nil
 		}
-		if values[i].Value != "" {
-			w.Peeked(hits[i].at, hits[i].key, values[i].Value)
+		if values[i].Result.Text != "" {
+			w.Peeked(hits[i].at, hits[i].key, values[i].Result.Text)
 		}
 	}
 	return nil, nil

@@ -46,8 +46,11 @@ func releaseOf(key, token string) backend.Call {
 	return backend.Call{Op: backend.Release, Key: key, Token: token}
 }
 
+var breakScript = scripts.Load("break")
+
 func breakOf(key, token string) backend.Call {
-	return backend.Call{Op: backend.Break, Key: key, Token: token, MarkKey: "m:" + key, LabelKey: "l:" + key, TTL: time.Minute}
+	outcome := func(v backend.Value) backend.Code { return v.Pick(backend.Gone, backend.Deleted, backend.Other) }
+	return backend.Evaluation{Script: breakScript, Keys: []string{key, "m:" + key, "l:" + key}, Args: []string{token, "60000"}, Outcome: outcome}.Call("")
 }
 
 func checkOf() backend.Call { return backend.Call{Op: backend.Check, SealKey: "s", QuarantineKey: "q"} }
@@ -95,7 +98,7 @@ func TestConnOps(t *testing.T) {
 		require.Equal(t, step.want, r.Code, "%v of %q by %q: %v", step.call.Op, step.call.Key, step.call.Token, r.Err)
 	}
 	r := redistest.Do(t, c, checkOf(), backend.Call{Op: backend.Probe, Key: "a"}, backend.Call{Op: backend.Probe, Key: "none"},
-		backend.Call{Op: backend.Probe, Key: "list"}, labelledOf("d", "t4"), backend.Call{Op: backend.Inspect, Key: "d", LabelKey: "l:d"})
+		backend.Call{Op: backend.Probe, Key: "list"}, labelledOf("d", "t4"), backend.Call{Op: backend.Read, Key: "d", LabelKey: "l:d"})
 	require.Equal(t, "two", r[0].Seal)
 	require.True(t, r[0].Master)
 	require.Len(t, r[0].Replid, 40)
@@ -103,8 +106,8 @@ func TestConnOps(t *testing.T) {
 	require.InDelta(t, 40*time.Second, r[1].TTL, float64(10*time.Second), "shortened by KeepFor")
 	require.Equal(t, backend.Reply{Code: backend.OK, Type: "none", TTL: -2}, r[2])
 	require.Equal(t, backend.Reply{Code: backend.OK, Type: "list", TTL: -1}, r[3])
-	require.Equal(t, "t4", r[5].Value)
-	require.Equal(t, "me", r[5].Label)
+	require.Equal(t, "t4", r[5].Seen[0].Token)
+	require.Equal(t, "me", r[5].Seen[0].Label)
 }
 
 // Calls that are resumed on a server that has lost all or some of the scripts get the usual answers.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,6 +16,8 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/scripts"
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -130,8 +133,8 @@ func difference(a, b *backend.Reply, slack time.Duration) string {
 		return "type"
 	case a.Value != b.Value && !sameCounter(a.Value, b.Value, slack):
 		return "value"
-	case a.Label != b.Label:
-		return "label"
+	case !sameResult(a, b, slack):
+		return "result"
 	case strings.Join(a.Values, " ") != strings.Join(b.Values, " "):
 		return "values"
 	case a.Woken != b.Woken:
@@ -144,7 +147,7 @@ func difference(a, b *backend.Reply, slack time.Duration) string {
 		return "place"
 	case !slices.EqualFunc(a.Seen, b.Seen, func(x, y backend.KeyState) bool { return sameSight(x, y, slack) }):
 		return "seen"
-	case a.Queued != b.Queued || !slices.Equal(a.Queue, b.Queue) || len(a.EntryInfos) != len(b.EntryInfos):
+	case a.Queued != b.Queued:
 		return "queue"
 	case a.Seal != b.Seal:
 		return "seal"
@@ -166,6 +169,26 @@ func difference(a, b *backend.Reply, slack time.Duration) string {
 	return ""
 }
 
+// sameResult says whether the results of a script differ in nothing but their clocks.
+func sameResult(a, b *backend.Reply, slack time.Duration) bool {
+	sameTTL := func(x, y time.Duration) bool { return x == y || min(x, y) >= 0 && (x-y).Abs() <= slack }
+	if x, y := marker.RecordedIn(a), marker.RecordedIn(b); x != nil && y != nil {
+		near := sameTTL(x.MarkerLeft, y.MarkerLeft) && max(x.Time-y.Time, y.Time-x.Time) <= slack.Microseconds()
+		x.MarkerLeft, x.Time = y.MarkerLeft, y.Time
+		return near && *x == *y
+	}
+	if outcome := inspect.KeyCall("").Eval.Outcome; outcome(a.Result) != backend.OK || outcome(b.Result) != backend.OK {
+		return reflect.DeepEqual(a.Result, b.Result)
+	}
+	x, y := inspect.StateIn(a), inspect.StateIn(b)
+	if sameCounter(x.Value, y.Value, slack) {
+		x.Value, x.Label = y.Value, y.Label
+	}
+	near := sameTTL(x.TTL, y.TTL) && len(x.EntryInfos) == len(y.EntryInfos) && len(x.Waiting) == len(y.Waiting)
+	x.TTL, x.EntryInfos, x.Waiting = y.TTL, y.EntryInfos, y.Waiting
+	return near && reflect.DeepEqual(x, y)
+}
+
 // ttl is one that is long against the slack, or one that ends soon; the latter
 // are waited for before anything else is asked.
 func (w *twins) ttl() time.Duration {
@@ -177,9 +200,10 @@ func (w *twins) one() backend.Call {
 	pick := func(prefix string, n int) string { return prefix + strconv.Itoa(w.rnd.IntN(n)) }
 	key := pick("lock:", 4)
 	c := backend.Call{
-		Key: key, Token: pick("token", 3), TTL: w.ttl(), MarkKey: "redlock:b:" + key,
+		Key: key, Token: pick("token", 3), TTL: w.ttl(),
 		SealKey: "redlock:seal:", QuarantineKey: "redlock:quarantine:",
 	}
+	c.MarkKey = backend.MarkKey(key, c.Token)
 	if w.rnd.IntN(3) == 0 {
 		c.LabelKey, c.Label = "redlock:l:"+key, pick("label", 2)
 	}
@@ -225,12 +249,14 @@ func (w *twins) one() backend.Call {
 		w.also(&c)
 		w.queue(&c, key)
 	case 7:
-		c.Op, c.TTL, c.KeepFor = [...]backend.Op{backend.Probe, backend.Peek}[w.rnd.IntN(2)], 0, time.Duration(w.rnd.IntN(2))*1000*time.Hour
+		if c.Op = backend.Probe; w.rnd.IntN(2) == 0 {
+			most := backend.Millis(time.Duration(w.rnd.IntN(2)) * 1000 * time.Hour)
+			return backend.Evaluation{Script: scripts.Load("peek"), Keys: []string{key}, Args: []string{"0", most}, Outcome: backend.Text.Outcome}.Call("")
+		}
 	case 8:
-		c.Op, c.LabelKey = backend.Inspect, "redlock:l:"+key
-		w.queue(&c, key)
+		return inspect.Call(key, "")
 	case 9:
-		c.Op, c.LabelKey = backend.Break, "redlock:l:"+key
+		return inspect.BreakCall(key, "", c.Token, c.TTL)
 	case 10:
 		w.seal(&c)
 	case 11:
@@ -296,10 +322,10 @@ func (w *twins) putForeign(key, kind string, ttl time.Duration) {
 // the rest of its batch, so each op is asked alone first, which brings its script back.
 func (w *twins) forgetScripts(ctx context.Context) {
 	require.NoError(w.t, w.admin.ScriptFlush(ctx).Err())
-	for seen := map[backend.Op]bool{}; len(seen) < 8; {
+	for seen := map[backend.Op]bool{}; len(seen) < 7; {
 		c := w.one()
 		switch c.Op {
-		case backend.Extend, backend.Release, backend.Inspect, backend.Break, backend.Seal, backend.Register, backend.Leave:
+		case backend.Extend, backend.Release, backend.Eval, backend.Seal, backend.Register, backend.Leave:
 		case backend.Acquire:
 			if c.LabelKey == "" {
 				continue
@@ -364,11 +390,11 @@ func (w *twins) state(ctx context.Context) {
 	require.NoError(w.t, err)
 	require.ElementsMatch(w.t, keys, w.mem.Keys(), "%s", strings.Join(w.log, "\n"))
 	for _, key := range keys {
-		w.compare([]backend.Call{{Op: backend.Inspect, Key: key, LabelKey: "none"}})
+		w.compare([]backend.Call{inspect.KeyCall(key)})
 		members, _ := w.admin.ZRange(ctx, key, 0, -1).Result() // a key of another type has none
 		require.ElementsMatch(w.t, members, w.mem.Members(key), "%s\n%s", key, strings.Join(w.log, "\n"))
 		if name, ok := strings.CutPrefix(key, backend.QueuePrefix); ok {
-			w.compare([]backend.Call{{Op: backend.Inspect, Key: name, LabelKey: "none", Queue: backend.Queue{QueueKey: key, EndsKey: backend.EndsPrefix + name}}})
+			w.compare([]backend.Call{inspect.Call(name, "")})
 		}
 	}
 }

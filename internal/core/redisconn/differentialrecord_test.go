@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
 func (w *twins) pick(prefix string, n int) string { return prefix + strconv.Itoa(w.rnd.IntN(n)) }
@@ -48,7 +50,7 @@ func TestDifferentialTickets(t *testing.T) {
 			case 0, 1:
 				c = backend.Call{Op: backend.Claim, ClaimKey: read.SealKey, TTL: 1000 * time.Hour, Token: w.pick("v1|c64/3|replid", 2) + w.pick("/e", 2)}
 			case 2:
-				c = backend.Call{Op: backend.Break, Key: key, Token: "giver", MarkKey: read.MarkKey, LabelKey: read.LabelKey, TTL: w.ttl()}
+				c = inspect.BreakCall(key, "", "giver", w.ttl())
 			case 3:
 				c = backend.Call{Op: backend.Release, Key: key, Token: c.Token}
 			case 4:
@@ -56,7 +58,7 @@ func TestDifferentialTickets(t *testing.T) {
 			}
 			batch := []backend.Call{c, read}
 			for _, shown := range []string{key, read.RecordKey, read.MarkKey, read.LabelKey, read.MarkerKey} {
-				batch = append(batch, backend.Call{Op: backend.Inspect, Key: shown, LabelKey: "none"})
+				batch = append(batch, inspect.KeyCall(shown))
 			}
 			w.compare(batch)
 			codes[w.ask([]backend.Call{read})[0][0].Code] = true
@@ -71,28 +73,26 @@ func TestDifferentialRecords(t *testing.T) {
 	maybe := func(text string) string { return []string{"", text, text}[w.rnd.IntN(3)] }
 	codes := make(map[backend.Code]bool)
 	for range 600 {
-		c := backend.Call{Op: backend.Record, Key: "lock:x", MarkerKey: "redlock:r:lock:x", RecordKey: maybe("redlock:j:lock:x"), Token: maybe(w.pick("token", 2))}
+		keys := marker.KeysOf("lock:x", backend.RunPrefix, maybe(backend.HistoryPrefix))
+		var write *marker.RecordWrite
 		if w.rnd.IntN(4) > 0 {
-			c.Write = &backend.RecordWrite{Marker: maybe(w.pick("run by host ", 3)), MarkerTTL: w.ttl(), Seen: []string{w.pick("run by host ", 3), w.pick("stamp", 3), w.pick("stamp", 3)}}
-			if c.RecordKey != "" {
-				c.Write.History, c.Write.HistoryTTL = maybe(w.pick("stamp", 3)+" []"), w.ttl()
+			write = &marker.RecordWrite{Marker: maybe(w.pick("run by host ", 3)), MarkerTTL: w.ttl(), Seen: []string{w.pick("run by host ", 3), w.pick("stamp", 3), w.pick("stamp", 3)}}
+			if keys.History != "" {
+				write.History, write.HistoryTTL = maybe(w.pick("stamp", 3)+" []"), w.ttl()
 			}
 		}
-		lock := backend.Call{Op: backend.Acquire, Key: c.Key, Token: w.pick("token", 2), TTL: w.ttl()}
+		lock := backend.Call{Op: backend.Acquire, Key: keys.Lock, Token: w.pick("token", 2), TTL: w.ttl()}
 		if w.rnd.IntN(3) == 0 {
-			lock.Op, lock.MarkerKey, lock.LabelKey, lock.WakeKey = backend.Release, maybe(c.MarkerKey), maybe("redlock:l:lock:x"), maybe("redlock:w:lock:x")
+			lock.Op, lock.MarkerKey, lock.LabelKey, lock.WakeKey = backend.Release, maybe(keys.Marker), maybe("redlock:l:lock:x"), maybe("redlock:w:lock:x")
 		}
 		lock.Shared, lock.ClaimKey, lock.QueueKey = lock.MarkerKey == "" && w.rnd.IntN(4) == 0, "redlock:c:lock:x", ""
 		if lock.Shared && lock.Op == backend.Acquire {
 			lock.QueueKey = "redlock:q:lock:x"
 		}
 		w.compare([]backend.Call{lock})
-		replies := w.ask([]backend.Call{c})
+		replies := w.ask([]backend.Call{keys.Call("", maybe(w.pick("token", 2)), write)})
 		server, mem := replies[0][0], replies[1][0]
 		require.Empty(t, difference(&server, &mem, w.slack()))
-		require.InDelta(t, server.Record.MarkerLeft, mem.Record.MarkerLeft, float64(w.slack()))
-		server.Record.MarkerLeft = mem.Record.MarkerLeft
-		require.Equal(t, server.Record, mem.Record)
 		codes[server.Code] = true
 	}
 	require.Len(t, codes, 3, "written, refused and read")

@@ -23,6 +23,7 @@ func TestDifferentialRejectsBadInput(t *testing.T) {
 		"place":          {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", QueuePosition: &backend.QueuePosition{}},
 		"seen":           {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", Seen: []backend.KeyState{{}}},
 		"queue":          {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", Queued: true},
+		"result":         {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", Result: backend.Value{Kind: backend.Text}},
 		"role":           {Code: backend.Mine, TTL: time.Second, Type: "string", Value: "v", Replid: "r", Master: true},
 	} {
 		require.Equal(t, name, difference(&same, &other, slack))

@@ -35,7 +35,7 @@ func TestDifferentialRepeatedAcquire(t *testing.T) {
 			redistest.Do(t, conn, timer)
 			require.Eventually(t, func() bool { return redistest.Do(t, conn, timer)[0].Code == backend.OK }, 5*time.Second, short)
 			if call.LabelKey != "" {
-				require.Equal(t, "me", redistest.Do(t, conn, backend.Call{Op: backend.Inspect, Key: key, LabelKey: call.LabelKey})[0].Label, key)
+				require.Equal(t, "me", redistest.Do(t, conn, backend.Call{Op: backend.Read, Key: key, LabelKey: call.LabelKey})[0].Seen[0].Label, key)
 			}
 			require.Equal(t, backend.Mine, redistest.Do(t, conn, extend)[0].Code, key)
 		}

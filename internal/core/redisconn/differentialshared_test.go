@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
@@ -43,7 +44,7 @@ type shareCalls struct {
 func (s *shareCalls) do(c backend.Call) backend.Code {
 	t := s.w.t
 	t.Helper()
-	c.Key, c.MarkKey, c.ClaimKey = "k", "m", "c"
+	c.Key, c.MarkKey, c.ClaimKey = "k", backend.MarkKey("k", c.Token), "c"
 	if c.TTL == 0 && c.Op != backend.Claim {
 		c.TTL = time.Minute
 	}
@@ -71,8 +72,8 @@ func (s *shareCalls) until(c backend.Call, over func(r backend.Reply) bool) {
 }
 
 func (s *shareCalls) readers() []string {
-	require.Equal(s.w.t, backend.OK, s.do(backend.Call{Op: backend.Inspect, LabelKey: "l"}))
-	return s.last.Values
+	require.Equal(s.w.t, backend.OK, s.do(inspect.KeyCall("k")))
+	return inspect.StateIn(&s.last).Readers
 }
 
 func readCall(token string) backend.Call {
@@ -110,9 +111,9 @@ func TestDifferentialShared(t *testing.T) {
 	require.Equal(t, backend.OK, do(backend.Call{Op: backend.Claim, Token: "w"}))
 	require.Equal(t, backend.OK, do(readCall("c")))
 
-	require.Equal(t, backend.Deleted, do(backend.Call{Op: backend.Break, Token: "c", LabelKey: "l"}))
+	require.Equal(t, backend.Deleted, do(inspect.BreakCall("k", "", "c", time.Minute)))
 	require.Equal(t, backend.Broken, do(holdCall("c")))
-	require.Equal(t, backend.Gone, do(backend.Call{Op: backend.Break, Token: "c", LabelKey: "l"}))
+	require.Equal(t, backend.Gone, do(inspect.BreakCall("k", "", "c", time.Minute)))
 	require.Equal(t, []string{"a", "b"}, readers())
 	require.Equal(t, backend.Readded, do(holdCall("d")))
 	stale := holdCall("a")
@@ -144,7 +145,7 @@ func TestDifferentialSharedEnds(t *testing.T) {
 	short.TTL = 50 * time.Millisecond
 	require.Equal(t, backend.OK, do(readCall("a")))
 	require.Equal(t, backend.OK, do(short))
-	s.until(backend.Call{Op: backend.Inspect, Key: "k", LabelKey: "l"}, func(r backend.Reply) bool { return len(r.Values) == 1 })
+	s.until(inspect.KeyCall("k"), func(r backend.Reply) bool { return len(inspect.StateIn(&r).Readers) == 1 })
 	require.Equal(t, backend.Readded, do(holdCall("short")), "it is absent, whoever else reads")
 	require.Equal(t, backend.Deleted, do(partCall("a")))
 	require.Equal(t, backend.Deleted, do(partCall("short")))
@@ -155,7 +156,7 @@ func TestDifferentialSharedEnds(t *testing.T) {
 	// One with a long time that left, and one whose time is up, keep nobody out.
 	for _, gone := range []func(){
 		func() {
-			s.until(backend.Call{Op: backend.Inspect, Key: "k", LabelKey: "l"}, func(r backend.Reply) bool { return r.Type == "none" })
+			s.until(inspect.KeyCall("k"), func(r backend.Reply) bool { return inspect.StateIn(&r).Type == "none" })
 			require.Equal(t, backend.OK, do(write))
 		},
 		func() {

@@ -95,7 +95,7 @@ func readSeen(v *value, locks int, reply backend.Reply, r *backend.Reply) {
 			return
 		}
 		last = s[0].num
-		reply.Seen = append(reply.Seen, backend.KeyState{Index: int(last), Type: s[1].word(), TTL: pttlOf(s[2].num), Token: s[3].word(), Label: s[4].word()})
+		reply.Seen = append(reply.Seen, backend.KeyState{Index: int(last), Type: s[1].word(), TTL: backend.PTTL(s[2].num), Token: s[3].word(), Label: s[4].word()})
 	}
 	if v.kind == '*' {
 		*r = reply

@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"strconv"
-	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
 // This file turns the server's answers into replies. The server is not trusted: an answer of an unexpected shape is an
@@ -26,6 +24,8 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 		return c.readLists(r)
 	case backend.Hello:
 		return c.readHello(k, r)
+	case backend.Eval:
+		return c.readEval(k.Eval, r)
 	case backend.Keys:
 		return c.readKeys(r)
 	}
@@ -65,9 +65,9 @@ func shapeOf(k *backend.Call) byte {
 			return ':'
 		}
 		return '+' // or null
-	case backend.Extend, backend.Inspect, backend.Break, backend.Seal, backend.Rights, backend.Record, backend.Ticket, backend.Register, backend.Read:
+	case backend.Extend, backend.Seal, backend.Ticket, backend.Register, backend.Read:
 		return '*'
-	case backend.Members, backend.Peek:
+	case backend.Members:
 		return '$'
 	case backend.Try:
 		return '+'
@@ -107,14 +107,6 @@ func readSet(v *value, r *backend.Reply) {
 	}
 }
 
-// pttlOf converts the result of PTTL to a Duration. The special values -1 and -2 are not scaled.
-func pttlOf(ms int64) time.Duration {
-	if ms < 0 {
-		return time.Duration(ms)
-	}
-	return clock.Of(ms, time.Millisecond)
-}
-
 // readCode reads an answer that is a single integer.
 func readCode(op backend.Op, v int64, r *backend.Reply) {
 	switch {
@@ -146,28 +138,14 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 		readFenced(nums, r)
 	case k.Op == backend.Extend && ok:
 		readExtended(nums, r)
-	case k.Op == backend.Inspect:
-		readInspect(v.list, r)
-	case k.Op == backend.Break && len(v.list) == 2:
-		*r = backend.Reply{Code: backend.Gone}
-		switch v.list[0].num {
-		case 1:
-			r.Code = backend.Deleted
-		case 2:
-			r.Code, r.Value = backend.Other, v.list[1].word()
-		}
 	case k.Op == backend.Seal && len(v.list) == 6:
 		*r = backend.Reply{Code: backend.Other}
 		if v.list[0].num == 1 {
 			r.Code = backend.OK
 		}
 		readSealed(v.list, r)
-	case k.Op == backend.Record:
-		readRecord(v.list, r)
 	case k.Op == backend.Ticket:
 		readTicket(v.list, r)
-	case k.Op == backend.Rights:
-		*r = backend.Reply{Code: backend.OK, Values: v.words()}
 	}
 	if r.Code == backend.None {
 		setUnexpected(k.Op, r)
@@ -194,40 +172,10 @@ func readExtended(v []int64, r *backend.Reply) {
 	}
 }
 
-func readInspect(v []value, r *backend.Reply) {
-	if len(v) != 9 || v[0].word() == "" {
-		return
-	}
-	*r = backend.Reply{
-		Code: backend.OK, Type: v[0].word(), TTL: pttlOf(v[1].num), Value: v[2].word(), Label: v[3].word(),
-		Queue: readQueue(v[4].list), Values: v[5].words(), Waiting: readQueue(v[6].list), EntryInfos: v[7].words(), Unlisted: int(v[8].num),
-	}
-}
-
-func readRecord(v []value, r *backend.Reply) {
-	if len(v) != 6 || v[0].kind != ':' || v[0].num < 0 || v[0].num > 2 {
-		return
-	}
-	*r = backend.Reply{Code: [...]backend.Code{backend.Gone, backend.OK, backend.Other}[v[0].num], Time: v[1].num}
-	r.Record = &backend.Recorded{Holder: v[2].word(), Marker: v[3].word(), MarkerLeft: pttlOf(v[4].num), History: v[5].word()}
-}
-
 func readTicket(v []value, r *backend.Reply) {
 	if len(v) == 2 && v[0].kind == ':' && v[0].num >= 0 && v[0].num <= 4 {
 		*r = backend.Reply{Code: [...]backend.Code{backend.Mine, backend.Held, backend.Other, backend.Gone, backend.Broken}[v[0].num], Value: v[1].word()}
 	}
-}
-
-// readQueue reads a list of waiters, each followed by its number.
-func readQueue(pairs []value) []backend.Waiter {
-	var queue []backend.Waiter
-	for i := 0; i+1 < len(pairs); i += 2 {
-		who := pairs[i].word()
-		if number, err := strconv.ParseInt(pairs[i+1].word(), 10, 64); err == nil && who != "" {
-			queue = append(queue, backend.Waiter{Who: who, Number: number})
-		}
-	}
-	return queue
 }
 
 // readProbe reads TYPE and PTTL.
@@ -243,7 +191,7 @@ func (c *Conn) readProbe(r *backend.Reply) error {
 	if kind == "" || v.kind != ':' {
 		return errProtocol
 	}
-	r.Code, r.Type, r.TTL = backend.OK, kind, pttlOf(v.num)
+	r.Code, r.Type, r.TTL = backend.OK, kind, backend.PTTL(v.num)
 	return nil
 }
 

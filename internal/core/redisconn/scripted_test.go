@@ -15,7 +15,6 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
-	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // scriptedConn answers each command that is written, in order, with the next of says; then it ends.
@@ -118,15 +117,8 @@ func TestAWrongKindEndsTheConnection(t *testing.T) {
 
 // The length of a text is no number.
 func TestALengthIsNoNumber(t *testing.T) {
-	for op, said := range map[backend.Op]string{
-		backend.Seal:  "*3\r\n$1\r\n0\r\n$5\r\nother\r\n:0\r\n", // nothing written
-		backend.Break: "*2\r\n$1\r\n0\r\n$0\r\n\r\n",            // nothing deleted
-	} {
-		c, _ := scripted(said)
-		r := make([]backend.Reply, 1)
-		_ = backend.Do(c, []backend.Call{{Op: op}}, r)
-		require.NotContains(t, []backend.Code{backend.OK, backend.Deleted}, r[0].Code, "%v", op)
-	}
+	c, _ := scripted("*6\r\n" + bulk("0") + bulk("other") + ":0\r\n" + strings.Repeat(bulk(""), 3))
+	require.Equal(t, backend.Other, redistest.Do(t, c, backend.Call{Op: backend.Seal})[0].Code, "nothing was written")
 }
 
 // OnConnect may say HELLO 3.
@@ -135,35 +127,4 @@ func TestOnConnectMaySayHello3(t *testing.T) {
 	connTo(t, &redis.Options{Addr: s.Addr(), OnConnect: func(ctx context.Context, cn *redis.Conn) error {
 		return cn.Hello(ctx, 3, "", "", "").Err()
 	}}, 5*time.Second)
-}
-
-// Tokens are compared byte by byte, whatever is in them, by SET's holder and in every
-// script: one that differs in a byte, or in how it would read, is another.
-func TestSYS13_TokensAreComparedByteByByte(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	s := redistest.Start(t, 1, redisproc.Options{})[0]
-	conn, err := New(&redis.Options{Addr: s.Addr()}).Dial(t.Context(), 5*time.Second)
-	require.NoError(t, err)
-	defer conn.Close()
-	const key = "lock:x"
-	for _, c := range []struct{ token, other string }{
-		{"a\x00b", "a\x00c"}, {"a\x00b", "a"}, {"%s%d%", "%s%d"}, {"é", "e\u0301"}, {"\xff\xfe", "\ufffd\ufffd"}, {"1", "1.0"}, {"0x10", "16"}, {"nil", ""}, {" a", "a "},
-		{"a\r\nb", "a\nb"}, {`"a"`, "a"}, {strings.Repeat("x", 1<<16), strings.Repeat("x", 1<<16-1) + "y"},
-	} {
-		extend := func(token string) backend.Call {
-			return backend.Call{Op: backend.Extend, Key: key, Token: token, TTL: time.Minute, MarkKey: backend.MarkKey(key, token)}
-		}
-		release := func(token string) backend.Call { return backend.Call{Op: backend.Release, Key: key, Token: token} }
-		r := redistest.Do(t, conn, redistest.Acquire(key, c.token), redistest.Acquire(key, c.other),
-			backend.Call{Op: backend.Inspect, Key: key, LabelKey: backend.LabelKey(key)},
-			extend(c.other), extend(c.token), release(c.other), extend(c.token),
-			backend.Call{Op: backend.Break, Key: key, Token: c.other, MarkKey: backend.MarkKey(key, c.other), LabelKey: backend.LabelKey(key), TTL: time.Millisecond},
-			release(c.token), release(c.token))
-		require.Equal(t, []backend.Code{
-			backend.OK, backend.Held, backend.OK, backend.Other, backend.Mine, backend.Gone, backend.Mine, backend.Other, backend.Deleted, backend.Gone,
-		}, redistest.Codes(r), "%.20q beside %.20q", c.token, c.other)
-		require.Equal(t, c.token, r[2].Value)
-		require.Equal(t, c.token, r[7].Value)
-	}
 }

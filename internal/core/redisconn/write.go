@@ -60,12 +60,10 @@ func (c *Conn) write(k *backend.Call) {
 		c.script(extendScript, 3, k.Key, k.MarkKey, k.LabelKey, k.Token, ms(k.TTL), k.NotAfter, k.Label)
 	case backend.Release:
 		c.writeRelease(k)
-	case backend.Break:
-		c.script(breakScript, 3, k.Key, k.MarkKey, k.LabelKey, k.Token, ms(k.TTL))
 	case backend.Claim:
 		c.script(claimScript, 1, k.ClaimKey, k.Token, ms(k.TTL))
-	case backend.Record:
-		c.writeRecord(k)
+	case backend.Eval:
+		c.writeEval(k.Eval)
 	default:
 		c.writeQuery(k)
 	}
@@ -95,16 +93,6 @@ func (c *Conn) writeQuery(k *backend.Call) {
 	case backend.Probe:
 		c.command("type", k.Key)
 		c.command("pttl", k.Key)
-	case backend.Inspect:
-		if k.QueueKey == "" {
-			c.script(inspectScript, 2, k.Key, k.LabelKey)
-			return
-		}
-		if k.WakeKey == "" {
-			c.script(inspectScript, 4, k.Key, k.LabelKey, k.QueueKey, k.EndsKey)
-			return
-		}
-		c.script(inspectScript, 5, k.Key, k.LabelKey, k.QueueKey, k.EndsKey, k.WakeKey)
 	case backend.Seal:
 		c.writeSeal(k)
 	case backend.Kill:
@@ -113,12 +101,8 @@ func (c *Conn) writeQuery(k *backend.Call) {
 			return
 		}
 		c.command("client", "kill", "id", k.ClientID, "addr", k.Addr)
-	case backend.Rights:
-		c.script(rightsScript, 9, k.Key, k.LabelKey, k.MarkKey, k.WakeKey, k.FenceKey, k.QueueKey, k.EndsKey, k.CounterKey, k.ClaimKey, k.Channel)
 	case backend.Identify:
 		c.writeIdentify(k)
-	case backend.Peek:
-		c.script(peekScript, 1, k.Key, ms(k.TTL), ms(k.KeepFor))
 	case backend.Members:
 		c.command("cluster", "nodes")
 	case backend.Lists:
@@ -193,17 +177,6 @@ func present(keys ...string) (words []any) {
 		}
 	}
 	return words
-}
-
-// writeRecord calls record.lua.
-func (c *Conn) writeRecord(k *backend.Call) {
-	words := present(k.Key, k.MarkerKey, k.RecordKey)
-	keys := len(words)
-	if w := k.Write; w != nil {
-		words = append(words, k.Token, w.Marker, ms(w.MarkerTTL), w.History, ms(w.HistoryTTL))
-		words = append(words, present(w.Seen...)...)
-	}
-	c.script(recordScript, keys, words...)
 }
 
 // writeTicket calls ticket.lua.

@@ -2,20 +2,16 @@
 -- the lock again.
 -- KEYS: lock, mark, label
 -- ARGV: token, mark ttl ms
--- reply: {1, ''} deleted, {0, ''} absent, {2, holder} another holder, which is '' for a key of another type
+-- reply: 1 deleted, 0 absent, 2 another holder or a key of another type
 -- include lib/shared.lua
 redis.call('SET', KEYS[2], ARGV[1], 'PX', ARGV[2])
 local what = kind(KEYS[1], clock())
 if what == 'none' then
-  return {0, ''}
+  return 0
 elseif what == 'shared' then
-  return {redis.call('ZREM', KEYS[1], SHARED .. ARGV[1]), ''}
-elseif what ~= 'string' then
-  return {2, ''}
-end
-local holder = redis.call('GET', KEYS[1])
-if holder ~= ARGV[1] then
-  return {2, holder}
+  return redis.call('ZREM', KEYS[1], SHARED .. ARGV[1])
+elseif what ~= 'string' or redis.call('GET', KEYS[1]) ~= ARGV[1] then
+  return 2
 end
 redis.call('DEL', KEYS[1], KEYS[3])
-return {1, ''}
+return 1

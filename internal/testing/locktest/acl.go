@@ -12,6 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/cli/acl"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
@@ -108,7 +109,7 @@ func (a *ACLServers) Queue(t *testing.T) {
 	wake := backend.WakePrefix + "lock:q"
 	calls := []backend.Call{
 		{Op: backend.Acquire, Key: "lock:q", Token: "t", TTL: time.Second, Queue: q},
-		{Op: backend.Inspect, Key: "lock:q", LabelKey: backend.LabelKey("lock:q"), Queue: q},
+		inspect.Call("lock:q", ""),
 		{Op: backend.Register, Key: "lock:q", LabelKey: backend.LabelKey("lock:q"), WakeKey: wake, Queue: q},
 		{Op: backend.Notify, Key: "lock:q", Queue: q},
 		{Op: backend.Yield, Key: "lock:q", Token: "u", TTL: time.Millisecond, Queue: q},
@@ -123,7 +124,7 @@ func (a *ACLServers) Queue(t *testing.T) {
 		{Op: backend.Release, Key: "lock:q", Token: "r", WakeKey: wake, Queue: q, Shared: true},
 		{Op: backend.Claim, Key: "lock:q", Token: "w", ClaimKey: backend.ClaimPrefix + "lock:q"},
 		{Op: backend.Claim, Key: "lock:q", Token: "w", ClaimKey: backend.RunPrefix + "lock:q", TTL: time.Second},
-		{Op: backend.Inspect, Key: backend.RunPrefix + "lock:q", LabelKey: backend.RunPrefix + "lock:q"},
+		inspect.KeyCall(backend.RunPrefix + "lock:q"),
 	}
 	redistest.Do(t, conn, calls[0]) // with the source of its script
 	redistest.Do(t, conn, backend.Call{Op: backend.Hello, SealKey: "redlock:seal:lock:", QuarantineKey: "redlock:quarantine:lock:"})

@@ -135,3 +135,9 @@ func (c *intercepted) Receive(_ []backend.Call, replies []backend.Reply) error {
 	}
 	return c.reported
 }
+
+// IsRecordWrite reports whether c writes a marker or a history.
+func IsRecordWrite(c backend.Call) bool { return c.Name() == "record" && len(c.Eval.Args) > 0 }
+
+// IsHolderWrite is like IsRecordWrite, but leaves out copies, which need no lock.
+func IsHolderWrite(c backend.Call) bool { return IsRecordWrite(c) && c.Eval.Args[0] != "" }

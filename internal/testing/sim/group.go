@@ -62,7 +62,7 @@ var ErrNoReplicas = errors.New("NOREPLICAS Not enough good replicas to write")
 
 // writes are the calls that such a master refuses.
 var writes = []backend.Op{
-	backend.Acquire, backend.Extend, backend.Release, backend.Break, backend.Seal, backend.Register,
+	backend.Acquire, backend.Extend, backend.Release, backend.Seal, backend.Register,
 	backend.Yield, backend.Raise, backend.Leave,
 }
 

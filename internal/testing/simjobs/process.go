@@ -123,7 +123,7 @@ func (p *process) due(calls []backend.Call) *trap {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	t := p.trap
-	writes := func(c backend.Call) bool { return c.Write != nil && c.Token != "" }
+	writes := locktest.IsHolderWrite
 	if t == nil || t.atWrite && !slices.ContainsFunc(calls, writes) {
 		return nil
 	}

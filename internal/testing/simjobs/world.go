@@ -117,7 +117,7 @@ var (
 )
 
 func refuseWrites(n *memnode.Node, err error) {
-	for _, op := range []backend.Op{backend.Acquire, backend.Extend, backend.Release, backend.Raise, backend.Seal, backend.Record, backend.Ticket} {
+	for _, op := range []backend.Op{backend.Acquire, backend.Extend, backend.Release, backend.Raise, backend.Seal, backend.Eval, backend.Ticket} {
 		n.Refuse(op, err)
 	}
 }

@@ -15,23 +15,33 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/scripts"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
 // This file has the checks of the user's ACL rights, and those of shared hosts, replicas and eviction.
+
+var rightsScript = scripts.Load("rights")
+
+// noWritesPrefix begins the line with which rights.lua reports that the server accepts no writes from any user.
+const noWritesPrefix = "!"
+
+// rightsCall returns the call that tries the scripts' commands on the keys of a lock that does not exist. Its result has
+// a line for each denial.
+func rightsCall(key, name string) backend.Call {
+	keys := []string{
+		key, backend.LabelKey(key), backend.MarkKey(key, name), backend.WakePrefix + key, backend.FencePrefix + key,
+		backend.QueuePrefix + key, backend.EndsPrefix + key, backend.QueueCounterPrefix + key, backend.ClaimPrefix + key,
+	}
+	return backend.Evaluation{Script: rightsScript, Keys: keys, Args: []string{backend.ChannelPrefix + name}, Outcome: backend.List.Outcome}.Call("")
+}
 
 // checkRights tests the user's rights on the given nodes. It tries the commands of the lock's scripts on unused keys,
 // CLIENT KILL on a connection ID that cannot exist, and the SUBSCRIBE that waiters need.
 func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int) {
 	name := node.NewID()
 	key := s.Prefix + name
-	try := func(int) backend.Call {
-		return backend.Call{
-			Op: backend.Rights, Key: key, LabelKey: backend.LabelKey(key), MarkKey: backend.MarkKey(key, name), WakeKey: backend.WakePrefix + key, FenceKey: backend.FencePrefix + key,
-			Queue: backend.Queue{QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key, CounterKey: backend.QueueCounterPrefix + key}, ClaimKey: backend.ClaimPrefix + key, Channel: backend.ChannelPrefix + name,
-		}
-	}
-	tried, _ := s.Ask(ctx, nodes, try)
+	tried, _ := s.Ask(ctx, nodes, func(int) backend.Call { return rightsCall(key, name) })
 	written, _ := s.Ask(ctx, nodes, func(int) backend.Call { // before Redis 6.2.7, scripts may write where plain commands may not
 		c := s.About(backend.Check)
 		c.TryKey = s.Deployment.TryKey
@@ -41,8 +51,8 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 	for _, i := range nodes {
 		r := &reports[i]
 		if a := &tried[i]; a.Reply != nil {
-			for _, what := range a.Reply.Values {
-				if why, ok := strings.CutPrefix(what, backend.NoWritesPrefix); ok {
+			for _, what := range a.Reply.Result.Texts() {
+				if why, ok := strings.CutPrefix(what, noWritesPrefix); ok {
 					r.addWritesRefused(why)
 					continue
 				}

@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/fencing"
+	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
 // This file keeps fencing tokens from decreasing. A token is a time in µs, and a node without a counter continues from
@@ -77,17 +78,19 @@ func counterOf(text string) int64 {
 func (mv *move) planCounter(r *record) ([]write, error) {
 	var times []int64
 	for _, reply := range r.repliesOf(r.to) {
-		times = append(times, reply.Time)
+		times = append(times, marker.RecordedIn(reply).Time)
 	}
 	now := lowerMedian(times)
-	isFar := func(reply *backend.Reply) bool { return counterOf(reply.Record.Marker) > now+maxAhead.Microseconds() }
+	isFar := func(reply *backend.Reply) bool {
+		return counterOf(marker.RecordedIn(reply).Marker) > now+maxAhead.Microseconds()
+	}
 	var highest, farthest int64
 	var life time.Duration
 	far := 0
 	for i, reply := range r.replies {
-		switch n := counterOf(reply.Record.Marker); {
+		switch n := counterOf(marker.RecordedIn(reply).Marker); {
 		case !isFar(reply): //mutant:FarCopy true
-			highest, life = max(highest, n), max(life, reply.Record.MarkerLeft)
+			highest, life = max(highest, n), max(life, marker.RecordedIn(reply).MarkerLeft)
 		case i < len(r.from):
 			far, farthest = far+1, max(farthest, n)
 		}
@@ -99,8 +102,8 @@ func (mv *move) planCounter(r *record) ([]write, error) {
 			ahead.Round(time.Second), maxAhead, (ahead-maxAhead).Truncate(time.Second)+time.Second, backend.FencePrefix+mv.From.Prefix+r.name))
 	}
 	life = max(life, clock.CeilMillis(micros(max(0, highest-now)))+maxAhead) //mutant:ShortCopy skip
-	w := backend.RecordWrite{Marker: strconv.FormatInt(highest, 10), MarkerTTL: life}
-	return r.writesOf(w, func(s *backend.Recorded) bool {
+	w := marker.RecordWrite{Marker: strconv.FormatInt(highest, 10), MarkerTTL: life}
+	return r.writesOf(w, func(s *marker.Recorded) bool {
 		return counterOf(s.Marker) < highest //mutant:CountersStay false
 	}), nil
 }

@@ -1,7 +1,6 @@
 package carry
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -71,11 +70,11 @@ func (inv *inventory) walk(ctx context.Context, tickets bool, match func(name st
 		backend.FencePrefix: inv.counters, backend.RunPrefix: inv.jobs, backend.HistoryPrefix: inv.jobs, backend.CrashPrefix: inv.crashes,
 	}
 	q := nodeset.Search{Glob: "*" + backend.GlobEscape(prefix) + "*"}
-	q.Peek = func(at site, key string) *backend.Call {
+	q.Peek = func(at site, key string) *backend.Evaluation {
 		if name, ok := strings.CutPrefix(key, prefix); !ok || !tickets || strings.HasPrefix(key, backend.OwnKeys) || !match(name) {
 			return nil
 		}
-		return inv.peekCall(at)
+		return inv.peek(at)
 	}
 	q.Peeked = func(at site, key, value string) {
 		if !token.Since(value).IsZero() {
@@ -120,7 +119,7 @@ func scan(ctx context.Context, set *nodeset.Set, q nodeset.Search) error {
 		return err
 	}
 	if i := slices.IndexFunc(failed, func(err error) bool { return err != nil }); i >= 0 {
-		return nodeError(set, set.Names[i], backend.Keys, failed[i])
+		return nodeError(set, set.Names[i], backend.Keys.String(), failed[i])
 	}
 	return nil
 }
@@ -144,21 +143,30 @@ func ask(ctx context.Context, set *nodeset.Set, sites []site, callFor func(i int
 	}
 	if i := slices.IndexFunc(answers, func(a node.Answer) bool { return a.Code == backend.Error }); i >= 0 { // an error reply is more informative than a timeout
 		c := callFor(i)
-		return nil, nodeError(set, sites[i].Config().Name, c.Op, fmt.Errorf("at the key %.200q: %w", cmp.Or(c.MarkerKey, c.Key, c.SealKey), answers[i].Err))
+		return nil, nodeError(set, sites[i].Config().Name, c.Name(), fmt.Errorf("at the key %.200q: %w", subjectOf(&c), answers[i].Err))
 	}
 	replies := make([]*backend.Reply, len(sites))
 	for i, a := range answers {
 		if a.Code == backend.None {
-			return nil, nodeError(set, sites[i].Config().Name, callFor(i).Op, a.Err)
+			c := callFor(i)
+			return nil, nodeError(set, sites[i].Config().Name, c.Name(), a.Err)
 		}
 		replies[i] = a.Reply
 	}
 	return replies, nil
 }
 
+// subjectOf returns the key that a call of this package is about.
+func subjectOf(c *backend.Call) string {
+	if c.Op == backend.Eval {
+		return c.Eval.Keys[1] // a marker, or the one key of an inspect.KeyCall
+	}
+	return c.SealKey
+}
+
 // nodeError returns the error for a failed node in an operation that needs all nodes.
-func nodeError(set *nodeset.Set, name string, op backend.Op, err error) error {
+func nodeError(set *nodeset.Set, name, op string, err error) error {
 	n := len(set.Voters)
 	return fmt.Errorf("redlock: tickets, fence counters, run records and crash markers need every node: %w",
-		set.Missing(op.String(), n, n-1, 1, set.Failed(nil, name, op.String(), err)))
+		set.Missing(op, n, n-1, 1, set.Failed(nil, name, op, err)))
 }

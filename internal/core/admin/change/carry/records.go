@@ -34,16 +34,16 @@ func (r *record) repliesOf(sites []site) (replies []*backend.Reply) {
 type write struct {
 	name string
 	at   site
-	*backend.RecordWrite
+	*marker.RecordWrite
 }
 
 // writesOf returns a write of w for each site in r.to whose record satisfies needs. Each write is conditional on the
 // record that was read from its site.
-func (r *record) writesOf(w backend.RecordWrite, needs func(*backend.Recorded) bool) (all []write) {
+func (r *record) writesOf(w marker.RecordWrite, needs func(*marker.Recorded) bool) (all []write) {
 	for i, reply := range r.repliesOf(r.to) {
-		if shown := reply.Record; needs(shown) {
+		if shown := marker.RecordedIn(reply); needs(shown) {
 			own := w
-			own.Seen = []string{shown.Marker, backend.HistoryStamp(shown.History), backend.HistoryStamp(w.History)}
+			own.Seen = []string{shown.Marker, marker.HistoryStamp(shown.History), marker.HistoryStamp(w.History)}
 			all = append(all, write{r.name, r.to[i], &own})
 		}
 	}
@@ -51,12 +51,8 @@ func (r *record) writesOf(w backend.RecordWrite, needs func(*backend.Recorded) b
 }
 
 // call returns the call that reads the record of a lock, and also writes w if w is not nil.
-func (k *kind) call(key string, w *backend.RecordWrite) backend.Call {
-	c := backend.Call{Op: backend.Record, Key: key, MarkerKey: k.markerPrefix + key, Write: w}
-	if k.historyPrefix != "" {
-		c.RecordKey = k.historyPrefix + key
-	}
-	return c
+func (k *kind) call(key string, w *marker.RecordWrite) backend.Call {
+	return marker.KeysOf(key, k.markerPrefix, k.historyPrefix).Call("", "", w)
 }
 
 // read calls each for every record of kind k, and stops at the first error.
@@ -101,18 +97,18 @@ func (mv *move) readBatch(ctx context.Context, k *kind, names []string) ([]*reco
 // plan returns the writes that copy r to the new list. isOpen reports that the lock's holder may still change the
 // record.
 func (mv *move) plan(k *kind, r *record) (writes []write, isOpen bool, err error) {
-	var w backend.RecordWrite
+	var w marker.RecordWrite
 	switch old := r.repliesOf(r.from); k {
 	case mv.counters:
 		writes, err = mv.planCounter(r)
 	case mv.jobs:
 		w, isOpen = marker.MergeJob(mv.From, old, r.replies[len(old):])
-		writes = r.writesOf(w, func(s *backend.Recorded) bool {
+		writes = r.writesOf(w, func(s *marker.Recorded) bool {
 			return s.Marker != w.Marker || w.History != "" && s.History != w.History
 		})
 	default:
 		w, isOpen = marker.MergeCrash(old)
-		writes = r.writesOf(w, func(s *backend.Recorded) bool { return s.Marker != w.Marker && (s.Marker == "" || mv.Unused) })
+		writes = r.writesOf(w, func(s *marker.Recorded) bool { return s.Marker != w.Marker && (s.Marker == "" || mv.Unused) })
 	}
 	return writes, isOpen, err
 }
@@ -175,7 +171,7 @@ func (mv *move) copyBatch(ctx context.Context, k *kind, names []string) (changed
 	}
 	replies, err := ask(ctx, mv.To, sites, func(i int) backend.Call { return k.call(mv.To.Prefix+writes[i].name, writes[i].RecordWrite) })
 	for i, r := range replies {
-		if r.Code != backend.OK && (k != mv.counters || counterOf(r.Record.Marker) < counterOf(writes[i].Marker)) {
+		if r.Code != backend.OK && (k != mv.counters || counterOf(marker.RecordedIn(r).Marker) < counterOf(writes[i].Marker)) {
 			changed = append(changed, writes[i].name)
 		}
 	}

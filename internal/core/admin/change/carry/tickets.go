@@ -11,7 +11,9 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/scripts"
 )
 
 // This file finds the tickets that are still valid.
@@ -24,16 +26,14 @@ const maxTicketLife = 25 * time.Hour
 
 func (inv *inventory) addTicket(t ticket, at site) { inv.tickets[t] = appendNew(inv.tickets[t], at) }
 
-// inspectCall returns the call that reads the value and the TTL of a key of any type.
-func inspectCall(key string) backend.Call {
-	return backend.Call{Op: backend.Inspect, Key: key, LabelKey: key}
-}
+var peekScript = scripts.Load("peek")
 
-// peekCall returns the call that reads a key if its TTL suggests a ticket of an older client, which writes no record.
+// peek returns the script that reads a key if its TTL suggests a ticket of an older client, which writes no record.
 // During a long quarantine, leases with an earlier, longer max TTL may still exist, and their last renewal outlasts the
 // quarantine, so the threshold is raised.
-func (inv *inventory) peekCall(at site) *backend.Call {
-	return &backend.Call{Op: backend.Peek, TTL: max(inv.maxTTL, 2*inv.hellos[at].QuarantineTTL), KeepFor: maxTicketLife}
+func (inv *inventory) peek(at site) *backend.Evaluation {
+	least := max(inv.maxTTL, 2*inv.hellos[at].QuarantineTTL)
+	return &backend.Evaluation{Script: peekScript, Args: []string{backend.Millis(least), backend.Millis(maxTicketLife)}, Outcome: backend.Text.Outcome}
 }
 
 // validTickets returns, by lock name, for how long a ticket can still be redeemed on a majority. Locks without such a
@@ -49,14 +49,14 @@ func (inv *inventory) validTickets(ctx context.Context, majority int) (map[strin
 				sites, keys = append(sites, at, at), append(keys, key, backend.TicketRecordKey(key, t.token))
 			}
 		}
-		replies, err := ask(ctx, inv.set, sites, func(i int) backend.Call { return inspectCall(keys[i]) })
+		replies, err := ask(ctx, inv.set, sites, func(i int) backend.Call { return inspect.KeyCall(keys[i]) })
 		if err != nil {
 			return nil, err
 		}
 		for _, t := range batch {
 			var shown []marker.TicketKeys
 			for _, at := range inv.tickets[t] {
-				shown = append(shown, marker.TicketKeys{Lock: replies[0], Record: replies[1], Replid: inv.hellos[at].Replid})
+				shown = append(shown, marker.TicketKeys{Lock: inspect.StateIn(replies[0]), Record: inspect.StateIn(replies[1]), Replid: inv.hellos[at].Replid})
 				replies = replies[2:]
 			}
 			if left := marker.TicketLeft(t.token, shown, majority); left > 0 {

@@ -1,0 +1,38 @@
+package backend
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/scripts"
+)
+
+// Evaluation is a run of a script whose meaning only its caller knows. The caller builds the arguments and reads
+// Reply.Result. The script may run twice if a connection breaks.
+type Evaluation struct {
+	Script *scripts.Script
+	Keys   []string // at least one; a Cluster tags them
+	Args   []string
+	// Checked sends the closing check with the call. The answer of a node that may not vote then has an error, beside
+	// its Result.
+	Checked bool
+	// Outcome returns the reply's Code, or None for a result that the script cannot have returned. Such a result never
+	// reaches the caller. [Kind.Outcome] serves simple results, as in Integer.Outcome.
+	Outcome func(result Value) Code
+}
+
+// Call returns the call that runs e. On a Cluster it goes to the bucket of routingKey or, if that is "", of the first key.
+func (e Evaluation) Call(routingKey string) Call {
+	return Call{Op: Eval, Key: e.Keys[0], RoutingKey: routingKey, Eval: &e}
+}
+
+// Millis returns d as a script's argument.
+func Millis(d time.Duration) string { return strconv.FormatInt(d.Milliseconds(), 10) }
+
+// Name returns the name that a NodeError uses for the call.
+func (c *Call) Name() string {
+	if c.Op == Eval {
+		return c.Eval.Script.Name
+	}
+	return c.Op.String()
+}

@@ -1,0 +1,21 @@
+package inspect
+
+import (
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/scripts"
+)
+
+var breakScript = scripts.Load("break")
+
+// BreakCall returns the call that removes the holder or reader token from the lock at key, and keeps it from coming back
+// for markTTL. The Code is Deleted, Gone if it was absent, or Other if the lock has another holder.
+func BreakCall(key, routingKey, token string, markTTL time.Duration) backend.Call {
+	return backend.Evaluation{
+		Script:  breakScript,
+		Keys:    []string{key, backend.MarkKey(key, token), backend.LabelKey(key)},
+		Args:    []string{token, backend.Millis(markTTL)},
+		Outcome: func(v backend.Value) backend.Code { return v.Pick(backend.Gone, backend.Deleted, backend.Other) },
+	}.Call(routingKey)
+}

@@ -1,0 +1,84 @@
+package marker
+
+import (
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/scripts"
+)
+
+// This file calls record.lua, which reads a marker and a job's history, and writes them for the lock's holder.
+
+var recordScript = scripts.Load("record")
+
+// RecordKeys are the keys of a lock and of its records.
+type RecordKeys struct {
+	Lock, Marker string
+	History      string // "" unless the lock is a job's
+}
+
+// KeysOf returns the RecordKeys of the lock at key. Only a job has a historyPrefix.
+func KeysOf(key, markerPrefix, historyPrefix string) RecordKeys {
+	keys := RecordKeys{Lock: key, Marker: markerPrefix + key}
+	if historyPrefix != "" {
+		keys.History = historyPrefix + key
+	}
+	return keys
+}
+
+// RecordWrite holds the values that a call writes, and those that its caller has seen.
+type RecordWrite struct {
+	Marker     string // "" deletes the marker. An equal marker keeps its expiry
+	MarkerTTL  time.Duration
+	History    string // "" leaves the history as it is
+	HistoryTTL time.Duration
+
+	Seen []string // the markers and history stamps that may be replaced
+}
+
+// Recorded holds a node's records as they were before a call. An absent key yields "".
+type Recorded struct {
+	Time       int64  // the node's TIME in µs
+	Holder     string // the lock's token; "(readers)" for a key of another type
+	Marker     string
+	MarkerLeft time.Duration // the marker's PTTL
+	History    string
+}
+
+// Call returns the call that reads the records. Unless w is nil it also replaces them, provided that the lock is token
+// and the caller has seen the node's values. An empty token needs no lock, and copies values from other nodes.
+//
+// The Code is OK if it wrote, Other if the node has a value that was not seen, and Gone in any other case.
+func (k RecordKeys) Call(routingKey, token string, w *RecordWrite) backend.Call {
+	e := backend.Evaluation{Script: recordScript, Keys: []string{k.Lock, k.Marker}, Checked: true, Outcome: recordOutcome}
+	if k.History != "" {
+		e.Keys = append(e.Keys, k.History)
+	}
+	if w != nil {
+		e.Args = append([]string{token, w.Marker, backend.Millis(w.MarkerTTL), w.History, backend.Millis(w.HistoryTTL)}, w.Seen...)
+	}
+	return e.Call(routingKey)
+}
+
+func recordOutcome(v backend.Value) backend.Code {
+	if !v.IsListOf(backend.Integer, backend.Integer, backend.Text, backend.Text, backend.Integer, backend.Text) {
+		return backend.None
+	}
+	return v.List[0].Pick(backend.Gone, backend.OK, backend.Other)
+}
+
+// RecordedIn returns the records in the reply to a [RecordKeys.Call], or nil if it has none.
+func RecordedIn(r *backend.Reply) *Recorded {
+	if r == nil || recordOutcome(r.Result) == backend.None {
+		return nil
+	}
+	v := r.Result.List
+	return &Recorded{Time: v[1].Integer, Holder: v[2].Text, Marker: v[3].Text, MarkerLeft: backend.PTTL(v[4].Integer), History: v[5].Text}
+}
+
+// HistoryStamp returns the first word of a history, which identifies that history.
+func HistoryStamp(history string) string {
+	stamp, _, _ := strings.Cut(history, " ")
+	return stamp
+}

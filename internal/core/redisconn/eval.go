@@ -1,0 +1,52 @@
+package redisconn
+
+import (
+	"fmt"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// This file writes and reads the calls whose script the caller has chosen.
+
+func (c *Conn) writeEval(e *backend.Evaluation) {
+	c.scriptHead(e.Script, len(e.Keys), len(e.Keys)+len(e.Args))
+	for _, key := range e.Keys {
+		c.words(key)
+	}
+	for _, arg := range e.Args {
+		c.words(arg)
+	}
+}
+
+func (c *Conn) readEval(e *backend.Evaluation, r *backend.Reply) error {
+	v, err := c.next(c.net)
+	if err != nil || readRefusal(&v, r) {
+		return err
+	}
+	result := v.export()
+	code := e.Outcome(result)
+	if code == backend.None { // the answer may belong to another call
+		return fmt.Errorf("unexpected reply to %s: %w", e.Script.Name, errProtocol)
+	}
+	r.Code, r.Result = code, result
+	return nil
+}
+
+// export returns a copy of v for a caller. An error inside a list becomes Null.
+func (v *value) export() backend.Value {
+	switch v.kind {
+	case ':':
+		return backend.Value{Kind: backend.Integer, Integer: v.num}
+	case '$':
+		return backend.Value{Kind: backend.Text, Text: v.word()}
+	case '+':
+		return backend.Value{Kind: backend.Status, Text: v.word()}
+	case '*':
+		items := make([]backend.Value, len(v.list))
+		for i := range items {
+			items[i] = v.list[i].export()
+		}
+		return backend.Value{Kind: backend.List, List: items}
+	}
+	return backend.Value{}
+}
