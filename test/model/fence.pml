@@ -105,7 +105,7 @@ inline tick() {
 
 inline giveUp() { printf("the attempt is given up\n"); endAttempt() }
 
-/* acquire_fenced.lua; or, for a leftover, a plain look at the counter. */
+/* acquire.lua; or, for a leftover, a plain look at the counter. */
 inline ask(i) {
 	if
 	:: expects && n[i].counter == leftover -> n[i].gave = leftover

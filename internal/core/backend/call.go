@@ -16,7 +16,7 @@ const (
 	//
 	// With a LabelKey it also sets the label, atomically and with the same TTL (acquire.lua).
 	//
-	// With a FenceKey (acquire_fenced.lua) it sets that counter, for FenceTTL, to the largest of TIME, the old value
+	// With a FenceKey it sets that counter, for FenceTTL, to the largest of TIME, the old value
 	// plus Block, and Fence. Fence is ignored if it is more than [FenceReach] ahead of TIME. Reply.Fence is the new
 	// value. Reply.Time is TIME, even if the Code is Held. A counter that is not a number, or is near 2^53, is an
 	// Error.
@@ -32,7 +32,7 @@ const (
 	//   - Broken if the lock is absent and Break has marked Token: nothing is written;
 	//   - Readded if the lock is absent and Token is not marked: the lock is set again for TTL;
 	//   - Other in any other case.
-	// With a LabelKey the label is refreshed or set again, too. If MarkKey equals Key, a single lock that is absent is
+	// With a LabelKey the label is refreshed or set again, too. If MarkKey equals Key, a lock that is absent is
 	// always Broken.
 	Extend
 	// Release deletes the lock if its value is Token (release.lua), together with LabelKey and MarkerKey if they are
@@ -107,7 +107,7 @@ const (
 	// Try is a write that changes nothing if Key does not exist (SET key "" XX PX 1). It returns OK, or Error if the
 	// server would refuse an Acquire. DEL would not show this, since a server that is out of memory accepts it.
 	Try
-	// Read reads the locks in [Call.Names] (read.lua), and writes nothing. It returns OK, and lists the locks that are
+	// Read reads the call's locks (read.lua), and writes nothing. It returns OK, and lists the locks that are
 	// not free in Reply.Seen, in order. Expired readers are ignored.
 	Read
 	// Eval runs a script that its caller has chosen: see [Evaluation]. It serves every operation that the pipeline need
@@ -169,7 +169,7 @@ type Call struct {
 	LabelKey string // "" if the lease has no label
 	MarkKey  string // Extend, tickets: the mark of a token that must not come back
 
-	// Also has the further locks of an Acquire, Extend, Release, Raise or Read of several locks (the _all scripts).
+	// Also has the further locks of an Acquire, Extend, Release, Raise or Read of several locks.
 	// Acquire sets all or none. Extend and Raise need all of them. Release deletes those that are Token, and returns
 	// Deleted if all were. A kind of key that is empty in the Call itself is unused for all its locks.
 	Also []Names

@@ -72,7 +72,7 @@ type QueuePosition struct {
 
 // KeyState describes the key of a lock that is not free.
 type KeyState struct {
-	Index int           // the lock's index in [Call.Names]
+	Index int           // the lock's index, as for [Call.Lock]
 	Type  string        // the result of TYPE, or [Readers]
 	TTL   time.Duration // as in the reply to a Probe
 	Token string        // the first 256 bytes of the value, if it is a string

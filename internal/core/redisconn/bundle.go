@@ -67,7 +67,7 @@ func (g *bundling) members(first int) iter.Seq[int] {
 	}
 }
 
-// canBundle reports whether release_many.lua can perform c.
+// canBundle reports whether c is the usual release. Those of one bundle must have the same kinds of key.
 func canBundle(c *backend.Call) bool {
 	return c.Op == backend.Release && c.QueueKey != "" && c.WakeKey != "" && c.LabelKey == "" && c.MarkerKey == "" && c.KeepFor == 0 && len(c.Also) == 0 && !c.Shared
 }
@@ -79,12 +79,12 @@ func touchesOneLock(c *backend.Call) bool {
 
 // writeBundle appends the bundle that begins at calls[first].
 func (c *Conn) writeBundle(calls []backend.Call, g *bundling, first int) {
-	n := g.sizes[first]
-	c.scriptHead(releaseManyScript, 4*n, 5*n)
+	own := 0
 	for i := range g.members(first) {
-		k := &calls[i]
-		c.words(k.Key, k.WakeKey, k.QueueKey, k.EndsKey)
+		own = c.addReleaseKeys(&calls[i])
 	}
+	c.scriptHead(releaseScript, 2+g.sizes[first])
+	c.words(0, own)
 	for i := range g.members(first) {
 		c.words(calls[i].Token)
 	}
@@ -101,19 +101,12 @@ func (c *Conn) readBundle(replies []backend.Reply, g *bundling, first int) error
 	}
 	for i := range g.members(first) {
 		r, k := &replies[i], g.nth[i]
-		switch {
-		case readRefusal(&v, r):
-		case v.list[k].kind != ':' || v.list[k].num < 0 || v.list[k].num > 3:
+		if readRefusal(&v, r) {
+			continue
+		}
+		if readFreed(v.list[k:k+1], r); r.Code == backend.None {
 			setUnexpected(backend.Release, r)
-		default:
-			readFreed(v.list[k].num, r)
 		}
 	}
 	return nil
-}
-
-// readFreed decodes the result of a release script.
-func readFreed(v int64, r *backend.Reply) {
-	r.Code = [...]backend.Code{backend.Gone, backend.Deleted}[v&1]
-	r.Woken = v&2 != 0
 }

@@ -22,6 +22,7 @@ type Conn struct {
 	// Used only by the sender.
 	name     string          // the client name, until the first batch has set it
 	known    map[string]bool // the scripts whose source was sent, by their SHA-1
+	keys     []string        // of the script that is being written
 	writeErr error
 	last     *plan // of the newest batch
 

@@ -65,7 +65,7 @@ func TestABundleMeetsAServerThatForgotTheScripts(t *testing.T) {
 	w.compare(free)
 	w.compare(take)
 	w.compare(free)
-	known, err := w.admin.ScriptExists(t.Context(), scripts.Load("release_many").SHA).Result()
+	known, err := w.admin.ScriptExists(t.Context(), scripts.Load("release").SHA).Result()
 	require.NoError(t, err)
 	require.Equal(t, []bool{true}, known, "the next ones go together again")
 	require.Empty(t, w.mem.Keys())

@@ -3,7 +3,7 @@
 // [New] takes the options of a go-redis client. handshake.go connects, and go-redis authenticates (login.go). After
 // that this package writes and parses the protocol itself, so that a batch costs little more than its round trip:
 //
-//   - write.go turns calls into commands, and read.go turns the answers into replies. A call uses a plain command if
+//   - write.go and locks.go turn calls into commands, and read.go the answers into replies. A call uses a plain command if
 //     one suffices, and otherwise one of package scripts.
 //   - bundle.go sends many releases as one script.
 //   - hello.go implements the connection check, subscribe.go receives wake-ups, and hints.go explains connection

@@ -9,10 +9,8 @@ import (
 // This file writes and reads the calls whose script the caller has chosen.
 
 func (c *Conn) writeEval(e *backend.Evaluation) {
-	c.scriptHead(e.Script, len(e.Keys), len(e.Keys)+len(e.Args))
-	for _, key := range e.Keys {
-		c.words(key)
-	}
+	c.addKeys(e.Keys...)
+	c.scriptHead(e.Script, len(e.Args))
 	for _, arg := range e.Args {
 		c.words(arg)
 	}

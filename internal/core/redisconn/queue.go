@@ -17,48 +17,37 @@ func heedsQueue(k *backend.Call) bool {
 	return k.Op == backend.Acquire && (k.InTurn || k.Shared) && k.From == ""
 }
 
-// isQueueCall reports whether k is written by writeQueue.
-func isQueueCall(k *backend.Call) bool {
-	return heedsQueue(k) && len(k.Also) == 0 || k.Op == backend.Register || k.Op == backend.Leave || k.Op == backend.Yield || k.Op == backend.Notify
-}
-
-// writeQueue appends a call that involves the queue of one lock.
+// writeQueue appends a call about the queue of one lock.
 func (c *Conn) writeQueue(k *backend.Call) {
-	switch none := k.QueueKey; {
-	case k.Op == backend.Register:
-		c.script(registerScript, 7, k.Key, k.QueueKey, k.EndsKey, cmp.Or(k.CounterKey, none), cmp.Or(k.WakeKey, none), cmp.Or(k.ClaimKey, none), cmp.Or(k.LabelKey, none),
-			k.Who, k.Number, ms(k.Lease), k.EntryInfo, k.LastEntryInfo, k.Highest, max(k.Count, 1))
-	case k.Op == backend.Leave:
-		keys := present(k.Key, k.QueueKey, k.EndsKey, k.WakeKey)
-		c.script(leaveScript, len(keys), append(keys, k.Who, k.LastEntryInfo)...)
-	case k.Op == backend.Yield:
-		keys := present(k.QueueKey, k.EndsKey, k.CounterKey)
-		c.script(yieldScript, len(keys), append(keys, k.Token, ms(k.TTL), k.Channel)...)
-	case k.Op == backend.Notify:
-		c.script(notifyScript, 2, k.QueueKey, k.EndsKey, max(k.Count, 0))
-	case k.Shared:
-		c.writeInTurn(k, acquireSharedScript, []any{k.Key, k.ClaimKey}, k.Token, ms(k.TTL))
-	case k.FenceKey != "":
-		c.writeInTurn(k, fencedInTurnScript, present(k.Key, k.FenceKey, k.LabelKey), k.Token, ms(k.TTL), k.Fence, k.Block, ms(k.FenceTTL), k.Label)
-	default:
-		c.writeInTurn(k, acquireInTurnScript, present(k.Key, k.LabelKey), k.Token, ms(k.TTL), k.Label)
+	switch none := k.QueueKey; k.Op {
+	case backend.Register:
+		c.addKeys(k.Key, k.QueueKey, k.EndsKey, cmp.Or(k.CounterKey, none), cmp.Or(k.WakeKey, none), cmp.Or(k.ClaimKey, none), cmp.Or(k.LabelKey, none))
+		c.script(registerScript, k.Who, k.Number, ms(k.Lease), k.EntryInfo, k.LastEntryInfo, k.Highest, max(k.Count, 1))
+	case backend.Leave:
+		c.addUsedKeys(k.Key, k.QueueKey, k.EndsKey, k.WakeKey)
+		c.script(leaveScript, k.Who, k.LastEntryInfo)
+	case backend.Yield:
+		c.addUsedKeys(k.QueueKey, k.EndsKey, k.CounterKey)
+		c.script(yieldScript, k.Token, ms(k.TTL), k.Channel)
+	case backend.Notify:
+		c.addKeys(k.QueueKey, k.EndsKey)
+		c.script(notifyScript, max(k.Count, 0))
 	}
 }
 
-// writeInTurn appends an acquire script, with the keys and arguments of turn.lua added after keys and args.
-func (c *Conn) writeInTurn(k *backend.Call, sc *scripts.Script, keys []any, args ...any) {
-	n, reader := 1+len(k.Also), 0
+// scriptInTurn is script for an acquire that begins with turn.lua, whose keys and arguments come last.
+func (c *Conn) scriptInTurn(k *backend.Call, sc *scripts.Script, args ...any) {
+	for i := range k.Locks() {
+		lock := k.Lock(i)
+		c.addKeys(lock.QueueKey, lock.EndsKey)
+	}
+	reader := 0
 	if k.Shared {
 		reader = 1
 	}
-	c.scriptHead(sc, len(keys)+2*n, len(keys)+2*n+len(args)+4)
-	c.words(keys...)
-	c.words(k.QueueKey, k.EndsKey)
-	for i := range k.Also {
-		c.words(k.Also[i].QueueKey, k.Also[i].EndsKey)
-	}
+	c.scriptHead(sc, len(args)+4)
 	c.words(args...)
-	c.words(k.Who, k.Number, n, reader)
+	c.words(k.Who, k.Number, k.Locks(), reader)
 }
 
 // readQueuePosition reads register.lua.
@@ -78,7 +67,7 @@ func readQueuePosition(v []value, r *backend.Reply) {
 	readSeen(&v[6], 1, backend.Reply{Code: backend.OK, QueuePosition: position}, r)
 }
 
-// readBlocked reads the refusal of acquire_all.lua.
+// readBlocked reads how acquire.lua refuses several locks.
 func readBlocked(v []value, locks int, r *backend.Reply) {
 	if len(v) == 3 && v[0].kind == ':' && v[0].num == 0 && v[1].kind == ':' {
 		readSeen(&v[2], locks, backend.Reply{Code: backend.Held, Time: v[1].num}, r)

@@ -33,7 +33,7 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	if err != nil || readRefusal(&v, r) {
 		return err
 	}
-	switch shape := shapeOf(k); {
+	switch shape := shapeOf(k, &v); {
 	case k.Op == backend.Try && v.kind == null:
 		r.Code = backend.OK
 	case heedsQueue(k) && v.kind == '+' && string(v.text) == "QUEUED":
@@ -52,19 +52,24 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	return nil
 }
 
-// shapeOf returns the RESP type that is expected for a call with a single answer.
-func shapeOf(k *backend.Call) byte {
+// shapeOf returns the RESP type that is expected of v, the single answer to a call.
+func shapeOf(k *backend.Call, v *value) byte {
 	switch k.Op {
 	case backend.Acquire:
 		switch {
+		case isPlainAcquire(k):
+			return '+' // or null
 		case k.Shared:
 			return ':'
-		case len(k.Also) > 0 || k.FenceKey != "" || k.From != "":
+		case k.FenceKey != "" || k.From != "":
 			return '*'
-		case k.LabelKey != "" || k.Repeated || k.InTurn:
-			return ':'
+		case k.Locks() > 1 && v.kind == '*':
+			return '*' // a refusal
 		}
-		return '+' // or null
+	case backend.Release:
+		if k.Locks() > 1 {
+			return '*'
+		}
 	case backend.Extend, backend.Seal, backend.Ticket, backend.Register, backend.Read:
 		return '*'
 	case backend.Members:
@@ -113,7 +118,7 @@ func readCode(op backend.Op, v int64, r *backend.Reply) {
 	case op == backend.Acquire && (v == 0 || v == 1):
 		r.Code = [...]backend.Code{backend.Held, backend.OK}[v]
 	case op == backend.Release && v >= 0 && v <= 3:
-		readFreed(v, r)
+		readFreed([]value{{kind: ':', num: v}}, r)
 	case op == backend.Raise && v >= 0 && v <= 2:
 		r.Code = [...]backend.Code{backend.Other, backend.Mine, backend.Ahead}[v]
 	case op == backend.Leave, op == backend.Yield, op == backend.Notify, op == backend.Claim, op == backend.Kill:
@@ -131,11 +136,13 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 	case k.Op == backend.Register:
 		readQueuePosition(v.list, r)
 	case k.Op == backend.Read:
-		readSeen(v, 1+len(k.Also), backend.Reply{Code: backend.OK}, r)
-	case k.Op == backend.Acquire && !ok && len(k.Also) > 0:
-		readBlocked(v.list, 1+len(k.Also), r)
+		readSeen(v, k.Locks(), backend.Reply{Code: backend.OK}, r)
+	case k.Op == backend.Acquire && !ok && k.Locks() > 1:
+		readBlocked(v.list, k.Locks(), r)
 	case k.Op == backend.Acquire && ok:
 		readFenced(nums, r)
+	case k.Op == backend.Release && len(v.list) == k.Locks():
+		readFreed(v.list, r)
 	case k.Op == backend.Extend && ok:
 		readExtended(nums, r)
 	case k.Op == backend.Seal && len(v.list) == 6:
@@ -152,7 +159,7 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 	}
 }
 
-// readFenced reads the answer to an Acquire with a fencing token or of several locks. Like the functions below, it
+// readFenced reads the answer to an Acquire with a fencing token or a ticket. Like the functions below, it
 // leaves r unchanged if the answer has an unexpected shape.
 func readFenced(v []int64, r *backend.Reply) {
 	switch {

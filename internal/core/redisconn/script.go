@@ -5,15 +5,10 @@ import "github.com/redlock-go/redlock/internal/core/scripts"
 // The scripts of the operations of package backend.
 var (
 	acquireScript       = scripts.Load("acquire")
-	acquireAllScript    = scripts.Load("acquire_all")
-	allInTurnScript     = scripts.Load("acquire_all_in_turn")
-	fencedScript        = scripts.Load("acquire_fenced")
-	fencedInTurnScript  = scripts.Load("acquire_fenced_in_turn")
 	acquireInTurnScript = scripts.Load("acquire_in_turn")
 	acquireSharedScript = scripts.Load("acquire_shared")
 	claimScript         = scripts.Load("claim")
 	extendScript        = scripts.Load("extend")
-	extendAllScript     = scripts.Load("extend_all")
 	extendSharedScript  = scripts.Load("extend_shared")
 	idleScript          = scripts.Load("idle")
 	leaveScript         = scripts.Load("leave")
@@ -21,14 +16,45 @@ var (
 	lookScript          = scripts.Load("look")
 	notifyScript        = scripts.Load("notify")
 	raiseScript         = scripts.Load("raise")
-	raiseAllScript      = scripts.Load("raise_all")
 	readScript          = scripts.Load("read")
 	registerScript      = scripts.Load("register")
 	releaseScript       = scripts.Load("release")
-	releaseAllScript    = scripts.Load("release_all")
-	releaseManyScript   = scripts.Load("release_many")
 	releaseSharedScript = scripts.Load("release_shared")
 	sealScript          = scripts.Load("seal")
 	ticketScript        = scripts.Load("ticket")
 	yieldScript         = scripts.Load("yield")
 )
+
+// addKeys adds KEYS for the next script.
+func (c *Conn) addKeys(keys ...string) { c.keys = append(c.keys, keys...) }
+
+// addUsedKeys adds those of the keys that are not "".
+func (c *Conn) addUsedKeys(keys ...string) {
+	for _, key := range keys {
+		if key != "" {
+			c.addKeys(key)
+		}
+	}
+}
+
+// script appends a call of sc with the keys that were added.
+func (c *Conn) script(sc *scripts.Script, args ...any) {
+	c.scriptHead(sc, len(args))
+	c.words(args...)
+}
+
+// scriptHead is script without the arguments, which the caller must append. The first call on a connection uses EVAL,
+// which caches the script on the server.
+func (c *Conn) scriptHead(sc *scripts.Script, args int) {
+	c.head('*', int64(3+len(c.keys)+args))
+	if c.known[sc.SHA] {
+		c.words("evalsha", sc.SHA, len(c.keys))
+	} else {
+		c.known[sc.SHA] = true
+		c.words("eval", sc.Source, len(c.keys))
+	}
+	for _, key := range c.keys {
+		c.words(key)
+	}
+	c.keys = c.keys[:0]
+}

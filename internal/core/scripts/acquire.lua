@@ -1,12 +1,43 @@
--- Acquire a lock with a label, or repeat an acquire. (Other acquires are a plain SET NX PX.) A key that already has the
--- caller's token is left unchanged, since a renewal may have extended it.
--- KEYS: lock [, label]
--- ARGV: token, ttl ms [, label]
--- reply: 1 the caller holds the lock, 0 the key has another value
-if redis.call('SET', KEYS[1], ARGV[1], 'NX', 'PX', ARGV[2]) then
-  if KEYS[2] then
-    redis.call('SET', KEYS[2], ARGV[3], 'PX', ARGV[2])
-  end
-  return 1
+-- Acquire locks, all or none. (One lock without a label, a fencing token or a queue is a plain SET NX PX.) A key that
+-- already has the caller's token is left unchanged, since a renewal may have extended it.
+-- KEYS: n locks [, n counters] [, n labels]
+-- ARGV: token, ttl ms, label, n [, proposed fencing token in µs (0 = none), block size, counter ttl ms]
+-- reply: 1 the caller holds all locks, 0 it does not; with counters {1, TIME µs, end of the block} or {0, TIME µs}.
+--        A refusal of several locks is {0, TIME µs or 0, {the state of each lock that prevented it, see sight.lua}}.
+local KEYS, ARGV, call = KEYS, ARGV, redis.call
+local token, ttl, n, fenced = ARGV[1], ARGV[2], ARGV[4] + 0, ARGV[5]
+local labels, now, fence, text = n, 0, 0, ''
+if fenced then
+  local first, final, proposal, block = n + 1, 2 * n, ARGV[5], ARGV[6]
+  labels = final
+  -- include lib/fence.lua
 end
-return redis.pcall('GET', KEYS[1]) == ARGV[1] and 1 or 0
+if n > 1 then -- none is set unless all are free
+  local seen, expired = {}, {}
+  for i = 1, n do
+    if call('EXISTS', KEYS[i]) == 1 and redis.pcall('GET', KEYS[i]) ~= token then
+      -- include lib/sight.lua
+      local state = sight(i - 1, KEYS[i], KEYS[labels + i])
+      table.insert(state and seen or expired, state or KEYS[i])
+    end
+  end
+  if #seen > 0 then
+    return {0, now, seen}
+  end
+  for _, readers in ipairs(expired) do
+    call('DEL', readers)
+  end
+end
+for i = 1, n do
+  if call('SET', KEYS[i], token, 'NX', 'PX', ttl) then
+    if KEYS[labels + i] then
+      call('SET', KEYS[labels + i], ARGV[3], 'PX', ttl)
+    end
+  elseif redis.pcall('GET', KEYS[i]) ~= token then
+    return fenced and {0, now} or 0
+  end
+  if fenced then
+    call('SET', KEYS[n + i], text, 'PX', ARGV[7])
+  end
+end
+return fenced and {1, now, fence} or 1

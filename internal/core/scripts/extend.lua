@@ -1,35 +1,43 @@
--- Renew a lock. The not-after time prevents a renewal that was stuck in a hung server from reviving the key (hazards
--- H3, H4).
--- KEYS: lock, mark (the lock again, if an absent key is never to be set) [, label]
+-- Renew locks, all or none. The not-after time prevents a renewal that was stuck in a hung server from reviving a key
+-- (hazards H3, H4).
+-- KEYS: n locks, n marks (the lock again, if an absent key is never to be set) [, n labels]
 -- ARGV: token, ttl ms, not-after in µs of this server's TIME (0 = none) [, label]
--- reply: {1} extended, {2} set again, {0} another holder, {3, TIME µs} stale, {4} broken
-local stamp = tonumber(ARGV[3])
+-- reply: {1} all extended, {2} some set again, {0} one has another holder, {3, TIME µs} stale, {4} one was broken
+local KEYS, call = KEYS, redis.call
+local token, ttl, stamp, label = ARGV[1], tonumber(ARGV[2]), tonumber(ARGV[3]), ARGV[4]
 if stamp > 0 then
-  local t = redis.call('TIME')
-  local now = tonumber(t[1]) * 1000000 + tonumber(t[2])
+  local t = call('TIME')
+  local now = t[1] * 1000000 + t[2]
   if now > stamp then
     return {3, now}
   end
 end
-local ttl = tonumber(ARGV[2])
-local holder = redis.pcall('GET', KEYS[1])
-if type(holder) == 'table' and not string.find(holder['err'], 'WRONGTYPE') then
-  return holder
+local n, code = #KEYS / (label and 3 or 2), 1
+for i = 1, n do
+  local holder = redis.pcall('GET', KEYS[i])
+  if not holder then
+    local broken = KEYS[n + i] == KEYS[i] or call('GET', KEYS[n + i]) == token
+    code = math.max(code, broken and 4 or 2)
+  elseif holder ~= token then
+    return type(holder) == 'table' and not string.find(holder['err'], 'WRONGTYPE') and holder or {0}
+  end
 end
-local code = 1
-if holder == ARGV[1] then
-  -- Write even if the TTL is unchanged. A server that is out of memory accepts PEXPIRE, but accepts the label's SET
-  -- only from a script that has already written.
-  redis.call('PEXPIRE', KEYS[1], math.max(ttl, redis.call('PTTL', KEYS[1])))
-elseif holder then
-  return {0}
-elseif KEYS[2] == KEYS[1] or redis.call('GET', KEYS[2]) == ARGV[1] then
+if code == 4 then
   return {4}
-else
-  redis.call('SET', KEYS[1], ARGV[1], 'PX', ttl)
-  code = 2
 end
-if KEYS[3] then
-  redis.call('SET', KEYS[3], ARGV[4], 'PX', math.max(ttl, redis.call('PTTL', KEYS[1])))
+for i = 1, n do
+  local left = call('PTTL', KEYS[i])
+  local ms = left > ttl and left or ARGV[2]
+  if left == -2 then
+    call('SET', KEYS[i], token, 'PX', ms)
+    code = 2
+  else
+    -- Write even if the TTL is unchanged. A server that is out of memory accepts PEXPIRE, but accepts the label's SET
+    -- only from a script that has already written.
+    call('PEXPIRE', KEYS[i], ms)
+  end
+  if label then
+    call('SET', KEYS[2 * n + i], label, 'PX', ms)
+  end
 end
 return {code}

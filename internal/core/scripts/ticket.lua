@@ -5,7 +5,7 @@
 -- KEYS: lock, record, seal, mark of the giver's token, label, crash marker [, counter]
 -- ARGV: step, the giver's token, id (the offer's id, the new token, or the final phase), ttl ms, ms to keep; for take
 --       also: label ('' = none), '1' if the ticket has a record, proposal, block size, counter ttl ms
--- reply: for take, as acquire_fenced.lua; otherwise {previous state, previous phase}. The states are 0 can be taken, 1
+-- reply: for take, as acquire.lua with counters; otherwise {previous state, previous phase}. The states are 0 can be taken, 1
 --        being taken, 2 the lock has the token but the ticket is void, 3 gone, 4 gone and marked
 local step, token, id, ttl, keep = ARGV[1], ARGV[2], ARGV[3], tonumber(ARGV[4]), tonumber(ARGV[5])
 local holder = redis.pcall('GET', KEYS[1])
@@ -54,13 +54,10 @@ if step == 'take' then
   end
   local fence = 0
   if KEYS[7] then
-    local last, proposed = tonumber(redis.call('GET', KEYS[7]) or 0), tonumber(ARGV[8])
-    if not last or last > 9006099743113216 then
-      return redis.error_reply('FENCE the counter ' .. KEYS[7] .. ' is no number below 2^53 - 2^40')
-    end
-    fence = math.max(now, last + ARGV[9], proposed <= now + 1000000 and proposed or 0)
-    --mutant:TicketNumber if last > 0 then fence = last end
-    redis.call('SET', KEYS[7], string.format('%.0f', fence), 'PX', ARGV[10])
+    local first, final, proposal, block, text = 7, 7, ARGV[8], ARGV[9], ''
+    -- include lib/fence.lua
+    --mutant:TicketNumber text = redis.call('GET', KEYS[7]) or text fence = tonumber(text)
+    redis.call('SET', KEYS[7], text, 'PX', ARGV[10])
   end
   if holder ~= id then
     local was = record .. '\n' .. (redis.call('GET', KEYS[5]) or '')

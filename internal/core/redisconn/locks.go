@@ -1,0 +1,143 @@
+package redisconn
+
+import (
+	"slices"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// This file writes the calls that take one lock or several alike.
+
+// The kinds of key that a lock has.
+func lockKey(n backend.Names) string  { return n.Key }
+func labelKey(n backend.Names) string { return n.LabelKey }
+func markKey(n backend.Names) string  { return n.MarkKey }
+func fenceKey(n backend.Names) string { return n.FenceKey }
+
+// addEach adds one kind of key of all the call's locks.
+func (c *Conn) addEach(k *backend.Call, kind func(backend.Names) string) {
+	for i := range k.Locks() {
+		c.addKeys(kind(k.Lock(i)))
+	}
+}
+
+// addEachIfUsed is addEach for a kind of key that a call may lack.
+func (c *Conn) addEachIfUsed(k *backend.Call, kind func(backend.Names) string) {
+	if kind(k.Lock(0)) != "" {
+		c.addEach(k, kind)
+	}
+}
+
+// isPlainAcquire reports whether SET NX PX does all that the Acquire k asks for.
+func isPlainAcquire(k *backend.Call) bool {
+	hasOtherKeys := k.LabelKey != "" || k.FenceKey != "" || k.Locks() > 1
+	readsFirst := k.Repeated || k.From != "" || heedsQueue(k)
+	return !hasOtherKeys && !readsFirst
+}
+
+func (c *Conn) writeAcquire(k *backend.Call) {
+	if isPlainAcquire(k) {
+		c.command("set", k.Key, k.Token, "nx", "px", ms(k.TTL))
+		return
+	}
+	if k.Shared {
+		c.addKeys(k.Key, k.ClaimKey)
+		c.scriptInTurn(k, acquireSharedScript, k.Token, ms(k.TTL))
+		return
+	}
+	c.addEach(k, lockKey)
+	c.addEachIfUsed(k, fenceKey)
+	c.addEachIfUsed(k, labelKey)
+	args := []any{k.Token, ms(k.TTL), k.Label, k.Locks(), k.Fence, k.Block, ms(k.FenceTTL)}
+	if k.FenceKey == "" {
+		args = args[:4]
+	}
+	if k.InTurn {
+		c.scriptInTurn(k, acquireInTurnScript, args...)
+		return
+	}
+	c.script(acquireScript, args...)
+}
+
+func (c *Conn) writeExtend(k *backend.Call) {
+	c.addEach(k, lockKey)
+	c.addEach(k, markKey)
+	switch {
+	case k.Shared:
+		c.script(extendSharedScript, k.Token, ms(k.TTL), k.NotAfter)
+	case k.LabelKey == "":
+		c.script(extendScript, k.Token, ms(k.TTL), k.NotAfter)
+	default:
+		c.addEach(k, labelKey)
+		c.script(extendScript, k.Token, ms(k.TTL), k.NotAfter, k.Label)
+	}
+}
+
+func (c *Conn) writeRaise(k *backend.Call) {
+	c.addEach(k, lockKey)
+	c.addEach(k, fenceKey)
+	c.script(raiseScript, k.Token, k.Fence, k.Limit, ms(k.FenceTTL))
+}
+
+func (c *Conn) writeRead(k *backend.Call) {
+	c.addEach(k, lockKey)
+	c.addEachIfUsed(k, labelKey)
+	c.script(readScript, k.Locks())
+}
+
+func (c *Conn) writeRelease(k *backend.Call) {
+	if k.Shared {
+		c.addKeys(k.Key)
+		c.addWaiterKeys(k, k.Lock(0))
+		c.script(releaseSharedScript, k.Token, ms(k.KeepFor))
+		return
+	}
+	own := c.addReleaseKeys(k)
+	c.scriptHead(releaseScript, 2+k.Locks())
+	c.words(ms(k.KeepFor), own)
+	for range k.Locks() {
+		c.words(k.Token)
+	}
+}
+
+// addReleaseKeys adds the keys that release.lua takes for k, and returns how many of each lock's are the holder's own.
+func (c *Conn) addReleaseKeys(k *backend.Call) (own int) {
+	for i := range k.Locks() {
+		lock, before := k.Lock(i), len(c.keys)
+		c.addKeys(lock.Key)
+		if k.LabelKey != "" {
+			c.addKeys(lock.LabelKey)
+		}
+		if k.Locks() == 1 { // a multi-lock has no crash marker
+			c.addUsedKeys(k.MarkerKey)
+		}
+		own = len(c.keys) - before
+		c.addWaiterKeys(k, lock)
+	}
+	return own
+}
+
+// addWaiterKeys adds the keys at which the Release k finds the waiters of one of its locks.
+func (c *Conn) addWaiterKeys(k *backend.Call, lock backend.Names) {
+	if k.WakeKey == "" {
+		return
+	}
+	c.addKeys(lock.WakeKey)
+	if k.QueueKey != "" {
+		c.addKeys(lock.QueueKey, lock.EndsKey)
+	}
+}
+
+// readFreed reads what release.lua returns for the locks of one Release. It leaves r unchanged if that is malformed.
+func readFreed(locks []value, r *backend.Reply) {
+	if slices.ContainsFunc(locks, func(v value) bool { return v.kind != ':' || v.num < 0 || v.num > 3 }) {
+		return
+	}
+	r.Code = backend.Deleted
+	for i := range locks {
+		if locks[i].num&1 == 0 {
+			r.Code = backend.Gone
+		}
+		r.Woken = r.Woken || locks[i].num&2 != 0
+	}
+}

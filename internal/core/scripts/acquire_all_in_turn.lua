@@ -1,3 +1,0 @@
--- Run acquire_all.lua if the caller has the turn.
--- include lib/turn.lua
--- include acquire_all.lua

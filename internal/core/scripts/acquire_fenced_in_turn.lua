@@ -1,3 +1,0 @@
--- Run acquire_fenced.lua if the caller has the turn.
--- include lib/turn.lua
--- include acquire_fenced.lua
