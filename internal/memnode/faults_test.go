@@ -105,7 +105,7 @@ func TestClientKill(t *testing.T) {
 	victim := b.NewSession()
 	alive := func(s *Session) bool { return b.Exec(s, nil, nil) == nil }
 	kill := func(id int64, addr string) {
-		require.Equal(t, backend.OK, b.do(backend.Call{Op: backend.Kill, ClientID: id, Addr: addr}).Code)
+		require.Equal(t, backend.OK, b.do(backend.Call{Op: backend.Kill, Client: backend.Client{ClientID: id, Addr: addr}}).Code)
 	}
 	kill(victim.id, "127.0.0.1:1") // an id that was given again after a restart
 	kill(99, victim.addr)

@@ -43,7 +43,7 @@ func (b *bench) do(c backend.Call) backend.Reply {
 
 func (b *bench) hello() backend.Reply {
 	b.t.Helper()
-	r := b.do(backend.Call{Op: backend.Hello, SealKey: "seal", QuarantineKey: "quarantine"})
+	r := b.do(backend.Call{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "seal", QuarantineKey: "quarantine"}})
 	require.Equal(b.t, backend.OK, r.Code)
 	return r
 }

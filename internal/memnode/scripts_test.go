@@ -97,7 +97,7 @@ func TestBreak(t *testing.T) {
 
 func TestSealAndCheck(t *testing.T) {
 	b := newBench(t)
-	c := backend.Call{Op: backend.Seal, SealKey: "seal", QuarantineKey: "quarantine"}
+	c := backend.Call{Op: backend.Seal, SealKeys: backend.SealKeys{SealKey: "seal", QuarantineKey: "quarantine"}}
 	require.Equal(t, backend.Reply{Code: backend.Other}, b.do(c)) // only looks
 	c.Value = "s1"
 	require.Equal(t, backend.Reply{Code: backend.OK, Seal: "s1"}, b.do(c))
@@ -109,7 +109,7 @@ func TestSealAndCheck(t *testing.T) {
 	b.advance(time.Minute)
 	c.Expect = "s2"
 	require.Equal(t, quarantined, b.do(c))
-	check := backend.Call{Op: backend.Check, SealKey: "seal", QuarantineKey: "quarantine"}
+	check := backend.Call{Op: backend.Check, SealKeys: backend.SealKeys{SealKey: "seal", QuarantineKey: "quarantine"}}
 	require.Equal(t, backend.Reply{Code: backend.OK, Seal: "s2", Quarantined: true, Master: true, Replid: b.Replid()}, b.do(check))
 	b.PutList("seal")
 	b.PutList("quarantine")
@@ -147,8 +147,8 @@ func TestAnotherTypeIsRefused(t *testing.T) {
 	b.PutList("list")
 	for _, c := range []backend.Call{
 		{Op: backend.Extend, Key: "none", MarkKey: "list", TTL: time.Second},
-		{Op: backend.Seal, SealKey: "list", Value: "s"},
-		{Op: backend.Hello, SealKey: "list"},
+		{Op: backend.Seal, Value: "s", SealKeys: backend.SealKeys{SealKey: "list"}},
+		{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "list"}},
 	} {
 		r := b.do(c)
 		require.Equal(t, backend.Error, r.Code, "%v", c.Op)
@@ -177,13 +177,13 @@ func TestReplicaRefusesWrites(t *testing.T) {
 		{Op: backend.Release, Key: "k", Token: "a"},
 		{Op: backend.Release, Key: "k", Token: "a", KeepFor: time.Second},
 		inspect.BreakCall("k", "", "b", time.Second),
-		{Op: backend.Seal, SealKey: "seal", Value: "s"},
+		{Op: backend.Seal, Value: "s", SealKeys: backend.SealKeys{SealKey: "seal"}},
 	} {
 		require.ErrorContains(t, b.do(c).Err, "READONLY", "%+v", c)
 	}
 	// What does not write is answered.
 	require.Equal(t, backend.Other, b.do(backend.Call{Op: backend.Extend, Key: "k", Token: "b", TTL: time.Second}).Code)
-	require.Equal(t, backend.Other, b.do(backend.Call{Op: backend.Seal, SealKey: "seal"}).Code)
+	require.Equal(t, backend.Other, b.do(backend.Call{Op: backend.Seal, SealKeys: backend.SealKeys{SealKey: "seal"}}).Code)
 	require.False(t, b.hello().Master)
 	b.Promote()
 	require.True(t, b.hello().Master)

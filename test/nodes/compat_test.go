@@ -64,7 +64,10 @@ func (v *version1) counts(t *testing.T, r *backend.Reply, now time.Time) bool {
 	kind, got := v.spec.Kind(r.Seal, r.Replid)
 	require.NotEqual(t, seal.Foreign, kind, "it is shut out by %q", r.Seal)
 	if kind != seal.Ours {
-		v.do(t, backend.Call{Op: backend.Seal, Expect: r.Seal, Value: v.spec.Text(time.Duration(now.UnixNano()), r.Replid), TTL: clock.CeilMillis(v.q)})
+		v.do(t, backend.Call{
+			Op: backend.Seal, Value: v.spec.Text(time.Duration(now.UnixNano()), r.Replid), TTL: clock.CeilMillis(v.q),
+			SealWrite: backend.SealWrite{Expect: r.Seal},
+		})
 		v.before = now
 		return false
 	}

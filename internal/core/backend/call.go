@@ -2,312 +2,75 @@ package backend
 
 import "time"
 
-// FenceReach is how far a proposed fencing token may be ahead of a node's clock and still be accepted. The scripts of
-// all versions hard-code this value. A proposal beyond it costs a write-back, but no vote.
-const FenceReach = time.Second
-
-// Op is the operation of a [Call].
-type Op uint8
-
-// The operations. "The lock" is the string at Call.Key, and TIME is the node's clock. Other capitalized names are
-// fields of [Call] or values of [Code].
-const (
-	// Acquire sets the lock to Token for TTL if Key does not exist (SET key token NX PX ttl). It returns OK or Held.
-	//
-	// With a LabelKey it also sets the label, atomically and with the same TTL (acquire.lua).
-	//
-	// With a FenceKey it sets that counter, for FenceTTL, to the largest of TIME, the old value
-	// plus Block, and Fence. Fence is ignored if it is more than [FenceReach] ahead of TIME. Reply.Fence is the new
-	// value. Reply.Time is TIME, even if the Code is Held. A counter that is not a number, or is near 2^53, is an
-	// Error.
-	//
-	// With InTurn it respects the queue (see queue.go). With From it takes a ticket (see ticket.go).
-	//
-	// An Acquire that runs as a script also returns OK if the lock is already Token, and leaves the expiry unchanged.
-	// If an Acquire of several locks returns Held, Reply.Seen lists the locks that prevented it.
-	Acquire Op = iota + 1
-	// Extend renews a lock (extend.lua). It returns
-	//   - Stale if TIME is past NotAfter: nothing is written, and Reply.Time is TIME;
-	//   - Mine if the lock is Token: its TTL is raised to at least TTL;
-	//   - Broken if the lock is absent and Break has marked Token: nothing is written;
-	//   - Readded if the lock is absent and Token is not marked: the lock is set again for TTL;
-	//   - Other in any other case.
-	// With a LabelKey the label is refreshed or set again, too. If MarkKey equals Key, a lock that is absent is
-	// always Broken.
-	Extend
-	// Release deletes the lock if its value is Token (release.lua), together with LabelKey and MarkerKey if they are
-	// given. It returns Deleted, or Gone if the key is absent or has another holder. With KeepFor > 0 the keys get that
-	// TTL instead of being deleted, and the Code is still Deleted. With a WakeKey and without KeepFor it then wakes the
-	// next waiter (see queue.go). Reply.Woken reports whether that waiter belonged to an older client.
-	Release
-	// Probe reads the type and TTL of Key, and returns OK. Reply.Type is the result of TYPE ("none", "string", "list",
-	// …). Reply.TTL is the result of PTTL: -1 ns for a key without a TTL, and -2 ns for a missing key.
-	Probe
-	// Check is the closing check of a batch: MGET SealKey QuarantineKey, and INFO replication. It returns OK and sets
-	// Reply.Seal, Quarantined, Master and Replid. In Check, Hello and Seal, a TermKey also requests Reply.Term, and an
-	// OriginKey requests Reply.Origin. With a TryKey, which must not exist, Check first deletes that key, and so
-	// returns Error if the server refuses writes outside scripts.
-	Check
-	// Hello is the connection check, which is the first call on every connection and is repeated once a minute. It runs
-	// CLIENT ID, CLIENT INFO, TIME, several sections of INFO, and look.lua (seal.lua with a ChangeKey). It
-	// returns OK and sets Reply.Facts, Master, Replid and Former, and also Seal, Quarantined and QuarantineTTL as Seal
-	// does. Without a SealKey it accesses no key and returns no seal.
-	Hello
-	// Seal writes the seal and starts the quarantine (seal.lua). If the value of SealKey equals Expect ("" for a
-	// missing key) and Value is not empty, it returns OK and sets
-	//   - SealKey to Value;
-	//   - QuarantineKey to "1" for TTL, if TTL > 0 and that key would otherwise expire sooner;
-	//   - TermKey to Term and OriginKey to Origin, if those values are given.
-	// Otherwise it writes nothing and returns Other.
-	//
-	// With Shortens no quarantine starts, and a running one is cut to at most TTL, which may be 0.
-	//
-	// With a ChangeKey, the value of that key must also equal ExpectChange. Change is then written to it, even without
-	// a Value. Reply.Change is the key's value after the call.
-	//
-	// In every case Reply.Seal is the value of SealKey after the call, QuarantineTTL is the remaining quarantine (0 for
-	// none), and Quarantined reports whether there is one.
-	Seal
-	// Kill closes a lost connection of ours, which may have left unread calls in the server's buffer (CLIENT KILL ID
-	// ClientID ADDR Addr). It returns OK whether or not the connection still existed, or Error if it is refused.
-	Kill
-	// Register writes or refreshes an entry of the queue: see queue.go.
-	Register
-	// Yield pauses the queue, which leaves the lock to callers that are not in the queue: see queue.go.
-	Yield
-	// Notify wakes the first entries of the queue: see queue.go.
-	Notify
-	// Raise raises the counter at FenceKey to at least Fence, for FenceTTL, if the lock is Token (raise.lua). It
-	// returns Mine if the counter is then at least Fence, and Other if the lock is not Token. It returns Ahead and
-	// writes nothing if Fence is above the counter and more than Limit ahead of TIME. If the counter itself is that far
-	// ahead, Limit is measured from the counter.
-	Raise
-	// Leave removes the entry Who from the queue (leave.lua), and returns OK: see queue.go.
-	Leave
-	// Claim asks a holder to release (claim.lua). It sets ClaimKey to Token for TTL, replacing any value. Without a TTL
-	// it deletes ClaimKey if its value is Token. It returns OK.
-	Claim
-	// Identify reads the server's identity (INFO server and replication). It returns OK and sets Reply.Master, Replid,
-	// Former and Values (the addresses of the replicas), and in Reply.Facts RunID, UptimeSecond, Silence, Silences and
-	// ForkOffset. With Evictions it also sets Reply.Evicted, and Reply.Time, which is read last.
-	Identify
-	// Lists reads which node lists clients are using, from the sorted set at Key (lists.lua), and the server's role.
-	// With a Value, and unless TIME is past NotAfter, it records that list as in use now, for TTL, and removes the
-	// lists that were last used more than TTL ago. It returns OK. Reply.Time is TIME, and Reply.Values has each list
-	// followed by the TIME of its last use in ms. Master, Replid and Former are set even if access to the set is
-	// refused.
-	Lists
-	// Keys returns OK and, in Reply.Values, one page of the keys that match the glob Match (SCAN). Value is the cursor,
-	// "" for the first page. Reply.Value is the next cursor, "" after the last page. A key may be returned twice.
-	Keys
-	// Members asks a Cluster node who owns which slots (CLUSTER NODES). It returns OK, and the text in Reply.Value.
-	Members
-	// Ticket performs one step on a ticket: see ticket.go.
-	Ticket
-	// Try is a write that changes nothing if Key does not exist (SET key "" XX PX 1). It returns OK, or Error if the
-	// server would refuse an Acquire. DEL would not show this, since a server that is out of memory accepts it.
-	Try
-	// Read reads the call's locks (read.lua), and writes nothing. It returns OK, and lists the locks that are
-	// not free in Reply.Seen, in order. Expired readers are ignored.
-	Read
-	// Eval runs a script that its caller has chosen: see [Evaluation]. It serves every operation that the pipeline need
-	// not understand.
-	Eval
-
-	opsEnd // one more than the last
-)
-
-// Ops is the number of Op values, including zero.
-const Ops = int(opsEnd)
-
-// String returns the name that a NodeError uses for the operation.
-func (o Op) String() string {
-	switch o {
-	case Acquire:
-		return "acquire"
-	case Extend:
-		return "extend"
-	case Release:
-		return "release"
-	case Probe, Read:
-		return "probe"
-	case Check:
-		return "check"
-	case Hello:
-		return "connect"
-	case Seal:
-		return "seal"
-	case Kill:
-		return "kill"
-	case Keys:
-		return "scan"
-	case Register:
-		return "register"
-	case Yield, Notify:
-		return "wake"
-	case Raise:
-		return "fence"
-	case Leave:
-		return "leave"
-	case Claim:
-		return "claim"
-	case Lists:
-		return "lists"
-	case Ticket:
-		return "ticket"
-	}
-	return "call"
-}
-
 // Call is one request to a node. Op determines which fields are used, and the others are zero. A field's comment begins
-// with the operations that use it.
+// with the operations that use it. A rare operation needs no field here: see [Evaluation].
 type Call struct {
-	Op       Op
-	Key      string // the lock key, prefix included
-	Token    string // the lock's value, which identifies the holder
-	Label    string // free text that the holder shows to others
-	LabelKey string // "" if the lease has no label
-	MarkKey  string // Extend, tickets: the mark of a token that must not come back
-
-	// Also has the further locks of an Acquire, Extend, Release, Raise or Read of several locks.
-	// Acquire sets all or none. Extend and Raise need all of them. Release deletes those that are Token, and returns
-	// Deleted if all were. A kind of key that is empty in the Call itself is unused for all its locks.
-	Also []Names
-
-	TTL      time.Duration // whole milliseconds, > 0 wherever a key is written
-	KeepFor  time.Duration // Release: whole milliseconds, 0 = delete; tickets: see TicketStep
-	NotAfter int64         // Extend, Lists: deadline in µs of the node's TIME, 0 = none
-
-	SealKey       string
-	QuarantineKey string
-	TermKey       string // Check, Hello, Seal: "" = none
-	Term          string // Seal: the new value of TermKey, "" = unchanged
-	OriginKey     string // Check, Hello, Seal: "" = none
-	Origin        string // Seal: the new value of OriginKey, "" = unchanged
-	Shortens      bool   // Seal: shorten a running quarantine instead of starting one
-	Expect        string // Seal: the expected value of SealKey, "" = absent
-	Value         string // Seal, Lists: the value to write, "" = only read; Keys: the cursor
-	ChangeKey     string // Hello, Seal: "" = none
-	ExpectChange  string // Seal: the expected value of ChangeKey, "" = absent
-	Change        string // Seal: the new value of ChangeKey, "" = unchanged
-
-	Match string // Keys
-
-	ClientID int64  // Kill
-	Addr     string // Kill
-
-	FenceKey string        // Acquire ("" = no fencing token), Raise: the lock's fencing counter
-	Fence    int64         // Acquire: the proposed fencing token, 0 = none; Raise: the value to reach
-	Block    int64         // Acquire: how many fencing tokens a grant reserves, > 0
-	FenceTTL time.Duration // the counter's TTL, whole milliseconds
-	Limit    int64         // Raise: how far Fence may be ahead of the node's TIME, in µs
-
+	Op Op
+	// RoutingKey selects the bucket of a Cluster that has the call's keys. If it is "", Key is used.
+	RoutingKey string
 	// Repeated marks an Acquire that may already have run on a connection that broke. It always runs as a script.
 	Repeated bool
 	// Resumed marks a call that runs again after [Reply.NoScript]. Its script is sent with the source.
 	Resumed bool
 
-	From        string     // Ticket, Acquire that takes a ticket: the token of the ticket's giver
-	Step        TicketStep // the step of a call with a From
-	NeedsRecord bool       // Acquire with a From: the ticket's format requires a record
-
+	Key       string // the lock key, prefix included
+	LabelKey  string // "" if the lease has no label
+	MarkKey   string // Extend, tickets: the mark of a token that must not come back
 	MarkerKey string // Release, tickets: the crash marker, "" = none
-	RecordKey string // with a From: the ticket's record
+	WakeKey   string // Release ("" = wake nobody), Leave, Register
+	ClaimKey  string // Acquire that is Shared, Register of a reader, Claim
+	// Also has the further locks of an Acquire, Extend, Release, Raise or Read of several locks. Acquire sets all or
+	// none. Extend and Raise need all of them. Release deletes those that are Token, and returns Deleted if all were. A
+	// kind of key that is empty in the Call itself is unused for all its locks.
+	Also []Names
 
-	Eval *Evaluation // Eval
+	Token    string        // the lock's value, which identifies the holder
+	Label    string        // free text that the holder shows to others
+	Shared   bool          // Acquire, Extend, Release: the caller is a reader; see shared.go
+	TTL      time.Duration // whole milliseconds, > 0 wherever a key is written
+	KeepFor  time.Duration // Release: whole milliseconds, 0 = delete; tickets: see TicketStep
+	NotAfter int64         // Extend, Lists: deadline in µs of the node's TIME, 0 = none
 
-	Shared   bool   // Acquire, Extend, Release: the caller is a reader; see shared.go
-	ClaimKey string // Acquire that is Shared, Register of a reader, Claim
+	Value     string // Seal, Lists: the value to write, "" = only read; Keys: the cursor
+	Match     string // Keys
+	Channel   string // Yield
+	Evictions bool   // Check, Identify: also read Reply.Evicted
 
-	Queue // Acquire, Release, Register, Leave, Yield, Notify; unused without a QueueKey
-
-	Evictions bool // Check, Identify: also read Reply.Evicted
-
-	TryKey  string // Check: a key that never exists; see TryPrefix
-	WakeKey string // Release ("" = wake nobody), Leave, Register
-	Channel string // Yield
-	// RoutingKey selects the bucket of a Cluster that has the call's keys. If it is "", Key is used.
-	RoutingKey string
+	Fencing               // Acquire, Raise; unused without a FenceKey
+	Queue                 // Acquire, Release, Register, Leave, Yield, Notify; unused without a QueueKey
+	Transfer              // Ticket, Acquire that takes a ticket; unused without a From
+	SealKeys              // Check, Hello, Seal; tickets use the SealKey
+	SealWrite             // Seal
+	Client                // Kill
+	Eval      *Evaluation // Eval
 }
 
-// Code is the outcome of a call.
-type Code uint8
-
-// The codes. None, the zero value, means that no reply arrived, so it is unknown whether the call was executed.
-const (
-	None Code = iota
-	OK
-	Held    // Acquire: the key exists
-	Mine    // Extend: the lock was ours, and is extended; Raise: done
-	Readded // Extend: the lock was absent, and is set again
-	Other   // Extend, Raise: the lock is not Token; Seal: not written
-	Stale   // Extend: arrived too late, nothing written
-	Broken  // Extend: the lock is absent, and Break has marked our token
-	Deleted // Release
-	Gone    // Release: the lock is absent, or has another holder
-	Error   // the server refused: Reply.Err says why
-	Ahead   // Raise: too far ahead of the node's TIME, nothing written
-)
-
-// Reply is the answer to the call of the same index.
-type Reply struct {
-	Code Code
-	Err  error // for Code Error: the server's error
-
-	// NoScript reports that the server no longer has the call's script, so nothing was written. A Conn never resends a
-	// call by itself, because only its user knows which calls were sent afterwards, and whether they rule out a second run.
-	NoScript bool
-
-	TTL    time.Duration // Probe
-	Type   string        // Probe
-	Value  string        // Members, Ticket; Keys: the next cursor
-	Values []string      // Keys, Lists, Identify
-	Time   int64         // stale Extend, Acquire with a FenceKey, Lists, Identify: the node's TIME in µs
-	Fence  int64         // Acquire with a FenceKey: the last fencing token of the block
-
-	Queued        bool           // Acquire that was Held: another waiter has the turn
-	Seen          []KeyState     // Read, Register, Acquire of several names: the locks that are not free
-	QueuePosition *QueuePosition // Register
-
-	// The results of Check, Hello and Seal.
-	Seal          string        // "" = none
-	Quarantined   bool          // the quarantine key exists
-	QuarantineTTL time.Duration // Hello and Seal only
-	Master        bool          // Check, Hello, Identify and Lists only
-	Roleless      bool          // INFO shows no role, so the server may be a master although Master is false
-	Replid        string        // the current master_replid; "" if INFO does not show it
-	Former        string        // Hello, Identify, Lists: master_replid2, the previous replication ID; "" = none
-	Term          string        // "" = none, or not requested
-	Origin        string        // with an OriginKey; "" = none
-	Change        string        // Hello and Seal with a ChangeKey; "" = none
-	Evicted       int64         // Hello; Check, Identify with Evictions: evicted_keys, -1 if INFO does not show it
-
-	Facts  *Facts // Hello, Identify
-	Result Value  // Eval
-
-	Woken bool // Release: an older client's waiter received the wake-up
+// Fencing holds the fields of a [Call] that concern the lock's fencing counter.
+type Fencing struct {
+	FenceKey string
+	Fence    int64         // Acquire: the proposed fencing token, 0 = none; Raise: the value to reach
+	Block    int64         // Acquire: how many fencing tokens a grant reserves, > 0
+	FenceTTL time.Duration // the counter's TTL, whole milliseconds
+	Limit    int64         // Raise: how far Fence may be ahead of the node's TIME, in µs
 }
 
-// Facts describes a server, as seen by the connection check.
-type Facts struct {
-	ClientID     int64  // this connection's CLIENT ID
-	Addr         string // this connection's address as the server sees it; "" if not shown
-	RunID        string
-	Version      string                   // the version of Redis that the server is, or is compatible with: "7.0.15"
-	Kind         string                   // the product and its version, if not Redis: "valkey 8.0.1"
-	Mode         string                   // "standalone", "cluster", "sentinel"
-	Time         int64                    // µs of the node's TIME
-	MaxMemory    int64                    // 0 = no limit; -1 if INFO does not show it
-	Policy       string                   // maxmemory_policy
-	AOF          bool                     // aof_enabled
-	Replicas     int                      // connected_slaves
-	Silence      time.Duration            // Identify: the largest value in Silences; 0 for none
-	Silences     map[string]time.Duration // Identify: by address, how long each once-synced replica has been silent
-	Promoted     bool                     // this process was a replica, and master_replid2 still shows it
-	ForkOffset   int64                    // Identify: the offset at which Reply.Former was replaced (second_repl_offset)
-	MinReplicas  int                      // min_slaves_good_slaves; -1 if INFO does not show it
-	KillRefused  error                    // why CLIENT KILL will not work, if known
-	UptimeSecond int64
-	Clients      int // connections that count against MaxClients
-	MaxClients   int // maxclients; 0 if INFO does not show it
+// SealKeys are the keys of a deployment on one node. A [Call] leaves out what it does not ask for.
+type SealKeys struct {
+	SealKey, QuarantineKey string
+	TermKey, OriginKey     string
+	ChangeKey              string // Hello, Seal
+	TryKey                 string // Check: a key that never exists; see TryPrefix
+}
+
+// SealWrite is what a Seal expects, and what it writes beside Call.Value.
+type SealWrite struct {
+	Expect, ExpectChange string // the values of SealKey and ChangeKey, "" = absent
+	Term, Origin, Change string // the new values of their keys, "" = unchanged
+	Shortens             bool   // shorten a running quarantine instead of starting one
+}
+
+// Client is a connection as the server knows it.
+type Client struct {
+	ClientID int64
+	Addr     string // "" if the server does not show it
 }

@@ -11,6 +11,14 @@ package backend
 //   - Gone if the lock is not From;
 //   - Broken if the lock is not From, and Break or a Redeem has marked that token.
 
+// Transfer holds the fields of a [Call] that concern a ticket.
+type Transfer struct {
+	From        string // the token of the ticket's giver
+	Step        TicketStep
+	RecordKey   string
+	NeedsRecord bool // Acquire: the ticket's format requires a record
+}
+
 // TicketStep is the action that a call performs on a ticket.
 type TicketStep string
 
@@ -55,7 +63,8 @@ func TicketRecordKey(key, token string) string { return TicketRecordPrefix + key
 // TicketCall returns the call that performs step on the ticket of the token from, for the lock at key.
 func TicketCall(step TicketStep, key, from, sealKey string) Call {
 	return Call{
-		Op: Ticket, Step: step, Key: key, From: from, SealKey: sealKey,
-		RecordKey: TicketRecordKey(key, from), MarkKey: MarkKey(key, from), LabelKey: LabelKey(key), MarkerKey: CrashPrefix + key,
+		Op: Ticket, Key: key, MarkKey: MarkKey(key, from), LabelKey: LabelKey(key), MarkerKey: CrashPrefix + key,
+		Transfer: Transfer{Step: step, From: from, RecordKey: TicketRecordKey(key, from)},
+		SealKeys: SealKeys{SealKey: sealKey},
 	}
 }

@@ -30,7 +30,7 @@ func TestDifferentialHeld(t *testing.T) {
 			require.NoError(t, replies[0].Err)
 			return replies[0]
 		}
-		do(backend.Call{Op: backend.Hello, SealKey: "redlock:seal:l?:", QuarantineKey: "q"})
+		do(backend.Call{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "redlock:seal:l?:", QuarantineKey: "q"}})
 		for k := range 700 {
 			do(backend.Call{Op: backend.Acquire, Key: fmt.Sprintf("l?:%03d", k), Token: "t", TTL: time.Minute})
 		}

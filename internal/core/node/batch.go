@@ -221,7 +221,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 			k = p.n.Deployment.takeCall(t, c.TTL)
 		}
 		if f := t.Proposal; f != nil {
-			k.FenceKey, k.Fence, k.Block, k.FenceTTL = f.Key, f.Propose, f.Block, f.Keep
+			k.Fencing = backend.Fencing{FenceKey: f.Key, Fence: f.Propose, Block: f.Block, FenceTTL: f.Keep}
 			//mutant:BlockStart k.Block = 1
 		}
 		if turn := t.Turn; turn != nil {
@@ -231,7 +231,8 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		check = true
 	case backend.Raise:
 		f := t.Proposal
-		k.LabelKey, k.FenceKey, k.Fence, k.FenceTTL, k.Limit = "", f.Key, f.Value, f.Keep, f.Limit //mutant:FarWriteBack 1 << 53
+		k.Fencing = backend.Fencing{FenceKey: f.Key, Fence: f.Value, FenceTTL: f.Keep, Limit: f.Limit}
+		//mutant:FarWriteBack k.Limit = 1 << 53
 		check = true
 	case backend.Extend:
 		k.TTL, k.Label, k.MarkKey = c.TTL, t.Label, backend.MarkKey(t.Key, t.ID)

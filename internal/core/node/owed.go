@@ -146,7 +146,7 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 			continue
 		}
 		c.call = len(b.Calls)
-		b.Calls = append(b.Calls, backend.Call{Op: backend.Kill, ClientID: c.ID, Addr: c.Addr})
+		b.Calls = append(b.Calls, backend.Call{Op: backend.Kill, Client: backend.Client{ClientID: c.ID, Addr: c.Addr}})
 	}
 	for b.owedAt = len(b.Calls); len(b.Calls)-b.owedAt < maxBatch; {
 		d := p.owed.take()

@@ -84,7 +84,10 @@ func (n *State) Spec() seal.Spec {
 // SealCall returns a call of op with the keys of the node's seal, quarantine, term and origin filled in.
 func (n *State) SealCall(op backend.Op) backend.Call {
 	d := n.Deployment
-	return backend.Call{Op: op, SealKey: d.SealKey, QuarantineKey: d.QuarantineKey, TermKey: n.termKey(), OriginKey: d.originKey}
+	return backend.Call{
+		Op:       op,
+		SealKeys: backend.SealKeys{SealKey: d.SealKey, QuarantineKey: d.QuarantineKey, TermKey: n.termKey(), OriginKey: d.originKey},
+	}
 }
 
 // RunID returns the run_id of the server that the node was last connected to.

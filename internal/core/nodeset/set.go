@@ -285,7 +285,7 @@ func (s *Set) await(ctx context.Context, g *collector, voters []*node.Voter, nod
 // About returns a call with the given op and the keys of the seal and the quarantine. The pipeline adds the term, if
 // the node has one.
 func (s *Set) About(op backend.Op) backend.Call {
-	return backend.Call{Op: op, SealKey: s.Deployment.SealKey, QuarantineKey: s.Deployment.QuarantineKey}
+	return backend.Call{Op: op, SealKeys: backend.SealKeys{SealKey: s.Deployment.SealKey, QuarantineKey: s.Deployment.QuarantineKey}}
 }
 
 // collector receives the answers for AskOf and AskUntil.

@@ -19,8 +19,8 @@ func BenchmarkConnAcquire(b *testing.B) {
 	require.NoError(b, err)
 	defer conn.Close()
 	replies := make([]backend.Reply, 2)
-	require.NoError(b, backend.Do(conn, []backend.Call{{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"}}, replies[:1]))
-	acquire := []backend.Call{{Op: backend.Acquire, Key: "k", Token: "t", TTL: time.Second}, {Op: backend.Check, SealKey: "s", QuarantineKey: "q"}}
+	require.NoError(b, backend.Do(conn, []backend.Call{{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "s", QuarantineKey: "q"}}}, replies[:1]))
+	acquire := []backend.Call{{Op: backend.Acquire, Key: "k", Token: "t", TTL: time.Second}, {Op: backend.Check, SealKeys: backend.SealKeys{SealKey: "s", QuarantineKey: "q"}}}
 	release := []backend.Call{{Op: backend.Release, Key: "k", Token: "t"}}
 	b.ReportAllocs()
 	for b.Loop() {

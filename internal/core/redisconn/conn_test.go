@@ -27,7 +27,7 @@ func connTo(tb testing.TB, opt *redis.Options, timeout time.Duration) *Conn {
 	conn, err := New(opt).Dial(tb.Context(), timeout)
 	require.NoError(tb, err)
 	tb.Cleanup(conn.Close)
-	r := redistest.Do(tb, conn, backend.Call{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"})
+	r := redistest.Do(tb, conn, backend.Call{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "s", QuarantineKey: "q"}})
 	require.Equal(tb, backend.OK, r[0].Code, "%v", r[0].Err)
 	return conn.(*Conn)
 }
@@ -53,10 +53,16 @@ func breakOf(key, token string) backend.Call {
 	return backend.Evaluation{Script: breakScript, Keys: []string{key, "m:" + key, "l:" + key}, Args: []string{token, "60000"}, Outcome: outcome}.Call("")
 }
 
-func checkOf() backend.Call { return backend.Call{Op: backend.Check, SealKey: "s", QuarantineKey: "q"} }
+func checkOf() backend.Call {
+	return backend.Call{Op: backend.Check, SealKeys: backend.SealKeys{SealKey: "s", QuarantineKey: "q"}}
+}
 
 func sealOf(expect, value string) backend.Call {
-	return backend.Call{Op: backend.Seal, SealKey: "s", QuarantineKey: "q", Expect: expect, Value: value}
+	return backend.Call{
+		Op: backend.Seal, Value: value,
+		SealKeys:  backend.SealKeys{SealKey: "s", QuarantineKey: "q"},
+		SealWrite: backend.SealWrite{Expect: expect},
+	}
 }
 
 func TestConnOps(t *testing.T) {
@@ -200,7 +206,7 @@ func TestConnOutOfMemory(t *testing.T) {
 	redistest.Do(t, c, redistest.Acquire("a", "t"))
 	require.NoError(t, redistest.Admin(t, s).ConfigSet(t.Context(), "maxmemory", "1").Err())
 	r := redistest.Do(t, c, redistest.Acquire("b", "t"), labelledOf("b", "t"), extendOf("b", "t"), releaseOf("a", "t"), checkOf(),
-		backend.Call{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"})
+		backend.Call{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "s", QuarantineKey: "q"}})
 	require.Equal(t, []backend.Code{backend.Error, backend.Error, backend.Error, backend.Deleted, backend.OK, backend.OK}, redistest.Codes(r))
 	for _, r := range r[:3] {
 		require.ErrorContains(t, r.Err, "OOM")
@@ -229,7 +235,7 @@ func TestConnRights(t *testing.T) {
 			conn, err := New(&redis.Options{Addr: s.Addr(), Username: "app", Password: "hunter2"}).Dial(t.Context(), 5*time.Second)
 			require.NoError(t, err)
 			defer conn.Close()
-			r := redistest.Do(t, conn, backend.Call{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"})[0]
+			r := redistest.Do(t, conn, backend.Call{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "s", QuarantineKey: "q"}})[0]
 			if row.want != nil {
 				require.Equal(t, backend.Error, r.Code)
 				for _, want := range row.want {
@@ -251,11 +257,11 @@ func TestConnRights(t *testing.T) {
 func TestConnKill(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	a, b := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second), connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
-	facts := redistest.Do(t, b, backend.Call{Op: backend.Hello, SealKey: "s", QuarantineKey: "q"})[0].Facts
+	facts := redistest.Do(t, b, backend.Call{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "s", QuarantineKey: "q"}})[0].Facts
 	require.Equal(t, "standalone", facts.Mode)
 	require.NotZero(t, facts.Time)
 	require.Len(t, facts.RunID, 40)
-	kill := backend.Call{Op: backend.Kill, ClientID: facts.ClientID, Addr: "127.0.0.1:1"}
+	kill := backend.Call{Op: backend.Kill, Client: backend.Client{ClientID: facts.ClientID, Addr: "127.0.0.1:1"}}
 	require.Equal(t, backend.OK, redistest.Do(t, a, kill)[0].Code)
 	redistest.Do(t, b, checkOf()) // another's address: still there
 	kill.Addr = facts.Addr

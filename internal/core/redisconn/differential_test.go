@@ -76,8 +76,11 @@ func (w *twins) connect() {
 		require.NoError(w.t, err)
 		w.conns[i] = c
 	}
-	w.compare([]backend.Call{{Op: backend.Hello, SealKey: "redlock:seal:", QuarantineKey: "redlock:quarantine:"}})
-	w.compare([]backend.Call{{Op: backend.Hello, SealKey: "redlock:seal:", QuarantineKey: "redlock:quarantine:", TermKey: backend.TermPrefix}})
+	w.compare([]backend.Call{{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "redlock:seal:", QuarantineKey: "redlock:quarantine:"}}})
+	w.compare([]backend.Call{{
+		Op:       backend.Hello,
+		SealKeys: backend.SealKeys{SealKey: "redlock:seal:", QuarantineKey: "redlock:quarantine:", TermKey: backend.TermPrefix},
+	}})
 }
 
 // ask runs a batch on both, and notes how long after the one the other was asked.
@@ -201,7 +204,7 @@ func (w *twins) one() backend.Call {
 	key := pick("lock:", 4)
 	c := backend.Call{
 		Key: key, Token: pick("token", 3), TTL: w.ttl(),
-		SealKey: "redlock:seal:", QuarantineKey: "redlock:quarantine:",
+		SealKeys: backend.SealKeys{SealKey: "redlock:seal:", QuarantineKey: "redlock:quarantine:"},
 	}
 	c.MarkKey = backend.MarkKey(key, c.Token)
 	if w.rnd.IntN(3) == 0 {

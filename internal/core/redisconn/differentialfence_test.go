@@ -92,12 +92,12 @@ func TestDifferentialFence(t *testing.T) {
 	if r, _ := try("", acquire); r.Fence >= acquire.Fence || r.Fence < now {
 		t.Fatalf("a proposal far ahead was taken: %d at %d", r.Fence, now)
 	}
-	raise := backend.Call{Op: backend.Raise, Fence: now + 100_000_000, Limit: 50_000_000}
+	raise := backend.Call{Op: backend.Raise, Fencing: backend.Fencing{Fence: now + 100_000_000, Limit: 50_000_000}}
 	both("", raise, backend.Ahead, 0)
 	both(fmt.Sprint(raise.Fence), raise, backend.Mine, 0)
 	both(fmt.Sprint(raise.Fence-9), raise, backend.Mine, 0)
-	both(fmt.Sprint(now+49_000_000), backend.Call{Op: backend.Raise, Fence: now + 98_000_000, Limit: raise.Limit}, backend.Ahead, 0)
-	both(fmt.Sprint(raise.Fence), backend.Call{Op: backend.Raise, Fence: raise.Fence + raise.Limit + 1, Limit: raise.Limit}, backend.Ahead, 0)
+	both(fmt.Sprint(now+49_000_000), backend.Call{Op: backend.Raise, Fencing: backend.Fencing{Fence: now + 98_000_000, Limit: raise.Limit}}, backend.Ahead, 0)
+	both(fmt.Sprint(raise.Fence), backend.Call{Op: backend.Raise, Fencing: backend.Fencing{Fence: raise.Fence + raise.Limit + 1, Limit: raise.Limit}}, backend.Ahead, 0)
 	raise.Limit = 200_000_000
 	both("", raise, backend.Mine, 0)
 	both("garbage", raise, backend.Mine, 0)

@@ -18,7 +18,7 @@ func TestDifferentialRepeatedAcquire(t *testing.T) {
 	for key, call := range map[string]backend.Call{
 		"plain":   {},
 		"label":   {LabelKey: "l1", Label: "me"},
-		"fencing": {LabelKey: "l2", Label: "me", FenceKey: "f", Block: 1, FenceTTL: time.Minute},
+		"fencing": {LabelKey: "l2", Label: "me", Fencing: backend.Fencing{FenceKey: "f", Block: 1, FenceTTL: time.Minute}},
 		"in turn": {LabelKey: "l3", Label: "me", Queue: queue},
 		"all":     {LabelKey: "l4", Label: "me", Also: []backend.Names{{Key: "other", LabelKey: "l5", MarkKey: "m"}}},
 		"shared":  {Shared: true, ClaimKey: "c", Queue: queue},

@@ -59,7 +59,7 @@ func TestASealIsNeverUnfinished(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, s)
 	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
-	for _, call := range []backend.Call{sealOf("", "one"), {Op: backend.Hello, SealKey: "s", QuarantineKey: "q"}} {
+	for _, call := range []backend.Call{sealOf("", "one"), {Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "s", QuarantineKey: "q"}}} {
 		require.NoError(t, admin.ScriptFlush(t.Context()).Err())
 		r := make([]backend.Reply, 1)
 		require.NoError(t, backend.Do(c, []backend.Call{call}, r))

@@ -127,7 +127,7 @@ func (a *ACLServers) Queue(t *testing.T) {
 		inspect.KeyCall(backend.RunPrefix + "lock:q"),
 	}
 	redistest.Do(t, conn, calls[0]) // with the source of its script
-	redistest.Do(t, conn, backend.Call{Op: backend.Hello, SealKey: "redlock:seal:lock:", QuarantineKey: "redlock:quarantine:lock:"})
+	redistest.Do(t, conn, backend.Call{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "redlock:seal:lock:", QuarantineKey: "redlock:quarantine:lock:"}})
 	for i, r := range redistest.Do(t, conn, calls...) {
 		require.NoError(t, r.Err, "%v", calls[i].Op)
 	}

@@ -121,7 +121,7 @@ func (s *server) run(session *memnode.Session, c backend.Call) backend.Reply {
 // check returns the closing check of another client, and whether it shows a valid seal.
 func (s *server) check() (r backend.Reply, sealed bool) {
 	d := s.setting.shared
-	r = s.run(s.others, backend.Call{Op: backend.Check, SealKey: d.SealKey, QuarantineKey: d.QuarantineKey})
+	r = s.run(s.others, backend.Call{Op: backend.Check, SealKeys: backend.SealKeys{SealKey: d.SealKey, QuarantineKey: d.QuarantineKey}})
 	kind, _ := d.Spec(0).Kind(r.Seal, r.Replid)
 	return r, kind == seal.Ours
 }
@@ -141,8 +141,9 @@ func (s *server) seal() {
 	r, sealed := s.check()
 	if d := s.setting.shared; !sealed {
 		s.run(s.others, backend.Call{
-			Op: backend.Seal, SealKey: d.SealKey, QuarantineKey: d.QuarantineKey, Expect: r.Seal, TTL: clock.CeilMillis(d.Quarantine),
-			Value: d.Spec(0).Text(time.Duration(wallAt(s.ticks).UnixNano()), r.Replid),
+			Op: backend.Seal, TTL: clock.CeilMillis(d.Quarantine), Value: d.Spec(0).Text(time.Duration(wallAt(s.ticks).UnixNano()), r.Replid),
+			SealKeys:  backend.SealKeys{SealKey: d.SealKey, QuarantineKey: d.QuarantineKey},
+			SealWrite: backend.SealWrite{Expect: r.Seal},
 		})
 	}
 }

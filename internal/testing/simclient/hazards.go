@@ -13,7 +13,11 @@ func (g *Simulation) seal(node int, s seal.Spec) {
 	n, w := g.Nodes[node], g.clients[0].deployment
 	var r [1]backend.Reply
 	stands, _, _ := n.Get(w.SealKey)
-	call := backend.Call{Op: backend.Seal, SealKey: w.SealKey, QuarantineKey: w.QuarantineKey, Value: s.Text(0, n.Replid()), Expect: stands}
+	call := backend.Call{
+		Op: backend.Seal, Value: s.Text(0, n.Replid()),
+		SealKeys:  backend.SealKeys{SealKey: w.SealKey, QuarantineKey: w.QuarantineKey},
+		SealWrite: backend.SealWrite{Expect: stands},
+	}
 	if err := n.Exec(n.NewSession(), []backend.Call{call}, r[:]); err != nil || r[0].Code != backend.OK {
 		panic("a node was not sealed")
 	}

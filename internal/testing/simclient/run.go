@@ -127,7 +127,10 @@ func New(seed uint64, set sim.Settings) *Simulation {
 	for i, node := range g.Nodes { // declared empty, as by Init
 		var r [1]backend.Reply
 		w := g.clients[0].deployment
-		seal := backend.Call{Op: backend.Seal, SealKey: w.SealKey, QuarantineKey: w.QuarantineKey, Value: w.Spec(0).Text(0, node.Replid())}
+		seal := backend.Call{
+			Op: backend.Seal, Value: w.Spec(0).Text(0, node.Replid()),
+			SealKeys: backend.SealKeys{SealKey: w.SealKey, QuarantineKey: w.QuarantineKey},
+		}
 		if g.Slot(i) {
 			seal = g.clients[0].firstSeal(i)
 		}

@@ -47,7 +47,9 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 		c.TryKey = s.Deployment.TryKey
 		return c
 	})
-	killed, _ := s.Ask(ctx, nodes, func(int) backend.Call { return backend.Call{Op: backend.Kill, Key: key, ClientID: 1 << 62} })
+	killed, _ := s.Ask(ctx, nodes, func(int) backend.Call {
+		return backend.Call{Op: backend.Kill, Key: key, Client: backend.Client{ClientID: 1 << 62}}
+	})
 	for _, i := range nodes {
 		r := &reports[i]
 		if a := &tried[i]; a.Reply != nil {

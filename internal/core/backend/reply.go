@@ -1,0 +1,85 @@
+package backend
+
+import "time"
+
+// Code is the outcome of a call.
+type Code uint8
+
+// The codes. None, the zero value, means that no reply arrived, so it is unknown whether the call was executed.
+const (
+	None Code = iota
+	OK
+	Held    // Acquire: the key exists
+	Mine    // Extend: the lock was ours, and is extended; Raise: done
+	Readded // Extend: the lock was absent, and is set again
+	Other   // Extend, Raise: the lock is not Token; Seal: not written
+	Stale   // Extend: arrived too late, nothing written
+	Broken  // Extend: the lock is absent, and Break has marked our token
+	Deleted // Release
+	Gone    // Release: the lock is absent, or has another holder
+	Error   // the server refused: Reply.Err says why
+	Ahead   // Raise: too far ahead of the node's TIME, nothing written
+)
+
+// Reply is the answer to the call of the same index.
+type Reply struct {
+	Code Code
+	Err  error // for Code Error: the server's error
+
+	// NoScript reports that the server no longer has the call's script, so nothing was written. A Conn never resends a
+	// call by itself, because only its user knows which calls were sent afterwards, and whether they rule out a second run.
+	NoScript bool
+
+	TTL    time.Duration // Probe
+	Type   string        // Probe
+	Value  string        // Members, Ticket; Keys: the next cursor
+	Values []string      // Keys, Lists, Identify
+	Time   int64         // stale Extend, Acquire with a FenceKey, Lists, Identify: the node's TIME in µs
+	Fence  int64         // Acquire with a FenceKey: the last fencing token of the block
+
+	Queued        bool           // Acquire that was Held: another waiter has the turn
+	Seen          []KeyState     // Read, Register, Acquire of several names: the locks that are not free
+	QueuePosition *QueuePosition // Register
+
+	// The results of Check, Hello and Seal.
+	Seal          string        // "" = none
+	Quarantined   bool          // the quarantine key exists
+	QuarantineTTL time.Duration // Hello and Seal only
+	Master        bool          // Check, Hello, Identify and Lists only
+	Roleless      bool          // INFO shows no role, so the server may be a master although Master is false
+	Replid        string        // the current master_replid; "" if INFO does not show it
+	Former        string        // Hello, Identify, Lists: master_replid2, the previous replication ID; "" = none
+	Term          string        // "" = none, or not requested
+	Origin        string        // with an OriginKey; "" = none
+	Change        string        // Hello and Seal with a ChangeKey; "" = none
+	Evicted       int64         // Hello; Check, Identify with Evictions: evicted_keys, -1 if INFO does not show it
+
+	Facts  *Facts // Hello, Identify
+	Result Value  // Eval
+
+	Woken bool // Release: an older client's waiter received the wake-up
+}
+
+// Facts describes a server, as seen by the connection check.
+type Facts struct {
+	ClientID     int64  // this connection's CLIENT ID
+	Addr         string // this connection's address as the server sees it; "" if not shown
+	RunID        string
+	Version      string                   // the version of Redis that the server is, or is compatible with: "7.0.15"
+	Kind         string                   // the product and its version, if not Redis: "valkey 8.0.1"
+	Mode         string                   // "standalone", "cluster", "sentinel"
+	Time         int64                    // µs of the node's TIME
+	MaxMemory    int64                    // 0 = no limit; -1 if INFO does not show it
+	Policy       string                   // maxmemory_policy
+	AOF          bool                     // aof_enabled
+	Replicas     int                      // connected_slaves
+	Silence      time.Duration            // Identify: the largest value in Silences; 0 for none
+	Silences     map[string]time.Duration // Identify: by address, how long each once-synced replica has been silent
+	Promoted     bool                     // this process was a replica, and master_replid2 still shows it
+	ForkOffset   int64                    // Identify: the offset at which Reply.Former was replaced (second_repl_offset)
+	MinReplicas  int                      // min_slaves_good_slaves; -1 if INFO does not show it
+	KillRefused  error                    // why CLIENT KILL will not work, if known
+	UptimeSecond int64
+	Clients      int // connections that count against MaxClients
+	MaxClients   int // maxclients; 0 if INFO does not show it
+}
