@@ -165,7 +165,7 @@ golangci: cc $(GOLANGCI)
 	@client=$$(go list -m -f '{{.Path}}={{.Path}}@{{.Version}}' github.com/redis/go-redis/v9); \
 	work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; export GOWORK=$$work/go.work; \
 	go work init $(abspath $(MODULES)); go work edit -replace "$$client"; \
-	GOFLAGS="$$(go env GOFLAGS) $$RACEFLAGS" $(GOLANGCI) run $(MODULES:%=./%/...)
+	GOFLAGS="$$(go env GOFLAGS) $$RACEFLAGS" $(GOLANGCI) run $(MODULES:%=./%/...) ./.ci/*/
 
 # Without shellcheck and pyflakes, so that the result does not depend on what is installed.
 .PHONY: actionlint

@@ -100,7 +100,7 @@ func (r *release) run(only string) error {
 	if err := os.RemoveAll(r.out); err != nil {
 		return err
 	}
-	if err := os.MkdirAll(r.out, 0o755); err != nil { //nolint:gosec // it is for everybody
+	if err := os.MkdirAll(r.out, 0o755); err != nil {
 		return err
 	}
 	for _, t := range chosen {
@@ -186,7 +186,7 @@ func (r *release) documents(names ...string) (all []entry, err error) {
 func (r *release) write(name string, data []byte) error {
 	r.files = append(r.files, name)
 	fmt.Printf("%s  %.1f MB\n", filepath.Join(r.out, name), float64(len(data))/1e6)
-	return os.WriteFile(filepath.Join(r.out, name), data, 0o644) //nolint:gosec // it is for everybody
+	return os.WriteFile(filepath.Join(r.out, name), data, 0o644)
 }
 
 // sums writes what sha256sum -c reads.
