@@ -131,10 +131,11 @@ func (l *Locker) fitOptions(kind callKind, opts, origin *lockSettings) error {
 	for i := range optionTable {
 		row := &optionTable[i]
 		use, given := row.uses[kind], opts.given&row.bit != 0
+		wouldSkipGiven := use == skipped && given
 		switch {
 		case use == applies || row.field.equal(opts, origin):
 			continue
-		case use == refused, use == skipped && given:
+		case use == refused || wouldSkipGiven:
 			return &ConfigError{row.what, "", fmt.Sprintf("is not for %s, since %s; leave %s out, or use Acquire", callNames[kind], whyRefused(row.bit), row.option)}
 		case use == carried && given && !row.field.equal(opts, &l.settings.lock):
 			return &ConfigError{row.what, "", fmt.Sprintf("can be chosen only when the lock is acquired, so %s cannot change it; leave it out, or give %s to the call that acquired the lock", callNames[kind], row.option)}

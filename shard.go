@@ -453,7 +453,9 @@ func (s *Sharded) Redeem(ctx context.Context, ticket string, opts ...LockOption)
 	for _, l := range s.groupsOf(t) {
 		lease, err := l.Redeem(ctx, ticket, opts...)
 		switch e, isOver := errors.AsType[*TicketError](err); {
-		case err == nil, isOver && e.Used:
+		case err == nil:
+			return lease, err
+		case isOver && e.Used:
 			return lease, err
 		case isOver:
 			over = err

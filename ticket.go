@@ -303,7 +303,8 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 			return nil, fmt.Errorf("%w; %w", err, ErrRedeemUnknown)
 		}
 		unspent := state.Redeemable || state.BeingRedeemed
-		if metAnother := refused && unspent; !metAnother || isFinal(err) || tries == redeemTries {
+		metAnother := refused && unspent
+		if !metAnother || isFinal(err) || tries == redeemTries {
 			return nil, err
 		}
 		if err := l.nodes.Sleep(ctx, r.opts.pauseAfter(tries), err); err != nil {

@@ -331,7 +331,7 @@ func (p *Pipeline) Patience(now clock.Moment) time.Duration {
 	switch {
 	case len(p.queue)+p.inFlight+p.delivering == 0, diag.IsTimeout(p.failure), p.isStalled():
 		return 0
-	case p.isConnecting(), p.confirming && p.n.mustAwaitConfirmation(now), p.hangUp && len(p.out) == 0:
+	case p.awaitsStep(now):
 		return p.n.Timeout // a step that is late fails the call
 	}
 	return max(0, p.progressAt+p.n.Timeout-now.Mono)
@@ -353,4 +353,11 @@ func DropsConn(err error) bool {
 		}
 	}
 	return false
+}
+
+// awaitsStep reports whether queued calls wait for a connection or a confirmation, and not for a reply.
+func (p *Pipeline) awaitsStep(now clock.Moment) bool {
+	unconfirmed := p.confirming && p.n.mustAwaitConfirmation(now)
+	aboutToRedial := p.hangUp && len(p.out) == 0
+	return p.isConnecting() || unconfirmed || aboutToRedial
 }

@@ -124,7 +124,7 @@ func (n *State) nextSealCallAt() (time.Duration, bool) {
 	switch {
 	case n.sealing.out:
 		return 0, false
-	case n.sealing.wantRead, n.newSeal.needed && n.Deployment.MaySeal():
+	case n.sealing.wantRead, n.mayWriteSeal():
 		return n.sealing.next.Mono, n.sealing.wait > 0
 	case n.canShortenQuarantine():
 		return n.inquiry.next, !n.inquiry.out
@@ -142,7 +142,9 @@ func (n *State) acceptsSeal() bool {
 // wantsSeal reports whether the node needs a Seal call now.
 func (n *State) wantsSeal(now clock.Moment) bool {
 	switch {
-	case n.sealing.out, n.sealing.wait > 0 && now.Mono < n.sealing.next.Mono: //mutant:SealAtOnce false
+	case n.sealing.out:
+		return false
+	case n.sealing.wait > 0 && now.Mono < n.sealing.next.Mono: //mutant:SealAtOnce false
 		return false
 	case n.sealing.wantRead:
 		return true
@@ -162,7 +164,7 @@ func (n *State) beginSeal(now clock.Moment) backend.Call {
 	switch {
 	case n.Deployment.Mode == seal.Test:
 		return n.copySeal(c)
-	case n.newSeal.needed && n.Deployment.MaySeal():
+	case n.mayWriteSeal():
 		extra := n.Deployment.extraQuarantine(now.Mono)
 		c.Expect = n.newSeal.expect
 		c.Value = n.FormatSeal(n.Spec(), n.Deployment.sealTime(now)+extra, n.newSeal.replid)
@@ -213,3 +215,6 @@ func (n *State) renewSeal(c backend.Call, now clock.Moment) backend.Call {
 	c.Origin = n.originText(n.originOf(n.seal.text), c.Value)
 	return c
 }
+
+// mayWriteSeal reports whether the node needs a new seal, and this client may write it.
+func (n *State) mayWriteSeal() bool { return n.newSeal.needed && n.Deployment.MaySeal() }

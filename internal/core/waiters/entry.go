@@ -142,7 +142,9 @@ func (e *Entry) appendLeave(calls []PollCall, queue int) []PollCall {
 // Add merges into v a node's answer to one call of a poll. kind is the kind of the line that polls.
 func (v *View) Add(kind Kind, call *PollCall, a *node.Answer) {
 	switch {
-	case call.IgnoreReply, call.Locks == nil && a.Code != backend.OK: // permits can be acquired even if their queue is unusable
+	case call.IgnoreReply:
+		return
+	case call.Locks == nil && a.Code != backend.OK: // permits can be acquired even if their queue is unusable
 		return
 	case a.Err != nil || a.Code != backend.OK:
 		v.Err = cmp.Or(v.Err, a.Err, vote.ErrNoReply)

@@ -268,15 +268,19 @@ func (l *Line[T]) Next(s *Situation) (step Step[T]) {
 func (l *Line[T]) choose(s *Situation) (try []*Caller[T], notify int) {
 	oneAtATime := l.Kind == Exclusive || l.Kind == Multi
 	switch {
-	case l.trying == len(l.Callers), l.trying > 0 && oneAtATime:
+	case l.trying == len(l.Callers):
+		return nil, 0
+	case l.trying > 0 && oneAtATime:
 		return nil, 0
 	case l.tryAt <= s.Now && l.trying == 0:
 		if l.Kind == Permit && !l.pickAnyPermit(s) {
 			return nil, 0
 		}
 		return l.Callers[:1], 0
-	case l.tryAt != Never && l.wakes < l.quorum, l.written != 0 && l.written != l.number(): //mutant:DepartedTurn false
-		return nil, 0 // the backoff is not over, or the entry still has the number of a caller that left
+	case l.tryAt != Never && l.wakes < l.quorum:
+		return nil, 0 // the backoff is not over
+	case l.written != 0 && l.written != l.number(): //mutant:DepartedTurn false
+		return nil, 0 // the entry still has the number of a caller that left
 	case l.Kind == Permit:
 		return l.pickPermits(s)
 	case !l.checkTurn(s):

@@ -129,7 +129,9 @@ func (l *Line[T]) pollDue(s *Situation) time.Duration {
 	case idle && l.pollAt == Never:
 		l.pollAt = s.Now + PollEvery // poll eventually, so that operators see these callers too
 		return l.pollAt
-	case idle && !readyToJoin, l.trying == len(l.Callers):
+	case idle && !readyToJoin:
+		return l.pollAt
+	case l.trying == len(l.Callers):
 		return l.pollAt
 	case !l.failed && !l.NoWait && l.isOutdated():
 		return s.Now

@@ -190,7 +190,8 @@ func (l *Line[T]) freePermits(votes int, now time.Duration) (free []int) {
 		taken[c.Permit] = taken[c.Permit] || c.Trying
 	}
 	for permit := range l.Locks {
-		if !taken[permit] && now >= l.avoid[permit] && l.count(func(v *View) bool { return v.Err == nil && !v.Blocked[permit] }) >= votes {
+		showsFree := func(v *View) bool { return v.Err == nil && !v.Blocked[permit] }
+		if !taken[permit] && now >= l.avoid[permit] && l.count(showsFree) >= votes {
 			free = append(free, permit)
 		}
 	}
