@@ -214,6 +214,19 @@ func TestConnOutOfMemory(t *testing.T) {
 	require.EqualValues(t, 1, r[5].Facts.MaxMemory)
 }
 
+// A server checks its memory only until a script has written, so no delete may precede the first SET.
+func TestAFullServerGrantsNoLocksOverExpiredReaders(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	admin, c := redistest.Admin(t, s), connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
+	require.NoError(t, admin.ZAdd(t.Context(), "a", redis.Z{Score: 1, Member: "shared:r"}).Err())
+	both := redistest.Acquire("a", "t")
+	both.Also = []backend.Names{{Key: "b"}}
+	require.NoError(t, admin.ConfigSet(t.Context(), "maxmemory", "1").Err())
+	require.ErrorContains(t, redistest.Do(t, c, both)[0].Err, "OOM")
+	require.NoError(t, admin.ConfigSet(t.Context(), "maxmemory", "0").Err())
+	require.Equal(t, backend.OK, redistest.Do(t, c, both)[0].Code)
+}
+
 func TestConnRights(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, s)

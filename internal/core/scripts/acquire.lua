@@ -1,5 +1,5 @@
--- Acquire locks, all or none. (One lock without a label, a fencing token or a queue is a plain SET NX PX.) A key that
--- already has the caller's token is left unchanged, since a renewal may have extended it.
+-- Acquire locks, all or none. (The first try for one lock without a label, a fencing token or a queue is a plain SET NX
+-- PX.) A key that already has the caller's token is left unchanged, since a renewal may have extended it.
 -- KEYS: n locks [, n counters] [, n labels]
 -- ARGV: token, ttl ms, label, n [, proposed fencing token in µs (0 = none), block size, counter ttl ms]
 -- reply: 1 the caller holds all locks, 0 it does not; with counters {1, TIME µs, end of the block} or {0, TIME µs}.
@@ -12,24 +12,23 @@ if fenced then
   labels = final
   -- include lib/fence.lua
 end
+local expired = n > 1 and {} -- by lock: its key exists, but all its readers have expired
 if n > 1 then -- none is set unless all are free
-  local seen, expired = {}, {}
+  local seen = {}
   for i = 1, n do
     if call('EXISTS', KEYS[i]) == 1 and redis.pcall('GET', KEYS[i]) ~= token then
       -- include lib/sight.lua
       local state = sight(i - 1, KEYS[i], KEYS[labels + i])
-      table.insert(state and seen or expired, state or KEYS[i])
+      seen[#seen + 1] = state
+      expired[i] = not state
     end
   end
   if #seen > 0 then
     return {0, now, seen}
   end
-  for _, readers in ipairs(expired) do
-    call('DEL', readers)
-  end
 end
 for i = 1, n do
-  if call('SET', KEYS[i], token, 'NX', 'PX', ttl) then
+  if call('SET', KEYS[i], token, expired and expired[i] and 'XX' or 'NX', 'PX', ttl) then
     if KEYS[labels + i] then
       call('SET', KEYS[labels + i], ARGV[3], 'PX', ttl)
     end
