@@ -10,12 +10,13 @@ import (
 
 // The error texts of Redis 7.0.
 const (
-	errWrongType  = backend.RefusalError("WRONGTYPE Operation against a key holding the wrong kind of value")
-	errReadOnly   = backend.RefusalError("READONLY You can't write against a read only replica.")
-	errNoReplicas = backend.RefusalError("NOREPLICAS Not enough good replicas to write.")
-	errNoScript   = backend.RefusalError("NOSCRIPT No matching script. Please use EVAL.")
-	errExpire     = backend.RefusalError("ERR invalid expire time in 'set' command")
-	errNoInteger  = backend.RefusalError("ERR value is not an integer or out of range")
+	errWrongType    = backend.RefusalError("WRONGTYPE Operation against a key holding the wrong kind of value")
+	errReadOnly     = backend.RefusalError("READONLY You can't write against a read only replica.")
+	errNoReplicas   = backend.RefusalError("NOREPLICAS Not enough good replicas to write.")
+	errNoScript     = backend.RefusalError("NOSCRIPT No matching script. Please use EVAL.")
+	errExpire       = backend.RefusalError("ERR invalid expire time in 'set' command")
+	errNotInScripts = backend.RefusalError("ERR This Redis command is not allowed from script")
+	errNoInteger    = backend.RefusalError("ERR value is not an integer or out of range")
 )
 
 // errOption refuses what a real server might accept, so that a script cannot come to rely on an option that is ignored.

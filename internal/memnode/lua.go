@@ -89,7 +89,7 @@ func (m *machine) callCommand(raises bool) lua.LValue {
 			m.words = append(m.words, m.lua.CheckString(i))
 		}
 	}
-	v, err := m.do(m.words)
+	v, err := m.doForScript(m.words)
 	if err == nil {
 		return m.toLua(v)
 	}
@@ -98,6 +98,13 @@ func (m *machine) callCommand(raises bool) lua.LValue {
 		m.lua.Error(refusal, 0)
 	}
 	return refusal
+}
+
+func (m *machine) doForScript(words []string) (backend.Value, error) {
+	if strings.EqualFold(words[0], "client") {
+		return null, errNotInScripts
+	}
+	return m.do(words)
 }
 
 // tagged returns the table that stands for a status or an error.

@@ -20,7 +20,7 @@ func TestAResultIsConvertedAsInRedis(t *testing.T) {
 	require.Equal(t, "*8\r\n$1\r\nk\r\n$1\r\na\r\n:1\r\n:1\r\n$-1\r\n$-1\r\n+none\r\n*0\r\n", string(appendValue(nil, got)))
 }
 
-// What the node cannot do as Redis does is an error, so that no test passes by a difference.
+// What Redis forbids, and a command or an option that the node lacks, is an error and not ignored.
 func TestTheInterpreterRejectsBadInput(t *testing.T) {
 	for source, want := range map[string]string{
 		"x = 1":                                           "global variable 'x'",
@@ -28,6 +28,7 @@ func TestTheInterpreterRejectsBadInput(t *testing.T) {
 		"return (":                                        "test.lua",
 		"redis.call('HSET', 'k', 'f', 1)":                 "unknown command 'HSET'",
 		"redis.call('GET', false)":                        "string expected",
+		"redis.call('CLIENT', 'id')":                      string(errNotInScripts),
 		"redis.call('GET')":                               string(errOption),
 		"redis.call('SET', 'k', 'v', 'EX', 1)":            string(errOption),
 		"redis.call('ZRANGE', 'k', 0, 1, 'REV')":          string(errOption),

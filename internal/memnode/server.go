@@ -12,7 +12,8 @@ import (
 // This file has the commands about the server and its connections.
 
 func cmdTime(c client, _ []string) (backend.Value, error) {
-	return list(decimal(c.micros/1e6), decimal(c.micros%1e6)), nil
+	now := time.UnixMicro(c.micros)
+	return list(decimal(now.Unix()), decimal(int64(now.Nanosecond()/1000))), nil
 }
 
 func cmdInfo(c client, args []string) (backend.Value, error) { return text(c.info(args[0])), nil }

@@ -310,7 +310,7 @@ func TestACopyThatFailsIsRepeated(t *testing.T) {
 		require.ErrorContains(t, silent.Reconfigure(t.Context(), c.from), "OOM", "a silent node does not hide a refusal")
 		now, err := c.change(t)
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
-		require.ErrorContains(t, err, "OOM")
+		require.ErrorContains(t, err, `record: at the key "redlock:r:lock:job": OOM`)
 		time.Sleep(time.Minute)
 		require.ErrorIs(t, tryOnce(t, now, "job", hourly), redlock.ErrConfig, "the new list is not open")
 		mems[4].Refuse(backend.Eval, nil)

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/scripts"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -42,4 +43,20 @@ func TestEachBatchInFlightIsJudgedByItsOwnClosingCheck(t *testing.T) {
 	require.Equal(t, vote.Granted, r.reply()[0].Answer.Vote)
 	r.mem.Flush()
 	require.NotEqual(t, vote.Granted, r.reply()[0].Answer.Vote)
+}
+
+// An operator can read and break a lock on a node that may not vote, but a run record does not count there.
+func TestOnlyACheckedEvaluationFailsWithTheClosingCheck(t *testing.T) {
+	r := newRig(t, Plain, near)
+	evaluation := func(checked bool) *Call {
+		own := backend.Evaluation{Script: scripts.Load("idle"), Keys: []string{"k"}, Checked: checked, Outcome: backend.Integer.Outcome}.Call("")
+		return &Call{Op: own.Op, Own: &own}
+	}
+	r.mem.Flush()
+	r.submit(evaluation(false), evaluation(true))
+	r.sends(backend.Eval, backend.Eval, backend.Check)
+	results := r.reply()
+	require.NoError(t, results[0].Answer.Err)
+	require.Error(t, results[1].Answer.Err)
+	require.Equal(t, backend.Integer, results[1].Answer.Reply.Result.Kind)
 }

@@ -11,7 +11,14 @@ import (
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/scripts"
 )
+
+func TestAResultOfAnotherKindEndsTheConnection(t *testing.T) {
+	call := backend.Evaluation{Script: scripts.Load("peek"), Keys: []string{"k"}, Outcome: backend.Text.Outcome}.Call("")
+	conn, _ := redisconn.Scripted(":1\r\n")
+	require.ErrorIs(t, backend.Do(conn, []backend.Call{call}, make([]backend.Reply, 1)), redisconn.ErrProtocol)
+}
 
 // Callers index a Result without looking, so no other shape than the script's may reach them.
 func TestAMalformedResultEndsTheConnection(t *testing.T) {

@@ -5,5 +5,12 @@
 // file. Defining the included functions slows a release by a tenth or more, so that line comes after the point where
 // the usual call returns.
 //
+// The in-memory node and miniredis run gopher-lua, which differs from the Lua of Redis. So test a script on a real server
+// too, and keep to these rules:
+//
+//   - Make text of a large number with string.format('%.0f', n). In Redis, .. and tostring keep only 14 digits.
+//   - Let no value of a multiple assignment read a variable that it assigns earlier, as a swap does. A test checks this.
+//   - After a pcall that failed, let no function assign to a variable outside it.
+//
 // A script's hash is no stored format: each connection sends the source of what it runs.
 package scripts

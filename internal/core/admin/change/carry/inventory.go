@@ -159,7 +159,7 @@ func ask(ctx context.Context, set *nodeset.Set, sites []site, callFor func(i int
 // subjectOf returns the key that a call of this package is about.
 func subjectOf(c *backend.Call) string {
 	if c.Op == backend.Eval {
-		return c.Eval.Keys[1] // a marker, or the one key of an inspect.KeyCall
+		return c.Eval.Keys[min(1, len(c.Eval.Keys)-1)] // a marker follows its lock
 	}
 	return c.SealKey
 }
