@@ -454,7 +454,7 @@ func (s *Sharded) Redeem(ctx context.Context, ticket string, opts ...LockOption)
 		lease, err := l.Redeem(ctx, ticket, opts...)
 		switch e, isOver := errors.AsType[*TicketError](err); {
 		case err == nil:
-			return lease, err
+			return lease, nil
 		case isOver && e.Used:
 			return lease, err
 		case isOver:
