@@ -201,16 +201,6 @@ func (v *Voter) ConfirmMaster(m MasterInfo, moved bool, asked clock.Moment) {
 	})
 }
 
-// ConfirmOwner is [State.ConfirmOwner].
-func (v *Voter) ConfirmOwner(epoch int64, same bool, asked clock.Moment) {
-	v.change(func(p *Pipeline) { p.n.ConfirmOwner(epoch, same, asked, clock.Quick(v.clock)) })
-}
-
-// ConfirmEpoch is [State.ConfirmEpoch].
-func (v *Voter) ConfirmEpoch(epoch int64, asked clock.Moment) {
-	v.change(func(p *Pipeline) { p.n.ConfirmEpoch(epoch, asked, clock.Quick(v.clock)) })
-}
-
 // RecordReplaced records that the master old was replaced, and starts asking whether it has stepped down. newMaster is
 // the ID of its successor, or "" if that is not known yet.
 func (v *Voter) RecordReplaced(old OldMaster, newMaster string) {
