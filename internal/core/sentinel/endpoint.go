@@ -26,6 +26,7 @@ const maxReplicaSilence = 5 * time.Second
 // server's ID (see serverID) takes the place of the master's address.
 type endpoint struct {
 	backend.Dialer
+	voter   *node.Voter
 	keepFor time.Duration   // how long the connection to an old master may be needed
 	ctx     context.Context // for dialing spares; canceled when the Watch closes
 	wg      *sync.WaitGroup // the Watch's, so that it waits for those dials
@@ -35,6 +36,13 @@ type endpoint struct {
 	currentID      string               // the server that the address last led to
 	kept           map[string]*keptConn // by server ID
 	closed         bool
+}
+
+func newEndpoint(ctx context.Context, d backend.Dialer, v *node.Voter, wg *sync.WaitGroup) *endpoint {
+	return &endpoint{
+		Dialer: d, voter: v, keepFor: v.Config().Deployment.Quarantine + node.DeposedFor, ctx: ctx, wg: wg,
+		silentReplicas: silenceTracker{}, kept: make(map[string]*keptConn),
+	}
 }
 
 // keptConn is the newest connection to a server that has not been given away. Once the server is replaced, the address
@@ -69,6 +77,9 @@ func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) 
 	if err != nil {
 		conn.Close()
 		return Report{}, err
+	}
+	if old := e.currentID; old != report.Master {
+		e.wg.Go(func() { e.makeSealStale(old) })
 	}
 	e.keep(report.Master, conn)
 	return report, nil

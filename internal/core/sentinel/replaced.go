@@ -20,16 +20,16 @@ const maxStaleWrites = 3
 
 // makeSealStale marks the seal of the replaced server id as stale, over the kept connection. It does nothing in a
 // read-only client, or outside strict mode, where there is no quarantine to trigger.
-func (w *Watch) makeSealStale(id string) {
-	spec := w.voter.Spec()
-	if !w.voter.Config().Deployment.IsSealingEnabled() || spec.Mode != seal.Strict { //mutant:SealLeft true
+func (e *endpoint) makeSealStale(id string) {
+	spec := e.voter.Spec()
+	if !e.voter.Config().Deployment.IsSealingEnabled() || spec.Mode != seal.Strict { //mutant:SealLeft true
 		return
 	}
-	conn, ok := w.wire.(*endpoint).lend(id)
+	conn, ok := e.lend(id)
 	if !ok {
 		return
 	}
-	write := w.voter.SealCall(backend.Seal) // only reads while Value is empty
+	write := e.voter.SealCall(backend.Seal) // only reads while Value is empty
 	for range 1 + maxStaleWrites {
 		var r [2]backend.Reply
 		if backend.Do(conn, []backend.Call{write, {Op: backend.Identify}}, r[:]) != nil {

@@ -130,7 +130,6 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 		old, newID := node.OldMaster{Addr: was.Addr}, ""
 		if w.group.Endpoint != nil {
 			old.ID, newID = was.Addr, m.Addr
-			w.wg.Go(func() { w.makeSealStale(was.Addr) })
 		}
 		w.voter.RecordReplaced(old, newID)
 	}
@@ -337,8 +336,11 @@ func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher
 		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, idle: make(map[string]*redisconn.Client)}
 	}
 	if g.Endpoint != nil {
-		c.Kind, w.wire = node.Endpoint, &endpoint{Dialer: g.Endpoint, keepFor: w.quarantine, ctx: w.ctx, wg: &w.wg, silentReplicas: silenceTracker{}, kept: make(map[string]*keptConn)}
+		c.Kind = node.Endpoint
 	}
 	w.voter = node.NewVoter(c, w, source, watcher)
+	if g.Endpoint != nil {
+		w.wire = newEndpoint(w.ctx, g.Endpoint, w.voter, &w.wg)
+	}
 	return w
 }
