@@ -76,6 +76,7 @@ type Facts struct {
 	Silence      time.Duration            // Identify: the largest value in Silences; 0 for none
 	Silences     map[string]time.Duration // Identify: by address, how long each once-synced replica has been silent
 	Promoted     bool                     // this process was a replica, and master_replid2 still shows it
+	HadReplicas  bool                     // Hello: a replica or a backup has synchronized with this process
 	ForkOffset   int64                    // Identify: the offset at which Reply.Former was replaced (second_repl_offset)
 	MinReplicas  int                      // min_slaves_good_slaves; -1 if INFO does not show it
 	KillRefused  error                    // why CLIENT KILL will not work, if known

@@ -94,7 +94,7 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	id, client, now := &replies[0], &replies[1], &replies[2]
 	server, memory, persistence, replication := infoText(replies[3].text), infoText(replies[4].text), infoText(replies[5].text), infoText(replies[6].text)
-	f := &backend.Facts{MinReplicas: -1, ClientID: id.num}
+	f := &backend.Facts{MinReplicas: goodReplicas(replication), ClientID: id.num}
 	// CLIENT ID may be refused even if everything else works.
 	if f.KillRefused = errors.Join(id.refusal(), client.refusal()); client.kind == '$' {
 		f.Addr = clientAddr(string(client.text))
@@ -126,11 +126,10 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	}
 	f.AOF = persistence.text("aof_enabled") == "1"
 	f.Replicas = int(replication.number("connected_slaves"))
+	stats := infoText(replies[7].text)
+	f.HadReplicas = replication.text("repl_backlog_active") == "1" || stats.number("sync_full") > 0
 	// A master that restarted from its snapshot also has a master_replid2, but has received no replication traffic.
-	f.Promoted = formerID(replication) != "" && infoText(replies[7].text).text("total_net_repl_input_bytes") != "0"
-	if replication.text("min_slaves_good_slaves") != "" {
-		f.MinReplicas = int(replication.number("min_slaves_good_slaves"))
-	}
+	f.Promoted = formerID(replication) != "" && stats.text("total_net_repl_input_bytes") != "0"
 	r.Code, r.Facts = backend.OK, f
 	if sealed {
 		readSealed(seal.list, r)
@@ -172,12 +171,21 @@ func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 	}
 	server, replication := infoText(replies[0].text), infoText(replies[1].text)
 	r.Code, r.Facts = backend.OK, &backend.Facts{Silence: longestSilence(replication), Silences: silences(replication), ForkOffset: replication.number("second_repl_offset")}
+	r.Facts.MinReplicas = goodReplicas(replication)
 	for _, replica := range replicas(replication) {
 		r.Values = append(r.Values, net.JoinHostPort(replica["ip"], replica["port"]))
 	}
 	readServer(server, r.Facts)
 	readRole(replication, r)
 	return nil
+}
+
+// goodReplicas returns how many replicas count for min-replicas-to-write, or -1 if that is not set.
+func goodReplicas(replication infoText) int {
+	if replication.text("min_slaves_good_slaves") == "" {
+		return -1
+	}
+	return int(replication.number("min_slaves_good_slaves"))
 }
 
 // readRole sets the role and the replication IDs in r from INFO replication.
