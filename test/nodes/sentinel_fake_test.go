@@ -540,3 +540,42 @@ func TestASentinelThatDoesNotKnowTheGroupIsNotKept(t *testing.T) {
 	})}, locktest.NoLog)
 	require.Eventually(t, func() bool { return l.Init(t.Context()) == nil }, redisproc.Patience, 10*time.Millisecond)
 }
+
+// startLoneSentinel starts a master, and a sentinel of it for the group "main".
+func startLoneSentinel(t *testing.T, quorum int) *redisproc.Server {
+	t.Helper()
+	master := strings.Replace(redistest.Start(t, 1, redisproc.Options{})[0].Addr(), ":", " ", 1)
+	return redistest.Start(t, 1, redisproc.Options{Sentinel: fmt.Sprintf("sentinel monitor main %s %d\n", master, quorum)})[0]
+}
+
+// A stray sentinel is refused with advice that works, and a waiting caller gets on once the address leads to another.
+func TestAStraySentinelIsRefusedAndNotKept(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	stray, only := startLoneSentinel(t, 2), startLoneSentinel(t, 2)
+	direct := locktest.OverRealGroup(t, []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{MasterName: "main", SentinelAddrs: []string{only.Addr()}})})
+	_, err := direct.TryAcquire(t.Context(), "x")
+	require.ErrorIs(t, err, redlock.ErrNoQuorum)
+	require.ErrorContains(t, err, "SENTINEL SET main quorum 1")
+	require.NoError(t, redistest.Admin(t, only).Do(t.Context(), "sentinel", "set", "main", "quorum", 1).Err())
+	require.NoError(t, direct.Close())
+	direct = locktest.OverRealGroup(t, []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{MasterName: "main", SentinelAddrs: []string{only.Addr()}})})
+	require.NoError(t, direct.Init(t.Context()))
+
+	var dials atomic.Int32
+	l := locktest.OverRealGroup(t, []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{
+		MasterName: "main", SentinelAddrs: []string{"service:26379"},
+		Dialer: func(ctx context.Context, network, addr string) (net.Conn, error) {
+			if addr == "service:26379" {
+				if addr = only.Addr(); dials.Add(1) <= 2 {
+					addr = stray.Addr()
+				}
+			}
+			return new(net.Dialer).DialContext(ctx, network, addr)
+		},
+	})})
+	lease, err := l.Acquire(t.Context(), "x", redlock.WithWait(30*time.Second))
+	require.NoError(t, err)
+	require.ErrorIs(t, direct.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)), redlock.ErrHeld)
+	require.NoError(t, lease.Release(t.Context()))
+}

@@ -75,18 +75,22 @@ func (w *Redis) takeIdle(addr string) *redisconn.Client {
 	return conn
 }
 
-// askAndKeep queries a sentinel over conn, and keeps conn if the sentinel knows the group. Otherwise it closes conn,
-// since a new connection to the same address may reach another sentinel.
+// askAndKeep queries a sentinel over conn, and keeps conn if the sentinel knows the group and enough of its
+// sentinels. Otherwise it closes conn, since a new connection to the same address may reach another sentinel.
 func (w *Redis) askAndKeep(ctx context.Context, conn *redisconn.Client, addr, name string) (Report, error) {
 	report, err := askSentinel(ctx, conn, name)
+	if err != nil || !report.Known || report.knowsTooFew() {
+		conn.Close()
+		return report, err
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !report.Known || err != nil || w.closed || w.idle[addr] != nil || len(w.idle) >= 2*MaxSentinels {
+	if w.closed || w.idle[addr] != nil || len(w.idle) >= 2*MaxSentinels {
 		conn.Close()
 	} else {
 		w.idle[addr] = conn
 	}
-	return report, err
+	return report, nil
 }
 
 func (w *Redis) close() {
@@ -140,6 +144,7 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (repo
 		return report, errors.New("SENTINEL MASTER shows no role-reported-time")
 	}
 	report.Age = clock.Of(age, time.Millisecond)
+	report.Quorum, _ = strconv.Atoi(master.Val()["quorum"]) // 0 without one
 	for _, v := range others.Val() {
 		f := parsePairs(v)
 		if f["runid"] != "" {

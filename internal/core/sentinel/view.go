@@ -20,9 +20,14 @@ type Report struct {
 	Master    string        // the master's address
 	Epoch     int64         // the group's config epoch
 	Age       time.Duration // how long the sentinel has seen this server as the master
+	Quorum    int           // how many sentinels it needs to declare the master down; 0 if not shown
 	peerIDs   []string      // IDs of the other sentinels that it knows
 	peerAddrs []string      // addresses of those sentinels
 }
+
+// knowsTooFew reports whether the sentinel knows fewer sentinels, itself included, than its quorum. The group is then
+// larger than the sentinel says. Sentinels remember those that are down, so an outage does not cause this.
+func (r Report) knowsTooFew() bool { return 1+len(r.peerIDs) < r.Quorum }
 
 // View collects the sentinels' replies during one lookup, and finds the master that a majority reports. It does no I/O
 // and reads no clock.
@@ -92,6 +97,21 @@ func (v *View) addFailure(addr string, err error, isSeed bool) {
 // to be one of the discovered sentinels.
 func (v *View) size() int { return max(v.numSeeds, len(v.ids)) }
 
+// isStray reports whether s is of a sentinel that may have started apart from its group, with a master of its own: it
+// knows too few others, and fewer sentinels than its quorum name its master. Such a report does not count.
+//
+// No group size is derived from the quorum q. With a size of q, two strays of five would be a majority, and with 2q-1,
+// three sentinels with a quorum of 3 could not spare one.
+func (v *View) isStray(s Report) bool {
+	agree := 0
+	for _, other := range v.reports {
+		if other.Master == s.Master {
+			agree++
+		}
+	}
+	return s.knowsTooFew() && agree < s.Quorum //mutant:StraySentinel false
+}
+
 // Master returns the master that a majority of the sentinels reports, and whether there is one. A failover needs a
 // majority too, so at least one of these sentinels knows of the latest. Epoch is the highest that any of them reports,
 // and Age is how long a majority of the group has known this master.
@@ -99,7 +119,7 @@ func (v *View) Master() (node.MasterInfo, bool) {
 	count := make(map[string]int)
 	best := node.MasterInfo{}
 	for _, s := range v.reports {
-		if s.Known && s.Master != "" {
+		if s.Known && s.Master != "" && !v.isStray(s) {
 			if count[s.Master]++; 2*count[s.Master] > v.size() { //mutant:FirstSentinel true
 				best.Addr = s.Master
 			}
@@ -134,6 +154,11 @@ func (v *View) NoMajorityError() error {
 		return diag.Wrong("Sentinel group", v.name, fmt.Sprintf("%d of its %d sentinels refuse, and %d must agree on the master: %s; %s",
 			refused, size, need, what, do))
 	}
+	if s, ok := v.onlyStrays(); ok && len(v.reports) >= need { // not a configuration error: the next lookup may reach others
+		return diag.LookUp{Late: v.timedOut, Text: fmt.Sprintf("no master of %q: a sentinel that names %s has a quorum of %d but knows %d other sentinels, so it may have started apart from its group; "+
+			"list all sentinels, and make them monitor the same master, or, if the group has no more, lower the quorum on each (SENTINEL SET %s quorum %d)",
+			v.name, s.Master, s.Quorum, len(s.peerIDs), v.name, need)}
+	}
 	text := fmt.Sprintf("no master of %q: %d of its %d sentinels answered, and %d must agree on the master", v.name, len(v.reports), size, need)
 	if what != "" {
 		text += " (" + what + ")"
@@ -144,6 +169,19 @@ func (v *View) NoMajorityError() error {
 	}
 	return diag.LookUp{Late: v.timedOut, Text: text + "; " + cmp.Or(do, "start the others, or correct the addresses that they are given or announce") +
 		" (SENTINEL RESET " + v.name + " forgets sentinels that are permanently gone)"}
+}
+
+// onlyStrays returns one of the reports, and whether there are some and all are of strays.
+func (v *View) onlyStrays() (one Report, ok bool) {
+	for _, s := range v.reports {
+		if !v.isStray(s) {
+			return Report{}, false
+		}
+		if s.ID > one.ID { // the same one each time
+			one = s
+		}
+	}
+	return one, one.Known
 }
 
 // reportedMasters returns the distinct master addresses in the reports, sorted.

@@ -33,6 +33,38 @@ func TestSentinelViewNeedsAMajorityOfTheConfigured(t *testing.T) {
 	require.NotErrorIs(t, v.NoMajorityError(), diag.ErrConfig)
 }
 
+func TestStraySentinelsAreNoMajority(t *testing.T) {
+	say := func(id string, quorum int, others ...string) Report {
+		return Report{ID: id, Known: true, Master: "m:1", Quorum: quorum, peerIDs: others}
+	}
+	for name, c := range map[string]struct {
+		listed  int
+		reports []Report
+		counts  bool
+	}{
+		"one of three":                   {1, []Report{say("a", 2)}, false},
+		"one under two addresses":        {1, []Report{say("a", 2), say("a", 2)}, false},
+		"two of five":                    {1, []Report{say("a", 3, "b"), say("b", 3, "a")}, false},
+		"two of five, with three listed": {3, []Report{say("a", 3, "b"), say("b", 3, "a")}, false},
+		"two of five, and another stray": {3, []Report{say("a", 3, "b"), say("b", 3, "a"), {ID: "c", Known: true, Master: "m:2", Quorum: 3}}, false},
+		"the only one":                   {1, []Report{say("a", 1)}, true},
+		"two that have not met yet":      {3, []Report{say("a", 2), say("b", 2)}, true},
+		"a quorum of all, with one down": {1, []Report{say("a", 3, "b", "c"), say("b", 3, "a", "c")}, true},
+		"one with a wrong quorum":        {3, []Report{say("a", 9, "b", "c"), say("b", 2, "a", "c"), say("c", 2, "a", "b")}, true},
+	} {
+		v := NewView("g", c.listed)
+		for _, r := range c.reports {
+			v.Learn(r.ID, r)
+		}
+		_, ok := v.Master()
+		require.Equal(t, c.counts, ok, name)
+		if !ok {
+			require.ErrorContains(t, v.NoMajorityError(), "SENTINEL SET g quorum", name)
+			require.NotErrorIs(t, v.NoMajorityError(), diag.ErrConfig, name)
+		}
+	}
+}
+
 // Sentinels of Redis 6.0 have no id.
 func TestOldSentinelsAreRefused(t *testing.T) {
 	err := Refusal(errors.New("ERR Unknown sentinel subcommand 'myid'"))

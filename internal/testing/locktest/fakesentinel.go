@@ -32,6 +32,8 @@ type FakeGroup struct {
 	from []time.Time       // …and since when it has this master
 	asks int
 	Slow time.Duration // to connect to a master
+
+	Quorum int // what the sentinels report as their quorum; they know no others
 }
 
 // NewFakeGroup makes a group of the servers. Names says which is the master.
@@ -78,7 +80,7 @@ func (f *FakeGroup) Ask(_ context.Context, addr, _ string, _ time.Duration) (sen
 	defer f.Mu.Unlock()
 	f.asks++
 	if s := f.said[fakeIndex(addr)]; s.ID != "" {
-		s.Age = time.Since(f.from[fakeIndex(addr)])
+		s.Age, s.Quorum = time.Since(f.from[fakeIndex(addr)]), f.Quorum
 		return s, nil
 	}
 	return sentinel.Report{}, errors.New("connection refused")
