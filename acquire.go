@@ -10,6 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
@@ -301,8 +302,9 @@ func (r *request) attempt(ctx context.Context, turn *token.Turn) (*Lease, error)
 }
 
 // prepareNodes allows nodes that need a seal to be sealed. It also rereads foreign seals, since an operator may have
-// replaced them since the last attempt.
+// replaced them since the last attempt. The first attempt waits here for the sentinels of failover clients.
 func (l *Locker) prepareNodes(ctx context.Context) {
+	sentinel.Prepare(ctx, l.nodes.Groups, len(l.nodes.Voters)-l.nodes.Majority)
 	if foreign := l.nodes.Deployment.ForeignNodes(); len(foreign) > 0 {
 		l.nodes.Recheck(ctx, foreign)
 	}

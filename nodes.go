@@ -12,6 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
 // This file has the constructors of Node. Sentinel and Endpoint are in sentinel.go.
@@ -122,6 +123,12 @@ func parseNode(url string) ([]Node, error) {
 // (also those of a provider), the database, TLS, Dialer, OnConnect and ClientName. ClientName is "redlock" by
 // default; a server that refuses it is used without a client name. The Locker has its own timeouts and pools (see
 // [WithNodeTimeout]).
+//
+// The address may come to lead to another server, as that of a managed primary does. If the server has or had replicas,
+// or was promoted, the Locker therefore opens a new connection every 2 s while the node is in use, and otherwise every
+// 15 s. It leaves the server when one reaches another writable master; one that fails costs no vote. Two holders remain
+// possible if a client is cut off together with the old primary, or the address moves to an empty server. [Endpoint] is
+// the stricter form.
 func Master(opt *redis.Options) Node {
 	if opt == nil {
 		return Node{err: &ConfigError{"node", "nil options", "give the address of a Redis master"}}
@@ -135,36 +142,43 @@ func Master(opt *redis.Options) Node {
 	return Node{dialer: d, where: d.Where()}
 }
 
-// Client returns the Node for the Redis master that c connects to. It copies the options of c, as [Master] does;
-// c itself is neither used nor closed. [New] refuses a failover client: use [Sentinel] instead.
+// Client returns the Node for the Redis master that c connects to. It copies the options of c, and follows the address,
+// as [Master] does. It sends no command through c, and does not close it.
+//
+// A failover client becomes a [Sentinel] group, also with ReplicaOnly. It does not show its sentinels, so the first call
+// listens for 2.3 s to their announcements (channel __sentinel__:hello) on the server that the Dialer of c reaches.
+// Later Lockers over c do not wait. A majority of the sentinels, and at least two, must name the master. Sentinels and
+// masters are dialled directly at their announced addresses, with the TLSConfig of c, and sentinels that ask for a
+// password get the master's. Close c after the Locker, or go-redis may reopen its connection to a sentinel.
+//
+// Use Sentinel or [UniversalOptions] instead if there is only one sentinel, if the sentinels have a password of their own
+// or need a custom Dialer, if the user may not subscribe to that channel, or if the master is monitored under two names.
+// Calls then report a *[ConfigError] that says so. The node's name, such as failover-client-1, holds only in this process,
+// so [Shard] needs [WithGroupName], and changes of the nodes, such as [Locker.Reconfigure], need Sentinel.
 func Client(c *redis.Client) Node {
 	if c == nil {
 		return Node{err: &ConfigError{"node", "nil client", "give a connected *redis.Client, or use Master"}}
 	}
-	opt := c.Options()
-	if opt.Addr == "FailoverClient" {
-		return Node{err: &ConfigError{"node", "failover client", hidesMaster}}
+	if sentinel.IsFailoverClient(c) {
+		return NodeOver(sentinel.OfClient(c))
 	}
-	own := *opt
+	own := *c.Options()
 	if redisconn.IsDefaultDialer(own.Dialer) {
 		own.Dialer = nil
 	}
 	return Master(&own)
 }
 
-// hidesMaster is the Rule of the ConfigError for a failover client.
-const hidesMaster = "hides which master it talks to, so its vote cannot be trusted; " +
-	"give the group with Sentinel (redis+sentinel://), or the client's options with UniversalOptions"
-
-// Universal returns the nodes for the deployment that c connects to: one node for a single server, as [Client] does, or
-// three votes for a [Cluster] of any size, as a redis+cluster:// address does. It copies the options of c, without read
-// routing (ReadOnly, RouteByLatency, RouteRandomly). If c is a struct that embeds a client, that client is used.
+// Universal returns the nodes for the deployment that c connects to: one node for a single server or a Sentinel group,
+// as [Client] does, or three votes for a [Cluster] of any size, as a redis+cluster:// address does. It copies the options
+// of c, without read routing (ReadOnly, RouteByLatency, RouteRandomly). If c is a struct that embeds a client, that
+// client is used.
 //
 // c itself is neither used nor closed, so its hooks and the methods of an embedding struct do not see the lock's
 // commands. If they add a key prefix, give that prefix with [WithKeyPrefix].
 //
-// [New] reports a *[ConfigError] for nil, for a Ring, and for a failover client, which hides its sentinels. Instead of
-// a failover client, pass its options to [UniversalOptions] or [Sentinel].
+// [New] reports a *[ConfigError] for nil, for a Ring, and for a client with ClusterSlots. It also does so for a client of
+// redis.NewFailoverClusterClient with a DB or OnConnect, which hides its database: pass its options to [UniversalOptions].
 func Universal(c redis.UniversalClient) []Node {
 	refuse := func(value, rule string) []Node { return []Node{{err: &ConfigError{"node", value, rule}}} }
 	switch inner := redisconn.Unwrap(c).(type) {
@@ -173,8 +187,15 @@ func Universal(c redis.UniversalClient) []Node {
 	case *redis.Client:
 		return []Node{Client(inner)}
 	case *redis.ClusterClient:
+		if sentinel.IsFailoverCluster(inner) {
+			g, err := sentinel.OfCluster(inner)
+			if err != nil {
+				return refuse(err.Value, err.Rule)
+			}
+			return []Node{NodeOver(g)}
+		}
 		if inner.Options().ClusterSlots != nil {
-			return refuse("failover client, or one with ClusterSlots", hidesMaster+", or a Redis Cluster with Cluster")
+			return refuse("client with ClusterSlots", "hides which master it talks to, so its vote cannot be trusted; give its servers with Master, Sentinel or Cluster")
 		}
 		return clusterOfMasters(*inner.Options())
 	case *redis.Ring:
@@ -252,7 +273,8 @@ func (n Node) Options() (*redis.Options, bool) {
 // master, and one goroutine for each bucket that it has used.
 //
 // Cluster copies opt, and uses Addrs, the credentials, TLSConfig, Dialer, OnConnect and ClientName; it discovers
-// the other servers from Addrs. The Locker has its own timeouts and pools, and NewClient and ClusterSlots are not
+// the other servers from Addrs. If NewClient is set, it is called for each member, and the options of the client that it
+// returns are used for that member. The Locker has its own timeouts and pools, and ClusterSlots is not
 // used. [New] reports a *[ConfigError] for votes outside 1 to 64, for empty Addrs, and for ReadOnly,
 // RouteByLatency and RouteRandomly, since these send commands to replicas, which do not vote.
 func Cluster(opt *redis.ClusterOptions, votes int) []Node {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/admin/change"
 	"github.com/redlock-go/redlock/internal/core/admin/change/carry"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
@@ -39,7 +40,7 @@ type Sharded struct {
 
 // Shard spreads locks over groups of nodes, each a Locker made by [New]; one group is enough. Shard does no I/O.
 // If there is no group, a group is nil, or two groups have the same name or share a server, the methods of the result
-// report a *[ConfigError]. [Sharded.Close] closes the groups.
+// report a *[ConfigError]. [Sharded.Close] closes the groups. A group with a failover client needs [WithGroupName].
 func Shard(groups ...*Locker) *Sharded {
 	s := &Sharded{groups: groups}
 	if len(groups) == 0 {
@@ -58,6 +59,10 @@ func Shard(groups ...*Locker) *Sharded {
 					fmt.Sprintf("is a server of group %d too; groups are independent: list every server in one of them", j)})
 			}
 			in[where] = i
+		}
+		if l.settings.group == "" && slices.ContainsFunc(l.nodes.Where, sentinel.IsClientName) {
+			s.err = errors.Join(s.err, &ConfigError{fmt.Sprintf("group %d", i), "",
+				"has a failover client, which shows no address by which all processes would know the group; name it with WithGroupName"})
 		}
 		seed := fnv64(l.GroupName())
 		if j := slices.Index(s.seeds, seed); j >= 0 && l.settings.group != "" {

@@ -89,7 +89,7 @@ func TestPoolsThatWork(t *testing.T) {
 // What is wrong with the pools is said by each call, with the reason.
 func TestPoolsThatCannotBe(t *testing.T) {
 	ring := goredislib.NewRing(&goredislib.RingOptions{Addrs: map[string]string{"a": "127.0.0.1:1", "b": "127.0.0.1:2"}})
-	failover := goredislib.NewFailoverClient(&goredislib.FailoverOptions{MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}})
+	failover := goredislib.NewFailoverClusterClient(&goredislib.FailoverOptions{DB: 1, MasterName: "m", SentinelAddrs: []string{"127.0.0.1:1"}})
 	for reason, rs := range map[string]*redsync.Redsync{
 		"must have one shard": over(t, goredis.NewPool(closing(t, ring))),
 		"redis+sentinel://":   over(t, goredis.NewPool(closing(t, failover))),

@@ -1,6 +1,7 @@
 package nodes_test
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"testing"
@@ -112,6 +113,8 @@ func TestUniversalRefuses(t *testing.T) {
 	defer ring.Close()
 	sentinels := []string{redistest.Start(t, 1, redisproc.Options{})[0].Addr()}
 	failover := universalClient(t, redis.UniversalOptions{MasterName: "main", Addrs: sentinels})
+	byHand := redis.NewClusterClient(&redis.ClusterOptions{ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) { return nil, nil }})
+	defer byHand.Close()
 	loop := &ownStore{}
 	loop.UniversalClient = loop
 	for i, c := range []struct {
@@ -128,9 +131,9 @@ func TestUniversalRefuses(t *testing.T) {
 		{redlock.Universal(ownClient{}), "nil client"},
 		{redlock.Universal(ownService{}), "nil client"},
 		{redlock.Universal(ring), "each with Master"},
-		{redlock.Universal(failover), "options with UniversalOptions"},
-		{redlock.Universal(ownStore{failover}), "failover client"},
-		{redlock.Universal(universalClient(t, redis.UniversalOptions{MasterName: "main", Addrs: sentinels, RouteRandomly: true})), "options with UniversalOptions"},
+		{append(redlock.Universal(failover), redlock.Universal(ownStore{failover})...), "listed twice"},
+		{redlock.Universal(universalClient(t, redis.UniversalOptions{MasterName: "main", Addrs: sentinels, RouteRandomly: true, DB: 1})), "redlock.UniversalOptions("},
+		{redlock.Universal(byHand), "with ClusterSlots"},
 		{redlock.Universal(namedStore{failover}), "does not show its servers"},
 		{redlock.Universal(loop), "does not show its servers"},
 	} {

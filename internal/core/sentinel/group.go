@@ -22,6 +22,10 @@ type Group struct {
 	Wire     Wire
 
 	Endpoint backend.Dialer // set for an address that fails over, which has no sentinels
+
+	// These are set for a failover client, in place of Name and Addrs.
+	client *knownClient
+	hellos backend.Listener // the server that the client leads to
 }
 
 // Wire connects to sentinels and masters, through go-redis or a fake. The timeout applies to each request.
@@ -36,8 +40,11 @@ type Wire interface {
 	ListenMaster(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error)
 }
 
-// Node returns the group's URL, in the form that ParseNodes accepts.
+// Node returns the group's URL, in the form that ParseNodes accepts, or the name of a failover client.
 func (g *Group) Node() string {
+	if g.client != nil {
+		return g.client.name
+	}
 	if g.Endpoint != nil {
 		return "redis+endpoint://" + g.Name
 	}

@@ -21,32 +21,39 @@ type majority struct {
 	discovered []string     // the sentinels that others have listed
 }
 
-// lookUp queries the sentinels at addrs concurrently, and those that it discovers, until a majority reports the same
+// lookUp queries the roster concurrently, and the sentinels that others have listed, until a majority reports the same
 // master. A single sentinel may be on the wrong side of a partition. Several lookups run at once if one is late.
-func (w *Watch) lookUp(ctx context.Context, addrs []string) (majority, error) {
+func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, error) {
+	r, err := w.findSentinels(ctx)
+	if err != nil {
+		return majority{}, err
+	}
 	asked, began := clock.Quick(w.clock), time.Now()
-	view := NewView(w.group.Name, len(w.group.Addrs))
+	view := NewView(r.name, r.size)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	needed, giveUp := context.WithCancel(w.ctx)
-	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, needed, addr) })
-	poll.Ask(addrs)
-	m, err := w.awaitMajority(ctx, poll, view)
+	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, needed, r, addr) })
+	poll.Ask(slices.Concat(r.addrs, discovered))
+	m, err := w.awaitMajority(ctx, poll, view, r.addrs)
 	if err != nil {
 		giveUp()
 		return majority{}, err
 	}
 	time.AfterFunc(time.Since(began), giveUp) // where all sentinels are slow, the last one keeps its connection too
+	if w.search != nil {
+		w.keepRoster(*r, view)
+	}
 	return majority{m, asked, view.discovered}, nil
 }
 
 // awaitMajority adds the answers of poll to view, until a majority reports the same master or none can.
-func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *View) (node.MasterInfo, error) {
+func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *View, seeds []string) (node.MasterInfo, error) {
 	var grace <-chan time.Time
 	for {
 		a, answered := poll.Next(grace)
 		if answered {
-			view.addAnswer(a, slices.Contains(w.group.Addrs, a.Addr))
+			view.addAnswer(a, slices.Contains(seeds, a.Addr))
 		}
 		m, ok := view.Master()
 		switch {
@@ -62,16 +69,16 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 		case ok:
 			return m, nil
 		case poll.IsOver():
-			return m, w.noMasterError(view)
+			return m, w.handleNoMaster(view, true)
 		default:
-			hedge.ReportLate(ctx, w.noMasterError(view))
+			hedge.ReportLate(ctx, w.handleNoMaster(view, false))
 		}
 	}
 }
 
 // ask queries one sentinel for a lookup. It first waits until any earlier query has ended or is late. A query that has
 // started outlasts its lookup, so that a distant sentinel gets a connection too. Once it is late, it ends with needed.
-func (w *Watch) ask(lookup, needed context.Context, addr string) (Report, error) {
+func (w *Watch) ask(lookup, needed context.Context, r *roster, addr string) (Report, error) {
 	if w.group.Endpoint != nil { // its answer must not change the current server after the lookup
 		return w.wire.Ask(lookup, addr, w.group.Name, w.timeout)
 	}
@@ -85,11 +92,11 @@ func (w *Watch) ask(lookup, needed context.Context, addr string) (Report, error)
 	defer admitNext()
 	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
-	return w.wire.Ask(hedge.WithOvertime(ctx, func(err error) {
+	return w.askMember(hedge.WithOvertime(ctx, func(err error) {
 		admitNext()
 		context.AfterFunc(needed, cancel)
 		hedge.ReportLate(lookup, err)
-	}), addr, w.group.Name, w.timeout)
+	}), r, addr)
 }
 
 func (w *Watch) askSem(addr string) chan struct{} {
@@ -101,8 +108,13 @@ func (w *Watch) askSem(addr string) chan struct{} {
 	return w.askSems[addr]
 }
 
-// noMasterError returns the error for a lookup that found no master.
-func (w *Watch) noMasterError(view *View) error {
+// handleNoMaster returns the error for a lookup that is over or late, and has found no master. A failover client's
+// sentinels may have been replaced, so the Watch listens for them again.
+func (w *Watch) handleNoMaster(view *View, isOver bool) error {
+	if w.search != nil {
+		w.hearAgain()
+		return w.clientError(view, isOver)
+	}
 	if w.group.Endpoint != nil && len(view.failed) > 0 {
 		return view.failed[0].Err // an endpoint is its own only sentinel
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -27,6 +28,9 @@ type Watch struct {
 	timeout     time.Duration
 	quarantine  time.Duration // the length of the group's quarantine
 	holdsLeases func() bool   // reports whether the Locker holds leases
+
+	roster atomic.Pointer[roster] // nil until a failover client's sentinels are found
+	search *search                // nil unless the group is that of a failover client
 
 	ctx    context.Context // for all queries; canceled by Close
 	cancel context.CancelFunc
@@ -110,9 +114,9 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 	if !w.lookupEnded.IsZero() && time.Since(w.lookupEnded) < maxAge && (w.lookupErr != nil || w.group.Endpoint == nil && !w.voter.IsUnconfirmed()) { // time.Since ignores a suspend
 		return w.follower.Now, w.lookupErr
 	}
-	known := slices.Concat(w.group.Addrs, w.discovered)
+	discovered := w.discovered
 	found, err := hedge.Do(ctx, hedge.Attempts[majority]{
-		Try:     func(ctx context.Context) (majority, error) { return w.lookUp(ctx, known) },
+		Try:     func(ctx context.Context) (majority, error) { return w.lookUp(ctx, discovered) },
 		Timeout: w.timeout, Group: &w.wg,
 	})
 	if w.lookupEnded, w.lookupErr = time.Now(), err; err != nil {
@@ -135,7 +139,7 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 	}
 	w.voter.ConfirmMaster(m, moved, found.asked)
 	if w.group.Endpoint == nil {
-		w.subscribe(slices.Concat(w.group.Addrs, w.discovered))
+		w.subscribe(slices.Concat(w.roster.Load().addrs, w.discovered))
 		w.startPolling()
 	}
 	return m, nil
@@ -203,7 +207,7 @@ func (w *Watch) receiveSwitches(addr string) {
 	defer w.recordDisconnect()
 	for open := w.setSubscription(addr, subscription); open; {
 		text, err := subscription.Next()
-		if open = err == nil; open && strings.HasPrefix(text, w.group.Name+" ") {
+		if open = err == nil; open && strings.HasPrefix(text, w.roster.Load().name+" ") {
 			_, _ = w.Master(0)
 		}
 	}
@@ -243,11 +247,12 @@ func (w *Watch) SubscriptionCount() (n int) {
 // CheckSubscribe reports whether a configured sentinel denies the right to subscribe to failover announcements. err is
 // the error of a sentinel that failed for another reason.
 func (w *Watch) CheckSubscribe() (denied bool, err error) {
-	if w.group.Endpoint != nil {
+	r := w.roster.Load()
+	if w.group.Endpoint != nil || r == nil {
 		return false, nil
 	}
-	failures := make(chan error, len(w.group.Addrs))
-	for _, addr := range w.group.Addrs {
+	failures := make(chan error, len(r.addrs))
+	for _, addr := range r.addrs {
 		go func() {
 			subscription, err := w.wire.Listen(w.ctx, addr, w.timeout)
 			if err == nil {
@@ -256,7 +261,7 @@ func (w *Watch) CheckSubscribe() (denied bool, err error) {
 			failures <- err
 		}()
 	}
-	for range w.group.Addrs {
+	for range r.addrs {
 		why := <-failures
 		if e, ok := errors.AsType[*diag.Config](Refusal(why)); ok && e.Rule == RightsAdvice {
 			denied = true
@@ -337,6 +342,11 @@ func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher
 	}
 	if g.Endpoint != nil {
 		c.Kind = node.Endpoint
+	}
+	if g.client != nil {
+		w.search = newSearch(w.ctx, w.wire)
+	} else {
+		w.roster.Store(&roster{name: g.Name, addrs: g.Addrs, size: len(g.Addrs)})
 	}
 	w.voter = node.NewVoter(c, w, source, watcher)
 	if g.Endpoint != nil {

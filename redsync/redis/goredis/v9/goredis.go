@@ -9,15 +9,17 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/redsync/internal/source"
 	"github.com/redlock-go/redlock/redsync/redis"
 )
 
-// NewPool returns a pool for a client of one server, a Cluster client, a Ring with one shard, or a struct that embeds one
-// of these. A Cluster has one vote among other pools, and three if it is the only pool.
+// NewPool returns a pool for a client of one server, a failover client, a Cluster client, a Ring with one shard, or a
+// struct that embeds one of these. A Cluster has one vote among other pools, and three if it is the only pool.
 //
 // The lock copies the client's options and opens its own connections, so the client's hooks do not see its commands.
-// Every call fails with an explanation if the hooks change keys, or if the client is a failover client or a larger Ring.
+// Every call fails with an explanation if the hooks change keys, or if the client is a larger Ring.
+// [redlock.Client] says what a failover client needs.
 func NewPool(delegate goredis.UniversalClient) redis.Pool {
 	inner := redisconn.Unwrap(delegate)
 	return &source.Pool{
@@ -40,15 +42,8 @@ func readTimeout(c goredis.UniversalClient) time.Duration {
 
 func voters(c goredis.UniversalClient, alone bool) ([]redlock.Node, error) {
 	switch c := c.(type) {
-	case *goredis.Client:
-		if c.Options().Addr == "FailoverClient" {
-			return nil, &redlock.ConfigError{
-				What: "pool", Value: "failover client",
-				Rule: `hides which master it talks to; write redsync.Address("redis+sentinel://host1:26379,host2:26379,host3:26379/name") in its place`,
-			}
-		}
 	case *goredis.ClusterClient:
-		if opt := *c.Options(); !alone {
+		if opt := *c.Options(); !alone && !sentinel.IsFailoverCluster(c) {
 			opt.ReadOnly, opt.RouteByLatency, opt.RouteRandomly = false, false, false // they are for the program's own reads
 			return redlock.Cluster(&opt, 1), nil
 		}

@@ -1,0 +1,111 @@
+package sentinel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+)
+
+// This file hears which sentinels monitor a server.
+
+const (
+	// helloChannel is where each sentinel announces itself, on the master and on every replica.
+	helloChannel = "__sentinel__:hello"
+	// helloTime is long enough to hear every sentinel: each speaks after 2 s, at the next tick of a 100 ms timer. The
+	// first hello alone would not show a second master name.
+	helloTime = 2300 * time.Millisecond
+)
+
+// roster says whom a lookup asks, and about which master name. It does not change once it is in use.
+type roster struct {
+	name  string
+	addrs []string
+	size  int             // the group has at least this many sentinels
+	ids   map[string]bool // of the sentinels of a failover client
+}
+
+// hear returns the sentinels that announce themselves on server. name is the master name, or "" if it is not known.
+func hear(ctx context.Context, server backend.Listener, name string, timeout time.Duration) (*roster, error) {
+	subscription, err := server.Listen(ctx, helloChannel, timeout)
+	if err != nil {
+		return nil, explainDeaf(err)
+	}
+	defer subscription.Close()
+	window, cancel := context.WithTimeout(ctx, helloTime)
+	defer cancel()
+	defer context.AfterFunc(window, subscription.Close)()
+	heard := make(rosters)
+	for {
+		switch text, err := subscription.Next(); {
+		case ctx.Err() != nil:
+			return nil, diag.ErrClosed
+		case window.Err() != nil:
+			return heard.choose(name)
+		case err != nil:
+			return nil, explainDeaf(err)
+		default:
+			heard.add(text)
+		}
+	}
+}
+
+// explainDeaf adds advice to the error of a subscription to the hellos.
+func explainDeaf(err error) error {
+	if errors.Is(err, errHiddenTLS) {
+		return diag.Wrong("the failover client's Dialer", "", errHiddenTLS.Error()+"; "+ClientAdvice)
+	}
+	if strings.HasPrefix(err.Error(), "NOPERM") {
+		return diag.Wrong("refused", err.Error(), "let the user find the sentinels (ACL SETUSER name +subscribe &"+helloChannel+"), or "+ClientAdvice)
+	}
+	return fmt.Errorf("looking for the client's sentinels: %w", err)
+}
+
+// rosters has the sentinels that were heard, by master name.
+type rosters map[string]*roster
+
+// add records a hello: the sentinel's host, port, ID and epoch, and the master's name, host, port and epoch.
+func (all rosters) add(hello string) {
+	f := strings.Split(hello, ",")
+	if len(f) < 8 || len(all) == MaxSentinels {
+		return
+	}
+	addr, id, name := net.JoinHostPort(f[0], f[1]), f[2], f[4]
+	if all[name] == nil {
+		all[name] = &roster{name: name, ids: make(map[string]bool)}
+	}
+	if r := all[name]; !r.ids[id] && r.size < MaxSentinels {
+		r.ids[id], r.addrs, r.size = true, append(r.addrs, addr), r.size+1
+	}
+}
+
+// choose returns the roster of the given master name, or the only one if name is "". Two names fail over independently,
+// perhaps to different replicas, so a guess could part this client from others.
+func (all rosters) choose(name string) (*roster, error) {
+	if names := slices.Sorted(maps.Keys(all)); name == "" && len(names) > 0 {
+		if len(names) > 1 {
+			return nil, diag.Wrong("failover client", "", fmt.Sprintf("does not show which of its master's names %q it uses; %s", names, ClientAdvice))
+		}
+		name = names[0]
+	}
+	r := all[name]
+	if r == nil {
+		return nil, diag.LookUp{Text: "no sentinel announces itself on the server that the failover client leads to; let the sentinels reach that server, or " + ClientAdvice}
+	}
+	// The client follows one sentinel of a list that it hides. If that is a stray, so is its master, where no other is heard.
+	r.size = max(r.size, 2)
+	return r, nil
+}
+
+// includes reports whether a sentinel is in r, or knows one that is. An announced address may lead to another group with
+// the same master name: when it is reused, or if the user's Dialer leads into another network.
+func (r *roster) includes(s Report) bool {
+	return r.ids[s.ID] || slices.ContainsFunc(s.peerIDs, func(id string) bool { return r.ids[id] })
+}

@@ -1,0 +1,184 @@
+package sentinel
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"strings"
+	"sync"
+	"sync/atomic"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/usercode"
+)
+
+// This file keeps the roster of a failover client's Watch. The hellos only say whom to ask: as in any group, a majority
+// of the sentinels names the master.
+
+// search is the state of a Watch that has to find its sentinels.
+type search struct {
+	first     sync.Once
+	preparing context.Context // ends when the first lookup has ended or is late
+	prepared  context.CancelFunc
+	again     chan struct{} // closed when the latest hearAgain has ended; guarded by Watch.mu
+	logsIn    atomic.Bool   // a sentinel has asked for a password
+}
+
+// Prepare waits until the Watches of failover clients have looked for their sentinels once, or ctx ends. That takes
+// seconds, which would otherwise count against the validity of the first lease. spare is how many nodes a quorum can do
+// without.
+func Prepare(ctx context.Context, watches []*Watch, spare int) {
+	var pending []context.Context
+	for _, w := range watches {
+		if w.search != nil && w.search.preparing.Err() == nil {
+			w.search.first.Do(w.startFirstLookup)
+			pending = append(pending, w.search.preparing)
+		}
+	}
+	if len(pending) <= spare {
+		return
+	}
+	ready := make(chan struct{}, len(pending))
+	for _, preparing := range pending {
+		context.AfterFunc(preparing, func() { ready <- struct{}{} })
+	}
+	for range len(pending) - spare {
+		select {
+		case <-ready:
+		case <-ctx.Done():
+		}
+	}
+}
+
+func (w *Watch) startFirstLookup() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.closed {
+		return
+	}
+	w.wg.Go(func() {
+		defer w.search.prepared()
+		inherited := w.group.client.confirmed.Load() != nil
+		if _, err := w.Master(node.LookupTTL); err != nil && inherited { // an earlier Locker's sentinels may be gone
+			usercode.Await(w.hearAgain(), 2*helloTime)
+			_, _ = w.Master(0)
+		}
+	})
+}
+
+// findSentinels gives the Watch a roster, if it has none.
+func (w *Watch) findSentinels(ctx context.Context) (*roster, error) {
+	if r := w.roster.Load(); r != nil {
+		return r, nil
+	}
+	if r := w.group.client.confirmed.Load(); r != nil {
+		w.roster.Store(r)
+		return r, nil
+	}
+	return w.hearRoster(ctx)
+}
+
+// hearRoster replaces the roster by the sentinels that announce themselves now. Those of the last majority still count.
+func (w *Watch) hearRoster(ctx context.Context) (*roster, error) {
+	var last roster
+	if r := w.group.client.confirmed.Load(); r != nil {
+		last = *r
+	}
+	r, err := hear(ctx, w.group.hellos, last.name, w.timeout)
+	if err != nil {
+		return nil, err
+	}
+	maps.Copy(r.ids, last.ids)
+	w.roster.Store(r)
+	return r, nil
+}
+
+// hearAgain starts hearRoster, unless that is running, and returns a channel that is closed at its end. Lookups do not
+// wait for it, since sentinels also disagree for a moment in every failover.
+func (w *Watch) hearAgain() <-chan struct{} {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.closed && usercode.IsDone(w.search.again) {
+		done := make(chan struct{})
+		w.search.again = done
+		w.wg.Go(func() {
+			defer close(done)
+			_, _ = w.hearRoster(hedge.Patient(w.ctx)) // callers get the error of the lookup
+		})
+	}
+	return w.search.again
+}
+
+// keepRoster records the sentinels that a majority has listed in view, which replace those of r over time.
+func (w *Watch) keepRoster(r roster, view *View) {
+	if len(view.discovered) >= r.size { // there are fewer just after SENTINEL RESET
+		r.addrs, r.ids = view.discovered, view.ids
+	}
+	w.roster.Store(&r)
+	w.group.client.confirmed.Store(&r)
+}
+
+var errStranger = errors.New("another group's sentinel answers at this address")
+
+// askMember queries the sentinel at addr. For a failover client it must belong to r.
+func (w *Watch) askMember(ctx context.Context, r *roster, addr string) (Report, error) {
+	report, err := w.wire.Ask(ctx, addr, r.name, w.timeout)
+	if w.search == nil {
+		return report, err
+	}
+	if e, ok := errors.AsType[*diag.Config](err); ok && strings.Contains(e.Value, "NOAUTH") {
+		w.search.logsIn.Store(true)
+		report, err = w.wire.Ask(ctx, addr, r.name, w.timeout)
+	}
+	if err == nil && !r.includes(report) {
+		return Report{}, errStranger
+	}
+	return report, err
+}
+
+// newSearch returns the search of a Watch. It makes wire give the master's credentials to sentinels that ask for some,
+// since many deployments have one password for both.
+func newSearch(ctx context.Context, wire Wire) *search {
+	s := &search{again: make(chan struct{})}
+	s.preparing, s.prepared = context.WithCancel(ctx)
+	close(s.again)
+	if r, ok := wire.(*Redis); ok {
+		r.Sentinel.CredentialsProviderContext = func(ctx context.Context) (username, password string, err error) {
+			switch m := &r.Master; {
+			case !s.logsIn.Load():
+			case m.CredentialsProviderContext != nil:
+				return m.CredentialsProviderContext(ctx)
+			case m.CredentialsProvider != nil:
+				username, password = m.CredentialsProvider()
+			default:
+				username, password = m.Username, m.Password
+			}
+			return username, password, nil
+		}
+	}
+	return s
+}
+
+// clientError returns the error of a failover client's lookup that has no majority in view. Sentinels that have never
+// named a master were heard a moment ago, so if none answers, they are not down but out of reach.
+func (w *Watch) clientError(view *View, isOver bool) error {
+	err := view.NoMajorityError()
+	isRefused, isNew := errors.Is(err, diag.ErrConfig), w.group.client.confirmed.Load() == nil
+	what, _ := diag.Causes(view.failed)
+	text := fmt.Sprintf("the sentinels of %q cannot be asked with what the client shows, which is neither their addresses, their own password nor a Dialer (%s); %s", view.name, what, ClientAdvice)
+	switch {
+	case isRefused && what != "":
+	case !isNew:
+		return err
+	case len(view.ids) == 1 && what == "":
+		text = fmt.Sprintf("only one sentinel monitors the client's master as %q, and it may be a stray; make all sentinels monitor one master, or %s", view.name, ClientAdvice)
+	case len(view.reports) > 0:
+		return diag.LookUp{Late: view.timedOut, Text: err.Error() + ", or " + ClientAdvice}
+	case !isOver:
+		return diag.LookUp{Late: true, Text: text}
+	}
+	return diag.Wrong("failover client", "", text)
+}
