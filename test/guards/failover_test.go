@@ -577,3 +577,19 @@ func scenarioRestedLocker(t *testing.T) (violation string) {
 	})
 	return violation
 }
+
+// scenarioOutlasted: the key of a lease expires on the old master while a client that is cut off with it still counts its
+// votes. The holder has followed the group for long.
+func scenarioOutlasted(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCutOff(t)
+		time.Sleep(time.Minute)
+		locktest.TimeToAcquire(t, c.b, "warm")
+		c.promote(1, 0, 2)
+		c.there.Cut(1, 2)
+		if c.double(t) {
+			violation = "a lease went on at the new master, and the old one gave its lock away"
+		}
+	})
+	return violation
+}

@@ -67,3 +67,24 @@ func TestLagLengthensTheQuarantine(t *testing.T) {
 		require.NoError(t, lease.Release(t.Context()))
 	})
 }
+
+// After SENTINEL FAILOVER the old master calls itself a master for 8 s or more, or is shut down.
+func TestSentinelFailoverEndsNoLeaseOfTheDefaultTTL(t *testing.T) {
+	const ttl = 10 * time.Second
+	for age := time.Duration(0); age < ttl/2; age += ttl / 50 {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.MemNodes(2)
+			group := locktest.NewFakeGroup(mems).Names(0, 1)
+			l := locktest.OverGroup(t, group, redlock.WithMaxTTL(ttl), redlock.WithTTL(ttl))
+			require.NoError(t, l.Init(t.Context()))
+			held, err := l.Acquire(t.Context(), "x")
+			require.NoError(t, err)
+			time.Sleep(age)
+			mems[1].TakeOver(mems[0].Snapshot())
+			time.Sleep(2 * time.Second)
+			group.Names(1, 2).Now()
+			locktest.TimeToAcquire(t, l, "y")
+			require.NoError(t, held.Release(t.Context()), "failover after %v", age)
+		})
+	}
+}

@@ -151,7 +151,7 @@ func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment
 // whyUncounted returns why the answer of node i to an extend does not count, and nil if it does.
 func (s *State) whyUncounted(i int, a *vote.Answer, now clock.Instant) error {
 	switch n := &s.Nodes[i]; {
-	case a.Err != nil:
+	case a.Err != nil && !n.Backing.outlasts(a.OldMaster, now):
 		return a.Err
 	case a.Code == backend.Broken && s.OnlyMine:
 		return errAbsent

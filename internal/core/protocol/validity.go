@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // Validity is how long a holder may rely on its lease. It is measured from before the first byte of the round that
@@ -54,6 +55,13 @@ type Backing struct {
 
 // Lasts reports whether the node still backs the token.
 func (b Backing) Lasts(now clock.Instant) bool { return now.Since(b.From) < b.Length }
+
+// outlasts reports whether the token's key stays on a replaced master for as long as that master's votes count for
+// anybody. No other token can then gain one of them.
+func (b Backing) outlasts(old vote.OldMaster, now clock.Instant) bool {
+	//mutant:ShortBacking old.CountsFor = 0
+	return old.IsBounded && now.Since(b.From)+old.CountsFor < b.Length
+}
 
 // End returns the end on the monotonic clock.
 func (b Backing) End() time.Duration { return b.From.Mono + b.Length }

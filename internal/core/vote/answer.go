@@ -16,6 +16,13 @@ type Answer struct {
 	Quarantined bool           // the node is in quarantine
 	Clock       int64          // the node's TIME minus our monotonic clock in µs; set for acquires with fencing
 	Reply       *backend.Reply // the node's reply; nil if there was none
+	OldMaster   OldMaster      // for ErrOldMaster
+}
+
+// OldMaster says for how long other clients may still count the votes of the masters that a node's master has replaced.
+type OldMaster struct {
+	IsBounded bool
+	CountsFor time.Duration // from the answer on
 }
 
 // ErrNoReply is the error of a call that was sent but not answered.
