@@ -187,11 +187,8 @@ func (l *Locker) handleNodeEvent(v *node.Voter, n node.Event) {
 		return
 	}
 	if n.Replaceable {
-		what, do := "redlock: a master has replicas, or was a replica, but is listed as a plain server, so a failover is not safe", node.DeclareAdvice
-		if v.Config().IsGroup() {
-			what, do = "redlock: an old master of this group, cut off from its replicas, may keep granting locks", node.MinReplicasAdvice
-		}
-		l.log.Warn(l.nodes.Names[v.Config().Index]+" replicas", what, "node", v.Config().Name, "do", do)
+		l.log.Warn(l.nodes.Names[v.Config().Index]+" replicas", "redlock: an old master of this group, cut off from its replicas, may keep granting locks",
+			"node", v.Config().Name, "do", node.MinReplicasAdvice)
 		return
 	}
 	if n.SealRefused {

@@ -25,6 +25,7 @@ type Node struct {
 	replid         string
 	former         string   // master_replid2
 	fork           Snapshot // the data at the moment when the node left the former history
+	syncedRun      string   // the run_id under which the node last got a replica
 	replicaAddrs   []string // the addresses of the node's replicas
 	replica        bool
 	promoted       bool      // the node was promoted from a replica

@@ -45,7 +45,7 @@ func (n *Node) Follow(master *Node, addr string) {
 func (n *Node) addReplica(addr string) (now, fork Snapshot) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.replicaAddrs = append(n.replicaAddrs, addr)
+	n.replicaAddrs, n.syncedRun = append(n.replicaAddrs, addr), n.runID
 	return Snapshot{copyOf(n.data), n.replid}, n.fork
 }
 

@@ -32,7 +32,7 @@ func (n *Node) info(section string) string {
 	case "persistence":
 		return fmt.Sprintf("aof_enabled:%d\r\n", oneIf(!n.snapshots)) // Kill and Start lose nothing
 	case "stats":
-		return fmt.Sprintf("evicted_keys:%d\r\ntotal_net_repl_input_bytes:%d\r\n", n.evicted, oneIf(n.promoted))
+		return fmt.Sprintf("evicted_keys:%d\r\ntotal_net_repl_input_bytes:%d\r\nsync_full:%d\r\n", n.evicted, oneIf(n.promoted), oneIf(n.syncedRun == n.runID))
 	case "replication":
 		return n.infoReplication()
 	}
@@ -57,7 +57,7 @@ func (n *Node) infoReplication() string {
 	}
 	var replicas strings.Builder
 	if n.hasMinReplicas {
-		replicas.WriteString("min_slaves_good_slaves:0\r\n")
+		fmt.Fprintf(&replicas, "min_slaves_good_slaves:%d\r\n", oneIf(!n.lacksReplicas))
 	}
 	for i, addr := range n.replicaAddrs {
 		host, port, _ := strings.Cut(addr, ":")

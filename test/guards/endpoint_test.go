@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
@@ -76,6 +78,41 @@ func scenarioDroppedReplica(t *testing.T) (violation string) {
 			require.NoError(t, second.Release(t.Context()))
 		}
 		require.NoError(t, held.Release(t.Context()))
+	})
+	return violation
+}
+
+// newBystander returns a restarted master that refuses writes for lack of replicas.
+func newBystander() *memnode.Node {
+	n := memnode.New("bystander", nil)
+	n.MinReplicas(false)
+	return n
+}
+
+// scenarioBystanderFollowed: for a while all new connections reach a master that refuses writes.
+func scenarioBystanderFollowed(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewPromotion(t)
+		held := awaitLock(t, p.A)
+		p.One.Lead(newBystander())
+		time.Sleep(2 * node.ConfirmEvery)
+		if held.Err() != nil {
+			violation = "a holder left its master for one that grants no locks"
+		}
+	})
+	return violation
+}
+
+// scenarioBystanderReplaces: that lasts until a client has connected there.
+func scenarioBystanderReplaces(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewPromotion(t)
+		awaitLock(t, p.A)
+		p.One.Lead(newBystander())
+		time.Sleep(2 * node.ConfirmationTTL)
+		if locktest.TimeToAcquire(t, p.B, "y") > time.Second {
+			violation = "a master that grants no locks sent the real one into quarantine"
+		}
 	})
 	return violation
 }

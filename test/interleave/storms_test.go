@@ -30,6 +30,7 @@ var storms = []storm{
 	{"late", "readers", []mutant.Mutant{"UnsharedDebt"}},
 	{"late", "multi", nil},
 	{"late", "tickets", []mutant.Mutant{"AnyTicket", "TicketNumber"}},
+	{"move", "locks", []mutant.Mutant{"MoveIgnored"}},
 	{"break", "locks", []mutant.Mutant{"NoBreakMark"}},
 }
 

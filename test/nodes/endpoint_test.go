@@ -271,3 +271,14 @@ func TestEndpointFailsOverByHand(t *testing.T) {
 	require.NoError(t, held.Err())
 	require.NoError(t, held.Release(t.Context()))
 }
+
+// A proxy that picks servers by their role takes turns between the master and an old one that has restarted.
+func TestEndpointGetsPastAMasterThatRefusesWrites(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewPromotion(t)
+		p.Heir.Promote()
+		p.Heir.MinReplicas(false)
+		p.Two.Lead(p.Heir, p.Old)
+		requireUndisturbed(t, p.B, 0)
+	})
+}

@@ -32,6 +32,7 @@ type Batch struct {
 	hello      bool          // Calls[0] is a connection check
 	probes     bool          // the batch was sent after a late reply
 	alone      bool          // no other batch was in flight on the connection
+	unprobed   bool          // the batch would have waited for a probe, had the server been known to take part in replication
 	cleansUp   bool          // the batch has kills or owed deletes
 	owed       []*owedDelete // the owed deletes, whose calls start at owedAt
 	results    []Result
@@ -103,11 +104,14 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		return Step{}
 	case p.isConfirmDue(now):
 		p.confirming, p.confirmAt = true, now.Mono+n.confirmEvery()
+		n.address.probedAt = now.Instant
 		return Step{Want: WantConfirm}
 	case n.mustAwaitConfirmation(now) && !p.closing: // during Close, releases are sent anyway, and no vote counts
+		p.limitProbeWait(now)
 		return Step{}
 	}
 	b := p.newBatch()
+	b.unprobed = n.Kind == Plain && n.lacksProbe(now)
 	if p.checked == (clock.Instant{}) || now.Since(p.checked) > factsAge {
 		p.addHello(b, now)
 	}

@@ -174,6 +174,10 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 		s.oldMasterStopped = n.originOf(r.Seal).oldMasterStopped && n.unprovenFor(r, now.Instant) == 0
 		return s
 	}
+	if left := n.returnedFor(now.Instant); left > 0 {
+		n.seal.passed = false
+		return n.quarantined(left, whyReturned)
+	}
 	if left := n.unprovenFor(r, now.Instant); left > 0 {
 		n.seal.passed = false //mutant:DoubtedOnce skip // so that the next check does not take the fast path
 		return n.quarantined(left, "its sentinels have known it as the master only for a short time, and it may have been replaced before that")

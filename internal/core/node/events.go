@@ -5,7 +5,7 @@ package node
 // Event reports that a node went down or came up, or a condition to warn about or act on.
 type Event struct {
 	Up           bool
-	Replaceable  bool // the master has or had replicas, and nothing is configured to stop it after a failover
+	Replaceable  bool // a Sentinel group's master lacks min-replicas-to-write
 	SealRefused  bool // the server refused to store its seal; Err says why
 	SealIgnored  bool // the server has another client's seal, which test mode ignores
 	Moved        bool // another server is the master now

@@ -59,6 +59,9 @@ func (n *State) IsUnconfirmed(now clock.Moment) bool {
 // mustAwaitConfirmation reports whether a batch must wait for a confirmation, because the current one might expire
 // before the replies arrive.
 func (n *State) mustAwaitConfirmation(now clock.Moment) bool {
+	if n.Kind == Plain {
+		return n.isProbed() && n.lacksProbe(now)
+	}
 	now.Mono += min(max(n.Timeout, n.pace.lastTrip), n.ConfirmationTTL/3)
 	return n.IsUnconfirmed(now)
 }
@@ -73,7 +76,8 @@ func (n *State) confirmEvery() time.Duration {
 // isConfirmDue reports whether a pipeline that has something to send should start a confirmation now.
 func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 	n := p.n
-	if n.Kind == Plain || p.confirming || p.closing {
+	isFixed := n.Kind == Plain && !n.isProbed()
+	if isFixed || p.confirming || p.closing {
 		return false
 	}
 	intervalOver := now.Since(n.confirmedAt) >= n.confirmEvery() && now.Mono >= p.confirmAt
@@ -84,6 +88,10 @@ func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 // reason if there was no result. If the master is still unconfirmed, the node is marked down, and Confirmed returns the
 // calls that fail as a result.
 func (p *Pipeline) Confirmed(err error, now clock.Moment) []Result {
+	if p.n.Kind == Plain {
+		p.endProbe(now)
+		return nil
+	}
 	if errors.Is(err, diag.ErrClosed) {
 		return nil // the Locker is closing: there are no more lookups, and Close sends the queued calls
 	}
@@ -117,9 +125,21 @@ func (n *State) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Moment)
 	if m.Epoch != n.term.epoch || m.Age < n.term.reportedAge {
 		n.seal.recheckTerm = true
 	}
+	isNamedAnew := moved || m.Epoch != n.term.epoch || n.IsUnconfirmed(now)
+	if isNamedAnew || !n.term.known { //mutant:NamedLongAgo !n.term.known
+		n.namedAt = now.Instant
+	}
 	// A slow sentinel may have measured the age just now, so the time since the request must not be added to it.
 	n.term.learn(m, now.Instant, !moved && now.Since(n.confirmedAt) <= n.ConfirmationTTL)
 	//mutant:SlowAge n.term.at, n.term.age = asked.Instant, m.Age
+}
+
+// oldMastersCountFor returns how much longer any client may count the vote of an earlier master, and false if no clock
+// bounds that. Once a majority of the sentinels has named this master, none confirms an earlier one, and the confirmations
+// from before expire. An address, in contrast, may lead other clients to the old master for longer.
+func (n *State) oldMastersCountFor(now clock.Instant) (time.Duration, bool) {
+	withDrift := n.ConfirmationTTL + n.ConfirmationTTL/50 // of our clock, and of theirs
+	return max(0, withDrift-now.Waited(n.namedAt)), n.Kind == Sentinel
 }
 
 // MasterInfo is the address of a master, the group's config epoch, and how long a majority has known this master.

@@ -93,6 +93,7 @@ func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result 
 		return p.reject(err, now, nil)
 	}
 	p.markOpen(r.Facts, now)
+	p.n.recordAttempt(p.dialBegan)
 	p.n.learnHello(r, b.sentAt, now)
 	return nil
 }
@@ -139,6 +140,7 @@ func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
 // learnHello records a connection check that has passed. It also evaluates the seal, so that a quarantine starts early.
 func (n *State) learnHello(r *backend.Reply, sent clock.Instant, now clock.Moment) {
 	n.learnFacts(r.Facts, sent, now.Instant)
+	n.learnAddress(r.Facts, now.Instant)
 	n.seal.asked = sent.Mono
 	if r.Quarantined {
 		n.quarantine = quarantine{from: now.Instant, length: r.QuarantineTTL}

@@ -147,25 +147,13 @@ type replication struct {
 	warned        bool // the Replaceable event has been emitted
 }
 
-// learnReplicas records what a connection check shows about replication. It emits a Replaceable event, once, if the
-// user seems not to have prepared for a failover.
+// learnReplicas records what a connection check shows about replication. It emits a Replaceable event, once, if a
+// Sentinel group's master lacks min-replicas-to-write.
 func (n *State) learnReplicas(f *backend.Facts) {
 	n.replication.wasReplica = f.Promoted && n.Votes == 0
 	n.replication.scriptsBypass = f.MinReplicas >= 0 && LetsScriptsWrite(f.Version) //mutant:LaxScripts false
-	if n.replication.warned || n.Votes > 0 || n.Kind == Endpoint {
-		return
-	}
-	if n.isUnpreparedForFailover(f) {
+	if n.Kind == Sentinel && f.MinReplicas < 0 && !n.replication.warned {
 		n.replication.warned = true
 		n.reports.add(Event{Replaceable: true})
 	}
-}
-
-// isUnpreparedForFailover reports whether a group's master lacks min-replicas-to-write, or a server that is listed as
-// plain takes part in replication.
-func (n *State) isUnpreparedForFailover(f *backend.Facts) bool {
-	if n.IsGroup() {
-		return f.MinReplicas < 0
-	}
-	return f.Replicas > 0 || f.Promoted
 }

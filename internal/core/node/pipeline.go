@@ -94,7 +94,8 @@ type Pipeline struct {
 	broken bool  // a batch has failed on the connection
 	unfit  error // why the votes still in flight on the connection do not count
 
-	drops, dropsAtDial int // number of calls of Drop: so far, and when the dial began
+	drops, dropsAtDial int           // number of calls of Drop: so far, and when the dial began
+	dialBegan          clock.Instant // when that was
 
 	confirming bool          // a WantConfirm is in progress
 	confirmAt  time.Duration // earliest monotonic time of the next confirmation, unless calls are waiting for it
@@ -130,6 +131,7 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 
 // Next returns the step that the driver should perform now.
 func (p *Pipeline) Next(now clock.Moment) Step {
+	p.n.address.waitEnd = 0
 	switch {
 	case p.hangUp && len(p.out) == 0:
 		p.endConnection()
@@ -145,6 +147,7 @@ func (p *Pipeline) Next(now clock.Moment) Step {
 		return p.send(b, now)
 	case p.isAboutToDial(), p.isRedialDue(now):
 		p.phase, p.probe, p.dropsAtDial, p.dialledAt = phaseDialing, false, p.drops, now.Mono
+		p.dialBegan = now.Instant
 		return Step{Want: WantDial}
 	}
 	return Step{}
@@ -183,12 +186,14 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 }
 
 // WakeAt returns the monotonic time at which Next must be called even if nothing else happens, to redial a node that is
-// down or to write a seal. It returns false if there is no such time.
+// down, to stop waiting for a probe or to write a seal. It returns false if there is no such time.
 func (p *Pipeline) WakeAt() (time.Duration, bool) {
 	switch {
 	case len(p.out) > 0 || p.closing:
 	case p.phase == phaseDown:
 		return p.retryAt, true
+	case p.n.address.waitEnd != 0:
+		return p.n.address.waitEnd, true
 	case p.phase == phaseOpen && !p.confirming:
 		return p.n.nextSealAt()
 	}

@@ -36,9 +36,10 @@ func (n *State) Quarantine() time.Duration {
 }
 
 // PredecessorLag returns how long a master that this server may have replaced can continue to grant locks. A Plain node
-// has no configured lag, so DeposedFor is assumed if it turns out to be a promoted replica.
+// has no configured lag, so DeposedFor is assumed if it turns out to be a promoted replica, or its address has led back to it.
 func (n *State) PredecessorLag() time.Duration {
-	if n.replication.wasReplica && n.Lag == 0 { //mutant:PlainHeir false
+	hasReplaced := n.replication.wasReplica || n.address.hasReturned()
+	if hasReplaced && n.Lag == 0 { //mutant:PlainHeir false
 		return DeposedFor
 	}
 	return n.Lag
@@ -80,6 +81,7 @@ func (n *State) checkSealAge(s seal.Seal, now clock.Moment) eligibility {
 // endQuarantine records that the quarantine is over, and that no replaced master can grant locks any more.
 func (n *State) endQuarantine() {
 	n.seal.passed, n.Predecessors, n.eviction.causedQuarantine = true, Predecessors{}, false
+	n.address.endReturn()
 }
 
 func (n *State) quarantined(left time.Duration, why string) eligibility {

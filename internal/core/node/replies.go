@@ -101,11 +101,14 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 	switch {
 	case p.unfit != nil: //mutant:UnfitVotes false
 		st = eligibility{vote: failVote(p.unfit), err: p.unfit}
+	case b.unprobed && p.n.isProbed(): //mutant:LearntLate false
+		st = eligibility{vote: vote.Failed, err: errUnprobed, needsHello: true}
 	case b.checkAt >= 0:
 		st = p.n.readClosingCheck(&b.Replies[b.checkAt], now)
 		p.hangUp = p.hangUp || st.drop
 		if st.needsHello {
 			p.checked, p.fresh = clock.Instant{}, true
+			p.n.address.mayFailOver = true // a first replica changes the replication ID, and the connection check will tell
 		}
 	}
 	if b.sealAt >= 0 {
@@ -298,12 +301,14 @@ func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 	if st.ok || st.renews || a.Err != nil {
 		return false
 	}
+	stopped := st.oldMasterStopped && !p.n.address.hasReturned() // the origin knows nothing of a return
 	switch {
 	case !st.quarantined: //mutant:ExtendBound true
 		a.Err = st.err // of the nodes that do not vote, only those in quarantine may count for an extend
 		a.Code = backend.Error
-	case p.n.mayHaveReplaced() && !st.oldMasterStopped && !p.n.Predecessors.AllRetired():
+	case p.n.mayHaveReplaced() && !stopped && !p.n.Predecessors.AllRetired():
 		a.Err = vote.ErrOldMaster
+		a.OldMaster.CountsFor, a.OldMaster.IsBounded = p.n.oldMastersCountFor(now.Instant)
 		p.n.reports.askOldMaster()
 	}
 	return false

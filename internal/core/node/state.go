@@ -11,9 +11,10 @@ import (
 // Kind says how a node's server is located.
 type Kind uint8
 
-// The kinds of nodes. For every kind but Plain, the current master must be confirmed regularly (failover.go).
+// The kinds of nodes. For every kind but Plain, the current master must be confirmed regularly (failover.go). A Plain
+// node is probed instead (address.go).
 const (
-	Plain    Kind = iota // a single server at a fixed address
+	Plain    Kind = iota // a server whose address is not declared to move
 	Sentinel             // the master of a Sentinel group
 	Endpoint             // the master behind an address that fails over
 	Bucket               // one bucket of the locks on a Cluster, or a vote made up of such buckets
@@ -63,6 +64,8 @@ type State struct {
 
 	// Its failovers.
 	confirmedAt  clock.Instant // when the last successful confirmation of the master was requested
+	namedAt      clock.Instant // when the first of an unbroken series of confirmations of this master ended
+	address      address       // for a Plain node
 	Predecessors Predecessors  // the masters that the current one has replaced
 	term         term          // the epoch under which the server is the master
 }

@@ -157,13 +157,13 @@ func (v *Voter) KillRefused() error {
 }
 
 // UnprovenFor returns how much longer a node with a valid seal does not vote because it may have been replaced in
-// between (term.go). r is the reply to a check.
+// between (term.go, address.go). r is the reply to a check.
 func (v *Voter) UnprovenFor(r *backend.Reply) time.Duration {
 	return guarded(v, func(n *State, now clock.Moment) time.Duration {
 		if got, _ := seal.Parse(r.Seal); n.wasReplacedSince(got, r) {
 			return n.Quarantine()
 		}
-		return n.unprovenFor(r, now.Instant)
+		return max(n.unprovenFor(r, now.Instant), n.returnedFor(now.Instant))
 	})
 }
 

@@ -21,10 +21,11 @@ import (
 
 // Voter sends calls to one node and delivers their answers. It is safe for concurrent use.
 type Voter struct {
-	dialer  backend.Dialer
-	clock   clock.Source
-	watcher Watcher
-	buckets *buckets // for a Cluster's vote; nil for any other node
+	dialer   backend.Dialer
+	follower Follower // nil if nothing follows the node
+	clock    clock.Source
+	watcher  Watcher
+	buckets  *buckets // for a Cluster's vote; nil for any other node
 
 	serves      atomic.Bool // the pipeline is open, and not late; readable without mu
 	needsSeal   atomic.Bool
@@ -56,9 +57,9 @@ type Watcher struct {
 	OnNeedsSeal func()              // the node needs a seal; may be nil
 }
 
-// Follower is implemented by the Dialer of every node that is not [Plain].
+// Follower finds the current master of a node. It is the Dialer of every node that is not [Plain].
 type Follower interface {
-	// Confirm looks up the current master, and reports it to the Voter through ConfirmMaster, ConfirmEpoch or Drop.
+	// Confirm looks up the current master, and reports it to the Voter through ConfirmMaster, ConfirmEpoch, RecordProbe or Drop.
 	Confirm(ctx context.Context, timeout time.Duration) error
 	// Retired reports whether an old master has stepped down, or is in fact the current master.
 	Retired(ctx context.Context, old OldMaster, timeout time.Duration) bool
@@ -69,9 +70,13 @@ type Follower interface {
 // NewVoter returns a Voter, which connects when its first call is submitted.
 func NewVoter(c Config, d backend.Dialer, source clock.Source, w Watcher) *Voter {
 	v := &Voter{state: NewState(c), dialer: d, clock: source, watcher: w, kick: make(chan struct{}, 1)}
+	v.follower, _ = d.(Follower)
 	v.ctx, v.cancel = context.WithCancel(context.Background())
 	return v
 }
+
+// SetFollower gives a [Plain] node its Follower. It must be called before the first call is submitted.
+func (v *Voter) SetFollower(f Follower) { v.follower = f }
 
 // Submit queues a call, whose answer goes to its Sink. If inline is set and the node is near and idle, the calling
 // goroutine runs the batch itself. That saves two goroutine switches when there is no other node to wait for.
@@ -411,32 +416,30 @@ func (v *Voter) notifyNeedsSeal() {
 
 // confirm performs a WantConfirm.
 func (v *Voter) confirm() {
-	err := v.dialer.(Follower).Confirm(v.withOvertime(v.ctx, (*Pipeline).markConfirmationLate), v.state.Timeout)
+	err := v.follower.Confirm(v.withOvertime(v.ctx, (*Pipeline).markConfirmationLate), v.state.Timeout)
 	v.update(func(p *Pipeline, now clock.Moment) []Result { return p.Confirmed(err, now) })
 	v.Notify()
 }
 
-// askPeers performs a WantInquiry. A client that lists the server as a plain node queries no peers, and only rereads the
-// seal for what other clients have found.
+// askPeers performs a WantInquiry.
 func (v *Voter) askPeers(q Question) {
 	var peers Peers
-	if d, ok := v.dialer.(Follower); ok {
-		peers = d.Peers(v.ctx, q, v.state.Timeout)
+	if v.follower != nil {
+		peers = v.follower.Peers(v.ctx, q, v.state.Timeout)
 	}
 	v.change(func(p *Pipeline) { p.Inquired(q, peers, clock.Quick(v.clock)) })
 }
 
 // askOldMasters asks the replaced masters whether they have stepped down, at most once a second.
 func (v *Voter) askOldMasters() {
-	d, ok := v.dialer.(Follower)
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if !ok || v.state.Pipeline.closing {
+	if v.follower == nil || v.state.Pipeline.closing {
 		return
 	}
 	for _, old := range v.state.Predecessors.BeginQueries(clock.Quick(v.clock).Instant) {
 		v.wg.Go(func() {
-			retired := d.Retired(hedge.Patient(v.ctx), old, v.state.Timeout)
+			retired := v.follower.Retired(hedge.Patient(v.ctx), old, v.state.Timeout)
 			v.mu.Lock()
 			defer v.mu.Unlock()
 			v.state.Predecessors.EndQuery(old, retired)

@@ -1,7 +1,6 @@
 package nodeset
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -14,7 +13,8 @@ import (
 )
 
 // This file detects addresses that lead to several servers, such as a load balancer, a Kubernetes service or a DNS name
-// with several addresses. Each caller may then acquire the same lock on a different server.
+// with several addresses. Each caller may then acquire the same lock on a different server. The same probe makes a
+// node leave a server from which its address has moved away.
 
 // FindMultiServerNodes returns the nodes whose address leads to several servers. errs[i] is the reason if node i could
 // not be checked.
@@ -25,7 +25,7 @@ func (s *Set) FindMultiServerNodes(ctx context.Context) (nodes []int, errs []err
 		switch {
 		case v.Config().Kind != node.Plain: // these kinds follow their current master
 		case v.Serves():
-			wg.Go(func() { many[i], errs[i] = s.hasMultipleServers(ctx, i) })
+			wg.Go(func() { many[i], errs[i] = s.probeAddress(ctx, i) })
 		default:
 			errs[i] = diag.ErrSilent
 		}
@@ -41,27 +41,23 @@ func (s *Set) FindMultiServerNodes(ctx context.Context) (nodes []int, errs []err
 
 var errNoRunID = errors.New("INFO shows no run_id; make sure yourself that the address leads to a single server")
 
-// hasMultipleServers reports whether a new connection to node i reaches a different server than the node's own
+// probeAddress reports whether a new connection to node i reaches a different server than the node's own
 // connection does, both before and after the dial. Checking twice rules out a server that restarted or was replaced.
-func (s *Set) hasMultipleServers(ctx context.Context, i int) (bool, error) {
+func (s *Set) probeAddress(ctx context.Context, i int) (several bool, err error) {
 	ownID := s.Voters[i].RunID()
-	conn, err := s.Voters[i].Dialer().Dial(ctx, s.Timeout)
-	if err != nil {
-		return false, diag.Explain(err)
+	failure := s.addresses[i].Probe(ctx, func(otherID string) {
+		switch {
+		case otherID == "":
+			err = errNoRunID
+		case ownID != "" && otherID != ownID:
+			answers, _ := s.Ask(ctx, []int{i}, func(int) backend.Call { return backend.Call{Op: backend.Identify} })
+			several, err = runID(answers[i].Reply) == ownID, answers[i].Err
+		}
+	})
+	if failure != nil {
+		return false, diag.Explain(failure)
 	}
-	defer conn.Close()
-	defer context.AfterFunc(ctx, conn.Close)()
-	identify := backend.Call{Op: backend.Identify}
-	switch other, err := exchange(conn, identify); {
-	case err != nil || other[0].Err != nil:
-		return false, diag.Explain(cmp.Or(err, other[0].Err))
-	case runID(&other[0]) == "":
-		return false, errNoRunID
-	case ownID == "" || runID(&other[0]) == ownID:
-		return false, nil
-	}
-	answers, _ := s.Ask(ctx, []int{i}, func(int) backend.Call { return identify })
-	return runID(answers[i].Reply) == ownID, answers[i].Err
+	return several, err
 }
 
 // runID returns the server's run ID from a reply to Identify, or "" if it is unknown.
@@ -72,7 +68,7 @@ func runID(r *backend.Reply) string {
 	return r.Facts.RunID
 }
 
-// compareAddresses warns about nodes whose address leads to several servers.
+// compareAddresses is the slow probe of all plain nodes. It warns about those whose address leads to several servers.
 func (w *Lists) compareAddresses() {
 	var names []string
 	many, _ := w.FindMultiServerNodes(w.following) // locking does not need the extra connection, so ignore its errors

@@ -51,10 +51,11 @@ type Set struct {
 	SealSites  []*node.Voter // everything that has a seal: the voters, with each Cluster vote replaced by its buckets
 	Deployment *node.Deployment
 
-	Owners     []*cluster.Owners // one per Cluster
-	Groups     []*sentinel.Watch // one per Sentinel group
-	allStarted atomic.Bool       // startAll has run
-	calls      sync.Pool         // of *node.CallSet
+	Owners     []*cluster.Owners   // one per Cluster
+	Groups     []*sentinel.Watch   // one per Sentinel group
+	addresses  []*sentinel.Address // indexed like Voters; nil unless the node is plain
+	allStarted atomic.Bool         // startAll has run
+	calls      sync.Pool           // of *node.CallSet
 	Closed     chan struct{}
 
 	following context.Context // see Following
@@ -64,12 +65,13 @@ type Set struct {
 // New returns a Set with a voter for each node. It does no I/O. onEvent is called when a node goes down, comes back or
 // has a warning.
 func New(nodes []Site, set Settings, onEvent func(*node.Voter, node.Event)) *Set {
-	s := &Set{Settings: set, Closed: make(chan struct{}), Deployment: deploymentOf(nodes, &set)}
+	s := &Set{Settings: set, Closed: make(chan struct{}), addresses: make([]*sentinel.Address, len(nodes)), Deployment: deploymentOf(nodes, &set)}
 	s.following, s.unfollow = context.WithCancel(context.Background())
 	for i, n := range nodes {
 		c := node.Config{Index: i, SealIndex: len(s.SealSites), Name: n.Dialer.Node(), DB: n.Dialer.DB(), Deployment: s.Deployment, Timeout: set.Timeout}
+		c.ConfirmationTTL = node.ConfirmationTTL
 		if lagging, ok := n.Dialer.(backend.Lagging); ok {
-			c.Lag, c.ConfirmationTTL = lagging.Lag(), node.ConfirmationTTL
+			c.Lag = lagging.Lag()
 		}
 		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: onEvent, OnObserved: s.NotifyAll, OnNeedsSeal: s.startAll})
 		s.Names, s.Where = append(s.Names, c.Name), append(s.Where, n.Where)
@@ -88,6 +90,7 @@ func (s *Set) newVoter(d backend.Dialer, c node.Config, w node.Watcher) (v *node
 		s.Groups, v = append(s.Groups, watch), watch.Voter()
 	default:
 		v = node.NewVoter(c, d, s.Clock, w)
+		s.addresses[c.Index] = sentinel.FollowAddress(s.following, v, s.Clock)
 	}
 	return v, []*node.Voter{v}
 }
@@ -177,6 +180,11 @@ func (s *Set) Disconnect() {
 	}
 	for _, w := range s.Groups {
 		w.Wait()
+	}
+	for _, a := range s.addresses {
+		if a != nil {
+			a.Close()
+		}
 	}
 }
 

@@ -34,6 +34,8 @@ type endpoint struct {
 	mu             sync.Mutex
 	silentReplicas silenceTracker
 	currentID      string               // the server that the address last led to
+	currentAt      time.Time            // when the probe began that showed this
+	grantingID     string               // the last of those servers that accepted writes
 	kept           map[string]*keptConn // by server ID
 	closed         bool
 }
@@ -60,39 +62,107 @@ func newKeptConn(conn backend.Conn, shown time.Time) *keptConn {
 
 // Ask opens a new connection, and reports the server that answers as the master.
 func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) (report Report, err error) {
-	conn, r, err := e.identify(ctx, timeout)
+	s, err := e.probe(ctx, timeout)
 	if err != nil {
 		return report, err
 	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.closed || ctx.Err() != nil { // a later answer may have been recorded
-		conn.Close()
-		return report, diag.ErrClosed
-	}
-	report, err = ReadIdentity(r)
-	if r.Code == backend.OK && r.Facts != nil {
-		err = cmp.Or(err, e.silentReplicas.observe(r, time.Now()))
-	}
-	if err != nil {
-		conn.Close()
+	report, err = ReadIdentity(s.reply)
+	if err = cmp.Or(err, e.observeSilence(s.reply)); err != nil {
+		s.conn.Close()
 		return Report{}, err
 	}
-	if old := e.currentID; old != report.Master {
-		e.wg.Go(func() { e.makeSealStale(old) })
-	}
-	e.keep(report.Master, conn)
-	return report, nil
+	return report, e.accept(ctx, s)
 }
 
-// identify connects to the address, and returns the connection and the server's reply to Identify.
+func (e *endpoint) observeSilence(r *backend.Reply) error {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.silentReplicas.observe(r, time.Now())
+}
+
+// sighting is the server that a new connection has reached.
+type sighting struct {
+	node.Destination
+	conn  backend.Conn
+	reply *backend.Reply
+	began time.Time
+}
+
+// maxProbes is how many connections a probe opens to get past a master that refuses writes. A proxy that picks servers
+// by their role takes turns between the master and an old one that has restarted.
+const maxProbes = 4
+
+// probe opens a new connection to see where the address leads. The caller must close it, or pass it to accept.
+func (e *endpoint) probe(ctx context.Context, timeout time.Duration) (sighting, error) {
+	for tries := 1; ; tries++ {
+		began := time.Now()
+		conn, r, err := e.identify(ctx, timeout)
+		if err != nil {
+			return sighting{}, err
+		}
+		s := sighting{node.DestinationOf(r), conn, r, began}
+		if tries == maxProbes || !e.isBystander(s) {
+			return s, nil
+		}
+		conn.Close()
+	}
+}
+
+// isBystander reports whether s refuses writes, and is not the server that the address led to before.
+func (e *endpoint) isBystander(s sighting) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return s.RefusesWrites && s.ID != e.currentID
+}
+
+var (
+	errBystander = errors.New("the address leads to another master, which refuses writes for lack of replicas (NOREPLICAS); make that server a replica, or give it one")
+	errOvertaken = errors.New("a later connection has shown where the address leads")
+)
+
+// accept makes the master s the current server, and takes over its connection. A master that cannot grant a lock
+// replaces nobody: it is used only while there is no connection to another, and makes no seal stale.
+func (e *endpoint) accept(ctx context.Context, s sighting) (err error) {
+	defer func() {
+		if err != nil {
+			s.conn.Close()
+		}
+	}()
+	if e.isBystander(s) && e.voter.Serves() { //mutant:BystanderFollowed false
+		return errBystander
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	switch {
+	case e.closed || ctx.Err() != nil: // a later answer may have been recorded
+		return diag.ErrClosed
+	case s.ID != e.currentID && s.began.Before(e.currentAt):
+		return errOvertaken
+	}
+	e.currentAt = s.began
+	e.keep(s.ID, s.conn)
+	grants := !s.RefusesWrites //mutant:BystanderReplaces true
+	if old := e.grantingID; grants && old != s.ID {
+		e.grantingID = s.ID
+		if e.kept[old] != nil {
+			e.wg.Go(func() { e.makeSealStale(old) })
+		}
+	}
+	return nil
+}
+
+// identify connects to the address, and returns the connection and the server's successful reply to Identify.
 func (e *endpoint) identify(ctx context.Context, timeout time.Duration) (backend.Conn, *backend.Reply, error) {
 	conn, err := e.Dialer.Dial(ctx, timeout)
 	if err != nil {
 		return nil, nil, err
 	}
 	var r [1]backend.Reply
-	if err = hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:]); err != nil {
+	err = hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:])
+	if err == nil && r[0].Code != backend.OK {
+		err = diag.Explain(cmp.Or(r[0].Err, diag.ErrSilent))
+	}
+	if err != nil {
 		conn.Close()
 		return nil, nil, err
 	}
@@ -101,7 +171,7 @@ func (e *endpoint) identify(ctx context.Context, timeout time.Duration) (backend
 
 // serverID returns the ID of the server that sent r, a reply to Identify. It is the run_id unless the server hides
 // that.
-func serverID(r *backend.Reply) string { return cmp.Or(r.Facts.RunID, r.Replid, node.HiddenReplid) }
+func serverID(r *backend.Reply) string { return node.DestinationOf(r).ID }
 
 // ReadIdentity converts a server's reply to Identify into the report that a sentinel would give. It returns an error if
 // the server is a replica, or has a silent replica that may have been promoted.
@@ -109,13 +179,26 @@ func ReadIdentity(r *backend.Reply) (report Report, err error) {
 	switch {
 	case r.Code != backend.OK || r.Facts == nil:
 		return report, diag.Explain(r.Err)
-	case !r.Master && !r.Roleless: // a hidden role is reported by the connection check
+	case isReplica(r):
 		return report, node.ErrReplica
 	case r.Facts.Silence >= maxReplicaSilence: //mutant:SilentReplica false
 		return report, fmt.Errorf("a replica has been silent for %v, and may have been promoted in this server's place; "+
 			"the node votes again when the replica is back, or when the server has dropped it (repl-timeout)", r.Facts.Silence)
 	}
 	return Report{Known: true, Master: serverID(r), Age: clock.Longest}, nil
+}
+
+// isReplica reports whether a server says that it is a replica. A hidden role is reported by the connection check.
+func isReplica(r *backend.Reply) bool { return !r.Master && !r.Roleless }
+
+// forget closes the kept connection to a server.
+func (e *endpoint) forget(id string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if k := e.kept[id]; k != nil {
+		k.Close()
+		delete(e.kept, id)
+	}
 }
 
 // keep records id as the current server and conn as its kept connection. It closes the previous connection to that
@@ -171,7 +254,7 @@ func (e *endpoint) addSpare(id string, timeout time.Duration) {
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.closed || e.kept[id] != nil || r.Code != backend.OK || serverID(r) != id {
+	if e.closed || e.kept[id] != nil || serverID(r) != id {
 		conn.Close()
 		return
 	}

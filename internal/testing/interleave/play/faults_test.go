@@ -6,6 +6,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
@@ -36,6 +37,7 @@ var faultSets = map[string]faultSet{
 	"reboot":   {inject: (*storm).rebootAll},
 	"rollback": {inject: (*storm).rollBackAll},
 	"eviction": {prepare: (*storm).limitMemory, inject: (*storm).evictEverywhere},
+	"move":     {prepare: (*storm).addReplicas, inject: (*storm).moveAddresses},
 	"break":    {inject: (*storm).breakLeases},
 
 	// This one must fail: it tests checkWokenInTime.
@@ -74,14 +76,14 @@ func (s *storm) delayMessages() {
 	interleave.Sleep(s.upTo(2 * stormTTL))
 	s.resetOdds = 5
 	interleave.Sleep(longestDelay / 2)
-	node := s.rand.IntN(len(s.nodes))
+	i := s.rand.IntN(len(s.nodes))
 	for _, p := range s.processes {
-		p.cut[node] = true
+		p.cut[i] = true
 	}
 	s.endHolds()
 	interleave.Sleep(briefHold)
 	for _, p := range s.processes {
-		p.cut[node] = false
+		p.cut[i] = false
 	}
 }
 
@@ -121,6 +123,30 @@ func (s *storm) evictEverywhere() {
 		n.Evict(keyPrefix + contested)
 	}
 	s.wait()
+}
+
+// addReplicas gives each node a replica.
+func (s *storm) addReplicas() {
+	for _, n := range s.nodes {
+		memnode.New("replica", nil).Follow(n, "replica:6379")
+	}
+}
+
+// moveAddresses leads each address to a promoted replica that lags, and starts a process that has met no other server.
+// The old masters keep their connections, and some step down later.
+func (s *storm) moveAddresses() {
+	s.successors = make(map[*memnode.Node]*memnode.Node)
+	for i, old := range s.nodes {
+		saved, heir := old.Snapshot(), memnode.New(old.Dialer().Node(), nil)
+		interleave.Sleep(s.upTo(stormTTL / 5))
+		heir.TakeOver(saved)
+		s.nodes[i], s.successors[old] = heir, heir
+		if s.rand.IntN(3) == 0 {
+			interleave.AfterFunc(s.upTo(stormTTL), old.Demote)
+		}
+	}
+	s.startCaller(s.begin(s.setting()))
+	interleave.Sleep(seal.Quarantine(stormTTL) + node.DeposedFor + stormTTL)
 }
 
 // breakLeases calls Break on one holder after another. Two may hold the lock then, but a broken lease must not go on.

@@ -3,6 +3,7 @@
 package play
 
 import (
+	"cmp"
 	"context"
 	"os"
 	"slices"
@@ -48,7 +49,7 @@ func (r route) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, e
 		return nil, errCut
 	}
 	interleave.Sleep(r.s.upTo(r.s.latency))
-	server, err := r.n.Dialer().Dial(ctx, timeout)
+	server, err := cmp.Or(r.s.successors[r.n], r.n).Dialer().Dial(ctx, timeout)
 	if err != nil {
 		return nil, err
 	}
@@ -56,6 +57,7 @@ func (r route) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, e
 }
 
 func (r route) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
+	r.n = cmp.Or(r.s.successors[r.n], r.n)
 	sub, err := r.dialer.Listen(ctx, channel, timeout)
 	if err != nil {
 		return nil, err

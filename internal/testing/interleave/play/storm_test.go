@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
 )
 
@@ -58,6 +59,7 @@ type storm struct {
 	fences       map[string]redlock.Fence // the latest fencing token of each lock
 	brokenTokens map[string]bool          // those that were passed to Break
 	brokenKeys   []brokenKey
+	successors   map[*memnode.Node]*memnode.Node // where the address of a replaced master leads
 	lastRelease  time.Time
 }
 

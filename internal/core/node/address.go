@@ -1,0 +1,179 @@
+package node
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+)
+
+// This file follows the address of a Plain node, which may move although nobody has declared that (hazard H12). Each new
+// connection shows where the address leads, be it the pipeline's own or a probe. A server that takes part in replication
+// is confirmed on an Endpoint's schedule (failover.go), but only a move that is seen costs it a vote.
+
+// ProbeLimit is how long a probe may take. It allows for a name server that does not answer.
+const ProbeLimit = hedge.Overtime
+
+// errUnprobed is the error of a call that was sent before a check showed that it should have waited for a probe.
+var errUnprobed = errors.New("it has or had a replica, which may have been promoted; the next request checks where its address leads")
+
+// Destination is a master that an address leads to.
+type Destination struct {
+	ID             string // the run_id, unless the server hides that
+	RefusesWrites  bool   // it has none of the replicas that min-replicas-to-write demands, and so grants no lock
+	replid, former string
+}
+
+// DestinationOf returns the server that sent r, a successful reply to Identify.
+func DestinationOf(r *backend.Reply) Destination {
+	return newDestination(r.Facts, r.Replid, r.Former)
+}
+
+func newDestination(f *backend.Facts, replid, former string) Destination {
+	return Destination{ID: cmp.Or(f.RunID, replid, HiddenReplid), RefusesWrites: f.MinReplicas == 0, replid: replid, former: former}
+}
+
+// succeeds reports whether the server was promoted from a copy of old.
+func (d Destination) succeeds(old Destination) bool { return d.former != "" && d.former == old.replid }
+
+// address is what is known about where a Plain node's address leads.
+type address struct {
+	mayFailOver bool          // the server takes part in replication
+	currentID   string        // the server that the address led to last
+	granting    Destination   // the last of those servers that accepted writes
+	left        []string      // the IDs of earlier such servers, oldest first
+	returnedAt  clock.Instant // when the address led back to the current server; zero if it did not, or a quarantine ago
+	probedAt    clock.Instant // when the pipeline's last probe began
+	waitEnd     time.Duration // monotonic: when a batch stops waiting for that probe; 0 if none waits
+}
+
+// isProbed reports whether the pipeline confirms a Plain node.
+func (n *State) isProbed() bool {
+	return n.Kind == Plain && n.address.mayFailOver && n.ConfirmationTTL > 0 //mutant:Unprobed false
+}
+
+// learnAddress records the server of a connection check that has passed.
+func (n *State) learnAddress(f *backend.Facts, now clock.Instant) {
+	if n.Kind != Plain || n.Pipeline.hangUp {
+		return // a connection that is being dropped shows where the address led before
+	}
+	hasReplicas := f.Replicas > 0 || f.MinReplicas >= 0
+	hadReplicas := f.HadReplicas //mutant:ReplicasForgotten false
+	n.address.mayFailOver = hasReplicas || hadReplicas || f.Promoted
+	n.recordDestination(newDestination(f, n.process.replid, n.process.former), now)
+}
+
+// recordDestination records that the address leads to d, and reports whether it led to another server before.
+func (n *State) recordDestination(d Destination, now clock.Instant) (moved bool) {
+	a := &n.address
+	if moved = a.currentID != "" && a.currentID != d.ID; moved {
+		n.Predecessors.Add(OldMaster{Addr: a.currentID, ID: a.currentID}, d.ID)
+		a.returnedAt = clock.Instant{}
+		if a.wasReplaced(d) {
+			a.returnedAt = now
+		}
+	}
+	if a.currentID = d.ID; d.RefusesWrites {
+		return moved
+	}
+	if a.granting.ID != d.ID {
+		a.left = append(a.left[max(0, len(a.left)-MaxOld):], a.granting.ID)
+	}
+	a.granting = d
+	return moved
+}
+
+// wasReplaced reports whether another server has been the master since d was. The seal of d does not show that (hazard
+// H11), and a Plain node has no terms.
+func (a *address) wasReplaced(d Destination) bool {
+	if d.succeeds(a.granting) {
+		return false // its promotion has made its seal stale
+	}
+	wasLeft := slices.Contains(a.left, d.ID) //mutant:LeftServer false
+	isAncestor := a.granting.succeeds(d)     //mutant:Ancestor false
+	return wasLeft || isAncestor
+}
+
+// hasReturned reports whether the address has led back to a server that has not served a quarantine since.
+func (a *address) hasReturned() bool { return a.returnedAt != clock.Instant{} }
+
+const whyReturned = "its address has led to another master in between, whose locks it does not know (list an address that leads to one master at a time)"
+
+// returnedFor returns how much longer the server does not vote because the address has led back to it.
+func (n *State) returnedFor(now clock.Instant) time.Duration {
+	if !n.address.hasReturned() {
+		return 0
+	}
+	return n.Quarantine() - now.Waited(n.address.returnedAt)
+}
+
+// endReturn records that the current server has served its quarantine.
+func (a *address) endReturn() {
+	a.returnedAt, a.left = clock.Instant{}, slices.DeleteFunc(a.left, func(id string) bool { return id == a.currentID })
+}
+
+// RecordProbe records that a probe that began at asked has reached the master d. It drops the connection to any other
+// server.
+func (v *Voter) RecordProbe(d Destination, asked clock.Moment) {
+	v.change(func(p *Pipeline) {
+		n := p.n
+		if asked.Mono < p.dialBegan.Mono {
+			return // the pipeline's own connection is newer
+		}
+		if n.recordDestination(d, clock.Quick(v.clock).Instant) { //mutant:MoveIgnored false
+			p.Drop()
+			n.reports.add(Event{Moved: true})
+		}
+	})
+}
+
+// IsProbed reports whether the server of a Plain node takes part in replication, and so is confirmed before it votes.
+func (v *Voter) IsProbed() bool {
+	return guarded(v, func(n *State, _ clock.Moment) bool { return n.isProbed() })
+}
+
+// recordAttempt records a new connection, or an attempt at one, that began at asked. A probe that fails shows no move,
+// and so counts like one that has found the server.
+func (n *State) recordAttempt(asked clock.Instant) {
+	if n.Kind == Plain && asked.Mono >= n.confirmedAt.Mono {
+		n.confirmedAt = asked
+	}
+}
+
+// probePatience returns how long calls wait for a probe. The round trips are those of DNS, TCP, TLS, login and INFO.
+func (n *State) probePatience() time.Duration {
+	return min(n.Timeout, time.Second) + 6*min(n.pace.rtt.least(), n.Timeout)
+}
+
+// lacksProbe reports whether the last new connection is too old for a batch that is sent now, and no probe is overdue.
+// A lease counts from before its request, so the time of the reply does not matter.
+func (n *State) lacksProbe(now clock.Moment) bool {
+	if now.Since(n.confirmedAt) <= n.ConfirmationTTL { //mutant:RestedUnprobed true
+		return false
+	}
+	running := now.Since(n.address.probedAt) // beyond ProbeLimit only if this process was paused
+	isOverdue := n.Pipeline.confirming && running >= n.probePatience() && running <= ProbeLimit
+	return !isOverdue
+}
+
+// limitProbeWait makes the pipeline wake when the probe that holds up a batch is overdue. The callers' node timeout
+// starts then at the latest.
+func (p *Pipeline) limitProbeWait(now clock.Moment) {
+	n := p.n
+	if end := n.address.probedAt.Mono + n.probePatience(); n.Kind == Plain && end > now.Mono {
+		n.address.waitEnd, p.progressAt = end, end
+	}
+}
+
+// endProbe is Confirmed for a Plain node.
+func (p *Pipeline) endProbe(now clock.Moment) {
+	if p.n.mustAwaitConfirmation(now) {
+		p.progressAt = now.Mono // calls have waited
+	}
+	p.confirming = false
+	p.n.recordAttempt(p.n.address.probedAt)
+}

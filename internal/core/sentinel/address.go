@@ -1,0 +1,84 @@
+package sentinel
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// Address is the [node.Follower] of a plain node. It probes the address as that of an endpoint, but reports only the
+// masters that it reaches. The voter dials by itself, so that no lock depends on a probe.
+type Address struct {
+	endpoint *endpoint
+	clock    clock.Source
+	wg       sync.WaitGroup
+}
+
+// FollowAddress makes a new Address the Follower of v.
+func FollowAddress(ctx context.Context, v *node.Voter, source clock.Source) *Address {
+	a := &Address{clock: source}
+	a.endpoint = newEndpoint(ctx, v.Dialer(), v, &a.wg)
+	v.SetFollower(a)
+	return a
+}
+
+// Probe opens a new connection, and makes the voter leave its server if that reaches another master. It first passes the
+// run_id that it has found to inspect, which may still use the voter's connection.
+func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
+	e, asked := a.endpoint, clock.Quick(a.clock)
+	s, err := e.probe(ctx, e.voter.Config().Timeout)
+	if err != nil {
+		return err
+	}
+	inspect(s.reply.Facts.RunID)
+	if isReplica(s.reply) {
+		s.conn.Close()
+		return nil
+	}
+	if e.accept(ctx, s) != nil {
+		return nil //nolint:nilerr // the probe has worked, and shows no move
+	}
+	if !e.voter.IsProbed() {
+		e.forget(s.ID) // a server without replicas is not worth a second connection
+	}
+	if !s.RefusesWrites {
+		e.voter.RecordProbe(s.Destination, asked)
+	}
+	return nil
+}
+
+// Confirm is Probe for the pipeline, which limits by itself how long calls wait.
+func (a *Address) Confirm(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(hedge.Patient(ctx), node.ProbeLimit)
+	defer cancel()
+	_, err := hedge.Do(ctx, hedge.Attempts[struct{}]{
+		Try:     func(ctx context.Context) (struct{}, error) { return struct{}{}, a.Probe(ctx, func(string) {}) },
+		Timeout: timeout, Group: &a.wg,
+	})
+	return err
+}
+
+// Retired asks an old master over the kept connection, and reports whether it has stepped down.
+func (a *Address) Retired(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
+	conn, ok := a.endpoint.lend(old.ID)
+	defer conn.Close()
+	var r [1]backend.Reply
+	if !ok || hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:]) != nil {
+		return false
+	}
+	return IsRetiredMaster(&r[0], old, "")
+}
+
+// Peers queries no server. An inquiry needs terms, so a plain node only rereads the seal for what other clients have found.
+func (*Address) Peers(context.Context, node.Question, time.Duration) node.Peers { return node.Peers{} }
+
+// Close closes the kept connections, and waits for the goroutines of the Address. The voter must have been closed.
+func (a *Address) Close() {
+	a.endpoint.close()
+	a.wg.Wait()
+}
