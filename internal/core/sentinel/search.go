@@ -175,6 +175,9 @@ func (w *Watch) clientError(view *View, isOver bool) error {
 		return err
 	case len(view.ids) == 1 && what == "":
 		text = fmt.Sprintf("only one sentinel monitors the client's master as %q, and it may be a stray; make all sentinels monitor one master, or %s", view.name, ClientAdvice)
+		if _, expectsOthers := view.onlyStrays(); expectsOthers { // they may be starting
+			return diag.LookUp{Text: text}
+		}
 	case len(view.reports) > 0:
 		return diag.LookUp{Late: view.timedOut, Text: err.Error() + ", or " + ClientAdvice}
 	case !isOver:
