@@ -13,21 +13,21 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// Sentinel tells an old master 8 s after the promotion, or later. A lease of the group alone
-// that lasts until then is renewed at once when it is told.
+// A lease that is too short to outlast the old master's confirmations is renewed as soon as that master has stepped down.
 func TestALeaseAwaitsTheOldMastersWord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newDuos(1)[0]
-		l := duos{p}.client(t, redlock.WithMaxTTL(30*time.Second), redlock.WithTTL(30*time.Second))
+		l := duos{p}.client(t, redlock.WithMaxTTL(6*time.Second), redlock.WithTTL(6*time.Second))
 		require.NoError(t, l.Init(t.Context()))
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
-		time.Sleep(19 * time.Second) // it is renewed every 10 s
+		time.Sleep(2500 * time.Millisecond) // it is renewed every 2 s
 		p.Mems[1].Restore(p.copied())
 		p.Mems[1].Promote()
 		p.Names(1, 2)
-		time.Sleep(11 * time.Second)
 		before := lease.Until()
+		time.Sleep(2 * time.Second)
+		require.Equal(t, before, lease.Until())
 		p.Mems[0].Demote()
 		time.Sleep(3*node.SentinelEvery + 100*time.Millisecond) // one was asked just before, the next asks, and the one after counts
 		require.Greater(t, lease.Until(), before)
