@@ -121,6 +121,8 @@ func TestFailoverClientsOfSeveralGroups(t *testing.T) {
 	require.NoError(t, err, "the wait for the hellos is no part of the lease")
 	require.ErrorContains(t, initNodes(t, clients[1], clients[2], clientOfGroup(t, opt)), "is the same server")
 
+	require.ErrorContains(t, l.Retire(t.Context()), "a failover client shows none")
+	require.ErrorContains(t, locktest.OverRealGroup(t, declared, silently).Reconfigure(t.Context(), clients), "a failover client shows none")
 	_, err = redlock.Shard(l).TryAcquire(t.Context(), "y")
 	require.ErrorContains(t, err, "WithGroupName")
 	_, err = redlock.Shard(locktest.OverRealGroup(t, clients, silently, redlock.WithGroupName("a"))).TryAcquire(t.Context(), "y")

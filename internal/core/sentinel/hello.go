@@ -90,7 +90,7 @@ func (all rosters) add(hello string) {
 // perhaps to different replicas, so a guess could part this client from others.
 func (all rosters) choose(name string) (*roster, error) {
 	if names := slices.Sorted(maps.Keys(all)); name == "" && len(names) > 0 {
-		if len(names) > 1 {
+		if len(names) > 1 { //mutant:AnyMasterName false
 			return nil, diag.Wrong("failover client", "", fmt.Sprintf("does not show which of its master's names %q it uses; %s", names, ClientAdvice))
 		}
 		name = names[0]
@@ -100,7 +100,7 @@ func (all rosters) choose(name string) (*roster, error) {
 		return nil, diag.LookUp{Text: "no sentinel announces itself on the server that the failover client leads to; let the sentinels reach that server, or " + ClientAdvice}
 	}
 	// The client follows one sentinel of a list that it hides. If that is a stray, so is its master, where no other is heard.
-	r.size = max(r.size, 2)
+	r.size = max(r.size, 2) //mutant:OneHello skip
 	return r, nil
 }
 

@@ -133,7 +133,7 @@ func (w *Watch) askMember(ctx context.Context, r *roster, addr string) (Report, 
 		w.search.logsIn.Store(true)
 		report, err = w.wire.Ask(ctx, addr, r.name, w.timeout)
 	}
-	if err == nil && !r.includes(report) {
+	if err == nil && !r.includes(report) { //mutant:OtherSentinels false
 		return Report{}, errStranger
 	}
 	return report, err

@@ -13,6 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
 // This file reads the nodes of both lists at the start of a change.
@@ -201,6 +202,9 @@ func (c *change) read(ctx context.Context) error {
 // checkArguments refuses arguments that are wrong whatever the state of the nodes. It does not require a majority of an
 // undo's new list, which may not be needed.
 func (c *change) checkArguments() error {
+	if slices.ContainsFunc(slices.Concat(c.set.Where, c.otherList().Nodes), sentinel.IsClientName) {
+		return diag.Wrong(c.op, "", "records the addresses of the nodes, and a failover client shows none; "+sentinel.ClientAdvice)
+	}
 	if c.op == opMove && len(c.other) == 0 {
 		return diag.Wrong("old list", "", "is empty, so there is nothing to move; give all nodes of the list in force")
 	}
