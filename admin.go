@@ -24,7 +24,7 @@ type Severity int
 // The severities, from least to most severe.
 const (
 	Info    Severity = iota // worth knowing
-	Warning                 // safe, but should be fixed
+	Warning                 // should be fixed: a fault may stop locking or, where the finding says so, allow two holders
 	Problem                 // the node does not vote, or its vote is not safe
 )
 
@@ -65,6 +65,9 @@ func (r *NodeReport) add(s Severity, what, do string) {
 //   - does not evict keys, and has min-replicas-to-write set if it has replicas;
 //   - has a clock close to those of the other nodes;
 //   - lets the user run the commands that the lock needs, which Check tries.
+//
+// Check warns of every setup that it knows to allow two holders, and of sentinels that do not answer. It reads two
+// settings of a master with replicas by CONFIG GET, which the server may refuse.
 //
 // Check also detects clients that use other servers, addresses that lead to several servers, locks in other databases,
 // and other prefixes. It writes nothing, and scans the servers' keys once, as [Locker.Held] does. If it finds another
@@ -188,16 +191,26 @@ func (l *Locker) countLeases() (n int) {
 // nodes have a seal, a node without one has lost its data: it gets the ordinary quarantine, and Init returns an
 // error that matches [ErrQuarantined]. If all nodes are already sealed for these settings, Init does nothing and
 // returns nil. Even so, do not call Init at every start: nodes that have all restarted empty look new, so Init would
-// skip their quarantine, and two processes could hold one lock.
+// skip their quarantine, and two processes could hold one lock. Init logs a warning if it skips the quarantine of a
+// server that started less than a quarantine ago.
 //
 // Other errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for seals of other settings and
 // for keys under the prefix; nothing is written then. Concurrent calls with the same settings all succeed.
-func (l *Locker) Init(ctx context.Context) error { return change.Init(ctx, l.nodes, false) }
+func (l *Locker) Init(ctx context.Context) error { return l.initNodes(ctx, false) }
 
 // InitForce prepares new nodes as [Locker.Init] does, even if they have keys under the prefix. Use it for a
 // server that keeps other data there, or the locks of another library during a migration. The caller must be sure
 // that no process holds a lock of this library on these nodes.
-func (l *Locker) InitForce(ctx context.Context) error { return change.Init(ctx, l.nodes, true) }
+func (l *Locker) InitForce(ctx context.Context) error { return l.initNodes(ctx, true) }
+
+func (l *Locker) initNodes(ctx context.Context, force bool) error {
+	young, err := change.Init(ctx, l.nodes, force)
+	if len(young) > 0 {
+		l.log.Warn("init", "redlock: Init skipped the quarantine of a server that has just started: if it held locks before, two processes may hold the same lock",
+			"nodes", young, "do", change.YoungAdvice)
+	}
+	return err
+}
 
 // SealReport is the result of [Locker.Seal] for one node. For a vote on a Cluster it covers all buckets of the vote.
 type SealReport struct {

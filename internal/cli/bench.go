@@ -9,6 +9,7 @@ import (
 	"github.com/google/uuid"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/admin/change"
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
@@ -78,7 +79,7 @@ func (c *benchCmd) Run(a *app) (err error) {
 		clients = append(clients, l)
 	}
 	if c.SelfHosted > 0 {
-		if err := clients[0].Init(ctx); err != nil {
+		if err := clients[0].Init(change.WithOutcome(ctx, new(change.Outcome))); err != nil { // no warning: the servers are new
 			return err
 		}
 	}

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/admin/change"
 )
 
 // initCmd seals new nodes, so that they vote without a quarantine.
@@ -43,6 +45,7 @@ func (c *initCmd) Run(a *app) error {
 		seal = l.InitForce
 	}
 	did, err := a.change(seal)
+	a.warnOfYoung(did.Young)
 	if errors.Is(err, redlock.ErrQuarantined) {
 		fmt.Fprintln(a.stderr, "redlock: notice:", err) // not a failure: the node votes again after its quarantine
 		fmt.Fprintln(a.stderr, "redlock: notice:", notAtStart)
@@ -67,6 +70,14 @@ func (c *initCmd) Run(a *app) error {
 	}
 	fmt.Fprintln(a.stdout, text)
 	return nil
+}
+
+// warnOfYoung warns that init has skipped the quarantine of these nodes, whose servers have just started.
+func (a *app) warnOfYoung(nodes []string) {
+	if len(nodes) > 0 {
+		fmt.Fprintf(a.stderr, "redlock: warning: %s started less than a quarantine ago: if locks were held there before, two processes may now hold the same lock; %s\n",
+			strings.Join(nodes, ", "), change.YoungAdvice)
+	}
 }
 
 // hasQuarantine reports whether a node is known to be in quarantine.

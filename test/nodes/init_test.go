@@ -1,8 +1,10 @@
 package nodes_test
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"testing"
@@ -102,4 +104,36 @@ func TestInitWaitsWhileNodesComeBack(t *testing.T) {
 		}
 		require.NoError(t, locktest.OverMem(t, mems, locktest.NoLog).Init(t.Context()))
 	})
+}
+
+func TestInitWarnsOfAServerThatHasJustStarted(t *testing.T) {
+	for name, c := range map[string]struct {
+		uptime time.Duration
+		opts   []redlock.Option
+		warns  bool
+	}{
+		"within the quarantine": {12 * time.Second, nil, true},
+		"after it":              {13 * time.Second, nil, false},
+		"within a longer one":   {time.Minute, []redlock.Option{redlock.WithMaxTTL(time.Minute)}, true},
+		"best effort":           {0, []redlock.Option{redlock.WithBestEffort()}, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.MemNodes(3)
+			mems[1].Kill()
+			mems[1].Start()
+			time.Sleep(c.uptime)
+			logOfInit := func() string {
+				var log bytes.Buffer
+				l, err := redlock.New(locktest.NodesAt(mems, 0, 1, 2), append(c.opts, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))...)
+				require.NoError(t, err)
+				require.NoError(t, l.Init(t.Context()))
+				require.NoError(t, l.Close())
+				return log.String()
+			}
+			if c.warns {
+				require.Regexp(t, `has just started.* nodes=\[mem1\] `, logOfInit(), "%s: the others know that they are new", name)
+			}
+			require.Empty(t, logOfInit(), name)
+		})
+	}
 }

@@ -324,6 +324,8 @@ func (c *change) target() seal.List { return seal.List{N: len(c.set.Where), Node
 type Outcome struct {
 	Idle     bool // there was nothing to do
 	Unsealed bool // Retire found a node without a seal, so its clients may use another prefix or database
+
+	Young []string // the nodes that Init let vote at once, although their servers started less than a quarantine ago
 }
 
 type outcomeKey struct{}

@@ -3,6 +3,7 @@ package change
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-multierror"
@@ -24,7 +25,18 @@ const initSteps = 12
 
 // Init seals the nodes that have no seal. If no node has one, they can vote at once, but Init refuses nodes that have
 // keys with the prefix unless force is set. If only some lack a seal, Init quarantines them and returns an error.
-func Init(ctx context.Context, s *nodeset.Set, force bool) error {
+//
+// Init returns [Outcome.Young] for the caller to log, unless ctx has an Outcome, whose owner then reports it.
+func Init(ctx context.Context, s *nodeset.Set, force bool) (young []string, err error) {
+	var own Outcome
+	if ctx.Value(outcomeKey{}) == nil {
+		ctx = WithOutcome(ctx, &own)
+	}
+	err = initAll(ctx, s, force)
+	return own.Young, err
+}
+
+func initAll(ctx context.Context, s *nodeset.Set, force bool) error {
 	if s.Deployment.Mode == seal.Test {
 		return initInTestMode(ctx, s)
 	}
@@ -91,9 +103,33 @@ func initNew(ctx context.Context, s *nodeset.Set, fresh []int, seen []node.Answe
 			return err
 		}
 	}
-	return writeSeals(ctx, s, "init", fresh, func(i int) backend.Call {
+	err := writeSeals(ctx, s, "init", fresh, func(i int) backend.Call {
 		return backend.Call{Value: s.SealSites[i].FormatSeal(s.SealSites[i].Spec(), 0, seen[i].Reply.Replid)}
 	})
+	if err == nil || errors.Is(err, errSealedMeanwhile) { // concurrent calls may each have written some seals
+		outcomeOf(ctx).Young = youngNodes(s, seen)
+	}
+	return err
+}
+
+// YoungAdvice is the advice for the nodes in [Outcome.Young].
+const YoungAdvice = "ignore this for a new server; after a restart never run init, but let the quarantine pass"
+
+// youngNodes returns the nodes whose servers started less than a quarantine ago. If that was a restart, a lock that they
+// have forgotten may still be held.
+func youngNodes(s *nodeset.Set, seen []node.Answer) (names []string) {
+	if s.Deployment.Mode != seal.Strict {
+		return nil // there is no quarantine to skip
+	}
+	for i, site := range s.SealSites {
+		if mem, ok := site.Dialer().(interface{ HasRestarted() bool }); ok && !mem.HasRestarted() {
+			continue // unlike a server, an in-memory node knows that it is new
+		}
+		if f := seen[i].Reply.Facts; f != nil && clock.Of(f.UptimeSecond, time.Second) < site.Quarantine() {
+			names = append(names, s.Names[site.Config().Index])
+		}
+	}
+	return slices.Compact(names) // a Cluster's vote has many sites
 }
 
 // initWithQuarantine seals nodes that have lost their data, with a quarantine. It always returns an error, which names
