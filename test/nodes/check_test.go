@@ -21,6 +21,7 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // found are the findings of a severity, as text.
@@ -532,4 +533,80 @@ func TestCheckNamesOtherPrefixes(t *testing.T) {
 			require.Contains(t, found(under("lock:0").Check(t.Context())[0], redlock.Warning), `under "lock:0" and under the prefix "lock:", `)
 		}
 	})
+}
+
+func TestCheckWarnsOfSetupsThatAllowTwoHolders(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	servers := redistest.Start(t, 2, redisproc.Options{Args: []string{"--repl-diskless-sync-delay", "0"}})
+	admin := redistest.Admin(t, servers[0])
+	plain, endpoint := redlock.Client(admin), redlock.Endpoint(admin.Options())
+	check := func(n redlock.Node, opts ...redlock.Option) redlock.NodeReport {
+		l := locktest.OverRealGroup(t, []redlock.Node{n}, append(opts, redlock.WithNodeTimeout(2*time.Second))...)
+		require.Eventually(t, func() bool { return l.Init(t.Context()) == nil }, redisproc.Patience, 10*time.Millisecond)
+		r := l.Check(t.Context())[0]
+		require.True(t, r.OK, "%+v", r)
+		return r
+	}
+	locktest.MakeReplica(t, redistest.Admin(t, servers[1]), servers[0])
+	require.Regexp(t, `cut off together.*empty server.*redis\+endpoint://.*redlock.Endpoint\(rdb.Options\(\)\)`, found(check(plain), redlock.Warning))
+	require.Regexp(t, "no min-replicas-to-write.*two clients", found(check(endpoint), redlock.Warning))
+	require.NoError(t, admin.ConfigSet(t.Context(), "min-replicas-to-write", "1").Err())
+	require.Eventually(t, func() bool { return admin.Del(t.Context(), "x").Err() == nil }, redisproc.Patience, 10*time.Millisecond)
+	for _, c := range []struct{ setting, bad, good string }{{"min-replicas-max-lag", "11", "10"}, {"repl-backlog-ttl", "12", "0"}} {
+		require.NoError(t, admin.ConfigSet(t.Context(), c.setting, c.bad).Err())
+		for _, n := range []redlock.Node{plain, endpoint} {
+			require.Contains(t, found(check(n), redlock.Warning), "its "+c.setting+" is "+c.bad)
+		}
+		require.NoError(t, admin.ConfigSet(t.Context(), c.setting, c.good).Err())
+		require.Empty(t, found(check(endpoint), redlock.Warning))
+	}
+	require.NoError(t, admin.Do(t.Context(), "acl", "setuser", "default", "-config").Err())
+	r := check(endpoint)
+	require.Empty(t, found(r, redlock.Warning))
+	require.Contains(t, found(r, redlock.Info), "not checked: repl-backlog-ttl")
+	require.Contains(t, found(check(endpoint, redlock.WithBestEffort(), redlock.WithKeyPrefix("other:")), redlock.Warning), "best effort: two clients")
+}
+
+func TestCheckNamesSentinelsThatAreDeadOrDisagree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeGroup(locktest.MemNodes(2)).Names(0, 1)
+		f.Quorum = 2
+		l := locktest.OverGroup(t, f)
+		require.NoError(t, l.Init(t.Context()))
+		warnings := func() string {
+			r := l.Check(t.Context())[0]
+			require.True(t, r.OK, "%+v", r)
+			return found(r, redlock.Warning)
+		}
+		require.NotContains(t, warnings(), "sentinels")
+		f.Names(1, 1, 2)
+		require.Contains(t, warnings(), "name different masters")
+		f.Cut(2)
+		require.Contains(t, warnings(), "only 2 of its 3 sentinels answer, and with fewer than 2 it grants no locks: no answer from "+locktest.FakeAddr(2)+" -> ")
+	})
+}
+
+// With one address for the group, Check finds the other sentinels, and does not wait for one that hangs.
+func TestCheckAsksSentinelsThatAreNotListed(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	g := locktest.StartGroup(t)
+	l := locktest.OverRealGroup(t, []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs()[:1]})}, redlock.WithNodeTimeout(time.Second))
+	require.NoError(t, l.Init(t.Context()))
+	require.NotContains(t, found(l.Check(t.Context())[0], redlock.Warning), "sentinels")
+	require.NoError(t, redistest.Admin(t, g.Sentinels[1]).Do(t.Context(), "sentinel", "set", g.Name, "quorum", 1).Err())
+	r := l.Check(t.Context())[0]
+	require.Regexp(t, "a quorum of 1 is no majority of its 3 sentinels.*SENTINEL SET main quorum 2", found(r, redlock.Warning))
+	require.Contains(t, found(r, redlock.Problem), "without min-replicas-to-write")
+
+	client := redis.NewFailoverClient(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs()})
+	defer client.Close()
+	overClient := locktest.OverRealGroup(t, []redlock.Node{redlock.Client(client)}, redlock.WithNodeTimeout(time.Second))
+	require.NotContains(t, found(overClient.Check(t.Context())[0], redlock.Warning), "sentinels")
+	g.Sentinels[0].Stop()
+	defer g.Sentinels[0].Cont()
+	for _, l := range []*redlock.Locker{l, overClient} {
+		require.Regexp(t, "only 2 of its 3 sentinels answer.*no answer from "+g.Sentinels[0].Addr(), found(l.Check(t.Context())[0], redlock.Warning))
+	}
 }

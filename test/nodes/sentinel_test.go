@@ -318,7 +318,7 @@ func (l *traffic) grants(who string, since time.Duration) (n int) {
 	return n
 }
 
-// TestSentinelWithoutMinReplicas: Check complains of a group that would go on granting
+// TestSentinelWithoutMinReplicas: Check warns of a group that would go on granting
 // on both sides of a cut, and says what to do; done, it is content.
 func TestSentinelWithoutMinReplicas(t *testing.T) {
 	testmain.Long(t)
@@ -328,7 +328,7 @@ func TestSentinelWithoutMinReplicas(t *testing.T) {
 	require.NoError(t, l.Init(t.Context()))
 	about := func() (found []redlock.Finding) {
 		for _, f := range l.Check(t.Context())[0].Findings {
-			if f.Severity == redlock.Problem {
+			if f.Severity != redlock.Info && strings.Contains(f.What, "replica") {
 				found = append(found, f)
 			}
 		}
@@ -336,6 +336,7 @@ func TestSentinelWithoutMinReplicas(t *testing.T) {
 	}
 	found := about()
 	require.Len(t, found, 1, "%+v", found)
+	require.Equal(t, redlock.Warning, found[0].Severity)
 	require.Contains(t, found[0].What, "without min-replicas-to-write")
 	require.Contains(t, found[0].Do, "set min-replicas-to-write to one less than the number of its replicas, at least 1, and min-replicas-max-lag to at most 10")
 

@@ -22,7 +22,7 @@ type Severity int
 // The severities, in increasing order.
 const (
 	Info    Severity = iota // worth knowing
-	Warning                 // safe, but should be fixed
+	Warning                 // should be fixed: a fault may stop locking or, where the finding says so, allow two holders
 	Problem                 // the node does not vote, or its vote is not safe
 )
 
@@ -93,6 +93,10 @@ func Nodes(ctx context.Context, s *nodeset.Set) []Report {
 		checkRights(ctx, s, reports, answered)
 		checkDatabases(ctx, s, reports, answered)
 	}
+	for _, i := range answered {
+		checkSentinels(ctx, s, &reports[i], i, answers[i].Reply.Facts)
+		checkReplicationSettings(ctx, s, &reports[i], i, answers[i].Reply.Facts)
+	}
 	checkHosts(s, reports)
 	checkPlacements(s, reports, answers)
 	checkAddresses(ctx, s, reports, answered)
@@ -129,28 +133,13 @@ func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 		r.add(Warning, strings.TrimSpace(f.Kind+" version "+f.Version)+" is older than 6.2", "use Redis 6.2 or newer, or Valkey; older versions get no fixes, and redlock is tested little with them")
 	}
 	checkConnections(r, f, s.Voters[i].Config().Kind)
-	if s.Voters[i].Config().IsGroup() {
-		switch {
-		case f.MinReplicas < 0 && s.Voters[i].Config().Kind == node.Endpoint:
-			if f.Replicas > 0 {
-				r.add(Info, "it has no min-replicas-to-write: if a replica is promoted while this master keeps running, safety depends on the address leading to the new master at once",
-					"set min-replicas-to-write to 1 and min-replicas-max-lag to at most 10, where the service lets you")
-			}
-		case f.MinReplicas < 0:
-			r.add(Problem, "it is a Sentinel group's master without min-replicas-to-write: if it is cut off from its replicas, it keeps granting locks while one of them is promoted", node.MinReplicasAdvice)
-		case f.MinReplicas == 0:
-			r.add(Problem, noReplica, "bring a replica back")
-		}
-	}
-	if !s.Voters[i].Config().IsGroup() && s.Voters[i].Config().Kind != node.Bucket {
-		checkReplicas(r, f)
-	}
+	checkReplicas(r, f, s.Voters[i].Config())
 	if s.Deployment.Mode == seal.Test {
 		r.add(Warning, "unsafe test mode: two clients may hold the same lock after the server restarts, fails over or is flushed", "nothing on a throw-away server; anywhere else leave out "+diag.TestMode)
 		return
 	}
 	if s.Deployment.Mode == seal.BestEffort {
-		r.add(Info, "best effort: two clients may hold the same lock after the server restarts or fails over", "nothing, if that is what you chose")
+		r.add(Warning, "best effort: two clients may hold the same lock after the server restarts or fails over", "nothing, if that is what you chose")
 		if node.Evicts(f) {
 			r.add(Warning, "it may evict locks, and with best effort two clients may then hold the same lock", "set maxmemory-policy noeviction")
 		}
@@ -189,7 +178,7 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 	case seal.Ours:
 		if left := s.Voters[i].UnprovenFor(reply); left > 0 && !reply.Quarantined {
 			what := "its sentinels have known it as the master for only a short time, so it may have been replaced before that"
-			if s.Voters[i].Config().Kind == node.Endpoint {
+			if listed := s.Voters[i].Config().Kind; listed == node.Endpoint || listed == node.Plain {
 				what = "the address has led to another server since this one was sealed"
 			}
 			r.add(Problem, what, "wait: it votes in "+left.Round(time.Millisecond).String())

@@ -11,8 +11,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
-	"github.com/redlock-go/redlock/internal/core/redisconn"
-	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
 // This file has the checks for clients that work correctly on their own but do not exclude each other, because they
@@ -96,11 +94,11 @@ func checkDatabases(ctx context.Context, s *nodeset.Set, reports []Report, nodes
 
 // sealedElsewhere returns the other databases of node i that have our seal key. A Cluster has only one database.
 func sealedElsewhere(ctx context.Context, s *nodeset.Set, i int) (dbs []int, err error) {
-	d := s.Voters[i].Dialer()
-	if w, ok := d.(*sentinel.Watch); ok {
-		d, err = w.MasterDialer()
+	if s.Voters[i].Config().Kind == node.Bucket {
+		return nil, nil
 	}
-	if server, ok := d.(*redisconn.Dialer); ok && err == nil {
+	server, err := serverOf(s.Voters[i])
+	if server != nil {
 		return server.SealedElsewhere(ctx, s.Deployment.SealKey, s.Timeout)
 	}
 	return nil, err

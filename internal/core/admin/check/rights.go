@@ -19,7 +19,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
-// This file has the checks of the user's ACL rights, and those of shared hosts, replicas and eviction.
+// This file has the checks of the user's ACL rights, and those of shared hosts and eviction.
 
 var rightsScript = scripts.Load("rights")
 
@@ -150,19 +150,6 @@ func checkHosts(s *nodeset.Set, reports []Report) {
 			severity = Info // probably a local experiment
 		}
 		reports[i].add(severity, "it is on the same machine as "+s.Names[j]+": one failure takes both votes", "run each node on a machine of its own")
-	}
-}
-
-// checkReplicas warns about a standalone master that has replicas or was one. Promoting a replica would give one node
-// two masters.
-func checkReplicas(r *Report, f *backend.Facts) {
-	switch {
-	case f.Replicas > 0 && f.MinReplicas < 0:
-		r.add(Warning, fmt.Sprintf("it has replicas (%d) and no min-replicas-to-write: if one is promoted, both may grant locks", f.Replicas), node.DeclareAdvice+"; and "+node.MinReplicasAdvice)
-	case f.Replicas > 0:
-		r.add(Warning, fmt.Sprintf("it has replicas (%d), but its address does not say how a failover is handled", f.Replicas), node.DeclareAdvice)
-	case f.Promoted:
-		r.add(Warning, "it is a promoted replica, but its address does not say how a failover is handled", node.DeclareAdvice)
 	}
 }
 

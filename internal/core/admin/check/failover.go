@@ -1,0 +1,110 @@
+package check
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
+)
+
+// This file has the checks of what stops an old master after a failover.
+
+const twoHolders = "two clients may hold the same lock"
+
+// declareAdvice is the advice for a master that takes part in replication but is listed as a plain server.
+const declareAdvice = "list it as redis+endpoint://, in Go as redlock.Endpoint(rdb.Options()), or as redis+sentinel:// if sentinels watch it"
+
+// maxLagSeconds is the largest min-replicas-max-lag that [node.DeposedFor] allows for.
+const maxLagSeconds = 10
+
+// replicates reports whether the server has replicas or was one.
+func replicates(f *backend.Facts) bool { return f.Replicas > 0 || f.Promoted }
+
+// checkReplicas adds the findings that follow from the server's replicas and the way it is listed. For a missing
+// min-replicas-to-write, see also checkSentinels and checkPlacements.
+func checkReplicas(r *Report, f *backend.Facts, c node.Config) {
+	switch {
+	case c.IsGroup() && f.MinReplicas == 0:
+		r.add(Problem, noReplica, "bring a replica back")
+	case c.Kind == node.Endpoint && f.MinReplicas < 0:
+		if replicates(f) || f.HadReplicas {
+			r.add(Warning, "it has no min-replicas-to-write: if the address leads to an old master after a failover, as HAProxy does when a stalled master resumes, "+twoHolders,
+				"set min-replicas-to-write to 1 and min-replicas-max-lag to at most 10 on the master and its replicas, where the service lets you; if sentinels watch it, list them instead (redis+sentinel://)")
+		}
+	case c.Kind == node.Plain && replicates(f):
+		checkUndeclared(r, f)
+	}
+}
+
+// checkUndeclared warns of what remains open for a master that can fail over but is listed as a plain server.
+func checkUndeclared(r *Report, f *backend.Facts) {
+	what, do := "it is a promoted replica", declareAdvice
+	if f.Replicas > 0 {
+		what = fmt.Sprintf("it has replicas (%d)", f.Replicas)
+	}
+	what += ", but is listed as a plain server: clients follow its address after a failover, yet " + twoHolders +
+		" if one is cut off together with the old master, or the address moves to an empty server"
+	if f.Replicas > 0 && f.MinReplicas < 0 {
+		what += ". Without min-replicas-to-write, that also happens if the address leads back to the old master"
+		do += "; and " + node.MinReplicasAdvice
+	}
+	r.add(Warning, what, do)
+}
+
+// checkReplicationSettings warns about settings of node i that defeat the quarantine after a failover. Only CONFIG GET
+// shows them, which locking does not need. So a server without replication is spared the entry in its ACL LOG.
+func checkReplicationSettings(ctx context.Context, s *nodeset.Set, r *Report, i int, f *backend.Facts) {
+	const backlogTTL, maxLag = "repl-backlog-ttl", "min-replicas-max-lag"
+	if !replicates(f) {
+		return
+	}
+	var settings map[string]int64
+	server, err := serverOf(s.Voters[i])
+	if server != nil {
+		settings, err = server.Settings(ctx, s.Timeout, backlogTTL, maxLag)
+	}
+	quarantine := s.Deployment.Quarantine + node.DeposedFor
+	backlogAdvice := fmt.Sprintf("%s to 0 or above %d", backlogTTL, quarantine/time.Second)
+	lagAdvice := fmt.Sprintf("%s to at most %d", maxLag, maxLagSeconds)
+	const everywhere = ", on the master and its replicas"
+	switch {
+	case err == nil:
+	case diag.IsTimeout(err) || ctx.Err() != nil:
+		r.addUnchecked(ctx, backlogTTL+" and "+maxLag, err)
+	default: // expected, since ACLs and managed services refuse CONFIG
+		r.add(Info, "not checked: "+backlogTTL+" and "+maxLag+": CONFIG GET failed", "nothing, if they have their defaults; otherwise set "+backlogAdvice+", and "+lagAdvice)
+	}
+	if ttl := settings[backlogTTL]; ttl > 0 && clock.Of(ttl, time.Second) <= quarantine {
+		r.add(Warning, fmt.Sprintf("its %s is %d s: a promoted server may forget too soon that it was a replica, and then %s", backlogTTL, ttl, twoHolders), "set "+backlogAdvice+everywhere)
+	}
+	if vote, ok := s.Voters[i].Dialer().(*cluster.PlacedVote); ok && vote.Owners.Placement().Masters > 1 {
+		return // the other masters tell clients of a failover
+	}
+	if lag := settings[maxLag]; lag > maxLagSeconds && f.MinReplicas >= 0 {
+		r.add(Warning, fmt.Sprintf("its %s is %d s: an old master may grant locks for longer than its successor waits, and if a client still uses it, %s", maxLag, lag, twoHolders), "set "+lagAdvice+everywhere)
+	}
+}
+
+// serverOf returns a dialer for the voter's current master, or nil if that is unknown or no real server.
+func serverOf(v *node.Voter) (server *redisconn.Dialer, err error) {
+	d := v.Dialer()
+	if finder, ok := d.(masterFinder); ok {
+		if d, err = finder.MasterDialer(); err != nil {
+			return nil, err
+		}
+	}
+	server, _ = d.(*redisconn.Dialer)
+	return server, nil
+}
+
+// masterFinder is the dialer of a node whose master can change.
+type masterFinder interface {
+	MasterDialer() (backend.Dialer, error)
+}

@@ -1,0 +1,53 @@
+package check
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
+)
+
+// checkSentinels adds the findings about the sentinels of node i, if it has any. f describes their master.
+func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *backend.Facts) {
+	w, ok := s.Voters[i].Dialer().(*sentinel.Watch)
+	if !ok || s.Voters[i].Config().Kind != node.Sentinel {
+		return
+	}
+	c, err := w.TakeCensus(ctx)
+	if err != nil {
+		r.addUnchecked(ctx, "its sentinels", err)
+	} else {
+		checkCensus(r, &c)
+	}
+	const lacks = "it is a Sentinel group's master without min-replicas-to-write"
+	switch {
+	case f.MinReplicas >= 0:
+	case c.Quorum > 1:
+		r.add(Warning, lacks+": clients leave it once it is replaced, but nothing else stops it from granting locks", node.MinReplicasAdvice)
+	default: // an unknown quorum may be 1
+		r.add(Problem, lacks+", and its sentinels show no quorum above 1: if one of them starts apart from the others, with a master of its own, "+twoHolders,
+			node.MinReplicasAdvice+"; or run three sentinels with a quorum of 2")
+	}
+}
+
+// checkCensus warns about sentinels that do not answer or disagree, and about a quorum that cannot expose strays.
+func checkCensus(r *Report, c *sentinel.Census) {
+	if c.Answered < c.Size && len(c.Silent) > 0 { // otherwise they have answered at other addresses
+		r.add(Warning, fmt.Sprintf("only %d of its %d sentinels answer, and with fewer than %d it grants no locks: no answer from %s", c.Answered, c.Size, c.Size/2+1, strings.Join(c.Silent, ", ")),
+			"start them, or make them reachable; if they are permanently gone, send SENTINEL RESET "+c.Name+" to the others, one at a time and 30 s apart, and list only those")
+	}
+	if len(c.Masters) > 1 {
+		r.add(Warning, "its sentinels name different masters: "+strings.Join(c.Masters, ", "),
+			"check again, since they agree soon after a failover; or make all of them monitor the master under the same address")
+	}
+	// So many strays would pass for the group: they reach their quorum, and are a majority of the listed addresses.
+	if strays := max(c.Quorum, c.Listed/2+1); 2*strays <= c.Answered {
+		r.add(Warning, fmt.Sprintf("a quorum of %d is no majority of its %d sentinels, and not all are listed: if a minority starts apart from the others, with a master of its own, %s",
+			c.Quorum, c.Answered, twoHolders),
+			fmt.Sprintf("list all sentinels, or send SENTINEL SET %s quorum %d to each", c.Name, c.Answered/2+1))
+	}
+}

@@ -1,0 +1,29 @@
+package redisconn
+
+import (
+	"context"
+	"strconv"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// Settings reads numeric settings of the server on a new connection. It leaves out those that the server does not show.
+func (d *Dialer) Settings(ctx context.Context, timeout time.Duration, names ...string) (map[string]int64, error) {
+	c, err := d.Connect(ctx, timeout)
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	settings := make(map[string]int64)
+	for _, name := range names { // before Redis 7, CONFIG GET takes one name
+		get := redis.NewMapStringStringCmd(ctx, "config", "get", name)
+		if err := c.Run(ctx, get); err != nil {
+			return nil, err
+		}
+		if n, err := strconv.ParseInt(get.Val()[name], 10, 64); err == nil {
+			settings[name] = n
+		}
+	}
+	return settings, nil
+}
