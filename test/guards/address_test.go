@@ -99,3 +99,16 @@ func scenarioBackToAncestor(t *testing.T) (violation string) {
 	})
 	return violation
 }
+
+// scenarioMuteSuccessor: the new master has granted the lock, and lacks its replicas just when an idle client probes it.
+func scenarioMuteSuccessor(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewUndeclared(t).Replicate()
+		warmAndRest(t, p.A)
+		p.FailOver()
+		held := awaitLock(t, p.B)
+		p.Heir.MinReplicas(false)
+		violation = locktest.FindSecondHolder(t, p.A, held)
+	})
+	return violation
+}

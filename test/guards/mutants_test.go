@@ -98,6 +98,7 @@ var mutantCases = []mutantCase{
 	{m: "RestedUnprobed", hazard: "H12", name: "a call after a rest does not wait for a probe", scenario: scenarioRestsThroughMove},
 	{m: "ReplicasForgotten", hazard: "H12", name: "a plain server that has lost its replica has only the slow probe", scenario: scenarioRestsThroughMigration},
 	{m: "LearntLate", hazard: "H12", name: "a vote counts beside the check that first shows a replica", scenario: scenarioRestsThroughMigration},
+	{m: "MuteSuccessor", hazard: "H12", name: "a plain node overlooks a successor that refuses writes", scenario: scenarioMuteSuccessor},
 	{m: "LeftServer", hazard: "H11", name: "a plain node votes at once on a server that it had left", scenario: scenarioBackToLeftServer},
 	{m: "Ancestor", hazard: "H11", name: "a plain node votes at once on the master that its server replaced", scenario: scenarioBackToAncestor},
 	{m: "BystanderFollowed", name: "a client leaves its master for one that refuses writes", scenario: scenarioBystanderFollowed},

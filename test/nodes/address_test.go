@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
@@ -45,9 +46,9 @@ func TestUndeclaredAddressLosesNoVoteWithoutAMove(t *testing.T) {
 		"probes reach a replica": func(p *locktest.Promotion) { p.One.Lead(p.Heir) },
 		"a replica is silent":    func(p *locktest.Promotion) { p.Old.Cut(true) },
 		"probes reach a master that refuses writes": func(p *locktest.Promotion) {
-			p.Heir.Promote()
-			p.Heir.MinReplicas(false)
-			p.One.Lead(p.Heir)
+			restarted := memnode.New("restarted", nil)
+			restarted.MinReplicas(false)
+			p.One.Lead(restarted)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

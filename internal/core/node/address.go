@@ -21,10 +21,10 @@ const ProbeLimit = hedge.Overtime
 // errUnprobed is the error of a call that was sent before a check showed that it should have waited for a probe.
 var errUnprobed = errors.New("it has or had a replica, which may have been promoted; the next request checks where its address leads")
 
-// Destination is a master that an address leads to.
+// Destination is a server that an address leads to.
 type Destination struct {
 	ID             string // the run_id, unless the server hides that
-	RefusesWrites  bool   // it has none of the replicas that min-replicas-to-write demands, and so grants no lock
+	RefusesWrites  bool   // as when it has none of the replicas that min-replicas-to-write demands
 	replid, former string
 }
 
@@ -116,13 +116,18 @@ func (a *address) endReturn() {
 	a.returnedAt, a.left = clock.Instant{}, slices.DeleteFunc(a.left, func(id string) bool { return id == a.currentID })
 }
 
-// RecordProbe records that a probe that began at asked has reached the master d. It drops the connection to any other
-// server.
+// RecordProbe records that a probe that began at asked has reached d, and drops the connection to any other server. A
+// server that refuses writes replaces nobody, unless it was promoted in the place of ours: it may have granted locks
+// before.
 func (v *Voter) RecordProbe(d Destination, asked clock.Moment) {
 	v.change(func(p *Pipeline) {
 		n := p.n
 		if asked.Mono < p.dialBegan.Mono {
 			return // the pipeline's own connection is newer
+		}
+		isSuccessor := d.succeeds(n.address.granting) //mutant:MuteSuccessor false
+		if d.RefusesWrites && !isSuccessor {
+			return
 		}
 		if n.recordDestination(d, clock.Quick(v.clock).Instant) { //mutant:MoveIgnored false
 			p.Drop()

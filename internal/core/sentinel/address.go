@@ -2,6 +2,7 @@ package sentinel
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 )
 
 // Address is the [node.Follower] of a plain node. It probes the address as that of an endpoint, but reports only the
-// masters that it reaches. The voter dials by itself, so that no lock depends on a probe.
+// servers that it reaches. The voter dials by itself, so that no lock depends on a probe.
 type Address struct {
 	endpoint *endpoint
 	clock    clock.Source
@@ -37,18 +38,15 @@ func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
 	}
 	inspect(s.reply.Facts.RunID)
 	if isReplica(s.reply) {
+		s.RefusesWrites = true
 		s.conn.Close()
-		return nil
-	}
-	if e.accept(ctx, s) != nil {
-		return nil //nolint:nilerr // the probe has worked, and shows no move
+	} else if err = e.accept(ctx, s); err != nil && !errors.Is(err, errBystander) {
+		return err
 	}
 	if !e.voter.IsProbed() {
 		e.forget(s.ID) // a server without replicas is not worth a second connection
 	}
-	if !s.RefusesWrites {
-		e.voter.RecordProbe(s.Destination, asked)
-	}
+	e.voter.RecordProbe(s.Destination, asked)
 	return nil
 }
 
