@@ -50,7 +50,7 @@ func checkUndeclared(r *Report, f *backend.Facts) {
 		what = fmt.Sprintf("it has replicas (%d)", f.Replicas)
 	}
 	what += ", but is listed as a plain server: clients follow its address after a failover, yet " + twoHolders +
-		" if one is cut off together with the old master, or the address moves to an empty server"
+		" if one is cut off together with the old master or cannot open a new connection, or if the address moves to an empty server"
 	if f.Replicas > 0 && f.MinReplicas < 0 {
 		what += ". Without min-replicas-to-write, that also happens if the address leads back to the old master"
 		do += "; and " + node.MinReplicasAdvice
