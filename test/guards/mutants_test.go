@@ -130,6 +130,7 @@ var mutantCases = []mutantCase{
 	{m: "FarWriteBack", hazard: "H35", name: "a counter is lifted far ahead of its node's clock", scenario: scenarioFarWriteBack},
 	{m: "ExtendsFirst", hazard: "H33", name: "only the first of several names is extended", scenario: scenarioExtendsFirst},
 	{m: "FirstSentinel", hazard: "H12", name: "the first sentinel says who is master", seeds: 1000, set: simclient.CutRun(0), scenario: scenarioFirstSentinel},
+	{m: "StraySentinel", hazard: "H12", name: "a sentinel that knows no others is its own majority", scenario: scenarioStraySentinel},
 	{m: "OldTerm", hazard: "H11", name: "a master that was replaced and is back votes by its old seal", seeds: 1000, set: simclient.SlotRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), scenario: scenarioOldTerm},
 	{m: "NamedAnew", hazard: "H11", name: "a master that was replaced and is back votes where its sentinels have forgotten that", scenario: scenarioNamedAnew},
 	{m: "RestedTrust", hazard: "H11", name: "a Locker that has rested trusts the master that it knew", scenario: scenarioRestedLocker},

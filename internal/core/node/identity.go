@@ -137,9 +137,6 @@ func evictions(replid string) int64 {
 // MinReplicasAdvice names the settings that make an isolated master stop accepting writes.
 const MinReplicasAdvice = "set min-replicas-to-write to one less than the number of its replicas, at least 1, and min-replicas-max-lag to at most 10, on every server of the group"
 
-// DeclareAdvice is the advice for a master that has replicas but is listed as a plain server.
-const DeclareAdvice = "list it as redis+sentinel:// if sentinels watch it, and else as redis+endpoint://"
-
 // replication is what connection checks have shown about the server's replication.
 type replication struct {
 	wasReplica    bool // the server is a promoted replica outside a Cluster, so its old master may still grant locks
