@@ -55,12 +55,19 @@ func buildReleased(t *testing.T, name string) (program string) {
 	return program
 }
 
+// unpackWith returns a folder with the files of a commit and a program of testdata.
+func unpackWith(t *testing.T, commit, program string) (tree string) {
+	t.Helper()
+	tree, archive := t.TempDir(), filepath.Join(t.TempDir(), "tree.tar")
+	runIn(t, "../..", "git", "archive", "-o", archive, commit)
+	runIn(t, tree, "tar", "-xf", archive)
+	require.NoError(t, os.CopyFS(filepath.Join(tree, program), os.DirFS("testdata/"+program)))
+	return tree
+}
+
 func compileReleased(t *testing.T) map[string][]byte {
 	t.Helper()
-	tree, bin := t.TempDir(), t.TempDir()
-	runIn(t, "../..", "git", "archive", "-o", filepath.Join(bin, "tree.tar"), releasedCommit)
-	runIn(t, tree, "tar", "-xf", filepath.Join(bin, "tree.tar"))
-	require.NoError(t, os.CopyFS(filepath.Join(tree, "client"), os.DirFS("testdata/client")))
+	tree, bin := unpackWith(t, releasedCommit, "client"), t.TempDir()
 	runIn(t, tree, "env", testmain.BuildFlags(), "go", "build", "-buildvcs=false", "-ldflags=-w",
 		"-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", bin, "./cmd/redlock", "./client/...")
 	programs := make(map[string][]byte)

@@ -332,3 +332,13 @@ func TestCloseWhileFaultsAreOn(t *testing.T) {
 		})
 	}
 }
+
+func TestMoveToLeavesPresentConnections(t *testing.T) {
+	old, next := serve(t), serve(t)
+	p := start(t, old.Addr().String())
+	client, server := old.connect(t, p)
+	p.MoveTo(next.Addr().String())
+	client2, server2 := next.connect(t, p)
+	both(t, client, server)
+	both(t, client2, server2)
+}

@@ -14,6 +14,7 @@ const dialLimit = 10 * time.Second
 // pair is a client's connection and ours to the server.
 type pair struct {
 	p      *Proxy
+	target string
 	ctx    context.Context // ends with the pair
 	cancel context.CancelFunc
 	client *net.TCPConn
@@ -28,7 +29,7 @@ type pair struct {
 func (c *pair) run() {
 	defer c.gone()
 	d := net.Dialer{Timeout: dialLimit}
-	nc, err := d.DialContext(c.ctx, "tcp", c.p.target)
+	nc, err := d.DialContext(c.ctx, "tcp", c.target)
 	if !c.connected(nc, err) {
 		return
 	}

@@ -10,14 +10,14 @@ import (
 
 // Proxy is one proxy. Its methods are safe for concurrent use.
 type Proxy struct {
-	target string
-	addr   string
-	free   func() // gives the port back
+	addr string
+	free func() // gives the port back
 
 	setMu sync.Mutex // one Set, Reset or Close at a time; before mu
 	door  *door      // nil while new connections are refused
 
 	mu     sync.Mutex
+	target string     // of new connections
 	quiet  *sync.Cond // a write has ended
 	fault  Fault      // the shots in it (Cut…, Drop…) are those not yet spent
 	epoch  int        // counts the Sets
@@ -53,6 +53,13 @@ func New(target string) (*Proxy, error) {
 
 // Addr is where clients connect to.
 func (p *Proxy) Addr() string { return p.addr }
+
+// MoveTo leads new connections to another target, as a name that was moved does. Present connections go on.
+func (p *Proxy) MoveTo(target string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.target = target
+}
 
 // Stats are the counters now.
 func (p *Proxy) Stats() Stats {
@@ -170,7 +177,7 @@ func (p *Proxy) add(client *net.TCPConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &pair{p: p, ctx: ctx, cancel: cancel, client: client, done: make(chan struct{})}
+	c := &pair{p: p, target: p.target, ctx: ctx, cancel: cancel, client: client, done: make(chan struct{})}
 	p.pairs[c] = struct{}{}
 	p.stats.Accepted++
 	p.stats.Open++

@@ -75,6 +75,12 @@ func Short(tb testing.TB) bool {
 	return sizeOf(tb) == quick
 }
 
+// Soak reports whether the test has time for what is too long for the gate.
+func Soak(tb testing.TB) bool {
+	tb.Helper()
+	return sizeOf(tb) == soak
+}
+
 // Share is how many of a long test's n rounds to play: a tenth in the quick tests, and five times as many in a soak.
 func Share(tb testing.TB, n int) int {
 	tb.Helper()
