@@ -54,6 +54,10 @@ type Reply struct {
 	Change        string        // Hello and Seal with a ChangeKey; "" = none
 	Evicted       int64         // Hello; Check, Identify with Evictions: evicted_keys, -1 if INFO does not show it
 
+	// InfoRefused is why the server refuses INFO to this user, in a Check or a Hello. The reply is then that of a server
+	// whose INFO shows nothing.
+	InfoRefused error
+
 	Facts  *Facts // Hello, Identify
 	Result Value  // Eval
 
@@ -77,6 +81,7 @@ type Facts struct {
 	Silences     map[string]time.Duration // Identify: by address, how long each once-synced replica has been silent
 	Promoted     bool                     // this process was a replica, and master_replid2 still shows it
 	HadReplicas  bool                     // Hello: a replica or a backup has synchronized with this process
+	LostReplica  bool                     // Hello: a replica of this process may have left, even if it is back
 	ForkOffset   int64                    // Identify: the offset at which Reply.Former was replaced (second_repl_offset)
 	MinReplicas  int                      // min_slaves_good_slaves; -1 if INFO does not show it
 	KillRefused  error                    // why CLIENT KILL will not work, if known

@@ -241,7 +241,8 @@ func TestConnRights(t *testing.T) {
 		{"-client|id", nil, "NOPERM"},
 		{"-eval", []string{"NOPERM", "EVALSHA are needed"}, ""},
 		{"-evalsha", []string{"NOPERM", "EVALSHA are needed"}, ""},
-		{"-info", []string{"NOPERM", "info"}, ""},
+		{"-time", []string{"NOPERM", "time"}, ""},
+		{"-info", nil, ""},
 	} {
 		t.Run(row.minus, func(t *testing.T) {
 			require.NoError(t, admin.Do(t.Context(), "acl", "setuser", "app", "reset", "on", ">hunter2", "~*", "&*", "+@all", row.minus).Err())
@@ -257,6 +258,7 @@ func TestConnRights(t *testing.T) {
 				return
 			}
 			require.Equal(t, backend.OK, r.Code, "%v", r.Err)
+			require.Equal(t, row.minus == "-info", r.InfoRefused != nil)
 			if row.kill == "" {
 				require.NoError(t, r.Facts.KillRefused)
 			} else {

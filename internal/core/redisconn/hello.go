@@ -32,14 +32,37 @@ func (i infoText) number(name string) int64 {
 	return n
 }
 
-// nextOfInfo is like next, for a reply that may be to INFO. For an unknown section Redis returns an empty string and
-// miniredis an error, which is converted to an empty string.
-func (c *Conn) nextOfInfo() (value, error) {
+// nextOfInfo is like next, for a reply to INFO. A section that the server does not have or does not show to this user
+// is read as empty, and a refusal is recorded in r: only strict mode needs INFO, which the ACL category @dangerous
+// includes. For an unknown section Redis returns an empty string and miniredis an error.
+func (c *Conn) nextOfInfo(r *backend.Reply) (value, error) {
 	v, err := c.next(c.net)
-	if v.kind == '-' && bytes.Contains(v.text, []byte("section (")) && bytes.HasSuffix(v.text, []byte(") is not supported")) {
-		return value{kind: '$'}, err
+	switch {
+	case v.kind != '-':
+		return v, err
+	case bytes.HasPrefix(v.text, []byte("NOPERM")), bytes.HasPrefix(v.text, []byte("ERR unknown command")):
+		r.InfoRefused = v.refusal()
+	case !bytes.Contains(v.text, []byte("section (")) || !bytes.HasSuffix(v.text, []byte(") is not supported")):
+		return v, err
 	}
-	return v, err
+	return value{kind: '$'}, err
+}
+
+// readAll fills replies, of which replies[infoFrom:infoTo] answer INFO.
+func (c *Conn) readAll(replies []value, infoFrom, infoTo int, r *backend.Reply) (err error) {
+	for i := range replies {
+		var v value
+		if infoFrom <= i && i < infoTo {
+			v, err = c.nextOfInfo(r)
+		} else {
+			v, err = c.next(c.net)
+		}
+		if err != nil {
+			return err
+		}
+		replies[i] = v.clone()
+	}
+	return nil
 }
 
 // helloReplies is the number of replies in every connection check, not counting the first, to INFO clients.
@@ -76,12 +99,8 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 	}
 	clients := infoText(load.clone().text)
 	var replies [helloReplies]value
-	for i := range replies {
-		v, err := c.nextOfInfo()
-		if err != nil {
-			return err
-		}
-		replies[i] = v.clone()
+	if err := c.readAll(replies[:], 3, 8, r); err != nil {
+		return err
 	}
 	if readGreeting(replies, k.SealKey != "", r); r.Facts != nil {
 		r.Facts.Clients = int(clients.number("connected_clients") + clients.number("cluster_connections"))
@@ -128,6 +147,7 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	f.Replicas = int(replication.number("connected_slaves"))
 	stats := infoText(replies[7].text)
 	f.HadReplicas = replication.text("repl_backlog_active") == "1" || stats.number("sync_full") > 0
+	f.LostReplica = hasLostReplica(replication, stats)
 	// A master that restarted from its snapshot also has a master_replid2, but has received no replication traffic.
 	f.Promoted = formerID(replication) != "" && stats.text("total_net_repl_input_bytes") != "0"
 	r.Code, r.Facts = backend.OK, f
@@ -136,6 +156,22 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	}
 	readRole(replication, r)
 	r.Evicted = evicted(replies[7].text)
+}
+
+// replicaGoneAfter is the silence after which a replica, which reports every second, may have left unnoticed.
+const replicaGoneAfter = 5 * time.Second
+
+// hasLostReplica reports whether a replica may ever have left the server. Each link to a replica begins with one
+// synchronization, so none has ended if there are as many links as synchronizations.
+func hasLostReplica(replication, stats infoText) bool {
+	if stats.text("sync_full") == "" || longestSilence(replication) >= replicaGoneAfter {
+		return true
+	}
+	links := replication.number("connected_slaves")
+	if links == 0 && replication.text("repl_backlog_active") == "1" { // CONFIG RESETSTAT leaves the backlog
+		return true
+	}
+	return stats.number("sync_full")+stats.number("sync_partial_ok") != links
 }
 
 // writeIdentify appends the commands of an Identify call.
@@ -154,12 +190,8 @@ func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 	if !k.Evictions {
 		replies = replies[:2]
 	}
-	for i := range replies {
-		v, err := c.nextOfInfo()
-		if err != nil {
-			return err
-		}
-		replies[i] = v.clone()
+	if err := c.readAll(replies, 0, 3, r); err != nil {
+		return err
 	}
 	for i := range replies {
 		if readRefusal(&replies[i], r) {

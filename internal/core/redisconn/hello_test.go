@@ -86,3 +86,20 @@ func TestARestartIsNoPromotion(t *testing.T) {
 		require.Equal(t, promoted, r.Facts.Promoted, bytesRead)
 	}
 }
+
+func TestALostReplicaShowsInINFO(t *testing.T) {
+	const one = "connected_slaves:1\nslave0:state=online,offset=9,lag="
+	for info, lost := range map[string]bool{
+		"":                                   true,
+		"sync_full:0":                        false,
+		"sync_full:1":                        true,
+		"sync_full:0\nrepl_backlog_active:1": true,
+		one + "1\nsync_full:1":               false,
+		one + "1\nsync_full:0\nsync_partial_ok:1": false,
+		one + "1\nsync_full:1\nsync_partial_ok:1": true,
+		one + "1\nsync_full:2":                    true,
+		one + "5\nsync_full:1":                    true,
+	} {
+		require.Equal(t, lost, hasLostReplica(infoText(info), infoText(info)), info)
+	}
+}

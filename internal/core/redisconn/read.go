@@ -236,7 +236,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	if !bad && k.OriginKey != "" {
 		origin = c.origin.of(v.list[3].text)
 	}
-	if v, err = c.nextOfInfo(); err != nil {
+	if v, err = c.nextOfInfo(r); err != nil {
 		return err
 	}
 	if bad = bad || readRefusal(&v, r); !bad {
@@ -249,7 +249,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 		r.Replid = c.replid.of(field(v.text, "master_replid"))
 	}
 	if k.Evictions {
-		if v, err = c.next(c.net); err == nil && !bad && !readRefusal(&v, r) {
+		if v, err = c.nextOfInfo(r); err == nil && !bad && !readRefusal(&v, r) {
 			r.Evicted = evicted(v.text)
 		}
 	}
@@ -267,7 +267,7 @@ func evicted(stats []byte) int64 {
 
 // readLists reads INFO replication and lists.lua.
 func (c *Conn) readLists(r *backend.Reply) error {
-	v, err := c.nextOfInfo()
+	v, err := c.nextOfInfo(r)
 	if err != nil {
 		return err
 	}
