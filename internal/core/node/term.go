@@ -12,10 +12,10 @@ import (
 
 // This file detects a master that was replaced and later became the master again. Such a server has not restarted, so
 // its replication ID is unchanged and its seal looks valid, but it lacks the locks that its successor granted (hazard
-// H11). A Sentinel group counts its failovers in a config epoch, and a Cluster does the same for changes of slot
-// ownership. The epoch under which a seal was written is stored with the seal, and is called its term. A sentinel
-// forgets the epoch when it loses its data or is told to monitor the master afresh, so it also matters for how long a
-// majority of the sentinels has known this master.
+// H11). A Sentinel group counts its failovers in a config epoch. The epoch under which a seal was written is stored
+// with the seal, and is called its term. A sentinel forgets the epoch when it loses its data or is told to monitor the
+// master afresh, so it also matters for how long a majority of the sentinels has known this master. A Cluster's epochs
+// say less, since they belong to masters and not to slots; see owner.go.
 
 // TermFormat is the version tag at the start of a term's text.
 const TermFormat = "t1"
@@ -28,6 +28,10 @@ type term struct {
 	at          clock.Instant // when the sentinels had answered, or the Cluster's masters were asked
 	age         time.Duration // lower bound on how long the server had been the master by then
 	reportedAge time.Duration // that age as the sentinels reported it, which is less after they restart
+
+	// The remaining fields apply to a bucket.
+	elsewhere int64 // the epoch of the last other owner that this client has seen; the bucket may have lost locks there
+	replicas  int   // how many replicas the Cluster lists for the owner
 }
 
 // learn records the master that a majority reported in a lookup that ended at now. same says that this client has
