@@ -34,6 +34,7 @@ func (c *bucketConn) Attach() (*node.Greeting, *hedge.Watchdog) {
 	d, hello := c.dialer, c.link.hello
 	v, before := d.owners.buckets[c.bucket], d.lastConnected
 	d.lastConnected = c.owner
+	v.RecordReplicas(d.owners.lastView().countReplicas(c.owner.ID))
 	v.ConfirmOwner(c.owner.Epoch, before.ID == c.owner.ID, c.asked)
 	if before.ID != "" && before.ID != c.owner.ID {
 		v.RecordReplaced(node.OldMaster{Addr: before.Addr, ID: before.ID}, c.owner.ID)
@@ -123,12 +124,11 @@ type PlacedVote struct {
 // Listen subscribes to a channel on the master of the vote's first bucket. Other buckets may be on other masters, but a
 // Cluster forwards published messages to all its nodes.
 func (v *PlacedVote) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
-	first, _ := bucketsOf(v.Index, v.Cluster.Votes)
-	owner, err := v.Owners.Owner(first)
+	addr, err := v.masterAddr(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return v.Cluster.Wire.Listen(ctx, owner.Addr, channel, timeout)
+	return v.Cluster.Wire.Listen(ctx, addr, channel, timeout)
 }
 
 // NeedsHostnames reports whether TLS certificates are verified against each node's own host name.

@@ -8,6 +8,7 @@
 //
 // Each Locker has its own [Owners], which tracks the master of every bucket. The buckets of a master share one
 // connection (link.go). Redirections are not followed, since the server that they lead to has not been checked.
+// routes.go chooses among the addresses that may lead to a master.
 //
 // # How a failover is noticed
 //

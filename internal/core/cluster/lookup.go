@@ -53,6 +53,7 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 		failed = slices.DeleteFunc(failed, func(late diag.Server) bool { return late.Addr == a.Addr })
 		if a.Err == nil {
 			a.Err = view.Learn(a.Addr, a.Value)
+			o.routes.learn(view.View)
 		}
 		if a.Err != nil {
 			view.timedOut = view.timedOut || diag.IsTimeout(a.Err)

@@ -1,8 +1,9 @@
 package cluster
 
 import (
+	"context"
+
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
 // MasterDialer returns a dialer for the master of the vote's first bucket. For a fake Cluster it returns v.
@@ -11,9 +12,20 @@ func (v *PlacedVote) MasterDialer() (backend.Dialer, error) {
 	if !ok {
 		return v, nil
 	}
+	o := v.Owners
+	addr, err := v.masterAddr(o.ctx)
+	if err != nil {
+		return nil, err
+	}
+	return w.dialer(o.ctx, addr, o.timeout)
+}
+
+// masterAddr returns the address that leads to the master of the vote's first bucket.
+func (v *PlacedVote) masterAddr(ctx context.Context) (string, error) {
 	first, _ := bucketsOf(v.Index, v.Cluster.Votes)
 	owner, err := v.Owners.Owner(first)
-	opt := w.Options
-	opt.Addr = owner.Addr
-	return redisconn.New(&opt).Behind(&w.gate), err
+	if err != nil {
+		return "", err
+	}
+	return v.Owners.reachableAddr(ctx, owner.Addr)
 }

@@ -78,7 +78,7 @@ func (m *member) attempts(try func(context.Context) (*link, error)) hedge.Attemp
 // open makes one attempt to connect.
 func (m *member) open(ctx context.Context) (*link, error) {
 	o := m.owners
-	conn, err := o.Cluster.Wire.Dial(ctx, m.addr, o.timeout)
+	conn, err := m.dial(ctx)
 	if err != nil {
 		return nil, err
 	}

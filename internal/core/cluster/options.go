@@ -3,6 +3,7 @@ package cluster
 import (
 	"fmt"
 	"net"
+	"reflect"
 	"slices"
 
 	"github.com/redis/go-redis/v9"
@@ -17,15 +18,21 @@ func New(opt *redis.ClusterOptions, votes int) (*Cluster, *diag.Config) {
 	if err := checkOptions(opt, votes); err != nil {
 		return nil, err
 	}
-	c := &Cluster{Addrs: slices.Clone(opt.Addrs), Votes: votes}
-	c.Wire = &Redis{Options: redis.Options{
+	w := &Redis{Options: redis.Options{
 		ClientName: opt.ClientName, Dialer: opt.Dialer, OnConnect: opt.OnConnect,
 		Username: opt.Username, Password: opt.Password,
 		CredentialsProvider: opt.CredentialsProvider, CredentialsProviderContext: opt.CredentialsProviderContext,
 		StreamingCredentialsProvider: opt.StreamingCredentialsProvider,
 		TLSConfig:                    opt.TLSConfig,
+
+		// The lock ignores these, but NewClient may read them.
+		DialTimeout: opt.DialTimeout, ReadTimeout: opt.ReadTimeout, WriteTimeout: opt.WriteTimeout,
+		Protocol: opt.Protocol, MaintNotificationsConfig: opt.MaintNotificationsConfig,
 	}}
-	return c, nil
+	if reflect.ValueOf(opt.NewClient).Pointer() != reflect.ValueOf(redis.NewClient).Pointer() { // the default changes nothing
+		w.newClient = opt.NewClient
+	}
+	return &Cluster{Addrs: slices.Clone(opt.Addrs), Votes: votes, Wire: w}, nil
 }
 
 func checkOptions(opt *redis.ClusterOptions, votes int) *diag.Config {
@@ -43,7 +50,7 @@ func checkOptions(opt *redis.ClusterOptions, votes int) *diag.Config {
 	}
 	for _, a := range opt.Addrs {
 		host, port, err := net.SplitHostPort(a)
-		if err != nil || host == "" || port == "" {
+		if err != nil || port == "" {
 			return diag.Wrong("Cluster", "", "has an address that is not host:port")
 		}
 		if err := config.CheckHost(host); err != nil && opt.Dialer == nil {

@@ -33,6 +33,7 @@ type Owners struct {
 	aliases                  map[string]string // see View.aliases
 
 	published atomic.Pointer[publishedView] // nil unless the last lookup succeeded
+	routes    routes
 
 	mu      sync.Mutex
 	conns   [Buckets]*bucketConn // nil while a bucket is not connected
@@ -169,6 +170,7 @@ func (o *Owners) refresh(ctx context.Context, calledAt time.Time) error {
 	o.view, o.viewAsked = found.View, found.asked
 	o.mu.Unlock()
 	o.published.Store(&found)
+	o.routes.keepOnly(found.View)
 	for k := range Buckets {
 		o.confirmOrDrop(k)
 	}

@@ -32,6 +32,22 @@ func (v *View) addEntry(fields []string, addr string, epoch int64) {
 	v.entries[nodeEntry{fields[0], addr, strings.Trim(fields[3], "-"), epoch, strings.Join(fields[8:], " ")}] = true
 }
 
+// countReplicas returns how many nodes are listed as replicas of the master id, and as nothing else in any reply.
+func (v *View) countReplicas(id string) int {
+	replicas := make(map[string]bool)
+	for e := range v.entries {
+		if e.master == id {
+			replicas[e.id] = true
+		}
+	}
+	for e := range v.entries {
+		if e.master != id {
+			delete(replicas, e.id)
+		}
+	}
+	return len(replicas)
+}
+
 // PossibleMasters returns the addresses of the servers, other than the owner, that may have been the master of bucket k
 // in the given epoch or later. These are masters that have no slots or still claim the bucket, their replicas, and the
 // owner's replicas. A server without an address appears as "".

@@ -18,6 +18,7 @@ type View struct {
 	bucketless   []BucketOwner      // masters whose slots contain no bucket, at most Buckets
 	aliases      map[string]string  // maps a queried address to the one that the node announces, if different
 	entries      map[nodeEntry]bool // every distinct node entry in the replies
+	routes       map[string]route   // by the address of each node
 	timedOut     bool               // a node timed out, and might have replied with more time
 }
 
@@ -49,6 +50,7 @@ func (v *View) Learn(addr, text string) error {
 			v.addAlias(addr, at)
 		}
 		v.addAddr(at)
+		v.addRoute(at, addr, fields)
 		isMaster := strings.Contains(flags, ",master,")
 		if isMaster { //mutant:FirstView isMaster && len(v.answered) <= 1
 			v.addClaim(BucketOwner{fields[0], at, epoch}, fields[8:])
@@ -69,6 +71,20 @@ func (v *View) addAlias(addr, announced string) {
 		v.aliases = make(map[string]string)
 	}
 	v.aliases[addr] = announced
+}
+
+// addRoute records both addresses of the node at addr, from its line in the reply of the node at asked. A node that has
+// failed yields to one that has taken over its address.
+func (v *View) addRoute(addr, asked string, fields []string) {
+	if _, taken := v.routes[addr]; taken && strings.Contains(fields[2], "fail") {
+		return
+	}
+	if v.routes == nil {
+		v.routes = make(map[string]route)
+	}
+	byIP, _ := nodeAddr(fields[1], asked, false)
+	byName, _ := nodeAddr(fields[1], asked, true)
+	v.routes[addr] = route{fields[0], [2]string{byIP, byName}}
 }
 
 func (v *View) addAddr(addr string) {
@@ -149,7 +165,7 @@ func (v *View) HasMajority() bool {
 }
 
 // nodeAddr parses ip:port@cport[,hostname] into host:port. If the node does not know its own IP address, the host comes
-// from asked, the address at which it was queried.
+// from asked, the address at which it was queried. So does the port, as in go-redis, if a node with only TLS shows 0.
 func nodeAddr(field, asked string, hostnames bool) (string, bool) {
 	field, rest, _ := strings.Cut(field, ",")
 	hostname, _, _ := strings.Cut(rest, ",")
@@ -159,6 +175,9 @@ func nodeAddr(field, asked string, hostnames bool) (string, bool) {
 		return "", false
 	}
 	host, port := field[:i], field[i+1:]
+	if host != "" && port == "0" {
+		_, port, _ = net.SplitHostPort(asked)
+	}
 	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
 		return "", false
 	}

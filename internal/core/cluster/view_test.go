@@ -86,3 +86,26 @@ func TestOwnerYields(t *testing.T) {
 		require.Equal(t, c.yields, v.HasYielded(7, "old"), "%+v", c)
 	}
 }
+
+func TestAMemberWithoutAPortHasThatOfTheNodeAsked(t *testing.T) {
+	var v View
+	require.NoError(t, v.Learn("h:6380", "aaa 10.0.0.1:0@16379 master - 0 0 3 connected 0-16383"))
+	require.Equal(t, "10.0.0.1:6380", v.Owners[0].Addr)
+}
+
+func TestAFailedMemberYieldsItsAddress(t *testing.T) {
+	failed, heir := "aaa 10.0.0.1:1@2,a master,fail - 0 0 3 disconnected\n", "bbb 10.0.0.1:1@2,b master - 0 0 4 connected 0-16383\n"
+	for _, text := range []string{failed + heir, heir + failed} {
+		var v View
+		require.NoError(t, v.Learn("h:1", text))
+		require.Equal(t, route{"bbb", [2]string{"10.0.0.1:1", "b:1"}}, v.routes["10.0.0.1:1"])
+	}
+}
+
+func TestAReplicaThatOneReplyListsAsAMasterIsNotCounted(t *testing.T) {
+	var v View
+	require.NoError(t, v.Learn("h:1", "bbb h:2@3 slave aaa 0 0 3 connected\nccc h:3@4 slave aaa 0 0 3 connected"))
+	require.Equal(t, 2, v.countReplicas("aaa"))
+	require.NoError(t, v.Learn("h:4", "bbb h:2@3 master - 0 0 4 connected\nccc h:3@4 slave aaa 0 0 5 connected"))
+	require.Equal(t, 1, v.countReplicas("aaa"))
+}

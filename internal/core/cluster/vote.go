@@ -6,13 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
-	"github.com/redlock-go/redlock/internal/core/redisconn"
-	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
 // MaxAddrs limits both the configured addresses and the discovered ones.
@@ -54,26 +50,6 @@ func (v *Vote) Lag() time.Duration { return node.DeposedFor }
 // Dial always fails. It only implements backend.Dialer; a Locker dials each bucket separately.
 func (v *Vote) Dial(context.Context, time.Duration) (backend.Conn, error) {
 	return nil, diag.Wrong("node "+v.Node(), "", "is many buckets, which are dialled one by one")
-}
-
-// Redis connects to the nodes of a real Cluster.
-type Redis struct {
-	Options redis.Options
-	gate    usercode.Gate
-}
-
-// Dial connects to a member of the Cluster.
-func (w *Redis) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
-	opt := w.Options
-	opt.Addr = addr
-	return redisconn.New(&opt).Behind(&w.gate).Dial(ctx, timeout)
-}
-
-// Listen subscribes to a channel on the member at addr.
-func (w *Redis) Listen(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error) {
-	opt := w.Options
-	opt.Addr = addr
-	return redisconn.New(&opt).Behind(&w.gate).Listen(ctx, channel, timeout)
 }
 
 // BucketNames returns the names of the vote's buckets, in order.

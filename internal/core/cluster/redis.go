@@ -1,0 +1,113 @@
+package cluster
+
+import (
+	"context"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
+	"github.com/redlock-go/redlock/internal/core/usercode"
+)
+
+// Redis connects to the nodes of a real Cluster.
+type Redis struct {
+	Options   redis.Options
+	newClient func(*redis.Options) *redis.Client // the user's ClusterOptions.NewClient; nil for none
+	gate      usercode.Gate
+
+	mu      sync.Mutex
+	dialers map[string]*redisconn.Dialer // by address; what newClient has made of Options
+}
+
+const (
+	// maxDialers bounds Redis.dialers in a Cluster whose members keep getting new addresses.
+	maxDialers = 1024
+	// newClientTime is the least time that callers wait for NewClient, which may ask other servers for a password.
+	newClientTime = 2 * time.Second
+)
+
+var errNewClientLate = &diag.Hinted{Err: diag.FromCallback("NewClient", os.ErrDeadlineExceeded), Do: "it has not returned: give it a timeout"}
+
+// Dial connects to a member of the Cluster.
+func (w *Redis) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
+	d, err := w.dialer(ctx, addr, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return d.Dial(ctx, timeout)
+}
+
+// Listen subscribes to a channel on the member at addr.
+func (w *Redis) Listen(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error) {
+	d, err := w.dialer(ctx, addr, timeout)
+	if err != nil {
+		return nil, err
+	}
+	return d.Listen(ctx, channel, timeout)
+}
+
+// dialer returns the Dialer for the member at addr. Like go-redis, it calls NewClient for each member, and not for each
+// connection.
+func (w *Redis) dialer(ctx context.Context, addr string, timeout time.Duration) (*redisconn.Dialer, error) {
+	opt := w.Options
+	opt.Addr, opt.NodeAddress = addr, addr
+	if w.newClient == nil {
+		return redisconn.New(&opt).Behind(&w.gate), nil
+	}
+	d := w.keptDialer(addr)
+	if d != nil {
+		return d, nil
+	}
+	ctx, timer := hedge.NewTimer(ctx)
+	defer timer.Stop()
+	timer.Expect(max(timeout, newClientTime), errNewClientLate)
+	err := w.gate.Run(ctx, "NewClient "+addr, func() (err error) {
+		if d, err = w.callNewClient(&opt); err == nil {
+			w.keepDialer(addr, d)
+		}
+		return err
+	})
+	if err != nil {
+		return nil, err
+	}
+	return d, nil
+}
+
+// callNewClient returns a Dialer with the options of the client that NewClient makes of opt, and closes that client.
+func (w *Redis) callNewClient(opt *redis.Options) (*redisconn.Dialer, error) {
+	opt.TLSConfig = opt.TLSConfig.Clone() // NewClient may set a ServerName for this member
+	if shared := opt.MaintNotificationsConfig; shared != nil {
+		opt.MaintNotificationsConfig = new(*shared)
+	}
+	client := w.newClient(opt)
+	if client == nil {
+		return nil, diag.Wrong("Cluster", "NewClient", "returned nil; return redis.NewClient(opt)")
+	}
+	own := *client.Options()
+	_ = client.Close()
+	if w.Options.Dialer == nil && redisconn.IsDefaultDialer(own.Dialer) {
+		own.Dialer = nil
+	}
+	return redisconn.New(&own).Behind(&w.gate), nil
+}
+
+func (w *Redis) keptDialer(addr string) *redisconn.Dialer {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.dialers[addr]
+}
+
+func (w *Redis) keepDialer(addr string, d *redisconn.Dialer) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.dialers == nil || len(w.dialers) == maxDialers {
+		w.dialers = make(map[string]*redisconn.Dialer)
+	}
+	w.dialers[addr] = d
+}
