@@ -1,6 +1,6 @@
 /* What the models share.
  *
- * A model is one process that repeats one of its steps, chosen freely, for ever. Spin tries every choice.
+ * A model repeats one of its steps, chosen freely, for ever. Spin tries every choice.
  * Time is kept as countdowns and never as dates, so a finite search covers runs of any length.
  * A client is paused whenever it takes no step, and a message is late whenever nobody delivers it.
  *

@@ -1,8 +1,9 @@
 /* The lemma for a vote whose master may be replaced: it does not back two tokens at once.
  *
  * Three servers are one Sentinel group, one shard of a Cluster, or stand behind one endpoint. Each failover begins an
- * epoch. Clients may go on using the master of an earlier epoch for LAG ticks. A server that is cut off, or lags, is one
- * that takes no step. Replication ids follow Redis: a promotion, and a partial resynchronization with a promoted master,
+ * epoch. Clients may go on using the master of an earlier epoch for LAG ticks, as confirm.pml shows.
+ * A server that is cut off, or lags, is one that takes no step.
+ * Replication ids follow Redis: a promotion, and a partial resynchronization with a promoted master,
  * keep the old id as the second one; a full one, a first replica and a freed backlog clear it.
  *
  * The model follows one lease, from its first grant for as long as the vote backs it. The claim is that no rival can be
@@ -13,12 +14,14 @@
  * offset, that their second id is not zeros, and that an origin names the id in the seal. */
 
 #include "common.pml"
+#include "route.pml"
 
 mtype = {
 	none,
-	term,            /* a seal of an earlier epoch is stale */
+	term,            /* under Sentinel, a seal of an earlier epoch is stale */
 	lag,             /* a quarantine is longer by the time for which an old master may keep serving */
 	calm_renewal,    /* a renewal in quarantine counts only if no old master is still serving */
+	named_since,     /* or if the backing outlasts them, and sentinels have named the server since it last became a master */
 	exact_text,      /* an origin's facts about the quarantine count only beside the very seal that they were written with */
 	same_run,        /* a new replication id is harmless only in the process that was sealed */
 	never_replica,   /* and only if that shows no master_replid2 */
@@ -43,23 +46,6 @@ mtype = {
 	others_stayed    /* and none of them has restarted within a quarantine */
 };
 
-#define SENTINEL 1
-#define CLUSTER 2
-#define ENDPOINT 3
-#ifndef KIND
-#define KIND SENTINEL
-#endif
-#ifndef TTL
-#define TTL 2 /* the max TTL and the short quarantine, in ticks */
-#endif
-#ifndef LAG
-#define LAG 1
-#endif
-#ifndef ROUTE
-#define ROUTE 1 /* the masters after server 0, a digit each; three at most */
-#endif
-#define FAILOVERS (ROUTE > 99 -> 3 : (ROUTE > 9 -> 2 : 1))
-#define master(i) ((i) == 0 -> 0 : ROUTE / (FAILOVERS - (i) == 2 -> 100 : (FAILOVERS - (i) == 1 -> 10 : 1)) % 10)
 #ifndef EVENTS
 #define EVENTS 0 /* how many of the following faults may happen */
 #endif
@@ -120,6 +106,7 @@ typedef Server {
 	unsigned young : 3;        /* ticks until it has been up for a quarantine */
 	unsigned followed : 1 = 1; /* it has synchronized with the master to which an endpoint leads */
 	unsigned fellBack : 1;     /* it has gone back to older data, while clients use it */
+	unsigned since : 2;        /* under Sentinel, the epoch in which it last became a master */
 
 	/* The rest is data, which replicas and snapshots copy. */
 	unsigned id : 4 = 1; unsigned short1 : 1;
@@ -135,7 +122,6 @@ Server n[4];
 #define serverOf(runId) (((runId) + 2) % 3)
 
 byte ids = 1, events;
-byte epoch, goesOn[4]; /* by epoch: for how many ticks clients may still use it */
 byte backed, backedIn, backedBy;  /* ticks for which the vote backs the lease; the epoch and process that last did */
 byte cut, cutOn;                  /* the write of an inquiry that is on its way */
 byte s, e, a, b; /* this step's server, its client's epoch, and two other servers; 0 between steps */
@@ -167,7 +153,7 @@ inline shiftId() { n[s].id2 = n[s].id; n[s].short2 = n[s].short1 }
 inline clearId2() { n[s].id2 = 0; n[s].short2 = 0 }
 
 inline promote() {
-	shiftId(); drawId(); n[s].replica = 0;
+	shiftId(); drawId(); n[s].replica = 0; n[s].since = epoch;
 	n[s].backlog = (((FAULTS) & BACKUP) && assumed(BACKLOG_LASTS) -> TTL + LAG : 0)
 }
 
@@ -196,8 +182,8 @@ inline sync(partial) {
 inline failOver() {
 	s = master(epoch + 1);
 	printf("failover to server %d\n", s);
+	endEpoch();
 	if :: n[s].replica -> promote() :: else fi;
-	goesOn[epoch] = LAG + 1; epoch++;
 	for (k : 0 .. 2) { n[k].followed = (KIND != ENDPOINT) }
 }
 
@@ -213,7 +199,7 @@ inline evict() {
 }
 
 inline restart(asReplica, withId) {
-	events++; copy(s, DISK); clearId2();
+	events++; copy(s, DISK); clearId2(); n[s].since = epoch;
 	n[s].young = (KIND == CLUSTER -> TTL + LAG : 0); n[s].fellBack = 1; n[s].restarts++; n[s].hasRead = 0; n[s].evicted = 0; n[s].backlog = 0; n[s].replica = asReplica; n[s].followed = (KIND != ENDPOINT);
 	if
 	:: asReplica -> printf("server %d restarts from the snapshot, as a replica\n", s)
@@ -223,11 +209,11 @@ inline restart(asReplica, withId) {
 }
 
 /* Seals (internal/core/node/eligible.go and origin.go). An endpoint's term is known only to clients that have seen the
- * successor, so the model does without it. */
+ * successor, so the model does without it. Only slot.pml needs a Cluster's. */
 
 #define sameProcess ((n[s].originRun == runOf(s) || !has(same_run) && n[s].originRun != 0) && (n[s].id2 == 0 || !has(never_replica)))
 #define rightId (n[s].sealId == n[s].id || sameProcess)
-#define rightTerm (KIND == ENDPOINT || n[s].sealTerm >= e || !has(term))
+#define rightTerm (KIND != SENTINEL || n[s].sealTerm >= e || !has(term))
 #define sealed (rightId && rightTerm && n[s].sealEvicted == n[s].evicted)
 #define sealedForReleased (n[s].sealId == n[s].id && sealed)
 #define votes (sealed && n[s].left == 0)
@@ -311,7 +297,10 @@ inline cutQuarantine() {
 /* internal/core/node/predecessor.go */
 #define predecessorRetired (PREDECESSOR && e > backedIn && runOf(master(backedIn)) == backedBy && n[master(backedIn)].replica && \
 	(e == backedIn + 1 || !assumed(NONE_UNSEEN)))
-#define renews (backed > 0 && (isCalm || predecessorRetired || !has(calm_renewal)))
+/* confirm.pml has how a holder knows that its backing outlasts the earlier epochs. */
+#define outlasted(i) (e <= i || goesOn[i] <= backed)
+#define outlasts (KIND == SENTINEL && (e >= n[s].since || !has(named_since)) && outlasted(0) && outlasted(1) && outlasted(2))
+#define renews (backed > 0 && (isCalm || outlasts || predecessorRetired || !has(calm_renewal)))
 
 inline hold() {
 	printf("server %d grants or renews the lease, for a client of epoch %d\n", s, e);
@@ -321,9 +310,9 @@ inline hold() {
 
 inline grantRival() { printf("server %d grants the lock to a rival of epoch %d\n", s, e); broken = (REACH == 0) }
 
-#define lasts(i) (i == epoch || goesOn[i] > 0)
 #define inUse(i) (lasts(i) && !n[master(i)].replica)
 #define isUsed(i) (lasts(0) && i == 0 || lasts(1) && i == master(1) || lasts(2) && i == master(2) || lasts(3) && i == master(3))
+#define usedBefore(i, t) (t < n[i].since && lasts(t) && master(t) == i)
 #define leadsLater(i) (epoch < 1 && master(1) == i || epoch < 2 && FAILOVERS >= 2 && master(2) == i || epoch < 3 && FAILOVERS == 3 && master(3) == i)
 
 /* What nobody will read is erased, so that it adds no states. So is the key of a server that lags, which only helps the rival. */
@@ -335,6 +324,7 @@ inline tidy() {
 			n[k].hasRead = 0; n[k].followed = 0
 		:: else
 		fi;
+		if :: KIND != SENTINEL || n[k].replica || !usedBefore(k, 0) && !usedBefore(k, 1) && !usedBefore(k, 2) -> n[k].since = 0 :: else fi;
 		if :: !may(BACKUP) -> n[k].backlog = 0 :: else fi;
 		if :: !isUsed(k) || !leadsLater(k) && !may(BY_HAND) -> n[k].fellBack = 0 :: else fi;
 		if :: epoch == FAILOVERS && k == master(epoch) -> n[k].young = 0 :: else fi;

@@ -44,9 +44,9 @@ func selectChecks(long bool, only string) ([]check, error) {
 	if err != nil {
 		return nil, err
 	}
-	checks := slices.Concat(gateChecks, queueChecks, changeChecks, failoverChecks, guards)
+	checks := slices.Concat(gateChecks, queueChecks, changeChecks, failoverChecks, confirmChecks, guards)
 	if long {
-		checks = slices.Concat(longChecks, longChangeChecks, longFailoverChecks)
+		checks = slices.Concat(longChecks, longChangeChecks, longFailoverChecks, longConfirmChecks)
 	}
 	checks = slices.DeleteFunc(checks, func(c check) bool { return !strings.Contains(c.model+".pml "+c.scope, only) })
 	if len(checks) == 0 {
