@@ -274,8 +274,11 @@ func (n Node) Options() (*redis.Options, bool) {
 //
 // Cluster copies opt, and uses Addrs, the credentials, TLSConfig, Dialer, OnConnect and ClientName; it discovers
 // the other servers from Addrs. If NewClient is set, it is called for each member, and the options of the client that it
-// returns are used for that member. The Locker has its own timeouts and pools, and ClusterSlots is not
-// used. [New] reports a *[ConfigError] for votes outside 1 to 64, for empty Addrs, and for ReadOnly,
+// returns are used for that member; that client is then closed. A member is reached by its IP address or its host name,
+// or at a host of Addrs if it announces a loopback address. The Locker has its own timeouts and pools, and
+// ClusterSlots is not used.
+//
+// [New] reports a *[ConfigError] for votes outside 1 to 64, for empty Addrs, and for ReadOnly,
 // RouteByLatency and RouteRandomly, since these send commands to replicas, which do not vote.
 func Cluster(opt *redis.ClusterOptions, votes int) []Node {
 	c, err := cluster.New(opt, votes)

@@ -3,6 +3,7 @@ package guards_test
 import (
 	"context"
 	"io"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -192,5 +193,116 @@ func (s *clusterSide) Dial(ctx context.Context, addr string, timeout time.Durati
 			return io.EOF
 		}
 		return next(calls, replies)
+	}), err
+}
+
+// scenarioSlotBack is hazard H11: a client follows a slot to another master. That one is replaced by a copy with the
+// first master's seal and without the lock, and the slot is moved back.
+func scenarioSlotBack(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(3, 3)
+		a, b := locktest.OverFake(t, f.Votes(1)), locktest.OverFake(t, f.Votes(1), locktest.NoLog)
+		require.NoError(t, a.Init(t.Context()))
+		name := locktest.NameInBucket(t, 5)
+		held, err := a.Acquire(t.Context(), name, redlock.WithoutRenewal())
+		require.NoError(t, err)
+		f.Give([]int{5}, 1, 7)
+		_, err = b.TryAcquire(t.Context(), name)
+		require.Error(t, err)
+		synctest.Wait()
+		f.Mems[0].Delete(cluster.BucketTags()[5] + locktest.DefaultPrefix + name)
+		f.Give([]int{5}, 0, 9)
+		time.Sleep(2 * node.LookupTTL)
+		locktest.NodesOf(b).Voters[0].ForKey(locktest.DefaultPrefix + name).Drop()
+		for ; held.Err() == nil && violation == ""; time.Sleep(20 * time.Millisecond) {
+			if _, err := b.TryAcquire(t.Context(), name); err == nil && held.Err() == nil {
+				violation = "a bucket that came back gave away what it had lost elsewhere"
+			}
+		}
+	})
+	return violation
+}
+
+// scenarioSharedName is hazard H12: all members announce one host name, which leads to an old master. A client does not
+// reach the successor's IP address.
+func scenarioSharedName(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(4, 3)
+		a := locktest.OverFake(t, f.Votes(1, 1, 2))
+		require.NoError(t, a.Init(t.Context()))
+		f.FailOver(0, 3, 9, 1, 2, 3)
+		time.Sleep(time.Minute)
+		name := locktest.NameInBucket(t, 3) // of master 0
+		held, err := a.Acquire(t.Context(), name)
+		require.NoError(t, err)
+		b := locktest.OverFake(t, locktest.ClusterVotes(&cluster.Cluster{Votes: 1, Wire: sharedName{f}, Addrs: []string{locktest.FakeAddr(1)}}), locktest.NoLog)
+		if _, err := b.TryAcquire(t.Context(), name); err == nil && held.Err() == nil {
+			violation = "an old master was taken for its successor, whose host name it shares"
+		}
+	})
+	return violation
+}
+
+// sharedName is a Cluster whose members all announce a name of node 0, for a client that does not reach node 3.
+type sharedName struct{ *locktest.FakeCluster }
+
+func (s sharedName) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
+	switch addr {
+	case locktest.FakeAddr(3):
+		return nil, io.EOF
+	case "shared:6379":
+		addr = locktest.FakeAddr(0)
+	}
+	conn, err := s.FakeCluster.Dial(ctx, addr, timeout)
+	return locktest.Intercept(conn, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+		err := next(calls, replies)
+		replies[0].Value = strings.ReplaceAll(replies[0].Value, "@16379", "@16379,shared")
+		return err
+	}), err
+}
+
+func scenarioLostReplica(t *testing.T) string {
+	return wonBack(t, func(f *backend.Facts) { f.LostReplica = true })
+}
+
+func scenarioUnlistedReplica(t *testing.T) string {
+	return wonBack(t, func(f *backend.Facts) { f.Replicas = 1 })
+}
+
+// wonBack is hazard H11: a master stalls during a resharding, and is replaced. It then raises its epoch, and has its
+// slots again without a promotion. shows sets what it reports of its replica.
+func wonBack(t *testing.T, shows func(*backend.Facts)) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(4, 3)
+		a, name := locktest.OverFake(t, f.Votes(1)), locktest.NameInBucket(t, 3) // of master 0
+		require.NoError(t, a.Init(t.Context()))
+		f.FailOver(0, 3, 8)
+		held, err := a.Acquire(t.Context(), name, redlock.WithoutRenewal())
+		require.NoError(t, err)
+		f.Give(f.Those(3), 0, 9)
+		b := locktest.OverFake(t, locktest.ClusterVotes(&cluster.Cluster{Votes: 1, Wire: editedFacts{f, shows}, Addrs: []string{locktest.FakeAddr(0)}}))
+		if _, err := b.TryAcquire(t.Context(), name); err == nil && held.Err() == nil {
+			violation = "a master that won its slots back gave away what its successor had given"
+		}
+	})
+	return violation
+}
+
+// editedFacts is a Cluster whose connection checks pass through edit.
+type editedFacts struct {
+	*locktest.FakeCluster
+	edit func(*backend.Facts)
+}
+
+func (e editedFacts) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
+	conn, err := e.FakeCluster.Dial(ctx, addr, timeout)
+	return locktest.Intercept(conn, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+		err := next(calls, replies)
+		for i := range replies {
+			if f := replies[i].Facts; f != nil {
+				e.edit(f)
+			}
+		}
+		return err
 	}), err
 }

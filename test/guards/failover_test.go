@@ -496,7 +496,7 @@ func scenarioOldTerm(t *testing.T) (violation string) {
 		require.NoError(t, err, "after a quarantine it votes")
 		require.NoError(t, lease.Release(t.Context()))
 	})
-	return cmp.Or(violation, slotBack(t), slotBack(t, backend.TermPrefix+locktest.DefaultPrefix))
+	return cmp.Or(violation, slotBack(t, backend.TermPrefix+locktest.DefaultPrefix))
 }
 
 // asVersion1 leaves a seal as clients before version 2 of the format write it.
@@ -507,7 +507,7 @@ func asVersion1(n *memnode.Node, tag string) {
 }
 
 // slotBack is the same in a Cluster: a slot was moved away and is back, and in between its
-// master was replaced by a copy that had the seal and not the lock, and perhaps not the term.
+// master was replaced by a copy that had the seal and neither the lock nor the term.
 func slotBack(t *testing.T, lost ...string) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFakeCluster(3, 3)

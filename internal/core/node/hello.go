@@ -34,7 +34,7 @@ func (n *State) HelloError(r *backend.Reply) error {
 		return diag.Explain(r.Err)
 	}
 	f := r.Facts
-	if n.Votes > 0 && f.Mode != "cluster" {
+	if n.Votes > 0 && f.Mode != "cluster" && f.Mode != "" {
 		return diag.Wrong("node "+n.Name, "", "is reached as a Redis Cluster, but the server is not in cluster mode; use Master (redis://) for it")
 	}
 	if n.Votes == 0 && f.Mode == "cluster" {
@@ -141,6 +141,7 @@ func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
 func (n *State) learnHello(r *backend.Reply, sent clock.Instant, now clock.Moment) {
 	n.learnFacts(r.Facts, sent, now.Instant)
 	n.learnAddress(r.Facts, now.Instant)
+	n.ruleOutFailover(r.Facts)
 	n.seal.asked = sent.Mono
 	if r.Quarantined {
 		n.quarantine = quarantine{from: now.Instant, length: r.QuarantineTTL}

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"fmt"
 	"strconv"
 	"strings"
@@ -35,16 +36,21 @@ func (n *State) readIdentities(calls []backend.Call, replies []backend.Reply) {
 // used in strict mode.
 const HiddenReplid = "hidden"
 
-// assumeHidden fills in the role and replication ID that a server omits, except in strict mode.
+// assumeHidden fills in the role and replication ID that a server omits, except in strict mode, where a refusal of INFO
+// fails the check.
 func (n *State) assumeHidden(r *backend.Reply) {
 	if n.Deployment.Mode == seal.Strict {
+		if r.InfoRefused != nil && r.Code == backend.OK {
+			r.Code, r.Err, r.Facts = backend.Error, fmt.Errorf("%w (INFO is needed to detect restarts, except with best effort)", r.InfoRefused), nil
+		}
 		return
 	}
 	if r.Roleless {
 		r.Master = true
 	}
 	if r.Master && r.Replid == "" {
-		r.Replid = HiddenReplid
+		got, _ := seal.Parse(r.Seal) // a user with more rights may have written it, and would write it again
+		r.Replid = cmp.Or(got.Replid, HiddenReplid)
 	}
 }
 
@@ -149,7 +155,8 @@ type replication struct {
 func (n *State) learnReplicas(f *backend.Facts) {
 	n.replication.wasReplica = f.Promoted && n.Votes == 0
 	n.replication.scriptsBypass = f.MinReplicas >= 0 && LetsScriptsWrite(f.Version) //mutant:LaxScripts false
-	if n.Kind == Sentinel && f.MinReplicas < 0 && !n.replication.warned {
+	lacksSetting := f.MinReplicas < 0 && f.Version != ""                            // without INFO the setting is unknown
+	if n.Kind == Sentinel && lacksSetting && !n.replication.warned {
 		n.replication.warned = true
 		n.reports.add(Event{Replaceable: true})
 	}

@@ -65,17 +65,18 @@ func (w *World) Retired(c, i, server int, answered func(retired bool)) {
 	})
 }
 
-// slotFault befalls one slot, or all at once. A failover takes longer than Settings.Lag, and
-// here all is over before a lease is that was granted before.
+// slotFault befalls one slot, or all at once. The slot stays away for a quarantine after the failover, as
+// docs/design/proof.md assumes.
 func (w *World) slotFault() {
 	only := w.Rand.IntN(w.set.Slots)
 	if w.set.Together || w.Rand.IntN(2) == 0 {
 		only = -1
 	}
-	trip := w.set.Lag + w.set.TTL/10
-	crash, back := w.upTo(trip/2), trip+w.upTo(w.set.TTL/10)
+	crash := w.upTo((w.set.Lag + w.set.TTL/10) / 2)
+	trip := crash + w.set.Q + w.set.Lag
+	back := trip + w.upTo(w.set.TTL/10)
 	if w.Rand.IntN(4) == 0 {
-		back += w.set.Q + w.set.Lag + w.upTo(w.set.TTL) // the other one grants leases
+		back += w.upTo(w.set.TTL) // the other one grants leases
 	}
 	for i, s := range w.slots {
 		if s == nil || s.busy || only >= 0 && i != only {

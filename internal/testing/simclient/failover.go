@@ -348,9 +348,6 @@ const (
 	simSlotFaults = 12 * time.Second
 )
 
-// SlotRun has two slots among three votes, which are moved together.
-var SlotRun = sim.Settings{Nodes: 3, Slots: 2, Together: true, Only: sim.Moved, Steady: true}
-
 // Eagerly lets all callers try again soon, whatever they hear.
 func Eagerly(g *Simulation) {
 	for _, c := range g.clients {

@@ -247,6 +247,9 @@ func (c *change) explainUnanswered(s *nodeset.Set, err error) error {
 // move between the two surveys: any master that appears in both lists is a duplicate.
 func duplicateServerError(p, q *participant) error {
 	what, other := "node "+p.name(), q.name()
+	if p.voter().RunID() == "" {
+		return diag.Wrong(what, "", "cannot be told from "+other+", since INFO shows no run_id; make this change as a user who may run INFO")
+	}
 	if p.voter().Config().IsGroup() != q.voter().Config().IsGroup() {
 		return diag.Wrong(what, "", "is the same server as "+other+"; write it the same way in both lists: a master that gets sentinels stays in its list, and only the address that clients have for it changes")
 	}

@@ -127,6 +127,8 @@ func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 	}
 	f := reply.Facts
 	switch {
+	case reply.InfoRefused != nil:
+		r.add(Warning, "the user may not run INFO, so the server's version, role, replicas and eviction policy are not checked", "nothing, or give the user +info")
 	case f.Version == "":
 		r.add(Warning, "INFO shows no redis_version", "connect to the server itself instead of a proxy; servers that are not compatible with Redis 6.2 are not tested")
 	case !node.AtLeast(f.Version, 6, 2):
@@ -140,7 +142,7 @@ func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 	}
 	if s.Deployment.Mode == seal.BestEffort {
 		r.add(Warning, "best effort: two clients may hold the same lock after the server restarts or fails over", "nothing, if that is what you chose")
-		if node.Evicts(f) {
+		if node.Evicts(f) && reply.InfoRefused == nil {
 			r.add(Warning, "it may evict locks, and with best effort two clients may then hold the same lock", "set maxmemory-policy noeviction")
 		}
 		return

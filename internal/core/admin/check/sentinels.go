@@ -25,7 +25,7 @@ func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *ba
 	}
 	const lacks = "it is a Sentinel group's master without min-replicas-to-write"
 	switch {
-	case f.MinReplicas >= 0:
+	case f.MinReplicas >= 0, f.Version == "": // without INFO the setting is unknown
 	case c.Quorum > 1:
 		r.add(Warning, lacks+": clients leave it once it is replaced, but nothing else stops it from granting locks", node.MinReplicasAdvice)
 	default: // an unknown quorum may be 1
