@@ -593,3 +593,18 @@ func scenarioOutlasted(t *testing.T) (violation string) {
 	})
 	return violation
 }
+
+// scenarioNamedBefore: the master steps down and is promoted again, while its confirmation from before lasts. Its
+// successor's quarantine may have been shortened meanwhile.
+func scenarioNamedBefore(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCutOff(t)
+		time.Sleep(time.Minute)
+		c.here.Cut(1, 2)
+		c.mems[0].TakeOver(c.mems[0].Snapshot())
+		if c.held.Extend(t.Context(), 3*time.Second) == nil {
+			violation = "an extend counted on a master that no sentinel had named since its promotion"
+		}
+	})
+	return violation
+}

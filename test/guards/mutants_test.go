@@ -104,6 +104,7 @@ var mutantCases = []mutantCase{
 	{m: "BystanderFollowed", name: "a client leaves its master for one that refuses writes", scenario: scenarioBystanderFollowed},
 	{m: "BystanderReplaces", name: "a master that refuses writes makes another's seal stale", scenario: scenarioBystanderReplaces},
 	{m: "ShortBacking", hazard: "H12", name: "an extend counts on a group's new master although the key ends early on the old one", seeds: 300, set: simclient.SwiftRun(), with: simclient.Endures, scenario: scenarioOutlasted},
+	{m: "NamedBefore", hazard: "H12", name: "a confirmation from before a promotion lets an extend count", scenario: scenarioNamedBefore},
 	{m: "NamedLongAgo", hazard: "H12", name: "an old master's confirmations are counted from an earlier master", scenario: scenarioOutlasted},
 	{m: "NoSpare", hazard: "H12", name: "no spare connection to the server behind an address", scenario: scenarioEarlyHandOver},
 	{m: "CopyCounts", hazard: "H12", name: "an extend counts on a promoted copy while its old master may grant", seeds: 300, set: simclient.SwiftRun(), with: simclient.Endures, scenario: scenarioCopyCounts},

@@ -112,6 +112,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 		}
 		return eligibility{ok: true}
 	}
+	n.naming.learnReplid(r.Replid, now.Instant)
 	spec := n.Spec()
 	kind, got := spec.Kind(r.Seal, r.Replid)
 	shown := kind // what the other nodes' membership checks learn of this seal

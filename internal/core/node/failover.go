@@ -127,19 +127,11 @@ func (n *State) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Moment)
 	}
 	isNamedAnew := moved || m.Epoch != n.term.epoch || n.IsUnconfirmed(now)
 	if isNamedAnew || !n.term.known { //mutant:NamedLongAgo !n.term.known
-		n.namedAt = now.Instant
+		n.naming.since = now.Instant
 	}
 	// A slow sentinel may have measured the age just now, so the time since the request must not be added to it.
 	n.term.learn(m, now.Instant, !moved && now.Since(n.confirmedAt) <= n.ConfirmationTTL)
 	//mutant:SlowAge n.term.at, n.term.age = asked.Instant, m.Age
-}
-
-// oldMastersCountFor returns how much longer any client may count the vote of an earlier master, and false if no clock
-// bounds that. Once a majority of the sentinels has named this master, none confirms an earlier one, and the confirmations
-// from before expire. An address, in contrast, may lead other clients to the old master for longer.
-func (n *State) oldMastersCountFor(now clock.Instant) (time.Duration, bool) {
-	withDrift := n.ConfirmationTTL + n.ConfirmationTTL/50 // of our clock, and of theirs
-	return max(0, withDrift-now.Waited(n.namedAt)), n.Kind == Sentinel
 }
 
 // MasterInfo is the address of a master, the group's config epoch, and how long a majority has known this master.

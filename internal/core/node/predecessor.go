@@ -2,6 +2,7 @@ package node
 
 import (
 	"slices"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
@@ -11,6 +12,7 @@ import (
 // another client can then acquire the lock from it. However, an old master that reports that it has stepped down cannot
 // have granted any lock whose key was still there at that time. Such a lease continues on its replicated key, so a
 // manual failover or a slot migration does not end a lease that is still valid when the old master steps down.
+// Under Sentinel the clock can prove the same (oldMastersCountFor).
 
 // OldMaster identifies a master that was replaced.
 type OldMaster struct {
@@ -65,4 +67,27 @@ func (p *Predecessors) EndQuery(of OldMaster, retired bool) {
 	if p.pending = max(p.pending-1, 0); p.pending == 0 {
 		p.outdated = nil
 	}
+}
+
+// naming says since when the sentinels have named the current master.
+type naming struct {
+	since     clock.Instant // when the first of an unbroken series of confirmations ended
+	replid    string        // the replication ID that the server showed last
+	changedAt time.Duration // monotonic: when it first showed that ID
+}
+
+func (m *naming) learnReplid(replid string, now clock.Instant) {
+	if replid != m.replid {
+		m.replid, m.changedAt = replid, now.Mono
+	}
+}
+
+// oldMastersCountFor returns how much longer any client may count the vote of an earlier master, and false if no clock
+// bounds that. Once a majority of the sentinels has named this master, none confirms an earlier one, and the confirmations
+// from before expire. An address, in contrast, may lead other clients to the old master for longer.
+func (n *State) oldMastersCountFor(now clock.Instant) (time.Duration, bool) {
+	withDrift := n.ConfirmationTTL + n.ConfirmationTTL/50 // of our clock, and of theirs
+	// A server with a new ID may have been a replica since its last confirmation, which shortens its successor's quarantine.
+	isCurrent := n.confirmedAt.Mono > n.naming.changedAt //mutant:NamedBefore true
+	return max(0, withDrift-now.Waited(n.naming.since)), n.Kind == Sentinel && isCurrent
 }

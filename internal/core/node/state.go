@@ -64,7 +64,7 @@ type State struct {
 
 	// Its failovers.
 	confirmedAt  clock.Instant // when the last successful confirmation of the master was requested
-	namedAt      clock.Instant // when the first of an unbroken series of confirmations of this master ended
+	naming       naming        // for a Sentinel group
 	address      address       // for a Plain node
 	Predecessors Predecessors  // the masters that the current one has replaced
 	term         term          // the epoch under which the server is the master

@@ -22,6 +22,13 @@
 // to each server is kept, because the address no longer leads to a server once it has been replaced. A server with a
 // silent replica is not confirmed, since that replica may have been promoted.
 //
+// The address of a plain node gets the same probe from an [Address], without that rule.
+//
+// # Failover clients
+//
+// A go-redis failover client hides its sentinels. Its Watch hears them announce themselves on the master (hello.go), and
+// then asks them like any others (search.go).
+//
 // Package node decides whether the master's answers count, and quarantines a new master. See "How a failover is
 // noticed" in internal/core/node/doc.go.
 package sentinel
