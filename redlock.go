@@ -46,7 +46,7 @@
 //   - all clients use the same nodes, database, key prefix and max TTL;
 //   - data loss is detectable, as it is after a restart or a flush, but not after a VM is resumed from a snapshot;
 //   - nobody else deletes, renames or expires the lock's keys;
-//   - a master that was replaced stops granting locks (see [Sentinel], [Cluster] and [Endpoint]).
+//   - a master that was replaced stops granting locks (see [Master], [Sentinel], [Cluster] and [Endpoint]).
 //
 // # Features
 //

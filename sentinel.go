@@ -20,7 +20,7 @@ import (
 // before every new connection to the master, once a second while calls are made or leases are held, and when one
 // of them announces a failover or disconnects. An idle Locker does not ask, so its next call takes one more round
 // trip. When a majority names another master, the connection to the old one is dropped. If no majority has
-// answered for 6 s, the group does not vote.
+// answered for 6 s, the group does not vote. A sentinel that knows fewer sentinels than its quorum is no majority.
 //
 // A server votes only if its own role is master and no other server has replaced it since it was sealed. The Locker
 // checks the latter by the config epoch, and by how long the sentinels have known the server as master. So if a majority
@@ -29,16 +29,15 @@ import (
 //
 // A promoted replica may lack locks that its master had granted. It has no seal of its own, so it does not vote until
 // every such lease has expired. That quarantine lasts max TTL plus 1 % and 2 s, and 12 s more, in which the old master
-// may still grant locks. The old master stops by then only if min-replicas-to-write is set and min-replicas-max-lag is
-// at most 10 s; otherwise [Locker.Check] fails and a warning is logged once. The quarantine is shorter once the old
+// may still grant locks. Clients leave it by then. [Locker.Check] warns, and a warning is logged once, unless
+// min-replicas-to-write stops that master too; at a quorum of 1, Check fails. The quarantine is shorter once the old
 // master reports that it is a replica, and ends at once if the new master provably has every lock that the old one
 // granted.
 //
-// Existing leases are extended on the new master during that quarantine. The extensions count once the old
-// master, which is polled once a second, confirms that it is no longer a master; after SENTINEL FAILOVER the
-// sentinels demote it 8 s later or more. If the old master is gone or cut off, they count only after the
-// quarantine. Until then the other votes keep the leases alive, and leases on a single group expire with their
-// validity.
+// Existing leases are extended on the new master during that quarantine. The extensions count if the lease had more than
+// 6.2 s left when the Locker learnt of that master, as one of the default TTL has after SENTINEL FAILOVER. Otherwise they
+// count once the old master, which is polled once a second, confirms that it is no longer a master, or after the
+// quarantine. Until then the other votes keep the leases alive, and leases on a single group expire with their validity.
 //
 // Sentinel copies opt, and uses MasterName, SentinelAddrs, both kinds of credentials, DB, TLSConfig, Dialer,
 // OnConnect and ClientName. The sentinels have credentials of their own, by default none. Dialer applies to the
@@ -95,11 +94,13 @@ const sentinelBuffer = 4 << 10
 
 // Endpoint returns the Node for an address that leads to the promoted replica after a failover: the primary
 // endpoint of a managed Redis (ElastiCache without cluster mode, Memorystore, Azure Cache), a floating IP
-// address, or a proxy in front of a master and its replicas.
+// address, or a proxy in front of a master and its replicas. [Master] follows such an address too, but keeps voting while
+// it cannot see where the address leads. Endpoint stops then. For a client, write Endpoint(rdb.Options()).
 //
 // The node votes as a [Sentinel] group does, but the master is the server that the address leads to. To confirm it, the
 // Locker opens a new connection before use, and every 2 s while the node is in use. It drops its connection to the old
-// master if a new one reaches another server, or if no new connection has reached that master for 6 s.
+// master if a new one reaches another server, or if no new connection has reached that master for 6 s. A master that
+// refuses writes for lack of replicas replaces no other.
 //
 // A promoted replica may lack locks that its master had granted, so it does not vote until they have expired. That
 // quarantine lasts max TTL plus 1 % and 2 s, and 12 s more, in which the old master may still grant locks to clients

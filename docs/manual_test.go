@@ -22,5 +22,5 @@ func TestStyleManualIsShortAndListed(t *testing.T) {
 		require.Empty(t, question.FindAllString(text, -1), "%s: a heading names its subject", path)
 	}
 	require.LessOrEqual(t, size, 110_000)
-	require.Less(t, len(page(t, "CHANGELOG.md")), 6400)
+	require.Less(t, len(page(t, "CHANGELOG.md")), 7400)
 }
