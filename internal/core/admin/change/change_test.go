@@ -22,7 +22,8 @@ func TestPassWritesNothingAfterTheContextEnds(t *testing.T) {
 		settings := nodeset.Settings{Mode: seal.Strict, Prefix: "lock:", MaxTTL: time.Second, Timeout: time.Second, Clock: clock.System(), Majority: 1}
 		set := nodeset.New([]nodeset.Site{{Dialer: mem.Dialer(), Where: "mem"}}, settings, func(*node.Voter, node.Event) {})
 		defer set.Close()
-		require.NoError(t, Init(t.Context(), set, false))
+		_, err := Init(t.Context(), set, false)
+		require.NoError(t, err)
 		before, _, _ := mem.Get(set.Deployment.SealKey)
 
 		c := newChange(set, opReseal, nil, nil)
