@@ -81,10 +81,13 @@ func TestSentinelFailoverEndsNoLeaseOfTheDefaultTTL(t *testing.T) {
 			require.NoError(t, err)
 			time.Sleep(age)
 			mems[1].TakeOver(mems[0].Snapshot())
+			unreplicated, err := l.Acquire(t.Context(), "z")
+			require.NoError(t, err)
 			time.Sleep(2 * time.Second)
 			group.Names(1, 2).Now()
 			locktest.TimeToAcquire(t, l, "y")
 			require.NoError(t, held.Release(t.Context()), "failover after %v", age)
+			require.NoError(t, unreplicated.Release(t.Context()))
 		})
 	}
 }

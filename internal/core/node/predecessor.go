@@ -4,7 +4,9 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // This file tracks the masters that a node's current master has replaced. While the new master is in quarantine, the
@@ -90,4 +92,18 @@ func (n *State) oldMastersCountFor(now clock.Instant) (time.Duration, bool) {
 	// A server with a new ID may have been a replica since its last confirmation, which shortens its successor's quarantine.
 	isCurrent := n.confirmedAt.Mono > n.naming.changedAt //mutant:NamedBefore true
 	return max(0, withDrift-now.Waited(n.naming.since)), n.Kind == Sentinel && isCurrent
+}
+
+// awaitOldMaster marks the answer to an extend as one that counts only if no old master can grant the lock.
+func (n *State) awaitOldMaster(a *Answer, now clock.Instant) {
+	a.Err = vote.ErrOldMaster
+	n.reports.askOldMaster()
+	switch {
+	case a.Code == backend.Mine:
+		a.OldMaster.CountsFor, a.OldMaster.IsBounded = n.oldMastersCountFor(now)
+	case a.Code == backend.Readded && n.Kind == Sentinel && n.replication.wasReplica:
+		// The old master grants locks for a second or two after the promotion, and their keys are not replicated. The
+		// answer is treated as lost, which any answer may be, so that the next extend decides.
+		a.Code = backend.None
+	}
 }

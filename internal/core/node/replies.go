@@ -307,9 +307,7 @@ func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 		a.Err = st.err // of the nodes that do not vote, only those in quarantine may count for an extend
 		a.Code = backend.Error
 	case p.n.mayHaveReplaced() && !stopped && !p.n.Predecessors.AllRetired():
-		a.Err = vote.ErrOldMaster
-		a.OldMaster.CountsFor, a.OldMaster.IsBounded = p.n.oldMastersCountFor(now.Instant)
-		p.n.reports.askOldMaster()
+		p.n.awaitOldMaster(a, now.Instant)
 	}
 	return false
 }
