@@ -78,7 +78,8 @@ func (c probedServer) start(t *testing.T) (*redisproc.Server, string, *tls.Confi
 func (c probedServer) measure(t *testing.T, replicas int) {
 	const ramp, window = 6 * time.Second, 15 * time.Second // the window is one period of the slow probe
 	server, addr, secure := c.start(t)
-	tellServer(t, server, "config set repl-diskless-sync-delay 0")
+	admin := redistest.Admin(t, server).WithTimeout(redisproc.Patience) // an overloaded server is a result, too
+	require.NoError(t, admin.ConfigSet(t.Context(), "repl-diskless-sync-delay", "0").Err())
 	for _, r := range redistest.Start(t, replicas, redisproc.Options{}) {
 		locktest.MakeReplica(t, redistest.Admin(t, r), server)
 	}
@@ -113,7 +114,6 @@ func (c probedServer) measure(t *testing.T, replicas int) {
 			}
 		})
 	}
-	admin := redistest.Admin(t, server)
 	read := func() map[string]float64 {
 		info, err := admin.Info(ctx).Result()
 		require.NoError(t, err)

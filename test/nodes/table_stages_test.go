@@ -29,6 +29,7 @@ const (
 	onEmpty         tableEvent = "empty server"
 	onEmptyFromLone tableEvent = "empty server after one without replicas"
 	onReshard       tableEvent = "reshard"
+	onIdleSlots     tableEvent = "slots without locks move"
 )
 
 // tableStage is a running deployment.
@@ -163,6 +164,14 @@ func stageCluster(t *testing.T, event tableEvent) tableStage {
 	for _, s := range c.Servers() {
 		tellServer(t, s, "config set cluster-node-timeout 15000") // Redis' default, with which joining takes longer
 	}
+	swap := func(ofFirst, ofSecond []int) {
+		for from, slots := range [][]int{ofFirst, ofSecond} {
+			for _, slot := range slots {
+				require.NoError(t, c.Migrate(t.Context(), slot, c.Masters[from], c.Masters[1-from], nil))
+			}
+			require.NoError(t, c.Settled(t.Context()))
+		}
+	}
 	url := "redis+cluster://" + strings.Join(c.Addrs(), ",")
 	return tableStage{url, url, func() {
 		switch event {
@@ -172,12 +181,16 @@ func stageCluster(t *testing.T, event tableEvent) tableStage {
 			require.NoError(t, c.Failover(t.Context(), c.Replicas[0][0]))
 		case onPartition: // a proxy cannot cut the bus, and to all others a stopped process looks the same
 			c.Masters[0].Stop()
-		case onReshard: // a slot without locks, and then two of each lock's three votes
-			require.NoError(t, c.Migrate(t.Context(), 1, c.Masters[0], c.Masters[1], nil))
-			require.NoError(t, c.Settled(t.Context()))
-			for bucket := range 2*cluster.Buckets/3 + 1 {
-				require.NoError(t, c.Migrate(t.Context(), cluster.BucketSlot(bucket), c.Masters[3*bucket/cluster.Buckets], c.Masters[2], nil))
+		case onIdleSlots:
+			swap([]int{1}, []int{cluster.BucketSlot(cluster.Buckets/2) + 1})
+			return
+		case onReshard: // a swap, because 0.1 and 0.2 need each vote on a master of its own
+			var slots [3][]int
+			for bucket := range cluster.Buckets {
+				vote := 3 * bucket / cluster.Buckets
+				slots[vote] = append(slots[vote], cluster.BucketSlot(bucket))
 			}
+			swap(slots[0], slots[1])
 			return
 		}
 		awaitReplication(t, c.Replicas[0][0], "role:master", 1)

@@ -67,11 +67,13 @@ var failoverRows = []tableRow{
 	{client: "NewClusterClient", event: onPlanned, gate: true},
 	{client: "NewClusterClient", event: onPartition},
 	{client: "NewClusterClient", event: onReshard},
+	{client: "NewClusterClient", event: onIdleSlots},
 }
 
 var releasedRows = []tableRow{
 	{client: "NewFailoverClient", event: onPlanned},
 	{client: "NewClusterClient", event: onReshard},
+	{client: "NewClusterClient", event: onIdleSlots},
 	{client: "NewClient", event: onCrash},
 	{client: "NewClient", event: onPlanned},
 	{client: "Endpoint", event: onPlanned},
@@ -102,7 +104,11 @@ func TestFailoversBesideReleases(t *testing.T) {
 			testmain.NeedCommit(t, commit)
 			released := buildService(t, unpackWith(t, commit, "service"), "-tags=released", "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "./service")
 			t.Parallel()
-			playRows(t, releasedRows, map[string]string{"present": present, "released": released})
+			rows := slices.Clone(releasedRows)
+			if commit == "d214fc2" { // 0.1 has no Endpoint
+				rows = slices.DeleteFunc(rows, func(r tableRow) bool { return r.client == "Endpoint" })
+			}
+			playRows(t, rows, map[string]string{"present": present, "released": released})
 		})
 	}
 }
