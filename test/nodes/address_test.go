@@ -137,3 +137,15 @@ func TestServerVotesAQuarantineAfterTheAddressHasLedBack(t *testing.T) {
 		requireUndisturbed(t, p.A, 0)
 	})
 }
+
+func TestMisdirectedProbeStopsNoOtherClient(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewUndeclared(t).Replicate()
+		p.FailOver()
+		_, err := p.A.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		synctest.Wait()
+		p.One.Lead(p.Old)
+		requireUndisturbed(t, p.B, 0)
+	})
+}

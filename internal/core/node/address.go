@@ -37,8 +37,8 @@ func newDestination(f *backend.Facts, replid, former string) Destination {
 	return Destination{ID: cmp.Or(f.RunID, replid, HiddenReplid), RefusesWrites: f.MinReplicas == 0, replid: replid, former: former}
 }
 
-// succeeds reports whether the server was promoted from a copy of old.
-func (d Destination) succeeds(old Destination) bool { return d.former != "" && d.former == old.replid }
+// Succeeds reports whether the server was promoted from a copy of old.
+func (d Destination) Succeeds(old Destination) bool { return d.former != "" && d.former == old.replid }
 
 // address is what is known about where a Plain node's address leads.
 type address struct {
@@ -90,11 +90,11 @@ func (n *State) recordDestination(d Destination, now clock.Instant) (moved bool)
 // wasReplaced reports whether another server has been the master since d was. The seal of d does not show that (hazard
 // H11), and a Plain node has no terms.
 func (a *address) wasReplaced(d Destination) bool {
-	if d.succeeds(a.granting) {
+	if d.Succeeds(a.granting) {
 		return false // its promotion has made its seal stale
 	}
 	wasLeft := slices.Contains(a.left, d.ID) //mutant:LeftServer false
-	isAncestor := a.granting.succeeds(d)     //mutant:Ancestor false
+	isAncestor := a.granting.Succeeds(d)     //mutant:Ancestor false
 	return wasLeft || isAncestor
 }
 
@@ -125,7 +125,7 @@ func (v *Voter) RecordProbe(d Destination, asked clock.Moment) {
 		if asked.Mono < p.dialBegan.Mono {
 			return // the pipeline's own connection is newer
 		}
-		isSuccessor := d.succeeds(n.address.granting) //mutant:MuteSuccessor false
+		isSuccessor := d.Succeeds(n.address.granting) //mutant:MuteSuccessor false
 		if d.RefusesWrites && !isSuccessor {
 			return
 		}

@@ -35,7 +35,7 @@ type endpoint struct {
 	silentReplicas silenceTracker
 	currentID      string               // the server that the address last led to
 	currentAt      time.Time            // when the probe began that showed this
-	grantingID     string               // the last of those servers that accepted writes
+	granting       node.Destination     // the last of those servers that accepted writes
 	kept           map[string]*keptConn // by server ID
 	closed         bool
 }
@@ -141,13 +141,13 @@ func (e *endpoint) accept(ctx context.Context, s sighting) (err error) {
 	}
 	e.currentAt = s.began
 	e.keep(s.ID, s.conn)
-	grants := !s.RefusesWrites //mutant:BystanderReplaces true
-	if old := e.grantingID; grants && old != s.ID {
-		e.grantingID = s.ID
-		if e.kept[old] != nil {
-			e.wg.Go(func() { e.makeSealStale(old) })
-		}
+	if s.RefusesWrites { //mutant:BystanderReplaces false
+		return nil
 	}
+	if old := e.granting; e.kept[old.ID] != nil && e.isReplaced(old, s.Destination) {
+		e.wg.Go(func() { e.makeSealStale(old.ID) })
+	}
+	e.granting = s.Destination
 	return nil
 }
 

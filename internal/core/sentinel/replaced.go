@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
@@ -17,6 +18,15 @@ const replacedID = "replaced"
 // maxStaleWrites limits the attempts to overwrite a seal. Clients that still reach the server may rewrite it in
 // between.
 const maxStaleWrites = 3
+
+// isReplaced reports whether all clients must stop trusting old, now that the address leads to current. Behind an
+// undeclared address only a promotion shows that, or one client's stale name server would stop all the others.
+func (e *endpoint) isReplaced(old, current node.Destination) bool {
+	if e.voter.Config().Kind == node.Plain && !current.Succeeds(old) {
+		return false
+	}
+	return old.ID != current.ID
+}
 
 // makeSealStale marks the seal of the replaced server id as stale, over the kept connection. It does nothing in a
 // read-only client, or outside strict mode, where there is no quarantine to trigger.
