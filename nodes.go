@@ -127,8 +127,8 @@ func parseNode(url string) ([]Node, error) {
 // The address may come to lead to another server, as that of a managed primary does. If the server has or had replicas,
 // or was promoted, the Locker therefore opens a new connection every 2 s while the node is in use, and otherwise every
 // 15 s. It leaves the server when one reaches another writable master; one that fails costs no vote. Two holders remain
-// possible if a client is cut off together with the old primary, or the address moves to an empty server. [Endpoint] is
-// the stricter form.
+// possible if a client stays with the old primary while its new connections fail or take over a second, or if the address
+// moves to an empty server. [Endpoint] is the stricter form. In neither may the address lead back to a primary that ran on.
 func Master(opt *redis.Options) Node {
 	if opt == nil {
 		return Node{err: &ConfigError{"node", "nil options", "give the address of a Redis master"}}

@@ -42,7 +42,7 @@ func scenarioRestsThroughMove(t *testing.T) (violation string) {
 		p := locktest.NewUndeclared(t).Replicate()
 		warmAndRest(t, p.A)
 		p.FailOver()
-		p.One.Delay(time.Millisecond)
+		p.One.Delay(900 * time.Millisecond)
 		violation = locktest.FindSecondHolder(t, p.A, awaitLock(t, p.B))
 	})
 	return violation

@@ -57,7 +57,7 @@ func TestUndeclaredAddressLosesNoVoteWithoutAMove(t *testing.T) {
 				locktest.TimeToAcquire(t, p.A, "warm")
 				synctest.Wait()
 				fault(p)
-				requireUndisturbed(t, p.A, locktest.NodesOf(p.A).Timeout+time.Millisecond)
+				requireUndisturbed(t, p.A, time.Second+time.Millisecond)
 			})
 		})
 	}
@@ -147,5 +147,24 @@ func TestMisdirectedProbeStopsNoOtherClient(t *testing.T) {
 		synctest.Wait()
 		p.One.Lead(p.Old)
 		requireUndisturbed(t, p.B, 0)
+	})
+}
+
+func TestHangingProbeLeavesACallItsTTL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewUndeclared(t).Replicate()
+		held, err := p.A.Acquire(t.Context(), "x", redlock.WithoutRenewal())
+		require.NoError(t, err)
+		synctest.Wait()
+		p.One.Delay(time.Hour)
+		time.Sleep(time.Until(held.Until()) - 600*time.Millisecond)
+		require.NoError(t, held.Extend(t.Context(), 10*time.Second))
+		time.Sleep(time.Minute)
+		_, err = p.A.TryAcquire(t.Context(), "y", redlock.WithTTL(200*time.Millisecond), redlock.WithoutRenewal())
+		require.NoError(t, err)
+		for range 60 {
+			time.Sleep(time.Second)
+			require.Zero(t, locktest.TimeToAcquire(t, p.A, "z"), "a busy client does not wait")
+		}
 	})
 }

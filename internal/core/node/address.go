@@ -149,9 +149,22 @@ func (n *State) recordAttempt(asked clock.Instant) {
 	}
 }
 
-// probePatience returns how long calls wait for a probe. The round trips are those of DNS, TCP, TLS, login and INFO.
+// maxProbeWait is the longest that calls wait for a probe, apart from its round trips.
+const maxProbeWait = time.Second
+
+// probePatience returns how long the queued calls wait for a probe. An acquire must keep most of its validity, and an
+// extend may come shortly before its key expires. The round trips are those of DNS, TCP, TLS, login and INFO.
 func (n *State) probePatience() time.Duration {
-	return min(n.Timeout, time.Second) + 6*min(n.pace.rtt.least(), n.Timeout)
+	wait := maxProbeWait
+	for _, c := range n.Pipeline.queue {
+		switch c.Op {
+		case backend.Acquire:
+			wait = min(wait, c.TTL/4)
+		case backend.Extend:
+			wait = min(wait, c.TTL/40)
+		}
+	}
+	return wait + 6*min(n.pace.rtt.least(), n.Timeout)
 }
 
 // lacksProbe reports whether the last new connection is too old for a batch that is sent now, and no probe is overdue.
@@ -175,10 +188,14 @@ func (p *Pipeline) limitProbeWait(now clock.Moment) {
 }
 
 // endProbe is Confirmed for a Plain node.
-func (p *Pipeline) endProbe(now clock.Moment) {
+func (p *Pipeline) endProbe(err error, now clock.Moment) {
 	if p.n.mustAwaitConfirmation(now) {
 		p.progressAt = now.Mono // calls have waited
 	}
 	p.confirming = false
-	p.n.recordAttempt(p.n.address.probedAt)
+	at := p.n.address.probedAt
+	if wasPaused := now.Since(at) > ProbeLimit+maxProbeWait; err != nil && !wasPaused {
+		at = now.Instant // or a busy client would wait anew for each probe that hangs
+	}
+	p.n.recordAttempt(at)
 }

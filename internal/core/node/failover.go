@@ -89,7 +89,7 @@ func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 // calls that fail as a result.
 func (p *Pipeline) Confirmed(err error, now clock.Moment) []Result {
 	if p.n.Kind == Plain {
-		p.endProbe(now)
+		p.endProbe(err, now)
 		return nil
 	}
 	if errors.Is(err, diag.ErrClosed) {
