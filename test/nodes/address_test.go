@@ -1,6 +1,7 @@
 package nodes_test
 
 import (
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -8,11 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // This file tests addresses that are listed as plain servers. test/guards has the ways to two holders.
@@ -167,4 +170,26 @@ func TestHangingProbeLeavesACallItsTTL(t *testing.T) {
 			require.Zero(t, locktest.TimeToAcquire(t, p.A, "z"), "a busy client does not wait")
 		}
 	})
+}
+
+func TestIdleClientKeepsNoSpareConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := locktest.NewUndeclared(t).Replicate()
+		locktest.TimeToAcquire(t, p.A, "x")
+		time.Sleep(time.Minute)
+		_, open := p.Old.Connections()
+		require.Equal(t, 1, open)
+	})
+}
+
+func TestSpareConnectionsLeaveRoomForClients(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	primary, _, _ := pairOf(t, "--maxclients", "60")
+	servers := []*redisproc.Server{primary}
+	require.NoError(t, locktest.OverServers(t, servers).Init(t.Context()))
+	for i := range 35 {
+		_, err := locktest.OverServers(t, servers).Acquire(t.Context(), strconv.Itoa(i), redlock.WithWait(10*time.Second))
+		require.NoError(t, err)
+	}
 }

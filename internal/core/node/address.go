@@ -136,9 +136,14 @@ func (v *Voter) RecordProbe(d Destination, asked clock.Moment) {
 	})
 }
 
-// IsProbed reports whether the server of a Plain node takes part in replication, and so is confirmed before it votes.
-func (v *Voter) IsProbed() bool {
-	return guarded(v, func(n *State, _ clock.Moment) bool { return n.isProbed() })
+// WantsSpare reports whether a Plain node should keep a second connection, by which to ask its server after a failover.
+// That only saves leases, so it must not bring the server near its maxclients.
+func (v *Voter) WantsSpare() bool {
+	return guarded(v, func(n *State, _ clock.Moment) bool {
+		f := &n.server.facts
+		hasRoom := f.MaxClients == 0 || 4*f.Clients < f.MaxClients
+		return n.isProbed() && hasRoom
+	})
 }
 
 // recordAttempt records a new connection, or an attempt at one, that began at asked. A probe that fails shows no move,

@@ -99,6 +99,7 @@ func (w *Lists) work() {
 		idle = !w.running
 		w.mu.Unlock()
 	}
+	w.closeSparesIfIdle()
 }
 
 // compare runs compareLists and compareAddresses concurrently.

@@ -43,8 +43,8 @@ func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
 	} else if err = e.accept(ctx, s); err != nil && !errors.Is(err, errBystander) {
 		return err
 	}
-	if !e.voter.IsProbed() {
-		e.forget(s.ID) // a server without replicas is not worth a second connection
+	if !e.voter.WantsSpare() {
+		e.forget(s.ID)
 	}
 	e.voter.RecordProbe(s.Destination, asked)
 	return nil
@@ -74,6 +74,17 @@ func (a *Address) Retired(ctx context.Context, old node.OldMaster, timeout time.
 
 // Peers queries no server. An inquiry needs terms, so a plain node only rereads the seal for what other clients have found.
 func (*Address) Peers(context.Context, node.Question, time.Duration) node.Peers { return node.Peers{} }
+
+// CloseSpares closes the kept connections, which a Locker without leases does not need.
+func (a *Address) CloseSpares() {
+	e := a.endpoint
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	for _, k := range e.kept {
+		k.Close()
+	}
+	clear(e.kept)
+}
 
 // Close closes the kept connections, and waits for the goroutines of the Address. The voter must have been closed.
 func (a *Address) Close() {
