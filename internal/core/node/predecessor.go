@@ -101,7 +101,7 @@ func (n *State) awaitOldMaster(a *Answer, now clock.Instant) {
 	switch {
 	case a.Code == backend.Mine:
 		a.OldMaster.CountsFor, a.OldMaster.IsBounded = n.oldMastersCountFor(now)
-	case a.Code == backend.Readded && n.Kind == Sentinel && n.replication.wasReplica:
+	case a.Code == backend.Readded && n.replication.wasReplica:
 		// The old master grants locks for a second or two after the promotion, and their keys are not replicated. The
 		// answer is treated as lost, which any answer may be, so that the next extend decides.
 		a.Code = backend.None
