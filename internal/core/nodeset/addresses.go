@@ -83,7 +83,8 @@ func (w *Lists) compareAddresses() {
 }
 
 // OneServerAdvice is the fix for an address that leads to several servers.
-const OneServerAdvice = "list each server's own address, not that of a load balancer, service or DNS name that they share"
+const OneServerAdvice = "list each server's own address, not that of a load balancer, service or DNS name that they share; " +
+	"if the address has moved, stop the old server"
 
 // closeSparesIfIdle closes the connections that the probes have left open, unless the client holds leases.
 func (s *Set) closeSparesIfIdle() {

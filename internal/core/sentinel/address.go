@@ -50,15 +50,12 @@ func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
 	return nil
 }
 
-// Confirm is Probe for the pipeline, which limits by itself how long calls wait.
-func (a *Address) Confirm(ctx context.Context, timeout time.Duration) error {
+// Confirm is Probe for the pipeline, which limits by itself how long calls wait. It opens no further connection beside a
+// late one, since TLS handshakes may be what makes the server slow.
+func (a *Address) Confirm(ctx context.Context, _ time.Duration) error {
 	ctx, cancel := context.WithTimeout(hedge.Patient(ctx), node.ProbeLimit)
 	defer cancel()
-	_, err := hedge.Do(ctx, hedge.Attempts[struct{}]{
-		Try:     func(ctx context.Context) (struct{}, error) { return struct{}{}, a.Probe(ctx, func(string) {}) },
-		Timeout: timeout, Group: &a.wg,
-	})
-	return err
+	return a.Probe(ctx, func(string) {})
 }
 
 // Retired asks an old master over the kept connection, and reports whether it has stepped down.
