@@ -109,3 +109,12 @@ func TestANewClientThatFailsIsNamed(t *testing.T) {
 		})
 	}
 }
+
+func TestClusterLeavesASharedClientOpen(t *testing.T) {
+	shared := redistest.Admin(t, redistest.Start(t, 1, redisproc.Options{})[0])
+	l := locktest.OverFake(t, redlock.Cluster(&redis.ClusterOptions{
+		Addrs: []string{shared.Options().Addr}, NewClient: func(*redis.Options) *redis.Client { return shared },
+	}, 1))
+	require.Error(t, l.Init(t.Context()), "the server is no Cluster")
+	require.NoError(t, shared.Ping(t.Context()).Err())
+}

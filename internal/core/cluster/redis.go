@@ -79,18 +79,24 @@ func (w *Redis) dialer(ctx context.Context, addr string, timeout time.Duration) 
 	return d, nil
 }
 
-// callNewClient returns a Dialer with the options of the client that NewClient makes of opt, and closes that client.
+// callNewClient returns a Dialer with the options of the client that NewClient makes of opt, and closes that client
+// unless it is shared.
 func (w *Redis) callNewClient(opt *redis.Options) (*redisconn.Dialer, error) {
 	opt.TLSConfig = opt.TLSConfig.Clone() // NewClient may set a ServerName for this member
 	if shared := opt.MaintNotificationsConfig; shared != nil {
 		opt.MaintNotificationsConfig = new(*shared)
 	}
-	client := w.newClient(opt)
+	client := w.newClient(new(*opt))
 	if client == nil {
 		return nil, diag.Wrong("Cluster", "NewClient", "returned nil; return redis.NewClient(opt)")
 	}
 	own := *client.Options()
-	_ = client.Close()
+	if second := w.newClient(opt); second != client { // a client that NewClient hands out again is the application's too
+		_ = client.Close()
+		if second != nil {
+			_ = second.Close()
+		}
+	}
 	if w.Options.Dialer == nil && redisconn.IsDefaultDialer(own.Dialer) {
 		own.Dialer = nil
 	}
