@@ -125,7 +125,7 @@ func parseNode(url string) ([]Node, error) {
 // [WithNodeTimeout]).
 //
 // The address may come to lead to another server, as that of a managed primary does. If the server has or had replicas,
-// or was promoted, the Locker therefore opens a new connection every 2 s while the node is in use, and otherwise every
+// or was promoted, the Locker therefore opens a new connection every 2 to 5 s while the node is in use, and otherwise every
 // 15 s. It leaves the server when one reaches another writable master; one that fails costs no vote. Two holders remain
 // possible if a client stays with the old primary while its new connections fail or take over a second, or if the address
 // moves to an empty server. [Endpoint] is the stricter form. In neither may the address lead back to a primary that ran on.
@@ -274,7 +274,8 @@ func (n Node) Options() (*redis.Options, bool) {
 //
 // Cluster copies opt, and uses Addrs, the credentials, TLSConfig, Dialer, OnConnect and ClientName; it discovers
 // the other servers from Addrs. If NewClient is set, it is called for each member, and the options of the client that it
-// returns are used for that member; that client is then closed. A member is reached by its IP address or its host name,
+// returns are used for that member; that client is then closed, unless a second call returns the same.
+// A member is reached by its IP address or its host name,
 // or at a host of Addrs if it announces a loopback address. The Locker has its own timeouts and pools, and
 // ClusterSlots is not used.
 //

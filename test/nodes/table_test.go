@@ -213,7 +213,9 @@ func (s *tenures) start(t *testing.T, process, program, url, verb string, locks 
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		for lines := bufio.NewScanner(out); lines.Scan(); {
-			assert.NoError(t, s.add(process, lines.Text()))
+			if err := s.add(process, lines.Text()); err != nil {
+				t.Error(err)
+			}
 		}
 		assert.Error(t, t.Context().Err(), "the %s has ended early", process)
 	})

@@ -70,6 +70,9 @@ func (n *State) confirmEvery() time.Duration {
 	if n.Kind == Sentinel {
 		return SentinelEvery
 	}
+	if n.Kind == Plain && n.server.facts.Clients >= crowd {
+		return n.ConfirmationTTL - maxProbeWait
+	}
 	return n.ConfirmationTTL / 3
 }
 

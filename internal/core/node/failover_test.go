@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
@@ -97,4 +98,13 @@ func TestAReleaseAfterARestIsSentBeforeTheClose(t *testing.T) {
 	r.submit(release(c))
 	r.p.closing = true
 	r.sends(backend.Release)
+}
+
+func TestCrowdedServerIsProbedLessOften(t *testing.T) {
+	for clients, due := range map[int]time.Duration{10: 2 * time.Second, 1000: 5 * time.Second} {
+		n := NewState(Config{ConfirmationTTL: ConfirmationTTL})
+		n.address.mayFailOver, n.server.facts.Clients = true, clients
+		require.False(t, n.Pipeline.isConfirmDue(clock.Moment{Instant: clock.Instant{Mono: due - 1}}))
+		require.True(t, n.Pipeline.isConfirmDue(clock.Moment{Instant: clock.Instant{Mono: due}}))
+	}
 }
