@@ -34,7 +34,7 @@ func (n *State) HelloError(r *backend.Reply) error {
 		return diag.Explain(r.Err)
 	}
 	f := r.Facts
-	if n.Votes > 0 && f.Mode != "cluster" && f.Mode != "" {
+	if n.Votes > 0 && f.Mode != "cluster" && r.InfoRefused == nil {
 		return diag.Wrong("node "+n.Name, "", "is reached as a Redis Cluster, but the server is not in cluster mode; use Master (redis://) for it")
 	}
 	if n.Votes == 0 && f.Mode == "cluster" {
