@@ -137,7 +137,7 @@ func (s *storm) addReplicas() {
 func (s *storm) moveAddresses() {
 	s.successors = make(map[*memnode.Node]*memnode.Node)
 	for i, old := range s.nodes {
-		saved, heir := old.Snapshot(), memnode.New(old.Dialer().Node(), nil)
+		saved, heir := old.Snapshot(), memnode.New("heir of "+old.Dialer().Node(), nil)
 		interleave.Sleep(s.upTo(stormTTL / 5))
 		heir.TakeOver(saved)
 		s.nodes[i], s.successors[old] = heir, heir
