@@ -73,7 +73,7 @@ func TestFailoverClientsShareLocksWithTheirGroup(t *testing.T) {
 		return
 	}
 	g := locktest.StartGroup(t)
-	for db, opts := range [][]redis.UniversalOptions{{{RouteByLatency: true}}, {{}, {ReadOnly: true}}} {
+	for db, opts := range [][]redis.UniversalOptions{{{RouteRandomly: true}}, {{}, {ReadOnly: true}}} { // RouteByLatency races inside go-redis 9.22
 		var lists [][]redlock.Node
 		for _, opt := range opts {
 			opt.MasterName, opt.Addrs, opt.DB = g.Name, g.Addrs()[:1], db
