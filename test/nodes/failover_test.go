@@ -85,7 +85,7 @@ func TestSentinelFailoverEndsNoLeaseOfTheDefaultTTL(t *testing.T) {
 			require.NoError(t, err)
 			time.Sleep(2 * time.Second)
 			group.Names(1, 2).Now()
-			locktest.TimeToAcquire(t, l, "y")
+			time.Sleep(seal.Quarantine(ttl) + node.DeposedFor + ttl)
 			require.NoError(t, held.Release(t.Context()), "failover after %v", age)
 			require.NoError(t, unreplicated.Release(t.Context()))
 		})
