@@ -241,6 +241,8 @@ func TestADroppedConnectionCostsOneCallerOneTimeout(t *testing.T) {
 // The renewal that is sent again may be late. Once it is answered, the next silence gets no such allowance.
 func TestAConnectionDroppedRightAfterARepeatedRenewalIsReplacedAtOnce(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
+		// Without a delay, a Cluster's link is replaced in the instant in which the caller times out, and either may win.
+		d.slowDown(time.Millisecond)
 		l := d.locker(t)
 		lease := holding(t, l)
 		time.Sleep(locktest.DefaultTTL / 4)
