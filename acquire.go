@@ -94,6 +94,7 @@ func (o *owner) askNodes(ctx context.Context) {
 	o.proposeFence()
 	calls := nodes.CallSet()
 	ask := node.Call{Op: backend.Acquire, Token: &o.state.Token, TTL: o.state.TTL, Sink: o, Patient: nodes.Serving() < nodes.Majority}
+	//mutant:LongAttempt ask.TTL = o.opts.ttl
 	// With a single node the caller's goroutine does the I/O itself, unless that could overrun the deadline of ctx.
 	inline := len(nodes.Voters) == 1 && !endsSoon(ctx, o.l.settings.nodeTimeout)
 	for i, v := range nodes.Voters {
@@ -347,23 +348,29 @@ func (r *request) startLease(ctx context.Context, o *owner) (*Lease, error) {
 		r.l.lines.AddHolder(&o.inLine, r.waiter) // other callers of this Locker now wait for a release or a hand-over
 	}
 	o.startScheduling()
-	o.extendToAllNodes(ctx)
-	if err := o.confirmValid(); err != nil {
+	var err error
+	if r.takesOverKeys() {
+		err = o.lengthenUnreported(ctx)
+	}
+	if err = o.confirmValid(err); err != nil {
 		return nil, r.explainLoss(ctx, o, err)
 	}
 	return newLease(ctx, o), nil
 }
 
 // confirmValid checks the validity once more, just before Acquire returns, since the process may have been paused after
-// the vote. If the lease has expired or the Locker is stopping, it undoes the attempt and returns an error.
-func (o *owner) confirmValid() error {
+// the vote. If the lease has expired, the Locker is stopping or err is set, it undoes the attempt and returns an error.
+func (o *owner) confirmValid(err error) error {
 	o.mu.Lock()
 	s := &o.state
-	if s.IsAlive(clock.Read(o.l.settings.clock).Instant) && !o.l.isStopping() { //mutant:WonLate true
+	usable := s.IsAlive(clock.Read(o.l.settings.clock).Instant) && !o.l.isStopping() //mutant:WonLate true
+	if usable && err == nil {
 		o.mu.Unlock()
 		return nil
 	}
-	err := o.roundError(errLate)
+	if err == nil {
+		err = o.roundError(errLate)
+	}
 	s.Fail()
 	o.l.sched.Drop(&o.due)
 	//mutant:RaceLockedUndo o.undo()

@@ -12,8 +12,8 @@ import (
 )
 
 // This file holds the outer loop of every acquire: win the lock, run the admission steps, and then check the validity.
-// If a step or the check fails, the lock is released. There are two optional steps: the crash pause, and the run record
-// of a job.
+// If a step or the check fails, the lock is released. There are three optional steps: the crash pause, the run record
+// of a job, and the lengthening of a long lease.
 
 // acquireAndAdmit wins the lock and runs the admission steps, and retries both while the call may wait.
 func (r *request) acquireAndAdmit(ctx context.Context) (*Lease, error) {
@@ -47,7 +47,14 @@ func (r *request) acquireAndAdmit(ctx context.Context) (*Lease, error) {
 }
 
 // hasSteps reports whether the call has any admission steps.
-func (r *request) hasSteps() bool { return r.job != nil || r.crash != nil }
+func (r *request) hasSteps() bool {
+	lengthens := r.l.settings.isLong(r.opts.ttl) && !r.takesOverKeys()
+	return r.job != nil || r.crash != nil || lengthens
+}
+
+// takesOverKeys reports whether the call makes its lease from existing keys. Such a call lengthens them within its
+// attempt, because a failure must not release the lock.
+func (r *request) takesOverKeys() bool { return r.kind == kindRedeem || r.kind == kindAdopt }
 
 // prepareSteps sets up the admission steps that the options ask for. If the call is for a job that has already run, it
 // returns an error at once.
@@ -128,7 +135,9 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 	defer l.admissions.leave()
 	marked := o.setReported(lease.gen, false)
 	if !l.isStopping() {
-		err = r.runSteps(ctx, lease.Token(), marked)
+		if err = r.runSteps(ctx, lease.Token(), marked); err == nil {
+			err = o.lengthen(ctx, lease.gen)
+		}
 	}
 	lost := lease.Err()
 	stillValid := lost == nil //mutant:LateAdmission true
@@ -143,7 +152,7 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 		o.setReported(lease.gen, true)
 		return false, nil
 	case err == nil:
-		err = &QuorumError{Name: r.name, N: len(l.nodes.Voters), Need: l.nodes.Majority, Granted: len(l.nodes.Voters), late: true, Nodes: appendNode(nil, "all nodes", "record", errLate)}
+		err = l.lateError(r.name, "record")
 	}
 	if r.crash != nil && !marked {
 		r.crash.Withdraw(lease.Token())
@@ -151,7 +160,13 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 	return r.job != nil && r.job.Withdraw(lease.Token()) && lost != nil, err
 }
 
-// runSteps runs the admission steps, and returns an error if the caller must not keep the lock. marked reports that the
+// lateError returns the error of a call whose lease ended during the step op.
+func (l *Locker) lateError(name, op string) *QuorumError {
+	n := len(l.nodes.Voters)
+	return &QuorumError{Name: name, N: n, Need: l.nodes.Majority, Granted: n, late: true, Nodes: appendNode(nil, "all nodes", op, errLate)}
+}
+
+// runSteps runs the steps that may refuse, and returns an error if the caller must not keep the lock. marked reports that the
 // lease was handed over together with its crash marker.
 func (r *request) runSteps(ctx context.Context, token string, marked bool) error {
 	if r.crash != nil && !marked {

@@ -11,8 +11,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file implements the locks of package redsync, whose value the program may choose and whose TTL may exceed the
-// max TTL.
+// This file implements the locks of package redsync, whose value the program may choose and whose validity may
+// exceed the max TTL.
 
 // ByValue returns the option with terms added. Package redsync finds this method by a type assertion. The type of terms
 // is internal, so no other program can use an option to give up the protection of the quarantine.
@@ -36,7 +36,7 @@ func (r *request) adopt(ctx context.Context) (*Lease, error) {
 	o := r.newAttempt(nil)
 	o.state.RoundStart = clock.Read(l.settings.clock)
 	for i, v := range l.nodes.Voters {
-		v.Submit(&node.Call{Op: backend.Extend, Node: int32(i), Token: &o.state.Token, TTL: o.state.TTL, Sink: adoption{o}, Patient: true}, o.state.RoundStart, false)
+		v.Submit(&node.Call{Op: backend.Extend, Node: int32(i), Token: &o.state.Token, TTL: o.state.TTL, Sink: adoption{o}, Patient: true, OnlyMine: o.state.OnlyMine}, o.state.RoundStart, false)
 	}
 	if err := o.decide(ctx, o.awaitVerdict(ctx)); err != nil {
 		//mutant:AdoptionUndone o.undo()
@@ -46,27 +46,26 @@ func (r *request) adopt(ctx context.Context) (*Lease, error) {
 		return nil, err
 	}
 	o.startScheduling()
-	o.extendToAllNodes(ctx)
+	if err := o.lengthenUnreported(ctx); err != nil {
+		o.abandon()
+		return nil, err
+	}
 	return newLease(ctx, o), nil
 }
 
-// isLong reports whether the TTL exceeds the max TTL, so that the keys may outlast a quarantine. Only a lease of
-// package redsync can be that long.
-func (o *owner) isLong() bool { return o.state.TTL > o.l.settings.maxTTL }
-
-// extendToAllNodes writes a long lease that was just won to the nodes outside its quorum, with a round of extends. Only
-// their keys let the lease survive the restart of a node. A node in quarantine was sent no acquire, and a slow node
-// would get none if the program exits. So extendToAllNodes waits for all nodes, for at most a twentieth of the TTL, as
-// redsync does. It must be called before any caller has the lease.
-func (o *owner) extendToAllNodes(ctx context.Context) {
-	if !o.isLong() || len(o.state.Nodes) == 1 { //mutant:BareQuorum true
+// awaitAllNodes waits until the nodes outside the quorum have lengthened their keys too, for at most a twentieth of the
+// TTL, as redsync does. The program may exit and leave the lock to its expiry, and then only those keys let it survive
+// the restart of a node. awaitAllNodes must be called before any caller has the lease.
+func (o *owner) awaitAllNodes(ctx context.Context) {
+	if o.opts.byValue.FailsFast {
 		return
 	}
 	o.mu.Lock()
 	o.decided = o.l.newSignal()
+	done := o.isDoneExtending()
 	o.mu.Unlock()
-	if sent, _ := o.beginExtend(o.state.TTL, o.state.Generation); sent && !o.opts.byValue.FailsFast {
-		ctx, cancel := context.WithTimeout(ctx, o.state.TTL/20)
+	if !done {
+		ctx, cancel := context.WithTimeout(ctx, o.opts.ttl/20)
 		defer cancel()
 		_ = o.await(ctx) // the lease is valid without these answers
 	}
@@ -75,10 +74,10 @@ func (o *owner) extendToAllNodes(ctx context.Context) {
 	o.recycleSignal()
 }
 
-// awaitUndo waits until a failed attempt for a long lease is undone on the nodes that had set its key. The program may
+// awaitUndo waits until a failed attempt for a long mutex is undone on the nodes that had set its key. The program may
 // exit as soon as it gets the error, which would leave the keys behind.
 func (o *owner) awaitUndo(ctx context.Context) {
-	if !o.isLong() {
+	if o.opts.byValue == nil || !o.l.settings.isLong(o.opts.ttl) {
 		return
 	}
 	var set []int

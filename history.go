@@ -78,8 +78,8 @@ func (le *Lease) Record() (RunRecord, bool) {
 // nothing after [Lease.Unmark], or if the lease does not belong to a job.
 //
 // With [WithRerun] the run counts only after MarkDone. MarkDone then retries until a quorum has the record, while the
-// lease is valid and for at most its TTL, and ignores the cancellation of ctx. An error means that the job may run
-// again. Without WithRerun the run already counts: MarkDone returns nil at once, and Release writes the outcome.
+// lease is valid and for at most its TTL or the max TTL, and ignores the cancellation of ctx. An error means that the job
+// may run again. Without WithRerun the run already counts: MarkDone returns nil at once, and Release writes the outcome.
 func (le *Lease) MarkDone(ctx context.Context) error {
 	if le.job == nil {
 		return nil
@@ -90,7 +90,7 @@ func (le *Lease) MarkDone(ctx context.Context) error {
 	}
 	o := le.owner
 	ctx = context.WithoutCancel(ctx)
-	until := time.Now().Add(o.opts.ttl)
+	until := time.Now().Add(o.state.TTL)
 	for tries := 1; ; tries++ {
 		err := le.saveRun(ctx)
 		if !errors.Is(err, ErrNoQuorum) || !time.Now().Before(until) {

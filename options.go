@@ -320,7 +320,7 @@ func (s *settings) complete() error {
 		bad("list version", strconv.Itoa(s.list), "must be from 0 to 1000000; each Reconfigure needs a higher version")
 	}
 	if s.nodeTimeout == 0 {
-		s.nodeTimeout = max(5*time.Millisecond, min(usualNodeTimeout, s.lock.ttl/10))
+		s.nodeTimeout = max(5*time.Millisecond, min(usualNodeTimeout, s.lock.ttl/10, s.maxTTL/10))
 	}
 	if s.nodeTimeout < time.Millisecond || s.nodeTimeout > time.Minute {
 		bad("node timeout", s.nodeTimeout.String(), "must be from 1ms to 1m")
@@ -369,12 +369,12 @@ func (opts *lockSettings) check(s *settings) error {
 		return opts.err
 	case opts.ttl < seal.MinTTL:
 		return &ConfigError{"TTL", opts.ttl.String(), "must be at least " + seal.MinTTL.String()}
-	case opts.ttl > s.maxTTL && opts.byValue == nil:
-		return &ConfigError{"TTL", opts.ttl.String(), "must be at most the max TTL, " + s.maxTTL.String() +
-			"; use a shorter TTL (a lease is renewed for as long as it is held), or raise the deployment's max TTL: " +
-			"WithMaxTTL (--max-ttl) on every client, and Reseal (redlock init --replace)"}
+	case opts.ttl > clock.Longest && opts.byValue == nil:
+		return &ConfigError{"TTL", opts.ttl.String(), "must be at most ten years, " + clock.Longest.String() + "; a lease is renewed for as long as it is held"}
 	case s.drift.of(opts.ttl) >= opts.ttl:
 		return &ConfigError{"TTL", opts.ttl.String(), "must be longer than the allowance for clock drift, " + s.drift.of(opts.ttl).String()}
+	case s.drift.of(s.maxTTL) >= s.maxTTL && s.maxTTL >= seal.MinTTL:
+		return &ConfigError{"max TTL", s.maxTTL.String(), "must be longer than the allowance for clock drift, " + s.drift.of(s.maxTTL).String()}
 	case opts.wait < 0:
 		return &ConfigError{"wait", opts.wait.String(), "must be 0 (do not wait), positive, or Forever"}
 	case opts.backoff == nil:

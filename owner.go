@@ -29,7 +29,7 @@ type owner struct {
 
 	opts        *lockSettings // the call's options; read-only, and often shared with the Locker
 	decided     chan struct{} // signaled when the acquire or release round is decided; nil between rounds
-	extendDone  chan struct{} // closed when the extend round is decided; created by the first to wait for it
+	extending   *extendResult // of the extend round in flight; created by the first to wait for it
 	wanted      chan struct{} // closed when a waiter asks the holder to release; created on demand (ask.go)
 	releaseDone chan struct{} // closed when the running Release ends; created by a concurrent Release
 	left        time.Duration // the remaining validity when Release was first called
@@ -39,6 +39,8 @@ type owner struct {
 	maxHold         time.Duration           // the current holder's max hold; 0 if none
 	renew           bool
 	result          protocol.ReleaseOutcome
+	abandoned       bool // the Lease has become unreachable
+	outgrown        bool // Extend may have made the keys longer than both the TTL and the max TTL
 	scheduled       bool // the lease has been added to the scheduler
 	releaseReported bool // a Release has been reported to the hooks
 	noWait          bool // the call does not wait for a holder
@@ -88,6 +90,8 @@ func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 		}
 		//mutant:ShortCounter s.Fence.Keep = max(10*opts.ttl, time.Hour)
 	}
+	s.TTL = min(opts.ttl, l.settings.maxTTL) // after AskForFence, whose counter must outlast the keys
+	o.prepareFor(opts.ttl)
 	if n <= inlineNodes {
 		s.Nodes, s.Sent = o.inline.nodes[:n], o.inline.sent[:n]
 		s.Round = vote.NewRound(l.rules, n, o.inline.votes[:0])
@@ -112,8 +116,11 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 		}
 	case backend.Extend:
 		fx = o.handleExtendOutcome(o.state.RecordExtend(i, c.Seq, a, clock.Read(o.l.settings.clock)))
+		if o.state.AwaitsRefill() {
+			o.schedule() // the answer may have come after the verdict
+		}
 		if o.decided != nil && o.isDoneExtending() {
-			o.signal() // only extendToAllNodes waits in these phases
+			o.signal() // only awaitAllNodes waits in these phases
 		}
 	case backend.Raise:
 		if o.state.Phase == protocol.Acquiring && o.state.Fence.WriteBack.Verdict == vote.Undecided && o.state.RecordWriteBack(i, a) != vote.Undecided {
@@ -253,7 +260,7 @@ func (o *owner) abandon() {
 		return
 	}
 	held := o.state.Phase == protocol.Held
-	o.renew = false
+	o.renew, o.abandoned = false, true
 	hasKeys := held || o.awaitsRelease()
 	if hasKeys && o.opts.byValue != nil { // a redsync lock is meant to stay until it expires, so just forget it
 		o.state.End(protocol.Stopped)
@@ -296,6 +303,9 @@ func (o *owner) apply(fx *effects) {
 
 // expiryReason returns the LostReason for a lease whose validity has run out. o.mu must be held.
 func (o *owner) expiryReason() LostReason {
+	if o.state.TrustsExpiry() && o.state.IsRefresh() {
+		return LostExpired // no refresh could have prevented it
+	}
 	if o.state.FailedExtends > 0 || o.state.InFlight {
 		return LostNoQuorum
 	}
@@ -304,7 +314,8 @@ func (o *owner) expiryReason() LostReason {
 
 // end ends a held lease and cancels its Contexts; for any other phase it does nothing. If the nodes reported that the
 // lock is gone, the remaining keys are deleted at once. If the lease ran out of time, the scheduler deletes them at the
-// end of the validity. After max hold or Close they stay, since the holder may still be working. o.mu must be held.
+// end of the validity. After max hold or Close they stay, since the holder may still be working, and so do long keys.
+// o.mu must be held.
 func (o *owner) end(reason LostReason) (fx effects) {
 	s := &o.state
 	if s.Phase != protocol.Held {
@@ -336,7 +347,8 @@ func (o *owner) awaitsRelease() bool {
 
 // lostError returns the error of a lease that was lost in a round of op. o.mu must be held.
 func (o *owner) lostError(reason LostReason, op string) *LostError {
-	return &LostError{Names: o.state.Names(), Reason: reason, Until: o.state.Validity.Until(), Nodes: o.nodeErrors(op), Stalled: reason == LostExpired && o.renew}
+	stalled := reason == LostExpired && o.isKeptAlive() && !o.state.TrustsExpiry()
+	return &LostError{Names: o.state.Names(), Reason: reason, Until: o.state.Validity.Until(), Nodes: o.nodeErrors(op), Stalled: stalled}
 }
 
 // endingFor returns the Ending for a lease that is lost for the given reason, which determines what happens to its
@@ -347,6 +359,9 @@ func (o *owner) endingFor(reason LostReason) protocol.Ending {
 	}
 	switch reason {
 	case LostExpired, LostNoQuorum:
+		if o.state.NeedsRefresh() { //mutant:LongFreedEarly false
+			return protocol.Stopped // the TTL keeps others out, also while a holder is slow to stop
+		}
 		return protocol.RanOut
 	case LostMaxHold, LostClosed:
 		return protocol.Stopped

@@ -108,6 +108,9 @@ func (o *owner) beginRelease(le *Lease, now clock.Moment) (p releasePlan) {
 		}
 		return releasePlan{step: stepWait, otherDone: o.releaseDone}
 	case s.Phase != protocol.ReleaseOwed && o.closeHandle(le):
+		if o.hasOutlivedValidity() {
+			p.err = o.lost
+		}
 		return p
 	}
 	if s.Phase == protocol.Held {
@@ -164,8 +167,9 @@ func (o *owner) sendDeletes(seq uint32, now clock.Moment, inline bool) {
 	o.mu.Unlock()
 	o.l.lines.BeforeRelease(&o.inLine, o.opts.bucket, asked)
 	calls := o.l.nodes.CallSet()
+	release := node.Call{Op: backend.Release, Seq: seq, Token: &o.state.Token, Sink: o, Patient: o.shouldRedial()}
 	for i, v := range o.l.nodes.Voters {
-		v.Submit(calls.Put(i, node.Call{Op: backend.Release, Seq: seq, Token: &o.state.Token, Sink: o}), now, inline)
+		v.Submit(calls.Put(i, release), now, inline)
 	}
 	o.l.lines.AfterRelease(&o.inLine, o.opts.bucket)
 }
@@ -190,7 +194,7 @@ func (o *owner) finishRelease(left time.Duration) error {
 	case o.lost != nil && o.lost.Reason == LostClosed:
 		s.Phase = protocol.Lost // the pipelines are gone, so nothing could be sent
 		return o.lost
-	case o.result == protocol.ReleaseLost || left <= 0:
+	case o.result == protocol.ReleaseLost || left <= 0 || o.hasOutlivedValidity():
 		if o.lost == nil {
 			reason := LostTaken
 			if left <= 0 {
@@ -223,6 +227,9 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 	if owedToQueue || !o.state.CanHandOver(now) || o.l.isStopping() {
 		return nil
 	}
+	if o.outgrown {
+		return nil // a crash of the next holder would block the lock for longer than its TTL
+	}
 	t := o.l.lines.NextWaiter(&o.inLine, func(wants *lockSettings) bool { return wants.leaseOptions == o.opts.leaseOptions })
 	if t == nil {
 		return nil
@@ -254,11 +261,12 @@ func (r *request) acceptHandOver(ctx context.Context, o *owner) *Lease {
 	alive, short := o.state.CheckHandOver(now)
 	o.mu.Unlock()
 	if !held {
-		return nil // lost in the meantime, and owner.end has cleaned up
+		l.declineHandOver(o) // lost in the meantime
+		return nil
 	}
 	if short && alive && ctx.Err() == nil {
 		until, cancel := r.withWaitDeadline(ctx)
-		alive = o.extend(until, o.state.TTL, gen) == nil
+		alive = o.extend(until, o.opts.ttl, gen) == nil
 		cancel()
 	}
 	if !alive || ctx.Err() != nil {
@@ -279,7 +287,8 @@ func (l *Locker) declineHandOver(o *owner) {
 	now := clock.Read(l.settings.clock)
 	o.mu.Lock()
 	s := &o.state
-	if s.Phase != protocol.Held {
+	leftLongKeys := s.Phase == protocol.Left && s.Long != nil
+	if s.Phase != protocol.Held && !leftLongKeys {
 		o.mu.Unlock()
 		return
 	}

@@ -34,7 +34,7 @@ func (o *owner) dueAt() time.Duration {
 	switch {
 	case o.state.InFlight:
 		return min(o.state.RoundStart.Mono+o.extendTimeout(), o.askAgainAt())
-	case o.renew:
+	case o.isKeptAlive():
 		return o.renewAt()
 	}
 	return o.endAt()
@@ -80,13 +80,17 @@ func (o *owner) schedule() {
 	}
 }
 
-// extendTimeout returns how long a renewal may stay in flight. Rounds that take more than half of the TTL cannot keep a
+// extendTimeout returns how long a renewal may stay in flight. Rounds that take more than half of the period cannot keep a
 // lease, since each is dated by its start. Giving one up sooner would gain nothing: the next would wait behind it, and a
 // pipeline replaces a dropped connection by itself.
-func (o *owner) extendTimeout() time.Duration { return max(o.l.settings.nodeTimeout, o.state.TTL/2) }
+func (o *owner) extendTimeout() time.Duration {
+	return max(o.l.settings.nodeTimeout, o.state.Period()/2)
+}
 
 // overdueAfter returns how long a renewal is in flight before the Renewed hook is warned, while there is time to act.
-func (o *owner) overdueAfter() time.Duration { return max(o.l.settings.nodeTimeout, o.state.TTL/6) }
+func (o *owner) overdueAfter() time.Duration {
+	return max(o.l.settings.nodeTimeout, o.state.Period()/6)
+}
 
 // Tick implements [schedule.Lease]. It starts a renewal that is due, follows up or fails one that is in flight, or
 // deletes the keys of a lease that has expired.
@@ -101,15 +105,15 @@ func (o *owner) Tick(now clock.Moment) {
 	case s.InFlight && now.Mono-s.RoundStart.Mono >= o.extendTimeout():
 		fx = o.expireExtend()
 	case s.InFlight && now.Mono >= o.askAgainAt():
-		if now.Mono-s.RoundStart.Mono >= o.overdueAfter() && o.l.hasRenewedHook() {
+		if now.Mono-s.RoundStart.Mono >= o.overdueAfter() && o.reportsRenewals() {
 			fx.renewed = o.renewEvent(o.unansweredError())
 		}
 		if again = s.AskAgain(now); again != nil {
 			o.l.renewalFailed.Store(true)
 			extend = o.extendCall()
 		}
-	case !s.InFlight && o.renew && now.Mono >= o.renewAt():
-		s.BeginExtend(s.TTL, now)
+	case !s.InFlight && o.isKeptAlive() && now.Mono >= o.renewAt():
+		s.BeginExtend(o.scheduledTTL(), now)
 		extend = o.extendCall()
 		extend.Patient = s.FailedExtends == 0 && s.IsLastChance(now.Instant) // dial a node that is down at once
 	}
@@ -124,7 +128,7 @@ func (o *owner) Tick(now clock.Moment) {
 // extendCall returns the call of the round in flight. o.mu must be held.
 func (o *owner) extendCall() node.Call {
 	s := &o.state
-	return node.Call{Op: backend.Extend, Seq: s.Seq, Token: &s.Token, TTL: s.SentTTL, Sink: o, Renews: o.renew}
+	return node.Call{Op: backend.Extend, Seq: s.Seq, Token: &s.Token, TTL: s.SentTTL, Sink: o, Renews: o.renew || s.IsRefresh()}
 }
 
 // sendExtends sends c to the given nodes, or to all if only is nil. o.mu must not be held.
@@ -136,9 +140,9 @@ func (o *owner) sendExtends(c node.Call, only []int, now clock.Moment) {
 			calls.Done(1)
 			continue
 		}
-		if o.state.OnlyMine {
+		if o.opts.byValue != nil {
 			o.mu.Lock()
-			c.Refills = o.state.MayRefill(i)
+			c.OnlyMine = c.Seq != o.state.Seq || !o.state.MaySetKey(i, clock.Read(o.l.settings.clock).Instant)
 			o.mu.Unlock()
 		}
 		v.Submit(calls.Put(i, c), now, false)
@@ -166,11 +170,14 @@ func (o *owner) handleExtendOutcome(outcome protocol.ExtendOutcome) (fx effects)
 	s.ExtendErr = err
 	o.wakeExtenders()
 	o.schedule()
-	if o.l.hasRenewedHook() {
+	if o.reportsRenewals() {
 		fx.renewed = o.renewEvent(err)
 	}
 	return fx
 }
+
+// reportsRenewals reports whether a hook is to hear of extend rounds. o.mu must be held.
+func (o *owner) reportsRenewals() bool { return o.l.hasRenewedHook() && !o.hiddenFromHooks }
 
 // renewEvent returns the event for the latest extend round. o.mu must be held.
 func (o *owner) renewEvent(err error) *RenewEvent {
@@ -230,11 +237,19 @@ func (o *owner) whyUnrenewed() (all *multierror.Error) {
 	return all
 }
 
+// extendResult is what the callers of Extend wait for. It keeps the error of its own round, because the scheduler may run
+// another, for a shorter TTL, before a caller wakes.
+type extendResult struct {
+	decided chan struct{}
+	err     error // set before decided is closed
+}
+
 // wakeExtenders wakes all goroutines that wait for an extend round. o.mu must be held.
 func (o *owner) wakeExtenders() {
-	if o.extendDone != nil {
-		close(o.extendDone)
-		o.extendDone = nil
+	if o.extending != nil {
+		o.extending.err = o.state.ExtendErr
+		close(o.extending.decided)
+		o.extending = nil
 	}
 }
 
@@ -244,53 +259,50 @@ func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error
 		if err := o.check(gen); err != nil {
 			return err
 		}
-		sent, done := o.beginExtend(ttl, gen)
-		if done == nil {
+		sent, round := o.beginExtend(ttl, gen)
+		if round == nil {
 			continue // the lease has ended since the check, which now says why
 		}
-		decided, err := o.awaitExtend(ctx, done)
+		decided, err := o.awaitExtend(ctx, round.decided)
 		if err != nil {
 			return &diag.Ended{Ctx: err, Cause: context.Cause(ctx)}
 		}
 		waitsAgain := first && !sent // another's round gets a second wait, in which a dropped connection is replaced
 		if !decided && !waitsAgain {
-			if err := o.leaveExtend(done); err != nil {
+			if err := o.leaveExtend(round); err != nil {
 				return cmp.Or(o.check(gen), err)
 			}
 		}
 		if sent {
-			if err := o.check(gen); err != nil {
-				return err
-			}
-			o.mu.Lock()
-			defer o.mu.Unlock()
-			return o.state.ExtendErr
+			return cmp.Or(o.check(gen), round.err)
 		}
 	}
 }
 
-// beginExtend sends an extend round, unless one is in flight. done is closed when that round is decided. If the lease of
-// generation gen has ended, nothing is sent and done is nil.
-func (o *owner) beginExtend(ttl time.Duration, gen uint32) (sent bool, done <-chan struct{}) {
+// beginExtend sends an extend round, unless one is in flight, and returns the result to wait for. A refresh in flight is
+// replaced. If the lease of generation gen has ended, nothing is sent and round is nil.
+func (o *owner) beginExtend(ttl time.Duration, gen uint32) (sent bool, round *extendResult) {
 	now := clock.Read(o.l.settings.clock)
 	var extend node.Call
 	o.mu.Lock()
 	if o.state.Phase == protocol.Held && o.state.Generation == gen {
-		if o.extendDone == nil {
-			o.extendDone = make(chan struct{})
+		if o.extending == nil {
+			o.extending = &extendResult{decided: make(chan struct{})}
 		}
-		sent, done = !o.state.InFlight, o.extendDone
+		sent, round = !o.state.InFlight || o.state.IsRefresh(), o.extending
 	}
 	if sent {
+		o.prepareFor(ttl)
 		o.state.BeginExtend(ttl, now)
 		extend = o.extendCall()
 		o.schedule()
 	}
 	o.mu.Unlock()
 	if sent {
+		extend.Patient = o.shouldRedial()
 		o.sendExtends(extend, nil, now)
 	}
-	return sent, done
+	return sent, round
 }
 
 // awaitExtend is awaitNodes for an extend round. A caller does not wait for nodes that are down, although the round may.
@@ -301,21 +313,21 @@ func (o *owner) awaitExtend(ctx context.Context, done <-chan struct{}) (decided 
 			up++
 		}
 	}
-	if up < o.l.nodes.Majority {
+	if up < o.l.nodes.Majority && !o.shouldRedial() {
 		return false, nil
 	}
 	return o.awaitNodes(ctx, done)
 }
 
-// leaveExtend ends a caller's wait for the round that closes done. For a lease that renews itself the round goes on, and
+// leaveExtend ends a caller's wait for a round. For a lease that renews itself the round goes on, and
 // leaveExtend returns the caller's error. Otherwise the round is decided afterwards.
-func (o *owner) leaveExtend(done <-chan struct{}) error {
+func (o *owner) leaveExtend(round *extendResult) error {
 	var fx effects
 	defer o.apply(&fx)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	switch {
-	case o.extendDone != done:
+	case o.extending != round:
 		return nil
 	case !o.renew:
 		fx = o.expireExtend()

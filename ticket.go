@@ -77,8 +77,8 @@ const longestTicket = 24 * time.Hour
 // context, and Do returns ErrGivenAway.
 //
 // After a failed call the caller still has its lease. If the nodes' answers were lost and the process exits, the next
-// caller that finds the keys shortens them to the max TTL. For that reason a failed call also shortens a longer lease,
-// which only package redsync makes, to the max TTL. Errors:
+// caller that finds the keys shortens them to the max TTL. For that reason a failed call also shortens a longer validity,
+// which only package redsync has, to the max TTL. Errors:
 //   - a *[QuorumError] if no quorum confirmed the ticket in time;
 //   - the error of [Lease.Err] if the lease has already ended;
 //   - a *[ConfigError] for a multi-lock, a read lock, a lease with nested leases, and a lease with [WithRerun], whose
@@ -98,7 +98,7 @@ func (le *Lease) Ticket(ctx context.Context, validFor time.Duration) (string, er
 	o := le.owner
 	o.l.releases.enter()
 	defer o.l.releases.leave()
-	t, event, err := le.giveAway(ctx, max(clock.CeilMillis(validFor), o.state.TTL))
+	t, event, err := le.giveAway(ctx, max(clock.CeilMillis(validFor), o.keyTTL()))
 	if err != nil {
 		return "", err
 	}
@@ -144,10 +144,10 @@ func (le *Lease) giveAway(ctx context.Context, validFor time.Duration) (t token.
 	o.l.admissions.enter()
 	defer o.l.admissions.leave()
 	record, offer := marker.NewTicket(o.l.nodes, o.state.Name, o.state.RoutingKey, o.state.ID), o.l.token()
-	record.LeaseTTL = o.state.TTL
+	record.LeaseTTL = o.keyTTL()
 	began := clock.Read(o.l.settings.clock)
 	lacking, err := record.Offer(ctx, &o.state.Token, offer, validFor)
-	if lacking && o.extend(ctx, o.state.TTL, le.gen) == nil { // the extend sets the key on nodes that lack it
+	if lacking && o.extend(ctx, o.opts.ttl, le.gen) == nil { // the extend sets the key on nodes that lack it
 		_, err = record.Offer(ctx, &o.state.Token, offer, validFor)
 	}
 	if err == nil {
@@ -164,15 +164,21 @@ func (le *Lease) giveAway(ctx context.Context, validFor time.Duration) (t token.
 	return t, event, nil
 }
 
+// keyTTL returns the lease's TTL, or the rest of a long Extend if that is more.
+func (o *owner) keyTTL() time.Duration {
+	now := clock.Read(o.l.settings.clock)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.state.KeyTTL(o.opts.ttl, now.Instant)
+}
+
 // cutToMaxTTL limits the lease's validity to the max TTL after a failed offer, since any caller may have shortened the
 // keys of an unconfirmed offer. Only a lease of package redsync can be longer than that.
 func (o *owner) cutToMaxTTL(offered clock.Moment) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.isLong() { //mutant:LongAfterOffer false
-		o.state.Shorten(offered, o.l.settings.maxTTL)
-		o.schedule()
-	}
+	o.state.CutToMaxTTL(offered) //mutant:LongAfterOffer skip
+	o.schedule()
 }
 
 // endForTicket ends the lease and returns its ticket. It fails if the lease can no longer be given away.

@@ -16,7 +16,7 @@ import (
 type Ticket struct {
 	site
 
-	LeaseTTL time.Duration // the giver's TTL; it exceeds the max TTL only with package redsync
+	LeaseTTL time.Duration // how long the giver's keys stay, which may exceed the max TTL
 }
 
 // NewTicket returns the Ticket for a token that holds or held the named lock. routingKey is the token's routing key.

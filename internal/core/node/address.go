@@ -170,7 +170,7 @@ func (n *State) probePatience() time.Duration {
 		case backend.Acquire:
 			wait = min(wait, c.TTL/4)
 		case backend.Extend:
-			wait = min(wait, c.TTL/40)
+			wait = min(wait, c.TTL/40, n.Deployment.MaxTTL/40)
 		}
 	}
 	return wait + 6*min(n.pace.rtt.least(), n.Timeout)

@@ -240,7 +240,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		check = true
 	case backend.Extend:
 		k.TTL, k.Label, k.MarkKey = c.TTL, t.Label, backend.MarkKey(t.Key, t.ID)
-		if t.OnlyMine && !c.Refills { //mutant:AdoptsAbsent false
+		if c.OnlyMine { //mutant:AdoptsAbsent false
 			k.MarkKey = t.Key
 		}
 		k.NotAfter = p.n.notAfter(now.Instant)

@@ -34,7 +34,7 @@ type Call struct {
 	Renews    bool // this Extend keeps a lease alive, so the node timeout does not end it
 	Patient   bool // if the node is down, wait for the next dial instead of failing fast
 	Owed      bool // resend Own, like an owed delete, until the node has run it
-	Refills   bool // this Extend may set an absent key even though Token.OnlyMine is set
+	OnlyMine  bool // this Extend does not set an absent key
 	Undo      bool // this Release undoes a failed attempt, and is skipped if nothing was sent to the node
 }
 

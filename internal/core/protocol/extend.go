@@ -34,19 +34,23 @@ var (
 
 // RenewAt returns when the next extend round is due, on the monotonic clock.
 //
-// Normally that is a third of the TTL after the previous round was sent, so that two rounds may fail, and sooner after
-// a hand-over. The time is rounded down by up to 0.5 % of the TTL, so that leases that are due at about the same time
-// share a batch. After a failure the pauses grow, but only to a twentieth of the TTL, since nothing signals the
-// recovery of a server that was merely busy.
+// Normally that is a third of the period after the previous round was sent, so that two rounds may fail, and sooner after
+// a hand-over or for a refill. The time is rounded down by up to 0.5 % of the period, so that leases that are due at
+// about the same time share a batch. After a failure the pauses grow, but only to a twentieth of the period, since nothing
+// signals the recovery of a server that was merely busy.
 func (s *State) RenewAt() time.Duration {
+	period := s.Period()
 	if s.FailedExtends == 0 {
-		at := s.beforeBackingEnds(s.RoundStart.Mono + s.TTL/3)
+		at := s.beforeBackingEnds(s.RoundStart.Mono + period/3)
+		if s.AwaitsRefill() {
+			at = s.RoundStart.Mono + period/50
+		}
 		if s.isUnchecked() {
 			at = s.HeldSince.Mono + s.maxUnchecked()
 		}
-		return at - at%(s.TTL/200)
+		return at - at%(period/200)
 	}
-	pause := min(max(s.TTL/50, time.Millisecond)<<min(s.FailedExtends-1, 8), s.TTL/20)
+	pause := min(max(period/50, time.Millisecond)<<min(s.FailedExtends-1, 8), period/20)
 	if s.isWaitingForOldMaster() {
 		pause = min(pause, vote.OldMasterPoll) // the old master is polled at this rate, and may step down just in time
 	}
@@ -54,7 +58,7 @@ func (s *State) RenewAt() time.Duration {
 }
 
 // backingLead returns how long before the end of a node's backing the last renewal for it is sent.
-func (s *State) backingLead() time.Duration { return s.TTL / 20 }
+func (s *State) backingLead() time.Duration { return s.Period() / 20 }
 
 // beforeBackingEnds returns at, or an earlier time if that is needed for a renewal to reach a node that missed the
 // previous ones before its backing ends. A restarted node counts during its quarantine only while its backing lasts.
@@ -88,21 +92,25 @@ func (s *State) isWaitingForOldMaster() bool {
 	return false
 }
 
-// BeginExtend begins an extend round and returns its number. The caller sends an extend with that number to
-// every node.
+// BeginExtend begins an extend round for ttl, which may be Refresh, and returns its number. The caller sends an extend
+// with that number and SentTTL to every node.
 func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
 	s.Seq++
 	s.Newest.Store(s.Seq)
-	s.InFlight, s.RoundStart, s.AskedAt, s.SentTTL = true, now, now.Mono, ttl
+	s.InFlight, s.RoundStart, s.AskedAt, s.SentTTL = true, now, now.Mono, s.KeyTTL(ttl, now.Instant)
+	if s.Long != nil {
+		s.Long.asked = ttl
+	}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
+		n.Refills = s.limitsRefills() && s.shouldRefill(i, ttl) && !s.hasGap(now.Instant)
 		n.Code, n.Counted, n.Err = backend.None, false, nil
 	}
 	return s.Seq
 }
 
 // AskAgainAt returns when the round in flight should next call AskAgain, on the monotonic clock.
-func (s *State) AskAgainAt() time.Duration { return s.AskedAt + min(s.TTL/20, vote.OldMasterPoll) }
+func (s *State) AskAgainAt() time.Duration { return s.AskedAt + min(s.Period()/20, vote.OldMasterPoll) }
 
 // AskAgain returns the nodes that have failed the round in flight but may still count in it, and forgets their answers.
 // The caller sends them the round's extend again. So a round can wait for a slow node, and still use one that has come
@@ -133,7 +141,7 @@ func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment
 		return ExtendOpen
 	}
 	n.Code, n.Err = a.Code, s.whyUncounted(i, a, now.Instant)
-	n.Counted = n.Err == nil
+	n.Counted, n.Quarantined = n.Err == nil, a.Quarantined
 	// A restarted node continues to back the token, starting with the renewal that sets the key again.
 	restored := a.Code == backend.Readded && a.Err == nil && n.Backing.Lasts(now.Instant)
 	if n.Counted || restored {
@@ -153,7 +161,7 @@ func (s *State) whyUncounted(i int, a *vote.Answer, now clock.Instant) error {
 	switch n := &s.Nodes[i]; {
 	case a.Err != nil && !n.Backing.outlasts(a.OldMaster, now):
 		return a.Err
-	case a.Code == backend.Broken && s.OnlyMine:
+	case a.Code == backend.Broken && s.limitsRefills():
 		return errAbsent
 	case a.Code != backend.Mine:
 		//mutant:ReaddedCounts if a.Code == backend.Readded { n.ReaddedIn = 0; return nil }
@@ -220,7 +228,10 @@ func (s *State) decideExtend(now clock.Moment) ExtendOutcome {
 
 // commitExtend extends the validity after a successful round.
 func (s *State) commitExtend(now clock.Moment) {
-	s.Validity = s.Validity.Later(s.validFrom(s.RoundStart, s.SentTTL), now.Instant)
+	s.Validity = s.Validity.Later(s.confirmedValidity(), now.Instant)
+	if s.Long != nil {
+		s.Long.commit(s.RoundStart, now.Instant)
+	}
 	s.InFlight, s.FailedExtends, s.ExtendErr = false, 0, nil
 	for i := range s.Nodes {
 		n := &s.Nodes[i]

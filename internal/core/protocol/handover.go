@@ -76,14 +76,6 @@ func (s *State) TakeValue(terms *token.ByValue) {
 	s.ID, s.Recurs, s.OnlyMine = cmp.Or(terms.Value, s.ID), terms.MayRecur(), !terms.SetsAgain
 }
 
-// MayRefill reports whether an extend of an OnlyMine token may set an absent key on node i. It may only if the node did
-// not count in the last successful round, so that refilled keys never form a quorum. Any process that knows the value
-// treats a quorum of its keys as proof that the lock was held throughout, but an extend may arrive after the expiry,
-// when another holder has already acquired and released the lock.
-func (s *State) MayRefill(i int) bool {
-	return !s.Nodes[i].Confirmed //mutant:RefillsQuorum true
-}
-
 // AdoptionVote converts an answer to an extend into a vote, for a caller that knows the key only by its value. A node
 // in quarantine does not vote, because the caller has no earlier vote from it that could still back the key.
 func AdoptionVote(a *vote.Answer) *vote.Answer {

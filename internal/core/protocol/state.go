@@ -37,8 +37,9 @@ const (
 type State struct {
 	token.Token
 	Rules      Rules
-	Fence      *Fence // nil without WithFencing
-	TTL        time.Duration
+	Fence      *Fence        // nil without WithFencing
+	Long       *Long         // nil unless a TTL above the max TTL was asked for
+	TTL        time.Duration // of the acquire: the lease's TTL, or the max TTL if that is less
 	Phase      Phase
 	InFlight   bool         // the latest extend round is not decided
 	Seq        uint32       // the number of the latest extend or release round; 0 before the first
@@ -63,14 +64,16 @@ type State struct {
 
 // Node is a token's state for one node.
 type Node struct {
-	Backing   Backing
-	Confirmed bool         // the node's answer counted in the last successful round
-	owed      bool         // an earlier delete of ours may have run there, so the answer Gone proves nothing
-	Queued    bool         // the node refused the acquire because another waiter has the turn
-	Code      backend.Code // the node's answer in the latest round
-	Counted   bool         // the node's answer to the latest extend round counts
-	ReaddedIn uint32       // the round in flight when the node reported setting a deleted key again; 0 if none
-	Err       error        // why the node's answer does not count
+	Backing     Backing
+	Confirmed   bool         // the node's answer counted in the last successful round
+	owed        bool         // an earlier delete of ours may have run there, so the answer Gone proves nothing
+	Queued      bool         // the node refused the acquire because another waiter has the turn
+	Code        backend.Code // the node's answer in the latest round
+	Counted     bool         // the node's answer to the latest extend round counts
+	Quarantined bool         // the node was in quarantine at its last answer to an extend
+	Refills     bool         // the latest extend round is meant to set an absent key there; see MaySetKey
+	ReaddedIn   uint32       // the round in flight when the node reported setting a deleted key again; 0 if none
+	Err         error        // why the node's answer does not count
 }
 
 // Names returns the names of the locks that the token is for.
@@ -136,9 +139,9 @@ func (s *State) ShouldUndo(i int) bool {
 }
 
 // HasSeenBreak reports whether any node's latest answer says that the token was ended by Break or by the redemption of
-// a ticket. It is always false for an OnlyMine token, which gets that answer for every absent key.
+// a ticket. It is always false for a round that limits refills, which gets that answer for every absent key.
 func (s *State) HasSeenBreak() bool {
-	return !s.OnlyMine && slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Code == backend.Broken })
+	return !s.limitsRefills() && slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Code == backend.Broken })
 }
 
 // AwaitsAny reports whether the latest round still lacks the answer of some node.

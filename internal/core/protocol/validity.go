@@ -35,18 +35,11 @@ func (v Validity) Later(other Validity, now clock.Instant) Validity {
 
 // validFrom returns the validity that a quorum gives by confirming ttl in a round that began at from.
 func (s *State) validFrom(from clock.Moment, ttl time.Duration) Validity {
-	return Validity{From: from, Length: s.Rules.ValidFor(ttl)}
-}
-
-// Shorten limits the validity to that of a round for ttl that began at from.
-func (s *State) Shorten(from clock.Moment, ttl time.Duration) {
-	if short := s.validFrom(from, ttl); short.End() < s.Validity.End() {
-		s.Validity = short
-	}
+	return Validity{From: from, Length: s.Rules.ValidFor(s.trusted(ttl))}
 }
 
 // Backing is the period in which a token may rely on one node. It begins at the start of a round in which the node's
-// answer counted, and lasts for that round's TTL less the drift. Mutual exclusion rests on one lemma: no node backs two
+// answer counted, and lasts for as long as that round's validity. Mutual exclusion rests on one lemma: no node backs two
 // conflicting tokens at once (docs/design/safety.md).
 type Backing struct {
 	From   clock.Instant

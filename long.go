@@ -1,0 +1,90 @@
+package redlock
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/protocol"
+)
+
+// This file drives long leases, whose TTL exceeds the max TTL. An attempt asks only for the max TTL, so that one that
+// fails leaves no long key. The winner lengthens its keys, and the scheduler refreshes them. The rules are in long.go
+// of package protocol.
+
+// isLong reports whether keys with the given TTL may outlast a quarantine.
+func (s *settings) isLong(ttl time.Duration) bool { return ttl > s.maxTTL }
+
+// prepareFor makes the lease long if it is about to ask for a long ttl. o.mu must be held, unless o is new.
+func (o *owner) prepareFor(ttl time.Duration) {
+	if !o.l.settings.isLong(ttl) {
+		return
+	}
+	if o.state.Long == nil {
+		o.state.Long = &protocol.Long{MaxTTL: o.l.settings.maxTTL, TrustsExpiry: o.opts.byValue != nil}
+	}
+	o.outgrown = o.outgrown || ttl > o.opts.ttl
+}
+
+// lengthen gives the keys of a long lease their whole TTL, before the caller of generation gen gets the lease. Its
+// errors are those of an attempt.
+func (o *owner) lengthen(ctx context.Context, gen uint32) error {
+	if !o.l.settings.isLong(o.opts.ttl) { //mutant:NeverLengthened true
+		return nil
+	}
+	o.mu.Lock()
+	done := o.state.IsLengthened()
+	o.mu.Unlock()
+	if done {
+		return nil
+	}
+	err := o.extend(ctx, o.opts.ttl, gen)
+	if errors.Is(err, ErrLost) {
+		return o.l.lateError(o.state.Name, "extend")
+	}
+	if err == nil && o.opts.byValue != nil {
+		o.awaitAllNodes(ctx)
+	}
+	return err
+}
+
+// lengthenUnreported is lengthen for an attempt that has no admission to hide it from the hooks.
+func (o *owner) lengthenUnreported(ctx context.Context) error {
+	const gen = 0
+	o.setReported(gen, false)
+	err := o.lengthen(ctx, gen)
+	o.setReported(gen, err == nil)
+	return err
+}
+
+// isKeptAlive reports whether the scheduler renews or refreshes the lease. o.mu must be held.
+func (o *owner) isKeptAlive() bool {
+	refreshes := o.state.NeedsRefresh() && !o.abandoned //mutant:NoRefresh false
+	return o.renew || refreshes
+}
+
+// scheduledTTL returns the TTL that the scheduler's rounds ask for. o.mu must be held.
+func (o *owner) scheduledTTL() time.Duration {
+	if o.renew {
+		return o.opts.ttl
+	}
+	return protocol.Refresh
+}
+
+// hasOutlivedValidity reports whether a long lease has run out of validity, and left its keys to a Release. That
+// Release deletes them, and still reports the loss. o.mu must be held.
+func (o *owner) hasOutlivedValidity() bool {
+	if o.lost == nil || o.opts.byValue != nil {
+		return false
+	}
+	return o.lost.Reason == LostExpired || o.lost.Reason == LostNoQuorum
+}
+
+// shouldRedial reports whether a caller's round is to dial the nodes that are down, instead of failing at once. Long
+// keys outlast an outage, which may have ended since the last dial. o.mu must not be held.
+func (o *owner) shouldRedial() bool {
+	o.mu.Lock()
+	isLong := o.state.Long != nil
+	o.mu.Unlock()
+	return isLong && o.l.nodes.Serving() < o.l.nodes.Majority
+}
