@@ -222,8 +222,11 @@ type SealReport struct {
 
 // Seal writes a new seal on every node, and every bucket of a Cluster, that needs one. Call it after a restart or a
 // failover, so that the quarantine begins at once, and not with the next acquire, which would have to wait for it.
-// Seal takes no lock. It is safe at any time, and repeating it does not prolong a quarantine. New nodes are quarantined
-// too, since they look like nodes that restarted empty; call [Locker.Init] first to avoid that.
+// Seal takes no lock, and repeating it does not prolong a quarantine. New nodes are quarantined too, since they look
+// like nodes that restarted empty; call [Locker.Init] first to avoid that.
+//
+// If no node has a seal, this Locker's max TTL, list version and mode become the deployment's, as with an acquire. So
+// call Seal only on a Locker that has the settings of the clients.
 //
 // If a node does not answer, is loading its data or refuses its seal, Seal retries for up to wait. It does not retry
 // after a configuration error ([ErrConfig]), and does not wait for a quarantine to end.

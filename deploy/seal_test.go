@@ -20,16 +20,23 @@ import (
 
 const quarantineKey = backend.QuarantinePrefix + locktest.DefaultPrefix
 
-// The hooks for systemd and cron begin the quarantine of a server that restarted. cron has no mail to send, and
-// systemd is told to ignore a failure.
+// The hooks begin the quarantine of a server that restarted empty, but only with the settings of their templates. cron
+// has no mail to send, and systemd is told to ignore a failure.
 func TestSealAfterARestart(t *testing.T) {
 	h := newHost(t)
-	for _, c := range []struct{ file, line, says string }{
-		{"systemd/redlock-seal.conf", `(?m)^ExecStartPost=-(.*)$`, "sealed now; its quarantine ends in"},
-		{"cron/redlock-seal.cron", `(?m)^\* \* \* \* \* root (.*)$`, "^$"},
+	for _, c := range []struct{ file, settings, line, says string }{
+		{"systemd/redlock-seal.conf", "systemd/redlock.env", `(?m)^ExecStartPost=-(.*)$`, "sealed now; its quarantine ends in"},
+		{"cron/redlock-seal.cron", "cron/redlock-seal.cron", `(?m)^\* \* \* \* \* root (.*)$`, "^$"},
+		{"sentinel/redlock-seal.sh", "sentinel/redlock-seal.sh", `(?m)^exec (.*)$`, "sealed now"},
 	} {
 		require.NoError(t, h.server.Restart(t.Context(), true))
-		out, err := h.run(t, regexp.MustCompile(c.line).FindStringSubmatch(read(t, c.file))[1])
+		line := regexp.MustCompile(c.line).FindStringSubmatch(read(t, c.file))[1]
+		out, err := h.run(t, line)
+		require.Error(t, err, out)
+		require.Zero(t, redistest.Admin(t, h.server).DBSize(t.Context()).Val(), c.file)
+
+		settings := regexp.MustCompile(`(?m)^(export )?REDLOCK_(MAX_TTL|LIST_VERSION)=.*\n`).FindAllString(read(t, c.settings), -1)
+		out, err = h.run(t, "set -a\n"+strings.Join(settings, "")+line)
 		require.NoError(t, err, out)
 		require.Regexp(t, c.says, out)
 		require.Positive(t, redistest.Admin(t, h.server).PTTL(t.Context(), quarantineKey).Val(), c.file)

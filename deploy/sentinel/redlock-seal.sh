@@ -9,6 +9,9 @@
 export REDLOCK_NODES='redis+sentinel://sentinel1,sentinel2,sentinel3/mymaster'
 #export REDLOCK_PASSWORD_FILE=/etc/redlock.password
 #export REDLOCK_SENTINEL_PASSWORD_FILE=/etc/redlock.sentinel-password
+# These must be the same as on all clients: if every server has lost its data, the new seals record them.
+export REDLOCK_MAX_TTL=10s
+export REDLOCK_LIST_VERSION=0
 
 # A sentinel kills a script after 60 s, and repeats one that exits with 1.
-exec /usr/bin/redlock check --seal --wait 30s
+exec /usr/bin/redlock check --seal --no-defaults --wait 30s

@@ -54,7 +54,7 @@ var examples = map[string][]helpRow{
 	},
 	"check": {
 		{"redlock check", "Check the servers in REDLOCK_NODES."},
-		{"redlock check --seal --wait 30s", "After a server's restart, begin its quarantine now."},
+		{"redlock check --seal --no-defaults --wait 30s", "After a server's restart, begin its quarantine now."},
 	},
 	"acl": {
 		{"redlock acl --server-version 7.0", "Print the rules for Redis 7.0."},

@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/admin/change"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // sealJSON is what check --seal --json prints.
@@ -47,7 +51,7 @@ func (c *checkCmd) seal(a *app) error {
 		return err
 	}
 	defer l.Close()
-	reports, err := l.Seal(a.ctx, time.Duration(c.Wait))
+	reports, err := l.Seal(c.guardSettings(a), time.Duration(c.Wait))
 	if reports == nil {
 		return err
 	}
@@ -80,4 +84,26 @@ func (c *checkCmd) seal(a *app) error {
 		return exitError(exitFailed)
 	}
 	return nil
+}
+
+// guardSettings returns the context for Seal. The seals are the only record of a deployment's settings, so once all are
+// lost, this command's defaults could lock the clients out, and make the quarantine too short for their leases.
+func (c *checkCmd) guardSettings(a *app) context.Context {
+	missing := slices.DeleteFunc([]string{"max-ttl", "list-version"}, a.isSet)
+	if len(missing) == 0 || a.flags.TestMode {
+		return a.ctx
+	}
+	for i, flag := range missing {
+		missing[i] = fmt.Sprintf("--%s (%s)", flag, config.Name(flag))
+	}
+	give := "give the clients' " + strings.Join(missing, " and ")
+	own := fmt.Sprintf("--max-ttl %v --list-version %d", time.Duration(a.flags.MaxTTL), a.flags.ListVersion)
+	return change.WithEmptyList(a.ctx, func() error {
+		if c.NoDefaults {
+			return fmt.Errorf("no node has a seal that shows the deployment's settings; %s, as in %s, and --best-effort if they use it", give, own)
+		}
+		fmt.Fprintf(a.stderr, "redlock: warning: sealing from defaults (%s), since no node has a seal; "+
+			"clients with other settings will be refused. Add --no-defaults, and %s\n", own, give)
+		return nil
+	})
 }

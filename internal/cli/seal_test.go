@@ -52,11 +52,46 @@ func TestUnsafeTestMode(t *testing.T) {
 		require.NoError(t, server.Restart(t.Context(), true))
 	}
 	require.Contains(t, strings.Join(strings.Fields(call(t, f.env, "check").out), " "), "REDLOCK_UNSAFE_TEST_MODE=true")
-	for command, says := range map[string]string{"init": noSealsInTestMode, "check --seal": noSealsInTestMode, "check": "unsafe test mode", "run --wait 0s job -- echo ran": "ran"} {
+	for command, says := range map[string]string{
+		"init": noSealsInTestMode, "check --seal": noSealsInTestMode, "check --seal --no-defaults": noSealsInTestMode,
+		"check": "unsafe test mode", "run --wait 0s job -- echo ran": "ran",
+	} {
 		r := run(t, f.env, strings.Fields("--unsafe-test-mode "+command)...)
 		require.Equal(t, exitOK, r.code, r.err)
 		require.Contains(t, r.out, says)
 		require.Contains(t, r.err, "warning: unsafe test mode is on")
 	}
 	require.NotContains(t, f.keys(t, 0), "redlock:seal:lock:")
+}
+
+func TestSealingAnEmptyListNeedsTheSettings(t *testing.T) {
+	f := longFleet(t)
+	for _, c := range []struct {
+		emptied              int
+		flags, env, says, is string
+	}{
+		{2, "--no-defaults", "", "^$", "|3|10000|"},
+		{2, "", "", "^$", "|3|10000|"},
+		{3, "--no-defaults --wait 1h", "", "not sealed: no node has a seal.*REDLOCK_MAX_TTL.*REDLOCK_LIST_VERSION", ""},
+		{3, "--no-defaults --max-ttl 20s", "", "clients' --list-version", ""},
+		{3, "--no-defaults --list-version 0", "REDLOCK_MAX_TTL=", "clients' --max-ttl", ""},
+		{3, "--no-defaults --list-version 2", "REDLOCK_MAX_TTL=20s", "^$", "|3@2|20000|"},
+		{2, "--no-defaults", "", "another setting", ""},
+		{3, "--max-ttl 10s", "REDLOCK_LIST_VERSION=0", "^$", "|3|10000|"},
+		{3, "", "", "^redlock: warning: sealing from defaults.*\n$", "|3|10000|"},
+	} {
+		for _, server := range f.servers[:c.emptied] {
+			require.NoError(t, server.Restart(t.Context(), true))
+		}
+		r := call(t, f.withoutTTLs(strings.Fields(c.env)...), strings.Fields("check --seal "+c.flags)...)
+		require.Regexp(t, c.says, r.err, c)
+		if c.is == "" {
+			require.Equal(t, exitFailed, r.code, c)
+			require.Empty(t, f.seal(t, 0), c)
+			continue
+		}
+		require.Equal(t, exitOK, r.code, c)
+		require.Contains(t, f.seal(t, 0), c.is, c)
+	}
+	require.Equal(t, exitUsage, call(t, f.env, "check", "--no-defaults").code)
 }

@@ -89,7 +89,7 @@ func (n *State) quarantined(left time.Duration, why string) eligibility {
 		why = whyEvicted
 	}
 	if n.newSeal.needed && !n.Deployment.IsSealingEnabled() { // this client only reads, so waiting alone would not help
-		why += "; the quarantine begins with the next acquire, or with redlock check --seal"
+		why += "; the quarantine begins with the next acquire, or with redlock check --seal --no-defaults"
 	}
 	unsealed := n.sealing.err
 	if unsealed == nil && n.newSeal.needed {

@@ -31,6 +31,15 @@ const sealRetryDelay = 250 * time.Millisecond
 
 var errNotSealedYet = errors.New("it needs a seal, which is not written yet; try again")
 
+type emptyListKey struct{}
+
+// WithEmptyList returns a context for a caller of [SealAll] whose settings may not be the deployment's. SealAll then
+// writes nothing until a node shows a seal with these settings, or until all nodes show none and permit returns nil.
+// An error of permit is reported for every node.
+func WithEmptyList(ctx context.Context, permit func() error) context.Context {
+	return context.WithValue(ctx, emptyListKey{}, permit)
+}
+
 // SealAll seals every site that needs a seal. It retries for up to wait, unless all remaining failures are
 // configuration errors. It returns an error only if ctx ends or the Set is closed.
 func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration) ([]SealReport, error) {
@@ -40,13 +49,17 @@ func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration) ([]SealRep
 	if err != nil {
 		return nil, err
 	}
-	s.Deployment.EnableSealing()
-	s.NotifyAll()
-	for {
+	enabled, refusal := enableSealing(ctx, s, before)
+	for refusal == nil {
 		s.AwaitSeals(ctx)
 		after, err := s.AskOf(ctx, s.SealSites, nil, hello)
 		if err != nil {
 			return nil, err
+		}
+		if !enabled {
+			if enabled, refusal = enableSealing(ctx, s, after); enabled || refusal != nil {
+				continue
+			}
 		}
 		reports := sealReports(s, before, after, began.Wall)
 		left := wait - (clock.Quick(s.Clock).Mono - began.Mono)
@@ -57,6 +70,41 @@ func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration) ([]SealRep
 			return nil, err
 		}
 	}
+	reports := make([]SealReport, len(s.Voters))
+	for i := range reports {
+		reports[i] = SealReport{Node: s.Names[i], Err: refusal}
+	}
+	return reports, nil
+}
+
+// enableSealing lets the pipelines seal, unless [WithEmptyList] forbids that for these answers to a Hello.
+func enableSealing(ctx context.Context, s *nodeset.Set, answers []node.Answer) (enabled bool, refusal error) {
+	if permit, ok := ctx.Value(emptyListKey{}).(func() error); ok && !showsOwnSettings(s, answers) {
+		if slices.ContainsFunc(answers, mayHaveSeal) {
+			return false, nil // that node may yet return empty
+		}
+		if err := permit(); err != nil {
+			return false, err
+		}
+	}
+	s.Deployment.EnableSealing()
+	s.NotifyAll()
+	return true, nil
+}
+
+func mayHaveSeal(a node.Answer) bool { return a.Code != backend.OK || a.Reply.Seal != "" }
+
+// showsOwnSettings reports whether any site has a seal with this client's settings, even one from before a restart.
+func showsOwnSettings(s *nodeset.Set, answers []node.Answer) bool {
+	for i, a := range answers {
+		if a.Code != backend.OK {
+			continue
+		}
+		if got, _ := seal.Parse(a.Reply.Seal); got.Spec == s.SealSites[i].Spec() {
+			return true
+		}
+	}
+	return false
 }
 
 // isTransient reports whether r has an error that may go away by itself.

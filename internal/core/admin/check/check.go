@@ -203,5 +203,5 @@ func sealAdvice(s *nodeset.Set, i int, prefix string) string {
 		_, do := diag.Advice(err, "")
 		return prefix + do
 	}
-	return prefix + "run redlock check --seal (Locker.Seal); it then does not vote for " + s.Voters[i].Quarantine().String()
+	return prefix + "run redlock check --seal --no-defaults (Locker.Seal); it then does not vote for " + s.Voters[i].Quarantine().String()
 }

@@ -1,0 +1,62 @@
+package change_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/admin/change"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+var errEmpty = errors.New("the list is empty")
+
+func refusingEmpty(t *testing.T) context.Context {
+	return change.WithEmptyList(t.Context(), func() error { return errEmpty })
+}
+
+// A hook often starts before its server answers.
+func TestALateNodeDecidesWhetherTheListIsEmpty(t *testing.T) {
+	for _, want := range []error{nil, errEmpty} {
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.InitialisedNodes(t, 3)
+			mems[0].Forget()
+			mems[1].Forget()
+			mems[2].Restore(mems[2].Snapshot())
+			if want != nil {
+				mems[2].Forget()
+			}
+			mems[2].Kill()
+			l := locktest.OverMem(t, mems, locktest.NoLog)
+			_, err := l.Seal(refusingEmpty(t), 0)
+			require.ErrorContains(t, err, "start the unreachable nodes")
+
+			time.AfterFunc(time.Second, mems[2].Start)
+			_, err = l.Seal(refusingEmpty(t), time.Minute)
+			require.ErrorIs(t, err, want)
+			synctest.Wait()
+			require.Equal(t, want != nil, len(mems[0].Keys()) == 0)
+		})
+	}
+}
+
+func TestASealWithOtherSettingsPermitsNoSealOnceItIsLost(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		mems[2].Kill()
+		time.AfterFunc(1100*time.Millisecond, func() {
+			for _, m := range mems {
+				m.Forget()
+				m.Start()
+			}
+		})
+		_, err := locktest.OverMem(t, mems, locktest.NoLog, redlock.WithListVersion(1)).Seal(refusingEmpty(t), time.Minute)
+		require.ErrorIs(t, err, errEmpty)
+		require.Empty(t, mems[0].Keys())
+	})
+}
