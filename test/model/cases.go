@@ -29,6 +29,9 @@ var gateChecks = []check{
 	{model: "lock", scope: "3 nodes, all forget, TTLs 1 to 2", defines: []string{"FORGETFUL=3"}},
 	{model: "ticket", scope: "3 nodes, 1 restarts, 2 calls of Ticket"},
 	{model: "record", scope: "3 nodes, 2 hosts, 2 ticks"},
+	{model: "long", scope: "3 nodes, all forget, TTL 4, max TTL 2"},
+	{model: "refill", scope: "3 nodes, unlocks by value, rolling restarts"},
+	{model: "refill", scope: "an unlock misses a node, and another forgets", defines: []string{"SCENES=FORGOTTEN"}, breaks: true},
 	{model: "record", scope: "a node loses what only one other has", defines: []string{"LOSSES=1"}, breaks: true},
 }
 
@@ -43,7 +46,7 @@ var longChecks = []check{
 	{model: "ticket", scope: "3 nodes, all restart, 2 calls of Ticket", defines: []string{"FORGETFUL=3"}},
 }
 
-var models = []string{"node", "lock", "fence", "record", "ticket", "queue", "change", "failover", "confirm", "slot"}
+var models = []string{"node", "lock", "long", "refill", "fence", "record", "ticket", "queue", "change", "failover", "confirm", "slot"}
 
 // guardScopes has the scope of each guard, for the models in which no one scope needs them all.
 var guardScopes = map[string]map[string][]string{"queue": queueGuards, "change": changeGuards, "failover": failoverGuards, "confirm": confirmGuards}

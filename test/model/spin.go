@@ -36,7 +36,7 @@ func (c *check) search(ctx context.Context) (r result, err error) {
 	switch {
 	case c.model == "change", (c.model == "failover" || c.model == "queue") && c.breaks: // much code, and few states
 		optimize, table = "-O0", "-w20"
-	case c.model == "confirm", c.model == "slot":
+	case c.model == "confirm", c.model == "slot", c.model == "long", c.model == "refill":
 		optimize, table = "-O0", "-w22"
 	case c.breaks, c.model == "failover":
 		optimize = "-O0" // most of these end before an optimizer would
