@@ -68,8 +68,13 @@ func TestAShortMaxTTLShortensTheDefaultTTL(t *testing.T) {
 		require.Equal(t, min(d, defaultTTL), l.settings.lock.ttl)
 		require.NoError(t, l.Close())
 	}
-	_, err := New([]Node{Master(&redis.Options{Addr: "a:1"})}, WithMaxTTL(2*time.Second), WithTTL(10*time.Second))
-	require.ErrorIs(t, err, ErrConfig, "this one was asked for")
+	l, err := New([]Node{Master(&redis.Options{Addr: "a:1"})}, WithMaxTTL(2*time.Second), WithTTL(10*time.Second))
+	require.NoError(t, err)
+	require.Equal(t, 10*time.Second, l.settings.lock.ttl, "this one was asked for")
+	require.Equal(t, 200*time.Millisecond, l.settings.nodeTimeout, "a round must fit into the max TTL")
+	require.NoError(t, l.Close())
+	_, err = New([]Node{Master(&redis.Options{Addr: "a:1"})}, WithTTL(time.Hour), WithDrift(Drift{Fixed: time.Minute}))
+	require.ErrorContains(t, err, "max TTL 10s: must be longer than the allowance for clock drift")
 }
 
 // What a server is decides whether it may vote, and what Check says of it.

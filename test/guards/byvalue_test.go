@@ -148,13 +148,16 @@ func scenarioAdoptionGivenUp(t *testing.T) string {
 	})
 }
 
-// scenarioLongLockInRestarts: a lock of an hour is acquired while one node is in quarantine. Then another node restarts.
+// scenarioLongLockInRestarts: a lock of an hour is acquired while one node is in quarantine. Its process
+// exits, and another node restarts.
 func scenarioLongLockInRestarts(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		mems[2].Forget()
-		rs := redsync.Over(locktest.OverMem(t, mems, locktest.NoLog))
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		rs := redsync.Over(l)
 		mustLock(t, rs.NewMutex("finds the quarantine"))
 		holder := mustLock(t, rs.NewMutex("x", redsync.WithExpiry(time.Hour)))
+		require.NoError(t, l.Close())
 		mems[0].Forget()
 		return sinIfLockedBeside(t, mems, holder)
 	})
@@ -175,6 +178,7 @@ func scenarioLongOfferSwept(t *testing.T) string {
 		holder := mustLock(t, redsync.Over(l).NewMutex("x", redsync.WithExpiry(time.Hour)))
 		_, err := holder.Lease().Ticket(t.Context(), 2*time.Hour)
 		require.Error(t, err)
+		require.NoError(t, l.Close()) // or a refresh would lengthen the key again
 		mems[1].Forget()
 		return sinIfLockedBeside(t, mems, holder)
 	})

@@ -253,6 +253,15 @@ var mutantCases = []mutantCase{
 	{m: "AdoptionUndone", hazard: "H42", name: "an Extend by value that failed is undone", scenario: scenarioAdoptionGivenUp},
 	{m: "BareQuorum", hazard: "H8", name: "a long lock stands only where it had a vote", scenario: scenarioLongLockInRestarts},
 	{m: "LongAfterOffer", hazard: "H16", name: "a long lock relies on keys that an offer has exposed to a cut", scenario: scenarioLongOfferSwept},
+	{m: "LongTrusted", hazard: "H8", name: "a holder trusts its keys for longer than a quarantine", scenario: scenarioLongHolderCutOff},
+	{m: "RefreshLengthens", hazard: "H26", name: "a refresh renews a lease without renewal", scenario: scenarioLongLeaseEnds},
+	{m: "LongAttempt", hazard: "H1", name: "an attempt asks for a long TTL", scenario: scenarioLongAttemptDies},
+	{m: "NeverLengthened", hazard: "H26", name: "the winner's keys keep the max TTL", scenario: scenarioLongHolderExits},
+	{m: "LongFreedEarly", hazard: "H16", name: "a lost lease deletes its long keys before the release", scenario: scenarioLongHolderSlowToStop},
+	{m: "NoRefresh", hazard: "H8", name: "a long mutex is not refreshed", scenario: scenarioMutexInRollingRestart},
+	{m: "NoRefillInQuarantine", hazard: "H8", name: "a mutex needs a quorum to refill a restarted node", scenario: scenarioMutexOnBareQuorum},
+	{m: "RefillsBlindly", hazard: "H4", name: "a refresh sets any absent key", scenario: scenarioUnlockedByValue},
+	{m: "RefillsAfterGap", hazard: "H4", name: "a refresh after a gap refills without a quorum", scenario: scenarioUnlockedInAGap},
 }
 
 // moreStories are further situations in which a guard of mutantCases is needed.

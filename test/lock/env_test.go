@@ -108,8 +108,8 @@ func TestFromEnv_RefusesBadVariables(t *testing.T) {
 		"a file":              {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PASSWORD_FILE": "/no/such"}, []string{"REDLOCK_PASSWORD_FILE", "cannot be read"}},
 		"several at once": {map[string]string{"REDLOCK_TTL": "10", "REDLOCK_LIST_VERSION": "one", "REDLOCK_BEST_EFFORT": "maybe"},
 			[]string{"REDLOCK_NODES", `REDLOCK_TTL: "10" is not a duration`, `REDLOCK_LIST_VERSION: "one"`, `REDLOCK_BEST_EFFORT: "maybe"`}},
-		"a prefix in quotes":  {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PREFIX": `"a:"`}, []string{"REDLOCK_PREFIX", "WithKeyPrefix"}},
-		"a TTL above the max": {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_TTL": "1m"}, []string{"TTL"}},
+		"a prefix in quotes": {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_PREFIX": `"a:"`}, []string{"REDLOCK_PREFIX", "WithKeyPrefix"}},
+		"a TTL of 11 years":  {map[string]string{"REDLOCK_NODES": "h", "REDLOCK_TTL": "96360h"}, []string{"TTL"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			setenv(t, c.vars)

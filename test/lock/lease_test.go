@@ -288,7 +288,7 @@ func TestWithTTL_StoresOrRefusesExtremeDurations(t *testing.T) {
 			require.True(t, ok)
 			require.InDelta(t, year, ttl, float64(time.Second), "stored exactly")
 		}
-		for _, ttl := range []time.Duration{0, -1, year + 1, 1<<63 - 1} {
+		for _, ttl := range []time.Duration{0, -1, 10*year + 1, 1<<63 - 1} {
 			requireConfig(t, lease.Extend(t.Context(), ttl))
 		}
 		until := lease.Until()

@@ -278,7 +278,7 @@ func TestP02_Acquire_RefusesBadOptionsBeforeAnyIO(t *testing.T) {
 		bad        options
 	}{
 		{"TTL", "at least 10ms", options{redlock.WithTTL(9 * ms), redlock.WithTTL(999 * time.Microsecond), redlock.WithTTL(0), redlock.WithTTL(-1), redlock.WithTTL(-time.Second)}},
-		{"TTL", "at most the max TTL", options{redlock.WithTTL(10*time.Second + 1), redlock.WithTTL(11 * time.Second), redlock.WithTTL(math.MaxInt64)}},
+		{"TTL", "at most ten years", options{redlock.WithTTL(87600*time.Hour + 1), redlock.WithTTL(math.MaxInt64)}},
 		{"wait", "wait", options{redlock.WithWait(-1), redlock.WithWait(-2), redlock.WithWait(-time.Hour)}},
 		{"backoff", "backoff", options{redlock.WithBackoff(nil), redlock.WithBackoff(redlock.FullJitter(0, -1)), redlock.WithBackoff(redlock.FullJitter(-1, 1)), redlock.WithBackoff(redlock.FullJitter(1, 0))}},
 		{"max hold", "max hold", options{redlock.WithMaxHold(0)}},

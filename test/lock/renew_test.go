@@ -31,7 +31,7 @@ func TestP09_Extend_LengthensAndNeverShortens(t *testing.T) {
 		require.InDelta(t, 4.948, time.Until(long).Seconds(), 0.001)
 		require.NoError(t, lease.Extend(t.Context(), time.Second))
 		require.Equal(t, long, lease.Until())
-		require.ErrorIs(t, lease.Extend(t.Context(), time.Hour), redlock.ErrConfig)
+		require.ErrorIs(t, lease.Extend(t.Context(), redlock.Forever), redlock.ErrConfig)
 		require.NoError(t, lease.Release(t.Context()))
 		require.ErrorIs(t, lease.Extend(t.Context(), time.Second), redlock.ErrReleased)
 	})

@@ -1,0 +1,197 @@
+package guards_test
+
+import (
+	"io"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/redsync"
+)
+
+// This file is the leases whose TTL exceeds the max TTL.
+
+// partitioned returns a Locker, and a function that sets the nodes which it cannot reach.
+func partitioned(t *testing.T, mems []*memnode.Node) (l *redlock.Locker, cutOff func(nodes ...int)) {
+	cut := make([]atomic.Bool, len(mems))
+	l = locktest.Through(t, mems, func(node int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+		if cut[node].Load() {
+			return io.EOF
+		}
+		return next(calls, replies)
+	}, locktest.NoLog)
+	return l, func(nodes ...int) {
+		synctest.Wait()
+		for i := range cut {
+			cut[i].Store(slices.Contains(nodes, i))
+		}
+	}
+}
+
+func holdLong(t *testing.T, l *redlock.Locker, ttl time.Duration) *redlock.Lease {
+	t.Helper()
+	lease, err := l.Acquire(t.Context(), "x", redlock.WithTTL(ttl), redlock.WithoutRenewal())
+	require.NoError(t, err)
+	synctest.Wait()
+	return lease
+}
+
+func lockLong(t *testing.T, l *redlock.Locker) *redsync.Mutex {
+	t.Helper()
+	return mustLock(t, redsync.Over(l).NewMutex("x", redsync.WithExpiry(time.Hour)))
+}
+
+// acquiresWithin lets a new process wait for the lock.
+func acquiresWithin(t *testing.T, mems []*memnode.Node, wait time.Duration) bool {
+	_, err := locktest.OverMem(t, mems, locktest.NoLog).Acquire(t.Context(), "x", redlock.WithWait(wait))
+	return err == nil
+}
+
+// scenarioLongHolderCutOff: the nodes restart empty while a holder of an hour cannot reach them.
+func scenarioLongHolderCutOff(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l, cutOff := partitioned(t, mems)
+		lease := holdLong(t, l, time.Hour)
+		cutOff(0, 1, 2)
+		mems[0].Forget()
+		mems[1].Forget()
+		require.True(t, acquiresWithin(t, mems, time.Minute))
+		if lease.Err() == nil {
+			return "two hold the lock"
+		}
+		return ""
+	})
+}
+
+// scenarioLongLeaseEnds: a lease of 30 s without renewal is never released.
+func scenarioLongLeaseEnds(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		lease := holdLong(t, locktest.OverMem(t, mems, locktest.NoLog), 30*time.Second)
+		if !acquiresWithin(t, mems, 32*time.Second) || lease.Err() == nil {
+			return "the lock outlasts its TTL"
+		}
+		return ""
+	})
+}
+
+// scenarioLongAttemptDies: a process reaches the nodes for the last time with an acquire of an hour.
+func scenarioLongAttemptDies(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		dead := make([]atomic.Bool, len(mems))
+		l := locktest.Through(t, mems, func(node int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			if dead[node].Load() {
+				return io.EOF
+			}
+			err := next(calls, replies)
+			if slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Op == backend.Acquire }) {
+				dead[node].Store(true)
+				time.Sleep(time.Millisecond) // so that the acquire is sent to every node
+				return io.EOF
+			}
+			return err
+		}, locktest.NoLog)
+		_, err := l.TryAcquire(t.Context(), "x", redlock.WithTTL(time.Hour))
+		require.Error(t, err)
+		if !acquiresWithin(t, mems, 12*time.Second) {
+			return "an attempt that failed blocks the lock beyond the max TTL"
+		}
+		return ""
+	})
+}
+
+// scenarioLongHolderExits: a process acquires a lock for an hour, and exits.
+func scenarioLongHolderExits(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		holdLong(t, l, time.Hour)
+		require.NoError(t, l.Close())
+		if acquiresWithin(t, mems, 20*time.Second) {
+			return "the lock is free before its TTL"
+		}
+		return ""
+	})
+}
+
+// scenarioLongHolderSlowToStop: a holder of an hour is told to stop in an outage, and works on.
+func scenarioLongHolderSlowToStop(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l, cutOff := partitioned(t, mems)
+		lease := holdLong(t, l, time.Hour)
+		cutOff(0, 1, 2)
+		<-lease.Context().Done()
+		cutOff()
+		if acquiresWithin(t, mems, 20*time.Second) {
+			return "the lock is free before its TTL and its release"
+		}
+		return ""
+	})
+}
+
+// scenarioMutexInRollingRestart: the nodes restart empty, one after the quarantine of the other.
+func scenarioMutexInRollingRestart(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		holder := lockLong(t, locktest.OverMem(t, mems, locktest.NoLog))
+		for _, m := range mems {
+			m.Forget()
+			if sin := sinIfLockedBeside(t, mems, holder); sin != "" {
+				return sin
+			}
+		}
+		return ""
+	})
+}
+
+// scenarioMutexOnBareQuorum: a mutex reaches two nodes, and one of them restarts.
+func scenarioMutexOnBareQuorum(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l, cutOff := partitioned(t, mems)
+		cutOff(2)
+		holder := lockLong(t, l)
+		mems[0].Forget()
+		return sinIfLockedBeside(t, mems, holder)
+	})
+}
+
+// sinIfUnlockIsUndone reports a key of holder on node 0, where an unlock by value has deleted it.
+func sinIfUnlockIsUndone(mems []*memnode.Node, holder *redsync.Mutex) string {
+	time.Sleep(10 * time.Second)
+	if value, _, _ := mems[0].Get("lock:x"); value == holder.Value() {
+		return "an unlock by value is undone"
+	}
+	return ""
+}
+
+// scenarioUnlockedByValue: another library unlocks a long mutex by its value, and misses one node.
+func scenarioUnlockedByValue(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l, cutOff := partitioned(t, mems)
+		holder := lockLong(t, l)
+		cutOff(1)
+		mems[0].Delete("lock:x")
+		mems[1].Delete("lock:x")
+		return sinIfUnlockIsUndone(mems, holder)
+	})
+}
+
+// scenarioUnlockedInAGap: the same while the holder is cut off. It comes back when one of the two nodes has restarted.
+func scenarioUnlockedInAGap(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l, cutOff := partitioned(t, mems)
+		holder := lockLong(t, l)
+		cutOff(0, 1, 2)
+		mems[0].Delete("lock:x")
+		mems[1].Delete("lock:x")
+		time.Sleep(20 * time.Second)
+		mems[0].Forget()
+		cutOff(1)
+		return sinIfUnlockIsUndone(mems, holder)
+	})
+}

@@ -1,0 +1,227 @@
+package lock_test
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// This file is the leases whose TTL exceeds the max TTL of 10 s. longkinds_test.go has the other kinds of lock.
+
+// lastsUntil requires that the key of the lock x expires on every node at about end.
+func (w *world) lastsUntil(end time.Time, within time.Duration) {
+	w.t.Helper()
+	synctest.Wait()
+	for i, n := range w.mems {
+		_, left, _ := n.Get("lock:x")
+		require.WithinDuration(w.t, end, time.Now().Add(left), within, "node %d", i)
+	}
+}
+
+func TestLongTTL_KeepsItsKeysThroughARollingRestart(t *testing.T) {
+	const ttl = 2 * time.Minute
+	for name, c := range map[string]struct {
+		opts             []redlock.LockOption
+		extends, renewed bool
+	}{
+		"renewed":                   {opts: []redlock.LockOption{redlock.WithTTL(ttl)}, renewed: true},
+		"without renewal":           {opts: []redlock.LockOption{redlock.WithTTL(ttl), redlock.WithoutRenewal()}},
+		"extended":                  {opts: []redlock.LockOption{redlock.WithTTL(time.Second)}, extends: true},
+		"extended, without renewal": {opts: []redlock.LockOption{redlock.WithTTL(time.Second), redlock.WithoutRenewal()}, extends: true},
+	} {
+		inCase(t, name, setup{roundTrip: region}, func(t *testing.T, w *world) {
+			rival, lease := w.process(), acquire(t, w.process(), "x", c.opts...)
+			if c.extends {
+				require.NoError(t, lease.Extend(w.ctx, ttl))
+			}
+			end := time.Now().Add(ttl)
+			w.lastsUntil(end, region)
+			for _, n := range w.mems {
+				n.Forget()
+				for range 8 {
+					time.Sleep(2 * time.Second)
+					_, err := rival.TryAcquire(w.ctx, "x")
+					require.Error(t, err)
+					require.WithinRange(t, lease.Until(), time.Now().Add(6*time.Second), time.Now().Add(10*time.Second))
+				}
+			}
+			if c.renewed {
+				w.lastsUntil(time.Now().Add(ttl), 3400*time.Millisecond)
+			} else {
+				w.lastsUntil(end, 4*region)
+			}
+			require.NoError(t, lease.Release(w.ctx))
+			w.gone("lock:x")
+		})
+	}
+}
+
+func TestLongTTL_EndsWithItsTTLWithoutRenewal(t *testing.T) {
+	for _, ttl := range []time.Duration{10*time.Second + 1, 13 * time.Second, 30 * time.Second, 2 * time.Minute} {
+		inCase(t, ttl.String(), setup{}, func(t *testing.T, w *world) {
+			lease := acquire(t, w.process(), "x", redlock.WithTTL(ttl), redlock.WithoutRenewal())
+			end := time.Now().Add(ttl)
+			<-lease.Context().Done()
+			require.WithinRange(t, lease.Until(), end.Add(-102*time.Millisecond), end)
+			require.False(t, requireLost(t, lease.Err(), redlock.LostExpired).Stalled)
+			time.Sleep(time.Until(end) + 2*time.Millisecond)
+			w.gone("lock:x")
+		})
+	}
+}
+
+func TestLongTTL_ReturnsToItsOwnTTLAfterALongExtend(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		lease := acquire(t, w.process(), "x", redlock.WithTTL(time.Second))
+		require.NoError(t, lease.Extend(w.ctx, 30*time.Second))
+		time.Sleep(35 * time.Second)
+		w.lastsUntil(time.Now(), time.Second)
+		require.NoError(t, lease.Release(w.ctx))
+	})
+}
+
+func TestLongTTL_CostsOneMoreRoundAndTheSameRenewals(t *testing.T) {
+	for ttl, rounds := range map[time.Duration]int{10 * time.Second: 1, time.Hour: 2} {
+		inCase(t, ttl.String(), setup{roundTrip: region}, func(t *testing.T, w *world) {
+			var renewals atomic.Int32
+			l := w.processAt(func(int) time.Duration { return region }, redlock.WithHooks(redlock.Hooks{Renewed: func(redlock.RenewEvent) { renewals.Add(1) }}))
+			start := time.Now()
+			lease := acquire(t, l, "x", redlock.WithTTL(ttl))
+			require.Equal(t, time.Duration(rounds)*region, time.Since(start))
+			time.Sleep(21 * time.Second)
+			require.Len(t, w.sentBy(l), rounds+6)
+			require.EqualValues(t, 6, renewals.Load())
+			require.NoError(t, lease.Release(w.ctx))
+		})
+	}
+}
+
+func TestLongTTL_IsLostInAnOutageAndFreedByItsRelease(t *testing.T) {
+	for _, fault := range []outage{hanging, killed, answersLost} {
+		for name, during := range map[string]bool{"during": true, "after": false} {
+			inCase(t, fault.name+", released "+name, setup{}, func(t *testing.T, w *world) {
+				l := w.process()
+				lease := acquire(t, l, "x", redlock.WithTTL(time.Hour))
+				nested, err := l.Acquire(lease.Context(), "x", redlock.WithReentry())
+				require.NoError(t, err)
+				synctest.Wait()
+				fault.begin(w.mems)
+				start := time.Now()
+				<-lease.Context().Done()
+				require.Less(t, time.Since(start), 10*time.Second)
+				requireLost(t, nested.Release(w.ctx), redlock.LostNoQuorum)
+				if during {
+					requireLost(t, lease.Release(w.ctx), redlock.LostNoQuorum)
+				}
+				time.Sleep(time.Minute)
+				synctest.Wait()
+				fault.end(w.mems)
+				time.Sleep(10 * time.Second)
+				if !during && fault.name != killed.name {
+					w.holds("lock:x", lease.Token(), 0, 1, 2)
+				}
+				requireLost(t, lease.Release(w.ctx), redlock.LostNoQuorum)
+				w.gone("lock:x")
+			})
+		}
+	}
+}
+
+func TestLongTTL_FailsAndLeavesNoKeyIfItCannotLengthen(t *testing.T) {
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		l := w.process()
+		w.mems[:2].Refuse(backend.Extend, errors.New("ERR no"))
+		_, err := l.TryAcquire(w.ctx, "x", redlock.WithTTL(time.Hour))
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		time.Sleep(time.Second)
+		w.gone("lock:x")
+
+		time.AfterFunc(time.Second, func() { w.mems.Refuse(backend.Extend, nil) })
+		lease, err := l.Acquire(w.ctx, "x", redlock.WithTTL(time.Hour))
+		require.NoError(t, err, "a waiter tries again")
+		require.NoError(t, lease.Release(w.ctx))
+	})
+}
+
+func TestLongTTL_LeavesNoKeyIfTheCallerGivesUpWhileLengthening(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		l := w.process()
+		ctx, cancel := context.WithTimeout(w.ctx, region*7/4)
+		defer cancel()
+		_, err := l.Acquire(ctx, "x", redlock.WithTTL(time.Hour))
+		require.ErrorIs(t, err, context.DeadlineExceeded)
+		w.gone("lock:x")
+	})
+}
+
+func TestLongTTL_GivesTheNextCallerOfALockerItsOwnTTL(t *testing.T) {
+	for name, c := range map[string]struct {
+		ttl, extend, hold time.Duration
+		handedOver        bool
+	}{
+		"at once":             {ttl: time.Minute, hold: time.Millisecond, handedOver: true},
+		"after a refresh":     {ttl: time.Minute, hold: 3380 * time.Millisecond, handedOver: true},
+		"between refreshes":   {ttl: time.Minute, hold: 25 * time.Second, handedOver: true},
+		"after a long Extend": {ttl: 5 * time.Second, extend: time.Hour, hold: time.Second},
+	} {
+		inCase(t, name, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+			l, opts := w.process(), []redlock.LockOption{redlock.WithTTL(c.ttl), redlock.WithoutRenewal()}
+			first := acquire(t, l, "x", opts...)
+			if c.extend > 0 {
+				require.NoError(t, first.Extend(w.ctx, c.extend))
+			}
+			time.AfterFunc(c.hold, func() { _ = first.Release(w.ctx) })
+			next, err := l.Acquire(w.ctx, "x", opts...)
+			require.NoError(t, err)
+			require.Equal(t, c.handedOver, next.Token() == first.Token())
+			time.Sleep(10 * time.Millisecond)
+			w.lastsUntil(time.Now().Add(c.ttl), 100*time.Millisecond)
+			require.NoError(t, next.Release(w.ctx))
+		})
+	}
+}
+
+func TestLongTTL_PassesThroughATicket(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		redeemer := w.process()
+		ticket, err := acquire(t, w.process(), "x", redlock.WithTTL(time.Minute)).Ticket(w.ctx, time.Second)
+		require.NoError(t, err)
+		end := time.Now().Add(time.Minute)
+		time.Sleep(30 * time.Second)
+
+		w.mems[:2].Refuse(backend.Extend, errors.New("ERR no"))
+		_, err = redeemer.Redeem(w.ctx, ticket, redlock.WithTTL(time.Hour))
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		w.lastsUntil(end, time.Second)
+
+		w.mems.Refuse(backend.Extend, nil)
+		lease, err := redeemer.Redeem(w.ctx, ticket, redlock.WithTTL(time.Hour))
+		require.NoError(t, err, "the failed call has restored the ticket")
+		w.lastsUntil(time.Now().Add(time.Hour), time.Second)
+		require.NoError(t, lease.Release(w.ctx))
+		w.gone("lock:x")
+	})
+}
+
+func TestLongTTL_LeavesAnUnreachableLeaseToItsTTL(t *testing.T) {
+	w := newWorld(t, setup{maxTTL: 500 * time.Millisecond})
+	var lost atomic.Bool
+	l := w.connected(redlock.WithNodeTimeout(time.Second), redlock.WithHooks(redlock.Hooks{Lost: func(redlock.LostEvent) { lost.Store(true) }}))
+	_, err := l.Acquire(w.ctx, "x", redlock.WithTTL(time.Hour))
+	require.NoError(t, err)
+	require.Eventually(t, func() bool {
+		runtime.GC()
+		return lost.Load()
+	}, time.Minute, 100*time.Millisecond, "it is no longer refreshed")
+	_, err = l.TryAcquire(w.ctx, "x")
+	require.ErrorIs(t, err, redlock.ErrHeld)
+}
