@@ -12,6 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/schedule"
+	"github.com/redlock-go/redlock/internal/core/token"
 	"github.com/redlock-go/redlock/internal/core/vote"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
@@ -79,6 +80,8 @@ func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 	s.TTL, s.Rules, s.MinHold = opts.ttl, l.rules, opts.minHold
 	if opts.byValue != nil {
 		s.TakeValue(opts.byValue)
+	} else if l.settings.isLong(opts.ttl) {
+		s.ID = token.MarkLong(s.ID)
 	}
 	if opts.label != "" {
 		s.Label, s.LabelKey = opts.label, backend.LabelKey(s.Key)

@@ -35,6 +35,29 @@ func Since(token string) time.Time {
 	return time.UnixMilli(int64(binary.BigEndian.Uint64(u[:8]) >> 16)) // #nosec G115 -- 48 bits
 }
 
+// The digit of a UUID that has its variant, and the values of that digit.
+const (
+	variantDigit = 19
+	usualVariant = "89ab"
+	longVariant  = "cdef"
+)
+
+// MarkLong returns a token of Dated in the form for a lease whose TTL exceeds the max TTL. Nothing else tells the key of
+// such a lease from a ticket of release 0.2, which prevents a change of the nodes.
+func MarkLong(token string) string {
+	if !MayBeTicket(token) {
+		return token
+	}
+	marked := []byte(token)
+	marked[variantDigit] = longVariant[strings.IndexByte(usualVariant, token[variantDigit])]
+	return string(marked)
+}
+
+// MayBeTicket reports whether a long key with this value, and without a ticket record, may be a ticket of release 0.2.
+func MayBeTicket(token string) bool {
+	return !Since(token).IsZero() && strings.IndexByte(usualVariant, token[variantDigit]) >= 0
+}
+
 // ComesFirst reports whether the caller with token x takes precedence over the one with token y in a split vote. All
 // callers that see both tokens must agree. The random end of the token decides, because a token begins with its host's
 // time, and the host with the slowest clock would otherwise always win.

@@ -77,7 +77,7 @@ func (inv *inventory) walk(ctx context.Context, tickets bool, match func(name st
 		return inv.peek(at)
 	}
 	q.Peeked = func(at site, key, value string) {
-		if !token.Since(value).IsZero() {
+		if token.MayBeTicket(value) {
 			inv.addTicket(ticket{key[len(prefix):], value}, at)
 		}
 	}
