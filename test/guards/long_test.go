@@ -195,3 +195,36 @@ func scenarioUnlockedInAGap(t *testing.T) string {
 		return sinIfUnlockIsUndone(mems, holder)
 	})
 }
+
+// scenarioUnlockedBeforeRestarts: an unlock by value reaches all nodes, and two of them restart before the next refresh.
+func scenarioUnlockedBeforeRestarts(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l, cutOff := partitioned(t, mems)
+		cutOff(0)
+		holder := lockLong(t, l)
+		cutOff(2)
+		mems[2].Delete("lock:x")
+		mems[0].Forget()
+		mems[1].Forget()
+		mems[0].Delay(time.Millisecond)
+		time.Sleep(10 * time.Second)
+		if valid, _ := holder.Valid(); valid {
+			return "an unlock by value is undone"
+		}
+		return ""
+	})
+}
+
+// The node that never had the key answers first, so each refresh has failed before the last answer shows the loss.
+func TestALongMutexEndsAfterAnUnlockByValue(t *testing.T) {
+	onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		mems[0].Put("lock:x", "other", time.Second)
+		mems[2].Delay(time.Millisecond)
+		holder := lockLong(t, locktest.OverMem(t, mems, locktest.NoLog))
+		mems[1].Delete("lock:x")
+		mems[2].Delete("lock:x")
+		time.Sleep(4 * time.Second)
+		require.ErrorIs(t, holder.Lease().Err(), redlock.ErrLost)
+		return ""
+	})
+}

@@ -262,6 +262,7 @@ var mutantCases = []mutantCase{
 	{m: "NoRefillInQuarantine", hazard: "H8", name: "a mutex needs a quorum to refill a restarted node", scenario: scenarioMutexOnBareQuorum},
 	{m: "RefillsBlindly", hazard: "H4", name: "a refresh sets any absent key", scenario: scenarioUnlockedByValue},
 	{m: "RefillsAfterGap", hazard: "H4", name: "a refresh after a gap refills without a quorum", scenario: scenarioUnlockedInAGap},
+	{m: "RefillsMajority", hazard: "H4", name: "refills of restarted nodes form a quorum", scenario: scenarioUnlockedBeforeRestarts},
 }
 
 // moreStories are further situations in which a guard of mutantCases is needed.

@@ -15,7 +15,7 @@
 //	  ▼
 //	Released
 //
-// Extend rounds and hand-overs keep a lease in Held.
+// Extend rounds and hand-overs keep a lease in Held. A long lease (long.go) that runs out is Left, since its keys stay.
 //
 // The methods of [State] are step functions: they take a node's answer or the time, update the state, and return the
 // outcome. They use no goroutines, channels, clocks or connections, so the library (owner.go in package redlock), the

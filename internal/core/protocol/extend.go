@@ -95,6 +95,7 @@ func (s *State) isWaitingForOldMaster() bool {
 // BeginExtend begins an extend round for ttl, which may be Refresh, and returns its number. The caller sends an extend
 // with that number and SentTTL to every node.
 func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
+	s.planRefills(now.Instant)
 	s.Seq++
 	s.Newest.Store(s.Seq)
 	s.InFlight, s.RoundStart, s.AskedAt, s.SentTTL = true, now, now.Mono, s.KeyTTL(ttl, now.Instant)
@@ -103,7 +104,6 @@ func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
 	}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		n.Refills = s.limitsRefills() && s.shouldRefill(i, ttl) && !s.hasGap(now.Instant)
 		n.Code, n.Counted, n.Err = backend.None, false, nil
 	}
 	return s.Seq
@@ -151,6 +151,9 @@ func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment
 		if s.ExtendErr == nil && n.Counted {
 			n.Confirmed = true
 		}
+		if s.TrustsExpiry() && s.isGone() { // or it would be refreshed in vain until its expiry
+			return ExtendLost
+		}
 		return ExtendOpen
 	}
 	return s.decideExtend(now)
@@ -196,7 +199,7 @@ func extendError(c backend.Code) error {
 // decideExtend decides the round as early as the answers allow.
 func (s *State) decideExtend(now clock.Moment) ExtendOutcome {
 	need := s.Round.Need
-	counted, uncounted, gone := 0, 0, 0
+	counted, uncounted := 0, 0
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		switch {
@@ -205,14 +208,9 @@ func (s *State) decideExtend(now clock.Moment) ExtendOutcome {
 		case n.Code != backend.None || n.Err != nil:
 			uncounted++
 		}
-		hadKey := n.Confirmed //mutant:LostByStrangers true
-		lostKey := n.Code == backend.Readded || n.Code == backend.Other || n.Code == backend.Broken
-		if hadKey && lostKey {
-			gone++ // only nodes that had the key can have lost it
-		}
 	}
 	switch {
-	case gone >= need:
+	case s.isGone():
 		return ExtendLost
 	case counted >= need:
 		if s.Validity.Left(now.Instant) <= 0 { //mutant:LateExtend false
@@ -226,6 +224,20 @@ func (s *State) decideExtend(now clock.Moment) ExtendOutcome {
 	return ExtendOpen
 }
 
+// isGone reports whether the latest round has found the key gone from a quorum.
+func (s *State) isGone() bool {
+	gone := 0
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		hadKey := n.Confirmed //mutant:LostByStrangers true
+		lostKey := n.Code == backend.Readded || n.Code == backend.Other || n.Code == backend.Broken
+		if hadKey && lostKey {
+			gone++ // only nodes that had the key can have lost it
+		}
+	}
+	return gone >= s.Round.Need
+}
+
 // commitExtend extends the validity after a successful round.
 func (s *State) commitExtend(now clock.Moment) {
 	s.Validity = s.Validity.Later(s.confirmedValidity(), now.Instant)
@@ -235,7 +247,7 @@ func (s *State) commitExtend(now clock.Moment) {
 	s.InFlight, s.FailedExtends, s.ExtendErr = false, 0, nil
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		n.Confirmed = n.Counted
+		n.Confirmed, n.Refilled = n.Counted, n.Refilled && n.Refills
 		if n.ReaddedIn < s.Seq {
 			n.ReaddedIn = 0 // this round began after the key was set again, and succeeded without the node
 		}

@@ -97,28 +97,49 @@ func (s *State) CutToMaxTTL(from clock.Moment) {
 // The rest of this file decides where a round of package redsync may refill, that is, set an absent key. Any process
 // that knows the value may have unlocked it, and takes a quorum of its keys as proof that the lock was held throughout.
 
-// limitsRefills reports whether the latest round sets an absent key only on the nodes that shouldRefill has chosen.
+// limitsRefills reports whether the latest round sets an absent key only on the nodes that planRefills has chosen.
 func (s *State) limitsRefills() bool {
 	checksValue := s.TrustsExpiry() && s.IsRefresh()
 	return s.OnlyMine || checksValue
 }
 
-// shouldRefill reports whether a round that is about to ask for ttl is to refill node i.
-//
-// An Extend refills the nodes that did not count in the last successful round, and so cannot form a quorum. A refresh
-// runs without the program's knowledge, also after an unlock by value. So it needs a sign that the key was lost in
-// another way: the node is in quarantine, or a quorum had the value when the node lacked it.
-func (s *State) shouldRefill(i int, ttl time.Duration) bool {
-	n := &s.Nodes[i]
-	lacked := n.Code == backend.Broken
-	switch {
-	case lacked && n.Quarantined && s.NeedsRefresh(): //mutant:NoRefillInQuarantine false
-		return true
-	case ttl == Refresh:
-		return lacked && s.FailedExtends == 0 //mutant:RefillsBlindly true
+// planRefills chooses the nodes that the next round may refill, from the answers to the previous one. Refilled keys never
+// form a quorum between two successful rounds.
+func (s *State) planRefills(now clock.Instant) {
+	if !s.NeedsRefresh() {
+		for i := range s.Nodes {
+			n := &s.Nodes[i]
+			n.Refills = !n.Confirmed //mutant:RefillsQuorum true
+			//mutant:BareQuorum n.Refills = false
+		}
+		return
 	}
-	//mutant:BareQuorum return false
-	return !n.Confirmed //mutant:RefillsQuorum true
+	spare := len(s.Nodes) - s.Round.Need //mutant:RefillsMajority len(s.Nodes)
+	for i := range s.Nodes {
+		if s.Nodes[i].Refilled {
+			spare--
+		}
+	}
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		fits := n.Refilled || spare > 0
+		if n.Refills = fits && s.hasLostKey(i) && !s.hasGap(now); n.Refills && !n.Refilled {
+			n.Refilled = true
+			spare--
+		}
+	}
+}
+
+// hasLostKey reports whether node i lacked the key in the latest round, with a sign that no unlock has deleted it: the
+// node is in quarantine, or a quorum had the value. Refreshes need that sign because they go on after an unlock by value.
+func (s *State) hasLostKey(i int) bool {
+	//mutant:RefillsBlindly return true
+	if s.Nodes[i].Code != backend.Broken {
+		return false
+	}
+	restarted := s.Nodes[i].Quarantined //mutant:NoRefillInQuarantine false
+	foundQuorum := !s.InFlight && s.FailedExtends == 0
+	return restarted || foundQuorum
 }
 
 // hasGap reports whether the last successful round is a max TTL ago. The nodes may have forgotten an unlock since, so a

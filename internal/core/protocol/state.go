@@ -72,6 +72,7 @@ type Node struct {
 	Counted     bool         // the node's answer to the latest extend round counts
 	Quarantined bool         // the node was in quarantine at its last answer to an extend
 	Refills     bool         // the latest extend round is meant to set an absent key there; see MaySetKey
+	Refilled    bool         // a long key may have been set again there since the last successful round began
 	ReaddedIn   uint32       // the round in flight when the node reported setting a deleted key again; 0 if none
 	Err         error        // why the node's answer does not count
 }

@@ -78,6 +78,7 @@ var otherFields = map[string]string{
 	"Long":              "long leases are not searched",
 	"Nodes.Refills":     "refills of package redsync are not searched",
 	"Nodes.Quarantined": "read only for those refills",
+	"Nodes.Refilled":    "read only for those refills",
 	"Refusals":          "read after a split vote, which is not searched",
 	"Nodes.Queued":      "read after a split vote, which is not searched",
 	"Quarantines":       "for error messages",
