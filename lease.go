@@ -81,7 +81,8 @@ func (le *Lease) Fence() Fence { return le.fence }
 
 // Until returns the time at which the lease expires unless it is renewed: the end of the last confirmed validity.
 // Before that time nobody else acquires the lock, unless the nodes themselves lost it. The Context is done a
-// little earlier. After Release, Until keeps its last value; use [Lease.Err] to see whether the lock is held.
+// little earlier. Until is never more than the max TTL away, whatever the TTL ([WithTTL]), except in package redsync.
+// After Release, Until keeps its last value; use [Lease.Err] to see whether the lock is held.
 func (le *Lease) Until() time.Time {
 	le.owner.mu.Lock()
 	defer le.owner.mu.Unlock()
@@ -102,8 +103,10 @@ func (le *Lease) Err() error {
 	return le.explainReleased(err)
 }
 
-// Extend sets the validity to at least ttl from now, less the drift, and never shortens it. ttl must not exceed the max
-// TTL. If no quorum confirms the extension, the old validity remains and the error is a *[QuorumError]. After a loss
+// Extend sets the validity to at least ttl from now, less the drift, and never shortens it. With a ttl above the max
+// TTL the keys last that long, and the validity advances with each refresh, as for [WithTTL].
+//
+// If no quorum confirms the extension, the old validity remains and the error is a *[QuorumError]. After a loss
 // the error is the *[LostError], and after a Release it is [ErrReleased]. On a lease that renews itself, a quorum that
 // answers after the node timeout still extends the lease, although Extend has failed.
 func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
@@ -132,7 +135,8 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 //
 // Release returns:
 //   - nil if the lease was valid until now;
-//   - a *[LostError] if the lease had already ended, so work may have overlapped with another holder's;
+//   - a *[LostError] if the lease had already ended, so work may have overlapped with another holder's. Keys that
+//     outlast the max TTL are deleted all the same, as soon as the nodes answer and while the Locker is open;
 //   - a *[QuorumError] if no quorum answered. The holder may no longer use the lease, the deletes are still pending,
 //     and another call to Release retries them;
 //   - [ErrReleased] if the lease was already released.

@@ -134,9 +134,11 @@ type jobOptions struct {
 // isJob reports whether the call is a job, whose runs are recorded on the nodes.
 func (o *jobOptions) isJob() bool { return o.period > 0 || !o.tick.IsZero() || o.schedule != nil }
 
-// WithMaxTTL sets the longest TTL that a call may ask for. The default is 10 s. The max TTL is part of the seal,
-// so all clients of a deployment must use the same value. The quarantine lasts max TTL plus 1 % and 2 s, and
-// up to 12 s more on a node that can fail over.
+// WithMaxTTL sets the longest time for which a holder trusts one confirmation by the nodes, and so the longest outage
+// that a lease survives. A longer TTL does not need it; see [WithTTL]. The default is 10 s.
+//
+// The max TTL is part of the seal, so all clients of a deployment must use the same value. The quarantine lasts max
+// TTL plus 1 % and 2 s, and up to 12 s more on a node that can fail over.
 func WithMaxTTL(d time.Duration) Option {
 	return lockerOption(func(s *settings) { s.maxTTL = d })
 }
@@ -213,8 +215,13 @@ func WithListVersion(version int) Option {
 }
 
 // WithTTL sets how long a lease lasts unless it is renewed. The TTL decides how soon the lock is free after its
-// holder crashes, not how long the lock may be held. It must be from 10 ms to the max TTL ([WithMaxTTL]), and is
+// holder crashes, not how long the lock may be held. It must be from 10 ms to ten years, and is
 // rounded up to whole milliseconds. The default is 10 s, or the max TTL if that is less.
+//
+// A TTL above the max TTL ([WithMaxTTL]) costs the acquire a second round trip. The keys get the whole TTL, and the
+// holder refreshes them every third of the max TTL. [Lease.Until] and the Context never reach further than the max TTL
+// beyond the last refresh, so an outage of about that length still ends the lease. Release it then, too: its keys stay
+// until a Release reaches the nodes, or for the whole TTL if the process exits before that.
 func WithTTL(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) { s.ttl, s.given = d, s.given|optTTL })
 }
@@ -235,13 +242,14 @@ func WithBackoff(b Backoff) LockOption {
 	return lockOption(func(s *lockSettings) { s.backoff, s.given = b, s.given|optBackoff })
 }
 
-// WithRenewal renews the lease automatically, every third of its TTL, until it is released or lost, its max hold
-// is reached or the Locker is closed. It is the default.
+// WithRenewal renews the lease automatically, every third of its TTL or of the max TTL, whichever is less, until it is
+// released or lost, its max hold is reached or the Locker is closed. It is the default.
 func WithRenewal() LockOption {
 	return lockOption(func(s *lockSettings) { s.renew, s.given = true, s.given|optRenewal })
 }
 
-// WithoutRenewal turns automatic renewal off: the lease expires with its TTL unless [Lease.Extend] is called.
+// WithoutRenewal turns automatic renewal off: the lease expires with its TTL unless [Lease.Extend] is called. A
+// lease with a TTL above the max TTL is still refreshed until then, which does not lengthen it.
 func WithoutRenewal() LockOption {
 	return lockOption(func(s *lockSettings) { s.renew, s.given = false, s.given|optRenewal })
 }
