@@ -67,12 +67,12 @@ func ExampleNew_badArgument() {
 	if err != nil {
 		log.Fatal(err)
 	}
-	_, err = redlock.New(nodes, redlock.WithTTL(time.Minute))
+	_, err = redlock.New(nodes, redlock.WithTTL(time.Millisecond))
 	fmt.Println(errors.Is(err, redlock.ErrConfig))
 	fmt.Println(err)
 	// Output:
 	// true
-	// redlock: TTL 1m0s: must be at most the max TTL, 10s; use a shorter TTL (a lease is renewed for as long as it is held), or raise the deployment's max TTL: WithMaxTTL (--max-ttl) on every client, and Reseal (redlock init --replace)
+	// redlock: TTL 1ms: must be at least 10ms
 }
 
 // One Redis is enough. The Locker copies the client's options, and connects on its first call.

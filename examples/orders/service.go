@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"github.com/redlock-go/redlock"
 )
@@ -23,7 +24,7 @@ type OrderService struct {
 // Process runs Work for an order. If another server is already processing it, Process returns ErrBusy at once, since
 // that server will finish it.
 func (s *OrderService) Process(ctx context.Context, orderID int) (err error) {
-	lease, err := s.Locker.TryAcquire(ctx, fmt.Sprint("order:", orderID))
+	lease, err := s.Locker.TryAcquire(ctx, fmt.Sprint("order:", orderID), redlock.WithTTL(30*time.Second))
 	if errors.Is(err, redlock.ErrHeld) {
 		return fmt.Errorf("order %d: %w", orderID, ErrBusy)
 	}

@@ -41,7 +41,9 @@ type way struct {
 func ways() []way {
 	return []way{
 		{"a mutex in every server", func(s *Shop, _ *redlock.Locker) Seller { return oneMutex(s) }},
-		{"lock per product", func(s *Shop, l *redlock.Locker) Seller { return s.Locked(l, perProduct) }},
+		{"lock per product", func(s *Shop, l *redlock.Locker) Seller {
+			return s.Locked(l, perProduct, redlock.WithWait(120*time.Second), redlock.WithTTL(120*time.Second))
+		}},
 		{"lock per order (too narrow)", func(s *Shop, l *redlock.Locker) Seller { return s.Locked(l, perOrder) }},
 		{"one lock for the shop (too wide)", func(s *Shop, l *redlock.Locker) Seller { return s.Locked(l, wholeShop) }},
 	}
