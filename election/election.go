@@ -224,7 +224,7 @@ type Leader struct {
 	ID string
 	// Label is the leader's [redlock.WithLabel].
 	Label string
-	// TTL is the time until the leader's lease expires, unless it is renewed.
+	// TTL is the time until the leader's lock expires on the nodes, unless it is renewed.
 	TTL time.Duration
 }
 

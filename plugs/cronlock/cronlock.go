@@ -32,8 +32,8 @@ import (
 //
 // The lock stays held for spread after the start, even if work returns earlier. Job does not know the schedule, so a
 // host that is later than spread runs the job again; [AddJob] has no such limit. Choose a spread that covers the hosts'
-// clock differences and pauses, and is shorter than the time between two runs. It is at most the TTL, 10 s by default.
-// With [redlock.WithOncePer], pass 0.
+// clock differences and pauses, and is shorter than the time between two runs. It is at most the TTL, 10 s by default,
+// so pass [redlock.WithTTL] with a longer one. With [redlock.WithOncePer], pass 0.
 //
 // The logger gets an Info when another host has the job, and an Error for errors of work and of the lock. If the lock
 // was lost during the job, the job may have run twice; a run that returned nil still counts for its period or tick. A

@@ -200,3 +200,20 @@ func TestAWrapperWithSeveralJobsRecordsTheirRuns(t *testing.T) {
 		})
 	}
 }
+
+func TestAChainWithALongTTL(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 1)
+		wrap := cronlock.Wrapper(l, "jobs", time.Minute, cron.DiscardLogger, redlock.WithTTL(time.Hour))
+		loses := wrap(cron.FuncJob(func() { nodes.At(0).Hang(); time.Sleep(20 * time.Second); nodes.At(0).Resume() }))
+		runs := 0
+		next := wrap(cron.FuncJob(func() { runs++ }))
+		loses.Run()
+		time.Sleep(30 * time.Second)
+		next.Run()
+		require.Zero(t, runs, "the keys of the lost lease stay for the spread")
+		time.Sleep(15 * time.Second)
+		next.Run()
+		require.Equal(t, 1, runs, "and not for the TTL")
+	})
+}

@@ -56,7 +56,7 @@ type Locker struct {
 //
 // A lock stays held for spread after the job's start, even if the job ends earlier, and a host that is later than that
 // runs the job again. Choose a spread that covers the hosts' clock differences, pauses and queues, and is shorter than
-// the time between two runs. It is at most the TTL, 10 s by default.
+// the time between two runs. It is at most the TTL, 10 s by default, so pass [redlock.WithTTL] with a longer one.
 //
 // With [Locker.UseTicks] or [redlock.WithOncePer] a host may be arbitrarily late, so pass 0. But hosts that use only a
 // spread neither read nor write run records: keep the spread until none of them remains.

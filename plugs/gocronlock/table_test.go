@@ -19,9 +19,9 @@ import (
 
 // playTick runs the cell at a tick. A minute later the successor asks for the same tick, by hand. playTick returns the
 // calls of the job, and what the first host was told.
-func playTick(t *testing.T, cell outcometest.Cell, monitored bool) (calls int, told error) {
+func playTick(t *testing.T, cell outcometest.Cell, monitored bool, opts ...redlock.Option) (calls int, told error) {
 	t.Helper()
-	stage := outcometest.NewStage(t, cell)
+	stage := outcometest.NewStage(t, cell, opts...)
 	trouble := make(chan error, 10)
 	start := func(l *redlock.Locker) gocron.Job {
 		locks := gocronlock.NewLocker(l, 0, redlock.WithRerun())
@@ -60,6 +60,18 @@ func TestTheTable(t *testing.T) {
 				calls, told := playTick(t, cell, true)
 				require.Equal(t, map[bool]int{true: 1, false: 2}[cell.CountsAsDone()], calls)
 				require.Equal(t, cell.Fate.IsLoss(), errors.Is(told, redlock.ErrLost), told)
+			})
+		})
+	}
+}
+
+// A lost lease that was not released would keep the successor out for its TTL, as that of a closed Locker does.
+func TestTheTableWithALongTTL(t *testing.T) {
+	for _, cell := range outcometest.Cells() {
+		t.Run(cell.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				calls, _ := playTick(t, cell, true, redlock.WithTTL(time.Hour))
+				require.Equal(t, map[bool]int{true: 1, false: 2}[cell.CountsAsDone() || cell.Fate == outcometest.Closed], calls)
 			})
 		})
 	}

@@ -117,7 +117,7 @@ func TestAClosedLockerInvitesARetry(t *testing.T) {
 func TestAMisconfiguredLockIsExplainedOnlyInTheLog(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 1)
 	log := outcometest.CaptureLog(t)
-	intercept := grpclock.Unary(l, func(context.Context, any) string { return "order" }, redlock.WithTTL(time.Hour))
+	intercept := grpclock.Unary(l, func(context.Context, any) string { return "order" }, redlock.WithTTL(time.Millisecond))
 	_, err := intercept(t.Context(), nil, new(grpc.UnaryServerInfo), nil)
 	require.ErrorIs(t, err, status.Error(codes.Internal, "the lock is misconfigured"))
 	require.Contains(t, log.String(), "TTL")

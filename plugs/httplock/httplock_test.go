@@ -81,9 +81,9 @@ func TestOneAtATime(t *testing.T) {
 
 func TestAMisconfiguredLockIsExplainedOnlyInTheLog(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 1)
-	tooLong := redlock.WithTTL(time.Hour)
+	tooShort := redlock.WithTTL(time.Millisecond)
 	for _, wrap := range []func(http.Handler) http.Handler{
-		httplock.OneAtATime(l, alice, tooLong), httplock.Idempotent(l, httplock.NewMemory(time.Hour), alice, tooLong),
+		httplock.OneAtATime(l, alice, tooShort), httplock.Idempotent(l, httplock.NewMemory(time.Hour), alice, tooShort),
 	} {
 		log := outcometest.CaptureLog(t)
 		w := post(wrap(counting(http.StatusOK)), "/", "", httplock.KeyHeader, "k")

@@ -186,3 +186,23 @@ func TestALateRecordDoesNotProlongThePeriod(t *testing.T) {
 		})
 	}
 }
+
+// A lost lease that was not released would keep the successor out for its TTL, as that of a closed Locker does.
+func TestTheTableWithALongTTL(t *testing.T) {
+	for _, cell := range outcometest.Cells() {
+		t.Run(cell.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				stage := outcometest.NewStage(t, cell, redlock.WithTTL(time.Hour))
+				opts := []redlock.LockOption{redlock.WithOncePer(time.Hour), redlock.WithRerun(), redlock.WithWait(0)}
+				func() {
+					defer func() { _ = recover() }()
+					require.Equal(t, cell.Want, outcome.Run(t.Context(), stage.Locker, "report", stage.Handle, opts...).Verdict)
+				}()
+				time.Sleep(time.Minute)
+				next := outcome.Run(t.Context(), stage.Successor, "report", stage.Handle, opts...)
+				require.Equal(t, cell.CountsAsDone(), errors.Is(next.Err, redlock.ErrDone), next.Err)
+				require.Equal(t, cell.Fate == outcometest.Closed, errors.Is(next.Err, redlock.ErrHeld), next.Err)
+			})
+		})
+	}
+}
