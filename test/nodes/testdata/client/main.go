@@ -27,6 +27,7 @@ var options = map[string]redlock.LockOption{
 	"pause":       redlock.WithCrashPause(time.Hour),
 	"short-pause": redlock.WithCrashPause(time.Second),
 	"short-ttl":   redlock.WithTTL(2 * time.Second),
+	"long-ttl":    redlock.WithTTL(10 * time.Minute), // the releases refuse it
 	"fair":        redlock.WithFair(),
 	"fencing":     redlock.WithFencing(),
 	"wait":        redlock.WithWait(30 * time.Second),
