@@ -32,6 +32,15 @@ var storms = []storm{
 	{"late", "tickets", []mutant.Mutant{"AnyTicket", "TicketNumber"}},
 	{"move", "locks", []mutant.Mutant{"MoveIgnored"}},
 	{"break", "locks", []mutant.Mutant{"NoBreakMark"}},
+	{"none", "long", []mutant.Mutant{"LongAttempt", "NeverLengthened", "RefreshLengthens"}},
+	{"reboot", "long", []mutant.Mutant{"LongTrusted"}},
+	{"outage", "longkinds", []mutant.Mutant{"LongFreedEarly"}},
+	{"late", "longkinds", nil},
+	{"mixed", "longkinds", nil},
+	{"late", "longtickets", nil},
+	{"late", "redsync", nil},
+	{"rolling", "redsync", []mutant.Mutant{"NoRefresh", "NoRefillInQuarantine"}},
+	{"unlock", "redsync", []mutant.Mutant{"RefillsBlindly", "RefillsAfterGap", "RefillsMajority"}},
 }
 
 func (s storm) name() string { return s.faults + "-" + s.workload }

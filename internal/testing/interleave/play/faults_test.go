@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/interleave"
 )
 
-// This file is the faults of the storms. All but Break are within the assumptions of the lock.
+// This file is the faults of the storms. All but Break and unlocks by value are within the assumptions of the lock.
 
 // faultSet is what goes wrong in a storm.
 type faultSet struct {
@@ -39,6 +39,9 @@ var faultSets = map[string]faultSet{
 	"eviction": {prepare: (*storm).limitMemory, inject: (*storm).evictEverywhere},
 	"move":     {prepare: (*storm).addReplicas, inject: (*storm).moveAddresses},
 	"break":    {inject: (*storm).breakLeases},
+	"outage":   {inject: (*storm).cutOffHolders, tidy: true},
+	"rolling":  {prepare: (*storm).endStalls, inject: (*storm).restartInTurn},
+	"unlock":   {prepare: (*storm).endHolds, inject: (*storm).unlockByValue},
 
 	// This one must fail: it tests checkWokenInTime.
 	"deaf": {inject: (*storm).wait, punctual: true, deaf: true},
@@ -85,6 +88,44 @@ func (s *storm) delayMessages() {
 	for _, p := range s.processes {
 		p.cut[i] = false
 	}
+}
+
+// cutOffHolders keeps a holder's process from all nodes, often until its lease has run out and is released.
+func (s *storm) cutOffHolders() {
+	for range 2 {
+		interleave.Sleep(s.upTo(stormTTL))
+		p := s.drawProcess()
+		if len(s.held) > 0 {
+			p = s.held[0].p
+		}
+		p.cutOff()
+		interleave.Sleep(s.upTo(2 * stormTTL))
+		clear(p.cut)
+	}
+}
+
+// cutOff keeps p from all nodes.
+func (p *process) cutOff() {
+	for i := range p.cut {
+		p.cut[i] = true
+	}
+}
+
+// endStalls leaves the schedule only the order of the goroutines, so that it causes no gap in a holder's refreshes.
+func (s *storm) endStalls() { s.s.Calm() }
+
+// restartInTurn restarts one node after another empty. Often a node stops just as the one before it returns.
+func (s *storm) restartInTurn() {
+	interleave.Sleep(briefHold + s.upTo(stormTTL))
+	for _, i := range s.rand.Perm(len(s.nodes)) {
+		turn := 2*stormTTL/3 + s.upTo(stormTTL/2) // enough to reconnect and to refresh
+		down := min(turn, s.upTo(2*turn))
+		interleave.Sleep(turn - down)
+		s.nodes[i].Kill()
+		interleave.Sleep(down)
+		s.nodes[i].Forget()
+	}
+	s.wait()
 }
 
 // rebootAll restarts all nodes empty. Their clocks then step past the end of the quarantine.

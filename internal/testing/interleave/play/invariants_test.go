@@ -56,7 +56,10 @@ func (s *storm) checkWokenInTime(p *process, began time.Time) {
 
 // awaitCallers requires that all calls return once the faults are over.
 func (s *storm) awaitCallers() {
-	const patience = 8 * stormTTL // for the longest ticket, a quarantine, a dead process's keys, and everybody's turn
+	patience := 8 * stormTTL // for the longest ticket, a quarantine, a dead process's keys, and everybody's turn
+	if s.workload.long {
+		patience += longTTL
+	}
 	timer := interleave.AfterFunc(patience, func() {
 		s.violated("no progress: %v after the faults these have not returned: %v", patience, s.calls)
 	})

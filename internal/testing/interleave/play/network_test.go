@@ -121,6 +121,8 @@ func (l *link) Send(calls []backend.Call) {
 	l.transmit(delay, func() {
 		b.err = backend.Do(l.server, calls, b.replies)
 		s.checkBrokenKeys()
+		s.checkStaysUnlocked()
+		s.observeCalls(l.route.n, calls)
 		interleave.AfterFunc(s.drawDelay(), func() {
 			b.answered = true
 			l.wake()

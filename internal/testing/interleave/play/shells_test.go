@@ -190,9 +190,9 @@ func (w *world) drawTicket(name string) string {
 }
 
 // redeem is a call with a ticket that others may have, too.
-func (p *process) redeem(ctx context.Context, ticket string) (*redlock.Lease, error) {
+func (p *process) redeem(ctx context.Context, ticket string, opts ...redlock.LockOption) (*redlock.Lease, error) {
 	defer p.w.calling("Redeem by %d", p.id)()
-	lease, err := p.l.Redeem(ctx, ticket)
+	lease, err := p.l.Redeem(ctx, ticket, opts...)
 	if lease != nil && p.w.redeemed[ticket] {
 		p.w.violated("process %d has %v by a ticket that gave a lease before", p.id, lease.Names())
 	}

@@ -29,6 +29,8 @@ type workload struct {
 	fenced  bool   // exclusive leases have fencing tokens
 	tickets bool   // leases are given away, and tickets are redeemed, also late and twice
 	expires bool   // leases are not renewed, and are held until they expire
+	long    bool   // keys outlast the max TTL, see long_test.go
+	mutexes bool   // the callers use package redsync, see redsync_test.go
 }
 
 // workloads are the values of the flag -workload.
@@ -39,6 +41,11 @@ var workloads = map[string]workload{
 	"multi":    {wishes: []wish{oneLock, bothLocks}, fenced: true},
 	"permits":  {wishes: []wish{permit}, fenced: true},
 	"tickets":  {wishes: []wish{oneLock}, fenced: true, tickets: true},
+
+	"long":        {wishes: []wish{oneLock}, long: true},
+	"longkinds":   {wishes: []wish{oneLock, readLock, bothLocks, permit}, fenced: true, long: true},
+	"longtickets": {wishes: []wish{oneLock}, fenced: true, tickets: true, long: true},
+	"redsync":     {mutexes: true},
 }
 
 // contested is the lock that the callers of a storm compete for. It is the second lock of their multi-locks.
@@ -61,6 +68,11 @@ type storm struct {
 	brokenKeys   []brokenKey
 	successors   map[*memnode.Node]*memnode.Node // where the address of a replaced master leads
 	lastRelease  time.Time
+
+	usualTerms  terms                                  // of most long leases, since only equal options allow a hand-over
+	confirmed   map[string]map[*memnode.Node]time.Time // when each node last ran an acquire or an extend of a token
+	unlocked    string                                 // the value that was unlocked behind its holder's back
+	mutexLeases []*redlock.Lease                       // package redsync leaves some of these to the garbage collector
 }
 
 // playStorm is a whole run: the faults, then a calm in which every waiter must be served, then the cleanup.
@@ -68,9 +80,13 @@ func (w *world) playStorm(load workload, faults faultSet) {
 	s := &storm{
 		world: w, workload: load, faults: faults, resetOdds: 50, ending: make(chan struct{}),
 		fences: make(map[string]redlock.Fence), brokenTokens: make(map[string]bool),
+		confirmed: make(map[string]map[*memnode.Node]time.Time),
 	}
 	s.latency = latencies[w.rand.IntN(len(latencies))]
 	w.storm = s
+	if load.long {
+		s.usualTerms = terms(w.rand.IntN(int(allTerms)))
+	}
 	if faults.punctual {
 		w.s.Calm()
 	}
@@ -98,6 +114,9 @@ func (w *world) playStorm(load workload, faults faultSet) {
 	for _, p := range w.processes {
 		p.close()
 	}
+	for _, lease := range s.mutexLeases {
+		_ = lease.Release(context.Background()) // or its cleanup would run during a later seed
+	}
 	w.regainVotes(w.begin(s.setting()))
 	s.checkNoQueueLeft()
 	interleave.Sleep(stormTimeout) // the last messages arrive
@@ -116,11 +135,15 @@ func (s *storm) endHolds() {
 // startCaller starts a caller in p. After the faults it keeps competing until all earlier calls have returned, so that
 // a waiter that starves is noticed.
 func (s *storm) startCaller(p *process) {
+	if s.workload.mutexes {
+		s.all.Go(func() { s.useMutexes(p) })
+		return
+	}
 	s.all.Go(func() {
 		for !s.calm || s.owed > 0 {
 			kind := s.workload.wishes[s.rand.IntN(len(s.workload.wishes))]
-			began := time.Now()
-			lease, err := s.acquire(p, kind)
+			began, terms := time.Now(), s.drawTerms()
+			lease, err := s.acquire(p, kind, terms.options())
 			if errors.Is(err, redlock.ErrClosed) {
 				return
 			}
@@ -128,7 +151,12 @@ func (s *storm) startCaller(p *process) {
 				g := s.granted(p, lease, kind == readLock)
 				s.checkFence(g)
 				s.checkWokenInTime(p, began)
-				s.hold(g)
+				if s.workload.long {
+					s.holdLong(g, terms, began)
+				} else {
+					s.hold()
+				}
+				s.giveUp(g)
 			}
 			interleave.Sleep(s.drawPause())
 		}
@@ -149,7 +177,7 @@ func (s *storm) drawPause() time.Duration {
 }
 
 // acquire makes one call, which tries once, gives up after a while, or waits without a limit.
-func (s *storm) acquire(p *process, kind wish) (*redlock.Lease, error) {
+func (s *storm) acquire(p *process, kind wish, opts []redlock.LockOption) (*redlock.Lease, error) {
 	if !s.calm {
 		s.owed++
 		defer func() { s.owed-- }()
@@ -160,9 +188,8 @@ func (s *storm) acquire(p *process, kind wish) (*redlock.Lease, error) {
 		defer interleave.AfterFunc(s.upTo(stormTTL>>s.rand.IntN(12)), cancel).Stop()
 	}
 	if len(s.tickets[contested]) > 0 && s.rand.IntN(2) == 0 {
-		return p.redeem(ctx, s.drawTicket(contested))
+		return p.redeem(ctx, s.drawTicket(contested), opts...)
 	}
-	var opts []redlock.LockOption
 	if s.workload.expires {
 		opts = append(opts, redlock.WithoutRenewal())
 	}
@@ -176,8 +203,8 @@ func (s *storm) acquire(p *process, kind wish) (*redlock.Lease, error) {
 	return p.request(ctx, contested, kind, opts)
 }
 
-// hold keeps a lease for a while, and then releases it or gives it away.
-func (s *storm) hold(g *grant) {
+// hold sleeps for as long as a holder works.
+func (s *storm) hold() {
 	interleave.Sleep(s.upTo(briefHold))
 	switch {
 	case s.workload.expires:
@@ -185,6 +212,10 @@ func (s *storm) hold(g *grant) {
 	case s.rand.IntN(4) == 0:
 		s.sleepUnlessCalm(s.upTo(2 * stormTTL))
 	}
+}
+
+// giveUp releases a lease or gives it away.
+func (s *storm) giveUp(g *grant) {
 	s.gaveUp(g)
 	s.lastRelease = time.Now()
 	defer s.calling("the end of the hold of %s by %d", g.name, g.p.id)()

@@ -1,0 +1,100 @@
+//go:build instrumented
+
+package play
+
+import (
+	"time"
+
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/interleave"
+	"github.com/redlock-go/redlock/redsync"
+)
+
+// This file is the storms of package redsync, whose leases are valid for their whole expiry. They suit only faults that
+// lose no data during a gap in the refreshes.
+
+// mutex returns a mutex of the contested lock, whose expiry outlasts any run.
+func (p *process) mutex(opts ...redsync.Option) *redsync.Mutex {
+	opts = append(opts, redsync.WithExpiry(10*time.Minute), redsync.WithTries(2), redsync.WithRetryDelay(stormTTL/5))
+	if !p.w.storm.faults.tidy && p.w.rand.IntN(2) == 0 { // the deletes of such a mutex are never owed
+		opts = append(opts, redsync.WithSetNXOnExtend())
+	}
+	return redsync.Over(p.l).NewMutex(contested, opts...)
+}
+
+// useMutexes is a caller that must not lose a mutex. It often keeps one until the faults are over.
+func (s *storm) useMutexes(p *process) {
+	defer s.calling("the mutexes of %d", p.id)()
+	for ; !s.calm; s.sleepUnlessCalm(s.upTo(stormTTL)) {
+		m := p.mutex()
+		if m.Lock() != nil {
+			continue
+		}
+		g := s.granted(p, m.Lease(), false)
+		s.mutexLeases = append(s.mutexLeases, g.lease)
+		interleave.Sleep(s.upTo(briefHold))
+		for !s.calm && s.rand.IntN(4) > 0 {
+			s.sleepUnlessCalm(s.upTo(8 * stormTTL))
+			if err := m.Lease().Err(); err != nil {
+				s.violated("process %d has lost its mutex: %v", p.id, err)
+			}
+			_, _ = m.Extend() // this may replace the lease
+			s.mutexLeases = append(s.mutexLeases, m.Lease())
+		}
+		s.checkKeysStay(g, g.until())
+		s.gaveUp(g)
+		_, _ = m.Unlock()
+	}
+}
+
+// unlockByValue unlocks a mutex behind its holder's back, in one of the scenes of test/model/refill.pml. The run has no
+// other callers, whose keys would keep the value from coming back.
+func (s *storm) unlockByValue() {
+	s.endStalls()
+	holder := s.processes[0]
+	m := holder.mutex()
+	for m.Lock() != nil {
+		interleave.Sleep(briefHold)
+	}
+	s.mutexLeases = append(s.mutexLeases, m.Lease())
+	value, quorum := m.Value(), len(s.nodes)/2+1
+	interleave.Sleep(briefHold + s.upTo(stormTTL))
+	holder.cut[0] = true
+	interleave.Sleep(s.upTo(stormTTL))
+	holder.cutOff()
+	interleave.Sleep(stormTTL / 3) // no successful round overlaps the unlock
+
+	switch s.rand.IntN(3) {
+	case 0: // on all nodes, which then forget it
+		_, _ = s.processes[1].mutex(redsync.WithValue(value)).Unlock()
+		for _, n := range s.nodes {
+			n.Forget()
+		}
+	case 1: // on a bare quorum, of which one node restarts after a gap
+		for i := quorum; i < len(s.nodes); i++ {
+			s.processes[1].cut[i] = true
+		}
+		_, _ = s.processes[1].mutex(redsync.WithValue(value)).Unlock()
+		interleave.Sleep(stormTTL)
+		s.nodes[0].Forget()
+	case 2: // on a bare quorum by the original redsync, which leaves no marks
+		for _, n := range s.nodes[:quorum] {
+			n.Delete(keyPrefix + contested)
+		}
+	}
+	s.unlocked = value
+	holder.cut[0] = false
+	clear(holder.cut[quorum:]) // too few to tell the holder that its lease is lost
+	interleave.Sleep(stormTTL)
+	clear(holder.cut)
+	interleave.Sleep(stormTTL)
+	_, _ = m.Unlock()
+}
+
+// checkStaysUnlocked requires that no quorum shows a value that was unlocked. It runs after every batch.
+func (s *storm) checkStaysUnlocked() {
+	shows := func(n *memnode.Node) bool { return timeLeft(n, contested, s.unlocked) > 0 }
+	if s.unlocked != "" && s.isOnQuorum(shows) {
+		s.violated("an unlock by value is undone")
+	}
+}
