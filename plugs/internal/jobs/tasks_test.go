@@ -104,6 +104,26 @@ func TestAStopThatUsesUpAnAttempt(t *testing.T) {
 	}
 }
 
+// Without renewal, a long lease ends with its TTL or in an outage. Only the first is the task's fault.
+func TestALongTTLUsesUpAnAttemptOnlyAtItsEnd(t *testing.T) {
+	for outage, lasts := range map[bool]time.Duration{false: time.Minute, true: 10 * time.Second} {
+		synctest.Test(t, func(t *testing.T) {
+			l, nodes := redlocktest.NewLocker(t, 1, redlock.WithTTL(time.Minute))
+			end := time.Now().Add(lasts)
+			again, err := newTasks(l, redlock.WithoutRenewal()).Do(t.Context(), "task", func(ctx context.Context) error {
+				if outage {
+					nodes.At(0).Kill()
+				}
+				<-ctx.Done()
+				require.WithinRange(t, time.Now(), end.Add(-time.Second), end)
+				return ctx.Err()
+			})
+			require.ErrorIs(t, err, redlock.ErrLost)
+			require.Equal(t, outage, again)
+		})
+	}
+}
+
 // A queue hands out the tasks of a name at once. Short ones all run, also with the nodes 5 ms away.
 func TestABatchOfShortTasksRuns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
