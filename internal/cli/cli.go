@@ -150,11 +150,20 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 // setStderr sends errors, notices and the log to w.
 func (a *app) setStderr(w io.Writer) { a.stderr, a.errs = lineWriter{w}, w }
 
-// adjustDefaults lowers the default TTL to the max TTL, so that a short --max-ttl alone is not an error.
+// adjustDefaults lowers the default TTL to the max TTL, so that a short --max-ttl alone also frees a crashed holder's
+// lock sooner.
 func (a *app) adjustDefaults() {
 	if !a.given["ttl"] && a.env[config.Name("ttl")] == "" {
 		a.flags.TTL = min(a.flags.TTL, a.flags.MaxTTL)
 	}
+}
+
+// validity returns how long a lease lasts after a renewal, and the flag that limits it.
+func (a *app) validity() (d time.Duration, flag string) {
+	if a.flags.TTL > a.flags.MaxTTL {
+		return time.Duration(a.flags.MaxTTL), "--max-ttl"
+	}
+	return time.Duration(a.flags.TTL), "--ttl"
 }
 
 // dashesHint returns advice for a run or elect that lacks the "--" before its command, and otherwise "".

@@ -8,10 +8,10 @@ import (
 // the list of commands; its examples are in examples.go.
 type grammar struct {
 	Nodes       []string `help:"The Redis servers, as host:port or URLs. Separate them with commas, or repeat the flag. redis:// is a server, rediss:// one over TLS, unix:// a socket, redis+endpoint://host an address that fails over, redis+sentinel://h1,h2/name a Sentinel group, redis+cluster://h1,h2?votes=3 a Cluster." placeholder:"URL" sep:"none"`
-	TTL         duration `help:"How long a lease lasts without renewal, and so how soon the lock of a crashed holder expires." default:"10s" placeholder:"10s"`
-	MaxTTL      duration `help:"The longest TTL that any client uses. It must be the same for all clients." default:"10s" placeholder:"10s" name:"max-ttl"`
+	TTL         duration `help:"How long a lock stays without renewal, and so how soon the lock of a crashed holder expires. It may exceed the max TTL." default:"10s" placeholder:"10s"`
+	MaxTTL      duration `help:"How long a holder trusts one renewal, whatever its TTL. A quarantine lasts a little longer. It must be the same for all clients." default:"10s" placeholder:"10s" name:"max-ttl"`
 	Prefix      string   `help:"The prefix of the locks' keys. It must be the same for all clients." default:"lock:" placeholder:"lock:"`
-	NodeTimeout duration `help:"How long one server may take to answer. 0s means a tenth of the TTL, within 5ms to 250ms." default:"0s" placeholder:"D"`
+	NodeTimeout duration `help:"How long one server may take to answer. 0s means a tenth of the shorter of TTL and max TTL, within 5ms to 250ms." default:"0s" placeholder:"D"`
 	ListVersion int      `help:"The version of the server list, which each reconfigure raises by one. It must be the same for all clients." default:"0" placeholder:"0"`
 	BestEffort  bool     `help:"Count the votes of servers that may have lost their locks. After a restart, two clients may then hold the same lock."`
 	TestMode    bool     `help:"For tests: new, restarted and flushed servers grant locks immediately. Servers of a real deployment are refused." name:"unsafe-test-mode"`

@@ -32,7 +32,7 @@ func (a *app) observer(more ...redlock.Option) (*redlock.Locker, error) {
 	case sealed == 0, sealed == own:
 	case a.isSet("max-ttl"):
 		fmt.Fprintf(a.stderr, "redlock: warning: the nodes are sealed for a max TTL of %v, not %v; correct --max-ttl or REDLOCK_MAX_TTL\n", sealed, own)
-	case a.isSet("ttl") && a.flags.TTL <= duration(sealed): // New would reject a longer TTL, even though nothing is locked
+	case a.isSet("ttl") && a.flags.TTL <= duration(sealed): // the user's TTL still decides the node timeout
 		a.flags.MaxTTL = duration(sealed)
 	default:
 		a.flags.MaxTTL, a.flags.TTL = duration(sealed), duration(sealed)
@@ -50,8 +50,7 @@ func (a *app) isSet(flag string) bool {
 // sealedMaxTTL returns the max TTL that the nodes are sealed for, or 0 if no node shows one. It ignores errors, since
 // the command itself will get the same ones.
 func (a *app) sealedMaxTTL(nodes []redlock.Node) (sealed time.Duration) {
-	anyTTL := redlock.WithMaxTTL(time.Duration(max(a.flags.MaxTTL, a.flags.TTL)))
-	l, err := redlock.New(nodes, append(a.options(), anyTTL, redlock.WithLogger(slog.New(slog.DiscardHandler)))...)
+	l, err := redlock.New(nodes, append(a.options(), redlock.WithLogger(slog.New(slog.DiscardHandler)))...)
 	if err != nil {
 		return 0
 	}

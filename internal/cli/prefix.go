@@ -56,8 +56,7 @@ func (a *app) requireSealed(ctx context.Context, nodes []redlock.Node, odd *conf
 
 // prefixUse reads the seals of a prefix. With invalid settings it finds none, and the command itself reports them.
 func (a *app) prefixUse(ctx context.Context, nodes []redlock.Node, prefix string) (use nodeset.PrefixUse) {
-	ttl := redlock.WithTTL(time.Duration(min(a.flags.TTL, a.flags.MaxTTL))) // an observer has yet to learn its max TTL
-	l, err := redlock.New(nodes, append(a.options(), ttl, redlock.WithKeyPrefix(prefix), redlock.WithLogger(logTo(io.Discard)))...)
+	l, err := redlock.New(nodes, append(a.options(), redlock.WithKeyPrefix(prefix), redlock.WithLogger(logTo(io.Discard)))...)
 	if err != nil {
 		return use
 	}

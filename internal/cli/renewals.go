@@ -82,7 +82,8 @@ func (e unrenewedError) Error() string {
 	if e.killed {
 		answers += "; the command did not exit on TERM and was killed, with the lease valid until " + e.lost.Until.Format(time.RFC3339Nano)
 	}
-	return fmt.Sprintf("redlock: the command was stopped, since the lease of %q was about to expire (%v in time); %s; a longer --ttl outlasts a longer outage",
+	return fmt.Sprintf("redlock: the command was stopped, since the lease of %q was about to expire (%v in time); %s; "+
+		"the shorter of the TTL and the max TTL limits the outage that a lease survives",
 		strings.Join(e.lost.Names, ", "), e.lost.Reason, answers)
 }
 

@@ -23,7 +23,7 @@ type runCmd struct {
 	Nonblock    bool      `help:"Do not wait, like flock -n. The same as --wait 0s." short:"n"`
 	WaitSeconds *seconds  `help:"Like flock -w: the same as --wait, but a bare number means seconds." short:"w" placeholder:"S" name:"wait-seconds"`
 	Permits     *int      `help:"Use a semaphore: let up to N hosts (1 to 128) run at a time. Give the same N on all hosts; if they differ, the largest is the limit. The permits are the locks NAME#0, NAME#1, …, so a run without this flag is not excluded." placeholder:"N"`
-	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default a fifth of the TTL." default:"0s" placeholder:"D"`
+	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default a fifth of the TTL or the max TTL, whichever is shorter." default:"0s" placeholder:"D"`
 	MaxHold     duration  `help:"Stop the command after this time." default:"0s" placeholder:"D" name:"max-hold"`
 	HoldAtLeast duration  `help:"Hold the lock for this long even if the command exits sooner, so that a short job runs only once when several hosts start it at about the same time. At most the TTL." default:"0s" placeholder:"D" name:"hold-at-least"`
 	Schedule    string    `help:"Run the command on only one host for each tick of this cron schedule. This is not a scheduler: give the times at which cron or a timer starts redlock, as in '0 3 * * *'." placeholder:"CRON"`
@@ -54,15 +54,15 @@ type runCmd struct {
 
 // check validates the flags and fills in defaults, before anything is locked.
 func (c *runCmd) check(a *app) error {
-	ttl := time.Duration(a.flags.TTL)
+	validity, limit := a.validity()
 	switch {
 	case !a.dashes || len(a.command) == 0 || a.command[0] == "":
 		return &usageError{"no command; put it after --, as in redlock run NAME -- CMD ARG…"}
 	case c.Grace != 0 && time.Duration(c.Grace) < supervise.LeastGrace:
 		return &usageError{fmt.Sprintf("--grace %v must be at least %v: the command is killed %v before the lease expires, and must get TERM before that",
 			time.Duration(c.Grace), supervise.LeastGrace, supervise.KillBefore)}
-	case ttl > 0 && time.Duration(c.Grace) > ttl/2: // New reports an invalid TTL
-		return &usageError{fmt.Sprintf("--grace %v must be from 0s to half the TTL, %v, so that two renewals may fail before it", time.Duration(c.Grace), ttl/2)}
+	case validity > 0 && time.Duration(c.Grace) > validity/2: // New reports an invalid TTL
+		return &usageError{fmt.Sprintf("--grace %v must be from 0s to half of %s, %v, so that two renewals may fail before it", time.Duration(c.Grace), limit, validity/2)}
 	case c.StopTimeout != nil && *c.StopTimeout < 0:
 		return &usageError{"--stop-timeout must be above zero, or 0s for no limit"}
 	case c.MaxHold < 0:
@@ -71,11 +71,11 @@ func (c *runCmd) check(a *app) error {
 		return &usageError{"--shared and --fair cannot be used together: readers are not queued in order"}
 	case c.Shared && c.CrashPause != 0:
 		return &usageError{"--shared and --crash-pause cannot be used together"}
-	case ttl > 0 && ttl < 5*supervise.LeastGrace:
-		return &usageError{fmt.Sprintf("--ttl %v is too short to stop a command before its lease expires; use %v or more", ttl, 5*supervise.LeastGrace)}
+	case validity > 0 && validity < 5*supervise.LeastGrace:
+		return &usageError{fmt.Sprintf("%s %v is too short to stop a command before its lease expires; use %v or more", limit, validity, 5*supervise.LeastGrace)}
 	}
 	if c.Grace == 0 {
-		c.Grace = duration(ttl / 5)
+		c.Grace = duration(validity / 5)
 	}
 	if c.ExitDone == nil {
 		c.ExitDone = &c.ExitHeld
@@ -334,6 +334,7 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End) error 
 	if err == nil {
 		c.logRelease(a, lease, end)
 	}
+	c.warnOfLongKeys(a, lease, err)
 	switch {
 	case lost != nil:
 		return c.exitWith(a, lost)
@@ -348,6 +349,18 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End) error 
 			"--all keeps the lock until they exit, and --quiet omits this notice\n", end.Background)
 	}
 	return a.exitAs(end)
+}
+
+// warnOfLongKeys says that a lease that was lost in an outage may block its lock long after that. released is the result
+// of Release.
+func (c *runCmd) warnOfLongKeys(a *app, lease *redlock.Lease, released error) {
+	if a.flags.TTL <= a.flags.MaxTTL || c.Quiet || a.flags.JSON {
+		return
+	}
+	if released != nil && c.renewals.failure.Load() != nil {
+		fmt.Fprintf(a.stderr, "redlock: notice: if the nodes missed the release, %q stays locked for up to %v; redlock break frees it sooner\n",
+			lease.Names()[0], time.Duration(a.flags.TTL))
+	}
 }
 
 // startCode returns the exit code that a shell uses for a command that could not be started.
