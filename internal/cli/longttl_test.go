@@ -29,7 +29,6 @@ func TestEveryCommandTakesALongTTL(t *testing.T) {
 		r := call(t, f.env, strings.Fields(line)...)
 		require.Equal(t, exitOK, r.code, "%s: %s", line, r.err)
 	}
-	require.Contains(t, call(t, f.env, "init", "--replace", "--max-ttl", "5s").err, "stop its holder first")
 	require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
 	require.Equal(t, 143, wait())
 	f.free(t)

@@ -18,8 +18,8 @@ import (
 
 // This file finds the tickets that are still valid.
 
-// ticket is a possible ticket: a token that has a ticket record, or whose key outlasts the max TTL. The key of a long
-// lease cannot be told from an older client's ticket.
+// ticket is a possible ticket: a token that has a ticket record, or whose key outlasts the max TTL. Only the mark in
+// its token tells a long lease from an older client's ticket.
 type ticket struct{ name, token string }
 
 // maxTicketLife exceeds the lifetime of any ticket, even on a clock that was set back a little.
@@ -85,7 +85,7 @@ func ticketsError(valid map[string]time.Duration, now time.Time) error {
 	left := slices.Max(slices.Collect(maps.Values(valid))).Truncate(time.Second) + time.Second
 	until := fmt.Sprintf("until %s (%v from now)", now.Add(left).UTC().Format(time.RFC3339), left)
 	const ways = "with the old settings, or end %s there (Break, redlock break), or wait until then; then repeat. " +
-		"A lease with a TTL above the max TTL counts as a ticket: stop its holder first"
+		"A lock that package redsync or Extend has made longer than the max TTL counts as a ticket: release it first"
 	if len(names) == 1 {
 		return diag.Wrong("a ticket for the lock", list, "is valid "+until+", and nobody could redeem it after the change; redeem it "+fmt.Sprintf(ways, "it"))
 	}
