@@ -116,11 +116,11 @@ func (s *storm) endStalls() { s.s.Calm() }
 
 // restartInTurn restarts one node after another empty. Often a node stops just as the one before it returns.
 func (s *storm) restartInTurn() {
-	interleave.Sleep(briefHold + s.upTo(stormTTL))
 	for _, i := range s.rand.Perm(len(s.nodes)) {
 		turn := 2*stormTTL/3 + s.upTo(stormTTL/2) // enough to reconnect and to refresh
 		down := min(turn, s.upTo(2*turn))
 		interleave.Sleep(turn - down)
+		s.awaitSettledMutex()
 		s.nodes[i].Kill()
 		interleave.Sleep(down)
 		s.nodes[i].Forget()

@@ -3,6 +3,7 @@
 package play
 
 import (
+	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -44,6 +45,15 @@ func (s *storm) useMutexes(p *process) {
 		s.checkKeysStay(g, g.until())
 		s.gaveUp(g)
 		_, _ = m.Unlock()
+	}
+}
+
+// awaitSettledMutex waits for a holder that has had the time to refill the nodes outside its quorum. Until then a
+// restart may leave it a minority of keys, which looks like an unlock by value.
+func (s *storm) awaitSettledMutex() {
+	settled := func(g *grant) bool { return time.Since(g.since) > 3*stormTTL/4 }
+	for s.workload.mutexes && !slices.ContainsFunc(s.held, settled) {
+		interleave.Sleep(briefHold)
 	}
 }
 

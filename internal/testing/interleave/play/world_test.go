@@ -46,6 +46,7 @@ type grant struct {
 	reads    bool
 	lease    *redlock.Lease
 	ctx      context.Context
+	since    time.Time
 	released bool // the holder has given it up
 }
 
@@ -222,7 +223,7 @@ func (w *world) granted(p *process, lease *redlock.Lease, reads bool) *grant {
 	if !w.changed.IsZero() && p.set != w.is && p.began.After(w.changed) {
 		w.violated("process %d has %s by a setting that is not in force", p.id, name)
 	}
-	g := &grant{p: p, name: name, reads: reads, lease: lease, ctx: lease.Context()}
+	g := &grant{p: p, name: name, reads: reads, lease: lease, ctx: lease.Context(), since: time.Now()}
 	for _, o := range slices.Clone(w.held) { // others may run at every look, and give up
 		// In this order: the new one stood before, too, if it still does.
 		if g.excludes(o) && o.stands() && g.stands() {
