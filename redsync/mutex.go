@@ -55,8 +55,9 @@ func (m *Mutex) Until() time.Time {
 }
 
 // Lease returns the underlying lease, for features that redsync lacks, such as a context that is cancelled at the
-// expiry. It returns nil before the first Lock or Extend. The lease is not renewed, so only Extend detects a loss, and a
-// successful Extend after the lease has ended creates a new one. Extend and unlock the mutex, not the lease.
+// expiry. It returns nil before the first Lock or Extend. The lease is not renewed, and an outage does not end it. Only
+// Extend, or a refresh ([WithExpiry]), detects a loss. A successful Extend after the lease has ended creates a new one.
+// Extend and unlock the mutex, not the lease.
 func (m *Mutex) Lease() *redlock.Lease {
 	lease, _ := m.last()
 	return lease
@@ -219,12 +220,13 @@ func (m *Mutex) extend(ctx context.Context, k *link) error {
 	case lease == nil:
 		return m.adopt(ctx, k, value)
 	}
+	wasHeld := lease.Err() == nil // or else a key with the value may be another mutex's by now
 	switch err := lease.Extend(ctx, m.expiry); {
 	case err == nil, errors.Is(err, redlock.ErrGivenAway):
 		return err
 	case m.again, wasLost(err, redlock.LostExpired, redlock.LostNoQuorum, redlock.LostClosed):
 		return m.adopt(ctx, k, value)
-	case wasTaken(err):
+	case wasHeld && wasTaken(err):
 		_, _ = m.free(ctx, k, value) // now, since a program may exit at this error
 		return err
 	default:

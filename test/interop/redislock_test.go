@@ -154,12 +154,10 @@ func (p pair) mutex(name string, options ...redsync.Option) *redsync.Mutex {
 
 func longTTLs(p pair) {
 	p.obtain("old", time.Hour, nil)
-	_, err := p.ours.TryAcquire(p.Context(), "new", redlock.WithTTL(time.Hour))
-	require.ErrorIs(p, err, redlock.ErrConfig)
-	p.acquire("renewed", redlock.WithMaxHold(time.Hour))
-	require.NoError(p, p.mutex("lasting", redsync.WithExpiry(time.Hour)).TryLock())
-	p.requireHeld("old", "renewed", "lasting")
-	require.Greater(p, min(p.left("old"), p.left("lasting")), 59*time.Minute)
+	p.acquire("renewed", redlock.WithTTL(time.Hour))
+	p.acquire("expiring", redlock.WithTTL(time.Hour), redlock.WithoutRenewal())
+	p.requireHeld("old", "renewed", "expiring")
+	require.Greater(p, min(p.left("old"), p.left("renewed"), p.left("expiring")), 59*time.Minute)
 }
 
 func retries(p pair) {
