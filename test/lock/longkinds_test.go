@@ -210,6 +210,26 @@ func TestLongKinds_AWriterDoesNotWaitForAReaderThatLeft(t *testing.T) {
 	})
 }
 
+func TestLongKinds_AReaderThatLeftRefusesNoTry(t *testing.T) {
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		crashes, writer := w.process(), w.process()
+		long := acquireShared(t, w.process(), "x", withKindsTTL)
+		acquireShared(t, crashes, "x")
+		require.NoError(t, crashes.Close())
+		require.NoError(t, long.Release(w.ctx))
+
+		status, err := writer.Inspect(w.ctx, "x")
+		require.NoError(t, err)
+		require.InDelta(t, kindsMaxTTL, status.TTL, float64(time.Second))
+		var held *redlock.QuorumError
+		require.ErrorAs(t, errOf(writer.TryAcquire(w.ctx, "x")), &held)
+		require.InDelta(t, kindsMaxTTL, held.RetryAfter, float64(time.Second))
+
+		time.Sleep(kindsMaxTTL)
+		require.NoError(t, errOf(writer.TryAcquire(w.ctx, "x")))
+	})
+}
+
 // Neither a run record, a crash marker nor a min hold may remain of a lease that no caller got.
 func TestLongKinds_AnAttemptThatCannotLengthenLeavesNothing(t *testing.T) {
 	for _, k := range slices.Concat(kindsWithTTL, []kind{
