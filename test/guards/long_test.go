@@ -160,6 +160,40 @@ func scenarioMutexOnBareQuorum(t *testing.T) string {
 	})
 }
 
+// scenarioMutexWonInRollingRestart: a mutex is won while a node is down. Each node stops soon after the one before it
+// has returned.
+func scenarioMutexWonInRollingRestart(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l, cutOff := partitioned(t, mems)
+		cutOff(0)
+		holder := lockLong(t, l)
+		time.Sleep(time.Second)
+		mems[0].Forget()
+		cutOff(1)
+		time.Sleep(10 * time.Second)
+		mems[1].Forget()
+		cutOff(2)
+		time.Sleep(10 * time.Second)
+		mems[2].Forget()
+		cutOff()
+		return sinIfLockedBeside(t, mems, holder)
+	})
+}
+
+// scenarioRestartAfterRefill: a mutex is won on a bare quorum, whose nodes restart from a second after the third has
+// got its key.
+func scenarioRestartAfterRefill(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		mems[2].Put("lock:x", "other", time.Second)
+		holder := lockLong(t, locktest.OverMem(t, mems, locktest.NoLog))
+		time.Sleep(4500 * time.Millisecond)
+		mems[0].Forget()
+		time.Sleep(15 * time.Second)
+		mems[1].Forget()
+		return sinIfLockedBeside(t, mems, holder)
+	})
+}
+
 // sinIfUnlockIsUndone reports a key of holder on node 0, where an unlock by value has deleted it.
 func sinIfUnlockIsUndone(mems []*memnode.Node, holder *redsync.Mutex) string {
 	time.Sleep(10 * time.Second)

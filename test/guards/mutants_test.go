@@ -260,6 +260,8 @@ var mutantCases = []mutantCase{
 	{m: "LongFreedEarly", hazard: "H16", name: "a lost lease deletes its long keys before the release", scenario: scenarioLongHolderSlowToStop},
 	{m: "NoRefresh", hazard: "H8", name: "a long mutex is not refreshed", scenario: scenarioMutexInRollingRestart},
 	{m: "NoRefillInQuarantine", hazard: "H8", name: "a mutex needs a quorum to refill a restarted node", scenario: scenarioMutexOnBareQuorum},
+	{m: "RefreshNeedsBacking", hazard: "H8", name: "a mutex does not count a restarted node that never voted", scenario: scenarioMutexWonInRollingRestart},
+	{m: "SlowRefill", hazard: "H8", name: "a refilled key waits for the next refresh", scenario: scenarioRestartAfterRefill},
 	{m: "RefillsBlindly", hazard: "H4", name: "a refresh sets any absent key", scenario: scenarioUnlockedByValue},
 	{m: "RefillsAfterGap", hazard: "H4", name: "a refresh after a gap refills without a quorum", scenario: scenarioUnlockedInAGap},
 	{m: "RefillsMajority", hazard: "H4", name: "refills of restarted nodes form a quorum", scenario: scenarioUnlockedBeforeRestarts},

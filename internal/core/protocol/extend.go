@@ -144,7 +144,8 @@ func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment
 	n.Counted, n.Quarantined = n.Err == nil, a.Quarantined
 	// A restarted node continues to back the token, starting with the renewal that sets the key again.
 	restored := a.Code == backend.Readded && a.Err == nil && n.Backing.Lasts(now.Instant)
-	if n.Counted || restored {
+	backs := n.Counted && !n.isUnbacked(a, now.Instant)
+	if backs || restored {
 		s.recordBacking(i, s.SentTTL)
 	}
 	if !s.InFlight { // the round was decided without this node
@@ -159,6 +160,11 @@ func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment
 	return s.decideExtend(now)
 }
 
+// isUnbacked reports whether the node answered in quarantine, and no earlier vote of it is still valid.
+func (n *Node) isUnbacked(a *vote.Answer, now clock.Instant) bool {
+	return a.Quarantined && !n.Backing.Lasts(now)
+}
+
 // whyUncounted returns why the answer of node i to an extend does not count, and nil if it does.
 func (s *State) whyUncounted(i int, a *vote.Answer, now clock.Instant) error {
 	switch n := &s.Nodes[i]; {
@@ -169,7 +175,7 @@ func (s *State) whyUncounted(i int, a *vote.Answer, now clock.Instant) error {
 	case a.Code != backend.Mine:
 		//mutant:ReaddedCounts if a.Code == backend.Readded { n.ReaddedIn = 0; return nil }
 		return extendError(a.Code)
-	case a.Quarantined && !n.Backing.Lasts(now): //mutant:UnbackedRenewal false
+	case n.isUnbacked(a, now) && s.needsBacking(): //mutant:UnbackedRenewal false
 		// The node, or the master that it replaced, may have voted for another token since and forgotten that. Mine
 		// proves nothing, because a renewal whose answer was lost may have set the key afterwards.
 		return ErrUnbacked

@@ -97,11 +97,17 @@ func (s *State) CutToMaxTTL(from clock.Moment) {
 // The rest of this file decides where a round of package redsync may refill, that is, set an absent key. Any process
 // that knows the value may have unlocked it, and takes a quorum of its keys as proof that the lock was held throughout.
 
-// limitsRefills reports whether the latest round sets an absent key only on the nodes that planRefills has chosen.
-func (s *State) limitsRefills() bool {
-	checksValue := s.TrustsExpiry() && s.IsRefresh()
-	return s.OnlyMine || checksValue
+// onlyChecksValue reports whether the latest round is a refresh that adds no validity.
+func (s *State) onlyChecksValue() bool { return s.TrustsExpiry() && s.IsRefresh() }
+
+// needsBacking reports whether a node in quarantine counts in the latest round only with an earlier vote. A round that
+// adds no validity needs none, and failing it for a whole quarantine would make a gap.
+func (s *State) needsBacking() bool {
+	return !s.onlyChecksValue() //mutant:RefreshNeedsBacking true
 }
+
+// limitsRefills reports whether the latest round sets an absent key only on the nodes that planRefills has chosen.
+func (s *State) limitsRefills() bool { return s.OnlyMine || s.onlyChecksValue() }
 
 // planRefills chooses the nodes that the next round may refill, from the answers to the previous one. Refilled keys never
 // form a quorum between two successful rounds.
@@ -156,13 +162,17 @@ func (s *State) MaySetKey(i int, now clock.Instant) bool {
 	return s.Nodes[i].Refills && !s.hasGap(now)
 }
 
-// AwaitsRefill reports whether the latest round found a long key absent, and was not meant to set it.
+// AwaitsRefill reports whether the latest round found a long key absent and was not meant to set it, or has set it.
+// No other node can be refilled until a further round has succeeded.
 func (s *State) AwaitsRefill() bool {
 	if !s.NeedsRefresh() || !s.limitsRefills() {
 		return false
 	}
 	for i := range s.Nodes {
-		if n := &s.Nodes[i]; n.Code == backend.Broken && !n.Refills {
+		n := &s.Nodes[i]
+		absent := n.Code == backend.Broken && !n.Refills
+		uncounted := n.Code == backend.Readded //mutant:SlowRefill false
+		if absent || uncounted {
 			return true
 		}
 	}
