@@ -2,6 +2,8 @@ package redlock
 
 import (
 	"context"
+	"errors"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -26,6 +28,25 @@ func (f lockOption) ByValue(terms *token.ByValue) LockOption {
 			s.fencing, s.crashPause, s.jobOptions = false, 0, jobOptions{}
 		}
 	})
+}
+
+// countsTries reports whether the call's deadline is only the time of its next try.
+func (r *request) countsTries() bool { return r.opts.byValue != nil && r.opts.byValue.SkipTry != nil }
+
+// verdictPoll is how often a call that counts tries checks whether the attempt of a caller ahead of it has failed.
+const verdictPoll = 10 * time.Millisecond
+
+// prolongWait moves the deadline of a call that counts tries, so that it keeps its place in the queue from one try to the
+// next. It reports whether the wait goes on.
+func (r *request) prolongWait(verdict error) bool {
+	deadline := r.until
+	switch {
+	case verdict == nil:
+		r.until = time.Now().Add(verdictPoll)
+	case errors.Is(verdict, ErrHeld):
+		r.until = r.opts.byValue.SkipTry()
+	}
+	return r.until.After(deadline)
 }
 
 // adopt makes a lease from existing keys that have the call's value, with one round of extends. A failure is not

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"time"
@@ -144,13 +145,13 @@ func (r *request) awaitWakeUp(ctx context.Context) error {
 	case <-r.l.stopping:
 		return ErrClosed
 	case <-limit:
-		return r.timeoutError()
+		return r.handleDeadline()
 	}
 }
 
 // withWaitDeadline returns a child of ctx with the deadline of WithWait, if there is one.
 func (r *request) withWaitDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	if r.until.IsZero() {
+	if r.until.IsZero() || r.countsTries() {
 		return context.WithCancel(ctx)
 	}
 	return context.WithDeadline(ctx, r.until)
@@ -164,17 +165,19 @@ func (r *request) checkWaitOver(ctx context.Context) error {
 	case r.l.isStopping():
 		return ErrClosed
 	case !r.until.IsZero() && !time.Now().Before(r.until):
-		return r.timeoutError()
+		return r.handleDeadline()
 	}
 	return nil
 }
 
-// timeoutError returns the error for a call that has reached the deadline of WithWait.
-func (r *request) timeoutError() error {
-	if verdict := r.latestVerdict(); verdict != nil {
-		return verdict
+// handleDeadline returns the error for a call that has reached the deadline of WithWait, or nil if it has moved the
+// deadline.
+func (r *request) handleDeadline() error {
+	verdict := r.latestVerdict()
+	if r.countsTries() && r.prolongWait(verdict) {
+		return nil
 	}
-	return errNoVerdict
+	return cmp.Or(verdict, errNoVerdict)
 }
 
 // errNoVerdict means that the wait timed out before any node answered. request.wait handles it, so no caller sees it.

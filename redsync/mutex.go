@@ -85,8 +85,9 @@ func (m *Mutex) hold(k *link, lease *redlock.Lease) error {
 }
 
 // call runs f with an open link, and with a context that also ends with Close. It refuses clients that change keys.
-func (m *Mutex) call(ctx context.Context, f func(ctx context.Context, k *link) error) error {
+func (m *Mutex) call(ctx context.Context, f func(ctx context.Context, k *link) error) (err error) {
 	r := m.redsync
+	defer func() { logRefusal(m.name, err) }()
 	if ctx == nil {
 		ctx = context.Background()
 	}
@@ -214,7 +215,7 @@ func (m *Mutex) extend(ctx context.Context, k *link) error {
 	lease, value := m.last()
 	switch {
 	case value == "" && m.again:
-		return m.lock(ctx, k, 0, false)
+		return m.tryLock(ctx, k)
 	case value == "":
 		return redlock.ErrReleased
 	case lease == nil:

@@ -26,14 +26,15 @@ func usualDelay(int) time.Duration { return 50*time.Millisecond + rand.N(200*tim
 // WithExpiry sets how long the lock lasts without Unlock or Extend, even if its process has exited. The default is 8 s
 // and the minimum 10 ms; more than ten years count as ten.
 //
-// The quarantine protects only an expiry of up to the max TTL, 10 s by default. A longer lock is written to every server,
-// so Lock takes a second round trip, and waits up to 5 % of the expiry for a slow server unless [WithFailFast] is set.
+// An expiry above the max TTL, 10 s by default, is refreshed while the program keeps the mutex. That puts back a key that
+// a server has lost, and lengthens nothing. Lock then takes a second round trip, and waits up to 5 % of the expiry for a
+// slow server unless [WithFailFast] is set.
 func WithExpiry(expiry time.Duration) Option {
 	return OptionFunc(func(m *Mutex) { m.expiry = min(expiry, clock.Longest) })
 }
 
-// WithTries sets how long Lock waits: for the sum of the delays between that many tries. Lock polls less often than
-// that, because a release wakes it. The default is 32.
+// WithTries sets how often Lock tries. The default is 32. A try on servers that hang takes a whole timeout
+// ([WithTimeoutFactor]). While the lock is held, Lock counts its tries but polls less often, because a release wakes it.
 func WithTries(tries int) Option { return OptionFunc(func(m *Mutex) { m.tries = tries }) }
 
 // WithRetryDelay sets the delay between two tries. The default is 50 to 250 ms.
@@ -41,7 +42,7 @@ func WithRetryDelay(delay time.Duration) Option {
 	return WithRetryDelayFunc(func(int) time.Duration { return delay })
 }
 
-// WithRetryDelayFunc sets the delay after each try.
+// WithRetryDelayFunc sets the delay after each failed try but the last.
 func WithRetryDelayFunc(delay DelayFunc) Option {
 	return OptionFunc(func(m *Mutex) { m.delay = delay })
 }

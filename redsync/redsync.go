@@ -10,17 +10,19 @@
 //
 // # Differences from redsync
 //
-//   - A server that is new, has restarted or has evicted keys grants no locks during a quarantine of 12 s. That protects
-//     expiries of up to 10 s, the max TTL; for a longer lock, a restart is as unsafe as with redsync. A larger
-//     [redlock.WithMaxTTL] on every client protects longer locks, but lengthens every quarantine to match.
-//   - Lock waits out a quarantine, even beyond its tries. A release wakes it, and waiting processes take turns.
+//   - A server that is new, has restarted or has evicted keys grants no locks during a quarantine of 12 s.
+//   - An expiry above 10 s, the max TTL, is refreshed while the program keeps the mutex, so the lock survives a rolling
+//     restart. After 10 s without a refresh, a restart is as unsafe as with redsync.
+//   - Lock waits out a quarantine if no server shows a holder. A release wakes it, and waiting processes take turns.
+//   - All programs that share a server's database must list the same servers, even if their lock names differ.
 //   - All servers are asked at once, and a quorum decides, as with WithFailFast and WithShufflePools.
 //   - Extend never shortens a lock, and Unlock works even if its context is done.
 //   - The lock has its own connections, so the client's hooks do not see its commands. The first call sends one EVAL
 //     through the client, to check that its hooks do not change keys.
 //   - An expiry below 10 ms is rejected. So is a name that is empty, exceeds 512 bytes, contains control characters or
 //     begins with "redlock:".
-//   - Errors also match those of package redlock. An unsupported setup is a *[redlock.ConfigError] that says what to do.
+//   - Errors also match those of package redlock. An unsupported setup is a *[redlock.ConfigError] that says what to do,
+//     and is logged with slog.
 //
 // # Tests
 //

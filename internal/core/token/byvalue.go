@@ -1,5 +1,7 @@
 package token
 
+import "time"
+
 // ByValue holds the settings of a lease of package redsync. Such a lock belongs to any process that knows its value, so
 // the lease knows only a lower bound on how long its keys live. Therefore:
 //
@@ -11,6 +13,10 @@ type ByValue struct {
 	Adopts    bool   // TryAcquire extends the keys that have Value, instead of acquiring the lock
 	SetsAgain bool   // an extension sets the key again on nodes where the lock is free
 	FailsFast bool   // the call does not wait for more nodes than a quorum
+
+	// SkipTry, if not nil, is called when the wait for a holder reaches its deadline. It returns the next deadline, or
+	// the same if the wait is to end.
+	SkipTry func() time.Time
 }
 
 // MayRecur reports whether a later lease may have the same token, which a late delete would then hit.

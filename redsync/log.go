@@ -1,0 +1,37 @@
+package redsync
+
+import (
+	"errors"
+	"log/slog"
+	"sync"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/events"
+)
+
+// logRefusal warns of an error that no retry cures. Many programs take every error of Lock for another holder.
+func logRefusal(name string, err error) {
+	if refusal, ok := errors.AsType[*redlock.ConfigError](err); ok && !isTransient(err) {
+		warnings.log().Warn(refusal.What, "redsync: this setup can never lock", "name", name, "error", err)
+	}
+}
+
+// defaultLog limits the warnings of the whole process, since a program may create a Redsync for each request.
+type defaultLog struct {
+	mu      sync.Mutex
+	out     *slog.Logger
+	limited *events.Log
+}
+
+var warnings defaultLog
+
+// log returns a Log that writes to the current default logger.
+func (d *defaultLog) log() *events.Log {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if out := slog.Default(); out != d.out {
+		d.out, d.limited = out, events.NewLog(out, clock.System())
+	}
+	return d.limited
+}
