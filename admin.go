@@ -264,7 +264,7 @@ func (l *Locker) Reseal(ctx context.Context) error { return change.Reseal(ctx, l
 // Reconfigure moves a deployment from another list of nodes to this Locker's. It first closes every node of both lists,
 // so that none grants locks, and copies fencing counters, run records and crash pauses to the new list. Then it opens
 // the new list, with a quarantine that outlasts every lease of the old one, and retires the nodes that are no longer
-// listed. So clients of different lists never hold the same lock together. Existing leases end within their TTL.
+// listed. So clients of different lists never hold the same lock together. Existing leases end within the max TTL.
 //
 // In a move to a Cluster, the records of a lock that uses [WithBucket] are copied to the right bucket only if this
 // Locker has the same option.

@@ -138,7 +138,7 @@ type LostError struct {
 	// Nodes has a *NodeError for each node that failed in the last round, or is nil. With [LostNoQuorum] it is never
 	// nil, and describes the last renewal that failed or went unanswered.
 	Nodes *multierror.Error
-	// Stalled is set with [LostExpired] if renewal was on, but this process did not run in time to renew the lease: it
+	// Stalled is set with [LostExpired] if this process did not run in time to renew or refresh the lease: it
 	// was paused, suspended or overloaded.
 	Stalled bool
 }

@@ -19,7 +19,8 @@ type Hooks struct {
 	// AcquireDone is called when an acquire has succeeded or failed.
 	AcquireDone func(ctx context.Context, e AcquireEvent)
 	// Renewed is called after every renewal round that has succeeded or failed. It is also called, with an error,
-	// while a round has been without a quorum for a sixth of the TTL. Such a round may still succeed.
+	// while a round has been without a quorum for a sixth of the TTL, or of the max TTL if that is shorter. Such a round
+	// may still succeed.
 	Renewed func(e RenewEvent)
 	// Lost is called once for every lease that ended before its release.
 	Lost func(e LostEvent)

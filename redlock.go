@@ -19,8 +19,9 @@
 //
 // An acquire sends SET NX PX to all nodes at once, and succeeds if a quorum (a majority) grants the lock in time. The
 // lease is valid for the TTL, counted from before the request, minus an allowance for clock drift. It is renewed
-// automatically every third of the TTL, so a long job does not need a long TTL. A release is a compare-and-delete on
-// every node, and wakes the next waiter.
+// automatically every third of the TTL, so a long job does not need a long TTL. A TTL above the max TTL keeps the keys
+// longer, but validity and renewals follow the max TTL ([WithTTL]). A release is a compare-and-delete on every node, and
+// wakes the next waiter.
 //
 // # Deployments
 //
