@@ -99,7 +99,7 @@ func logMessages(file *ast.File) (messages []string) {
 // Every message fragment that the page quotes occurs in a string of the library, the command or an integration.
 func TestTroubleshootingQuotesTheProduct(t *testing.T) {
 	var texts []string
-	for _, file := range parseProduct(t, "internal/core", "internal/cli", "plugs") {
+	for _, file := range parseProduct(t, "internal/core", "internal/cli", "plugs", "redsync") {
 		texts = append(texts, stringLiterals(file)...)
 	}
 	name := regexp.MustCompile(`^(Err|Redlock)[A-Z]\w+$`) // the tests below check these

@@ -76,8 +76,9 @@ func TestADroppedConnectionCostsEachCallerOneTry(t *testing.T) {
 		for range 5 {
 			all.Go(func() {
 				m := rs.NewMutex("job", redsync.WithTries(4))
-				assert.NoError(w, m.Lock())
-				_, _ = m.Unlock()
+				if assert.NoError(w, m.Lock()) {
+					_, _ = m.Unlock()
+				}
 			})
 		}
 		all.Wait()
@@ -99,9 +100,10 @@ func TestAWaiterKeepsItsPlaceFromTryToTry(t *testing.T) {
 		for _, name := range "abcd" {
 			m := w.mutex(string(name), redsync.WithTries(200))
 			all.Go(func() {
-				assert.NoError(w, m.Lock())
+				err := m.Lock()
 				order <- name
 				_, _ = m.Unlock()
+				assert.NoError(w, err)
 			})
 			pass(time.Second)
 		}
