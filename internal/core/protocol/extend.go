@@ -162,7 +162,7 @@ func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment
 
 // isUnbacked reports whether the node answered in quarantine, and no earlier vote of it is still valid.
 func (n *Node) isUnbacked(a *vote.Answer, now clock.Instant) bool {
-	return a.Quarantined && !n.Backing.Lasts(now)
+	return a.Quarantined && !n.Backing.Lasts(now) //mutant:UnbackedRenewal false
 }
 
 // whyUncounted returns why the answer of node i to an extend does not count, and nil if it does.
@@ -175,7 +175,7 @@ func (s *State) whyUncounted(i int, a *vote.Answer, now clock.Instant) error {
 	case a.Code != backend.Mine:
 		//mutant:ReaddedCounts if a.Code == backend.Readded { n.ReaddedIn = 0; return nil }
 		return extendError(a.Code)
-	case n.isUnbacked(a, now) && s.needsBacking(): //mutant:UnbackedRenewal false
+	case n.isUnbacked(a, now) && s.needsBacking():
 		// The node, or the master that it replaced, may have voted for another token since and forgotten that. Mine
 		// proves nothing, because a renewal whose answer was lost may have set the key afterwards.
 		return ErrUnbacked
