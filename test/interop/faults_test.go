@@ -32,6 +32,7 @@ type eitherMutex interface {
 type stage struct {
 	t       *testing.T
 	proxies []*faultproxy.Proxy
+	direct  *redis.Client // to the first server, past its proxy
 	mutex   func(expiry time.Duration, value string) eitherMutex
 	onDelay func()
 	seen    []string
@@ -40,9 +41,11 @@ type stage struct {
 const stageTries = 3
 
 func newStage(t *testing.T, original bool) *stage {
-	s := &stage{t: t, onDelay: func() {}}
+	addrs := initialised(t, 3)
+	s := &stage{t: t, direct: redis.NewClient(&redis.Options{Addr: addrs[0]}), onDelay: func() {}}
+	t.Cleanup(func() { _ = s.direct.Close() })
 	var c []*redis.Client
-	for _, addr := range initialised(t, 3) {
+	for _, addr := range addrs {
 		proxy, err := faultproxy.New(addr)
 		require.NoError(t, err)
 		t.Cleanup(proxy.Close)
@@ -109,6 +112,13 @@ func (s *stage) heal() {
 	}
 }
 
+// outlive waits until a key with the given TTL has expired on a server.
+func (s *stage) outlive(ttl time.Duration) {
+	ctx := s.t.Context()
+	require.NoError(s.t, s.direct.Set(ctx, "timer", "", ttl).Err())
+	require.Eventually(s.t, func() bool { return errors.Is(s.direct.Get(ctx, "timer").Err(), redis.Nil) }, ttl+time.Minute, 50*time.Millisecond)
+}
+
 var programs = map[string]struct {
 	play func(s *stage)
 	want string
@@ -144,7 +154,7 @@ var programs = map[string]struct {
 		m := s.lock(time.Minute)
 		until := m.Until()
 		s.cut(3)
-		time.Sleep(11 * time.Second)
+		s.outlive(11 * time.Second)
 		s.record(m.Extend())
 		require.Equal(s.t, until, m.Until())
 		s.heal()
@@ -155,13 +165,13 @@ var programs = map[string]struct {
 	"an unlock by value": {func(s *stage) {
 		m := s.lock(time.Minute)
 		s.record(s.mutex(time.Minute, m.Value()).Unlock())
-		time.Sleep(4 * time.Second) // beyond a refresh
+		s.outlive(4 * time.Second) // beyond a refresh
 		s.record(m.Extend())
 		s.lock(time.Minute)
 	}, "[ok ok taken ok]"},
 	"an expiry beyond the max TTL": {func(s *stage) {
 		m := s.lock(14 * time.Second)
-		time.Sleep(15 * time.Second)
+		s.outlive(15 * time.Second)
 		s.record(m.Extend())
 		s.lock(time.Minute)
 		s.record(m.Unlock())
