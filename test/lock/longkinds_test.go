@@ -199,35 +199,43 @@ func TestLongKinds_AShortReaderDoesNotShortenALongOne(t *testing.T) {
 	})
 }
 
-// The readers share one key, which keeps the TTL of the long one.
-func TestLongKinds_AWriterDoesNotWaitForAReaderThatLeft(t *testing.T) {
-	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
-		crashes, writer := w.process(), w.process()
-		later(t, acquireShared(t, w.process(), "x", withKindsTTL), time.Second)
-		acquireShared(t, crashes, "x")
-		require.NoError(t, crashes.Close())
-		acquire(t, writer, "x", redlock.WithWait(kindsMaxTTL+time.Second))
-	})
-}
+// The readers share one key. After the long one has left, it lasts only as long as the one that crashed.
+func TestLongKinds_AReaderThatLeftKeepsNoWriterOut(t *testing.T) {
+	ways := map[string]func(t *testing.T, w *world, long *redlock.Lease){
+		"release": func(t *testing.T, w *world, long *redlock.Lease) { require.NoError(t, long.Release(w.ctx)) },
+		"break": func(t *testing.T, w *world, long *redlock.Lease) {
+			require.NoError(t, w.process().Break(w.ctx, "x", long.Token()))
+		},
+		"owed delete": func(t *testing.T, w *world, long *redlock.Lease) {
+			for _, n := range w.mems {
+				n.RefuseNew(true)
+				n.Reset()
+			}
+			require.ErrorIs(t, long.Release(w.ctx), redlock.ErrNoQuorum)
+			for _, n := range w.mems {
+				n.RefuseNew(false)
+			}
+		},
+	}
+	for way, leave := range ways {
+		for _, ttl := range []time.Duration{kindsMaxTTL, kindsTTL / 2} {
+			inCase(t, way+"/"+ttl.String(), setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+				crashes, writer := w.process(), w.process()
+				long := acquireShared(t, w.process(), "x", withKindsTTL)
+				acquireShared(t, crashes, "x", redlock.WithTTL(ttl))
+				time.Sleep(10 * time.Millisecond)
+				require.NoError(t, crashes.Close())
+				leave(t, w, long)
 
-func TestLongKinds_AReaderThatLeftRefusesNoTry(t *testing.T) {
-	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
-		crashes, writer := w.process(), w.process()
-		long := acquireShared(t, w.process(), "x", withKindsTTL)
-		acquireShared(t, crashes, "x")
-		require.NoError(t, crashes.Close())
-		require.NoError(t, long.Release(w.ctx))
-
-		status, err := writer.Inspect(w.ctx, "x")
-		require.NoError(t, err)
-		require.InDelta(t, kindsMaxTTL, status.TTL, float64(time.Second))
-		var held *redlock.QuorumError
-		require.ErrorAs(t, errOf(writer.TryAcquire(w.ctx, "x")), &held)
-		require.InDelta(t, kindsMaxTTL, held.RetryAfter, float64(time.Second))
-
-		time.Sleep(kindsMaxTTL)
-		require.NoError(t, errOf(writer.TryAcquire(w.ctx, "x")))
-	})
+				time.Sleep(ttl - time.Second)
+				var held *redlock.QuorumError
+				require.ErrorAs(t, errOf(writer.TryAcquire(w.ctx, "x")), &held)
+				require.InDelta(t, time.Second, held.RetryAfter, float64(time.Second))
+				time.Sleep(2 * time.Second)
+				require.NoError(t, errOf(writer.TryAcquire(w.ctx, "x")))
+			})
+		}
+	}
 }
 
 // Neither a run record, a crash marker nor a min hold may remain of a lease that no caller got.

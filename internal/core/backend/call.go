@@ -29,6 +29,7 @@ type Call struct {
 	Shared   bool          // Acquire, Extend, Release: the caller is a reader; see shared.go
 	TTL      time.Duration // whole milliseconds, > 0 wherever a key is written
 	KeepFor  time.Duration // Release: whole milliseconds, 0 = delete; tickets: see TicketStep
+	MaxTTL   time.Duration // Release that is Shared: see shared.go
 	NotAfter int64         // Extend, Lists: deadline in µs of the node's TIME, 0 = none
 
 	Value     string // Seal, Lists: the value to write, "" = only read; Keys: the cursor

@@ -107,7 +107,7 @@ const (
 	// Try is a write that changes nothing if Key does not exist (SET key "" XX PX 1). It returns OK, or Error if the
 	// server would refuse an Acquire. DEL would not show this, since a server that is out of memory accepts it.
 	Try
-	// Read reads the call's locks (read.lua), and changes no live lock. It returns OK, and lists the locks that are
+	// Read reads the call's locks (read.lua), and writes nothing. It returns OK, and lists the locks that are
 	// not free in Reply.Seen, in order. Expired readers are ignored.
 	Read
 	// Eval runs a script that its caller has chosen: see [Evaluation]. It serves every operation that the pipeline need

@@ -14,6 +14,7 @@ package backend
 //     It ignores the claim and the queue.
 //   - Release (release_shared.lua) removes the reader, and returns Deleted or Gone. With KeepFor > 0 the reader expires
 //     after that time instead. With a WakeKey, the next waiter is woken if the lock is then free: see queue.go.
+//     If the reader had more than MaxTTL left, the key is shortened to the remaining readers, but not below MaxTTL.
 //
 // These calls support no label, no fencing token and only one lock. A writer's Extend and Release treat the set as
 // another holder, and return Other and Gone. Break removes the reader whose token it is given.

@@ -10,12 +10,12 @@ import (
 var breakScript = scripts.Load("break")
 
 // BreakCall returns the call that removes the holder or reader token from the lock at key, and keeps it from coming back
-// for markTTL. The Code is Deleted, Gone if it was absent, or Other if the lock has another holder.
-func BreakCall(key, routingKey, token string, markTTL time.Duration) backend.Call {
+// for maxTTL. The Code is Deleted, Gone if it was absent, or Other if the lock has another holder.
+func BreakCall(key, routingKey, token string, maxTTL time.Duration) backend.Call {
 	return backend.Evaluation{
 		Script:  breakScript,
 		Keys:    []string{key, backend.MarkKey(key, token), backend.LabelKey(key)},
-		Args:    []string{token, backend.Millis(markTTL)},
+		Args:    []string{token, backend.Millis(maxTTL)},
 		Outcome: func(v backend.Value) backend.Code { return v.Pick(backend.Gone, backend.Deleted, backend.Other) },
 	}.Call(routingKey)
 }

@@ -249,7 +249,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		t.Sent[p.n.Index] = true
 		check = true
 	case backend.Release:
-		k.KeepFor = t.KeepFor(now.Mono)
+		k.KeepFor, k.MaxTTL = t.KeepFor(now.Mono), p.n.Deployment.MaxTTL
 		if !c.Undo { //mutant:UndoWakes true
 			k.WakeKey = t.WakeKey // undoing a failed attempt wakes no waiter and ignores the queue
 			k.QueueKey, k.EndsKey, k.MarkerKey = t.QueueKey, t.EndsKey, t.CrashKey

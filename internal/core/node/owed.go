@@ -153,14 +153,14 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 		if d == nil {
 			break
 		}
-		b.owed, b.Calls = append(b.owed, d), d.appendCalls(b.Calls, now.Mono)
+		b.owed, b.Calls = append(b.owed, d), d.appendCalls(b.Calls, now.Mono, p.n.Deployment.MaxTTL)
 	}
 	b.cleansUp = len(b.Calls) > first
 	p.cleaningUp = b.cleansUp
 }
 
 // appendCalls appends the calls that perform the delete.
-func (d *owedDelete) appendCalls(calls []backend.Call, now time.Duration) []backend.Call {
+func (d *owedDelete) appendCalls(calls []backend.Call, now, maxTTL time.Duration) []backend.Call {
 	if d.call != nil {
 		d.call.Resumed = d.resumed
 		return append(calls, *d.call)
@@ -168,8 +168,8 @@ func (d *owedDelete) appendCalls(calls []backend.Call, now time.Duration) []back
 	keep := max(0, clock.CeilMillis(d.keepUntil-now))
 	calls = append(calls, backend.Call{
 		Op: backend.Release, Key: d.Key, Token: d.Token, LabelKey: d.labelKey, KeepFor: keep, Resumed: d.resumed,
-		MarkerKey: d.crashKey,
-		Shared:    d.shared, //mutant:UnsharedDebt false
+		MarkerKey: d.crashKey, MaxTTL: maxTTL,
+		Shared: d.shared, //mutant:UnsharedDebt false
 	})
 	for i := range d.also {
 		n := &d.also[i]

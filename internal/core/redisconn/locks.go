@@ -89,7 +89,7 @@ func (c *Conn) writeRelease(k *backend.Call) {
 	if k.Shared {
 		c.addKeys(k.Key)
 		c.addWaiterKeys(k, k.Lock(0))
-		c.script(releaseSharedScript, k.Token, ms(k.KeepFor))
+		c.script(releaseSharedScript, k.Token, ms(k.KeepFor), ms(k.MaxTTL))
 		return
 	}
 	own := c.addReleaseKeys(k)

@@ -525,3 +525,16 @@ func TestAUserThatCannotWakeReleases(t *testing.T) {
 		}
 	}
 }
+
+func TestALongReaderThatLeavesShortensTheKey(t *testing.T) {
+	const maxTTL, year = 10 * time.Minute, 365 * 24 * time.Hour
+	for remaining, want := range map[time.Duration]time.Duration{time.Minute: maxTTL, time.Hour: time.Hour, 9 * year: 9 * year} {
+		q := newRules(t)
+		long, other, release := trying("r1", "", 0), trying("r2", "", 0), freeing("r1")
+		long.TTL, other.TTL, release.MaxTTL = 10*year, remaining, maxTTL
+		q.granted(long)
+		q.granted(other)
+		require.Equal(t, backend.Deleted, q.do(release).Code)
+		require.InDelta(t, want, q.do(backend.Call{Op: backend.Probe}).TTL, float64(time.Minute))
+	}
+}

@@ -48,9 +48,6 @@ if what == 'zset' then
   end
   table.sort(readers)
   reply[6] = readers
-  if #readers > 0 then
-    reply[2] = math.min(reply[2], redis.call('ZRANGE', KEYS[1], -1, -1, 'WITHSCORES')[2] - now)
-  end
 end
 if KEYS[5] then
   local waiting = redis.pcall('ZRANGE', KEYS[5], 0, 999, 'WITHSCORES')

@@ -1,9 +1,9 @@
 -- Remove one reader from a lock. If the lock is then free, wake the next waiter as release.lua does.
 -- KEYS: lock [, waiters [, queue, ends]]
--- ARGV: token, ms to keep the reader (0 = remove)
+-- ARGV: token, ms to keep the reader (0 = remove), max TTL ms
 -- reply: 1 the reader was present, 0 it was not; plus 2 if an older client's waiter was woken
 -- include lib/shared.lua
-local now, keep, freed = clock(), tonumber(ARGV[2]), 0
+local now, keep, trusted, freed = clock(), tonumber(ARGV[2]), tonumber(ARGV[3]), 0
 local what = kind(KEYS[1], now)
 local till = what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1])
 if till then
@@ -12,9 +12,10 @@ if till then
     redis.call('ZREM', KEYS[1], SHARED .. ARGV[1])
   else
     read(KEYS[1], ARGV[1], now + keep, keep)
-    if redis.call('ZCARD', KEYS[1]) == 1 then
-      redis.call('PEXPIRE', KEYS[1], keep)
-    end
+  end
+  -- include lib/trim.lua
+  if keep > 0 and redis.call('ZCARD', KEYS[1]) == 1 then
+    redis.call('PEXPIRE', KEYS[1], keep)
   end
 end
 if keep > 0 or #KEYS == 1 or redis.call('EXISTS', KEYS[1]) == 1 then
