@@ -273,6 +273,9 @@ func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
 			return
 		}
 	}
+	if q.isHeld() {
+		return // RetryAfter is then the rest of the holder's TTL
+	}
 	r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine; the quarantine ends by itself", "name", r.name, "for", q.RetryAfter.Round(100*time.Millisecond))
 }
 

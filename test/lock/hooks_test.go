@@ -430,6 +430,23 @@ func TestWithLogger_WarnsOfAStuckKeyButNotOfAHolder(t *testing.T) {
 	})
 }
 
+func TestWithLogger_DoesNotBlameAQuarantineForAHolder(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		var out bytes.Buffer
+		holder := acquire(t, w.process(), "x", redlock.WithTTL(time.Hour))
+		synctest.Wait()
+		w.mems[0].Forget()
+		w.mems[1:].Delay(time.Millisecond)
+		c := w.locker(logTo(&out))
+		for range 3 {
+			require.ErrorIs(t, errOf(c.TryAcquire(w.ctx, "x")), redlock.ErrHeld)
+		}
+		require.NoError(t, holder.Release(w.ctx))
+		require.NoError(t, c.Close())
+		require.NotContains(t, out.String(), "no quorum")
+	})
+}
+
 // panicky is a log handler of the caller's that panics when it is armed.
 type panicky struct {
 	slog.Handler
