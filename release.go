@@ -120,6 +120,7 @@ func (o *owner) beginRelease(le *Lease, now clock.Moment) (p releasePlan) {
 			return p
 		}
 	}
+	s.ExpectKeysAfterGap(now.Instant)
 	o.beginDelete(&p)
 	return p
 }

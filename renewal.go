@@ -142,7 +142,10 @@ func (o *owner) sendExtends(c node.Call, only []int, now clock.Moment) {
 		}
 		if o.opts.byValue != nil {
 			o.mu.Lock()
-			c.OnlyMine = c.Seq != o.state.Seq || !o.state.MaySetKey(i, clock.Read(o.l.settings.clock).Instant)
+			c.OnlyMine = true
+			if c.Seq == o.state.Seq {
+				c.OnlyMine, c.TTL = !o.state.MaySetKey(i, clock.Read(o.l.settings.clock).Instant), o.state.TTLFor(i)
+			}
 			o.mu.Unlock()
 		}
 		v.Submit(calls.Put(i, c), now, false)

@@ -222,6 +222,23 @@ func TestNoRefreshUndoesAnUnlockByValue(t *testing.T) {
 	}
 }
 
+// The last refresh has missed a node. A rival wins on that node and another.
+func TestALossInAGapIsReported(t *testing.T) {
+	withEachHolder(t, func(w *longLock) {
+		w.mems[0].Kill()
+		pass(5 * time.Second)
+		w.mems[1].Kill()
+		pass(15 * time.Second)
+		for _, n := range w.mems[:2] {
+			n.Forget()
+			n.Put("job", "rival", time.Hour)
+		}
+		pass(6 * time.Second)
+		require.ErrorIs(w, w.holder.Lease().Err(), redlock.ErrLost)
+		fails(w.T, redsync.ErrLockAlreadyExpired)(w.holder.Unlock())
+	})
+}
+
 // A refresh has found the lock gone, and another mutex has acquired it again with the same value.
 func TestALateExtendDeletesNoKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

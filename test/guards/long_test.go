@@ -262,3 +262,36 @@ func TestALongMutexEndsAfterAnUnlockByValue(t *testing.T) {
 		return ""
 	})
 }
+
+// scenarioRivalInAGap: the last refresh of a mutex misses a node. That node and another return empty while the holder is
+// cut off, and a rival wins on them.
+func scenarioRivalInAGap(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l, cutOff := partitioned(t, mems)
+		holder := lockLong(t, l)
+		cutOff(0)
+		time.Sleep(5 * time.Second)
+		cutOff(0, 1, 2)
+		mems[0].Forget()
+		mems[1].Forget()
+		require.True(t, acquiresWithin(t, mems, time.Minute))
+		cutOff()
+		if ok, _ := holder.Unlock(); ok {
+			return "Unlock succeeds although another has held the lock"
+		}
+		return ""
+	})
+}
+
+// scenarioUnlockedBeforeARefill: a refresh finds a node empty, and the mutex is unlocked by its value before the refill.
+func scenarioUnlockedBeforeARefill(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		holder := lockLong(t, locktest.OverMem(t, mems, locktest.NoLog))
+		mems[0].Forget()
+		time.Sleep(3400 * time.Millisecond)
+		mems[1].Delete("lock:x")
+		mems[2].Delete("lock:x")
+		time.Sleep(time.Second)
+		return sinIfUnlockIsUndone(mems, holder)
+	})
+}

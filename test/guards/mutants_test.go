@@ -263,6 +263,8 @@ var mutantCases = []mutantCase{
 	{m: "RefreshNeedsBacking", hazard: "H8", name: "a mutex does not count a restarted node that never voted", scenario: scenarioMutexWonInRollingRestart},
 	{m: "SlowRefill", hazard: "H8", name: "a refilled key waits for the next refresh", scenario: scenarioRestartAfterRefill},
 	{m: "RefillsBlindly", hazard: "H4", name: "a refresh sets any absent key", scenario: scenarioUnlockedByValue},
+	{m: "GapExcused", name: "after a gap, only the nodes of the last refresh show a loss", scenario: scenarioRivalInAGap},
+	{m: "LongRefill", hazard: "H4", name: "a refill sets a key for the whole expiry", scenario: scenarioUnlockedBeforeARefill},
 	{m: "RefillsAfterGap", hazard: "H4", name: "a refresh after a gap refills without a quorum", scenario: scenarioUnlockedInAGap},
 	{m: "RefillsMajority", hazard: "H4", name: "refills of restarted nodes form a quorum", scenario: scenarioUnlockedBeforeRestarts},
 }

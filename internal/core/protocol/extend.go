@@ -95,6 +95,7 @@ func (s *State) isWaitingForOldMaster() bool {
 // BeginExtend begins an extend round for ttl, which may be Refresh, and returns its number. The caller sends an extend
 // with that number and SentTTL to every node.
 func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
+	s.ExpectKeysAfterGap(now.Instant)
 	s.planRefills(now.Instant)
 	s.Seq++
 	s.Newest.Store(s.Seq)

@@ -154,6 +154,26 @@ func (s *State) hasGap(now clock.Instant) bool {
 	return s.NeedsRefresh() && now.Since(s.Long.refreshedAt) >= s.Long.MaxTTL //mutant:RefillsAfterGap false
 }
 
+// ExpectKeysAfterGap makes every node that lacks the key count towards a loss, if the rounds have a gap. Another holder may
+// have won in the gap, with the votes of nodes that the last refresh had missed.
+func (s *State) ExpectKeysAfterGap(now clock.Instant) {
+	if !s.TrustsExpiry() || !s.hasGap(now) { //mutant:GapExcused true
+		return
+	}
+	for i := range s.Nodes {
+		s.Nodes[i].Confirmed = true
+	}
+}
+
+// TTLFor returns the TTL that the latest round sends to node i. Like an attempt's key, a refilled one gets only the max TTL
+// until a round has succeeded with it, since the lock may have been unlocked just before.
+func (s *State) TTLFor(i int) time.Duration {
+	if s.onlyChecksValue() && s.Nodes[i].Refilled { //mutant:LongRefill false
+		return min(s.SentTTL, s.Long.MaxTTL)
+	}
+	return s.SentTTL
+}
+
 // MaySetKey reports whether the extend that is sent to node i at now may set an absent key.
 func (s *State) MaySetKey(i int, now clock.Instant) bool {
 	if !s.limitsRefills() {
