@@ -40,8 +40,8 @@ const verdictPoll = 10 * time.Millisecond
 // next. It reports whether the wait goes on.
 func (r *request) prolongWait(verdict error) bool {
 	deadline := r.until
-	switch {
-	case verdict == nil:
+	switch counted := r.opts.byValue.Unanswered; {
+	case verdict == nil, errors.Is(counted, verdict):
 		r.until = time.Now().Add(verdictPoll)
 	case errors.Is(verdict, ErrHeld):
 		r.until = r.opts.byValue.SkipTry()

@@ -3,6 +3,9 @@ package redsync_test
 import (
 	"context"
 	"fmt"
+	"io"
+	"net"
+	"os"
 	"strconv"
 	"strings"
 	"testing"
@@ -172,6 +175,29 @@ func TestAClientThatChangesKeys(t *testing.T) {
 	}
 	var silent *redsync.RedisError
 	require.ErrorAs(t, over(t, goredis.NewPool(namespaced{plain, new(2)})).NewMutex("order:7").Lock(), &silent)
+}
+
+// dropping is a client whose first calls meet a dropped connection.
+type dropping struct {
+	*goredislib.Client
+
+	drops *int
+	err   error
+}
+
+func (c dropping) Eval(ctx context.Context, script string, keys []string, args ...any) *goredislib.Cmd {
+	if *c.drops--; *c.drops >= 0 {
+		return goredislib.NewCmdResult(nil, c.err)
+	}
+	return c.Client.Eval(ctx, script, keys, args...)
+}
+
+func TestADroppedConnectionOfTheProgramsClientCostsATry(t *testing.T) {
+	client := clientOf(t, declared(t))
+	for _, err := range []error{io.EOF, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}} {
+		rs := over(t, goredis.NewPool(dropping{client, new(3), err}))
+		require.NoError(t, rs.NewMutex(err.Error(), redsync.WithRetryDelay(time.Millisecond), redsync.WithTries(3)).Lock())
+	}
 }
 
 func TestOneRedsyncForEachRequest(t *testing.T) {

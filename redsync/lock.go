@@ -58,6 +58,7 @@ func (m *Mutex) lock(ctx context.Context, k *link) error {
 	t := &tries{k: k, name: m.name, limit: m.tries, delayAfter: m.delay}
 	terms.SkipTry = t.skip
 	return t.run(ctx, func(queues bool) error {
+		terms.Unanswered = t.unanswered
 		if !queues {
 			return m.acquire(ctx, k, terms, redlock.WithWait(0))
 		}

@@ -2,6 +2,7 @@ package redsync
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"sync"
 
@@ -13,7 +14,7 @@ import (
 // logRefusal warns of an error that no retry cures. Many programs take every error of Lock for another holder.
 func logRefusal(name string, err error) {
 	if refusal, ok := errors.AsType[*redlock.ConfigError](err); ok && !isTransient(err) {
-		warnings.log().Warn(refusal.What, "redsync: this setup can never lock", "name", name, "error", err)
+		warnings.log().Warn(refusal.What, "redsync: this setup can never lock", "name", fmt.Sprintf("%.128s", name), "error", err)
 	}
 }
 

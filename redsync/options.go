@@ -28,7 +28,7 @@ func usualDelay(int) time.Duration { return 50*time.Millisecond + rand.N(200*tim
 //
 // An expiry above the max TTL, 10 s by default, is refreshed while the program keeps the mutex. That puts back a key that
 // a server has lost, and lengthens nothing. Lock then takes a second round trip, and waits up to 5 % of the expiry for a
-// slow server unless [WithFailFast] is set.
+// slow server unless [WithFailFast] is set. A quorum must answer both round trips within the max TTL.
 func WithExpiry(expiry time.Duration) Option {
 	return OptionFunc(func(m *Mutex) { m.expiry = min(expiry, clock.Longest) })
 }

@@ -3,6 +3,8 @@ package redsync
 import (
 	"context"
 	"errors"
+	"io"
+	"net"
 	"slices"
 	"time"
 
@@ -33,7 +35,10 @@ type tries struct {
 	delay   time.Duration // after the latest failure
 	due     time.Time     // of the next try
 
+	unanswered error // of the latest try that reached no quorum
+
 	quarantineEnd time.Time // zero until the call meets a quarantine
+	tokens        []string  // that the servers showed at the latest check during the quarantine
 }
 
 // run calls try until it succeeds or the tries are used up. It tells try whether to wait in the queue.
@@ -43,6 +48,9 @@ func (t *tries) run(ctx context.Context, try func(queues bool) error) error {
 		err := try(!last)
 		if !isTransient(err) || ctx.Err() != nil {
 			return err
+		}
+		if errors.Is(err, redlock.ErrNoQuorum) {
+			t.unanswered = err
 		}
 		pause, err := t.planForQuarantine(ctx, err)
 		switch {
@@ -89,7 +97,17 @@ func (t *tries) backoff(int) time.Duration { return t.delay }
 
 // isTransient reports whether another try may cure err.
 func isTransient(err error) bool {
-	return errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum)
+	return errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrNoQuorum) || isDroppedClient(err)
+}
+
+// isDroppedClient reports whether checkKeys failed because a client of the program has lost its connection.
+func isDroppedClient(err error) bool {
+	failure, ok := errors.AsType[*RedisError](err)
+	if !ok {
+		return false
+	}
+	_, ofSocket := errors.AsType[*net.OpError](failure.Err)
+	return ofSocket || errors.Is(failure.Err, io.EOF)
 }
 
 // planForQuarantine returns a pause if only a quarantine has caused err. Such a try does not count, because redsync
@@ -107,13 +125,25 @@ func (t *tries) planForQuarantine(ctx context.Context, err error) (time.Duration
 		return 0, err
 	}
 	found, _ := t.k.locker.Inspect(ctx, t.name) // a server that does not answer shows no holder
+	earlier := t.tokens
+	t.tokens = tokensOf(found)
 	switch {
 	case found.Held:
 		return 0, t.k.taken(redlock.ErrHeld)
-	case slices.ContainsFunc(found.Nodes, func(n redlock.NodeStatus) bool { return n.Token != "" }):
-		return 0, err
+	case slices.ContainsFunc(t.tokens, func(token string) bool { return slices.Contains(earlier, token) }):
+		return 0, err // the key of a rival's attempt would be gone by now
 	}
 	return min(max(time.Until(end), 0)+shortestDelay, quarantinePoll), err
+}
+
+// tokensOf returns the values that the servers have for the lock.
+func tokensOf(found redlock.Status) (tokens []string) {
+	for _, n := range found.Nodes {
+		if n.Token != "" {
+			tokens = append(tokens, n.Token)
+		}
+	}
+	return tokens
 }
 
 // quarantineLeft returns for how long an acquire will fail as with err because of a quarantine, and zero if that is

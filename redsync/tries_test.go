@@ -85,6 +85,48 @@ func TestADroppedConnectionCostsEachCallerOneTry(t *testing.T) {
 	})
 }
 
+func TestCallersShareNoFailedTry(t *testing.T) {
+	onDistantNodes(t, func(w *longLock) {
+		rs := w.process("caller")
+		locked(w.T, rs, "connects")
+		pass(time.Second)
+		w.each((*memnode.Node).Hang)
+		time.AfterFunc(30*time.Second, func() { w.each((*memnode.Node).Resume) })
+		var all sync.WaitGroup
+		for range 20 {
+			all.Go(func() {
+				m := rs.NewMutex("job")
+				if assert.NoError(w, m.Lock()) {
+					_, _ = m.Unlock()
+				}
+			})
+			time.Sleep(time.Millisecond)
+		}
+		all.Wait()
+	})
+}
+
+func TestTheKeyOfAFailedTryRefusesNoLaterTry(t *testing.T) {
+	onDistantNodes(t, func(w *longLock) {
+		locked(w.T, w.process("caller"), "connects")
+		w.cut(true)
+		w.each(func(n *memnode.Node) { n.Put("job", "mine", longExpiry) }) // as if only the replies had been lost
+		time.AfterFunc(2*time.Second, func() { w.cut(false) })
+		w.holder = w.mutex("caller", valued("mine"))
+		require.NoError(w, w.holder.Lock())
+		succeeds(w.T)(w.holder.Unlock())
+	})
+}
+
+func TestARivalsAttemptCostsNoTryInAQuarantine(t *testing.T) {
+	onDistantNodes(t, func(w *longLock) {
+		w.mems[0].Forget()
+		w.mems[1].Forget()
+		w.mems[2].Put("job", "attempt", 100*time.Millisecond)
+		require.NoError(w, w.mutex("caller", redsync.WithTries(1)).Lock())
+	})
+}
+
 func TestAConnectionIsDroppedDuringTheWait(t *testing.T) {
 	onDistantNodes(t, func(w *longLock) {
 		locked(w.T, w.process("holder"), "job", redsync.WithExpiry(2*time.Second))

@@ -216,7 +216,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.AlsoKeys(), Shared: t.Shared}
 	switch c.Op {
 	case backend.Acquire:
-		k.TTL, k.Label, k.Repeated = c.TTL, t.Label, c.retried //mutant:RepeatRefused false
+		k.TTL, k.Label, k.Repeated = c.TTL, t.Label, c.retried || t.Resent //mutant:RepeatRefused false
 		if t.Shared {
 			k.ClaimKey = backend.ClaimPrefix + t.Key
 		}

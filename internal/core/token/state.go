@@ -27,6 +27,7 @@ type Token struct {
 	Several    *Several      // for AcquireAll; nil for a single lock
 	Shared     bool          // for AcquireShared
 	Recurs     bool          // a later lease may have the same ID, so its deletes never become owed deletes
+	Resent     bool          // an earlier attempt may have left keys with this ID, which must not refuse the acquire
 	OnlyMine   bool          // extends set an absent key only where protocol.State.MaySetKey allows it
 	Proposal   *Proposal     // the requested fencing token; nil without WithFencing
 	Turn       *Turn         // nil unless the acquire respects the queue
