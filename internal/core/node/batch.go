@@ -94,6 +94,7 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	if !p.hasRoom() {
 		return Step{}
 	}
+	p.beginOwedRetry(now)
 	probes := p.slow && !p.closing
 	observes, seals := n.wantsCheck(now) || probes, n.wantsSeal(now)
 	checksNow := observes && len(p.out) == 0
@@ -242,6 +243,9 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		k.TTL, k.Label, k.MarkKey = c.TTL, t.Label, backend.MarkKey(t.Key, t.ID)
 		if c.OnlyMine { //mutant:AdoptsAbsent false
 			k.MarkKey = t.Key
+		}
+		if c.TTL > p.n.Deployment.MaxTTL {
+			t.Outlasts.Store(true)
 		}
 		k.NotAfter = p.n.notAfter(now.Instant)
 		//mutant:NoBreakMark k.MarkKey = ""

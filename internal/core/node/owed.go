@@ -17,6 +17,7 @@ type owedDelete struct {
 	crashKey             string
 	also                 []backend.Names // for AcquireAll: the locks after the first
 	shared               bool
+	long                 bool          // its keys may outlast the max TTL, so even an idle pipeline retries it
 	keepUntil            time.Duration // monotonic: the lock stays taken until then (WithMinHold)
 	until                time.Duration // monotonic: stop repeating the delete then; 0 until it is first answered
 	call                 *backend.Call // a ticket step to send instead of the delete
@@ -29,6 +30,9 @@ type owedDelete struct {
 type ledger struct {
 	list []*owedDelete
 	of   map[string]*owedDelete // by token; excludes cancelled ones
+
+	retries bool          // a long delete has joined the list since the last retry
+	retryAt time.Duration // monotonic: the earliest next retry
 }
 
 // add records an owed delete, unless its token already has one.
@@ -46,7 +50,13 @@ func (g *ledger) add(d owedDelete) {
 		g.list[0], g.list = nil, g.list[1:]
 	}
 	g.of[d.Token] = &d
-	g.list = append(g.list, &d)
+	g.push(&d)
+}
+
+// push puts a delete at the end of the list, so that the others go first.
+func (g *ledger) push(d *owedDelete) {
+	g.list = append(g.list, d)
+	g.retries = g.retries || d.long //mutant:IdleDebts false
 }
 
 // take removes and returns the oldest owed delete in the list, or nil if there is none.
@@ -84,6 +94,8 @@ const (
 	maxOwed = 1 << 14
 	// maxLost bounds the broken connections that a pipeline remembers.
 	maxLost = 8
+	// owedRetryEvery is the pause before a server that has refused a long delete is asked again.
+	owedRetryEvery = time.Second
 )
 
 // oweIfNeeded records a call that did not reach the node as an owed delete, if it is a release or an Owed ticket step.
@@ -108,6 +120,7 @@ func (p *Pipeline) oweRelease(c *Call) {
 		return
 	}
 	d := owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.AlsoKeys(), shared: c.Token.Shared, keepUntil: c.Token.KeepUntil}
+	d.long = c.Token.Outlasts.Load()
 	//mutant:KeptNot d.keepUntil = 0
 	if d.call = p.n.Deployment.restoreCall(c.Token); !c.Undo {
 		d.crashKey = c.Token.CrashKey
@@ -124,6 +137,13 @@ func (p *Pipeline) rememberLost(c lostConn) {
 		p.lost[0] = lostConn{RunID: p.lost[0].RunID, call: -1} //mutant:DroppedConn skip
 	}
 	p.lost = append(p.lost, c)
+}
+
+// beginOwedRetry makes the next batch carry the owed deletes, if their retry is due.
+func (p *Pipeline) beginOwedRetry(now clock.Moment) {
+	if g := &p.owed; g.retries && now.Mono >= g.retryAt {
+		g.retries, g.retryAt, p.fresh = false, now.Mono+owedRetryEvery, true
+	}
 }
 
 // addOwed adds the kills of lost connections and the owed deletes to b. Only one batch in flight carries them at a time.
@@ -223,7 +243,7 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 		case done && !repeats:
 			delete(p.owed.of, d.Token)
 		default:
-			p.owed.list = append(p.owed.list, d) // at the end, so that the others go first
+			p.owed.push(d)
 		}
 	}
 }

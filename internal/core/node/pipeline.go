@@ -178,7 +178,7 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 	if len(p.queue) > 0 || p.fresh || p.slow {
 		return true
 	}
-	if n.wantsSeal(now) || n.Deployment.shouldObserve(n.SealIndex) {
+	if n.wantsSeal(now) || n.Deployment.shouldObserve(n.SealIndex) || p.owed.retries {
 		return true
 	}
 	_, later := n.nextSealAt()
@@ -186,7 +186,7 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 }
 
 // WakeAt returns the monotonic time at which Next must be called even if nothing else happens, to redial a node that is
-// down, to stop waiting for a probe or to write a seal. It returns false if there is no such time.
+// down, to stop waiting for a probe, to retry a delete or to write a seal. It returns false if there is no such time.
 func (p *Pipeline) WakeAt() (time.Duration, bool) {
 	switch {
 	case len(p.out) > 0 || p.closing:
@@ -195,7 +195,12 @@ func (p *Pipeline) WakeAt() (time.Duration, bool) {
 	case p.n.address.waitEnd != 0:
 		return p.n.address.waitEnd, true
 	case p.phase == phaseOpen && !p.confirming:
-		return p.n.nextSealAt()
+		at, seals := p.n.nextSealAt()
+		sealsFirst := seals && at < p.owed.retryAt
+		if p.owed.retries && !sealsFirst {
+			return p.owed.retryAt, true
+		}
+		return at, seals
 	}
 	return 0, false
 }

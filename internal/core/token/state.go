@@ -38,6 +38,8 @@ type Token struct {
 	// KeepUntilExpiry is set if the token ended by running out of time while the validity that was reported to its holder
 	// has not passed yet. Its keys stay on the nodes until then.
 	KeepUntilExpiry atomic.Bool
+	// Outlasts is set once an extend for more than the max TTL was sent. Such keys do not soon expire by themselves.
+	Outlasts atomic.Bool
 	// Newest is the number of the latest extend round. A queued extend of an earlier round is not sent, because one of this
 	// round follows it.
 	Newest atomic.Uint32
