@@ -334,7 +334,7 @@ func (o *owner) end(reason LostReason) (fx effects) {
 	o.wakeExtenders()
 	fx.wakeNext = s.Phase == protocol.Left
 	if s.KeepUntilExpiry.Load() || o.awaitsRelease() {
-		o.l.sched.Set(&o.due, s.Validity.End(), s.Validity.End())
+		o.scheduleEnded(now)
 		return fx
 	}
 	o.l.sched.Drop(&o.due)
@@ -342,10 +342,31 @@ func (o *owner) end(reason LostReason) (fx effects) {
 	return fx
 }
 
-// awaitsRelease reports whether the lease is past its max hold, and not released yet. Such a lease stays in the scheduler
-// until its validity ends, so that Shutdown waits for its holder. o.mu must be held.
+// awaitsRelease reports whether the lease has ended at its max hold or left long keys, and is not released yet. Such a
+// lease stays in the scheduler for keptKeys, so that Shutdown waits for its holder. o.mu must be held.
 func (o *owner) awaitsRelease() bool {
-	return o.state.Phase == protocol.Left && o.lost != nil && o.lost.Reason == LostMaxHold
+	if o.state.Phase != protocol.Left || o.lost == nil {
+		return false
+	}
+	return o.lost.Reason == LostMaxHold || o.hasOutlivedValidity()
+}
+
+// scheduleEnded plans the next visit to a lease that has ended. That is within the max TTL, since the Lease may be
+// abandoned meanwhile. o.mu must be held.
+func (o *owner) scheduleEnded(now clock.Moment) {
+	at := min(o.keptKeys(now.Instant).End(), now.Mono+o.l.settings.maxTTL)
+	o.l.sched.Set(&o.due, at, at)
+}
+
+// keptKeys returns for how long a lease that has ended stays in the scheduler: its validity, or the life of its long keys
+// if a holder can still release them. o.mu must be held.
+func (o *owner) keptKeys(now clock.Instant) protocol.Validity {
+	s := &o.state
+	releasable := o.awaitsRelease() && !o.abandoned
+	if !releasable || s.Long == nil || s.TrustsExpiry() {
+		return s.Validity
+	}
+	return s.Validity.Later(s.Long.Expiry(), now)
 }
 
 // lostError returns the error of a lease that was lost in a round of op. o.mu must be held.
@@ -394,8 +415,8 @@ func (o *owner) Expire(now clock.Moment) bool {
 func (o *owner) takeExpiredKeys(now clock.Moment) (free bool) {
 	s := &o.state
 	keepsKeys := s.KeepUntilExpiry.Load() || o.awaitsRelease()
-	if keepsKeys && s.Validity.Left(now.Instant) > 0 {
-		o.l.sched.Set(&o.due, s.Validity.End(), s.Validity.End())
+	if keepsKeys && o.keptKeys(now.Instant).Left(now.Instant) > 0 {
+		o.scheduleEnded(now)
 		return false
 	}
 	o.l.sched.Drop(&o.due)

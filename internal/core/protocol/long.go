@@ -25,6 +25,9 @@ type Long struct {
 	asked       time.Duration // the TTL that the latest round was asked for, or Refresh
 }
 
+// Expiry returns for how long a quorum has confirmed that the keys stay.
+func (l *Long) Expiry() Validity { return l.expiry }
+
 // NeedsRefresh reports whether the keys outlast the last successful round by more than the max TTL.
 func (s *State) NeedsRefresh() bool {
 	return s.Long != nil && s.Long.expiry.Left(s.Long.refreshedAt).Truncate(time.Millisecond) > s.Long.MaxTTL
