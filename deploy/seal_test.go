@@ -35,7 +35,7 @@ func TestSealAfterARestart(t *testing.T) {
 		require.Error(t, err, out)
 		require.Zero(t, redistest.Admin(t, h.server).DBSize(t.Context()).Val(), c.file)
 
-		settings := regexp.MustCompile(`(?m)^(export )?REDLOCK_(MAX_TTL|LIST_VERSION)=.*\n`).FindAllString(read(t, c.settings), -1)
+		settings := regexp.MustCompile(`(?m)^(export )?REDLOCK_(MAX_TTL|LIST_VERSION|BEST_EFFORT)=.*\n`).FindAllString(read(t, c.settings), -1)
 		out, err = h.run(t, "set -a\n"+strings.Join(settings, "")+line)
 		require.NoError(t, err, out)
 		require.Regexp(t, c.says, out)
