@@ -218,10 +218,10 @@ func WithListVersion(version int) Option {
 // holder crashes, not how long the lock may be held. It must be from 10 ms to ten years, and is
 // rounded up to whole milliseconds. The default is 10 s, or the max TTL if that is less.
 //
-// A TTL above the max TTL ([WithMaxTTL]) costs the acquire a second round trip. The keys get the whole TTL, and the
-// holder refreshes them every third of the max TTL. [Lease.Until] and the Context never reach further than the max TTL
-// beyond the last refresh, so an outage of about that length still ends the lease. Release it then, too: its keys stay
-// until a Release reaches the nodes, or for the whole TTL if the process exits before that.
+// A TTL above the max TTL ([WithMaxTTL]) costs the acquire a second round trip, and each refused caller one more read.
+// The keys get the whole TTL, and the holder refreshes them every third of the max TTL. [Lease.Until] and the Context
+// never reach further than the max TTL beyond the last refresh, so an outage of about that length still ends the lease.
+// Release it then, too: its keys stay until a Release reaches the nodes, or for the whole TTL if the process exits first.
 func WithTTL(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) { s.ttl, s.given = d, s.given|optTTL })
 }
@@ -283,6 +283,9 @@ func WithMaxHold(d time.Duration) LockOption {
 
 // WithMinHold keeps the lock held until d after the acquire, even if it is released earlier, so that a short job
 // does not run twice on hosts whose clocks differ. d is at most the TTL. The default is 0.
+//
+// Nobody refreshes the keys after the release, so a restart can cut a min hold above the max TTL short. [WithOncePer] is
+// made for long periods.
 func WithMinHold(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) { s.minHold, s.given = d, s.given|optMinHold })
 }
@@ -388,7 +391,7 @@ func (opts *lockSettings) check(s *settings) error {
 	case opts.backoff == nil:
 		return &ConfigError{"backoff", "nil", "give a function, FullJitter with both times above zero, or leave the option out"}
 	case opts.minHold < 0 || opts.minHold > opts.ttl:
-		return &ConfigError{"min hold", opts.minHold.String(), "must be from 0 to the TTL, " + opts.ttl.String()}
+		return &ConfigError{"min hold", opts.minHold.String(), "must be from 0 to the TTL, " + opts.ttl.String() + "; raise the TTL for a longer one"}
 	case opts.rerun && !opts.isJob():
 		return &ConfigError{"rerun", "", "applies only to a job; give WithOncePer, WithTick or WithSchedule, too"}
 	case len(opts.bucket) > maxName || !isPrintable(opts.bucket):

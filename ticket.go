@@ -13,7 +13,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/holders"
-	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
@@ -347,14 +346,6 @@ func (l *Locker) sweepTickets(ctx context.Context, s *holders.Snapshot, bucket s
 		swept = marker.NewTicket(l.nodes, strings.TrimPrefix(long.Key, l.settings.prefix), cmp.Or(bucket, long.Key), long.Token).Sweep(ctx) || swept
 	}
 	return swept
-}
-
-// sweepAt deletes a dead ticket, if that is why node i refuses to renew the lease. The lease may need that node later.
-func (o *owner) sweepAt(i int) {
-	defer o.sweeping.Store(false)
-	if s := inspect.Probe(context.Background(), o.l.nodes, &o.state.Token, []int{i}); s != nil {
-		o.l.sweepTickets(context.Background(), s, o.opts.bucket)
-	}
 }
 
 // namespace describes the settings that Lockers must share to redeem each other's tickets.

@@ -1,6 +1,7 @@
 package guards_test
 
 import (
+	"errors"
 	"io"
 	"slices"
 	"sync/atomic"
@@ -115,6 +116,57 @@ func scenarioLongHolderExits(t *testing.T) string {
 		require.NoError(t, l.Close())
 		if acquiresWithin(t, mems, 20*time.Second) {
 			return "the lock is free before its TTL"
+		}
+		return ""
+	})
+}
+
+// scenarioLongDeleteRefused: the nodes refuse a release for two minutes, and the client does nothing else.
+func scenarioLongDeleteRefused(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		lease := holdLong(t, locktest.OverMem(t, mems, locktest.NoLog), time.Hour)
+		for _, n := range mems {
+			n.Refuse(backend.Release, errors.New("MISCONF Errors writing to the AOF file"))
+		}
+		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
+		time.Sleep(2 * time.Minute)
+		for _, n := range mems {
+			n.Refuse(backend.Release, nil)
+		}
+		if !acquiresWithin(t, mems, 3*time.Second) {
+			return "a lock that was released stays taken"
+		}
+		return ""
+	})
+}
+
+// scenarioBrokenSweeper: a lease is broken, and another acquires the lock. The first holder reaches only one node.
+func scenarioBrokenSweeper(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l, cutOff := partitioned(t, mems)
+		broken, other := holdLong(t, l, time.Hour), locktest.OverMem(t, mems, locktest.NoLog)
+		cutOff(1, 2)
+		require.NoError(t, other.Break(t.Context(), "x", broken.Token()))
+		next := holdLong(t, other, time.Hour)
+		time.Sleep(5 * time.Second)
+		if value, _, _ := mems[0].Get("lock:x"); value != next.Token() {
+			return "the key of a live holder is deleted"
+		}
+		return ""
+	})
+}
+
+// scenarioAttemptBesideHolder: a node has voted for an attempt with a long TTL, which is slow to collect the other votes.
+func scenarioAttemptBesideHolder(t *testing.T) string {
+	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		earlier := holdLong(t, l, time.Hour)
+		require.NoError(t, earlier.Release(t.Context()))
+		synctest.Wait()
+		mems[0].Put("lock:x", earlier.Token(), 10*time.Second)
+		holdLong(t, l, time.Hour)
+		if value, _, _ := mems[0].Get("lock:x"); value != earlier.Token() {
+			return "the vote of an attempt is deleted"
 		}
 		return ""
 	})

@@ -3,6 +3,7 @@ package lock_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"runtime"
 	"sync/atomic"
 	"testing"
@@ -136,6 +137,49 @@ func TestLongTTL_IsLostInAnOutageAndFreedByItsRelease(t *testing.T) {
 	}
 }
 
+func TestLongTTL_IsAwaitedByShutdownAfterItsEnd(t *testing.T) {
+	for name, maxHold := range map[string]time.Duration{"outage": time.Hour, "max hold": 5 * time.Second} {
+		for _, releases := range []bool{true, false} {
+			inCase(t, fmt.Sprint(name, ", releases: ", releases), setup{}, func(t *testing.T, w *world) {
+				l, expires := w.process(), time.Now().Add(time.Minute)
+				lease := acquire(t, l, "x", redlock.WithTTL(time.Minute), redlock.WithoutRenewal(), redlock.WithMaxHold(maxHold))
+				synctest.Wait()
+				w.mems.Hang()
+				<-lease.Context().Done()
+				w.mems.Resume()
+				if releases {
+					time.AfterFunc(20*time.Second, func() { _ = lease.Release(w.ctx) })
+				}
+				require.NoError(t, l.Shutdown(w.ctx))
+				require.Equal(t, releases, time.Now().Before(expires))
+				if releases {
+					w.gone("lock:x")
+				} else {
+					require.WithinDuration(t, expires, time.Now(), time.Second)
+				}
+				runtime.KeepAlive(lease)
+			})
+		}
+	}
+}
+
+// Each process releases while another node is down, and exits. The node comes back with the key.
+func TestLongTTL_SweepsTheKeyOfAMissedRelease(t *testing.T) {
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		for _, n := range w.mems {
+			l := w.process()
+			lease := acquire(t, l, "x", redlock.WithTTL(time.Hour), redlock.WithWait(0))
+			time.Sleep(5 * time.Second)
+			w.holds("lock:x", lease.Token(), 0, 1, 2)
+			n.Kill()
+			require.NoError(t, lease.Release(w.ctx))
+			require.NoError(t, l.Close())
+			n.Start()
+			time.Sleep(time.Minute)
+		}
+	})
+}
+
 func TestLongTTL_FailsAndLeavesNoKeyIfItCannotLengthen(t *testing.T) {
 	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
 		l := w.process()
@@ -224,4 +268,7 @@ func TestLongTTL_LeavesAnUnreachableLeaseToItsTTL(t *testing.T) {
 	}, time.Minute, 100*time.Millisecond, "it is no longer refreshed")
 	_, err = l.TryAcquire(w.ctx, "x")
 	require.ErrorIs(t, err, redlock.ErrHeld)
+	ctx, cancel := context.WithTimeout(w.ctx, time.Minute)
+	defer cancel()
+	require.NoError(t, l.Shutdown(ctx), "nobody can release it")
 }

@@ -14,7 +14,9 @@ mtype = {
 	short_attempt,   /* an acquire is sent with the max TTL */
 	lengthen_first,  /* the caller gets its lease only when a quorum has the whole TTL */
 	keep_keys,       /* a lease that runs out keeps its keys until it is released */
-	only_the_rest    /* a refresh is sent with what is left of the TTL */
+	only_the_rest,   /* a refresh is sent with what is left of the TTL */
+	sweeper_holds,   /* only a client that holds the lock deletes the key of another */
+	sweeps_long_keys /* it deletes only a key that outlasts the max TTL */
 };
 
 #ifndef TTL
@@ -64,6 +66,7 @@ inline tick() {
 	:: phase == HOLDS && valid == 0 ->
 		printf("the lease runs out\n");
 		phase = RAN_OUT; closeRound();
+		for (k : 0 .. 2) { backed[k] = 0 } /* no round follows, so no backing counts any more */
 		if :: !has(keep_keys) -> deleteKeys() :: else fi
 	:: else
 	fi
@@ -103,9 +106,15 @@ inline win() {
 
 inline grantRival(i) { printf("node %d votes for the rival\n", i); rival[i] = MAX_TTL }
 
+#define isLeftOver(i) (life[i] > (has(sweeps_long_keys) -> MAX_TTL : 0))
+#define maySweep (!has(sweeper_holds) || quorum(rival[0] > 0, rival[1] > 0, rival[2] > 0))
+
+inline sweep(i) { printf("the rival deletes the holder's key on node %d\n", i); life[i] = 0 }
+
 #define stepsAt(i) \
 	:: step(true, restart(i)) \
 	:: step(roundLeft > 0 && !counted[i] && counts(i), call(i)) \
+	:: step(isLeftOver(i) && maySweep, sweep(i)) \
 	:: step(isFree(i), grantRival(i))
 
 active proctype world() {

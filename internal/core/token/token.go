@@ -53,6 +53,11 @@ func MarkLong(token string) string {
 	return string(marked)
 }
 
+// IsLong reports whether MarkLong has made the token.
+func IsLong(token string) bool {
+	return !Since(token).IsZero() && strings.IndexByte(longVariant, token[variantDigit]) >= 0
+}
+
 // MayBeTicket reports whether a long key with this value, and without a ticket record, may be a ticket of release 0.2.
 func MayBeTicket(token string) bool {
 	return !Since(token).IsZero() && strings.IndexByte(usualVariant, token[variantDigit]) >= 0

@@ -1,0 +1,54 @@
+package redlock
+
+import (
+	"context"
+	"slices"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/token"
+)
+
+// This file lets a holder delete long keys that others have left on a minority of the nodes. A node that missed a release
+// comes back with the key, which would cost the lock that node's vote for the whole TTL.
+
+// sweepAt deletes a dead ticket or the key of a long lease that has ended, if that is why node i refuses to renew the
+// lease. The lease may need that node later.
+func (o *owner) sweepAt(i int) {
+	defer o.sweeping.Store(false)
+	ctx, l := context.Background(), o.l
+	seen := inspect.Probe(ctx, l.nodes, &o.state.Token, []int{i})
+	if seen == nil || l.sweepTickets(ctx, seen, o.opts.bucket) {
+		return
+	}
+	won := seen.Outlasting(l.settings.maxTTL) // an attempt has no long key, and may yet win
+	//mutant:SweepsAttempts won = seen.Outlasting(0)
+	for _, left := range won {
+		if left.Token == o.state.ID || !token.IsLong(left.Token) {
+			continue
+		}
+		if o.confirmHold(ctx, left.Key) { //mutant:SweepsBlindly true
+			call := inspect.BreakCall(left.Key, o.state.RoutingKey, left.Token, l.settings.maxTTL)
+			_, _ = l.nodes.Ask(ctx, []int{i}, func(int) backend.Call { return call }) // the next renewal tries again
+		}
+	}
+}
+
+// confirmHold reads the nodes, and reports whether the lease is valid and has key on a quorum. Every lease that had won
+// that lock before the call has then ended. The validity alone would miss a Break.
+func (o *owner) confirmHold(ctx context.Context, key string) bool {
+	l, s := o.l, &o.state
+	all := make([]int, len(l.nodes.Voters))
+	for i := range all {
+		all[i] = i
+	}
+	seen := inspect.Probe(ctx, l.nodes, &s.Token, all)
+	if seen == nil || seen.Token(slices.Index(s.LockKeys(), key), l.nodes.Majority) != s.ID {
+		return false
+	}
+	now := clock.Read(l.settings.clock)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return s.IsAlive(now.Instant) && !s.TrustsExpiry()
+}
