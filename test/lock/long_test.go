@@ -163,6 +163,25 @@ func TestLongTTL_IsAwaitedByShutdownAfterItsEnd(t *testing.T) {
 	}
 }
 
+func TestLongTTL_RetriesMoreDeletesThanFitABatch(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		l, leases := w.process(), make([]*redlock.Lease, 1200)
+		for i := range leases {
+			leases[i] = acquire(t, l, fmt.Sprint("x", i), redlock.WithTTL(time.Hour))
+		}
+		w.mems.Refuse(backend.Release, errors.New("BUSY Redis is busy running a script"))
+		for _, lease := range leases {
+			require.ErrorIs(t, lease.Release(w.ctx), redlock.ErrNoQuorum)
+		}
+		time.Sleep(70 * time.Second)
+		w.mems.Refuse(backend.Release, nil)
+		time.Sleep(10 * time.Second)
+		for i := range leases {
+			w.gone(fmt.Sprint("lock:x", i))
+		}
+	})
+}
+
 // Each process releases while another node is down, and exits. The node comes back with the key.
 func TestLongTTL_SweepsTheKeyOfAMissedRelease(t *testing.T) {
 	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {

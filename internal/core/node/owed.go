@@ -175,6 +175,9 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 		}
 		b.owed, b.Calls = append(b.owed, d), d.appendCalls(b.Calls, now.Mono, p.n.Deployment.MaxTTL)
 	}
+	if slices.ContainsFunc(p.owed.list, func(d *owedDelete) bool { return d.long }) { // the batch had no room for it
+		p.owed.retries = true
+	}
 	b.cleansUp = len(b.Calls) > first
 	p.cleaningUp = b.cleansUp
 }
