@@ -40,8 +40,11 @@ const verdictPoll = 10 * time.Millisecond
 // next. It reports whether the wait goes on.
 func (r *request) prolongWait(verdict error) bool {
 	deadline := r.until
-	switch counted := r.opts.byValue.Unanswered; {
-	case verdict == nil, errors.Is(counted, verdict):
+	// A failure that the call has counted is no new one. The attempt of a caller ahead gets as long as its own would.
+	isCounted := errors.Is(r.opts.byValue.Unanswered, verdict)
+	awaitsNext := isCounted && time.Since(r.settleBy) < r.l.settings.nodeTimeout
+	switch {
+	case verdict == nil, awaitsNext:
 		r.until = time.Now().Add(verdictPoll)
 	case errors.Is(verdict, ErrHeld):
 		r.until = r.opts.byValue.SkipTry()

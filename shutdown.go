@@ -30,8 +30,8 @@ var ErrShutdown = fmt.Errorf("%w: the holder is asked to stop and release, for a
 //     the context of that nested lease.
 //  3. Shutdown waits until every lease is released or lost, and for the Released hooks of those releases. Do releases
 //     when its function returns; a caller of Acquire must call [Lease.Release]. A holder that is past its max hold
-//     ([WithMaxHold]) still has its keys, so Shutdown waits for its release too, until [Lease.Until]. The same goes
-//     for a lease with a TTL above the max TTL that was lost in an outage; for such a lease it waits until the keys expire.
+//     ([WithMaxHold]) still has its keys, so Shutdown waits for its release too, until [Lease.Until]. With a TTL above
+//     the max TTL it waits until the keys expire, and also for a lease that was lost in an outage.
 //  4. Shutdown calls [Locker.Close].
 //
 // If ctx ends first, Shutdown closes the Locker and returns a *[ShutdownError] that names the locks that were still

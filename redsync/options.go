@@ -59,6 +59,7 @@ func WithValue(value string) Option { return OptionFunc(func(m *Mutex) { m.value
 // WithGenValueFunc sets the function that generates the lock's value, once per Lock or TryLock. A value has 1 to 512
 // bytes and must be unique: as with redsync, callers with equal values can release and take each other's lock. With this
 // option Lock takes a second round trip, and a failed delete is not retried, since it could hit a later lock with that value.
+// The key then stays until it expires, and also refuses the call's other tries.
 func WithGenValueFunc(genValueFunc func() (string, error)) Option {
 	return OptionFunc(func(m *Mutex) { m.newValue = genValueFunc })
 }

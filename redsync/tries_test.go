@@ -106,15 +106,28 @@ func TestCallersShareNoFailedTry(t *testing.T) {
 	})
 }
 
-func TestTheKeyOfAFailedTryRefusesNoLaterTry(t *testing.T) {
+// A key with the call's value may be that of its own failed try, but also a holder's.
+func TestAnEqualValueIsNoGrantAfterAnOutage(t *testing.T) {
 	onDistantNodes(t, func(w *longLock) {
-		locked(w.T, w.process("caller"), "connects")
+		w.holder = w.lock(w.process("holder"), valued("host"))
 		w.cut(true)
-		w.each(func(n *memnode.Node) { n.Put("job", "mine", longExpiry) }) // as if only the replies had been lost
-		time.AfterFunc(2*time.Second, func() { w.cut(false) })
-		w.holder = w.mutex("caller", valued("mine"))
-		require.NoError(w, w.holder.Lock())
+		time.AfterFunc(time.Second, func() { w.cut(false) })
+		require.ErrorIs(w, w.mutex("caller", valued("host")).Lock(), redlock.ErrHeld)
 		succeeds(w.T)(w.holder.Unlock())
+	})
+}
+
+func TestAnotherCallersBackoffDoesNotPaceTheTries(t *testing.T) {
+	onDistantNodes(t, func(w *longLock) {
+		l := locktest.OverMem(w.T, w.mems, redlock.WithKeyPrefix(""), locktest.NoLog)
+		w.cut(true)
+		go func() {
+			_, _ = l.Acquire(w.Context(), "job", redlock.WithBackoff(func(int) time.Duration { return 30 * time.Second }))
+		}()
+		pass(time.Second)
+		start := time.Now()
+		require.ErrorIs(w, redsync.Over(l).NewMutex("job", redsync.WithTries(10)).Lock(), redlock.ErrNoQuorum)
+		require.Less(w, time.Since(start), 10*time.Second)
 	})
 }
 

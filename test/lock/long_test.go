@@ -182,6 +182,37 @@ func TestLongTTL_RetriesMoreDeletesThanFitABatch(t *testing.T) {
 	})
 }
 
+func TestLongTTL_RetriesADeleteThatFailsDuringAnotherRetry(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		l := w.distant(20 * time.Millisecond)
+		releaseAt := map[*redlock.Lease]time.Duration{
+			acquire(t, l, "a"): 0,
+			acquire(t, l, "x", redlock.WithTTL(time.Hour)): 10 * time.Millisecond,
+			acquire(t, l, "b"): 22 * time.Millisecond,
+		}
+		w.mems.Refuse(backend.Release, errors.New("BUSY Redis is busy running a script"))
+		for lease, at := range releaseAt {
+			time.AfterFunc(at, func() { _ = lease.Release(w.ctx) })
+		}
+		time.Sleep(5 * time.Second)
+		w.mems.Refuse(backend.Release, nil)
+		time.Sleep(2 * time.Second)
+		w.gone("lock:x")
+	})
+}
+
+func TestLongTTL_StopsRetryingADeleteWhenTheKeyHasExpired(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		lease := acquire(t, w.process(), "x", redlock.WithTTL(time.Minute))
+		w.mems.Refuse(backend.Release, errors.New("BUSY Redis is busy running a script"))
+		require.ErrorIs(t, lease.Release(w.ctx), redlock.ErrNoQuorum)
+		time.Sleep(10 * time.Minute)
+		before := w.mems[0].Commands()
+		time.Sleep(time.Minute)
+		require.Less(t, w.mems[0].Commands()-before, 10)
+	})
+}
+
 // Each process releases while another node is down, and exits. The node comes back with the key.
 func TestLongTTL_SweepsTheKeyOfAMissedRelease(t *testing.T) {
 	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {

@@ -217,7 +217,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.AlsoKeys(), Shared: t.Shared}
 	switch c.Op {
 	case backend.Acquire:
-		k.TTL, k.Label, k.Repeated = c.TTL, t.Label, c.retried || t.Resent //mutant:RepeatRefused false
+		k.TTL, k.Label, k.Repeated = c.TTL, t.Label, c.retried //mutant:RepeatRefused false
 		if t.Shared {
 			k.ClaimKey = backend.ClaimPrefix + t.Key
 		}
@@ -245,7 +245,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 			k.MarkKey = t.Key
 		}
 		if c.TTL > p.n.Deployment.MaxTTL {
-			t.Outlasts.Store(true)
+			t.LongUntil.Store(max(t.LongUntil.Load(), int64(now.Mono+c.TTL)))
 		}
 		k.NotAfter = p.n.notAfter(now.Instant)
 		//mutant:NoBreakMark k.MarkKey = ""

@@ -17,13 +17,16 @@ type owedDelete struct {
 	crashKey             string
 	also                 []backend.Names // for AcquireAll: the locks after the first
 	shared               bool
-	long                 bool          // its keys may outlast the max TTL, so even an idle pipeline retries it
+	longUntil            time.Duration // monotonic: long keys last until then, so even an idle pipeline retries; else 0
 	keepUntil            time.Duration // monotonic: the lock stays taken until then (WithMinHold)
 	until                time.Duration // monotonic: stop repeating the delete then; 0 until it is first answered
 	call                 *backend.Call // a ticket step to send instead of the delete
 	resumed              bool          // its last run met NOSCRIPT
 	cancelled            bool          // another release of the token has succeeded
 }
+
+// isLong reports whether the delete is for long keys that may still exist.
+func (d *owedDelete) isLong() bool { return d.longUntil != 0 }
 
 // ledger holds a pipeline's owed deletes, oldest first. It is indexed by token, because a partitioned process with ten
 // thousand leases owes that many deletes at once.
@@ -56,7 +59,7 @@ func (g *ledger) add(d owedDelete) {
 // push puts a delete at the end of the list, so that the others go first.
 func (g *ledger) push(d *owedDelete) {
 	g.list = append(g.list, d)
-	g.retries = g.retries || d.long //mutant:IdleDebts false
+	g.retries = g.retries || d.isLong() //mutant:IdleDebts false
 }
 
 // take removes and returns the oldest owed delete in the list, or nil if there is none.
@@ -120,7 +123,7 @@ func (p *Pipeline) oweRelease(c *Call) {
 		return
 	}
 	d := owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.AlsoKeys(), shared: c.Token.Shared, keepUntil: c.Token.KeepUntil}
-	d.long = c.Token.Outlasts.Load()
+	d.longUntil = time.Duration(c.Token.LongUntil.Load())
 	//mutant:KeptNot d.keepUntil = 0
 	if d.call = p.n.Deployment.restoreCall(c.Token); !c.Undo {
 		d.crashKey = c.Token.CrashKey
@@ -141,7 +144,7 @@ func (p *Pipeline) rememberLost(c lostConn) {
 
 // beginOwedRetry makes the next batch carry the owed deletes, if their retry is due.
 func (p *Pipeline) beginOwedRetry(now clock.Moment) {
-	if g := &p.owed; g.retries && now.Mono >= g.retryAt {
+	if g := &p.owed; g.retries && !p.cleaningUp && now.Mono >= g.retryAt {
 		g.retries, g.retryAt, p.fresh = false, now.Mono+owedRetryEvery, true
 	}
 }
@@ -175,7 +178,7 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 		}
 		b.owed, b.Calls = append(b.owed, d), d.appendCalls(b.Calls, now.Mono, p.n.Deployment.MaxTTL)
 	}
-	if slices.ContainsFunc(p.owed.list, func(d *owedDelete) bool { return d.long }) { // the batch had no room for it
+	if slices.ContainsFunc(p.owed.list, (*owedDelete).isLong) { // the batch had no room for it
 		p.owed.retries = true
 	}
 	b.cleansUp = len(b.Calls) > first
@@ -239,6 +242,9 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 		at += d.calls()
 		if done && d.until == 0 {
 			d.until = now.Mono + p.n.Deployment.MaxTTL
+		}
+		if now.Mono > d.longUntil {
+			d.longUntil = 0
 		}
 		repeats := unsure && now.Mono < d.until
 		switch {

@@ -74,7 +74,6 @@ func (s *State) Redeem(t *token.Ticket) {
 // TakeValue applies the terms of a lock of package redsync to the attempt.
 func (s *State) TakeValue(terms *token.ByValue) {
 	s.ID, s.Recurs, s.OnlyMine = cmp.Or(terms.Value, s.ID), terms.MayRecur(), !terms.SetsAgain
-	s.Resent = terms.Value != "" && terms.Unanswered != nil
 }
 
 // AdoptionVote converts an answer to an extend into a vote, for a caller that knows the key only by its value. A node

@@ -27,7 +27,6 @@ type Token struct {
 	Several    *Several      // for AcquireAll; nil for a single lock
 	Shared     bool          // for AcquireShared
 	Recurs     bool          // a later lease may have the same ID, so its deletes never become owed deletes
-	Resent     bool          // an earlier attempt may have left keys with this ID, which must not refuse the acquire
 	OnlyMine   bool          // extends set an absent key only where protocol.State.MaySetKey allows it
 	Proposal   *Proposal     // the requested fencing token; nil without WithFencing
 	Turn       *Turn         // nil unless the acquire respects the queue
@@ -38,8 +37,8 @@ type Token struct {
 	// KeepUntilExpiry is set if the token ended by running out of time while the validity that was reported to its holder
 	// has not passed yet. Its keys stay on the nodes until then.
 	KeepUntilExpiry atomic.Bool
-	// Outlasts is set once an extend for more than the max TTL was sent. Such keys do not soon expire by themselves.
-	Outlasts atomic.Bool
+	// LongUntil is about when the keys expire, on the monotonic clock, once an extend for more than the max TTL was sent.
+	LongUntil atomic.Int64
 	// Newest is the number of the latest extend round. A queued extend of an earlier round is not sent, because one of this
 	// round follows it.
 	Newest atomic.Uint32
