@@ -8,11 +8,17 @@ import (
 
 // axis is the time that is drawn. Places on it are percentages, so that the
 // drawing can be made wider without its texts.
-type axis struct{ from, to time.Duration }
+type axis struct {
+	from, to time.Duration
+	lines    bool // a second stands for a line of a log
+}
 
 // newAxis takes the run's window, or what its events need.
 func newAxis(r *Run) axis {
-	a := axis{max(r.From, 0), r.To}
+	a := axis{max(r.From, 0), r.To, r.Untimed}
+	if a.lines {
+		a.from = max(a.from, time.Second) // there is no line 0
+	}
 	if r.To <= 0 {
 		for i := range r.Ops {
 			a.to = max(a.to, r.Ops[i].End)
@@ -26,6 +32,14 @@ func newAxis(r *Run) axis {
 		a.to = a.from + time.Second
 	}
 	return a
+}
+
+// moment writes a place on the axis, exactly enough to find it in a log.
+func (a axis) moment(t time.Duration) string {
+	if a.lines {
+		return "line " + line(t)
+	}
+	return exact(t)
 }
 
 // part is where a moment lies, from 0 to 1.
@@ -66,7 +80,11 @@ func steps(yield func(time.Duration) bool) {
 // than so many.
 func (a axis) step(parts int, least time.Duration) time.Duration {
 	last := time.Duration(1)
-	for d := range steps {
+	all := steps
+	if a.lines {
+		all = lineSteps
+	}
+	for d := range all {
 		if last = d; d >= least && (a.to-a.from)/d < time.Duration(parts) {
 			break
 		}
@@ -83,6 +101,13 @@ type tick struct {
 func (a axis) ticks() []tick {
 	coarse := a.step(9, 1)
 	fine := max(coarse/5, 1)
+	text := tidy
+	if a.lines {
+		text = a.moment
+		if fine%time.Second != 0 { // there is nothing between two lines
+			fine = time.Second
+		}
+	}
 	var ts []tick
 	first := a.from
 	if rest := first % fine; rest > 0 {
@@ -90,7 +115,7 @@ func (a axis) ticks() []tick {
 	}
 	for t := first; t >= a.from && t <= a.to; t += fine { // t may overflow
 		p := a.part(t)
-		k := tick{X: pct(p), Anchor: "middle", Text: tidy(t), Fine: t%coarse != 0}
+		k := tick{X: pct(p), Anchor: "middle", Text: text(t), Fine: t%coarse != 0}
 		switch {
 		case p < 0.02:
 			k.Anchor = "start"

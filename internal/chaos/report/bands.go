@@ -129,6 +129,11 @@ func (d *drawing) band(i, y int) bar {
 	if f.Node >= 0 && f.Target != "" {
 		b.Tip += ", " + clean(f.Target, 60)
 	}
+	if f.Error != "" {
+		b.Class = "failed"
+		b.texts = []string{kind + " (failed)", b.texts[1]}
+		b.Tip += "; failed: " + clean(f.Error, 120)
+	}
 	return b
 }
 

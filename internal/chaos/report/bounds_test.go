@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -25,7 +26,7 @@ func big(names int) Run {
 	}
 	for i := range 5000 {
 		at := time.Duration(i) * 10 * ms
-		r.Faults = append(r.Faults, Fault{i%1500 - 1, fmt.Sprintf("target-%d", i), "kill", at, at + time.Duration(i%7)*100*ms})
+		r.Faults = append(r.Faults, Fault{i%1500 - 1, fmt.Sprintf("target-%d", i), "kill", at, at + time.Duration(i%7)*100*ms, ""})
 		r.Latency = append(r.Latency, Latency{Name: "x"})
 	}
 	r.Verdict = judge.Verdict{Ops: len(r.Ops), Grants: len(r.Ops) / 2, Names: names, Clients: 200}
@@ -78,6 +79,25 @@ func TestBounds(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestBoundsOfScenariosAndStories(t *testing.T) {
+	long := strings.Repeat("long ", 20_000)
+	r := Run{Unshown: long, Drawn: long}
+	steps := slices.Repeat([]Step{{When: long, Text: long}}, 5000)
+	steps[0].Text, steps[4999].Text = "the first step", "the last step"
+	for range 5000 {
+		r.Scenarios = append(r.Scenarios, Scenario{long, long, long, long, long, long})
+		r.Stories = append(r.Stories, Story{long, steps, long})
+		r.NotInjected = append(r.NotInjected, long)
+	}
+	r.Faults = slices.Repeat([]Fault{{Error: long}}, 700)
+	out := write(t, r)
+	if len(out) > 2<<20 {
+		t.Errorf("a page of %d bytes", len(out))
+	}
+	says(t, out, "and 4900 more", "and 4980 more", "and 4940 more", "steps left out here: 4960",
+		"the first step", "the last step", "700 faults, of which 700 failed")
 }
 
 // What is thinned out must keep what a reader looks for.
@@ -192,7 +212,7 @@ func TestTexts(t *testing.T) {
 
 func TestTicks(t *testing.T) {
 	for _, to := range []time.Duration{1, 7, ms, time.Second, 97 * time.Second, 26 * time.Hour, 1<<63 - 1} {
-		a := axis{0, to}
+		a := axis{to: to}
 		coarse := 0
 		for _, k := range a.ticks() {
 			if !k.Fine {

@@ -18,7 +18,7 @@ type drawing struct {
 	axis
 	run     *Run
 	named   map[string][]*hold
-	clients []string       // that got a grant, in natural order
+	clients []string       // the processes that got a grant, in natural order
 	index   map[string]int // of a client in clients
 	grants  map[string]int // of a client
 	list    []violation
@@ -33,7 +33,7 @@ func newDrawing(r *Run) *drawing {
 	}
 	for _, hs := range d.named {
 		for _, h := range hs {
-			d.grants[h.client]++
+			d.grants[h.process]++
 		}
 	}
 	for c := range d.grants {
@@ -60,7 +60,7 @@ func (d *drawing) legend() (shown []legend, more int) {
 		slices.SortFunc(names, natural)
 	}
 	for _, c := range names {
-		shown = append(shown, legend{d.index[c], d.index[c] % colours, clean(c, 40), count(d.grants[c], "grant", "grants")})
+		shown = append(shown, legend{d.index[c], d.index[c] % colours, clean(c, 40), d.run.grants(d.grants[c])})
 	}
 	return shown, len(d.clients) - len(names)
 }
@@ -109,7 +109,9 @@ func (d *drawing) pick(names []string) map[string][]*hold {
 			}
 		}
 	}
-	if empty > 0 {
+	if empty > 0 && d.run.FromLog {
+		d.notef("%s not drawn: a hold needs three lines to show anything.", count(empty, "hold is", "holds are"))
+	} else if empty > 0 {
 		d.notef("%s not drawn: the lease had expired before the client got the reply.", count(empty, "grant is", "grants are"))
 	}
 	if all <= maxBars {
@@ -121,7 +123,7 @@ func (d *drawing) pick(names []string) map[string][]*hold {
 		picked[name] = thin(hs, keep, d.axis, func(h *hold) bool { return d.bad[h.token] != nil })
 		drawn += len(picked[name])
 	}
-	d.notef("Thinned out: of %s intervals %s are drawn, in each short slice of time the longest, and all of a listed violation.",
+	d.notef("Thinned out: of %s intervals %s are drawn, in each short slice of the axis the longest, and all of a listed violation.",
 		number(all), number(drawn))
 	return picked
 }
@@ -138,6 +140,31 @@ type violation struct {
 	at             time.Duration
 }
 
+// listed returns the violations without those of linearizability that an overlap
+// on the same lock explains.
+func listed(all []judge.Violation) []judge.Violation {
+	overlaps := make(map[string]bool)
+	for i := range all {
+		if all[i].Rule == judge.RuleOverlap {
+			overlaps[all[i].Name] = true
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(all), func(v judge.Violation) bool {
+		return v.Rule == judge.RulePorcupine && overlaps[v.Name]
+	})
+}
+
+// ruleName names a rule by what it finds, not by the library that checks it.
+func ruleName(rule string) string {
+	switch rule {
+	case judge.RulePorcupine:
+		return "not linearizable"
+	case judge.RuleTimeout:
+		return "linearizability not checked"
+	}
+	return clean(rule, 80)
+}
+
 // violations makes the list, and finds the tokens that are in it.
 func (d *drawing) violations() {
 	for i := range d.run.Verdict.Violations {
@@ -147,16 +174,18 @@ func (d *drawing) violations() {
 		}
 		v := &d.run.Verdict.Violations[i]
 		out := violation{
-			N: i + 1, Rule: clean(v.Rule, 80), At: exact(v.At), Lock: orDash(clean(v.Name, 120)),
+			N: i + 1, Rule: ruleName(v.Rule), At: d.moment(v.At), Lock: orDash(clean(v.Name, 120)),
 			Text: clean(v.Text, 1500), name: v.Name, at: v.At,
 		}
-		ops := v.Ops
-		if out.More = len(ops) - maxOps; out.More > 0 {
-			// Both ends, because the two sides of a violation stand one behind the other.
-			ops = slices.Concat(ops[:maxOps/2], ops[len(ops)-maxOps/2:])
+		if d.run.FromLog {
+			out.Text = clean(d.logText(v), 1500)
 		}
+		var ops []judge.Op
+		ops, out.More = bothEnds(v.Ops, maxOps) // the two sides of a violation stand one behind the other
 		for j := range ops {
-			out.Ops = append(out.Ops, opText(&ops[j]))
+			if !d.run.FromLog { // a program did not make these operations: they are derived from its lines
+				out.Ops = append(out.Ops, opText(&ops[j]))
+			}
 			if k := (token{ops[j].Name, ops[j].Token}); k.token != "" && !slices.Contains(d.bad[k], i+1) {
 				d.bad[k] = append(d.bad[k], i+1)
 			}

@@ -16,36 +16,76 @@ type headline struct{ Class, Sign, Word, Counts, Line string }
 // at once, and some say that nothing can be said.
 func newHeadline(r *Run) headline {
 	v := &r.Verdict
-	h := headline{Counts: fmt.Sprintf("%s by %s on %s, %s.", count(v.Grants, "grant", "grants"),
-		who(r), count(v.Names, "lock", "locks"), count(len(r.Faults), "fault", "faults"))}
+	h := headline{Counts: counts(r)}
+	held := "Exclusion held"
+	if r.FromLog { // a log shows only what the program wrote down
+		held = "No overlap seen"
+	}
 	rules := v.Rules()
 	broke := func(some ...string) bool {
 		return slices.ContainsFunc(some, func(rule string) bool { return slices.Contains(rules, rule) })
 	}
 	switch {
-	case broke(judge.RuleOverlap, judge.RulePorcupine):
-		h.Class, h.Sign, h.Word = "bad", "✗", "Exclusion violated"
-		h.Line = "Some lock had two holders at once, or its history is not linearizable. " + tally(v)
+	case broke(judge.RuleOverlap):
+		h.Class, h.Word = "bad", "Exclusion violated"
+		h.Line = "A lock had two holders at once. " + tally(v)
+	case broke(judge.RulePorcupine):
+		h.Class, h.Word = "bad", "Exclusion violated"
+		h.Line = "The history of a lock is not linearizable. " + tally(v)
+	case slices.ContainsFunc(r.Scenarios, func(s Scenario) bool { return s.Class == "bad" }) && len(rules) == 0:
+		h.Class, h.Word = "bad", "A scenario failed"
+		h.Line = "The table says which. No rule was broken in the run that is drawn."
 	case broke(judge.RuleMalformed, judge.RuleTimeout):
-		h.Class, h.Sign, h.Word = "unsure", "?", "Exclusion not shown"
+		h.Class, h.Word = "unsure", "Exclusion not shown"
 		h.Line = "No two holders at once were found, but part of the history could not be checked. " + tally(v)
 	case len(rules) > 0:
-		h.Class, h.Sign, h.Word = "bad", "✗", "Exclusion held, other rules broken"
+		h.Class, h.Word = "bad", held+", other rules broken"
 		h.Line = "No two holders at once were found. " + tally(v)
+	case r.Unshown != "":
+		h.Class, h.Word = "unsure", "Nothing shown"
+		h.Line = "No rule was broken, but the run is no evidence: " + strings.TrimSuffix(clean(r.Unshown, 500), ".") + "."
+	case v.Grants == 0 && r.FromLog:
+		h.Class, h.Word = "unsure", "Nothing shown"
+		h.Line = "No rule was broken, but the log has no hold of three lines or more, so it says nothing about exclusion."
 	case v.Grants == 0:
-		h.Class, h.Sign, h.Word = "unsure", "?", "Nothing shown"
+		h.Class, h.Word = "unsure", "Nothing shown"
 		h.Line = "No rule was broken, but nobody was ever granted a lock, so the run says nothing about exclusion."
+	case r.FromLog:
+		h.Class, h.Word = "ok", held
+		h.Line = "The log shows no two holders of a lock at once. That is evidence, not proof: another run may find an overlap."
 	default:
-		h.Class, h.Sign, h.Word = "ok", "✓", "Exclusion held"
+		h.Class, h.Word = "ok", held
 		h.Line = "No two clients held a lock at once, and no other rule was broken."
 	}
+	h.Sign = signs[h.Class]
 	return h
+}
+
+// counts says how much the run that is drawn did.
+func counts(r *Run) string {
+	s := fmt.Sprintf("%s by %s on %s", r.grants(r.Verdict.Grants), who(r), count(r.Verdict.Names, "lock", "locks"))
+	if !r.Untimed {
+		s += ", " + count(len(r.Faults), "fault", "faults")
+	}
+	failed := 0
+	for i := range r.Faults {
+		if r.Faults[i].Error != "" {
+			failed++
+		}
+	}
+	if failed > 0 {
+		s += ", of which " + number(failed) + " failed"
+	}
+	if r.Drawn != "" {
+		s += " (" + clean(r.Drawn, 120) + ")"
+	}
+	return s + "."
 }
 
 // who had the grants: to the judge each worker of a process is a client, and so is
 // each process that took the place of a dead one.
 func who(r *Run) string {
-	if r.Clients <= 0 || r.Clients >= r.Verdict.Clients {
+	if r.FromLog || r.Clients <= 0 || r.Clients >= r.Verdict.Clients {
 		return count(r.Verdict.Clients, "client", "clients")
 	}
 	return fmt.Sprintf("%s of %s", count(r.Verdict.Clients, "worker", "workers"), count(r.Clients, "client process", "client processes"))
@@ -63,7 +103,7 @@ func tally(v *judge.Verdict) string {
 			parts = append(parts, "…")
 			break
 		}
-		parts = append(parts, clean(rule, 80)+" × "+number(n[rule]))
+		parts = append(parts, ruleName(rule)+" × "+number(n[rule]))
 	}
 	return count(len(v.Violations), "violation", "violations") + ": " + strings.Join(parts, ", ") + "."
 }

@@ -3,6 +3,7 @@ package report
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"slices"
 	"time"
 
@@ -16,6 +17,7 @@ type token struct{ name, token string }
 type hold struct {
 	token
 	client   string
+	process  string // that the client belongs to
 	fence    uint64
 	from, to time.Duration
 	extends  int
@@ -40,7 +42,10 @@ func holds(ops []judge.Op) map[string][]*hold {
 		o := &ops[i]
 		k := token{o.Name, o.Token}
 		if o.Kind == judge.Acquire && o.Outcome == judge.OK && held[k] == nil {
-			held[k] = &hold{token: k, client: o.Client, fence: o.Fence, from: o.End, to: max(0, o.Until), end: "its lease expired"}
+			held[k] = &hold{
+				token: k, client: o.Client, process: process(o.Client), fence: o.Fence,
+				from: o.End, to: max(0, o.Until), end: "its lease expired",
+			}
 			named[o.Name] = append(named[o.Name], held[k])
 		}
 		if e, ok := closes(o); ok {
@@ -66,6 +71,17 @@ func holds(ops []judge.Op) map[string][]*hold {
 		slices.SortStableFunc(hs, func(a, b *hold) int { return cmp.Compare(a.from, b.from) })
 	}
 	return named
+}
+
+// ofProcess matches a client's name: the process, the number of its successor, and the worker.
+var ofProcess = regexp.MustCompile(`(?s)^(.+?)(?:#\d+)?(?:/w\d+)?$`)
+
+// process returns client2 for client2/w3 and for client2#2/w1.
+func process(client string) string {
+	if m := ofProcess.FindStringSubmatch(client); m != nil {
+		return m[1]
+	}
+	return client
 }
 
 // closes says whether an operation ends its token's interval, and when.

@@ -69,13 +69,19 @@ func (d *drawing) plot() plot {
 	y := axisHeight
 	p.Locks.HeadY = y
 	y = d.lockLanes(&p.Locks, y+headHeight)
+	locks := count(len(p.Locks.Lanes), "lock", "locks")
+	if d.lines {
+		p.Bottom, p.Height = y, y+laneGap
+		p.Summary = fmt.Sprintf("From %s to %s of the log: %s.", d.moment(d.from), d.moment(d.to), locks)
+		return p
+	}
 	p.Nodes.HeadY = y
 	y = d.nodeLanes(&p.Nodes, y+headHeight)
 	p.Rate = d.rate(y)
 	p.Bottom = y + headHeight + rateHeight
 	p.Height = p.Bottom + laneGap
 	p.Summary = fmt.Sprintf("From %s to %s: %s, %s. %s", short(d.from), short(d.to),
-		count(len(p.Locks.Lanes), "lock", "locks"), count(len(d.run.Faults), "fault", "faults"), p.Rate.Summary)
+		locks, count(len(d.run.Faults), "fault", "faults"), p.Rate.Summary)
 	return p
 }
 
@@ -136,14 +142,18 @@ func (d *drawing) lockLanes(g *group, y int) int {
 
 func (d *drawing) holdBar(h *hold, y int) bar {
 	b := d.bar(h.from, h.to, y)
-	b.Client = d.index[h.client]
+	b.Client = d.index[h.process]
 	b.Class = "c" + strconv.Itoa(b.Client%colours)
-	b.Tip = h.tip()
+	if d.run.FromLog {
+		b.Tip = d.logged(h)
+	} else {
+		b.Tip = h.tip()
+	}
 	if ns := d.bad[h.token]; ns != nil {
 		b.Class += " bad"
 		b.Tip += ", in violation " + numbers(ns)
 	}
-	if who := clean(h.client, 24); d.fits(who, h.from, h.to) {
+	if who := clean(h.process, 24); d.fits(who, h.from, h.to) {
 		b.Label, b.TextX = who, b.X
 	}
 	return b

@@ -29,6 +29,43 @@ type Run struct {
 	Note     string        // to be said beside the verdict
 	Facts    []Fact        // more of what the run was
 	Kinds    []Fact        // the kinds of faults in words
+
+	Scenarios   []Scenario // the table of directed scenarios; shown right below the verdict
+	Stories     []Story    // what happened around violations; shown below the table, before the facts
+	Unshown     string     // why the run shows nothing, although no rule was broken
+	NotInjected []string   // kinds of fault that applied and were never made
+	FromLog     bool       // the holds come from a program's log lines, not from the built-in client's history
+	// Untimed, with FromLog, says that the log has no times: a time of N seconds stands
+	// for line N of the file, and there are no faults, seed, nodes or TTL to show.
+	Untimed bool
+	// Drawn says which run the timeline, facts and faults are of, such as
+	// "scenario restart" or "the random faults". It may be "".
+	Drawn string
+}
+
+// Scenario is a row of the table of directed scenarios.
+type Scenario struct {
+	Name, Verdict string
+	WithoutHolder string // for how long the lock had no holder
+	Breaks        string // the assumption that the scenario breaks
+	Note          string // shown in soft type under the verdict
+	// Class is "ok", "bad", "unsure", or "" for a row that does not count: one that
+	// was not run, or that every lock fails.
+	Class string
+}
+
+// Story is what happened around a violation.
+type Story struct {
+	Title   string
+	Steps   []Step
+	Command string // that replays it; may be ""
+}
+
+// Step is a hold or a fault in a Story.
+type Step struct {
+	When  string // already formatted, such as "0.61 to 1.68 s"
+	Text  string
+	Fault bool // the step is a fault, not a hold
 }
 
 // Fact is one thing to know of a run.
@@ -44,6 +81,7 @@ type Fault struct {
 	Target   string // what the faulty thing is called
 	Kind     string
 	From, To time.Duration
+	Error    string // why the fault failed; "" if it did not
 }
 
 // Latency is how long one kind of operation took.
@@ -66,6 +104,10 @@ const (
 	maxLatency    = 100
 	maxLegend     = 48
 	maxFacts      = 40
+	maxScenarios  = 100
+	maxStories    = 20
+	maxSteps      = 40 // of one story
+	maxKinds      = 60 // that were not injected
 )
 
 //go:embed page.html
@@ -106,6 +148,15 @@ type view struct {
 	MoreFaults int
 	Latency    []latencyRow
 	MoreTimes  int
+
+	Scenarios        []scenarioRow
+	MoreScenarios    int
+	Stories          []storyView
+	MoreStories      int
+	NotInjected      []string
+	MoreNotInjected  int
+	Drawn            string
+	FromLog, Untimed bool
 }
 
 // legend is a client beside its colour.
@@ -121,11 +172,18 @@ type faultRow struct {
 	N                   int
 	Where, Target, Kind string
 	From, To, Took      string
+	Error               string
 }
 
 type latencyRow struct{ Name, Count, P50, P99, Max string }
 
+// newView changes r, which is the copy that Write was given, but nothing that r refers to.
 func newView(r *Run) *view {
+	r.Untimed = r.Untimed && r.FromLog
+	if r.Untimed {
+		r.Faults = nil // their times would be taken for lines
+	}
+	r.Verdict.Violations = listed(r.Verdict.Violations)
 	d := newDrawing(r)
 	v := &view{
 		Title:   clean(r.Title, 200),
@@ -134,6 +192,9 @@ func newView(r *Run) *view {
 		Command: command(r.Command),
 		Facts:   facts(r, d.axis),
 		Plot:    d.plot(),
+		Drawn:   clean(r.Drawn, 120),
+		FromLog: r.FromLog,
+		Untimed: r.Untimed,
 	}
 	if v.Title == "" {
 		v.Title = "Chaos run"
@@ -141,7 +202,10 @@ func newView(r *Run) *view {
 	v.Clients, v.MoreNames = d.legend()
 	v.Repeats = len(d.clients) > colours
 	v.Violations, v.MoreBad = d.list, len(r.Verdict.Violations)-len(d.list)
+	v.scenarios(r.Scenarios)
+	v.stories(r.Stories)
 	v.faults(r.Faults)
+	v.notInjected(r.NotInjected)
 	v.Kinds = cleaned(r.Kinds)
 	v.latency(r.Latency)
 	v.Notes = d.notes
@@ -150,15 +214,22 @@ func newView(r *Run) *view {
 
 // facts are what the run was.
 func facts(r *Run, a axis) []Fact {
-	all := []Fact{
-		{"Seed", fmt.Sprint(r.Seed)},
-		{"Profile", orDash(clean(r.Profile, 80))},
-		{"Redis nodes", number(r.Nodes)},
-		{"Clients", number(r.Clients)},
-		{"TTL", short(r.TTL)},
-		{"Took", short(r.Took)},
-		{"Time drawn", short(a.from) + " to " + short(a.to)},
-		{"Operations", fmt.Sprintf("%s (%s unknown)", number(r.Verdict.Ops), number(r.Verdict.Unknowns))},
+	if r.Untimed {
+		return append([]Fact{{"Lines drawn", line(a.from) + " to " + line(a.to)}}, cleaned(r.Facts)...)
+	}
+	var all []Fact
+	if r.Profile != "" {
+		all = append(all, Fact{"Seed", fmt.Sprint(r.Seed)}, Fact{"Profile", clean(r.Profile, 80)})
+	}
+	all = append(all,
+		Fact{"Redis nodes", number(r.Nodes)},
+		Fact{"Clients", number(r.Clients)},
+		Fact{"TTL", short(r.TTL)},
+		Fact{"Took", short(r.Took)},
+		Fact{"Time drawn", short(a.from) + " to " + short(a.to)},
+	)
+	if !r.FromLog {
+		all = append(all, Fact{"Operations", fmt.Sprintf("%s (%s unknown)", number(r.Verdict.Ops), number(r.Verdict.Unknowns))})
 	}
 	return append(all, cleaned(r.Facts)...)
 }
@@ -180,12 +251,19 @@ func (v *view) faults(faults []Fault) {
 		f := &faults[i]
 		row := faultRow{
 			N: i + 1, Where: f.where(), Target: orDash(clean(f.Target, 80)), Kind: orDash(clean(f.Kind, 80)),
-			From: exact(f.From), To: exact(f.To), Took: short(f.To - f.From),
+			From: exact(f.From), To: exact(f.To), Took: short(f.To - f.From), Error: clean(f.Error, 300),
 		}
 		if f.To <= f.From {
 			row.To, row.Took = row.From, "an instant"
 		}
 		v.Faults = append(v.Faults, row)
+	}
+}
+
+func (v *view) notInjected(kinds []string) {
+	kinds, v.MoreNotInjected = bounded(kinds, maxKinds)
+	for _, k := range kinds {
+		v.NotInjected = append(v.NotInjected, orDash(clean(k, 80)))
 	}
 }
 

@@ -34,6 +34,26 @@ func write(t *testing.T, r Run) string {
 	return out
 }
 
+// says fails the test unless the page has all the texts.
+func says(t *testing.T, page string, texts ...string) {
+	t.Helper()
+	for _, s := range texts {
+		if !strings.Contains(page, s) {
+			t.Errorf("%q is not in the page", s)
+		}
+	}
+}
+
+// omits fails the test if the page has one of the texts.
+func omits(t *testing.T, page string, texts ...string) {
+	t.Helper()
+	for _, s := range texts {
+		if strings.Contains(page, s) {
+			t.Errorf("%q is in the page", s)
+		}
+	}
+}
+
 var (
 	alien   = regexp.MustCompile(`(?i)^(link|base|i?frame|img|image|use|object|embed|audio|video|foreignObject|form|input|b)$`)
 	fetches = regexp.MustCompile(`(?i)^(src|srcset|action|formaction|data|background|style|on.*)$`)
@@ -89,7 +109,9 @@ func wellFormed(t *testing.T, out string) {
 }
 
 func TestGolden(t *testing.T) {
-	for name, r := range map[string]Run{"violated": small(), "held": held(), "empty": {}} {
+	for name, r := range map[string]Run{
+		"violated": small(), "held": held(), "empty": {}, "program": program(), "program-clean": cleanProgram(), "untimed": untimed(),
+	} {
 		t.Run(name, func(t *testing.T) {
 			got := write(t, r)
 			file := filepath.Join("testdata", name+".html")
@@ -177,6 +199,52 @@ func TestHeadline(t *testing.T) {
 	}
 }
 
+func TestUnshown(t *testing.T) {
+	r := held()
+	r.Unshown = "every fault failed"
+	out := write(t, r)
+	says(t, out, "<title>Nothing shown", "no evidence: every fault failed.")
+	omits(t, out, "Exclusion held")
+	r.Verdict = small().Verdict
+	says(t, write(t, r), "<title>Exclusion violated")
+}
+
+func TestFaultsThatWereNotMade(t *testing.T) {
+	r := held()
+	r.Faults[1].Error, r.NotInjected = "exit code 3", []string{"flush", "reset"}
+	says(t, write(t, r), "4 faults, of which 1 failed.", "Failed:</strong> exit code 3", `class="band failed"`,
+		"<code>flush</code>, <code>reset</code>.")
+	r.Faults = nil
+	says(t, write(t, r), "<code>flush</code>")
+}
+
+func TestColourByProcess(t *testing.T) {
+	var r Run
+	for n, c := range []string{"client1/w1", "client2/w3", "client2#2/w1", "client2#3", "pod/a", "pod/b", "#2"} {
+		at := time.Duration(n+1) * time.Second
+		r.Ops = append(r.Ops, lock(c, "job", n, at, at+ms, false)...)
+	}
+	out := write(t, r)
+	says(t, out, `client2 <span class="soft">(3 grants)`, "client2#2/w1 held job", "</svg>pod/a <", "</svg>#2 <")
+	if n := strings.Count(out, `class="hold c2"`); n != 3 {
+		t.Errorf("%d bars have the colour of client2, want 3", n)
+	}
+}
+
+func TestOverlapExplainsLinearizability(t *testing.T) {
+	all := []judge.Violation{
+		{Rule: judge.RulePorcupine, Name: "a", Text: "explained"},
+		{Rule: judge.RuleOverlap, Name: "a", Ops: lock("c", "a", 1, time.Second, 2*time.Second, false)},
+		{Rule: judge.RulePorcupine, Name: "b"},
+	}
+	out := write(t, Run{Verdict: judge.Verdict{Violations: all}})
+	says(t, out, "2 violations: overlap × 1, not linearizable × 1.", "#2 not linearizable", "<details>")
+	omits(t, out, "porcupine", "explained", "and 1 more")
+	if all[0].Text != "explained" {
+		t.Error("Write changed the caller's verdict")
+	}
+}
+
 func TestHostileTexts(t *testing.T) {
 	for _, evil := range []string{
 		"</script><b>", "</title></svg><img src=x onerror=alert(1)>", `" onload="alert(1)`, "' x='", "{{.Title}}", "<!--", "]]>",
@@ -187,21 +255,30 @@ func TestHostileTexts(t *testing.T) {
 		}
 		r := Run{
 			Title: evil, Profile: evil, Command: evil, Nodes: 1, Ops: []judge.Op{op},
-			Faults:  []Fault{{0, evil, evil, 1, 2}, {-1, evil, evil, 1, time.Second}},
+			Faults:  []Fault{{0, evil, evil, 1, 2, evil}, {-1, evil, evil, 1, time.Second, ""}},
 			Latency: []Latency{{Name: evil}},
 			Verdict: judge.Verdict{Violations: []judge.Violation{{Rule: evil, Name: evil, At: 5, Ops: []judge.Op{op}, Text: evil}}},
+
+			Scenarios: []Scenario{{evil, evil, evil, evil, evil, evil}},
+			Stories:   []Story{{evil, []Step{{evil, evil, true}, {evil, evil, false}}, evil}},
+			Unshown:   evil, Drawn: evil, NotInjected: []string{evil},
 		}
-		out := write(t, r)
-		for _, raw := range []string{"<b>", "<img", "onload=\"", "</script><b", "\u202e", "\u2028", "\x00"} {
-			if strings.Contains(out, raw) {
-				t.Errorf("%.40q: %q stands in the page as it is", evil, raw)
+		r.Verdict.Violations = append(r.Verdict.Violations, judge.Violation{Rule: judge.RuleOverlap, Name: evil, Ops: []judge.Op{op}})
+		logged, lines, unshown := r, r, r
+		logged.FromLog, lines.FromLog, lines.Untimed, unshown.Verdict = true, true, true, judge.Verdict{}
+		for _, r := range []Run{r, logged, lines, unshown} {
+			out := write(t, r)
+			for _, raw := range []string{"<b>", "<img", "onload=\"", "</script><b", "\u202e", "\u2028", "\x00"} {
+				if strings.Contains(out, raw) {
+					t.Errorf("%.40q: %q stands in the page as it is", evil, raw)
+				}
 			}
-		}
-		if n := strings.Count(out, "<script"); n != 1 {
-			t.Errorf("%.40q: %d scripts", evil, n)
-		}
-		if len(out) > 100_000 {
-			t.Errorf("%.40q: a page of %d bytes", evil, len(out))
+			if n := strings.Count(out, "<script"); n != 1 {
+				t.Errorf("%.40q: %d scripts", evil, n)
+			}
+			if len(out) > 100_000 {
+				t.Errorf("%.40q: a page of %d bytes", evil, len(out))
+			}
 		}
 	}
 }
@@ -211,16 +288,16 @@ func TestExtremes(t *testing.T) {
 	op := judge.Op{Client: "c", Kind: judge.Acquire, Name: "n", Token: "t", End: far, Outcome: judge.OK, Until: far}
 	for name, r := range map[string]Run{
 		"backwards":      {From: far, To: 1, Ops: []judge.Op{op}},
-		"all of time":    {To: far, Ops: []judge.Op{op}, Nodes: math.MaxInt, Faults: []Fault{{0, "", "", -far - 1, far}, {math.MinInt, "", "", far, far}}},
+		"all of time":    {To: far, Ops: []judge.Op{op}, Nodes: math.MaxInt, Faults: []Fault{{0, "", "", -far - 1, far, ""}, {math.MinInt, "", "", far, far, ""}}},
 		"before time":    {From: -far - 1, To: -far, TTL: -far - 1, Took: far},
 		"one nanosecond": {From: 7, To: 8, Ops: []judge.Op{{Kind: judge.Acquire, Name: "n", Start: 7, End: 7, Outcome: judge.OK, Until: 8}}},
 		"no names":       {Ops: make([]judge.Op, 10), Faults: make([]Fault, 10), Latency: make([]Latency, 1)},
 		"violation off":  {To: 1, Verdict: judge.Verdict{Violations: []judge.Violation{{Name: "n", At: far}, {Name: "m", At: -1}, {}}}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if out := write(t, r); strings.Contains(out, "NaN") || strings.Contains(out, "Inf%") {
-				t.Error("a number that is none")
-			}
+			omits(t, write(t, r), "NaN", "Inf%")
+			r.FromLog, r.Untimed = true, true
+			omits(t, write(t, r), "NaN", "Inf%")
 		})
 	}
 }

@@ -2,6 +2,7 @@ package report
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -38,6 +39,20 @@ func command(s string) string {
 		lines[i] = clean(strings.ReplaceAll(l, "\t", "    "), 4096)
 	}
 	return strings.Join(lines, "\n")
+}
+
+// bounded returns the beginning of a list, and how many elements it leaves out.
+func bounded[T any](all []T, most int) (shown []T, more int) {
+	n := min(len(all), most)
+	return all[:n], len(all) - n
+}
+
+// bothEnds returns a list without its middle, and how many elements it leaves out. most is even.
+func bothEnds[T any](all []T, most int) (shown []T, more int) {
+	if len(all) <= most {
+		return all, 0
+	}
+	return slices.Concat(all[:most/2], all[len(all)-most/2:]), len(all) - most
 }
 
 func orDash(s string) string {

@@ -1,0 +1,30 @@
+package report
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestScenariosAndStories(t *testing.T) {
+	rest := write(t, program())
+	for _, want := range []string{ // in this order
+		"(scenario restart).", `<tr class="ok">`, `<tr class="unsure">`, "never acquired the lock", `<tr class="bad">`, `<tr class="aside">`,
+		`<li class="fault"><span class="when">0.01 to 1.20 s`, `<li><span class="when">0.61 to 1.68 s`, "--scenario restart",
+		"Details of scenario restart", `<dl class="facts">`,
+	} {
+		var found bool
+		if _, rest, found = strings.Cut(rest, want); !found {
+			t.Fatalf("%q is not in its place", want)
+		}
+	}
+	omits(t, write(t, small()), "Scenarios", "What happened", "Details")
+}
+
+// The run that is drawn may be clean although another one is not.
+func TestFailedScenarioIsNoPass(t *testing.T) {
+	r := cleanProgram()
+	r.Scenarios = []Scenario{{Verdict: "two holders"}}
+	says(t, write(t, r), "<title>No overlap seen")
+	r.Scenarios[0].Class = "bad"
+	says(t, write(t, r), "<title>A scenario failed")
+}
