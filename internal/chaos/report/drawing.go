@@ -177,9 +177,6 @@ func (d *drawing) violations() {
 			N: i + 1, Rule: ruleName(v.Rule), At: d.moment(v.At), Lock: orDash(clean(v.Name, 120)),
 			Text: clean(v.Text, 1500), name: v.Name, at: v.At,
 		}
-		if d.run.FromLog {
-			out.Text = clean(d.logText(v), 1500)
-		}
 		var ops []judge.Op
 		ops, out.More = bothEnds(v.Ops, maxOps) // the two sides of a violation stand one behind the other
 		for j := range ops {

@@ -12,17 +12,14 @@ func TestLogPageSaysOnlyWhatALogShows(t *testing.T) {
 	short, fenced := cleanProgram(), cleanProgram()
 	short.Ops, short.Verdict = logHold("client1.1", 0, ms, ms), judge.Verdict{}
 	fenced.Verdict.Violations = []judge.Violation{{Rule: judge.RuleFence, Ops: fenced.Ops}}
-	unordered := program()
-	unordered.Verdict.Violations = judge.Linearizable(unordered.Ops, 0)
 	for _, c := range []struct {
 		run  Run
 		want []string
 	}{
-		{program(), []string{"2 holds by 2 clients", "1 violation: overlap × 1.", "client1 held job from 610ms to 1.68s (hold client1.1). client2"}},
+		{program(), []string{"2 holds by 2 clients", "1 violation: overlap × 1.", "client1 held job from 610ms to 1.68s (hold client1.1)"}},
 		{cleanProgram(), []string{"<title>No overlap seen –", "last but one", "<dt>Seed"}},
 		{short, []string{"<title>Nothing shown", "1 hold is not drawn"}},
 		{fenced, []string{"<title>No overlap seen, other rules broken", "fencing token 2"}},
-		{unordered, []string{"#1 not linearizable"}},
 		{untimed(), []string{"client2 held job from line 42 to line 90", "job at line 75", ">line 100<", "fencing token 4"}},
 	} {
 		c.run.Title, c.run.Command, c.run.Stories, c.run.Clients = "", "", nil, 1

@@ -34,7 +34,9 @@ type Run struct {
 	Stories     []Story    // what happened around violations; shown below the table, before the facts
 	Unshown     string     // why the run shows nothing, although no rule was broken
 	NotInjected []string   // kinds of fault that applied and were never made
-	FromLog     bool       // the holds come from a program's log lines, not from the built-in client's history
+	// FromLog says that the holds come from a program's log lines, not from the built-in
+	// client's history. The caller then words the texts of the violations for a log.
+	FromLog bool
 	// Untimed, with FromLog, says that the log has no times: a time of N seconds stands
 	// for line N of the file, and there are no faults, seed, nodes or TTL to show.
 	Untimed bool

@@ -78,6 +78,15 @@ func held() Run {
 	return r
 }
 
+// judgeLog judges the holds of a log, and words the violations for one.
+func judgeLog(ops []judge.Op) judge.Verdict {
+	v := judge.Judge(ops, judge.Options{})
+	for i := range v.Violations {
+		v.Violations[i].Text = fmt.Sprintf("the lines of %s conflict with those of another hold", v.Violations[i].Ops[0].Token)
+	}
+	return v
+}
+
 // logHold is what becomes of the lines of a hold in a program's log.
 func logHold(word string, fence uint64, from, to time.Duration) []judge.Op {
 	client, _, _ := strings.Cut(word, ".")
@@ -116,7 +125,7 @@ func program() Run {
 			},
 		}},
 	}
-	r.Verdict = judge.Judge(r.Ops, judge.Options{TTL: r.TTL})
+	r.Verdict = judgeLog(r.Ops)
 	return r
 }
 
@@ -124,7 +133,7 @@ func program() Run {
 func cleanProgram() Run {
 	r := program()
 	r.Ops = slices.Concat(logHold("client1.1", 1, 610*ms, 1380*ms), logHold("client2.1", 2, 1460*ms, 2810*ms))
-	r.Verdict = judge.Judge(r.Ops, judge.Options{TTL: r.TTL})
+	r.Verdict = judgeLog(r.Ops)
 	r.Scenarios, r.Stories, r.Faults = r.Scenarios[:1], nil, r.Faults[:2]
 	r.Drawn, r.Profile, r.Seed = "the random faults", "assume", 7
 	return r
@@ -137,7 +146,7 @@ func untimed() Run {
 		logHold("client1.1", 5, 1*s, 40*s), logHold("client2.1", 6, 42*s, 90*s),
 		logHold("client1.2", 7, 75*s, 120*s), logHold("client2.2", 4, 123*s, 150*s),
 	)}
-	r.Verdict = judge.Judge(r.Ops, judge.Options{})
+	r.Verdict = judgeLog(r.Ops)
 	return r
 }
 
