@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"net"
 	"os"
 	"time"
 )
@@ -36,7 +35,7 @@ type chunk struct {
 type link struct {
 	pair     *pair
 	dir      direction
-	src, dst *net.TCPConn
+	src, dst stream
 	wake     chan struct{} // the writer shall look again
 	space    chan struct{} // the reader shall
 
@@ -50,7 +49,7 @@ type link struct {
 	epoch    int  // since this Set
 }
 
-func newLink(c *pair, d direction, src, dst *net.TCPConn) *link {
+func newLink(c *pair, d direction, src, dst stream) *link {
 	return &link{
 		pair: c, dir: d, src: src, dst: dst,
 		wake: make(chan struct{}, 1), space: make(chan struct{}, 1),

@@ -3,6 +3,7 @@ package faultproxy
 import (
 	"context"
 	"net"
+	"strings"
 	"sync"
 	"time"
 )
@@ -10,6 +11,20 @@ import (
 // dialLimit bounds the way to a server that does not answer, say one that is
 // stopped and whose backlog is full.
 const dialLimit = 10 * time.Second
+
+// stream is a TCP or Unix connection.
+type stream interface {
+	net.Conn
+	CloseWrite() error
+}
+
+// networkOf returns the network of a target.
+func networkOf(target string) string {
+	if strings.HasPrefix(target, "/") {
+		return "unix"
+	}
+	return "tcp"
+}
 
 // pair is a client's connection and ours to the server.
 type pair struct {
@@ -21,7 +36,7 @@ type pair struct {
 	done   chan struct{} // closed when both connections are
 
 	// Under p.mu.
-	server   *net.TCPConn // nil until connected, as are the links
+	server   stream // nil until connected, as are the links
 	up, down *link
 	ended    bool
 }
@@ -29,7 +44,7 @@ type pair struct {
 func (c *pair) run() {
 	defer c.gone()
 	d := net.Dialer{Timeout: dialLimit}
-	nc, err := d.DialContext(c.ctx, "tcp", c.target)
+	nc, err := d.DialContext(c.ctx, networkOf(c.target), c.target)
 	if !c.connected(nc, err) {
 		return
 	}
@@ -49,7 +64,7 @@ func (c *pair) connected(nc net.Conn, err error) bool {
 		c.abort(true)
 		return false
 	}
-	c.server = nc.(*net.TCPConn)
+	c.server = nc.(stream)
 	if c.ended {
 		reset(c.server)
 		return false
@@ -122,7 +137,9 @@ func (c *pair) gone() {
 }
 
 // reset closes a connection with RST instead of FIN.
-func reset(nc *net.TCPConn) {
-	_ = nc.SetLinger(0)
+func reset(nc net.Conn) {
+	if tcp, ok := nc.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0)
+	}
 	_ = nc.Close()
 }

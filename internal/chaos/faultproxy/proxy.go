@@ -31,9 +31,9 @@ type Proxy struct {
 }
 
 // New starts a proxy on a free port of 127.0.0.1 that connects to target, a
-// host:port. It need not be up.
+// host:port or the absolute path of a Unix socket. It need not be up.
 func New(target string) (*Proxy, error) {
-	if _, _, err := net.SplitHostPort(target); err != nil {
+	if _, _, err := net.SplitHostPort(target); err != nil && networkOf(target) == "tcp" {
 		return nil, fmt.Errorf("target %q is no host:port: %w", target, err)
 	}
 	addr, free, err := reserve()

@@ -17,6 +17,13 @@ const (
 	kindEndpoint = "endpoint"
 )
 
+// Kind returns "sentinel", "cluster" or "endpoint" for an address of that kind, and "" for a plain server. Unlike
+// [Parse], it reads no files.
+func Kind(address string) string {
+	kind, _ := kindOf(address)
+	return kind
+}
+
 // kindOf returns the kind of an address, and whether it uses TLS. For a plain server it returns "" and false.
 func kindOf(s string) (kind string, secure bool) {
 	scheme, _ := splitScheme(s)

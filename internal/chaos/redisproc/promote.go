@@ -1,0 +1,93 @@
+package redisproc
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+)
+
+// This file replaces a master by a replica that lacks its latest writes, as fast as the servers allow.
+
+// Stall keeps a replica from applying its master's writes, while it goes on answering and acknowledging.
+func (s *Server) Stall(ctx context.Context) error {
+	return tell(ctx, s, "client", "pause", (24 * time.Hour).Milliseconds(), "write")
+}
+
+// dropBacklog ends a Stall. What the replica has not applied is lost with the link to its master.
+func (s *Server) dropBacklog(ctx context.Context) error {
+	cl := s.member()
+	defer cl.Close()
+	return errors.Join(cl.Do(ctx, "client", "kill", "type", "master").Err(), cl.Do(ctx, "client", "unpause").Err())
+}
+
+// ReplaceMaster kills the master for good, and has a replica promoted without waiting for the sentinels to notice. It
+// returns once all sentinels name the new master and another replica follows it.
+func (g *Group) ReplaceMaster(ctx context.Context) error {
+	old := g.Master
+	old.Kill()
+	for _, r := range g.Replicas {
+		if err := r.dropBacklog(ctx); err != nil {
+			return err
+		}
+	}
+	if err := g.OrderFailover(ctx, 0); err != nil {
+		return err
+	}
+	return untilFine(ctx, func() error {
+		var heir *Server
+		for i := range g.Sentinels {
+			named, err := g.Named(ctx, i)
+			if err != nil {
+				return err
+			}
+			if heir = g.at(named); heir == old {
+				return fmt.Errorf("sentinel %d still names the master that was killed", i)
+			}
+		}
+		return heir.shows(ctx, "connected_slaves:1")
+	})
+}
+
+// ReplaceMaster kills a master for good, and promotes its replica without waiting for the Cluster to notice. It returns
+// once all masters name the replica as the owner of its slots.
+func (c *Cluster) ReplaceMaster(ctx context.Context, master, replica *Server) error {
+	master.Kill()
+	if err := replica.dropBacklog(ctx); err != nil {
+		return err
+	}
+	how := "force" // asks a majority of the masters, as a failover that nobody ordered does
+	if len(c.Masters) < 3 {
+		how = "takeover" // no majority is left; that is safe, since the old master stays dead
+	}
+	var ordered time.Time
+	return untilFine(ctx, func() error {
+		err := replica.shows(ctx, "role:master")
+		if err != nil && time.Since(ordered) > failoverTimeout {
+			ordered = time.Now()
+			return errors.Join(err, tell(ctx, replica, "cluster", "failover", how))
+		}
+		if err != nil {
+			return err
+		}
+		return c.hasDropped(ctx, master)
+	})
+}
+
+// hasDropped returns an error while a server that runs still lists gone as the owner of a slot.
+func (c *Cluster) hasDropped(ctx context.Context, gone *Server) error {
+	for _, s := range c.Servers() {
+		if s.PID() == 0 {
+			continue
+		}
+		owners, err := s.owners(ctx)
+		if err != nil {
+			return err
+		}
+		if strings.Contains(owners, " "+gone.Addr()+"\n") {
+			return fmt.Errorf("%s still names the master that was killed", s.Addr())
+		}
+	}
+	return nil
+}
