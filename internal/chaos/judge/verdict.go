@@ -31,9 +31,8 @@ type Verdict struct {
 	Unknowns   int // operations whose outcome is unknown
 }
 
-// Judge holds a history to all rules.
-func Judge(h History, o Options) Verdict {
-	h = Merge(h)
+// Count returns a verdict with the counts of a history, before any rule is applied.
+func Count(h History) Verdict {
 	v := Verdict{Ops: len(h), Names: len(h.names())}
 	clients := make(map[string]bool)
 	for i := range h {
@@ -46,6 +45,13 @@ func Judge(h History, o Options) Verdict {
 		}
 	}
 	v.Clients = len(clients)
+	return v
+}
+
+// Judge holds a history to all rules.
+func Judge(h History, o Options) Verdict {
+	h = Merge(h)
+	v := Count(h)
 	v.Violations = slices.Concat(Malformed(h), Overlaps(h), EarlyTrust(h), FenceOrder(h), Leftovers(h, o.Leftovers, o.TTL))
 	for _, w := range o.Quiet {
 		v.Violations = append(v.Violations, Progress(h, w, o.Bound)...)

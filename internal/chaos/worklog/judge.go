@@ -1,0 +1,67 @@
+package worklog
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+)
+
+// Span formats the span between two times of a log: [Lines] or [Seconds].
+type Span func(from, to time.Duration) string
+
+// History returns an acquire and a release for each hold that counts.
+func (l *Log) History() judge.History {
+	var all judge.History
+	for _, h := range l.holds {
+		if !h.Counts() {
+			continue
+		}
+		end := h.Proven + 1 // the end of a judge's interval is not part of it
+		op := judge.Op{Client: h.Client, Name: h.Lock, Token: h.ID, Outcome: judge.OK}
+		acquire, release := op, op
+		acquire.Kind, acquire.Start, acquire.End, acquire.Until, acquire.Fence = judge.Acquire, h.First, h.First, end, h.Fence
+		release.Kind, release.Start, release.End = judge.Release, end, end
+		all = append(all, acquire, release)
+	}
+	return judge.Merge(all)
+}
+
+// Judge applies the rules that all locks share: one holder at a time, and fencing tokens that increase.
+func (l *Log) Judge(span Span) judge.Verdict {
+	h := l.History()
+	v := judge.Count(h)
+	v.Violations = slices.Concat(judge.Overlaps(h), judge.FenceOrder(h))
+	for i := range v.Violations {
+		v.Violations[i].Text = l.explain(&v.Violations[i], span)
+	}
+	return v
+}
+
+// explain words a violation for a log, which knows nothing of leases and releases.
+func (l *Log) explain(v *judge.Violation, span Span) string {
+	holdOf := func(o judge.Op) Hold { return l.holds[l.index[holdKey{o.Name, o.Token}]] }
+	a, b := holdOf(v.Ops[0]), holdOf(v.Ops[len(v.Ops)-1])
+	if v.Rule == judge.RuleOverlap {
+		return fmt.Sprintf("two holders of %q: the lines of %s (%s) and of %s (%s) interleave",
+			v.Name, a.ID, span(a.First, a.Proven), b.ID, span(b.First, b.Proven))
+	}
+	return fmt.Sprintf("%s (%s) holds %q with the fencing token %d, but %s (%s) had %d before",
+		b.ID, span(b.First, b.Proven), v.Name, b.Fence, a.ID, span(a.First, a.Proven), a.Fence)
+}
+
+// HasPassed reports whether some lock has passed from one client to another. If none has, the log cannot show two holders.
+func (l *Log) HasPassed() bool {
+	first := make(map[string]string)
+	for _, h := range l.holds {
+		if !h.Counts() {
+			continue
+		}
+		if client, held := first[h.Lock]; held && client != h.Client {
+			return true
+		}
+		first[h.Lock] = h.Client
+	}
+	return false
+}
