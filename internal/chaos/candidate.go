@@ -57,7 +57,7 @@ func (w *worker) stand(ctx context.Context) error {
 
 // lead holds for a term: mostly a few TTLs, so that it is faults which end terms.
 func (w *worker) lead(ctx context.Context, h *holding) {
-	ctx, cancel := context.WithTimeout(ctx, w.o.TTL/4+time.Duration(rand.Int64N(int64(4*w.o.TTL))))
+	ctx, cancel := context.WithTimeout(ctx, w.o.validity()/4+time.Duration(rand.Int64N(int64(4*w.o.validity()))))
 	defer cancel()
 	for ctx.Err() == nil && h.lease.Err() == nil {
 		w.hold(ctx, h)

@@ -23,18 +23,32 @@ const childEnv = "REDLOCK_ATTACK_CHILD"
 
 // order is what a client process is told.
 type order struct {
-	Client      string        `json:"client"`
-	File        string        `json:"file"` // where the history goes
-	Nodes       []doorway     `json:"nodes"`
-	Prefix      string        `json:"prefix"`
-	Names       int           `json:"names"`
-	Workers     int           `json:"workers"`
-	TTL         time.Duration `json:"ttl"`
-	NodeTimeout time.Duration `json:"node_timeout"`
-	Profile     Profile       `json:"profile"`
-	Long        bool          `json:"long"` // holds last about a TTL, without renewal
-	Elections   bool          `json:"elections"`
-	Origin      time.Duration `json:"origin"` // of the history's clock
+	Client    string        `json:"client"`
+	File      string        `json:"file"` // where the history or the work log goes
+	Nodes     []doorway     `json:"nodes"`
+	Settings  settings      `json:"settings"`
+	Names     int           `json:"names"`
+	Workers   int           `json:"workers"`
+	Long      bool          `json:"long"` // holds last about a TTL, without renewal
+	Hold      time.Duration `json:"hold"` // in a scenario: how long to hold; see holdAndLog
+	Elections bool          `json:"elections"`
+	Origin    time.Duration `json:"origin"` // of the history's clock
+}
+
+// validity is how long a holder trusts one renewal.
+func (o *order) validity() time.Duration { return min(o.Settings.TTL, o.Settings.MaxTTL) }
+
+// locker returns the client's Locker, which dials each server through its proxy.
+func (o *order) locker(more ...redlock.Option) (*redlock.Locker, error) {
+	var all []redlock.Node
+	for _, d := range o.Nodes {
+		nodes, err := d.nodes()
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, nodes...)
+	}
+	return redlock.New(all, append(o.Settings.options(), more...)...)
 }
 
 // lockName is the i-th lock of an attack.
@@ -66,6 +80,15 @@ func childMain(in io.Reader, out io.Writer) error {
 	if err := json.NewDecoder(in).Decode(&o); err != nil {
 		return err
 	}
+	ctx, cancel := context.WithCancelCause(context.Background())
+	defer cancel(nil)
+	go func() {
+		_, _ = io.Copy(io.Discard, in)
+		cancel(nil)
+	}()
+	if o.Hold > 0 {
+		return holdAndLog(ctx, &o)
+	}
 	now, err := newClock(o.Origin)
 	if err != nil {
 		return err
@@ -75,12 +98,6 @@ func childMain(in io.Reader, out io.Writer) error {
 		return err
 	}
 	c := &client{o: &o, clock: now, rec: &recorder{file: file}, open: make(map[string]*holding), last: make(map[string]grant)}
-	ctx, cancel := context.WithCancelCause(context.Background())
-	defer cancel(nil)
-	go func() {
-		_, _ = io.Copy(io.Discard, in)
-		cancel(nil)
-	}()
 	return errors.Join(c.run(ctx, cancel, out), c.rec.close())
 }
 
@@ -103,18 +120,12 @@ type grant struct {
 	n     int
 }
 
-func (c *client) run(ctx context.Context, cancel context.CancelCauseFunc, out io.Writer) error {
-	nodes, err := c.nodes()
-	if err != nil {
-		return err
-	}
-	opts := append(Config{TTL: c.o.TTL, NodeTimeout: c.o.NodeTimeout, Profile: c.o.Profile}.options(),
-		redlock.WithKeyPrefix(c.o.Prefix), redlock.WithWait(2*c.o.TTL), redlock.WithHooks(redlock.Hooks{Renewed: c.renewed}))
+func (c *client) run(ctx context.Context, cancel context.CancelCauseFunc, out io.Writer) (err error) {
+	opts := []redlock.Option{redlock.WithWait(2 * c.o.validity()), redlock.WithHooks(redlock.Hooks{Renewed: c.renewed})}
 	if c.o.Long {
 		opts = append(opts, redlock.WithoutRenewal())
 	}
-	c.locker, err = redlock.New(nodes, opts...)
-	if err != nil {
+	if c.locker, err = c.o.locker(opts...); err != nil {
 		return err
 	}
 	var working, telling sync.WaitGroup
@@ -153,19 +164,6 @@ func (c *client) run(ctx context.Context, cancel context.CancelCauseFunc, out io
 		return errors.Join(err, c.locker.Close())
 	}
 	return c.locker.Close()
-}
-
-// nodes are the voters, each dialled through its proxy.
-func (c *client) nodes() ([]redlock.Node, error) {
-	var all []redlock.Node
-	for _, d := range c.o.Nodes {
-		nodes, err := d.nodes()
-		if err != nil {
-			return nil, err
-		}
-		all = append(all, nodes...)
-	}
-	return all, nil
 }
 
 // holding is a lease and which of its validities are written down.
@@ -208,8 +206,8 @@ func (c *client) extended(h *holding, until time.Time) {
 	if needless {
 		return
 	}
-	drift := time.Duration(math.Ceil(float64(c.o.TTL)*0.01)) + 2*time.Millisecond
-	o.Start, o.End = max(0, o.Until-c.o.TTL+drift-anchorSlack), c.clock.now()
+	drift := time.Duration(math.Ceil(float64(c.o.validity())*0.01)) + 2*time.Millisecond
+	o.Start, o.End = max(0, o.Until-c.o.validity()+drift-anchorSlack), c.clock.now()
 	c.rec.done(o)
 }
 
@@ -278,10 +276,10 @@ func (c *client) granted(name, token string) string {
 // than the TTL, so that renewals have to carry the lease.
 func (w *worker) length() time.Duration {
 	if w.o.Long {
-		return w.o.TTL/2 + time.Duration(rand.Int64N(int64(w.o.TTL)))
+		return w.o.validity()/2 + time.Duration(rand.Int64N(int64(w.o.validity())))
 	}
 	if rand.IntN(25) == 0 {
-		return w.o.TTL * 3 / 2
+		return w.o.validity() * 3 / 2
 	}
 	return time.Duration(math.Exp(rand.Float64()*math.Log(300)) * float64(time.Millisecond))
 }
@@ -291,7 +289,7 @@ func (w *worker) hold(ctx context.Context, h *holding) {
 	end := time.NewTimer(w.length())
 	defer end.Stop()
 	for w.look(h) {
-		next := time.NewTimer(time.Duration(rand.Int64N(int64(w.o.TTL / 4))))
+		next := time.NewTimer(time.Duration(rand.Int64N(int64(w.o.validity() / 4))))
 		select {
 		case <-next.C:
 			continue

@@ -1,28 +1,117 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net"
+	"net/url"
 	"os/exec"
+	"slices"
 	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock"
 )
+
+// This file harms a user's nodes, by the user's command and one node at a time.
+
+// ErrNoMinority is the refusal to harm nodes of which one is no minority.
+var ErrNoMinority = errors.New("--allow-node-faults harms only a minority of your nodes, so it needs three of them, or three votes on three masters of a Cluster; " +
+	"leave it out, or start such a deployment with --self-hosted")
 
 // command has the user's command do something to node i. Where and what is in
 // its environment, not in its text: nothing there has to be quoted.
 func (r *run) command(ctx context.Context, i int, action string) error {
 	m := r.field.members[i]
-	host, port, err := net.SplitHostPort(m.opt.Addr)
-	if err != nil {
-		return err
-	}
+	host, port, _ := net.SplitHostPort(m.opt.Addr)
 	last := new(tail)
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", r.c.NodeCommand)
-	cmd.Env = append(withoutSecrets(), "REDLOCK_ACTION="+action, "REDLOCK_NODE="+m.name, "REDLOCK_HOST="+host, "REDLOCK_PORT="+port,
+	cmd.Env = append(withoutSecrets(), "REDLOCK_ACTION="+action, "REDLOCK_NODE="+m.name, "REDLOCK_HOST="+cmp.Or(host, m.opt.Addr), "REDLOCK_PORT="+port,
 		fmt.Sprint("REDLOCK_INDEX=", i+1))
-	cmd.Stdout, cmd.Stderr = last, last
-	if err := cmd.Run(); err != nil {
-		return fmt.Errorf("the command for node faults, REDLOCK_ACTION=%s REDLOCK_NODE=%s: %w: %s", action, m.name, err, strings.TrimSpace(string(last.text)))
+	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = last, last, 100*time.Millisecond // a server that it starts may keep the output open
+	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
+		return fmt.Errorf("the command for node faults, REDLOCK_ACTION=%s REDLOCK_NODE=%s: %w: %s", action, m.name, err, r.field.hideSecrets(last.end()))
 	}
 	return nil
+}
+
+// harm kills or stops the master of node i. A command that succeeds and leaves the same server answering has failed.
+func (r *run) harm(ctx context.Context, i int, action string) error {
+	m := r.field.members[i]
+	master, err := m.master(ctx)
+	if m.opt = master; err != nil {
+		m.opt = nil
+		return err
+	}
+	before := runID(ctx, master)
+	if err := r.command(ctx, i, action); err != nil {
+		return err
+	}
+	for end := r.clock.now() + time.Second; before != "" && runID(ctx, master) == before; {
+		if r.clock.now() > end || sleep(ctx, 50*time.Millisecond) != nil {
+			return fmt.Errorf("the command for node faults succeeded for REDLOCK_ACTION=%s, but the same server still answers at %s", action, master.Addr)
+		}
+	}
+	return nil
+}
+
+// runID identifies the server process that answers. It is "" if none does within half a second.
+func runID(ctx context.Context, at *redis.Options) (id string) {
+	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
+	defer cancel()
+	_ = with(at, func(c *redis.Client) error {
+		id = c.InfoMap(ctx, "server").Item("Server", "run_id")
+		return nil
+	})
+	return id
+}
+
+// restore undoes harm by the action "start" or "cont". A command may know "stop" as a shutdown, as docker does. So if
+// "cont" fails, "start" is tried before the run ends, provided that the user has allowed it.
+func (r *run) restore(ctx context.Context, i int, action string) (err error) {
+	if r.field.members[i].opt == nil {
+		return nil // its master was not found, so it was not harmed
+	}
+	for range 3 {
+		if err = r.command(ctx, i, action); err == nil || sleep(ctx, time.Second) != nil {
+			return err
+		}
+	}
+	if action == "cont" && r.c.commanded("kill") && r.command(ctx, i, "start") == nil {
+		return fmt.Errorf("%w; the node was started with REDLOCK_ACTION=start instead; if the command knows only kill and start, add --node-faults kill", err)
+	}
+	return fmt.Errorf("%w; the node may still be down, so look after it", err)
+}
+
+// checkMinority refuses a command for node faults if one member may have the votes of more than a minority.
+func (f *testbed) checkMinority() error {
+	if slices.ContainsFunc(f.members, func(m *member) bool { return m.votes > minority(f.votes) }) {
+		return fmt.Errorf("chaos: %w", ErrNoMinority)
+	}
+	return nil
+}
+
+// awaitRecovery returns when all nodes vote again. Of one that had a problem before the run, an answer is enough.
+func (f *testbed) awaitRecovery(ctx context.Context) {
+	isBehind := func(now redlock.NodeReport) bool {
+		return !now.OK && (now.RoundTrip == 0 || !slices.Contains(f.unwell, now.Node))
+	}
+	for sleep(ctx, settle) == nil && slices.ContainsFunc(f.locker.Check(ctx), isBehind) {
+		continue
+	}
+}
+
+// hideSecrets removes the nodes' passwords from a process's output.
+func (f *testbed) hideSecrets(text string) string {
+	for _, secret := range f.secrets {
+		if secret != "" {
+			_, escaped, _ := strings.Cut(url.UserPassword("", secret).String(), ":")
+			text = strings.NewReplacer(secret, "(a password)", escaped, "(a password)").Replace(text)
+		}
+	}
+	return text
 }

@@ -2,14 +2,7 @@ package chaos
 
 import (
 	"context"
-	"crypto/tls"
-	"fmt"
-	"net"
-	"time"
 
-	"github.com/redis/go-redis/v9"
-
-	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 )
 
@@ -21,29 +14,19 @@ const (
 	Masters  Deployment = "masters"  // independent redis-servers
 	Sentinel Deployment = "sentinel" // Sentinel groups of a master, two replicas and three sentinels
 	Cluster  Deployment = "cluster"  // one Cluster of so many masters, with a replica each
+	Endpoint Deployment = "endpoint" // managed primaries: such groups, each behind one address that follows its master
 )
 
 // Deployments are all of them.
-func Deployments() []Deployment { return []Deployment{Masters, Sentinel, Cluster} }
+func Deployments() []Deployment { return []Deployment{Masters, Sentinel, Cluster, Endpoint} }
 
-// replicated reports whether a vote is more than one server, so that another can take
+// replicated reports whether a self-hosted vote is more than one server, so that another can take
 // its master's place.
-func (c Config) replicated() bool { return c.Deployment == Sentinel || c.Deployment == Cluster }
-
-// deposedFor is how much longer the quarantine of a vote is whose old master may go
-// on granting.
-const deposedFor = 12 * time.Second
-
-// quarantine is how long a vote abstains that may have forgotten leases.
-func (c Config) quarantine() time.Duration {
-	q := c.TTL + c.TTL/100 + 2*time.Second
-	if c.replicated() {
-		q += deposedFor
-	}
-	return q
+func (c Config) replicated() bool {
+	return c.Deployment == Sentinel || c.Deployment == Cluster || c.Deployment == Endpoint
 }
 
-// crew is the servers of a vote that is more than one master.
+// crew is the servers of a self-hosted vote that is more than one master.
 type crew interface {
 	operator
 	hit(ctx context.Context, f *Fault) error
@@ -55,92 +38,47 @@ type crew interface {
 	close() error
 }
 
-// doorway is a vote, or all those of a Cluster, as a client process gets to it.
-type doorway struct {
-	URL   string `json:"url,omitempty"`   // of a master…
-	Proxy string `json:"proxy,omitempty"` // …and what stands before it
+// sides is how many sets of proxies lead to a server. Client i uses set i%sides, so a fault can cut off some clients
+// while the others go on.
+const sides = 2
 
-	Group string            `json:"group,omitempty"` // of a Sentinel group: its name
-	Votes int               `json:"votes,omitempty"` // of a Cluster
-	Addrs []string          `json:"addrs,omitempty"` // of the sentinels, or of the Cluster's servers
-	Ways  map[string]string `json:"ways,omitempty"`  // what stands before which address
-}
+// ways are the proxies of a member, for each side by the address that clients know.
+type ways [sides]map[string]*faultproxy.Proxy
 
-// nodes are the voters behind a doorway.
-func (d doorway) nodes() ([]redlock.Node, error) {
-	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
-		way, ok := d.Ways[addr]
-		if !ok {
-			return nil, fmt.Errorf("chaos: %s is not a server of this run", addr)
+// open puts a proxy before a server on each side. Clients may know the server by another address than its own.
+func (w *ways) open(known, addr string) error {
+	for side := range w {
+		if w[side][known] != nil {
+			continue
 		}
-		return new(net.Dialer).DialContext(ctx, network, way)
-	}
-	switch {
-	case d.Group != "":
-		return []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{MasterName: d.Group, SentinelAddrs: d.Addrs, Dialer: dial})}, nil
-	case d.Votes != 0:
-		return redlock.Cluster(&redis.ClusterOptions{Addrs: d.Addrs, Dialer: dial}, d.Votes), nil
-	}
-	n, err := d.master()
-	return []redlock.Node{n}, err
-}
-
-// master is the one behind a URL. TLS is with the node itself: the certificate has its
-// name.
-func (d doorway) master() (redlock.Node, error) {
-	parsed, err := redlock.ParseNodes(d.URL)
-	if err != nil {
-		return redlock.Node{}, err
-	}
-	opt, ok := parsed[0].Options()
-	if !ok {
-		return redlock.Node{}, fmt.Errorf("node %s is not a Redis master", parsed[0])
-	}
-	through := *opt
-	if through.TLSConfig != nil && through.TLSConfig.ServerName == "" {
-		host, _, err := net.SplitHostPort(opt.Addr)
-		if err != nil {
-			return redlock.Node{}, err
-		}
-		through.TLSConfig = withServerName(through.TLSConfig, host)
-	}
-	dial := redis.NewDialer(&through)
-	through.Dialer = func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx, "tcp", d.Proxy) }
-	return redlock.Master(&through), nil
-}
-
-func withServerName(c *tls.Config, host string) *tls.Config {
-	c = c.Clone()
-	c.ServerName = host
-	return c
-}
-
-// ways puts a proxy before each address of a list, and gives them by these addresses.
-// A server may be known to clients by another one than its own.
-func ways(servers map[string]string) (map[string]*faultproxy.Proxy, error) {
-	all := make(map[string]*faultproxy.Proxy)
-	for known, addr := range servers {
 		p, err := faultproxy.New(addr)
 		if err != nil {
-			closeAll(all)
-			return nil, err
+			return err
 		}
-		all[known] = p
+		if w[side] == nil {
+			w[side] = make(map[string]*faultproxy.Proxy)
+		}
+		w[side][known] = p
 	}
-	return all, nil
+	return nil
 }
 
-func closeAll(proxies map[string]*faultproxy.Proxy) {
-	for _, p := range proxies {
-		p.Close()
+// each calls do for the proxies of all sides.
+func (w *ways) each(do func(*faultproxy.Proxy)) {
+	for side := range w {
+		w.onSide(side, do)
 	}
 }
 
-// through is the same for a client's order.
-func through(proxies map[string]*faultproxy.Proxy) map[string]string {
-	to := make(map[string]string)
-	for known, p := range proxies {
-		to[known] = p.Addr()
+func (w *ways) onSide(side int, do func(*faultproxy.Proxy)) {
+	for _, p := range w[side] {
+		do(p)
 	}
-	return to
+}
+
+// isUsed reports whether some client has ever connected through one of the proxies.
+func (w *ways) isUsed() bool {
+	used := false
+	w.each(func(p *faultproxy.Proxy) { used = used || p.Stats().Accepted > 0 })
+	return used
 }

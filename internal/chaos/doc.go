@@ -1,4 +1,10 @@
-// Package chaos is the chaos engine: client processes that lock and release
-// while nodes are killed, hung, cut off and made to forget, by a schedule that
-// depends on nothing but a seed. What the clients saw is put before the judge.
+// Package chaos is the engine of redlock chaos. It starts servers and client processes, injects faults, and has what
+// the clients recorded judged. The clients are this binary (child.go), or copies of a user's program (program.go).
+//
+// A test has two parts, and each run of either has servers and clients of its own:
+//
+//   - Directed scenarios aim one fault at one hold. scenario.go lists them, direct.go plays one, and table.go all.
+//   - Random faults follow a schedule that depends only on a seed. schedule.go plans it, and strike.go carries it out.
+//
+// Start at [Run]. testbed.go has the servers, hit.go what each fault does to them, and result.go the verdict.
 package chaos

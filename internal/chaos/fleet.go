@@ -11,9 +11,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
@@ -21,10 +23,9 @@ import (
 
 // fleet is the client processes of a run.
 type fleet struct {
-	r       *run
-	exe     string
-	dir     string                  // of their histories
-	onDeath context.CancelCauseFunc // one ended that was not told to
+	r   *run
+	exe string
+	dir string // of their histories, or of the work log
 
 	mu      sync.Mutex
 	now     []*process // by client
@@ -34,15 +35,17 @@ type fleet struct {
 
 // process is one life of a client.
 type process struct {
-	name  string
-	file  string
-	cmd   *exec.Cmd
-	stdin io.WriteCloser
-	said  *saying
-	done  chan struct{} // closed when it has ended and was waited for
-	ended time.Duration // on the history's clock, once done
-	err   error         // of Wait, once done
-	asked bool          // we killed it; under fleet.mu
+	name   string
+	file   string
+	cmd    *exec.Cmd
+	stdin  io.WriteCloser
+	said   *saying
+	wrote  *tail         // the end of its error output
+	done   chan struct{} // closed when it has ended and was waited for
+	ended  time.Duration // on the history's clock, once done
+	err    error         // of Wait, once done
+	asked  bool          // we killed it; under fleet.mu
+	mayEnd bool          // a scenario has hit it, so it may give up; under fleet.mu
 }
 
 // clientName is how faults and histories call a client.
@@ -96,12 +99,30 @@ func (s *saying) grants() int {
 }
 
 // tail keeps the end of what is written to it.
-type tail struct{ text []byte }
+type tail struct {
+	mu   sync.Mutex
+	text []byte
+}
 
 func (t *tail) Write(p []byte) (int, error) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.text = append(t.text, p...)
-	t.text = t.text[max(0, len(t.text)-2000):]
+	t.text = t.text[max(0, len(t.text)-64<<10):]
 	return len(p), nil
+}
+
+// all returns what was kept.
+func (t *tail) all() string {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return string(t.text)
+}
+
+// end returns as much as a message has room for.
+func (t *tail) end() string {
+	text := t.all()
+	return strings.TrimSpace(text[max(0, len(text)-2000):])
 }
 
 // withoutSecrets is our environment without what bears passwords. Clients get
@@ -120,17 +141,26 @@ func withoutSecrets() []string {
 
 // order is what client i is told, in its life-th life.
 func (f *fleet) order(i, life int) order {
+	c := f.r.c
 	o := order{
-		Client: clientName(i), Prefix: f.r.field.prefix, Names: f.r.c.Names, Workers: f.r.c.Workers, TTL: f.r.c.TTL,
-		NodeTimeout: f.r.c.NodeTimeout, Profile: f.r.c.Profile, Origin: f.r.clock.origin,
-		Long: f.r.c.lingers(), Elections: f.r.c.Elections,
+		Client: clientName(i), Nodes: f.r.field.doors[i%sides], Settings: c.settings(f.r.field.prefix), Names: c.Names, Workers: c.Workers,
+		Origin: f.r.clock.origin, Long: c.lingers(), Elections: c.Elections,
 	}
 	if life > 1 {
 		o.Client += fmt.Sprintf("#%d", life)
 	}
-	o.File = filepath.Join(f.dir, o.Client+".jsonl")
-	o.Nodes = f.r.field.doors[i%2]
+	if o.File = filepath.Join(f.dir, o.Client+".jsonl"); c.logs() {
+		o.File, o.Hold = f.r.witness.file.Name(), c.hold()
+	}
 	return o
+}
+
+// builtIn prepares a process of this binary, which ends when its input does.
+func (f *fleet) builtIn(p *process, o order) (input []byte, err error) {
+	p.cmd = exec.Command(f.exe) //nolint:noctx // it ends when its input does, or by close
+	p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = append(withoutSecrets(), childEnv+"=1"), p.said, p.wrote
+	input, err = json.Marshal(o)
+	return append(input, '\n'), err
 }
 
 // start starts client i.
@@ -144,17 +174,21 @@ func (f *fleet) start(i int) (*process, error) {
 		}
 	}
 	o := f.order(i, life)
-	text, err := json.Marshal(o)
+	p := &process{name: o.Client, file: o.File, said: &saying{heard: make(chan struct{})}, wrote: new(tail), done: make(chan struct{})}
+	prepare := f.builtIn
+	if f.r.c.Program != nil {
+		prepare = f.copyOfProgram
+	}
+	input, err := prepare(p, o)
 	if err != nil {
 		return nil, err
 	}
-	said, last := &saying{heard: make(chan struct{})}, new(tail)
-	cmd := exec.Command(f.exe) //nolint:noctx // it ends when its input does, or by close
-	cmd.Env, cmd.Stdout, cmd.Stderr = append(withoutSecrets(), childEnv+"=1"), said, last
-	cmd.SysProcAttr = ofItsOwn()
-	p := &process{name: o.Client, file: o.File, cmd: cmd, said: said, done: make(chan struct{})}
-	if p.stdin, err = cmd.StdinPipe(); err != nil {
+	p.cmd.SysProcAttr = ofItsOwn()
+	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
 		return nil, err
+	}
+	if f.r.witness != nil {
+		f.r.witness.expect(p.name)
 	}
 	started := make(chan error)
 	go func() {
@@ -162,43 +196,67 @@ func (f *fleet) start(i int) (*process, error) {
 		// The kernel sends the death signal when the *thread* that forked
 		// ends, so this one is kept for as long as the child lives.
 		runtime.LockOSThread()
-		err := cmd.Start()
+		defer runtime.UnlockOSThread()
+		err := p.cmd.Start()
 		started <- err
 		if err != nil {
 			return
 		}
-		err = cmd.Wait()
+		err = p.cmd.Wait()
+		killSession(p.cmd.Process.Pid)
 		p.ended = f.r.clock.now()
-		f.mourn(p, err, last)
+		f.mourn(p, err)
 	}()
 	if err := <-started; err != nil {
-		return nil, err
+		return nil, fmt.Errorf("chaos: %s cannot be started: %w", p.name, err)
 	}
 	f.now[i], f.all = p, append(f.all, p)
-	_, err = p.stdin.Write(append(text, '\n'))
+	if len(input) > 0 {
+		_, err = p.stdin.Write(input)
+	}
 	return p, err
 }
 
-// mourn notes how a client ended.
-func (f *fleet) mourn(p *process, err error, last *tail) {
+// mourn notes how a client ended. One that ends by itself ends the run.
+func (f *fleet) mourn(p *process, err error) {
 	f.mu.Lock()
-	asked, closing, tell := p.asked, f.closing, f.onDeath
-	f.mu.Unlock()
-	switch {
-	case asked:
+	defer f.mu.Unlock()
+	if p.asked || err == nil && f.closing {
 		return
-	case err == nil && closing:
-		return
-	case err == nil:
-		err = errors.New("the process exited too early")
 	}
-	p.err = fmt.Errorf("chaos: %s: %w: %s", p.name, err, strings.TrimSpace(string(last.text)))
-	if tell != nil {
-		tell(p.err)
+	p.err = f.programError(p, fmt.Sprintf("%s ended (%v); it must lock again and again until it is killed", p.name, p.cmd.ProcessState))
+	if !p.mayEnd {
+		f.r.abort(p.err)
 	}
 }
 
-// startAll starts the clients and waits until they are at work.
+// excuse lets client i end by itself, as a holder may that has lost its lock.
+func (f *fleet) excuse(i int) *process {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.now[i].mayEnd = true
+	return f.now[i]
+}
+
+// hasEnded reports whether the process is gone.
+func (p *process) hasEnded() bool {
+	select {
+	case <-p.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// signal sends a signal to the process's group, unless it has ended.
+func (p *process) signal(sig syscall.Signal) error {
+	if p.hasEnded() {
+		return os.ErrProcessDone
+	}
+	return signalGroup(p.cmd.Process.Pid, sig)
+}
+
+// startAll starts the clients. It waits for each that records a history, until it is at work.
 func (f *fleet) startAll(ctx context.Context) error {
 	for i := range f.now {
 		p, err := f.start(i)
@@ -208,7 +266,7 @@ func (f *fleet) startAll(ctx context.Context) error {
 		p.said.mu.Lock()
 		heard := p.said.heard
 		p.said.mu.Unlock()
-		if heard == nil {
+		if heard == nil || f.r.c.logs() {
 			continue
 		}
 		limit := time.NewTimer(20 * time.Second)
@@ -249,9 +307,9 @@ func (f *fleet) current(i int) *process {
 
 // pause stops a client as a virtual machine stops its guest, resume lets it go
 // on.
-func (f *fleet) pause(i int) error { return f.current(i).cmd.Process.Signal(sigStop) }
+func (f *fleet) pause(i int) error { return f.current(i).signal(sigStop) }
 
-func (f *fleet) resume(i int) { _ = f.current(i).cmd.Process.Signal(sigCont) }
+func (f *fleet) resume(i int) { _ = f.current(i).signal(sigCont) }
 
 // replace kills a client and starts another in its place.
 func (f *fleet) replace(i int) error {
@@ -264,7 +322,9 @@ func (f *fleet) kill(p *process) {
 	f.mu.Lock()
 	p.asked = true
 	f.mu.Unlock()
-	_ = p.cmd.Process.Kill()
+	if !p.hasEnded() {
+		killSession(p.cmd.Process.Pid)
+	}
 	<-p.done
 	_ = p.stdin.Close()
 }
@@ -307,13 +367,23 @@ func (f *fleet) stopAll() (judge.History, error) {
 	return judge.Merge(all...), nil
 }
 
+// killAll kills what still runs.
+func (f *fleet) killAll() {
+	for _, p := range f.lives() {
+		f.kill(p)
+	}
+}
+
+// lives are all processes that were started.
+func (f *fleet) lives() []*process {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.Clone(f.all)
+}
+
 // close kills what still runs, and removes the histories: what is worth keeping
 // has been kept.
 func (f *fleet) close() {
-	for _, p := range f.now {
-		if p != nil {
-			f.kill(p)
-		}
-	}
+	f.killAll()
 	_ = os.RemoveAll(f.dir)
 }

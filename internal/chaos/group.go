@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -18,36 +17,38 @@ import (
 // so that some can be cut off together with it.
 type group struct {
 	*redisproc.Group
-	inner map[string]*faultproxy.Proxy    // by the address that a server is known by
-	sides [2]map[string]*faultproxy.Proxy // the same, and the sentinels
-	away  *redisproc.Server               // whom a fault has hit
+	inner         map[string]*faultproxy.Proxy // by the address that a server is known by
+	ways          ways                         // to the servers and sentinels, or to the endpoint
+	url           string
+	away          *redisproc.Server // whom a fault has hit
+	closeEndpoint func()            // nil for a group that clients see as one
 }
 
-// startGroups starts n groups as they should be run, all at once.
-func (f *testbed) startGroups(ctx context.Context, n int) error {
-	groups, errs := make([]*group, n), make([]error, n)
+// startGroups starts groups as they should be run, all at once.
+func (f *testbed) startGroups(ctx context.Context, c Config) error {
+	groups, errs := make([]*group, c.Nodes), make([]error, c.Nodes)
 	var wg sync.WaitGroup
-	for i := range n {
-		wg.Go(func() { groups[i], errs[i] = startGroup(ctx, fmt.Sprint("group", i+1)) })
+	for i := range groups {
+		wg.Go(func() { groups[i], errs[i] = startGroup(ctx, fmt.Sprint("group", i+1), c.Deployment) })
 	}
 	wg.Wait()
 	for _, g := range groups {
-		if g == nil {
-			continue
+		if g != nil {
+			m := &member{name: g.Name, crew: g, ways: g.ways, votes: 1}
+			f.members = append(f.members, m)
+			f.addDoor(g.url, nil, m)
 		}
-		m := &member{name: g.Name, crew: g}
-		f.members = append(f.members, m)
-		for side := range g.sides {
-			m.ways = slices.AppendSeq(m.ways, maps.Values(g.sides[side]))
-			f.doors[side] = append(f.doors[side], doorway{Group: g.Name, Addrs: g.Addrs(), Ways: through(g.sides[side])})
-		}
-		f.urls = append(f.urls, "redis+sentinel://"+strings.Join(g.Addrs(), ",")+"/"+g.Name)
 	}
 	return errors.Join(errs...)
 }
 
-func startGroup(ctx context.Context, name string) (*group, error) {
+func startGroup(ctx context.Context, name string, as Deployment) (_ *group, err error) {
 	g := &group{inner: make(map[string]*faultproxy.Proxy)}
+	defer func() {
+		if err != nil {
+			_ = g.close()
+		}
+	}()
 	front := func(server string) (string, error) {
 		p, err := faultproxy.New(server)
 		if err != nil {
@@ -56,21 +57,24 @@ func startGroup(ctx context.Context, name string) (*group, error) {
 		g.inner[p.Addr()] = p
 		return p.Addr(), nil
 	}
-	var err error
 	g.Group, err = redisproc.StartGroupBehind(ctx, name, 2, 3, front, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "10")
 	if err != nil {
-		closeAll(g.inner)
 		return nil, err
 	}
-	servers := make(map[string]string)
-	for _, s := range slices.Concat(g.Servers(), g.Sentinels) {
-		servers[s.Known()] = s.Addr()
+	if as == Endpoint {
+		addr, err := g.openEndpoint()
+		if err != nil {
+			return nil, err
+		}
+		g.url = "redis+endpoint://" + addr
+		return g, nil
 	}
-	for side := range g.sides {
-		if g.sides[side], err = ways(servers); err != nil {
-			return nil, errors.Join(err, g.close())
+	for _, s := range slices.Concat(g.Servers(), g.Sentinels) {
+		if err := g.ways.open(s.Known(), s.Addr()); err != nil {
+			return nil, err
 		}
 	}
+	g.url = "redis+sentinel://" + strings.Join(g.Addrs(), ",") + "/" + name
 	return g, nil
 }
 
@@ -84,18 +88,22 @@ func (g *group) hit(ctx context.Context, f *Fault) error {
 		return g.OrderFailover(ctx, 0)
 	case KillMaster:
 		g.away.Kill()
+	case StallReplicas:
+		return errors.Join(g.Replicas[0].Stall(ctx), g.Replicas[1].Stall(ctx))
+	case ReplaceMaster:
+		return g.ReplaceMaster(ctx)
 	case StopMaster:
 		g.away.Stop()
 	case LaggingReplica:
 		g.inner[g.away.Known()].Set(silence)
 	case IsolateMaster:
 		g.inner[g.away.Known()].Set(silence)
-		for known, p := range g.sides[0] {
+		for known, p := range g.ways[0] {
 			if known == g.away.Known() {
 				p.Set(silence)
 			}
 		}
-		for known, p := range g.sides[1] {
+		for known, p := range g.ways[1] {
 			if known != g.away.Known() {
 				p.Set(silence)
 			}
@@ -113,7 +121,7 @@ func (g *group) undo(ctx context.Context, f *Fault) error {
 	case StopMaster:
 		g.away.Cont()
 	case LaggingReplica, IsolateMaster:
-		for _, side := range append(g.sides[:], g.inner) {
+		for _, side := range append(g.ways[:], g.inner) {
 			for _, p := range side {
 				p.Heal()
 			}
@@ -125,9 +133,15 @@ func (g *group) undo(ctx context.Context, f *Fault) error {
 func (g *group) master(context.Context) (string, error) { return g.Master.Addr(), nil }
 
 func (g *group) close() error {
-	closeAll(g.inner)
-	for _, side := range g.sides {
-		closeAll(side)
+	if g.closeEndpoint != nil {
+		g.closeEndpoint()
+	}
+	for _, p := range g.inner {
+		p.Close()
+	}
+	g.ways.each((*faultproxy.Proxy).Close)
+	if g.Group == nil {
+		return nil
 	}
 	return g.Close()
 }

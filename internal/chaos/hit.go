@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -19,6 +20,9 @@ func (r *run) hit(ctx context.Context, f *Fault, i int) error {
 		return r.fleet.pause(i)
 	case KillClient:
 		return r.fleet.replace(i)
+	case CutClient:
+		r.field.cutSide(i%sides, silence)
+		return nil
 	}
 	m := r.field.members[i]
 	if f.Kind.ordinary() {
@@ -28,7 +32,7 @@ func (r *run) hit(ctx context.Context, f *Fault, i int) error {
 		return with(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
 	}
 	switch f.Kind {
-	case FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots:
+	case FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots, StallReplicas, ReplaceMaster:
 		return m.crew.hit(ctx, f)
 	case KillEmpty, KillEverySec, KillAlways:
 		m.server.Kill()
@@ -47,7 +51,7 @@ func (r *run) hit(ctx context.Context, f *Fault, i int) error {
 		// Nothing has to go with so much room, but clients are to refuse the server
 		// all the same, which they do where they connect.
 		err := errors.Join(ask("CONFIG", "SET", "maxmemory", "1gb"), ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"))
-		m.reset()
+		m.ways.each((*faultproxy.Proxy).Reset)
 		return err
 	case ClockRate:
 		return m.clock.Set(0, f.Rate)
@@ -55,30 +59,28 @@ func (r *run) hit(ctx context.Context, f *Fault, i int) error {
 		m.ahead += f.Offset // and there it stays
 		return m.clock.Set(m.ahead, 1)
 	case CommandKill:
-		return r.command(ctx, i, "kill")
+		return r.harm(ctx, i, "kill")
 	case CommandStop:
-		return r.command(ctx, i, "stop")
+		return r.harm(ctx, i, "stop")
 	case ReplicaNowhere:
 		return ask("REPLICAOF", "127.0.0.1", "1")
 	case ReplicaPeer:
 		host, port, _ := strings.Cut(r.field.members[f.Peer].server.Addr(), ":")
 		return ask("REPLICAOF", host, port)
 	case DeleteKeys:
-		return with(m.opt, func(c *redis.Client) error {
-			keys, err := r.field.keys(ctx, c)
-			if err != nil || len(keys) == 0 {
-				return err
-			}
-			return c.Del(ctx, keys...).Err()
+		return m.withMaster(ctx, func(c *redis.Client) error {
+			keys, err := scan(ctx, c, "*")
+			keys = slices.DeleteFunc(keys, func(key string) bool { return r.field.seals[key] })
+			return errors.Join(err, deleteEach(ctx, c, keys))
 		})
 	default:
-		r.cross(m, f)
+		m.cross(f)
 	}
 	return nil
 }
 
 // cross makes a fault on the way to a node.
-func (r *run) cross(m *member, f *Fault) {
+func (m *member) cross(f *Fault) {
 	var p faultproxy.Fault
 	switch f.Kind {
 	case BlackholeUp:
@@ -98,20 +100,35 @@ func (r *run) cross(m *member, f *Fault) {
 	case Refuse:
 		p.RefuseNew = true
 	}
-	for _, way := range m.ways {
-		way.Set(p)
+	set := func(way *faultproxy.Proxy) {
+		if way.Set(p); f.Kind == Refuse || f.Kind == Reset {
+			way.Reset()
+		}
 	}
-	if f.Kind == Refuse || f.Kind == Reset {
-		m.reset()
+	if f.OneSide {
+		m.ways.onSide(f.Client%sides, set)
+	} else {
+		m.ways.each(set)
+	}
+}
+
+// cutSide sets a fault between all nodes and the clients of one side.
+func (f *testbed) cutSide(side int, fault faultproxy.Fault) {
+	for _, m := range f.members {
+		m.ways.onSide(side, func(p *faultproxy.Proxy) { p.Set(fault) })
 	}
 }
 
 // undo ends a fault at one node, or client.
 func (r *run) undo(ctx context.Context, f *Fault, i int) error {
-	if len(f.Nodes) == 0 || f.Kind.ordinary() {
-		if f.Kind == PauseClient {
-			r.fleet.resume(i)
-		}
+	switch {
+	case f.Kind == PauseClient:
+		r.fleet.resume(i)
+		return nil
+	case f.Kind == CutClient:
+		r.field.cutSide(i%sides, faultproxy.Fault{})
+		return nil
+	case f.Kind == KillClient, f.Kind.ordinary():
 		return nil
 	}
 	m := r.field.members[i]
@@ -136,23 +153,14 @@ func (r *run) undo(ctx context.Context, f *Fault, i int) error {
 			return errors.Join(ask("CONFIG", "SET", "maxmemory-policy", "noeviction"), ask("CONFIG", "SET", "maxmemory", "0"))
 		})
 	case CommandKill:
-		return persist(ctx, func() error { return r.command(ctx, i, "start") })
+		return r.restore(ctx, i, "start")
 	case CommandStop:
-		return persist(ctx, func() error { return r.command(ctx, i, "cont") })
-	case FlushAll, ScriptFlush, DeleteKeys, ClockForward:
+		return r.restore(ctx, i, "cont")
+	case FlushAll, ScriptFlush, DeleteKeys, ClockForward, StallReplicas, ReplaceMaster:
 	default:
-		for _, way := range m.ways {
-			way.Heal()
-		}
+		m.ways.each((*faultproxy.Proxy).Heal)
 	}
 	return nil
-}
-
-// reset cuts all that goes to the node.
-func (m *member) reset() {
-	for _, way := range m.ways {
-		way.Reset()
-	}
 }
 
 // persist tries until it works: a server under load may be late, and a fault

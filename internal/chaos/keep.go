@@ -30,16 +30,27 @@ func prepareDir(dir string) error {
 	return errors.Join(f.Close(), os.Remove(f.Name()))
 }
 
-// keep writes the history, the result and the porcupine page of every name that
-// fails.
-func (r *run) keep(out *Result) (dir string, err error) {
-	if dir = r.c.Dir; dir == "" {
-		dir, err = os.MkdirTemp("", fmt.Sprintf("redlock-chaos-seed%d-", r.c.Seed))
-	} else {
-		err = os.MkdirAll(dir, 0o750)
+// keep writes the evidence of the run that out describes, and that of each scenario into a folder of its name.
+func (c Config) keep(out *Result) (err error) {
+	if out.Kept = c.Dir; c.Dir == "" {
+		if out.Kept, err = os.MkdirTemp("", fmt.Sprintf("redlock-chaos-seed%d-", c.Seed)); err != nil {
+			return err
+		}
 	}
-	if err != nil {
-		return "", err
+	err = out.writeTo(out.Kept)
+	for _, row := range out.Scenarios {
+		if row.Verdict != NotRun {
+			err = errors.Join(err, row.run.writeTo(filepath.Join(out.Kept, row.Name)))
+		}
+	}
+	return err
+}
+
+// writeTo writes the history, the result, the work log with the clients' output, and the porcupine page of every lock of
+// the built-in clients that broke a rule.
+func (r *Result) writeTo(dir string) error {
+	if err := os.MkdirAll(dir, 0o750); err != nil {
+		return err
 	}
 	write := func(name string, do func(*os.File) error) error {
 		f, err := os.Create(filepath.Join(dir, name))
@@ -48,26 +59,28 @@ func (r *run) keep(out *Result) (dir string, err error) {
 		}
 		return errors.Join(do(f), f.Close())
 	}
-	out.Kept = dir
-	err = errors.Join(
-		write("history.jsonl", func(f *os.File) error { return out.History.Write(f) }),
+	err := errors.Join(
+		write("history.jsonl", func(f *os.File) error { return r.History.Write(f) }),
 		write("result.json", func(f *os.File) error {
 			enc := json.NewEncoder(f)
 			enc.SetIndent("", "  ")
-			return enc.Encode(out)
+			return enc.Encode(r)
 		}))
-	for i := range r.c.Names {
+	for name, text := range r.files {
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), text, 0o600))
+	}
+	for i := range r.Names {
 		name := lockName(i)
-		if slices.ContainsFunc(out.Violations, func(v Violation) bool { return v.Name == name }) {
+		if !r.FromLog && slices.ContainsFunc(r.Violations, func(v Violation) bool { return v.Name == name }) {
 			err = errors.Join(err, write(name+".html", func(f *os.File) error {
-				_, err := judge.Visualize(f, out.History, name, pagePatience)
+				_, err := judge.Visualize(f, r.History, name, pagePatience)
 				return err
 			}))
 		} else if stale := os.Remove(filepath.Join(dir, name+".html")); !errors.Is(stale, os.ErrNotExist) {
 			err = errors.Join(err, stale) // the page of an earlier run would accuse this one
 		}
 	}
-	return dir, err
+	return err
 }
 
 // pagePatience is how long a page may look for the longest order that a lock allows. The

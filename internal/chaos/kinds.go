@@ -69,7 +69,14 @@ const (
 	KillClient  Kind = "client_kill"    // SIGKILL of a client process, and a new one
 )
 
-// What no lock is made for: only of the profiles beyond.
+// What only scenarios do.
+const (
+	CutClient     Kind = "client_cut_off"   // nothing passes between a client and any node
+	StallReplicas Kind = "replicas_stalled" // CLIENT PAUSE WRITE of a vote's replicas, until ReplaceMaster
+	ReplaceMaster Kind = "master_replaced"  // SIGKILL of a vote's master for good, and a promotion at once
+)
+
+// What no lock is made for: only of the profiles beyond, and of two scenarios.
 const (
 	DeleteKeys   Kind = "delete_keys_by_hand" // DEL of the locks on a majority
 	ClockForward Kind = "clock_step_forward"  // the clocks of a majority jump forward by two TTLs
@@ -79,20 +86,21 @@ const (
 type needs int
 
 const (
-	nothing  needs = iota // but a way to the node
+	proxies  needs = iota // clients that connect through them
 	ours                  // servers of our own, of any deployment
 	servers               // masters of our own
-	clocks                // the same, whose clocks can be set
-	peers                 // masters of our own, of which two may fail at a time
+	clocks                // three or more of them, whose clocks can be set: a majority needs the right time
+	peers                 // two or more masters of our own
 	replicas              // a Sentinel group or a Cluster of our own
-	groups                // a Sentinel group of our own
-	slots                 // a Cluster of our own
+	spare                 // the same; a Cluster of three masters or more, since with fewer nothing stops a replaced master
+	groups                // a Sentinel group of our own, whose clients connect through proxies
+	slots                 // a Cluster of our own, of three masters or more
 	killing               // a user's nodes, and a command that kills and starts them
 	stopping              // a user's nodes, and a command that stops them and lets them go on
 )
 
 // trait is what the schedule must know of a kind. Lengths are in thousandths of
-// the TTL.
+// a lease's validity.
 type trait struct {
 	kind        Kind
 	least, most int
@@ -118,7 +126,7 @@ var nodeTraits = []trait{
 	{kind: FailoverByHand, forgets: true, needs: replicas},
 	{kind: KillMaster, least: 200, most: 4000, forgets: true, needs: replicas},
 	{kind: StopMaster, least: 1000, most: 5000, forgets: true, needs: replicas},
-	{kind: LaggingReplica, least: 1500, most: 4000, forgets: true, needs: replicas},
+	{kind: LaggingReplica, least: 1500, most: 4000, forgets: true, needs: spare},
 	{kind: IsolateMaster, least: 3000, most: 12000, forgets: true, needs: groups},
 	{kind: MoveSlots, least: 200, most: 2000, forgets: true, needs: slots},
 	{kind: Backup, ordinary: true, needs: ours},
@@ -148,27 +156,29 @@ func (c Config) can(n needs) bool {
 	case servers:
 		return c.own() && !c.replicated()
 	case clocks:
-		return c.own() && !c.replicated() && !c.noClocks
+		return c.can(servers) && !c.noClocks && c.size() >= 3
 	case peers:
-		return c.own() && !c.replicated() && minority(c.size()) > 1
+		return c.can(servers) && c.size() >= 2
 	case replicas:
 		return c.replicated()
+	case spare:
+		return c.can(slots) || c.replicated() && c.Deployment != Cluster
 	case groups:
-		return c.Deployment == Sentinel
+		return c.Deployment == Sentinel && !c.bypassesProxies()
 	case slots:
-		return c.Deployment == Cluster
+		return c.Deployment == Cluster && c.size() >= 3
 	case killing:
 		return c.commanded("kill")
 	case stopping:
 		return c.commanded("stop")
 	default:
-		return true
+		return !c.bypassesProxies()
 	}
 }
 
 // promotes is 1 for faults by which a vote gets another master, and else 0.
 func (n needs) promotes() int {
-	if n == replicas || n == groups || n == slots {
+	if slices.Contains([]needs{replicas, spare, groups, slots}, n) {
 		return 1
 	}
 	return 0
@@ -197,6 +207,14 @@ func (k Kind) resize(grown bool) (after, possible bool) {
 		return grown, true
 	}
 	return k == AddMaster, grown == (k == RemoveMaster)
+}
+
+// isByCommand reports whether the kind harms a user's node.
+func (k Kind) isByCommand() bool { return k == CommandKill || k == CommandStop }
+
+// isOfTheNetwork reports whether proxies make the kind.
+func (k Kind) isOfTheNetwork() bool {
+	return k == CutClient || slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.needs == proxies })
 }
 
 // commanded reports whether the user's command is for an action.
@@ -281,8 +299,11 @@ var says = map[Kind]string{
 	Refuse:          "connections to the node are reset, and new ones refused",
 	PauseClient:     "a client process is paused (SIGSTOP)",
 	KillClient:      "a client process is killed, and another one started in its place",
-	DeleteKeys:      "the locks' keys are deleted on a majority of the nodes",
-	ClockForward:    "the clocks of a majority jump forward by two TTLs",
+	CutClient:       "a client process reaches no node",
+	StallReplicas:   "the replicas stop applying their master's writes",
+	ReplaceMaster:   "the master is killed, and a replica that lacks its latest writes is promoted",
+	DeleteKeys:      "the locks' keys are deleted",
+	ClockForward:    "the server's clock jumps forward by two TTLs",
 }
 
 // Says is the kind in words.

@@ -15,21 +15,6 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// Faults come late where servers are slow, so the order of the schedule is not enough.
-func TestWorkOnAWholeClusterWaitsForItsTurn(t *testing.T) {
-	r := &run{c: Config{Profile: Assume, Deployment: Cluster}, busy: []int{0, 0, 0}}
-	add, remove := &Fault{Kind: AddMaster, Nodes: []int{0, 1, 2}}, &Fault{Kind: RemoveMaster, Nodes: []int{0, 1, 2}}
-	require.False(t, r.admit(remove), "none was added")
-	r.busy[1]++
-	require.False(t, r.admit(add), "a node is faulty")
-	r.busy[1]--
-	require.True(t, r.admit(add))
-	require.False(t, r.admit(&Fault{Kind: Reset, Nodes: []int{0}}))
-	r.busy, r.upset = []int{0, 0, 0}, false
-	require.False(t, r.admit(add), "it is there")
-	require.True(t, r.admit(remove))
-}
-
 // day makes one fault after the other on the first vote, without waiting for quarantines, and reads on the
 // servers what came of each.
 type day struct {

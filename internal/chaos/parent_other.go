@@ -4,6 +4,8 @@ package chaos
 
 import "syscall"
 
-// ofItsOwn puts a client into a process group of its own. Without its parent it
-// ends as its input does.
-func ofItsOwn() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+// ofItsOwn gives a client a session of its own. Without its parent the built-in client ends as its input does.
+func ofItsOwn() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
+
+// killSession kills a client's process group. Only Linux lists the other groups of its session.
+func killSession(leader int) { _ = signalGroup(leader, syscall.SIGKILL) }

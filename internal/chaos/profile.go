@@ -9,10 +9,9 @@ import (
 // Profile says what the run is to show.
 type Profile string
 
-// The profiles. Assume breaks what the lock is made for: a minority at a time,
-// where a node that forgot counts until its quarantine is over. No rule may be
-// broken. The others break an assumption of the promise, each on a majority of
-// the nodes at once. The judge has to see two holders, or it would see nothing.
+// The profiles. Assume breaks what the lock is made for, also on a majority of the nodes, and no rule may be broken.
+// The others break an assumption of the promise, each on a majority of the nodes at once. The judge has to see two
+// holders, or it would see nothing.
 const (
 	Assume        Profile = "assume"
 	Beyond        Profile = "beyond"        // all of the following in turn, without quarantine
@@ -57,7 +56,7 @@ func (c Config) checkProfile() error {
 	case c.Profile != Assume && !c.own():
 		return fmt.Errorf("chaos: profile %s damages a majority of the nodes, so it needs self-hosted servers", c.Profile)
 	case c.replicated() && c.Profile != Assume && c.Profile != BeyondForget:
-		return fmt.Errorf("chaos: profile %s needs plain masters; with Sentinel groups or a Cluster, use %s or %s", c.Profile, Assume, BeyondForget)
+		return fmt.Errorf("chaos: profile %s needs plain masters; with replicas, use %s or %s", c.Profile, Assume, BeyondForget)
 	}
 	return nil
 }

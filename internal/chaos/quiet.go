@@ -33,15 +33,13 @@ func (r *run) quiet(ctx context.Context, length time.Duration) judge.Window {
 // on the old master too once it follows the new one.
 func (f *testbed) replids(ctx context.Context) (ids []string) {
 	for _, m := range slices.Concat(f.members, f.added()) {
-		if m.crew == nil {
+		if m.crew == nil && !m.failsOver {
 			continue
 		}
-		if addr, err := m.crew.master(ctx); err == nil {
-			_ = with(&redis.Options{Addr: addr}, func(c *redis.Client) error {
-				ids = append(ids, c.InfoMap(ctx, "replication").Item("Replication", "master_replid"))
-				return nil
-			})
-		}
+		_ = m.withMaster(ctx, func(c *redis.Client) error {
+			ids = append(ids, c.InfoMap(ctx, "replication").Item("Replication", "master_replid"))
+			return nil
+		})
 	}
 	return ids
 }

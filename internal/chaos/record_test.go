@@ -91,9 +91,12 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 	origin, err := Monotonic()
 	require.NoError(t, err)
 	o := order{
-		Client: "me", File: filepath.Join(t.TempDir(), "me.jsonl"), Nodes: []doorway{{URL: server.Addr(), Proxy: proxy.Addr()}},
-		Prefix: "p:", Names: 1, Workers: 3, TTL: 300 * time.Millisecond, Origin: origin, Profile: Beyond, // no quarantine to wait for
-		NodeTimeout: 250 * time.Millisecond, // or a release on a busy machine is of unknown outcome
+		Client: "me", File: filepath.Join(t.TempDir(), "me.jsonl"), Nodes: []doorway{{URL: server.Addr(), Ways: map[string]string{server.Addr(): proxy.Addr()}}},
+		Names: 1, Workers: 3, Origin: origin,
+		Settings: settings{
+			Prefix: "p:", TTL: 300 * time.Millisecond, MaxTTL: 300 * time.Millisecond, BestEffort: true, // no quarantine to wait for
+			NodeTimeout: 250 * time.Millisecond, // or a release on a busy machine is of unknown outcome
+		},
 	}
 	text, err := json.Marshal(o)
 	require.NoError(t, err)
@@ -123,7 +126,7 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 	require.NoError(t, err)
 	h, err := readHistory(raw, 0)
 	require.NoError(t, err)
-	v := judge.Judge(h, judge.Options{TTL: o.TTL})
+	v := judge.Judge(h, judge.Options{TTL: o.Settings.TTL})
 	require.True(t, v.OK(), v)
 	require.Zero(t, v.Unknowns)
 	kinds := make(map[judge.Kind]int)
@@ -143,7 +146,7 @@ func TestARenewalAfterTheHolderLetGoIsNoViolation(t *testing.T) {
 	now, err := newClock(0)
 	require.NoError(t, err)
 	text := recorded(t, func(r *recorder) {
-		w := &worker{name: "w", client: &client{o: &order{TTL: ttl}, clock: now, rec: r, open: map[string]*holding{}, last: map[string]grant{}}}
+		w := &worker{name: "w", client: &client{o: &order{Settings: settings{TTL: ttl, MaxTTL: ttl}}, clock: now, rec: r, open: map[string]*holding{}, last: map[string]grant{}}}
 		acquire := judge.Op{Client: w.name, Kind: judge.Acquire, Name: "n", Start: now.now()}
 		lease, err := locker.Acquire(t.Context(), acquire.Name)
 		require.NoError(t, err)

@@ -5,12 +5,15 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
-// Result is what came of an attack.
+// Result is what came of a test. Its verdict and Scenarios are of the whole test. The rest is of one run: that under
+// random faults, or if there was none, the first scenario with the worst verdict.
 type Result struct {
 	Seed           uint64        `json:"seed"`
 	Profile        Profile       `json:"profile"`
@@ -23,6 +26,7 @@ type Result struct {
 	Names          int           `json:"names"`
 	Fenced         int           `json:"fenced_grants"` // of each second name, whose fences have to rise
 	TTLMillis      int64         `json:"ttl_ms"`
+	MaxTTLMillis   int64         `json:"max_ttl_ms"`
 	Seconds        float64       `json:"seconds"`
 	QuietSeconds   float64       `json:"quiet_seconds"`
 	ProgressJudged bool          `json:"progress_judged"` // the quiet part was long enough
@@ -36,10 +40,13 @@ type Result struct {
 	Losses         int           `json:"losses"`          // leases that ended before their release
 	Faults         []FaultRecord `json:"faults"`
 	FaultCounts    map[Kind]int  `json:"fault_counts"`        // by kind, also of those that could have been and were not
-	FaultsSkipped  int           `json:"faults_skipped"`      // a node was not sound again in time
+	FaultsSkipped  int           `json:"faults_skipped"`      // earlier faults of their targets took until the fault-free end
 	NoClocks       string        `json:"no_clocks,omitempty"` // why no clock of a server was set
 	Verdict        Verdict       `json:"verdict"`
+	Reason         string        `json:"reason,omitempty"` // why nothing was shown
 	Violations     []Violation   `json:"violations"`
+	Scenario       string        `json:"scenario,omitempty"` // of the run, unless it had random faults
+	Scenarios      []Row         `json:"scenarios,omitempty"`
 	Kept           string        `json:"history,omitempty"` // the folder with the history, if it was kept
 
 	// History is what the clients saw, on the clock of the faults' AtMillis,
@@ -47,17 +54,24 @@ type Result struct {
 	History judge.History `json:"-"`
 	Judged  judge.Verdict `json:"-"`
 	Theirs  bool          `json:"-"` // the nodes are a user's
+	FromLog bool          `json:"-"` // History was made of a work log
+	Untimed bool          `json:"-"` // of one without times: line N is at N seconds
+
+	files         map[string][]byte // the work log and the clients' output, by file name
+	withoutHolder *float64          // see Row
+	mayRepeat     bool              // another attempt at the scenario may show more
 }
 
 // Verdict is what the judge makes of a run.
 type Verdict string
 
-// The verdicts. Nothing is a run without a grant, which breaks no rule and
-// shows none kept either.
+// The verdicts. Nothing is a run that broke no rule and could not have broken one, such as one without a grant or
+// without a fault. Only a scenario can be NotRun.
 const (
 	Clean    Verdict = "clean"
 	Violated Verdict = "violated"
 	Nothing  Verdict = "nothing shown"
+	NotRun   Verdict = "not run"
 )
 
 // FaultRecord is a fault as it happened.
@@ -67,9 +81,24 @@ type FaultRecord struct {
 	Kind     Kind   `json:"kind"`
 	Node     string `json:"node,omitempty"`
 	Client   string `json:"client,omitempty"`
-	Error    string `json:"error,omitempty"` // it was not made, or not wholly
+	OneSide  bool   `json:"half_of_the_clients,omitempty"` // the others reached the node
+	Error    string `json:"error,omitempty"`               // it was not made, or not wholly
 
 	Hit []int `json:"-"` // the nodes, by their place in the list
+}
+
+// Target names what the fault hit.
+func (f FaultRecord) Target() string {
+	if f.OneSide {
+		return f.Node + ", for half of the clients"
+	}
+	return f.Node + f.Client
+}
+
+// Failure says in one line that the fault failed, and why.
+func (f FaultRecord) Failure() string {
+	why, _, _ := strings.Cut(f.Error, "\n")
+	return fmt.Sprintf("%s of %s failed: %s", f.Kind, f.Target(), why)
 }
 
 // Violation is one rule that was broken.
@@ -78,6 +107,7 @@ type Violation struct {
 	Name     string `json:"name"`
 	AtMillis int64  `json:"at_ms"`
 	Text     string `json:"text"`
+	Story    []Step `json:"story,omitempty"` // of the first MaxStories
 }
 
 // Latency is a distribution.
@@ -97,43 +127,103 @@ func (r *Result) AsExpected() bool {
 	return slices.ContainsFunc(r.Violations, func(v Violation) bool { return v.Rule == judge.RuleOverlap })
 }
 
-// result puts together what is known, and keeps the history if it was asked for, or has to be
-// looked at.
+// result concludes a run of the built-in clients under random faults.
 func (r *run) result(h judge.History, v judge.Verdict, quiet judge.Window, length time.Duration) (Result, error) {
+	return r.c.conclude(r.describe(h, v, quiet, length), r.table)
+}
+
+// describe puts together what is known of a run.
+func (r *run) describe(h judge.History, v judge.Verdict, quiet judge.Window, length time.Duration) Result {
 	out := Result{
-		Seed: r.c.Seed, Profile: r.c.Profile, Deployment: r.c.Deployment, Kind: r.field.kind, Nodes: r.c.size(), Clients: r.c.Clients, Workers: r.c.Workers,
-		Names: r.c.Names, TTLMillis: r.c.TTL.Milliseconds(), Seconds: seconds(length), QuietSeconds: seconds(quiet.To - quiet.From),
-		ProgressJudged: quiet.To-quiet.From >= r.c.bound().All, Ops: v.Ops, Unknowns: v.Unknowns, Grants: v.Grants,
-		GrantsPerSec: math.Round(float64(v.Grants)/length.Seconds()*10) / 10, Faults: r.done, FaultsSkipped: r.skipped,
-		Verdict: Clean, Violations: []Violation{}, History: h, Judged: v, Theirs: !r.c.own(),
+		Seed: r.c.Seed, Profile: r.c.Profile, Deployment: r.c.Deployment, Kind: r.field.kind, Nodes: r.field.votes, Clients: r.c.Clients, Workers: r.c.Workers,
+		Names: r.c.Names, TTLMillis: r.c.TTL.Milliseconds(), MaxTTLMillis: r.c.MaxTTL.Milliseconds(), Seconds: seconds(length),
+		QuietSeconds: seconds(quiet.To - quiet.From), ProgressJudged: quiet.To-quiet.From >= r.c.bound().All, Ops: v.Ops, Unknowns: v.Unknowns, Grants: v.Grants,
+		GrantsPerSec: math.Round(float64(v.Grants)/length.Seconds()*10) / 10, Faults: r.faults(), FaultsSkipped: r.skipped,
+		Verdict: Clean, History: h, Judged: v, Theirs: !r.c.own(), FromLog: r.c.logs(), Fenced: countFenced(h),
 	}
 	for _, m := range r.field.members {
 		out.NodeNames = append(out.NodeNames, m.name)
 	}
-	if out.Faults == nil {
-		out.Faults = []FaultRecord{}
-	}
-	slices.SortStableFunc(out.Faults, func(a, b FaultRecord) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
 	if r.c.own() && r.field.noClocks != nil {
 		out.NoClocks = r.field.noClocks.Error()
 	}
-	out.count(r.c)
-	out.measure(h)
-	for i := range v.Violations {
-		w := &v.Violations[i]
-		out.Violations = append(out.Violations, Violation{w.Rule, w.Name, w.At.Milliseconds(), w.Text})
+	if r.c.scenario != nil {
+		out.Scenario = r.c.scenario.name
 	}
+	if out.FromLog {
+		out.Workers, out.Names, out.ProgressJudged = 1, v.Names, false
+	} else {
+		out.measure(h)
+	}
+	out.count(r.c)
+	out.accuse(v, worklog.Seconds)
 	switch {
 	case !v.OK():
 		out.Verdict = Violated
 	case v.Grants == 0:
-		out.Verdict = Nothing
+		out.showsNothing("no lock was granted, so no rule could be broken")
+	case len(r.schedule) > 0 || r.c.Faults != nil:
+		out.showsNothing(r.c.lackOfFaults(out.Faults))
 	}
-	if out.AsExpected() && r.c.Dir == "" {
+	return out
+}
+
+// faults returns the faults in the order of time. A fault of the network has failed if no client has ever used the
+// proxies, as when a program has addresses of its own.
+func (r *run) faults() []FaultRecord {
+	all := append([]FaultRecord{}, r.done...)
+	slices.SortStableFunc(all, func(a, b FaultRecord) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
+	if slices.ContainsFunc(r.field.members, func(m *member) bool { return m.ways.isUsed() }) {
+		return all
+	}
+	for i, f := range all {
+		if f.Kind.isOfTheNetwork() {
+			all[i].Error = "no client connected through the addresses in $REDLOCK_NODES"
+		}
+	}
+	return all
+}
+
+// lackOfFaults returns why the faults of a random run show nothing, or "". Some fault must have worked, and one of each
+// kind that the user has chosen or given a command for, if it was tried.
+func (c Config) lackOfFaults(faults []FaultRecord) string {
+	worked := make(map[Kind]bool)
+	for _, f := range faults {
+		if f.Error == "" {
+			worked[f.Kind] = true
+		}
+	}
+	for _, f := range faults {
+		isWanted := len(worked) == 0 || f.Kind.isByCommand() || slices.Contains(c.Faults, f.Kind)
+		if isWanted && !worked[f.Kind] {
+			return fmt.Sprintf("no %s worked; %s", f.Kind, f.Failure())
+		}
+	}
+	if len(faults) == 0 {
+		return "no fault was injected; run for longer"
+	}
+	return ""
+}
+
+// showsNothing makes Nothing of a clean verdict, unless reason is "".
+func (r *Result) showsNothing(reason string) {
+	if r.Verdict == Clean && reason != "" {
+		r.Verdict, r.Reason = Nothing, reason
+	}
+}
+
+// conclude adds the scenarios to the result of a run. It keeps the evidence if that was asked for, or has to be looked at.
+func (c Config) conclude(out Result, played table) (Result, error) {
+	if out.Scenarios = played; out.Verdict == Clean {
+		out.Reason = ""
+	}
+	if row := played.first(Nothing); row != nil && out.Verdict != Violated {
+		out.Verdict, out.Reason = Nothing, fmt.Sprintf("scenario %s: %s", row.Name, row.Note)
+	}
+	if out.AsExpected() && c.Dir == "" {
 		return out, nil
 	}
-	var err error
-	if out.Kept, err = r.keep(&out); err != nil {
+	if err := c.keep(&out); err != nil {
 		return out, fmt.Errorf("chaos: the history could not be saved: %w", err)
 	}
 	return out, nil
@@ -142,7 +232,10 @@ func (r *run) result(h judge.History, v judge.Verdict, quiet judge.Window, lengt
 // count counts the faults by kind.
 func (r *Result) count(c Config) {
 	kinds := c.kinds()
-	if c.Profile != Assume {
+	switch {
+	case c.scenario != nil:
+		kinds = nil
+	case c.Profile != Assume:
 		kinds = slices.Concat(c.breaks(), []Kind{PauseClient, KillClient})
 	}
 	r.FaultCounts = make(map[Kind]int, len(kinds))
@@ -155,91 +248,3 @@ func (r *Result) count(c Config) {
 }
 
 func seconds(d time.Duration) float64 { return math.Round(d.Seconds()*100) / 100 }
-
-// Hold is one grant of a name: from when its client knew of it to when it no
-// longer relied on it.
-type Hold struct {
-	Client, Name, Token string
-	Asked, From, To     time.Duration
-	Released            bool // else its context ended, its promise did, or its client died
-}
-
-// Holds are the grants of a history, in order of their beginnings. They are for
-// showing and measuring; who judges reads the history.
-func Holds(h judge.History) []Hold {
-	by := make(map[string]*Hold)
-	var order []string
-	end := make(map[string]time.Duration) // the first Release, or sight of the end
-	released := make(map[string]bool)
-	for _, o := range judge.Merge(h) {
-		switch {
-		case o.Kind == judge.Acquire && o.Outcome == judge.OK:
-			by[o.Token] = &Hold{Client: o.Client, Name: o.Name, Token: o.Token, Asked: o.Start, From: o.End, To: o.Until}
-			order = append(order, o.Token)
-		case o.Kind == judge.Extend && o.Outcome == judge.OK && by[o.Token] != nil:
-			by[o.Token].To = max(by[o.Token].To, o.Until)
-		}
-		at, ends := o.End, o.Kind == judge.Lost || o.Kind == judge.Check && o.Outcome == judge.Failed
-		if o.Kind == judge.Release {
-			at, ends = o.Start, true
-		}
-		if was, ok := end[o.Token]; ends && (!ok || at < was) {
-			end[o.Token], released[o.Token] = at, o.Kind == judge.Release
-		}
-	}
-	holds := make([]Hold, 0, len(order))
-	for _, t := range order {
-		b := by[t]
-		if at, ok := end[t]; ok && at <= b.To {
-			b.To, b.Released = at, released[t]
-		}
-		holds = append(holds, *b)
-	}
-	slices.SortStableFunc(holds, func(a, b Hold) int { return cmp.Compare(a.From, b.From) })
-	return holds
-}
-
-// measure takes the times between holds: only where the next holder was waiting
-// already, for else it is a time in which nobody wanted the name.
-func (r *Result) measure(h judge.History) {
-	last := make(map[string]*Hold)
-	var handover, loss []time.Duration
-	holds := Holds(h)
-	for i := range holds {
-		b := &holds[i]
-		if judge.WasHandedOver(b.Token) {
-			r.LocalHandovers++
-		}
-		if !b.Released {
-			r.Losses++
-		}
-		if a := last[b.Name]; a != nil && b.Asked <= a.To && b.From >= a.To {
-			if a.Released {
-				handover = append(handover, b.From-a.To)
-			} else {
-				loss = append(loss, b.From-a.To)
-			}
-		}
-		last[b.Name] = b
-	}
-	r.Handover, r.Loss = distribution(handover), distribution(loss)
-	for i := range h {
-		if h[i].Kind == judge.Acquire && h[i].Outcome == judge.OK && h[i].Fence != 0 {
-			r.Fenced++
-		}
-	}
-}
-
-func distribution(all []time.Duration) Latency {
-	l := Latency{Count: len(all)}
-	if len(all) == 0 {
-		return l
-	}
-	slices.Sort(all)
-	at := func(q float64) float64 {
-		d := all[min(len(all)-1, int(q*float64(len(all))))]
-		return math.Round(d.Seconds()*1e5) / 100
-	}
-	l.P50, l.P99, l.Max = at(0.5), at(0.99), at(1)
-	return l
-}

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -23,30 +22,6 @@ import (
 
 // nodeTimeout lets a node of a busy machine pass for sound, without which the next fault is not made.
 const nodeTimeout = 250 * time.Millisecond
-
-// A fault that makes its peer abstain keeps both places, however late it was made.
-func TestAPeerCountsAsFaulty(t *testing.T) {
-	r := &run{c: Config{Profile: Assume}, busy: make([]int, 5)}
-	require.True(t, r.admit(&Fault{Kind: ReplicaPeer, Nodes: []int{0}, Peer: 1}))
-	require.False(t, r.admit(&Fault{Kind: KillEmpty, Nodes: []int{2}, Peer: -1}), "three of five")
-}
-
-func TestALateFaultDoesNotWaitForTheNextOne(t *testing.T) {
-	testmain.Long(t)
-	reset := Fault{Kind: Reset, Nodes: []int{0}, Peer: -1}
-	r := &run{c: Config{Profile: Beyond, For: time.Hour}, busy: []int{0}, field: &testbed{members: []*member{{}}}, schedule: []Fault{reset, reset}}
-	r.began = r.clock.now()
-	ctx, cancel := context.WithCancel(t.Context())
-	var storm sync.WaitGroup
-	defer storm.Wait()
-	defer cancel()
-	storm.Go(func() { r.storm(ctx) })
-	require.Eventually(t, func() bool {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		return len(r.done) == 2
-	}, time.Minute, 10*time.Millisecond)
-}
 
 func TestAShortAttackIsClean(t *testing.T) {
 	testmain.Long(t)
@@ -162,7 +137,9 @@ func TestACancelledAttackLeavesNothingBehind(t *testing.T) {
 func TestWhatCannotBeRun(t *testing.T) {
 	for _, c := range []Config{
 		{},
-		{Nodes: 2},
+		{Nodes: 16},
+		{Nodes: 3, Scenarios: []string{"hope"}},
+		{Nodes: 3, Scenarios: []string{"failover"}},
 		{Nodes: 5, URLs: []string{"a:1"}},
 		{Nodes: 5, Profile: "hope"},
 		{URLs: []string{"a:1", "b:1", "c:1"}, Profile: Beyond},
@@ -172,7 +149,7 @@ func TestWhatCannotBeRun(t *testing.T) {
 		{Nodes: 5, Deployment: "hope"},
 		{URLs: []string{"a:1", "b:1", "c:1"}, Deployment: Cluster},
 		{Nodes: 3, Deployment: Sentinel, Profile: BeyondClock},
-		{URLs: []string{"unix:///a", "unix:///b", "unix:///c"}},
+		{URLs: []string{"hope://a"}},
 	} {
 		_, err := Run(t.Context(), c)
 		require.Error(t, err, "%+v", c)

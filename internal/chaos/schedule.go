@@ -5,21 +5,24 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // Fault is one entry of a schedule.
 type Fault struct {
 	At     time.Duration // from the start
 	For    time.Duration // until it is undone
-	Faulty time.Duration // from At, until its nodes are counted as sound again
 	Kind   Kind
-	Nodes  []int         // whom it hits; none for a fault of a client
-	Client int           // which client, where there are no Nodes
-	Peer   int           // ReplicaPeer: of whom
-	Amount int           // bytes of CutReply, chunks of DropReplies
-	Delay  time.Duration // each way
-	Offset time.Duration // KillWrongClock: how far off; ClockForward: by how much
-	Rate   float64       // ClockRate: how fast, where 1 is right
+	Nodes  []int // whom it hits; none for a fault of a client
+	Client int   // which client, where there are no Nodes
+	// OneSide limits a fault of the network to the clients on the side of Client.
+	OneSide bool
+	Peer    int           // ReplicaPeer: of whom
+	Amount  int           // bytes of CutReply, chunks of DropReplies
+	Delay   time.Duration // each way
+	Offset  time.Duration // KillWrongClock: how far off; ClockForward: by how much
+	Rate    float64       // ClockRate: how fast, where 1 is right
 }
 
 const (
@@ -37,18 +40,19 @@ const (
 	whole = 5 * time.Second
 )
 
-// minority is how many of n nodes may be faulty at a time.
+// minority is how many of n nodes a quorum can do without.
 func minority(n int) int { return (n - 1) / 2 }
 
-// Schedule is what goes wrong in a run, in order of time. It depends on nothing
-// but the seed and the Config. In profile Assume at most a minority of the nodes
-// is faulty at any time, and no node is hit before it is sound again. Work on a whole
-// Cluster counts as a fault of all its nodes, and is the only one at its time.
+// Schedule is what goes wrong in a run, in order of time. It depends on nothing but the seed and the Config.
+//
+// In profile Assume most faults leave a majority of the nodes voting, because a run without grants shows nothing. That
+// is an estimate, on which no verdict depends. Now and then a majority of self-hosted nodes loses its data at once,
+// which only the quarantine makes safe.
 func Schedule(seed uint64, c Config) []Fault {
 	c = c.withDefaults()
 	p := &plan{
 		c: c, rnd: rand.New(rand.NewPCG(seed, 0x63_68_61_6f_73)), n: c.size(), end: c.For - c.Quiet,
-		nodes: make([]time.Duration, c.size()), undone: make([]time.Duration, c.size()), heirs: make([]bool, c.size()), clients: make([]time.Duration, c.Clients),
+		nodes: make([]time.Duration, c.size()), heirs: make([]bool, c.size()), clients: make([]time.Duration, c.Clients),
 	}
 	if c.Profile == Assume {
 		p.assume()
@@ -65,7 +69,8 @@ type plan struct {
 	n              int
 	end            time.Duration   // all is undone by then
 	nodes, clients []time.Duration // from when they are sound again
-	undone         []time.Duration // when the last fault of a node was
+	undone         time.Duration   // when the last fault of a node is
+	harmed         time.Duration   // from when the user's command may harm another node
 	faults         []Fault
 	deck           []trait       // kinds that have not had their turn yet
 	agreed         time.Duration // from when a Cluster agrees on its masters again
@@ -83,15 +88,47 @@ func (p *plan) between(least, most time.Duration) time.Duration {
 
 func (p *plan) chance(percent int) bool { return p.rnd.IntN(100) < percent }
 
-// assume plans faults of a minority at a time, and of clients.
+// assume plans faults of nodes and of clients.
 func (p *plan) assume() {
+	wipes, pause := p.c.wipes(), p.c.quarantine()
+	nextWipe := p.between(pause/2, pause*3/2)
 	for t := firstFault; t < p.end; t += p.between(100*time.Millisecond, 900*time.Millisecond) {
-		if p.chance(20) && p.hitClient(t) {
-			continue
+		switch {
+		case p.chance(20) && p.hitClient(t):
+		case len(wipes) == 0 || t < nextWipe:
+			p.hitSomeNode(t)
+		case p.wipeMajority(t, wipes[p.rnd.IntN(len(wipes))]):
+			nextWipe = t + p.between(10*pause, 14*pause)
 		}
-		p.hitSomeNode(t)
 	}
 }
+
+// wipes are the kinds by which a majority may lose its data. With one or two nodes every fault hits a needed vote.
+func (c Config) wipes() []Kind {
+	if c.Elections || minority(c.size()) == 0 {
+		return nil
+	}
+	return slices.DeleteFunc([]Kind{KillEmpty, FlushAll, KillMaster}, func(k Kind) bool { return !c.makes(k) })
+}
+
+// wipeMajority makes a majority lose its data, once no other fault is on: the lock has to be held when it happens.
+func (p *plan) wipeMajority(t time.Duration, kind Kind) bool {
+	if t < max(p.undone+settle, p.agreed) {
+		return false
+	}
+	f := Fault{At: t, Kind: kind, Nodes: p.majority(), Client: -1, Peer: -1}
+	if p.c.upsets(kind) {
+		p.agreed = t + whole
+	}
+	for _, i := range f.Nodes {
+		p.nodes[i] = max(p.nodes[i], t+noticed+p.quarantine(i))
+	}
+	p.deck = slices.DeleteFunc(p.deck, func(k trait) bool { return k.kind == kind && k.needs.promotes() == 1 }) // a second turn would take long
+	p.faults = append(p.faults, f)
+	return true
+}
+
+func (p *plan) majority() []int { return slices.Sorted(slices.Values(p.rnd.Perm(p.n)[:p.n/2+1])) }
 
 // hitSomeNode makes the first fault that fits a node now. Kinds have their turn
 // in a random order, so that a run meets all of them and not some more often.
@@ -126,13 +163,13 @@ func (p *plan) hitSomeNode(t time.Duration) {
 
 // beyond plans faults of majorities.
 func (p *plan) beyond() {
-	kinds := slices.DeleteFunc(p.c.breaks(), func(k Kind) bool { return k == ClockForward && !p.c.can(clocks) })
+	kinds := slices.DeleteFunc(p.c.breaks(), func(k Kind) bool { return k == ClockForward && p.c.noClocks })
 	if len(kinds) == 0 {
 		return
 	}
-	for t, i := firstFault+p.c.TTL/2, 0; t < p.end; t, i = t+p.between(1200*time.Millisecond, 2200*time.Millisecond), i+1 {
-		f := Fault{At: t, Kind: kinds[i%len(kinds)], Nodes: p.rnd.Perm(p.n)[:p.n/2+1], Client: -1, Peer: -1, Faulty: settle}
-		switch slices.Sort(f.Nodes); f.Kind {
+	for t, i := firstFault+p.c.validity()/2, 0; t < p.end; t, i = t+p.between(1200*time.Millisecond, 2200*time.Millisecond), i+1 {
+		f := Fault{At: t, Kind: kinds[i%len(kinds)], Nodes: p.majority(), Client: -1, Peer: -1}
+		switch f.Kind {
 		case ClockForward:
 			f.Offset = 2 * p.c.TTL
 		case LaggingReplica: // until it is promoted, and the servers are whole again
@@ -149,7 +186,7 @@ func (p *plan) beyond() {
 
 // length is how long a fault lasts that begins at t, cut short by the end.
 func (p *plan) length(t time.Duration, least, most int) time.Duration {
-	ttl := p.c.TTL
+	ttl := p.c.validity()
 	return min(p.between(ttl*time.Duration(least)/1000, ttl*time.Duration(most)/1000), p.end-t)
 }
 
@@ -169,28 +206,16 @@ func (p *plan) hitClient(t time.Duration) bool {
 	return true
 }
 
-// abstaining is a node that is up and will abstain for a while, -1 for none. A master
-// that gets its first replica has another replid, and counts for one that forgot: where
-// it abstains already that costs no other vote.
-func (p *plan) abstaining(t time.Duration) int {
-	for i, sound := range p.nodes {
-		if p.undone[i] < t && sound > t+noticed {
-			return i
-		}
-	}
-	return -1
-}
-
 // quarantine is how long node i abstains when it forgets.
 func (p *plan) quarantine(i int) time.Duration {
 	q := p.c.quarantine()
 	if p.heirs[i] && !p.c.replicated() {
-		q += deposedFor
+		q += node.DeposedFor
 	}
 	return q
 }
 
-// hitNode breaks a node, if there is one that the profile allows to be broken.
+// hitNode breaks a node, unless that is likely to cost the quorum.
 func (p *plan) hitNode(t time.Duration, k trait) bool {
 	var free []int
 	faulty := 0
@@ -202,24 +227,54 @@ func (p *plan) hitNode(t time.Duration, k trait) bool {
 			free = append(free, i)
 		}
 	}
-	if faulty >= minority(p.n) || len(free) == 0 || p.c.upsets(k.kind) && t < p.agreed || p.c.everywhere(k.kind) && faulty > 0 {
+	switch {
+	case faulty >= max(1, minority(p.n)), len(free) == 0:
+		return false
+	case p.c.upsets(k.kind) && t < p.agreed, p.c.everywhere(k.kind) && faulty > 0, k.kind.isByCommand() && t < p.harmed:
 		return false
 	}
 	i := free[p.rnd.IntN(len(free))]
 	f := Fault{At: t, Kind: k.kind, Nodes: []int{i}, Client: -1, Peer: -1, For: p.length(t, k.least, k.most)}
-	switch k.kind {
+	p.detail(&f, i)
+	sound := t + f.For + settle
+	if k.forgets {
+		sound = t + f.For + noticed + p.quarantine(i)
+	}
+	if minority(p.n) == 0 {
+		sound += p.c.validity() // the fault has cost the quorum, and the clients need time for grants
+	}
+	switch {
+	case p.c.upsets(k.kind):
+		p.agreed = t + f.For + whole
+	case k.kind.isByCommand():
+		p.harmed = sound
+	}
+	if p.c.everywhere(k.kind) {
+		f.Nodes = free
+	}
+	for _, i := range f.Nodes {
+		p.nodes[i] = sound
+	}
+	p.undone = max(p.undone, t+f.For)
+	p.faults = append(p.faults, f)
+	return true
+}
+
+// detail chooses what else a fault of node i needs.
+func (p *plan) detail(f *Fault, i int) {
+	other := func() int { return (i + 1 + p.rnd.IntN(p.n-1)) % p.n }
+	if f.Kind.isOfTheNetwork() && p.chance(50) {
+		f.OneSide, f.Client = true, p.rnd.IntN(len(p.clients))
+	}
+	switch f.Kind {
 	case ReplicaNowhere:
 		p.heirs[i] = true
 	case ReplicaPeer:
-		if f.Peer = p.abstaining(t); f.Peer < 0 {
-			return false
-		}
-		p.heirs[i] = true
-		p.nodes[f.Peer] = max(p.nodes[f.Peer], t+f.For+noticed+p.quarantine(i))
+		p.heirs[i], f.Peer = true, other()
 	case MoveSlots:
-		f.Peer = (i + 1 + p.rnd.IntN(p.n-1)) % p.n
+		f.Peer = other()
 	case Delay:
-		f.Delay = p.between(5*time.Millisecond, p.c.TTL*3/4)
+		f.Delay = p.between(5*time.Millisecond, p.c.validity()*3/4)
 	case CutReply:
 		f.Amount = 1 + p.rnd.IntN(200)
 	case DropReplies:
@@ -228,26 +283,11 @@ func (p *plan) hitNode(t time.Duration, k trait) bool {
 		p.heirs[i] = false // what it was is forgotten, too
 	case KillWrongClock:
 		p.heirs[i] = false
-		f.Offset = -p.between(2*p.c.TTL, time.Minute)
+		f.Offset = -p.between(2*p.c.validity(), time.Minute)
 	case ClockRate:
 		f.Rate = 1 + float64(1+p.rnd.IntN(4))/1000
 		if p.chance(50) {
 			f.Rate = 2 - f.Rate
 		}
 	}
-	f.Faulty = f.For + settle
-	if k.forgets {
-		f.Faulty = f.For + noticed + p.quarantine(i)
-	}
-	if p.c.upsets(k.kind) {
-		p.agreed = t + f.For + whole
-	}
-	if p.c.everywhere(k.kind) {
-		f.Nodes = free
-	}
-	for _, i := range f.Nodes {
-		p.nodes[i], p.undone[i] = t+f.Faulty, t+f.For
-	}
-	p.faults = append(p.faults, f)
-	return true
 }

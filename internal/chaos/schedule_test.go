@@ -26,28 +26,14 @@ func TestAScheduleIsAFunctionOfItsSeed(t *testing.T) {
 var forgetting = []Kind{KillEmpty, KillEverySec, KillAlways, KillWrongClock, CommandKill, FlushAll, ReplicaNowhere, ReplicaPeer,
 	FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots, PlannedFailover, RollingUpgrade, AddMaster, RemoveMaster}
 
-func TestAssumeBreaksAMinorityAtATime(t *testing.T) {
-	for seed := range uint64(200) {
-		c := Config{Nodes: 3 + int(seed%5), For: 90 * time.Second, Deployment: Deployments()[seed%3]}.withDefaults()
+func TestAScheduleKeepsTheAssumptions(t *testing.T) {
+	for seed := range uint64(300) {
+		c := Config{Nodes: 1 + int(seed%7), For: 90 * time.Second, Deployment: Deployments()[seed%4]}.withDefaults()
 		faults := Schedule(seed, c)
 		require.True(t, slices.IsSortedFunc(faults, func(a, b Fault) int { return int(a.At - b.At) }))
 		for i, f := range faults {
 			require.LessOrEqual(t, f.At+f.For, c.For-c.Quiet, "%+v is undone before the quiet part", f)
-			if len(f.Nodes) == 0 {
-				require.Contains(t, []Kind{PauseClient, KillClient}, f.Kind)
-				require.Less(t, f.Client, c.Clients)
-				continue
-			}
-			if c.everywhere(f.Kind) {
-				require.Len(t, f.Nodes, c.Nodes)
-			} else {
-				require.Len(t, f.Nodes, 1)
-			}
-			least := f.For
-			if slices.Contains(forgetting, f.Kind) {
-				least += c.quarantine()
-			}
-			require.Greater(t, f.Faulty, least, "%+v counts until it is sound again", f)
+			require.Less(t, f.Client, c.Clients)
 			switch f.Kind {
 			case KillEverySec:
 				require.Equal(t, everySecond, persistence(f.Nodes[0]))
@@ -58,28 +44,64 @@ func TestAssumeBreaksAMinorityAtATime(t *testing.T) {
 				require.NotEqual(t, 1.0, f.Rate)
 			case KillWrongClock:
 				require.Negative(t, f.Offset, "put right it ends the node's own quarantine, never a key late")
-			}
-			if f.Kind == ReplicaPeer || f.Kind == MoveSlots {
+				require.GreaterOrEqual(t, c.Nodes, 3, "fencing tokens need the right time on a majority")
+			case ReplicaPeer, MoveSlots:
 				require.NotEqual(t, f.Nodes[0], f.Peer)
 			}
-			faulty := []int{f.Nodes[0]}
 			for _, e := range faults[:i] {
-				if c.upsets(e.Kind) && c.upsets(f.Kind) {
-					require.GreaterOrEqual(t, f.At, e.At+e.For+whole, "a Cluster agrees on one thing at a time")
+				meet := slices.ContainsFunc(c.targets(&e), func(t target) bool { return slices.Contains(c.targets(&f), t) })
+				require.False(t, meet && e.At+e.For > f.At, "%+v would wait for %+v", f, e)
+			}
+		}
+	}
+}
+
+// The quarantine is what makes this safe, so without it a default run would not test the quarantine.
+func TestAMajorityLosesItsDataInEveryDefaultRun(t *testing.T) {
+	for seed := range uint64(200) {
+		c := Config{Nodes: 3 + int(seed%3), Deployment: Deployments()[seed%4]}
+		require.True(t, slices.ContainsFunc(Schedule(seed, c), func(f Fault) bool {
+			return len(f.Nodes) > minority(c.Nodes) && slices.Contains(c.wipes(), f.Kind)
+		}), "seed %d: %+v", seed, c)
+	}
+}
+
+func TestElectionsLoseAMinorityAtATime(t *testing.T) {
+	for seed := range uint64(100) {
+		c := Config{Nodes: 3 + int(seed%5), For: 90 * time.Second, Elections: true}.withDefaults()
+		faults := Schedule(seed, c)
+		for i, f := range faults {
+			faulty := len(f.Nodes)
+			for _, e := range faults[:i] {
+				sound := e.At + e.For
+				if slices.Contains(forgetting, e.Kind) {
+					sound += c.quarantine()
 				}
-				if len(e.Nodes) > 0 && (c.everywhere(e.Kind) || c.everywhere(f.Kind)) {
-					require.GreaterOrEqual(t, f.At, e.At+e.Faulty, "work on a whole Cluster is alone")
-				}
-				if e.Kind == ReplicaPeer && e.At+e.Faulty > f.At && !slices.Contains(faulty, e.Peer) {
-					faulty = append(faulty, e.Peer) // its replid changed
-				}
-				if len(e.Nodes) > 0 && e.At+e.Faulty > f.At && !slices.Contains(faulty[1:], e.Nodes[0]) {
-					require.NotContains(t, faulty, e.Nodes[0], "hit again before it is sound")
-					faulty = append(faulty, e.Nodes[0])
+				if sound > f.At {
+					faulty += len(e.Nodes)
 				}
 			}
-			require.LessOrEqual(t, len(faulty), minority(c.Nodes), "seed %d at %v", seed, f.At)
+			require.LessOrEqual(t, faulty, minority(c.Nodes), "seed %d at %v", seed, f.At)
 		}
+	}
+}
+
+func TestSomeFaultsOfTheNetworkHitHalfOfTheClients(t *testing.T) {
+	oneSide := make(map[bool]int)
+	for _, f := range Schedule(1, Config{Nodes: 5, For: 3 * time.Minute}) {
+		require.True(t, f.Kind.isOfTheNetwork() || !f.OneSide, "%+v", f)
+		if f.Kind.isOfTheNetwork() {
+			oneSide[f.OneSide]++
+		}
+	}
+	require.Len(t, oneSide, 2)
+}
+
+func TestAProgramGetsNoFaultThatItWouldBypass(t *testing.T) {
+	for d, proxied := range map[Deployment]bool{Masters: true, Endpoint: true, Sentinel: false, Cluster: false} {
+		c := Config{Nodes: 3, Deployment: d, Program: []string{"worker"}}
+		require.Equal(t, proxied, slices.ContainsFunc(c.kinds(), Kind.isOfTheNetwork), d)
+		require.False(t, c.makes(IsolateMaster), d)
 	}
 }
 
@@ -198,6 +220,11 @@ func TestEveryKindIsExplained(t *testing.T) {
 	kinds := slices.Concat(
 		Config{Nodes: 5, Deployment: Sentinel}.kinds(), Config{Nodes: 5, Deployment: Cluster}.kinds(),
 		Config{Nodes: 5}.kinds(), Config{URLs: []string{"a", "b", "c"}, NodeCommand: "x"}.kinds(), Config{Profile: Beyond}.breaks())
+	for _, s := range scenarios {
+		before, during := s.faults(Config{Nodes: 3})
+		kinds = append(kinds, before.Kind, during.Kind)
+	}
+	kinds = slices.DeleteFunc(kinds, func(k Kind) bool { return k == "" })
 	seen := make(map[Kind]bool)
 	for _, k := range kinds {
 		require.NotEmpty(t, k.Says(), k)

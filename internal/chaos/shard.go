@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -32,34 +31,22 @@ func (f *testbed) startCluster(ctx context.Context, n int, grows bool) error {
 	if err != nil {
 		return err
 	}
-	f.tag, f.cluster = "{b*}", c
-	d := doorway{Votes: n, Addrs: c.Addrs(), Ways: make(map[string]string)}
+	f.cluster = c
 	for i := range n {
-		m := &member{name: fmt.Sprint("shard", i+1), crew: &shard{f: f, cluster: c, i: i, slot: (i+1)*clusterSlots/n - 1}}
+		crew := &shard{f: f, cluster: c, i: i, slot: (i+1)*clusterSlots/n - 1}
+		m := &member{name: fmt.Sprint("shard", i+1), crew: crew, votes: 1, tag: clusterTag}
 		f.members = append(f.members, m)
-		servers := make(map[string]string)
 		for _, s := range append([]*redisproc.Server{c.Masters[i]}, c.Replicas[i]...) {
-			servers[s.Addr()] = s.Addr()
-		}
-		all, err := ways(servers)
-		if err != nil {
-			return err
-		}
-		m.ways = slices.Collect(maps.Values(all))
-		maps.Copy(d.Ways, through(all))
-	}
-	if grows {
-		spares, err := c.StartSpares(ctx)
-		if err != nil {
-			return err
-		}
-		for _, s := range spares {
-			d.Ways[s.Addr()] = s.Addr() // no fault hits them: some locks have all their votes there
+			if err := m.ways.open(s.Addr(), s.Addr()); err != nil {
+				return err
+			}
 		}
 	}
-	f.doors = [2][]doorway{{d}, {d}}
-	f.urls = []string{fmt.Sprintf("redis+cluster://%s?votes=%d", strings.Join(c.Addrs(), ","), n)}
-	return nil
+	f.addDoor(fmt.Sprintf("redis+cluster://%s?votes=%d", strings.Join(c.Addrs(), ","), n), nil, f.members...)
+	if grows { // the spares get no proxies, and no faults: some locks have all their votes there
+		_, err = c.StartSpares(ctx)
+	}
+	return err
 }
 
 // roles are who is master of a shard now, and who is not. Its last slot tells: no bucket
@@ -86,6 +73,10 @@ func (s *shard) hit(ctx context.Context, f *Fault) error {
 		return s.cluster.Failover(ctx, replica)
 	case KillMaster:
 		master.Kill()
+	case StallReplicas:
+		return replica.Stall(ctx)
+	case ReplaceMaster:
+		return s.cluster.ReplaceMaster(ctx, master, replica)
 	case StopMaster:
 		master.Stop()
 	case LaggingReplica:
@@ -105,7 +96,7 @@ func (s *shard) move(ctx context.Context, master *redisproc.Server, peer int) er
 		return err
 	}
 	return with(&redis.Options{Addr: master.Addr()}, func(c *redis.Client) error {
-		keys, err := s.f.keys(ctx, c)
+		keys, err := s.f.keys(ctx, c, clusterTag)
 		if err != nil {
 			return err
 		}
@@ -176,7 +167,7 @@ func (f *testbed) added() []*member {
 	if f.cluster == nil || len(f.cluster.Masters) == n {
 		return nil
 	}
-	return []*member{{name: fmt.Sprint("shard", n+1), crew: &shard{f: f, cluster: f.cluster, i: n, slot: 1}}}
+	return []*member{{name: fmt.Sprint("shard", n+1), tag: clusterTag, crew: &shard{f: f, cluster: f.cluster, i: n, slot: 1}}}
 }
 
 // close ends the whole Cluster, which the first shard does for all.

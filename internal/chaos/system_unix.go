@@ -21,3 +21,5 @@ func Monotonic() (time.Duration, error) {
 	}
 	return time.Duration(ts.Nano()), nil
 }
+
+func signalGroup(group int, sig syscall.Signal) error { return syscall.Kill(-group, sig) }

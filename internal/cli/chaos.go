@@ -1,34 +1,49 @@
 package cli
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"math/rand/v2"
+	"os"
 	"os/exec"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // chaosCmd injects faults while clients use the lock, and checks the history that the clients record.
 type chaosCmd struct {
 	SelfHosted int      `help:"Start N redis-servers, 5 by default, and inject faults into them. With --nodes, faults only affect the connections from here to your servers." default:"0" placeholder:"N" name:"self-hosted"`
-	Deployment string   `help:"The topology that --self-hosted N starts. masters: N servers. sentinel: N groups, each with a master, two replicas and three sentinels. cluster: a Cluster of N masters, each with a replica. For the last two, N is 3 by default." enum:"masters,sentinel,cluster" default:"masters" placeholder:"masters" name:"as"`
-	For        duration `help:"The length of the run. Its last seconds have no faults." default:"60s" placeholder:"60s"`
-	Profile    string   `help:"assume: only a minority of the nodes fails at a time, and no lock may ever have two holders. The other profiles violate the lock's assumptions, and pass only if two holders are detected. beyond-forget erases a majority while the clients skip the quarantine, beyond-clock sets a majority's clocks forward, beyond-delete deletes keys, and beyond does all three." enum:"assume,beyond,beyond-forget,beyond-clock,beyond-delete" default:"assume" placeholder:"assume"`
+	Deployment string   `help:"The topology that --self-hosted N starts. masters: N servers. sentinel: N groups, each with a master, two replicas and three sentinels. cluster: a Cluster of N masters, each with a replica. endpoint: N managed primaries, each behind an address that follows a failover. For the last three, N is 3 by default." enum:"masters,sentinel,cluster,endpoint" default:"masters" placeholder:"masters" name:"as"`
+	Scenario   []string `help:"Play only these scenarios, each of which aims one fault at one hold: long-work, pause, cut-off, crash, restart, restart-aof, failover, clock-jump, delete-key, or all. No lock survives the last two, so they count only if they are named. By default all are played, unless --faults, --profile or a --for below 60s chooses something else." placeholder:"NAME"`
+	Judge      string   `help:"Start nothing, and judge a log that your own setup has written, or a history.jsonl of --keep. - is the standard input." placeholder:"FILE"`
+	For        duration `help:"The length of the random faults, which follow the scenarios. The last seconds have no faults. With a program or --scenario there are random faults only if --for, --faults, --seed, --clients or --profile asks for them." default:"60s" placeholder:"60s"`
+	Profile    string   `help:"assume: nodes fail, at times a majority of the self-hosted ones, and no lock may ever have two holders. The other profiles violate the lock's assumptions, and pass only if two holders are detected. beyond-forget erases a majority while the clients skip the quarantine, beyond-clock sets a majority's clocks forward, beyond-delete deletes keys, and beyond does all three." enum:"assume,beyond,beyond-forget,beyond-clock,beyond-delete" default:"assume" placeholder:"assume"`
 	Seed       *uint64  `help:"The random seed, which determines the faults and their times. By default one is chosen and printed." placeholder:"N"`
-	Clients    int      `help:"The number of client processes. Each has four workers." default:"4" placeholder:"4"`
+	Clients    int      `help:"The number of client processes under random faults. Each has four workers." default:"4" placeholder:"4"`
 	HTML       string   `help:"Write an HTML report with a timeline of lock holders and faults." placeholder:"FILE" name:"html"`
 	Keep       string   `help:"Save the history and the result in this directory, so that others can check the run. By default only a failed run is saved, in a new temporary directory." placeholder:"DIR"`
 
 	Faults    []string `help:"Inject only these faults; by default all that apply. Routine operations are faults too: backup and backlog_freed, with --as sentinel or cluster also planned_failover and rolling_upgrade, and with --as cluster master_added and master_removed. The error for an unknown name lists all faults." placeholder:"NAME"`
 	UpgradeTo string   `help:"The server binary that a rolling_upgrade starts. By default the servers restart with the same binary." placeholder:"FILE" name:"upgrade-to"`
 
-	AllowNodeFaults string   `help:"With --nodes: also kill or pause your servers, a minority at a time, with this shell command. Other users of the servers are affected. The command gets the action in REDLOCK_ACTION (kill, start, stop, cont), and the server in REDLOCK_NODE, REDLOCK_HOST, REDLOCK_PORT and REDLOCK_INDEX (from 1). An example for --node-faults kill: 'docker $REDLOCK_ACTION redis$REDLOCK_INDEX'." placeholder:"COMMAND" name:"allow-node-faults"`
+	AllowNodeFaults string   `help:"With --nodes: also kill or pause your servers, one at a time, with this shell command. Other users of the servers are affected. The command gets the action in REDLOCK_ACTION (kill, start, stop, cont), and the server in REDLOCK_NODE, REDLOCK_HOST, REDLOCK_PORT and REDLOCK_INDEX (from 1). For Docker: --node-faults kill --allow-node-faults 'docker $REDLOCK_ACTION redis$REDLOCK_INDEX'." placeholder:"COMMAND" name:"allow-node-faults"`
 	NodeFaults      []string `help:"The actions that --allow-node-faults may take: kill (then start), stop (then cont)." enum:"kill,stop" default:"kill,stop" placeholder:"kill,stop" name:"node-faults"`
+
+	chosen chaos.Config // what the flags came to
 }
+
+// programHelp is the contract of a user's program.
+const programHelp = "Test your own lock instead of the built-in client. Copies of the program get the servers in REDLOCK_NODES. " +
+	"Each locks again and again, with a TTL of $CHAOS_TTL seconds, and works for $CHAOS_HOLD seconds. " +
+	"At each step of the work, after the check that it normally makes, it appends the line 'LOCK HOLD [FENCING-TOKEN]' to the file $CHAOS_LOG. " +
+	"HOLD is $CHAOS_CLIENT, a dot, and a word that is new for each acquisition. Holds whose lines interleave are two holders."
 
 // config validates the flags and converts them to a chaos.Config.
 func (c *chaosCmd) config(a *app) (chaos.Config, error) {
@@ -37,7 +52,7 @@ func (c *chaosCmd) config(a *app) (chaos.Config, error) {
 	}
 	cfg := chaos.Config{
 		Clients: c.Clients, For: time.Duration(c.For), Profile: chaos.Profile(c.Profile),
-		NodeTimeout: time.Duration(a.flags.NodeTimeout), Dir: c.Keep, Nodes: c.SelfHosted,
+		Dir: c.Keep, Nodes: c.SelfHosted,
 		NodeCommand: c.AllowNodeFaults, NodeActions: c.NodeFaults,
 	}
 	var err error
@@ -55,26 +70,87 @@ func (c *chaosCmd) config(a *app) (chaos.Config, error) {
 	} else {
 		cfg.Seed = uint64(rand.Uint32()) // 32 bits are short enough to retype
 	}
-	n := max(cfg.Nodes, len(cfg.URLs))
-	switch {
-	case c.SelfHosted != 0 && (n < 3 || n > 15):
-		return cfg, &usageError{fmt.Sprintf("--self-hosted %d must be from 3 to 15", c.SelfHosted)}
-	case n < 3 || n > 15:
-		return cfg, &usageError{fmt.Sprintf("chaos needs 3 to 15 nodes, not %d, so that a minority can fail", n)}
-	case cfg.Profile != chaos.Assume && len(cfg.URLs) > 0:
-		return cfg, &usageError{fmt.Sprintf("--profile %s damages a majority of the nodes, so it works only with --self-hosted", cfg.Profile)}
-	case cfg.Deployment != chaos.Masters && len(cfg.URLs) > 0:
-		return cfg, &usageError{fmt.Sprintf("--as %s is a topology for chaos to start, so it cannot be used with --nodes", cfg.Deployment)}
-	case cfg.Deployment != chaos.Masters && cfg.Profile != chaos.Assume && cfg.Profile != chaos.BeyondForget:
-		return cfg, &usageError{fmt.Sprintf("--profile %s needs --as masters; with --as %s, use assume or beyond-forget", cfg.Profile, cfg.Deployment)}
-	case cfg.NodeCommand != "" && len(cfg.URLs) == 0:
-		return cfg, &usageError{"--allow-node-faults needs --nodes; servers that chaos starts get all faults without it"}
-	case cfg.For < 2*time.Second || cfg.For > 24*time.Hour:
-		return cfg, &usageError{fmt.Sprintf("--for %v must be from 2s to 24h", cfg.For)}
-	case c.Clients < 1 || c.Clients > 64:
-		return cfg, &usageError{fmt.Sprintf("--clients %d must be from 1 to 64", c.Clients)}
+	if err := c.checkRanges(&cfg); err != nil {
+		return cfg, err
 	}
-	return cfg, c.chooseFaults(&cfg)
+	return cfg, cmp.Or(a.applyLockSettings(&cfg), c.chooseFaults(&cfg), c.chooseParts(a, &cfg))
+}
+
+// checkRanges refuses numbers out of range, and flags that do not go together.
+func (c *chaosCmd) checkRanges(cfg *chaos.Config) error {
+	isCluster := func(url string) bool { return config.Kind(url) == string(chaos.Cluster) }
+	switch n := max(cfg.Nodes, len(cfg.URLs)); {
+	case c.SelfHosted < 0 || c.SelfHosted > chaos.MaxNodes:
+		return &usageError{fmt.Sprintf("--self-hosted %d must be from 1 to %d", c.SelfHosted, chaos.MaxNodes)}
+	case n > chaos.MaxNodes:
+		return &usageError{fmt.Sprintf("chaos takes at most %d nodes, not %d", chaos.MaxNodes, n)}
+	case cfg.Profile != chaos.Assume && len(cfg.URLs) > 0:
+		return &usageError{fmt.Sprintf("--profile %s damages a majority of the nodes, so it works only with --self-hosted", cfg.Profile)}
+	case cfg.Deployment != chaos.Masters && len(cfg.URLs) > 0:
+		return &usageError{fmt.Sprintf("--as %s is a topology for chaos to start, so it cannot be used with --nodes", cfg.Deployment)}
+	case cfg.Deployment != chaos.Masters && cfg.Profile != chaos.Assume && cfg.Profile != chaos.BeyondForget:
+		return &usageError{fmt.Sprintf("--profile %s needs --as masters; with --as %s, use assume or beyond-forget", cfg.Profile, cfg.Deployment)}
+	case cfg.NodeCommand != "" && len(cfg.URLs) == 0:
+		return &usageError{"--allow-node-faults needs --nodes; servers that chaos starts get all faults without it"}
+	case cfg.NodeCommand != "" && n < 3 && !slices.ContainsFunc(cfg.URLs, isCluster):
+		return &usageError{chaos.ErrNoMinority.Error()}
+	case cfg.For < 2*time.Second || cfg.For > 24*time.Hour:
+		return &usageError{fmt.Sprintf("--for %v must be from 2s to 24h", cfg.For)}
+	case c.Clients < 1 || c.Clients > 64:
+		return &usageError{fmt.Sprintf("--clients %d must be from 1 to 64", c.Clients)}
+	}
+	return nil
+}
+
+// applyLockSettings applies the global flags to cfg, and says which of them it cannot use.
+func (a *app) applyLockSettings(cfg *chaos.Config) error {
+	cfg.NodeTimeout, cfg.BestEffort, cfg.Prefix = time.Duration(a.flags.NodeTimeout), a.flags.BestEffort, a.flags.Prefix
+	if a.isSet("ttl") || a.isSet("max-ttl") {
+		cfg.TTL, cfg.MaxTTL = time.Duration(a.flags.TTL), time.Duration(a.flags.MaxTTL)
+		if min(cfg.TTL, cfg.MaxTTL) < 100*time.Millisecond || max(cfg.TTL, cfg.MaxTTL) > time.Hour {
+			return &usageError{fmt.Sprintf("chaos needs a TTL and a max TTL from 100ms to 1h, not %v and %v; set --ttl and --max-ttl", cfg.TTL, cfg.MaxTTL)}
+		}
+	}
+	for _, unused := range []struct {
+		is        bool
+		flag, why string
+	}{
+		{a.given["prefix"] && (len(a.command) == 0 || cfg.Nodes == 0), "prefix", "the run has keys of its own"},
+		{a.given["list-version"], "list-version", "the run has seals of its own"},
+		{a.flags.TestMode, "unsafe-test-mode", "to test without the quarantine, pass --best-effort"},
+	} {
+		if unused.is {
+			fmt.Fprintf(a.stderr, "redlock: notice: chaos does not use --%s: %s\n", unused.flag, unused.why)
+		}
+	}
+	return nil
+}
+
+// chooseParts decides on the clients, and on scenarios and random faults. A run that asks for particular random faults,
+// or for a short time, gets no scenarios unless it names them.
+func (c *chaosCmd) chooseParts(a *app, cfg *chaos.Config) error {
+	if a.dashes {
+		if len(a.command) == 0 || a.command[0] == "" {
+			return &usageError{"give the program to test after --, as in: redlock chaos -- ./worker"}
+		}
+		if _, err := exec.LookPath(a.command[0]); err != nil {
+			return &usageError{fmt.Sprintf("the program cannot be run: %v", err)}
+		}
+		cfg.Program = a.command
+	}
+	isSpecial := len(c.Faults) > 0 || cfg.Profile != chaos.Assume || cfg.For < time.Minute
+	if cfg.Scenarios = c.Scenario; len(c.Scenario) == 0 && !isSpecial {
+		cfg.Scenarios = []string{chaos.AllScenarios}
+	}
+	wantsRandom := isSpecial || slices.ContainsFunc([]string{"for", "seed", "clients", "upgrade-to"}, a.isSet)
+	cfg.ScenariosOnly = !wantsRandom && (a.dashes || len(c.Scenario) > 0)
+	if cfg.Profile != chaos.Assume && len(cfg.Scenarios) > 0 {
+		return &usageError{fmt.Sprintf("--profile %s expects two holders, so it cannot be used with --scenario", cfg.Profile)}
+	}
+	if err := cmp.Or(cfg.CheckFaults(), cfg.CheckScenarios()); err != nil {
+		return &usageError{err.Error()}
+	}
+	return nil
 }
 
 // chooseFaults applies --faults and --upgrade-to to cfg.
@@ -87,15 +163,12 @@ func (c *chaosCmd) chooseFaults(cfg *chaos.Config) (err error) {
 			return &usageError{fmt.Sprintf("--upgrade-to must name a server binary: %v", err)}
 		}
 	}
-	if err := cfg.CheckFaults(); err != nil {
-		return &usageError{err.Error()}
-	}
 	return nil
 }
 
 // Run is called by kong to execute the command.
 func (c *chaosCmd) Run(a *app) error {
-	cfg, err := c.config(a)
+	test, err := c.prepare(a)
 	if err != nil {
 		return err
 	}
@@ -110,16 +183,12 @@ func (c *chaosCmd) Run(a *app) error {
 		}
 		defer page.discard()
 	}
-	if a.isInteractive() {
-		cfg.Progress = func(s chaos.Snapshot) { fmt.Fprint(a.errs, "\r\x1b[K", bar(s)) }
-		defer fmt.Fprint(a.errs, "\r\x1b[K")
+	out, err := test(ctx)
+	if _, undoFailed := errors.AsType[*chaos.UndoError](err); undoFailed {
+		return err // after an interrupt too, since a server may be down
 	}
-	out, err := chaos.Run(ctx, cfg)
 	if err != nil {
-		return orInterrupted(ctx, err)
-	}
-	if cfg.Progress != nil {
-		fmt.Fprint(a.errs, "\r\x1b[K")
+		return orInterrupted(ctx, a.withOutput(err))
 	}
 	if page != nil {
 		write := func() error { return c.write(page.file, &out) }
@@ -138,111 +207,64 @@ func (c *chaosCmd) Run(a *app) error {
 	return err
 }
 
-// bar formats the progress as one line.
-func bar(s chaos.Snapshot) string {
-	const width = 24
-	full := min(width, int(width*s.Elapsed/max(s.For, 1)))
-	line := fmt.Sprintf("%s%s %3.0f of %.0f s, %s: %d grants, %d faults", strings.Repeat("█", full), strings.Repeat("░", width-full),
-		s.Elapsed.Seconds(), s.For.Seconds(), s.Phase, s.Grants, s.Faults)
-	if s.Active > 0 {
-		line += fmt.Sprintf(" (%d now)", s.Active)
+// prepare validates the flags, and returns the test that they ask for.
+func (c *chaosCmd) prepare(a *app) (func(context.Context) (chaos.Result, error), error) {
+	if c.Judge != "" {
+		return func(ctx context.Context) (chaos.Result, error) {
+			return config.AwaitFiles(ctx, func() (chaos.Result, error) { return c.judgeFile(a) })
+		}, checkJudgeAlone(a)
 	}
-	return line
+	cfg, err := c.config(a)
+	c.chosen = cfg
+	return func(ctx context.Context) (chaos.Result, error) {
+		var erase func()
+		cfg.Progress, erase = a.chaosProgress()
+		defer erase()
+		return chaos.Run(ctx, cfg)
+	}, err
 }
 
-// verdict summarizes the result in one sentence.
-func verdict(out *chaos.Result) string {
-	switch {
-	case out.Profile != chaos.Assume && out.AsExpected():
-		return fmt.Sprintf("as expected: with the assumptions broken, %d violations were detected", len(out.Violations))
-	case out.Profile != chaos.Assume:
-		return "NOT as expected: the assumptions were broken, but no lock was seen with two holders"
-	case out.Verdict == chaos.Nothing:
-		return "NOTHING SHOWN: no lock was granted, so no rule could be broken"
-	case out.AsExpected():
-		return "no violation"
+// checkJudgeAlone refuses what --judge would ignore.
+func checkJudgeAlone(a *app) error {
+	if a.dashes {
+		return &usageError{"--judge reads a finished log, so it takes no program"}
 	}
-	return fmt.Sprintf("VIOLATED: %d violations", len(out.Violations))
+	for _, flag := range slices.Sorted(maps.Keys(a.given)) {
+		if !slices.Contains([]string{"judge", "html", "json"}, flag) {
+			return &usageError{fmt.Sprintf("--judge reads a finished log, so it cannot be used with --%s", flag)}
+		}
+	}
+	return nil
 }
 
-// maxViolations limits how many violations are printed, since one bug can cause thousands.
-const maxViolations = 10
-
-// print prints the result as a table.
-func (c *chaosCmd) print(a *app, out *chaos.Result) {
-	progress := "locks were granted in time after the faults ended"
-	if !out.ProgressJudged {
-		progress = "too short to check progress"
-	}
-	latency := func(l chaos.Latency) string {
-		return fmt.Sprintf("p50 %.1f ms, p99 %.1f ms (%d)", l.P50, l.P99, l.Count)
-	}
-	a.table([][]string{
-		{"nodes", fmt.Sprintf("%d %s", out.Nodes, out.Kind)},
-		{"clients", fmt.Sprintf("%d processes of %d workers, %d locks, TTL %d ms", out.Clients, out.Workers, out.Names, out.TTLMillis)},
-		{"profile", fmt.Sprintf("%s, seed %d, %.1f s", out.Profile, out.Seed, out.Seconds)},
-		{"faults", fmt.Sprint(len(out.Faults), kinds(out.Faults), faultNotes(out))},
-		{"operations", fmt.Sprintf("%d, %d with unknown outcome", out.Ops, out.Unknowns)},
-		{"grants", fmt.Sprintf("%d, %.1f per second; %d lost before their release", out.Grants, out.GrantsPerSec, out.Losses)},
-		{"fencing tokens", fmt.Sprintf("%d grants had one; they must increase", out.Fenced)},
-		{"after a release", latency(out.Handover) + fmt.Sprintf("; %d hand-overs within a process, without a request", out.LocalHandovers)},
-		{"after a loss", latency(out.Loss)},
-		{"fault-free end", fmt.Sprintf("%.1f s: %s", out.QuietSeconds, progress)},
-		{"verdict", verdict(out)},
-	})
-	for i := range out.Violations {
-		if i == maxViolations {
-			fmt.Fprintf(a.stdout, "  and %d more\n", len(out.Violations)-i)
-			break
+// judgeFile judges the file of --judge.
+func (c *chaosCmd) judgeFile(a *app) (chaos.Result, error) {
+	in := a.stdin
+	if c.Judge != "-" {
+		file, err := os.Open(c.Judge)
+		if err != nil {
+			return chaos.Result{}, err
 		}
-		fmt.Fprintf(a.stdout, "  %s: %s\n", out.Violations[i].Rule, out.Violations[i].Text)
+		defer file.Close()
+		in = file
 	}
-	if out.Kept != "" {
-		fmt.Fprintln(a.stdout, "the history is in", out.Kept)
+	out, err := chaos.Judge(in)
+	if err != nil {
+		return out, fmt.Errorf("%s cannot be judged: %w", c.Judge, err)
 	}
-	if c.HTML != "" {
-		fmt.Fprintln(a.stdout, "the report is in", c.HTML)
-	}
+	return out, nil
 }
 
-// kinds formats the number of faults of each kind, in order of first occurrence.
-func kinds(faults []chaos.FaultRecord) string {
-	var order []chaos.Kind
-	count := make(map[chaos.Kind]int)
-	for _, f := range faults {
-		if count[f.Kind]++; count[f.Kind] == 1 {
-			order = append(order, f.Kind)
-		}
+// withOutput prints the failure of a program with its output line by line, since a stack trace is unreadable on one.
+// It returns other errors as they are.
+func (a *app) withOutput(err error) error {
+	if _, is := errors.AsType[*chaos.ProgramError](err); !is || a.flags.JSON {
+		return err
 	}
-	var parts []string
-	for _, k := range order {
-		parts = append(parts, fmt.Sprintf("%d %s", count[k], k))
+	indent := "redlock: "
+	for line := range strings.Lines(err.Error()) {
+		fmt.Fprintln(a.stderr, indent+strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))
+		indent = "    "
 	}
-	return ": " + strings.Join(parts, ", ")
-}
-
-// faultNotes lists the kinds of fault that applied but were never injected (a long enough run has none), and the faults
-// that failed.
-func faultNotes(out *chaos.Result) string {
-	var never []string
-	for k, n := range out.FaultCounts {
-		if n == 0 {
-			never = append(never, string(k))
-		}
-	}
-	text := ""
-	if len(never) > 0 {
-		slices.Sort(never)
-		text = "; not injected: " + strings.Join(never, ", ")
-	}
-	for _, f := range out.Faults {
-		if f.Error != "" {
-			why, _, _ := strings.Cut(f.Error, "\n")
-			text += fmt.Sprintf("; %s of %s%s failed: %s", f.Kind, f.Node, f.Client, why)
-		}
-	}
-	if out.NoClocks != "" {
-		text += "; no clock faults: " + out.NoClocks
-	}
-	return text
+	return exitError(exitFailed)
 }

@@ -124,14 +124,14 @@ func TestChaosSaysWhatItDidNotMeet(t *testing.T) {
 
 func TestChaosRefuses(t *testing.T) {
 	for _, args := range [][]string{
-		{"chaos", "--self-hosted", "2"},
+		{"chaos", "--self-hosted=-1"},
 		{"chaos", "--self-hosted", "16"},
 		{"chaos", "--for", "1s"},
 		{"chaos", "--for", "60"},
 		{"chaos", "--clients", "0"},
 		{"chaos", "--profile", "hope"},
 		{"chaos", "--seed", "-1"},
-		{"--nodes", "a:1,b:1", "chaos"},
+		{"--nodes", "a:1,b:1", "chaos", "--allow-node-faults", "true"},
 		{"--nodes", "a:1,b:1,c:1", "chaos", "--self-hosted", "3"},
 		{"--nodes", "a:1,b:1,c:1", "chaos", "--profile", "beyond"},
 		{"--nodes", "a:1,b:1,c:1", "chaos", "--profile", "beyond-clock", "--allow-node-faults", "true"},
@@ -148,6 +148,20 @@ func TestChaosRefuses(t *testing.T) {
 		{"chaos", "--as", "cluster", "--upgrade-to", "sh", "--faults", "backup"},
 		{"--nodes", "a:1,b:1,c:1", "chaos", "--as", "cluster"},
 		{"chaos", "--as", "sentinel", "--profile", "beyond-clock"},
+		{"chaos", "--scenario", "hope"},
+		{"chaos", "--scenario", "failover"},
+		{"chaos", "--scenario", "pause", "--profile", "beyond"},
+		{"--nodes", "a:1,b:1,c:1", "chaos", "--scenario", "restart"},
+		{"--nodes", "a:1,b:1,c:1", "chaos", "--scenario", "delete-key", "--allow-node-faults", "true"},
+		{"chaos", "--ttl", "50ms"},
+		{"chaos", "--max-ttl", "2h"},
+		{"chaos", "--"},
+		{"chaos", "./worker"},
+		{"chaos", "--", "/no/such/program"},
+		{"chaos", "--as", "cluster", "--scenario", "cut-off", "--", "true"},
+		{"chaos", "--as", "cluster", "--faults", "delay", "--", "true"},
+		{"chaos", "--judge", "log", "--", "true"},
+		{"chaos", "--judge", "log", "--for", "5s"},
 	} {
 		r := call(t, nil, args...)
 		require.Equal(t, 64, r.code, "%q: %s", args, r.err)

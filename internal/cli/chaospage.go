@@ -4,12 +4,13 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"path/filepath"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/report"
 )
 
@@ -17,14 +18,23 @@ import (
 func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 	ms := func(n float64) time.Duration { return time.Duration(n * float64(time.Millisecond)) }
 	r := report.Run{
-		Title: fmt.Sprintf("redlock chaos on %d %s", out.Nodes, out.Kind), Seed: out.Seed, Profile: string(out.Profile),
-		Nodes: out.Nodes, Clients: out.Clients, TTL: time.Duration(out.TTLMillis) * time.Millisecond,
-		Took: ms(out.Seconds * 1000), Ops: out.History, Verdict: out.Judged, Command: c.replayCommand(out), Note: note(out),
-		Facts: []report.Fact{
-			{Name: "Fault-free end", Value: fmt.Sprintf("%.1fs", out.QuietSeconds)},
-			{Name: "Grants with a fencing token", Value: strconv.Itoa(out.Fenced)},
-			{Name: "Rules checked", Value: judgedRules(out)},
-		},
+		Title: "redlock chaos on " + nodesOf(out), Nodes: len(out.NodeNames), Clients: out.Clients,
+		TTL: time.Duration(out.TTLMillis) * time.Millisecond, Took: ms(out.Seconds * 1000), Ops: out.History, Verdict: out.Judged,
+		Note: note(out), Unshown: out.Reason, FromLog: out.FromLog, Untimed: out.Untimed, NotInjected: notInjected(out),
+		Scenarios: scenarioRows(out), Stories: c.stories(out), Command: c.replayCommand(out),
+		Facts: []report.Fact{{Name: "Grants with a fencing token", Value: strconv.Itoa(out.Fenced)}, {Name: "Rules checked", Value: c.judgedRules(out)}},
+	}
+	switch {
+	case c.Judge != "":
+		r.Title = "redlock chaos on " + filepath.Base(c.Judge)
+	case out.Scenario != "":
+		r.Drawn = "scenario " + out.Scenario
+	default:
+		r.Seed, r.Profile = out.Seed, string(out.Profile)
+		r.Facts = slices.Insert(r.Facts, 0, report.Fact{Name: "Fault-free end", Value: fmt.Sprintf("%.1fs", out.QuietSeconds)})
+		if len(out.Scenarios) > 0 {
+			r.Drawn = "the random faults"
+		}
 	}
 	for _, k := range slices.Sorted(maps.Keys(out.FaultCounts)) {
 		if out.FaultCounts[k] > 0 {
@@ -39,7 +49,7 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 	}
 	for _, f := range out.Faults {
 		from := time.Duration(f.AtMillis) * time.Millisecond
-		one := report.Fault{Node: -1, Target: f.Client, Kind: string(f.Kind), From: from, To: from + time.Duration(f.Millis)*time.Millisecond}
+		one := report.Fault{Node: -1, Target: f.Client, Kind: string(f.Kind), Error: f.Error, From: from, To: from + time.Duration(f.Millis)*time.Millisecond}
 		if len(f.Hit) == 0 {
 			r.Faults = append(r.Faults, one)
 		}
@@ -49,6 +59,54 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 		}
 	}
 	return report.Write(w, r)
+}
+
+// scenarioRows converts the table of scenarios for the report.
+func scenarioRows(out *chaos.Result) (rows []report.Scenario) {
+	classes := map[chaos.Verdict]string{chaos.Clean: "ok", chaos.Violated: "bad", chaos.Nothing: "unsure"}
+	for _, row := range out.Scenarios {
+		s := report.Scenario{Name: row.Name, Breaks: row.Breaks}
+		if s.Verdict, s.WithoutHolder, s.Note = scenarioWords(row); row.Counts {
+			s.Class = classes[row.Verdict]
+		}
+		rows = append(rows, s)
+	}
+	return rows
+}
+
+// stories returns the first violation of each scenario that failed, or else the first violations of the run.
+func (c *chaosCmd) stories(out *chaos.Result) (stories []report.Story) {
+	tell := func(title string, v chaos.Violation, command string) {
+		s := report.Story{Title: title + headlineOf(v), Command: command}
+		for _, step := range v.Story {
+			s.Steps = append(s.Steps, report.Step{When: step.When, Text: step.Text, Fault: step.Fault})
+		}
+		stories = append(stories, s)
+	}
+	for _, row := range failedRows(out) {
+		tell(row.Name+": ", row.Violations[0], c.commandLine(out, "--scenario", row.Name))
+	}
+	if out.Scenario != "" {
+		return stories
+	}
+	for _, v := range out.Violations[:min(len(out.Violations), chaos.MaxStories)] {
+		isExplained := slices.ContainsFunc(out.Violations, func(o chaos.Violation) bool { return o.Rule == judge.RuleOverlap && o.Name == v.Name })
+		if v.Rule != judge.RulePorcupine || !isExplained {
+			tell("", v, "")
+		}
+	}
+	if len(stories) > 0 {
+		stories[len(stories)-1].Command = c.replayCommand(out)
+	}
+	return stories
+}
+
+// headlineOf says what is wrong. The story has the holds of an overlap, so its long text is not needed.
+func headlineOf(v chaos.Violation) string {
+	if v.Rule == judge.RuleOverlap {
+		return fmt.Sprintf("two holders of %q", v.Name)
+	}
+	return v.Rule + ": " + v.Text
 }
 
 // note explains the verdict of a profile that breaks the lock's assumptions. It returns "" for the profile assume.
@@ -63,32 +121,16 @@ func note(out *chaos.Result) string {
 }
 
 // judgedRules lists the rules that the history was checked against.
-func judgedRules(out *chaos.Result) string {
+func (c *chaosCmd) judgedRules(out *chaos.Result) string {
+	switch {
+	case out.FromLog:
+		return "overlap, order of fencing tokens"
+	case c.Judge != "":
+		return "overlap, early trust, order of fencing tokens, linearizability"
+	}
 	rules := "overlap, early trust, order of fencing tokens, leftover keys, linearizability"
 	if !out.ProgressJudged {
 		return rules + "; not progress, since the fault-free end was too short"
 	}
 	return rules + ", progress"
-}
-
-// replayCommand returns a command line that injects the same faults again. It omits the user's nodes, since their
-// addresses may contain passwords and the report is meant to be shared.
-func (c *chaosCmd) replayCommand(out *chaos.Result) string {
-	where := fmt.Sprintf("redlock chaos --self-hosted %d", out.Nodes)
-	if out.Deployment != chaos.Masters && !out.Theirs {
-		where += " --as " + string(out.Deployment)
-	}
-	if c.SelfHosted == 0 && out.Theirs {
-		where = "redlock --nodes … chaos"
-		if c.AllowNodeFaults != "" { // the command may contain secrets, too
-			where += " --allow-node-faults … --node-faults " + strings.Join(c.NodeFaults, ",")
-		}
-	}
-	if len(c.Faults) > 0 {
-		where += " --faults " + strings.Join(c.Faults, ",")
-	}
-	if c.UpgradeTo != "" {
-		where += " --upgrade-to " + c.UpgradeTo
-	}
-	return fmt.Sprintf("%s --for %v --profile %s --seed %d --clients %d", where, time.Duration(c.For), out.Profile, out.Seed, out.Clients)
 }

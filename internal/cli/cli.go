@@ -98,6 +98,8 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	if i := beforeCommand(args); i >= 0 {
 		// The arguments after "--" belong to the child, and are not parsed.
 		args, a.command, a.dashes = args[:i], args[i+1:], true
+	}
+	if a.dashes && runsJob(args) {
 		a.asyncStderr = supervise.NewAsyncWriter(stderr)
 		a.setStderr(a.asyncStderr)
 		defer a.asyncStderr.Flush(flushTimeout) // unless dieOfInterrupt has flushed everything already
@@ -126,7 +128,7 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	if err != nil {
 		// Parsing failed, so look for --json by hand: the error has to be printed as JSON, too.
 		a.flags.JSON = a.flags.JSON || slices.Contains(args, "--json")
-		return a.exit(&usageError{a.env.nameVariable(hidePasswords(err.Error(), args), args) + a.dashesHint(args) + "; see redlock --help"})
+		return a.exit(&usageError{a.env.nameVariable(hidePasswords(err.Error(), args), args) + a.dashesHint(args, err) + "; see redlock --help"})
 	}
 	a.given = given(parsed)
 	a.adjustDefaults()
@@ -166,23 +168,33 @@ func (a *app) validity() (d time.Duration, flag string) {
 	return time.Duration(a.flags.TTL), "--ttl"
 }
 
-// dashesHint returns advice for a run or elect that lacks the "--" before its command, and otherwise "".
-func (a *app) dashesHint(args []string) string {
-	if a.dashes || !slices.Contains(args, "run") && !slices.Contains(args, "elect") {
+// dashesHint returns advice for a run, elect or chaos that may lack the "--" before its command, and otherwise "".
+func (a *app) dashesHint(args []string, err error) string {
+	switch {
+	case a.dashes:
 		return ""
+	case runsJob(args):
+		return "; the command to run goes after --, as in NAME -- CMD ARG…"
+	case slices.Contains(args, "chaos") && strings.Contains(err.Error(), "unexpected argument"):
+		return "; the program to test goes after --, as in chaos -- PROGRAM ARG…"
 	}
-	return "; the command to run goes after --, as in NAME -- CMD ARG…"
+	return ""
 }
 
 // flushTimeout is how long run and elect wait at exit for a stalled reader of the standard error. It limits no request
 // to a node.
 const flushTimeout = 300 * time.Millisecond
 
-// beforeCommand returns the index of the "--" that precedes the command of run or elect, or -1. An earlier "--" may
+// runsJob reports whether the arguments are of run or elect, whose command shares our standard output.
+func runsJob(args []string) bool {
+	return slices.Contains(args, "run") || slices.Contains(args, "elect")
+}
+
+// beforeCommand returns the index of the "--" that precedes the command of run, elect or chaos, or -1. An earlier "--" may
 // protect a lock name that begins with a dash, as in: run -- -x -- CMD.
 func beforeCommand(args []string) int {
 	i := slices.Index(args, "--")
-	if i < 0 || !slices.Contains(args[:i], "run") && !slices.Contains(args[:i], "elect") {
+	if i < 0 || !runsJob(args[:i]) && !slices.Contains(args[:i], "chaos") {
 		return -1
 	}
 	if rest := args[i+1:]; len(rest) > 1 && strings.HasPrefix(rest[0], "-") && rest[0] != "--" && rest[1] == "--" {

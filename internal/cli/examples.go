@@ -66,6 +66,9 @@ var examples = map[string][]helpRow{
 	},
 	"chaos": {
 		{"redlock chaos --self-hosted 5 --for 30s --html chaos.html", "Start five servers, inject faults for 30 seconds, and write a report."},
+		{"redlock chaos --self-hosted 1 -- python3 lock.py", "Play all scenarios against your own program, on one server."},
+		{"redlock chaos --as cluster --scenario failover -- ./worker", "Play one scenario on a Cluster."},
+		{"redlock chaos --judge work.log", "Judge a log from your own setup."},
 		{"redlock chaos --self-hosted 3 --as sentinel --seed 7", "Use Sentinel groups, with a reproducible sequence of faults."},
 	},
 	"version": {

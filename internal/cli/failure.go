@@ -53,7 +53,7 @@ func (a *app) fail(f failure) {
 	switch {
 	case !a.flags.JSON:
 		fmt.Fprintln(a.stderr, "redlock:", line)
-	case a.dashes:
+	case a.asyncStderr != nil:
 		_ = encodeJSON(a.errs, failureJSON{f}, "  ")
 	default:
 		if err := a.printJSON(failureJSON{f}); err != nil { // stdout is broken, but stderr may work

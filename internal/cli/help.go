@@ -117,6 +117,9 @@ func argumentRows(command *kong.Node) (rows []helpRow) {
 	if takesCommand(command) {
 		rows = append(rows, helpRow{"-- CMD [ARG…]", "The command to run, and its arguments. They are not passed through a shell."})
 	}
+	if command.Name == "chaos" {
+		rows = append(rows, helpRow{"[-- PROGRAM [ARG…]]", programHelp})
+	}
 	return rows
 }
 

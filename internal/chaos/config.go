@@ -1,0 +1,193 @@
+package chaos
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// Config describes a test. The zero values are the defaults.
+type Config struct {
+	// Nodes is how many votes servers are started for. Zero: URLs.
+	Nodes int
+	// Deployment is what these are started as; Masters.
+	Deployment Deployment
+	// URLs are a user's own nodes. They are never stopped, flushed or
+	// reconfigured, but by NodeCommand: what fails is the way to them. All keys of
+	// the attack have a prefix of its own, and are removed at the end.
+	URLs []string
+	// NodeCommand breaks a user's nodes, one at a time: a line for the
+	// shell, run with REDLOCK_ACTION (kill, start, stop or cont), REDLOCK_NODE,
+	// REDLOCK_HOST, REDLOCK_PORT and REDLOCK_INDEX (from 1) in its environment. An
+	// action has to be done when the command ends.
+	NodeCommand string
+	// NodeActions are which faults it is for: "kill" (and start), "stop" (and
+	// cont), or both, which is the default.
+	NodeActions []string
+
+	// Program is a command line whose copies are the clients; see package worklog. Without it they are this binary.
+	Program []string
+	// Prefix is the key prefix of a Program on self-hosted servers. All other runs have a random one.
+	Prefix string
+	// Scenarios are played before the random faults: their names, or AllScenarios.
+	Scenarios []string
+	// ScenariosOnly leaves the random faults out.
+	ScenariosOnly bool
+
+	Clients     int           // processes under random faults; 4
+	Workers     int           // per client; 4
+	Names       int           // of locks; 4
+	TTL         time.Duration // 10 s in scenarios; under random faults 1 s, or 4 s where holders linger
+	MaxTTL      time.Duration // TTL
+	NodeTimeout time.Duration // 0: the Locker's own
+	BestEffort  bool          // the clients skip the quarantine
+	For         time.Duration // of the random faults; 60 s, with Quiet
+	Quiet       time.Duration // without faults at the end; what progress needs, or a quarter of For if that is too short; a tenth for Beyond
+	Profile     Profile       // Assume
+	Elections   bool          // workers are candidates for the names, and a hold is a term; a majority of the nodes stays sound
+	Seed        uint64        // of the schedule
+
+	// Faults are the kinds that a run of profile Assume is made of; all that fit, if it is empty.
+	Faults []Kind
+	// UpgradeTo is the path of the server binary that a RollingUpgrade starts; the same again, if it is empty.
+	UpgradeTo string
+
+	// Dir is where the history is kept, whatever the verdict. Without it, only that of a run
+	// which did not end as its profile expects is kept, in a new temporary folder.
+	Dir string
+	// Progress is called several times a second, if it is set. Calls do not overlap.
+	Progress func(Snapshot)
+
+	scenario *scenario // that this run plays; nil for random faults
+	members  int       // of a user's nodes, once their Clusters have been looked up
+	noClocks bool      // of servers cannot be set here
+}
+
+// MaxNodes is the most nodes that a test can have.
+const MaxNodes = 15
+
+// withDefaults fills in what is not set.
+func (c Config) withDefaults() Config {
+	c.Clients, c.Workers, c.Names = cmp.Or(c.Clients, 4), cmp.Or(c.Workers, 4), cmp.Or(c.Names, 4)
+	c.For, c.Profile, c.Deployment = cmp.Or(c.For, time.Minute), cmp.Or(c.Profile, Assume), cmp.Or(c.Deployment, Masters)
+	switch {
+	case c.TTL != 0:
+	case c.scenario != nil:
+		c.TTL = 10 * time.Second
+	case c.lingers():
+		c.TTL = 4 * time.Second
+	default:
+		c.TTL = time.Second
+	}
+	c.MaxTTL = cmp.Or(c.MaxTTL, c.TTL)
+	switch {
+	case c.Quiet != 0:
+	case c.Profile != Assume: // whose faults are what it is about
+		c.Quiet = c.For / 10
+	default:
+		if c.Quiet = c.bound().All + 500*time.Millisecond; c.Quiet > c.For/2 {
+			c.Quiet = c.For / 4
+		}
+	}
+	return c
+}
+
+// check refuses what cannot be run.
+func (c Config) check() error {
+	switch {
+	case (c.Nodes > 0) == (len(c.URLs) > 0):
+		return errors.New("chaos: set either self-hosted servers or URLs")
+	case c.size() > MaxNodes:
+		return fmt.Errorf("chaos: %d nodes are more than %d", c.size(), MaxNodes)
+	case c.NodeCommand != "" && c.own():
+		return errors.New("chaos: a command for node faults needs URLs; self-hosted servers get all faults without one")
+	case min(c.Clients, c.Workers, c.Names) < 1 || c.validity() < 100*time.Millisecond:
+		return errors.New("chaos: a run needs at least one client, worker and lock, and a TTL of 100ms")
+	case c.For < 2*time.Second || c.Quiet < 0 || c.Quiet >= c.For:
+		return errors.New("chaos: a run needs a length of 2s that exceeds its fault-free end")
+	}
+	return errors.Join(c.checkDeployment(), c.checkProfile(), c.CheckFaults(), c.CheckScenarios())
+}
+
+// lingers says whether clients hold for about a TTL, and do not renew. They take their
+// time to find a master that was promoted. For two holders to be seen, the first has to
+// hold still then, and not to have brought its key there.
+func (c Config) lingers() bool { return c.replicated() && c.Profile == BeyondForget }
+
+// logs reports whether the clients write a work log, and not a history.
+func (c Config) logs() bool { return c.Program != nil || c.scenario != nil }
+
+// own says whether the servers are ours to break.
+func (c Config) own() bool { return c.Nodes > 0 }
+
+// size is how many members the testbed has: N, except that a user's Cluster has one for each shard.
+func (c Config) size() int { return cmp.Or(c.members, c.Nodes, len(c.URLs)) }
+
+// has reports whether some node, self-hosted or the user's, is of one of the deployments.
+func (c Config) has(some ...Deployment) bool {
+	if c.own() {
+		return slices.Contains(some, c.Deployment)
+	}
+	return slices.ContainsFunc(c.URLs, func(url string) bool { return slices.Contains(some, Deployment(config.Kind(url))) })
+}
+
+// bypassesProxies reports whether the clients dial the addresses that sentinels or a Cluster announce. Only the
+// built-in client can be given a dialer that leads to the proxies.
+func (c Config) bypassesProxies() bool { return c.Program != nil && c.has(Sentinel, Cluster) }
+
+// validity is how long a holder trusts one renewal.
+func (c Config) validity() time.Duration { return min(c.TTL, c.MaxTTL) }
+
+// hold is how long clients that write a work log are to hold a lock: so long that it has to be renewed.
+func (c Config) hold() time.Duration { return 2 * c.TTL }
+
+// quarantine is how long a vote abstains that may have forgotten leases.
+func (c Config) quarantine() time.Duration {
+	if c.has(Sentinel, Cluster, Endpoint) {
+		return seal.Quarantine(c.MaxTTL) + node.DeposedFor
+	}
+	return seal.Quarantine(c.MaxTTL)
+}
+
+// bound is how long a name may take to be granted once all faults are over:
+// every node may have begun its quarantine just then.
+func (c Config) bound() judge.Bound {
+	const slack = 2 * time.Second
+	all := c.TTL + c.quarantine() + slack
+	if c.can(servers) {
+		all += node.DeposedFor // a master may have been a replica
+	}
+	return judge.Bound{All: all, Slack: slack}
+}
+
+// settings are what all clients of a run share with the Locker that prepares the nodes.
+type settings struct {
+	Prefix      string        `json:"prefix"`
+	TTL         time.Duration `json:"ttl"`
+	MaxTTL      time.Duration `json:"max_ttl"`
+	NodeTimeout time.Duration `json:"node_timeout"`
+	BestEffort  bool          `json:"best_effort"`
+}
+
+func (c Config) settings(prefix string) settings {
+	return settings{prefix, c.TTL, c.MaxTTL, c.NodeTimeout, c.BestEffort || c.Profile.bestEffort()}
+}
+
+func (s settings) options() []redlock.Option {
+	opts := []redlock.Option{redlock.WithKeyPrefix(s.Prefix), redlock.WithTTL(s.TTL), redlock.WithMaxTTL(s.MaxTTL), redlock.WithLogger(quietLog())}
+	if s.NodeTimeout > 0 {
+		opts = append(opts, redlock.WithNodeTimeout(s.NodeTimeout))
+	}
+	if s.BestEffort {
+		opts = append(opts, redlock.WithBestEffort())
+	}
+	return opts
+}

@@ -1,0 +1,107 @@
+package chaos
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"maps"
+	"net"
+	"net/url"
+	"slices"
+	"strconv"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/config"
+)
+
+// doorway is one address of the node list, as a client process gets to it.
+type doorway struct {
+	URL       string            `json:"url"`
+	Ways      map[string]string `json:"ways"`                // the proxy before each server; others are dialled directly
+	Sentinels []string          `json:"sentinels,omitempty"` // which addresses these are, since they may have their own TLS settings
+}
+
+// addDoor lists an address for the clients of each side, with the proxies of its members.
+func (f *testbed) addDoor(address string, sentinels []string, members ...*member) {
+	for side := range f.doors {
+		d := doorway{URL: address, Ways: make(map[string]string), Sentinels: sentinels}
+		for _, m := range members {
+			for known, p := range m.ways[side] {
+				d.Ways[known] = p.Addr()
+			}
+		}
+		f.doors[side] = append(f.doors[side], d)
+	}
+	f.urls = append(f.urls, address)
+}
+
+// nodes returns the votes behind a doorway, which the built-in client dials through the proxies.
+func (d doorway) nodes() ([]redlock.Node, error) {
+	a, err := config.Parse(d.URL)
+	if err != nil {
+		return nil, err
+	}
+	switch {
+	case a.Cluster != nil:
+		a.Cluster.Dialer = d.dialer(a.Cluster.TLSConfig, nil)
+		return redlock.Cluster(a.Cluster, a.Votes), nil
+	case a.Group != nil:
+		a.Group.Dialer = d.dialer(a.Group.TLSConfig, sentinelOptions(a, "").TLSConfig)
+		return []redlock.Node{redlock.Sentinel(a.Group)}, nil
+	}
+	a.Server.Dialer = d.dialer(a.Server.TLSConfig, nil)
+	if a.Moves {
+		return []redlock.Node{redlock.Endpoint(a.Server)}, nil
+	}
+	return []redlock.Node{redlock.Master(a.Server)}, nil
+}
+
+// dialer connects through the proxies. TLS is with the server itself, whose name the certificate has.
+func (d doorway) dialer(ofServers, ofSentinels *tls.Config) func(context.Context, string, string) (net.Conn, error) {
+	return func(ctx context.Context, _, addr string) (net.Conn, error) {
+		opt := &redis.Options{TLSConfig: ofServers}
+		if slices.Contains(d.Sentinels, addr) {
+			opt.TLSConfig = ofSentinels
+		}
+		if opt.TLSConfig != nil && opt.TLSConfig.ServerName == "" {
+			opt.TLSConfig = opt.TLSConfig.Clone()
+			opt.TLSConfig.ServerName, _, _ = net.SplitHostPort(addr)
+		}
+		return redis.NewDialer(opt)(ctx, "tcp", cmp.Or(d.Ways[addr], addr))
+	}
+}
+
+// forProgram returns the address as a user's program gets it. That of a single server names its proxy, and is a bare
+// host:port if it needs no more. A Sentinel group and a Cluster announce their servers, so theirs stays as it is.
+func (d doorway) forProgram() (string, error) {
+	a, err := config.Parse(d.URL)
+	if err != nil || a.Server == nil {
+		return d.URL, err
+	}
+	u := url.URL{Scheme: "redis", Host: slices.Collect(maps.Values(d.Ways))[0]}
+	if a.Server.Username != "" || a.Server.Password != "" {
+		u.User = url.UserPassword(a.Server.Username, a.Server.Password)
+	}
+	if a.Server.DB != 0 {
+		u.Path = "/" + strconv.Itoa(a.Server.DB)
+	}
+	if a.Server.TLSConfig != nil {
+		given, err := url.Parse(d.URL)
+		if err != nil {
+			return d.URL, nil //nolint:nilerr // the error would quote the password; the program then bypasses the proxy, which is noticed
+		}
+		params := given.Query()
+		params.Del("password_file")
+		params.Set("server_name", a.Server.TLSConfig.ServerName)
+		u.Scheme, u.RawQuery = "rediss", params.Encode()
+	}
+	if a.Moves {
+		u.Scheme += "+endpoint"
+	}
+	if u == (url.URL{Scheme: "redis", Host: u.Host}) {
+		return u.Host, nil
+	}
+	return u.String(), nil
+}

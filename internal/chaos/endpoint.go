@@ -1,0 +1,40 @@
+package chaos
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+)
+
+// This file makes a managed primary of a group. Clients get one address, and its sentinels act as the service's
+// control plane, which moves that address after a failover.
+
+// openEndpoint gives the group an address that follows its master, and returns it. The proxies of the clients lead to
+// that address.
+func (g *group) openEndpoint() (string, error) {
+	address, err := faultproxy.New(g.Master.Addr())
+	if err != nil {
+		return "", err
+	}
+	servers := make(map[string]string)
+	for _, s := range g.Servers() {
+		servers[s.Known()] = s.Addr()
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	var following sync.WaitGroup
+	following.Go(func() {
+		for sleep(ctx, 100*time.Millisecond) == nil {
+			if named, err := g.Named(ctx, 0); err == nil && servers[named] != "" {
+				address.MoveTo(servers[named])
+			}
+		}
+	})
+	g.closeEndpoint = func() {
+		cancel()
+		following.Wait()
+		address.Close()
+	}
+	return address.Addr(), g.ways.open(address.Addr(), address.Addr())
+}

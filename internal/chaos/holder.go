@@ -1,0 +1,43 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"time"
+
+	"github.com/redlock-go/redlock"
+)
+
+// holdAndLog is the built-in client of a scenario. It keeps the contract of a user's program, and is judged alike.
+func holdAndLog(ctx context.Context, o *order) error {
+	const step = 25 * time.Millisecond
+	log, err := os.OpenFile(o.File, os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	locker, err := o.locker()
+	if err != nil {
+		return err
+	}
+	defer locker.Close()
+	for n := 1; sleep(ctx, 2*step) == nil; n++ {
+		lease, err := locker.TryAcquire(ctx, "job", redlock.WithFencing())
+		if errors.Is(err, redlock.ErrConfig) {
+			return err
+		}
+		if err != nil {
+			continue
+		}
+		for end := time.Now().Add(o.Hold); time.Now().Before(end) && sleep(ctx, step) == nil && lease.Err() == nil; {
+			if _, err := fmt.Fprintf(log, "job %s.%d %d\n", o.Client, n, lease.Fence()); err != nil {
+				return err
+			}
+		}
+		_ = lease.Release(ctx)
+		_ = sleep(ctx, 8*step) // the other client's turn
+	}
+	return nil
+}

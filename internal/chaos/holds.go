@@ -1,0 +1,105 @@
+package chaos
+
+import (
+	"cmp"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+)
+
+// Hold is one grant of a name: from when its client knew of it to when it no
+// longer relied on it.
+type Hold struct {
+	Client, Name, Token string
+	Asked, From, To     time.Duration
+	Released            bool // else its context ended, its promise did, or its client died
+}
+
+// Holds are the grants of a history, in order of their beginnings. They are for
+// showing and measuring; who judges reads the history.
+func Holds(h judge.History) []Hold {
+	type key struct{ name, token string }
+	by := make(map[key]*Hold)
+	var order []key
+	end := make(map[key]time.Duration) // the first Release, or sight of the end
+	released := make(map[key]bool)
+	for _, o := range judge.Merge(h) {
+		k := key{o.Name, o.Token}
+		switch {
+		case o.Kind == judge.Acquire && o.Outcome == judge.OK:
+			by[k] = &Hold{Client: o.Client, Name: o.Name, Token: o.Token, Asked: o.Start, From: o.End, To: o.Until}
+			order = append(order, k)
+		case o.Kind == judge.Extend && o.Outcome == judge.OK && by[k] != nil:
+			by[k].To = max(by[k].To, o.Until)
+		}
+		at, ends := o.End, o.Kind == judge.Lost || o.Kind == judge.Check && o.Outcome == judge.Failed
+		if o.Kind == judge.Release {
+			at, ends = o.Start, true
+		}
+		if was, ok := end[k]; ends && (!ok || at < was) {
+			end[k], released[k] = at, o.Kind == judge.Release
+		}
+	}
+	holds := make([]Hold, 0, len(order))
+	for _, t := range order {
+		b := by[t]
+		if at, ok := end[t]; ok && at <= b.To {
+			b.To, b.Released = at, released[t]
+		}
+		holds = append(holds, *b)
+	}
+	slices.SortStableFunc(holds, func(a, b Hold) int { return cmp.Compare(a.From, b.From) })
+	return holds
+}
+
+// measure takes the times between holds: only where the next holder was waiting
+// already, for else it is a time in which nobody wanted the name.
+func (r *Result) measure(h judge.History) {
+	last := make(map[string]*Hold)
+	var handover, loss []time.Duration
+	holds := Holds(h)
+	for i := range holds {
+		b := &holds[i]
+		if judge.WasHandedOver(b.Token) {
+			r.LocalHandovers++
+		}
+		if !b.Released {
+			r.Losses++
+		}
+		if a := last[b.Name]; a != nil && b.Asked <= a.To && b.From >= a.To {
+			if a.Released {
+				handover = append(handover, b.From-a.To)
+			} else {
+				loss = append(loss, b.From-a.To)
+			}
+		}
+		last[b.Name] = b
+	}
+	r.Handover, r.Loss = distribution(handover), distribution(loss)
+}
+
+// countFenced counts the grants with a fencing token.
+func countFenced(h judge.History) (n int) {
+	for i := range h {
+		if h[i].Kind == judge.Acquire && h[i].Outcome == judge.OK && h[i].Fence != 0 {
+			n++
+		}
+	}
+	return n
+}
+
+func distribution(all []time.Duration) Latency {
+	l := Latency{Count: len(all)}
+	if len(all) == 0 {
+		return l
+	}
+	slices.Sort(all)
+	at := func(q float64) float64 {
+		d := all[min(len(all)-1, int(q*float64(len(all))))]
+		return math.Round(d.Seconds()*1e5) / 100
+	}
+	l.P50, l.P99, l.Max = at(0.5), at(0.99), at(1)
+	return l
+}

@@ -1,0 +1,78 @@
+package chaos
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// keys are what stands on a node of the attack's locks: all but the seal and the
+// quarantine, which are the node's own.
+func (f *testbed) keys(ctx context.Context, c *redis.Client, tag string) ([]string, error) {
+	return scan(ctx, c, tag+f.prefix+"*", tag+"redlock:?:"+f.prefix+"*")
+}
+
+// leftovers are the keys that are on the nodes now.
+func (f *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, error) {
+	var left []judge.Leftover
+	for _, m := range slices.Concat(f.members, f.added()) {
+		err := m.withMaster(ctx, func(c *redis.Client) error {
+			keys, err := f.keys(ctx, c, m.tag)
+			if err != nil {
+				return err
+			}
+			for _, k := range keys {
+				l, stays, err := f.leftover(ctx, c, k)
+				if err != nil {
+					return err
+				}
+				if l.Node, l.At = m.name, now.now(); !stays {
+					left = append(left, l)
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, fmt.Errorf("chaos: reading the leftover keys of node %s: %w", m.name, err)
+		}
+	}
+	return left, nil
+}
+
+// leftover looks at a key. stays: it may be there, or is not any more.
+func (f *testbed) leftover(ctx context.Context, c *redis.Client, key string) (l judge.Leftover, stays bool, err error) {
+	l.Key = key
+	value := c.Get(ctx, key).Val() // before the TTL, which tells whether the key has ended meanwhile
+	if l.TTL, err = c.PTTL(ctx, key).Result(); err != nil {
+		return l, false, err
+	}
+	bare := strings.TrimPrefix(key, key[:strings.Index(key, "}")+1]) // without a Cluster's tag
+	switch {
+	case l.TTL == -2:
+		return l, true, nil // it ended between the two commands
+	case strings.HasPrefix(bare, "redlock:v:") && l.TTL > 0 && l.TTL <= 3*time.Minute:
+		return l, true, nil // by which list of nodes clients voted, which is remembered for a while
+	case isOfQueue(bare, value) && l.TTL > 0 && l.TTL <= 5*time.Second:
+		return l, true, nil // of a waiter that was killed
+	case strings.HasPrefix(bare, "redlock:m:"), strings.HasPrefix(bare, backend.OriginPrefix):
+		return l, true, nil // it belongs to the seal, which stays as long as the node
+	case strings.HasPrefix(bare, "redlock:f:") && l.TTL > 0 && l.TTL <= time.Hour:
+		return l, true, nil // a fence's counter outlives its leases, so that it does not go back
+	case strings.HasPrefix(bare, f.prefix):
+		l.Token = value
+	}
+	return l, false, nil
+}
+
+// isOfQueue reports whether a key with this value belongs to a lock's waiters.
+func isOfQueue(key, value string) bool {
+	return strings.HasPrefix(value, backend.Reserved) || strings.HasPrefix(key, backend.QueuePrefix) ||
+		strings.HasPrefix(key, backend.EndsPrefix) || strings.HasPrefix(key, backend.QueueCounterPrefix)
+}

@@ -1,0 +1,116 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os/exec"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/worklog"
+)
+
+// This file runs a user's program as the clients.
+
+// ProgramError is a client that ended, never locked, or broke the format of the work log.
+type ProgramError struct {
+	Problem string
+	Client  string
+	Output  string // the end of what Client wrote to its standard output and error
+}
+
+func (e *ProgramError) Error() string {
+	if e.Output == "" {
+		return "chaos: " + e.Problem + "; it printed nothing"
+	}
+	return fmt.Sprintf("chaos: %s; the output of %s ends with:\n%s", e.Problem, e.Client, e.Output)
+}
+
+func (f *fleet) programError(p *process, problem string) *ProgramError {
+	return &ProgramError{Problem: problem, Client: p.name, Output: f.r.field.hideSecrets(p.wrote.end())}
+}
+
+// blame returns an error that no single client is known to have caused, with the output of the first that has any.
+func (f *fleet) blame(problem string) *ProgramError {
+	for _, p := range f.lives() {
+		if p.wrote.end() != "" {
+			return f.programError(p, problem)
+		}
+	}
+	return &ProgramError{Problem: problem}
+}
+
+// copyOfProgram prepares a process of the user's program. Its environment is all that it is told.
+func (f *fleet) copyOfProgram(p *process, o order) (input []byte, err error) {
+	nodes := make([]string, len(o.Nodes))
+	for i, d := range o.Nodes {
+		if nodes[i], err = d.forProgram(); err != nil {
+			return nil, err
+		}
+	}
+	s := o.Settings
+	inSeconds := func(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) }
+	p.cmd = exec.Command(f.r.c.Program[0], f.r.c.Program[1:]...) //nolint:noctx // close kills it, with all that it has started
+	p.cmd.Env = append(withoutSecrets(),
+		"REDLOCK_NODES="+strings.Join(nodes, ","), "REDLOCK_PREFIX="+s.Prefix, fmt.Sprint("REDLOCK_TTL=", s.TTL), fmt.Sprint("REDLOCK_MAX_TTL=", s.MaxTTL),
+		"REDLOCK_LIST_VERSION=", "REDLOCK_UNSAFE_TEST_MODE=", fmt.Sprint("REDLOCK_BEST_EFFORT=", s.BestEffort),
+		"CHAOS_CLIENT="+o.Client, "CHAOS_LOG="+o.File, "CHAOS_TTL="+inSeconds(s.TTL), "CHAOS_HOLD="+inSeconds(o.Hold))
+	if s.NodeTimeout > 0 {
+		p.cmd.Env = append(p.cmd.Env, fmt.Sprint("REDLOCK_NODE_TIMEOUT=", s.NodeTimeout))
+	}
+	p.cmd.Stdout, p.cmd.Stderr, p.cmd.WaitDelay = p.wrote, p.wrote, 100*time.Millisecond // its children may keep the output open
+	return nil, nil
+}
+
+// startUp is how long a program may take to start and connect.
+const startUp = 10 * time.Second
+
+// awaitHolder returns a hold that counts, right after one of its lines. A fault that follows at once meets that hold.
+func (r *run) awaitHolder(ctx context.Context) (worklog.Hold, error) {
+	patience := startUp + r.c.TTL + r.c.quarantine() // for a program that has its own prefix, which is not sealed
+	for end, seen := r.clock.now()+patience, time.Duration(0); r.clock.now() < end; {
+		if sleep(ctx, lookEvery) != nil {
+			return worklog.Hold{}, r.stopped(ctx)
+		}
+		since := seen
+		for _, h := range r.witness.holds() {
+			if seen = max(seen, h.Last); h.Counts() && h.Last > since {
+				return h, nil
+			}
+		}
+	}
+	if len(r.witness.holds()) > 0 {
+		return worklog.Hold{}, r.fleet.blame("every hold of the program has only one line in $CHAOS_LOG; write one at each step of the work, with the same HOLD until the release")
+	}
+	return worklog.Hold{}, r.fleet.blame(fmt.Sprintf("the program never locked: it wrote no line to $CHAOS_LOG within %.0f s%s", patience.Seconds(), r.circumstance()))
+}
+
+// judgeLog ends the clients and judges their work log. Only the rules that all locks share apply: no key is read, and
+// the time without a holder is not limited. A violation stands even if the program has failed afterwards.
+func (r *run) judgeLog(ctx context.Context, quiet judge.Window) (Result, error) {
+	r.fleet.killAll()
+	log := r.witness.finish()
+	v := log.Judge(worklog.Seconds)
+	if err := r.stopped(ctx); err != nil && (v.OK() || !isProgramError(err)) {
+		return Result{}, err
+	}
+	out := r.describe(log.History(), v, quiet, r.clock.now()-r.began)
+	if !log.HasPassed() {
+		out.showsNothing("the lock never passed from one client to another")
+	}
+	out.files = r.witness.evidence()
+	for _, p := range r.fleet.lives() {
+		if text := p.wrote.all(); text != "" {
+			out.files[p.name+".out"] = []byte(r.field.hideSecrets(text))
+		}
+	}
+	return out, nil
+}
+
+func isProgramError(err error) bool {
+	_, is := errors.AsType[*ProgramError](err)
+	return is
+}

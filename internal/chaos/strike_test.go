@@ -1,0 +1,113 @@
+package chaos
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// stormOf is a run whose schedule is faults, for up to a minute.
+func stormOf(t *testing.T, c Config, faults ...Fault) (Result, error) {
+	t.Helper()
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	c.For, c.Quiet, c.Clients, c.NodeTimeout, c.Dir = 2*time.Second, time.Second, 2, nodeTimeout, t.TempDir()
+	return attack(t.Context(), c, func(ctx context.Context, r *run) {
+		require.Eventually(t, func() bool { return r.fleet.grants() > 0 }, time.Minute, 10*time.Millisecond)
+		r.schedule, r.c.For = faults, time.Minute
+		r.storm(ctx)
+		r.c.For = c.For
+	})
+}
+
+// Two successors of one client would leave one that nobody stops, whose keys look like leftovers.
+func TestFaultsOfOneTargetTakeTurns(t *testing.T) {
+	kill, hang := Fault{Kind: KillClient}, Fault{Kind: StopServer, Nodes: []int{0}, For: 100 * time.Millisecond}
+	out, err := stormOf(t, Config{Nodes: 3}, kill, kill, kill, kill, hang, hang, hang)
+	require.NoError(t, err)
+	require.Equal(t, Clean, out.Verdict, "%+v", out.Violations)
+	require.Len(t, out.Faults, 7)
+	free := make(map[string]int64)
+	for _, f := range out.Faults {
+		require.Empty(t, f.Error)
+		require.GreaterOrEqual(t, f.AtMillis+f.Millis, free[f.Target()], "%+v", out.Faults)
+		if f.Kind == StopServer {
+			require.GreaterOrEqual(t, f.AtMillis, free[f.Target()], "%+v", out.Faults)
+		}
+		free[f.Target()] = f.AtMillis + f.Millis
+	}
+}
+
+func TestAFaultThatIsTooLateIsLeftOut(t *testing.T) {
+	r := &run{c: Config{For: time.Second, Quiet: time.Second}, schedule: []Fault{{Kind: KillClient}, {Kind: KillClient, At: time.Hour}}}
+	r.began = r.clock.now()
+	r.storm(t.Context())
+	require.Equal(t, 2, r.skipped)
+	require.Empty(t, r.done)
+}
+
+// signalled returns three servers of a user, and a command that runs script and then pauses or resumes one. It notes
+// its actions in a file.
+func signalled(t *testing.T, script string) (c Config, actions func() string) {
+	t.Helper()
+	testmain.Long(t)
+	dir := t.TempDir()
+	for _, s := range redistest.Start(t, 3, redisproc.Options{}) {
+		c.URLs = append(c.URLs, s.Addr())
+	}
+	c.NodeCommand = `cd ` + dir + `; echo "$REDLOCK_ACTION$REDLOCK_INDEX" >>log
+		test -e $REDLOCK_PORT || redis-cli -p $REDLOCK_PORT info server | sed -n 's/process_id:\([0-9]*\).*/\1/p' >$REDLOCK_PORT
+		` + script + `
+		case $REDLOCK_ACTION in stop) kill -STOP $(cat $REDLOCK_PORT);; cont|start) kill -CONT $(cat $REDLOCK_PORT);; esac`
+	return c, func() string {
+		text, err := os.ReadFile(filepath.Join(dir, "log"))
+		require.NoError(t, err)
+		return strings.Join(strings.Fields(string(text)), " ")
+	}
+}
+
+func stopOf(node int) Fault { return Fault{Kind: CommandStop, Nodes: []int{node}} }
+
+func TestTheirNodesAreHarmedOneAtATime(t *testing.T) {
+	c, actions := signalled(t, "")
+	out, err := stormOf(t, c, stopOf(0), stopOf(1), stopOf(2))
+	require.NoError(t, err)
+	require.Equal(t, Clean, out.Verdict, out.Reason)
+	require.Equal(t, "stop1 cont1 stop2 cont2 stop3 cont3", actions())
+}
+
+func TestTheNextNodeIsHarmedOnceTheLastVotesAgain(t *testing.T) {
+	c, _ := signalled(t, `test $REDLOCK_ACTION$REDLOCK_INDEX != cont1 || { kill -CONT $(cat $REDLOCK_PORT); redis-cli -p $REDLOCK_PORT flushall; }`)
+	out, err := stormOf(t, c, stopOf(0), stopOf(1))
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, out.Faults[1].AtMillis-out.Faults[0].AtMillis, c.withDefaults().quarantine().Milliseconds())
+}
+
+func TestACommandThatHarmsNothingShowsNothing(t *testing.T) {
+	for script, says := range map[string]string{"exit 0": "the same server still answers", "test $REDLOCK_ACTION = cont || exit 3": "exit status 3"} {
+		c, _ := signalled(t, script)
+		out, err := stormOf(t, c, stopOf(0), Fault{Kind: Reset, Nodes: []int{1}})
+		require.NoError(t, err)
+		require.Equal(t, Nothing, out.Verdict)
+		require.Contains(t, out.Reason, says)
+	}
+}
+
+// docker knows stop and start, but not cont.
+func TestANodeThatCannotGoOnIsStarted(t *testing.T) {
+	c, actions := signalled(t, `test $REDLOCK_ACTION != cont || { echo "unknown command"; exit 1; }`)
+	_, err := stormOf(t, c, stopOf(0), stopOf(1))
+	require.ErrorContains(t, err, "could not be undone")
+	require.ErrorContains(t, err, "unknown command")
+	require.ErrorContains(t, err, "--node-faults kill")
+	require.Equal(t, "stop1 cont1 cont1 cont1 start1", actions())
+}

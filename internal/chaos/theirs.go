@@ -1,0 +1,218 @@
+package chaos
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/config"
+)
+
+// This file looks up the servers of a user's nodes, and puts proxies before them. It only reads.
+
+// clusterTag matches the hash tag before a key on a Cluster.
+const clusterTag = "{b*}"
+
+// connect makes members of a user's addresses.
+func (f *testbed) connect(ctx context.Context, urls []string) error {
+	// ParseNodes reports all bad addresses together, and without their passwords.
+	if _, err := config.AwaitFiles(ctx, func() ([]redlock.Node, error) { return redlock.ParseNodes(urls...) }); err != nil {
+		return err
+	}
+	for _, url := range urls {
+		url = strings.TrimSpace(url)
+		nodes, err := redlock.ParseNodes(url)
+		if err != nil {
+			return err
+		}
+		a, err := config.Parse(url)
+		if err != nil {
+			return err
+		}
+		switch name := nodes[0].String(); {
+		case a.Cluster != nil:
+			f.secrets = append(f.secrets, a.Cluster.Password)
+			err = f.connectCluster(ctx, url, a)
+		case a.Group != nil:
+			f.secrets = append(f.secrets, a.Group.Password, a.Group.SentinelPassword)
+			err = f.connectGroup(ctx, url, name, a)
+		default:
+			f.secrets = append(f.secrets, a.Server.Password)
+			err = f.addServer(url, &member{name: name, opt: a.Server, votes: 1, failsOver: a.Moves})
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// addServer adds a member that is one address.
+func (f *testbed) addServer(url string, m *member) error {
+	f.members = append(f.members, m)
+	if err := m.ways.open(m.opt.Addr, m.opt.Addr); err != nil {
+		return err
+	}
+	f.addDoor(url, nil, m)
+	return nil
+}
+
+// sentinelOptions returns the options for a sentinel of a group.
+func sentinelOptions(a config.Address, addr string) *redis.Options {
+	opt := &redis.Options{Addr: addr, Protocol: 2, Username: a.Group.SentinelUsername, Password: a.Group.SentinelPassword, TLSConfig: a.Group.TLSConfig}
+	if a.OwnTLS {
+		opt.TLSConfig = a.SentinelTLS
+	}
+	return opt
+}
+
+// askAny calls use for one server after the other, until it succeeds.
+func askAny(addrs []string, options func(addr string) *redis.Options, use func(*redis.Client) error) error {
+	var errs []error
+	for _, addr := range addrs {
+		err := with(options(addr), use)
+		if err == nil {
+			return nil
+		}
+		errs = append(errs, fmt.Errorf("%s: %w", addr, err))
+	}
+	return errors.Join(errs...)
+}
+
+// connectGroup adds a Sentinel group as one member.
+func (f *testbed) connectGroup(ctx context.Context, url, name string, a config.Address) error {
+	g := a.Group
+	ask := func(use func(*redis.Client) error) error {
+		return askAny(g.SentinelAddrs, func(addr string) *redis.Options { return sentinelOptions(a, addr) }, use)
+	}
+	m := &member{name: name, votes: 1, failsOver: true}
+	m.find = func(ctx context.Context) (*redis.Options, error) {
+		opt := &redis.Options{Username: g.Username, Password: g.Password, TLSConfig: g.TLSConfig, DB: g.DB}
+		return opt, ask(func(c *redis.Client) error {
+			named, err := c.Do(ctx, "sentinel", "get-master-addr-by-name", g.MasterName).StringSlice()
+			if errors.Is(err, redis.Nil) || err == nil && len(named) != 2 {
+				return fmt.Errorf("knows no master %q", g.MasterName)
+			}
+			if err == nil {
+				opt.Addr = net.JoinHostPort(named[0], named[1])
+			}
+			return err
+		})
+	}
+	master, err := m.find(ctx)
+	if err != nil {
+		return fmt.Errorf("chaos: no sentinel of %s names its master; try redlock check: %w", name, err)
+	}
+	sentinels, servers := slices.Clone(g.SentinelAddrs), []string{master.Addr}
+	_ = ask(func(c *redis.Client) error { // an ACL may forbid these, and clients then dial such servers directly
+		sentinels, servers = append(sentinels, listed(ctx, c, "sentinels", g.MasterName)...), append(servers, listed(ctx, c, "replicas", g.MasterName)...)
+		return c.Ping(ctx).Err()
+	})
+	f.members = append(f.members, m)
+	for _, addr := range slices.Concat(sentinels, servers) {
+		if err := m.ways.open(addr, addr); err != nil {
+			return err
+		}
+	}
+	f.addDoor(url, sentinels, m)
+	return nil
+}
+
+// listed returns the addresses in a sentinel's list of "replicas" or "sentinels".
+func listed(ctx context.Context, c *redis.Client, what, group string) (addrs []string) {
+	list := redis.NewMapStringStringSliceCmd(ctx, "sentinel", what, group)
+	_ = c.Process(ctx, list)
+	for _, fields := range list.Val() {
+		addrs = append(addrs, net.JoinHostPort(fields["ip"], fields["port"]))
+	}
+	return addrs
+}
+
+// connectCluster adds a member for each shard of a Cluster.
+func (f *testbed) connectCluster(ctx context.Context, url string, a config.Address) error {
+	options := func(addr string) *redis.Options {
+		return &redis.Options{Addr: addr, Username: a.Cluster.Username, Password: a.Cluster.Password, TLSConfig: a.Cluster.TLSConfig}
+	}
+	lookUp := func(ctx context.Context, addrs []string) (all []clusterServer, err error) {
+		err = askAny(addrs, options, func(c *redis.Client) error {
+			text, err := c.ClusterNodes(ctx).Result()
+			all = parseClusterNodes(text, c.Options().Addr)
+			return err
+		})
+		return all, err
+	}
+	all, err := lookUp(ctx, a.Cluster.Addrs)
+	masters := slices.DeleteFunc(slices.Clone(all), func(s clusterServer) bool { return !s.hasSlots })
+	if len(masters) == 0 {
+		return fmt.Errorf("chaos: the masters of the Cluster cannot be listed; try redlock check: %w", cmp.Or(err, errors.New("no server has a slot")))
+	}
+	slices.SortFunc(masters, func(a, b clusterServer) int { return cmp.Compare(a.addr, b.addr) })
+	var members []*member
+	for _, master := range masters {
+		m := &member{name: "the shard of " + master.addr, tag: clusterTag, votes: (a.Votes + len(masters) - 1) / len(masters), failsOver: true}
+		f.members, members = append(f.members, m), append(members, m)
+		var ids, addrs []string
+		for _, s := range all {
+			if s.id != master.id && s.follows != master.id {
+				continue
+			}
+			ids, addrs = append(ids, s.id), append(addrs, s.addr)
+			if err := errors.Join(m.ways.open(s.addr, s.addr), m.ways.open(s.announced, s.addr)); err != nil {
+				return err
+			}
+		}
+		m.find = func(ctx context.Context) (*redis.Options, error) {
+			now, err := lookUp(ctx, slices.Concat(addrs, a.Cluster.Addrs))
+			i := slices.IndexFunc(now, func(s clusterServer) bool { return s.hasSlots && slices.Contains(ids, s.id) })
+			if i < 0 {
+				return nil, cmp.Or(err, fmt.Errorf("%s has no master", m.name))
+			}
+			return options(now[i].addr), nil
+		}
+	}
+	f.addDoor(url, nil, members...)
+	return nil
+}
+
+// clusterServer is a line of CLUSTER NODES.
+type clusterServer struct {
+	id, follows string
+	addr        string // at which it is reached
+	announced   string // its IP address, as it says
+	hasSlots    bool
+}
+
+// parseClusterNodes parses the reply of the server at asked. A server is reached by its host name if it has one, and at
+// the host of asked if it announces a loopback address or none.
+func parseClusterNodes(text, asked string) (all []clusterServer) {
+	for line := range strings.Lines(text) {
+		words := strings.Fields(line)
+		if len(words) < 8 || strings.Contains(words[2], "noaddr") {
+			continue
+		}
+		addr, rest, _ := strings.Cut(words[1], "@")
+		colon := strings.LastIndexByte(addr, ':')
+		if colon < 0 {
+			continue
+		}
+		ip, port := addr[:colon], addr[colon+1:]
+		host := ip
+		if ip == "" || net.ParseIP(ip).IsLoopback() {
+			host, _, _ = net.SplitHostPort(asked)
+		}
+		if more := strings.Split(rest, ","); len(more) > 1 && more[1] != "" {
+			host = more[1]
+		}
+		all = append(all, clusterServer{
+			id: words[0], follows: words[3], addr: net.JoinHostPort(host, port), announced: net.JoinHostPort(cmp.Or(ip, host), port), hasSlots: len(words) > 8,
+		})
+	}
+	return all
+}

@@ -1,0 +1,130 @@
+package chaos
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"sync"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/chaos/worklog"
+)
+
+const (
+	// lookEvery is how often the work log is read and looked at.
+	lookEvery = 10 * time.Millisecond
+	// maxLog bounds the work log of one run, in bytes. A day of 50 lines a second fits.
+	maxLog = 128 << 20
+)
+
+// witness follows the work log while the clients write it. A line gets the time at which it was read, which aims the
+// faults and tells the story. The verdict depends only on the order of the lines.
+type witness struct {
+	r       *run
+	file    *os.File
+	in      *bufio.Reader
+	stop    context.CancelFunc
+	reading sync.WaitGroup
+
+	text []byte // all that was read
+	line int    // where its unfinished line begins
+	at   time.Duration
+
+	mu  sync.Mutex
+	log worklog.Log
+}
+
+func newWitness(r *run) (*witness, error) {
+	file, err := os.Create(filepath.Join(r.fleet.dir, "log.txt"))
+	if err != nil {
+		return nil, err
+	}
+	ctx, stop := context.WithCancel(context.Background())
+	w := &witness{r: r, file: file, in: bufio.NewReader(file), stop: stop}
+	w.reading.Go(func() {
+		for last := false; !last; {
+			last = sleep(ctx, lookEvery) != nil
+			if err := w.read(); err != nil {
+				r.abort(r.fleet.blame(err.Error()))
+				return
+			}
+		}
+	})
+	return w, nil
+}
+
+// read adds the lines that are new.
+func (w *witness) read() error {
+	for {
+		more, err := w.in.ReadSlice('\n')
+		w.text = append(w.text, more...)
+		line := w.text[w.line:]
+		switch {
+		case len(w.text) > maxLog:
+			return fmt.Errorf("the program wrote more than %d MB to $CHAOS_LOG; pause between its steps, for about 20 ms", maxLog>>20)
+		case err == nil, len(line) > worklog.MaxLine:
+			if err := w.add(string(line)); err != nil {
+				return err
+			}
+			w.line = len(w.text)
+		case errors.Is(err, io.EOF):
+			return w.checkAppended()
+		case !errors.Is(err, bufio.ErrBufferFull):
+			return err
+		}
+	}
+}
+
+// checkAppended returns an error if the file has lost lines that were read.
+func (w *witness) checkAppended() error {
+	if info, err := w.file.Stat(); err == nil && info.Size() < int64(len(w.text)) {
+		return errors.New("the program truncated $CHAOS_LOG; open it for appending")
+	}
+	return nil
+}
+
+func (w *witness) add(line string) error {
+	w.at = max(w.at+2, w.r.clock.now())
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.log.Add(line, w.at)
+}
+
+// expect accepts the lines of one more client.
+func (w *witness) expect(client string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.log.Clients = append(w.log.Clients, client)
+}
+
+func (w *witness) holds() []worklog.Hold {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.log.Holds()
+}
+
+// hasViolation reports whether the lines so far break a rule. Later lines cannot mend that.
+func (w *witness) hasViolation() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return !w.log.Judge(worklog.Seconds).OK()
+}
+
+// finish reads the rest of the log, whose writers have ended, and returns it.
+func (w *witness) finish() *worklog.Log {
+	w.stop()
+	w.reading.Wait()
+	return &w.log
+}
+
+// evidence returns the finished log as a file to keep.
+func (w *witness) evidence() map[string][]byte { return map[string][]byte{"log.txt": w.text[:w.line]} }
+
+func (w *witness) close() {
+	w.finish()
+	_ = w.file.Close()
+}

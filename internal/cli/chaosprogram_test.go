@@ -1,0 +1,176 @@
+//go:build unix
+
+package cli
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// step is the shell's line of a hold.
+const step = `echo "job $CHAOS_CLIENT.1" >>"$CHAOS_LOG"`
+
+// underChaos runs a shell script as the program, on one server.
+func underChaos(t *testing.T, script string, flags ...string) said {
+	t.Helper()
+	testmain.NeedRedis(t)
+	args := append([]string{"chaos", "--self-hosted", "1", "--ttl", "1s", "--max-ttl", "1s"}, flags...)
+	return run(t, []string{"TMPDIR=" + t.TempDir()}, append(args, "--", "sh", "-c", script)...)
+}
+
+func TestChaosTellsTheStoryOfAProgramWithoutALock(t *testing.T) {
+	dir := t.TempDir()
+	page := filepath.Join(dir, "report.html")
+	r := underChaos(t, `echo hello; while `+step+`; do sleep 0.02; done`, "--scenario", "long-work", "--html", page, "--keep", dir)
+	require.Equal(t, 1, r.code, r.err)
+	require.Regexp(t, `(?m)^long-work +two holders +0.0 s +the work ends within the TTL$`, r.out)
+	require.Regexp(t, `long-work: two holders of "job"\n.* s +client\d holds "job"\n.* s +client\d holds "job"\n`+
+		`  to run it again: redlock chaos --self-hosted 1 --scenario long-work --ttl 1s --max-ttl 1s -- sh -c 'echo hello; `, r.out)
+	require.Contains(t, r.err, "played long-work (1 of 1)")
+	html, err := os.ReadFile(page)
+	require.NoError(t, err)
+	require.Contains(t, string(html), "client2 holds &#34;job&#34;")
+	require.FileExists(t, filepath.Join(dir, "long-work", "client1.out"))
+	for _, kept := range []string{"long-work/log.txt", "history.jsonl"} {
+		again := call(t, nil, "chaos", "--judge", filepath.Join(dir, kept))
+		require.Equal(t, 1, again.code, again.err)
+		require.Contains(t, again.out, `two holders of "job"`, kept)
+	}
+}
+
+func TestChaosSaysWhatIsWrongWithAProgram(t *testing.T) {
+	for script, says := range map[string]string{
+		`exit 3`: "ended (exit status 3)",
+		`true`:   "it must lock again and again",
+		`echo I have the lock >>"$CHAOS_LOG"; sleep 60`:          `"I have the lock", is not LOCK HOLD [FENCING-TOKEN]`,
+		`echo job $$ >>"$CHAOS_LOG"; sleep 60`:                   "HOLD must be $CHAOS_CLIENT, a dot",
+		`yes | tr -d '\n' | head -c 9000 >>$CHAOS_LOG; sleep 60`: "end each line with a newline",
+	} {
+		r := underChaos(t, `printf 'Traceback:\n\tline \033[2J\n' >&2; sleep 0.1; `+script, "--scenario", "long-work")
+		require.Equal(t, 1, r.code, script)
+		require.Contains(t, r.err, says)
+		require.Contains(t, r.err, "\n    Traceback:\n        line \\x1b[2J", "its output is shown, as text")
+		require.Empty(t, r.out)
+	}
+	var out failureJSON
+	require.NoError(t, json.Unmarshal([]byte(underChaos(t, "echo boom >&2; exit 3", "--json").out), &out))
+	require.Contains(t, out.Error.Text, "boom")
+}
+
+func TestChaosPassesNoProgramWithoutEvidence(t *testing.T) {
+	testmain.Long(t)
+	const lock = `until [ "$(redis-cli -u redis://$REDLOCK_NODES set job 1 nx)" = OK ]; do sleep 0.1; done; `
+	for name, c := range map[string]struct{ scenario, script, says string }{
+		"it never locks":     {"pause", `echo waiting >&2; sleep 600`, "the program never locked"},
+		"one line for each":  {"pause", `while n=$((n+1)); do echo job $CHAOS_CLIENT.$n >>$CHAOS_LOG; sleep 0.1; done`, "has only one line"},
+		"it truncates":       {"long-work", lock + `while ` + step + `; do sleep 0.3; : >$CHAOS_LOG; sleep 0.3; done`, "open it for appending"},
+		"a lock without TTL": {"crash", lock + `while ` + step + `; do sleep 0.02; done`, "NOTHING SHOWN: scenario crash: no other client acquired the lock"},
+		"a lock elsewhere": {
+			"cut-off", `exec flock "$(dirname $CHAOS_LOG)/lock" timeout --foreground 2 sh -c 'while ` + step + `; do sleep 0.02; done' & wait; sleep 600`,
+			"no client connected through the addresses in $REDLOCK_NODES",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := underChaos(t, c.script, "--scenario", c.scenario)
+			require.Equal(t, 1, r.code)
+			require.Contains(t, r.out+r.err, c.says)
+		})
+	}
+}
+
+func TestChaosLeavesNoProcessOfAProgram(t *testing.T) {
+	if _, err := os.Stat("/proc/self"); err != nil {
+		t.Skip("only Linux lists the processes of a session")
+	}
+	pids := filepath.Join(t.TempDir(), "pids")
+	r := underChaos(t, `timeout 600 sh -c 'echo $$ >>`+pids+`; while `+step+`; do sleep 0.02; done'`, "--scenario", "long-work")
+	require.Contains(t, r.out, "two holders", r.err)
+	text, err := os.ReadFile(pids)
+	require.NoError(t, err)
+	for _, word := range strings.Fields(string(text)) {
+		pid, err := strconv.Atoi(word)
+		require.NoError(t, err)
+		require.Eventually(t, func() bool {
+			stat, _ := os.ReadFile("/proc/" + word + "/stat")
+			return syscall.Kill(pid, 0) != nil || strings.Contains(string(stat), ") Z ")
+		}, time.Minute, 10*time.Millisecond)
+	}
+}
+
+func TestChaosJudgesAFile(t *testing.T) {
+	for text, c := range map[string]struct {
+		code int
+		says string
+	}{
+		"j a.1\nj a.1\nj b.1\nj b.1\nj a.1\n":           {0, "no violation"},
+		"j a.1\nj a.1\nj b.1\nj b.1\nj a.1\nj a.1\n":    {1, "two holders of \"j\"\n  lines 1 to 5  a holds \"j\"\n  lines 3 to 3  b holds \"j\"\n"},
+		"j a.1 2\nj a.1 2\nj \x1b.1 1\nj \x1b.1 1\n":    {1, `\x1b holds "j" with the fencing token 1`},
+		"j a.1\nj a.1\nj a.2\nj a.2\n":                  {1, "NOTHING SHOWN: no lock passed"},
+		"":                                              {1, "NOTHING SHOWN: the file has no hold"},
+		"j a.1\n2026-01-01 10:00:00 INFO lock taken \n": {1, "cannot be judged: line 2 of the log"},
+	} {
+		dir := t.TempDir()
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "log"), []byte(text), 0o600))
+		r := call(t, nil, "chaos", "--judge", filepath.Join(dir, "log"), "--html", filepath.Join(dir, "report.html"))
+		require.Equal(t, c.code, r.code, text)
+		require.Contains(t, r.out+r.err, c.says)
+	}
+	require.Contains(t, call(t, nil, "chaos", "--judge", "/no/such/log").err, "no such file")
+	require.Contains(t, call(t, nil, "chaos", "--judge", "-", "--json").out, `"verdict": "nothing shown"`)
+}
+
+// chosen returns the Config of a command line, which may end in a program.
+func chosen(t *testing.T, env []string, line string) (*chaosCmd, chaos.Config) {
+	t.Helper()
+	flags, program, dashes := strings.Cut(line, "-- ")
+	a, cmd := parse(t, env, append([]string{"chaos"}, strings.Fields(flags)...)...)
+	a.command, a.dashes = strings.Fields(program), dashes
+	a.adjustDefaults()
+	_, err := cmd.prepare(a)
+	require.NoError(t, err)
+	return cmd, cmd.chosen
+}
+
+func TestChaosChoosesScenariosAndRandomFaults(t *testing.T) {
+	for line, want := range map[string]string{
+		"": "all random", "--seed 7": "all random", "--for 10m": "all random",
+		"--for 30s": "random", "--faults delay": "random", "--profile beyond": "random",
+		"--scenario pause,crash": "pause crash", "--scenario pause --for 5s": "pause random",
+		"-- sh": "all", "--for 2m -- sh": "all random", "--for 5s -- sh": "random",
+	} {
+		_, cfg := chosen(t, nil, line)
+		parts := cfg.Scenarios
+		if !cfg.ScenariosOnly {
+			parts = append(parts, "random")
+		}
+		require.Equal(t, want, strings.Join(parts, " "), line)
+	}
+}
+
+func TestChaosUsesTheUsersSettings(t *testing.T) {
+	_, cfg := chosen(t, nil, "")
+	require.Zero(t, cfg.TTL+cfg.MaxTTL)
+	_, cfg = chosen(t, []string{"REDLOCK_MAX_TTL=3s"}, "")
+	require.Equal(t, []time.Duration{3 * time.Second, 3 * time.Second}, []time.Duration{cfg.TTL, cfg.MaxTTL})
+
+	cmd, _ := chosen(t, nil, "--ttl 30s --node-timeout 1s --best-effort --prefix a: --scenario pause -- sh x.py --password hush --api-key=hush TOKEN=hush redis://:hush@h it's")
+	require.Equal(t, "redlock chaos --self-hosted 5 --scenario pause --ttl 30s --max-ttl 10s --node-timeout 1s --best-effort --prefix=a: "+
+		`-- sh x.py --password … --api-key=… TOKEN=… … 'it'\''s'`, cmd.replayCommand(&chaos.Result{Nodes: 5, Deployment: chaos.Masters}))
+
+	r := underChaos(t, `echo $REDLOCK_TTL $REDLOCK_MAX_TTL $CHAOS_TTL $CHAOS_HOLD $REDLOCK_PREFIX $REDLOCK_BEST_EFFORT $REDLOCK_NODE_TIMEOUT "[$REDLOCK_LIST_VERSION]"`,
+		"--scenario", "pause", "--ttl", "2500ms", "--best-effort", "--prefix", "shop:", "--node-timeout", "90ms", "--list-version", "2")
+	require.Contains(t, r.err, "2.5s 1s 2.5 5 shop: true 90ms []")
+	require.Contains(t, r.err, "chaos does not use --list-version")
+}

@@ -1,0 +1,248 @@
+package cli
+
+import (
+	"fmt"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+)
+
+// This file prints the progress and the result of chaos as text.
+
+// chaosProgress returns what shows the progress, and what erases it at the end. A terminal gets one line that changes,
+// and a log a line for each scenario that has ended.
+func (a *app) chaosProgress() (show func(chaos.Snapshot), erase func()) {
+	if a.isInteractive() {
+		return func(s chaos.Snapshot) { fmt.Fprint(a.errs, "\r\x1b[K", bar(s)) }, func() { fmt.Fprint(a.errs, "\r\x1b[K") }
+	}
+	if a.flags.JSON {
+		return nil, func() {}
+	}
+	told := 0
+	return func(s chaos.Snapshot) {
+		for ; told < len(s.Played); told++ {
+			fmt.Fprintf(a.stderr, "redlock: %3.0f s: played %s (%d of %d)\n", s.Elapsed.Seconds(), s.Played[told].Name, told+1, s.Scenarios)
+		}
+	}, func() {}
+}
+
+// bar formats the progress as one line.
+func bar(s chaos.Snapshot) string {
+	const width = 24
+	blocks := func(full int) string { return strings.Repeat("█", full) + strings.Repeat("░", width-full) }
+	if s.Scenarios > 0 {
+		return shorten(fmt.Sprintf("%s %3.0f s, %d of %d scenarios; now %s", blocks(width*len(s.Played)/s.Scenarios),
+			s.Elapsed.Seconds(), len(s.Played), s.Scenarios, strings.Join(s.Playing, ", ")), 79)
+	}
+	line := fmt.Sprintf("%s %3.0f of %.0f s, %s: %d grants, %d faults", blocks(min(width, int(width*s.Elapsed/max(s.For, 1)))),
+		s.Elapsed.Seconds(), s.For.Seconds(), s.Phase, s.Grants, s.Faults)
+	if s.Active > 0 {
+		line += fmt.Sprintf(" (%d now)", s.Active)
+	}
+	return line
+}
+
+// verdict summarizes the result in one sentence.
+func verdict(out *chaos.Result) string {
+	switch {
+	case out.Profile != chaos.Assume && out.AsExpected():
+		return fmt.Sprintf("as expected: with the assumptions broken, %d violations were detected", len(out.Violations))
+	case out.Profile != chaos.Assume:
+		return "NOT as expected: the assumptions were broken, but no lock was seen with two holders"
+	case out.Verdict == chaos.Nothing:
+		return "NOTHING SHOWN: " + out.Reason
+	case out.AsExpected():
+		return "no violation"
+	case out.Scenario == "":
+		return fmt.Sprintf("VIOLATED: %d violations", len(out.Violations))
+	}
+	var failed []string
+	for _, row := range failedRows(out) {
+		failed = append(failed, row.Name)
+	}
+	return "VIOLATED in " + strings.Join(failed, ", ")
+}
+
+// failedRows returns the scenarios whose violations count.
+func failedRows(out *chaos.Result) []chaos.Row {
+	return slices.DeleteFunc(slices.Clone(out.Scenarios), func(row chaos.Row) bool { return !row.Counts || row.Verdict != chaos.Violated })
+}
+
+// scenarioWords returns the verdict of a scenario, its time without a holder, and a note.
+func scenarioWords(row chaos.Row) (verdict, without, note string) {
+	verdict, without, note = string(row.Verdict), "-", row.Note
+	switch {
+	case slices.ContainsFunc(row.Violations, func(v chaos.Violation) bool { return v.Rule == judge.RuleOverlap }):
+		verdict = "two holders"
+	case row.Verdict == chaos.Violated:
+		verdict = "fencing tokens out of order"
+	case row.Verdict == chaos.Clean:
+		verdict = "no overlap seen"
+	}
+	if row.WithoutHolder != nil {
+		without = fmt.Sprintf("%.1f s", *row.WithoutHolder)
+	}
+	switch {
+	case note != "":
+	case !row.Counts:
+		note = "does not count, since redlock assumes this too"
+	case row.Verdict == chaos.Clean && row.Attempts > 1:
+		note = fmt.Sprintf("played %d times, since the fault came late or the holder stopped just in time", row.Attempts)
+	}
+	return verdict, without, note
+}
+
+// print prints the result: the scenarios, the random faults, the verdict, and the stories of violations.
+func (c *chaosCmd) print(a *app, out *chaos.Result) {
+	if len(out.Scenarios) > 0 {
+		printScenarios(a, out.Scenarios)
+	}
+	a.table(append(c.facts(out), []string{"verdict", verdict(out)}))
+	for _, s := range c.stories(out) {
+		fmt.Fprintln(a.stdout)
+		fmt.Fprintln(a.stdout, s.Title)
+		var rows [][]string
+		for _, step := range s.Steps {
+			rows = append(rows, []string{"  " + step.When, step.Text})
+		}
+		a.table(rows)
+		if s.Command != "" {
+			fmt.Fprintln(a.stdout, "  to run it again:", s.Command)
+		}
+	}
+	if more := len(out.Violations) - chaos.MaxStories; more > 0 {
+		fmt.Fprintf(a.stdout, "and %d more\n", more)
+	}
+	if out.Kept != "" {
+		fmt.Fprintln(a.stdout, "the history is in", out.Kept)
+	}
+	if c.HTML != "" {
+		fmt.Fprintln(a.stdout, "the report is in", c.HTML)
+	}
+}
+
+func printScenarios(a *app, scenarios []chaos.Row) {
+	rows := [][]string{{"SCENARIO", "RESULT", "WITHOUT A HOLDER", "BREAKS THE ASSUMPTION THAT"}}
+	var notes []string
+	for _, row := range scenarios {
+		verdict, without, note := scenarioWords(row)
+		if note != "" {
+			if !slices.Contains(notes, note) {
+				notes = append(notes, note)
+			}
+			verdict += fmt.Sprintf(" (%d)", slices.Index(notes, note)+1)
+		}
+		rows = append(rows, []string{row.Name, verdict, without, row.Breaks})
+	}
+	a.table(rows)
+	for i, note := range notes {
+		fmt.Fprintf(a.stdout, "(%d) %s\n", i+1, note)
+	}
+	fmt.Fprintln(a.stdout)
+}
+
+// facts returns what the run was, as rows of a table.
+func (c *chaosCmd) facts(out *chaos.Result) [][]string {
+	holds := []string{"holds", fmt.Sprintf("%d, %d with a fencing token; locks: %d, clients: %d", out.Grants, out.Fenced, out.Names, out.Judged.Clients)}
+	if c.Judge != "" {
+		return [][]string{holds}
+	}
+	clients := fmt.Sprintf("%d processes of %d workers, %d locks", out.Clients, out.Workers, out.Names)
+	switch {
+	case c.chosen.Program != nil:
+		clients = fmt.Sprintf("%d copies of %s", out.Clients, filepath.Base(c.chosen.Program[0]))
+	case out.Scenario != "":
+		clients = fmt.Sprintf("%d processes", out.Clients)
+	}
+	clients += fmt.Sprintf(", TTL %d ms", out.TTLMillis)
+	if out.MaxTTLMillis != out.TTLMillis {
+		clients += fmt.Sprintf(", max TTL %d ms", out.MaxTTLMillis)
+	}
+	if c.chosen.BestEffort {
+		clients += ", best effort"
+	}
+	rows := [][]string{{"nodes", nodesOf(out)}, {"clients", clients}}
+	if out.Scenario != "" {
+		return rows
+	}
+	rows = append(rows,
+		[]string{"profile", fmt.Sprintf("%s, seed %d, %.1f s", out.Profile, out.Seed, out.Seconds)},
+		[]string{"faults", fmt.Sprint(len(out.Faults), kinds(out.Faults), faultNotes(out))})
+	if out.FromLog {
+		return append(rows, holds)
+	}
+	progress := "locks were granted in time after the faults ended"
+	if !out.ProgressJudged {
+		progress = "too short to check progress"
+	}
+	latency := func(l chaos.Latency) string {
+		return fmt.Sprintf("p50 %.1f ms, p99 %.1f ms (%d)", l.P50, l.P99, l.Count)
+	}
+	return append(rows, [][]string{
+		{"operations", fmt.Sprintf("%d, %d with unknown outcome", out.Ops, out.Unknowns)},
+		{"grants", fmt.Sprintf("%d, %.1f per second; %d lost before their release", out.Grants, out.GrantsPerSec, out.Losses)},
+		{"fencing tokens", fmt.Sprintf("%d grants had one; they must increase", out.Fenced)},
+		{"after a release", latency(out.Handover) + fmt.Sprintf("; %d hand-overs within a process, without a request", out.LocalHandovers)},
+		{"after a loss", latency(out.Loss)},
+		{"fault-free end", fmt.Sprintf("%.1f s: %s", out.QuietSeconds, progress)},
+	}...)
+}
+
+// nodesOf says how many nodes of which kind a run had.
+func nodesOf(out *chaos.Result) string {
+	if out.Nodes == 1 {
+		return "1 " + strings.NewReplacer("servers", "server", "groups", "group", "primaries", "primary", "votes", "vote", "nodes", "node").Replace(out.Kind)
+	}
+	return fmt.Sprintf("%d %s", out.Nodes, out.Kind)
+}
+
+// notInjected returns the kinds of fault that applied, but never had their turn.
+func notInjected(out *chaos.Result) (never []string) {
+	for k, n := range out.FaultCounts {
+		if n == 0 {
+			never = append(never, string(k))
+		}
+	}
+	slices.Sort(never)
+	return never
+}
+
+// kinds formats the number of faults of each kind, in order of first occurrence.
+func kinds(faults []chaos.FaultRecord) string {
+	var order []chaos.Kind
+	count := make(map[chaos.Kind]int)
+	for _, f := range faults {
+		if count[f.Kind]++; count[f.Kind] == 1 {
+			order = append(order, f.Kind)
+		}
+	}
+	var parts []string
+	for _, k := range order {
+		parts = append(parts, fmt.Sprintf("%d %s", count[k], k))
+	}
+	return ": " + strings.Join(parts, ", ")
+}
+
+// faultNotes lists the kinds of fault that applied but were never injected (a long enough run has none), and the faults
+// that failed.
+func faultNotes(out *chaos.Result) string {
+	text := ""
+	if never := notInjected(out); len(never) > 0 {
+		text = "; not injected: " + strings.Join(never, ", ")
+	}
+	for _, f := range out.Faults {
+		if f.Error != "" {
+			text += "; " + f.Failure()
+		}
+	}
+	if out.FaultsSkipped > 0 {
+		text += fmt.Sprintf("; %d left out, since earlier ones took longer than planned", out.FaultsSkipped)
+	}
+	if out.NoClocks != "" {
+		text += "; no clock faults: " + out.NoClocks
+	}
+	return text
+}
