@@ -40,7 +40,7 @@ func blockUnder(t *testing.T, name, heading string) string {
 	return all[i].lines
 }
 
-// toolBlocks need a tool beside the command: Go, make, systemctl or Docker.
+// toolBlocks need a tool beside the command: Go, Python, make, systemctl or Docker.
 var toolBlocks = []struct {
 	page, heading string
 	run           func(t *testing.T, lines string)
@@ -54,6 +54,9 @@ var toolBlocks = []struct {
 	{"redsync", "Change only the imports", importing(".", "github.com/go-redsync/redsync/v4", "github.com/go-redsync/redsync/v4/redis/goredis/v9")},
 	{"command-line", "systemd", runService},
 	{"performance", "Capacity", runCapacity},
+	{"chaos-testing", "A first run", runFirstChaos},
+	{"chaos-testing", "Shell", runShellUnderChaos},
+	{"chaos-testing", "Judging your own log", runJudge},
 }
 
 // One after the other: most of them compile the same packages, and the rest has deadlines.

@@ -12,7 +12,7 @@ import (
 func TestStyleManualIsShortAndListed(t *testing.T) {
 	pages, err := filepath.Glob("docs/*.md")
 	require.NoError(t, err)
-	require.LessOrEqual(t, len(pages), 14)
+	require.LessOrEqual(t, len(pages), 15)
 	readme, size := page(t, "README.md"), 0
 	question := regexp.MustCompile(`(?m)^#+ .*\?$`)
 	for _, path := range pages {
@@ -21,6 +21,6 @@ func TestStyleManualIsShortAndListed(t *testing.T) {
 		require.Contains(t, readme, "]("+path+")", "the README lists every page")
 		require.Empty(t, question.FindAllString(text, -1), "%s: a heading names its subject", path)
 	}
-	require.LessOrEqual(t, size, 110_000)
-	require.Less(t, len(page(t, "CHANGELOG.md")), 7400)
+	require.LessOrEqual(t, size, 123_000)
+	require.Less(t, len(page(t, "CHANGELOG.md")), 8000)
 }

@@ -1,0 +1,63 @@
+package docs
+
+import (
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// runFirstChaos compares what the page's first command prints with the page, apart from numbers and progress.
+func runFirstChaos(t *testing.T, lines string) {
+	t.Helper()
+	testmain.NeedRedis(t)
+	needs(t, "/usr/bin/python3 -c 'import redis'")
+	out := sh(t, withRedlock(t), "", strings.TrimSpace(lines)+" 2>/dev/null || echo exit $?", "TMPDIR="+t.TempDir())
+	shape := func(text string) string { return regexp.MustCompile(`[\d.]+| +`).ReplaceAllString(text, "") }
+	_, shown, _ := strings.Cut(page(t, "docs/chaos-testing.md"), "lock.py\n")
+	shown, _, _ = strings.Cut(shown, "```")
+	for line := range strings.Lines(shown + "exit 1\n") {
+		require.Contains(t, shape(out), shape(line), out)
+	}
+}
+
+// runShellUnderChaos gives the page's loop to redlock chaos.
+func runShellUnderChaos(t *testing.T, lines string) {
+	t.Helper()
+	testmain.NeedRedis(t)
+	require.Contains(t, page(t, "examples/chaostest/job.sh"), strings.TrimPrefix(lines, "set -e\n"))
+	out := sh(t, withRedlock(t), "", "redlock chaos --self-hosted 3 --scenario pause,cut-off,crash -- examples/chaostest/job.sh", "TMPDIR="+t.TempDir())
+	require.Equal(t, 3, strings.Count(out, "no overlap seen"), out)
+}
+
+func runJudge(t *testing.T, lines string) {
+	t.Helper()
+	dir := t.TempDir()
+	write(t, dir+"/work.log", "job web1.1 7\njob web1.1 7\njob web2.1 8\njob web2.1 8\n")
+	require.Contains(t, sh(t, withRedlock(t), dir, lines), "no violation")
+}
+
+// The recipe's program is the page's Go program.
+func TestChaosInGoTest(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	out := sh(t, withRedlock(t), "", offline+"go test -count=1 -v ./examples/chaostest", testmain.BuildFlags(), "TMPDIR="+t.TempDir())
+	require.Contains(t, out, "--- PASS: TestChaos")
+}
+
+func TestChaosPageIsWhole(t *testing.T) {
+	text := page(t, "docs/chaos-testing.md")
+	python := regexp.MustCompile("(?s)```python\n(.*?)```").FindStringSubmatch(text)
+	require.Contains(t, page(t, "examples/chaostest/lock.py"), python[1])
+	for _, name := range chaos.ScenarioNames() {
+		require.Contains(t, text, "\n| `"+name+"` |")
+	}
+	modules := page(t, "test/interop/go.mod")
+	for _, m := range regexp.MustCompile(`(redsync|redislock|rueidis)(?:lock)? (v[\d.]*\d)`).FindAllStringSubmatch(text, -1) {
+		require.Regexp(t, m[1]+`(/v\d)? `+m[2]+"\n", modules, "the table was measured with another version")
+	}
+}
