@@ -197,7 +197,8 @@ func (r *run) watch(ctx context.Context, a *attempt, holder int, ended <-chan ti
 			killed = now
 			r.strike(ctx, &Fault{Kind: KillClient, Client: holder})
 		case a.ended != 0 && !passed && now > cmp.Or(killed, max(a.ended, a.first.Last))+patience:
-			return fmt.Sprintf("no other client acquired the lock within %.0f s; its key may have no TTL, or a longer one than $CHAOS_TTL", patience.Seconds())
+			return fmt.Sprintf("no other client acquired the lock within %.0f s; its key may have no TTL, or a longer one than $CHAOS_TTL, "+
+				"or the program may not reconnect%s", patience.Seconds(), r.fleet.lastWords())
 		}
 	}
 	return ""

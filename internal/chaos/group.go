@@ -114,6 +114,8 @@ func (g *group) hit(ctx context.Context, f *Fault) error {
 
 func (g *group) undo(ctx context.Context, f *Fault) error {
 	switch f.Kind {
+	case ReplaceMaster: // the old master stays down: it would come back as a second master, which is another fault
+		return nil
 	case KillMaster:
 		if err := g.away.Restart(ctx, false); err != nil {
 			return err

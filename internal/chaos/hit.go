@@ -136,7 +136,7 @@ func (r *run) undo(ctx context.Context, f *Fault, i int) error {
 		return with(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
 	}
 	switch f.Kind {
-	case FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots:
+	case FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots, ReplaceMaster:
 		return m.crew.undo(ctx, f)
 	case KillEmpty, KillEverySec, KillAlways:
 		return m.server.Restart(ctx, f.Kind == KillEmpty)
@@ -156,7 +156,7 @@ func (r *run) undo(ctx context.Context, f *Fault, i int) error {
 		return r.restore(ctx, i, "start")
 	case CommandStop:
 		return r.restore(ctx, i, "cont")
-	case FlushAll, ScriptFlush, DeleteKeys, ClockForward, StallReplicas, ReplaceMaster:
+	case FlushAll, ScriptFlush, DeleteKeys, ClockForward, StallReplicas:
 	default:
 		m.ways.each((*faultproxy.Proxy).Heal)
 	}

@@ -73,7 +73,7 @@ const (
 const (
 	CutClient     Kind = "client_cut_off"   // nothing passes between a client and any node
 	StallReplicas Kind = "replicas_stalled" // CLIENT PAUSE WRITE of a vote's replicas, until ReplaceMaster
-	ReplaceMaster Kind = "master_replaced"  // SIGKILL of a vote's master for good, and a promotion at once
+	ReplaceMaster Kind = "master_replaced"  // SIGKILL of a vote's master, and a promotion at once
 )
 
 // What no lock is made for: only of the profiles beyond, and of two scenarios.

@@ -43,6 +43,15 @@ func (f *fleet) blame(problem string) *ProgramError {
 	return &ProgramError{Problem: problem}
 }
 
+// lastWords returns the last line that a client has printed, as the end of a sentence, or "".
+func (f *fleet) lastWords() string {
+	e := f.blame("")
+	if e.Output == "" {
+		return ""
+	}
+	return fmt.Sprintf("; %s printed last: %.200s", e.Client, e.Output[strings.LastIndexByte(e.Output, '\n')+1:])
+}
+
 // copyOfProgram prepares a process of the user's program. Its environment is all that it is told.
 func (f *fleet) copyOfProgram(p *process, o order) (input []byte, err error) {
 	nodes := make([]string, len(o.Nodes))

@@ -119,6 +119,8 @@ func (s *shard) move(ctx context.Context, master *redisproc.Server, peer int) er
 
 func (s *shard) undo(ctx context.Context, f *Fault) error {
 	switch f.Kind {
+	case ReplaceMaster: // go-redis looks for a new master only once a minute, unless the old one redirects it
+		return s.away.Restart(ctx, false)
 	case KillMaster:
 		if err := s.away.Restart(ctx, false); err != nil {
 			return err

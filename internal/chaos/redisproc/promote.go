@@ -22,7 +22,7 @@ func (s *Server) dropBacklog(ctx context.Context) error {
 	return errors.Join(cl.Do(ctx, "client", "kill", "type", "master").Err(), cl.Do(ctx, "client", "unpause").Err())
 }
 
-// ReplaceMaster kills the master for good, and has a replica promoted without waiting for the sentinels to notice. It
+// ReplaceMaster kills the master, and has a replica promoted without waiting for the sentinels to notice. It
 // returns once all sentinels name the new master and another replica follows it.
 func (g *Group) ReplaceMaster(ctx context.Context) error {
 	old := g.Master
@@ -50,7 +50,7 @@ func (g *Group) ReplaceMaster(ctx context.Context) error {
 	})
 }
 
-// ReplaceMaster kills a master for good, and promotes its replica without waiting for the Cluster to notice. It returns
+// ReplaceMaster kills a master, and promotes its replica without waiting for the Cluster to notice. It returns
 // once all masters name the replica as the owner of its slots.
 func (c *Cluster) ReplaceMaster(ctx context.Context, master, replica *Server) error {
 	master.Kill()
@@ -59,7 +59,7 @@ func (c *Cluster) ReplaceMaster(ctx context.Context, master, replica *Server) er
 	}
 	how := "force" // asks a majority of the masters, as a failover that nobody ordered does
 	if len(c.Masters) < 3 {
-		how = "takeover" // no majority is left; that is safe, since the old master stays dead
+		how = "takeover" // no majority is left; that is safe, since the old master is dead
 	}
 	var ordered time.Time
 	return untilFine(ctx, func() error {
