@@ -3,6 +3,7 @@ package chaos
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -35,6 +36,7 @@ type run struct {
 	table    table    // the scenarios that were played before
 	schedule []Fault
 	began    time.Duration           // of the schedule, on the clock
+	isAstray bool                    // the clients do not use the nodes
 	abort    context.CancelCauseFunc // ends the run without a verdict
 
 	mu      sync.Mutex
@@ -85,7 +87,11 @@ func attack(ctx context.Context, c Config, storm func(context.Context, *run)) (R
 // cannot go on, with the reason as its cause.
 func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Result, error)) (_ Result, err error) {
 	r := &run{c: c, phase: "starting"}
-	if r.field, err = newField(ctx, c); err != nil {
+	r.field, err = newField(ctx, c)
+	if err != nil && c.replicated() && ctx.Err() == nil { // on a busy machine so many servers may miss their first heartbeats
+		r.field, err = newField(ctx, c)
+	}
+	if err != nil {
 		return Result{}, err
 	}
 	defer r.field.close()
@@ -109,7 +115,11 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 		}
 		defer r.witness.close()
 	}
-	return play(ctx, r)
+	out, err := play(ctx, r)
+	if isProgramError(err) && c.Dir != "" {
+		err = errors.Join(err, writeFiles(c.Dir, r.evidence()))
+	}
+	return out, err
 }
 
 // play is the run under random faults, from the first client to the verdict.
@@ -133,6 +143,7 @@ func (r *run) play(ctx context.Context, storm func(context.Context, *run)) (Resu
 	if err := r.stopped(ctx); err != nil {
 		return Result{}, err
 	}
+	r.isAstray = r.field.theirs && !r.field.isUsed(ctx)
 	r.enter("settling")
 	h, err := r.fleet.stopAll()
 	if err != nil {

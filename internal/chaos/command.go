@@ -6,10 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/url"
 	"os/exec"
 	"slices"
-	"strings"
+	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -33,8 +32,10 @@ func (r *run) command(ctx context.Context, i int, action string) error {
 	cmd.Env = append(withoutSecrets(), "REDLOCK_ACTION="+action, "REDLOCK_NODE="+m.name, "REDLOCK_HOST="+cmp.Or(host, m.opt.Addr), "REDLOCK_PORT="+port,
 		fmt.Sprint("REDLOCK_INDEX=", i+1))
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = last, last, 100*time.Millisecond // a server that it starts may keep the output open
+	// In a group of its own, neither the command nor a server that it starts gets the terminal's interrupt.
+	cmd.SysProcAttr, cmd.Cancel = inOwnGroup(), func() error { return signalGroup(cmd.Process.Pid, syscall.SIGKILL) }
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return fmt.Errorf("the command for node faults, REDLOCK_ACTION=%s REDLOCK_NODE=%s: %w: %s", action, m.name, err, r.field.hideSecrets(last.end()))
+		return fmt.Errorf("the command for node faults, REDLOCK_ACTION=%s REDLOCK_NODE=%s: %w: %s", action, m.name, err, last.end(r.field.secrets))
 	}
 	return nil
 }
@@ -48,7 +49,11 @@ func (r *run) harm(ctx context.Context, i int, action string) error {
 		return err
 	}
 	before := runID(ctx, master)
-	if err := r.command(ctx, i, action); err != nil {
+	// An interrupt lets the command finish, or its harm could arrive after the undoing.
+	finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { _ = sleep(finishing, undoing); cancel() })()
+	if err := r.command(finishing, i, action); err != nil {
 		return err
 	}
 	for end := r.clock.now() + time.Second; before != "" && runID(ctx, master) == before; {
@@ -70,21 +75,35 @@ func runID(ctx context.Context, at *redis.Options) (id string) {
 	return id
 }
 
-// restore undoes harm by the action "start" or "cont". A command may know "stop" as a shutdown, as docker does. So if
-// "cont" fails, "start" is tried before the run ends, provided that the user has allowed it.
-func (r *run) restore(ctx context.Context, i int, action string) (err error) {
-	if r.field.members[i].opt == nil {
+// restore undoes harm by the action "start" or "cont", and waits until the server answers. A command may know "stop" as
+// a shutdown, as docker does. So if "cont" fails, "start" is tried before the run ends, provided that the user has allowed it.
+func (r *run) restore(ctx context.Context, i int, action string) error {
+	harmed := r.field.members[i].opt
+	if harmed == nil {
 		return nil // its master was not found, so it was not harmed
 	}
-	for range 3 {
-		if err = r.command(ctx, i, action); err == nil || sleep(ctx, time.Second) != nil {
-			return err
-		}
+	err := r.command(ctx, i, action)
+	for tries := 1; err != nil && tries < 3 && sleep(ctx, time.Second) == nil; tries++ {
+		err = r.command(ctx, i, action)
 	}
-	if action == "cont" && r.c.commanded("kill") && r.command(ctx, i, "start") == nil {
+	switch {
+	case err == nil:
+		ping := func(c *redis.Client) error { return c.Ping(ctx).Err() }
+		if err = persist(ctx, func() error { return with(harmed, ping) }); err == nil {
+			return nil
+		}
+		err = fmt.Errorf("the command for node faults succeeded for REDLOCK_ACTION=%s, but %s does not answer: %w", action, harmed.Addr, err)
+	case action == "cont" && r.c.commanded("kill") && r.command(ctx, i, "start") == nil:
 		return fmt.Errorf("%w; the node was started with REDLOCK_ACTION=start instead; if the command knows only kill and start, add --node-faults kill", err)
 	}
 	return fmt.Errorf("%w; the node may still be down, so look after it", err)
+}
+
+// othersQuarantine is how long a node that was killed does not vote for its other users, if they have the run's max TTL
+// or the default one.
+func (c Config) othersQuarantine() time.Duration {
+	c.MaxTTL = max(c.MaxTTL, 10*time.Second)
+	return c.quarantine()
 }
 
 // checkMinority refuses a command for node faults if one member may have the votes of more than a minority.
@@ -103,15 +122,4 @@ func (f *testbed) awaitRecovery(ctx context.Context) {
 	for sleep(ctx, settle) == nil && slices.ContainsFunc(f.locker.Check(ctx), isBehind) {
 		continue
 	}
-}
-
-// hideSecrets removes the nodes' passwords from a process's output.
-func (f *testbed) hideSecrets(text string) string {
-	for _, secret := range f.secrets {
-		if secret != "" {
-			_, escaped, _ := strings.Cut(url.UserPassword("", secret).String(), ":")
-			text = strings.NewReplacer(secret, "(a password)", escaped, "(a password)").Replace(text)
-		}
-	}
-	return text
 }

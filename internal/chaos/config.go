@@ -122,6 +122,14 @@ func (c Config) check() error {
 // hold still then, and not to have brought its key there.
 func (c Config) lingers() bool { return c.replicated() && c.Profile == BeyondForget }
 
+// scenarioName is the name of the run's scenario, or "" under random faults.
+func (c Config) scenarioName() string {
+	if c.scenario == nil {
+		return ""
+	}
+	return c.scenario.name
+}
+
 // logs reports whether the clients write a work log, and not a history.
 func (c Config) logs() bool { return c.Program != nil || c.scenario != nil }
 

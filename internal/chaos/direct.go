@@ -50,13 +50,17 @@ func (a *attempt) longest() (length time.Duration) {
 	return length
 }
 
+// hasLongHold reports whether the program holds a lock for long enough to meet a fault. One that does not renew stops a
+// little before the TTL.
+func (a *attempt) hasLongHold() bool { return a.longest() >= a.ttl*4/5 }
+
 // isComplete reports whether both clients have had the time to write beside each other.
 func (a *attempt) isComplete(now time.Duration) bool {
 	rival, came := a.after(true)
 	if !came || a.ended == 0 || now < max(a.ended, rival.First)+a.ttl/3 {
 		return false
 	}
-	return a.longest() >= a.ttl/2 || now > rival.First+a.ttl
+	return a.hasLongHold() || now > rival.First+a.ttl
 }
 
 // keepsTheLock reports whether the first holder leaves the other client no turn: it has acquired the lock again, or
@@ -84,8 +88,10 @@ func (a *attempt) withoutHolder() (gap time.Duration, known bool) {
 func (a *attempt) missed() string {
 	next, _ := a.after(false)
 	switch {
-	case a.longest() < a.ttl/2:
+	case !a.hasLongHold():
 		return fmt.Sprintf("the fault missed the hold, since no hold lasted longer than %.2f s; hold the lock for $CHAOS_HOLD seconds", a.longest().Seconds())
+	case (a.fault == PauseClient || a.fault == CutClient) && next.First > a.first.First+a.ttl*19/10:
+		return "the lock was free only when the holder's work was over; ask for a TTL of $CHAOS_TTL seconds, and retry a refused lock at least every second"
 	case a.wasLate() && a.first.Last < a.ended && next.First < a.ended+a.ttl/2:
 		return fmt.Sprintf("the fault missed the hold, since it took %.1f s; try a longer --ttl", (a.ended - a.began).Seconds())
 	}

@@ -42,3 +42,19 @@ func TestAReservationThatEndsWhileItIsReadIsNoLeftover(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, stays)
 }
+
+func TestAKeyInAnotherMastersSlotIsNoLeftover(t *testing.T) {
+	cluster, _ := theirCluster(t, 2)
+	const key = "lock:x"
+	var moved int
+	for _, s := range cluster.Servers() {
+		admin := redistest.Admin(t, s)
+		if redis.HasErrorPrefix(admin.Set(t.Context(), key, "token", 0).Err(), "MOVED") {
+			_, stays, err := (&testbed{prefix: "lock:"}).leftover(t.Context(), admin, key)
+			require.NoError(t, err)
+			require.True(t, stays)
+			moved++
+		}
+	}
+	require.Equal(t, 1, moved)
+}

@@ -120,8 +120,8 @@ func (t *tail) all() string {
 }
 
 // end returns as much as a message has room for.
-func (t *tail) end() string {
-	text := t.all()
+func (t *tail) end(secrets Secrets) string {
+	text := secrets.Hide(t.all())
 	return strings.TrimSpace(text[max(0, len(text)-2000):])
 }
 

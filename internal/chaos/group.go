@@ -29,7 +29,7 @@ func (f *testbed) startGroups(ctx context.Context, c Config) error {
 	groups, errs := make([]*group, c.Nodes), make([]error, c.Nodes)
 	var wg sync.WaitGroup
 	for i := range groups {
-		wg.Go(func() { groups[i], errs[i] = startGroup(ctx, fmt.Sprint("group", i+1), c.Deployment) })
+		wg.Go(func() { groups[i], errs[i] = startGroup(ctx, fmt.Sprint("group", i+1), c) })
 	}
 	wg.Wait()
 	for _, g := range groups {
@@ -42,7 +42,7 @@ func (f *testbed) startGroups(ctx context.Context, c Config) error {
 	return errors.Join(errs...)
 }
 
-func startGroup(ctx context.Context, name string, as Deployment) (_ *group, err error) {
+func startGroup(ctx context.Context, name string, c Config) (_ *group, err error) {
 	g := &group{inner: make(map[string]*faultproxy.Proxy)}
 	defer func() {
 		if err != nil {
@@ -58,10 +58,13 @@ func startGroup(ctx context.Context, name string, as Deployment) (_ *group, err 
 		return p.Addr(), nil
 	}
 	g.Group, err = redisproc.StartGroupBehind(ctx, name, 2, 3, front, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "10")
+	if err == nil && c.scenario != nil {
+		err = g.Calm(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
-	if as == Endpoint {
+	if c.Deployment == Endpoint {
 		addr, err := g.openEndpoint()
 		if err != nil {
 			return nil, err

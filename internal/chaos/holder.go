@@ -29,6 +29,9 @@ func holdAndLog(ctx context.Context, o *order) error {
 			return err
 		}
 		if err != nil {
+			if !errors.Is(err, redlock.ErrHeld) { // what a scenario that shows nothing has to explain
+				fmt.Fprintln(os.Stderr, err)
+			}
 			continue
 		}
 		for end := time.Now().Add(o.Hold); time.Now().Before(end) && sleep(ctx, step) == nil && lease.Err() == nil; {

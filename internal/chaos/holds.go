@@ -54,6 +54,18 @@ func Holds(h judge.History) []Hold {
 	return holds
 }
 
+// hasPassed reports whether some lock has passed from one client to another. If none has, a history cannot show two holders.
+func hasPassed(h judge.History) bool {
+	last := make(map[string]string)
+	for _, hold := range Holds(h) {
+		if client, held := last[hold.Name]; held && client != hold.Client {
+			return true
+		}
+		last[hold.Name] = hold.Client
+	}
+	return false
+}
+
 // measure takes the times between holds: only where the next holder was waiting
 // already, for else it is a time in which nobody wanted the name.
 func (r *Result) measure(h judge.History) {

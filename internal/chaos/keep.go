@@ -49,7 +49,7 @@ func (c Config) keep(out *Result) (err error) {
 // writeTo writes the history, the result, the work log with the clients' output, and the porcupine page of every lock of
 // the built-in clients that broke a rule.
 func (r *Result) writeTo(dir string) error {
-	if err := os.MkdirAll(dir, 0o750); err != nil {
+	if err := writeFiles(dir, r.files); err != nil {
 		return err
 	}
 	write := func(name string, do func(*os.File) error) error {
@@ -66,9 +66,6 @@ func (r *Result) writeTo(dir string) error {
 			enc.SetIndent("", "  ")
 			return enc.Encode(r)
 		}))
-	for name, text := range r.files {
-		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), text, 0o600))
-	}
 	for i := range r.Names {
 		name := lockName(i)
 		if !r.FromLog && slices.ContainsFunc(r.Violations, func(v Violation) bool { return v.Name == name }) {
@@ -79,6 +76,15 @@ func (r *Result) writeTo(dir string) error {
 		} else if stale := os.Remove(filepath.Join(dir, name+".html")); !errors.Is(stale, os.ErrNotExist) {
 			err = errors.Join(err, stale) // the page of an earlier run would accuse this one
 		}
+	}
+	return err
+}
+
+// writeFiles makes a folder, and writes files into it by their names.
+func writeFiles(dir string, files map[string][]byte) error {
+	err := os.MkdirAll(dir, 0o750)
+	for name, text := range files {
+		err = errors.Join(err, os.WriteFile(filepath.Join(dir, name), text, 0o600))
 	}
 	return err
 }

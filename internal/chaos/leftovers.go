@@ -50,7 +50,11 @@ func (f *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, e
 func (f *testbed) leftover(ctx context.Context, c *redis.Client, key string) (l judge.Leftover, stays bool, err error) {
 	l.Key = key
 	value := c.Get(ctx, key).Val() // before the TTL, which tells whether the key has ended meanwhile
-	if l.TTL, err = c.PTTL(ctx, key).Result(); err != nil {
+	l.TTL, err = c.PTTL(ctx, key).Result()
+	if redis.HasErrorPrefix(err, "MOVED") {
+		return l, true, nil // from an old snapshot, in a slot that this master no longer serves
+	}
+	if err != nil {
 		return l, false, err
 	}
 	bare := strings.TrimPrefix(key, key[:strings.Index(key, "}")+1]) // without a Cluster's tag

@@ -17,30 +17,35 @@ import (
 
 // ProgramError is a client that ended, never locked, or broke the format of the work log.
 type ProgramError struct {
-	Problem string
-	Client  string
-	Output  string // the end of what Client wrote to its standard output and error
+	Scenario string // or "" under random faults
+	Problem  string
+	Client   string
+	Output   string // the end of what Client wrote to its standard output and error
 }
 
 func (e *ProgramError) Error() string {
-	if e.Output == "" {
-		return "chaos: " + e.Problem + "; it printed nothing"
+	text := "chaos: " + e.Problem
+	if e.Scenario != "" {
+		text = fmt.Sprintf("chaos: in the scenario %s, %s", e.Scenario, e.Problem)
 	}
-	return fmt.Sprintf("chaos: %s; the output of %s ends with:\n%s", e.Problem, e.Client, e.Output)
+	if e.Output == "" {
+		return text + "; it printed nothing"
+	}
+	return fmt.Sprintf("%s; the output of %s ends with:\n%s", text, e.Client, e.Output)
 }
 
 func (f *fleet) programError(p *process, problem string) *ProgramError {
-	return &ProgramError{Problem: problem, Client: p.name, Output: f.r.field.hideSecrets(p.wrote.end())}
+	return &ProgramError{Scenario: f.r.c.scenarioName(), Problem: problem, Client: p.name, Output: p.wrote.end(f.r.field.secrets)}
 }
 
 // blame returns an error that no single client is known to have caused, with the output of the first that has any.
 func (f *fleet) blame(problem string) *ProgramError {
 	for _, p := range f.lives() {
-		if p.wrote.end() != "" {
+		if p.wrote.end(nil) != "" {
 			return f.programError(p, problem)
 		}
 	}
-	return &ProgramError{Problem: problem}
+	return &ProgramError{Scenario: f.r.c.scenarioName(), Problem: problem}
 }
 
 // lastWords returns the last line that a client has printed, as the end of a sentence, or "".
@@ -87,6 +92,8 @@ func (r *run) awaitHolder(ctx context.Context) (worklog.Hold, error) {
 		since := seen
 		for _, h := range r.witness.holds() {
 			if seen = max(seen, h.Last); h.Counts() && h.Last > since {
+				canTell := r.c.own() || !r.c.bypassesProxies()
+				r.isAstray = canTell && !r.field.isUsed(ctx)
 				return h, nil
 			}
 		}
@@ -107,16 +114,24 @@ func (r *run) judgeLog(ctx context.Context, quiet judge.Window) (Result, error) 
 		return Result{}, err
 	}
 	out := r.describe(log.History(), v, quiet, r.clock.now()-r.began)
-	if !log.HasPassed() {
-		out.showsNothing("the lock never passed from one client to another")
+	if !hasPassed(out.History) {
+		out.showsNothing("the lock never passed from one client to another; pass a longer --for, and let a copy pause between its holds")
 	}
-	out.files = r.witness.evidence()
+	out.files = r.evidence()
+	return out, nil
+}
+
+// evidence ends the clients, and returns their work log and their output by file name.
+func (r *run) evidence() map[string][]byte {
+	r.fleet.killAll()
+	r.witness.finish()
+	files := map[string][]byte{"log.txt": r.witness.text[:r.witness.line]}
 	for _, p := range r.fleet.lives() {
 		if text := p.wrote.all(); text != "" {
-			out.files[p.name+".out"] = []byte(r.field.hideSecrets(text))
+			files[p.name+".out"] = []byte(r.field.secrets.Hide(text))
 		}
 	}
-	return out, nil
+	return files
 }
 
 func isProgramError(err error) bool {

@@ -14,7 +14,7 @@ import (
 func Judge(recorded io.Reader) (Result, error) {
 	out := Result{Verdict: Clean, Profile: Assume, NodeNames: []string{}, Faults: []FaultRecord{}, FaultCounts: map[Kind]int{}}
 	in := bufio.NewReader(recorded)
-	span, passed := worklog.Span(worklog.Seconds), true
+	span := worklog.Seconds
 	if start, _ := in.Peek(2); bytes.Equal(start, []byte(`{"`)) {
 		h, err := judge.Read(in)
 		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) { // a process that is killed leaves a torn line
@@ -26,7 +26,7 @@ func Judge(recorded io.Reader) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
-		span, passed = worklog.Lines, log.HasPassed()
+		span = worklog.Lines
 		out.History, out.Judged, out.FromLog, out.Untimed = log.History(), log.Judge(span), true, true
 	}
 	v := out.Judged
@@ -38,7 +38,7 @@ func Judge(recorded io.Reader) (Result, error) {
 		out.Verdict = Violated
 	case v.Grants == 0:
 		out.showsNothing("the file has no hold of two lines or more")
-	case !passed:
+	case !hasPassed(out.History):
 		out.showsNothing("no lock passed from one client to another; the client is the part of HOLD before its last dot")
 	}
 	return out, nil

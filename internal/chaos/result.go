@@ -54,6 +54,7 @@ type Result struct {
 	History judge.History `json:"-"`
 	Judged  judge.Verdict `json:"-"`
 	Theirs  bool          `json:"-"` // the nodes are a user's
+	Secrets Secrets       `json:"-"`
 	FromLog bool          `json:"-"` // History was made of a work log
 	Untimed bool          `json:"-"` // of one without times: line N is at N seconds
 
@@ -138,8 +139,9 @@ func (r *run) describe(h judge.History, v judge.Verdict, quiet judge.Window, len
 		Seed: r.c.Seed, Profile: r.c.Profile, Deployment: r.c.Deployment, Kind: r.field.kind, Nodes: r.field.votes, Clients: r.c.Clients, Workers: r.c.Workers,
 		Names: r.c.Names, TTLMillis: r.c.TTL.Milliseconds(), MaxTTLMillis: r.c.MaxTTL.Milliseconds(), Seconds: seconds(length),
 		QuietSeconds: seconds(quiet.To - quiet.From), ProgressJudged: quiet.To-quiet.From >= r.c.bound().All, Ops: v.Ops, Unknowns: v.Unknowns, Grants: v.Grants,
-		GrantsPerSec: math.Round(float64(v.Grants)/length.Seconds()*10) / 10, Faults: r.faults(), FaultsSkipped: r.skipped,
+		GrantsPerSec: math.Round(float64(v.Grants)/length.Seconds()*10) / 10, Faults: append([]FaultRecord{}, r.done...), FaultsSkipped: r.skipped,
 		Verdict: Clean, History: h, Judged: v, Theirs: !r.c.own(), FromLog: r.c.logs(), Fenced: countFenced(h),
+		Scenario: r.c.scenarioName(), Secrets: r.field.secrets,
 	}
 	for _, m := range r.field.members {
 		out.NodeNames = append(out.NodeNames, m.name)
@@ -147,9 +149,7 @@ func (r *run) describe(h judge.History, v judge.Verdict, quiet judge.Window, len
 	if r.c.own() && r.field.noClocks != nil {
 		out.NoClocks = r.field.noClocks.Error()
 	}
-	if r.c.scenario != nil {
-		out.Scenario = r.c.scenario.name
-	}
+	slices.SortStableFunc(out.Faults, func(a, b FaultRecord) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
 	if out.FromLog {
 		out.Workers, out.Names, out.ProgressJudged = 1, v.Names, false
 	} else {
@@ -162,26 +162,12 @@ func (r *run) describe(h judge.History, v judge.Verdict, quiet judge.Window, len
 		out.Verdict = Violated
 	case v.Grants == 0:
 		out.showsNothing("no lock was granted, so no rule could be broken")
+	case r.isAstray:
+		out.showsNothing("the clients do not lock on the servers in $REDLOCK_NODES, so no fault can reach their lock")
 	case len(r.schedule) > 0 || r.c.Faults != nil:
 		out.showsNothing(r.c.lackOfFaults(out.Faults))
 	}
 	return out
-}
-
-// faults returns the faults in the order of time. A fault of the network has failed if no client has ever used the
-// proxies, as when a program has addresses of its own.
-func (r *run) faults() []FaultRecord {
-	all := append([]FaultRecord{}, r.done...)
-	slices.SortStableFunc(all, func(a, b FaultRecord) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
-	if slices.ContainsFunc(r.field.members, func(m *member) bool { return m.ways.isUsed() }) {
-		return all
-	}
-	for i, f := range all {
-		if f.Kind.isOfTheNetwork() {
-			all[i].Error = "no client connected through the addresses in $REDLOCK_NODES"
-		}
-	}
-	return all
 }
 
 // lackOfFaults returns why the faults of a random run show nothing, or "". Some fault must have worked, and one of each

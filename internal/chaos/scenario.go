@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 )
@@ -49,7 +50,7 @@ var scenarios = []*scenario{
 		name: "restart", breaks: "a server keeps its keys, or stays down for a TTL",
 		lacks: func(c Config) string {
 			harmable := c.commanded("kill") && !c.has(Sentinel, Cluster, Endpoint)
-			return unless(c.can(servers) || harmable, "plain servers that are self-hosted, or --allow-node-faults with kill")
+			return unless(c.can(servers) || harmable, "plain servers: self-hosted, or three of yours that --allow-node-faults may kill")
 		},
 		faults: func(c Config) (_, _ Fault) {
 			if c.own() {
@@ -64,7 +65,9 @@ var scenarios = []*scenario{
 	},
 	{
 		name: "failover", breaks: "a promoted replica has every write",
-		lacks: func(c Config) string { return unless(c.replicated(), "--as sentinel, cluster or endpoint") },
+		lacks: func(c Config) string {
+			return unless(c.replicated(), "self-hosted servers with --as sentinel, cluster or endpoint")
+		},
 		// All masters, because the engine does not know where a lock has its keys.
 		faults: func(c Config) (_, _ Fault) {
 			return Fault{Kind: StallReplicas, Nodes: c.all()}, Fault{Kind: ReplaceMaster, Nodes: c.all()}
@@ -128,8 +131,14 @@ func ScenarioNames() (names []string) {
 	return names
 }
 
-// CheckScenarios returns an error if Scenarios names one that is unknown, or that the run cannot play.
+// CheckScenarios returns an error if Scenarios names one that is unknown, or that the run cannot play, or if
+// nothing would use NodeCommand.
 func (c Config) CheckScenarios() error {
+	restart := scenarios[slices.Index(ScenarioNames(), "restart")]
+	restarts := restart.lacking(c) == "" && (slices.Contains(c.Scenarios, restart.name) || slices.Contains(c.Scenarios, AllScenarios))
+	if c.NodeCommand != "" && c.ScenariosOnly && !restarts {
+		return errors.New("only random faults and the scenario restart, on plain servers, use --allow-node-faults; add --for 60s for random faults")
+	}
 	for _, name := range c.Scenarios {
 		if name == AllScenarios {
 			continue

@@ -246,7 +246,9 @@ func (p *plan) hitNode(t time.Duration, k trait) bool {
 	switch {
 	case p.c.upsets(k.kind):
 		p.agreed = t + f.For + whole
-	case k.kind.isByCommand():
+	case k.kind == CommandKill:
+		p.harmed = t + f.For + noticed + p.c.othersQuarantine()
+	case k.kind == CommandStop:
 		p.harmed = sound
 	}
 	if p.c.everywhere(k.kind) {

@@ -25,8 +25,9 @@ type shard struct {
 	moved   []int             // slots that are with another master
 }
 
-// startCluster starts a Cluster of n masters with a replica each, and spares if it is to grow.
-func (f *testbed) startCluster(ctx context.Context, n int, grows bool) error {
+// startCluster starts a Cluster whose masters have a replica each, and spares if it is to grow.
+func (f *testbed) startCluster(ctx context.Context, cfg Config) error {
+	n := cfg.Nodes
 	c, err := redisproc.StartCluster(ctx, n, 1, "--cluster-require-full-coverage", "no")
 	if err != nil {
 		return err
@@ -43,7 +44,10 @@ func (f *testbed) startCluster(ctx context.Context, n int, grows bool) error {
 		}
 	}
 	f.addDoor(fmt.Sprintf("redis+cluster://%s?votes=%d", strings.Join(c.Addrs(), ","), n), nil, f.members...)
-	if grows { // the spares get no proxies, and no faults: some locks have all their votes there
+	switch {
+	case cfg.scenario != nil:
+		err = errors.Join(c.Calm(ctx), c.Settled(ctx))
+	case cfg.Profile == Assume && cfg.makes(AddMaster): // the spares get no proxies, and no faults: some locks have all their votes there
 		_, err = c.StartSpares(ctx)
 	}
 	return err

@@ -42,6 +42,9 @@ func (r *run) storm(ctx context.Context) {
 			}
 			f.For = min(f.For, end-r.clock.now())
 			r.strike(ctx, &f)
+			if f.Kind == CommandKill {
+				_ = sleep(inTime, r.c.othersQuarantine())
+			}
 			if f.Kind.isByCommand() {
 				r.field.awaitRecovery(inTime)
 			}

@@ -5,9 +5,11 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
@@ -109,5 +111,44 @@ func TestANodeThatCannotGoOnIsStarted(t *testing.T) {
 	require.ErrorContains(t, err, "could not be undone")
 	require.ErrorContains(t, err, "unknown command")
 	require.ErrorContains(t, err, "--node-faults kill")
-	require.Equal(t, "stop1 cont1 cont1 cont1 start1", actions())
+	require.Equal(t, "stop1 "+strings.Repeat("cont1 ", 3)+"start1", actions())
+}
+
+func TestAServerThatDoesNotComeBackVoidsTheRun(t *testing.T) {
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	server.Stop()
+	r := &run{c: Config{NodeCommand: "true"}, field: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
+	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+	defer cancel()
+	require.ErrorContains(t, r.restore(ctx, 0, "start"), "may still be down")
+}
+
+// A kill that arrives after its start would leave the server down. A server that the command starts must not share our
+// process group, which the terminal interrupts.
+func TestAnInterruptLetsTheirCommandFinish(t *testing.T) {
+	server, dir := redistest.Start(t, 1, redisproc.Options{})[0], t.TempDir()
+	script := `cd ` + dir + `; touch begun; until test -e interrupted; do sleep 0.01; done; kill -0 -$$ && touch finished`
+	r := &run{c: Config{NodeCommand: script}, field: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
+	ctx, cancel := context.WithCancel(t.Context())
+	var harming sync.WaitGroup
+	harming.Go(func() { _ = r.harm(ctx, 0, "kill") })
+	require.Eventually(t, func() bool { _, err := os.Stat(filepath.Join(dir, "begun")); return err == nil }, time.Minute, time.Millisecond)
+	cancel()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "interrupted"), nil, 0o600))
+	harming.Wait()
+	require.FileExists(t, filepath.Join(dir, "finished"))
+}
+
+func TestAKillLeavesOtherUsersTheirQuorum(t *testing.T) {
+	c := Config{URLs: []string{"a", "b", "c", "d", "e"}, NodeCommand: "true", For: 10 * time.Minute}
+	votes, kills := time.Duration(0), 0
+	for _, f := range Schedule(1, c) {
+		if f.Kind.isByCommand() {
+			require.GreaterOrEqual(t, f.At, votes)
+		}
+		if f.Kind == CommandKill {
+			votes, kills = f.At+f.For+12*time.Second, kills+1 // the quarantine of the default max TTL
+		}
+	}
+	require.Greater(t, kills, 5)
 }

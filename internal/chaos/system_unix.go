@@ -23,3 +23,5 @@ func Monotonic() (time.Duration, error) {
 }
 
 func signalGroup(group int, sig syscall.Signal) error { return syscall.Kill(-group, sig) }
+
+func inOwnGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

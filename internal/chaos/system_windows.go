@@ -18,3 +18,5 @@ func ofItsOwn() *syscall.SysProcAttr { return nil }
 func signalGroup(int, syscall.Signal) error { return errNoClock }
 
 func killSession(int) {}
+
+func inOwnGroup() *syscall.SysProcAttr { return nil }

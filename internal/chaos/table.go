@@ -86,7 +86,7 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 			defer func() { <-places }()
 			progress.begin(s.name)
 			if errs[i] = row.play(ctx, c, s); errs[i] != nil {
-				cancel(fmt.Errorf("%w (scenario %s)", errs[i], s.name))
+				cancel(errs[i])
 				return
 			}
 			progress.end(*row)
@@ -105,7 +105,7 @@ func (c Config) scenariosAtOnce() int {
 	case !c.own() && (c.Program != nil || c.NodeCommand != ""):
 		return 1 // they would share the program's keys, or a harmed node
 	case c.replicated():
-		return max(1, 18/c.Nodes) // a vote is up to six processes
+		return max(1, 12/c.Nodes) // a vote is up to six processes
 	}
 	return len(scenarios)
 }

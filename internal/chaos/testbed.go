@@ -3,9 +3,11 @@ package chaos
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -15,6 +17,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // file is what a server of ours writes down.
@@ -81,8 +84,9 @@ type testbed struct {
 
 	urls    []string         // of all votes, directly
 	doors   [sides][]doorway // the same, for the clients
-	secrets []string         // the passwords in urls
+	secrets Secrets          // the passwords in urls
 	seals   map[string]bool  // the keys of self-hosted servers before the first client
+	changes []string         // the count of writes on each self-hosted master by then
 	unwell  []string         // the nodes in which Check found a problem before the first client
 
 	dir      string // of the clocks
@@ -90,6 +94,9 @@ type testbed struct {
 }
 
 func quietLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
+
+// aclRule lets a user of the servers use the keys of any run.
+const aclRule = "~*chaos-*"
 
 // newField starts or connects what the attack is made on, and seals it.
 func newField(ctx context.Context, c Config) (_ *testbed, err error) {
@@ -110,7 +117,7 @@ func newField(ctx context.Context, c Config) (_ *testbed, err error) {
 	case c.Deployment == Endpoint:
 		f.kind, err = "managed primaries", f.startGroups(ctx, c)
 	case c.Deployment == Cluster:
-		f.kind, err = "votes on a Cluster", f.startCluster(ctx, c.Nodes, c.scenario == nil && c.Profile == Assume && c.makes(AddMaster))
+		f.kind, err = "votes on a Cluster", f.startCluster(ctx, c)
 	default:
 		f.kind, err = "redis-servers", f.start(ctx, c)
 	}
@@ -127,6 +134,9 @@ func newField(ctx context.Context, c Config) (_ *testbed, err error) {
 		}
 	}
 	if err := f.seal(ctx, c, nodes); err != nil {
+		if strings.Contains(err.Error(), diag.RightsAdvice) {
+			return nil, fmt.Errorf("%w; chaos has a random prefix, so also run: ACL SETUSER NAME %s", err, aclRule)
+		}
 		return nil, err
 	}
 	return f, f.survey(ctx, c)
@@ -157,7 +167,7 @@ func (f *testbed) survey(ctx context.Context, c Config) error {
 	if f.theirs {
 		return nil
 	}
-	f.seals = make(map[string]bool)
+	f.seals, f.changes = make(map[string]bool), f.countChanges(ctx)
 	for _, m := range f.members {
 		if err := m.withMaster(ctx, func(c *redis.Client) error {
 			keys, err := scan(ctx, c, "*")
@@ -170,6 +180,27 @@ func (f *testbed) survey(ctx context.Context, c Config) error {
 		}
 	}
 	return nil
+}
+
+// countChanges returns how many writes each master has had, in any database.
+func (f *testbed) countChanges(ctx context.Context) []string {
+	counts := make([]string, len(f.members))
+	for i, m := range f.members {
+		_ = m.withMaster(ctx, func(c *redis.Client) error {
+			counts[i] = c.InfoMap(ctx, "persistence").Item("Persistence", "rdb_changes_since_last_save")
+			return nil
+		})
+	}
+	return counts
+}
+
+// isUsed reports whether the clients lock on these nodes, and not elsewhere. On a user's nodes others write too, so
+// there a connection through a proxy has to do. One of the two is needed for any fault of the nodes or of the way to them.
+func (f *testbed) isUsed(ctx context.Context) bool {
+	if f.theirs {
+		return slices.ContainsFunc(f.members, func(m *member) bool { return m.ways.isUsed() })
+	}
+	return !slices.Equal(f.changes, f.countChanges(ctx))
 }
 
 // start starts plain servers, with clocks that can be set if the run may need them and there is what that takes.

@@ -98,10 +98,10 @@ func TestClusterNodesAreReachedAsTheLockReachesThem(t *testing.T) {
 		"e :0@0 master,noaddr - 0 0 0 disconnected",
 		"nonsense",
 	}, "\n"), "seed:7000") {
-		got = append(got, fmt.Sprint(s))
+		got = append(got, fmt.Sprintf("%s,%s,%s,%s,%v", s.id, s.follows, s.addr, s.announced, s.hasSlots))
 	}
 	require.Equal(t, []string{
-		"{a - seed:7000 seed:7000 true}", "{b a seed:7001 127.0.0.1:7001 false}", "{c - redis3:7002 10.0.0.3:7002 true}", "{d c seed:7003 [::1]:7003 false}",
+		"a,-,seed:7000,seed:7000,true", "b,a,seed:7001,127.0.0.1:7001,false", "c,-,redis3:7002,10.0.0.3:7002,true", "d,c,seed:7003,[::1]:7003,false",
 	}, got)
 }
 
@@ -118,5 +118,5 @@ func TestAProgramGetsTheProxysAddressWithTheUsersSettings(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}
-	require.Equal(t, "no redis://:(a password)@h, (a password)", (&testbed{secrets: []string{"", "p/w"}}).hideSecrets("no redis://:p%2Fw@h, p/w"))
+	require.Equal(t, "no redis://:(a password)@h, (a password)", Secrets{"", "p/w"}.Hide("no redis://:p%2Fw@h, p/w"))
 }

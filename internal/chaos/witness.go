@@ -91,7 +91,11 @@ func (w *witness) add(line string) error {
 	w.at = max(w.at+2, w.r.clock.now())
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.log.Add(line, w.at)
+	err := w.log.Add(line, w.at)
+	if malformed, is := errors.AsType[*worklog.LineError](err); is {
+		malformed.Line = w.r.field.secrets.Hide(malformed.Line)
+	}
+	return err
 }
 
 // expect accepts the lines of one more client.
@@ -120,9 +124,6 @@ func (w *witness) finish() *worklog.Log {
 	w.reading.Wait()
 	return &w.log
 }
-
-// evidence returns the finished log as a file to keep.
-func (w *witness) evidence() map[string][]byte { return map[string][]byte{"log.txt": w.text[:w.line]} }
 
 func (w *witness) close() {
 	w.finish()

@@ -9,8 +9,10 @@ import (
 	"math/rand/v2"
 	"os"
 	"os/exec"
+	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos"
@@ -117,6 +119,7 @@ func (a *app) applyLockSettings(cfg *chaos.Config) error {
 	}{
 		{a.given["prefix"] && (len(a.command) == 0 || cfg.Nodes == 0), "prefix", "the run has keys of its own"},
 		{a.given["list-version"], "list-version", "the run has seals of its own"},
+		{a.given["node-faults"] && cfg.NodeCommand == "", "node-faults", "it selects the actions of --allow-node-faults"},
 		{a.flags.TestMode, "unsafe-test-mode", "to test without the quarantine, pass --best-effort"},
 	} {
 		if unused.is {
@@ -173,7 +176,11 @@ func (c *chaosCmd) Run(a *app) error {
 		return err
 	}
 	// After an interrupt, started processes are still stopped and written keys removed.
-	ctx, stop := untilSignal(a.ctx)
+	var hangup []os.Signal
+	if !signal.Ignored(syscall.SIGHUP) { // as it is under nohup
+		hangup = append(hangup, syscall.SIGHUP)
+	}
+	ctx, stop := untilSignal(a.ctx, hangup...)
 	defer stop()
 	var page *atomicFile
 	if c.HTML != "" { // report an unwritable path before the run, not after it
@@ -217,6 +224,9 @@ func (c *chaosCmd) prepare(a *app) (func(context.Context) (chaos.Result, error),
 	cfg, err := c.config(a)
 	c.chosen = cfg
 	return func(ctx context.Context) (chaos.Result, error) {
+		brokenPipe := make(chan os.Signal, 1) // a reader of the progress that has left must not end the run before its clean-up
+		signal.Notify(brokenPipe, syscall.SIGPIPE)
+		defer signal.Stop(brokenPipe)
 		var erase func()
 		cfg.Progress, erase = a.chaosProgress()
 		defer erase()

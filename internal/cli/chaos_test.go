@@ -153,6 +153,7 @@ func TestChaosRefuses(t *testing.T) {
 		{"chaos", "--scenario", "pause", "--profile", "beyond"},
 		{"--nodes", "a:1,b:1,c:1", "chaos", "--scenario", "restart"},
 		{"--nodes", "a:1,b:1,c:1", "chaos", "--scenario", "delete-key", "--allow-node-faults", "true"},
+		{"--nodes", "a:1,b:1,c:1", "chaos", "--scenario", "pause", "--allow-node-faults", "true"},
 		{"chaos", "--ttl", "50ms"},
 		{"chaos", "--max-ttl", "2h"},
 		{"chaos", "--"},

@@ -15,6 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -77,9 +79,10 @@ func TestChaosPassesNoProgramWithoutEvidence(t *testing.T) {
 		"it truncates":       {"long-work", lock + `while ` + step + `; do sleep 0.3; : >$CHAOS_LOG; sleep 0.3; done`, "open it for appending"},
 		"a lock without TTL": {"crash", lock + `while ` + step + `; do sleep 0.02; done`, "NOTHING SHOWN: scenario crash: no other client acquired the lock"},
 		"a lock elsewhere": {
-			"cut-off", `exec flock "$(dirname $CHAOS_LOG)/lock" timeout --foreground 2 sh -c 'while ` + step + `; do sleep 0.02; done' & wait; sleep 600`,
-			"no client connected through the addresses in $REDLOCK_NODES",
+			"restart", `flock "$(dirname $CHAOS_LOG)/lock" timeout --foreground 2 sh -c 'while ` + step + `; do sleep 0.02; done'; sleep 600`,
+			"the clients do not lock on the servers in $REDLOCK_NODES",
 		},
+		"it floods the log": {"long-work", lock + `exec yes "job $CHAOS_CLIENT.$(printf %2000s | tr ' ' x)" >>$CHAOS_LOG`, "pause between its steps"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -87,6 +90,78 @@ func TestChaosPassesNoProgramWithoutEvidence(t *testing.T) {
 			require.Equal(t, 1, r.code)
 			require.Contains(t, r.out+r.err, c.says)
 		})
+	}
+}
+
+// A service may exit when it has lost its lock.
+func TestChaosLetsTheHolderGiveUp(t *testing.T) {
+	testmain.Long(t)
+	job := `timeout 8 sh -c 'while echo "job $CHAOS_CLIENT.$$" >>"$CHAOS_LOG"; do sleep 0.05; done'`
+	r := underChaos(t, `while :; do "`+os.Args[0]+`" run job -- `+job+`; test $? = 124 || exit 9; done`, "--scenario", "cut-off", "--ttl", "4s", "--max-ttl", "4s", "--node-timeout", "1s")
+	require.Equal(t, 0, r.code, r.out+r.err)
+	require.Contains(t, r.out, "the holder ended after the fault (exit status 9)")
+}
+
+func TestChaosOnTheirServerPrintsNoPassword(t *testing.T) {
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	admin := redistest.Admin(t, server)
+	rights := strings.Replace(call(t, nil, "acl", "--server-version", "7.0").out, "PASSWORD", "S3cr3t/pw", 1)
+	require.NoError(t, admin.Do(t.Context(), anys(rights)...).Err())
+	dir := t.TempDir()
+	chaosOf := func(script string) said {
+		return run(t, []string{"REDLOCK_PASSWORD=S3cr3t/pw"}, "--nodes", "redis://redlock@"+server.Addr(), "chaos", "--scenario", "long-work", "--ttl", "1s",
+			"--keep", dir, "--", "sh", "-c", script, "S3cr3t/pw")
+	}
+	_, advice, found := strings.Cut(chaosOf("true").err, "ACL SETUSER NAME")
+	require.True(t, found)
+	require.NoError(t, admin.Do(t.Context(), anys("ACL SETUSER redlock"+advice)...).Err())
+
+	for script, says := range map[string]string{
+		`echo $REDLOCK_NODES a b c >>$CHAOS_LOG; sleep 60`:             "(a password)",
+		`echo $REDLOCK_NODES; printf %1975s | tr ' ' x; exit 3`:        "exit status 3",
+		`echo $REDLOCK_NODES; while ` + step + `; do sleep 0.02; done`: "done' …",
+	} {
+		r := chaosOf(script)
+		require.Contains(t, r.out+r.err, says)
+		require.NotRegexp(t, `S3cr3t|Fpw`, r.out+r.err)
+	}
+	kept, err := filepath.Glob(filepath.Join(dir, "client*.out"))
+	require.NoError(t, err)
+	require.NotEmpty(t, kept)
+	for _, name := range kept {
+		text, err := os.ReadFile(name)
+		require.NoError(t, err)
+		require.NotContains(t, string(text), "S3cr3t")
+	}
+	require.Zero(t, admin.DBSize(t.Context()).Val())
+}
+
+// anys returns the words of a Redis command.
+func anys(command string) (args []any) {
+	for word := range strings.FieldsSeq(command) {
+		args = append(args, word)
+	}
+	return args
+}
+
+func TestChaosCleansUpAfterItsTerminalOrItsReader(t *testing.T) {
+	testmain.Long(t)
+	for _, isHangup := range []bool{true, false} {
+		server := redistest.Start(t, 1, redisproc.Options{})[0]
+		admin := redistest.Admin(t, server)
+		cmd := process(t, []string{"TMPDIR=" + t.TempDir()}, "--nodes", server.Addr(), "chaos", "--scenario", "long-work,crash", "--ttl", "1s", "--max-ttl", "1s")
+		progress, err := cmd.StderrPipe()
+		require.NoError(t, err)
+		require.NoError(t, cmd.Start())
+		require.Eventually(t, func() bool { return admin.DBSize(t.Context()).Val() > 0 }, time.Minute, 10*time.Millisecond)
+		if isHangup {
+			require.NoError(t, cmd.Process.Signal(syscall.SIGHUP))
+		} else {
+			require.NoError(t, progress.Close())
+		}
+		_ = cmd.Wait()
+		require.True(t, cmd.ProcessState.Exited(), cmd.ProcessState)
+		require.Zero(t, admin.DBSize(t.Context()).Val())
 	}
 }
 
@@ -99,7 +174,7 @@ func TestChaosLeavesNoProcessOfAProgram(t *testing.T) {
 	require.Contains(t, r.out, "two holders", r.err)
 	text, err := os.ReadFile(pids)
 	require.NoError(t, err)
-	for _, word := range strings.Fields(string(text)) {
+	for word := range strings.FieldsSeq(string(text)) {
 		pid, err := strconv.Atoi(word)
 		require.NoError(t, err)
 		require.Eventually(t, func() bool {
@@ -114,11 +189,12 @@ func TestChaosJudgesAFile(t *testing.T) {
 		code int
 		says string
 	}{
-		"j a.1\nj a.1\nj b.1\nj b.1\nj a.1\n":           {0, "no violation"},
-		"j a.1\nj a.1\nj b.1\nj b.1\nj a.1\nj a.1\n":    {1, "two holders of \"j\"\n  lines 1 to 5  a holds \"j\"\n  lines 3 to 3  b holds \"j\"\n"},
-		"j a.1 2\nj a.1 2\nj \x1b.1 1\nj \x1b.1 1\n":    {1, `\x1b holds "j" with the fencing token 1`},
-		"j a.1\nj a.1\nj a.2\nj a.2\n":                  {1, "NOTHING SHOWN: no lock passed"},
-		"":                                              {1, "NOTHING SHOWN: the file has no hold"},
+		"j a.1\nj a.1\nj b.1\nj b.1\nj a.1\n":                                {0, "no violation"},
+		"j a.1\nj a.1\nj b.1\nj b.1\nj a.1\nj a.1\n":                         {1, "two holders of \"j\"\n  lines 1 to 5  a holds \"j\"\n  lines 3 to 3  b holds \"j\"\n"},
+		"j a.1 2\nj a.1 2\nj \x1b.1 1\nj \x1b.1 1\n":                         {1, `\x1b holds "j" with the fencing token 1`},
+		"j a.1\nj a.1\nj a.2\nj a.2\n":                                       {1, "NOTHING SHOWN: no lock passed"},
+		`{"c":"a","k":"acquire","n":"j","t":"x","s":0,"e":1,"o":"ok","u":9}`: {1, "NOTHING SHOWN: no lock passed"},
+		"": {1, "NOTHING SHOWN: the file has no hold"},
 		"j a.1\n2026-01-01 10:00:00 INFO lock taken \n": {1, "cannot be judged: line 2 of the log"},
 	} {
 		dir := t.TempDir()

@@ -65,7 +65,7 @@ func (c *chaosCmd) commandLine(out *chaos.Result, what ...string) string {
 		if cfg.Prefix != "lock:" && !out.Theirs {
 			words = append(words, "--prefix="+cfg.Prefix)
 		}
-		words = append(append(words, "--"), withoutSecretArgs(cfg.Program)...)
+		words = append(append(words, "--"), withoutSecretArgs(cfg.Program, out.Secrets)...)
 	}
 	for i, word := range words {
 		words[i] = shellWord(word)
@@ -77,12 +77,12 @@ func (c *chaosCmd) commandLine(out *chaos.Result, what ...string) string {
 var secretName = regexp.MustCompile(`(?i)^(-[\w-]*(pass|secret|token|auth|key)[\w-]*(=|$)|\w*(pass|secret|token|auth|key)\w*=)`)
 
 // withoutSecretArgs replaces the arguments that look like secrets.
-func withoutSecretArgs(args []string) (shown []string) {
+func withoutSecretArgs(args []string, secrets chaos.Secrets) (shown []string) {
 	isValue := false
 	for _, arg := range args {
 		name := secretName.FindString(arg)
 		switch {
-		case isValue || config.HasPassword(arg):
+		case isValue || config.HasPassword(arg) || secrets.Hide(arg) != arg:
 			arg = omitted
 		case strings.HasSuffix(name, "="):
 			arg = name + omitted

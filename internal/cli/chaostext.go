@@ -2,7 +2,6 @@ package cli
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 	"strings"
 
@@ -56,6 +55,8 @@ func verdict(out *chaos.Result) string {
 		return "NOTHING SHOWN: " + out.Reason
 	case out.AsExpected():
 		return "no violation"
+	case out.Scenario == "" && len(out.Violations) == 1:
+		return "VIOLATED: 1 violation"
 	case out.Scenario == "":
 		return fmt.Sprintf("VIOLATED: %d violations", len(out.Violations))
 	}
@@ -153,7 +154,7 @@ func (c *chaosCmd) facts(out *chaos.Result) [][]string {
 	clients := fmt.Sprintf("%d processes of %d workers, %d locks", out.Clients, out.Workers, out.Names)
 	switch {
 	case c.chosen.Program != nil:
-		clients = fmt.Sprintf("%d copies of %s", out.Clients, filepath.Base(c.chosen.Program[0]))
+		clients = fmt.Sprintf("%d copies of the program", out.Clients)
 	case out.Scenario != "":
 		clients = fmt.Sprintf("%d processes", out.Clients)
 	}

@@ -16,11 +16,12 @@ func (i *interrupted) Error() string {
 	return "ended by a signal (" + i.signal.String() + ") before there was a result"
 }
 
-// untilSignal returns a context that is cancelled by the first SIGINT or SIGTERM, so that the command can clean up.
-func untilSignal(parent context.Context) (ctx context.Context, stop func()) {
+// untilSignal returns a context that is cancelled by the first SIGINT or SIGTERM, or by one of more, so that the command
+// can clean up.
+func untilSignal(parent context.Context, more ...os.Signal) (ctx context.Context, stop func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 1)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+	signal.Notify(signals, append(more, os.Interrupt, syscall.SIGTERM)...)
 	go func() {
 		select {
 		case s := <-signals:

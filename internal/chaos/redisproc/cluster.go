@@ -344,7 +344,7 @@ func (s *Server) moveKeys(ctx context.Context, first, end int, to *Server) error
 			slot++
 			continue
 		}
-		args := []any{"migrate", "127.0.0.1", to.port, "", 0, 5000, "keys"}
+		args := []any{"migrate", "127.0.0.1", to.port, "", 0, 5000, "replace", "keys"} // the target may have the keys from an old snapshot
 		for _, k := range keys {
 			args = append(args, k)
 		}

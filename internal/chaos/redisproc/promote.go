@@ -32,6 +32,10 @@ func (g *Group) ReplaceMaster(ctx context.Context) error {
 			return err
 		}
 	}
+	// The sentinel sees the promotion in the replica's INFO, which it asks for too rarely after Calm.
+	if err := tell(ctx, g.Sentinels[0], "sentinel", "debug", "info-period", 200); err != nil {
+		return err
+	}
 	if err := g.OrderFailover(ctx, 0); err != nil {
 		return err
 	}
@@ -90,4 +94,21 @@ func (c *Cluster) hasDropped(ctx context.Context, gone *Server) error {
 		}
 	}
 	return nil
+}
+
+// Calm gives the sentinels their default patience, so that a busy machine causes no failover that nobody ordered.
+func (g *Group) Calm(ctx context.Context) (err error) {
+	for _, s := range g.Sentinels {
+		err = errors.Join(err, tell(ctx, s, "sentinel", "set", g.Name, "down-after-milliseconds", 30_000, "failover-timeout", 30_000),
+			tell(ctx, s, "sentinel", "debug", "info-period", 1000))
+	}
+	return err
+}
+
+// Calm does the same for a Cluster, with the longest cluster-node-timeout that the manual allows.
+func (c *Cluster) Calm(ctx context.Context) (err error) {
+	for _, s := range c.Servers() {
+		err = errors.Join(err, tell(ctx, s, "config", "set", "cluster-node-timeout", 10_000))
+	}
+	return err
 }

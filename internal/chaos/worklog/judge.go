@@ -50,18 +50,3 @@ func (l *Log) explain(v *judge.Violation, span Span) string {
 	return fmt.Sprintf("%s (%s) holds %q with the fencing token %d, but %s (%s) had %d before",
 		b.ID, span(b.First, b.Proven), v.Name, b.Fence, a.ID, span(a.First, a.Proven), a.Fence)
 }
-
-// HasPassed reports whether some lock has passed from one client to another. If none has, the log cannot show two holders.
-func (l *Log) HasPassed() bool {
-	first := make(map[string]string)
-	for _, h := range l.holds {
-		if !h.Counts() {
-			continue
-		}
-		if client, held := first[h.Lock]; held && client != h.Client {
-			return true
-		}
-		first[h.Lock] = h.Client
-	}
-	return false
-}

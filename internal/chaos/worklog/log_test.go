@@ -105,17 +105,10 @@ func TestNonsenseIsNamed(t *testing.T) {
 	}
 }
 
-func TestALockMustPassBetweenClients(t *testing.T) {
-	twice := func(lines ...string) (text string) {
-		for _, line := range lines {
-			text += line + "\n" + line + "\n"
-		}
-		return text
+func TestTheClientIsThePartBeforeTheLastDot(t *testing.T) {
+	for id, client := range map[string]string{"10.0.0.1.7": "10.0.0.1", "4711": "4711", ".1": ".1"} {
+		require.Equal(t, client, read(t, "job "+id).Holds()[0].Client)
 	}
-	require.True(t, read(t, twice("job 10.0.0.1.7", "job 10.0.0.2.7")).HasPassed())
-	require.False(t, read(t, twice("job a.1", "job a.2")).HasPassed())
-	require.False(t, read(t, twice("one a.1", "two b.1")).HasPassed())
-	require.False(t, read(t, ofHolds("aaab")).HasPassed())
 }
 
 func FuzzRead(f *testing.F) {

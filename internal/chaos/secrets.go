@@ -1,0 +1,20 @@
+package chaos
+
+import (
+	"net/url"
+	"strings"
+)
+
+// Secrets are the passwords of a user's nodes. A program gets them, and may print them or have them among its arguments.
+type Secrets []string
+
+// Hide removes them from a text, also in the form that they have in an address.
+func (s Secrets) Hide(text string) string {
+	for _, secret := range s {
+		if secret != "" {
+			_, escaped, _ := strings.Cut(url.UserPassword("", secret).String(), ":")
+			text = strings.NewReplacer(secret, "(a password)", escaped, "(a password)").Replace(text)
+		}
+	}
+	return text
+}
