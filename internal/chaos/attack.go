@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -71,6 +72,9 @@ func attack(ctx context.Context, c Config, storm func(context.Context, *run)) (R
 	c = c.withDefaults()
 	if c.Progress != nil { // groups take some seconds
 		c.Progress(Snapshot{Phase: "starting", For: c.For})
+	}
+	if slices.ContainsFunc(played, func(row Row) bool { return row.run.FaultCounts[CommandKill] > 0 }) {
+		_ = sleep(ctx, c.othersQuarantine())
 	}
 	return withRun(ctx, c, func(ctx context.Context, r *run) (Result, error) {
 		if c.Profile == BeyondClock && r.c.noClocks {
@@ -150,12 +154,7 @@ func (r *run) play(ctx context.Context, storm func(context.Context, *run)) (Resu
 		return Result{}, err
 	}
 	seconds := r.clock.now() - r.began
-	// A key may live for a TTL after the last operation, and one that was late
-	// for as long again.
-	if err := sleep(ctx, 2*r.c.TTL+200*time.Millisecond); err != nil {
-		return Result{}, context.Cause(ctx)
-	}
-	left, err := r.field.leftovers(ctx, r.clock)
+	left, err := r.awaitLeftovers(ctx)
 	if err != nil {
 		return Result{}, err
 	}

@@ -8,7 +8,6 @@ import (
 	"net"
 	"os/exec"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -32,13 +31,14 @@ func (r *run) command(ctx context.Context, i int, action string) error {
 	cmd.Env = append(withoutSecrets(), "REDLOCK_ACTION="+action, "REDLOCK_NODE="+m.name, "REDLOCK_HOST="+cmp.Or(host, m.opt.Addr), "REDLOCK_PORT="+port,
 		fmt.Sprint("REDLOCK_INDEX=", i+1))
 	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = last, last, 100*time.Millisecond // a server that it starts may keep the output open
-	// In a group of its own, neither the command nor a server that it starts gets the terminal's interrupt.
-	cmd.SysProcAttr, cmd.Cancel = inOwnGroup(), func() error { return signalGroup(cmd.Process.Pid, syscall.SIGKILL) }
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return fmt.Errorf("the command for node faults, REDLOCK_ACTION=%s REDLOCK_NODE=%s: %w: %s", action, m.name, err, last.end(r.field.secrets))
 	}
 	return nil
 }
+
+// takingEffect is how long the action of a command may take after the command has ended, as a graceful stop does.
+const takingEffect = 10 * time.Second
 
 // harm kills or stops the master of node i. A command that succeeds and leaves the same server answering has failed.
 func (r *run) harm(ctx context.Context, i int, action string) error {
@@ -56,8 +56,8 @@ func (r *run) harm(ctx context.Context, i int, action string) error {
 	if err := r.command(finishing, i, action); err != nil {
 		return err
 	}
-	for end := r.clock.now() + time.Second; before != "" && runID(ctx, master) == before; {
-		if r.clock.now() > end || sleep(ctx, 50*time.Millisecond) != nil {
+	for end := r.clock.now() + takingEffect; before != "" && runID(finishing, master) == before; {
+		if r.clock.now() > end || sleep(finishing, 50*time.Millisecond) != nil {
 			return fmt.Errorf("the command for node faults succeeded for REDLOCK_ACTION=%s, but the same server still answers at %s", action, master.Addr)
 		}
 	}
@@ -82,10 +82,12 @@ func (r *run) restore(ctx context.Context, i int, action string) error {
 	if harmed == nil {
 		return nil // its master was not found, so it was not harmed
 	}
-	err := r.command(ctx, i, action)
-	for tries := 1; err != nil && tries < 3 && sleep(ctx, time.Second) == nil; tries++ {
-		err = r.command(ctx, i, action)
+	trying, cancel := ctx, func() {}
+	if action == "cont" && r.c.commanded("kill") {
+		trying, cancel = context.WithTimeout(ctx, takingEffect) // leaves time for "start"
 	}
+	defer cancel()
+	err := persist(trying, func() error { return r.command(ctx, i, action) })
 	switch {
 	case err == nil:
 		ping := func(c *redis.Client) error { return c.Ping(ctx).Err() }

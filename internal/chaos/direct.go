@@ -42,17 +42,27 @@ func (a *attempt) after(ofAnother bool) (worklog.Hold, bool) {
 	return worklog.Hold{}, false
 }
 
-// longest is the length of the longest hold.
+// longest is the length of the longest hold, apart from one that was paused.
 func (a *attempt) longest() (length time.Duration) {
 	for _, h := range a.holds {
-		length = max(length, h.Last-h.First)
+		if a.fault != PauseClient || h.ID != a.first.ID {
+			length = max(length, h.Last-h.First)
+		}
 	}
 	return length
 }
 
-// hasLongHold reports whether the program holds a lock for long enough to meet a fault. One that does not renew stops a
-// little before the TTL.
-func (a *attempt) hasLongHold() bool { return a.longest() >= a.ttl*4/5 }
+// hasLongHold reports whether the program holds a lock for long enough to meet a fault. One that does not renew has to
+// stop before the TTL.
+func (a *attempt) hasLongHold() bool { return a.longest() >= a.ttl/2 }
+
+// outlastedTheFault reports whether the key of a holder that was paused or cut off stayed for longer than a TTL and a
+// retry, so that the holder did not lose its lock while it was at work.
+func (a *attempt) outlastedTheFault() bool {
+	next, _ := a.after(false)
+	due := min(max(a.ttl*29/20, a.ttl+time.Second), a.ttl*19/10)
+	return (a.fault == PauseClient || a.fault == CutClient) && next.First > a.began+due
+}
 
 // isComplete reports whether both clients have had the time to write beside each other.
 func (a *attempt) isComplete(now time.Duration) bool {
@@ -87,12 +97,14 @@ func (a *attempt) withoutHolder() (gap time.Duration, known bool) {
 // missed returns why an attempt without a violation shows nothing, or "".
 func (a *attempt) missed() string {
 	next, _ := a.after(false)
+	endedBefore := a.first.Last < a.ended && next.First < a.ended+a.ttl/2
 	switch {
 	case !a.hasLongHold():
-		return fmt.Sprintf("the fault missed the hold, since no hold lasted longer than %.2f s; hold the lock for $CHAOS_HOLD seconds", a.longest().Seconds())
-	case (a.fault == PauseClient || a.fault == CutClient) && next.First > a.first.First+a.ttl*19/10:
-		return "the lock was free only when the holder's work was over; ask for a TTL of $CHAOS_TTL seconds, and retry a refused lock at least every second"
-	case a.wasLate() && a.first.Last < a.ended && next.First < a.ended+a.ttl/2:
+		return fmt.Sprintf("the fault missed the hold, since no hold of %q lasted longer than %.2f s; hold the lock for $CHAOS_HOLD seconds, "+
+			"or for more than half the TTL if you do not renew it", a.first.Lock, a.longest().Seconds())
+	case a.outlastedTheFault():
+		return "the holder did not lose its lock in time; ask for a TTL of $CHAOS_TTL seconds, and retry a refused lock several times within it"
+	case a.wasLate() && (a.wasClose() || endedBefore):
 		return fmt.Sprintf("the fault missed the hold, since it took %.1f s; try a longer --ttl", (a.ended - a.began).Seconds())
 	}
 	return ""
@@ -153,8 +165,12 @@ func (r *run) direct(ctx context.Context) (Result, error) {
 		return Result{}, err
 	}
 	out.weigh(a, unshown)
-	if holder.err != nil && out.Verdict == Clean {
+	switch {
+	case out.Verdict != Clean:
+	case holder.err != nil:
 		out.Reason = fmt.Sprintf("the holder ended after the fault (%v)", holder.cmd.ProcessState)
+	case during.Kind == "" && a.longest() < a.ttl:
+		out.Reason = "the program ended its work within the TTL, so no renewal was tested"
 	}
 	return out, nil
 }
@@ -170,7 +186,7 @@ func (r *Result) weigh(a *attempt, unshown string) {
 	failed := slices.IndexFunc(r.Faults, func(f FaultRecord) bool { return f.Error != "" })
 	switch {
 	case failed >= 0:
-		r.Verdict, r.Reason, r.mayRepeat = Nothing, r.Faults[failed].Failure(), true
+		r.Verdict, r.Reason, r.mayRepeat = Nothing, r.Faults[failed].Failure(), !r.Theirs
 	case unshown != "":
 		r.Verdict, r.Reason = Nothing, unshown
 	case r.Verdict == Clean:

@@ -29,15 +29,18 @@ func TestAnAttemptWithoutAViolationIsWeighed(t *testing.T) {
 		repeat  bool
 		without float64
 	}{
-		"the holder went on":                {attemptOf(KillEmpty, 1, holdOf("a.1", 0, 20), holdOf("b.1", 20.5, 24)), Clean, false, 0.5},
-		"the lock stayed closed":            {attemptOf(KillEmpty, 1, holdOf("a.1", 0, 3), holdOf("b.1", 13, 22)), Clean, false, 10},
-		"the holder stopped just in time":   {attemptOf(KillEmpty, 1, holdOf("a.1", 0, 1), holdOf("b.1", 2, 11)), Clean, true, 1},
-		"a renewal came before the fault":   {attemptOf(KillEmpty, 5, holdOf("a.1", 0, 20), holdOf("b.1", 20, 24)), Clean, true, 0},
-		"the hold ended before the fault":   {attemptOf(KillEmpty, 5, holdOf("a.1", 0, 3), holdOf("b.1", 5, 14)), Nothing, true, 2},
-		"its TTL outlasts the pause":        {attemptOf(PauseClient, 15, holdOf("a.1", 0, 20), holdOf("b.1", 20, 24)), Nothing, true, 0},
-		"its work is shorter than the TTL":  {attemptOf("", 0.1, holdOf("a.1", 0, 6), holdOf("b.1", 6, 12)), Nothing, true, 0},
-		"all holds are short":               {attemptOf(PauseClient, 15, holdOf("a.1", 0, 0.5), holdOf("b.1", 10, 11)), Nothing, true, 9.5},
-		"a crash ends a hold, as it should": {attemptOf(KillClient, 0.1, holdOf("a.1", 0, 0.1), holdOf("b.1", 5.1, 14)), Clean, false, 5},
+		"the holder went on":                   {attemptOf(KillEmpty, 1, holdOf("a.1", 0, 20), holdOf("b.1", 20.5, 24)), Clean, false, 0.5},
+		"the lock stayed closed":               {attemptOf(KillEmpty, 1, holdOf("a.1", 0, 3), holdOf("b.1", 13, 22)), Clean, false, 10},
+		"the holder stopped just in time":      {attemptOf(KillEmpty, 1, holdOf("a.1", 0, 1), holdOf("b.1", 2, 11)), Clean, true, 1},
+		"a renewal came before the fault":      {attemptOf(KillEmpty, 5, holdOf("a.1", 0, 20), holdOf("b.1", 20, 24)), Clean, true, 0},
+		"the hold ended before the fault":      {attemptOf(KillEmpty, 5, holdOf("a.1", 0, 3), holdOf("b.1", 5, 14)), Nothing, true, 2},
+		"its TTL outlasts the pause":           {attemptOf(PauseClient, 15, holdOf("a.1", 0, 20), holdOf("b.1", 20, 24)), Nothing, true, 0},
+		"it stops instead of renewing":         {attemptOf("", 0.1, holdOf("a.1", 0, 7), holdOf("b.1", 7, 14)), Clean, false, 0},
+		"its key expired only after the pause": {attemptOf(PauseClient, 15, holdOf("a.1", 0, 0.1), holdOf("b.1", 17, 24)), Nothing, true, 16.9},
+		"only the pause made a hold long":      {attemptOf(PauseClient, 15, holdOf("a.1", 0, 15), holdOf("b.1", 10, 11)), Nothing, true, 0},
+		"a late fault freed the lock early":    {attemptOf(KillEmpty, 4, holdOf("a.1", 0, 4.2), holdOf("b.1", 5, 14)), Nothing, true, 0.8},
+		"all holds are short":                  {attemptOf(PauseClient, 15, holdOf("a.1", 0, 0.5), holdOf("b.1", 10, 11)), Nothing, true, 9.5},
+		"a crash ends a hold, as it should":    {attemptOf(KillClient, 0.1, holdOf("a.1", 0, 0.1), holdOf("b.1", 5.1, 14)), Clean, false, 5},
 	} {
 		out := Result{Verdict: Clean}
 		out.weigh(c.a, "")

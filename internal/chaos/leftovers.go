@@ -19,6 +19,21 @@ func (f *testbed) keys(ctx context.Context, c *redis.Client, tag string) ([]stri
 	return scan(ctx, c, tag+f.prefix+"*", tag+"redlock:?:"+f.prefix+"*")
 }
 
+// awaitLeftovers returns the keys that stay after the clients have ended. A key may live for a TTL after the last
+// operation, and one that was late for as long again. With a long TTL that wait is over once no key is left.
+func (r *run) awaitLeftovers(ctx context.Context) ([]judge.Leftover, error) {
+	end := r.clock.now() + 2*r.c.TTL + 200*time.Millisecond
+	for {
+		if sleep(ctx, min(2*r.c.validity()+200*time.Millisecond, end-r.clock.now())) != nil {
+			return nil, context.Cause(ctx)
+		}
+		isLast := r.clock.now() >= end
+		if left, err := r.field.leftovers(ctx, r.clock); err != nil || isLast || len(left) == 0 {
+			return left, err
+		}
+	}
+}
+
 // leftovers are the keys that are on the nodes now.
 func (f *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, error) {
 	var left []judge.Leftover

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os/exec"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -83,22 +84,28 @@ func (f *fleet) copyOfProgram(p *process, o order) (input []byte, err error) {
 const startUp = 10 * time.Second
 
 // awaitHolder returns a hold that counts, right after one of its lines. A fault that follows at once meets that hold.
+// A program may take other locks briefly, so short holds are passed over unless there are no others.
 func (r *run) awaitHolder(ctx context.Context) (worklog.Hold, error) {
 	patience := startUp + r.c.TTL + r.c.quarantine() // for a program that has its own prefix, which is not sealed
+	least := max(r.c.TTL/40, 100*time.Millisecond)
 	for end, seen := r.clock.now()+patience, time.Duration(0); r.clock.now() < end; {
 		if sleep(ctx, lookEvery) != nil {
 			return worklog.Hold{}, r.stopped(ctx)
 		}
-		since := seen
-		for _, h := range r.witness.holds() {
-			if seen = max(seen, h.Last); h.Counts() && h.Last > since {
+		since, holds := seen, r.witness.holds()
+		for _, h := range holds {
+			isLong := h.Last-h.First >= least || h.Last > holds[0].First+r.c.TTL/2
+			if seen = max(seen, h.Last); h.Counts() && h.Last > since && isLong {
 				canTell := r.c.own() || !r.c.bypassesProxies()
 				r.isAstray = canTell && !r.field.isUsed(ctx)
 				return h, nil
 			}
 		}
 	}
-	if len(r.witness.holds()) > 0 {
+	switch holds := r.witness.holds(); {
+	case slices.ContainsFunc(holds, worklog.Hold.Counts):
+		return worklog.Hold{}, r.fleet.blame("the program wrote a few lines to $CHAOS_LOG at once, and then no more; write one about every 20 ms, unbuffered, for $CHAOS_HOLD seconds")
+	case len(holds) > 0:
 		return worklog.Hold{}, r.fleet.blame("every hold of the program has only one line in $CHAOS_LOG; write one at each step of the work, with the same HOLD until the release")
 	}
 	return worklog.Hold{}, r.fleet.blame(fmt.Sprintf("the program never locked: it wrote no line to $CHAOS_LOG within %.0f s%s", patience.Seconds(), r.circumstance()))

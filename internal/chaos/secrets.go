@@ -10,11 +10,12 @@ type Secrets []string
 
 // Hide removes them from a text, also in the form that they have in an address.
 func (s Secrets) Hide(text string) string {
+	var pairs []string
 	for _, secret := range s {
 		if secret != "" {
 			_, escaped, _ := strings.Cut(url.UserPassword("", secret).String(), ":")
-			text = strings.NewReplacer(secret, "(a password)", escaped, "(a password)").Replace(text)
+			pairs = append(pairs, secret, "(a password)", escaped, "(a password)")
 		}
 	}
-	return text
+	return strings.NewReplacer(pairs...).Replace(text)
 }

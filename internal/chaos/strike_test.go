@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"sync"
 	"testing"
@@ -104,6 +105,18 @@ func TestACommandThatHarmsNothingShowsNothing(t *testing.T) {
 	}
 }
 
+func TestACommandMayTakeItsTime(t *testing.T) {
+	for _, script := range []string{
+		`test $REDLOCK_ACTION = cont || { (sleep 2; kill -STOP $(cat $REDLOCK_PORT)) >/dev/null 2>&1 & exit 0; }`,
+		`test $REDLOCK_ACTION = stop || test $(grep -c cont log) -gt 9 || exit 1`,
+	} {
+		c, _ := signalled(t, script)
+		out, err := stormOf(t, c, stopOf(0))
+		require.NoError(t, err)
+		require.Equal(t, Clean, out.Verdict, out.Reason)
+	}
+}
+
 // docker knows stop and start, but not cont.
 func TestANodeThatCannotGoOnIsStarted(t *testing.T) {
 	c, actions := signalled(t, `test $REDLOCK_ACTION != cont || { echo "unknown command"; exit 1; }`)
@@ -111,7 +124,7 @@ func TestANodeThatCannotGoOnIsStarted(t *testing.T) {
 	require.ErrorContains(t, err, "could not be undone")
 	require.ErrorContains(t, err, "unknown command")
 	require.ErrorContains(t, err, "--node-faults kill")
-	require.Equal(t, "stop1 "+strings.Repeat("cont1 ", 3)+"start1", actions())
+	require.Regexp(t, `^stop1( cont1)+ start1$`, actions())
 }
 
 func TestAServerThatDoesNotComeBackVoidsTheRun(t *testing.T) {
@@ -123,11 +136,10 @@ func TestAServerThatDoesNotComeBackVoidsTheRun(t *testing.T) {
 	require.ErrorContains(t, r.restore(ctx, 0, "start"), "may still be down")
 }
 
-// A kill that arrives after its start would leave the server down. A server that the command starts must not share our
-// process group, which the terminal interrupts.
+// A kill that arrives after its start would leave the server down.
 func TestAnInterruptLetsTheirCommandFinish(t *testing.T) {
 	server, dir := redistest.Start(t, 1, redisproc.Options{})[0], t.TempDir()
-	script := `cd ` + dir + `; touch begun; until test -e interrupted; do sleep 0.01; done; kill -0 -$$ && touch finished`
+	script := `cd ` + dir + `; touch begun; until test -e interrupted; do sleep 0.01; done; kill -STOP ` + strconv.Itoa(server.PID()) + `; touch finished`
 	r := &run{c: Config{NodeCommand: script}, field: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
 	ctx, cancel := context.WithCancel(t.Context())
 	var harming sync.WaitGroup

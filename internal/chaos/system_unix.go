@@ -23,5 +23,3 @@ func Monotonic() (time.Duration, error) {
 }
 
 func signalGroup(group int, sig syscall.Signal) error { return syscall.Kill(-group, sig) }
-
-func inOwnGroup() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

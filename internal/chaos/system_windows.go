@@ -18,5 +18,3 @@ func ofItsOwn() *syscall.SysProcAttr { return nil }
 func signalGroup(int, syscall.Signal) error { return errNoClock }
 
 func killSession(int) {}
-
-func inOwnGroup() *syscall.SysProcAttr { return nil }

@@ -23,7 +23,7 @@ import (
 type chaosCmd struct {
 	SelfHosted int      `help:"Start N redis-servers, 5 by default, and inject faults into them. With --nodes, faults only affect the connections from here to your servers." default:"0" placeholder:"N" name:"self-hosted"`
 	Deployment string   `help:"The topology that --self-hosted N starts. masters: N servers. sentinel: N groups, each with a master, two replicas and three sentinels. cluster: a Cluster of N masters, each with a replica. endpoint: N managed primaries, each behind an address that follows a failover. For the last three, N is 3 by default." enum:"masters,sentinel,cluster,endpoint" default:"masters" placeholder:"masters" name:"as"`
-	Scenario   []string `help:"Play only these scenarios, each of which aims one fault at one hold: long-work, pause, cut-off, crash, restart, restart-aof, failover, clock-jump, delete-key, or all. No lock survives the last two, so they count only if they are named. By default all are played, unless --faults, --profile or a --for below 60s chooses something else." placeholder:"NAME"`
+	Scenario   []string `help:"Play only these scenarios, each of which aims one fault at one hold: long-work, pause, cut-off, crash, restart, restart-aof, failover, clock-jump, delete-key, or all. redlock fails the last two, so they count only if they are named. By default all are played, unless --faults, --profile or a --for below 60s chooses something else." placeholder:"NAME"`
 	Judge      string   `help:"Start nothing, and judge a log that your own setup has written, or a history.jsonl of --keep. - is the standard input." placeholder:"FILE"`
 	For        duration `help:"The length of the random faults, which follow the scenarios. The last seconds have no faults. With a program or --scenario there are random faults only if --for, --faults, --seed, --clients or --profile asks for them." default:"60s" placeholder:"60s"`
 	Profile    string   `help:"assume: nodes fail, at times a majority of the self-hosted ones, and no lock may ever have two holders. The other profiles violate the lock's assumptions, and pass only if two holders are detected. beyond-forget erases a majority while the clients skip the quarantine, beyond-clock sets a majority's clocks forward, beyond-delete deletes keys, and beyond does all three." enum:"assume,beyond,beyond-forget,beyond-clock,beyond-delete" default:"assume" placeholder:"assume"`
@@ -35,7 +35,7 @@ type chaosCmd struct {
 	Faults    []string `help:"Inject only these faults; by default all that apply. Routine operations are faults too: backup and backlog_freed, with --as sentinel or cluster also planned_failover and rolling_upgrade, and with --as cluster master_added and master_removed. The error for an unknown name lists all faults." placeholder:"NAME"`
 	UpgradeTo string   `help:"The server binary that a rolling_upgrade starts. By default the servers restart with the same binary." placeholder:"FILE" name:"upgrade-to"`
 
-	AllowNodeFaults string   `help:"With --nodes: also kill or pause your servers, one at a time, with this shell command. Other users of the servers are affected. The command gets the action in REDLOCK_ACTION (kill, start, stop, cont), and the server in REDLOCK_NODE, REDLOCK_HOST, REDLOCK_PORT and REDLOCK_INDEX (from 1). For Docker: --node-faults kill --allow-node-faults 'docker $REDLOCK_ACTION redis$REDLOCK_INDEX'." placeholder:"COMMAND" name:"allow-node-faults"`
+	AllowNodeFaults string   `help:"With --nodes: also kill or pause your servers, one at a time, with this shell command. Other users of the servers are affected. The command gets the action in REDLOCK_ACTION (kill, start, stop, cont), and the server in REDLOCK_NODE, REDLOCK_HOST, REDLOCK_PORT and REDLOCK_INDEX (from 1). An action must be done within 10 s after the command has ended. For Docker: --node-faults kill --allow-node-faults 'docker $REDLOCK_ACTION redis$REDLOCK_INDEX'." placeholder:"COMMAND" name:"allow-node-faults"`
 	NodeFaults      []string `help:"The actions that --allow-node-faults may take: kill (then start), stop (then cont)." enum:"kill,stop" default:"kill,stop" placeholder:"kill,stop" name:"node-faults"`
 
 	chosen chaos.Config // what the flags came to
@@ -107,11 +107,18 @@ func (c *chaosCmd) checkRanges(cfg *chaos.Config) error {
 // applyLockSettings applies the global flags to cfg, and says which of them it cannot use.
 func (a *app) applyLockSettings(cfg *chaos.Config) error {
 	cfg.NodeTimeout, cfg.BestEffort, cfg.Prefix = time.Duration(a.flags.NodeTimeout), a.flags.BestEffort, a.flags.Prefix
-	if a.isSet("ttl") || a.isSet("max-ttl") {
-		cfg.TTL, cfg.MaxTTL = time.Duration(a.flags.TTL), time.Duration(a.flags.MaxTTL)
-		if min(cfg.TTL, cfg.MaxTTL) < 100*time.Millisecond || max(cfg.TTL, cfg.MaxTTL) > time.Hour {
-			return &usageError{fmt.Sprintf("chaos needs a TTL and a max TTL from 100ms to 1h, not %v and %v; set --ttl and --max-ttl", cfg.TTL, cfg.MaxTTL)}
-		}
+	ttl, maxTTL := time.Duration(a.flags.TTL), time.Duration(a.flags.MaxTTL)
+	isGiven, isInherited := a.given["ttl"] || a.given["max-ttl"], a.isSet("ttl") || a.isSet("max-ttl")
+	isWithin := func(most time.Duration) bool {
+		return min(ttl, maxTTL) >= 100*time.Millisecond && max(ttl, maxTTL) <= most
+	}
+	switch {
+	case isGiven && !isWithin(time.Hour):
+		return &usageError{fmt.Sprintf("chaos needs a TTL and a max TTL from 100ms to 1h, not %v and %v; set --ttl and --max-ttl", ttl, maxTTL)}
+	case isGiven, isInherited && isWithin(time.Minute):
+		cfg.TTL, cfg.MaxTTL = ttl, maxTTL
+	case isInherited: // set for other commands, and a run takes several TTLs
+		fmt.Fprintln(a.stderr, "redlock: notice: chaos uses REDLOCK_TTL and REDLOCK_MAX_TTL only from 100ms to 1m; for longer ones, pass --ttl and --max-ttl")
 	}
 	for _, unused := range []struct {
 		is        bool

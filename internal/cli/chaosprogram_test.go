@@ -76,6 +76,7 @@ func TestChaosPassesNoProgramWithoutEvidence(t *testing.T) {
 	for name, c := range map[string]struct{ scenario, script, says string }{
 		"it never locks":     {"pause", `echo waiting >&2; sleep 600`, "the program never locked"},
 		"one line for each":  {"pause", `while n=$((n+1)); do echo job $CHAOS_CLIENT.$n >>$CHAOS_LOG; sleep 0.1; done`, "has only one line"},
+		"one burst":          {"pause", step + `;` + step + `; sleep 600`, "and then no more"},
 		"it truncates":       {"long-work", lock + `while ` + step + `; do sleep 0.3; : >$CHAOS_LOG; sleep 0.3; done`, "open it for appending"},
 		"a lock without TTL": {"crash", lock + `while ` + step + `; do sleep 0.02; done`, "NOTHING SHOWN: scenario crash: no other client acquired the lock"},
 		"a lock elsewhere": {
@@ -91,6 +92,14 @@ func TestChaosPassesNoProgramWithoutEvidence(t *testing.T) {
 			require.Contains(t, r.out+r.err, c.says)
 		})
 	}
+}
+
+func TestChaosAimsAtALongHold(t *testing.T) {
+	testmain.Long(t)
+	brief := `printf 'queue %s.0\n' $CHAOS_CLIENT $CHAOS_CLIENT >>"$CHAOS_LOG"; sleep 0.3; `
+	job := `"` + os.Args[0] + `" run job -- timeout 8 sh -c 'while echo "job $CHAOS_CLIENT.$$" >>"$CHAOS_LOG"; do sleep 0.05; done'; sleep 600`
+	r := underChaos(t, brief+job, "--scenario", "crash", "--ttl", "4s", "--max-ttl", "4s", "--node-timeout", "1s")
+	require.Equal(t, 0, r.code, r.out+r.err)
 }
 
 // A service may exit when it has lost its lock.
@@ -240,6 +249,9 @@ func TestChaosUsesTheUsersSettings(t *testing.T) {
 	require.Zero(t, cfg.TTL+cfg.MaxTTL)
 	_, cfg = chosen(t, []string{"REDLOCK_MAX_TTL=3s"}, "")
 	require.Equal(t, []time.Duration{3 * time.Second, 3 * time.Second}, []time.Duration{cfg.TTL, cfg.MaxTTL})
+
+	_, cfg = chosen(t, []string{"REDLOCK_TTL=2h"}, "")
+	require.Zero(t, cfg.TTL, "a run would take hours")
 
 	cmd, _ := chosen(t, nil, "--ttl 30s --node-timeout 1s --best-effort --prefix a: --scenario pause -- sh x.py --password hush --api-key=hush TOKEN=hush redis://:hush@h it's")
 	require.Equal(t, "redlock chaos --self-hosted 5 --scenario pause --ttl 30s --max-ttl 10s --node-timeout 1s --best-effort --prefix=a: "+
