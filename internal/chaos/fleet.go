@@ -39,6 +39,7 @@ type process struct {
 	file   string
 	cmd    *exec.Cmd
 	stdin  io.WriteCloser
+	marks  []string // variables that only a copy of a program and its descendants have
 	said   *saying
 	wrote  *tail         // the end of its error output
 	done   chan struct{} // closed when it has ended and was waited for
@@ -203,7 +204,7 @@ func (f *fleet) start(i int) (*process, error) {
 			return
 		}
 		err = p.cmd.Wait()
-		killSession(p.cmd.Process.Pid)
+		p.killTree()
 		p.ended = f.r.clock.now()
 		f.mourn(p, err)
 	}()
@@ -246,6 +247,12 @@ func (p *process) hasEnded() bool {
 	default:
 		return false
 	}
+}
+
+// killTree kills the process with all that it has started, also in other process groups, as timeout(1) makes them.
+func (p *process) killTree() {
+	_ = signalGroup(p.cmd.Process.Pid, syscall.SIGKILL)
+	killHeirs(p.marks)
 }
 
 // signal sends a signal to the process's group, unless it has ended.
@@ -323,7 +330,7 @@ func (f *fleet) kill(p *process) {
 	p.asked = true
 	f.mu.Unlock()
 	if !p.hasEnded() {
-		killSession(p.cmd.Process.Pid)
+		p.killTree()
 	}
 	<-p.done
 	_ = p.stdin.Close()

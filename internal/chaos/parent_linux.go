@@ -2,32 +2,39 @@ package chaos
 
 import (
 	"os"
+	"slices"
 	"strconv"
+	"strings"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
 
-// ofItsOwn gives a client a session of its own, so that an interrupt from the terminal leaves the end of the run to the
-// parent, and lets the kernel kill it when the parent dies: one that is stopped would never notice.
+// ofItsOwn puts a client into a process group of its own, so that an interrupt
+// from the terminal leaves the end of the run to the parent, and lets the kernel
+// kill it when the parent dies: one that is stopped would never notice. It gets no session of its own, since Linux
+// shares the processors out by session, and the servers would starve.
 func ofItsOwn() *syscall.SysProcAttr {
-	return &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGKILL}
+	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// killSession kills a client with all that it has started, also in other process groups, as timeout(1) makes them.
-func killSession(leader int) {
-	_ = signalGroup(leader, syscall.SIGKILL)
-	entries, _ := os.ReadDir("/proc")
-	for _, entry := range entries {
-		pid, err := strconv.Atoi(entry.Name())
-		if err != nil {
-			continue
-		}
-		if session, err := unix.Getsid(pid); err != nil || session != leader {
-			continue
-		}
-		if group, err := unix.Getpgid(pid); err == nil && group > 1 { // the group, since the process may have forked meanwhile
-			_ = signalGroup(group, syscall.SIGKILL)
+// killHeirs kills the processes that have inherited all these variables, in whichever process group they are. It looks
+// again after each round, since one may have forked meanwhile.
+func killHeirs(variables []string) {
+	killed := make(map[int]bool)
+	for found := len(variables) > 0; found; {
+		found = false
+		entries, _ := os.ReadDir("/proc")
+		for _, entry := range entries {
+			pid, err := strconv.Atoi(entry.Name())
+			if err == nil && !killed[pid] && hasInherited(pid, variables) {
+				_ = syscall.Kill(pid, syscall.SIGKILL)
+				killed[pid], found = true, true
+			}
 		}
 	}
+}
+
+func hasInherited(pid int, variables []string) bool {
+	text, _ := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/environ")
+	has := strings.Split(string(text), "\x00")
+	return !slices.ContainsFunc(variables, func(v string) bool { return !slices.Contains(has, v) })
 }

@@ -4,8 +4,9 @@ package chaos
 
 import "syscall"
 
-// ofItsOwn gives a client a session of its own. Without its parent the built-in client ends as its input does.
-func ofItsOwn() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setsid: true} }
+// ofItsOwn puts a client into a process group of its own. Without its parent the built-in client
+// ends as its input does.
+func ofItsOwn() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
 
-// killSession kills a client's process group. Only Linux lists the other groups of its session.
-func killSession(leader int) { _ = signalGroup(leader, syscall.SIGKILL) }
+// killHeirs does nothing, since only Linux shows the variables of other processes.
+func killHeirs([]string) {}

@@ -69,10 +69,11 @@ func (f *fleet) copyOfProgram(p *process, o order) (input []byte, err error) {
 	s := o.Settings
 	inSeconds := func(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) }
 	p.cmd = exec.Command(f.r.c.Program[0], f.r.c.Program[1:]...) //nolint:noctx // close kills it, with all that it has started
-	p.cmd.Env = append(withoutSecrets(),
+	p.marks = []string{"CHAOS_CLIENT=" + o.Client, "CHAOS_LOG=" + o.File}
+	p.cmd.Env = append(slices.Concat(withoutSecrets(), p.marks),
 		"REDLOCK_NODES="+strings.Join(nodes, ","), "REDLOCK_PREFIX="+s.Prefix, fmt.Sprint("REDLOCK_TTL=", s.TTL), fmt.Sprint("REDLOCK_MAX_TTL=", s.MaxTTL),
 		"REDLOCK_LIST_VERSION=", "REDLOCK_UNSAFE_TEST_MODE=", fmt.Sprint("REDLOCK_BEST_EFFORT=", s.BestEffort),
-		"CHAOS_CLIENT="+o.Client, "CHAOS_LOG="+o.File, "CHAOS_TTL="+inSeconds(s.TTL), "CHAOS_HOLD="+inSeconds(o.Hold))
+		"CHAOS_TTL="+inSeconds(s.TTL), "CHAOS_HOLD="+inSeconds(o.Hold))
 	if s.NodeTimeout > 0 {
 		p.cmd.Env = append(p.cmd.Env, fmt.Sprint("REDLOCK_NODE_TIMEOUT=", s.NodeTimeout))
 	}

@@ -17,4 +17,4 @@ func ofItsOwn() *syscall.SysProcAttr { return nil }
 
 func signalGroup(int, syscall.Signal) error { return errNoClock }
 
-func killSession(int) {}
+func killHeirs([]string) {}

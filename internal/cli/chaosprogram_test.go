@@ -176,7 +176,7 @@ func TestChaosCleansUpAfterItsTerminalOrItsReader(t *testing.T) {
 
 func TestChaosLeavesNoProcessOfAProgram(t *testing.T) {
 	if _, err := os.Stat("/proc/self"); err != nil {
-		t.Skip("only Linux lists the processes of a session")
+		t.Skip("only Linux shows the variables of other processes")
 	}
 	pids := filepath.Join(t.TempDir(), "pids")
 	r := underChaos(t, `timeout 600 sh -c 'echo $$ >>`+pids+`; while `+step+`; do sleep 0.02; done'`, "--scenario", "long-work")
