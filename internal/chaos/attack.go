@@ -120,8 +120,8 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 		defer r.witness.close()
 	}
 	out, err := play(ctx, r)
-	if isProgramError(err) && c.Dir != "" {
-		err = errors.Join(err, writeFiles(c.Dir, r.evidence()))
+	if failure, is := errors.AsType[*ProgramError](err); is {
+		return out, r.complete(failure)
 	}
 	return out, err
 }

@@ -49,6 +49,18 @@ func (f *fleet) blame(problem string) *ProgramError {
 	return &ProgramError{Scenario: f.r.c.scenarioName(), Problem: problem}
 }
 
+// complete ends the clients, and adds what they had printed but was not read yet. It keeps their output if that was asked for.
+func (r *run) complete(failure *ProgramError) error {
+	r.fleet.killAll()
+	if failure.Client == "" {
+		failure = r.fleet.blame(failure.Problem)
+	}
+	if r.c.Dir == "" || r.witness == nil {
+		return failure
+	}
+	return errors.Join(failure, writeFiles(r.c.Dir, r.evidence()))
+}
+
 // lastWords returns the last line that a client has printed, as the end of a sentence, or "".
 func (f *fleet) lastWords() string {
 	e := f.blame("")
