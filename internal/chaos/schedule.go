@@ -92,7 +92,12 @@ func (p *plan) chance(percent int) bool { return p.rnd.IntN(100) < percent }
 func (p *plan) assume() {
 	wipes, pause := p.c.wipes(), p.c.quarantine()
 	nextWipe := p.between(pause/2, pause*3/2)
-	for t := firstFault; t < p.end; t += p.between(100*time.Millisecond, 900*time.Millisecond) {
+	start := firstFault
+	if p.c.Elections {
+		start += p.c.validity()
+		p.pauseAll(start)
+	}
+	for t := start; t < p.end; t += p.between(100*time.Millisecond, 900*time.Millisecond) {
 		switch {
 		case p.chance(20) && p.hitClient(t):
 		case len(wipes) == 0 || t < nextWipe:
@@ -100,6 +105,15 @@ func (p *plan) assume() {
 		case p.wipeMajority(t, wipes[p.rnd.IntN(len(wipes))]):
 			nextWipe = t + p.between(10*pause, 14*pause)
 		}
+	}
+}
+
+// pauseAll pauses every client for longer than a lease lasts. That ends a term whoever leads, which the other faults of
+// an election do only by luck.
+func (p *plan) pauseAll(t time.Duration) {
+	for i := range p.clients {
+		f := Fault{At: t, Kind: PauseClient, Client: i, Peer: -1, For: p.length(t, 1250, 1250)}
+		p.clients[i], p.faults = t+f.For+settle, append(p.faults, f)
 	}
 }
 
