@@ -25,7 +25,7 @@ func TestCompletionCandidates(t *testing.T) {
 		"ls --nodes a --nodes":  "--nodes " + noFiles,
 		"ls --ttl ":             noFiles,
 		"ls --onc":              noFiles,
-		"chaos --as ":           "masters sentinel cluster " + noFiles,
+		"chaos --as ":           "masters sentinel cluster endpoint " + noFiles,
 		"chaos --html ":         files,
 		"chaos --keep ":         files,
 		"inspect job ":          noFiles,
