@@ -63,10 +63,15 @@ func scenarioRestsThroughMigration(t *testing.T) (violation string) {
 	return violation
 }
 
-// warmAndRest connects l, and waits until its probes have ended.
+// warmAndRest connects l, and waits until its probes have ended. If the address has moved, a probe may see that
+// before the release, which then finds no key on the other server.
 func warmAndRest(t *testing.T, l *redlock.Locker) {
 	t.Helper()
-	locktest.TimeToAcquire(t, l, "warm")
+	lease, err := l.Acquire(t.Context(), "warm", redlock.WithWait(2*time.Minute))
+	require.NoError(t, err)
+	if err := lease.Release(t.Context()); err != nil {
+		require.ErrorIs(t, err, redlock.ErrLost)
+	}
 	time.Sleep(nodeset.ListsEvery)
 }
 
