@@ -46,10 +46,12 @@ var longChecks = []check{
 	{model: "ticket", scope: "3 nodes, all restart, 2 calls of Ticket", defines: []string{"FORGETFUL=3"}},
 }
 
-var models = []string{"node", "lock", "long", "refill", "fence", "record", "ticket", "queue", "change", "failover", "confirm", "slot"}
+var models = []string{"node", "lock", "long", "refill", "fence", "record", "ticket", "queue", "change", "failover", "confirm", "slot", "ledger"}
 
 // guardScopes has the scope of each guard, for the models in which no one scope needs them all.
-var guardScopes = map[string]map[string][]string{"queue": queueGuards, "change": changeGuards, "failover": failoverGuards, "confirm": confirmGuards}
+var guardScopes = map[string]map[string][]string{
+	"queue": queueGuards, "change": changeGuards, "failover": failoverGuards, "confirm": confirmGuards, "ledger": ledgerGuards,
+}
 
 var (
 	guardList = regexp.MustCompile(`(?s)\nmtype = \{(.*?)\n\};`)

@@ -44,7 +44,7 @@ func selectChecks(long bool, only string) ([]check, error) {
 	if err != nil {
 		return nil, err
 	}
-	checks := slices.Concat(gateChecks, queueChecks, changeChecks, failoverChecks, confirmChecks, guards)
+	checks := slices.Concat(gateChecks, queueChecks, changeChecks, failoverChecks, confirmChecks, ledgerChecks, guards)
 	if long {
 		checks = slices.Concat(longChecks, longChangeChecks, longFailoverChecks, longConfirmChecks)
 	}

@@ -34,7 +34,7 @@ func (c *check) search(ctx context.Context) (r result, err error) {
 	}
 	optimize, table := "-O1", "-w24"
 	switch {
-	case c.model == "change", (c.model == "failover" || c.model == "queue") && c.breaks: // much code, and few states
+	case c.model == "change", c.model == "ledger", (c.model == "failover" || c.model == "queue") && c.breaks: // much code, and few states
 		optimize, table = "-O0", "-w20"
 	case c.model == "confirm", c.model == "slot", c.model == "long", c.model == "refill":
 		optimize, table = "-O0", "-w22"
