@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"regexp"
+	"strconv"
 	"testing"
 	"time"
 
@@ -32,9 +34,13 @@ func TestTopLeavesTheTerminalAsItWas(t *testing.T) {
 		c.types("[ $(stty -g) = $before ] && echo as\"\"before\n")
 		c.sees("asbefore")
 	}
-	c.types("timeout --foreground 1 $redlock top --every 100ms; echo status $?\n")
+	c.types("sh -c 'echo \"pid=\"$$\";\"; exec \"$0\" top --every 100ms' $redlock; echo status $?\n")
+	shown := c.sees(enterScreen) // a signal before this would find nothing to undo
+	pid, err := strconv.Atoi(regexp.MustCompile(`pid=(\d+);`).FindStringSubmatch(shown)[1])
+	require.NoError(t, err)
+	require.NoError(t, unix.Kill(pid, unix.SIGTERM))
 	c.sees(leaveScreen)
-	c.sees("status 124")
+	c.sees("status 143")
 	c.types("TERM=dumb $redlock top --count 1\n")
 	c.sees("voting=3/3 held=1")
 }
