@@ -310,6 +310,9 @@ func (l *Locker) prepareNodes(ctx context.Context) {
 		l.nodes.Recheck(ctx, foreign)
 	}
 	l.nodes.Deployment.EnableSealing()
+	if l.settings.cacheMode {
+		l.nodes.StartAll() // a bucket of a Cluster that nobody uses would lose its ledger first
+	}
 }
 
 // newAttempt returns the owner of a new token, set up for the kind of call.

@@ -248,7 +248,8 @@ func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, er
 	return reports, failed.ErrorOrNil()
 }
 
-// Reseal adds nodes to a deployment, or changes its max TTL or mode ([WithBestEffort]), so that it matches this Locker.
+// Reseal adds nodes to a deployment, or changes its max TTL or mode ([WithCacheMode], [WithBestEffort]), so that it
+// matches this Locker.
 // It works like a [Locker.Reconfigure] that keeps the list version and all old nodes. Repeat the call until it returns
 // nil; each call begins a quarantine. No lock is granted until the quarantine ends, and clients with the old settings
 // get [ErrConfig]. To roll back an unfinished change, call Reseal on a Locker with the old nodes and settings. On empty

@@ -63,6 +63,9 @@ func (r *request) prepareSteps(ctx context.Context) error {
 	if opts.crashPause > 0 && r.kind != kindRedeem && r.kind != kindSemaphore {
 		r.crash = marker.NewCrash(r.l.nodes, r.name, opts.bucket)
 	}
+	if err := r.checkRecordsKept(ctx); err != nil {
+		return err
+	}
 	if !opts.isJob() {
 		return nil
 	}
@@ -169,6 +172,9 @@ func (l *Locker) lateError(name, op string) *QuorumError {
 // runSteps runs the steps that may refuse, and returns an error if the caller must not keep the lock. marked reports that the
 // lease was handed over together with its crash marker.
 func (r *request) runSteps(ctx context.Context, token string, marked bool) error {
+	if err := r.checkRecordsKept(ctx); err != nil { // the nodes may have been down when the call began
+		return err
+	}
 	if r.crash != nil && !marked {
 		left, err := r.crash.Enter(ctx, token, r.opts.crashPause)
 		if err != nil {

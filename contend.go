@@ -276,6 +276,10 @@ func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
 	if q.isHeld() {
 		return // RetryAfter is then the rest of the holder's TTL
 	}
+	if cause, ok := errors.AsType[*diag.Quarantined](q); ok && cause.Evicted {
+		r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine, which each eviction begins again; "+node.CacheAdvice, "name", r.name)
+		return
+	}
 	r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine; the quarantine ends by itself", "name", r.name, "for", q.RetryAfter.Round(100*time.Millisecond))
 }
 

@@ -23,6 +23,7 @@ import (
 //	REDLOCK_MAX_TTL             WithMaxTTL
 //	REDLOCK_NODE_TIMEOUT        WithNodeTimeout
 //	REDLOCK_LIST_VERSION        WithListVersion
+//	REDLOCK_CACHE_MODE          WithCacheMode, if true
 //	REDLOCK_BEST_EFFORT         WithBestEffort, if true
 //	REDLOCK_UNSAFE_TEST_MODE    WithUnsafeTestMode, if true, with a warning in the log
 //
@@ -99,7 +100,7 @@ func checkEnvPrefix(vars config.Variables, nodes []Node, l *Locker) error {
 }
 
 // envSettings are the flags of the redlock command whose variables FromEnv reads. "nodes" must come first.
-var envSettings = []string{"nodes", config.Prefix, "ttl", "max-ttl", "node-timeout", "list-version", "best-effort", config.TestMode}
+var envSettings = []string{"nodes", config.Prefix, "ttl", "max-ttl", "node-timeout", "list-version", "cache-mode", "best-effort", config.TestMode}
 
 func envNodes(vars config.Variables) ([]Node, error) {
 	name := config.Name("nodes")
@@ -172,6 +173,8 @@ func envOption(setting, text string) (Option, error) {
 			return nil, fmt.Errorf("%q is not a whole number", text)
 		}
 		return WithListVersion(n), nil
+	case "cache-mode":
+		return ifTrue(text, WithCacheMode())
 	case "best-effort":
 		return ifTrue(text, WithBestEffort())
 	case config.TestMode:

@@ -78,6 +78,7 @@ type settings struct {
 	hooks         hookSets
 	logger        *slog.Logger
 	bestEffort    bool
+	cacheMode     bool
 	testMode      bool
 	list          int    // the list version
 	group         string // the group name, for Shard
@@ -191,7 +192,7 @@ func WithGroupName(name string) Option {
 // WithBestEffort turns off the quarantine and the check for eviction. A node that restarted empty, was promoted
 // or evicts keys votes at once, so two holders are possible after any of these. A server whose INFO does not
 // identify it, such as Redis Cloud, votes too. The mode is part of the seal, so clients with and without the
-// option cannot share a deployment.
+// option cannot share a deployment. A server that evicts keys does not need it: see [WithCacheMode].
 func WithBestEffort() Option {
 	return lockerOption(func(s *settings) { s.bestEffort = true })
 }
@@ -202,7 +203,7 @@ func WithBestEffort() Option {
 // The Locker needs no seal and writes none, so Lockers with different max TTLs can share a server, and [Locker.Init]
 // has nothing to do. If a client without the option has just begun a quarantine on the server, the Locker ignores it
 // and logs a warning. A Locker that finds a server of a real deployment returns a *[ConfigError] from then on. Reseal,
-// Reconfigure and Retire always return one. The option overrides [WithBestEffort]. See docs/testing.md.
+// Reconfigure and Retire always return one. The option overrides [WithBestEffort] and [WithCacheMode]. See docs/testing.md.
 func WithUnsafeTestMode() Option {
 	return lockerOption(func(s *settings) { s.testMode = true })
 }
@@ -339,6 +340,9 @@ func (s *settings) complete() error {
 	if !s.drift.isValid() {
 		bad("drift", "", "the rate must be from 0 to below 0.5, the fixed part not below 0, and one of them above 0")
 	}
+	if s.cacheMode && s.bestEffort {
+		bad("cache mode", "", "cannot be combined with best effort, which has no quarantine for a lost ledger; leave one out (WithCacheMode or WithBestEffort, --cache-mode or --best-effort)")
+	}
 	if s.clock == nil {
 		s.clock = clock.System()
 	}
@@ -394,6 +398,8 @@ func (opts *lockSettings) check(s *settings) error {
 		return &ConfigError{"min hold", opts.minHold.String(), "must be from 0 to the TTL, " + opts.ttl.String() + "; raise the TTL for a longer one"}
 	case opts.rerun && !opts.isJob():
 		return &ConfigError{"rerun", "", "applies only to a job; give WithOncePer, WithTick or WithSchedule, too"}
+	case opts.fair && s.cacheMode:
+		return &ConfigError{"fair", "", "is not for cache mode, since the server may evict the queue, and so its order; leave WithFair (--fair) out: waiting processes still take turns"}
 	case len(opts.bucket) > maxName || !isPrintable(opts.bucket):
 		return &ConfigError{"bucket", "", fmt.Sprintf("must be at most %d bytes of UTF-8 without control characters", maxName)}
 	case len(opts.label) > 512 || !isPrintable(opts.label):

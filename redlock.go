@@ -150,6 +150,8 @@ func (s *settings) nodeSettings(n int, holds func() bool) nodeset.Settings {
 	switch {
 	case s.testMode:
 		mode = seal.Test
+	case s.cacheMode:
+		mode = seal.Cache
 	case s.bestEffort:
 		mode = seal.BestEffort
 	}

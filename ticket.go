@@ -81,8 +81,11 @@ const longestTicket = 24 * time.Hour
 //   - a *[QuorumError] if no quorum confirmed the ticket in time;
 //   - the error of [Lease.Err] if the lease has already ended;
 //   - a *[ConfigError] for a multi-lock, a read lock, a lease with nested leases, and a lease with [WithRerun], whose
-//     run must end in this process.
+//     run must end in this process; and with [WithCacheMode].
 func (le *Lease) Ticket(ctx context.Context, validFor time.Duration) (string, error) {
+	if err := le.owner.l.checkTicketsKept(); err != nil {
+		return "", err
+	}
 	if validFor <= 0 || validFor > longestTicket {
 		return "", &ConfigError{"ticket", validFor.String(), "must be valid for more than 0 and at most " + longestTicket.String()}
 	}
@@ -251,6 +254,9 @@ func (le *Lease) explainReleased(err error) error {
 //   - either of those last two together with [ErrRedeemUnknown] if answers were lost. The ticket may be used up; try
 //     again to find out.
 func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) (*Lease, error) {
+	if err := l.checkTicketsKept(); err != nil {
+		return nil, err
+	}
 	t, err := token.ReadTicket(ticket)
 	if err != nil {
 		return nil, err

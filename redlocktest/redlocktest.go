@@ -118,6 +118,11 @@ func (n *Node) Promote() { n.mem.Promote() }
 // Evict deletes a key and counts an eviction, as a server does when it runs out of memory.
 func (n *Node) Evict(key string) { n.mem.Evict(key) }
 
+// EvictAll evicts every key that the node's maxmemory-policy allows, as a spike of memory does: those with a TTL, and
+// with an allkeys-* policy the others, too. A node that would evict nothing gets the policy volatile-lru first.
+// Locks go on only with [redlock.WithCacheMode].
+func (n *Node) EvictAll() { n.mem.EvictAll() }
+
 // SetMaxMemory sets the node's maxmemory and maxmemory-policy.
 func (n *Node) SetMaxMemory(bytes int64, policy string) { n.mem.SetMaxMemory(bytes, policy) }
 

@@ -63,6 +63,9 @@ func (a *app) options() []redlock.Option {
 	if f.NodeTimeout != 0 {
 		opts = append(opts, redlock.WithNodeTimeout(time.Duration(f.NodeTimeout)))
 	}
+	if f.CacheMode {
+		opts = append(opts, redlock.WithCacheMode())
+	}
 	if f.BestEffort {
 		opts = append(opts, redlock.WithBestEffort())
 	}

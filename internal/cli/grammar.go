@@ -13,6 +13,7 @@ type grammar struct {
 	Prefix      string   `help:"The prefix of the locks' keys. It must be the same for all clients." default:"lock:" placeholder:"lock:"`
 	NodeTimeout duration `help:"How long one server may take to answer. 0s means a tenth of the shorter of TTL and max TTL, within 5ms to 250ms." default:"0s" placeholder:"D"`
 	ListVersion int      `help:"The version of the server list, which each reconfigure raises by one. It must be the same for all clients." default:"0" placeholder:"0"`
+	CacheMode   bool     `help:"For servers that are also a cache: a ledger keeps the locks that they evict. It must be the same for all clients."`
 	BestEffort  bool     `help:"Count the votes of servers that may have lost their locks. After a restart, two clients may then hold the same lock."`
 	TestMode    bool     `help:"For tests: new, restarted and flushed servers grant locks immediately. Servers of a real deployment are refused." name:"unsafe-test-mode"`
 	JSON        bool     `help:"Print JSON instead of text." name:"json"`

@@ -13,7 +13,7 @@ import (
 
 // initCmd seals new nodes, so that they vote without a quarantine.
 type initCmd struct {
-	Replace bool     `help:"Add servers to the list or change the max TTL, to match the flags given here. No lock is granted for the next 12 seconds or more. To remove or exchange servers, use reconfigure." xor:"how"`
+	Replace bool     `help:"Add servers to the list or change the max TTL or the mode, to match the flags given here. No lock is granted for the next 12 seconds or more. To remove or exchange servers, use reconfigure." xor:"how"`
 	Force   bool     `help:"Initialize even though keys with the prefix exist. Use it only if none of them is a lock that a redlock client holds." xor:"how"`
 	Retire  []string `help:"Permanently remove this server from its list, even though it keeps running. Clients that still list it acquire no locks until they get a new list." placeholder:"URL" xor:"how" sep:"none"`
 }
@@ -46,6 +46,9 @@ func (c *initCmd) Run(a *app) error {
 	}
 	did, err := a.change(seal)
 	a.warnOfYoung(did.Young)
+	for _, warning := range did.Evicting {
+		fmt.Fprintln(a.stderr, "redlock: warning:", warning)
+	}
 	if errors.Is(err, redlock.ErrQuarantined) {
 		fmt.Fprintln(a.stderr, "redlock: notice:", err) // not a failure: the node votes again after its quarantine
 		fmt.Fprintln(a.stderr, "redlock: notice:", notAtStart)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -297,6 +298,23 @@ func (n *Node) Evict(key string) {
 	if _, ok := n.get(key); ok {
 		delete(n.data, key)
 		n.evicted++
+	}
+}
+
+// EvictAll evicts every key that the policy allows. A node that would evict nothing becomes a full cache with the policy
+// volatile-lru.
+func (n *Node) EvictAll() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.maxMemory == 0 || n.policy == "noeviction" {
+		n.maxMemory, n.policy = 1<<20, "volatile-lru"
+	}
+	n.tick()
+	for key := range n.data {
+		if e, ok := n.get(key); ok && (e.expiresAt != 0 || strings.HasPrefix(n.policy, "allkeys-")) {
+			delete(n.data, key)
+			n.evicted++
+		}
 	}
 }
 

@@ -47,12 +47,13 @@ func (m *machine) startLua() {
 }
 
 // eval runs a script. args are the number of keys, the keys and the arguments.
-func (m *machine) eval(p program, args []string) (backend.Value, error) {
+func (m *machine) eval(load func() program, args []string) (backend.Value, error) {
+	if load == nil {
+		return null, backend.RefusalError("ERR the in-memory node runs only the scripts of package scripts")
+	}
+	p := load()
 	if p.err != nil {
 		return null, scriptError(p.err)
-	}
-	if p.code == nil {
-		return null, backend.RefusalError("ERR the in-memory node runs only the scripts of package scripts")
 	}
 	keys, _ := strconv.Atoi(args[0]) // the encoder wrote it
 	m.lua.G.Global.RawSetString("KEYS", m.tableOf(args[1:1+keys]))

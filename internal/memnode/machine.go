@@ -56,14 +56,14 @@ type program struct {
 // programs are the scripts of the lock.
 type programs struct {
 	all             []*scripts.Script
-	bySHA, bySource map[string]program
+	bySHA, bySource map[string]func() program
 }
 
-// shipped compiles the scripts once for all machines.
+// shipped compiles each script once for all machines, when it first runs.
 var shipped = sync.OnceValue(func() *programs {
-	p := &programs{all: scripts.All(), bySHA: make(map[string]program), bySource: make(map[string]program)}
+	p := &programs{all: scripts.All(), bySHA: make(map[string]func() program), bySource: make(map[string]func() program)}
 	for _, sc := range p.all {
-		compiled := compile(sc.Name+".lua", sc.Source)
+		compiled := sync.OnceValue(func() program { return compile(sc.Name+".lua", sc.Source) })
 		p.bySHA[sc.SHA], p.bySource[sc.Source] = compiled, compiled
 	}
 	return p

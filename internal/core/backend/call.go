@@ -12,6 +12,8 @@ type Call struct {
 	Repeated bool
 	// Resumed marks a call that runs again after [Reply.NoScript]. Its script is sent with the source.
 	Resumed bool
+	// LedgerKey is set in cache mode, for every operation: see ledger.go.
+	LedgerKey string
 
 	Key       string // the lock key, prefix included
 	LabelKey  string // "" if the lease has no label

@@ -13,6 +13,8 @@ type Evaluation struct {
 	Script *scripts.Script
 	Keys   []string // at least one; a Cluster tags them
 	Args   []string
+	// Ends is a token whose hold on the lock the script ends, so that cache mode removes its entry from the ledger.
+	Ends string
 	// Checked sends the closing check with the call. The answer of a node that may not vote then has an error, beside
 	// its Result.
 	Checked bool

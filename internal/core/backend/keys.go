@@ -15,6 +15,7 @@ const (
 	ChangePrefix     = OwnKeys + "x:"          // the record of the last change of the nodes
 	ListsPrefix      = OwnKeys + "v:"          // the node lists that clients are using
 	UnsafePrefix     = OwnKeys + "u:"          // a copy of the seal that the test mode has ignored
+	LedgerPrefix     = OwnKeys + "d:"          // the ledger of cache mode: see ledger.go
 	// TryPrefix names a key that never exists. On servers that let scripts write while they refuse plain writes, the
 	// closing check deletes this key. A script's acquire or extend counts only if that plain write is accepted.
 	TryPrefix = OwnKeys + "n:"
@@ -32,6 +33,7 @@ const (
 	AskPrefix          = OwnKeys + "a:" // the holder that is asked to release
 	RunPrefix          = OwnKeys + "r:" // the run that has used up the job's current period
 	HistoryPrefix      = OwnKeys + "j:" // the last runs of the job
+	markPrefix         = OwnKeys + "b:" // see MarkKey
 )
 
 // LabelKey returns the key of the holder's label for the lock at key.
@@ -39,7 +41,7 @@ func LabelKey(key string) string { return OwnKeys + "l:" + key }
 
 // MarkKey returns the key of the mark that Break leaves. There is one for each token, so that breaking successive
 // holders, or several readers, leaves a mark for each.
-func MarkKey(key, token string) string { return OwnKeys + "b:" + key + ":" + token }
+func MarkKey(key, token string) string { return markPrefix + key + ":" + token }
 
 // ChannelPrefix is the prefix of the pub/sub channels on which waiters are woken.
 const ChannelPrefix = OwnKeys + "wake:"

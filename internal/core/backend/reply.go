@@ -53,6 +53,7 @@ type Reply struct {
 	Origin        string        // with an OriginKey; "" = none
 	Change        string        // Hello and Seal with a ChangeKey; "" = none
 	Evicted       int64         // Hello; Check, Identify with Evictions: evicted_keys, -1 if INFO does not show it
+	LedgerLost    bool          // Check and Hello with a LedgerKey: the ledger is absent or incomplete
 
 	// InfoRefused is why the server refuses INFO to this user, in a Check or a Hello. The reply is then that of a server
 	// whose INFO shows nothing.

@@ -90,7 +90,7 @@ func (c *bucketConn) Close() {
 // tagCall prefixes every key of c with tag. A test checks that it covers all key fields of a Call.
 func tagCall(c *backend.Call, tag string) {
 	for _, key := range [...]*string{&c.Key, &c.LabelKey, &c.MarkKey, &c.SealKey, &c.QuarantineKey, &c.TermKey, &c.OriginKey, &c.ChangeKey, &c.TryKey, &c.WakeKey, &c.FenceKey,
-		&c.QueueKey, &c.EndsKey, &c.CounterKey, &c.ClaimKey, &c.MarkerKey, &c.RecordKey} {
+		&c.QueueKey, &c.EndsKey, &c.CounterKey, &c.ClaimKey, &c.MarkerKey, &c.RecordKey, &c.LedgerKey} {
 		if *key != "" {
 			*key = tag + *key
 		}

@@ -16,6 +16,7 @@ func BreakCall(key, routingKey, token string, maxTTL time.Duration) backend.Call
 		Script:  breakScript,
 		Keys:    []string{key, backend.MarkKey(key, token), backend.LabelKey(key)},
 		Args:    []string{token, backend.Millis(maxTTL)},
+		Ends:    token, //mutant:BreakRestored ""
 		Outcome: func(v backend.Value) backend.Code { return v.Pick(backend.Gone, backend.Deleted, backend.Other) },
 	}.Call(routingKey)
 }

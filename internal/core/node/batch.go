@@ -21,7 +21,7 @@ const NearLink = 300 * time.Microsecond
 const spareBatches = 8
 
 // Batch is a group of calls that are sent in one write, and their replies. It contains, in this order and each only if
-// needed: a connection check, kills, owed deletes, the callers' calls, a seal, and the closing check.
+// needed: a connection check, kills, owed deletes, the callers' calls, a sweep, a seal, and the closing check.
 type Batch struct {
 	Calls   []backend.Call
 	Replies []backend.Reply // filled in by the driver
@@ -33,6 +33,7 @@ type Batch struct {
 	probes     bool          // the batch was sent after a late reply
 	alone      bool          // no other batch was in flight on the connection
 	unprobed   bool          // the batch would have waited for a probe, had the server been known to take part in replication
+	sweeps     bool          // the call after the callers' calls sweeps the ledger
 	cleansUp   bool          // the batch has kills or owed deletes
 	owed       []*owedDelete // the owed deletes, whose calls start at owedAt
 	results    []Result
@@ -67,6 +68,11 @@ func (p *Pipeline) recycle(b *Batch) {
 
 // send marks a batch as in flight, and returns the step that sends it.
 func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
+	if ledgerKey := p.n.Deployment.LedgerKey; ledgerKey != "" {
+		for i := range b.Calls {
+			b.Calls[i].LedgerKey = ledgerKey
+		}
+	}
 	b.Replies = slices.Grow(b.Replies, len(b.Calls))[:len(b.Calls)]
 	b.sentAt, b.probes, b.alone = now.Instant, p.slow, len(p.out) == 0 && p.n.Kind != Bucket
 	p.out = append(p.out, b)
@@ -96,7 +102,8 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	}
 	p.beginOwedRetry(now)
 	probes := p.slow && !p.closing
-	observes, seals := n.wantsCheck(now) || probes, n.wantsSeal(now)
+	sweeps := !p.closing && n.isSweepDue(now, len(p.queue) > 0)
+	observes, seals := n.wantsCheck(now) || probes || sweeps, n.wantsSeal(now)
 	checksNow := observes && len(p.out) == 0
 	hasUpkeep := seals || p.hasOpeningCalls() || checksNow
 	switch {
@@ -121,6 +128,9 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	}
 	p.fresh = false
 	votes, cancelled := p.addWaiting(b, now)
+	if b.sweeps = sweeps; sweeps {
+		b.Calls = append(b.Calls, n.beginSweep(now))
+	}
 	if seals {
 		b.sealAt, b.Calls = len(b.Calls), append(b.Calls, n.beginSeal(now))
 	}

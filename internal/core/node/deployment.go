@@ -23,6 +23,7 @@ type Deployment struct {
 	SealKey, QuarantineKey, termKey string
 	originKey                       string // "" with best effort, which has no quarantine; in test mode, the key of the seal's copy
 	TryKey                          string // a key that never exists
+	LedgerKey                       string // "" except in cache mode
 	ListsKey                        string // where clients record which list of nodes they use
 
 	mu            sync.Mutex
@@ -52,11 +53,16 @@ func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *D
 	switch mode {
 	case seal.Strict:
 		d.originKey = backend.OriginPrefix + prefix
+	case seal.Cache:
+		d.originKey, d.LedgerKey = backend.OriginPrefix+prefix, backend.LedgerPrefix+prefix
 	case seal.Test:
 		d.originKey = backend.UnsafePrefix + prefix
 	}
 	return d
 }
+
+// HasQuarantine reports whether a node that may have lost locks is quarantined.
+func (d *Deployment) HasQuarantine() bool { return seal.HasQuarantine(d.Mode) }
 
 // EnableSealing allows the pipelines to seal nodes. It is called when a lock is requested.
 func (d *Deployment) EnableSealing() {

@@ -39,7 +39,7 @@ const HiddenReplid = "hidden"
 // assumeHidden fills in the role and replication ID that a server omits, except in strict mode, where a refusal of INFO
 // fails the check.
 func (n *State) assumeHidden(r *backend.Reply) {
-	if n.Deployment.Mode == seal.Strict {
+	if n.Deployment.HasQuarantine() {
 		if r.InfoRefused != nil && r.Code == backend.OK {
 			r.Code, r.Err, r.Facts = backend.Error, fmt.Errorf("%w (INFO is needed to detect restarts, except with best effort)", r.InfoRefused), nil
 		}
@@ -64,11 +64,27 @@ func (n *State) hiddenFieldError(field, without string) error {
 // The code below handles servers that evict keys, as most managed services do by default. Such a server votes as long
 // as it has evicted nothing. Its eviction count reveals lost keys in the same way as master_replid reveals a restart,
 // so the count is appended to the replication ID in the seal. An increase makes the seal stale.
+//
+// In cache mode only the eviction of the ledger matters. Its absence is appended in place of a count, and a new seal,
+// which comes with a new ledger, has the bare ID.
 
 // evictionsSep separates a replication ID from the eviction count. Until the first eviction the ID has no suffix.
 const evictionsSep = "/e"
 
-const whyEvicted = "it evicted keys, and locks may be among them (give it more memory, or use a dedicated server for locks)"
+// noLedger follows the replication ID of a server whose ledger is lost. No count is written like this.
+const noLedger = evictionsSep + "0"
+
+// The reasons for a quarantine after an eviction.
+const (
+	whyEvicted    = "it evicted keys, and locks may be among them (give it more memory, or use a dedicated server for locks); " + CacheAdvice
+	whyLedgerLost = "it evicted or lost the ledger of cache mode; " + VolatileAdvice
+)
+
+// CacheAdvice is the advice for a server that may evict keys, outside cache mode.
+const CacheAdvice = "to lock on a server that is also a cache, run redlock init --replace --cache-mode, and give all clients " + seal.CacheMode
+
+// VolatileAdvice is the advice for a server that may evict the ledger.
+const VolatileAdvice = "set maxmemory-policy volatile-lru, which keeps keys that have no TTL"
 
 // eviction is what checks have shown about the server's eviction of keys.
 type eviction struct {
@@ -86,13 +102,16 @@ func (e *eviction) needsCount() bool { return e.possible || e.inSeal }
 // orEvicted adds eviction to the possible reasons for a quarantine, if the server may evict keys.
 func (e *eviction) orEvicted(why string) string {
 	if e.possible {
-		return why + ", or it evicted keys"
+		return why + ", or it evicted keys; " + CacheAdvice
 	}
 	return why
 }
 
 // addEvictions appends the eviction count to r.Replid. It clears r.Replid if the count is needed and r lacks it.
 func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {
+	if r.Replid != "" && r.LedgerLost {
+		r.Replid += noLedger
+	}
 	if r.Replid == "" || n.Deployment.Mode != seal.Strict { //mutant:Evicting true
 		return
 	}
@@ -113,7 +132,10 @@ func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {
 
 // WhyStale returns the reason why a seal written for the replication ID sealed is invalid under replid.
 func WhyStale(sealed, replid string) string {
-	if evictedSince(sealed, replid) {
+	switch {
+	case replid == sealed+noLedger:
+		return whyLedgerLost
+	case evictedSince(sealed, replid):
 		return whyEvicted
 	}
 	return "it restarted or was promoted, and may have lost locks"

@@ -127,6 +127,7 @@ func (n *State) judgePeers(o origin, peers Peers) proof {
 	case inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return r.Facts.RunID != o.former.run && r.isYounger(n.Quarantine()) }): //mutant:RestartedBetween false
 	case old.Evicted != o.former.evicted: //mutant:OldEvicted false
 	case evictions(got.Replid) > 0: //mutant:HeirEvicted false
+	case got.Mode == seal.Cache && newMaster.Evicted != 0: //mutant:HeirLostLedger false // its seal has no count
 	case old.Behind > MaxClockAhead: //mutant:HeirAhead false
 	default:
 		return fullyReplicated

@@ -153,7 +153,7 @@ func (d *Deployment) SealsSoon() bool {
 
 // mayRenew reports whether a pipeline may rewrite a valid seal.
 func (d *Deployment) mayRenew() bool {
-	return d.letsPipelinesSeal() && d.Mode == seal.Strict
+	return d.letsPipelinesSeal() && d.HasQuarantine()
 }
 
 // letsPipelinesSeal reports whether sealing is enabled, and no Init or Reseal is in progress.

@@ -85,8 +85,13 @@ func (n *State) endQuarantine() {
 }
 
 func (n *State) quarantined(left time.Duration, why string) eligibility {
-	if n.eviction.causedQuarantine {
+	recurs := n.eviction.causedQuarantine && n.Deployment.Mode != seal.Cache
+	if recurs {
 		why = whyEvicted
+	} else if n.eviction.causedQuarantine {
+		why = whyLedgerLost
+	} else if n.Deployment.Mode == seal.Cache && EvictsAnyKey(&n.server.facts) {
+		why += "; if it evicts its seal, " + VolatileAdvice
 	}
 	if n.newSeal.needed && !n.Deployment.IsSealingEnabled() { // this client only reads, so waiting alone would not help
 		why += "; the quarantine begins with the next acquire, or with redlock check --seal --no-defaults"
@@ -95,7 +100,7 @@ func (n *State) quarantined(left time.Duration, why string) eligibility {
 	if unsealed == nil && n.newSeal.needed {
 		unsealed = n.Deployment.MembershipError()
 	}
-	var err error = &diag.Quarantined{Left: left, Why: why, Evicted: n.eviction.causedQuarantine, Unsealed: unsealed}
+	var err error = &diag.Quarantined{Left: left, Why: why, Evicted: recurs, Unsealed: unsealed}
 	if c, ok := errors.AsType[*diag.Config](n.sealing.err); ok { // waiting does not fix a configuration error
 		err = diag.Wrong("quarantined, and its seal was refused:", c.Value, c.Rule)
 	}
@@ -105,7 +110,7 @@ func (n *State) quarantined(left time.Duration, why string) eligibility {
 // QuarantineAnswer returns the answer to an acquire that need not be sent because the node is known to be in
 // quarantine. It returns nil if no quarantine is known.
 func (n *State) QuarantineAnswer(now clock.Moment) *Answer {
-	if n.Deployment.Mode != seal.Strict { //mutant:NoSeal true //mutant:BucketSeal n.Votes > 0
+	if !n.Deployment.HasQuarantine() { //mutant:NoSeal true //mutant:BucketSeal n.Votes > 0
 		return nil
 	}
 	left := n.quarantine.left(now.Instant) //mutant:NoQuarantine 0

@@ -49,6 +49,9 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	if b.cleansUp {
 		p.readCleanup(b, now)
 	}
+	if b.sweeps {
+		n.readSweep(&b.Replies[b.outAt+len(b.Out)], now)
+	}
 	st := p.readChecks(b, now)
 	var again []*Call
 	for i, c := range b.Out {

@@ -106,9 +106,13 @@ func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 	}
 }
 
-// nextSealAt returns the monotonic time of the next deferred check, Seal call or inquiry round, or false if there is none.
+// nextSealAt returns the monotonic time of the next deferred check, Seal call, inquiry round or sweep, or false if there
+// is none.
 func (n *State) nextSealAt() (time.Duration, bool) {
 	at, ok := n.nextSealCallAt()
+	if n.sweepsLedger() && (!ok || n.sweeping.idle < at) {
+		at, ok = n.sweeping.idle, true
+	}
 	checkAt, checks := n.Deployment.nextCheckAt(n.SealIndex)
 	if !checks {
 		return at, ok
@@ -119,7 +123,7 @@ func (n *State) nextSealAt() (time.Duration, bool) {
 	return at, ok
 }
 
-// nextSealCallAt is like nextSealAt, but leaves out the checks.
+// nextSealCallAt is like nextSealAt, but leaves out the checks and sweeps.
 func (n *State) nextSealCallAt() (time.Duration, bool) {
 	switch {
 	case n.sealing.out:
@@ -168,7 +172,7 @@ func (n *State) beginSeal(now clock.Moment) backend.Call {
 		extra := n.Deployment.extraQuarantine(now.Mono)
 		c.Expect = n.newSeal.expect
 		c.Value = n.FormatSeal(n.Spec(), n.Deployment.sealTime(now)+extra, n.newSeal.replid)
-		if n.Deployment.Mode == seal.Strict {
+		if n.Deployment.HasQuarantine() {
 			c.TTL = clock.CeilMillis(n.quarantineOf(n.newSeal.cause) + extra)
 		}
 		if extra > 0 { //mutant:LongerLeases false

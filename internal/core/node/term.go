@@ -136,6 +136,7 @@ func (n *State) renewedEpoch(term, seal string) int64 {
 // FormatSeal returns the text of a seal for this node. If a term is stored with it, the timestamp gets a leading plus,
 // which clients before version 2 of the format read as the sign of the number.
 func (n *State) FormatSeal(s seal.Spec, at time.Duration, replid string) string {
+	replid = strings.TrimSuffix(replid, noLedger) // the seal comes with a new ledger
 	if !n.term.known {
 		return s.Text(at, replid)
 	}

@@ -36,7 +36,7 @@ type testMode struct {
 // isBegunWithin reports whether the seal was written by a lock request, and its quarantine ended less than span ago.
 // Init writes no timestamp, and a client that outlasts the quarantine clears it.
 func isBegunWithin(s seal.Seal, span, wall time.Duration) bool {
-	return s.Mode == seal.Strict && s.List == 0 && wall < s.At+seal.Quarantine(s.MaxTTL)+span
+	return seal.HasQuarantine(s.Mode) && s.List == 0 && wall < s.At+seal.Quarantine(s.MaxTTL)+span
 }
 
 // isReal reports whether the reply to a check shows a real deployment.

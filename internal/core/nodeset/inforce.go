@@ -44,6 +44,15 @@ func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 		if got.List > want.List && Count(answers, alike) >= s.Majority {
 			want.List = got.List // these nodes are the list in force, and a caller that does not vote need not know its version
 		}
+		inCacheMode := func(b *node.Answer) bool {
+			other, _ := seal.Parse(shownSeal(b))
+			return other.Mode == seal.Cache
+		}
+		// A client without the ledger would take an evicted lock for free, and the ledger would undo its Break.
+		lacksLedger := s.Mode != seal.Cache && inCacheMode(a) && Count(answers, inCacheMode) >= s.Majority //mutant:LedgerUnread false
+		if lacksLedger {
+			return diag.Wrong("node "+s.Names[i], "", "is sealed for cache mode, without which its locks cannot be read; give this client "+seal.CacheMode)
+		}
 		if got.Outdates(want) {
 			return diag.Wrong("node "+s.Names[i], "", fmt.Sprintf("shows that this list of nodes is not in force: it has %s, this client has %s; %s",
 				got.Describe(a.Reply.Seal), own, got.Advice(own)))

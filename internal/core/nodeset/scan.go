@@ -13,6 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
 // This file has the only code that reads a server's whole keyspace, which other applications may make arbitrarily
@@ -35,8 +36,8 @@ type Search struct {
 }
 
 // Scan reads the keys of every server once, page by page, regardless of the seals. It finds every key that exists for
-// the whole duration of the scan. failed[i] is the reason if the keys of node i were not all read. err is the error of
-// Found, or reports that ctx has ended or the Set is closed.
+// the whole duration of the scan, if only in the ledger of cache mode. failed[i] is the reason if the keys of node i were
+// not all read. err is the error of Found, or reports that ctx has ended or the Set is closed.
 //
 // Each server is read on a separate connection, so no renewal waits behind a page or fails with one.
 func (s *Set) Scan(ctx context.Context, q Search) (failed []error, err error) {
@@ -51,7 +52,11 @@ func (s *Set) Scan(ctx context.Context, q Search) (failed []error, err error) {
 	var wg sync.WaitGroup
 	for _, w := range sc.walks() {
 		wg.Go(func() {
-			if err := cmp.Or(w.run(running), w.movedError()); err != nil {
+			err := w.run(running)
+			if err == nil && s.Mode == seal.Cache { //mutant:EvictedUnlisted false
+				err = w.readLedgers(running)
+			}
+			if err = cmp.Or(err, w.movedError()); err != nil {
 				sc.fail(w.sealSites, err)
 			}
 		})
@@ -301,7 +306,7 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 		return refusal, err
 	}
 	w.cursor, w.done, w.failingSince = page[0].Value, page[0].Value == "", time.Time{}
-	w.deliver(hits, types)
+	w.deliver(hits, types, backend.PageKeys)
 	return nil, nil
 }
 
@@ -347,8 +352,8 @@ func (w *walk) locate(key string) hit {
 }
 
 // deliver passes the keys of a page to Found. If types is not nil, it skips the keys whose type is known to be neither
-// that of an exclusive lock (string) nor that of a shared lock (zset).
-func (sc *scan) deliver(hits []hit, types []backend.Reply) {
+// that of an exclusive lock (string) nor that of a shared lock (zset). examined is the size of the page.
+func (sc *scan) deliver(hits []hit, types []backend.Reply, examined int) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	for i, h := range hits {
@@ -359,6 +364,6 @@ func (sc *scan) deliver(hits []hit, types []backend.Reply) {
 	if sc.err != nil {
 		sc.stop()
 	}
-	sc.keys += backend.PageKeys
+	sc.keys += examined
 	sc.progress(Progress{Keys: sc.keys})
 }

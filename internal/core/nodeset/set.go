@@ -54,7 +54,7 @@ type Set struct {
 	Owners     []*cluster.Owners   // one per Cluster
 	Groups     []*sentinel.Watch   // one per Sentinel group
 	addresses  []*sentinel.Address // indexed like Voters; nil unless the node is plain
-	allStarted atomic.Bool         // startAll has run
+	allStarted atomic.Bool         // StartAll has run
 	calls      sync.Pool           // of *node.CallSet
 	Closed     chan struct{}
 
@@ -73,7 +73,7 @@ func New(nodes []Site, set Settings, onEvent func(*node.Voter, node.Event)) *Set
 		if lagging, ok := n.Dialer.(backend.Lagging); ok {
 			c.Lag = lagging.Lag()
 		}
-		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: onEvent, OnObserved: s.NotifyAll, OnNeedsSeal: s.startAll})
+		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: onEvent, OnObserved: s.NotifyAll, OnNeedsSeal: s.StartAll})
 		s.Names, s.Where = append(s.Names, c.Name), append(s.Where, n.Where)
 		s.Voters, s.SealSites = append(s.Voters, v), append(s.SealSites, sealSites...)
 	}
@@ -133,10 +133,10 @@ func (s *Set) ownersOf(c *cluster.Cluster) *cluster.Owners {
 	return f
 }
 
-// startAll connects every bucket and wakes every pipeline, so that all seals are read. It is called when any node needs
+// StartAll connects every bucket and wakes every pipeline, so that all seals are read. It is called when any node needs
 // a seal, since none is sealed before all have been asked (hazard H21). If a master was replaced, this starts the
 // quarantines of all its buckets.
-func (s *Set) startAll() {
+func (s *Set) StartAll() {
 	if !s.Deployment.IsSealingEnabled() || s.allStarted.Swap(true) {
 		return
 	}

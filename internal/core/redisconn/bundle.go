@@ -67,9 +67,10 @@ func (g *bundling) members(first int) iter.Seq[int] {
 	}
 }
 
-// canBundle reports whether c is the usual release. Those of one bundle must have the same kinds of key.
+// canBundle reports whether c is the usual release. Those of one bundle must have the same kinds of key. The wrapper of
+// cache mode takes one token, so it takes no bundle.
 func canBundle(c *backend.Call) bool {
-	return c.Op == backend.Release && c.QueueKey != "" && c.WakeKey != "" && c.LabelKey == "" && c.MarkerKey == "" && c.KeepFor == 0 && len(c.Also) == 0 && !c.Shared
+	return c.Op == backend.Release && c.LedgerKey == "" && c.QueueKey != "" && c.WakeKey != "" && c.LabelKey == "" && c.MarkerKey == "" && c.KeepFor == 0 && len(c.Also) == 0 && !c.Shared
 }
 
 // touchesOneLock reports whether c accesses only the keys of the lock at c.Key.

@@ -23,6 +23,8 @@ type Conn struct {
 	name     string          // the client name, until the first batch has set it
 	known    map[string]bool // the scripts whose source was sent, by their SHA-1
 	keys     []string        // of the script that is being written
+	kept     []keptKey       // those of keys that the ledger keeps
+	call     *backend.Call   // the call that is being written
 	writeErr error
 	last     *plan // of the newest batch
 
@@ -98,13 +100,14 @@ func (c *Conn) writeBatch(calls []backend.Call, p *plan) {
 		}
 	}
 	for i := range calls {
-		switch {
+		switch c.call = &calls[i]; {
 		case p.sizes[i] > 1:
 			c.writeBundle(calls, &p.bundling, i)
 		case p.leads[i] == i:
-			c.write(&calls[i])
+			c.write(c.call)
 		}
 	}
+	c.call = nil
 }
 
 // flush sends the output buffer.
@@ -167,7 +170,9 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 		case p.sizes[i] > 1:
 			err = c.readBundle(replies, &p.bundling, i)
 		case p.leads[i] == i:
-			err = c.read(&calls[i], &replies[i])
+			if err = c.read(&calls[i], &replies[i]); err == nil && checksLedger(&calls[i]) {
+				err = c.readLedgerCheck(&replies[i])
+			}
 		}
 	}
 	if err == nil && c.from < len(c.in) && len(c.inFlight) == 0 {

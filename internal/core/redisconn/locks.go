@@ -36,6 +36,11 @@ func isPlainAcquire(k *backend.Call) bool {
 }
 
 func (c *Conn) writeAcquire(k *backend.Call) {
+	if isPlainAcquire(k) && k.LedgerKey != "" { //mutant:PlainSet false
+		c.addKeys(k.Key)
+		c.script(setScript, k.Token, ms(k.TTL))
+		return
+	}
 	if isPlainAcquire(k) {
 		c.command("set", k.Key, k.Token, "nx", "px", ms(k.TTL))
 		return

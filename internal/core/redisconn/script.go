@@ -21,6 +21,8 @@ var (
 	releaseScript       = scripts.Load("release")
 	releaseSharedScript = scripts.Load("release_shared")
 	sealScript          = scripts.Load("seal")
+	sealCacheScript     = scripts.Load("seal_cache")
+	setScript           = scripts.Load("set")
 	ticketScript        = scripts.Load("ticket")
 	yieldScript         = scripts.Load("yield")
 )
@@ -43,9 +45,18 @@ func (c *Conn) script(sc *scripts.Script, args ...any) {
 	c.words(args...)
 }
 
-// scriptHead is script without the arguments, which the caller must append. The first call on a connection uses EVAL,
-// which caches the script on the server.
+// scriptHead is script without the arguments, which the caller must append.
 func (c *Conn) scriptHead(sc *scripts.Script, args int) {
+	if k := c.call; k != nil && k.LedgerKey != "" && c.findKept(k.LedgerKey) {
+		c.wrappedHead(k, sc, args)
+		return
+	}
+	c.plainHead(sc, args)
+}
+
+// plainHead is scriptHead without a wrapper. The first call on a connection uses EVAL, which caches the script on the
+// server.
+func (c *Conn) plainHead(sc *scripts.Script, args int) {
 	c.head('*', int64(3+len(c.keys)+args))
 	if c.known[sc.SHA] {
 		c.words("evalsha", sc.SHA, len(c.keys))

@@ -38,6 +38,9 @@ func (c *Conn) write(k *backend.Call) {
 	default:
 		c.writeQuery(k)
 	}
+	if checksLedger(k) {
+		c.writeLedgerCheck(k)
+	}
 }
 
 // writeQuery appends the commands of a call that changes no lock.
@@ -91,14 +94,19 @@ func (c *Conn) writeQuery(k *backend.Call) {
 
 // writeSeal calls seal.lua.
 func (c *Conn) writeSeal(k *backend.Call) {
-	delete(c.known, sealScript.SHA) // Seal is rare and never resumed, so it always sends the source
+	sc := sealScript
+	if k.LedgerKey != "" {
+		sc = sealCacheScript
+	}
+	delete(c.known, sc.SHA) // Seal is rare and never resumed, so it always sends the source
 	shortens := ""
 	if k.Shortens {
 		shortens = "1"
 	}
 	none := k.QuarantineKey
 	c.addKeys(k.SealKey, none, cmp.Or(k.TermKey, none), cmp.Or(k.OriginKey, none), cmp.Or(k.ChangeKey, none))
-	c.script(sealScript, k.Expect, ms(k.TTL), shortens, k.ExpectChange, k.Value, k.Term, k.Origin, k.Change)
+	c.addUsedKeys(k.LedgerKey)
+	c.script(sc, k.Expect, ms(k.TTL), shortens, k.ExpectChange, k.Value, k.Term, k.Origin, k.Change)
 }
 
 // writeTicket calls ticket.lua.

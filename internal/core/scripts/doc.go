@@ -5,6 +5,9 @@
 // file. Defining the included functions slows a release by a tenth or more, so that line comes after the point where
 // the usual call returns.
 //
+// In cache mode lib/ledger.lua runs around every script that has a lock, a counter or a record among its KEYS, so no
+// script needs to know of evictions. A new kind of key needs a decision in backend.HowKept.
+//
 // The in-memory node and miniredis run gopher-lua, which differs from the Lua of Redis. So test a script on a real server
 // too, and keep to these rules:
 //

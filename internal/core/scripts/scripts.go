@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"io/fs"
 	"strings"
+	"sync"
 )
 
 //go:embed *.lua lib/*.lua
@@ -17,11 +18,22 @@ type Script struct {
 	Name   string // that of its file, without ".lua"
 	Source string
 	SHA    string // by which EVALSHA calls it
+
+	wrapped func() *Script
 }
 
 // Load returns the script of the file name.lua. It is meant for package variables, and panics if there is none.
 func Load(name string) *Script {
-	s := &Script{Name: name, Source: code(name + ".lua")}
+	s := newScript(name, code(name+".lua", ""))
+	s.wrapped = sync.OnceValue(func() *Script { return newScript(name, code("lib/ledger.lua", s.Source)) })
+	return s
+}
+
+// Wrapped returns a loaded script inside lib/ledger.lua, as cache mode runs it.
+func (s *Script) Wrapped() *Script { return s.wrapped() }
+
+func newScript(name, source string) *Script {
+	s := &Script{Name: name, Source: source}
 	// The hash is only an identifier and protects nothing, so it is also computed in programs that enforce FIPS 140.
 	fips140.WithoutEnforcement(func() {
 		sum := sha1.Sum([]byte(s.Source)) // #nosec G401
@@ -30,18 +42,19 @@ func Load(name string) *Script {
 	return s
 }
 
-// All loads every script.
+// All loads every script, both as it is and wrapped.
 func All() (all []*Script) {
 	names, _ := fs.Glob(files, "*.lua") // the pattern is valid
 	for _, name := range names {
-		all = append(all, Load(strings.TrimSuffix(name, ".lua")))
+		s := Load(strings.TrimSuffix(name, ".lua"))
+		all = append(all, s, s.Wrapped())
 	}
 	return all
 }
 
 // code returns a file with what it includes, and without comments and indentation, which are half of its bytes. It
-// relies on no script having "--" in a string.
-func code(file string) string {
+// relies on no script having "--" in a string. script replaces a line "-- script".
+func code(file, script string) string {
 	source, err := files.ReadFile(file)
 	if err != nil {
 		panic("redlock: internal/core/scripts has no file " + file)
@@ -49,7 +62,9 @@ func code(file string) string {
 	var text strings.Builder
 	for line := range strings.Lines(string(source)) {
 		if included, ok := strings.CutPrefix(strings.TrimSpace(line), "-- include "); ok {
-			text.WriteString(code(included))
+			text.WriteString(code(included, ""))
+		} else if strings.TrimSpace(line) == "-- script" {
+			text.WriteString(script)
 		}
 		line, _, _ = strings.Cut(line, "--")
 		if line = strings.TrimSpace(line); line != "" {

@@ -7,7 +7,7 @@ func (s Seal) Outdates(want Spec) bool {
 	switch s.Mode {
 	case Void, Moving, Retired:
 		return true
-	case Strict, BestEffort:
+	case Strict, Cache, BestEffort:
 		return s.List > want.List || s.List == want.List && s.N != want.N
 	}
 	return false

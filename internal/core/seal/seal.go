@@ -12,6 +12,7 @@ import (
 // The modes of a seal. A node that is Void, Moving or Retired votes for no client.
 const (
 	Strict     = "strict"
+	Cache      = "cache" // like Strict, but a ledger makes up for evictions
 	BestEffort = "best-effort"
 	Void       = "void" // closed by Reseal
 	// Moving marks a node closed by Reconfigure or its undo. The seal has the N and version of the list to be opened.
@@ -21,6 +22,9 @@ const (
 
 // Test is the mode of clients that neither need nor write a seal. It is never stored on a node.
 const Test = "unsafe-test"
+
+// CacheMode names the ways to choose the mode Cache, in messages.
+const CacheMode = "cache mode (WithCacheMode, --cache-mode, REDLOCK_CACHE_MODE)"
 
 const format = "v1"
 
@@ -49,7 +53,10 @@ func (s Spec) String() string {
 }
 
 // IsInForce reports whether the mode lets the node vote for clients that have these settings.
-func (s Spec) IsInForce() bool { return s.Mode == Strict || s.Mode == BestEffort }
+func (s Spec) IsInForce() bool { return HasQuarantine(s.Mode) || s.Mode == BestEffort }
+
+// HasQuarantine reports whether the clients of a mode quarantine a node that may have lost locks.
+func HasQuarantine(mode string) bool { return mode == Strict || mode == Cache }
 
 // Text returns the seal as it is stored on a node.
 func (s Spec) Text(at time.Duration, replid string) string {
@@ -189,6 +196,10 @@ func (s Seal) Advice(want Spec) string {
 		return "the deployment has not been moved to this client's list version: give the client the current version, or move the deployment first (redlock reconfigure)"
 	case s.N > want.N && s.Votes == want.Votes:
 		return "give this client all nodes of the current list; init cannot remove nodes, so to use fewer, move the deployment (redlock reconfigure)"
+	case s.Mode == Cache && want.Mode != Cache:
+		return "give this client " + CacheMode + ", or move the deployment out of cache mode with Reseal (redlock init --replace)"
+	case s.Mode != Cache && want.Mode == Cache:
+		return "move the deployment to cache mode with Reseal (redlock init --replace --cache-mode), and give all its clients that mode"
 	}
 	return "give all clients the same settings, or change the deployment with Reseal (redlock init --replace)"
 }

@@ -29,10 +29,10 @@ func (e *endpoint) isReplaced(old, current node.Destination) bool {
 }
 
 // makeSealStale marks the seal of the replaced server id as stale, over the kept connection. It does nothing in a
-// read-only client, or outside strict mode, where there is no quarantine to trigger.
+// read-only client, or in a mode that has no quarantine to trigger.
 func (e *endpoint) makeSealStale(id string) {
 	spec := e.voter.Spec()
-	if !e.voter.Config().Deployment.IsSealingEnabled() || spec.Mode != seal.Strict { //mutant:SealLeft true
+	if !e.voter.Config().Deployment.IsSealingEnabled() || !seal.HasQuarantine(spec.Mode) { //mutant:SealLeft true
 		return
 	}
 	conn, ok := e.lend(id)

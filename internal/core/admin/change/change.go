@@ -163,6 +163,9 @@ func (c *change) closeLists(ctx context.Context) error {
 	if err := c.write(ctx, c.closeNode); err != nil {
 		return err
 	}
+	if err := c.switchLedgers(ctx); err != nil {
+		return err
+	}
 	return carry.Copy(ctx, move)
 }
 
@@ -325,7 +328,8 @@ type Outcome struct {
 	Idle     bool // there was nothing to do
 	Unsealed bool // Retire found a node without a seal, so its clients may use another prefix or database
 
-	Young []string // the nodes that Init let vote at once, although their servers started less than a quarantine ago
+	Young    []string // the nodes that Init let vote at once, although their servers started less than a quarantine ago
+	Evicting []string // a warning for each node whose evictions would cause quarantines in the Set's mode
 }
 
 type outcomeKey struct{}

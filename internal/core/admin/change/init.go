@@ -46,6 +46,7 @@ func initAll(ctx context.Context, s *nodeset.Set, force bool) error {
 		if err != nil {
 			return err
 		}
+		outcomeOf(ctx).Evicting = evictionWarnings(s, seen)
 		waited := clock.Quick(s.Clock).Mono - begin
 		switch {
 		case len(fresh) == 0:
@@ -93,7 +94,7 @@ func findUnsealed(ctx context.Context, s *nodeset.Set) (seen []node.Answer, fres
 	return seen, fresh, nil
 }
 
-// initNew seals a list in which no node has a seal, without a quarantine.
+// initNew seals a list in which no node has a seal. It begins a quarantine only on a server that may have evicted one.
 func initNew(ctx context.Context, s *nodeset.Set, fresh []int, seen []node.Answer, force bool) error {
 	if !force {
 		if err := requireNoKeys(ctx, s); err != nil {
@@ -104,7 +105,11 @@ func initNew(ctx context.Context, s *nodeset.Set, fresh []int, seen []node.Answe
 		}
 	}
 	err := writeSeals(ctx, s, "init", fresh, func(i int) backend.Call {
-		return backend.Call{Value: s.SealSites[i].FormatSeal(s.SealSites[i].Spec(), 0, seen[i].Reply.Replid)}
+		site, r := s.SealSites[i], seen[i].Reply
+		if !force && mayHaveEvictedSeal(s, r) { //mutant:InitTrustsCache false
+			return backend.Call{Value: site.FormatSeal(site.Spec(), clock.Read(s.Clock).Wall, r.Replid), TTL: clock.CeilMillis(site.Quarantine())}
+		}
+		return backend.Call{Value: site.FormatSeal(site.Spec(), 0, r.Replid)}
 	})
 	if err == nil || errors.Is(err, errSealedMeanwhile) { // concurrent calls may each have written some seals
 		outcomeOf(ctx).Young = youngNodes(s, seen)
@@ -118,7 +123,7 @@ const YoungAdvice = "ignore this for a new server; after a restart never run ini
 // youngNodes returns the nodes whose servers started less than a quarantine ago. If that was a restart, a lock that they
 // have forgotten may still be held.
 func youngNodes(s *nodeset.Set, seen []node.Answer) (names []string) {
-	if s.Deployment.Mode != seal.Strict {
+	if !s.Deployment.HasQuarantine() {
 		return nil // there is no quarantine to skip
 	}
 	for i, site := range s.SealSites {

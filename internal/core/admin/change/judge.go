@@ -101,6 +101,9 @@ func (c *change) endsTickets() bool {
 	if c.count((*participant).isOpened) > 0 && c.count(func(p *participant) bool { return p.seal.IsInForce() && !p.isOpened() }) == 0 {
 		return false
 	}
+	if c.set.Mode == seal.Cache && c.was.Mode != seal.Cache { // that mode redeems none
+		return true
+	}
 	return c.op == opMove || c.was.Mode != "" && (c.was.N != c.set.Deployment.N || c.was.MaxTTL != c.set.Deployment.Spec(0).MaxTTL)
 }
 
@@ -249,7 +252,7 @@ func (c *change) judgeMove(p *participant) error {
 	case s.List == c.was.List && s.N != len(c.other):
 		return p.refuse("is sealed for a list of %d nodes, and the old list of this command has %d; give all nodes of the list in force (--from), including those that are gone", s.N, len(c.other))
 	case s.List == c.was.List && s.Mode != want.Mode:
-		return p.refuse("is sealed as %s, and this command is %s; move with the old list's mode (--best-effort), and change that afterwards", s.Mode, want.Mode)
+		return p.refuse("is sealed as %s, and this command is %s; move with the old list's mode (--cache-mode, --best-effort), and change that afterwards", s.Mode, want.Mode)
 	}
 	return nil
 }

@@ -123,7 +123,7 @@ func sealReports(s *nodeset.Set, before, after []node.Answer, began time.Duratio
 			continue
 		}
 		r.Sealed = r.Sealed || s.Deployment.Mode != seal.Test && isNewSeal(&before[i], a.Reply.Seal, began)
-		if s.Deployment.Mode == seal.Strict {
+		if s.Deployment.HasQuarantine() {
 			r.Quarantine = max(r.Quarantine, a.Reply.QuarantineTTL, v.UnprovenFor(a.Reply))
 		}
 	}

@@ -143,13 +143,17 @@ func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 	if s.Deployment.Mode == seal.BestEffort {
 		r.add(Warning, "best effort: two clients may hold the same lock after the server restarts or fails over", "nothing, if that is what you chose")
 		if node.Evicts(f) && reply.InfoRefused == nil {
-			r.add(Warning, "it may evict locks, and with best effort two clients may then hold the same lock", "set maxmemory-policy noeviction")
+			r.add(Warning, "it may evict locks, and with best effort two clients may then hold the same lock", "set maxmemory-policy noeviction, or use "+seal.CacheMode+" instead of best effort")
 		}
 		return
 	}
 	if !f.AOF {
 		r.add(Info, "it keeps no append-only file: after a crash it loses its locks and does not vote for "+s.Voters[i].Quarantine().String(),
 			"nothing; or appendonly yes, to lose less when several restart")
+	}
+	if s.Deployment.Mode == seal.Cache {
+		checkLedgerEviction(r, f, s.Voters[i].Quarantine())
+		return
 	}
 	checkEviction(r, f, reply.Evicted, s.Deployment.Quarantine)
 }
@@ -184,9 +188,9 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 				what = "the address has led to another server since this one was sealed"
 			}
 			r.add(Problem, what, "wait: it votes in "+left.Round(time.Millisecond).String())
-		} else if reply.Quarantined && s.Deployment.Mode == seal.Strict {
+		} else if reply.Quarantined && s.Deployment.HasQuarantine() {
 			r.add(Problem, "it is quarantined for another "+reply.QuarantineTTL.Round(time.Millisecond).String(), "wait")
-		} else if at := got.At - now.Wall; at > s.Deployment.Quarantine && s.Deployment.Mode == seal.Strict {
+		} else if at := got.At - now.Wall; at > s.Deployment.Quarantine && s.Deployment.HasQuarantine() {
 			r.add(Warning, fmt.Sprintf("its seal was written by a clock that is %v ahead of ours, so it does not vote for a client that waits less than %v",
 				at.Round(time.Second), s.Voters[i].Quarantine()), "let one process wait for longer than that (redlock run --wait), which corrects the seal; and synchronize the clocks with NTP")
 		}

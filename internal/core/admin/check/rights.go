@@ -155,7 +155,7 @@ func checkHosts(s *nodeset.Set, reports []Report) {
 
 // checkEviction warns about a server that may evict locks.
 func checkEviction(r *Report, f *backend.Facts, evicted int64, quarantine time.Duration) {
-	const set = "give the lock a server of its own and set maxmemory-policy noeviction there (a full server then refuses new locks); " +
+	const set = node.CacheAdvice + "; or give the lock a server of its own and set maxmemory-policy noeviction there (a full server then refuses new locks); " +
 		"a managed service has that setting in the parameter group (ElastiCache), the configuration (Memorystore), the advanced settings (Azure) or the database's page (Redis Cloud)"
 	policy := cmp.Or(f.Policy, "not shown")
 	switch {
@@ -164,5 +164,13 @@ func checkEviction(r *Report, f *backend.Facts, evicted int64, quarantine time.D
 			policy, quarantine, evicted), set)
 	case f.Policy != "noeviction":
 		r.add(Warning, "it may evict locks as soon as a maxmemory is set (maxmemory-policy "+policy+")", set)
+	}
+}
+
+// checkLedgerEviction warns about a server that may evict the ledger of cache mode.
+func checkLedgerEviction(r *Report, f *backend.Facts, quarantine time.Duration) {
+	if node.EvictsAnyKey(f) {
+		r.add(Warning, fmt.Sprintf("it may evict the ledger or the seal (maxmemory-policy %s), and then does not vote for %v; jobs and crash pauses are refused",
+			cmp.Or(f.Policy, "not shown"), quarantine), node.VolatileAdvice)
 	}
 }

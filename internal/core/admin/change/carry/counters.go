@@ -12,6 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
 // This file keeps fencing tokens from decreasing. A token is a time in µs, and a node without a counter continues from
@@ -56,9 +57,13 @@ func (mv *move) checkClocks(ctx context.Context, old map[site]*backend.Reply) er
 		}
 	}
 	slices.Sort(from)
-	if ahead := micros(from[len(from)-mv.oldQuorum()] - lowerMedian(to)); ahead > maxAhead { //mutant:SlowClocks false
+	most := maxAhead
+	if mv.From.Mode == seal.Cache { //mutant:EvictedCounterMoved false
+		most = min(most, mv.To.Deployment.Quarantine/2) // evicted counters are not copied, so the quarantine must pass them
+	}
+	if ahead := micros(from[len(from)-mv.oldQuorum()] - lowerMedian(to)); ahead > most { //mutant:SlowClocks false
 		return diag.Wrong("clocks of the old nodes", "", fmt.Sprintf("are %v ahead of the new nodes' clocks, and above %v fencing tokens could fall; "+
-			"set the clocks that are wrong (NTP), and repeat", ahead.Round(time.Second), maxAhead))
+			"set the clocks that are wrong (NTP), and repeat", ahead.Round(time.Second), most))
 	}
 	return nil
 }

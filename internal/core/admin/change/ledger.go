@@ -1,0 +1,86 @@
+package change
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/scripts"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// This file has what Init and Reseal do about evictions and the ledger of cache mode.
+
+var discardScript = scripts.Load("discard")
+
+// switchLedgers deletes the ledgers of the closed nodes that enter or leave cache mode. Outside that mode nobody updates a
+// ledger, so it would later bring back records that have ended. Nodes that leave get their evicted keys back first.
+func (c *change) switchLedgers(ctx context.Context) error {
+	enters := c.set.Mode == seal.Cache
+	var sites []*node.Voter
+	for _, p := range c.participants {
+		was := p.lastInForce().Mode
+		if p.stays && was != "" && (was == seal.Cache) != enters { //mutant:LedgerStays false
+			sites = append(sites, p.voter())
+		}
+	}
+	ledgerKey := backend.LedgerPrefix + c.set.Prefix
+	if !enters { //mutant:LeftEvicted false
+		err := c.set.ReadLedgers(ctx, sites, func(at *node.Voter, keys []string) error {
+			return c.askAll(ctx, slices.Repeat([]*node.Voter{at}, len(keys)), func(i int) backend.Call {
+				read := inspect.KeyCall(keys[i])
+				read.LedgerKey = ledgerKey
+				return read
+			})
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return c.askAll(ctx, sites, func(int) backend.Call {
+		return backend.Evaluation{Script: discardScript, Keys: []string{ledgerKey}, Outcome: backend.Integer.Outcome}.Call("")
+	})
+}
+
+// askAll sends callFor(i) to sites[i], and returns an error unless all succeed.
+func (c *change) askAll(ctx context.Context, sites []*node.Voter, callFor func(i int) backend.Call) error {
+	answers, err := c.set.AskWithRetries(ctx, sites, nil, isSlow, callFor)
+	if i := slices.IndexFunc(answers, func(a node.Answer) bool { return a.Err != nil }); err == nil && i >= 0 {
+		return c.set.Failed(nil, sites[i].Config().Name, c.op, answers[i].Err)
+	}
+	return err
+}
+
+// mayHaveEvictedSeal reports whether a server that lacks a seal of cache mode may have had one, and so may not be new. r
+// is its reply to a Hello.
+func mayHaveEvictedSeal(s *nodeset.Set, r *backend.Reply) bool {
+	return s.Mode == seal.Cache && node.EvictsAnyKey(r.Facts) && r.Evicted != 0
+}
+
+// evictionWarnings returns a warning for each node whose evictions would cause quarantines. seen has the sites' answers
+// to a Hello.
+func evictionWarnings(s *nodeset.Set, seen []node.Answer) (warnings []string) {
+	warned := make([]bool, len(s.Voters)) // a Cluster's vote has many sites
+	for i, site := range s.SealSites {
+		vote, f := site.Config().Index, seen[i].Reply.Facts
+		var what, advice string
+		switch {
+		case warned[vote]:
+			continue
+		case s.Mode == seal.Strict && node.Evicts(f):
+			what, advice = "keys, and grants no locks once it is full", node.CacheAdvice
+		case s.Mode == seal.Cache && node.EvictsAnyKey(f):
+			what, advice = "the ledger or the seal, which begins a quarantine", node.VolatileAdvice
+		default:
+			continue
+		}
+		warned[vote] = true
+		warnings = append(warnings, fmt.Sprintf("%s (maxmemory-policy %.40s) may evict %s; %s", s.Names[vote], cmp.Or(f.Policy, "not shown"), what, advice))
+	}
+	return warnings
+}

@@ -1,0 +1,80 @@
+package node
+
+import (
+	"cmp"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/scripts"
+)
+
+// This file looks after the ledger of cache mode, which backend/ledger.go specifies. identity.go notices its loss.
+
+// The times between sweeps of the ledger. Each goes with a closing check, and so uses the ledger and the seal. A server
+// that may evict those evicts the keys that nobody has used for the longest time, which it counts in seconds. Neither
+// time limits a request.
+const (
+	sweepEvery     = time.Second
+	idleSweepEvery = 10 * time.Second // without calls, on a server that keeps keys without a TTL
+)
+
+var sweepScript = scripts.Load("sweep")
+
+// sweeping is when the ledger is swept next, on the monotonic clock.
+type sweeping struct {
+	due  time.Duration // with any batch that is sent
+	idle time.Duration // in a batch of its own
+
+	resumes bool // the server lacked the script
+}
+
+// EvictsAnyKey reports whether the server is configured to evict keys that have no TTL, such as the ledger and the seal.
+func EvictsAnyKey(f *backend.Facts) bool {
+	return Evicts(f) && !strings.HasPrefix(f.Policy, "volatile-")
+}
+
+// sweepsLedger reports whether this client looks after a ledger. One that only inspects does not.
+func (n *State) sweepsLedger() bool {
+	return n.Deployment.LedgerKey != "" && n.Deployment.letsPipelinesSeal()
+}
+
+// isSweepDue reports whether the next batch sweeps the ledger. busy says that the batch has callers' calls.
+func (n *State) isSweepDue(now clock.Moment, busy bool) bool {
+	if busy {
+		return n.sweepsLedger() && now.Mono >= n.sweeping.due
+	}
+	return n.sweepsLedger() && now.Mono >= n.sweeping.idle
+}
+
+// beginSweep returns the call that removes the ledger's expired entries, and plans the next one.
+func (n *State) beginSweep(now clock.Moment) backend.Call {
+	call := backend.Evaluation{Script: sweepScript, Keys: []string{n.Deployment.LedgerKey}, Outcome: backend.Integer.Outcome}.Call("")
+	call.Resumed = n.sweeping.resumes
+	n.sweeping = sweeping{due: now.Mono + sweepEvery, idle: now.Mono + idleSweepEvery}
+	if EvictsAnyKey(&n.server.facts) { //mutant:ColdLedger false
+		n.sweeping.idle = n.sweeping.due
+	}
+	return call
+}
+
+// readSweep plans the next sweep for now if this one has left expired entries.
+func (n *State) readSweep(r *backend.Reply, now clock.Moment) {
+	n.sweeping.resumes = r.NoScript
+	if r.Result.Integer == 1 {
+		n.sweeping.due, n.sweeping.idle = now.Mono, now.Mono
+	}
+}
+
+// MayEvictLedger returns the server's policy if its last connection check showed that it may evict the ledger, and ""
+// otherwise. known is false if there was no such check.
+func (v *Voter) MayEvictLedger() (policy string, known bool) {
+	policy = guarded(v, func(n *State, _ clock.Moment) string {
+		if known = n.server.known; known && EvictsAnyKey(&n.server.facts) {
+			return cmp.Or(n.server.facts.Policy, "not shown")
+		}
+		return ""
+	})
+	return policy, known
+}

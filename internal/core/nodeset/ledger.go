@@ -1,0 +1,95 @@
+package nodeset
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/scripts"
+)
+
+// This file asks the nodes about their ledgers, which backend/ledger.go specifies.
+
+var keptScript = scripts.Load("kept")
+
+// ReadLedgers passes the keys that the ledgers of sites keep to found, a page at a time, whatever the Set's mode is. It
+// reads all sites at once. The keys have no hash tag, and one may be reported twice.
+func (s *Set) ReadLedgers(ctx context.Context, sites []*node.Voter, found func(at *node.Voter, keys []string) error) error {
+	cursors, open := slices.Repeat([]string{"0"}, len(sites)), make([]int, len(sites))
+	for i := range open {
+		open[i] = i
+	}
+	for len(open) > 0 {
+		answers, err := s.AskWithRetries(ctx, sites, open, func(a *node.Answer) bool { return a.Code == backend.None }, func(i int) backend.Call {
+			return backend.Evaluation{Script: keptScript, Keys: []string{backend.LedgerPrefix + s.Prefix}, Args: []string{cursors[i]}, Outcome: pageOutcome}.Call("")
+		})
+		if err != nil {
+			return err
+		}
+		for _, i := range open {
+			if answers[i].Code != backend.OK {
+				return cmp.Or(answers[i].Err, diag.ErrSilent)
+			}
+			page := answers[i].Reply.Result.Texts()
+			if err := found(sites[i], page[1:]); err != nil {
+				return err
+			}
+			cursors[i] = page[0]
+		}
+		open = slices.DeleteFunc(open, func(i int) bool { return cursors[i] == "0" })
+	}
+	return nil
+}
+
+// pageOutcome accepts a page of kept.lua, which begins with its cursor.
+func pageOutcome(v backend.Value) backend.Code {
+	if len(v.List) == 0 || len(v.Texts()) != len(v.List) {
+		return backend.None
+	}
+	return backend.OK
+}
+
+// readLedgers completes a walk with the keys of its sites' ledgers, since SCAN misses those that were evicted.
+func (w *walk) readLedgers(ctx context.Context) error {
+	return w.ReadLedgers(ctx, w.sealSites, func(at *node.Voter, keys []string) error {
+		var hits []hit
+		for _, key := range keys {
+			isOwn := strings.HasPrefix(key, backend.OwnKeys)
+			if backend.GlobMatches(w.Glob, key) && (!w.Locks || !isOwn) {
+				hits = append(hits, hit{at, key})
+			}
+		}
+		w.deliver(hits, nil, len(keys))
+		return nil
+	})
+}
+
+// FindLedgerEviction returns a node that may evict its ledger, and its policy, if the other nodes are no quorum. Otherwise
+// the policy is "". It first connects to the sites of the named lock, if too few of them have been reached.
+func (s *Set) FindLedgerEviction(ctx context.Context, name, bucket string) (nodeName, policy string) {
+	count := func() (reached, evicting int) {
+		for i := range s.Voters {
+			shown, known := s.VoterFor(i, name, bucket).MayEvictLedger()
+			if known {
+				reached++
+			}
+			if shown != "" {
+				evicting, nodeName, policy = evicting+1, s.Names[i], shown
+			}
+		}
+		return reached, evicting
+	}
+	reached, evicting := count()
+	if reached < s.Majority {
+		_, _ = s.askSeals(ctx, name, bucket) // the acquire reports a failure
+		_, evicting = count()
+	}
+	if len(s.Voters)-evicting >= s.Majority {
+		return "", ""
+	}
+	return nodeName, policy
+}

@@ -1,0 +1,92 @@
+package redisconn
+
+import (
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/scripts"
+)
+
+// This file writes and reads what a LedgerKey adds to a call: the wrapper of its script, and the ledger's part of a check.
+
+// keptKey is one of a script's keys that the ledger keeps.
+type keptKey struct {
+	place int // in KEYS, from 1
+	how   backend.Kept
+	score int64
+}
+
+// findKept sets c.kept to those of the added keys that the ledger keeps, and reports whether there are any.
+func (c *Conn) findKept(ledgerKey string) bool {
+	tag, _, _ := strings.Cut(ledgerKey, backend.OwnKeys)
+	c.kept = c.kept[:0]
+	for i, key := range c.keys {
+		key = key[len(tag):]
+		if how := backend.HowKept(key); how != backend.NotKept {
+			c.kept = append(c.kept, keptKey{i + 1, how, backend.LedgerScore(key)})
+		}
+	}
+	return len(c.kept) > 0
+}
+
+// wrappedHead is scriptHead for a script inside lib/ledger.lua, whose arguments come first.
+func (c *Conn) wrappedHead(k *backend.Call, sc *scripts.Script, args int) {
+	c.addKeys(k.LedgerKey)
+	c.plainHead(sc.Wrapped(), 3+3*len(c.kept)+args)
+	switch k.Op {
+	case backend.Acquire, backend.Extend:
+		c.words(k.Token, "")
+	case backend.Release:
+		c.words(k.Token, "1")
+	case backend.Eval:
+		c.words(k.Eval.Ends, "1")
+	default:
+		c.words("", "")
+	}
+	c.words(3 * len(c.kept))
+	for _, key := range c.kept {
+		c.words(key.place, string(key.how), key.score)
+	}
+}
+
+// checksLedger reports whether k reads the seal in cache mode, and so the state of the ledger.
+func checksLedger(k *backend.Call) bool {
+	if k.LedgerKey == "" || k.SealKey == "" {
+		return false
+	}
+	return k.Op == backend.Check || k.Op == backend.Hello
+}
+
+// writeLedgerCheck follows the commands of a check. One member tells both that the ledger is complete and when the
+// quarantine ends, since the ledger could be evicted between two reads.
+func (c *Conn) writeLedgerCheck(k *backend.Call) {
+	c.command("time")
+	c.command("zscore", k.LedgerKey, "")
+}
+
+// readLedgerCheck adds the state of the ledger to the reply r of a check.
+func (c *Conn) readLedgerCheck(r *backend.Reply) error {
+	v, err := c.next(c.net)
+	if err != nil {
+		return err
+	}
+	now, failed := timeOf(&v)/1000, r.Code != backend.OK || readRefusal(&v, r)
+	if v, err = c.next(c.net); err != nil || failed || readRefusal(&v, r) {
+		return err
+	}
+	if v.kind == null {
+		r.LedgerLost = true //mutant:LedgerUnchecked false
+		return nil
+	}
+	score, err := strconv.ParseFloat(string(v.text), 64)
+	if err != nil {
+		return errProtocol
+	}
+	if left := -int64(score) - now; left > 0 { //mutant:QuarantineEvicted false
+		r.Quarantined, r.QuarantineTTL = true, max(r.QuarantineTTL, clock.Of(left, time.Millisecond))
+	}
+	return nil
+}

@@ -1,0 +1,46 @@
+-- Put an evicted key back as the ledger has it.
+-- reads: ledger, token, args, key, kind and score, as ledger.lua has them
+-- include lib/entries.lua
+local now = clock()
+if kind == 'f' then
+  local least = mark()
+  for _, entry in ipairs(entries(key, score)) do
+    least = math.max(least, tonumber((select(2, content(entry))))) --mutant:CounterEvicted least
+  end
+  if passed(least) >= now and (tonumber(call('GET', key) or 0) or least) < least then
+    call('SET', key, string.format('%.0f', least), 'PX', string.format('%.0f', passed(least) - now + 1))
+  end
+else
+  local writer, readers, longest = false, {}, 1
+  for _, entry in ipairs(entries(key, score)) do
+    local till = call('ZSCORE', ledger, entry)
+    local what, value = content(entry)
+    if tonumber(till) < now then
+      pcall(expire, entry) -- a read must work on a server that refuses writes
+    elseif what == 'r' then
+      readers[value] = till
+    else
+      writer = value
+    end
+    longest = math.max(longest, till - now)
+  end
+  -- A client without a ledger may have set the key since, and may hold the lock, so its string or its readers stay. A
+  -- string refuses every caller by itself. Readers would let another reader in.
+  local found = try('GET', key)
+  local is_free = not found or type(found) == 'string' and string.sub(found, 1, 9) == 'reserved:'
+  local has_readers = type(found) == 'table' and string.sub(try('ZRANGE', key, 0, 0)[1] or '', 1, 7) == 'shared:'
+  --mutant:ReplacesReaders is_free = is_free or has_readers
+  if is_free and (writer or next(readers)) then
+    call('DEL', key) -- first, so that a server that is out of memory accepts the rest
+  end
+  if writer and is_free then
+    call('SET', key, writer, 'PX', string.format('%.0f', longest))
+  elseif writer and has_readers and token ~= '' and args[2] ~= '1' then --mutant:ReadersBeside false
+    return redis.error_reply('EVICTED the lock is held, but its key was evicted, and a client that is not in cache mode has set it')
+  elseif not writer and next(readers) and (is_free or has_readers) then
+    for reader, till in pairs(readers) do
+      call('ZADD', key, till, 'shared:' .. reader)
+    end
+    call('PEXPIRE', key, string.format('%.0f', math.max(longest, call('PTTL', key))))
+  end
+end

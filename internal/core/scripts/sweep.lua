@@ -1,0 +1,15 @@
+-- Remove the ledger's expired entries, which crashed holders, ended records and fencing counters leave.
+-- KEYS: ledger
+-- reply: 1 there may be more, 0 done
+local MOST = 500 -- blocks the server for about a millisecond
+local ledger = KEYS[1]
+-- include lib/entries.lua
+local expired = redis.call('ZRANGEBYSCORE', ledger, '(0', string.format('(%.0f', clock()), 'LIMIT', 0, MOST)
+for _, entry in ipairs(expired) do
+  if entry == 'fence' then -- a mark that is so low comes from a counter that was set by hand
+    redis.call('ZREM', ledger, entry)
+  else
+    expire(entry)
+  end
+end
+return #expired == MOST and 1 or 0
