@@ -6,6 +6,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -21,6 +22,7 @@ type faultSet struct {
 	skews    []float64    // each process draws the skew of its clock from these, if there are any
 	tidy     bool         // no process dies and no deleted key comes back, so the clients must delete all their keys
 	punctual bool         // nothing is delayed or cancelled, so no waiter may depend on its polls
+	cache    bool         // the clients are in cache mode
 	deaf     bool         // all wake-ups are lost
 }
 
@@ -37,6 +39,8 @@ var faultSets = map[string]faultSet{
 	"reboot":   {inject: (*storm).rebootAll},
 	"rollback": {inject: (*storm).rollBackAll},
 	"eviction": {prepare: (*storm).limitMemory, inject: (*storm).evictEverywhere},
+	"cache":    {inject: (*storm).evictOften, cache: true},
+	"allkeys":  {prepare: (*storm).limitMemory, inject: (*storm).evictLedgers, cache: true},
 	"move":     {prepare: (*storm).addReplicas, inject: (*storm).moveAddresses},
 	"break":    {inject: (*storm).breakLeases},
 	"outage":   {inject: (*storm).cutOffHolders, tidy: true},
@@ -164,6 +168,35 @@ func (s *storm) evictEverywhere() {
 		n.Evict(keyPrefix + contested)
 	}
 	s.wait()
+}
+
+// evictOften lets the nodes evict every key that has a TTL, over a lossy network.
+func (s *storm) evictOften() {
+	s.lossy = true
+	for range 40 {
+		interleave.Sleep(s.upTo(stormTTL / 10))
+		for _, n := range s.nodes {
+			if s.rand.IntN(4) > 0 {
+				n.EvictAll()
+			}
+		}
+	}
+}
+
+// evictLedgers lets all nodes evict the lock and the ledger, and then any of their keys.
+func (s *storm) evictLedgers() {
+	interleave.Sleep(s.upTo(stormTTL))
+	for _, n := range s.nodes {
+		n.Evict(keyPrefix + contested)
+		n.Evict(backend.LedgerPrefix + keyPrefix)
+	}
+	for range 20 {
+		interleave.Sleep(s.upTo(stormTTL / 5))
+		n := s.nodes[s.rand.IntN(len(s.nodes))]
+		if keys := n.Keys(); len(keys) > 0 {
+			n.Evict(keys[s.rand.IntN(len(keys))])
+		}
+	}
 }
 
 // addReplicas gives each node a replica.

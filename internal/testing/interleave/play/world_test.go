@@ -118,6 +118,9 @@ func (w *world) begin(set setting) *process {
 		redlock.WithClock(p.clock), redlock.WithTTL(set.ttl), redlock.WithMaxTTL(set.ttl),
 		redlock.WithNodeTimeout(nodeTimeout), redlock.WithLogger(slog.New(slog.DiscardHandler)),
 	}
+	if w.storm != nil && w.storm.faults.cache {
+		opts = append(opts, redlock.WithCacheMode())
+	}
 	if set.list > 0 {
 		opts = append(opts, redlock.WithListVersion(set.list))
 	}
