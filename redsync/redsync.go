@@ -10,7 +10,8 @@
 //
 // # Differences from redsync
 //
-//   - A server that is new, has restarted or has evicted keys grants no locks during a quarantine of 12 s.
+//   - A server that is new, has restarted or has evicted keys grants no locks during a quarantine of 12 s. For a full
+//     cache, see [redlock.WithCacheMode] and [Over].
 //   - An expiry above 10 s, the max TTL, is refreshed while the program keeps the mutex, so the lock survives a rolling
 //     restart. After 10 s without a refresh, a restart is as unsafe as with redsync.
 //   - Lock waits out a quarantine if no server shows a holder. A release wakes it, and waiting processes take turns.

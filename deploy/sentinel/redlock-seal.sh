@@ -12,6 +12,7 @@ export REDLOCK_NODES='redis+sentinel://sentinel1,sentinel2,sentinel3/mymaster'
 # These must be the same as on all clients: if every server has lost its data, the new seals record them.
 export REDLOCK_MAX_TTL=10s
 export REDLOCK_LIST_VERSION=0
+export REDLOCK_CACHE_MODE=false
 export REDLOCK_BEST_EFFORT=false
 
 # A sentinel kills a script after 60 s, and repeats one that exits with 1.

@@ -1,6 +1,8 @@
 package cli
 
 import (
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,4 +18,26 @@ func TestInitWarnsOnceOfAServerThatHasJustStarted(t *testing.T) {
 	require.Zero(t, got.code)
 	require.Regexp(t, "^redlock: warning: "+addr+" started less than a quarantine ago.*\n$", got.err)
 	require.Empty(t, call(t, env, "init").err, "it seals nothing")
+}
+
+func TestInitAndCheckNameCacheModeOnAServerThatMayEvict(t *testing.T) {
+	server := redistest.Start(t, 1, redisproc.Options{Args: []string{"--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru"}})[0]
+	env := []string{"REDLOCK_NODES=" + server.Addr(), "REDLOCK_NODE_TIMEOUT=2s"}
+	says := func(env []string, args ...string) string {
+		got := call(t, env, args...)
+		return strings.Join(strings.Fields(got.out+got.err), " ") // check wraps its lines
+	}
+	const advice = "run redlock init --replace --cache-mode"
+	require.Contains(t, says(env, "init"), advice)
+	require.Contains(t, says(env, "check"), advice)
+
+	require.Zero(t, call(t, env, "init", "--replace", "--cache-mode").code)
+	require.Contains(t, says(env, "check"), "give this client cache mode")
+	require.Equal(t, 78, call(t, env, "ls").code)
+	cached := append(slices.Clone(env), "REDLOCK_CACHE_MODE=true")
+	require.NotContains(t, says(cached, "init")+says(cached, "check"), "evict")
+
+	require.NoError(t, redistest.Admin(t, server).ConfigSet(t.Context(), "maxmemory-policy", "allkeys-lru").Err())
+	require.Contains(t, says(cached, "init"), "set maxmemory-policy volatile-lru")
+	require.Contains(t, says(cached, "check"), "set maxmemory-policy volatile-lru")
 }

@@ -100,7 +100,7 @@ func (c *checkCmd) guardSettings(a *app) context.Context {
 	own := fmt.Sprintf("--max-ttl %v --list-version %d", time.Duration(a.flags.MaxTTL), a.flags.ListVersion)
 	return change.WithEmptyList(a.ctx, func() error {
 		if c.NoDefaults {
-			return fmt.Errorf("no node has a seal that shows the deployment's settings; %s, and --best-effort if they use it. "+
+			return fmt.Errorf("no node has a seal that shows the deployment's settings; %s, and --cache-mode or --best-effort if they use it. "+
 				"Clients that set nothing have a max TTL of 10s and the list version 0", give)
 		}
 		fmt.Fprintf(a.stderr, "redlock: warning: sealing from defaults (%s), since no node has a seal; "+

@@ -11,7 +11,7 @@ import (
 func evalSource(source string) (backend.Value, error) {
 	m := takeMachine(client{Node: New("n", nil)})
 	defer m.putBack()
-	return m.eval(compile("test.lua", source), []string{"1", "k", "a"})
+	return m.eval(func() program { return compile("test.lua", source) }, []string{"1", "k", "a"})
 }
 
 func TestAResultIsConvertedAsInRedis(t *testing.T) {

@@ -419,3 +419,21 @@ func TestWithCacheMode_LeavesAForeignLockAlone(t *testing.T) {
 		require.ErrorIs(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrHeld)
 	})
 }
+
+func TestFromEnv_ReadsCacheMode(t *testing.T) {
+	t.Setenv("REDLOCK_NODES", "localhost:1")
+	t.Setenv("REDLOCK_CACHE_MODE", "true")
+	requireError(t, errOf(redlock.FromEnv(redlock.WithFair())), redlock.ErrConfig, "is not for cache mode")
+}
+
+// The counter is so low that its high-water mark looks like an expired entry.
+func TestWithCacheMode_SweepsBesideACounterThatWasSetByHand(t *testing.T) {
+	onCaches(t, "volatile-lru", func(t *testing.T, mems memNodes, a, b *redlock.Locker) {
+		acquire(t, a, "x", redlock.WithoutRenewal())
+		mems.Put(backend.FencePrefix+"lock:x", "5", time.Hour)
+		require.ErrorIs(t, errOf(b.TryAcquire(t.Context(), "x", redlock.WithFencing())), redlock.ErrHeld)
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		require.Equal(t, []string{""}, mems[0].Members(ledgerKey))
+	})
+}

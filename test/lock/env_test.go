@@ -30,7 +30,7 @@ func ExampleFromEnv() {
 // setenv sets variables until the test ends, and empties those that it does not name.
 func setenv(t *testing.T, vars map[string]string) {
 	t.Helper()
-	for _, name := range []string{"NODES", "PASSWORD", "PASSWORD_FILE", "SENTINEL_PASSWORD", "SENTINEL_PASSWORD_FILE", "PREFIX", "TTL", "MAX_TTL", "NODE_TIMEOUT", "LIST_VERSION", "BEST_EFFORT", "UNSAFE_TEST_MODE", "KEPT"} {
+	for _, name := range []string{"NODES", "PASSWORD", "PASSWORD_FILE", "SENTINEL_PASSWORD", "SENTINEL_PASSWORD_FILE", "PREFIX", "TTL", "MAX_TTL", "NODE_TIMEOUT", "LIST_VERSION", "CACHE_MODE", "BEST_EFFORT", "UNSAFE_TEST_MODE", "KEPT"} {
 		t.Setenv("REDLOCK_"+name, "")
 	}
 	for name, value := range vars {

@@ -14,26 +14,12 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
-	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // exitHeld is the exit code of redlock run for a lock that another holds.
 const exitHeld = 75
 
-// Only a soak run builds every release.
-func TestLongLeasesBesideReleases(t *testing.T) {
-	testmain.Long(t)
-	t.Run(releasedCommit, func(t *testing.T) { playLongLeases(t, buildReleased(t, "redlock")) })
-	if !testmain.Soak(t) {
-		return
-	}
-	for _, commit := range []string{"d214fc2", "fcbf479"} {
-		t.Run(commit, func(t *testing.T) {
-			testmain.NeedCommit(t, commit)
-			playLongLeases(t, buildService(t, unpackWith(t, commit, "service"), "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "./cmd/redlock"))
-		})
-	}
-}
+func TestLongLeasesBesideReleases(t *testing.T) { forReleasedCommands(t, playLongLeases) }
 
 // playLongLeases lets a released command and a long lease keep each other out.
 func playLongLeases(t *testing.T, program string) {
