@@ -35,7 +35,7 @@ type options struct {
 	scenarios, impls     string
 	json, cpu, mem       string
 	hung, full, long     bool
-	capacity             bool
+	capacity, cache      bool
 	rtt                  time.Duration
 	only, implementation *regexp.Regexp
 }
@@ -57,6 +57,7 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	f.BoolVar(&o.full, "full", false, "all scenarios at all numbers of nodes, -hung, and more pairs: about half an hour")
 	f.BoolVar(&o.long, "long", false, "the long scenarios of this library instead: three minutes")
 	f.BoolVar(&o.capacity, "capacity", false, "what an acquisition, a renewal, a lease and a waiter cost a node, instead: a minute")
+	f.BoolVar(&o.cache, "cache", false, "locks on full caches, instead: four minutes; -run selects policies, or cost")
 	err := f.Parse(args)
 	o.hung = o.hung || o.full
 	switch {
@@ -95,6 +96,13 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	quiet()
 	if o.capacity {
 		return runCapacity(ctx, stdout, stderr)
+	}
+	if o.cache {
+		if err := runCache(ctx, stdout, o.only); err != nil {
+			_, _ = fmt.Fprintln(stderr, "bench:", err)
+			return 1
+		}
+		return 0
 	}
 	p := newPlan(o.rounds, o.pairs)
 	p.nodes, p.hung, p.full, p.long.only, p.progress = o.nodes, o.hung, o.full, o.long, stderr

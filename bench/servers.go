@@ -19,8 +19,8 @@ type servers struct {
 	admin []*redis.Client
 }
 
-func startServers(ctx context.Context, n int) (*servers, error) {
-	procs, err := redisproc.StartN(ctx, n, redisproc.Options{})
+func startServers(ctx context.Context, n int, args ...string) (*servers, error) {
+	procs, err := redisproc.StartN(ctx, n, redisproc.Options{Args: args})
 	if err != nil {
 		return nil, err
 	}
