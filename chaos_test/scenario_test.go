@@ -67,6 +67,7 @@ func TestTheDefaultRunNeedsTheQuarantine(t *testing.T) {
 			code, rows, text := verdicts(t, command, "--as", as)
 			require.Equal(t, 1, code, text)
 			require.Equal(t, chaos.Violated, rows[scenario], text)
+			require.Equal(t, chaos.Violated, rows["eviction"], text)
 		})
 	}
 }
@@ -88,15 +89,16 @@ func TestScenarios(t *testing.T) {
 	}{
 		{"--self-hosted 3 --scenario all", 0, map[string]chaos.Verdict{
 			"long-work": clean, "pause": clean, "cut-off": clean, "crash": clean, "restart": clean, "restart-aof": clean,
-			"clock-jump": violated, "delete-key": violated,
+			"eviction": clean, "clock-jump": violated, "delete-key": violated,
 		}},
 		{"--self-hosted 1 --scenario delete-key", 1, map[string]chaos.Verdict{"delete-key": violated}},
 		{"--self-hosted 1 --as sentinel --scenario failover", 0, map[string]chaos.Verdict{"failover": clean}},
 		{"--self-hosted 1 --as endpoint --scenario failover", 0, map[string]chaos.Verdict{"failover": clean}},
 		{"--as cluster --scenario failover", 0, map[string]chaos.Verdict{"failover": clean}},
+		{"--as cluster --cache-mode --scenario eviction --ttl 4s --max-ttl 4s", 0, map[string]chaos.Verdict{"eviction": clean}},
 		{"--self-hosted 3 --scenario long-work,pause,cut-off -- PEERS wrong-context", 1, map[string]chaos.Verdict{"long-work": clean, "pause": violated, "cut-off": violated}},
 		{"--self-hosted 1 --scenario long-work -- PEERS no-renewal", 1, map[string]chaos.Verdict{"long-work": violated}},
-		{"--self-hosted 3 --scenario restart,restart-aof -- PEERS redsync", 1, map[string]chaos.Verdict{"restart": violated, "restart-aof": clean}},
+		{"--self-hosted 3 --scenario restart,restart-aof,eviction -- PEERS redsync", 1, map[string]chaos.Verdict{"restart": violated, "restart-aof": clean, "eviction": violated}},
 	} {
 		t.Run(c.args, func(t *testing.T) {
 			t.Parallel() // they mostly wait

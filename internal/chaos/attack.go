@@ -46,6 +46,8 @@ type run struct {
 	done    []FaultRecord
 	skipped int
 	err     error // the first that voids the run
+
+	eviction eviction // of a scenario; written under mu until its fault has ended
 }
 
 // Run plays the scenarios and then the random faults, unless a scenario has shown a violation. An error means that

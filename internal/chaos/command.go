@@ -48,7 +48,7 @@ func (r *run) harm(ctx context.Context, i int, action string) error {
 		m.opt = nil
 		return err
 	}
-	before := runID(ctx, master)
+	before := r.runID(ctx, master)
 	// An interrupt lets the command finish, or its harm could arrive after the undoing.
 	finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -56,7 +56,7 @@ func (r *run) harm(ctx context.Context, i int, action string) error {
 	if err := r.command(finishing, i, action); err != nil {
 		return err
 	}
-	for end := r.clock.now() + takingEffect; before != "" && runID(finishing, master) == before; {
+	for end := r.clock.now() + takingEffect; before != "" && r.runID(finishing, master) == before; {
 		if r.clock.now() > end || sleep(finishing, 50*time.Millisecond) != nil {
 			return fmt.Errorf("the command for node faults succeeded for REDLOCK_ACTION=%s, but the same server still answers at %s", action, master.Addr)
 		}
@@ -64,11 +64,10 @@ func (r *run) harm(ctx context.Context, i int, action string) error {
 	return nil
 }
 
-// runID identifies the server process that answers. It is "" if none does within half a second.
-func runID(ctx context.Context, at *redis.Options) (id string) {
-	ctx, cancel := context.WithTimeout(ctx, 500*time.Millisecond)
-	defer cancel()
-	_ = with(at, func(c *redis.Client) error {
+// runID identifies the server process that answers. It is "" if none does. The limit is for each step of connecting and
+// asking, so a distant server has time for all its round trips, and a stopped one is noticed at the first.
+func (r *run) runID(ctx context.Context, at *redis.Options) (id string) {
+	_ = withTimeout(at, max(500*time.Millisecond, 2*r.c.NodeTimeout), func(c *redis.Client) error {
 		id = c.InfoMap(ctx, "server").Item("Server", "run_id")
 		return nil
 	})

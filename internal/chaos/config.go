@@ -49,6 +49,7 @@ type Config struct {
 	MaxTTL      time.Duration // TTL
 	NodeTimeout time.Duration // 0: the Locker's own
 	BestEffort  bool          // the clients skip the quarantine
+	CacheMode   bool          // the clients keep a ledger, and self-hosted servers evict keys under random faults
 	For         time.Duration // of the random faults; 60 s, with Quiet
 	Quiet       time.Duration // without faults at the end; what progress needs, or a quarter of For if that is too short; a tenth for Beyond
 	Profile     Profile       // Assume
@@ -65,6 +66,8 @@ type Config struct {
 	Dir string
 	// Progress is called several times a second, if it is set. Calls do not overlap.
 	Progress func(Snapshot)
+	// Notice is told what the user has to know whatever the result, if it is set. Calls may overlap.
+	Notice func(text string)
 
 	scenario *scenario // that this run plays; nil for random faults
 	members  int       // of a user's nodes, once their Clusters have been looked up
@@ -114,7 +117,7 @@ func (c Config) check() error {
 	case c.For < 2*time.Second || c.Quiet < 0 || c.Quiet >= c.For:
 		return errors.New("chaos: a run needs a length of 2s that exceeds its fault-free end")
 	}
-	return errors.Join(c.checkDeployment(), c.checkProfile(), c.CheckFaults(), c.CheckScenarios())
+	return errors.Join(c.checkDeployment(), c.checkProfile(), c.CheckCacheMode(), c.CheckFaults(), c.CheckScenarios())
 }
 
 // lingers says whether clients hold for about a TTL, and do not renew. They take their
@@ -183,10 +186,11 @@ type settings struct {
 	MaxTTL      time.Duration `json:"max_ttl"`
 	NodeTimeout time.Duration `json:"node_timeout"`
 	BestEffort  bool          `json:"best_effort"`
+	CacheMode   bool          `json:"cache_mode"`
 }
 
 func (c Config) settings(prefix string) settings {
-	return settings{prefix, c.TTL, c.MaxTTL, c.NodeTimeout, c.BestEffort || c.Profile.bestEffort()}
+	return settings{prefix, c.TTL, c.MaxTTL, c.NodeTimeout, c.BestEffort || c.Profile.bestEffort(), c.CacheMode}
 }
 
 func (s settings) options() []redlock.Option {
@@ -196,6 +200,9 @@ func (s settings) options() []redlock.Option {
 	}
 	if s.BestEffort {
 		opts = append(opts, redlock.WithBestEffort())
+	}
+	if s.CacheMode {
+		opts = append(opts, redlock.WithCacheMode())
 	}
 	return opts
 }

@@ -164,6 +164,9 @@ func (r *run) direct(ctx context.Context) (Result, error) {
 	if err != nil {
 		return Result{}, err
 	}
+	if during.Kind == EvictVolatile {
+		unshown = cmp.Or(r.eviction.missed(first.Lock), unshown)
+	}
 	out.weigh(a, unshown)
 	switch {
 	case out.Verdict != Clean:

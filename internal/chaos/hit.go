@@ -53,6 +53,8 @@ func (r *run) hit(ctx context.Context, f *Fault, i int) error {
 		err := errors.Join(ask("CONFIG", "SET", "maxmemory", "1gb"), ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"))
 		m.ways.each((*faultproxy.Proxy).Reset)
 		return err
+	case EvictVolatile, EvictAllKeys:
+		return r.evict(ctx, f.Kind, m)
 	case ClockRate:
 		return m.clock.Set(0, f.Rate)
 	case ClockForward:
@@ -156,7 +158,7 @@ func (r *run) undo(ctx context.Context, f *Fault, i int) error {
 		return r.restore(ctx, i, "start")
 	case CommandStop:
 		return r.restore(ctx, i, "cont")
-	case FlushAll, ScriptFlush, DeleteKeys, ClockForward, StallReplicas:
+	case FlushAll, ScriptFlush, DeleteKeys, ClockForward, StallReplicas, EvictVolatile, EvictAllKeys:
 	default:
 		m.ways.each((*faultproxy.Proxy).Heal)
 	}

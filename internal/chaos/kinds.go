@@ -24,6 +24,12 @@ const (
 	ClockRate      Kind = "clock_rate"                // its clock runs up to 0.4 % fast or slow, and then right
 )
 
+// What is done to masters of our own in cache mode, and the first also in a scenario.
+const (
+	EvictVolatile Kind = "evict_volatile" // maxmemory 1 for an instant, under volatile-lru
+	EvictAllKeys  Kind = "evict_allkeys"  // the same under allkeys-lru, which takes the ledger and the seal
+)
+
 // What is done to the servers of Sentinel groups and Clusters.
 const (
 	FailoverByHand Kind = "failover_by_hand"         // SENTINEL FAILOVER, CLUSTER FAILOVER
@@ -88,6 +94,7 @@ type needs int
 const (
 	proxies  needs = iota // clients that connect through them
 	ours                  // servers of our own, of any deployment
+	caches                // the same, and clients in cache mode
 	servers               // masters of our own
 	clocks                // three or more of them, whose clocks can be set: a majority needs the right time
 	peers                 // two or more masters of our own
@@ -122,6 +129,8 @@ var nodeTraits = []trait{
 	{kind: ScriptFlush, needs: servers},
 	{kind: MaxMemory, least: 200, most: 2000, needs: servers},
 	{kind: Eviction, least: 200, most: 2000, needs: servers},
+	{kind: EvictVolatile, needs: caches},
+	{kind: EvictAllKeys, forgets: true, needs: caches},
 	{kind: ClockRate, least: 1000, most: 3000, needs: clocks},
 	{kind: FailoverByHand, forgets: true, needs: replicas},
 	{kind: KillMaster, least: 200, most: 4000, forgets: true, needs: replicas},
@@ -153,6 +162,8 @@ func (c Config) can(n needs) bool {
 	switch n {
 	case ours:
 		return c.own()
+	case caches:
+		return c.own() && c.CacheMode
 	case servers:
 		return c.own() && !c.replicated()
 	case clocks:
@@ -271,6 +282,8 @@ var says = map[Kind]string{
 	ScriptFlush:     "SCRIPT FLUSH: the server loses its cached scripts",
 	MaxMemory:       "maxmemory 1: the server refuses writes",
 	Eviction:        "the server gets a maxmemory-policy that may evict keys",
+	EvictVolatile:   "the server is short of memory, and evicts every key that has a TTL (volatile-lru)",
+	EvictAllKeys:    "the server is short of memory, and evicts every key (allkeys-lru)",
 	ReplicaNowhere:  "the server is made a replica of an unreachable master, and then a master again",
 	ReplicaPeer:     "the server is made a replica of another node, whose data it copies, and then a master again",
 	ClockRate:       "the server's clock runs up to 0.4 % fast or slow",

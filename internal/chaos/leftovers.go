@@ -80,7 +80,7 @@ func (f *testbed) leftover(ctx context.Context, c *redis.Client, key string) (l 
 		return l, true, nil // by which list of nodes clients voted, which is remembered for a while
 	case isOfQueue(bare, value) && l.TTL > 0 && l.TTL <= 5*time.Second:
 		return l, true, nil // of a waiter that was killed
-	case strings.HasPrefix(bare, "redlock:m:"), strings.HasPrefix(bare, backend.OriginPrefix):
+	case strings.HasPrefix(bare, "redlock:m:"), strings.HasPrefix(bare, backend.OriginPrefix), strings.HasPrefix(bare, backend.LedgerPrefix):
 		return l, true, nil // it belongs to the seal, which stays as long as the node
 	case strings.HasPrefix(bare, "redlock:f:") && l.TTL > 0 && l.TTL <= time.Hour:
 		return l, true, nil // a fence's counter outlives its leases, so that it does not go back

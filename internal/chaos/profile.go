@@ -61,6 +61,20 @@ func (c Config) checkProfile() error {
 	return nil
 }
 
+// CheckCacheMode returns an error if the run needs what cache mode refuses or prevents.
+func (c Config) CheckCacheMode() error {
+	switch {
+	case !c.CacheMode:
+	case c.BestEffort:
+		return errors.New("--cache-mode cannot be combined with --best-effort, which has no quarantine for a lost ledger; leave one out")
+	case c.Profile.bestEffort():
+		return fmt.Errorf("--profile %s needs best effort, which cache mode refuses; leave --cache-mode out, or use %s", c.Profile, BeyondClock)
+	case c.Profile == BeyondDeletes:
+		return fmt.Errorf("--profile %s expects two holders, but cache mode restores a deleted key; leave --cache-mode out, or use %s", c.Profile, BeyondClock)
+	}
+	return nil
+}
+
 // checkDeployment refuses a deployment that is none.
 func (c Config) checkDeployment() error {
 	switch {

@@ -84,7 +84,7 @@ func (f *fleet) copyOfProgram(p *process, o order) (input []byte, err error) {
 	p.marks = []string{"CHAOS_CLIENT=" + o.Client, "CHAOS_LOG=" + o.File}
 	p.cmd.Env = append(slices.Concat(withoutSecrets(), p.marks),
 		"REDLOCK_NODES="+strings.Join(nodes, ","), "REDLOCK_PREFIX="+s.Prefix, fmt.Sprint("REDLOCK_TTL=", s.TTL), fmt.Sprint("REDLOCK_MAX_TTL=", s.MaxTTL),
-		"REDLOCK_LIST_VERSION=", "REDLOCK_UNSAFE_TEST_MODE=", fmt.Sprint("REDLOCK_BEST_EFFORT=", s.BestEffort),
+		"REDLOCK_LIST_VERSION=", "REDLOCK_UNSAFE_TEST_MODE=", fmt.Sprint("REDLOCK_BEST_EFFORT=", s.BestEffort), fmt.Sprint("REDLOCK_CACHE_MODE=", s.CacheMode),
 		"CHAOS_TTL="+inSeconds(s.TTL), "CHAOS_HOLD="+inSeconds(o.Hold))
 	if s.NodeTimeout > 0 {
 		p.cmd.Env = append(p.cmd.Env, fmt.Sprint("REDLOCK_NODE_TIMEOUT=", s.NodeTimeout))

@@ -27,6 +27,7 @@ type Result struct {
 	Fenced         int           `json:"fenced_grants"` // of each second name, whose fences have to rise
 	TTLMillis      int64         `json:"ttl_ms"`
 	MaxTTLMillis   int64         `json:"max_ttl_ms"`
+	CacheMode      bool          `json:"cache_mode,omitempty"`
 	Seconds        float64       `json:"seconds"`
 	QuietSeconds   float64       `json:"quiet_seconds"`
 	ProgressJudged bool          `json:"progress_judged"` // the quiet part was long enough
@@ -141,7 +142,7 @@ func (r *run) describe(h judge.History, v judge.Verdict, quiet judge.Window, len
 		QuietSeconds: seconds(quiet.To - quiet.From), ProgressJudged: quiet.To-quiet.From >= r.c.bound().All, Ops: v.Ops, Unknowns: v.Unknowns, Grants: v.Grants,
 		GrantsPerSec: math.Round(float64(v.Grants)/length.Seconds()*10) / 10, Faults: append([]FaultRecord{}, r.done...), FaultsSkipped: r.skipped,
 		Verdict: Clean, History: h, Judged: v, Theirs: !r.c.own(), FromLog: r.c.logs(), Fenced: countFenced(h),
-		Scenario: r.c.scenarioName(), Secrets: r.field.secrets,
+		Scenario: r.c.scenarioName(), Secrets: r.field.secrets, CacheMode: r.c.CacheMode,
 	}
 	for _, m := range r.field.members {
 		out.NodeNames = append(out.NodeNames, m.name)

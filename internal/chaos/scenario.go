@@ -22,6 +22,7 @@ type scenario struct {
 
 	file       file // of the plain servers
 	setsClocks bool
+	evicts     bool // the servers have an eviction policy from the start
 	beyond     bool // redlock fails it too, so it counts only where it is asked for by name
 }
 
@@ -72,6 +73,13 @@ var scenarios = []*scenario{
 		faults: func(c Config) (_, _ Fault) {
 			return Fault{Kind: StallReplicas, Nodes: c.all()}, Fault{Kind: ReplaceMaster, Nodes: c.all()}
 		},
+	},
+	{
+		name: "eviction", breaks: "no server evicts the key", evicts: true,
+		lacks: func(c Config) string {
+			return unless(c.own(), "self-hosted servers, since it would evict your own keys too")
+		},
+		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: EvictVolatile, Nodes: c.all()} },
 	},
 	{
 		name: "clock-jump", breaks: "no server's clock jumps forward", beyond: true, setsClocks: true, lacks: lacksOwnMasters,

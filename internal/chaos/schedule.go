@@ -122,7 +122,7 @@ func (c Config) wipes() []Kind {
 	if c.Elections || minority(c.size()) == 0 {
 		return nil
 	}
-	return slices.DeleteFunc([]Kind{KillEmpty, FlushAll, KillMaster}, func(k Kind) bool { return !c.makes(k) })
+	return slices.DeleteFunc([]Kind{KillEmpty, FlushAll, KillMaster, EvictAllKeys}, func(k Kind) bool { return !c.makes(k) })
 }
 
 // wipeMajority makes a majority lose its data, once no other fault is on: the lock has to be held when it happens.
@@ -265,7 +265,7 @@ func (p *plan) hitNode(t time.Duration, k trait) bool {
 	case k.kind == CommandStop:
 		p.harmed = sound
 	}
-	if p.c.everywhere(k.kind) {
+	if p.c.everywhere(k.kind) || k.kind == EvictVolatile { // a minority could lose its keys without a ledger, too
 		f.Nodes = free
 	}
 	for _, i := range f.Nodes {

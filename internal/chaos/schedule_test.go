@@ -219,7 +219,7 @@ func TestBeyondBreaksMajorities(t *testing.T) {
 func TestEveryKindIsExplained(t *testing.T) {
 	kinds := slices.Concat(
 		Config{Nodes: 5, Deployment: Sentinel}.kinds(), Config{Nodes: 5, Deployment: Cluster}.kinds(),
-		Config{Nodes: 5}.kinds(), Config{URLs: []string{"a", "b", "c"}, NodeCommand: "x"}.kinds(), Config{Profile: Beyond}.breaks())
+		Config{Nodes: 5, CacheMode: true}.kinds(), Config{URLs: []string{"a", "b", "c"}, NodeCommand: "x"}.kinds(), Config{Profile: Beyond}.breaks())
 	for _, s := range scenarios {
 		before, during := s.faults(Config{Nodes: 3})
 		kinds = append(kinds, before.Kind, during.Kind)

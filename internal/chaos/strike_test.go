@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -103,6 +104,17 @@ func TestACommandThatHarmsNothingShowsNothing(t *testing.T) {
 		require.Equal(t, Nothing, out.Verdict)
 		require.Contains(t, out.Reason, says)
 	}
+}
+
+// A server that is taken for dead would let a harmless command count as a fault.
+func TestAServerBehindASlowLinkIsIdentified(t *testing.T) {
+	testmain.Long(t)
+	link, err := faultproxy.New(redistest.Start(t, 1, redisproc.Options{})[0].Addr())
+	require.NoError(t, err)
+	defer link.Close()
+	link.Set(faultproxy.Fault{DelayDown: 600 * time.Millisecond})
+	r := &run{c: Config{NodeTimeout: 2 * time.Second}}
+	require.NotEmpty(t, r.runID(t.Context(), &redis.Options{Addr: link.Addr()}))
 }
 
 func TestACommandMayTakeItsTime(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -89,6 +90,9 @@ type testbed struct {
 	changes []string         // the count of writes on each self-hosted master by then
 	unwell  []string         // the nodes in which Check found a problem before the first client
 
+	notice     func(string) // Config.Notice
+	isPrepared bool         // the nodes are sealed
+
 	dir      string // of the clocks
 	noClocks error  // why they cannot be set
 }
@@ -100,7 +104,7 @@ const aclRule = "~*chaos-*"
 
 // newField starts or connects what the attack is made on, and seals it.
 func newField(ctx context.Context, c Config) (_ *testbed, err error) {
-	f := &testbed{prefix: "chaos-" + uuid.NewString()[:8] + ":", theirs: !c.own()}
+	f := &testbed{prefix: "chaos-" + uuid.NewString()[:8] + ":", theirs: !c.own(), notice: c.Notice}
 	if c.own() && c.Program != nil { // which may not read REDLOCK_PREFIX
 		f.prefix = c.Prefix
 	}
@@ -121,6 +125,9 @@ func newField(ctx context.Context, c Config) (_ *testbed, err error) {
 	default:
 		f.kind, err = "redis-servers", f.start(ctx, c)
 	}
+	if err == nil && c.scenario != nil && c.scenario.evicts {
+		err = f.makeCaches(ctx)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -139,6 +146,7 @@ func newField(ctx context.Context, c Config) (_ *testbed, err error) {
 		}
 		return nil, err
 	}
+	f.isPrepared = true
 	return f, f.survey(ctx, c)
 }
 
@@ -259,19 +267,31 @@ func (f *testbed) close() {
 		case m.server != nil:
 			_ = m.server.Close()
 		case f.locker != nil:
-			f.removeKeys(m)
+			ctx, cancel := context.WithTimeout(context.Background(), undoing)
+			f.removeKeys(ctx, m)
+			cancel()
 		}
 	}
 }
 
-// removeKeys deletes the keys with the run's random prefix from a user's node.
-func (f *testbed) removeKeys(m *member) {
-	ctx, cancel := context.WithTimeout(context.Background(), undoing)
-	defer cancel()
-	_ = m.withMaster(ctx, func(c *redis.Client) error {
+// removeKeys deletes the keys with the run's random prefix from a user's node, and gives notice if some may be left.
+func (f *testbed) removeKeys(ctx context.Context, m *member) {
+	err := m.withMaster(ctx, func(c *redis.Client) error {
 		keys, err := scan(ctx, c, "*"+f.prefix+"*")
 		return errors.Join(err, deleteEach(ctx, c, keys))
 	})
+	if err == nil || f.notice == nil {
+		return
+	}
+	netErr, isOfNetwork := errors.AsType[net.Error](err)
+	if isLate := isOfNetwork && netErr.Timeout(); !f.isPrepared && !isLate {
+		return // a wrong address or password, which the run's own error explains
+	}
+	why, _, _ := strings.Cut(f.secrets.Hide(err.Error()), "\n")
+	if ctx.Err() != nil {
+		why = fmt.Sprintf("removing them took more than %v", undoing)
+	}
+	f.notice(fmt.Sprintf("keys with the prefix %s may be left on %s (%s); delete those that match '*%s*'", f.prefix, m.name, why, f.prefix))
 }
 
 // deleteEach deletes keys one by one, since those of a Cluster are in different slots.
@@ -287,11 +307,16 @@ func deleteEach(ctx context.Context, c *redis.Client, keys []string) error {
 // with lends a connection straight to a server. A fresh one: the last may have
 // been to a server that was killed.
 func with(to *redis.Options, use func(*redis.Client) error) error {
+	return withTimeout(to, 2*time.Second, use)
+}
+
+// withTimeout is with, and has a limit for the dial and for each request.
+func withTimeout(to *redis.Options, limit time.Duration, use func(*redis.Client) error) error {
 	opt := *to
 	// A pool as large as its failed dials leaves a goroutine behind that tries again. Each place
 	// costs time when the client is made.
 	opt.MaxRetries, opt.DialerRetries, opt.PoolSize, opt.MaxActiveConns, opt.DisableIdentity = -1, 1, 1000, 1, true
-	opt.DialTimeout, opt.ReadTimeout, opt.WriteTimeout = 2*time.Second, 2*time.Second, 2*time.Second
+	opt.DialTimeout, opt.ReadTimeout, opt.WriteTimeout = limit, limit, limit
 	opt.ContextTimeoutEnabled = true
 	c := redis.NewClient(&opt)
 	return errors.Join(backend.WithoutArgs(use(c)), c.Close())

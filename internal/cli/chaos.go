@@ -23,7 +23,7 @@ import (
 type chaosCmd struct {
 	SelfHosted int      `help:"Start N redis-servers, 5 by default, and inject faults into them. With --nodes, faults only affect the connections from here to your servers." default:"0" placeholder:"N" name:"self-hosted"`
 	Deployment string   `help:"The topology that --self-hosted N starts. masters: N servers. sentinel: N groups, each with a master, two replicas and three sentinels. cluster: a Cluster of N masters, each with a replica. endpoint: N managed primaries, each behind an address that follows a failover. For the last three, N is 3 by default." enum:"masters,sentinel,cluster,endpoint" default:"masters" placeholder:"masters" name:"as"`
-	Scenario   []string `help:"Play only these scenarios, each of which aims one fault at one hold: long-work, pause, cut-off, crash, restart, restart-aof, failover, clock-jump, delete-key, or all. redlock fails the last two, so they count only if they are named. By default all are played, unless --faults, --profile or a --for below 60s chooses something else." placeholder:"NAME"`
+	Scenario   []string `help:"Play only these scenarios, each of which aims one fault at one hold: long-work, pause, cut-off, crash, restart, restart-aof, failover, eviction, clock-jump, delete-key, or all. redlock fails the last two, so they count only if they are named. By default all are played, unless --faults, --profile or a --for below 60s chooses something else." placeholder:"NAME"`
 	Judge      string   `help:"Start nothing, and judge a log that your own setup has written, or a history.jsonl of --keep. - is the standard input." placeholder:"FILE"`
 	For        duration `help:"The length of the random faults, which follow the scenarios. The last seconds have no faults. With a program or --scenario there are random faults only if --for, --faults, --seed, --clients or --profile asks for them." default:"60s" placeholder:"60s"`
 	Profile    string   `help:"assume: nodes fail, at times a majority of the self-hosted ones, and no lock may ever have two holders. The other profiles violate the lock's assumptions, and pass only if two holders are detected. beyond-forget erases a majority while the clients skip the quarantine, beyond-clock sets a majority's clocks forward, beyond-delete deletes keys, and beyond does all three." enum:"assume,beyond,beyond-forget,beyond-clock,beyond-delete" default:"assume" placeholder:"assume"`
@@ -32,7 +32,7 @@ type chaosCmd struct {
 	HTML       string   `help:"Write an HTML report with a timeline of lock holders and faults." placeholder:"FILE" name:"html"`
 	Keep       string   `help:"Save the history and the result in this directory, so that others can check the run. By default only a failed run is saved, in a new temporary directory." placeholder:"DIR"`
 
-	Faults    []string `help:"Inject only these faults; by default all that apply. Routine operations are faults too: backup and backlog_freed, with --as sentinel or cluster also planned_failover and rolling_upgrade, and with --as cluster master_added and master_removed. The error for an unknown name lists all faults." placeholder:"NAME"`
+	Faults    []string `help:"Inject only these faults; by default all that apply. Routine operations are faults too: backup and backlog_freed, with --as sentinel or cluster also planned_failover and rolling_upgrade, and with --as cluster master_added and master_removed. With --cache-mode, self-hosted servers also get evict_volatile and evict_allkeys. The error for an unknown name lists all faults." placeholder:"NAME"`
 	UpgradeTo string   `help:"The server binary that a rolling_upgrade starts. By default the servers restart with the same binary." placeholder:"FILE" name:"upgrade-to"`
 
 	AllowNodeFaults string   `help:"With --nodes: also kill or pause your servers, one at a time, with this shell command. Other users of the servers are affected. The command gets the action in REDLOCK_ACTION (kill, start, stop, cont), and the server in REDLOCK_NODE, REDLOCK_HOST, REDLOCK_PORT and REDLOCK_INDEX (from 1). An action must be done within 10 s after the command has ended. For Docker: --node-faults kill --allow-node-faults 'docker $REDLOCK_ACTION redis$REDLOCK_INDEX'." placeholder:"COMMAND" name:"allow-node-faults"`
@@ -107,6 +107,10 @@ func (c *chaosCmd) checkRanges(cfg *chaos.Config) error {
 // applyLockSettings applies the global flags to cfg, and says which of them it cannot use.
 func (a *app) applyLockSettings(cfg *chaos.Config) error {
 	cfg.NodeTimeout, cfg.BestEffort, cfg.Prefix = time.Duration(a.flags.NodeTimeout), a.flags.BestEffort, a.flags.Prefix
+	cfg.CacheMode = a.flags.CacheMode
+	if err := cfg.CheckCacheMode(); err != nil {
+		return &usageError{err.Error()}
+	}
 	ttl, maxTTL := time.Duration(a.flags.TTL), time.Duration(a.flags.MaxTTL)
 	isGiven, isInherited := a.given["ttl"] || a.given["max-ttl"], a.isSet("ttl") || a.isSet("max-ttl")
 	isWithin := func(most time.Duration) bool {
@@ -234,7 +238,9 @@ func (c *chaosCmd) prepare(a *app) (func(context.Context) (chaos.Result, error),
 		brokenPipe := make(chan os.Signal, 1) // a reader of the progress that has left must not end the run before its clean-up
 		signal.Notify(brokenPipe, syscall.SIGPIPE)
 		defer signal.Stop(brokenPipe)
-		var erase func()
+		var printNotices, erase func()
+		cfg.Notice, printNotices = a.chaosNotices()
+		defer printNotices()
 		cfg.Progress, erase = a.chaosProgress()
 		defer erase()
 		return chaos.Run(ctx, cfg)

@@ -262,3 +262,24 @@ func TestChaosUsesTheUsersSettings(t *testing.T) {
 	require.Contains(t, r.err, "2.5s 1s 2.5 5 shop: true 90ms []")
 	require.Contains(t, r.err, "chaos does not use --list-version")
 }
+
+func TestChaosUsesCacheMode(t *testing.T) {
+	testmain.NeedRedis(t)
+	inherited := []string{"REDLOCK_CACHE_MODE=true", "TMPDIR=" + t.TempDir()}
+	cmd, _ := chosen(t, inherited, "--scenario eviction")
+	out := &chaos.Result{Nodes: 5, Deployment: chaos.Masters, Scenario: "eviction"}
+	require.Equal(t, "redlock chaos --self-hosted 5 --scenario eviction --cache-mode", cmd.replayCommand(out))
+	require.Contains(t, cmd.facts(out)[1][1], ", cache mode")
+
+	const script = `echo "mode $REDLOCK_CACHE_MODE"`
+	require.Contains(t, underChaos(t, script, "--scenario", "pause", "--cache-mode").err, "mode true")
+	r := run(t, inherited, "chaos", "--self-hosted", "1", "--scenario", "pause", "--cache-mode=false", "--", "sh", "-c", script)
+	require.Contains(t, r.err, "mode false")
+}
+
+func TestChaosSaysThatKeysMayBeLeft(t *testing.T) {
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	r := run(t, []string{"TMPDIR=" + t.TempDir()}, "--nodes", server.Addr(), "chaos", "--scenario", "pause", "--",
+		"sh", "-c", "redis-cli -u redis://"+server.Addr()+" acl setuser default -scan")
+	require.Regexp(t, `notice: keys with the prefix chaos-\w+: may be left on `+server.Addr(), r.err)
+}

@@ -61,6 +61,9 @@ func (c *chaosCmd) commandLine(out *chaos.Result, what ...string) string {
 	if cfg.BestEffort {
 		words = append(words, "--best-effort")
 	}
+	if cfg.CacheMode {
+		words = append(words, "--cache-mode")
+	}
 	if cfg.Program != nil {
 		if cfg.Prefix != "lock:" && !out.Theirs {
 			words = append(words, "--prefix="+cfg.Prefix)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
@@ -26,6 +27,22 @@ func (a *app) chaosProgress() (show func(chaos.Snapshot), erase func()) {
 			fmt.Fprintf(a.stderr, "redlock: %3.0f s: played %s (%d of %d)\n", s.Elapsed.Seconds(), s.Played[told].Name, told+1, s.Scenarios)
 		}
 	}, func() {}
+}
+
+// chaosNotices returns what collects the notices of a run, and what prints them once the progress is erased.
+func (a *app) chaosNotices() (collect func(string), flush func()) {
+	var mu sync.Mutex
+	var notices []string
+	collect = func(text string) {
+		mu.Lock()
+		defer mu.Unlock()
+		notices = append(notices, text)
+	}
+	return collect, func() {
+		for _, text := range notices {
+			fmt.Fprintln(a.stderr, "redlock: notice:", text)
+		}
+	}
 }
 
 // bar formats the progress as one line.
@@ -164,6 +181,9 @@ func (c *chaosCmd) facts(out *chaos.Result) [][]string {
 	}
 	if c.chosen.BestEffort {
 		clients += ", best effort"
+	}
+	if c.chosen.CacheMode {
+		clients += ", cache mode"
 	}
 	rows := [][]string{{"nodes", nodesOf(out)}, {"clients", clients}}
 	if out.Scenario != "" {

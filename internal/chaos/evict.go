@@ -1,0 +1,106 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// This file makes self-hosted servers evict keys.
+
+// The settings of a server that is a cache with room left. A server may evict every key that has a TTL.
+const (
+	cachePolicy = "volatile-lru"
+	cacheMemory = "1gb"
+)
+
+// eviction is what servers had before they were short of memory, and what they evicted and kept. The keys have no hash tag.
+type eviction struct {
+	before, gone, kept []string
+}
+
+// makeCaches gives the masters an eviction policy. It comes before the first client, which reads it when it connects.
+func (f *testbed) makeCaches(ctx context.Context) error {
+	for _, m := range f.members {
+		if err := m.withMaster(ctx, func(c *redis.Client) error {
+			return errors.Join(c.ConfigSet(ctx, "maxmemory-policy", cachePolicy).Err(), c.ConfigSet(ctx, "maxmemory", cacheMemory).Err())
+		}); err != nil {
+			return fmt.Errorf("chaos: setting the eviction policy of node %s: %w", m.name, err)
+		}
+	}
+	return nil
+}
+
+// evict makes a member's master evict all that the fault's policy allows, and notes what that was. The commands go in
+// one write, so the server has its memory back before it serves a client: no write is refused, and no key is restored
+// before it was seen to be gone.
+func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
+	if r.field.theirs {
+		return errors.New("only self-hosted servers are made to evict") // on a user's server it would empty the cache
+	}
+	policy, usualPolicy, usualMemory := cachePolicy, "noeviction", "0"
+	if kind == EvictAllKeys {
+		policy = "allkeys-lru"
+	}
+	if r.c.scenario != nil {
+		usualPolicy, usualMemory = cachePolicy, cacheMemory
+	}
+	return m.withMaster(ctx, func(c *redis.Client) error {
+		_ = c.ConfigSet(ctx, "maxmemory-eviction-tenacity", "100").Err() // evict in one go, as servers without the setting do
+		pipe := c.Pipeline()
+		before := pipe.Keys(ctx, "*")
+		pipe.ConfigSet(ctx, "maxmemory-policy", policy)
+		pipe.ConfigSet(ctx, "maxmemory", "1")
+		after, stats := pipe.Keys(ctx, "*"), pipe.Info(ctx, "stats") // a server evicts before it runs a command
+		pipe.ConfigSet(ctx, "maxmemory", usualMemory)
+		pipe.ConfigSet(ctx, "maxmemory-policy", usualPolicy)
+		if _, err := pipe.Exec(ctx); err != nil || r.c.scenario == nil {
+			return err
+		}
+		r.noteEviction(before.Val(), after.Val(), stats.Val())
+		return nil
+	})
+}
+
+// noteEviction adds one server's keys to the run's eviction. stats is its INFO stats afterwards: keys that are gone from
+// a server that has evicted nothing have expired.
+func (r *run) noteEviction(before, after []string, stats string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	e, hasEvicted := &r.eviction, !strings.Contains(stats, "\nevicted_keys:0\r")
+	for _, key := range before {
+		bare := voteTag.ReplaceAllString(key, "")
+		e.before = append(e.before, bare)
+		switch {
+		case slices.Contains(after, key):
+			e.kept = append(e.kept, bare)
+		case hasEvicted:
+			e.gone = append(e.gone, bare)
+		}
+	}
+}
+
+var (
+	// voteTag matches the hash tag by which the keys of a lock's votes differ on a Cluster.
+	voteTag = regexp.MustCompile(`^\{b[^}]*\}`)
+	// ownKey matches the keys that redlock stores beside its locks.
+	ownKey = regexp.MustCompile(`^redlock:(.|seal|quarantine):`)
+)
+
+// missed returns why the eviction shows nothing about a lock, or "". A program chooses its keys, so any key may be the
+// lock's, unless some contain the lock's name. No server may have kept the key, since a quorum can do without the others.
+func (e eviction) missed(lock string) string {
+	keys := slices.DeleteFunc(slices.Clone(e.before), ownKey.MatchString)
+	if named := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !strings.Contains(key, lock) }); len(named) > 0 {
+		keys = named
+	}
+	if slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(e.gone, key) && !slices.Contains(e.kept, key) }) {
+		return ""
+	}
+	return fmt.Sprintf("the servers did not evict the key of %q; %s evicts only keys with a TTL, and the test sees only database 0", lock, cachePolicy)
+}
