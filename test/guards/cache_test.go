@@ -92,6 +92,15 @@ func scenarioEvictedLock(t *testing.T) string {
 	})
 }
 
+// scenarioEvictedLockAndLabel: the label makes the rival's acquire one that the wrapper runs.
+func scenarioEvictedLockAndLabel(t *testing.T) string {
+	return onCache(t, func(c cache) string {
+		held := c.hold()
+		c.EvictAll()
+		return c.secondHolder(c.client(redlock.WithLabel("rival")), held)
+	})
+}
+
 func scenarioEvictedAfterRenewal(t *testing.T) string {
 	return onCache(t, func(c cache) string {
 		held := c.hold()

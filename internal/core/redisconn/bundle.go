@@ -67,10 +67,13 @@ func (g *bundling) members(first int) iter.Seq[int] {
 	}
 }
 
-// canBundle reports whether c is the usual release. Those of one bundle must have the same kinds of key. The wrapper of
-// cache mode takes one token, so it takes no bundle.
-func canBundle(c *backend.Call) bool {
-	return c.Op == backend.Release && c.LedgerKey == "" && c.QueueKey != "" && c.WakeKey != "" && c.LabelKey == "" && c.MarkerKey == "" && c.KeepFor == 0 && len(c.Also) == 0 && !c.Shared
+// canBundle reports whether c may be part of a bundle, whose releases must have the same kinds of key. The scripts of
+// cache mode take one token.
+func canBundle(c *backend.Call) bool { return isUsualRelease(c) && c.LedgerKey == "" }
+
+// isUsualRelease reports whether c deletes one exclusive lock and no other key, and wakes the next waiter.
+func isUsualRelease(c *backend.Call) bool {
+	return c.Op == backend.Release && c.QueueKey != "" && c.WakeKey != "" && c.LabelKey == "" && c.MarkerKey == "" && c.KeepFor == 0 && len(c.Also) == 0 && !c.Shared
 }
 
 // touchesOneLock reports whether c accesses only the keys of the lock at c.Key.

@@ -21,15 +21,34 @@ type keptKey struct {
 
 // findKept sets c.kept to those of the added keys that the ledger keeps, and reports whether there are any.
 func (c *Conn) findKept(ledgerKey string) bool {
-	tag, _, _ := strings.Cut(ledgerKey, backend.OwnKeys)
 	c.kept = c.kept[:0]
 	for i, key := range c.keys {
-		key = key[len(tag):]
+		key = untagged(key, ledgerKey)
 		if how := backend.HowKept(key); how != backend.NotKept {
 			c.kept = append(c.kept, keptKey{i + 1, how, backend.LedgerScore(key)})
 		}
 	}
 	return len(c.kept) > 0
+}
+
+// untagged returns key without the hash tag that a Cluster has put before both keys.
+func untagged(key, ledgerKey string) string {
+	tag, _, _ := strings.Cut(ledgerKey, backend.OwnKeys)
+	return strings.TrimPrefix(key, tag)
+}
+
+// writeSetInCacheMode calls set_cache.lua.
+func (c *Conn) writeSetInCacheMode(k *backend.Call) {
+	c.addKeys(k.Key, k.LedgerKey)
+	c.plainHead(setCacheScript, 3)
+	c.words(k.Token, ms(k.TTL), backend.LedgerScore(untagged(k.Key, k.LedgerKey)))
+}
+
+// writeReleaseInCacheMode calls release_cache.lua. The keys of the lock have been added.
+func (c *Conn) writeReleaseInCacheMode(k *backend.Call) {
+	c.addKeys(k.LedgerKey)
+	c.plainHead(releaseCacheScript, 2)
+	c.words(k.Token, backend.LedgerScore(untagged(k.Key, k.LedgerKey)))
 }
 
 // wrappedHead is scriptHead for a script inside lib/ledger.lua, whose arguments come first.

@@ -37,8 +37,7 @@ func isPlainAcquire(k *backend.Call) bool {
 
 func (c *Conn) writeAcquire(k *backend.Call) {
 	if isPlainAcquire(k) && k.LedgerKey != "" { //mutant:PlainSet false
-		c.addKeys(k.Key)
-		c.script(setScript, k.Token, ms(k.TTL))
+		c.writeSetInCacheMode(k)
 		return
 	}
 	if isPlainAcquire(k) {
@@ -98,6 +97,10 @@ func (c *Conn) writeRelease(k *backend.Call) {
 		return
 	}
 	own := c.addReleaseKeys(k)
+	if k.LedgerKey != "" && isUsualRelease(k) {
+		c.writeReleaseInCacheMode(k)
+		return
+	}
 	c.scriptHead(releaseScript, 2+k.Locks())
 	c.words(ms(k.KeepFor), own)
 	for range k.Locks() {

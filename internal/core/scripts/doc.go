@@ -6,7 +6,8 @@
 // the usual call returns.
 //
 // In cache mode lib/ledger.lua runs around every script that has a lock, a counter or a record among its KEYS, so no
-// script needs to know of evictions. A new kind of key needs a decision in backend.HowKept.
+// script needs to know of evictions. A new kind of key needs a decision in backend.HowKept. A line
+// "-- wrap release.lua" stands for that file inside the wrapper.
 //
 // The in-memory node and miniredis run gopher-lua, which differs from the Lua of Redis. So test a script on a real server
 // too, and keep to these rules:

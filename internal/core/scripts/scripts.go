@@ -13,6 +13,8 @@ import (
 //go:embed *.lua lib/*.lua
 var files embed.FS
 
+const wrapper = "lib/ledger.lua"
+
 // Script is a Lua script as a server gets it.
 type Script struct {
 	Name   string // that of its file, without ".lua"
@@ -25,7 +27,7 @@ type Script struct {
 // Load returns the script of the file name.lua. It is meant for package variables, and panics if there is none.
 func Load(name string) *Script {
 	s := newScript(name, code(name+".lua", ""))
-	s.wrapped = sync.OnceValue(func() *Script { return newScript(name, code("lib/ledger.lua", s.Source)) })
+	s.wrapped = sync.OnceValue(func() *Script { return newScript(name, code(wrapper, s.Source)) })
 	return s
 }
 
@@ -63,6 +65,8 @@ func code(file, script string) string {
 	for line := range strings.Lines(string(source)) {
 		if included, ok := strings.CutPrefix(strings.TrimSpace(line), "-- include "); ok {
 			text.WriteString(code(included, ""))
+		} else if inner, ok := strings.CutPrefix(line, "-- wrap "); ok {
+			text.WriteString(code(wrapper, code(strings.TrimSpace(inner), "")))
 		} else if strings.TrimSpace(line) == "-- script" {
 			text.WriteString(script)
 		}

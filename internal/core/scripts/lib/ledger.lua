@@ -22,6 +22,7 @@ for i = 4, last, 3 do
     end
   end
   if kind == 'f' or not intact then --mutant:NoRestore false
+    local writes = token ~= '' and args[2] ~= '1'
     -- include lib/restore.lua
   end
 end

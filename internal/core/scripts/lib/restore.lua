@@ -1,5 +1,5 @@
 -- Put an evicted key back as the ledger has it.
--- reads: ledger, token, args, key, kind and score, as ledger.lua has them
+-- reads: ledger, key, kind and score, as ledger.lua has them; writes, whether the script may give the caller a hold
 -- include lib/entries.lua
 local now = clock()
 if kind == 'f' then
@@ -35,7 +35,7 @@ else
   end
   if writer and is_free then
     call('SET', key, writer, 'PX', string.format('%.0f', longest))
-  elseif writer and has_readers and token ~= '' and args[2] ~= '1' then --mutant:ReadersBeside false
+  elseif writer and has_readers and writes then --mutant:ReadersBeside false
     return redis.error_reply('EVICTED the lock is held, but its key was evicted, and a client that is not in cache mode has set it')
   elseif not writer and next(readers) and (is_free or has_readers) then
     for reader, till in pairs(readers) do

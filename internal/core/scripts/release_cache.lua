@@ -1,0 +1,14 @@
+-- The usual release in cache mode: of one lock, without a label, a crash marker or a min hold. If the key is there and
+-- nobody waits, it does what lib/ledger.lua would around release.lua, in half the time. Otherwise it runs those.
+-- KEYS: lock, waiters, queue, ends, ledger
+-- ARGV: token, the lock's score
+-- reply: that of release.lua
+local try, key, token = redis.pcall, KEYS[1], ARGV[1]
+if try('GET', key) == token and try('EXISTS', KEYS[2], KEYS[3], KEYS[4]) == 0 then
+  local entry = key .. '\nl' .. token
+  redis.call('DEL', key)
+  redis.call('ZREM', KEYS[5], entry, '\n' .. entry)
+  return 1
+end
+local ARGV = {token, '1', '3', '1', 'l', ARGV[2], '0', '1', token}
+-- wrap release.lua
