@@ -194,6 +194,9 @@ func (l *Locker) countLeases() (n int) {
 // skip their quarantine, and two processes could hold one lock. Init logs a warning if it skips the quarantine of a
 // server that started less than a quarantine ago.
 //
+// A server that has evicted keys under an allkeys-* policy may have evicted a seal, so it gets the quarantine, too, and
+// Init returns nil. InitForce skips that quarantine.
+//
 // Other errors are a *[QuorumError] if a node does not answer, and [ErrConfig] for seals of other settings and
 // for keys under the prefix; nothing is written then. Concurrent calls with the same settings all succeed.
 func (l *Locker) Init(ctx context.Context) error { return l.initNodes(ctx, false) }

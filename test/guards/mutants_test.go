@@ -305,6 +305,7 @@ var moreStories = []mutantCase{
 	{m: "UnbackedRenewal", name: "a holder has a shorter TTL than its rival", scenario: scenarioShorterTTL},
 	{m: "UnbackedRenewal", name: "an Extend is shorter than what is left", scenario: scenarioShortExtend},
 	{m: "UnbackedRenewal", name: "a lease had ended on an old master before that stood down", scenario: scenarioAnyHeir},
+	{m: "InitTrustsCache", name: "Init of the default mode follows an evicted seal", scenario: scenarioDefaultInitAfterEviction},
 	{m: "NoInfo", name: "a replica's role is not read", scenario: scenarioReplica},
 }
 

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -328,6 +329,32 @@ func TestWithCacheMode_RefusesWhatItCannotPromise(t *testing.T) {
 		}
 		require.Zero(t, time.Since(began))
 		requireError(t, errOf(redlock.New(locktest.NodesAt(mems, 0), cacheMode, redlock.WithBestEffort())), redlock.ErrConfig, "best effort")
+	})
+}
+
+func TestWithCacheMode_RunsAJobOnceThePolicyIsChanged(t *testing.T) {
+	onCaches(t, "allkeys-lru", func(t *testing.T, mems memNodes, a, _ *redlock.Locker) {
+		hourly := redlock.WithOncePer(time.Hour)
+		require.ErrorIs(t, a.Do(t.Context(), "job", nothing, hourly), redlock.ErrConfig)
+		mems.each(func(n *memnode.Node) { n.SetMaxMemory(1<<20, "volatile-lru") })
+		require.NoError(t, a.Do(t.Context(), "job", nothing, hourly))
+	})
+}
+
+// The server evicts whatever nobody has used for half a second.
+func TestWithCacheMode_OutlastsAQuarantineOnACacheThatTurnsOverFast(t *testing.T) {
+	onCaches(t, "allkeys-lru", func(t *testing.T, mems memNodes, _, b *redlock.Locker) {
+		mems.EvictAll()
+		var waiter sync.WaitGroup
+		waiter.Go(func() { assert.NoError(t, b.Do(t.Context(), "x", nothing, redlock.WithWait(14*time.Second))) })
+		time.Sleep(time.Second)
+		for range 20 {
+			before := mems[0].Commands()
+			if time.Sleep(time.Second / 2); mems[0].Commands() == before {
+				mems.EvictAll()
+			}
+		}
+		waiter.Wait()
 	})
 }
 

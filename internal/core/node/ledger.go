@@ -13,11 +13,12 @@ import (
 // This file looks after the ledger of cache mode, which backend/ledger.go specifies. identity.go notices its loss.
 
 // The times between sweeps of the ledger. Each goes with a closing check, and so uses the ledger and the seal. A server
-// that may evict those evicts the keys that nobody has used for the longest time, which it counts in seconds. Neither
-// time limits a request.
+// that may evict those evicts the keys that nobody has used for the longest time, which it counts in seconds. None of
+// these times limits a request.
 const (
 	sweepEvery     = time.Second
-	idleSweepEvery = 10 * time.Second // without calls, on a server that keeps keys without a TTL
+	keenSweepEvery = 250 * time.Millisecond // in quarantine, which another eviction of the ledger would begin again
+	idleSweepEvery = 10 * time.Second       // without calls, on a server that keeps keys without a TTL
 )
 
 var sweepScript = scripts.Load("sweep")
@@ -42,10 +43,10 @@ func (n *State) sweepsLedger() bool {
 
 // isSweepDue reports whether the next batch sweeps the ledger. busy says that the batch has callers' calls.
 func (n *State) isSweepDue(now clock.Moment, busy bool) bool {
-	if busy {
-		return n.sweepsLedger() && now.Mono >= n.sweeping.due
+	if busy && now.Mono >= n.sweeping.due {
+		return n.sweepsLedger()
 	}
-	return n.sweepsLedger() && now.Mono >= n.sweeping.idle
+	return now.Mono >= n.sweeping.idle && n.sweepsLedger()
 }
 
 // beginSweep returns the call that removes the ledger's expired entries, and plans the next one.
@@ -55,6 +56,9 @@ func (n *State) beginSweep(now clock.Moment) backend.Call {
 	n.sweeping = sweeping{due: now.Mono + sweepEvery, idle: now.Mono + idleSweepEvery}
 	if EvictsAnyKey(&n.server.facts) { //mutant:ColdLedger false
 		n.sweeping.idle = n.sweeping.due
+		if n.newSeal.needed || n.quarantine.left(now.Instant) > 0 {
+			n.sweeping.idle = now.Mono + keenSweepEvery
+		}
 	}
 	return call
 }

@@ -69,7 +69,8 @@ func (w *walk) readLedgers(ctx context.Context) error {
 }
 
 // FindLedgerEviction returns a node that may evict its ledger, and its policy, if the other nodes are no quorum. Otherwise
-// the policy is "". It first connects to the sites of the named lock, if too few of them have been reached.
+// the policy is "". It asks the sites of the named lock if too few of them have been reached, and before it reports a
+// node, since the policy may have been changed.
 func (s *Set) FindLedgerEviction(ctx context.Context, name, bucket string) (nodeName, policy string) {
 	count := func() (reached, evicting int) {
 		for i := range s.Voters {
@@ -84,8 +85,10 @@ func (s *Set) FindLedgerEviction(ctx context.Context, name, bucket string) (node
 		return reached, evicting
 	}
 	reached, evicting := count()
-	if reached < s.Majority {
-		_, _ = s.askSeals(ctx, name, bucket) // the acquire reports a failure
+	if reached-evicting < s.Majority {
+		hello := s.About(backend.Hello)
+		hello.RoutingKey = s.RoutingKey(name, bucket)
+		_, _ = s.AskUntil(ctx, node.Call{Own: &hello}, nil) // the acquire reports a failure
 		_, evicting = count()
 	}
 	if len(s.Voters)-evicting >= s.Majority {

@@ -56,10 +56,10 @@ func (c *change) askAll(ctx context.Context, sites []*node.Voter, callFor func(i
 	return err
 }
 
-// mayHaveEvictedSeal reports whether a server that lacks a seal of cache mode may have had one, and so may not be new. r
-// is its reply to a Hello.
+// mayHaveEvictedSeal reports whether a server that lacks a seal may have had one, of whichever mode, and so may not be
+// new. r is its reply to a Hello.
 func mayHaveEvictedSeal(s *nodeset.Set, r *backend.Reply) bool {
-	return s.Mode == seal.Cache && node.EvictsAnyKey(r.Facts) && r.Evicted != 0
+	return s.Deployment.HasQuarantine() && node.EvictsAnyKey(r.Facts) && r.Evicted != 0
 }
 
 // evictionWarnings returns a warning for each node whose evictions would cause quarantines. seen has the sites' answers
