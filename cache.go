@@ -36,7 +36,7 @@ func (l *Locker) checkTicketsKept() error {
 		"release the lock and let the other process acquire it, or use servers that do not evict"}
 }
 
-// checkRecordsKept refuses a job or a crash pause in cache mode, unless a quorum of the nodes may keep its records.
+// checkRecordsKept refuses a job or a crash pause in cache mode, if a node may evict its records.
 func (r *request) checkRecordsKept(ctx context.Context) error {
 	needsRecords := r.opts.isJob() || r.opts.crashPause > 0
 	if !r.l.settings.cacheMode || !needsRecords {

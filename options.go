@@ -399,7 +399,7 @@ func (opts *lockSettings) check(s *settings) error {
 	case opts.rerun && !opts.isJob():
 		return &ConfigError{"rerun", "", "applies only to a job; give WithOncePer, WithTick or WithSchedule, too"}
 	case opts.fair && s.cacheMode:
-		return &ConfigError{"fair", "", "is not for cache mode, since the server may evict the queue, and so its order; leave WithFair (--fair) out: waiting processes still take turns"}
+		return &ConfigError{"fair", "", "is not for cache mode, since the server may evict the queue, and so its order; leave WithFair (--fair) out, or use servers that do not evict"}
 	case len(opts.bucket) > maxName || !isPrintable(opts.bucket):
 		return &ConfigError{"bucket", "", fmt.Sprintf("must be at most %d bytes of UTF-8 without control characters", maxName)}
 	case len(opts.label) > 512 || !isPrintable(opts.label):

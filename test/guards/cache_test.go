@@ -364,6 +364,21 @@ func scenarioEvictedRecordLeavesCacheMode(t *testing.T) string {
 	})
 }
 
+// scenarioHolderEndsDuringTheMove: a holder of the default mode releases in good order while the nodes are closed.
+func scenarioHolderEndsDuringTheMove(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		c, pause := cache{locktest.InitialisedNodes(t, 1)[0], t}, redlock.WithCrashPause(time.Hour)
+		held, err := c.defaultClient().Acquire(t.Context(), "x", pause)
+		require.NoError(t, err)
+		time.AfterFunc(time.Second, func() { _ = held.Release(t.Context()) })
+		l := c.client()
+		require.NoError(t, l.Reseal(t.Context()))
+		_, err = l.Acquire(t.Context(), "x", pause, redlock.WithWait(time.Minute))
+		violation = violationIf(err != nil, "a pause follows a release")
+	})
+	return violation
+}
+
 // scenarioBackToCacheMode: a long lock of the first time in cache mode is broken before the second.
 func scenarioBackToCacheMode(t *testing.T) string {
 	return onCache(t, func(c cache) string {

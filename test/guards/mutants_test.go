@@ -295,6 +295,8 @@ var mutantCases = []mutantCase{
 	{m: "ForgottenJob", hazard: "H14", name: "a job runs on a server that may evict the ledger", scenario: scenarioJobOnAllkeys},
 	{m: "EvictedUnlisted", hazard: "H14", name: "a move misses an evicted run record", scenario: scenarioEvictedRecordMoves},
 	{m: "LeftEvicted", hazard: "H14", name: "leaving cache mode drops an evicted run record", scenario: scenarioEvictedRecordLeavesCacheMode},
+	{m: "OpenRecordKept", hazard: "H14", name: "a move to cache mode does not wait for a holder's record", scenario: scenarioHolderEndsDuringTheMove},
+	{m: "EarlyRecords", hazard: "H14", name: "an incomplete ledger puts a record back", scenario: scenarioHolderEndsDuringTheMove},
 	{m: "LedgerStays", hazard: "H14", name: "an outdated ledger comes back into use", scenario: scenarioBackToCacheMode},
 }
 

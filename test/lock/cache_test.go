@@ -341,6 +341,18 @@ func TestWithCacheMode_RunsAJobOnceThePolicyIsChanged(t *testing.T) {
 	})
 }
 
+func TestWithCacheMode_RefusesAJobIfOneNodeMayEvictItsRecord(t *testing.T) {
+	onCaches(t, "volatile-lru", func(t *testing.T, mems memNodes, _, b *redlock.Locker) {
+		mems[0].SetMaxMemory(1<<20, "allkeys-lru")
+		if len(mems) > 1 {
+			mems[1].Hang() // so every quorum includes that node
+		}
+		began := time.Now()
+		require.ErrorIs(t, b.Do(t.Context(), "job", nothing, redlock.WithOncePer(time.Hour)), redlock.ErrConfig)
+		require.Less(t, time.Since(began), locktest.NodeTimeoutOf(b), "a hung node is not waited for")
+	})
+}
+
 // The server evicts whatever nobody has used for half a second.
 func TestWithCacheMode_OutlastsAQuarantineOnACacheThatTurnsOverFast(t *testing.T) {
 	onCaches(t, "allkeys-lru", func(t *testing.T, mems memNodes, _, b *redlock.Locker) {

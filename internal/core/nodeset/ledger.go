@@ -68,31 +68,39 @@ func (w *walk) readLedgers(ctx context.Context) error {
 	})
 }
 
-// FindLedgerEviction returns a node that may evict its ledger, and its policy, if the other nodes are no quorum. Otherwise
-// the policy is "". It asks the sites of the named lock if too few of them have been reached, and before it reports a
-// node, since the policy may have been changed.
+// FindLedgerEviction returns a node that may evict its ledger, and its policy. That is "" if no such node is known. One is
+// enough, since it may be part of the quorum that stores a record.
+//
+// It first asks the sites of the named lock if too few of them have been reached, and before it reports a node, whose
+// policy may have been changed. Whoever needs the nodes next reports a failure to reach them.
 func (s *Set) FindLedgerEviction(ctx context.Context, name, bucket string) (nodeName, policy string) {
-	count := func() (reached, evicting int) {
-		for i := range s.Voters {
-			shown, known := s.VoterFor(i, name, bucket).MayEvictLedger()
-			if known {
-				reached++
-			}
-			if shown != "" {
-				evicting, nodeName, policy = evicting+1, s.Names[i], shown
-			}
-		}
-		return reached, evicting
-	}
-	reached, evicting := count()
-	if reached-evicting < s.Majority {
-		hello := s.About(backend.Hello)
-		hello.RoutingKey = s.RoutingKey(name, bucket)
-		_, _ = s.AskUntil(ctx, node.Call{Own: &hello}, nil) // the acquire reports a failure
-		_, evicting = count()
-	}
-	if len(s.Voters)-evicting >= s.Majority {
+	hello := s.About(backend.Hello)
+	hello.RoutingKey = s.RoutingKey(name, bucket)
+	nodeName, policy, reached := s.knownLedgerEviction(name, bucket)
+	switch {
+	case policy != "":
+		_, _ = s.AskUntil(ctx, node.Call{Own: &hello}, nil)
+	case reached < s.Majority:
+		_, _ = s.AskUntil(ctx, node.Call{Own: &hello}, func(answers []node.Answer) bool {
+			return Count(answers, func(a *node.Answer) bool { return a.Code == backend.OK }) >= s.Majority
+		})
+	default:
 		return "", ""
 	}
+	nodeName, policy, _ = s.knownLedgerEviction(name, bucket)
 	return nodeName, policy
+}
+
+// knownLedgerEviction is FindLedgerEviction without I/O. It also returns how many nodes have been reached.
+func (s *Set) knownLedgerEviction(name, bucket string) (nodeName, policy string, reached int) {
+	for i := range s.Voters {
+		shown, known := s.VoterFor(i, name, bucket).MayEvictLedger()
+		if known {
+			reached++
+		}
+		if shown != "" {
+			nodeName, policy = s.Names[i], shown
+		}
+	}
+	return nodeName, policy, reached
 }

@@ -172,6 +172,7 @@ func (c *change) closeLists(ctx context.Context) error {
 // move describes the change for package carry. Both From and To are c.set; the caller replaces From for a Reconfigure.
 func (c *change) move() carry.Move {
 	m := carry.Move{From: c.set, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets(), Unused: c.isUnused()}
+	m.StartsLedgers = c.entersCacheMode()
 	if c.was.Mode == "" { // an older release closed all nodes, and wrote no record
 		m.N, m.MaxTTL = c.oldList().N, maxTTLOf(c.quarantine)
 	}

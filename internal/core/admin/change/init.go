@@ -112,7 +112,7 @@ func initNew(ctx context.Context, s *nodeset.Set, fresh []int, seen []node.Answe
 		return backend.Call{Value: site.FormatSeal(site.Spec(), 0, r.Replid)}
 	})
 	if err == nil || errors.Is(err, errSealedMeanwhile) { // concurrent calls may each have written some seals
-		outcomeOf(ctx).Young = youngNodes(s, seen)
+		outcomeOf(ctx).Young = youngNodes(s, seen, force)
 	}
 	return err
 }
@@ -121,14 +121,17 @@ func initNew(ctx context.Context, s *nodeset.Set, fresh []int, seen []node.Answe
 const YoungAdvice = "ignore this for a new server; after a restart never run init, but let the quarantine pass"
 
 // youngNodes returns the nodes whose servers started less than a quarantine ago. If that was a restart, a lock that they
-// have forgotten may still be held.
-func youngNodes(s *nodeset.Set, seen []node.Answer) (names []string) {
+// have forgotten may still be held. It leaves out those whose quarantine initNew does not skip.
+func youngNodes(s *nodeset.Set, seen []node.Answer, force bool) (names []string) {
 	if !s.Deployment.HasQuarantine() {
 		return nil // there is no quarantine to skip
 	}
 	for i, site := range s.SealSites {
 		if mem, ok := site.Dialer().(interface{ HasRestarted() bool }); ok && !mem.HasRestarted() {
 			continue // unlike a server, an in-memory node knows that it is new
+		}
+		if !force && mayHaveEvictedSeal(s, seen[i].Reply) {
+			continue
 		}
 		if f := seen[i].Reply.Facts; f != nil && clock.Of(f.UptimeSecond, time.Second) < site.Quarantine() {
 			names = append(names, s.Names[site.Config().Index])

@@ -101,7 +101,7 @@ func (c *change) endsTickets() bool {
 	if c.count((*participant).isOpened) > 0 && c.count(func(p *participant) bool { return p.seal.IsInForce() && !p.isOpened() }) == 0 {
 		return false
 	}
-	if c.set.Mode == seal.Cache && c.was.Mode != seal.Cache { // that mode redeems none
+	if c.entersCacheMode() { // that mode redeems none
 		return true
 	}
 	return c.op == opMove || c.was.Mode != "" && (c.was.N != c.set.Deployment.N || c.was.MaxTTL != c.set.Deployment.Spec(0).MaxTTL)

@@ -18,6 +18,9 @@ import (
 
 var discardScript = scripts.Load("discard")
 
+// entersCacheMode reports whether the change moves a deployment to cache mode.
+func (c *change) entersCacheMode() bool { return c.set.Mode == seal.Cache && c.was.Mode != seal.Cache }
+
 // switchLedgers deletes the ledgers of the closed nodes that enter or leave cache mode. Outside that mode nobody updates a
 // ledger, so it would later bring back records that have ended. Nodes that leave get their evicted keys back first.
 func (c *change) switchLedgers(ctx context.Context) error {

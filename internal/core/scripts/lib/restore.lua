@@ -10,7 +10,8 @@ if kind == 'f' then
   if passed(least) >= now and (tonumber(call('GET', key) or 0) or least) < least then
     call('SET', key, string.format('%.0f', least), 'PX', string.format('%.0f', passed(least) - now + 1))
   end
-else
+elseif kind == 'l' or call('ZSCORE', ledger, '') then --mutant:EarlyRecords true
+  -- A record needs a complete ledger. During a move to cache mode, holders without a ledger still change records.
   local writer, readers, longest = false, {}, 1
   for _, entry in ipairs(entries(key, score)) do
     local till = call('ZSCORE', ledger, entry)

@@ -25,6 +25,8 @@ type Move struct {
 	Unused bool
 	// EndsTickets reports that tickets of the old list cannot be redeemed after the change.
 	EndsTickets bool
+	// StartsLedgers reports a move to cache mode, in which reading a record copies it to the node's ledger.
+	StartsLedgers bool
 }
 
 // Check returns an error if the move would invalidate a ticket or could make fencing tokens decrease. It writes

@@ -157,10 +157,11 @@ func (mv *move) copyBatch(ctx context.Context, k *kind, names []string) (changed
 	var sites []site
 	for _, r := range records {
 		more, isOpen, err := mv.plan(k, r)
+		copies := len(more) > 0 || mv.StartsLedgers //mutant:OpenRecordKept len(more) > 0
 		switch {
 		case err != nil:
 			return nil, nil, err
-		case len(more) > 0 && isOpen && waits:
+		case copies && isOpen && waits:
 			open = append(open, r.name)
 		default:
 			writes = append(writes, more...)
