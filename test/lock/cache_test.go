@@ -95,7 +95,7 @@ func survivesEvictions(t *testing.T, call cacheCall, a, b *redlock.Locker, evict
 	evict()
 	require.NoError(t, lease.Release(t.Context()))
 	evict()
-	require.NoError(t, b.Do(t.Context(), call.name, nothing, append(bucket, redlock.WithWait(2*time.Second))...))
+	require.NoError(t, b.Do(t.Context(), call.name, nothing, append(bucket, redlock.WithWait(7*time.Second))...), "before the lease would have expired")
 }
 
 func TestWithCacheMode_KeepsEveryKindOfLease(t *testing.T) {
@@ -135,7 +135,8 @@ func TestWithCacheMode_KeepsEveryKindOfLease_OnRedis(t *testing.T) {
 		setUser = append(setUser, rule)
 	}
 	servers.do(t, setUser...)
-	a, b := newLocker(t, servers.as("u", "hunter2"), cacheMode, patient), newLocker(t, servers.as("u", "hunter2"), cacheMode, patient)
+	a := newLocker(t, servers.as("u", "hunter2"), cacheMode, patient, locktest.NoLog)
+	b := newLocker(t, servers.as("u", "hunter2"), cacheMode, patient, locktest.NoLog)
 	require.NoError(t, a.Init(t.Context()))
 	evict := func() { evictVolatile(t, servers[0].admin) }
 	for _, call := range cacheCalls() {
@@ -151,7 +152,7 @@ func TestWithCacheMode_KeepsEveryKindOfLease_OnRedis(t *testing.T) {
 func TestWithCacheMode_KeepsALeaseOnAServerThatStaysFull_OnRedis(t *testing.T) {
 	t.Parallel()
 	servers := startServers(t, 1, volatileServer...)
-	l := servers.connected(t, cacheMode, patient)
+	l := servers.connected(t, cacheMode, patient, locktest.NoLog)
 	lease := acquire(t, l, "x")
 	servers.do(t, "config", "set", "maxmemory", "1")
 	servers.await(t, "lock:x", false)

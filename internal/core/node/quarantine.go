@@ -86,11 +86,12 @@ func (n *State) endQuarantine() {
 
 func (n *State) quarantined(left time.Duration, why string) eligibility {
 	recurs := n.eviction.causedQuarantine && n.Deployment.Mode != seal.Cache
-	if recurs {
+	switch {
+	case recurs:
 		why = whyEvicted
-	} else if n.eviction.causedQuarantine {
+	case n.eviction.causedQuarantine:
 		why = whyLedgerLost
-	} else if n.Deployment.Mode == seal.Cache && EvictsAnyKey(&n.server.facts) {
+	case n.Deployment.Mode == seal.Cache && EvictsAnyKey(&n.server.facts):
 		why += "; if it evicts its seal, " + VolatileAdvice
 	}
 	if n.newSeal.needed && !n.Deployment.IsSealingEnabled() { // this client only reads, so waiting alone would not help

@@ -76,7 +76,7 @@ func (w *walk) readLedgers(ctx context.Context) error {
 func (s *Set) FindLedgerEviction(ctx context.Context, name, bucket string) (nodeName, policy string) {
 	hello := s.About(backend.Hello)
 	hello.RoutingKey = s.RoutingKey(name, bucket)
-	nodeName, policy, reached := s.knownLedgerEviction(name, bucket)
+	_, policy, reached := s.knownLedgerEviction(name, bucket)
 	switch {
 	case policy != "":
 		_, _ = s.AskUntil(ctx, node.Call{Own: &hello}, nil)

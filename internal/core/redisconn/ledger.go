@@ -61,7 +61,7 @@ func (c *Conn) wrappedHead(k *backend.Call, sc *scripts.Script, args int) {
 	case backend.Release:
 		c.words(k.Token, "1")
 	case backend.Eval:
-		c.words(k.Eval.Ends, "1")
+		c.words(k.Eval.Ends, "1") // without a token, no hold ends
 	default:
 		c.words("", "")
 	}
