@@ -88,9 +88,13 @@ func (a *attempt) ignoresSignal() bool {
 	return isDown && !passed && a.first.Proven > a.began+a.ttl*5/4 && a.first.Proven < a.began+a.ttl*7/5
 }
 
-// withoutHolder is the time from the first hold to the next.
+// withoutHolder is the time from the first hold to the next. There is none if an earlier hold outlasts its beginning: the
+// fault may be aimed at the later of two holders.
 func (a *attempt) withoutHolder() (gap time.Duration, known bool) {
 	next, known := a.after(false)
+	if !known {
+		return 0, slices.ContainsFunc(a.holds, func(h worklog.Hold) bool { return h.ID != a.first.ID && h.Last >= a.first.First })
+	}
 	return max(0, next.First-a.first.Proven), known
 }
 

@@ -93,3 +93,13 @@ func TestOnlyRowsThatCountDecide(t *testing.T) {
 	require.Equal(t, Nothing, out.Verdict, "though the random faults passed")
 	require.Equal(t, "scenario crash: why", out.Reason)
 }
+
+func TestNoTimeWithoutAHolderWhenTheLaterOfTwoHoldersComesFirst(t *testing.T) {
+	earlier := worklog.Hold{ID: "client1.1", First: 20 * time.Millisecond, Last: 340 * time.Millisecond}
+	later := worklog.Hold{ID: "client2.1", First: 40 * time.Millisecond, Last: 490 * time.Millisecond}
+	gap, known := (&attempt{first: later, holds: []worklog.Hold{earlier, later}}).withoutHolder()
+	require.True(t, known)
+	require.Zero(t, gap)
+	_, known = (&attempt{first: later, holds: []worklog.Hold{later}}).withoutHolder()
+	require.False(t, known)
+}
