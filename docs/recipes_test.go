@@ -84,7 +84,7 @@ var recipes = []struct{ page, heading, before, after, says string }{
 	{"operations", "Health check", three, "", "ROUND TRIP"},
 	{"operations", "Starting the quarantine early", three + "ssh redis2 systemctl restart redis-server\n", "", "sealed now; its quarantine ends in"},
 	{"operations", "Holders and waiters", three + "redlock run backup -- ", "", "backup"},
-	{"deploying", "A Redis that is also a cache", three + "redlock run --once-per 1h daily -- true\n", sound + "redlock run --once-per 1h daily -- false\n", "locked"},
+	{"deploying", "A Redis that is also a cache", three + "redlock run --once-per 1h daily -- true\n", sound + "redlock run --once-per 1h --exit-done 0 daily -- false\n", "locked"},
 	{"deploying", "ACL and TLS", "", "", "ACL SETUSER redlock"},
 	{"operations", "Breaking a lock", three + "redlock run backup -- sleep 100 2>lost &\nuntil redlock inspect backup >/dev/null; do sleep 0.1; done\n",
 		"wait $! || grep -o 'lost (broken)' lost\n", "lost (broken)"},
