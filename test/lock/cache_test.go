@@ -19,6 +19,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/cli/acl"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -304,6 +305,58 @@ func TestWithCacheMode_ShrinksTheLedgerAfterCrashes(t *testing.T) {
 	})
 }
 
+func TestWithCacheMode_SweepsAfterAScriptFlush(t *testing.T) {
+	onCaches(t, "volatile-lru", func(t *testing.T, mems memNodes, a, b *redlock.Locker) {
+		acquire(t, a, "x")
+		require.NoError(t, b.Do(t.Context(), "y", nothing))
+		synctest.Wait()
+		require.NoError(t, a.Close())
+		mems[0].FlushScripts(backend.Eval)
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		require.Equal(t, []string{""}, mems[0].Members(ledgerKey))
+	})
+}
+
+func TestWithCacheMode_SweepsTheBucketsThatNobodyUses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := locktest.NewFakeCluster(1, 1)
+		crashed := locktest.OverFake(t, c.Votes(1, 0), cacheMode, locktest.NoLog)
+		require.NoError(t, crashed.Init(t.Context()))
+		for i := range 20 {
+			acquire(t, crashed, fmt.Sprint(i))
+		}
+		require.NoError(t, crashed.Close())
+		require.NoError(t, locktest.OverFake(t, c.Votes(1, 0), cacheMode, locktest.NoLog).Do(t.Context(), "x", nothing))
+		time.Sleep(time.Minute)
+		synctest.Wait()
+		for _, tag := range cluster.BucketTags() {
+			require.Equal(t, []string{""}, c.Mems[0].Members(tag+ledgerKey), tag)
+		}
+	})
+}
+
+// The default mode would send these releases as one script.
+func TestWithCacheMode_EndsTheEntriesOfSimultaneousReleases(t *testing.T) {
+	onCaches(t, "volatile-lru", func(t *testing.T, mems memNodes, a, _ *redlock.Locker) {
+		var leases []*redlock.Lease
+		for i := range 5 {
+			leases = append(leases, acquire(t, a, fmt.Sprint(i)))
+		}
+		synctest.Wait()
+		mems.Hang()
+		var releases sync.WaitGroup
+		for _, lease := range leases {
+			releases.Go(func() { assert.NoError(t, lease.Release(t.Context())) })
+		}
+		time.Sleep(10 * time.Millisecond)
+		mems.Resume()
+		releases.Wait()
+		synctest.Wait()
+		require.Equal(t, []string{""}, mems[0].Members(ledgerKey))
+	})
+}
+
 func TestWithCacheMode_AcquiresInOneRoundTrip(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const roundTrip = 40 * time.Millisecond
@@ -470,6 +523,7 @@ func TestFromEnv_ReadsCacheMode(t *testing.T) {
 func TestWithCacheMode_SweepsBesideACounterThatWasSetByHand(t *testing.T) {
 	onCaches(t, "volatile-lru", func(t *testing.T, mems memNodes, a, b *redlock.Locker) {
 		acquire(t, a, "x", redlock.WithoutRenewal())
+		synctest.Wait()
 		mems.Put(backend.FencePrefix+"lock:x", "5", time.Hour)
 		require.ErrorIs(t, errOf(b.TryAcquire(t.Context(), "x", redlock.WithFencing())), redlock.ErrHeld)
 		time.Sleep(time.Minute)

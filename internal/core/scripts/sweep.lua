@@ -1,7 +1,7 @@
 -- Remove the ledger's expired entries, which crashed holders, ended records and fencing counters leave.
 -- KEYS: ledger
 -- reply: 1 there may be more, 0 done
-local MOST = 500 -- blocks the server for about a millisecond
+local MOST = 500 -- limits how long one call blocks the server
 local ledger = KEYS[1]
 -- include lib/entries.lua
 local expired = redis.call('ZRANGEBYSCORE', ledger, '(0', string.format('(%.0f', clock()), 'LIMIT', 0, MOST)
