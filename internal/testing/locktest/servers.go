@@ -26,10 +26,15 @@ func StartCluster(tb testing.TB, masters, replicas int, args ...string) *redispr
 	return c
 }
 
+// clusterTimeout is the node timeout of a real Cluster. Init needs an answer for every bucket, so one member that a
+// busy machine holds up fails it. A test of a member that hangs sets its own timeout.
+const clusterTimeout = 2 * time.Second
+
 // OverCluster makes a Locker with votes on a Cluster, known by one of its nodes.
 func OverCluster(tb testing.TB, c *redisproc.Cluster, votes int, opts ...redlock.Option) *redlock.Locker {
 	tb.Helper()
-	l, err := redlock.New(redlock.Cluster(&redis.ClusterOptions{Addrs: []string{c.Masters[0].Addr(), c.Masters[1].Addr()}}, votes), unhurried(opts)...)
+	opts = append([]redlock.Option{redlock.WithNodeTimeout(clusterTimeout)}, opts...)
+	l, err := redlock.New(redlock.Cluster(&redis.ClusterOptions{Addrs: []string{c.Masters[0].Addr(), c.Masters[1].Addr()}}, votes), opts...)
 	require.NoError(tb, err)
 	tb.Cleanup(func() { require.NoError(tb, l.Close()) })
 	return l

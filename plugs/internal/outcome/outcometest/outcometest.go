@@ -15,6 +15,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/plugs/internal/outcome"
@@ -104,6 +105,8 @@ type Stage struct {
 // NewStage returns the stage of a cell. Both Lockers get opts, and are closed when the test ends.
 func NewStage(tb testing.TB, cell Cell, opts ...redlock.Option) *Stage {
 	tb.Helper()
+	// In real time a hundred stages start at once, and may keep a node in memory waiting for a core. No fate needs a timeout.
+	opts = append([]redlock.Option{redlock.WithNodeTimeout(5 * time.Second)}, opts...)
 	l, nodes := redlocktest.NewLocker(tb, 1, opts...)
 	s := &Stage{Locker: l, Successor: nodes.NewLocker(tb, opts...), tb: tb, cell: cell, node: nodes.At(0)}
 	tb.Cleanup(s.shutdown.Wait)
