@@ -32,7 +32,7 @@ func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
 		}
 		return err
 	}
-	r.oneHolder = false
+	r.oneHolder, r.blocker = false, o.firstBlocker()
 	if q, ok := asQuorum(err); ok {
 		if q.isHeld() && r.kind != kindRedeem && r.opts.wait == 0 { // a waiter gets these details from its next poll
 			r.probe(ctx, o, q)
@@ -46,6 +46,20 @@ func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
 	}
 	r.verdict = err
 	return err
+}
+
+// firstBlocker returns the first lock of a multi-lock that a quorum of the nodes showed as taken, or "".
+func (o *owner) firstBlocker() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	s := &o.state
+	if s.Refusals == nil {
+		return ""
+	}
+	if lock := s.Refusals.FirstHeld(s.Round.Need); lock >= 0 {
+		return s.Names()[lock]
+	}
+	return ""
 }
 
 // splitVote is the state of a call's effort to resolve a split vote.
@@ -256,7 +270,7 @@ func (r *request) describe(ctx context.Context, s *holders.Snapshot, q *QuorumEr
 	if r.kind != kindSemaphore {
 		q.Holder = s.Label(q.Need)
 	}
-	if cleared = r.l.sweepTickets(ctx, s, r.opts.bucket); cleared {
+	if cleared = r.l.sweeper.Sweep(ctx, s, r.opts.bucket); cleared {
 		q.RetryAfter = 0
 	}
 	return cleared

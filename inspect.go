@@ -128,7 +128,7 @@ type Waiting struct {
 	// for an older client's waiter without [WithFair].
 	ID      string
 	Label   string // the label of the first caller; see [WithLabel]
-	Callers int    // how many callers wait; 1 for older clients, which do not report a count
+	Callers int    // how many callers wait, with any lists of AcquireAll; 1 for older clients, which report no count
 	Shared  bool   // the callers are readers
 	Fair    bool   // the callers wait with [WithFair]
 }

@@ -19,9 +19,10 @@ const maxNames = waiters.MaxLocks
 //
 // AcquireAll waits as [Locker.Acquire] does, in the queue of one of the locks that are held. When its turn comes there,
 // it keeps the turn while it waits for the other locks, and then lets other waiters pass. It keeps its first turn for
-// 30 ms and each later one for twice as long, up to a second. Like any writer it keeps new readers out of the lock that
-// it waits for. So it does not deadlock with callers that acquire the locks one by one, but it may starve if they keep
-// holding them for over a second.
+// 30 ms and each later one for twice as long, up to a second; round trips add to these times, at most 24 of them. Like
+// any writer it keeps new readers out of the lock that it waits for. So it does not deadlock with callers that acquire
+// the locks one by one, but it may starve if they keep holding them for over a second. The callers of one Locker that
+// wait behind the same lock share their polls, even if their other locks differ.
 //
 // With [WithFencing] the fencing token is higher than every earlier token of any of the locks. On a Redis Cluster the
 // names must be in one bucket, which [WithBucket] ensures; otherwise the error is a *[ConfigError] that names the

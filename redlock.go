@@ -81,6 +81,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/events"
+	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/schedule"
@@ -103,6 +104,7 @@ type Locker struct {
 	lines         *waiters.Lines[*owner, *lockSettings]
 	subscriptions *waiters.Subscriptions
 	lists         nodeset.Lists
+	sweeper       marker.Sweeper
 	log           *events.Log
 	events        *events.Dispatcher
 	token         func() string
@@ -139,6 +141,7 @@ func New(nodes []Node, opts ...Option) (*Locker, error) {
 	l.nodes = nodeset.New(sites(nodes), set.nodeSettings(len(nodes), l.sched.HasLeases), l.handleNodeEvent)
 	l.subscriptions = waiters.NewSubscriptions(l.nodes)
 	l.lines = waiters.NewLines[*owner, *lockSettings](l.subscriptions, set.queueCapacity)
+	l.sweeper.Set = l.nodes
 	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, OnMismatch: l.notifyOtherServers}
 	//mutant:TokenReused only := l.token(); l.token = func() string { return only }
 	return l, nil

@@ -252,7 +252,7 @@ func (o *owner) wakeNextWaiter(w *waiter) {
 }
 
 // acceptHandOver returns the Lease for a lease that was handed to this call, extending it first if necessary. It
-// returns nil if the lease has ended, the extension fails or ctx has ended.
+// returns nil if the lease has ended, the extension fails, another process is next or ctx has ended.
 func (r *request) acceptHandOver(ctx context.Context, o *owner) *Lease {
 	l := r.l
 	now := clock.Read(l.settings.clock)
@@ -265,12 +265,7 @@ func (r *request) acceptHandOver(ctx context.Context, o *owner) *Lease {
 		l.declineHandOver(o) // lost in the meantime
 		return nil
 	}
-	if short && alive && ctx.Err() == nil {
-		until, cancel := r.withWaitDeadline(ctx)
-		alive = o.extend(until, o.opts.ttl, gen) == nil
-		cancel()
-	}
-	if !alive || ctx.Err() != nil {
+	if !alive || ctx.Err() != nil || !r.confirmHandOver(ctx, o, gen, short) {
 		l.declineHandOver(o)
 		return nil
 	}
@@ -280,6 +275,22 @@ func (r *request) acceptHandOver(ctx context.Context, o *owner) *Lease {
 	}
 	r.attempts++
 	return newLease(ctx, o)
+}
+
+// confirmHandOver reports whether the call may keep a lease that was handed to it. It takes one round trip if the lease
+// is short, or if this process has had its turn: then it renews the lease, and gives way to any other waiter.
+func (r *request) confirmHandOver(ctx context.Context, o *owner, gen uint32, short bool) bool {
+	search := r.l.lines.BeginRivalSearch(r.waiter, &o.inLine)
+	if search == nil && !short {
+		return true
+	}
+	until, cancel := r.withWaitDeadline(ctx)
+	defer cancel()
+	renewed := o.extend(until, o.opts.ttl, gen) == nil
+	if search != nil && !r.l.lines.EndRivalSearch(&o.inLine, search) {
+		return false
+	}
+	return renewed && ctx.Err() == nil
 }
 
 // declineHandOver disposes of a lease that was handed to a call that cannot use it: it hands the lease to the next

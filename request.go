@@ -61,6 +61,7 @@ type admission struct {
 type attemptHistory struct {
 	attempts  int
 	verdict   error      // the error of the last round
+	blocker   string     // the first lock of a multi-lock that a quorum refused in the last round; "" if unknown
 	oneHolder bool       // the last round lost to a holder, and not to a split vote
 	cleared   bool       // an obstacle has gone (a dead ticket's keys, or a quarantine), so a retry may win
 	last      *owner     // the last attempt of a call that does not wait

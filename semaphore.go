@@ -9,7 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// maxPermits limits the n of [NewSemaphore], because every poll reads all permits.
+// maxPermits limits the n of [NewSemaphore], because a poll reads all permits.
 const maxPermits = waiters.MaxLocks
 
 // Semaphore is a distributed semaphore: at most n of its permits are held at a time. The permits are n ordinary
@@ -49,8 +49,9 @@ func NewSemaphore(l *Locker, name string, n int) *Semaphore {
 
 // Acquire waits until it has a permit, ctx ends, or the time of [WithWait] is up. It returns an ordinary lease with the
 // name of the permit. One round trip reads all permits, and another acquires a free one. Waiting processes take turns
-// in the order of their arrival, and the release of any permit wakes them. If ctx carries a permit of this semaphore,
-// Acquire takes another permit, or with [WithReentry] returns a nested lease of the same one.
+// in the order of their arrival, and the release of any permit wakes them. A permit that expires before an older one may
+// stay free until the next poll, for 667 ms. If ctx carries a permit of this semaphore, Acquire takes another permit, or
+// with [WithReentry] returns a nested lease of the same one.
 //
 // WithWait, hooks and errors are as for [Locker.Acquire]. The error matches [ErrHeld] if all permits are taken. The
 // hooks are called with the name of the semaphore, and after a success with the name of the permit.

@@ -19,7 +19,7 @@ func (o *owner) sweepAt(i int) {
 	defer o.sweeping.Store(false)
 	ctx, l := context.Background(), o.l
 	seen := inspect.Probe(ctx, l.nodes, &o.state.Token, []int{i})
-	if seen == nil || l.sweepTickets(ctx, seen, o.opts.bucket) {
+	if seen == nil || l.sweeper.Sweep(ctx, seen, o.opts.bucket) {
 		return
 	}
 	won := seen.Outlasting(l.settings.maxTTL) // an attempt has no long key, and may yet win

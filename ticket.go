@@ -7,12 +7,10 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/holders"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
@@ -344,14 +342,6 @@ func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease
 		lease.job = marker.Resume(l.nodes, t.Name, t.Bucket, marker.Run{ID: t.Run, Tick: t.Tick, Period: t.Period})
 	}
 	return lease, nil
-}
-
-// sweepTickets deletes the keys of dead tickets among the holders in s, and reports whether it deleted any.
-func (l *Locker) sweepTickets(ctx context.Context, s *holders.Snapshot, bucket string) (swept bool) {
-	for _, long := range s.Outlasting(l.settings.maxTTL) {
-		swept = marker.NewTicket(l.nodes, strings.TrimPrefix(long.Key, l.settings.prefix), cmp.Or(bucket, long.Key), long.Token).Sweep(ctx) || swept
-	}
-	return swept
 }
 
 // namespace describes the settings that Lockers must share to redeem each other's tickets.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
@@ -34,11 +35,20 @@ func (r *request) want() waiters.Want {
 	return w
 }
 
+// expiresAfter returns the time after which the call's lock is meant to expire instead of being released, or 0.
+func (r *request) expiresAfter() time.Duration {
+	if r.opts.minHold > 0 || r.opts.renew {
+		return r.opts.minHold
+	}
+	return r.opts.ttl
+}
+
 // waitInLine joins a line and carries out the moves that the line returns, until the call has a lease or the wait ends.
 func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 	lines := r.l.lines
 	r.waiter = lines.Enter(r.name, r.names, r.want(), waiters.CallerData[*owner, *lockSettings]{
-		Options: &r.opts, Label: r.opts.label, Joined: r.joined, ExpiresEarly: !r.opts.renew && r.opts.ttl < waiters.PollEvery,
+		Options: &r.opts, Label: r.opts.label, Blocker: r.blocker, Joined: r.joined,
+		ExpiresEarly: !r.opts.renew && r.opts.ttl < waiters.PollEvery, ExpiresAfter: r.expiresAfter(),
 	})
 	defer func() { // also when the caller's Backoff panics
 		if handed := lines.Exit(r.waiter, lease != nil); handed != nil {
@@ -200,7 +210,18 @@ func (r *request) latestVerdict() error {
 		taken.Holder = own.Label
 		return taken
 	case verdict != nil:
-		return verdict
+		return r.adoptVerdict(verdict)
 	}
 	return r.verdict
+}
+
+// adoptVerdict returns the verdict of a line with the names of this call, since multi-locks share their polls.
+func (r *request) adoptVerdict(verdict error) error {
+	shared, ok := verdict.(*QuorumError) //nolint:errorlint // the verdict of a poll is not wrapped
+	if !ok || r.kind != kindMulti {
+		return verdict
+	}
+	own := *shared
+	own.Name = strings.Join(r.names, ", ")
+	return &own
 }

@@ -17,7 +17,7 @@ func (n *Node) Exec(s *Session, calls []backend.Call, replies []backend.Reply) e
 	return n.exec(s, calls, replies)
 }
 
-// exec runs neighbouring calls of one operation together, since faults apply to operations and releases are bundled.
+// exec runs neighbouring calls of one operation together, since faults apply to operations and some calls are bundled.
 func (n *Node) exec(s *Session, calls []backend.Call, replies []backend.Reply) error {
 	if s.dead {
 		return io.EOF

@@ -33,21 +33,29 @@ func onSet(run func(z *zset, args []string) (backend.Value, error)) func(client,
 
 // cmdZAdd is ZADD key [XX] score member ….
 func cmdZAdd(z *zset, args []string) (backend.Value, error) {
-	before, onlyUpdates := len(z.sorted), strings.EqualFold(args[0], "xx")
-	if onlyUpdates {
+	onlyUpdates, countsChanges := strings.EqualFold(args[0], "xx"), strings.EqualFold(args[0], "ch")
+	if onlyUpdates || countsChanges {
 		args = args[1:]
 	}
 	if len(args)%2 != 0 {
 		return null, errOption
 	}
+	before, changed := len(z.sorted), 0
 	for pair := range slices.Chunk(args, 2) {
 		score, err := parseInteger(pair[0])
 		if err != nil {
 			return null, err
 		}
-		if _, has := z.scores[pair[1]]; has || !onlyUpdates {
+		old, has := z.scores[pair[1]]
+		if has || !onlyUpdates {
 			z.add(pair[1], score)
 		}
+		if !has || old != score {
+			changed++
+		}
+	}
+	if countsChanges {
+		return integer(changed), nil
 	}
 	return integer(len(z.sorted) - before), nil
 }

@@ -390,7 +390,7 @@ func scenarioBlindGift(t *testing.T) string {
 	return locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, b *redlock.Locker) (violation string) {
 		first, err := a.Acquire(t.Context(), "x", redlock.WithoutRenewal())
 		require.NoError(t, err)
-		time.Sleep(50 * time.Millisecond)
+		time.Sleep(15 * time.Millisecond) // over a hundredth of the TTL, and within the process's turn
 		var other *redlock.Lease
 		heir := locktest.NextHolder(t, a, first, func() {
 			require.NoError(t, b.Break(t.Context(), "x", first.Token()))

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -41,17 +42,8 @@ func BenchmarkLabel(b *testing.B) {
 			servers := redistest.Start(b, 1, redisproc.Options{})
 			l, admin := locktest.OverServers(b, servers, opts...), redistest.Admin(b, servers[0])
 			require.NoError(b, l.Init(b.Context()))
-			serverSeconds := func() (sum float64) {
-				info := admin.Info(b.Context(), "cpu").Val()
-				for _, field := range []string{"used_cpu_user", "used_cpu_sys"} {
-					seconds, err := strconv.ParseFloat(redistest.Info(info, field), 64)
-					require.NoError(b, err)
-					sum += seconds
-				}
-				return sum
-			}
 			var callers atomic.Int64
-			before := serverSeconds()
+			before := cpuSeconds(b, admin)
 			b.SetParallelism(32)
 			b.ResetTimer()
 			b.RunParallel(func(pb *testing.PB) {
@@ -62,7 +54,7 @@ func BenchmarkLabel(b *testing.B) {
 					}
 				}
 			})
-			b.ReportMetric((serverSeconds()-before)*1e6/float64(b.N), "server-µs/op")
+			b.ReportMetric((cpuSeconds(b, admin)-before)*1e6/float64(b.N), "server-µs/op")
 		})
 	}
 }
@@ -82,4 +74,15 @@ func BenchmarkFence(b *testing.B) {
 			}
 		})
 	}
+}
+
+// cpuSeconds returns the processor time that a server has used so far.
+func cpuSeconds(b *testing.B, admin *redis.Client) (sum float64) {
+	info := admin.Info(b.Context(), "cpu").Val()
+	for _, field := range []string{"used_cpu_user", "used_cpu_sys"} {
+		seconds, err := strconv.ParseFloat(redistest.Info(info, field), 64)
+		require.NoError(b, err)
+		sum += seconds
+	}
+	return sum
 }

@@ -231,6 +231,24 @@ func TestWithCacheMode_KeepsEachReader(t *testing.T) {
 	})
 }
 
+// Evicted permits must not look free, or the waiter would try those instead of the one that is released.
+func TestWithCacheMode_ShowsAWaiterTheEvictedPermits(t *testing.T) {
+	onCaches(t, "volatile-ttl", func(t *testing.T, mems memNodes, a, b *redlock.Locker) {
+		const permits = 20
+		var held []*redlock.Lease
+		for i := range permits {
+			held = append(held, acquire(t, a, fmt.Sprint("s#", i)))
+		}
+		time.AfterFunc(time.Second, func() {
+			for i := range permits {
+				mems.each(func(m *memnode.Node) { m.Evict(fmt.Sprint(locktest.DefaultPrefix, "s#", i)) })
+			}
+			assert.NoError(t, held[permits-1].Release(t.Context()))
+		})
+		require.NoError(t, errOf(redlock.NewSemaphore(b, "s", permits).Acquire(t.Context(), redlock.WithWait(1100*time.Millisecond))))
+	})
+}
+
 func TestWithCacheMode_KeepsAMinHoldAndAPause(t *testing.T) {
 	onCaches(t, "volatile-lru", func(t *testing.T, mems memNodes, a, b *redlock.Locker) {
 		require.NoError(t, a.Do(t.Context(), "x", nothing, redlock.WithMinHold(5*time.Second)))

@@ -21,7 +21,7 @@ import (
 )
 
 // These tests count what waiting costs, in virtual time, where no busy processor adds to a figure. They include the
-// scenarios N8 to N11 of bench/, with the same targets.
+// scenarios N8 and N11 of bench/.
 
 // grantCost is the mean cost of a grant of a lock that many processes want.
 type grantCost struct {
@@ -278,4 +278,18 @@ func TestCost_OfFiveHundredWaitersIsAFewPolls(t *testing.T) {
 		require.LessOrEqual(t, p50(t, "from grant to grant", w.gaps()), 20*time.Millisecond)
 		require.LessOrEqual(t, w.grants[0].at.Sub(released), 20*time.Millisecond)
 	})
+}
+
+func TestCost_OfWaitingBehindALongLeaseIsThatOfAShortOne(t *testing.T) {
+	calls := func(ttl time.Duration) (n int) {
+		inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+			w.hold(hot, redlock.WithTTL(ttl))
+			l := w.process()
+			w.wait(l, plainKind)
+			time.Sleep(time.Minute)
+			n = len(w.sentBy(l))
+		})
+		return n
+	}
+	require.LessOrEqual(t, calls(30*time.Second), calls(locktest.DefaultTTL)*6/5)
 }

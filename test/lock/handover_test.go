@@ -2,6 +2,7 @@ package lock_test
 
 import (
 	"context"
+	"fmt"
 	"runtime"
 	"slices"
 	"sync"
@@ -13,7 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -219,5 +222,127 @@ func TestHandOver_EndsAnExtendWithErrReleased(t *testing.T) {
 		})
 		require.NoError(t, held.Release(t.Context()))
 		w.callers.Wait()
+	})
+}
+
+// holdsSatOut lets nine callers of one process keep hot busy, and returns how many of their holds begin after a caller
+// of k has joined the queue. arrives is how long after the first grant that caller comes.
+func holdsSatOut(w *world, busy, other *redlock.Locker, k kind, hold, arrives time.Duration) (holds int) {
+	for range protocol.MaxHandOvers + 1 {
+		w.keepBusy(1, busy, plainKind, hold)
+	}
+	time.Sleep(w.roundTrip + arrives)
+	joined := time.Now().Add(5 * w.roundTrip)
+	require.NoError(w.t, w.use(w.ctx, 0, other, k, 0))
+	for _, g := range w.granted() {
+		if g.who == 0 {
+			break
+		}
+		if g.at.After(joined) {
+			holds++
+		}
+	}
+	return holds
+}
+
+// The waiter may come after the last poll of the holder's process, or before its first.
+func TestHandOver_EndsAfterALongHoldIfAnotherWaits(t *testing.T) {
+	for _, roundTrip := range []time.Duration{rack, 40 * time.Millisecond} {
+		for _, k := range lockKinds(hot) {
+			for _, arrives := range firstOrAll(t, 750*time.Millisecond, 0, 300*time.Millisecond, 2750*time.Millisecond) {
+				inCase(t, fmt.Sprint(roundTrip, " ", k.name, " after ", arrives), setup{roundTrip: roundTrip}, func(t *testing.T, w *world) {
+					require.Zero(t, holdsSatOut(w, w.process(), w.process(), k, time.Second, arrives))
+				})
+			}
+		}
+	}
+	inCase(t, "holds that are shorter than a poll", setup{roundTrip: rack}, func(t *testing.T, w *world) {
+		require.Zero(t, holdsSatOut(w, w.process(), w.process(), plainKind, 50*time.Millisecond, 0))
+	})
+	inCase(t, "a reader of the same process", setup{roundTrip: rack}, func(t *testing.T, w *world) {
+		l := w.process()
+		require.Zero(t, holdsSatOut(w, l, l, readerKind, time.Second, 750*time.Millisecond))
+	})
+	inCase(t, "a far node outside the quorum", setup{roundTrip: rack}, func(t *testing.T, w *world) {
+		l := w.processAt(func(node int) time.Duration { return []time.Duration{rack, rack, ocean}[node] })
+		require.NoError(t, l.Do(w.ctx, "warm", nothing))
+		time.Sleep(5 * time.Second)
+		require.Zero(t, holdsSatOut(w, l, w.process(), plainKind, time.Second, 750*time.Millisecond))
+	})
+}
+
+func TestHandOver_EndsAfterALongHoldIfAnOlderClientWaits(t *testing.T) {
+	inWorld(t, setup{roundTrip: rack}, func(t *testing.T, w *world) {
+		l := w.process()
+		first := acquire(t, l, "x")
+		next := locktest.NextHolder(t, l, first, func() {
+			time.Sleep(50 * time.Millisecond)
+			w.mems.each(func(n *memnode.Node) {
+				n.RegisterWaiter(backend.WakePrefix+"lock:x", backend.ChannelPrefix+"older", time.Minute)
+			})
+		})
+		require.NotEqual(t, first.Token(), next.Token())
+		require.NoError(t, next.Release(w.ctx))
+	})
+}
+
+func TestHandOver_GoesOnWhileItSavesTime(t *testing.T) {
+	atEachDistance(t, func(t *testing.T, w *world) {
+		for who, l := range w.processes(2) {
+			for range 20 {
+				w.keepBusy(who, l, plainKind, max(2*w.roundTrip, time.Millisecond))
+			}
+		}
+		time.Sleep(500 * max(w.roundTrip, time.Millisecond))
+		grants, changes := w.granted(), 0
+		for i, g := range grants[1:] {
+			if g.who != grants[i].who {
+				changes++
+			}
+		}
+		require.InDelta(t, len(grants)/(protocol.MaxHandOvers+1), changes, 2, "changes of the process")
+	})
+}
+
+func TestHandOver_GoesOnWhileNobodyElseWaits(t *testing.T) {
+	for _, hold := range []time.Duration{50 * time.Millisecond, time.Second, time.Minute} {
+		inCase(t, hold.String(), setup{roundTrip: rack}, func(t *testing.T, w *world) {
+			l := w.process()
+			lease := acquire(t, l, "x")
+			for range protocol.MaxHandOvers {
+				next := locktest.NextHolder(t, l, lease, func() { time.Sleep(hold) })
+				require.Equal(t, lease.Token(), next.Token())
+				lease = next
+			}
+			require.NoError(t, lease.Release(w.ctx))
+		})
+	}
+}
+
+// The search for other waiters begins a new turn, so the short holds after a long one cost no round trip.
+func TestHandOver_AsksTheNodesOncePerTurn(t *testing.T) {
+	inWorld(t, setup{roundTrip: rack}, func(t *testing.T, w *world) {
+		l := w.process()
+		lease := locktest.NextHolder(t, l, acquire(t, l, "x"), func() { time.Sleep(50 * time.Millisecond) })
+		w.settle()
+		w.sentBy(l)
+		next := locktest.NextHolder(t, l, lease, func() {})
+		w.settle()
+		require.Empty(t, w.sentBy(l))
+		require.NoError(t, next.Release(w.ctx))
+	})
+}
+
+// A process whose polls have shown the other waiter releases without asking again.
+func TestHandOver_DoesNotDelayAKnownWaiter(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		l := w.process()
+		held := acquire(t, l, hot)
+		w.join(0, w.process(), plainKind)
+		w.join(1, l, plainKind)
+		time.Sleep(2 * time.Second)
+		released := w.release(held)
+		require.Equal(t, upTo(2), w.order())
+		w.within(2.2, w.grants[0].at.Sub(released), "from the release to the other process")
 	})
 }

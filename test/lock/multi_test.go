@@ -3,6 +3,7 @@ package lock_test
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -281,5 +282,240 @@ func TestAcquireAll_KeepsItsFirstTurnBriefly(t *testing.T) {
 		q := w.process()
 		w.release(first)
 		w.served(100*time.Millisecond, q, named("other"))
+	})
+}
+
+// holdTime returns how long one of a lock's two callers holds it next.
+type holdTime func(caller int, rnd *rand.Rand) time.Duration
+
+// waitForAll returns how long AcquireAll waits while two callers of one other process keep using each of its locks.
+func waitForAll(t *testing.T, seed uint64, roundTrip time.Duration, locks int, hold holdTime) (waited time.Duration) {
+	inWorld(t, setup{roundTrip: roundTrip}, func(t *testing.T, w *world) {
+		batch, busy := w.process(), w.process()
+		var names []string
+		for i := range locks {
+			name := fmt.Sprint("account:", i)
+			names = append(names, name)
+			for caller := range 2 {
+				rnd := rand.New(rand.NewPCG(seed, uint64(2*i+caller)))
+				w.callers.Go(func() {
+					for time.Sleep(time.Duration(rnd.Int64N(int64(2 * time.Second)))); w.ctx.Err() == nil; {
+						_ = w.use(w.ctx, i, busy, named(name), hold(caller, rnd))
+					}
+				})
+			}
+		}
+		time.Sleep(5 * time.Second)
+		began := time.Now()
+		require.NoError(t, batch.DoAll(w.ctx, names, nothing))
+		waited = time.Since(began)
+	})
+	return waited
+}
+
+func TestAcquireAll_IsNotStarvedByHandOvers(t *testing.T) {
+	between := func(least, most time.Duration) holdTime {
+		return func(_ int, rnd *rand.Rand) time.Duration { return least + time.Duration(rnd.Int64N(int64(most-least))) }
+	}
+	// The first hold ends just within the turn, and the second within a second.
+	longestTurn := func(caller int, _ *rand.Rand) time.Duration {
+		return []time.Duration{19 * region, 950 * time.Millisecond}[caller]
+	}
+	type contest struct {
+		roundTrip, most time.Duration
+		locks           int
+		hold            holdTime
+	}
+	for _, c := range firstOrAll(t,
+		contest{rack, 2 * time.Second, 4, between(100*time.Millisecond, 300*time.Millisecond)},
+		contest{rack, 10 * time.Second, 8, between(300*time.Millisecond, 900*time.Millisecond)},
+		contest{region, 10 * time.Second, 32, longestTurn},
+	) {
+		var waits []time.Duration
+		for seed := range uint64(7) {
+			waits = append(waits, waitForAll(t, seed, c.roundTrip, c.locks, c.hold))
+		}
+		slices.Sort(waits)
+		t.Logf("%d locks, round trip %v: %v", c.locks, c.roundTrip, waits)
+		require.LessOrEqual(t, waits[len(waits)/2], c.most)
+	}
+}
+
+// besideHot is a multi-lock of hot and a lock that no other caller wants.
+func besideHot(who int) kind {
+	return kind{"multi-lock of its own", hot, func(ctx context.Context, l *redlock.Locker, opts ...redlock.LockOption) (*redlock.Lease, error) {
+		return l.AcquireAll(ctx, []string{fmt.Sprint("own ", who), hot}, opts...)
+	}}
+}
+
+func TestAcquireAll_SharesPollsBehindOneLock(t *testing.T) {
+	atEachDistance(t, func(t *testing.T, w *world) {
+		const callers = 200
+		held, l := w.hold(hot), w.process()
+		for who := range callers {
+			w.start(who, l, besideHot(who), 0)
+		}
+		time.Sleep(3 * time.Second)
+		w.sentBy(l)
+		time.Sleep(4 * time.Second)
+		require.LessOrEqual(t, len(w.sentBy(l)), 7, "the polls of one caller")
+		require.Len(t, w.entries(0, multiKind), 1)
+		waiting := statusOf(t, w.process(), hot).Waiting
+		require.Len(t, waiting, 1)
+		require.Equal(t, callers, waiting[0].Callers)
+		w.join(callers, l, besideHot(0))
+		require.Error(t, errOf(besideHot(1).acquire(w.ctx, l, redlock.WithWait(time.Second))))
+		time.Sleep(time.Second)
+		require.Equal(t, callers+1, statusOf(t, w.process(), hot).Waiting[0].Callers)
+
+		released := w.release(held)
+		w.within(5*callers, w.lastGrant().Sub(released), "until all have had the lock")
+		require.Len(t, w.order(), callers+1)
+		w.settle()
+		require.Empty(t, w.entries(0, multiKind))
+	})
+}
+
+// The callers of two processes alternate. The first caller of one process gives up.
+func TestAcquireAll_KeepsItsPlaceWhileItSharesPolls(t *testing.T) {
+	atEachDistance(t, func(t *testing.T, w *world) {
+		held, processes := w.hold(hot), w.processes(2)
+		ctx, giveUp := context.WithCancel(w.ctx)
+		w.callers.Go(func() { assert.ErrorIs(t, errOf(besideHot(-1).acquire(ctx, processes[0])), context.Canceled) })
+		w.settle()
+		for who := range 8 {
+			w.join(who, processes[who/2%2], besideHot(who))
+		}
+		time.Sleep(time.Minute)
+		time.AfterFunc(w.roundTrip/4, giveUp) // the nodes reserve the lock for it before they hear that
+		w.release(held)
+		require.Equal(t, upTo(8), w.order())
+	})
+}
+
+// The caller that polls for both gets its turn, and then has to wait for its other lock.
+func TestAcquireAll_IsNotHeldUpByTheCallerThatPolls(t *testing.T) {
+	atEachDistance(t, func(t *testing.T, w *world) {
+		held, l := w.hold(hot), w.process()
+		w.wait(l, besideHot(1))
+		w.settle()
+		w.hold("own 1")
+		later(t, held, 5*time.Second)
+		w.served(6*time.Second+10*w.roundTrip, l, besideHot(2))
+	})
+}
+
+// The queue becomes unusable, and the caller that polls for both is blocked by its other lock.
+func TestAcquireAll_IsNotHeldUpWhenSharedPollsFail(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		held, l := w.hold(hot), w.process()
+		w.wait(l, besideHot(1))
+		w.settle()
+		w.hold("own 1")
+		time.AfterFunc(time.Second, func() { w.refuse(errRefused, backend.Register, backend.Leave) })
+		later(t, held, 5*time.Second)
+		w.served(10*time.Second, l, besideHot(2))
+	})
+}
+
+func TestAcquireAll_JoinsSharedPollsWithoutAPoll(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		w.hold(hot)
+		l := w.process()
+		w.wait(l, besideHot(0))
+		time.Sleep(time.Second)
+		w.sentBy(l)
+		for who := range 100 {
+			w.wait(l, besideHot(1+who))
+		}
+		w.settle()
+		require.LessOrEqual(t, len(slices.DeleteFunc(w.sentBy(l), func(c backend.Call) bool { return c.Op != backend.Register })), 1)
+	})
+}
+
+func TestAcquireAll_ExplainsAWaitWithSharedPolls(t *testing.T) {
+	// The callers give up one after the other, the leader first.
+	follow := func(w *world, change func(), check func(*redlock.QuorumError)) {
+		l := w.process()
+		time.AfterFunc(time.Second, change)
+		for who := range 20 {
+			w.callers.Go(func() {
+				q := requireAs[*redlock.QuorumError](w.t, errOf(besideHot(who).acquire(w.ctx, l, redlock.WithWait(5*time.Second))))
+				assert.Equal(w.t, fmt.Sprint("own ", who, ", ", hot), q.Name)
+				check(q)
+			})
+			time.Sleep(time.Millisecond)
+		}
+		w.callers.Wait()
+	}
+	inCase(t, "a new holder", setup{roundTrip: region}, func(t *testing.T, w *world) {
+		w.mems.Put(locktest.DefaultPrefix+hot, "first", 3*time.Second)
+		follow(w, func() {
+			w.mems.Put(locktest.DefaultPrefix+hot, "second", 10*time.Second)
+			w.mems.Put(backend.LabelKey(locktest.DefaultPrefix+hot), "host 2", 10*time.Second)
+		}, func(q *redlock.QuorumError) {
+			assert.Equal(t, "host 2", q.Holder)
+			assert.InDelta(t, 6*time.Second, q.RetryAfter, float64(time.Second))
+		})
+	})
+	inCase(t, "an outage", setup{roundTrip: region}, func(t *testing.T, w *world) {
+		w.hold(hot)
+		defer w.mems.Resume()
+		follow(w, w.mems.Hang, func(q *redlock.QuorumError) { assert.ErrorIs(t, q, redlock.ErrNoQuorum) })
+	})
+}
+
+// Callers that their own locks keep waiting take no turns at the lock where others of their process wait.
+func TestAcquireAll_SharesPollsOnlyAtTheLockThatRefusedIt(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		held, l, other := w.hold(hot), w.process(), w.process()
+		w.wait(l, besideHot(-1))
+		time.Sleep(time.Second)
+		for who := range 20 {
+			w.mems.Put(fmt.Sprint(locktest.DefaultPrefix, "own ", who), "holder", time.Minute)
+			w.wait(l, besideHot(who))
+		}
+		time.Sleep(time.Second)
+		later(t, held, time.Second)
+		w.served(time.Second+10*w.roundTrip, other, plainKind)
+	})
+}
+
+// The earlier caller comes to the shared lock after the later one, and takes over its entry.
+func TestAcquireAll_LetsTheEarlierCallerPoll(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		held, own, l := w.hold(hot), w.hold("own 0"), w.process()
+		w.join(0, l, besideHot(0))
+		w.join(1, l, besideHot(1))
+		w.release(own)
+		time.Sleep(time.Second)
+		require.Len(t, w.entries(0, multiKind), 1)
+		w.release(held)
+		require.Equal(t, upTo(2), w.order())
+	})
+}
+
+// On a Cluster, the same name in two buckets is two locks.
+func TestAcquireAll_SharesNoPollsAcrossBuckets(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		w.hold(hot)
+		l := w.process()
+		for who, bucket := range []string{"a", "b"} {
+			w.wait(l, besideHot(who), redlock.WithBucket(bucket))
+			w.settle()
+		}
+		require.Len(t, w.entries(0, multiKind), 2)
+	})
+}
+
+func TestAcquireAll_GoesAheadOfSharedPollsWhenItAsks(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		held, l := w.hold(hot), w.process()
+		w.join(1, l, besideHot(1))
+		w.join(0, l, besideHot(0), redlock.WithAsking())
+		time.Sleep(time.Second)
+		require.Len(t, w.entries(0, multiKind), 2)
+		w.release(held)
+		require.Equal(t, upTo(2), w.order())
 	})
 }

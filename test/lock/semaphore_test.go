@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/waiters"
+	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -488,5 +489,163 @@ func TestSemaphore_SendsOneWakeUpToMasters(t *testing.T) {
 		w.release(w.fill(l, 1)[0])
 		w.settle()
 		require.Len(t, slices.DeleteFunc(w.sentBy(l), func(c backend.Call) bool { return c.Op != backend.Notify }), 1)
+	})
+}
+
+// readsEachPermit reports whether a call reads a semaphore with some commands for each permit.
+func readsEachPermit(c backend.Call) bool {
+	return c.Op == backend.Read && len(c.Also) > 0 && !c.TokensOnly
+}
+
+// The TTL of 30 s is above the max TTL, like that of a ticket.
+func TestSemaphore_PollsWithoutReadingEachPermit(t *testing.T) {
+	for _, ttl := range firstOrAll(t, 30*time.Second, time.Second, locktest.DefaultTTL) {
+		inCase(t, ttl.String(), setup{roundTrip: region}, func(t *testing.T, w *world) {
+			w.fill(w.process(), 100, redlock.WithTTL(ttl))
+			l := w.process()
+			for range 8 {
+				w.wait(l, permitOf(100))
+			}
+			time.Sleep(time.Second)
+			w.sentBy(l)
+			q := requireAs[*redlock.QuorumError](t, errOf(permitOf(100).acquire(w.ctx, l, redlock.WithWait(20*time.Second))))
+			require.Greater(t, q.RetryAfter, ttl/2)
+			require.LessOrEqual(t, q.RetryAfter, ttl)
+			calls := w.sentBy(l)
+			require.LessOrEqual(t, len(calls), 2*35+5, "a Register and a Read for each poll, and a few reads of a ticket record")
+			require.False(t, slices.ContainsFunc(calls, readsEachPermit))
+		})
+	}
+}
+
+func TestSemaphore_PassesPermitsOnWithoutReadingEach(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		processes := w.processes(3)
+		for who := range 60 {
+			w.keepBusy(who, processes[who%3], permitOf(40), time.Second+time.Duration(who)*time.Millisecond)
+		}
+		time.Sleep(time.Second)
+		w.sentBy(processes[0])
+		time.Sleep(4 * time.Second)
+		require.Greater(t, len(w.granted()), 150)
+		require.False(t, slices.ContainsFunc(w.sentBy(processes[0]), readsEachPermit))
+	})
+}
+
+func TestSemaphore_ReadsEachPermitOnceForManyBriefWaits(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		w.fill(w.process(), 20)
+		l := w.process()
+		for range 10 {
+			require.ErrorIs(t, errOf(permitOf(20).acquire(w.ctx, l, redlock.WithWait(5*region))), redlock.ErrHeld)
+		}
+		require.Len(t, slices.DeleteFunc(w.sentBy(l), func(c backend.Call) bool { return !readsEachPermit(c) }), 1)
+	})
+}
+
+func TestSemaphore_RefusesBehindLongLeasesInTwoRounds(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		w.fill(w.process(), 100, redlock.WithTTL(30*time.Second))
+		s := redlock.NewSemaphore(w.process(), "s", 100)
+		for _, roundTrips := range []float64{2, 1} { // the second call knows that the holders are no dead tickets
+			began := time.Now()
+			require.ErrorIs(t, errOf(s.TryAcquire(w.ctx)), redlock.ErrHeld)
+			w.within(roundTrips, time.Since(began), "a refusal")
+		}
+	})
+}
+
+// No wake-up announces the end of a lease that limits a rate. The oldest permit does not expire.
+func TestSemaphore_GetsPermitsAsTheyExpire(t *testing.T) {
+	for name, opts := range map[string][]redlock.LockOption{
+		"TTL": {redlock.WithTTL(time.Second), redlock.WithoutRenewal()}, "min hold": {redlock.WithMinHold(time.Second)},
+	} {
+		inCase(t, name, setup{roundTrip: time.Millisecond}, func(t *testing.T, w *world) {
+			const permits, seconds = 10, 10
+			var grants atomic.Int32
+			processes := w.processes(3)
+			w.hold(fmt.Sprint("s#", permits))
+			for who := range 3 * permits {
+				w.callers.Go(func() {
+					for w.ctx.Err() == nil {
+						if lease, err := permitOf(permits+1).acquire(w.ctx, processes[who%3], opts...); err == nil {
+							if grants.Add(1); name == "min hold" {
+								assert.NoError(t, lease.Release(w.ctx))
+							}
+						}
+					}
+				})
+				time.Sleep(100 * time.Millisecond)
+			}
+			grants.Store(0)
+			time.Sleep(seconds * time.Second)
+			require.InDelta(t, permits*seconds, grants.Load(), 5)
+		})
+	}
+}
+
+// The first poll of a Locker reads every TTL, and the holder crashes after that.
+func TestSemaphore_GetsThePermitOfACrashedHolder(t *testing.T) {
+	const oldest, newest = "0", "crashed"
+	for name, c := range map[string]struct {
+		permits int
+		token   string
+		late    time.Duration
+	}{
+		"among few":            {4, newest, 4 * region},
+		"the oldest of many":   {100, oldest, 4 * region},
+		"a newer one, of many": {100, newest, waiters.PollEvery*11/10 + 4*region},
+	} {
+		inCase(t, name, setup{roundTrip: region}, func(t *testing.T, w *world) {
+			w.fill(w.process(), c.permits-1)
+			l, semaphore := w.process(), permitOf(c.permits)
+			retryAfter := func(wait time.Duration) time.Duration {
+				return requireAs[*redlock.QuorumError](t, errOf(semaphore.acquire(w.ctx, l, redlock.WithWait(wait)))).RetryAfter
+			}
+			w.mems.Put(fmt.Sprint(locktest.DefaultPrefix, "s#", c.permits-1), c.token, 4*time.Second)
+			free := time.Now().Add(4 * time.Second)
+			if waited := retryAfter(5 * region); c.late < waiters.PollEvery {
+				require.InDelta(t, time.Until(free), waited, float64(10*region))
+			}
+			require.InDelta(t, time.Until(free), retryAfter(0), float64(10*region), "a call that does not wait")
+			w.served(time.Minute, l, semaphore)
+			require.WithinRange(t, w.lastGrant(), free, free.Add(c.late))
+		})
+	}
+}
+
+func TestSemaphore_NamesAKeyWithoutATTL(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		w.fill(w.process(), 9)
+		w.mems.Put(locktest.DefaultPrefix+"s#9", "foreign", 0)
+		require.ErrorContains(t, errOf(permitOf(10).acquire(w.ctx, w.process(), redlock.WithWait(3*time.Second))), "s#9 has no TTL")
+	})
+}
+
+// MGET shows a key that is no string as absent.
+func TestSemaphore_DoesNotTryAForeignKey(t *testing.T) {
+	inWorld(t, setup{roundTrip: region}, func(t *testing.T, w *world) {
+		w.fill(w.process(), 9)
+		w.mems.each(func(n *memnode.Node) { n.PutList(locktest.DefaultPrefix + "s#9") })
+		l := w.process()
+		w.sentBy(l)
+		require.ErrorContains(t, errOf(permitOf(10).acquire(w.ctx, l, redlock.WithWait(3*time.Second))), "is a list")
+		require.False(t, slices.ContainsFunc(w.sentBy(l), func(c backend.Call) bool { return c.Op == backend.Acquire }))
+	})
+}
+
+// The ticket is newer than the other permits' tokens, so only a full read shows its TTL. No call waits until that is due.
+func TestSemaphore_PassesADeadTicketAmongMany(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		w.fill(w.connected(), 4)
+		time.Sleep(time.Second)
+		crashes, l := w.connected(), w.connected()
+		lease := acquire(t, crashes, "s#4")
+		waitBriefly := func() error { return w.use(w.ctx, 0, l, permitOf(5), 0, redlock.WithWait(2*time.Second)) }
+		require.ErrorIs(t, waitBriefly(), redlock.ErrHeld)
+		w.offerAndCrash(crashes, lease)
+		for began := time.Now(); waitBriefly() != nil; {
+			require.Less(t, time.Since(began), 30*time.Second)
+		}
 	})
 }

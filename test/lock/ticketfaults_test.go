@@ -201,6 +201,63 @@ func TestAcquire_PassesAUsedTicket(t *testing.T) {
 	}
 }
 
+// offerAndCrash ends the process of a lease between the offer of a ticket of six hours and its confirmation.
+func (w *world) offerAndCrash(l *redlock.Locker, lease *redlock.Lease) {
+	offer := locktest.NodesOf(l).Deployment.TicketCall(backend.TicketOffer, locktest.DefaultPrefix+lease.Names()[0], lease.Token())
+	offer.Token, offer.TTL, offer.KeepFor = "offer", 6*time.Hour, locktest.DefaultTTL
+	require.NoError(w.t, l.Close())
+	for _, n := range w.mems {
+		require.NoError(w.t, n.Exec(n.NewSession(), []backend.Call{offer}, make([]backend.Reply, 1)))
+	}
+}
+
+// The first call could not read the ticket's record.
+func TestAcquire_ReadsATicketRecordAgainAfterAFailure(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		ticket := w.longTicket()
+		old, older := w.mems[0].Snapshot(), w.mems[1].Snapshot()
+		w.useUp(ticket)
+		w.mems[0].Restore(old)
+		w.mems[1].Restore(older)
+		w.awaitQuarantine()
+		l := w.locker()
+		w.mems.Refuse(backend.Ticket, errRefused)
+		require.ErrorIs(t, errOf(l.TryAcquire(w.ctx, "x")), redlock.ErrHeld)
+		synctest.Wait()
+		w.mems.Refuse(backend.Ticket, nil)
+		require.NoError(t, errOf(l.TryAcquire(w.ctx, "x")))
+	})
+}
+
+// A caller has found a long lease to be no ticket, and the lease then becomes one.
+func TestAcquire_NoticesThatALongLeaseBecameATicket(t *testing.T) {
+	refuse := func(w *world, holder *redlock.Locker) (lease *redlock.Lease, other *redlock.Locker) {
+		lease, other = acquire(w.t, holder, "x", redlock.WithTTL(time.Hour)), w.connected()
+		synctest.Wait()
+		require.ErrorIs(w.t, errOf(other.TryAcquire(w.ctx, "x")), redlock.ErrHeld)
+		return lease, other
+	}
+	inCase(t, "whose use one node misses", setup{}, func(t *testing.T, w *world) {
+		lease, other := refuse(w, w.connected())
+		w.mems[2].Refuse(backend.Acquire, errRefused)
+		ticket := ticketOf(t, lease, time.Hour)
+		synctest.Wait()
+		w.mems[2].Refuse(backend.Ticket, errRefused)
+		w.useUp(ticket)
+		synctest.Wait()
+		w.refuse(nil, backend.Acquire, backend.Ticket)
+		w.mems[0].Refuse(backend.Acquire, errRefused)
+		w.holds("lock:x", lease.Token(), 2)
+		require.NoError(t, errOf(other.TryAcquire(w.ctx, "x")))
+	})
+	inCase(t, "which is never confirmed", setup{}, func(t *testing.T, w *world) {
+		crashes := w.connected()
+		lease, other := refuse(w, crashes)
+		w.offerAndCrash(crashes, lease)
+		acquire(t, other, "x", redlock.WithWait(2*locktest.DefaultTTL+2*time.Second))
+	})
+}
+
 // A holder frees a node from a used ticket, so that its lease outlives another node.
 func TestRenewal_SweepsAUsedTicket(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {

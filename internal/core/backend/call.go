@@ -10,7 +10,8 @@ type Call struct {
 	RoutingKey string
 	// Repeated marks an Acquire that may already have run on a connection that broke. It always runs as a script.
 	Repeated bool
-	// Resumed marks a call that runs again after [Reply.NoScript]. Its script is sent with the source.
+	// Resumed marks a call that runs again after [Reply.NoScript] or [Reply.BundleDenied]. It is sent by itself, and
+	// its script with the source.
 	Resumed bool
 	// LedgerKey is set in cache mode, for every operation: see ledger.go.
 	LedgerKey string
@@ -34,10 +35,11 @@ type Call struct {
 	MaxTTL   time.Duration // Release that is Shared: see shared.go
 	NotAfter int64         // Extend, Lists: deadline in µs of the node's TIME, 0 = none
 
-	Value     string // Seal, Lists: the value to write, "" = only read; Keys: the cursor
-	Match     string // Keys
-	Channel   string // Yield
-	Evictions bool   // Check, Identify: also read Reply.Evicted
+	Value      string // Seal, Lists: the value to write, "" = only read; Keys: the cursor
+	Match      string // Keys
+	Channel    string // Yield
+	Evictions  bool   // Check, Identify: also read Reply.Evicted
+	TokensOnly bool   // Read: read any number of locks with a few commands, and only one TTL
 
 	Fencing               // Acquire, Raise; unused without a FenceKey
 	Queue                 // Acquire, Release, Register, Leave, Yield, Notify; unused without a QueueKey

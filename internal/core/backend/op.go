@@ -109,6 +109,9 @@ const (
 	Try
 	// Read reads the call's locks (read.lua), and writes nothing. It returns OK, and lists the locks that are
 	// not free in Reply.Seen, in order. Expired readers are ignored.
+	//
+	// With TokensOnly (permits.lua) it reads no labels, and of the tokens only the oldest has its TTL; the others are
+	// Untimed.
 	Read
 	// Eval runs a script that its caller has chosen: see [Evaluation]. It serves every operation that the pipeline need
 	// not understand.

@@ -77,6 +77,8 @@ type KeyState struct {
 	TTL   time.Duration // as in the reply to a Probe
 	Token string        // the first 256 bytes of the value, if it is a string
 	Label string        // the label, if the value is a string and the call has a LabelKey
+
+	Untimed bool // the TTL was not read, and is 0
 }
 
 // IsReservation reports whether the lock is reserved for a waiter.

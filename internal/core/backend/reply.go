@@ -29,6 +29,9 @@ type Reply struct {
 	// NoScript reports that the server no longer has the call's script, so nothing was written. A Conn never resends a
 	// call by itself, because only its user knows which calls were sent afterwards, and whether they rule out a second run.
 	NoScript bool
+	// BundleDenied reports that the call shared a script with others, which the server's ACL did not allow to start. The
+	// cause may be another call's key, so the call is resumed as after NoScript.
+	BundleDenied bool
 
 	TTL    time.Duration // Probe
 	Type   string        // Probe

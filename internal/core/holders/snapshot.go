@@ -78,6 +78,11 @@ func (s *Snapshot) Token(lock, votes int) string {
 	return ""
 }
 
+// FirstHeld returns the index of the first lock that is not free on at least votes nodes, or -1.
+func (s *Snapshot) FirstHeld(votes int) int {
+	return slices.IndexFunc(s.occupants, func(occupants []occupant) bool { return len(occupants) >= votes })
+}
+
 // Reserved returns the number of nodes on which one of the locks is reserved for a waiter.
 func (s *Snapshot) Reserved() (nodes int) {
 	all := slices.Concat(s.occupants...)
@@ -119,7 +124,7 @@ func untilFree(nodes []int, locks [][]occupant, need int) time.Duration {
 	for _, occupants := range locks {
 		for _, x := range occupants {
 			ttl := max(x.TTL, time.Millisecond) // PTTL is 0 in a key's last millisecond
-			if x.TTL < 0 {
+			if x.TTL < 0 || x.Untimed {
 				ttl = clock.Longest
 			}
 			i := slices.Index(nodes, x.node)
@@ -134,6 +139,11 @@ func untilFree(nodes []int, locks [][]occupant, need int) time.Duration {
 
 // Holder is a lock's key and the token stored there.
 type Holder struct{ Key, Token string }
+
+// Holds reports whether h has its lock on at least votes nodes.
+func (s *Snapshot) Holds(h Holder, votes int) bool {
+	return s.Token(slices.Index(s.keys, h.Key), votes) == h.Token
+}
 
 // Outlasting returns the holders whose key has more than ttl left on some node.
 func (s *Snapshot) Outlasting(ttl time.Duration) (all []Holder) {

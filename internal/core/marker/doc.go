@@ -2,7 +2,8 @@
 //
 //   - A [Job] manages a job's run records: the marker of its current period, and the history of its last runs.
 //   - A [Crash] marks a holder until it releases the lock, so that the next holder can detect a crash.
-//   - A [Ticket] records that a lock's key is held by a ticket, and whether the ticket was redeemed.
+//   - A [Ticket] records that a lock's key is held by a ticket, and whether the ticket was redeemed. A [Sweeper]
+//     deletes the keys of dead tickets.
 //   - A [ReleaseRequest] asks a holder to release the lock.
 //
 // One script, record.lua, writes run records and crash markers. It checks that the writer holds the lock, so a holder

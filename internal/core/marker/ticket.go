@@ -51,7 +51,7 @@ func (t *Ticket) Offer(ctx context.Context, lease *node.Token, id string, ttl ti
 // Revoke undoes an offer without waiting for the nodes. The call is retried on the nodes that do not answer.
 func (t *Ticket) Revoke(id string) { t.oweAll(t.step(backend.TicketRevoke, id)) }
 
-// Confirm records that the giver's lease has ended and the ticket is issued. Sweep may cut an unconfirmed offer to the
+// Confirm records that the giver's lease has ended and the ticket is issued. A [Sweeper] may cut an unconfirmed offer to the
 // max TTL, so Confirm waits for a majority, and the call is retried on the nodes that do not answer.
 func (t *Ticket) Confirm(ctx context.Context, id string) {
 	c := t.step(backend.TicketConfirm, id)
@@ -145,11 +145,10 @@ func (t *Ticket) DeleteRemains(ctx context.Context, s TicketState) bool {
 	return true
 }
 
-// Sweep frees the lock from a token whose keys outlast the max TTL, if the nodes prove that the token is a dead ticket.
+// sweep frees the lock from a token whose keys outlast the max TTL, if the nodes prove that the token is a dead ticket.
 // An offer that was never confirmed is cut to the max TTL instead. The long locks of other libraries have no record, and
-// are left alone. Sweep reports whether it deleted keys.
-func (t *Ticket) Sweep(ctx context.Context) bool {
-	s := t.Read(ctx, false)
+// are left alone. s is the result of Read. sweep reports whether it deleted keys.
+func (t *Ticket) sweep(ctx context.Context, s TicketState) bool {
 	switch {
 	case !s.recorded:
 		//mutant:SweepsUnrecorded return t.DeleteRemains(ctx, s)

@@ -65,15 +65,19 @@ type roundTrip struct {
 	since         time.Duration // monotonic start of the current window
 }
 
-// A window is full after windowTrips samples or after windowTime. Neither limits how long a round trip may take.
+// A window is full after windowTrips samples that span at least windowSpan, or after windowTime. None of these limits
+// how long a round trip may take. On a near link windowTrips samples take a few milliseconds, and a busy machine often
+// delays them all. The link would then count as far, and its many small batches would add to the load.
 const (
 	windowTrips = 8
+	windowSpan  = 100 * time.Millisecond
 	windowTime  = 10 * time.Second
 )
 
 // measure adds the sample d.
 func (r *roundTrip) measure(d, now time.Duration) {
-	if r.count == windowTrips || now-r.since > windowTime {
+	age := now - r.since
+	if hasEnough := r.count >= windowTrips && age >= windowSpan; hasEnough || age > windowTime {
 		*r = roundTrip{last: r.current, since: now}
 	}
 	if r.count++; r.current == 0 || d < r.current {

@@ -42,3 +42,19 @@ func TestTheRoundTripFollowsALinkThatChanges(t *testing.T) {
 	}
 	require.Equal(t, far, r.n.pace.rtt.least())
 }
+
+// A busy machine delays many batches in a row, but a link that stays slow must still be noticed soon.
+func TestABurstOfLoadLeavesALinkNear(t *testing.T) {
+	var r roundTrip
+	r.measure(near, 0)
+	const loaded = time.Millisecond
+	now := loaded
+	for ; now < windowSpan; now += loaded {
+		r.measure(loaded, now)
+	}
+	require.Equal(t, near, r.least())
+	for ; now <= 2*windowSpan; now += loaded {
+		r.measure(loaded, now)
+	}
+	require.Equal(t, loaded, r.least())
+}

@@ -135,12 +135,12 @@ func (p *Pipeline) prepareRerun(b *Batch, i int, needsHello bool, err error) boo
 	return b.Replies[b.outAt+i].Code == backend.None && p.repeat(b.Out[i], err)
 }
 
-// resume prepares call i of b for another run if the server lacked its script, and reports whether it did. The call
-// goes into a new batch, with its own closing check. It never runs after the call that undoes it: a token ends before
-// its release is sent, which isNeedless checks, and isOvertaken covers the remaining cases.
+// resume prepares call i of b for another run if the server lacked its script or denied its bundle, and reports whether
+// it did. The call goes into a new batch, with its own closing check. It never runs after the call that undoes it: a
+// token ends before its release is sent, which isNeedless checks, and isOvertaken covers the remaining cases.
 func (p *Pipeline) resume(b *Batch, i int) bool {
 	c, r := b.Out[i], &b.Replies[b.outAt+i]
-	if !r.NoScript {
+	if !r.NoScript && !r.BundleDenied {
 		return false
 	}
 	if p.isOvertaken(c, b.Out[i+1:]) { //mutant:ResumedLate false

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -393,6 +394,21 @@ func (s *Set) VoterFor(i int, name, bucket string) *node.Voter {
 		return s.Voters[i]
 	}
 	return s.Voters[i].ForKey(s.RoutingKey(name, bucket))
+}
+
+// QuorumRoundTrip returns the measured time in which a quorum of nodes answers, or 0 if too few have answered yet.
+func (s *Set) QuorumRoundTrip() time.Duration {
+	trips := make([]time.Duration, 0, len(s.Voters))
+	for _, v := range s.Voters {
+		if trip := v.RoundTrip(); trip > 0 {
+			trips = append(trips, trip)
+		}
+	}
+	if len(trips) < s.Majority {
+		return 0
+	}
+	slices.Sort(trips)
+	return trips[s.Majority-1]
 }
 
 // RoundTrip returns the measured round trip to the farthest node, or 0 before the first answer. It leaves out nodes

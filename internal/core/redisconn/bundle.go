@@ -1,79 +1,58 @@
 package redisconn
 
 import (
+	"bytes"
 	"iter"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file combines the releases of a batch into few script calls. Invoking a script costs the server about twice as
-// much as the release in it, so bundling raises a node's throughput when many callers share a pipeline.
+// This file combines the usual script calls of a batch into few. Invoking a script costs the server about twice as much
+// as the release or acquire in it, so bundling raises a node's throughput when many callers share a pipeline.
 
 const (
-	// maxBundle is the most releases in one script call, which then blocks the server for about 50 µs.
+	// maxBundle is the most calls in one bundle, which then blocks the server for less than 100 µs.
 	maxBundle = 32
-	// maxGap is the most other calls between the releases of one bundle. It bounds the work of wouldOvertake.
+	// maxGap is the most other calls between those of one bundle. It bounds the work of canJoin.
 	maxGap = 64
 )
 
-// bundling records which releases of a batch are sent together. A release moves up to the position of its bundle's
-// first call, but never past another call on the same lock, so the order of each lock's calls is preserved.
-type bundling struct {
-	leads   []int // for each call, the index of its bundle's first call; its own index if it is not bundled
-	sizes   []int // for each call, the size of the bundle that it leads; 0 for the other members
-	nth     []int // for each call, its position in its bundle
-	between []int // the calls after the open bundle's first call that are not in that bundle
-}
+// bundleKind tells which calls may share a bundle: those with the same script and the same kinds of key.
+type bundleKind uint8
 
-// plan groups the releases in calls into bundles.
-func (g *bundling) plan(calls []backend.Call) {
-	g.leads, g.sizes, g.nth, g.between = g.leads[:0], g.sizes[:0], g.nth[:0], g.between[:0]
-	open := -1
-	for i := range calls {
-		c := &calls[i]
-		g.leads, g.sizes, g.nth = append(g.leads, i), append(g.sizes, 1), append(g.nth, 0)
-		switch {
-		case canBundle(c) && open >= 0 && g.sizes[open] < maxBundle && !g.wouldOvertake(calls, c.Key):
-			g.leads[i], g.sizes[i], g.nth[i] = open, 0, g.sizes[open]
-			g.sizes[open]++
-		case canBundle(c):
-			open, g.between = i, g.between[:0]
-		case open >= 0 && touchesOneLock(c) && len(g.between) < maxGap:
-			g.between = append(g.between, i)
-		default:
-			open = -1
-		}
+const (
+	unbundled bundleKind = iota
+	releases
+	labelledReleases
+	labelledAcquires // an acquire without a label is a plain SET, which is cheaper outside a script
+	bundleKinds
+)
+
+// kindOf returns the kind of bundle that c may be part of.
+func kindOf(c *backend.Call) bundleKind {
+	switch {
+	case c.LedgerKey != "": // the scripts of cache mode take one token
+		return unbundled
+	case c.Resumed: // its bundle may have been denied for another call's key
+		return unbundled
+	case isLabelledAcquire(c):
+		return labelledAcquires
+	case !isUsualRelease(c):
+		return unbundled
+	case c.LabelKey != "":
+		return labelledReleases
 	}
+	return releases
 }
 
-// wouldOvertake reports whether adding a release of key to the open bundle would move it past a call on that key.
-func (g *bundling) wouldOvertake(calls []backend.Call, key string) bool {
-	for _, i := range g.between {
-		if calls[i].Key == key {
-			return true
-		}
-	}
-	return false
-}
-
-// members yields, in order, the indexes of the calls in the bundle that begins at first.
-func (g *bundling) members(first int) iter.Seq[int] {
-	return func(yield func(int) bool) {
-		for i := first; i < len(g.leads); i++ {
-			if g.leads[i] == first && !yield(i) {
-				return
-			}
-		}
-	}
-}
-
-// canBundle reports whether c may be part of a bundle, whose releases must have the same kinds of key. The scripts of
-// cache mode take one token.
-func canBundle(c *backend.Call) bool { return isUsualRelease(c) && c.LedgerKey == "" }
-
-// isUsualRelease reports whether c deletes one exclusive lock and no other key, and wakes the next waiter.
+// isUsualRelease reports whether c deletes one exclusive lock and no other key but its label, and wakes the next waiter.
 func isUsualRelease(c *backend.Call) bool {
-	return c.Op == backend.Release && c.QueueKey != "" && c.WakeKey != "" && c.LabelKey == "" && c.MarkerKey == "" && c.KeepFor == 0 && len(c.Also) == 0 && !c.Shared
+	return c.Op == backend.Release && c.QueueKey != "" && c.WakeKey != "" && c.MarkerKey == "" && c.KeepFor == 0 && len(c.Also) == 0 && !c.Shared
+}
+
+// isLabelledAcquire reports whether c sets one exclusive lock and its label, and accesses no other key.
+func isLabelledAcquire(c *backend.Call) bool {
+	return c.Op == backend.Acquire && c.LabelKey != "" && c.FenceKey == "" && len(c.Also) == 0 && c.From == "" && !heedsQueue(c)
 }
 
 // touchesOneLock reports whether c accesses only the keys of the lock at c.Key.
@@ -81,12 +60,84 @@ func touchesOneLock(c *backend.Call) bool {
 	return (c.Op == backend.Acquire || c.Op == backend.Extend || c.Op == backend.Release) && len(c.Also) == 0
 }
 
+// bundling records which calls of a batch are sent together. A call moves up to the position of its bundle's first
+// call, but never past another call on the same lock, so the order of each lock's calls is preserved.
+type bundling struct {
+	leads []int // for each call, the index of its bundle's first call; its own index if it is not bundled
+	sizes []int // for each call, the size of the bundle that it leads; 0 for the other members
+}
+
+// plan groups calls into bundles.
+func (g *bundling) plan(calls []backend.Call) {
+	g.leads, g.sizes = g.leads[:0], g.sizes[:0]
+	var open [bundleKinds]int // for each kind, the index of the newest bundle's first call, plus one; 0 if none is open
+	for i := range calls {
+		g.leads, g.sizes = append(g.leads, i), append(g.sizes, 1)
+		kind := kindOf(&calls[i])
+		switch first := open[kind] - 1; {
+		case !touchesOneLock(&calls[i]):
+			clear(open[:])
+		case kind == unbundled:
+		case first >= 0 && g.canJoin(calls, first, i):
+			g.leads[i], g.sizes[i] = first, 0
+			g.sizes[first]++
+		default:
+			open[kind] = i + 1
+		}
+	}
+}
+
+// canJoin reports whether calls[i] may join the bundle that begins at first. No call on its lock may be in between, or
+// in the bundle itself.
+func (g *bundling) canJoin(calls []backend.Call, first, i int) bool {
+	if size := g.sizes[first]; size == maxBundle || i-first-size > maxGap {
+		return false
+	}
+	for j := first; j < i; j++ {
+		if calls[j].Key == calls[i].Key {
+			return false
+		}
+	}
+	return true
+}
+
+// members yields, in order, the indexes of the calls in the bundle that begins at first.
+func (g *bundling) members(first int) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		for i, left := first, g.sizes[first]; left > 0; i++ {
+			if g.leads[i] != first {
+				continue
+			}
+			if left--; !yield(i) {
+				return
+			}
+		}
+	}
+}
+
 // writeBundle appends the bundle that begins at calls[first].
 func (c *Conn) writeBundle(calls []backend.Call, g *bundling, first int) {
-	own := 0
-	for i := range g.members(first) {
-		own = c.addReleaseKeys(&calls[i])
+	addEach := func(kind func(backend.Names) string) {
+		for i := range g.members(first) {
+			c.addKeys(kind(calls[i].Lock(0)))
+		}
 	}
+	own := 1
+	addEach(lockKey)
+	if calls[first].LabelKey != "" {
+		own++
+		addEach(labelKey)
+	}
+	if calls[first].Op == backend.Acquire {
+		c.scriptHead(acquireBundleScript, 3*g.sizes[first])
+		for i := range g.members(first) {
+			c.words(calls[i].Token, ms(calls[i].TTL), calls[i].Label)
+		}
+		return
+	}
+	addEach(wakeKey)
+	addEach(queueKey)
+	addEach(endsKey)
 	c.scriptHead(releaseScript, 2+g.sizes[first])
 	c.words(0, own)
 	for i := range g.members(first) {
@@ -94,8 +145,8 @@ func (c *Conn) writeBundle(calls []backend.Call, g *bundling, first int) {
 	}
 }
 
-// readBundle reads the answer to a bundle into the replies of its releases.
-func (c *Conn) readBundle(replies []backend.Reply, g *bundling, first int) error {
+// readBundle reads the answer to the bundle that begins at calls[first] into the replies of its calls.
+func (c *Conn) readBundle(calls []backend.Call, replies []backend.Reply, g *bundling, first int) error {
 	v, err := c.next(c.net)
 	if err != nil {
 		return err
@@ -103,14 +154,19 @@ func (c *Conn) readBundle(replies []backend.Reply, g *bundling, first int) error
 	if v.kind != '-' && len(v.list) != g.sizes[first] {
 		return errProtocol
 	}
+	op, rest := calls[first].Op, v.list
 	for i := range g.members(first) {
-		r, k := &replies[i], g.nth[i]
+		r := &replies[i]
 		if readRefusal(&v, r) {
+			r.BundleDenied = bytes.HasPrefix(v.text, []byte("NOPERM"))
 			continue
 		}
-		if readFreed(v.list[k:k+1], r); r.Code == backend.None {
-			setUnexpected(backend.Release, r)
+		if rest[0].kind == ':' {
+			readCode(op, rest[0].num, r)
+		} else {
+			setUnexpected(op, r)
 		}
+		rest = rest[1:]
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package redisconn
 import (
 	"io"
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -18,6 +19,10 @@ type Conn struct {
 
 	inFlight chan *plan // the plans of batches that are not received yet, oldest first
 	spare    chan *plan // plans for reuse
+
+	// sourceRefused is set once a resumed call has met NOSCRIPT again. The call that carried the source was then refused,
+	// as for a key that the ACL forbids, and may lead every batch. So each resumed call carries the source from then on.
+	sourceRefused atomic.Bool
 
 	// Used only by the sender.
 	name     string          // the client name, until the first batch has set it
@@ -75,7 +80,7 @@ func (c *Conn) Send(calls []backend.Call) {
 	p.err = c.writeErr
 }
 
-// planBatch decides which releases are bundled into one script.
+// planBatch decides which calls are bundled into one script.
 func (c *Conn) planBatch(calls []backend.Call) (p *plan) {
 	select {
 	case p = <-c.spare:
@@ -104,6 +109,9 @@ func (c *Conn) writeBatch(calls []backend.Call, p *plan) {
 		case p.sizes[i] > 1:
 			c.writeBundle(calls, &p.bundling, i)
 		case p.leads[i] == i:
+			if c.call.Resumed && c.sourceRefused.Load() {
+				clear(c.known)
+			}
 			c.write(c.call)
 		}
 	}
@@ -168,10 +176,13 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 	for i := 0; err == nil && i < len(calls); i++ {
 		switch {
 		case p.sizes[i] > 1:
-			err = c.readBundle(replies, &p.bundling, i)
+			err = c.readBundle(calls, replies, &p.bundling, i)
 		case p.leads[i] == i:
 			if err = c.read(&calls[i], &replies[i]); err == nil && checksLedger(&calls[i]) {
 				err = c.readLedgerCheck(&replies[i])
+			}
+			if calls[i].Resumed && replies[i].NoScript {
+				c.sourceRefused.Store(true)
 			}
 		}
 	}

@@ -36,7 +36,7 @@ type twins struct {
 	conns         [2]backend.Conn
 	facts         [2]*backend.Facts
 	log           []string
-	slow          time.Duration // the longest that a batch on both took
+	slow          time.Duration // the longest that a step took
 	subscriptions [2][]*twinEar
 }
 
@@ -83,14 +83,21 @@ func (w *twins) connect() {
 	}})
 }
 
-// ask runs a batch on both, and notes how long after the one the other was asked.
-func (w *twins) ask(calls []backend.Call) (replies [2][]backend.Reply) {
-	w.t.Helper()
+// step runs onServer, then onMem, and widens the slack by the time that both took. A TTL that the test compares must be
+// set and read in a step: a busy machine may pause between the two.
+func (w *twins) step(onServer, onMem func()) {
 	began := time.Now()
-	for i, c := range w.conns {
-		replies[i] = redistest.Do(w.t, c, calls...)
-	}
+	onServer()
+	onMem()
 	w.slow = max(w.slow, time.Since(began))
+}
+
+// ask runs a batch on both.
+func (w *twins) ask(calls []backend.Call) (replies [2][]backend.Reply) {
+	w.step(
+		func() { replies[0] = redistest.Do(w.t, w.conns[0], calls...) },
+		func() { replies[1] = redistest.Do(w.t, w.conns[1], calls...) },
+	)
 	return replies
 }
 
@@ -315,10 +322,7 @@ func (w *twins) upset(ctx context.Context) {
 
 // putForeign gives both a key of another type; a ttl of 0 sets none.
 func (w *twins) putForeign(key, kind string, ttl time.Duration) {
-	began := time.Now()
-	redistest.PutType(w.t, w.admin, key, kind, ttl)
-	w.mem.PutType(key, kind, ttl)
-	w.slow = max(w.slow, time.Since(began))
+	w.step(func() { redistest.PutType(w.t, w.admin, key, kind, ttl) }, func() { w.mem.PutType(key, kind, ttl) })
 }
 
 // forgetScripts is SCRIPT FLUSH: a resumed call must get the usual answer. It runs behind

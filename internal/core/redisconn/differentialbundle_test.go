@@ -50,6 +50,42 @@ func TestDifferentialBundles(t *testing.T) {
 	w.state(t.Context())
 }
 
+// Bundles leave the replies and the keys that the same calls leave one by one, whatever their labels and TTLs.
+func TestBundlesDoWhatTheirCallsDoAlone(t *testing.T) {
+	w := newTwins(t, 1)
+	rnd := rand.New(rand.NewPCG(8, 8))
+	w.admin.RPush(t.Context(), "lock:0", "x")
+	w.mem.PutList("lock:0")
+	bundled := 0
+	for range 200 {
+		var calls []backend.Call
+		for range 1 + rnd.IntN(30) {
+			key, n := fmt.Sprint("lock:", rnd.IntN(12)), rnd.IntN(3)
+			c := redisconn.FreeCall(key, fmt.Sprint("token", n))
+			if rnd.IntN(2) == 0 {
+				c = redistest.Acquire(key, c.Token)
+				c.TTL = time.Duration(1+rnd.IntN(5)) * time.Hour
+			}
+			if n > 0 {
+				c.LabelKey, c.Label = backend.LabelKey(key), fmt.Sprint("label", rnd.IntN(100))
+			}
+			calls = append(calls, c)
+		}
+		bundled += len(redisconn.Bundles(calls))
+		var together, alone []backend.Reply
+		w.step(func() { together = redistest.Do(t, w.conns[0], calls...) }, func() {
+			for _, c := range calls {
+				alone = append(alone, redistest.Do(t, w.conns[1], c)...)
+			}
+		})
+		for i := range calls {
+			require.Equal(t, alone[i], together[i], "call %d of %+v", i, calls)
+		}
+		w.state(t.Context())
+	}
+	require.Greater(t, bundled, 300)
+}
+
 // A server that forgot the scripts gets the releases of a bundle one by one.
 func TestABundleMeetsAServerThatForgotTheScripts(t *testing.T) {
 	w := newTwins(t, 1)

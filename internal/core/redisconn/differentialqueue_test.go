@@ -41,6 +41,7 @@ func (w *twins) waiter(c *backend.Call, key string) {
 	switch {
 	case c.Op == backend.Read:
 		w.also(c)
+		c.TokensOnly = w.rnd.IntN(3) == 0
 	case c.Op == backend.Yield && w.rnd.IntN(2) == 0:
 		c.Channel = w.pick("channel", 4)
 	case c.Op == backend.Leave && w.rnd.IntN(2) == 0:

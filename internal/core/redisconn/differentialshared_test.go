@@ -51,24 +51,19 @@ func (s *shareCalls) do(c backend.Call) backend.Code {
 	if c.Shared && c.Op == backend.Acquire {
 		c.QueueKey, c.EndsKey, c.InTurn = "q", "e", true
 	}
-	a, b := s.on(0, c), s.on(1, c)
-	require.Empty(t, difference(&a, &b, 5*time.Second), "%+v\n%+v", a, b)
+	replies := s.w.ask([]backend.Call{c})
+	a, b := replies[0][0], replies[1][0]
+	require.Empty(t, difference(&a, &b, s.w.slack()), "%+v\n%+v", a, b)
 	s.last = a
 	return a.Code
 }
 
-// on does a call on one of the two.
-func (s *shareCalls) on(i int, c backend.Call) backend.Reply {
-	return redistest.Do(s.w.t, s.w.conns[i], c)[0]
-}
-
 // until repeats a call on each by itself, of which one may be a moment later.
 func (s *shareCalls) until(c backend.Call, over func(r backend.Reply) bool) {
-	began := time.Now()
-	for i := range s.w.conns {
-		require.Eventually(s.w.t, func() bool { return over(s.on(i, c)) }, 5*time.Second, 5*time.Millisecond)
+	repeat := func(conn backend.Conn) {
+		require.Eventually(s.w.t, func() bool { return over(redistest.Do(s.w.t, conn, c)[0]) }, 5*time.Second, 5*time.Millisecond)
 	}
-	s.w.slow = max(s.w.slow, time.Since(began)) // a key that the call sets may be so much older on the first
+	s.w.step(func() { repeat(s.w.conns[0]) }, func() { repeat(s.w.conns[1]) })
 }
 
 func (s *shareCalls) readers() []string {

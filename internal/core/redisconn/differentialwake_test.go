@@ -25,10 +25,10 @@ func (w *twins) enlist(key, channel string) {
 	const script = `local t = redis.call('TIME')
 		redis.call('ZADD', KEYS[1], 'NX', t[1] * 1000000 + t[2], ARGV[1])
 		return redis.call('PEXPIRE', KEYS[1], 60000)`
-	began := time.Now()
-	require.NoError(w.t, w.admin.Eval(w.t.Context(), script, []string{key}, channel).Err())
-	w.mem.RegisterWaiter(key, channel, time.Minute)
-	w.slow = max(w.slow, time.Since(began))
+	w.step(
+		func() { require.NoError(w.t, w.admin.Eval(w.t.Context(), script, []string{key}, channel).Err()) },
+		func() { w.mem.RegisterWaiter(key, channel, time.Minute) },
+	)
 }
 
 // listen opens subscriptions for three of the four channels on both; the fourth belongs to

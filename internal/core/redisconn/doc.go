@@ -5,7 +5,7 @@
 //
 //   - write.go and locks.go turn calls into commands, and read.go the answers into replies. A call uses a plain command if
 //     one suffices, and otherwise one of package scripts.
-//   - bundle.go sends many releases as one script.
+//   - bundle.go sends many releases, or many acquires with a label, as one script.
 //   - hello.go implements the connection check, subscribe.go receives wake-ups, and hints.go explains connection
 //     errors.
 //

@@ -13,6 +13,9 @@ func lockKey(n backend.Names) string  { return n.Key }
 func labelKey(n backend.Names) string { return n.LabelKey }
 func markKey(n backend.Names) string  { return n.MarkKey }
 func fenceKey(n backend.Names) string { return n.FenceKey }
+func wakeKey(n backend.Names) string  { return n.WakeKey }
+func queueKey(n backend.Names) string { return n.QueueKey }
+func endsKey(n backend.Names) string  { return n.EndsKey }
 
 // addEach adds one kind of key of all the call's locks.
 func (c *Conn) addEach(k *backend.Call, kind func(backend.Names) string) {
@@ -85,19 +88,28 @@ func (c *Conn) writeRaise(k *backend.Call) {
 
 func (c *Conn) writeRead(k *backend.Call) {
 	c.addEach(k, lockKey)
+	if k.TokensOnly {
+		c.script(permitsScript)
+		return
+	}
 	c.addEachIfUsed(k, labelKey)
 	c.script(readScript, k.Locks())
 }
 
 func (c *Conn) writeRelease(k *backend.Call) {
+	c.addEach(k, lockKey)
 	if k.Shared {
-		c.addKeys(k.Key)
-		c.addWaiterKeys(k, k.Lock(0))
+		c.addWaiterKeys(k)
 		c.script(releaseSharedScript, k.Token, ms(k.KeepFor), ms(k.MaxTTL))
 		return
 	}
-	own := c.addReleaseKeys(k)
-	if k.LedgerKey != "" && isUsualRelease(k) {
+	c.addEachIfUsed(k, labelKey)
+	if k.Locks() == 1 { // a multi-lock has no crash marker
+		c.addUsedKeys(k.MarkerKey)
+	}
+	own := len(c.keys) / k.Locks()
+	c.addWaiterKeys(k)
+	if k.LedgerKey != "" && k.LabelKey == "" && isUsualRelease(k) {
 		c.writeReleaseInCacheMode(k)
 		return
 	}
@@ -108,31 +120,15 @@ func (c *Conn) writeRelease(k *backend.Call) {
 	}
 }
 
-// addReleaseKeys adds the keys that release.lua takes for k, and returns how many of each lock's are the holder's own.
-func (c *Conn) addReleaseKeys(k *backend.Call) (own int) {
-	for i := range k.Locks() {
-		lock, before := k.Lock(i), len(c.keys)
-		c.addKeys(lock.Key)
-		if k.LabelKey != "" {
-			c.addKeys(lock.LabelKey)
-		}
-		if k.Locks() == 1 { // a multi-lock has no crash marker
-			c.addUsedKeys(k.MarkerKey)
-		}
-		own = len(c.keys) - before
-		c.addWaiterKeys(k, lock)
-	}
-	return own
-}
-
-// addWaiterKeys adds the keys at which the Release k finds the waiters of one of its locks.
-func (c *Conn) addWaiterKeys(k *backend.Call, lock backend.Names) {
+// addWaiterKeys adds the keys at which the Release k finds the waiters of its locks.
+func (c *Conn) addWaiterKeys(k *backend.Call) {
 	if k.WakeKey == "" {
 		return
 	}
-	c.addKeys(lock.WakeKey)
+	c.addEach(k, wakeKey)
 	if k.QueueKey != "" {
-		c.addKeys(lock.QueueKey, lock.EndsKey)
+		c.addEach(k, queueKey)
+		c.addEach(k, endsKey)
 	}
 }
 

@@ -77,16 +77,47 @@ func readBlocked(v []value, locks int, r *backend.Reply) {
 // readSeen adds the lock states in v (see sight.lua) to reply, and stores that in r. It leaves r unchanged unless the
 // states are well formed, and their indexes ascend and are below locks.
 func readSeen(v *value, locks int, reply backend.Reply, r *backend.Reply) {
-	last := int64(-1)
+	last := -1
 	for i := range v.list {
-		s := v.list[i].list
-		if len(s) != 5 || s[0].kind != ':' || s[0].num <= last || s[0].num >= int64(locks) || s[1].word() == "" || s[2].kind != ':' {
+		state, ok := keyStateOf(v.list[i].list, locks)
+		if !ok || state.Index <= last {
 			return
 		}
-		last = s[0].num
-		reply.Seen = append(reply.Seen, backend.KeyState{Index: int(last), Type: s[1].word(), TTL: backend.PTTL(s[2].num), Token: s[3].word(), Label: s[4].word()})
+		last = state.Index
+		reply.Seen = append(reply.Seen, state)
 	}
 	if v.kind == '*' {
 		*r = reply
 	}
+}
+
+// keyStateOf decodes a result of sight.lua. ok reports that it is well formed, and that its index is below locks.
+func keyStateOf(s []value, locks int) (state backend.KeyState, ok bool) {
+	if len(s) != 5 || s[0].kind != ':' || s[2].kind != ':' {
+		return state, false
+	}
+	state = backend.KeyState{Index: int(s[0].num), Type: s[1].word(), TTL: backend.PTTL(s[2].num), Token: s[3].word(), Label: s[4].word()}
+	return state, s[0].num >= 0 && s[0].num < int64(locks) && state.Type != ""
+}
+
+// readTokens reads permits.lua. It leaves r unchanged if the answer is malformed.
+func readTokens(values []value, locks int, r *backend.Reply) {
+	if len(values) != locks {
+		return
+	}
+	seen := make([]backend.KeyState, 0, locks)
+	for i := range values {
+		switch v := &values[i]; v.kind {
+		case null:
+		case '$':
+			seen = append(seen, backend.KeyState{Index: i, Type: "string", Token: v.word(), Untimed: true})
+		default:
+			state, ok := keyStateOf(v.list, locks)
+			if !ok || state.Index != i {
+				return
+			}
+			seen = append(seen, state)
+		}
+	}
+	*r = backend.Reply{Code: backend.OK, Seen: seen}
 }

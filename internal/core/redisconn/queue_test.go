@@ -82,3 +82,26 @@ func TestStrangeAnswersOfTheQueueAreErrors(t *testing.T) {
 	conn, _ := redisconn.Scripted("+OK\r\n")
 	require.ErrorIs(t, backend.Do(conn, []backend.Call{onQueue(trying("t", "", 0))}, make([]backend.Reply, 1)), redisconn.ErrProtocol)
 }
+
+// The server counts the commands inside a script, too. At 1.5 polls a second, 20 commands are 30 a second.
+func TestThePollOfAFullSemaphoreTakesFewCommands(t *testing.T) {
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	admin, conn := redistest.Admin(t, s), redisconn.ConnTo(t, &redis.Options{Addr: s.Addr()}, time.Minute)
+	read := backend.Call{Op: backend.Read, Key: "s#0", TokensOnly: true}
+	for i := range 100 {
+		key := fmt.Sprint("s#", i)
+		require.NoError(t, admin.Set(t.Context(), key, "holder", time.Hour).Err())
+		if i > 0 {
+			read.Also = append(read.Also, backend.Names{Key: key})
+		}
+	}
+	refresh := onQueue(entering("c.1w", 1))
+	refresh.Lease, refresh.WakeKey = time.Hour, ""
+	redistest.Do(t, conn, refresh)
+	refresh.Lease *= 2
+	require.NoError(t, admin.ConfigResetStat(t.Context()).Err())
+	require.Len(t, redistest.Do(t, conn, refresh, read)[1].Seen, 100)
+	commands, err := strconv.Atoi(redistest.Info(admin.Info(t.Context(), "stats").Val(), "total_commands_processed"))
+	require.NoError(t, err)
+	require.LessOrEqual(t, commands-1, 20, "without the reset of the statistics")
+}

@@ -278,6 +278,13 @@ func TestSights(t *testing.T) {
 	require.Equal(t, []string{"shared:r2"}, q.members("k"), "neither call writes")
 	read.Op, read.LabelKey = backend.Read, ""
 	require.Empty(t, q.do(read).Seen[0].Label)
+	read.TokensOnly = true
+	seen[0].Label, seen[1].TTL, seen[1].Untimed = "", 0, true // "holder" counts as the older token
+	tokens := slices.Clone(q.do(read).Seen)
+	for i := range tokens {
+		tokens[i].TTL = min(tokens[i].TTL, time.Second)
+	}
+	require.Equal(t, seen, tokens)
 	require.Equal(t, "me", q.do(backend.Call{Op: backend.Register, Key: "a", LabelKey: "la"}).Seen[0].Label)
 	require.Empty(t, q.do(entering("c.1w", 0)).Seen)
 	q.granted(trying("writer", "", 0), "a lock that a poll shows as free can be acquired")

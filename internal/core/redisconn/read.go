@@ -135,6 +135,8 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 	switch {
 	case k.Op == backend.Register:
 		readQueuePosition(v.list, r)
+	case k.Op == backend.Read && k.TokensOnly:
+		readTokens(v.list, k.Locks(), r)
 	case k.Op == backend.Read:
 		readSeen(v, k.Locks(), backend.Reply{Code: backend.OK}, r)
 	case k.Op == backend.Acquire && !ok && k.Locks() > 1:

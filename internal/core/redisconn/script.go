@@ -5,6 +5,7 @@ import "github.com/redlock-go/redlock/internal/core/scripts"
 // The scripts of the operations of package backend.
 var (
 	acquireScript       = scripts.Load("acquire")
+	acquireBundleScript = scripts.Load("acquire_bundle")
 	acquireInTurnScript = scripts.Load("acquire_in_turn")
 	acquireSharedScript = scripts.Load("acquire_shared")
 	claimScript         = scripts.Load("claim")
@@ -15,6 +16,7 @@ var (
 	listsScript         = scripts.Load("lists")
 	lookScript          = scripts.Load("look")
 	notifyScript        = scripts.Load("notify")
+	permitsScript       = scripts.Load("permits")
 	raiseScript         = scripts.Load("raise")
 	readScript          = scripts.Load("read")
 	registerScript      = scripts.Load("register")

@@ -75,7 +75,7 @@ const noScript = "-NOSCRIPT No matching script.\r\n"
 func TestABrokenBatchHasNoClosingCheck(t *testing.T) {
 	c, _ := scripted(":1\r\n", noScript, "*2\r\n$-1\r\n$-1\r\n")
 	r := make([]backend.Reply, 3)
-	require.Error(t, backend.Do(c, []backend.Call{labelledOf("x", "t"), labelledOf("y", "t"), checkOf()}, r))
+	require.Error(t, backend.Do(c, []backend.Call{labelledOf("x", "t"), labelledOf("x", "u"), checkOf()}, r))
 	require.Equal(t, []backend.Code{backend.OK, backend.Error, backend.None}, redistest.Codes(r))
 }
 
@@ -127,4 +127,15 @@ func TestOnConnectMaySayHello3(t *testing.T) {
 	connTo(t, &redis.Options{Addr: s.Addr(), OnConnect: func(ctx context.Context, cn *redis.Conn) error {
 		return cn.Hello(ctx, 3, "", "", "").Err()
 	}}, 5*time.Second)
+}
+
+// A server caches no script for a call that its ACL refuses. The calls behind that one must not meet NOSCRIPT forever.
+func TestAResumedCallBringsTheSourceItselfAfterARefusal(t *testing.T) {
+	const denied = "-NOPERM no access to the key\r\n"
+	c, nc := scripted(denied, noScript, denied, ":1\r\n")
+	calls := []backend.Call{{Op: backend.Release, Key: "forbidden"}, {Op: backend.Release, Key: "allowed", Resumed: true}}
+	for range 2 {
+		require.NoError(t, backend.Do(c, calls, make([]backend.Reply, 2)))
+	}
+	require.Equal(t, []string{"eval", "evalsha", "eval", "eval"}, nc.sent)
 }

@@ -28,7 +28,7 @@ end
 if ARGV[2] ~= '0' then
   local led, expiry = head == who, string.format('%.0f', now + lease)
   --mutant:ArrivalTicket local had = tonumber(redis.call('ZSCORE', queue, who) or 0) ARGV[2] = had >= ARGV[2] + 0 and had or math.max(ARGV[2] + 0, micros)
-  redis.call('ZADD', queue, ARGV[2], who)
+  local moved = redis.call('ZADD', queue, 'CH', ARGV[2], who) == 1
   redis.call('ZADD', ends, expiry, who, expiry, ARGV[4] ~= '' and ARGV[4] or who)
   if ARGV[5] ~= '' and ARGV[5] ~= ARGV[4] then
     redis.call('ZREM', ends, ARGV[5])
@@ -38,7 +38,11 @@ if ARGV[2] ~= '0' then
       redis.call('PEXPIRE', KEYS[i], lease)
     end
   end
-  head, till = first(queue, ends, now)
+  if moved then
+    head, till = first(queue, ends, now)
+  elseif led then
+    till = now + lease
+  end
   if led and head ~= who then
     pass(lock, key(5), queue, ends, who, true, now)
   end
@@ -46,7 +50,7 @@ end
 
 local seen, ahead = sight(0, lock, key(7)), 0
 if not reads(who) then
-  for _, other in ipairs(redis.call('ZRANGE', queue, 0, ARGV[7] - 1)) do
+  for _, other in ipairs(head ~= who and redis.call('ZRANGE', queue, 0, ARGV[7] - 1) or {}) do
     if other == who then
       break
     end

@@ -24,17 +24,22 @@
 //     the reservation keeps other callers out. It reports the result with [Lines.Exit] or [Lines.HandleLoss].
 //
 // A hand-over skips the nodes. If the holder and a waiter use the same Locker, the release may give the lease directly
-// to the caller that [Lines.NextWaiter] picks, and wake it with [Lines.WakeCaller].
+// to the caller that [Lines.NextWaiter] picks, and wake it with [Lines.WakeCaller]. handover.go limits how long that
+// goes on while others wait.
 //
 // Wake-ups and reservations are hints, never votes. They may be lost, be late, or be meant for a process that has died,
 // and a lock that expires sends none. This costs only time: a line also polls every [PollEvery], and the first line
-// polls when the holder's key is due to expire. A poll sets no lock, so it cannot split a vote.
+// polls when the holder's key is due to expire, or that of a semaphore's oldest holder. A poll sets
+// no lock, so it cannot split a vote.
 //
 // # Structure
 //
 // [Line] and [Entry] are state machines without goroutines, channels or clocks, so that the simulator can drive them.
 // In a Locker, [Lines] drives them and [Subscriptions] delivers the wake-ups. This package never asks a node for the
 // lock, and counts no votes.
+//
+// A process that waits costs a node about the same whatever it waits for. Multi-locks that wait behind the same lock
+// share their polls (follow.go), and a semaphore does not read its permits one by one (fullread.go).
 //
 // A fair caller uses WithFair. An asking caller has asked the holder to release the lock, and goes ahead of the plain
 // callers, which are all the others. A legacy waiter belongs to an older client, which waits in a separate list instead

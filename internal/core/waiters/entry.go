@@ -72,6 +72,9 @@ func (e *Entry) Poll(p *Poll, info backend.EntryInfo, lease time.Duration) (call
 			a.ClaimKey = backend.ClaimPrefix + key
 		case Permit:
 			a.Count, a.Locks, a.IgnoreReply = MaxLocks, nil, i < e.Locks
+			if i == e.Locks {
+				a.WakeKey = "" // older clients wait only at the permits
+			}
 		}
 		if p.Number != 0 {
 			a.EntryInfo, a.LastEntryInfo = info.Member(), e.infos[i]
@@ -98,9 +101,9 @@ func (e *Entry) nextQueues() []string {
 	return e.Queues[len(e.Keys):]
 }
 
-// ReadPermits returns the calls that read the permits of a semaphore on one node. home maps a routing key to its
-// bucket, because on a Cluster one call cannot read keys of several buckets.
-func (e *Entry) ReadPermits(home func(routingKey string) int) (calls []PollCall) {
+// ReadPermits returns the calls that read the permits of a semaphore on one node, with all their TTLs if full is set.
+// home maps a routing key to its bucket, because on a Cluster one call cannot read keys of several buckets.
+func (e *Entry) ReadPermits(full bool, home func(routingKey string) int) (calls []PollCall) {
 	if e.Kind != Permit {
 		return nil
 	}
@@ -117,6 +120,7 @@ func (e *Entry) ReadPermits(home func(routingKey string) int) (calls []PollCall)
 	for k := range calls {
 		calls[k].Call = inspect.ReadCall(keys[k], e.Bucket)
 		calls[k].Who, calls[k].LabelKey = e.Who, "" // a semaphore reports no holder's label
+		calls[k].TokensOnly = !full
 	}
 	return calls
 }

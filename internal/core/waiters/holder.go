@@ -22,6 +22,8 @@ type Holder[L any] struct {
 	served Want // identifies the line whose caller holds the lease; zero if the caller was in no line
 	broken bool // the lease is known to be gone from the nodes: it is not handed over, and no line waits for it
 	yields bool // a legacy waiter is next, so the release has to leave the lock to it
+
+	turnAt time.Duration // when the nodes granted the lock, or last showed that no other line waits for it
 }
 
 // AddHolder registers h as a holder in this process. w is the caller that acquired the lock, or nil if that caller is
@@ -34,7 +36,7 @@ func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 		return
 	}
 	if t.Several == nil {
-		ls.held[t.Name] = h
+		ls.held[t.Name], h.turnAt = h, ls.now()
 	} else {
 		for _, name := range t.Several.Names {
 			delete(ls.memos, memo{name, asked})
@@ -228,45 +230,6 @@ func (ls *Lines[L, W]) HasYielded(name string) bool {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	return ls.hasMemo(memo{name, yielded}, ls.now())
-}
-
-// NextWaiter picks the caller to which the lease of h is handed over, or returns nil. It considers the first caller of
-// each exclusive line that is not fair; the caller must be blocked, and fits must accept its options. From this moment
-// that caller owns the lease.
-func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W] {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if h.broken || ls.held[h.Token.Name] != h {
-		return nil
-	}
-	for li := ls.byName[h.Token.Name]; li != nil; li = li.next {
-		w := li.Callers[0]
-		takesHandOvers := li.Kind == Exclusive && !li.Fair
-		idle := w.Data.blocked && !w.Trying && w.Data.handedLease == nil
-		if takesHandOvers && idle && fits(w.Data.Options) {
-			w.Data.handedLease, h.served = h, li.Want
-			return w
-		}
-	}
-	return nil
-}
-
-// WakeCaller signals w, which NextWaiter has picked.
-func (ls *Lines[L, W]) WakeCaller(w *Waiter[L, W]) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	Notify(w.Data.Signal)
-}
-
-// MarkBroken prevents a hand-over of the lease with the given token, which Break is about to delete. The lease's next
-// renewal finds that it is lost.
-func (ls *Lines[L, W]) MarkBroken(name, token string) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	if h := ls.held[name]; h != nil && h.Token.ID == token {
-		h.broken = true
-		ls.resumeLines(name)
-	}
 }
 
 // memo is a recent event about a lock, which Lines remembers for a while even if no line waits for that lock.

@@ -110,7 +110,7 @@ func (l *Line[T]) Add(c *Caller[T], now time.Duration) {
 // Remove removes a caller from the line. won reports that the caller has acquired the lock.
 func (l *Line[T]) Remove(c *Caller[T], won bool, now time.Duration) {
 	i := slices.Index(l.Callers, c)
-	l.Callers = slices.Delete(l.Callers, i, i+1)
+	l.Callers = deleteAt(l.Callers, i)
 	//mutant:InheritedNumber if l.Fair && i == 0 && len(l.Callers) > 0 { l.Callers[0].number = c.number }
 	if !c.Trying {
 		if i == 0 {
@@ -128,6 +128,15 @@ func (l *Line[T]) Remove(c *Caller[T], won bool, now time.Duration) {
 	default:
 		l.earlyPollAt = now
 	}
+}
+
+// deleteAt removes the element at index i. Removing the first of many, as a queue does, takes constant time.
+func deleteAt[E any](s []*E, i int) []*E {
+	if i > 0 || len(s) <= 2 { // a short slice keeps its capacity, for reuse
+		return slices.Delete(s, i, i+1)
+	}
+	s[0] = nil
+	return s[1:]
 }
 
 // Promote moves the first caller ahead of the plain waiters, because its process has asked the holder for the lock.
@@ -186,6 +195,7 @@ func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	if loss.Refused {
 		if l.pollAfterMiss(now); l.failed && l.Kind != Permit { // the polls fail, so fall back on the backoff
 			l.planTry(now, loss.Backoff)
+			l.anchor = NoAnchor // another lock may be in the way, so the followers must not wait for this line
 		}
 		retryIsFutile := loss.Paused || l.NoWait
 		if l.Kind == Permit && retryIsFutile {
@@ -238,7 +248,7 @@ func (l *Line[T]) AckReport(backoff time.Duration, again bool, now time.Duration
 
 // Next advances the line to s.Now, and returns what its driver has to do. It may be called at any time.
 func (l *Line[T]) Next(s *Situation) (step Step[T]) {
-	if len(l.Callers) == 0 {
+	if len(l.Callers) == 0 || l.follows {
 		return Step[T]{At: Never}
 	}
 	if l.polling && s.Now >= l.pollAt {

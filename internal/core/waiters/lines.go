@@ -22,10 +22,12 @@ type Lines[L, W any] struct {
 	subs       *Subscriptions
 	began      time.Time
 	mu         sync.Mutex
-	byName     map[string]*line[L, W] // by lock name: the head of a linked list of lines
-	byWho      map[string]*line[L, W] // by entry name: the lines that have polled
-	held       map[string]*Holder[L]  // by lock name: the holders in this process
-	memos      map[memo]time.Duration // when each memo expires
+	byName     map[string]*line[L, W]      // by lock name: the head of a linked list of lines
+	byWho      map[string]*line[L, W]      // by entry name: the lines that have polled
+	held       map[string]*Holder[L]       // by lock name: the holders in this process
+	memos      map[memo]time.Duration      // when each memo expires
+	fullReads  map[string]time.Duration    // by semaphore: when its next full read is due
+	groups     map[anchorLock]*group[L, W] // the multi-locks that share their polls
 	unused     []*line[L, W]
 	entryCount uint64    // the number of entries created so far
 	scratch    Situation // reused by situation, to save an allocation
@@ -39,6 +41,7 @@ func NewLines[L, W any](subs *Subscriptions, capacity int) *Lines[L, W] {
 	ls := &Lines[L, W]{
 		Capacity: capacity, set: subs.set, subs: subs, began: time.Now(), byName: make(map[string]*line[L, W]), byWho: make(map[string]*line[L, W]),
 		held: make(map[string]*Holder[L]), memos: make(map[memo]time.Duration),
+		fullReads: make(map[string]time.Duration), groups: make(map[anchorLock]*group[L, W]),
 	}
 	subs.lines = ls
 	return ls
@@ -49,9 +52,11 @@ type line[L, W any] struct {
 	Line[CallerData[L, W]]
 
 	name    string
-	names   []string    // the locks of a multi-lock, or the permits of a semaphore
-	next    *line[L, W] // the next line for the same name
-	entry   *Entry      // nil before the first poll
+	names   []string     // the locks of a multi-lock, or the permits of a semaphore
+	next    *line[L, W]  // the next line for the same name
+	entry   *Entry       // nil before the first poll
+	place   anchorPlace  // of a multi-lock in its group
+	group   *group[L, W] // nil outside a group
 	timer   *time.Timer
 	timerAt time.Duration
 	verdict error // why the callers have to wait, as one of them last found
@@ -64,7 +69,9 @@ type Waiter[L, W any] = Caller[CallerData[L, W]]
 type CallerData[L, W any] struct {
 	Options      W
 	Label        string
+	Blocker      string        // the first lock of a multi-lock that refused the caller's attempt; "" if unknown
 	ExpiresEarly bool          // the caller's lease may expire before the next waiter polls
+	ExpiresAfter time.Duration // when the caller's lock may end without a release, by its TTL or min hold; 0 if it does not
 	Signal       chan struct{} // signaled when NextMove has something for the caller; nil until it first blocks
 	Joined       chan struct{} // signaled once the caller is in the queue on the nodes; may be nil
 
@@ -108,6 +115,7 @@ func (ls *Lines[L, W]) Enter(name string, names []string, want Want, data Caller
 	w.Data.line, w.Data.blocked = li, true
 	now := ls.now()
 	li.Add(w, now)
+	li.countArrivals(1)
 	if len(li.Callers) == 1 && ls.hasAsked(li, now) {
 		li.Promote()
 	}
@@ -142,9 +150,10 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) 
 	defer ls.mu.Unlock()
 	li, now := w.Data.line, ls.now()
 	matters := w.Trying || w == li.Callers[0]
+	li.countArrivals(-1)
 	switch li.Remove(w, won, now); {
 	case len(li.Callers) == 0:
-		ls.removeLine(li)
+		ls.removeLine(li, now)
 	case won && li.Kind == Exclusive && ls.holderOf(li) == nil: // no RemoveHolder will follow to resume the others
 		li.HandleLeaseEnd(ls.situation(li, now))
 		ls.advance(li, now)
@@ -161,7 +170,7 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) 
 }
 
 // removeLine removes a line that has no callers left. ls.mu must be held.
-func (ls *Lines[L, W]) removeLine(li *line[L, W]) {
+func (ls *Lines[L, W]) removeLine(li *line[L, W], now time.Duration) {
 	switch first := ls.byName[li.name]; {
 	case first != li:
 		for first.next != li {
@@ -172,6 +181,11 @@ func (ls *Lines[L, W]) removeLine(li *line[L, W]) {
 		ls.byName[li.name] = li.next
 	default:
 		delete(ls.byName, li.name)
+	}
+	if li.Kind == Multi {
+		left := li.place.lock
+		ls.leaveGroup(li)
+		ls.leadGroup(left, now)
 	}
 	ls.withdraw(li)
 	if li.next = nil; li.entry == nil && len(ls.unused) < maxUnused && cap(li.Callers) <= 2 {
@@ -186,9 +200,14 @@ func (ls *Lines[L, W]) withdraw(li *line[L, W]) {
 	}
 	if li.entry != nil {
 		delete(ls.byWho, li.Who)
-		for _, call := range li.entry.Leave() {
-			ls.broadcast(call.Call)
-		}
+		ls.removeEntry(li)
+	}
+}
+
+// removeEntry removes the entry of a line that has polled from all queues. ls.mu must be held.
+func (ls *Lines[L, W]) removeEntry(li *line[L, W]) {
+	for _, call := range li.entry.Leave() {
+		ls.broadcast(call.Call)
 	}
 }
 
@@ -223,8 +242,14 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 	if ls.closed || len(li.Callers) == 0 {
 		return
 	}
+	if li.Kind == Multi {
+		ls.findGroup(li)
+	}
 	step := li.Next(ls.situation(li, now))
-	if step.Poll != nil {
+	if li.Kind == Multi {
+		ls.regroup(li, now)
+	}
+	if step.Poll != nil && !li.follows {
 		ls.sendPoll(li, step.Poll)
 	}
 	if step.Notify > 0 {
@@ -310,7 +335,8 @@ func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	li, now := w.Data.line, ls.now()
-	li.verdict, w.Data.blocked = verdict, true
+	li.setVerdict(verdict)
+	w.Data.blocked = true
 	li.HandleLoss(w, loss, now)
 	ls.advance(li, now)
 }
@@ -321,13 +347,15 @@ func (ls *Lines[L, W]) AckReport(w *Waiter[L, W], verdict error, backoff time.Du
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	li, now := w.Data.line, ls.now()
-	li.verdict, w.Data.blocked = verdict, true
+	li.setVerdict(verdict)
+	w.Data.blocked = true
 	li.AckReport(backoff, again, now)
 	ls.advance(li, now)
 }
 
 // Verdict returns the token of the holder if the holder is in this process, and the latest error that explains why the
-// line of w waits. The error is nil until a caller of the line has heard from the nodes.
+// line of w waits. The error is nil until a caller of the line has heard from the nodes. That of a multi-lock
+// may name the locks of another one, which polls for both.
 func (ls *Lines[L, W]) Verdict(w *Waiter[L, W]) (own *node.Token, verdict error) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -335,7 +363,7 @@ func (ls *Lines[L, W]) Verdict(w *Waiter[L, W]) (own *node.Token, verdict error)
 	if h := ls.holderOf(li); h != nil {
 		own = h.Token
 	}
-	return own, li.verdict
+	return own, li.latestVerdict()
 }
 
 // Entries returns the queue entries of the lines that wait for the named lock, and the number of their callers.

@@ -54,6 +54,7 @@ type pollState struct {
 
 	written, raised int64 // the Number and Highest of the last poll
 	joined          bool  // a quorum has the entry
+	hasRival        bool  // the queue had another waiter when it was last read
 	highest         int64
 	offer           int64         // the number for a waiter that arrived at answeredAt; 0 before the first answers
 	answeredAt      time.Duration // when a quorum last answered
@@ -71,6 +72,7 @@ type pollState struct {
 	gathers              int           // how often the multi-lock has entered all its queues
 	offered              offered
 	holders              []string // the tokens that held the permits when a poll last showed this line first
+	follows              bool     // another multi-lock of this process polls for this one; see follow.go
 }
 
 // HasPolled reports whether the line has begun a poll.
@@ -226,6 +228,7 @@ func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
 	case v.Err == nil:
 		if l.answers++; l.answers == l.quorum {
 			l.assignNumbers(now)
+			l.hasRival = l.count(func(v *View) bool { return showsRival(&v.QueuePosition, l.HasEntry()) }) > 0
 			l.watchPermits()
 		}
 	case l.polling && l.count(func(v *View) bool { return v.Err != nil }) > l.nodes-l.quorum:
@@ -272,23 +275,44 @@ func (l *Line[T]) assignNumbers(now time.Duration) {
 		l.firstAnsweredAt = now
 	}
 	l.offer, l.answeredAt, l.failed = offer, now, offer == 0 // permits can be read even if the queue is unusable
-	for i, c := range l.Callers {
-		needsNumber := l.isNumberedByNodes(c) && c.number == 0
-		if !needsNumber || c.after >= l.seq || offer == 0 {
-			continue
-		}
-		if full := l.countFull(i); l.Fair && full > l.nodes-l.quorum {
-			c.Full = full
-			continue
-		}
-		c.number = offer
-		meetsHolder := l.Kind != Shared || l.showsWriter()
-		if c.asking && meetsHolder { //mutant:AskerBehind false
-			c.number = counter + 1
-		}
-		c.number = max(c.number, l.highest)
-		l.highest = c.number
+	l.assignNumber(0, counter)
+	for i := l.firstNewcomer(); i < len(l.Callers); i++ {
+		l.assignNumber(i, counter)
 	}
+}
+
+// firstNewcomer returns the index from which the callers behind the first may need a number from the nodes. It spares
+// each poll a walk through thousands of callers.
+func (l *Line[T]) firstNewcomer() int {
+	i := len(l.Callers)
+	if !l.Fair && !l.Asking {
+		return i
+	}
+	for i > 1 && l.Callers[i-1].number == 0 {
+		i--
+	}
+	return i
+}
+
+// assignNumber numbers the i-th caller, if it needs a number from the nodes and joined before the last poll began.
+// counter is the highest counter that the nodes showed.
+func (l *Line[T]) assignNumber(i int, counter int64) {
+	c := l.Callers[i]
+	needsNumber := l.isNumberedByNodes(c) && c.number == 0
+	if !needsNumber || c.after >= l.seq || l.offer == 0 {
+		return
+	}
+	if full := l.countFull(i); l.Fair && full > l.nodes-l.quorum {
+		c.Full = full
+		return
+	}
+	c.number = l.offer
+	meetsHolder := l.Kind != Shared || l.showsWriter()
+	if c.asking && meetsHolder { //mutant:AskerBehind false
+		c.number = counter + 1
+	}
+	c.number = max(c.number, l.highest)
+	l.highest = c.number
 }
 
 // countFull returns the number of nodes whose queue has no room for a caller with ahead callers before it in the line.

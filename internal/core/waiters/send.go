@@ -12,8 +12,11 @@ import (
 
 // This file connects the lines to the nodes: it sends polls, and delivers their answers and the wake-ups.
 
-// newEntry returns an Entry with a unique name for li.
-func (ls *Lines[L, W]) newEntry(li *line[L, W]) *Entry {
+// makeEntry gives li an Entry with a unique name, unless it has one. ls.mu must be held.
+func (ls *Lines[L, W]) makeEntry(li *line[L, W]) {
+	if li.entry != nil {
+		return
+	}
 	ls.entryCount++
 	e := &Entry{Want: li.Want, Who: backend.Entry(ls.subs.channel, ls.entryCount, li.Role())}
 	for _, name := range li.names {
@@ -22,21 +25,19 @@ func (ls *Lines[L, W]) newEntry(li *line[L, W]) *Entry {
 	if e.Queues = slices.Clone(e.Keys); li.Kind != Multi {
 		e.Queues = append(e.Queues, ls.set.Prefix+li.name)
 	}
-	return e
+	li.entry, li.Who, ls.byWho[e.Who] = e, e.Who, li
 }
 
 // sendPoll sends a poll to all nodes. ls.mu must be held.
 func (ls *Lines[L, W]) sendPoll(li *line[L, W], p *Poll) {
-	if li.entry == nil {
-		li.entry = ls.newEntry(li)
-		li.Who, ls.byWho[li.entry.Who] = li.entry.Who, li
-	}
+	ls.makeEntry(li)
 	now, first := clock.Quick(ls.set.Clock), li.Callers[0]
-	info := backend.EntryInfo{Since: ls.set.Clock.Now().Add(first.Since - ls.now()), Callers: len(li.Callers), Label: first.Data.Label}
+	info := backend.EntryInfo{Since: ls.set.Clock.Now().Add(first.Since - ls.now()), Callers: li.entryCallers(), Label: first.Data.Label}
 	common := li.entry.Poll(p, info, EntryTTL(ls.set.RoundTrip()))
 	own := ls.holderOf(li)
+	full := li.Kind == Permit && ls.planRead(li, ls.now())
 	for i, v := range ls.set.Voters {
-		reads := li.entry.ReadPermits(func(routingKey string) int { return v.ForKey(routingKey).Config().SealIndex })
+		reads := li.entry.ReadPermits(full, func(routingKey string) int { return v.ForKey(routingKey).Config().SealIndex })
 		g := &viewBuilder{kind: li.Kind, calls: slices.Concat(common, reads), voter: v}
 		g.pending, g.done = len(g.calls), func(view *View) { ls.handleView(li, p.Seq, i, view, own) }
 		calls := make([]node.Call, len(g.calls))
@@ -86,6 +87,7 @@ func (ls *Lines[L, W]) handleView(li *line[L, W], seq uint32, node int, v *View,
 	defer ls.mu.Unlock()
 	now := ls.now()
 	li.HandleView(seq, node, v, now)
+	ls.watchEndlessKeys(li, v)
 	sameHolder := own != nil && own == ls.holderOf(li)
 	if sameHolder && seq == li.seq && li.showsGone(own.Token.ID) {
 		own.broken = true // otherwise the line would keep the turn unused until the holder notices its loss

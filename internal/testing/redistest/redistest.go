@@ -20,7 +20,7 @@ func Do(tb testing.TB, conn backend.Conn, calls ...backend.Call) []backend.Reply
 	replies := make([]backend.Reply, len(calls))
 	require.NoError(tb, backend.Do(conn, calls, replies))
 	for i, c := range calls {
-		if replies[i].NoScript {
+		if replies[i].NoScript || replies[i].BundleDenied {
 			c.Resumed = true
 			replies[i] = Do(tb, conn, c)[0]
 		}

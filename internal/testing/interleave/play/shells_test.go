@@ -47,6 +47,8 @@ type process struct {
 	cut    []bool // no way to these nodes
 	clock  clock
 	closed bool
+
+	reverses bool // the last multi-lock listed its locks in reverse
 }
 
 // live lets a process work until it ends, and the next one after it where they are brief.
@@ -176,6 +178,10 @@ func (p *process) request(ctx context.Context, name string, kind wish, opts []re
 	case readLock:
 		return p.l.AcquireShared(ctx, name, opts...)
 	case bothLocks:
+		p.reverses = !p.reverses
+		if p.reverses { // another order makes another line, so that the two may share their polls
+			return p.l.AcquireAll(ctx, []string{"b", "a"}, opts...)
+		}
 		return p.l.AcquireAll(ctx, []string{"a", "b"}, opts...)
 	case permit:
 		return redlock.NewSemaphore(p.l, "s", 2).Acquire(ctx, opts...)

@@ -1,0 +1,71 @@
+package marker
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/holders"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+)
+
+// maxAlive limits how many holders a Sweeper remembers. Forgetting one costs a read.
+const maxAlive = 4096
+
+// Sweeper deletes the keys of dead tickets for one Locker. Any key that outlasts the max TTL may be a ticket, but most
+// belong to live ones or to long leases. A Sweeper remembers those for up to the max TTL, so that not every poll
+// reads their records.
+type Sweeper struct {
+	Set *nodeset.Set
+
+	mu       sync.Mutex
+	alive    map[holders.Holder]bool // the holders that were found not to be dead tickets
+	forgetAt time.Duration           // on the monotonic clock
+}
+
+// Sweep deletes the keys of dead tickets among the holders in seen, and reports whether it deleted any. It reads all
+// their records in one round trip. bucket is that of WithBucket, or "".
+func (s *Sweeper) Sweep(ctx context.Context, seen *holders.Snapshot, bucket string) bool {
+	var swept atomic.Bool
+	var reads sync.WaitGroup
+	for _, long := range s.suspects(seen) {
+		reads.Go(func() {
+			ticket := NewTicket(s.Set, strings.TrimPrefix(long.Key, s.Set.Prefix), cmp.Or(bucket, long.Key), long.Token)
+			state := ticket.Read(ctx, false)
+			if state.Redeemable { // also true of a lease, whose key is on a quorum
+				s.rememberAlive(long)
+			}
+			if ticket.sweep(ctx, state) {
+				swept.Store(true)
+			}
+		})
+	}
+	reads.Wait()
+	return swept.Load()
+}
+
+// suspects returns the holders in seen that may be dead tickets. One that was alive is among them once it has lost
+// its quorum, since it may have been redeemed.
+func (s *Sweeper) suspects(seen *holders.Snapshot) []holders.Holder {
+	long := seen.Outlasting(s.Set.MaxTTL)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if clock.Quick(s.Set.Clock).Mono >= s.forgetAt {
+		return long
+	}
+	return slices.DeleteFunc(long, func(h holders.Holder) bool { return s.alive[h] && seen.Holds(h, s.Set.Majority) })
+}
+
+func (s *Sweeper) rememberAlive(h holders.Holder) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if now := clock.Quick(s.Set.Clock).Mono; now >= s.forgetAt || len(s.alive) >= maxAlive {
+		s.alive, s.forgetAt = make(map[holders.Holder]bool), now+s.Set.MaxTTL
+	}
+	s.alive[h] = true
+}

@@ -1,0 +1,162 @@
+package waiters
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+)
+
+// This file lets the multi-locks of one process share their polls. Those that wait at the same anchor form a group, in
+// the order of their queue numbers. The first one leads: it has the only entry there, and polls. The others follow, and
+// send nothing. A follower keeps its number, and takes over as soon as the leader gets the turn or gives up.
+
+// group is the multi-locks of one process that wait at the same anchor.
+type group[L, W any] struct {
+	lines   []*line[L, W] // the leader first
+	callers int           // of all lines
+	verdict error         // why they have to wait, as one of them last found
+}
+
+// anchorPlace is where a multi-lock waits for its turn. The zero value is that of a line outside any group.
+type anchorPlace struct {
+	lock   anchorLock
+	number int64
+}
+
+// anchorLock identifies a group.
+type anchorLock struct{ name, bucket string }
+
+// waitsAtAnchor reports whether the line has nothing to do until its turn comes at its anchor. An asking caller needs
+// its own entry, to go ahead of the others.
+func (l *Line[T]) waitsAtAnchor() bool {
+	return l.anchor != NoAnchor && !l.Callers[0].asking
+}
+
+// copyAnchor gives a line that has had no answers yet what its own poll would show: that leader waits at one of its
+// locks, and the nodes' time, from which its number follows.
+func (l *Line[T]) copyAnchor(anchor int, leader *Line[T]) {
+	l.anchor, l.offer, l.answeredAt = anchor, leader.offer, leader.answeredAt
+}
+
+// follow stops the polls of the line. Its driver has to remove its entry from the queues.
+func (l *Line[T]) follow() {
+	l.follows, l.polling, l.joined, l.written = true, false, false, 0
+	l.forgetAnswers()
+}
+
+// findGroup anchors a new multi-lock at the lock that refused its first caller, if other lines wait there. That saves it
+// any poll. ls.mu must be held.
+func (ls *Lines[L, W]) findGroup(li *line[L, W]) {
+	blocker := li.Callers[0].Data.Blocker
+	if g := ls.groups[anchorLock{blocker, li.Bucket}]; g != nil && li.offer == 0 {
+		ls.makeEntry(li) // its name orders the lines that have the same number
+		li.copyAnchor(slices.Index(li.names, blocker), &g.lines[0].Line)
+	}
+}
+
+// regroup moves li to the group in which it belongs now, and lets it lead or follow there. ls.mu must be held.
+func (ls *Lines[L, W]) regroup(li *line[L, W], now time.Duration) {
+	var place anchorPlace
+	if li.waitsAtAnchor() {
+		place = anchorPlace{anchorLock{li.names[li.anchor], li.Bucket}, li.number()}
+	}
+	left := li.place.lock
+	if place == li.place {
+		return
+	}
+	ls.leaveGroup(li)
+	if li.place = place; place == (anchorPlace{}) {
+		ls.lead(li, now)
+	} else {
+		ls.joinGroup(li, now)
+	}
+	ls.leadGroup(left, now)
+}
+
+// compareLines orders the lines of a group as the nodes order their entries.
+func compareLines[L, W any](a, b *line[L, W]) int {
+	return cmp.Or(cmp.Compare(a.place.number, b.place.number), strings.Compare(a.Who, b.Who))
+}
+
+// joinGroup adds li to the group of its place. ls.mu must be held.
+func (ls *Lines[L, W]) joinGroup(li *line[L, W], now time.Duration) {
+	g := ls.groups[li.place.lock]
+	if g == nil {
+		g = new(group[L, W])
+		ls.groups[li.place.lock] = g
+	}
+	at, _ := slices.BinarySearchFunc(g.lines, li, compareLines)
+	g.lines, li.group = slices.Insert(g.lines, at, li), g
+	if g.callers += len(li.Callers); at > 0 {
+		ls.follow(li)
+		return
+	}
+	ls.lead(li, now)
+	if len(g.lines) > 1 {
+		ls.follow(g.lines[1])
+	}
+}
+
+// leaveGroup removes li from its group, if it has one. The caller has to call leadGroup. ls.mu must be held.
+func (ls *Lines[L, W]) leaveGroup(li *line[L, W]) {
+	if g := li.group; g != nil {
+		at, _ := slices.BinarySearchFunc(g.lines, li, compareLines)
+		g.lines, g.callers = deleteAt(g.lines, at), g.callers-len(li.Callers)
+		if len(g.lines) == 0 {
+			delete(ls.groups, li.place.lock)
+		}
+	}
+	li.place, li.group = anchorPlace{}, nil
+}
+
+// leadGroup lets the first line of a group poll, if there is such a group. ls.mu must be held.
+func (ls *Lines[L, W]) leadGroup(lock anchorLock, now time.Duration) {
+	if g := ls.groups[lock]; g != nil {
+		ls.lead(g.lines[0], now)
+	}
+}
+
+// follow makes li a follower. ls.mu must be held.
+func (ls *Lines[L, W]) follow(li *line[L, W]) {
+	li.follow()
+	ls.removeEntry(li)
+}
+
+// lead lets li poll for itself again, at once. It does nothing unless li follows. ls.mu must be held.
+func (ls *Lines[L, W]) lead(li *line[L, W], now time.Duration) {
+	if li.follows {
+		li.follows, li.earlyPollAt = false, now
+		ls.advance(li, now)
+	}
+}
+
+// countArrivals records that n callers have joined li, or with a negative n have left it.
+func (li *line[L, W]) countArrivals(n int) {
+	if li.group != nil {
+		li.group.callers += n
+	}
+}
+
+// entryCallers returns for how many callers the entry of li stands.
+func (li *line[L, W]) entryCallers() int {
+	if li.group != nil {
+		return li.group.callers
+	}
+	return len(li.Callers)
+}
+
+// setVerdict records why the callers of li have to wait, and those of its group.
+func (li *line[L, W]) setVerdict(verdict error) {
+	if li.verdict = verdict; li.group != nil {
+		li.group.verdict = verdict
+	}
+}
+
+// latestVerdict returns why the callers of li have to wait, or nil if none has heard from the nodes.
+func (li *line[L, W]) latestVerdict() error {
+	if li.group != nil {
+		return cmp.Or(li.group.verdict, li.verdict)
+	}
+	return li.verdict
+}

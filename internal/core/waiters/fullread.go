@@ -1,0 +1,48 @@
+package waiters
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+// This file decides when the poll of a semaphore is a full read, which takes three commands for each permit. Any other
+// poll reads all tokens with one command, and only the TTL of the oldest. That misses the expiry of a newer permit, a dead
+// ticket and a key without a TTL.
+
+const (
+	// fewPermits is how many permits every poll may read in full, which costs less than the rest of the poll.
+	fewPermits = 4
+	// pausePerPermit sets how rare full reads are. They add less than one command to the average poll.
+	pausePerPermit = 5 * PollEvery
+	// briefLease is the time below which a permit that stays free for one poll loses over a tenth of its use.
+	briefLease = 10 * PollEvery
+	// maxFullReads limits how many semaphores' full reads are remembered. Forgetting one costs a full read.
+	maxFullReads = 4096
+)
+
+// planRead reports whether the next poll of a semaphore's line is a full read, and if so records it. The record outlives
+// the line, since callers that wait briefly make a new line each. ls.mu must be held.
+func (ls *Lines[L, W]) planRead(li *line[L, W], now time.Duration) (full bool) {
+	expiresAfter := li.Callers[0].Data.ExpiresAfter // the other holders are likely to be alike
+	limitsRate := expiresAfter > 0 && expiresAfter < briefLease
+	switch {
+	case li.Locks <= fewPermits || li.NoWait || limitsRate:
+		return true
+	case now < ls.fullReads[li.name]:
+		return false
+	case len(ls.fullReads) >= maxFullReads:
+		clear(ls.fullReads)
+	}
+	ls.fullReads[li.name] = now + time.Duration(li.Locks)*pausePerPermit
+	return true
+}
+
+// watchEndlessKeys keeps the reads of a semaphore full while v shows a key without a TTL, so that the callers' errors
+// name that key. ls.mu must be held.
+func (ls *Lines[L, W]) watchEndlessKeys(li *line[L, W], v *View) {
+	if slices.ContainsFunc(v.Seen, func(key backend.KeyState) bool { return key.Token != "" && key.TTL < 0 }) {
+		delete(ls.fullReads, li.name)
+	}
+}

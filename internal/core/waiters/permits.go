@@ -1,0 +1,137 @@
+package waiters
+
+import (
+	"slices"
+	"time"
+)
+
+// This file decides which permits the line of a semaphore tries. fullread.go decides how it reads them.
+
+// freePermits returns the permits that are free on at least votes nodes, except those that the line is trying or
+// avoiding.
+func (l *Line[T]) freePermits(votes int, now time.Duration) (free []int) {
+	var taken [MaxLocks]bool
+	for i, left := 0, l.trying; left > 0; i++ { // the callers that try are near the front
+		if c := l.Callers[i]; c.Trying {
+			taken[c.Permit], left = true, left-1
+		}
+	}
+	for permit := range l.Locks {
+		showsFree := func(v *View) bool { return v.Err == nil && !v.Blocked[permit] }
+		if !taken[permit] && now >= l.avoid[permit] && l.count(showsFree) >= votes {
+			free = append(free, permit)
+		}
+	}
+	return free
+}
+
+// mayFindPermit reports whether the outstanding answers could still complete a quorum for another free permit.
+func (l *Line[T]) mayFindPermit(now time.Duration) bool {
+	silent := l.nodes - l.count(func(*View) bool { return true })
+	return len(l.freePermits(max(1, l.quorum-silent), now)) > len(l.freePermits(l.quorum, now))
+}
+
+// pickPermits assigns this process's share of the free permits to its callers. It returns those callers, and how many
+// entries to wake. The permits are dealt round-robin to the waiting processes in queue order, so processes that see the
+// same state try different permits.
+func (l *Line[T]) pickPermits(s *Situation) (try []*Caller[T], notify int) {
+	if l.answers < l.quorum {
+		return nil, 0
+	}
+	var aheads []int
+	processes := 0
+	for _, v := range l.views {
+		if v != nil && v.Err == nil {
+			aheads, processes = append(aheads, v.Ahead), max(processes, v.Length)
+		}
+	}
+	slices.Sort(aheads)
+	free := l.freePermits(l.quorum, s.Now)
+	ahead := aheads[l.quorum-1]
+	due := free[min(ahead, len(free)):]
+	if len(due) == 0 {
+		due = l.takeUnclaimed(free, ahead, s)
+	}
+	start := 0
+	if l.written == 0 { // without an entry, start at random: other newcomers see the same permits
+		processes, start = processes+1, int(s.Random%MaxLocks)
+	}
+	next := 0
+	for _, c := range l.Callers {
+		if next >= len(due) {
+			break
+		}
+		if !c.Trying {
+			c.Permit, try = due[(start+next)%len(due)], append(try, c)
+			next += max(processes, 1)
+		}
+	}
+	if l.written != 0 && len(due) == len(free) && min(len(free), processes) > 1 {
+		notify = min(len(free), processes) // a release wakes only the first entry
+	}
+	return try, notify
+}
+
+// offered records the free permits that a line has left to the processes ahead of it.
+type offered struct {
+	permits []int
+	ahead   int           // the number of processes ahead
+	at      time.Duration // when the permits were first left to them
+}
+
+// takeUnclaimed returns the free permits that the processes ahead have had enough time to acquire, provided that none
+// of those processes has left the queue. They have died, or use a semaphore with fewer permits.
+func (l *Line[T]) takeUnclaimed(free []int, ahead int, s *Situation) (permits []int) {
+	if last := l.offered; len(last.permits) > 0 && last.ahead == ahead && ahead < MaxLocks {
+		if l.answeredAt-last.at < PollEvery/2+8*s.RoundTrip {
+			return nil
+		}
+		permits = slices.DeleteFunc(slices.Clone(free), func(permit int) bool { return !slices.Contains(last.permits, permit) })
+	}
+	l.offered = offered{free, ahead, l.answeredAt}
+	return permits
+}
+
+// pickAnyPermit assigns a random permit to the first caller when no quorum could be read. It reports whether any permit
+// was left to try.
+func (l *Line[T]) pickAnyPermit(s *Situation) bool {
+	permits := l.freePermits(0, s.Now)
+	if len(permits) == 0 {
+		l.tryAt = Never
+		return false
+	}
+	l.Callers[0].Permit = permits[int(s.Random%MaxLocks)%len(permits)]
+	return true
+}
+
+// watchPermits makes the first line of a semaphore also queue for a permit whose holder changed between two polls.
+// Older clients use only the queues of the individual permits, and would pass that permit among themselves forever.
+func (l *Line[T]) watchPermits() {
+	if l.Kind != Permit {
+		return
+	}
+	before := l.holders
+	if l.holders = nil; l.written == 0 || !l.isNext() {
+		l.anchor = NoAnchor
+		return
+	}
+	snapshot := l.snapshot()
+	for permit := range l.Locks {
+		l.holders = append(l.holders, snapshot.Token(permit, l.quorum))
+		changedHands := before != nil && before[permit] != l.holders[permit] && l.holders[permit] != ""
+		if changedHands && l.anchor == NoAnchor && l.trying == 0 {
+			l.anchor = permit
+		}
+	}
+}
+
+// avoidPermit keeps the line from trying a permit that looks free during its crash pause, or that a NoWait line has
+// already tried.
+func (l *Line[T]) avoidPermit(permit int, d, now time.Duration) {
+	if l.avoid == nil {
+		l.avoid = make(map[int]time.Duration)
+	}
+	if l.avoid[permit] = now + min(d, EntryLife); l.NoWait {
+		l.avoid[permit] = Never
+	}
+}
