@@ -42,7 +42,7 @@ export GORACE ?= atexit_sleep_ms=0
 # flags of their own: no debug information, and no inlining in other people's modules. All other builds have none.
 # Big modules that the tests hardly run are not optimized either. SQLite is translated C, with memory of its own
 # that the race detector does not watch.
-BULKY := go.mongodb.org google.golang.org go.opentelemetry.io modernc.org golang.org/x/crypto golang.org/x/net $(addprefix github.com/, \
+BULKY := go.etcd.io go.uber.org/zap go.mongodb.org google.golang.org go.opentelemetry.io modernc.org golang.org/x/crypto golang.org/x/net $(addprefix github.com/, \
 	compose-spec felixge hibiken jackc klauspost moby redis/rueidis riverqueue testcontainers \
 	gabriel-vasile go-playground goccy leodido pelletier quic-go ugorji)
 export RACEFLAGS := -race '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false \
@@ -118,20 +118,20 @@ chaos: cc image ## the tests that break real servers in containers
 	@go -C chaos_test test $(RACEFLAGS) -v $(TESTFLAGS) ./...
 
 .PHONY: bench
-bench: redis ## measure against the peers: over a network, then on loopback; about six minutes
+bench: redis ## measure against the peers: over a network, then on loopback; about five minutes
 	go -C bench run .
 
 .PHONY: bench-network
-bench-network: redis ## the first table alone: round trips over links with a delay, in 100 s
+bench-network: redis ## the first table alone: round trips over links with a delay, in three minutes
 	go -C bench run . -run '^N'
 
-.PHONY: bench-full
-bench-full: redis ## make bench at all numbers of nodes and with more pairs
-	go -C bench run . -full
+.PHONY: bench-sale
+bench-sale: redis ## thousands of buyers of one product, beside the peers and etcd if it is in PATH: four minutes
+	go -C bench run . -sale
 
-.PHONY: bench-long
-bench-long: redis ## leases and waiters by the thousand, and faults while they wait: three minutes
-	go -C bench run . -long
+.PHONY: bench-crash
+bench-crash: redis ## the time without a grant after a server's crash: a minute
+	go -C bench run . -crash
 
 .PHONY: cover
 cover: cc redis ## coverage of the root module

@@ -24,17 +24,22 @@ func TestMain(m *testing.M) {
 	}
 	quiet()
 	// rueidis closes a Cluster's old connections after a sleep of 5 s, which its Close does not end.
-	testmain.Run(m, goleak.IgnoreAnyFunction("github.com/redis/rueidis.(*clusterClient)._refresh.func2"))
+	// Nor does go-redis' Close end the sleep between its dials of a dead server.
+	testmain.Run(m, goleak.IgnoreAnyFunction("github.com/redis/rueidis.(*clusterClient)._refresh.func2"),
+		goleak.IgnoreAnyFunction("github.com/redis/go-redis/v9/internal/pool.(*ConnPool).tryDial"))
 }
 
 // tiny is enough to see that a scenario works, and too little to judge speed.
 func tiny() plan {
 	p := newPlan(1, 20)
-	p.load, p.faulty, p.slow, p.total = 30*time.Millisecond, 20, 1, 200
-	p.fight, p.handovers, p.contention = 60*time.Millisecond, 2, 40*time.Millisecond
+	p.load, p.faulty = 30*time.Millisecond, 20
+	p.handovers, p.contention = 2, 40*time.Millisecond
 	p.hoard = hoard{leases: 20, hold: 50 * time.Millisecond}
-	p.long.hoard, p.long.queue = p.hoard, queue{waiters: 20, hold: 50 * time.Millisecond}
-	p.long.siege.phase = time.Second
+	p.network = networkPlan{
+		impls: p.network.impls, rtt: 2 * time.Millisecond, callers: 2, warm: 2, window: 2, repeats: 1,
+		rest: time.Millisecond, span: time.Millisecond, limit: patience,
+		crowds: [2]int{2, 3}, permits: 3, waiters: 3, buyers: 6, saleLimit: patience,
+	}
 	p.progress = io.Discard
 	return p
 }
@@ -44,7 +49,7 @@ func tiny() plan {
 func TestScenarios(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
-	for _, s := range append(scenarios(), longScenarios()...) {
+	for _, s := range scenarios() {
 		t.Run(s.id, func(t *testing.T) {
 			p := tiny()
 			n := s.sizes[len(s.sizes)-1]
@@ -60,21 +65,11 @@ func TestScenarios(t *testing.T) {
 				}
 			}
 			metrics := []string{mSuccess, mKeys}
-			switch {
-			case s.id == "S0":
-				metrics = nil
-			case s.id == "L2":
-				metrics = []string{mLost} // on a busy machine a waiter may be late between asking and being in line
-			case s.id == "L3":
-				metrics = []string{mTaken}
-			case s.id == "S8", s.id == "L1":
+			switch s.id {
+			case "S8":
 				metrics = []string{mLost, mKeys}
-			case s.id == "S9":
-				metrics = []string{mSuccess}
-			case s.id == "S10", s.id == "S11": // the latter has its targets
-				metrics = nil
-			case strings.HasPrefix(s.id, "S3"):
-				metrics = []string{mCommands, mKeys}
+			case "S3e":
+				metrics = []string{mKeys}
 			}
 			for _, metric := range metrics {
 				v := r.Values[metric][nameRedlock]
@@ -82,7 +77,7 @@ func TestScenarios(t *testing.T) {
 					t.Errorf("%s was not measured", metric)
 				}
 				for _, v := range v {
-					if metric == mSuccess && v != 1 || metric != mSuccess && metric != mCommands && metric != mTaken && v != 0 {
+					if metric == mSuccess && v != 1 || metric != mSuccess && v != 0 {
 						t.Errorf("%s = %v", metric, v)
 					}
 				}
@@ -109,7 +104,7 @@ func TestProgram(t *testing.T) {
 	if code := run(t.Context(), args, &out, &progress); code != 0 {
 		t.Fatalf("status %d\n%s%s", code, &out, &progress)
 	}
-	for _, want := range []string{"allocs/pair", "× redsync", "≤ 0.70", "targets missed"} {
+	for _, want := range []string{"allocs/pair", "× redsync", "≤ 0.75", "best peer", "targets missed"} {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("no %q in\n%s", want, &out)
 		}
@@ -135,16 +130,15 @@ func TestTargets(t *testing.T) {
 		reached    bool
 		unmeasured bool
 	}{
-		"within 5 %":              {t: target{metric: mP50, of: nameFloor, limit: 1}, mine: []float64{104, 90, 210}, ref: []float64{100, 100, 100}, want: 1.04, reached: true},
-		"over 5 %":                {t: target{metric: mP50, of: nameFloor, limit: 1}, mine: []float64{106}, ref: []float64{100}, want: 1.06},
-		"round by round":          {t: target{metric: mP50, of: nameFloor, limit: 1}, mine: []float64{10, 100, 1000}, ref: []float64{20, 100, 500}, want: 1, reached: true},
-		"at least":                {t: target{metric: mRate, of: nameFloor, limit: 7, atLeast: true}, mine: []float64{67}, ref: []float64{10}, want: 6.7, reached: true},
-		"not at least":            {t: target{metric: mRate, of: nameFloor, limit: 7, atLeast: true}, mine: []float64{66}, ref: []float64{10}, want: 6.6},
-		"absolute":                {t: target{metric: mAllocs, limit: 20}, mine: []float64{21}, want: 21, reached: true},
+		"within 5 %":              {t: target{metric: mP50, of: nameRedsync, limit: 1}, mine: []float64{104, 90, 210}, ref: []float64{100, 100, 100}, want: 1.04, reached: true},
+		"over 5 %":                {t: target{metric: mP50, of: nameRedsync, limit: 1}, mine: []float64{106}, ref: []float64{100}, want: 1.06},
+		"round by round":          {t: target{metric: mP50, of: nameRedsync, limit: 1}, mine: []float64{10, 100, 1000}, ref: []float64{20, 100, 500}, want: 1, reached: true},
+		"at least":                {t: target{metric: mRate, of: nameRedsync, limit: 7, atLeast: true}, mine: []float64{67}, ref: []float64{10}, want: 6.7, reached: true},
+		"not at least":            {t: target{metric: mRate, of: nameRedsync, limit: 7, atLeast: true}, mine: []float64{66}, ref: []float64{10}, want: 6.6},
 		"one key is too many":     {t: target{metric: mKeys, limit: 0}, mine: []float64{0, 0, 1}, want: 0},
 		"no key":                  {t: target{metric: mKeys, limit: 0}, mine: []float64{0, 0}, want: 0, reached: true},
 		"one failure is too many": {t: target{metric: mSuccess, limit: 1, atLeast: true}, mine: []float64{1, 0.99, 1}, want: 1},
-		"no floor":                {t: target{metric: mP50, of: nameFloor, limit: 1}, mine: []float64{1}, unmeasured: true},
+		"no peer":                 {t: target{metric: mP50, of: nameRedsync, limit: 1}, mine: []float64{1}, unmeasured: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRecord("", 1)

@@ -196,7 +196,7 @@ func (c *cacheCell) call(ctx context.Context, holders []holder, d time.Duration)
 	ctx, cancel := context.WithTimeout(ctx, d)
 	defer cancel()
 	c.refused = map[string]int{}
-	locks := make([]outcome, cacheLocks)
+	locks := make([][]stay, cacheLocks)
 	var wg sync.WaitGroup
 	for process, hold := range holders {
 		wg.Go(func() { c.callFree(ctx, hold, names{prefix: fmt.Sprintf("free:%d:", process)}) })
@@ -206,13 +206,14 @@ func (c *cacheCell) call(ctx context.Context, holders []holder, d time.Duration)
 	}
 	wg.Wait()
 	for i := range locks {
-		c.grants += len(locks[i].Stays)
-		c.overlaps += locks[i].judge(1).overlaps
+		overlaps, _ := judge(locks[i])
+		c.grants += len(locks[i])
+		c.overlaps += overlaps
 	}
 }
 
 // #nosec G404 -- a load
-func (c *cacheCell) contend(ctx context.Context, hold holder, name string, o *outcome) {
+func (c *cacheCell) contend(ctx context.Context, hold holder, name string, stays *[]stay) {
 	for pause(ctx, rand.N(2*time.Second)) {
 		kind, d := rand.N(20), rand.N(time.Second)
 		if kind < 3 {
@@ -220,7 +221,7 @@ func (c *cacheCell) contend(ctx context.Context, hold holder, name string, o *ou
 		}
 		if s, lost, err := hold(ctx, name, d, kind == 3); err == nil {
 			c.mu.Lock()
-			if o.Stays = append(o.Stays, s); lost {
+			if *stays = append(*stays, s); lost {
 				c.lost++
 			}
 			c.mu.Unlock()

@@ -120,23 +120,22 @@ func (c capacity) measure(ctx context.Context) (out costs, err error) {
 // wait measures processes of one caller each that wait for a lock which stays held.
 func (c capacity) wait(ctx context.Context, srv *servers, k waitKind) (cost waitCost, err error) {
 	d := &deployment{kind: kindPlain, servers: srv.addrs, given: srv.addrs}
-	r, stop, err := k.start(ctx, d, 0, "wait-"+k.name, c.waiting, 1)
-	if err != nil {
-		return cost, err
-	}
-	defer func() { err = errors.Join(err, stop()) }()
-	pause(ctx, c.settle)
-	before, err := srv.used(ctx)
-	if err != nil {
-		return cost, err
-	}
-	counted, start := r.totals(), time.Now()
-	pause(ctx, c.window)
-	after, err := srv.used(ctx)
-	t, seconds := r.since(counted), float64(c.waiting)*time.Since(start).Seconds()
-	all := seconds * float64(c.nodes)
-	open := float64(r.most(func(l *link) int64 { return l.open.Load() })) / float64(c.waiting)
-	return waitCost{k.name, (after.cpu - before.cpu) / seconds, t.commands / all, t.sent / all, t.received / all, open}, err
+	err = k.during(ctx, d, 0, c.waiting, 1, redlock.WithRenewal(), func(r *route, _ []*redlock.Lease) error {
+		pause(ctx, c.settle)
+		before, err := srv.used(ctx)
+		if err != nil {
+			return err
+		}
+		counted, start := r.totals(), time.Now()
+		pause(ctx, c.window)
+		after, err := srv.used(ctx)
+		t, seconds := r.since(counted), float64(c.waiting)*time.Since(start).Seconds()
+		all := seconds * float64(c.nodes)
+		open := float64(r.most(func(l *link) int64 { return l.open.Load() })) / float64(c.waiting)
+		cost = waitCost{k.name, (after.cpu - before.cpu) / seconds, t.commands / all, t.sent / all, t.received / all, open}
+		return err
+	})
+	return cost, err
 }
 
 // perPair is the CPU time that a node spends on a pair of callers on distinct names.

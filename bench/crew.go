@@ -10,7 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"sync"
+	"time"
 )
 
 // childEnv makes this binary a client process of a crew.
@@ -25,6 +25,36 @@ type spec struct {
 // ready is its answer.
 type ready struct {
 	Err string `json:"err"`
+}
+
+// job is one acquisition by a client process.
+type job struct {
+	Name  string        `json:"name"`
+	Start stamp         `json:"start"`
+	Hold  time.Duration `json:"hold"`
+}
+
+// outcome is what came of a job.
+type outcome struct {
+	Stay stay   `json:"stay"`
+	Err  string `json:"err"`
+}
+
+func (j *job) do(ctx context.Context, l locker) (o outcome) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	time.Sleep(time.Duration(j.Start - now()))
+	o.Stay.Asked = now()
+	unlock, err := l.lock(ctx, j.Name)
+	if o.Stay.Got = now(); err == nil {
+		time.Sleep(j.Hold)
+		o.Stay.Left = now()
+		err = unlock()
+	}
+	if err != nil {
+		o.Err = err.Error()
+	}
+	return o
 }
 
 // childMain reports whether this process is a client; then its work is done.
@@ -48,7 +78,7 @@ func serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	if err := from.Decode(&s); err != nil {
 		return err
 	}
-	all := append(makers(), variants()...)
+	all := makers()
 	i := slices.IndexFunc(all, func(m maker) bool { return m.name == s.Impl })
 	if i < 0 {
 		return fmt.Errorf("no implementation called %q", s.Impl)
@@ -68,7 +98,7 @@ func serve(ctx context.Context, in io.Reader, out io.Writer) error {
 		} else if err != nil {
 			return err
 		}
-		if err := to.Encode(work(ctx, l, &j)); err != nil {
+		if err := to.Encode(j.do(ctx, l)); err != nil {
 			return err
 		}
 	}
@@ -129,50 +159,30 @@ func newClient(ctx context.Context, s spec) (*client, error) {
 	return c, nil
 }
 
-func (c *client) do(j *job) (*outcome, error) {
-	if err := c.to.Encode(j); err != nil {
-		return nil, err
-	}
-	o := new(outcome)
-	return o, c.out.Decode(o)
-}
-
 // close ends the client's input, and with it the client.
 func (c *client) close() error {
 	_ = c.in.Close() // it may be gone already
 	return c.cmd.Wait()
 }
 
-// do gives each process its job, and every worker of all of them a number of
-// its own: those of the first process come first.
-func (c crew) do(jobs []*job) (*outcome, error) {
-	each, errs := make([]*outcome, len(jobs)), make([]error, len(jobs))
-	var wg sync.WaitGroup
+// do gives each process its job, and returns their stays.
+func (c crew) do(jobs ...job) (stays []stay, err error) {
 	for i, j := range jobs {
-		wg.Go(func() { each[i], errs[i] = c[i].do(j) })
-	}
-	wg.Wait()
-	if err := errors.Join(errs...); err != nil {
-		return nil, err
-	}
-	all, first := new(outcome), 0
-	for i, o := range each {
-		for k := range o.Stays {
-			o.Stays[k].Worker += first
+		if err := c[i].to.Encode(j); err != nil {
+			return nil, err
 		}
-		first += jobs[i].Workers
-		all.merge(o)
 	}
-	return all, nil
-}
-
-// all gives every process the same job.
-func (c crew) all(j job) (*outcome, error) {
-	jobs := make([]*job, len(c))
 	for i := range jobs {
-		jobs[i] = &j
+		var o outcome
+		if err := c[i].out.Decode(&o); err != nil {
+			return nil, err
+		}
+		if o.Err != "" {
+			err = errors.New(o.Err)
+		}
+		stays = append(stays, o.Stay)
 	}
-	return c.do(jobs)
+	return stays, err
 }
 
 func (c crew) close() {

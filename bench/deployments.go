@@ -14,6 +14,8 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
 	"time"
 
@@ -27,12 +29,12 @@ type kind string
 const (
 	kindPlain    kind = "plain"    // three independent servers
 	kindTLS      kind = "TLS"      // the same over TLS
-	kindEndpoint kind = "endpoint" // one address over TLS, as a managed Redis has
+	kindSingle   kind = "single"   // one server
 	kindSentinel kind = "Sentinel" // a master and three sentinels
+	kindFailover kind = "failover" // the same with a replica
 	kindCluster  kind = "Cluster"  // three masters
+	kindEtcd     kind = "etcd"     // three members
 )
-
-var kinds = []kind{kindPlain, kindTLS, kindEndpoint, kindSentinel, kindCluster}
 
 // masterName is how the sentinels know their master.
 const masterName = "bench"
@@ -41,26 +43,26 @@ const masterName = "bench"
 type deployment struct {
 	kind    kind
 	procs   []*redisproc.Server
-	servers []string    // the addresses of all servers
-	given   []string    // the addresses that clients are configured with
-	tls     *tls.Config // of clients; nil without TLS
+	members *etcdCluster // instead of procs
+	servers []string     // the addresses of all servers
+	given   []string     // the addresses that clients are configured with
+	tls     *tls.Config  // of clients; nil without TLS
 }
 
-// startDeployments starts and seals one deployment of each kind, side by side:
-// Sentinel and Cluster each need seconds to agree.
-func startDeployments(ctx context.Context) (all map[kind]*deployment, stop func(), err error) {
+// startDeployments starts one deployment of each kind, side by side: Sentinel, Cluster and etcd each need
+// seconds to agree. It leaves etcd out if that is not installed or not asked for.
+func (p *networkPlan) startDeployments(ctx context.Context, kinds ...kind) (all map[kind]*deployment, stop func(), err error) {
 	all = make(map[kind]*deployment)
 	errs := make([]error, len(kinds))
 	var wg sync.WaitGroup
 	for i, k := range kinds {
+		if k == kindEtcd && (p.etcd == "" || !slices.Contains(p.impls, nameEtcd)) {
+			continue
+		}
 		d := &deployment{kind: k}
 		all[k] = d
 		wg.Go(func() {
-			err := d.start(ctx)
-			if err == nil {
-				err = d.seal(ctx)
-			}
-			if err != nil {
+			if err := d.start(ctx, p.etcd); err != nil {
 				errs[i] = fmt.Errorf("starting %s: %w", k, err)
 			}
 		})
@@ -68,9 +70,7 @@ func startDeployments(ctx context.Context) (all map[kind]*deployment, stop func(
 	wg.Wait()
 	stop = func() {
 		for _, d := range all {
-			for _, s := range d.procs {
-				_ = s.Close()
-			}
+			d.close()
 		}
 	}
 	if err := errors.Join(errs...); err != nil {
@@ -80,27 +80,42 @@ func startDeployments(ctx context.Context) (all map[kind]*deployment, stop func(
 	return all, stop, nil
 }
 
-func (d *deployment) start(ctx context.Context) (err error) {
+// start starts the servers and seals them. The caller closes the deployment, also after an error.
+func (d *deployment) start(ctx context.Context, etcd string) (err error) {
 	switch d.kind {
+	case kindEtcd:
+		if d.members, err = startEtcd(ctx, etcd); err == nil {
+			d.servers, d.given = d.members.addrs, d.members.addrs
+		}
+		return err
 	case kindTLS:
-		return d.startTLS(ctx, 3)
-	case kindEndpoint:
-		return d.startTLS(ctx, 1)
-	case kindSentinel:
-		// Without a replica a busy machine cannot cause a failover.
-		g, err := redisproc.StartGroup(ctx, masterName, 0, 3)
+		if err := d.startTLS(ctx, 3); err != nil {
+			return err
+		}
+		return d.seal(ctx)
+	case kindSentinel, kindFailover:
+		replicas := 0 // so that a busy machine cannot cause a failover
+		if d.kind == kindFailover {
+			replicas = 1
+		}
+		g, err := redisproc.StartGroup(ctx, masterName, replicas, 3)
 		if err != nil {
 			return err
 		}
-		d.procs, d.given = slices.Concat(g.Servers(), g.Sentinels), g.Addrs()
+		d.procs, d.given = slices.Concat([]*redisproc.Server{g.Master}, g.Replicas, g.Sentinels), g.Addrs()
 	case kindCluster:
 		c, err := redisproc.StartCluster(ctx, 3, 0)
 		if err != nil {
 			return err
 		}
 		d.procs = c.Servers()
+	case kindSingle:
+		d.procs, err = redisproc.StartN(ctx, 1, redisproc.Options{})
 	default:
 		d.procs, err = redisproc.StartN(ctx, 3, redisproc.Options{})
+	}
+	if err != nil {
+		return err
 	}
 	for _, s := range d.procs {
 		d.servers = append(d.servers, s.Addr())
@@ -108,7 +123,38 @@ func (d *deployment) start(ctx context.Context) (err error) {
 	if d.given == nil {
 		d.given = d.servers
 	}
-	return err
+	return d.seal(ctx)
+}
+
+func (d *deployment) close() {
+	for _, s := range d.procs {
+		_ = s.Close()
+	}
+	if d.members != nil {
+		d.members.close()
+	}
+}
+
+// cpuTime is the user and system time of all servers so far, or 0 on a system without /proc.
+func (d *deployment) cpuTime() (sum time.Duration) {
+	var pids []int
+	for _, s := range d.procs {
+		pids = append(pids, s.PID())
+	}
+	if d.members != nil {
+		for _, cmd := range d.members.cmds {
+			pids = append(pids, cmd.Process.Pid)
+		}
+	}
+	for _, pid := range pids {
+		stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+		if fields := strings.Fields(string(stat)); len(fields) > 14 {
+			user, _ := strconv.Atoi(fields[13])
+			system, _ := strconv.Atoi(fields[14])
+			sum += time.Duration(user+system) * 10 * time.Millisecond
+		}
+	}
+	return sum
 }
 
 func (d *deployment) startTLS(ctx context.Context, n int) error {
@@ -134,12 +180,11 @@ func (d *deployment) startTLS(ctx context.Context, n int) error {
 }
 
 func startTLSServer(ctx context.Context, pemFile string) (addr string, s *redisproc.Server, err error) {
-	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
+	addrs, err := freeAddrs(ctx, 1)
 	if err != nil {
 		return "", nil, err
 	}
-	addr = ln.Addr().String()
-	_ = ln.Close()
+	addr = addrs[0]
 	_, port, _ := net.SplitHostPort(addr)
 	s, err = redisproc.Start(ctx, redisproc.Options{Args: []string{
 		"--tls-port", port, "--tls-cert-file", pemFile, "--tls-key-file", pemFile, "--tls-auth-clients", "no",
@@ -199,7 +244,11 @@ func (d *deployment) route(ctx context.Context, rtts ...time.Duration) (*route, 
 	r := &route{deployment: d}
 	for i, addr := range d.servers {
 		rtt := rtts[min(i, len(rtts)-1)]
-		l, err := newLink(ctx, addr, rtt/2, rtt/2)
+		back := rtt / 2
+		if back < time.Millisecond { // an idle Go process sleeps for at least that long
+			back = 0
+		}
+		l, err := newLink(ctx, addr, rtt-back, back)
 		if err != nil {
 			r.close()
 			return nil, err
@@ -210,8 +259,11 @@ func (d *deployment) route(ctx context.Context, rtts ...time.Duration) (*route, 
 }
 
 // dial is the dialer of every client, so that a server that it discovers is behind a link, too.
-// By go-redis' convention a dialer does the TLS handshake itself.
+// By go-redis' convention a dialer does the TLS handshake itself. A route without links connects directly.
 func (r *route) dial(ctx context.Context, _, addr string) (net.Conn, error) {
+	if r.links == nil {
+		return new(net.Dialer).DialContext(ctx, "tcp", addr)
+	}
 	i := slices.Index(r.servers, addr)
 	if i < 0 {
 		return nil, fmt.Errorf("%s is no server of this deployment", addr)

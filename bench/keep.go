@@ -10,18 +10,17 @@ import (
 	"time"
 )
 
-// hoard is many leases that one process keeps: how many, for how long, and what
-// they may cost.
+// hoard is many leases that one process keeps: how many, and for how long.
 type hoard struct {
 	leases int
 	hold   time.Duration
 }
 
-// runS8 has each implementation that renews by itself keep a thousand leases.
+// runS8 has each implementation that renews by itself keep many leases.
 // Once: what it counts needs no median.
 func runS8(ctx context.Context, p *plan, n int) (*record, error) {
 	r := newRecord("S8", n)
-	for _, m := range p.at(n) {
+	for _, m := range p.at(n, nameRedsync1ms) {
 		if m.name != nameRedlock && m.name != nameRueidislock {
 			continue // it has no renewal of its own
 		}
@@ -76,9 +75,7 @@ func (h hoard) keep(ctx context.Context, r *record, m maker) error {
 	if err != nil {
 		return err
 	}
-	due := float64(h.leases*r.N) * took.Seconds() / (lease / 3).Seconds()
 	r.add(mScripts, m.name, float64(after-scripts)/took.Seconds())
-	r.add(mExtends, m.name, float64(after-scripts)/due)
 	start = time.Now()
 	var lost sync.Map
 	_ = each(h.leases, func(i int) error {

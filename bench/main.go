@@ -4,18 +4,19 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"flag"
 	"fmt"
 	"io"
 	"os"
+	"os/exec"
 	"os/signal"
 	"regexp"
 	"runtime"
 	"runtime/pprof"
 	"slices"
+	"syscall"
 	"time"
 )
 
@@ -23,7 +24,7 @@ func main() {
 	if childMain() {
 		return
 	}
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code := run(ctx, os.Args[1:], os.Stdout, os.Stderr)
 	stop()
 	os.Exit(code)
@@ -34,8 +35,10 @@ type options struct {
 	rounds, pairs, nodes int
 	scenarios, impls     string
 	json, cpu, mem       string
-	hung, full, long     bool
+	hung, sale, crash    bool
 	capacity, cache      bool
+	buyers               int
+	limit                time.Duration
 	rtt                  time.Duration
 	only, implementation *regexp.Regexp
 }
@@ -45,30 +48,24 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	f := flag.NewFlagSet("bench", flag.ContinueOnError)
 	f.SetOutput(stderr)
 	f.IntVar(&o.rounds, "rounds", fullRounds, "rounds; fewer than 7 prove nothing")
-	f.IntVar(&o.pairs, "n", 0, "pairs a round and implementation in S1; the other scenarios scale along (default 400; with -full 1000)")
+	f.IntVar(&o.pairs, "n", 400, "pairs a round and implementation in S1; the other loopback scenarios scale along")
 	f.IntVar(&o.nodes, "nodes", 0, "only the loopback scenarios' parts with so many nodes; 0: all of them")
 	f.StringVar(&o.scenarios, "run", "", "regular expression of the scenarios to run, as S1|S2; ^N is the network section")
 	f.DurationVar(&o.rtt, "rtt", newNetworkPlan().rtt, "round trip of the links in the network section")
-	f.StringVar(&o.impls, "impl", "", "regular expression of the implementations to run; without the floor there are no ratios")
+	f.StringVar(&o.impls, "impl", "", "regular expression of the implementations to run")
 	f.StringVar(&o.json, "json", "", "write every value of every round to this file")
 	f.StringVar(&o.cpu, "cpuprofile", "", "write a CPU profile of the whole run to this file")
 	f.StringVar(&o.mem, "memprofile", "", "write a profile of every allocation to this file; it makes the run slow")
 	f.BoolVar(&o.hung, "hung", false, "also measure one pair of redsync's defaults in S4: half a minute")
-	f.BoolVar(&o.full, "full", false, "all scenarios at all numbers of nodes, -hung, and more pairs: about half an hour")
-	f.BoolVar(&o.long, "long", false, "the long scenarios of this library instead: three minutes")
+	f.BoolVar(&o.sale, "sale", false, "the limited sale instead: four minutes; -run selects cells, as ^1ms/20$")
+	f.IntVar(&o.buyers, "buyers", newNetworkPlan().buyers, "buyers in each cell of the sale")
+	f.DurationVar(&o.limit, "limit", newNetworkPlan().saleLimit, "time limit of each cell of the sale")
+	f.BoolVar(&o.crash, "crash", false, "the time without a grant after a crash, instead: a minute")
 	f.BoolVar(&o.capacity, "capacity", false, "what an acquisition, a renewal, a lease and a waiter cost a node, instead: a minute")
-	f.BoolVar(&o.cache, "cache", false, "locks on full caches, instead: four minutes; -run selects policies, or cost")
+	f.BoolVar(&o.cache, "cache", false, "locks on full caches, instead: three minutes; -run selects policies, or cost")
 	err := f.Parse(args)
-	o.hung = o.hung || o.full
-	switch {
-	case o.pairs != 0:
-	case o.full:
-		o.pairs = 1000
-	default:
-		o.pairs = 400
-	}
-	if err == nil && (o.rounds < 1 || o.pairs < 1 || o.rtt < time.Millisecond || f.NArg() > 0) {
-		err = errors.New("bench: -rounds and -n must be at least 1, -rtt at least 1ms, and there are no arguments")
+	if err == nil && (min(o.rounds, o.pairs, o.buyers) < 1 || min(o.rtt, o.limit) < time.Millisecond || f.NArg() > 0) {
+		err = errors.New("bench: -rounds, -n and -buyers must be at least 1, -rtt and -limit at least 1ms, and there are no arguments")
 		_, _ = fmt.Fprintln(stderr, err)
 	}
 	if err != nil {
@@ -81,6 +78,17 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 		_, _ = fmt.Fprintln(stderr, err)
 	}
 	return &o, err
+}
+
+// plan returns the default plan, changed by the command line.
+func (o *options) plan(progress io.Writer) plan {
+	p := newPlan(o.rounds, o.pairs)
+	p.nodes, p.hung, p.progress = o.nodes, o.hung, progress
+	p.network.rtt, p.network.buyers, p.network.saleLimit = o.rtt, o.buyers, o.limit
+	p.network.etcd, _ = exec.LookPath("etcd")
+	p.network.impls = slices.DeleteFunc(p.network.impls, func(name string) bool { return !o.implementation.MatchString(name) })
+	p.makers = slices.DeleteFunc(p.makers, func(m maker) bool { return !o.implementation.MatchString(m.name) })
+	return p
 }
 
 // run is the program. It ends with 1 when a run was not correct or could not
@@ -104,26 +112,31 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		}
 		return 0
 	}
-	p := newPlan(o.rounds, o.pairs)
-	p.nodes, p.hung, p.full, p.long.only, p.progress = o.nodes, o.hung, o.full, o.long, stderr
-	p.network.rtt = o.rtt
-	p.makers = slices.DeleteFunc(p.makers, func(m maker) bool { return !o.implementation.MatchString(m.name) })
+	p := o.plan(stderr)
 	stop, err := o.profile()
 	if err != nil {
 		_, _ = fmt.Fprintln(stderr, err)
 		return 1
 	}
-	network, err := p.runNetwork(ctx, o.only)
+	section := p.runNetwork
+	if o.sale {
+		section = p.runSale
+	} else if o.crash {
+		section = p.runCrashes
+	}
+	network, err := section(ctx, o.only)
 	if network != nil {
 		network.print(stdout)
 	}
+	var records []*record
 	start := time.Now()
-	records, loopbackErr := p.runAll(ctx, o.only)
-	err = errors.Join(cmp.Or(err, loopbackErr), stop())
-	if len(records) > 0 || network == nil && err == nil {
+	if err == nil && !o.sale && !o.crash {
+		records, err = p.runAll(ctx, o.only)
+	}
+	if err = errors.Join(err, stop()); len(records) > 0 {
 		_, _ = fmt.Fprintf(stdout, "On loopback: %s, %d CPUs shared with the servers, %d rounds of %d pairs, %.0f s\n\n",
 			runtime.Version(), runtime.NumCPU(), p.rounds, p.pairs, time.Since(start).Seconds())
-		missed := printTable(stdout, &p, records)
+		missed := printRecords(stdout, &p, records)
 		_, _ = fmt.Fprintf(stdout, "\n%d targets missed. Values are medians over the rounds (worst, for what must not be); "+
 			"ratios are taken within a round. Reached: within 5 %%.\n", missed)
 	}
@@ -142,19 +155,11 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 
 // runAll runs the loopback scenarios that only matches.
 func (p *plan) runAll(ctx context.Context, only *regexp.Regexp) (all []*record, err error) {
-	list := scenarios()
-	if p.long.only {
-		list = longScenarios()
-	}
-	for _, s := range list {
+	for _, s := range scenarios() {
 		if !only.MatchString(s.id) {
 			continue
 		}
-		sizes := s.sizes
-		if p.full {
-			sizes = slices.Sorted(slices.Values(slices.Concat(sizes, s.more)))
-		}
-		for _, n := range sizes {
+		for _, n := range s.sizes {
 			if p.nodes > 0 && p.nodes != n {
 				continue
 			}

@@ -37,7 +37,7 @@ type sample struct {
 }
 
 // sequence runs one pair per name, one after the other.
-func sequence(ctx context.Context, l pairs, list []string, once bool, s *sample) {
+func sequence(ctx context.Context, l locker, list []string, once bool, s *sample) {
 	s.took = slices.Grow(s.took, len(list))
 	for _, name := range list {
 		start := time.Now()
@@ -63,6 +63,8 @@ func micros(took []time.Duration, p float64) float64 {
 	i := min(int(p*float64(len(sorted))), len(sorted)-1)
 	return float64(sorted[i]) / float64(time.Microsecond)
 }
+
+func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
 
 // success is the share of pairs that succeeded.
 func (s *sample) success() float64 {

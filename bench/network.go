@@ -13,27 +13,33 @@ import (
 
 // networkPlan is how much the network section measures.
 type networkPlan struct {
-	rtt, far     time.Duration // the round trip of the links; far is that of N4
-	few, many    int           // callers
-	crowds       [2]int        // processes that want one lock in N8
-	readers      [2]int        // that hold one lock in N10
+	impls        []string
+	etcd         string        // the path of the server; "" if there is none
+	rtt          time.Duration // the round trip of the links
+	callers      int           // in N1 and N5
+	crowds       [2]int        // processes that want one lock in N8 and in the sale
 	permits      int           // of a semaphore
 	waiters      int           // callers of one process in N11
 	warm, window int           // round trips before callers count, and in which they do
 	repeats      int           // of what is over in an instant; the median counts
-	rest         time.Duration // after which a client is idle
-	tick         time.Duration // between the locks of N6
-	ticks        int           // that N6, N7 and N11 measure, after the rest
+	rest         time.Duration // after which a client is idle, and for how long N7 then counts
+	span         time.Duration // in which N11 counts at a time; at most half a lease
 	limit        time.Duration // of a lock and its release, after which they have failed
+	buyers       int           // in a cell of the sale
+	saleLimit    time.Duration // of a cell of the sale
 }
 
 func newNetworkPlan() networkPlan {
 	return networkPlan{
-		rtt: 40 * time.Millisecond, far: 200 * time.Millisecond, few: 64, many: 512, warm: 25, window: 50, repeats: 3,
-		rest: 15 * time.Second, tick: time.Second, ticks: 15, limit: 5 * time.Second,
-		crowds: [2]int{20, 200}, readers: [2]int{10, 1000}, permits: 100, waiters: 100,
+		impls: []string{nameRedlock, nameRedsync, nameRedsync15ms, nameRedsync1500ms, nameRedislock, nameRueidislock, nameEtcd},
+		rtt:   40 * time.Millisecond, callers: 64, warm: 25, window: 50, repeats: 3,
+		rest: 15 * time.Second, span: 5 * time.Second, limit: 5 * time.Second,
+		crowds: [2]int{20, 200}, permits: 100, waiters: 100, buyers: 2000, saleLimit: 10 * time.Second,
 	}
 }
+
+// onRedis are the implementations for the rows in which no caller waits.
+var onRedis = []string{nameRedlock, nameRedsync, nameRedislock, nameRueidislock}
 
 // task is one measurement of one implementation.
 type task func(ctx context.Context)
@@ -43,15 +49,14 @@ type task func(ctx context.Context)
 type network struct {
 	networkPlan
 	at    map[kind]*deployment
-	impls []string
 	rows  []*row
 	locks atomic.Int64
 
 	// Tasks are grouped by the CPU that they take, so that none is timed beside much of another's work.
-	idle  []task            // mostly asleep: beside all others
-	light []task            // single callers, side by side
-	busy  map[string][]task // few callers: those of one implementation side by side
-	heavy []task            // many callers, one task at a time
+	idle  []task // mostly asleep: beside the light ones and N1
+	light []task // single callers, side by side
+	busy  []task // N1, one task at a time
+	heavy []task // many callers, one task at a time
 }
 
 // networkScenario is some rows of the network table.
@@ -66,13 +71,9 @@ func networkScenarios() []networkScenario {
 		{"N1", (*network).addLatency},
 		{"N2", (*network).addBurst},
 		{"N3", (*network).addShortJob},
-		{"N4", (*network).addFirstTry},
 		{"N5", (*network).addConnections},
-		{"N6", (*network).addRareLocks},
 		{"N7", (*network).addIdle},
 		{"N8", (*network).addHotLock},
-		{"N9", (*network).addFullSemaphore},
-		{"N10", (*network).addRefusedReader},
 		{"N11", (*network).addWaiters},
 	}
 }
@@ -81,18 +82,13 @@ func networkScenarios() []networkScenario {
 // A client that fails is no error: its rows say so.
 func (p *plan) runNetwork(ctx context.Context, only *regexp.Regexp) (*networkReport, error) {
 	list := slices.DeleteFunc(networkScenarios(), func(s networkScenario) bool { return !only.MatchString(s.id) })
-	n := &network{networkPlan: p.network, busy: make(map[string][]task)}
-	for _, name := range []string{nameRedlock, nameRedsync, nameRueidislock} {
-		if slices.ContainsFunc(p.makers, func(m maker) bool { return m.name == name }) {
-			n.impls = append(n.impls, name)
-		}
-	}
-	if len(list) == 0 || len(n.impls) == 0 || p.long.only || p.nodes > 0 {
+	n := &network{networkPlan: p.network}
+	if len(list) == 0 || len(n.impls) == 0 || p.nodes > 0 {
 		return nil, nil //nolint:nilnil // nothing was asked for
 	}
 	fmt.Fprintf(p.progress, "N: over links with a round trip of %v …\n", n.rtt)
 	start := time.Now()
-	at, stop, err := startDeployments(ctx)
+	at, stop, err := n.startDeployments(ctx, kindPlain, kindTLS, kindSentinel, kindCluster, kindEtcd)
 	if err != nil {
 		return nil, err
 	}
@@ -104,17 +100,19 @@ func (p *plan) runNetwork(ctx context.Context, only *regexp.Regexp) (*networkRep
 	var idle sync.WaitGroup
 	idle.Go(func() { together(ctx, n.idle) })
 	together(ctx, n.light)
-	for _, impl := range n.impls {
-		together(ctx, n.busy[impl])
-	}
-	for _, t := range n.heavy {
-		t(ctx)
-	}
+	inTurn(ctx, n.busy)
 	idle.Wait()
+	inTurn(ctx, n.heavy)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	return &networkReport{RTT: n.rtt.Seconds() * 1000, Rows: n.rows, impls: n.impls, took: time.Since(start)}, nil
+	return n.report(fmt.Sprint("Over a network: links with a round trip (RTT) of ", n.rtt), start), nil
+}
+
+func inTurn(ctx context.Context, tasks []task) {
+	for _, t := range tasks {
+		t(ctx)
+	}
 }
 
 func together(ctx context.Context, tasks []task) {
@@ -145,7 +143,10 @@ func (n *network) tasks(impls []string, rows []*row, m measurement) (all []task)
 			r.Figures[impl] = &figures[i]
 		}
 		all = append(all, func(ctx context.Context) {
-			values, err := m(ctx, impl)
+			values, err := []float64(nil), errNoEtcd
+			if impl != nameEtcd || n.etcd != "" {
+				values, err = m(ctx, impl)
+			}
 			for i := range figures {
 				if i < len(values) {
 					figures[i].Value = &values[i]
@@ -169,6 +170,42 @@ func connect(ctx context.Context, impl string, d *deployment, s settings, rtts .
 		return c, nil, nil, err
 	}
 	return c, r, func() { c.close(); r.close() }, nil
+}
+
+// home returns the deployment on which an implementation runs unless a row names another.
+func (n *network) home(impl string) *deployment {
+	if impl == nameEtcd {
+		return n.at[kindEtcd]
+	}
+	return n.at[kindPlain]
+}
+
+// processes opens clients that stand for processes, and connects them. They share a route, but no connection.
+func (n *network) processes(ctx context.Context, impl string, count int, rtt time.Duration) (all []remote, r *route, done func(), err error) {
+	if r, err = n.home(impl).route(ctx, rtt); err != nil {
+		return nil, nil, nil, err
+	}
+	clients := make([]remote, count)
+	done = func() {
+		_ = each(count, func(i int) error {
+			if clients[i].close != nil {
+				clients[i].close()
+			}
+			return nil
+		})
+		r.close()
+	}
+	if err := each(count, func(i int) error {
+		c, err := remotes[impl](r, settings{option: crowdTimeout})
+		if clients[i] = c; err == nil {
+			_, _ = n.pair(ctx, c, 0) // it may time out while hundreds connect
+		}
+		return err
+	}); err != nil {
+		done()
+		return nil, nil, nil, err
+	}
+	return clients, r, done, nil
 }
 
 // fresh is the name of a lock that nobody has held.

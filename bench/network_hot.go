@@ -11,40 +11,34 @@ import (
 
 // addHotLock measures processes of one caller each that want one lock again and again.
 func (n *network) addHotLock(id string) {
-	var rows []*row
+	impls := append([]string{nameRedsync15ms, nameRedsync1500ms}, onRedis...)
 	for _, processes := range n.crowds {
 		metric := fmt.Sprintf("%d processes, one lock: ", processes)
-		rows = append(rows,
+		rows := []*row{
 			n.row(id, metric+"release to next holder, mean", unitTrips, new(2.2)),
-			n.row(id, metric+"grants out of order", "%", new(0.0)),
+			n.row(id, metric+"grants out of order", "%", nil),
 			n.row(id, metric+"commands for a grant", unitCount, nil),
-			n.row(id, metric+"those, polls apart", unitCount, nil))
-	}
-	rows = append(rows, n.row(id, fmt.Sprintf("commands for a grant, polls apart: %d against %d processes", n.crowds[1], n.crowds[0]), unitFactor, new(2.0)))
-	n.heavy = append(n.heavy, n.tasks([]string{nameRedlock, nameRedsync}, rows, func(ctx context.Context, impl string) ([]float64, error) {
-		var got [2]hotCost
-		for i, processes := range n.crowds { // in turns: connecting the large crowd would slow the small one down
-			var err error
-			if got[i], err = n.hotLock(ctx, impl, processes); err != nil {
+			n.row(id, metric+"those, polls apart", unitCount, nil),
+			n.row(id, metric+"CPU of clients and links", "cores", nil),
+		}
+		rows[3].unranked, rows[4].unranked = true, true
+		n.heavy = append(n.heavy, n.tasks(impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+			c, err := n.hotLock(ctx, impl, processes)
+			if err != nil {
 				return nil, err
 			}
-		}
-		var values []float64
-		for _, c := range got {
-			values = append(values, n.trips(c.idle)/c.grants, 100*c.overtook/c.grants, c.commands/c.grants, c.pollsApart())
-		}
-		return append(values, got[1].pollsApart()/got[0].pollsApart()), nil
-	})...)
+			return []float64{n.trips(c.idle) / c.grants, 100 * c.overtook / c.grants, c.commands / c.grants, (c.commands - c.polls) / c.grants, c.cores}, nil
+		})...)
+	}
 }
 
 // hotCost is what some grants of one lock took in all.
 type hotCost struct {
 	traffic
 	grants, overtook float64
+	cores            float64       // that this process kept busy
 	idle             time.Duration // from the call of a release to the return of the next acquire
 }
-
-func (c hotCost) pollsApart() float64 { return (c.commands - c.polls) / c.grants }
 
 // hotLock is the record of one lock that many processes want.
 type hotLock struct {
@@ -120,25 +114,14 @@ func (h *hotLock) takeCost() (cost hotCost) {
 // hotLock lets the processes arrive while one more holds the lock: at a free lock split votes would blur their order.
 // After a warm-up it counts from one grant to another, so that no gap is cut off.
 func (n *network) hotLock(ctx context.Context, impl string, processes int) (cost hotCost, err error) {
-	r, err := n.at[kindPlain].route(ctx, n.rtt)
+	clients, r, done, err := n.processes(ctx, impl, processes+1, n.rtt)
 	if err != nil {
 		return cost, err
 	}
-	defer r.close()
+	defer done()
 	for _, l := range r.links { // with equal delays all nodes would see callers in the same order, and no vote would split
 		l.jitter.Store(true)
 	}
-	var clients []remote
-	defer func() { _ = each(len(clients), func(i int) error { clients[i].close(); return nil }) }()
-	for range processes + 1 {
-		c, err := remotes[impl](r, settings{option: crowdTimeout})
-		if err != nil {
-			return cost, err
-		}
-		clients = append(clients, c)
-	}
-	// This only connects them. A call may time out while hundreds do so at once.
-	_ = each(len(clients), func(i int) error { _, _ = n.pair(ctx, clients[i], 0); return nil })
 	ctx, cancel := context.WithCancel(ctx)
 	var wg sync.WaitGroup
 	defer wg.Wait()
@@ -162,11 +145,11 @@ func (n *network) hotLock(ctx context.Context, impl string, processes int) (cost
 		return cost, err
 	}
 	h.takeCost()
-	before := r.totals()
+	before, cpu, start := r.totals(), cpuTime(), time.Now()
 	err = h.awaitGrant(ctx, 2*n.limit) // so that a release is counted, even if the machine stalls for the whole pause
 	pause(ctx, time.Duration(3*n.window)*n.rtt)
 	err = cmp.Or(err, h.awaitGrant(ctx, 2*n.limit))
 	cost = h.takeCost()
-	cost.traffic = r.since(before)
+	cost.traffic, cost.cores = r.since(before), (cpuTime()-cpu).Seconds()/time.Since(start).Seconds()
 	return cost, err
 }

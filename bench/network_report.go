@@ -3,17 +3,24 @@ package main
 import (
 	"fmt"
 	"io"
+	"slices"
 	"strings"
-	"text/tabwriter"
 	"time"
 )
 
 // networkReport is what the network section measured.
 type networkReport struct {
-	RTT   float64 `json:"rtt_ms"`
-	Rows  []*row  `json:"rows"`
+	Title string `json:"title"`
+	Rows  []*row `json:"rows"`
 	impls []string
-	took  time.Duration
+}
+
+// report has a column for each implementation that took part in a row.
+func (n *network) report(title string, start time.Time) *networkReport {
+	impls := slices.DeleteFunc(slices.Clone(n.impls), func(impl string) bool {
+		return !slices.ContainsFunc(n.rows, func(r *row) bool { return r.Figures[impl] != nil })
+	})
+	return &networkReport{fmt.Sprintf("%s; %.0f s", title, time.Since(start).Seconds()), n.rows, impls}
 }
 
 // row is one line of the network table.
@@ -24,6 +31,20 @@ type row struct {
 	Target   *float64 `json:"target,omitempty"` // the most that this library may have
 	// Figures lacks the implementations that cannot do what the row measures.
 	Figures map[string]*figure `json:"figures"`
+
+	more     bool // is better
+	unranked bool // the row explains others, and has no best peer
+}
+
+// bestPeer returns the peer with the best figure, among those without failed calls.
+func (r *row) bestPeer() string {
+	values := make(map[string]float64)
+	for impl, f := range r.Figures {
+		if f.Value != nil && f.Error == "" && !r.unranked {
+			values[impl] = *f.Value
+		}
+	}
+	return best(values, r.more)
 }
 
 // figure is one implementation's result in a row.
@@ -49,6 +70,8 @@ func (f *figure) cell() string {
 	switch {
 	case f == nil:
 		return "–"
+	case f.Error == errNoEtcd.Error():
+		return f.Error
 	case f.Value == nil:
 		return "failed"
 	case f.Error != "":
@@ -58,9 +81,8 @@ func (f *figure) cell() string {
 }
 
 func (n *networkReport) print(w io.Writer) {
-	fmt.Fprintf(w, "Over a network: links with a round trip (RTT) of %g ms, %.0f s\n\n", n.RTT, n.took.Seconds())
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(tw, "\tmetric\tunit\t%s\ttarget\treached\n", strings.Join(n.impls, "\t"))
+	fmt.Fprintf(w, "%s\n\n", n.Title)
+	lines := [][]string{slices.Concat([]string{"", "metric", "unit"}, n.impls, []string{"best peer", "target", "reached"})}
 	missed := 0
 	for _, r := range n.Rows {
 		cells := []string{r.Scenario, r.Metric, r.Unit}
@@ -74,23 +96,25 @@ func (n *networkReport) print(w io.Writer) {
 		if r.verdict() == "no" {
 			missed++
 		}
-		fmt.Fprintln(tw, strings.Join(append(cells, target, r.verdict()), "\t"))
+		lines = append(lines, append(cells, r.bestPeer(), target, r.verdict()))
 	}
-	_ = tw.Flush()
-	fmt.Fprintf(w, "\n%d targets missed over the network. * marks a figure with failed calls.\n", missed)
-	n.printFailures(w)
+	printTable(w, lines)
+	fmt.Fprintf(w, "\n%d targets missed. * marks a figure with failed calls.\n", missed)
+	for _, impl := range n.impls {
+		n.printFailures(w, impl)
+	}
 	fmt.Fprintln(w)
 }
 
-// printFailures prints the beginning of this library's errors. The JSON file has them whole, and the peers' too.
-func (n *networkReport) printFailures(w io.Writer) {
+// printFailures prints the beginning of an implementation's errors. The JSON file has them whole.
+func (n *networkReport) printFailures(w io.Writer, impl string) {
 	last := ""
 	for _, r := range n.Rows {
-		f := r.Figures[nameRedlock]
+		f := r.Figures[impl]
 		if f == nil || f.Error == "" || f.Error == last { // the rows of one measurement share its error
 			continue
 		}
 		last = f.Error
-		fmt.Fprintf(w, "%s %s: %.200s\n", r.Scenario, r.Metric, strings.Join(strings.Fields(f.Error), " "))
+		fmt.Fprintf(w, "%s, %s %s: %.200s\n", impl, r.Scenario, r.Metric, strings.Join(strings.Fields(f.Error), " "))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"slices"
 	"sync"
@@ -16,8 +17,8 @@ import (
 const (
 	unitTrips     = "RTT"
 	unitKB        = "KB"
-	unitBytes     = "bytes"
-	unitFactor    = "×"
+	unitBytes     = "bytes/s"
+	unitSeconds   = "s"
 	unitCount     = ""
 	unitPerSecond = "/s"
 )
@@ -26,61 +27,67 @@ const (
 func (n *network) addBaseline(id string) {
 	rows := []*row{n.row(id, "baseline: a PING without any library, p50", unitTrips, nil)}
 	n.light = append(n.light, n.tasks([]string{nameRedlock}, rows, func(ctx context.Context, _ string) ([]float64, error) {
-		r, err := n.at[kindPlain].route(ctx, n.rtt)
-		if err != nil {
-			return nil, err
-		}
-		defer r.close()
-		conn, err := r.links[0].dial(ctx)
-		if err != nil {
-			return nil, err
-		}
-		defer conn.Close()
-		took, err := roundTrips(conn, n.warm)
+		took, err := n.pings(ctx, n.rtt, 0, func(count int) bool { return count < n.warm })
 		return []float64{n.quantile(took, 0.5)}, err
 	})...)
+}
+
+// pings times PINGs over a link of their own, with a pause after each, for as long as more says so.
+func (n *network) pings(ctx context.Context, rtt, gap time.Duration, more func(count int) bool) (took []time.Duration, err error) {
+	r, err := n.at[kindPlain].route(ctx, rtt)
+	if err != nil {
+		return nil, err
+	}
+	defer r.close()
+	conn, err := r.links[0].dial(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	for pong := make([]byte, len("+PONG\r\n")); more(len(took)); pause(ctx, gap) {
+		start := time.Now()
+		if _, err := io.WriteString(conn, "PING\r\n"); err != nil {
+			return nil, err
+		}
+		if _, err := io.ReadFull(conn, pong); err != nil {
+			return nil, err
+		}
+		took = append(took, time.Since(start))
+	}
+	return took, nil
 }
 
 // addLatency measures Acquire and Release of free locks under many callers.
 func (n *network) addLatency(id string) {
 	ours := []string{nameRedlock}
-	for _, callers := range []int{n.few, n.many} {
-		for _, v := range []struct {
-			name  string
-			impls []string
-			s     settings
-			dead  bool
-		}{
-			{"", n.impls, settings{pool: callers}, false},
-			{", WithFencing", ours, settings{option: redlock.WithFencing()}, false},
-			{", WithFair", ours, settings{option: redlock.WithFair()}, false},
-			{", nearest node dead", []string{nameRedlock, nameRedsync}, settings{pool: callers, failFast: true}, true},
-		} {
-			var rows []*row
-			for _, call := range []string{"Acquire", "Release"} {
-				metric := fmt.Sprintf("%s, %d callers%s", call, callers, v.name)
-				rows = append(rows, n.row(id, metric+", p50", unitTrips, new(1.1)), n.row(id, metric+", p99", unitTrips, new(1.3)))
-			}
-			for _, impl := range v.impls {
-				tasks := n.tasks([]string{impl}, rows, func(ctx context.Context, impl string) ([]float64, error) {
-					return n.latency(ctx, impl, v.s, callers, v.dead)
-				})
-				if callers == n.few {
-					n.busy[impl] = append(n.busy[impl], tasks...)
-				} else {
-					n.heavy = append(n.heavy, tasks...)
-				}
-			}
+	for _, v := range []struct {
+		name  string
+		impls []string
+		s     settings
+		dead  bool
+	}{
+		{"", append([]string{nameEtcd}, onRedis...), settings{pool: n.callers}, false},
+		{", WithFencing", ours, settings{option: redlock.WithFencing()}, false},
+		{", WithFair", ours, settings{option: redlock.WithFair()}, false},
+		{", nearest node dead", []string{nameRedlock, nameRedsync}, settings{pool: n.callers, failFast: true}, true},
+	} {
+		var rows []*row
+		for _, call := range []string{"Acquire", "Release"} {
+			metric := fmt.Sprintf("%s, %d callers%s", call, n.callers, v.name)
+			rows = append(rows, n.row(id, metric+", p50", unitTrips, new(1.1)), n.row(id, metric+", p99", unitTrips, nil))
 		}
+		n.busy = append(n.busy, n.tasks(v.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+			return n.latency(ctx, impl, v.s, v.dead)
+		})...)
 	}
 }
 
-func (n *network) latency(ctx context.Context, impl string, s settings, callers int, dead bool) ([]float64, error) {
+func (n *network) latency(ctx context.Context, impl string, s settings, dead bool) ([]float64, error) {
 	rtts := []time.Duration{n.rtt}
 	if dead { // the farthest node completes the quorum, so its round trip is the unit
 		rtts = []time.Duration{n.rtt / 4, n.rtt / 2, n.rtt}
 	}
-	c, r, done, err := connect(ctx, impl, n.at[kindPlain], s, rtts...)
+	c, r, done, err := connect(ctx, impl, n.home(impl), s, rtts...)
 	if err != nil {
 		return nil, err
 	}
@@ -92,7 +99,7 @@ func (n *network) latency(ctx context.Context, impl string, s settings, callers 
 		r.links[0].close()
 	}
 	var acquire, release []time.Duration
-	err = n.load(ctx, c, callers, func(t timing) {
+	err = n.load(ctx, c, n.callers, func(t timing) {
 		acquire, release = append(acquire, t.acquire), append(release, t.release)
 	})
 	if len(acquire) == 0 {
@@ -139,11 +146,11 @@ const burstCallers = 8
 // addBurst measures callers that come together to a client that has served one caller, and then rested.
 func (n *network) addBurst(id string) {
 	rows := []*row{n.row(id, fmt.Sprintf("Acquire, slowest of %d callers after a rest", burstCallers), unitTrips, new(1.2))}
-	n.idle = append(n.idle, n.tasks(n.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+	n.idle = append(n.idle, n.tasks(onRedis, rows, func(ctx context.Context, impl string) ([]float64, error) {
 		slowest, errs := make([]float64, n.repeats), make([]error, n.repeats)
 		var wg sync.WaitGroup
 		for i := range n.repeats { // clients rest side by side, but one pause of the machine must not hit all bursts
-			wg.Go(func() { slowest[i], errs[i] = n.burst(ctx, impl, n.rest+time.Duration(i)*n.tick) })
+			wg.Go(func() { slowest[i], errs[i] = n.burst(ctx, impl, n.rest+time.Duration(i)*n.rest/15) })
 		}
 		wg.Wait()
 		if err := cmp.Or(errs...); err != nil {
@@ -178,21 +185,21 @@ func (n *network) burst(ctx context.Context, impl string, rest time.Duration) (s
 // addShortJob measures a process that starts, locks once and ends.
 func (n *network) addShortJob(id string) {
 	for _, v := range []struct {
-		name       string
-		d          *deployment
-		lock, sent *float64
+		name string
+		d    *deployment
+		lock *float64
 	}{
-		{"plain", n.at[kindPlain], new(4.2), new(5.0)},
-		{"TLS", n.at[kindTLS], new(5.2), nil}, // the bytes are mostly the handshake's
-		{"Sentinel", n.at[kindSentinel], new(7.5), new(5.0)},
-		{"Cluster by one address", n.at[kindCluster].oneAddress(), new(7.5), new(5.0)},
+		{"plain", n.at[kindPlain], new(4.2)},
+		{"TLS", n.at[kindTLS], nil},
+		{"Sentinel", n.at[kindSentinel], nil},
+		{"Cluster by one address", n.at[kindCluster].oneAddress(), nil},
 	} {
 		rows := []*row{
 			n.row(id, v.name+": New to the first lock", unitTrips, v.lock),
-			n.row(id, v.name+": Close after its release", unitTrips, new(1.2)),
-			n.row(id, v.name+": sent to a server for that", unitKB, v.sent),
+			n.row(id, v.name+": Close after its release", unitTrips, nil),
+			n.row(id, v.name+": sent to a server for that", unitKB, nil),
 		}
-		n.light = append(n.light, n.tasks(n.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+		n.light = append(n.light, n.tasks(onRedis, rows, func(ctx context.Context, impl string) ([]float64, error) {
 			var lock, closing, sent []float64
 			for range n.repeats {
 				pause(ctx, rand.N(5*n.rtt)) // or all clients would start in the same instant, and wait for a core
@@ -234,57 +241,19 @@ func (n *network) shortJob(ctx context.Context, impl string, d *deployment) (got
 	return got, err
 }
 
-// addFirstTry counts the new clients with default settings whose single attempt fails on healthy, distant servers.
-func (n *network) addFirstTry(id string) {
-	for _, k := range kinds {
-		d, name := n.at[k], string(k)
-		switch k {
-		case kindEndpoint:
-			name += " with TLS"
-		case kindCluster:
-			d, name = d.oneAddress(), name+" by one address"
-		}
-		metric := fmt.Sprintf("%s: first tries that fail at %v, of %d", name, n.far, n.repeats)
-		rows := []*row{n.row(id, metric, unitCount, new(0.0))}
-		n.idle = append(n.idle, n.tasks(n.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
-			var failed float64
-			var first error
-			for range n.repeats {
-				pause(ctx, rand.N(n.far))
-				if err := n.firstTry(ctx, impl, d); err != nil {
-					failed, first = failed+1, cmp.Or(first, err)
-				}
-			}
-			return []float64{failed}, first
-		})...)
-	}
-}
-
-func (n *network) firstTry(ctx context.Context, impl string, d *deployment) error {
-	c, _, done, err := connect(ctx, impl, d, settings{firstTry: true}, n.far)
-	if err != nil {
-		return err
-	}
-	defer done()
-	if t, err := n.pair(ctx, c, 0); t.acquire == 0 { // only the acquire is asked about
-		return err
-	}
-	return nil
-}
-
 // addConnections counts the most connections that one server has from a client under load.
 func (n *network) addConnections(id string) {
 	var tasks []task
 	for _, k := range []kind{kindPlain, kindCluster} {
-		rows := []*row{n.row(id, fmt.Sprintf("%s: connections to a server, %d callers", k, n.few), unitCount, new(2.0))}
-		tasks = append(tasks, n.tasks(n.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+		rows := []*row{n.row(id, fmt.Sprintf("%s: connections to a server, %d callers", k, n.callers), unitCount, new(1.0))}
+		tasks = append(tasks, n.tasks(onRedis, rows, func(ctx context.Context, impl string) ([]float64, error) {
 			c, r, done, err := connect(ctx, impl, n.at[k], settings{}, n.rtt)
 			if err != nil {
 				return nil, err
 			}
 			defer done()
 			var most int64
-			err = n.load(ctx, c, n.few, func(timing) {
+			err = n.load(ctx, c, n.callers, func(timing) {
 				most = max(most, r.most(func(l *link) int64 { return l.open.Load() }))
 			})
 			if most == 0 {
@@ -297,40 +266,13 @@ func (n *network) addConnections(id string) {
 	n.heavy = append(n.heavy, func(ctx context.Context) { together(ctx, tasks) })
 }
 
-// addRareLocks measures a client that locks now and then, so that most of a Cluster's slots have not seen it for long.
-func (n *network) addRareLocks(id string) {
-	rows := []*row{n.row(id, fmt.Sprintf("Cluster: Acquire at one lock in %v, p50", n.tick), unitTrips, new(1.5))}
-	n.idle = append(n.idle, n.tasks(n.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
-		c, _, done, err := connect(ctx, impl, n.at[kindCluster], settings{}, n.rtt)
-		if err != nil {
-			return nil, err
-		}
-		defer done()
-		var took []time.Duration
-		for warm := time.Now().Add(n.rest); len(took) < n.ticks; {
-			start := time.Now()
-			t, err := n.pair(ctx, c, 0)
-			if err != nil {
-				return nil, err
-			}
-			if start.After(warm) {
-				took = append(took, t.acquire)
-			}
-			if !pause(ctx, n.tick-time.Since(start)) {
-				return nil, ctx.Err()
-			}
-		}
-		return []float64{n.quantile(took, 0.5)}, nil
-	})...)
-}
-
 // addIdle counts what a client that has locked once still asks of a Sentinel group after a rest.
 func (n *network) addIdle(id string) {
 	rows := []*row{
 		n.row(id, "Sentinel: new connections of an idle client", unitPerSecond, new(0.0)),
 		n.row(id, "Sentinel: commands of an idle client", unitPerSecond, nil),
 	}
-	n.idle = append(n.idle, n.tasks(n.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+	n.idle = append(n.idle, n.tasks(onRedis, rows, func(ctx context.Context, impl string) ([]float64, error) {
 		c, r, done, err := connect(ctx, impl, n.at[kindSentinel], settings{}, n.rtt)
 		if err != nil {
 			return nil, err
@@ -340,10 +282,9 @@ func (n *network) addIdle(id string) {
 			return nil, err
 		}
 		pause(ctx, n.rest)
-		window := time.Duration(n.ticks) * n.tick
 		before := r.totals()
-		pause(ctx, window)
+		pause(ctx, n.rest)
 		passed := r.since(before)
-		return []float64{passed.opened / window.Seconds(), passed.commands / window.Seconds()}, nil
+		return []float64{passed.opened / n.rest.Seconds(), passed.commands / n.rest.Seconds()}, nil
 	})...)
 }

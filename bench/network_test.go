@@ -18,11 +18,6 @@ func TestNetwork(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	p := tiny()
-	p.network = networkPlan{
-		rtt: time.Millisecond, far: 2 * time.Millisecond, few: 2, many: 3, warm: 2, window: 2, repeats: 1,
-		rest: time.Millisecond, tick: time.Millisecond, ticks: 2, limit: patience,
-		crowds: [2]int{2, 3}, readers: [2]int{1, 3}, permits: 3, waiters: 3,
-	}
 	report, err := p.runNetwork(t.Context(), regexp.MustCompile("^N"))
 	if err != nil {
 		t.Fatal(err)
@@ -33,19 +28,21 @@ func TestNetwork(t *testing.T) {
 		}
 		for impl, f := range r.Figures {
 			switch {
-			case f.Error != "" && (impl != nameRedlock || r.Scenario == "N4"): // single attempts have deadlines
+			case f.Error != "" && impl != nameRedlock:
 				t.Logf("%s, %s: %s", r.Metric, impl, f.Error)
 			case f.Error != "" || f.Value == nil:
 				t.Errorf("%s, %s: no figure: %s", r.Metric, impl, f.Error)
-			case *f.Value == 0 && (r.Unit == unitKB || r.Unit == unitBytes || r.Scenario == "N1" || r.Scenario == "N5"):
+			case *f.Value == 0 && (r.Unit == unitKB || r.Scenario == "N1" || r.Scenario == "N5"):
 				t.Errorf("%s, %s: nothing passed the links", r.Metric, impl)
 			}
 		}
 	}
 	var out bytes.Buffer
-	report.print(&out)
+	if report.print(&out); !strings.Contains(out.String(), "| "+errNoEtcd.Error()) {
+		t.Errorf("etcd's column does not say that it is missing:\n%s", &out)
+	}
 	for _, s := range networkScenarios() {
-		if !strings.Contains(out.String(), "\n"+s.id+" ") {
+		if !strings.Contains(out.String(), "\n| "+s.id+" ") {
 			t.Errorf("no %s in\n%s", s.id, &out)
 		}
 	}
@@ -56,7 +53,7 @@ func TestNetwork(t *testing.T) {
 
 // TestNeverLockingIsMissed has a client that never acquires a lock: its measurement ends, and misses the target.
 func TestNeverLockingIsMissed(t *testing.T) {
-	n := &network{networkPlan: networkPlan{rtt: time.Millisecond, limit: time.Millisecond}, impls: []string{nameRedlock}}
+	n := &network{networkPlan: networkPlan{rtt: time.Millisecond, limit: time.Millisecond, impls: []string{nameRedlock}}}
 	stuck := remote{acquire: func(ctx context.Context, _ string) (func() error, error) {
 		<-ctx.Done()
 		return nil, ctx.Err()
@@ -98,5 +95,18 @@ func TestNetworkVerdict(t *testing.T) {
 		if got := r.verdict(); got != c.want {
 			t.Errorf("%s: reached is %q, want %q", name, got, c.want)
 		}
+	}
+}
+
+func TestBestPeer(t *testing.T) {
+	r := row{Figures: map[string]*figure{
+		nameRedlock: {Value: new(1.0)}, nameRedsync: {Value: new(2.0)}, nameRueidislock: {Value: new(3.0)},
+		nameRedislock: {Value: new(0.5), Error: "some calls failed"}, nameEtcd: {},
+	}}
+	if got := r.bestPeer(); got != nameRedsync {
+		t.Errorf("the lowest is %q", got)
+	}
+	if r.more = true; r.bestPeer() != nameRueidislock {
+		t.Errorf("the highest is %q", r.bestPeer())
 	}
 }

@@ -6,10 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"runtime"
 	"strconv"
+	"strings"
 	"sync"
 	"time"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
 )
@@ -49,128 +51,7 @@ func (d *deployment) lockers(ctx context.Context, rtt time.Duration, count int) 
 	return opened, r, done, nil
 }
 
-// fill acquires all permits of a semaphore.
-func fill(ctx context.Context, l *redlock.Locker, name string, permits int) ([]*redlock.Lease, error) {
-	s, held := redlock.NewSemaphore(l, name, permits), make([]*redlock.Lease, permits)
-	return held, each(permits, func(i int) (err error) {
-		held[i], err = s.Acquire(ctx)
-		return err
-	})
-}
-
 var errGranted = errors.New("a lock that is held was granted")
-
-// addFullSemaphore measures a caller of a semaphore whose permits another process holds.
-func (n *network) addFullSemaphore(id string) {
-	metric := fmt.Sprintf("a full semaphore of %d: ", n.permits)
-	rows := []*row{
-		n.row(id, metric+"TryAcquire is refused, p50", unitTrips, new(1.2)),
-		n.row(id, metric+"release to the waiter's permit, p50", unitTrips, new(3.2)),
-	}
-	n.heavy = append(n.heavy, n.tasks([]string{nameRedlock}, rows, func(ctx context.Context, _ string) ([]float64, error) {
-		ctx, cancel := context.WithTimeout(ctx, 12*n.limit)
-		defer cancel()
-		all, _, done, err := n.at[kindPlain].lockers(ctx, n.rtt, 2)
-		if err != nil {
-			return nil, err
-		}
-		defer done()
-		name := n.fresh()
-		held, err := fill(ctx, all[0], name, n.permits)
-		if err != nil {
-			return nil, err
-		}
-		defer runtime.KeepAlive(held) // a lease that is collected is not renewed
-		s := redlock.NewSemaphore(all[1], name, n.permits)
-		var refusals, wins []time.Duration
-		for _, i := range rand.Perm(n.permits)[:n.repeats] { // the waiter keeps what it wins, so the semaphore is full again
-			start := time.Now()
-			if _, err := s.TryAcquire(ctx); !errors.Is(err, redlock.ErrHeld) {
-				return nil, cmp.Or(err, errGranted)
-			}
-			refusals = append(refusals, time.Since(start))
-			took, err := n.passPermit(ctx, s, &held[i])
-			if err != nil {
-				return nil, err
-			}
-			wins = append(wins, took)
-		}
-		return []float64{n.quantile(refusals, 0.5), n.quantile(wins, 0.5)}, nil
-	})...)
-}
-
-// passPermit releases a permit while a caller waits, at any point between its polls, and times the hand-over.
-// The waiter's lease takes the place of the released one.
-func (n *network) passPermit(ctx context.Context, s *redlock.Semaphore, permit **redlock.Lease) (time.Duration, error) {
-	held, won := *permit, make(chan error)
-	go func() {
-		var err error
-		*permit, err = s.Acquire(ctx)
-		won <- err
-	}()
-	pause(ctx, 10*n.rtt+rand.N(20*n.rtt))
-	start := time.Now()
-	err := errors.Join(held.Release(ctx), <-won)
-	return time.Since(start), err
-}
-
-// addRefusedReader counts the bytes that a reader receives when a waiting writer keeps it out.
-func (n *network) addRefusedReader(id string) {
-	var rows []*row
-	for _, readers := range n.readers {
-		rows = append(rows, n.row(id, fmt.Sprintf("a refused reader beside %d readers: received from a node", readers), unitBytes, nil))
-	}
-	rows = append(rows, n.row(id, fmt.Sprintf("a refused reader: beside %d against %d", n.readers[1], n.readers[0]), unitFactor, new(1.5)))
-	n.heavy = append(n.heavy, n.tasks([]string{nameRedlock}, rows, func(ctx context.Context, _ string) ([]float64, error) {
-		few, fewErr := n.refusedReader(ctx, n.readers[0])
-		many, err := n.refusedReader(ctx, n.readers[1])
-		if err := cmp.Or(fewErr, err); err != nil {
-			return nil, err
-		}
-		return []float64{few, many, many / few}, nil
-	})...)
-}
-
-func (n *network) refusedReader(ctx context.Context, readers int) (bytes float64, err error) {
-	ctx, cancel := context.WithTimeout(ctx, 2*n.limit)
-	defer cancel()
-	others, _, closeOthers, err := n.at[kindPlain].lockers(ctx, 0, 2)
-	if err != nil {
-		return 0, err
-	}
-	defer closeOthers()
-	late, r, done, err := n.at[kindPlain].lockers(ctx, n.rtt, 1)
-	if err != nil {
-		return 0, err
-	}
-	defer done()
-	name := n.fresh()
-	held := make([]*redlock.Lease, readers)
-	defer runtime.KeepAlive(held)
-	if err := each(readers, func(i int) (err error) { held[i], err = others[0].AcquireShared(ctx, name); return err }); err != nil {
-		return 0, err
-	}
-	var writer sync.WaitGroup
-	defer writer.Wait()
-	defer cancel()
-	writer.Go(func() { _, _ = others[1].Acquire(ctx, name) })
-	var sizes []float64
-	for len(sizes) < n.repeats {
-		pause(ctx, 2*n.rtt) // for the slowest node's answer to the call before
-		before := r.totals()
-		lease, err := late[0].AcquireShared(ctx, name, redlock.WithWait(0))
-		if err == nil { // the writer does not wait yet
-			_ = lease.Release(ctx)
-			continue
-		}
-		if !errors.Is(err, redlock.ErrHeld) {
-			return 0, err
-		}
-		pause(ctx, n.rtt)
-		sizes = append(sizes, r.since(before).received/float64(len(r.links)))
-	}
-	return median(sizes), nil
-}
 
 // waitKind is one way to wait for a lock.
 type waitKind struct {
@@ -199,70 +80,195 @@ func waitKinds(permits int) []waitKind {
 	}
 }
 
-// start lets one process hold a lock, and returns when the callers of others have begun to wait for it. The route counts the waiters alone.
-// stop ends them, and fails if the lock did not stay held, or one had stopped waiting before.
-func (k waitKind) start(ctx context.Context, d *deployment, rtt time.Duration, name string, processes, callers int) (r *route, stop func() error, err error) {
-	holder, _, closeHolder, err := d.lockers(ctx, 0, 1)
-	if err != nil {
-		return nil, nil, err
-	}
-	held := make([]*redlock.Lease, 1)
-	if k.permits > 0 {
-		held, err = fill(ctx, holder[0], name, k.permits)
-	} else {
-		held[0], err = holder[0].Acquire(ctx, name)
-	}
-	if err != nil {
-		closeHolder()
-		return nil, nil, err
-	}
-	all, r, closeWaiters, err := d.lockers(ctx, rtt, processes)
-	if err != nil {
-		closeHolder()
-		return nil, nil, err
-	}
-	waiting, cancel := context.WithCancel(ctx)
-	errs := make([]error, processes*callers)
+// hold acquires the lock, or all permits of the semaphore.
+func (k waitKind) hold(ctx context.Context, l *redlock.Locker, name string, opts ...redlock.LockOption) ([]*redlock.Lease, error) {
+	held := make([]*redlock.Lease, max(k.permits, 1))
+	return held, each(len(held), func(i int) (err error) {
+		if k.permits > 0 {
+			held[i], err = redlock.NewSemaphore(l, name, k.permits).Acquire(ctx, opts...)
+		} else {
+			held[i], err = l.Acquire(ctx, name, opts...)
+		}
+		return err
+	})
+}
+
+// startWaiters returns when count callers have begun to wait. stop ends them, and fails if one had stopped waiting before.
+func startWaiters(ctx context.Context, count int, acquire func(ctx context.Context, caller int) error) (stop func() error) {
+	ctx, cancel := context.WithCancel(ctx)
+	errs := make([]error, count)
 	var wg, begun sync.WaitGroup
-	begun.Add(len(errs))
+	begun.Add(count)
 	for i := range errs {
 		wg.Go(func() {
-			pause(waiting, rand.N(time.Second)) // in step they would share the server's wake-ups as real ones do not
+			pause(ctx, rand.N(time.Second)) // in step they would share the server's wake-ups as real ones do not
 			begun.Done()
-			if _, err := k.acquire(waiting, all[i%processes], name); waiting.Err() == nil {
+			if err := acquire(ctx, i); ctx.Err() == nil {
 				errs[i] = cmp.Or(err, errGranted)
 			}
 		})
 	}
 	begun.Wait()
-	return r, func() error {
+	return func() error {
 		cancel()
 		wg.Wait()
-		defer closeHolder()
-		defer closeWaiters()
-		for _, lease := range held {
-			if err := context.Cause(lease.Context()); err != nil {
-				return fmt.Errorf("the holder lost its lease: %w", err)
-			}
-		}
 		return cmp.Or(errs...)
-	}, nil
+	}
 }
 
-// addWaiters counts all that a process sends while its callers wait for a lock which stays held.
+// during lets one process hold a lock, and calls measure while the callers of others wait for it. The route counts
+// the waiters alone. during fails if the lock did not stay held.
+func (k waitKind) during(ctx context.Context, d *deployment, rtt time.Duration, processes, callers int,
+	renewal redlock.LockOption, measure func(r *route, held []*redlock.Lease) error,
+) error {
+	holder, _, closeHolder, err := d.lockers(ctx, 0, 1)
+	if err != nil {
+		return err
+	}
+	defer closeHolder()
+	all, r, closeWaiters, err := d.lockers(ctx, rtt, processes)
+	if err != nil {
+		return err
+	}
+	defer closeWaiters()
+	name := "wait-" + k.name
+	held, err := k.hold(ctx, holder[0], name, renewal)
+	if err != nil {
+		return err
+	}
+	stop := startWaiters(ctx, processes*callers, func(ctx context.Context, i int) error {
+		_, err := k.acquire(ctx, all[i%processes], name)
+		return err
+	})
+	err = errors.Join(measure(r, held), stop())
+	for _, lease := range held {
+		if err := context.Cause(lease.Context()); err != nil {
+			return fmt.Errorf("the holder lost its lease: %w", err)
+		}
+	}
+	return err
+}
+
+// addWaiters counts what one process costs a node while its callers wait for a lock which stays held.
+// Each cell has servers of its own, whose statistics are the cell's alone.
 func (n *network) addWaiters(id string) {
-	for _, k := range waitKinds(n.permits) {
-		rows := []*row{n.row(id, fmt.Sprintf("%d waiters of one process in %s: commands to a node", n.waiters, k.name), unitPerSecond, new(5.0))}
-		n.idle = append(n.idle, n.tasks([]string{nameRedlock}, rows, func(ctx context.Context, _ string) ([]float64, error) {
-			r, stop, err := k.start(ctx, n.at[kindPlain], n.rtt, n.fresh(), 1, n.waiters)
-			if err != nil {
+	kinds := waitKinds(n.permits)
+	lists := waitKind{"AcquireAll of different lists", 0, func(ctx context.Context, l *redlock.Locker, name string) (*redlock.Lease, error) {
+		return l.AcquireAll(ctx, []string{n.fresh(), name})
+	}}
+	ours := []string{nameRedlock}
+	var tasks []task
+	for _, v := range []struct {
+		waitKind
+		callers      int
+		impls        []string
+		run, scripts *float64
+	}{
+		{kinds[0], n.waiters, onRedis, nil, new(7.0)},
+		{kinds[1], n.waiters, ours, nil, nil},
+		{kinds[2], n.waiters, ours, nil, nil},
+		{lists, 2 * n.waiters, ours, nil, new(30.0)},
+		{kinds[4], burstCallers, ours, new(30.0), nil},
+	} {
+		metric := fmt.Sprintf("%d waiters in %s: ", v.callers, v.name)
+		rows := []*row{
+			n.row(id, metric+"commands sent to a node", unitPerSecond, nil),
+			n.row(id, metric+"commands that it runs", unitPerSecond, v.run),
+			n.row(id, metric+"scripts in 4 s", unitCount, v.scripts),
+			n.row(id, metric+"traffic, both ways", unitBytes, nil),
+		}
+		tasks = append(tasks, n.tasks(v.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+			d := &deployment{kind: kindPlain}
+			if impl == nameRedislock || impl == nameRueidislock {
+				d.kind = kindSingle
+			}
+			defer d.close()
+			if err := d.start(ctx, ""); err != nil {
 				return nil, err
 			}
-			pause(ctx, n.rest/2)
-			window, before := time.Duration(n.ticks)*n.tick, r.totals()
-			pause(ctx, window)
-			rate := r.since(before).commands / float64(len(r.links)) / window.Seconds()
-			return []float64{rate}, stop()
+			if impl == nameRedlock {
+				return n.ourWaiters(ctx, d, v.waitKind, v.callers)
+			}
+			return n.peerWaiters(ctx, d, impl, v.callers)
 		})...)
 	}
+	n.heavy = append(n.heavy, func(ctx context.Context) { together(ctx, tasks) })
+}
+
+// ourWaiters returns the mean of several spans. The holder renews between them, so that no renewal is counted.
+func (n *network) ourWaiters(ctx context.Context, d *deployment, k waitKind, callers int) ([]float64, error) {
+	mean := make([]float64, 4)
+	return mean, k.during(ctx, d, n.rtt, 1, callers, redlock.WithoutRenewal(), func(r *route, held []*redlock.Lease) error {
+		pause(ctx, n.span/2) // for the callers' first attempts
+		for range n.repeats {
+			if err := each(len(held), func(i int) error { return held[i].Extend(ctx, lease) }); err != nil {
+				return err
+			}
+			pause(ctx, n.rtt) // for the nodes beyond the quorum
+			values, err := n.countSpan(ctx, r)
+			if err != nil {
+				return err
+			}
+			for i, v := range values {
+				mean[i] += v / float64(n.repeats)
+			}
+		}
+		return nil
+	})
+}
+
+// peerWaiters counts one span, which ends before a lease that is not renewed expires.
+func (n *network) peerWaiters(ctx context.Context, d *deployment, impl string, callers int) ([]float64, error) {
+	holder, _, closeHolder, err := connect(ctx, impl, d, settings{}, 0)
+	if err != nil {
+		return nil, err
+	}
+	defer closeHolder()
+	c, r, done, err := connect(ctx, impl, d, settings{pool: callers}, n.rtt)
+	if err != nil {
+		return nil, err
+	}
+	defer done()
+	name := n.fresh()
+	if _, err := holder.acquire(ctx, name); err != nil {
+		return nil, err
+	}
+	stop := startWaiters(ctx, callers, func(ctx context.Context, _ int) error {
+		_, err := c.acquire(ctx, name)
+		return err
+	})
+	pause(ctx, n.span/4)
+	values, err := n.countSpan(ctx, r)
+	return values, errors.Join(err, stop())
+}
+
+// countSpan returns the values of the rows of N11, for one node.
+func (n *network) countSpan(ctx context.Context, r *route) ([]float64, error) {
+	var admins []*redis.Client
+	for _, addr := range r.servers {
+		admin := redis.NewClient(&redis.Options{Addr: addr})
+		defer admin.Close()
+		if err := admin.ConfigResetStat(ctx).Err(); err != nil {
+			return nil, err
+		}
+		admins = append(admins, admin)
+	}
+	before, start := r.totals(), time.Now()
+	pause(ctx, n.span)
+	passed, seconds := r.since(before), time.Since(start).Seconds()*float64(len(admins))
+	var run, scripts float64
+	for _, admin := range admins {
+		stats, err := admin.Info(ctx, "commandstats").Result()
+		if err != nil {
+			return nil, err
+		}
+		for _, found := range commandStat.FindAllStringSubmatch(stats, -1) {
+			calls, _ := strconv.ParseFloat(found[2], 64)
+			if run += calls; strings.HasPrefix(found[1], "eval") {
+				scripts += calls
+			}
+		}
+		run-- // the reset
+	}
+	return []float64{passed.commands / seconds, run / seconds, 4 * scripts / seconds, (passed.sent + passed.received) / seconds}, nil
 }

@@ -12,7 +12,7 @@ import (
 
 // single is bsm/redislock over go-redis as it comes: one node by design.
 type single struct {
-	client *redis.Client
+	client redis.UniversalClient
 	lk     *redislock.Client
 }
 
@@ -41,16 +41,19 @@ func (s *single) lock(ctx context.Context, name string) (func() error, error) {
 
 func (s *single) close() { _ = s.client.Close() }
 
-// tracking is rueidislock as it comes: three keys, of which two make the lock,
-// on whatever server its client talks to; here the one node. Who waits is woken
-// by the invalidation of its client-side cache.
+// tracking is rueidislock, whose waiters are woken by the invalidation of its client-side cache.
 type tracking struct{ l rueidislock.Locker }
 
-func openRueidislock(_ context.Context, addrs []string) (locker, error) {
-	l, err := rueidislock.NewLocker(rueidislock.LockerOption{
-		ClientOption: rueidis.ClientOption{InitAddress: addrs, ForceSingleClient: true},
-		KeyValidity:  lease,
+// newRueidislock follows its README for one server. It also gives an answer 2.5 s instead of 20 ms,
+// because a caller whose attempt timed out waits for an invalidation that may never come.
+func newRueidislock(client *rueidis.ClientOption) (rueidislock.Locker, error) {
+	return rueidislock.NewLocker(rueidislock.LockerOption{
+		ClientOption: *client, KeyMajority: 1, NoLoopTracking: true, KeyValidity: lease, TryNextAfter: 2500 * time.Millisecond,
 	})
+}
+
+func openRueidislock(_ context.Context, addrs []string) (locker, error) {
+	l, err := newRueidislock(&rueidis.ClientOption{InitAddress: addrs, ForceSingleClient: true})
 	if err != nil {
 		return nil, err
 	}

@@ -13,26 +13,20 @@ import (
 // ours is this library as it comes: renewal on, every node checked.
 type ours struct{ l *redlock.Locker }
 
-func openRedlock(ctx context.Context, addrs []string) (locker, error) { return openOurs(ctx, addrs) }
-
-// underTest are more options of our Lockers. A measurement has none.
+// underTest are the options that the tests give our Lockers. A scenario's options override them. A measurement has none.
 var underTest []redlock.Option
 
 // newLocker makes every Locker of ours. It logs nothing: warnings about nodes that the bench breaks would tear the table.
 func newLocker(nodes []redlock.Node, opts ...redlock.Option) (*redlock.Locker, error) {
-	return redlock.New(nodes, slices.Concat(opts, underTest, []redlock.Option{redlock.WithLogger(slog.New(slog.DiscardHandler))})...)
+	return redlock.New(nodes, slices.Concat(underTest, opts, []redlock.Option{redlock.WithLogger(slog.New(slog.DiscardHandler))})...)
 }
 
-func openOurs(ctx context.Context, addrs []string, opts ...redlock.LockOption) (locker, error) {
+func openRedlock(ctx context.Context, addrs []string) (locker, error) {
 	var nodes []redlock.Node
 	for _, addr := range addrs {
 		nodes = append(nodes, redlock.Master(&redis.Options{Addr: addr}))
 	}
-	all := []redlock.Option{redlock.WithTTL(lease)}
-	for _, opt := range opts {
-		all = append(all, opt)
-	}
-	l, err := newLocker(nodes, all...)
+	l, err := newLocker(nodes, redlock.WithTTL(lease))
 	if err != nil {
 		return nil, err
 	}

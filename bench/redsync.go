@@ -2,6 +2,8 @@ package main
 
 import (
 	"context"
+	"math/rand/v2"
+	"time"
 
 	"github.com/go-redsync/redsync/v4"
 	rsredis "github.com/go-redsync/redsync/v4/redis"
@@ -16,12 +18,13 @@ type peer struct {
 	opts    []redsync.Option
 }
 
-func openRedsync(_ context.Context, addrs []string) (locker, error) {
-	return newPeer(addrs), nil
+func openRedsync(opts ...redsync.Option) func(context.Context, []string) (locker, error) {
+	return func(_ context.Context, addrs []string) (locker, error) { return newPeer(addrs, opts...), nil }
 }
 
-func openRedsyncFailFast(_ context.Context, addrs []string) (locker, error) {
-	return newPeer(addrs, redsync.WithFailFast(true)), nil
+// retryDelay is random, as redsync's default of 50 to 250 ms is: callers that retry in step split the vote again.
+func retryDelay(least, most time.Duration) redsync.Option {
+	return redsync.WithRetryDelayFunc(func(int) time.Duration { return least + rand.N(most-least) })
 }
 
 func newPeer(addrs []string, opts ...redsync.Option) *peer {

@@ -3,16 +3,17 @@ package main
 import (
 	"context"
 	"crypto/tls"
+	"math"
 	"net"
 	"slices"
 	"time"
 
+	"github.com/bsm/redislock"
 	"github.com/go-redsync/redsync/v4"
 	rsredis "github.com/go-redsync/redsync/v4/redis"
 	"github.com/go-redsync/redsync/v4/redis/goredis/v9"
 	"github.com/redis/go-redis/v9"
 	"github.com/redis/rueidis"
-	"github.com/redis/rueidis/rueidislock"
 
 	"github.com/redlock-go/redlock"
 )
@@ -26,17 +27,20 @@ type remote struct {
 
 // settings are what a measurement asks of a client. Each implementation reads those that concern it.
 type settings struct {
-	firstTry bool           // one attempt, and nothing but defaults
 	option   redlock.Option // of this library; may be nil
-	pool     int            // redsync's connections to each server; 0 is go-redis' default
+	pool     int            // go-redis' connections to each server; 0 is its default
 	failFast bool           // redsync returns at the quorum
 }
 
 // remotes open the implementations of the network section.
 var remotes = map[string]func(*route, settings) (remote, error){
-	nameRedlock:     remoteRedlock,
-	nameRedsync:     remoteRedsync,
-	nameRueidislock: remoteRueidislock,
+	nameRedlock:       remoteRedlock,
+	nameRedsync:       remoteRedsync(),
+	nameRedsync15ms:   remoteRedsync(retryDelay(5*time.Millisecond, 25*time.Millisecond)),
+	nameRedsync1500ms: remoteRedsync(retryDelay(500*time.Millisecond, 2500*time.Millisecond)),
+	nameRedislock:     remoteRedislock,
+	nameEtcd:          remoteEtcd,
+	nameRueidislock:   remoteRueidislock,
 }
 
 func (r *route) options(addr string) *redis.Options {
@@ -53,9 +57,7 @@ func (r *route) clusterOptions() *redis.ClusterOptions {
 
 func (r *route) nodes() (nodes []redlock.Node) {
 	switch r.kind {
-	case kindEndpoint:
-		return []redlock.Node{redlock.Endpoint(r.options(r.given[0]))}
-	case kindSentinel:
+	case kindSentinel, kindFailover:
 		return []redlock.Node{redlock.Sentinel(r.failoverOptions())}
 	case kindCluster:
 		return redlock.Cluster(r.clusterOptions(), len(r.servers))
@@ -75,85 +77,79 @@ func remoteRedlock(r *route, s settings) (remote, error) {
 	if err != nil {
 		return remote{}, err
 	}
-	acquire := l.Acquire
-	if s.firstTry {
-		acquire = l.TryAcquire
-	}
 	return remote{func(ctx context.Context, name string) (func() error, error) {
-		held, err := acquire(ctx, name)
+		held, err := l.Acquire(ctx, name)
 		return func() error { return held.Release(ctx) }, err
 	}, func() { _ = l.Close() }}, nil
 }
 
-func remoteRedsync(r *route, s settings) (remote, error) {
-	var clients []redis.UniversalClient
+// clients returns a go-redis client for the group, for the Cluster, or for each of the first most independent servers.
+func (r *route) clients(s settings, most int) (all []redis.UniversalClient) {
 	switch r.kind {
-	case kindSentinel:
-		clients = append(clients, redis.NewFailoverClient(r.failoverOptions()))
+	case kindSentinel, kindFailover:
+		return append(all, redis.NewFailoverClient(r.failoverOptions()))
 	case kindCluster:
-		clients = append(clients, redis.NewClusterClient(r.clusterOptions()))
-	default:
-		for _, addr := range r.given {
-			opt := r.options(addr)
-			opt.PoolSize = s.pool
-			clients = append(clients, redis.NewClient(opt))
-		}
+		return append(all, redis.NewClusterClient(r.clusterOptions()))
 	}
-	var pools []rsredis.Pool
-	for _, c := range clients {
-		pools = append(pools, goredis.NewPool(c))
+	for _, addr := range r.given[:most] {
+		opt := r.options(addr)
+		opt.PoolSize = s.pool
+		all = append(all, redis.NewClient(opt))
 	}
-	rs := redsync.New(pools...)
-	opts := []redsync.Option{redsync.WithFailFast(s.failFast)}
-	if s.firstTry {
-		opts = append(opts, redsync.WithTries(1))
-	} else {
-		// By default an attempt gets 0.4 s, in which it cannot connect to a distant Sentinel group or Cluster.
-		opts = append(opts, redsync.WithExpiry(lease), redsync.WithTimeoutFactor(0.25))
-	}
-	return remote{func(ctx context.Context, name string) (func() error, error) {
-		m := rs.NewMutex(name, opts...)
-		return func() error {
-			if ok, err := m.UnlockContext(ctx); !ok {
-				return err
-			}
-			return nil // a quorum released it, whatever the other nodes said
-		}, m.LockContext(ctx)
-	}, func() {
-		for _, c := range clients {
-			_ = c.Close()
-		}
-	}}, nil
+	return all
 }
 
-func remoteRueidislock(r *route, s settings) (remote, error) {
-	opt := rueidislock.LockerOption{ClientOption: rueidis.ClientOption{
+func remoteRedsync(more ...redsync.Option) func(*route, settings) (remote, error) {
+	return func(r *route, s settings) (remote, error) {
+		clients := r.clients(s, len(r.given))
+		var pools []rsredis.Pool
+		for _, c := range clients {
+			pools = append(pools, goredis.NewPool(c))
+		}
+		rs := redsync.New(pools...)
+		// By default an attempt gets 0.4 s, in which it cannot connect to a distant Sentinel group or Cluster.
+		opts := append([]redsync.Option{
+			redsync.WithFailFast(s.failFast), redsync.WithExpiry(lease), redsync.WithTimeoutFactor(0.25), redsync.WithTries(math.MaxInt),
+		}, more...)
+		return remote{func(ctx context.Context, name string) (func() error, error) {
+			m := rs.NewMutex(name, opts...)
+			return func() error {
+				if ok, err := m.UnlockContext(ctx); !ok {
+					return err
+				}
+				return nil // a quorum released it, whatever the other nodes said
+			}, m.LockContext(ctx)
+		}, func() {
+			for _, c := range clients {
+				_ = c.Close()
+			}
+		}}, nil
+	}
+}
+
+func remoteRedislock(r *route, s settings) (remote, error) {
+	c := r.clients(s, 1)[0]
+	l := &single{c, redislock.New(c)}
+	return remote{l.lock, l.close}, nil
+}
+
+func remoteRueidislock(r *route, _ settings) (remote, error) {
+	opt := rueidis.ClientOption{
 		InitAddress: slices.Clone(r.given),
 		DialCtxFn: func(ctx context.Context, addr string, _ *net.Dialer, _ *tls.Config) (net.Conn, error) {
 			return r.dial(ctx, "tcp", addr)
 		},
-	}}
+	}
 	switch r.kind {
-	case kindSentinel:
-		opt.ClientOption.Sentinel.MasterSet = masterName
+	case kindSentinel, kindFailover:
+		opt.Sentinel.MasterSet = masterName
 	case kindCluster: // it finds that out by itself
 	default: // it knows no quorum of independent servers
-		opt.ClientOption.InitAddress, opt.ClientOption.ForceSingleClient = []string{r.given[0]}, true
+		opt.InitAddress, opt.ForceSingleClient = []string{r.given[0]}, true
 	}
-	if !s.firstTry {
-		// By default it sets two keys one after the other, and gives each 20 ms.
-		opt.KeyMajority, opt.TryNextAfter, opt.KeyValidity, opt.NoLoopTracking = 1, 2500*time.Millisecond, lease, true
-	}
-	l, err := rueidislock.NewLocker(opt)
+	l, err := newRueidislock(&opt)
 	if err != nil {
 		return remote{}, err
 	}
-	acquire := l.WithContext
-	if s.firstTry {
-		acquire = l.TryWithContext
-	}
-	return remote{func(ctx context.Context, name string) (func() error, error) {
-		_, release, err := acquire(ctx, name)
-		return func() error { release(); return nil }, err
-	}, l.Close}, nil
+	return remote{(&tracking{l}).lock, l.Close}, nil
 }

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"runtime"
 	"slices"
@@ -12,70 +13,80 @@ import (
 	"text/tabwriter"
 )
 
-// printTable is the one table: a line per target, and lines without a target
-// for what else was measured.
-func printTable(w io.Writer, p *plan, records []*record) (missed int) {
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+// printTable prints a Markdown table with aligned columns. The first line is its head.
+func printTable(w io.Writer, lines [][]string) {
+	tw := tabwriter.NewWriter(w, 0, 0, 1, ' ', 0)
+	for _, cells := range slices.Insert(lines, 1, slices.Repeat([]string{"---"}, len(lines[0]))) {
+		_, _ = fmt.Fprintf(tw, "| %s\t|\n", strings.Join(cells, "\t| "))
+	}
+	_ = tw.Flush()
+}
+
+// printRecords prints the loopback table, with a line for each metric.
+func printRecords(w io.Writer, p *plan, records []*record) (missed int) {
 	head := []string{"", "N", "metric"}
 	for _, m := range p.makers {
 		head = append(head, m.name)
 	}
-	head = append(head, "against", "measured", "min..max", "target", "reached")
-	_, _ = fmt.Fprintln(tw, strings.Join(head, "\t"))
+	lines := [][]string{append(head, "best peer", "× best peer", "measured", "target", "reached")}
 	for _, r := range records {
-		for _, line := range tableLines(p, r, &missed) {
-			_, _ = fmt.Fprintln(tw, strings.Join(line, "\t"))
+		for _, metric := range shown {
+			if r.Values[metric] == nil {
+				continue
+			}
+			cells := []string{r.Scenario, strconv.Itoa(r.N), metric}
+			for _, m := range p.makers {
+				cells = append(cells, absolute(metric, r.Values[metric][m.name]))
+			}
+			verdict := r.verdict(metric)
+			if verdict[2] == "no" {
+				missed++
+			}
+			lines = append(lines, slices.Concat(cells, r.bestPeer(metric), verdict))
 		}
 	}
-	_ = tw.Flush()
+	printTable(w, lines)
 	return missed
 }
 
 // shown are the metrics in the order of the table.
-func shown() []string {
-	all := []string{
-		mTrip, mHop, mNoise, mP50, mP50Fit, mAcquire, mAcquirePlain, mAgain, mAgainPlain, mP50Bare, mP99, mP99Fit, mFirst, mAllocs, mRate, mCPU, mGap, mGapPlain, mGap99, mFair, mLongest, mStall, mOvertaken, mTaken, mCommands, mChecks, mScripts,
-		mExtends, mCPUShare, mHeldGo, mMemory, mReleased, mLost, mSuccess, mGrown, mKeys,
-	}
-	for _, hosts := range parties {
-		all = append(all, mMet(hosts), mMetIn(hosts))
-	}
-	return all
+var shown = []string{
+	mP50, mP50Fit, mP99, mP99Fit, mAllocs, mRate, mCPU, mGap, mGap99, mScripts, mCPUShare, mHeldGo, mMemory, mReleased, mLost, mSuccess, mGrown, mKeys,
 }
 
-func tableLines(p *plan, r *record, missed *int) (lines [][]string) {
-	for _, metric := range shown() {
-		if r.Values[metric] == nil {
-			continue
+// best returns the peer with the lowest value, or with the highest if more is better; "" if no peer has one.
+func best(values map[string]float64, more bool) (name string) {
+	for _, impl := range slices.Sorted(maps.Keys(values)) {
+		better := values[impl] < values[name]
+		if more {
+			better = values[impl] > values[name]
 		}
-		cells := []string{r.Scenario, strconv.Itoa(r.N), metric}
-		for _, m := range p.makers {
-			cells = append(cells, absolute(metric, r.Values[metric][m.name]))
-		}
-		bare := true
-		for _, t := range targets() {
-			if t.scenario != r.Scenario || t.n != r.N || t.metric != metric {
-				continue
-			}
-			got, ok := t.hold(r)
-			if !ok {
-				continue
-			}
-			if !got.reached {
-				*missed++
-			}
-			lines = append(lines, append(slices.Clone(cells), t.cells(got)...))
-			bare = false
-			for i := 2; i < len(cells); i++ {
-				cells[i] = "" // said once is enough
-			}
-			cells[2] = "  ″"
-		}
-		if bare {
-			lines = append(lines, append(cells, "", "", "", "", ""))
+		if impl != nameRedlock && (name == "" || better) {
+			name = impl
 		}
 	}
-	return lines
+	return name
+}
+
+// bestPeer returns two cells: the peer with the best median, and this library's value divided by that peer's.
+func (r *record) bestPeer(metric string) []string {
+	if slices.Contains([]string{mSuccess, mKeys, mLost, mGrown}, metric) {
+		return []string{"", ""}
+	}
+	medians := make(map[string]float64)
+	for impl, v := range r.Values[metric] {
+		medians[impl] = median(v)
+	}
+	name := best(medians, metric == mRate)
+	return []string{name, spread(ratios(r.Values[metric][nameRedlock], r.Values[metric][name]))}
+}
+
+// spread is the median and the range of the rounds.
+func spread(v []float64) string {
+	if len(v) == 0 {
+		return ""
+	}
+	return fmt.Sprintf("%s (%s–%s)", number(median(v)), number(slices.Min(v)), number(slices.Max(v)))
 }
 
 // absolute is the median over the rounds of one implementation, or, of what
@@ -84,7 +95,7 @@ func absolute(metric string, v []float64) string {
 	switch {
 	case len(v) == 0:
 		return "–"
-	case metric == mKeys, metric == mGrown, metric == mLost, metric == mOvertaken:
+	case metric == mKeys, metric == mGrown, metric == mLost:
 		return number(slices.Max(v))
 	case metric == mSuccess:
 		return percent(slices.Min(v))
@@ -92,36 +103,30 @@ func absolute(metric string, v []float64) string {
 	return number(median(v))
 }
 
-// cells are the columns from "against" on.
-func (t target) cells(got result) []string {
-	against, sign, show := "", "≤ ", number
-	switch {
-	case t.ofMetric != "":
-		against = "× " + t.ofMetric
-	case t.of != "":
-		against = "× " + t.of
-	}
-	if t.atLeast {
-		sign = "≥ "
-	}
-	if t.metric == mSuccess {
-		show = percent
-	}
-	measured := show(got.median)
-	if t.exact() {
-		measured = show(got.max)
-		if t.atLeast {
-			measured = show(got.min)
+// verdict returns the cells "measured", "target" and "reached", which are empty without a target.
+func (r *record) verdict(metric string) []string {
+	for _, t := range targets() {
+		got, ok := t.hold(r)
+		if !ok || t.scenario != r.Scenario || t.n != r.N || t.metric != metric {
+			continue
 		}
+		measured, limit, reached := "", "≤ ", "no"
+		if t.atLeast {
+			limit = "≥ "
+		}
+		limit += absolute(metric, []float64{t.limit})
+		if !t.exact() {
+			measured, limit = spread(got.values), limit+" × "+t.of
+		}
+		if got.reached {
+			reached = "yes"
+		}
+		if got.reached && len(got.values) < fullRounds && !t.exact() {
+			reached = fmt.Sprintf("yes (%d rounds)", len(got.values))
+		}
+		return []string{measured, limit, reached}
 	}
-	reached := "no"
-	switch {
-	case got.reached && got.rounds < fullRounds && !t.exact():
-		reached = fmt.Sprintf("yes (%d rounds)", got.rounds)
-	case got.reached:
-		reached = "yes"
-	}
-	return []string{against, measured, show(got.min) + ".." + show(got.max), sign + show(t.limit), reached}
+	return []string{"", "", ""}
 }
 
 func percent(v float64) string { return strconv.FormatFloat(v*100, 'g', 4, 64) + " %" }

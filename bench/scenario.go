@@ -13,15 +13,10 @@ type plan struct {
 	rounds     int
 	pairs      int           // a turn in S1
 	load       time.Duration // a turn in S2
-	faulty     int           // pairs a turn in S4, S5, S6
-	slow       int           // of those, of an implementation that waits for its time-outs
-	total      int           // pairs in S7
-	fight      time.Duration // a turn in S3, S3b, S3c, S3d
+	faulty     int           // pairs a turn in S4
 	handovers  int           // a turn in S3e
 	hoard      hoard         // S8
 	nodes      int           // only this number of them; 0 = all
-	full       bool          // all numbers of nodes
-	long       long
 	network    networkPlan
 	contention time.Duration // of each look for overlaps
 	hung       bool          // S4 with redsync's defaults too
@@ -29,26 +24,11 @@ type plan struct {
 	progress   io.Writer
 }
 
-// long is the long scenarios'.
-type long struct {
-	only  bool
-	hoard hoard
-	queue queue
-	siege siege
-}
-
 // newPlan scales everything with the pairs of S1.
 func newPlan(rounds, pairs int) plan {
 	return plan{
 		rounds: rounds, pairs: pairs, load: time.Duration(pairs) * 400 * time.Microsecond,
-		faulty: max(pairs*2/5, 1), slow: 3, total: 10_000,
-		fight: time.Duration(pairs) * time.Millisecond, handovers: max(pairs/25, 1),
-		hoard: hoard{leases: 1000, hold: 10 * time.Second},
-		long: long{
-			hoard: hoard{leases: 10_000, hold: time.Minute},
-			queue: queue{waiters: 2000, hold: time.Minute},
-			siege: siege{contest{id: "L3", processes: 4, workers: 8, hold: time.Millisecond}, 5 * time.Second},
-		},
+		faulty: max(pairs*2/5, 1), handovers: max(pairs/25, 1), hoard: hoard{leases: 10_000, hold: 20 * time.Second},
 		contention: 200 * time.Millisecond, network: newNetworkPlan(),
 		makers: makers(), progress: io.Discard,
 	}
@@ -63,38 +43,16 @@ type scenario struct {
 	id    string
 	about string
 	sizes []int
-	more  []int // numbers of nodes that only a full run has
 	run   func(ctx context.Context, p *plan, n int) (*record, error)
 }
 
 func scenarios() []scenario {
-	one35, three, five := []int{1, 3, 5}, []int{3}, []int{5}
 	return []scenario{
-		{"S0", "what the machine gives", []int{1}, []int{3, 5}, runS0},
-		{"S1", "one goroutine, fresh names", one35, nil, runS1},
-		{"S2", "64 goroutines, distinct names", one35, nil, runS2},
-		{"S3", "8 goroutines hammer one name", three, []int{1, 5}, hammer.run},
-		{"S3b", "the same in 4 processes", three, []int{1, 5}, hammerApart.run},
-		{"S3c", "8 goroutines want one name, with pauses", three, []int{1, 5}, thinkers.run},
-		{"S3d", "the same in 4 processes", three, []int{1, 5}, thinkerApart.run},
-		{"S3e", "one holder, one waiter in another process", three, []int{1, 5}, runS3e},
-		{"S4", "one node of five stopped", five, nil, runS4},
-		{"S5", "two nodes of five killed", five, nil, runS5},
-		{"S6", "one node of five answers 20 ms late", five, nil, runS6},
-		{"S7", "what is left behind", five, nil, runS7},
-		{"S8", "1 000 leases, kept", five, []int{1, 3}, runS8},
-		{"S9", "what fencing costs", one35, nil, runS9},
-		{"S10", "what a queue costs", three, []int{1, 5}, runS10},
-		{"S11", "hosts that try once, in the same instant", three, []int{5}, runS11},
-	}
-}
-
-func longScenarios() []scenario {
-	five := []int{5}
-	return []scenario{
-		{"L1", "10 000 leases, kept for a minute", five, nil, runL1},
-		{"L2", "2 000 waiters on a name that is held for a minute", five, nil, runL2},
-		{"L3", "4 processes of 8 waiters; a node is killed, then another one hangs", five, nil, runL3},
+		{"S1", "one goroutine, fresh names", []int{1, 3, 5}, runS1},
+		{"S2", "64 goroutines, distinct names", []int{1, 3, 5}, runS2},
+		{"S3e", "one holder, one waiter in another process", []int{1, 3}, runS3e},
+		{"S4", "one node of five stopped", []int{5}, runS4},
+		{"S8", "10 000 leases, kept", []int{1, 5}, runS8},
 	}
 }
 
@@ -112,7 +70,7 @@ func newTeam(ctx context.Context, p *plan, id string, n int) (*team, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &team{servers: s, makers: p.at(n), before: runtime.NumGoroutine()}
+	t := &team{servers: s, makers: p.at(n, nameRedsync1ms), before: runtime.NumGoroutine()}
 	for _, m := range t.makers {
 		l, err := m.open(ctx, s.addrs)
 		if err != nil {
@@ -120,7 +78,7 @@ func newTeam(ctx context.Context, p *plan, id string, n int) (*team, error) {
 			return nil, fmt.Errorf("%s: %w", m.name, err)
 		}
 		t.lockers = append(t.lockers, l)
-		t.names = append(t.names, &names{prefix: id + "-" + m.name + "-"})
+		t.names = append(t.names, &names{prefix: id + "/" + m.name + "/"})
 	}
 	return t, nil
 }
@@ -206,20 +164,8 @@ func runS1(ctx context.Context, p *plan, n int) (*record, error) {
 		return nil, err
 	}
 	defer t.close()
-	b, err := openBare(ctx, t.servers.addrs)
-	if err != nil {
-		return nil, err
-	}
-	defer b.close()
-	plain := names{prefix: "S1-bare-"}
 	t.warm(ctx, p)
 	for round := range p.rounds {
-		var alone sample
-		sequence(ctx, b, plain.take(p.pairs), true, &alone)
-		if alone.err != nil {
-			return nil, alone.err
-		}
-		r.add(mP50Bare, nameRedlock, micros(alone.took, 0.5))
 		got := t.turns(ctx, p, round)
 		for _, i := range t.order(round) {
 			name := t.makers[i].name
@@ -230,7 +176,6 @@ func runS1(ctx context.Context, p *plan, n int) (*record, error) {
 			r.complain(name, &got[i])
 		}
 	}
-	b.close()
 	t.finish(ctx, p, r)
 	return r, nil
 }
