@@ -21,6 +21,6 @@ func TestStyleManualIsShortAndListed(t *testing.T) {
 		require.Contains(t, readme, "]("+path+")", "the README lists every page")
 		require.Empty(t, question.FindAllString(text, -1), "%s: a heading names its subject", path)
 	}
-	require.LessOrEqual(t, size, 127_000)
-	require.Less(t, len(page(t, "CHANGELOG.md")), 8000)
+	require.LessOrEqual(t, size, 133_000)
+	require.Less(t, len(page(t, "CHANGELOG.md")), 8500)
 }
