@@ -63,12 +63,21 @@ func (t *tries) run(ctx context.Context, try func(queues bool) error) error {
 		default:
 			return err
 		}
-		select {
-		case <-time.After(time.Until(t.due)):
-		case <-ctx.Done():
+		if !t.awaitDue(ctx) {
 			return err
 		}
 	}
+}
+
+// awaitDue waits until the next try is due, and returns false if ctx ends first.
+func (t *tries) awaitDue(ctx context.Context) bool {
+	if left := time.Until(t.due); left > 0 { // see clock.AfterFunc on timers that are already due
+		select {
+		case <-time.After(left):
+		case <-ctx.Done():
+		}
+	}
+	return ctx.Err() == nil
 }
 
 // isAtLast reports whether the next try is the last.

@@ -29,9 +29,7 @@ func isVirtualTime() bool { return time.Since(realTime()).Abs() > time.Minute }
 func (*Machine) Now() time.Time { return time.Now() }
 
 // AfterFunc calls f after d, unless the returned function is called first.
-func (*Machine) AfterFunc(d time.Duration, f func()) func() bool {
-	return time.AfterFunc(d, f).Stop
-}
+func (*Machine) AfterFunc(d time.Duration, f func()) func() bool { return AfterFunc(d, f) }
 
 // read returns the readings of all three clocks.
 func (c *Machine) read() Moment {

@@ -130,7 +130,11 @@ func (w *Lists) Finish() {
 		return
 	}
 	wait := func(done <-chan struct{}, until time.Time) {
-		t := time.NewTimer(time.Until(until))
+		left := time.Until(until)
+		if left <= 0 { // see clock.AfterFunc on timers that are already due
+			return
+		}
+		t := time.NewTimer(left)
 		defer t.Stop()
 		select {
 		case <-done:

@@ -356,8 +356,7 @@ func (s *Set) CallSet() *node.CallSet {
 
 // Pause waits for d. It returns false if ctx ends or the Set is closed first.
 func (s *Set) Pause(ctx context.Context, d time.Duration) bool {
-	// A timer that is already due would compete with ctx and Close in the select below. It can also crash the race
-	// detector of Go 1.26, when goroutines of one synctest bubble read such timers at the same moment.
+	// A timer that is already due would compete with ctx and Close in the select below. See also clock.AfterFunc.
 	if d <= 0 {
 		return ctx.Err() == nil && !s.IsClosed()
 	}

@@ -40,7 +40,7 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 		giveUp()
 		return majority{}, err
 	}
-	time.AfterFunc(time.Since(began), giveUp) // where all sentinels are slow, the last one keeps its connection too
+	clock.AfterFunc(time.Since(began), giveUp) // where all sentinels are slow, the last one keeps its connection too
 	if w.search != nil {
 		w.keepRoster(*r, view)
 	}

@@ -23,7 +23,7 @@ func (*SuspendedClock) Now() time.Time { return time.Now() }
 
 // AfterFunc is time.AfterFunc.
 func (*SuspendedClock) AfterFunc(d time.Duration, f func()) func() bool {
-	return time.AfterFunc(d, f).Stop
+	return clock.AfterFunc(d, f)
 }
 
 // Instant returns readings of which only the boot clock has the suspended time.
@@ -39,7 +39,7 @@ type OffClock struct{ By time.Duration }
 func (OffClock) Now() time.Time { return time.Now() }
 
 // AfterFunc is time.AfterFunc.
-func (OffClock) AfterFunc(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop }
+func (OffClock) AfterFunc(d time.Duration, f func()) func() bool { return clock.AfterFunc(d, f) }
 
 // Instant returns readings of which the wall clock is off.
 func (c OffClock) Instant() (mono, boot, wall time.Duration) {
