@@ -36,16 +36,23 @@ type report struct {
 
 	mu                      sync.Mutex
 	said                    map[place][]string // until it is known whether anyone should see it
+	running                 map[place]bool     // the tests that have begun, and neither ended nor paused
 	passed, failed, skipped int
 	broken                  []string       // packages and modules
 	reasons                 map[string]int // of what was skipped
 }
 
-// reason is a line of a test's log, without its place.
-var reason = regexp.MustCompile(`^ +\S+\.go:\d+: (.+)\n`)
+var (
+	// reason is a line of a test's log, without its place.
+	reason = regexp.MustCompile(`^ +\S+\.go:\d+: (.+)\n`)
+	// verdict is the last line of a test that has not failed.
+	verdict = regexp.MustCompile(`^ *--- (PASS|SKIP): `)
+	// crash is the first line of what a process prints as it dies.
+	crash = regexp.MustCompile(`^(panic|fatal error|SIG[A-Z]+|signal|ThreadSanitizer): `)
+)
 
 func newReport(out, times io.Writer) *report {
-	return &report{out: out, times: times, said: make(map[place][]string), reasons: make(map[string]int)}
+	return &report{out: out, times: times, said: make(map[place][]string), running: make(map[place]bool), reasons: make(map[string]int)}
 }
 
 // read takes the events of one go test to their end, and says whether a package failed. It puts the
@@ -85,8 +92,14 @@ func (r *report) line(line string, plain map[string][]string) bool {
 		if e.Key == testmain.Plainly {
 			plain[e.Package] = append(plain[e.Package], e.Test)
 		}
+	case "run", "cont":
+		r.running[at] = true
+	case "pause":
+		delete(r.running, at)
 	case "output":
-		r.said[at] = append(r.said[at], e.Output)
+		if !strings.HasPrefix(e.Output, "=== ") {
+			r.said[at] = append(r.said[at], e.Output)
+		}
 	case "pass", "skip", "fail":
 		if e.Test != "" {
 			fmt.Fprintf(r.times, "%.2f\t%s\t%s\t%s\n", e.Elapsed, e.Action, e.Test, e.Package)
@@ -94,6 +107,7 @@ func (r *report) line(line string, plain map[string][]string) bool {
 		if e.Test == "" && e.Action == "pass" {
 			fmt.Fprintf(r.out, "ok  \t%s\t%.1fs\n", e.Package, e.Elapsed)
 		}
+		delete(r.running, at)
 		r.end(at, e.Action)
 		delete(r.said, at)
 	}
@@ -102,25 +116,19 @@ func (r *report) line(line string, plain map[string][]string) bool {
 
 // end counts an outcome, and shows what somebody has to see.
 func (r *report) end(at place, outcome string) {
-	said := slices.DeleteFunc(r.said[at], func(line string) bool { return strings.HasPrefix(line, "=== ") })
-	text := strings.Join(said, "")
+	said := r.said[at]
 	switch {
 	case outcome == "fail" && at.test == "":
 		r.broken = append(r.broken, at.pkg)
-		for other, lines := range r.said { // a panic leaves tests without an end
-			if other.pkg == at.pkg && other.test != "" {
-				fmt.Fprint(r.out, strings.Join(lines, ""))
-				delete(r.said, other)
-			}
-		}
-		fmt.Fprint(r.out, text)
+		r.showFailedPackage(at.pkg)
 	case outcome == "fail":
 		r.failed++
-		fmt.Fprint(r.out, text)
+		fmt.Fprint(r.out, strings.Join(said, ""))
 	case at.test == "":
 		// A package without tests is skipped, too.
 	case outcome == "skip":
 		r.skipped++
+		r.keepAftermath(at)
 		for _, line := range said {
 			if why := reason.FindStringSubmatch(line); why != nil && !strings.Contains(line, "make test-all") { // that one runs them
 				r.reasons[why[1]]++
@@ -128,8 +136,50 @@ func (r *report) end(at place, outcome string) {
 		}
 	default:
 		r.passed++
+		r.keepAftermath(at)
 		r.stray(at, said)
 	}
+}
+
+// keepAftermath gives the package what was printed after a test's verdict. go test -json files that under the test,
+// even if it is the crash of another one.
+func (r *report) keepAftermath(at place) {
+	said, pkg := r.said[at], place{pkg: at.pkg}
+	if i := slices.IndexFunc(said, verdict.MatchString); i >= 0 {
+		r.said[pkg] = append(r.said[pkg], said[i+1:]...)
+	}
+}
+
+// showFailedPackage shows what the package said, and its tests that have no end. After a crash it closes with the cause
+// and the tests that were running, because a crash prints thousands of lines, and a log is often cut.
+func (r *report) showFailedPackage(pkg string) {
+	var shown, suspects []string
+	for at, said := range r.said {
+		if at.pkg == pkg && at.test != "" {
+			shown = append(shown, said...)
+			delete(r.said, at)
+		}
+	}
+	for at := range r.running {
+		if at.pkg == pkg {
+			suspects = append(suspects, at.test)
+			delete(r.running, at)
+		}
+	}
+	shown = append(shown, r.said[place{pkg: pkg}]...)
+	fmt.Fprint(r.out, strings.Join(shown, ""))
+	if len(suspects) == 0 {
+		return
+	}
+	slices.Sort(suspects)
+	cause := "the process ended"
+	if i := slices.IndexFunc(shown, crash.MatchString); i >= 0 {
+		cause = strings.TrimSpace(shown[i])
+	}
+	failure := fmt.Sprintf("%s (while running %s)", cause, strings.Join(suspects, ", "))
+	r.failed++
+	fmt.Fprintf(r.out, "--- FAIL: %s\n", failure)
+	fmt.Fprintf(r.times, "0.00\tfail\t%s\t%s\n", failure, pkg)
 }
 
 // stray makes a failure of what a test that passes prints past its log: a warning of the
