@@ -76,7 +76,9 @@ func hostAndPort(addr string) string { return strings.Replace(addr, ":", " ", 1)
 
 // stageAddress is a managed primary with two replicas. Its provider acts at once, which leaves holders the least time.
 func stageAddress(t *testing.T, event tableEvent, scheme string) tableStage {
-	args := []string{"--repl-diskless-sync-delay", "0"}
+	// A primary that has dropped its replicas votes again, which is documented to allow two holders. On a busy machine a
+	// row outlasts the default repl-timeout of a minute.
+	args := []string{"--repl-diskless-sync-delay", "0", "--repl-timeout", "3600"}
 	if event == onCutOffGuarded {
 		args = append(args, "--min-replicas-to-write", "1")
 	}
