@@ -23,7 +23,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-var slowUpTo = flag.Duration("slow.upto", slowReply, "also try delays up to this, in steps of 200 ms, and log those that a lease survives")
+var slowUpTo = flag.Duration("slow.upto", slowReply, "also try delays up to this, in steps of 200 ms, and log whether a lease survives them")
 
 // nodesWith returns the nodes of a real deployment, which connect with the Dialer and the OnConnect in opt.
 type nodesWith func(opt redis.Options) []redlock.Node
@@ -126,34 +126,80 @@ func holdForAMinute(ctx context.Context, l *redlock.Locker, name string, fault f
 	return lost
 }
 
+// maxStandstill is how much time this process may lose to other programs within a confirmation's six seconds. More
+// adds so much to a delay that an endpoint is right to stop voting.
+const maxStandstill = time.Second
+
+// measureStandstill returns, when ctx ends, the most time that this process has lost within six seconds.
+func measureStandstill(ctx context.Context) (most time.Duration) {
+	const steps, step = 60, 100 * time.Millisecond
+	var late [steps]time.Duration
+	for i, sum := 0, time.Duration(0); ctx.Err() == nil; i = (i + 1) % steps {
+		began := time.Now()
+		<-time.After(step)
+		sum -= late[i]
+		late[i] = time.Since(began) - step
+		sum += late[i]
+		most = max(most, sum)
+	}
+	return most
+}
+
+// slowMinute is a fault of the connections to one deployment.
+type slowMinute struct {
+	name        string
+	nodes       nodesWith
+	open, later faultproxy.Fault
+	lost        error
+}
+
+// playSlowMinutes plays all minutes side by side, and returns the standstill in that time.
+func playSlowMinutes(t *testing.T, minutes []*slowMinute, play int) time.Duration {
+	ctx, ended := context.WithCancel(t.Context())
+	var jobs sync.WaitGroup
+	for _, m := range minutes {
+		network := newFaultyNetwork(t)
+		l := withDefaults(t, m.nodes(redis.Options{Dialer: network.dial}))
+		jobs.Go(func() {
+			m.lost = holdForAMinute(t.Context(), l, fmt.Sprint(play, m.name), func() { network.set(m.open, m.later) })
+			_ = l.Close()
+		})
+	}
+	go func() { jobs.Wait(); ended() }()
+	return measureStandstill(ctx)
+}
+
 // All settings are the defaults. The sentinels and all masters of the Cluster have the fault too.
 func TestRealLeasesLiveThroughASlowMinute(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	type fault struct {
-		name        string
-		open, later faultproxy.Fault
-	}
-	faults := []fault{{name: "dropped connections", open: faultproxy.Fault{BlackholeUp: true, BlackholeDown: true}}}
-	for d := slowReply; d <= *slowUpTo; d += 200 * time.Millisecond {
-		down, up := faultproxy.Fault{DelayDown: d}, faultproxy.Fault{DelayUp: d}
-		faults = append(faults, fault{fmt.Sprint("replies take ", d), down, down}, fault{fmt.Sprint("requests take ", d), up, up})
-	}
-	var jobs sync.WaitGroup
-	defer jobs.Wait()
+	var minutes []*slowMinute
 	for kind, nodes := range startEachKind(t) {
-		for _, f := range faults {
-			network := newFaultyNetwork(t)
-			l := withDefaults(t, nodes(redis.Options{Dialer: network.dial}))
-			jobs.Go(func() {
-				err := holdForAMinute(t.Context(), l, f.name, func() { network.set(f.open, f.later) })
-				if f.open.DelayUp+f.open.DelayDown <= slowReply {
-					assert.NoError(t, err, "%s, %s", kind, f.name)
-				} else if err == nil {
-					t.Logf("survived: %s, %s", kind, f.name)
-				}
-			})
+		minutes = append(minutes, &slowMinute{name: kind + ", dropped connections", nodes: nodes, open: severed})
+		for d := slowReply; d <= *slowUpTo; d += 200 * time.Millisecond {
+			down, up := faultproxy.Fault{DelayDown: d}, faultproxy.Fault{DelayUp: d}
+			minutes = append(minutes,
+				&slowMinute{name: fmt.Sprint(kind, ", replies take ", d), nodes: nodes, open: down, later: down},
+				&slowMinute{name: fmt.Sprint(kind, ", requests take ", d), nodes: nodes, open: up, later: up})
 		}
+	}
+	// A minute in which the machine stood still had another delay than its name says, so a loss in it decides nothing.
+	const plays = 3
+	for play := 1; len(minutes) > 0; play++ {
+		standstill := playSlowMinutes(t, minutes, play)
+		var undecided []*slowMinute
+		for _, m := range minutes {
+			switch {
+			case m.open.DelayUp+m.open.DelayDown > slowReply:
+				t.Logf("%s: survived: %t", m.name, m.lost == nil)
+			case m.lost != nil && standstill > maxStandstill && play < plays:
+				t.Logf("%s: lost beside a standstill of %v", m.name, standstill)
+				undecided = append(undecided, m)
+			default:
+				assert.NoError(t, m.lost, "%s, beside a standstill of %v", m.name, standstill)
+			}
+		}
+		minutes = undecided
 	}
 }
 
