@@ -130,9 +130,9 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 // of a job first records the outcome of its run, which takes one more round.
 //
 // If the next waiter in the same Locker asked for the same TTL, label, bucket, renewal, fencing and crash pause,
-// Release may hand the lease over to that waiter without contacting the nodes, at most eight times in a row. While
-// others wait for the lock, hand-overs also end once the Locker has had it for 20 round trips, or for 20 ms if that is
-// longer. Fair leases, shared leases and multi-locks are never handed over, nor is a lease within its min hold.
+// Release may hand the lease over to that waiter without contacting the nodes, at most eight times in a row. Once the
+// Locker has had the lock for 20 round trips (at least 20 ms), the waiter first asks the nodes, and gives way if others
+// wait. Fair leases, shared leases and multi-locks are never handed over, nor is a lease within its min hold.
 //
 // Release returns:
 //   - nil if the lease was valid until now;

@@ -286,11 +286,10 @@ func (r *request) confirmHandOver(ctx context.Context, o *owner, gen uint32, sho
 	}
 	until, cancel := r.withWaitDeadline(ctx)
 	defer cancel()
-	renewed := o.extend(until, o.opts.ttl, gen) == nil
-	if search != nil && !r.l.lines.EndRivalSearch(&o.inLine, search) {
+	if o.extend(until, o.opts.ttl, gen) != nil || ctx.Err() != nil {
 		return false
 	}
-	return renewed && ctx.Err() == nil
+	return search == nil || r.l.lines.EndRivalSearch(&o.inLine, search)
 }
 
 // declineHandOver disposes of a lease that was handed to a call that cannot use it: it hands the lease to the next

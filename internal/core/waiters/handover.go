@@ -92,7 +92,8 @@ func (s *RivalSearch) Answered(_ *node.Call, a *node.Answer) {
 
 // BeginRivalSearch is called by w when it has been handed the lease of h. It returns nil while the turn of this process
 // lasts. After that it reads the queue on all nodes, since a rival may have come after the line's last poll. w must then
-// renew the lease and call EndRivalSearch: a node answers in order, so the renewal's quorum has answered the search, too.
+// renew the lease, and call EndRivalSearch if that succeeds: a node answers in order, so the renewal's quorum has answered
+// the search, too.
 func (ls *Lines[L, W]) BeginRivalSearch(w *Waiter[L, W], h *Holder[L]) *RivalSearch {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
