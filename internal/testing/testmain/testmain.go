@@ -1,10 +1,12 @@
 package testmain
 
 import (
+	"context"
 	"flag"
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"os"
 	"sync"
 	"testing"
@@ -22,6 +24,7 @@ func Run(m *testing.M, options ...goleak.Option) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(2)
 	}
+	initResolver()
 	var said heldBack
 	var log io.Writer = &said
 	if flag.Lookup("test.v").Value.String() == "test2json" {
@@ -29,6 +32,13 @@ func Run(m *testing.M, options ...goleak.Option) {
 	}
 	slog.SetDefault(slog.New(slog.NewTextHandler(log, nil)))
 	goleak.VerifyTestMain(run{m, &said, os.Stderr}, options...)
+}
+
+// initResolver makes package net create the channel that all its lookups share. If the first lookup is in a synctest
+// bubble, the channel belongs to that bubble, and the next lookup outside it crashes the process.
+func initResolver() {
+	offline := net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) { return nil, net.ErrClosed }}
+	_, _ = offline.LookupHost(context.Background(), "localhost")
 }
 
 // Held begins the lines of the log in the output of go test -json, for its reader to hold back.
