@@ -2,12 +2,12 @@ package redlock
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
@@ -123,7 +123,7 @@ func (r *request) waitWithWatchers(ctx context.Context) (lease *Lease, err error
 		r.withdrawRequests(ctx, lease, asked)
 	}()
 	lease, err = r.wait(waits)
-	if _, ended := errors.AsType[*diag.Ended](err); ended && ctx.Err() == nil {
+	if _, ended := errtype.As[*diag.Ended](err); ended && ctx.Err() == nil {
 		err = context.Cause(waits)
 	}
 	return lease, err

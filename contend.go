@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/holders"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
@@ -26,7 +27,7 @@ import (
 
 // explainLoss completes the error of a failed attempt for the caller, and records it in r.verdict.
 func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
-	if ended, ok := errors.AsType[*diag.Ended](err); ok {
+	if ended, ok := errtype.As[*diag.Ended](err); ok {
 		if ended.Verdict == nil {
 			ended.Verdict = r.latestVerdict()
 		}
@@ -290,7 +291,7 @@ func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
 	if q.isHeld() {
 		return // RetryAfter is then the rest of the holder's TTL
 	}
-	if cause, ok := errors.AsType[*diag.Quarantined](q); ok && cause.Evicted {
+	if cause, ok := errtype.As[*diag.Quarantined](q); ok && cause.Evicted {
 		r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine, which each eviction begins again; "+node.CacheAdvice, "name", r.name)
 		return
 	}
@@ -304,7 +305,7 @@ func (l *Locker) refreshQuarantines(q *QuorumError, routingKey string) (ended bo
 		return false
 	}
 	for at, err := range q.Nodes.Errors {
-		e, ok := errors.AsType[*NodeError](err)
+		e, ok := errtype.As[*NodeError](err)
 		if !ok || !errors.Is(e.Err, ErrQuarantined) {
 			continue
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // Errors to test for with [errors.Is]. The error types of this package match them, and add details.
@@ -85,7 +86,7 @@ func (e hiddenConfigError) As(target any) bool {
 
 // newNodeError returns a NodeError that does not match ErrConfig through a ConfigError; see hiddenConfigError.
 func newNodeError(node, op string, err error) *NodeError {
-	if conf, ok := errors.AsType[*ConfigError](err); ok {
+	if conf, ok := errtype.As[*ConfigError](err); ok {
 		err = hiddenConfigError{conf}
 	}
 	return &NodeError{Node: node, Op: op, Err: err}
@@ -185,7 +186,7 @@ func listErrors(errs []error) string {
 	return strings.Join(lines, "; ")
 }
 
-func asQuorum(err error) (*QuorumError, bool) { return errors.AsType[*QuorumError](err) }
+func asQuorum(err error) (*QuorumError, bool) { return errtype.As[*QuorumError](err) }
 
 // heldError returns an ErrHeld for a lock that is known to be unavailable without a round. left is the time until the
 // lock may be free, or 0 if unknown.
@@ -236,7 +237,7 @@ func appendNode(all *multierror.Error, node, op string, err error) *multierror.E
 // isFinal reports whether retrying after err is pointless: the context is done, the Locker is closed, or the
 // configuration is wrong, and not just that of a minority of the nodes.
 func isFinal(err error) bool {
-	if _, ended := errors.AsType[*diag.Ended](err); ended || errors.Is(err, ErrClosed) {
+	if _, ended := errtype.As[*diag.Ended](err); ended || errors.Is(err, ErrClosed) {
 		return true
 	}
 	return errors.Is(err, ErrConfig) && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, ErrHeld)

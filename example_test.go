@@ -169,7 +169,8 @@ func ExampleLostError() {
 		return context.Cause(ctx)
 	}, redlock.WithTTL(3*time.Second)) // renewed each second
 
-	lost, ok := errors.AsType[*redlock.LostError](err)
+	var lost *redlock.LostError
+	ok := errors.As(err, &lost)
 	fmt.Println(ok, lost.Reason)
 	// Output:
 	// true taken

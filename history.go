@@ -10,6 +10,7 @@ import (
 	"unicode"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/token"
@@ -171,7 +172,7 @@ func (le *Lease) saveRun(ctx context.Context) error {
 }
 
 func isMaxHold(err error) bool {
-	lost, ok := errors.AsType[*LostError](err)
+	lost, ok := errtype.As[*LostError](err)
 	return ok && lost.Reason == LostMaxHold
 }
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/events"
 	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/marker"
@@ -278,7 +279,7 @@ func (le *Lease) do(ctx context.Context, fn func(ctx context.Context) error) err
 	if le.ownsRun() {
 		le.markOutcome(ctx, fnErr, lost)
 	}
-	if gone, ok := errors.AsType[*LostError](le.Release(ctx)); ok && lost == nil {
+	if gone, ok := errtype.As[*LostError](le.Release(ctx)); ok && lost == nil {
 		lost = gone
 	}
 	switch {

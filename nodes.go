@@ -10,6 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
@@ -113,7 +114,7 @@ func parseNode(url string) ([]Node, error) {
 	default:
 		nodes = []Node{Master(a.Server)}
 	}
-	if e, ok := errors.AsType[*ConfigError](nodes[0].err); ok {
+	if e, ok := errtype.As[*ConfigError](nodes[0].err); ok {
 		return nil, errors.New(strings.TrimSpace(e.What + " " + e.Rule))
 	}
 	return nodes, nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/admin/change"
 	"github.com/redlock-go/redlock/internal/core/admin/change/carry"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
@@ -457,7 +458,7 @@ func (s *Sharded) Redeem(ctx context.Context, ticket string, opts ...LockOption)
 	var over, undecided error
 	for _, l := range s.groupsOf(t) {
 		lease, err := l.Redeem(ctx, ticket, opts...)
-		switch e, isOver := errors.AsType[*TicketError](err); {
+		switch e, isOver := errtype.As[*TicketError](err); {
 		case err == nil:
 			return lease, nil
 		case isOver && e.Used:

@@ -123,7 +123,8 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 		first := len(opts) > len(e.opts)
 		switch {
 		case t.led && errors.Is(t.err, ErrDone):
-			if lost, ok := errors.AsType[*redlock.LostError](err); ok {
+			var lost *redlock.LostError
+			if errors.As(err, &lost) {
 				return lost
 			}
 			return nil
@@ -194,7 +195,7 @@ func (t *term) run(ctx context.Context, lead func(context.Context, Term) error) 
 	t.err = lead(context.WithValue(ctx, leading{t.e.l, t.e.name}, true), Term{Name: t.e.name, Fence: lease.Fence()})
 	switch {
 	case ctx.Err() != nil:
-		t.lost, _ = errors.AsType[*redlock.LostError](lease.Err())
+		_ = errors.As(lease.Err(), &t.lost) // nil unless the lease was lost
 		t.shutDown = errors.Is(context.Cause(ctx), redlock.ErrShutdown)
 	case errors.Is(t.err, redlock.ErrLost) || errors.Is(t.err, redlock.ErrNoQuorum):
 		// Leases are renewed at different moments, so an inner one may be lost first. 10 ms is the
@@ -209,7 +210,8 @@ func (t *term) onlyLost() bool { return t.lost != nil && t.onlyStopped() }
 
 // onlyStopped reports whether lead returned nil, or an error caused by the cancellation of its context.
 func (t *term) onlyStopped() bool {
-	if child, ok := errors.AsType[*exec.ExitError](t.err); ok && !child.Exited() {
+	var child *exec.ExitError
+	if errors.As(t.err, &child) && !child.Exited() {
 		return true
 	}
 	return t.err == nil || errors.Is(t.err, context.Canceled) || errors.Is(t.err, redlock.ErrLost) || errors.Is(t.err, redlock.ErrNoQuorum)

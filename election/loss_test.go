@@ -69,7 +69,8 @@ func TestWhatAnOutageEndsIsNoReasonToLeave(t *testing.T) {
 				}))
 				require.Equal(t, 2, terms)
 				require.Len(t, ended, 1)
-				lost, ok := errors.AsType[*redlock.LostError](ended[0])
+				var lost *redlock.LostError
+				ok := errors.As(ended[0], &lost)
 				require.True(t, ok)
 				require.Equal(t, []string{"boss"}, lost.Names)
 				require.Equal(t, redlock.LostNoQuorum, lost.Reason)

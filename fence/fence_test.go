@@ -51,7 +51,8 @@ func TestGateDetails(t *testing.T) {
 	boom := errors.New("boom")
 	require.ErrorIs(t, g.Do("a", 35, func() error { return boom }), boom)
 	err := g.Do("a", 34, func() error { panic("a late write ran") })
-	stale, ok := errors.AsType[*fence.StaleError](err)
+	var stale *fence.StaleError
+	ok := errors.As(err, &stale)
 	require.True(t, ok, "a number counts as seen also if the write failed")
 	require.Equal(t, fence.StaleError{Key: "a", Fence: 34, Highest: 35}, *stale)
 	require.ErrorContains(t, err, "35")
@@ -200,7 +201,8 @@ func TestMiddlewareAnswers(t *testing.T) {
 		require.Equal(t, c.highest, resp.Header.Get(fence.Header))
 	}
 	err := s.Write(t.Context(), "a", 34, "v")
-	stale, ok := errors.AsType[*fence.StaleError](err)
+	var stale *fence.StaleError
+	ok := errors.As(err, &stale)
 	require.True(t, ok)
 	require.EqualValues(t, 35, stale.Highest)
 

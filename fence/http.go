@@ -166,7 +166,8 @@ func refuse(w http.ResponseWriter, err error) {
 	case err == nil:
 	case errors.Is(err, ErrStale):
 		highest := uint64(0)
-		if stale, ok := errors.AsType[*StaleError](err); ok {
+		var stale *StaleError
+		if errors.As(err, &stale) {
 			highest = stale.Highest
 		}
 		w.Header().Del(PassedHeader)

@@ -140,7 +140,8 @@ func (s *SQL) Do(ctx context.Context, key string, n uint64, write func(ctx conte
 				continue
 			}
 		}
-		if _, ended := errors.AsType[*endedError](err); ended { // part of the write may be committed without its token
+		var ended *endedError
+		if errors.As(err, &ended) { // part of the write may be committed without its token
 			_, _ = s.once(ctx, key, n, func(context.Context, *sql.Tx) error { return nil })
 		}
 		if !again || ctx.Err() != nil || try >= firstTries && !isConflict(err) {
@@ -247,10 +248,8 @@ func changed(ctx context.Context, tx *sql.Tx, statement string, args ...any) (in
 // isConflict reports whether a database ended a transaction because of another one, so
 // that it can be begun again.
 func isConflict(err error) bool {
-	if state, ok := errors.AsType[interface {
-		error
-		SQLState() string
-	}](err); ok {
+	var state interface{ SQLState() string }
+	if errors.As(err, &state) {
 		return state.SQLState() == "40001" || state.SQLState() == "40P01"
 	}
 	if err == nil {

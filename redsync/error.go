@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 var (
@@ -57,7 +58,7 @@ func (e *quorumError) Unwrap() []error { return append([]error{e.error}, e.nodes
 
 // failure translates a redlock error into redsync's.
 func (k *link) failure(err error) error {
-	if _, ok := errors.AsType[*redlock.QuorumError](err); !ok {
+	if _, ok := errtype.As[*redlock.QuorumError](err); !ok {
 		return err
 	}
 	if errors.Is(err, redlock.ErrHeld) {
@@ -83,12 +84,12 @@ func (k *link) taken(err error) error {
 
 // silent returns the nodes that gave no vote in the round that err is about.
 func (k *link) silent(err error) (nodes []*RedisError) {
-	quorum, ok := errors.AsType[*redlock.QuorumError](err)
+	quorum, ok := errtype.As[*redlock.QuorumError](err)
 	if !ok || quorum.Nodes == nil {
 		return nil
 	}
 	for _, err := range quorum.Nodes.Errors {
-		if node, ok := errors.AsType[*redlock.NodeError](err); ok {
+		if node, ok := errtype.As[*redlock.NodeError](err); ok {
 			nodes = append(nodes, &RedisError{Node: slices.Index(k.nodes, node.Node), Err: node})
 		}
 	}
@@ -108,6 +109,6 @@ func (k *link) unknown(found redlock.Status) error {
 
 // wasLost reports whether err is that of a lease that was lost for one of the reasons.
 func wasLost(err error, reasons ...redlock.LostReason) bool {
-	lost, ok := errors.AsType[*redlock.LostError](err)
+	lost, ok := errtype.As[*redlock.LostError](err)
 	return ok && slices.Contains(reasons, lost.Reason)
 }

@@ -1,19 +1,19 @@
 package redsync
 
 import (
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/events"
 )
 
 // logRefusal warns of an error that no retry cures. Many programs take every error of Lock for another holder.
 func logRefusal(name string, err error) {
-	if refusal, ok := errors.AsType[*redlock.ConfigError](err); ok && !isTransient(err) {
+	if refusal, ok := errtype.As[*redlock.ConfigError](err); ok && !isTransient(err) {
 		warnings.log().Warn(refusal.What, "redsync: this setup can never lock", "name", fmt.Sprintf("%.128s", name), "error", err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // This file counts the tries of Lock. A try is an attempt, however long it takes. While somebody holds the lock, Lock
@@ -111,11 +112,11 @@ func isTransient(err error) bool {
 
 // isDroppedClient reports whether checkKeys failed because a client of the program has lost its connection.
 func isDroppedClient(err error) bool {
-	failure, ok := errors.AsType[*RedisError](err)
+	failure, ok := errtype.As[*RedisError](err)
 	if !ok {
 		return false
 	}
-	_, ofSocket := errors.AsType[*net.OpError](failure.Err)
+	_, ofSocket := errtype.As[*net.OpError](failure.Err)
 	return ofSocket || errors.Is(failure.Err, io.EOF)
 }
 
@@ -158,11 +159,11 @@ func tokensOf(found redlock.Status) (tokens []string) {
 // quarantineLeft returns for how long an acquire will fail as with err because of a quarantine, and zero if that is
 // not the cause or its end is unknown.
 func quarantineLeft(err error) time.Duration {
-	quorum, ok := errors.AsType[*redlock.QuorumError](err)
+	quorum, ok := errtype.As[*redlock.QuorumError](err)
 	if !ok || !errors.Is(err, redlock.ErrNoQuorum) {
 		return 0
 	}
-	if q, ok := errors.AsType[*diag.Quarantined](err); !ok || q.Unsealed != nil || q.Evicted {
+	if q, ok := errtype.As[*diag.Quarantined](err); !ok || q.Unsealed != nil || q.Evicted {
 		return 0
 	}
 	return quorum.RetryAfter

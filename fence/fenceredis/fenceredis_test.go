@@ -69,7 +69,8 @@ func TestRedisReplies(t *testing.T) {
 	require.Nil(t, got, "the command's own nil")
 
 	_, err = fenceredis.Do(ctx, s.c, "n", 35, "DEL", "n")
-	stale, ok := errors.AsType[*fence.StaleError](err)
+	var stale *fence.StaleError
+	ok := errors.As(err, &stale)
 	require.True(t, ok)
 	require.Equal(t, fence.StaleError{Key: "n", Fence: 35, Highest: 36}, *stale)
 	_, err = fenceredis.Do(ctx, s.c, "n", 37, "INCR", "n", "too", "many")

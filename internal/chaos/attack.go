@@ -3,13 +3,13 @@ package chaos
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // Snapshot is how far a test is.
@@ -122,7 +122,7 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 		defer r.witness.close()
 	}
 	out, err := play(ctx, r)
-	if failure, is := errors.AsType[*ProgramError](err); is {
+	if failure, is := errtype.As[*ProgramError](err); is {
 		return out, r.complete(failure)
 	}
 	return out, err

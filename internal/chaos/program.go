@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // This file runs a user's program as the clients.
@@ -155,6 +156,6 @@ func (r *run) evidence() map[string][]byte {
 }
 
 func isProgramError(err error) bool {
-	_, is := errors.AsType[*ProgramError](err)
+	_, is := errtype.As[*ProgramError](err)
 	return is
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // Row is the result of one scenario.
@@ -93,7 +95,7 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 		})
 	}
 	playing.Wait()
-	if undo, found := errors.AsType[*UndoError](errors.Join(errs...)); found {
+	if undo, found := errtype.As[*UndoError](errors.Join(errs...)); found {
 		return nil, undo // the user must hear of it, whatever has ended the test
 	}
 	return rows, context.Cause(ctx)

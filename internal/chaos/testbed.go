@@ -19,6 +19,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // file is what a server of ours writes down.
@@ -283,7 +284,7 @@ func (f *testbed) removeKeys(ctx context.Context, m *member) {
 	if err == nil || f.notice == nil {
 		return
 	}
-	netErr, isOfNetwork := errors.AsType[net.Error](err)
+	netErr, isOfNetwork := errtype.As[net.Error](err)
 	if isLate := isOfNetwork && netErr.Timeout(); !f.isPrepared && !isLate {
 		return // a wrong address or password, which the run's own error explains
 	}

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 const (
@@ -92,7 +93,7 @@ func (w *witness) add(line string) error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	err := w.log.Add(line, w.at)
-	if malformed, is := errors.AsType[*worklog.LineError](err); is {
+	if malformed, is := errtype.As[*worklog.LineError](err); is {
 		malformed.Line = w.r.field.secrets.Hide(malformed.Line)
 	}
 	return err

@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
@@ -39,7 +40,7 @@ func (c *runCmd) holdBoth(a *app, s *supervise.Supervisor, lease *redlock.Lease)
 	ctx, stop := untilEither(s.Context(), lease.Context())
 	defer stop()
 	held, release, err = c.addOtherPrefix(ctx, a, lease)
-	if by, ok := errors.AsType[supervise.SignalError](context.Cause(ctx)); ok && err != nil {
+	if by, ok := errtype.As[supervise.SignalError](context.Cause(ctx)); ok && err != nil {
 		return nil, nil, a.exitBySignal(by)
 	}
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // chaosCmd injects faults while clients use the lock, and checks the history that the clients record.
@@ -202,7 +203,7 @@ func (c *chaosCmd) Run(a *app) error {
 		defer page.discard()
 	}
 	out, err := test(ctx)
-	if _, undoFailed := errors.AsType[*chaos.UndoError](err); undoFailed {
+	if _, undoFailed := errtype.As[*chaos.UndoError](err); undoFailed {
 		return err // after an interrupt too, since a server may be down
 	}
 	if err != nil {
@@ -281,7 +282,7 @@ func (c *chaosCmd) judgeFile(a *app) (chaos.Result, error) {
 // withOutput prints the failure of a program with its output line by line, since a stack trace is unreadable on one.
 // It returns other errors as they are.
 func (a *app) withOutput(err error) error {
-	if _, is := errors.AsType[*chaos.ProgramError](err); !is || a.flags.JSON {
+	if _, is := errtype.As[*chaos.ProgramError](err); !is || a.flags.JSON {
 		return err
 	}
 	indent := "redlock: "

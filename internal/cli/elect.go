@@ -9,6 +9,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/election"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // electCmd runs a command while this process is the elected leader.
@@ -147,8 +148,8 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 // result converts the election's error to an exit code: the command's own if it exited during its term, and 128+n if
 // signal n arrived while no command was running.
 func (p *candidate) result(err error) error {
-	lost, _ := errors.AsType[*redlock.LostError](err)
-	by, signaled := errors.AsType[supervise.SignalError](context.Cause(p.s.Context()))
+	lost, _ := errtype.As[*redlock.LostError](err)
+	by, signaled := errtype.As[supervise.SignalError](context.Cause(p.s.Context()))
 	switch {
 	case signaled && (errors.Is(err, context.Canceled) || lost != nil && lost.Reason == redlock.LostMaxHold):
 		return p.a.exitBySignal(by) // reaching --max-term is not a loss

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // failureJSON is what --json prints instead of a result. It has the same shape for every command.
@@ -37,7 +38,7 @@ func (a *app) exit(err error) int {
 	if err == nil {
 		return exitOK
 	}
-	if done, ok := errors.AsType[exitError](err); ok {
+	if done, ok := errtype.As[exitError](err); ok {
 		return int(done)
 	}
 	f := failureOf(err)
@@ -65,8 +66,8 @@ func (a *app) fail(f failure) {
 // failureOf classifies err, and determines its exit code.
 func failureOf(err error) failure {
 	f := failure{Kind: "failed", Text: strings.TrimPrefix(err.Error(), "redlock: "), Status: exitFailed}
-	_, usage := errors.AsType[*usageError](err)
-	by, signaled := errors.AsType[*interrupted](err)
+	_, usage := errtype.As[*usageError](err)
+	by, signaled := errtype.As[*interrupted](err)
 	switch {
 	case signaled:
 		f.Kind, f.Status = "interrupted", exitSignal+int(by.signal)
@@ -78,7 +79,7 @@ func failureOf(err error) failure {
 		f.Kind, f.Status = "done", exitHeld
 	case errors.Is(err, redlock.ErrHeld):
 		f.Kind, f.Status = "held", exitHeld
-		if q, ok := errors.AsType[*redlock.QuorumError](err); ok {
+		if q, ok := errtype.As[*redlock.QuorumError](err); ok {
 			f.Holder = q.Holder
 		}
 	case errors.Is(err, redlock.ErrNoQuorum):
@@ -91,12 +92,12 @@ func failureOf(err error) failure {
 
 // lostNodes returns the nodes' errors from a [redlock.LostError].
 func lostNodes(err error) (nodes []nodeJSON) {
-	lost, ok := errors.AsType[*redlock.LostError](err)
+	lost, ok := errtype.As[*redlock.LostError](err)
 	if !ok {
 		return nil
 	}
 	for _, one := range lost.Nodes.WrappedErrors() {
-		if e, ok := errors.AsType[*redlock.NodeError](one); ok {
+		if e, ok := errtype.As[*redlock.NodeError](one); ok {
 			nodes = append(nodes, nodeJSON{Node: e.Node, Error: e.Err.Error()})
 		}
 	}

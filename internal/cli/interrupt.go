@@ -2,11 +2,12 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"io"
 	"os"
 	"os/signal"
 	"syscall"
+
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // interrupted is the error of a command that a signal ended before it had a result.
@@ -38,8 +39,8 @@ func untilSignal(parent context.Context, more ...os.Signal) (ctx context.Context
 // orInterrupted returns the signal that cancelled ctx in place of err, since a failure during shutdown is only a
 // consequence. It returns err unchanged if there was no signal, or if err is nil or an exitError.
 func orInterrupted(ctx context.Context, err error) error {
-	_, done := errors.AsType[exitError](err)
-	by, ok := errors.AsType[*interrupted](context.Cause(ctx))
+	_, done := errtype.As[exitError](err)
+	by, ok := errtype.As[*interrupted](context.Cause(ctx))
 	if err == nil || done || !ok {
 		return err
 	}

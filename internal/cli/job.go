@@ -14,6 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/crontab"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // This file is the part of run that handles jobs: --schedule and --once-per, a run's outcome, and the messages for a
@@ -113,7 +114,7 @@ func (c *runCmd) record(a *app, lease *redlock.Lease, end *supervise.End, lost e
 }
 
 func atMaxHold(err error) bool {
-	lost, ok := errors.AsType[*redlock.LostError](err)
+	lost, ok := errtype.As[*redlock.LostError](err)
 	return ok && lost.Reason == redlock.LostMaxHold
 }
 
@@ -121,10 +122,10 @@ func atMaxHold(err error) bool {
 // skip is alarming, and so must be printed even if the exit code is 0.
 func (c *runCmd) skipped(f *failure, err error) (alarming bool) {
 	f.Status = c.ExitHeld
-	if _, ok := errors.AsType[*overstayError](err); ok {
+	if _, ok := errtype.As[*overstayError](err); ok {
 		return true
 	}
-	done, ok := errors.AsType[*redlock.DoneError](err)
+	done, ok := errtype.As[*redlock.DoneError](err)
 	if !ok {
 		return false
 	}
@@ -267,7 +268,7 @@ func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 	if c.Permits != nil {
 		return &rewordedError{fmt.Sprintf("no permit of %q is free (--permits %d); redlock ls shows the holders", c.Name, *c.Permits), err}
 	}
-	if overdue, ok := errors.AsType[*redlock.OverdueError](err); ok {
+	if overdue, ok := errtype.As[*redlock.OverdueError](err); ok {
 		label := overdue.Label
 		if label == "" { // the holder has no run record, but may still have a label
 			s, _ := l.Inspect(a.ctx, c.Name)
@@ -290,7 +291,7 @@ func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 		}
 	}
 	// The reply to a single attempt lacks the label. Fetch it, unless the error will not be printed.
-	if q, ok := errors.AsType[*redlock.QuorumError](err); ok && q.Holder == "" && (!c.isSilent() || a.flags.JSON) {
+	if q, ok := errtype.As[*redlock.QuorumError](err); ok && q.Holder == "" && (!c.isSilent() || a.flags.JSON) {
 		s, _ := l.Inspect(a.ctx, c.Name)
 		q.Holder = s.Label
 	}

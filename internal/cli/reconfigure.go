@@ -2,13 +2,13 @@ package cli
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"strings"
 	"syscall"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/admin/change"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // reconfigureCmd moves a deployment to another list of nodes.
@@ -73,7 +73,7 @@ func (a *app) change(command func(context.Context) error) (did change.Outcome, e
 	ctx, stop := untilSignal(a.ctx)
 	defer stop()
 	err = command(change.WithOutcome(ctx, &did))
-	if by, ok := errors.AsType[*interrupted](err); ok {
+	if by, ok := errtype.As[*interrupted](err); ok {
 		if by.signal == syscall.SIGINT {
 			a.interrupt = groupInterrupted
 		}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // renewals tracks the renewals of the lease under which a command runs. The command is stopped before the lease is
@@ -27,7 +27,7 @@ func newRenewals(grace time.Duration) *renewals {
 // hook returns the Locker option that reports renewals to r.
 func (r *renewals) hook() redlock.Option {
 	return redlock.WithHooks(redlock.Hooks{Renewed: func(e redlock.RenewEvent) {
-		if failure, ok := errors.AsType[*redlock.QuorumError](e.Err); ok {
+		if failure, ok := errtype.As[*redlock.QuorumError](e.Err); ok {
 			r.until = e.Until
 			r.failure.Store(failure)
 		} else if time.Until(r.until) > r.grace { // a success within the grace period is too late: the command is being stopped

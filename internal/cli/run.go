@@ -14,6 +14,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // runCmd runs a command under a lock, like flock(1) across hosts.
@@ -157,7 +158,7 @@ func (c *runCmd) supervisedNodes(a *app, s *supervise.Supervisor) ([]redlock.Nod
 	if err == nil {
 		err = c.awaitQuorum(ctx, a, func() error { return a.choosePrefix(ctx, nodes) })
 	}
-	if by, ok := errors.AsType[supervise.SignalError](context.Cause(ctx)); ok {
+	if by, ok := errtype.As[supervise.SignalError](context.Cause(ctx)); ok {
 		return nil, a.exitBySignal(by)
 	}
 	return nodes, err
@@ -165,7 +166,7 @@ func (c *runCmd) supervisedNodes(a *app, s *supervise.Supervisor) ([]redlock.Nod
 
 // exitWith prints err, unless the flags suppress it, and returns the exit code that the --exit flags assign to it.
 func (c *runCmd) exitWith(a *app, err error) error {
-	if done, ok := errors.AsType[exitError](err); ok {
+	if done, ok := errtype.As[exitError](err); ok {
 		return done
 	}
 	if errors.Is(err, errDefaultFirst) { // no failure: inPrefixOrder tries again
@@ -231,7 +232,7 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	lease, err := acquire(s.Context(), c.Name, opts...)
 	stop()
 	stopWatch()
-	if by, ok := errors.AsType[supervise.SignalError](context.Cause(s.Context())); ok {
+	if by, ok := errtype.As[supervise.SignalError](context.Cause(s.Context())); ok {
 		return nil, c.abortWait(a, l, lease, by)
 	}
 	return lease, c.explainHeld(a, l, err)
@@ -313,7 +314,7 @@ func (c *runCmd) withdraw(a *app, l *redlock.Locker, lease *redlock.Lease) {
 // startFailure returns the error for a command that was not started. It prints the cause, unless that is a signal or a
 // lost lease.
 func (a *app) startFailure(err error) error {
-	if by, ok := errors.AsType[supervise.SignalError](err); ok {
+	if by, ok := errtype.As[supervise.SignalError](err); ok {
 		return a.exitBySignal(by)
 	}
 	if errors.Is(err, redlock.ErrLost) {

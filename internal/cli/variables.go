@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"github.com/alecthomas/kong"
 
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // environment holds the environment variables of the invocation. It supplies the values of flags that were not given.
@@ -26,7 +26,7 @@ func (e environment) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (an
 		return nil, nil //nolint:nilnil // to kong, this means no value
 	}
 	value, err := config.Variables(e).Value(flag.Name)
-	if odd, ok := errors.AsType[*config.PrefixError](err); ok && odd.IsUsable() {
+	if odd, ok := errtype.As[*config.PrefixError](err); ok && odd.IsUsable() {
 		return value, nil // choosePrefix asks the nodes
 	}
 	if value == "" || err != nil {

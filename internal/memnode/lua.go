@@ -1,13 +1,13 @@
 package memnode
 
 import (
-	"errors"
 	"strconv"
 	"strings"
 
 	lua "github.com/yuin/gopher-lua"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // This file gives a script what it has in Redis: KEYS, ARGV, the table redis, and the conversions of values.
@@ -71,7 +71,7 @@ func (m *machine) eval(load func() program, args []string) (backend.Value, error
 
 // scriptError returns the error of the command that ended a script, or else the interpreter's as one line.
 func scriptError(err error) error {
-	if raised, ok := errors.AsType[*lua.ApiError](err); ok {
+	if raised, ok := errtype.As[*lua.ApiError](err); ok {
 		if refusal, ok := tagOf(raised.Object, "err"); ok {
 			return backend.RefusalError(refusal)
 		}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/election"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/plugs/internal/jobs"
 )
 
@@ -89,7 +90,7 @@ func lastTry(ctx context.Context) bool {
 // [asynq.Config], so that waiting for a lock uses up no retries. asynq also calls its ErrorHandler for requeued tasks,
 // so that handler should report only errors for which IsFailure is true.
 func IsFailure(err error) bool {
-	_, notYet := errors.AsType[*NotYetError](err)
+	_, notYet := errtype.As[*NotYetError](err)
 	return err != nil && !notYet
 }
 
@@ -101,7 +102,7 @@ func RetryDelay(other asynq.RetryDelayFunc) asynq.RetryDelayFunc {
 		other = asynq.DefaultRetryDelayFunc
 	}
 	return func(n int, err error, task *asynq.Task) time.Duration {
-		if _, notYet := errors.AsType[*NotYetError](err); notYet {
+		if _, notYet := errtype.As[*NotYetError](err); notYet {
 			return time.Second + rand.N(time.Second) // a pause, which bounds no round trip
 		}
 		return other(n, err, task)

@@ -18,6 +18,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
@@ -110,8 +111,8 @@ func stopped() error { return retry(codes.Aborted, "the call's lock has ended", 
 
 // refusal returns the status of a call that was not served. Its delays are advice to the client, not deadlines.
 func refusal(ctx context.Context, err error) error {
-	wrong, _ := errors.AsType[*redlock.ConfigError](err)
-	done, _ := errors.AsType[*redlock.DoneError](err)
+	wrong, _ := errtype.As[*redlock.ConfigError](err)
+	done, _ := errtype.As[*redlock.DoneError](err)
 	switch {
 	case ctx.Err() != nil:
 		return status.FromContextError(ctx.Err()).Err()
@@ -127,7 +128,7 @@ func refusal(ctx context.Context, err error) error {
 		return status.Error(codes.Internal, outcome.ReportMisconfigured(err))
 	}
 	after := time.Second
-	if q, ok := errors.AsType[*redlock.QuorumError](err); ok {
+	if q, ok := errtype.As[*redlock.QuorumError](err); ok {
 		after = max(after, q.RetryAfter)
 	}
 	return retry(codes.Unavailable, "the lock is temporarily unavailable", after)

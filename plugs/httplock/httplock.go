@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
@@ -71,8 +72,8 @@ func withoutWait(opts []redlock.LockOption) []redlock.LockOption {
 // refuse answers a request that did not get its lock, or whose handler was stopped.
 func refuse(w http.ResponseWriter, err error) {
 	status, after := http.StatusServiceUnavailable, time.Second // advice to the client, not a deadline
-	wrong, _ := errors.AsType[*redlock.ConfigError](err)
-	done, _ := errors.AsType[*redlock.DoneError](err)
+	wrong, _ := errtype.As[*redlock.ConfigError](err)
+	done, _ := errtype.As[*redlock.DoneError](err)
 	switch {
 	case done != nil && done.Outcome.IsFailure():
 		status, after = http.StatusFailedDependency, max(after, done.RetryAfter)
@@ -87,7 +88,7 @@ func refuse(w http.ResponseWriter, err error) {
 		http.Error(w, outcome.ReportMisconfigured(err), http.StatusInternalServerError)
 		return
 	default:
-		if q, ok := errors.AsType[*redlock.QuorumError](err); ok {
+		if q, ok := errtype.As[*redlock.QuorumError](err); ok {
 			after = max(after, q.RetryAfter)
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"sync"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
@@ -151,7 +152,7 @@ func (m *idempotent) admit(w http.ResponseWriter, r *http.Request) *call {
 		return nil
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, int64(m.options.MaxRequestBytes)))
-	if large, ok := errors.AsType[*http.MaxBytesError](err); ok {
+	if large, ok := errtype.As[*http.MaxBytesError](err); ok {
 		http.Error(w, fmt.Sprintf("the body may have at most %d bytes", large.Limit), http.StatusRequestEntityTooLarge)
 		return nil
 	} else if err != nil {

@@ -7,7 +7,6 @@ package riverlock
 
 import (
 	"context"
-	"errors"
 	"math/rand/v2"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/riverqueue/river/rivertype"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/plugs/internal/jobs"
 )
 
@@ -51,7 +51,7 @@ func OneAtATime(l *redlock.Locker, name func(*rivertype.JobRow) string, opts ...
 
 // isOrder reports whether a worker's error tells river what to do with the job.
 func isOrder(err error) bool {
-	_, cancels := errors.AsType[*rivertype.JobCancelError](err)
-	_, snoozes := errors.AsType[*rivertype.JobSnoozeError](err)
+	_, cancels := errtype.As[*rivertype.JobCancelError](err)
+	_, snoozes := errtype.As[*rivertype.JobSnoozeError](err)
 	return cancels || snoozes
 }

@@ -141,7 +141,8 @@ func TestSQLErrors(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "kept", got)
 		require.NoError(t, g.Write(t.Context(), "a", 34, "again"), "35 was rolled back")
-		stale, ok := errors.AsType[*fence.StaleError](g.Write(t.Context(), "a", 33, "late"))
+		var stale *fence.StaleError
+		ok := errors.As(g.Write(t.Context(), "a", 33, "late"), &stale)
 		require.True(t, ok)
 		require.Equal(t, fence.StaleError{Key: "a", Fence: 33, Highest: 34}, *stale)
 	})

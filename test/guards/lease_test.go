@@ -13,6 +13,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/seal"
@@ -278,7 +279,7 @@ func scenarioBreakMark(t *testing.T) string {
 		synctest.Wait()
 		require.NoError(t, b.Break(t.Context(), "x", lease.Token()))
 		<-lease.Context().Done()
-		if lost, _ := errors.AsType[*redlock.LostError](lease.Err()); lost.Reason != redlock.LostBroken {
+		if lost, _ := errtype.As[*redlock.LostError](lease.Err()); lost.Reason != redlock.LostBroken {
 			return "a renewal set the key again, and the holder was not told of the Break"
 		}
 		return ""

@@ -1,7 +1,6 @@
 package interleave_test
 
 import (
-	"errors"
 	"flag"
 	"os/exec"
 	"path/filepath"
@@ -13,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/testing/interleave/instrument"
 	"github.com/redlock-go/redlock/internal/testing/mutant"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -81,7 +81,7 @@ func playOn(t *testing.T, path string, first, n int, flags ...string) (broken st
 		return dead, first + strings.Count(string(out), "\nseed ") + 1, string(out)
 	}
 	found := violation.FindStringSubmatch(string(out))
-	if _, ended := errors.AsType[*exec.ExitError](err); !ended || found == nil {
+	if _, ended := errtype.As[*exec.ExitError](err); !ended || found == nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	seed, err = strconv.Atoi(found[1])

@@ -18,6 +18,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
@@ -388,7 +389,7 @@ func TestAdviceToTryAgain(t *testing.T) {
 				return err
 			}
 			err := once()
-			q, ok := errors.AsType[*redlock.QuorumError](err)
+			q, ok := errtype.As[*redlock.QuorumError](err)
 			require.True(t, ok)
 			if refuses {
 				require.ErrorContains(t, err, "could not be written: OOM command not allowed (raise maxmemory")

@@ -2,7 +2,6 @@ package nodes_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -18,6 +17,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
@@ -268,7 +268,7 @@ func stand(t *testing.T, holder, rival *redlock.Locker, n int) *standingLeases {
 func (s *standingLeases) alive(t *testing.T, when string) {
 	t.Helper()
 	for i, lease := range s.leases {
-		if lost, ok := errors.AsType[*redlock.LostError](lease.Err()); ok {
+		if lost, ok := errtype.As[*redlock.LostError](lease.Err()); ok {
 			t.Fatalf("%s: %v", when, lost)
 		}
 		_, err := s.rival.TryAcquire(t.Context(), lease.Names()[0])

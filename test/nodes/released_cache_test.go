@@ -1,7 +1,6 @@
 package nodes_test
 
 import (
-	"errors"
 	"os/exec"
 	"strings"
 	"testing"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -28,7 +28,7 @@ func playCacheMode(t *testing.T, program string) {
 		cmd := exec.CommandContext(t.Context(), program, strings.Fields("--max-ttl 1s --ttl 1s "+args)...)
 		cmd.Env = append(cmd.Environ(), "REDLOCK_NODES="+server.Addr(), "REDLOCK_NODE_TIMEOUT=2s", "GORACE=atexit_sleep_ms=0")
 		err := cmd.Run()
-		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
+		if exit, ok := errtype.As[*exec.ExitError](err); ok {
 			return exit.ExitCode()
 		}
 		require.NoError(t, err)

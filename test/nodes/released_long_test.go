@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
@@ -32,7 +33,7 @@ func playLongLeases(t *testing.T, program string) {
 	}
 	isRefused := func(args string) {
 		out, err := released(args).CombinedOutput()
-		exit, ok := errors.AsType[*exec.ExitError](err)
+		exit, ok := errtype.As[*exec.ExitError](err)
 		require.True(t, ok, "%s: %v: %s", args, err, out)
 		require.Equal(t, exitHeld, exit.ExitCode(), "%s: %s", args, out)
 	}

@@ -2,7 +2,6 @@ package nodes_test
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -20,6 +19,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/memnode"
@@ -252,7 +252,7 @@ func TestNODE05_AReplicaThatLacksTheLock(t *testing.T) {
 				time.Sleep(200 * time.Millisecond)
 			}
 			if n == 1 {
-				lost, ok := errors.AsType[*redlock.LostError](lease.Err())
+				lost, ok := errtype.As[*redlock.LostError](lease.Err())
 				require.True(t, ok)
 				require.Equal(t, redlock.LostTaken, lost.Reason)
 				require.Less(t, lost.Until.Sub(began), 10*time.Second)

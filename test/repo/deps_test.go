@@ -256,7 +256,7 @@ func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second; _ = clo
 // layers are the packages that the lock is made of, the lowest first. Each may import those before
 // it, and no other of this module.
 var layers = []string{
-	"clock", "diag", "scripts", "backend", "vote", "seal", "token", "holders", "fencing", "protocol",
+	"errtype", "clock", "diag", "scripts", "backend", "vote", "seal", "token", "holders", "fencing", "protocol",
 	"hedge", "usercode", "config", "schedule", "redisconn", "node", "sentinel", "cluster", "events",
 	"nodeset", "inspect", "marker", "waiters",
 	"admin/check", "admin/change/carry", "admin/change",
@@ -334,7 +334,7 @@ func TestCoreImportsNoAdminRejectsBadInput(t *testing.T) {
 // withoutIO are the packages that protocol may reach. Each has those of its imports that could do I/O, and what it
 // takes from them.
 var withoutIO = map[string][]string{
-	"protocol": nil, "fencing": nil, "holders": nil, "seal": nil, "vote": nil, "backend": nil, "scripts": nil,
+	"errtype": nil, "protocol": nil, "fencing": nil, "holders": nil, "seal": nil, "vote": nil, "backend": nil, "scripts": nil,
 	"clock": {"golang.org/x/sys/unix"},                           // the boot clock, which TestPureFiles keeps protocol from reading
 	"diag":  {"net", "os", "github.com/hashicorp/go-multierror"}, // error types
 	"token": {"github.com/google/uuid"},                          // the format of a token

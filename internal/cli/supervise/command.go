@@ -13,6 +13,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // command is the supervisor's view of a running command, which it controls through the watchdog.
@@ -153,7 +155,7 @@ func (c *command) start() error {
 	c.s.reap() // updates foreignChildren
 	c.s.mu.Lock()
 	defer c.s.mu.Unlock()
-	if by, ok := errors.AsType[SignalError](context.Cause(c.s.ctx)); ok {
+	if by, ok := errtype.As[SignalError](context.Cause(c.s.ctx)); ok {
 		return by
 	}
 	if err := c.Lease.Err(); err != nil { // for example, this process was stopped and resumed too late
@@ -285,7 +287,7 @@ func (c *command) startBackupKiller() (stop func() (killed bool)) {
 // if this process were stopped, and its orphans could not be told from foreignChildren.
 func (c *command) orphaned() (Outcome, error) {
 	status, unkillable := c.s.killOrphans(c.pid)
-	if by, ok := errors.AsType[SignalError](context.Cause(c.s.ctx)); ok && c.s.cmd == nil {
+	if by, ok := errtype.As[SignalError](context.Cause(c.s.ctx)); ok && c.s.cmd == nil {
 		return Outcome{}, by // the signal went to all processes, before the watchdog could catch it
 	}
 	switch {

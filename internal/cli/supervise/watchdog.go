@@ -3,7 +3,6 @@
 package supervise
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -13,6 +12,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 const (
@@ -78,7 +79,7 @@ func (w *watchdog) start() bool {
 		}
 		var err error
 		if w.job, err = startJob(l, w.tty); err != nil {
-			errno, ok := errors.AsType[syscall.Errno](err)
+			errno, ok := errtype.As[syscall.Errno](err)
 			if !ok {
 				errno = syscall.EINVAL
 			}

@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"context"
-	"errors"
 	"net"
 	"os"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
@@ -143,7 +143,7 @@ func (l *link) shouldRedial() bool {
 func (l *link) recordRefusals(b *batch) {
 	for i := range b.replies {
 		if op, r := b.calls[i].Op, &b.replies[i]; r.Code == backend.Error && (op == backend.Hello || op == backend.Members) {
-			if _, slot := errors.AsType[*diag.Slot](diag.ClusterRefusal(r.Err)); !slot {
+			if _, slot := errtype.As[*diag.Slot](diag.ClusterRefusal(r.Err)); !slot {
 				l.refused.Store(true)
 			}
 		}

@@ -3,12 +3,12 @@ package cluster
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
@@ -112,7 +112,7 @@ func (v *View) noMajorityError(nodes []diag.Server) error {
 
 func hasConfigError(all []diag.Server) bool {
 	return slices.ContainsFunc(all, func(s diag.Server) bool {
-		_, ok := errors.AsType[*diag.Config](s.Err)
+		_, ok := errtype.As[*diag.Config](s.Err)
 		return ok
 	})
 }

@@ -1,11 +1,12 @@
 package config
 
 import (
-	"errors"
 	"fmt"
 	"regexp"
 	"strings"
 	"unicode"
+
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // Prefix is the name of the key prefix setting. Its variable is never trimmed: it is either used exactly or rejected.
@@ -25,7 +26,7 @@ func (v Variables) HasEmptyPrefix() bool {
 // accepted where the nodes are sealed for it.
 func (v Variables) OddPrefix() *PrefixError {
 	_, err := v.Value(Prefix)
-	if odd, ok := errors.AsType[*PrefixError](err); ok && odd.IsUsable() {
+	if odd, ok := errtype.As[*PrefixError](err); ok && odd.IsUsable() {
 		return odd
 	}
 	return nil

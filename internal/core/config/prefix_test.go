@@ -1,13 +1,13 @@
 package config_test
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 var honestPrefixes = []string{
@@ -42,7 +42,7 @@ func TestLeftoversInAPrefixAreRefused(t *testing.T) {
 	} {
 		for _, value := range values {
 			_, err := prefixOf(value)
-			odd, ok := errors.AsType[*config.PrefixError](err)
+			odd, ok := errtype.As[*config.PrefixError](err)
 			require.True(t, ok, "%q", value)
 			require.Contains(t, odd.Has, has, "%q", value)
 		}

@@ -9,6 +9,8 @@ import (
 	"fmt"
 	"os"
 	"slices"
+
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // parseTLS parses the TLS parameters of a rediss:// URL. If host is empty, each server's certificate is verified
@@ -111,7 +113,7 @@ func (tlsFiles) Put(string, *tls.ClientSessionState) {}
 
 // withoutPath strips the path from a file error. In a malformed URL, the supposed path may contain a secret.
 func withoutPath(err error) error {
-	if e, ok := errors.AsType[*os.PathError](err); ok {
+	if e, ok := errtype.As[*os.PathError](err); ok {
 		return e.Err
 	}
 	return err

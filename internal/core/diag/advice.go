@@ -1,22 +1,23 @@
 package diag
 
 import (
-	"errors"
 	"slices"
 	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // Advice splits an error into a description of the problem and the advice on what to do. If the error has no advice, do
 // is otherwise.
 func Advice(err error, otherwise string) (what, do string) {
-	if e, ok := errors.AsType[*Config](err); ok && e.What == "refused" {
+	if e, ok := errtype.As[*Config](err); ok && e.What == "refused" {
 		return "the server refused: " + e.Value, e.Rule
 	}
-	if e, ok := errors.AsType[*Slot](err); ok {
+	if e, ok := errtype.As[*Slot](err); ok {
 		what, do, _ = strings.Cut(e.What, "; ")
 		return e.Err.Error() + " (" + what + ")", do
 	}
-	if e, ok := errors.AsType[*Hinted](err); ok {
+	if e, ok := errtype.As[*Hinted](err); ok {
 		return strings.Replace(err.Error(), " ("+e.Do+")", "", 1), e.Do
 	}
 	text := strings.TrimPrefix(err.Error(), "redlock: ")

@@ -6,6 +6,8 @@ import (
 	"net"
 	"os"
 	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // Hinted is an error that may go away by itself, with advice on how to fix it sooner.
@@ -34,7 +36,7 @@ func (e LookUp) Timeout() bool { return e.Late }
 // it adds who announced the address (by) and how to change it (how). An address that works inside a container network,
 // or on the server's own machine, may be unreachable for this client.
 func ExplainAnnounced(server, by, how string, err error) error {
-	if e, ok := errors.AsType[*net.OpError](err); ok && e.Op == "dial" {
+	if e, ok := errtype.As[*net.OpError](err); ok && e.Op == "dial" {
 		return fmt.Errorf("%s, %s: %w; start it, or %s", server, by, e, how) // wraps e, not err, to drop the advice meant for a configured address
 	}
 	return fmt.Errorf("%s: %w", server, err)
@@ -87,7 +89,7 @@ func IsTimeout(err error) bool {
 
 // Timeout adds ErrSilent, with its advice, to a timeout that has no advice yet. It returns other errors unchanged.
 func Timeout(err error) error {
-	if _, hinted := errors.AsType[*Hinted](err); err == nil || hinted || !IsTimeout(err) || errors.Is(err, ErrSilent) {
+	if _, hinted := errtype.As[*Hinted](err); err == nil || hinted || !IsTimeout(err) || errors.Is(err, ErrSilent) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", err, ErrSilent)
@@ -113,12 +115,12 @@ func FromCallback(name string, err error) error {
 
 // IsFromCallback reports whether [FromCallback] has marked err.
 func IsFromCallback(err error) bool {
-	_, ok := errors.AsType[*callbackError](err)
+	_, ok := errtype.As[*callbackError](err)
 	return ok
 }
 
 // MayBeReply reports whether the text of err may be from a server, and not from the user's code or the network.
 func MayBeReply(err error) bool {
-	_, network := errors.AsType[*net.OpError](err)
+	_, network := errtype.As[*net.OpError](err)
 	return !network && !IsFromCallback(err)
 }

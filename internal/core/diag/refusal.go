@@ -3,6 +3,8 @@ package diag
 import (
 	"errors"
 	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // This file turns error replies from servers into advice that the user can act on.
@@ -38,13 +40,13 @@ func Explain(err error) error {
 	if err == nil {
 		return errors.New("refused")
 	}
-	if e, ok := errors.AsType[*Slot](err); ok {
+	if e, ok := errtype.As[*Slot](err); ok {
 		return e
 	}
-	if e, ok := errors.AsType[LookUp](err); ok {
+	if e, ok := errtype.As[LookUp](err); ok {
 		return e
 	}
-	if _, ok := errors.AsType[*Config](err); ok {
+	if _, ok := errtype.As[*Config](err); ok {
 		return err
 	}
 	text := err.Error()
@@ -93,6 +95,6 @@ func Explain(err error) error {
 
 // LacksRight reports whether err is a Config for a missing ACL right or a missing command.
 func LacksRight(err error) bool {
-	e, ok := errors.AsType[*Config](err)
+	e, ok := errtype.As[*Config](err)
 	return ok && (e.Rule == RightsAdvice || e.Rule == CommandAdvice)
 }

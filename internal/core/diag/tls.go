@@ -2,9 +2,10 @@ package diag
 
 import (
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 const missingSAN = "it has no subjectAltName with a host name or an IP address"
@@ -12,7 +13,7 @@ const missingSAN = "it has no subjectAltName with a host name or an IP address"
 // ExplainMissingSAN adds a note to a TLS error if the server's certificate names no host at all. The error's own text
 // does not distinguish that from a certificate for another host.
 func ExplainMissingSAN(err error) error {
-	if e, ok := errors.AsType[x509.HostnameError](err); ok && len(e.Certificate.DNSNames)+len(e.Certificate.IPAddresses) == 0 {
+	if e, ok := errtype.As[x509.HostnameError](err); ok && len(e.Certificate.DNSNames)+len(e.Certificate.IPAddresses) == 0 {
 		return fmt.Errorf("%w (%s)", err, missingSAN)
 	}
 	return err

@@ -7,6 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
@@ -239,7 +240,7 @@ func (n *State) readForeignSeal(spec seal.Spec, got seal.Seal, text string) elig
 // failVote returns Misconfigured for a configuration error, and Failed for any other error, which costs only this
 // node's vote (promise P2).
 func failVote(err error) vote.Vote {
-	if _, ok := errors.AsType[*diag.Config](err); ok {
+	if _, ok := errtype.As[*diag.Config](err); ok {
 		return vote.Misconfigured
 	}
 	return vote.Failed

@@ -9,6 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -353,7 +354,7 @@ func DropsConn(err error) bool {
 	if err == nil {
 		return false
 	}
-	if e, ok := errors.AsType[*diag.Slot](err); ok {
+	if e, ok := errtype.As[*diag.Slot](err); ok {
 		return e.Moves
 	}
 	text := err.Error()

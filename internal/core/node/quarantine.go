@@ -1,11 +1,11 @@
 package node
 
 import (
-	"errors"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
@@ -102,7 +102,7 @@ func (n *State) quarantined(left time.Duration, why string) eligibility {
 		unsealed = n.Deployment.MembershipError()
 	}
 	var err error = &diag.Quarantined{Left: left, Why: why, Evicted: recurs, Unsealed: unsealed}
-	if c, ok := errors.AsType[*diag.Config](n.sealing.err); ok { // waiting does not fix a configuration error
+	if c, ok := errtype.As[*diag.Config](n.sealing.err); ok { // waiting does not fix a configuration error
 		err = diag.Wrong("quarantined, and its seal was refused:", c.Value, c.Rule)
 	}
 	return eligibility{vote: failVote(err), quarantined: true, left: left, err: err}

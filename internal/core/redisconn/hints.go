@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // explainHangUp adds the likely cause to the error of a connection that was closed before its first reply. A server
@@ -115,7 +116,7 @@ func explainSocketError(err error) error {
 
 // explainDialError adds a remedy to the error of a failed dial.
 func explainDialError(err error) error {
-	if _, ok := errors.AsType[*net.DNSError](err); ok {
+	if _, ok := errtype.As[*net.DNSError](err); ok {
 		return fmt.Errorf("%w; correct the host name, or check the DNS resolver", err)
 	}
 	if errors.Is(err, syscall.ECONNREFUSED) {

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9/maintnotifications"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // This file lets go-redis authenticate a connection, without an error or a new series in the application's metrics.
@@ -176,7 +177,7 @@ func (l *login) end() { _ = l.pubsub.Close() }
 
 // unlessRefused returns nil if err is an error reply from the server, and err otherwise.
 func unlessRefused(err error) error {
-	if _, refusal := errors.AsType[redis.Error](err); refusal {
+	if _, refusal := errtype.As[redis.Error](err); refusal {
 		return nil
 	}
 	return err

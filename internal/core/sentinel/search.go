@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/usercode"
@@ -129,7 +130,7 @@ func (w *Watch) askMember(ctx context.Context, r *roster, addr string) (Report, 
 	if w.search == nil {
 		return report, err
 	}
-	if e, ok := errors.AsType[*diag.Config](err); ok && strings.Contains(e.Value, "NOAUTH") {
+	if e, ok := errtype.As[*diag.Config](err); ok && strings.Contains(e.Value, "NOAUTH") {
 		w.search.logsIn.Store(true)
 		report, err = w.wire.Ask(ctx, addr, r.name, w.timeout)
 	}

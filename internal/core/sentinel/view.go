@@ -2,13 +2,13 @@ package sentinel
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
@@ -82,7 +82,7 @@ func (v *View) addAnswer(a hedge.Answer[Report], isSeed bool) {
 // addFailure records that a sentinel did not reply, or refused. Discovered sentinels are counted separately, because
 // each may be a seed under another address.
 func (v *View) addFailure(addr string, err error, isSeed bool) {
-	if _, ok := errors.AsType[*diag.Config](err); ok {
+	if _, ok := errtype.As[*diag.Config](err); ok {
 		if isSeed {
 			v.configErrs[0]++
 		} else {

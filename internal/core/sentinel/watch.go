@@ -2,7 +2,6 @@ package sentinel
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -12,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
@@ -263,7 +263,7 @@ func (w *Watch) CheckSubscribe() (denied bool, err error) {
 	}
 	for range r.addrs {
 		why := <-failures
-		if e, ok := errors.AsType[*diag.Config](Refusal(why)); ok && e.Rule == RightsAdvice {
+		if e, ok := errtype.As[*diag.Config](Refusal(why)); ok && e.Rule == RightsAdvice {
 			denied = true
 		} else if why != nil {
 			err = Refusal(why)

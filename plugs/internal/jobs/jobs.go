@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 // early is how long before its tick a scheduler may start a job. Timers follow the monotonic clock and ticks the wall
@@ -39,7 +40,7 @@ func WithTick(opts []redlock.LockOption, s redlock.Schedule, due time.Time) []re
 // Elsewhere reports whether the error of an acquire means only that another host runs the job, or has run it.
 // A run that failed, and a holder that should long have finished, are trouble instead.
 func Elsewhere(err error) bool {
-	if _, overdue := errors.AsType[*redlock.OverdueError](err); overdue || errors.Is(err, redlock.ErrRunFailed) {
+	if _, overdue := errtype.As[*redlock.OverdueError](err); overdue || errors.Is(err, redlock.ErrRunFailed) {
 		return false
 	}
 	return errors.Is(err, redlock.ErrHeld) || errors.Is(err, redlock.ErrDone)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
@@ -76,7 +77,7 @@ func (t *Tasks) attempt(ctx context.Context, name string, handler func(context.C
 	}
 	result := outcome.Run(ctx, t.locker, name, work, append(slices.Clone(opts), redlock.WithRerun())...)
 	// Options are opaque, so only this refusal, which asks no node, tells that they have no period.
-	if wrong, ok := errors.AsType[*redlock.ConfigError](result.Err); ok && result.Verdict == outcome.NotBegun && wrong.What == "rerun" {
+	if wrong, ok := errtype.As[*redlock.ConfigError](result.Err); ok && result.Verdict == outcome.NotBegun && wrong.What == "rerun" {
 		result = outcome.Run(ctx, t.locker, name, work, opts...)
 	}
 	switch {
@@ -91,7 +92,7 @@ func (t *Tasks) attempt(ctx context.Context, name string, handler func(context.C
 // judgeRefusal returns the results of Do for a task whose handler was not called. A run of the period that has failed, or
 // may yet fail, completes no task.
 func judgeRefusal(name string, refusal error) (again bool, err error) {
-	done, ok := errors.AsType[*redlock.DoneError](refusal)
+	done, ok := errtype.As[*redlock.DoneError](refusal)
 	switch {
 	case !ok:
 		return errors.Is(refusal, redlock.ErrHeld) || errors.Is(refusal, redlock.ErrNoQuorum) || errors.Is(refusal, redlock.ErrClosed), refusal
@@ -106,6 +107,6 @@ func judgeRefusal(name string, refusal error) (again bool, err error) {
 // isOutOfTime reports whether a handler was stopped because it took longer than its options allow. That uses up an
 // attempt, or a task that is always too slow would come again for ever.
 func isOutOfTime(loss error) bool {
-	lost, ok := errors.AsType[*redlock.LostError](loss)
+	lost, ok := errtype.As[*redlock.LostError](loss)
 	return ok && (lost.Reason == redlock.LostMaxHold || lost.Reason == redlock.LostExpired && !lost.Stalled)
 }

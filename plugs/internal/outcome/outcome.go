@@ -11,6 +11,7 @@ import (
 	"errors"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/events"
 )
 
@@ -66,9 +67,9 @@ func Run(ctx context.Context, l *redlock.Locker, name string, handler func(conte
 		return Result{Verdict: NotBegun, Err: err}
 	}
 	// The handler's own error may be the loss of another lock.
-	if lost, ok := errors.AsType[*redlock.LostError](err); ok && result.Verdict == Succeeded {
+	if lost, ok := errtype.As[*redlock.LostError](err); ok && result.Verdict == Succeeded {
 		result.Lost = lost
-	} else if lost, ok := errors.AsType[*redlock.LostError](lease.Err()); ok {
+	} else if lost, ok := errtype.As[*redlock.LostError](lease.Err()); ok {
 		result.Lost = lost
 	}
 	if result.Lost == nil {

@@ -13,6 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
@@ -100,7 +101,7 @@ func runChange(ctx context.Context, s *nodeset.Set, op string, other, gone []nod
 	defer cancel()
 	defer context.AfterFunc(s.Following(), cancel)() // Close does not close the other list's connections
 	err := c.advance(ctx)
-	_, ended := errors.AsType[*diag.Ended](err)
+	_, ended := errtype.As[*diag.Ended](err)
 	if ended && s.Following().Err() != nil {
 		err = diag.ErrClosed
 	}

@@ -2,7 +2,6 @@ package change
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,6 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/seal"
@@ -232,7 +232,7 @@ func (c *change) tooManyGoneError(l seal.List) error {
 // explainUnanswered adds advice about a permanently dead node to err, the error of a survey of s.
 func (c *change) explainUnanswered(s *nodeset.Set, err error) error {
 	const asGone = "a node that leaves the list and is permanently shut down need not answer: name it as gone (--gone)"
-	_, silent := errors.AsType[*unansweredError](err)
+	_, silent := errtype.As[*unansweredError](err)
 	switch {
 	case !silent || c.op == opRetire:
 		return err

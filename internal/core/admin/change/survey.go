@@ -10,6 +10,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
@@ -53,7 +54,7 @@ func survey(ctx context.Context, s *nodeset.Set, op string, excused func(site in
 		if vote := s.SealSites[i].Config().Index; !reported[vote] {
 			all, reported[vote] = s.Failed(all, s.Deployment.Names[i], op, a.Err), true
 		}
-		if _, ok := errors.AsType[*diag.Config](a.Err); ok {
+		if _, ok := errtype.As[*diag.Config](a.Err); ok {
 			conf = a.Err
 		}
 	}

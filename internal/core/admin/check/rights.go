@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
@@ -67,7 +68,7 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 			r.add(Problem, what, do)
 			unexplained[0] = nil
 		}
-		if e, ok := errors.AsType[*diag.Hinted](written[i].Err); ok && written[i].Code == backend.Error {
+		if e, ok := errtype.As[*diag.Hinted](written[i].Err); ok && written[i].Code == backend.Error {
 			r.addWritesRefused(e.Err.Error())
 			unexplained[1] = nil
 		} else if diag.LacksRight(written[i].Err) && !r.OK {

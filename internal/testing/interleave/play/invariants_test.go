@@ -4,13 +4,13 @@ package play
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
@@ -24,7 +24,7 @@ const keyPrefix = locktest.DefaultPrefix
 // isPromised reports whether no rival of g may have its lock now. That lasts until the Until, so a little longer than
 // the Context, unless the lease was broken or the holder knows that it has ended early.
 func (s *storm) isPromised(g *grant) bool {
-	if lost, ok := errors.AsType[*redlock.LostError](g.lease.Err()); ok && lost.Reason == redlock.LostTaken {
+	if lost, ok := errtype.As[*redlock.LostError](g.lease.Err()); ok && lost.Reason == redlock.LostTaken {
 		return false
 	}
 	until := g.until() // others may run during this call, so it comes before the rest

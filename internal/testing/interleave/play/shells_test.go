@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
 )
 
@@ -254,7 +255,7 @@ func (p *process) hold(lease *redlock.Lease, reads bool) {
 
 // isCutShortByClose reports whether a Release has failed since its Locker was closed.
 func isCutShortByClose(err error) bool {
-	if lost, ok := errors.AsType[*redlock.LostError](err); ok {
+	if lost, ok := errtype.As[*redlock.LostError](err); ok {
 		return lost.Reason == redlock.LostClosed
 	}
 	return errors.Is(err, redlock.ErrClosed)
