@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
@@ -80,6 +81,7 @@ var silenceRedis = sync.OnceFunc(func() { redis.SetLogger(noLog{}) })
 // os.Environ returns.
 func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, stderr io.Writer) (code int) {
 	silenceRedis()
+	diag.AdviseCommand()
 	if chaos.ChildMain() || supervise.Watchdog(args) {
 		return exitOK
 	}
