@@ -16,7 +16,14 @@ var (
 var ErrSentinel = errors.New("it is a Sentinel")
 
 // ErrSilent means that a server did not answer within the node timeout.
-var ErrSilent = errors.New("no answer within the node timeout; see whether it hangs or is cut off, or give it more time (WithNodeTimeout, --node-timeout)")
+var ErrSilent error = silentError{}
+
+// silentError is a type so that its advice is chosen when it is read, and not before the command has started.
+type silentError struct{}
+
+func (silentError) Error() string {
+	return "no answer within the node timeout; see whether it hangs or is cut off, or give it more time with " + ForReader("WithNodeTimeout", "--node-timeout")
+}
 
 // Config is a configuration error: an argument, a server or a deployment breaks a rule. Waiting does not fix it.
 type Config struct {
