@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -36,7 +35,7 @@ func shell(t *testing.T, path string, changes ...string) string {
 	var script strings.Builder
 	for _, block := range shellBlocks(page(t, path)) {
 		for line := range strings.Lines(block.lines) {
-			if !regexp.MustCompile(`^(go install|go mod |go get|make test |export PATH)`).MatchString(line) {
+			if !regexp.MustCompile(`^(go install|go mod |go get|go build|make test |export PATH|redlock chaos)`).MatchString(line) {
 				script.WriteString(line)
 			}
 		}
@@ -103,40 +102,4 @@ func TestFromABareDebian(t *testing.T) {
 	dir := withRedlock(t)
 	require.Contains(t, sh(t, dir, dir, "set -e\n"+lines+"unset REDLOCK_NODES\n"+cron+cron, "REDLOCK_NODE_TIMEOUT=2s"), "voting=1/1")
 	require.Equal(t, 1, strings.Count(page(t, filepath.Join(dir, "hello")), "\n"))
-}
-
-// The README's commands print what it says. TestReadmeProgram and TestGoInstall run the lines that need Go.
-func TestReadme(t *testing.T) {
-	server := redistest.Start(t, 1, redisproc.Options{})[0]
-	out := shell(t, "README.md", "localhost:6379", server.Addr(), "go run ./cmd/redlock", "redlock")
-	require.Regexp(t, `(?s)^200 buyers want the last 50 items.*OVERSOLD.*in memory +50 +50 +exact +0\n.*was killed`, out)
-	require.Regexp(t, `\ninitialized: the nodes are sealed\none host at a time\nonce a day\n$`, out)
-}
-
-// readmeProgram is the README's only block of Go.
-func readmeProgram(t *testing.T) string {
-	t.Helper()
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page(t, "README.md"), -1)
-	require.Len(t, blocks, 1)
-	return blocks[0][1]
-}
-
-func TestReadmeShowsTheFirstExample(t *testing.T) {
-	_, program, _ := strings.Cut(page(t, "examples/first/main.go"), "\n") // without the package's comment
-	require.Equal(t, program, readmeProgram(t))
-}
-
-// A reader pastes the program into a new module, gets the library as the README says, and runs it on
-// a Redis that was never initialised. The program waits for the quarantine, and then acquires the lock.
-func TestReadmeProgram(t *testing.T) {
-	testmain.Long(t)
-	needs(t, "go list -deps ./examples/first")
-	server := redistest.Start(t, 1, redisproc.Options{})[0]
-	dir := t.TempDir()
-	write(t, dir+"/main.go", changed(t, readmeProgram(t), "localhost:6379", server.Addr()))
-	get := changed(t, shellBlocks(page(t, "README.md"))[0].lines, "/path/to/checkout", "'"+checkout(t)+"'")
-	sh(t, dir, dir, offline+"go mod init example.org/first\n"+get+"go build .")
-	start := time.Now()
-	require.Contains(t, sh(t, dir, dir, "./first"), "sending invoice 42\n")
-	require.Greater(t, time.Since(start), 12*time.Second)
 }

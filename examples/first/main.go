@@ -11,8 +11,8 @@ import (
 )
 
 func main() {
-	rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379"})  // the client that you already have
-	locker, err := redlock.New([]redlock.Node{redlock.Client(rdb)}) // with three nodes, locking goes on if one is down
+	rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379"}) // or your Sentinel or Cluster client
+	locker, err := redlock.New(redlock.Universal(rdb))
 	if err != nil {
 		log.Fatal(err)
 	}
