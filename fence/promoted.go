@@ -21,8 +21,8 @@ func goesPast(gate LeaseDoer) bool {
 			if t.Kind() != reflect.Struct {
 				continue
 			}
-			for f := range t.Fields() {
-				if f.Anonymous {
+			for i := range t.NumField() {
+				if f := t.Field(i); f.Anonymous {
 					embedded = append(embedded, f.Type)
 				}
 			}

@@ -165,7 +165,8 @@ func TestAClientThatChangesKeys(t *testing.T) {
 	plain, hooked := clientOf(t, addr), clientOf(t, addr)
 	hooked.AddHook(prefixing("shop:"))
 	require.NoError(t, over(t, goredis.NewPool(plain)).NewMutex("free").Lock())
-	for _, client := range []goredislib.UniversalClient{hooked, namespaced{plain, new(0)}, namespaced{plain, new(1)}} {
+	one := 1
+	for _, client := range []goredislib.UniversalClient{hooked, namespaced{plain, new(int)}, namespaced{plain, &one}} {
 		rs := over(t, goredis.NewPool(client))
 		err := rs.NewMutex("order:7").Lock()
 		require.ErrorIs(t, err, redlock.ErrConfig)

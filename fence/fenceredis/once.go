@@ -8,6 +8,3 @@ type once struct{ *redis.Cmd }
 
 // NoRetry tells go-redis not to resend the command.
 func (once) NoRetry() bool { return true }
-
-// Clone is for clients that copy commands.
-func (c once) Clone() redis.Cmder { return once{c.Cmd.Clone().(*redis.Cmd)} }

@@ -185,7 +185,8 @@ func (r *run) direct(ctx context.Context) (Result, error) {
 // weigh adds what an attempt has seen to its result. unshown is why watching it was given up, or "".
 func (r *Result) weigh(a *attempt, unshown string) {
 	if gap, known := a.withoutHolder(); known {
-		r.withoutHolder = new(seconds(gap))
+		withoutHolder := seconds(gap)
+		r.withoutHolder = &withoutHolder
 	}
 	if r.Verdict == Violated {
 		return

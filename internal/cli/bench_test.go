@@ -28,7 +28,7 @@ func TestBenchOnTheirNodes(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(r.out), &out))
 	require.Equal(t, 3, out.Nodes)
 	require.Equal(t, "1s", out.TTL)
-	require.Equal(t, new(int64(1000)), out.TTLMS)
+	require.Equal(t, pointerTo(int64(1000)), out.TTLMS)
 	require.True(t, out.Fencing)
 	require.Len(t, out.Rows, 3)
 	for _, row := range out.Rows {

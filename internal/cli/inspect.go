@@ -70,7 +70,7 @@ func (c *inspectCmd) Run(a *app) error {
 		}
 	}
 	if job, err := l.Job(a.ctx, c.Name); err == nil && (len(job.Runs) > 0 || job.PauseLeft > 0 || job.Crashed) {
-		out.Job = new(jobOf(job, 1))
+		out.Job = pointerTo(jobOf(job, 1))
 	}
 	if a.flags.JSON {
 		err = a.printJSON(out)

@@ -291,7 +291,7 @@ func TestAlarmingSkips(t *testing.T) {
 		{&redlock.DoneError{Name: "job", Outcome: redlock.RunSucceeded, OffSchedule: true}, `redlock reset job --yes; .* dropped: use --schedule`},
 	} {
 		var errs strings.Builder
-		cmd := &runCmd{Name: "job", ExitDone: new(0)}
+		cmd := &runCmd{Name: "job", ExitDone: pointerTo(0)}
 		require.Equal(t, exitError(0), cmd.exitWith(&app{stderr: &errs, flags: &grammar{}}, c.err))
 		require.Regexp(t, c.want, errs.String())
 	}

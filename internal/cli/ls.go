@@ -84,7 +84,7 @@ func (c *lsCmd) Run(a *app) error {
 func (a *app) unlessQuorumVotes(l *redlock.Locker, text string) (unknown *failure, err error) {
 	nodes, err := l.Inspect(a.ctx, "redlock ls")
 	if err == nil && !nodes.Known {
-		unknown = new(failureOf(&rewordedError{text + "; redlock check says why", redlock.ErrNoQuorum}))
+		unknown = pointerTo(failureOf(&rewordedError{text + "; redlock check says why", redlock.ErrNoQuorum}))
 	}
 	return unknown, err
 }

@@ -93,6 +93,6 @@ func (c *runCmd) awaitQuorum(ctx context.Context, a *app, read func() error) err
 // shortenWait takes the time since begin off --wait, so that all waits of a run share that limit.
 func (c *runCmd) shortenWait(begin time.Time) {
 	if c.Wait != nil {
-		c.Wait = new(max(0, *c.Wait-duration(time.Since(begin).Round(time.Millisecond))))
+		c.Wait = pointerTo(max(0, *c.Wait-duration(time.Since(begin).Round(time.Millisecond))))
 	}
 }

@@ -82,7 +82,7 @@ func (c *runCmd) check(a *app) error {
 		c.ExitDone = &c.ExitHeld
 	}
 	if c.ExitFailed == nil {
-		c.ExitFailed = new(cmp.Or(*c.ExitDone, exitHeld))
+		c.ExitFailed = pointerTo(cmp.Or(*c.ExitDone, exitHeld))
 	}
 	for flag, code := range map[string]int{
 		"--exit-held": c.ExitHeld, "--exit-done": *c.ExitDone, "--exit-no-quorum": c.ExitNoQuorum, "--exit-lost": c.ExitLost, "--exit-config": c.ExitConfig,

@@ -30,7 +30,7 @@ func TestFlocksFlagsAndPermits(t *testing.T) {
 
 func TestAWaitForAPermitNamesItsCause(t *testing.T) {
 	t.Parallel()
-	c := &runCmd{Name: "job", Permits: new(2)}
+	c := &runCmd{Name: "job", Permits: pointerTo(2)}
 	require.Equal(t, `waiting for a permit of "job" (--permits 2)`, c.waitingFor(redlock.Status{Known: true}))
 	require.Contains(t, c.waitingFor(redlock.Status{}), "too few nodes vote")
 }

@@ -81,9 +81,9 @@ func encodeJSON(w io.Writer, v any, indent string) error {
 // expiry.
 func millis(d time.Duration) *int64 {
 	if d < 0 {
-		return new(int64(-1))
+		return pointerTo(int64(-1))
 	}
-	return new(d.Round(time.Millisecond).Milliseconds())
+	return pointerTo(d.Round(time.Millisecond).Milliseconds())
 }
 
 // wide has the blocks of characters that take two columns: East Asian scripts and emoji.
@@ -136,3 +136,6 @@ func shorten(text string, width int) string {
 	}
 	return string(runes[:head]) + "…" + string(runes[tail:])
 }
+
+// pointerTo returns a pointer to a copy of value, for flags and JSON fields that may be absent.
+func pointerTo[T any](value T) *T { return &value }

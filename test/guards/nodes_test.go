@@ -111,7 +111,7 @@ func lagging(t *testing.T) error {
 
 func alone(t *testing.T, c *redis.Client) {
 	t.Helper()
-	require.NoError(t, c.ReplicaOf(t.Context(), "NO", "ONE").Err())
+	require.NoError(t, c.Do(t.Context(), "replicaof", "NO", "ONE").Err())
 }
 
 func TestReplicaOfALaggingCopyAndBack(t *testing.T) {

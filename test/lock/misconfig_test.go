@@ -100,7 +100,7 @@ func TestTryAcquire_NamesReplicas_OnRedis(t *testing.T) {
 	servers, l := onServers(t)
 	for _, s := range servers[:2] {
 		host, port, _ := strings.Cut(servers[2].Addr(), ":")
-		require.NoError(t, s.admin.ReplicaOf(t.Context(), host, port).Err())
+		require.NoError(t, s.admin.Do(t.Context(), "replicaof", host, port).Err())
 	}
 	requireError(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrNoQuorum, "replica")
 	bad := 0

@@ -79,7 +79,7 @@ func TestAcquire_SucceedsWithAMinorityInTrouble_OnRedis(t *testing.T) {
 		"wrong password": {set("requirepass", "another"), "NOAUTH"},
 		"replica": {func(t *testing.T, s *realServer) string {
 			t.Helper()
-			require.NoError(t, s.admin.ReplicaOf(t.Context(), "127.0.0.1", "1").Err())
+			require.NoError(t, s.admin.Do(t.Context(), "replicaof", "127.0.0.1", "1").Err())
 			return s.Addr()
 		}, "replica"},
 		"busy": {func(t *testing.T, s *realServer) string {

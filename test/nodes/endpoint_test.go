@@ -189,7 +189,7 @@ func pairOf(t *testing.T, args ...string) (master, replica *redisproc.Server, be
 	require.NoError(t, err)
 	replica = redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, replica)
-	require.NoError(t, admin.ReplicaOf(t.Context(), host, port).Err())
+	require.NoError(t, admin.Do(t.Context(), "replicaof", host, port).Err())
 	writer := redistest.Admin(t, master)
 	require.Eventually(t, func() bool {
 		return writer.Set(context.Background(), "any", 1, 0).Err() == nil && admin.Exists(context.Background(), "any").Val() == 1
@@ -216,7 +216,7 @@ func TestEndpointIsCutInTwo(t *testing.T) {
 	require.Eventually(t, func() bool { return l.grants("old side ", 0) > 50 && l.grants("new side ", 0) > 50 }, time.Minute, 10*time.Millisecond)
 
 	between.Set(faultproxy.Fault{BlackholeUp: true, BlackholeDown: true})
-	require.NoError(t, redistest.Admin(t, replica).ReplicaOf(t.Context(), "no", "one").Err())
+	require.NoError(t, redistest.Admin(t, replica).Do(t.Context(), "replicaof", "no", "one").Err())
 	there.lead(replica)
 	promotion := l.now()
 	require.Eventually(t, func() bool { return l.grants("new side ", promotion+node.DeposedFor) > 20 }, 30*time.Second, 10*time.Millisecond)
@@ -264,8 +264,8 @@ func TestEndpointFailsOverByHand(t *testing.T) {
 	require.Eventually(t, func() bool { return redistest.Admin(t, replica).Exists(context.Background(), "lock:x").Val() == 1 }, 5*time.Second, 10*time.Millisecond)
 	host, port, err := net.SplitHostPort(replica.Addr())
 	require.NoError(t, err)
-	require.NoError(t, redistest.Admin(t, replica).ReplicaOf(t.Context(), "no", "one").Err())
-	require.NoError(t, redistest.Admin(t, primary).ReplicaOf(t.Context(), host, port).Err())
+	require.NoError(t, redistest.Admin(t, replica).Do(t.Context(), "replicaof", "no", "one").Err())
+	require.NoError(t, redistest.Admin(t, primary).Do(t.Context(), "replicaof", host, port).Err())
 	way.lead(replica)
 	pause(12 * time.Second) // longer than the TTL: it was renewed on the promoted one
 	require.NoError(t, held.Err())

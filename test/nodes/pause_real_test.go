@@ -159,10 +159,10 @@ func realFailover(t *testing.T) {
 func realStandDown(t *testing.T) {
 	s, moveOn := endpointPair(t)
 	require.NoError(t, s.held.Extend(t.Context(), pauseTTL))
-	require.NoError(t, s.replica.ReplicaOf(t.Context(), "no", "one").Err())
+	require.NoError(t, s.replica.Do(t.Context(), "replicaof", "no", "one").Err())
 	require.NoError(t, s.master.Set(t.Context(), "lost", 1, 0).Err())
 	host, port, _ := strings.Cut(s.replica.Options().Addr, ":")
-	require.NoError(t, s.master.ReplicaOf(t.Context(), host, port).Err())
+	require.NoError(t, s.master.Do(t.Context(), "replicaof", host, port).Err())
 	moveOn()
 	s.pauses("a failover that lost a write", shortPause, shortPause+node.DeposedFor)
 }
@@ -215,7 +215,7 @@ func playOrigins(t *testing.T, released, present string) {
 	on(released, "b", heir).gets("ok", "acquire")
 	on(present, "b", heir).gets("held", "acquire")
 
-	require.NoError(t, old.ReplicaOf(t.Context(), "no", "one").Err())
+	require.NoError(t, old.Do(t.Context(), "replicaof", "no", "one").Err())
 	require.NoError(t, heir.ConfigSet(t.Context(), "repl-backlog-ttl", "1").Err())
 	s.await(heir, "repl_backlog_active", "0")
 	require.Contains(t, on(released, "c", heir).gets("error", "acquire"), "quarantined")

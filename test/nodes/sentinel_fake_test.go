@@ -370,7 +370,7 @@ func TestSYS02_SentinelFailover(t *testing.T) {
 	defer was.Close()
 	host, port, err := net.SplitHostPort(g.Master.Addr())
 	require.NoError(t, err)
-	require.NoError(t, was.ReplicaOf(t.Context(), host, port).Err())
+	require.NoError(t, was.Do(t.Context(), "replicaof", host, port).Err())
 	told := time.Now()
 	require.Eventually(t, func() bool { return sole.Err() != nil || sole.Until().After(told.Add(9800*time.Millisecond)) }, 10*time.Second, 10*time.Millisecond)
 	require.NoError(t, sole.Err())

@@ -56,7 +56,7 @@ func (w *Redis) Listen(ctx context.Context, addr, channel string, timeout time.D
 // connection.
 func (w *Redis) dialer(ctx context.Context, addr string, timeout time.Duration) (*redisconn.Dialer, error) {
 	opt := w.Options
-	opt.Addr, opt.NodeAddress = addr, addr
+	opt.Addr = addr
 	if w.newClient == nil {
 		return redisconn.New(&opt).Behind(&w.gate), nil
 	}
@@ -84,9 +84,11 @@ func (w *Redis) dialer(ctx context.Context, addr string, timeout time.Duration) 
 func (w *Redis) callNewClient(opt *redis.Options) (*redisconn.Dialer, error) {
 	opt.TLSConfig = opt.TLSConfig.Clone() // NewClient may set a ServerName for this member
 	if shared := opt.MaintNotificationsConfig; shared != nil {
-		opt.MaintNotificationsConfig = new(*shared)
+		config := *shared
+		opt.MaintNotificationsConfig = &config
 	}
-	client := w.newClient(new(*opt))
+	first := *opt
+	client := w.newClient(&first)
 	if client == nil {
 		return nil, diag.Wrong("Cluster", "NewClient", "returned nil; return redis.NewClient(opt)")
 	}

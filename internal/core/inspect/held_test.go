@@ -62,7 +62,8 @@ func TestDifferentialHeld(t *testing.T) {
 		}
 		require.Len(t, keys, 700)
 		for _, name := range []string{"l?:001", "l?:002"} {
-			r := inspect.StateIn(new(do(inspect.Call(name, ""))))
+			reply := do(inspect.Call(name, ""))
+			r := inspect.StateIn(&reply)
 			if r.TTL = 0; name == "l?:001" {
 				require.Len(t, r.Queue, 1000)
 				require.Equal(t, 3, r.Unlisted)

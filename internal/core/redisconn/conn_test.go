@@ -192,7 +192,7 @@ func TestConnReadOnly(t *testing.T) {
 	s := redistest.Start(t, 2, redisproc.Options{})
 	c := connTo(t, &redis.Options{Addr: s[0].Addr()}, 5*time.Second)
 	host, port, _ := strings.Cut(s[1].Addr(), ":")
-	require.NoError(t, redistest.Admin(t, s[0]).ReplicaOf(t.Context(), host, port).Err())
+	require.NoError(t, redistest.Admin(t, s[0]).Do(t.Context(), "replicaof", host, port).Err())
 	r := redistest.Do(t, c, redistest.Acquire("a", "t"), extendOf("a", "t"), checkOf())
 	require.Equal(t, []backend.Code{backend.Error, backend.Error, backend.OK}, redistest.Codes(r))
 	require.ErrorContains(t, r[0].Err, "READONLY")

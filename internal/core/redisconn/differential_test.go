@@ -381,13 +381,13 @@ func (w *twins) expire(ctx context.Context, key string) {
 
 // replica makes both a replica for some calls: writes are refused, reads not.
 func (w *twins) replica(ctx context.Context) {
-	require.NoError(w.t, w.admin.ReplicaOf(ctx, "127.0.0.1", "1").Err())
+	require.NoError(w.t, w.admin.Do(ctx, "replicaof", "127.0.0.1", "1").Err())
 	w.mem.Demote()
 	for range 5 {
 		w.compare([]backend.Call{w.one()})
 		w.connect() // a pipeline drops a connection that led to a replica
 	}
-	require.NoError(w.t, w.admin.ReplicaOf(ctx, "NO", "ONE").Err())
+	require.NoError(w.t, w.admin.Do(ctx, "replicaof", "NO", "ONE").Err())
 	w.mem.Promote()
 }
 

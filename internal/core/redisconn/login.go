@@ -40,7 +40,6 @@ func setForOneConnection(o *redis.Options) {
 	o.ContextTimeoutEnabled = true
 	o.DisableIdentity = true
 	o.PoolSize = 1
-	o.PipelinePoolSize = -1
 	o.ConnMaxIdleTime, o.ConnMaxLifetime = -1, -1
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 }

@@ -9,7 +9,6 @@ import (
 	"net"
 	"net/http/httptest"
 	"os"
-	"sync"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -187,55 +186,4 @@ func TestAConnectionWithoutDeadlinesWorksAndTimesOut(t *testing.T) {
 		require.ErrorIs(t, backend.Do(conn, []backend.Call{redistest.Acquire("a", "t")}, make([]backend.Reply, 1)), os.ErrDeadlineExceeded)
 		conn.Close()
 	})
-}
-
-// appMetrics keeps what go-redis reports to the application.
-type appMetrics struct {
-	redis.OTelRecorder
-	pools          sync.Map
-	open, failures atomic.Int64
-}
-
-func (m *appMetrics) RecordOperationDuration(_ context.Context, _ time.Duration, _ redis.Cmder, _ int, err error, _ redis.ConnInfo, _ int) {
-	if err != nil {
-		m.failures.Add(1)
-	}
-}
-
-func (m *appMetrics) RecordError(context.Context, string, redis.ConnInfo, string, bool, int) {
-	m.failures.Add(1)
-}
-
-func (m *appMetrics) RecordConnectionCount(_ context.Context, change int, cn redis.ConnInfo, _ string, _ bool) {
-	m.pools.Store(cn.PoolName(), true)
-	m.open.Add(int64(change))
-}
-
-func (*appMetrics) RecordPendingRequests(context.Context, int, redis.ConnInfo, string) {}
-
-func (*appMetrics) RecordPipelineOperationDuration(context.Context, time.Duration, string, int, int, error, redis.ConnInfo, int) {
-}
-
-func TestConnectingLeavesOneSeriesAndNoErrorInTheApplicationsMetrics(t *testing.T) {
-	s, metrics := redistest.Start(t, 1, redisproc.Options{})[0], new(appMetrics)
-	redis.SetOTelRecorder(metrics)
-	defer redis.SetOTelRecorder(nil)
-	for _, connect := range connectors {
-		for db := range 3 {
-			end, err := connect(t.Context(), New(&redis.Options{Addr: s.Addr(), DB: db}), 5*time.Second)
-			end()
-			require.NoError(t, err)
-		}
-		synctest.Test(t, func(t *testing.T) {
-			_, err := connect(t.Context(), New(&redis.Options{Dialer: piped(keepSilent)}), stepTimeout)
-			require.Error(t, err)
-		})
-	}
-	pools := 0
-	for range metrics.pools.Range {
-		pools++
-	}
-	require.Equal(t, 1, pools)
-	require.Zero(t, metrics.failures.Load())
-	require.Zero(t, metrics.open.Load())
 }

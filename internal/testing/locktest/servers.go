@@ -56,7 +56,7 @@ func ShortenLag(l *redlock.Locker) *redlock.Locker {
 func MakeReplica(t *testing.T, c *redis.Client, of *redisproc.Server) {
 	t.Helper()
 	host, port, _ := strings.Cut(of.Addr(), ":")
-	require.NoError(t, c.ReplicaOf(t.Context(), host, port).Err())
+	require.NoError(t, c.Do(t.Context(), "replicaof", host, port).Err())
 	require.Eventually(t, func() bool {
 		info, err := c.Info(context.Background(), "replication").Result()
 		return err == nil && redistest.Info(info, "master_link_status") == "up"

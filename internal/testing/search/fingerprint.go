@@ -116,7 +116,8 @@ func (w *walker) fieldsOf(t reflect.Type) []int {
 	if ok {
 		return fields
 	}
-	for f := range t.Fields() {
+	for i := range t.NumField() {
+		f := t.Field(i)
 		if unreadFields[t.String()+"."+f.Name] == "" {
 			fields = append(fields, f.Index[0])
 		}

@@ -81,7 +81,8 @@ func TestPipelineSearchReachesItsSubject(t *testing.T) {
 	var met []string
 	for _, w := range []*walker{&p.holders.walker, &p.servers.walker} {
 		for of := range w.fields {
-			for f := range of.Fields() {
+			for i := range of.NumField() {
+				f := of.Field(i)
 				met = append(met, of.String()+"."+f.Name)
 			}
 		}
@@ -98,10 +99,10 @@ func TestFingerprintsTellStatesApart(t *testing.T) {
 		flag  bool
 	}
 	states := func() []*state {
-		shared := new(int)
+		shared, one := new(int), 1
 		return []*state{
 			{}, {flag: true}, {err: errNoKill},
-			{a: new(int)}, {b: new(int)}, {a: new(1)},
+			{a: new(int)}, {b: new(int)}, {a: &one},
 			{a: new(int), b: new(int)}, {a: shared, b: shared},
 			{texts: []string{"ab", ""}}, {texts: []string{"a", "b"}},
 			{table: map[string]int{"a": 1, "b": 2, "c": 3}}, {table: map[string]int{"a": 2, "b": 1, "c": 3}},

@@ -93,7 +93,8 @@ var tokenFields = []string{
 
 // fieldPaths lists the fields of a type, with those of the Token, the Round and protocol's own structs inside it.
 func fieldPaths(prefix string, of reflect.Type) (paths []string) {
-	for f := range of.Fields() {
+	for i := range of.NumField() {
+		f := of.Field(i)
 		inner := f.Type
 		if inner.Kind() == reflect.Slice {
 			inner = inner.Elem()
