@@ -165,7 +165,7 @@ func TestAClientThatChangesKeys(t *testing.T) {
 	plain, hooked := clientOf(t, addr), clientOf(t, addr)
 	hooked.AddHook(prefixing("shop:"))
 	require.NoError(t, over(t, goredis.NewPool(plain)).NewMutex("free").Lock())
-	one := 1
+	one, two := 1, 2
 	for _, client := range []goredislib.UniversalClient{hooked, namespaced{plain, new(int)}, namespaced{plain, &one}} {
 		rs := over(t, goredis.NewPool(client))
 		err := rs.NewMutex("order:7").Lock()
@@ -175,7 +175,7 @@ func TestAClientThatChangesKeys(t *testing.T) {
 		fails(t, redlock.ErrConfig)(rs.NewMutex("order:7", redsync.WithValue("old")).Unlock())
 	}
 	var silent *redsync.RedisError
-	require.ErrorAs(t, over(t, goredis.NewPool(namespaced{plain, new(2)})).NewMutex("order:7").Lock(), &silent)
+	require.ErrorAs(t, over(t, goredis.NewPool(namespaced{plain, &two})).NewMutex("order:7").Lock(), &silent)
 }
 
 // dropping is a client whose first calls meet a dropped connection.
