@@ -46,7 +46,7 @@ var toolBlocks = []struct {
 	run           func(t *testing.T, lines string)
 }{
 	{"deploying", "Trying it with Compose", runCompose},
-	{"deploying", "Sentinel", runSentinel},
+	{"deploying", "Setting up a Sentinel group", runSentinel},
 	{"command-line", "Installing", runRelease},
 	{"command-line", "Containers and Kubernetes", runContainer},
 	{"getting-started", "Add the library to your module", importing(".", "github.com/redlock-go/redlock")},

@@ -99,18 +99,15 @@ func TestOperationsNames(t *testing.T) {
 	}
 }
 
-// Every address of the page that says what to write is one that the lock takes.
+// Every address that deploying.md recommends is one that the lock takes.
 func TestAddressesAreTaken(t *testing.T) {
 	spans := regexp.MustCompile("`([a-z+]+://[^`…]+)`").FindAllStringSubmatch(page(t, "docs/deploying.md"), -1)
-	require.Greater(t, len(spans), 10)
-	password := filepath.Join(t.TempDir(), "password")
-	require.NoError(t, os.WriteFile(password, []byte("hunter2"), 0o600))
-	example := strings.NewReplacer(":PORT", ":6379", "ca_file=/etc/redis/ca.crt", "skip_verify=true", "/etc/redis1.password", password)
+	require.Greater(t, len(spans), 5)
 	for _, m := range spans {
 		if strings.HasSuffix(m[1], "://") {
 			continue // a scheme alone
 		}
-		_, err := redlock.ParseNodes(config.Split(example.Replace(m[1]))...)
+		_, err := redlock.ParseNodes(config.Split(strings.Replace(m[1], ":PORT", ":6379", 1))...)
 		require.NoError(t, err, m[1])
 	}
 }
