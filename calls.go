@@ -77,7 +77,7 @@ var optionTable = [...]struct {
 	{optWait, "WithWait", "wait", uses{warned, applies, applies, applies, applies, warned}, fieldOf(func(s *lockSettings) *time.Duration { return &s.wait })},
 	{optBackoff, "WithBackoff", "backoff", uses{applies, applies, applies, applies, applies, applies}, optionField{}},
 	{optFair, "WithFair", "fair", uses{applies, applies, refused, skipped, warned, warned}, fieldOf(func(s *lockSettings) *bool { return &s.fair })},
-	{optAsking, "WithAsking", "asking", uses{warned, applies, applies, applies, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.asking })},
+	{optAsking, "WithAsking", "asking", uses{applies, applies, applies, applies, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.asking })},
 	{optReentry, "WithReentry", "reentry", uses{applies, applies, warned, skipped, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.reentry })},
 	{optCrashPause, "WithCrashPause", "crash pause", uses{applies, carried, refused, skipped, applies, carried}, fieldOf(func(s *lockSettings) *time.Duration { return &s.crashPause })},
 	{optPeriod, "WithOncePer", "period", uses{applies, refused, refused, skipped, refused, carried}, fieldOf(func(s *lockSettings) *time.Duration { return &s.period })},

@@ -1,8 +1,10 @@
 package election_test
 
 import (
+	"bytes"
 	"context"
 	"errors"
+	"log/slog"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -30,6 +32,17 @@ func TestMain(m *testing.M) {
 func until(ctx context.Context, _ election.Term) error {
 	<-ctx.Done()
 	return context.Cause(ctx)
+}
+
+// The first round of a campaign does not wait, which is no reason to warn of the options for waiting.
+func TestAPreferredLeaderGetsNoWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		l, _ := redlocktest.NewLocker(t, 3, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		e := election.New(l, "scheduler", redlock.WithAsking(), redlock.WithFair())
+		require.NoError(t, e.Run(t.Context(), func(context.Context, election.Term) error { return nil }))
+		require.Empty(t, log.String())
+	})
 }
 
 // Every candidate leads once and resigns: one at a time, with rising numbers.
