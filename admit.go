@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/marker"
@@ -81,6 +82,7 @@ func (r *request) prepareSteps(ctx context.Context) error {
 		if next := opts.schedule.Next(tick); next.After(now) {
 			opts.wait = min(opts.wait, next.Sub(now))
 		}
+		r.limitInterval(tick)
 	}
 	r.job = marker.NewJob(r.l.nodes, r.name, opts.bucket, marker.Want{Period: opts.period, Tick: tick, Schedule: opts.schedule, Rerun: opts.rerun, Label: opts.label})
 	refusal, err := r.job.Check(ctx)
@@ -88,6 +90,19 @@ func (r *request) prepareSteps(ctx context.Context) error {
 		return r.doneError(refusal)
 	}
 	return err
+}
+
+// limitInterval gives a period to a job whose schedule is an interval, such as "@every 1h" of robfig/cron. Every caller
+// gets a tick of its own from such a schedule, so the ticks alone would refuse nobody. The period lets a caller be as
+// early as a schedule does.
+func (r *request) limitInterval(tick time.Time) {
+	interval := marker.IntervalOf(r.opts.schedule, tick)
+	if interval == 0 || r.opts.period != 0 {
+		return
+	}
+	r.opts.period = clock.CeilMillis(interval - min(marker.Tolerance, interval/2))
+	r.l.log.Warn(r.name+" interval", "redlock: a job's schedule is an interval, which gives the hosts no ticks in common, so a period limits its runs; "+
+		"give WithSchedule fixed times, or use WithOncePer instead", "name", r.name, "interval", interval, "period", r.opts.period)
 }
 
 // winLock waits for the lock. Meanwhile it asks the holders to release (WithAsking), and ends the wait if the call's

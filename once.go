@@ -67,7 +67,9 @@ type Schedule interface {
 // wait for the lock ends when the next tick is due, so that a missed tick is not run late. If WithTick is also given,
 // it sets the tick, and the schedule is used only to count missed ticks.
 //
-// The ticks must not depend on when a program started, and all hosts must use the same time zone.
+// The ticks must not depend on when a program started, and all hosts must use the same time zone. An interval, such as
+// "@every 1h" of robfig/cron, has no fixed ticks. Unless [WithOncePer] is given too, the call then logs a warning, and
+// uses a period of the interval less the time by which a host may be early: 59 minutes in this example.
 func WithSchedule(schedule Schedule) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.schedule, s.given = schedule, s.given|optTick

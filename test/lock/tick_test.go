@@ -52,6 +52,30 @@ func TestWithSchedule_RunsOncePerTick(t *testing.T) {
 	})
 }
 
+// interval is a schedule like "@every" of robfig/cron.
+type interval time.Duration
+
+func (i interval) Next(t time.Time) time.Time { return t.Truncate(time.Second).Add(time.Duration(i)) }
+
+// An interval gives each caller a tick of its own. The job still runs only once in it, and a timer loses no run.
+func TestWithSchedule_LimitsAnIntervalByAPeriod(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		var log bytes.Buffer
+		l, hourly := w.locker(logTo(&log)), redlock.WithSchedule(interval(time.Hour))
+		for range 3 {
+			require.NoError(t, runJob(t, l, nil, hourly))
+			time.Sleep(2 * time.Second)
+			requireDone(t, runJob(t, l, nil, hourly))
+			time.Sleep(time.Hour - 30*time.Second)
+		}
+		require.Contains(t, log.String(), "use WithOncePer")
+		for range 2 {
+			require.NoError(t, runJob(t, l, nil, hourly, redlock.WithOncePer(time.Minute)))
+			time.Sleep(2 * time.Minute)
+		}
+	})
+}
+
 func jobOf(t *testing.T, l *redlock.Locker) redlock.JobStatus {
 	t.Helper()
 	job, err := l.Job(t.Context(), "job")

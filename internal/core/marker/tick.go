@@ -36,6 +36,17 @@ func latestTick(s Schedule, now time.Time) (tick time.Time) {
 	return tick
 }
 
+// IntervalOf returns the interval of a schedule that counts from whatever time it is asked about, and 0 for a schedule
+// with fixed ticks. tick is one of its ticks.
+func IntervalOf(s Schedule, tick time.Time) time.Duration {
+	next := s.Next(tick)
+	interval := next.Sub(tick)
+	if interval <= 0 || interval > MaxPeriod || !s.Next(tick.Add(interval/2)).After(next) {
+		return 0
+	}
+	return interval
+}
+
 // maxMissed caps the count of missed ticks.
 const maxMissed = 10_000
 
