@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"regexp"
 	"strings"
 	"time"
@@ -22,13 +21,10 @@ import (
 
 // checkJob rejects conflicting job flags, and parses the schedule.
 func (c *runCmd) checkJob(a *app) (err error) {
-	scheduled := c.Schedule != "" || a.given["schedule"]                                 // an empty one, as from an unset shell variable, must not run the job on every host
-	if c.OncePer == 0 && (a.given["once-per"] || a.env[config.Name("once-per")] != "") { // probably a miscalculation, but only a warning since 0s is the default
-		fmt.Fprintf(a.stderr, "redlock: warning: %s is 0, so there is no period and every host may run the command; set a period, or omit it\n", a.source("once-per"))
-	}
+	scheduled := c.Schedule != "" || a.given["schedule"] // an empty one, as from an unset shell variable, must not run the job on every host
 	switch {
-	case c.Rerun && c.OncePer == 0 && !scheduled:
-		return &usageError{"--rerun needs --schedule or --once-per"}
+	case c.Rerun && c.OncePer == 0 && !scheduled && !a.isNested(): // an enclosing job keeps its period to itself
+		return &usageError{a.source("rerun") + " needs --schedule or --once-per"}
 	case c.Shared && c.OncePer != 0:
 		return &usageError{"--shared and --once-per cannot be used together: a shared lock has several holders at once"}
 	case c.Shared && scheduled:
@@ -48,25 +44,11 @@ func (c *runCmd) checkJob(a *app) (err error) {
 	return nil
 }
 
-// zone returns the time zone for the schedule, or nil if the schedule's own zone or the host's applies.
-func (c *runCmd) zone(a *app) (*time.Location, error) {
-	source, name := a.source("time-zone"), c.TimeZone
-	switch tz := strings.TrimPrefix(a.env["TZ"], ":"); {
-	case name != "" || a.given["time-zone"]:
-	case strings.Contains(c.Schedule, "TZ="):
-		return nil, nil //nolint:nilnil // the schedule's own
-	case a.env["CRON_TZ"] != "": // the zone in which cron read the line
-		source, name = "CRON_TZ", a.env["CRON_TZ"]
-	case tz != "" && !strings.HasPrefix(tz, "/"): // Go silently uses UTC for a TZ that it cannot load
-		source, name = "TZ", tz
-	default:
-		return nil, nil //nolint:nilnil // the host's
+// warnOfNoPeriod warns of a period of 0. That is probably a miscalculation, but no error, since 0s is the default.
+func (c *runCmd) warnOfNoPeriod(a *app) {
+	if c.OncePer == 0 && (a.given["once-per"] || a.env[config.Name("once-per")] != "") {
+		fmt.Fprintf(a.stderr, "redlock: warning: %s is 0, so there is no period and every host may run the command; set a period, or omit it\n", a.source("once-per"))
 	}
-	zone, err := crontab.Zone(name)
-	if err != nil {
-		return nil, &usageError{source + " " + err.Error()}
-	}
-	return zone, nil
 }
 
 // source returns the flag's name if it was on the command line, and otherwise that of its variable.
@@ -75,21 +57,6 @@ func (a *app) source(flag string) string {
 		return "--" + flag
 	}
 	return config.Name(flag)
-}
-
-// jobEnv returns the command's environment, with REDLOCK_TICK for a scheduled job. It omits the variables that made this
-// run a job, since a nested redlock would apply them to its own lock and skip its command.
-func (c *runCmd) jobEnv(a *app, lease *redlock.Lease) []string {
-	env := maps.Clone(a.env)
-	delete(env, config.Name("permits")) // a nested lock would become a semaphore
-	if c.schedule == nil {
-		return env.forChild()
-	}
-	for _, flag := range []string{"schedule", "once-per", "rerun"} {
-		delete(env, config.Name(flag))
-	}
-	run, _ := lease.Record()
-	return env.forChild("REDLOCK_TICK=" + stamp(run.Tick))
 }
 
 // record stores the outcome of the run. lost is why the command was stopped, or nil. A stopped command counts as failed
@@ -284,14 +251,14 @@ func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 	if c.CrashPause > 0 {
 		if job, jobErr := l.Job(a.ctx, c.Name); jobErr == nil && job.PauseLeft > 0 {
 			text := fmt.Sprintf("%q is paused after a crash for another %s, or until %s", c.Name, rounded(job.PauseLeft), resetLine(c.Name))
-			if c.schedule != nil || c.OncePer > 0 {
+			if c.isJob() {
 				return &overstayError{rewordedError{text + ", " + c.noRun(), err}}
 			}
 			return &rewordedError{text, err}
 		}
 	}
 	// The reply to a single attempt lacks the label. Fetch it, unless the error will not be printed.
-	if q, ok := errtype.As[*redlock.QuorumError](err); ok && q.Holder == "" && (!c.isSilent() || a.flags.JSON) {
+	if q, ok := errtype.As[*redlock.QuorumError](err); ok && q.Holder == "" && (!c.isSilent() || c.mustReportSkip || a.flags.JSON) {
 		s, _ := l.Inspect(a.ctx, c.Name)
 		q.Holder = s.Label
 	}
@@ -300,7 +267,7 @@ func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 
 // watchHolder warns once about an overdue holder during an unlimited wait, which returns no error that could say so.
 func (c *runCmd) watchHolder(a *app, l *redlock.Locker) (stop func()) {
-	if c.Wait != nil || c.Quiet || c.schedule == nil && c.OncePer == 0 && c.MaxHold == 0 {
+	if c.Wait != nil || c.Quiet || !c.isJob() && c.MaxHold == 0 {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(a.ctx)

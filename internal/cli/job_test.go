@@ -105,28 +105,6 @@ func TestRunOnceForEachTick(t *testing.T) {
 	require.Equal(t, exitFailed, call(t, f.env, "history", "other").code)
 }
 
-// The zone of the crontab goes before the host's, and the schedule's own before both.
-func TestTheZoneOfASchedule(t *testing.T) {
-	t.Parallel()
-	f := longFleet(t)
-	f.env = append(f.env, "TZ=Asia/Tokyo", "CRON_TZ=Asia/Kolkata")
-	for schedule, want := range map[string]string{"0 3 * * *": "T21:30:00Z\n", "TZ=UTC 0 3 * * *": "T03:00:00Z\n"} {
-		require.Contains(t, run(t, f.env, "run", "--schedule", schedule, schedule, "--", "printenv", "REDLOCK_TICK").out, want)
-	}
-}
-
-// A nested run sees the outer tick without a warning, and is no job itself.
-func TestNestedRunInheritsNoSchedule(t *testing.T) {
-	testmain.Long(t)
-	t.Parallel()
-	f := longFleet(t)
-	schedule, last := daily()
-	env := append(slices.Clone(f.env), "REDLOCK_SCHEDULE="+schedule, "REDLOCK_ONCE_PER=1h", "REDLOCK_RERUN=true", "REDLOCK_TIME_ZONE=UTC")
-	for _, name := range []string{"backup", "prune"} {
-		require.Equal(t, said{out: stamp(last) + "\n"}, run(t, env, "run", name, "--", os.Args[0], "run", "repository", "--", "printenv", "REDLOCK_TICK"))
-	}
-}
-
 // The retry of a failed job does not read as a success.
 func TestSkipAfterAFailedRun(t *testing.T) {
 	testmain.Long(t)

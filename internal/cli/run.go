@@ -23,12 +23,12 @@ type runCmd struct {
 	Wait        *duration `help:"How long to wait for the lock. 0s does not wait. By default there is no limit. With --schedule, the wait also ends when the tick has had its run or the next tick is due." placeholder:"D"`
 	Nonblock    bool      `help:"Do not wait, like flock -n. The same as --wait 0s." short:"n"`
 	WaitSeconds *seconds  `help:"Like flock -w: the same as --wait, but a bare number means seconds." short:"w" placeholder:"S" name:"wait-seconds"`
-	Permits     *int      `help:"Use a semaphore: let up to N hosts (1 to 128) run at a time. Give the same N on all hosts; if they differ, the largest is the limit. The permits are the locks NAME#0, NAME#1, …, so a run without this flag is not excluded." placeholder:"N"`
-	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default a fifth of the TTL or the max TTL, whichever is shorter." default:"0s" placeholder:"D"`
-	MaxHold     duration  `help:"Stop the command after this time." default:"0s" placeholder:"D" name:"max-hold"`
+	Permits     *int      `help:"Use a semaphore: let up to N hosts (1 to 128) run at a time. Give the same N on all hosts; if they differ, the largest is the limit. The permits are the locks NAME#0, NAME#1, …, so they do not keep out a run of NAME without this flag." placeholder:"N"`
+	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default 2s: a fifth of the TTL, or of the max TTL if that is shorter." default:"0s" placeholder:"D"`
+	MaxHold     duration  `help:"Stop the command after this time, and exit with the code of --exit-lost. By default there is no limit." default:"0s" placeholder:"D" name:"max-hold"`
 	HoldAtLeast duration  `help:"Hold the lock for this long even if the command exits sooner, so that a short job runs only once when several hosts start it at about the same time. At most the TTL." default:"0s" placeholder:"D" name:"hold-at-least"`
 	Schedule    string    `help:"Run the command on only one host for each tick of this cron schedule. This is not a scheduler: give the times at which cron or a timer starts redlock, as in '0 3 * * *'." placeholder:"CRON"`
-	TimeZone    string    `help:"The time zone of --schedule, as in Europe/Berlin. It must be the same on all hosts. By default the host's zone." placeholder:"ZONE" name:"time-zone"`
+	TimeZone    string    `help:"The time zone of --schedule, as in Europe/Berlin. Give the zone in which your scheduler counts, the same on all hosts. By default $CRON_TZ, or else $TZ, or else the host's zone." placeholder:"ZONE" name:"time-zone"`
 	OncePer     duration  `help:"Run the command at most once in this period, across all hosts. The period begins when a run starts. Give half the interval between runs: 12h for a daily job." default:"0s" placeholder:"D" name:"once-per"`
 	Rerun       bool      `help:"With --schedule or --once-per: if a run fails, the next host that starts or is waiting runs the command again."`
 	CrashPause  duration  `help:"If the holder crashes, grant the lock to nobody for this long, since work that it started elsewhere may continue. Give it on all hosts." default:"0s" placeholder:"D" name:"crash-pause"`
@@ -36,21 +36,25 @@ type runCmd struct {
 	All         bool      `help:"Hold the lock until all processes that the command started have exited, too."`
 	StopTimeout *duration `help:"How long processes left behind by a stopped command have to exit before they are killed. The lock is held meanwhile. 0s is no limit. By default 30s, or no limit with --all." placeholder:"D" name:"stop-timeout"`
 	Verbose     bool      `help:"Log when the lock is acquired and released." short:"v"`
-	Quiet       bool      `help:"Print no notices, and nothing about missed ticks, a lock that is held or a job that has already run." short:"q"`
+	Quiet       bool      `help:"Print no notices, and nothing about missed ticks, a lock that is held or a job that has already run. A start that is dropped because of a wrong time zone is still reported." short:"q"`
 	Shared      bool      `help:"Acquire a read lock, shared with other runs that use --shared. A run without this flag is exclusive. A read lock has no label, and REDLOCK_FENCE is empty."`
 	Label       string    `help:"The text that identifies this holder in ls and inspect. By default user, host, process and command." placeholder:"TEXT"`
 
 	ExitHeld     int  `help:"Exit code when another process holds the lock. 75 by default." default:"75" placeholder:"N"`
 	ExitDone     *int `help:"Exit code when the job has already run for this tick or period. By default that of --exit-held." placeholder:"N"`
-	ExitFailed   *int `help:"Exit code when that earlier run failed or was lost. By default that of --exit-done, or 75 if that is 0." placeholder:"N"`
+	ExitFailed   *int `help:"Exit code when the job has already run, and that run failed or was lost. By default that of --exit-done, but never 0: with --exit-done 0 it is 75." placeholder:"N"`
 	ExitNoQuorum int  `help:"Exit code when too few servers vote for a quorum. 69 by default." default:"69" placeholder:"N"`
-	ExitLost     int  `help:"Exit code when the lease was lost while the command ran. 70 by default." default:"70" placeholder:"N"`
+	ExitLost     int  `help:"Exit code when the lease was lost while the command ran, or --max-hold stopped the command. 70 by default." default:"70" placeholder:"N"`
 	ExitConfig   int  `help:"Exit code when this host's configuration is invalid or does not match the servers. 78 by default." default:"78" placeholder:"N"`
 
 	schedule redlock.Schedule // Schedule, parsed; nil without one
+	guess    *guess           // the schedule's time zone; nil if the user has named it
 	renewals *renewals
 	rest     supervise.Rest // what happens to leftover processes without --all
 	granted  time.Time
+
+	mustReportSkip bool   // a skip is printed in spite of --quiet and an exit code of 0
+	zoneTrouble    string // why the guessed zone has dropped this start; likewise printed
 }
 
 // check validates the flags and fills in defaults, before anything is locked.
@@ -97,11 +101,16 @@ func (c *runCmd) check(a *app) error {
 	if err := cmp.Or(c.checkWait(a), c.checkPermits()); err != nil {
 		return err
 	}
-	return c.checkJob(a)
+	if err := c.checkJob(a); err != nil {
+		return err
+	}
+	c.dropInheritedSilence(a)
+	return nil
 }
 
 // Run is called by kong to execute the command.
 func (c *runCmd) Run(a *app) error {
+	c.warnOfNoPeriod(a)
 	if err := c.check(a); err != nil {
 		return err
 	}
@@ -128,12 +137,15 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 	}
 	begin := time.Now()
 	lease, err := c.acquire(a, l, s)
-	if err == nil || failureOf(err).Status != exitHeld {
+	if err != nil && failureOf(err).Status == exitHeld {
+		c.zoneTrouble = c.explainZone(a, l, begin, err)
+	} else {
 		log.flush()
 	}
 	if err != nil {
 		return c.exitWith(a, err)
 	}
+	c.noteZone(a, lease)
 	c.shortenWait(begin)
 	held, release, err := c.holdBoth(a, s, lease)
 	if err != nil {
@@ -175,7 +187,12 @@ func (c *runCmd) exitWith(a *app, err error) error {
 	f := failureOf(err)
 	switch f.Status {
 	case exitHeld:
-		if alarming := c.skipped(&f, err); (c.Quiet || f.Status == exitOK && !alarming) && !a.flags.JSON {
+		alarming := c.skipped(&f, err)
+		switch {
+		case c.zoneTrouble != "":
+			f.Text += "; " + c.zoneTrouble
+		case c.mustReportSkip || a.flags.JSON:
+		case c.Quiet, f.Status == exitOK && !alarming:
 			return exitError(f.Status) // silent, like flock -n
 		}
 	case exitNoQuorum:
@@ -217,7 +234,7 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	if c.CrashPause != 0 {
 		opts = append(opts, redlock.WithCrashPause(time.Duration(c.CrashPause)))
 	}
-	if c.Rerun {
+	if c.Rerun && c.isJob() {
 		opts = append(opts, redlock.WithRerun())
 	}
 	if c.MaxHold > 0 {
@@ -278,7 +295,7 @@ func (c *runCmd) commandFor(a *app, lease *redlock.Lease, held supervise.Lease) 
 	}
 	until := "REDLOCK_UNTIL=" + held.Until().Format(time.RFC3339Nano)
 	return supervise.Command{
-		Argv: a.command, Env: append(c.jobEnv(a, lease), "REDLOCK_NAME="+lease.Names()[0], "REDLOCK_FENCE="+fence, until),
+		Argv: a.command, Env: append(c.childEnv(a, lease), "REDLOCK_NAME="+lease.Names()[0], "REDLOCK_FENCE="+fence, until),
 		Stdin: a.stdin, Stdout: a.out.w, Stderr: a.rawStderr,
 		Lease: held, TTL: time.Duration(a.flags.TTL), Rules: c.rules(), Renewed: c.renewals.begin(), Quiet: c.Quiet,
 	}

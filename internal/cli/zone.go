@@ -1,0 +1,125 @@
+package cli
+
+import (
+	"fmt"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/cli/crontab"
+	"github.com/redlock-go/redlock/internal/core/errtype"
+	"github.com/redlock-go/redlock/internal/core/marker"
+)
+
+// This file chooses the time zone of --schedule, and explains a start that is dropped because the choice was wrong.
+//
+// Unless the user names a zone, it is a guess: cronie counts in CRON_TZ, schedulers in containers mostly in TZ, and
+// Debian's cron in neither. The guess must stay as it is, since hosts that disagree about a tick would both run it.
+
+// guess is a time zone that the user has not named for the schedule.
+type guess struct {
+	zone     *time.Location
+	variable string // CRON_TZ or TZ; "" for the host's zone
+}
+
+// zone returns the time zone for the schedule, or nil if the schedule names its own. It sets c.guess if it has to guess.
+func (c *runCmd) zone(a *app) (*time.Location, error) {
+	source, name := a.source("time-zone"), c.TimeZone
+	switch tz := strings.TrimPrefix(a.env["TZ"], ":"); {
+	case name != "" || a.given["time-zone"]:
+	case strings.Contains(c.Schedule, "TZ="):
+		return nil, nil //nolint:nilnil // the schedule's own
+	case a.env["CRON_TZ"] != "":
+		source, name, c.guess = "CRON_TZ", a.env["CRON_TZ"], &guess{variable: "CRON_TZ"}
+	case tz != "" && !strings.HasPrefix(tz, "/"): // Go silently uses UTC for a TZ that it cannot load
+		source, name, c.guess = "TZ", tz, &guess{variable: "TZ"}
+	default:
+		c.guess = &guess{zone: time.Local}
+		if _, ok := a.env["TZ"]; ok { // Go has loaded the file that it names, or UTC if it is empty
+			c.guess.variable = "TZ"
+		}
+		return time.Local, nil
+	}
+	zone, err := crontab.Zone(name)
+	if err != nil {
+		return nil, &usageError{source + " " + err.Error()}
+	}
+	if c.guess != nil {
+		c.guess.zone = zone
+	}
+	return zone, nil
+}
+
+// describe says in which zone the schedule counts, and why.
+func (g *guess) describe() string {
+	name := g.zone.String()
+	if g.zone == time.Local { // it has no name but "Local"
+		name, _ = time.Now().Zone()
+	}
+	if g.variable == "" {
+		return "the schedule counts in this host's time zone, " + name
+	}
+	return fmt.Sprintf("the schedule counts in the time zone %s, because of $%s", name, g.variable)
+}
+
+// rivals returns the other zones in which a scheduler on this host is likely to count.
+func (g *guess) rivals(a *app) (zones []*time.Location) {
+	if g.variable == "" {
+		return nil
+	}
+	zones = append(zones, hostZone("/etc/localtime"))
+	if tz, err := crontab.Zone(strings.TrimPrefix(a.env["TZ"], ":")); err == nil && g.variable != "TZ" {
+		zones = append(zones, tz)
+	}
+	return zones
+}
+
+// hostZone returns the zone in the file at path, which unlike time.Local does not depend on TZ. Its name is "" unless
+// path is a link into the zone database. A host without the file is in UTC.
+func hostZone(path string) *time.Location {
+	target, _ := os.Readlink(path)
+	_, name, _ := strings.Cut(target, "zoneinfo/")
+	data, _ := os.ReadFile(path) // no data is invalid data
+	zone, err := time.LoadLocationFromTZData(name, data)
+	if err != nil {
+		return time.UTC
+	}
+	return zone
+}
+
+const giveZone = "give --time-zone with the zone in which your scheduler counts, on all hosts"
+
+// explainZone returns why the guessed zone has probably dropped the start at the given time, or "" if the start was
+// skipped for an ordinary reason. skip is the error of the acquire.
+func (c *runCmd) explainZone(a *app, l *redlock.Locker, start time.Time, skip error) string {
+	if c.guess == nil {
+		return ""
+	}
+	job, _ := l.Job(a.ctx, c.Name)
+	if done, ok := errtype.As[*redlock.DoneError](skip); ok && len(job.Runs) == 0 { // the history could not be read
+		job.Runs = []redlock.RunRecord{{Tick: done.Tick, Start: done.Since}}
+	}
+	if len(job.Runs) == 0 || job.Runs[0].Tick.Before(marker.TickAt(c.schedule, start)) { // the start had a tick of its own
+		return ""
+	}
+	var runs []crontab.Run
+	for _, r := range job.Runs {
+		runs = append(runs, crontab.Run{Start: r.Start, Missed: r.Missed > 0})
+	}
+	other := crontab.OtherZone(c.Schedule, c.guess.zone, c.guess.rivals(a), start, runs)
+	switch {
+	case other == nil:
+		return ""
+	case other.String() == "":
+		return fmt.Sprintf("this start is dropped: %s, but the job's starts fit another zone; %s", c.guess.describe(), giveZone)
+	}
+	return fmt.Sprintf("this start is dropped: %s, but the start fits %v; %s, probably --time-zone %v", c.guess.describe(), other, giveZone, other)
+}
+
+// noteZone adds the guessed zone to the warning about missed ticks, since a wrong guess has ticks at which nothing starts.
+func (c *runCmd) noteZone(a *app, lease *redlock.Lease) {
+	if run, _ := lease.Record(); run.Missed > 0 && c.guess != nil && !c.Quiet {
+		fmt.Fprintf(a.stderr, "redlock: notice: %s; if the ticks were missed for that reason, %s\n", c.guess.describe(), giveZone)
+	}
+}
