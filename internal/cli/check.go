@@ -15,10 +15,10 @@ import (
 
 // checkCmd reports on the nodes.
 type checkCmd struct {
-	Seal bool     `help:"Instead of checking, seal each server that restarted or was promoted, so that its quarantine begins now and not with the next lock request. It acquires no lock, and is safe to repeat. Exit code: 0 if all servers are sealed, in quarantine or not, otherwise 1."`
+	Seal bool     `help:"Instead of checking, seal each server that restarted or was promoted, so that its quarantine begins now and not with the next lock request. It acquires no lock, and is safe to repeat. Exit code: 0 if all servers are sealed, even if some are in quarantine, otherwise 1."`
 	Wait duration `help:"With --seal: how long to retry while a server is down, is loading its data or refuses its seal." default:"0s" placeholder:"D"`
 
-	NoDefaults bool `help:"With --seal: if no server has a seal, write none unless --max-ttl and --list-version are given, by flag or variable. Add --cache-mode or --best-effort if the clients use it. The first seals decide these for all clients, so always use this in a hook." name:"no-defaults"`
+	NoDefaults bool `help:"With --seal: if no server has a seal, write none unless --max-ttl and --list-version are given, by flag or variable. Add --cache-mode or --best-effort if the clients use it. The first seals fix these settings for all clients, so always give --no-defaults in a script that runs by itself." name:"no-defaults"`
 
 	ScanFor duration `help:"How long to scan the servers' keys for the seals of other prefixes. 0s is no limit." default:"5s" placeholder:"5s"`
 }

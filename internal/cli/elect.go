@@ -15,12 +15,12 @@ import (
 // electCmd runs a command while this process is the elected leader.
 type electCmd struct {
 	Name        string    `arg:"" help:"The election's name, which is an ordinary lock name."`
-	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default a fifth of the TTL or the max TTL, whichever is shorter." default:"0s" placeholder:"D"`
+	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default 2s: a fifth of the TTL, or of the max TTL if that is shorter." default:"0s" placeholder:"D"`
 	MaxTerm     duration  `help:"Stop the command after this time, and campaign again." default:"0s" placeholder:"D" name:"max-term"`
 	Label       string    `help:"The text that identifies this leader in ls and inspect. By default user, host, process and command." placeholder:"TEXT"`
 	StopTimeout *duration `help:"How long processes left behind by the command have to exit before they are killed. The lock is held meanwhile. 0s is no limit. 30s by default." placeholder:"D" name:"stop-timeout"`
 
-	ExitLost   int `help:"Exit code when the lease was lost as the command ended. 70 by default." default:"70" placeholder:"N"`
+	ExitLost   int `help:"Exit code when the command has exited by itself, but the lease turns out to be lost. 70 by default." default:"70" placeholder:"N"`
 	ExitConfig int `help:"Exit code when this host's configuration is invalid or does not match the servers. 78 by default." default:"78" placeholder:"N"`
 }
 

@@ -16,7 +16,7 @@ var examples = map[string][]helpRow{
 		{"redlock run -n backup -- ./backup.sh", "Exit with 75 immediately if the lock is held."},
 		{"redlock run -w 5 -v backup -- ./backup.sh", "Wait at most 5 s, and log when the lock is acquired and released."},
 		{"redlock run --permits 3 encode -- ./encode.sh", "Run on at most three hosts at a time."},
-		{"redlock run --schedule @daily --wait 20s --exit-held 0 nightly -- ./report.sh", "As a daily job in every host's crontab: only one host runs it."},
+		{"redlock run --schedule @daily --wait 1m --exit-held 0 nightly -- ./report.sh", "As a daily job in every host's crontab: only one host runs it."},
 	},
 	"elect": {
 		{"redlock elect scheduler -- ./scheduler", "Start this on every host. Only the leader runs the program."},
@@ -40,10 +40,10 @@ var examples = map[string][]helpRow{
 	},
 	"break": {
 		{"redlock inspect backup", "Find the holder's token."},
-		{"redlock break backup --token TOKEN --yes", "Take the lock from that holder."},
+		{"redlock break backup --token TOKEN --yes", "Take the lock from that holder. Put its token in place of TOKEN."},
 	},
 	"reset": {
-		{"redlock reset nightly --yes", "Let the job run again in its current period."},
+		{"redlock reset nightly --yes", "Let a job with --once-per run again before its period is over."},
 	},
 	"init": {
 		{"redlock init --nodes redis1:6379,redis2:6379,redis3:6379", "Prepare three new servers."},
@@ -61,14 +61,14 @@ var examples = map[string][]helpRow{
 		{"redlock acl --cluster --user locks", `Print the rules for the user "locks" in a Cluster.`},
 	},
 	"bench": {
-		{"redlock bench", "Measure the servers in REDLOCK_NODES."},
+		{`redlock bench --nodes "$REDLOCK_NODES"`, "Measure the servers in REDLOCK_NODES."},
 		{"redlock bench --self-hosted 3 --for 10s", "Start three servers on this machine, and measure them."},
 	},
 	"chaos": {
 		{"redlock chaos --self-hosted 5 --for 30s --html chaos.html", "Start five servers, inject faults for 30 seconds, and write a report."},
 		{"redlock chaos --self-hosted 1 -- python3 lock.py", "Play all scenarios against your own program, on one server."},
 		{"redlock chaos --as cluster --scenario failover -- ./worker", "Play one scenario on a Cluster."},
-		{"redlock chaos --judge work.log", "Judge a log from your own setup."},
+		{"redlock chaos --judge work.log", "Look for two holders in a log that your own setup has written."},
 		{"redlock chaos --self-hosted 3 --as sentinel --seed 7", "Use Sentinel groups, with a reproducible sequence of faults."},
 	},
 	"version": {

@@ -19,7 +19,7 @@ const (
 	variablesNote = "Each flag has an environment variable, such as REDLOCK_NODES for --nodes. The flag takes precedence. " +
 		"Keep passwords off the command line: put the password in a file, and set REDLOCK_PASSWORD_FILE " +
 		"(for sentinels, REDLOCK_SENTINEL_PASSWORD_FILE) to its path. " +
-		"REDLOCK_PASSWORD and REDLOCK_SENTINEL_PASSWORD hold the password itself; the file takes precedence."
+		"Or put the password itself into REDLOCK_PASSWORD or REDLOCK_SENTINEL_PASSWORD. If a file is given too, the file is used."
 )
 
 // helpCmd prints what --help prints.

@@ -13,9 +13,9 @@ import (
 
 // initCmd seals new nodes, so that they vote without a quarantine.
 type initCmd struct {
-	Replace bool     `help:"Add servers to the list or change the max TTL or the mode, to match the flags given here. No lock is granted for the next 12 seconds or more. To remove or exchange servers, use reconfigure." xor:"how"`
+	Replace bool     `help:"Replace the seals, to add servers or to change --max-ttl, --cache-mode or --best-effort. Give the new values. All leases end, and no lock is granted for 12 seconds or more. To move to other or fewer servers, use reconfigure. One server that is shut down for good needs neither command: list an empty server in its place." xor:"how"`
 	Force   bool     `help:"Initialize even though keys with the prefix exist. Use it only if none of them is a lock that a redlock client holds." xor:"how"`
-	Retire  []string `help:"Permanently remove this server from its list, even though it keeps running. Clients that still list it acquire no locks until they get a new list." placeholder:"URL" xor:"how" sep:"none"`
+	Retire  []string `help:"Take a server out of use for good, although it keeps running. Clients that still list this server acquire no locks until they get a new list." placeholder:"URL" xor:"how" sep:"none"`
 }
 
 // notAtStart warns against running init routinely.

@@ -10,7 +10,7 @@ import (
 
 // lsCmd lists the locks that are held or have waiters.
 type lsCmd struct {
-	Pattern string `arg:"" optional:"" help:"The lock names to list: * matches any text, ? one character. Quote it, so that the shell does not expand it. With --prefix '' give one, since every key then counts as a lock." default:"*"`
+	Pattern string `arg:"" optional:"" help:"The lock names to list: * matches any text, ? one character. Quote it, so that the shell does not expand it. With --prefix '', every key counts as a lock, so give a pattern." default:"*"`
 	Jobs    bool   `help:"List jobs (run --schedule or --once-per) instead of locks, each with its last run."`
 }
 
