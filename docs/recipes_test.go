@@ -94,6 +94,7 @@ var recipes = []struct{ page, heading, before, after, says string }{
 	{"command-line", "Running a command", three, "echo all three ran", "all three ran"},
 	{"operations", "Job history", three + "redlock run --schedule @daily nightly -- true\n", "", "succeeded"},
 	{"operations", "Ending a period or a crash pause", three + "redlock run --once-per 12h nightly -- true\n", "redlock run --once-per 12h nightly -- echo again\n", "ended the period\nagain"},
+	{"command-line", "Several holders at once", three, "", "the only writer"},
 	{"command-line", "Two jobs under one lock", three, "", "pruned under repository"},
 	{"command-line", "The command's environment", three + "echo >password\n", "", "migrated"},
 	{"redsync", "Prepare the servers", "", "", "the nodes are sealed"},
