@@ -16,7 +16,7 @@ const waived = "-"
 
 func readExceptions(t *testing.T) exceptions {
 	t.Helper()
-	except, problems := parseExceptions(read(t, "except.txt"), read(t, absolute(t, *source, "CHANGELOG.md")))
+	except, problems := parseExceptions(read(t, "except.txt"), read(t, absolute(t, *source, "docs", "upgrading.md")))
 	report(t, problems)
 	return except
 }
@@ -31,7 +31,7 @@ func parseExceptions(text, notes string) (except exceptions, problems []string) 
 			continue
 		}
 		if !strings.Contains(squeeze(notes), cells[2]) {
-			problems = append(problems, fmt.Sprintf("except.txt: CHANGELOG.md does not tell users of %q: it lacks %q", cells[0], cells[2]))
+			problems = append(problems, fmt.Sprintf("except.txt: docs/upgrading.md does not tell users of %q: it lacks %q", cells[0], cells[2]))
 		}
 		except[cells[0]] = cells[1]
 	}
