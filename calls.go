@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// This file defines how each kind of call treats each LockOption; see optionTable. Users read the same table under
+// This file defines how each kind of call treats each LockOption; see optionTable. Users find the exceptions under
 // "Calls and options" in docs/reference.md. The top of options.go lists the steps for adding an option.
 
 // optionSet has a bit for each row of optionTable.
@@ -46,8 +46,7 @@ const (
 // callNames are the names of the callKinds in errors and warnings.
 var callNames = [callKinds]string{"a call that does not wait", "a nested lease", "AcquireAll with several names", "AcquireShared", "a semaphore", "Redeem"}
 
-// optionUse is a cell of optionTable: how one kind of call treats one option. The table in docs/reference.md writes
-// "not own" for skipped, and "no wait" where an option applies but has no effect.
+// optionUse is a cell of optionTable: how one kind of call treats one option.
 type optionUse uint8
 
 const (

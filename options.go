@@ -29,10 +29,11 @@ import (
 //     call refuses the option, give the reason in whyRefused.
 //  3. Write a With function that returns a lockOption, which sets the field and adds the bit to lockSettings.given.
 //  4. Set its default in defaults, and validate it in lockSettings.check. The call finds the value in request.opts.
-//  5. Add rows under "Options" and "Calls and options" in docs/reference.md, and an entry to effects in
-//     test/lock/options_test.go. TestLockOptions_ApplyAsTheManualsTableSays then tries the option with every kind of call.
+//  5. In docs/reference.md add a row under "Options", and name the calls to which the option does not apply under "Calls
+//     and options". Add an entry to effects in test/lock/options_test.go. TestLockOptions_ApplyAsTheManualsTableSays then
+//     tries the option with every kind of call.
 //
-// A duration needs a checked range or clock.Bound, and a row in test/durations.
+// A duration needs a checked range or clock.Bound, and a row in test/durations. A checked range gets a row in docs/limits.md.
 //
 // For an environment variable, also extend envSettings and envOption in env.go. Flags are in internal/cli/grammar.go.
 

@@ -2,6 +2,7 @@ package lock_test
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"math"
@@ -189,7 +190,7 @@ func tryCell(t *testing.T, kind, option, use string) {
 	case "refused":
 		inCell(t, kind, option, "call", isRefused)
 		inCell(t, kind, option, "Locker", isRefused)
-	case "not own":
+	case "skipped":
 		inCell(t, kind, option, "call", isRefused)
 		if kind != "Redeem" { // whose giver would have the default, too
 			inCell(t, kind, option, "Locker", succeeds)
@@ -220,24 +221,46 @@ func exportedLockOptions(t *testing.T) (names []string) {
 	return names
 }
 
-// Every cell of the manual's table is tried, and every LockOption has a row there.
+// manualsCalls are the kinds of call, by their names in the manual.
+var manualsCalls = map[string]string{
+	"`Acquire`": "Acquire", "`TryAcquire`": "TryAcquire", "a nested call": "nested", "`AcquireAll`": "AcquireAll",
+	"`AcquireShared`": "AcquireShared", "a semaphore": "Semaphore", "`Redeem`": "Redeem",
+}
+
+// manualsUses are the cases of tryCell, by the words with which the manual describes them.
+var manualsUses = map[string]string{
+	"Error, even if the option is a default of the Locker.": "refused",
+	"Error. A default of the Locker is ignored.":            "skipped",
+	"Error, unless the":                      "carried",
+	"Ignored, with a warning in the log.":    "warns",
+	"Ignored, since the call does not wait.": "no wait",
+}
+
+// The manual lists the options that do not apply to a call. Every pair of a call and an option is tried.
 func TestLockOptions_ApplyAsTheManualsTableSays(t *testing.T) {
 	page, err := os.ReadFile("../../docs/reference.md")
 	require.NoError(t, err)
 	_, section, _ := strings.Cut(string(page), "\n## Calls and options\n")
 	section, _, _ = strings.Cut(section, "\n## ")
-	var rows [][]string
-	for line := range strings.Lines(section) {
-		if strings.HasPrefix(line, "| ") {
-			rows = append(rows, strings.Split(strings.Trim(line, "| \n"), " | "))
+	listed := make(map[[2]string]string)
+	for _, row := range regexp.MustCompile("(?m)^\\| (.*) \\| (`With.*) \\| (.*) \\|$").FindAllStringSubmatch(section, -1) {
+		require.Contains(t, manualsCalls, row[1])
+		use := row[3]
+		for words, known := range manualsUses {
+			if strings.HasPrefix(row[3], words) {
+				use = known
+			}
+		}
+		for option := range strings.SplitSeq(strings.ReplaceAll(row[2], "`", ""), ", ") {
+			require.Contains(t, effects, option)
+			listed[[2]string{manualsCalls[row[1]], option}] = use
 		}
 	}
-	options := []string{"WithRenewal"} // which shares the row of WithoutRenewal
-	for _, row := range rows[1:] {
-		option := strings.Trim(row[0], "`")
+	options := []string{"WithRenewal"} // which is treated as WithoutRenewal is
+	for option := range effects {
 		options = append(options, option)
-		for i, kind := range rows[0][1:] {
-			t.Run(option+"/"+kind, func(t *testing.T) { tryCell(t, kind, option, row[i+1]) })
+		for _, kind := range manualsCalls {
+			t.Run(option+"/"+kind, func(t *testing.T) { tryCell(t, kind, option, cmp.Or(listed[[2]string{kind, option}], "applies")) })
 		}
 	}
 	require.ElementsMatch(t, exportedLockOptions(t), options)
