@@ -14,7 +14,7 @@ import (
 // These examples are the snippets of docs/deploying.md. They need servers, so TestDeploymentSnippets in docs runs them.
 
 // Three independent servers, of which the service already uses one. Locking goes on while any one of them is down.
-func Example_threeServers() {
+func Example_threeServers() { //nolint:testableexamples // needs servers
 	rdb := redis.NewClient(&redis.Options{Addr: "redis1:6379"}) // the client that you already have
 	defer rdb.Close()
 
@@ -30,7 +30,7 @@ func Example_threeServers() {
 }
 
 // A failover client becomes one node, which follows the master that the sentinels name.
-func ExampleClient_sentinel() {
+func ExampleClient_sentinel() { //nolint:testableexamples // needs servers
 	rdb := redis.NewFailoverClient(&redis.FailoverOptions{ // the client that you already have
 		MasterName:    "mymaster",
 		SentinelAddrs: []string{"sentinel1:26379", "sentinel2:26379", "sentinel3:26379"},
@@ -45,7 +45,7 @@ func ExampleClient_sentinel() {
 }
 
 // A failover client does not show the sentinels' addresses or their password, but its options do.
-func ExampleSentinel_ownPassword() {
+func ExampleSentinel_ownPassword() { //nolint:testableexamples // needs servers
 	options := &redis.FailoverOptions{ // what you pass to redis.NewFailoverClient
 		MasterName:       "mymaster",
 		SentinelAddrs:    []string{"sentinel1:26379", "sentinel2:26379", "sentinel3:26379"},
@@ -61,7 +61,7 @@ func ExampleSentinel_ownPassword() {
 }
 
 // A Cluster client becomes three votes, which are on three different masters if the slots are evenly spread.
-func ExampleUniversal_cluster() {
+func ExampleUniversal_cluster() { //nolint:testableexamples // needs servers
 	rdb := redis.NewClusterClient(&redis.ClusterOptions{ // the client that you already have
 		Addrs: []string{"cluster1:6379", "cluster2:6379", "cluster3:6379"},
 	})
@@ -75,7 +75,7 @@ func ExampleUniversal_cluster() {
 }
 
 // The address of a managed primary leads to another server after a failover. Endpoint declares that.
-func ExampleEndpoint_managedPrimary() {
+func ExampleEndpoint_managedPrimary() { //nolint:testableexamples // needs servers
 	rdb := redis.NewClient(&redis.Options{Addr: "primary.example.com:6379"}) // the client that you already have
 	defer rdb.Close()
 
@@ -87,7 +87,7 @@ func ExampleEndpoint_managedPrimary() {
 }
 
 // A Redis that evicts keys needs cache mode, in every client.
-func ExampleWithCacheMode_sharedCache() {
+func ExampleWithCacheMode_sharedCache() { //nolint:testableexamples // needs servers
 	rdb := redis.NewClient(&redis.Options{Addr: "cache:6379"}) // the client that you already have
 	defer rdb.Close()
 
@@ -100,7 +100,7 @@ func ExampleWithCacheMode_sharedCache() {
 
 // A service can prepare its own servers, but only when an operator asks for that: servers that have all restarted
 // empty look new, and Init would skip their quarantine.
-func ExampleLocker_Init_onRequest() {
+func ExampleLocker_Init_onRequest() { //nolint:testableexamples // needs servers
 	locker, err := redlock.FromEnv()
 	if err != nil {
 		log.Fatal(err)
