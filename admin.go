@@ -94,7 +94,9 @@ func reportOf(r check.Report) NodeReport {
 	return report
 }
 
-// Health says whether a Locker can acquire locks now, and how busy it is. Use it for readiness probes and gauges.
+// Health says whether a Locker can acquire locks now, and how busy it is. Use it for status pages and gauges. Use it for
+// a readiness probe only if a replica is useless without locks: when the nodes have no quorum, all replicas become unready
+// at once.
 type Health struct {
 	Nodes   []NodeHealth // in the order of the Locker's nodes
 	Leases  int          // leases that this Locker holds, not counting nested ones
@@ -184,8 +186,8 @@ func (l *Locker) countLeases() (n int) {
 
 // Init prepares new nodes, so that they grant locks at once. It writes their seal, the key that shows clients that a
 // node has kept its data. The caller must be sure that nobody holds a lock on these nodes. Without Init a new
-// deployment grants no locks for one quarantine (max TTL plus 1 % and 2 s), which starts when every node has
-// answered the first request.
+// deployment grants no locks for one quarantine, which starts when every node has answered the first request. Init does
+// not end a quarantine that has already begun.
 //
 // The quarantine is skipped only if all nodes answer, none has a seal and none has keys under the prefix. If some
 // nodes have a seal, a node without one has lost its data: it gets the ordinary quarantine, and Init returns an

@@ -545,7 +545,7 @@ func ExampleLocker_Seal() {
 	// <nil>
 }
 
-// A readiness probe that reports why the service cannot lock.
+// A readiness probe for a service that is useless without locks. All its replicas become unready together.
 func ExampleLocker_Health() {
 	locker, nodes := example()
 	defer locker.Close()

@@ -31,7 +31,7 @@ const (
 	RunEnded     Outcome = "ended"     // released without MarkDone or MarkFailed
 	RunHandedOn  Outcome = "handed on" // passed on by [Lease.Ticket]; the ticket or its redeemer still holds the lock
 	RunWithdrawn Outcome = "withdrawn" // [Lease.Unmark] was called, so the run does not count
-	RunUnknown   Outcome = "unknown"   // run by an older version, which records no outcome
+	RunUnknown   Outcome = "unknown"   // its client records no outcomes (docs/upgrading.md)
 )
 
 // IsFailure reports whether the run failed or was lost.

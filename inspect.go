@@ -43,10 +43,9 @@ type Status struct {
 	// because the nodes know only how many there are.
 	Queue []string
 	// Since is when the holder's process acquired the lock, by its own clock; with several readers, the earliest
-	// time. It is zero if the token has no time, like those of other libraries and of earlier versions.
+	// time. It is zero if the token has no time, like those of other libraries.
 	Since time.Time
-	// Waiting lists every waiter that a quorum of the nodes has, in the order in which they get the lock. Older
-	// clients' waiters without [WithFair] have no place in that order, and come last, longest wait first.
+	// Waiting lists every waiter that a quorum of the nodes has, in the order in which they get the lock.
 	Waiting []Waiting
 	// Unlisted is the number of waiters that Waiting omits, because a node lists only the first 1 000 of its queue.
 	Unlisted int
@@ -123,12 +122,11 @@ func nthLongest(ttls []time.Duration, n int) time.Duration {
 // 0.7 s, so a shorter wait behind a holder of the same [Locker] may not be listed.
 type Waiting struct {
 	Process string    // identifies the process; changes with every start
-	Since   time.Time // when the first caller began to wait, by its host's clock (for older clients, a node's)
-	// ID is Process, a dot and a number. A waiter of [Locker.AcquireAll] has the same ID at all its locks. ID is ""
-	// for an older client's waiter without [WithFair].
+	Since   time.Time // when the first caller began to wait, by its host's clock
+	// ID is Process, a dot and a number. A waiter of [Locker.AcquireAll] has the same ID at all its locks.
 	ID      string
 	Label   string // the label of the first caller; see [WithLabel]
-	Callers int    // how many callers wait, with any lists of AcquireAll; 1 for older clients, which report no count
+	Callers int    // how many callers wait, with any lists of AcquireAll
 	Shared  bool   // the callers are readers
 	Fair    bool   // the callers wait with [WithFair]
 }

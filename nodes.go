@@ -127,9 +127,8 @@ func parseNode(url string) ([]Node, error) {
 //
 // The address may come to lead to another server, as that of a managed primary does. If the server has or had replicas,
 // or was promoted, the Locker therefore opens a new connection every 2 to 5 s while the node is in use, and otherwise every
-// 15 s. It leaves the server when one reaches another writable master; one that fails costs no vote. Two holders remain
-// possible if a client stays with the old primary while its new connections fail or take over a second, or if the address
-// moves to an empty server. [Endpoint] is the stricter form. In neither may the address lead back to a primary that ran on.
+// 15 s. It leaves the server when such a connection reaches another writable master. A connection that fails costs no
+// vote, so two holders remain possible in some failovers, which docs/assumptions.md lists. [Endpoint] is the stricter form.
 func Master(opt *redis.Options) Node {
 	if opt == nil {
 		return Node{err: &ConfigError{"node", "nil options", "give the address of a Redis master"}}
@@ -259,9 +258,9 @@ func (n Node) Options() (*redis.Options, bool) {
 // with one vote. [Locker.Check] reports which share of the names is affected, and which slots to move.
 //
 // If a bucket moves to another master, or its master is replaced by a replica, which may lag, the bucket does not vote
-// until every lease that it may have lost has expired. That quarantine lasts max TTL plus 1 % and 2 s, and 12 s more,
-// in which the old master may still grant locks. It is shorter once the old master reports that it is a replica, and
-// ends at once if the new master provably has every lock that the old one granted.
+// until every lease that it may have lost has expired. That is the long quarantine, since the old master may still grant
+// locks for a while (docs/deploying.md#quarantine-lengths). It is shorter once the old master reports that it is a replica,
+// and ends at once if the new master provably has every lock that the old one granted.
 //
 // Existing leases are extended on the new master during the quarantine. The extensions count once the old master has
 // confirmed that it no longer owns the slot, as it does after a slot migration and after CLUSTER FAILOVER. If the old

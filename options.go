@@ -139,8 +139,9 @@ func (o *jobOptions) isJob() bool { return o.period > 0 || !o.tick.IsZero() || o
 // WithMaxTTL sets the longest time for which a holder trusts one confirmation by the nodes, and so the longest outage
 // that a lease survives. A longer TTL does not need it; see [WithTTL]. The default is 10 s.
 //
-// The max TTL is part of the seal, so all clients of a deployment must use the same value. The quarantine lasts max
-// TTL plus 1 % and 2 s, and up to 12 s more on a node that can fail over.
+// A higher max TTL has a price: every quarantine becomes as much longer (docs/deploying.md#quarantine-lengths). With two
+// minutes, a single Redis grants no locks for over two minutes after each restart. The max TTL is also part of the seal,
+// so all clients of a deployment must use the same value, and only [Locker.Reseal] or [Locker.Reconfigure] changes it.
 func WithMaxTTL(d time.Duration) Option {
 	return lockerOption(func(s *settings) { s.maxTTL = d })
 }
@@ -203,8 +204,9 @@ func WithBestEffort() Option {
 //
 // The Locker needs no seal and writes none, so Lockers with different max TTLs can share a server, and [Locker.Init]
 // has nothing to do. If a client without the option has just begun a quarantine on the server, the Locker ignores it
-// and logs a warning. A Locker that finds a server of a real deployment returns a *[ConfigError] from then on. Reseal,
-// Reconfigure and Retire always return one. The option overrides [WithBestEffort] and [WithCacheMode]. See docs/testing.md.
+// and logs a warning. A Locker that recognises a server of a real deployment returns a *[ConfigError] from then on, but
+// it can miss one (docs/testing.md). Reseal, Reconfigure and Retire always return that error. The option overrides
+// [WithBestEffort] and [WithCacheMode].
 func WithUnsafeTestMode() Option {
 	return lockerOption(func(s *settings) { s.testMode = true })
 }
@@ -259,7 +261,7 @@ func WithoutRenewal() LockOption {
 // WithFencing gives every lease a fencing token ([Lease.Fence]): a number that is higher than that of every earlier
 // holder, so that the resource can reject stale writes. Fencing is off by default. It usually costs no extra round
 // trip, and one if the nodes' counters differ. Each lock keeps its counter on the nodes for 10 TTLs, and at least for an
-// hour and for the length of the quarantine (max TTL plus 1 % and 2 s).
+// hour and for the length of the quarantine.
 //
 // A node without the counter continues from its clock. So tokens increase as long as either the nodes keep their
 // counters, or their clocks are off by less than (quarantine − 1 s) / 2. A node whose clock is more than a quarter of

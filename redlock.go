@@ -32,22 +32,21 @@
 // # First start
 //
 // Each node has a seal, a key that shows whether the server has kept its data. A node that is new, restarted, was
-// promoted or lost its data does not vote until every lease that it may have lost has expired. This quarantine lasts
-// about 12 s by default, and up to 24 s with Sentinel, Cluster or Endpoint. On new servers, Do and Acquire therefore
-// wait at first, and TryAcquire fails. To skip that wait, run "redlock init" or [Locker.Init] once, before the first
-// lock (not at every start). In tests use [WithUnsafeTestMode].
+// promoted or lost its data does not vote until every lease that it may have lost has expired. This wait is the
+// quarantine. It lasts somewhat longer than the max TTL ([WithMaxTTL]), and longer still on a node that can fail over;
+// docs/deploying.md#quarantine-lengths has the figures.
+//
+// On new servers, Do and Acquire therefore wait at first, and TryAcquire fails. To skip that wait, run "redlock init" or
+// [Locker.Init] once, before the first lock. Never do so at every start. In tests use [WithUnsafeTestMode].
 //
 // # Guarantee and assumptions
 //
 // Two leases of one lock never overlap, unless both are read locks. A lease lasts from the return of the acquire until
 // Release is called, [Lease.Context] is done or [Lease.Until] is reached, whichever comes first. Locks are still
-// granted while a minority of the nodes is down, hung, slow or cut off, or has lost its data. The guarantee assumes that:
+// granted while a minority of the nodes is down, hung, slow or cut off, or has lost its data.
 //
-//   - clocks run at the same rate within the [Drift], 1 % by default, and no server's clock jumps forward;
-//   - all clients use the same nodes, database, key prefix and max TTL;
-//   - data loss is detectable, as it is after a restart or a flush, but not after a VM is resumed from a snapshot;
-//   - nobody else deletes, renames or expires the lock's keys;
-//   - a master that was replaced stops granting locks (see [Master], [Sentinel], [Cluster] and [Endpoint]).
+// The guarantee rests on assumptions about clocks, servers and the settings of the clients. Read docs/assumptions.md,
+// which lists them all, before you rely on the lock.
 //
 // # Features
 //
@@ -64,8 +63,9 @@
 //
 // A lease is not a mutex: code that continues after its context is done may overlap with the next holder. A paused
 // process can still write late, and no lock prevents that: reject stale writes with a fencing token. No lock is granted
-// without a quorum. In the repository, docs/how-it-works.md explains these limits, and docs/design/safety.md has the
-// exact promises and assumptions.
+// without a quorum. docs/limits.md has the limits on names, counts and durations.
+//
+// Paths that begin with docs/ are pages of the manual, in this module's repository.
 package redlock
 
 import (

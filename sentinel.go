@@ -28,8 +28,8 @@ import (
 // for as long as the quarantine after a failover.
 //
 // A promoted replica may lack locks that its master had granted. It has no seal of its own, so it does not vote until
-// every such lease has expired. That quarantine lasts max TTL plus 1 % and 2 s, and 12 s more, in which the old master
-// may still grant locks. Clients leave it by then. [Locker.Check] warns, and a warning is logged once, unless
+// every such lease has expired. That is the long quarantine (docs/deploying.md#quarantine-lengths), which also covers
+// the time that clients need to leave the old master. [Locker.Check] warns, and a warning is logged once, unless
 // min-replicas-to-write stops that master too; at a quorum of 1, Check fails. The quarantine is shorter once the old
 // master reports that it is a replica, and ends at once if the new master provably has every lock that the old one
 // granted.
@@ -103,7 +103,7 @@ const sentinelBuffer = 4 << 10
 // refuses writes for lack of replicas replaces no other.
 //
 // A promoted replica may lack locks that its master had granted, so it does not vote until they have expired. That
-// quarantine lasts max TTL plus 1 % and 2 s, and 12 s more, in which the old master may still grant locks to clients
+// is the long quarantine (docs/deploying.md#quarantine-lengths), since the old master may still grant locks to clients
 // that reach it. A restart causes the same quarantine. It is shorter once the old master reports that it is a replica,
 // and ends at once if the new master provably has every lock that the old one granted. Existing leases continue
 // meanwhile if the old master confirms that it is no longer a master, as after a manual failover. The Locker asks it
@@ -114,8 +114,7 @@ const sentinelBuffer = 4 << 10
 // does not vote until the replica is back or the server has dropped it (repl-timeout, 60 s). If a full output buffer
 // makes the server drop the replica sooner, a Locker that saw the silence waits for the rest of the minute. With
 // min-replicas-to-write the server itself refuses locks while it has no replica: set that if the service allows it.
-// Without that setting, an old master that keeps running must be unreachable for new connections within 6 s after the
-// address first led any client to its successor.
+// docs/assumptions.md lists the failovers that allow two holders without that setting.
 //
 // Endpoint uses opt as [Master] does.
 func Endpoint(opt *redis.Options) Node {

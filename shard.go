@@ -444,9 +444,9 @@ func (s *Sharded) Shutdown(ctx context.Context) error {
 }
 
 // Redeem turns a ticket into a lease in the group that issued it, as [Locker.Redeem] does. That need not be the group
-// of the lock's name (see [Sharded.AcquireAll]). A ticket of an older version, or of a group that has been renamed
-// since, is tried in one group after the other. The error then matches [ErrTicket] only if one group knows that the
-// ticket was used, or all of them find it invalid.
+// of the lock's name (see [Sharded.AcquireAll]). A ticket that names none of the groups, as after a group was renamed,
+// is tried in one group after the other. The error then matches [ErrTicket] only if one group knows that the ticket was
+// used, or all of them find it invalid.
 func (s *Sharded) Redeem(ctx context.Context, ticket string, opts ...LockOption) (*Lease, error) {
 	t, err := token.ReadTicket(ticket)
 	if err != nil {

@@ -13,8 +13,7 @@ import (
 // writer. A reader's lease needs a quorum, and is renewed, lost, extended and released like any other, so no writer
 // acquires the lock while a reader may rely on it.
 //
-// AcquireShared waits as Acquire does. A reader has no label, and its Fence is 0. Clients older than this method wait
-// for readers as for any holder, and warn of a key of another type.
+// AcquireShared waits as Acquire does. A reader has no label, and its Fence is 0.
 //
 // [WithFencing], [WithFair], [WithReentry], [WithCrashPause] and the options of a job do not apply to readers. They are
 // ignored as defaults of the Locker, and are a *[ConfigError] if passed to the call. So is a context that carries a

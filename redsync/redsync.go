@@ -10,10 +10,11 @@
 //
 // # Differences from redsync
 //
-//   - A server that is new, has restarted or has evicted keys grants no locks during a quarantine of 12 s. For a full
-//     cache, see [redlock.WithCacheMode] and [Over].
-//   - An expiry above 10 s, the max TTL, is refreshed while the program keeps the mutex, so the lock survives a rolling
-//     restart. After 10 s without a refresh, a restart is as unsafe as with redsync.
+//   - A server that is new, has restarted or has evicted keys grants no locks during a quarantine
+//     (docs/deploying.md#quarantine-lengths). For a full cache, see [redlock.WithCacheMode] and [Over].
+//   - A lock with an expiry above the max TTL ([redlock.WithMaxTTL]) is refreshed while the program keeps the mutex, so
+//     it survives if the servers restart one at a time. Once it has gone a max TTL without a refresh, a server that
+//     restarts empty can let a second holder in, as with redsync.
 //   - Lock waits out a quarantine if no server shows a holder. A release wakes it, and waiting processes take turns.
 //   - All programs that share a server's database must list the same servers, even if their lock names differ.
 //   - All servers are asked at once, and a quorum decides, as with WithFailFast and WithShufflePools.
