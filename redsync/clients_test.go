@@ -196,7 +196,8 @@ func (c dropping) Eval(ctx context.Context, script string, keys []string, args .
 func TestADroppedConnectionOfTheProgramsClientCostsATry(t *testing.T) {
 	client := clientOf(t, declared(t))
 	for _, err := range []error{io.EOF, &net.OpError{Op: "read", Err: os.ErrDeadlineExceeded}} {
-		rs := over(t, goredis.NewPool(dropping{client, new(3), err}))
+		drops := 3
+		rs := over(t, goredis.NewPool(dropping{client, &drops, err}))
 		require.NoError(t, rs.NewMutex(err.Error(), redsync.WithRetryDelay(time.Millisecond), redsync.WithTries(3)).Lock())
 	}
 }

@@ -23,6 +23,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/fips"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redlocktest"
@@ -491,6 +492,9 @@ func TestToken_DiffersAcrossProcesses(t *testing.T) {
 // A program that enforces FIPS 140 starts, and locks: SHA-1 only names scripts.
 func TestAcquire_WorksWhereFIPSIsEnforced(t *testing.T) {
 	const mode = "GODEBUG=fips140=only"
+	if !fips.CanExempt {
+		t.Skip("Go 1.25 allows no SHA-1 in this mode")
+	}
 	if os.Getenv("REDLOCK_FIPS_CHILD") != "" {
 		l, _ := redlocktest.NewLocker(t, 3)
 		require.NoError(t, acquire(t, l, "x").Release(t.Context()))

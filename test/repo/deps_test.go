@@ -26,13 +26,13 @@ const (
 )
 
 // direct is what our own code may import, indirect what those modules bring
-// along (go-redis the first two, go-multierror the third).
+// along (the oldest go-redis the first two, go-multierror the third).
 var (
 	direct = []string{
 		"github.com/redis/go-redis/v9", "github.com/google/uuid", "github.com/hashicorp/go-multierror", "golang.org/x/sys",
 	}
 	indirect = []string{
-		"github.com/cespare/xxhash/v2", "go.uber.org/atomic", "github.com/hashicorp/errwrap",
+		"github.com/cespare/xxhash/v2", "github.com/dgryski/go-rendezvous", "github.com/hashicorp/errwrap",
 	}
 )
 
@@ -139,14 +139,14 @@ func TestDependenciesRejectBadInput(t *testing.T) {
 	g := graph{
 		self:                            {Imports: []string{"time", self + "/internal/core/backend", "github.com/redis/go-redis/v9"}},
 		self + "/internal/core/backend": {Imports: []string{"example.org/x"}},
-		self + "/internal/cli":          {Imports: []string{"go.uber.org/atomic"}},
+		self + "/internal/cli":          {Imports: []string{"github.com/hashicorp/errwrap"}},
 		"example.org/x":                 {Imports: []string{"time", self + "/internal/cli"}},
-		"time":                          std, "go.uber.org/atomic": {},
-		"github.com/redis/go-redis/v9": {Imports: []string{"go.uber.org/atomic"}},
+		"time":                          std, "github.com/hashicorp/errwrap": {},
+		"github.com/redis/go-redis/v9": {Imports: []string{"github.com/hashicorp/errwrap"}},
 	}
 	want := []string{
 		"a module that is not on the list: " + self + " → " + self + "/internal/core/backend → example.org/x",
-		"not ours to import, it only comes along: " + self + "/internal/cli → go.uber.org/atomic",
+		"not ours to import, it only comes along: " + self + "/internal/cli → github.com/hashicorp/errwrap",
 		"the root reaches only internal/core of this module: " +
 			self + " → " + self + "/internal/core/backend → example.org/x → " + self + "/internal/cli",
 	}
@@ -256,7 +256,7 @@ func f(c chan int) { go f(nil); c <- 1; _ = time.Now(); _ = time.Second; _ = clo
 // layers are the packages that the lock is made of, the lowest first. Each may import those before
 // it, and no other of this module.
 var layers = []string{
-	"errtype", "clock", "diag", "scripts", "backend", "vote", "seal", "token", "holders", "fencing", "protocol",
+	"errtype", "fips", "clock", "diag", "scripts", "backend", "vote", "seal", "token", "holders", "fencing", "protocol",
 	"hedge", "usercode", "config", "schedule", "redisconn", "node", "sentinel", "cluster", "events",
 	"nodeset", "inspect", "marker", "waiters",
 	"admin/check", "admin/change/carry", "admin/change",
@@ -334,7 +334,7 @@ func TestCoreImportsNoAdminRejectsBadInput(t *testing.T) {
 // withoutIO are the packages that protocol may reach. Each has those of its imports that could do I/O, and what it
 // takes from them.
 var withoutIO = map[string][]string{
-	"errtype": nil, "protocol": nil, "fencing": nil, "holders": nil, "seal": nil, "vote": nil, "backend": nil, "scripts": nil,
+	"errtype": nil, "fips": nil, "protocol": nil, "fencing": nil, "holders": nil, "seal": nil, "vote": nil, "backend": nil, "scripts": nil,
 	"clock": {"golang.org/x/sys/unix"},                           // the boot clock, which TestPureFiles keeps protocol from reading
 	"diag":  {"net", "os", "github.com/hashicorp/go-multierror"}, // error types
 	"token": {"github.com/google/uuid"},                          // the format of a token

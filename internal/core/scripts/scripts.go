@@ -1,13 +1,14 @@
 package scripts
 
 import (
-	"crypto/fips140"
 	"crypto/sha1" // #nosec G505 -- EVALSHA names scripts by their SHA-1
 	"embed"
 	"encoding/hex"
 	"io/fs"
 	"strings"
 	"sync"
+
+	"github.com/redlock-go/redlock/internal/core/fips"
 )
 
 //go:embed *.lua lib/*.lua
@@ -37,7 +38,7 @@ func (s *Script) Wrapped() *Script { return s.wrapped() }
 func newScript(name, source string) *Script {
 	s := &Script{Name: name, Source: source}
 	// The hash is only an identifier and protects nothing, so it is also computed in programs that enforce FIPS 140.
-	fips140.WithoutEnforcement(func() {
+	fips.Exempt(func() {
 		sum := sha1.Sum([]byte(s.Source)) // #nosec G401
 		s.SHA = hex.EncodeToString(sum[:])
 	})
