@@ -4,7 +4,6 @@ package fenceredis
 
 import (
 	"context"
-	"crypto/fips140"
 	_ "embed"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/fence"
+	"github.com/redlock-go/redlock/internal/core/fips"
 )
 
 //go:embed fenced.lua
@@ -24,7 +24,7 @@ var script = newScript()
 // newScript computes the SHA-1 by which Redis names a script. The hash protects no secret, so it is allowed even in a
 // program that enforces FIPS 140.
 func newScript() (s *redis.Script) {
-	fips140.WithoutEnforcement(func() { s = redis.NewScript(source) })
+	fips.Exempt(func() { s = redis.NewScript(source) })
 	return s
 }
 
@@ -78,9 +78,7 @@ func Do(ctx context.Context, c redis.Scripter, key string, n uint64, command ...
 
 // run runs the script, which the server may not have cached yet.
 func run(ctx context.Context, c redis.Scripter, keys []string, args []any) ([]any, error) {
-	sender, ok := c.(interface {
-		Process(ctx context.Context, cmd redis.Cmder) error
-	})
+	sender, ok := c.(processor)
 	if !ok { // a custom Scripter
 		return script.Run(ctx, c, keys, args...).Slice()
 	}
@@ -91,7 +89,7 @@ func run(ctx context.Context, c redis.Scripter, keys []string, args []any) ([]an
 		}
 		cmd := redis.NewCmd(ctx, append(words, args...)...)
 		cmd.SetFirstKeyPos(3)
-		_ = sender.Process(ctx, once{cmd}) // the command has the error, too
+		sendOnce(ctx, sender, cmd, len(words))
 		return cmd
 	}
 	cmd := send("evalsha", script.Hash())

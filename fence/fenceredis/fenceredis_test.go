@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strconv"
 	"testing"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
@@ -85,18 +86,43 @@ func TestRedisReplies(t *testing.T) {
 	require.ErrorContains(t, err, "does not contain a fencing token")
 }
 
+// clientsOf returns a client of each kind for the server at addr, with the retries that each has by default or more.
+func clientsOf(addr string) map[string]func() redis.UniversalClient {
+	return map[string]func() redis.UniversalClient{
+		"Client": func() redis.UniversalClient { return redis.NewClient(&redis.Options{Addr: addr}) },
+		"Ring": func() redis.UniversalClient {
+			return redis.NewRing(&redis.RingOptions{Addrs: map[string]string{"only": addr}, HeartbeatFrequency: time.Hour})
+		},
+		"Cluster":                   func() redis.UniversalClient { return clusterOf(addr, 0) },
+		"Cluster whose nodes retry": func() redis.UniversalClient { return clusterOf(addr, 3) },
+	}
+}
+
+// clusterOf returns a Cluster client that finds all slots at addr.
+func clusterOf(addr string, retries int) *redis.ClusterClient {
+	return redis.NewClusterClient(&redis.ClusterOptions{MaxRetries: retries, ClusterSlots: func(context.Context) ([]redis.ClusterSlot, error) {
+		return []redis.ClusterSlot{{End: 16383, Nodes: []redis.ClusterNode{{Addr: addr}}}}, nil
+	}})
+}
+
 // A command whose answer is lost has run, and runs no second time.
 func TestALostAnswerRunsNothingTwice(t *testing.T) {
-	s, ctx := newServer(t), t.Context()
+	s := newServer(t)
 	way, err := faultproxy.New(s.c.Options().Addr)
 	require.NoError(t, err)
 	defer way.Close()
-	c := redis.NewClient(&redis.Options{Addr: way.Addr()}) // with the retries that it has by default
+	for kind, connect := range clientsOf(way.Addr()) {
+		t.Run(kind, func(t *testing.T) { loseAnswers(t, s, way, connect()) })
+	}
+}
+
+func loseAnswers(t *testing.T, s server, way *faultproxy.Proxy, c redis.UniversalClient) {
 	defer c.Close()
-	_, err = fenceredis.Do(ctx, c, "stock", 36, "SET", "stock", 10)
+	ctx := t.Context()
+	_, err := fenceredis.Do(ctx, c, "stock", 36, "SET", "stock", 10)
 	require.NoError(t, err)
 	for left := 9; left > 6; left-- {
-		require.NoError(t, c.Ping(ctx).Err(), "there is a connection, whose next answer is the command's")
+		require.NoError(t, c.Get(ctx, "stock").Err(), "there is a connection, whose next answer is the command's")
 		way.Set(faultproxy.Fault{DropReplies: 1, DropThenReset: true})
 		_, err = fenceredis.Do(ctx, c, "stock", 36, "DECR", "stock")
 		require.Error(t, err)
@@ -108,6 +134,43 @@ func TestALostAnswerRunsNothingTwice(t *testing.T) {
 	got, err := fenceredis.Do(ctx, c, "stock", 36, "DECR", "stock")
 	require.NoError(t, err, "the script is sent where the server does not know it")
 	require.EqualValues(t, 6, got)
+}
+
+// A Cluster that redirects or refuses a command has not run it. The client follows the redirection, and returns the refusal.
+func TestAClusterThatDoesNotRunTheCommand(t *testing.T) {
+	first, second, ctx := newServer(t), newServer(t), t.Context()
+	_, err := fenceredis.Do(ctx, second.c, "stock", 36, "SET", "stock", 10)
+	require.NoError(t, err)
+	do := func(reply string) error {
+		c := clusterOf(first.c.Options().Addr, 0)
+		defer c.Close()
+		refusal := first.c.Eval(ctx, "return redis.error_reply(ARGV[1])", nil, reply).Err()
+		c.OnNewNode(func(node *redis.Client) { node.AddHook(answering{refusal}) }) // only the first server lacks the script
+		_, err := fenceredis.Do(ctx, c, "stock", 36, "DECR", "stock")
+		return err
+	}
+	require.NoError(t, do("MOVED 1 "+second.c.Options().Addr))
+	require.NoError(t, do("ASK 1 "+second.c.Options().Addr))
+	require.ErrorContains(t, do("CLUSTERDOWN The cluster is down"), "CLUSTERDOWN")
+	require.Equal(t, "8", second.c.Get(ctx, "stock").Val())
+}
+
+// answering is a hook that replaces the server's NOSCRIPT with another error.
+type answering struct{ err error }
+
+func (answering) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+func (answering) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return next
+}
+
+func (a answering) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		if err := next(ctx, cmd); !redis.HasErrorPrefix(err, "NOSCRIPT") {
+			return err
+		}
+		return a.err
+	}
 }
 
 func TestCommandsThatCannotBeFenced(t *testing.T) {
