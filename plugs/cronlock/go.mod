@@ -1,6 +1,6 @@
 module github.com/redlock-go/redlock/plugs/cronlock
 
-go 1.26.0
+go 1.25.0
 
 replace github.com/redlock-go/redlock => ../../
 
