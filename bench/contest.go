@@ -4,18 +4,10 @@ import (
 	"cmp"
 	"slices"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
-// stamp is a time of CLOCK_MONOTONIC, which all processes of a machine share.
+// stamp is a time of a clock that all processes of a machine share.
 type stamp int64
-
-func now() stamp {
-	var t unix.Timespec
-	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &t) // cannot fail for this clock
-	return stamp(t.Nano())
-}
 
 // stay is one acquisition.
 type stay struct {

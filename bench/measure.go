@@ -9,8 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
 
 // names gives fresh lock names that bear the implementation's, so that what is
@@ -100,13 +98,6 @@ func (l *load) rate() float64  { return float64(l.pairs) / l.took.Seconds() }
 func (l *load) cpuUS() float64 { return float64(l.cpu.Microseconds()) / float64(max(l.pairs, 1)) }
 func (l *load) share() float64 { return float64(l.pairs) / float64(max(l.pairs+l.failed, 1)) }
 func (l *load) String() string { return fmt.Sprintf("%d pairs, %d failed", l.pairs, l.failed) }
-func cpuTime() (d time.Duration) {
-	var u unix.Rusage
-	if err := unix.Getrusage(unix.RUSAGE_SELF, &u); err != nil {
-		return 0
-	}
-	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
-}
 
 // parallel runs pairs on distinct names in k goroutines for d.
 func parallel(ctx context.Context, l locker, k int, d time.Duration, prefix string) load {

@@ -5,12 +5,12 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/posix"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -35,7 +35,7 @@ func newFleet(t *testing.T) *fleet {
 	const ssh = "#!/bin/sh\ncd \"${0%/*}\"\necho \"$*\" >orders\ncat done\n"
 	testmain.WriteProgram(t, filepath.Join(f.dir, "ssh"), ssh)
 	for _, pipe := range []string{"orders", "done"} {
-		require.NoError(t, syscall.Mkfifo(filepath.Join(f.dir, pipe), 0o600))
+		require.NoError(t, posix.Mkfifo(filepath.Join(f.dir, pipe), 0o600))
 	}
 	go f.obey(t)
 	t.Cleanup(func() { _ = os.WriteFile(filepath.Join(f.dir, "orders"), nil, 0) })

@@ -6,8 +6,6 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strconv"
 	"strings"
 	"sync"
@@ -66,43 +64,6 @@ func TestGateDetails(t *testing.T) {
 	require.Zero(t, g.Highest("a"))
 	require.ErrorContains(t, g.Do("a", 0, nil), "WithFencing")
 	require.ErrorContains(t, g.Do("a", fence.Most+1, nil), "9007199254740991")
-}
-
-// files are a resource in a folder.
-type files struct{ dir string }
-
-func (f files) path(key string) string { return filepath.Join(f.dir, key) }
-
-func (f files) Write(_ context.Context, key string, n uint64, value string) error {
-	return fence.WriteFile(f.path(key), n, []byte(value), 0o600)
-}
-
-func (f files) Read(_ context.Context, key string) (string, error) {
-	text, err := os.ReadFile(f.path(key))
-	if errors.Is(err, os.ErrNotExist) {
-		err = nil
-	}
-	return string(text), err
-}
-
-func (f files) Reopen(context.Context) (fencetest.Resource, error) { return f, nil }
-
-func TestFile(t *testing.T) {
-	fencetest.Run(t, func(t *testing.T) fencetest.Resource { return files{t.TempDir()} })
-}
-
-func TestFileDetails(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "report")
-	require.NoError(t, fence.WriteFile(path, 35, []byte("x"), 0o640))
-	info, err := os.Stat(path)
-	require.NoError(t, err)
-	require.Equal(t, os.FileMode(0o640), info.Mode().Perm())
-	require.NoError(t, os.WriteFile(path+".fence", []byte("torn"), 0o600))
-	require.ErrorContains(t, fence.WriteFile(path, 36, nil, 0o600), "20 digits", "what cannot be compared is not passed")
-	require.Error(t, fence.WriteFile(filepath.Join(path, "no-folder"), 1, nil, 0o600))
-	left, err := filepath.Glob(path + ".tmp*")
-	require.NoError(t, err)
-	require.Empty(t, left)
 }
 
 // service is a resource behind HTTP: PUT and GET of /key.

@@ -16,8 +16,8 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
-	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // Exit codes, following sysexits.h where it has one. run has flags to change exitNoQuorum, exitLost, exitHeld and

@@ -18,6 +18,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/testing/posix"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -166,7 +167,7 @@ func TestCLI08_TheHolderIsKnown(t *testing.T) {
 	host, err := os.Hostname()
 	require.NoError(t, err)
 	require.Regexp(t, "@"+regexp.QuoteMeta(host)+" pid "+strconv.Itoa(pid)+" since 20[0-9T:-]+Z: script.sh", call(t, f.env, "inspect", "job").out)
-	require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
+	require.NoError(t, posix.Kill(pid, syscall.SIGTERM))
 	wait()
 }
 

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/posix"
 )
 
 // full is a device without room.
@@ -63,7 +65,7 @@ func TestChaosEndsByASignal(t *testing.T) {
 func namedPipe(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "pipe")
-	require.NoError(t, syscall.Mkfifo(path, 0o600))
+	require.NoError(t, posix.Mkfifo(path, 0o600))
 	return path
 }
 
@@ -133,7 +135,7 @@ func TestWhyACommandEnded(t *testing.T) {
 	defer stop()
 	broken := errors.New("a server ended")
 	require.Equal(t, broken, orInterrupted(ctx, broken), "no signal came")
-	require.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGTERM))
+	require.NoError(t, posix.Kill(os.Getpid(), syscall.SIGTERM))
 	select {
 	case <-ctx.Done():
 	case <-time.After(10 * time.Second):

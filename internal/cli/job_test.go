@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/cli/crontab"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
+	"github.com/redlock-go/redlock/internal/testing/posix"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -133,7 +134,7 @@ func TestOutcomes(t *testing.T) {
 	require.Equal(t, 137, f.job(t, "kill -9 $$", rerun...).code)
 	require.Equal(t, "failed (signal 9 (killed))", f.history(t)[0].result())
 	wait, pid, _ := started(t, f, "trap 'exit 0' TERM; while :; do sleep 0.01; done", rerun...)
-	require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
+	require.NoError(t, posix.Kill(pid, syscall.SIGTERM))
 	require.Zero(t, wait(), "the command decides what a forwarded signal means")
 	require.Equal(t, "succeeded", f.history(t)[0].result())
 	require.Equal(t, exitHeld, f.job(t, "true", rerun...).code)
@@ -160,10 +161,10 @@ func TestOutcomesAtMaxHold(t *testing.T) {
 			t.Parallel()
 			f, end := longFleet(t), filepath.Join(t.TempDir(), "end")
 			wait, pid, _ := started(t, f, strings.ReplaceAll(c.text, "END", end), "--once-per", "1h", "--rerun", "--max-hold", limit.String(), fmt.Sprint("--all=", c.all))
-			require.NoError(t, syscall.Kill(pid, syscall.SIGSTOP))
+			require.NoError(t, posix.Kill(pid, posix.SIGSTOP))
 			require.NoError(t, os.WriteFile(end, nil, 0o600))
 			<-time.After(limit)
-			require.NoError(t, syscall.Kill(pid, syscall.SIGCONT))
+			require.NoError(t, posix.Kill(pid, posix.SIGCONT))
 			require.Equal(t, c.code, wait())
 			require.Equal(t, c.result, f.history(t)[0].result())
 		})
@@ -176,10 +177,10 @@ func TestSuccessAtTheEdgeOfTheLease(t *testing.T) {
 	t.Parallel()
 	f, end := fleetOf(t, "6s", "1s"), filepath.Join(t.TempDir(), "end")
 	wait, pid, _ := started(t, f, "until [ -e "+end+" ]; do sleep 0.01; done", "--once-per", "1h", "--rerun", "--grace", "3s")
-	require.NoError(t, syscall.Kill(pid, syscall.SIGSTOP))
+	require.NoError(t, posix.Kill(pid, posix.SIGSTOP))
 	require.NoError(t, os.WriteFile(end, nil, 0o600))
 	<-time.After(3300 * time.Millisecond)
-	require.NoError(t, syscall.Kill(pid, syscall.SIGCONT))
+	require.NoError(t, posix.Kill(pid, posix.SIGCONT))
 	require.Zero(t, wait())
 	require.Equal(t, "succeeded", f.history(t)[0].result())
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/testing/posix"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -29,7 +30,7 @@ func TestEveryCommandTakesALongTTL(t *testing.T) {
 		r := call(t, f.env, strings.Fields(line)...)
 		require.Equal(t, exitOK, r.code, "%s: %s", line, r.err)
 	}
-	require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
+	require.NoError(t, posix.Kill(pid, syscall.SIGTERM))
 	require.Equal(t, 143, wait())
 	f.free(t)
 }
@@ -49,11 +50,11 @@ func TestALostLongLeaseIsReleasedOnceItsCommandHasEnded(t *testing.T) {
 	t.Parallel()
 	f := midFleet(t)
 	wait, pid, child := started(t, f, "exec sleep 100", "--ttl", "30m")
-	require.NoError(t, syscall.Kill(pid, syscall.SIGSTOP))
-	t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) })
+	require.NoError(t, posix.Kill(pid, posix.SIGSTOP))
+	t.Cleanup(func() { _ = posix.Kill(pid, posix.SIGCONT) })
 	require.Eventually(t, func() bool { return zombie(child) }, waitFor, tick, "the watchdog goes by the max TTL")
 	require.Equal(t, exitHeld, run(t, f.env, "run", "--wait", "1s", "job", "--", "true").code) // outlasts the grace
-	require.NoError(t, syscall.Kill(pid, syscall.SIGCONT))
+	require.NoError(t, posix.Kill(pid, posix.SIGCONT))
 	require.Equal(t, exitLost, wait())
 	f.free(t)
 }

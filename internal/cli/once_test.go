@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/testing/posix"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -58,7 +59,7 @@ func TestRunRerun(t *testing.T) {
 	flags := []string{"run", "--once-per", "12h", "--rerun", "job", "--"}
 	require.Equal(t, 3, call(t, f.env, append(flags, script(t, "exit 3"))...).code)
 	wait, pid, _ := started(t, f, "exec sleep 100", "--once-per", "12h", "--rerun")
-	require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
+	require.NoError(t, posix.Kill(pid, syscall.SIGKILL))
 	wait()
 	require.Equal(t, said{out: "done\n"}, run(t, f.env, append(flags, "echo", "done")...), "who waits")
 	require.Equal(t, 75, call(t, f.env, append(flags, "true")...).code)
@@ -73,7 +74,7 @@ func TestRunOnceAfterACrash(t *testing.T) {
 	testmain.WriteProgram(t, orphan, "#!/no/such/interpreter\n")
 	require.Equal(t, 127, call(t, f.env, "run", "--once-per", "12h", "job", "--", orphan).code)
 	wait, pid, _ := started(t, f, "exec sleep 100", "--once-per", "12h")
-	require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
+	require.NoError(t, posix.Kill(pid, syscall.SIGKILL))
 	wait()
 	r := call(t, f.env, "run", "--once-per", "12h", "job", "--", "true")
 	require.Equal(t, 75, r.code)
@@ -87,7 +88,7 @@ func TestRunCrashPause(t *testing.T) {
 	f := fleetOf(t, "2s", "750ms")
 	const pause = 3 * time.Second
 	wait, pid, _ := started(t, f, "exec sleep 100", "--crash-pause", pause.String())
-	require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
+	require.NoError(t, posix.Kill(pid, syscall.SIGKILL))
 	killed := time.Now()
 	wait()
 	require.Equal(t, 75, call(t, f.env, "run", "--wait", "1s", "--quiet", "--crash-pause", pause.String(), "job", "--", "true").code)

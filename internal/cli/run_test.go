@@ -20,6 +20,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/posix"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -57,7 +58,7 @@ func TestCLI02_SignalsAreForwarded(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	heard := []syscall.Signal{
-		syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGUSR1, syscall.SIGALRM, syscall.SIGTERM,
+		syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, posix.SIGUSR1, syscall.SIGALRM, syscall.SIGTERM,
 	}
 	var traps strings.Builder
 	for _, sig := range heard {
@@ -68,7 +69,7 @@ func TestCLI02_SignalsAreForwarded(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
 	lines := bufio.NewScanner(out)
-	for i, sig := range append(heard, syscall.SIGUSR2) {
+	for i, sig := range append(heard, posix.SIGUSR2) {
 		require.True(t, lines.Scan(), "before %v", sig)
 		if i > 0 {
 			require.Equal(t, strconv.Itoa(int(heard[i-1])), lines.Text())
@@ -80,7 +81,7 @@ func TestCLI02_SignalsAreForwarded(t *testing.T) {
 	f.free(t)
 
 	wait, pid, _ := started(t, f, "exec sleep 100")
-	require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
+	require.NoError(t, posix.Kill(pid, syscall.SIGTERM))
 	require.Equal(t, 143, wait())
 }
 
@@ -251,7 +252,7 @@ func TestRunShared(t *testing.T) {
 	r = run(t, f.env, "run", "--shared", "--fair", "job", "--", "true")
 	require.Equal(t, 64, r.code)
 	require.Contains(t, r.err, "cannot be used together")
-	require.NoError(t, syscall.Kill(pid, syscall.SIGTERM))
+	require.NoError(t, posix.Kill(pid, syscall.SIGTERM))
 	wait()
 	require.Equal(t, 0, run(t, f.env, "run", "--wait", "0s", "job", "--", "true").code)
 }

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"runtime"
 	"strconv"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/internal/testing/posix"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -189,10 +189,10 @@ func TestLease_IsLostAfterItsProcessWasStopped_OnRedis(t *testing.T) {
 		_, ok := c.next("valid")
 		require.True(t, ok)
 	}
-	require.NoError(t, c.Process.Signal(syscall.SIGSTOP))
+	require.NoError(t, c.Process.Signal(posix.SIGSTOP))
 	lease := acquire(t, l, "x", redlock.WithWait(10*time.Second))
 	ours := time.Now().UnixNano()
-	require.NoError(t, c.Process.Signal(syscall.SIGCONT))
+	require.NoError(t, c.Process.Signal(posix.SIGCONT))
 	lost := false
 	for c.lines.Scan() {
 		var at int64

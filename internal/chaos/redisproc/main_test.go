@@ -17,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/testing/posix"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -112,7 +113,7 @@ func requireRefused(t *testing.T, addr string) {
 func requireNoProcess(t *testing.T, pid int) {
 	t.Helper()
 	require.Positive(t, pid)
-	require.ErrorIs(t, syscall.Kill(pid, 0), syscall.ESRCH)
+	require.ErrorIs(t, posix.Kill(pid, 0), syscall.ESRCH)
 }
 
 // requireNoDir shows that a folder is removed.
