@@ -160,8 +160,11 @@ type answering struct{ err error }
 
 func (answering) DialHook(next redis.DialHook) redis.DialHook { return next }
 
+// ProcessPipelineHook drops ASKING, which a server outside a Cluster refuses.
 func (answering) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
-	return next
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		return next(ctx, slices.DeleteFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Name() == "asking" }))
+	}
 }
 
 func (a answering) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
