@@ -158,14 +158,17 @@ vet: ## go vet in every module
 	@failed=; $(foreach m,$(MODULES),echo "== go -C $(m) vet ./..."; go -C $(m) vet ./... || failed+=" $(m)";) \
 	if [ -n "$$failed" ]; then echo "make vet: failed in:$$failed" >&2; exit 1; fi
 
-# One run in a temporary workspace, because a run for each module analyses all dependencies again.
-# With RACEFLAGS and the root's go-redis it reads what make test-all compiles.
+# The nested modules share one run in a temporary workspace, because a run for each would analyse all dependencies again.
+# A workspace has the newest version that any of its modules requires, so the root has a run of its own with the oldest.
+# With RACEFLAGS both read what make test-all compiles.
 .PHONY: golangci
 golangci: cc $(GOLANGCI)
-	@client=$$(go list -m -f '{{.Path}}={{.Path}}@{{.Version}}' github.com/redis/go-redis/v9); \
+	@export GOFLAGS="$$(go env GOFLAGS) $$RACEFLAGS"; status=0; \
+	$(GOLANGCI) run ./... ./.ci/*/ || status=1; \
 	work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; export GOWORK=$$work/go.work; \
-	go work init $(abspath $(MODULES)); go work edit -replace "$$client"; \
-	GOFLAGS="$$(go env GOFLAGS) $$RACEFLAGS" $(GOLANGCI) run $(MODULES:%=./%/...) ./.ci/*/
+	go work init $(abspath $(MODULES)); \
+	$(GOLANGCI) run $(NESTED:%=./%/...) || status=1; \
+	exit $$status
 
 # Without shellcheck and pyflakes, so that the result does not depend on what is installed.
 .PHONY: actionlint

@@ -35,7 +35,7 @@ func (w *watch) inPrometheus() map[string]point {
 	points := make(map[string]point)
 	add := func(name string, set attribute.Set, p point) {
 		for _, a := range set.ToSlice() {
-			name += " " + string(a.Key) + "=" + a.Value.Emit()
+			name += fmt.Sprintf(" %s=%v", a.Key, a.Value.AsInterface())
 		}
 		points[strings.ReplaceAll(name, ".", "_")] = p
 	}

@@ -3,6 +3,7 @@ package main
 import (
 	"fmt"
 	"io/fs"
+	"maps"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -13,6 +14,14 @@ const rootPath = "github.com/redlock-go/redlock"
 
 // job is one go test command: the folder of a module, and its packages.
 type job struct{ module, pattern string }
+
+// flags returns the job's own flags for go test.
+func (j job) flags() []string {
+	if tests, repeated := newestTests[strings.TrimPrefix(j.pattern, rootPath)]; repeated && j.module == newestModule {
+		return []string{"-tags=newest", "-run=" + tests}
+	}
+	return nil
+}
 
 // slowJobs begin first, or they would run on alone when all others have ended.
 var slowJobs = []job{
@@ -26,10 +35,26 @@ var slowJobs = []job{
 	{".", rootPath + "/test/lock"},
 }
 
-// newerClientJobs repeat the tests that depend on go-redis' behaviour in a module that requires a newer one.
-var newerClientJobs = []job{
-	{"test/interop", rootPath},
-	{"test/interop", rootPath + "/internal/core/redisconn"},
+// newestModule requires the newest go-redis and client_golang. The root module requires the oldest.
+const newestModule = "test/interop"
+
+// newestTests are the tests of the root module that depend on the behaviour of go-redis or client_golang, by their
+// package. They run a second time in newestModule.
+var newestTests = map[string]string{
+	"":                             ".",
+	"/fence/fenceredis":            ".",
+	"/internal/core/redisconn":     ".",
+	"/plugs/httplock/redisanswers": ".",
+	"/promredlock":                 ".",
+	"/redsync":                     "Pool|Client|Cluster",
+	"/test/nodes":                  "Universal|FailoverClient|ClusterClient|NewClient|SharedClient|Field|NewConnections|TLSWith|LifeCycle",
+}
+
+func newestJobs() (jobs []job) {
+	for _, pkg := range slices.Sorted(maps.Keys(newestTests)) {
+		jobs = append(jobs, job{newestModule, rootPath + pkg})
+	}
+	return jobs
 }
 
 // planJobs returns a job for each package with tests, of all modules, in the order in which they begin.
@@ -50,7 +75,7 @@ func planJobs() (jobs []job, err error) {
 			}
 		}
 	}
-	return append(jobs, newerClientJobs...), nil
+	return append(jobs, newestJobs()...), nil
 }
 
 // findModules lists the folders below root that have a go.mod, the root's own first.

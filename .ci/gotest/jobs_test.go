@@ -54,9 +54,22 @@ func TestEachPackageIsOneJobWithTheSlowFirst(t *testing.T) {
 	for _, j := range jobs {
 		planned[j]++
 	}
-	for _, j := range slices.Concat(slowJobs, newerClientJobs, []job{{".", rootPath}, {"plugs/cronlock", rootPath + "/plugs/cronlock"}}) {
+	for _, j := range slices.Concat(slowJobs, newestJobs(), []job{{".", rootPath}, {"plugs/cronlock", rootPath + "/plugs/cronlock"}}) {
 		if planned[j] != 1 {
 			t.Errorf("%v is planned %d times", j, planned[j])
+		}
+	}
+}
+
+func TestOnlyRepeatedJobsSelectTests(t *testing.T) {
+	for _, j := range newestJobs() {
+		if !slices.Contains(j.flags(), "-tags=newest") {
+			t.Errorf("%v has the flags %q", j, j.flags())
+		}
+	}
+	for _, j := range []job{{".", rootPath + "/test/nodes"}, {newestModule, rootPath + "/" + newestModule}} {
+		if j.flags() != nil {
+			t.Errorf("%v has the flags %q", j, j.flags())
 		}
 	}
 }

@@ -75,6 +75,7 @@ func runJobs(jobs []job, flags []string) error {
 	for _, j := range jobs {
 		places <- struct{}{}
 		running.Go(func() {
+			flags := slices.Concat(flags, j.flags())
 			plain := make(map[string][]string) // tests that are to run without the race detector, by their package
 			err := goTest(all, slices.Concat([]string{"go", "-C", j.module, "test", "-json"}, flags, []string{j.pattern}), plain)
 			<-places

@@ -19,8 +19,8 @@ jobs:
           fetch-depth: 0 # a test builds the released client
 
       # ci.yml explains the container's options.
-      - name: Run make soak in Debian, with the Go release of go.mod
+      - name: Run make soak in Debian, with the Go release that the newest dependencies need
         run: |
-          release=$(sed -En 's/^go ([0-9]+\.[0-9]+).*/\1/p' go.mod)
+          release=$(sed -En 's/^go ([0-9]+\.[0-9]+).*/\1/p' test/interop/go.mod)
           docker run --rm --init --privileged --cgroupns host --volume /tmp \
             --volume "$PWD:/src" --workdir /src "golang:$release-bookworm" .ci/run soak "FIRSTSEED=$((GITHUB_RUN_NUMBER * 10000))"

@@ -1,6 +1,6 @@
 //go:build newest
 
-// The oldest go-redis reports no metrics, so this file builds only with the newest. See test/newest.
+// The oldest go-redis reports no metrics, so this file builds only with the newest. See newestTests in .ci/gotest.
 
 package redisconn
 
