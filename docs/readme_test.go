@@ -95,7 +95,9 @@ func TestReadmeProgram(t *testing.T) {
 		programs.Go(func() {
 			start := time.Now()
 			out, err := exec.CommandContext(ctx, dir+"/"+r.name).CombinedOutput()
-			assert.NoError(t, err, "%s: %s", r.name, out)
+			if !assert.NoError(t, err, "%s: %s", r.name, out) {
+				return
+			}
 			assert.Contains(t, string(out), "sending invoice 42\n", r.name)
 			assert.Greater(t, time.Since(start), r.wait, r.name)
 		})
