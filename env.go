@@ -117,7 +117,7 @@ func envNodes(vars config.Variables) ([]Node, error) {
 		if vars[config.Kept] != "" {
 			rule += "; " + config.WhyKept
 		}
-		return nil, &ConfigError{name, "", rule}
+		return nil, &ConfigError{name, "", rule + vars.NoNodesHint()}
 	}
 	nodes, err := ParseNodes(urls...)
 	if err != nil {

@@ -59,7 +59,8 @@ func NodeOver(d backend.Dialer) Node {
 // See [Endpoint], [Sentinel] and [Cluster] for those deployments. valkey:// and valkeys:// are aliases of
 // redis:// and rediss://. Characters that are special in a URL must be percent-encoded in a password. TLS takes
 // the parameters ca_file, cert_file with key_file (PEM files), server_name, and skip_verify=true, which trusts
-// every certificate. Every address takes password_file in place of a password.
+// every certificate. Every address takes password_file in place of a password. Parameters that only tune another
+// client, such as protocol, dial_timeout and pool_size, are ignored, so the application's own URL can be given.
 //
 // ParseNodes reads these files, and each new connection reads them again, so secrets can be rotated without a
 // restart. While a file is missing, empty or cannot be parsed, its last good content is used. A pipe is read once.

@@ -35,7 +35,8 @@ func (a *app) nodesIn(lists []string) ([]redlock.Node, error) {
 		return nil, err
 	}
 	if len(urls) == 0 {
-		return nil, &usageError{noNodes + "; set --nodes or REDLOCK_NODES to one Redis server, as in localhost:6379, or to three, so that one may fail: redis1:6379,redis2:6379,redis3:6379"}
+		return nil, &usageError{noNodes + "; set --nodes or REDLOCK_NODES to one Redis server, as in localhost:6379, or to three, so that one may fail: redis1:6379,redis2:6379,redis3:6379" +
+			config.Variables(a.env).NoNodesHint()}
 	}
 	return redlock.ParseNodes(urls...)
 }

@@ -75,7 +75,8 @@ func (a *app) warnOfPasswords(args []string) {
 // hidePasswords removes from text every argument that contains a password.
 func hidePasswords(text string, args []string) string {
 	for _, arg := range args {
-		if config.HasPassword(arg) {
+		hasLoneSecret := strings.Contains(arg, "://") && strings.Contains(arg, "@") // for redis-cli, redis://secret@host has a password
+		if hasLoneSecret || config.HasPassword(arg) {
 			const hidden = "(an address with a password)"
 			text = strings.NewReplacer(strconv.Quote(arg), hidden, arg, hidden).Replace(text) // the quoted form differs if arg has a newline
 		}

@@ -4,9 +4,11 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -32,6 +34,9 @@ type Address struct {
 // Parse parses a URL or host:port. Its errors state the broken rule but omit the address, since any part of a malformed
 // address may be a password.
 func Parse(s string) (a Address, err error) {
+	if advice := foreignAdvice(s); advice != "" {
+		return a, errors.New(advice)
+	}
 	switch kind, secure := kindOf(s); kind {
 	case kindCluster:
 		a.Cluster, a.Votes, err = parseCluster(s, secure)
@@ -48,8 +53,8 @@ func Parse(s string) (a Address, err error) {
 	default:
 		a.Server, err = parseServer(s)
 	}
-	if errors.Is(err, errNotURL) && strings.ContainsAny(s, "\r\n") {
-		err = errLineBreak
+	if err != nil {
+		err = likelyCause(s, err)
 	}
 	return a, err
 }
@@ -57,10 +62,19 @@ func Parse(s string) (a Address, err error) {
 // errNotURL replaces the errors of package url, which quote the input that they could not parse. That may be a
 // password.
 var errNotURL = errors.New("is not an address; write host:port or redis://user:password@host:port/db, " +
-	"with characters like / ? # % @ percent-encoded in the password, and an IPv6 address in brackets")
+	"with an IPv6 address in brackets, and " + encodeAdvice)
+
+var (
+	errScheme = errors.New("has an unknown scheme; use redis:// (for tcp://), rediss:// (for tls://), unix://, redis+endpoint://, " +
+		"redis+sentinel://HOST1,HOST2,HOST3/MASTER-NAME or redis+cluster://")
+	errSocketForm = errors.New("a socket is written unix:///path/to/socket, with three slashes")
+)
 
 // errLineBreak replaces errNotURL if the address contains a line break, which is the likely cause.
 var errLineBreak = errors.New("has a line break in it, perhaps from a password that was pasted from a file; remove it, or write %0A if it belongs there")
+
+// serverSchemes are the schemes of a single server on TCP.
+var serverSchemes = []string{"redis", "rediss", "valkey", "valkeys"}
 
 // splitScheme returns the lower-case scheme of an address, or "" if it has none, and the rest. It also accepts
 // "unix:/path", the form in node names, and puts a bare IPv6 address in brackets.
@@ -88,7 +102,7 @@ func parseServer(s string) (*redis.Options, error) {
 	case "unix":
 		return parseUnix(rest)
 	default:
-		return nil, errors.New("has an unknown scheme; use redis://, rediss:// (TLS), unix://, redis+endpoint://, redis+sentinel:// or redis+cluster://")
+		return nil, errScheme
 	}
 	u, err := url.Parse("redis://" + rest)
 	if err != nil || u.Fragment != "" || u.Opaque != "" {
@@ -98,7 +112,7 @@ func parseServer(s string) (*redis.Options, error) {
 	if opt.Addr, err = hostPort(u, "6379"); err != nil {
 		return nil, err
 	}
-	if opt.DB, err = databaseNumber(strings.TrimPrefix(u.Path, "/")); err != nil {
+	if opt.DB, err = databaseNumber(pathOf(u)); err != nil {
 		return nil, err
 	}
 	params, err := parseQuery(u)
@@ -125,7 +139,7 @@ func parseUnix(rest string) (*redis.Options, error) {
 		return nil, errNotURL
 	}
 	if u.Host != "" || len(u.Path) < 2 {
-		return nil, errors.New("a socket is written unix:///path/to/socket, with three slashes")
+		return nil, errSocketForm
 	}
 	opt := &redis.Options{Network: "unix", Addr: u.Path}
 	params, err := parseQuery(u)
@@ -143,6 +157,9 @@ func parseUnix(rest string) (*redis.Options, error) {
 	}
 	return opt, err
 }
+
+// pathOf returns the path of u, without the slash before it and one after it.
+func pathOf(u *url.URL) string { return strings.TrimSuffix(strings.TrimPrefix(u.Path, "/"), "/") }
 
 func credentials(u *url.URL) (username, password string) {
 	password, _ = u.User.Password()
@@ -212,23 +229,28 @@ func databaseNumber(s string) (int, error) {
 	}
 	n, err := strconv.ParseUint(s, 10, 31)
 	if err != nil {
-		return 0, errors.New("has a database that is not a non-negative number")
+		return 0, errors.New("has a database that is not a non-negative number; write it as /0, or leave it out")
 	}
 	return int(n), nil
 }
 
-// parseQuery returns the query parameters of u. Each may appear only once.
+// parseQuery returns the query parameters of u, without the tuningParams. Each may appear only once.
 func parseQuery(u *url.URL) (map[string]string, error) {
 	query, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
 		return nil, errors.New("has parameters that cannot be read; percent-encode their special characters")
 	}
 	params := make(map[string]string, len(query))
-	for name, values := range query {
-		if len(values) != 1 {
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if err := checkForeignParam(name); err != nil {
+			return nil, err
+		}
+		if len(query[name]) != 1 {
 			return nil, errors.New("has a parameter twice")
 		}
-		params[name] = values[0]
+		if !slices.Contains(tuningParams, name) {
+			params[name] = query[name][0]
+		}
 	}
 	return params, nil
 }

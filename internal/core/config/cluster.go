@@ -3,7 +3,6 @@ package config
 import (
 	"errors"
 	"strconv"
-	"strings"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -16,7 +15,7 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 		return nil, 0, err
 	}
 	opt := &redis.ClusterOptions{Addrs: list.addrs}
-	if db := strings.TrimPrefix(list.first.Path, "/"); db != "" && db != "0" {
+	if db := pathOf(list.first); db != "" && db != "0" {
 		return nil, 0, errors.New("has a database, and a Cluster has only database 0; leave it out")
 	}
 	opt.Username, opt.Password = credentials(list.first)

@@ -2,6 +2,8 @@ package config
 
 import (
 	"fmt"
+	"maps"
+	"slices"
 	"strings"
 	"unicode/utf8"
 )
@@ -66,6 +68,20 @@ func trimEnvValue(value string) string {
 func isQuoted(value string) bool {
 	n := len(value)
 	return n > 1 && value[0] == value[n-1] && (value[0] == '"' || value[0] == '\'')
+}
+
+// NoNodesHint returns advice to append to the error for an empty list of nodes, if another variable has a Redis URL.
+// Otherwise it returns "". That variable is never read in place of REDLOCK_NODES, since it may name a cache.
+func (v Variables) NoNodesHint() string {
+	if v[Kept] != "" { // the outer redlock has hidden the nodes
+		return ""
+	}
+	for _, name := range slices.Concat([]string{"REDIS_URL"}, slices.Sorted(maps.Keys(v))) {
+		if scheme, _ := splitScheme(trimEnvValue(v[name])); slices.Contains(serverSchemes, scheme) && !strings.HasPrefix(name, envPrefix) {
+			return fmt.Sprintf(`; %s is not read: to lock on that server, set REDLOCK_NODES="$%[1]s"`, name)
+		}
+	}
+	return ""
 }
 
 // Bool parses a Boolean setting: true, 1 or yes, or false, 0 or no, in any case.

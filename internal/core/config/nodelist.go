@@ -15,7 +15,7 @@ var (
 
 // Split splits a list of addresses at commas and line breaks, and omits empty entries. It keeps the commas inside
 // passwords and inside the URLs of Sentinel groups and Clusters. A list without any URL or credentials is split at
-// every separator.
+// every separator. A text in a foreignForm stays whole.
 func Split(list string) (nodes []string) {
 	add := func(node string) {
 		if node = strings.TrimSpace(node); node != "" {
@@ -23,6 +23,9 @@ func Split(list string) (nodes []string) {
 		}
 	}
 	list = strings.TrimSpace(list)
+	if foreignAdvice(list) != "" {
+		return []string{list}
+	}
 	begin, plain := 0, !strings.Contains(list, "://") && !strings.Contains(list, "@")
 	for _, at := range separatorPattern.FindAllStringIndex(list, -1) {
 		if plain || isAddressEnd(strings.ToLower(list[begin:at[0]]), list[at[0]:at[1]], list[at[1]:]) {

@@ -126,6 +126,9 @@ func decodeText(data []byte) (text string, ok bool) {
 // passwordParam matches a password among the parameters of an address.
 var passwordParam = regexp.MustCompile(`(?i)[?&][a-z_]*password=[^&]`)
 
+// foreignPassword matches a password in a command line of redis-cli, or in another library's connection string.
+var foreignPassword = regexp.MustCompile(`(?i)(-cli|-h)\s(.*\s)?(-a|--pass|-u)\s|[,;]\s*password\s*=`)
+
 // HasPassword reports whether text, which may be an address or a list of addresses, contains a password. It also finds
 // a password whose special characters are not percent-encoded, since that is still a secret.
 func HasPassword(text string) bool {
@@ -136,7 +139,7 @@ func HasPassword(text string) bool {
 func hasPassword(text string) bool {
 	_, rest := cutScheme(text)
 	user := strings.LastIndexByte(rest, '@')
-	return user >= 0 && strings.Contains(rest[:user], ":") || passwordParam.MatchString(text)
+	return user >= 0 && strings.Contains(rest[:user], ":") || passwordParam.MatchString(text) || foreignPassword.MatchString(text)
 }
 
 // cutScheme splits an address after its "://". scheme is "" if there is none.
@@ -155,6 +158,9 @@ var (
 
 // Apply returns the address node with each password that it lacks added, as a file name if there is one.
 func (p Passwords) Apply(node string) string {
+	if foreignAdvice(node) != "" || strings.HasPrefix(node, "/") { // so that Parse sees the mistake as it was made
+		return node
+	}
 	scheme, rest := cutScheme(node)
 	switch {
 	case !strings.HasSuffix(strings.ToLower(scheme), "sentinel://"), sentinelPasswordParam.MatchString(rest):

@@ -16,17 +16,23 @@ var (
 // Redact returns the parts of an address that cannot be secret, even if the address is malformed. It hides everything
 // between the scheme and the last @, and everything from ? or # on.
 func Redact(s string) string {
+	if foreignAdvice(s) != "" {
+		return "…"
+	}
 	scheme, rest := splitScheme(s)
 	kind, _ := kindOf(s)
 	switch {
 	case scheme == "":
-	case kind != "", slices.Contains([]string{"redis", "rediss", "valkey", "valkeys", "unix"}, scheme):
+	case kind != "", scheme == "unix", slices.Contains(serverSchemes, scheme):
 		scheme += "://"
 	default:
 		scheme = "…://"
 	}
 	hidden := ""
 	if i := strings.LastIndexByte(rest, '@'); i >= 0 {
+		if strings.Contains(rest[:i], "?") { // the @ may be inside a parameter's password
+			return scheme + "…"
+		}
 		hidden, rest = "…@", rest[i+1:]
 	}
 	if i := strings.IndexAny(rest, "?#"); i >= 0 {

@@ -15,7 +15,7 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 	if err != nil {
 		return err
 	}
-	opt := &redis.FailoverOptions{SentinelAddrs: list.addrs, MasterName: strings.TrimPrefix(list.first.Path, "/")}
+	opt := &redis.FailoverOptions{SentinelAddrs: list.addrs, MasterName: pathOf(list.first)}
 	if opt.MasterName == "" || strings.Contains(opt.MasterName, "/") {
 		return errors.New("has no master name; write redis+sentinel://h1,h2,h3/name, and a database as ?db=1")
 	}

@@ -1,0 +1,99 @@
+package config
+
+import (
+	"errors"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// This file recognizes what people paste in place of an address, and says what to write instead. Nothing is converted:
+// a guess could choose another server or database than the other clients, or turn TLS off.
+
+// foreignForm is a way to write an address that belongs to another program. Any part of such a text may be a password,
+// so it is not split into several addresses, and no message shows any of it.
+type foreignForm struct {
+	pattern *regexp.Regexp
+	advice  string
+}
+
+var foreignForms = []foreignForm{
+	{ // a flag, outside a socket's path and an address's parameters
+		regexp.MustCompile(`^([^?]*\s--?[a-z][a-z-]*(\s|$)|--?[a-z][a-z-]*\s)`),
+		"looks like a command line of redis-cli; for -h HOST -p PORT --user USER -a PASSWORD -n DB write redis://USER:PASSWORD@HOST:PORT/DB, " +
+			"for -u URL the URL alone, and for --tls begin with rediss://",
+	},
+	{ // name=value after a comma or semicolon, where it cannot be part of user:password@host
+		regexp.MustCompile(`(?i)^([a-z+]+://)?(([^?@/]*[,;]\s*)?password\s*=|[^?@/]*[,;]\s*\w+\s*=[^@]*$)`),
+		"looks like a connection string for another library; for HOST:PORT,password=KEY,ssl=True write rediss://:KEY@host:port, " +
+			"without ssl=True begin with redis://, and " + encodeAdvice,
+	},
+	{regexp.MustCompile(`^["'](?s:.*)["']$|^"`), "has quotes around it; remove them"},
+}
+
+const encodeAdvice = "percent-encode / ? # % @ , and spaces in the password, as in %2F for /"
+
+// foreignAdvice returns the advice for a text in a foreignForm, or "" for any other text.
+func foreignAdvice(text string) string {
+	if scheme, _ := splitScheme(text); scheme == "unix" {
+		return ""
+	}
+	for _, form := range foreignForms {
+		if form.pattern.MatchString(text) {
+			return form.advice
+		}
+	}
+	return ""
+}
+
+// unescapedPassword matches credentials with a character that ends them early, or that a URL may not contain. An @ in a
+// parameter does not count.
+var unescapedPassword = regexp.MustCompile(`^[^?]*([/# "<>^{|}\\\x60]|%(.?[^0-9A-Fa-f]))[^?]*@|^[^?]*\?[^=]*@|^[^?]*%.?@`)
+
+// likelyCause returns the mistake that probably made the address s fail with err. The parser's own error would blame
+// the host, port or database that a part of the password was taken for.
+func likelyCause(s string, err error) error {
+	switch scheme, rest := splitScheme(s); {
+	case errors.Is(err, errNotURL) && strings.ContainsAny(s, "\r\n"):
+		return errLineBreak
+	case scheme == "http" || scheme == "https":
+		return errors.New("is a URL of HTTP, perhaps of a REST API; give the service's Redis address, which begins with rediss:// or redis://")
+	case scheme == "" && strings.HasPrefix(rest, "/"):
+		return errSocketForm
+	case scheme != "unix" && !errors.Is(err, errScheme) && unescapedPassword.MatchString(rest):
+		return errors.New("has a character in its password that means something else in a URL; " + encodeAdvice +
+			", or leave the password out and give password_file=FILE")
+	}
+	return err
+}
+
+// tuningParams are the parameters with which go-redis and other clients tune their pools, timeouts and protocol. An
+// address is often shared with such a client. They change neither which server is reached nor how, so they are ignored.
+var tuningParams = []string{
+	"protocol", "family", "client_name", "timeout", "dial_timeout", "read_timeout", "write_timeout",
+	"socket_timeout", "socket_connect_timeout", "socket_keepalive", "retry_on_timeout", "health_check_interval", "decode_responses",
+	"max_retries", "min_retry_backoff", "max_retry_backoff", "max_redirects",
+	"pool_fifo", "pool_size", "pool_timeout", "min_idle_conns", "max_idle_conns", "max_active_conns", "max_concurrent_dials",
+	"conn_max_idle_time", "conn_max_lifetime", "conn_max_lifetime_jitter", "idle_timeout", "max_conn_age",
+}
+
+// foreignParams are the parameters of other clients that have another form here.
+var foreignParams = []struct {
+	names  []string
+	advice string
+}{
+	{[]string{"ssl", "tls"}, "leave it out, and for TLS begin the address with rediss, as in rediss://"},
+	{[]string{"ssl_cert_reqs"}, "leave it out, and in place of the value none write skip_verify=true, which encrypts but trusts every certificate"},
+	{[]string{"ssl_ca_certs", "ssl_certfile", "ssl_keyfile"}, "write ca_file, cert_file and key_file for the files of TLS"},
+	{[]string{"password", "username"}, "write the credentials before the host, as in redis://USER:PASSWORD@HOST or redis://:PASSWORD@HOST"},
+}
+
+// checkForeignParam returns an error if name is among the foreignParams.
+func checkForeignParam(name string) error {
+	for _, p := range foreignParams {
+		if slices.Contains(p.names, name) {
+			return errors.New("has the parameter " + name + " of another client; " + p.advice)
+		}
+	}
+	return nil
+}
