@@ -191,7 +191,11 @@ func (o *owner) roundError(late error) error {
 // nodeErrors returns the errors of the nodes whose answers did not count in the latest round. o.mu must be held.
 func (o *owner) nodeErrors(op string) (all *multierror.Error) {
 	for i := range o.state.Nodes {
-		if err := o.state.Nodes[i].Err; err != nil {
+		err := o.state.Nodes[i].Err
+		if err == diag.ErrSilent { //nolint:errorlint // only the bare one, which names no cause
+			err = o.l.nodes.Voters[i].ForKey(o.state.RoutingKey).WhySilent()
+		}
+		if err != nil {
 			all = appendNode(all, o.l.nodes.Names[i], op, err)
 		}
 	}

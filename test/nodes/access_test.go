@@ -323,10 +323,10 @@ func TestTLSWithClientCertificatesAndUnixSockets(t *testing.T) {
 	}, redlock.WithLabel("me"), redlock.WithFencing()))
 
 	for url, want := range map[string]string{
-		"rediss://" + s.tls + "?ca_file=" + a.file("ca"): "requires a client certificate; give cert_file and key_file",
+		"rediss://" + s.tls + "?ca_file=" + a.file("ca"): "requires a client certificate; give TLSConfig.Certificates, or in an address cert_file and key_file",
 		"rediss://" + s.tls + "?ca_file=" + a.file("ca") + "&cert_file=" + stranger.file("client") + "&key_file=" + stranger.file("client-key"): "does not trust the client's certificate",
-		"rediss://" + s.tls + "?ca_file=" + stranger.file("ca") + own:                                                                           "as ca_file",
-		"rediss://" + s.tls + "?ca_file=" + a.file("ca") + own + "&server_name=elsewhere":                                                       "as server_name",
+		"rediss://" + s.tls + "?ca_file=" + stranger.file("ca") + own:                                                                           "ca_file=FILE",
+		"rediss://" + s.tls + "?ca_file=" + a.file("ca") + own + "&server_name=elsewhere":                                                       "server_name=NAME",
 		"rediss://locker:wrong@" + s.tls + "?ca_file=" + a.file("ca") + own:                                                                     "give the node's user and password",
 		"unix://locker:wrong@" + s.socket:                                                                                                       "give the node's user and password",
 	} {
@@ -349,7 +349,7 @@ func TestTLSWithClientCertificatesAndUnixSockets(t *testing.T) {
 	}, 20*time.Second, 10*time.Millisecond)
 	_, err = over("redis://"+s.tls).TryAcquire(t.Context(), "x")
 	require.ErrorIs(t, err, redlock.ErrNoQuorum, "plain words to a TLS port: it hangs up")
-	require.ErrorContains(t, err, "use rediss://")
+	require.ErrorContains(t, err, "rediss://HOST")
 	_, err = over("unix://"+s.socket+".gone").TryAcquire(t.Context(), "x")
 	require.ErrorIs(t, err, redlock.ErrNoQuorum)
 	require.ErrorContains(t, err, "no such file")

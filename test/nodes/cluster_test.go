@@ -96,7 +96,7 @@ func TestClusterAndMasterAreToldApart(t *testing.T) {
 	defer l2.Close()
 	_, err = l2.TryAcquire(t.Context(), "x")
 	require.ErrorIs(t, err, redlock.ErrConfig)
-	require.ErrorContains(t, err, "use Master")
+	require.ErrorContains(t, err, "give it as redlock.Master")
 
 	admin := redis.NewClient(&redis.Options{Addr: c.Masters[0].Addr()})
 	defer admin.Close()

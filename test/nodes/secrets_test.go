@@ -109,7 +109,7 @@ func TestAdviceForACertificateWithoutNames(t *testing.T) {
 	require.NotContains(t, check("&skip_verify=true"), "certificate")
 	a.sign("server", &x509.Certificate{DNSNames: []string{"server"}})
 	s = startSecured(t, a)
-	require.Contains(t, check(""), "as server_name")
+	require.Contains(t, check(""), "server_name=NAME")
 	require.NotContains(t, check("&server_name=server"), "certificate")
 }
 

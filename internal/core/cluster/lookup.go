@@ -3,12 +3,12 @@ package cluster
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
@@ -95,24 +95,19 @@ func (v *View) noMajorityError(nodes []diag.Server) error {
 	if what != "" {
 		what = " (" + what + ")"
 	}
+	refusals := slices.DeleteFunc(slices.Clone(nodes), func(s diag.Server) bool { return !errors.Is(s.Err, diag.ErrConfig) })
 	var text string
 	switch {
-	case len(v.answered) == 0 && hasConfigError(nodes): // a wrong password is not an outage
+	case len(v.answered) == 0 && len(refusals) > 0: // a wrong password is not an outage
 		return diag.Wrong("Cluster", "", "has no node that accepts this client"+what+"; "+do)
 	case len(v.answered) == 0:
-		text = "no node of the Cluster answered" + what + "; " + cmp.Or(do, "start them, or correct the addresses")
+		text, do = "no node of the Cluster answered", cmp.Or(do, "start them, or correct the addresses")
 	case masters == 0:
-		text = "the Cluster has no slots yet" + what + "; join its nodes with redis-cli --cluster create, or give those of another Cluster"
+		text, do = "the Cluster has no slots yet", "join its nodes with redis-cli --cluster create, or give those of another Cluster"
 	default:
-		text = fmt.Sprintf("%d of the Cluster's %d masters answered, and a majority is needed to confirm the owner of a slot%s; "+
-			"start the others, or let them announce addresses that clients reach (cluster-announce-ip)", answered, masters, what)
+		text = fmt.Sprintf("%d of the Cluster's %d masters answered, and a majority is needed to confirm the owner of a slot", answered, masters)
+		_, do = diag.Causes(refusals) // such as a certificate that lacks the announced IP address
+		do = cmp.Or(do, "start the others, or let them announce addresses that clients reach (cluster-announce-ip)")
 	}
-	return diag.LookUp{Text: text, Late: v.timedOut}
-}
-
-func hasConfigError(all []diag.Server) bool {
-	return slices.ContainsFunc(all, func(s diag.Server) bool {
-		_, ok := errtype.As[*diag.Config](s.Err)
-		return ok
-	})
+	return diag.LookUp{Text: text + what, Do: do, Late: v.timedOut}
 }

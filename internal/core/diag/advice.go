@@ -17,6 +17,9 @@ func Advice(err error, otherwise string) (what, do string) {
 		what, do, _ = strings.Cut(e.What, "; ")
 		return e.Err.Error() + " (" + what + ")", do
 	}
+	if e, ok := errtype.As[LookUp](err); ok {
+		return strings.Replace(err.Error(), "; "+e.Do, "", 1), e.Do
+	}
 	if e, ok := errtype.As[*Hinted](err); ok {
 		return strings.Replace(err.Error(), " ("+e.Do+")", "", 1), e.Do
 	}
@@ -40,10 +43,11 @@ func Causes(all []Server) (what, do string) {
 	addrsOf := make(map[string][]string)
 	for _, s := range all {
 		err := s.Err
-		if IsTimeout(err) && !IsFromCallback(err) {
+		if _, hinted := errtype.As[*Hinted](err); IsTimeout(err) && !hinted && !IsFromCallback(err) {
 			err = ErrSilent
 		}
 		text, rule := Advice(err, "")
+		text = strings.ReplaceAll(text, " "+s.Addr+":", ":") // so that servers with the same error share it
 		if addrsOf[text] == nil {
 			texts = append(texts, text)
 		}
@@ -53,6 +57,7 @@ func Causes(all []Server) (what, do string) {
 		}
 	}
 	slices.Sort(texts) // replies arrive in any order, but the same problem should give the same text
+	slices.Sort(rules)
 	for i, text := range texts {
 		slices.Sort(addrsOf[text])
 		texts[i] = strings.Join(addrsOf[text], ", ") + ": " + text

@@ -20,26 +20,45 @@ func (e *Hinted) Error() string { return e.Err.Error() + " (" + e.Do + ")" }
 
 func (e *Hinted) Unwrap() error { return e.Err }
 
+// Is matches ErrSilent for a timeout, whose general advice Do replaces.
+func (e *Hinted) Is(target error) bool { return target == ErrSilent && IsTimeout(e.Err) }
+
 // LookUp reports that the master of a vote could not be determined. The errors of individual sentinels or Cluster
 // members appear only in Text and are not wrapped, because they are not errors of the vote itself.
 type LookUp struct {
 	Text string
+	Do   string
 	Late bool // a server timed out, so callers that retry slow nodes should retry this one too
 }
 
-func (e LookUp) Error() string { return e.Text }
+func (e LookUp) Error() string { return e.Text + "; " + e.Do }
 
 // Timeout reports whether the lookup might have succeeded with more time, as in net.Error.
 func (e LookUp) Timeout() bool { return e.Late }
 
-// ExplainAnnounced wraps an error from a server whose address was announced rather than configured. If the dial failed,
-// it adds who announced the address (by) and how to change it (how). An address that works inside a container network,
-// or on the server's own machine, may be unreachable for this client.
+// Is matches ErrSilent for a late lookup, whose general advice Do replaces.
+func (e LookUp) Is(target error) bool { return target == ErrSilent && e.Late }
+
+// Announced returns err with the advice do if a dial has failed, and unchanged otherwise. It is for a server whose
+// address was announced rather than configured. An address that works inside a container network, or on the server's
+// own machine, may be unreachable for this client.
+func Announced(err error, do string) error {
+	if e, ok := errtype.As[*net.OpError](err); ok && e.Op == "dial" {
+		if e.Timeout() {
+			do += ", or for a distant server " + MoreTime()
+		}
+		return &Hinted{e, do} // wraps e, not err, to drop the advice meant for a configured address
+	}
+	return err
+}
+
+// ExplainAnnounced is [Announced], and also names the server. If the dial failed, it says who announced the address
+// (by) and how to change it (how).
 func ExplainAnnounced(server, by, how string, err error) error {
 	if e, ok := errtype.As[*net.OpError](err); ok && e.Op == "dial" {
-		return fmt.Errorf("%s, %s: %w; start it, or %s", server, by, e, how) // wraps e, not err, to drop the advice meant for a configured address
+		server += ", " + by
 	}
-	return fmt.Errorf("%s: %w", server, err)
+	return fmt.Errorf("%s: %w", server, Announced(err, "start it, or "+how))
 }
 
 // Slot is a Cluster's reply that the server does not currently serve the slot.
@@ -73,10 +92,10 @@ func ClusterRefusal(err error) error {
 		}
 	}
 	if strings.Contains(text, "cluster support disabled") {
-		return Wrong("refused", text, "the server is not a member of a Redis Cluster; use Master (redis://) for it")
+		return Wrong("refused", text, "the server is not a member of a Redis Cluster; "+AsServer())
 	}
 	if strings.Contains(text, "unknown command 'cluster'") || strings.Contains(text, "unknown command `cluster`") {
-		return Wrong("refused", text, "the server has no CLUSTER command, so it may be a sentinel; give addresses of the Cluster's members")
+		return Wrong("refused", text, "the server has no CLUSTER command, so it may be a sentinel; give addresses of the Cluster's members, or "+AsGroup())
 	}
 	return err
 }
@@ -89,7 +108,7 @@ func IsTimeout(err error) bool {
 
 // Timeout adds ErrSilent, with its advice, to a timeout that has no advice yet. It returns other errors unchanged.
 func Timeout(err error) error {
-	if _, hinted := errtype.As[*Hinted](err); err == nil || hinted || !IsTimeout(err) || errors.Is(err, ErrSilent) {
+	if err == nil || !IsTimeout(err) || errors.Is(err, ErrSilent) {
 		return err
 	}
 	return fmt.Errorf("%w: %w", err, ErrSilent)

@@ -12,16 +12,9 @@ import (
 // RightsAdvice is the advice for a Redis user that lacks ACL rights.
 const RightsAdvice = "give the user the rights that redlock acl prints, with this prefix (and --cluster for members of a Cluster, --db for a database other than 0)"
 
-// ClusterMember is the advice for a Cluster member that was configured as a standalone master. Such a server answers
-// only for its own slots, and may pass them to another server at any time.
-const ClusterMember = "the server is a member of a Redis Cluster, not an independent master; configure it with Cluster (redis+cluster://), or list standalone masters"
-
 // CommandAdvice is the advice for a server on which a command was disabled or renamed.
 const CommandAdvice = "the server does not know this command, or has it under another name (rename-command); " +
 	"enable the commands that redlock acl lists, and restrict other users with ACLs instead"
-
-// passwordHint says where to configure a node's password.
-const passwordHint = " (Options.Password, or REDLOCK_PASSWORD for the command)" // #nosec G101 -- the words alone
 
 // TestMode names the settings that let a throw-away server vote at once, for use in messages.
 const TestMode = "WithUnsafeTestMode() or REDLOCK_UNSAFE_TEST_MODE=true"
@@ -51,23 +44,23 @@ func Explain(err error) error {
 	}
 	text := err.Error()
 	for _, rule := range [...]struct{ word, do string }{
-		{"WRONGPASS", "give the node's user and password" + passwordHint},
-		{"NOAUTH", "the node requires a password; give one" + passwordHint},
+		{"WRONGPASS", "give the node's user and password; the password goes " + wherePassword()},
+		{"NOAUTH", "the node requires a password; give it " + wherePassword()},
 		{"NOPERM", RightsAdvice},
 		{"user executing the script", RightsAdvice}, // Redis 7.0's wording for a denied command, key or channel
 		{"ACL failure in script", RightsAdvice},
-		{"invalid password", "give the node's password" + passwordHint},
+		{"invalid password", "give the node's password " + wherePassword()},
 		{"without any password configured", "the node has no password; give none"},
 		{"unknown command", CommandAdvice},
 		{"not supported", notRedisAdvice},
 		{"nknown subcommand", CommandAdvice},
 		{"nknown Redis command", CommandAdvice}, // in a script
 		{"DB index is out of range", "the server has no database with this number; give a number below its databases setting, which is 16 by default"},
-		{"SELECT is not allowed in cluster mode", ClusterMember},
+		{"SELECT is not allowed in cluster mode", ClusterMember()},
 		{"in protected mode", "give the server a password (requirepass) or a user, or turn protected-mode off where nobody else can reach it"},
-		{"MOVED ", ClusterMember},
-		{"CLUSTERDOWN", ClusterMember},
-		{"CROSSSLOT", ClusterMember},
+		{"MOVED ", ClusterMember()},
+		{"CLUSTERDOWN", ClusterMember()},
+		{"CROSSSLOT", ClusterMember()},
 	} {
 		if strings.Contains(text, rule.word) && MayBeReply(err) {
 			return Wrong("refused", text, rule.do)

@@ -21,26 +21,38 @@ func ExplainMissingSAN(err error) error {
 
 const untrustedCertAdvice = "the server does not trust the client's certificate; give one that its tls-ca-cert-file has signed"
 
+// ClientCertificate names the setting for the client's certificate.
+func ClientCertificate() string { return Setting("TLSConfig.Certificates", "cert_file and key_file") }
+
+// skipVerify returns the advice to connect to a server whose certificate cannot be verified, and its price.
+func skipVerify() string {
+	return "set " + Setting("TLSConfig.InsecureSkipVerify", "skip_verify=true") + ", which encrypts but trusts every certificate"
+}
+
 // TLSAdvice returns the advice for an error text, and whether it is a TLS error at all. Waiting does not fix a TLS
 // error.
 func TLSAdvice(text string) (do string, ok bool) {
 	if !strings.Contains(text, "tls: ") && !strings.Contains(text, "x509: ") {
 		return "", false
 	}
+	serverName := "give the name from the server's certificate as " + Setting("TLSConfig.ServerName", "server_name=NAME")
+	unknownCA := "give the authority that has signed the server's certificate as " + Setting("TLSConfig.RootCAs", "ca_file=FILE") +
+		"; if the host hands out none, " + skipVerify()
 	for _, hint := range [...]struct{ word, do string }{
-		{"first record does not look like a TLS handshake", "the server does not use TLS on this port; use redis://, or give its TLS port"},
-		{"certificate required", "the server requires a client certificate; give cert_file and key_file (TLSConfig.Certificates)"},
+		{"first record does not look like a TLS handshake", "the server does not use TLS on this port; give its TLS port, or " + WithoutTLS()},
+		{"certificate required", "the server requires a client certificate; give " + ClientCertificate()},
 		{"remote error: tls: unknown certificate authority", untrustedCertAdvice},
 		{"remote error: tls: error decrypting message", untrustedCertAdvice}, // signed by another CA with the same name
 		{"remote error: tls: bad certificate", untrustedCertAdvice},
-		{"remote error: tls: expired certificate", "renew the client's certificate in cert_file and key_file (TLSConfig.Certificates)"},
+		{"remote error: tls: expired certificate", "renew the client's certificate in " + ClientCertificate()},
 		{missingSAN, "reissue the server's certificate with its host as subjectAltName, since a Common Name does not count " +
-			"(openssl req -addext subjectAltName=DNS:HOST, or IP:ADDRESS); until then only skip_verify=true connects, which trusts every certificate"},
+			"(openssl req -addext subjectAltName=DNS:HOST, or IP:ADDRESS); until then " + skipVerify()},
 		{"has expired or is not yet valid", "renew the server's certificate, or set this machine's clock"},
-		{"certificate is valid for", "give the name from the server's certificate as server_name (TLSConfig.ServerName)"},
-		{"doesn't contain any IP SANs", "give the name from the server's certificate as server_name (TLSConfig.ServerName)"},
-		{"not valid for any names", "give the name from the server's certificate as server_name (TLSConfig.ServerName)"},
-		{"unknown authority", "give the authority that has signed the server's certificate as ca_file (TLSConfig.RootCAs)"},
+		{"certificate is valid for", serverName},
+		{"doesn't contain any IP SANs", serverName},
+		{"not valid for any names", serverName},
+		{"unknown authority", unknownCA},
+		{"certificate is not trusted", unknownCA}, // macOS
 	} {
 		if strings.Contains(text, hint.word) {
 			return hint.do, true

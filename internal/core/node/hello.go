@@ -25,7 +25,7 @@ type server struct {
 func (n *State) HelloError(r *backend.Reply) error {
 	inSentinelMode := r.Facts != nil && r.Facts.Mode == "sentinel"
 	if errors.Is(r.Err, diag.ErrSentinel) || inSentinelMode {
-		return diag.Wrong("node "+n.Name, "", "is a Sentinel, not a Redis master; list the master, or the group as redis+sentinel://")
+		return diag.Wrong("node "+n.Name, "", "is a Sentinel, not a Redis master; "+diag.AsGroup())
 	}
 	if !hasFacts(r) {
 		if r.Err == nil {
@@ -35,10 +35,10 @@ func (n *State) HelloError(r *backend.Reply) error {
 	}
 	f := r.Facts
 	if n.Votes > 0 && f.Mode != "cluster" && r.InfoRefused == nil {
-		return diag.Wrong("node "+n.Name, "", "is reached as a Redis Cluster, but the server is not in cluster mode; use Master (redis://) for it")
+		return diag.Wrong("node "+n.Name, "", "is reached as a Redis Cluster, but the server is not in cluster mode; "+diag.AsServer())
 	}
 	if n.Votes == 0 && f.Mode == "cluster" {
-		return diag.Wrong("node "+n.Name, "", diag.ClusterMember)
+		return diag.Wrong("node "+n.Name, "", diag.ClusterMember())
 	}
 	if r.Roleless && !r.Master {
 		return n.hiddenFieldError("role", "a master cannot be told from a replica")
@@ -64,7 +64,7 @@ func hasFacts(r *backend.Reply) bool {
 }
 
 // ErrReplica is the error of a server that is not a master.
-var ErrReplica = errors.New("it is a replica, and a vote on it would be lost at the next sync; list its master instead")
+var ErrReplica = errors.New("it is a replica, and a vote on it would be lost at the next sync; list its master instead, or of a managed service the primary endpoint and not the reader endpoint")
 
 // addHello adds the connection check as the first call of a batch.
 func (p *Pipeline) addHello(b *Batch, now clock.Moment) {

@@ -1,10 +1,12 @@
 package node
 
 import (
+	"errors"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
@@ -93,6 +95,17 @@ func (v *Voter) IsDown() bool {
 // Failure returns why the node is down or late, or nil.
 func (v *Voter) Failure() error {
 	return guarded(v, func(n *State, _ clock.Moment) error { return n.Pipeline.failure })
+}
+
+// WhySilent returns the error for a call that the node has not answered in time. If the node is known to be late, that is
+// its failure, which says in which step and what to do. Otherwise it is diag.ErrSilent.
+func (v *Voter) WhySilent() error {
+	for _, part := range v.parts() {
+		if err := part.Failure(); errors.Is(err, diag.ErrSilent) {
+			return err
+		}
+	}
+	return diag.ErrSilent
 }
 
 // RunID is [State.RunID].

@@ -37,7 +37,7 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 		case <-s.Closed:
 		}
 	}
-	return g.finish(all, err)
+	return g.finish(s.Voters, all, err)
 }
 
 // Send sends call.Own to node i without waiting for the answer.

@@ -239,20 +239,25 @@ func (s *Set) AskOf(ctx context.Context, voters []*node.Voter, nodes []int, call
 		own := callFor(i)
 		voters[i].Submit(&node.Call{Op: own.Op, Node: int32(i), Own: &own, Sink: g, Patient: own.Op != backend.Try}, clock.Quick(s.Clock), false)
 	}
-	return g.finish(nodes, s.await(ctx, g, voters, nodes))
+	return g.finish(voters, nodes, s.await(ctx, g, voters, nodes))
+}
+
+// stop makes g ignore later answers, so that g.answers can be used without the mutex.
+func (g *collector) stop() {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.finished = true
 }
 
 // finish returns the answers so far, and makes g ignore later ones. ended is the reason if the wait ended early. Nodes
 // that have not answered then get that error instead of ErrSilent, since they did not have their full time.
-func (g *collector) finish(nodes []int, ended error) ([]node.Answer, error) {
+func (g *collector) finish(voters []*node.Voter, nodes []int, ended error) ([]node.Answer, error) {
 	err := ended
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.finished = true
+	g.stop()
 	for _, i := range nodes {
 		a := &g.answers[i]
 		if a.Code == backend.None && a.Err == nil {
-			a.Err = cmp.Or(ended, diag.ErrSilent)
+			a.Err = cmp.Or(ended, voters[i].WhySilent())
 		}
 		if err == nil && errors.Is(a.Err, diag.ErrClosed) {
 			err = diag.ErrClosed // the pipelines may notice Close before await does

@@ -1,6 +1,7 @@
 package redisconn
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -42,6 +43,7 @@ type paced struct {
 	timer   *hedge.Timer // nil once the connection's user sets deadlines
 	timeout time.Duration
 	late    error     // the error of a request that is late
+	silent  error     // replaces late until the server has sent something; nil afterwards
 	due     time.Time // when the last request is late; zero before the first
 }
 
@@ -52,18 +54,23 @@ func (p *paced) Write(b []byte) (int, error) {
 			limit *= firstAnswer
 		}
 		p.due = time.Now().Add(limit)
-		p.timer.Expect(limit, p.late)
+		p.timer.Expect(limit, cmp.Or(p.silent, p.late))
 		defer p.expectCallback()
 	}
 	return p.Conn.Write(b)
 }
 
 func (p *paced) Read(b []byte) (int, error) {
-	if p.timer != nil {
-		p.timer.Expect(time.Until(p.due), p.late)
-		defer p.expectCallback()
+	if p.timer == nil {
+		return p.Conn.Read(b)
 	}
-	return p.Conn.Read(b)
+	p.timer.Expect(time.Until(p.due), cmp.Or(p.silent, p.late))
+	defer p.expectCallback()
+	n, err := p.Conn.Read(b)
+	if n > 0 {
+		p.silent = nil
+	}
+	return n, err
 }
 
 func (p *paced) callbackTime() time.Duration { return max(callbackSteps*p.timeout, minLookupTime) }
@@ -84,14 +91,14 @@ type socket struct {
 func (d *Dialer) connect(ctx context.Context, timeout time.Duration, then func(*socket) error) (*socket, error) {
 	var loggingIn atomic.Bool
 	setUp := func(ctx context.Context, s *socket) error {
-		if d.Options.TLSConfig != nil && d.Options.Dialer == nil { // a custom Dialer must do its own TLS
+		if d.speaksTLS() {
 			if err := s.encrypt(ctx); err != nil {
-				return d.explainOpen(err)
+				return explainHandshake(err)
 			}
 		}
 		loggingIn.Store(true)
 		if err := s.logIn(ctx); err != nil {
-			return explainWrongPassword(backend.WithoutArgs(err), s.login.password)
+			return explainWrongPassword(backend.WithoutArgs(err), s.login.username, s.login.password)
 		}
 		return then(s)
 	}
@@ -121,7 +128,8 @@ func (d *Dialer) open(ctx context.Context, timeout time.Duration, setUp func(con
 		if err != nil {
 			return d.explainOpen(err)
 		}
-		p := &paced{Conn: nc, timer: timer, timeout: timeout, late: lateError("read", &d.Options)}
+		late := lateError("read", &d.Options)
+		p := &paced{Conn: nc, timer: timer, timeout: timeout, late: late, silent: d.explainSilence(late)}
 		s = &socket{Conn: p, paced: p, dialer: d, name: d.Options.ClientName}
 		defer context.AfterFunc(ctx, s.hangUp)()
 		p.expectCallback()
@@ -154,9 +162,8 @@ func (s *socket) encrypt(ctx context.Context) error {
 	if config.ServerName == "" {
 		config.ServerName, _, _ = net.SplitHostPort(opt.Addr)
 	}
-	secure, late := tls.Client(s.paced, config), s.paced.late
-	s.Conn, s.paced.late = secure, s.dialer.explainOpen(late)
-	defer func() { s.paced.late = late }()
+	secure := tls.Client(s.paced, config)
+	s.Conn = secure
 	return secure.HandshakeContext(ctx)
 }
 

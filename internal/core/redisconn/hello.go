@@ -118,7 +118,7 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	if f.KillRefused = errors.Join(id.refusal(), client.refusal()); client.kind == '$' {
 		f.Addr = clientAddr(string(client.text))
 	}
-	if readServer(server, f); f.Mode == "sentinel" {
+	if readServer(server, f); f.Mode == "sentinel" || isLockedSentinel(&replies) {
 		r.Code, r.Err = backend.Error, diag.ErrSentinel // a sentinel lacks most of the commands
 		return
 	}
@@ -156,6 +156,15 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	}
 	readRole(replication, r)
 	r.Evicted = evicted(replies[7].text)
+}
+
+// isLockedSentinel reports whether the answers to the connection check are those of a sentinel that wants a password. It
+// refuses INFO, which would show its mode, but admits that it knows neither TIME nor EVAL.
+func isLockedSentinel(replies *[helloReplies]value) bool {
+	says := func(i int, word string) bool {
+		return replies[i].kind == '-' && bytes.HasPrefix(replies[i].text, []byte(word))
+	}
+	return says(3, "NOAUTH") && says(2, "ERR unknown command") && says(8, "ERR unknown command")
 }
 
 // replicaGoneAfter is the silence after which a replica, which reports every second, may have left unnoticed.

@@ -16,16 +16,33 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
-// explainHangUp adds the likely cause to the error of a connection that was closed before its first reply. A server
+// isHangUp reports whether err says that the other side has closed the connection.
+func isHangUp(err error) bool {
+	return !diag.IsFromCallback(err) && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE))
+}
+
+// speaksTLS reports whether this package encrypts the connections. A user's Dialer must do its own TLS.
+func (d *Dialer) speaksTLS() bool { return d.Options.TLSConfig != nil && d.Options.Dialer == nil }
+
+// withTLS returns the advice to turn TLS on.
+func (d *Dialer) withTLS() string {
+	if d.Options.Dialer != nil {
+		return diag.ForReader("let the Dialer do the TLS handshake, with a certificate if the server wants one", diag.WithTLS())
+	}
+	return diag.WithTLS()
+}
+
+// explainHangUp adds the likely causes to the error of a connection that was closed before its first reply. A server
 // that rejects the client's certificate closes the connection at once, and its alert is usually lost. A TLS port sends
 // nothing that a client without TLS could read. Other errors are returned unchanged.
 func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err error) error {
-	if diag.IsFromCallback(err) || !errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET) && !errors.Is(err, syscall.EPIPE) {
+	if !isHangUp(err) {
 		return err
 	}
-	if d.Options.TLSConfig != nil {
-		return fmt.Errorf("%w; over TLS a server hangs up like this on a client without a certificate that it trusts: "+
-			"give cert_file and key_file (TLSConfig.Certificates)", err)
+	err = fmt.Errorf("the server hung up: %w", err)
+	if d.speaksTLS() {
+		return &diag.Hinted{Err: err, Do: "over TLS a server hangs up like this on a client without a certificate that it trusts, and a proxy when its server is down: " +
+			"start that server, or give " + diag.ClientCertificate()}
 	}
 	if message := d.readCloseReason(ctx, timeout); message != "" {
 		return errors.New(message)
@@ -33,8 +50,33 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 	if d.Options.Network == "unix" {
 		return err
 	}
-	return fmt.Errorf("%w; a proxy hangs up like this when its server is down, and a server when its port speaks TLS: "+
-		"start it, or use rediss:// (Options.TLSConfig)", err)
+	return &diag.Hinted{Err: err, Do: "a TLS port hangs up like this, and so do a proxy whose server is down and a server that is not Redis: " +
+		"check the port and the server, and for TLS " + d.withTLS()}
+}
+
+// explainSilence adds the likely causes to the timeout of a connection's first request. Some TLS ports wait in silence
+// for a handshake, and a Redis without TLS waits for the end of what it takes for a command.
+func (d *Dialer) explainSilence(late error) error {
+	do := "see whether the server hangs or is cut off, or " + diag.MoreTime()
+	switch {
+	case d.speaksTLS():
+		do = "if the server speaks no TLS on its port, give its TLS port, or " + diag.WithoutTLS() + ", and otherwise " + do
+	case d.Options.Network != "unix":
+		do = "if the port requires TLS, " + d.withTLS() + ", and otherwise " + do
+	}
+	return &diag.Hinted{Err: fmt.Errorf("connected, but no answer within the node timeout: %w", late), Do: do}
+}
+
+// checkFirstByte returns an error if no reply of a Redis server begins with b.
+func (d *Dialer) checkFirstByte(b byte) error {
+	const tlsAlert = 0x15
+	switch {
+	case strings.IndexByte("+-:$*%", b) >= 0:
+		return nil
+	case b == tlsAlert:
+		return &diag.Hinted{Err: errors.New("the port requires TLS"), Do: d.withTLS()}
+	}
+	return &diag.Hinted{Err: errors.New("the server does not speak the Redis protocol"), Do: "correct the port, or check what listens there"}
 }
 
 // isWrongPassword reports whether err says that the server has refused the credentials.
@@ -42,9 +84,9 @@ func isWrongPassword(err error) bool {
 	return err != nil && (strings.Contains(err.Error(), "WRONGPASS") || strings.Contains(err.Error(), "invalid password"))
 }
 
-// explainWrongPassword adds a hint to a WRONGPASS error if the password has characters that a file may have added. The
-// password itself is never trimmed, since such characters may be part of it.
-func explainWrongPassword(err error, password string) error {
+// explainWrongPassword adds the likely cause to a WRONGPASS error: characters that a file may have added to the password,
+// or a user that the server may not have. The password itself is never trimmed, since such characters may be part of it.
+func explainWrongPassword(err error, username, password string) error {
 	if !isWrongPassword(err) {
 		return err
 	}
@@ -58,6 +100,8 @@ func explainWrongPassword(err error, password string) error {
 		has = "leading or trailing white space"
 	case strings.Trim(password, "\"'") != password:
 		has = "quotes"
+	case username != "" && username != "default":
+		return fmt.Errorf("%w (a user name was sent: leave it out if the server has only a password)", err)
 	default:
 		return err
 	}
@@ -87,15 +131,24 @@ func (d *Dialer) readCloseReason(ctx context.Context, timeout time.Duration) str
 	return message
 }
 
-// explainOpen adds a remedy to an error from before the login.
+// explainOpen adds a remedy to the error of a failed dial.
 func (d *Dialer) explainOpen(err error) error {
-	switch {
-	case d.Options.Network == "unix":
-		return explainSocketError(err)
-	case diag.IsTimeout(err) && d.Options.TLSConfig != nil:
-		return &diag.Hinted{Err: err, Do: "check whether the server hangs, is unreachable, or speaks no TLS on its port (then give its TLS port, or use redis://)"}
+	if _, hinted := errtype.As[*diag.Hinted](err); hinted {
+		return err
 	}
-	return explainDialError(diag.ExplainMissingSAN(err))
+	if d.Options.Network == "unix" {
+		return explainSocketError(err)
+	}
+	return explainDialError(err)
+}
+
+// explainHandshake adds a remedy to the error of a failed TLS handshake. diag.TLSAdvice has those for TLS's own errors.
+func explainHandshake(err error) error {
+	if isHangUp(err) {
+		return &diag.Hinted{Err: fmt.Errorf("the server hung up in the TLS handshake: %w", err), Do: "a port without TLS hangs up like this, and so does a proxy whose server is down: " +
+			"check the port and the server, and if it has no TLS, " + diag.WithoutTLS()}
+	}
+	return diag.ExplainMissingSAN(err)
 }
 
 // explainSocketError explains a Unix socket that cannot be reached.
@@ -111,16 +164,25 @@ func explainSocketError(err error) error {
 	default:
 		return err
 	}
-	return fmt.Errorf("%w; %s", err, do)
+	return &diag.Hinted{Err: err, Do: do}
 }
 
-// explainDialError adds a remedy to the error of a failed dial.
+// explainDialError explains a host or a port that cannot be reached.
 func explainDialError(err error) error {
-	if _, ok := errtype.As[*net.DNSError](err); ok {
-		return fmt.Errorf("%w; correct the host name, or check the DNS resolver", err)
+	const reach = "check the address, and whether the host is down, or a firewall or a private network keeps this machine out"
+	var do string
+	switch _, unresolved := errtype.As[*net.DNSError](err); {
+	case unresolved:
+		do = "correct the host name, or check the DNS resolver: a container's or a platform's internal name resolves only inside its network"
+	case errors.Is(err, syscall.ECONNREFUSED):
+		do = "no server listens there: start it, or correct the address"
+	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
+		do = reach
+	case diag.IsTimeout(err):
+		err = fmt.Errorf("no connection within the node timeout: %w", err)
+		do = reach + ", or for a distant server " + diag.MoreTime()
+	default:
+		return err
 	}
-	if errors.Is(err, syscall.ECONNREFUSED) {
-		return fmt.Errorf("%w; no server listens there: start it, or correct the address", err)
-	}
-	return diag.Timeout(err)
+	return &diag.Hinted{Err: err, Do: do}
 }

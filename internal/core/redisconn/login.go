@@ -153,14 +153,20 @@ func (l *login) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// Read implements net.Conn. If the connection ends before the first reply, go-redis gets an empty reply, and finish
-// returns the error. The lock ends connections that it no longer needs, and that is no failed command of the application.
+// Read implements net.Conn. If the connection ends before the first reply, or that is in another protocol, go-redis gets
+// an empty reply, and finish returns the error. The lock ends connections that it no longer needs, and that is no failed
+// command of the application.
 func (l *login) Read(b []byte) (n int, err error) {
 	if l.answered {
 		return l.socket.Read(b)
 	}
 	if l.broken == nil {
 		n, l.broken = l.socket.Read(b)
+	}
+	if n > 0 {
+		if foreign := l.dialer.checkFirstByte(b[0]); foreign != nil {
+			n, l.broken = 0, foreign
+		}
 	}
 	if l.answered = n > 0; l.answered || l.broken == nil {
 		return n, nil

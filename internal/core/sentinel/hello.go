@@ -97,7 +97,8 @@ func (all rosters) choose(name string) (*roster, error) {
 	}
 	r := all[name]
 	if r == nil {
-		return nil, diag.LookUp{Text: "no sentinel announces itself on the server that the failover client leads to; let the sentinels reach that server, or " + ClientAdvice}
+		return nil, diag.LookUp{Text: "no sentinel announces itself on the server that the failover client leads to",
+			Do: "let the sentinels reach that server, or " + ClientAdvice}
 	}
 	// The client follows one sentinel of a list that it hides. If that is a stray, so is its master, where no other is heard.
 	r.size = max(r.size, 2) //mutant:OneHello skip

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"strconv"
 	"strings"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/usercode"
@@ -171,34 +171,26 @@ func parsePairs(v any) map[string]string {
 // RightsAdvice is the advice for a sentinel user that lacks ACL rights.
 const RightsAdvice = "give the sentinel's user the rights that redlock acl --sentinel prints"
 
-// sentinelPasswordHint says where to configure the sentinels' password.
-const sentinelPasswordHint = " (SentinelPassword, or REDLOCK_SENTINEL_PASSWORD for the command)"
-
 // Refusal adds advice to an error from a sentinel. Errors that waiting does not fix become a [diag.Config].
 func Refusal(err error) error {
 	if err = backend.WithoutArgs(err); err == nil {
 		return nil
 	}
+	where := " as " + diag.ForReader("SentinelPassword, or in an address as sentinel_password, or for FromEnv in ", "sentinel_password in the address, or in ") + config.SentinelPassword
 	for _, rule := range [...]struct{ word, do string }{
-		{"WRONGPASS", "give the sentinels' own user and password" + sentinelPasswordHint},
-		{"NOAUTH", "the sentinel requires a password of its own; give it" + sentinelPasswordHint},
+		{"WRONGPASS", "give the sentinels' own user and password" + where},
+		{"NOAUTH", "the sentinel requires a password of its own; give it" + where},
 		{"NOPERM", RightsAdvice},
-		{"invalid password", "give the sentinels' own password" + sentinelPasswordHint},
-		{"without any password configured", "the sentinel has no password; leave SentinelPassword out"},
+		{"invalid password", "give the sentinels' own password" + where},
+		{"without any password configured", "the sentinel has no password; give none for the sentinels"},
 		{"Unknown sentinel subcommand", "sentinels of Redis 6.2 or newer are needed, for SENTINEL MYID; upgrade the sentinels, even if the servers stay older"},
 		{"unknown command 'auth'", diag.CommandAdvice},
 		{"unknown command `auth`", diag.CommandAdvice},
-		{"unknown command", "this is not a sentinel; give the addresses of the sentinels, usually on port 26379"},
+		{"unknown command", "this is not a sentinel; give the addresses of the sentinels, usually on port 26379, or if it is a single server, " + diag.AsServer()},
 	} {
 		if strings.Contains(err.Error(), rule.word) && diag.MayBeReply(err) {
 			return diag.Wrong("refused", err.Error(), rule.do)
 		}
 	}
-	if do, ok := diag.TLSAdvice(err.Error()); ok {
-		return diag.Wrong("refused", err.Error(), do)
-	}
-	if diag.IsTimeout(err) {
-		return fmt.Errorf("no answer within the node timeout: %w", err)
-	}
-	return err
+	return diag.Explain(err)
 }

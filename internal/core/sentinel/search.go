@@ -169,20 +169,22 @@ func (w *Watch) clientError(view *View, isOver bool) error {
 	err := view.NoMajorityError()
 	isRefused, isNew := errors.Is(err, diag.ErrConfig), w.group.client.confirmed.Load() == nil
 	what, _ := diag.Causes(view.failed)
-	text := fmt.Sprintf("the sentinels of %q cannot be asked with what the client shows, which is neither their addresses, their own password nor a Dialer (%s); %s", view.name, what, ClientAdvice)
+	lookup := diag.LookUp{Late: true, Do: ClientAdvice,
+		Text: fmt.Sprintf("the sentinels of %q cannot be asked with what the client shows, which is neither their addresses, their own password nor a Dialer (%s)", view.name, what)}
 	switch {
 	case isRefused && what != "":
 	case !isNew:
 		return err
 	case len(view.ids) == 1 && what == "":
-		text = fmt.Sprintf("only one sentinel monitors the client's master as %q, and it may be a stray; make all sentinels monitor one master, or %s", view.name, ClientAdvice)
+		lookup = diag.LookUp{Text: fmt.Sprintf("only one sentinel monitors the client's master as %q, and it may be a stray", view.name), Do: "make all sentinels monitor one master, or " + ClientAdvice}
 		if _, expectsOthers := view.onlyStrays(); expectsOthers { // they may be starting
-			return diag.LookUp{Text: text}
+			return lookup
 		}
 	case len(view.reports) > 0:
-		return diag.LookUp{Late: view.timedOut, Text: err.Error() + ", or " + ClientAdvice}
+		text, do := diag.Advice(err, "")
+		return diag.LookUp{Late: view.timedOut, Text: text, Do: do + ", or " + ClientAdvice}
 	case !isOver:
-		return diag.LookUp{Late: true, Text: text}
+		return lookup
 	}
-	return diag.Wrong("failover client", "", text)
+	return diag.Wrong("failover client", "", lookup.Error())
 }

@@ -89,6 +89,9 @@ func (v *View) addFailure(addr string, err error, isSeed bool) {
 			v.configErrs[1]++
 		}
 	}
+	if !isSeed {
+		err = diag.Announced(err, "start the sentinels that are down, list all at addresses that this client reaches, or let them announce such addresses (sentinel announce-ip)")
+	}
 	v.timedOut = v.timedOut || diag.IsTimeout(err)
 	v.failed = append(v.failed, diag.Server{Addr: addr, Err: err})
 }
@@ -150,25 +153,31 @@ func (v *View) NoMajorityError() error {
 		refused += v.configErrs[1]
 	}
 	what, do := diag.Causes(v.failed)
+	if strings.Contains(do, "TLS") {
+		do += " (" + diag.Setting("redlock.SentinelTLS", "sentinel_tls=true or false") + " sets TLS for the sentinels alone)"
+	}
 	if size-refused < need {
 		return diag.Wrong("Sentinel group", v.name, fmt.Sprintf("%d of its %d sentinels refuse, and %d must agree on the master: %s; %s",
 			refused, size, need, what, do))
 	}
 	if s, ok := v.onlyStrays(); ok && len(v.reports) >= need { // not a configuration error: the next lookup may reach others
-		return diag.LookUp{Late: v.timedOut, Text: fmt.Sprintf("no master of %q: a sentinel that names %s has a quorum of %d but knows %d other sentinels, so it may have started apart from its group; "+
-			"list all sentinels, and make them monitor the same master, or, if the group has no more, lower the quorum on each (SENTINEL SET %s quorum %d)",
-			v.name, s.Master, s.Quorum, len(s.peerIDs), v.name, need)}
+		return diag.LookUp{Late: v.timedOut, Text: fmt.Sprintf("no master of %q: a sentinel that names %s has a quorum of %d but knows %d other sentinels, so it may have started apart from its group",
+			v.name, s.Master, s.Quorum, len(s.peerIDs)),
+			Do: fmt.Sprintf("list all sentinels, and let each reach and log in to the same master, where they announce themselves to each other, or, if the group has no more, lower the quorum on each (SENTINEL SET %s quorum %d)", v.name, need)}
 	}
 	text := fmt.Sprintf("no master of %q: %d of its %d sentinels answered, and %d must agree on the master", v.name, len(v.reports), size, need)
 	if what != "" {
 		text += " (" + what + ")"
 	}
 	if names := v.reportedMasters(); len(names) > 1 {
-		return diag.LookUp{Late: v.timedOut, Text: text + ", and they name different masters: " + strings.Join(names, ", ") +
-			"; wait, since they agree soon after a failover, or make all of them monitor the master under the same address"}
+		return diag.LookUp{Late: v.timedOut, Text: text + ", and they name different masters: " + strings.Join(names, ", "),
+			Do: "wait, since they agree soon after a failover, or make all of them monitor the master under the same address"}
 	}
-	return diag.LookUp{Late: v.timedOut, Text: text + "; " + cmp.Or(do, "start the others, or correct the addresses that they are given or announce") +
-		" (SENTINEL RESET " + v.name + " forgets sentinels that are permanently gone)"}
+	do = cmp.Or(do, "start the others, or correct the addresses that they are given or announce")
+	if len(v.reports) > 0 { // those that answered still count the others
+		do += "; if some are gone for good, run SENTINEL RESET " + v.name + " on the others, one sentinel at a time, 30 s apart"
+	}
+	return diag.LookUp{Late: v.timedOut, Text: text, Do: do}
 }
 
 // onlyStrays returns one of the reports, and whether there are some and all are of strays.

@@ -1,0 +1,43 @@
+package diag
+
+// This file words the remedies that change how a node is reached. The command has only addresses. A program has either
+// go-redis options or an address, and an error does not know which, so the library's advice names both.
+
+// Setting returns the name of a connection setting for the reader: the field of the go-redis options, or its form in an
+// address.
+func Setting(field, inAddress string) string {
+	return ForReader(field+", or in an address "+inAddress, inAddress)
+}
+
+// WithTLS returns the advice to turn TLS on.
+func WithTLS() string {
+	return ForReader("set TLSConfig, or begin the address with rediss", "begin the address with rediss") + ", as in rediss://HOST"
+}
+
+// WithoutTLS returns the advice to turn TLS off.
+func WithoutTLS() string {
+	return ForReader("leave out TLSConfig, or begin the address with redis", "begin the address with redis") + ", not rediss"
+}
+
+// MoreTime returns the advice to raise the node timeout.
+func MoreTime() string { return "raise " + ForReader("WithNodeTimeout", "--node-timeout") }
+
+// AsServer returns the advice to configure a node as a single server.
+func AsServer() string { return "give it as " + Setting("redlock.Master", "redis://HOST:PORT") }
+
+// AsGroup returns the advice to configure a node as a Sentinel group.
+func AsGroup() string {
+	return "give the group as " + Setting("redlock.Sentinel", "redis+sentinel://HOST1:PORT,HOST2:PORT,HOST3:PORT/MASTER-NAME")
+}
+
+// ClusterMember returns the advice for a Cluster member that was configured as a standalone master. Such a server
+// answers only for its own slots, and may pass them to another server at any time.
+func ClusterMember() string {
+	return "the server is a member of a Redis Cluster, not an independent master; give the Cluster as " + Setting("redlock.Cluster", "redis+cluster://HOST:PORT")
+}
+
+// wherePassword says where a node's password is set. The colon matters, because redis-cli needs none.
+func wherePassword() string {
+	const inAddress = "in the address as redis://:PASSWORD@HOST, with the colon"
+	return ForReader("as Options.Password, or "+inAddress+", or for FromEnv", inAddress+", or") + " in REDLOCK_PASSWORD"
+}
