@@ -35,12 +35,13 @@ func (c *runCmd) childEnv(a *app, lease *redlock.Lease) []string {
 	if set := slices.DeleteFunc(slices.Clone(silencingFlags), func(flag string) bool { return env[config.Name(flag)] == "" }); len(set) > 0 {
 		env[inheritedVariable] = strings.Join(set, ",")
 	}
-	if c.schedule != nil {
-		delete(env, config.Name("rerun")) // under a period it stays, for nested jobs with a period of their own
-		run, _ := lease.Record()
-		env["REDLOCK_TICK"] = stamp(run.Tick)
+	if c.schedule == nil {
+		return env.forChild() // REDLOCK_RERUN stays, for nested jobs with a period of their own
 	}
-	return env.forChild()
+	delete(env, config.Name("rerun"))
+	delete(env, "REDLOCK_TICK") // that of an enclosing job
+	run, _ := lease.Record()
+	return env.forChild("REDLOCK_TICK=" + stamp(run.Tick))
 }
 
 // isNested reports whether an enclosing redlock has started this one.

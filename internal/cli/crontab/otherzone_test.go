@@ -34,7 +34,7 @@ type tally struct {
 // historyLength is how many runs the nodes keep.
 const historyLength = 20
 
-// play starts the job from from until to, under the rule of the run records: a start runs if its tick is after the last one.
+// play starts the job between two times, under the rule of the run records: a start runs if its tick is after the last one.
 func (s setup) play(t *testing.T, from, to time.Time) (n tally) {
 	t.Helper()
 	zone := func(name string) *time.Location {
@@ -143,6 +143,7 @@ func TestOtherZoneWeighsTheRuns(t *testing.T) {
 	host := []*time.Location{time.UTC}
 	require.Equal(t, time.UTC, OtherZone("0 9,12 * * *", used, host, at(33), []Run{{Start: at(18.5)}}))
 	require.Equal(t, time.UTC, OtherZone("0 9,12 * * *", used, host, at(60), []Run{{Start: at(57)}, {Start: at(17)}}), "the scheduler has changed")
+	require.Nil(t, OtherZone("0 20 * * *", used, host, at(45), []Run{{Start: at(26)}}), "both starts are only late")
 	require.Nil(t, OtherZone("0 9-17 * * *", time.UTC, nil, at(18), []Run{{Start: at(17)}}))
 	require.NotNil(t, OtherZone("0 9-17 * * *", time.UTC, nil, at(18), []Run{{Start: at(17), Missed: true}}))
 }
