@@ -86,7 +86,7 @@ func (c *runCmd) addOtherPrefix(ctx context.Context, a *app, lease *redlock.Leas
 const whyUnprefixed = "this is the lock without a prefix, which is needed too while REDLOCK_PREFIX is set and empty"
 
 func (c *runCmd) acquireUnprefixed(ctx context.Context, a *app, l *redlock.Locker, name string) (*redlock.Lease, error) {
-	defer a.explainWait(l, name, func(s redlock.Status) {
+	defer a.explainWait(l, name, "", func(s redlock.Status) {
 		if !c.isSilent() {
 			fmt.Fprintf(a.stderr, "redlock: notice: waiting for %q%s; %s\n", name, holderOf(s), whyUnprefixed)
 		}

@@ -67,16 +67,18 @@ func (c *electCmd) campaignOn(a *app, r *runCmd, s *supervise.Supervisor, nodes 
 	if err := supervise.Startable(a.command[0]); err != nil {
 		return a.startFailure(err)
 	}
-	opts := []redlock.LockOption{redlock.WithLabel(r.label(a))}
+	label := r.label(a)
+	opts := []redlock.LockOption{redlock.WithLabel(label)}
 	if c.MaxTerm > 0 {
 		opts = append(opts, redlock.WithMaxHold(time.Duration(c.MaxTerm)))
 	}
-	p := &candidate{a: a, run: r, s: s, l: l}
+	p := &candidate{a: a, run: r, s: s, l: l, label: label}
 	return p.result(p.campaign(election.New(l, c.Name, opts...)))
 }
 
 // candidate campaigns for leadership until its command exits by itself or a signal arrives.
 type candidate struct {
+	label   string
 	a       *app
 	run     *runCmd
 	s       *supervise.Supervisor
@@ -106,7 +108,7 @@ func (p *candidate) campaign(e *election.Election) error {
 
 // beginWait schedules a notice that explains the wait for a term, if the wait is long.
 func (p *candidate) beginWait() {
-	p.stop = p.a.explainWait(p.l, p.run.Name, func(s redlock.Status) {
+	p.stop = p.a.explainWait(p.l, p.run.Name, p.label, func(s redlock.Status) {
 		p.printEvent(electEvent{Event: "waiting", Name: p.run.Name, Reason: p.run.waitingFor(s)})
 	})
 }

@@ -209,10 +209,12 @@ func (c *runCmd) exitWith(a *app, err error) error {
 // acquire waits for the lock. A signal ends the wait.
 func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*redlock.Lease, error) {
 	acquire, opts := l.Acquire, []redlock.LockOption{redlock.WithMinHold(time.Duration(c.HoldAtLeast))}
+	label := "" // a reader has none
 	if c.Shared {
 		acquire = l.AcquireShared
 	} else {
-		opts = append(opts, redlock.WithLabel(c.label(a)), redlock.WithFencing())
+		label = c.label(a)
+		opts = append(opts, redlock.WithLabel(label), redlock.WithFencing())
 	}
 	if c.Permits != nil {
 		acquire = func(ctx context.Context, name string, opts ...redlock.LockOption) (*redlock.Lease, error) {
@@ -240,7 +242,7 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	if c.MaxHold > 0 {
 		opts = append(opts, redlock.WithMaxHold(time.Duration(c.MaxHold)))
 	}
-	stop := a.explainWait(l, c.Name, func(s redlock.Status) {
+	stop := a.explainWait(l, c.Name, label, func(s redlock.Status) {
 		if !c.isSilent() {
 			fmt.Fprintf(a.stderr, "redlock: notice: %s\n", c.waitingFor(s))
 		}

@@ -255,7 +255,7 @@ func TestWhoWaitsIsToldWhy(t *testing.T) {
 		a := &app{ctx: t.Context()}
 		var told []string
 		begin := time.Now()
-		stop := a.explainWait(l, "web", func(s redlock.Status) {
+		stop := a.explainWait(l, "web", "me", func(s redlock.Status) {
 			told = append(told, time.Since(begin).String()+" "+(&runCmd{Name: "web"}).waitingFor(s))
 		})
 		time.Sleep(time.Hour)
@@ -263,6 +263,6 @@ func TestWhoWaitsIsToldWhy(t *testing.T) {
 		require.Len(t, told, 1)
 		require.True(t, strings.HasPrefix(told[0], "3") && strings.HasSuffix(told[0], `s waiting for "web", held by deploy@host1 pid 42`), told[0])
 		require.NoError(t, lease.Release(t.Context()))
-		a.explainWait(l, "web", func(redlock.Status) { t.Error("it has not waited for long") })()
+		a.explainWait(l, "web", "me", func(redlock.Status) { t.Error("it has not waited for long") })()
 	})
 }
