@@ -256,6 +256,9 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 	if q.RetryAfter = s.UntilAllFree(q.Need); r.kind == kindSemaphore {
 		q.RetryAfter = s.UntilOneFree(q.Need)
 	}
+	if left := q.quarantineLeft(); left > 0 && !q.isHeld() {
+		q.RetryAfter = left
+	}
 	if endless := s.NoTTLError(); endless != nil && r.opts.wait > 0 {
 		l.log.Warn(r.name, "redlock: the lock is blocked by a key that never expires", "name", r.name, "error", endless)
 	}
@@ -291,15 +294,16 @@ func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
 	if q.isHeld() {
 		return // RetryAfter is then the rest of the holder's TTL
 	}
-	if cause, ok := errtype.As[*diag.Quarantined](q); ok && cause.Evicted {
-		r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine, which each eviction begins again; "+node.CacheAdvice, "name", r.name)
-		return
+	for _, err := range q.Nodes.WrappedErrors() {
+		if errors.Is(err, ErrQuarantined) { // one node stands for all, since they mostly have the same reason
+			r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine", "name", r.name, "for", q.RetryAfter.Round(100*time.Millisecond), "error", err)
+			return
+		}
 	}
-	r.l.log.Warn("quarantine", "redlock: no quorum while nodes are in quarantine; the quarantine ends by itself", "name", r.name, "for", q.RetryAfter.Round(100*time.Millisecond))
 }
 
 // refreshQuarantines updates the quarantine errors in q to show whether each quarantine has started and, if not, why.
-// It reports whether an inquiry of an old master has ended one of the quarantines.
+// q.RetryAfter follows them. It reports whether an inquiry of an old master has ended one of the quarantines.
 func (l *Locker) refreshQuarantines(q *QuorumError, routingKey string) (ended bool) {
 	if q.Nodes == nil {
 		return false
@@ -320,6 +324,9 @@ func (l *Locker) refreshQuarantines(q *QuorumError, routingKey string) (ended bo
 				ended = true
 			}
 		}
+	}
+	if !q.isHeld() {
+		q.RetryAfter = q.quarantineLeft()
 	}
 	return ended
 }

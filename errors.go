@@ -3,6 +3,7 @@ package redlock
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -168,20 +169,33 @@ func (e *LostError) Unwrap() error {
 
 // writeNodes appends the errors of the nodes, which may be nil, to an error message.
 func writeNodes(b *strings.Builder, nodes *multierror.Error) {
-	if nodes == nil {
-		return
-	}
-	for _, err := range nodes.Errors {
+	if errs := nodes.WrappedErrors(); len(errs) > 0 {
 		b.WriteString("; ")
-		b.WriteString(err.Error())
+		b.WriteString(listErrors(errs))
 	}
 }
 
-// listErrors formats the errors of several nodes as one line.
+// listErrors formats the errors of several nodes as one line. Advice that several quarantines share is given only once,
+// and so is an error that several votes of one Cluster share.
 func listErrors(errs []error) string {
 	lines := make([]string, len(errs))
+	var advice, ofClusters []string
 	for i, err := range errs {
 		lines[i] = err.Error()
+		if q, ok := errtype.As[*diag.Quarantined](err); ok && q.Do != "" {
+			if slices.Contains(advice, q.Do) {
+				lines[i] = strings.TrimSuffix(lines[i], "; "+q.Do)
+			}
+			advice = append(advice, q.Do)
+		}
+		if e, ok := errtype.As[*NodeError](err); ok {
+			cluster, _, isVote := strings.Cut(e.Node, "#") // the votes of a Cluster are numbered
+			cause := cluster + " " + e.Err.Error()
+			if isVote && slices.Contains(ofClusters, cause) {
+				lines[i] = e.Node + ": " + e.Op + ": the same error"
+			}
+			ofClusters = append(ofClusters, cause)
+		}
 	}
 	return strings.Join(lines, "; ")
 }
@@ -218,7 +232,7 @@ type QueueFullError struct {
 
 func (e *QueueFullError) Error() string {
 	return fmt.Sprintf("redlock: the queue for %q is full (%d places, on %d of %d nodes); "+
-		"try again later, or acquire it without WithFair", e.Name, e.Places, e.Full, e.N)
+		"try again later, or acquire it without %s", e.Name, e.Places, e.Full, e.N, diag.ForReader("WithFair", "--fair"))
 }
 
 // Is reports whether target is [ErrQueueFull].

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
@@ -34,7 +35,7 @@ func WithOncePer(period time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.period, s.given = clock.CeilMillis(period), s.given|optPeriod
 		if period < time.Second || period > marker.MaxPeriod {
-			s.err = errors.Join(s.err, &ConfigError{"period", period.String(), "must be from 1s to " + marker.MaxPeriod.String() + "; leave WithOncePer out for a plain lock"})
+			s.err = errors.Join(s.err, &ConfigError{"period", period.String(), "must be from 1s to " + marker.MaxPeriod.String() + "; for a plain lock, leave out " + diag.ForReader("WithOncePer", "--once-per")})
 		}
 	})
 }
@@ -103,7 +104,7 @@ func WithCrashPause(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.crashPause, s.given = clock.CeilMillis(d), s.given|optCrashPause
 		if d <= 0 || d > 24*time.Hour {
-			s.err = errors.Join(s.err, &ConfigError{"crash pause", d.String(), "must be above zero and at most 24h; leave WithCrashPause out for none"})
+			s.err = errors.Join(s.err, &ConfigError{"crash pause", d.String(), "must be above zero and at most 24h; for no pause, leave out " + diag.ForReader("WithCrashPause", "--crash-pause")})
 		}
 	})
 }
@@ -155,10 +156,10 @@ func (e *DoneError) Error() string {
 		fmt.Fprintf(&b, "; the next run may begin in %v", e.RetryAfter.Round(time.Second))
 	}
 	if e.Outcome.IsFailure() {
-		b.WriteString("; WithRerun (--rerun) repeats such runs")
+		b.WriteString("; " + diag.ForReader("WithRerun", "--rerun") + " repeats such runs")
 	}
 	if e.OffSchedule {
-		b.WriteString("; if a run was due now, it is dropped: give the job its schedule (WithSchedule, --schedule), or a period of half the time between two runs")
+		b.WriteString("; if a run was due now, it is dropped: give the job its schedule with " + diag.ForReader("WithSchedule", "--schedule") + ", or a period of half the time between two runs")
 	}
 	return b.String()
 }
@@ -200,8 +201,8 @@ func (e *OverdueError) Error() string {
 	if e.Label != "" {
 		holder += " by " + e.Label
 	}
-	return fmt.Sprintf("redlock: %q is held %s, and no run began in this period or for this tick; see whether the holder hangs, and bound the runs (WithMaxHold, --max-hold)",
-		e.Name, holder)
+	return fmt.Sprintf("redlock: %q is held %s, and no run began in this period or for this tick; see whether the holder hangs, and limit the runs with %s",
+		e.Name, holder, diag.ForReader("WithMaxHold", "--max-hold"))
 }
 
 // Unwrap returns the error of the last attempt.

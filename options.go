@@ -11,6 +11,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/token"
@@ -332,7 +333,7 @@ func (s *settings) complete() error {
 	}
 	s.lock.given = 0
 	if s.list < 0 || s.list > 1_000_000 {
-		bad("list version", strconv.Itoa(s.list), "must be from 0 to 1000000; each Reconfigure needs a higher version")
+		bad("list version", strconv.Itoa(s.list), "must be from 0 to 1000000; each move to another list of nodes needs a higher version")
 	}
 	if s.nodeTimeout == 0 {
 		s.nodeTimeout = max(5*time.Millisecond, min(usualNodeTimeout, s.lock.ttl/10, s.maxTTL/10))
@@ -344,7 +345,8 @@ func (s *settings) complete() error {
 		bad("drift", "", "the rate must be from 0 to below 0.5, the fixed part not below 0, and one of them above 0")
 	}
 	if s.cacheMode && s.bestEffort {
-		bad("cache mode", "", "cannot be combined with best effort, which has no quarantine for a lost ledger; leave one out (WithCacheMode or WithBestEffort, --cache-mode or --best-effort)")
+		bad("cache mode", "", "cannot be combined with best effort, which has no quarantine for a lost ledger; leave out "+
+			diag.ForReader("WithCacheMode or WithBestEffort", "--cache-mode or --best-effort"))
 	}
 	if s.clock == nil {
 		s.clock = clock.System()
@@ -394,15 +396,16 @@ func (opts *lockSettings) check(s *settings) error {
 	case s.drift.of(s.maxTTL) >= s.maxTTL && s.maxTTL >= seal.MinTTL:
 		return &ConfigError{"max TTL", s.maxTTL.String(), "must be longer than the allowance for clock drift, " + s.drift.of(s.maxTTL).String()}
 	case opts.wait < 0:
-		return &ConfigError{"wait", opts.wait.String(), "must be 0 (do not wait), positive, or Forever"}
+		return &ConfigError{"wait", opts.wait.String(), "must not be negative; 0 does not wait, and " + diag.ForReader("Forever", "a run without --wait") + " waits without a limit"}
 	case opts.backoff == nil:
 		return &ConfigError{"backoff", "nil", "give a function, FullJitter with both times above zero, or leave the option out"}
 	case opts.minHold < 0 || opts.minHold > opts.ttl:
 		return &ConfigError{"min hold", opts.minHold.String(), "must be from 0 to the TTL, " + opts.ttl.String() + "; raise the TTL for a longer one"}
 	case opts.rerun && !opts.isJob():
-		return &ConfigError{"rerun", "", "applies only to a job; give WithOncePer, WithTick or WithSchedule, too"}
+		return &ConfigError{"rerun", "", "applies only to a job; add " + diag.ForReader("WithOncePer, WithTick or WithSchedule", "--schedule or --once-per")}
 	case opts.fair && s.cacheMode:
-		return &ConfigError{"fair", "", "is not for cache mode, since the server may evict the queue, and so its order; leave WithFair (--fair) out, or use servers that do not evict"}
+		return &ConfigError{"fair", "", "is not for cache mode, since the server may evict the queue, and so its order; leave out " +
+			diag.ForReader("WithFair", "--fair") + ", or use servers that do not evict"}
 	case len(opts.bucket) > maxName || !isPrintable(opts.bucket):
 		return &ConfigError{"bucket", "", fmt.Sprintf("must be at most %d bytes of UTF-8 without control characters", maxName)}
 	case len(opts.label) > 512 || !isPrintable(opts.label):

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -109,12 +110,24 @@ type QuorumError struct {
 // isHeld reports whether e matches ErrHeld rather than ErrNoQuorum. No error matches both (promise P1).
 func (e *QuorumError) isHeld() bool { return !e.late && e.Granted+e.Held >= e.Need }
 
+// quarantineLeft returns the time until enough of the quarantines in e.Nodes are over for a quorum, or 0 if they are too
+// few. It reads the nodes' errors, so that RetryAfter and their texts cannot disagree.
+func (e *QuorumError) quarantineLeft() time.Duration {
+	var left []time.Duration
+	for _, err := range e.Nodes.WrappedErrors() {
+		if q, ok := errtype.As[*diag.Quarantined](err); ok {
+			left = append(left, q.Left)
+		}
+	}
+	return vote.Tally{Need: e.Need, Granted: e.Granted}.RetryAfter(left)
+}
+
 func (e *QuorumError) Error() string {
 	var b strings.Builder
 	switch {
 	case e.paused:
-		return fmt.Sprintf("redlock: %q is held back by a crash pause, since its last holder did not release it; try again in %v, or end the pause (Reset, redlock reset)",
-			e.Name, e.RetryAfter.Round(time.Millisecond))
+		return fmt.Sprintf("redlock: %q is held back by a crash pause, since its last holder did not release it; try again in %v, or end the pause with %s",
+			e.Name, e.RetryAfter.Round(time.Millisecond), diag.ForReader("Locker.Reset", "redlock reset"))
 	case e.isHeld():
 		fmt.Fprintf(&b, "redlock: %q is held by another", e.Name)
 		if e.Holder != "" {
@@ -183,7 +196,7 @@ func (o *owner) roundError(late error) error {
 		e.Nodes = appendNode(e.Nodes, "all nodes", "acquire", late)
 	}
 	if s.Round.Verdict == vote.NoQuorum {
-		e.RetryAfter = s.Round.RetryAfter(s.Quarantines)
+		e.RetryAfter = e.quarantineLeft()
 	}
 	return e
 }

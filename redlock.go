@@ -80,6 +80,7 @@ import (
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/events"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
@@ -160,7 +161,7 @@ func (s *settings) nodeSettings(n int, holds func() bool) nodeset.Settings {
 	}
 	return nodeset.Settings{
 		Mode: mode, Prefix: s.prefix, Bucket: s.lock.bucket, MaxTTL: s.maxTTL, List: s.list, Timeout: s.nodeTimeout, Clock: s.clock, Failed: appendNode,
-		Majority: need, Holds: holds,
+		Majority: need, Holds: holds, Reader: diag.Reader{Redsync: s.lock.byValue != nil},
 		NoMajority: func(name string, granted int, nodes *multierror.Error) error {
 			return &QuorumError{Name: name, N: n, Need: need, Granted: granted, Failed: n - granted, Nodes: nodes}
 		},

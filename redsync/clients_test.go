@@ -232,6 +232,16 @@ func TestTheSwitchForTests(t *testing.T) {
 	require.ErrorContains(t, over(t, goredis.NewPool(client)).NewMutex("other").TryLock(), testMode)
 }
 
+// A program that calls New has no place for an option of package redlock.
+func TestTheAdviceNeedsNoOption(t *testing.T) {
+	addr := redistest.Start(t, 1, redisproc.Options{})[0].Addr()
+	require.ErrorContains(t, over(t, redsync.Address(addr)).NewMutex("job").TryLock(), "skip the wait with "+testMode+"=true")
+
+	require.NoError(t, clientOf(t, addr).ClientPause(t.Context(), time.Minute).Err())
+	client := closing(t, goredislib.NewClient(&goredislib.Options{Addr: addr, ReadTimeout: time.Millisecond, MaxRetries: -1}))
+	require.ErrorContains(t, over(t, goredis.NewPool(client)).NewMutex("job").TryLock(), "with a longer ReadTimeout")
+}
+
 // A full cache is refused with the reason, and no quarantine is sat out. Best effort locks there as redsync does.
 func TestTheRedisOfACache(t *testing.T) {
 	fill := func(addr string) {
@@ -246,6 +256,7 @@ func TestTheRedisOfACache(t *testing.T) {
 	fill(addr)
 	err := over(t, redsync.Address(addr)).NewMutex("job", redsync.WithTries(2)).Lock()
 	require.ErrorContains(t, err, "it evicted keys")
+	require.ErrorContains(t, err, "WithCacheMode() (use redsync.Over")
 
 	addr = redistest.Start(t, 1, redisproc.Options{})[0].Addr()
 	fill(addr)

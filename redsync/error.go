@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/errtype"
@@ -51,7 +52,15 @@ func (e RedisError) Unwrap() error { return e.Err }
 // quorumError is a redlock error that also matches the corresponding redsync errors.
 type quorumError struct {
 	error
-	nodes []error
+	nodes     []error
+	ownLocker bool // this package made the Locker, so the program cannot pass it an option
+}
+
+func (e *quorumError) Error() string {
+	if !e.ownLocker {
+		return e.error.Error()
+	}
+	return strings.ReplaceAll(e.error.Error(), "with WithNodeTimeout", "with a longer ReadTimeout in its client, or a larger WithTimeoutFactor")
 }
 
 func (e *quorumError) Unwrap() []error { return append([]error{e.error}, e.nodes...) }
@@ -64,7 +73,7 @@ func (k *link) failure(err error) error {
 	if errors.Is(err, redlock.ErrHeld) {
 		return k.taken(err)
 	}
-	failed := &quorumError{error: err}
+	failed := &quorumError{error: err, ownLocker: k.nodes != nil}
 	for _, node := range k.silent(err) {
 		failed.nodes = append(failed.nodes, node)
 	}

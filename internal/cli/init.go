@@ -66,7 +66,7 @@ func (c *initCmd) Run(a *app) error {
 		text = "nothing to do: the nodes are already initialized"
 	}
 	if hasQuarantine(a.ctx, l) { // a caller that locks next should know that it may have to wait
-		text += ", but some are in quarantine and do not vote yet; redlock check says for how long"
+		text += ", but some are in quarantine and do not vote yet. Only waiting ends a quarantine, and redlock check says for how long"
 	}
 	if did.Idle {
 		text += ". " + notAtStart

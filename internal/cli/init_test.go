@@ -27,12 +27,12 @@ func TestInitAndCheckNameCacheModeOnAServerThatMayEvict(t *testing.T) {
 		got := call(t, env, args...)
 		return strings.Join(strings.Fields(got.out+got.err), " ") // check wraps its lines
 	}
-	const advice = "run redlock init --replace --cache-mode"
+	const advice = "run redlock init --replace --max-ttl 10s --cache-mode"
 	require.Contains(t, says(env, "init"), advice)
 	require.Contains(t, says(env, "check"), advice)
 
 	require.Zero(t, call(t, env, "init", "--replace", "--cache-mode").code)
-	require.Contains(t, says(env, "check"), "give this client cache mode")
+	require.Contains(t, says(env, "check"), "give this client --cache-mode")
 	require.Equal(t, 78, call(t, env, "ls").code)
 	cached := append(slices.Clone(env), "REDLOCK_CACHE_MODE=true")
 	require.NotContains(t, says(cached, "init")+says(cached, "check"), "evict")
@@ -40,4 +40,19 @@ func TestInitAndCheckNameCacheModeOnAServerThatMayEvict(t *testing.T) {
 	require.NoError(t, redistest.Admin(t, server).ConfigSet(t.Context(), "maxmemory-policy", "allkeys-lru").Err())
 	require.Contains(t, says(cached, "init"), "set maxmemory-policy volatile-lru")
 	require.Contains(t, says(cached, "check"), "set maxmemory-policy volatile-lru")
+}
+
+// The real command is advised flags, and the advised line keeps the deployment's other settings.
+func TestTheAdviceForCacheModeCanBePasted(t *testing.T) {
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	env := []string{"REDLOCK_NODES=" + server.Addr(), "REDLOCK_NODE_TIMEOUT=2s"}
+	require.Zero(t, call(t, env, "init", "--max-ttl", "30s", "--list-version", "2").code)
+	refused := run(t, env, "run", "--list-version", "2", "--cache-mode", "job", "--", "true").err
+	require.Contains(t, refused, "give this client --max-ttl 30s.")
+	require.NotRegexp(t, `With[A-Z]|Reseal`, refused)
+
+	_, line, _ := strings.Cut(refused, "run redlock ")
+	line, _, _ = strings.Cut(line, " with this")
+	require.Zero(t, call(t, env, strings.Fields(line)...).code, line)
+	require.Contains(t, redistest.Admin(t, server).Get(t.Context(), "redlock:seal:lock:").Val(), "|cache|1@2|30000|")
 }

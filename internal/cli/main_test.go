@@ -19,6 +19,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/testing/posix"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -43,7 +44,8 @@ func TestMain(m *testing.M) {
 			signal.Notify(make(chan os.Signal, 1), s)
 		}
 	}
-	silenceRedis() // before any test has a client that reads the logger
+	diag.AdviseCommand() // or the texts would depend on whether an earlier test has called Run
+	silenceRedis()       // before any test has a client that reads the logger
 	testmain.Run(m)
 }
 

@@ -51,7 +51,7 @@ func TestUnsafeTestMode(t *testing.T) {
 	for _, server := range f.servers {
 		require.NoError(t, server.Restart(t.Context(), true))
 	}
-	require.Contains(t, strings.Join(strings.Fields(call(t, f.env, "check").out), " "), "REDLOCK_UNSAFE_TEST_MODE=true")
+	require.Contains(t, strings.Join(strings.Fields(call(t, f.env, "check").out), " "), "In tests only, use --unsafe-test-mode")
 	for command, says := range map[string]string{
 		"init": noSealsInTestMode, "check --seal": noSealsInTestMode, "check --seal --no-defaults": noSealsInTestMode,
 		"check": "unsafe test mode", "run --wait 0s job -- echo ran": "ran",

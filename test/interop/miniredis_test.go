@@ -84,7 +84,7 @@ func TestMiniredisNamesTheLine(t *testing.T) {
 	m := startMini(t)
 	_, err := m.plainLocker(redlock.WithLogger(slog.New(slog.DiscardHandler))).Acquire(m.ctx, "job")
 	require.ErrorIs(t, err, redlock.ErrConfig)
-	require.ErrorContains(t, err, "WithUnsafeTestMode() or REDLOCK_UNSAFE_TEST_MODE=true")
+	require.ErrorContains(t, err, "WithUnsafeTestMode()")
 	m.must(m.locker().TryAcquire(m.ctx, "job"))
 }
 

@@ -467,11 +467,11 @@ func TestWithCacheMode_ExcludesADefaultClientAfterTheSealIsEvicted(t *testing.T)
 	onCaches(t, "allkeys-lru", func(t *testing.T, mems memNodes, a, b *redlock.Locker) {
 		stray := locktest.OverMem(t, mems, locktest.NoLog)
 		first := acquire(t, a, "x", redlock.WithoutRenewal())
-		requireError(t, errOf(stray.TryAcquire(t.Context(), "y")), redlock.ErrConfig, "give this client cache mode (WithCacheMode")
+		requireError(t, errOf(stray.TryAcquire(t.Context(), "y")), redlock.ErrConfig, "give this client WithCacheMode()")
 		mems.EvictAll()
 		second := acquire(t, stray, "x")
 		require.Error(t, first.Err())
-		requireError(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrConfig, "redlock init --replace --cache-mode")
+		requireError(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrConfig, "to switch the deployment to cache mode, call Reseal")
 		require.NoError(t, b.Reseal(t.Context()))
 		acquire(t, b, "x")
 		require.Error(t, second.Err())
@@ -496,7 +496,7 @@ func TestAcquire_NamesCacheModeWhenEvictionsKeepItWaiting(t *testing.T) {
 			time.AfterFunc(time.Duration(i)*5*time.Second, evictPage)
 		}
 		_, err := nodes.NewLocker(t, logTo(&log)).Acquire(t.Context(), "y", redlock.WithWait(50*time.Second))
-		requireError(t, err, redlock.ErrQuarantined, "run redlock init --replace --cache-mode")
+		requireError(t, err, redlock.ErrQuarantined, "give all clients WithCacheMode(), and call Reseal")
 		require.Contains(t, log.String(), "WithCacheMode")
 
 		cached := nodes.NewLocker(t, cacheMode, locktest.NoLog)

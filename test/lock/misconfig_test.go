@@ -45,7 +45,7 @@ func TestP02_Acquire_FailsWithErrConfigOnAForeignSeal(t *testing.T) {
 		inCase(t, name, setup{}, func(t *testing.T, w *world) {
 			spoil(w.mems)
 			_, err := w.locker(redlock.WithMaxTTL(20*time.Second)).Acquire(w.ctx, "x")
-			requireError(t, err, redlock.ErrConfig, "max TTL 10s", "max TTL 20s", "redlock init --replace")
+			requireError(t, err, redlock.ErrConfig, "max TTL 10s", "max TTL 20s", "give this client WithMaxTTL(10*time.Second)")
 			require.NotErrorIs(t, err, redlock.ErrNoQuorum)
 			w.gone("lock:x")
 		})
@@ -117,7 +117,7 @@ func TestTryAcquire_RefusesAnotherNumberOfNodes_OnRedis(t *testing.T) {
 	servers, l := onServers(t)
 	lease := acquire(t, l, "x")
 	one := servers[:1].locker(t)
-	requireConfig(t, errOf(one.TryAcquire(t.Context(), "x")), "N=3", "N=1", "init")
+	requireConfig(t, errOf(one.TryAcquire(t.Context(), "x")), "it has 3 nodes, but this client has 1 node;", "Locker.Reconfigure")
 	require.NoError(t, lease.Release(t.Context()))
 }
 

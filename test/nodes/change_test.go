@@ -267,7 +267,7 @@ func TestAChangeWithNothingToDo(t *testing.T) {
 
 // An error says whether anything was written.
 func TestAChangeThatEndsEarlySaysWhereThingsStand(t *testing.T) {
-	for pass, says := range map[locktest.Pass]string{"": "has written nothing", locktest.Commit: "--undo and give --list-version 0", locktest.Finish: "before you give clients the new list"} {
+	for pass, says := range map[locktest.Pass]string{"": "has written nothing", locktest.Commit: "UndoReconfigure on a Locker with the old list, list version 0", locktest.Finish: "before you give clients the new list"} {
 		synctest.Test(t, func(t *testing.T) {
 			f := locktest.NewFleet(t, "012")
 			ctx, cancel := context.WithCancel(t.Context())
@@ -455,7 +455,7 @@ func TestATicketDoesNotBlockAnOpenedMove(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
 		ticketFor(t, f.Client("012", 0), "x", time.Hour)
 		leaveSeals(f, "01245", "moving", "3@1")
-		require.ErrorContains(t, f.Move("012", "345", 1), "to go back, add --undo")
+		require.ErrorContains(t, f.Move("012", "345", 1), "to go back, call UndoReconfigure")
 		leaveSeals(f, "3", "strict", "3@1")
 		require.NoError(t, f.Move("012", "345", 1))
 	})

@@ -35,7 +35,7 @@ var refusals = map[string]refusal{
 	},
 	"most nodes restart empty, and one from an old snapshot": {
 		func(t *testing.T, f *fleet) { backFromASnapshot(t, f); f.Forget("234") }, reseal("01234", 0),
-		"max TTL 1s, db 0, and mem1 has strict, N=5, max TTL 2s, db 0: if one was restored from an old snapshot", unseal("1"), "01234", 0,
+		"max TTL 1s, and mem1 has max TTL 2s: if one was restored from an old snapshot", unseal("1"), "01234", 0,
 	},
 	"a Reseal to other nodes takes that snapshot's settings": {
 		backFromASnapshot, func(f *fleet) error { return f.Reseal("01567", 0, longerMaxTTL) }, "only 2 of this command's nodes have that seal", unseal("1"), "01234", 0,
@@ -85,9 +85,9 @@ var refusals = map[string]refusal{
 	"Reseal after all nodes were retired by mistake": {retired("012"), reseal("012", 0), `delete the key "redlock:seal:lock:"`, unseal("012"), "012", 0},
 	"a move after all nodes were retired by mistake": {retired("012"), move("012", "012", 1), `delete the key "redlock:seal:lock:"`, unseal("012"), "012", 0},
 	"a move after most were retired by mistake":      {retired("12"), move("012", "012", 1), `delete the key "redlock:seal:lock:"`, unseal("12"), "012", 0},
-	"an undo with the lists swapped":                 {cutMove(locktest.Commit, "012345"), undo("345", "012", 0), "the same --from and --to", undo("012", "345", 0), "012", 0},
-	"an undo with a part of the old list":            {cutMove(locktest.Commit, "012345"), undo("01", "345", 0), "the same --from and --to", undo("012", "345", 0), "012", 0},
-	"an undo with a stranger in the old list":        {cutMove(locktest.Commit, "012345"), undo("016", "345", 0), "the same --from and --to", undo("012", "345", 0), "012", 0},
+	"an undo with the lists swapped":                 {cutMove(locktest.Commit, "012345"), undo("345", "012", 0), "an undo needs a Locker with that list", undo("012", "345", 0), "012", 0},
+	"an undo with a part of the old list":            {cutMove(locktest.Commit, "012345"), undo("01", "345", 0), "an undo needs a Locker with that list", undo("012", "345", 0), "012", 0},
+	"an undo with a stranger in the old list":        {cutMove(locktest.Commit, "012345"), undo("016", "345", 0), "an undo needs a Locker with that list", undo("012", "345", 0), "012", 0},
 	"a move with the lists swapped":                  {nil, move("345", "012", 1), "nothing to move", move("012", "345", 1), "345", 1},
 	"Reseal with another server in the place of one": {nil, reseal("013", 0), "replaces one that is permanently shut down", move("012", "013", 1), "013", 1},
 	"most of the old list dies during a move": {
@@ -150,7 +150,7 @@ var refusals = map[string]refusal{
 	},
 	"the new servers had Init": {
 		func(t *testing.T, f *fleet) { require.NoError(t, f.Client("345", 0).Init(t.Context())) },
-		move("012", "345", 1), "retire it (redlock init --retire)", retireAnd("345", move("012", "345", 1)), "345", 1,
+		move("012", "345", 1), "retire it (Locker.Retire)", retireAnd("345", move("012", "345", 1)), "345", 1,
 	},
 	"a part of the old list": {nil, move("01", "345", 1), "give all nodes", move("012", "345", 1), "345", 1},
 	"another mode": {
@@ -174,15 +174,15 @@ var refusals = map[string]refusal{
 		func(_ *testing.T, f *fleet) { f.Mems[1].Kill(); f.Mems[2].Kill() },
 		func(f *fleet) error { return f.Move("012", "345", 1, f.Nodes("12")...) }, "start over", retireAnd("0", reseal("345", 0)), "345", 0,
 	},
-	"Reseal to one node":       {nil, reseal("0", 0), "reconfigure --from ALL --to FEWER", move("012", "0", 1), "0", 1},
-	"Reseal to a majority":     {nil, reseal("01", 0), "reconfigure --from ALL --to FEWER", move("012", "01", 1), "01", 1},
+	"Reseal to one node":       {nil, reseal("0", 0), "Reconfigure on a Locker with the fewer nodes", move("012", "0", 1), "0", 1},
+	"Reseal to a majority":     {nil, reseal("01", 0), "Reconfigure on a Locker with the fewer nodes", move("012", "01", 1), "01", 1},
 	"Reseal to other nodes":    {nil, reseal("034", 0), "only 1 of this command's nodes", move("012", "034", 1), "034", 1},
 	"Reseal to a new version":  {nil, reseal("012", 1), "only a move raises it", move("012", "012", 1), "012", 1},
 	"Reseal of an old version": {moved("012", "012", 1), reseal("012", 0), "out of date", reseal("012", 1), "012", 1},
 	"Reseal of retired nodes":  {moved("012", "345", 1), reseal("012", 1), "was retired", move("345", "012", 2), "012", 2},
 	"Reseal during a move":     {cutMove(locktest.Commit, "0"), reseal("345", 1), "begun and not finished", move("012", "345", 1), "345", 1},
 	"Reseal to fewer nodes after one that was cut": {
-		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Commit, "012").Reseal("012", 0)) }, reseal("01", 0), "FEWER", reseal("012", 0), "012", 0,
+		func(t *testing.T, f *fleet) { require.Error(t, f.Cut(locktest.Commit, "012").Reseal("012", 0)) }, reseal("01", 0), "the fewer nodes", reseal("012", 0), "012", 0,
 	},
 	"the seal of a newer version": {
 		func(_ *testing.T, f *fleet) { f.Mems[3].Put(backend.SealPrefix+"lock:", "v9|?", 0) }, move("012", "345", 1), "a newer version wrote it", move("012", "456", 1), "456", 1,
@@ -201,17 +201,17 @@ var refusals = map[string]refusal{
 		move("012", "678", 1), "shows nothing of it", move("012", "345", 1), "345", 1,
 	},
 	"an older version has closed only the old list": {
-		func(_ *testing.T, f *fleet) { leaveSeals(f, "012", "moving", "3@1") }, move("012", "345", 1), "with --undo", undoAndMove("012", "345", 1), "345", 1,
+		func(_ *testing.T, f *fleet) { leaveSeals(f, "012", "moving", "3@1") }, move("012", "345", 1), "call UndoReconfigure", undoAndMove("012", "345", 1), "345", 1,
 	},
 	"or only one of its nodes": {
-		func(_ *testing.T, f *fleet) { leaveSeals(f, "1", "moving", "3@1") }, move("012", "345", 1), "with --undo", undoAndMove("012", "345", 1), "345", 1,
+		func(_ *testing.T, f *fleet) { leaveSeals(f, "1", "moving", "3@1") }, move("012", "345", 1), "call UndoReconfigure", undoAndMove("012", "345", 1), "345", 1,
 	},
 	"or the old list of a move back": {
 		func(_ *testing.T, f *fleet) {
 			leaveSeals(f, "012", "retired", "3@1")
 			leaveSeals(f, "345", "moving", "3@2")
 		},
-		move("345", "012", 2), "with --undo", undoAndMove("345", "012", 2), "012", 2,
+		move("345", "012", 2), "call UndoReconfigure", undoAndMove("345", "012", 2), "012", 2,
 	},
 	"an older version is moving it to a longer list": {
 		func(_ *testing.T, f *fleet) { leaveSeals(f, "01234", "moving", "5@1") }, move("012", "678", 1), "give the list and the version", move("012", "01234", 1), "01234", 1,

@@ -91,7 +91,7 @@ func TestCheckFindsWhatIsWrong(t *testing.T) {
 		return strings.Contains(found(r[0], redlock.Warning), "it has replicas (2)")
 	}, 20*time.Second, 50*time.Millisecond)
 	require.Contains(t, found(r[0], redlock.Warning), "min-replicas-max-lag")
-	require.Contains(t, found(r[0], redlock.Problem), "redlock init")
+	require.Contains(t, found(r[0], redlock.Problem), "Locker.Init")
 	require.Contains(t, found(r[0], redlock.Info), "appendonly yes")
 	require.Contains(t, found(r[0], redlock.Warning), "N = 4 is even")
 	require.Contains(t, found(r[1], redlock.Problem), "it is a replica, and a vote on it would be lost at the next sync -> list its master instead")
@@ -424,7 +424,7 @@ func TestAdviceForAnotherSeal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(5)
 		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
-		require.Contains(t, found(was.Check(t.Context())[0], redlock.Problem), "redlock init, if no node of the list was ever used; otherwise run redlock check --seal")
+		require.Contains(t, found(was.Check(t.Context())[0], redlock.Problem), "if no node of the list was ever used, call Locker.Init once; otherwise begin its quarantine with Locker.Seal")
 		require.NoError(t, was.Init(t.Context()))
 		other := locktest.OverMem(t, mems[:1], redlock.WithKeyPrefix("other:"))
 		require.Contains(t, found(other.Check(t.Context())[0], redlock.Warning), `it is sealed for the prefix "lock:", and not for "other:"`)
@@ -436,9 +436,9 @@ func TestAdviceForAnotherSeal(t *testing.T) {
 		for _, r := range was.Check(t.Context()) {
 			all += found(r, redlock.Problem)
 		}
-		require.Contains(t, all, "give it the current list and its version (WithListVersion, --list-version)")
+		require.Contains(t, all, "give it the current list and WithListVersion(")
 		require.Contains(t, all, "take the node off the list")
-		require.NotContains(t, all, "init --replace")
+		require.NotContains(t, all, "Reseal")
 	})
 }
 

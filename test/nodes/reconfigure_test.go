@@ -422,7 +422,7 @@ func TestReconfigureOneClusterInTwoShapes(t *testing.T) {
 			err := locktest.OverList(t, to, 1).Reconfigure(t.Context(), f.Votes(3))
 			require.ErrorIs(t, err, redlock.ErrConfig, what)
 			require.ErrorContains(t, err, "the same Cluster", what)
-			require.ErrorContains(t, err, "init --replace", what)
+			require.ErrorContains(t, err, "Locker.Reseal", what)
 		}
 		master := locktest.ListOf(f.Mems, []int{3})
 		require.ErrorContains(t, locktest.OverList(t, append(master, locktest.ListOf(otherMems("m", 2), []int{0, 1})...), 1).Reconfigure(t.Context(), f.Votes(3)),

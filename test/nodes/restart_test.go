@@ -122,7 +122,7 @@ func TestASealThatIsLeftOverCostsOneVote(t *testing.T) {
 // A client that only reads writes no seal, so its error must not suggest that waiting is enough.
 func TestAReaderIsToldHowTheQuarantineBegins(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const advice = "redlock check --seal"
+		const advice = "Locker.Seal"
 		mems := locktest.MemNodes(1)
 		quiet := redlock.WithLogger(slog.New(slog.DiscardHandler))
 		reader := locktest.OverMem(t, mems, quiet)

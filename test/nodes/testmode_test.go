@@ -21,7 +21,7 @@ import (
 )
 
 const (
-	testModeLine = "WithUnsafeTestMode() or REDLOCK_UNSAFE_TEST_MODE=true"
+	testModeLine = "WithUnsafeTestMode()"
 	refusedReal  = "belongs to a real deployment"
 )
 
@@ -42,7 +42,7 @@ func refusedInTestMode(t *testing.T, l *redlock.Locker) {
 	require.ErrorIs(t, err, redlock.ErrConfig)
 	require.NotErrorIs(t, err, context.DeadlineExceeded)
 	require.ErrorContains(t, err, refusedReal)
-	require.ErrorContains(t, err, testModeLine)
+	require.ErrorContains(t, err, "turn the test mode off")
 }
 
 // lastingKeys returns the keys of the nodes that never expire, with their values.

@@ -17,3 +17,29 @@ func ForReader(library, command string) string {
 	}
 	return library
 }
+
+// Reader stands for whoever reads the messages of one Locker. The zero value is a program that made the Locker itself,
+// or the command.
+type Reader struct {
+	Redsync bool // package redsync made the Locker, so the program has no place to pass an option
+}
+
+// Setting returns the words for a setting of a client: its options in Go, or its flags for the command.
+func (r Reader) Setting(options, flags string) string {
+	if r.Redsync {
+		return ForReader(options+` (use redsync.Over with a Locker that has it, and WithKeyPrefix(""))`, flags)
+	}
+	return ForReader(options, flags)
+}
+
+// TestMode returns the words for the setting that turns the unsafe test mode on.
+func (r Reader) TestMode() string {
+	if r.Redsync {
+		return "REDLOCK_UNSAFE_TEST_MODE=true"
+	}
+	return ForReader("WithUnsafeTestMode()", "--unsafe-test-mode")
+}
+
+// TestModeOff is the step that turns the unsafe test mode off. An option, a flag or a variable may have turned it
+// on, and the variable is the one that a reader overlooks.
+const TestModeOff = "turn the test mode off (look for REDLOCK_UNSAFE_TEST_MODE in the environment, too)"

@@ -16,9 +16,6 @@ const RightsAdvice = "give the user the rights that redlock acl prints, with thi
 const CommandAdvice = "the server does not know this command, or has it under another name (rename-command); " +
 	"enable the commands that redlock acl lists, and restrict other users with ACLs instead"
 
-// TestMode names the settings that let a throw-away server vote at once, for use in messages.
-const TestMode = "WithUnsafeTestMode() or REDLOCK_UNSAFE_TEST_MODE=true"
-
 // notRedisAdvice is the advice for a server that speaks the Redis protocol but lacks a feature that voting needs.
 const notRedisAdvice = "a node must be a Redis server, or one that answers as Redis does; in unit tests use redlocktest.NewLocker, which needs none"
 

@@ -1,6 +1,9 @@
 package holders
 
-import "github.com/redlock-go/redlock/internal/core/backend"
+import (
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+)
 
 // ForeignKey is a lock's key on one node that this library cannot have written, because it has no token or no TTL.
 type ForeignKey struct {
@@ -18,7 +21,7 @@ type ForeignKeyError struct {
 func (e *ForeignKeyError) Error() string {
 	const stuck = "; if it is a lock whose holder has stopped, "
 	if e.seen.Token != "" {
-		return "key " + e.key + " has no TTL, and is held by a foreign client" + stuck + "free it (Break, redlock break)"
+		return "key " + e.key + " has no TTL, and is held by a foreign client" + stuck + "free it with " + diag.ForReader("Locker.Break", "redlock break")
 	}
 	text := "key " + e.key + " is a " + e.seen.Type + ", held by a foreign client"
 	if e.seen.TTL < 0 {

@@ -18,6 +18,7 @@ type Deployment struct {
 	N          int
 	List       int // the version of the list of nodes
 	MaxTTL     time.Duration
+	Reader     diag.Reader   // whom the errors advise
 	Quarantine time.Duration // seal.Quarantine(MaxTTL)
 	// The keys of the seal, the quarantine and the term. Only servers that can fail over have a term.
 	SealKey, QuarantineKey, termKey string
@@ -38,6 +39,7 @@ type Deployment struct {
 	nForeign       atomic.Int32 // number of foreign seals that block all votes; read without mu on the hot path
 	needsAttention atomic.Bool  // a node needs a seal, or has a foreign one
 	manualSeals    atomic.Int32 // number of Init or Reseal calls in progress, during which pipelines write no seals
+	wasInUse       atomic.Bool  // a node has voted, or has shown a seal that this client did not write
 	sealingEnabled atomic.Bool  // a lock has been requested; a client that only inspects writes nothing
 }
 

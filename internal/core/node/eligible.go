@@ -62,10 +62,6 @@ func (n *State) readClosingCheck(r *backend.Reply, now clock.Moment) eligibility
 	return s
 }
 
-// initAdvice tells a user how to avoid the quarantine of a new deployment. A quarantine that has begun can only be
-// waited out.
-const initAdvice = " (to avoid this on new nodes, run redlock init before the first lock; in tests use " + diag.TestMode + ")"
-
 // judgeCheck decides whether the answers that precede the closing check r count. The server must have replied, be a
 // recently confirmed master and have a valid seal without quarantine, and no node may have a foreign seal that blocks
 // all votes. read reports whether the check got as far as reading the seal.
@@ -118,6 +114,9 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	kind, got := spec.Kind(r.Seal, r.Replid)
 	shown := kind // what the other nodes' membership checks learn of this seal
 	n.learnEndpointTerm(r)
+	if r.Seal != "" && r.Seal != n.reason.seal {
+		n.Deployment.wasInUse.Store(true)
+	}
 	ofEarlierList := kind == seal.Foreign && got.IsLeftOver(spec) && got.List < spec.List
 	if ofEarlierList && n.Deployment.hasOwnSeal() {
 		kind, shown = seal.Stale, seal.Missing // an earlier list's seal is no evidence for this list
@@ -139,7 +138,8 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 		if bestEffort {
 			return eligibility{ok: true}
 		}
-		s := n.quarantined(n.quarantineOf(n.newSeal.cause), whyUnsealed(kind, got, r))
+		n.reason = reason{why: whyUnsealed(kind, got, r)}
+		s := n.quarantined(n.quarantineOf(n.newSeal.cause), n.reason.why)
 		s.oldMasterStopped = n.newSeal.cause.oldMasterStopped
 		return s
 	}
@@ -172,7 +172,7 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 		if left <= 0 {
 			left, n.sealing.wantRead = n.sealQuarantine(), true
 		}
-		s := n.quarantined(left, n.eviction.orEvicted("it restarted, was promoted or lost its data"))
+		s := n.quarantined(left, n.whyQuarantined())
 		s.oldMasterStopped = n.originOf(r.Seal).oldMasterStopped && n.unprovenFor(r, now.Instant) == 0
 		return s
 	}
@@ -211,18 +211,6 @@ func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, befor
 	if n.Kind == Endpoint && !n.newSeal.cause.oldMasterStopped {
 		n.term.epoch = max(n.term.from+1, n.Deployment.sealTime(now).Milliseconds())
 	}
-}
-
-// whyUnsealed returns the reason why a node needs a new seal, for error messages.
-func whyUnsealed(kind seal.Kind, got seal.Seal, r *backend.Reply) string {
-	switch kind {
-	case seal.Stale:
-		return WhyStale(got.Replid, r.Replid)
-	case seal.Ours:
-		return "it is the master again after a failover, and does not know which locks the other master granted"
-	case seal.Missing, seal.Foreign:
-	}
-	return "it has no seal: it lost its data, or it is new" + initAdvice
 }
 
 // readForeignSeal records a seal with other settings. A left-over seal invalidates only this node's vote, and any other

@@ -56,9 +56,10 @@ func (n *State) assumeHidden(r *backend.Reply) {
 
 // hiddenFieldError returns the error for a server whose INFO lacks field. without describes the consequence.
 func (n *State) hiddenFieldError(field, without string) error {
+	reader := n.Deployment.Reader
 	return diag.Wrong("node "+n.Name, "", "shows no "+field+" in INFO (as Redis Cloud, Redis Enterprise, Azure Managed Redis, Upstash or miniredis), without which "+without+"; "+
-		"use a server that shows it, or best effort, which allows two holders after a restart or a failover (WithBestEffort, --best-effort), "+
-		"or in tests "+diag.TestMode)
+		"if two holders after a restart or a failover are acceptable, choose best effort with "+reader.Setting("WithBestEffort()", "--best-effort")+
+		", and otherwise use another server. In tests only, use "+reader.TestMode())
 }
 
 // The code below handles servers that evict keys, as most managed services do by default. Such a server votes as long
@@ -76,12 +77,16 @@ const noLedger = evictionsSep + "0"
 
 // The reasons for a quarantine after an eviction.
 const (
-	whyEvicted    = "it evicted keys, and locks may be among them (give it more memory, or use a dedicated server for locks); " + CacheAdvice
-	whyLedgerLost = "it evicted or lost the ledger of cache mode; " + VolatileAdvice
+	whyEvicted    = "it evicted keys, and locks may be among them"
+	whyLedgerLost = "it evicted or lost the ledger of cache mode"
 )
 
-// CacheAdvice is the advice for a server that may evict keys, outside cache mode.
-const CacheAdvice = "to lock on a server that is also a cache, run redlock init --replace --cache-mode, and give all clients " + seal.CacheMode
+// CacheAdvice returns the steps that make a deployment fit for servers that evict keys.
+func (d *Deployment) CacheAdvice() string {
+	inCacheMode := d.Spec(0)
+	inCacheMode.Mode = seal.Cache
+	return "to lock on a server that is also a cache, give all clients " + seal.CacheSetting(d.Reader) + ", and " + inCacheMode.ResealStep()
+}
 
 // VolatileAdvice is the advice for a server that may evict the ledger.
 const VolatileAdvice = "set maxmemory-policy volatile-lru, which keeps keys that have no TTL"
@@ -98,14 +103,6 @@ func Evicts(f *backend.Facts) bool { return f.MaxMemory != 0 && f.Policy != "noe
 
 // needsCount reports whether the eviction count is a part of the server's identity.
 func (e *eviction) needsCount() bool { return e.possible || e.inSeal }
-
-// orEvicted adds eviction to the possible reasons for a quarantine, if the server may evict keys.
-func (e *eviction) orEvicted(why string) string {
-	if e.possible {
-		return why + ", or it evicted keys; " + CacheAdvice
-	}
-	return why
-}
 
 // addEvictions appends the eviction count to r.Replid. It clears r.Replid if the count is needed and r lacks it.
 func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {

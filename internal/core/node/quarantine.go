@@ -9,7 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file says how long a node's quarantine lasts, and what callers are told meanwhile. sealing.go starts it.
+// This file says how long a node's quarantine lasts. sealing.go starts it, and reason.go explains it.
 
 // quarantine is what the server last reported of its quarantine key.
 type quarantine struct {
@@ -82,26 +82,16 @@ func (n *State) checkSealAge(s seal.Seal, now clock.Moment) eligibility {
 func (n *State) endQuarantine() {
 	n.seal.passed, n.Predecessors, n.eviction.causedQuarantine = true, Predecessors{}, false
 	n.address.endReturn()
+	n.Deployment.wasInUse.Store(true)
 }
 
 func (n *State) quarantined(left time.Duration, why string) eligibility {
-	recurs := n.eviction.causedQuarantine && n.Deployment.Mode != seal.Cache
-	switch {
-	case recurs:
-		why = whyEvicted
-	case n.eviction.causedQuarantine:
-		why = whyLedgerLost
-	case n.Deployment.Mode == seal.Cache && EvictsAnyKey(&n.server.facts):
-		why += "; if it evicts its seal, " + VolatileAdvice
-	}
-	if n.newSeal.needed && !n.Deployment.IsSealingEnabled() { // this client only reads, so waiting alone would not help
-		why += "; the quarantine begins with the next acquire, or with redlock check --seal --no-defaults"
-	}
+	why, do := n.explain(why)
 	unsealed := n.sealing.err
 	if unsealed == nil && n.newSeal.needed {
 		unsealed = n.Deployment.MembershipError()
 	}
-	var err error = &diag.Quarantined{Left: left, Why: why, Evicted: recurs, Unsealed: unsealed}
+	var err error = &diag.Quarantined{Left: left, Why: why, Do: do, Evicted: n.evictionsRecur(), Unsealed: unsealed}
 	if c, ok := errtype.As[*diag.Config](n.sealing.err); ok { // waiting does not fix a configuration error
 		err = diag.Wrong("quarantined, and its seal was refused:", c.Value, c.Rule)
 	}
@@ -121,6 +111,6 @@ func (n *State) QuarantineAnswer(now clock.Moment) *Answer {
 	if left <= 0 {
 		return nil
 	}
-	s := n.quarantined(left, n.eviction.orEvicted("it restarted, was promoted, lost its data or is new"+initAdvice))
+	s := n.quarantined(left, n.whyQuarantined())
 	return &Answer{Vote: s.vote, Err: s.err, Left: left, Quarantined: true}
 }

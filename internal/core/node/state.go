@@ -57,6 +57,7 @@ type State struct {
 	origin     origin // the origin that was read last
 	originRead string // the text from which origin was parsed
 	newSeal    newSeal
+	reason     reason
 	sealing    sealing
 	quarantine quarantine
 	inquiry    inquiry

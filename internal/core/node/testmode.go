@@ -57,7 +57,7 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 	got, _ := seal.Parse(r.Seal)
 	if n.testMode.err == nil && isReal(r, now.Wall) { //mutant:TestModeAnywhere false
 		n.testMode.err = diag.Wrong("node "+n.Name, "", fmt.Sprintf("belongs to a real deployment, which test mode would make unsafe: it has %s; "+
-			"leave out %s, or if it is a throw-away server, set test mode on all its clients, flush it and restart them", got.Describe(r.Seal), diag.TestMode))
+			"%s, or if it is a throw-away server, set test mode on all its clients, flush it and restart them", got.Describe(r.Seal), diag.TestModeOff))
 		n.Deployment.setForeign(n.SealIndex, foreignSeal{err: n.testMode.err, blocksAll: true, permanent: true})
 	}
 	if n.testMode.err != nil {

@@ -51,11 +51,11 @@ func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 		// A client without the ledger would take an evicted lock for free, and the ledger would undo its Break.
 		lacksLedger := s.Mode != seal.Cache && inCacheMode(a) && Count(answers, inCacheMode) >= s.Majority //mutant:LedgerUnread false
 		if lacksLedger {
-			return diag.Wrong("node "+s.Names[i], "", "is sealed for cache mode, without which its locks cannot be read; give this client "+seal.CacheMode)
+			return diag.Wrong("node "+s.Names[i], "", "is sealed for cache mode, without which its locks cannot be read; give this client "+seal.CacheSetting(s.Reader))
 		}
 		if got.Outdates(want) {
-			return diag.Wrong("node "+s.Names[i], "", fmt.Sprintf("shows that this list of nodes is not in force: it has %s, this client has %s; %s",
-				got.Describe(a.Reply.Seal), own, got.Advice(own)))
+			return diag.Wrong("node "+s.Names[i], "", fmt.Sprintf("shows that this list of nodes is not in force: %s; %s",
+				got.Contrast(a.Reply.Seal, "this client has", own), got.Advice(own, s.Reader)))
 		}
 	}
 	if err == nil && shown < s.Majority {

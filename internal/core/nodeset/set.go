@@ -34,6 +34,7 @@ type Settings struct {
 	List     int // the list version
 	Timeout  time.Duration
 	Clock    clock.Source
+	Reader   diag.Reader
 	Majority int         // the size of a quorum
 	Holds    func() bool // reports whether the client holds leases
 
@@ -116,7 +117,7 @@ func deploymentOf(nodes []Site, set *Settings) *node.Deployment {
 		}
 	}
 	d := node.NewDeployment(names, set.Mode, set.Prefix, set.MaxTTL)
-	d.N, d.List = len(nodes), set.List
+	d.N, d.List, d.Reader = len(nodes), set.List, set.Reader
 	if len(clusters) > 0 {
 		d.Groups = groups
 	}

@@ -15,9 +15,6 @@ import (
 func (s *State) RecordVote(i int, a *vote.Answer) vote.Verdict {
 	if s.Phase == Acquiring {
 		s.Nodes[i].Err, s.Nodes[i].Code = a.Err, a.Code
-		if a.Left > 0 {
-			s.Quarantines = append(s.Quarantines, a.Left)
-		}
 		if a.Vote == vote.Held && a.Reply != nil {
 			s.recordRefusal(i, a.Reply)
 		}

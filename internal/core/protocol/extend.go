@@ -27,7 +27,7 @@ var (
 	errReadded        = errors.New("the key was gone; it was set again, and counts in a later renewal")
 	errReaddedEarlier = errors.New("the key had been set again and does not count yet")
 	errOther          = errors.New("another holder has the key")
-	errBroken         = errors.New("the lock was released with Break")
+	errBroken         = errors.New("somebody broke the lock")
 	errAbsent         = errors.New("the key is gone")
 	errStale          = errors.New("the extend reached the node too late, so it wrote nothing")
 )

@@ -47,9 +47,8 @@ type State struct {
 	Nodes      []Node
 
 	// While acquiring.
-	Round       vote.Round
-	Quarantines []time.Duration   // the remaining time of each quarantine that a node reported
-	Refusals    *holders.Snapshot // the holders that nodes reported when they refused several locks, or nil
+	Round    vote.Round
+	Refusals *holders.Snapshot // the holders that nodes reported when they refused several locks, or nil
 
 	// While held.
 	Validity      Validity

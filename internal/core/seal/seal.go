@@ -23,9 +23,6 @@ const (
 // Test is the mode of clients that neither need nor write a seal. It is never stored on a node.
 const Test = "unsafe-test"
 
-// CacheMode names the ways to choose the mode Cache, in messages.
-const CacheMode = "cache mode (WithCacheMode, --cache-mode, REDLOCK_CACHE_MODE)"
-
 const format = "v1"
 
 // MinTTL is the shortest TTL that a lease may have.
@@ -39,17 +36,6 @@ type Spec struct {
 	MaxTTL time.Duration
 	DB     int
 	Votes  int // the number of votes in a Cluster; 0 for any other server
-}
-
-func (s Spec) String() string {
-	list := ""
-	if s.List > 0 {
-		list = fmt.Sprintf(" (list version %d)", s.List)
-	}
-	if s.Votes > 0 {
-		return fmt.Sprintf("%s, N=%d%s, max TTL %v, %d votes of one Cluster", s.Mode, s.N, list, s.MaxTTL, s.Votes)
-	}
-	return fmt.Sprintf("%s, N=%d%s, max TTL %v, db %d", s.Mode, s.N, list, s.MaxTTL, s.DB)
 }
 
 // IsInForce reports whether the mode lets the node vote for clients that have these settings.
@@ -161,47 +147,6 @@ func (s Seal) Corrects(text string) bool {
 func (s Seal) IsLeftOver(want Spec) bool {
 	return s.IsInForce() && s.Votes == want.Votes && s.DB == want.DB &&
 		(s.List < want.List || s.List == want.List && s.N == want.N)
-}
-
-// Describe returns a description of s for error messages. text is the raw seal, which is quoted if it did not parse.
-func (s Seal) Describe(text string) string {
-	switch s.Mode {
-	case Void:
-		return "a closed seal (a Reseal was begun and not finished)"
-	case Moving:
-		return fmt.Sprintf("a closed seal (a Reconfigure to N=%d, list version %d, was begun and not finished)", s.N, s.List)
-	case Retired:
-		return "a closed seal (the node was retired from its list)"
-	case "":
-		return fmt.Sprintf("a seal that this version does not know (%.80q)", text)
-	}
-	return s.String()
-}
-
-// Advice returns the remedy for a client with the settings want that finds the foreign seal s. It recommends Reseal
-// only for settings that Reseal can change.
-func (s Seal) Advice(want Spec) string {
-	switch {
-	case s.Mode == Moving:
-		return "repeat the change until it succeeds, or revert it with --undo and the old list's --list-version (redlock reconfigure)"
-	case s.Mode == Void:
-		return "repeat the change until it succeeds, or run it with the old nodes and settings (redlock init --replace)"
-	case s.Mode == Retired:
-		return "take the node off the list, or give this client the current list"
-	case s.Mode == "":
-		return "a newer version wrote it: upgrade this client to the version that the other clients run"
-	case s.List > want.List:
-		return "this client's list of nodes is out of date: give it the current list and its version (WithListVersion, --list-version)"
-	case s.List < want.List:
-		return "the deployment has not been moved to this client's list version: give the client the current version, or move the deployment first (redlock reconfigure)"
-	case s.N > want.N && s.Votes == want.Votes:
-		return "give this client all nodes of the current list; init cannot remove nodes, so to use fewer, move the deployment (redlock reconfigure)"
-	case s.Mode == Cache && want.Mode != Cache:
-		return "give this client " + CacheMode + ", or move the deployment out of cache mode with Reseal (redlock init --replace)"
-	case s.Mode != Cache && want.Mode == Cache:
-		return "move the deployment to cache mode with Reseal (redlock init --replace --cache-mode), and give all its clients that mode"
-	}
-	return "give all clients the same settings, or change the deployment with Reseal (redlock init --replace)"
 }
 
 // QuarantineAfter returns the quarantine for a node that does not know the leases granted under s. left is the

@@ -81,7 +81,6 @@ var otherFields = map[string]string{
 	"Nodes.Refilled":    "read only for those refills",
 	"Refusals":          "read after a split vote, which is not searched",
 	"Nodes.Queued":      "read after a split vote, which is not searched",
-	"Quarantines":       "for error messages",
 	"Nodes.owed":        "releases are not searched",
 }
 

@@ -7,8 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/go-multierror"
-
 	"github.com/redlock-go/redlock/internal/core/admin/change/carry"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -188,9 +186,10 @@ func (c *change) rollbackAdvice() string {
 	case c.op == opReseal:
 		return "; to go back, run it with the old nodes and settings"
 	case c.was.Mode == "":
-		return "; to go back, add --undo and give the old list's --list-version (UndoReconfigure)"
+		return "; to go back, " + diag.ForReader("call UndoReconfigure on a Locker with the old list and its version", "add --undo and give the old list's --list-version")
 	}
-	return fmt.Sprintf("; to go back, add --undo and give --list-version %d --max-ttl %v (UndoReconfigure)", c.was.List, c.was.MaxTTL)
+	return "; to go back, " + fmt.Sprintf(diag.ForReader("call UndoReconfigure on a Locker with the old list, list version %d and max TTL %v",
+		"add --undo and give --list-version %d --max-ttl %v"), c.was.List, c.was.MaxTTL)
 }
 
 // step is what a pass writes to one participant.
@@ -289,16 +288,16 @@ func (c *change) write(ctx context.Context, pass func(*participant) step) error 
 	if err != nil {
 		return err
 	}
-	var all *multierror.Error
+	var failed failures
 	for i, p := range participants {
 		//mutant:BlindWrite if a := answers[i]; a.Code == backend.Other { calls[i].Expect, calls[i].ExpectChange = a.Reply.Seal, a.Reply.Change; again, _ := c.set.AskOf(ctx, voters[i:i+1], nil, func(int) backend.Call { return calls[i] }); answers[i] = again[0] }
 		if err := recordSealAnswer(p.set, p.index, &answers[i]); err != nil {
-			all = c.set.Failed(all, p.name(), c.op, err)
+			failed.add(p.set, p.index, c.op, err)
 			continue
 		}
 		p.update(answers[i].Reply)
 	}
-	return all.ErrorOrNil()
+	return failed.all.ErrorOrNil()
 }
 
 // callFor returns the conditional write that applies s to p.

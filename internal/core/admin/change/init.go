@@ -6,8 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/hashicorp/go-multierror"
-
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
@@ -153,11 +151,11 @@ func initWithQuarantine(ctx context.Context, s *nodeset.Set, nodes []int, seen [
 	if err != nil && !errors.Is(err, errSealedMeanwhile) {
 		return err // errSealedMeanwhile is fine: the pipelines seal with the same quarantine
 	}
-	var all *multierror.Error
+	var failed failures
 	for _, i := range nodes {
-		all = s.Failed(all, s.Deployment.Names[i], "init", &diag.Quarantined{
+		failed.add(s, i, "init", &diag.Quarantined{
 			Left: q, Why: "it had no seal while others have one, so it is not new but has lost its data",
 		})
 	}
-	return all
+	return failed.all
 }

@@ -13,10 +13,16 @@ import (
 // list only after closing a majority of every list that some node's seal or record names (judgeLists). The other checks
 // distinguish a command that resumes a change from one that is out of date or meant for other nodes.
 
+// retireName, oldListName and newListName return the reader's names for Retire, and for the two lists of a move.
+func retireName() string  { return diag.ForReader("Locker.Retire", "redlock init --retire") }
+func oldListName() string { return diag.ForReader("the argument from", "--from") }
+func newListName() string { return diag.ForReader("the Locker's nodes", "--to") }
+
 // startOverAdvice returns the advice for a list that has permanently lost a majority of its nodes.
 func (c *change) startOverAdvice() string {
-	return fmt.Sprintf("If most nodes of a list are permanently lost, start over: shut the rest down or retire them (redlock init --retire), and seal empty servers "+
-		"with a quarantine (redlock init --replace, with the old max TTL). A server counts as empty without the key %q. Fence counters, run records and crash markers are not copied then", c.set.Deployment.SealKey)
+	return fmt.Sprintf("If most nodes of a list are permanently lost, start over: shut the rest down or retire them (%s), and seal empty servers "+
+		"with a quarantine (%s, with the old max TTL). A server counts as empty without the key %q. Fence counters, run records and crash markers are not copied then",
+		retireName(), seal.ResealName(), c.set.Deployment.SealKey)
 }
 
 // judge sets c.was, c.from and c.open, and returns an error if the change is not safe. opened reports that only the
@@ -50,7 +56,7 @@ func (c *change) judge() (opened bool, err error) {
 		return false, err
 	}
 	if c.op == opMove && c.isUnused() && !c.isMajority(c.open[0], func(p *participant) bool { return p.inOther }) { // no state would be copied
-		return false, diag.Wrong("old list", "", fmt.Sprintf("is not the list recorded on the nodes, which is %.300q; give that list (--from)", c.open[0]))
+		return false, diag.Wrong("old list", "", fmt.Sprintf("is not the list recorded on the nodes, which is %.300q; give that list as %s", c.open[0], oldListName()))
 	}
 	return c.judgeProgress()
 }
@@ -138,21 +144,22 @@ func (p *participant) movedTo() string {
 func (c *change) judgeVersion(p *participant) error {
 	switch {
 	case p.seal.Mode == "" || !p.seal.IsInForce() && !p.isClosed() && !p.isRetired():
-		return p.refuse("has %s; %s", p.seal.Describe(p.sealText), seal.Seal{}.Advice(p.voter().Spec()))
+		return p.refuse("has %s; %s", p.seal.Describe(p.sealText), seal.Seal{}.Advice(p.voter().Spec(), c.set.Reader))
 	case p.seal.List <= c.set.List, p.isRetired() && !p.isMovedOut():
 		return nil
 	case p.seal.Mode == seal.Moving && c.op == opUndo:
 		return nil
 	case p.seal.Mode == seal.Moving:
-		return p.refuse("is closed by a move to %s, which was begun and not finished; %s. %s", p.movedTo(), p.seal.Advice(p.voter().Spec()), c.startOverAdvice())
+		return p.refuse("is closed by a move to %s, which was begun and not finished; %s. %s", p.movedTo(), p.seal.Advice(p.voter().Spec(), c.set.Reader), c.startOverAdvice())
 	case c.op == opUndo:
 		return p.refuse("shows that a move to %s has opened its list, so clients of that list may hold locks; finish the change, and move back with the next version", p.movedTo())
 	case p.isRetired():
-		return p.refuse("was retired by a move to %s, so this command is out of date; for another change, move from the list in force with a version above %d (redlock reconfigure)", p.movedTo(), p.seal.List)
+		return p.refuse("was retired by a move to %s, so this command is out of date; for another change, move from the list in force with a version above %d (%s)", p.movedTo(), p.seal.List, seal.MoveName())
 	case c.op == opMove && p.inOther:
 		return c.versionNotAboveError(p.seal.List)
 	}
-	return p.refuse("is in force with list version %d, and this command has %d, so it is out of date; give it the nodes and the version that are in force (--list-version)", p.seal.List, c.set.List)
+	return p.refuse("is in force with list version %d, and this command has %d, so it is out of date; give it the nodes and the version that are in force (%s)",
+		p.seal.List, c.set.List, diag.ForReader("WithListVersion", "--list-version"))
 }
 
 func (c *change) versionNotAboveError(old int) error {
@@ -181,7 +188,7 @@ func (c *change) judgeDone(p *participant) error {
 // replaceOrMoveAdvice returns the advice for a command whose list version is already in force. sharesMajority says that
 // a majority of the command's list has that seal.
 func (c *change) replaceOrMoveAdvice(sharesMajority bool) string {
-	move := fmt.Sprintf("move from the list in force with list version %d (redlock reconfigure)", c.set.List+1)
+	move := fmt.Sprintf("move from the list in force with list version %d (%s)", c.set.List+1, seal.MoveName())
 	if !sharesMajority {
 		return "Do not give this command's list to any client, since both lists would grant locks. To switch to it, " + move
 	}
@@ -198,14 +205,16 @@ func (c *change) judgeReseal(p *participant) error {
 	resumes := p.isClosed() && p.record != nil && p.record.To.N == c.set.Deployment.N // opened buckets do not show their old number of votes
 	switch was := p.lastInForce(); {
 	case p.seal.Mode == seal.Moving:
-		return p.refuse("has %s; %s. %s", p.seal.Describe(p.sealText), p.seal.Advice(p.voter().Spec()), c.startOverAdvice())
+		return p.refuse("has %s; %s. %s", p.seal.Describe(p.sealText), p.seal.Advice(p.voter().Spec(), c.set.Reader), c.startOverAdvice())
 	case p.isRetired():
-		return p.refuse("was retired from its list, and another list may be in force; leave it out, or move to it from the list in force (redlock reconfigure)%s", c.unretireAdvice())
+		return p.refuse("was retired from its list, and another list may be in force; leave it out, or move to it from the list in force (%s)%s", seal.MoveName(), c.unretireAdvice())
 	case c.count(func(q *participant) bool { return q.sealText != "" && q.seal.List == c.set.List }) == 0:
-		return c.versionError("differs from the version in the seals, which is %d, and only a move raises it, since that closes the old list (redlock reconfigure); to change these nodes alone, give %[1]d", max(c.was.List, p.seal.List))
+		return c.versionError("differs from the version in the seals, which is %d, and only a move raises it, since that closes the old list (%s); to change these nodes alone, give %[1]d",
+			max(c.was.List, p.seal.List), seal.MoveName())
 	case was.List == c.set.List && was.N > len(votesOf(c.participants)) && !resumes: //mutant:ResealShrinks false
 		return p.refuse("is sealed for a list of %d nodes, and this command reaches %d, so the others would keep that seal and could go on granting locks; "+
-			"to use fewer nodes, move the deployment (redlock --list-version %d reconfigure --from ALL --to FEWER)", was.N, len(votesOf(c.participants)), c.set.List+1)
+			"to use fewer nodes, move the deployment (%s)", was.N, len(votesOf(c.participants)),
+			fmt.Sprintf(diag.ForReader("Reconfigure on a Locker with the fewer nodes and WithListVersion(%d)", "redlock --list-version %d reconfigure --from ALL --to FEWER"), c.set.List+1))
 	}
 	return nil
 }
@@ -246,13 +255,14 @@ func (c *change) judgeMove(p *participant) error {
 	case !p.inOther && c.count(func(q *participant) bool { return q.inOther && (q.seal.IsInForce() || q.isClosed()) }) == 0:
 		return c.nothingToMoveError()
 	case !p.inOther:
-		return p.refuse("is new to the list, but has a seal of its own (%s); if no client uses it for locks, retire it (redlock init --retire), and repeat this command", s.Spec)
+		return p.refuse("is new to the list, but has a seal of its own (%s); if no client uses it for locks, retire it (%s), and repeat this command", s.Spec, retireName())
 	case s.List >= c.set.List:
 		return c.versionNotAboveError(s.List)
 	case s.List == c.was.List && s.N != len(c.other):
-		return p.refuse("is sealed for a list of %d nodes, and the old list of this command has %d; give all nodes of the list in force (--from), including those that are gone", s.N, len(c.other))
+		return p.refuse("is sealed for a list of %d nodes, and the old list of this command has %d; give all nodes of the list in force as %s, including those that are gone", s.N, len(c.other), oldListName())
 	case s.List == c.was.List && s.Mode != want.Mode:
-		return p.refuse("is sealed as %s, and this command is %s; move with the old list's mode (--cache-mode, --best-effort), and change that afterwards", s.Mode, want.Mode)
+		return p.refuse("is sealed as %s, and this command is %s; move with the old list's mode (%s), and change that afterwards",
+			s.Mode, want.Mode, diag.ForReader("WithCacheMode, WithBestEffort", "--cache-mode, --best-effort"))
 	}
 	return nil
 }
@@ -271,10 +281,11 @@ func (c *change) judgeUnrecorded(p *participant) error {
 	if moving && c.count(func(q *participant) bool { return q.stays && q.sealText != "" && !q.isRetired() }) > 0 || undoing {
 		return nil
 	}
-	advice := "give the list and the version of that move, to finish it or to undo it (--undo)"
+	advice := "give the list and the version of that move, to finish it or to undo it (" + diag.ForReader("Locker.UndoReconfigure", "--undo") + ")"
 	if moving {
-		advice = "if that move went to other nodes, give those (--to), since they may grant locks already. " +
-			"If it had exactly these lists, run this command with --undo and the old list's --list-version and --max-ttl, and then repeat it as it is now"
+		advice = "if that move went to other nodes, give those as " + newListName() + ", since they may grant locks already. " +
+			"If it had exactly these lists, " + diag.ForReader("call UndoReconfigure on a Locker with the old list and its settings",
+			"run this command with --undo and the old list's --list-version and --max-ttl") + ", and then repeat the move as it is now"
 	}
 	return p.refuse("has %s, and the new list of this command shows nothing of it; %s", p.seal.Describe(p.sealText), advice)
 }
@@ -288,12 +299,13 @@ func (c *change) judgeUndo(p *participant) error {
 	case c.was.Mode != "" && c.was.List != c.set.List:
 		return c.versionError("is not the old list's, which is %d; an undo needs that", c.was.List)
 	case len(c.from.Nodes) > 0 && (c.from.N != c.set.Deployment.N || slices.ContainsFunc(c.participants, func(q *participant) bool { return q.stays && !q.excluded && !q.isIn(c.from) })):
-		return diag.Wrong("old list", "", fmt.Sprintf("is not the one that the move began with, which is %.300q; an undo has the same --from and --to as its move", c.from))
+		return diag.Wrong("old list", "", fmt.Sprintf("is not the one that the move began with, which is %.300q; an undo needs %s", c.from,
+			diag.ForReader("a Locker with that list", "the same --from and --to as its move")))
 	case c.was.Mode != "" && (c.was.N != want.N || c.was.MaxTTL != want.MaxTTL || c.was.Mode != want.Mode):
-		return p.refuse("belongs to a list that was sealed for %s, and this command has %s; an undo needs the old list, and its settings", c.was.Spec, want)
+		return p.refuse("belongs to a list that was sealed for %s, and this command has %s; an undo needs the old list, and its settings", c.was.Unlike(want), want.Unlike(c.was.Spec))
 	case !s.IsInForce(), p.stays:
 	case c.count((*participant).isClosed) > 0:
-		return p.refuse("has a seal of its own (%s), so the move did not go there; give the list that it went to (--to)", s.Spec)
+		return p.refuse("has a seal of its own (%s), so the move did not go there; give the list that it went to as %s", s.Spec, diag.ForReader("the argument to", "--to"))
 	}
 	return nil
 }
@@ -312,7 +324,7 @@ func (c *change) judgeLists() error {
 			for _, l := range p.record.Open {
 				if !c.hasMajority(l) {
 					return p.refuse("is closed by an unfinished change to %s, and this command does not reach a majority of %.300q; finish that change, or undo it. "+
-						"If a later change has superseded it, retire this node (redlock init --retire). %s", p.movedTo(), l, c.startOverAdvice())
+						"If a later change has superseded it, retire this node (%s). %s", p.movedTo(), l, retireName(), c.startOverAdvice())
 				}
 				c.open = withList(c.open, l)
 			}
@@ -321,8 +333,8 @@ func (c *change) judgeLists() error {
 			i := slices.IndexFunc(lists, c.hasMajority)
 			if i < 0 {
 				return p.refuse("is sealed for a list of %d nodes, and only %d of this command's nodes have that seal, so the others could go on granting locks. "+
-					"Move from the whole list in force (redlock reconfigure --from … --to …). If nodes of that list have restarted empty, wait until a client of it has sealed them%s%s. %s",
-					p.seal.N, len(lists[0].Nodes), c.oldSnapshotAdvice(p), c.unretireAdvice(), c.startOverAdvice())
+					"Move from the whole list in force (%s). If nodes of that list have restarted empty, wait until a client of it has sealed them%s%s. %s",
+					p.seal.N, len(lists[0].Nodes), seal.MoveName(), c.oldSnapshotAdvice(p), c.unretireAdvice(), c.startOverAdvice())
 			}
 			if old := c.oldList(); i == 0 && c.isOld(p) && old.N == p.seal.N && p.seal.Votes == p.voter().Config().Votes {
 				lists[0] = old // its empty nodes are closed too, and count for a later run
@@ -343,7 +355,8 @@ func (c *change) oldSnapshotAdvice(p *participant) string {
 	if i < 0 {
 		return ""
 	}
-	return fmt.Sprintf(". It has %s, and %s has %s: if one was restored from an old snapshot, first restart that one empty", p.seal.Spec, c.participants[i].name(), c.participants[i].seal.Spec)
+	other := c.participants[i]
+	return fmt.Sprintf(". It has %s, and %s has %s: if one was restored from an old snapshot, first restart that one empty", p.seal.Unlike(other.seal.Spec), other.name(), other.seal.Unlike(p.seal.Spec))
 }
 
 // oldList returns the old list as the command gives it. For a Reseal it is correct only if the number of nodes is
@@ -429,7 +442,8 @@ func (c *change) judgeProgress() (opened bool, err error) {
 	case len(c.open) == 0 && closed == 0 && c.op == opMove:
 		return false, c.nothingToMoveError()
 	case len(c.open) == 0 && closed == 0 && c.op == opUndo:
-		return false, diag.Wrong("old list", "", "has no node with a seal in force, and no node shows a move, so there is nothing to undo; redlock check says what the nodes need")
+		return false, diag.Wrong("old list", "", "has no node with a seal in force, and no node shows a move, so there is nothing to undo; "+
+			diag.ForReader("Locker.Check", "redlock check")+" says what the nodes need")
 	case c.op == opUndo && closed == 0 && recorded == 0:
 		return true, nil
 	case c.count((*participant).isOpened) == 0, c.count(c.blocksFinish) > 0,
@@ -454,9 +468,9 @@ func (c *change) judgeProgress() (opened bool, err error) {
 func (c *change) nothingToMoveError() error {
 	for _, p := range c.participants {
 		if p.inOther && p.isRetired() && p.hasPhase(seal.Done) {
-			return p.refuse("was retired by a change to %s, so there is nothing to move here; move from the list in force (--from)", p.movedTo())
+			return p.refuse("was retired by a change to %s, so there is nothing to move here; give the list in force as %s", p.movedTo(), oldListName())
 		}
 	}
 	return diag.Wrong("old list", "", fmt.Sprintf("has no node with a seal in force for the prefix %q, so there is nothing to move; "+
-		"give the list in force as the old one (--from), with its prefix and database. If its nodes have restarted empty, wait until a client of it has sealed them%s", c.set.Prefix, c.unretireAdvice()))
+		"give the list in force as %s, with its prefix and database. If its nodes have restarted empty, wait until a client of it has sealed them%s", c.set.Prefix, oldListName(), c.unretireAdvice()))
 }

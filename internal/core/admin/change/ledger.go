@@ -76,7 +76,7 @@ func evictionWarnings(s *nodeset.Set, seen []node.Answer) (warnings []string) {
 		case warned[vote]:
 			continue
 		case s.Mode == seal.Strict && node.Evicts(f):
-			what, advice = "keys, and grants no locks once it is full", node.CacheAdvice
+			what, advice = "keys, and grants no locks once it is full", s.Deployment.CacheAdvice()
 		case s.Mode == seal.Cache && node.EvictsAnyKey(f):
 			what, advice = "the ledger or the seal, which begins a quarantine", node.VolatileAdvice
 		default:

@@ -168,7 +168,7 @@ func aboutChange(s *nodeset.Set, op backend.Op) backend.Call {
 // read reads the seal and the change record of every participant that is not gone, and sets c.quarantine.
 func (c *change) read(ctx context.Context) error {
 	if c.set.Mode == seal.Test {
-		return diag.Wrong(c.op, "", "changes seals, and the test mode neither needs nor writes any; for a real deployment leave out "+diag.TestMode)
+		return diag.Wrong(c.op, "", "changes seals, and the test mode neither needs nor writes any; for a real deployment "+diag.TestModeOff)
 	}
 	if err := c.checkArguments(); err != nil {
 		return err
@@ -217,7 +217,7 @@ func (c *change) checkArguments() error {
 		return c.tooManyGoneError(old)
 	}
 	if i := slices.IndexFunc(c.participants, func(p *participant) bool { return p.excluded }); i >= 0 && c.op == opMove {
-		return diag.Wrong("node "+c.participants[i].name(), "", "is listed as gone, but is also in the new list; list an empty server in its place there (--to)")
+		return diag.Wrong("node "+c.participants[i].name(), "", "is listed as gone, but is also in the new list; list an empty server in its place in "+newListName())
 	}
 	return nil
 }
@@ -231,7 +231,7 @@ func (c *change) tooManyGoneError(l seal.List) error {
 
 // explainUnanswered adds advice about a permanently dead node to err, the error of a survey of s.
 func (c *change) explainUnanswered(s *nodeset.Set, err error) error {
-	const asGone = "a node that leaves the list and is permanently shut down need not answer: name it as gone (--gone)"
+	asGone := "a node that leaves the list and is permanently shut down need not answer: name it with " + diag.ForReader("the argument gone", "--gone")
 	_, silent := errtype.As[*unansweredError](err)
 	switch {
 	case !silent || c.op == opRetire:
@@ -257,5 +257,5 @@ func duplicateServerError(p, q *participant) error {
 		return diag.Wrong(what, "", "is the same server as "+other+", under another address; write it the same way in both lists")
 	}
 	return diag.Wrong(what, "", "is in the same Cluster as "+other+", with other addresses or another number of votes; write it the same way in both lists: "+
-		"to change the votes of one Cluster, give all clients the new number and apply it with Reseal (redlock init --replace), as a separate step")
+		"to change the votes of one Cluster, give all clients the new number and apply it with "+seal.ResealName()+", as a separate step")
 }

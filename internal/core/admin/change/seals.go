@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/hashicorp/go-multierror"
-
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
@@ -29,16 +27,16 @@ func writeSeals(ctx context.Context, s *nodeset.Set, op string, nodes []int, cal
 	if err != nil {
 		return err
 	}
-	var all *multierror.Error
+	var failed failures
 	for _, i := range nodes {
 		if err := recordSealAnswer(s, i, &answers[i]); err != nil {
-			all = s.Failed(all, s.Deployment.Names[i], op, err)
+			failed.add(s, i, op, err)
 		}
 	}
-	if all == nil {
+	if failed.all == nil {
 		return nil
 	}
-	return fmt.Errorf("redlock: %s is not complete, and may be repeated: %w", op, all)
+	return fmt.Errorf("redlock: %s is not complete, and may be repeated: %w", op, failed.all)
 }
 
 // quarantineAfter returns a quarantine that outlasts every lease that the sites' seals and quarantines allow for, and

@@ -86,7 +86,7 @@ func isSlow(a *node.Answer) bool { return diag.IsTimeout(a.Err) || errors.Is(a.E
 func requireNoKeys(ctx context.Context, s *nodeset.Set) error {
 	failed, err := s.Scan(ctx, nodeset.Search{Glob: backend.GlobEscape(s.Prefix) + "*", Locks: true, Found: func(at *node.Voter, key string) error {
 		return diag.Wrong("node "+at.Config().Name, "", fmt.Sprintf("has no seal but holds keys of the prefix %q (%.64q), so somebody may hold a lock there; "+
-			"let them expire, or confirm that they are not locks of this library (InitForce, redlock init --force)", s.Prefix, key))
+			"let them expire, or if they are not locks of this library, use %s", s.Prefix, key, diag.ForReader("Locker.InitForce", "redlock init --force")))
 	}})
 	if i := slices.IndexFunc(failed, func(why error) bool { return why != nil }); err == nil && i >= 0 {
 		nodes, n := s.Failed(nil, s.Names[i], backend.Keys.String(), failed[i]), len(s.Voters)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -70,6 +71,7 @@ func Nodes(ctx context.Context, s *nodeset.Set) []Report {
 	}
 	now := clock.Read(s.Clock)
 	reports := make([]Report, len(s.Voters))
+	mayBeNew := !s.Deployment.WasInUse() && !slices.ContainsFunc(answers, showsOutage)
 	var answered []int
 	for i := range reports {
 		r := &reports[i]
@@ -85,7 +87,7 @@ func Nodes(ctx context.Context, s *nodeset.Set) []Report {
 		}
 		answered = append(answered, i)
 		Server(s, r, i, a.Reply)
-		checkSeal(s, r, i, a.Reply, now)
+		checkSeal(s, r, i, a.Reply, now, mayBeNew)
 		checkRoundTrip(s, r, i)
 	}
 	if len(answered) > 0 {
@@ -115,7 +117,7 @@ func Nodes(ctx context.Context, s *nodeset.Set) []Report {
 func checkRoundTrip(s *nodeset.Set, r *Report, i int) {
 	if r.RoundTrip = s.Voters[i].RoundTrip(); 5*r.RoundTrip > 4*s.Timeout {
 		r.add(Warning, fmt.Sprintf("a round trip takes %v, and an answer that takes longer than the node timeout of %v does not count", r.RoundTrip.Round(time.Millisecond), s.Timeout),
-			"set the node timeout to two round trips or more (WithNodeTimeout, --node-timeout)")
+			"set the node timeout to two round trips or more, with "+diag.ForReader("WithNodeTimeout", "--node-timeout"))
 	}
 }
 
@@ -137,13 +139,13 @@ func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 	checkConnections(r, f, s.Voters[i].Config().Kind)
 	checkReplicas(r, f, s.Voters[i].Config())
 	if s.Deployment.Mode == seal.Test {
-		r.add(Warning, "unsafe test mode: two clients may hold the same lock after the server restarts, fails over or is flushed", "nothing on a throw-away server; anywhere else leave out "+diag.TestMode)
+		r.add(Warning, "unsafe test mode: two clients may hold the same lock after the server restarts, fails over or is flushed", "nothing on a throw-away server; anywhere else "+diag.TestModeOff)
 		return
 	}
 	if s.Deployment.Mode == seal.BestEffort {
 		r.add(Warning, "best effort: two clients may hold the same lock after the server restarts or fails over", "nothing, if that is what you chose")
 		if node.Evicts(f) && reply.InfoRefused == nil {
-			r.add(Warning, "it may evict locks, and with best effort two clients may then hold the same lock", "set maxmemory-policy noeviction, or use "+seal.CacheMode+" instead of best effort")
+			r.add(Warning, "it may evict locks, and with best effort two clients may then hold the same lock", "set maxmemory-policy noeviction, or use "+seal.CacheSetting(s.Reader)+" instead of best effort")
 		}
 		return
 	}
@@ -155,11 +157,20 @@ func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 		checkLedgerEviction(r, f, s.Voters[i].Quarantine())
 		return
 	}
-	checkEviction(r, f, reply.Evicted, s.Deployment.Quarantine)
+	checkEviction(r, f, reply.Evicted, s.Deployment)
 }
 
-// checkSeal reports on the node's seal and quarantine.
-func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock.Moment) {
+// showsOutage reports whether a node's answer to a Hello suggests that a node without a seal has lost it.
+func showsOutage(a node.Answer) bool {
+	if a.Code != backend.OK || a.Reply == nil || a.Reply.Facts == nil {
+		return false // the node may not have started yet
+	}
+	mayHaveEvictedSeal := node.EvictsAnyKey(a.Reply.Facts) && a.Reply.Evicted > 0
+	return a.Reply.Seal != "" || a.Reply.Facts.Promoted || mayHaveEvictedSeal
+}
+
+// checkSeal reports on the node's seal and quarantine. mayBeNew says that nothing shows an earlier use of the nodes.
+func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock.Moment, mayBeNew bool) {
 	if s.Deployment.Mode == seal.Test {
 		if err := s.Voters[i].TestModeError(); err != nil {
 			what, do := diag.Advice(err, "")
@@ -171,16 +182,23 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 	switch kind, got := spec.Kind(reply.Seal, reply.Replid); kind {
 	case seal.Foreign:
 		if got.IsLeftOver(spec) && s.Deployment.IsInForce() {
-			r.add(Problem, fmt.Sprintf("it came back with the seal of an earlier setting, as from an old snapshot: it has %s, the others have %s", got.Describe(reply.Seal), spec),
+			r.add(Problem, "it came back with the seal of an earlier setting, as from an old snapshot: "+got.Contrast(reply.Seal, "the others have", spec),
 				"restart it empty, or delete the key "+s.Deployment.SealKey+" there; it votes again after a quarantine of "+s.Voters[i].Quarantine().String())
 			return
 		}
-		r.add(Problem, fmt.Sprintf("it is sealed for another setting: it has %s, this client has %s", got.Describe(reply.Seal), spec),
-			got.Advice(spec))
+		r.add(Problem, "it is sealed for another setting: "+got.Contrast(reply.Seal, "this client has", spec), got.Advice(spec, s.Reader))
 	case seal.Missing:
-		r.add(Problem, "it has no seal: it is new, or it lost its data", sealAdvice(s, i, "redlock init, if no node of the list was ever used; otherwise ")+"; in tests use "+diag.TestMode)
+		do := sealAdvice(s, i)
+		if mayBeNew {
+			do = "if no node of the list was ever used, " + diag.ForReader("call Locker.Init once", "run redlock init") + "; otherwise " + do + ". In tests only, use " + s.Reader.TestMode()
+		}
+		r.add(Problem, "it has no seal: it is new, or it lost its data", do)
 	case seal.Stale:
-		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", sealAdvice(s, i, ""))
+		do := sealAdvice(s, i)
+		if s.Mode == seal.Strict && node.Evicts(reply.Facts) && reply.Evicted > 0 {
+			do = "if the cache is full, follow the warning about evictions; otherwise " + do
+		}
+		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", do)
 	case seal.Ours:
 		if left := s.Voters[i].UnprovenFor(reply); left > 0 && !reply.Quarantined {
 			what := "its sentinels have known it as the master for only a short time, so it may have been replaced before that"
@@ -192,20 +210,19 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 			r.add(Problem, "it is quarantined for another "+reply.QuarantineTTL.Round(time.Millisecond).String(), "wait")
 		} else if at := got.At - now.Wall; at > s.Deployment.Quarantine && s.Deployment.HasQuarantine() {
 			r.add(Warning, fmt.Sprintf("its seal was written by a clock that is %v ahead of ours, so it does not vote for a client that waits less than %v",
-				at.Round(time.Second), s.Voters[i].Quarantine()), "let one process wait for longer than that (redlock run --wait), which corrects the seal; and synchronize the clocks with NTP")
+				at.Round(time.Second), s.Voters[i].Quarantine()), "let one process wait for longer than that ("+diag.ForReader("WithWait", "redlock run --wait")+"), which corrects the seal; and synchronize the clocks with NTP")
 		}
 	}
 }
 
-// sealAdvice returns advice on how node i gets the seal that it needs. prefix precedes the advice, unless foreign seals
-// must be fixed first.
-func sealAdvice(s *nodeset.Set, i int, prefix string) string {
+// sealAdvice returns advice on how node i gets the seal that it needs.
+func sealAdvice(s *nodeset.Set, i int) string {
 	if s.Deployment.ForeignError() != nil {
 		return "first fix the nodes that are sealed for another setting"
 	}
 	if err := s.Deployment.MembershipError(); err != nil {
 		_, do := diag.Advice(err, "")
-		return prefix + do
+		return do
 	}
-	return prefix + "run redlock check --seal --no-defaults (Locker.Seal); it then does not vote for " + s.Voters[i].Quarantine().String()
+	return "begin its quarantine with " + node.SealName() + ", after which it does not vote for " + s.Voters[i].Quarantine().String()
 }

@@ -80,7 +80,7 @@ func checkDatabases(ctx context.Context, s *nodeset.Set, reports []Report, nodes
 		dbs, err := sealedElsewhere(ctx, s, i)
 		for _, db := range dbs {
 			r.add(Warning, fmt.Sprintf("database %d has a seal, too: clients of that database and clients of database %d do not exclude each other", db, s.Voters[i].Config().DB),
-				"give every client the same database number; to keep applications apart, use different prefixes (--prefix)")
+				"give every client the same database number; to keep applications apart, use different prefixes ("+prefixSetting()+")")
 		}
 		switch {
 		case err == nil:

@@ -48,10 +48,10 @@ func checkPrefixes(ctx context.Context, s *nodeset.Set, reports []Report, nodes 
 		switch {
 		case failed[i] == nil:
 		case diag.LacksRight(failed[i]):
-			r.add(Warning, "SCAN is refused, so Init cannot see whether the node was used, nor Check which prefixes it is sealed for", diag.RightsAdvice)
+			r.add(Warning, "SCAN is refused, so it is unknown whether the node has keys of an earlier deployment, and which prefixes it is sealed for", diag.RightsAdvice)
 		case limited.Err() != nil && ctx.Err() == nil:
 			r.add(Warning, fmt.Sprintf("not checked: the seals of other prefixes: the scan of its keys was stopped after %v, so it may have missed some", limit),
-				"run redlock check --scan-for 0s once, which reads all keys")
+				diag.ForReader(moreTimeAdvice, "run redlock check --scan-for 0s once, which reads all keys"))
 		default:
 			r.addUnchecked(ctx, "the seals of other prefixes", failed[i])
 		}
@@ -67,7 +67,7 @@ func judgePrefixes(s *nodeset.Set, r *Report, lacksOurs bool) {
 		return
 	}
 	const apart = ": clients with different prefixes do not exclude each other"
-	const alike = "give all clients that share locks the same prefix (WithKeyPrefix, --prefix)"
+	alike := "give all clients that share locks the same prefix with " + prefixSetting()
 	if lacksOurs {
 		r.add(Warning, fmt.Sprintf("it is sealed for %s, and not for %q", listPrefixes(r.OtherPrefixes), s.Prefix)+apart, alike)
 	} else {
@@ -81,6 +81,9 @@ func judgePrefixes(s *nodeset.Set, r *Report, lacksOurs bool) {
 			"use one prefix, or prefixes that do not begin with one another")
 	}
 }
+
+// prefixSetting returns the option or the flag that sets the prefix.
+func prefixSetting() string { return diag.ForReader("WithKeyPrefix", "--prefix") }
 
 // maxPrefixesShown is the maximum number of prefixes that a finding names.
 const maxPrefixesShown = 10

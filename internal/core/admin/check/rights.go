@@ -155,14 +155,14 @@ func checkHosts(s *nodeset.Set, reports []Report) {
 }
 
 // checkEviction warns about a server that may evict locks.
-func checkEviction(r *Report, f *backend.Facts, evicted int64, quarantine time.Duration) {
-	const set = node.CacheAdvice + "; or give the lock a server of its own and set maxmemory-policy noeviction there (a full server then refuses new locks); " +
+func checkEviction(r *Report, f *backend.Facts, evicted int64, d *node.Deployment) {
+	set := d.CacheAdvice() + "; or give the lock a server of its own and set maxmemory-policy noeviction there (a full server then refuses new locks); " +
 		"a managed service has that setting in the parameter group (ElastiCache), the configuration (Memorystore), the advanced settings (Azure) or the database's page (Redis Cloud)"
 	policy := cmp.Or(f.Policy, "not shown")
 	switch {
 	case node.Evicts(f):
 		r.add(Warning, fmt.Sprintf("it may evict locks (maxmemory-policy %s), and does not vote for %v after each eviction of any key; %d keys so far",
-			policy, quarantine, evicted), set)
+			policy, d.Quarantine, evicted), set)
 	case f.Policy != "noeviction":
 		r.add(Warning, "it may evict locks as soon as a maxmemory is set (maxmemory-policy "+policy+")", set)
 	}

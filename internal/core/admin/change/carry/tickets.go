@@ -84,7 +84,7 @@ func ticketsError(valid map[string]time.Duration, now time.Time) error {
 	}
 	left := slices.Max(slices.Collect(maps.Values(valid))).Truncate(time.Second) + time.Second
 	until := fmt.Sprintf("until %s (%v from now)", now.Add(left).UTC().Format(time.RFC3339), left)
-	const ways = "with the old settings, or end %s there (Break, redlock break), or wait until then; then repeat. " +
+	ways := "with the old settings, or end %s there with " + diag.ForReader("Locker.Break", "redlock break") + ", or wait until then; then repeat. " +
 		"A lock that package redsync or Extend has made longer than the max TTL counts as a ticket: release it first"
 	if len(names) == 1 {
 		return diag.Wrong("a ticket for the lock", list, "is valid "+until+", and nobody could redeem it after the change; redeem it "+fmt.Sprintf(ways, "it"))

@@ -1,0 +1,110 @@
+package node
+
+import (
+	"slices"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// This file says why a node is in quarantine, and what the reader can do. Nothing here decides a vote.
+//
+// No advice names Init. A request for a lock has begun the quarantine, which Init does not end, and after a restart
+// Init would allow two holders.
+
+// reason is why this client found that the node needs a new seal.
+type reason struct {
+	why  string
+	seal string // the new seal, once it is written; the reason does not hold for any other
+}
+
+const (
+	whyNoSeal         = "it showed no seal, so it is new or has lost its data"
+	whyPerhapsEvicted = "it evicted keys, restarted or was promoted, or the settings were changed"
+)
+
+// whyUnsealed returns the reason why a node needs a new seal, for error messages.
+func whyUnsealed(kind seal.Kind, got seal.Seal, r *backend.Reply) string {
+	switch kind {
+	case seal.Stale:
+		return WhyStale(got.Replid, r.Replid)
+	case seal.Ours:
+		return "it is the master again after a failover, and does not know which locks the other master granted"
+	case seal.Missing, seal.Foreign:
+	}
+	return whyNoSeal
+}
+
+// whyQuarantined returns the reason for the quarantine of the node's seal, or of the seal that it is about to get. The
+// seal does not record one, so for another client's seal it names the possible reasons.
+func (n *State) whyQuarantined() string {
+	switch {
+	case n.newSeal.needed, n.reason.seal != "" && n.reason.seal == n.seal.text:
+		return n.reason.why
+	case n.hasEvicted():
+		return whyPerhapsEvicted
+	}
+	return "it restarted, was promoted, lost its data or is new, or the settings were changed"
+}
+
+// hasEvicted reports whether the server is known to have evicted keys outside cache mode.
+func (n *State) hasEvicted() bool {
+	if n.newSeal.needed {
+		return evictions(n.newSeal.replid) > 0
+	}
+	return evictions(n.seal.replid) > 0
+}
+
+// evictionsRecur reports whether an eviction caused the quarantine, and the next eviction would begin another.
+func (n *State) evictionsRecur() bool {
+	return n.eviction.causedQuarantine && n.Deployment.Mode != seal.Cache
+}
+
+// explain completes the reason for a quarantine, and returns it with the reader's next step. The step is "" if the
+// reader can only wait.
+func (n *State) explain(why string) (full, do string) {
+	d := n.Deployment
+	switch {
+	case n.evictionsRecur():
+		return whyEvicted, n.evictionAdvice()
+	case n.eviction.causedQuarantine:
+		return whyLedgerLost, VolatileAdvice
+	case n.newSeal.needed && !d.IsSealingEnabled(): // this client only reads, so waiting alone would not help
+		return why, "the quarantine begins with the next acquire, or with " + SealName()
+	case why == whyPerhapsEvicted, why == whyNoSeal && n.hasEvicted():
+		return why, n.evictionAdvice()
+	case why != whyNoSeal:
+		return why, ""
+	case d.Mode == seal.Cache && EvictsAnyKey(&n.server.facts):
+		return why, "if it evicts its seal, " + VolatileAdvice
+	case d.wasInUse.Load() || n.server.facts.Promoted:
+		return "it showed no seal, so it has lost its data or replaces another server", ""
+	case d.haveAllAnswered():
+		return why, "wait, or in tests only, skip the wait with " + d.Reader.TestMode()
+	}
+	return why, ""
+}
+
+// SealName returns the reader's name for the operation that begins the quarantines that are due.
+func SealName() string { return diag.ForReader("Locker.Seal", "redlock check --seal --no-defaults") }
+
+// evictionAdvice returns the next step in a quarantine of a server that evicts keys. The command's steps include init,
+// which nobody should learn from an error during an outage, so check gives them.
+func (n *State) evictionAdvice() string {
+	if !Evicts(&n.server.facts) {
+		return "" // the policy has been corrected
+	}
+	return "each eviction begins the quarantine again: " +
+		diag.ForReader(n.Deployment.CacheAdvice(), "to lock on a server that is also a cache, switch to cache mode, for which redlock check prints the steps")
+}
+
+// WasInUse reports whether this client has seen that the deployment is not new.
+func (d *Deployment) WasInUse() bool { return d.wasInUse.Load() }
+
+// haveAllAnswered reports whether every node has answered its latest check.
+func (d *Deployment) haveAllAnswered() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return !slices.ContainsFunc(d.observations, func(s observation) bool { return !s.answered })
+}

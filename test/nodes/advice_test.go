@@ -1,0 +1,130 @@
+package nodes_test
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+	"github.com/redlock-go/redlock/redlocktest"
+)
+
+// unsafeAdvice matches the two steps that allow two holders if they are taken during an outage.
+const unsafeAdvice = `(?i)\binit\b|TestMode|TEST_MODE|test-mode`
+
+// quarantineError returns the error of an attempt that a quarantine must refuse.
+func quarantineError(t *testing.T, l *redlock.Locker, opts ...redlock.LockOption) *redlock.QuorumError {
+	t.Helper()
+	_, err := l.Acquire(t.Context(), "x", append([]redlock.LockOption{redlock.WithWait(0)}, opts...)...)
+	require.ErrorIs(t, err, redlock.ErrQuarantined)
+	q, _ := errtype.As[*redlock.QuorumError](err)
+	return q
+}
+
+func TestNewNodesAdviseTheTestModeOnceAndNeverInit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := redlocktest.NewNodes(3)
+		l := nodes.NewLocker(t, locktest.NoLog)
+		for range 2 {
+			text := quarantineError(t, l).Error()
+			require.Contains(t, text, "is new or has lost its data")
+			require.Equal(t, 1, strings.Count(text, "in tests only, skip the wait with WithUnsafeTestMode()"), text)
+			require.NotRegexp(t, `(?i)\binit\b|REDLOCK_`, text)
+			time.Sleep(time.Second)
+		}
+		locksAtOnce(t, nodes.NewLocker(t, locktest.NoLog, redlock.WithUnsafeTestMode()))
+	})
+}
+
+func TestAnOutageAdvisesNeitherInitNorTheTestMode(t *testing.T) {
+	evict := func(n *redlocktest.Node) {
+		n.SetMaxMemory(1<<20, "allkeys-lru")
+		n.EvictAll()
+	}
+	for name, c := range map[string]struct {
+		fault     func(*redlocktest.Node)
+		harmed    int  // how many of three nodes
+		newClient bool // the client starts after the fault
+		says      string
+	}{
+		"all restart under a client":  {(*redlocktest.Node).Forget, 3, false, "it has lost its data"},
+		"all are flushed":             {(*redlocktest.Node).Flush, 3, false, "it has lost its data"},
+		"most restart before a start": {(*redlocktest.Node).Forget, 2, true, "it has lost its data"},
+		"all evict their seals":       {evict, 3, true, "WithCacheMode()"},
+		"all are promoted":            {func(n *redlocktest.Node) { n.Demote(); n.Promote() }, 3, true, "it restarted or was promoted"},
+		"empty replicas are promoted": {func(n *redlocktest.Node) { n.Forget(); n.Demote(); n.Promote() }, 3, true, "replaces another server"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var log strings.Builder
+				logged := redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil)))
+				l, nodes := redlocktest.NewLocker(t, 3, logged)
+				locksAtOnce(t, l)
+				synctest.Wait()
+				if c.newClient {
+					require.NoError(t, l.Close())
+				}
+				for i := range c.harmed {
+					c.fault(nodes.At(i))
+				}
+				if c.newClient {
+					l = nodes.NewLocker(t, logged)
+				}
+				require.NotRegexp(t, unsafeAdvice, fmt.Sprint(l.Check(t.Context())))
+				for _, wait := range []time.Duration{0, 0, 2 * time.Second} {
+					text := quarantineError(t, l, redlock.WithWait(wait)).Error()
+					require.Contains(t, text, c.says)
+					require.NotRegexp(t, unsafeAdvice, text)
+				}
+				require.NotRegexp(t, unsafeAdvice, quarantineError(t, nodes.NewLocker(t, locktest.NoLog)).Error(), "a later client")
+				synctest.Wait()
+				require.Contains(t, log.String(), c.says)
+				require.NotRegexp(t, unsafeAdvice, log.String())
+			})
+		})
+	}
+}
+
+// A node that does not answer may have the seal that shows an outage.
+func TestNoTestModeIsAdvisedWhileANodeIsDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := redlocktest.NewNodes(3)
+		nodes.At(0).Kill()
+		require.NotRegexp(t, unsafeAdvice, quarantineError(t, nodes.NewLocker(t, locktest.NoLog)).Error())
+	})
+}
+
+// The second client learns the remaining time only after its attempt, which assumed a whole quarantine.
+func TestRetryAfterIsTheQuarantineThatTheErrorNames(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		nodes := redlocktest.NewNodes(1)
+		end := time.Now().Add(quarantineError(t, nodes.NewLocker(t, locktest.NoLog)).RetryAfter)
+		time.Sleep(5 * time.Second)
+		for _, wait := range []time.Duration{0, 3 * time.Second} {
+			q := quarantineError(t, nodes.NewLocker(t, locktest.NoLog), redlock.WithWait(wait))
+			require.ErrorContains(t, q, fmt.Sprintf("try again in %v; mem0: acquire: quarantined for another %[1]v:", q.RetryAfter.Round(time.Millisecond)))
+			require.InDelta(t, time.Until(end), q.RetryAfter, float64(wait/3+10*time.Millisecond))
+		}
+	})
+}
+
+func TestAnErrorOfAWholeClusterIsGivenOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(3, 3)
+		l := locktest.OverFake(t, f.Votes(3), locktest.NoLog)
+		require.NoError(t, l.Init(t.Context()))
+		f.Mems[0].Flush()
+		f.Mems[1].Flush()
+		err := l.Init(t.Context())
+		require.ErrorIs(t, err, redlock.ErrQuarantined)
+		require.Equal(t, 1, strings.Count(err.Error(), "has lost its data"), err)
+		require.Less(t, strings.Count(err.Error(), "the same error"), 3, "once for each other vote")
+	})
+}
