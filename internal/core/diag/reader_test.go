@@ -32,7 +32,7 @@ func TestEachReaderGetsItsOwnAdvice(t *testing.T) {
 var (
 	commandWords = regexp.MustCompile(`--[a-z]{2}|redlock (init|check|break|reset|reconfigure|run)\b`)
 	goWords      = regexp.MustCompile(`\bWith[A-Z]|\bLocker\.[A-Z]|\b(Reseal|Reconfigure|UndoReconfigure|InitForce)\b`)
-	otherTools   = regexp.MustCompile(`redlock acl|redis-cli`) // they have no counterpart in Go
+	otherTools   = regexp.MustCompile(`redlock acl|redis-cli|--tls|--pass\b`) // no Go does what acl does, and the flags are those of redis-cli
 )
 
 // misdirected returns the string literals below node that the wrong reader may get. forGo and forCommand say which
