@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"os"
+	"reflect"
 	"sync"
 	"time"
 
@@ -82,6 +83,9 @@ func (w *Redis) dialer(ctx context.Context, addr string, timeout time.Duration) 
 // callNewClient returns a Dialer with the options of the client that NewClient makes of opt, and closes that client
 // unless it is shared.
 func (w *Redis) callNewClient(opt *redis.Options) (*redisconn.Dialer, error) {
+	if field := reflect.ValueOf(opt).Elem().FieldByName("NodeAddress"); field.IsValid() {
+		field.SetString(opt.Addr) // as go-redis does, in the versions that have the field
+	}
 	opt.TLSConfig = opt.TLSConfig.Clone() // NewClient may set a ServerName for this member
 	if shared := opt.MaintNotificationsConfig; shared != nil {
 		config := *shared
