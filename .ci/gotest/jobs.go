@@ -35,14 +35,16 @@ var slowJobs = []job{
 	{".", rootPath + "/test/lock"},
 }
 
-// newestModule requires the newest go-redis and client_golang. The root module requires the oldest.
+// newestModule requires the newest go-redis and client_golang, and a Go with newer GODEBUG defaults. The root module
+// requires the oldest.
 const newestModule = "test/interop"
 
-// newestTests are the tests of the root module that depend on the behaviour of go-redis or client_golang, by their
-// package. They run a second time in newestModule.
+// newestTests are the tests of the root module that depend on those, by their package. They run
+// a second time in newestModule.
 var newestTests = map[string]string{
 	"":                             ".",
 	"/fence/fenceredis":            ".",
+	"/internal/core/config":        ".",
 	"/internal/core/redisconn":     ".",
 	"/plugs/httplock/redisanswers": ".",
 	"/promredlock":                 ".",
