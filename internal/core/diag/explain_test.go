@@ -2,6 +2,9 @@ package diag
 
 import (
 	"errors"
+	"fmt"
+	"net"
+	"os"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -30,4 +33,23 @@ func TestAdviceForARefusal(t *testing.T) {
 		require.Contains(t, what, said)
 		require.NotContains(t, what, do)
 	}
+}
+
+// A timeout with advice of its own gets no second one, and is still a silence for the callers that retry.
+func TestATimeoutKeepsItsAdvice(t *testing.T) {
+	dial := &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
+	for _, err := range []error{
+		&Hinted{dial, "first; second"},
+		LookUp{Text: "no master", Do: "first; second", Late: true},
+		ExplainAnnounced("master", "as announced", "first; second", &Hinted{dial, "correct the address"}),
+	} {
+		err = Timeout(fmt.Errorf("its master: %w", err))
+		require.ErrorIs(t, err, ErrSilent)
+		require.NotContains(t, err.Error(), ErrSilent.Error())
+		what, do := Advice(err, "")
+		require.Contains(t, do, "first; second")
+		require.NotRegexp(t, "first|correct", what)
+	}
+	require.NotErrorIs(t, &Hinted{errors.New("refused"), "start it"}, ErrSilent)
+	require.NotErrorIs(t, LookUp{Text: "no master"}, ErrSilent)
 }
