@@ -22,8 +22,8 @@ import (
 // appMetrics keeps what go-redis reports to the application.
 type appMetrics struct {
 	redis.OTelRecorder
-	pools          sync.Map
-	open, failures atomic.Int64
+	pools    sync.Map // each by its name
+	failures atomic.Int64
 }
 
 func (m *appMetrics) RecordOperationDuration(_ context.Context, _ time.Duration, _ redis.Cmder, _ int, err error, _ redis.ConnInfo, _ int) {
@@ -36,20 +36,40 @@ func (m *appMetrics) RecordError(context.Context, string, redis.ConnInfo, string
 	m.failures.Add(1)
 }
 
-func (m *appMetrics) RecordConnectionCount(_ context.Context, change int, cn redis.ConnInfo, _ string, _ bool) {
-	m.pools.Store(cn.PoolName(), true)
-	m.open.Add(int64(change))
+func (m *appMetrics) RegisterPool(name string, pool redis.Pooler) { m.pools.Store(name, pool) }
+
+func (m *appMetrics) RegisterPubSubPool(name string, pool redis.PubSubPooler) {
+	m.pools.Store(name, pool)
 }
 
-func (*appMetrics) RecordPendingRequests(context.Context, int, redis.ConnInfo, string) {}
+func (*appMetrics) UnregisterPool(redis.Pooler) {}
+
+func (*appMetrics) UnregisterPubSubPool(redis.PubSubPooler) {}
+
+// series returns the number of open connections in each pool that go-redis has reported.
+func (m *appMetrics) series() map[string]uint32 {
+	open := make(map[string]uint32)
+	for name, pool := range m.pools.Range {
+		switch pool := pool.(type) {
+		case redis.Pooler:
+			open[name.(string)] = pool.PoolStats().TotalConns
+		case redis.PubSubPooler:
+			open[name.(string)] = pool.Stats().Active
+		}
+	}
+	return open
+}
 
 func (*appMetrics) RecordPipelineOperationDuration(context.Context, time.Duration, string, int, int, error, redis.ConnInfo, int) {
 }
 
-func TestConnectingLeavesOneSeriesAndNoErrorInTheApplicationsMetrics(t *testing.T) {
+func TestConnectingLeavesNoFurtherSeriesAndNoErrorInTheApplicationsMetrics(t *testing.T) {
 	s, metrics := redistest.Start(t, 1, redisproc.Options{})[0], new(appMetrics)
 	redis.SetOTelRecorder(metrics)
 	defer redis.SetOTelRecorder(nil)
+	loginClient()
+	before := metrics.series()
+	require.NotEmpty(t, before)
 	for _, connect := range connectors {
 		for db := range 3 {
 			end, err := connect(t.Context(), New(&redis.Options{Addr: s.Addr(), DB: db}), 5*time.Second)
@@ -61,11 +81,6 @@ func TestConnectingLeavesOneSeriesAndNoErrorInTheApplicationsMetrics(t *testing.
 			require.Error(t, err)
 		})
 	}
-	pools := 0
-	for range metrics.pools.Range {
-		pools++
-	}
-	require.Equal(t, 1, pools)
+	require.Equal(t, before, metrics.series())
 	require.Zero(t, metrics.failures.Load())
-	require.Zero(t, metrics.open.Load())
 }
