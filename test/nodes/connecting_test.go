@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -19,6 +20,9 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -231,4 +235,29 @@ func TestFirstConnectionToACluster(t *testing.T) {
 		}
 		return dialOnly(seed)(ctx, network, addr)
 	}), "1 of the Cluster's 3 masters answered", "server_name=NAME")
+}
+
+// lateOnce is a node that never connects, and reports only once why it is late.
+type lateOnce struct{ once sync.Once }
+
+func (*lateOnce) Node() string { return "late" }
+func (*lateOnce) DB() int      { return 0 }
+
+func (d *lateOnce) Dial(ctx context.Context, _ time.Duration) (backend.Conn, error) {
+	d.once.Do(func() { hedge.ReportLate(ctx, &diag.Hinted{Err: os.ErrDeadlineExceeded, Do: "turn TLS on"}) })
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+// Later calls wait for the same connection, and run out of time before it reports again.
+func TestLaterCallsKeepTheAdviceOfALateConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newQuiet(t, []redlock.Node{redlock.NodeOver(new(lateOnce))})
+		defer l.Close()
+		for range 2 {
+			require.Equal(t, "turn TLS on", l.Check(t.Context())[0].Findings[0].Do)
+			_, err := l.TryAcquire(t.Context(), "x")
+			require.ErrorContains(t, err, "turn TLS on")
+		}
+	})
 }
