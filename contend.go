@@ -256,9 +256,6 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 	if q.RetryAfter = s.UntilAllFree(q.Need); r.kind == kindSemaphore {
 		q.RetryAfter = s.UntilOneFree(q.Need)
 	}
-	if left := q.quarantineLeft(); left > 0 && !q.isHeld() {
-		q.RetryAfter = left
-	}
 	if endless := s.NoTTLError(); endless != nil && r.opts.wait > 0 {
 		l.log.Warn(r.name, "redlock: the lock is blocked by a key that never expires", "name", r.name, "error", endless)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/redlocktest"
@@ -92,26 +93,48 @@ func TestAnOutageAdvisesNeitherInitNorTheTestMode(t *testing.T) {
 	}
 }
 
-// A node that does not answer may have the seal that shows an outage.
-func TestNoTestModeIsAdvisedWhileANodeIsDown(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		nodes := redlocktest.NewNodes(3)
-		nodes.At(0).Kill()
-		require.NotRegexp(t, unsafeAdvice, quarantineError(t, nodes.NewLocker(t, locktest.NoLog)).Error())
-	})
+// Two nodes look new, but the third has a seal from before its promotion, or may have one and does not answer.
+func TestAnotherNodeKeepsTheTestModeOutOfTheAdvice(t *testing.T) {
+	for _, fault := range []func(*redlocktest.Node){(*redlocktest.Node).Kill, func(n *redlocktest.Node) { n.Demote(); n.Promote() }} {
+		synctest.Test(t, func(t *testing.T) {
+			l, nodes := redlocktest.NewLocker(t, 3)
+			require.NoError(t, l.Close())
+			nodes.At(0).Forget()
+			nodes.At(1).Forget()
+			fault(nodes.At(2))
+			nodes.At(2).Delay(time.Millisecond) // so that the other two decide the round
+			require.NotRegexp(t, unsafeAdvice, quarantineError(t, nodes.NewLocker(t, locktest.NoLog)).Error())
+		})
+	}
 }
 
-// The second client learns the remaining time only after its attempt, which assumed a whole quarantine.
+func requireOneTimeLeft(t *testing.T, q *redlock.QuorumError) {
+	t.Helper()
+	quarantine, _ := errtype.As[*diag.Quarantined](q)
+	require.Equal(t, quarantine.Left, q.RetryAfter)
+}
+
 func TestRetryAfterIsTheQuarantineThatTheErrorNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		nodes := redlocktest.NewNodes(1)
-		end := time.Now().Add(quarantineError(t, nodes.NewLocker(t, locktest.NoLog)).RetryAfter)
-		time.Sleep(5 * time.Second)
-		for _, wait := range []time.Duration{0, 3 * time.Second} {
-			q := quarantineError(t, nodes.NewLocker(t, locktest.NoLog), redlock.WithWait(wait))
-			require.ErrorContains(t, q, fmt.Sprintf("try again in %v; mem0: acquire: quarantined for another %[1]v:", q.RetryAfter.Round(time.Millisecond)))
-			require.InDelta(t, time.Until(end), q.RetryAfter, float64(wait/3+10*time.Millisecond))
+		nodes.At(0).Delay(10100 * time.Microsecond) // time passes between the attempt and the seal
+		for _, wait := range []time.Duration{0, 0, 3 * time.Second} {
+			requireOneTimeLeft(t, quarantineError(t, nodes.NewLocker(t, locktest.NoLog), redlock.WithWait(wait)))
+			time.Sleep(time.Second)
 		}
+	})
+}
+
+// The node keeps the holder's key, but its remaining TTL is not what the caller has to wait for first.
+func TestRetryAfterIsTheQuarantineThatAWaiterMeets(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 1, locktest.NoLog)
+		nodes.At(0).Put(locktest.DefaultPrefix+"x", "holder", time.Hour)
+		time.AfterFunc(time.Second, func() {
+			nodes.At(0).Delete("redlock:seal:" + locktest.DefaultPrefix)
+			l.Health(t.Context()) // a poll does not read the seal
+		})
+		requireOneTimeLeft(t, quarantineError(t, l, redlock.WithWait(5*time.Second)))
 	})
 }
 

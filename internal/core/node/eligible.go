@@ -182,7 +182,7 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 	}
 	if left := n.unprovenFor(r, now.Instant); left > 0 {
 		n.seal.passed = false //mutant:DoubtedOnce skip // so that the next check does not take the fast path
-		return n.quarantined(left, "its sentinels have known it as the master only for a short time, and it may have been replaced before that")
+		return n.quarantined(left, "its sentinels have known it as the master only for a short time, as after their restart or reset, and it may have been replaced before that")
 	}
 	s := n.checkSealAge(got, now)
 	s.oldMasterStopped = n.originOf(r.Seal).oldMasterStopped

@@ -201,7 +201,7 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", do)
 	case seal.Ours:
 		if left := s.Voters[i].UnprovenFor(reply); left > 0 && !reply.Quarantined {
-			what := "its sentinels have known it as the master for only a short time, so it may have been replaced before that"
+			what := "its sentinels have known it as the master for only a short time, as after their restart or reset, and it may have been replaced before that"
 			if listed := s.Voters[i].Config().Kind; listed == node.Endpoint || listed == node.Plain {
 				what = "the address has led to another server since this one was sealed"
 			}
