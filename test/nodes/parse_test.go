@@ -156,7 +156,10 @@ var (
 		"IdentitySuffix", "UnstableResp3", "PushNotificationProcessor", "FailingTimeoutSeconds", "MaintNotificationsConfig", "ClientSideCacheConfig",
 		"ClientSideCache", "ClientSideCacheStrategy", "ClientSideCacheRefreshOnInvalidate", "ClientSideCacheCoalesceMisses",
 		"ClientSideCacheInvalidationBatchWindow", "RouteByLatencyTolerance", "UseDisconnectedReplicas", "NewClient", "MaxRedirects", "ClusterSlots",
-		"DisableRoutingPolicies", "ShardPicker", "ClusterStateReloadInterval",
+		"DisableRoutingPolicies", "ShardPicker", "ClusterStateReloadInterval", "PipelineMinIdleConns", "ConnMaxLifetimeReapInterval",
+		"OTelRecorder", "ClientSideCacheTrackingMode", "ClientSideCacheable", "CommandMetadata",
+		// The lock does not read these two, which the oldest go-redis lacks. A user with nopass needs some password, which may be any.
+		"AuthEmptyPassword", "SentinelAuthEmptyPassword",
 	}
 )
 
