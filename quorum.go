@@ -9,7 +9,6 @@ import (
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
@@ -115,7 +114,8 @@ func (e *QuorumError) isHeld() bool { return !e.late && e.Granted+e.Held >= e.Ne
 func (e *QuorumError) quarantineLeft() time.Duration {
 	var left []time.Duration
 	for _, err := range e.Nodes.WrappedErrors() {
-		if q, ok := errtype.As[*diag.Quarantined](err); ok {
+		var q *diag.Quarantined
+		if errors.As(err, &q) {
 			left = append(left, q.Left)
 		}
 	}

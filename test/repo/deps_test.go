@@ -226,7 +226,7 @@ var pureFiles = map[string][]string{
 	"quorum.go":                   {"vote", "diag", "github.com/hashicorp/go-multierror"},
 	"clock.go":                    nil,
 	"internal/core/vote/*.go":     {"backend"},
-	"internal/core/holders/*.go":  {"backend", "clock", "token"},
+	"internal/core/holders/*.go":  {"backend", "clock", "diag", "token"},
 	"internal/core/protocol/*.go": {"vote", "diag", "clock", "backend", "token", "fencing", "holders"},
 }
 
