@@ -141,6 +141,18 @@ func TestReadmeChaosTest(t *testing.T) {
 	require.Equal(t, 2, strings.Count(out, "no overlap seen"), out)
 }
 
+// A reader's wrapper gives the work its caller's context, which has no lease. The example reports that as two holders.
+func TestReadmeChaosTestFindsAWrongContext(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	dir := withRedlock(t)
+	write(t, dir+"/worker.go", changed(t, page(t, "examples/chaostest/main.go"),
+		`"job", work,`, `"job", func(context.Context) error { return work(context.Background()) },`))
+	script := "go build -o " + dir + "/worker " + dir + "/worker.go\n" +
+		"redlock chaos --self-hosted 1 --scenario pause --ttl 4s -- " + dir + "/worker || true"
+	require.Contains(t, sh(t, dir, "", offline+script, testmain.BuildFlags(), "TMPDIR="+t.TempDir()), "VIOLATED in pause")
+}
+
 // The README's table of faults is a summary of the measured one, in which a time stands for no run with two holders.
 func TestStyleReadmeHasTheMeasuredFaults(t *testing.T) {
 	measuredAs := map[string][]string{

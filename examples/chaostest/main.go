@@ -26,12 +26,15 @@ func main() {
 		log.Fatal(err)
 	}
 	work := func(ctx context.Context) error {
-		lease, _ := redlock.FromContext(ctx)
+		var token redlock.Fence // stays 0 if a wrapper passes on a context without the lease
+		if lease, ok := redlock.FromContext(ctx); ok {
+			token = lease.Fence()
+		}
 		id := os.Getenv("CHAOS_CLIENT") + "." + rand.Text()
 		end := time.Now().Add(hold)
 		// ctx.Err reads the clock, so it is right just after a pause, when ctx.Done may be late.
 		for time.Now().Before(end) && ctx.Err() == nil {
-			fmt.Fprintln(steps, "job", id, lease.Fence())
+			fmt.Fprintln(steps, "job", id, token)
 			time.Sleep(20 * time.Millisecond)
 		}
 		return ctx.Err()
