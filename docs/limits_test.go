@@ -100,7 +100,7 @@ var refusals = map[string]func(t *testing.T, l *redlock.Locker, n int64) error{
 		require.NoError(t, err)
 		return errOf(lease.Ticket(t.Context(), time.Duration(n)))
 	},
-	"lead of a tick over the servers' clocks": func(t *testing.T, l *redlock.Locker, n int64) error {
+	"time by which a tick is ahead of the servers' clocks": func(t *testing.T, l *redlock.Locker, n int64) error {
 		return errOf(l.Acquire(t.Context(), "x", redlock.WithTick(time.Now().Add(time.Duration(n)))))
 	},
 	"age of a tick": func(t *testing.T, l *redlock.Locker, n int64) error {
