@@ -242,7 +242,7 @@ func parseQuery(u *url.URL) (map[string]string, error) {
 	}
 	params := make(map[string]string, len(query))
 	for _, name := range slices.Sorted(maps.Keys(query)) {
-		if err := checkForeignParam(name); err != nil {
+		if err := checkForeignParam(name, query[name][0]); err != nil {
 			return nil, err
 		}
 		if len(query[name]) != 1 {

@@ -14,32 +14,35 @@ import (
 // so it is not split into several addresses, and no message shows any of it.
 type foreignForm struct {
 	pattern *regexp.Regexp
+	except  *regexp.Regexp // valid addresses that match pattern, if there are any
 	advice  string
 }
 
 var foreignForms = []foreignForm{
 	{ // a flag, outside a socket's path and an address's parameters
-		regexp.MustCompile(`^([^?]*\s--?[a-z][a-z-]*(\s|$)|--?[a-z][a-z-]*\s)`),
-		"looks like a command line of redis-cli; for -h HOST -p PORT --user USER -a PASSWORD -n DB write redis://USER:PASSWORD@HOST:PORT/DB, " +
+		pattern: regexp.MustCompile(`^([^?]*\s--?[a-z][a-z-]*(\s|$)|--?[a-z][a-z-]*\s)`),
+		advice: "looks like a command line of redis-cli; for -h HOST -p PORT --user USER -a PASSWORD -n DB write redis://USER:PASSWORD@HOST:PORT/DB, " +
 			"for -u URL the URL alone, and for --tls begin with rediss://",
 	},
-	{ // name=value after a comma or semicolon, where it cannot be part of user:password@host
-		regexp.MustCompile(`(?i)^([a-z+]+://)?(([^?@/]*[,;]\s*)?password\s*=|[^?@/]*[,;]\s*\w+\s*=[^@]*$)`),
-		"looks like a connection string for another library; for HOST:PORT,password=KEY,ssl=True write rediss://:KEY@host:port, " +
+	{ // name=value before the path and the parameters, unless it is part of user:password@host
+		pattern: regexp.MustCompile(`(?i)^([a-z+]+://)?([^?/]*[,;]\s*\w+|password)\s*=`),
+		except:  regexp.MustCompile(`(?i)^([a-z+]+://)?[^?/#]*@[\pL\pN\s._:,%+\[\]-]+([/?]|$)`),
+		advice: "looks like a connection string for another library; for HOST:PORT,password=KEY,ssl=True write rediss://:KEY@host:port, " +
 			"without ssl=True begin with redis://, and " + encodeAdvice,
 	},
-	{regexp.MustCompile(`^["'](?s:.*)["']$|^"`), "has quotes around it; remove them"},
+	{pattern: regexp.MustCompile(`^["'](?s:.*)["']$|^"`), advice: "has quotes around it; remove them"},
 }
 
 const encodeAdvice = "percent-encode / ? # % @ , and spaces in the password, as in %2F for /"
 
+// fromSocket matches a list from its first socket on. A socket's path may contain any character.
+var fromSocket = regexp.MustCompile(`(?is)(^|[,\r\n])\s*unix:/.*`)
+
 // foreignAdvice returns the advice for a text in a foreignForm, or "" for any other text.
 func foreignAdvice(text string) string {
-	if scheme, _ := splitScheme(text); scheme == "unix" {
-		return ""
-	}
+	text = fromSocket.ReplaceAllString(text, "")
 	for _, form := range foreignForms {
-		if form.pattern.MatchString(text) {
+		if form.pattern.MatchString(text) && (form.except == nil || !form.except.MatchString(text)) {
 			return form.advice
 		}
 	}
@@ -77,6 +80,10 @@ var tuningParams = []string{
 	"conn_max_idle_time", "conn_max_lifetime", "conn_max_lifetime_jitter", "idle_timeout", "max_conn_age",
 }
 
+// tuningValue matches the value of one of the tuningParams. Anything else may be a part of the address that a wrong
+// separator has joined to the value, such as further nodes, a database or ssl=true, and must not be ignored with it.
+var tuningValue = regexp.MustCompile(`^[\pL\pN._:-]*$`)
+
 // foreignParams are the parameters of other clients that have another form here.
 var foreignParams = []struct {
 	names  []string
@@ -88,8 +95,11 @@ var foreignParams = []struct {
 	{[]string{"password", "username"}, "write the credentials before the host, as in redis://USER:PASSWORD@HOST or redis://:PASSWORD@HOST"},
 }
 
-// checkForeignParam returns an error if name is among the foreignParams.
-func checkForeignParam(name string) error {
+// checkForeignParam returns an error if name is among the foreignParams, or among the tuningParams with more than a value.
+func checkForeignParam(name, value string) error {
+	if slices.Contains(tuningParams, name) && !tuningValue.MatchString(value) {
+		return errors.New("has more than a number or a word after " + name + "=; leave that parameter out, and separate nodes with commas and parameters with &")
+	}
 	for _, p := range foreignParams {
 		if slices.Contains(p.names, name) {
 			return errors.New("has the parameter " + name + " of another client; " + p.advice)

@@ -18,8 +18,12 @@ func TestAMistakenAddressIsToldWhatToWrite(t *testing.T) {
 			"redis-cli -a SEC@RET", "-h h -a SECRET", "$ redis-cli -h h \\\n  -a SECRET", "REDISCLI_AUTH=SECRET redis-cli -h h", "h:1 -a SEC@RET", "redis://:SECRET@h --tls",
 		},
 		"connection string": {
-			"h:6380,password=SECRET=,ssl=True,abortConnect=False", "h:6380,ssl=True,password=SEC@RET", "h,password=SEC,RET!", "h:1, Password = SEC/RET",
-			"rediss://h:6380,password=SEC@RET", "h:1,ssl=true", "host=h;password=SECRET",
+			"h:6380,password=SECRET=,ssl=True,abortConnect=False", "h:6380,password=SEC@RET,ssl=True", "h:6380,ssl=True,password=SEC@RET!", "h,password=SEC,RET!", "h:1, Password = SEC/RET",
+			"rediss://h:6380,password=SEC/A@RET", "h:1,ssl=true", "host=h;password=SECRET",
+		},
+		"more than a number or a word": {
+			"redis://h?protocol=3,g,f", "redis://h?protocol=3 redis://g", "redis://h?protocol=3,u:SECRET@g", "redis://h?family=0?ssl=true", "redis://h?family=0/2",
+			"redis+cluster://h?timeout=5,ssl=True",
 		},
 		"quotes around it": {`"redis://:SECRET@h"`, `'h:1,g:2'`, ` "h:1" `},
 		"in its password": {
@@ -86,9 +90,29 @@ func TestAddressesThatPlatformsShow(t *testing.T) {
 	require.Equal(t, "m", a.Group.MasterName)
 }
 
+// Credentials and a socket's path may contain what marks another program's form.
+func TestAValidAddressIsNoForeignForm(t *testing.T) {
+	const password = "a,password=b;c=d"
+	for list, nodes := range map[string]int{
+		"h": 1, "[::1]:1,g": 2, "redis+sentinel://h,g/m": 1, "redis://password=u@h/1": 1, "u:" + password + "@h:1": 1,
+		"h:1, redis://:" + password + "@g": 2, "rediss://:" + password + "@h,redis+endpoint://g": 2, "h:1,unix:///a -b c.sock": 2,
+	} {
+		urls := config.Passwords{Node: password}.URLs(list)
+		require.Len(t, urls, nodes, list)
+		for _, url := range urls {
+			a, err := config.Parse(url)
+			require.NoError(t, err, list)
+			if a.Server != nil {
+				require.Equal(t, password, a.Server.Password, list)
+			}
+		}
+	}
+}
+
 func TestAPasswordInAForeignFormIsOne(t *testing.T) {
 	for text, want := range map[string]bool{
-		"redis-cli -h h -a p": true, "redis-cli -u redis://p@h": true, "h:1,password=p,ssl=True": true, "redis-cli -h h": false, "ls -a x": false,
+		"redis-cli -h h -a p": true, "redis-cli -u redis://p@h": true, "h:1,password=p,ssl=True": true, "redis://h -a p": true,
+		"redis-cli -h h": false, "ls -a x": false,
 	} {
 		require.Equal(t, want, config.HasPassword(text), text)
 	}

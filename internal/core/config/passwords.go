@@ -127,7 +127,7 @@ func decodeText(data []byte) (text string, ok bool) {
 var passwordParam = regexp.MustCompile(`(?i)[?&][a-z_]*password=[^&]`)
 
 // foreignPassword matches a password in a command line of redis-cli, or in another library's connection string.
-var foreignPassword = regexp.MustCompile(`(?i)(-cli|-h)\s(.*\s)?(-a|--pass|-u)\s|[,;]\s*password\s*=`)
+var foreignPassword = regexp.MustCompile(`(?i)(-cli|-h|://\S*)\s(.*\s)?(-a|--pass|-u)\s|[,;]\s*password\s*=`)
 
 // HasPassword reports whether text, which may be an address or a list of addresses, contains a password. It also finds
 // a password whose special characters are not percent-encoded, since that is still a secret.
