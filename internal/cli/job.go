@@ -23,7 +23,7 @@ import (
 func (c *runCmd) checkJob(a *app) (err error) {
 	scheduled := c.Schedule != "" || a.given["schedule"] // an empty one, as from an unset shell variable, must not run the job on every host
 	switch {
-	case c.Rerun && c.OncePer == 0 && !scheduled && !a.isNested(): // an enclosing job keeps its period to itself
+	case c.Rerun && c.OncePer == 0 && !scheduled && (a.given["rerun"] || !a.isNested()): // an enclosing job passes on REDLOCK_RERUN without its period
 		return &usageError{a.source("rerun") + " needs --schedule or --once-per"}
 	case c.Shared && c.OncePer != 0:
 		return &usageError{"--shared and --once-per cannot be used together: a shared lock has several holders at once"}

@@ -12,8 +12,8 @@ import (
 // This file decides what a run passes on to a redlock inside its command. Variables that were set for a job reach that
 // nested run too, where they must not skip the job's work and make that look like success.
 
-// inheritedVariable lists the flags of silencingFlags whose variables the enclosing job had. It lets a nested run tell
-// those variables from the ones that the job's script sets for it on purpose.
+// inheritedVariable lists, as flag=value, the variables of silencingFlags that the enclosing job had. It lets a nested
+// run tell those variables from the ones that the job's script sets for it on purpose.
 const inheritedVariable = "REDLOCK_INHERITED"
 
 // silencingFlags can hide that a command did not run.
@@ -32,7 +32,13 @@ func (c *runCmd) childEnv(a *app, lease *redlock.Lease) []string {
 	}
 	delete(env, config.Name("schedule"))
 	delete(env, config.Name("once-per"))
-	if set := slices.DeleteFunc(slices.Clone(silencingFlags), func(flag string) bool { return env[config.Name(flag)] == "" }); len(set) > 0 {
+	var set []string
+	for _, flag := range silencingFlags {
+		if env[config.Name(flag)] != "" {
+			set = append(set, env.setting(flag))
+		}
+	}
+	if len(set) > 0 {
 		env[inheritedVariable] = strings.Join(set, ",")
 	}
 	if c.schedule == nil {
@@ -44,12 +50,15 @@ func (c *runCmd) childEnv(a *app, lease *redlock.Lease) []string {
 	return env.forChild("REDLOCK_TICK=" + stamp(run.Tick))
 }
 
+// setting returns a flag and the value of its variable, as an entry of inheritedVariable.
+func (e environment) setting(flag string) string { return flag + "=" + e[config.Name(flag)] }
+
 // isNested reports whether an enclosing redlock has started this one.
 func (a *app) isNested() bool { return a.env["REDLOCK_NAME"] != "" }
 
 // inherits reports whether a flag has its value from a variable of the enclosing job.
 func (a *app) inherits(flag string) bool {
-	return !a.given[flag] && slices.Contains(strings.Split(a.env[inheritedVariable], ","), flag)
+	return !a.given[flag] && slices.Contains(strings.Split(a.env[inheritedVariable], ","), a.env.setting(flag))
 }
 
 // dropInheritedSilence keeps a run inside a job from hiding that it did not do its work. For the job, a held lock means
