@@ -95,7 +95,8 @@ func TestReadmeProgram(t *testing.T) {
 		programs.Go(func() {
 			start := time.Now()
 			out, err := exec.CommandContext(ctx, dir+"/"+r.name).CombinedOutput()
-			if !assert.NoError(t, err, "%s: %s", r.name, out) {
+			if err != nil {
+				t.Errorf("%s: %v: %s", r.name, err, out)
 				return
 			}
 			assert.Contains(t, string(out), "sending invoice 42\n", r.name)
