@@ -297,7 +297,7 @@ func (o operator) drain(from, to *redisproc.Server) {
 	o.t.Helper()
 	ctx, target := o.t.Context(), o.tell(to.Addr(), "myid")
 	o.give(rand.Perm(cluster.Buckets), from, to)
-	ranges, err := redistest.Admin(o.t, from).ClusterSlots(ctx).Result() //nolint:staticcheck // CLUSTER SHARDS came with 7.0
+	ranges, err := redistest.Admin(o.t, from).ClusterSlots(ctx).Result() // CLUSTER SHARDS came with 7.0
 	require.NoError(o.t, err)
 	ranges = slices.DeleteFunc(ranges, func(r redis.ClusterSlot) bool { return r.Nodes[0].Addr != from.Addr() })
 	for _, s := range []*redisproc.Server{from, to} { // the others hear of it

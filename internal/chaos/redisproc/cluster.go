@@ -204,7 +204,7 @@ func (c *Cluster) Settled(ctx context.Context) error {
 func (s *Server) owners(ctx context.Context) (string, error) {
 	cl := s.member()
 	defer cl.Close()
-	slots, err := cl.ClusterSlots(ctx).Result() //nolint:staticcheck // CLUSTER SHARDS came with 7.0
+	slots, err := cl.ClusterSlots(ctx).Result() // CLUSTER SHARDS came with 7.0
 	var b strings.Builder
 	for _, r := range slots {
 		if len(r.Nodes) > 0 {
