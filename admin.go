@@ -187,7 +187,7 @@ func (l *Locker) countLeases() (n int) {
 // Init prepares new nodes, so that they grant locks at once. It writes their seal, the key that shows clients that a
 // node has kept its data. The caller must be sure that nobody holds a lock on these nodes. Without Init a new
 // deployment grants no locks for one quarantine, which starts when every node has answered the first request. Init does
-// not end a quarantine that has already begun.
+// not end a quarantine that has already begun, and logs a warning if it leaves one.
 //
 // The quarantine is skipped only if all nodes answer, none has a seal and none has keys under the prefix. If some
 // nodes have a seal, a node without one has lost its data: it gets the ordinary quarantine, and Init returns an
@@ -209,10 +209,13 @@ func (l *Locker) Init(ctx context.Context) error { return l.initNodes(ctx, false
 func (l *Locker) InitForce(ctx context.Context) error { return l.initNodes(ctx, true) }
 
 func (l *Locker) initNodes(ctx context.Context, force bool) error {
-	young, err := change.Init(ctx, l.nodes, force)
-	if len(young) > 0 {
+	did, err := change.Init(ctx, l.nodes, force)
+	if len(did.Young) > 0 {
 		l.log.Warn("init", "redlock: Init skipped the quarantine of a server that has just started: if it held locks before, two processes may hold the same lock",
-			"nodes", young, "do", change.YoungAdvice)
+			"nodes", did.Young, "do", change.YoungAdvice)
+	}
+	if err == nil && did.Waiting {
+		l.log.Warn("init in quarantine", "redlock: Init does not end a quarantine: some nodes do not vote until theirs is over, and Locker.Check says for how long")
 	}
 	return err
 }

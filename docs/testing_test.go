@@ -30,5 +30,5 @@ docker-compose run --rm -T app run --wait 0s job -- sh -c 'echo new'
 docker-compose exec -T redis redis-cli flushall
 docker-compose run --rm -T -e REDLOCK_UNSAFE_TEST_MODE=false app run --wait 0s job -- sh -c 'echo too early' || echo refused
 docker-compose run --rm -T app run --wait 0s job -- sh -c 'echo after another client'`)
-	require.Regexp(t, `(?ms)^new$.*--unsafe-test-mode.*^refused$.*^after another client$`, out)
+	require.Regexp(t, `(?ms)^new$.*quarantined.*^refused$.*^after another client$`, out)
 }

@@ -42,6 +42,17 @@ func TestSealGivesTheQuarantineAsANumber(t *testing.T) {
 	require.Regexp(t, `"quarantine": "[^"]+",\s*"quarantine_ms": \d+`, call(t, f.env, "check", "--seal", "--json").out)
 }
 
+// Each start of the command is a new client, which cannot tell this outage from new servers.
+func TestAJobAfterAnEmptyRestartIsToldOnlyToWait(t *testing.T) {
+	f := longFleet(t)
+	for _, server := range f.servers {
+		require.NoError(t, server.Restart(t.Context(), true))
+	}
+	r := call(t, f.env, "run", "--wait", "0s", "job", "--", "true")
+	require.Contains(t, r.err, "is new or has lost its data")
+	require.NotRegexp(t, `\binit\b|test-mode|TEST_MODE`, r.err)
+}
+
 func TestUnsafeTestMode(t *testing.T) {
 	f := longFleet(t)
 	leaked := call(t, append(f.env, "REDLOCK_UNSAFE_TEST_MODE=true"), "run", "job", "--", "true")

@@ -108,6 +108,41 @@ func TestAnotherNodeKeepsTheTestModeOutOfTheAdvice(t *testing.T) {
 	}
 }
 
+func TestInitWarnsOfAQuarantineThatItLeaves(t *testing.T) {
+	for name, c := range map[string]struct {
+		before func(*testing.T, *redlock.Locker, *redlocktest.Node)
+		warns  bool
+	}{
+		"new":         {func(*testing.T, *redlock.Locker, *redlocktest.Node) {}, false},
+		"initialized": {func(t *testing.T, l *redlock.Locker, _ *redlocktest.Node) { require.NoError(t, l.Init(t.Context())) }, false},
+		"begun":       {func(t *testing.T, l *redlock.Locker, _ *redlocktest.Node) { _ = quarantineError(t, l) }, true},
+		"due": {func(t *testing.T, l *redlock.Locker, n *redlocktest.Node) {
+			require.NoError(t, l.Init(t.Context()))
+			n.Demote()
+			n.Promote()
+		}, true},
+		"seal evicted": {func(t *testing.T, l *redlock.Locker, n *redlocktest.Node) {
+			require.NoError(t, l.Init(t.Context()))
+			n.SetMaxMemory(1<<20, "allkeys-lru")
+			n.EvictAll()
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				nodes := redlocktest.NewNodes(1)
+				first := nodes.NewLocker(t, locktest.NoLog)
+				c.before(t, first, nodes.At(0))
+				require.NoError(t, first.Close())
+				var log strings.Builder
+				l := nodes.NewLocker(t, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+				require.NoError(t, l.Init(t.Context()))
+				synctest.Wait()
+				require.Equal(t, c.warns, strings.Contains(log.String(), "Init does not end a quarantine"), log.String())
+			})
+		})
+	}
+}
+
 func requireOneTimeLeft(t *testing.T, q *redlock.QuorumError) {
 	t.Helper()
 	quarantine, _ := errtype.As[*diag.Quarantined](q)

@@ -1,6 +1,9 @@
 package diag
 
-import "sync/atomic"
+import (
+	"sync/atomic"
+	"testing"
+)
 
 // inCommand is whether this process is the redlock command. A process has one kind of reader for all its life, so
 // the choice need not travel with every error.
@@ -17,6 +20,13 @@ func ForReader(library, command string) string {
 	}
 	return library
 }
+
+// inTestBinary is whether go test has built this program.
+var inTestBinary = testing.Testing()
+
+// IsReadInTest reports whether a Go test gets the messages. To a client that has just started, a server that has lost its
+// locks looks like a new one, so only this shows that the reader is not an operator in an outage.
+func IsReadInTest() bool { return inTestBinary && !inCommand.Load() }
 
 // Reader stands for whoever reads the messages of one Locker. The zero value is a program that made the Locker itself,
 // or the command.

@@ -29,6 +29,13 @@ func TestEachReaderGetsItsOwnAdvice(t *testing.T) {
 	require.Contains(t, ErrSilent.Error(), "--node-timeout")
 }
 
+func TestAServiceIsNotATest(t *testing.T) {
+	require.True(t, IsReadInTest())
+	inTestBinary = false
+	t.Cleanup(func() { inTestBinary = true })
+	require.False(t, IsReadInTest())
+}
+
 var (
 	commandWords = regexp.MustCompile(`--[a-z]{2}|redlock (init|check|break|reset|reconfigure|run)\b`)
 	goWords      = regexp.MustCompile(`\bWith[A-Z]|\bLocker\.[A-Z]|\b(Reseal|Reconfigure|UndoReconfigure|InitForce)\b`)

@@ -11,7 +11,7 @@ import (
 // This file says why a node is in quarantine, and what the reader can do. Nothing here decides a vote.
 //
 // No advice names Init. A request for a lock has begun the quarantine, which Init does not end, and after a restart
-// Init would allow two holders.
+// Init would allow two holders. So would the test mode, which is named only to a Go test.
 
 // reason is why this client found that the node needs a new seal.
 type reason struct {
@@ -80,7 +80,7 @@ func (n *State) explain(why string) (full, do string) {
 		return why, "if it evicts its seal, " + VolatileAdvice
 	case d.wasInUse.Load() || n.server.facts.Promoted:
 		return "it showed no seal, so it has lost its data or replaces another server", ""
-	case d.haveAllAnswered():
+	case diag.IsReadInTest() && d.haveAllAnswered():
 		return why, "wait, or in tests only, skip the wait with " + d.Reader.TestMode()
 	}
 	return why, ""

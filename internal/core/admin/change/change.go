@@ -328,6 +328,7 @@ func (c *change) target() seal.List { return seal.List{N: len(c.set.Where), Node
 type Outcome struct {
 	Idle     bool // there was nothing to do
 	Unsealed bool // Retire found a node without a seal, so its clients may use another prefix or database
+	Waiting  bool // Init has left a node that does not vote until a quarantine is over
 
 	Young    []string // the nodes that Init let vote at once, although their servers started less than a quarantine ago
 	Evicting []string // a warning for each node whose evictions would cause quarantines in the Set's mode

@@ -24,14 +24,13 @@ const initSteps = 12
 // Init seals the nodes that have no seal. If no node has one, they can vote at once, but Init refuses nodes that have
 // keys with the prefix unless force is set. If only some lack a seal, Init quarantines them and returns an error.
 //
-// Init returns [Outcome.Young] for the caller to log, unless ctx has an Outcome, whose owner then reports it.
-func Init(ctx context.Context, s *nodeset.Set, force bool) (young []string, err error) {
-	var own Outcome
+// Init returns the Outcome for the caller to log. It is empty if ctx has an Outcome, whose owner then reports it.
+func Init(ctx context.Context, s *nodeset.Set, force bool) (own Outcome, err error) {
 	if ctx.Value(outcomeKey{}) == nil {
 		ctx = WithOutcome(ctx, &own)
 	}
 	err = initAll(ctx, s, force)
-	return own.Young, err
+	return own, err
 }
 
 func initAll(ctx context.Context, s *nodeset.Set, force bool) error {
@@ -49,6 +48,7 @@ func initAll(ctx context.Context, s *nodeset.Set, force bool) error {
 		switch {
 		case len(fresh) == 0:
 			outcomeOf(ctx).Idle = first // otherwise a concurrent Init has just sealed them
+			outcomeOf(ctx).Waiting = needsWait(s, seen)
 			return nil
 		case len(fresh) == len(seen): //mutant:InitTrusts true
 			if err = initNew(ctx, s, fresh, seen, force); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > nodeset.RetryFor+initSteps*s.RoundTrip() {
@@ -63,6 +63,16 @@ func initAll(ctx context.Context, s *nodeset.Set, force bool) error {
 			return initWithQuarantine(ctx, s, fresh, seen)
 		}
 	}
+}
+
+// needsWait reports whether a sealed site is in quarantine, or has a stale seal and so is due for one.
+func needsWait(s *nodeset.Set, seen []node.Answer) bool {
+	for i, a := range seen {
+		if kind, _ := s.SealSites[i].Spec().Kind(a.Reply.Seal, a.Reply.Replid); kind == seal.Stale || a.Reply.Quarantined {
+			return s.Deployment.HasQuarantine()
+		}
+	}
+	return false
 }
 
 // initInTestMode writes nothing, and fails if acquiring a lock would.
@@ -111,6 +121,7 @@ func initNew(ctx context.Context, s *nodeset.Set, fresh []int, seen []node.Answe
 	})
 	if err == nil || errors.Is(err, errSealedMeanwhile) { // concurrent calls may each have written some seals
 		outcomeOf(ctx).Young = youngNodes(s, seen, force)
+		outcomeOf(ctx).Waiting = !force && slices.ContainsFunc(seen, func(a node.Answer) bool { return mayHaveEvictedSeal(s, a.Reply) })
 	}
 	return err
 }
