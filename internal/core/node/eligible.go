@@ -114,6 +114,9 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	kind, got := spec.Kind(r.Seal, r.Replid)
 	shown := kind // what the other nodes' membership checks learn of this seal
 	n.learnEndpointTerm(r)
+	if n.sealing.out { // the closing check is read before the reply to a Seal call of its batch
+		n.bindReason(r.Seal)
+	}
 	if r.Seal != "" && r.Seal != n.reason.seal {
 		n.Deployment.wasInUse.Store(true)
 	}

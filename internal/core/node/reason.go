@@ -36,6 +36,14 @@ func whyUnsealed(kind seal.Kind, got seal.Seal, r *backend.Reply) string {
 	return whyNoSeal
 }
 
+// bindReason ties the reason to the seal that has replaced the invalid one. This client has written it, or another did,
+// at the same time and for the same reason.
+func (n *State) bindReason(text string) {
+	if n.newSeal.needed && text != n.newSeal.expect && n.reason.seal == "" {
+		n.reason.seal = text
+	}
+}
+
 // whyQuarantined returns the reason for the quarantine of the node's seal, or of the seal that it is about to get. The
 // seal does not record one, so for another client's seal it names the possible reasons.
 func (n *State) whyQuarantined() string {

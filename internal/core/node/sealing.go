@@ -64,15 +64,12 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 		return
 	}
 	if r.Code == backend.OK || r.Code == backend.Other {
-		wroteNew := n.newSeal.needed // or another client did, at the same time and for the same reason
+		n.bindReason(r.Seal)
 		n.newSeal.needed, n.sealing.wantRead, n.sealing.wantTerm, n.sealing.wantTime = false, false, false, false
 		n.sealing.endBackoff()
 		n.learnEndpointTerm(r)
 		n.quarantine = quarantine{from: now.Instant, length: r.QuarantineTTL}
 		n.readQuarantine(r, now)
-		if wroteNew && n.reason.seal == "" {
-			n.reason.seal = r.Seal
-		}
 		if got, ok := seal.Parse(r.Seal); ok && got.Corrects(n.seal.text) {
 			n.seal.text, n.seal.term, n.seal.hasTime = r.Seal, r.Term, got.At != 0 && n.seal.hasTime
 		} else if ok && r.Seal != n.seal.text {

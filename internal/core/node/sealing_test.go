@@ -41,6 +41,22 @@ func TestANodeThatForgotWhileItsSealWasRenewed(t *testing.T) {
 	require.Positive(t, last.TTL, "with a quarantine")
 }
 
+// A busy client sends the new seal with a request. The closing check of that batch is read before the seal's reply.
+func TestTheReasonSurvivesASealThatIsSentWithARequest(t *testing.T) {
+	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
+	d.EnableSealing()
+	n := NewState(Config{Name: "a", Deployment: d, Timeout: time.Second})
+	now := at(time.Minute)
+	require.ErrorContains(t, n.readClosingCheck(&backend.Reply{Code: backend.OK, Master: true, Replid: "id"}, now).err, whyNoSeal)
+
+	written := n.beginSeal(now).Value
+	check := backend.Reply{Code: backend.OK, Master: true, Replid: "id", Seal: written, Quarantined: true}
+	require.ErrorContains(t, n.readClosingCheck(&check, now).err, whyNoSeal)
+	n.readSealReply(&backend.Reply{Code: backend.OK, Replid: "id", Seal: written, QuarantineTTL: n.Quarantine()}, now)
+	require.ErrorContains(t, n.QuarantineAnswer(now).Err, whyNoSeal)
+	require.False(t, d.WasInUse(), "the client's own seal shows no earlier use")
+}
+
 func ops(calls []backend.Call) (all []backend.Op) {
 	for i := range calls {
 		all = append(all, calls[i].Op)
