@@ -239,7 +239,7 @@ func TestTheAdviceNeedsNoOption(t *testing.T) {
 
 	require.NoError(t, clientOf(t, addr).ClientPause(t.Context(), time.Minute).Err())
 	client := closing(t, goredislib.NewClient(&goredislib.Options{Addr: addr, ReadTimeout: time.Millisecond, MaxRetries: -1}))
-	require.ErrorContains(t, over(t, goredis.NewPool(client)).NewMutex("job").TryLock(), "with a longer ReadTimeout")
+	require.ErrorContains(t, over(t, goredis.NewPool(client)).NewMutex("job").TryLock(), "the ReadTimeout of its client")
 }
 
 // A full cache is refused with the reason, and no quarantine is sat out. Best effort locks there as redsync does.

@@ -60,7 +60,7 @@ func (e *quorumError) Error() string {
 	if !e.ownLocker {
 		return e.error.Error()
 	}
-	return strings.ReplaceAll(e.error.Error(), "with WithNodeTimeout", "with a longer ReadTimeout in its client, or a larger WithTimeoutFactor")
+	return strings.ReplaceAll(e.error.Error(), "WithNodeTimeout", "the ReadTimeout of its client or WithTimeoutFactor")
 }
 
 func (e *quorumError) Unwrap() []error { return append([]error{e.error}, e.nodes...) }

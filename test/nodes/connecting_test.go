@@ -197,7 +197,7 @@ func TestFirstConnectionToAGroup(t *testing.T) {
 	outside := func(reached ...string) []redlock.Node {
 		return []redlock.Node{redlock.Sentinel(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: reached, Dialer: dialOnly(reached...)})}
 	}
-	requireAdvice(t, outside(g.Addrs()...), "as the sentinels name it", "replica-announce-ip")
+	requireAdvice(t, outside(g.Addrs()...), "as the sentinels name it", "wait for a failover or start it, and otherwise monitor it under")
 	requireAdvice(t, outside(g.Addrs()[0]), "1 of its 3 sentinels answered", "sentinel announce-ip")
 	requireAdvice(t, outside(g.Addrs()[0]), "no master of", "one sentinel at a time, 30 s apart")
 

@@ -58,7 +58,7 @@ func ExplainAnnounced(server, by, how string, err error) error {
 	if e, ok := errtype.As[*net.OpError](err); ok && e.Op == "dial" {
 		server += ", " + by
 	}
-	return fmt.Errorf("%s: %w", server, Announced(err, "start it, or "+how))
+	return fmt.Errorf("%s: %w", server, Announced(err, "if it has stopped, wait for a failover or start it, and otherwise "+how))
 }
 
 // Slot is a Cluster's reply that the server does not currently serve the slot.

@@ -117,7 +117,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	if n.sealing.out { // the closing check is read before the reply to a Seal call of its batch
 		n.bindReason(r.Seal)
 	}
-	if r.Seal != "" && r.Seal != n.reason.seal {
+	if r.Seal != "" && !got.Corrects(n.reason.seal) {
 		n.Deployment.wasInUse.Store(true)
 	}
 	ofEarlierList := kind == seal.Foreign && got.IsLeftOver(spec) && got.List < spec.List

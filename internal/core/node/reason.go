@@ -16,7 +16,7 @@ import (
 // reason is why this client found that the node needs a new seal.
 type reason struct {
 	why  string
-	seal string // the new seal, once it is written; the reason does not hold for any other
+	seal string // the new seal, once it is written; the reason holds only for it and its corrections
 }
 
 const (
@@ -47,8 +47,9 @@ func (n *State) bindReason(text string) {
 // whyQuarantined returns the reason for the quarantine of the node's seal, or of the seal that it is about to get. The
 // seal does not record one, so for another client's seal it names the possible reasons.
 func (n *State) whyQuarantined() string {
+	current, _ := seal.Parse(n.seal.text)
 	switch {
-	case n.newSeal.needed, n.reason.seal != "" && n.reason.seal == n.seal.text:
+	case n.newSeal.needed, current.Corrects(n.reason.seal): // shortening a quarantine corrects its seal
 		return n.reason.why
 	case n.hasEvicted():
 		return whyPerhapsEvicted

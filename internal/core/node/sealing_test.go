@@ -55,6 +55,9 @@ func TestTheReasonSurvivesASealThatIsSentWithARequest(t *testing.T) {
 	n.readSealReply(&backend.Reply{Code: backend.OK, Replid: "id", Seal: written, QuarantineTTL: n.Quarantine()}, now)
 	require.ErrorContains(t, n.QuarantineAnswer(now).Err, whyNoSeal)
 	require.False(t, d.WasInUse(), "the client's own seal shows no earlier use")
+
+	check.Seal = d.Spec(0).Text(now.Wall-time.Second, "id")
+	require.ErrorContains(t, n.readClosingCheck(&check, now).err, whyNoSeal, "a shortened quarantine has the same reason")
 }
 
 func ops(calls []backend.Call) (all []backend.Op) {
