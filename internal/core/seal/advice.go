@@ -79,6 +79,11 @@ func MoveName() string { return diag.ForReader("Locker.Reconfigure", "redlock re
 // Advice returns the remedy for a client with the settings want that finds the foreign seal s. It recommends Reseal
 // only for settings that Reseal can change. The text has no semicolon, since diag.Advice splits there.
 func (s Seal) Advice(want Spec, r diag.Reader) string {
+	goal := s.Spec // the settings that the client should have in the end
+	switchesToCache := s.Mode == Strict && want.Mode == Cache
+	if switchesToCache { // nobody turns cache mode on by accident
+		goal.Mode = Cache
+	}
 	switch {
 	case s.Mode == Moving:
 		return "repeat " + MoveName() + " until it succeeds, or revert it with " +
@@ -90,19 +95,17 @@ func (s Seal) Advice(want Spec, r diag.Reader) string {
 	case s.Mode == "":
 		return "a newer version wrote it: upgrade this client to the version that the other clients run"
 	case s.List > want.List:
-		return "this client's list of nodes is out of date: give it the current list and " + s.settingsFor(want, r)
+		return "this client's list of nodes is out of date: give it the current list and " + goal.settingsFor(want, r)
 	case s.List < want.List:
-		return "give this client the current list and " + s.settingsFor(want, r) + ", until " + MoveName() + " has moved the deployment to the new list"
+		return "give this client the current list and " + goal.settingsFor(want, r) + ", until " + MoveName() + " has moved the deployment to the new list"
 	case s.N > want.N && s.Votes == want.Votes:
 		return "give this client all nodes of the current list. To use fewer, move the deployment with " + MoveName()
 	case s.N != want.N, s.Votes != want.Votes, s.DB != want.DB:
 		return "give this client the same nodes as the other clients. To change the deployment instead, " + want.ResealStep()
-	case s.Mode == Strict && want.Mode == Cache && s.MaxTTL == want.MaxTTL: // nobody turns cache mode on by accident
+	case switchesToCache && s.MaxTTL == want.MaxTTL:
 		return "to switch the deployment to cache mode, " + want.ResealStep()
-	case s.Mode == Strict && want.Mode == Cache: // a Reseal would change the max TTL, too
-		inCacheMode := s.Spec
-		inCacheMode.Mode = Cache
-		return "give this client " + inCacheMode.settingsFor(want, r) + ". Then, to switch the deployment to cache mode, " + inCacheMode.ResealStep()
+	case switchesToCache: // a Reseal would change the max TTL, too
+		return "give this client " + goal.settingsFor(want, r) + ". Then, to switch the deployment to cache mode, " + goal.ResealStep()
 	}
 	return "give this client " + s.settingsFor(want, r) + ". To change the deployment instead, " + want.ResealStep()
 }

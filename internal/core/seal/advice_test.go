@@ -33,3 +33,9 @@ func TestAMismatchNamesOnlyWhatDiffers(t *testing.T) {
 		require.Contains(t, sealed.Advice(want, diag.Reader{}), c.do)
 	}
 }
+
+func TestAnOutdatedClientIsNotToldToLeaveCacheMode(t *testing.T) {
+	sealed := Seal{Spec: Spec{Mode: Strict, N: 3, List: 1, MaxTTL: time.Second}}
+	want := Spec{Mode: Cache, N: 3, MaxTTL: time.Second}
+	require.Regexp(t, `the current list and WithListVersion\(1\)$`, sealed.Advice(want, diag.Reader{}))
+}
