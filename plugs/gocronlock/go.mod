@@ -5,7 +5,7 @@ go 1.25.0
 replace github.com/redlock-go/redlock => ../../
 
 require (
-	github.com/go-co-op/gocron/v2 v2.21.2
+	github.com/go-co-op/gocron/v2 v2.22.0
 	github.com/google/uuid v1.6.0
 	github.com/jonboulle/clockwork v0.5.0
 	github.com/redlock-go/redlock v0.0.0
