@@ -40,8 +40,7 @@ func (s *servers) keys(ctx context.Context, part string) (n int, err error) {
 			continue
 		}
 		scan := s.admin[i].Scan(ctx, 0, "*", 1000).Iterator()
-		for scan.Next(ctx) {
-			k := scan.Val()
+		for k := range scan.Vals(ctx) {
 			if strings.Contains(k, part) && !strings.HasPrefix(k, "redlock:seal:") && !strings.HasPrefix(k, "redlock:quarantine:") {
 				n++
 			}
