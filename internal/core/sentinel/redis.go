@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/usercode"
 )
@@ -192,5 +193,10 @@ func Refusal(err error) error {
 			return diag.Wrong("refused", err.Error(), rule.do)
 		}
 	}
-	return diag.Explain(err)
+	explained := diag.Explain(err)
+	_, isTLS := diag.TLSAdvice(err.Error())
+	if e, ok := errtype.As[*diag.Config](explained); ok && !isTLS && !errors.Is(err, diag.ErrConfig) {
+		return &diag.Hinted{Err: err, Do: e.Rule} // callers wait out any other refusal of a sentinel, as an outage
+	}
+	return explained
 }

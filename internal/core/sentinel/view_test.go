@@ -71,3 +71,10 @@ func TestOldSentinelsAreRefused(t *testing.T) {
 	require.ErrorIs(t, err, diag.ErrConfig)
 	require.ErrorContains(t, err, "6.2 or newer")
 }
+
+func TestASentinelInProtectedModeIsAnOutageWithAdvice(t *testing.T) {
+	err := Refusal(errors.New("DENIED Redis is running in protected mode because it has no password"))
+	require.NotErrorIs(t, err, diag.ErrConfig)
+	require.ErrorContains(t, err, "requirepass")
+	require.ErrorIs(t, Refusal(errors.New("tls: failed to verify certificate: x509: certificate signed by unknown authority")), diag.ErrConfig)
+}
