@@ -5,12 +5,9 @@
 //	TEST_SIZE=long go run ./.ci/gotest -all -race
 //
 // GOTEST_TIMES names a file to which the time of each test is appended.
-//
-// What asks for it (testmain.Plain) runs again without the race detector, in the time that the other tests leave.
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -76,10 +73,9 @@ func runJobs(jobs []job, flags []string) error {
 		places <- struct{}{}
 		running.Go(func() {
 			flags := slices.Concat(flags, j.flags())
-			plain := make(map[string][]string) // tests that are to run without the race detector, by their package
-			err := goTest(all, slices.Concat([]string{"go", "-C", j.module, "test", "-json"}, flags, []string{j.pattern}), plain)
+			err := goTest(all, slices.Concat([]string{"go", "-C", j.module, "test", "-json"}, flags, []string{j.pattern}))
 			<-places
-			if err = errors.Join(err, testPlain(all, j.module, flags, plain)); err != nil {
+			if err != nil {
 				all.problem(j.module, err)
 			}
 		})
@@ -91,19 +87,8 @@ func runJobs(jobs []job, flags []string) error {
 // perCore is how many tests that may run side by side do so for each core: most of them wait.
 const perCore = 2
 
-// testPlain runs tests as a plain go test compiles them. Their time is virtual, so they yield to all others.
-func testPlain(all *report, module string, flags []string, plain map[string][]string) (err error) {
-	flags = slices.DeleteFunc(slices.Clone(flags), isCompilerFlag)
-	command := slices.Concat([]string{"nice", "-n", "10", "go", "-C", module, "test", "-json"}, flags, []string{"-timeout=2h"})
-	for pkg, tests := range plain {
-		err = errors.Join(err, goTest(all, append(command, "-run=^("+strings.Join(tests, "|")+")$", pkg), nil))
-	}
-	return err
-}
-
-// goTest runs a go test -json and reads what it says. Tests that are to run without the race
-// detector go to plain, by their package.
-func goTest(all *report, command []string, plain map[string][]string) error {
+// goTest runs a go test -json and reads what it says.
+func goTest(all *report, command []string) error {
 	cmd := exec.Command(command[0], command[1:]...)
 	events, out := io.Pipe()
 	cmd.Stdout, cmd.Stderr = out, out
@@ -116,7 +101,7 @@ func goTest(all *report, command []string, plain map[string][]string) error {
 		_ = out.Close()
 		ended <- err
 	}()
-	failed, err := all.read(events, plain)
+	failed, err := all.read(events)
 	if err != nil {
 		return err
 	}

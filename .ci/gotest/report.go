@@ -24,7 +24,6 @@ type event struct {
 	Test       string  `json:"Test"`
 	Output     string  `json:"Output"`
 	Elapsed    float64 `json:"Elapsed"`
-	Key        string  `json:"Key"` // of an attribute
 }
 
 // place is a test of a package, or the package itself.
@@ -55,14 +54,13 @@ func newReport(out, times io.Writer) *report {
 	return &report{out: out, times: times, said: make(map[place][]string), running: make(map[place]bool), reasons: make(map[string]int)}
 }
 
-// read takes the events of one go test to their end, and says whether a package failed. It puts the
-// tests that are to run without the race detector into plain, by their package.
-func (r *report) read(events io.Reader, plain map[string][]string) (failed bool, err error) {
+// read takes the events of one go test to their end, and says whether a package failed.
+func (r *report) read(events io.Reader) (failed bool, err error) {
 	lines := bufio.NewReader(events)
 	for {
 		line, err := lines.ReadString('\n')
 		if line != "" {
-			failed = r.line(line, plain) || failed
+			failed = r.line(line) || failed
 		}
 		if errors.Is(err, io.EOF) {
 			return failed, nil
@@ -74,7 +72,7 @@ func (r *report) read(events io.Reader, plain map[string][]string) (failed bool,
 }
 
 // line takes an event, and says whether it is the failure of a package.
-func (r *report) line(line string, plain map[string][]string) bool {
+func (r *report) line(line string) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	var e event
@@ -88,10 +86,6 @@ func (r *report) line(line string, plain map[string][]string) bool {
 	switch e.Action {
 	case "build-output":
 		fmt.Fprint(r.out, e.Output)
-	case "attr":
-		if e.Key == testmain.Plainly {
-			plain[e.Package] = append(plain[e.Package], e.Test)
-		}
 	case "run", "cont":
 		r.running[at] = true
 	case "pause":

@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"io"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -43,7 +42,7 @@ func TestReport(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			var out bytes.Buffer
 			r := newReport(&out, io.Discard)
-			if _, err := r.read(strings.NewReader(c.events), nil); err != nil {
+			if _, err := r.read(strings.NewReader(c.events)); err != nil {
 				t.Fatal(err)
 			}
 			err := r.summary(time.Millisecond)
@@ -54,18 +53,5 @@ func TestReport(t *testing.T) {
 				t.Errorf("error %v, want %q", err, c.err)
 			}
 		})
-	}
-}
-
-func TestPlain(t *testing.T) {
-	plain := make(map[string][]string)
-	const events = `{"Action":"attr","Package":"p","Test":"TestA","Key":"plainly"}` + "\n" +
-		`{"Action":"attr","Package":"p","Test":"TestB","Key":"other"}` + "\n" +
-		`{"Action":"attr","Package":"p","Test":"TestC","Key":"plainly"}` + "\n"
-	if _, err := newReport(io.Discard, io.Discard).read(strings.NewReader(events), plain); err != nil {
-		t.Fatal(err)
-	}
-	if want := map[string][]string{"p": {"TestA", "TestC"}}; !reflect.DeepEqual(plain, want) {
-		t.Errorf("%v, want %v", plain, want)
 	}
 }

@@ -79,8 +79,8 @@ func TestOnlyMemoryWithLimitsHasTheDefaultLimitOfBytes(t *testing.T) {
 	}
 }
 
+//gotest:compute
 func TestNewMemoryHasNoLimitOfKeys(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	m, answer := httplock.NewMemory(time.Hour), new(httplock.Answer)
 	for key := range httplock.DefaultLimitKeys {

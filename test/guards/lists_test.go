@@ -198,8 +198,8 @@ func scenarioLists(t *testing.T) (violation string) {
 	return violation
 }
 
+//gotest:compute
 func TestSimulationLists(t *testing.T) {
-	testmain.Plain(t)
 	for i := range max(testmain.Share(t, *simclient.Seeds)/5, 1) {
 		seed := uint64(*simclient.FirstSeed + i)
 		violation, log := playLists(t, seed)

@@ -200,8 +200,8 @@ var (
 	fenced   = []redlock.LockOption{redlock.WithFencing()}
 )
 
+//gotest:compute
 func TestASplitVoteHasAWinner(t *testing.T) {
-	testmain.Plain(t)
 	playRows(t, map[string]meeting{
 		"two":                      {nodes: 3, callers: 2},
 		"three":                    {nodes: 3, callers: 3},
@@ -228,8 +228,8 @@ func TestASplitVoteHasAWinner(t *testing.T) {
 	})
 }
 
+//gotest:compute
 func TestASplitVoteHasAWinnerAmongNewLockers(t *testing.T) {
-	testmain.Plain(t)
 	playRows(t, map[string]meeting{
 		"plain":                     {cold: true, nodes: 3, callers: 3},
 		"a node is down":            {cold: true, nodes: 3, callers: 5, down: 1},
@@ -243,8 +243,8 @@ func TestASplitVoteHasAWinnerAmongNewLockers(t *testing.T) {
 	})
 }
 
+//gotest:compute
 func TestASplitVoteHasAWinnerForEveryKindOfCall(t *testing.T) {
-	testmain.Plain(t)
 	rows := make(map[string]meeting)
 	for kind, m := range map[string]meeting{
 		"plain":      {},
@@ -267,8 +267,9 @@ func TestASplitVoteHasAWinnerForEveryKindOfCall(t *testing.T) {
 }
 
 // A split vote is settled in round trips, also where one of them takes most of the node timeout.
+//
+//gotest:compute
 func TestASplitVoteHasAWinnerAtADistance(t *testing.T) {
-	testmain.Plain(t)
 	const far = 200 * time.Millisecond
 	playRows(t, map[string]meeting{
 		"five nodes":        {nodes: 5, callers: 5, far: far},

@@ -441,8 +441,9 @@ func (c mutantCase) prepare(g *simclient.Simulation) {
 
 // TestAimedRunsKeepTheirGuards: what the simulator sees without a guard it must not see
 // with it, in the very runs that are aimed at the guard.
+//
+//gotest:compute
 func TestAimedRunsKeepTheirGuards(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	for _, c := range mutantCases {
 		if c.seeds == 0 {

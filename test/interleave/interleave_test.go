@@ -107,8 +107,9 @@ const maxSchedules = 1000
 
 // TestInterleavingsFindRegressions turns the guards against races off, one after the other, and then those that the
 // storms aim at.
+//
+//gotest:compute
 func TestInterleavingsFindRegressions(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	all, err := mutant.All("../..")
 	require.NoError(t, err)
@@ -132,8 +133,9 @@ func TestInterleavingsFindRegressions(t *testing.T) {
 
 // TestInterleavings plays schedules of whole Lockers with all guards on, and fewer of each special kind and storm:
 // `make interleavings SEEDS=10000`.
+//
+//gotest:compute
 func TestInterleavings(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	path := buildPlayer(t, "")
 	type run struct {

@@ -14,7 +14,6 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
-	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // The holder keeps the lock until it decides. A multi-lock is wanted as soon as one of its locks is.
@@ -109,8 +108,9 @@ func askBeforeTheHolderReads(w *world, others int, early time.Duration, acquire 
 }
 
 // Two workers of one process take turns beside the nodes. So may those of other processes.
+//
+//gotest:compute
 func TestAskFor_GivesTheLockToTheProcessThatAsked(t *testing.T) {
-	testmain.Plain(t)
 	ways := map[string]func(w *world, l *redlock.Locker) (*redlock.Lease, error){
 		"WithAsking": func(w *world, l *redlock.Locker) (*redlock.Lease, error) {
 			return l.Acquire(w.ctx, hot, redlock.WithAsking(), redlock.WithWait(time.Minute))

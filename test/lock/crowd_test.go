@@ -57,8 +57,8 @@ func costOfACrowd(t *testing.T, callers int, kindOf func(who int) kind) (waiting
 	return waiting, perCaller
 }
 
+//gotest:compute
 func TestCost_OfACallerIsFlatInACrowd(t *testing.T) {
-	testmain.Plain(t)
 	few := 100
 	if testmain.Short(t) {
 		few = 20

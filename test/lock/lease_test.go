@@ -304,8 +304,8 @@ func TestWithTTL_StoresOrRefusesExtremeDurations(t *testing.T) {
 	})
 }
 
+//gotest:compute
 func TestP10_WithMaxHold_EndsTheLeaseAndLeavesTheKey(t *testing.T) {
-	testmain.Plain(t)
 	for name, waits := range map[string]bool{"another process waits": true, "the same process comes later": false} {
 		inCase(t, name, setup{}, func(t *testing.T, w *world) {
 			l, start := w.connected(), time.Now()

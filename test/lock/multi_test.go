@@ -75,8 +75,8 @@ func TestAcquireAll_LeavesNothingWhenItFails(t *testing.T) {
 	}
 }
 
+//gotest:compute
 func TestDoAll_DoesNotDeadlockOnOppositeOrders(t *testing.T) {
-	testmain.Plain(t)
 	for processes, s := range map[int]setup{1: fencedSetup, 2: {delay: time.Millisecond}} {
 		inCase(t, fmt.Sprint(processes, " processes"), s, func(t *testing.T, w *world) {
 			var inside atomic.Int32

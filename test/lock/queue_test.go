@@ -150,8 +150,8 @@ func TestAcquire_KeepsItsPlaceWhenAnEarlierCallerGivesUp(t *testing.T) {
 	})
 }
 
+//gotest:compute
 func TestAcquire_KeepsItsPlaceThroughARollingRestart(t *testing.T) {
-	testmain.Plain(t)
 	for _, k := range firstOrAll(t, plainKind, fairKind, multiKind, permitKind) {
 		for _, after := range firstOrAll(t, time.Second, 0, 30*time.Second) { // the last node is in quarantine, was not seen yet, or votes
 			inCase(t, fmt.Sprint(k.name, " ", after), setup{roundTrip: region}, func(t *testing.T, w *world) {
@@ -297,8 +297,9 @@ func TestAcquire_FollowsALeaseThatNobodyReleases(t *testing.T) {
 }
 
 // Callers of all kinds share processes, and some of them give up at any moment, also with the turn.
+//
+//gotest:compute
 func TestAcquire_IsNotHeldUpByCallersThatGiveUp(t *testing.T) {
-	testmain.Plain(t)
 	for name, mix := range map[string][]kind{"locks": kinds[:4], "semaphore": {permitKind}} {
 		t.Run(name, func(t *testing.T) {
 			atEachDistance(t, func(t *testing.T, w *world) {
@@ -383,8 +384,9 @@ func TestAcquire_HasItsTurnAmongOtherKindsOfItsProcess(t *testing.T) {
 }
 
 // Waiters that come and go must not take, or reserve, the nodes on which the holder has to set its key again.
+//
+//gotest:compute
 func TestAcquire_LeavesRestartedNodesToTheHolder(t *testing.T) {
-	testmain.Plain(t)
 	for _, k := range firstOrAll(t, kinds...) {
 		inCase(t, k.name, setup{roundTrip: region}, func(t *testing.T, w *world) {
 			held := w.hold(hot)

@@ -193,8 +193,8 @@ func TestSemaphore_GivesACrowdFreePermitsAtOnce(t *testing.T) {
 	}
 }
 
+//gotest:compute
 func TestSemaphore_KeepsItsPermitsInUse(t *testing.T) {
-	testmain.Plain(t)
 	const permits, holds = 8, 10
 	type load struct{ processes, callers int }
 	for _, c := range firstOrAll(t, load{4, 6}, load{1, 24}, load{24, 1}) {
@@ -218,8 +218,8 @@ func TestSemaphore_KeepsItsPermitsInUse(t *testing.T) {
 	}
 }
 
+//gotest:compute
 func TestSemaphore_GrantsAllSimultaneousTries(t *testing.T) {
-	testmain.Plain(t)
 	for _, c := range []struct{ permits, processes, callers int }{{2, 2, 1}, {8, 8, 1}, {8, 1, 8}, {32, 4, 8}, {100, 10, 2}, {4, 6, 2}} {
 		t.Run(fmt.Sprint(c), func(t *testing.T) {
 			for range testmain.Share(t, 30) {

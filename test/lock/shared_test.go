@@ -15,7 +15,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
-	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 func TestAcquireShared_AdmitsManyReadersOrOneWriter(t *testing.T) {
@@ -278,8 +277,8 @@ func TestAcquireShared_IsWokenWhenAWriterGivesUp(t *testing.T) {
 	})
 }
 
+//gotest:compute
 func TestAcquireShared_TakesTurnsWithWriters(t *testing.T) {
-	testmain.Plain(t)
 	const hold = 100 * time.Millisecond
 	for name, c := range map[string]struct {
 		crowd, single kind

@@ -175,8 +175,8 @@ func TestWithWait_IsOneRoundForZeroAndEndlessForForever(t *testing.T) {
 	})
 }
 
+//gotest:compute
 func TestAcquire_KeepsNothingOfFailedRounds(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 		var polls atomic.Int64

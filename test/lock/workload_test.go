@@ -34,8 +34,8 @@ var (
 
 const workloadPermits = 2
 
+//gotest:compute
 func TestWorkload_KeepsEveryInvariant(t *testing.T) {
-	testmain.Plain(t)
 	for seed := range testmain.Share(t, *workloadSeeds) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { require.Empty(t, newWorkload(t, seed).play()) })

@@ -330,8 +330,9 @@ func playOperators(t *testing.T, seed int) {
 
 // No two clients hold the lock, whatever operators repeat, interrupt or undo. Afterwards the documented commands open one
 // list. The order of goroutines is not seeded, so a failure prints what happened.
+//
+//gotest:compute
 func TestOperators(t *testing.T) {
-	testmain.Plain(t)
 	for seed := range cmp.Or(*operatorSeeds, testmain.Share(t, 50)) {
 		t.Run(strconv.Itoa(seed), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { playOperators(t, seed) })

@@ -195,8 +195,8 @@ func (c *typeChecker) reportNewerNames(info *types.Info) {
 
 var systems = []string{"linux", "darwin", "windows"}
 
+//gotest:compute
 func TestAllCodeCompilesOnEachSystemWithTheGoOfItsModule(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	for _, goos := range systems {
 		c := newTypeChecker(t)
@@ -210,8 +210,8 @@ func TestAllCodeCompilesOnEachSystemWithTheGoOfItsModule(t *testing.T) {
 	}
 }
 
+//gotest:compute
 func TestTypeCheckerRejectsBadInput(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	dir := t.TempDir()
 	writeFiles(t, dir, map[string]string{

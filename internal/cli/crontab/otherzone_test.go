@@ -87,7 +87,6 @@ func (n *tally) add(ran, said bool) {
 func simulated(t *testing.T) (from, to time.Time) {
 	t.Helper()
 	testmain.Long(t)
-	testmain.Plain(t)
 	if !testmain.Soak(t) {
 		return time.Date(2027, 3, 12, 0, 0, 0, 0, time.UTC), time.Date(2027, 3, 30, 0, 0, 0, 0, time.UTC)
 	}
@@ -96,6 +95,7 @@ func simulated(t *testing.T) (from, to time.Time) {
 
 const newYork, london, berlin, kolkata = "America/New_York", "Europe/London", "Europe/Berlin", "Asia/Kolkata"
 
+//gotest:compute
 func TestOtherZoneExplainsEveryDroppedStart(t *testing.T) {
 	from, to := simulated(t)
 	for name, s := range map[string]setup{
@@ -113,6 +113,7 @@ func TestOtherZoneExplainsEveryDroppedStart(t *testing.T) {
 	}
 }
 
+//gotest:compute
 func TestOtherZoneLeavesWorkingSetupsAlone(t *testing.T) {
 	from, to := simulated(t)
 	for name, s := range map[string]setup{

@@ -35,8 +35,8 @@ var pipelineScopes = map[string][]pipelineScope{
 	},
 }
 
+//gotest:compute
 func TestSearchPipeline(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	require.Contains(t, pipelineScopes, *searchSize)
 	for _, scope := range pipelineScopes[*searchSize] {

@@ -28,8 +28,8 @@ var searchScopes = map[string][]searchScope{
 	"long":  {{ttls: []uint8{2}, forgetful: 3}, {ttls: []uint8{3}, forgetful: 1}, {ttls: []uint8{2}, forgetful: 1, refusals: true}},
 }
 
+//gotest:compute
 func TestSearch(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	require.Contains(t, searchScopes, *searchSize)
 	for _, scope := range searchScopes[*searchSize] {

@@ -13,8 +13,9 @@ import (
 )
 
 // TestSimulationEndpoint: `go test ./internal/testing/simclient -run TestSimulationEndpoint -sim.seeds 10000`.
+//
+//gotest:compute
 func TestSimulationEndpoint(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	for name, set := range map[string]sim.Settings{
 		"with all else": {Groups: someGroups}, "cut off together": TogetherRun(0), "led back": BackRun,
@@ -31,8 +32,9 @@ func TestSimulationEndpoint(t *testing.T) {
 
 // TestSimulationEveryday plays backups, evictions and planned failovers among the other faults, and wants each way to
 // a shorter pause taken: `go test ./internal/testing/simclient -run TestSimulationEveryday -sim.seeds 10000`.
+//
+//gotest:compute
 func TestSimulationEveryday(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	for name, set := range map[string]sim.Settings{
 		"sentinels": groupRun(node.DeposedFor), "endpoints": EndpointRun(groupRun(0)), "slots": {Slots: 2},
@@ -58,8 +60,9 @@ func groupRun(alone time.Duration) sim.Settings {
 
 // TestSimulationSentinel promotes copies that lag while the old master goes on for
 // those on its side: `go test ./internal/testing/simclient -run TestSimulationSentinel$ -sim.seeds 10000`.
+//
+//gotest:compute
 func TestSimulationSentinel(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	start := time.Now()
 	played, broken, seed, met, grants := PlaySeeds(*FirstSeed, max(*Seeds/5, 1), groupRun(node.DeposedFor))
@@ -83,8 +86,8 @@ func TestSimulationSentinel(t *testing.T) {
 	t.Log("\n" + out.String())
 }
 
+//gotest:compute
 func TestSimulationSentinelReplaysExactly(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	t.Parallel()
 	for seed := range uint64(6) {
@@ -100,8 +103,9 @@ func TestSimulationSentinelReplaysExactly(t *testing.T) {
 // majority of the sentinels was heard, and it takes no writes without a replica. One
 // is enough as long as the successor's quarantine is the longer by node.DeposedFor; with
 // neither, or without the longer quarantine, two hold the name.
+//
+//gotest:compute
 func TestSimulationSentinelBeyond(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	t.Run("no min-replicas", func(t *testing.T) { CutHolds(t, 0) })
 }

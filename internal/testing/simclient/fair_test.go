@@ -19,8 +19,9 @@ var simFairSeeds = flag.Int("sim.fair", 0, "how many seeds TestSimulationFair pl
 
 // TestSimulationFair plays runs in which callers queue:
 // `go test ./internal/testing/simclient -run TestSimulationFair$ -sim.fair 100000`.
+//
+//gotest:compute
 func TestSimulationFair(t *testing.T) {
-	testmain.Plain(t)
 	start, seeds := time.Now(), *simFairSeeds
 	if seeds == 0 {
 		seeds = max(testmain.Share(t, *Seeds)/3, 1)

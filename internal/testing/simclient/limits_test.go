@@ -11,8 +11,9 @@ import (
 )
 
 // TestSimulationBeyond breaks the assumptions: `go test ./internal/testing/simclient -run TestSimulationBeyond -sim.seeds 10000`.
+//
+//gotest:compute
 func TestSimulationBeyond(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	t.Parallel()
 	for i := range Limits {
@@ -24,8 +25,9 @@ func TestSimulationBeyond(t *testing.T) {
 
 // TestSimulationOneNodeBeyond: where two majorities meet in one node only, that
 // one is enough to break A2 or A4 of docs/design/safety.md.
+//
+//gotest:compute
 func TestSimulationOneNodeBeyond(t *testing.T) {
-	testmain.Plain(t)
 	testmain.Long(t)
 	t.Parallel()
 	for name, do := range map[string]func(g *Simulation, n int){

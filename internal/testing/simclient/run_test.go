@@ -55,8 +55,9 @@ func TestRegainVotesRejectsBadInput(t *testing.T) {
 }
 
 // TestSimulation plays many seeds: `go test ./internal/testing/simclient -run TestSimulation$ -sim.seeds 10000`.
+//
+//gotest:compute
 func TestSimulation(t *testing.T) {
-	testmain.Plain(t)
 	start := time.Now()
 	played, broken, seed, met, grants := PlaySeeds(*FirstSeed, max(testmain.Share(t, *Seeds), 1), sim.Settings{})
 	require.Empty(t, broken, "go test ./internal/testing/simclient -run TestSimulationOne -sim.seed %d -v", seed)

@@ -17,8 +17,8 @@ func playJobs(t *testing.T, set JobSettings) map[string]int {
 	return playSeeds(t, func(seed uint64) Result { return Jobs(t, seed, set) })
 }
 
+//gotest:compute
 func TestJobsOnTwentyHosts(t *testing.T) {
-	testmain.Plain(t)
 	if testmain.Short(t) {
 		playJobs(t, JobSettings{Ticks: 15})
 		return
@@ -33,13 +33,13 @@ func TestJobsOnTwentyHosts(t *testing.T) {
 	}
 }
 
+//gotest:compute
 func TestJobsMissNoTickWithoutFaults(t *testing.T) {
-	testmain.Plain(t)
 	require.Zero(t, playJobs(t, JobSettings{Ticks: testmain.Share(t, 40), Calm: true})["ticks missed"])
 }
 
+//gotest:compute
 func TestJobsWithOptions(t *testing.T) {
-	testmain.Plain(t)
 	for variant, set := range map[string]JobSettings{
 		"rerun":        {Rerun: true},
 		"period":       {OncePer: true},

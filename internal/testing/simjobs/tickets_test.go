@@ -11,8 +11,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
+//gotest:compute
 func TestTicketsOfHours(t *testing.T) {
-	testmain.Plain(t)
 	set := TicketSettings{Tickets: testmain.Share(t, 150)}
 	counts := playSeeds(t, func(seed uint64) Result { return Tickets(t, seed, set) })
 	require.Greater(t, counts["tickets redeemed"], set.Tickets/4)

@@ -6,12 +6,10 @@ import (
 	"os"
 	"runtime/debug"
 	"slices"
-	"strings"
-	"sync"
 	"testing"
 )
 
-// SizeVariable asks for more than the quick tests: "long" or "soak". It is no flag, because go test
+// SizeVariable asks for more than the quick tests: "long", "release" or "soak". It is no flag, because go test
 // would hand that to packages that do not know it.
 const SizeVariable = "TEST_SIZE"
 
@@ -19,9 +17,10 @@ const SizeVariable = "TEST_SIZE"
 type size int
 
 const (
-	quick size = iota // go test, make test
-	long              // make test-all, the gate
-	soak              // make soak
+	quick   size = iota // go test, make test
+	long                // the gate
+	release             // make release-check: also every older release, and the slowest cases of a table
+	soak                // make soak: the same with more rounds
 )
 
 // requestedSize reads SizeVariable. Without it, -run is a request too: whoever names a test wants it to run,
@@ -36,14 +35,13 @@ func requestedSize() (size, error) {
 		return quick, nil
 	case "long":
 		return long, nil
+	case "release":
+		return release, nil
 	case "soak":
 		return soak, nil
 	}
-	return quick, fmt.Errorf("%s=%q: use quick, long or soak", SizeVariable, text)
+	return quick, fmt.Errorf("%s=%q: use quick, long, release or soak", SizeVariable, text)
 }
-
-// deferred has the names of the tests that Plain has left to a run without the race detector.
-var deferred sync.Map
 
 func sizeOf(tb testing.TB) size {
 	tb.Helper()
@@ -51,15 +49,14 @@ func sizeOf(tb testing.TB) size {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	test, _, _ := strings.Cut(tb.Name(), "/")
-	if _, later := deferred.Load(test); later || testing.Short() {
+	if testing.Short() {
 		return quick
 	}
 	return asked
 }
 
 // LongReason is what a test says when Long skips it.
-const LongReason = "long: run it with -run, " + SizeVariable + "=long or make test-all"
+const LongReason = "long: name it with -run, or set " + SizeVariable + "=long"
 
 // Long skips a test unless long tests were requested.
 func Long(tb testing.TB) {
@@ -75,7 +72,25 @@ func Short(tb testing.TB) bool {
 	return sizeOf(tb) == quick
 }
 
-// Soak reports whether the test has time for what is too long for the gate.
+// Release reports whether the test has time for the cases that the gate leaves to the release check.
+func Release(tb testing.TB) bool {
+	tb.Helper()
+	return sizeOf(tb) >= release
+}
+
+// ReleaseReason is what a test says when ReleaseOnly skips it.
+const ReleaseReason = "only before a release: set " + SizeVariable + "=release"
+
+// ReleaseOnly skips a case that the gate leaves to the release check.
+func ReleaseOnly(tb testing.TB) {
+	tb.Helper()
+	if !Release(tb) {
+		tb.Skip(ReleaseReason)
+	}
+}
+
+// Soak reports whether the test may run in its largest size. It decides only how large a case is, and never whether
+// the case runs: the release check would miss that case.
 func Soak(tb testing.TB) bool {
 	tb.Helper()
 	return sizeOf(tb) == soak
@@ -84,21 +99,7 @@ func Soak(tb testing.TB) bool {
 // Share is how many of a long test's n rounds to play: a tenth in the quick tests, and five times as many in a soak.
 func Share(tb testing.TB, n int) int {
 	tb.Helper()
-	return [...]int{quick: max(n/10, 1), long: n, soak: 5 * n}[sizeOf(tb)]
-}
-
-// Plainly marks, in the output of go test -json, a test that is to run again without the race detector.
-const Plainly = "plainly"
-
-// Plain limits a top-level test to its quick part under the race detector, which slows a simulation down tenfold.
-// make test-all then runs all of it without the detector, in the time that other tests leave, so it must
-// not depend on a real clock. Call it before Long.
-func Plain(tb testing.TB) {
-	tb.Helper()
-	if Race() && !Short(tb) {
-		tb.Attr(Plainly, "")
-		deferred.Store(tb.Name(), true)
-	}
+	return [...]int{quick: max(n/10, 1), long: n, release: n, soak: 5 * n}[sizeOf(tb)]
 }
 
 // Race reports whether this program was built with the race detector.

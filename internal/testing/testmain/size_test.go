@@ -10,13 +10,12 @@ import (
 // recorder is a test that notes how it would have ended.
 type recorder struct {
 	testing.TB
-	ended, attr string
+	ended string
 }
 
 func (r *recorder) Skip(...any)           { r.ended = "skipped" }
 func (r *recorder) Fatal(...any)          { r.ended = "failed" }
 func (r *recorder) Fatalf(string, ...any) { r.ended = "failed" }
-func (r *recorder) Attr(key, _ string)    { r.attr = key }
 
 func setFlag(t *testing.T, name, value string) {
 	before := flag.Lookup(name).Value.String()
@@ -39,6 +38,7 @@ func TestLongTestsRunOnRequest(t *testing.T) {
 		{"", "false", "TestX", "", 100},
 		{"quick", "false", "TestX", "skipped", 10},
 		{"long", "false", "", "", 100},
+		{"release", "false", "", "", 100},
 		{"soak", "false", "TestX", "", 500},
 		{"long", "true", "TestX", "skipped", 10},
 	} {
@@ -56,11 +56,10 @@ func TestAMistypedSizeFails(t *testing.T) {
 	require.Equal(t, "failed", r.ended)
 }
 
-func TestPlainKeepsTheQuickPartUnderTheRaceDetector(t *testing.T) {
-	t.Cleanup(deferred.Clear)
-	r := request(t, "long", "false")
-	Plain(r)
-	require.Empty(t, r.ended)
-	require.Equal(t, Race(), r.attr == Plainly)
-	t.Run("in a subtest too", func(t *testing.T) { require.Equal(t, Race(), Short(t)) })
+func TestReleaseOnlySkipsInTheGate(t *testing.T) {
+	for size, ended := range map[string]string{"quick": "skipped", "long": "skipped", "release": "", "soak": ""} {
+		r := request(t, size, "false")
+		ReleaseOnly(r)
+		require.Equal(t, ended, r.ended, size)
+	}
 }
