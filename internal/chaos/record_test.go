@@ -152,7 +152,7 @@ func TestARenewalAfterTheHolderLetGoIsNoViolation(t *testing.T) {
 		require.NoError(t, err)
 		acquire.End = now.now()
 		r.begin(w.letGo(w.got(&acquire, lease)))
-		<-time.After(10 * anchorSlack)
+		time.Sleep(10 * anchorSlack)
 		require.NoError(t, lease.Extend(t.Context(), ttl))
 		w.renewed(redlock.RenewEvent{Names: lease.Names(), Until: lease.Until()})
 		require.NoError(t, lease.Release(t.Context()))

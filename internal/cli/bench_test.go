@@ -97,7 +97,7 @@ func appWithTimeout(t *testing.T, nodeTimeout time.Duration) *app {
 type slowDialer struct{ locktest.FarDialer }
 
 func (d slowDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
-	<-time.After(12 * d.Trip())
+	time.Sleep(12 * d.Trip())
 	return d.FarDialer.Dial(ctx, timeout)
 }
 

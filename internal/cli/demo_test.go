@@ -110,7 +110,7 @@ func (farServer) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.Proce
 
 func (s farServer) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, _ redis.Cmder) error {
-		<-time.After(s.roundTrip)
+		time.Sleep(s.roundTrip)
 		return ctx.Err()
 	}
 }

@@ -29,7 +29,7 @@ const slowWatchdog = "TEST_SLOW_WATCHDOG"
 
 func TestMain(m *testing.M) {
 	if delay, err := time.ParseDuration(os.Getenv(slowWatchdog)); err == nil && os.Args[0] == "watchdog" {
-		<-time.After(delay)
+		time.Sleep(delay)
 	}
 	if chaos.ChildMain() { // the test binary as a client of chaos
 		os.Exit(0)

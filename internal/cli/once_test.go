@@ -143,7 +143,7 @@ func TestTwentyHostsRunAJobOnceADay(t *testing.T) {
 		if day == 0 {
 			ran, err := os.Stat(log)
 			require.NoError(t, err)
-			<-time.After(time.Until(ran.ModTime().Add(period + time.Second)))
+			time.Sleep(time.Until(ran.ModTime().Add(period + time.Second)))
 		}
 	}
 }

@@ -285,7 +285,7 @@ func TestTTL07_HoldAtLeastKeepsShortJobsFromRunningTwice(t *testing.T) {
 	codes := make(chan int, 4)
 	for _, late := range []time.Duration{0, 20 * time.Millisecond, 50 * time.Millisecond, 90 * time.Millisecond} {
 		wg.Go(func() {
-			<-time.After(late)
+			time.Sleep(late)
 			codes <- run(t, f.env, "run", "--wait", "1s", "--hold-at-least", "10s", "job", "--", "true").code
 		})
 	}

@@ -33,7 +33,7 @@ func everySecondOfTwoHours() (schedule string, env []string) {
 }
 
 // nextSecond waits until a schedule that ticks every second has a new tick.
-func nextSecond() { <-time.After(time.Second) }
+func nextSecond() { time.Sleep(time.Second) }
 
 func TestAStartThatAGuessedZoneDropsSaysSo(t *testing.T) {
 	t.Parallel()

@@ -80,7 +80,7 @@ func (s *server) run() (err error) {
 		if err = db.Ping(); err == nil || time.Now().After(until) {
 			return err
 		}
-		<-time.After(20 * time.Millisecond)
+		time.Sleep(20 * time.Millisecond)
 	}
 }
 

@@ -123,7 +123,7 @@ func proxied(t *testing.T, n int) (servers realServers, proxies []*faultproxy.Pr
 // its quarantine, 3.01 s with a max TTL of 1 s.
 func oneFault(t *testing.T, kind, i int, servers realServers, proxies []*faultproxy.Proxy) {
 	t.Helper()
-	pause := func(d time.Duration) { <-time.After(d) }
+	pause := func(d time.Duration) { time.Sleep(d) }
 	switch kind {
 	case 0:
 		require.NoError(t, servers[i].Restart(t.Context(), true))
@@ -157,7 +157,7 @@ func writeFences(t *testing.T, l *redlock.Locker) {
 		} else {
 			fmt.Println("wrote", uint64(lease.Fence()))
 		}
-		<-time.After(3 * time.Millisecond)
+		time.Sleep(3 * time.Millisecond)
 		_ = lease.Release(context.Background()) // it may be lost: the number counts
 	}
 }

@@ -354,7 +354,7 @@ func TestTryAcquire_RetriesARefusedSealWithBackoff_OnRedis(t *testing.T) {
 				return errors.Is(err, c.is) // a majority said it
 			}, 10*time.Second, 10*time.Millisecond)
 
-			<-time.After(time.Second) // what the pipelines do meanwhile is what is looked at
+			time.Sleep(time.Second) // what the pipelines do meanwhile is what is looked at
 			require.ErrorContains(t, errOf(l.TryAcquire(t.Context(), "x")), c.says[1])
 			// A second has room for 10, 20, … 640 ms between two seals, and a connection check
 			// per connection runs two scripts more.

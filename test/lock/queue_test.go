@@ -429,7 +429,7 @@ func contendForReal(t *testing.T, all []*redlock.Locker, k kind, places int32) {
 					return
 				}
 				assert.True(t, inside.Add(1) <= places || k.name == readerKind.name, "too many at once")
-				<-time.After(time.Millisecond)
+				time.Sleep(time.Millisecond)
 				inside.Add(-1)
 				assert.NoError(t, lease.Release(ctx))
 			}

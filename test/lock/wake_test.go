@@ -345,7 +345,7 @@ func TestAcquire_SucceedsWithoutWakeUps_OnRedis(t *testing.T) {
 				got := make(chan error, 1)
 				go func() { got <- b.Do(t.Context(), "x", nothing, redlock.WithWait(longTTL/3)) }()
 				if lasts == longTTL {
-					<-time.After(ttl / 4)
+					time.Sleep(ttl / 4)
 					require.NoError(t, lease.Release(t.Context()))
 				}
 				require.NoError(t, <-got, "behind a TTL of %v", lasts)

@@ -106,7 +106,7 @@ func (c probedServer) measure(t *testing.T, replicas int) {
 		}
 		callers.Go(func() {
 			defer l.Close()
-			<-time.After(ramp * time.Duration(i) / time.Duration(*probingLockers))
+			time.Sleep(ramp * time.Duration(i) / time.Duration(*probingLockers))
 			for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
 				if l.Do(ctx, fmt.Sprint(i), func(context.Context) error { granted.Add(1); return nil }, redlock.WithWait(0)) != nil {
 					failed.Add(1)
@@ -124,9 +124,9 @@ func (c probedServer) measure(t *testing.T, replicas int) {
 		}
 		return now
 	}
-	<-time.After(ramp + 2*time.Second)
+	time.Sleep(ramp + 2*time.Second)
 	before := read()
-	<-time.After(window)
+	time.Sleep(window)
 	after := read()
 	rate := func(field string) float64 {
 		return 1e6 * (after[field] - before[field]) / (after["server_time_usec"] - before["server_time_usec"])

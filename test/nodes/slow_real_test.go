@@ -116,10 +116,10 @@ func holdForAMinute(ctx context.Context, l *redlock.Locker, name string, fault f
 		if leases[i], err = l.Acquire(ctx, fmt.Sprint(name, i)); err != nil {
 			return err
 		}
-		<-time.After(locktest.DefaultTTL / 3 / time.Duration(len(leases)))
+		time.Sleep(locktest.DefaultTTL / 3 / time.Duration(len(leases)))
 	}
 	fault()
-	<-time.After(time.Minute)
+	time.Sleep(time.Minute)
 	for _, lease := range leases {
 		lost = errors.Join(lost, lease.Err())
 	}
@@ -136,7 +136,7 @@ func measureStandstill(ctx context.Context) (most time.Duration) {
 	var late [steps]time.Duration
 	for i, sum := 0, time.Duration(0); ctx.Err() == nil; i = (i + 1) % steps {
 		began := time.Now()
-		<-time.After(step)
+		time.Sleep(step)
 		sum -= late[i]
 		late[i] = time.Since(began) - step
 		sum += late[i]
