@@ -123,21 +123,20 @@ func proxied(t *testing.T, n int) (servers realServers, proxies []*faultproxy.Pr
 // its quarantine, 3.01 s with a max TTL of 1 s.
 func oneFault(t *testing.T, kind, i int, servers realServers, proxies []*faultproxy.Proxy) {
 	t.Helper()
-	pause := func(d time.Duration) { time.Sleep(d) }
 	switch kind {
 	case 0:
 		require.NoError(t, servers[i].Restart(t.Context(), true))
-		pause(3100 * time.Millisecond)
+		time.Sleep(3100 * time.Millisecond)
 	case 1:
 		servers[i].Stop()
-		pause(300 * time.Millisecond)
+		time.Sleep(300 * time.Millisecond)
 		servers[i].Cont()
 	case 2:
 		proxies[i].Set(faultproxy.Fault{BlackholeUp: true, BlackholeDown: true})
-		pause(300 * time.Millisecond)
+		time.Sleep(300 * time.Millisecond)
 		proxies[i].Heal()
 	}
-	pause(100 * time.Millisecond)
+	time.Sleep(100 * time.Millisecond)
 }
 
 // writeFences writes the number of each lease into the file that it is told, while it has
