@@ -4,6 +4,8 @@
 //	go run ./test/model                       what make model searches
 //	go run ./test/model -long                 larger scopes
 //	go run ./test/model -v -run backed        the matching searches, with their counterexamples
+//
+// A search whose inputs are unchanged is not made again. Its result is in redlock-models, in the user's cache folder.
 package main
 
 import (
@@ -62,13 +64,14 @@ func searchAll(ctx context.Context, checks []check, verbose bool) error {
 			return fmt.Errorf("%w; Debian, Ubuntu: sudo apt-get install spin gcc", err)
 		}
 	}
+	earlier := openMemory()
 	results, errs := make([]result, len(checks)), make([]error, len(checks))
 	cores := make(chan struct{}, min(runtime.GOMAXPROCS(0), 4)) // each may take gigabytes
 	var searches sync.WaitGroup
 	for i := range checks {
 		cores <- struct{}{}
 		searches.Go(func() {
-			results[i], errs[i] = checks[i].search(ctx)
+			results[i], errs[i] = checks[i].search(ctx, sources, earlier)
 			<-cores
 		})
 	}
@@ -97,7 +100,11 @@ func (c *check) report(out io.Writer, r result, verbose bool) error {
 	if c.rule != "" {
 		outcome += "; the rule: " + c.rule
 	}
-	fmt.Fprintf(out, "%-12s %-48s %10d states %6.1f s  %s\n", c.model+".pml", c.scope, r.states, r.took.Seconds(), outcome)
+	took := fmt.Sprintf("%6.1f s", r.took.Seconds())
+	if r.recalled {
+		took = "(cached)"
+	}
+	fmt.Fprintf(out, "%-12s %-48s %10d states %s  %s\n", c.model+".pml", c.scope, r.states, took, outcome)
 	if broke && (verbose || !c.breaks) {
 		fmt.Fprintf(out, "    %s\n", strings.Join(r.counterexample, "\n    "))
 	}

@@ -12,8 +12,6 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// These tests need no Spin.
-
 func TestMain(m *testing.M) { testmain.Run(m) }
 
 // guardNames returns the names of a model's guards, each of which must state its rule.

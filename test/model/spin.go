@@ -2,7 +2,9 @@ package main
 
 import (
 	"context"
+	"crypto/sha256"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"regexp"
@@ -18,20 +20,56 @@ import (
 type result struct {
 	states         int
 	took           time.Duration // with the compiler
+	recalled       bool          // an earlier run has made this search
 	counterexample []string      // a shortest one, a line for each step; nil if the model holds
 }
 
-// search generates the verifier of a check in a temporary folder, and runs it.
-func (c *check) search(ctx context.Context) (r result, err error) {
+// output is what Spin and its verifier printed in a search.
+type output struct {
+	Report string `json:"report"`
+	Trail  string `json:"trail"` // the replay of a counterexample
+}
+
+// search returns the result of a check: from the memory if that has the same search, and otherwise from Spin.
+func (c *check) search(ctx context.Context, models fs.FS, earlier memory) (r result, err error) {
 	start := time.Now()
 	dir, err := os.MkdirTemp("", "redlock-model-")
 	if err != nil {
 		return r, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	if err := os.CopyFS(dir, sources); err != nil {
+	if err = os.CopyFS(dir, models); err != nil {
 		return r, err
 	}
+	key, err := c.hashInputs(ctx, dir)
+	if err != nil {
+		return r, err
+	}
+	out, recalled := earlier.recall(key)
+	if !recalled {
+		if out, err = c.verify(ctx, dir); err != nil {
+			return r, err
+		}
+		earlier.keep(key, out)
+	}
+	r = result{took: time.Since(start), recalled: recalled, counterexample: readTrail(out.Trail)}
+	r.states, _, err = readReport(out.Report)
+	return r, err
+}
+
+// hashInputs returns a hash of all that decides a search: the preprocessed model, Spin's version and the flags.
+func (c *check) hashInputs(ctx context.Context, dir string) (string, error) {
+	model, err := run(ctx, dir, "gcc", slices.Concat([]string{"-std=gnu99", "-E", "-P", "-x", "c"}, c.defineFlags(), []string{c.model + ".pml"})...)
+	if err != nil {
+		return "", err
+	}
+	version, err := run(ctx, dir, "spin", "-V")
+	compiler, verifier := c.flags()
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, version, compiler, verifier, model))), err
+}
+
+// flags returns the arguments of the compiler and of the verifier.
+func (c *check) flags() (compiler, verifier []string) {
 	optimize, table := "-O1", "-w24"
 	switch {
 	case c.model == "change", c.model == "ledger", (c.model == "failover" || c.model == "queue") && c.breaks: // much code, and few states
@@ -41,33 +79,38 @@ func (c *check) search(ctx context.Context) (r result, err error) {
 	case c.breaks, c.model == "failover":
 		optimize = "-O0" // most of these end before an optimizer would
 	}
-	if _, err := c.spin(ctx, dir, "-a"); err != nil {
-		return r, err
-	}
 	// Breadth first, so that a counterexample is a shortest one. Every state is stored whole: no hash can hide one.
-	if _, err := run(ctx, dir, "gcc", optimize, "-w", "-DBFS", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=8192", "-o", "pan", "pan.c"); err != nil {
-		return r, err
+	return []string{optimize, "-w", "-DBFS", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=8192", "-o", "pan", "pan.c"}, []string{table}
+}
+
+// verify generates the verifier of a check in dir, and runs it. A search that does not reach its end is an error.
+func (c *check) verify(ctx context.Context, dir string) (out output, err error) {
+	if _, err = c.spin(ctx, dir, "-a"); err != nil {
+		return out, err
 	}
-	report, err := run(ctx, dir, "./pan", table)
-	if err != nil {
-		return r, err
+	compiler, verifier := c.flags()
+	if _, err = run(ctx, dir, "gcc", compiler...); err != nil {
+		return out, err
 	}
-	var violated bool
-	if r.states, violated, err = readReport(report); err == nil && violated {
-		var trail string
-		trail, err = c.spin(ctx, dir, "-t", "-T", "-B")
-		r.counterexample = readTrail(trail)
+	if out.Report, err = run(ctx, dir, "./pan", verifier...); err != nil {
+		return out, err
 	}
-	r.took = time.Since(start)
-	return r, err
+	_, violated, err := readReport(out.Report)
+	if err == nil && violated {
+		out.Trail, err = c.spin(ctx, dir, "-t", "-T", "-B")
+	}
+	return out, err
+}
+
+func (c *check) defineFlags() (flags []string) {
+	for _, d := range c.defines {
+		flags = append(flags, "-D"+d)
+	}
+	return flags
 }
 
 func (c *check) spin(ctx context.Context, dir string, args ...string) (string, error) {
-	var defines []string
-	for _, d := range c.defines {
-		defines = append(defines, "-D"+d)
-	}
-	return run(ctx, dir, "spin", slices.Concat(defines, args, []string{c.model + ".pml"})...)
+	return run(ctx, dir, "spin", slices.Concat(c.defineFlags(), args, []string{c.model + ".pml"})...)
 }
 
 func run(ctx context.Context, dir, program string, args ...string) (string, error) {
