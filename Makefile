@@ -9,14 +9,13 @@ SHELL := /bin/bash
 NESTED  := $(patsubst ./%/go.mod,%,$(sort $(shell find . -mindepth 2 -name go.mod -not -path './.*' -not -path '*/testdata/*')))
 MODULES := . $(NESTED)
 
-# Real servers answer in real time, so results are never taken from the cache. What go vet
-# finds make lint finds, once.
-TESTFLAGS ?= -count=1 -timeout 30m -vet=off
+# For each test program. Real servers answer in real time, so results are never taken from Go's cache.
+TESTFLAGS ?= -test.timeout=30m
 FUZZTIME  ?= 20s
-RACECOUNT ?= 3
 SEEDS     ?= 10000
 FAIRSEEDS ?= 1000
 FIRSTSEED ?= 0
+PACKAGES  ?= ./...
 
 GOLANGCI_VERSION := v2.15.0
 GOLANGCI         := $(CURDIR)/bin/golangci-lint-$(GOLANGCI_VERSION)
@@ -33,27 +32,32 @@ export TESTCONTAINERS_HOST_OVERRIDE ?= 127.0.0.1
 endif
 
 # The image for containers: the one that "make image" builds, unless you name one.
-test-all flakes chaos image: export REDLOCK_REDIS_IMAGE ?= redlock/redis:local
+test-long race-all campaigns flakes chaos image: export REDLOCK_REDIS_IMAGE ?= redlock/redis:local
 
 # The race detector's own pause at the end of a process; no goroutine is left by then.
 export GORACE ?= atexit_sleep_ms=0
 
-# Half of a first run is the compiler. Builds with the race detector share nothing with a plain go build, so they have
-# flags of their own: no debug information, and no inlining in other people's modules. All other builds have none.
-# Big modules that the tests hardly run are not optimized either. SQLite is translated C, with memory of its own
-# that the race detector does not watch.
+# Half of a first run is the compiler. Big modules that the tests hardly run are not optimized.
 BULKY := go.etcd.io go.uber.org/zap go.mongodb.org google.golang.org go.opentelemetry.io modernc.org golang.org/x/crypto golang.org/x/net $(addprefix github.com/, \
 	compose-spec felixge hibiken jackc klauspost moby redis/rueidis riverqueue testcontainers \
 	gabriel-vasile go-playground goccy leodido pelletier quic-go ugorji)
-export RACEFLAGS := -race '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false \
-	-gcflags=github.com/redlock-go/...=-dwarf=false $(foreach m,$(BULKY),'-gcflags=$(m)/...=-dwarf=false -l -N') \
-	'-gcflags=modernc.org/sqlite/lib=-dwarf=false -l -N -race=false'
+BULKYFLAGS := $(foreach m,$(BULKY),'-gcflags=$(m)/...=-dwarf=false -l -N')
+
+# Builds with the race detector share nothing with a plain go build, so they also have no debug information, and no
+# inlining in other people's modules. SQLite is translated C, with memory of its own that the race detector does not watch.
+RACEFLAGS := -race '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false -gcflags=github.com/redlock-go/...=-dwarf=false \
+	$(BULKYFLAGS) '-gcflags=modernc.org/sqlite/lib=-dwarf=false -l -N -race=false'
+
+# .ci/gotest builds the tests with these flags, and the tests build their programs with them.
+test-long golangci: export TEST_BUILDFLAGS = $(BULKYFLAGS)
+race race-all campaigns flakes: export TEST_BUILDFLAGS = $(RACEFLAGS)
 
 # The compiler and the simulations are faster if the collector runs less often.
-test test-all test-tools servers race flakes chaos cover sim model model-long interleavings mutants vet golangci actionlint: export GOGC ?= 400
+export GOGC ?= 400
+bench bench-network bench-sale bench-crash demo release: GOGC = 100
 
-# Long tests run on request; see internal/testing/testmain.
-test-all chaos cover: export TEST_SIZE ?= long
+# Runs the part of the tests that has this name in .ci/gotest/parts.go.
+part = go run ./.ci/gotest -part $(1) -only '$(value ONLY)' -- $(TESTFLAGS)
 
 # Spin and the search of the Go code, side by side.
 search = log=$$(mktemp); trap 'rm -f "$$log"' EXIT; status=0; \
@@ -82,68 +86,73 @@ demo: ## the limited sale on five in-memory nodes, without and with the lock
 
 .PHONY: test
 test: redis ## the quick tests of the root module, with real servers
-	@go run ./.ci/gotest -p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) $(TESTFLAGS) # one more than there are cores, since tests wait
+	@$(call part,quick)
 
-.PHONY: test-all
-test-all: cc redis databases image-if-engine ## every module with the race detector, and the long tests: failovers, containers, mutants
-	@go run ./.ci/gotest -all $(RACEFLAGS) $(TESTFLAGS)
+.PHONY: test-compute
+test-compute: ## the long tests that only compute: mutants, storms, simulations (here and below, ONLY selects folders)
+	@$(call part,compute)
 
-.PHONY: soak
-soak: ## what is too long for the gate: five times the rounds, many seeds, larger models (the simulator's FIRSTSEED)
-	@status=0; \
-	$(MAKE) test-all TEST_SIZE=soak TESTFLAGS='$(TESTFLAGS) -timeout 2h' || status=1; \
-	$(MAKE) sim || status=1; \
-	$(MAKE) interleavings SEEDS=200 FIRSTSEED=0 || status=1; \
-	$(MAKE) model-long || status=1; \
-	exit $$status
+.PHONY: test-long
+test-long: redis databases image-if-engine ## the long tests of every module, on real servers: failovers, containers, releases
+	@$(call part,long)
+
+.PHONY: race
+race: cc redis ## the quick tests of the library with the race detector
+	@$(call part,race)
 
 .PHONY: test-tools
 test-tools: ## the tests of the programs in .ci
-	go test $(TESTFLAGS) ./.ci/gotest ./.ci/release
+	go test -count=1 -vet=off ./.ci/gotest ./.ci/release
+
+.PHONY: release-check
+release-check: ## all that is too long for the gate, part by part (PARTS='campaigns servers' selects; SOAK=1 runs them larger)
+	@.ci/release-check $(PARTS)
+
+.PHONY: race-all
+race-all: cc redis databases image-if-engine ## make test and test-long with the race detector, and beside every release
+	@$(call part,race-all)
+
+.PHONY: campaigns
+campaigns: cc redis image-if-engine ## minutes of faults on real servers, one package at a time
+	@$(call part,campaigns)
+
+.PHONY: chaos
+chaos: image ## race-all and campaigns for chaos_test alone: the tests that break real servers, also in containers
+	@$(MAKE) --no-print-directory -j1 -k race-all campaigns ONLY=chaos_test
 
 .PHONY: servers
 servers: ## the tests of real servers on Redis 6.0, 8.0 and 8.6, Valkey 8.1 and 9.1 (Debian's; SERVERS=DIR keeps them)
 	.ci/servers
 
-.PHONY: race
-race: cc redis ## the quick tests of every module with the race detector, several times and in random order (RACECOUNT=3)
-	@for run in $$(seq $(RACECOUNT)); do go run ./.ci/gotest -all $(RACEFLAGS) $(TESTFLAGS) -shuffle=on; done
-
 .PHONY: flakes
-flakes: cc redis databases image-if-engine ## the quick tests of every module 20 times beside two busy loops (LONG=1: the long ones too; RUNS, AT_ONCE, ONLY)
+flakes: cc redis databases image-if-engine ## the quick tests of every module 20 times beside two busy loops (LONG=1: those of test-long too; RUNS, AT_ONCE, ONLY)
 	@ONLY='$(value ONLY)' $(if $(LONG),TEST_SIZE=long) .ci/flakes
 
-.PHONY: chaos
-chaos: cc image ## the tests that break real servers in containers
-	@go -C chaos_test test $(RACEFLAGS) -v $(TESTFLAGS) ./...
-
 .PHONY: bench
-bench: redis ## measure against the peers: over a network, then on loopback; about five minutes
-	go -C bench run .
+bench: redis ## measure against the peers: over a network, then on loopback; about five minutes (BENCHFLAGS)
+	go -C bench run . $(BENCHFLAGS)
 
 .PHONY: bench-network
 bench-network: redis ## the first table alone: round trips over links with a delay, in three minutes
-	go -C bench run . -run '^N'
+	go -C bench run . -run '^N' $(BENCHFLAGS)
 
 .PHONY: bench-sale
 bench-sale: redis ## thousands of buyers of one product, beside the peers and etcd if it is in PATH: four minutes
-	go -C bench run . -sale
+	go -C bench run . -sale $(BENCHFLAGS)
 
 .PHONY: bench-crash
 bench-crash: redis ## the time without a grant after a server's crash: a minute
-	go -C bench run . -crash
+	go -C bench run . -crash $(BENCHFLAGS)
 
 .PHONY: cover
-cover: cc redis ## coverage of the root module
-	go test -race $(TESTFLAGS) -coverprofile=coverage.out -coverpkg=./... ./...
+cover: redis ## how much of the root module the quick tests cover (PACKAGES selects the tests)
+	go test -count=1 -vet=off -coverprofile=coverage.out -coverpkg=./... $(TESTFLAGS) $(PACKAGES)
 	@go tool cover -func=coverage.out | tail -1
 
 .PHONY: fuzz
 fuzz: ## every fuzz target for FUZZTIME (20s)
-	@for pkg in $$(go list ./...); do \
-		for target in $$(go test -list '^Fuzz' $$pkg | grep '^Fuzz' || true); do \
-			echo "== $$pkg $$target"; go test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$pkg; \
-		done; \
+	@grep -rEo --include='*_test.go' '^func Fuzz[[:alnum:]_]*' . | sort | while IFS=': ' read -r file _ target; do \
+		echo "== $${file%/*} $$target"; go -C "$${file%/*}" test -vet=off -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME); \
 	done
 
 .PHONY: lint
@@ -153,17 +162,12 @@ lint: fmt actionlint golangci ## gofmt and golangci-lint, which has all of go ve
 fmt: ## fail if gofmt would change a file
 	@out=$$(gofmt -l -s .); if [ -n "$$out" ]; then echo "not formatted, run gofmt -s -w on:" >&2; echo "$$out" >&2; exit 1; fi
 
-.PHONY: vet
-vet: ## go vet in every module
-	@failed=; $(foreach m,$(MODULES),echo "== go -C $(m) vet ./..."; go -C $(m) vet ./... || failed+=" $(m)";) \
-	if [ -n "$$failed" ]; then echo "make vet: failed in:$$failed" >&2; exit 1; fi
-
 # The nested modules share one run in a temporary workspace, because a run for each would analyse all dependencies again.
 # A workspace has the newest version that any of its modules requires, so the root has a run of its own with the oldest.
-# With RACEFLAGS both read what make test-all compiles.
+# With TEST_BUILDFLAGS both read what make test-long compiles.
 .PHONY: golangci
-golangci: cc $(GOLANGCI)
-	@export GOFLAGS="$$(go env GOFLAGS) $$RACEFLAGS"; status=0; \
+golangci: $(GOLANGCI)
+	@export GOFLAGS="$$(go env GOFLAGS) $$TEST_BUILDFLAGS"; status=0; \
 	$(GOLANGCI) run ./... ./.ci/*/ || status=1; \
 	work=$$(mktemp -d); trap 'rm -rf "$$work"' EXIT; export GOWORK=$$work/go.work; \
 	go work init $(abspath $(MODULES)); \
@@ -260,12 +264,12 @@ sim: ## the simulator on many seeds (SEEDS=10000, FAIRSEEDS=1000, from FIRSTSEED
 	go test -count=1 -vet=off -run 'TestSimulationLists|TestAimedRunsKeepTheirGuards' -timeout 0 -v ./test/guards -sim.seeds $(SEEDS) -sim.first $(FIRSTSEED)
 
 .PHONY: model
-model: cc spin ## search the models in test/model, and the lease's own state machine, to the end: about three minutes
+model: cc spin ## search the models in test/model, and the lease's own state machine, to the end; Spin skips what it has searched before
 	@$(call search,,gate)
 
 .PHONY: model-long
-model-long: cc spin ## the same in larger scopes: fifteen minutes, and gigabytes of memory
-	@$(call search,-long,long)
+model-long: cc spin ## the same in larger scopes: fifteen minutes, and gigabytes of memory (ROWS: only Spin's rows with this text)
+	@$(if $(ROWS),go run ./test/model -long -run '$(ROWS)',$(call search,-long,long))
 
 .PHONY: interleavings
 interleavings: ## whole Lockers that may stop at each lock, channel operation and clock reading (SEEDS, FIRSTSEED, PLAYFLAGS)

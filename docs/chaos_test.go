@@ -15,7 +15,7 @@ import (
 func runFirstChaos(t *testing.T, lines string) {
 	t.Helper()
 	testmain.NeedRedis(t)
-	needs(t, "/usr/bin/python3 -c 'import redis'")
+	needs(t, "python3-redis", "/usr/bin/python3 -c 'import redis'")
 	out := sh(t, withRedlock(t), "", strings.TrimSpace(lines)+" 2>/dev/null || echo exit $?", "TMPDIR="+t.TempDir())
 	shape := func(text string) string { return regexp.MustCompile(`[\d.]+| +`).ReplaceAllString(text, "") }
 	_, shown, _ := strings.Cut(page(t, "docs/chaos-testing.md"), "lock.py\n")

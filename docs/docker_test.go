@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // localImage is what make image builds, so that nothing is pulled.
@@ -23,7 +25,7 @@ const bounded = "sleep() { [ $((naps += 1)) -lt 600 ] || exit 1; command sleep 0
 // dockerName returns a name for what the test makes in Docker, so that it touches nothing else there.
 func dockerName(t *testing.T) string {
 	t.Helper()
-	needs(t, "docker image inspect "+localImage)
+	needs(t, "the Redis image", "docker image inspect "+localImage)
 	return "redlock-docs-" + strings.ToLower(rand.Text()[:8])
 }
 
@@ -38,7 +40,7 @@ func atEnd(t *testing.T, lines string) {
 func runContainer(t *testing.T, lines string) {
 	t.Helper()
 	own := strings.NewReplacer("OWN", dockerName(t), "IMAGE", localImage)
-	needs(t, `[ "$(docker version -f '{{.Server.Arch}}')" = amd64 ]`)
+	needs(t, "a container engine on amd64", `[ "$(docker version -f '{{.Server.Arch}}')" = amd64 ]`)
 	dir := release(t, "make release ONLY=linux/amd64")
 	require.NoError(t, os.CopyFS(dir+"/deploy/container", os.DirFS("deploy/container")))
 	write(t, dir+"/deploy/container/Dockerfile", own.Replace(changed(t, page(t, "deploy/container/Dockerfile"), "FROM redlock:", "FROM OWN:",
@@ -83,7 +85,7 @@ func movedPorts(t *testing.T) *strings.Replacer {
 func runCompose(t *testing.T, lines string) {
 	t.Helper()
 	own := "export REDLOCK_REDIS_IMAGE=" + localImage + " COMPOSE_FILE=docker-compose.yml COMPOSE_PROJECT_NAME=" + dockerName(t) + "\n"
-	needs(t, "command -v docker-compose")
+	testmain.NeedProgram(t, "docker-compose")
 	dir, moved := withRedlock(t), movedPorts(t)
 	for _, file := range []string{"Makefile", "docker-compose.yml"} {
 		write(t, dir+"/"+file, moved.Replace(page(t, file)))

@@ -57,7 +57,7 @@ func pythonBlocks(t *testing.T) (function, use string) {
 
 func startPython(t *testing.T) *python {
 	t.Helper()
-	needs(t, debianPython+` -c 'import importlib.util as u, sys; sys.exit(not u.find_spec("redis"))' # python3-redis`)
+	needs(t, "python3-redis", debianPython+` -c 'import importlib.util as u, sys; sys.exit(not u.find_spec("redis"))'`)
 	cmd := exec.Command(debianPython, "-c", interpreter) // it ends with its input
 	cmd.Stderr = os.Stderr
 	in, err := cmd.StdinPipe()

@@ -53,7 +53,7 @@ func readmeCode(t *testing.T, have string) string {
 // README's table. It runs on servers that were never initialised, waits as long as the README says, and acquires the lock.
 func TestReadmeProgram(t *testing.T) {
 	testmain.Long(t)
-	needs(t, "go list -deps ./examples/first")
+	needs(t, "the library's dependencies", "go list -deps ./examples/first")
 	const plainClient, nodes = `redis.NewClient(&redis.Options{Addr: "localhost:6379"})`, "redlock.Universal(rdb)"
 	servers := redistest.Start(t, 3, redisproc.Options{})
 	plain, cache, primary := servers[0], servers[1], servers[2]

@@ -8,13 +8,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // runSentinel starts three servers and three sentinels from the page's configuration files, on loopback, and runs the
 // page's commands against them.
 func runSentinel(t *testing.T, lines string) {
 	t.Helper()
-	needs(t, "command -v redis-server")
+	testmain.NeedRedis(t)
 	confs := regexp.MustCompile("(?s)```conf\n(.*?)```").FindAllStringSubmatch(page(t, "docs/deploying.md"), -1)
 	require.Len(t, confs, 2)
 	free := ports(t, 6)

@@ -14,7 +14,7 @@ import (
 func TestComposeFileForTests(t *testing.T) {
 	testmain.Long(t)
 	own := "export COMPOSE_FILE=compose.yml COMPOSE_PROJECT_NAME=" + dockerName(t) + "\n"
-	needs(t, "command -v docker-compose")
+	testmain.NeedProgram(t, "docker-compose")
 	self, err := os.Executable()
 	require.NoError(t, err)
 	file := regexp.MustCompile("(?s)```yaml\n(.*?)```").FindStringSubmatch(page(t, "docs/testing.md"))

@@ -16,10 +16,10 @@ import (
 // offline begins a script in which Go takes modules from its cache alone.
 const offline = "set -e\nexport GOPROXY=off GONOPROXY=none GOSUMDB=off GOWORK=off\n"
 
-// needs skips the test on a machine where a command fails. In the gate it fails instead.
-func needs(t *testing.T, command string) {
+// needs skips the test on a machine where a command that looks for something fails. In the gate it fails instead.
+func needs(t *testing.T, what, command string) {
 	t.Helper()
-	testmain.NeedCommand(t, offline+command)
+	testmain.NeedCommand(t, what, offline+command)
 }
 
 // changed replaces old texts by new ones. Each must be there, or the test would touch what is not its own.
@@ -69,9 +69,9 @@ func TestGoInstall(t *testing.T) {
 func importing(like string, packages ...string) func(*testing.T, string) {
 	return func(t *testing.T, lines string) {
 		t.Helper()
-		needs(t, "go -C "+like+" list -deps .")
+		needs(t, "the nested modules' dependencies", "go -C "+like+" list -deps .")
 		if strings.Contains(lines, "sed -i") {
-			needs(t, "sed --version") // GNU's
+			needs(t, "GNU sed", "sed --version")
 		}
 		dir := t.TempDir()
 		write(t, dir+"/user.go", "package user\nimport _ \""+strings.Join(packages, "\"\nimport _ \"")+"\"\n")
@@ -94,7 +94,7 @@ func release(t *testing.T, lines string) string {
 
 func runRelease(t *testing.T, lines string) {
 	t.Helper()
-	needs(t, "command -v sha256sum")
+	testmain.NeedProgram(t, "sha256sum")
 	dir := release(t, lines)
 	sh(t, dir, dir+"/bin/release", "set -e\nsha256sum -c SHA256SUMS\nls redlock_*_amd64.deb redlock_*.image.tar\ntar -xzf redlock_*_linux_*.tar.gz redlock share")
 }
@@ -103,7 +103,7 @@ func runRelease(t *testing.T, lines string) {
 // test stands in for --now: it starts what the enabled unit says.
 func runService(t *testing.T, lines string) {
 	t.Helper()
-	needs(t, "command -v systemctl")
+	testmain.NeedProgram(t, "systemctl")
 	f := newFleet(t)
 	write(t, f.dir+"/redlock.env", f.address.Replace(page(t, "deploy/systemd/redlock.env")))
 	write(t, f.dir+"/scheduler.service", changed(t, page(t, "deploy/systemd/scheduler.service"), "/usr/local/bin/scheduler", "echo it leads"))
@@ -119,7 +119,8 @@ $(sed -n 's|^ExecStart=/usr/bin/||p' "$unit")`
 // runCapacity measures briefly, with few leases and waiters, and patience for a busy machine. It looks at no figure.
 func runCapacity(t *testing.T, lines string) {
 	t.Helper()
-	needs(t, "command -v redis-server; go -C bench list -deps .")
+	testmain.NeedRedis(t)
+	needs(t, "the nested modules' dependencies", "go -C bench list -deps .")
 	flags := overlay(t, "bench/capacity.go",
 		"load: 5 * time.Second, leases: 5000, ttl: 3 * time.Second", "load: time.Second / 10, leases: 20, ttl: 10 * time.Second",
 		"waiting: 200, permits: 100, settle: 2 * time.Second, window: 6 * time.Second", "waiting: 4, permits: 3, settle: time.Second / 10, window: time.Second / 10",

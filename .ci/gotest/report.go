@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -32,13 +33,15 @@ type place struct{ pkg, test string }
 // report gathers what the tests of all modules say.
 type report struct {
 	out, times io.Writer
+	kinds      map[place]kind // of the top-level tests
 
 	mu                      sync.Mutex
 	said                    map[place][]string // until it is known whether anyone should see it
 	running                 map[place]bool     // the tests that have begun, and neither ended nor paused
 	passed, failed, skipped int
-	broken                  []string       // packages and modules
-	reasons                 map[string]int // of what was skipped
+	broken                  []string // packages and modules
+	omitted                 map[omission]int
+	cpu                     map[string]time.Duration // of each package's test program, with its children
 }
 
 var (
@@ -50,8 +53,17 @@ var (
 	crash = regexp.MustCompile(`^(panic|fatal error|SIG[A-Z]+|signal|ThreadSanitizer): `)
 )
 
-func newReport(out, times io.Writer) *report {
-	return &report{out: out, times: times, said: make(map[place][]string), running: make(map[place]bool), reasons: make(map[string]int)}
+func newReport(out, times io.Writer, packages []*testPackage) *report {
+	r := &report{
+		out: out, times: times, kinds: make(map[place]kind),
+		said: make(map[place][]string), running: make(map[place]bool), omitted: make(map[omission]int), cpu: make(map[string]time.Duration),
+	}
+	for _, p := range packages {
+		for test, k := range p.tests {
+			r.kinds[place{p.name(), test}] = k
+		}
+	}
+	return r
 }
 
 // read takes the events of one go test to their end, and says whether a package failed.
@@ -123,16 +135,23 @@ func (r *report) end(at place, outcome string) {
 	case outcome == "skip":
 		r.skipped++
 		r.keepAftermath(at)
-		for _, line := range said {
-			if why := reason.FindStringSubmatch(line); why != nil && !strings.Contains(line, "make test-all") { // that one runs them
-				r.reasons[why[1]]++
-			}
-		}
+		test, _, _ := strings.Cut(at.test, "/")
+		r.omitted[omissionOf(r.kinds[place{at.pkg, test}], lastReason(said))]++
 	default:
 		r.passed++
 		r.keepAftermath(at)
 		r.stray(at, said)
 	}
+}
+
+// lastReason returns the first line of the last entry in a test's log, which says why the test was skipped.
+func lastReason(said []string) (why string) {
+	for _, line := range said {
+		if entry := reason.FindStringSubmatch(line); entry != nil {
+			why = entry[1]
+		}
+	}
+	return why
 }
 
 // keepAftermath gives the package what was printed after a test's verdict. go test -json files that under the test,
@@ -188,20 +207,41 @@ func (r *report) stray(at place, said []string) {
 	}
 }
 
-// problem is a module whose tests could not be run to their end.
-func (r *report) problem(module string, err error) {
+// charge notes the CPU time of a package's tests.
+func (r *report) charge(pkg string, cpu time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.broken = append(r.broken, fmt.Sprintf("%s (%v)", module, err))
+	r.cpu[pkg] = cpu
+}
+
+// showCPU names the packages that took the most CPU time.
+func (r *report) showCPU() {
+	const shown = 6
+	var most []string
+	for _, pkg := range slices.SortedFunc(maps.Keys(r.cpu), func(a, b string) int { return cmp.Compare(r.cpu[b], r.cpu[a]) }) {
+		most = append(most, fmt.Sprintf("%s %.0f s", strings.TrimPrefix(pkg, rootPath+"/"), r.cpu[pkg].Seconds()))
+	}
+	if len(most) > 0 {
+		fmt.Fprintf(r.out, "most CPU time: %s\n", strings.Join(most[:min(len(most), shown)], ", "))
+	}
+}
+
+// problem is a module or a package whose tests could not be run to their end.
+func (r *report) problem(where string, err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.broken = append(r.broken, fmt.Sprintf("%s (%v)", where, err))
 }
 
 // summary closes with a line that counts, and fails if anything did.
-func (r *report) summary(took time.Duration) error {
+func (r *report) summary(took time.Duration, neverBegun ...omission) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, why := range slices.Sorted(maps.Keys(r.reasons)) {
-		fmt.Fprintf(r.out, "skipped %d: %s\n", r.reasons[why], why)
+	r.showCPU()
+	for _, group := range neverBegun {
+		r.omitted[group] = 0
 	}
+	showOmissions(r.out, r.omitted)
 	fmt.Fprintf(r.out, "in %v:\n%d passed, %d failed, %d skipped\n", took.Round(time.Second), r.passed, r.failed, r.skipped)
 	if len(r.broken) == 0 {
 		return nil

@@ -15,14 +15,14 @@ concurrency:
 jobs:
   gate:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 45
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
           fetch-depth: 0 # a test builds the released client
 
-      # The gate needs root on Debian: it installs packages, and .ci/servers fetches those of other Debian releases.
+      # The gate needs root on Debian: it installs packages.
       # It starts a dockerd of its own, which needs the privileges, the host's cgroups, and a /tmp that is no overlay.
       # --init reaps the processes that tests orphan.
       - name: Run .ci/run in Debian, with the Go release that the newest dependencies need

@@ -59,7 +59,9 @@ func TestCompletionInRealShells(t *testing.T) {
 	} {
 		name := strings.Fields(shell.start)[0]
 		t.Run(name, func(t *testing.T) {
-			testmain.NeedCommand(t, "command -v tmux && command -v "+name+" && test -e "+bashCompletion)
+			testmain.NeedProgram(t, "tmux")
+			testmain.NeedProgram(t, name)
+			testmain.NeedCommand(t, "bash-completion", "test -e "+bashCompletion)
 			dir := t.TempDir()
 			testmain.WriteProgram(t, filepath.Join(dir, "redlock"), "#!/bin/sh\n"+strings.Join(asCommand, " ")+" exec '"+os.Args[0]+"' \"$@\"\n")
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "backup.sh"), nil, 0o600))

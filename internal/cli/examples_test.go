@@ -23,7 +23,7 @@ type stage struct {
 	servers int      // how many the examples name; REDLOCK_NODES has the first three
 	before  string   // a script that prepares what the examples assume
 	quick   []string // pairs of a text and its replacement, which only make an example end sooner or fill in a value
-	needs   string   // a command that fails if a tool is missing
+	needs   []string // programs
 }
 
 const (
@@ -40,11 +40,11 @@ var stages = map[string]stage{
 	"redlock":     {servers: 1},
 	"run":         {servers: 1, before: initialized},
 	"elect":       {servers: 1, before: initialized},
-	"inspect":     {servers: 1, before: held, needs: "command -v jq"},
+	"inspect":     {servers: 1, before: held, needs: []string{"jq"}},
 	"ls":          {servers: 1, before: initialized},
 	"history":     {servers: 1, before: ranNightly},
 	"top":         {servers: 1, before: initialized, quick: []string{"redlock top\n", "redlock top --count 1\n", "--every 10s", "--every 100ms"}},
-	"break":       {servers: 1, before: held, quick: []string{"TOKEN", `"$(redlock inspect --json backup | jq -r .token)"`}, needs: "command -v jq"},
+	"break":       {servers: 1, before: held, quick: []string{"TOKEN", `"$(redlock inspect --json backup | jq -r .token)"`}, needs: []string{"jq"}},
 	"reset":       {servers: 1, before: ranNightly},
 	"init":        {servers: 3, before: "export REDLOCK_MAX_TTL=1s\n"},
 	"reconfigure": {servers: 6, before: "export REDLOCK_MAX_TTL=1s\n" + initialized},
@@ -54,9 +54,9 @@ var stages = map[string]stage{
 		before: `for client in a b; do for step in 1 2; do echo job $client.1; done; done >work.log` + "\n",
 		quick:  []string{"--for 30s", "--for 4s --clients 2", "--seed 7", "--seed 7 --for 20s", "redlock chaos --self-hosted 1", shortChaos + " --scenario crash --self-hosted 1"},
 	},
-	"version":    {needs: "command -v jq"},
-	"completion": {needs: "command -v zsh && command -v fish"},
-	"man":        {needs: "command -v man"},
+	"version":    {needs: []string{"jq"}},
+	"completion": {needs: []string{"zsh", "fish"}},
+	"man":        {needs: []string{"man"}},
 }
 
 // waitsForAFailover reports whether an example takes too long for the gate.
@@ -113,10 +113,12 @@ func TestEveryExampleRuns(t *testing.T) {
 	for command, rows := range examples {
 		t.Run(command, func(t *testing.T) {
 			s := stages[command]
-			testmain.NeedCommand(t, s.needs)
+			for _, program := range s.needs {
+				testmain.NeedProgram(t, program)
+			}
 			var lines strings.Builder
 			for _, example := range rows {
-				if !waitsForAFailover(example.term) || testmain.Soak(t) {
+				if !waitsForAFailover(example.term) || testmain.Release(t) {
 					fmt.Fprintln(&lines, inItsShell(example.term))
 				}
 			}

@@ -15,7 +15,7 @@ import (
 
 // The page is read back from man, since roff has a meaning of its own for many characters, and the library for % and *.
 func TestManShowsAllThatTheHelpSays(t *testing.T) {
-	testmain.NeedCommand(t, "command -v man")
+	testmain.NeedProgram(t, "man")
 	source := call(t, nil, "man").out
 	require.Contains(t, source, `\-\-schedule`, "newer versions of groff print a bare hyphen as a typographic one")
 	require.NotContains(t, source, "'")

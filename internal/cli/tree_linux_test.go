@@ -246,7 +246,9 @@ const withoutProc = `unshare -m sh -c 'mount -t tmpfs none /proc; exec "$0" "$@"
 // needNamespaces skips a test that may not have a /proc of its own.
 func needNamespaces(t *testing.T) {
 	t.Helper()
-	testmain.NeedCommand(t, "unshare --pid --fork --mount-proc true")
+	if err := exec.Command("unshare", "--pid", "--fork", "--mount-proc", "true").Run(); err != nil {
+		testmain.Need(t, fmt.Errorf("needs the right to make a PID namespace with unshare: %w", err))
+	}
 }
 
 // The numbers in the /proc of another PID namespace are those of strangers.

@@ -7,6 +7,9 @@ import (
 	"testing"
 )
 
+// Lacking begins what a test says when it is skipped for want of something that .ci/run installs.
+const Lacking = "not installed: "
+
 // Need ends a test that lacks something, which err names: a server, a tool, a right or a commit.
 // The test is skipped, but fails with CI=true, where a skip would hide that nothing was checked.
 func Need(tb testing.TB, err error) {
@@ -24,9 +27,14 @@ func Need(tb testing.TB, err error) {
 func NeedProgram(tb testing.TB, name string) (path string) {
 	tb.Helper()
 	path, err := exec.LookPath(name)
-	Need(tb, err)
+	if err != nil {
+		Need(tb, lack(name, err))
+	}
 	return path
 }
+
+// lack returns an error whose first line names what is missing, and whose others have the cause.
+func lack(what string, cause error) error { return fmt.Errorf("%s%s\n%w", Lacking, what, cause) }
 
 // NeedRedis ends a test as Need does if there is no redis-server to start.
 func NeedRedis(tb testing.TB) {
@@ -34,11 +42,12 @@ func NeedRedis(tb testing.TB) {
 	NeedProgram(tb, "redis-server")
 }
 
-// NeedCommand ends a test as Need does unless a shell command succeeds.
-func NeedCommand(tb testing.TB, command string) {
+// NeedCommand ends a test as Need does unless a shell command succeeds. What names, for the reader, the thing
+// that the command looks for.
+func NeedCommand(tb testing.TB, what, command string) {
 	tb.Helper()
 	if out, err := exec.CommandContext(tb.Context(), "sh", "-c", command).CombinedOutput(); err != nil {
-		Need(tb, fmt.Errorf("needs %q: %w\n%s", command, err, out))
+		Need(tb, lack(what, fmt.Errorf("%s: %w\n%s", command, err, out)))
 	}
 }
 

@@ -13,7 +13,7 @@ func TestNeedSkipsButFailsInCI(t *testing.T) {
 		for name, need := range map[string]func(testing.TB){
 			"error":   func(tb testing.TB) { Need(tb, errors.New("no server")) },
 			"program": func(tb testing.TB) { NeedProgram(tb, "no-such-program") },
-			"command": func(tb testing.TB) { NeedCommand(tb, "false") },
+			"command": func(tb testing.TB) { NeedCommand(tb, "a tool", "false") },
 			"commit":  func(tb testing.TB) { NeedCommit(tb, "no-such-commit") },
 		} {
 			r := &recorder{TB: t}
@@ -21,7 +21,7 @@ func TestNeedSkipsButFailsInCI(t *testing.T) {
 			require.Equal(t, want, r.ended, name)
 		}
 		r := &recorder{TB: t}
-		NeedCommand(r, NeedProgram(r, "true"))
+		NeedCommand(r, "a tool", NeedProgram(r, "true"))
 		require.Empty(t, r.ended)
 	}
 }

@@ -109,11 +109,11 @@ func Race() bool {
 }
 
 // BuildFlags returns the variable with which go builds as this test was built, and so finds the dependencies compiled.
-// RACEFLAGS comes from the Makefile.
+// TEST_BUILDFLAGS comes from the Makefile.
 func BuildFlags() string {
-	flags := "GOFLAGS=" + os.Getenv("GOFLAGS")
+	flags := "GOFLAGS=" + os.Getenv("GOFLAGS") + " " + os.Getenv("TEST_BUILDFLAGS")
 	if Race() {
-		flags += " -race " + os.Getenv("RACEFLAGS")
+		flags += " -race"
 	}
 	return flags
 }

@@ -1,4 +1,4 @@
-name: Soak
+name: Release check
 
 on:
   schedule:
@@ -9,9 +9,9 @@ permissions:
   contents: read
 
 jobs:
-  soak:
+  release-check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 300
     steps:
       - uses: actions/checkout@v5
         with:
@@ -19,8 +19,8 @@ jobs:
           fetch-depth: 0 # a test builds the released client
 
       # ci.yml explains the container's options.
-      - name: Run make soak in Debian, with the Go release that the newest dependencies need
+      - name: Run make release-check in its larger size, in Debian, with the Go release that the newest dependencies need
         run: |
           release=$(sed -En 's/^go ([0-9]+\.[0-9]+).*/\1/p' test/interop/go.mod)
           docker run --rm --init --privileged --cgroupns host --volume /tmp \
-            --volume "$PWD:/src" --workdir /src "golang:$release-bookworm" .ci/run soak "FIRSTSEED=$((GITHUB_RUN_NUMBER * 10000))"
+            --volume "$PWD:/src" --workdir /src "golang:$release-bookworm" .ci/run release-check SOAK=1 "FIRSTSEED=$((GITHUB_RUN_NUMBER * 10000))"

@@ -1,0 +1,88 @@
+package main
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// These tests are about the scripts around this program: what they run, and that a failure stops them.
+
+// needNoRun are the targets of make that neither the gate nor the release check has to run.
+var needNoRun = []string{
+	"help", "tools", "image", // check nothing
+	"up", "down", "release", // the tests of the manual run them
+	"chaos", "release-check", // only run other targets
+}
+
+// script runs a command in dir, with a make that notes its arguments, and fails if they contain failing.
+func script(t *testing.T, dir, failing string, command ...string) (makes []string, printed string, err error) {
+	t.Helper()
+	bin := t.TempDir()
+	testmain.WriteProgram(t, filepath.Join(bin, "make"), "#!/bin/sh\necho \"$*\" >>"+bin+"/calls\ncase \"$*\" in *'"+failing+"'*) exit 2 ;; esac\n")
+	cmd := exec.CommandContext(t.Context(), "env", append([]string{"PATH=" + bin + ":" + os.Getenv("PATH"), "SOAK="}, command...)...)
+	cmd.Dir = dir
+	out, err := cmd.CombinedOutput()
+	calls, _ := os.ReadFile(filepath.Join(bin, "calls"))
+	return slices.Collect(strings.Lines(string(calls))), string(out), err
+}
+
+func readFile(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func TestEveryTargetThatChecksIsRun(t *testing.T) {
+	calls, printed, err := script(t, "../..", "nothing", ".ci/release-check")
+	if err != nil {
+		t.Fatalf("%v\n%s", err, printed)
+	}
+	makefile := readFile(t, "../../Makefile")
+	calls = append(calls, regexp.MustCompile(`(?m)^check make .*`).FindAllString(readFile(t, "../run"), -1)...)
+	calls = append(calls, regexp.MustCompile(`(?m)^lint:[^#]*`).FindString(makefile))
+	covered := append(strings.Fields(strings.Join(calls, " ")), needNoRun...)
+	targets := regexp.MustCompile(`(?m)^([a-z-]+):.*## `).FindAllStringSubmatch(makefile, -1)
+	if len(targets) == 0 {
+		t.Fatal("the Makefile has no targets")
+	}
+	for _, target := range targets {
+		if !slices.Contains(covered, target[1]) {
+			t.Errorf("nothing runs make %s: add it to .ci/run or .ci/release-check", target[1])
+		}
+	}
+}
+
+func TestAFailedPartFailsTheReleaseCheckAfterTheOthers(t *testing.T) {
+	calls, printed, err := script(t, "../..", "campaigns", ".ci/release-check", "campaigns", "servers")
+	if err == nil || len(calls) != 2 || !strings.Contains(printed, "PARTS='campaigns'") {
+		t.Errorf("%v after %q:\n%s", err, calls, printed)
+	}
+}
+
+func TestAMisspeltPartChecksNothing(t *testing.T) {
+	calls, printed, err := script(t, "../..", "nothing", ".ci/release-check", "servers", "campaign")
+	if err == nil || len(calls) != 0 || !strings.Contains(printed, "no part campaign") {
+		t.Errorf("%v after %q:\n%s", err, calls, printed)
+	}
+}
+
+func TestNoTagWithoutTheReleaseCheck(t *testing.T) {
+	tag, err := filepath.Abs("../tag")
+	if err != nil {
+		t.Fatal(err)
+	}
+	calls, printed, err := script(t, t.TempDir(), "release-check", "sh", "-c", `git init -q && exec "$0" v1.2.3`, tag)
+	if err == nil || printed != "" || !slices.Equal(calls, []string{"release-check\n"}) {
+		t.Errorf("%v after %q:\n%s", err, calls, printed)
+	}
+}
