@@ -2,9 +2,6 @@ package chaos_test
 
 import (
 	"flag"
-	"os"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
@@ -12,14 +9,12 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// attacked runs an attack on servers of its own, five unless it says otherwise. A history that shows what
+// attacked runs an attack on five nodes of its own. A history that shows what
 // should not be is kept, not removed with the test.
 func attacked(t *testing.T, c chaos.Config) chaos.Result {
 	t.Helper()
 	testmain.NeedRedis(t)
-	if c.Nodes == 0 {
-		c.Nodes = 5
-	}
+	c.Nodes = 5
 	c.NodeTimeout = 250 * time.Millisecond // another attack may run beside it
 	out, err := chaos.Run(t.Context(), c)
 	if err != nil {
@@ -41,6 +36,8 @@ var attackSeed = flag.Uint64("attack.seed", 1, "the schedule of TestAttackAssume
 const attackLength = 180 * time.Second
 
 // TestAttackAssume is faults of a minority at a time, of each kind.
+//
+//gotest:campaign
 func TestAttackAssume(t *testing.T) {
 	testmain.Long(t)
 	lightQueue.join(t)
@@ -68,6 +65,8 @@ func TestAttackAssume(t *testing.T) {
 // TestAttackReplicas is a minute of failovers of five Sentinel groups, and of a Cluster
 // of five masters: by order, of masters that are killed, hang or are cut off with half of
 // the clients, to replicas that lag, and of slots that move.
+//
+//gotest:campaign
 func TestAttackReplicas(t *testing.T) {
 	testmain.Long(t)
 	heavyQueue.join(t)
@@ -89,60 +88,5 @@ func TestAttackReplicas(t *testing.T) {
 				t.Errorf("%d promotions, %d grants, progress judged: %v; that shows too little", promotions, out.Grants, out.ProgressJudged)
 			}
 		})
-	}
-}
-
-// TestAttackBeyond breaks one assumption of the promise at a time, on majorities:
-// a judge that acquits that would acquit anything. Two holders at once take some
-// luck, so a run that was without is made again with another seed.
-func TestAttackBeyond(t *testing.T) {
-	testmain.Long(t)
-	heavyQueue.join(t)
-	for _, c := range []chaos.Config{
-		{Profile: chaos.BeyondForget, For: 8 * time.Second},
-		{Profile: chaos.BeyondClock, For: 8 * time.Second},
-		{Profile: chaos.BeyondDeletes, For: 8 * time.Second},
-		{Profile: chaos.BeyondForget, For: 16 * time.Second, Names: 8, Deployment: chaos.Sentinel, Nodes: 3},
-		{Profile: chaos.BeyondForget, For: 16 * time.Second, Names: 8, Deployment: chaos.Cluster, Nodes: 3},
-	} {
-		t.Run(strings.TrimPrefix(string(c.Deployment)+" "+string(c.Profile), " "), func(t *testing.T) {
-			var out chaos.Result
-			for seed := range uint64(12) {
-				c.Seed, c.Dir = seed+1, t.TempDir()
-				out = attacked(t, c)
-				if out.AsExpected() {
-					break
-				}
-			}
-			if !out.AsExpected() || out.Grants == 0 {
-				t.Fatalf("verdict %s with %d grants: an assumption was broken, and the judge saw no two holders", out.Verdict, out.Grants)
-			}
-			condemned(t, out)
-		})
-	}
-}
-
-// condemned demands that two holders broke the rules that they break, and that
-// what is needed to see it was kept.
-func condemned(t *testing.T, out chaos.Result) {
-	t.Helper()
-	rules := make(map[string]int)
-	for _, v := range out.Violations {
-		rules[v.Rule]++
-	}
-	t.Logf("violations: %v", rules)
-	if rules["overlap"] == 0 || rules["porcupine"] == 0 {
-		t.Errorf("violations %v: two holders at once break both rules", rules)
-	}
-	if rules["malformed"] > 0 {
-		t.Errorf("%d malformed operations: the recorder is at fault", rules["malformed"])
-	}
-	for _, name := range []string{"history.jsonl", "result.json"} {
-		if info, err := os.Stat(filepath.Join(out.Kept, name)); err != nil || info.Size() == 0 {
-			t.Errorf("%s was not kept: %v", name, err)
-		}
-	}
-	if pages, _ := filepath.Glob(filepath.Join(out.Kept, "*.html")); len(pages) == 0 {
-		t.Error("no porcupine page was kept")
 	}
 }

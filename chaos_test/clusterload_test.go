@@ -14,6 +14,8 @@ import (
 // work. Slots that move and come back, and a failover alone, cost one vote: there is
 // progress within 5 s. While a second master's vote is out within the quarantine of the first nobody can
 // lock until that ends; then there is progress again. No two ever hold.
+//
+//gotest:campaign
 func TestClusterUnderLoad(t *testing.T) {
 	testmain.Long(t)
 	lightQueue.join(t)

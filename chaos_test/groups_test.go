@@ -136,6 +136,8 @@ func initialise(t *testing.T, urls ...string) {
 // costs nothing but its group's vote: there is progress within 5 s of it. While a second
 // group fails over within the quarantine of the first, nobody can lock until that ends;
 // then there is progress again. No two ever hold.
+//
+//gotest:campaign
 func TestThreeGroupsUnderLoad(t *testing.T) {
 	testmain.Long(t)
 	heavyQueue.join(t)

@@ -14,8 +14,7 @@ type queue struct {
 	last chan struct{} // closed when the test that joined last has ended
 }
 
-// The queues take about the same time. The attacks on Sentinel groups and Clusters take the most CPU,
-// so they are all in one queue and never meet.
+// The attacks on Sentinel groups and Clusters take the most CPU, so they are all in one queue and never meet.
 var heavyQueue, lightQueue queue
 
 // join makes a top-level test parallel, and returns when those that joined earlier have ended.

@@ -73,6 +73,8 @@ func TestTheDefaultRunNeedsTheQuarantine(t *testing.T) {
 }
 
 // TestScenarios plays the scenarios against the built-in client, and against programs with known bugs.
+//
+//gotest:campaign
 func TestScenarios(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)

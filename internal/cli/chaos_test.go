@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -55,16 +54,19 @@ func TestChaosOnTheirNodes(t *testing.T) {
 	}
 }
 
+// holdsForever is a program whose holder neither releases nor renews during a run, and whose other copy asks again and
+// again. So a fault that frees the lock makes two holders whenever it strikes, and nothing else does. The TTL is
+// not that of the run's seal, so the lock has a prefix of its own.
+const holdsForever = `while sleep 0.05; do
+	"$0" run --prefix own: --ttl 1h --max-ttl 1h --wait 0s job -- sh -c 'while echo "job $CHAOS_CLIENT.$$" >>"$CHAOS_LOG"; do sleep 0.02; done'
+done`
+
+//gotest:campaign
 func TestChaosBeyondIsSeen(t *testing.T) {
 	testmain.Long(t)
-	newFleet(t)
-	var r said
-	for seed := range 12 { // two holders at once take some luck, and on a busy machine more
-		r = run(t, nil, "--json", "chaos", "--self-hosted", "3", "--for", "8s", "--profile", "beyond", "--seed", strconv.Itoa(seed+1), "--keep", t.TempDir())
-		if r.code == 0 {
-			break
-		}
-	}
+	testmain.NeedRedis(t)
+	r := run(t, nil, "--json", "chaos", "--self-hosted", "3", "--for", "8s", "--profile", "beyond", "--seed", "1", "--clients", "2",
+		"--node-timeout", "2s", "--keep", t.TempDir(), "--", "sh", "-c", holdsForever, os.Args[0])
 	out := shown(t, r)
 	require.Equal(t, chaos.Violated, out.Verdict)
 	require.NotEmpty(t, out.Violations)

@@ -1,0 +1,160 @@
+package chaos
+
+import (
+	"context"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// TestAttackBeyond breaks one assumption of the promise at a time, on majorities: a judge that acquits that would acquit
+// anything. A random run shows two holders only by luck. So the profile's first fault strikes a lease that outlasts the
+// test, and the rival starts after the fault.
+//
+//gotest:campaign
+func TestAttackBeyond(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	for _, c := range []Config{
+		{Profile: BeyondForget, Nodes: 5},
+		{Profile: BeyondClock, Nodes: 5},
+		{Profile: BeyondDeletes, Nodes: 5},
+		{Profile: BeyondForget, Nodes: 3, Deployment: Sentinel},
+		{Profile: BeyondForget, Nodes: 3, Deployment: Cluster},
+	} {
+		t.Run(strings.TrimPrefix(string(c.Deployment)+" "+string(c.Profile), " "), func(t *testing.T) {
+			c.Clients, c.Workers, c.Names, c.Seed, c.Dir = 1, 1, 1, 1, t.TempDir()
+			c.TTL, c.For, c.NodeTimeout = 5*time.Minute, time.Hour, 2*time.Second
+			out, err := withRun(t.Context(), c.withDefaults(), func(ctx context.Context, r *run) (Result, error) {
+				return strikeAHolder(ctx, t, r)
+			})
+			require.NoError(t, err)
+			require.True(t, out.AsExpected(), "verdict %s: an assumption was broken, and the judge saw no two holders", out.Verdict)
+			require.Positive(t, out.Grants)
+			requireCondemned(t, out)
+		})
+	}
+}
+
+// strikeAHolder makes the first fault of the run's schedule while this process holds the lock. It then lets a client
+// process acquire that lock, and judges both histories.
+func strikeAHolder(ctx context.Context, t *testing.T, r *run) (Result, error) {
+	if r.c.Profile == BeyondClock {
+		require.NoError(t, r.field.noClocks)
+	}
+	r.schedule = Schedule(r.c.Seed, r.c)[:1]
+	fault := &r.schedule[0]
+	var release func() judge.History
+	if fault.Kind == LaggingReplica {
+		calm(ctx, t, r)
+		end := r.begin(ctx, fault)
+		release = holdOnAllNodes(ctx, t, r)
+		promoteInGroups(ctx, t, r, fault)
+		end()
+	} else {
+		release = holdOnAllNodes(ctx, t, r)
+		r.strike(ctx, fault)
+	}
+	require.NoError(t, r.stopped(ctx))
+	require.Empty(t, r.done[0].Error)
+
+	require.NoError(t, r.startClients(ctx))
+	require.Eventually(t, func() bool { return r.fleet.grants() > 0 }, redisproc.Patience, 10*time.Millisecond, "no second holder")
+	rival, err := r.fleet.stopAll()
+	require.NoError(t, err)
+	h := judge.Merge(release(), rival)
+	return r.result(h, judge.Judge(h, judge.Options{TTL: r.c.TTL}), judge.Window{}, r.clock.now())
+}
+
+// holdOnAllNodes acquires the run's lock, and records that as a client does. It returns once every node has the key,
+// since a request that arrived after the fault would write the key again.
+func holdOnAllNodes(ctx context.Context, t *testing.T, r *run) (release func() judge.History) {
+	o := r.fleet.order(0, 1)
+	l, err := o.locker(redlock.WithoutRenewal())
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	file, err := os.Create(filepath.Join(t.TempDir(), "holder.jsonl"))
+	require.NoError(t, err)
+	w := &worker{name: "holder", client: &client{
+		o: &o, clock: r.clock, rec: &recorder{file: file}, open: make(map[string]*holding), last: make(map[string]grant),
+	}}
+	l.Check(ctx) // connects, since an acquire that a majority has decided skips a node that is still connecting
+	op := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(0), Start: r.clock.now()}
+	lease, err := l.Acquire(ctx, op.Name, redlock.WithWait(redisproc.Patience))
+	require.NoError(t, err)
+	op.End = r.clock.now()
+	held := w.got(&op, lease)
+	lacksKey := func(m *member) bool {
+		var keys []string
+		_ = m.withMaster(ctx, func(c *redis.Client) (err error) {
+			keys, err = scan(ctx, c, m.tag+r.field.prefix+op.Name)
+			return err
+		})
+		return len(keys) == 0
+	}
+	require.Eventually(t, func() bool { return !slices.ContainsFunc(r.field.members, lacksKey) }, redisproc.Patience, 10*time.Millisecond)
+	return func() judge.History {
+		w.release(held)
+		require.NoError(t, w.rec.close())
+		text, err := os.ReadFile(file.Name())
+		require.NoError(t, err)
+		h, err := readHistory(text, r.clock.now())
+		require.NoError(t, err)
+		return h
+	}
+}
+
+// calm keeps sentinels and Clusters from replacing a master before the test does.
+func calm(ctx context.Context, t *testing.T, r *run) {
+	if r.field.cluster != nil {
+		require.NoError(t, r.field.cluster.Calm(ctx))
+		return
+	}
+	for _, m := range r.field.members {
+		require.NoError(t, m.crew.(*group).Calm(ctx))
+	}
+}
+
+// promoteInGroups has a replica promoted in each Sentinel group of a fault, while the master is still cut off from it.
+// A Cluster's replica is promoted when the fault ends.
+func promoteInGroups(ctx context.Context, t *testing.T, r *run, f *Fault) {
+	for _, i := range f.Nodes {
+		if g, ok := r.field.members[i].crew.(*group); ok {
+			require.NoError(t, g.OrderFailover(ctx, 0))
+			require.Eventually(t, func() bool {
+				named, err := g.Named(ctx, 0)
+				return err == nil && named != g.away.Known()
+			}, redisproc.Patience, 10*time.Millisecond)
+		}
+	}
+}
+
+// requireCondemned requires that two holders broke the rules that they break, and that what is needed to see it was kept.
+func requireCondemned(t *testing.T, out Result) {
+	t.Helper()
+	rules := make(map[string]int)
+	for _, v := range out.Violations {
+		rules[v.Rule]++
+	}
+	require.Contains(t, rules, "overlap")
+	require.Contains(t, rules, "porcupine")
+	require.NotContains(t, rules, "malformed", "the recorder is at fault")
+	for _, name := range []string{"history.jsonl", "result.json"} {
+		info, err := os.Stat(filepath.Join(out.Kept, name))
+		require.NoError(t, err)
+		require.Positive(t, info.Size(), name)
+	}
+	pages, _ := filepath.Glob(filepath.Join(out.Kept, "*.html"))
+	require.NotEmpty(t, pages, "no porcupine page was kept")
+}
