@@ -126,25 +126,6 @@ func holdForAMinute(ctx context.Context, l *redlock.Locker, name string, fault f
 	return lost
 }
 
-// maxStandstill is how much time this process may lose to other programs within a confirmation's six seconds. More
-// adds so much to a delay that an endpoint is right to stop voting.
-const maxStandstill = time.Second
-
-// measureStandstill returns, when ctx ends, the most time that this process has lost within six seconds.
-func measureStandstill(ctx context.Context) (most time.Duration) {
-	const steps, step = 60, 100 * time.Millisecond
-	var late [steps]time.Duration
-	for i, sum := 0, time.Duration(0); ctx.Err() == nil; i = (i + 1) % steps {
-		began := time.Now()
-		time.Sleep(step)
-		sum -= late[i]
-		late[i] = time.Since(began) - step
-		sum += late[i]
-		most = max(most, sum)
-	}
-	return most
-}
-
 // slowMinute is a fault of the connections to one deployment.
 type slowMinute struct {
 	name        string
@@ -153,26 +134,26 @@ type slowMinute struct {
 	lost        error
 }
 
-// playSlowMinutes plays all minutes side by side, and returns the standstill in that time.
-func playSlowMinutes(t *testing.T, minutes []*slowMinute, play int) time.Duration {
-	ctx, ended := context.WithCancel(t.Context())
+// playSlowMinutes plays all minutes side by side.
+func playSlowMinutes(t *testing.T, minutes []*slowMinute) {
 	var jobs sync.WaitGroup
 	for _, m := range minutes {
 		network := newFaultyNetwork(t)
 		l := withDefaults(t, m.nodes(redis.Options{Dialer: network.dial}))
 		jobs.Go(func() {
-			m.lost = holdForAMinute(t.Context(), l, fmt.Sprint(play, m.name), func() { network.set(m.open, m.later) })
+			m.lost = holdForAMinute(t.Context(), l, m.name, func() { network.set(m.open, m.later) })
 			_ = l.Close()
 		})
 	}
-	go func() { jobs.Wait(); ended() }()
-	return measureStandstill(ctx)
+	jobs.Wait()
 }
 
 // All settings are the defaults. The sentinels and all masters of the Cluster have the fault too.
+// The test is not parallel, since time that other tests take from it adds to the delays.
+//
+//gotest:campaign
 func TestRealLeasesLiveThroughASlowMinute(t *testing.T) {
 	testmain.Long(t)
-	t.Parallel()
 	var minutes []*slowMinute
 	for kind, nodes := range startEachKind(t) {
 		minutes = append(minutes, &slowMinute{name: kind + ", dropped connections", nodes: nodes, open: severed})
@@ -183,23 +164,13 @@ func TestRealLeasesLiveThroughASlowMinute(t *testing.T) {
 				&slowMinute{name: fmt.Sprint(kind, ", requests take ", d), nodes: nodes, open: up, later: up})
 		}
 	}
-	// A minute in which the machine stood still had another delay than its name says, so a loss in it decides nothing.
-	const plays = 3
-	for play := 1; len(minutes) > 0; play++ {
-		standstill := playSlowMinutes(t, minutes, play)
-		var undecided []*slowMinute
-		for _, m := range minutes {
-			switch {
-			case m.open.DelayUp+m.open.DelayDown > slowReply:
-				t.Logf("%s: survived: %t", m.name, m.lost == nil)
-			case m.lost != nil && standstill > maxStandstill && play < plays:
-				t.Logf("%s: lost beside a standstill of %v", m.name, standstill)
-				undecided = append(undecided, m)
-			default:
-				assert.NoError(t, m.lost, "%s, beside a standstill of %v", m.name, standstill)
-			}
+	playSlowMinutes(t, minutes)
+	for _, m := range minutes {
+		if m.open.DelayUp+m.open.DelayDown > slowReply {
+			t.Logf("%s: survived: %t", m.name, m.lost == nil)
+		} else {
+			assert.NoError(t, m.lost, m.name)
 		}
-		minutes = undecided
 	}
 }
 
