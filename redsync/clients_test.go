@@ -8,6 +8,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -263,20 +264,37 @@ func TestTheRedisOfACache(t *testing.T) {
 	require.NoError(t, redsync.Over(lockerOf(t, addr, redlock.WithBestEffort())).NewMutex("job").TryLock())
 }
 
+// breaksAtJob is a connection that breaks in place of the first request about the lock "job".
+type breaksAtJob struct {
+	net.Conn
+	broke *atomic.Bool // shared by all connections
+}
+
+func (c breaksAtJob) Write(b []byte) (int, error) {
+	if strings.Contains(string(b), "\r\njob\r\n") && !c.broke.Swap(true) {
+		return len(b), c.Close()
+	}
+	return c.Conn.Write(b)
+}
+
 // An acquire is sent again after its connection broke, and then takes a key with its value for its own.
 func TestAnOlderKeyWithTheSameValue(t *testing.T) {
 	addr := declared(t)
-	proxy, err := faultproxy.New(addr)
-	require.NoError(t, err)
-	t.Cleanup(proxy.Close)
-	rs, admin := over(t, redsync.Address(proxy.Addr())), clientOf(t, addr)
+	var broke atomic.Bool
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		c, err := new(net.Dialer).DialContext(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return breaksAtJob{c, &broke}, nil
+	}
+	client := closing(t, goredislib.NewClient(&goredislib.Options{Addr: addr, Dialer: dial}))
+	rs, admin := over(t, goredis.NewPool(client)), clientOf(t, addr)
 	require.NoError(t, rs.NewMutex("connects").Lock())
 	require.NoError(t, admin.Set(t.Context(), "job", "host", time.Minute).Err())
 	m := rs.NewMutex("job", valued("host"), redsync.WithExpiry(time.Hour))
-	require.Eventually(t, func() bool { // the lost reply may be that of another call
-		proxy.Set(faultproxy.Fault{DropReplies: 1, DropThenReset: true})
-		return m.TryLock() == nil
-	}, 30*time.Second, 10*time.Millisecond)
+	require.NoError(t, m.TryLock())
+	require.True(t, broke.Load())
 	require.Greater(t, admin.PTTL(t.Context(), "job").Val(), time.Until(m.Until()))
 }
 

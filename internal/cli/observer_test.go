@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/redis/go-redis/v9"
@@ -87,13 +88,14 @@ func TestTheMaxTTLOfMostSealsCounts(t *testing.T) {
 
 func TestAShortSealedMaxTTLKeepsTheNodeTimeout(t *testing.T) {
 	f := fleetOf(t, "100ms", "2s")
-	require.Eventually(t, func() bool { // a busy machine may miss the default node timeout
+	// The test cannot set a node timeout. Virtual time stands still while a reply is awaited, so the default is never missed.
+	synctest.Test(t, func(t *testing.T) {
 		a, err := read(t, f.env[0])
 		require.NoError(t, err)
-		a.ctx = t.Context()
 		l, err := a.observer()
 		require.NoError(t, err)
 		require.NoError(t, l.Close())
-		return a.flags.MaxTTL == duration(100*time.Millisecond) && a.flags.NodeTimeout == defaultNodeTimeout
-	}, waitFor, tick)
+		require.Equal(t, duration(100*time.Millisecond), a.flags.MaxTTL)
+		require.Equal(t, defaultNodeTimeout, a.flags.NodeTimeout)
+	})
 }

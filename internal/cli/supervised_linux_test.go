@@ -82,12 +82,11 @@ func lose(t *testing.T, f *fleet, cmd *exec.Cmd) (number int, out, errs string) 
 	require.Eventually(t, func() bool { return strings.Contains(printed(), "\n") }, waitFor, tick)
 	_, err := fmt.Sscan(printed(), &number)
 	require.NoError(t, err)
-	require.Eventually(t, func() bool {
-		var status struct{ Token string }
-		_ = json.Unmarshal([]byte(call(t, f.env, "--json", "inspect", "job").out), &status)
-		return status.Token != "" && call(t, f.env, "break", "job", "--token", status.Token, "--yes").code == 0 ||
-			zombie(cmd.Process.Pid) // on a busy machine it may have lost it already
-	}, waitFor, tick)
+	var status struct{ Token string }
+	inspected := call(t, f.env, "--json", "inspect", "job")
+	require.NoError(t, json.Unmarshal([]byte(inspected.out), &status), inspected.err)
+	broken := call(t, f.env, "break", "job", "--token", status.Token, "--yes")
+	require.Zero(t, broken.code, "%s\n%s", broken.err, said())
 	_ = cmd.Wait()
 	require.Equal(t, 70, cmd.ProcessState.ExitCode(), said())
 	_, out, _ = strings.Cut(printed(), "\n")

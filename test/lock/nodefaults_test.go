@@ -425,22 +425,20 @@ func TestTryAcquire_FailsWithErrQuarantinedAfterAnEviction(t *testing.T) {
 func TestTryAcquire_FailsWithErrQuarantinedAfterAnEviction_OnRedis(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	servers := startServers(t, 1, "--maxmemory", "4mb", "--maxmemory-policy", "volatile-ttl")
+	servers := startServers(t, 1, "--maxmemory", "4mb", "--maxmemory-policy", "volatile-ttl", "--maxmemory-samples", "64")
 	short := withTTLs(2 * time.Second)
 	a, b := servers.connected(t, short...), servers.locker(t, short...)
 	require.NoError(t, b.Do(t.Context(), "warm", nothing))
 	admin, ballast := servers[0].admin, strings.Repeat("x", 10_000)
-	for i := 0; ; i++ { // until it was evicted, and had not ended by itself
-		lease := acquire(t, a, "x", redlock.WithoutRenewal())
-		for admin.Exists(t.Context(), "lock:x").Val() == 1 {
-			i++
-			require.NoError(t, admin.Set(t.Context(), fmt.Sprint("ballast", i), ballast, time.Hour).Err())
-		}
-		if lease.Err() == nil {
-			require.ErrorIs(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrQuarantined)
-			break
-		}
+	first := acquire(t, a, "x", redlock.WithoutRenewal())
+	flood := admin.Pipeline() // in one round trip, so that the key is evicted long before it expires
+	for i := range 600 {
+		flood.Set(t.Context(), fmt.Sprint("ballast", i), ballast, time.Hour)
 	}
+	require.NoError(t, errOf(flood.Exec(t.Context())))
+	require.Zero(t, admin.Exists(t.Context(), "lock:x").Val())
+	require.NoError(t, first.Err())
+	require.ErrorIs(t, errOf(b.TryAcquire(t.Context(), "x")), redlock.ErrQuarantined)
 	require.NoError(t, admin.ConfigSet(t.Context(), "maxmemory", "100mb").Err())
 	lease, err := b.Acquire(t.Context(), "x", redlock.WithWait(20*time.Second))
 	require.NoError(t, err, "locking goes on")

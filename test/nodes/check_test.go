@@ -544,7 +544,7 @@ func TestCheckWarnsOfSetupsThatAllowTwoHolders(t *testing.T) {
 	plain, endpoint := redlock.Client(admin), redlock.Endpoint(admin.Options())
 	check := func(n redlock.Node, opts ...redlock.Option) redlock.NodeReport {
 		l := locktest.OverRealGroup(t, []redlock.Node{n}, append(opts, redlock.WithNodeTimeout(2*time.Second))...)
-		require.Eventually(t, func() bool { return l.Init(t.Context()) == nil }, redisproc.Patience, 10*time.Millisecond)
+		require.NoError(t, l.Init(t.Context()))
 		r := l.Check(t.Context())[0]
 		require.True(t, r.OK, "%+v", r)
 		return r

@@ -65,27 +65,20 @@ func newQuiet(t *testing.T, nodes []redlock.Node, opts ...redlock.Option) *redlo
 }
 
 // requireAdvice requires that Check reports the cause with the advice, and that an acquire's error has the advice too,
-// also in later calls. A busy machine may make any step late, so it tries until then, each time with a new Locker.
+// also in later calls. The node timeout is generous, so that only a server that stays silent is late.
 func requireAdvice(t *testing.T, nodes []redlock.Node, cause, advice string) {
 	t.Helper()
-	try := func() (first, second redlock.Finding, err error) {
-		l := newQuiet(t, nodes, redlock.WithNodeTimeout(100*time.Millisecond))
-		defer l.Close()
-		first = l.Check(t.Context())[0].Findings[0]
-		_, err = l.TryAcquire(t.Context(), "x")
-		return first, l.Check(t.Context())[0].Findings[0], err
-	}
-	for end := time.Now().Add(redisproc.Patience); ; {
-		f, again, err := try()
-		require.Error(t, err)
-		require.NotRegexp(t, `S3CRET|--node-timeout`, f.What+f.Do+err.Error())
-		lacksAdvice := func(text string) bool { return !strings.Contains(text, advice) }
-		if strings.Contains(f.What, cause) && !slices.ContainsFunc([]string{f.Do, again.Do, err.Error()}, lacksAdvice) {
-			require.NotContains(t, f.What, advice)
-			return
-		}
-		require.True(t, time.Now().Before(end), "want %q and %q, got %+v, %v and %+v", cause, advice, f, err, again)
-	}
+	l := newQuiet(t, nodes, redlock.WithNodeTimeout(time.Second))
+	defer l.Close()
+	first := l.Check(t.Context())[0].Findings[0]
+	require.Contains(t, first.What, cause)
+	require.NotContains(t, first.What, advice)
+	require.Contains(t, first.Do, advice, first.What)
+	_, err := l.TryAcquire(t.Context(), "x")
+	require.ErrorContains(t, err, advice)
+	require.NotRegexp(t, `S3CRET|--node-timeout`, first.What+first.Do+err.Error())
+	again := l.Check(t.Context())[0].Findings[0]
+	require.Contains(t, again.Do, advice, again.What)
 }
 
 func requireLock(t *testing.T, nodes []redlock.Node) {

@@ -152,19 +152,15 @@ func TestRetire(t *testing.T) {
 		was := locktest.OverList(t, locktest.ListOf(mems, oldList), 0)
 		require.NoError(t, was.Init(t.Context()))
 		require.NoError(t, locktest.OverList(t, locktest.ListOf(mems, []int{0}), 0).Retire(t.Context()))
-		var err error
-		for range 10 { // two of three may be faster than the one that tells
-			var lease *redlock.Lease
-			if lease, err = was.TryAcquire(t.Context(), "x"); err != nil {
-				break
-			}
-			require.NoError(t, lease.Release(t.Context()))
-			synctest.Wait()
+		synctest.Wait()
+		for _, n := range mems[1:3] { // the retired node answers first, or the other two would decide without it
+			n.Delay(time.Millisecond)
 		}
+		_, err := was.TryAcquire(t.Context(), "x")
 		require.ErrorIs(t, err, redlock.ErrConfig)
 		require.ErrorContains(t, err, "mem0")
 		require.ErrorContains(t, err, "retired")
-		synctest.Wait() // what it had set is deleted
+		time.Sleep(10 * time.Millisecond) // what it had set is deleted
 		now := locktest.OverList(t, locktest.ListOf(mems, []int{1, 2, 3}), 0)
 		require.NoError(t, now.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0)), "the newcomer is a node that forgot, and two vote")
 	})
