@@ -148,24 +148,27 @@ func load(t *testing.T, sh *shell, masters []*redisproc.Server, dump string, now
 	}
 }
 
-// timestamp matches the time in a token, and Unix time in milliseconds or microseconds.
-var timestamp = regexp.MustCompile(`\b[0-9a-f]{8}-[0-9a-f]{4}-7|\b\d{13}(\d{3})?\b`)
+// timestamp matches the time in a token, and Unix time in milliseconds or microseconds. In the ledger of cache mode, a
+// quoted newline and a letter precede the time.
+var timestamp = regexp.MustCompile(`(\\n[a-z]|\b)([0-9a-f]{8}-[0-9a-f]{4}-7|\d{13}(?:\d{3})?\b)`)
 
 func isNear(a, b int64) bool { return max(a-b, b-a) < (48 * time.Hour).Milliseconds() }
 
 // redate moves the times in a dump from then to now, so that the dump does not age. Tokens stay as they are beside a
 // ticket, which has them under a checksum.
 func redate(dump string, then, now int64) string {
-	return timestamp.ReplaceAllStringFunc(dump, func(text string) string {
+	return timestamp.ReplaceAllStringFunc(dump, func(match string) string {
+		parts := timestamp.FindStringSubmatch(match)
+		before, text := parts[1], parts[2]
 		if ms, err := strconv.ParseInt(text[:13], 10, 64); err == nil && isNear(ms, then) {
-			return strconv.FormatInt(ms-then+now, 10) + text[13:]
+			return before + strconv.FormatInt(ms-then+now, 10) + text[13:]
 		}
 		if text[8] != '-' || strings.Contains(dump, "redlock1.") {
-			return text
+			return match
 		}
 		ms, _ := strconv.ParseInt(text[:8]+text[9:13], 16, 64)
 		ms += now - then
-		return fmt.Sprintf("%08x-%04x-7", ms>>16, ms&0xffff)
+		return fmt.Sprintf("%s%08x-%04x-7", before, ms>>16, ms&0xffff)
 	})
 }
 
@@ -174,4 +177,5 @@ func TestRedateMovesOnlyTimes(t *testing.T) {
 	require.Equal(t, "v1|10000|+1800000000017|1800000000016999 01a3185c-5010-7abc 5000000000000000",
 		redate("v1|10000|+1800000000001|1800000000000999 01a3185c-5000-7abc 5000000000000000", then, then+16))
 	require.Equal(t, "01a3185c-5000-7abc redlock1.x", redate("01a3185c-5000-7abc redlock1.x", then, then+16))
+	require.Equal(t, `"x\nl01a3185c-5010-7abc" "y\nf1800000000016999"`, redate(`"x\nl01a3185c-5000-7abc" "y\nf1800000000000999"`, then, then+16))
 }
