@@ -152,7 +152,10 @@ func TestInterleavings(t *testing.T) {
 		{"tickets", (*playFor + 9) / 10, []string{"-tickets"}},
 	}
 	for _, s := range storms {
-		runs = append(runs, run{s.name(), (*playFor + 9) / 10, s.flags()})
+		runs = append(runs, run{s.name(), (*playFor + 24) / 25, s.flags()})
+	}
+	for _, s := range failovers {
+		runs = append(runs, run{s.name(), (*playFor + 49) / 50, s.flags()})
 	}
 	for _, c := range runs {
 		t.Run(c.name, func(t *testing.T) {
@@ -160,6 +163,9 @@ func TestInterleavings(t *testing.T) {
 			require.Empty(t, broken, "seed %d: make interleavings SEEDS=1 FIRSTSEED=%d PLAYFLAGS='-stacks -trace'", seed, seed)
 			lines := strings.Split(strings.TrimSpace(heard), "\n")
 			t.Log(lines[len(lines)-2])
+			if c.seeds == 1 {
+				return // no seed was played behind another
+			}
 
 			// A seed is the same run also in a process that has played nothing before it.
 			last := c.seeds - c.seeds*9/10

@@ -1,6 +1,7 @@
 package interleave_test
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -46,6 +47,72 @@ var storms = []storm{
 	{"unlock", "redsync", []mutant.Mutant{"RefillsBlindly", "RefillsAfterGap", "RefillsMajority"}},
 }
 
+// failovers are the storms on a Sentinel group or an endpoint. Each failover meets each kind of lock.
+var failovers = []storm{
+	{"sentinel-cut", "locks", []mutant.Mutant{"NoLag", "Unheard", "FirstSentinel", "KeptPipelines"}},
+	{"sentinel-cut", "enduring", []mutant.Mutant{"CopyCounts", "ShortBacking"}},
+	{"sentinel-cut", "readers", []mutant.Mutant{"Unheard"}},
+	{"sentinel-cut", "multi", []mutant.Mutant{"Unheard"}},
+	{"sentinel-cut", "permits", []mutant.Mutant{"Unheard"}},
+	{"sentinel-cut", "tickets", []mutant.Mutant{"Unheard"}},
+	{"sentinel-cut", "fair", []mutant.Mutant{"Unheard"}},
+	{"sentinel-cut", "longkinds", []mutant.Mutant{"LongTrusted"}},
+	{"sentinel-cut", "longtickets", []mutant.Mutant{"Unheard"}},
+	{"sentinel-cut", "redsync", nil},
+
+	{"sentinel-planned", "locks", nil},
+	{"sentinel-planned", "expiring", []mutant.Mutant{"FullSync", "HeirAhead"}},
+	{"sentinel-planned", "readers", nil},
+	{"sentinel-planned", "multi", nil},
+	{"sentinel-planned", "permits", nil},
+	{"sentinel-planned", "tickets", nil},
+	{"sentinel-planned", "fair", nil},
+	{"sentinel-planned", "longkinds", nil},
+	{"sentinel-planned", "longtickets", nil},
+	{"sentinel-planned", "redsync", nil},
+
+	{"sentinel-back", "locks", nil},
+	{"sentinel-back", "readers", nil},
+	{"sentinel-back", "multi", nil},
+	{"sentinel-back", "permits", nil},
+	{"sentinel-back", "tickets", nil},
+	{"sentinel-back", "fair", nil},
+	{"sentinel-back", "longkinds", nil},
+	{"sentinel-back", "longtickets", nil},
+	{"sentinel-back", "redsync", nil},
+
+	{"endpoint-cut", "locks", []mutant.Mutant{"SilentReplica"}},
+	{"endpoint-cut", "readers", nil},
+	{"endpoint-cut", "multi", nil},
+	{"endpoint-cut", "permits", nil},
+	{"endpoint-cut", "tickets", nil},
+	{"endpoint-cut", "fair", nil},
+	{"endpoint-cut", "longkinds", nil},
+	{"endpoint-cut", "longtickets", nil},
+	{"endpoint-cut", "redsync", nil},
+
+	{"endpoint-planned", "locks", nil},
+	{"endpoint-planned", "readers", nil},
+	{"endpoint-planned", "multi", nil},
+	{"endpoint-planned", "permits", nil},
+	{"endpoint-planned", "tickets", nil},
+	{"endpoint-planned", "fair", nil},
+	{"endpoint-planned", "longkinds", nil},
+	{"endpoint-planned", "longtickets", nil},
+	{"endpoint-planned", "redsync", nil},
+
+	{"endpoint-back", "locks", nil},
+	{"endpoint-back", "expiring", []mutant.Mutant{"LedBack", "OldTerm"}},
+	{"endpoint-back", "readers", nil},
+	{"endpoint-back", "multi", nil},
+	{"endpoint-back", "permits", nil},
+	{"endpoint-back", "tickets", nil},
+	{"endpoint-back", "fair", nil},
+	{"endpoint-back", "longkinds", nil},
+	{"endpoint-back", "longtickets", nil},
+	{"endpoint-back", "redsync", []mutant.Mutant{"LedBack"}},
+}
+
 func (s storm) name() string { return s.faults + "-" + s.workload }
 
 func (s storm) flags() []string { return []string{"-faults", s.faults, "-workload", s.workload} }
@@ -56,7 +123,7 @@ const maxStorms = 300
 
 // testStormsCatchMutants plays each storm without the guards that it aims at. The program at path has the switches.
 func testStormsCatchMutants(t *testing.T, path string) {
-	for _, s := range storms {
+	for _, s := range slices.Concat(storms, failovers) {
 		for _, m := range s.catches {
 			t.Run(string(m), func(t *testing.T) {
 				broken, seed, _ := playOn(t, path, *playFirst, maxStorms, append(s.flags(), "-mutant", string(m))...)
@@ -70,5 +137,9 @@ func testStormsCatchMutants(t *testing.T, path string) {
 	t.Run("no wake-up arrives", func(t *testing.T) {
 		broken, _, _ := playOn(t, path, *playFirst, maxStorms, "-faults", "deaf")
 		require.Contains(t, broken, "was not woken")
+	})
+	t.Run("no lock is granted after a failover", func(t *testing.T) {
+		broken, _, _ := playOn(t, path, *playFirst, 1, "-faults", "headless")
+		require.Regexp(t, "has granted no lock .* after the failover", broken)
 	})
 }

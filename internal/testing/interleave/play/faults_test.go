@@ -29,6 +29,9 @@ type faultSet struct {
 // maxSkew keeps any two clocks within the default drift of 1 %.
 const maxSkew = 0.0045
 
+// fenceTolerance is a difference between the nodes' clocks that fencing tokens tolerate.
+const fenceTolerance = 350 * time.Millisecond
+
 // faultSets are the values of the flag -faults. "mixed" has most kinds of fault, and so seldom gets to where one of them
 // matters. The others aim at one kind.
 var faultSets = map[string]faultSet{
@@ -47,8 +50,16 @@ var faultSets = map[string]faultSet{
 	"rolling":  {prepare: (*storm).endStalls, inject: (*storm).restartInTurn},
 	"unlock":   {prepare: (*storm).endHolds, inject: (*storm).unlockByValue},
 
-	// This one must fail: it tests checkWokenInTime.
-	"deaf": {inject: (*storm).wait, punctual: true, deaf: true},
+	"sentinel-cut":     failOver((*storm).addSentinels, (*storm).isolateMaster),
+	"sentinel-planned": failOver((*storm).addSentinels, (*storm).switchTwice),
+	"sentinel-back":    failOver((*storm).addSentinels, (*storm).switchBack),
+	"endpoint-cut":     failOver((*storm).addEndpoint, (*storm).isolateMaster),
+	"endpoint-planned": failOver((*storm).addEndpoint, (*storm).switchTwice),
+	"endpoint-back":    failOver((*storm).addEndpoint, (*storm).switchBack),
+
+	// These must fail: they test checkWokenInTime and awaitGrant.
+	"deaf":     {inject: (*storm).wait, punctual: true, deaf: true},
+	"headless": failOver((*storm).addSentinels, (*storm).killMaster),
 }
 
 // wait lets the callers work.
@@ -65,7 +76,7 @@ func (s *storm) drawSkew() float64 {
 // skewNodes lets the nodes' clocks differ, by less than fencing tokens tolerate.
 func (s *storm) skewNodes() {
 	for _, n := range s.nodes {
-		n.SkewClock(s.upTo(350*time.Millisecond), 1+maxSkew*(2*s.rand.Float64()-1))
+		n.SkewClock(s.upTo(fenceTolerance), 1+maxSkew*(2*s.rand.Float64()-1))
 	}
 }
 

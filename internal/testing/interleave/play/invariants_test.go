@@ -28,7 +28,7 @@ func (s *storm) isPromised(g *grant) bool {
 		return false
 	}
 	until := g.until() // others may run during this call, so it comes before the rest
-	if g.released || s.brokenTokens[g.lease.Token()] {
+	if s.isUnprotected(g) || g.released || s.brokenTokens[g.lease.Token()] {
 		return false
 	}
 	return time.Now().Before(until)
@@ -58,7 +58,7 @@ func (s *storm) checkWokenInTime(p *process, began time.Time) {
 func (s *storm) awaitCallers() {
 	patience := 8 * stormTTL // for the longest ticket, a quarantine, a dead process's keys, and everybody's turn
 	if s.workload.long {
-		patience += longTTL
+		patience += s.longTTL()
 	}
 	timer := interleave.AfterFunc(patience, func() {
 		s.violated("no progress: %v after the faults these have not returned: %v", patience, s.calls)

@@ -15,7 +15,13 @@ import (
 
 // This file is the storms' leases whose TTL exceeds the max TTL, which is stormTTL, and what must hold for them.
 
-const longTTL = 3 * stormTTL
+// longTTL returns the TTL of the long leases.
+func (s *storm) longTTL() time.Duration {
+	if s.group != nil {
+		return failoverTTL
+	}
+	return 3 * stormTTL
+}
 
 // terms are the bits that say how a caller gets and keeps its keys.
 type terms int
@@ -34,7 +40,7 @@ func (s *storm) drawTerms() terms {
 	return s.usualTerms
 }
 
-func (t terms) options() (opts []redlock.LockOption) {
+func (t terms) options(longTTL time.Duration) (opts []redlock.LockOption) {
 	if t&bornLong != 0 {
 		opts = append(opts, redlock.WithTTL(longTTL))
 	}
@@ -46,6 +52,7 @@ func (t terms) options() (opts []redlock.LockOption) {
 
 // holdLong works under a long lease, which was asked for at the given time. The holder does not stop if it is lost.
 func (s *storm) holdLong(g *grant, t terms, asked time.Time) {
+	longTTL := s.longTTL()
 	earliest := asked.Add(longTTL - stormTTL/3) // a hand-over may come with keys that are so old
 	if t&bornLong == 0 {
 		earliest = time.Now().Add(longTTL - time.Millisecond)

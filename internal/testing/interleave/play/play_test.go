@@ -91,5 +91,5 @@ const (
 	ttl     = 100 * time.Millisecond
 	timeout = 10 * time.Millisecond
 	trouble = 20 * ttl // for so long something goes wrong
-	limit   = 3 * time.Minute
+	limit   = 5 * time.Minute
 )

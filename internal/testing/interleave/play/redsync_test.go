@@ -11,32 +11,38 @@ import (
 	"github.com/redlock-go/redlock/redsync"
 )
 
-// This file is the storms of package redsync, whose leases are valid for their whole expiry. They suit only faults that
-// lose no data during a gap in the refreshes.
+// This file is the storms of package redsync, whose leases are valid for their whole expiry. On plain servers they suit
+// only faults that lose no data during a gap in the refreshes. For failovers see isUnprotected.
 
-// mutex returns a mutex of the contested lock, whose expiry outlasts any run.
+// mutex returns a mutex of the contested lock, whose expiry outlasts any run on plain servers. On a group the expiry is
+// shorter, because a replica may keep a key that was released, which then blocks the lock until it expires.
 func (p *process) mutex(opts ...redsync.Option) *redsync.Mutex {
-	opts = append(opts, redsync.WithExpiry(10*time.Minute), redsync.WithTries(2), redsync.WithRetryDelay(stormTTL/5))
+	expiry := 10 * time.Minute
+	if p.w.storm.group != nil {
+		expiry = failoverTTL
+	}
+	opts = append(opts, redsync.WithExpiry(expiry), redsync.WithTries(2), redsync.WithRetryDelay(stormTTL/5))
 	if !p.w.storm.faults.tidy && p.w.rand.IntN(2) == 0 { // the deletes of such a mutex are never owed
 		opts = append(opts, redsync.WithSetNXOnExtend())
 	}
 	return redsync.Over(p.l).NewMutex(contested, opts...)
 }
 
-// useMutexes is a caller that must not lose a mutex. It often keeps one until the faults are over.
+// useMutexes is a caller that must not lose a mutex, except in a failover. It often keeps one until the faults are over.
 func (s *storm) useMutexes(p *process) {
 	defer s.calling("the mutexes of %d", p.id)()
-	for ; !s.calm; s.sleepUnlessCalm(s.upTo(stormTTL)) {
+	for ; !s.calm || s.owed > 0; s.sleepUnlessCalm(s.upTo(stormTTL)) {
 		m := p.mutex()
 		if m.Lock() != nil {
 			continue
 		}
 		g := s.granted(p, m.Lease(), false)
+		s.countGrant(g)
 		s.mutexLeases = append(s.mutexLeases, g.lease)
 		interleave.Sleep(s.upTo(briefHold))
 		for !s.calm && s.rand.IntN(4) > 0 {
 			s.sleepUnlessCalm(s.upTo(8 * stormTTL))
-			if err := m.Lease().Err(); err != nil {
+			if err := m.Lease().Err(); err != nil && s.group == nil {
 				s.violated("process %d has lost its mutex: %v", p.id, err)
 			}
 			_, _ = m.Extend() // this may replace the lease

@@ -29,6 +29,8 @@ type workload struct {
 	fenced  bool   // exclusive leases have fencing tokens
 	tickets bool   // leases are given away, and tickets are redeemed, also late and twice
 	expires bool   // leases are not renewed, and are held until they expire
+	endures bool   // leases are held for three TTLs, and so through a failover
+	fair    bool   // half of the calls are fair
 	long    bool   // keys outlast the max TTL, see long_test.go
 	mutexes bool   // the callers use package redsync, see redsync_test.go
 }
@@ -37,6 +39,8 @@ type workload struct {
 var workloads = map[string]workload{
 	"locks":    {wishes: []wish{oneLock}},
 	"expiring": {wishes: []wish{oneLock}, expires: true},
+	"enduring": {wishes: []wish{oneLock}, endures: true},
+	"fair":     {wishes: []wish{oneLock}, fair: true},
 	"readers":  {wishes: []wish{oneLock, readLock, readLock}},
 	"multi":    {wishes: []wish{oneLock, bothLocks}, fenced: true},
 	"permits":  {wishes: []wish{permit}, fenced: true},
@@ -56,18 +60,20 @@ type storm struct {
 	*world
 	workload workload
 	faults   faultSet
+	group    *group // nil on plain servers; otherwise nodes has only its master
 
 	latency   time.Duration // how long a message takes at most, unless a fault hits it
 	lossy     bool          // the network delays and loses messages
 	resetOdds int           // a lossy network resets a connection at one batch in so many
 	ending    chan struct{} // closed when the long holds have to end
-	owed      int           // calls that began before the ending and have not returned
+	owed      int           // calls that began before the ending and have not returned, and grants that are awaited
 
 	fences       map[string]redlock.Fence // the latest fencing token of each lock
 	brokenTokens map[string]bool          // those that were passed to Break
 	brokenKeys   []brokenKey
 	successors   map[*memnode.Node]*memnode.Node // where the address of a replaced master leads
 	lastRelease  time.Time
+	masterGrants int // leases whose key was on the group's master
 
 	usualTerms  terms                                  // of most long leases, since only equal options allow a hand-over
 	confirmed   map[string]map[*memnode.Node]time.Time // when each node last ran an acquire or an extend of a token
@@ -143,12 +149,13 @@ func (s *storm) startCaller(p *process) {
 		for !s.calm || s.owed > 0 {
 			kind := s.workload.wishes[s.rand.IntN(len(s.workload.wishes))]
 			began, terms := time.Now(), s.drawTerms()
-			lease, err := s.acquire(p, kind, terms.options())
+			lease, err := s.acquire(p, kind, terms.options(s.longTTL()))
 			if errors.Is(err, redlock.ErrClosed) {
 				return
 			}
 			if err == nil {
 				g := s.granted(p, lease, kind == readLock)
+				s.countGrant(g)
 				s.checkFence(g)
 				s.checkWokenInTime(p, began)
 				if s.workload.long {
@@ -196,6 +203,9 @@ func (s *storm) acquire(p *process, kind wish, opts []redlock.LockOption) (*redl
 	if s.workload.expires || s.rand.IntN(2) == 0 {
 		opts = append(opts, redlock.WithWait(0))
 	}
+	if s.workload.fair && s.rand.IntN(2) == 0 {
+		opts = append(opts, redlock.WithFair())
+	}
 	if s.workload.fenced && kind != readLock {
 		opts = append(opts, redlock.WithFencing())
 	}
@@ -207,6 +217,8 @@ func (s *storm) acquire(p *process, kind wish, opts []redlock.LockOption) (*redl
 func (s *storm) hold() {
 	interleave.Sleep(s.upTo(briefHold))
 	switch {
+	case s.workload.endures:
+		s.sleepUnlessCalm(3 * stormTTL)
 	case s.workload.expires:
 		s.sleepUnlessCalm(stormTTL)
 	case s.rand.IntN(4) == 0:

@@ -135,6 +135,9 @@ func (w *world) begin(set setting) *process {
 
 // list is the first nodes, as this process reaches them.
 func (p *process) list(n int) (nodes []redlock.Node) {
+	if s := p.w.storm; s != nil && s.group != nil {
+		return []redlock.Node{s.group.addView(p)}
+	}
 	for i := range n {
 		cut := new(bool)
 		if i < len(p.cut) {

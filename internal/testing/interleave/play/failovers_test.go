@@ -1,0 +1,131 @@
+//go:build instrumented
+
+package play
+
+import (
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/testing/interleave"
+)
+
+// This file is the failovers of a group (group_test.go), and what must hold around them.
+
+// groupQuarantine is for how long a promoted replica that may lack a lock does not vote.
+var groupQuarantine = seal.Quarantine(stormTTL) + node.DeposedFor
+
+// failoverTTL is the TTL of long leases and mutexes on a group. It exceeds groupQuarantine, so that their keys are still
+// there when the new master votes.
+const failoverTTL = 5 * stormTTL
+
+// failOver returns faults that play a failover between two grants. Without those, a storm in which nobody gets a lock
+// would pass.
+func failOver(prepare, failover func(*storm)) faultSet {
+	return faultSet{prepare: prepare, inject: func(s *storm) {
+		s.awaitGrant("before the failover")
+		failover(s)
+		s.endHolds()
+		s.awaitGrant("after the failover")
+	}}
+}
+
+// awaitGrant requires that the current master grants a lock, and keeps the callers competing until it has.
+func (s *storm) awaitGrant(when string) {
+	s.owed++
+	defer func() { s.owed-- }()
+	patience := groupQuarantine + failoverTTL + stormTTL // a replica may have kept a key that was released
+	began, before := time.Now(), s.masterGrants
+	for s.masterGrants == before && s.broken == "" {
+		if time.Since(began) > patience {
+			s.violated("no progress: the master has granted no lock in %v %s", patience, when)
+		}
+		interleave.Sleep(briefHold)
+	}
+}
+
+// countGrant counts a new lease if the master has its key. An old master's grant does not show that a failover has ended.
+func (s *storm) countGrant(g *grant) {
+	if s.group != nil && timeLeft(s.nodes[0], g.lease.Names()[0], g.lease.Token()) > 0 {
+		s.masterGrants++
+	}
+}
+
+// isolateMaster cuts the master off with one sentinel and some processes, and promotes a replica that lags. The old
+// master takes writes throughout, as it does without min-replicas-to-write.
+func (s *storm) isolateMaster() {
+	g := s.group
+	interleave.Sleep(s.upTo(stormTTL))
+	replicated := g.servers[0].Snapshot()
+	interleave.Sleep(s.upTo(stormTTL >> s.rand.IntN(8)))
+	g.servers[0].Cut(true)
+	for _, v := range g.views {
+		switch s.rand.IntN(3) { // the others reach both sides
+		case 0:
+			v.cutServers[1], v.cutSentinels = true, [3]bool{false, true, true}
+			v.p.wasStranded = true
+		case 1:
+			v.cutServers[0], v.cutSentinels[0] = true, true
+		}
+	}
+	g.promote(replicated)
+	interleave.Sleep(groupQuarantine + s.upTo(2*stormTTL))
+	g.depose()
+}
+
+// switchTwice is two planned failovers, in which the old master steps down at once. The replica may lag, and its clock
+// may be ahead.
+func (s *storm) switchTwice() {
+	g := s.group
+	ahead := stormTTL
+	if s.workload.fenced {
+		ahead = fenceTolerance
+	}
+	if s.rand.IntN(2) == 0 {
+		g.servers[1].StepClock(s.upTo(ahead))
+	}
+	for range 2 {
+		interleave.Sleep(s.upTo(2 * stormTTL))
+		replicated := g.servers[g.master].Snapshot()
+		if s.rand.IntN(2) == 0 {
+			interleave.Sleep(s.upTo(stormTTL))
+		}
+		g.promote(replicated)
+		g.depose()
+	}
+	s.outlastQuarantine()
+}
+
+// switchBack promotes the replica. Once that grants locks, the old master is named again: it has run on, with its old
+// data and its old replication ID.
+func (s *storm) switchBack() {
+	g := s.group
+	interleave.Sleep(s.upTo(stormTTL))
+	g.promote(g.servers[0].Snapshot())
+	g.servers[0].Reset()
+	interleave.Sleep(groupQuarantine + stormTTL + s.upTo(stormTTL))
+	g.switchMaster()
+	s.outlastQuarantine()
+	g.depose()
+}
+
+// killMaster is a failover that never comes.
+func (s *storm) killMaster() { s.nodes[0].Kill() }
+
+// outlastQuarantine lets the callers work until no lease from before a failover can last without a renewal.
+func (s *storm) outlastQuarantine() {
+	if s.workload.long || s.workload.mutexes {
+		interleave.Sleep(groupQuarantine + s.upTo(stormTTL))
+		return
+	}
+	s.wait()
+}
+
+// isUnprotected reports whether g is a mutex that docs/assumptions.md does not protect: its holder was cut off from the
+// new master, which lacks its key. Like any lease, such a mutex is still safe for the max TTL after its grant.
+func (s *storm) isUnprotected(g *grant) bool {
+	if !s.workload.mutexes || !g.p.wasStranded {
+		return false
+	}
+	return time.Since(g.since) > stormTTL && timeLeft(s.nodes[0], contested, g.lease.Token()) == 0
+}
