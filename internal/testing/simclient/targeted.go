@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"sort"
+	"strconv"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -35,6 +36,15 @@ func EdgeClocks(g *Simulation) {
 	for _, c := range g.clients {
 		c.Drift(0.9955)
 	}
+}
+
+// AtExpiry has rivals that ask often enough to meet the few milliseconds by which a key may expire early. Callers that
+// wait in a line seldom do.
+func AtExpiry(g *Simulation) {
+	EdgeClocks(g)
+	Lapse(g)
+	Eagerly(g)
+	g.backoff = 40
 }
 
 // Evicting lets one server drop keys, those of locks and those that guard it.
@@ -67,6 +77,19 @@ func Alternately(g *Simulation) {
 	g.brief = true
 	for _, c := range g.clients {
 		c.fenced, c.idle = true, 1
+	}
+}
+
+// HandsOverAhead has hand-overs of fenced leases, and counters that are ahead of the clocks. Otherwise the next grant
+// takes its fencing token from a clock, which hides what the counters have stored.
+func HandsOverAhead(g *Simulation) {
+	Alternately(g)
+	for _, c := range g.clients {
+		c.idle = mostCallers
+	}
+	ahead := strconv.FormatInt(g.Wall().Add(time.Hour).UnixMicro(), 10)
+	for _, n := range g.Nodes {
+		n.Put(backend.FencePrefix+lockKey, ahead, time.Hour)
 	}
 }
 
@@ -218,6 +241,26 @@ func SwiftRun() sim.Settings {
 
 // Endures lets who has the name keep it for long.
 func Endures(g *Simulation) { g.endures = true }
+
+// Outlasts has a holder that reaches a new master in time to renew there, and rivals that ask the old master as soon as
+// the holder's key has expired on it.
+func Outlasts(g *Simulation) {
+	Endures(g)
+	Eagerly(g)
+	Reconnects(g)
+}
+
+// Reconnects resets the connections to the groups' masters again and again. An extend counts on a new master only after
+// a second confirmation by the sentinels. A lease of one TTL ends before that is due, but each dial asks them at once.
+func Reconnects(g *Simulation) {
+	g.every(TTL/2, func() {
+		for i, n := range g.Nodes {
+			if g.Group(i) {
+				n.Reset()
+			}
+		}
+	})
+}
 
 // Others adds a client that lists three of the five nodes.
 func Others(g *Simulation) { g.stranger(3, TTL) }
