@@ -471,3 +471,25 @@ func scenarioAnyGroup(t *testing.T) (violation string) {
 	})
 	return violation
 }
+
+// scenarioHeldStays: a node that refused the acquire gets the key from a renewal. Then the lease is lost on the others.
+func scenarioHeldStays(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, mems []*memnode.Node, a, _ *redlock.Locker) string {
+		synctest.Wait()
+		mems[2].Put("lock:x", "a rival's attempt", 100*time.Millisecond)
+		mems[0].Delay(time.Millisecond) // the refusal is counted before the verdict
+		lease, err := a.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		time.Sleep(500 * time.Millisecond)
+		value, _, _ := mems[2].Get("lock:x")
+		require.Equal(t, lease.Token(), value)
+		mems[0].Put("lock:x", "another holder", time.Second)
+		mems[1].Put("lock:x", "another holder", time.Second)
+		<-lease.Context().Done()
+		time.Sleep(time.Until(lease.Until()) + 10*time.Millisecond)
+		if value, _, _ = mems[2].Get("lock:x"); value == lease.Token() {
+			return "a lost lease left its key on the node that had refused it"
+		}
+		return ""
+	})
+}

@@ -44,7 +44,7 @@ var mutantCases = []mutantCase{
 	{m: "NoSeal", hazard: "H8, H10", name: "votes count whatever the seal says", seeds: 100, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.Lapse)},
 	{m: "TokenReused", hazard: "H2", name: "one token for all attempts", scenario: scenarioTokenReused},
 	{m: "ValidFromReply", hazard: "H25", name: "validity from the answer", seeds: 300, set: simclient.FarRun, with: simclient.Lapse, scenario: scenarioFromReply},
-	{m: "NoDrift", hazard: "H27", name: "no drift", seeds: 50, set: simclient.CalmRun, with: simclient.Both(simclient.EdgeClocks, simclient.Lapse), scenario: scenarioDrift},
+	{m: "NoDrift", hazard: "H27", name: "no drift", seeds: 50, set: simclient.CalmRun, with: simclient.AtExpiry, scenario: scenarioDrift},
 	{m: "WonLate", hazard: "H25", name: "a majority that came too late wins", seeds: 500, set: simclient.CalmRun, with: simclient.Stops("acquiring"), scenario: scenarioWonLate},
 	{m: "HalfQuorum", name: "half of the nodes is enough", seeds: 1000, scenario: scenarioHalfQuorum},
 	{m: "ReaddedCounts", hazard: "H29", name: "READDED counts in its own round", seeds: 1000, set: simclient.CalmRun, with: simclient.Deletes, scenario: scenarioReadded},
@@ -62,7 +62,7 @@ var mutantCases = []mutantCase{
 	{m: "Evicting", hazard: "H14", name: "what a server evicted counts for nothing", seeds: 1000, with: simclient.Evicting, scenario: scenarioEvicting},
 	{m: "InitTrusts", hazard: "H10", name: "Init with one seal present skips quarantine", scenario: scenarioInitTrusts},
 	{m: "UndoGranted", hazard: "H1", name: "undone only where it was granted", seeds: 1000},
-	{m: "HeldStays", hazard: "H4", name: "no undo where a renewal may have brought the key back", seeds: 1000},
+	{m: "HeldStays", hazard: "H4", name: "no undo where a renewal may have brought the key back", seeds: 1000, scenario: scenarioHeldStays},
 	{m: "SendsAfterEnd", hazard: "H3", name: "what is queued goes out after the end", seeds: 1000, scenario: scenarioResumedAfterRelease},
 	{m: "NoStamp", hazard: "H4", name: "extends without a not-after stamp", seeds: 1000, scenario: scenarioStamp},
 	{m: "NoKill", hazard: "H1", name: "broken connections are not killed", seeds: 1000},
@@ -103,11 +103,11 @@ var mutantCases = []mutantCase{
 	{m: "Ancestor", hazard: "H11", name: "a plain node votes at once on the master that its server replaced", scenario: scenarioBackToAncestor},
 	{m: "BystanderFollowed", name: "a client leaves its master for one that refuses writes", scenario: scenarioBystanderFollowed},
 	{m: "BystanderReplaces", name: "a master that refuses writes makes another's seal stale", scenario: scenarioBystanderReplaces},
-	{m: "ShortBacking", hazard: "H12", name: "an extend counts on a group's new master although the key ends early on the old one", seeds: 300, set: simclient.SwiftRun(), with: simclient.Endures, scenario: scenarioOutlasted},
+	{m: "ShortBacking", hazard: "H12", name: "an extend counts on a group's new master although the key ends early on the old one", seeds: 300, set: simclient.SwiftRun(), with: simclient.Outlasts, scenario: scenarioOutlasted},
 	{m: "NamedBefore", hazard: "H12", name: "a confirmation from before a promotion lets an extend count", scenario: scenarioNamedBefore},
 	{m: "NamedLongAgo", hazard: "H12", name: "an old master's confirmations are counted from an earlier master", scenario: scenarioOutlasted},
 	{m: "NoSpare", hazard: "H12", name: "no spare connection to the server behind an address", scenario: scenarioEarlyHandOver},
-	{m: "CopyCounts", hazard: "H12", name: "an extend counts on a promoted copy while its old master may grant", seeds: 300, set: simclient.SwiftRun(), with: simclient.Endures, scenario: scenarioCopyCounts},
+	{m: "CopyCounts", hazard: "H12", name: "an extend counts on a promoted copy while its old master may grant", seeds: 300, set: simclient.SwiftRun(), with: simclient.Both(simclient.Endures, simclient.Eagerly), scenario: scenarioCopyCounts},
 	{m: "LastAsked", hazard: "H12", name: "an extend counts on a promoted copy although only the last of several old masters has stood down", scenario: scenarioLastAsked},
 	{m: "AnyRetired", hazard: "H12", name: "an extend counts on a promoted copy when somebody else answers at the old master's address", scenario: scenarioAnyRetired},
 	{m: "EarlyWord", hazard: "H12", name: "an extend counts on a promoted copy because the old master stood down in an earlier failover", scenario: scenarioEarlyWord},
@@ -118,11 +118,11 @@ var mutantCases = []mutantCase{
 	{m: "InnerFrees", name: "a nested Release frees the name", scenario: scenarioInnerFrees},
 	{m: "ReleasedTwice", name: "a handle is released twice", scenario: scenarioReleasedTwice},
 	{m: "NestedUnfenced", hazard: "H35", name: "a nested call gets no fence where it asked for one", scenario: scenarioNestedUnfenced},
-	{m: "NoWriteBack", hazard: "H35", name: "a fence is not written back", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately},
+	{m: "NoWriteBack", hazard: "H35", name: "a fence is not written back", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately, scenario: scenarioLoneWriteBack},
 	{m: "LoneWriteBack", hazard: "H35", name: "a fence is written back to one node", scenario: scenarioLoneWriteBack},
 	{m: "ShortCounter", hazard: "H35", name: "a counter is forgotten sooner than the clocks of two nodes may differ", scenario: scenarioShortCounter},
 	{m: "AnyFence", hazard: "H35", name: "a fence is any node's, not the highest", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately, scenario: scenarioAnyFence},
-	{m: "BlockStart", hazard: "H35", name: "the first number of a block is stored, not the last", seeds: 200, set: sim.Settings{Clocks: 350 * time.Millisecond}, with: simclient.Alternately, scenario: scenarioBlockStart},
+	{m: "BlockStart", hazard: "H35", name: "the first number of a block is stored, not the last", seeds: 200, set: simclient.FencedRun, with: simclient.HandsOverAhead, scenario: scenarioBlockStart},
 	{m: "PastBlock", hazard: "H35", name: "a lease is handed on past the end of its block", scenario: scenarioPastBlock},
 	{m: "OneHello", hazard: "H12", name: "a failover client trusts the only sentinel that it hears", scenario: scenarioOneHello},
 	{m: "AnyMasterName", hazard: "H12", name: "a failover client guesses one of two master names", scenario: scenarioAnyMasterName},
@@ -333,16 +333,18 @@ func TestEveryMutantHasACase(t *testing.T) {
 	for _, m := range all {
 		require.True(t, m.IsRace() || slices.Contains(cases, m), "the mutant %s needs a row in mutantCases", m)
 	}
-	for _, c := range controls {
+	for _, c := range slices.Concat(controls, realControls) {
 		require.True(t, slices.Contains(all, c.m), "no guard has a comment for the mutant %s", c.m)
 	}
 }
 
-// TestMutants plays all cases and controls in a program of its own: only there can guards be
+// TestMutants plays all cases, and the controls in virtual time, in a program of its own: only there can guards be
 // turned off (package mutant).
+//
+//gotest:compute
 func TestMutants(t *testing.T) {
 	testmain.Long(t)
-	if !mutant.Switched() { // alone: it takes all cores, and others have deadlines
+	if !mutant.Switched() {
 		playSwitched(t)
 		return
 	}
@@ -372,7 +374,20 @@ func TestMutants(t *testing.T) {
 	}
 }
 
-// playSwitched builds the tests of this package with switches for the guards, and has them play TestMutants.
+// TestMutantsOnRealServers plays the controls that have deadlines, and so must not run beside tests that compute.
+func TestMutantsOnRealServers(t *testing.T) {
+	testmain.Long(t)
+	if !mutant.Switched() {
+		playSwitched(t)
+		return
+	}
+	for _, c := range realControls {
+		t.Run(c.name, c.run)
+	}
+}
+
+// playSwitched builds the tests of this package with switches for the guards, and has them play the test t. Go's build
+// cache knows an overlay by its contents, so a second call only links.
 func playSwitched(t *testing.T) {
 	dir := t.TempDir()
 	overlay, err := mutant.Overlay("../..", dir)
@@ -382,7 +397,7 @@ func playSwitched(t *testing.T) {
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 
-	args := []string{"-test.timeout=0", "-test.run=^TestMutants$"} // and nothing else of the package
+	args := []string{"-test.timeout=0", "-test.run=^" + t.Name() + "$"} // and nothing else of the package
 	flag.Visit(func(f *flag.Flag) {
 		switch f.Name {
 		case "test.run":
@@ -399,10 +414,6 @@ func playSwitched(t *testing.T) {
 		fmt.Printf("%s", out)
 	}
 }
-
-// scenarioTries is how often a scenario is told before its mutant has survived: in some, goroutines
-// that are ready at the same moment may go in an order that hides the fault.
-const scenarioTries = 5
 
 // caught fails the test for a mutant that survives, and says what caught it.
 func (c mutantCase) caught(t *testing.T) (by string) {
@@ -422,12 +433,7 @@ func (c mutantCase) caught(t *testing.T) (by string) {
 	if c.scenario == nil {
 		return by
 	}
-	var violation string
-	for range scenarioTries {
-		if violation = c.scenario(t); violation != "" {
-			break
-		}
-	}
+	violation := c.scenario(t)
 	require.NotEmpty(t, violation, "the mutant survived its scenario")
 	return strings.TrimPrefix(by+"; scenario: "+violation, "; ")
 }
@@ -463,21 +469,10 @@ type control struct {
 	test func(t *testing.T)
 }
 
+// controls run in virtual time.
 var controls = []control{
 	{"a node restarts under a bare majority", "NoSeal", func(t *testing.T) {
 		require.NoError(t, bareMajority(t), "a second holder was expected")
-	}},
-	{"a real copy that lags, and back", "NoInfo", func(t *testing.T) {
-		require.NoError(t, lagging(t), "a second holder was expected")
-	}},
-	{"a real Cluster's slots are taken over by a copy that lags", "BucketSeal", func(t *testing.T) {
-		require.NoError(t, takenOver(t), "a second holder was expected")
-	}},
-	{"real sentinels promote a copy that lags", "NoSeal", func(t *testing.T) {
-		runs := 2 * sentinelRuns(t)
-		doubles, _ := promoted(t, runs)
-		t.Logf("two holders, of %d promotions: %v", runs, doubles)
-		require.NotZero(t, doubles["lacked"], "two holders were expected")
 	}},
 	{"the search finds a renewal without backing", "UnbackedRenewal", search.FindsCounterexample},
 	{"the search finds a late grant", "LateGrant", search.FindsCounterexample},
@@ -487,8 +482,6 @@ var controls = []control{
 	{"the search finds a vote without its closing check", "ResumedUnchecked", search.FindsPipelineCounterexample},
 	{"the search finds a vote of a node that forgot", "NoSeal", search.FindsPipelineCounterexample},
 	{"the search finds a key that a lost connection left", "NoKill", search.FindsPipelineCounterexample},
-	{"an answer of a real server is lost", "UnbackedRenewal", failsOnServers(scenarioRealLostAnswer)},
-	{"a delete is late at a real server", "LateUndo", failsOnServers(scenarioRealLateDelete)},
 	{"readers and writers without quarantine", "NoQuarantine", mixes},
 	{"readers and writers who join them", "JoinsReaders", mixes},
 	{"readers that pass writers while nodes fail", "ReadersPass", func(t *testing.T) {
@@ -518,6 +511,24 @@ var controls = []control{
 	{"unheard sentinels, but min-replicas", "Unheard", func(t *testing.T) { simclient.CutHolds(t, node.DeposedFor) }},
 	{"unheard sentinels, and no min-replicas", "Unheard", func(t *testing.T) { simclient.CutBreaks(t, 0) }},
 	{"a group with the quarantine of a plain master", "NoLag", func(t *testing.T) { simclient.CutBreaks(t, node.DeposedFor) }},
+}
+
+// realControls run on real servers, Sentinels and Clusters.
+var realControls = []control{
+	{"a real copy that lags, and back", "NoInfo", func(t *testing.T) {
+		require.NoError(t, lagging(t), "a second holder was expected")
+	}},
+	{"a real Cluster's slots are taken over by a copy that lags", "BucketSeal", func(t *testing.T) {
+		require.NoError(t, takenOver(t), "a second holder was expected")
+	}},
+	{"real sentinels promote a copy that lags", "NoSeal", func(t *testing.T) {
+		runs := 2 * sentinelRuns(t)
+		doubles, _ := promoted(t, runs)
+		t.Logf("two holders, of %d promotions: %v", runs, doubles)
+		require.NotZero(t, doubles["lacked"], "two holders were expected")
+	}},
+	{"an answer of a real server is lost", "UnbackedRenewal", failsOnServers(scenarioRealLostAnswer)},
+	{"a delete is late at a real server", "LateUndo", failsOnServers(scenarioRealLateDelete)},
 }
 
 // failsOnServers is the control of a scenario that takes seconds, and has a test of its own with the guard.
