@@ -2,44 +2,23 @@ package interop
 
 import (
 	"bufio"
-	"os"
 	"os/exec"
-	"path/filepath"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/testing/testmain"
+	"github.com/redlock-go/redlock/internal/testing/releases"
 	"github.com/redlock-go/redlock/redsync"
 )
 
-// renewingCommit is the last release whose package redsync renewed a long lock, instead of writing its expiry.
-const renewingCommit = "2cf286d"
+// Mutexes of a release and of this commit exclude each other. 0.2 renewed a long lock instead of writing its expiry. It
+// takes a key that outlasts the max TTL for a ticket's, and must leave it alone.
+func TestTheReleasedPackage(t *testing.T) { releases.Each(t, releases.V02, playReleasedPackage) }
 
-// buildHolder builds testdata/holder with the library of renewingCommit.
-func buildHolder(t *testing.T) (program string) {
-	t.Helper()
-	testmain.NeedCommit(t, renewingCommit)
-	tree := t.TempDir()
-	program = filepath.Join(tree, "released")
-	require.NoError(t, os.CopyFS(filepath.Join(tree, "holder"), os.DirFS("testdata/holder")))
-	for _, args := range [][]string{
-		{"git", "-C", "../..", "archive", "-o", filepath.Join(tree, "tree.tar"), renewingCommit},
-		{"tar", "-C", tree, "-xf", filepath.Join(tree, "tree.tar")},
-		{"env", testmain.BuildFlags(), "go", "-C", tree, "build", "-buildvcs=false", "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", program, "./holder"},
-	} {
-		out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
-		require.NoError(t, err, "%s", out)
-	}
-	return program
-}
-
-// The released client takes a key that outlasts the max TTL for a ticket's, and must leave it alone.
-func TestTheReleasedPackage(t *testing.T) {
-	testmain.Long(t)
-	program, addr := buildHolder(t), initialised(t, 1)[0]
+func playReleasedPackage(t *testing.T, r releases.Release) {
+	program, addr := r.Program(t, "testdata/holder"), initialised(t, 1)[0]
 	rs := redsync.New(redsync.Address(addr))
 	defer rs.Close()
 	m := rs.NewMutex("job", redsync.WithExpiry(time.Hour))

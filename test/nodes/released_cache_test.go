@@ -13,17 +13,17 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
-	"github.com/redlock-go/redlock/internal/testing/testmain"
+	"github.com/redlock-go/redlock/internal/testing/releases"
 )
 
 // exitConfig is the exit code for a deployment with other settings.
 const exitConfig = 78
 
-func TestCacheModeBesideReleases(t *testing.T) { forReleasedCommands(t, playCacheMode) }
+func TestCacheModeBesideReleases(t *testing.T) { releases.Each(t, releases.V01, playCacheMode) }
 
-// playCacheMode moves the deployment of a released command to cache mode and back.
-func playCacheMode(t *testing.T, program string) {
-	server := redistest.Start(t, 1, redisproc.Options{})[0]
+// playCacheMode moves the deployment of a released command to cache mode and back. Since 0.4 the command can join in.
+func playCacheMode(t *testing.T, r releases.Release) {
+	server, program := redistest.Start(t, 1, redisproc.Options{})[0], r.Command(t)
 	released := func(args string) (exitCode int) {
 		cmd := exec.CommandContext(t.Context(), program, strings.Fields("--max-ttl 1s --ttl 1s "+args)...)
 		cmd.Env = append(cmd.Environ(), "REDLOCK_NODES="+server.Addr(), "REDLOCK_NODE_TIMEOUT=2s", "GORACE=atexit_sleep_ms=0")
@@ -49,22 +49,16 @@ func playCacheMode(t *testing.T, program string) {
 		require.Equal(t, exitConfig, released(args), args)
 	}
 	_ = lease.Release(t.Context()) // a refused client may have cost the holder a renewal
+	if r.Since(releases.V04) {
+		lease, err = cached.Acquire(t.Context(), "shared", redlock.WithTTL(longTTL))
+		require.NoError(t, err)
+		awaitLongKey(t, lease, server)
+		require.NoError(t, redistest.Admin(t, server).Del(t.Context(), "lock:shared").Err())
+		require.Equal(t, exitHeld, released("run --cache-mode --wait 1s shared -- true"))
+		_ = lease.Release(t.Context()) // on a busy machine, a max TTL of a second may have ended the lease
+		require.Zero(t, released("run --cache-mode --wait 30s shared -- true"))
+	}
 
 	require.NoError(t, locker().Reseal(t.Context()))
 	require.Zero(t, released("run --wait 30s x -- true"))
-}
-
-// forReleasedCommands runs play with the command of a release. Only a soak run builds every release.
-func forReleasedCommands(t *testing.T, play func(t *testing.T, program string)) {
-	testmain.Long(t)
-	t.Run(releasedCommit, func(t *testing.T) { play(t, buildReleased(t, "redlock")) })
-	if !testmain.Soak(t) {
-		return
-	}
-	for _, commit := range []string{"d214fc2", "fcbf479"} {
-		t.Run(commit, func(t *testing.T) {
-			testmain.NeedCommit(t, commit)
-			play(t, buildService(t, unpackWith(t, commit, "service"), "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "./cmd/redlock"))
-		})
-	}
 }

@@ -19,7 +19,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
-	"github.com/redlock-go/redlock/internal/testing/testmain"
+	"github.com/redlock-go/redlock/internal/testing/releases"
 )
 
 // This file has changes of the list that one version begins and another one finishes.
@@ -204,9 +204,10 @@ func (c *mixedChange) play(d *twoVersions) {
 
 // A change that the released command began, and that was cut in any pass, is finished or undone by this version. The
 // released command finishes a move that this version began.
-func TestAChangeThatAnotherVersionBegan(t *testing.T) {
-	testmain.Long(t)
-	program, servers := buildReleased(t, "redlock"), redistest.Start(t, 5, redisproc.Options{})
+func TestAChangeThatAnotherVersionBegan(t *testing.T) { releases.Each(t, releases.V02, playChanges) }
+
+func playChanges(t *testing.T, r releases.Release) {
+	servers, program := redistest.Start(t, 5, redisproc.Options{}), r.Command(t)
 	var scenarios sync.WaitGroup
 	for name, change := range mixedChanges() {
 		scenarios.Go(func() { // all at once: most of the time passes in a quarantine

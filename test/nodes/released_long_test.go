@@ -15,16 +15,17 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/releases"
 )
 
 // exitHeld is the exit code of redlock run for a lock that another holds.
 const exitHeld = 75
 
-func TestLongLeasesBesideReleases(t *testing.T) { forReleasedCommands(t, playLongLeases) }
+func TestLongLeasesBesideReleases(t *testing.T) { releases.Each(t, releases.V01, playLongLeases) }
 
 // playLongLeases lets a released command and a long lease keep each other out.
-func playLongLeases(t *testing.T, program string) {
-	servers := redistest.Start(t, 3, redisproc.Options{})
+func playLongLeases(t *testing.T, r releases.Release) {
+	servers, program := redistest.Start(t, 3, redisproc.Options{}), r.Command(t)
 	released := func(args string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), program, strings.Fields(args)...)
 		cmd.Env = append(cmd.Environ(), "REDLOCK_NODES="+servers[0].Addr()+","+servers[1].Addr()+","+servers[2].Addr(),
@@ -41,6 +42,9 @@ func playLongLeases(t *testing.T, program string) {
 	l := locktest.OverServers(t, servers, redlock.WithTTL(longTTL), locktest.NoLog)
 
 	holder := released("run x -- cat")
+	if r.Since(releases.V04) {
+		holder = released("run --ttl " + longTTL.String() + " x -- cat")
+	}
 	input, err := holder.StdinPipe()
 	require.NoError(t, err)
 	require.NoError(t, holder.Start())
@@ -49,7 +53,7 @@ func playLongLeases(t *testing.T, program string) {
 	require.ErrorIs(t, err, redlock.ErrHeld)
 	require.NoError(t, errors.Join(input.Close(), holder.Wait()))
 
-	lease, err := l.Acquire(t.Context(), "x")
+	lease, err := l.Acquire(t.Context(), "x", redlock.WithWait(time.Minute))
 	require.NoError(t, err)
 	isRefused("run --wait 0 x -- true")
 	require.NoError(t, lease.Release(t.Context()))

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"fmt"
 	"io"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -20,71 +19,19 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/releases"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// releasedCommit is the last release whose run records and tickets were not written under the lock's token.
-const releasedCommit = "2cf286d"
-
-func runIn(t *testing.T, dir, program string, args ...string) {
+// buildPresent builds a program of testdata against this checkout's library.
+func buildPresent(t *testing.T, dir string) (program string) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), program, args...)
-	cmd.Dir = dir
+	program = filepath.Join(t.TempDir(), "present")
+	cmd := exec.CommandContext(t.Context(), "go", "build", "-buildvcs=false", "-ldflags=-w", "-o", program, "./"+dir)
+	cmd.Env = append(cmd.Environ(), testmain.BuildFlags())
 	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "%s %v: %s", program, args, out)
-}
-
-// releasedPrograms has the executables of releasedCommit by their names. They are built together and once, because
-// a temporary folder is in no cache.
-var releasedPrograms struct {
-	sync.Mutex
-	byName map[string][]byte
-}
-
-// buildReleased returns a program of releasedCommit: redlock, or client or shop of testdata.
-func buildReleased(t *testing.T, name string) (program string) {
-	t.Helper()
-	testmain.NeedCommit(t, releasedCommit)
-	releasedPrograms.Lock()
-	defer releasedPrograms.Unlock()
-	if releasedPrograms.byName == nil {
-		releasedPrograms.byName = compileReleased(t)
-	}
-	program = filepath.Join(t.TempDir(), "released")
-	testmain.WriteProgram(t, program, string(releasedPrograms.byName[name]))
+	require.NoError(t, err, "%s", out)
 	return program
-}
-
-// unpackWith returns a folder with the files of a commit and a program of testdata.
-func unpackWith(t *testing.T, commit, program string) (tree string) {
-	t.Helper()
-	tree, archive := t.TempDir(), filepath.Join(t.TempDir(), "tree.tar")
-	runIn(t, "../..", "git", "archive", "-o", archive, commit)
-	runIn(t, tree, "tar", "-xf", archive)
-	require.NoError(t, os.CopyFS(filepath.Join(tree, program), os.DirFS("testdata/"+program)))
-	return tree
-}
-
-func compileReleased(t *testing.T) map[string][]byte {
-	t.Helper()
-	tree, bin := unpackWith(t, releasedCommit, "client"), t.TempDir()
-	runIn(t, tree, "env", testmain.BuildFlags(), "go", "build", "-buildvcs=false", "-ldflags=-w",
-		"-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", bin, "./cmd/redlock", "./client/...")
-	programs := make(map[string][]byte)
-	for _, name := range []string{"redlock", "client", "shop"} {
-		var err error
-		programs[name], err = os.ReadFile(filepath.Join(bin, name))
-		require.NoError(t, err)
-	}
-	return programs
-}
-
-// buildClients builds testdata/client against the library of releasedCommit and against this one.
-func buildClients(t *testing.T) (released, present string) {
-	t.Helper()
-	released, present = buildReleased(t, "client"), filepath.Join(t.TempDir(), "present")
-	runIn(t, ".", "env", testmain.BuildFlags(), "go", "build", "-buildvcs=false", "-ldflags=-w", "-o", present, "./testdata/client")
-	return released, present
 }
 
 // clientProcess is a running testdata/client that works on one lock.
@@ -323,17 +270,24 @@ var mixedStories = map[string]func(t *testing.T, a, a2, b *clientProcess){
 	},
 }
 
-// Binaries of the last release and of this commit share periods, crash pauses, tickets and queues on real servers.
+// Binaries of a release and of this commit share periods, crash pauses, tickets and queues on real servers. 0.1 has
+// neither periods nor tickets.
 func TestTheReleasedClient(t *testing.T) {
 	testmain.Long(t)
+	testmain.NeedRedis(t)
+	present := buildPresent(t, "testdata/client")
+	releases.Each(t, releases.V02, func(t *testing.T, r releases.Release) { playClients(t, r, present) })
+}
+
+func playClients(t *testing.T, r releases.Release, present string) {
 	var servers []*redis.Client
 	for _, s := range redistest.Start(t, 3, redisproc.Options{}) {
 		servers = append(servers, redistest.Admin(t, s))
 	}
-	released, present := buildClients(t)
+	released := r.Program(t, "testdata/client")
 	startClient(t, released, "-", servers).gets("ok", "init")
 	var scenarios sync.WaitGroup
-	scenarios.Go(func() { t.Run("origins", func(t *testing.T) { playOrigins(t, released, present) }) })
+	scenarios.Go(func() { t.Run("origins", func(t *testing.T) { playOrigins(t, r, released, present) }) })
 	scenarios.Go(func() { t.Run("test mode", func(t *testing.T) { playTestMode(t, released) }) })
 	scenarios.Go(func() { t.Run("long TTL", func(t *testing.T) { playLongTickets(t, released, present, servers) }) })
 	places := make(chan struct{}, 6) // more than t.Parallel has on two cores: most of the time passes in waiting for a TTL
@@ -350,5 +304,5 @@ func TestTheReleasedClient(t *testing.T) {
 		}
 	}
 	scenarios.Wait()
-	t.Run("waiting", func(t *testing.T) { playWaiting(t, released, present, servers) })
+	t.Run("waiting", func(t *testing.T) { playWaiting(t, r, released, present, servers) })
 }

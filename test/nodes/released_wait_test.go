@@ -9,14 +9,17 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/releases"
 )
 
-// This file is the roll-out of the queue: callers of the last release and of this commit wait for one lock. A kind of
+// This file is the roll-out of the queue: callers of a release and of this commit wait for one lock. A kind of
 // caller is a word that testdata/client knows; any other word is a plain caller.
 
 // rollOut starts processes of both versions on one lock.
 type rollOut struct {
 	t        *testing.T
+	older    releases.Release
 	programs map[string]string
 	name     string
 	servers  []*redis.Client
@@ -100,7 +103,7 @@ func beforeReaders(r rollOut, reader, writer string) {
 	late.acquire("reader")
 	late.gets("ok", "release")
 	c.send("acquire", kind, "wait")
-	if strings.HasPrefix(writer, "older") {
+	if strings.HasPrefix(writer, "older") && r.older.Until(releases.V02) { // its writers do not queue
 		r.awaitKey("redlock:c:lock:" + r.name)
 	} else {
 		r.awaitKey("redlock:q:lock:" + r.name)
@@ -137,7 +140,7 @@ var waitingStories = []struct {
 	{"before", beforeReaders, "new reader", "older writer"},
 }
 
-func playWaiting(t *testing.T, released, present string, servers []*redis.Client) {
+func playWaiting(t *testing.T, older releases.Release, released, present string, servers []*redis.Client) {
 	var scenarios sync.WaitGroup
 	places := make(chan struct{}, 6)
 	for _, s := range waitingStories {
@@ -146,7 +149,7 @@ func playWaiting(t *testing.T, released, present string, servers []*redis.Client
 			defer func() { <-places }()
 			name := strings.ReplaceAll(s.waiter+" "+s.title+" "+s.others, " ", "-")
 			t.Run(name, func(t *testing.T) {
-				s.play(rollOut{t, map[string]string{"older": released, "new": present}, name, servers}, s.others, s.waiter)
+				s.play(rollOut{t, older, map[string]string{"older": released, "new": present}, name, servers}, s.others, s.waiter)
 			})
 		})
 	}

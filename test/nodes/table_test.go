@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"os/exec"
-	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -17,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/releases"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -24,7 +24,7 @@ import (
 // docs/design/failovers.md. It requires only what no load can change: one holder at a time, and locks in the end.
 
 var (
-	wholeTable = flag.Bool("table", false, "play all rows of the failover tables, as a soak does")
+	wholeTable = flag.Bool("table", false, "play all rows of the failover tables beside all releases, as the release check does")
 	tableLogs  = flag.Bool("table-logs", false, "print what the processes of the failover tables log")
 )
 
@@ -38,15 +38,15 @@ const (
 type tableRow struct {
 	client string // a key of tableStages
 	event  tableEvent
-	gate   bool // played without -table, too
+	sample bool // played without -table, too
 	open   bool // documented to allow two holders
 }
 
 var failoverRows = []tableRow{
 	{client: "NewClient", event: onCrash},
 	{client: "NewClient", event: onPlanned},
-	{client: "NewClient", event: onPartition, gate: true},
-	{client: "NewClient", event: onRunsOn, gate: true},
+	{client: "NewClient", event: onPartition, sample: true},
+	{client: "NewClient", event: onRunsOn, sample: true},
 	{client: "NewClient", event: onCutOff, open: true},
 	{client: "NewClient", event: onCutOffGuarded},
 	{client: "NewClient", event: onEmpty, open: true},
@@ -55,86 +55,86 @@ var failoverRows = []tableRow{
 	{client: "Endpoint", event: onPlanned},
 	{client: "Endpoint", event: onPartition},
 	{client: "Endpoint", event: onRunsOn},
-	{client: "Endpoint", event: onCutOff, gate: true},
+	{client: "Endpoint", event: onCutOff, sample: true},
 	{client: "Endpoint", event: onCutOffGuarded},
 	{client: "Endpoint", event: onEmpty},
 	{client: "Endpoint", event: onEmptyFromLone},
 	{client: "NewFailoverClient", event: onCrash},
-	{client: "NewFailoverClient", event: onPlanned, gate: true},
+	{client: "NewFailoverClient", event: onPlanned, sample: true},
 	{client: "NewFailoverClient", event: onPartition},
 	{client: "NewFailoverClient", event: onRunsOn},
 	{client: "NewClusterClient", event: onCrash},
-	{client: "NewClusterClient", event: onPlanned, gate: true},
+	{client: "NewClusterClient", event: onPlanned, sample: true},
 	{client: "NewClusterClient", event: onPartition},
 	{client: "NewClusterClient", event: onReshard},
 	{client: "NewClusterClient", event: onIdleSlots},
 }
 
-var releasedRows = []tableRow{
-	{client: "NewFailoverClient", event: onPlanned},
-	{client: "NewClusterClient", event: onReshard},
-	{client: "NewClusterClient", event: onIdleSlots},
-	{client: "NewClient", event: onCrash},
-	{client: "NewClient", event: onPlanned},
-	{client: "Endpoint", event: onPlanned},
-	{client: "Endpoint", event: onRunsOn},
-	{client: "NewClient", event: onRunsOn, open: true}, // a released client stays on the old primary
+// rowsBeside returns the rows in which a release takes part.
+func rowsBeside(r releases.Release) []tableRow {
+	rows := []tableRow{
+		{client: "NewFailoverClient", event: onPlanned},
+		{client: "NewClusterClient", event: onReshard},
+		{client: "NewClusterClient", event: onIdleSlots},
+		{client: "NewClient", event: onCrash},
+		{client: "NewClient", event: onPlanned},
+		{client: "NewClient", event: onRunsOn, open: r.Until(releases.V03)}, // such a client stays on the old primary
+	}
+	if r.Since(releases.V02) {
+		rows = append(rows, tableRow{client: "Endpoint", event: onPlanned}, tableRow{client: "Endpoint", event: onRunsOn})
+	}
+	return rows
 }
 
+//gotest:campaign
 func TestFailoverTable(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
-	present := buildService(t, ".", "./testdata/service")
+	present := buildPresent(t, "testdata/service")
 	t.Parallel()
 	rows := slices.Clone(failoverRows)
-	if !*wholeTable && !testmain.Soak(t) {
-		rows = slices.DeleteFunc(rows, func(r tableRow) bool { return !r.gate })
+	if !*wholeTable && !testmain.Release(t) {
+		rows = slices.DeleteFunc(rows, func(r tableRow) bool { return !r.sample })
 	}
-	playRows(t, rows, map[string]string{"present": present})
+	startRows(t, "", rows, map[string]string{"present": present}).Wait()
 }
 
+//gotest:campaign
 func TestFailoversBesideReleases(t *testing.T) {
-	if !*wholeTable && !testmain.Soak(t) {
-		t.Skip("builds every release: run it with -table or make soak")
-	}
+	testmain.Long(t)
 	testmain.NeedRedis(t)
-	present := buildService(t, ".", "./testdata/service")
-	for _, commit := range []string{"d214fc2", "2cf286d", "fcbf479"} {
-		t.Run(commit, func(t *testing.T) {
-			testmain.NeedCommit(t, commit)
-			released := buildService(t, unpackWith(t, commit, "service"), "-tags=released", "-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "./service")
-			t.Parallel()
-			rows := slices.Clone(releasedRows)
-			if commit == "d214fc2" { // 0.1 has no Endpoint
-				rows = slices.DeleteFunc(rows, func(r tableRow) bool { return r.client == "Endpoint" })
-			}
-			playRows(t, rows, map[string]string{"present": present, "released": released})
-		})
+	present, played := buildPresent(t, "testdata/service"), releases.Played(t)
+	if *wholeTable {
+		played = releases.All(t)
 	}
-}
-
-func buildService(t *testing.T, dir string, args ...string) (program string) {
-	t.Helper()
-	program = filepath.Join(t.TempDir(), "service")
-	runIn(t, dir, "env", append([]string{testmain.BuildFlags(), "go", "build", "-buildvcs=false", "-ldflags=-w", "-o", program}, args...)...)
-	return program
+	var programs []map[string]string
+	for _, r := range played { // before any row plays, which the compiler would starve
+		programs = append(programs, map[string]string{"present": present, "released": r.Program(t, "testdata/service")})
+	}
+	t.Parallel()
+	var playing sync.WaitGroup
+	for i, r := range played { // in turn, so that the Clusters of all releases do not run at once
+		playing.Go(startRows(t, string(r.Name)+"/", rowsBeside(r), programs[i]).Wait)
+	}
+	playing.Wait()
 }
 
 // tablePlaces bounds the rows that play at once. They mostly wait, so it is more than t.Parallel allows; but all of them
 // would starve this process, which has their proxies.
-var tablePlaces = make(chan struct{}, 6)
+var tablePlaces = make(chan struct{}, 12)
 
-// playRows plays the rows side by side. programs has a program for each version.
-func playRows(t *testing.T, rows []tableRow, programs map[string]string) {
-	var playing sync.WaitGroup
+// startRows starts the rows side by side, as subtests whose names begin with prefix, and returns when the last has a
+// place. programs has a program for each version.
+func startRows(t *testing.T, prefix string, rows []tableRow, programs map[string]string) *sync.WaitGroup {
+	playing := new(sync.WaitGroup)
 	for _, row := range rows {
 		tablePlaces <- struct{}{}
 		playing.Go(func() {
 			defer func() { <-tablePlaces }()
-			t.Run(row.client+"/"+string(row.event), func(t *testing.T) { row.play(t, programs) })
+			t.Run(prefix+row.client+"/"+string(row.event), func(t *testing.T) { row.play(t, programs) })
 		})
 	}
-	playing.Wait()
+	return playing
 }
 
 // play gives each version a holder, and on either side of the event a rival for all locks and a caller of free ones.

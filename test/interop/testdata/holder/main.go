@@ -1,5 +1,5 @@
 // Command holder tries a lock with package redsync, says whether it got it, and holds it until its input ends. A test
-// builds it with the released library.
+// builds it with the library of a release.
 package main
 
 import (

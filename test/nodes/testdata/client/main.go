@@ -1,6 +1,6 @@
 // Command client carries out one line of its input at a time on the servers that its arguments name, and answers
-// with one line. released_test.go builds it against the released library and against this one, so it uses only
-// the API that both have.
+// with one line. released_test.go builds it against this library and against each release since 0.2, so it uses
+// only the API that all have.
 package main
 
 import (
@@ -27,7 +27,7 @@ var options = map[string]redlock.LockOption{
 	"pause":       redlock.WithCrashPause(time.Hour),
 	"short-pause": redlock.WithCrashPause(time.Second),
 	"short-ttl":   redlock.WithTTL(2 * time.Second),
-	"long-ttl":    redlock.WithTTL(10 * time.Minute), // the releases refuse it
+	"long-ttl":    redlock.WithTTL(10 * time.Minute), // releases before 0.4 refuse it
 	"fair":        redlock.WithFair(),
 	"fencing":     redlock.WithFencing(),
 	"wait":        redlock.WithWait(30 * time.Second),
