@@ -311,7 +311,9 @@ var moreStories = []mutantCase{
 	{m: "NoInfo", name: "a replica's role is not read", scenario: scenarioReplica},
 }
 
-// TestStoriesEndWell plays every scenario with all guards on. It needs no switches, so it has the race detector.
+// TestStoriesEndWell plays every scenario with all guards on. It needs no switches, so it can run with the race detector.
+//
+//gotest:compute
 func TestStoriesEndWell(t *testing.T) {
 	for _, c := range slices.Concat(mutantCases, moreStories) {
 		if c.scenario != nil {

@@ -97,6 +97,8 @@ func hasty(g *Simulation) {
 }
 
 // TestSimulationHazards plays them: `go test ./internal/testing/simclient -run TestSimulationHazards -sim.seeds 10000`.
+//
+//gotest:compute
 func TestSimulationHazards(t *testing.T) {
 	for _, h := range hazards {
 		t.Run(h.name, func(t *testing.T) {

@@ -28,6 +28,7 @@ var simRare = []string{
 	"fence in one round", "fence written back", "fence not written back",
 }
 
+//gotest:compute
 func TestSimulationReplaysExactly(t *testing.T) {
 	play := func(seed uint64) *Simulation {
 		g := New(seed, sim.Settings{})
