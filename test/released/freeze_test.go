@@ -35,6 +35,11 @@ func TestFreeze(t *testing.T) {
 	require.NotContains(t, a.facts(t, "api/redlock.txt", "v10"), "redlock.Locker type struct")
 	require.Contains(t, a.facts(t, "flags.txt", "v10"), `redlock --ttl defaults to "10s"`)
 	require.Contains(t, read(t, a.path("v10/data/seal.txt")), "redlock:seal:lock:")
+
+	a.freeze(t, "v11", nil) // a release that adds nothing has no folder next
+
+	require.Equal(t, []string{"v9", "v10", "v11"}, a.releases(t))
+	require.FileExists(t, a.path("v11/data/seal.txt"))
 }
 
 // freeze turns the folder next into that of a release, and adds what the checkout exports, imports and stores.
