@@ -110,6 +110,10 @@ func scenarioBystanderReplaces(t *testing.T) (violation string) {
 		awaitLock(t, p.A)
 		p.One.Lead(newBystander())
 		time.Sleep(2 * node.ConfirmationTTL)
+		// One attempt gives up the unconfirmed master, and a later one connects. The renewals may end before that.
+		_, err := p.A.Acquire(t.Context(), "z", redlock.WithWait(node.ConfirmationTTL))
+		require.Error(t, err)
+		synctest.Wait()
 		if locktest.TimeToAcquire(t, p.B, "y") > time.Second {
 			violation = "a master that grants no locks sent the real one into quarantine"
 		}
