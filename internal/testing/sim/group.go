@@ -203,7 +203,10 @@ func (w *World) failover(i int, kind string, sides []side) {
 	case Isolated:
 		back += 20 * time.Second
 	case Planned:
-		lag, elect, back = 0, 0, back/32
+		elect, back = 0, back/32
+		if !w.set.Lagging {
+			lag = 0
+		}
 	}
 	w.trouble[i] = max(w.trouble[i], w.now+lag+elect+back+20*time.Second+w.unsure(i))
 	w.then(lag, func() {

@@ -70,6 +70,8 @@ type Settings struct {
 	Endpoint bool
 	// Swift lets groups have a successor before a lease ends.
 	Swift bool
+	// Lagging lets the planned failovers of groups promote replicas that have not caught up.
+	Lagging bool
 	// Everyday adds backups, evictions and planned failovers, and leaves time between faults for quarantines to end.
 	Everyday bool
 }

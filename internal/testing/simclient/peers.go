@@ -68,10 +68,11 @@ func (c *simClient) describe(i, server int, then func(backend.Reply)) {
 	c.g.Describe(c.id, i, server, node.IdentifyCalls(), end)
 }
 
-// Runs with planned failovers, of three groups or of two slots, in which nothing befalls the network or the clients.
+// Runs with planned failovers, of three groups, in which nothing befalls the network or the clients. In LaggingRun the
+// new master often lacks a lock.
 var (
 	HandoverRun = sim.Settings{Nodes: 3, Groups: 3, Alone: node.DeposedFor, Everyday: true, Steady: true, Only: sim.Planned}
-	ShardRun    = sim.Settings{Nodes: 3, Slots: 2, Everyday: true, Steady: true}
+	LaggingRun  = sim.Settings{Nodes: 3, Groups: 3, Alone: node.DeposedFor, Everyday: true, Steady: true, Only: sim.Planned, Lagging: true}
 )
 
 // The ways in which a node pauses for less than a whole quarantine.
