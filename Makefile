@@ -50,7 +50,7 @@ RACEFLAGS := -race '-gcflags=all=-dwarf=false -l' -gcflags=std=-dwarf=false -gcf
 
 # .ci/gotest builds the tests with these flags, and the tests build their programs with them.
 test-long golangci: export TEST_BUILDFLAGS = $(BULKYFLAGS)
-race race-all campaigns flakes: export TEST_BUILDFLAGS = $(RACEFLAGS)
+race race-all race-compute campaigns flakes: export TEST_BUILDFLAGS = $(RACEFLAGS)
 
 # The compiler and the simulations are faster if the collector runs less often.
 export GOGC ?= 400
@@ -111,6 +111,10 @@ release-check: ## all that is too long for the gate, part by part (PARTS='campai
 .PHONY: race-all
 race-all: cc redis databases image-if-engine ## make test and test-long with the race detector, and beside every release
 	@$(call part,race-all)
+
+.PHONY: race-compute
+race-compute: cc ## the quick part of make test-compute with the race detector, which slows a simulation down tenfold
+	@TEST_SIZE=quick $(call part,compute)
 
 .PHONY: campaigns
 campaigns: cc redis image-if-engine ## minutes of faults on real servers, one package at a time

@@ -20,7 +20,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-          fetch-depth: 0 # a test builds the released client
+          fetch-depth: 0 # with tags: tests build the released clients
 
       # The gate needs root on Debian: it installs packages.
       # It starts a dockerd of its own, which needs the privileges, the host's cgroups, and a /tmp that is no overlay.

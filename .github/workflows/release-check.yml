@@ -16,7 +16,7 @@ jobs:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
-          fetch-depth: 0 # a test builds the released client
+          fetch-depth: 0 # with tags: tests build the released clients
 
       # ci.yml explains the container's options.
       - name: Run make release-check in its larger size, in Debian, with the Go release that the newest dependencies need

@@ -262,7 +262,7 @@ func scenarioFreedEarly(t *testing.T) string {
 		<-lease.Context().Done()
 		next, err := b.TryAcquire(t.Context(), "x")
 		for ; err != nil; next, err = b.TryAcquire(t.Context(), "x") {
-			<-time.After(time.Millisecond)
+			time.Sleep(time.Millisecond)
 		}
 		if early := time.Until(until); early > 0 {
 			return fmt.Sprintf("another holds the name %v before the Until of the first", early)

@@ -167,7 +167,7 @@ func (r tableRow) play(t *testing.T, programs map[string]string) {
 	stage.strike()
 	took, watched := time.Since(struck), time.After(tableWatch)
 	join(" late")
-	<-time.After(tableTail)
+	time.Sleep(tableTail)
 	<-watched
 	end := time.Now()
 

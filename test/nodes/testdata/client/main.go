@@ -147,7 +147,7 @@ func (c *client) turn(ctx context.Context, name string, args []string) error {
 	if sum > writer {
 		return fmt.Errorf("a writer and another holder at once: %s is %d", holders, sum)
 	}
-	<-time.After(10 * time.Millisecond)
+	time.Sleep(10 * time.Millisecond)
 	return errors.Join(err, c.witness.DecrBy(ctx, holders, weight).Err(), c.witness.Incr(ctx, "turns:"+name).Err(), lease.Release(ctx))
 }
 
