@@ -56,8 +56,8 @@ race race-all race-compute campaigns flakes: export TEST_BUILDFLAGS = $(RACEFLAG
 export GOGC ?= 400
 bench bench-network bench-sale bench-crash demo release: GOGC = 100
 
-# Runs the part of the tests that has this name in .ci/gotest/parts.go.
-part = go run ./.ci/gotest -part $(1) -only '$(value ONLY)' -- $(TESTFLAGS)
+# Runs the part of the tests that has this name in .ci/gotest/parts.go. A test that runs make must not inherit this one's arguments.
+part = env -u MAKEFLAGS -u ONLY go run ./.ci/gotest -part $(1) -only '$(value ONLY)' -- $(TESTFLAGS)
 
 # Spin and the search of the Go code, side by side.
 search = log=$$(mktemp); trap 'rm -f "$$log"' EXIT; status=0; \

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -27,19 +28,15 @@ var longTests = map[kind]omission{
 	campaign: {"campaigns on real servers", "make campaigns"},
 }
 
-// omissionOf returns the group of a test that was skipped for this reason.
-func omissionOf(k kind, reason string) omission {
+// omissionOf returns the group of a test of pkg that was skipped for this reason.
+func omissionOf(pkg string, k kind, reason string) omission {
 	switch {
 	case reason == testmain.LongReason:
 		return longTests[k]
-	case reason == testmain.ReleaseReason:
-		return omission{"cases for a release", "make release-check"}
 	case strings.HasPrefix(reason, testmain.Lacking):
 		return omission{"for want of " + strings.TrimPrefix(reason, testmain.Lacking), ".ci/run installs it"}
-	case reason == "":
-		return omission{"without a reason", ""}
 	}
-	return omission{reason, ""}
+	return omission{"in " + strings.TrimPrefix(pkg, rootPath+"/") + ": " + cmp.Or(reason, "no reason is given"), ""}
 }
 
 // showOmissions prints a line for each group, the largest first. A group of unknown size has the count 0.

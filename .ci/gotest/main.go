@@ -8,6 +8,7 @@
 package main
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"io"
@@ -65,7 +66,7 @@ func run(name, only string, testFlags []string) error {
 	fmt.Println("compiling; with an empty build cache that takes a minute or more")
 	if name == "quick" && only == "" {
 		runQuickTests(all, testFlags)
-		return all.summary(time.Since(start), nestedModulesLeftOut)
+		return cmp.Or(all.summary(time.Since(start), nestedModulesLeftOut), all.requirePass())
 	}
 	jobs := p.plan(packages, wanted)
 	if len(jobs) == 0 {
@@ -74,5 +75,5 @@ func run(name, only string, testFlags []string) error {
 	if err = runJobs(all, jobs, p.atOnce, testFlags); err != nil {
 		return err
 	}
-	return all.summary(time.Since(start))
+	return cmp.Or(all.summary(time.Since(start)), all.requirePass())
 }

@@ -124,7 +124,7 @@ func listModule(module string, args ...string) (packages []*testPackage, err err
 
 var (
 	testFunction = regexp.MustCompile(`^func ((?:Test|Example|Fuzz)[\pL\pN_]*)\(`)
-	sizeQuestion = regexp.MustCompile(`testmain\.(Long|Short|Share|Release|Soak)`)
+	sizeQuestion = regexp.MustCompile(`testmain\.(Long|Short|Share|Release|Soak)|releases\.(Each|Played)`)
 )
 
 // readTests adds the tests of a file to the package.

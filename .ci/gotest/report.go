@@ -136,7 +136,7 @@ func (r *report) end(at place, outcome string) {
 		r.skipped++
 		r.keepAftermath(at)
 		test, _, _ := strings.Cut(at.test, "/")
-		r.omitted[omissionOf(r.kinds[place{at.pkg, test}], lastReason(said))]++
+		r.omitted[omissionOf(at.pkg, r.kinds[place{at.pkg, test}], lastReason(said))]++
 	default:
 		r.passed++
 		r.keepAftermath(at)
@@ -248,4 +248,14 @@ func (r *report) summary(took time.Duration, neverBegun ...omission) error {
 	}
 	slices.Sort(r.broken)
 	return fmt.Errorf("failed in: %s", strings.Join(slices.Compact(r.broken), ", "))
+}
+
+// requirePass fails for a run in which every test was skipped.
+func (r *report) requirePass() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.passed == 0 {
+		return errors.New("no test has passed, so nothing was checked")
+	}
+	return nil
 }

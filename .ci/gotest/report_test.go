@@ -34,7 +34,7 @@ func TestReport(t *testing.T) {
 		"a paused test is no suspect":   {begin + other("run") + other("pause") + dies, "--- FAIL: the process ended (while running T)\n" + oneFailed, "failed in: p"},
 		"a crash after a pass is shown": {other("cont") + begin + output("note") + output("--- PASS: T (0s)") + output("SIGSEGV: x") + good + dies, "SIGSEGV: x\n--- FAIL: SIGSEGV: x (while running U)\nin 0s:\n1 passed, 1 failed, 0 skipped\n", "failed in: p"},
 		"what does not build is shown":  {`{"Action":"build-output","ImportPath":"p","Output":"no x\n"}` + "\n" + `{"Action":"fail","Package":"p"}`, "no x\nin 0s:\n0 passed, 0 failed, 0 skipped\n", "failed in: p"},
-		"a skip says why":               {begin + output("    a_test.go:1: no redis-server") + skips, "left out:\n    1 no redis-server\nin 0s:\n0 passed, 0 failed, 1 skipped\n", ""},
+		"a skip says why":               {begin + output("    a_test.go:1: no redis-server") + skips, "left out:\n    1 in p: no redis-server\nin 0s:\n0 passed, 0 failed, 1 skipped\n", ""},
 		"what is held back is none":     {begin + output("log: 2026/01/01 WARN x") + good, "in 0s:\n1 passed, 0 failed, 0 skipped\n", ""},
 		"a pass that warns is a fault":  {begin + output("2026/01/01 WARN x") + good, "T passed, and printed a warning: give its Locker a logger\n2026/01/01 WARN x\nin 0s:\n1 passed, 0 failed, 0 skipped\n", "failed in: p"},
 	} {

@@ -27,7 +27,7 @@ func runQuickTests(all *report, testFlags []string) {
 	}
 }
 
-// runJobs builds all test programs before it runs the first, so that no compiler runs beside a test with a deadline.
+// runJobs builds all test programs before it runs the first, so that they are not compiled beside a test with a deadline.
 func runJobs(all *report, jobs []job, atOnce int, testFlags []string) error {
 	dir, err := os.MkdirTemp("", "gotest-")
 	if err != nil {
@@ -79,16 +79,30 @@ func (j job) goCommand(verb string, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// run plays the job's tests as go test -json would.
+// outputGrace is how long a test's child may keep the output open after the test program has ended.
+const outputGrace = 5 * time.Second
+
+// run plays the job's tests as go test -json would. It starts the program itself, because test2json would wait for ever
+// for a child that a test has left behind.
 func (j job) run(all *report, program string, testFlags []string) {
 	selection := "-test.run=^(" + strings.Join(j.selected, "|") + ")$"
-	args := []string{"tool", "test2json", "-t", "-p", j.name(), program, "-test.v=test2json", "-test.paniconexit0", selection}
-	cmd := exec.Command("go", append(args, testFlags...)...)
-	cmd.Dir = j.dir
-	if err := follow(all, cmd); err != nil {
+	tests := exec.Command(program, append([]string{"-test.v=test2json", "-test.paniconexit0", selection}, testFlags...)...)
+	convert := exec.Command("go", "tool", "test2json", "-t", "-p", j.name())
+	printed, out := io.Pipe()
+	tests.Dir, tests.Stdout, tests.Stderr, tests.WaitDelay, convert.Stdin = j.dir, out, out, outputGrace, printed
+	var running sync.WaitGroup
+	running.Go(func() {
+		if err := tests.Run(); err != nil {
+			fmt.Fprintf(out, "\n%v\n\x16FAIL\t%s\n", err, j.name()) // test2json reads the last line as the package's verdict
+		}
+		_ = out.Close()
+	})
+	if err := follow(all, convert); err != nil {
 		all.problem(j.name(), err)
 	}
-	if ended := cmd.ProcessState; ended != nil {
+	_ = printed.Close()
+	running.Wait()
+	if ended := tests.ProcessState; ended != nil {
 		all.charge(j.name(), ended.UserTime()+ended.SystemTime())
 	}
 }

@@ -21,11 +21,11 @@ var needNoRun = []string{
 	"chaos", "release-check", // only run other targets
 }
 
-// script runs a command in dir, with a make that notes its arguments, and fails if they contain failing.
-func script(t *testing.T, dir, failing string, command ...string) (makes []string, printed string, err error) {
+// script runs a command in dir, with a make that notes its arguments and then runs the shell command recipe.
+func script(t *testing.T, dir, recipe string, command ...string) (makes []string, printed string, err error) {
 	t.Helper()
 	bin := t.TempDir()
-	testmain.WriteProgram(t, filepath.Join(bin, "make"), "#!/bin/sh\necho \"$*\" >>"+bin+"/calls\ncase \"$*\" in *'"+failing+"'*) exit 2 ;; esac\n")
+	testmain.WriteProgram(t, filepath.Join(bin, "make"), "#!/bin/sh\necho \"$*\" >>"+bin+"/calls\n"+recipe+"\n")
 	cmd := exec.CommandContext(t.Context(), "env", append([]string{"PATH=" + bin + ":" + os.Getenv("PATH"), "SOAK="}, command...)...)
 	cmd.Dir = dir
 	out, err := cmd.CombinedOutput()
@@ -43,7 +43,7 @@ func readFile(t *testing.T, path string) string {
 }
 
 func TestEveryTargetThatChecksIsRun(t *testing.T) {
-	calls, printed, err := script(t, "../..", "nothing", ".ci/release-check")
+	calls, printed, err := script(t, "../..", "true", ".ci/release-check")
 	if err != nil {
 		t.Fatalf("%v\n%s", err, printed)
 	}
@@ -63,26 +63,40 @@ func TestEveryTargetThatChecksIsRun(t *testing.T) {
 }
 
 func TestAFailedPartFailsTheReleaseCheckAfterTheOthers(t *testing.T) {
-	calls, printed, err := script(t, "../..", "campaigns", ".ci/release-check", "campaigns", "servers")
+	calls, printed, err := script(t, "../..", `[ "$2" != campaigns ]`, ".ci/release-check", "campaigns", "servers")
 	if err == nil || len(calls) != 2 || !strings.Contains(printed, "PARTS='campaigns'") {
 		t.Errorf("%v after %q:\n%s", err, calls, printed)
 	}
 }
 
 func TestAMisspeltPartChecksNothing(t *testing.T) {
-	calls, printed, err := script(t, "../..", "nothing", ".ci/release-check", "servers", "campaign")
+	calls, printed, err := script(t, "../..", "true", ".ci/release-check", "servers", "campaign")
 	if err == nil || len(calls) != 0 || !strings.Contains(printed, "no part campaign") {
 		t.Errorf("%v after %q:\n%s", err, calls, printed)
 	}
 }
 
-func TestNoTagWithoutTheReleaseCheck(t *testing.T) {
+func TestACallersSizeDoesNotShrinkTheReleaseCheck(t *testing.T) {
+	_, printed, err := script(t, "../..", `[ -z "$TEST_SIZE" ] && [ "$CI" = true ]`, "TEST_SIZE=quick", "CI=", ".ci/release-check", "campaigns")
+	if err != nil {
+		t.Errorf("%v\n%s", err, printed)
+	}
+}
+
+func TestOnlyWhatPassedTheReleaseCheckIsTagged(t *testing.T) {
 	tag, err := filepath.Abs("../tag")
 	if err != nil {
 		t.Fatal(err)
 	}
-	calls, printed, err := script(t, t.TempDir(), "release-check", "sh", "-c", `git init -q && exec "$0" v1.2.3`, tag)
-	if err == nil || printed != "" || !slices.Equal(calls, []string{"release-check\n"}) {
-		t.Errorf("%v after %q:\n%s", err, calls, printed)
+	const commit = "git -c user.name=test -c user.email=test@example.org commit -q --allow-empty -m test"
+	for recipe, says := range map[string]string{
+		"echo a part fails; false": "a part fails\n",
+		"echo edit >>file":         "nothing was tagged\n",
+		commit:                     "nothing was tagged\n",
+	} {
+		calls, printed, err := script(t, t.TempDir(), recipe, "sh", "-c", "git init -q && touch file && git add file && "+commit+` && exec "$0" v1.2.3`, tag)
+		if err == nil || !strings.HasSuffix(printed, says) || !slices.Equal(calls, []string{"release-check\n"}) {
+			t.Errorf("%s: %v after %q:\n%s", recipe, err, calls, printed)
+		}
 	}
 }

@@ -20,7 +20,7 @@ const (
 	quick   size = iota // go test, make test
 	long                // the gate
 	release             // make release-check: also every older release, and the slowest cases of a table
-	soak                // make soak: the same with more rounds
+	soak                // with SOAK=1: the same with more rounds
 )
 
 // requestedSize reads SizeVariable. Without it, -run is a request too: whoever names a test wants it to run,
@@ -76,17 +76,6 @@ func Short(tb testing.TB) bool {
 func Release(tb testing.TB) bool {
 	tb.Helper()
 	return sizeOf(tb) >= release
-}
-
-// ReleaseReason is what a test says when ReleaseOnly skips it.
-const ReleaseReason = "only before a release: set " + SizeVariable + "=release"
-
-// ReleaseOnly skips a case that the gate leaves to the release check.
-func ReleaseOnly(tb testing.TB) {
-	tb.Helper()
-	if !Release(tb) {
-		tb.Skip(ReleaseReason)
-	}
 }
 
 // Soak reports whether the test may run in its largest size. It decides only how large a case is, and never whether

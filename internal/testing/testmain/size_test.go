@@ -56,10 +56,8 @@ func TestAMistypedSizeFails(t *testing.T) {
 	require.Equal(t, "failed", r.ended)
 }
 
-func TestReleaseOnlySkipsInTheGate(t *testing.T) {
-	for size, ended := range map[string]string{"quick": "skipped", "long": "skipped", "release": "", "soak": ""} {
-		r := request(t, size, "false")
-		ReleaseOnly(r)
-		require.Equal(t, ended, r.ended, size)
+func TestTheGateLeavesCasesToTheReleaseCheck(t *testing.T) {
+	for size, want := range map[string]bool{"quick": false, "long": false, "release": true, "soak": true} {
+		require.Equal(t, want, Release(request(t, size, "false")), size)
 	}
 }

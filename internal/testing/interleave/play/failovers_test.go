@@ -59,17 +59,18 @@ func (s *storm) isolateMaster() {
 	replicated := g.servers[0].Snapshot()
 	interleave.Sleep(s.upTo(stormTTL >> s.rand.IntN(8)))
 	g.servers[0].Cut(true)
+	partition := groupQuarantine + s.upTo(2*stormTTL)
 	for _, v := range g.views {
 		switch s.rand.IntN(3) { // the others reach both sides
 		case 0:
 			v.cutServers[1], v.cutSentinels = true, [3]bool{false, true, true}
-			v.p.wasStranded = true
+			v.p.strandedUntil = time.Now().Add(partition)
 		case 1:
 			v.cutServers[0], v.cutSentinels[0] = true, true
 		}
 	}
 	g.promote(replicated)
-	interleave.Sleep(groupQuarantine + s.upTo(2*stormTTL))
+	interleave.Sleep(partition)
 	g.depose()
 }
 
@@ -124,7 +125,7 @@ func (s *storm) outlastQuarantine() {
 // isUnprotected reports whether g is a mutex that docs/assumptions.md does not protect: its holder was cut off from the
 // new master, which lacks its key. Like any lease, such a mutex is still safe for the max TTL after its grant.
 func (s *storm) isUnprotected(g *grant) bool {
-	if !s.workload.mutexes || !g.p.wasStranded {
+	if !s.workload.mutexes || g.since.After(g.p.strandedUntil) {
 		return false
 	}
 	return time.Since(g.since) > stormTTL && timeLeft(s.nodes[0], contested, g.lease.Token()) == 0

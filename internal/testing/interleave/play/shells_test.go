@@ -49,8 +49,8 @@ type process struct {
 	clock  clock
 	closed bool
 
-	reverses    bool // the last multi-lock listed its locks in reverse
-	wasStranded bool // it was cut off together with an old master
+	reverses      bool      // the last multi-lock listed its locks in reverse
+	strandedUntil time.Time // the end of the partition that cut it off together with an old master
 }
 
 // live lets a process work until it ends, and the next one after it where they are brief.
