@@ -64,6 +64,9 @@ func TestTheDefaultRunNeedsTheQuarantine(t *testing.T) {
 	command := withoutQuarantine(t)
 	for as, scenario := range map[string]string{"masters": "restart", "sentinel": "failover", "cluster": "failover"} {
 		t.Run(as, func(t *testing.T) {
+			if as != "masters" {
+				testmain.ReleaseOnly(t)
+			}
 			code, rows, text := verdicts(t, command, "--as", as)
 			require.Equal(t, 1, code, text)
 			require.Equal(t, chaos.Violated, rows[scenario], text)

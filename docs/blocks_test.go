@@ -47,15 +47,15 @@ var toolBlocks = []struct {
 }{
 	{"deploying", "Trying it with Compose", runCompose},
 	{"deploying", "Setting up a Sentinel group", runSentinel},
-	{"command-line", "Installing", runRelease},
-	{"command-line", "Containers and Kubernetes", runContainer},
+	{"command-line", "Installing", inReleaseCheck(runRelease)},
+	{"command-line", "Containers and Kubernetes", inReleaseCheck(runContainer)},
 	{"getting-started", "Add the library to your module", importing(".", "github.com/redlock-go/redlock")},
 	{"integrations", "Integrations and other languages", importing("plugs/gocronlock", "github.com/redlock-go/redlock/plugs/gocronlock")},
 	{"redsync", "Change only the imports", importing(".", "github.com/go-redsync/redsync/v4", "github.com/go-redsync/redsync/v4/redis/goredis/v9")},
 	{"command-line", "systemd", runService},
-	{"performance", "Capacity", runCapacity},
-	{"chaos-testing", "A first run", runFirstChaos},
-	{"chaos-testing", "Shell", runShellUnderChaos},
+	{"performance", "Capacity", inReleaseCheck(runCapacity)},
+	{"chaos-testing", "A first run", inReleaseCheck(runFirstChaos)},
+	{"chaos-testing", "Shell", inReleaseCheck(runShellUnderChaos)},
 	{"chaos-testing", "Judging your own log", runJudge},
 }
 
@@ -105,4 +105,13 @@ func TestStyleShellBlocksRejectBadInput(t *testing.T) {
 	const text = "# A\n```sh\n# no heading\n```\n```go\ncode\n```\n```sh\nsecond\n```\n" +
 		"## B\n  ```bash\nindented\n```\n```console\n$ typed\nprinted\n```\n"
 	require.Equal(t, []shellBlock{{"A", "second\n"}, {"B", "indented\n"}, {"B", "typed\n"}}, notRun(text, []string{"A"}))
+}
+
+// inReleaseCheck keeps a block out of the gate, because it compiles for long or plays scenarios of redlock chaos.
+func inReleaseCheck(run func(*testing.T, string)) func(*testing.T, string) {
+	return func(t *testing.T, lines string) {
+		t.Helper()
+		testmain.ReleaseOnly(t)
+		run(t, lines)
+	}
 }

@@ -43,7 +43,7 @@ func runJudge(t *testing.T, lines string) {
 
 // The recipe's program is the page's Go program.
 func TestChaosInGoTest(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
 	out := sh(t, withRedlock(t), "", offline+"go test -count=1 -v ./examples/chaostest", testmain.BuildFlags(), "TMPDIR="+t.TempDir())
 	require.Contains(t, out, "--- PASS: TestChaos")

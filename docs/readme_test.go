@@ -132,7 +132,7 @@ func keepFull(t *testing.T, cache *redis.Client) {
 }
 
 func TestReadmeChaosTest(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
 	blocks := shellBlocks(page(t, "README.md"))
 	i := slices.IndexFunc(blocks, func(b shellBlock) bool { return b.heading == "Chaos-test your own code" })
@@ -144,7 +144,7 @@ func TestReadmeChaosTest(t *testing.T) {
 
 // A reader's wrapper gives the work its caller's context, which has no lease. The example reports that as two holders.
 func TestReadmeChaosTestFindsAWrongContext(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
 	dir := withRedlock(t)
 	write(t, dir+"/worker.go", changed(t, page(t, "examples/chaostest/main.go"),

@@ -33,6 +33,8 @@ func omissionOf(pkg string, k kind, reason string) omission {
 	switch {
 	case reason == testmain.LongReason:
 		return longTests[k]
+	case reason == testmain.ReleaseReason:
+		return omission{"tests that are too long for the gate", "make race-all"}
 	case strings.HasPrefix(reason, testmain.Lacking):
 		return omission{"for want of " + strings.TrimPrefix(reason, testmain.Lacking), ".ci/run installs it"}
 	}

@@ -22,7 +22,7 @@ type part struct {
 // faster, and tests miss their deadlines.
 var parts = map[string]part{
 	"quick":     {size: "quick", kinds: allKinds, atOnce: 2},
-	"race":      {size: "quick", has: (*testPackage).isLibrary, kinds: allKinds, atOnce: 2},
+	"race":      {size: "quick", has: (*testPackage).isLibrary, kinds: []kind{ordinary}, atOnce: 2},
 	"compute":   {size: "long", nested: true, kinds: []kind{compute}, atOnce: 2},
 	"long":      {size: "long", nested: true, has: (*testPackage).goesBeyondQuick, kinds: []kind{ordinary}, atOnce: 2},
 	"race-all":  {size: "release", nested: true, kinds: []kind{ordinary}, atOnce: 2},

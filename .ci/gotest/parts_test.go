@@ -60,7 +60,7 @@ func TestTheGateKeepsItsTests(t *testing.T) {
 		{"/test/nodes", "TestClusterFullCoverageAndAMovingSlot", "long"},
 		{"/test/guards", "TestMutants", "compute"},
 		{"/test/interleave", "TestInterleavingsFindRegressions", "compute"},
-		{"/test/lock", "TestWorkload_KeepsEveryInvariant", "race"},
+		{"/test/lock", "TestSemaphore_AdmitsExactlyN", "race"},
 	} {
 		if in := found[place{rootPath + c.folder, c.test}]; !slices.Contains(in, c.part) {
 			t.Errorf("%s of %s runs in %q, and not in %s", c.test, c.folder, in, c.part)

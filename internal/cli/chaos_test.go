@@ -43,7 +43,7 @@ func TestChaosOnServersOfItsOwn(t *testing.T) {
 }
 
 func TestChaosOnTheirNodes(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	f := newFleet(t)
 	r := run(t, f.env, "--nodes", strings.Join(f.addrs(), ","), "chaos", "--for", "4s", "--clients", "2")
 	require.Equal(t, 0, r.code, "%s\n%s", r.err, r.out)

@@ -95,7 +95,7 @@ func TestChaosPassesNoProgramWithoutEvidence(t *testing.T) {
 }
 
 func TestChaosAimsAtALongHold(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	brief := `printf 'queue %s.0\n' $CHAOS_CLIENT $CHAOS_CLIENT >>"$CHAOS_LOG"; sleep 0.3; `
 	job := `"` + os.Args[0] + `" run job -- timeout 8 sh -c 'while echo "job $CHAOS_CLIENT.$$" >>"$CHAOS_LOG"; do sleep 0.05; done'; sleep 600`
 	r := underChaos(t, brief+job, "--scenario", "crash", "--ttl", "4s", "--max-ttl", "4s", "--node-timeout", "1s")
@@ -104,7 +104,7 @@ func TestChaosAimsAtALongHold(t *testing.T) {
 
 // A service may exit when it has lost its lock.
 func TestChaosLetsTheHolderGiveUp(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	job := `timeout 8 sh -c 'while echo "job $CHAOS_CLIENT.$$" >>"$CHAOS_LOG"; do sleep 0.05; done'`
 	r := underChaos(t, `while :; do "`+os.Args[0]+`" run job -- `+job+`; test $? = 124 || exit 9; done`, "--scenario", "cut-off", "--ttl", "4s", "--max-ttl", "4s", "--node-timeout", "1s")
 	require.Equal(t, 0, r.code, r.out+r.err)

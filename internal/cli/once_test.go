@@ -101,7 +101,7 @@ func TestRunCrashPause(t *testing.T) {
 // Twenty hosts start a job one after the other, while two of three servers come back without their memory, and the next
 // day again: it runs once a day.
 func TestTwentyHostsRunAJobOnceADay(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	t.Parallel()
 	const (
 		hosts  = 20

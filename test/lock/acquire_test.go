@@ -396,9 +396,10 @@ func TestAcquire_KeepsNoMemoryOfReleasedLocks(t *testing.T) {
 	})
 }
 
-// cycleForEver is a client at work.
+// cycleForEver is a client at work. It holds one lock throughout, since a kill often strikes while it waits for another.
 func cycleForEver(t *testing.T, l *redlock.Locker) {
 	t.Helper()
+	acquire(t, l, fmt.Sprint("kept", os.Getpid()), redlock.WithWait(10*time.Second))
 	for i := 0; ; i++ {
 		opts := []redlock.LockOption{redlock.WithWait(10 * time.Second)}
 		if i%2 == 0 {

@@ -201,7 +201,7 @@ func pairOf(t *testing.T, args ...string) (master, replica *redisproc.Server, be
 // the endpoint goes on leading there, and nothing but the silence of its replica tells. The
 // other zone goes on with the promoted one.
 func TestEndpointIsCutInTwo(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	t.Parallel()
 	primary, replica, between := pairOf(t)
 	var here, there led

@@ -327,7 +327,7 @@ func TestListsThatMayNotBeRead(t *testing.T) {
 
 // Of a real group, too, the master that moved is no other server.
 func TestARealFailoverIsNoOtherList(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	t.Parallel()
 	g, which := groupAndMasters(t)
 	opts := []redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}

@@ -355,7 +355,7 @@ func TestSentinelWithoutMinReplicas(t *testing.T) {
 // An old master on real servers: it was frozen, not restarted, and is the only one left when
 // its successor is lost. Its sentinels name it again before they have told it to step down.
 func TestAFrozenMasterIsNamedAgain(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	t.Parallel()
 	g := locktest.StartGroup(t)
 	nodes := []redlock.Node{locktest.GroupNode(g)}

@@ -26,10 +26,10 @@ const (
 // requestedSize reads SizeVariable. Without it, -run is a request too: whoever names a test wants it to run,
 // and would read a skip as a pass.
 func requestedSize() (size, error) {
-	text := os.Getenv(SizeVariable)
-	if text == "" && flag.Lookup("test.run").Value.String() != "" {
+	if isNamed() {
 		return long, nil
 	}
+	text := os.Getenv(SizeVariable)
 	switch text {
 	case "", "quick":
 		return quick, nil
@@ -41,6 +41,11 @@ func requestedSize() (size, error) {
 		return soak, nil
 	}
 	return quick, fmt.Errorf("%s=%q: use quick, long, release or soak", SizeVariable, text)
+}
+
+// isNamed reports whether only -run says what is to run.
+func isNamed() bool {
+	return os.Getenv(SizeVariable) == "" && flag.Lookup("test.run").Value.String() != ""
 }
 
 func sizeOf(tb testing.TB) size {
@@ -76,6 +81,18 @@ func Short(tb testing.TB) bool {
 func Release(tb testing.TB) bool {
 	tb.Helper()
 	return sizeOf(tb) >= release
+}
+
+// ReleaseReason is what a test says when ReleaseOnly skips it.
+const ReleaseReason = "too long for the gate: name it with -run, or set " + SizeVariable + "=release"
+
+// ReleaseOnly is Long for a test or case that the gate leaves to the release check.
+func ReleaseOnly(tb testing.TB) {
+	tb.Helper()
+	wanted := Release(tb) || isNamed()
+	if !wanted || Short(tb) {
+		tb.Skip(ReleaseReason)
+	}
 }
 
 // Soak reports whether the test may run in its largest size. It decides only how large a case is, and never whether

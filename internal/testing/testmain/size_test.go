@@ -61,3 +61,18 @@ func TestTheGateLeavesCasesToTheReleaseCheck(t *testing.T) {
 		require.Equal(t, want, Release(request(t, size, "false")), size)
 	}
 }
+
+func TestReleaseOnlyRunsInTheReleaseCheckOrByName(t *testing.T) {
+	for _, c := range []struct{ size, short, run, ended string }{
+		{"", "false", "", "skipped"},
+		{"long", "false", "TestX", "skipped"},
+		{"release", "false", "", ""},
+		{"", "false", "TestX", ""},
+		{"", "true", "TestX", "skipped"},
+	} {
+		setFlag(t, "test.run", c.run)
+		r := request(t, c.size, c.short)
+		ReleaseOnly(r)
+		require.Equal(t, c.ended, r.ended, c)
+	}
+}
