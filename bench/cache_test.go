@@ -9,7 +9,7 @@ import (
 
 // TestCache uses volatile-ttl, which evicts the locks before any other key.
 func TestCache(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
 	c := cacheCell{client: nameCacheMode, policy: "volatile-ttl", nodes: 1}
 	if err := c.measure(t.Context(), 2*time.Second); err != nil {

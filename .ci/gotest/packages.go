@@ -33,11 +33,11 @@ var allKinds = []kind{ordinary, compute, campaign}
 
 // testPackage is a package with tests.
 type testPackage struct {
-	module      string // the folder of the module that builds it
-	newest      bool   // it is a package of the root that newestModule builds
-	path, dir   string
-	tests       map[string]kind // also examples and fuzz targets
-	asksForSize bool            // some test depends on TEST_SIZE
+	module    string // the folder of the module that builds it
+	newest    bool   // it is a package of the root that newestModule builds
+	path, dir string
+	tests     map[string]kind // also examples and fuzz targets
+	mentions  mentions
 }
 
 // folder is the package's place in the repository, with a leading slash; it is empty for the root package.
@@ -109,7 +109,7 @@ func listModule(module string, args ...string) (packages []*testPackage, err err
 		if err = all.Decode(&listed); err != nil {
 			return nil, err
 		}
-		p := &testPackage{module: module, path: listed.ImportPath, dir: listed.Dir, tests: make(map[string]kind)}
+		p := &testPackage{module: module, path: listed.ImportPath, dir: listed.Dir, tests: make(map[string]kind), mentions: make(mentions)}
 		for _, file := range slices.Concat(listed.TestGoFiles, listed.XTestGoFiles) {
 			if err = p.readTests(filepath.Join(p.dir, file)); err != nil {
 				return nil, err
@@ -122,10 +122,7 @@ func listModule(module string, args ...string) (packages []*testPackage, err err
 	return packages, nil
 }
 
-var (
-	testFunction = regexp.MustCompile(`^func ((?:Test|Example|Fuzz)[\pL\pN_]*)\(`)
-	sizeQuestion = regexp.MustCompile(`testmain\.(Long|Short|Share|Release|Soak)|releases\.(Each|Played)`)
-)
+var testFunction = regexp.MustCompile(`^func ((?:Test|Example|Fuzz)[\pL\pN_]*)\(`)
 
 // readTests adds the tests of a file to the package.
 func (p *testPackage) readTests(path string) error {
@@ -133,7 +130,6 @@ func (p *testPackage) readTests(path string) error {
 	if err != nil {
 		return err
 	}
-	p.asksForSize = p.asksForSize || sizeQuestion.Match(source)
 	marked := ordinary
 	for i, line := range strings.Split(string(source), "\n") {
 		test := testFunction.FindStringSubmatch(line)
@@ -149,7 +145,7 @@ func (p *testPackage) readTests(path string) error {
 			}
 		}
 	}
-	return nil
+	return p.mentions.add(path, source)
 }
 
 // findModules lists the folders below root that have a go.mod, the root's own first.

@@ -45,10 +45,10 @@ func TestMakeKnowsTheModules(t *testing.T) {
 func readSource(t *testing.T, lines ...string) (*testPackage, error) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "a_test.go")
-	if err := os.WriteFile(path, []byte(strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
+	if err := os.WriteFile(path, []byte("package a\n"+strings.Join(lines, "\n")+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	p := &testPackage{tests: make(map[string]kind)}
+	p := &testPackage{tests: make(map[string]kind), mentions: make(mentions)}
 	return p, p.readTests(path)
 }
 
@@ -73,7 +73,7 @@ func TestDirectivesRejectBadInput(t *testing.T) {
 		{"//gotest:compute", "", "func TestA(t *testing.T) {}"},
 		{"//gotest:compute"},
 	} {
-		if _, err := readSource(t, lines...); err == nil || !strings.Contains(err.Error(), "a_test.go:1: ") {
+		if _, err := readSource(t, lines...); err == nil || !strings.Contains(err.Error(), "a_test.go:2: ") {
 			t.Errorf("%q: %v", lines, err)
 		}
 	}

@@ -11,11 +11,11 @@ import (
 
 // part is the tests that one target of make runs.
 type part struct {
-	size   string                  // TEST_SIZE, unless the caller sets that
-	nested bool                    // the nested modules belong to it
-	has    func(*testPackage) bool // nil if every package does
-	kinds  []kind                  // of the tests that it runs
-	atOnce int                     // how many packages run side by side
+	size   string                                 // TEST_SIZE, unless the caller sets that
+	nested bool                                   // the nested modules belong to it
+	has    func(p *testPackage, test string) bool // nil if it has every test of its kinds
+	kinds  []kind                                 // of the tests that it runs
+	atOnce int                                    // how many packages run side by side
 }
 
 // Two packages run at once, so that one works while the other waits for its servers. With three, two cores are no
@@ -33,12 +33,14 @@ var parts = map[string]part{
 var notLibrary = regexp.MustCompile(`^/(cmd|deploy|docs|examples|internal/(chaos|cli|testing)|test)(/|$)`)
 
 // isLibrary reports whether the gate tests the package with the race detector.
-func (p *testPackage) isLibrary() bool {
+func (p *testPackage) isLibrary(string) bool {
 	return p.folder() == "/test/lock" || p.folder() == "/internal/cli/supervise" || !notLibrary.MatchString(p.folder())
 }
 
-// goesBeyondQuick reports whether the package has tests that make test does not run in full.
-func (p *testPackage) goesBeyondQuick() bool { return p.module != "." || p.asksForSize }
+// goesBeyondQuick reports whether make test leaves out a test, or a part of it.
+func (p *testPackage) goesBeyondQuick(test string) bool {
+	return p.module != "." || p.mentions.asksForSize(test)
+}
 
 // newestModule requires the newest go-redis and client_golang, and a Go with newer GODEBUG defaults. The root module
 // requires the oldest.
@@ -58,7 +60,7 @@ var newestTests = map[string]string{
 }
 
 // slowFolders begin first, or they would run on alone when all others have ended.
-var slowFolders = []string{"/test/interleave", "/test/guards", "/test/nodes", "/docs", "/internal/cli", "/chaos_test", "/test/lock"}
+var slowFolders = []string{"/test/interleave", "/test/guards", "/test/nodes", "/internal/cli", "/internal/chaos", "/docs", "/chaos_test", "/test/lock"}
 
 // job is one test program, and the tests of it that a part runs.
 type job struct {
@@ -69,12 +71,10 @@ type job struct {
 // plan returns the jobs of the part whose packages are wanted, in the order in which they begin.
 func (p part) plan(packages []*testPackage, wanted *regexp.Regexp) (jobs []job) {
 	for _, pkg := range packages {
-		if !p.includes(pkg) || !wanted.MatchString(strings.TrimPrefix(pkg.folder(), "/")) {
+		if !wanted.MatchString(strings.TrimPrefix(pkg.folder(), "/")) {
 			continue
 		}
-		selected := slices.DeleteFunc(slices.Sorted(maps.Keys(pkg.tests)), func(test string) bool {
-			return !slices.Contains(p.kinds, pkg.tests[test])
-		})
+		selected := slices.DeleteFunc(slices.Sorted(maps.Keys(pkg.tests)), func(test string) bool { return !p.includes(pkg, test) })
 		if len(selected) > 0 {
 			jobs = append(jobs, job{pkg, selected})
 		}
@@ -83,11 +83,14 @@ func (p part) plan(packages []*testPackage, wanted *regexp.Regexp) (jobs []job) 
 	return jobs
 }
 
-func (p part) includes(pkg *testPackage) bool {
+func (p part) includes(pkg *testPackage, test string) bool {
 	if pkg.module != "." && !p.nested {
 		return false
 	}
-	return p.has == nil || p.has(pkg)
+	if !slices.Contains(p.kinds, pkg.tests[test]) {
+		return false
+	}
+	return p.has == nil || p.has(pkg, test)
 }
 
 func (j job) rank() int {

@@ -128,6 +128,7 @@ func (d day) cluster(shards, first int) {
 func TestAnOrdinaryDayOfMasters(t *testing.T) { ordinaryDay(t, Config{}, day.backups) }
 
 func TestAnOrdinaryDayOfSentinelGroups(t *testing.T) {
+	testmain.ReleaseOnly(t)
 	ordinaryDay(t, Config{Deployment: Sentinel, UpgradeTo: newServer(t)}, func(d day) {
 		d.backups()
 		d.plannedFailover()
@@ -136,6 +137,7 @@ func TestAnOrdinaryDayOfSentinelGroups(t *testing.T) {
 }
 
 func TestAnOrdinaryDayOfACluster(t *testing.T) {
+	testmain.ReleaseOnly(t)
 	ordinaryDay(t, Config{Deployment: Cluster, UpgradeTo: newServer(t)}, func(d day) {
 		d.backups()
 		d.plannedFailover()

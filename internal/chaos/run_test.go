@@ -48,7 +48,7 @@ func TestAShortAttackIsClean(t *testing.T) {
 }
 
 func TestAnAttackOnTheirNodesLeavesThemAlone(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
 	servers, err := redisproc.StartN(context.Background(), 3, redisproc.Options{})
 	require.NoError(t, err)
@@ -78,7 +78,7 @@ func TestAnAttackOnTheirNodesLeavesThemAlone(t *testing.T) {
 // Their nodes are stopped and killed only by a command of theirs, which is told
 // which node and what.
 func TestTheirCommandBreaksTheirNodes(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
 	servers, err := redisproc.StartN(context.Background(), 3, redisproc.Options{})
 	require.NoError(t, err)

@@ -82,6 +82,7 @@ func signalled(t *testing.T, script string) (c Config, actions func() string) {
 func stopOf(node int) Fault { return Fault{Kind: CommandStop, Nodes: []int{node}} }
 
 func TestTheirNodesAreHarmedOneAtATime(t *testing.T) {
+	testmain.ReleaseOnly(t)
 	c, actions := signalled(t, "")
 	out, err := stormOf(t, c, stopOf(0), stopOf(1), stopOf(2))
 	require.NoError(t, err)
@@ -90,6 +91,7 @@ func TestTheirNodesAreHarmedOneAtATime(t *testing.T) {
 }
 
 func TestTheNextNodeIsHarmedOnceTheLastVotesAgain(t *testing.T) {
+	testmain.ReleaseOnly(t)
 	c, _ := signalled(t, `test $REDLOCK_ACTION$REDLOCK_INDEX != cont1 || { kill -CONT $(cat $REDLOCK_PORT); redis-cli -p $REDLOCK_PORT flushall; }`)
 	out, err := stormOf(t, c, stopOf(0), stopOf(1))
 	require.NoError(t, err)
@@ -97,6 +99,7 @@ func TestTheNextNodeIsHarmedOnceTheLastVotesAgain(t *testing.T) {
 }
 
 func TestACommandThatHarmsNothingShowsNothing(t *testing.T) {
+	testmain.ReleaseOnly(t)
 	for script, says := range map[string]string{"exit 0": "the same server still answers", "test $REDLOCK_ACTION = cont || exit 3": "exit status 3"} {
 		c, _ := signalled(t, script)
 		out, err := stormOf(t, c, stopOf(0), Fault{Kind: Reset, Nodes: []int{1}})
@@ -118,6 +121,7 @@ func TestAServerBehindASlowLinkIsIdentified(t *testing.T) {
 }
 
 func TestACommandMayTakeItsTime(t *testing.T) {
+	testmain.ReleaseOnly(t)
 	for _, script := range []string{
 		`test $REDLOCK_ACTION = cont || { (sleep 2; kill -STOP $(cat $REDLOCK_PORT)) >/dev/null 2>&1 & exit 0; }`,
 		`test $REDLOCK_ACTION = stop || test $(grep -c cont log) -gt 9 || exit 1`,
@@ -131,6 +135,7 @@ func TestACommandMayTakeItsTime(t *testing.T) {
 
 // docker knows stop and start, but not cont.
 func TestANodeThatCannotGoOnIsStarted(t *testing.T) {
+	testmain.ReleaseOnly(t)
 	c, actions := signalled(t, `test $REDLOCK_ACTION != cont || { echo "unknown command"; exit 1; }`)
 	_, err := stormOf(t, c, stopOf(0), stopOf(1))
 	require.ErrorContains(t, err, "could not be undone")

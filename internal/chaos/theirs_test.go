@@ -43,7 +43,7 @@ func theirCluster(t *testing.T, masters int) (*redisproc.Cluster, string) {
 }
 
 func TestTheirDeployments(t *testing.T) {
-	testmain.Long(t)
+	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
 	t.Run("a socket and an endpoint", func(t *testing.T) {
 		dir, err := os.MkdirTemp("", "s") //nolint:usetesting // the path of a socket must be short
