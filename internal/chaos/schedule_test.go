@@ -105,7 +105,7 @@ func TestAProgramGetsNoFaultThatItWouldBypass(t *testing.T) {
 	}
 }
 
-// Three minutes are what the gate has: every kind has to be in them.
+// Three minutes are what the release check has: every kind has to be in them.
 func TestEveryKindOccurs(t *testing.T) {
 	for seed := range uint64(20) {
 		for _, d := range Deployments() {
