@@ -5,18 +5,12 @@ import (
 	"errors"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/fencing"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/core/token"
-	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file acquires a lock. runRound is the Redlock algorithm; quorum.go counts its votes, and clock.go computes how
-// long its lease is valid. A call (request) makes attempts, each of one round, until one wins or the wait ends. wait.go
+// This file acquires a lock. A call (request) makes attempts (attempt.go), until one wins or the wait ends. wait.go
 // waits between attempts, contend.go handles an attempt that lost, and admit.go one that won.
 
 // Acquire waits for the lock on name and returns its lease. It keeps waiting while the lock is held, no quorum answers
@@ -60,148 +54,6 @@ func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption
 	return r.dispatch(ctx)
 }
 
-// runRound runs the Redlock algorithm: one attempt, with its own token. It returns nil if the lease was won. settleBy
-// is the deadline of the caller's wait, or zero if there is none.
-func (o *owner) runRound(ctx context.Context, settleBy time.Time) error {
-	// 1. Take the time. The validity counts from here, before the first byte is sent.
-	o.state.RoundStart = clock.Read(o.l.settings.clock)
-
-	// 2. Ask all nodes at once: SET key token NX PX ttl.
-	o.askNodes(ctx)
-
-	// 3. Count the votes until a quorum has granted the lock, or no longer can (quorum.go).
-	ctxErr := o.awaitVerdict(ctx)
-	for ctxErr == nil && o.retrySplitVote(ctx, settleBy) {
-		ctxErr = o.awaitVerdict(ctx)
-	}
-	if ctxErr == nil {
-		ctxErr = o.commitFence(ctx) // WithFencing: a second round, if the nodes' numbers differ
-	}
-
-	// 4. Check the validity: the TTL, less the drift and the time since step 1, must be above zero (clock.go).
-	err := o.decide(ctx, ctxErr)
-
-	// 5. After a failure, delete the key on every node that may have set it, including those that did not answer.
-	if err != nil {
-		o.undo()
-	}
-	return err
-}
-
-// askNodes sends the acquire to every node.
-func (o *owner) askNodes(ctx context.Context) {
-	nodes := o.l.nodes
-	o.proposeFence()
-	calls := nodes.CallSet()
-	ask := node.Call{Op: backend.Acquire, Token: &o.state.Token, TTL: o.state.TTL, Sink: o, Patient: nodes.Serving() < nodes.Majority}
-	//mutant:LongAttempt ask.TTL = o.opts.ttl
-	// With a single node the caller's goroutine does the I/O itself, unless that could overrun the deadline of ctx.
-	inline := len(nodes.Voters) == 1 && !endsSoon(ctx, o.l.settings.nodeTimeout)
-	for i, v := range nodes.Voters {
-		v.Submit(calls.Put(i, ask), o.state.RoundStart, inline)
-	}
-}
-
-// endsSoon reports whether the deadline of ctx is less than wait away.
-func endsSoon(ctx context.Context, wait time.Duration) bool {
-	end, ok := ctx.Deadline()
-	return ok && time.Until(end) < wait
-}
-
-// awaitVerdict waits until the round is decided. After the node timeout it decides the round without the silent
-// nodes. It returns ctx.Err() if ctx ends first.
-func (o *owner) awaitVerdict(ctx context.Context) error {
-	if err := o.await(ctx); err != nil {
-		return err
-	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.state.ExpireAcquire()
-	return nil
-}
-
-// decide turns the attempt into a lease if it has a quorum and is still valid. Otherwise it fails the attempt and
-// returns the reason. ctxErr is non-nil if ctx ended during the round.
-func (o *owner) decide(ctx context.Context, ctxErr error) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	defer o.recycleSignal()
-	s := &o.state
-	hasQuorum := s.Round.Verdict == vote.Won
-	if hasQuorum && ctxErr == nil {
-		ctxErr = ctx.Err() // a caller that did the I/O itself has not checked ctx yet
-	}
-	mayWin := hasQuorum && ctxErr == nil && s.IsFenced()
-	if mayWin && s.Win(clock.Read(o.l.settings.clock)) {
-		return nil
-	}
-	s.Fail()
-	switch {
-	case ctxErr != nil && hasQuorum:
-		return &diag.Ended{Ctx: ctxErr, Cause: context.Cause(ctx)}
-	case ctxErr != nil:
-		return &diag.Ended{Ctx: ctxErr, Cause: context.Cause(ctx), Verdict: o.roundError(nil)}
-	case !hasQuorum:
-		return o.roundError(nil)
-	case !s.IsFenced():
-		return o.roundError(errNoFence)
-	}
-	return o.roundError(errLate)
-}
-
-// undo deletes the key of a failed attempt or a lost lease on every node that may have set it. It does not wait.
-func (o *owner) undo() {
-	for i, v := range o.l.nodes.Voters {
-		o.mu.Lock() // answers may still arrive
-		undoes := o.state.ShouldUndo(i)
-		o.mu.Unlock()
-		if !undoes {
-			continue
-		}
-		v.Submit(&node.Call{Op: backend.Release, Node: int32(i), Token: &o.state.Token, Undo: true}, clock.Quick(o.l.settings.clock), false)
-	}
-}
-
-// proposeFence chooses the fencing token to propose to the nodes. It does nothing without WithFencing.
-func (o *owner) proposeFence() {
-	s := &o.state
-	if s.Fence == nil {
-		return
-	}
-	clocks := make([]int64, 0, inlineNodes)
-	for _, v := range o.l.nodes.Voters {
-		if ahead := v.ForKey(s.RoutingKey).ClockAhead(); ahead != 0 {
-			clocks = append(clocks, ahead)
-		}
-	}
-	s.Fence.Propose = fencing.Propose(clocks, s.RoundStart.Mono)
-}
-
-// commitFence settles the fencing token of a round that has a quorum. If no quorum stores that token yet, it writes
-// the token back and waits for that round. It returns ctx.Err() if ctx ends first.
-func (o *owner) commitFence(ctx context.Context) error {
-	s := &o.state
-	if s.Fence == nil {
-		return nil
-	}
-	o.mu.Lock()
-	writeBack := s.Round.Verdict == vote.Won && !s.SettleFence() && s.Fence.WriteBack.Verdict == vote.Undecided
-	o.drainSignal() // a leftover signal of the acquire must not end the wait for the write-back
-	o.mu.Unlock()
-	if !writeBack {
-		return nil
-	}
-	now := clock.Quick(o.l.settings.clock)
-	calls := make([]node.Call, len(o.l.nodes.Voters))
-	for i, v := range o.l.nodes.Voters {
-		if s.Fence.WriteTo[i] {
-			calls[i] = node.Call{Op: backend.Raise, Node: int32(i), Token: &s.Token, Sink: o}
-			v.Submit(&calls[i], now, false)
-		}
-	}
-	return o.await(ctx)
-}
-
 // dispatch runs a call whose options have been checked, and reports its start and end to the hooks.
 func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	l := r.l
@@ -227,7 +79,7 @@ func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	case r.kind != kindSemaphore:
 		e.Names = r.names
 	case lease != nil:
-		e.Name = lease.owner.state.Name
+		e.Name = lease.hold.name()
 	}
 	l.notifyAcquireDone(started, e)
 	return lease, err
@@ -315,22 +167,16 @@ func (l *Locker) prepareNodes(ctx context.Context) {
 	}
 }
 
-// newAttempt returns the owner of a new token, set up for the kind of call.
-func (r *request) newAttempt(turn *token.Turn) *owner {
+// newAttempt returns an attempt with a new token, set up for the kind of call.
+func (r *request) newAttempt(turn *token.Turn) *attempt {
 	r.attempts++
-	o := r.l.newOwner(r.name, r.leaseSettings())
-	o.state.Shared, o.state.Turn, o.hiddenFromHooks = r.kind == kindShared, turn, r.hasSteps()
-	if r.opts.wait == 0 {
-		r.last, o.noWait = o, true
-	}
-	if r.split != nil {
-		o.splitVote = &splitVote{dead: r.split.dead, until: r.split.until}
-	}
+	p := attemptPlan{name: r.name, ticket: r.ticket, turn: turn, split: r.split, shared: r.kind == kindShared, noWait: r.opts.wait == 0, hidden: r.hasSteps()}
 	if r.kind == kindMulti {
-		o.state.JoinNames(r.l.settings.prefix, r.names)
+		p.several = r.names
 	}
-	if r.kind == kindRedeem {
-		o.state.Redeem(r.ticket)
+	o := r.l.newAttempt(&p, r.leaseSettings())
+	if p.noWait {
+		r.last = o
 	}
 	return o
 }
@@ -346,39 +192,9 @@ func (r *request) leaseSettings() *lockSettings {
 }
 
 // startLease starts renewing a lease that was won, and returns the Lease for the caller.
-func (r *request) startLease(ctx context.Context, o *owner) (*Lease, error) {
-	if r.opts.byValue == nil {
-		r.l.lines.AddHolder(&o.inLine, r.waiter) // other callers of this Locker now wait for a release or a hand-over
-	}
-	o.startScheduling()
-	var err error
-	if r.takesOverKeys() {
-		err = o.lengthenUnreported(ctx)
-	}
-	if err = o.confirmValid(err); err != nil {
+func (r *request) startLease(ctx context.Context, o *attempt) (*Lease, error) {
+	if err := o.start(ctx, r.waiter, r.takesOverKeys()); err != nil {
 		return nil, r.explainLoss(ctx, o, err)
 	}
-	return newLease(ctx, o), nil
-}
-
-// confirmValid checks the validity once more, just before Acquire returns, since the process may have been paused after
-// the vote. If the lease has expired, the Locker is stopping or err is set, it undoes the attempt and returns an error.
-func (o *owner) confirmValid(err error) error {
-	o.mu.Lock()
-	s := &o.state
-	usable := s.IsAlive(clock.Read(o.l.settings.clock).Instant) && !o.l.isStopping() //mutant:WonLate true
-	if usable && err == nil {
-		o.mu.Unlock()
-		return nil
-	}
-	if err == nil {
-		err = o.roundError(errLate)
-	}
-	s.Fail()
-	o.l.sched.Drop(&o.due)
-	//mutant:RaceLockedUndo o.undo()
-	o.mu.Unlock()
-	o.undo()
-	o.l.lines.RemoveHolder(&o.inLine)
-	return err
+	return r.l.newLease(ctx, &o.owner), nil
 }

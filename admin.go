@@ -12,7 +12,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/node"
-	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
 // This file has the methods with which operators check, seal and change a list of nodes. The packages in
@@ -169,19 +168,6 @@ func (l *Locker) Health(ctx context.Context) Health {
 	}
 	h.closed, h.configErr, h.ctxErr = l.isStopping(), l.nodes.Deployment.SealMismatch(), err
 	return h
-}
-
-// countLeases counts the leases that this Locker holds.
-func (l *Locker) countLeases() (n int) {
-	for _, e := range l.sched.All() {
-		o := e.Lease
-		o.mu.Lock()
-		if o.state.Phase == protocol.Held {
-			n++
-		}
-		o.mu.Unlock()
-	}
-	return n
 }
 
 // Init prepares new nodes, so that they grant locks at once. It writes their seal, the key that shows clients that a

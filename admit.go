@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
@@ -148,13 +147,13 @@ func (r *request) waitWithWatchers(ctx context.Context) (lease *Lease, err error
 // failure it withdraws what the steps have written. unfinished reports that the lease expired before a recorded run
 // could be withdrawn.
 func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err error) {
-	l, o := r.l, lease.owner
+	l, h := r.l, &lease.hold
 	l.admissions.enter()
 	defer l.admissions.leave()
-	marked := o.setReported(lease.gen, false)
+	marked := h.setReported(false)
 	if !l.isStopping() {
 		if err = r.runSteps(ctx, lease.Token(), marked); err == nil {
-			err = o.lengthen(ctx, lease.gen)
+			err = h.lengthen(ctx)
 		}
 	}
 	lost := lease.Err()
@@ -164,10 +163,10 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 		err = ErrClosed
 	case err == nil && stillValid:
 		if r.crash != nil {
-			o.markCrash()
+			h.markCrash()
 		}
 		lease.job, lease.rerun = r.job, r.opts.rerun
-		o.setReported(lease.gen, true)
+		h.setReported(true)
 		return false, nil
 	case err == nil:
 		err = l.lateError(r.name, "record")
@@ -176,12 +175,6 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 		r.crash.Withdraw(lease.Token())
 	}
 	return r.job != nil && r.job.Withdraw(lease.Token()) && lost != nil, err
-}
-
-// lateError returns the error of a call whose lease ended during the step op.
-func (l *Locker) lateError(name, op string) *QuorumError {
-	n := len(l.nodes.Voters)
-	return &QuorumError{Name: name, N: n, Need: l.nodes.Majority, Granted: n, late: true, Nodes: appendNode(nil, "all nodes", op, errLate)}
 }
 
 // runSteps runs the steps that may refuse, and returns an error if the caller must not keep the lock. marked reports that the
@@ -241,29 +234,8 @@ func (r *request) pauseBeforeRetry(ctx context.Context, verdict error, tries int
 	return nil
 }
 
-// setReported sets whether the end of the lease of generation gen is reported to the hooks, which must not see a lease
-// that was never admitted. It returns whether the lease has a crash marker.
-func (o *owner) setReported(gen uint32, reported bool) (marked bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if gen == o.state.Generation {
-		o.hiddenFromHooks = !reported
-	}
-	return o.hasCrashMarker
-}
-
-// markCrash records that the token has a crash marker on the nodes.
-func (o *owner) markCrash() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.hasCrashMarker = true
-}
-
-// clearMarkerOnRelease makes the coming release delete the crash marker, unless the lease was lost. After a loss the
-// marker stays, because the work was interrupted and its requests may still be in flight. o.mu must be held.
-func (o *owner) clearMarkerOnRelease() {
-	orderly := o.lost == nil //mutant:OrderlyLoss true
-	if o.hasCrashMarker && orderly && o.state.CrashKey == "" {
-		o.state.CrashKey = backend.CrashPrefix + o.state.Key
-	}
+// releaseUnused releases a lease that no caller has received. The min hold does not apply to such a lease.
+func (le *Lease) releaseUnused(ctx context.Context) {
+	le.hold.waiveMinHold()
+	_ = le.Release(ctx)
 }

@@ -98,37 +98,5 @@ func (r *request) withdrawRequests(ctx context.Context, lease *Lease, asked map[
 // to the process that asked, and is not handed over to a caller in this one. The first call of Wanted starts polling
 // the nodes, as often as the lease is renewed.
 func (le *Lease) Wanted() <-chan struct{} {
-	o := le.owner
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if le.gen != o.state.Generation {
-		return nil // the lease has ended, so it is never wanted; a nil channel blocks forever
-	}
-	if o.wanted == nil {
-		o.wanted = make(chan struct{})
-		gen := le.gen // the goroutine must not keep le reachable, or a leaked Lease would be renewed forever
-		go func() { o.pollWanted(gen) }()
-	}
-	return o.wanted
-}
-
-// pollWanted checks for a request to release the lease of generation gen, and closes o.wanted if there is one.
-// Otherwise it schedules the next check, until the lease ends.
-func (o *owner) pollWanted(gen uint32) {
-	l := o.l
-	if o.check(gen) != nil || l.nodes.IsClosed() {
-		return
-	}
-	for _, name := range o.state.Names() {
-		if marker.NewReleaseRequest(l.nodes, name, o.opts.bucket).IsFor(context.Background(), o.state.ID) {
-			o.mu.Lock()
-			defer o.mu.Unlock()
-			if o.state.Generation == gen {
-				o.asked = true
-				close(o.wanted)
-			}
-			return
-		}
-	}
-	l.settings.clock.AfterFunc(o.state.TTL/3, func() { o.pollWanted(gen) })
+	return le.hold.wanted()
 }

@@ -1,32 +1,22 @@
 package redlock
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/holders"
-	"github.com/redlock-go/redlock/internal/core/inspect"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 // This file handles a lost round: it finds out what blocks the lock, and decides whether to try again.
-//
-// Simultaneous callers may split the vote, so that none has a quorum. Each can read the others' tokens on the nodes.
-// The attempt with the smallest token that has a vote continues: it keeps its votes, and asks again for those that the
-// others give up. The others back off. They either wait in the queue, or watch the nodes until a rival has won or no
-// live token is left. This applies to every kind of call, and a single deadline bounds the whole procedure.
 
 // explainLoss completes the error of a failed attempt for the caller, and records it in r.verdict.
-func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
+func (r *request) explainLoss(ctx context.Context, o *attempt, err error) error {
 	if ended, ok := errtype.As[*diag.Ended](err); ok {
 		if ended.Verdict == nil {
 			ended.Verdict = r.latestVerdict()
@@ -49,113 +39,15 @@ func (r *request) explainLoss(ctx context.Context, o *owner, err error) error {
 	return err
 }
 
-// firstBlocker returns the first lock of a multi-lock that a quorum of the nodes showed as taken, or "".
-func (o *owner) firstBlocker() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	s := &o.state
-	if s.Refusals == nil {
-		return ""
-	}
-	if lock := s.Refusals.FirstHeld(s.Round.Need); lock >= 0 {
-		return s.Names()[lock]
-	}
-	return ""
-}
-
-// splitVote is the state of a call's effort to resolve a split vote.
-type splitVote struct {
-	dead  []string          // tokens that are still on nodes, although their owners have given up
-	seen  *holders.Snapshot // the result of the attempt's latest read of the nodes
-	reads int               // the number of times the attempt has read the nodes
-	until time.Duration     // the deadline, on the monotonic clock; 0 before the first read
-}
-
-// isOver reports whether the deadline has passed.
-func (v *splitVote) isOver(l *Locker) bool {
-	return clock.Quick(l.settings.clock).Mono > v.until
-}
-
-// begin sets the deadline, unless it is already set. It allows twice the settleTime, since the first pass may only show
-// that the smallest token is dead. settleBy may shorten that, but never below one settleTime: with less, all callers
-// might give up.
-func (v *splitVote) begin(l *Locker, settleBy time.Time) {
-	if v.until != 0 {
-		return
-	}
-	left := 2 * l.settleTime()
-	if !settleBy.IsZero() {
-		left = min(left, max(time.Until(settleBy), l.settleTime()))
-	}
-	v.until = clock.Quick(l.settings.clock).Mono + left
-}
-
-// settleTime returns how long live callers need to resolve a split vote. Each may wait one node timeout for a hung
-// node, and its attempt, reads and retries take up to eight round trips.
-//
-// The Lockers of package redsync inherit node timeouts of several seconds from their clients. A TryLock must not take
-// that long just because the holder has lost a node, so for them the timeout is capped, and they give up on a slow
-// rival.
-func (l *Locker) settleTime() time.Duration {
-	hang := l.settings.nodeTimeout
-	if l.settings.lock.byValue != nil {
-		hang = min(hang, usualNodeTimeout)
-	}
-	return hang + 8*l.nodes.RoundTrip()
-}
-
-// retrySplitVote resends the acquire to the nodes that refused it, if the vote was split and this attempt is the one to
-// continue. It reports whether it did. It reads the nodes first, and may sleep.
-func (o *owner) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
-	o.mu.Lock()
-	refused := o.state.SplitVote(o.noWait)
-	o.mu.Unlock()
-	if refused == nil {
-		return false
-	}
-	if o.splitVote == nil {
-		o.splitVote = &splitVote{}
-	}
-	split := o.splitVote
-	split.begin(o.l, settleBy)
-	split.reads++
-	if split.seen = inspect.Probe(ctx, o.l.nodes, &o.state.Token, refused); split.seen == nil {
-		return false
-	}
-	o.mu.Lock() // votes may have arrived during the read
-	goesOn := o.state.ShouldGoOn(split.seen, split.dead)
-	o.mu.Unlock()
-	if !goesOn || split.isOver(o.l) {
-		return false
-	}
-	if split.reads > 1 && !o.l.nodes.Pause(ctx, splitVotePause(split.reads)) {
-		return false
-	}
-	o.mu.Lock()
-	refused = o.state.Reopen()
-	o.drainSignal() // the refusal may have been signaled just as the wait for it timed out
-	o.mu.Unlock()
-	split.seen = nil
-	for _, i := range refused {
-		o.l.nodes.Voters[i].Submit(&node.Call{Op: backend.Acquire, Node: int32(i), Token: &o.state.Token, TTL: o.state.TTL, Sink: o}, clock.Quick(o.l.settings.clock), false)
-	}
-	return true
-}
-
-// splitVotePause returns the pause before the n-th check of whether the rivals have given up their votes. The pause
-// only limits the load on nearby nodes, since each check takes a round trip anyway.
-func splitVotePause(n int) time.Duration {
-	return min(time.Duration(n*n)*100*time.Microsecond, 20*time.Millisecond)
-}
-
 // acquireNoWait runs a call that does not wait for a holder. After a split vote there is no holder yet, so it watches
 // whether a rival acquires the lock, and tries again if none does.
 func (r *request) acquireNoWait(ctx context.Context) (*Lease, error) {
 	for {
 		lease, err := r.attempt(ctx, r.firstTurn())
-		if q, ok := asQuorum(err); !ok || !r.lostToRivals(q) || !r.awaitRivals(ctx, q) {
+		if q, ok := asQuorum(err); !ok || !r.lostToRivals(q) || !r.last.awaitRivals(ctx, r.settleBy, &q.Holder) {
 			return lease, err
 		}
+		r.split = r.last.splitVote
 	}
 }
 
@@ -164,64 +56,17 @@ func (r *request) lostToRivals(q *QuorumError) bool {
 	return q.isHeld() && !r.oneHolder && r.kind != kindShared
 }
 
-// awaitRivals watches the nodes after the call has backed off in a split vote. It returns true if all rivals have given
-// up, so that the call should try again. It returns false if the lock is taken, a read fails or the deadline passes.
-func (r *request) awaitRivals(ctx context.Context, q *QuorumError) bool {
-	o, l := r.last, r.l
-	if r.split = cmp.Or(o.splitVote, r.split); r.split == nil {
-		r.split = &splitVote{}
-	}
-	r.split.begin(l, r.settleBy)
-	begun := clock.Quick(l.settings.clock).Mono
-	var lingering []string // rivals that every read found
-	for reads := 1; !r.split.isOver(l) && l.nodes.Pause(ctx, splitVotePause(reads)); reads++ {
-		o.mu.Lock()
-		voters := o.state.Round.Voters()
-		o.mu.Unlock()
-		s := inspect.Probe(ctx, l.nodes, &o.state.Token, voters)
-		if s == nil || len(s.Foreign) > 0 {
-			return false
-		}
-		o.mu.Lock()
-		shutOut := o.state.IsShutOut(s)
-		o.mu.Unlock()
-		if shutOut {
-			q.Holder = s.Label(l.nodes.Majority)
-			return false
-		}
-		rivals := s.Attempts(r.split.dead)
-		if len(rivals) == 0 {
-			return true
-		}
-		if reads == 1 {
-			lingering = rivals
-		}
-		lingering = slices.DeleteFunc(lingering, func(token string) bool { return !slices.Contains(rivals, token) })
-		// Rivals count as dead only after the settle time. Otherwise two live callers could each take the other for dead.
-		if clock.Quick(l.settings.clock).Mono-begun > l.settleTime() { //mutant:HastyBurial true
-			r.split.dead = append(r.split.dead, lingering...)
-		}
-	}
-	return false
-}
-
 // probe adds details about the holder to q, the error of a refused attempt. If it has to read them from the nodes, it
 // takes at most a node timeout plus one round trip, since the read may be queued behind the attempt's deletes.
-func (r *request) probe(ctx context.Context, o *owner, q *QuorumError) {
+func (r *request) probe(ctx context.Context, o *attempt, q *QuorumError) {
 	l := r.l
-	o.mu.Lock()
-	s, refusers := o.state.Refusals, o.state.Round.Refusers()
-	r.oneHolder = o.state.IsBeaten()
-	o.mu.Unlock()
+
 	ctx, cancel := context.WithTimeout(ctx, l.settings.nodeTimeout+l.nodes.RoundTrip())
 	defer cancel()
-	if o.splitVote != nil && o.splitVote.seen != nil {
-		s = o.splitVote.seen
-	}
+	s, beaten := o.readRefusals(ctx)
+	r.oneHolder = beaten
 	if s == nil {
-		if s = inspect.Probe(ctx, l.nodes, &o.state.Token, refusers); s == nil {
-			return
-		}
+		return
 	}
 	r.oneHolder = r.oneHolder || s.Held(q.Need) > 0
 	q.RetryAfter = s.UntilAllFree(q.Need - q.Granted)

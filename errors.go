@@ -256,3 +256,9 @@ func isFinal(err error) bool {
 	}
 	return errors.Is(err, ErrConfig) && !errors.Is(err, ErrNoQuorum) && !errors.Is(err, ErrHeld)
 }
+
+// lateError returns the error of a call whose lease ended during the step op.
+func (l *Locker) lateError(name, op string) *QuorumError {
+	n := len(l.nodes.Voters)
+	return &QuorumError{Name: name, N: n, Need: l.nodes.Majority, Granted: n, late: true, Nodes: appendNode(nil, "all nodes", op, errLate)}
+}

@@ -89,15 +89,15 @@ func (le *Lease) MarkDone(ctx context.Context) error {
 	if !le.rerun {
 		return nil
 	}
-	o := le.owner
+	opts := le.hold.options()
 	ctx = context.WithoutCancel(ctx)
-	until := time.Now().Add(o.state.TTL)
+	until := time.Now().Add(min(opts.ttl, le.l.settings.maxTTL))
 	for tries := 1; ; tries++ {
 		err := le.saveRun(ctx)
 		if !errors.Is(err, ErrNoQuorum) || !time.Now().Before(until) {
 			return err
 		}
-		if err := o.l.nodes.Sleep(ctx, min(o.opts.pauseAfter(tries), time.Until(until)), err); err != nil {
+		if err := le.l.nodes.Sleep(ctx, min(opts.pauseAfter(tries), time.Until(until)), err); err != nil {
 			return err
 		}
 	}
@@ -130,7 +130,7 @@ func (le *Lease) Unmark(ctx context.Context) error {
 
 // ownsRun reports whether the end of this lease is the end of a job's run. That is false for a nested lease, although
 // it can set the outcome of the outer lease's run.
-func (le *Lease) ownsRun() bool { return le.job != nil && le.handle == nil }
+func (le *Lease) ownsRun() bool { return le.job != nil && !le.hold.isNested() }
 
 // markOutcome records the outcome of Do's function, which returned fnErr. lost is the lease's error at that time.
 func (le *Lease) markOutcome(ctx context.Context, fnErr, lost error) {
@@ -140,8 +140,8 @@ func (le *Lease) markOutcome(ctx context.Context, fnErr, lost error) {
 		le.MarkFailed("")
 	case le.job.Record().Outcome != marker.Failed:
 		if err := le.MarkDone(ctx); err != nil {
-			name := le.owner.state.Name
-			le.owner.l.log.Warn(name+" run", "redlock: a job succeeded, but too few nodes recorded that, so it may run again", "name", name, "error", err)
+			name := le.hold.name()
+			le.l.log.Warn(name+" run", "redlock: a job succeeded, but too few nodes recorded that, so it may run again", "name", name, "error", err)
 		}
 	}
 }
@@ -302,7 +302,7 @@ func (l *Locker) Reset(ctx context.Context, name string, opts ...LockOption) (en
 		return ended, err
 	}
 	defer func() { _ = lease.Release(ctx) }()
-	bucket := lease.owner.opts.bucket
+	bucket := lease.hold.options().bucket
 	if ended.Period, ended.Tick, err = marker.NewJob(l.nodes, name, bucket, marker.Want{}).Reset(ctx, lease.Token()); err != nil {
 		return ended, err
 	}

@@ -4,19 +4,15 @@ import (
 	"context"
 	"database/sql/driver"
 	"errors"
-	"runtime"
 	"slices"
 	"strconv"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/events"
 	"github.com/redlock-go/redlock/internal/core/fencing"
 	"github.com/redlock-go/redlock/internal/core/marker"
-	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
 // Lease is a held lock. It lasts until it is released or lost. [Locker.Acquire], [Locker.TryAcquire] and their
@@ -25,16 +21,11 @@ import (
 // Unlike a mutex, a lease can expire. The lease's Context, and the context that [Locker.Do] passes to its function, are
 // cancelled when the holder can no longer rely on the lock. Work that ignores them may overlap with the next holder's.
 type Lease struct {
-	owner     *owner
-	fence     Fence
-	gen       uint32          // differs from owner.state.Generation after a hand-over or a Ticket
-	handle    *handle         // nil unless the lease is nested
-	job       *marker.Job     // the run of WithOncePer or WithTick, or nil
-	rerun     bool            // the rerun option of the job
-	end       time.Time       // the final value of Until, once this Lease no longer holds the token; guarded by owner.mu
-	givenAway atomic.Bool     // Ticket has given the lease away
-	base      context.Context // the context of the acquire; only its values are used
-	cleanup   runtime.Cleanup
+	l     *Locker
+	hold  hold
+	job   *marker.Job     // the run of WithOncePer or WithTick, or nil
+	rerun bool            // the rerun option of the job
+	base  context.Context // the context of the acquire; only its values are used
 
 	mu         sync.Mutex
 	ctx        context.Context
@@ -58,50 +49,36 @@ func (f Fence) Value() (driver.Value, error) {
 // fencing token. It is found in the chain of an [ErrNoQuorum].
 var ErrClockSpread = fencing.ErrClockSpread
 
-func newLease(ctx context.Context, o *owner) *Lease {
-	o.mu.Lock()
-	le := &Lease{owner: o, gen: o.state.Generation, fence: Fence(o.state.FencingToken()), base: ctx}
-	o.mu.Unlock()
-	// An unreachable Lease can never be released, so it must not be renewed forever (promise P4). The cleanup can run
-	// because the owner has no reference to the Lease.
-	le.cleanup = runtime.AddCleanup(le, (*owner).abandon, o)
+func (l *Locker) newLease(ctx context.Context, o *owner) *Lease {
+	le := &Lease{l: l, base: ctx}
+	le.hold.open(o)
 	return le
 }
 
 // Names returns the names of the locks that the lease holds.
-func (le *Lease) Names() []string { return le.owner.state.Names() }
+func (le *Lease) Names() []string { return le.hold.names() }
 
 // Token returns the value of the lock's key; for the fencing token see [Lease.Fence]. The value is unique, except
 // that a nested lease ([WithReentry]) and a lease that was handed over ([Lease.Release]) keep that of the lease
 // they came from. Treat it as a secret: anybody who knows it can release the lock.
-func (le *Lease) Token() string { return le.owner.state.ID }
+func (le *Lease) Token() string { return le.hold.token() }
 
 // Fence returns the fencing token, to be sent to the resource with every write. It is greater than that of every
 // earlier lease of the lock, and extending the lease does not change it. It is 0 without [WithFencing].
-func (le *Lease) Fence() Fence { return le.fence }
+func (le *Lease) Fence() Fence { return Fence(le.hold.fence) }
 
 // Until returns the time at which the lease expires unless it is renewed: the end of the last confirmed validity.
 // Before that time nobody else acquires the lock, unless the nodes themselves lost it. The Context is done a
 // little earlier. Until is never more than the max TTL away, whatever the TTL ([WithTTL]), except in package redsync.
 // After Release, Until keeps its last value; use [Lease.Err] to see whether the lock is held.
 func (le *Lease) Until() time.Time {
-	le.owner.mu.Lock()
-	defer le.owner.mu.Unlock()
-	if le.gen != le.owner.state.Generation || le.isHandleClosedLocked() {
-		return le.end
-	}
-	return le.owner.state.Validity.Until()
+	return le.hold.until()
 }
 
 // Err returns nil while the holder may rely on the lease, a *[LostError] after a loss, and [ErrReleased] after a
 // Release. It reads the clock itself, so it is correct even if timers fire late.
 func (le *Lease) Err() error {
-	if le.isHandleClosed() {
-		return ErrReleased
-	}
-	err := le.owner.check(le.gen)
-	runtime.KeepAlive(le)
-	return le.explainReleased(err)
+	return le.hold.err()
 }
 
 // Extend sets the validity to at least ttl from now, less the drift, and never shortens it. With a ttl above the max
@@ -111,19 +88,14 @@ func (le *Lease) Err() error {
 // the error is the *[LostError], and after a Release it is [ErrReleased]. On a lease that renews itself, a quorum that
 // answers after the node timeout still extends the lease, although Extend has failed.
 func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
-	opts := *le.owner.opts
+	opts := *le.hold.options()
 	if opts.ttl = ttl; opts.minHold > ttl {
 		opts.minHold = 0
 	}
-	if err := opts.check(&le.owner.l.settings); err != nil {
+	if err := opts.check(&le.l.settings); err != nil {
 		return err
 	}
-	if le.isHandleClosed() {
-		return ErrReleased
-	}
-	err := le.owner.extend(ctx, clock.CeilMillis(ttl), le.gen)
-	runtime.KeepAlive(le)
-	return le.explainReleased(err)
+	return le.hold.extend(ctx, ttl)
 }
 
 // Release releases the lock, and reports whether the lease had been lost. It uses the values of ctx but ignores its
@@ -146,10 +118,7 @@ func (le *Lease) Release(ctx context.Context) error {
 	if le.ownsRun() {
 		le.endRun(ctx)
 	}
-	err := le.owner.release(ctx, le)
-	le.cleanup.Stop()
-	runtime.KeepAlive(le)
-	return le.explainReleased(err)
+	return le.hold.release(ctx)
 }
 
 // Context returns a context that is done when the lease is released or lost, or [Locker.Shutdown] asks its holder to
@@ -164,26 +133,7 @@ func (le *Lease) Context() context.Context {
 	defer le.mu.Unlock()
 	if le.ctx == nil {
 		inner, cancel := context.WithCancelCause(context.WithoutCancel(le.base))
-		o := le.owner
-		o.mu.Lock()
-		switch {
-		case le.gen != o.state.Generation || le.isHandleClosedLocked():
-			cancel(le.explainReleased(ErrReleased))
-		case o.lost != nil:
-			cancel(o.lost)
-		case o.state.Phase != protocol.Held:
-			cancel(ErrReleased)
-		case o.l.shutDown.Load() && !le.isFinishing():
-			cancel(ErrShutdown)
-		case le.handle != nil:
-			le.handle.cancel = cancel
-		default:
-			o.cancel = cancel
-		}
-		o.mu.Unlock()
-		if le.isFinishing() {
-			forwardShutdown(le.base, cancel)
-		}
+		le.hold.watch(le.base, cancel)
 		le.ctx = &leaseContext{Context: inner, lease: le, cancel: cancel}
 	}
 	return le.ctx
@@ -204,7 +154,7 @@ func (c *leaseContext) Err() error {
 	}
 	if err := c.lease.Err(); err != nil {
 		c.cancel(err)
-	} else if c.lease.owner.l.shutDown.Load() && !c.lease.isFinishing() {
+	} else if c.lease.hold.isAskedToStop() {
 		c.cancel(ErrShutdown)
 	}
 	return c.Context.Err()
@@ -217,11 +167,11 @@ func (c *leaseContext) Value(key any) any {
 	case leaseKey:
 		return c.lease
 	case events.LogKey:
-		return c.lease.owner.l.log
+		return c.lease.l.log
 	case events.ClosedKey:
-		return c.lease.owner.l.nodes.Closed
+		return c.lease.l.nodes.Closed
 	case heldKey:
-		if k.l == c.lease.owner.l && slices.Contains(c.lease.owner.state.Names(), k.name) && c.lease.Err() == nil {
+		if k.l == c.lease.l && slices.Contains(c.lease.hold.names(), k.name) && c.lease.Err() == nil {
 			return c.lease
 		}
 	}

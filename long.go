@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
@@ -48,15 +49,6 @@ func (o *owner) lengthen(ctx context.Context, gen uint32) error {
 	return err
 }
 
-// lengthenUnreported is lengthen for an attempt that has no admission to hide it from the hooks.
-func (o *owner) lengthenUnreported(ctx context.Context) error {
-	const gen = 0
-	o.setReported(gen, false)
-	err := o.lengthen(ctx, gen)
-	o.setReported(gen, err == nil)
-	return err
-}
-
 // isKeptAlive reports whether the scheduler renews or refreshes the lease. o.mu must be held.
 func (o *owner) isKeptAlive() bool {
 	refreshes := o.state.NeedsRefresh() && !o.abandoned //mutant:NoRefresh false
@@ -87,4 +79,42 @@ func (o *owner) shouldRedial() bool {
 	isLong := o.state.Long != nil
 	o.mu.Unlock()
 	return isLong && o.l.nodes.Serving() < o.l.nodes.Majority
+}
+
+// keyTTL returns the lease's TTL, or the rest of a long Extend if that is more.
+func (o *owner) keyTTL() time.Duration {
+	now := clock.Read(o.l.settings.clock)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.state.KeyTTL(o.opts.ttl, now.Instant)
+}
+
+// cutToMaxTTL limits the lease's validity to the max TTL after a failed offer, since any caller may have shortened the
+// keys of an unconfirmed offer. Only a lease of package redsync can be longer than that.
+func (o *owner) cutToMaxTTL(offered clock.Moment) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.state.CutToMaxTTL(offered) //mutant:LongAfterOffer skip
+	o.schedule()
+}
+
+// awaitAllNodes waits until the nodes outside the quorum have lengthened their keys too, for at most a twentieth of the
+// TTL, as redsync does. The program may exit and leave the lock to its expiry, and then only those keys let it survive
+// the restart of a node. awaitAllNodes must be called before any caller has the lease.
+func (o *owner) awaitAllNodes(ctx context.Context) {
+	if o.opts.byValue.FailsFast {
+		return
+	}
+	o.mu.Lock()
+	o.decided = o.l.newSignal()
+	done := o.isDoneExtending()
+	o.mu.Unlock()
+	if !done {
+		ctx, cancel := context.WithTimeout(ctx, o.opts.ttl/20)
+		defer cancel()
+		_ = o.await(ctx) // the lease is valid without these answers
+	}
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.recycleSignal()
 }

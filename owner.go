@@ -7,8 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/hashicorp/go-multierror"
+
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/schedule"
@@ -44,14 +47,11 @@ type owner struct {
 	outgrown        bool // Extend may have made the keys longer than both the TTL and the max TTL
 	scheduled       bool // the lease has been added to the scheduler
 	releaseReported bool // a Release has been reported to the hooks
-	noWait          bool // the call does not wait for a holder
 	asked           bool // a waiter has asked the holder to release
 	hasCrashMarker  bool // the token has a crash marker on the nodes
 	hiddenFromHooks bool // no caller has received the lease yet, so the hooks are not told of its end
 
 	sweeping atomic.Bool // sweepAt is inspecting another token's key that blocks the renewals on a node
-
-	splitVote *splitVote // nil unless the vote was split
 
 	due    schedule.Entry[*owner]
 	inLine waiters.Holder[*owner]
@@ -68,10 +68,10 @@ type inlineBuffers struct {
 	sent  [inlineNodes]bool
 }
 
-// newOwner returns the owner of a new attempt. opts must not be modified afterwards.
-func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
+// init prepares the owner of a new attempt. opts must not be modified afterwards.
+func (o *owner) init(l *Locker, name string, opts *lockSettings) {
 	n := len(l.nodes.Voters)
-	o := &owner{l: l, opts: opts, maxHold: opts.maxHold, renew: opts.renew, decided: l.newSignal()}
+	o.l, o.opts, o.maxHold, o.renew, o.decided = l, opts, opts.maxHold, opts.renew, l.newSignal()
 	s := &o.state
 	o.due.Lease, o.inLine.Lease, o.inLine.Token = o, o, &s.Token
 	s.SetKeys(l.settings.prefix, name)
@@ -102,7 +102,6 @@ func (l *Locker) newOwner(name string, opts *lockSettings) *owner {
 		s.Nodes, s.Sent = make([]protocol.Node, n), make([]bool, n)
 		s.Round = vote.NewRound(l.rules, n, nil)
 	}
-	return o
 }
 
 // Answered receives a node's answer to any call of the token, and signals the waiting goroutine if the answer decides
@@ -243,15 +242,6 @@ func (l *Locker) putTimer(t *time.Timer) {
 	if t.Stop() {
 		l.timers.Put(t)
 	}
-}
-
-// startScheduling adds the lease to the scheduler, which renews it and ends it on time.
-func (o *owner) startScheduling() {
-	o.l.lists.RecordVote()
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.scheduled = true
-	o.schedule()
 }
 
 // abandon stops renewing a lease whose Lease has become unreachable, and so can never be released.
@@ -449,4 +439,80 @@ func (o *owner) checkLocked(gen uint32) (fx effects, err error) {
 		return fx, o.lost
 	}
 	return fx, ErrReleased
+}
+
+// setReported sets whether the end of the lease of generation gen is reported to the hooks, which must not see a lease
+// that was never admitted. It returns whether the lease has a crash marker.
+func (o *owner) setReported(gen uint32, reported bool) (marked bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if gen == o.state.Generation {
+		o.hiddenFromHooks = !reported
+	}
+	return o.hasCrashMarker
+}
+
+// askToStop cancels the contexts of a held lease with ErrShutdown. The lease itself stays valid.
+func (o *owner) askToStop() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.state.Phase == protocol.Held {
+		o.cancelAll(ErrShutdown)
+	}
+}
+
+// undo deletes the key of a failed attempt or a lost lease on every node that may have set it. It does not wait.
+func (o *owner) undo() {
+	for i, v := range o.l.nodes.Voters {
+		o.mu.Lock() // answers may still arrive
+		undoes := o.state.ShouldUndo(i)
+		o.mu.Unlock()
+		if !undoes {
+			continue
+		}
+		v.Submit(&node.Call{Op: backend.Release, Node: int32(i), Token: &o.state.Token, Undo: true}, clock.Quick(o.l.settings.clock), false)
+	}
+}
+
+// nodeErrors returns the errors of the nodes whose answers did not count in the latest round. o.mu must be held.
+func (o *owner) nodeErrors(op string) (all *multierror.Error) {
+	for i := range o.state.Nodes {
+		err := o.state.Nodes[i].Err
+		if err == diag.ErrSilent { //nolint:errorlint // only the bare one, which names no cause
+			err = o.l.nodes.Voters[i].ForKey(o.state.RoutingKey).WhySilent()
+		}
+		if err != nil {
+			all = appendNode(all, o.l.nodes.Names[i], op, err)
+		}
+	}
+	return all
+}
+
+// waiter is a call's place in its line.
+type waiter = waiters.Waiter[*owner, *lockSettings]
+
+// endForClose ends the lease for Close, and returns its names unless it was released.
+func (o *owner) endForClose() []string {
+	o.mu.Lock()
+	fx := o.end(LostClosed)
+	unreleased := fx.lost != nil || o.awaitsRelease()
+	o.mu.Unlock()
+	o.apply(&fx)
+	if unreleased {
+		return o.state.Names()
+	}
+	return nil
+}
+
+// countLeases counts the leases that this Locker holds.
+func (l *Locker) countLeases() (n int) {
+	for _, e := range l.sched.All() {
+		o := e.Lease
+		o.mu.Lock()
+		if o.state.Phase == protocol.Held {
+			n++
+		}
+		o.mu.Unlock()
+	}
+	return n
 }

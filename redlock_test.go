@@ -152,7 +152,7 @@ func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 	for range 20 {
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
-		old, b := lease.Context(), lease.owner
+		old, b := lease.Context(), lease.hold.owner
 		seat := waiters.CallerData[*owner, *lockSettings]{Options: &l.settings.lock}
 		first := l.lines.Enter("x", nil, waiters.Want{Locks: 1}, seat)
 		second := l.lines.Enter("x", nil, waiters.Want{Locks: 1}, seat)
@@ -173,7 +173,7 @@ func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 		wg.Wait()
 		require.Same(t, b, got.Lease)
 		require.Nil(t, l.lines.Exit(second, true))
-		l.declineHandOver(b)
+		b.declineHandOver()
 	}
 }
 
@@ -224,7 +224,7 @@ func TestAReleasedLeaseBeginsNoExtend(t *testing.T) {
 		lease, err := l.Acquire(t.Context(), "a")
 		require.NoError(t, err)
 		require.NoError(t, lease.Release(t.Context()))
-		sent, done := lease.owner.beginExtend(time.Second, lease.gen)
+		sent, done := lease.hold.owner.beginExtend(time.Second, lease.hold.gen)
 		require.False(t, sent)
 		require.Nil(t, done)
 	})

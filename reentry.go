@@ -3,6 +3,7 @@ package redlock
 import (
 	"context"
 	"runtime"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
@@ -45,68 +46,15 @@ func (g *handles) drop(one *handle) {
 	}
 }
 
-// leaseIn returns the lease on name that ctx carries, or nil. Acquiring name again would wait for that lease.
-func (l *Locker) leaseIn(ctx context.Context, name string) *Lease {
-	if _, under := FromContext(ctx); !under {
-		return nil
-	}
-	le, _ := ctx.Value(heldKey{l, name}).(*Lease)
-	return le
-}
-
-// nest returns a lease that is nested in r.outer. It returns nil, nil if r.outer has just ended; the call then proceeds
-// as an ordinary acquire.
-func (r *request) nest(ctx context.Context) (*Lease, error) {
-	outer, opts := r.outer, r.opts
-	o := outer.owner
-	o.mu.Lock()
-	origin := lockSettings{leaseOptions: o.opts.leaseOptions, holdOptions: holdOptions{o.maxHold, o.state.MinHold}}
-	if o.hasCrashMarker && origin.crashPause == 0 { // the crash marker came with a ticket
-		origin.crashPause = opts.crashPause
-	}
-	o.mu.Unlock()
-	optionErr := r.l.fitOptions(callNested, &opts, &origin) // may log, so o.mu must not be held
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	now := clock.Read(r.l.settings.clock).Instant
-	if outer.gen != o.state.Generation || outer.isHandleClosedLocked() || !o.state.IsAlive(now) {
-		return nil, nil //nolint:nilnil // neither a lease nor an error: go on
-	}
-	if optionErr != nil { //mutant:NestedUnfenced false
-		return nil, optionErr
-	}
-	g := &handle{owner: o, finishing: r.l.shutDown.Load()}
-	o.handles.nested = append(o.handles.nested, g)
-	le := &Lease{owner: o, gen: o.state.Generation, base: ctx, handle: g, fence: outer.fence, job: outer.job, rerun: outer.rerun}
-	le.cleanup = runtime.AddCleanup(le, (*handle).abandon, g)
-	return le, nil
-}
-
-// isHandleClosedLocked reports whether le was closed while other Leases of its owner remained open. le.owner.mu must be
-// held.
-func (le *Lease) isHandleClosedLocked() bool {
-	if le.handle != nil {
-		return le.handle.closed
-	}
-	return le.owner.handles.firstClosed
-}
-
-// isHandleClosed is like isHandleClosedLocked, but locks le.owner.mu itself. It returns false after a hand-over.
-func (le *Lease) isHandleClosed() bool {
-	le.owner.mu.Lock()
-	defer le.owner.mu.Unlock()
-	return le.gen == le.owner.state.Generation && le.isHandleClosedLocked()
-}
-
-// closeHandle closes le if its owner has other open Leases, and reports whether it did. The last Lease is not closed
+// closeHandle closes h if its owner has other open Leases, and reports whether it did. The last Lease is not closed
 // here, since it has to release the lock. o.mu must be held.
-func (o *owner) closeHandle(le *Lease) bool {
+func (o *owner) closeHandle(h *hold) bool {
 	if o.handles.openCount() <= 1 { //mutant:InnerFrees true
 		return false
 	}
-	le.end = o.state.Validity.Until()
+	h.end = o.state.Validity.Until()
 	cancel := o.cancel
-	if g := le.handle; g != nil {
+	if g := h.handle; g != nil {
 		g.closed, cancel = true, g.cancel
 		o.handles.drop(g)
 	} else {
@@ -146,4 +94,31 @@ func (g *handle) abandon() {
 	if last {
 		o.abandon()
 	}
+}
+
+// limits returns the current holder's limits, and whether the token has a crash marker.
+func (h *hold) limits() (maxHold, minHold time.Duration, marked bool) {
+	o := h.owner
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.maxHold, o.state.MinHold, o.hasCrashMarker
+}
+
+// nestIn nests h in outer, unless outer has ended or optionErr is set. It returns optionErr only if outer has not ended.
+func (h *hold) nestIn(outer *hold, optionErr error) (nested bool, err error) {
+	o := outer.owner
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	now := clock.Read(o.l.settings.clock).Instant
+	if outer.gen != o.state.Generation || outer.isHandleClosedLocked() || !o.state.IsAlive(now) {
+		return false, nil
+	}
+	if optionErr != nil { //mutant:NestedUnfenced false
+		return false, optionErr
+	}
+	g := &handle{owner: o, finishing: o.l.shutDown.Load()}
+	o.handles.nested = append(o.handles.nested, g)
+	h.owner, h.gen, h.handle, h.fence = o, outer.gen, g, outer.fence
+	h.cleanup = runtime.AddCleanup(h, (*handle).abandon, g)
+	return true, nil
 }

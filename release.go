@@ -39,12 +39,12 @@ const (
 
 // release implements Lease.Release. Its error shows whether work may have overlapped with another holder's (promise
 // P7).
-func (o *owner) release(ctx context.Context, le *Lease) error {
+func (o *owner) release(ctx context.Context, h *hold) error {
 	for {
 		now := clock.Read(o.l.settings.clock)
 		o.mu.Lock()
 		hiddenFromHooks := o.hiddenFromHooks
-		p := o.beginRelease(le, now)
+		p := o.beginRelease(h, now)
 		p.hiddenFromHooks = hiddenFromHooks
 		o.mu.Unlock()
 		switch p.step {
@@ -74,21 +74,11 @@ func (o *owner) reportRelease(ctx context.Context, p *releasePlan, err error) {
 	}
 }
 
-// releaseUnused releases a lease that no caller has received. The min hold does not apply to such a lease.
-func (le *Lease) releaseUnused(ctx context.Context) {
-	le.owner.mu.Lock()
-	if le.gen == le.owner.state.Generation {
-		le.owner.state.MinHold = 0
-	}
-	le.owner.mu.Unlock()
-	_ = le.Release(ctx)
-}
-
 // beginRelease decides what a Release has to do, and makes the state changes for it. o.mu must be held.
-func (o *owner) beginRelease(le *Lease, now clock.Moment) (p releasePlan) {
+func (o *owner) beginRelease(h *hold, now clock.Moment) (p releasePlan) {
 	s := &o.state
-	handedOver := le.gen != s.Generation                 //mutant:OldHandle false
-	released := !handedOver && le.isHandleClosedLocked() //mutant:ReleasedTwice false
+	handedOver := h.gen != s.Generation                 //mutant:OldHandle false
+	released := !handedOver && h.isHandleClosedLocked() //mutant:ReleasedTwice false
 	if handedOver || released {
 		return releasePlan{err: ErrReleased} // already handed over, given away or closed
 	}
@@ -107,7 +97,7 @@ func (o *owner) beginRelease(le *Lease, now clock.Moment) (p releasePlan) {
 			o.releaseDone = make(chan struct{})
 		}
 		return releasePlan{step: stepWait, otherDone: o.releaseDone}
-	case s.Phase != protocol.ReleaseOwed && o.closeHandle(le):
+	case s.Phase != protocol.ReleaseOwed && o.closeHandle(h):
 		if o.hasOutlivedValidity() {
 			p.err = o.lost
 		}
@@ -115,7 +105,7 @@ func (o *owner) beginRelease(le *Lease, now clock.Moment) (p releasePlan) {
 	}
 	if s.Phase == protocol.Held {
 		if p.nextWaiter = o.handOver(now); p.nextWaiter != nil {
-			le.end = s.Validity.Until()
+			h.end = s.Validity.Until()
 			p.step = stepHanded
 			return p
 		}
@@ -251,10 +241,13 @@ func (o *owner) wakeNextWaiter(w *waiter) {
 	o.l.lines.WakeCaller(w)
 }
 
-// acceptHandOver returns the Lease for a lease that was handed to this call, extending it first if necessary. It
-// returns nil if the lease has ended, the extension fails, another process is next or ctx has ended.
-func (r *request) acceptHandOver(ctx context.Context, o *owner) *Lease {
-	l := r.l
+// deadliner returns a child of a context, with the deadline of a call.
+type deadliner = func(context.Context) (context.Context, context.CancelFunc)
+
+// acceptHandOver reports whether w can use the lease that was handed to it, extending it first if necessary. It
+// returns false if the lease has ended, the extension fails, another process is next or ctx has ended.
+func (o *owner) acceptHandOver(ctx context.Context, w *waiter, bound deadliner) bool {
+	l := o.l
 	now := clock.Read(l.settings.clock)
 	o.mu.Lock()
 	gen := o.state.Generation
@@ -262,39 +255,39 @@ func (r *request) acceptHandOver(ctx context.Context, o *owner) *Lease {
 	alive, short := o.state.CheckHandOver(now)
 	o.mu.Unlock()
 	if !held {
-		l.declineHandOver(o) // lost in the meantime
-		return nil
+		o.declineHandOver() // lost in the meantime
+		return false
 	}
-	if !alive || ctx.Err() != nil || !r.confirmHandOver(ctx, o, gen, short) {
-		l.declineHandOver(o)
-		return nil
+	if !alive || ctx.Err() != nil || !o.confirmHandOver(ctx, w, bound, gen, short) {
+		o.declineHandOver()
+		return false
 	}
 	if o.check(gen) != nil { //mutant:StaleGift false
-		l.declineHandOver(o)
-		return nil
+		o.declineHandOver()
+		return false
 	}
-	r.attempts++
-	return newLease(ctx, o)
+	return true
 }
 
 // confirmHandOver reports whether the call may keep a lease that was handed to it. It takes one round trip if the lease
 // is short, or if this process has had its turn: then it renews the lease, and gives way to any other waiter.
-func (r *request) confirmHandOver(ctx context.Context, o *owner, gen uint32, short bool) bool {
-	search := r.l.lines.BeginRivalSearch(r.waiter, &o.inLine)
+func (o *owner) confirmHandOver(ctx context.Context, w *waiter, bound deadliner, gen uint32, short bool) bool {
+	search := o.l.lines.BeginRivalSearch(w, &o.inLine)
 	if search == nil && !short {
 		return true
 	}
-	until, cancel := r.withWaitDeadline(ctx)
+	until, cancel := bound(ctx)
 	defer cancel()
 	if o.extend(until, o.opts.ttl, gen) != nil || ctx.Err() != nil {
 		return false
 	}
-	return search == nil || r.l.lines.EndRivalSearch(&o.inLine, search)
+	return search == nil || o.l.lines.EndRivalSearch(&o.inLine, search)
 }
 
 // declineHandOver disposes of a lease that was handed to a call that cannot use it: it hands the lease to the next
 // waiter, or else releases it. It does not wait for the nodes.
-func (l *Locker) declineHandOver(o *owner) {
+func (o *owner) declineHandOver() {
+	l := o.l
 	now := clock.Read(l.settings.clock)
 	o.mu.Lock()
 	s := &o.state
@@ -322,4 +315,13 @@ func (l *Locker) declineHandOver(o *owner) {
 	}
 	o.sendDeletes(seq, now, false)
 	l.lines.RemoveHolder(&o.inLine)
+}
+
+// clearMarkerOnRelease makes the coming release delete the crash marker, unless the lease was lost. After a loss the
+// marker stays, because the work was interrupted and its requests may still be in flight. o.mu must be held.
+func (o *owner) clearMarkerOnRelease() {
+	orderly := o.lost == nil //mutant:OrderlyLoss true
+	if o.hasCrashMarker && orderly && o.state.CrashKey == "" {
+		o.state.CrashKey = backend.CrashPrefix + o.state.Key
+	}
 }

@@ -64,7 +64,7 @@ type attemptHistory struct {
 	blocker   string     // the first lock of a multi-lock that a quorum refused in the last round; "" if unknown
 	oneHolder bool       // the last round lost to a holder, and not to a split vote
 	cleared   bool       // an obstacle has gone (a dead ticket's keys, or a quarantine), so a retry may win
-	last      *owner     // the last attempt of a call that does not wait
+	last      *attempt   // the last attempt of a call that does not wait
 	split     *splitVote // nil unless a call that does not wait has backed off in a split vote
 }
 
@@ -110,4 +110,29 @@ func (r *request) lockNames() []string {
 		return []string{r.name}
 	}
 	return r.names
+}
+
+// leaseIn returns the lease on name that ctx carries, or nil. Acquiring name again would wait for that lease.
+func (l *Locker) leaseIn(ctx context.Context, name string) *Lease {
+	if _, under := FromContext(ctx); !under {
+		return nil
+	}
+	le, _ := ctx.Value(heldKey{l, name}).(*Lease)
+	return le
+}
+
+// nest returns a lease that is nested in r.outer. It returns nil, nil if r.outer has just ended; the call then proceeds
+// as an ordinary acquire.
+func (r *request) nest(ctx context.Context) (*Lease, error) {
+	outer, opts := r.outer, r.opts
+	maxHold, minHold, marked := outer.hold.limits()
+	origin := lockSettings{leaseOptions: outer.hold.options().leaseOptions, holdOptions: holdOptions{maxHold, minHold}}
+	if marked && origin.crashPause == 0 { // the crash marker came with a ticket
+		origin.crashPause = opts.crashPause
+	}
+	le := &Lease{l: r.l, base: ctx, job: outer.job, rerun: outer.rerun}
+	if nested, err := le.hold.nestIn(&outer.hold, r.l.fitOptions(callNested, &opts, &origin)); !nested {
+		return nil, err
+	}
+	return le, nil
 }

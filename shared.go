@@ -49,7 +49,7 @@ func (r *request) checkSharedNesting() error {
 		return nil
 	case r.kind == kindShared:
 		return &ConfigError{"name", fmt.Sprintf("%q", r.name), "is held by the lease in this context; AcquireShared has no reentry, so use that lease (FromContext)"}
-	case !r.outer.owner.state.Shared: //mutant:Upgrades true
+	case !r.outer.hold.isShared(): //mutant:Upgrades true
 		return nil
 	}
 	return &ConfigError{"name", fmt.Sprintf("%q", r.name), "is read-locked by the lease in this context, so a writer would wait for itself; " +

@@ -3,14 +3,12 @@ package redlock
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/protocol"
 	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
@@ -90,15 +88,7 @@ func (l *Locker) Close() error {
 		l.lists.Finish()
 		close(l.nodes.Closed)
 		for _, e := range l.sched.Close() {
-			o := e.Lease
-			o.mu.Lock()
-			fx := o.end(LostClosed)
-			unreleased := fx.lost != nil || o.awaitsRelease()
-			o.mu.Unlock()
-			o.apply(&fx)
-			if unreleased {
-				l.unreleased = append(l.unreleased, o.state.Names()...)
-			}
+			l.unreleased = append(l.unreleased, e.Lease.endForClose()...)
 		}
 		l.lines.Close()
 		usercode.Await(l.admissions.idle(), max(admissionSteps*l.settings.nodeTimeout, minAdmissionTime))
@@ -130,28 +120,6 @@ func (l *Locker) isStopping() bool {
 	default:
 		return false
 	}
-}
-
-// askToStop cancels the contexts of a held lease with ErrShutdown. The lease itself stays valid.
-func (o *owner) askToStop() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.state.Phase == protocol.Held {
-		o.cancelAll(ErrShutdown)
-	}
-}
-
-// isFinishing reports whether le is a nested lease that was acquired during a Shutdown.
-func (le *Lease) isFinishing() bool { return le.handle != nil && le.handle.finishing }
-
-// forwardShutdown calls cancel if Shutdown cancels ctx, the context of a nested acquire. Its caller had then not heard
-// of the Shutdown yet, and may be watching only the nested lease.
-func forwardShutdown(ctx context.Context, cancel context.CancelCauseFunc) {
-	context.AfterFunc(ctx, func() {
-		if errors.Is(context.Cause(ctx), ErrShutdown) {
-			cancel(ErrShutdown)
-		}
-	})
 }
 
 // awaitClosed waits for done, and reports whether done was closed before ctx ended.

@@ -1,11 +1,9 @@
 package redlock
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"time"
 
@@ -81,7 +79,7 @@ const longestTicket = 24 * time.Hour
 //   - a *[ConfigError] for a multi-lock, a read lock, a lease with nested leases, and a lease with [WithRerun], whose
 //     run must end in this process; and with [WithCacheMode].
 func (le *Lease) Ticket(ctx context.Context, validFor time.Duration) (string, error) {
-	if err := le.owner.l.checkTicketsKept(); err != nil {
+	if err := le.l.checkTicketsKept(); err != nil {
 		return "", err
 	}
 	if validFor <= 0 || validFor > longestTicket {
@@ -92,20 +90,7 @@ func (le *Lease) Ticket(ctx context.Context, validFor time.Duration) (string, er
 		return "", err
 	}
 	defer done()
-	if err := le.ifTransferable(func() {}); err != nil {
-		return "", err
-	}
-	o := le.owner
-	o.l.releases.enter()
-	defer o.l.releases.leave()
-	t, event, err := le.giveAway(ctx, max(clock.CeilMillis(validFor), o.keyTTL()))
-	if err != nil {
-		return "", err
-	}
-	le.cleanup.Stop()
-	o.l.lines.RemoveHolder(&o.inLine)
-	o.l.notifyReleased(ctx, event)
-	return t.Text(), nil
+	return le.hold.ticket(ctx, validFor, &giver{namespace: le.l.namespace(), group: le.l.groupDigest(), reruns: le.job != nil && le.rerun, handOn: le.handOnRun})
 }
 
 // handOnRun adds the lease's run, if it has one, to t, and records the run as handed on.
@@ -135,106 +120,6 @@ func (le *Lease) takeTicketSlot(ctx context.Context) (done func(), err error) {
 		}
 	}
 	return nil, &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
-}
-
-// giveAway offers the ticket to the nodes, and ends the lease if a quorum has stored it. Close waits for giveAway, so
-// that the offer is always confirmed or revoked.
-func (le *Lease) giveAway(ctx context.Context, validFor time.Duration) (t token.Ticket, event ReleaseEvent, err error) {
-	o := le.owner
-	o.l.admissions.enter()
-	defer o.l.admissions.leave()
-	record, offer := marker.NewTicket(o.l.nodes, o.state.Name, o.state.RoutingKey, o.state.ID), o.l.token()
-	record.LeaseTTL = o.keyTTL()
-	began := clock.Read(o.l.settings.clock)
-	lacking, err := record.Offer(ctx, &o.state.Token, offer, validFor)
-	if lacking && o.extend(ctx, o.opts.ttl, le.gen) == nil { // the extend sets the key on nodes that lack it
-		_, err = record.Offer(ctx, &o.state.Token, offer, validFor)
-	}
-	if err == nil {
-		t, event, err = le.endForTicket()
-	}
-	if err != nil {
-		record.Revoke(offer) //mutant:LongTicket skip
-		o.cutToMaxTTL(began)
-		return t, event, cmp.Or(le.Err(), err)
-	}
-	ctx = context.WithoutCancel(ctx)
-	record.Confirm(ctx, offer)
-	le.handOnRun(ctx, &t)
-	return t, event, nil
-}
-
-// keyTTL returns the lease's TTL, or the rest of a long Extend if that is more.
-func (o *owner) keyTTL() time.Duration {
-	now := clock.Read(o.l.settings.clock)
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.state.KeyTTL(o.opts.ttl, now.Instant)
-}
-
-// cutToMaxTTL limits the lease's validity to the max TTL after a failed offer, since any caller may have shortened the
-// keys of an unconfirmed offer. Only a lease of package redsync can be longer than that.
-func (o *owner) cutToMaxTTL(offered clock.Moment) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.state.CutToMaxTTL(offered) //mutant:LongAfterOffer skip
-	o.schedule()
-}
-
-// endForTicket ends the lease and returns its ticket. It fails if the lease can no longer be given away.
-func (le *Lease) endForTicket() (t token.Ticket, event ReleaseEvent, err error) {
-	o := le.owner
-	err = le.ifTransferable(func() {
-		s, now := &o.state, clock.Read(o.l.settings.clock)
-		event = ReleaseEvent{Names: s.Names(), Held: now.Mono - s.HeldSince.Mono, Left: s.Validity.Left(now.Instant)}
-		t = token.Ticket{Name: s.Name, Token: s.ID, Namespace: o.l.namespace(), Group: o.l.groupDigest(), Bucket: o.opts.bucket, Recorded: true}
-		t.MinHold = max(0, clock.CeilMillis(s.MinHold-event.Held).Milliseconds())
-		if s.Fence != nil {
-			t.Fence = s.Fence.Value
-		}
-		if s.Redeems != nil {
-			t.CrashMarker = s.Redeems.CrashMarker
-		} else if o.hasCrashMarker {
-			t.CrashMarker = s.ID
-		}
-		le.end = s.Validity.Until()
-		le.givenAway.Store(true)
-		o.cancelAll(ErrGivenAway)
-		s.GiveAway()
-		o.l.sched.Drop(&o.due)
-		o.wakeExtenders()
-	})
-	runtime.KeepAlive(le)
-	return t, event, err
-}
-
-// ifTransferable calls do with o.mu held if the lease can be given away. Otherwise it returns the reason.
-func (le *Lease) ifTransferable(do func()) error {
-	o := le.owner
-	o.mu.Lock()
-	fx, err := o.checkLocked(le.gen)
-	switch {
-	case err != nil:
-	case le.isHandleClosedLocked():
-		err = ErrReleased
-	case o.state.Several != nil || o.state.Shared || o.handles.openCount() > 1:
-		err = &ConfigError{"ticket", "", "needs a single exclusive lock without nested leases; release nested leases first, or let the other process acquire the locks itself"}
-	case le.job != nil && le.rerun:
-		err = &ConfigError{"ticket", "", "would end the run, and another host would repeat it; leave WithRerun out"}
-	default:
-		do()
-	}
-	o.mu.Unlock()
-	o.apply(&fx)
-	return le.explainReleased(err)
-}
-
-// explainReleased replaces ErrReleased with ErrGivenAway if the lease was ended by Ticket.
-func (le *Lease) explainReleased(err error) error {
-	if err == ErrReleased && le.givenAway.Load() { //nolint:errorlint // it is never wrapped here
-		return ErrGivenAway
-	}
-	return err
 }
 
 // Redeem turns a ticket ([Lease.Ticket]) into a lease, and does not wait for a holder. A ticket gives at most one
@@ -308,7 +193,7 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 		if refused = refused && q.isHeld(); refused {
 			q.late, q.Nodes = true, appendNode(q.Nodes, "all nodes", "redeem", errTicketOnTooFew)
 		}
-		if !state.Redeemable && slices.ContainsFunc(state.Unanswered, func(i int) bool { return l.nodes.Voters[i].WasSent(&r.last.state.Token) }) {
+		if !state.Redeemable && slices.ContainsFunc(state.Unanswered, r.last.wasSent) {
 			return nil, fmt.Errorf("%w; %w", err, ErrRedeemUnknown)
 		}
 		unspent := state.Redeemable || state.BeingRedeemed
@@ -336,7 +221,7 @@ func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease
 	}
 	record.Spend()
 	if t.CrashMarker != "" {
-		lease.owner.markCrash()
+		lease.hold.markCrash()
 	}
 	if t.Run != "" {
 		lease.job = marker.Resume(l.nodes, t.Name, t.Bucket, marker.Run{ID: t.Run, Tick: t.Tick, Period: t.Period})

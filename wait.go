@@ -18,9 +18,6 @@ import (
 // A caller blocks in awaitWakeUp. For the path from a release to that wake-up, see "How a waiter is woken" in
 // internal/core/waiters/doc.go.
 
-// waiter is a call's place in its line.
-type waiter = waiters.Waiter[*owner, *lockSettings]
-
 // want describes what the call waits for, which selects its line.
 func (r *request) want() waiters.Want {
 	w := waiters.Want{Locks: max(1, len(r.names)), Bucket: r.opts.bucket, Fair: r.opts.fair, Asking: r.opts.asking, NoWait: r.opts.wait == 0}
@@ -52,15 +49,16 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 	})
 	defer func() { // also when the caller's Backoff panics
 		if handed := lines.Exit(r.waiter, lease != nil); handed != nil {
-			r.l.declineHandOver(handed.Lease)
+			handed.Lease.declineHandOver()
 		}
 		r.waiter = nil
 	}()
 	for {
 		switch m := lines.NextMove(r.waiter); {
 		case m.HandedLease != nil:
-			if lease := r.acceptHandOver(ctx, m.HandedLease.Lease); lease != nil {
-				return lease, nil
+			if o := m.HandedLease.Lease; o.acceptHandOver(ctx, r.waiter, r.withWaitDeadline) {
+				r.attempts++
+				return r.l.newLease(ctx, o), nil
 			}
 		case m.Try:
 			if lease, err = r.tryInLine(ctx, m); err == nil || isFinal(err) || r.isLastTry(err) {

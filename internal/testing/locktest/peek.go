@@ -94,14 +94,14 @@ func SetAddress(n *redlock.Node, address string) { *peek[string](n, "where") = a
 func ErrorOf(n redlock.Node) error { return *peek[error](&n, "err") }
 
 // GenerationOf returns how often the token of a lease was handed over before this holder got it.
-func GenerationOf(lease *redlock.Lease) int { return int(*peek[uint32](lease, "gen")) }
+func GenerationOf(lease *redlock.Lease) int { return int(*peek[uint32](lease, "hold", "gen")) }
 
 // IsConfirmedBy reports whether node i counted in the last successful round of a lease.
 func IsConfirmedBy(lease *redlock.Lease, i int) bool {
-	mu := peek[sync.Mutex](lease, "owner", "mu")
+	mu := peek[sync.Mutex](lease, "hold", "owner", "mu")
 	mu.Lock()
 	defer mu.Unlock()
-	return peek[protocol.State](lease, "owner", "state").Nodes[i].Confirmed
+	return peek[protocol.State](lease, "hold", "owner", "state").Nodes[i].Confirmed
 }
 
 // SetLag sets by how much the quarantine of a node that was not used yet is longer.
@@ -109,5 +109,5 @@ func SetLag(v *node.Voter, lag time.Duration) { *peek[time.Duration](v, "state",
 
 // RoutingKeyOf returns what decides the bucket of a lease's keys in a Cluster.
 func RoutingKeyOf(lease *redlock.Lease) string {
-	return *peek[string](lease, "owner", "state", "RoutingKey")
+	return *peek[string](lease, "hold", "owner", "state", "RoutingKey")
 }

@@ -1,0 +1,174 @@
+package redlock
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/holders"
+	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// This file resolves a split vote, and reads what refused an attempt.
+//
+// Simultaneous callers may split the vote, so that none has a quorum. Each can read the others' tokens on the nodes.
+// The attempt with the smallest token that has a vote continues: it keeps its votes, and asks again for those that the
+// others give up. The others back off. They either wait in the queue, or watch the nodes until a rival has won or no
+// live token is left. This applies to every kind of call, and a single deadline bounds the whole procedure.
+
+// splitVote is the state of a call's effort to resolve a split vote.
+type splitVote struct {
+	dead  []string          // tokens that are still on nodes, although their owners have given up
+	seen  *holders.Snapshot // the result of the attempt's latest read of the nodes
+	reads int               // the number of times the attempt has read the nodes
+	until time.Duration     // the deadline, on the monotonic clock; 0 before the first read
+}
+
+// isOver reports whether the deadline has passed.
+func (v *splitVote) isOver(l *Locker) bool {
+	return clock.Quick(l.settings.clock).Mono > v.until
+}
+
+// begin sets the deadline, unless it is already set. It allows twice the settleTime, since the first pass may only show
+// that the smallest token is dead. settleBy may shorten that, but never below one settleTime: with less, all callers
+// might give up.
+func (v *splitVote) begin(l *Locker, settleBy time.Time) {
+	if v.until != 0 {
+		return
+	}
+	left := 2 * l.settleTime()
+	if !settleBy.IsZero() {
+		left = min(left, max(time.Until(settleBy), l.settleTime()))
+	}
+	v.until = clock.Quick(l.settings.clock).Mono + left
+}
+
+// settleTime returns how long live callers need to resolve a split vote. Each may wait one node timeout for a hung
+// node, and its attempt, reads and retries take up to eight round trips.
+//
+// The Lockers of package redsync inherit node timeouts of several seconds from their clients. A TryLock must not take
+// that long just because the holder has lost a node, so for them the timeout is capped, and they give up on a slow
+// rival.
+func (l *Locker) settleTime() time.Duration {
+	hang := l.settings.nodeTimeout
+	if l.settings.lock.byValue != nil {
+		hang = min(hang, usualNodeTimeout)
+	}
+	return hang + 8*l.nodes.RoundTrip()
+}
+
+// retrySplitVote resends the acquire to the nodes that refused it, if the vote was split and this attempt is the one to
+// continue. It reports whether it did. It reads the nodes first, and may sleep.
+func (o *attempt) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
+	o.mu.Lock()
+	refused := o.state.SplitVote(o.noWait)
+	o.mu.Unlock()
+	if refused == nil {
+		return false
+	}
+	if o.splitVote == nil {
+		o.splitVote = &splitVote{}
+	}
+	split := o.splitVote
+	split.begin(o.l, settleBy)
+	split.reads++
+	if split.seen = inspect.Probe(ctx, o.l.nodes, &o.state.Token, refused); split.seen == nil {
+		return false
+	}
+	o.mu.Lock() // votes may have arrived during the read
+	goesOn := o.state.ShouldGoOn(split.seen, split.dead)
+	o.mu.Unlock()
+	if !goesOn || split.isOver(o.l) {
+		return false
+	}
+	if split.reads > 1 && !o.l.nodes.Pause(ctx, splitVotePause(split.reads)) {
+		return false
+	}
+	o.mu.Lock()
+	refused = o.state.Reopen()
+	o.drainSignal() // the refusal may have been signaled just as the wait for it timed out
+	o.mu.Unlock()
+	split.seen = nil
+	for _, i := range refused {
+		o.l.nodes.Voters[i].Submit(&node.Call{Op: backend.Acquire, Node: int32(i), Token: &o.state.Token, TTL: o.state.TTL, Sink: o}, clock.Quick(o.l.settings.clock), false)
+	}
+	return true
+}
+
+// splitVotePause returns the pause before the n-th check of whether the rivals have given up their votes. The pause
+// only limits the load on nearby nodes, since each check takes a round trip anyway.
+func splitVotePause(n int) time.Duration {
+	return min(time.Duration(n*n)*100*time.Microsecond, 20*time.Millisecond)
+}
+
+// firstBlocker returns the first lock of a multi-lock that a quorum of the nodes showed as taken, or "".
+func (o *attempt) firstBlocker() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	s := &o.state
+	if s.Refusals == nil {
+		return ""
+	}
+	if lock := s.Refusals.FirstHeld(s.Round.Need); lock >= 0 {
+		return s.Names()[lock]
+	}
+	return ""
+}
+
+// awaitRivals watches the nodes after the call has backed off in a split vote. It returns true if all rivals have given
+// up, so that the call should try again. It returns false if the lock is taken, a read fails or the deadline passes.
+func (o *attempt) awaitRivals(ctx context.Context, settleBy time.Time, holder *string) bool {
+	l := o.l
+	if o.splitVote == nil {
+		o.splitVote = &splitVote{}
+	}
+	o.splitVote.begin(l, settleBy)
+	begun := clock.Quick(l.settings.clock).Mono
+	var lingering []string // rivals that every read found
+	for reads := 1; !o.splitVote.isOver(l) && l.nodes.Pause(ctx, splitVotePause(reads)); reads++ {
+		o.mu.Lock()
+		voters := o.state.Round.Voters()
+		o.mu.Unlock()
+		s := inspect.Probe(ctx, l.nodes, &o.state.Token, voters)
+		if s == nil || len(s.Foreign) > 0 {
+			return false
+		}
+		o.mu.Lock()
+		shutOut := o.state.IsShutOut(s)
+		o.mu.Unlock()
+		if shutOut {
+			*holder = s.Label(l.nodes.Majority)
+			return false
+		}
+		rivals := s.Attempts(o.splitVote.dead)
+		if len(rivals) == 0 {
+			return true
+		}
+		if reads == 1 {
+			lingering = rivals
+		}
+		lingering = slices.DeleteFunc(lingering, func(token string) bool { return !slices.Contains(rivals, token) })
+		// Rivals count as dead only after the settle time. Otherwise two live callers could each take the other for dead.
+		if clock.Quick(l.settings.clock).Mono-begun > l.settleTime() { //mutant:HastyBurial true
+			o.splitVote.dead = append(o.splitVote.dead, lingering...)
+		}
+	}
+	return false
+}
+
+// readRefusals returns what refused the attempt, or nil if the nodes cannot be read. beaten says that it was one holder.
+func (o *attempt) readRefusals(ctx context.Context) (s *holders.Snapshot, beaten bool) {
+	o.mu.Lock()
+	s, refusers, beaten := o.state.Refusals, o.state.Round.Refusers(), o.state.IsBeaten()
+	o.mu.Unlock()
+	if o.splitVote != nil && o.splitVote.seen != nil {
+		s = o.splitVote.seen
+	}
+	if s == nil {
+		s = inspect.Probe(ctx, o.l.nodes, &o.state.Token, refusers)
+	}
+	return s, beaten
+}
