@@ -95,7 +95,7 @@ func TestSYS08_OtherVersionsVote(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := &backend.Facts{MinReplicas: -1, Policy: "noeviction", Version: c.version, Kind: c.kind, Mode: c.mode}
-			n := node.NewState(node.Config{Name: "node", Deployment: node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second)})
+			n := node.NewMachine(node.Config{Name: "node", Deployment: node.NewDeployment([]string{"node"}, seal.Strict, defaultPrefix, time.Second)})
 			reply := &backend.Reply{Code: backend.OK, Facts: f, Master: true, Replid: "r"}
 			err := n.HelloError(reply)
 			switch c.mode {

@@ -62,8 +62,8 @@ func (n *State) isProbed() bool {
 
 // learnAddress records the server of a connection check that has passed.
 func (n *State) learnAddress(f *backend.Facts, now clock.Instant) {
-	if n.Kind != Plain || n.Pipeline.hangUp {
-		return // a connection that is being dropped shows where the address led before
+	if n.Kind != Plain {
+		return
 	}
 	hasReplicas := f.Replicas > 0 || f.MinReplicas >= 0
 	hadReplicas := f.HadReplicas //mutant:ReplicasForgotten false
@@ -143,7 +143,7 @@ func (v *Voter) RecordProbe(d Destination, asked clock.Moment) {
 // WantsSpare reports whether a Plain node should keep a second connection, by which to ask its server after a failover.
 // That only saves leases, so it must not bring the server near its maxclients.
 func (v *Voter) WantsSpare() bool {
-	return guarded(v, func(n *State, _ clock.Moment) bool {
+	return guarded(v, func(n *Machine, _ clock.Moment) bool {
 		f := &n.server.facts
 		hasRoom := f.MaxClients == 0 || 4*f.Clients < f.MaxClients
 		return n.isProbed() && hasRoom
@@ -163,9 +163,10 @@ const maxProbeWait = time.Second
 
 // probePatience returns how long the queued calls wait for a probe. An acquire must keep most of its validity, and an
 // extend may come shortly before its key expires. The round trips are those of DNS, TCP, TLS, login and INFO.
-func (n *State) probePatience() time.Duration {
+func (p *Pipeline) probePatience() time.Duration {
+	n := p.n
 	wait := maxProbeWait
-	for _, c := range n.Pipeline.queue {
+	for _, c := range p.queue {
 		switch c.Op {
 		case backend.Acquire:
 			wait = min(wait, c.TTL/4)
@@ -178,12 +179,13 @@ func (n *State) probePatience() time.Duration {
 
 // lacksProbe reports whether the last new connection is too old for a batch that is sent now, and no probe is overdue.
 // A lease counts from before its request, so the time of the reply does not matter.
-func (n *State) lacksProbe(now clock.Moment) bool {
+func (p *Pipeline) lacksProbe(now clock.Moment) bool {
+	n := p.n
 	if now.Since(n.confirmedAt) <= n.ConfirmationTTL { //mutant:RestedUnprobed true
 		return false
 	}
 	running := now.Since(n.address.probedAt) // beyond ProbeLimit only if this process was paused
-	isOverdue := n.Pipeline.confirming && running >= n.probePatience() && running <= ProbeLimit
+	isOverdue := p.confirming && running >= p.probePatience() && running <= ProbeLimit
 	return !isOverdue
 }
 
@@ -191,14 +193,14 @@ func (n *State) lacksProbe(now clock.Moment) bool {
 // starts then at the latest.
 func (p *Pipeline) limitProbeWait(now clock.Moment) {
 	n := p.n
-	if end := n.address.probedAt.Mono + n.probePatience(); n.Kind == Plain && end > now.Mono {
+	if end := n.address.probedAt.Mono + p.probePatience(); n.Kind == Plain && end > now.Mono {
 		n.address.waitEnd, p.progressAt = end, end
 	}
 }
 
 // endProbe is Confirmed for a Plain node.
 func (p *Pipeline) endProbe(err error, now clock.Moment) {
-	if p.n.mustAwaitConfirmation(now) {
+	if p.mustAwaitConfirmation(now) {
 		p.progressAt = now.Mono // calls have waited
 	}
 	p.confirming = false

@@ -114,12 +114,12 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		p.confirming, p.confirmAt = true, now.Mono+n.confirmEvery()
 		n.address.probedAt = now.Instant
 		return Step{Want: WantConfirm}
-	case n.mustAwaitConfirmation(now) && !p.closing: // during Close, releases are sent anyway, and no vote counts
+	case p.mustAwaitConfirmation(now) && !p.closing: // during Close, releases are sent anyway, and no vote counts
 		p.limitProbeWait(now)
 		return Step{}
 	}
 	b := p.newBatch()
-	b.unprobed = n.Kind == Plain && n.lacksProbe(now)
+	b.unprobed = n.Kind == Plain && p.lacksProbe(now)
 	if p.checked == (clock.Instant{}) || now.Since(p.checked) > factsAge {
 		p.addHello(b, now)
 	}

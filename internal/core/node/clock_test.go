@@ -15,7 +15,7 @@ import (
 // node read its clock: its extends must not be good for so much longer.
 func TestAStampAfterAStandstill(t *testing.T) {
 	const patience = 100 * time.Millisecond
-	n := NewState(Config{Name: "node", Deployment: NewDeployment([]string{"node"}, seal.Strict, "lock:", time.Second), Timeout: patience})
+	n := NewMachine(Config{Name: "node", Deployment: NewDeployment([]string{"node"}, seal.Strict, "lock:", time.Second), Timeout: patience})
 	now := clock.Instant{Mono: 3 * time.Second, Boot: 3 * time.Second, Wall: 3 * time.Second}
 	n.learnFacts(&backend.Facts{Time: 1_000_000}, clock.Instant{}, now) // read just now, perhaps
 	require.LessOrEqual(t, n.notAfter(now), 1_000_000+2*patience.Microseconds())

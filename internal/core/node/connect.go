@@ -123,7 +123,7 @@ func (v *Voter) handleSilence(silence context.Context) {
 
 // tryQuicker replaces a connection whose replies are all late, if a second one answers in time.
 func (v *Voter) tryQuicker() {
-	drops := guarded(v, func(n *State, _ clock.Moment) int { return n.Pipeline.drops })
+	drops := guarded(v, func(n *Machine, _ clock.Moment) int { return n.Pipeline.drops })
 	if second, err := hedge.InTime(v.ctx, v.openAndGreet); err == nil {
 		v.replaceBy(second, drops, func(p *Pipeline) bool { return p.slow && p.Serves() })
 	}

@@ -58,9 +58,10 @@ func (n *State) IsUnconfirmed(now clock.Moment) bool {
 
 // mustAwaitConfirmation reports whether a batch must wait for a confirmation, because the current one might expire
 // before the replies arrive.
-func (n *State) mustAwaitConfirmation(now clock.Moment) bool {
+func (p *Pipeline) mustAwaitConfirmation(now clock.Moment) bool {
+	n := p.n
 	if n.Kind == Plain {
-		return n.isProbed() && n.lacksProbe(now)
+		return n.isProbed() && p.lacksProbe(now)
 	}
 	now.Mono += min(max(n.Timeout, n.pace.lastTrip), n.ConfirmationTTL/3)
 	return n.IsUnconfirmed(now)
@@ -84,7 +85,7 @@ func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 		return false
 	}
 	intervalOver := now.Since(n.confirmedAt) >= n.confirmEvery() && now.Mono >= p.confirmAt
-	return intervalOver || n.mustAwaitConfirmation(now)
+	return intervalOver || p.mustAwaitConfirmation(now)
 }
 
 // Confirmed completes a WantConfirm, after ConfirmMaster, ConfirmEpoch or Drop has recorded the result. err is the
@@ -99,7 +100,7 @@ func (p *Pipeline) Confirmed(err error, now clock.Moment) []Result {
 		return nil // the Locker is closing: there are no more lookups, and Close sends the queued calls
 	}
 	p.confirming = false
-	if !p.Serves() || !p.n.mustAwaitConfirmation(now) {
+	if !p.Serves() || !p.mustAwaitConfirmation(now) {
 		p.endStall()
 		return nil
 	}
@@ -110,17 +111,18 @@ func (p *Pipeline) Confirmed(err error, now clock.Moment) []Result {
 }
 
 // recordConfirmation records that a lookup that started at asked has confirmed the master.
-func (n *State) recordConfirmation(asked, now clock.Moment) {
-	if n.mustAwaitConfirmation(now) { //mutant:RestedTrust false
-		n.seal.recheckTerm, n.Pipeline.progressAt = true, now.Mono // a failover may have been missed, and calls may have waited
+func (p *Pipeline) recordConfirmation(asked, now clock.Moment) {
+	if p.mustAwaitConfirmation(now) { //mutant:RestedTrust false
+		p.n.seal.recheckTerm, p.progressAt = true, now.Mono // a failover may have been missed, and calls may have waited
 	}
-	n.confirmedAt = asked.Instant
+	p.n.confirmedAt = asked.Instant
 }
 
 // ConfirmMaster records that a lookup that started at asked has confirmed m as the master. moved says that m is a
 // different server than before.
-func (n *State) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Moment) {
-	defer n.recordConfirmation(asked, now)
+func (p *Pipeline) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Moment) {
+	n := p.n
+	defer p.recordConfirmation(asked, now)
 	if n.Kind == Endpoint { // an endpoint's epochs are recorded only on its servers (term.go)
 		n.term.known, n.term.age, n.term.reportedAge = true, clock.Longest, clock.Longest
 		return

@@ -18,13 +18,13 @@ import (
 func TestAMasterThatStaysHasItsTermRenewed(t *testing.T) {
 	for gap, stayed := range map[time.Duration]bool{0: true, time.Millisecond: false} {
 		d := NewDeployment([]string{"bucket"}, seal.Strict, "lock:", time.Second)
-		n := NewState(Config{Kind: Bucket, Name: "bucket", Deployment: d, Timeout: time.Second, Lag: DeposedFor, ConfirmationTTL: ConfirmationTTL})
+		n := NewMachine(Config{Kind: Bucket, Name: "bucket", Deployment: d, Timeout: time.Second, Lag: DeposedFor, ConfirmationTTL: ConfirmationTTL})
 		n.Pipeline.phase = phaseOpen
-		n.ConfirmOwner(1, false, at(time.Hour), at(time.Hour))
-		n.ConfirmEpoch(1, at(time.Hour), at(time.Hour))
+		n.Pipeline.ConfirmOwner(1, false, at(time.Hour), at(time.Hour))
+		n.Pipeline.ConfirmEpoch(1, at(time.Hour), at(time.Hour))
 		n.seal.recheckTerm = false
 		next := at(time.Hour + n.Lag + gap)
-		n.ConfirmEpoch(2, next, next)
+		n.Pipeline.ConfirmEpoch(2, next, next)
 		require.Equal(t, stayed, n.seal.recheckTerm, "%v more than the lag later", gap)
 		require.Equal(t, stayed, n.term.epoch == 2)
 		require.Equal(t, stayed, n.Pipeline.Serves())
@@ -102,7 +102,7 @@ func TestAReleaseAfterARestIsSentBeforeTheClose(t *testing.T) {
 
 func TestCrowdedServerIsProbedLessOften(t *testing.T) {
 	for clients, due := range map[int]time.Duration{10: 2 * time.Second, 1000: 5 * time.Second} {
-		n := NewState(Config{ConfirmationTTL: ConfirmationTTL})
+		n := NewMachine(Config{ConfirmationTTL: ConfirmationTTL})
 		n.address.mayFailOver, n.server.facts.Clients = true, clients
 		require.False(t, n.Pipeline.isConfirmDue(clock.Moment{Instant: clock.Instant{Mono: due - 1}}))
 		require.True(t, n.Pipeline.isConfirmDue(clock.Moment{Instant: clock.Instant{Mono: due}}))

@@ -94,7 +94,7 @@ func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result 
 	}
 	p.markOpen(r.Facts, now)
 	p.n.recordAttempt(p.dialBegan)
-	p.n.learnHello(r, b.sentAt, now)
+	p.n.learnHello(r, p.hangUp, b.sentAt, now)
 	return nil
 }
 
@@ -110,7 +110,7 @@ func (p *Pipeline) explainGreeting(err error) error {
 func (p *Pipeline) readHello(r *backend.Reply, sent clock.Instant, now clock.Moment) error {
 	err := p.n.HelloError(r)
 	if err == nil {
-		p.n.learnHello(r, sent, now)
+		p.n.learnHello(r, p.hangUp, sent, now)
 	}
 	return err
 }
@@ -138,9 +138,12 @@ func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
 }
 
 // learnHello records a connection check that has passed. It also evaluates the seal, so that a quarantine starts early.
-func (n *State) learnHello(r *backend.Reply, sent clock.Instant, now clock.Moment) {
+// dropping says that the connection is about to be closed.
+func (n *State) learnHello(r *backend.Reply, dropping bool, sent clock.Instant, now clock.Moment) {
 	n.learnFacts(r.Facts, sent, now.Instant)
-	n.learnAddress(r.Facts, now.Instant)
+	if !dropping { // a connection that is being dropped shows where the address led before
+		n.learnAddress(r.Facts, now.Instant)
+	}
 	n.ruleOutFailover(r.Facts)
 	n.seal.asked = sent.Mono
 	if r.Quarantined {

@@ -123,7 +123,7 @@ func (p *Pipeline) MarkStalled(err error, now clock.Moment) []Result {
 
 // markConfirmationLate is MarkStalled for a late lookup. It does nothing while the last confirmation lasts.
 func (p *Pipeline) markConfirmationLate(err error, now clock.Moment) []Result {
-	if !p.Serves() || !p.n.mustAwaitConfirmation(now) {
+	if !p.Serves() || !p.mustAwaitConfirmation(now) {
 		return nil
 	}
 	return p.MarkStalled(err, now)

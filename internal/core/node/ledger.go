@@ -74,7 +74,7 @@ func (n *State) readSweep(r *backend.Reply, now clock.Moment) {
 // MayEvictLedger returns the server's policy if its last connection check showed that it may evict the ledger, and ""
 // otherwise. known is false if there was no such check.
 func (v *Voter) MayEvictLedger() (policy string, known bool) {
-	policy = guarded(v, func(n *State, _ clock.Moment) string {
+	policy = guarded(v, func(n *Machine, _ clock.Moment) string {
 		if known = n.server.known; known && EvictsAnyKey(&n.server.facts) {
 			return cmp.Or(n.server.facts.Policy, "not shown")
 		}

@@ -11,8 +11,9 @@ import (
 // owner. same says that the owner is unchanged. A master's epoch rises with every slot that it receives, so a higher
 // epoch does not indicate a failover if the same master has answered for this bucket recently, or if
 // ruleOutFailover says so.
-func (n *State) ConfirmOwner(epoch int64, same bool, asked, now clock.Moment) {
-	n.recordConfirmation(asked, now)
+func (p *Pipeline) ConfirmOwner(epoch int64, same bool, asked, now clock.Moment) {
+	n := p.n
+	p.recordConfirmation(asked, now)
 	t := &n.term
 	if !same { //mutant:SlotBack false
 		t.elsewhere = t.epoch // 0 at the first connection
@@ -32,13 +33,14 @@ func (n *State) ConfirmOwner(epoch int64, same bool, asked, now clock.Moment) {
 // higher epoch only means that the master received other slots. The stored term is then renewed, or later clients would
 // conclude that the master had been replaced in between. After a longer gap the connection is dropped, and ConfirmOwner
 // decides when the bucket reconnects.
-func (n *State) ConfirmEpoch(epoch int64, asked, now clock.Moment) {
+func (p *Pipeline) ConfirmEpoch(epoch int64, asked, now clock.Moment) {
+	n := p.n
 	t := &n.term
 	if epoch > t.epoch && now.Since(t.at) > n.Lag {
-		n.Pipeline.Drop()
+		p.Drop()
 		return
 	}
-	if n.recordConfirmation(asked, now); epoch < t.epoch {
+	if p.recordConfirmation(asked, now); epoch < t.epoch {
 		return
 	}
 	n.seal.recheckTerm = n.seal.recheckTerm || epoch > t.epoch
@@ -64,12 +66,12 @@ func (v *Voter) RecordReplicas(count int) {
 	v.change(func(p *Pipeline) { p.n.term.replicas = count })
 }
 
-// ConfirmOwner is [State.ConfirmOwner].
+// ConfirmOwner is [Pipeline.ConfirmOwner].
 func (v *Voter) ConfirmOwner(epoch int64, same bool, asked clock.Moment) {
-	v.change(func(p *Pipeline) { p.n.ConfirmOwner(epoch, same, asked, clock.Quick(v.clock)) })
+	v.change(func(p *Pipeline) { p.ConfirmOwner(epoch, same, asked, clock.Quick(v.clock)) })
 }
 
-// ConfirmEpoch is [State.ConfirmEpoch].
+// ConfirmEpoch is [Pipeline.ConfirmEpoch].
 func (v *Voter) ConfirmEpoch(epoch int64, asked clock.Moment) {
-	v.change(func(p *Pipeline) { p.n.ConfirmEpoch(epoch, asked, clock.Quick(v.clock)) })
+	v.change(func(p *Pipeline) { p.ConfirmEpoch(epoch, asked, clock.Quick(v.clock)) })
 }

@@ -368,7 +368,7 @@ func DropsConn(err error) bool {
 
 // awaitsStep reports whether queued calls wait for a connection or a confirmation, and not for a reply.
 func (p *Pipeline) awaitsStep(now clock.Moment) bool {
-	unconfirmed := p.confirming && p.n.mustAwaitConfirmation(now)
+	unconfirmed := p.confirming && p.mustAwaitConfirmation(now)
 	aboutToRedial := p.hangUp && len(p.out) == 0
 	return p.isConnecting() || unconfirmed || aboutToRedial
 }

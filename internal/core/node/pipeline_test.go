@@ -30,7 +30,7 @@ func at(d time.Duration) clock.Moment {
 // rig drives a pipeline by hand, against a sealed node in memory.
 type rig struct {
 	t       *testing.T
-	n       *State
+	n       *Machine
 	p       *Pipeline
 	mem     *memnode.Node
 	session *memnode.Session
@@ -49,7 +49,7 @@ func sealedConfig(mem *memnode.Node, kind Kind) Config {
 func coldRig(t *testing.T, kind Kind) *rig {
 	r := &rig{t: t, now: time.Hour}
 	r.mem = memnode.New("a", func() time.Time { return time.Unix(1_700_000_000, 0).Add(r.now) })
-	r.n = NewState(sealedConfig(r.mem, kind))
+	r.n = NewMachine(sealedConfig(r.mem, kind))
 	r.p = &r.n.Pipeline
 	return r
 }
@@ -69,7 +69,9 @@ func newRig(t *testing.T, kind Kind, trip time.Duration) *rig {
 
 func (r *rig) at() clock.Moment { return at(r.now) }
 
-func (r *rig) vouch() { r.n.ConfirmMaster(MasterInfo{Epoch: 1, Age: time.Hour}, false, r.at(), r.at()) }
+func (r *rig) vouch() {
+	r.n.Pipeline.ConfirmMaster(MasterInfo{Epoch: 1, Age: time.Hour}, false, r.at(), r.at())
+}
 
 func (r *rig) dial(shared *Greeting) {
 	r.t.Helper()

@@ -140,8 +140,8 @@ func (n *State) nextSealCallAt() (time.Duration, bool) {
 }
 
 // acceptsSeal reports whether the node is connected, and its last Seal call has not failed.
-func (n *State) acceptsSeal() bool {
-	return n.sealing.err == nil && n.Pipeline.Serves()
+func (p *Pipeline) acceptsSeal() bool {
+	return p.n.sealing.err == nil && p.Serves()
 }
 
 // wantsSeal reports whether the node needs a Seal call now.

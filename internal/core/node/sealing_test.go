@@ -16,7 +16,7 @@ import (
 func TestANodeThatForgotWhileItsSealWasRenewed(t *testing.T) {
 	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
 	d.EnableSealing()
-	n := NewState(Config{Name: "a", Deployment: d, Timeout: time.Second})
+	n := NewMachine(Config{Name: "a", Deployment: d, Timeout: time.Second})
 	p := &n.Pipeline
 	p.phase, p.checked = phaseOpen, at(time.Minute).Instant
 	n.seal.text, n.seal.replid, n.seal.passed, n.seal.hasTime = d.Spec(0).Text(time.Second, "id"), "id", true, true
@@ -45,7 +45,7 @@ func TestANodeThatForgotWhileItsSealWasRenewed(t *testing.T) {
 func TestTheReasonSurvivesASealThatIsSentWithARequest(t *testing.T) {
 	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
 	d.EnableSealing()
-	n := NewState(Config{Name: "a", Deployment: d, Timeout: time.Second})
+	n := NewMachine(Config{Name: "a", Deployment: d, Timeout: time.Second})
 	now := at(time.Minute)
 	require.ErrorContains(t, n.readClosingCheck(&backend.Reply{Code: backend.OK, Master: true, Replid: "id"}, now).err, whyNoSeal)
 
@@ -72,13 +72,13 @@ func ops(calls []backend.Call) (all []backend.Op) {
 func TestASealFromAClockThatWasAheadIsPutRight(t *testing.T) {
 	now := clock.Moment{Instant: clock.Instant{Mono: time.Minute, Boot: time.Minute, Wall: 24 * time.Hour}}
 	for name, c := range map[string]struct {
-		meet func(n *State, ahead string)
+		meet func(n *Machine, ahead string)
 		past time.Duration // how long ago the quarantine began, by the seal that is put right
 	}{
-		"after the quarantine": {past: 0, meet: func(n *State, ahead string) {
+		"after the quarantine": {past: 0, meet: func(n *Machine, ahead string) {
 			require.False(t, n.readClosingCheck(&backend.Reply{Code: backend.OK, Master: true, Replid: "id", Seal: ahead}, now).ok)
 		}},
-		"during it": {past: 2 * time.Second, meet: func(n *State, ahead string) {
+		"during it": {past: 2 * time.Second, meet: func(n *Machine, ahead string) {
 			left := n.Quarantine() - 2*time.Second
 			n.readSealReply(&backend.Reply{Code: backend.Other, Replid: "id", Seal: ahead, QuarantineTTL: left}, now)
 		}},
@@ -86,7 +86,7 @@ func TestASealFromAClockThatWasAheadIsPutRight(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
 			d.EnableSealing()
-			n := NewState(Config{Name: "a", Deployment: d, Timeout: time.Second})
+			n := NewMachine(Config{Name: "a", Deployment: d, Timeout: time.Second})
 			ahead := d.Spec(0).Text(now.Wall+time.Hour, "id")
 			c.meet(n, ahead)
 

@@ -38,11 +38,10 @@ type Config struct {
 func (c Config) IsGroup() bool { return c.Kind == Sentinel || c.Kind == Endpoint }
 
 // State holds what is known about a node's server: its identity, whether its votes count, and the offset of its clock.
-// Like its Pipeline, it is a state machine without goroutine or clock. The Voter's mutex guards it.
+// Like a Pipeline, it is a state machine without goroutine or clock. The Voter's mutex guards it.
 type State struct {
 	Config
-	Pipeline Pipeline
-	reports  reports
+	reports reports
 
 	// The server.
 	server      server
@@ -72,11 +71,18 @@ type State struct {
 	term         term          // the epoch under which the server is the master
 }
 
-// NewState returns the state of a node that has not been contacted yet.
-func NewState(c Config) *State {
-	n := &State{Config: c}
-	n.Pipeline.n = n
-	return n
+// Machine is the two state machines of a node. The Pipeline consults and updates the State, which cannot reach the
+// Pipeline.
+type Machine struct {
+	State
+	Pipeline Pipeline
+}
+
+// NewMachine returns the machine of a node that has not been contacted yet.
+func NewMachine(c Config) *Machine {
+	m := &Machine{State: State{Config: c}}
+	m.Pipeline.n = &m.State
+	return m
 }
 
 // Spec returns the settings that the node's seal should have.

@@ -44,14 +44,14 @@ func (v *Voter) parts() []*Voter {
 }
 
 // guarded calls f with v's state and v.mu held, and returns its result.
-func guarded[T any](v *Voter, f func(n *State, now clock.Moment) T) T {
+func guarded[T any](v *Voter, f func(n *Machine, now clock.Moment) T) T {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return f(v.state, clock.Quick(v.clock))
 }
 
 // longest returns the maximum of f over v's parts.
-func (v *Voter) longest(f func(n *State, now clock.Moment) time.Duration) (d time.Duration) {
+func (v *Voter) longest(f func(n *Machine, now clock.Moment) time.Duration) (d time.Duration) {
 	for _, part := range v.parts() {
 		d = max(d, guarded(part, f))
 	}
@@ -60,41 +60,41 @@ func (v *Voter) longest(f func(n *State, now clock.Moment) time.Duration) (d tim
 
 // RoundTrip returns the node's round-trip time, or the longest of its buckets. It is 0 before the first reply.
 func (v *Voter) RoundTrip() time.Duration {
-	return v.longest(func(n *State, _ clock.Moment) time.Duration { return n.pace.rtt.least() })
+	return v.longest(func(n *Machine, _ clock.Moment) time.Duration { return n.pace.rtt.least() })
 }
 
 // Patience is [Pipeline.Patience].
 func (v *Voter) Patience() time.Duration {
-	return v.longest(func(n *State, now clock.Moment) time.Duration { return n.Pipeline.Patience(now) })
+	return v.longest(func(n *Machine, now clock.Moment) time.Duration { return n.Pipeline.Patience(now) })
 }
 
 // Quarantine is [State.Quarantine].
 func (v *Voter) Quarantine() time.Duration {
-	return guarded(v, func(n *State, _ clock.Moment) time.Duration { return n.Quarantine() })
+	return guarded(v, func(n *Machine, _ clock.Moment) time.Duration { return n.Quarantine() })
 }
 
 // QuarantineAnswer is [State.QuarantineAnswer].
-func (v *Voter) QuarantineAnswer() *Answer { return guarded(v, (*State).QuarantineAnswer) }
+func (v *Voter) QuarantineAnswer() *Answer { return guarded(v, (*Machine).QuarantineAnswer) }
 
 // Quarantined reports whether the node is known to be in quarantine.
 func (v *Voter) Quarantined() bool { return v.QuarantineAnswer() != nil }
 
 // WasSent reports whether an acquire or extend of the token may have left a key on the node.
 func (v *Voter) WasSent(t *Token) bool {
-	return guarded(v.ForKey(t.RoutingKey), func(n *State, _ clock.Moment) bool { return t.Sent[n.Index] })
+	return guarded(v.ForKey(t.RoutingKey), func(n *Machine, _ clock.Moment) bool { return t.Sent[n.Index] })
 }
 
 // IsUnconfirmed is [State.IsUnconfirmed].
-func (v *Voter) IsUnconfirmed() bool { return guarded(v, (*State).IsUnconfirmed) }
+func (v *Voter) IsUnconfirmed() bool { return guarded(v, (*Machine).IsUnconfirmed) }
 
 // IsDown reports whether calls to the node fail at once.
 func (v *Voter) IsDown() bool {
-	return guarded(v, func(n *State, _ clock.Moment) bool { return n.Pipeline.backoff > 0 })
+	return guarded(v, func(n *Machine, _ clock.Moment) bool { return n.Pipeline.backoff > 0 })
 }
 
 // Failure returns why the node is down or late, or nil.
 func (v *Voter) Failure() error {
-	return guarded(v, func(n *State, _ clock.Moment) error { return n.Pipeline.failure })
+	return guarded(v, func(n *Machine, _ clock.Moment) error { return n.Pipeline.failure })
 }
 
 // WhySilent returns the error for a call that the node has not answered in time. If the node is known to be late, that is
@@ -110,13 +110,13 @@ func (v *Voter) WhySilent() error {
 
 // RunID is [State.RunID].
 func (v *Voter) RunID() string {
-	return guarded(v, func(n *State, _ clock.Moment) string { return n.RunID() })
+	return guarded(v, func(n *Machine, _ clock.Moment) string { return n.RunID() })
 }
 
 // IsConnecting reports whether the node is establishing a connection, and has not reported its seal on it yet. It is
 // false for a node that is down.
 func (v *Voter) IsConnecting() bool {
-	return guarded(v, func(n *State, _ clock.Moment) bool {
+	return guarded(v, func(n *Machine, _ clock.Moment) bool {
 		p := &n.Pipeline
 		if p.isConnecting() && p.backoff == 0 {
 			return true
@@ -127,20 +127,20 @@ func (v *Voter) IsConnecting() bool {
 
 // IsInquiring reports whether the first inquiry round may still shorten the node's quarantine.
 func (v *Voter) IsInquiring() bool {
-	return guarded(v, func(n *State, _ clock.Moment) bool {
-		return n.isInFirstInquiry() && n.canShortenQuarantine() && n.acceptsSeal()
+	return guarded(v, func(n *Machine, _ clock.Moment) bool {
+		return n.isInFirstInquiry() && n.canShortenQuarantine() && n.Pipeline.acceptsSeal()
 	})
 }
 
 // HasInquired reports whether an inquiry round about the current quarantine has completed.
 func (v *Voter) HasInquired() bool {
-	return guarded(v, func(n *State, _ clock.Moment) bool { return n.inquiry.wait > 0 })
+	return guarded(v, func(n *Machine, _ clock.Moment) bool { return n.inquiry.wait > 0 })
 }
 
 // AwaitsSeal reports whether the node is connected, needs a seal, and has not refused one.
 func (v *Voter) AwaitsSeal() bool {
-	return guarded(v, func(n *State, _ clock.Moment) bool {
-		return n.newSeal.needed && n.acceptsSeal()
+	return guarded(v, func(n *Machine, _ clock.Moment) bool {
+		return n.newSeal.needed && n.Pipeline.acceptsSeal()
 	})
 }
 
@@ -156,13 +156,13 @@ func (v *Voter) HelloError(r *backend.Reply) error {
 	if v.buckets != nil {
 		return nil
 	}
-	return guarded(v, func(n *State, _ clock.Moment) error { return n.HelloError(r) })
+	return guarded(v, func(n *Machine, _ clock.Moment) error { return n.HelloError(r) })
 }
 
 // KillRefused returns the error with which the server refuses CLIENT KILL, or nil.
 func (v *Voter) KillRefused() error {
 	for _, part := range v.parts() {
-		if err := guarded(part, func(n *State, _ clock.Moment) error { return n.server.killRefused }); err != nil {
+		if err := guarded(part, func(n *Machine, _ clock.Moment) error { return n.server.killRefused }); err != nil {
 			return err
 		}
 	}
@@ -172,7 +172,7 @@ func (v *Voter) KillRefused() error {
 // UnprovenFor returns how much longer a node with a valid seal does not vote because it may have been replaced in
 // between (term.go, address.go). r is the reply to a check.
 func (v *Voter) UnprovenFor(r *backend.Reply) time.Duration {
-	return guarded(v, func(n *State, now clock.Moment) time.Duration {
+	return guarded(v, func(n *Machine, now clock.Moment) time.Duration {
 		if got, _ := seal.Parse(r.Seal); n.wasReplacedSince(got, r) {
 			return n.Quarantine()
 		}
@@ -182,7 +182,7 @@ func (v *Voter) UnprovenFor(r *backend.Reply) time.Duration {
 
 // FormatSeal is [State.FormatSeal], for a seal that is written outside the pipeline, as by Init.
 func (v *Voter) FormatSeal(s seal.Spec, at time.Duration, replid string) string {
-	return guarded(v, func(n *State, _ clock.Moment) string { return n.FormatSeal(s, at, replid) })
+	return guarded(v, func(n *Machine, _ clock.Moment) string { return n.FormatSeal(s, at, replid) })
 }
 
 // RecordSeal records the reply to a Seal call that did not come from the pipeline, such as one from Init.
@@ -204,10 +204,10 @@ func (v *Voter) Start() {
 // Drop is [Pipeline.Drop].
 func (v *Voter) Drop() { v.change((*Pipeline).Drop) }
 
-// ConfirmMaster is [State.ConfirmMaster].
+// ConfirmMaster is [Pipeline.ConfirmMaster].
 func (v *Voter) ConfirmMaster(m MasterInfo, moved bool, asked clock.Moment) {
 	v.change(func(p *Pipeline) {
-		if p.n.ConfirmMaster(m, moved, asked, clock.Quick(v.clock)); moved {
+		if p.ConfirmMaster(m, moved, asked, clock.Quick(v.clock)); moved {
 			p.Drop()
 			p.n.reports.add(Event{Moved: true})
 		}

@@ -28,9 +28,9 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
 			d.EnableSealing()
-			n := NewState(Config{Kind: c.kind, Name: "a", Deployment: d, Timeout: time.Second, Lag: DeposedFor, ConfirmationTTL: ConfirmationTTL})
+			n := NewMachine(Config{Kind: c.kind, Name: "a", Deployment: d, Timeout: time.Second, Lag: DeposedFor, ConfirmationTTL: ConfirmationTTL})
 			now := clock.Moment{Instant: clock.Instant{Mono: time.Hour, Boot: time.Hour, Wall: time.Hour}}
-			n.ConfirmOwner(c.own, false, now, now)
+			n.Pipeline.ConfirmOwner(c.own, false, now, now)
 			text := n.FormatSeal(n.Spec(), time.Second, "id")
 			stands := &backend.Reply{Seal: text, Term: TermFormat + "|7|0|" + text}
 			n.seal.text, n.seal.term, n.seal.hasTime = stands.Seal, stands.Term, true
@@ -70,11 +70,11 @@ func TestSentinelsWordEnds(t *testing.T) {
 func TestAnOldMasterWantsTheOthersAsked(t *testing.T) {
 	w := NewDeployment([]string{"a", "b"}, seal.Strict, "lock:", time.Second)
 	w.sealingEnabled.Store(true)
-	n := NewState(Config{Name: "a", Deployment: w, Timeout: time.Second})
-	other := NewState(Config{Index: 1, SealIndex: 1, Name: "b", Deployment: w, Timeout: time.Second})
+	n := NewMachine(Config{Name: "a", Deployment: w, Timeout: time.Second})
+	other := NewMachine(Config{Index: 1, SealIndex: 1, Name: "b", Deployment: w, Timeout: time.Second})
 	other.observeSeal(seal.Ours, false, false)
 	n.Lag, n.seal.asked = DeposedFor, time.Minute
-	n.ConfirmOwner(3, false, clock.Moment{}, clock.Moment{})
+	n.Pipeline.ConfirmOwner(3, false, clock.Moment{}, clock.Moment{})
 	text := n.FormatSeal(n.Spec(), 0, "replid")
 	r := backend.Reply{Code: backend.OK, Master: true, Replid: "replid", Seal: text, Term: TermFormat + "|2|0|" + text}
 	require.True(t, n.readClosingCheck(&r, clock.Moment{}).quarantined)

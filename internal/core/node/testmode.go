@@ -88,7 +88,7 @@ func (n *State) copySeal(c backend.Call) backend.Call {
 // TestModeError returns the reason why test mode refuses the node, or nil.
 func (v *Voter) TestModeError() error {
 	for _, part := range v.parts() {
-		if err := guarded(part, func(n *State, _ clock.Moment) error { return n.testMode.err }); err != nil {
+		if err := guarded(part, func(n *Machine, _ clock.Moment) error { return n.testMode.err }); err != nil {
 			return err
 		}
 	}

@@ -37,7 +37,7 @@ type Voter struct {
 	wg     sync.WaitGroup
 
 	mu          sync.Mutex // guards the fields below, except state.Config
-	state       *State
+	state       *Machine
 	conn        backend.Conn    // nil if not connected
 	watchdog    *hedge.Watchdog // of conn; the goroutine that drives may read it without mu
 	second      dialled         // replaces a silent conn, at the next WantDial
@@ -69,7 +69,7 @@ type Follower interface {
 
 // NewVoter returns a Voter, which connects when its first call is submitted.
 func NewVoter(c Config, d backend.Dialer, source clock.Source, w Watcher) *Voter {
-	v := &Voter{state: NewState(c), dialer: d, clock: source, watcher: w, kick: make(chan struct{}, 1)}
+	v := &Voter{state: NewMachine(c), dialer: d, clock: source, watcher: w, kick: make(chan struct{}, 1)}
 	v.follower, _ = d.(Follower)
 	v.ctx, v.cancel = context.WithCancel(context.Background())
 	return v

@@ -21,7 +21,7 @@ import (
 
 type holder struct {
 	setting *setting
-	node    *node.State
+	node    *node.Machine
 	lease   *protocol.State // nil between attempts
 	flights []*node.Batch   // the oldest first
 	silent  bool            // the oldest batch is late
@@ -74,7 +74,7 @@ type holderView struct {
 func newHolder(s *setting) *holder {
 	d := s.deployment()
 	d.EnableSealing()
-	return &holder{setting: s, node: node.NewState(node.Config{Name: nodeName, Deployment: d, Timeout: nodeTimeout})}
+	return &holder{setting: s, node: node.NewMachine(node.Config{Name: nodeName, Deployment: d, Timeout: nodeTimeout})}
 }
 
 // now returns the moment of everything in this tick but the reading of replies.

@@ -25,7 +25,7 @@ type simClient struct {
 	g          *Simulation
 	id         int
 	deployment *node.Deployment
-	nodes      []*node.State
+	nodes      []*node.Machine
 	session    []*memnode.Session    // of the pipeline to each node; nil without
 	watches    []*simWatch           // of those that are Sentinel groups; see failover.go
 	owners     []cluster.BucketOwner // of those that are slots of a Cluster; see failover.go
@@ -78,7 +78,7 @@ func newSimClient(g *Simulation, names []string) *simClient {
 	c.subscriptions, c.wish, c.idle = make([]simSubscription, n), plainWish, 1+g.Rand.IntN(mostCallers)
 	c.deployment.EnableSealing()
 	for k := range n {
-		c.nodes = append(c.nodes, node.NewState(node.Config{Index: k, SealIndex: k, Name: names[k], Deployment: c.deployment, Timeout: simTimeout}))
+		c.nodes = append(c.nodes, node.NewMachine(node.Config{Index: k, SealIndex: k, Name: names[k], Deployment: c.deployment, Timeout: simTimeout}))
 	}
 	g.Add(c)
 	c.watchGroups()

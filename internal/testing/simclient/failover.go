@@ -62,7 +62,7 @@ func (c *simClient) confirm(i int, then func(error)) {
 		switch n := c.nodes[i]; {
 		case err != nil:
 		case o.ID == c.owners[i].ID:
-			n.ConfirmEpoch(o.Epoch, asked, c.moment())
+			n.Pipeline.ConfirmEpoch(o.Epoch, asked, c.moment())
 		default:
 			n.Pipeline.Drop()
 		}
@@ -116,7 +116,7 @@ func (c *simClient) found(i int, asked clock.Moment, m node.MasterInfo, err erro
 	w.out, w.looked, w.ended, w.err = false, true, c.moment().Mono, err
 	switch {
 	case err == nil:
-		n.ConfirmMaster(m, moved, asked, c.moment())
+		n.Pipeline.ConfirmMaster(m, moved, asked, c.moment())
 		if moved {
 			c.g.sometimes["followed to another master"]++
 			if n.Kind == node.Endpoint {
@@ -368,7 +368,7 @@ func (c *simClient) findSlots() {
 // firstSeal is what Init writes on a slot.
 func (c *simClient) firstSeal(i int) backend.Call {
 	n, now := c.nodes[i], c.moment()
-	n.ConfirmOwner(simOwner(0, 1).Epoch, false, now, now)
+	n.Pipeline.ConfirmOwner(simOwner(0, 1).Epoch, false, now, now)
 	seal := n.SealCall(backend.Seal)
 	seal.Value = n.FormatSeal(n.Spec(), 0, c.g.Nodes[i].Replid())
 	n.AddTermAndOrigin(&seal, now.Instant)
@@ -428,7 +428,7 @@ func (c *simClient) lookUp(i int, then func(cluster.BucketOwner, error)) {
 func (c *simClient) owns(i int, o cluster.BucketOwner, asked clock.Moment) {
 	n, before := c.nodes[i], c.owners[i]
 	c.owners[i] = o
-	n.ConfirmOwner(o.Epoch, before.ID == o.ID, asked, c.moment())
+	n.Pipeline.ConfirmOwner(o.Epoch, before.ID == o.ID, asked, c.moment())
 	if before.ID != "" && before.ID != o.ID {
 		c.g.sometimes["followed a slot to another master"]++
 		n.Predecessors.Add(node.OldMaster{Addr: before.Addr, ID: before.ID}, o.ID)
