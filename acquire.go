@@ -10,8 +10,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file acquires a lock. A call (request) makes attempts (attempt.go), until one wins or the wait ends. wait.go
-// waits between attempts, contend.go handles an attempt that lost, and admit.go one that won.
+// This file acquires a lock. A call (request) makes attempts until one wins or the wait ends. Each attempt is one run of
+// the Redlock algorithm: see runRound in attempt.go. wait.go waits between attempts, contend.go handles an attempt that
+// lost, and admit.go one that won.
 
 // Acquire waits for the lock on name and returns its lease. It keeps waiting while the lock is held, no quorum answers
 // or nodes are in quarantine, until ctx ends or the timeout of [WithWait] expires. ctx bounds the call, not the lease,
@@ -141,14 +142,14 @@ func (r *request) attempt(ctx context.Context, turn *token.Turn) (*Lease, error)
 		return nil, ErrClosed
 	}
 	r.l.prepareNodes(ctx)
-	o := r.newAttempt(turn)
-	err := o.runRound(ctx, r.settleBy)
+	a := r.newAttempt(turn)
+	err := a.runRound(ctx, r.settleBy)
 	if err == nil {
-		return r.startLease(ctx, o)
+		return r.startLease(ctx, a)
 	}
-	o.awaitUndo(ctx)
+	a.awaitUndo(ctx)
 	first := !r.cleared
-	if err = r.explainLoss(ctx, o, err); first && r.cleared {
+	if err = r.explainLoss(ctx, a, err); first && r.cleared {
 		return r.attempt(ctx, turn)
 	}
 	return nil, err
@@ -170,15 +171,18 @@ func (l *Locker) prepareNodes(ctx context.Context) {
 // newAttempt returns an attempt with a new token, set up for the kind of call.
 func (r *request) newAttempt(turn *token.Turn) *attempt {
 	r.attempts++
-	p := attemptPlan{name: r.name, ticket: r.ticket, turn: turn, split: r.split, shared: r.kind == kindShared, noWait: r.opts.wait == 0, hidden: r.hasSteps()}
+	p := attemptPlan{
+		name: r.name, ticket: r.ticket, turn: turn, split: r.split,
+		shared: r.kind == kindShared, noWait: r.opts.wait == 0, hidden: r.hasSteps(),
+	}
 	if r.kind == kindMulti {
 		p.several = r.names
 	}
-	o := r.l.newAttempt(&p, r.leaseSettings())
+	a := r.l.newAttempt(&p, r.leaseSettings())
 	if p.noWait {
-		r.last = o
+		r.last = a
 	}
-	return o
+	return a
 }
 
 // leaseSettings returns the settings that the lease keeps. Calls without options share the Locker's, which saves
@@ -192,9 +196,9 @@ func (r *request) leaseSettings() *lockSettings {
 }
 
 // startLease starts renewing a lease that was won, and returns the Lease for the caller.
-func (r *request) startLease(ctx context.Context, o *attempt) (*Lease, error) {
-	if err := o.start(ctx, r.waiter, r.takesOverKeys()); err != nil {
-		return nil, r.explainLoss(ctx, o, err)
+func (r *request) startLease(ctx context.Context, a *attempt) (*Lease, error) {
+	if err := a.start(ctx, r.waiter, r.takesOverKeys()); err != nil {
+		return nil, r.explainLoss(ctx, a, err)
 	}
-	return r.l.newLease(ctx, &o.owner), nil
+	return r.l.newLease(ctx, a.asOwner()), nil
 }

@@ -97,6 +97,4 @@ func (r *request) withdrawRequests(ctx context.Context, lease *Lease, asked map[
 // of a multi-lock ([Locker.AskFor], [WithAsking]). The lease continues until its holder releases it. The lock then goes
 // to the process that asked, and is not handed over to a caller in this one. The first call of Wanted starts polling
 // the nodes, as often as the lease is renewed.
-func (le *Lease) Wanted() <-chan struct{} {
-	return le.hold.wanted()
-}
+func (le *Lease) Wanted() <-chan struct{} { return le.hold.wanted() }

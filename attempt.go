@@ -32,52 +32,52 @@ type attemptPlan struct {
 	name    string
 	several []string      // the locks of a multi-lock
 	ticket  *token.Ticket // the ticket to redeem, or nil
-	turn    *token.Turn
-	split   *splitVote // the split vote from which the call has backed off, or nil
-	shared  bool
-	noWait  bool
-	hidden  bool // the lease is hidden from the hooks until it is admitted
+	turn    *token.Turn   // nil if the attempt ignores the queue
+	split   *splitVote    // the split vote from which the call has backed off, or nil
+	shared  bool          // the call is a reader
+	noWait  bool          // the call does not wait for a holder
+	hidden  bool          // the lease is hidden from the hooks until it is admitted
 }
 
 // runRound runs the Redlock algorithm: one attempt, with its own token. It returns nil if the lease was won. settleBy
 // is the deadline of the caller's wait, or zero if there is none.
-func (o *attempt) runRound(ctx context.Context, settleBy time.Time) error {
+func (a *attempt) runRound(ctx context.Context, settleBy time.Time) error {
 	// 1. Take the time. The validity counts from here, before the first byte is sent.
-	o.state.RoundStart = clock.Read(o.l.settings.clock)
+	a.state.RoundStart = clock.Read(a.l.settings.clock)
 
 	// 2. Ask all nodes at once: SET key token NX PX ttl.
-	o.askNodes(ctx)
+	a.askNodes(ctx)
 
 	// 3. Count the votes until a quorum has granted the lock, or no longer can (quorum.go).
-	ctxErr := o.awaitVerdict(ctx)
-	for ctxErr == nil && o.retrySplitVote(ctx, settleBy) {
-		ctxErr = o.awaitVerdict(ctx)
+	ctxErr := a.awaitVerdict(ctx)
+	for ctxErr == nil && a.retrySplitVote(ctx, settleBy) {
+		ctxErr = a.awaitVerdict(ctx)
 	}
 	if ctxErr == nil {
-		ctxErr = o.commitFence(ctx) // WithFencing: a second round, if the nodes' numbers differ
+		ctxErr = a.commitFence(ctx) // WithFencing: a second round, if the nodes' numbers differ
 	}
 
 	// 4. Check the validity: the TTL, less the drift and the time since step 1, must be above zero (clock.go).
-	err := o.decide(ctx, ctxErr)
+	err := a.decide(ctx, ctxErr)
 
 	// 5. After a failure, delete the key on every node that may have set it, including those that did not answer.
 	if err != nil {
-		o.undo()
+		a.undo()
 	}
 	return err
 }
 
 // askNodes sends the acquire to every node.
-func (o *attempt) askNodes(ctx context.Context) {
-	nodes := o.l.nodes
-	o.proposeFence()
+func (a *attempt) askNodes(ctx context.Context) {
+	nodes := a.l.nodes
+	a.proposeFence()
 	calls := nodes.CallSet()
-	ask := node.Call{Op: backend.Acquire, Token: &o.state.Token, TTL: o.state.TTL, Sink: o, Patient: nodes.Serving() < nodes.Majority}
-	//mutant:LongAttempt ask.TTL = o.opts.ttl
+	ask := node.Call{Op: backend.Acquire, Token: &a.state.Token, TTL: a.state.TTL, Sink: a, Patient: nodes.Serving() < nodes.Majority}
+	//mutant:LongAttempt ask.TTL = a.opts.ttl
 	// With a single node the caller's goroutine does the I/O itself, unless that could overrun the deadline of ctx.
-	inline := len(nodes.Voters) == 1 && !endsSoon(ctx, o.l.settings.nodeTimeout)
+	inline := len(nodes.Voters) == 1 && !endsSoon(ctx, a.l.settings.nodeTimeout)
 	for i, v := range nodes.Voters {
-		v.Submit(calls.Put(i, ask), o.state.RoundStart, inline)
+		v.Submit(calls.Put(i, ask), a.state.RoundStart, inline)
 	}
 }
 
@@ -89,29 +89,29 @@ func endsSoon(ctx context.Context, wait time.Duration) bool {
 
 // awaitVerdict waits until the round is decided. After the node timeout it decides the round without the silent
 // nodes. It returns ctx.Err() if ctx ends first.
-func (o *attempt) awaitVerdict(ctx context.Context) error {
-	if err := o.await(ctx); err != nil {
+func (a *attempt) awaitVerdict(ctx context.Context) error {
+	if err := a.await(ctx); err != nil {
 		return err
 	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.state.ExpireAcquire()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.state.ExpireAcquire()
 	return nil
 }
 
 // decide turns the attempt into a lease if it has a quorum and is still valid. Otherwise it fails the attempt and
 // returns the reason. ctxErr is non-nil if ctx ended during the round.
-func (o *attempt) decide(ctx context.Context, ctxErr error) error {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	defer o.recycleSignal()
-	s := &o.state
+func (a *attempt) decide(ctx context.Context, ctxErr error) error {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	defer a.recycleSignal()
+	s := &a.state
 	hasQuorum := s.Round.Verdict == vote.Won
 	if hasQuorum && ctxErr == nil {
 		ctxErr = ctx.Err() // a caller that did the I/O itself has not checked ctx yet
 	}
 	mayWin := hasQuorum && ctxErr == nil && s.IsFenced()
-	if mayWin && s.Win(clock.Read(o.l.settings.clock)) {
+	if mayWin && s.Win(clock.Read(a.l.settings.clock)) {
 		return nil
 	}
 	s.Fail()
@@ -119,23 +119,23 @@ func (o *attempt) decide(ctx context.Context, ctxErr error) error {
 	case ctxErr != nil && hasQuorum:
 		return &diag.Ended{Ctx: ctxErr, Cause: context.Cause(ctx)}
 	case ctxErr != nil:
-		return &diag.Ended{Ctx: ctxErr, Cause: context.Cause(ctx), Verdict: o.roundError(nil)}
+		return &diag.Ended{Ctx: ctxErr, Cause: context.Cause(ctx), Verdict: a.roundError(nil)}
 	case !hasQuorum:
-		return o.roundError(nil)
+		return a.roundError(nil)
 	case !s.IsFenced():
-		return o.roundError(errNoFence)
+		return a.roundError(errNoFence)
 	}
-	return o.roundError(errLate)
+	return a.roundError(errLate)
 }
 
 // proposeFence chooses the fencing token to propose to the nodes. It does nothing without WithFencing.
-func (o *attempt) proposeFence() {
-	s := &o.state
+func (a *attempt) proposeFence() {
+	s := &a.state
 	if s.Fence == nil {
 		return
 	}
 	clocks := make([]int64, 0, inlineNodes)
-	for _, v := range o.l.nodes.Voters {
+	for _, v := range a.l.nodes.Voters {
 		if ahead := v.ForKey(s.RoutingKey).ClockAhead(); ahead != 0 {
 			clocks = append(clocks, ahead)
 		}
@@ -145,35 +145,35 @@ func (o *attempt) proposeFence() {
 
 // commitFence settles the fencing token of a round that has a quorum. If no quorum stores that token yet, it writes
 // the token back and waits for that round. It returns ctx.Err() if ctx ends first.
-func (o *attempt) commitFence(ctx context.Context) error {
-	s := &o.state
+func (a *attempt) commitFence(ctx context.Context) error {
+	s := &a.state
 	if s.Fence == nil {
 		return nil
 	}
-	o.mu.Lock()
+	a.mu.Lock()
 	writeBack := s.Round.Verdict == vote.Won && !s.SettleFence() && s.Fence.WriteBack.Verdict == vote.Undecided
-	o.drainSignal() // a leftover signal of the acquire must not end the wait for the write-back
-	o.mu.Unlock()
+	a.drainSignal() // a leftover signal of the acquire must not end the wait for the write-back
+	a.mu.Unlock()
 	if !writeBack {
 		return nil
 	}
-	now := clock.Quick(o.l.settings.clock)
-	calls := make([]node.Call, len(o.l.nodes.Voters))
-	for i, v := range o.l.nodes.Voters {
+	now := clock.Quick(a.l.settings.clock)
+	calls := make([]node.Call, len(a.l.nodes.Voters))
+	for i, v := range a.l.nodes.Voters {
 		if s.Fence.WriteTo[i] {
-			calls[i] = node.Call{Op: backend.Raise, Node: int32(i), Token: &s.Token, Sink: o}
+			calls[i] = node.Call{Op: backend.Raise, Node: int32(i), Token: &s.Token, Sink: a}
 			v.Submit(&calls[i], now, false)
 		}
 	}
-	return o.await(ctx)
+	return a.await(ctx)
 }
 
 // roundError returns the error for an acquire round that produced no lease, or nil if the round is undecided. If a
-// quorum granted the lock, late is the reason why the round failed anyway. o.mu must be held.
-func (o *attempt) roundError(late error) error {
-	s := &o.state
+// quorum granted the lock, late is the reason why the round failed anyway. a.mu must be held.
+func (a *attempt) roundError(late error) error {
+	s := &a.state
 	metNoHolder := late != nil || s.Round.Verdict == vote.BadConfig || s.Round.Verdict == vote.NoQuorum
-	switch sealErr := o.l.nodes.Deployment.SealMismatch(); {
+	switch sealErr := a.l.nodes.Deployment.SealMismatch(); {
 	case s.Round.Verdict == vote.Undecided:
 		return nil
 	case sealErr != nil && metNoHolder:
@@ -183,10 +183,10 @@ func (o *attempt) roundError(late error) error {
 	case s.Round.Verdict == vote.BadConfig:
 		return &diag.ConfigOfNodes{
 			Conf:  diag.Wrong("nodes", fmt.Sprintf("%d of %d", s.Round.Misconfigured, len(s.Nodes)), "misconfigured, so no quorum can vote"),
-			Nodes: o.nodeErrors("acquire"),
+			Nodes: a.nodeErrors("acquire"),
 		}
 	}
-	e := &QuorumError{Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Nodes: o.nodeErrors("acquire"), late: late != nil}
+	e := &QuorumError{Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Nodes: a.nodeErrors("acquire"), late: late != nil}
 	e.Granted, e.Held, e.Failed, e.Pending = s.Round.Counts()
 	if late != nil {
 		e.Nodes = appendNode(e.Nodes, "all nodes", "acquire", late)
@@ -199,91 +199,100 @@ func (o *attempt) roundError(late error) error {
 
 // newAttempt returns an attempt with a new token. opts must not be modified afterwards.
 func (l *Locker) newAttempt(p *attemptPlan, opts *lockSettings) *attempt {
-	o := &attempt{noWait: p.noWait}
-	o.init(l, p.name, opts)
-	o.state.Shared, o.state.Turn, o.hiddenFromHooks = p.shared, p.turn, p.hidden
+	a := &attempt{noWait: p.noWait}
+	a.init(l, p.name, opts)
+	a.state.Shared, a.state.Turn, a.hiddenFromHooks = p.shared, p.turn, p.hidden
 	if p.split != nil {
-		o.splitVote = &splitVote{dead: p.split.dead, until: p.split.until}
+		a.splitVote = &splitVote{dead: p.split.dead, until: p.split.until}
 	}
 	if p.several != nil {
-		o.state.JoinNames(l.settings.prefix, p.several)
+		a.state.JoinNames(l.settings.prefix, p.several)
 	}
 	if p.ticket != nil {
-		o.state.Redeem(p.ticket)
+		a.state.Redeem(p.ticket)
 	}
-	return o
+	return a
 }
 
-// start starts renewing a lease that was won. w is the place of its call in a line, or nil.
-func (o *attempt) start(ctx context.Context, w *waiter, lengthens bool) error {
-	if o.opts.byValue == nil {
-		o.l.lines.AddHolder(&o.inLine, w) // other callers of this Locker now wait for a release or a hand-over
+// asOwner returns the owner of the lease that the attempt has become.
+func (a *attempt) asOwner() *owner { return &a.owner }
+
+// start starts renewing a lease that was won. w is the place of its call in a line, or nil. If lengthens is set, start
+// also gives long keys their whole TTL. After an error the attempt has been undone.
+func (a *attempt) start(ctx context.Context, w *waiter, lengthens bool) error {
+	if a.opts.byValue == nil {
+		a.l.lines.AddHolder(&a.inLine, w) // other callers of this Locker now wait for a release or a hand-over
 	}
-	o.startScheduling()
+	a.startScheduling()
 	var err error
 	if lengthens {
-		err = o.lengthenUnreported(ctx)
+		err = a.lengthenUnreported(ctx)
 	}
-	return o.confirmValid(err)
+	return a.confirmValid(err)
 }
 
 // startScheduling adds the lease to the scheduler, which renews it and ends it on time.
-func (o *attempt) startScheduling() {
-	o.l.lists.RecordVote()
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.scheduled = true
-	o.schedule()
+func (a *attempt) startScheduling() {
+	a.l.lists.RecordVote()
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.scheduled = true
+	a.schedule()
 }
 
 // lengthenUnreported is lengthen for an attempt that has no admission to hide it from the hooks.
-func (o *attempt) lengthenUnreported(ctx context.Context) error {
+func (a *attempt) lengthenUnreported(ctx context.Context) error {
 	const gen = 0
-	o.setReported(gen, false)
-	err := o.lengthen(ctx, gen)
-	o.setReported(gen, err == nil)
+	a.setReported(gen, false)
+	err := a.lengthen(ctx, gen)
+	a.setReported(gen, err == nil)
 	return err
 }
 
 // confirmValid checks the validity once more, just before Acquire returns, since the process may have been paused after
 // the vote. If the lease has expired, the Locker is stopping or err is set, it undoes the attempt and returns an error.
-func (o *attempt) confirmValid(err error) error {
-	o.mu.Lock()
-	s := &o.state
-	usable := s.IsAlive(clock.Read(o.l.settings.clock).Instant) && !o.l.isStopping() //mutant:WonLate true
+func (a *attempt) confirmValid(err error) error {
+	a.mu.Lock()
+	s := &a.state
+	usable := s.IsAlive(clock.Read(a.l.settings.clock).Instant) && !a.l.isStopping() //mutant:WonLate true
 	if usable && err == nil {
-		o.mu.Unlock()
+		a.mu.Unlock()
 		return nil
 	}
 	if err == nil {
-		err = o.roundError(errLate)
+		err = a.roundError(errLate)
 	}
 	s.Fail()
-	o.l.sched.Drop(&o.due)
-	//mutant:RaceLockedUndo o.undo()
-	o.mu.Unlock()
-	o.undo()
-	o.l.lines.RemoveHolder(&o.inLine)
+	a.l.sched.Drop(&a.due)
+	//mutant:RaceLockedUndo a.undo()
+	a.mu.Unlock()
+	a.undo()
+	a.l.lines.RemoveHolder(&a.inLine)
 	return err
 }
 
-// adopt is runRound and start for keys that already have the value of the attempt.
-func (o *attempt) adopt(ctx context.Context) error {
-	l := o.l
-	o.state.RoundStart = clock.Read(l.settings.clock)
+// adopt is runRound and start for keys that already have the value of the attempt. A failure is not undone, because the
+// keys may belong to a holder in another process.
+func (a *attempt) adopt(ctx context.Context) error {
+	l := a.l
+	a.state.RoundStart = clock.Read(l.settings.clock)
 	for i, v := range l.nodes.Voters {
-		v.Submit(&node.Call{Op: backend.Extend, Node: int32(i), Token: &o.state.Token, TTL: o.state.TTL, Sink: adoption{&o.owner}, Patient: true, OnlyMine: o.state.OnlyMine}, o.state.RoundStart, false)
+		extend := node.Call{
+			Op: backend.Extend, Node: int32(i), Token: &a.state.Token, TTL: a.state.TTL,
+			Sink: adoption{&a.owner}, Patient: true, OnlyMine: a.state.OnlyMine,
+		}
+		v.Submit(&extend, a.state.RoundStart, false)
 	}
-	if err := o.decide(ctx, o.awaitVerdict(ctx)); err != nil {
-		//mutant:AdoptionUndone o.undo()
+	if err := a.decide(ctx, a.awaitVerdict(ctx)); err != nil {
+		//mutant:AdoptionUndone a.undo()
 		return err
 	}
 	if err := l.nodes.Deployment.ForeignError(); err != nil { // a foreign seal may still allow renewals, but no new lease
 		return err
 	}
-	o.startScheduling()
-	if err := o.lengthenUnreported(ctx); err != nil {
-		o.abandon()
+	a.startScheduling()
+	if err := a.lengthenUnreported(ctx); err != nil {
+		a.abandon()
 		return err
 	}
 	return nil
@@ -293,28 +302,28 @@ func (o *attempt) adopt(ctx context.Context) error {
 type adoption struct{ owner *owner }
 
 // Answered passes the answer of one node to the owner as a vote.
-func (a adoption) Answered(c *node.Call, answer *node.Answer) {
-	a.owner.Answered(&node.Call{Op: backend.Acquire, Node: c.Node}, protocol.AdoptionVote(answer))
+func (d adoption) Answered(c *node.Call, answer *node.Answer) {
+	d.owner.Answered(&node.Call{Op: backend.Acquire, Node: c.Node}, protocol.AdoptionVote(answer))
 }
 
 // awaitUndo waits until a failed attempt for a long mutex is undone on the nodes that had set its key. The program may
 // exit as soon as it gets the error, which would leave the keys behind.
-func (o *attempt) awaitUndo(ctx context.Context) {
-	if o.opts.byValue == nil || !o.l.settings.isLong(o.opts.ttl) {
+func (a *attempt) awaitUndo(ctx context.Context) {
+	if a.opts.byValue == nil || !a.l.settings.isLong(a.opts.ttl) {
 		return
 	}
 	var set []int
-	o.mu.Lock()
-	for i := range o.state.Nodes {
-		if o.state.Nodes[i].Code == backend.OK {
+	a.mu.Lock()
+	for i := range a.state.Nodes {
+		if a.state.Nodes[i].Code == backend.OK {
 			set = append(set, i)
 		}
 	}
-	o.mu.Unlock()
-	if set != nil { // a node runs its calls in order, so the probe's answer follows the undo
-		inspect.Probe(ctx, o.l.nodes, &o.state.Token, set)
+	a.mu.Unlock()
+	if set != nil { // a node runs its calls in order, so the answer to this read follows the undo
+		inspect.Probe(ctx, a.l.nodes, &a.state.Token, set)
 	}
 }
 
 // wasSent reports whether the attempt may have left a key on node i.
-func (o *attempt) wasSent(i int) bool { return o.l.nodes.Voters[i].WasSent(&o.state.Token) }
+func (a *attempt) wasSent(i int) bool { return a.l.nodes.Voters[i].WasSent(&a.state.Token) }

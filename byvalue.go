@@ -47,14 +47,13 @@ func (r *request) prolongWait(verdict error) bool {
 	return r.until.After(deadline)
 }
 
-// adopt makes a lease from existing keys that have the call's value, with one round of extends. A failure is not
-// undone, because the keys may belong to a holder in another process.
+// adopt makes a lease from existing keys that have the call's value, with one round of extends.
 func (r *request) adopt(ctx context.Context) (*Lease, error) {
 	l := r.l
 	l.prepareNodes(ctx)
-	o := r.newAttempt(nil)
-	if err := o.adopt(ctx); err != nil {
+	a := r.newAttempt(nil)
+	if err := a.adopt(ctx); err != nil {
 		return nil, err
 	}
-	return l.newLease(ctx, &o.owner), nil
+	return l.newLease(ctx, a.asOwner()), nil
 }

@@ -13,20 +13,21 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// This file handles a lost round: it finds out what blocks the lock, and decides whether to try again.
+// This file handles a lost round: it finds out what blocks the lock, and decides whether to try again. split.go
+// resolves a split vote.
 
 // explainLoss completes the error of a failed attempt for the caller, and records it in r.verdict.
-func (r *request) explainLoss(ctx context.Context, o *attempt, err error) error {
+func (r *request) explainLoss(ctx context.Context, a *attempt, err error) error {
 	if ended, ok := errtype.As[*diag.Ended](err); ok {
 		if ended.Verdict == nil {
 			ended.Verdict = r.latestVerdict()
 		}
 		return err
 	}
-	r.oneHolder, r.blocker = false, o.firstBlocker()
+	r.oneHolder, r.blocker = false, a.firstBlocker()
 	if q, ok := asQuorum(err); ok {
 		if q.isHeld() && r.kind != kindRedeem && r.opts.wait == 0 { // a waiter gets these details from its next poll
-			r.probe(ctx, o, q)
+			r.explainRefusal(ctx, a, q)
 		}
 		if errors.Is(q, ErrQuarantined) {
 			r.handleQuarantine(ctx, q)
@@ -44,10 +45,18 @@ func (r *request) explainLoss(ctx context.Context, o *attempt, err error) error 
 func (r *request) acquireNoWait(ctx context.Context) (*Lease, error) {
 	for {
 		lease, err := r.attempt(ctx, r.firstTurn())
-		if q, ok := asQuorum(err); !ok || !r.lostToRivals(q) || !r.last.awaitRivals(ctx, r.settleBy, &q.Holder) {
+		q, ok := asQuorum(err)
+		if !ok || !r.lostToRivals(q) {
 			return lease, err
 		}
+		gaveUp, taken := r.last.awaitRivals(ctx, r.settleBy)
 		r.split = r.last.splitVote
+		if taken != nil {
+			q.Holder = taken.Label(r.l.nodes.Majority)
+		}
+		if !gaveUp {
+			return nil, err
+		}
 	}
 }
 
@@ -56,14 +65,13 @@ func (r *request) lostToRivals(q *QuorumError) bool {
 	return q.isHeld() && !r.oneHolder && r.kind != kindShared
 }
 
-// probe adds details about the holder to q, the error of a refused attempt. If it has to read them from the nodes, it
-// takes at most a node timeout plus one round trip, since the read may be queued behind the attempt's deletes.
-func (r *request) probe(ctx context.Context, o *attempt, q *QuorumError) {
+// explainRefusal adds details about the holder to q, the error of a refused attempt. If it has to read them from the nodes,
+// it takes at most a node timeout plus one round trip, since the read may be queued behind the attempt's deletes.
+func (r *request) explainRefusal(ctx context.Context, a *attempt, q *QuorumError) {
 	l := r.l
-
 	ctx, cancel := context.WithTimeout(ctx, l.settings.nodeTimeout+l.nodes.RoundTrip())
 	defer cancel()
-	s, beaten := o.readRefusals(ctx)
+	s, beaten := a.readRefusals(ctx)
 	r.oneHolder = beaten
 	if s == nil {
 		return

@@ -14,18 +14,21 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file has all that a Lease may do to its owner. No caller of these methods takes the owner's mutex.
+// This file has all that a Lease may do to its owner, apart from nesting (reentry.go). The methods take the owner's mutex
+// themselves, unless their comment says that it must be held.
 
 // hold is one Lease's share of a token. It is a part of the Lease, so the owner must never refer to it.
 type hold struct {
 	owner     *owner
-	fence     uint64
-	gen       uint32      // differs from owner.state.Generation after a hand-over or a Ticket
-	givenAway atomic.Bool // Ticket has given the lease away
-	handle    *handle     // nil unless the lease is nested
-	end       time.Time   // the final value of Until, once this Lease no longer holds the token; guarded by owner.mu
-	cleanup   runtime.Cleanup
+	fence     Fence
+	gen       uint32          // differs from owner.state.Generation after a hand-over or a Ticket
+	givenAway atomic.Bool     // Ticket has given the lease away
+	handle    *handle         // nil unless the lease is nested
+	end       time.Time       // the final value of Until, once this Lease no longer holds the token; guarded by owner.mu
+	cleanup   runtime.Cleanup // abandons the lease if the Lease becomes unreachable
 }
+
+// These values never change once the lease is won, so they need no mutex.
 
 func (h *hold) name() string           { return h.owner.state.Name }
 func (h *hold) names() []string        { return h.owner.state.Names() }
@@ -37,7 +40,7 @@ func (h *hold) options() *lockSettings { return h.owner.opts }
 // open makes h the current holder of o.
 func (h *hold) open(o *owner) {
 	o.mu.Lock()
-	h.owner, h.gen, h.fence = o, o.state.Generation, uint64(o.state.FencingToken())
+	h.owner, h.gen, h.fence = o, o.state.Generation, Fence(o.state.FencingToken())
 	o.mu.Unlock()
 	// An unreachable Lease can never be released, so it must not be renewed forever (promise P4). The cleanup can run
 	// because the owner has no reference to the Lease.
@@ -206,23 +209,15 @@ func (h *hold) setReported(reported bool) (marked bool) { return h.owner.setRepo
 // lengthen is owner.lengthen for this holder.
 func (h *hold) lengthen(ctx context.Context) error { return h.owner.lengthen(ctx, h.gen) }
 
-// giver is what a hold needs of its Lease for a ticket.
-type giver struct {
-	namespace string
-	group     string
-	reruns    bool // the lease has a run that must end in this process
-	handOn    func(context.Context, *token.Ticket)
-}
-
-// ticket implements Lease.Ticket.
-func (h *hold) ticket(ctx context.Context, validFor time.Duration, g *giver) (string, error) {
-	if err := h.ifTransferable(g, func() {}); err != nil {
+// ticket implements Lease.Ticket. run is the run of the Lease.
+func (h *hold) ticket(ctx context.Context, validFor time.Duration, run jobRun) (string, error) {
+	if err := h.ifTransferable(run, func() {}); err != nil {
 		return "", err
 	}
 	o := h.owner
 	o.l.releases.enter()
 	defer o.l.releases.leave()
-	t, event, err := h.giveAway(ctx, max(clock.CeilMillis(validFor), o.keyTTL()), g)
+	t, event, err := h.giveAway(ctx, max(clock.CeilMillis(validFor), o.keyTTL()), run)
 	if err != nil {
 		return "", err
 	}
@@ -234,7 +229,7 @@ func (h *hold) ticket(ctx context.Context, validFor time.Duration, g *giver) (st
 
 // giveAway offers the ticket to the nodes, and ends the lease if a quorum has stored it. Close waits for giveAway, so
 // that the offer is always confirmed or revoked.
-func (h *hold) giveAway(ctx context.Context, validFor time.Duration, g *giver) (t token.Ticket, event ReleaseEvent, err error) {
+func (h *hold) giveAway(ctx context.Context, validFor time.Duration, run jobRun) (t token.Ticket, event ReleaseEvent, err error) {
 	o := h.owner
 	o.l.admissions.enter()
 	defer o.l.admissions.leave()
@@ -246,7 +241,7 @@ func (h *hold) giveAway(ctx context.Context, validFor time.Duration, g *giver) (
 		_, err = record.Offer(ctx, &o.state.Token, offer, validFor)
 	}
 	if err == nil {
-		t, event, err = h.endForTicket(g)
+		t, event, err = h.endForTicket(run)
 	}
 	if err != nil {
 		record.Revoke(offer) //mutant:LongTicket skip
@@ -255,17 +250,17 @@ func (h *hold) giveAway(ctx context.Context, validFor time.Duration, g *giver) (
 	}
 	ctx = context.WithoutCancel(ctx)
 	record.Confirm(ctx, offer)
-	g.handOn(ctx, &t)
+	run.handOn(ctx, &t)
 	return t, event, nil
 }
 
 // endForTicket ends the lease and returns its ticket. It fails if the lease can no longer be given away.
-func (h *hold) endForTicket(g *giver) (t token.Ticket, event ReleaseEvent, err error) {
+func (h *hold) endForTicket(run jobRun) (t token.Ticket, event ReleaseEvent, err error) {
 	o := h.owner
-	err = h.ifTransferable(g, func() {
+	err = h.ifTransferable(run, func() {
 		s, now := &o.state, clock.Read(o.l.settings.clock)
 		event = ReleaseEvent{Names: s.Names(), Held: now.Mono - s.HeldSince.Mono, Left: s.Validity.Left(now.Instant)}
-		t = token.Ticket{Name: s.Name, Token: s.ID, Namespace: g.namespace, Group: g.group, Bucket: o.opts.bucket, Recorded: true}
+		t = token.Ticket{Name: s.Name, Token: s.ID, Namespace: o.l.namespace(), Group: o.l.groupDigest(), Bucket: o.opts.bucket, Recorded: true}
 		t.MinHold = max(0, clock.CeilMillis(s.MinHold-event.Held).Milliseconds())
 		if s.Fence != nil {
 			t.Fence = s.Fence.Value
@@ -287,7 +282,7 @@ func (h *hold) endForTicket(g *giver) (t token.Ticket, event ReleaseEvent, err e
 }
 
 // ifTransferable calls do with o.mu held if the lease can be given away. Otherwise it returns the reason.
-func (h *hold) ifTransferable(g *giver, do func()) error {
+func (h *hold) ifTransferable(run jobRun, do func()) error {
 	o := h.owner
 	o.mu.Lock()
 	fx, err := o.checkLocked(h.gen)
@@ -297,7 +292,7 @@ func (h *hold) ifTransferable(g *giver, do func()) error {
 		err = ErrReleased
 	case o.state.Several != nil || o.state.Shared || o.handles.openCount() > 1:
 		err = &ConfigError{"ticket", "", "needs a single exclusive lock without nested leases; release nested leases first, or let the other process acquire the locks itself"}
-	case g.reruns:
+	case run.job != nil && run.rerun:
 		err = &ConfigError{"ticket", "", "would end the run, and another host would repeat it; leave WithRerun out"}
 	default:
 		do()

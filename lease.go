@@ -21,15 +21,20 @@ import (
 // Unlike a mutex, a lease can expire. The lease's Context, and the context that [Locker.Do] passes to its function, are
 // cancelled when the holder can no longer rely on the lock. Work that ignores them may overlap with the next holder's.
 type Lease struct {
-	l     *Locker
-	hold  hold
-	job   *marker.Job     // the run of WithOncePer or WithTick, or nil
-	rerun bool            // the rerun option of the job
-	base  context.Context // the context of the acquire; only its values are used
+	l    *Locker
+	hold hold
+	base context.Context // the context of the acquire; only its values are used
+	jobRun
 
 	mu         sync.Mutex
 	ctx        context.Context
 	ticketSlot chan struct{} // a semaphore of one that serializes Ticket calls; created by the first
+}
+
+// jobRun is the run of a job that a Lease was acquired for.
+type jobRun struct {
+	job   *marker.Job // the run of WithOncePer or WithTick, or nil
+	rerun bool        // the rerun option of the job
 }
 
 // Fence is a fencing token: a number above zero and below 2^53 that strictly increases with every grant of a lock. A
@@ -49,6 +54,7 @@ func (f Fence) Value() (driver.Value, error) {
 // fencing token. It is found in the chain of an [ErrNoQuorum].
 var ErrClockSpread = fencing.ErrClockSpread
 
+// newLease returns the Lease for the current holder of o.
 func (l *Locker) newLease(ctx context.Context, o *owner) *Lease {
 	le := &Lease{l: l, base: ctx}
 	le.hold.open(o)
@@ -65,21 +71,17 @@ func (le *Lease) Token() string { return le.hold.token() }
 
 // Fence returns the fencing token, to be sent to the resource with every write. It is greater than that of every
 // earlier lease of the lock, and extending the lease does not change it. It is 0 without [WithFencing].
-func (le *Lease) Fence() Fence { return Fence(le.hold.fence) }
+func (le *Lease) Fence() Fence { return le.hold.fence }
 
 // Until returns the time at which the lease expires unless it is renewed: the end of the last confirmed validity.
 // Before that time nobody else acquires the lock, unless the nodes themselves lost it. The Context is done a
 // little earlier. Until is never more than the max TTL away, whatever the TTL ([WithTTL]), except in package redsync.
 // After Release, Until keeps its last value; use [Lease.Err] to see whether the lock is held.
-func (le *Lease) Until() time.Time {
-	return le.hold.until()
-}
+func (le *Lease) Until() time.Time { return le.hold.until() }
 
 // Err returns nil while the holder may rely on the lease, a *[LostError] after a loss, and [ErrReleased] after a
 // Release. It reads the clock itself, so it is correct even if timers fire late.
-func (le *Lease) Err() error {
-	return le.hold.err()
-}
+func (le *Lease) Err() error { return le.hold.err() }
 
 // Extend sets the validity to at least ttl from now, less the drift, and never shortens it. With a ttl above the max
 // TTL the keys last that long, and the validity advances with each refresh, as for [WithTTL].

@@ -241,11 +241,12 @@ func (o *owner) wakeNextWaiter(w *waiter) {
 	o.l.lines.WakeCaller(w)
 }
 
-// deadliner returns a child of a context, with the deadline of a call.
+// deadliner returns a child of a context, with the deadline of a call's wait.
 type deadliner = func(context.Context) (context.Context, context.CancelFunc)
 
 // acceptHandOver reports whether w can use the lease that was handed to it, extending it first if necessary. It
-// returns false if the lease has ended, the extension fails, another process is next or ctx has ended.
+// returns false if the lease has ended, the extension fails, another process is next or ctx has ended. bound limits the
+// wait for the extension.
 func (o *owner) acceptHandOver(ctx context.Context, w *waiter, bound deadliner) bool {
 	l := o.l
 	now := clock.Read(l.settings.clock)

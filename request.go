@@ -130,8 +130,10 @@ func (r *request) nest(ctx context.Context) (*Lease, error) {
 	if marked && origin.crashPause == 0 { // the crash marker came with a ticket
 		origin.crashPause = opts.crashPause
 	}
-	le := &Lease{l: r.l, base: ctx, job: outer.job, rerun: outer.rerun}
-	if nested, err := le.hold.nestIn(&outer.hold, r.l.fitOptions(callNested, &opts, &origin)); !nested {
+	optionErr := r.l.fitOptions(callNested, &opts, &origin)
+	le := &Lease{l: r.l, base: ctx, jobRun: outer.jobRun}
+	nested, err := le.hold.nestIn(&outer.hold, optionErr)
+	if !nested {
 		return nil, err
 	}
 	return le, nil

@@ -62,38 +62,38 @@ func (l *Locker) settleTime() time.Duration {
 
 // retrySplitVote resends the acquire to the nodes that refused it, if the vote was split and this attempt is the one to
 // continue. It reports whether it did. It reads the nodes first, and may sleep.
-func (o *attempt) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
-	o.mu.Lock()
-	refused := o.state.SplitVote(o.noWait)
-	o.mu.Unlock()
+func (a *attempt) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
+	a.mu.Lock()
+	refused := a.state.SplitVote(a.noWait)
+	a.mu.Unlock()
 	if refused == nil {
 		return false
 	}
-	if o.splitVote == nil {
-		o.splitVote = &splitVote{}
+	if a.splitVote == nil {
+		a.splitVote = &splitVote{}
 	}
-	split := o.splitVote
-	split.begin(o.l, settleBy)
+	split := a.splitVote
+	split.begin(a.l, settleBy)
 	split.reads++
-	if split.seen = inspect.Probe(ctx, o.l.nodes, &o.state.Token, refused); split.seen == nil {
+	if split.seen = inspect.Probe(ctx, a.l.nodes, &a.state.Token, refused); split.seen == nil {
 		return false
 	}
-	o.mu.Lock() // votes may have arrived during the read
-	goesOn := o.state.ShouldGoOn(split.seen, split.dead)
-	o.mu.Unlock()
-	if !goesOn || split.isOver(o.l) {
+	a.mu.Lock() // votes may have arrived during the read
+	goesOn := a.state.ShouldGoOn(split.seen, split.dead)
+	a.mu.Unlock()
+	if !goesOn || split.isOver(a.l) {
 		return false
 	}
-	if split.reads > 1 && !o.l.nodes.Pause(ctx, splitVotePause(split.reads)) {
+	if split.reads > 1 && !a.l.nodes.Pause(ctx, splitVotePause(split.reads)) {
 		return false
 	}
-	o.mu.Lock()
-	refused = o.state.Reopen()
-	o.drainSignal() // the refusal may have been signaled just as the wait for it timed out
-	o.mu.Unlock()
+	a.mu.Lock()
+	refused = a.state.Reopen()
+	a.drainSignal() // the refusal may have been signaled just as the wait for it timed out
+	a.mu.Unlock()
 	split.seen = nil
 	for _, i := range refused {
-		o.l.nodes.Voters[i].Submit(&node.Call{Op: backend.Acquire, Node: int32(i), Token: &o.state.Token, TTL: o.state.TTL, Sink: o}, clock.Quick(o.l.settings.clock), false)
+		a.l.nodes.Voters[i].Submit(&node.Call{Op: backend.Acquire, Node: int32(i), Token: &a.state.Token, TTL: a.state.TTL, Sink: a}, clock.Quick(a.l.settings.clock), false)
 	}
 	return true
 }
@@ -105,10 +105,10 @@ func splitVotePause(n int) time.Duration {
 }
 
 // firstBlocker returns the first lock of a multi-lock that a quorum of the nodes showed as taken, or "".
-func (o *attempt) firstBlocker() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	s := &o.state
+func (a *attempt) firstBlocker() string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	s := &a.state
 	if s.Refusals == nil {
 		return ""
 	}
@@ -118,34 +118,34 @@ func (o *attempt) firstBlocker() string {
 	return ""
 }
 
-// awaitRivals watches the nodes after the call has backed off in a split vote. It returns true if all rivals have given
-// up, so that the call should try again. It returns false if the lock is taken, a read fails or the deadline passes.
-func (o *attempt) awaitRivals(ctx context.Context, settleBy time.Time, holder *string) bool {
-	l := o.l
-	if o.splitVote == nil {
-		o.splitVote = &splitVote{}
+// awaitRivals watches the nodes after the call has backed off in a split vote. If all rivals have given up, gaveUp is
+// true, and the call should try again. If the lock is taken, taken is the read that shows it. Neither is set if a read
+// fails or the deadline passes.
+func (a *attempt) awaitRivals(ctx context.Context, settleBy time.Time) (gaveUp bool, taken *holders.Snapshot) {
+	l := a.l
+	if a.splitVote == nil {
+		a.splitVote = &splitVote{}
 	}
-	o.splitVote.begin(l, settleBy)
+	a.splitVote.begin(l, settleBy)
 	begun := clock.Quick(l.settings.clock).Mono
 	var lingering []string // rivals that every read found
-	for reads := 1; !o.splitVote.isOver(l) && l.nodes.Pause(ctx, splitVotePause(reads)); reads++ {
-		o.mu.Lock()
-		voters := o.state.Round.Voters()
-		o.mu.Unlock()
-		s := inspect.Probe(ctx, l.nodes, &o.state.Token, voters)
+	for reads := 1; !a.splitVote.isOver(l) && l.nodes.Pause(ctx, splitVotePause(reads)); reads++ {
+		a.mu.Lock()
+		voters := a.state.Round.Voters()
+		a.mu.Unlock()
+		s := inspect.Probe(ctx, l.nodes, &a.state.Token, voters)
 		if s == nil || len(s.Foreign) > 0 {
-			return false
+			return false, nil
 		}
-		o.mu.Lock()
-		shutOut := o.state.IsShutOut(s)
-		o.mu.Unlock()
+		a.mu.Lock()
+		shutOut := a.state.IsShutOut(s)
+		a.mu.Unlock()
 		if shutOut {
-			*holder = s.Label(l.nodes.Majority)
-			return false
+			return false, s
 		}
-		rivals := s.Attempts(o.splitVote.dead)
+		rivals := s.Attempts(a.splitVote.dead)
 		if len(rivals) == 0 {
-			return true
+			return true, nil
 		}
 		if reads == 1 {
 			lingering = rivals
@@ -153,22 +153,23 @@ func (o *attempt) awaitRivals(ctx context.Context, settleBy time.Time, holder *s
 		lingering = slices.DeleteFunc(lingering, func(token string) bool { return !slices.Contains(rivals, token) })
 		// Rivals count as dead only after the settle time. Otherwise two live callers could each take the other for dead.
 		if clock.Quick(l.settings.clock).Mono-begun > l.settleTime() { //mutant:HastyBurial true
-			o.splitVote.dead = append(o.splitVote.dead, lingering...)
+			a.splitVote.dead = append(a.splitVote.dead, lingering...)
 		}
 	}
-	return false
+	return false, nil
 }
 
-// readRefusals returns what refused the attempt, or nil if the nodes cannot be read. beaten says that it was one holder.
-func (o *attempt) readRefusals(ctx context.Context) (s *holders.Snapshot, beaten bool) {
-	o.mu.Lock()
-	s, refusers, beaten := o.state.Refusals, o.state.Round.Refusers(), o.state.IsBeaten()
-	o.mu.Unlock()
-	if o.splitVote != nil && o.splitVote.seen != nil {
-		s = o.splitVote.seen
+// readRefusals returns what refused the attempt, or nil if the nodes cannot be read. beaten reports that the votes alone
+// rule out a split vote.
+func (a *attempt) readRefusals(ctx context.Context) (s *holders.Snapshot, beaten bool) {
+	a.mu.Lock()
+	s, refusers, beaten := a.state.Refusals, a.state.Round.Refusers(), a.state.IsBeaten()
+	a.mu.Unlock()
+	if a.splitVote != nil && a.splitVote.seen != nil {
+		s = a.splitVote.seen
 	}
 	if s == nil {
-		s = inspect.Probe(ctx, o.l.nodes, &o.state.Token, refusers)
+		s = inspect.Probe(ctx, a.l.nodes, &a.state.Token, refusers)
 	}
 	return s, beaten
 }

@@ -90,16 +90,16 @@ func (le *Lease) Ticket(ctx context.Context, validFor time.Duration) (string, er
 		return "", err
 	}
 	defer done()
-	return le.hold.ticket(ctx, validFor, &giver{namespace: le.l.namespace(), group: le.l.groupDigest(), reruns: le.job != nil && le.rerun, handOn: le.handOnRun})
+	return le.hold.ticket(ctx, validFor, le.jobRun)
 }
 
-// handOnRun adds the lease's run, if it has one, to t, and records the run as handed on.
-func (le *Lease) handOnRun(ctx context.Context, t *token.Ticket) {
-	if le.job != nil {
-		run := le.job.Record()
+// handOn adds the run, if there is one, to t, and records the run as handed on.
+func (j jobRun) handOn(ctx context.Context, t *token.Ticket) {
+	if j.job != nil {
+		run := j.job.Record()
 		t.Run, t.Tick, t.Period = run.ID, run.Tick, run.Period
-		le.job.Conclude(marker.HandedOn, "")
-		_ = le.job.Save(ctx, t.Token) // after an error the run is reported as lost until the redeemer records its end
+		j.job.Conclude(marker.HandedOn, "")
+		_ = j.job.Save(ctx, t.Token) // after an error the run is reported as lost until the redeemer records its end
 	}
 }
 

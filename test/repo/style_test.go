@@ -5,6 +5,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -33,6 +34,7 @@ func breaches(path string, text []byte) ([]string, error) {
 	s.file = file
 	if !s.isTest() {
 		s.locks()
+		s.checkOwnerBorder()
 	}
 	return s.bad, nil
 }
@@ -68,6 +70,43 @@ func (s *source) locks() {
 			s.addf(f.Pos(), "%s locks what it does not unlock, or the other way round: have it return what is to be done, and let its caller do that", f.Name.Name)
 		}
 	}
+}
+
+// ownerFiles are the files of the root that may take an owner's mutex and read its state.
+var ownerFiles = []string{"attempt.go", "split.go", "hold.go", "reentry.go", "owner.go", "loss.go", "renewal.go", "release.go", "long.go", "sweep.go"}
+
+// checkOwnerBorder keeps the code that an owner's mutex guards in ownerFiles, so that whoever changes how a lease ends has
+// to read only those. The compiler keeps no border inside a package.
+func (s *source) checkOwnerBorder() {
+	if strings.Contains(s.path, "/") || slices.Contains(ownerFiles, s.path) {
+		return
+	}
+	for _, d := range s.file.Decls {
+		self, selfType := receiverOf(d)
+		hasOwnMutex := selfType != "owner" && selfType != "attempt"
+		ast.Inspect(d, func(n ast.Node) bool {
+			sel, ok := n.(*ast.SelectorExpr)
+			if !ok {
+				return true
+			}
+			name := sel.Sel.Name
+			isOwnField := hasOwnMutex && types.ExprString(sel.X) == self
+			isOthersMutex := name == "mu" && !isOwnField
+			if isOthersMutex || name == "state" || name == "owner" {
+				s.addf(sel.Pos(), "%s crosses the border of the owner: give attempt or hold a method for it", types.ExprString(sel))
+			}
+			return true
+		})
+	}
+}
+
+// receiverOf returns the name and the type of a method's receiver, or "" for any other declaration.
+func receiverOf(d ast.Decl) (name, ofType string) {
+	f, ok := d.(*ast.FuncDecl)
+	if !ok || f.Recv == nil || len(f.Recv.List[0].Names) == 0 {
+		return "", ""
+	}
+	return f.Recv.List[0].Names[0].Name, strings.TrimPrefix(types.ExprString(f.Recv.List[0].Type), "*")
 }
 
 func TestStyleRules(t *testing.T) {
@@ -107,6 +146,13 @@ func TestStyleRulesRejectBadInput(t *testing.T) {
 		"who locks unlocks":    {"a.go", "package p\nfunc (t *t) f() { t.mu.Lock(); defer t.mu.Unlock() }\n", ""},
 		"unlocks for a moment": {"a.go", "package p\nfunc (t *t) f() { t.mu.Unlock(); t.mu.Lock() }\n", "f locks what it does not unlock"},
 		"another unlocks":      {"a.go", "package p\nfunc (t *t) f() { t.mu.Unlock() }\n", "f locks what it does not unlock"},
+
+		"a hold reads the state":       {"hold.go", "package p\nfunc (h *hold) f() { _ = h.owner.state }\n", ""},
+		"another package has a state":  {"a/a.go", "package p\nfunc (v *v) f() { _ = v.state }\n", ""},
+		"a request reads the state":    {"wait.go", "package p\nfunc (r *request) f() { _ = r.last.state }\n", "r.last.state crosses"},
+		"a Lease reaches its owner":    {"lease.go", "package p\nfunc (le *Lease) f() { le.hold.owner.f() }\n", "le.hold.owner crosses"},
+		"a Locker takes the mutex":     {"shutdown.go", "package p\nfunc (l *Locker) f(o *owner) { g(&o.mu) }\n", "o.mu crosses"},
+		"an owner's method in another": {"ticket.go", "package p\nfunc (o *owner) f() { g(&o.mu) }\n", "o.mu crosses"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bad, err := breaches(c.path, []byte(c.text))
