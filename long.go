@@ -63,15 +63,6 @@ func (o *owner) scheduledTTL() time.Duration {
 	return protocol.Refresh
 }
 
-// hasOutlivedValidity reports whether a long lease has run out of validity, and left its keys to a Release. That
-// Release deletes them, and still reports the loss. o.mu must be held.
-func (o *owner) hasOutlivedValidity() bool {
-	if o.lost == nil || o.opts.byValue != nil {
-		return false
-	}
-	return o.lost.Reason == LostExpired || o.lost.Reason == LostNoQuorum
-}
-
 // shouldRedial reports whether a caller's round is to dial the nodes that are down, instead of failing at once. Long
 // keys outlast an outage, which may have ended since the last dial. o.mu must not be held.
 func (o *owner) shouldRedial() bool {

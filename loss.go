@@ -8,25 +8,25 @@ import (
 // This file ends a lease without a release: it is lost, reaches its max hold, or its Locker is closed. Every such end
 // goes through owner.end. release.go has the orderly end.
 
-// end ends a held lease and cancels its Contexts; for any other phase it does nothing. If the nodes reported that the
-// lock is gone, the remaining keys are deleted at once. If the lease ran out of time, the scheduler deletes them at the
-// end of the validity. After max hold or Close they stay, since the holder may still be working, and so do long keys.
-// o.mu must be held.
+// end ends a held lease and cancels its Contexts; for any other phase it does nothing. The state machine decides what
+// becomes of the keys (protocol.Ending). If they are to be deleted later, the lease stays in the scheduler, which deletes
+// them on time, and by which Shutdown waits for the holder. o.mu must be held.
 func (o *owner) end(reason LostReason) (fx effects) {
 	s := &o.state
 	if s.Phase != protocol.Held {
 		return fx
 	}
 	now := clock.Quick(o.l.settings.clock)
-	if o.lost = o.lostError(reason, "extend"); reason == LostNoQuorum {
+	o.lost = o.lostError(reason, "extend")
+	if reason == LostNoQuorum {
 		o.lost.Nodes = o.whyUnrenewed()
 	}
-	s.End(o.endingFor(reason))
+	s.End(endingOf(reason))
 	fx.lost, fx.held, fx.hiddenFromHooks = o.lost, now.Mono-s.HeldSince.Mono, o.hiddenFromHooks
 	o.cancelAll(fx.lost)
 	o.wakeExtenders()
 	fx.wakeNext = s.Phase == protocol.Left
-	if s.KeepUntilExpiry.Load() || o.awaitsRelease() {
+	if s.AwaitsDelete() {
 		o.scheduleEnded(now)
 		return fx
 	}
@@ -35,20 +35,15 @@ func (o *owner) end(reason LostReason) (fx effects) {
 	return fx
 }
 
-// endingFor returns the Ending for a lease that is lost for the given reason, which determines what happens to its
-// keys.
-func (o *owner) endingFor(reason LostReason) protocol.Ending {
-	if o.opts.byValue != nil { //mutant:ExpiryDeletes false
-		return protocol.Stopped
-	}
+// endingOf returns what has happened to a lease that is lost for the given reason, in the terms of the state machine.
+func endingOf(reason LostReason) protocol.Ending {
 	switch reason {
 	case LostExpired, LostNoQuorum:
-		if o.state.NeedsRefresh() { //mutant:LongFreedEarly false
-			return protocol.Stopped // the TTL keeps others out, also while a holder is slow to stop
-		}
 		return protocol.RanOut
-	case LostMaxHold, LostClosed:
-		return protocol.Stopped
+	case LostMaxHold:
+		return protocol.Overheld
+	case LostClosed:
+		return protocol.Closed
 	}
 	return protocol.Taken
 }
@@ -119,7 +114,7 @@ func (o *owner) checkLocked(gen uint32) (fx effects, err error) {
 func (o *owner) endForClose() []string {
 	o.mu.Lock()
 	fx := o.end(LostClosed)
-	unreleased := fx.lost != nil || o.awaitsRelease()
+	unreleased := fx.lost != nil || o.state.AwaitsRelease()
 	o.mu.Unlock()
 	o.apply(&fx)
 	if unreleased {
@@ -138,9 +133,11 @@ func (o *owner) abandon() {
 	}
 	held := o.state.Phase == protocol.Held
 	o.renew, o.abandoned = false, true
-	hasKeys := held || o.awaitsRelease()
+	hasKeys := held || o.state.AwaitsRelease()
 	if hasKeys && o.opts.byValue != nil { // a redsync lock is meant to stay until it expires, so just forget it
-		o.state.End(protocol.Stopped)
+		if held {
+			o.state.End(protocol.LeftToExpire)
+		}
 		o.l.sched.Drop(&o.due)
 		held = false
 	}
@@ -149,15 +146,6 @@ func (o *owner) abandon() {
 		o.l.log.Warn("abandoned", "redlock: a lease became unreachable without Release; it is no longer renewed, and expires with its TTL",
 			"name", o.state.Name)
 	}
-}
-
-// awaitsRelease reports whether the lease has ended at its max hold or left long keys, and is not released yet. Such a
-// lease stays in the scheduler for keptKeys, so that Shutdown waits for its holder. o.mu must be held.
-func (o *owner) awaitsRelease() bool {
-	if o.state.Phase != protocol.Left || o.lost == nil {
-		return false
-	}
-	return o.lost.Reason == LostMaxHold || o.hasOutlivedValidity()
 }
 
 // scheduleEnded plans the next visit to a lease that has ended. That is within the max TTL, since the Lease may be
@@ -171,7 +159,7 @@ func (o *owner) scheduleEnded(now clock.Moment) {
 // if a holder can still release them. o.mu must be held.
 func (o *owner) keptKeys(now clock.Instant) protocol.Validity {
 	s := &o.state
-	releasable := o.awaitsRelease() && !o.abandoned
+	releasable := o.state.AwaitsRelease() && !o.abandoned
 	if !releasable || s.Long == nil || s.TrustsExpiry() {
 		return s.Validity
 	}
@@ -182,8 +170,7 @@ func (o *owner) keptKeys(now clock.Instant) protocol.Validity {
 // the holder may rely; before that time it schedules another call. o.mu must be held.
 func (o *owner) takeExpiredKeys(now clock.Moment) (free bool) {
 	s := &o.state
-	keepsKeys := s.KeepUntilExpiry.Load() || o.awaitsRelease()
-	if keepsKeys && o.keptKeys(now.Instant).Left(now.Instant) > 0 {
+	if s.AwaitsDelete() && o.keptKeys(now.Instant).Left(now.Instant) > 0 {
 		o.scheduleEnded(now)
 		return false
 	}

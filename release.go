@@ -98,7 +98,7 @@ func (o *owner) beginRelease(h *hold, now clock.Moment) (p releasePlan) {
 		}
 		return releasePlan{step: stepWait, otherDone: o.releaseDone}
 	case s.Phase != protocol.ReleaseOwed && o.closeHandle(h):
-		if o.hasOutlivedValidity() {
+		if s.Ending == protocol.Outlived {
 			p.err = o.lost
 		}
 		return p
@@ -165,7 +165,7 @@ func (o *owner) sendDeletes(seq uint32, now clock.Moment, inline bool) {
 	o.l.lines.AfterRelease(&o.inLine, o.opts.bucket)
 }
 
-// finishRelease sets the final phase after a release round, wakes concurrent Release calls, and returns the result.
+// finishRelease ends a release round, wakes concurrent Release calls, and returns the result.
 // left is the validity that remained when Release was first called.
 func (o *owner) finishRelease(left time.Duration) error {
 	o.mu.Lock()
@@ -181,11 +181,8 @@ func (o *owner) finishRelease(left time.Duration) error {
 		close(o.releaseDone)
 		o.releaseDone = nil
 	}
-	switch {
-	case o.lost != nil && o.lost.Reason == LostClosed:
-		s.Phase = protocol.Lost // the pipelines are gone, so nothing could be sent
-		return o.lost
-	case o.result == protocol.ReleaseLost || left <= 0 || o.hasOutlivedValidity():
+	switch s.EndRelease(o.result, left) {
+	case protocol.ReleaseLost:
 		if o.lost == nil {
 			reason := LostTaken
 			if left <= 0 {
@@ -193,17 +190,14 @@ func (o *owner) finishRelease(left time.Duration) error {
 			}
 			o.lost = o.lostError(reason, "release")
 		}
-		s.Phase = protocol.Lost
 		return o.lost
-	case o.result == protocol.ReleaseNoQuorum:
-		s.Phase = protocol.ReleaseOwed
+	case protocol.ReleaseNoQuorum:
 		done := s.DeletedCount()
 		return &QuorumError{
 			Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Granted: done, Failed: len(s.Nodes) - done,
 			Nodes: o.nodeErrors("release"), late: true,
 		}
 	}
-	s.Phase = protocol.Released
 	return nil
 }
 
@@ -304,8 +298,7 @@ func (o *owner) declineHandOver() {
 	var seq uint32
 	if nextWaiter == nil {
 		o.clearMarkerOnRelease()
-		seq = s.BeginRelease()
-		s.Phase = protocol.Released
+		seq = s.ReleaseUnused()
 		o.wakeExtenders()
 		l.sched.Drop(&o.due)
 	}

@@ -35,6 +35,7 @@ func breaches(path string, text []byte) ([]string, error) {
 	if !s.isTest() {
 		s.locks()
 		s.checkOwnerBorder()
+		s.checkPhase()
 	}
 	return s.bad, nil
 }
@@ -100,6 +101,21 @@ func (s *source) checkOwnerBorder() {
 	}
 }
 
+// checkPhase leaves the phases of a lease to the state machine, which the simulator and the search drive too.
+func (s *source) checkPhase() {
+	if strings.Contains(s.path, "/") {
+		return
+	}
+	ast.Inspect(s.file, func(n ast.Node) bool {
+		if assignment, ok := n.(*ast.AssignStmt); ok && slices.ContainsFunc(assignment.Lhs, isPhase) {
+			s.addf(n.Pos(), "the root assigns a Phase: give protocol.State a step function for it")
+		}
+		return true
+	})
+}
+
+func isPhase(e ast.Expr) bool { return strings.HasSuffix(types.ExprString(e), ".Phase") }
+
 // receiverOf returns the name and the type of a method's receiver, or "" for any other declaration.
 func receiverOf(d ast.Decl) (name, ofType string) {
 	f, ok := d.(*ast.FuncDecl)
@@ -153,6 +169,7 @@ func TestStyleRulesRejectBadInput(t *testing.T) {
 		"a Lease reaches its owner":    {"lease.go", "package p\nfunc (le *Lease) f() { le.hold.owner.f() }\n", "le.hold.owner crosses"},
 		"a Locker takes the mutex":     {"shutdown.go", "package p\nfunc (l *Locker) f(o *owner) { g(&o.mu) }\n", "o.mu crosses"},
 		"an owner's method in another": {"ticket.go", "package p\nfunc (o *owner) f() { g(&o.mu) }\n", "o.mu crosses"},
+		"the root assigns a phase":     {"release.go", "package p\nfunc f() { n, s.Phase = 1, 2 }\n", "assigns a Phase"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bad, err := breaches(c.path, []byte(c.text))

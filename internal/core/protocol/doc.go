@@ -15,7 +15,8 @@
 //	  ▼
 //	Released
 //
-// Extend rounds and hand-overs keep a lease in Held. A long lease (long.go) that runs out is Left, since its keys stay.
+// Extend rounds and hand-overs keep a lease in Held. ending.go decides between Lost and Left: a long lease (long.go)
+// that runs out is Left, since its keys stay, and so is a lock of package redsync (byvalue.go).
 //
 // The methods of [State] are step functions: they take a node's answer or the time, update the state, and return the
 // outcome. They use no goroutines, channels, clocks or connections, so the library (owner.go in package redlock), the

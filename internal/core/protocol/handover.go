@@ -73,6 +73,7 @@ func (s *State) Redeem(t *token.Ticket) {
 
 // TakeValue applies the terms of a lock of package redsync to the attempt.
 func (s *State) TakeValue(terms *token.ByValue) {
+	s.ByValue = true
 	s.ID, s.Recurs, s.OnlyMine = cmp.Or(terms.Value, s.ID), terms.MayRecur(), !terms.SetsAgain
 }
 

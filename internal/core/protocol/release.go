@@ -2,6 +2,7 @@ package protocol
 
 import (
 	"errors"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
@@ -95,6 +96,30 @@ func (s *State) ExpireRelease() ReleaseOutcome {
 		}
 	}
 	return s.judgeRelease(true)
+}
+
+// EndRelease ends a release round that had the given outcome, and returns the result of the release. left is the validity
+// that remained when the holder first released. Whatever the nodes have answered, the result is ReleaseLost if the
+// lease was over by then.
+func (s *State) EndRelease(outcome ReleaseOutcome, left time.Duration) ReleaseOutcome {
+	wasOver := left <= 0 || s.Ending == Outlived || s.Ending == Closed
+	switch {
+	case wasOver, outcome == ReleaseLost:
+		s.Phase = Lost
+		return ReleaseLost
+	case outcome == ReleaseNoQuorum:
+		s.Phase = ReleaseOwed
+		return ReleaseNoQuorum
+	}
+	s.Phase = Released
+	return ReleaseDone
+}
+
+// ReleaseUnused is BeginRelease for a lease that no caller has used. Nobody waits for the answers, so the round ends at once.
+func (s *State) ReleaseUnused() uint32 {
+	seq := s.BeginRelease()
+	s.Phase = Released
+	return seq
 }
 
 // DeletedCount returns how many nodes no longer have the key after a release round.

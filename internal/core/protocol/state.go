@@ -40,7 +40,9 @@ type State struct {
 	Fence      *Fence        // nil without WithFencing
 	Long       *Long         // nil unless a TTL above the max TTL was asked for
 	TTL        time.Duration // of the acquire: the lease's TTL, or the max TTL if that is less
+	ByValue    bool          // the token is that of a lock of package redsync (byvalue.go)
 	Phase      Phase
+	Ending     Ending       // how the lease ended without a release; set once, by End
 	InFlight   bool         // the latest extend round is not decided
 	Seq        uint32       // the number of the latest extend or release round; 0 before the first
 	RoundStart clock.Moment // taken before the first byte of the acquire, or of the latest extend round, was sent
@@ -100,32 +102,6 @@ func (s *State) Margin() time.Duration {
 // IsPromised reports whether the holder has been promised, through Lease.Until, that nobody else holds the lock at now.
 func (s *State) IsPromised(now clock.Instant) bool {
 	return (s.Phase == Held || s.KeepUntilExpiry.Load()) && s.Validity.Left(now) > 0
-}
-
-// Ending describes how a lease ended without a release, which determines what happens to its keys.
-type Ending uint8
-
-// The endings.
-const (
-	// Taken means that the key is gone from a quorum. The remaining keys may be deleted at once.
-	Taken Ending = iota
-	// RanOut means that the lease was not renewed in time. Its keys stay until the validity has ended, because the
-	// holder may rely on Lease.Until, which is a margin later than the end of its context.
-	RanOut
-	// Stopped means that the holder was told to stop, but may still be working. The keys are left to their TTL or to a
-	// release.
-	Stopped
-)
-
-// End ends a lease that was not released.
-func (s *State) End(how Ending) {
-	s.Phase = Lost
-	if how == Stopped {
-		s.Phase = Left
-	}
-	s.KeepUntilExpiry.Store(how == RanOut) //mutant:FreedEarly skip
-	s.Ended.Store(true)
-	s.InFlight = false
 }
 
 // ShouldUndo reports whether a failed attempt or a lost lease needs a delete on node i. Every node needs one, even if
