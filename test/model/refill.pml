@@ -2,7 +2,7 @@
  *
  * One holder has a long lease on three nodes, and its keys never expire. Any process that knows the value may unlock
  * it, which the holder cannot tell from a loss of data. An unlock is undone if a quorum shows the value afterwards.
- * The model has no ticks: a gap begins, and a quarantine ends, at any time. The rules are in protocol/long.go. */
+ * The model has no ticks: a gap begins, and a quarantine ends, at any time. The rules are in protocol/byvalue.go. */
 
 #include "common.pml"
 

@@ -1,14 +1,10 @@
 package protocol
 
 import (
-	"cmp"
 	"time"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/token"
-	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
 // MaxHandOvers is the maximum number of consecutive hand-overs within a process. After that the lease is released even
@@ -69,26 +65,4 @@ func (s *State) GiveAway() {
 // Redeem makes the attempt take over the keys of a ticket.
 func (s *State) Redeem(t *token.Ticket) {
 	s.Redeems = &token.Redemption{From: t.Token, CrashMarker: t.CrashMarker, NeedsRecord: t.Recorded}
-}
-
-// TakeValue applies the terms of a lock of package redsync to the attempt.
-func (s *State) TakeValue(terms *token.ByValue) {
-	s.ByValue = true
-	s.ID, s.Recurs, s.OnlyMine = cmp.Or(terms.Value, s.ID), terms.MayRecur(), !terms.SetsAgain
-}
-
-// AdoptionVote converts an answer to an extend into a vote, for a caller that knows the key only by its value. A node
-// in quarantine does not vote, because the caller has no earlier vote from it that could still back the key.
-func AdoptionVote(a *vote.Answer) *vote.Answer {
-	switch {
-	case a.Err != nil:
-		return &vote.Answer{Code: a.Code, Vote: vote.Failed, Err: a.Err}
-	case a.Quarantined: //mutant:AdoptsInQuarantine false
-		return &vote.Answer{Code: a.Code, Vote: vote.Failed, Err: &diag.Quarantined{Left: a.Left, Why: "it may have forgotten another holder"}, Left: a.Left}
-	case a.Code == backend.Mine, a.Code == backend.Readded:
-		return &vote.Answer{Code: a.Code, Vote: vote.Granted}
-	case a.Code == backend.Other, a.Code == backend.Broken:
-		return &vote.Answer{Code: a.Code, Vote: vote.Held}
-	}
-	return &vote.Answer{Code: a.Code, Vote: vote.Failed, Err: extendError(a.Code)}
 }

@@ -1,0 +1,156 @@
+package protocol
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/token"
+	"github.com/redlock-go/redlock/internal/core/vote"
+)
+
+// This file has the rules that serve only package redsync. Its locks are known by their value, so another process may
+// extend or unlock them, and a long one is valid for its whole TTL. The other files consult these rules, which
+// leave any other lease alone.
+
+// TakeValue applies the terms of a lock of package redsync to the attempt.
+func (s *State) TakeValue(terms *token.ByValue) {
+	s.ByValue = true
+	s.ID, s.Recurs, s.OnlyMine = cmp.Or(terms.Value, s.ID), terms.MayRecur(), !terms.SetsAgain
+}
+
+// AdoptionVote converts an answer to an extend into a vote, for a caller that knows the key only by its value. A node
+// in quarantine does not vote, because the caller has no earlier vote from it that could still back the key.
+func AdoptionVote(a *vote.Answer) *vote.Answer {
+	switch {
+	case a.Err != nil:
+		return &vote.Answer{Code: a.Code, Vote: vote.Failed, Err: a.Err}
+	case a.Quarantined: //mutant:AdoptsInQuarantine false
+		return &vote.Answer{Code: a.Code, Vote: vote.Failed, Err: &diag.Quarantined{Left: a.Left, Why: "it may have forgotten another holder"}, Left: a.Left}
+	case a.Code == backend.Mine, a.Code == backend.Readded:
+		return &vote.Answer{Code: a.Code, Vote: vote.Granted}
+	case a.Code == backend.Other, a.Code == backend.Broken:
+		return &vote.Answer{Code: a.Code, Vote: vote.Held}
+	}
+	return &vote.Answer{Code: a.Code, Vote: vote.Failed, Err: extendError(a.Code)}
+}
+
+// TrustsExpiry reports whether the lease is long, and valid for its whole TTL.
+func (s *State) TrustsExpiry() bool { return s.Long != nil && s.Long.TrustsExpiry }
+
+// CutToMaxTTL limits a lease that trusts its expiry to the max TTL after from. Any other lease is no longer than that.
+func (s *State) CutToMaxTTL(from clock.Moment) {
+	if !s.TrustsExpiry() {
+		return
+	}
+	if short := s.validFrom(from, s.Long.MaxTTL); short.End() < s.Validity.End() {
+		s.Validity, s.Long.expiry = short, Validity{From: from, Length: s.Long.MaxTTL}
+	}
+}
+
+// The rest of this file decides where a round may refill, that is, set an absent key. Any process
+// that knows the value may have unlocked it, and takes a quorum of its keys as proof that the lock was held throughout.
+
+// onlyChecksValue reports whether the latest round is a refresh that adds no validity.
+func (s *State) onlyChecksValue() bool { return s.TrustsExpiry() && s.IsRefresh() }
+
+// needsBacking reports whether a node in quarantine counts in the latest round only with an earlier vote. A round that
+// adds no validity needs none, and failing it for a whole quarantine would make a gap.
+func (s *State) needsBacking() bool {
+	return !s.onlyChecksValue() //mutant:RefreshNeedsBacking true
+}
+
+// limitsRefills reports whether the latest round sets an absent key only on the nodes that planRefills has chosen.
+func (s *State) limitsRefills() bool { return s.OnlyMine || s.onlyChecksValue() }
+
+// planRefills chooses the nodes that the next round may refill, from the answers to the previous one. Refilled keys never
+// form a quorum between two successful rounds.
+func (s *State) planRefills(now clock.Instant) {
+	if !s.NeedsRefresh() {
+		for i := range s.Nodes {
+			n := &s.Nodes[i]
+			n.Refills = !n.Confirmed //mutant:RefillsQuorum true
+			//mutant:BareQuorum n.Refills = false
+		}
+		return
+	}
+	spare := len(s.Nodes) - s.Round.Need //mutant:RefillsMajority len(s.Nodes)
+	for i := range s.Nodes {
+		if s.Nodes[i].Refilled {
+			spare--
+		}
+	}
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		fits := n.Refilled || spare > 0
+		if n.Refills = fits && s.hasLostKey(i) && !s.hasGap(now); n.Refills && !n.Refilled {
+			n.Refilled = true
+			spare--
+		}
+	}
+}
+
+// hasLostKey reports whether node i lacked the key in the latest round, with a sign that no unlock has deleted it: the
+// node is in quarantine, or a quorum had the value. Refreshes need that sign because they go on after an unlock by value.
+func (s *State) hasLostKey(i int) bool {
+	//mutant:RefillsBlindly return true
+	if s.Nodes[i].Code != backend.Broken {
+		return false
+	}
+	restarted := s.Nodes[i].Quarantined //mutant:NoRefillInQuarantine false
+	foundQuorum := !s.InFlight && s.FailedExtends == 0
+	return restarted || foundQuorum
+}
+
+// hasGap reports whether the last successful round is a max TTL ago. The nodes may have forgotten an unlock since, so a
+// round must find the value on a quorum before any key is refilled.
+func (s *State) hasGap(now clock.Instant) bool {
+	return s.NeedsRefresh() && now.Since(s.Long.refreshedAt) >= s.Long.MaxTTL //mutant:RefillsAfterGap false
+}
+
+// ExpectKeysAfterGap makes every node that lacks the key count towards a loss, if the rounds have a gap. Another holder may
+// have won in the gap, with the votes of nodes that the last refresh had missed.
+func (s *State) ExpectKeysAfterGap(now clock.Instant) {
+	if !s.TrustsExpiry() || !s.hasGap(now) { //mutant:GapExcused true
+		return
+	}
+	for i := range s.Nodes {
+		s.Nodes[i].Confirmed = true
+	}
+}
+
+// TTLFor returns the TTL that the latest round sends to node i. Like an attempt's key, a refilled one gets only the max TTL
+// until a round has succeeded with it, since the lock may have been unlocked just before.
+func (s *State) TTLFor(i int) time.Duration {
+	if s.onlyChecksValue() && s.Nodes[i].Refilled { //mutant:LongRefill false
+		return min(s.SentTTL, s.Long.MaxTTL)
+	}
+	return s.SentTTL
+}
+
+// MaySetKey reports whether the extend that is sent to node i at now may set an absent key.
+func (s *State) MaySetKey(i int, now clock.Instant) bool {
+	if !s.limitsRefills() {
+		return true
+	}
+	return s.Nodes[i].Refills && !s.hasGap(now)
+}
+
+// AwaitsRefill reports whether the latest round found a long key absent and was not meant to set it, or has set it.
+// No other node can be refilled until a further round has succeeded.
+func (s *State) AwaitsRefill() bool {
+	if !s.NeedsRefresh() || !s.limitsRefills() {
+		return false
+	}
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		absent := n.Code == backend.Broken && !n.Refills
+		uncounted := n.Code == backend.Readded //mutant:SlowRefill false
+		if absent || uncounted {
+			return true
+		}
+	}
+	return false
+}
