@@ -74,14 +74,16 @@ func (n *State) learnAddress(f *backend.Facts, now clock.Instant) {
 // recordDestination records that the address leads to d, and reports whether it led to another server before.
 func (n *State) recordDestination(d Destination, now clock.Instant) (moved bool) {
 	a := &n.address
-	if moved = a.currentID != "" && a.currentID != d.ID; moved {
+	moved = a.currentID != "" && a.currentID != d.ID
+	if moved {
 		n.Predecessors.Add(OldMaster{Addr: a.currentID, ID: a.currentID}, d.ID)
 		a.returnedAt = clock.Instant{}
 		if a.wasReplaced(d) {
 			a.returnedAt = now
 		}
 	}
-	if a.currentID = d.ID; d.RefusesWrites {
+	a.currentID = d.ID
+	if d.RefusesWrites {
 		return moved
 	}
 	if a.granting.ID != d.ID {
@@ -133,7 +135,8 @@ func (v *Voter) RecordProbe(d Destination, asked clock.Moment) {
 		if d.RefusesWrites && !isSuccessor {
 			return
 		}
-		if n.recordDestination(d, clock.Quick(v.clock).Instant) { //mutant:MoveIgnored false
+		moved := n.recordDestination(d, clock.Quick(v.clock).Instant)
+		if moved { //mutant:MoveIgnored false
 			p.Drop()
 			n.reports.add(Event{Moved: true})
 		}

@@ -128,7 +128,8 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	}
 	p.fresh = false
 	votes, cancelled := p.addWaiting(b, now)
-	if b.sweeps = sweeps; sweeps {
+	b.sweeps = sweeps
+	if sweeps {
 		b.Calls = append(b.Calls, n.beginSweep(now))
 	}
 	if seals {
@@ -176,7 +177,8 @@ func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled
 		switch {
 		case p.holdsBack(c, held > 0):
 			p.queue[held] = c
-			if held++; seen <= p.requeued {
+			held++
+			if seen <= p.requeued {
 				heldRequeued++
 			}
 		case c.Op == backend.Acquire && quarantined != nil:

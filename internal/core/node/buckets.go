@@ -85,7 +85,8 @@ func (w *worst) Answered(c *Call, a *Answer) {
 func (f *buckets) judge(i int, a *Answer) (rank int, b Answer) {
 	v, b := f.parts[i], *a
 	if b.Err == nil && b.Reply != nil && hasFacts(b.Reply) {
-		if b.Err = v.HelloError(b.Reply); b.Err == nil {
+		b.Err = v.HelloError(b.Reply)
+		if b.Err == nil {
 			kind, _ := v.Spec().Kind(b.Reply.Seal, b.Reply.Replid)
 			rank = slices.Index([]seal.Kind{seal.Ours, seal.Stale, seal.Missing, seal.Foreign}, kind) * 2
 			if kind == seal.Ours && b.Reply.Quarantined {

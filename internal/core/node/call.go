@@ -95,7 +95,8 @@ type CallSet struct {
 
 // Done marks k calls as answered or never submitted, and recycles the set after the last one.
 func (s *CallSet) Done(k int) {
-	if s.Open.Add(int32(-k)) == 0 { // #nosec G115 -- a handful
+	open := s.Open.Add(int32(-k)) // #nosec G115 -- a handful
+	if open == 0 {
 		clear(s.Of) // drop the references to the holder
 		s.Home.Put(s)
 	}

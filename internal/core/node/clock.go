@@ -80,7 +80,8 @@ func (r *roundTrip) measure(d, now time.Duration) {
 	if hasEnough := r.count >= windowTrips && age >= windowSpan; hasEnough || age > windowTime {
 		*r = roundTrip{last: r.current, since: now}
 	}
-	if r.count++; r.current == 0 || d < r.current {
+	r.count++
+	if r.current == 0 || d < r.current {
 		r.current = d
 	}
 }

@@ -146,7 +146,8 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 		s.oldMasterStopped = n.newSeal.cause.oldMasterStopped
 		return s
 	}
-	if n.newSeal.needed = false; !r.Quarantined {
+	n.newSeal.needed = false
+	if !r.Quarantined {
 		n.sealing.endBackoff() // another client wrote it
 	}
 	if bestEffort {

@@ -49,7 +49,8 @@ func (n *State) HelloError(r *backend.Reply) error {
 	if r.Replid == "" {
 		return n.hiddenFieldError("master_replid", "a restart that loses locks cannot be detected")
 	}
-	if err := n.Deployment.RecordRunID(n.SealIndex, f.RunID); err != nil {
+	err := n.Deployment.RecordRunID(n.SealIndex, f.RunID)
+	if err != nil {
 		return err
 	}
 	if n.Deployment.Mode == seal.Strict && Evicts(f) && r.Evicted < 0 {
@@ -127,7 +128,8 @@ type Greeting struct {
 func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
 	n, replies := p.n, []backend.Reply{g.Reply}
 	n.readIdentities([]backend.Call{{Op: backend.Hello}}, replies)
-	if n.HelloError(&replies[0]) != nil {
+	err := n.HelloError(&replies[0])
+	if err != nil {
 		return // the greeting may be out of date, so run our own check
 	}
 	if f := g.Reply.Facts; !n.server.known || f.RunID != n.server.facts.RunID {

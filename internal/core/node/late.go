@@ -22,7 +22,8 @@ var errLate = diag.Timeout(os.ErrDeadlineExceeded)
 // MarkSilent records that the oldest batch in flight has had no reply for the node timeout, and returns the calls that
 // fail for it.
 func (p *Pipeline) MarkSilent(now clock.Moment) (results []Result) {
-	if p.silent = true; p.phase == phaseGreeting {
+	p.silent = true
+	if p.phase == phaseGreeting {
 		return p.MarkStalled(p.explainGreeting(errLate), now)
 	}
 	if p.backoff == 0 {
@@ -54,7 +55,8 @@ func (p *Pipeline) wasLate(b *Batch, now clock.Moment) bool {
 // judgePace records whether the replies to b came in time, and returns the calls that fail if not. After one late batch
 // callers only wait. If a batch that was sent since is late too, the node is down for them.
 func (p *Pipeline) judgePace(b *Batch, late bool, now clock.Moment) []Result {
-	if p.slow = late; !late {
+	p.slow = late
+	if !late {
 		p.endStall()
 		return nil
 	}

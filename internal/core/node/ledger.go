@@ -75,7 +75,8 @@ func (n *State) readSweep(r *backend.Reply, now clock.Moment) {
 // otherwise. known is false if there was no such check.
 func (v *Voter) MayEvictLedger() (policy string, known bool) {
 	policy = guarded(v, func(n *Machine, _ clock.Moment) string {
-		if known = n.server.known; known && EvictsAnyKey(&n.server.facts) {
+		known = n.server.known
+		if known && EvictsAnyKey(&n.server.facts) {
 			return cmp.Or(n.server.facts.Policy, "not shown")
 		}
 		return ""

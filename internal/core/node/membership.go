@@ -224,7 +224,8 @@ func (d *Deployment) sealTime(now clock.Moment) time.Duration {
 
 // observeSilence records that the node did not answer.
 func (n *State) observeSilence(now clock.Instant) {
-	if n.Deployment.observe(n.SealIndex, observation{asked: now.Mono, unsealed: n.newSeal.needed}, false, 0) {
+	wake := n.Deployment.observe(n.SealIndex, observation{asked: now.Mono, unsealed: n.newSeal.needed}, false, 0)
+	if wake {
 		n.reports.wakeOthers = true
 	}
 }
@@ -243,7 +244,8 @@ func (n *State) observeSeal(kind seal.Kind, newlyUnsealed, wasReplaced bool) {
 	if ahead := n.clock.ahead.Load(); ahead != 0 {
 		s.ahead = time.Duration(ahead) * time.Microsecond
 	}
-	if n.Deployment.observe(n.SealIndex, s, newlyUnsealed, n.Timeout) {
+	wake := n.Deployment.observe(n.SealIndex, s, newlyUnsealed, n.Timeout)
+	if wake {
 		n.reports.wakeOthers = true
 	}
 }

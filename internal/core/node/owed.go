@@ -66,8 +66,8 @@ func (g *ledger) push(d *owedDelete) {
 func (g *ledger) take() *owedDelete {
 	for len(g.list) > 0 {
 		d := g.list[0]
-		g.list[0] = nil
-		if g.list = g.list[1:]; !d.cancelled {
+		g.list[0], g.list = nil, g.list[1:]
+		if !d.cancelled {
 			return d
 		}
 	}
@@ -125,7 +125,8 @@ func (p *Pipeline) oweRelease(c *Call) {
 	d := owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.AlsoKeys(), shared: c.Token.Shared, keepUntil: c.Token.KeepUntil}
 	d.longUntil = time.Duration(c.Token.LongUntil.Load())
 	//mutant:KeptNot d.keepUntil = 0
-	if d.call = p.n.Deployment.restoreCall(c.Token); !c.Undo {
+	d.call = p.n.Deployment.restoreCall(c.Token)
+	if !c.Undo {
 		d.crashKey = c.Token.CrashKey
 	}
 	p.owed.add(d)
@@ -164,14 +165,16 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 	first := len(b.Calls)
 	for i := range p.lost {
 		c := &p.lost[i]
-		if c.call = -1; c.ID == 0 { // without an ID it cannot be killed
+		c.call = -1
+		if c.ID == 0 { // without an ID it cannot be killed
 			c.until = cmp.Or(c.until, now.Mono+p.n.Deployment.MaxTTL)
 			continue
 		}
 		c.call = len(b.Calls)
 		b.Calls = append(b.Calls, backend.Call{Op: backend.Kill, Client: backend.Client{ClientID: c.ID, Addr: c.Addr}})
 	}
-	for b.owedAt = len(b.Calls); len(b.Calls)-b.owedAt < maxBatch; {
+	b.owedAt = len(b.Calls)
+	for len(b.Calls)-b.owedAt < maxBatch {
 		d := p.owed.take()
 		if d == nil {
 			break

@@ -22,7 +22,8 @@ func (p *Pipeline) ConfirmOwner(epoch int64, same bool, asked, now clock.Moment)
 	if epoch < t.epoch {
 		return
 	}
-	if t.epoch, t.at = epoch, asked.Instant; !same {
+	t.epoch, t.at = epoch, asked.Instant
+	if !same {
 		t.from = epoch
 	}
 	t.known, t.age, t.reportedAge = true, clock.Longest, clock.Longest // a Cluster never forgets its epochs
@@ -40,7 +41,8 @@ func (p *Pipeline) ConfirmEpoch(epoch int64, asked, now clock.Moment) {
 		p.Drop()
 		return
 	}
-	if p.recordConfirmation(asked, now); epoch < t.epoch {
+	p.recordConfirmation(asked, now)
+	if epoch < t.epoch {
 		return
 	}
 	n.seal.recheckTerm = n.seal.recheckTerm || epoch > t.epoch

@@ -231,7 +231,8 @@ func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 	p.phase, p.progressAt = phaseOpen, now.Mono
 	p.hangUp = p.dropsAtDial != p.drops // the dial may have gone to the old master
 	p.n.seal.passed = false             // the seal is evaluated again on every connection
-	if p.fresh = true; !p.slow {
+	p.fresh = true
+	if !p.slow {
 		p.markUp()
 	}
 }
@@ -278,7 +279,8 @@ func (p *Pipeline) markBroken(err error, now clock.Moment, results []Result) []R
 	if p.phase != phaseOpen {
 		return results
 	}
-	if p.failure, p.breaks = err, min(p.breaks+1, maxBreaks); p.breaks <= quickBreaks {
+	p.failure, p.breaks = err, min(p.breaks+1, maxBreaks)
+	if p.breaks <= quickBreaks {
 		return results
 	}
 	p.backoff = firstWait << (p.breaks - quickBreaks - 1)

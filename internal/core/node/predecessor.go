@@ -38,11 +38,13 @@ const MaxOld = 8
 
 // Add records that old was replaced. newMaster is the ID of its successor, or "" if that is unknown.
 func (p *Predecessors) Add(old OldMaster, newMaster string) {
-	if p.seen = true; p.pending > 0 {
+	p.seen = true
+	if p.pending > 0 {
 		p.outdated = append(p.outdated, old)
 	}
 	p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o.ID == newMaster || o == old }) //mutant:LastAsked nil
-	if p.overflowed = p.overflowed || len(p.Active) == MaxOld; !p.overflowed {
+	p.overflowed = p.overflowed || len(p.Active) == MaxOld
+	if !p.overflowed {
 		p.Active = append(p.Active, old)
 	}
 }
@@ -66,7 +68,8 @@ func (p *Predecessors) EndQuery(of OldMaster, retired bool) {
 	if retired && !outdated {
 		p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o == of })
 	}
-	if p.pending = max(p.pending-1, 0); p.pending == 0 {
+	p.pending = max(p.pending-1, 0)
+	if p.pending == 0 {
 		p.outdated = nil
 	}
 }

@@ -42,7 +42,8 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	}
 	if b.hello && err == nil && p.unfit == nil {
 		p.adopted = false
-		if why := p.readHello(&b.Replies[0], b.sentAt, now); why != nil {
+		why := p.readHello(&b.Replies[0], b.sentAt, now)
+		if why != nil {
 			b.results = p.reject(why, now, b.results)
 		}
 	}
@@ -60,12 +61,14 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 			p.read(b, c, r, &st, err, now)
 			continue
 		}
-		if p.prepareRerun(b, i, st.needsHello, err) {
+		reruns := p.prepareRerun(b, i, st.needsHello, err)
+		if reruns {
 			//mutant:DeleteAhead if r.Code == backend.None && c.Op == backend.Acquire && c.Token.Redeems == nil { again = append(again, &Call{Op: backend.Release, Node: c.Node, Token: c.Token, Undo: true}) }
 			again = append(again, c)
 			continue
 		}
-		if a, goesOn := p.read(b, c, r, &st, err, now); goesOn {
+		a, goesOn := p.read(b, c, r, &st, err, now)
+		if goesOn {
 			again = append(again, c)
 		} else {
 			b.results = append(b.results, Result{c, a})
@@ -126,44 +129,42 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 
 // prepareRerun prepares call i of b for another run if its reply settles nothing, and reports whether it did.
 func (p *Pipeline) prepareRerun(b *Batch, i int, needsHello bool, err error) bool {
-	if p.resume(b, i) {
-		return true
+	c := b.Out[i]
+	switch {
+	case p.mayResume(b, i):
+		c.resumed = true
+	case needsHello && p.mayAskAgain(b, i):
+		c.retried = true
+	case b.Replies[b.outAt+i].Code == backend.None && c.mayRepeat(err):
+		c.retried = true
+	default:
+		return false
 	}
-	if needsHello && p.askAgain(b, i) {
-		return true
-	}
-	return b.Replies[b.outAt+i].Code == backend.None && p.repeat(b.Out[i], err)
+	return true
 }
 
-// resume prepares call i of b for another run if the server lacked its script or denied its bundle, and reports whether
-// it did. The call goes into a new batch, with its own closing check. It never runs after the call that undoes it: a
+// mayResume reports whether call i of b is to run again because the server lacked its script or denied its bundle.
+// The call goes into a new batch, with its own closing check. It never runs after the call that undoes it: a
 // token ends before its release is sent, which isNeedless checks, and isOvertaken covers the remaining cases.
-func (p *Pipeline) resume(b *Batch, i int) bool {
+func (p *Pipeline) mayResume(b *Batch, i int) bool {
 	c, r := b.Out[i], &b.Replies[b.outAt+i]
 	if !r.NoScript && !r.BundleDenied {
 		return false
 	}
-	if p.isOvertaken(c, b.Out[i+1:]) { //mutant:ResumedLate false
-		return false
-	}
-	c.resumed = true
-	return true
+	overtaken := p.isOvertaken(c, b.Out[i+1:]) //mutant:ResumedLate false
+	return !overtaken
 }
 
-// askAgain prepares call i of b for another run after a connection check, and reports whether it did. It does so if the
+// mayAskAgain reports whether call i of b is to run again after a connection check. That is so if the
 // answer would count should the check show that no data was lost. These calls are safe to run twice, as they do after a
 // broken connection. An extend that had to set the key again is not repeated, because a second run would hide that.
-func (p *Pipeline) askAgain(b *Batch, i int) bool {
+func (p *Pipeline) mayAskAgain(b *Batch, i int) bool {
 	c, code := b.Out[i], b.Replies[b.outAt+i].Code
 	failed := code == backend.None || code == backend.Error
 	if failed || code == backend.Readded || !c.isChecked() {
 		return false
 	}
-	if c.retried || c.hasEndedToken() || p.isOvertaken(c, b.Out[i+1:]) {
-		return false
-	}
-	c.retried = true
-	return true
+	return !c.retried && !c.hasEndedToken() && !p.isOvertaken(c, b.Out[i+1:])
 }
 
 // isOvertaken reports whether a call that undoes c was sent after it, in the rest of its batch or in a later batch.
@@ -185,19 +186,18 @@ func (p *Pipeline) isOvertaken(c *Call, rest []*Call) bool {
 // changesQueueEntry reports whether a call writes or removes an entry of a lock's queue.
 func changesQueueEntry(c *Call) bool { return c.Op == backend.Register || c.Op == backend.Leave }
 
-// repeat marks a call for one retry on the next connection, and reports whether it did. A broken connection, such as an
+// mayRepeat reports whether c gets its one retry on the next connection, after err has ended this one. A broken connection, such as an
 // idle one after a server restart, is no reason to lose the vote. After a timeout only a renewal is retried, since callers
 // have given up by then. No delete is sent ahead of a repeated acquire: it could arrive late, when the token has become
 // a lease (hazard H5).
-func (p *Pipeline) repeat(c *Call, err error) bool {
+func (c *Call) mayRepeat(err error) bool {
 	if err == nil || c.retried {
 		return false
 	}
 	if diag.IsTimeout(err) && !c.Renews {
 		return false
 	}
-	c.retried = c.Op == backend.Release || c.Op == OpRecheck || !c.hasEndedToken()
-	return c.retried
+	return c.Op == backend.Release || c.Op == OpRecheck || !c.hasEndedToken()
 }
 
 // read converts the reply r into the answer to c. If again is true, the call must be sent again instead.

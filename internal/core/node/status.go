@@ -207,7 +207,8 @@ func (v *Voter) Drop() { v.change((*Pipeline).Drop) }
 // ConfirmMaster is [Pipeline.ConfirmMaster].
 func (v *Voter) ConfirmMaster(m MasterInfo, moved bool, asked clock.Moment) {
 	v.change(func(p *Pipeline) {
-		if p.ConfirmMaster(m, moved, asked, clock.Quick(v.clock)); moved {
+		p.ConfirmMaster(m, moved, asked, clock.Quick(v.clock))
+		if moved {
 			p.Drop()
 			p.n.reports.add(Event{Moved: true})
 		}

@@ -130,7 +130,8 @@ func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, driv
 	if p.closing {
 		return &Answer{Vote: vote.Failed, Err: diag.ErrClosed}, false, false
 	}
-	if a = p.Submit(c, now); a != nil {
+	a = p.Submit(c, now)
+	if a != nil {
 		return a, false, false
 	}
 	drives = v.claim()
@@ -158,7 +159,8 @@ func (v *Voter) claim() bool {
 	if v.driven {
 		return false
 	}
-	if v.driven = true; !v.started {
+	v.driven = true
+	if !v.started {
 		v.started = true
 		v.wg.Go(v.work)
 	}
@@ -180,7 +182,8 @@ func (v *Voter) change(f func(p *Pipeline)) {
 
 // wakeDriver passes the pipeline to the driver goroutine, unless a goroutine is driving. v.mu must be held.
 func (v *Voter) wakeDriver() {
-	if v.claim() {
+	claimed := v.claim()
+	if claimed {
 		v.kick <- struct{}{} // never blocks: there is one send per claim
 	}
 }
@@ -197,7 +200,8 @@ func (v *Voter) work() {
 			continue
 		}
 		wake := v.drive(false)
-		if v.finish() {
+		finished := v.finish()
+		if finished {
 			return
 		}
 		timer.Reset(wake)
@@ -308,7 +312,8 @@ func (v *Voter) send(conn backend.Conn, b *Batch, reads, inline bool) {
 	}
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.unread++; !v.receiving {
+	v.unread++
+	if !v.receiving {
 		v.receiving = true
 		v.wg.Go(v.receiveAll)
 	}
@@ -316,14 +321,18 @@ func (v *Voter) send(conn backend.Conn, b *Batch, reads, inline bool) {
 
 // receiveAll is the receiver goroutine. It runs while batches are in flight.
 func (v *Voter) receiveAll() {
-	for conn, b := v.nextUnread(); b != nil; conn, b = v.nextUnread() {
+	for {
+		conn, b := v.takeUnread()
+		if b == nil {
+			return
+		}
 		v.receive(conn, b)
 	}
 }
 
-// nextUnread returns the oldest batch in flight. If there is none, it marks the receiver as stopped and returns nil. It
+// takeUnread returns the oldest batch in flight. If there is none, it marks the receiver as stopped and returns nil. It
 // wakes the driver if the previous replies may have created work.
-func (v *Voter) nextUnread() (backend.Conn, *Batch) {
+func (v *Voter) takeUnread() (backend.Conn, *Batch) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	p := &v.state.Pipeline
@@ -453,7 +462,8 @@ func (v *Voter) askOldMasters() {
 func (v *Voter) Close() {
 	var greeting backend.Conn
 	v.change(func(p *Pipeline) {
-		if p.closing = true; p.phase == phaseGreeting {
+		p.closing = true
+		if p.phase == phaseGreeting {
 			greeting = v.conn
 		}
 	})
