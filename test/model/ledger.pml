@@ -240,7 +240,7 @@ inline loseLedger() {
 	entry = 0; mark = 0; lostLedger = true; quarantineLeft = QUARANTINE
 }
 
-inline sweep() {
+inline purge() {
 	printf("the counter's entry is dropped\n");
 	if :: has(high_water) -> mark = max(mark, entry) :: else fi;
 	entry = 0
@@ -262,7 +262,7 @@ active proctype world() {
 	:: step(clock > 1 && !lostLedger, setBack())
 	:: step(counter > 0, evictCounter())
 	:: step(newest <= clock + LEAD, loseLedger())
-	:: step(entry > 0 && entry < clock, sweep())
+	:: step(entry > 0 && entry < clock, purge())
 	:: step(max(counter, max(entry, mark)) < LAST, grant())
 	:: step(counter < LAST, grantUnwrapped())
 	od

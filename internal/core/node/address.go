@@ -153,9 +153,9 @@ func (v *Voter) WantsSpare() bool {
 	})
 }
 
-// recordAttempt records a new connection, or an attempt at one, that began at asked. A probe that fails shows no move,
+// recordDial records a dial that began at asked, whether it has succeeded or not. A probe that fails shows no move,
 // and so counts like one that has found the server.
-func (n *State) recordAttempt(asked clock.Instant) {
+func (n *State) recordDial(asked clock.Instant) {
 	if n.Kind == Plain && asked.Mono >= n.confirmedAt.Mono {
 		n.confirmedAt = asked
 	}
@@ -211,5 +211,5 @@ func (p *Pipeline) endProbe(err error, now clock.Moment) {
 	if wasPaused := now.Since(at) > ProbeLimit+maxProbeWait; err != nil && !wasPaused {
 		at = now.Instant // or a busy client would wait anew for each probe that hangs
 	}
-	p.n.recordAttempt(at)
+	p.n.recordDial(at)
 }

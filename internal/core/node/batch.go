@@ -21,22 +21,22 @@ const NearLink = 300 * time.Microsecond
 const spareBatches = 8
 
 // Batch is a group of calls that are sent in one write, and their replies. It contains, in this order and each only if
-// needed: a connection check, kills, owed deletes, the callers' calls, a sweep, a seal, and the closing check.
+// needed: a connection check, kills, owed deletes, the callers' calls, a purge, a seal, and the closing check.
 type Batch struct {
 	Calls   []backend.Call
 	Replies []backend.Reply // filled in by the driver
 	Out     []*Call         // the callers' calls; Out[i] corresponds to Calls[outAt+i]
 
-	sentAt     clock.Instant
-	isGreeting bool          // the batch is only the connection check of a new connection
-	hello      bool          // Calls[0] is a connection check
-	probes     bool          // the batch was sent after a late reply
-	alone      bool          // no other batch was in flight on the connection
-	unprobed   bool          // the batch would have waited for a probe, had the server been known to take part in replication
-	sweeps     bool          // the call after the callers' calls sweeps the ledger
-	cleansUp   bool          // the batch has kills or owed deletes
-	owed       []*owedDelete // the owed deletes, whose calls start at owedAt
-	results    []Result
+	sentAt      clock.Instant
+	isGreeting  bool          // the batch is only the connection check of a new connection
+	hasHello    bool          // Calls[0] is a connection check
+	followsLate bool          // the batch was sent after a late reply
+	alone       bool          // no other batch was in flight on the connection
+	unprobed    bool          // the batch would have waited for a probe, had the server been known to take part in replication
+	purges      bool          // the call after the callers' calls purges the ledger
+	cleansUp    bool          // the batch has kills or owed deletes
+	owed        []*owedDelete // the owed deletes, whose calls start at owedAt
+	results     []Result
 
 	owedAt, outAt   int
 	sealAt, checkAt int // indexes in Calls; -1 if absent
@@ -74,7 +74,7 @@ func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
 		}
 	}
 	b.Replies = slices.Grow(b.Replies, len(b.Calls))[:len(b.Calls)]
-	b.sentAt, b.probes, b.alone = now.Instant, p.slow, len(p.out) == 0 && p.n.Kind != Bucket
+	b.sentAt, b.followsLate, b.alone = now.Instant, p.slow, len(p.out) == 0 && p.n.Kind != Bucket
 	p.out = append(p.out, b)
 	p.inFlight += len(b.Out)
 	return Step{Want: WantSend, Batch: b}
@@ -101,14 +101,14 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		return Step{}
 	}
 	p.beginOwedRetry(now)
-	probes := p.slow && !p.closing
-	sweeps := !p.closing && n.isSweepDue(now, len(p.queue) > 0)
-	observes, seals := n.wantsCheck(now) || probes || sweeps, n.wantsSeal(now)
+	testsPace := p.slow && !p.closing
+	purges := !p.closing && n.isPurgeDue(now, len(p.queue) > 0)
+	observes, seals := n.wantsCheck(now) || testsPace || purges, n.wantsSeal(now)
 	checksNow := observes && len(p.out) == 0
-	hasUpkeep := seals || p.hasOpeningCalls() || checksNow
+	hasUpkeep := seals || p.hasCatchUpCalls() || checksNow
 	switch {
 	case !p.hasSendable() && !hasUpkeep:
-		p.fresh = false
+		p.catchesUp = false
 		return Step{}
 	case p.isConfirmDue(now):
 		p.confirming, p.confirmAt = true, now.Mono+n.confirmEvery()
@@ -120,23 +120,23 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	}
 	b := p.newBatch()
 	b.unprobed = n.Kind == Plain && p.lacksProbe(now)
-	if p.checked == (clock.Instant{}) || now.Since(p.checked) > factsAge {
+	if p.helloAt == (clock.Instant{}) || now.Since(p.helloAt) > factsAge {
 		p.addHello(b, now)
 	}
 	if p.isCleanupDue() {
 		p.addOwed(b, now)
 	}
-	p.fresh = false
+	p.catchesUp = false
 	votes, cancelled := p.addWaiting(b, now)
-	b.sweeps = sweeps
-	if sweeps {
-		b.Calls = append(b.Calls, n.beginSweep(now))
+	b.purges = purges
+	if purges {
+		b.Calls = append(b.Calls, n.beginPurge(now))
 	}
 	if seals {
 		b.sealAt, b.Calls = len(b.Calls), append(b.Calls, n.beginSeal(now))
 	}
 	if votes || observes {
-		b.checkAt, b.Calls = len(b.Calls), append(b.Calls, n.closingCheck(b.hello))
+		b.checkAt, b.Calls = len(b.Calls), append(b.Calls, n.closingCheck(b.hasHello))
 	}
 	if len(b.Calls) == 0 {
 		p.recycle(b)
@@ -147,12 +147,12 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	return step
 }
 
-// hasOpeningCalls reports whether a fresh connection has a connection check, kills or owed deletes to send.
-func (p *Pipeline) hasOpeningCalls() bool {
-	if !p.fresh {
+// hasCatchUpCalls reports whether a fresh connection has a connection check, kills or owed deletes to send.
+func (p *Pipeline) hasCatchUpCalls() bool {
+	if !p.catchesUp {
 		return false
 	}
-	return p.checked == clock.Instant{} || len(p.lost)+len(p.owed.of) > 0
+	return p.helloAt == clock.Instant{} || len(p.lost)+len(p.owed.of) > 0
 }
 
 // isCleanupDue reports whether the next batch carries the kills and owed deletes, if there are any.
@@ -160,7 +160,7 @@ func (p *Pipeline) isCleanupDue() bool {
 	if p.cleaningUp {
 		return false
 	}
-	return len(p.queue) > 0 || p.fresh || p.slow
+	return len(p.queue) > 0 || p.catchesUp || p.slow
 }
 
 // addWaiting moves calls from the queue into b. It returns whether any of them needs the closing check, and the answers
@@ -223,7 +223,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		k := &b.Calls[len(b.Calls)-1]
 		p.n.AddTermAndOrigin(k, now.Instant)
 		k.Resumed = c.resumed
-		return c.isChecked()
+		return c.needsClosingCheck()
 	}
 	t := c.Token
 	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.AlsoKeys(), Shared: t.Shared}

@@ -43,8 +43,8 @@ func (c *Call) hasEndedToken() bool {
 	return c.Token != nil && c.Token.Ended.Load()
 }
 
-// isChecked reports whether the answer to c counts only if the closing check passes.
-func (c *Call) isChecked() bool {
+// needsClosingCheck reports whether the answer to c counts only if the closing check passes.
+func (c *Call) needsClosingCheck() bool {
 	switch c.Op {
 	case backend.Acquire, backend.Extend, backend.Raise, backend.Ticket, backend.Try, backend.Check:
 		return true

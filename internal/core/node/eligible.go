@@ -190,13 +190,13 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 	}
 	s := n.checkSealAge(got, now)
 	s.oldMasterStopped = n.originOf(r.Seal).oldMasterStopped
-	n.sealing.wantTerm = s.ok && n.shouldRenewSeal(r, now.Instant)
+	n.sealing.wantTerm = s.ok && n.shouldRewriteSeal(r, now.Instant)
 	return s
 }
 
-// shouldRenewSeal reports whether a valid seal should be written again for its term or its origin.
-func (n *State) shouldRenewSeal(r *backend.Reply, now clock.Instant) bool {
-	return n.shouldRenewTerm(r, now) || n.shouldRenewOrigin(r)
+// shouldRewriteSeal reports whether a valid seal should be written again for its term or its origin.
+func (n *State) shouldRewriteSeal(r *backend.Reply, now clock.Instant) bool {
+	return n.shouldRewriteTerm(r, now) || n.shouldRewriteOrigin(r)
 }
 
 // wantSeal records that the node needs a new seal. shown classifies its current seal, and before is the time of the

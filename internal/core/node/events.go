@@ -9,7 +9,7 @@ type Event struct {
 	SealRefused  bool // the server refused to store its seal; Err says why
 	SealIgnored  bool // the server has another client's seal, which test mode ignores
 	Moved        bool // another server is the master now
-	AskOldMaster bool // the replaced master should be asked whether it has stepped down
+	AskOldMaster bool // the replaced master should be wakeOthers whether it has stepped down
 	Err          error
 }
 
@@ -31,9 +31,9 @@ func (r *reports) askOldMaster() {
 
 func (r *reports) isPending() bool { return len(r.events) > 0 || r.wakeOthers }
 
-// TakeEvents returns and clears the pending events. asked reports whether the other pipelines must be woken.
-func (n *State) TakeEvents() (events []Event, asked bool) {
-	events, asked = n.reports.events, n.reports.wakeOthers
+// TakeEvents returns and clears the pending events. wakeOthers reports whether the other pipelines must be woken.
+func (n *State) TakeEvents() (events []Event, wakeOthers bool) {
+	events, wakeOthers = n.reports.events, n.reports.wakeOthers
 	n.reports.events, n.reports.wakeOthers = nil, false
-	return events, asked
+	return events, wakeOthers
 }

@@ -69,7 +69,7 @@ var ErrReplica = errors.New("it is a replica, and a vote on it would be lost at 
 
 // addHello adds the connection check as the first call of a batch.
 func (p *Pipeline) addHello(b *Batch, now clock.Moment) {
-	b.hello, p.checked = true, now.Instant
+	b.hasHello, p.helloAt = true, now.Instant
 	b.Calls = append(b.Calls, p.n.SealCall(backend.Hello))
 }
 
@@ -94,7 +94,7 @@ func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result 
 		return p.reject(err, now, nil)
 	}
 	p.markOpen(r.Facts, now)
-	p.n.recordAttempt(p.dialBegan)
+	p.n.recordDial(p.dialBegan)
 	p.n.learnHello(r, p.hangUp, b.sentAt, now)
 	return nil
 }
@@ -136,7 +136,7 @@ func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
 		n.learnFacts(f, g.Sent, g.Answered)
 	}
 	p.markOpen(g.Reply.Facts, now)
-	p.checked, p.adopted = clock.Instant{}, true
+	p.helloAt, p.adopted = clock.Instant{}, true
 }
 
 // learnHello records a connection check that has passed. It also evaluates the seal, so that a quarantine starts early.

@@ -67,7 +67,7 @@ func (n *State) canShortenQuarantine() bool {
 	if n.origin.former.run == "" || n.origin.seal != n.seal.text || n.newSeal.needed {
 		return false
 	}
-	return n.quarantine.length > 0 && n.inquiry.next < n.quarantine.end() && n.Deployment.mayRenew()
+	return n.quarantine.length > 0 && n.inquiry.next < n.quarantine.end() && n.Deployment.mayRewriteSeal()
 }
 
 // isInquiryDue reports whether an inquiry round should begin now.
@@ -181,7 +181,7 @@ func (n *State) shorten(c backend.Call, now clock.Moment) backend.Call {
 	}
 	got, _ := seal.Parse(o.seal)
 	c.Expect, c.Value, c.Shortens = o.seal, n.FormatSeal(got.Spec, at, got.Replid), true
-	c.Term = n.termText(n.renewedEpoch(n.seal.term, n.seal.text), c.Value, now.Instant)
+	c.Term = n.termText(n.rewrittenEpoch(n.seal.term, n.seal.text), c.Value, now.Instant)
 	o.oldMasterStopped, o.seal = true, c.Value
 	c.Origin = o.text()
 	return c

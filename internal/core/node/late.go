@@ -61,7 +61,7 @@ func (p *Pipeline) judgePace(b *Batch, late bool, now clock.Moment) []Result {
 		return nil
 	}
 	hasCallersToFail := p.backoff == 0 || len(p.queue) > 0
-	if b.probes && p.Serves() && hasCallersToFail {
+	if b.followsLate && p.Serves() && hasCallersToFail {
 		return p.MarkStalled(errLate, now)
 	}
 	return nil

@@ -12,19 +12,19 @@ import (
 
 // This file looks after the ledger of cache mode, which backend/ledger.go specifies. identity.go notices its loss.
 
-// The times between sweeps of the ledger. Each goes with a closing check, and so uses the ledger and the seal. A server
+// The times between purges of the ledger. Each goes with a closing check, and so uses the ledger and the seal. A server
 // that may evict those evicts the keys that nobody has used for the longest time, which it counts in seconds. None of
 // these times limits a request.
 const (
-	sweepEvery     = time.Second
-	keenSweepEvery = 250 * time.Millisecond // in quarantine, which another eviction of the ledger would begin again
-	idleSweepEvery = 10 * time.Second       // without calls, on a server that keeps keys without a TTL
+	purgeEvery     = time.Second
+	keenPurgeEvery = 250 * time.Millisecond // in quarantine, which another eviction of the ledger would begin again
+	idlePurgeEvery = 10 * time.Second       // without calls, on a server that keeps keys without a TTL
 )
 
-var sweepScript = scripts.Load("sweep")
+var purgeScript = scripts.Load("purge")
 
-// sweeping is when the ledger is swept next, on the monotonic clock.
-type sweeping struct {
+// purging is when the ledger is purged next, on the monotonic clock.
+type purging struct {
 	due  time.Duration // with any batch that is sent
 	idle time.Duration // in a batch of its own
 
@@ -36,38 +36,38 @@ func EvictsAnyKey(f *backend.Facts) bool {
 	return Evicts(f) && !strings.HasPrefix(f.Policy, "volatile-")
 }
 
-// sweepsLedger reports whether this client looks after a ledger. One that only inspects does not.
-func (n *State) sweepsLedger() bool {
+// purgesLedger reports whether this client looks after a ledger. One that only inspects does not.
+func (n *State) purgesLedger() bool {
 	return n.Deployment.LedgerKey != "" && n.Deployment.letsPipelinesSeal()
 }
 
-// isSweepDue reports whether the next batch sweeps the ledger. busy says that the batch has callers' calls.
-func (n *State) isSweepDue(now clock.Moment, busy bool) bool {
-	if busy && now.Mono >= n.sweeping.due {
-		return n.sweepsLedger()
+// isPurgeDue reports whether the next batch purges the ledger. busy says that the batch has callers' calls.
+func (n *State) isPurgeDue(now clock.Moment, busy bool) bool {
+	if busy && now.Mono >= n.purging.due {
+		return n.purgesLedger()
 	}
-	return now.Mono >= n.sweeping.idle && n.sweepsLedger()
+	return now.Mono >= n.purging.idle && n.purgesLedger()
 }
 
-// beginSweep returns the call that removes the ledger's expired entries, and plans the next one.
-func (n *State) beginSweep(now clock.Moment) backend.Call {
-	call := backend.Evaluation{Script: sweepScript, Keys: []string{n.Deployment.LedgerKey}, Outcome: backend.Integer.Outcome}.Call("")
-	call.Resumed = n.sweeping.resumes
-	n.sweeping = sweeping{due: now.Mono + sweepEvery, idle: now.Mono + idleSweepEvery}
+// beginPurge returns the call that removes the ledger's expired entries, and plans the next one.
+func (n *State) beginPurge(now clock.Moment) backend.Call {
+	call := backend.Evaluation{Script: purgeScript, Keys: []string{n.Deployment.LedgerKey}, Outcome: backend.Integer.Outcome}.Call("")
+	call.Resumed = n.purging.resumes
+	n.purging = purging{due: now.Mono + purgeEvery, idle: now.Mono + idlePurgeEvery}
 	if EvictsAnyKey(&n.server.facts) { //mutant:ColdLedger false
-		n.sweeping.idle = n.sweeping.due
+		n.purging.idle = n.purging.due
 		if n.newSeal.needed || n.quarantine.left(now.Instant) > 0 {
-			n.sweeping.idle = now.Mono + keenSweepEvery
+			n.purging.idle = now.Mono + keenPurgeEvery
 		}
 	}
 	return call
 }
 
-// readSweep plans the next sweep for now if this one has left expired entries.
-func (n *State) readSweep(r *backend.Reply, now clock.Moment) {
-	n.sweeping.resumes = r.NoScript
+// readPurge plans the next purge for now if this one has left expired entries.
+func (n *State) readPurge(r *backend.Reply, now clock.Moment) {
+	n.purging.resumes = r.NoScript
 	if r.Result.Integer == 1 {
-		n.sweeping.due, n.sweeping.idle = now.Mono, now.Mono
+		n.purging.due, n.purging.idle = now.Mono, now.Mono
 	}
 }
 

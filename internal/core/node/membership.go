@@ -151,8 +151,8 @@ func (d *Deployment) SealsSoon() bool {
 	return d.isListVerified() || slices.ContainsFunc(d.observations, func(s observation) bool { return !s.known || s.asked < d.freshAfter })
 }
 
-// mayRenew reports whether a pipeline may rewrite a valid seal.
-func (d *Deployment) mayRenew() bool {
+// mayRewriteSeal reports whether a pipeline may rewrite a valid seal.
+func (d *Deployment) mayRewriteSeal() bool {
 	return d.letsPipelinesSeal() && d.HasQuarantine()
 }
 

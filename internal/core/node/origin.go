@@ -134,8 +134,8 @@ func (n *State) originOf(text string) origin {
 	return n.origin
 }
 
-// shouldRenewOrigin reports whether the origin of a valid seal is missing or no longer describes the server.
-func (n *State) shouldRenewOrigin(r *backend.Reply) bool {
+// shouldRewriteOrigin reports whether the origin of a valid seal is missing or no longer describes the server.
+func (n *State) shouldRewriteOrigin(r *backend.Reply) bool {
 	o, p := n.origin, n.process
 	if p.run == "" || !n.isProcessID(r.Replid) {
 		return false

@@ -28,9 +28,9 @@ type owedDelete struct {
 // isLong reports whether the delete is for long keys that may still exist.
 func (d *owedDelete) isLong() bool { return d.longUntil != 0 }
 
-// ledger holds a pipeline's owed deletes, oldest first. It is indexed by token, because a partitioned process with ten
+// owedDeletes holds a pipeline's owed deletes, oldest first. It is indexed by token, because a partitioned process with ten
 // thousand leases owes that many deletes at once.
-type ledger struct {
+type owedDeletes struct {
 	list []*owedDelete
 	of   map[string]*owedDelete // by token; excludes cancelled ones
 
@@ -39,34 +39,34 @@ type ledger struct {
 }
 
 // add records an owed delete, unless its token already has one.
-func (g *ledger) add(d owedDelete) {
-	if g.of[d.Token] != nil {
+func (ds *owedDeletes) add(d owedDelete) {
+	if ds.of[d.Token] != nil {
 		return
 	}
-	if g.of == nil {
-		g.of = make(map[string]*owedDelete)
+	if ds.of == nil {
+		ds.of = make(map[string]*owedDelete)
 	}
-	if len(g.list) >= maxOwed {
-		if oldest := g.list[0]; !oldest.cancelled {
-			delete(g.of, oldest.Token)
+	if len(ds.list) >= maxOwed {
+		if oldest := ds.list[0]; !oldest.cancelled {
+			delete(ds.of, oldest.Token)
 		}
-		g.list[0], g.list = nil, g.list[1:]
+		ds.list[0], ds.list = nil, ds.list[1:]
 	}
-	g.of[d.Token] = &d
-	g.push(&d)
+	ds.of[d.Token] = &d
+	ds.push(&d)
 }
 
 // push puts a delete at the end of the list, so that the others go first.
-func (g *ledger) push(d *owedDelete) {
-	g.list = append(g.list, d)
-	g.retries = g.retries || d.isLong() //mutant:IdleDebts false
+func (ds *owedDeletes) push(d *owedDelete) {
+	ds.list = append(ds.list, d)
+	ds.retries = ds.retries || d.isLong() //mutant:IdleDebts false
 }
 
 // take removes and returns the oldest owed delete in the list, or nil if there is none.
-func (g *ledger) take() *owedDelete {
-	for len(g.list) > 0 {
-		d := g.list[0]
-		g.list[0], g.list = nil, g.list[1:]
+func (ds *owedDeletes) take() *owedDelete {
+	for len(ds.list) > 0 {
+		d := ds.list[0]
+		ds.list[0], ds.list = nil, ds.list[1:]
 		if !d.cancelled {
 			return d
 		}
@@ -75,10 +75,10 @@ func (g *ledger) take() *owedDelete {
 }
 
 // cancel drops the owed delete of a token, because another release of the token has succeeded.
-func (g *ledger) cancel(token string) {
-	if d := g.of[token]; d != nil {
+func (ds *owedDeletes) cancel(token string) {
+	if d := ds.of[token]; d != nil {
 		d.cancelled = true
-		delete(g.of, token)
+		delete(ds.of, token)
 	}
 }
 
@@ -145,8 +145,8 @@ func (p *Pipeline) rememberLost(c lostConn) {
 
 // beginOwedRetry makes the next batch carry the owed deletes, if their retry is due.
 func (p *Pipeline) beginOwedRetry(now clock.Moment) {
-	if g := &p.owed; g.retries && !p.cleaningUp && now.Mono >= g.retryAt {
-		g.retries, g.retryAt, p.fresh = false, now.Mono+owedRetryEvery, true
+	if ds := &p.owed; ds.retries && !p.cleaningUp && now.Mono >= ds.retryAt {
+		ds.retries, ds.retryAt, p.catchesUp = false, now.Mono+owedRetryEvery, true
 	}
 }
 

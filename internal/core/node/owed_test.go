@@ -8,7 +8,7 @@ import (
 )
 
 func TestLedger(t *testing.T) {
-	var g ledger
+	var g owedDeletes
 	for i := range maxOwed + 2 {
 		g.add(owedDelete{Token: fmt.Sprint(i)})
 		g.add(owedDelete{Token: fmt.Sprint(i), Key: "again"})

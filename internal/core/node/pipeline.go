@@ -81,13 +81,13 @@ type Pipeline struct {
 
 	// The connection check of the current or last connection.
 	conn    lostConn
-	checked clock.Instant // when the last check was sent; zero if one is due
+	helloAt clock.Instant // when the last check was sent; zero if one is due
 	adopted bool          // only a shared connection's check has passed, and the pipeline's own is pending
 
 	lost       []lostConn // broken connections that may still have buffered calls, and must be killed
-	owed       ledger
+	owed       owedDeletes
 	cleaningUp bool // a batch in flight carries kills or owed deletes
-	fresh      bool // the connection is new or due for a check: send that and the owed deletes even if no call is queued
+	catchesUp  bool // the connection is new or due for a check: send that and the owed deletes even if no call is queued
 
 	hangUp bool  // send nothing more, and close the connection when its batches have returned
 	silent bool  // the oldest batch in flight is late (late.go)
@@ -106,7 +106,7 @@ type Pipeline struct {
 	backoff    time.Duration // 0 unless the node is down for callers
 	dialledAt  time.Duration // monotonic: when the last dial began
 	retryAt    time.Duration // monotonic: earliest next dial in phaseDown
-	probe      bool          // dial now, even if no call is queued or the backoff has not elapsed
+	mustDial   bool          // dial now, even if no call is queued or the backoff has not elapsed
 	progressAt time.Duration // monotonic: when the node timeout of pending calls was last restarted
 	closing    bool          // send the queued calls, and accept no more
 }
@@ -126,7 +126,7 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 		}
 	}
 	p.queue = append(p.queue, c)
-	p.probe = p.probe || p.phase == phaseDown
+	p.mustDial = p.mustDial || p.phase == phaseDown
 	return nil
 }
 
@@ -147,7 +147,7 @@ func (p *Pipeline) Next(now clock.Moment) Step {
 		p.addHello(b, now)
 		return p.send(b, now)
 	case p.isAboutToDial(), p.isRedialDue(now):
-		p.phase, p.probe, p.dropsAtDial, p.dialledAt = phaseDialing, false, p.drops, now.Mono
+		p.phase, p.mustDial, p.dropsAtDial, p.dialledAt = phaseDialing, false, p.drops, now.Mono
 		p.dialBegan = now.Instant
 		return Step{Want: WantDial}
 	}
@@ -159,7 +159,7 @@ func (p *Pipeline) isAboutToDial() bool {
 	if p.phase != phaseCold {
 		return false
 	}
-	return p.probe || len(p.queue) > 0
+	return p.mustDial || len(p.queue) > 0
 }
 
 // isRedialDue reports whether a node that is down should be dialled now.
@@ -167,7 +167,7 @@ func (p *Pipeline) isRedialDue(now clock.Moment) bool {
 	if p.phase != phaseDown {
 		return false
 	}
-	return p.probe || now.Mono >= p.retryAt
+	return p.mustDial || now.Mono >= p.retryAt
 }
 
 // hasWork reports whether the result of Next or WakeAt may have changed, after a batch has returned.
@@ -176,13 +176,13 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 	if !p.Serves() || p.closing {
 		return true
 	}
-	if len(p.queue) > 0 || p.fresh || p.slow {
+	if len(p.queue) > 0 || p.catchesUp || p.slow {
 		return true
 	}
 	if n.wantsSeal(now) || n.Deployment.shouldObserve(n.SealIndex) || p.owed.retries {
 		return true
 	}
-	_, later := n.nextSealAt()
+	_, later := n.nextUpkeepAt()
 	return later
 }
 
@@ -196,7 +196,7 @@ func (p *Pipeline) WakeAt() (time.Duration, bool) {
 	case p.n.address.waitEnd != 0:
 		return p.n.address.waitEnd, true
 	case p.phase == phaseOpen && !p.confirming:
-		at, seals := p.n.nextSealAt()
+		at, seals := p.n.nextUpkeepAt()
 		sealsFirst := seals && at < p.owed.retryAt
 		if p.owed.retries && !sealsFirst {
 			return p.owed.retryAt, true
@@ -231,7 +231,7 @@ func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 	p.phase, p.progressAt = phaseOpen, now.Mono
 	p.hangUp = p.dropsAtDial != p.drops // the dial may have gone to the old master
 	p.n.seal.passed = false             // the seal is evaluated again on every connection
-	p.fresh = true
+	p.catchesUp = true
 	if !p.slow {
 		p.markUp()
 	}
@@ -239,7 +239,7 @@ func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 
 // markUp ends a failure. The deletes that became owed during it are sent next.
 func (p *Pipeline) markUp() {
-	p.backoff, p.failure, p.fresh = 0, nil, true
+	p.backoff, p.failure, p.catchesUp = 0, nil, true
 	if !p.n.reports.up {
 		p.n.reports.up = true
 		p.n.reports.add(Event{Up: true})
@@ -299,7 +299,7 @@ func (p *Pipeline) endConnection() {
 	p.hangUp, p.silent, p.slow, p.broken, p.adopted, p.unfit = false, false, false, false, false, nil
 	if p.phase != phaseDown {
 		p.n.Deployment.forgetRunID(p.n.SealIndex)
-		p.phase, p.probe = phaseCold, true
+		p.phase, p.mustDial = phaseCold, true
 	}
 }
 

@@ -61,7 +61,7 @@ func newRig(t *testing.T, kind Kind, trip time.Duration) *rig {
 	if kind != Plain {
 		r.vouch()
 	}
-	r.p.probe = true
+	r.p.mustDial = true
 	r.connect(trip)
 	r.wants(WantNothing)
 	return r

@@ -40,7 +40,7 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 		p.recordRoundTrip(b, heldUp, now)
 		b.results = append(b.results, p.judgePace(b, late, now)...)
 	}
-	if b.hello && err == nil && p.unfit == nil {
+	if b.hasHello && err == nil && p.unfit == nil {
 		p.adopted = false
 		why := p.readHello(&b.Replies[0], b.sentAt, now)
 		if why != nil {
@@ -50,8 +50,8 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	if b.cleansUp {
 		p.readCleanup(b, now)
 	}
-	if b.sweeps {
-		n.readSweep(&b.Replies[b.outAt+len(b.Out)], now)
+	if b.purges {
+		n.readPurge(&b.Replies[b.outAt+len(b.Out)], now)
 	}
 	st := p.readChecks(b, now)
 	var again []*Call
@@ -113,7 +113,7 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 		st = p.n.readClosingCheck(&b.Replies[b.checkAt], now)
 		p.hangUp = p.hangUp || st.drop
 		if st.needsHello {
-			p.checked, p.fresh = clock.Instant{}, true
+			p.helloAt, p.catchesUp = clock.Instant{}, true
 			p.n.address.mayFailOver = true // a first replica changes the replication ID, and the connection check will tell
 		}
 	}
@@ -161,7 +161,7 @@ func (p *Pipeline) mayResume(b *Batch, i int) bool {
 func (p *Pipeline) mayAskAgain(b *Batch, i int) bool {
 	c, code := b.Out[i], b.Replies[b.outAt+i].Code
 	failed := code == backend.None || code == backend.Error
-	if failed || code == backend.Readded || !c.isChecked() {
+	if failed || code == backend.Readded || !c.needsClosingCheck() {
 		return false
 	}
 	return !c.retried && !c.hasEndedToken() && !p.isOvertaken(c, b.Out[i+1:])
@@ -225,7 +225,7 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 		if c.Owed && unsure {
 			p.oweIfNeeded(c)
 		}
-		if c.isChecked() {
+		if c.needsClosingCheck() {
 			a.Err = cmp.Or(a.Err, st.err) // keep the reply: a node that does not vote may still have the record
 		}
 	case backend.Extend:
@@ -267,7 +267,7 @@ func (p *Pipeline) readRelease(c *Call, code backend.Code, checked bool) (again 
 }
 
 // readAcquire sets the vote in a from the reply to an acquire and the closing check's verdict st. If a grant does not
-// count, its key stays until the owner ends the token: other nodes may still make the token a lease, and a late delete
+// count, its key stays until the token has ended: other nodes may still make the token a lease, and a late delete
 // would then remove a key that counts.
 func (p *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 	switch a.Code {

@@ -10,7 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file writes a node's seal: a new one with its quarantine, or a refreshed copy of a valid one.
+// This file writes a node's seal: a new one with its quarantine, or a valid one with a corrected timestamp, term or origin.
 
 // MaxSealWait is the longest backoff after a refused Seal call, and so bounds how late the client notices that the
 // server accepts writes again. The backoff starts at the refusal, so it does not depend on the round-trip time. It
@@ -33,14 +33,14 @@ func (s *newSeal) isPlannedFor(r *backend.Reply) bool {
 
 // sealing is the progress of a node's Seal calls, and the reasons for one other than a new seal.
 type sealing struct {
-	wantRead bool          // a quarantine was seen, and its remaining time must be read
-	wantTerm bool          // the seal is valid, but its term or origin must be rewritten
-	wantTime bool          // the seal is valid, but was dated in the future by a clock that was ahead
-	out      bool          // a Seal call is in flight
-	renewing bool          // the call in flight only refreshes a valid seal for other clients
-	err      error         // why the last Seal call failed
-	wait     time.Duration // the current backoff between Seal calls
-	next     clock.Instant // earliest time of the next Seal call
+	wantRead  bool          // a quarantine was seen, and its remaining time must be read
+	wantTerm  bool          // the seal is valid, but its term or origin must be rewritten
+	wantTime  bool          // the seal is valid, but was dated in the future by a clock that was ahead
+	out       bool          // a Seal call is in flight
+	rewriting bool          // the call in flight only rewrites a valid seal for other clients
+	err       error         // why the last Seal call failed
+	wait      time.Duration // the current backoff between Seal calls
+	next      clock.Instant // earliest time of the next Seal call
 }
 
 // backOff delays the next Seal call after a failed one.
@@ -56,9 +56,9 @@ func (s *sealing) endBackoff() { s.err, s.wait = nil, 0 }
 // readSealReply processes the reply to a Seal call. It backs off after a failure, because a server that is out of
 // memory, cannot save, or denies access to the key refuses every attempt immediately.
 func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
-	renewed := n.sealing.renewing
-	n.sealing.out, n.sealing.renewing = false, false
-	if renewed && r.Code == backend.Other && r.Seal == "" {
+	rewrote := n.sealing.rewriting
+	n.sealing.out, n.sealing.rewriting = false, false
+	if rewrote && r.Code == backend.Other && r.Seal == "" {
 		// The node has lost the seal. The closing check detects that too, and the state that it sets must be kept.
 		n.sealing.wantTerm, n.sealing.wantTime, n.seal.hasTime = false, false, false
 		return
@@ -80,7 +80,7 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 		}
 		return
 	}
-	if !n.newSeal.needed && !n.sealing.wantRead { // only a refresh for other clients failed; the next connection retries it
+	if !n.newSeal.needed && !n.sealing.wantRead { // only a rewrite for other clients failed; the next connection retries it
 		n.sealing.wantTerm, n.sealing.wantTime, n.seal.hasTime = false, false, false
 		return
 	}
@@ -107,12 +107,12 @@ func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 	}
 }
 
-// nextSealAt returns the monotonic time of the next deferred check, Seal call, inquiry round or sweep, or false if there
+// nextUpkeepAt returns the monotonic time of the next deferred check, Seal call, inquiry round or purge, or false if there
 // is none.
-func (n *State) nextSealAt() (time.Duration, bool) {
+func (n *State) nextUpkeepAt() (time.Duration, bool) {
 	at, ok := n.nextSealCallAt()
-	if n.sweepsLedger() && (!ok || n.sweeping.idle < at) {
-		at, ok = n.sweeping.idle, true
+	if n.purgesLedger() && (!ok || n.purging.idle < at) {
+		at, ok = n.purging.idle, true
 	}
 	checkAt, checks := n.Deployment.nextCheckAt(n.SealIndex)
 	if !checks {
@@ -124,7 +124,7 @@ func (n *State) nextSealAt() (time.Duration, bool) {
 	return at, ok
 }
 
-// nextSealCallAt is like nextSealAt, but leaves out the checks and sweeps.
+// nextSealCallAt is like nextUpkeepAt, but leaves out the checks and purges.
 func (n *State) nextSealCallAt() (time.Duration, bool) {
 	switch {
 	case n.sealing.out:
@@ -133,7 +133,7 @@ func (n *State) nextSealCallAt() (time.Duration, bool) {
 		return n.sealing.next.Mono, n.sealing.wait > 0
 	case n.canShortenQuarantine():
 		return n.inquiry.next, !n.inquiry.out
-	case n.seal.hasTime && !n.newSeal.needed && n.Deployment.mayRenew():
+	case n.seal.hasTime && !n.newSeal.needed && n.Deployment.mayRewriteSeal():
 		return n.sealTimeObsoleteAt(), true
 	}
 	return 0, false
@@ -159,7 +159,7 @@ func (n *State) wantsSeal(now clock.Moment) bool {
 		return false // the hot path: do not parse the seal unless it is needed
 	}
 	_, ok := seal.Parse(n.seal.text)
-	return ok && n.Deployment.mayRenew()
+	return ok && n.Deployment.mayRewriteSeal()
 }
 
 // beginSeal returns the Seal call that the node needs, and marks it as in flight.
@@ -183,8 +183,8 @@ func (n *State) beginSeal(now clock.Moment) backend.Call {
 	case n.sealing.wantRead:
 		return n.shorten(c, now)
 	case !n.newSeal.needed:
-		n.sealing.renewing = true
-		return n.renewSeal(c, now)
+		n.sealing.rewriting = true
+		return n.rewriteSeal(c, now)
 	}
 	return c
 }
@@ -199,11 +199,11 @@ func (n *State) sealTimeObsoleteAt() time.Duration {
 	return max(n.seal.seen.Mono+n.sealQuarantine(), n.quarantine.end())
 }
 
-// renewSeal turns c into a call that refreshes a valid seal for the benefit of other clients. It clears the timestamp
+// rewriteSeal turns c into a call that rewrites a valid seal for the benefit of other clients. It clears the timestamp
 // once we have watched the seal for a full quarantine, whichever clock wrote it. It corrects a timestamp that lies
 // after the node's own quarantine: that came from a clock that was ahead, and clients that run for less than a
 // quarantine would never see it pass.
-func (n *State) renewSeal(c backend.Call, now clock.Moment) backend.Call {
+func (n *State) rewriteSeal(c backend.Call, now clock.Moment) backend.Call {
 	got, _ := seal.Parse(n.seal.text)
 	c.Expect, c.Value = n.seal.text, n.seal.text
 	switch {
@@ -216,7 +216,7 @@ func (n *State) renewSeal(c backend.Call, now clock.Moment) backend.Call {
 		}
 		c.Value = n.FormatSeal(got.Spec, at, got.Replid)
 	}
-	c.Term = n.termText(n.renewedEpoch(n.seal.term, n.seal.text), c.Value, now.Instant)
+	c.Term = n.termText(n.rewrittenEpoch(n.seal.term, n.seal.text), c.Value, now.Instant)
 	c.Origin = n.originText(n.originOf(n.seal.text), c.Value)
 	return c
 }

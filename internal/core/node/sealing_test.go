@@ -18,7 +18,7 @@ func TestANodeThatForgotWhileItsSealWasRenewed(t *testing.T) {
 	d.EnableSealing()
 	n := NewMachine(Config{Name: "a", Deployment: d, Timeout: time.Second})
 	p := &n.Pipeline
-	p.phase, p.checked = phaseOpen, at(time.Minute).Instant
+	p.phase, p.helloAt = phaseOpen, at(time.Minute).Instant
 	n.seal.text, n.seal.replid, n.seal.passed, n.seal.hasTime = d.Spec(0).Text(time.Second, "id"), "id", true, true
 
 	now := at(time.Minute)

@@ -61,7 +61,7 @@ type State struct {
 	quarantine quarantine
 	inquiry    inquiry
 	testMode   testMode
-	sweeping   sweeping
+	purging    purging
 
 	// Its failovers.
 	confirmedAt  clock.Instant // when the last successful confirmation of the master was requested

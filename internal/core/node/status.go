@@ -198,7 +198,7 @@ func (v *Voter) Notify() { v.change(func(*Pipeline) {}) }
 
 // Start connects the node if it has not been used yet.
 func (v *Voter) Start() {
-	v.change(func(p *Pipeline) { p.probe = p.probe || !v.started })
+	v.change(func(p *Pipeline) { p.mustDial = p.mustDial || !v.started })
 }
 
 // Drop is [Pipeline.Drop].

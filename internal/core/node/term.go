@@ -112,21 +112,21 @@ func (n *State) unprovenFor(r *backend.Reply, now clock.Instant) time.Duration {
 	return max(0, n.Quarantine()-age)
 }
 
-// shouldRenewTerm reports whether the term stored with a valid seal would not convince other clients, as after a restart
+// shouldRewriteTerm reports whether the term stored with a valid seal would not convince other clients, as after a restart
 // of the sentinels or with clients that write no term.
-func (n *State) shouldRenewTerm(r *backend.Reply, now clock.Instant) bool {
+func (n *State) shouldRewriteTerm(r *backend.Reply, now clock.Instant) bool {
 	if !n.term.known {
 		return false
 	}
 	t, ok := parseTerm(r.Term, r.Seal)
 	reportedAge := n.term.reportedAge + max(0, now.Waited(n.term.at))
-	return !ok || t.epoch != n.renewedEpoch(r.Term, r.Seal) || t.at < n.clock.timeAt(now)-reportedAge.Microseconds()
+	return !ok || t.epoch != n.rewrittenEpoch(r.Term, r.Seal) || t.at < n.clock.timeAt(now)-reportedAge.Microseconds()
 }
 
-// renewedEpoch returns the epoch to write when refreshing a valid seal with the given stored term. A Cluster's epochs
+// rewrittenEpoch returns the epoch to write when rewriting a valid seal with the given stored term. A Cluster's epochs
 // only rise, so a higher stored epoch comes from a better informed client. Overwriting it would make that client start
 // a quarantine again and again. Sentinels may restart their count, so for a group our own epoch is written.
-func (n *State) renewedEpoch(term, seal string) int64 {
+func (n *State) rewrittenEpoch(term, seal string) int64 {
 	if t, ok := parseTerm(term, seal); ok && !n.IsGroup() {
 		return max(t.epoch, n.term.epoch)
 	}

@@ -35,7 +35,7 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 			stands := &backend.Reply{Seal: text, Term: TermFormat + "|7|0|" + text}
 			n.seal.text, n.seal.term, n.seal.hasTime = stands.Seal, stands.Term, true
 
-			require.Equal(t, c.want != 7, n.shouldRenewTerm(stands, now.Instant))
+			require.Equal(t, c.want != 7, n.shouldRewriteTerm(stands, now.Instant))
 			require.True(t, n.wantsSeal(now), "the end of a quarantine is written in any case")
 			call := n.beginSeal(now)
 			written, ok := parseTerm(call.Term, call.Value)

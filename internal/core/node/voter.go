@@ -174,7 +174,7 @@ func (v *Voter) change(f func(p *Pipeline)) {
 	p := &v.state.Pipeline
 	f(p)
 	v.abortIfDue()
-	starts := p.probe && !p.closing
+	starts := p.mustDial && !p.closing
 	if v.started || starts {
 		v.wakeDriver()
 	}
@@ -225,7 +225,7 @@ func (v *Voter) driveHere() {
 // drive stops after one step and leaves any remaining work to the driver goroutine.
 func (v *Voter) drive(inline bool) (wake time.Duration) {
 	for stepped := false; ; stepped = true {
-		t := v.nextTurn(inline, stepped)
+		t := v.nextTask(inline, stepped)
 		deliverAll(t.Cancelled)
 		switch {
 		case t.leaves:
@@ -246,8 +246,8 @@ func (v *Voter) drive(inline bool) (wake time.Duration) {
 	}
 }
 
-// turn is a step of the pipeline, with what the driver needs to perform it without the mutex.
-type turn struct {
+// task is a step of the pipeline, with what the driver needs to perform it without the mutex.
+type task struct {
 	Step
 	conn   backend.Conn
 	reads  bool          // WantSend: the driver reads the replies itself
@@ -257,8 +257,8 @@ type turn struct {
 	wake   time.Duration // if idle: the time until the pipeline must be woken
 }
 
-// nextTurn returns the pipeline's next step. A caller that drives inline and has already stepped gets no further step.
-func (v *Voter) nextTurn(inline, stepped bool) (t turn) {
+// nextTask returns the pipeline's next step. A caller that drives inline and has already stepped gets no further step.
+func (v *Voter) nextTask(inline, stepped bool) (t task) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	p, now := &v.state.Pipeline, clock.Quick(v.clock)
@@ -385,11 +385,11 @@ func (v *Voter) update(f func(p *Pipeline, now clock.Moment) []Result) {
 // goroutine that is reporting already, so that "down" never overtakes the "up" that follows it.
 func (v *Voter) reportEvents() (reported bool) {
 	var events []Event
-	var asked bool
+	var wakeOthers bool
 	v.mu.Lock()
 	if !v.reporting {
-		events, asked = v.state.TakeEvents()
-		reported = len(events) > 0 || asked
+		events, wakeOthers = v.state.TakeEvents()
+		reported = len(events) > 0 || wakeOthers
 		v.reporting = reported
 	}
 	closing := v.state.Pipeline.closing
@@ -411,7 +411,7 @@ func (v *Voter) reportEvents() (reported bool) {
 			v.watcher.OnEvent(v, event)
 		}
 	}
-	if asked {
+	if wakeOthers {
 		v.watcher.OnObserved()
 	}
 	return true

@@ -116,7 +116,7 @@ func TestALoneCallerWaitsForNobody(t *testing.T) {
 			r.submit(probe())
 		}
 		v := &Voter{state: r.n, clock: clock.System()}
-		require.Equal(t, gathers, v.nextTurn(false, false).yields)
+		require.Equal(t, gathers, v.nextTask(false, false).yields)
 	}
 }
 
