@@ -46,13 +46,21 @@ func (d Destination) Succeeds(old Destination) bool { return d.former != "" && d
 
 // address is what is known about where a Plain node's address leads.
 type address struct {
-	mayFailOver bool          // the server takes part in replication
-	currentID   string        // the server that the address led to last
-	granting    Destination   // the last of those servers that accepted writes
-	left        []string      // the IDs of earlier such servers, oldest first
-	returnedAt  clock.Instant // when the address led back to the current server; zero if it did not, or a quarantine ago
-	probedAt    clock.Instant // when the pipeline's last probe began
-	waitEnd     time.Duration // monotonic: when a batch stops waiting for that probe; 0 if none waits
+	// mayFailOver says that the server takes part in replication, so that batches wait for a recent probe. Each
+	// connection check decides that anew. An unexplained change of the replication ID sets it until the next check.
+	mayFailOver bool
+
+	// The servers that the address has led to. recordDestination updates these for each new connection, be it the
+	// pipeline's or a probe. While returnedAt is set, the server is in a quarantine that only this client knows of.
+	// endReturn ends it.
+	currentID  string        // the server that the address led to last
+	granting   Destination   // the last of those servers that accepted writes
+	left       []string      // the IDs of earlier such servers, oldest first
+	returnedAt clock.Instant // when the address led back to the current server; zero if it did not
+
+	// The pipeline's last probe. Each call of Next clears waitEnd, and sets it again if a batch still waits.
+	probedAt clock.Instant // when the probe began
+	waitEnd  time.Duration // monotonic: when a batch stops waiting for the probe; 0 if none waits
 }
 
 // isProbed reports whether the pipeline confirms a Plain node.

@@ -10,7 +10,12 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file builds a pipeline's batches. replies.go processes their replies.
+// This file decides when an open pipeline sends, and what goes into each batch; start at nextBatch. replies.go processes
+// the replies.
+//
+// The calls that are queued share one write and one closing check, so the cost of that check does not grow with the
+// callers. The pipeline's upkeep travels in the same batches. Whether a call is still wanted is decided here, just
+// before its bytes are written, since its token may have ended while it was queued.
 
 // NearLink is the round-trip time up to which only one batch is in flight at a time. On so fast a link, the write and
 // the closing check are a large part of the cost, so calls finish sooner if they wait and share the next batch. On a
@@ -21,25 +26,31 @@ const NearLink = 300 * time.Microsecond
 const spareBatches = 8
 
 // Batch is a group of calls that are sent in one write, and their replies. It contains, in this order and each only if
-// needed: a connection check, kills, owed deletes, the callers' calls, a purge, a seal, and the closing check.
+// needed: a connection check, kills, owed deletes, the callers' calls, a purge, a seal, and the closing check. The kills
+// and deletes come early, so that no key that a broken connection has left refuses a caller. The closing check comes
+// last, so that it shows whatever the server has lost before any of the calls.
 type Batch struct {
+	// Calls is fixed once the batch is sent. The driver then fills in Replies, which has the same length.
 	Calls   []backend.Call
-	Replies []backend.Reply // filled in by the driver
-	Out     []*Call         // the callers' calls; Out[i] corresponds to Calls[outAt+i]
+	Replies []backend.Reply
 
-	sentAt      clock.Instant
-	isGreeting  bool          // the batch is only the connection check of a new connection
-	hasHello    bool          // Calls[0] is a connection check
-	followsLate bool          // the batch was sent after a late reply
-	alone       bool          // no other batch was in flight on the connection
-	unprobed    bool          // the batch would have waited for a probe, had the server been known to take part in replication
-	purges      bool          // the call after the callers' calls purges the ledger
-	cleansUp    bool          // the batch has kills or owed deletes
-	owed        []*owedDelete // the owed deletes, whose calls start at owedAt
-	results     []Result
-
+	// Where the parts are in Calls. buildBatch records that for Replied.
+	hasHello        bool          // Calls[0] is a connection check
+	isGreeting      bool          // that check is all, and is the first of a new connection
+	cleansUp        bool          // the batch has kills or owed deletes
+	owed            []*owedDelete // the owed deletes, whose calls start at owedAt
+	Out             []*Call       // the callers' calls; Out[i] corresponds to Calls[outAt+i]
+	purges          bool          // the call after the callers' calls purges the ledger
 	owedAt, outAt   int
-	sealAt, checkAt int // indexes in Calls; -1 if absent
+	sealAt, checkAt int // -1 if absent
+
+	// How things stood when the batch was sent. Its replies are judged by these, and not by what holds when they come.
+	sentAt      clock.Instant
+	followsLate bool // the reply before it was late; if this one is too, the node is down for callers (judgePace)
+	alone       bool // the connection had no other batch in flight, as far as is known: buckets share theirs (wasLate)
+	unprobed    bool // a Plain node had no recent probe; if the server turns out to replicate, the votes do not count
+
+	results []Result // the answers, which Replied collects
 }
 
 // newBatch returns an empty batch.
@@ -68,7 +79,7 @@ func (p *Pipeline) recycle(b *Batch) {
 
 // send marks a batch as in flight, and returns the step that sends it.
 func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
-	if ledgerKey := p.n.Deployment.LedgerKey; ledgerKey != "" {
+	if ledgerKey := p.n.Deployment.LedgerKey; ledgerKey != "" { // in cache mode every call goes through the ledger
 		for i := range b.Calls {
 			b.Calls[i].LedgerKey = ledgerKey
 		}
@@ -91,7 +102,32 @@ func (p *Pipeline) hasRoom() bool {
 	return !p.isNear() && len(p.out) < backend.MaxBatches && p.inFlight < maxInFlight
 }
 
-// nextBatch returns the next step of an open pipeline.
+// upkeep is what is due on a node, whether or not a caller wants anything of it.
+type upkeep struct {
+	purge bool // remove the expired entries of the ledger (ledger.go)
+	seal  bool // send a Seal call (sealing.go)
+	check bool // send the closing check, even if no vote needs it
+}
+
+// dueUpkeep returns the upkeep for a batch that is built now.
+func (p *Pipeline) dueUpkeep(now clock.Moment) upkeep {
+	n := p.n
+	testsPace := p.slow && !p.closing // only a reply in time ends a stall, and callers' calls are held back until then
+	purge := !p.closing && n.isPurgeDue(now, len(p.queue) > 0)
+	return upkeep{purge: purge, seal: n.wantsSeal(now), check: n.wantsCheck(now) || testsPace || purge}
+}
+
+// needsBatch reports whether there is a reason to send. A check that is due waits for the batches in flight, since one
+// of them may bring it.
+func (p *Pipeline) needsBatch(due upkeep) bool {
+	checksNow := due.check && len(p.out) == 0
+	hasUpkeep := due.seal || p.hasCatchUpCalls() || checksNow
+	return hasUpkeep || p.hasSendable()
+}
+
+// nextBatch returns the next step of an open pipeline: a batch, or an inquiry or a confirmation to begin in the
+// background. After those two the driver calls Next again at once. So a confirmation delays a batch only if the last one
+// is too old for the batch's votes to count.
 func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	n := p.n
 	if n.isInquiryDue(now) && !p.closing {
@@ -101,44 +137,21 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		return Step{}
 	}
 	p.beginOwedRetry(now)
-	testsPace := p.slow && !p.closing
-	purges := !p.closing && n.isPurgeDue(now, len(p.queue) > 0)
-	observes, seals := n.wantsCheck(now) || testsPace || purges, n.wantsSeal(now)
-	checksNow := observes && len(p.out) == 0
-	hasUpkeep := seals || p.hasCatchUpCalls() || checksNow
+	due := p.dueUpkeep(now)
 	switch {
-	case !p.hasSendable() && !hasUpkeep:
+	case !p.needsBatch(due): // an idle pipeline does not confirm its master either
 		p.catchesUp = false
 		return Step{}
 	case p.isConfirmDue(now):
 		p.confirming, p.confirmAt = true, now.Mono+n.confirmEvery()
-		n.address.probedAt = now.Instant
+		n.address.probedAt = now.Instant // a Plain node's confirmation is a probe
 		return Step{Want: WantConfirm}
 	case p.mustAwaitConfirmation(now) && !p.closing: // during Close, releases are sent anyway, and no vote counts
 		p.limitProbeWait(now)
 		return Step{}
 	}
-	b := p.newBatch()
-	b.unprobed = n.Kind == Plain && p.lacksProbe(now)
-	if p.helloAt == (clock.Instant{}) || now.Since(p.helloAt) > factsAge {
-		p.addHello(b, now)
-	}
-	if p.isCleanupDue() {
-		p.addOwed(b, now)
-	}
-	p.catchesUp = false
-	votes, cancelled := p.addWaiting(b, now)
-	b.purges = purges
-	if purges {
-		b.Calls = append(b.Calls, n.beginPurge(now))
-	}
-	if seals {
-		b.sealAt, b.Calls = len(b.Calls), append(b.Calls, n.beginSeal(now))
-	}
-	if votes || observes {
-		b.checkAt, b.Calls = len(b.Calls), append(b.Calls, n.closingCheck(b.hasHello))
-	}
-	if len(b.Calls) == 0 {
+	b, cancelled := p.buildBatch(due, now)
+	if len(b.Calls) == 0 { // all calls were cancelled
 		p.recycle(b)
 		return Step{Cancelled: cancelled}
 	}
@@ -147,7 +160,33 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	return step
 }
 
-// hasCatchUpCalls reports whether a fresh connection has a connection check, kills or owed deletes to send.
+// buildBatch returns a batch with the queued calls and the upkeep that is due, and the answers to the calls that need not
+// be sent.
+func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled []Result) {
+	n := p.n
+	b = p.newBatch()
+	b.unprobed = n.Kind == Plain && p.lacksProbe(now)
+	if p.helloAt == (clock.Instant{}) || now.Since(p.helloAt) > factsAge {
+		p.addHello(b, now)
+	}
+	if p.isCleanupDue() {
+		p.addOwed(b, now)
+	}
+	p.catchesUp = false
+	hasVotes, cancelled := p.addWaiting(b, now)
+	if due.purge {
+		b.purges, b.Calls = true, append(b.Calls, n.beginPurge(now))
+	}
+	if due.seal {
+		b.sealAt, b.Calls = len(b.Calls), append(b.Calls, n.beginSeal(now))
+	}
+	if hasVotes || due.check {
+		b.checkAt, b.Calls = len(b.Calls), append(b.Calls, n.closingCheck(b.hasHello))
+	}
+	return b, cancelled
+}
+
+// hasCatchUpCalls reports whether a connection check, kills or owed deletes are to be sent without waiting for a caller.
 func (p *Pipeline) hasCatchUpCalls() bool {
 	if !p.catchesUp {
 		return false
@@ -155,7 +194,8 @@ func (p *Pipeline) hasCatchUpCalls() bool {
 	return p.helloAt == clock.Instant{} || len(p.lost)+len(p.owed.of) > 0
 }
 
-// isCleanupDue reports whether the next batch carries the kills and owed deletes, if there are any.
+// isCleanupDue reports whether the next batch carries the kills and owed deletes, if there are any. A batch of mere upkeep
+// does not, unless it is to catch up or follows a late reply.
 func (p *Pipeline) isCleanupDue() bool {
 	if p.cleaningUp {
 		return false
@@ -164,10 +204,12 @@ func (p *Pipeline) isCleanupDue() bool {
 }
 
 // addWaiting moves calls from the queue into b. It returns whether any of them needs the closing check, and the answers
-// to those that no longer need to be sent.
+// to those that no longer need to be sent. The calls that a late connection holds back (holdsBack) stay at the head of
+// the queue, in their order.
 func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled []Result) {
 	quarantined := p.n.QuarantineAnswer(now) // the quarantine may have been detected after the calls were queued
-	seen, held, heldRequeued := 0, 0, 0
+	seen := 0                                // calls of the queue
+	held, heldRequeued := 0, 0               // those of them that stay, and those of these that have been sent before
 	b.outAt = len(b.Calls)
 	for _, c := range p.queue {
 		if len(b.Out) == maxBatch {
@@ -185,7 +227,7 @@ func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled
 			cancelled = append(cancelled, Result{c, *quarantined})
 		case !p.isNeedless(c):
 			check = p.add(b, c, now) || check
-		case c.Op == backend.Release:
+		case c.Op == backend.Release: // an undo with nothing to undo
 			cancelled = append(cancelled, Result{c, Answer{Code: backend.Gone}})
 		default:
 			cancelled = append(cancelled, Result{c, Answer{Vote: vote.Failed, Err: ErrCancelled}})
@@ -204,18 +246,20 @@ func (p *Pipeline) isNeedless(c *Call) bool {
 		return false
 	}
 	if c.Op == backend.Extend && c.Seq < c.Token.Newest.Load() {
-		return true
+		return true // a later round has replaced it
 	}
 	switch c.Op {
 	case backend.Acquire, backend.Extend, backend.Raise, backend.Ticket:
 		return c.Token.Ended.Load() //mutant:SendsAfterEnd false // promise P8, checked just before the bytes are written
 	case backend.Release:
-		return c.Undo && !c.Token.Sent[p.n.Index]
+		return c.Undo && !c.Token.Sent[p.n.Index] // the node has none of its keys
 	}
 	return false
 }
 
-// add appends c to the batch, and reports whether c needs the closing check.
+// add appends c to the batch, and reports whether c needs the closing check. It builds the server's call from the token
+// as that is now. It also notes in the token what the node may store from now on, which decides about its deletes: Sent,
+// that there may be a key, and LongUntil, until when a long one may last.
 func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 	b.Out = append(b.Out, c)
 	if c.Own != nil {
@@ -246,7 +290,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		}
 		t.Sent[p.n.Index] = true
 		check = true
-	case backend.Raise:
+	case backend.Raise: // the write-back of a fencing token
 		f := t.Proposal
 		k.Fencing = backend.Fencing{FenceKey: f.Key, Fence: f.Value, FenceTTL: f.Keep, Limit: f.Limit}
 		//mutant:FarWriteBack k.Limit = 1 << 53
@@ -254,7 +298,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 	case backend.Extend:
 		k.TTL, k.Label, k.MarkKey = c.TTL, t.Label, backend.MarkKey(t.Key, t.ID)
 		if c.OnlyMine { //mutant:AdoptsAbsent false
-			k.MarkKey = t.Key
+			k.MarkKey = t.Key // the script then takes every absent key for one that Break has deleted
 		}
 		if c.TTL > p.n.Deployment.MaxTTL {
 			t.LongUntil.Store(max(t.LongUntil.Load(), int64(now.Mono+c.TTL)))
@@ -272,10 +316,10 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 			//mutant:ReleaseDeletes k.QueueKey = ""
 		}
 		if restore := p.n.Deployment.restoreCall(t); restore != nil {
-			k = *restore
+			k = *restore // a failed Redeem gives the keys back to the ticket
 		}
 	case OpRecheck:
-		// Only the closing check is needed. The Probe is a placeholder that keeps the replies aligned with the calls.
+		// Only the closing check is needed. This read of the key is a placeholder that keeps the replies aligned with the calls.
 		k = backend.Call{Op: backend.Probe, Key: t.Key}
 		check = true
 	}

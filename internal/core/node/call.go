@@ -19,6 +19,7 @@ const OpRecheck backend.Op = 255
 // Call is one request in a pipeline. If it has a Token, the pipeline builds the backend call from Op and the token's
 // keys. Otherwise Own holds the backend call.
 type Call struct {
+	// The request, as its caller has made it. The pipeline changes only Op, from a Release to OpRecheck.
 	Op    backend.Op
 	Node  int32
 	Seq   uint32 // the caller's round number, returned with the answer
@@ -28,14 +29,17 @@ type Call struct {
 	Sink  Sink          // receives the answer; may be nil
 	set   *CallSet      // the set that the call belongs to; nil for a single call
 
+	// How the caller wants it handled.
+	Renews   bool // this Extend keeps a lease alive, so the node timeout does not end it
+	Patient  bool // if the node is down, wait for the next dial instead of failing fast
+	Owed     bool // resend Own, like an owed delete, until the node has run it
+	OnlyMine bool // this Extend does not set an absent key
+	Undo     bool // this Release undoes a failed attempt, and is skipped if nothing was sent to the node
+
+	// What has happened to it. The pipeline sets these (replies.go, late.go), and never clears them.
 	resumed   bool // an earlier run met NOSCRIPT
-	retried   bool // the single retry is used up, by a broken connection or a Stale extend
+	retried   bool // the single retry is used up: by a broken connection, a connection check or a Stale extend
 	abandoned bool // the caller has been told that the node is silent; the reply only updates the pipeline
-	Renews    bool // this Extend keeps a lease alive, so the node timeout does not end it
-	Patient   bool // if the node is down, wait for the next dial instead of failing fast
-	Owed      bool // resend Own, like an owed delete, until the node has run it
-	OnlyMine  bool // this Extend does not set an absent key
-	Undo      bool // this Release undoes a failed attempt, and is skipped if nothing was sent to the node
 }
 
 // hasEndedToken reports whether the call belongs to an attempt or a lease that has ended.

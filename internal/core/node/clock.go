@@ -10,7 +10,8 @@ import (
 
 // This file estimates a node's clock and round-trip time.
 
-// serverClock is the estimate of a node's clock.
+// serverClock is the estimate of a node's clock. Only correctTime sets it: at each connection check, and when a reply
+// shows that the estimate is off.
 type serverClock struct {
 	at     clock.Instant // the local instant that corresponds to micros
 	micros int64         // the node's TIME at that instant in µs, corrected by later replies
@@ -22,7 +23,7 @@ func (c *serverClock) timeAt(at clock.Instant) int64 {
 	return c.micros + (at.Mono - c.at.Mono).Microseconds()
 }
 
-// pace is how quickly a node answers.
+// pace is how quickly a node answers. recordRoundTrip updates it for each complete batch.
 type pace struct {
 	rtt         roundTrip
 	lastTrip    time.Duration // how long the last batch took

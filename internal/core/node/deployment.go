@@ -14,12 +14,15 @@ import (
 // Deployment holds the state that all pipelines of a Locker share. It checks that the nodes are N different servers,
 // and that none of them has a foreign seal.
 type Deployment struct {
+	// The settings, which do not change once a call has been submitted.
 	Mode       string
 	N          int
 	List       int // the version of the list of nodes
 	MaxTTL     time.Duration
 	Reader     diag.Reader   // whom the errors advise
 	Quarantine time.Duration // seal.Quarantine(MaxTTL)
+	Groups     []int         // nodes with equal values may share a server, as the buckets of one Cluster do; may be nil
+	Names      []string
 	// The keys of the seal, the quarantine and the term. Only servers that can fail over have a term.
 	SealKey, QuarantineKey, termKey string
 	originKey                       string // "" with best effort, which has no quarantine; in test mode, the key of the seal's copy
@@ -27,16 +30,18 @@ type Deployment struct {
 	LedgerKey                       string // "" except in cache mode
 	ListsKey                        string // where clients record which list of nodes they use
 
+	// What the pipelines have found, by Config.SealIndex. Each writes only its own element, and reads all. freshAfter and
+	// quarantineEnd only move forward. mu guards these, and is taken after a Voter's mutex.
 	mu            sync.Mutex
 	observations  []observation // the last observation of each node
 	freshAfter    time.Duration // monotonic: observations from before this time do not count for sealing
 	quarantineEnd time.Duration // monotonic end of a quarantine for an earlier setting's longer leases
 	runIDs        []string      // of the servers that are currently connected
-	Groups        []int         // nodes with equal values may share a server, as the buckets of one Cluster do; may be nil
-	Names         []string
 	foreign       []foreignSeal
 
-	nForeign       atomic.Int32 // number of foreign seals that block all votes; read without mu on the hot path
+	// These are read without mu. The first two summarize the above for the hot path, and change only under mu. The last two
+	// are never cleared.
+	nForeign       atomic.Int32 // number of foreign seals that block all votes
 	needsAttention atomic.Bool  // a node needs a seal, or has a foreign one
 	manualSeals    atomic.Int32 // number of Init or Reseal calls in progress, during which pipelines write no seals
 	wasInUse       atomic.Bool  // a node has voted, or has shown a seal that this client did not write

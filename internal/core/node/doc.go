@@ -5,6 +5,27 @@
 // is known about the server. The [Pipeline] queues calls, returns the next I/O step, and is told the result. A [Machine]
 // holds both. The Pipeline consults and updates the State, and the State cannot reach the Pipeline.
 //
+// # Words
+//
+//   - A call is one request, and a batch is the calls that are sent in one write (batch.go). The driver is whoever
+//     performs a pipeline's steps.
+//   - A token is the value of one attempt's or lease's keys. A key is long if its TTL exceeds the max TTL.
+//   - The connection check (Hello) asks a server what it is: on each new connection, and once a minute. The closing check
+//     ends a batch; see below.
+//   - A confirmation is a lookup that shows that the server is still the master. A probe is the confirmation of a plain
+//     address: a new connection, which shows where the address leads.
+//   - A Cluster divides the locks among buckets. Each bucket lives in one slot, and is a node with its own seal. Its
+//     owner is the master that serves the slot.
+//   - An epoch is the number by which sentinels or a Cluster order their masters. The term is the epoch that is stored
+//     with a seal. The lag is for how long a replaced master may still grant locks.
+//   - An inquiry asks the other servers of a group for proof that a quarantine may be shorter.
+//   - A delete is owed until the server has confirmed it. A kill closes one of our broken connections on the server.
+//   - The ledger is the key with which cache mode restores evicted keys. A purge removes its expired entries.
+//   - Leases are renewed, and seals are rewritten.
+//
+// Promises (P8) and hazards (H12) are listed in docs/design/guards.md. A comment that begins with "mutant:" says how a
+// test turns the guard beside it off.
+//
 // # What makes an answer a vote
 //
 // Every batch that may contain a vote ends with a closing check, which reads the server's role, replication ID and seal

@@ -29,18 +29,27 @@ type eligibility struct {
 	drop             bool // close the connection: it does not lead to the current master
 }
 
-// lastSeal is the seal that was read last.
+// lastSeal is the seal that the node was last known to have.
 type lastSeal struct {
-	text        string
-	replid      string
-	term        string        // the term that was stored with the seal
-	read        clock.Instant // when the seal key was last read, present or not; zero if never
-	seen        clock.Instant // when this exact seal was first read
-	after       clock.Instant // the last read before this seal appeared; zero if unknown
-	passed      bool          // the seal's quarantine is known to be over; evaluated once per seal and connection
-	hasTime     bool          // the seal has a timestamp, for which other clients may have to wait
-	recheckTerm bool          // the next check must compare the term again
-	asked       time.Duration // monotonic time at which the reply now being read was requested
+	// The seal. readOwnSeal records it from a check, and readSealReply from the reply to a Seal call. A check that finds
+	// no valid seal leaves it as it is. seen and after bound its age by our own clock (checkSealAge). They change with every
+	// new seal, but not with a mere correction of this one.
+	text   string
+	replid string
+	term   string        // the term that was stored with the seal
+	seen   clock.Instant // when the seal was first read
+	after  clock.Instant // the last read before it appeared; zero if unknown
+
+	// What has been concluded. While passed is set and recheckTerm is not, a check that shows the same seal again is
+	// accepted unread (isStillAccepted). endQuarantine sets passed. A new connection, another seal or a doubt about the
+	// master clears it. A lookup that may have missed a failover sets recheckTerm, and the next full read clears it.
+	passed      bool // the seal's quarantine is known to be over
+	recheckTerm bool // the next check must compare the term again
+	hasTime     bool // the seal has a timestamp, for which other clients may have to wait
+
+	// The latest read, whatever it has shown.
+	read  clock.Instant // when the seal key was last read, present or not; zero if never
+	asked time.Duration // monotonic time at which the reply now being read was requested
 }
 
 // isStillAccepted reports whether the seal was accepted, and the check r shows that nothing has changed since.

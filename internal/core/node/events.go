@@ -13,7 +13,8 @@ type Event struct {
 	Err          error
 }
 
-// reports holds what the Voter has yet to pass to its Watcher.
+// reports holds what the Voter has yet to pass to its Watcher. Any step may add to events and wakeOthers, and TakeEvents
+// empties both. markUp sets up, and failQueued clears it.
 type reports struct {
 	events     []Event
 	wakeOthers bool // the other pipelines must be woken, to read their seals or to write one

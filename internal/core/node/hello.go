@@ -13,7 +13,8 @@ import (
 // This file handles the connection check (backend.Hello), which runs before a connection carries any call, and again
 // once a minute.
 
-// server is what the server has reported about itself.
+// server is what the server has reported about itself. learnFacts updates it with each connection check that passes, and
+// readCleanup updates killRefused.
 type server struct {
 	known       bool          // a connection check has passed
 	facts       backend.Facts // from the latest connection check

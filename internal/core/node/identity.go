@@ -91,7 +91,8 @@ func (d *Deployment) CacheAdvice() string {
 // VolatileAdvice is the advice for a server that may evict the ledger.
 const VolatileAdvice = "set maxmemory-policy volatile-lru, which keeps keys that have no TTL"
 
-// eviction is what checks have shown about the server's eviction of keys.
+// eviction is what checks have shown about the server's eviction of keys. addEvictions updates possible and inSeal.
+// causedQuarantine lasts from the check that plans a new seal until endQuarantine.
 type eviction struct {
 	possible         bool // the server may evict keys
 	causedQuarantine bool // an eviction caused the current quarantine
@@ -162,7 +163,7 @@ func evictions(replid string) int64 {
 // MinReplicasAdvice names the settings that make an isolated master stop accepting writes.
 const MinReplicasAdvice = "set min-replicas-to-write to one less than the number of its replicas, at least 1, and min-replicas-max-lag to at most 10, on every server of the group"
 
-// replication is what connection checks have shown about the server's replication.
+// replication is what the last connection check has shown about the server's replication (learnReplicas).
 type replication struct {
 	wasReplica    bool // the server is a promoted replica outside a Cluster, so its old master may still grant locks
 	scriptsBypass bool // scripts can write even when min-replicas-to-write blocks plain commands

@@ -53,13 +53,16 @@ const (
 	fullyReplicated        // the old master is demoted, and the new master has every lock that it granted
 )
 
-// inquiry is the progress of the inquiry about the current quarantine.
+// inquiry is the progress of the inquiry about the current quarantine. readOrigin starts it afresh for a new master.
 type inquiry struct {
-	out   bool          // a WantInquiry is in progress
-	wait  time.Duration // the backoff after the last round; 0 before the first round
-	next  time.Duration // earliest monotonic time of the next round
-	found proof         // the proof that the next Seal call applies
-	of    string        // the seal that found applies to
+	// The rounds, one at a time. beginInquiry sets out. Inquired clears it, and lengthens the pause before the next.
+	out  bool
+	wait time.Duration // the pause after the last round; 0 before the first has ended
+	next time.Duration // monotonic: the earliest time of the next round
+
+	// The result of the last round. shorten uses it once, and only if the node still has that seal.
+	found proof
+	of    string // the seal that found applies to
 }
 
 // canShortenQuarantine reports whether the node is in a quarantine that another inquiry round may shorten.

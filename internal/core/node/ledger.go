@@ -12,7 +12,8 @@ import (
 
 // This file looks after the ledger of cache mode, which backend/ledger.go specifies. identity.go notices its loss.
 
-// The times between purges of the ledger. Each goes with a closing check, and so uses the ledger and the seal. A server
+// The times between purges, which remove the ledger's expired entries.
+// Each purge goes with a closing check, and so uses the ledger and the seal. A server
 // that may evict those evicts the keys that nobody has used for the longest time, which it counts in seconds. None of
 // these times limits a request.
 const (
@@ -23,7 +24,8 @@ const (
 
 var purgeScript = scripts.Load("purge")
 
-// purging is when the ledger is purged next, on the monotonic clock.
+// purging is when the ledger is purged next, on the monotonic clock. beginPurge moves both times on, and readPurge brings
+// them back to now if expired entries are left.
 type purging struct {
 	due  time.Duration // with any batch that is sent
 	idle time.Duration // in a batch of its own

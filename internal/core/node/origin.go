@@ -61,6 +61,7 @@ func sealedID(text string) string { return bareID(text[strings.LastIndexByte(tex
 
 // process is a server process as seen by one connection check. Only such a check ties a replication ID to a process: a
 // closing check does not show the run_id, and a proxy may keep the connection open while its server restarts.
+// readOrigin replaces it.
 type process struct {
 	run, replid string
 	former      string // master_replid2

@@ -28,13 +28,18 @@ type owedDelete struct {
 // isLong reports whether the delete is for long keys that may still exist.
 func (d *owedDelete) isLong() bool { return d.longUntil != 0 }
 
-// owedDeletes holds a pipeline's owed deletes, oldest first. It is indexed by token, because a partitioned process with ten
-// thousand leases owes that many deletes at once.
+// owedDeletes holds a pipeline's owed deletes. It is indexed by token, because a partitioned process with ten thousand
+// leases owes that many deletes at once.
 type owedDeletes struct {
-	list []*owedDelete
-	of   map[string]*owedDelete // by token; excludes cancelled ones
+	// of has every delete that is owed, from add until it is done, cancelled or dropped. Each is also either in list or in
+	// the batch in flight: take moves it there, and push brings it back if it must be sent again. A cancelled delete leaves
+	// of at once, and list when take reaches it.
+	of   map[string]*owedDelete // by token
+	list []*owedDelete          // oldest first
 
-	retries bool          // a long delete has joined the list since the last retry
+	// Short keys soon expire, so their deletes wait for a caller's call or a new connection. Long ones are also retried
+	// by an idle pipeline: push sets retries, and beginOwedRetry clears it and moves retryAt.
+	retries bool
 	retryAt time.Duration // monotonic: the earliest next retry
 }
 

@@ -24,7 +24,7 @@ const (
 	phaseDialing               // a dial is in progress
 	phaseGreeting              // connected; the connection check is due or in flight
 	phaseOpen                  // the connection carries calls
-	phaseDown                  // the last attempt failed; calls fail fast until a dial succeeds
+	phaseDown                  // the last dial or connection failed; calls fail fast until a dial succeeds
 )
 
 // These limits bound the memory that an unresponsive node can consume.
@@ -71,44 +71,73 @@ type Step struct {
 type Pipeline struct {
 	n *State
 
-	phase      phase
+	// phase is where the connection stands. Next begins a dial from phaseCold or phaseDown. Dialled leads on to
+	// phaseGreeting, and markOpen to phaseOpen. markDown leads to phaseDown from any of them. A connection that ends
+	// for another reason leads back to phaseCold (endConnection). Callers' calls are sent only in phaseOpen.
+	phase phase
+	// closing is set by Voter.Close, and never cleared. An open connection still sends the queued calls, but nothing is
+	// dialled, confirmed or accepted any more.
+	closing bool
+
+	// The calls. From Submit until its answer, a call is either in queue or in one batch of out. nextBatch moves it into
+	// a batch, and Replied answers it or puts it back into queue. Replies come in the order of sending, so out is oldest
+	// first.
 	queue      []*Call
-	requeued   int      // number of calls at the head of queue that have been sent before
-	out        []*Batch // batches in flight, oldest first
-	inFlight   int      // number of calls in out
-	delivering int      // number of batches whose answers the driver is still delivering
-	spare      []*Batch
+	requeued   int // how many calls at the head of queue have been sent before; further ones are put behind these
+	out        []*Batch
+	inFlight   int      // the number of callers' calls in out
+	delivering int      // the number of batches that have left out, and whose answers the Voter is still delivering
+	spare      []*Batch // empty, for reuse
 
-	// The connection check of the current or last connection.
-	conn    lostConn
-	helloAt clock.Instant // when the last check was sent; zero if one is due
-	adopted bool          // only a shared connection's check has passed, and the pipeline's own is pending
+	// The connection check (hello.go). markOpen records conn, which outlasts its connection so that a break can add it
+	// to lost. addHello sets helloAt; zeroing it makes the next batch carry a check.
+	conn    lostConn      // how the server knows the connection
+	helloAt clock.Instant // when the last check was sent
+	adopted bool          // the connection came with a check of its own (adopt), and the pipeline's has not returned yet
 
+	// What the server may have kept against our will (owed.go). markBroken adds to lost, and a release that the server
+	// has not confirmed adds to owed. readCleanup removes from both. They outlast connections, and at most one batch in
+	// flight carries them.
 	lost       []lostConn // broken connections that may still have buffered calls, and must be killed
 	owed       owedDeletes
 	cleaningUp bool // a batch in flight carries kills or owed deletes
-	catchesUp  bool // the connection is new or due for a check: send that and the owed deletes even if no call is queued
+	// catchesUp makes the pipeline send a due connection check, the kills and the owed deletes without waiting for a
+	// caller's call. A new connection, the end of a failure, a retry of long deletes or a doubt about the server's
+	// identity sets it, and nextBatch clears it.
+	catchesUp bool
 
+	// What is wrong with the current connection. endConnection clears all of these. Only silent and slow can also end
+	// while the connection stays: silent with the next reply, and slow with a reply that comes in time (late.go).
 	hangUp bool  // send nothing more, and close the connection when its batches have returned
-	silent bool  // the oldest batch in flight is late (late.go)
+	silent bool  // the oldest batch in flight has had no reply for the node timeout
 	slow   bool  // the last reply was late
-	broken bool  // a batch has failed on the connection
-	unfit  error // why the votes still in flight on the connection do not count
+	broken bool  // a batch has failed on the connection; implies hangUp
+	unfit  error // why the votes still in flight on the connection do not count; implies hangUp
 
-	drops, dropsAtDial int           // number of calls of Drop: so far, and when the dial began
-	dialBegan          clock.Instant // when that was
+	// The dials. Next notes the time and the count of drops when a dial begins. If the count has changed by the time the
+	// connection opens, it may lead to an old master, and is closed at once.
+	mustDial    bool          // dial even if no call is queued or retryAt has not come; cleared when the dial begins
+	drops       int           // how often Drop has been called
+	dropsAtDial int           // drops when the last dial began
+	dialBegan   clock.Instant // when the last dial began
 
-	confirming bool          // a WantConfirm is in progress
-	confirmAt  time.Duration // earliest monotonic time of the next confirmation, unless calls are waiting for it
+	// The confirmation of the master (failover.go). nextBatch begins one at a time, and Confirmed ends it.
+	confirming bool
+	confirmAt  time.Duration // monotonic: the earliest start of the next one, unless calls are waiting for it
 
-	failure    error         // why the last connection or dial failed or is late; nil while a connection answers
-	breaks     int           // connections that have broken since the last complete batch
-	backoff    time.Duration // 0 unless the node is down for callers
-	dialledAt  time.Duration // monotonic: when the last dial began
-	retryAt    time.Duration // monotonic: earliest next dial in phaseDown
-	mustDial   bool          // dial now, even if no call is queued or the backoff has not elapsed
-	progressAt time.Duration // monotonic: when the node timeout of pending calls was last restarted
-	closing    bool          // send the queued calls, and accept no more
+	// Whether the node is down for callers, which it is exactly while backoff is above 0. Submit then answers most calls
+	// at once, with failure. markDown sets backoff when there is no usable connection, and MarkStalled when a dial or a
+	// connection is late and goes on. So the node can be down for callers in any phase. Only markUp clears backoff and
+	// failure.
+	backoff   time.Duration // the pause between dials, which doubles with each that fails
+	failure   error         // why the node is down; also set after a break or a late reply that has not taken it down yet
+	breaks    int           // how many connections have broken since the last complete batch
+	dialledAt time.Duration // monotonic: when the last dial began, or the open connection was given up
+	retryAt   time.Duration // monotonic: dialledAt plus backoff, when the next dial is due in phaseDown
+
+	// progressAt is the monotonic time from which the node timeout of the waiting calls counts (Patience). Whatever they
+	// had to wait for moves it: a new connection, a confirmation, a batch ahead of them, or their own rerun.
+	progressAt time.Duration
 }
 
 // Submit queues a call and returns nil. If the call can be rejected immediately, Submit returns its answer instead.

@@ -23,14 +23,18 @@ type OldMaster struct {
 }
 
 // Predecessors tracks the masters that were replaced since the last quarantine ended. It is a state machine without
-// connection or clock.
+// connection or clock. endQuarantine empties it.
 type Predecessors struct {
-	seen       bool          // a replacement was observed; nothing is known about unobserved ones
-	Active     []OldMaster   // the old masters that may still grant locks
-	overflowed bool          // there were more than MaxOld
-	pending    int           // number of queries in progress
-	outdated   []OldMaster   // replaced since those queries began, so their answers may be from an earlier failover
-	Next       clock.Instant // earliest time of the next queries
+	// The old masters. Add adds one, and EndQuery removes one that has stepped down. seen and overflowed stay set. An
+	// empty Active proves something only if seen is set and overflowed is not (AllRetired).
+	Active     []OldMaster // the old masters that may still grant locks
+	seen       bool        // a replacement was observed; nothing is known about unobserved ones
+	overflowed bool        // there were more than MaxOld
+
+	// The queries. BeginQueries starts one for each old master, and no further ones until EndQuery has ended all.
+	pending  int           // how many are in progress
+	outdated []OldMaster   // replaced since those queries began, so their answers may be from an earlier failover
+	Next     clock.Instant // the earliest time of the next queries
 }
 
 // MaxOld is the most old masters that are tracked. With more, no extend counts until the quarantine ends.
@@ -74,7 +78,8 @@ func (p *Predecessors) EndQuery(of OldMaster, retired bool) {
 	}
 }
 
-// naming says since when the sentinels have named the current master.
+// naming says since when the sentinels have named the current master. ConfirmMaster restarts since at a new master, a new
+// epoch or a gap in the confirmations. The checks keep the other two fields up to date.
 type naming struct {
 	since     clock.Instant // when the first of an unbroken series of confirmations ended
 	replid    string        // the replication ID that the server showed last

@@ -11,7 +11,8 @@ import (
 
 // This file says how long a node's quarantine lasts. sealing.go starts it, and reason.go explains it.
 
-// quarantine is what the server last reported of its quarantine key.
+// quarantine is what the server last reported of its quarantine key. A connection check and the reply to a Seal call
+// replace it. A closing check shows only whether the key exists.
 type quarantine struct {
 	from   clock.Instant // when the remaining quarantine was last read
 	length time.Duration // the remaining quarantine at that time

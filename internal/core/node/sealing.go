@@ -17,7 +17,8 @@ import (
 // is also the interval of the checks while a seal waits for the other nodes.
 const MaxSealWait = time.Second
 
-// newSeal is the seal that is to replace a missing or invalid one.
+// newSeal is the seal that is to replace a missing or invalid one. wantSeal plans it, and the other fields mean something
+// only while needed is set. That ends when a Seal call succeeds, or a check shows that another client has written a seal.
 type newSeal struct {
 	needed     bool          // a new seal must be written
 	expect     string        // the text that the new seal replaces
@@ -31,16 +32,23 @@ func (s *newSeal) isPlannedFor(r *backend.Reply) bool {
 	return s.needed && s.expect == r.Seal && s.replid == r.Replid
 }
 
-// sealing is the progress of a node's Seal calls, and the reasons for one other than a new seal.
+// sealing is the progress of a node's Seal calls. Besides writing a new seal, such a call can read a quarantine, shorten
+// it, or rewrite a valid seal for the benefit of other clients.
 type sealing struct {
-	wantRead  bool          // a quarantine was seen, and its remaining time must be read
-	wantTerm  bool          // the seal is valid, but its term or origin must be rewritten
-	wantTime  bool          // the seal is valid, but was dated in the future by a clock that was ahead
-	out       bool          // a Seal call is in flight
-	rewriting bool          // the call in flight only rewrites a valid seal for other clients
-	err       error         // why the last Seal call failed
-	wait      time.Duration // the current backoff between Seal calls
-	next      clock.Instant // earliest time of the next Seal call
+	// The reasons for a call other than a new seal. Checks and inquiries set them, and a call that succeeds clears all.
+	// A rewrite that fails is not repeated, since no vote of ours depends on it.
+	wantRead bool // a quarantine was seen, and its remaining time must be read
+	wantTerm bool // the seal is valid, but its term or origin must be rewritten
+	wantTime bool // the seal is valid, but was dated in the future by a clock that was ahead
+
+	// The call in flight, of which there is at most one: from beginSeal until readSealReply.
+	out       bool
+	rewriting bool // it only rewrites a valid seal
+
+	// The backoff after a failed call, from backOff until endBackoff. err and wait are set only in between.
+	err  error         // why the last call failed
+	wait time.Duration // doubles with each failure
+	next clock.Instant // the earliest time of the next call
 }
 
 // backOff delays the next Seal call after a failed one.

@@ -38,12 +38,13 @@ type Config struct {
 func (c Config) IsGroup() bool { return c.Kind == Sentinel || c.Kind == Endpoint }
 
 // State holds what is known about a node's server: its identity, whether its votes count, and the offset of its clock.
-// Like a Pipeline, it is a state machine without goroutine or clock. The Voter's mutex guards it.
+// Like a Pipeline, it is a state machine without goroutine or clock. The Voter's mutex guards it. It outlasts the
+// connections, so each part describes the server that answered last. The type of each part says what changes it.
 type State struct {
 	Config
 	reports reports
 
-	// The server.
+	// The server. Most of this comes from the connection checks (hello.go), and may be up to a minute old.
 	server      server
 	process     process
 	clock       serverClock
@@ -51,9 +52,11 @@ type State struct {
 	eviction    eviction
 	replication replication
 
-	// Its seal and quarantine.
+	// Its seal and quarantine. Every check brings the seal to readSeal (eligible.go), which either accepts it into seal
+	// or plans a newSeal. sealing sends the Seal call, whose reply starts quarantine, and inquiry may shorten that. Outside
+	// best effort and test mode, an acquire counts only if no newSeal is needed and seal.passed is set.
 	seal       lastSeal
-	origin     origin // the origin that was read last
+	origin     origin // the origin that was read last; it may belong to another seal (originOf)
 	originRead string // the text from which origin was parsed
 	newSeal    newSeal
 	reason     reason
@@ -63,7 +66,8 @@ type State struct {
 	testMode   testMode
 	purging    purging
 
-	// Its failovers.
+	// Its failovers. Lookups of the master update these (failover.go, owner.go), and for a Plain node its new connections
+	// (address.go). Except on a Plain node, no answer counts once confirmedAt is more than ConfirmationTTL ago.
 	confirmedAt  clock.Instant // when the last successful confirmation of the master was requested
 	naming       naming        // for a Sentinel group
 	address      address       // for a Plain node

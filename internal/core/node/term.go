@@ -22,14 +22,23 @@ const TermFormat = "t1"
 
 // term is the epoch under which the server is currently the master.
 type term struct {
-	known       bool // false for a server that does not fail over
-	epoch       int64
-	from        int64         // epochs before this one belong to an earlier master
-	at          clock.Instant // when the sentinels had answered, or the Cluster's masters were asked
-	age         time.Duration // lower bound on how long the server had been the master by then
-	reportedAge time.Duration // that age as the sentinels reported it, which is less after they restart
+	// known is set by the first confirmation, so it stays false for a server that does not fail over.
+	known bool
 
-	// The remaining fields apply to a bucket.
+	// A new seal is stored with epoch. A seal that was stored with less than from is invalid, since another master may
+	// have come after it. from is never above epoch. For a Sentinel group each lookup sets both to the same value (learn).
+	// For a bucket from stays behind while only the owner's epoch rises (owner.go). For an endpoint they come from the
+	// seals (learnEndpointTerm).
+	epoch int64
+	from  int64
+
+	// For how long the server has been the master, as of the last lookup. Only sentinels can forget that, so for any other
+	// node both ages are clock.Longest.
+	at          clock.Instant // when the sentinels had answered, or the Cluster's masters were asked
+	age         time.Duration // a lower bound; it keeps growing while this client follows the master without a gap
+	reportedAge time.Duration // the age as the sentinels reported it, which is less after they restart
+
+	// For a bucket. Both are updated when it connects, and read by ruleOutFailover.
 	elsewhere int64 // the epoch of the last other owner that this client has seen; the bucket may have lost locks there
 	replicas  int   // how many replicas the Cluster lists for the owner
 }

@@ -27,7 +27,7 @@ const (
 	copiedFor = 24 * time.Hour // longer than a test run; a client that stays longer is a real service
 )
 
-// testMode is what test mode has concluded from other clients' seals.
+// testMode is what test mode has concluded from other clients' seals. Neither field is ever cleared.
 type testMode struct {
 	err    error // why test mode refuses the node
 	warned bool  // the SealIgnored event has been emitted

@@ -21,33 +21,47 @@ import (
 
 // Voter sends calls to one node and delivers their answers. It is safe for concurrent use.
 type Voter struct {
+	// These are set before the first call, and never change.
 	dialer   backend.Dialer
 	follower Follower // nil if nothing follows the node
 	clock    clock.Source
 	watcher  Watcher
 	buckets  *buckets // for a Cluster's vote; nil for any other node
 
-	serves      atomic.Bool // the pipeline is open, and not late; readable without mu
+	// These can be read without mu. The first two are copies of the state, which update makes; receive sets the third.
+	serves      atomic.Bool // the pipeline is open, and not late
 	needsSeal   atomic.Bool
 	lostRenewal atomic.Bool // the connection of the last renewal ended before its reply
 
-	ctx    context.Context // for dials and lookups; cancelled by Close
+	// The Voter's goroutines. Close cancels ctx, and waits for wg.
+	ctx    context.Context // for dials and lookups
 	cancel context.CancelFunc
 	kick   chan struct{} // passes the claimed pipeline to the driver goroutine
 	wg     sync.WaitGroup
 
-	mu          sync.Mutex // guards the fields below, except state.Config
-	state       *Machine
+	mu    sync.Mutex // guards the fields below, except state.Config
+	state *Machine
+
+	// The connections (connect.go). dial sets conn and watchdog, and a WantHangUp clears conn. replaceBy leaves a
+	// connection in second, which the next dial takes unless the master has changed meanwhile.
 	conn        backend.Conn    // nil if not connected
 	watchdog    *hedge.Watchdog // of conn; the goroutine that drives may read it without mu
-	second      dialled         // replaces a silent conn, at the next WantDial
-	secondDrops int             // the pipeline's drops for which second is usable
-	reporting   bool            // a goroutine is reporting events to the watcher
-	started     bool            // the driver goroutine has been started
-	driven      bool            // a goroutine has claimed the pipeline
-	unread      int             // number of batches left for the receiver goroutine to read
-	receiving   bool            // the receiver goroutine is running
-	busy        bool            // the last batch had several calls, so more are likely to follow
+	second      dialled
+	secondDrops int // the pipeline's drops for which second is usable
+
+	// Who drives. Only the goroutine that has set driven (claim) may call Pipeline.Next. It either passes the claim on
+	// through kick, or gives it up under mu once Next has nothing to do. So a call that is queued meanwhile is never
+	// overlooked.
+	driven  bool
+	started bool // the driver goroutine has been started, by the first claim
+	busy    bool // the last batch had several calls, so more are likely to follow
+
+	// Who reads. While receiving is set, the receiver goroutine reads all replies, which keeps them in order. send starts
+	// it, and takeUnread ends it when unread is 0.
+	receiving bool
+	unread    int // the number of batches left for the receiver goroutine to read
+
+	reporting bool // a goroutine is reporting events to the watcher; only one does at a time (reportEvents)
 }
 
 // Watcher holds the callbacks for a node's events. They are called without any mutex of the node held.
