@@ -36,6 +36,7 @@ func breaches(path string, text []byte) ([]string, error) {
 		s.locks()
 		s.checkOwnerBorder()
 		s.checkPhase()
+		s.checkHeaders()
 	}
 	return s.bad, nil
 }
@@ -116,6 +117,29 @@ func (s *source) checkPhase() {
 
 func isPhase(e ast.Expr) bool { return strings.HasSuffix(types.ExprString(e), ".Phase") }
 
+// checkHeaders keeps changes out of the if and switch headers of the state machines of node and waiters, where a reader
+// looks only for what is tested. It cannot see what a call in a declaration or a condition changes.
+func (s *source) checkHeaders() {
+	if !strings.HasPrefix(s.path, "internal/core/node/") && !strings.HasPrefix(s.path, "internal/core/waiters/") {
+		return
+	}
+	ast.Inspect(s.file, func(n ast.Node) bool {
+		var header ast.Stmt
+		switch n := n.(type) {
+		case *ast.IfStmt:
+			header = n.Init
+		case *ast.SwitchStmt:
+			header = n.Init
+		}
+		assignment, ok := header.(*ast.AssignStmt)
+		declares := ok && assignment.Tok == token.DEFINE
+		if header != nil && !declares {
+			s.addf(header.Pos(), "this header changes something: give that a line of its own")
+		}
+		return true
+	})
+}
+
 // receiverOf returns the name and the type of a method's receiver, or "" for any other declaration.
 func receiverOf(d ast.Decl) (name, ofType string) {
 	f, ok := d.(*ast.FuncDecl)
@@ -170,6 +194,10 @@ func TestStyleRulesRejectBadInput(t *testing.T) {
 		"a Locker takes the mutex":     {"shutdown.go", "package p\nfunc (l *Locker) f(o *owner) { g(&o.mu) }\n", "o.mu crosses"},
 		"an owner's method in another": {"ticket.go", "package p\nfunc (o *owner) f() { g(&o.mu) }\n", "o.mu crosses"},
 		"the root assigns a phase":     {"release.go", "package p\nfunc f() { n, s.Phase = 1, 2 }\n", "assigns a Phase"},
+
+		"a header declares":     {"internal/core/node/a.go", "package p\nfunc f() { if n := p.n; n > 0 {} }\n", ""},
+		"a header assigns":      {"internal/core/node/a.go", "package p\nfunc f() { if p.n = 1; ok {} }\n", "header changes"},
+		"a header makes a call": {"internal/core/waiters/a.go", "package p\nfunc f() { switch l.remove(); {} }\n", "header changes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bad, err := breaches(c.path, []byte(c.text))

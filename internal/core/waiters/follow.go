@@ -59,6 +59,7 @@ func (ls *Lines[L, W]) findGroup(li *line[L, W]) {
 func (ls *Lines[L, W]) regroup(li *line[L, W], now time.Duration) {
 	var place anchorPlace
 	if li.waitsAtAnchor() {
+		li.fixNumber()
 		place = anchorPlace{anchorLock{li.names[li.anchor], li.Bucket}, li.number()}
 	}
 	left := li.place.lock
@@ -66,7 +67,8 @@ func (ls *Lines[L, W]) regroup(li *line[L, W], now time.Duration) {
 		return
 	}
 	ls.leaveGroup(li)
-	if li.place = place; place == (anchorPlace{}) {
+	li.place = place
+	if place == (anchorPlace{}) {
 		ls.lead(li, now)
 	} else {
 		ls.joinGroup(li, now)
@@ -88,7 +90,8 @@ func (ls *Lines[L, W]) joinGroup(li *line[L, W], now time.Duration) {
 	}
 	at, _ := slices.BinarySearchFunc(g.lines, li, compareLines)
 	g.lines, li.group = slices.Insert(g.lines, at, li), g
-	if g.callers += len(li.Callers); at > 0 {
+	g.callers += len(li.Callers)
+	if at > 0 {
 		ls.follow(li)
 		return
 	}
@@ -148,7 +151,8 @@ func (li *line[L, W]) entryCallers() int {
 
 // setVerdict records why the callers of li have to wait, and those of its group.
 func (li *line[L, W]) setVerdict(verdict error) {
-	if li.verdict = verdict; li.group != nil {
+	li.verdict = verdict
+	if li.group != nil {
 		li.group.verdict = verdict
 	}
 }

@@ -32,7 +32,8 @@ func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	t := h.Token
-	if delete(ls.memos, memo{t.Name, asked}); t.Shared {
+	delete(ls.memos, memo{t.Name, asked})
+	if t.Shared {
 		return
 	}
 	if t.Several == nil {
@@ -64,7 +65,8 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 		}
 		if li.Kind == Exclusive {
 			s := ls.situation(li, ls.now())
-			if p := li.BeforeRelease(s, li.Want == h.served); p != nil {
+			p := li.BeforeRelease(s, li.Want == h.served)
+			if p != nil {
 				ls.sendPoll(li, p)
 			}
 		}
@@ -76,7 +78,8 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 	}
 	for _, key := range h.Token.LockKeys() {
 		c := QueueCall(backend.Yield, key, bucket)
-		if c.Token, c.TTL = h.Token.ID, ls.yieldTime(); wanted {
+		c.Token, c.TTL = h.Token.ID, ls.yieldTime()
+		if wanted {
 			// An asking process that is first in the queue gets the lock at once. One outside may need two round
 			// trips to join.
 			c.Channel, c.CounterKey, c.TTL = ls.subs.channel, backend.QueueCounterPrefix+key, c.TTL+clock.CeilMillis(ls.set.Timeout)

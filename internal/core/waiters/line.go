@@ -162,7 +162,7 @@ func (l *Line[T]) BeforeRelease(s *Situation, served bool) *Poll {
 	if served {
 		l.MarkServed(s.Now)
 	}
-	if l.written != 0 && l.written != l.number() {
+	if l.hasStaleEntry() {
 		return l.beginPoll(s)
 	}
 	l.forgetAnswers()
@@ -193,7 +193,8 @@ func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	c.Trying, l.backoff = false, loss.Backoff
 	l.trying--
 	if loss.Refused {
-		if l.pollAfterMiss(now); l.failed && l.Kind != Permit { // the polls fail, so fall back on the backoff
+		l.pollAfterMiss(now)
+		if l.failed && l.Kind != Permit { // the polls fail, so fall back on the backoff
 			l.planTry(now, loss.Backoff)
 			l.anchor = NoAnchor // another lock may be in the way, so the followers must not wait for this line
 		}
@@ -207,7 +208,8 @@ func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	if loss.RetryAfter > 0 {
 		pause = min(pause, loss.RetryAfter+time.Millisecond)
 	}
-	if l.planTry(now, pause); l.written != 0 {
+	l.planTry(now, pause)
+	if l.written != 0 {
 		l.shortenBackoff(now) // others may be waiting for this caller
 	}
 	pollsSucceed := !l.failed && l.answeredAt > c.failedAt
@@ -241,7 +243,8 @@ func (l *Line[T]) shortenBackoff(now time.Duration) {
 // AckReport records the caller's response to a Report: its backoff, and in again whether it has removed the obstacle,
 // in which case the line polls at once.
 func (l *Line[T]) AckReport(backoff time.Duration, again bool, now time.Duration) {
-	if l.backoff = backoff; again {
+	l.backoff = backoff
+	if again {
 		l.earlyPollAt = now
 	}
 }
@@ -265,10 +268,12 @@ func (l *Line[T]) Next(s *Situation) (step Step[T]) {
 		l.forgetAnswers()
 	}
 	step.Report = l.takeReport(s)
+	l.planFirstPoll(s)
 	if l.pollDue(s) <= s.Now {
 		step.Poll = l.beginPoll(s)
 	}
-	if step.At = l.pollDue(s); !s.HeldLocally && l.trying == 0 {
+	step.At = l.pollDue(s)
+	if !s.HeldLocally && l.trying == 0 {
 		step.At = min(step.At, l.tryAt)
 	}
 	return step
@@ -283,17 +288,33 @@ func (l *Line[T]) choose(s *Situation) (try []*Caller[T], notify int) {
 	case l.trying > 0 && oneAtATime:
 		return nil, 0
 	case l.tryAt <= s.Now && l.trying == 0:
-		if l.Kind == Permit && !l.pickAnyPermit(s) {
-			return nil, 0
+		if l.Kind == Permit {
+			return l.pickAnyPermit(s), 0
 		}
 		return l.Callers[:1], 0
 	case l.tryAt != Never && l.wakes < l.quorum:
 		return nil, 0 // the backoff is not over
-	case l.written != 0 && l.written != l.number(): //mutant:DepartedTurn false
-		return nil, 0 // the entry still has the number of a caller that left
-	case l.Kind == Permit:
+	}
+	return l.chooseByTurn(s)
+}
+
+// chooseByTurn is choose for a line that tries only if it has the turn.
+func (l *Line[T]) chooseByTurn(s *Situation) (try []*Caller[T], notify int) {
+	if l.HasEntry() {
+		l.fixNumber() // a poll in flight must not change the number that is compared here
+	}
+	if l.hasStaleEntry() { //mutant:DepartedTurn false
+		return nil, 0 // the turn would be that of a caller that has left
+	}
+	if l.Kind == Permit {
 		return l.pickPermits(s)
-	case !l.checkTurn(s):
+	}
+	mayTry := l.isOpen()
+	if l.Kind == Multi {
+		mayTry = l.moveAnchor(mayTry, s)
+	}
+	switch {
+	case !mayTry:
 		return nil, 0
 	case l.Kind == Shared:
 		return slices.DeleteFunc(slices.Clone(l.Callers), func(c *Caller[T]) bool { return c.Trying }), 0
@@ -308,6 +329,7 @@ func (l *Line[T]) beginTry(c *Caller[T]) {
 	switch {
 	case l.Kind == Permit && c.Permit != l.anchor:
 	case l.written != 0 && l.number() != 0:
+		l.fixNumber()
 		c.Turn = &token.Turn{Who: l.Who, Number: l.number()}
 		//mutant:DepartedTurn c.Turn.Number = l.written
 	case l.offer != 0 || l.Fair || l.Kind == Shared:

@@ -151,7 +151,8 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) 
 	li, now := w.Data.line, ls.now()
 	matters := w.Trying || w == li.Callers[0]
 	li.countArrivals(-1)
-	switch li.Remove(w, won, now); {
+	li.Remove(w, won, now)
+	switch {
 	case len(li.Callers) == 0:
 		ls.removeLine(li, now)
 	case won && li.Kind == Exclusive && ls.holderOf(li) == nil: // no RemoveHolder will follow to resume the others
@@ -188,7 +189,8 @@ func (ls *Lines[L, W]) removeLine(li *line[L, W], now time.Duration) {
 		ls.leadGroup(left, now)
 	}
 	ls.withdraw(li)
-	if li.next = nil; li.entry == nil && len(ls.unused) < maxUnused && cap(li.Callers) <= 2 {
+	li.next = nil
+	if li.entry == nil && len(ls.unused) < maxUnused && cap(li.Callers) <= 2 {
 		ls.unused = append(ls.unused, li)
 	}
 }
@@ -278,7 +280,8 @@ func (li *line[L, W]) signalJoined() {
 		w := li.Callers[i]
 		if w.Full > 0 {
 			Notify(w.Data.Signal)
-		} else if w.Data.joinSignaled = joined; joined {
+		} else if joined {
+			w.Data.joinSignaled = true
 			Notify(w.Data.Joined)
 		}
 	}
@@ -288,7 +291,8 @@ func (ls *Lines[L, W]) setTimer(li *line[L, W], at, now time.Duration) {
 	if at == Never || at >= li.timerAt { // a timer that fires early does no harm
 		return
 	}
-	if li.timerAt = at; li.timer != nil {
+	li.timerAt = at
+	if li.timer != nil {
 		li.timer.Reset(at - now)
 		return
 	}
@@ -324,7 +328,8 @@ func (ls *Lines[L, W]) NextMove(w *Waiter[L, W]) (m Move[L]) {
 		m.Full, m.Report = w.Full, data.report
 	}
 	data.handedLease, data.report = nil, nil
-	if data.blocked = m == (Move[L]{}); data.blocked && data.Signal == nil {
+	data.blocked = m == (Move[L]{})
+	if data.blocked && data.Signal == nil {
 		data.Signal = make(chan struct{}, 1)
 	}
 	return m
@@ -371,7 +376,8 @@ func (ls *Lines[L, W]) Entries(name string) (joined []string, callers int) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for li := ls.byName[name]; li != nil; li = li.next {
-		if callers += len(li.Callers); li.HasEntry() && li.HasJoined() {
+		callers += len(li.Callers)
+		if li.HasEntry() && li.HasJoined() {
 			joined = append(joined, li.Who)
 		}
 	}

@@ -92,16 +92,16 @@ func (l *Line[T]) takeUnclaimed(free []int, ahead int, s *Situation) (permits []
 	return permits
 }
 
-// pickAnyPermit assigns a random permit to the first caller when no quorum could be read. It reports whether any permit
-// was left to try.
-func (l *Line[T]) pickAnyPermit(s *Situation) bool {
+// pickAnyPermit assigns a random permit to the first caller when no quorum could be read. It returns that caller, or
+// nobody if no permit is left to try.
+func (l *Line[T]) pickAnyPermit(s *Situation) (try []*Caller[T]) {
 	permits := l.freePermits(0, s.Now)
 	if len(permits) == 0 {
 		l.tryAt = Never
-		return false
+		return nil
 	}
 	l.Callers[0].Permit = permits[int(s.Random%MaxLocks)%len(permits)]
-	return true
+	return l.Callers[:1]
 }
 
 // watchPermits makes the first line of a semaphore also queue for a permit whose holder changed between two polls.
@@ -111,7 +111,8 @@ func (l *Line[T]) watchPermits() {
 		return
 	}
 	before := l.holders
-	if l.holders = nil; l.written == 0 || !l.isNext() {
+	l.holders = nil
+	if l.written == 0 || !l.isNext() {
 		l.anchor = NoAnchor
 		return
 	}
@@ -131,7 +132,8 @@ func (l *Line[T]) avoidPermit(permit int, d, now time.Duration) {
 	if l.avoid == nil {
 		l.avoid = make(map[int]time.Duration)
 	}
-	if l.avoid[permit] = now + min(d, EntryLife); l.NoWait {
+	l.avoid[permit] = now + min(d, EntryLife)
+	if l.NoWait {
 		l.avoid[permit] = Never
 	}
 }

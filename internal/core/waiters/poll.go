@@ -100,11 +100,18 @@ func (l *Line[T]) isNumberedByNodes(c *Caller[T]) bool { return l.Fair || c.aski
 // here from the last offer: it is the nodes' time when the caller arrived, or when its process last had the turn.
 func (l *Line[T]) number() int64 {
 	c := l.Callers[0]
-	if c.number == 0 && l.offer != 0 && !l.isNumberedByNodes(c) {
-		c.number = l.offer + (max(c.Since, l.servedAt, l.firstAnsweredAt) - l.answeredAt).Microseconds()
+	if c.number != 0 || l.offer == 0 || l.isNumberedByNodes(c) {
+		return c.number
 	}
-	return c.number
+	return l.offer + (max(c.Since, l.servedAt, l.firstAnsweredAt) - l.answeredAt).Microseconds()
 }
+
+// fixNumber stores the first caller's number before it is used. Each offer would give a slightly different one, and the
+// entry would have to be written again after every poll.
+func (l *Line[T]) fixNumber() { l.Callers[0].number = l.number() }
+
+// hasStaleEntry reports whether the entry on the nodes has another number than the first caller.
+func (l *Line[T]) hasStaleEntry() bool { return l.HasEntry() && l.written != l.number() }
 
 // isOutdated reports whether a poll is needed to update the entry on the nodes, or to get a number for a caller.
 func (l *Line[T]) isOutdated() bool {
@@ -119,19 +126,27 @@ func (l *Line[T]) isOutdated() bool {
 	return renumbered || counterBehind || anchorMoved
 }
 
-// pollDue returns when the next poll is due. For a line behind a local holder it also schedules the first poll.
+// awaitsHandOver reports whether the first caller is likely to be handed the lease of this process, which needs no node.
+func (l *Line[T]) awaitsHandOver(s *Situation) bool {
+	return s.HeldLocally && !l.isNumberedByNodes(l.Callers[0])
+}
+
+// planFirstPoll makes a line that awaits a hand-over poll eventually, so that operators see its callers too.
+func (l *Line[T]) planFirstPoll(s *Situation) {
+	if l.pollAt == Never && l.awaitsHandOver(s) {
+		l.pollAt = s.Now + PollEvery
+	}
+}
+
+// pollDue returns when the next poll is due.
 func (l *Line[T]) pollDue(s *Situation) time.Duration {
 	if l.polling {
 		return l.pollAt
 	}
-	idle := s.HeldLocally && !l.isNumberedByNodes(l.Callers[0]) // a hand-over is likely, and needs no node
 	readyToJoin := l.written == 0 && l.offer != 0
 	//mutant:NoPoll if l.HasJoined() { return l.earlyPollAt }
 	switch {
-	case idle && l.pollAt == Never:
-		l.pollAt = s.Now + PollEvery // poll eventually, so that operators see these callers too
-		return l.pollAt
-	case idle && !readyToJoin:
+	case l.awaitsHandOver(s) && !readyToJoin:
 		return l.pollAt
 	case l.trying == len(l.Callers):
 		return l.pollAt
@@ -153,12 +168,14 @@ func (l *Line[T]) beginPoll(s *Situation) *Poll {
 		}
 	}
 	l.forgetAnswers()
-	if l.seq++; l.woken == nil {
+	l.seq++
+	if l.woken == nil {
 		l.woken, l.legacy = make([]bool, l.nodes), make([]bool, l.nodes)
 	}
 	l.views, l.answers = make([]*View, l.nodes), 0
 	l.polling, l.reported = true, false
 	l.pollAt, l.earlyPollAt = s.Now+max(PollEvery, 3*s.RoundTrip), Never
+	l.fixNumber()
 	switch n := l.number(); {
 	case l.failed && s.Now-l.answeredAt > EntryTTL(s.RoundTrip):
 		l.written = 0 // on the few nodes that it reaches, the entry would only deny others a quorum
@@ -205,7 +222,8 @@ func (l *Line[T]) HandleWakeUp(node int, s *Situation) {
 	}
 	l.woken[node] = true
 	l.earlyPollAt = min(l.earlyPollAt, s.Now+wakeSpread(s))
-	if l.wakes++; l.wakes == l.quorum {
+	l.wakes++
+	if l.wakes == l.quorum {
 		l.earlyPollAt, l.misses = s.Now, 0
 	}
 }
@@ -226,7 +244,8 @@ func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
 	l.views[node] = v
 	switch {
 	case v.Err == nil:
-		if l.answers++; l.answers == l.quorum {
+		l.answers++
+		if l.answers == l.quorum {
 			l.assignNumbers(now)
 			l.hasRival = l.count(func(v *View) bool { return showsRival(&v.QueuePosition, l.HasEntry()) }) > 0
 			l.watchPermits()
@@ -262,7 +281,8 @@ func (l *Line[T]) giveUpPoll(now time.Duration) {
 // above those of the fair callers.
 func (l *Line[T]) assignNumbers(now time.Duration) {
 	l.polling, l.pollAt = false, now+l.interval
-	if l.joined = l.written != 0; l.joined {
+	l.joined = l.written != 0
+	if l.joined {
 		l.shortenBackoff(now) // others may be waiting for this line
 	}
 	var offer, counter int64

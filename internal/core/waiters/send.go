@@ -22,7 +22,8 @@ func (ls *Lines[L, W]) makeEntry(li *line[L, W]) {
 	for _, name := range li.names {
 		e.Keys = append(e.Keys, ls.set.Prefix+name)
 	}
-	if e.Queues = slices.Clone(e.Keys); li.Kind != Multi {
+	e.Queues = slices.Clone(e.Keys)
+	if li.Kind != Multi {
 		e.Queues = append(e.Queues, ls.set.Prefix+li.name)
 	}
 	li.entry, li.Who, ls.byWho[e.Who] = e, e.Who, li
@@ -66,7 +67,8 @@ func (g *viewBuilder) Answered(c *node.Call, a *node.Answer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.view.Add(g.kind, &g.calls[c.Seq], a)
-	if g.pending--; g.pending == 0 {
+	g.pending--
+	if g.pending == 0 {
 		go g.finish()
 	}
 }

@@ -87,7 +87,8 @@ func (s *Subscriptions) shouldSubscribe(i int) bool {
 // goroutine.
 func (s *Subscriptions) listen(i int, to backend.Listener) {
 	defer func() {
-		if s.unregister(i) {
+		noneLeft := s.unregister(i)
+		if noneLeft {
 			s.lines.HandleSubscriptionChange()
 		}
 	}()

@@ -53,9 +53,8 @@ func (l *Line[T]) takeReport(s *Situation) *Report {
 	return &Report{Views: slices.Clone(l.views), NeedsBackoff: s.Unsubscribed || l.failed}
 }
 
-// checkTurn reports whether a quorum of nodes has woken the line or shown that it could acquire its locks. For a
-// multi-lock it also moves the anchor.
-func (l *Line[T]) checkTurn(s *Situation) bool {
+// isOpen reports whether a quorum of nodes has woken the line or shown that it could acquire its locks.
+func (l *Line[T]) isOpen() bool {
 	// A wake-up is about one lock only, and does not say whether a legacy waiter is still waiting.
 	wakeIsEnough := l.Kind != Multi && !l.HasLegacyWaiter()
 	open := 0
@@ -64,9 +63,6 @@ func (l *Line[T]) checkTurn(s *Situation) bool {
 		if woken || l.isOpenIn(v) {
 			open++
 		}
-	}
-	if l.Kind == Multi {
-		return l.moveAnchor(open >= l.quorum, s)
 	}
 	wokenByQuorum := wakeIsEnough && l.wakes >= l.quorum
 	return open >= l.quorum || wokenByQuorum
