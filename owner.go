@@ -187,7 +187,7 @@ func (o *owner) drainSignal() {
 }
 
 // signal wakes the goroutine that waits for a verdict. o.mu must be held.
-func (o *owner) signal() { waiters.Notify(o.decided) }
+func (o *owner) signal() { waiters.Signal(o.decided) }
 
 // await waits until the round is decided or the nodes time out. It returns ctx.Err() if ctx ends first.
 func (o *owner) await(ctx context.Context) error {

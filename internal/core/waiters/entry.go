@@ -54,7 +54,7 @@ func QueueCall(op backend.Op, key, bucket string) backend.Call {
 
 // Poll returns the calls of a poll that are the same for all nodes, and records in which queues they put the entry.
 // A semaphore also needs the calls of [Entry.ReadPermits].
-func (e *Entry) Poll(p *Poll, info backend.EntryInfo, lease time.Duration) (calls []PollCall) {
+func (e *Entry) Poll(p *Poll, info backend.EntryInfo, entryTTL time.Duration) (calls []PollCall) {
 	if e.infos == nil {
 		e.infos = make([]string, len(e.Queues))
 	}
@@ -66,7 +66,7 @@ func (e *Entry) Poll(p *Poll, info backend.EntryInfo, lease time.Duration) (call
 		}
 		a := PollCall{Call: QueueCall(backend.Register, key, e.Bucket), Locks: []int{i}}
 		a.CounterKey, a.LabelKey = backend.QueueCounterPrefix+key, backend.LabelKey(key)
-		a.Who, a.Number, a.Highest, a.Lease, a.Count = e.Who, p.Number, p.Highest, lease, 1
+		a.Who, a.Number, a.Highest, a.Lease, a.Count = e.Who, p.Number, p.Highest, entryTTL, 1
 		switch e.Kind {
 		case Shared:
 			a.ClaimKey = backend.ClaimPrefix + key

@@ -41,7 +41,7 @@ func (l *Line[T]) copyAnchor(anchor int, leader *Line[T]) {
 
 // follow stops the polls of the line. Its driver has to remove its entry from the queues.
 func (l *Line[T]) follow() {
-	l.follows, l.polling, l.joined, l.written = true, false, false, 0
+	l.follows, l.polling, l.joined, l.sentNumber = true, false, false, 0
 	l.forgetAnswers()
 }
 

@@ -45,7 +45,7 @@ func showsRival(p *backend.QueuePosition, hasEntry bool) bool {
 
 // NextWaiter picks the caller to which the lease of h is handed over, or returns nil. It considers the first caller of
 // each exclusive line that is not fair; the caller must be blocked, and fits must accept its options. From this moment
-// that caller owns the lease.
+// the lease is that caller's.
 func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W] {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -71,7 +71,7 @@ func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W]
 func (ls *Lines[L, W]) WakeCaller(w *Waiter[L, W]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	Notify(w.Data.Signal)
+	Signal(w.Data.Signal)
 }
 
 // RivalSearch collects the nodes' answers on whether a rival waits for a lock.

@@ -49,11 +49,11 @@ type Caller[T any] struct {
 	Permit int           // the permit to try in that attempt
 	Full   int           // the number of nodes whose queue is too full for the caller
 
-	number   int64         // the caller's number in the queue; 0 until it is known
-	asking   bool          // the caller goes ahead of the plain waiters
-	after    uint32        // the Seq of the last poll that began before the caller joined
-	failures int           // attempts that failed for a reason of the caller's own
-	failedAt time.Duration // when the last such attempt failed
+	number       int64         // the caller's number in the queue; 0 until it is known
+	asking       bool          // the caller goes ahead of the plain waiters
+	arrivedAfter uint32        // the Seq of the last poll that began before the caller joined
+	failures     int           // attempts that failed for a reason of the caller's own
+	failedAt     time.Duration // when the last such attempt failed
 }
 
 // Line holds the callers of one process that wait for the same thing, in order of arrival.
@@ -103,7 +103,7 @@ type Step[T any] struct {
 
 // Add appends a caller to the line.
 func (l *Line[T]) Add(c *Caller[T], now time.Duration) {
-	c.Since, c.asking, c.after = now, l.Asking, l.seq
+	c.Since, c.asking, c.arrivedAfter = now, l.Asking, l.seq
 	l.Callers = append(l.Callers, c)
 }
 
@@ -121,7 +121,7 @@ func (l *Line[T]) Remove(c *Caller[T], won bool, now time.Duration) {
 	l.trying--
 	switch {
 	case won:
-		l.misses, l.anchor, l.gathers, l.holders = 0, NoAnchor, 0, nil
+		l.misses, l.anchor, l.gathers, l.permitTokens = 0, NoAnchor, 0, nil
 		l.MarkServed(now)
 	case l.seq == 0:
 		l.tryAt = now
@@ -142,7 +142,7 @@ func deleteAt[E any](s []*E, i int) []*E {
 // Promote moves the first caller ahead of the plain waiters, because its process has asked the holder for the lock.
 func (l *Line[T]) Promote() {
 	if c := l.Callers[0]; !c.asking && !l.Fair {
-		c.asking, c.number, c.after = true, 0, l.seq
+		c.asking, c.number, c.arrivedAfter = true, 0, l.seq
 	}
 }
 
@@ -172,7 +172,7 @@ func (l *Line[T]) BeforeRelease(s *Situation, served bool) *Poll {
 // HandleLeaseEnd is called when a lease of this process on the lock has ended. A line without an entry tries at once.
 // A line with an entry waits briefly for the wake-up, and then polls.
 func (l *Line[T]) HandleLeaseEnd(s *Situation) {
-	if l.written == 0 {
+	if !l.HasEntry() {
 		l.tryAt = s.Now
 		return
 	}
@@ -209,7 +209,7 @@ func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 		pause = min(pause, loss.RetryAfter+time.Millisecond)
 	}
 	l.planTry(now, pause)
-	if l.written != 0 {
+	if l.HasEntry() {
 		l.shortenBackoff(now) // others may be waiting for this caller
 	}
 	pollsSucceed := !l.failed && l.answeredAt > c.failedAt
@@ -224,7 +224,7 @@ func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 // sendToBack moves c to the end of the line, as if it had just arrived.
 func (l *Line[T]) sendToBack(c *Caller[T], now time.Duration) {
 	i := slices.Index(l.Callers, c)
-	l.Callers, c.Since, c.number, c.asking, c.after = append(slices.Delete(l.Callers, i, i+1), c), now, 0, false, l.seq
+	l.Callers, c.Since, c.number, c.asking, c.arrivedAfter = append(slices.Delete(l.Callers, i, i+1), c), now, 0, false, l.seq
 	l.MarkServed(now)
 }
 
@@ -328,10 +328,10 @@ func (l *Line[T]) beginTry(c *Caller[T]) {
 	l.trying++
 	switch {
 	case l.Kind == Permit && c.Permit != l.anchor:
-	case l.written != 0 && l.number() != 0:
+	case l.HasEntry() && l.number() != 0:
 		l.fixNumber()
 		c.Turn = &token.Turn{Who: l.Who, Number: l.number()}
-		//mutant:DepartedTurn c.Turn.Number = l.written
+		//mutant:DepartedTurn c.Turn.Number = l.sentNumber
 	case l.offer != 0 || l.Fair || l.Kind == Shared:
 		c.Turn = &token.Turn{}
 	}

@@ -82,8 +82,8 @@ type CallerData[L, W any] struct {
 	report       *Report
 }
 
-// Notify sends a signal on a channel of capacity 1 without blocking. It does nothing if the channel is full or nil.
-func Notify(at chan struct{}) {
+// Signal sends a signal on a channel of capacity 1 without blocking. It does nothing if the channel is full or nil.
+func Signal(at chan struct{}) {
 	select {
 	case at <- struct{}{}:
 	default:
@@ -261,11 +261,11 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 		if w.Turn == nil && li.Kind != Permit && ls.hasMemo(memo{li.name, yielded}, now) {
 			w.Turn = &token.Turn{}
 		}
-		Notify(w.Data.Signal)
+		Signal(w.Data.Signal)
 	}
 	if first := li.Callers[0]; step.Report != nil {
 		first.Data.report = step.Report
-		Notify(first.Data.Signal)
+		Signal(first.Data.Signal)
 	}
 	if li.Fair || li.Asking {
 		li.signalJoined()
@@ -279,10 +279,10 @@ func (li *line[L, W]) signalJoined() {
 	for i := len(li.Callers) - 1; i >= 0 && !li.Callers[i].Data.joinSignaled; i-- {
 		w := li.Callers[i]
 		if w.Full > 0 {
-			Notify(w.Data.Signal)
+			Signal(w.Data.Signal)
 		} else if joined {
 			w.Data.joinSignaled = true
-			Notify(w.Data.Joined)
+			Signal(w.Data.Joined)
 		}
 	}
 }

@@ -53,7 +53,7 @@ func (l *Line[T]) pickPermits(s *Situation) (try []*Caller[T], notify int) {
 		due = l.takeUnclaimed(free, ahead, s)
 	}
 	start := 0
-	if l.written == 0 { // without an entry, start at random: other newcomers see the same permits
+	if !l.HasEntry() { // without an entry, start at random: other newcomers see the same permits
 		processes, start = processes+1, int(s.Random%MaxLocks)
 	}
 	next := 0
@@ -66,14 +66,14 @@ func (l *Line[T]) pickPermits(s *Situation) (try []*Caller[T], notify int) {
 			next += max(processes, 1)
 		}
 	}
-	if l.written != 0 && len(due) == len(free) && min(len(free), processes) > 1 {
+	if l.HasEntry() && len(due) == len(free) && min(len(free), processes) > 1 {
 		notify = min(len(free), processes) // a release wakes only the first entry
 	}
 	return try, notify
 }
 
-// offered records the free permits that a line has left to the processes ahead of it.
-type offered struct {
+// ceded records the free permits that a line has left to the processes ahead of it.
+type ceded struct {
 	permits []int
 	ahead   int           // the number of processes ahead
 	at      time.Duration // when the permits were first left to them
@@ -82,13 +82,13 @@ type offered struct {
 // takeUnclaimed returns the free permits that the processes ahead have had enough time to acquire, provided that none
 // of those processes has left the queue. They have died, or use a semaphore with fewer permits.
 func (l *Line[T]) takeUnclaimed(free []int, ahead int, s *Situation) (permits []int) {
-	if last := l.offered; len(last.permits) > 0 && last.ahead == ahead && ahead < MaxLocks {
+	if last := l.ceded; len(last.permits) > 0 && last.ahead == ahead && ahead < MaxLocks {
 		if l.answeredAt-last.at < PollEvery/2+8*s.RoundTrip {
 			return nil
 		}
 		permits = slices.DeleteFunc(slices.Clone(free), func(permit int) bool { return !slices.Contains(last.permits, permit) })
 	}
-	l.offered = offered{free, ahead, l.answeredAt}
+	l.ceded = ceded{free, ahead, l.answeredAt}
 	return permits
 }
 
@@ -110,16 +110,16 @@ func (l *Line[T]) watchPermits() {
 	if l.Kind != Permit {
 		return
 	}
-	before := l.holders
-	l.holders = nil
-	if l.written == 0 || !l.isNext() {
+	before := l.permitTokens
+	l.permitTokens = nil
+	if !l.HasEntry() || !l.isNext() {
 		l.anchor = NoAnchor
 		return
 	}
 	snapshot := l.snapshot()
 	for permit := range l.Locks {
-		l.holders = append(l.holders, snapshot.Token(permit, l.quorum))
-		changedHands := before != nil && before[permit] != l.holders[permit] && l.holders[permit] != ""
+		l.permitTokens = append(l.permitTokens, snapshot.Token(permit, l.quorum))
+		changedHands := before != nil && before[permit] != l.permitTokens[permit] && l.permitTokens[permit] != ""
 		if changedHands && l.anchor == NoAnchor && l.trying == 0 {
 			l.anchor = permit
 		}

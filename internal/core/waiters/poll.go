@@ -52,13 +52,13 @@ type pollState struct {
 	interval    time.Duration // the pause after the answers to this poll: PollEvery with jitter
 	misses      int           // consecutive polls and attempts that found no holder
 
-	written, raised int64 // the Number and Highest of the last poll
-	joined          bool  // a quorum has the entry
-	hasRival        bool  // the queue had another waiter when it was last read
-	highest         int64
-	offer           int64         // the number for a waiter that arrived at answeredAt; 0 before the first answers
-	answeredAt      time.Duration // when a quorum last answered
-	firstAnsweredAt time.Duration
+	sentNumber, sentHighest int64 // the Number and Highest of the last poll
+	joined                  bool  // a quorum has the entry
+	hasRival                bool  // the queue had another waiter when it was last read
+	highest                 int64
+	offer                   int64         // the number for a waiter that arrived at answeredAt; 0 before the first answers
+	answeredAt              time.Duration // when a quorum last answered
+	firstAnsweredAt         time.Duration
 
 	views    []*View // the answers to the last poll, by node; nil once they have been used
 	answers  int     // the number of views without an error
@@ -67,19 +67,19 @@ type pollState struct {
 	wakes    int
 	legacy   []bool // by node: a legacy waiter has waited there for longer than this line
 
-	anchor, polledAnchor int
-	gatherUntil          time.Duration // until when a multi-lock stays in the queues of all its locks
-	gathers              int           // how often the multi-lock has entered all its queues
-	offered              offered
-	holders              []string // the tokens that held the permits when a poll last showed this line first
-	follows              bool     // another multi-lock of this process polls for this one; see follow.go
+	anchor, sentAnchor int
+	gatherUntil        time.Duration // until when a multi-lock stays in the queues of all its locks
+	gathers            int           // how often the multi-lock has entered all its queues
+	ceded              ceded
+	permitTokens       []string // the tokens that held the permits when a poll last showed this line first
+	follows            bool     // another multi-lock of this process polls for this one; see follow.go
 }
 
 // HasPolled reports whether the line has begun a poll.
 func (l *Line[T]) HasPolled() bool { return l.seq > 0 }
 
 // HasEntry reports whether the line may have an entry on the nodes.
-func (l *Line[T]) HasEntry() bool { return l.written != 0 }
+func (l *Line[T]) HasEntry() bool { return l.sentNumber != 0 }
 
 // HasJoined reports whether a quorum has stored the line's entry, with numbers for all fair and asking callers. It is
 // also true if the queue is unusable, since there is then nothing to wait for.
@@ -111,7 +111,7 @@ func (l *Line[T]) number() int64 {
 func (l *Line[T]) fixNumber() { l.Callers[0].number = l.number() }
 
 // hasStaleEntry reports whether the entry on the nodes has another number than the first caller.
-func (l *Line[T]) hasStaleEntry() bool { return l.HasEntry() && l.written != l.number() }
+func (l *Line[T]) hasStaleEntry() bool { return l.HasEntry() && l.sentNumber != l.number() }
 
 // isOutdated reports whether a poll is needed to update the entry on the nodes, or to get a number for a caller.
 func (l *Line[T]) isOutdated() bool {
@@ -120,9 +120,9 @@ func (l *Line[T]) isOutdated() bool {
 			return true
 		}
 	}
-	renumbered := l.number() != l.written && l.number() != 0
-	counterBehind := l.highest > l.raised
-	anchorMoved := l.anchor != l.polledAnchor && l.seq > 0
+	renumbered := l.number() != l.sentNumber && l.number() != 0
+	counterBehind := l.highest > l.sentHighest
+	anchorMoved := l.anchor != l.sentAnchor && l.seq > 0
 	return renumbered || counterBehind || anchorMoved
 }
 
@@ -143,7 +143,7 @@ func (l *Line[T]) pollDue(s *Situation) time.Duration {
 	if l.polling {
 		return l.pollAt
 	}
-	readyToJoin := l.written == 0 && l.offer != 0
+	readyToJoin := !l.HasEntry() && l.offer != 0
 	//mutant:NoPoll if l.HasJoined() { return l.earlyPollAt }
 	switch {
 	case l.awaitsHandOver(s) && !readyToJoin:
@@ -153,14 +153,14 @@ func (l *Line[T]) pollDue(s *Situation) time.Duration {
 	case !l.failed && !l.NoWait && l.isOutdated():
 		return s.Now
 	case l.answers >= l.quorum && !s.HeldLocally:
-		return min(l.pollAt, l.earlyPollAt, l.answeredAt+min(l.pause(s), PollEvery*2))
+		return min(l.pollAt, l.earlyPollAt, l.answeredAt+min(l.pauseAfterAnswers(s), PollEvery*2))
 	}
 	return min(l.pollAt, l.earlyPollAt)
 }
 
 // beginPoll starts a poll, which the driver has to send now.
 func (l *Line[T]) beginPoll(s *Situation) *Poll {
-	//mutant:FreshTicket if c := l.Callers[0]; l.joined && s.Now >= l.pollAt { c.number, c.after = 0, l.seq }
+	//mutant:FreshTicket if c := l.Callers[0]; l.joined && s.Now >= l.pollAt { c.number, c.arrivedAfter = 0, l.seq }
 	if l.answers >= l.quorum {
 		l.misses++
 		if l.isBlocked() {
@@ -178,13 +178,13 @@ func (l *Line[T]) beginPoll(s *Situation) *Poll {
 	l.fixNumber()
 	switch n := l.number(); {
 	case l.failed && s.Now-l.answeredAt > EntryTTL(s.RoundTrip):
-		l.written = 0 // on the few nodes that it reaches, the entry would only deny others a quorum
+		l.sentNumber = 0 // on the few nodes that it reaches, the entry would only deny others a quorum
 	case n != 0 && !l.NoWait:
-		l.written = n
+		l.sentNumber = n
 	}
-	l.raised, l.polledAnchor = l.highest, l.anchor
+	l.sentHighest, l.sentAnchor = l.highest, l.anchor
 	l.interval = PollEvery - PollEvery/10 + time.Duration(s.Random)%(PollEvery/5)
-	return &Poll{Seq: l.seq, Number: l.written, Highest: l.highest, Anchor: l.anchor}
+	return &Poll{Seq: l.seq, Number: l.sentNumber, Highest: l.highest, Anchor: l.anchor}
 }
 
 // forgetAnswers discards the answers and wake-ups so far, which the coming attempt or poll supersedes.
@@ -230,7 +230,7 @@ func (l *Line[T]) HandleWakeUp(node int, s *Situation) {
 
 // HandleSubscriptionChange makes a line that has an entry poll at once, since it may have missed a wake-up.
 func (l *Line[T]) HandleSubscriptionChange(now time.Duration) {
-	if l.written != 0 {
+	if l.HasEntry() {
 		l.earlyPollAt = min(l.earlyPollAt, now)
 	}
 }
@@ -260,7 +260,7 @@ func (l *Line[T]) isBehindLegacyWaiter(v *View) bool {
 	if v.Err != nil || v.LegacySince == 0 {
 		return false
 	}
-	return v.LegacySince < l.written || l.written == 0
+	return v.LegacySince < l.sentNumber || !l.HasEntry()
 }
 
 // giveUpPoll ends a poll that got no quorum, and schedules an attempt. Only an attempt gives the caller an error that
@@ -281,7 +281,7 @@ func (l *Line[T]) giveUpPoll(now time.Duration) {
 // above those of the fair callers.
 func (l *Line[T]) assignNumbers(now time.Duration) {
 	l.polling, l.pollAt = false, now+l.interval
-	l.joined = l.written != 0
+	l.joined = l.HasEntry()
 	if l.joined {
 		l.shortenBackoff(now) // others may be waiting for this line
 	}
@@ -319,7 +319,7 @@ func (l *Line[T]) firstNewcomer() int {
 func (l *Line[T]) assignNumber(i int, counter int64) {
 	c := l.Callers[i]
 	needsNumber := l.isNumberedByNodes(c) && c.number == 0
-	if !needsNumber || c.after >= l.seq || l.offer == 0 {
+	if !needsNumber || c.arrivedAfter >= l.seq || l.offer == 0 {
 		return
 	}
 	if full := l.countFull(i); l.Fair && full > l.nodes-l.quorum {
@@ -337,7 +337,7 @@ func (l *Line[T]) assignNumber(i int, counter int64) {
 
 // countFull returns the number of nodes whose queue has no room for a caller with ahead callers before it in the line.
 func (l *Line[T]) countFull(ahead int) int {
-	if l.written != 0 {
+	if l.HasEntry() {
 		ahead-- // the entry, which Length counts, represents one of them
 	}
 	return l.count(func(v *View) bool { return v.Err == nil && v.Length+ahead >= l.capacity })

@@ -88,7 +88,7 @@ func (l *Line[T]) gatherFor(s *Situation) time.Duration {
 // another one, which would be a deadlock.
 func (l *Line[T]) moveAnchor(open bool, s *Situation) bool {
 	switch {
-	case l.polledAnchor != NoAnchor:
+	case l.sentAnchor != NoAnchor:
 		hasTurn := open || l.wakes >= l.quorum
 		if l.anchor != NoAnchor && hasTurn {
 			l.anchor, l.gatherUntil = NoAnchor, s.Now+l.gatherFor(s)
@@ -144,8 +144,8 @@ func (l *Line[T]) isBlocked() bool {
 	return held > 0
 }
 
-// pause returns how long after the last answers the line polls again, unless it is woken first.
-func (l *Line[T]) pause(s *Situation) time.Duration {
+// pauseAfterAnswers returns how long after the last answers the line polls again, unless it is woken first.
+func (l *Line[T]) pauseAfterAnswers(s *Situation) time.Duration {
 	if l.NoWait {
 		return Never
 	}
