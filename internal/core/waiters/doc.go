@@ -41,7 +41,20 @@
 // A process that waits costs a node about the same whatever it waits for. Multi-locks that wait behind the same lock
 // share their polls (follow.go), and a semaphore does not read its permits one by one (fullread.go).
 //
-// A fair caller uses WithFair. An asking caller has asked the holder to release the lock, and goes ahead of the plain
-// callers, which are all the others. A legacy waiter belongs to an older client, which waits in a separate list instead
-// of the queue.
+// # Words
+//
+//   - A caller enters a line, and a line joins the queue. Only a caller makes an attempt, or tries: that is a round of
+//     votes. Only a line polls. A view is one node's answer to a poll, and a report passes the views to the first caller,
+//     which makes its error from them.
+//   - A fair caller uses WithFair. An asking caller has asked the holder to release the lock, and goes ahead of the plain
+//     callers, which are all the others. A legacy waiter belongs to an older client, which waits in a separate list
+//     instead of the queue.
+//   - A multi-lock wants all of several locks, and a semaphore any one of them, which are its permits. The anchor is the
+//     one of them in whose queue such a line waits.
+//   - The backoff is the pause that the caller's own Backoff function asks for. It applies only where the queue or the
+//     wake-ups do not work.
+//   - The driver is whoever carries out a line's steps. Nodes wake a line, and the driver signals a caller. To notify is
+//     to ask the nodes to wake other entries.
+//
+// A comment that begins with "mutant:" says how a test turns the guard beside it off.
 package waiters

@@ -22,7 +22,9 @@ type Entry struct {
 	Keys   []string // the keys of a multi-lock's locks or of a semaphore's permits
 	Queues []string // the keys whose queues the entry may join: Keys, then the key of the single lock or semaphore
 
-	infos []string // by queue: the EntryInfo last written there; "" if the entry is not in that queue
+	// infos is the only field that changes. By queue, it has the EntryInfo that Poll last wrote there, or "" if the entry is
+	// not in that queue. So Leave is sent only where it is needed.
+	infos []string
 }
 
 // Role returns the role of the entry of a line that wants w.

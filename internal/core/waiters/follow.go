@@ -11,7 +11,8 @@ import (
 // the order of their queue numbers. The first one leads: it has the only entry there, and polls. The others follow, and
 // send nothing. A follower keeps its number, and takes over as soon as the leader gets the turn or gives up.
 
-// group is the multi-locks of one process that wait at the same anchor.
+// group is the multi-locks of one process that wait at the same anchor. joinGroup and leaveGroup keep lines sorted, and
+// remove a group that has none.
 type group[L, W any] struct {
 	lines   []*line[L, W] // the leader first
 	callers int           // of all lines

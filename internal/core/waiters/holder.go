@@ -16,14 +16,17 @@ import (
 
 // Holder is what Lines knows about a lease of this process. It is embedded in the lease, so it costs no allocation.
 type Holder[L any] struct {
+	// The lease sets these before AddHolder, and they never change.
 	Lease L
 	Token *node.Token
 
-	served Want // identifies the line whose caller holds the lease; zero if the caller was in no line
+	// The turn of this process. AddHolder sets both. A hand-over changes served, and a search that finds no rival turnAt.
+	served Want          // identifies the line whose caller holds the lease; zero if the caller was in no line
+	turnAt time.Duration // when the nodes granted the lock, or last showed that no other line waits for it
+
+	// What has been found out since the lock was won. Neither is ever cleared.
 	broken bool // the lease is known to be gone from the nodes: it is not handed over, and no line waits for it
 	yields bool // a legacy waiter is next, so the release has to leave the lock to it
-
-	turnAt time.Duration // when the nodes granted the lock, or last showed that no other line waits for it
 }
 
 // AddHolder registers h as a holder in this process. w is the caller that acquired the lock, or nil if that caller is

@@ -8,8 +8,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file manages the callers of a line and decides when they try. poll.go decides when the line polls, and turn.go
-// interprets the answers.
+// This file manages the callers of a line and decides when they try. poll.go decides when the line polls, number.go gives
+// the callers their numbers, and turn.go interprets the answers.
 
 // Kind is what a line waits for.
 type Kind uint8
@@ -42,35 +42,51 @@ const maxFailures = 3
 
 // Caller is one waiting call in a line. T is the data that the line's driver keeps for it.
 type Caller[T any] struct {
-	Data   T
-	Since  time.Duration // when the caller joined the line
-	Trying bool          // the caller was selected for an attempt, and has not yet reported the result
-	Turn   *token.Turn   // the turn to present in that attempt; nil if the attempt ignores the queue
-	Permit int           // the permit to try in that attempt
-	Full   int           // the number of nodes whose queue is too full for the caller
+	Data T
 
-	number       int64         // the caller's number in the queue; 0 until it is known
+	// The caller's place. Add sets it, and Promote and sendToBack start it anew. number stays once it is known, except
+	// that MarkServed clears that of a plain first caller.
+	Since        time.Duration // when the caller arrived
+	arrivedAfter uint32        // the Seq of the last poll that began before that; only a later one can number the caller
 	asking       bool          // the caller goes ahead of the plain waiters
-	arrivedAfter uint32        // the Seq of the last poll that began before the caller joined
-	failures     int           // attempts that failed for a reason of the caller's own
-	failedAt     time.Duration // when the last such attempt failed
+	number       int64         // the caller's number in the queue; 0 until it is known
+	Full         int           // if above 0, the caller gets no number, since the queue is full on so many nodes
+
+	// The caller's attempt. Next sets Trying, and HandleLoss or Remove ends it. Turn and Permit apply only in between.
+	Trying bool
+	Turn   *token.Turn // the turn to present; nil if the attempt ignores the queue
+	Permit int         // the permit to try
+
+	// The attempts that failed for a reason of the caller's own (maxFailures). HandleLoss counts them, and nothing resets them.
+	failures int
+	failedAt time.Duration // when the last of them failed
 }
 
 // Line holds the callers of one process that wait for the same thing, in order of arrival.
 type Line[T any] struct {
+	// These never change.
 	Want
-	Callers []*Caller[T]
-
 	nodes, quorum int
-	capacity      int                   // how many fair callers the queue admits
-	trying        int                   // the number of callers with Trying set
-	tried         bool                  // some caller has made an attempt
-	tryAt         time.Duration         // when the first caller tries even without the turn
-	backoff       time.Duration         // the latest pause that a caller's Backoff returned
-	servedAt      time.Duration         // when this process last had its turn
-	avoid         map[int]time.Duration // by permit: until when it is not tried
+	capacity      int // how many fair callers the queue admits
 
-	pollState
+	// Callers changes only by Add, Remove and sendToBack. The entry on the nodes stands for the first one.
+	Callers  []*Caller[T]
+	servedAt time.Duration // when this process last had its turn (MarkServed); no plain caller's number is older
+
+	// The attempts. Only readers and the callers of a semaphore try side by side.
+	trying int  // the number of callers with Trying set
+	tried  bool // some caller has made an attempt; never cleared
+
+	// tryAt is when the first caller tries even without the turn, or Never if the line waits for its turn. It is set for a
+	// line without an entry whose lock may be free, and after an attempt or a poll that got no quorum. Until then only a
+	// wake-up by a quorum starts an attempt. Every attempt resets it to Never.
+	tryAt   time.Duration
+	backoff time.Duration // the latest pause that a caller's Backoff returned
+
+	polls
+	numbering
+	anchoring
+	permitState
 }
 
 // NewLine returns an empty line. buf is an empty slice to reuse for the callers, or nil.

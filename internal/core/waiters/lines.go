@@ -16,22 +16,34 @@ import (
 //
 // Lock order: a lease's mutex, then Lines.mu, then the mutex of a voter or of the Subscriptions.
 type Lines[L, W any] struct {
+	// These do not change once a caller has entered.
 	Capacity int // how many fair callers may queue for a lock
+	set      *nodeset.Set
+	subs     *Subscriptions
+	began    time.Time // the zero of all times in this package
 
-	set        *nodeset.Set
-	subs       *Subscriptions
-	began      time.Time
-	mu         sync.Mutex
+	// mu guards the fields below, and all lines, callers and holders. Whatever may change a line's next step calls advance
+	// before it unlocks mu.
+	mu     sync.Mutex
+	closed bool // set by Close; no line polls or tries afterwards
+
+	// The lines. Enter adds a line to byName, makeEntry to byWho and regroup to a group. removeLine takes it out of all
+	// three when its last caller leaves.
 	byName     map[string]*line[L, W]      // by lock name: the head of a linked list of lines
-	byWho      map[string]*line[L, W]      // by entry name: the lines that have polled
-	held       map[string]*Holder[L]       // by lock name: the holders in this process
-	memos      map[memo]time.Duration      // when each memo expires
-	fullReads  map[string]time.Duration    // by semaphore: when its next full read is due
+	byWho      map[string]*line[L, W]      // by entry name
 	groups     map[anchorLock]*group[L, W] // the multi-locks that share their polls
-	unused     []*line[L, W]
-	entryCount uint64    // the number of entries created so far
-	scratch    Situation // reused by situation, to save an allocation
-	closed     bool
+	entryCount uint64                      // the number of entries made so far, which makes their names unique
+
+	// held has this process's exclusive leases of a single lock, by its name, from AddHolder until RemoveHolder.
+	held map[string]*Holder[L]
+
+	// Hints that outlast the lines. Both maps are bounded, and losing an element costs only time.
+	memos     map[memo]time.Duration   // when each memo expires
+	fullReads map[string]time.Duration // by semaphore: when its next full read is due
+
+	// These only save allocations.
+	unused  []*line[L, W] // never a line that had an entry, since late answers may still reach that
+	scratch Situation     // reused by situation
 }
 
 //mutant:RaceLockedBackoff func (ls *Lines[L, W]) Mutex() *sync.Mutex { return &ls.mu }
@@ -51,15 +63,21 @@ func NewLines[L, W any](subs *Subscriptions, capacity int) *Lines[L, W] {
 type line[L, W any] struct {
 	Line[CallerData[L, W]]
 
-	name    string
-	names   []string     // the locks of a multi-lock, or the permits of a semaphore
-	next    *line[L, W]  // the next line for the same name
-	entry   *Entry       // nil before the first poll
-	place   anchorPlace  // of a multi-lock in its group
-	group   *group[L, W] // nil outside a group
+	// newLine sets these. Only next changes, when the line behind it is removed.
+	name  string
+	names []string    // the locks of a multi-lock, or the permits of a semaphore
+	next  *line[L, W] // the next line for the same name
+
+	entry   *Entry // made for the first poll, or when a multi-lock finds its group; nil until then
+	verdict error  // why the callers have to wait, as one of them last found (setVerdict)
+
+	// The group of a multi-lock, and the line's place in it. Both are set or both are zero; regroup changes them.
+	place anchorPlace
+	group *group[L, W]
+
+	// The timer that calls advance. setTimer only ever brings it forward, and timerAt is Never once it has fired.
 	timer   *time.Timer
 	timerAt time.Duration
-	verdict error // why the callers have to wait, as one of them last found
 }
 
 // Waiter is a caller in a line.
@@ -67,19 +85,23 @@ type Waiter[L, W any] = Caller[CallerData[L, W]]
 
 // CallerData is the data that Lines keeps for each caller.
 type CallerData[L, W any] struct {
+	// The caller gives these to Enter, and they never change.
 	Options      W
 	Label        string
 	Blocker      string        // the first lock of a multi-lock that refused the caller's attempt; "" if unknown
 	ExpiresEarly bool          // the caller's lease may expire before the next waiter polls
 	ExpiresAfter time.Duration // when the caller's lock may end without a release, by its TTL or min hold; 0 if it does not
-	Signal       chan struct{} // signaled when NextMove has something for the caller; nil until it first blocks
 	Joined       chan struct{} // signaled once the caller is in the queue on the nodes; may be nil
 
-	line         *line[L, W]
-	blocked      bool // the caller is waiting on Signal, so a lease may be handed to it
-	joinSignaled bool // Joined has been signaled
-	handedLease  *Holder[L]
-	report       *Report
+	line         *line[L, W] // set by Enter
+	joinSignaled bool        // Joined has been signaled; never cleared
+
+	// What awaits the caller. Lines leaves a lease or a report here and then signals, and NextMove takes it. A signal may be
+	// spurious. A lease is handed only to a caller that is blocked, since any other would leave it unused meanwhile.
+	Signal      chan struct{} // nil until the caller first blocks
+	blocked     bool          // the caller is waiting on Signal or about to call NextMove; false while it makes a move
+	handedLease *Holder[L]
+	report      *Report
 }
 
 // Signal sends a signal on a channel of capacity 1 without blocking. It does nothing if the channel is full or nil.

@@ -7,6 +7,13 @@ import (
 
 // This file decides which permits the line of a semaphore tries. fullread.go decides how it reads them.
 
+// permitState is what the line of a semaphore remembers of its permits. It only guides the choice of a permit to try.
+type permitState struct {
+	avoid        map[int]time.Duration // by permit: until when it is not tried; set by avoidPermit after a refusal
+	ceded        ceded                 // replaced by takeUnclaimed when this line has no share of the free permits
+	permitTokens []string              // by permit: its holder at the last poll; watchPermits clears it unless the line is first
+}
+
 // freePermits returns the permits that are free on at least votes nodes, except those that the line is trying or
 // avoiding.
 func (l *Line[T]) freePermits(votes int, now time.Duration) (free []int) {

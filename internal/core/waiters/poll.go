@@ -7,7 +7,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file schedules the polls of a line. A poll gets queue numbers, keeps the entry alive and reads the lock.
+// This file decides when a line polls (pollDue), and follows each poll from beginPoll to completePoll or giveUpPoll. A poll
+// writes the line's entry, which would otherwise expire, and reads the lock and its queue. It acquires nothing.
+//
+// A line polls for three reasons:
+//
+//   - Regularly, to keep its entry alive and to make up for a lost wake-up.
+//   - At once, if the entry on the nodes is out of date. So a line joins the queue with two polls: the first learns a
+//     number (number.go), and the second writes the entry with it.
+//   - Early, if the lock may have become free: after a wake-up, after a refused attempt, or when the holder's key is due
+//     to expire (turn.go).
 
 const (
 	// EntryLife is the minimum TTL of an entry; see [EntryTTL].
@@ -29,7 +38,8 @@ func EntryTTL(roundTrip time.Duration) time.Duration {
 // wakeSpread returns how long a line that one node has woken waits for the other nodes' wake-ups before it polls.
 func wakeSpread(s *Situation) time.Duration { return s.RoundTrip/2 + time.Millisecond }
 
-// NoAnchor is the Anchor of a poll that singles out no lock or permit.
+// NoAnchor is the Anchor of a poll that singles out no lock or permit. A multi-lock then waits in the queues of all its
+// locks, and a semaphore only in its own.
 const NoAnchor = -1
 
 // Poll describes one round of calls to all nodes.
@@ -40,39 +50,46 @@ type Poll struct {
 	Anchor  int   // the index of the one lock of a multi-lock, or the one permit, in whose queue the entry waits
 }
 
-// pollState is the state of a line's polls, and what they have learned from the nodes.
-type pollState struct {
+// polls is the state of a line's polls. All times are the driver's, as in Situation.Now.
+type polls struct {
 	Who string // the entry's name; set by the driver when it sends the first poll
 
-	seq         uint32
-	polling     bool          // a quorum has not yet answered the last poll
-	failed      bool          // the last poll got no quorum, or the queue is unusable
-	pollAt      time.Duration // when the next regular poll is due
-	earlyPollAt time.Duration // when an event, such as a wake-up, makes a poll due
-	interval    time.Duration // the pause after the answers to this poll: PollEvery with jitter
-	misses      int           // consecutive polls and attempts that found no holder
+	// The last poll. beginPoll raises seq and sets polling. completePoll clears polling when a quorum has answered, and
+	// giveUpPoll when none can, or none has by pollAt. failed stays set until a later poll succeeds. Meanwhile the line
+	// does not rely on the queue: its first caller tries after each backoff.
+	seq     uint32 // the number of polls begun; the answers to earlier ones are ignored
+	polling bool
+	failed  bool // the last poll that has ended got no quorum, or showed that the queue is unusable
 
-	sentNumber, sentHighest int64 // the Number and Highest of the last poll
-	joined                  bool  // a quorum has the entry
-	hasRival                bool  // the queue had another waiter when it was last read
-	highest                 int64
-	offer                   int64         // the number for a waiter that arrived at answeredAt; 0 before the first answers
-	answeredAt              time.Duration // when a quorum last answered
-	firstAnsweredAt         time.Duration
+	// The next poll. pollAt is the regular one: completePoll sets it to interval after the answers. While polling is set,
+	// pollAt is the deadline of the poll in flight instead. Events set earlyPollAt, and beginPoll resets it to Never.
+	pollAt      time.Duration // Never until the first poll is planned or begun
+	earlyPollAt time.Duration
+	interval    time.Duration // PollEvery with jitter, drawn for each poll
 
-	views    []*View // the answers to the last poll, by node; nil once they have been used
+	// misses counts the refused attempts, and the polls that found the line first and the lock without a holder. Both
+	// suggest a split vote, which ends without a wake-up, so the line polls again soon, and less soon after each miss
+	// (settlePause). A win, a wake-up by a quorum or a poll that shows the line blocked resets it.
+	misses int
+
+	// What the last poll has told the nodes; beginPoll records it. While that differs from what the line would tell them
+	// now, the entry is out of date (isOutdated).
+	sentNumber  int64 // 0 if the line has no entry
+	sentHighest int64
+	sentAnchor  int
+	joined      bool // the last poll that a quorum has answered wrote the entry
+
+	// The news since the last poll began. HandleView and HandleWakeUp add to it. A new poll or attempt uses it up
+	// (forgetAnswers), so that the same news never starts two attempts.
+	views    []*View // the answers to that poll, by node; nil once they are used up
 	answers  int     // the number of views without an error
-	reported bool
-	woken    []bool // by node: a wake-up has arrived since the last poll began
-	wakes    int
-	legacy   []bool // by node: a legacy waiter has waited there for longer than this line
+	reported bool    // takeReport has passed the views to the first caller
+	woken    []bool  // by node: a wake-up has arrived
+	wakes    int     // the number of nodes in woken
 
-	anchor, sentAnchor int
-	gatherUntil        time.Duration // until when a multi-lock stays in the queues of all its locks
-	gathers            int           // how often the multi-lock has entered all its queues
-	ceded              ceded
-	permitTokens       []string // the tokens that held the permits when a poll last showed this line first
-	follows            bool     // another multi-lock of this process polls for this one; see follow.go
+	// Who else waits. These outlast the views, since they are needed when this process releases the lock.
+	hasRival bool   // the queue had another waiter when a quorum last answered
+	legacy   []bool // by node: its last answer showed a legacy waiter that came before this line
 }
 
 // HasPolled reports whether the line has begun a poll.
@@ -93,39 +110,6 @@ func (l *Line[T]) HasJoined() bool {
 // HasLegacyWaiter reports whether a legacy waiter should get the lock right after this line.
 func (l *Line[T]) HasLegacyWaiter() bool { return slices.Contains(l.legacy, true) }
 
-// isNumberedByNodes reports whether c needs its own number from a quorum, which takes a poll.
-func (l *Line[T]) isNumberedByNodes(c *Caller[T]) bool { return l.Fair || c.asking }
-
-// number returns the queue number of the first caller, or 0 if it is not known yet. A plain caller's number is computed
-// here from the last offer: it is the nodes' time when the caller arrived, or when its process last had the turn.
-func (l *Line[T]) number() int64 {
-	c := l.Callers[0]
-	if c.number != 0 || l.offer == 0 || l.isNumberedByNodes(c) {
-		return c.number
-	}
-	return l.offer + (max(c.Since, l.servedAt, l.firstAnsweredAt) - l.answeredAt).Microseconds()
-}
-
-// fixNumber stores the first caller's number before it is used. Each offer would give a slightly different one, and the
-// entry would have to be written again after every poll.
-func (l *Line[T]) fixNumber() { l.Callers[0].number = l.number() }
-
-// hasStaleEntry reports whether the entry on the nodes has another number than the first caller.
-func (l *Line[T]) hasStaleEntry() bool { return l.HasEntry() && l.sentNumber != l.number() }
-
-// isOutdated reports whether a poll is needed to update the entry on the nodes, or to get a number for a caller.
-func (l *Line[T]) isOutdated() bool {
-	for _, c := range [...]*Caller[T]{l.Callers[0], l.Callers[len(l.Callers)-1]} {
-		if c.number == 0 && c.Full == 0 && l.isNumberedByNodes(c) {
-			return true
-		}
-	}
-	renumbered := l.number() != l.sentNumber && l.number() != 0
-	counterBehind := l.highest > l.sentHighest
-	anchorMoved := l.anchor != l.sentAnchor && l.seq > 0
-	return renumbered || counterBehind || anchorMoved
-}
-
 // awaitsHandOver reports whether the first caller is likely to be handed the lease of this process, which needs no node.
 func (l *Line[T]) awaitsHandOver(s *Situation) bool {
 	return s.HeldLocally && !l.isNumberedByNodes(l.Callers[0])
@@ -138,18 +122,18 @@ func (l *Line[T]) planFirstPoll(s *Situation) {
 	}
 }
 
-// pollDue returns when the next poll is due.
+// pollDue returns when the next poll is due or, while one is in flight, when that is given up.
 func (l *Line[T]) pollDue(s *Situation) time.Duration {
 	if l.polling {
 		return l.pollAt
 	}
-	readyToJoin := !l.HasEntry() && l.offer != 0
+	readyToJoin := !l.HasEntry() && l.offer != 0 // the first of the two polls has returned
 	//mutant:NoPoll if l.HasJoined() { return l.earlyPollAt }
 	switch {
 	case l.awaitsHandOver(s) && !readyToJoin:
-		return l.pollAt
+		return l.pollAt // no news from the nodes would start an attempt
 	case l.trying == len(l.Callers):
-		return l.pollAt
+		return l.pollAt // nobody is left to start one
 	case !l.failed && !l.NoWait && l.isOutdated():
 		return s.Now
 	case l.answers >= l.quorum && !s.HeldLocally:
@@ -161,12 +145,7 @@ func (l *Line[T]) pollDue(s *Situation) time.Duration {
 // beginPoll starts a poll, which the driver has to send now.
 func (l *Line[T]) beginPoll(s *Situation) *Poll {
 	//mutant:FreshTicket if c := l.Callers[0]; l.joined && s.Now >= l.pollAt { c.number, c.arrivedAfter = 0, l.seq }
-	if l.answers >= l.quorum {
-		l.misses++
-		if l.isBlocked() {
-			l.misses = 0
-		}
-	}
+	l.countMiss()
 	l.forgetAnswers()
 	l.seq++
 	if l.woken == nil {
@@ -178,7 +157,9 @@ func (l *Line[T]) beginPoll(s *Situation) *Poll {
 	l.fixNumber()
 	switch n := l.number(); {
 	case l.failed && s.Now-l.answeredAt > EntryTTL(s.RoundTrip):
-		l.sentNumber = 0 // on the few nodes that it reaches, the entry would only deny others a quorum
+		// The entry has expired on the nodes that we cannot reach. Keeping it alive on the others would keep their votes
+		// from processes that can reach a quorum.
+		l.sentNumber = 0
 	case n != 0 && !l.NoWait:
 		l.sentNumber = n
 	}
@@ -187,7 +168,20 @@ func (l *Line[T]) beginPoll(s *Situation) *Poll {
 	return &Poll{Seq: l.seq, Number: l.sentNumber, Highest: l.highest, Anchor: l.anchor}
 }
 
-// forgetAnswers discards the answers and wake-ups so far, which the coming attempt or poll supersedes.
+// countMiss counts the last poll as a miss, unless it has shown what the line waits for. It does nothing if the poll got no
+// quorum, or has led to an attempt.
+func (l *Line[T]) countMiss() {
+	switch {
+	case l.answers < l.quorum:
+	case l.isBlocked():
+		l.misses = 0
+	default:
+		l.misses++
+	}
+}
+
+// forgetAnswers discards the answers and wake-ups so far, which the coming attempt or poll supersedes. The answers
+// to a poll in flight stay, or it would never reach its quorum.
 func (l *Line[T]) forgetAnswers() {
 	clear(l.woken)
 	l.wakes = 0
@@ -235,7 +229,7 @@ func (l *Line[T]) HandleSubscriptionChange(now time.Duration) {
 	}
 }
 
-// HandleView records a node's answer to the poll with the given Seq.
+// HandleView records a node's answer to the poll with the given Seq. A quorum completes a poll even after it was given up.
 func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
 	l.legacy[node] = l.isBehindLegacyWaiter(v)
 	if seq != l.seq || l.views == nil || len(l.Callers) == 0 {
@@ -246,9 +240,7 @@ func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
 	case v.Err == nil:
 		l.answers++
 		if l.answers == l.quorum {
-			l.assignNumbers(now)
-			l.hasRival = l.count(func(v *View) bool { return showsRival(&v.QueuePosition, l.HasEntry()) }) > 0
-			l.watchPermits()
+			l.completePoll(now)
 		}
 	case l.polling && l.count(func(v *View) bool { return v.Err != nil }) > l.nodes-l.quorum:
 		l.giveUpPoll(now)
@@ -263,84 +255,30 @@ func (l *Line[T]) isBehindLegacyWaiter(v *View) bool {
 	return v.LegacySince < l.sentNumber || !l.HasEntry()
 }
 
-// giveUpPoll ends a poll that got no quorum, and schedules an attempt. Only an attempt gives the caller an error that
-// explains what is wrong, and it may succeed without the queue.
-func (l *Line[T]) giveUpPoll(now time.Duration) {
-	l.polling, l.failed, l.pollAt = false, true, now+PollEvery
-	switch {
-	case l.tryAt != Never || l.trying > 0:
-	case l.tried && !l.NoWait:
-		l.planTry(now, l.backoff)
-	default:
-		l.tryAt = now
-	}
-}
-
-// assignNumbers completes a poll that a quorum has answered, and numbers the fair and asking callers. A fair caller gets
-// the highest offer: any later caller's quorum includes a node that has seen it. An asking caller gets the number just
-// above those of the fair callers.
-func (l *Line[T]) assignNumbers(now time.Duration) {
+// completePoll ends a poll that a quorum has answered. The answers of the other nodes still join the views.
+func (l *Line[T]) completePoll(now time.Duration) {
 	l.polling, l.pollAt = false, now+l.interval
 	l.joined = l.HasEntry()
 	if l.joined {
 		l.shortenBackoff(now) // others may be waiting for this line
 	}
-	var offer, counter int64
-	for _, v := range l.views {
-		if v != nil && v.Err == nil {
-			offer, counter = max(offer, v.Offer), max(counter, v.Counter)
-		}
-	}
-	if l.offer == 0 {
-		l.firstAnsweredAt = now
-	}
-	l.offer, l.answeredAt, l.failed = offer, now, offer == 0 // permits can be read even if the queue is unusable
-	l.assignNumber(0, counter)
-	for i := l.firstNewcomer(); i < len(l.Callers); i++ {
-		l.assignNumber(i, counter)
-	}
+	l.assignNumbers(now)
+	l.failed = l.offer == 0 // a semaphore's permits can be read even if its queue is unusable
+	l.hasRival = l.count(func(v *View) bool { return showsRival(&v.QueuePosition, l.HasEntry()) }) > 0
+	l.watchPermits()
 }
 
-// firstNewcomer returns the index from which the callers behind the first may need a number from the nodes. It spares
-// each poll a walk through thousands of callers.
-func (l *Line[T]) firstNewcomer() int {
-	i := len(l.Callers)
-	if !l.Fair && !l.Asking {
-		return i
+// giveUpPoll ends a poll that got no quorum, and schedules an attempt. Only an attempt gives the caller an error that
+// explains what is wrong, and it may succeed without the queue.
+func (l *Line[T]) giveUpPoll(now time.Duration) {
+	l.polling, l.failed, l.pollAt = false, true, now+PollEvery
+	switch {
+	case l.tryAt != Never || l.trying > 0: // an attempt is planned or under way
+	case l.tried && !l.NoWait:
+		l.planTry(now, l.backoff)
+	default:
+		l.tryAt = now
 	}
-	for i > 1 && l.Callers[i-1].number == 0 {
-		i--
-	}
-	return i
-}
-
-// assignNumber numbers the i-th caller, if it needs a number from the nodes and joined before the last poll began.
-// counter is the highest counter that the nodes showed.
-func (l *Line[T]) assignNumber(i int, counter int64) {
-	c := l.Callers[i]
-	needsNumber := l.isNumberedByNodes(c) && c.number == 0
-	if !needsNumber || c.arrivedAfter >= l.seq || l.offer == 0 {
-		return
-	}
-	if full := l.countFull(i); l.Fair && full > l.nodes-l.quorum {
-		c.Full = full
-		return
-	}
-	c.number = l.offer
-	meetsHolder := l.Kind != Shared || l.showsWriter()
-	if c.asking && meetsHolder { //mutant:AskerBehind false
-		c.number = counter + 1
-	}
-	c.number = max(c.number, l.highest)
-	l.highest = c.number
-}
-
-// countFull returns the number of nodes whose queue has no room for a caller with ahead callers before it in the line.
-func (l *Line[T]) countFull(ahead int) int {
-	if l.HasEntry() {
-		ahead-- // the entry, which Length counts, represents one of them
-	}
-	return l.count(func(v *View) bool { return v.Err == nil && v.Length+ahead >= l.capacity })
 }
 
 // count returns the number of answers to the last poll for which fits is true.

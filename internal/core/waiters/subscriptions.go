@@ -13,14 +13,17 @@ import (
 // Subscriptions holds the pub/sub connections on which a Locker receives wake-ups: one for each node, shared by all its
 // lines. They stay open while a caller waits, and for a short time afterwards; see [Linger].
 type Subscriptions struct {
+	// These do not change after NewLines.
 	set     *nodeset.Set
 	lines   listener
 	channel string // the Locker's own channel, with a random name
-	mu      sync.Mutex
-	at      []subscription
-	open    int // the number of subscriptions that have a connection
-	closed  bool
-	wg      sync.WaitGroup
+
+	// mu guards the rest. It is never held during a call of lines, which takes the mutexes in the other order.
+	mu     sync.Mutex
+	at     []subscription // by node
+	open   int            // the number of subscriptions that have a connection
+	closed bool           // set by Close; no subscription opens afterwards
+	wg     sync.WaitGroup // the goroutines of listen
 }
 
 // listener is the part of Lines that Subscriptions calls.
@@ -37,12 +40,16 @@ func NewSubscriptions(set *nodeset.Set) *Subscriptions {
 
 // subscription is the connection to one node.
 type subscription struct {
-	conn    backend.Subscription
-	dialled time.Time   // when the last dial began
-	busy    bool        // a dial is in progress, or the connection is open
-	stale   bool        // the server being dialled has lost its vote since the dial began
-	retryAt time.Time   // no dial begins before this time
-	timer   *time.Timer // runs closeIfIdle
+	// The goroutine of listen, of which there is at most one. Open sets busy and starts it, and unregister clears busy.
+	busy    bool
+	dialled time.Time // when its dial began
+	stale   bool      // the server has lost its vote since then (Disconnect), so the connection is not to be used
+
+	// The connection, from register until unregister.
+	conn  backend.Subscription
+	timer *time.Timer // runs closeIfIdle
+
+	retryAt time.Time // no dial begins before this time; set when a dial fails or its connection ends at once
 }
 
 // Both durations start after a dial has ended, so neither limits the round-trip time.

@@ -73,6 +73,22 @@ func (l *Line[T]) isOpenIn(v *View) bool {
 	return v != nil && v.Err == nil && !slices.Contains(v.Blocked[:l.Locks], true)
 }
 
+// anchoring is in which queues a line waits that has several locks or permits.
+type anchoring struct {
+	// anchor is the one lock of a multi-lock in whose queue the entry waits, or a permit in whose queue a semaphore waits
+	// besides its own. moveAnchor and watchPermits choose it, and a win resets it to NoAnchor.
+	anchor int
+
+	// A multi-lock gathers when it has the turn at its anchor: it waits in the queues of all its locks, with NoAnchor.
+	// moveAnchor begins that, and chooses an anchor again after gatherUntil.
+	gatherUntil time.Duration
+	gathers     int // how often the line has gathered since its last win
+
+	// follows is set while another multi-lock of this process polls for this one (follow.go). The line then has no entry,
+	// and Next does nothing.
+	follows bool
+}
+
 // gatherFor returns how long a multi-lock keeps its turn at some locks while it waits for the others. The wait may be in
 // vain, so it is short at first, and doubles each time. At last it outlasts a turn of hand-overs that ends with a hold
 // of a second.
