@@ -5,12 +5,12 @@ import (
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
-// This file ends a lease without a release: it is lost, reaches its max hold, or its Locker is closed. Every such end
-// goes through owner.end. release.go has the orderly end.
+// This file ends a lease without a release: it is lost, reaches its max hold, or its Locker is closed. Start at
+// owner.end. release.go has the orderly end.
 
 // end ends a held lease and cancels its Contexts; for any other phase it does nothing. The state machine decides what
-// becomes of the keys (protocol.Ending). If they are to be deleted later, the lease stays in the scheduler, which deletes
-// them on time, and by which Shutdown waits for the holder. o.mu must be held.
+// becomes of the keys (protocol.Ending). If they are to be deleted later, the lease stays in the scheduler. After
+// RanOut the scheduler deletes them. Otherwise it only lets Shutdown wait for the holder's release. o.mu must be held.
 func (o *owner) end(reason LostReason) (fx effects) {
 	s := &o.state
 	if s.Phase != protocol.Held {

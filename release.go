@@ -232,7 +232,7 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 // wakeNextWaiter wakes the waiter that handOver returned. o.mu must not be held.
 func (o *owner) wakeNextWaiter(w *waiter) {
 	//mutant:Ownerless o.undo() // as is done to a token whose owner is gone
-	o.l.lines.WakeCaller(w)
+	o.l.lines.SignalCaller(w)
 }
 
 // deadliner returns a child of a context, with the deadline of a call's wait.

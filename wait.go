@@ -136,7 +136,7 @@ func (r *request) backoff() time.Duration {
 	return r.opts.pauseAfter(r.pauses)
 }
 
-// awaitWakeUp blocks until the line signals the call, which Lines.advance and Lines.WakeCaller in package waiters do.
+// awaitWakeUp blocks until the line signals the call, which Lines.advance and Lines.SignalCaller in package waiters do.
 // If the wait ends first, it returns the reason.
 func (r *request) awaitWakeUp(ctx context.Context) error {
 	var limit <-chan time.Time

@@ -28,15 +28,15 @@ const spareBatches = 8
 // Batch is a group of calls that are sent in one write, and their replies. It contains, in this order and each only if
 // needed: a connection check, kills, owed deletes, the callers' calls, a purge, a seal, and the closing check. The kills
 // and deletes come early, so that no key that a broken connection has left refuses a caller. The closing check comes
-// last, so that it shows whatever the server has lost before any of the calls.
+// last, so that it shows whatever the server has lost up to the last of the calls, and any seal that the batch wrote.
 type Batch struct {
 	// Calls is fixed once the batch is sent. The driver then fills in Replies, which has the same length.
 	Calls   []backend.Call
 	Replies []backend.Reply
 
-	// Where the parts are in Calls. buildBatch records that for Replied.
+	// Where the parts are in Calls. buildBatch records that, so that the replies can be told apart.
 	hasHello        bool          // Calls[0] is a connection check
-	isGreeting      bool          // that check is all, and is the first of a new connection
+	isGreeting      bool          // the batch is the first of a new connection, and has only that check
 	cleansUp        bool          // the batch has kills or owed deletes
 	owed            []*owedDelete // the owed deletes, whose calls start at owedAt
 	Out             []*Call       // the callers' calls; Out[i] corresponds to Calls[outAt+i]
@@ -47,8 +47,8 @@ type Batch struct {
 	// How things stood when the batch was sent. Its replies are judged by these, and not by what holds when they come.
 	sentAt      clock.Instant
 	followsLate bool // the reply before it was late; if this one is too, the node is down for callers (judgePace)
-	alone       bool // the connection had no other batch in flight, as far as is known: buckets share theirs (wasLate)
-	unprobed    bool // a Plain node had no recent probe; if the server turns out to replicate, the votes do not count
+	alone       bool // the connection had no other batch in flight (wasLate); never set for a bucket, which shares it
+	unprobed    bool // a Plain node had no recent probe; if the server turns out to replicate, its calls are sent again
 
 	results []Result // the answers, which Replied collects
 }
@@ -87,7 +87,7 @@ func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
 	b.Replies = slices.Grow(b.Replies, len(b.Calls))[:len(b.Calls)]
 	b.sentAt, b.followsLate, b.alone = now.Instant, p.slow, len(p.out) == 0 && p.n.Kind != Bucket
 	p.out = append(p.out, b)
-	p.inFlight += len(b.Out)
+	p.callsOut += len(b.Out)
 	return Step{Want: WantSend, Batch: b}
 }
 
@@ -99,7 +99,7 @@ func (p *Pipeline) hasRoom() bool {
 	if len(p.out) == 0 {
 		return true
 	}
-	return !p.isNear() && len(p.out) < backend.MaxBatches && p.inFlight < maxInFlight
+	return !p.isNear() && len(p.out) < backend.MaxBatches && p.callsOut < maxCallsOut
 }
 
 // upkeep is what is due on a node, whether or not a caller wants anything of it.
@@ -112,8 +112,9 @@ type upkeep struct {
 // dueUpkeep returns the upkeep for a batch that is built now.
 func (p *Pipeline) dueUpkeep(now clock.Moment) upkeep {
 	n := p.n
-	testsPace := p.slow && !p.closing // only a reply in time ends a stall, and callers' calls are held back until then
-	purge := !p.closing && n.isPurgeDue(now, len(p.queue) > 0)
+	testsPace := p.slow && !p.closing // only a reply in time ends a stall, and until then only renewals and deletes are sent
+	hasCallers := len(p.queue) > 0
+	purge := !p.closing && n.isPurgeDue(now, hasCallers)
 	return upkeep{purge: purge, seal: n.wantsSeal(now), check: n.wantsCheck(now) || testsPace || purge}
 }
 
@@ -121,8 +122,10 @@ func (p *Pipeline) dueUpkeep(now clock.Moment) upkeep {
 // of them may bring it.
 func (p *Pipeline) needsBatch(due upkeep) bool {
 	checksNow := due.check && len(p.out) == 0
-	hasUpkeep := due.seal || p.hasCatchUpCalls() || checksNow
-	return hasUpkeep || p.hasSendable()
+	if due.seal || checksNow {
+		return true
+	}
+	return p.hasCatchUpCalls() || p.hasSendable()
 }
 
 // nextBatch returns the next step of an open pipeline: a batch, or an inquiry or a confirmation to begin in the
@@ -186,7 +189,8 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 	return b, cancelled
 }
 
-// hasCatchUpCalls reports whether a connection check, kills or owed deletes are to be sent without waiting for a caller.
+// hasCatchUpCalls reports whether a connection check, kills or owed deletes are to be sent without waiting for a caller,
+// as on a new connection.
 func (p *Pipeline) hasCatchUpCalls() bool {
 	if !p.catchesUp {
 		return false
@@ -194,8 +198,9 @@ func (p *Pipeline) hasCatchUpCalls() bool {
 	return p.helloAt == clock.Instant{} || len(p.lost)+len(p.owed.of) > 0
 }
 
-// isCleanupDue reports whether the next batch carries the kills and owed deletes, if there are any. A batch of mere upkeep
-// does not, unless it is to catch up or follows a late reply.
+// isCleanupDue reports whether the next batch carries the kills and owed deletes, if there are any. One batch at a time
+// does. A delete may have to be repeated for a max TTL, so that happens with callers' calls, on catching up and after a late
+// reply, but not with every check of an idle node.
 func (p *Pipeline) isCleanupDue() bool {
 	if p.cleaningUp {
 		return false
@@ -206,7 +211,7 @@ func (p *Pipeline) isCleanupDue() bool {
 // addWaiting moves calls from the queue into b. It returns whether any of them needs the closing check, and the answers
 // to those that no longer need to be sent. The calls that a late connection holds back (holdsBack) stay at the head of
 // the queue, in their order.
-func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled []Result) {
+func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (hasVotes bool, cancelled []Result) {
 	quarantined := p.n.QuarantineAnswer(now) // the quarantine may have been detected after the calls were queued
 	seen := 0                                // calls of the queue
 	held, heldRequeued := 0, 0               // those of them that stay, and those of these that have been sent before
@@ -226,7 +231,7 @@ func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled
 		case c.Op == backend.Acquire && quarantined != nil:
 			cancelled = append(cancelled, Result{c, *quarantined})
 		case !p.isNeedless(c):
-			check = p.add(b, c, now) || check
+			hasVotes = p.add(b, c, now) || hasVotes
 		case c.Op == backend.Release: // an undo with nothing to undo
 			cancelled = append(cancelled, Result{c, Answer{Code: backend.Gone}})
 		default:
@@ -234,10 +239,11 @@ func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (check bool, cancelled
 		}
 	}
 	p.queue, p.requeued = slices.Delete(p.queue, held, seen), max(0, p.requeued-seen)+heldRequeued
-	return check, cancelled
+	return hasVotes, cancelled
 }
 
-// ErrCancelled is the error of a call that was not sent because its attempt or lease had ended.
+// ErrCancelled is the error of a call that was not sent because its attempt or lease had ended, or a later round had
+// replaced it.
 var ErrCancelled = errors.New("not sent: the attempt had already ended")
 
 // isNeedless reports whether a call must not, or need not, be sent any more.
@@ -260,9 +266,9 @@ func (p *Pipeline) isNeedless(c *Call) bool {
 // add appends c to the batch, and reports whether c needs the closing check. It builds the server's call from the token
 // as that is now. It also notes in the token what the node may store from now on, which decides about its deletes: Sent,
 // that there may be a key, and LongUntil, until when a long one may last.
-func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
+func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 	b.Out = append(b.Out, c)
-	if c.Own != nil {
+	if c.Own != nil { // its caller has built the server's call
 		b.Calls = append(b.Calls, *c.Own)
 		k := &b.Calls[len(b.Calls)-1]
 		p.n.AddTermAndOrigin(k, now.Instant)
@@ -289,16 +295,16 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 			k.Queue = backend.Queue{QueueKey: t.QueueKey, EndsKey: t.EndsKey, InTurn: true, Who: turn.Who, Number: turn.Number}
 		}
 		t.Sent[p.n.Index] = true
-		check = true
+		isVote = true
 	case backend.Raise: // the write-back of a fencing token
 		f := t.Proposal
 		k.Fencing = backend.Fencing{FenceKey: f.Key, Fence: f.Value, FenceTTL: f.Keep, Limit: f.Limit}
 		//mutant:FarWriteBack k.Limit = 1 << 53
-		check = true
+		isVote = true
 	case backend.Extend:
 		k.TTL, k.Label, k.MarkKey = c.TTL, t.Label, backend.MarkKey(t.Key, t.ID)
 		if c.OnlyMine { //mutant:AdoptsAbsent false
-			k.MarkKey = t.Key // the script then takes every absent key for one that Break has deleted
+			k.MarkKey = t.Key // tells extend.lua never to set an absent key
 		}
 		if c.TTL > p.n.Deployment.MaxTTL {
 			t.LongUntil.Store(max(t.LongUntil.Load(), int64(now.Mono+c.TTL)))
@@ -307,7 +313,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		//mutant:NoBreakMark k.MarkKey = ""
 		//mutant:ExtendsFirst k.Also = nil
 		t.Sent[p.n.Index] = true
-		check = true
+		isVote = true
 	case backend.Release:
 		k.KeepFor, k.MaxTTL = t.KeepFor(now.Mono), p.n.Deployment.MaxTTL
 		if !c.Undo { //mutant:UndoWakes true
@@ -318,12 +324,12 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (check bool) {
 		if restore := p.n.Deployment.restoreCall(t); restore != nil {
 			k = *restore // a failed Redeem gives the keys back to the ticket
 		}
-	case OpRecheck:
-		// Only the closing check is needed. This read of the key is a placeholder that keeps the replies aligned with the calls.
+	case OpRecheck: // a release has found its key gone, and the check tells why
+		// This read of the key is a placeholder that keeps the replies aligned with the calls.
 		k = backend.Call{Op: backend.Probe, Key: t.Key}
-		check = true
+		isVote = true
 	}
 	k.Resumed = c.resumed
 	b.Calls = append(b.Calls, k)
-	return check
+	return isVote
 }

@@ -31,7 +31,7 @@ func TestOnANearLinkCallsShareTheNextBatch(t *testing.T) {
 func TestWhatIsInFlightIsBounded(t *testing.T) {
 	for name, c := range map[string]struct{ batches, size int }{
 		"batches": {backend.MaxBatches, 1},
-		"calls":   {maxInFlight / maxBatch, maxBatch},
+		"calls":   {maxCallsOut / maxBatch, maxBatch},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, Plain, far)

@@ -30,7 +30,8 @@ type Deployment struct {
 	LedgerKey                       string // "" except in cache mode
 	ListsKey                        string // where clients record which list of nodes they use
 
-	// What the pipelines have found, by Config.SealIndex. Each writes only its own element, and reads all. freshAfter and
+	// What the pipelines have found, by Config.SealIndex. Each writes only its own element, and reads all. A change
+	// of the nodes also records foreign seals. freshAfter and
 	// quarantineEnd only move forward. mu guards these, and is taken after a Voter's mutex.
 	mu            sync.Mutex
 	observations  []observation // the last observation of each node

@@ -12,6 +12,7 @@
 //   - A token is the value of one attempt's or lease's keys. A key is long if its TTL exceeds the max TTL.
 //   - The connection check (Hello) asks a server what it is: on each new connection, and once a minute. The closing check
 //     ends a batch; see below.
+//   - A reply is late if it takes longer than the node timeout. The connection is silent until it comes, and slow after it.
 //   - A confirmation is a lookup that shows that the server is still the master. A probe is the confirmation of a plain
 //     address: a new connection, which shows where the address leads.
 //   - A Cluster divides the locks among buckets. Each bucket lives in one slot, and is a node with its own seal. Its
@@ -19,12 +20,12 @@
 //   - An epoch is the number by which sentinels or a Cluster order their masters. The term is the epoch that is stored
 //     with a seal. The lag is for how long a replaced master may still grant locks.
 //   - An inquiry asks the other servers of a group for proof that a quarantine may be shorter.
-//   - A delete is owed until the server has confirmed it. A kill closes one of our broken connections on the server.
+//   - A delete is owed until the server has answered it. A kill closes one of our broken connections on the server.
 //   - The ledger is the key with which cache mode restores evicted keys. A purge removes its expired entries.
 //   - Leases are renewed, and seals are rewritten.
 //
-// Promises (P8) and hazards (H12) are listed in docs/design/guards.md. A comment that begins with "mutant:" says how a
-// test turns the guard beside it off.
+// Promises (P8) and hazards (H12) are listed in docs/design/guards.md. A comment that begins with "mutant:" is a fault
+// that a test build switches on, to show that a test notices it.
 //
 // # What makes an answer a vote
 //
@@ -76,5 +77,6 @@
 //
 // The unsafe test mode uses neither seal nor quarantine, and refuses servers of real deployments (testmode.go).
 //
-// This package knows nothing of quorums, leases or waiters.
+// This package counts no quorum, and decides nothing about leases or waiters. It only passes their keys on; package backend
+// says what each operation and field means.
 package node

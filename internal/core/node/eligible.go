@@ -29,7 +29,7 @@ type eligibility struct {
 	drop             bool // close the connection: it does not lead to the current master
 }
 
-// lastSeal is the seal that the node was last known to have.
+// lastSeal is the seal that the node was last known to have. With best effort, readSeal accepts a valid one at once.
 type lastSeal struct {
 	// The seal. readOwnSeal records it from a check, and readSealReply from the reply to a Seal call. A check that finds
 	// no valid seal leaves it as it is. seen and after bound its age by our own clock (checkSealAge). They change with every
@@ -42,7 +42,8 @@ type lastSeal struct {
 
 	// What has been concluded. While passed is set and recheckTerm is not, a check that shows the same seal again is
 	// accepted unread (isStillAccepted). endQuarantine sets passed. A new connection, another seal or a doubt about the
-	// master clears it. A lookup that may have missed a failover sets recheckTerm, and the next full read clears it.
+	// master clears it. Another server process, or a lookup that may have missed a failover, sets recheckTerm, and the
+	// next full read clears it.
 	passed      bool // the seal's quarantine is known to be over
 	recheckTerm bool // the next check must compare the term again
 	hasTime     bool // the seal has a timestamp, for which other clients may have to wait

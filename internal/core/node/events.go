@@ -9,7 +9,7 @@ type Event struct {
 	SealRefused  bool // the server refused to store its seal; Err says why
 	SealIgnored  bool // the server has another client's seal, which test mode ignores
 	Moved        bool // another server is the master now
-	AskOldMaster bool // the replaced master should be wakeOthers whether it has stepped down
+	AskOldMaster bool // the replaced master should be asked whether it has stepped down
 	Err          error
 }
 

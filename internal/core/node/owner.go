@@ -13,14 +13,17 @@ import (
 // owner's epoch. But the epoch also rises with every other slot that the master receives. If every higher epoch
 // invalidated the seals, a resharding would quarantine buckets that have never moved.
 //
-// So a higher epoch raises term.from, below which seals are invalid, only if this client cannot rule out another owner in
-// between. It can in two ways:
+// Seals with a term below term.from are invalid, and cause a quarantine. Three steps decide term.from:
 //
-//   - It has followed the owner without a gap of Lag. A bucket needs longer than that to move away, fail over and return
-//     (ConfirmOwner, ConfirmEpoch).
-//   - The connection check shows that no replica of the owner was promoted (ruleOutFailover).
+//  1. While the bucket is connected, a higher epoch leaves it alone if the last lookup is at most Lag ago (ConfirmEpoch).
+//     A bucket needs longer than that to move away, fail over and return.
+//  2. When the bucket connects, it becomes the owner's epoch, unless the same master has shown the bucket's seal at most
+//     Lag ago (ConfirmOwner).
+//  3. The connection check that follows lowers it again if no replica of the owner was promoted (ruleOutFailover).
 //
 // A seal that stays valid is rewritten with the higher epoch, so that clients without such evidence accept it too.
+// A slot that was merely migrated and back needs no term: it takes its seal along, which the other owner replaces. "Moving
+// slots" in docs/design/models.md has the model, and the one case that stays open.
 
 // ConfirmOwner is called when the bucket connects. It records that a majority of the Cluster's masters, queried at
 // asked, reported this server as the owner, under epoch. same says that the bucket's last connection led to the same
@@ -29,17 +32,18 @@ func (p *Pipeline) ConfirmOwner(epoch int64, same bool, asked, now clock.Moment)
 	n, t := p.n, &p.n.term
 	p.recordConfirmation(asked, now)
 	if !same { //mutant:SlotBack false
-		t.elsewhere = t.epoch // still that of the previous owner; 0 at the first connection
+		t.elsewhere = t.epoch // the previous owner's epoch, or 0 at the first connection
 	}
 	if epoch < t.epoch {
-		return // the term never goes back
+		return // the lookup is older than what we know
 	}
 	wasFollowed := same && t.known && now.Since(n.seal.read) <= n.Lag
 	if !wasFollowed {
 		t.from = epoch
 	}
 	t.epoch, t.at = epoch, asked.Instant
-	t.known, t.age, t.reportedAge = true, clock.Longest, clock.Longest // unlike sentinels, a Cluster never forgets its epochs
+	t.known = true
+	t.age, t.reportedAge = clock.Longest, clock.Longest // the ages limit the trust in sentinels, which may forget an epoch
 }
 
 // ConfirmEpoch is called for a connected bucket. It records that a majority of the masters, queried at asked, still
@@ -54,24 +58,26 @@ func (p *Pipeline) ConfirmEpoch(epoch int64, asked, now clock.Moment) {
 	}
 	p.recordConfirmation(asked, now)
 	if epoch < t.epoch {
-		return // the term never goes back
+		return // the lookup is older than what we know
 	}
 	if hasRisen {
-		n.seal.recheckTerm = true // the next check then finds that the stored term is to be rewritten
+		n.seal.recheckTerm = true // the next closing check then finds that the stored term is to be rewritten
 	}
 	t.epoch, t.at = epoch, asked.Instant
 }
 
 // ruleOutFailover accepts the seals of the owner's earlier epochs if the connection check f shows that none of its
-// replicas was promoted. The owner has then only received slots. Its replication ID does not show that: a master that
-// stalls during a resharding and is replaced may raise its epoch afterwards, and so win all its slots back.
+// replicas was promoted. The owner has then only received slots. An unchanged replication ID would not prove that. A
+// master that stalls during a resharding and is replaced may raise its epoch when it resumes. It then wins all its slots
+// back, and has never been a replica.
 //
-// The Cluster must list the replicas too, since a master that has stalled may not have noticed that one has left. Seals
-// from before the epoch of another owner that this client has seen stay invalid.
+// No replica may have left since the owner's process started. The Cluster must also list as many replicas as the owner
+// reports, since a master that has stalled may not have noticed that one has left. Seals from before the epoch of another
+// owner that this client has seen stay invalid.
 func (n *State) ruleOutFailover(f *backend.Facts) {
-	kept := !f.LostReplica                  //mutant:LostReplica true
+	keptReplicas := !f.LostReplica          //mutant:LostReplica true
 	listed := n.term.replicas >= f.Replicas //mutant:UnlistedReplica true
-	if n.Kind == Bucket && kept && listed {
+	if n.Kind == Bucket && keptReplicas && listed {
 		n.term.from = min(n.term.from, n.term.elsewhere)
 	}
 }

@@ -31,7 +31,7 @@ const (
 const (
 	maxQueue    = 1 << 16 // queued calls; further calls fail immediately
 	maxBatch    = 512     // calls in one batch
-	maxInFlight = 1 << 14 // calls in all batches in flight
+	maxCallsOut = 1 << 14 // calls in all batches in flight
 )
 
 // The bounds of the backoff between dials of a node that is down. They are not timeouts, so they do not depend on the
@@ -80,12 +80,13 @@ type Pipeline struct {
 	closing bool
 
 	// The calls. From Submit until its answer, a call is either in queue or in one batch of out. nextBatch moves it into
-	// a batch, and Replied answers it or puts it back into queue. Replies come in the order of sending, so out is oldest
-	// first.
+	// a batch, and Replied answers it or puts it back into queue. A queued call may also be cancelled or fail without
+	// being sent. If MarkSilent fails a call in flight, a copy takes its place. Replies come in the order of sending, so
+	// out is oldest first.
 	queue      []*Call
 	requeued   int // how many calls at the head of queue have been sent before; further ones are put behind these
 	out        []*Batch
-	inFlight   int      // the number of callers' calls in out
+	callsOut   int      // the number of callers' calls in out
 	delivering int      // the number of batches that have left out, and whose answers the Voter is still delivering
 	spare      []*Batch // empty, for reuse
 
@@ -96,8 +97,8 @@ type Pipeline struct {
 	adopted bool          // the connection came with a check of its own (adopt), and the pipeline's has not returned yet
 
 	// What the server may have kept against our will (owed.go). markBroken adds to lost, and a release that the server
-	// has not confirmed adds to owed. readCleanup removes from both. They outlast connections, and at most one batch in
-	// flight carries them.
+	// has not confirmed adds to owed. Both shrink when the server confirms a kill or a delete, or when that is no longer
+	// needed. They outlast connections, and at most one batch in flight carries them.
 	lost       []lostConn // broken connections that may still have buffered calls, and must be killed
 	owed       owedDeletes
 	cleaningUp bool // a batch in flight carries kills or owed deletes
@@ -130,7 +131,7 @@ type Pipeline struct {
 	// connection is late and goes on. So the node can be down for callers in any phase. Only markUp clears backoff and
 	// failure.
 	backoff   time.Duration // the pause between dials, which doubles with each that fails
-	failure   error         // why the node is down; also set after a break or a late reply that has not taken it down yet
+	failure   error         // why the node is down; also set after a break or a silence that has not taken it down yet
 	breaks    int           // how many connections have broken since the last complete batch
 	dialledAt time.Duration // monotonic: when the last dial began, or the open connection was given up
 	retryAt   time.Duration // monotonic: dialledAt plus backoff, when the next dial is due in phaseDown
@@ -371,7 +372,7 @@ func (p *Pipeline) isConnecting() bool {
 // so a hung node costs only one timeout.
 func (p *Pipeline) Patience(now clock.Moment) time.Duration {
 	switch {
-	case len(p.queue)+p.inFlight+p.delivering == 0, diag.IsTimeout(p.failure), p.isStalled():
+	case len(p.queue)+p.callsOut+p.delivering == 0, diag.IsTimeout(p.failure), p.isStalled():
 		return 0
 	case p.awaitsStep(now):
 		return p.n.Timeout // a step that is late fails the call

@@ -24,7 +24,7 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	n, b := p.n, p.out[0]
 	heldUp := len(p.queue) > 0 && !p.hasRoom() && !p.silent
 	p.out = slices.Delete(p.out, 0, 1)
-	p.inFlight -= len(b.Out)
+	p.callsOut -= len(b.Out)
 	if err != nil && p.MustAbort() {
 		err = errLate // and not that the driver has closed the connection
 	}

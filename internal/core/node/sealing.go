@@ -19,6 +19,7 @@ const MaxSealWait = time.Second
 
 // newSeal is the seal that is to replace a missing or invalid one. wantSeal plans it, and the other fields mean something
 // only while needed is set. That ends when a Seal call succeeds, or a check shows that another client has written a seal.
+// In test mode it stands for the copy of a seal instead (readInTestMode).
 type newSeal struct {
 	needed     bool          // a new seal must be written
 	expect     string        // the text that the new seal replaces
@@ -35,8 +36,9 @@ func (s *newSeal) isPlannedFor(r *backend.Reply) bool {
 // sealing is the progress of a node's Seal calls. Besides writing a new seal, such a call can read a quarantine, shorten
 // it, or rewrite a valid seal for the benefit of other clients.
 type sealing struct {
-	// The reasons for a call other than a new seal. Checks and inquiries set them, and a call that succeeds clears all.
-	// A rewrite that fails is not repeated, since no vote of ours depends on it.
+	// The reasons for a call other than a new seal. Checks and inquiries set them. A call that succeeds clears all,
+	// though its reply may show a wrong date again. A rewrite that fails waits for the next connection, since no vote of
+	// ours depends on it.
 	wantRead bool // a quarantine was seen, and its remaining time must be read
 	wantTerm bool // the seal is valid, but its term or origin must be rewritten
 	wantTime bool // the seal is valid, but was dated in the future by a clock that was ahead

@@ -44,7 +44,7 @@ type State struct {
 	Config
 	reports reports
 
-	// The server. Most of this comes from the connection checks (hello.go), and may be up to a minute old.
+	// The server. Most of this comes from the connection checks (hello.go), which only a busy pipeline repeats.
 	server      server
 	process     process
 	clock       serverClock
@@ -67,7 +67,7 @@ type State struct {
 	purging    purging
 
 	// Its failovers. Lookups of the master update these (failover.go, owner.go), and for a Plain node its new connections
-	// (address.go). Except on a Plain node, no answer counts once confirmedAt is more than ConfirmationTTL ago.
+	// (address.go). Except on a Plain node, no vote counts once confirmedAt is more than ConfirmationTTL ago.
 	confirmedAt  clock.Instant // when the last successful confirmation of the master was requested
 	naming       naming        // for a Sentinel group
 	address      address       // for a Plain node

@@ -20,20 +20,20 @@ import (
 // TermFormat is the version tag at the start of a term's text.
 const TermFormat = "t1"
 
-// term is the epoch under which the server is currently the master.
+// term is the term that a new seal gets, and what decides whether the term of a stored seal is still valid.
 type term struct {
-	// known is set by the first confirmation, so it stays false for a server that does not fail over.
+	// known is set by the first lookup of the master. It stays false for a Plain node, which has no terms.
 	known bool
 
 	// A new seal is stored with epoch. A seal that was stored with less than from is invalid, since another master may
 	// have come after it. from is never above epoch. For a Sentinel group each lookup sets both to the same value (learn).
 	// For a bucket from stays behind while only the owner's epoch rises (owner.go). For an endpoint they come from the
-	// seals (learnEndpointTerm).
+	// seals (learnEndpointTerm), and a new seal gets a higher epoch (wantSeal).
 	epoch int64
 	from  int64
 
-	// For how long the server has been the master, as of the last lookup. Only sentinels can forget that, so for any other
-	// node both ages are clock.Longest.
+	// For how long the server has been the master, as of the last lookup. Only sentinels can forget that, so for an endpoint
+	// or a bucket both ages are clock.Longest.
 	at          clock.Instant // when the sentinels had answered, or the Cluster's masters were asked
 	age         time.Duration // a lower bound; it keeps growing while this client follows the master without a gap
 	reportedAge time.Duration // the age as the sentinels reported it, which is less after they restart

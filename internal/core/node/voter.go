@@ -28,7 +28,8 @@ type Voter struct {
 	watcher  Watcher
 	buckets  *buckets // for a Cluster's vote; nil for any other node
 
-	// These can be read without mu. The first two are copies of the state, which update makes; receive sets the third.
+	// These can be read without mu. The first two are copies of the state, made by update and at a hang-up.
+	// receive sets the third.
 	serves      atomic.Bool // the pipeline is open, and not late
 	needsSeal   atomic.Bool
 	lostRenewal atomic.Bool // the connection of the last renewal ended before its reply

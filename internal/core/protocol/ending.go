@@ -3,7 +3,8 @@ package protocol
 // This file decides what becomes of the keys of a lease that ends without a release. End decides that once, and whatever
 // follows reads State.Ending.
 
-// Ending is how a lease ended without a release. It is 0 until then, and after a release or a ticket.
+// Ending is how a lease ended without a release. A later release does not clear it. It stays 0 for a lease that is
+// released or given away while it is held.
 type Ending uint8
 
 // The endings. After the first two the phase is Lost, and the client deletes the keys by itself. After the others it is

@@ -6,7 +6,7 @@
 //
 // # How a waiter is woken
 //
-//  1. A caller that cannot acquire the lock joins a line with [Lines.Enter], and blocks on its [CallerData.Signal]
+//  1. A caller that cannot acquire the lock enters a line with [Lines.Enter], and blocks on its [CallerData.Signal]
 //     channel. The loop that does this is in wait.go of the root package.
 //  2. The line polls: it sends a Register call to every node, which writes or refreshes the entry and reads the lock
 //     (poll.go, send.go). Once a line has an entry, the Locker subscribes to a pub/sub channel of its own on every node
@@ -24,12 +24,12 @@
 //     the reservation keeps other callers out. It reports the result with [Lines.Exit] or [Lines.HandleLoss].
 //
 // A hand-over skips the nodes. If the holder and a waiter use the same Locker, the release may give the lease directly
-// to the caller that [Lines.NextWaiter] picks, and wake it with [Lines.WakeCaller]. handover.go limits how long that
+// to the caller that [Lines.NextWaiter] picks, and signal it with [Lines.SignalCaller]. handover.go limits how long that
 // goes on while others wait.
 //
 // Wake-ups and reservations are hints, never votes. They may be lost, be late, or be meant for a process that has died,
-// and a lock that expires sends none. This costs only time: a line also polls every [PollEvery], and the first line
-// polls when the holder's key is due to expire, or that of a semaphore's oldest holder. A poll sets
+// and a lock that expires sends none. This costs only time: a line also polls every [PollEvery], and the line that
+// has the turn polls when the holder's key is due to expire, or that of a semaphore's oldest holder. A poll sets
 // no lock, so it cannot split a vote.
 //
 // # Structure
@@ -49,12 +49,16 @@
 //   - A fair caller uses WithFair. An asking caller has asked the holder to release the lock, and goes ahead of the plain
 //     callers, which are all the others. A legacy waiter belongs to an older client, which waits in a separate list
 //     instead of the queue.
+//   - A number is a place in the queue. It is roughly the nodes' time, in µs, at which the waiter arrived. Each answer to a
+//     poll has an offer: the number that this node would give to a new waiter. A line computes the numbers of plain callers
+//     from that, while a fair or asking caller needs a poll of its own.
 //   - A multi-lock wants all of several locks, and a semaphore any one of them, which are its permits. The anchor is the
-//     one of them in whose queue such a line waits.
-//   - The backoff is the pause that the caller's own Backoff function asks for. It applies only where the queue or the
-//     wake-ups do not work.
+//     one of them in whose queue such a line waits. A NoWait line is a semaphore's TryAcquire: it polls to find a free
+//     permit, and never joins the queue.
+//   - The backoff is the pause that the caller's own Backoff function asks for. It applies after an attempt that got no
+//     quorum or won too late, and where the queue or the wake-ups do not work.
 //   - The driver is whoever carries out a line's steps. Nodes wake a line, and the driver signals a caller. To notify is
 //     to ask the nodes to wake other entries.
 //
-// A comment that begins with "mutant:" says how a test turns the guard beside it off.
+// A comment that begins with "mutant:" is a fault that a test build switches on, to show that a test notices it.
 package waiters

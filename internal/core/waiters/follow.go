@@ -43,7 +43,7 @@ func (l *Line[T]) copyAnchor(anchor int, leader *Line[T]) {
 // follow stops the polls of the line. Its driver has to remove its entry from the queues.
 func (l *Line[T]) follow() {
 	l.follows, l.polling, l.joined, l.sentNumber = true, false, false, 0
-	l.forgetAnswers()
+	l.forgetNews()
 }
 
 // findGroup anchors a new multi-lock at the lock that refused its first caller, if other lines wait there. That saves it
@@ -60,7 +60,7 @@ func (ls *Lines[L, W]) findGroup(li *line[L, W]) {
 func (ls *Lines[L, W]) regroup(li *line[L, W], now time.Duration) {
 	var place anchorPlace
 	if li.waitsAtAnchor() {
-		li.fixNumber()
+		li.pinNumber()
 		place = anchorPlace{anchorLock{li.names[li.anchor], li.Bucket}, li.number()}
 	}
 	left := li.place.lock

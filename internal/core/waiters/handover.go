@@ -67,8 +67,8 @@ func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W]
 	return nil
 }
 
-// WakeCaller signals w, which NextWaiter has picked.
-func (ls *Lines[L, W]) WakeCaller(w *Waiter[L, W]) {
+// SignalCaller signals w, which NextWaiter has picked.
+func (ls *Lines[L, W]) SignalCaller(w *Waiter[L, W]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	Signal(w.Data.Signal)

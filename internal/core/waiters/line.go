@@ -44,8 +44,8 @@ const maxFailures = 3
 type Caller[T any] struct {
 	Data T
 
-	// The caller's place. Add sets it, and Promote and sendToBack start it anew. number stays once it is known, except
-	// that MarkServed clears that of a plain first caller.
+	// The caller's place. Add sets it. number stays once it is known, unless Promote or sendToBack moves the caller, or
+	// MarkServed a plain first one. Full ends the call, and is never cleared.
 	Since        time.Duration // when the caller arrived
 	arrivedAfter uint32        // the Seq of the last poll that began before that; only a later one can number the caller
 	asking       bool          // the caller goes ahead of the plain waiters
@@ -178,10 +178,11 @@ func (l *Line[T]) BeforeRelease(s *Situation, served bool) *Poll {
 	if served {
 		l.MarkServed(s.Now)
 	}
+	l.pinEntryNumber()
 	if l.hasStaleEntry() {
 		return l.beginPoll(s)
 	}
-	l.forgetAnswers()
+	l.forgetNews()
 	return nil
 }
 
@@ -209,7 +210,7 @@ func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	c.Trying, l.backoff = false, loss.Backoff
 	l.trying--
 	if loss.Refused {
-		l.pollAfterMiss(now)
+		l.pollAfterRefusal(now)
 		if l.failed && l.Kind != Permit { // the polls fail, so fall back on the backoff
 			l.planTry(now, loss.Backoff)
 			l.anchor = NoAnchor // another lock may be in the way, so the followers must not wait for this line
@@ -281,7 +282,7 @@ func (l *Line[T]) Next(s *Situation) (step Step[T]) {
 	}
 	if len(step.Try) > 0 {
 		l.tryAt = Never
-		l.forgetAnswers()
+		l.forgetNews()
 	}
 	step.Report = l.takeReport(s)
 	l.planFirstPoll(s)
@@ -316,9 +317,7 @@ func (l *Line[T]) choose(s *Situation) (try []*Caller[T], notify int) {
 
 // chooseByTurn is choose for a line that tries only if it has the turn.
 func (l *Line[T]) chooseByTurn(s *Situation) (try []*Caller[T], notify int) {
-	if l.HasEntry() {
-		l.fixNumber() // a poll in flight must not change the number that is compared here
-	}
+	l.pinEntryNumber()
 	if l.hasStaleEntry() { //mutant:DepartedTurn false
 		return nil, 0 // the turn would be that of a caller that has left
 	}
@@ -345,7 +344,7 @@ func (l *Line[T]) beginTry(c *Caller[T]) {
 	switch {
 	case l.Kind == Permit && c.Permit != l.anchor:
 	case l.HasEntry() && l.number() != 0:
-		l.fixNumber()
+		l.pinNumber()
 		c.Turn = &token.Turn{Who: l.Who, Number: l.number()}
 		//mutant:DepartedTurn c.Turn.Number = l.sentNumber
 	case l.offer != 0 || l.Fair || l.Kind == Shared:

@@ -23,7 +23,7 @@ type Lines[L, W any] struct {
 	began    time.Time // the zero of all times in this package
 
 	// mu guards the fields below, and all lines, callers and holders. Whatever may change a line's next step calls advance
-	// before it unlocks mu.
+	// before it unlocks mu. Only AddHolder and BeforeRelease leave that to the RemoveHolder that follows.
 	mu     sync.Mutex
 	closed bool // set by Close; no line polls or tries afterwards
 

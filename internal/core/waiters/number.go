@@ -9,9 +9,10 @@ import "time"
 type numbering struct {
 	// An offer is the number that a node would give to a new waiter: roughly its time, in µs. assignNumbers records the
 	// highest offer of each poll that a quorum answers. Together, offer and answeredAt convert our time into numbers.
+	// A multi-lock that follows another without a poll of its own copies the two (copyAnchor).
 	offer           int64         // the number for a waiter that arrived at answeredAt; 0 if unknown
 	answeredAt      time.Duration // when a quorum last answered
-	firstAnsweredAt time.Duration // when offer became known; no caller counts as having arrived before that
+	firstAnsweredAt time.Duration // when a poll of its own first gave an offer; no caller counts as having arrived before that
 
 	// highest is the highest number that assignNumber has given to a fair or asking caller, and never falls. The next poll
 	// raises the nodes' counters to it, so that no later caller gets a lower one.
@@ -31,9 +32,16 @@ func (l *Line[T]) number() int64 {
 	return l.offer + (max(c.Since, l.servedAt, l.firstAnsweredAt) - l.answeredAt).Microseconds()
 }
 
-// fixNumber stores the first caller's number before it is used. Each offer would give a slightly different one, and the
+// pinNumber stores the first caller's number before it is used. Each offer would give a slightly different one, and the
 // entry would have to be written again after every poll.
-func (l *Line[T]) fixNumber() { l.Callers[0].number = l.number() }
+func (l *Line[T]) pinNumber() { l.Callers[0].number = l.number() }
+
+// pinEntryNumber is pinNumber before the number is compared with the entry's, which a poll in flight must not undo.
+func (l *Line[T]) pinEntryNumber() {
+	if l.HasEntry() {
+		l.pinNumber()
+	}
+}
 
 // hasStaleEntry reports whether the entry on the nodes has another number than the first caller.
 func (l *Line[T]) hasStaleEntry() bool { return l.HasEntry() && l.sentNumber != l.number() }

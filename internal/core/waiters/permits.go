@@ -7,7 +7,8 @@ import (
 
 // This file decides which permits the line of a semaphore tries. fullread.go decides how it reads them.
 
-// permitState is what the line of a semaphore remembers of its permits. It only guides the choice of a permit to try.
+// permitState is what the line of a semaphore remembers of its permits. It guides which permit the line tries, and in
+// whose queue it also waits.
 type permitState struct {
 	avoid        map[int]time.Duration // by permit: until when it is not tried; set by avoidPermit after a refusal
 	ceded        ceded                 // replaced by takeUnclaimed when this line has no share of the free permits
@@ -42,7 +43,7 @@ func (l *Line[T]) mayFindPermit(now time.Duration) bool {
 // entries to wake. The permits are dealt round-robin to the waiting processes in queue order, so processes that see the
 // same state try different permits.
 func (l *Line[T]) pickPermits(s *Situation) (try []*Caller[T], notify int) {
-	if l.answers < l.quorum {
+	if l.goodViews < l.quorum {
 		return nil, 0
 	}
 	var aheads []int

@@ -21,15 +21,16 @@ import (
 const (
 	// EntryLife is the minimum TTL of an entry; see [EntryTTL].
 	EntryLife = 2 * time.Second
-	// PollEvery is the pause between polls, give or take a tenth. It starts when the last poll was answered, so it does
-	// not limit the round-trip time.
+	// PollEvery is the pause between polls, give or take a tenth. It starts when the last poll was answered, so a slow
+	// link only makes polls rarer.
 	PollEvery = EntryLife / 3
-	// settleFirst is the first pause of a line that has the turn but sees neither a holder nor a free lock, as in a
-	// split vote. The pause triples with each poll. Its only purpose is to limit the load on nearby nodes.
+	// settleFirst is the pause of a line that has the turn, while no quorum shows the lock as held and none as free, as in
+	// a split vote. It triples with each miss. It only limits the load where a round trip takes less than that.
 	settleFirst = 500 * time.Microsecond
 )
 
 // EntryTTL returns how long an entry lives unless it is refreshed. A waiter that dies delays the others for that long.
+// On a slow link the entry outlasts several polls.
 func EntryTTL(roundTrip time.Duration) time.Duration {
 	//mutant:NoPrune return time.Hour
 	return max(EntryLife, clock.CeilMillis(8*roundTrip))
@@ -39,14 +40,14 @@ func EntryTTL(roundTrip time.Duration) time.Duration {
 func wakeSpread(s *Situation) time.Duration { return s.RoundTrip/2 + time.Millisecond }
 
 // NoAnchor is the Anchor of a poll that singles out no lock or permit. A multi-lock then waits in the queues of all its
-// locks, and a semaphore only in its own.
+// locks, and a semaphore only in the one queue that it has for all its permits.
 const NoAnchor = -1
 
 // Poll describes one round of calls to all nodes.
 type Poll struct {
 	Seq     uint32
-	Number  int64 // the entry's number; 0 to write no entry
-	Highest int64 // the highest number that the nodes have given to a caller of the line; 0 for none
+	Number  int64 // the entry's number; 0 to write no entry, and leave any earlier one to expire
+	Highest int64 // the nodes are to offer only numbers above this one, which a caller of the line has; 0 for none
 	Anchor  int   // the index of the one lock of a multi-lock, or the one permit, in whose queue the entry waits
 }
 
@@ -57,9 +58,9 @@ type polls struct {
 	// The last poll. beginPoll raises seq and sets polling. completePoll clears polling when a quorum has answered, and
 	// giveUpPoll when none can, or none has by pollAt. failed stays set until a later poll succeeds. Meanwhile the line
 	// does not rely on the queue: its first caller tries after each backoff.
-	seq     uint32 // the number of polls begun; the answers to earlier ones are ignored
+	seq     uint32 // counts the polls begun; an answer to an earlier one only updates legacy
 	polling bool
-	failed  bool // the last poll that has ended got no quorum, or showed that the queue is unusable
+	failed  bool // the last poll that has ended got no quorum, or showed that the queue is unusable, as when an ACL denies its keys
 
 	// The next poll. pollAt is the regular one: completePoll sets it to interval after the answers. While polling is set,
 	// pollAt is the deadline of the poll in flight instead. Events set earlyPollAt, and beginPoll resets it to Never.
@@ -67,25 +68,26 @@ type polls struct {
 	earlyPollAt time.Duration
 	interval    time.Duration // PollEvery with jitter, drawn for each poll
 
-	// misses counts the refused attempts, and the polls that found the line first and the lock without a holder. Both
+	// misses counts the refused attempts, and the polls that showed neither a holder nor a waiter ahead (isBlocked). Both
 	// suggest a split vote, which ends without a wake-up, so the line polls again soon, and less soon after each miss
-	// (settlePause). A win, a wake-up by a quorum or a poll that shows the line blocked resets it.
+	// (settlePause). A win, a wake-up by a quorum or a poll that shows a holder or a waiter ahead resets it.
 	misses int
 
 	// What the last poll has told the nodes; beginPoll records it. While that differs from what the line would tell them
-	// now, the entry is out of date (isOutdated).
+	// now, the entry is out of date (isOutdated). completePoll sets joined. A multi-lock that begins to follow another
+	// gives up its entry and any poll in flight (follow).
 	sentNumber  int64 // 0 if the line has no entry
 	sentHighest int64
 	sentAnchor  int
 	joined      bool // the last poll that a quorum has answered wrote the entry
 
 	// The news since the last poll began. HandleView and HandleWakeUp add to it. A new poll or attempt uses it up
-	// (forgetAnswers), so that the same news never starts two attempts.
-	views    []*View // the answers to that poll, by node; nil once they are used up
-	answers  int     // the number of views without an error
-	reported bool    // takeReport has passed the views to the first caller
-	woken    []bool  // by node: a wake-up has arrived
-	wakes    int     // the number of nodes in woken
+	// (forgetNews), so that the same news never starts two attempts.
+	views     []*View // the answers to that poll, by node; nil once they are used up
+	goodViews int     // how many of the views have no error
+	reported  bool    // takeReport has passed the views to the first caller
+	woken     []bool  // by node: a wake-up has arrived
+	wakes     int     // how many of woken are set
 
 	// Who else waits. These outlast the views, since they are needed when this process releases the lock.
 	hasRival bool   // the queue had another waiter when a quorum last answered
@@ -95,11 +97,12 @@ type polls struct {
 // HasPolled reports whether the line has begun a poll.
 func (l *Line[T]) HasPolled() bool { return l.seq > 0 }
 
-// HasEntry reports whether the line may have an entry on the nodes.
+// HasEntry reports whether the line keeps an entry on the nodes. They may not have stored it yet.
 func (l *Line[T]) HasEntry() bool { return l.sentNumber != 0 }
 
-// HasJoined reports whether a quorum has stored the line's entry, with numbers for all fair and asking callers. It is
-// also true if the queue is unusable, since there is then nothing to wait for.
+// HasJoined reports whether a quorum has stored the line's entry, with numbers for all fair and asking callers. An
+// asking caller waits for that before it asks the holder to release. So HasJoined is also true if the polls fail, or that
+// caller would never ask.
 func (l *Line[T]) HasJoined() bool {
 	if l.failed {
 		return true
@@ -107,7 +110,8 @@ func (l *Line[T]) HasJoined() bool {
 	return l.joined && !l.polling && !l.isOutdated()
 }
 
-// HasLegacyWaiter reports whether a legacy waiter should get the lock right after this line.
+// HasLegacyWaiter reports whether a legacy waiter came before this line. It has no place in the queue, so this line may
+// win first, and then has to leave the lock to it at the release.
 func (l *Line[T]) HasLegacyWaiter() bool { return slices.Contains(l.legacy, true) }
 
 // awaitsHandOver reports whether the first caller is likely to be handed the lease of this process, which needs no node.
@@ -115,29 +119,31 @@ func (l *Line[T]) awaitsHandOver(s *Situation) bool {
 	return s.HeldLocally && !l.isNumberedByNodes(l.Callers[0])
 }
 
-// planFirstPoll makes a line that awaits a hand-over poll eventually, so that operators see its callers too.
+// planFirstPoll makes a line that awaits a hand-over poll eventually, so that Locker.Inspect lists its callers too.
 func (l *Line[T]) planFirstPoll(s *Situation) {
 	if l.pollAt == Never && l.awaitsHandOver(s) {
 		l.pollAt = s.Now + PollEvery
 	}
 }
 
-// pollDue returns when the next poll is due or, while one is in flight, when that is given up.
+// pollDue returns when the next poll is due or, while one is in flight, when that is given up. An early poll serves only
+// to start an attempt, so it is left out while none could follow.
 func (l *Line[T]) pollDue(s *Situation) time.Duration {
 	if l.polling {
 		return l.pollAt
 	}
-	readyToJoin := !l.HasEntry() && l.offer != 0 // the first of the two polls has returned
+	readyToJoin := !l.HasEntry() && l.offer != 0 // it has a number, and joins in case no hand-over comes
 	//mutant:NoPoll if l.HasJoined() { return l.earlyPollAt }
 	switch {
 	case l.awaitsHandOver(s) && !readyToJoin:
-		return l.pollAt // no news from the nodes would start an attempt
+		return l.pollAt
 	case l.trying == len(l.Callers):
-		return l.pollAt // nobody is left to start one
-	case !l.failed && !l.NoWait && l.isOutdated():
+		return l.pollAt // all callers are trying already
+	case !l.failed && !l.NoWait && l.isOutdated(): // after a failure this would be a busy loop
 		return s.Now
-	case l.answers >= l.quorum && !s.HeldLocally:
-		return min(l.pollAt, l.earlyPollAt, l.answeredAt+min(l.pauseAfterAnswers(s), PollEvery*2))
+	case l.goodViews >= l.quorum && !s.HeldLocally:
+		pause := min(l.pauseAfterAnswers(s), 2*PollEvery) // the views say when the lock may be free; Never would overflow the sum
+		return min(l.pollAt, l.earlyPollAt, l.answeredAt+pause)
 	}
 	return min(l.pollAt, l.earlyPollAt)
 }
@@ -145,20 +151,20 @@ func (l *Line[T]) pollDue(s *Situation) time.Duration {
 // beginPoll starts a poll, which the driver has to send now.
 func (l *Line[T]) beginPoll(s *Situation) *Poll {
 	//mutant:FreshTicket if c := l.Callers[0]; l.joined && s.Now >= l.pollAt { c.number, c.arrivedAfter = 0, l.seq }
-	l.countMiss()
-	l.forgetAnswers()
+	l.countPollMiss()
+	l.forgetNews()
 	l.seq++
 	if l.woken == nil {
 		l.woken, l.legacy = make([]bool, l.nodes), make([]bool, l.nodes)
 	}
-	l.views, l.answers = make([]*View, l.nodes), 0
+	l.views, l.goodViews = make([]*View, l.nodes), 0
 	l.polling, l.reported = true, false
 	l.pollAt, l.earlyPollAt = s.Now+max(PollEvery, 3*s.RoundTrip), Never
-	l.fixNumber()
+	l.pinNumber()
 	switch n := l.number(); {
 	case l.failed && s.Now-l.answeredAt > EntryTTL(s.RoundTrip):
-		// The entry has expired on the nodes that we cannot reach. Keeping it alive on the others would keep their votes
-		// from processes that can reach a quorum.
+		// The entry has expired on the nodes that we cannot reach. If it stayed alive on the others, they would refuse
+		// the processes behind it, which may well reach a quorum.
 		l.sentNumber = 0
 	case n != 0 && !l.NoWait:
 		l.sentNumber = n
@@ -168,11 +174,11 @@ func (l *Line[T]) beginPoll(s *Situation) *Poll {
 	return &Poll{Seq: l.seq, Number: l.sentNumber, Highest: l.highest, Anchor: l.anchor}
 }
 
-// countMiss counts the last poll as a miss, unless it has shown what the line waits for. It does nothing if the poll got no
-// quorum, or has led to an attempt.
-func (l *Line[T]) countMiss() {
+// countPollMiss counts the last poll as a miss, unless it has shown a holder or a waiter ahead. It does nothing without the
+// views of a quorum: the poll has then failed, or an attempt has used them up.
+func (l *Line[T]) countPollMiss() {
 	switch {
-	case l.answers < l.quorum:
+	case l.goodViews < l.quorum:
 	case l.isBlocked():
 		l.misses = 0
 	default:
@@ -180,18 +186,18 @@ func (l *Line[T]) countMiss() {
 	}
 }
 
-// forgetAnswers discards the answers and wake-ups so far, which the coming attempt or poll supersedes. The answers
+// forgetNews discards the answers and wake-ups so far, which the coming attempt or poll supersedes. The answers
 // to a poll in flight stay, or it would never reach its quorum.
-func (l *Line[T]) forgetAnswers() {
+func (l *Line[T]) forgetNews() {
 	clear(l.woken)
 	l.wakes = 0
 	if !l.polling {
-		l.views, l.answers = nil, 0
+		l.views, l.goodViews = nil, 0
 	}
 }
 
-// pollAfterMiss schedules the poll after a refused attempt: at once the first time, then after growing pauses.
-func (l *Line[T]) pollAfterMiss(now time.Duration) {
+// pollAfterRefusal schedules the poll after a refused attempt: at once the first time, then after growing pauses.
+func (l *Line[T]) pollAfterRefusal(now time.Duration) {
 	if l.misses == 0 || l.NoWait {
 		l.earlyPollAt = now
 	}
@@ -222,14 +228,15 @@ func (l *Line[T]) HandleWakeUp(node int, s *Situation) {
 	}
 }
 
-// HandleSubscriptionChange makes a line that has an entry poll at once, since it may have missed a wake-up.
+// HandleSubscriptionChange schedules an early poll for a line that has an entry, since a wake-up may have been lost.
 func (l *Line[T]) HandleSubscriptionChange(now time.Duration) {
 	if l.HasEntry() {
 		l.earlyPollAt = min(l.earlyPollAt, now)
 	}
 }
 
-// HandleView records a node's answer to the poll with the given Seq. A quorum completes a poll even after it was given up.
+// HandleView records a node's answer to the poll with the given Seq. A quorum completes a poll even after it was given up, unless
+// an attempt has begun since.
 func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
 	l.legacy[node] = l.isBehindLegacyWaiter(v)
 	if seq != l.seq || l.views == nil || len(l.Callers) == 0 {
@@ -238,8 +245,8 @@ func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
 	l.views[node] = v
 	switch {
 	case v.Err == nil:
-		l.answers++
-		if l.answers == l.quorum {
+		l.goodViews++
+		if l.goodViews == l.quorum {
 			l.completePoll(now)
 		}
 	case l.polling && l.count(func(v *View) bool { return v.Err != nil }) > l.nodes-l.quorum:
@@ -247,7 +254,8 @@ func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
 	}
 }
 
-// isBehindLegacyWaiter reports whether v shows a legacy waiter that came before the line's entry.
+// isBehindLegacyWaiter reports whether v shows a legacy waiter that came before the line's entry, or any
+// legacy waiter if the line has none. Both are dated by the nodes' time.
 func (l *Line[T]) isBehindLegacyWaiter(v *View) bool {
 	if v.Err != nil || v.LegacySince == 0 {
 		return false
@@ -255,15 +263,16 @@ func (l *Line[T]) isBehindLegacyWaiter(v *View) bool {
 	return v.LegacySince < l.sentNumber || !l.HasEntry()
 }
 
-// completePoll ends a poll that a quorum has answered. The answers of the other nodes still join the views.
+// completePoll ends a poll that a quorum has answered. The answers of the other nodes are still added to the views.
 func (l *Line[T]) completePoll(now time.Duration) {
 	l.polling, l.pollAt = false, now+l.interval
 	l.joined = l.HasEntry()
 	if l.joined {
-		l.shortenBackoff(now) // others may be waiting for this line
+		l.shortenBackoff(now) // an earlier failure may have planned a late attempt, and now others queue behind this line
 	}
 	l.assignNumbers(now)
-	l.failed = l.offer == 0 // a semaphore's permits can be read even if its queue is unusable
+	// A poll without an offer has not reached the queue. Only a semaphore's gets this far, by reading its permits.
+	l.failed = l.offer == 0
 	l.hasRival = l.count(func(v *View) bool { return showsRival(&v.QueuePosition, l.HasEntry()) }) > 0
 	l.watchPermits()
 }

@@ -42,7 +42,7 @@ func (r *Report) Snapshot(keys []string) *holders.Snapshot {
 // takeReport returns the Report of a poll that started no attempt, or nil. It returns each poll's Report only once.
 func (l *Line[T]) takeReport(s *Situation) *Report {
 	switch {
-	case l.answers < l.quorum || l.reported: // there is nothing new to report
+	case l.goodViews < l.quorum || l.reported: // there is nothing new to report
 		return nil
 	case s.HeldLocally || l.tryAt != Never: // the line already knows what it waits for
 		return nil
@@ -76,7 +76,8 @@ func (l *Line[T]) isOpenIn(v *View) bool {
 // anchoring is in which queues a line waits that has several locks or permits.
 type anchoring struct {
 	// anchor is the one lock of a multi-lock in whose queue the entry waits, or a permit in whose queue a semaphore waits
-	// besides its own. moveAnchor and watchPermits choose it, and a win resets it to NoAnchor.
+	// besides its own. moveAnchor, copyAnchor and watchPermits choose it. A win resets it to NoAnchor, and so does a
+	// refusal while the polls fail.
 	anchor int
 
 	// A multi-lock gathers when it has the turn at its anchor: it waits in the queues of all its locks, with NoAnchor.
@@ -111,7 +112,7 @@ func (l *Line[T]) moveAnchor(open bool, s *Situation) bool {
 			l.gathers++
 		}
 		return false
-	case !open && l.answers >= l.quorum && s.Now >= l.gatherUntil:
+	case !open && l.goodViews >= l.quorum && s.Now >= l.gatherUntil:
 		most := -1
 		for lock := range l.Locks {
 			if n := l.count(func(v *View) bool { return v.Blocked[lock] }); n > most {
