@@ -235,3 +235,21 @@ func TestFailoverClientWhoseSentinelIsAStray(t *testing.T) {
 		return err == nil && m.Addr == g.Master.Addr()
 	}, redisproc.Patience, 100*time.Millisecond)
 }
+
+// On its first use the client waits for all its sentinels, until its own ReadTimeout.
+func TestFailoverClientWithAHungSentinel(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	if runApart(t) {
+		return
+	}
+	const readTimeout = 5 * time.Second
+	g := locktest.StartGroup(t)
+	time.Sleep(readTimeout) // a slow lookup understates the master's age, and the seal must not seem older than that
+	require.NoError(t, initNodes(t, locktest.GroupNode(g)))
+	g.Sentinels[0].Stop()
+	defer g.Sentinels[0].Cont()
+	node := clientOfGroup(t, redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs(), ReadTimeout: readTimeout})
+	_, err := locktest.OverRealGroup(t, []redlock.Node{node}, silently).TryAcquire(t.Context(), "x")
+	require.NoError(t, err)
+}

@@ -35,7 +35,7 @@ func (d *Dialer) dial(ctx context.Context, timer *hedge.Timer, timeout time.Dura
 	if opt.Dialer == nil {
 		return dial(hedge.Explained(ctx, d.explainOpen), opt, timeout)
 	}
-	limit := max(lookupSteps*timeout, minLookupTime)
+	limit := max(lookupSteps*timeout, minLookupTime) + d.LookupTime
 	timer.ExpectLong(limit, resolverOvertime, &diag.Hinted{Err: diag.FromCallback("the Dialer", lateError("dial", opt)), Do: "it has not returned: see whether it hangs, or the server is cut off"})
 	ctx, done := d.gate.Limit(ctx, "Dialer "+opt.Addr, limit)
 	defer done()

@@ -20,8 +20,11 @@ import (
 // Dialer connects to one server. It is safe for concurrent use.
 type Dialer struct {
 	Options redis.Options
-	name    string
-	gate    *usercode.Gate
+	// LookupTime is how long Options.Dialer is known to wait for other servers, in addition to the time that any Dialer gets.
+	LookupTime time.Duration
+
+	name string
+	gate *usercode.Gate
 }
 
 // New returns a Dialer for the server in opt. It copies only the options that say how to reach the server. The others
@@ -63,7 +66,7 @@ func New(opt *redis.Options) *Dialer {
 
 // Behind returns a copy of d that calls the user's code through gate, for those who make a Dialer for each connection.
 func (d *Dialer) Behind(gate *usercode.Gate) *Dialer {
-	return &Dialer{Options: d.Options, name: d.name, gate: gate}
+	return &Dialer{Options: d.Options, LookupTime: d.LookupTime, name: d.name, gate: gate}
 }
 
 // currentCredentials adapts a streaming provider, so that each new connection fetches the current credentials. When

@@ -16,6 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
@@ -93,7 +94,7 @@ func OfCluster(c *redis.ClusterClient) (*Group, *diag.Config) {
 		return nil, diag.Wrong("node", "failover client", "has read routing and a DB or OnConnect, and so hides which database it uses; "+ClientAdvice)
 	}
 	opt := redis.Options{
-		ClientName: o.ClientName, Dialer: o.Dialer, TLSConfig: o.TLSConfig, Username: o.Username, Password: o.Password,
+		DialTimeout: o.DialTimeout, ReadTimeout: o.ReadTimeout, ClientName: o.ClientName, Dialer: o.Dialer, TLSConfig: o.TLSConfig, Username: o.Username, Password: o.Password,
 		CredentialsProvider: o.CredentialsProvider, CredentialsProviderContext: o.CredentialsProviderContext,
 		StreamingCredentialsProvider: o.StreamingCredentialsProvider,
 	}
@@ -125,8 +126,11 @@ func groupOf(c *knownClient, opt *redis.Options, lead func(context.Context, stri
 	master := redisconn.New(opt).Options
 	led := master
 	led.Addr, led.Dialer = c.name, lead
+	hellos := redisconn.New(&led)
+	// On its first use the client waits for every sentinel. One that hangs takes a TLS handshake's time, or a reply's.
+	hellos.LookupTime = clock.Bound(max(opt.DialTimeout, opt.ReadTimeout, 0))
 	return &Group{
-		Database: opt.DB, client: c, hellos: redisconn.New(&led),
+		Database: opt.DB, client: c, hellos: hellos,
 		Wire: &Redis{Master: master, Sentinel: redis.Options{ClientName: opt.ClientName, Dialer: opt.Dialer, TLSConfig: opt.TLSConfig}},
 	}
 }
