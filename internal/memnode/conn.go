@@ -171,6 +171,9 @@ func (c *conn) Receive(_ []backend.Call, replies []backend.Reply) error {
 	return nil
 }
 
+// Watch implements [backend.WatchedConn].
+func (c *conn) Watch() <-chan struct{} { return c.s.gone }
+
 // CanAwait implements [backend.AwaitingConn].
 func (*conn) CanAwait() bool { return true }
 

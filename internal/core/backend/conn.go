@@ -74,3 +74,11 @@ type AwaitingConn interface {
 	// the only batch in flight.
 	Await(d time.Duration) bool
 }
+
+// WatchedConn is implemented by a [Conn] that can notice, without sending anything, that its server has hung up.
+type WatchedConn interface {
+	Conn
+	// Watch returns a channel that is closed when the connection has ended. It may also be closed by the replies to a later
+	// batch, which Receive still returns. No batch may be in flight, and the channel of an earlier call must be closed.
+	Watch() <-chan struct{}
+}

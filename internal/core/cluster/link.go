@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"io"
 	"net"
 	"os"
 	"sync"
@@ -30,6 +31,7 @@ type link struct {
 	closeOnce  sync.Once
 	readerDone chan struct{} // closed when readLoop has returned
 	readErr    error         // why readLoop returned; valid once readerDone is closed
+	hungUp     bool          // the server has closed the connection while it was idle; valid like readErr
 }
 
 // batch is a list of calls sent on a link, and their replies.
@@ -107,14 +109,37 @@ func (l *link) awaitRequest(ctx context.Context, b *batch, timeout time.Duration
 	}
 }
 
-// readLoop reads replies until the connection fails or is closed.
+// watchEvery is how often a link looks whether it is idle, and then begins to watch for a hang-up.
+const watchEvery = time.Second
+
+// readLoop reads replies until the connection fails or is closed, or the server hangs up.
 func (l *link) readLoop() {
 	defer close(l.readerDone)
 	defer l.conn.Close()
 	defer l.watchdog.Stop()
+	look := time.NewTimer(watchEvery)
+	defer look.Stop()
+	conn, canWatch := l.conn.(backend.WatchedConn)
+	if !canWatch {
+		look.Stop()
+	}
+	var watched <-chan struct{}
+	usedSinceWatch := false // a reply, and not a hang-up, may have ended the watch
 	for l.readErr == nil {
 		select {
+		case <-look.C:
+			l.whileIdle(func() { watched, usedSinceWatch = conn.Watch(), false })
+			if watched == nil {
+				look.Reset(watchEvery)
+			}
+		case <-watched:
+			watched = nil
+			if !usedSinceWatch {
+				l.whileIdle(l.closeAfterHangUp)
+			}
+			look.Reset(watchEvery)
 		case b := <-l.inFlight:
+			usedSinceWatch = true
 			b.err = l.conn.Receive(b.calls, b.replies)
 			b.answered, l.readErr = clock.Quick(l.clock).Instant, b.err
 			if l.recordRefusals(b); b.err != nil {
@@ -125,6 +150,24 @@ func (l *link) readLoop() {
 		case <-l.closing:
 			l.readErr = net.ErrClosed
 		}
+	}
+}
+
+// closeAfterHangUp ends readLoop.
+func (l *link) closeAfterHangUp() {
+	l.readErr, l.hungUp = io.EOF, true
+	l.close()
+}
+
+// whileIdle calls f if no batch is in flight or being sent, and keeps senders out meanwhile. Only readLoop may call it.
+func (l *link) whileIdle(f func()) {
+	select {
+	case l.sendSem <- struct{}{}:
+		defer func() { <-l.sendSem }()
+		if len(l.inFlight) == 0 {
+			f()
+		}
+	default:
 	}
 }
 
@@ -157,6 +200,12 @@ func (l *link) isReady() bool {
 
 // isClosing reports whether the link has stopped accepting batches.
 func (l *link) isClosing() bool { return isClosed(l.closing) }
+
+// whyClosed returns what has ended a link that is closing.
+func (l *link) whyClosed() error {
+	<-l.readerDone
+	return l.readErr
+}
 
 // close closes the connection. It may be called more than once.
 func (l *link) close() {

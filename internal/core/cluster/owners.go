@@ -266,13 +266,18 @@ func (o *Owners) isAttached(k int, l *link) bool {
 	return o.conns[k] != nil && o.conns[k].link == l
 }
 
-// dropBuckets makes all buckets that used the closed link l reconnect, including idle ones.
+// dropBuckets makes all buckets that used the closed link l reconnect, including idle ones. If the server has hung up on
+// an idle link, each bucket decides when.
 func (o *Owners) dropBuckets(l *link) {
 	o.mu.Lock()
 	conns := o.conns
 	o.mu.Unlock()
 	for k, c := range conns {
-		if c != nil && c.link == l {
+		switch {
+		case c == nil || c.link != l:
+		case l.hungUp:
+			o.buckets[k].HandleHangUp()
+		default:
 			o.buckets[k].Drop()
 		}
 	}

@@ -44,6 +44,7 @@ type Deployment struct {
 	// are never cleared.
 	nForeign       atomic.Int32 // number of foreign seals that block all votes
 	needsAttention atomic.Bool  // a node needs a seal, or has a foreign one
+	unattended     atomic.Bool  // a server has hung up on the idle Locker, and the program has not used it since (idle.go)
 	manualSeals    atomic.Int32 // number of Init or Reseal calls in progress, during which pipelines write no seals
 	wasInUse       atomic.Bool  // a node has voted, or has shown a seal that this client did not write
 	sealingEnabled atomic.Bool  // a lock has been requested; a client that only inspects writes nothing
@@ -72,10 +73,14 @@ func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *D
 // HasQuarantine reports whether a node that may have lost locks is quarantined.
 func (d *Deployment) HasQuarantine() bool { return seal.HasQuarantine(d.Mode) }
 
-// EnableSealing allows the pipelines to seal nodes. It is called when a lock is requested.
+// EnableSealing allows the pipelines to seal nodes, also empty ones that an idle Locker has left alone. It is called
+// when a lock is requested.
 func (d *Deployment) EnableSealing() {
 	if !d.sealingEnabled.Load() {
 		d.sealingEnabled.Store(true)
+	}
+	if d.unattended.Load() {
+		d.unattended.Store(false)
 	}
 }
 

@@ -50,6 +50,7 @@
 // a seal with an outdated replication ID, and has the same effect. So does an eviction, since the client appends the
 // count of evicted keys to that ID (identity.go). The quarantine is skipped or shortened only if the servers prove that
 // less was lost (origin.go, inquiry.go). In cache mode only the loss of the ledger counts as an eviction (ledger.go).
+// An idle client notices a restart by the server's hang-up, and begins the quarantine unless the server is empty (idle.go).
 //
 // # How a failover is noticed
 //

@@ -65,6 +65,7 @@ func (s *lastSeal) isStillAccepted(r *backend.Reply) bool {
 // check detects any flush, restart or role change that preceded the SET, and one that follows the check loses only our
 // own key.
 func (n *State) readClosingCheck(r *backend.Reply, now clock.Moment) eligibility {
+	n.leftEmpty = false // also if the check fails, or it would be repeated at once
 	s, read := n.judgeCheck(r, now)
 	if !read && n.Deployment.needsAttention.Load() {
 		n.observeSilence(now.Instant)
@@ -112,7 +113,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 		return n.readInTestMode(r, now)
 	}
 	before := n.seal.read
-	n.seal.read = now.Instant
+	n.seal.read, n.leftEmpty = now.Instant, false
 	if n.seal.isStillAccepted(r) { // the fast path
 		if n.Deployment.needsAttention.Load() {
 			n.observeSeal(seal.Ours, false, false)
@@ -136,6 +137,12 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	}
 	if kind == seal.Foreign {
 		return n.readForeignSeal(spec, got, r.Seal)
+	}
+	n.leftEmpty = shown == seal.Missing && n.Deployment.unattended.Load() //mutant:IdleSealsEmpty false
+	if n.leftEmpty {
+		n.newSeal.needed, n.seal.passed = false, false
+		n.observeSilence(now.Instant) // by the time of the next call, the answer will be out of date
+		return eligibility{vote: vote.Failed, err: errNoCheck}
 	}
 	bestEffort := n.Deployment.Mode == seal.BestEffort
 	if shown == seal.Stale && !bestEffort && n.isFromUnknownProcess(r) {

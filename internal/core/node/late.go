@@ -144,8 +144,11 @@ func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []R
 		results = append(results, Result{c, Answer{Vote: failVote(p.failure), Err: p.failure}})
 		return true
 	})
-	p.requeued, n.reports.up = 0, false
-	n.reports.add(Event{Err: p.failure})
+	p.requeued = 0
+	if !p.vigil.isOn { // no caller has missed the node
+		n.reports.up = false
+		n.reports.add(Event{Err: p.failure})
+	}
 	return results
 }
 

@@ -125,7 +125,8 @@ func (d *Deployment) nextCheckAt(i int) (time.Duration, bool) {
 func (n *State) wantsCheck(now clock.Moment) bool {
 	at, ok := n.Deployment.nextCheckAt(n.SealIndex)
 	due := ok && now.Mono >= at
-	return due || n.Deployment.shouldObserve(n.SealIndex)
+	mayBeSealedNow := n.leftEmpty && !n.Deployment.unattended.Load()
+	return due || mayBeSealedNow || n.Deployment.shouldObserve(n.SealIndex)
 }
 
 // MaySeal reports whether a pipeline may seal its node now. The list must be verified, and no node may have a foreign

@@ -136,6 +136,10 @@ type Pipeline struct {
 	dialledAt time.Duration // monotonic: when the last dial began, or the open connection was given up
 	retryAt   time.Duration // monotonic: dialledAt plus backoff, when the next dial is due in phaseDown
 
+	// vigil is on while the pipeline dials only because its server has hung up (idle.go). It is in phaseDown between those
+	// dials, but that is not reported, and the first call ends it.
+	vigil vigil
+
 	// progressAt is the monotonic time from which the node timeout of the waiting calls counts (Patience). Whatever they
 	// had to wait for moves it: a new connection, a confirmation, a batch ahead of them, or their own rerun.
 	progressAt time.Duration
@@ -143,6 +147,8 @@ type Pipeline struct {
 
 // Submit queues a call and returns nil. If the call can be rejected immediately, Submit returns its answer instead.
 func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
+	p.n.Deployment.attend(c)
+	p.endVigil()
 	switch {
 	case p.backoff > 0 && !c.Patient && !p.outwaitsStall(c): // calls wait for the first dial after a break, but not for later dials
 		p.oweIfNeeded(c)
@@ -163,6 +169,10 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 // Next returns the step that the driver should perform now.
 func (p *Pipeline) Next(now clock.Moment) Step {
 	p.n.address.waitEnd = 0
+	if p.vigil.isOn && p.phase == phaseDown && p.n.Deployment.shouldObserve(p.n.SealIndex) {
+		p.mustDial = true // another node's seal waits for this node's
+	}
+	p.judgeVigil()
 	switch {
 	case p.hangUp && len(p.out) == 0:
 		p.endConnection()
@@ -197,7 +207,7 @@ func (p *Pipeline) isRedialDue(now clock.Moment) bool {
 	if p.phase != phaseDown {
 		return false
 	}
-	return p.mustDial || now.Mono >= p.retryAt
+	return p.mustDial || !p.vigil.rests && now.Mono >= p.retryAt
 }
 
 // hasWork reports whether the result of Next or WakeAt may have changed, after a batch has returned.
@@ -220,7 +230,7 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 // down, to stop waiting for a probe, to retry a delete or to write a seal. It returns false if there is no such time.
 func (p *Pipeline) WakeAt() (time.Duration, bool) {
 	switch {
-	case len(p.out) > 0 || p.closing:
+	case len(p.out) > 0 || p.closing || p.vigil.rests:
 	case p.phase == phaseDown:
 		return p.retryAt, true
 	case p.n.address.waitEnd != 0:
@@ -288,6 +298,9 @@ func (p *Pipeline) markDown(err error, now clock.Moment, results []Result) []Res
 	p.phase = phaseDown
 	p.backoff = min(max(2*p.backoff, firstWait), max(2*n.Timeout, 5*firstWait), maxWait)
 	p.retryAt = p.dialledAt + p.backoff
+	if p.vigil.isOn {
+		p.planVigilDial(now)
+	}
 	return p.failQueued(err, now, results)
 }
 
@@ -323,7 +336,7 @@ const (
 	maxBreaks   = quickBreaks + 6
 )
 
-// endConnection resets the state of a connection that has no batch in flight. Unless the node is down, the next
+// endConnection resets the state of a connection that has no batch in flight. Unless the node is down or in a vigil, the next
 // connection is dialled immediately, and calls wait for it.
 func (p *Pipeline) endConnection() {
 	p.hangUp, p.silent, p.slow, p.broken, p.adopted, p.unfit = false, false, false, false, false, nil
@@ -331,10 +344,14 @@ func (p *Pipeline) endConnection() {
 		p.n.Deployment.forgetRunID(p.n.SealIndex)
 		p.phase, p.mustDial = phaseCold, true
 	}
+	if p.vigil.isOn {
+		p.phase, p.mustDial = phaseDown, false
+	}
 }
 
 // Drop closes the connection, or the one being dialled, because another server is the master now.
 func (p *Pipeline) Drop() {
+	p.endVigil()
 	p.drops++
 	p.hangUp = p.hangUp || p.phase == phaseOpen
 }

@@ -22,6 +22,7 @@ type Result struct {
 // error from Conn.Receive.
 func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	n, b := p.n, p.out[0]
+	p.noteUse(b, err)
 	heldUp := len(p.queue) > 0 && !p.hasRoom() && !p.silent
 	p.out = slices.Delete(p.out, 0, 1)
 	p.callsOut -= len(b.Out)

@@ -65,6 +65,7 @@ type State struct {
 	inquiry    inquiry
 	testMode   testMode
 	purging    purging
+	leftEmpty  bool // the last check found no seal, and planned none since the Locker was idle (idle.go)
 
 	// Its failovers. Lookups of the master update these (failover.go, owner.go), and for a Plain node its new connections
 	// (address.go). Except on a Plain node, no vote counts once confirmedAt is more than ConfirmationTTL ago.

@@ -54,8 +54,9 @@ type Voter struct {
 	// through kick, or gives it up under mu once Next has nothing to do. So a call that is queued meanwhile is never
 	// overlooked.
 	driven  bool
-	started bool // the driver goroutine has been started, by the first claim
-	busy    bool // the last batch had several calls, so more are likely to follow
+	started bool   // the driver goroutine has been started, by the first claim
+	busy    bool   // the last batch had several calls, so more are likely to follow
+	sent    uint64 // counts the batches, by which a watch tells a reply from a hang-up (idle.go)
 
 	// Who reads. While receiving is set, the receiver goroutine reads all replies, which keeps them in order. send starts
 	// it, and takeUnread ends it when unread is 0.
@@ -146,11 +147,11 @@ func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, driv
 		return &Answer{Vote: vote.Failed, Err: diag.ErrClosed}, false, false
 	}
 	a = p.Submit(c, now)
-	if a != nil {
+	if a != nil && !p.mustDial {
 		return a, false, false
 	}
 	drives = v.claim()
-	return nil, drives, drives && inline && v.canDriveInline()
+	return a, drives, drives && inline && v.canDriveInline()
 }
 
 // canDriveInline reports whether the connection is idle and quick enough for a caller to drive. v.mu must be held.
@@ -207,14 +208,24 @@ func (v *Voter) wakeDriver() {
 func (v *Voter) work() {
 	timer := time.NewTimer(clock.Longest)
 	defer timer.Stop()
+	watch := &hangUpWatch{timer: time.NewTimer(clock.Longest)}
+	watch.timer.Stop()
+	defer watch.timer.Stop()
 	for {
 		select {
 		case <-v.kick:
 		case <-timer.C:
 			v.Notify()
 			continue
+		case <-watch.timer.C:
+			v.beginWatch(watch)
+			continue
+		case <-watch.ended:
+			v.endWatch(watch)
+			continue
 		}
 		wake := v.drive(false)
+		v.watchNewConn(watch)
 		finished := v.finish()
 		if finished {
 			return
@@ -284,6 +295,7 @@ func (v *Voter) nextTask(inline, stepped bool) (t task) {
 	case WantSend:
 		staysAlone := p.isNear() || t.Batch.isGreeting
 		t.reads = !v.receiving && staysAlone
+		v.sent++
 		v.busy = len(t.Batch.Out) > 1
 		t.yields = v.busy
 	case WantHangUp:

@@ -3,6 +3,7 @@ package redisconn
 import (
 	"io"
 	"net"
+	"os"
 	"sync/atomic"
 	"time"
 
@@ -35,6 +36,7 @@ type Conn struct {
 
 	// Used only by the receiver.
 	explainHangUp              func(error) error // explains a connection that ends before its first reply; nil after that
+	watch                      chan struct{}     // nil unless Watch has begun a read, for which Receive has to wait
 	readErr                    error
 	seal, replid, term, origin cachedString
 	nums                       []int64
@@ -140,8 +142,39 @@ func (c *Conn) CanAwait() bool {
 // Await implements [backend.AwaitingConn]. It leaves every error to Receive.
 func (c *Conn) Await(d time.Duration) bool {
 	p := c.last
-	p.buffered = p.err == nil && c.expect(d) == nil && c.buffer(c.net, c.commands) == nil
+	d = c.awaitWatch(d)
+	p.buffered = p.err == nil && d > 0 && c.expect(d) == nil && c.buffer(c.net, c.commands) == nil
 	return p.buffered
+}
+
+// Watch implements [backend.WatchedConn]. A read cannot be interrupted on every kind of connection, so it goes on until
+// the server sends something, and then leaves those bytes to Receive.
+func (c *Conn) Watch() <-chan struct{} {
+	done := make(chan struct{})
+	c.watch = done
+	go func() {
+		defer close(done)
+		if c.net.SetReadDeadline(time.Time{}) == nil {
+			_ = c.fill(c.net) // the next read fails again
+		}
+	}()
+	return done
+}
+
+// awaitWatch waits for at most d until the read of Watch has returned, and returns the rest of d.
+func (c *Conn) awaitWatch(d time.Duration) time.Duration {
+	if c.watch == nil {
+		return d
+	}
+	deadline, timer := time.Now().Add(d), time.NewTimer(d)
+	defer timer.Stop()
+	select {
+	case <-c.watch:
+		c.watch = nil
+		return max(time.Until(deadline), time.Millisecond) // what has arrived is read even after a pause of this process
+	case <-timer.C:
+		return 0
+	}
 }
 
 // Receive reads the replies to the oldest batch. The timeout starts now and not at Send, because a server that is still
@@ -168,7 +201,10 @@ func (c *Conn) Receive(calls []backend.Call, replies []backend.Reply) error {
 func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan) error {
 	err := p.err
 	if err == nil && !p.buffered {
-		err = c.expect(c.timeout)
+		err = os.ErrDeadlineExceeded
+		if left := c.awaitWatch(c.timeout); left > 0 {
+			err = c.expect(left)
+		}
 	}
 	if err == nil && p.setsName {
 		_, err = c.next(c.net) // locks work without the client name, so a refusal is ignored

@@ -131,6 +131,9 @@ func Int64N(n int64) int64 { return now.rand.Int64N(n) }
 // N is rand.N.
 func N[T ~int64](n T) T { return T(now.rand.Int64N(int64(n))) }
 
+// Float64 is rand.Float64.
+func Float64() float64 { return now.rand.Float64() }
+
 // Uint32 is rand.Uint32.
 func Uint32() uint32 { return now.rand.Uint32() }
 

@@ -141,3 +141,11 @@ func IsRecordWrite(c backend.Call) bool { return c.Name() == "record" && len(c.E
 
 // IsHolderWrite is like IsRecordWrite, but leaves out copies, which need no lock.
 func IsHolderWrite(c backend.Call) bool { return IsRecordWrite(c) && c.Eval.Args[0] != "" }
+
+// Watch implements [backend.WatchedConn].
+func (c *intercepted) Watch() <-chan struct{} {
+	if watched, ok := c.Conn.(backend.WatchedConn); ok {
+		return watched.Watch()
+	}
+	return make(chan struct{})
+}

@@ -21,7 +21,7 @@ var swapped = map[string]map[string]string{
 	"time":         {"Now": "Now", "AfterFunc": "AfterFunc"},
 	"context":      {"AfterFunc": "AfterDone"},
 	"runtime":      {"Gosched": "Stop"},
-	"math/rand/v2": {"IntN": "IntN", "Int64N": "Int64N", "N": "N", "Uint32": "Uint32"},
+	"math/rand/v2": {"IntN": "IntN", "Int64N": "Int64N", "N": "N", "Float64": "Float64", "Uint32": "Uint32"},
 	"crypto/rand":  {"Read": "Read"},
 }
 

@@ -162,6 +162,9 @@ func (l *link) Receive(_ []backend.Call, replies []backend.Reply) error {
 	return l.err
 }
 
+// Watch reports a hang-up at once, without the delay of the network.
+func (l *link) Watch() <-chan struct{} { return l.server.(backend.WatchedConn).Watch() }
+
 func (l *link) Close() {
 	l.fail(os.ErrClosed)
 	l.transmit(l.route.s.latency, l.server.Close)

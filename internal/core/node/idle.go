@@ -1,0 +1,184 @@
+package node
+
+import (
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+)
+
+// This file lets a quarantine pass while the Locker is idle. A quarantine begins when a client finds that the server has
+// restarted. If only callers looked, the first caller after each restart would meet all of it.
+//
+// So the Voter watches an idle connection, without sending anything. If the server hangs up, the pipeline keeps a vigil:
+// it dials now and then, for at most VigilFor. The connection check then finds one of three things:
+//
+//   - A stale seal of this deployment. The pipeline writes a new one, as it would for a caller.
+//   - No seal. The pipeline leaves the server alone until the next call: a client that nobody uses may have outdated
+//     settings, and the first seal decides those of the deployment.
+//   - The same process as before, as after the server's idle timeout. The pipeline hangs up too, and rests.
+
+// VigilFor is for how long an idle Locker tries to reach a server that has hung up.
+const VigilFor = 10 * time.Minute
+
+// The pause before each dial of a vigil doubles from firstVigilPause to maxVigilPause, and is shortened by up to half at
+// random. All clients of a server lose their connections at once, and they need not all be the first to return.
+const (
+	firstVigilPause = time.Second
+	maxVigilPause   = 8 * time.Second
+)
+
+// watchEvery is how often the Voter looks whether its connection is idle, as long as it is not watching it. A watch costs
+// the next batch a goroutine switch, which is too much for every batch. The figure is odd so that the look does not fall
+// on the pipeline's own timer: a seeded schedule cannot order two timers of one select that fire together.
+const watchEvery = 997 * time.Millisecond
+
+// vigil is the state of a pipeline whose server has hung up while it was idle. HandleHangUp sets all fields. endVigil
+// clears them when the connection is needed, or is to stay.
+type vigil struct {
+	isOn  bool
+	rests bool          // nothing is dialled any more: the process was the same, or VigilFor is over
+	runID string        // of the process that has hung up
+	until time.Duration // monotonic: when VigilFor is over
+	pause time.Duration // before the next dial, without jitter
+	share float64       // the part of each pause that this pipeline waits, from a half to one
+}
+
+// HandleHangUp records that the server has closed the connection while that was idle. random is from 0 to 1.
+func (p *Pipeline) HandleHangUp(now clock.Moment, random float64) {
+	n := p.n
+	// In cache mode the purges keep the connection busy, and notice a restart by themselves.
+	if !p.Serves() || !n.Deployment.beginsQuarantines() || n.purgesLedger() {
+		return
+	}
+	p.hangUp = true
+	if len(p.queue)+len(p.out) > 0 {
+		return
+	}
+	n.Deployment.unattended.Store(true)
+	if !n.newSeal.needed && !p.owed.retries { // otherwise there is work left, for which the pipeline dials as after a break
+		p.vigil = vigil{isOn: true, runID: p.conn.RunID, until: now.Mono + VigilFor, pause: firstVigilPause, share: (1 + random) / 2}
+		p.planVigilDial(now)
+	}
+}
+
+// beginsQuarantines reports whether the Locker has asked for a lock, in a mode that has quarantines.
+func (d *Deployment) beginsQuarantines() bool { return d.IsSealingEnabled() && d.HasQuarantine() }
+
+// planVigilDial sets the time of the vigil's next dial, or makes the pipeline rest.
+func (p *Pipeline) planVigilDial(now clock.Moment) {
+	v := &p.vigil
+	p.retryAt = now.Mono + time.Duration(v.share*float64(v.pause))
+	v.pause, v.rests = min(2*v.pause, maxVigilPause), p.retryAt > v.until
+}
+
+// judgeVigil decides whether the connection that a vigil has opened stays, once its connection check has returned.
+func (p *Pipeline) judgeVigil() {
+	if !p.vigil.isOn || p.adopted || !p.Serves() {
+		return
+	}
+	isSameProcess := p.conn.RunID == p.vigil.runID
+	if isSameProcess && !p.n.newSeal.needed {
+		p.vigil.rests, p.hangUp = true, true
+		return
+	}
+	p.vigil = vigil{}
+}
+
+// endVigil makes the pipeline connect as usual. What the vigil's last dial has found may be long past, so a call waits for
+// a new dial, as it would have without the vigil.
+func (p *Pipeline) endVigil() {
+	if !p.vigil.isOn {
+		return
+	}
+	p.vigil = vigil{}
+	if p.phase != phaseOpen {
+		p.backoff, p.failure = 0, nil
+	}
+	if p.phase == phaseDown {
+		p.phase = phaseCold
+	}
+	p.mustDial = p.phase == phaseCold
+}
+
+// showsUse reports whether c comes from the program. The comparison of the node lists, which may follow the last lease
+// by some seconds, does not.
+func (c *Call) showsUse() bool {
+	return c.Op != backend.Lists && c.Op != backend.Identify
+}
+
+// attend ends the Locker's idleness if one of the calls shows that it is in use.
+func (d *Deployment) attend(calls ...*Call) {
+	if d.unattended.Load() && slices.ContainsFunc(calls, (*Call).showsUse) {
+		d.unattended.Store(false)
+	}
+}
+
+// noteUse keeps the Locker's idleness up to date when b has returned with err. A comparison of the lists may meet a hang-up
+// before the watch does. And another node may have hung up since the calls of this one were submitted.
+func (p *Pipeline) noteUse(b *Batch, err error) {
+	d := p.n.Deployment
+	if err != nil && len(b.Out) > 0 && !slices.ContainsFunc(b.Out, (*Call).showsUse) {
+		d.unattended.Store(d.beginsQuarantines())
+	}
+	d.attend(b.Out...)
+	d.attend(p.queue...)
+}
+
+// HandleHangUp is [Pipeline.HandleHangUp], for a shared connection, which is watched as a whole.
+func (v *Voter) HandleHangUp() { v.change(v.handleHangUp) }
+
+func (v *Voter) handleHangUp(p *Pipeline) {
+	p.HandleHangUp(clock.Quick(v.clock), rand.Float64()) // #nosec G404 -- a jitter
+}
+
+// hangUpWatch is the driver goroutine's watch over an idle connection. While there is a connection, either the timer runs
+// or ended is set, unless the server has hung up and the pipeline has ignored that.
+type hangUpWatch struct {
+	conn  backend.Conn // the connection that the other fields are about
+	timer *time.Timer  // calls for the next look whether conn is idle
+	ended <-chan struct{}
+	sent  uint64 // Voter.sent when the watch began
+}
+
+// watchNewConn plans a watch over the connection, if that is new. Only a quarantine is worth one.
+func (v *Voter) watchNewConn(w *hangUpWatch) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	conn, _ := v.conn.(backend.WatchedConn)
+	if conn == nil || conn == w.conn || !v.state.Deployment.HasQuarantine() {
+		return
+	}
+	w.conn, w.ended = conn, nil
+	w.timer.Reset(watchEvery)
+}
+
+// beginWatch watches the connection if it is idle, and otherwise looks again later.
+func (v *Voter) beginWatch(w *hangUpWatch) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	switch p := &v.state.Pipeline; {
+	case v.conn != w.conn:
+	case !p.Serves() || len(p.out) > 0:
+		w.timer.Reset(watchEvery)
+	default:
+		w.ended, w.sent = w.conn.(backend.WatchedConn).Watch(), v.sent
+	}
+}
+
+// endWatch tells the pipeline that the server has hung up. If a batch was sent meanwhile, its reply may have ended the
+// watch, and the next watch decides.
+func (v *Voter) endWatch(w *hangUpWatch) {
+	w.ended = nil
+	v.change(func(p *Pipeline) {
+		switch {
+		case v.conn != w.conn:
+		case v.sent != w.sent:
+			w.timer.Reset(watchEvery)
+		default:
+			v.handleHangUp(p)
+		}
+	})
+}
