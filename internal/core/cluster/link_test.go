@@ -175,6 +175,19 @@ func TestALinkThatHangsFailsAllItsBatchesInOneTimeout(t *testing.T) {
 	})
 }
 
+// The link's reader and the lookup race, so this is played often.
+func TestALookupReportsWhyANewLinkHasFailed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f, w := slowOwners(t)
+		w.breaks.Store(true)
+		m := f.retain(masterAddr)
+		for range 2000 {
+			_, err := m.clusterNodes(t.Context())
+			require.ErrorIs(t, err, io.EOF)
+		}
+	})
+}
+
 func TestClosingALinkEndsSendersAndWaiters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, w := openLink(t)

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync/atomic"
@@ -169,6 +170,8 @@ func (m *member) clusterNodes(ctx context.Context) (string, error) {
 		switch replies, err := l.awaitRequest(ctx, l.send([]backend.Call{{Op: backend.Members}}), m.owners.timeout); {
 		case err == nil:
 			return replies[0].Value, explainClusterNodes(replies[0].Err)
+		case isNew && errors.Is(err, net.ErrClosed): // the connection check has failed before the request could be sent
+			return "", l.whyClosed()
 		case isNew || diag.IsTimeout(err) || ctx.Err() != nil:
 			return "", err
 		}
