@@ -359,7 +359,7 @@ func (s *Server) moveKeys(ctx context.Context, first, end int, to *Server) error
 func (s *Server) member() *redis.Client {
 	return redis.NewClient(&redis.Options{
 		Addr: s.Addr(), DisableIdentity: true, MaxRetries: -1, DialerRetries: 1, Protocol: 2,
-		DialTimeout: time.Second, ReadTimeout: 5 * time.Second,
+		DialTimeout: 5 * time.Second, ReadTimeout: 5 * time.Second,
 	})
 }
 
