@@ -484,3 +484,20 @@ func TestRenewal_GoesOnWhenTheApplicationsPoolIsFull_OnRedis(t *testing.T) {
 	require.LessOrEqual(t, took(func() { require.NoError(t, lease.Release(t.Context())) }), ttl/3, "the node timeout")
 	crowd.judge(t, ttl, 2)
 }
+
+func TestRenewal_ComesEarlyOnceAfterARefusal(t *testing.T) {
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		var rounds atomic.Int32
+		l := w.connected(redlock.WithHooks(redlock.Hooks{Renewed: func(redlock.RenewEvent) { rounds.Add(1) }}))
+		w.mems[2].Put("lock:x", "stays", time.Hour)
+		lease := acquire(t, l, "x")
+		time.Sleep(3 * time.Second)
+		require.EqualValues(t, 1, rounds.Load())
+		for range 300 { // nor does a node that keeps losing the key speed up every round
+			w.mems[2].Delete("lock:x")
+			time.Sleep(100 * time.Millisecond)
+		}
+		require.InDelta(t, 13, rounds.Load(), 1) // nine regular ones, and one more in each TTL
+		require.NoError(t, lease.Release(w.ctx))
+	})
+}

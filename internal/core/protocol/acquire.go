@@ -21,6 +21,9 @@ func (s *State) RecordVote(i int, a *vote.Answer) vote.Verdict {
 	}
 	v := a.Vote
 	//mutant:ReservedVote if v == vote.Held && s.Turn != nil && s.Turn.Who != "" { v = vote.Granted }
+	if v == vote.Held && s.Phase == Held {
+		s.planRepair()
+	}
 	if v == vote.Granted {
 		s.Nodes[i].Confirmed = true
 		if s.Seq == 0 { //mutant:LateGrant true // after that RoundStart is that of a renewal, which this node may never get
@@ -102,6 +105,9 @@ func (s *State) Win(now clock.Moment) bool {
 		return false
 	}
 	s.Phase = Held
+	if s.Round.Held > 0 {
+		s.planRepair()
+	}
 	if s.Redeems != nil {
 		s.Redeems.Won.Store(true)
 	}

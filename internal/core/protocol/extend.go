@@ -35,7 +35,7 @@ var (
 // RenewAt returns when the next extend round is due, on the monotonic clock.
 //
 // Normally that is a third of the period after the previous round was sent, so that two rounds may fail, and sooner after
-// a hand-over or for a refill. The time is rounded down by up to 0.5 % of the period, so that leases that are due at
+// a hand-over, or for a refill or a repair. The time is rounded down by up to 0.5 % of the period, so that leases that are due at
 // about the same time share a batch. After a failure the pauses grow, but only to a twentieth of the period, since nothing
 // signals the recovery of a server that was merely busy.
 func (s *State) RenewAt() time.Duration {
@@ -48,6 +48,9 @@ func (s *State) RenewAt() time.Duration {
 		if s.isUnchecked() {
 			at = s.HeldSince.Mono + s.maxUnchecked()
 		}
+		if s.RepairAt != 0 {
+			at = min(at, s.RepairAt)
+		}
 		return at - at%(period/200)
 	}
 	pause := min(max(period/50, time.Millisecond)<<min(s.FailedExtends-1, 8), period/20)
@@ -55,6 +58,13 @@ func (s *State) RenewAt() time.Duration {
 		pause = min(pause, vote.OldMasterPoll) // the old master is polled at this rate, and may step down just in time
 	}
 	return s.RoundStart.Mono + pause
+}
+
+// planRepair brings the next round forward, for a lease that lacks a node's vote and would not survive the crash of another.
+// A node that has refused the acquire mostly had the previous holder's key, whose release was on its way. The next round
+// sets our key there, and one more has to succeed before that counts (hazard H29).
+func (s *State) planRepair() {
+	s.RepairAt = s.RoundStart.Mono + s.TTL/50 //mutant:SlowRepair 0
 }
 
 // backingLead returns how long before the end of a node's backing the last renewal for it is sent.
@@ -97,6 +107,9 @@ func (s *State) isWaitingForOldMaster() bool {
 func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
 	s.ExpectKeysAfterGap(now.Instant)
 	s.planRefills(now.Instant)
+	if now.Mono >= s.RepairAt-s.Period()/200 { // the round that lengthens a long lease is too early to count as the repair
+		s.RepairAt = 0
+	}
 	s.Seq++
 	s.Newest.Store(s.Seq)
 	s.InFlight, s.RoundStart, s.AskedAt, s.SentTTL = true, now, now.Mono, s.KeyTTL(ttl, now.Instant)
@@ -136,6 +149,10 @@ func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment
 		return ExtendOpen
 	}
 	if a.Code == backend.Readded && !a.Quarantined {
+		if now.Mono >= s.CalmUntil { // a node that loses the key again and again must not speed up every round
+			s.planRepair()
+			s.CalmUntil = now.Mono + s.Period()
+		}
 		n.ReaddedIn = s.Seq
 	}
 	if seq != s.Seq {

@@ -60,6 +60,8 @@ type State struct {
 	FailedExtends int32         // extend rounds that failed since the last one that succeeded
 	SentTTL       time.Duration // the TTL of the latest extend round
 	AskedAt       time.Duration // monotonic: when the latest extend round began, or last asked nodes again
+	RepairAt      time.Duration // monotonic: when an early round is due, to win a vote that the lease lacks; 0 if none is
+	CalmUntil     time.Duration // monotonic: a key that is set again before then brings no round forward
 	ExtendErr     error         // why the latest extend round failed; nil if it succeeded
 }
 

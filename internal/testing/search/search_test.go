@@ -65,6 +65,8 @@ var keyedFields = map[string]func(s *protocol.State){
 // otherFields says of every other field why the key may leave it out.
 var otherFields = map[string]string{
 	"AskedAt":           "the search may ask again at any time",
+	"RepairAt":          "decides when the next round begins, and the search begins one at any time",
+	"CalmUntil":         "read only for RepairAt",
 	"Ending":            "read only after the lease has ended",
 	"ByValue":           "locks of package redsync are not searched",
 	"Round.Votes":       "in the key while acquiring, and not read after that",
