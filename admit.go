@@ -15,11 +15,34 @@ import (
 // If a step or the check fails, the lock is released. There are three optional steps: the crash pause, the run record
 // of a job, and the lengthening of a long lease.
 
-// acquireAndAdmit wins the lock and runs the admission steps, and retries both while the call may wait.
-func (r *request) acquireAndAdmit(ctx context.Context) (*Lease, error) {
+// acquireAndAdmit runs a call that is not nested.
+func (r *request) acquireAndAdmit(ctx context.Context) (lease *Lease, err error) {
 	if err := r.prepareSteps(ctx); err != nil {
 		return nil, err
 	}
+	wait := r.opts.acquireQuorumWait()
+	if wait > 0 {
+		lease, err = r.acquireThroughOutage(ctx, wait)
+	} else {
+		lease, err = r.winAndAdmit(ctx)
+	}
+	if err != nil && r.mayWaitForQuorum() {
+		return nil, withQuorumAdvice(err, quorumDeadline(r.votedAt, wait))
+	}
+	if lease != nil {
+		lease.hold.quorumWait = r.opts.quorumWait
+	}
+	return lease, err
+}
+
+// mayWaitForQuorum reports whether the call's program could give it WithQuorumWait.
+func (r *request) mayWaitForQuorum() bool {
+	hasOnlySpread := r.opts.scheduled != nil && !r.opts.isJob()
+	return !hasOnlySpread && r.opts.byValue == nil
+}
+
+// winAndAdmit wins the lock and runs the admission steps, and retries both while the call may wait for a holder.
+func (r *request) winAndAdmit(ctx context.Context) (*Lease, error) {
 	if !r.hasSteps() {
 		return r.winLock(ctx)
 	}
@@ -83,12 +106,24 @@ func (r *request) prepareSteps(ctx context.Context) error {
 		}
 		r.limitInterval(tick)
 	}
+	r.limitQuorumWait(tick)
 	r.job = marker.NewJob(r.l.nodes, r.name, opts.bucket, marker.Want{Period: opts.period, Tick: tick, Schedule: opts.schedule, Rerun: opts.rerun, Label: opts.label})
 	refusal, err := r.job.Check(ctx)
 	if refusal != nil {
 		return r.doneError(refusal)
 	}
 	return err
+}
+
+// limitQuorumWait ends the wait for a quorum in time for the job's next tick, whose run it would otherwise hold up.
+func (r *request) limitQuorumWait(tick time.Time) {
+	if r.opts.schedule == nil || r.opts.acquireQuorumWait() == 0 {
+		return
+	}
+	if next := r.opts.schedule.Next(tick); next.After(tick) {
+		left := clock.Bound(next.Sub(r.l.settings.clock.Now()))
+		r.lastTryAt = time.Now().Add(left - r.l.settings.nodeTimeout)
+	}
 }
 
 // limitInterval gives a period to a job whose schedule is an interval, such as "@every 1h" of robfig/cron. Every caller

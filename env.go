@@ -22,6 +22,7 @@ import (
 //	REDLOCK_TTL                 WithTTL, for example 5s
 //	REDLOCK_MAX_TTL             WithMaxTTL
 //	REDLOCK_NODE_TIMEOUT        WithNodeTimeout
+//	REDLOCK_QUORUM_WAIT         WithQuorumWait
 //	REDLOCK_LIST_VERSION        WithListVersion
 //	REDLOCK_CACHE_MODE          WithCacheMode, if true
 //	REDLOCK_BEST_EFFORT         WithBestEffort, if true
@@ -100,7 +101,7 @@ func checkEnvPrefix(vars config.Variables, nodes []Node, l *Locker) error {
 }
 
 // envSettings are the flags of the redlock command whose variables FromEnv reads. "nodes" must come first.
-var envSettings = []string{"nodes", config.Prefix, "ttl", "max-ttl", "node-timeout", "list-version", "cache-mode", "best-effort", config.TestMode}
+var envSettings = []string{"nodes", config.Prefix, "ttl", "max-ttl", "node-timeout", "quorum-wait", "list-version", "cache-mode", "best-effort", config.TestMode}
 
 func envNodes(vars config.Variables) ([]Node, error) {
 	name := config.Name("nodes")
@@ -188,6 +189,8 @@ func envOption(setting, text string) (Option, error) {
 		return WithTTL(d), nil
 	case setting == "max-ttl":
 		return WithMaxTTL(d), nil
+	case setting == "quorum-wait":
+		return WithQuorumWait(d), nil
 	case d == 0: // selects the default node timeout, as --node-timeout 0 does
 		return nil, nil //nolint:nilnil // as said above
 	}

@@ -19,7 +19,7 @@ var (
 	// granted the lock. Acquire, TryAcquire and Do return it.
 	ErrHeld = errors.New("redlock: held by another")
 	// ErrNoQuorum means that fewer than a quorum (a majority) of the nodes voted. No error matches both ErrNoQuorum
-	// and ErrHeld.
+	// and ErrHeld. [WithQuorumWait] lets a call wait for a quorum.
 	ErrNoQuorum = errors.New("redlock: no quorum")
 	// ErrLost means that the lease ended before it was released.
 	ErrLost = errors.New("redlock: lease lost")

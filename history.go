@@ -147,14 +147,15 @@ func (le *Lease) markOutcome(ctx context.Context, fnErr, lost error) {
 }
 
 // endRun writes the outcome of the run before the lease is released. If the write fails, the run is reported as lost.
-func (le *Lease) endRun(ctx context.Context) {
+// deadline is that of the release's wait for a quorum, or zero.
+func (le *Lease) endRun(ctx context.Context, deadline time.Time) {
 	switch err := le.Err(); {
 	case isMaxHold(err):
 		le.job.Conclude(marker.Failed, LostMaxHold.String())
 	case err == nil:
 		le.job.Conclude(marker.Ended, "")
 	}
-	_ = le.saveRun(context.WithoutCancel(ctx))
+	le.hold.retryBeforeRelease(context.WithoutCancel(ctx), deadline, le.saveRun)
 }
 
 // saveRun writes the outcome of the run. That needs the lease's keys on the nodes, so saveRun returns the error of a

@@ -19,13 +19,14 @@ import (
 
 // hold is one Lease's share of a token. It is a part of the Lease, so the owner must never refer to it.
 type hold struct {
-	owner     *owner
-	fence     Fence
-	gen       uint32          // differs from owner.state.Generation after a hand-over or a Ticket
-	givenAway atomic.Bool     // Ticket has given the lease away
-	handle    *handle         // nil unless the lease is nested
-	end       time.Time       // the final value of Until, once this Lease no longer holds the token; guarded by owner.mu
-	cleanup   runtime.Cleanup // abandons the lease if the Lease becomes unreachable
+	owner      *owner
+	fence      Fence
+	gen        uint32          // differs from owner.state.Generation after a hand-over or a Ticket
+	givenAway  atomic.Bool     // Ticket has given the lease away
+	handle     *handle         // nil unless the lease is nested
+	end        time.Time       // the final value of Until, once this Lease no longer holds the token; guarded by owner.mu
+	quorumWait time.Duration   // of this holder's call; 0 until the Lease is admitted
+	cleanup    runtime.Cleanup // abandons the lease if the Lease becomes unreachable
 }
 
 // These values never change once the lease is won, so they need no mutex.
@@ -72,14 +73,63 @@ func (h *hold) extend(ctx context.Context, ttl time.Duration) error {
 	if h.isHandleClosed() {
 		return ErrReleased
 	}
-	err := h.owner.extend(ctx, clock.CeilMillis(ttl), h.gen)
+	deadline := h.quorumDeadline()
+	err := h.retryWhileValid(ctx, deadline, func() error { return h.owner.extend(ctx, clock.CeilMillis(ttl), h.gen) })
 	runtime.KeepAlive(h)
-	return h.explainReleased(err)
+	return h.explainReleased(h.advise(err, deadline))
 }
 
-// release implements Lease.Release.
-func (h *hold) release(ctx context.Context) error {
-	err := h.owner.release(ctx, h)
+// quorumDeadline returns until when a call of the Lease that begins now may wait for a quorum, or the zero time if it does not.
+func (h *hold) quorumDeadline() time.Time {
+	if h.quorumWait == 0 {
+		return time.Time{}
+	}
+	return quorumDeadline(time.Now(), h.quorumWait)
+}
+
+// retryWhileValid calls try, and repeats it while no quorum votes: until the deadline, or until the lease ends, whose
+// error it then returns.
+func (h *hold) retryWhileValid(ctx context.Context, deadline time.Time, try func() error) error {
+	if deadline.IsZero() {
+		return try()
+	}
+	o := h.owner
+	until := func() time.Time { return earlier(deadline, time.Now().Add(o.aliveFor(h.gen))) }
+	err := o.l.retryForQuorum(ctx, until, try)
+	if lacksQuorum(err) {
+		return cmp.Or(o.check(h.gen), err)
+	}
+	return err
+}
+
+// retryBeforeRelease is retryWhileValid for the work that precedes a release. It uses at most half of what is left of the
+// lease, which was valid when its holder had finished, and must not count as lost because of the wait.
+func (h *hold) retryBeforeRelease(ctx context.Context, deadline time.Time, try func(context.Context) error) {
+	if deadline.IsZero() {
+		_ = try(ctx)
+		return
+	}
+	deadline = earlier(deadline, time.Now().Add(h.owner.aliveFor(h.gen)/2))
+	bounded, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	tryCtx := ctx // the first try gets its whole node timeout, as without the option
+	_ = h.retryWhileValid(ctx, deadline, func() error {
+		defer func() { tryCtx = bounded }()
+		return try(tryCtx)
+	})
+}
+
+// advise adds the advice on WithQuorumWait to an error of the Lease. A program of package redsync has no such option.
+func (h *hold) advise(err error, deadline time.Time) error {
+	if h.options().byValue != nil {
+		return err
+	}
+	return withQuorumAdvice(err, deadline)
+}
+
+// release implements Lease.Release. It waits for a quorum until the deadline, if that is not zero.
+func (h *hold) release(ctx context.Context, deadline time.Time) error {
+	err := h.advise(h.owner.release(ctx, h, deadline), deadline)
 	h.cleanup.Stop()
 	runtime.KeepAlive(h)
 	return h.explainReleased(err)

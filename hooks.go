@@ -173,7 +173,7 @@ func (l *Locker) notifyAcquireDone(started []context.Context, e AcquireEvent) {
 }
 
 // handleNodeEvent logs a node's event, and calls the hooks if the node went down or came back. It also drops the Pub/Sub
-// connection to a server that is down or was replaced, and retries failed renewals when a node is back.
+// connection to a server that is down or was replaced, and retries failed renewals and waiting calls when a node is back.
 func (l *Locker) handleNodeEvent(v *node.Voter, n node.Event) {
 	if n.SealIgnored {
 		name := l.nodes.Names[v.Config().Index]
@@ -199,6 +199,7 @@ func (l *Locker) handleNodeEvent(v *node.Voter, n node.Event) {
 	name := v.Config().Name // a Cluster vote has many buckets, so the log is rate-limited per vote, not by this name
 	if n.Up {
 		l.retryFailedRenewals()
+		l.outage.announce()
 		l.notifyNode(v, true, NodeEvent{Node: name})
 		return
 	}

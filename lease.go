@@ -88,7 +88,8 @@ func (le *Lease) Err() error { return le.hold.err() }
 //
 // If no quorum confirms the extension, the old validity remains and the error is a *[QuorumError]. After a loss
 // the error is the *[LostError], and after a Release it is [ErrReleased]. On a lease that renews itself, a quorum that
-// answers after the node timeout still extends the lease, although Extend has failed.
+// answers after the node timeout still extends the lease, although Extend has failed. With [WithQuorumWait], Extend tries
+// again while the lease is valid.
 func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	opts := *le.hold.options()
 	if opts.ttl = ttl; opts.minHold > ttl {
@@ -102,7 +103,8 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 
 // Release releases the lock, and reports whether the lease had been lost. It uses the values of ctx but ignores its
 // cancellation. It takes at most the node timeout, plus the time to connect to any node that is disconnected. The lease
-// of a job first records the outcome of its run, which takes one more round.
+// of a job first records the outcome of its run, which takes one more round. With [WithQuorumWait], Release tries again
+// while no quorum answers, for at most that time and while the lock's keys last.
 //
 // If the next waiter in the same Locker asked for the same TTL, label, bucket, renewal, fencing and crash pause,
 // Release may hand the lease over to that waiter without contacting the nodes, at most eight times in a row. Once the
@@ -117,10 +119,11 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 //     and another call to Release retries them;
 //   - [ErrReleased] if the lease was already released.
 func (le *Lease) Release(ctx context.Context) error {
+	deadline := le.hold.quorumDeadline()
 	if le.ownsRun() {
-		le.endRun(ctx)
+		le.endRun(ctx, deadline)
 	}
-	return le.hold.release(ctx)
+	return le.hold.release(ctx, deadline)
 }
 
 // Context returns a context that is done when the lease is released or lost, or [Locker.Shutdown] asks its holder to

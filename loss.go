@@ -1,6 +1,8 @@
 package redlock
 
 import (
+	"time"
+
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
@@ -90,6 +92,17 @@ func (o *owner) check(gen uint32) error {
 	o.mu.Unlock()
 	o.apply(&fx)
 	return err
+}
+
+// aliveFor returns how much longer the lease of generation gen lasts without a renewal.
+func (o *owner) aliveFor(gen uint32) time.Duration {
+	now := clock.Read(o.l.settings.clock)
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if gen != o.state.Generation || o.state.Phase != protocol.Held {
+		return 0
+	}
+	return min(o.state.Validity.Left(now.Instant)-o.state.Margin(), o.endAt()-now.Mono)
 }
 
 // checkLocked is like check, but leaves the effects to its caller. o.mu must be held.

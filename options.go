@@ -118,12 +118,15 @@ type holdOptions struct {
 	minHold time.Duration
 }
 
-// waitOptions determine what a call does if the lock is held.
+// waitOptions determine what a call does if the lock is held, or no quorum votes.
 type waitOptions struct {
 	wait    time.Duration
 	fair    bool
 	asking  bool
 	reentry bool
+
+	quorumWait time.Duration
+	scheduled  *marker.Scheduled // set only by the integrations for schedulers
 }
 
 // jobOptions determine how often a job may run.
@@ -232,7 +235,7 @@ func WithTTL(d time.Duration) LockOption {
 }
 
 // WithWait limits how long Acquire waits. With 0, Acquire does not wait for a holder, like TryAcquire. The default is
-// [Forever]: until the context is done.
+// [Forever]: until the context is done. To wait longer for the nodes than for a holder, add [WithQuorumWait].
 //
 // The call may take a little longer than d. An attempt that is in progress is completed, which takes a node timeout if
 // nodes hang. A split vote between simultaneous callers gets a node timeout and eight round trips to be resolved.
@@ -397,6 +400,8 @@ func (opts *lockSettings) check(s *settings) error {
 		return &ConfigError{"max TTL", s.maxTTL.String(), "must be longer than the allowance for clock drift, " + s.drift.of(s.maxTTL).String()}
 	case opts.wait < 0:
 		return &ConfigError{"wait", opts.wait.String(), "must not be negative; 0 does not wait, and " + diag.ForReader("Forever", "a run without --wait") + " waits without a limit"}
+	case opts.quorumWait < 0:
+		return &ConfigError{"quorum wait", opts.quorumWait.String(), "must not be negative; 0 does not wait for a quorum"}
 	case opts.backoff == nil:
 		return &ConfigError{"backoff", "nil", "give a function, FullJitter with both times above zero, or leave the option out"}
 	case opts.minHold < 0 || opts.minHold > opts.ttl:

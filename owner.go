@@ -125,9 +125,12 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 		if outcome := o.state.RecordVote(i, a); open && outcome != vote.Undecided {
 			o.signal()
 		}
+		if o.state.RepairAt != 0 {
+			o.schedule() // the refusal may have come after the win
+		}
 	case backend.Extend:
 		fx = o.handleExtendOutcome(o.state.RecordExtend(i, c.Seq, a, clock.Read(o.l.settings.clock)))
-		if o.state.AwaitsRefill() {
+		if o.state.AwaitsRefill() || o.state.RepairAt != 0 {
 			o.schedule() // the answer may have come after the verdict
 		}
 		if o.decided != nil && o.isDoneExtending() {

@@ -102,8 +102,9 @@ type QuorumError struct {
 	// TTL. It is nil if there are no such errors.
 	Nodes *multierror.Error
 
-	late   bool // match ErrNoQuorum whatever the counts, as when a quorum came after the validity had ended
-	paused bool // nobody holds the lock, but a crash pause is in force
+	late   bool   // match ErrNoQuorum whatever the counts, as when a quorum came after the validity had ended
+	paused bool   // nobody holds the lock, but a crash pause is in force
+	advice string // what the caller can do about a missing quorum; see withQuorumAdvice
 }
 
 // isHeld reports whether e matches ErrHeld rather than ErrNoQuorum. No error matches both (promise P1).
@@ -142,6 +143,9 @@ func (e *QuorumError) Error() string {
 		e.Need, e.N, e.Granted, e.Held, e.Failed, e.Pending)
 	if e.RetryAfter > 0 {
 		fmt.Fprintf(&b, "; try again in %v", e.RetryAfter.Round(time.Millisecond))
+	}
+	if e.advice != "" {
+		b.WriteString("; " + e.advice)
 	}
 	writeNodes(&b, e.Nodes)
 	return b.String()

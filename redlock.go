@@ -36,8 +36,9 @@
 // quarantine. It lasts somewhat longer than the max TTL ([WithMaxTTL]), and longer still on a node that can fail over;
 // docs/deploying.md#quarantine-lengths has the figures.
 //
-// On new servers, Do and Acquire therefore wait at first, and TryAcquire fails. To skip that wait, run "redlock init" or
-// [Locker.Init] once, before the first lock. Never do so at every start. In tests use [WithUnsafeTestMode].
+// On new servers, Do and Acquire therefore wait at first, and TryAcquire fails unless it has [WithQuorumWait]. To skip that
+// wait, run "redlock init" or [Locker.Init] once, before the first lock. Never do so at every start. In tests use
+// [WithUnsafeTestMode].
 //
 // # Guarantee and assumptions
 //
@@ -100,6 +101,7 @@ type Locker struct {
 	waiting       activity     // acquire calls in progress
 	nodeBackAt    atomic.Int64 // when a node last came back up, on the monotonic clock
 	renewalFailed atomic.Bool  // a renewal has failed since nodeBackAt
+	outage        *outage
 	nodes         *nodeset.Set
 	sched         *schedule.Scheduler[*owner]
 	lines         *waiters.Lines[*owner, *lockSettings]
@@ -135,7 +137,7 @@ func New(nodes []Node, opts ...Option) (*Locker, error) {
 	if err := errors.Join(checkNodes(nodes), set.complete()); err != nil {
 		return nil, err
 	}
-	l := &Locker{settings: set, rules: rules{set.drift}, token: token.Dated(set.clock), stopping: make(chan struct{})}
+	l := &Locker{settings: set, rules: rules{set.drift}, token: token.Dated(set.clock), outage: newOutage(), stopping: make(chan struct{})}
 	l.sched = schedule.New[*owner](set.clock)
 	l.log = events.NewLog(set.logger, set.clock)
 	l.events = events.NewDispatcher(l.log)

@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -38,8 +39,8 @@ const (
 )
 
 // release implements Lease.Release. Its error shows whether work may have overlapped with another holder's (promise
-// P7).
-func (o *owner) release(ctx context.Context, h *hold) error {
+// P7). It waits for a quorum until the deadline, if that is not zero.
+func (o *owner) release(ctx context.Context, h *hold, deadline time.Time) error {
 	for {
 		now := clock.Read(o.l.settings.clock)
 		o.mu.Lock()
@@ -51,13 +52,13 @@ func (o *owner) release(ctx context.Context, h *hold) error {
 		case stepExpired:
 			o.apply(&p.effects)
 		case stepWait:
-			<-p.otherDone // bounded by the other Release's node timeout
+			<-p.otherDone // bounded by the other Release's timeouts
 		case stepHanded:
 			o.wakeNextWaiter(p.nextWaiter)
 			o.reportRelease(ctx, &p, nil)
 			return nil
 		case stepDelete:
-			return o.deleteKeys(ctx, &p, now)
+			return o.deleteKeys(ctx, &p, now, deadline)
 		case stepNone:
 			if p.notify {
 				o.reportRelease(ctx, &p, p.err)
@@ -138,16 +139,68 @@ func (o *owner) beginDelete(p *releasePlan) {
 }
 
 // deleteKeys sends the deletes and waits for the verdict.
-func (o *owner) deleteKeys(ctx context.Context, p *releasePlan, now clock.Moment) error {
-	defer o.l.releases.leave() // after the hooks, since the process may exit once Shutdown returns
-	o.sendDeletes(p.seq, now, len(o.l.nodes.Voters) == 1)
+func (o *owner) deleteKeys(ctx context.Context, p *releasePlan, now clock.Moment, deadline time.Time) error {
+	defer o.l.releases.leave()          // after the hooks, since the process may exit once Shutdown returns
 	uncancelled := context.Background() //mutant:ReleaseOnCtx ctx // hazard H32
-	_ = o.await(uncancelled)
+	// A token that recurs may be that of a later lease by the time a repeated delete arrives.
+	mayRepeat := !o.state.Recurs //mutant:RecurringRetry true
+	if deadline.IsZero() || !mayRepeat {
+		o.sendDeletes(p.seq, now, len(o.l.nodes.Voters) == 1)
+		_ = o.await(uncancelled)
+	} else {
+		o.deleteThroughOutage(uncancelled, p.seq, now, deadline)
+	}
 	o.l.lines.AfterReleaseReplies(&o.inLine, o.opts.bucket)
 	err := o.finishRelease(p.left)
 	o.l.lines.RemoveHolder(&o.inLine)
 	o.reportRelease(ctx, p, err)
 	return err
+}
+
+// deleteThroughOutage sends the deletes of round seq, and further rounds while no quorum answers: until the deadline, or
+// until the keys have expired anyway.
+func (o *owner) deleteThroughOutage(ctx context.Context, seq uint32, now clock.Moment, deadline time.Time) {
+	o.mu.Lock()
+	deadline = earlier(deadline, time.Now().Add(o.state.KeysLeft(now.Instant)))
+	o.mu.Unlock()
+	bounded, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	isFirst := true
+	_ = o.l.retryForQuorum(ctx, func() time.Time { return deadline }, func() error { // finishRelease builds the error
+		if isFirst { // it gets its whole node timeout, as without the option
+			isFirst = false
+			o.sendDeletes(seq, now, len(o.l.nodes.Voters) == 1)
+			_ = o.await(ctx)
+		} else {
+			o.sendDeletes(o.repeatRelease(), clock.Quick(o.l.settings.clock), false)
+			_ = o.await(bounded)
+		}
+		o.mu.Lock()
+		outcome := o.settleRelease()
+		o.mu.Unlock()
+		if outcome != protocol.ReleaseNoQuorum {
+			return nil
+		}
+		o.l.lines.RemoveHolder(&o.inLine) // the callers of this Locker no longer wait for a holder, but for the nodes
+		return ErrNoQuorum
+	})
+}
+
+// repeatRelease begins a further round of a release, and returns its number.
+func (o *owner) repeatRelease() uint32 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.result = protocol.ReleaseOpen
+	o.drainSignal()
+	return o.state.BeginRelease()
+}
+
+// settleRelease decides the release round without the answers that are missing, and returns its outcome. o.mu must be held.
+func (o *owner) settleRelease() protocol.ReleaseOutcome {
+	if o.result == protocol.ReleaseOpen {
+		o.result = cmp.Or(o.state.ExpireRelease(), protocol.ReleaseNoQuorum)
+	}
+	return o.result
 }
 
 // sendDeletes sends the release to every node. Before and after that, the lines send the calls that determine the next
@@ -171,17 +224,13 @@ func (o *owner) finishRelease(left time.Duration) error {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	s := &o.state
-	if o.result == protocol.ReleaseOpen {
-		if o.result = s.ExpireRelease(); o.result == protocol.ReleaseOpen {
-			o.result = protocol.ReleaseNoQuorum
-		}
-	}
+	outcome := o.settleRelease()
 	o.recycleSignal()
 	if o.releaseDone != nil {
 		close(o.releaseDone)
 		o.releaseDone = nil
 	}
-	switch s.EndRelease(o.result, left) {
+	switch s.EndRelease(outcome, left) {
 	case protocol.ReleaseLost:
 		if o.lost == nil {
 			reason := LostTaken

@@ -59,13 +59,15 @@ type admission struct {
 
 // attemptHistory is what a call has learned from its attempts so far (contend.go).
 type attemptHistory struct {
-	attempts  int
-	verdict   error      // the error of the last round
-	blocker   string     // the first lock of a multi-lock that a quorum refused in the last round; "" if unknown
-	oneHolder bool       // the last round lost to a holder, and not to a split vote
-	cleared   bool       // an obstacle has gone (a dead ticket's keys, or a quarantine), so a retry may win
-	last      *attempt   // the last attempt of a call that does not wait
-	split     *splitVote // nil unless a call that does not wait has backed off in a split vote
+	attempts      int
+	permitsTried  int        // by a semaphore, since the call last waited for a quorum
+	maybeRedeemed bool       // an attempt to redeem the ticket has lost its answers
+	verdict       error      // the error of the last round
+	blocker       string     // the first lock of a multi-lock that a quorum refused in the last round; "" if unknown
+	oneHolder     bool       // the last round lost to a holder, and not to a split vote
+	cleared       bool       // an obstacle has gone (a dead ticket's keys, or a quarantine), so a retry may win
+	last          *attempt   // the last attempt of a call that does not wait
+	split         *splitVote // nil unless a call that does not wait has backed off in a split vote
 }
 
 // waitState is where and until when a call waits between its attempts (wait.go).
@@ -75,6 +77,10 @@ type waitState struct {
 	pauses   int           // the number of calls to Backoff
 	until    time.Time     // the deadline of WithWait; zero for Forever, and for a call that does not wait
 	settleBy time.Time     // the deadline of WithWait, which also limits a split vote; zero if none
+
+	// These limit the wait for a quorum (quorumwait.go).
+	votedAt   time.Time // when the call began, or its line last heard from a quorum
+	lastTryAt time.Time // just before the next tick of the call's schedule; zero if none
 }
 
 // newRequest returns a request with the Locker's default options.
@@ -130,8 +136,12 @@ func (r *request) nest(ctx context.Context) (*Lease, error) {
 	if marked && origin.crashPause == 0 { // the crash marker came with a ticket
 		origin.crashPause = opts.crashPause
 	}
+	if opts.given&optQuorumWait == 0 { // the last Release frees the lock, whichever lease that is
+		opts.quorumWait = outer.hold.quorumWait
+	}
 	optionErr := r.l.fitOptions(callNested, &opts, &origin)
 	le := &Lease{l: r.l, base: ctx, jobRun: outer.jobRun}
+	le.hold.quorumWait = opts.quorumWait
 	nested, err := le.hold.nestIn(&outer.hold, optionErr)
 	if !nested {
 		return nil, err

@@ -115,8 +115,12 @@ func (r *request) tryPermit(ctx context.Context, i int, turn *token.Turn) (*Leas
 	one.opts, one.turn = r.opts, turn
 	one.settleBy, one.verdict = r.settleBy, r.latestVerdict()
 	one.opts.wait = 0
-	lease, err := one.acquireAndAdmit(ctx)
+	if err := one.prepareSteps(ctx); err != nil {
+		return nil, err
+	}
+	lease, err := one.winAndAdmit(ctx)
 	r.attempts++
+	r.permitsTried++
 	if q, ok := err.(*QuorumError); ok { //nolint:errorlint // one that is wrapped belongs to an error that ends the call
 		q.Name, q.Holder = r.name, ""
 		r.verdict = q

@@ -193,7 +193,9 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 		if refused = refused && q.isHeld(); refused {
 			q.late, q.Nodes = true, appendNode(q.Nodes, "all nodes", "redeem", errTicketOnTooFew)
 		}
-		if !state.Redeemable && slices.ContainsFunc(state.Unanswered, r.last.wasSent) {
+		lostAnswers := r.maybeRedeemed || slices.ContainsFunc(state.Unanswered, r.last.wasSent)
+		r.maybeRedeemed = lostAnswers && !state.Redeemable
+		if r.maybeRedeemed {
 			return nil, fmt.Errorf("%w; %w", err, ErrRedeemUnknown)
 		}
 		unspent := state.Redeemable || state.BeingRedeemed

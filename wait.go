@@ -48,6 +48,9 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 		ExpiresEarly: !r.opts.renew && r.opts.ttl < waiters.PollEvery, ExpiresAfter: r.expiresAfter(),
 	})
 	defer func() { // also when the caller's Backoff panics
+		if lease == nil && r.opts.acquireQuorumWait() > 0 {
+			r.noteVotes()
+		}
 		if handed := lines.Exit(r.waiter, lease != nil); handed != nil {
 			handed.Lease.declineHandOver()
 		}
@@ -83,6 +86,13 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 	}
 }
 
+// noteVotes records when the call's line has last heard from a quorum, if that was during the call.
+func (r *request) noteVotes() {
+	if at := r.l.lines.LastAnswered(r.waiter); at.After(r.votedAt) {
+		r.votedAt = at
+	}
+}
+
 // tryInLine makes the attempt that the line has asked for.
 func (r *request) tryInLine(ctx context.Context, m waiters.Move[*owner]) (*Lease, error) {
 	if r.kind == kindSemaphore {
@@ -105,7 +115,7 @@ func (r *request) isLastTry(err error) bool {
 	if r.opts.wait != 0 {
 		return false
 	}
-	return !errors.Is(err, ErrHeld) || r.attempts >= len(r.names)
+	return !errors.Is(err, ErrHeld) || r.permitsTried >= len(r.names)
 }
 
 // readReport turns the result of a poll into an error that explains the wait, and passes it to the line. For a call

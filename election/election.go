@@ -107,7 +107,8 @@ func (e *Election) WhenWaiting(f func()) *Election {
 //
 // Run also returns when ctx is done (with the result of lead, if it was leading), when the Locker is closed or shut down
 // ([redlock.ErrClosed]), for invalid arguments, and if the deployment is misconfigured at the start
-// ([redlock.ErrConfig]). If the deployment becomes misconfigured later, Run waits until it is fixed.
+// ([redlock.ErrConfig]). If the deployment becomes misconfigured later, Run waits until it is fixed. It campaigns through
+// any outage, so [redlock.WithQuorumWait] has no effect on it.
 func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term Term) error) error {
 	if lead == nil {
 		return &redlock.ConfigError{What: "lead", Value: "nil", Rule: "must be the function to run while leading"}
@@ -116,11 +117,13 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 		return &redlock.ConfigError{What: "name", Value: strconv.Quote(e.name), Rule: "already has a leader in this context, and a second one would share its fencing token; campaign with a separate context"}
 	}
 	// The first round does not wait, so that a misconfiguration is reported at once.
-	opts := append(slices.Clone(e.opts), redlock.WithWait(0))
+	// No round waits for a quorum by itself: Run must see an outage, and campaigns through it anyway.
+	campaign := append(slices.Clone(e.opts), redlock.WithQuorumWait(0))
+	opts := append(slices.Clone(campaign), redlock.WithWait(0))
 	for {
 		t := term{e: e}
 		err := e.l.Do(ctx, e.name, func(ctx context.Context) error { return t.run(ctx, lead) }, opts...)
-		first := len(opts) > len(e.opts)
+		first := len(opts) > len(campaign)
 		switch {
 		case t.led && errors.Is(t.err, ErrDone):
 			var lost *redlock.LostError
@@ -151,7 +154,7 @@ func (e *Election) Run(ctx context.Context, lead func(ctx context.Context, term 
 		default:
 			return err
 		}
-		opts = e.opts
+		opts = campaign
 	}
 }
 

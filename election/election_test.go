@@ -186,6 +186,26 @@ func TestAnOutageThatEndsALockInsideFirst(t *testing.T) {
 	}
 }
 
+func TestAQuorumWaitHidesNoOutageFromTheElection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, nodes := redlocktest.NewLocker(t, 1, redlock.WithQuorumWait(time.Minute))
+		stall := func() {
+			nodes.At(0).Hang()
+			time.AfterFunc(5*time.Second, nodes.At(0).Resume)
+		}
+		stall()
+		began, waited, terms := time.Now(), time.Hour, 0
+		e := election.New(l, "boss").WhenWaiting(func() { waited = time.Since(began) })
+		require.NoError(t, e.Run(t.Context(), func(ctx context.Context, _ election.Term) error {
+			if terms++; terms == 2 {
+				return election.ErrDone
+			}
+			return l.Do(ctx, "inner", func(ctx context.Context) error { stall(); <-ctx.Done(); return ctx.Err() }, redlock.WithTTL(2*time.Second))
+		}))
+		require.Less(t, waited, 3*time.Second)
+	})
+}
+
 // WithMaxHold hands the lead round.
 func TestMaxHoldEndsATerm(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -37,8 +37,8 @@ func (m *Mutex) LockContext(ctx context.Context) error {
 	})
 }
 
-// TryLockContext acquires the lock if it is free. It waits neither for a holder nor for a quarantine. If ctx is done, the
-// error matches [ErrFailed] and the error of ctx.
+// TryLockContext acquires the lock if it is free. It does not wait for a holder, and for a quarantine only if the Locker of
+// [Over] has [redlock.WithQuorumWait]. If ctx is done, the error matches [ErrFailed] and the error of ctx.
 func (m *Mutex) TryLockContext(ctx context.Context) error {
 	return m.call(ctx, func(ctx context.Context, k *link) error {
 		err := m.tryLock(ctx, k)
@@ -59,10 +59,14 @@ func (m *Mutex) lock(ctx context.Context, k *link) error {
 	terms.SkipTry = t.skip
 	return t.run(ctx, func(queues bool) error {
 		terms.Unanswered = t.unanswered
-		if !queues {
-			return m.acquire(ctx, k, terms, redlock.WithWait(0))
+		opts := []redlock.LockOption{redlock.WithWait(0)}
+		if queues {
+			opts = []redlock.LockOption{redlock.WithWait(time.Nanosecond), redlock.WithBackoff(t.backoff)} // SkipTry prolongs the wait
 		}
-		return m.acquire(ctx, k, terms, redlock.WithWait(time.Nanosecond), redlock.WithBackoff(t.backoff)) // SkipTry prolongs the wait
+		if t.unanswered != nil { // the Locker of Over may wait for a quorum, which it is to do once, and not in every try
+			opts = append(opts, redlock.WithQuorumWait(0))
+		}
+		return m.acquire(ctx, k, terms, opts...)
 	})
 }
 

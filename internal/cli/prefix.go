@@ -70,12 +70,14 @@ func (a *app) prefixUse(ctx context.Context, nodes []redlock.Node, prefix string
 // rereadAfter is the pause between two attempts to read the seals.
 const rereadAfter = 250 * time.Millisecond
 
-// awaitQuorum repeats read while too few nodes answer it. That is part of the wait for the lock.
+// awaitQuorum repeats read while too few nodes answer it. That is part of the wait for the lock, and of that for a quorum.
 func (c *runCmd) awaitQuorum(ctx context.Context, a *app, read func() error) error {
+	firstBegin := time.Now()
 	for first := true; ; first = false {
 		begin := time.Now()
 		err := read()
-		if !errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrConfig) || c.Wait != nil && *c.Wait <= 0 {
+		mayWait := c.Wait == nil || *c.Wait > 0 || time.Since(firstBegin) < time.Duration(a.flags.QuorumWait)
+		if !errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrConfig) || !mayWait {
 			return err
 		}
 		if first && !c.Quiet && !c.shouldDeferLog() {

@@ -114,14 +114,16 @@ func TestAnOddPrefixWaitsForTheNodes(t *testing.T) {
 		s.Kill()
 	}
 	f.exits(t, 9, "run", "--wait=10ms", "--exit-no-quorum=9", "job", "--", "true")
-	cmd := process(t, f.env, "run", "job", "--", "true")
-	errs, err := cmd.StderrPipe()
-	require.NoError(t, err)
-	require.NoError(t, cmd.Start())
-	line, _ := bufio.NewReader(errs).ReadString('\n')
-	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
-	require.EqualError(t, cmd.Wait(), "exit status 143")
-	require.Contains(t, line, "waiting for the nodes")
+	for _, args := range [][]string{{"run"}, {"run", "--wait=0", "--quorum-wait=1m"}} {
+		cmd := process(t, f.env, append(args, "job", "--", "true")...)
+		errs, err := cmd.StderrPipe()
+		require.NoError(t, err)
+		require.NoError(t, cmd.Start())
+		line, _ := bufio.NewReader(errs).ReadString('\n')
+		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+		require.EqualError(t, cmd.Wait(), "exit status 143")
+		require.Contains(t, line, "waiting for the nodes")
+	}
 }
 
 func TestAPrefixThatTheACLForbidsIsNotInUse(t *testing.T) {

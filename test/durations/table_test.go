@@ -40,6 +40,7 @@ var table = []row{
 	{"redlock.WithCrashPause", 1, day, false, ofCall(redlock.WithCrashPause)},
 	{"redlock.WithMaxHold", 1, most, false, maxHold},
 	{"redlock.WithWait", 0, most, false, wait},
+	{"redlock.WithQuorumWait", 0, most, false, quorumWait},
 	{"redlock.Backoff", least, most, false, func(w world, d time.Duration) error { return backOff(w, func(int) time.Duration { return d }) }},
 	{"redlock.FullJitter", 1, most, false, func(w world, d time.Duration) error { return backOff(w, redlock.FullJitter(d, d)) }},
 	{"redlock.Lease.Extend", seal.MinTTL, clock.Longest, false, func(w world, d time.Duration) error { return w.acquire("x").Extend(w.Context(), d) }},
@@ -191,6 +192,22 @@ func wait(w world, d time.Duration) error {
 		return nil
 	}
 	return err
+}
+
+func quorumWait(w world, d time.Duration) error {
+	w = w.apart()
+	lease, err := w.l.Acquire(w.Context(), "held", redlock.WithQuorumWait(d))
+	if err != nil {
+		return err
+	}
+	w.onAll((*redlocktest.Node).Kill)
+	began := time.Now()
+	require.ErrorIs(w, lease.Release(w.Context()), redlock.ErrNoQuorum)
+	w.requireTook(began, min(d, ttl))
+	began = time.Now()
+	require.ErrorIs(w, errorOf(w.l.TryAcquire(w.aMinute(), "x", redlock.WithQuorumWait(d))), redlock.ErrNoQuorum)
+	w.requireTook(began, d)
+	return nil
 }
 
 // backOff checks that the calls which pause without a quorum keep their own time limits.

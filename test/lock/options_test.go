@@ -133,6 +133,15 @@ var effects = map[string]effect{
 		c.behindAHolder(func(*redlock.Lease) {})
 		return backoffCalls.Load() > before
 	}},
+	"WithQuorumWait": {fixed(redlock.WithQuorumWait(time.Minute)), func(c *cell) bool {
+		lease := c.lease()
+		memNodes(c.mems).Hang()
+		defer c.log.Reset() // it has the outage
+		resume := time.AfterFunc(time.Second, memNodes(c.mems).Resume)
+		defer resume.Stop()
+		defer memNodes(c.mems).Resume()
+		return lease.Extend(c.Context(), time.Second) == nil
+	}},
 	"WithFair": {redlock.WithFair, func(c *cell) bool {
 		locktest.EnqueueDeadWaiterFor(c.T, c.other, hot, "dead.1w", 1)
 		ctx, cancel := context.WithTimeout(c.Context(), time.Second)

@@ -42,6 +42,7 @@ type Job struct {
 	calledAt      clock.Instant // when the call began
 	calledAtNodes int64         // calledAt by the nodes' clocks; 0 if they did not answer the first read
 	endedBefore   []string      // the IDs of the runs that already had an outcome at the first read
+	metOutage     bool          // the call has waited for a quorum
 
 	run     *Run          // the caller's own run; nil before claim and after Withdraw
 	began   clock.Instant // the start of run; zero if the run came with a ticket
@@ -52,6 +53,9 @@ type Job struct {
 func NewJob(set *nodeset.Set, name, bucket string, want Want) *Job {
 	return &Job{view: newView(set, name, bucket), want: want, busy: make(chan struct{}, 1), calledAt: clock.Read(set.Clock).Instant}
 }
+
+// NoteOutage records that the call has waited for a quorum. A period that has ended meanwhile then still refuses it.
+func (j *Job) NoteOutage() { j.metOutage = true }
 
 // Check reads the records without holding the lock. It returns a Refusal only if a majority shows the conflicting run;
 // a run on fewer nodes may still be withdrawn, so Begin decides. It returns an error only if the tick is too far from
@@ -292,4 +296,9 @@ func (j *Job) Reset(ctx context.Context, token string) (period, tick bool, err e
 		err = j.save(ctx, token)
 	}
 	return period && err == nil, tick && err == nil, err
+}
+
+// Scheduled is what an integration for a scheduler asks of an acquire.
+type Scheduled struct {
+	QuorumWait time.Duration // for how long a job with run records waits for a quorum, unless it has an option of its own
 }

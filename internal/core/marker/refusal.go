@@ -42,14 +42,25 @@ func (j *Job) refusal(own string) *Refusal {
 			return &Refusal{Run: j.resolve(p.run, own), Left: left, OffSchedule: off && !p.run.Polled, midPeriod: !off && age >= j.want.Period/10}
 		}
 	}
-	// A run with Rerun that outlasts its period leaves no marker. It still refuses the callers that arrived during that
-	// period and waited for its outcome.
 	for _, r := range j.runs {
-		if r.Rerun && r.counts() && !r.Reset && !slices.Contains(j.endedBefore, r.ID) && j.calledAtNodes > 0 && j.calledAtNodes < r.At+min(r.Period, j.want.Period.Milliseconds()) {
+		if j.hasOutwaited(r) {
 			return &Refusal{Run: *r}
 		}
 	}
 	return nil
+}
+
+// hasOutwaited reports whether the caller arrived before the end of r's period, and has waited since: for the outcome of a
+// run with Rerun, or for a quorum. The marker has expired by now, but the run still refuses that caller.
+func (j *Job) hasOutwaited(r *Run) bool {
+	if r == j.run || !r.counts() || r.Reset || slices.Contains(j.endedBefore, r.ID) {
+		return false
+	}
+	periodEnd := r.At + min(r.Period, j.want.Period.Milliseconds())
+	if j.metOutage && j.isKnown() { //mutant:OutwaitedPeriod false
+		return r.Period > 0 && j.now()-j.since(j.calledAt).Milliseconds() < periodEnd
+	}
+	return r.Rerun && j.calledAtNodes > 0 && j.calledAtNodes < periodEnd
 }
 
 // ageOf returns how long ago the run of p began. An older client's marker does not record the length of its period, so

@@ -27,6 +27,14 @@ type Long struct {
 // Expiry returns for how long a quorum has confirmed that the keys stay.
 func (l *Long) Expiry() Validity { return l.expiry }
 
+// KeysLeft returns for how much longer the keys are known to stay on a quorum.
+func (s *State) KeysLeft(now clock.Instant) time.Duration {
+	if s.Long == nil || s.Long.expiry.Length == 0 {
+		return s.Validity.Left(now)
+	}
+	return max(s.Validity.Left(now), s.Long.expiry.Left(now))
+}
+
 // NeedsRefresh reports whether the keys outlast the last successful round by more than the max TTL.
 func (s *State) NeedsRefresh() bool {
 	return s.Long != nil && s.Long.expiry.Left(s.Long.refreshedAt).Truncate(time.Millisecond) > s.Long.MaxTTL

@@ -393,6 +393,21 @@ func (ls *Lines[L, W]) Verdict(w *Waiter[L, W]) (own *node.Token, verdict error)
 	return own, li.latestVerdict()
 }
 
+// LastAnswered returns when a quorum has last answered a poll for w, or the zero time. The polls of a call that does not
+// wait are a part of its attempt, and do not count.
+func (ls *Lines[L, W]) LastAnswered(w *Waiter[L, W]) time.Time {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	li := w.Data.line
+	if li.group != nil {
+		li = li.group.lines[0]
+	}
+	if li.NoWait || li.answeredAt == 0 {
+		return time.Time{}
+	}
+	return ls.began.Add(li.answeredAt)
+}
+
 // Entries returns the queue entries of the lines that wait for the named lock, and the number of their callers.
 func (ls *Lines[L, W]) Entries(name string) (joined []string, callers int) {
 	ls.mu.Lock()

@@ -1,0 +1,226 @@
+package redlock
+
+import (
+	"context"
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/marker"
+)
+
+// This file lets a call go on while no quorum votes. The calls of a Locker that do so take turns to try the nodes, and
+// the first that reaches a quorum wakes the others. So the nodes see one caller, however many wait.
+
+// WithQuorumWait sets for how long a call goes on while no quorum of the nodes votes: in a quarantine, while a server is
+// down, loading, stalled or being replaced, or while this process is too busy to read the answers in time. The default is
+// 0, with which the call returns [ErrNoQuorum] as soon as its [WithWait] allows. 30 s covers the restart of a server
+// with default settings, and 45 s a failover; docs/deploying.md#quarantine-lengths has the figures. [Forever] waits until
+// the context is done.
+//
+// The option is apart from the wait for a holder. A TryAcquire that finds the lock held still returns [ErrHeld] at once.
+// An Acquire waits for a holder as long as before, and the option never ends it sooner. d counts from the start of the
+// call, or from when it last heard from a quorum. A last attempt is made when d is over, and may take a node timeout
+// longer. A job with [WithSchedule] does not wait past its next tick.
+//
+// The option also applies to the lease. [Lease.Extend] then waits for at most d and the lease's validity, and
+// [Lease.Release] for at most d and the life of the lock's keys. A lease that expires in the outage is lost all the same.
+//
+// The waiting calls of a Locker try the nodes one at a time, at most 500 ms apart.
+func WithQuorumWait(d time.Duration) LockOption {
+	return lockOption(func(s *lockSettings) { s.quorumWait, s.given = d, s.given|optQuorumWait })
+}
+
+// Scheduled returns the option for the acquire of a scheduler's job. The integrations find this method by a type
+// assertion, since they cannot tell from their caller's options whether the job has run records.
+func (f lockOption) Scheduled(terms marker.Scheduled) LockOption {
+	return lockOption(func(s *lockSettings) {
+		f(s)
+		s.scheduled = &terms
+	})
+}
+
+// acquireQuorumWait returns for how long the acquire goes on without a quorum.
+func (opts *lockSettings) acquireQuorumWait() time.Duration {
+	switch {
+	case opts.scheduled == nil:
+		return opts.quorumWait
+	case !opts.isJob():
+		return 0 //mutant:SpreadWaits opts.scheduled.QuorumWait // only a run record keeps a late host from repeating the run
+	case opts.given&optQuorumWait != 0:
+		return opts.quorumWait
+	}
+	return opts.scheduled.QuorumWait
+}
+
+// outage is what the calls of a Locker share while they wait for a quorum.
+type outage struct {
+	turn     chan struct{}                 // full while one call pauses and tries for all; the others get it in order
+	failures atomic.Int64                  // how many turns have found no quorum since announce
+	news     atomic.Pointer[chan struct{}] // closed and replaced by announce
+}
+
+func newOutage() *outage {
+	o, news := &outage{turn: make(chan struct{}, 1)}, make(chan struct{})
+	o.news.Store(&news)
+	return o
+}
+
+// nextPause returns the pause before the try of a call that has got the turn. It is not the call's own Backoff, since all
+// the others wait behind it.
+func (o *outage) nextPause() time.Duration {
+	return max(FullJitter(10*time.Millisecond, 500*time.Millisecond)(int(o.failures.Add(1))), time.Millisecond)
+}
+
+// announce makes all waiting calls try again. It is called when one of them has reached a quorum, or a node is back.
+func (o *outage) announce() {
+	next := make(chan struct{})
+	o.failures.Store(0)
+	close(*o.news.Swap(&next))
+}
+
+// quorumWait is one call's wait for a quorum. The call makes it before its first try, calls pause after each try
+// that found no quorum, and calls end when it returns.
+type quorumWait struct {
+	outage  *outage
+	stop    <-chan struct{} // ends the wait with ErrClosed
+	news    <-chan struct{} // from before the last try, so that an announcement during that try is not missed
+	hasTurn bool
+}
+
+func (l *Locker) newQuorumWait(stop <-chan struct{}) quorumWait {
+	return quorumWait{outage: l.outage, stop: stop, news: *l.outage.news.Load()}
+}
+
+// pause waits until the call is to try again, or until the deadline. verdict is the error of its last try. pause returns
+// an error if ctx ends or the Locker stops.
+func (w *quorumWait) pause(ctx context.Context, verdict error, deadline time.Time) error {
+	w.end(verdict)
+	limit := time.Until(deadline)
+	if left := retryAfter(verdict); left > 0 {
+		limit = min(limit, left+time.Millisecond) // on a Cluster, the call that has the turn may wait for another bucket
+	}
+	turn := w.outage.turn
+	for limit > 0 {
+		began, timer := time.Now(), time.NewTimer(limit)
+		select {
+		case turn <- struct{}{}:
+			w.hasTurn, turn = true, nil
+			limit = min(limit-time.Since(began), w.outage.nextPause())
+		case <-timer.C:
+			limit = 0
+		case <-w.news:
+			limit = 0
+		case <-ctx.Done():
+			return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx), Verdict: verdict}
+		case <-w.stop:
+			return ErrClosed
+		}
+		timer.Stop()
+	}
+	w.news = *w.outage.news.Load()
+	return nil
+}
+
+// end passes the turn on, if the call has it. result is that of the call's last try. If that has heard from a quorum,
+// all waiting calls try again.
+func (w *quorumWait) end(result error) {
+	if !w.hasTurn {
+		return
+	}
+	if !lacksQuorum(result) && !isFinal(result) {
+		w.outage.announce()
+	}
+	w.hasTurn = false
+	<-w.outage.turn
+}
+
+// lacksQuorum reports whether err says that no quorum voted, and a later try may do better.
+func lacksQuorum(err error) bool { return errors.Is(err, ErrNoQuorum) && !isFinal(err) }
+
+// withQuorumAdvice returns err with advice on WithQuorumWait, if that would have kept the call from ending for lack of a
+// quorum. deadline is when the option was over, or zero if the call had none. Several calls may share err, so it is copied.
+func withQuorumAdvice(err error, deadline time.Time) error {
+	q, ok := err.(*QuorumError) //nolint:errorlint // the text of a wrapping error is fixed already
+	if !ok || q.isHeld() || time.Now().Before(deadline) {
+		return err
+	}
+	advised, option := *q, diag.ForReader("WithQuorumWait", "--quorum-wait")
+	advised.advice = "to wait for a quorum, set " + option
+	if !deadline.IsZero() {
+		advised.advice = "to wait longer for a quorum, raise " + option
+	}
+	return &advised
+}
+
+// quorumDeadline returns when a wait for a quorum that counts from since is over, or the zero time if wait is 0.
+func quorumDeadline(since time.Time, wait time.Duration) time.Time {
+	if wait == 0 {
+		return time.Time{}
+	}
+	return since.Add(clock.Bound(wait))
+}
+
+// acquireThroughOutage runs winAndAdmit, and repeats it while no quorum votes. The repeats wait for a holder only
+// for the rest of the call's own wait.
+func (r *request) acquireThroughOutage(ctx context.Context, wait time.Duration) (lease *Lease, err error) {
+	w := r.l.newQuorumWait(r.l.stopping)
+	defer func() { w.end(err) }()
+	holderUntil := r.opts.deadline()
+	r.votedAt = time.Now()
+	for {
+		lease, err = r.winAndAdmit(ctx)
+		deadline := quorumDeadline(r.votedAt, wait)
+		if !r.lastTryAt.IsZero() && r.lastTryAt.Before(deadline) {
+			deadline = r.lastTryAt
+		}
+		if !lacksQuorum(err) || !time.Now().Before(deadline) {
+			return lease, err
+		}
+		if ended := w.pause(ctx, err, deadline); ended != nil {
+			return nil, ended
+		}
+		r.prepareRetry(err, holderUntil)
+	}
+}
+
+// prepareRetry resets what belongs to one try of the call, which has ended with verdict. holderUntil is the deadline of
+// WithWait, or zero if there is none.
+func (r *request) prepareRetry(verdict error, holderUntil time.Time) {
+	r.verdict, r.split, r.last, r.permitsTried = verdict, nil, nil, 0
+	r.until, r.settleBy = time.Time{}, time.Time{}
+	if r.job != nil {
+		r.job.NoteOutage()
+	}
+	if !holderUntil.IsZero() {
+		r.opts.wait = max(0, time.Until(holderUntil))
+	}
+}
+
+// retryForQuorum calls try, and repeats it while no quorum votes and until is ahead. until may move meanwhile. It serves
+// the calls of a lease, which go on during a Shutdown. If the Locker is closed, it returns the error of the last try.
+func (l *Locker) retryForQuorum(ctx context.Context, until func() time.Time, try func() error) (err error) {
+	w := l.newQuorumWait(l.nodes.Closed)
+	defer func() { w.end(err) }()
+	for {
+		if err = try(); !lacksQuorum(err) {
+			return err
+		}
+		switch ended := w.pause(ctx, err, until()); {
+		case ended != nil && ctx.Err() != nil:
+			return ended
+		case ended != nil, !time.Now().Before(until()):
+			return err
+		}
+	}
+}
+
+// earlier returns the earlier of two times.
+func earlier(a, b time.Time) time.Time {
+	if b.Before(a) {
+		return b
+	}
+	return a
+}
