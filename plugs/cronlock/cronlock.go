@@ -6,6 +6,12 @@
 // from the start of the program, so the hosts have no ticks in common. Run such a schedule on one host with [Lead], or
 // use [Job] with a [redlock.WithOncePer] that is slightly shorter than the interval.
 //
+// A job with a tick or a period is not lost to a passing fault of Redis. While no quorum votes, as after a restart, it
+// waits for up to a minute, and not past its next tick if that is known. Pass the job [redlock.WithQuorumWait] for another
+// limit. If the servers have lost their run records meanwhile, a run that another host had already made is repeated. A job
+// with only a spread never waits, whatever its options and its Locker's, since it could run twice.
+// [cron.Cron.Stop] does not end that wait, but [redlock.Locker.Shutdown] does.
+//
 // If a host crashes during a job, the lock expires after its TTL, and the job runs again at its next tick. With
 // [redlock.WithRerun], a host that asks later in the same tick or period repeats a run that crashed or failed; no host
 // waits for that. A run that succeeds after its lock was lost is recorded as soon as the lock can be acquired again,
@@ -16,7 +22,6 @@ package cronlock
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/robfig/cron/v3"
@@ -40,11 +45,11 @@ import (
 // skip is also logged as an error if it follows a failed run ([redlock.ErrRunFailed]) or if the holder is long overdue
 // (*[redlock.OverdueError]).
 func Job(l *redlock.Locker, name string, spread time.Duration, logger cron.Logger, work func(context.Context) error, opts ...redlock.LockOption) cron.Job {
-	opts = append(slices.Clone(opts), redlock.WithMinHold(spread), redlock.WithWait(0))
+	opts = append(jobs.Scheduled(opts), redlock.WithMinHold(spread))
 	return cron.FuncJob(func() { run(l, name, logger, work, opts) })
 }
 
-// run makes one attempt at a job, and logs the result.
+// run runs a job unless another host has it, and logs the result.
 func run(l *redlock.Locker, name string, logger cron.Logger, work func(context.Context) error, opts []redlock.LockOption) {
 	result := outcome.Run(context.Background(), l, name, func(ctx context.Context) error {
 		lease, _ := redlock.FromContext(ctx)

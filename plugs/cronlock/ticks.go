@@ -2,7 +2,6 @@ package cronlock
 
 import (
 	"context"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -25,13 +24,13 @@ import (
 // custom parser is used as it is, and must give all hosts the same times.
 //
 // Hosts that use Job with only a spread neither read nor write run records. While any of them remain, pass their
-// spread to AddJob as [redlock.WithMinHold].
+// spread to AddJob as [redlock.WithMinHold], and pass [redlock.WithQuorumWait] with 0, since a late run would repeat theirs.
 func AddJob(schedule *cron.Cron, spec string, l *redlock.Locker, name string, logger cron.Logger, work func(context.Context) error, opts ...redlock.LockOption) (cron.EntryID, error) {
 	ticks, err := ticksOf(schedule, spec)
 	if err != nil {
 		return 0, err
 	}
-	opts = append(slices.Clone(opts), redlock.WithWait(0))
+	opts = jobs.Scheduled(opts)
 	var entry atomic.Int64 // a schedule that is running may start the job before its id is known
 	id := schedule.Schedule(ticks, cron.FuncJob(func() {
 		due := schedule.Entry(cron.EntryID(entry.Load())).Prev

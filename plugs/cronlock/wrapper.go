@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"github.com/robfig/cron/v3"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/plugs/internal/jobs"
 	"github.com/redlock-go/redlock/plugs/internal/outcome"
 )
 
@@ -25,7 +25,7 @@ import (
 func Wrapper(l *redlock.Locker, name string, spread time.Duration, logger cron.Logger, opts ...redlock.LockOption) cron.JobWrapper {
 	shared := &sharedLock{
 		locker: l, name: name, spread: spread, logger: logger,
-		opts: append(slices.Clone(opts), redlock.WithMinHold(spread)), busy: make(chan struct{}, 1),
+		opts: append(jobs.Scheduled(opts), redlock.WithMinHold(spread)), busy: make(chan struct{}, 1),
 	}
 	var wrapped atomic.Int64
 	return func(job cron.Job) cron.Job {

@@ -12,6 +12,12 @@
 // those at different times, so each would find the lock free and run the job. With an Elector, one host runs all jobs
 // until it stops or loses its lock.
 //
+// A job with a tick or a period is not lost to a passing fault of Redis. While no quorum votes, as after a restart, it
+// waits for up to a minute, and not past its next tick if that is known. Pass the job [redlock.WithQuorumWait] for another
+// limit. If the servers have lost their run records meanwhile, a run that another host had already made is repeated. A job
+// with only a spread never waits, whatever its options and its Locker's, since it could run twice.
+// The scheduler's Shutdown, or the end of the job's context, ends the wait.
+//
 // If a host crashes during a job, the lock expires after its TTL, and the job runs again at its next tick. With
 // [redlock.WithRerun], a host that asks later in the same tick or period repeats the run; no host waits for that. A run
 // that succeeds after its lock was lost is recorded as soon as the lock can be acquired again, and may be repeated
@@ -24,7 +30,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -59,14 +64,15 @@ type Locker struct {
 // the time between two runs. It is at most the TTL, 10 s by default, so pass [redlock.WithTTL] with a longer one.
 //
 // With [Locker.UseTicks] or [redlock.WithOncePer] a host may be arbitrarily late, so pass 0. But hosts that use only a
-// spread neither read nor write run records: keep the spread until none of them remains.
+// spread neither read nor write run records: until none of them remains, keep the spread, and pass
+// [redlock.WithQuorumWait] with 0, since a late run would repeat theirs.
 //
 // [redlock.WithRerun] repeats a run whose host crashed or lost the lock. It repeats a run that returned an error only
 // with [Locker.Monitor]; without that, a run counts as done if it returned before its context was cancelled. With
 // Monitor, a success counts even after the cancellation, so a task that gives up must return an error.
 func NewLocker(l *redlock.Locker, spread time.Duration, opts ...redlock.LockOption) *Locker {
 	return &Locker{
-		locker: l, spread: spread, opts: append(slices.Clone(opts), redlock.WithMinHold(spread)),
+		locker: l, spread: spread, opts: append(jobs.Scheduled(opts), redlock.WithMinHold(spread)),
 		held: make(map[string]*redlock.Lease), ended: make(map[string]error),
 		notify: func(job string, err error) {
 			slog.Warn("redlock: trouble with a scheduled job", "job", job, "error", err)

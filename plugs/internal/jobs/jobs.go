@@ -10,11 +10,25 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/errtype"
+	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
 // early is how long before its tick a scheduler may start a job. Timers follow the monotonic clock and ticks the wall
 // clock, which is adjusted meanwhile. It is below half of the shortest interval, a second.
 const early = 250 * time.Millisecond
+
+// quorumWait is for how long a scheduled run waits for the nodes. It covers a failover and the quarantine that follows.
+const quorumWait = time.Minute
+
+// Scheduled returns opts and the options of a scheduler's job, which does not wait for a holder. A job with a tick or a
+// period waits for a quorum, for quorumWait unless opts say otherwise. Any other job never does, since nothing would tell
+// it that another host has run it meanwhile.
+func Scheduled(opts []redlock.LockOption) []redlock.LockOption {
+	noWait := redlock.WithWait(0).(interface {
+		Scheduled(terms marker.Scheduled) redlock.LockOption
+	})
+	return append(slices.Clone(opts), noWait.Scheduled(marker.Scheduled{QuorumWait: quorumWait}))
+}
 
 // WithTick returns opts and the options that tie a run to its tick of s.
 //

@@ -46,7 +46,7 @@ func RecordSuccess(ctx context.Context, l *redlock.Locker, name string, run redl
 
 // tryToRecord records an empty run for the tick of run and the rest of its period. again says that a later try may succeed.
 func tryToRecord(ctx context.Context, l *redlock.Locker, name string, run redlock.RunRecord, opts []redlock.LockOption, wait time.Duration) (again bool) {
-	opts = append(slices.Clone(opts), redlock.WithMinHold(0), redlock.WithWait(wait))
+	opts = append(slices.Clone(opts), redlock.WithMinHold(0), redlock.WithWait(wait), redlock.WithQuorumWait(0))
 	if !run.Tick.IsZero() {
 		opts = append(opts, redlock.WithTick(run.Tick))
 	}
