@@ -23,6 +23,8 @@ var storms = []storm{
 	{"mixed", "multi", nil},
 	{"mixed", "permits", []mutant.Mutant{"HalfQuorum"}},
 	{"mixed", "tickets", nil},
+	{"mixed", "patient", nil},
+	{"late", "patient", nil},
 	{"drift", "expiring", []mutant.Mutant{"NoDrift", "FreedEarly"}},
 	{"reboot", "expiring", []mutant.Mutant{"NoSeal", "NoQuarantine", "NodeClockOnly"}},
 	{"rollback", "expiring", []mutant.Mutant{"NoInfo"}},
@@ -59,6 +61,7 @@ var failovers = []storm{
 	{"sentinel-cut", "longkinds", []mutant.Mutant{"LongTrusted"}},
 	{"sentinel-cut", "longtickets", []mutant.Mutant{"Unheard"}},
 	{"sentinel-cut", "redsync", nil},
+	{"sentinel-cut", "patient", nil},
 
 	{"sentinel-planned", "locks", nil},
 	{"sentinel-planned", "expiring", []mutant.Mutant{"FullSync", "HeirAhead"}},

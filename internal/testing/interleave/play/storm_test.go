@@ -31,6 +31,7 @@ type workload struct {
 	expires bool   // leases are not renewed, and are held until they expire
 	endures bool   // leases are held for three TTLs, and so through a failover
 	fair    bool   // half of the calls are fair
+	patient bool   // calls wait for a quorum
 	long    bool   // keys outlast the max TTL, see long_test.go
 	mutexes bool   // the callers use package redsync, see redsync_test.go
 }
@@ -44,6 +45,7 @@ var workloads = map[string]workload{
 	"readers":  {wishes: []wish{oneLock, readLock, readLock}},
 	"multi":    {wishes: []wish{oneLock, bothLocks}, fenced: true},
 	"permits":  {wishes: []wish{permit}, fenced: true},
+	"patient":  {wishes: []wish{oneLock, readLock, bothLocks, permit}, fenced: true, patient: true},
 	"tickets":  {wishes: []wish{oneLock}, fenced: true, tickets: true},
 
 	"long":        {wishes: []wish{oneLock}, long: true},
@@ -202,6 +204,9 @@ func (s *storm) acquire(p *process, kind wish, opts []redlock.LockOption) (*redl
 	}
 	if s.workload.expires || s.rand.IntN(2) == 0 {
 		opts = append(opts, redlock.WithWait(0))
+	}
+	if s.workload.patient {
+		opts = append(opts, redlock.WithQuorumWait(s.upTo(3*stormTTL)))
 	}
 	if s.workload.fair && s.rand.IntN(2) == 0 {
 		opts = append(opts, redlock.WithFair())
