@@ -50,7 +50,8 @@ type Batch struct {
 	alone       bool // the connection had no other batch in flight (wasLate); never set for a bucket, which shares it
 	unprobed    bool // a Plain node had no recent probe; if the server turns out to replicate, its calls are sent again
 
-	results []Result // the answers, which Replied collects
+	written []chan<- struct{} // Call.Written of the callers' calls, which the driver signals
+	results []Result          // the answers, which Replied collects
 }
 
 // newBatch returns an empty batch.
@@ -115,7 +116,7 @@ func (p *Pipeline) dueUpkeep(now clock.Moment) upkeep {
 	testsPace := p.slow && !p.closing // only a reply in time ends a stall, and until then only renewals and deletes are sent
 	hasCallers := len(p.queue) > 0
 	purge := !p.closing && n.isPurgeDue(now, hasCallers)
-	return upkeep{purge: purge, seal: n.wantsSeal(now), check: n.wantsCheck(now) || testsPace || purge}
+	return upkeep{purge: purge, seal: n.wantsSeal(now), check: n.wantsCheck(now) || testsPace || purge || p.released.checks}
 }
 
 // needsBatch reports whether there is a reason to send. A check that is due waits for the batches in flight, since one
@@ -140,6 +141,9 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		return Step{}
 	}
 	p.beginOwedRetry(now)
+	if p.released.isCheckDue(now) {
+		p.beginLastCheck()
+	}
 	due := p.dueUpkeep(now)
 	switch {
 	case !p.needsBatch(due): // an idle pipeline does not confirm its master either
@@ -185,6 +189,7 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 	}
 	if hasVotes || due.check {
 		b.checkAt, b.Calls = len(b.Calls), append(b.Calls, n.closingCheck(b.hasHello))
+		p.released.checks = false
 	}
 	return b, cancelled
 }
@@ -195,7 +200,7 @@ func (p *Pipeline) hasCatchUpCalls() bool {
 	if !p.catchesUp {
 		return false
 	}
-	return p.helloAt == clock.Instant{} || len(p.lost)+len(p.owed.of) > 0
+	return p.helloAt == clock.Instant{} || len(p.lost)+len(p.owed.of)+len(p.released.due) > 0
 }
 
 // isCleanupDue reports whether the next batch carries the kills and owed deletes, if there are any. One batch at a time
@@ -268,6 +273,9 @@ func (p *Pipeline) isNeedless(c *Call) bool {
 // that there may be a key, and LongUntil, until when a long one may last.
 func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 	b.Out = append(b.Out, c)
+	if c.Written != nil {
+		b.written = append(b.written, c.Written)
+	}
 	if c.Own != nil { // its caller has built the server's call
 		b.Calls = append(b.Calls, *c.Own)
 		k := &b.Calls[len(b.Calls)-1]

@@ -36,6 +36,9 @@ type Call struct {
 	OnlyMine bool // this Extend does not set an absent key
 	Undo     bool // this Release undoes a failed attempt, and is skipped if nothing was sent to the node
 
+	// Written, if not nil, gets a signal whenever the call has been written to a connection, unless it is full.
+	Written chan<- struct{}
+
 	// What has happened to it. The pipeline sets these (replies.go, late.go), and never clears them.
 	resumed   bool // an earlier run met NOSCRIPT
 	retried   bool // the single retry is used up: by a broken connection, a connection check or a Stale extend

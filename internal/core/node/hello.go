@@ -97,6 +97,7 @@ func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result 
 	p.markOpen(r.Facts, now)
 	p.n.recordDial(p.dialBegan)
 	p.n.learnHello(r, p.hangUp, b.sentAt, now)
+	p.learnServer(r)
 	return nil
 }
 
@@ -113,6 +114,7 @@ func (p *Pipeline) readHello(r *backend.Reply, sent clock.Instant, now clock.Mom
 	err := p.n.HelloError(r)
 	if err == nil {
 		p.n.learnHello(r, p.hangUp, sent, now)
+		p.learnServer(r)
 	}
 	return err
 }

@@ -20,6 +20,7 @@ type owedDelete struct {
 	longUntil            time.Duration // monotonic: long keys last until then, so even an idle pipeline retries; else 0
 	keepUntil            time.Duration // monotonic: the lock stays taken until then (WithMinHold)
 	until                time.Duration // monotonic: stop repeating the delete then; 0 until it is first answered
+	answeredAt           time.Duration // monotonic: when a server last answered it for good (released.go); else 0
 	call                 *backend.Call // a ticket step to send instead of the delete
 	resumed              bool          // its last run met NOSCRIPT
 	cancelled            bool          // another release of the token has succeeded
@@ -121,20 +122,28 @@ func (p *Pipeline) oweIfNeeded(c *Call) {
 // oweRelease records a release as an owed delete, unless nothing of its token was sent to the node or the token Recurs.
 func (p *Pipeline) oweRelease(c *Call) {
 	//mutant:LateUndo,DeleteAhead if c.Token != nil && c.Undo && !c.Token.IsDeletable() { return }
-	if c.Token == nil || !c.Token.Sent[p.n.Index] { //mutant:NoDebts true
-		return
+	d, ok := p.deleteOf(c)
+	if ok { //mutant:NoDebts false
+		p.owed.add(d)
+	}
+}
+
+// deleteOf returns the delete that repeats the release c. It returns false if there must be none.
+func (p *Pipeline) deleteOf(c *Call) (d owedDelete, ok bool) {
+	if c.Token == nil || !c.Token.Sent[p.n.Index] {
+		return d, false
 	}
 	if c.Token.Recurs { //mutant:RecurringDebt false
-		return
+		return d, false
 	}
-	d := owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.AlsoKeys(), shared: c.Token.Shared, keepUntil: c.Token.KeepUntil}
+	d = owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.AlsoKeys(), shared: c.Token.Shared, keepUntil: c.Token.KeepUntil}
 	d.longUntil = time.Duration(c.Token.LongUntil.Load())
 	//mutant:KeptNot d.keepUntil = 0
 	d.call = p.n.Deployment.restoreCall(c.Token)
 	if !c.Undo {
 		d.crashKey = c.Token.CrashKey
 	}
-	p.owed.add(d)
+	return d, true
 }
 
 // rememberLost records a broken connection, to be killed later. At maxLost the two oldest are merged into one that
@@ -157,7 +166,7 @@ func (p *Pipeline) beginOwedRetry(now clock.Moment) {
 
 // addOwed adds the kills of lost connections and the owed deletes to b. Only one batch in flight carries them at a time.
 func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
-	if len(p.lost)+len(p.owed.list) == 0 {
+	if len(p.lost)+len(p.owed.list)+len(p.released.due) == 0 {
 		return
 	}
 	// Forget the connections to an earlier server process, and those that could not be killed but whose writes have
@@ -180,13 +189,13 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 	}
 	b.owedAt = len(b.Calls)
 	for len(b.Calls)-b.owedAt < maxBatch {
-		d := p.owed.take()
+		d := p.takeDelete(now)
 		if d == nil {
 			break
 		}
 		b.owed, b.Calls = append(b.owed, d), d.appendCalls(b.Calls, now.Mono, p.n.Deployment.MaxTTL)
 	}
-	if slices.ContainsFunc(p.owed.list, (*owedDelete).isLong) { // the batch had no room for it
+	if len(p.released.due) > 0 || slices.ContainsFunc(p.owed.list, (*owedDelete).isLong) { // the batch had no room for it
 		p.owed.retries = true
 	}
 	b.cleansUp = len(b.Calls) > first
@@ -239,7 +248,7 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 	}
 	p.lost = kept
 	unsure := len(p.lost) > 0 //mutant:ShortDebts false
-	at := b.owedAt
+	at, allDone := b.owedAt, len(b.owed) > 0
 	for _, d := range b.owed {
 		done := true
 		d.resumed = false
@@ -259,8 +268,13 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 		case d.cancelled:
 		case done && !repeats:
 			delete(p.owed.of, d.Token)
+			p.remember(d, now)
 		default:
 			p.owed.push(d)
+			allDone = false
 		}
+	}
+	if allDone {
+		p.owed.retryAt = 0 // the server takes deletes, so those that did not fit the batch need no pause
 	}
 }

@@ -140,6 +140,8 @@ type Pipeline struct {
 	// dials, but that is not reported, and the first call ends it.
 	vigil vigil
 
+	released releasedKeys // the long releases to send again if the server changes
+
 	// progressAt is the monotonic time from which the node timeout of the waiting calls counts (Patience). Whatever they
 	// had to wait for moves it: a new connection, a confirmation, a batch ahead of them, or their own rerun.
 	progressAt time.Duration
@@ -223,11 +225,11 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 		return true
 	}
 	_, later := n.nextUpkeepAt()
-	return later
+	return later || p.released.checkAt != 0
 }
 
 // WakeAt returns the monotonic time at which Next must be called even if nothing else happens, to redial a node that is
-// down, to stop waiting for a probe, to retry a delete or to write a seal. It returns false if there is no such time.
+// down, to stop waiting for a probe, to retry a delete, to check the server or to write a seal. It returns false if there is no such time.
 func (p *Pipeline) WakeAt() (time.Duration, bool) {
 	switch {
 	case len(p.out) > 0 || p.closing || p.vigil.rests:
@@ -236,12 +238,14 @@ func (p *Pipeline) WakeAt() (time.Duration, bool) {
 	case p.n.address.waitEnd != 0:
 		return p.n.address.waitEnd, true
 	case p.phase == phaseOpen && !p.confirming:
-		at, seals := p.n.nextUpkeepAt()
-		sealsFirst := seals && at < p.owed.retryAt
-		if p.owed.retries && !sealsFirst {
-			return p.owed.retryAt, true
+		at, wakes := p.n.nextUpkeepAt()
+		if p.owed.retries && (!wakes || p.owed.retryAt < at) {
+			at, wakes = p.owed.retryAt, true
 		}
-		return at, seals
+		if checkAt := p.released.checkAt; checkAt != 0 && (!wakes || checkAt < at) {
+			at, wakes = checkAt, true
+		}
+		return at, wakes
 	}
 	return 0, false
 }
@@ -352,6 +356,7 @@ func (p *Pipeline) endConnection() {
 // Drop closes the connection, or the one being dialled, because another server is the master now.
 func (p *Pipeline) Drop() {
 	p.endVigil()
+	p.released.isLeft = true
 	p.drops++
 	p.hangUp = p.hangUp || p.phase == phaseOpen
 }

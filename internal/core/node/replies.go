@@ -232,7 +232,7 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 	case backend.Extend:
 		again = p.readExtend(c, &a, st, b.sentAt, now)
 	case backend.Release:
-		again = p.readRelease(c, r.Code, b.checkAt >= 0)
+		again = p.readRelease(c, r.Code, b.checkAt >= 0, now)
 	case backend.Hello:
 		if r.Code == backend.OK && p.unfit == nil {
 			_ = p.readHello(r, b.sentAt, now) // the caller evaluates the reply itself
@@ -248,7 +248,7 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 
 // readRelease updates the owed deletes after the reply to a release. It returns true if the call has become an
 // OpRecheck, which finds out whether the key is gone because the node lost its data.
-func (p *Pipeline) readRelease(c *Call, code backend.Code, checked bool) (again bool) {
+func (p *Pipeline) readRelease(c *Call, code backend.Code, checked bool, now clock.Moment) (again bool) {
 	switch {
 	case code == backend.None || code == backend.Error:
 		p.oweRelease(c)
@@ -256,6 +256,7 @@ func (p *Pipeline) readRelease(c *Call, code backend.Code, checked bool) (again 
 		p.oweRelease(c) // a lost connection may still write the key that was just deleted
 	default:
 		p.owed.cancel(c.Token.ID)
+		p.rememberRelease(c, now)
 	}
 	if code != backend.Gone || c.Undo || checked {
 		return false

@@ -330,6 +330,12 @@ func (v *Voter) send(conn backend.Conn, b *Batch, reads, inline bool) {
 		v.watchdog.ExpectLate()
 	}
 	conn.Send(b.Calls)
+	for _, written := range b.written {
+		select {
+		case written <- struct{}{}:
+		default:
+		}
+	}
 	if reads && inline {
 		reads = conn.(backend.AwaitingConn).Await(v.state.Timeout)
 	}

@@ -1,0 +1,170 @@
+package node
+
+import (
+	"maps"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+)
+
+// This file makes the release of a long key survive a failover or a restart. A server that has lost writes has also lost
+// deletes. A short key that comes back expires within the quarantine, but a long one would block its lock for its whole TTL.
+//
+// So the pipeline remembers its recent long releases, and sends them again to the next server. That is safe for the same
+// reason as an owed delete: the delete checks its token, which has ended and does not recur.
+
+// MaxReleased bounds the long releases that one pipeline remembers. The oldest is dropped first.
+const MaxReleased = 1 << 13
+
+// releasedKeys are the releases of long keys that a server has answered, and whose keys would not have expired yet.
+type releasedKeys struct {
+	// Each release is in one list, oldest first. remember appends to answered. learnServer moves all of them to due when
+	// the server has changed. From there take passes them to the owed deletes, which remember them again once answered.
+	answered []*owedDelete
+	due      []*owedDelete
+
+	runID, replid string // the server and its history, by the latest connection check
+	isLeft        bool   // that server has been replaced, and no other has been checked yet; set by Drop
+
+	// checkAt is the monotonic time of a last check of the server, or 0. An old master may answer releases for a while, and
+	// an idle client would never learn of its successor. Sentinels announce a failover, so their groups need none.
+	checkAt time.Duration
+	checks  bool // that time has come; cleared by the batch that has the check
+}
+
+// rememberRelease records that the server has answered the release c, if its keys were long.
+func (p *Pipeline) rememberRelease(c *Call, now clock.Moment) {
+	if c.Token.LongUntil.Load() == 0 {
+		return
+	}
+	d, ok := p.deleteOf(c)
+	if ok {
+		p.remember(&d, now)
+	}
+}
+
+// remember records that the server has answered d.
+func (p *Pipeline) remember(d *owedDelete, now clock.Moment) {
+	r, n := &p.released, p.n
+	if d.call != nil || d.longUntil <= now.Mono { //mutant:ForgetsReleases true
+		return
+	}
+	for len(r.answered) > 0 && r.answered[0].longUntil <= now.Mono {
+		r.answered = withoutOldest(r.answered)
+	}
+	switch isFull := len(r.answered)+len(r.due) >= MaxReleased; {
+	case isFull && len(r.due) > 0:
+		r.due = withoutOldest(r.due)
+	case isFull:
+		r.answered = withoutOldest(r.answered)
+	}
+	isNews := d.answeredAt == 0
+	d.answeredAt, d.until, d.resumed = now.Mono, 0, false
+	r.answered = append(r.answered, d)
+	failsOverUnannounced := n.Kind == Endpoint || n.Kind == Bucket || n.isProbed()
+	if isNews && failsOverUnannounced { //mutant:IdleReleaser false
+		r.checkAt = now.Mono + DeposedFor
+	}
+}
+
+func withoutOldest(list []*owedDelete) []*owedDelete {
+	list[0] = nil
+	return list[1:]
+}
+
+// learnServer makes the remembered releases due, if a connection check shows another server or history than the last.
+func (p *Pipeline) learnServer(reply *backend.Reply) {
+	r := &p.released
+	replid := bareID(reply.Replid) // an eviction brings no key back
+	if r.runID != reply.Facts.RunID || r.replid != replid {
+		r.runID, r.replid = reply.Facts.RunID, replid
+		r.due, r.answered = append(r.due, r.answered...), nil
+		p.owed.retries = p.owed.retries || len(r.due) > 0
+	}
+	r.isLeft = r.isLeft && p.hangUp
+}
+
+// takeDelete returns the next delete for a batch, or nil. Those that are owed come first. The remembered releases follow,
+// newest first, since a server loses its latest writes.
+func (p *Pipeline) takeDelete(now clock.Moment) *owedDelete {
+	r := &p.released
+	for len(p.owed.list) == 0 && len(r.due) > 0 {
+		last := len(r.due) - 1
+		d := r.due[last]
+		r.due[last], r.due = nil, r.due[:last]
+		if d.longUntil > now.Mono {
+			p.owed.add(*d)
+		}
+	}
+	return p.owed.take()
+}
+
+// isCheckDue reports whether the last check after a release is to be sent.
+func (r *releasedKeys) isCheckDue(now clock.Moment) bool {
+	return r.checkAt != 0 && now.Mono >= r.checkAt
+}
+
+// beginLastCheck is called when that check is due. If no call is queued, the Locker is idle, and so does not seal an
+// empty server that the check may lead to.
+func (p *Pipeline) beginLastCheck() {
+	p.released.checkAt, p.released.checks = 0, true
+	if d := p.n.Deployment; len(p.queue)+len(p.out) == 0 {
+		d.unattended.Store(d.beginsQuarantines())
+	}
+}
+
+// UndeletedKeys returns the long keys that the node may still have although their locks were released. If the master is
+// being replaced, those include the keys whose release it has answered after the monotonic time since. failsOver says
+// that the caller knows of such a failover.
+func (p *Pipeline) UndeletedKeys(failsOver bool, since time.Duration, now clock.Moment) map[string]bool {
+	keys := make(map[string]bool)
+	note := func(d *owedDelete) {
+		if d.longUntil <= now.Mono {
+			return
+		}
+		keys[d.Key] = true
+		for i := range d.also {
+			keys[d.also[i].Key] = true
+		}
+	}
+	noteReleases := func(calls []*Call) {
+		for _, c := range calls {
+			if d, ok := p.deleteOf(c); ok && c.Op == backend.Release {
+				note(&d)
+			}
+		}
+	}
+	noteReleases(p.queue)
+	for _, b := range p.out {
+		noteReleases(b.Out)
+	}
+	for _, d := range p.owed.of {
+		if d.until == 0 { // otherwise it was answered, and is repeated only as a precaution
+			note(d)
+		}
+	}
+	for _, d := range p.released.due {
+		note(d)
+	}
+	for _, d := range p.released.answered {
+		if (failsOver || p.released.isLeft) && d.answeredAt >= since {
+			note(d)
+		}
+	}
+	return keys
+}
+
+// UndeletedKeys is [Pipeline.UndeletedKeys] of the node, or on a Cluster of all its buckets.
+func (v *Voter) UndeletedKeys(failsOver bool, since time.Duration) map[string]bool {
+	if v.buckets != nil {
+		keys := make(map[string]bool)
+		for _, part := range v.buckets.parts {
+			maps.Copy(keys, part.UndeletedKeys(failsOver, since))
+		}
+		return keys
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.state.Pipeline.UndeletedKeys(failsOver, since, clock.Quick(v.clock))
+}
