@@ -27,16 +27,21 @@ func (o *owner) prepareFor(ttl time.Duration) {
 	o.outgrown = o.outgrown || ttl > o.opts.ttl
 }
 
-// lengthen gives the keys of a long lease their whole TTL, before the caller of generation gen gets the lease. Its
-// errors are those of an attempt.
+// lengthen gives the keys of a long lease their whole TTL, before the caller of generation gen gets the lease. It waits for
+// the answers only if the caller relies on that TTL. Its errors are those of an attempt.
 func (o *owner) lengthen(ctx context.Context, gen uint32) error {
 	if !o.l.settings.isLong(o.opts.ttl) { //mutant:NeverLengthened true
 		return nil
 	}
 	o.mu.Lock()
 	done := o.state.IsLengthened()
+	reliesOnTTL := !o.renew || o.state.MinHold > 0 || o.state.Redeems != nil //mutant:UnconfirmedTTL false
 	o.mu.Unlock()
 	if done {
+		return nil
+	}
+	if !reliesOnTTL {
+		o.sendLengthening(ctx, gen)
 		return nil
 	}
 	err := o.extend(ctx, o.opts.ttl, gen)
@@ -47,6 +52,29 @@ func (o *owner) lengthen(ctx context.Context, gen uint32) error {
 		o.awaitAllNodes(ctx)
 	}
 	return err
+}
+
+// sendLengthening begins the first renewal, and waits for as many writes of it as a quorum has nodes, so that it does not
+// die with a process that exits at once. The lease is valid without the answers, and the scheduler repeats a round that fails.
+func (o *owner) sendLengthening(ctx context.Context, gen uint32) {
+	l := o.l
+	written := make(chan struct{}, len(l.nodes.Voters))
+	sent, round := o.beginRound(o.opts.ttl, gen, written)
+	if !sent { // the lease has ended, or was handed over with a renewal in flight
+		return
+	}
+	timeout := l.getTimer(l.settings.nodeTimeout)
+	defer l.putTimer(timeout)
+	for range l.nodes.Majority {
+		select {
+		case <-written:
+			continue
+		case <-round.decided:
+		case <-timeout.C:
+		case <-ctx.Done():
+		}
+		return
+	}
 }
 
 // isKeptAlive reports whether the scheduler renews or refreshes the lease. o.mu must be held.
@@ -108,4 +136,42 @@ func (o *owner) awaitAllNodes(ctx context.Context) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.recycleSignal()
+}
+
+// unlockGrace is how long the release of a long mutex waits for the nodes outside its quorum.
+const unlockGrace = 500 * time.Millisecond
+
+// awaitsAllDeletes reports whether a release waits for more nodes than a quorum. A program of package redsync closes
+// nothing before it exits, and no later holder deletes the long key that it leaves.
+func (o *owner) awaitsAllDeletes() bool {
+	terms := o.opts.byValue
+	return terms != nil && !terms.FailsFast && o.state.LongUntil.Load() != 0 //mutant:UnlockAtQuorum false
+}
+
+// awaitOtherDeletes waits until every connected node has answered the release, for at most unlockGrace.
+func (o *owner) awaitOtherDeletes() {
+	grace := o.l.getTimer(unlockGrace)
+	defer o.l.putTimer(grace)
+	for o.awaitsConnectedNode() {
+		select {
+		case <-o.decided:
+		case <-grace.C:
+			return
+		}
+	}
+}
+
+// awaitsConnectedNode reports whether a quorum has answered the release, and a node that is connected has not.
+func (o *owner) awaitsConnectedNode() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.result == protocol.ReleaseOpen || o.result == protocol.ReleaseNoQuorum {
+		return false
+	}
+	for i, v := range o.l.nodes.Voters {
+		if o.state.Awaits(i) && v.ForKey(o.state.RoutingKey).Serves() {
+			return true
+		}
+	}
+	return false
 }

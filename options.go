@@ -226,10 +226,12 @@ func WithListVersion(version int) Option {
 // holder crashes, not how long the lock may be held. It must be from 10 ms to ten years, and is
 // rounded up to whole milliseconds. The default is 10 s, or the max TTL if that is less.
 //
-// A TTL above the max TTL ([WithMaxTTL]) costs the acquire a second round trip, and each refused caller one more read.
+// A TTL above the max TTL ([WithMaxTTL]) costs a second request, and each refused caller one more read. The acquire waits
+// for the answer only with [WithoutRenewal] or [WithMinHold], and in Redeem.
 // The keys get the whole TTL, and the holder refreshes them every third of the max TTL. [Lease.Until] and the Context
 // never reach further than the max TTL beyond the last refresh, so an outage of about that length still ends the lease.
 // Release it then, too: its keys stay until a Release reaches the nodes, or for the whole TTL if the process exits first.
+// [Locker.Shutdown] gives them up to a max TTL.
 func WithTTL(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) { s.ttl, s.given = d, s.given|optTTL })
 }

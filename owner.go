@@ -47,6 +47,7 @@ type owner struct {
 	cancel          context.CancelCauseFunc // cancels the Lease's Context; nil until Context is called
 	handles         handles                 // the Leases that share this token
 	maxHold         time.Duration           // the current holder's max hold; 0 if none
+	lengthenedIn    uint32                  // the extend round that has lengthened the keys in the background; 0 if none
 	renew           bool
 	result          protocol.ReleaseOutcome
 	abandoned       bool // the Lease has become unreachable
@@ -146,6 +147,9 @@ func (o *owner) Answered(c *node.Call, a *node.Answer) {
 		}
 		if f := o.state.RecordRelease(i, c.Seq, a); f != protocol.ReleaseOpen && o.result == protocol.ReleaseOpen {
 			o.result = f
+			o.signal()
+		}
+		if o.state.Phase == protocol.Releasing && o.result != protocol.ReleaseOpen && o.awaitsAllDeletes() {
 			o.signal()
 		}
 	}

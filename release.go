@@ -151,6 +151,10 @@ func (o *owner) deleteKeys(ctx context.Context, p *releasePlan, now clock.Moment
 		o.deleteThroughOutage(uncancelled, p.seq, now, deadline)
 	}
 	o.l.lines.AfterReleaseReplies(&o.inLine, o.opts.bucket)
+	if o.awaitsAllDeletes() {
+		o.l.lines.RemoveHolder(&o.inLine) // the next caller need not wait for the others
+		o.awaitOtherDeletes()
+	}
 	err := o.finishRelease(p.left)
 	o.l.lines.RemoveHolder(&o.inLine)
 	o.reportRelease(ctx, p, err)

@@ -173,7 +173,8 @@ func (o *owner) handleExtendOutcome(outcome protocol.ExtendOutcome) (fx effects)
 	s.ExtendErr = err
 	o.wakeExtenders()
 	o.schedule()
-	if o.reportsRenewals() {
+	completesAcquire := err == nil && s.Seq == o.lengthenedIn
+	if o.reportsRenewals() && !completesAcquire {
 		fx.renewed = o.renewEvent(err)
 	}
 	return fx
@@ -285,6 +286,11 @@ func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error
 // beginExtend sends an extend round, unless one is in flight, and returns the result to wait for. A refresh in flight is
 // replaced. If the lease of generation gen has ended, nothing is sent and round is nil.
 func (o *owner) beginExtend(ttl time.Duration, gen uint32) (sent bool, round *extendResult) {
+	return o.beginRound(ttl, gen, nil)
+}
+
+// beginRound is beginExtend. written is nil, except for the round that lengthens a new lease in the background.
+func (o *owner) beginRound(ttl time.Duration, gen uint32, written chan<- struct{}) (sent bool, round *extendResult) {
 	now := clock.Read(o.l.settings.clock)
 	var extend node.Call
 	o.mu.Lock()
@@ -298,6 +304,10 @@ func (o *owner) beginExtend(ttl time.Duration, gen uint32) (sent bool, round *ex
 		o.prepareFor(ttl)
 		o.state.BeginExtend(ttl, now)
 		extend = o.extendCall()
+		if written != nil {
+			extend.Written, o.lengthenedIn = written, extend.Seq
+			o.state.LeaveLengthening()
+		}
 		o.schedule()
 	}
 	o.mu.Unlock()

@@ -5,10 +5,13 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
@@ -30,7 +33,9 @@ var ErrShutdown = fmt.Errorf("%w: the holder is asked to stop and release, for a
 //     when its function returns; a caller of Acquire must call [Lease.Release]. A holder that is past its max hold
 //     ([WithMaxHold]) still has its keys, so Shutdown waits for its release too, until [Lease.Until]. With a TTL above
 //     the max TTL it waits until the keys expire, and also for a lease that was lost in an outage.
-//  4. Shutdown calls [Locker.Close].
+//  4. If a lock with a TTL above the max TTL was released in an outage or a failover, and its keys could still block it,
+//     Shutdown waits for their deletes, for at most the max TTL. It logs the locks that stay blocked, which is no error.
+//  5. Shutdown calls [Locker.Close].
 //
 // If ctx ends first, Shutdown closes the Locker and returns a *[ShutdownError] that names the locks that were still
 // held. Their keys are left to expire, since their holders may still be working. Pass a context with a deadline, not
@@ -50,11 +55,41 @@ func (l *Locker) Shutdown(ctx context.Context) error {
 		awaitClosed(ctx, l.releases.idle()) //mutant:RaceUnawaitedRelease skip
 	}
 	why := cmp.Or(ctx.Err(), ErrClosed)
-	_ = l.Close() // always nil
+	l.finishLongDeletes(ctx) //mutant:ExitOwing skip
+	_ = l.Close()            // always nil
 	if len(l.unreleased) == 0 {
 		return nil
 	}
 	return &ShutdownError{Held: slices.Compact(slices.Sorted(slices.Values(l.unreleased))), Err: why}
+}
+
+// finishLongDeletes waits for the deletes of long keys, and reports the locks that stay blocked.
+func (l *Locker) finishLongDeletes(ctx context.Context) {
+	if l.nodes.IsClosed() {
+		return
+	}
+	var names []string
+	for _, key := range l.nodes.AwaitLongDeletes(ctx) {
+		names = append(names, strings.TrimPrefix(key, l.settings.prefix))
+	}
+	switch report := nodeset.LeftLocksReporter(ctx); {
+	case len(names) == 0:
+	case report != nil:
+		report(names)
+	default:
+		l.log.Warn("undeleted", "redlock: the nodes may have missed the release of long locks, which then stay locked until their TTL is over",
+			"locks", listNames(names), "do", "when the nodes are back, free them with "+diag.ForReader("Locker.Break", "redlock break --token"))
+	}
+}
+
+// listNames returns the first few names, quoted, and how many more there are.
+func listNames(names []string) string {
+	const shown = 5
+	list := fmt.Sprintf("%q", names[:min(len(names), shown)])
+	if len(names) > shown {
+		list += fmt.Sprintf(" and %d more", len(names)-shown)
+	}
+	return list
 }
 
 // ShutdownError reports that locks were still held when the context of [Locker.Shutdown] ended, or [Locker.Close] was called.
@@ -64,13 +99,8 @@ type ShutdownError struct {
 }
 
 func (e *ShutdownError) Error() string {
-	const shown = 5
-	names := fmt.Sprintf("%q", e.Held[:min(len(e.Held), shown)])
-	if len(e.Held) > shown {
-		names += fmt.Sprintf(" and %d more", len(e.Held)-shown)
-	}
 	return fmt.Sprintf("redlock: shutdown: %v, and %s were not released, so others wait until their TTL is up; "+
-		"let holders watch their context and release, or give Shutdown more time", e.Err, names)
+		"let holders watch their context and release, or give Shutdown more time", e.Err, listNames(e.Held))
 }
 
 // Unwrap returns Err.

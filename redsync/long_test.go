@@ -253,3 +253,33 @@ func TestALateExtendDeletesNoKey(t *testing.T) {
 		succeeds(t)(heir.Valid())
 	})
 }
+
+func TestUnlockWaitsBrieflyForTheOtherServers(t *testing.T) {
+	hang, kill := (*memnode.Node).Hang, (*memnode.Node).Kill
+	for name, c := range map[string]struct {
+		fault   func(*memnode.Node)
+		options []redsync.Option
+		takes   time.Duration
+	}{
+		"slow":         {fault: func(n *memnode.Node) { n.Delay(200 * time.Millisecond) }, takes: 200 * time.Millisecond},
+		"hung":         {fault: hang, takes: 500 * time.Millisecond},
+		"dead":         {fault: kill},
+		"fail fast":    {fault: hang, options: []redsync.Option{redsync.WithFailFast(true)}},
+		"short expiry": {fault: hang, options: []redsync.Option{redsync.WithExpiry(8 * time.Second)}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				w := &longLock{T: t, mems: locktest.InitialisedNodes(t, 3)}
+				m := locked(t, w.process("holder"), "job", append([]redsync.Option{redsync.WithExpiry(longExpiry)}, c.options...)...)
+				synctest.Wait()
+				c.fault(w.mems[2])
+				defer w.mems[2].Resume()
+				began := time.Now()
+				ok, err := m.Unlock()
+				require.NoError(t, err)
+				require.True(t, ok)
+				require.Equal(t, c.takes, time.Since(began))
+			})
+		})
+	}
+}

@@ -125,7 +125,8 @@ func (m *Mutex) Unlock() (bool, error) { return m.UnlockContext(context.Backgrou
 // UnlockContext releases the lock, even if ctx is done. If the lock had already expired, so that somebody else may have
 // held it, it returns false and [ErrLockAlreadyExpired]. If somebody else holds it now, the error is also an *[ErrTaken].
 //
-// An unlock by value ([WithValue]) waits for every server, so one that hangs costs up to four timeouts.
+// With an expiry above the max TTL it waits up to 500 ms for the connected servers outside the quorum, unless the mutex has
+// [WithFailFast]. An unlock by value ([WithValue]) waits for every server, so one that hangs costs up to four timeouts.
 func (m *Mutex) UnlockContext(ctx context.Context) (bool, error) {
 	err := m.call(ctx, m.unlock)
 	return err == nil, err

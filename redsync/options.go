@@ -74,9 +74,9 @@ func WithTimeoutFactor(factor float64) Option {
 	return OptionFunc(func(m *Mutex) { m.timeoutFactor = factor })
 }
 
-// WithFailFast makes Lock return as soon as a quorum has answered, even with an expiry above the max TTL, for which it
-// would otherwise wait for all servers. The other servers still get the lock unless the program exits first. With a
-// shorter expiry Lock always returns that early, as do Extend and Unlock on a mutex that holds its lock.
+// WithFailFast makes Lock and Unlock return as soon as a quorum has answered, even with an expiry above the max TTL, for
+// which they would otherwise wait for all servers. The other servers still get the request unless the program exits first.
+// With a shorter expiry both always return that early, as does Extend on a mutex that holds its lock.
 func WithFailFast(failFast bool) Option { return OptionFunc(func(m *Mutex) { m.failFast = failFast }) }
 
 // WithShufflePools has no effect, since all servers are asked at once.

@@ -78,8 +78,8 @@ func (c *runCmd) addOtherPrefix(ctx context.Context, a *app, lease *redlock.Leas
 	both, stop := untilEither(lease.Context(), second.Context())
 	return &leasePair{lease, second, both}, func() {
 		stop()
-		_ = second.Release(a.ctx) // otherwise it expires
-		_ = l.Close()
+		_ = second.Release(a.ctx)                 // otherwise it expires
+		a.leaving.Go(func() { c.shutDown(a, l) }) // or the first lease could expire before its release
 	}, nil
 }
 

@@ -50,6 +50,8 @@ type app struct {
 	flags          *grammar
 	asyncStderr    *supervise.AsyncWriter // the stream under stderr in run and elect, which must never block on output
 	interrupt      int                    // groupInterrupted or commandInterrupted if SIGINT ended the work, else 0
+
+	leaving sync.WaitGroup // the Lockers of a second prefix that are being shut down
 }
 
 // lockedWriter serializes writes, so that the log and the child can share a stream.

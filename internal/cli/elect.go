@@ -63,7 +63,7 @@ func (c *electCmd) campaignOn(a *app, r *runCmd, s *supervise.Supervisor, nodes 
 	if err != nil {
 		return r.exitWith(a, err)
 	}
-	defer l.Close()
+	defer r.leave(a, l)
 	if err := supervise.Startable(a.command[0]); err != nil {
 		return a.startFailure(err)
 	}

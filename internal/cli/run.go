@@ -131,7 +131,7 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 	if err != nil {
 		return c.exitWith(a, err)
 	}
-	defer l.Close()
+	defer c.leave(a, l)
 	if err := supervise.Startable(a.command[0]); err != nil {
 		return a.startFailure(err)
 	}
@@ -159,7 +159,7 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 		c.withdraw(a, l, lease)
 		return c.exitWith(a, a.startFailure(err))
 	}
-	return c.finish(a, lease, end)
+	return c.finish(a, l, lease, end)
 }
 
 // supervisedNodes returns the nodes of run and elect, and chooses the prefix. A signal ends the wait for a file or for
@@ -344,7 +344,7 @@ func (a *app) startFailure(err error) error {
 }
 
 // finish records the outcome, releases the lock, and returns the command's exit code or the loss of the lease.
-func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End) error {
+func (c *runCmd) finish(a *app, l *redlock.Locker, lease *redlock.Lease, end *supervise.End) error {
 	lost := c.renewals.lossOf(lease, end)
 	if end.Finished { // the loss stopped nothing, so Release decides whether the lock was held throughout
 		lost = nil
@@ -354,14 +354,15 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End) error 
 	if err == nil {
 		c.logRelease(a, lease, end)
 	}
-	c.warnOfLongKeys(a, lease, err)
+	outlastedMaxHold := atMaxHold(err) && time.Now().Before(lease.Until()) // the key lasts until then, so nobody else held the lock
+	isFreed := c.leave(a, l)
 	switch {
 	case lost != nil:
 		return c.exitWith(a, lost)
-	case atMaxHold(err) && time.Now().Before(lease.Until()): // the key lasts until then, so nobody else held the lock
+	case outlastedMaxHold:
 	case errors.Is(err, redlock.ErrLost):
 		return c.exitWith(a, err)
-	case err != nil:
+	case err != nil && !isFreed:
 		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the lock could not be released and expires with its TTL:", err)
 	}
 	if end.Background != "" && !c.Quiet { // flock(1) would keep the lock for them
@@ -369,18 +370,6 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End) error 
 			"--all keeps the lock until they exit, and --quiet omits this notice\n", end.Background)
 	}
 	return a.exitAs(end)
-}
-
-// warnOfLongKeys says that a lease that was lost in an outage may block its lock long after that. released is the result
-// of Release.
-func (c *runCmd) warnOfLongKeys(a *app, lease *redlock.Lease, released error) {
-	if a.flags.TTL <= a.flags.MaxTTL || c.Quiet || a.flags.JSON {
-		return
-	}
-	if released != nil && c.renewals.failure.Load() != nil {
-		fmt.Fprintf(a.stderr, "redlock: notice: if the nodes missed the release, %q stays locked for up to %v; redlock break frees it sooner\n",
-			lease.Names()[0], time.Duration(a.flags.TTL))
-	}
 }
 
 // startCode returns the exit code that a shell uses for a command that could not be started.

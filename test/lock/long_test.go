@@ -10,10 +10,12 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/memnode"
 )
 
 // This file is the leases whose TTL exceeds the max TTL of 10 s. longkinds_test.go has the other kinds of lock.
@@ -45,6 +47,7 @@ func TestLongTTL_KeepsItsKeysThroughARollingRestart(t *testing.T) {
 				require.NoError(t, lease.Extend(w.ctx, ttl))
 			}
 			end := time.Now().Add(ttl)
+			time.Sleep(region) // a lease that renews itself has only sent its lengthening
 			w.lastsUntil(end, region)
 			for _, n := range w.mems {
 				n.Forget()
@@ -91,19 +94,91 @@ func TestLongTTL_ReturnsToItsOwnTTLAfterALongExtend(t *testing.T) {
 }
 
 func TestLongTTL_CostsOneMoreRoundAndTheSameRenewals(t *testing.T) {
-	for ttl, rounds := range map[time.Duration]int{10 * time.Second: 1, time.Hour: 2} {
-		inCase(t, ttl.String(), setup{roundTrip: region}, func(t *testing.T, w *world) {
+	for _, c := range []struct {
+		ttl           time.Duration
+		nodes, rounds int
+	}{{10 * time.Second, 3, 1}, {30 * time.Second, 1, 2}, {time.Hour, 3, 2}} {
+		inCase(t, c.ttl.String(), setup{nodes: c.nodes, roundTrip: region}, func(t *testing.T, w *world) {
 			var renewals atomic.Int32
 			l := w.processAt(func(int) time.Duration { return region }, redlock.WithHooks(redlock.Hooks{Renewed: func(redlock.RenewEvent) { renewals.Add(1) }}))
 			start := time.Now()
-			lease := acquire(t, l, "x", redlock.WithTTL(ttl))
-			require.Equal(t, time.Duration(rounds)*region, time.Since(start))
+			lease := acquire(t, l, "x", redlock.WithTTL(c.ttl))
+			require.Equal(t, region, time.Since(start), "nobody waits for the second")
 			time.Sleep(21 * time.Second)
-			require.Len(t, w.sentBy(l), rounds+6)
+			require.Len(t, w.sentBy(l), c.rounds+6)
 			require.EqualValues(t, 6, renewals.Load())
 			require.NoError(t, lease.Release(w.ctx))
 		})
 	}
+}
+
+func TestLongTTL_IsConfirmedBeforeACallerReliesOnIt(t *testing.T) {
+	for name, relies := range map[string]redlock.LockOption{"no renewal": redlock.WithoutRenewal(), "min hold": redlock.WithMinHold(time.Second)} {
+		inCase(t, name, setup{roundTrip: region}, func(t *testing.T, w *world) {
+			l := w.process()
+			require.Equal(t, 2*region, took(func() { acquire(t, l, "x", redlock.WithTTL(time.Hour), relies) }))
+		})
+	}
+}
+
+func TestLongTTL_IsWrittenBeforeTheAcquireReturns(t *testing.T) {
+	inWorld(t, setup{nodes: 1, delay: 20 * time.Millisecond}, func(t *testing.T, w *world) {
+		l := w.process()
+		for i := range 100 { // no synctest.Wait, which would let the pipeline catch up
+			acquire(t, l, fmt.Sprint(i), redlock.WithTTL(time.Hour))
+			_, left, _ := w.mems[0].Get(fmt.Sprint("lock:", i))
+			require.Equal(t, time.Hour, left)
+		}
+	})
+}
+
+func TestLongTTL_RetriesItsLengtheningLikeARenewal(t *testing.T) {
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		var failures atomic.Int32
+		l := w.connected(redlock.WithHooks(redlock.Hooks{Renewed: func(e redlock.RenewEvent) {
+			if e.Err != nil {
+				failures.Add(1)
+			}
+		}}))
+		w.mems.Refuse(backend.Extend, errors.New("ERR no"))
+		lease := tryAcquire(t, l, "x", redlock.WithTTL(time.Hour))
+		time.Sleep(time.Second)
+		require.Positive(t, failures.Load())
+		w.mems.Refuse(backend.Extend, nil)
+		time.Sleep(time.Second)
+		w.lastsUntil(time.Now().Add(time.Hour), time.Second)
+		require.NoError(t, lease.Release(w.ctx))
+	})
+}
+
+// The keys have their TTL, but the holder never hears so. It may still be slow to stop.
+func TestLongTTL_KeepsUnconfirmedKeysUntilItsRelease(t *testing.T) {
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		l := w.process()
+		w.mems.each(func(n *memnode.Node) { n.DelayOp(backend.Extend, time.Minute) })
+		lease := acquire(t, l, "x", redlock.WithTTL(time.Hour))
+		time.Sleep(2 * time.Minute)
+		require.ErrorIs(t, lease.Err(), redlock.ErrLost)
+		w.holds("lock:x", lease.Token(), 0, 1, 2)
+		w.callers.Go(func() {
+			time.Sleep(2 * time.Second)
+			assert.ErrorIs(t, lease.Release(w.ctx), redlock.ErrLost)
+		})
+		require.NoError(t, l.Shutdown(w.ctx))
+		w.gone("lock:x")
+	})
+}
+
+// Its holder was told that the keys are short, and so need not release them.
+func TestLongTTL_LeavesNoKeyOfAFailedExtend(t *testing.T) {
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		lease := acquire(t, w.process(), "x", redlock.WithoutRenewal())
+		w.mems.each(func(n *memnode.Node) { n.DelayOp(backend.Extend, time.Second) })
+		require.ErrorIs(t, lease.Extend(w.ctx, time.Hour), redlock.ErrNoQuorum)
+		time.Sleep(time.Minute)
+		w.gone("lock:x")
+		runtime.KeepAlive(lease)
+	})
 }
 
 func TestLongTTL_IsLostInAnOutageAndFreedByItsRelease(t *testing.T) {
@@ -234,13 +309,13 @@ func TestLongTTL_FailsAndLeavesNoKeyIfItCannotLengthen(t *testing.T) {
 	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
 		l := w.process()
 		w.mems[:2].Refuse(backend.Extend, errors.New("ERR no"))
-		_, err := l.TryAcquire(w.ctx, "x", redlock.WithTTL(time.Hour))
+		_, err := l.TryAcquire(w.ctx, "x", redlock.WithTTL(time.Hour), redlock.WithoutRenewal())
 		require.ErrorIs(t, err, redlock.ErrNoQuorum)
 		time.Sleep(time.Second)
 		w.gone("lock:x")
 
 		time.AfterFunc(time.Second, func() { w.mems.Refuse(backend.Extend, nil) })
-		lease, err := l.Acquire(w.ctx, "x", redlock.WithTTL(time.Hour))
+		lease, err := l.Acquire(w.ctx, "x", redlock.WithTTL(time.Hour), redlock.WithoutRenewal())
 		require.NoError(t, err, "a waiter tries again")
 		require.NoError(t, lease.Release(w.ctx))
 	})
@@ -251,7 +326,7 @@ func TestLongTTL_LeavesNoKeyIfTheCallerGivesUpWhileLengthening(t *testing.T) {
 		l := w.process()
 		ctx, cancel := context.WithTimeout(w.ctx, region*7/4)
 		defer cancel()
-		_, err := l.Acquire(ctx, "x", redlock.WithTTL(time.Hour))
+		_, err := l.Acquire(ctx, "x", redlock.WithTTL(time.Hour), redlock.WithoutRenewal())
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		w.gone("lock:x")
 	})

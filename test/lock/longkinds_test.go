@@ -246,7 +246,7 @@ func TestLongKinds_AnAttemptThatCannotLengthenLeavesNothing(t *testing.T) {
 		inCase(t, k.name, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
 			a, b := w.process(), w.process()
 			w.mems[:2].Refuse(backend.Extend, io.ErrUnexpectedEOF)
-			require.ErrorIs(t, errOf(k.acquire(w.ctx, a, withKindsTTL, redlock.WithWait(0))), redlock.ErrNoQuorum)
+			require.ErrorIs(t, errOf(k.acquire(w.ctx, a, withKindsTTL, redlock.WithoutRenewal(), redlock.WithWait(0))), redlock.ErrNoQuorum)
 			time.Sleep(time.Second)
 			w.gone("lock:" + hot)
 			w.mems.Refuse(backend.Extend, nil)

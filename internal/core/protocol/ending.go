@@ -47,7 +47,7 @@ func (s *State) endingFor(how Ending) Ending {
 	if s.ByValue { //mutant:ExpiryDeletes false
 		return LeftToExpire
 	}
-	if how == RanOut && s.NeedsRefresh() { //mutant:LongFreedEarly false
+	if how == RanOut && (s.NeedsRefresh() || s.isBeingLengthened()) { //mutant:LongFreedEarly false
 		return Outlived
 	}
 	return how

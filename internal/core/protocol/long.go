@@ -22,17 +22,29 @@ type Long struct {
 	expiry      Validity      // how long a quorum has confirmed that the keys stay
 	refreshedAt clock.Instant // the start of the last successful round
 	asked       time.Duration // the TTL that the latest round was asked for, or Refresh
+	unawaited   Validity      // the first lengthening, if the holder got the lease without its answers
 }
 
-// Expiry returns for how long a quorum has confirmed that the keys stay.
-func (l *Long) Expiry() Validity { return l.expiry }
+// Expiry returns for how long a quorum has confirmed that the keys stay. Until one has, they may stay for as long as the
+// lengthening that nobody waited for has asked.
+func (l *Long) Expiry() Validity {
+	if l.expiry.Length == 0 {
+		return l.unawaited
+	}
+	return l.expiry
+}
 
-// KeysLeft returns for how much longer the keys are known to stay on a quorum.
+// LeaveLengthening records that the holder gets the lease without the answers to the extend round that has just begun.
+func (s *State) LeaveLengthening() {
+	s.Long.unawaited = Validity{From: s.RoundStart, Length: s.SentTTL}
+}
+
+// KeysLeft returns for how much longer the keys stay on a quorum, as far as the lease knows.
 func (s *State) KeysLeft(now clock.Instant) time.Duration {
-	if s.Long == nil || s.Long.expiry.Length == 0 {
+	if s.Long == nil || s.Long.Expiry().Length == 0 {
 		return s.Validity.Left(now)
 	}
-	return max(s.Validity.Left(now), s.Long.expiry.Left(now))
+	return max(s.Validity.Left(now), s.Long.Expiry().Left(now))
 }
 
 // NeedsRefresh reports whether the keys outlast the last successful round by more than the max TTL.
@@ -44,6 +56,11 @@ func (s *State) NeedsRefresh() bool {
 // s.Long must be set.
 func (s *State) IsLengthened() bool {
 	return s.Long.expiry.Length > 0 && s.HeldSince.Mono-s.Long.expiry.From.Mono < s.maxUnchecked()
+}
+
+// isBeingLengthened reports whether the keys may have a long TTL that no quorum has confirmed yet.
+func (s *State) isBeingLengthened() bool {
+	return s.Long != nil && s.Long.expiry.Length == 0 && s.Long.unawaited.Length > 0
 }
 
 // IsRefresh reports whether the latest extend round is a refresh.

@@ -120,3 +120,42 @@ func (w *Watch) handleNoMaster(view *View, isOver bool) error {
 	}
 	return view.NoMajorityError()
 }
+
+// Failover is a failover that a sentinel has shown. The zero value stands for none.
+type Failover struct {
+	from    string // the master that is being replaced
+	witness string // the sentinel
+}
+
+// FindFailover asks every sentinel once whether it is replacing the master that the Watch follows, or has replaced it. Only
+// the leader of a failover knows of it at first, so no majority is needed. known is the result of the last call, which
+// stands while its sentinel does not answer and the master is the same.
+func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
+	r := w.roster.Load()
+	if w.group.Endpoint != nil || r == nil {
+		return Failover{}
+	}
+	last, err := hedge.InTurn(ctx, w.lookups, func(context.Context) (majority, error) {
+		return majority{master: w.follower.Now, discovered: w.discovered}, nil
+	})
+	if err != nil {
+		return known
+	}
+	if known.from != last.master.Addr {
+		known = Failover{}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, ctx, r, addr) })
+	poll.Ask(slices.Concat(r.addrs, last.discovered))
+	for poll.IsOnTime() && ctx.Err() == nil {
+		switch a, answered := poll.Next(nil); {
+		case !answered || a.Err != nil:
+		case a.Value.showsFailoverFrom(last.master):
+			return Failover{from: last.master.Addr, witness: a.Addr}
+		case a.Addr == known.witness:
+			known = Failover{}
+		}
+	}
+	return known
+}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -145,6 +146,9 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (repo
 		return report, errors.New("SENTINEL MASTER shows no role-reported-time")
 	}
 	report.Age = clock.Of(age, time.Millisecond)
+	if slices.Contains(strings.Split(master.Val()["flags"], ","), "failover_in_progress") {
+		report.Replaces = net.JoinHostPort(master.Val()["ip"], master.Val()["port"])
+	}
 	report.Quorum, _ = strconv.Atoi(master.Val()["quorum"]) // 0 without one
 	for _, v := range others.Val() {
 		f := parsePairs(v)

@@ -21,6 +21,7 @@ type Report struct {
 	Epoch     int64         // the group's config epoch
 	Age       time.Duration // how long the sentinel has seen this server as the master
 	Quorum    int           // how many sentinels it needs to declare the master down; 0 if not shown
+	Replaces  string        // the address of the master that the sentinel is failing over; "" if it leads no failover
 	peerIDs   []string      // IDs of the other sentinels that it knows
 	peerAddrs []string      // addresses of those sentinels
 }
@@ -28,6 +29,12 @@ type Report struct {
 // knowsTooFew reports whether the sentinel knows fewer sentinels, itself included, than its quorum. The group is then
 // larger than the sentinel says. Sentinels remember those that are down, so an outage does not cause this.
 func (r Report) knowsTooFew() bool { return 1+len(r.peerIDs) < r.Quorum }
+
+// showsFailoverFrom reports whether the sentinel is replacing m, or knows a later master.
+func (r Report) showsFailoverFrom(m node.MasterInfo) bool {
+	knowsLater := r.Master != m.Addr && r.Epoch > m.Epoch
+	return r.Known && (r.Replaces == m.Addr || knowsLater)
+}
 
 // View collects the sentinels' replies during one lookup, and finds the master that a majority reports. It does no I/O
 // and reads no clock.

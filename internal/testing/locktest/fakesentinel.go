@@ -65,6 +65,13 @@ func (f *FakeGroup) Now() *FakeGroup {
 	return f
 }
 
+// FailsOver lets a sentinel lead a failover, in which no replica has been promoted yet. Names ends it.
+func (f *FakeGroup) FailsOver(leader int) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	f.said[leader].Replaces = f.said[leader].Master
+}
+
 // Cut takes sentinels out of reach.
 func (f *FakeGroup) Cut(sentinels ...int) {
 	f.Mu.Lock()
