@@ -153,6 +153,7 @@ func scenarioLostAnswerWhileRenewing(t *testing.T) (overlap string) {
 func scenarioShorterTTL(t *testing.T) string {
 	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
 		first = r.acquireWithoutLastNode(redlock.WithTTL(150 * time.Millisecond))
+		r.nodes[2].Put("lock:x", "a caller that lost", 19*time.Millisecond) // so that A's early renewal is refused too
 		r.sleepUntil(20)
 		rival := r.forgetRivalsVote()
 		r.sleepUntil(105)

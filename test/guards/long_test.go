@@ -99,7 +99,7 @@ func scenarioLongAttemptDies(t *testing.T) string {
 			}
 			return err
 		}, locktest.NoLog)
-		_, err := l.TryAcquire(t.Context(), "x", redlock.WithTTL(time.Hour))
+		_, err := l.TryAcquire(t.Context(), "x", redlock.WithTTL(time.Hour), redlock.WithoutRenewal())
 		require.Error(t, err)
 		if !acquiresWithin(t, mems, 12*time.Second) {
 			return "an attempt that failed blocks the lock beyond the max TTL"
@@ -233,12 +233,14 @@ func scenarioMutexWonInRollingRestart(t *testing.T) string {
 }
 
 // scenarioRestartAfterRefill: a mutex is won on a bare quorum, whose nodes restart from a second after the third has
-// got its key.
+// got its key for the second time. The first time, the early renewal of any lease makes that key count.
 func scenarioRestartAfterRefill(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
 		mems[2].Put("lock:x", "other", time.Second)
 		holder := lockLong(t, locktest.OverMem(t, mems, locktest.NoLog))
-		time.Sleep(4500 * time.Millisecond)
+		time.Sleep(5 * time.Second)
+		mems[2].Delete("lock:x")
+		time.Sleep(3500 * time.Millisecond)
 		mems[0].Forget()
 		time.Sleep(15 * time.Second)
 		mems[1].Forget()

@@ -260,6 +260,12 @@ var mutantCases = []mutantCase{
 	{m: "LongFreedEarly", hazard: "H16", name: "a lost lease deletes its long keys before the release", scenario: scenarioLongHolderSlowToStop},
 	{m: "IdleDebts", hazard: "H1", name: "an idle client does not retry a long delete that was refused", scenario: scenarioLongDeleteRefused},
 	{m: "SweepsBlindly", name: "a broken lease deletes the long key of its successor", scenario: scenarioBrokenSweeper},
+	{m: "UnconfirmedTTL", name: "a lease without renewal does not wait for its long TTL", scenario: scenarioUnconfirmedTTL},
+	{m: "UnlockAtQuorum", name: "the Unlock of a long mutex returns at its quorum", scenario: scenarioUnlockAndExit},
+	{m: "ExitOwing", name: "Shutdown does not wait for long deletes", scenario: scenarioExitInOutage},
+	{m: "ExitInFailover", name: "Shutdown does not ask the sentinels after a long release", scenario: scenarioExitInFailover},
+	{m: "ForgetsReleases", name: "a long release is not sent again to the next master", scenario: scenarioReleaseOnOldPrimary},
+	{m: "IdleReleaser", name: "an idle client does not check the server that has answered its long release", scenario: scenarioReleaseOnOldPrimary},
 	{m: "RecurringRetry", hazard: "H2", name: "a release that waits for a quorum repeats the delete of a value that recurs", scenario: scenarioRecurringRetry},
 	{m: "IdleSealsEmpty", hazard: "H21", name: "an idle client decides the settings of an empty server", scenario: scenarioIdleBesideEmpty},
 	{m: "SlowRepair", name: "a lease that a node has refused waits two renewals for that vote", scenario: scenarioBareQuorum},
@@ -307,6 +313,7 @@ var mutantCases = []mutantCase{
 
 // moreStories are further situations in which a guard of mutantCases is needed.
 var moreStories = []mutantCase{
+	{m: "RecurringDebt", name: "the long release of a value that recurs is sent again after a restart", scenario: scenarioRecurringAfterRestart},
 	{m: "OldMaster", name: "a master is cut off with a client, and replaced by force", scenario: scenarioForcedFailover},
 	{m: "UnbackedRenewal", name: "an answer is lost while a lease renews itself", scenario: scenarioLostAnswerWhileRenewing},
 	{m: "UnbackedRenewal", name: "a holder has a shorter TTL than its rival", scenario: scenarioShorterTTL},

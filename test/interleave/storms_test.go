@@ -70,7 +70,7 @@ var failovers = []storm{
 	{"sentinel-planned", "permits", nil},
 	{"sentinel-planned", "tickets", nil},
 	{"sentinel-planned", "fair", nil},
-	{"sentinel-planned", "longkinds", nil},
+	{"sentinel-planned", "longkinds", []mutant.Mutant{"ForgetsReleases"}},
 	{"sentinel-planned", "longtickets", nil},
 	{"sentinel-planned", "redsync", nil},
 

@@ -3,8 +3,11 @@
 package play
 
 import (
+	"context"
+	"strings"
 	"time"
 
+	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
@@ -34,7 +37,7 @@ func failOver(prepare, failover func(*storm)) faultSet {
 func (s *storm) awaitGrant(when string) {
 	s.owed++
 	defer func() { s.owed-- }()
-	patience := groupQuarantine + failoverTTL + stormTTL // a replica may have kept a key that was released
+	patience := groupQuarantine + failoverTTL + stormTTL // a replica may have kept a ticket, or a mutex that was unlocked by value
 	began, before := time.Now(), s.masterGrants
 	for s.masterGrants == before && s.broken == "" {
 		if time.Since(began) > patience {
@@ -42,6 +45,29 @@ func (s *storm) awaitGrant(when string) {
 		}
 		interleave.Sleep(briefHold)
 	}
+}
+
+// checkReleasedLocksAreFree requires that no failover has undone the release of a Locker that stayed open. All callers have
+// released their leases by now.
+func (s *storm) checkReleasedLocksAreFree() {
+	if s.workload.tickets {
+		return // a ticket that nobody redeems keeps its keys
+	}
+	interleave.Sleep(node.DeposedFor + stormTTL)
+	for _, key := range s.nodes[0].Keys() {
+		for _, token := range holders(s.nodes[0], key) {
+			if strings.HasPrefix(key, keyPrefix) && (!s.workload.mutexes || s.freedValues[token]) {
+				s.violated("the master has %s, which was released", key)
+			}
+		}
+	}
+	patience := groupQuarantine + failoverTTL
+	lease, err := s.processes[0].l.Acquire(context.Background(), contested, redlock.WithWait(patience))
+	if err != nil {
+		s.violated("no progress: %s was released, and cannot be acquired: %v", contested, err)
+		return
+	}
+	_ = lease.Release(context.Background())
 }
 
 // countGrant counts a new lease if the master has its key. An old master's grant does not show that a failover has ended.

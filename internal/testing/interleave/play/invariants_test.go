@@ -58,7 +58,7 @@ func (s *storm) checkWokenInTime(p *process, began time.Time) {
 func (s *storm) awaitCallers() {
 	patience := 8 * stormTTL // for the longest ticket, a quarantine, a dead process's keys, and everybody's turn
 	if s.workload.long {
-		patience += s.longTTL()
+		patience += s.longHold()
 	}
 	timer := interleave.AfterFunc(patience, func() {
 		s.violated("no progress: %v after the faults these have not returned: %v", patience, s.calls)

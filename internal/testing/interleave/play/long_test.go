@@ -17,11 +17,17 @@ import (
 
 // longTTL returns the TTL of the long leases.
 func (s *storm) longTTL() time.Duration {
-	if s.group != nil {
-		return failoverTTL
+	switch {
+	case s.group == nil:
+		return 3 * stormTTL
+	case s.workload.tickets:
+		return failoverTTL // a replica may keep a ticket that was redeemed
 	}
-	return 3 * stormTTL
+	return time.Hour // a released key that came back would block the rest of the run
 }
+
+// longHold returns for how long a long lease is held at most, or keeps others waiting.
+func (s *storm) longHold() time.Duration { return min(s.longTTL(), failoverTTL) }
 
 // terms are the bits that say how a caller gets and keeps its keys.
 type terms int
@@ -61,9 +67,13 @@ func (s *storm) holdLong(g *grant, t terms, asked time.Time) {
 		}
 	}
 	latest := time.Now().Add(longTTL + stormTimeout)
+	granted, firstUntil := time.Now(), g.until()
 	check := func() {
 		s.checkUntil(g)
-		s.checkKeysStay(g, earliest)
+		isLengthening := t == bornLong && g.until().Equal(firstUntil) // a lease that renews itself does not wait for that
+		if !isLengthening || s.faults.punctual && time.Since(granted) > stormTimeout {
+			s.checkKeysStay(g, earliest)
+		}
 		if t != bornLong {
 			s.checkKeysExpire(g, latest)
 		}
@@ -71,7 +81,7 @@ func (s *storm) holdLong(g *grant, t terms, asked time.Time) {
 	check()
 	interleave.Sleep(s.upTo(briefHold))
 	if s.rand.IntN(3) == 0 {
-		s.sleepUnlessCalm(s.upTo(longTTL + stormTTL))
+		s.sleepUnlessCalm(s.upTo(s.longHold() + stormTTL))
 	}
 	check()
 	if err := g.lease.Err(); err != nil && s.faults.punctual && time.Until(earliest) > briefHold {

@@ -15,24 +15,31 @@ import (
 // only faults that lose no data during a gap in the refreshes. For failovers see isUnprotected.
 
 // mutex returns a mutex of the contested lock, whose expiry outlasts any run on plain servers. On a group the expiry is
-// shorter, because a replica may keep a key that was released, which then blocks the lock until it expires.
+// shorter, because a replica may keep a key that was unlocked by its value, which then blocks the lock until it expires.
 func (p *process) mutex(opts ...redsync.Option) *redsync.Mutex {
+	m, _ := p.drawMutex(opts...)
+	return m
+}
+
+// drawMutex is like mutex, and also reports whether the value may recur.
+func (p *process) drawMutex(opts ...redsync.Option) (m *redsync.Mutex, recurs bool) {
 	expiry := 10 * time.Minute
 	if p.w.storm.group != nil {
 		expiry = failoverTTL
 	}
 	opts = append(opts, redsync.WithExpiry(expiry), redsync.WithTries(2), redsync.WithRetryDelay(stormTTL/5))
-	if !p.w.storm.faults.tidy && p.w.rand.IntN(2) == 0 { // the deletes of such a mutex are never owed
+	recurs = !p.w.storm.faults.tidy && p.w.rand.IntN(2) == 0
+	if recurs { // the deletes of such a mutex are never owed
 		opts = append(opts, redsync.WithSetNXOnExtend())
 	}
-	return redsync.Over(p.l).NewMutex(contested, opts...)
+	return redsync.Over(p.l).NewMutex(contested, opts...), recurs
 }
 
 // useMutexes is a caller that must not lose a mutex, except in a failover. It often keeps one until the faults are over.
 func (s *storm) useMutexes(p *process) {
 	defer s.calling("the mutexes of %d", p.id)()
 	for ; !s.calm || s.owed > 0; s.sleepUnlessCalm(s.upTo(stormTTL)) {
-		m := p.mutex()
+		m, recurs := p.drawMutex()
 		if m.Lock() != nil {
 			continue
 		}
@@ -50,7 +57,10 @@ func (s *storm) useMutexes(p *process) {
 		}
 		s.checkKeysStay(g, g.until())
 		s.gaveUp(g)
-		_, _ = m.Unlock()
+		isOwnLease := m.Lease() == g.lease && g.lease.Err() == nil // otherwise the mutex unlocks by its value
+		if _, _ = m.Unlock(); isOwnLease && !recurs {
+			s.freedValues[m.Value()] = true
+		}
 	}
 }
 

@@ -80,6 +80,7 @@ type storm struct {
 	usualTerms  terms                                  // of most long leases, since only equal options allow a hand-over
 	confirmed   map[string]map[*memnode.Node]time.Time // when each node last ran an acquire or an extend of a token
 	unlocked    string                                 // the value that was unlocked behind its holder's back
+	freedValues map[string]bool                        // of the mutexes that were unlocked, and whose value does not recur
 	mutexLeases []*redlock.Lease                       // package redsync leaves some of these to the garbage collector
 }
 
@@ -88,7 +89,8 @@ func (w *world) playStorm(load workload, faults faultSet) {
 	s := &storm{
 		world: w, workload: load, faults: faults, resetOdds: 50, ending: make(chan struct{}),
 		fences: make(map[string]redlock.Fence), brokenTokens: make(map[string]bool),
-		confirmed: make(map[string]map[*memnode.Node]time.Time),
+		freedValues: make(map[string]bool),
+		confirmed:   make(map[string]map[*memnode.Node]time.Time),
 	}
 	s.latency = latencies[w.rand.IntN(len(latencies))]
 	w.storm = s
@@ -118,6 +120,9 @@ func (w *world) playStorm(load workload, faults faultSet) {
 	s.awaitCallers()
 	if faults.tidy {
 		s.checkNoLockLeft()
+	}
+	if s.group != nil {
+		s.checkReleasedLocksAreFree()
 	}
 	for _, p := range w.processes {
 		p.close()
