@@ -12,6 +12,9 @@ import (
 // lease is the TTL that every implementation asks for.
 const lease = 10 * time.Second
 
+// longLease is the TTL of the rows that exceed the max TTL.
+const longLease = 30 * time.Second
+
 // patience ends a wait in which nothing moves any more.
 const patience = 20 * time.Second
 

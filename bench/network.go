@@ -181,7 +181,7 @@ func (n *network) home(impl string) *deployment {
 }
 
 // processes opens clients that stand for processes, and connects them. They share a route, but no connection.
-func (n *network) processes(ctx context.Context, impl string, count int, rtt time.Duration) (all []remote, r *route, done func(), err error) {
+func (n *network) processes(ctx context.Context, impl string, count int, rtt, ttl time.Duration) (all []remote, r *route, done func(), err error) {
 	if r, err = n.home(impl).route(ctx, rtt); err != nil {
 		return nil, nil, nil, err
 	}
@@ -196,7 +196,7 @@ func (n *network) processes(ctx context.Context, impl string, count int, rtt tim
 		r.close()
 	}
 	if err := each(count, func(i int) error {
-		c, err := remotes[impl](r, settings{option: crowdTimeout})
+		c, err := remotes[impl](r, settings{option: crowdTimeout, ttl: ttl})
 		if clients[i] = c; err == nil {
 			_, _ = n.pair(ctx, c, 0) // it may time out while hundreds connect
 		}

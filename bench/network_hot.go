@@ -11,19 +11,29 @@ import (
 
 // addHotLock measures processes of one caller each that want one lock again and again.
 func (n *network) addHotLock(id string) {
-	impls := append([]string{nameRedsync15ms, nameRedsync1500ms}, onRedis...)
-	for _, processes := range n.crowds {
-		metric := fmt.Sprintf("%d processes, one lock: ", processes)
+	all := append([]string{nameRedsync15ms, nameRedsync1500ms}, onRedis...)
+	for _, v := range []struct {
+		name      string
+		processes int
+		impls     []string
+		ttl       time.Duration
+		target    float64
+	}{
+		{"", n.crowds[0], all, lease, 2.2},
+		{"", n.crowds[1], all, lease, 2.2},
+		{" with a TTL of 30 s", n.crowds[0], []string{nameRedlock, nameRedsync, nameRedsync15ms}, longLease, 2.3},
+	} {
+		metric := fmt.Sprintf("%d processes, one lock%s: ", v.processes, v.name)
 		rows := []*row{
-			n.row(id, metric+"release to next holder, mean", unitTrips, new(2.2)),
+			n.row(id, metric+"release to next holder, mean", unitTrips, &v.target),
 			n.row(id, metric+"grants out of order", "%", nil),
 			n.row(id, metric+"commands for a grant", unitCount, nil),
 			n.row(id, metric+"those, polls apart", unitCount, nil),
 			n.row(id, metric+"CPU of clients and links", "cores", nil),
 		}
 		rows[3].unranked, rows[4].unranked = true, true
-		n.heavy = append(n.heavy, n.tasks(impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
-			c, err := n.hotLock(ctx, impl, processes)
+		n.heavy = append(n.heavy, n.tasks(v.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
+			c, err := n.hotLock(ctx, impl, v.processes, v.ttl)
 			if err != nil {
 				return nil, err
 			}
@@ -113,8 +123,8 @@ func (h *hotLock) takeCost() (cost hotCost) {
 
 // hotLock lets the processes arrive while one more holds the lock: at a free lock split votes would blur their order.
 // After a warm-up it counts from one grant to another, so that no gap is cut off.
-func (n *network) hotLock(ctx context.Context, impl string, processes int) (cost hotCost, err error) {
-	clients, r, done, err := n.processes(ctx, impl, processes+1, n.rtt)
+func (n *network) hotLock(ctx context.Context, impl string, processes int, ttl time.Duration) (cost hotCost, err error) {
+	clients, r, done, err := n.processes(ctx, impl, processes+1, n.rtt, ttl)
 	if err != nil {
 		return cost, err
 	}

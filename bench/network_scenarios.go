@@ -59,7 +59,7 @@ func (n *network) pings(ctx context.Context, rtt, gap time.Duration, more func(c
 
 // addLatency measures Acquire and Release of free locks under many callers.
 func (n *network) addLatency(id string) {
-	ours := []string{nameRedlock}
+	ours, withRedsync := []string{nameRedlock}, []string{nameRedlock, nameRedsync}
 	for _, v := range []struct {
 		name  string
 		impls []string
@@ -69,12 +69,19 @@ func (n *network) addLatency(id string) {
 		{"", append([]string{nameEtcd}, onRedis...), settings{pool: n.callers}, false},
 		{", WithFencing", ours, settings{option: redlock.WithFencing()}, false},
 		{", WithFair", ours, settings{option: redlock.WithFair()}, false},
-		{", nearest node dead", []string{nameRedlock, nameRedsync}, settings{pool: n.callers, failFast: true}, true},
+		{", nearest node dead", withRedsync, settings{pool: n.callers, failFast: true}, true},
+		{", TTL 30 s", withRedsync, settings{pool: n.callers, ttl: longLease}, false},
+		{", package redsync", ours, settings{mutexes: true}, false},
+		{", package redsync, expiry 30 s", ours, settings{mutexes: true, ttl: longLease}, false},
 	} {
 		var rows []*row
 		for _, call := range []string{"Acquire", "Release"} {
 			metric := fmt.Sprintf("%s, %d callers%s", call, n.callers, v.name)
-			rows = append(rows, n.row(id, metric+", p50", unitTrips, new(1.1)), n.row(id, metric+", p99", unitTrips, nil))
+			target := 1.1
+			if v.s.mutexes && v.s.ttl == longLease && call == "Acquire" {
+				target = 2.2 // a mutex relies on its whole expiry, and so waits until its keys are lengthened
+			}
+			rows = append(rows, n.row(id, metric+", p50", unitTrips, &target), n.row(id, metric+", p99", unitTrips, nil))
 		}
 		n.busy = append(n.busy, n.tasks(v.impls, rows, func(ctx context.Context, impl string) ([]float64, error) {
 			return n.latency(ctx, impl, v.s, v.dead)

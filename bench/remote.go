@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"math"
@@ -16,6 +17,7 @@ import (
 	"github.com/redis/rueidis"
 
 	"github.com/redlock-go/redlock"
+	ourredsync "github.com/redlock-go/redlock/redsync"
 )
 
 // remote is one implementation's client at the near end of a route.
@@ -30,6 +32,8 @@ type settings struct {
 	option   redlock.Option // of this library; may be nil
 	pool     int            // go-redis' connections to each server; 0 is its default
 	failFast bool           // redsync returns at the quorum
+	ttl      time.Duration  // of this library and redsync; 0 is lease
+	mutexes  bool           // this library is used through its package redsync
 }
 
 // remotes open the implementations of the network section.
@@ -69,13 +73,20 @@ func (r *route) nodes() (nodes []redlock.Node) {
 }
 
 func remoteRedlock(r *route, s settings) (remote, error) {
-	var opts []redlock.Option
+	opts := []redlock.Option{redlock.WithTTL(cmp.Or(s.ttl, lease))}
 	if s.option != nil {
 		opts = append(opts, s.option)
 	}
 	l, err := newLocker(r.nodes(), opts...)
 	if err != nil {
 		return remote{}, err
+	}
+	if s.mutexes {
+		rs := ourredsync.Over(l)
+		return remote{func(ctx context.Context, name string) (func() error, error) {
+			m := rs.NewMutex(name, ourredsync.WithExpiry(cmp.Or(s.ttl, lease)))
+			return func() error { _, err := m.UnlockContext(ctx); return err }, m.LockContext(ctx)
+		}, func() { _ = l.Close() }}, nil
 	}
 	return remote{func(ctx context.Context, name string) (func() error, error) {
 		held, err := l.Acquire(ctx, name)
@@ -109,7 +120,7 @@ func remoteRedsync(more ...redsync.Option) func(*route, settings) (remote, error
 		rs := redsync.New(pools...)
 		// By default an attempt gets 0.4 s, in which it cannot connect to a distant Sentinel group or Cluster.
 		opts := append([]redsync.Option{
-			redsync.WithFailFast(s.failFast), redsync.WithExpiry(lease), redsync.WithTimeoutFactor(0.25), redsync.WithTries(math.MaxInt),
+			redsync.WithFailFast(s.failFast), redsync.WithExpiry(cmp.Or(s.ttl, lease)), redsync.WithTimeoutFactor(0.25), redsync.WithTries(math.MaxInt),
 		}, more...)
 		return remote{func(ctx context.Context, name string) (func() error, error) {
 			m := rs.NewMutex(name, opts...)

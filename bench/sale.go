@@ -88,7 +88,7 @@ func oneAtATime(c remote) remote {
 
 // saleCell returns the values of saleRows.
 func (n *network) saleCell(ctx context.Context, impl string, rtt time.Duration, processes int) ([]float64, error) {
-	clients, r, done, err := n.processes(ctx, impl, processes, rtt)
+	clients, r, done, err := n.processes(ctx, impl, processes, rtt, lease)
 	if err != nil {
 		return nil, err
 	}
