@@ -266,13 +266,14 @@ func TestANodeThatHangsForLongCostsFewGoroutines(t *testing.T) {
 		pairTimes(t, l, "x")
 		before := runtime.NumGoroutine()
 		d.each((*memnode.Node).Hang)
-		for range 300 {
+		const calls = 300
+		for range calls {
 			_, err := l.TryAcquire(t.Context(), "x")
 			require.ErrorIs(t, err, redlock.ErrNoQuorum)
 			time.Sleep(time.Second)
 		}
 		synctest.Wait()
-		require.Less(t, runtime.NumGoroutine(), before+100)
+		require.Less(t, runtime.NumGoroutine(), before+calls, "a Cluster has two for each bucket that is dialling, but no call may leave one behind")
 		d.each((*memnode.Node).Resume)
 		time.Sleep(time.Second)
 		pairTimes(t, l, "x")
