@@ -2,6 +2,10 @@ package guards_test
 
 import (
 	"context"
+	"errors"
+	"io"
+	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -9,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -20,18 +25,20 @@ import (
 // scenarioRecurringRetry: an Unlock deletes its keys, but gets no answers for a while. The next holder has the same value.
 func scenarioRecurringRetry(t *testing.T) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
-		l := locktest.OverMem(t, mems, locktest.NoLog, redlock.WithQuorumWait(time.Minute))
+		var deaf atomic.Bool
+		l := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			isRelease := slices.ContainsFunc(calls, func(c backend.Call) bool { return c.Op == backend.Release })
+			if !isRelease || !deaf.Load() {
+				return next(calls, replies)
+			}
+			return errors.Join(next(calls, make([]backend.Reply, len(calls))), io.EOF)
+		}, locktest.NoLog, redlock.WithQuorumWait(time.Minute))
 		first := mustLock(t, redsync.Over(l).NewMutex("x", sameValue()))
-		next := mutexIn(t, mems, sameValue(), redsync.WithExpiry(time.Hour))
-		for _, m := range mems {
-			m.LoseReplies(true)
-		}
+		deaf.Store(true)
 		go func() { _, _ = first.Unlock() }()
 		time.Sleep(2 * time.Second)
-		for _, m := range mems {
-			m.LoseReplies(false)
-		}
-		mustLock(t, next)
+		next := mustLock(t, mutexIn(t, mems, sameValue(), redsync.WithExpiry(time.Hour)))
+		deaf.Store(false)
 		time.Sleep(time.Minute)
 		return sinIfLockedBeside(t, mems, next)
 	})
