@@ -145,9 +145,13 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (repo
 	if err != nil || age < 0 {
 		return report, errors.New("SENTINEL MASTER shows no role-reported-time")
 	}
-	report.Age = clock.Of(age, time.Millisecond)
+	// The leader of a failover names the new master while SENTINEL MASTER still describes the old one.
+	described := net.JoinHostPort(master.Val()["ip"], master.Val()["port"])
+	if described == report.Master {
+		report.Age = clock.Of(age, time.Millisecond)
+	}
 	if slices.Contains(strings.Split(master.Val()["flags"], ","), "failover_in_progress") {
-		report.Replaces = net.JoinHostPort(master.Val()["ip"], master.Val()["port"])
+		report.Replaces = described
 	}
 	report.Quorum, _ = strconv.Atoi(master.Val()["quorum"]) // 0 without one
 	for _, v := range others.Val() {
