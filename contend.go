@@ -170,7 +170,7 @@ func (l *Locker) refreshQuarantines(q *QuorumError, routingKey string) (ended bo
 			v := l.nodes.Voters[i].ForKey(routingKey)
 			if now := v.QuarantineAnswer(); now != nil {
 				q.Nodes.Errors[at] = newNodeError(e.Node, e.Op, now.Err)
-			} else if v.HasInquired() {
+			} else if v.MayHaveCutQuarantine() {
 				ended = true
 			}
 		}

@@ -149,7 +149,7 @@ func scenarioLongerLeases(t *testing.T) string {
 		rival := s.client(s.a, 1)
 		s.tries(rival)
 		s.handsOver(s.early)
-		s.sentinels.Names(2, 2)
+		s.sentinels.Names(2, 2).Now()
 		time.Sleep(node.ConfirmationTTL)
 		_, _ = rival.Inspect(s.t.Context(), "x") // an acquire is not sent to a node that abstains
 		return rival
@@ -322,6 +322,15 @@ type shard struct {
 
 	sentinels *locktest.FakeGroup // as the newest client sees them
 	members   *locktest.FakeCluster
+	began     [4]time.Time // by epoch
+}
+
+// beginningOf returns when a client first saw the epoch, which is when the sentinels began to name its master.
+func (s *shard) beginningOf(epoch int64) time.Time {
+	if s.began[epoch].IsZero() {
+		s.began[epoch] = time.Now()
+	}
+	return s.began[epoch]
 }
 
 // client makes a Locker with a view of its own, in which a server is the master under that epoch.
@@ -330,6 +339,9 @@ func (s *shard) client(master *memnode.Node, epoch int64, opts ...redlock.Option
 	switch s.kind {
 	case node.Sentinel:
 		s.sentinels = locktest.NewFakeGroup(s.servers).Names(at, epoch)
+		if epoch > 1 {
+			s.sentinels.Since(s.beginningOf(epoch))
+		}
 		return locktest.OverGroup(s.t, s.sentinels, opts...)
 	case node.Endpoint:
 		return locktest.OverEndpoint(s.t, openEndpoint{master.Dialer(), s.servers}, opts...)

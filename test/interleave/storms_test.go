@@ -63,6 +63,10 @@ var failovers = []storm{
 	{"sentinel-cut", "redsync", nil},
 	{"sentinel-cut", "patient", nil},
 
+	{"sentinel-late", "locks", []mutant.Mutant{"SparesOwnLoss"}},
+	{"sentinel-late", "expiring", []mutant.Mutant{"SparesUnnamed"}},
+	{"sentinel-late", "longkinds", nil},
+
 	{"sentinel-planned", "locks", nil},
 	{"sentinel-planned", "expiring", []mutant.Mutant{"FullSync", "HeirAhead"}},
 	{"sentinel-planned", "readers", nil},

@@ -11,7 +11,8 @@
  * A quarantine runs in true time, since the seal's time guards it against the server's clock.
  *
  * The library has three more conditions, which exclusion needs in no known scope: that both masters show the same second
- * offset, that their second id is not zeros, and that an origin names the id in the seal. */
+ * offset, that their second id is not zeros, and that an origin names the id in the seal. Three conditions of
+ * neverVoted are in the model, but are no guards for the same reason. */
 
 #include "common.pml"
 #include "route.pml"
@@ -20,6 +21,11 @@ mtype = {
 	none,
 	term,            /* under Sentinel, a seal of an earlier epoch is stale */
 	lag,             /* a quarantine is longer by the time for which an old master may keep serving */
+	since_named,     /* under Sentinel it counts from when they named this master, and not an earlier one */
+	named_anew,      /* and only if they have named it since it last became a master */
+	own_loss,        /* but lasts for the max TTL from now, unless the server has never voted */
+	heir_promoted,   /* it has never voted only if this process has read from a master */
+	heir_whole,      /* and it has evicted nothing */
 	calm_renewal,    /* a renewal in quarantine counts only if no old master is still serving */
 	named_since,     /* or if the backing outlasts them, and sentinels have named the server since it last became a master */
 	exact_text,      /* an origin's facts about the quarantine count only beside the very seal that they were written with */
@@ -91,6 +97,7 @@ mtype = {
 #define RENAMED 2
 #define STOOD_DOWN 3
 #define HANDED_OVER 4
+#define SPARED 5
 #ifndef REACH
 #define REACH 0
 #endif
@@ -122,15 +129,19 @@ Server n[4];
 #define serverOf(runId) (((runId) + 2) % 3)
 
 byte ids = 1, events;
+byte owed[4];                     /* by epoch, under Sentinel: what is left of a long quarantine that began with it */
 byte backed, backedIn, backedBy;  /* ticks for which the vote backs the lease; the epoch and process that last did */
 byte cut, cutOn;                  /* the write of an inquiry that is on its way */
+byte length;     /* of the quarantine that this step begins */
 byte s, e, a, b; /* this step's server, its client's epoch, and two other servers; 0 between steps */
 
 inline tick() {
 	printf("a tick passes\n");
 	countDown(backed);
-	for (k : 0 .. 3) { countDown(n[k].key); countDown(n[k].left); countDown(n[k].backlog); countDown(n[k].young); countDown(goesOn[k]) }
+	for (k : 0 .. 3) { countDown(n[k].key); countDown(n[k].left); countDown(n[k].backlog); countDown(n[k].young); countDown(goesOn[k]); countDown(owed[k]) }
 }
+
+#define LONG (TTL + (has(lag) -> LAG : 0))
 
 /* Replication. */
 
@@ -183,6 +194,7 @@ inline failOver() {
 	s = master(epoch + 1);
 	printf("failover to server %d\n", s);
 	endEpoch();
+	owed[epoch] = (KIND == SENTINEL && has(since_named) -> LONG : 0);
 	if :: n[s].replica -> promote() :: else fi;
 	for (k : 0 .. 2) { n[k].followed = (KIND != ENDPOINT) }
 }
@@ -231,10 +243,14 @@ inline writeSeal(ticks) {
 	wrote()
 }
 
-#define LONG (TTL + (has(lag) -> LAG : 0))
+/* internal/core/node/spared.go. The model leaves out the limit by the uptime, which only lengthens a quarantine. */
+#define neverVoted ((n[s].hasRead || !has(heir_promoted)) && n[s].originRun != 0 && n[s].id2 == n[s].originId && \
+	n[s].sealTerm < e && n[s].left == 0 && (n[s].evicted == 0 || !has(heir_whole)))
+#define needed (KIND != SENTINEL || e < n[s].since && has(named_anew) -> LONG : max(owed[e], (neverVoted || !has(own_loss) -> 0 : TTL)))
 
 inline seal() {
-	a = isCalm; b = !a && knowsFormer;
+	a = isCalm; b = !a && knowsFormer; length = (a -> TTL : needed);
+	took((!a && length < LONG -> SPARED : 0));
 	clearFormer();
 	if
 	:: a -> printf("a client of epoch %d seals server %d, with the short quarantine\n", e, s); took(CALM)
@@ -245,7 +261,7 @@ inline seal() {
 	fi;
 	if :: !sameProcess -> n[s].sealId = n[s].id :: else fi;
 	n[s].calm = a; n[s].originRun = runOf(s); n[s].originId = n[s].id;
-	writeSeal((a -> TTL : LONG))
+	writeSeal(length)
 }
 
 inline sealAsReleased() {
@@ -332,7 +348,8 @@ inline tidy() {
 		if :: k < epoch && n[master(k)].replica && !leadsLater(master(k)) && !may(BY_HAND) && !may(RESTART) -> goesOn[k] = 0 :: else fi;
 		if :: n[k].left == 0 -> n[k].calm = 0; n[k].former = 0; n[k].formerEvicted = 0; n[k].formerTerm = 0 :: else fi
 	}
-	s = 0; e = 0; a = 0; b = 0
+	for (k : 0 .. 3) { if :: !lasts(k) -> owed[k] = 0 :: else fi }
+	s = 0; e = 0; a = 0; b = 0; length = 0
 }
 
 active proctype world() {

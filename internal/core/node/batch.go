@@ -137,6 +137,10 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	if n.isInquiryDue(now) && !p.closing {
 		return n.beginInquiry()
 	}
+	if p.isAgeLookupDue() {
+		p.confirming, n.newSeal.age = true, ageAsked
+		return Step{Want: WantConfirm}
+	}
 	if !p.hasRoom() {
 		return Step{}
 	}

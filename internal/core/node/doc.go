@@ -49,7 +49,7 @@
 // which time every lease that it may have lost has expired. A restart from a snapshot or a promotion leaves
 // a seal with an outdated replication ID, and has the same effect. So does an eviction, since the client appends the
 // count of evicted keys to that ID (identity.go). The quarantine is skipped or shortened only if the servers prove that
-// less was lost (origin.go, inquiry.go). In cache mode only the loss of the ledger counts as an eviction (ledger.go).
+// less was lost (origin.go, inquiry.go), or sentinels show that a part of it has passed (spared.go). In cache mode only the loss of the ledger counts as an eviction (ledger.go).
 // An idle client notices a restart by the server's hang-up, and begins the quarantine unless the server is empty (idle.go).
 //
 // # How a failover is noticed

@@ -225,10 +225,14 @@ func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, befor
 	case !n.newSeal.needed || r.Seal != n.newSeal.expect:
 		n.newSeal.staleAfter = before
 	}
+	if !n.newSeal.isPlannedFor(r) {
+		n.newSeal.age = ageUnasked
+	}
 	n.newSeal.needed, n.newSeal.expect, n.newSeal.replid, n.seal.passed, n.newSeal.cause = true, r.Seal, r.Replid, false, origin{}
 	if shown == seal.Stale {
 		n.eviction.causedQuarantine, n.newSeal.cause = evictedSince(got.Replid, r.Replid), n.explainStaleSeal(got, r, now)
 	}
+	n.newSeal.cause.spared = n.sparedOf(got, r, now)
 	if n.Kind == Endpoint && !n.newSeal.cause.oldMasterStopped {
 		n.term.epoch = max(n.term.from+1, n.Deployment.sealTime(now).Milliseconds())
 	}

@@ -100,6 +100,7 @@ func (p *Pipeline) Confirmed(err error, now clock.Moment) []Result {
 		return nil // the Locker is closing: there are no more lookups, and Close sends the queued calls
 	}
 	p.confirming = false
+	p.n.newSeal.endAgeLookup(err)
 	if !p.Serves() || !p.mustAwaitConfirmation(now) {
 		p.endStall()
 		return nil
@@ -129,6 +130,9 @@ func (p *Pipeline) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Mome
 	}
 	if m.Epoch != n.term.epoch || m.Age < n.term.reportedAge {
 		n.seal.recheckTerm = true
+	}
+	if m.Epoch != n.term.epoch {
+		n.newSeal.cause = origin{} //mutant:PlanOfOldTerm skip // another master may have come in between
 	}
 	isNamedAnew := moved || m.Epoch != n.term.epoch || n.IsUnconfirmed(now)
 	if isNamedAnew || !n.term.known { //mutant:NamedLongAgo !n.term.known

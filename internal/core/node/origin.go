@@ -26,8 +26,9 @@ type origin struct {
 	seal   string
 
 	// The remaining fields apply only to that exact seal text, because an older client may have begun another quarantine.
-	oldMasterStopped bool   // no replaced master still grants locks
-	former           former // the replaced master, if its evidence may shorten the quarantine (inquiry.go)
+	oldMasterStopped bool          // no replaced master still grants locks
+	former           former        // the replaced master, if its evidence may shorten the quarantine (inquiry.go)
+	spared           time.Duration // the part of the long quarantine that had passed before the seal was written (spared.go)
 }
 
 // former describes the previous master, as recorded in its seal and term.
@@ -37,9 +38,14 @@ type former struct {
 	epoch   int64
 }
 
-// text returns o1|run_id|replid|oldMasterStopped|former run_id|former evictions|former epoch|seal.
+// text returns o1|run_id|replid|oldMasterStopped|former run_id|former evictions|former epoch|seal. In place of false
+// there may be the spared milliseconds, which older clients read as false.
 func (o origin) text() string {
-	return fmt.Sprintf("%s|%s|%s|%t|%s|%d|%d|%s", originFormat, o.run, o.replid, o.oldMasterStopped, o.former.run, o.former.evicted, o.former.epoch, o.seal)
+	stopped := strconv.FormatBool(o.oldMasterStopped)
+	if !o.oldMasterStopped && o.spared > 0 {
+		stopped = strconv.FormatInt(o.spared.Milliseconds(), 10)
+	}
+	return fmt.Sprintf("%s|%s|%s|%s|%s|%d|%d|%s", originFormat, o.run, o.replid, stopped, o.former.run, o.former.evicted, o.former.epoch, o.seal)
 }
 
 // parseOrigin parses an origin. It returns the zero origin for a format that this version does not write.
@@ -53,7 +59,11 @@ func parseOrigin(text string) origin {
 	if err1 != nil || err2 != nil {
 		return origin{}
 	}
-	return origin{run: f[1], replid: f[2], oldMasterStopped: f[3] == "true", former: former{f[4], evicted, epoch}, seal: f[7]}
+	spared, _ := strconv.ParseInt(f[3], 10, 64) // 0 for a word
+	return origin{
+		run: f[1], replid: f[2], oldMasterStopped: f[3] == "true", spared: clock.Of(max(0, spared), time.Millisecond),
+		former: former{f[4], evicted, epoch}, seal: f[7],
+	}
 }
 
 // sealedID returns the replication ID in a seal's text, without the eviction count.
@@ -144,12 +154,23 @@ func (n *State) shouldRewriteOrigin(r *backend.Reply) bool {
 	return o.run != p.run || o.replid != p.replid || sealedID(o.seal) != sealedID(r.Seal)
 }
 
-// quarantineOf returns how long a quarantine with this origin lasts.
+// quarantineOf returns how long a quarantine with this origin lasts. It is never 0, which would mean that the node votes.
 func (n *State) quarantineOf(o origin) time.Duration {
 	if o.oldMasterStopped {
 		return n.Deployment.Quarantine
 	}
-	return n.Quarantine()
+	return max(time.Millisecond, n.Quarantine()-o.spared)
+}
+
+// dueQuarantine returns the length of the quarantine that a new seal would begin now.
+func (n *State) dueQuarantine(now clock.Moment) time.Duration {
+	if !n.newSeal.needed {
+		return n.Quarantine()
+	}
+	if extra := n.Deployment.extraQuarantine(now.Mono); extra > 0 {
+		return n.quarantineOf(origin{oldMasterStopped: n.newSeal.cause.oldMasterStopped}) + extra
+	}
+	return n.quarantineOf(n.newSeal.cause)
 }
 
 // sealQuarantine returns the full length of the quarantine of the seal that was read last.

@@ -221,7 +221,7 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 	if len(p.queue) > 0 || p.catchesUp || p.slow {
 		return true
 	}
-	if n.wantsSeal(now) || n.Deployment.shouldObserve(n.SealIndex) || p.owed.retries {
+	if n.wantsSeal(now) || p.isAgeLookupDue() || n.Deployment.shouldObserve(n.SealIndex) || p.owed.retries {
 		return true
 	}
 	_, later := n.nextUpkeepAt()

@@ -25,6 +25,7 @@ type newSeal struct {
 	expect     string        // the text that the new seal replaces
 	replid     string        // the replication ID for the new seal
 	cause      origin        // what is known about the cause of the new seal's quarantine
+	age        ageLookup     // whether the sentinels have confirmed cause.spared (spared.go)
 	staleAfter clock.Instant // lastSeal.after of the seal that is to be replaced
 }
 
@@ -111,7 +112,7 @@ func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 	}
 	n.sealing.wantTime = got.At-n.Deployment.sealTime(now) > r.QuarantineTTL
 	q := n.quarantineOf(n.originOf(r.Seal))
-	remaining, lag := min(r.QuarantineTTL, got.At+q-now.Wall), q-n.Deployment.Quarantine
+	remaining, lag := min(r.QuarantineTTL, got.At+q-now.Wall), max(0, q-n.Deployment.Quarantine)
 	if left := got.QuarantineAfter(remaining, lag) - lag; left > n.Deployment.Quarantine {
 		n.Deployment.recordQuarantineEnd(now.Mono + left)
 	}
@@ -164,7 +165,7 @@ func (n *State) wantsSeal(now clock.Moment) bool {
 	case n.sealing.wantRead:
 		return true
 	case n.newSeal.needed:
-		return n.Deployment.MaySeal()
+		return n.mayWriteSeal()
 	case !n.isSealTimeObsolete(now) && !n.sealing.wantTerm && !n.sealing.wantTime:
 		return false // the hot path: do not parse the seal unless it is needed
 	}
@@ -180,22 +181,32 @@ func (n *State) beginSeal(now clock.Moment) backend.Call {
 	case n.Deployment.Mode == seal.Test:
 		return n.copySeal(c)
 	case n.mayWriteSeal():
-		extra := n.Deployment.extraQuarantine(now.Mono)
-		c.Expect = n.newSeal.expect
-		c.Value = n.FormatSeal(n.Spec(), n.Deployment.sealTime(now)+extra, n.newSeal.replid)
-		if n.Deployment.HasQuarantine() {
-			c.TTL = clock.CeilMillis(n.quarantineOf(n.newSeal.cause) + extra)
-		}
-		if extra > 0 { //mutant:LongerLeases false
-			n.newSeal.cause.former = former{} // the old master cannot vouch for the longer leases
-		}
-		c.Term, c.Origin = n.termText(n.term.epoch, c.Value, now.Instant), n.originText(n.newSeal.cause, c.Value)
+		return n.writeNewSeal(c, now)
 	case n.sealing.wantRead:
 		return n.shorten(c, now)
 	case !n.newSeal.needed:
 		n.sealing.rewriting = true
 		return n.rewriteSeal(c, now)
 	}
+	return c
+}
+
+// writeNewSeal turns c into the call that writes the new seal, and begins its quarantine.
+func (n *State) writeNewSeal(c backend.Call, now clock.Moment) backend.Call {
+	cause, extra := &n.newSeal.cause, n.Deployment.extraQuarantine(now.Mono)
+	cause.spared = n.confirmedSpared()
+	if extra > 0 { //mutant:LongerLeases false
+		cause.former, cause.spared = former{}, 0 // neither the old master nor the sentinels can vouch for the longer leases
+	}
+	at, length := n.Deployment.sealTime(now)+extra, n.quarantineOf(*cause)+extra
+	if n.isSparedWhole(*cause) {
+		at, length = 0, 0 // so older clients do not wait either
+	}
+	c.Expect, c.Value = n.newSeal.expect, n.FormatSeal(n.Spec(), at, n.newSeal.replid)
+	if n.Deployment.HasQuarantine() {
+		c.TTL = clock.CeilMillis(length)
+	}
+	c.Term, c.Origin = n.termText(n.term.epoch, c.Value, now.Instant), n.originText(*cause, c.Value)
 	return c
 }
 
@@ -231,5 +242,7 @@ func (n *State) rewriteSeal(c backend.Call, now clock.Moment) backend.Call {
 	return c
 }
 
-// mayWriteSeal reports whether the node needs a new seal, and this client may write it.
-func (n *State) mayWriteSeal() bool { return n.newSeal.needed && n.Deployment.MaySeal() }
+// mayWriteSeal reports whether the node needs a new seal, and this client may write it now.
+func (n *State) mayWriteSeal() bool {
+	return n.newSeal.needed && !n.newSeal.awaitsAge() && n.Deployment.MaySeal()
+}

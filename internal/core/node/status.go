@@ -132,9 +132,16 @@ func (v *Voter) IsInquiring() bool {
 	})
 }
 
-// HasInquired reports whether an inquiry round about the current quarantine has completed.
-func (v *Voter) HasInquired() bool {
-	return guarded(v, func(n *Machine, _ clock.Moment) bool { return n.inquiry.wait > 0 })
+// MayHaveCutQuarantine reports whether the quarantine of the node's seal was spared, or an inquiry round about it has completed.
+func (v *Voter) MayHaveCutQuarantine() bool {
+	return guarded(v, func(n *Machine, _ clock.Moment) bool {
+		return n.inquiry.wait > 0 || n.isSparedWhole(n.originOf(n.seal.text))
+	})
+}
+
+// DueQuarantine is [State.dueQuarantine], or the longest of a Cluster's buckets.
+func (v *Voter) DueQuarantine() time.Duration {
+	return v.longest((*Machine).dueQuarantine)
 }
 
 // AwaitsSeal reports whether the node is connected, needs a seal, and has not refused one.
@@ -174,7 +181,7 @@ func (v *Voter) KillRefused() error {
 func (v *Voter) UnprovenFor(r *backend.Reply) time.Duration {
 	return guarded(v, func(n *Machine, now clock.Moment) time.Duration {
 		if got, _ := seal.Parse(r.Seal); n.wasReplacedSince(got, r) {
-			return n.Quarantine()
+			return n.dueQuarantine(now)
 		}
 		return max(n.unprovenFor(r, now.Instant), n.returnedFor(now.Instant))
 	})

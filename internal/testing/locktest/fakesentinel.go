@@ -56,11 +56,14 @@ func (f *FakeGroup) Names(mem int, epoch int64, sentinels ...int) *FakeGroup {
 }
 
 // Now lets all sentinels have their master since now.
-func (f *FakeGroup) Now() *FakeGroup {
+func (f *FakeGroup) Now() *FakeGroup { return f.Since(time.Now()) }
+
+// Since lets all sentinels have their master since then.
+func (f *FakeGroup) Since(then time.Time) *FakeGroup {
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	for i := range f.from {
-		f.from[i] = time.Now()
+		f.from[i] = then
 	}
 	return f
 }

@@ -183,7 +183,7 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 	case seal.Foreign:
 		if got.IsLeftOver(spec) && s.Deployment.IsInForce() {
 			r.add(Problem, "it came back with the seal of an earlier setting, as from an old snapshot: "+got.Contrast(reply.Seal, "the others have", spec),
-				"restart it empty, or delete the key "+s.Deployment.SealKey+" there; it votes again after a quarantine of "+s.Voters[i].Quarantine().String())
+				"restart it empty, or delete the key "+s.Deployment.SealKey+" there; it votes again after a quarantine of at most "+s.Voters[i].Quarantine().String())
 			return
 		}
 		r.add(Problem, "it is sealed for another setting: "+got.Contrast(reply.Seal, "this client has", spec), got.Advice(spec, s.Reader))
@@ -224,5 +224,9 @@ func sealAdvice(s *nodeset.Set, i int) string {
 		_, do := diag.Advice(err, "")
 		return do
 	}
-	return "begin its quarantine with " + node.SealName() + ", after which it does not vote for " + s.Voters[i].Quarantine().String()
+	left := s.Voters[i].DueQuarantine()
+	if left <= time.Millisecond {
+		return "its quarantine has passed already, so it votes once the next acquire or " + node.SealName() + " has sealed it"
+	}
+	return "begin its quarantine with " + node.SealName() + ", after which it does not vote for " + left.Round(time.Millisecond).String()
 }

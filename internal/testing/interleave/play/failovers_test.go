@@ -100,6 +100,19 @@ func (s *storm) isolateMaster() {
 	g.depose()
 }
 
+// sealLate is isolateMaster with a successor that refuses writes at first, so that a part of its quarantine has passed when
+// it is sealed. Once it has granted a lock, it is flushed.
+func (s *storm) sealLate() {
+	heir := s.group.servers[1]
+	heir.MinReplicas(false)
+	interleave.AfterFunc(s.upTo(2*groupQuarantine), func() { heir.MinReplicas(true) })
+	s.isolateMaster()
+	interleave.Sleep(groupQuarantine)
+	s.awaitGrant("before the flush")
+	heir.Flush()
+	s.wait()
+}
+
 // switchTwice is two planned failovers, in which the old master steps down at once. The replica may lag, and its clock
 // may be ahead.
 func (s *storm) switchTwice() {

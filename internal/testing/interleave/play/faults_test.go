@@ -53,6 +53,7 @@ var faultSets = map[string]faultSet{
 	"sentinel-cut":     failOver((*storm).addSentinels, (*storm).isolateMaster),
 	"sentinel-planned": failOver((*storm).addSentinels, (*storm).switchTwice),
 	"sentinel-back":    failOver((*storm).addSentinels, (*storm).switchBack),
+	"sentinel-late":    failOver((*storm).addAgedSentinels, (*storm).sealLate),
 	"endpoint-cut":     failOver((*storm).addEndpoint, (*storm).isolateMaster),
 	"endpoint-planned": failOver((*storm).addEndpoint, (*storm).switchTwice),
 	"endpoint-back":    failOver((*storm).addEndpoint, (*storm).switchBack),

@@ -51,6 +51,12 @@ func (s *storm) addSentinels() {
 	}
 }
 
+// addAgedSentinels is addSentinels with servers that have run for so long that their uptime limits no quarantine.
+func (s *storm) addAgedSentinels() {
+	s.addSentinels()
+	interleave.Sleep(2 * groupQuarantine)
+}
+
 // addEndpoint replaces the storm's nodes with one managed primary.
 func (s *storm) addEndpoint() {
 	s.addSentinels()

@@ -1,0 +1,99 @@
+package node
+
+import (
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/seal"
+)
+
+// This file lets the quarantine of a Sentinel group's master count from its failover, and not from the first caller who
+// notices that. A quarantine has to outlast two things:
+//
+//   - The votes of earlier masters. They are over a long quarantine after a majority of the sentinels began to name this
+//     one, since no later lookup confirms another. The sentinels know only an address, so that time counts from no earlier
+//     than the start of the process that has it now.
+//   - This server's own votes, which it may have lost just now. They are over a short quarantine from now, unless it has
+//     never voted.
+//
+// The age counts only if the sentinels give it after the server has shown its replication ID. Since an earlier lookup the
+// server may have been replaced, demoted and promoted again. So a seal that could be spared anything waits for one more lookup.
+//
+// test/model/failover.pml models the rule.
+
+// ageLookup is the progress of that lookup. wantSeal begins with ageUnasked for each new seal, and the pipeline moves it on.
+type ageLookup uint8
+
+const (
+	ageUnasked ageLookup = iota
+	ageAsked
+	ageKnown
+	ageUnknown // the lookup has failed
+)
+
+// awaitsAge reports whether the new seal is not to be written before the sentinels have been asked again.
+func (s *newSeal) awaitsAge() bool {
+	return s.needed && s.cause.spared > 0 && (s.age == ageUnasked || s.age == ageAsked)
+}
+
+// isAgeLookupDue reports whether the pipeline should begin that lookup now. A confirmation that is under way began too early.
+func (p *Pipeline) isAgeLookupDue() bool {
+	s := &p.n.newSeal
+	return s.awaitsAge() && s.age == ageUnasked && !p.confirming && !p.closing && p.n.Deployment.MaySeal()
+}
+
+// endAgeLookup records that a confirmation has ended with err.
+func (s *newSeal) endAgeLookup(err error) {
+	switch {
+	case s.age != ageAsked:
+	case err == nil:
+		s.age = ageKnown
+	default:
+		s.age = ageUnknown
+	}
+}
+
+// confirmedSpared returns what the latest lookup leaves of the spared time that the new seal was planned with.
+func (n *State) confirmedSpared() time.Duration {
+	//mutant:SparesOnOldWord return n.newSeal.cause.spared
+	if n.newSeal.age != ageKnown {
+		return 0
+	}
+	return min(n.newSeal.cause.spared, n.namedFor())
+}
+
+// namedFor returns for how long a majority of the sentinels has surely named this master.
+func (n *State) namedFor() time.Duration {
+	return lessDrift(n.term.reportedAge) //mutant:SparesUnnamed clock.Longest
+}
+
+// lessDrift returns the whole milliseconds that have surely passed if another host has measured d.
+func lessDrift(d time.Duration) time.Duration { return max(0, d-d/50).Truncate(time.Millisecond) }
+
+// sparedOf returns the part of the long quarantine that the seal which replaces got does not need.
+func (n *State) sparedOf(got seal.Seal, r *backend.Reply, now clock.Moment) time.Duration {
+	if n.Kind != Sentinel || !n.term.known || !n.isProcessID(r.Replid) { // the uptime may be that of another process
+		return 0
+	}
+	up := clock.Of(n.server.facts.UptimeSecond-1, time.Second) //mutant:SparesYoung clock.Longest // it counts whole seconds
+	most := n.Lag
+	if n.hasNeverVoted(got, r, now) { //mutant:SparesOwnLoss true
+		most = n.Quarantine()
+	}
+	return min(n.namedFor(), lessDrift(up), most)
+}
+
+// hasNeverVoted reports whether this process was promoted in the current term, and still has the seal that it copied from
+// its old master. A server without a seal may have voted, and so may one that has restarted from such a copy.
+func (n *State) hasNeverVoted(got seal.Seal, r *backend.Reply, now clock.Moment) bool {
+	p, copied := n.process, n.originOf(r.Seal)
+	isHeir := p.promoted && copied.replid != "" && p.former == copied.replid
+	t, hasTerm := parseTerm(r.Term, r.Seal)
+	isOfOldMaster := hasTerm && t.epoch < n.term.epoch && got.Spec == n.Spec() && n.isQuarantineOver(got, r, now)
+	hasEvicted := r.Evicted != 0 || bareID(r.Replid) != r.Replid
+	return isHeir && isOfOldMaster && !hasEvicted
+}
+
+// isSparedWhole reports whether nothing is left of the quarantine with origin o.
+func (n *State) isSparedWhole(o origin) bool { return o.spared >= n.Quarantine() }
