@@ -36,13 +36,18 @@ func (s *Server) upgrade(ctx context.Context, binary string, args ...string) err
 // [Group.PlannedFailover], and the old master restarts. They start from the binary, or from their own if that
 // is "". The sentinels run on.
 func (g *Group) Upgrade(ctx context.Context, binary string) error {
+	return g.UpgradeBy(ctx, binary, g.PlannedFailover)
+}
+
+// UpgradeBy is [Group.Upgrade] with another failover, which has to wait until the group has settled.
+func (g *Group) UpgradeBy(ctx context.Context, binary string, failOver func(context.Context) error) error {
 	if err := g.Settled(ctx); err != nil {
 		return err
 	}
 	old := g.Master
 	for _, s := range append(slices.Clone(g.Replicas), old) {
 		if s == g.Master {
-			if err := g.PlannedFailover(ctx); err != nil {
+			if err := failOver(ctx); err != nil {
 				return err
 			}
 		}

@@ -1,0 +1,203 @@
+#!/bin/sh
+# A planned failover of a Sentinel group, in which the old master takes no write that its successor lacks. Locks then need
+# not wait for a quarantine, and leases are kept. docs/operations.md says what the application's own writes meet.
+#
+#   planned-failover.sh SENTINEL-HOST SENTINEL-PORT GROUP
+#
+# It needs Redis 6.2 or Valkey, and redis-cli, timeout and redlock in PATH. Give it the clients' REDLOCK_NODES and other
+# REDLOCK_ variables. Its own commands need an administrator, not the lock's user:
+#
+#   REDIS_CLI               how to reach a server; for example "redis-cli --user admin --tls --cacert /etc/ssl/ca.pem"
+#   REDIS_PASSWORD_FILE     a file with that user's password
+#   SENTINEL_CLI            how to reach the sentinel; "redis-cli" by default, like REDIS_CLI
+#   SENTINEL_PASSWORD_FILE  a file with the sentinel's password
+#   VOTE_WAIT               for how many seconds to wait until the group votes again; 120 by default
+#
+# The exit code is 0 when the group votes with a new master, 1 if no failover was ordered, and 2 if one was ordered but did
+# not get that far. The lock is safe whatever happens here: at worst it waits for its usual quarantine.
+set -uf
+
+say() { printf 'planned-failover: %s\n' "$*" >&2; }
+refuse() { say "$*; the master is unchanged"; exit 1; }
+give_up() { say "$*"; exit 2; }
+
+# call CLI PASSWORD-FILE HOST PORT [COMMAND...] prints the reply, also if it is an error. The password is on no command line.
+call() (
+	cli=$1 password_file=$2 host=$3 port=$4
+	shift 4
+	unset REDISCLI_AUTH VALKEYCLI_AUTH
+	if [ -n "$password_file" ]; then
+		REDISCLI_AUTH=$(tr -d '\r\n' <"$password_file") || exit
+		export REDISCLI_AUTH
+	fi
+	# shellcheck disable=SC2086 # cli has options
+	exec timeout -s KILL "${patience:-5}" $cli -e --raw -h "$host" -p "$port" "$@" 2>&1
+)
+server() { call "${REDIS_CLI:-redis-cli}" "${REDIS_PASSWORD_FILE:-}" "$@"; }
+master() { server "$master_host" "$master_port" "$@"; }
+sentinel() { call "${SENTINEL_CLI:-redis-cli}" "${SENTINEL_PASSWORD_FILE:-}" "$sentinel_host" "$sentinel_port" sentinel "$@"; }
+
+# These read a reply from the standard input: a field of INFO, or of a list of names and values.
+info_field() { tr -d '\r' | sed -n "s/^$1://p"; }
+list_field() { awk -v name="$1" 'NR % 2 == 0 && key == name { print; exit } { key = $0 }'; }
+
+# now prints the master's clock in milliseconds, by which its pause ends.
+now() { master time | awk 'NR == 1 { seconds = $0 } NR == 2 { printf "%.0f\n", seconds * 1000 + $0 / 1000 }'; }
+is_before() { [ "$(now)" -lt "$1" ] 2>/dev/null; }
+
+check_group() {
+	about=$(sentinel master "$group") || refuse "the sentinel does not show the group: ${about:-no answer}"
+	master_host=$(echo "$about" | list_field ip) master_port=$(echo "$about" | list_field port)
+	flags=$(echo "$about" | list_field flags)
+	[ "$flags" = master ] || refuse "the master is down or being replaced ($flags)"
+	reply=$(sentinel ckquorum "$group") || refuse "too few sentinels are up: $reply"
+	reply=$(sentinel failover "$group does not exist")
+	case $reply in *"No such master"*) ;; *) refuse "the sentinel would refuse a failover: $reply" ;; esac
+
+	# A paused master does not answer the sentinels, so the pause must end well before they take it for down.
+	down_after=$(echo "$about" | list_field down-after-milliseconds)
+	pause=$((down_after * 3 / 5))
+	[ "$pause" -le 10000 ] || pause=10000
+	[ "$pause" -ge 1500 ] || refuse "down-after-milliseconds is $down_after, which leaves no time for a pause; raise it to 2500 or more"
+}
+
+check_master() {
+	reply=$(master role) || refuse "cannot use the master $master_host:$master_port: ${reply:-no answer}"
+	[ "$(echo "$reply" | head -n 1)" = master ] || refuse "$master_host:$master_port is no master"
+	# The server checks the commands as it queues them. None is executed, and none would do anything.
+	reply=$(printf '%s\n' multi 'client pause 0 write' 'client unpause' 'client kill addr 0.0.0.0:0' 'replicaof no one' time discard | master)
+	[ "$(echo "$reply" | grep -c '^QUEUED')" = 5 ] ||
+		refuse "the master would refuse a command of this script: $(echo "$reply" | grep -v -e '^QUEUED' -e '^OK' | head -n 1)"
+	reply=$(master client pause 0 write) || refuse "the master cannot pause its writes: $reply"
+}
+
+has_master_password() { [ -n "$(server "$1" "$2" config get masterauth | sed -n 2p)" ]; }
+
+# check_replicas sets replicas to those that the sentinel may promote, each as HOST,PORT.
+check_replicas() {
+	reply=$(sentinel replicas "$group") || refuse "the sentinel does not list the replicas: $reply"
+	replicas=$(echo "$reply" | awk '
+		NR % 2 == 0 { field[key] = $0 }
+		NR % 2 == 0 && key == "slave-priority" && $0 != 0 && field["flags"] !~ /s_down/ { print field["ip"] "," field["port"] }
+		{ key = $0 }')
+	[ "$(echo "$reply" | grep -c -x slave-priority)" = "$(echo "$about" | list_field num-slaves)" ] ||
+		refuse "the sentinel hides a replica that it might promote; set replica-announced yes on it"
+	[ -n "$replicas" ] || refuse "the group has no replica that could be promoted"
+	for replica in $replicas; do
+		host=${replica%,*} port=${replica#*,}
+		reply=$(server "$host" "$port" info replication) || refuse "cannot use the replica $host:$port: ${reply:-no answer}"
+		[ "$(echo "$reply" | info_field master_link_status)" = up ] || refuse "the replica $host:$port is not in sync yet"
+		if has_master_password "$host" "$port" && ! has_master_password "$master_host" "$master_port"; then
+			refuse "the master could not follow its successor; set masterauth on it, as on its replicas"
+		fi
+	done
+}
+
+check_lock() {
+	reply=$(redlock check --json 2>&1) || refuse "not all nodes vote; run redlock check, with the clients' REDLOCK_ variables"
+	case $reply in *"/$group\""* | *"/$group?"*) ;; *) refuse "REDLOCK_NODES does not list the sentinels of $group" ;; esac
+}
+
+# await_replicas waits until every replica that may be promoted has all that the paused master has written.
+await_replicas() {
+	offset=$(master info replication | info_field master_repl_offset)
+	for replica in $replicas; do
+		host=${replica%,*} port=${replica#*,}
+		until [ "$(server "$host" "$port" info replication | info_field slave_repl_offset)" -ge "$offset" ] 2>/dev/null; do
+			is_before $((paused_at + pause / 3)) || refuse "the replica $host:$port has not caught up in time; try again when the load is lower"
+			sleep 0.02
+		done
+	done
+	is_before $((paused_at + pause / 2)) || refuse "too little of the pause is left; try again from a nearer host"
+}
+
+# order_failover [OPTION] goes on unless the sentinel has refused. Without an answer it may have begun all the same.
+order_failover() {
+	trap '' HUP INT TERM # from here on, finishing is quicker than stopping
+	reply=$(sentinel failover "$group" "$@") || case $reply in
+		ERR\ * | NO[A-Z]* | INPROG* | DENIED*) refuse "the sentinel refused: $reply" ;;
+		*) say "warning: the sentinel did not answer the order" ;;
+	esac
+}
+
+# await_promotion sets host and port to the replica that has become a master. It goes on after the pause, since the old master
+# then takes writes that are lost.
+await_promotion() {
+	deadline=$(($(date +%s) + pause / 1000 + 5))
+	while [ "$(date +%s)" -lt "$deadline" ]; do
+		for replica in $replicas; do
+			host=${replica%,*} port=${replica#*,}
+			[ "$(server "$host" "$port" role | head -n 1)" != master ] || return 0
+		done
+		sleep 0.02
+	done
+	give_up "no replica was promoted; if the sentinel still promotes one, locks wait for their usual quarantine"
+}
+
+# demote does what the sentinels would do only seconds later, and without the pause.
+demote() {
+	reply=$(master replicaof "$host" "$port") || give_up "the old master did not step down, which is left to the sentinels: $reply"
+	is_before $((paused_at + pause)) || say "warning: the pause may have ended before the old master stepped down, so its last writes may be lost"
+	master client kill type normal >/dev/null
+	master client kill type pubsub >/dev/null
+}
+
+unpause() { master client unpause >/dev/null || say "warning: the pause could not be ended, and ends by itself within $pause ms"; }
+
+hand_over() {
+	patience=1
+	trap unpause EXIT
+	paused_at=$(now)
+	reply=$(master client pause "$pause" write) || refuse "the master did not pause: $reply"
+	await_replicas
+	order_failover
+	await_promotion
+	demote
+	unpause
+	trap - EXIT
+	patience=5
+	reply=$(master config rewrite) || case $reply in
+		*"without a config file"*) ;;
+		*) say "warning: the old master would restart as a master, until the sentinels correct that: $reply" ;;
+	esac
+}
+
+has_new_master() {
+	named=$(sentinel get-master-addr-by-name "$group") && [ "$(echo "$named" | xargs)" != "$master_host $master_port" ] &&
+		[ "$(master role | head -n 1)" != master ]
+}
+
+await_votes() {
+	trap 'give_up "interrupted; the failover goes on, and the next lock or redlock check --seal --no-defaults ends its pause"' HUP INT TERM
+	deadline=$(($(date +%s) + ${VOTE_WAIT:-120}))
+	until has_new_master; do
+		[ "$(date +%s)" -lt "$deadline" ] || give_up "the sentinel names no new master, so it has abandoned the failover or stopped; see SENTINEL MASTER $group on the others"
+		sleep 0.1
+	done
+	until reply=$(redlock check --seal --no-defaults 2>&1 && redlock check 2>&1); do
+		[ "$(date +%s)" -lt "$deadline" ] || give_up "the group does not vote yet: $reply"
+		sleep 0.2
+	done
+}
+
+[ $# = 3 ] || refuse "usage: planned-failover.sh SENTINEL-HOST SENTINEL-PORT GROUP"
+sentinel_host=$1 sentinel_port=$2 group=$3
+case ${VOTE_WAIT:-120} in *[!0-9]* | 0?*) refuse "VOTE_WAIT must be a number of seconds" ;; esac
+for program in timeout redlock; do
+	command -v "$program" >/dev/null || refuse "$program is not in PATH"
+done
+trap 'refuse interrupted' HUP INT TERM
+check_group
+check_master
+check_replicas
+check_lock
+# The short pause needs a seal that knows the master's present replication ID, which an idle deployment may lack.
+reply=$(redlock check --seal --no-defaults 2>&1) || refuse "$reply"
+
+if sentinel help | grep -q COORDINATED; then # the servers pause and hand over by themselves
+	order_failover coordinated
+else
+	hand_over
+fi
+await_votes
+echo "$group votes again; its master is $(echo "$named" | xargs | sed 's/ / port /'), and the old one may be stopped"
