@@ -80,8 +80,14 @@ func scenarioEvictedAndBack(t *testing.T) string {
 	return playPause(t, node.Sentinel, func(s *shard) *redlock.Locker {
 		s.b.TakeOver(s.early)
 		s.goesOn(s.b, 2)
+		s.a.SetMaxMemory(1<<20, "allkeys-lru")
+		rival := s.client(s.a, 1)
+		rival.Check(s.t.Context()) // it follows a without a gap, so only the epoch shows the master in between
+		s.sentinels.Names(0, 3).Now()
+		_, err := locktest.NodesOf(rival).Groups[0].Master(0)
+		require.NoError(s.t, err)
 		s.evicts(s.a, "other")
-		return s.client(s.a, 3)
+		return rival
 	})
 }
 
