@@ -77,7 +77,7 @@ func TestReadmeProgram(t *testing.T) {
 			plainClient, fmt.Sprintf(`redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "mymaster", SentinelAddrs: %#v})`, group.Addrs()),
 			"\t})\n", "\t}, " + readmeCode(t, "a TTL of your own") + ")\n",
 			`"log"`, `"log"; "time"`,
-		}, 24 * time.Second},
+		}, 12 * time.Second}, // the rest of the long quarantine has passed since the group's start
 	}
 	dir := t.TempDir()
 	script := offline + "go mod init example.org/first\n" + changed(t, shellBlocks(page(t, "README.md"))[0].lines, "/path/to/checkout", "'"+checkout(t)+"'")

@@ -156,7 +156,7 @@ func (p *duo) failover(data memnode.Snapshot) {
 	heir.Promote()
 	old.Demote()
 	p.epoch++
-	p.Names(p.master, p.epoch)
+	p.Names(p.master, p.epoch).Now()
 }
 
 // turns are two clients that take a name in turn, for 200 ms each.
