@@ -379,6 +379,11 @@ func TestPlannedFailoverWithPasswordsAndTLS(t *testing.T) {
 		"REDIS_CLI="+cli, "SENTINEL_CLI="+cli, "REDIS_PASSWORD_FILE="+passwords[0], "SENTINEL_PASSWORD_FILE="+passwords[1])
 	g := &plannedGroup{&redisproc.Group{Name: "main"}, t, h, "127.0.0.1:" + ports[2]}
 	g.seal("rediss+sentinel://" + g.sentinel + "/main")
+	require.EventuallyWithT(t, func(c *assert.CollectT) { // the sentinel may have started before the master listened
+		out, err := h.run(t, fmt.Sprintf("REDISCLI_AUTH=%s %s -p %s sentinel master main", sentinelSecret, cli, ports[2]))
+		require.NoError(c, err, out)
+		require.Contains(c, out, "flags\nmaster\n")
+	}, redisproc.Patience, 100*time.Millisecond)
 
 	code, out := g.failOver("REDIS_PASSWORD_FILE=" + passwords[1])
 	require.Equal(t, notOrdered, code, out)
