@@ -79,6 +79,7 @@ func (l *link) read() {
 		}
 		n, err := l.src.Read(buf[:min(room, len(buf))])
 		if n > 0 {
+			l.awaitGate(buf[:n])
 			l.push(chunk{data: bytes.Clone(buf[:n])})
 		}
 		switch {
