@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
@@ -60,6 +61,11 @@ func Run(ctx context.Context, c Config) (Result, error) {
 func attack(ctx context.Context, c Config, storm func(context.Context, *run)) (Result, error) {
 	if err := c.withDefaults().check(); err != nil {
 		return Result{}, err
+	}
+	if c.replicated() {
+		if err := redisproc.CheckFailovers(ctx); err != nil {
+			return Result{}, fmt.Errorf("chaos: %w", err)
+		}
 	}
 	if err := prepareDir(c.Dir); err != nil {
 		return Result{}, fmt.Errorf("chaos: the history cannot be saved in %s: %w", c.Dir, err)

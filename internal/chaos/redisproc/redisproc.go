@@ -189,6 +189,16 @@ func (s *Server) start(ctx context.Context, more ...string) error {
 	return nil
 }
 
+// CheckFailovers returns an error if redis-server is too old for a [Group] or a [Cluster], which need SENTINEL DEBUG and
+// cluster-port.
+func CheckFailovers(ctx context.Context) error {
+	path, err := Find()
+	if err == nil && old(ctx, path) {
+		return fmt.Errorf("self-hosted servers that fail over need Redis 7 or newer, and %s is older; put a newer one first in PATH, or test on plain servers", path)
+	}
+	return err
+}
+
 // old reports whether a server is Redis 5 or 6, which has DEBUG as it is and refuses to start
 // with an option that it does not know.
 func old(ctx context.Context, path string) bool {
