@@ -37,7 +37,7 @@ func runShellUnderChaos(t *testing.T, lines string) {
 func runJudge(t *testing.T, lines string) {
 	t.Helper()
 	dir := t.TempDir()
-	write(t, dir+"/work.log", "job web1.1 7\njob web1.1 7\njob web2.1 8\njob web2.1 8\n")
+	write(t, dir+"/work.log", strings.Repeat("job web1.1 7\n", 3)+strings.Repeat("job web2.1 8\n", 3))
 	require.Contains(t, sh(t, withRedlock(t), dir, lines), "no violation")
 }
 

@@ -125,6 +125,9 @@ func (r *run) awaitHolder(ctx context.Context) (worklog.Hold, error) {
 	return worklog.Hold{}, r.fleet.blame(fmt.Sprintf("the program never locked: it wrote no line to $CHAOS_LOG within %.0f s%s", patience.Seconds(), r.circumstance()))
 }
 
+// sparseLog is why a log shows nothing whose holds have a line at their start and one at their end.
+const sparseLog = "holds of two lines cannot show two holders, since the last line of a hold is ignored; write a line at each step of the work"
+
 // judgeLog ends the clients and judges their work log. Only the rules that all locks share apply: no key is read, and
 // the time without a holder is not limited. A violation stands even if the program has failed afterwards.
 func (r *run) judgeLog(ctx context.Context, quiet judge.Window) (Result, error) {
@@ -137,6 +140,9 @@ func (r *run) judgeLog(ctx context.Context, quiet judge.Window) (Result, error) 
 	out := r.describe(log.History(), v, quiet, r.clock.now()-r.began)
 	if !hasPassed(out.History) {
 		out.showsNothing("the lock never passed from one client to another; pass a longer --for, and let a copy pause between its holds")
+	}
+	if !log.CouldShowOverlap() {
+		out.showsNothing(sparseLog)
 	}
 	out.files = r.evidence()
 	return out, nil

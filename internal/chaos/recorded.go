@@ -14,7 +14,7 @@ import (
 func Judge(recorded io.Reader) (Result, error) {
 	out := Result{Verdict: Clean, Profile: Assume, NodeNames: []string{}, Faults: []FaultRecord{}, FaultCounts: map[Kind]int{}}
 	in := bufio.NewReader(recorded)
-	span := worklog.Seconds
+	span, isSparse := worklog.Seconds, false
 	if start, _ := in.Peek(2); bytes.Equal(start, []byte(`{"`)) {
 		h, err := judge.Read(in)
 		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) { // a process that is killed leaves a torn line
@@ -26,7 +26,7 @@ func Judge(recorded io.Reader) (Result, error) {
 		if err != nil {
 			return Result{}, err
 		}
-		span = worklog.Lines
+		span, isSparse = worklog.Lines, !log.CouldShowOverlap()
 		out.History, out.Judged, out.FromLog, out.Untimed = log.History(), log.Judge(span), true, true
 	}
 	v := out.Judged
@@ -40,6 +40,8 @@ func Judge(recorded io.Reader) (Result, error) {
 		out.showsNothing("the file has no hold of two lines or more")
 	case !hasPassed(out.History):
 		out.showsNothing("no lock passed from one client to another; the client is the part of HOLD before its last dot")
+	case isSparse:
+		out.showsNothing(sparseLog)
 	}
 	return out, nil
 }

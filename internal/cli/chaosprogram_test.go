@@ -201,6 +201,8 @@ func TestChaosJudgesAFile(t *testing.T) {
 		"j a.1\nj a.1\nj b.1\nj b.1\nj a.1\n":                                {0, "no violation"},
 		"j a.1\nj a.1\nj b.1\nj b.1\nj a.1\nj a.1\n":                         {1, "two holders of \"j\"\n  lines 1 to 5  a holds \"j\"\n  lines 3 to 3  b holds \"j\"\n"},
 		"j a.1 2\nj a.1 2\nj \x1b.1 1\nj \x1b.1 1\n":                         {1, `\x1b holds "j" with the fencing token 1`},
+		"j a.1\nj b.1\nj b.1\nj a.1\n":                                       {1, "NOTHING SHOWN: holds of two lines cannot show two holders"},
+		"10:00:00 j a.1\n":                                                   {1, "write nothing before LOCK, such as a time"},
 		"j a.1\nj a.1\nj a.2\nj a.2\n":                                       {1, "NOTHING SHOWN: no lock passed"},
 		`{"c":"a","k":"acquire","n":"j","t":"x","s":0,"e":1,"o":"ok","u":9}`: {1, "NOTHING SHOWN: no lock passed"},
 		"": {1, "NOTHING SHOWN: the file has no hold"},
@@ -282,4 +284,14 @@ func TestChaosSaysThatKeysMayBeLeft(t *testing.T) {
 	r := run(t, []string{"TMPDIR=" + t.TempDir()}, "--nodes", server.Addr(), "chaos", "--scenario", "pause", "--",
 		"sh", "-c", "redis-cli -u redis://"+server.Addr()+" acl setuser default -scan")
 	require.Regexp(t, `notice: keys with the prefix chaos-\w+: may be left on `+server.Addr(), r.err)
+}
+
+func TestChaosNamesTheRedisThatAFailoverNeeds(t *testing.T) {
+	dir := t.TempDir()
+	testmain.WriteProgram(t, filepath.Join(dir, "redis-server"), "#!/bin/sh\necho 'Redis server v=6.0.16 sha=00000000:0'\n")
+	for _, as := range []string{"sentinel", "cluster", "endpoint"} {
+		r := run(t, []string{"PATH=" + dir}, "chaos", "--as", as, "--scenario", "failover")
+		require.Equal(t, 1, r.code)
+		require.Contains(t, r.err, "need Redis 7 or newer")
+	}
 }

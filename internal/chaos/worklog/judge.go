@@ -39,6 +39,24 @@ func (l *Log) Judge(span Span) judge.Verdict {
 	return v
 }
 
+// CouldShowOverlap reports whether some lock has passed from one client to another, and one of those two holds [Hold.Spans].
+// Any other log passes whatever the lock does.
+func (l *Log) CouldShowOverlap() bool {
+	last := make(map[string]Hold)
+	for _, h := range l.holds {
+		if !h.Counts() {
+			continue
+		}
+		earlier, wasHeld := last[h.Lock]
+		hasPassed := wasHeld && earlier.Client != h.Client
+		if hasPassed && (earlier.Spans() || h.Spans()) {
+			return true
+		}
+		last[h.Lock] = h
+	}
+	return false
+}
+
 // explain words a violation for a log, which knows nothing of leases and releases.
 func (l *Log) explain(v *judge.Violation, span Span) string {
 	holdOf := func(o judge.Op) Hold { return l.holds[l.index[holdKey{o.Name, o.Token}]] }

@@ -25,6 +25,9 @@ type Hold struct {
 // Counts reports whether the hold has a line that is not its last.
 func (h Hold) Counts() bool { return h.Lines > 1 }
 
+// Spans reports whether the hold has two lines that count, so that the line of another hold could lie between them.
+func (h Hold) Spans() bool { return h.Lines > 2 }
+
 // Log is the holds of one file. The zero Log is empty.
 type Log struct {
 	// Clients are the names of which a HOLD must begin with one, and a dot. If there are none, any HOLD is accepted, and
@@ -79,7 +82,8 @@ func (l *Log) add(line string, at time.Duration) error {
 	if len(words) == 3 {
 		var err error
 		if fence, err = strconv.ParseUint(words[2], 10, 64); err != nil {
-			return errors.New("is not LOCK HOLD [FENCING-TOKEN]: the third word must be a whole number from 0 to 2^64-1")
+			return errors.New("is not LOCK HOLD [FENCING-TOKEN]: the third word must be a whole number from 0 to 2^64-1; " +
+				"write nothing before LOCK, such as a time, and each line with one unbuffered write")
 		}
 	}
 	key := holdKey{words[0], words[1]}

@@ -46,6 +46,13 @@ func TestHoldsThatInterleaveAreTwoHolders(t *testing.T) {
 		read(t, ofHolds("aabbaa")).Judge(Lines).Violations[0].Text)
 }
 
+func TestOnlyHoldsOfThreeLinesCouldShowAnOverlap(t *testing.T) {
+	for letters, could := range map[string]bool{"aaabbb": true, "aaabb": true, "aabbb": true, "abba": false, "aabbcc": false, "aaaa": false, "aaab": false} {
+		require.Equal(t, could, read(t, ofHolds(letters)).CouldShowOverlap(), letters)
+	}
+	require.False(t, read(t, ofHolds("abba")+strings.Repeat("other a.1\n", 3)).CouldShowOverlap(), "the long hold is of another lock")
+}
+
 func TestFencingTokensMustIncrease(t *testing.T) {
 	for tokens, rules := range map[[2]int][]string{{1, 2}: nil, {2, 1}: {judge.RuleFence}, {2, 2}: {judge.RuleFence}, {2, 0}: nil, {0, 0}: nil} {
 		text := strings.Repeat(fmt.Sprintln("job a.1", tokens[0]), 2) + strings.Repeat(fmt.Sprintln("job b.1", tokens[1]), 2)
