@@ -94,7 +94,8 @@ func TestScenarios(t *testing.T) {
 	}{
 		{"--self-hosted 3 --scenario all", 0, map[string]chaos.Verdict{
 			"long-work": clean, "pause": clean, "cut-off": clean, "crash": clean, "restart": clean, "restart-aof": clean,
-			"eviction": clean, "clock-jump": violated, "delete-key": violated,
+			"eviction": clean, "clock-jump": violated, "delete-key": violated, "late-release": clean, "late-reply": clean, "lost-reply": clean,
+			"minority-holder": clean, "minority-waiter": clean, "stall-acquire": clean, "crash-acquire": clean, "stall-release": clean, "crash-release": clean,
 		}},
 		{"--self-hosted 1 --scenario delete-key", 1, map[string]chaos.Verdict{"delete-key": violated}},
 		{"--self-hosted 1 --as sentinel --scenario failover", 0, map[string]chaos.Verdict{"failover": clean}},
@@ -104,6 +105,7 @@ func TestScenarios(t *testing.T) {
 		{"--self-hosted 3 --scenario long-work,pause,cut-off -- PEERS wrong-context", 1, map[string]chaos.Verdict{"long-work": clean, "pause": violated, "cut-off": violated}},
 		{"--self-hosted 1 --scenario long-work -- PEERS no-renewal", 1, map[string]chaos.Verdict{"long-work": violated}},
 		{"--self-hosted 3 --scenario restart,restart-aof,eviction -- PEERS redsync", 1, map[string]chaos.Verdict{"restart": violated, "restart-aof": clean, "eviction": violated}},
+		{"--self-hosted 1 --scenario restart,restart-aof,eviction -- PEERS rueidislock", 1, map[string]chaos.Verdict{"restart": violated, "restart-aof": clean, "eviction": violated}},
 	} {
 		t.Run(c.args, func(t *testing.T) {
 			t.Parallel() // they mostly wait

@@ -129,9 +129,25 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 	}
 	out, err := play(ctx, r)
 	if failure, is := errtype.As[*ProgramError](err); is {
-		return out, r.complete(failure)
+		return r.salvage(r.complete(failure))
 	}
 	return out, err
+}
+
+// salvage ends a test whose clients have failed under the random faults. The scenarios before these keep their results.
+func (r *run) salvage(failure *ProgramError) (Result, error) {
+	switch {
+	case r.witness == nil:
+		return Result{}, failure
+	case len(r.table) == 0:
+		files := r.evidence()
+		return Result{}, r.c.giveUp(failure, len(r.witness.holds()) > 0, files)
+	}
+	out := r.judgeLines(judge.Window{}, nil)
+	if out.Verdict != Violated {
+		out.Verdict, out.Reason = Nothing, "under the random faults, "+failure.summary()
+	}
+	return r.c.conclude(out, r.table)
 }
 
 // play is the run under random faults, from the first client to the verdict.

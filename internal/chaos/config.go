@@ -70,6 +70,7 @@ type Config struct {
 	Notice func(text string)
 
 	scenario *scenario // that this run plays; nil for random faults
+	onHold   func()    // is called when the scenario's first hold has begun
 	members  int       // of a user's nodes, once their Clusters have been looked up
 	noClocks bool      // of servers cannot be set here
 }

@@ -38,9 +38,11 @@ type crew interface {
 	close() error
 }
 
-// sides is how many sets of proxies lead to a server. Client i uses set i%sides, so a fault can cut off some clients
-// while the others go on.
+// sides is how many sets of proxies lead to a server, so that a fault can cut off some clients while the others go on.
 const sides = 2
+
+// sideOf returns the set of proxies that a client uses.
+func sideOf(client int) int { return client % sides }
 
 // ways are the proxies of a member, for each side by the address that clients know.
 type ways [sides]map[string]*faultproxy.Proxy

@@ -1,12 +1,15 @@
 package chaos
 
 import (
+	"cmp"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
 func inSeconds(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
@@ -17,44 +20,74 @@ func holdOf(id string, from, to float64) worklog.Hold {
 
 // attemptOf has a TTL of 10 s, and a fault from 0 to ended that was aimed at the first of the holds.
 func attemptOf(kind Kind, ended float64, holds ...worklog.Hold) *attempt {
-	a := &attempt{ttl: 10 * time.Second, fault: kind, onNodes: kind == KillEmpty, first: holds[0], ended: inSeconds(ended)}
+	a := &attempt{ttl: 10 * time.Second, fault: kind, first: holds[0], ended: inSeconds(ended)}
 	a.update(holds)
 	return a
 }
 
-func TestAnAttemptWithoutAViolationIsWeighed(t *testing.T) {
+// endingOf names what a script's error makes of an attempt.
+func endingOf(err error) string {
+	doubt, isInDoubt := errtype.As[*unshownError](err)
+	switch {
+	case !isInDoubt:
+		return "pass"
+	case doubt.isBadLuck:
+		return "repeat"
+	}
+	return "nothing"
+}
+
+func TestAHolderThatWasHinderedMustHaveLostALongHold(t *testing.T) {
+	twoLines := holdOf("b.1", 10, 30)
+	twoLines.Proven = twoLines.First
 	for name, c := range map[string]struct {
-		a       *attempt
-		verdict Verdict
-		repeat  bool
+		holds   []worklog.Hold
+		ending  string
 		without float64
 	}{
-		"the holder went on":                   {attemptOf(KillEmpty, 1, holdOf("a.1", 0, 20), holdOf("b.1", 20.5, 24)), Clean, false, 0.5},
-		"the lock stayed closed":               {attemptOf(KillEmpty, 1, holdOf("a.1", 0, 3), holdOf("b.1", 13, 22)), Clean, false, 10},
-		"the holder stopped just in time":      {attemptOf(KillEmpty, 1, holdOf("a.1", 0, 1), holdOf("b.1", 2, 11)), Clean, true, 1},
-		"a renewal came before the fault":      {attemptOf(KillEmpty, 5, holdOf("a.1", 0, 20), holdOf("b.1", 20, 24)), Clean, true, 0},
-		"the hold ended before the fault":      {attemptOf(KillEmpty, 5, holdOf("a.1", 0, 3), holdOf("b.1", 5, 14)), Nothing, true, 2},
-		"its TTL outlasts the pause":           {attemptOf(PauseClient, 15, holdOf("a.1", 0, 20), holdOf("b.1", 20, 24)), Nothing, true, 0},
-		"it stops instead of renewing":         {attemptOf("", 0.1, holdOf("a.1", 0, 7), holdOf("b.1", 7, 14)), Clean, false, 0},
-		"its key expired only after the pause": {attemptOf(PauseClient, 15, holdOf("a.1", 0, 0.1), holdOf("b.1", 17, 24)), Nothing, true, 16.9},
-		"only the pause made a hold long":      {attemptOf(PauseClient, 15, holdOf("a.1", 0, 15), holdOf("b.1", 10, 11)), Nothing, true, 0},
-		"a late fault freed the lock early":    {attemptOf(KillEmpty, 4, holdOf("a.1", 0, 4.2), holdOf("b.1", 5, 14)), Nothing, true, 0.8},
-		"all holds are short":                  {attemptOf(PauseClient, 15, holdOf("a.1", 0, 0.5), holdOf("b.1", 10, 11)), Nothing, true, 9.5},
-		"a crash ends a hold, as it should":    {attemptOf(KillClient, 0.1, holdOf("a.1", 0, 0.1), holdOf("b.1", 5.1, 14)), Clean, false, 5},
+		"the rival came after a TTL":           {[]worklog.Hold{holdOf("a.1", 0, 0.1), holdOf("b.1", 10.1, 19)}, "pass", 10},
+		"its TTL outlasts the pause":           {[]worklog.Hold{holdOf("a.1", 0, 20), holdOf("b.1", 20, 26)}, "repeat", 0},
+		"its key expired only after the pause": {[]worklog.Hold{holdOf("a.1", 0, 0.1), holdOf("b.1", 17, 24)}, "repeat", 16.9},
+		"only the pause made a hold long":      {[]worklog.Hold{holdOf("a.1", 0, 15), holdOf("b.1", 10, 11)}, "nothing", 0},
+		"all holds are short":                  {[]worklog.Hold{holdOf("a.1", 0, 0.5), holdOf("b.1", 10, 11)}, "nothing", 9.5},
+		"only a last line made a hold long":    {[]worklog.Hold{holdOf("a.1", 0, 0.5), twoLines}, "nothing", 9.5},
 	} {
-		out := Result{Verdict: Clean}
-		out.weigh(c.a, "")
-		require.Equal(t, c.verdict, out.Verdict, name)
-		require.Equal(t, c.repeat, out.mayRepeat, name)
-		require.InDelta(t, c.without, *out.withoutHolder, 0.001, name)
+		a := attemptOf(PauseClient, 15, c.holds...)
+		require.Equal(t, c.ending, endingOf(cmp.Or(a.checkLongHold(), a.checkLoss())), name)
+		without, _ := a.withoutHolder()
+		require.InDelta(t, c.without, without.Seconds(), 0.001, name)
 	}
 }
 
 func TestAScenarioWhoseFaultFailedShowsNothing(t *testing.T) {
 	out := Result{Verdict: Clean, Faults: []FaultRecord{{Kind: KillEmpty, Node: "n", Error: "no"}}}
-	out.weigh(attemptOf(KillEmpty, 1, holdOf("a.1", 0, 20), holdOf("b.1", 20, 24)), "")
+	(&stage{attempt: *attemptOf(KillEmpty, 1, holdOf("a.1", 0, 20), holdOf("b.1", 20, 24))}).weigh(&out, nil)
 	require.Equal(t, Nothing, out.Verdict)
 	require.Equal(t, "kill_restart_empty of n failed: no", out.Reason)
+	require.True(t, out.mayRepeat)
+}
+
+func TestOnlyALostKeyExcusesAViolation(t *testing.T) {
+	causeOf := func(name string, c Config, violated float64) Cause {
+		c.scenario = scenarios[slices.Index(ScenarioNames(), name)]
+		return (&stage{attempt: attempt{began: inSeconds(20)}, r: &run{c: c}}).causeOf(inSeconds(violated))
+	}
+	program := Config{Program: []string{"worker"}}
+	require.Equal(t, PlainLock, causeOf("restart", program, 21))
+	require.Equal(t, Bug, causeOf("restart", program, 10), "the server had not restarted yet")
+	require.Equal(t, Bug, causeOf("restart-aof", program, 21))
+	require.Equal(t, Bug, causeOf("restart", Config{}, 21), "redlock promises more")
+	require.Equal(t, PlainLock, causeOf("restart", Config{BestEffort: true}, 21))
+	require.Equal(t, PlainLock, causeOf("delete-key", Config{}, 21))
+}
+
+func TestAScenarioThatDoesNotApplyCountsOnlyByName(t *testing.T) {
+	for isNamed, want := range map[bool]Verdict{true: Nothing, false: NotRun} {
+		row := Row{Counts: true, run: Result{Verdict: Nothing, isUnfit: true}}
+		require.NoError(t, row.fill(isNamed))
+		require.Equal(t, want, row.Verdict)
+		require.Equal(t, isNamed, row.Counts)
+	}
 }
 
 func TestAnAttemptIsWatchedUntilBothCouldWrite(t *testing.T) {

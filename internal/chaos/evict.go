@@ -92,13 +92,10 @@ var (
 	ownKey = regexp.MustCompile(`^redlock:(.|seal|quarantine):`)
 )
 
-// missed returns why the eviction shows nothing about a lock, or "". A program chooses its keys, so any key may be the
-// lock's, unless some contain the lock's name. No server may have kept the key, since a quorum can do without the others.
+// missed returns why the eviction shows nothing about a lock, or "". No server may have kept the key, since a quorum can
+// do without the others.
 func (e eviction) missed(lock string) string {
-	keys := slices.DeleteFunc(slices.Clone(e.before), ownKey.MatchString)
-	if named := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return !strings.Contains(key, lock) }); len(named) > 0 {
-		keys = named
-	}
+	keys := namesOfLock(lock, e.before)
 	if slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(e.gone, key) && !slices.Contains(e.kept, key) }) {
 		return ""
 	}

@@ -21,7 +21,9 @@ func (r *run) hit(ctx context.Context, f *Fault, i int) error {
 	case KillClient:
 		return r.fleet.replace(i)
 	case CutClient:
-		r.field.cutSide(i%sides, silence)
+		r.field.cutSide(sideOf(i), silence)
+		return nil
+	case HoldRequest:
 		return nil
 	}
 	m := r.field.members[i]
@@ -108,7 +110,7 @@ func (m *member) cross(f *Fault) {
 		}
 	}
 	if f.OneSide {
-		m.ways.onSide(f.Client%sides, set)
+		m.ways.onSide(sideOf(f.Client), set)
 	} else {
 		m.ways.each(set)
 	}
@@ -128,9 +130,9 @@ func (r *run) undo(ctx context.Context, f *Fault, i int) error {
 		r.fleet.resume(i)
 		return nil
 	case f.Kind == CutClient:
-		r.field.cutSide(i%sides, faultproxy.Fault{})
+		r.field.cutSide(sideOf(i), faultproxy.Fault{})
 		return nil
-	case f.Kind == KillClient, f.Kind.ordinary():
+	case f.Kind == KillClient, f.Kind == HoldRequest, f.Kind.ordinary():
 		return nil
 	}
 	m := r.field.members[i]

@@ -77,9 +77,10 @@ const (
 
 // What only scenarios do.
 const (
-	CutClient     Kind = "client_cut_off"   // nothing passes between a client and any node
-	StallReplicas Kind = "replicas_stalled" // CLIENT PAUSE WRITE of a vote's replicas, until ReplaceMaster
-	ReplaceMaster Kind = "master_replaced"  // SIGKILL of a vote's master, and a promotion at once
+	CutClient     Kind = "client_cut_off"    // nothing passes between a client and any node
+	HoldRequest   Kind = "request_held_back" // one request of a client comes late; a trap does that
+	StallReplicas Kind = "replicas_stalled"  // CLIENT PAUSE WRITE of a vote's replicas, until ReplaceMaster
+	ReplaceMaster Kind = "master_replaced"   // SIGKILL of a vote's master, and a promotion at once
 )
 
 // What no lock is made for: only of the profiles beyond, and of two scenarios.
@@ -313,6 +314,7 @@ var says = map[Kind]string{
 	PauseClient:     "a client process is paused (SIGSTOP)",
 	KillClient:      "a client process is killed, and another one started in its place",
 	CutClient:       "a client process reaches no node",
+	HoldRequest:     "a request is held back until the end of the fault",
 	StallReplicas:   "the replicas stop applying their master's writes",
 	ReplaceMaster:   "the master is killed, and a replica that lacks its latest writes is promoted",
 	DeleteKeys:      "the locks' keys are deleted",

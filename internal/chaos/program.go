@@ -36,6 +36,17 @@ func (e *ProgramError) Error() string {
 	return fmt.Sprintf("%s; the output of %s ends with:\n%s", text, e.Client, e.Output)
 }
 
+// summary is the error in one line, for the row of its scenario.
+func (e *ProgramError) summary() string { return e.Problem + e.lastWords() }
+
+// lastWords returns the last line of the output, as the end of a sentence, or "".
+func (e *ProgramError) lastWords() string {
+	if e.Output == "" {
+		return ""
+	}
+	return fmt.Sprintf("; %s printed last: %.200s", e.Client, e.Output[strings.LastIndexByte(e.Output, '\n')+1:])
+}
+
 func (f *fleet) programError(p *process, problem string) *ProgramError {
 	return &ProgramError{Scenario: f.r.c.scenarioName(), Problem: problem, Client: p.name, Output: p.wrote.end(f.r.field.secrets)}
 }
@@ -50,25 +61,25 @@ func (f *fleet) blame(problem string) *ProgramError {
 	return &ProgramError{Scenario: f.r.c.scenarioName(), Problem: problem}
 }
 
-// complete ends the clients, and adds what they had printed but was not read yet. It keeps their output if that was asked for.
-func (r *run) complete(failure *ProgramError) error {
+// complete ends the clients, and adds what they had printed but was not read yet.
+func (r *run) complete(failure *ProgramError) *ProgramError {
 	r.fleet.killAll()
 	if failure.Client == "" {
-		failure = r.fleet.blame(failure.Problem)
+		return r.fleet.blame(failure.Problem)
 	}
-	if r.c.Dir == "" || r.witness == nil {
-		return failure
-	}
-	return errors.Join(failure, writeFiles(r.c.Dir, r.evidence()))
+	return failure
 }
 
-// lastWords returns the last line that a client has printed, as the end of a sentence, or "".
-func (f *fleet) lastWords() string {
-	e := f.blame("")
-	if e.Output == "" {
-		return ""
+// giveUp returns the error of a test that has no verdict. It keeps the clients' files if that was asked for.
+func (c Config) giveUp(failure *ProgramError, hasLocked bool, files map[string][]byte) error {
+	hasList := c.Nodes > 1 && c.Deployment != Cluster
+	if c.Program != nil && hasList && !hasLocked {
+		failure.Problem += fmt.Sprintf("; $REDLOCK_NODES has %d addresses, so pass --self-hosted 1 if the program takes only one", c.Nodes)
 	}
-	return fmt.Sprintf("; %s printed last: %.200s", e.Client, e.Output[strings.LastIndexByte(e.Output, '\n')+1:])
+	if c.Dir == "" {
+		return failure
+	}
+	return errors.Join(failure, writeFiles(c.Dir, files))
 }
 
 // copyOfProgram prepares a process of the user's program. Its environment is all that it is told.
@@ -128,14 +139,23 @@ func (r *run) awaitHolder(ctx context.Context) (worklog.Hold, error) {
 // sparseLog is why a log shows nothing whose holds have a line at their start and one at their end.
 const sparseLog = "holds of two lines cannot show two holders, since the last line of a hold is ignored; write a line at each step of the work"
 
-// judgeLog ends the clients and judges their work log. Only the rules that all locks share apply: no key is read, and
-// the time without a holder is not limited. A violation stands even if the program has failed afterwards.
+// judgeLog is judgeLines for random faults. A violation stands even if the program has failed afterwards.
 func (r *run) judgeLog(ctx context.Context, quiet judge.Window) (Result, error) {
+	out := r.judgeLines(quiet, nil)
+	if err := r.stopped(ctx); err != nil && (out.Verdict != Violated || !isProgramError(err)) {
+		return Result{}, err
+	}
+	return out, nil
+}
+
+// judgeLines ends the clients and judges their work log, by the rules that all locks share. The time without a holder is
+// not limited. breaches are the violations that a scenario has found; they count if the lines show none.
+func (r *run) judgeLines(quiet judge.Window, breaches []judge.Violation) Result {
 	r.fleet.killAll()
 	log := r.witness.finish()
 	v := log.Judge(worklog.Seconds)
-	if err := r.stopped(ctx); err != nil && (v.OK() || !isProgramError(err)) {
-		return Result{}, err
+	if v.OK() {
+		v.Violations = breaches
 	}
 	out := r.describe(log.History(), v, quiet, r.clock.now()-r.began)
 	if !hasPassed(out.History) {
@@ -145,7 +165,7 @@ func (r *run) judgeLog(ctx context.Context, quiet judge.Window) (Result, error) 
 		out.showsNothing(sparseLog)
 	}
 	out.files = r.evidence()
-	return out, nil
+	return out
 }
 
 // evidence ends the clients, and returns their work log and their output by file name.

@@ -61,7 +61,10 @@ type Result struct {
 
 	files         map[string][]byte // the work log and the clients' output, by file name
 	withoutHolder *float64          // see Row
+	cause         Cause             // see Row
 	mayRepeat     bool              // another attempt at the scenario may show more
+	isUnfit       bool              // the scenario does not apply to the program
+	trouble       *ProgramError     // that has ended the scenario, or nil
 }
 
 // Verdict is what the judge makes of a run.
@@ -92,7 +95,7 @@ type FaultRecord struct {
 // Target names what the fault hit.
 func (f FaultRecord) Target() string {
 	if f.OneSide {
-		return f.Node + ", for half of the clients"
+		return f.Node + ", for " + cmp.Or(f.Client, "half of the clients")
 	}
 	return f.Node + f.Client
 }
@@ -201,7 +204,7 @@ func (r *Result) showsNothing(reason string) {
 
 // conclude adds the scenarios to the result of a run. It keeps the evidence if that was asked for, or has to be looked at.
 func (c Config) conclude(out Result, played table) (Result, error) {
-	if out.Scenarios = played; out.Verdict == Clean {
+	if out.Scenarios = played; out.Verdict != Nothing {
 		out.Reason = ""
 	}
 	if row := played.first(Nothing); row != nil && out.Verdict != Violated {

@@ -16,56 +16,49 @@ type scenario struct {
 
 	// lacks returns what a run would need for the scenario, or "".
 	lacks func(Config) string
-	// faults returns the fault under which the lock is acquired, and the one that strikes while it is held. Either may
-	// have no Kind.
+	// faults returns the fault under which the lock is acquired, and the one that the script makes. Either may have no Kind.
 	faults func(Config) (before, during Fault)
+	script script
 
+	hasThird   bool // a third client competes
 	file       file // of the plain servers
 	setsClocks bool
 	evicts     bool // the servers have an eviction policy from the start
+	splits     bool // the waiter reaches only some servers, which a lock on one server does not use
+	losesKeys  bool // every plain Redis lock fails it
 	beyond     bool // redlock fails it too, so it counts only where it is asked for by name
+}
+
+// only returns the faults of a scenario that has one, of a client.
+func only(kind Kind) func(Config) (before, during Fault) {
+	return func(Config) (_, _ Fault) { return Fault{}, Fault{Kind: kind} }
 }
 
 // scenarios are in the order of the table.
 var scenarios = []*scenario{
+	{name: "long-work", breaks: "the work ends within the TTL", faults: only(""), script: (*stage).workLong},
+	{name: "pause", breaks: "the holder never pauses for a TTL", faults: only(PauseClient), script: (*stage).hinderHolder},
+	{name: "cut-off", breaks: "the holder reaches the servers", lacks: lacksProxies, faults: only(CutClient), script: (*stage).hinderHolder},
+	{name: "crash", breaks: "the holder releases the lock", faults: only(KillClient), script: (*stage).killHolder},
 	{
-		name: "long-work", breaks: "the work ends within the TTL",
-		faults: func(Config) (_, _ Fault) { return Fault{}, Fault{} },
-	},
-	{
-		name: "pause", breaks: "the holder never pauses for a TTL",
-		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: PauseClient, For: c.TTL * 3 / 2} },
-	},
-	{
-		name: "cut-off", breaks: "the holder reaches the servers",
-		lacks: func(c Config) string {
-			return unless(!c.bypassesProxies(), "plain servers or --as endpoint, since a program dials the addresses that sentinels and a Cluster announce")
-		},
-		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: CutClient, For: c.TTL * 3 / 2} },
-	},
-	{
-		name: "crash", breaks: "the holder releases the lock",
-		faults: func(Config) (_, _ Fault) { return Fault{}, Fault{Kind: KillClient} },
-	},
-	{
-		name: "restart", breaks: "a server keeps its keys, or stays down for a TTL",
+		name: "restart", breaks: "a server keeps its keys, or stays down for a TTL", losesKeys: true, script: (*stage).harmServers,
 		lacks: func(c Config) string {
 			harmable := c.commanded("kill") && !c.has(Sentinel, Cluster, Endpoint)
 			return unless(c.can(servers) || harmable, "plain servers: self-hosted, or three of yours that --allow-node-faults may kill")
 		},
 		faults: func(c Config) (_, _ Fault) {
 			if c.own() {
-				return c.inBareQuorum(KillEmpty)
+				return c.inBareQuorum(), Fault{Kind: KillEmpty, Nodes: []int{0}}
 			}
-			return c.inBareQuorum(CommandKill)
+			return c.inBareQuorum(), Fault{Kind: CommandKill, Nodes: []int{0}}
 		},
 	},
 	{
-		name: "restart-aof", breaks: "no server restarts", file: always, lacks: lacksOwnMasters,
-		faults: func(c Config) (_, _ Fault) { return c.inBareQuorum(KillAlways) },
+		name: "restart-aof", breaks: "no server restarts", file: always, lacks: lacksOwnMasters, script: (*stage).harmServers,
+		faults: func(c Config) (_, _ Fault) { return c.inBareQuorum(), Fault{Kind: KillAlways, Nodes: []int{0}} },
 	},
 	{
-		name: "failover", breaks: "a promoted replica has every write",
+		name: "failover", breaks: "a promoted replica has every write", losesKeys: true, script: (*stage).harmServers,
 		lacks: func(c Config) string {
 			return unless(c.replicated(), "self-hosted servers with --as sentinel, cluster or endpoint")
 		},
@@ -75,23 +68,56 @@ var scenarios = []*scenario{
 		},
 	},
 	{
-		name: "eviction", breaks: "no server evicts the key", evicts: true,
+		name: "eviction", breaks: "no server evicts the key", evicts: true, losesKeys: true, script: (*stage).harmServers,
 		lacks: func(c Config) string {
 			return unless(c.own(), "self-hosted servers, since it would evict your own keys too")
 		},
 		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: EvictVolatile, Nodes: c.all()} },
 	},
 	{
-		name: "clock-jump", breaks: "no server's clock jumps forward", beyond: true, setsClocks: true, lacks: lacksOwnMasters,
+		name: "clock-jump", breaks: "no server's clock jumps forward", losesKeys: true, beyond: true, setsClocks: true,
+		lacks: lacksOwnMasters, script: (*stage).harmServers,
 		faults: func(c Config) (_, _ Fault) {
 			return Fault{}, Fault{Kind: ClockForward, Nodes: c.all(), Offset: 2 * c.TTL}
 		},
 	},
 	{
-		name: "delete-key", breaks: "nobody else deletes the key", beyond: true,
+		name: "delete-key", breaks: "nobody else deletes the key", losesKeys: true, beyond: true, script: (*stage).harmServers,
 		lacks:  func(c Config) string { return unless(c.own(), "self-hosted servers") },
 		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: DeleteKeys, Nodes: c.all()} },
 	},
+	{
+		name: "late-release", breaks: "a release comes within the TTL", hasThird: true, faults: only(PauseClient), script: (*stage).releaseLate,
+		lacks: func(c Config) string {
+			return unless(c.own() || !c.bypassesProxies(), "self-hosted or plain servers, to see that the waiters ask for the lock")
+		},
+	},
+	{
+		name: "late-reply", breaks: "a reply comes within the TTL", lacks: lacksProxies, script: (*stage).delayReplies,
+		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: HoldDown, Nodes: c.all(), OneSide: true} },
+	},
+	{
+		name: "lost-reply", breaks: "every request gets its reply", lacks: lacksProxies, script: (*stage).misleadWaiter,
+		faults: func(c Config) (_, _ Fault) {
+			return Fault{}, Fault{Kind: DropReplies, Amount: 1, Nodes: c.all(), OneSide: true}
+		},
+	},
+	{
+		name: "minority-holder", breaks: "the holder reaches a majority", lacks: lacksMinority, script: (*stage).hinderHolder,
+		faults: func(c Config) (_, _ Fault) {
+			return Fault{}, Fault{Kind: Refuse, Nodes: c.all()[:(c.size()+1)/2], OneSide: true}
+		},
+	},
+	{
+		name: "minority-waiter", breaks: "a waiter reaches a majority", splits: true, lacks: lacksMinority, script: (*stage).misleadWaiter,
+		faults: func(c Config) (_, _ Fault) {
+			return c.inBareQuorum(), Fault{Kind: Refuse, Nodes: c.all()[:c.size()/2+1], OneSide: true}
+		},
+	},
+	{name: "stall-acquire", breaks: "no acquire stalls halfway", lacks: lacksOwnMasters, faults: only(HoldRequest), script: (*stage).interruptAcquire},
+	{name: "crash-acquire", breaks: "no client dies in its acquire", lacks: lacksOwnMasters, faults: only(KillClient), script: (*stage).interruptAcquire},
+	{name: "stall-release", breaks: "no release stalls halfway", lacks: lacksOwnMasters, faults: only(HoldRequest), script: (*stage).interruptRelease},
+	{name: "crash-release", breaks: "no client dies in its release", lacks: lacksOwnMasters, faults: only(KillClient), script: (*stage).interruptRelease},
 }
 
 func unless(present bool, need string) string {
@@ -105,6 +131,14 @@ func lacksOwnMasters(c Config) string {
 	return unless(c.can(servers), "plain servers that are self-hosted")
 }
 
+func lacksProxies(c Config) string {
+	return unless(!c.bypassesProxies(), "plain servers or --as endpoint, since a program dials the addresses that sentinels and a Cluster announce")
+}
+
+func lacksMinority(c Config) string {
+	return unless(c.size() >= 3 && !c.has(Sentinel, Cluster, Endpoint), "three or more plain servers")
+}
+
 // all returns the indexes of all members.
 func (c Config) all() []int {
 	all := make([]int, c.size())
@@ -114,13 +148,13 @@ func (c Config) all() []int {
 	return all
 }
 
-// inBareQuorum lets the holder reach just a quorum, and restarts one server of that. The other client then finds a
-// quorum of that server and those that were out of reach.
-func (c Config) inBareQuorum(restart Kind) (before, during Fault) {
+// inBareQuorum lets the holder reach just a quorum, which begins with the first server. When the fault has ended, the
+// other servers do not have the holder's key.
+func (c Config) inBareQuorum() Fault {
 	if rest := c.all()[c.size()/2+1:]; len(rest) > 0 {
-		before = Fault{Kind: Refuse, Nodes: rest}
+		return Fault{Kind: Refuse, Nodes: rest}
 	}
-	return before, Fault{Kind: restart, Nodes: []int{0}}
+	return Fault{}
 }
 
 // lacking returns what the run would need for the scenario, or "".

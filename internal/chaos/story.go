@@ -22,8 +22,10 @@ type Step struct {
 const (
 	// MaxStories is how many violations of a run get a story, since one bug can cause thousands.
 	MaxStories = 10
-	// maxStoryFaults is how many faults a story has: the last ones before the violation.
+	// maxStoryFaults is how many random faults a story has: the last ones before the violation.
 	maxStoryFaults = 6
+	// maxStoryHolds bounds the story of a program whose holds are very short.
+	maxStoryHolds = 30
 )
 
 // accuse sets the violations of a verdict, and tells who held what and which faults came before. An overlap makes its
@@ -42,23 +44,58 @@ func (r *Result) accuse(v judge.Verdict, span worklog.Span) {
 	}
 }
 
-func (r *Result) story(v *judge.Violation, holds []Hold, span worklog.Span) (steps []Step) {
-	since := v.At - time.Duration(r.TTLMillis)*time.Millisecond
+// story tells what led to a violation. That of a scenario has all holds of the lock and all faults up to it. Under random
+// faults these are too many, so it has the holds that break the rule, and the last faults since the first of them.
+func (r *Result) story(v *judge.Violation, holds []Hold, span worklog.Span) []Step {
+	isScenario := r.Scenario != ""
+	holds = slices.DeleteFunc(slices.Clone(holds), func(h Hold) bool {
+		isEarlier := isScenario && h.Name == v.Name && h.From <= v.At
+		return !isEarlier && operationOf(v, h) == nil
+	})
+	faults := r.faultSteps(v, 0, span)
+	if !isScenario {
+		since := v.At - time.Duration(r.TTLMillis)*time.Millisecond
+		if len(holds) > 0 {
+			since = holds[0].Asked // what was over before cannot have taken this hold's keys
+		}
+		faults = lastOf(r.faultSteps(v, since, span), maxStoryFaults)
+	}
+	steps := slices.Concat(lastOf(holdSteps(v, holds, span), maxStoryHolds), faults)
+	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.from, b.from) })
+	return steps
+}
+
+func lastOf(steps []Step, most int) []Step { return steps[max(0, len(steps)-most):] }
+
+// operationOf returns the first operation by which a hold takes part in a violation, or nil.
+func operationOf(v *judge.Violation, h Hold) *judge.Op {
+	if i := slices.IndexFunc(v.Ops, func(o judge.Op) bool { return o.Name == h.Name && o.Token == h.Token }); i >= 0 {
+		return &v.Ops[i]
+	}
+	return nil
+}
+
+// holdSteps numbers the holds if a client has several, so that a new hold is not taken for an old one.
+func holdSteps(v *judge.Violation, holds []Hold, span worklog.Span) (steps []Step) {
+	clients := make(map[string]bool)
 	for _, h := range holds {
-		i := slices.IndexFunc(v.Ops, func(o judge.Op) bool { return o.Name == h.Name && o.Token == h.Token })
-		if i < 0 {
-			continue
-		}
+		clients[h.Client] = true
+	}
+	for i, h := range holds {
 		text := fmt.Sprintf("%s holds %q", h.Client, h.Name)
-		if v.Rule == judge.RuleFence {
-			text += fmt.Sprintf(" with the fencing token %d", v.Ops[i].Fence)
+		if op := operationOf(v, h); op != nil && v.Rule == judge.RuleFence {
+			text += fmt.Sprintf(" with the fencing token %d", op.Fence)
 		}
-		if len(steps) == 0 {
-			since = h.Asked // what was over before cannot have taken this hold's keys
+		if len(clients) < len(holds) {
+			text += fmt.Sprintf(" (hold %d)", i+1)
 		}
 		steps = append(steps, Step{When: span(h.From, h.To), Text: text, from: h.From})
 	}
-	var faults []Step
+	return steps
+}
+
+// faultSteps returns the faults that were on between since and the violation.
+func (r *Result) faultSteps(v *judge.Violation, since time.Duration, span worklog.Span) (steps []Step) {
 	for _, f := range r.Faults {
 		from, to := time.Duration(f.AtMillis)*time.Millisecond, time.Duration(f.AtMillis+f.Millis+1)*time.Millisecond
 		if from > v.At || to < since {
@@ -68,9 +105,7 @@ func (r *Result) story(v *judge.Violation, holds []Hold, span worklog.Span) (ste
 		if f.Error != "" {
 			text += " (this failed)"
 		}
-		faults = append(faults, Step{When: span(from, to), Text: text, Fault: true, from: from})
+		steps = append(steps, Step{When: span(from, to), Text: text, Fault: true, from: from})
 	}
-	steps = append(steps, faults[max(0, len(faults)-maxStoryFaults):]...)
-	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.from, b.from) })
 	return steps
 }

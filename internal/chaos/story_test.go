@@ -33,3 +33,21 @@ func TestAStoryHasTheHoldsAndTheFaultsBetween(t *testing.T) {
 	require.Equal(t, judge.RulePorcupine, out.Violations[1].Rule)
 	require.Empty(t, out.Violations[1].Story)
 }
+
+func TestTheStoryOfAScenarioHasEveryHoldAndTheFault(t *testing.T) {
+	const s = time.Second
+	h := judge.History{held("a", "one", s, s, 2*s), held("b", "two", 11*s, 11*s, 18*s), held("a", "three", 17*s, 17*s, 18*s), held("c", "later", 19*s, 19*s, 20*s)}
+	out := Result{Scenario: "pause", History: h, TTLMillis: 10_000, Faults: []FaultRecord{
+		{AtMillis: 1500, Millis: 100, Kind: Reset, Node: "n1", Client: "b", OneSide: true},
+		{AtMillis: 2000, Millis: 15_000, Kind: PauseClient, Client: "a"},
+	}}
+	out.accuse(judge.Judge(h, judge.Options{}), worklog.Seconds)
+	var lines []string
+	for _, step := range out.Violations[0].Story {
+		lines = append(lines, step.Text)
+	}
+	require.Equal(t, []string{
+		`a holds "chaos-0" (hold 1)`, "n1, for b: all connections to the node are reset", "a: a client process is paused (SIGSTOP)",
+		`b holds "chaos-0" (hold 2)`, `a holds "chaos-0" (hold 3)`,
+	}, lines)
+}

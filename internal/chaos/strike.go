@@ -169,7 +169,8 @@ func (r *run) nodeNames(f *Fault) string {
 }
 
 func (r *run) clientName(f *Fault) string {
-	if len(f.Nodes) > 0 {
+	isAimed := f.OneSide && r.c.scenario != nil // a side has one client there
+	if len(f.Nodes) > 0 && !isAimed {
 		return ""
 	}
 	return clientName(f.Client)

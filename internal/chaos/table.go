@@ -1,11 +1,15 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"slices"
+	"strings"
 	"sync"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -19,13 +23,25 @@ type Row struct {
 	Counts bool `json:"counts"`
 	// WithoutHolder is the time from the hold that the fault met to the next one, if there was one.
 	WithoutHolder *float64    `json:"seconds_without_holder,omitempty"`
-	Breaks        string      `json:"breaks"`         // the assumption
-	Note          string      `json:"note,omitempty"` // why it was not run or shows nothing, or what else happened
+	Breaks        string      `json:"breaks"`          // the assumption
+	Note          string      `json:"note,omitempty"`  // why it was not run or shows nothing, or what else happened
+	Cause         Cause       `json:"cause,omitempty"` // of a violation
 	Attempts      int         `json:"attempts"`
 	Violations    []Violation `json:"violations,omitempty"`
 
-	run Result
+	scenario *scenario
+	run      Result // of the last attempt
+	err      error  // that kept the scenario from being played, or nil
 }
+
+// Cause is who is to blame for the violation in a scenario.
+type Cause string
+
+// The causes.
+const (
+	Bug       Cause = "bug"        // a correct lock passes
+	PlainLock Cause = "plain lock" // the servers have lost the key, so every plain Redis lock fails
+)
 
 // table is the rows of a test.
 type table []Row
@@ -52,54 +68,91 @@ func (t table) deciding() Result {
 	return Result{}
 }
 
-// maxAttempts is how often a scenario is played whose fault missed the hold, or whose outcome was a race.
-const maxAttempts = 3
+const (
+	// maxAttempts is how often a scenario is played whose fault has failed, or has missed the hold.
+	maxAttempts = 3
+	// startingFor is how long a scenario that has no holder yet keeps others from starting.
+	startingFor = 3 * time.Second
+)
 
-// playScenarios plays the scenarios of c, several at a time. The first error ends them all.
+// playScenarios plays the scenarios of c, several at a time. One scenario's trouble is its row. There is an error only if
+// the test was interrupted, a user's server may be down, or no scenario got as far as a hold.
 func playScenarios(ctx context.Context, c Config) (table, error) {
 	if len(c.Scenarios) == 0 {
 		return nil, nil
 	}
-	var rows table
-	var due []*scenario
-	for _, s := range scenarios {
-		named := slices.Contains(c.Scenarios, s.name)
-		if !named && !slices.Contains(c.Scenarios, AllScenarios) {
-			continue
-		}
-		row := Row{Name: s.name, Breaks: s.breaks, Verdict: NotRun}
-		if need := s.lacking(c); need != "" {
-			row.Note = "needs " + need
-		} else {
-			row.Counts, due = named || !s.beyond, append(due, s)
-		}
-		rows = append(rows, row)
-	}
+	rows, due := c.planTable()
 	progress := &board{total: len(due)}
 	defer reportProgress(c.Progress, progress.snapshot)()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	var playing sync.WaitGroup
 	places, errs := make(chan struct{}, c.scenariosAtOnce()), make([]error, len(due))
-	for i, s := range due {
-		places <- struct{}{}
-		row := &rows[slices.IndexFunc(rows, func(r Row) bool { return r.Name == s.name })]
+	starting := make(chan struct{}, 2*runtime.GOMAXPROCS(0)) // programs that all start at once would starve each other
+	for i, row := range due {
+		if places <- struct{}{}; progress.isHopeless(cap(places)) {
+			<-places
+			row.Counts, row.Note = false, "the program held no lock in the first scenarios"
+			continue
+		}
+		starting <- struct{}{}
 		playing.Go(func() {
 			defer func() { <-places }()
-			progress.begin(s.name)
-			if errs[i] = row.play(ctx, c, s); errs[i] != nil {
+			c := c
+			c.onHold = sync.OnceFunc(func() { <-starting })
+			defer c.onHold()
+			defer time.AfterFunc(startingFor, c.onHold).Stop()
+			progress.begin(row.Name)
+			if errs[i] = row.play(ctx, c); errs[i] != nil {
 				cancel(errs[i])
-				return
+			} else {
+				progress.end(*row)
 			}
-			progress.end(*row)
 		})
 	}
 	playing.Wait()
 	if undo, found := errtype.As[*UndoError](errors.Join(errs...)); found {
 		return nil, undo // the user must hear of it, whatever has ended the test
 	}
-	return rows, context.Cause(ctx)
+	return rows, cmp.Or(context.Cause(ctx), c.checkLocked(due))
 }
+
+// planTable returns a row for each scenario that was asked for, and those of them that can be played.
+func (c Config) planTable() (rows table, due []*Row) {
+	rows = make(table, 0, len(scenarios)) // so that due stays valid
+	for _, s := range scenarios {
+		named := slices.Contains(c.Scenarios, s.name)
+		if !named && !slices.Contains(c.Scenarios, AllScenarios) {
+			continue
+		}
+		rows = append(rows, Row{Name: s.name, Breaks: s.breaks, Verdict: NotRun, scenario: s})
+		row := &rows[len(rows)-1]
+		if need := s.lacking(c); need != "" {
+			row.Note = "needs " + need
+		} else {
+			row.Counts, due = named || !s.beyond, append(due, row)
+		}
+	}
+	return rows, due
+}
+
+// checkLocked returns the first scenario's trouble if the clients have held a lock in none.
+func (c Config) checkLocked(played []*Row) error {
+	if slices.ContainsFunc(played, (*Row).hasLocked) {
+		return nil
+	}
+	for _, row := range played {
+		if row.run.trouble != nil {
+			return c.giveUp(row.run.trouble, false, row.run.files)
+		}
+		if row.err != nil {
+			return row.err
+		}
+	}
+	return nil
+}
+
+func (row *Row) hasLocked() bool { return row.run.Grants > 0 }
 
 // scenariosAtOnce is how many scenarios are played side by side.
 func (c Config) scenariosAtOnce() int {
@@ -112,24 +165,50 @@ func (c Config) scenariosAtOnce() int {
 	return len(scenarios)
 }
 
-// play plays a scenario until an attempt has shown something, and fills in the row.
-func (row *Row) play(ctx context.Context, c Config, s *scenario) error {
-	c.scenario, c.Clients = s, 2
+// play plays the row's scenario until an attempt has shown something, and fills in the row. An error ends the test.
+func (row *Row) play(ctx context.Context, c Config) error {
+	if c.scenario, c.Clients = row.scenario, 2; row.scenario.hasThird {
+		c.Clients = 3
+	}
 	c = c.withDefaults()
 	for again := true; again && row.Attempts < maxAttempts; row.Attempts++ {
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
 		}
 		out, err := withRun(ctx, c, func(ctx context.Context, r *run) (Result, error) { return r.direct(ctx) })
-		if err != nil {
+		_, isHarmed := errtype.As[*UndoError](err)
+		switch {
+		case err == nil:
+			row.run, again = out, out.mayRepeat
+		case ctx.Err() != nil, isHarmed && !c.own():
 			return err
-		}
-		if again = out.mayRepeat; row.Verdict != Clean || out.Verdict != Nothing {
-			row.run, row.Verdict, row.Note, row.WithoutHolder, row.Violations = out, out.Verdict, out.Reason, out.withoutHolder, out.Violations
+		default:
+			row.err, again = err, false
+			row.run = c.resultOfFailure(err)
 		}
 	}
-	if row.Verdict == NotRun && slices.Contains(c.Scenarios, s.name) {
+	return row.fill(slices.Contains(c.Scenarios, row.Name))
+}
+
+// resultOfFailure is the result of a scenario whose servers or clients could not be run.
+func (c Config) resultOfFailure(err error) Result {
+	why, _, _ := strings.Cut(strings.TrimPrefix(err.Error(), "chaos: "), "\n")
+	return Result{
+		Verdict: Nothing, Reason: why, Scenario: c.scenarioName(), Profile: c.Profile, Deployment: c.Deployment, Kind: "nodes", Nodes: c.size(),
+		Clients: c.Clients, TTLMillis: c.TTL.Milliseconds(), MaxTTLMillis: c.MaxTTL.Milliseconds(), Theirs: !c.own(), FromLog: true,
+		NodeNames: []string{}, Faults: []FaultRecord{}, FaultCounts: map[Kind]int{}, Violations: []Violation{},
+	}
+}
+
+// fill copies the result of the last attempt. A scenario that does not apply counts only if it was asked for by name.
+func (row *Row) fill(isNamed bool) error {
+	out := &row.run
+	row.Verdict, row.Note, row.Cause, row.WithoutHolder, row.Violations = out.Verdict, out.Reason, out.cause, out.withoutHolder, out.Violations
+	switch {
+	case row.Verdict == NotRun && isNamed:
 		return fmt.Errorf("chaos: %s", row.Note)
+	case out.isUnfit && !isNamed:
+		row.Verdict, row.Counts, row.WithoutHolder = NotRun, false, nil
 	}
 	return nil
 }
@@ -154,6 +233,13 @@ func (b *board) end(row Row) {
 	defer b.mu.Unlock()
 	b.playing = slices.DeleteFunc(b.playing, func(name string) bool { return name == row.Name })
 	b.played = append(b.played, row)
+}
+
+// isHopeless reports whether so many scenarios have ended, and the clients have held a lock in none.
+func (b *board) isHopeless(scenarios int) bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.played) >= scenarios && !slices.ContainsFunc(b.played, func(row Row) bool { return row.hasLocked() })
 }
 
 func (b *board) snapshot() Snapshot {

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,10 +21,13 @@ const (
 	lookEvery = 10 * time.Millisecond
 	// maxLog bounds the work log of one run, in bytes. A day of 50 lines a second fits.
 	maxLog = 128 << 20
+	// A log is buffered if it begins with a block of so many bytes, and such a silence follows.
+	bufferedBlock   = 4000
+	bufferedSilence = 300 * time.Millisecond
 )
 
 // witness follows the work log while the clients write it. A line gets the time at which it was read, which aims the
-// faults and tells the story. The verdict depends only on the order of the lines.
+// faults and tells the story. That time is never earlier than the line's, so a grant seems later than it was, and never earlier.
 type witness struct {
 	r       *run
 	file    *os.File
@@ -31,9 +35,12 @@ type witness struct {
 	stop    context.CancelFunc
 	reading sync.WaitGroup
 
-	text []byte // all that was read
-	line int    // where its unfinished line begins
-	at   time.Duration
+	readMu     sync.Mutex    // before mu
+	text       []byte        // all that was read
+	line       int           // where its unfinished line begins
+	at         time.Duration // of the last line
+	firstBlock int           // the bytes of the first read that found any
+	hasFailed  bool
 
 	mu  sync.Mutex
 	log worklog.Log
@@ -49,13 +56,43 @@ func newWitness(r *run) (*witness, error) {
 	w.reading.Go(func() {
 		for last := false; !last; {
 			last = sleep(ctx, lookEvery) != nil
-			if err := w.read(); err != nil {
-				r.abort(r.fleet.blame(err.Error()))
-				return
-			}
+			w.catchUp()
 		}
 	})
 	return w, nil
+}
+
+// catchUp reads all that has been written. A log that breaks the contract ends the run.
+func (w *witness) catchUp() {
+	w.readMu.Lock()
+	defer w.readMu.Unlock()
+	if w.hasFailed {
+		return
+	}
+	err := w.read()
+	w.firstBlock = cmp.Or(w.firstBlock, len(w.text))
+	if err == nil && w.isBuffered() {
+		err = fmt.Errorf("the log is buffered: %d bytes came at once, and then none; flush $CHAOS_LOG after each line", w.firstBlock)
+	}
+	if err != nil {
+		w.hasFailed = true
+		w.r.abort(w.r.fleet.blame(err.Error()))
+	}
+}
+
+// isBuffered reports whether the lines come in blocks. Their order then says nothing about the holds.
+func (w *witness) isBuffered() bool {
+	isOneBlock := w.firstBlock >= bufferedBlock && w.firstBlock == len(w.text)
+	return isOneBlock && w.r.clock.now() > w.at+bufferedSilence && w.size() == int64(w.firstBlock)
+}
+
+// size returns the length of the log, read or not.
+func (w *witness) size() int64 {
+	info, err := w.file.Stat()
+	if err != nil {
+		return 0
+	}
+	return info.Size()
 }
 
 // read adds the lines that are new.

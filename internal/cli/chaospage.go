@@ -21,7 +21,7 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 		Title: "redlock chaos on " + nodesOf(out), Nodes: len(out.NodeNames), Clients: out.Clients,
 		TTL: time.Duration(out.TTLMillis) * time.Millisecond, Took: ms(out.Seconds * 1000), Ops: out.History, Verdict: out.Judged,
 		Note: note(out), Unshown: out.Reason, FromLog: out.FromLog, Untimed: out.Untimed, NotInjected: notInjected(out),
-		Scenarios: scenarioRows(out), Stories: c.stories(out), Command: c.replayCommand(out),
+		Scenarios: scenarioRows(out), Limits: causedBy(chaos.PlainLock, failedRows(out)), Stories: c.stories(out), Command: c.replayCommand(out),
 		Facts: []report.Fact{{Name: "Grants with a fencing token", Value: strconv.Itoa(out.Fenced)}, {Name: "Rules checked", Value: c.judgedRules(out)}},
 	}
 	switch {
@@ -123,6 +123,8 @@ func note(out *chaos.Result) string {
 // judgedRules lists the rules that the history was checked against.
 func (c *chaosCmd) judgedRules(out *chaos.Result) string {
 	switch {
+	case out.Scenario != "":
+		return "overlap, order of fencing tokens, and in some scenarios a second grant within a lease, or a lock that never comes free"
 	case out.FromLog:
 		return "overlap, order of fencing tokens"
 	case c.Judge != "":

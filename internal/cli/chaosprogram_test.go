@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -83,7 +84,10 @@ func TestChaosPassesNoProgramWithoutEvidence(t *testing.T) {
 			"restart", `flock "$(dirname $CHAOS_LOG)/lock" timeout --foreground 2 sh -c 'while ` + step + `; do sleep 0.02; done'; sleep 600`,
 			"the clients do not lock on the servers in $REDLOCK_NODES",
 		},
-		"it floods the log": {"long-work", lock + `exec yes "job $CHAOS_CLIENT.$(printf %2000s | tr ' ' x)" >>$CHAOS_LOG`, "pause between its steps"},
+		"two lines for each": {"pause", lock + `while n=$((n+1)); do echo job $CHAOS_CLIENT.$n >>$CHAOS_LOG; sleep 2; echo job $CHAOS_CLIENT.$n >>$CHAOS_LOG; done`,
+			"NOTHING SHOWN: scenario pause: holds of two lines"},
+		"its log is buffered": {"pause", lock + `yes job $CHAOS_CLIENT.1 | dd bs=4200 count=1 iflag=fullblock >>$CHAOS_LOG; sleep 600`, "the log is buffered"},
+		"it floods the log":   {"long-work", lock + `exec yes "job $CHAOS_CLIENT.$(printf %2000s | tr ' ' x)" >>$CHAOS_LOG`, "pause between its steps"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -92,6 +96,52 @@ func TestChaosPassesNoProgramWithoutEvidence(t *testing.T) {
 			require.Contains(t, r.out+r.err, c.says)
 		})
 	}
+}
+
+func TestChaosKeepsTheTableIfOneScenarioHasTrouble(t *testing.T) {
+	dir := t.TempDir()
+	page := filepath.Join(dir, "report.html")
+	script := `redis-cli -u redis://$REDLOCK_NODES config get maxmemory-policy | grep lru && exit 3; while ` + step + `; do sleep 0.02; done`
+	r := underChaos(t, script, "--scenario", "long-work,eviction", "--html", page, "--keep", dir)
+	require.Equal(t, 1, r.code, r.err)
+	require.Regexp(t, `(?m)^long-work +two holders .*\neviction +nothing shown \(1\) .*\n\(1\) client\d ended \(exit status 3\)`, r.out)
+	require.Contains(t, r.out, "volatile-lru", "the program's last words")
+	require.Contains(t, r.out, "bugs     long-work: a correct lock passes")
+	require.FileExists(t, page)
+	require.FileExists(t, filepath.Join(dir, "eviction", "log.txt"))
+}
+
+func TestChaosKeepsTheTableIfTheRandomFaultsHaveTrouble(t *testing.T) {
+	testmain.Long(t)
+	job := `"` + os.Args[0] + `" run job -- timeout 4 sh -c 'while echo "job $CHAOS_CLIENT.$$" >>"$CHAOS_LOG"; do sleep 0.05; done'; sleep 600`
+	r := underChaos(t, `[ $CHAOS_CLIENT != client3 ] || exit 3; `+job, "--scenario", "crash", "--for", "5s", "--ttl", "4s", "--max-ttl", "4s", "--node-timeout", "1s")
+	require.Equal(t, 1, r.code, r.err)
+	require.Regexp(t, `(?s)crash +no overlap seen.*NOTHING SHOWN: under the random faults, client3 ended`, r.out)
+}
+
+func TestChaosTellsOfOneServerIfAProgramNeverLocks(t *testing.T) {
+	const advice = "pass --self-hosted 1"
+	require.Contains(t, underChaos(t, "exit 3", "--scenario", "pause", "--self-hosted", "2").err, advice)
+	require.Contains(t, underChaos(t, "exit 3", "--for", "2s", "--self-hosted", "2").err, advice)
+	require.NotContains(t, underChaos(t, "exit 3", "--scenario", "pause").err, advice)
+}
+
+func TestChaosFitsItsTableIn80Columns(t *testing.T) {
+	long := strings.Repeat("some words ", 20)
+	var rows []chaos.Row
+	for i, name := range chaos.ScenarioNames() {
+		rows = append(rows, chaos.Row{
+			Name: name, Verdict: chaos.Violated, Violations: []chaos.Violation{{Rule: judge.RuleFence}}, Breaks: long, Note: long + name,
+			Cause: []chaos.Cause{chaos.Bug, chaos.PlainLock}[i%2],
+		})
+	}
+	lines := append(scenarioTable(rows, 80), causes(rows, 80)...)
+	for _, line := range lines {
+		require.LessOrEqual(t, len(line), 80, line)
+	}
+	text := strings.Join(lines, "\n")
+	require.Equal(t, 40*len(rows), strings.Count(text, "words"), "no word is cut")
+	require.Regexp(t, `(?s)bugs +long-work, cut-off,.*limits +pause, crash,`, text)
 }
 
 func TestChaosAimsAtALongHold(t *testing.T) {

@@ -89,15 +89,18 @@ func failedRows(out *chaos.Result) []chaos.Row {
 	return slices.DeleteFunc(slices.Clone(out.Scenarios), func(row chaos.Row) bool { return !row.Counts || row.Verdict != chaos.Violated })
 }
 
+// violationWords name the rules that a scenario can find broken.
+var violationWords = map[string]string{
+	judge.RuleOverlap: "two holders", judge.RuleFence: "tokens out of order", judge.RuleTwice: "granted twice", judge.RuleNeverFree: "never free",
+}
+
 // scenarioWords returns the verdict of a scenario, its time without a holder, and a note.
 func scenarioWords(row chaos.Row) (verdict, without, note string) {
 	verdict, without, note = string(row.Verdict), "-", row.Note
-	switch {
-	case slices.ContainsFunc(row.Violations, func(v chaos.Violation) bool { return v.Rule == judge.RuleOverlap }):
-		verdict = "two holders"
-	case row.Verdict == chaos.Violated:
-		verdict = "fencing tokens out of order"
-	case row.Verdict == chaos.Clean:
+	switch row.Verdict {
+	case chaos.Violated:
+		verdict = violationWords[row.Violations[0].Rule]
+	case chaos.Clean:
 		verdict = "no overlap seen"
 	}
 	if row.WithoutHolder != nil {
@@ -108,25 +111,29 @@ func scenarioWords(row chaos.Row) (verdict, without, note string) {
 	case !row.Counts:
 		note = "does not count, since redlock assumes this too"
 	case row.Verdict == chaos.Clean && row.Attempts > 1:
-		note = fmt.Sprintf("played %d times, since the fault came late or the holder stopped just in time", row.Attempts)
+		note = fmt.Sprintf("played %d times, since the fault missed the hold at first", row.Attempts)
 	}
 	return verdict, without, note
 }
 
 // print prints the result: the scenarios, the random faults, the verdict, and the stories of violations.
 func (c *chaosCmd) print(a *app, out *chaos.Result) {
+	width := min(80, max(a.outputWidth(), 70))
 	if len(out.Scenarios) > 0 {
-		printScenarios(a, out.Scenarios)
+		a.printLines(scenarioTable(out.Scenarios, width))
+		fmt.Fprintln(a.stdout)
 	}
-	a.table(append(c.facts(out), []string{"verdict", verdict(out)}))
+	// In a file the verdict stays on one line, for those who search it.
+	a.printLines(wrapLastColumn(append(c.facts(out), []string{"verdict", verdict(out)}), max(a.outputWidth(), 70)))
+	a.printLines(causes(failedRows(out), width))
 	for _, s := range c.stories(out) {
 		fmt.Fprintln(a.stdout)
-		fmt.Fprintln(a.stdout, s.Title)
+		a.printLines(wrap("", s.Title, width))
 		var rows [][]string
 		for _, step := range s.Steps {
 			rows = append(rows, []string{"  " + step.When, step.Text})
 		}
-		a.table(rows)
+		a.printLines(wrapLastColumn(rows, width))
 		if s.Command != "" {
 			fmt.Fprintln(a.stdout, "  to run it again:", s.Command)
 		}
@@ -142,8 +149,9 @@ func (c *chaosCmd) print(a *app, out *chaos.Result) {
 	}
 }
 
-func printScenarios(a *app, scenarios []chaos.Row) {
-	rows := [][]string{{"SCENARIO", "RESULT", "WITHOUT A HOLDER", "BREAKS THE ASSUMPTION THAT"}}
+// scenarioTable formats the scenarios and their footnotes.
+func scenarioTable(scenarios []chaos.Row, width int) []string {
+	rows := [][]string{{"SCENARIO", "RESULT", "NO HOLDER", "BREAKS THE ASSUMPTION THAT"}}
 	var notes []string
 	for _, row := range scenarios {
 		verdict, without, note := scenarioWords(row)
@@ -155,11 +163,37 @@ func printScenarios(a *app, scenarios []chaos.Row) {
 		}
 		rows = append(rows, []string{row.Name, verdict, without, row.Breaks})
 	}
-	a.table(rows)
+	lines := wrapLastColumn(rows, width)
 	for i, note := range notes {
-		fmt.Fprintf(a.stdout, "(%d) %s\n", i+1, note)
+		lines = append(lines, wrap(fmt.Sprintf("(%d) ", i+1), note, width)...)
 	}
-	fmt.Fprintln(a.stdout)
+	return lines
+}
+
+// causedBy returns the names of the scenarios whose violation has that cause.
+func causedBy(cause chaos.Cause, failed []chaos.Row) (names []string) {
+	for _, row := range failed {
+		if row.Cause == cause {
+			names = append(names, row.Name)
+		}
+	}
+	return names
+}
+
+// causes separates the failed scenarios that show a bug from those that every plain lock fails.
+func causes(failed []chaos.Row, width int) []string {
+	if len(failed) == 0 {
+		return nil
+	}
+	bugs := "none found"
+	if found := causedBy(chaos.Bug, failed); len(found) > 0 {
+		bugs = strings.Join(found, ", ") + ": a correct lock passes here"
+	}
+	lines := wrap("bugs     ", bugs, width)
+	if limits := causedBy(chaos.PlainLock, failed); len(limits) > 0 {
+		lines = append(lines, wrap("limits   ", strings.Join(limits, ", ")+": every plain Redis lock fails here, since the servers lose its key", width)...)
+	}
+	return lines
 }
 
 // facts returns what the run was, as rows of a table.

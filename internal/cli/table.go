@@ -66,6 +66,18 @@ func printed(value string) string { return shorten(escape(value), widestCell) }
 // columns formats rows as lines, with each column as wide as its widest cell.
 func columns(rows [][]string) []string { return align(rows, widthsOf(rows)) }
 
+// wrapLastColumn is like columns, and breaks the cells of the last column so that the lines fit in room columns.
+func wrapLastColumn(rows [][]string, room int) (lines []string) {
+	widths := widthsOf(rows)
+	for _, row := range rows {
+		last := len(row) - 1
+		lead := align([][]string{row[:last]}, widths)[0]
+		lead += strings.Repeat(" ", lineWidth(widths[:last])+gap-textWidth(lead))
+		lines = append(lines, wrap(lead, row[last], max(room, textWidth(lead)+10))...)
+	}
+	return lines
+}
+
 // fit returns the most detailed form of a table that fits in room columns. If none fits, it shortens the widest columns.
 func fit(room int, form func(brevity) [][]string) []string {
 	var rows [][]string

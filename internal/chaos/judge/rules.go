@@ -19,6 +19,10 @@ const (
 	RuleGap       = "standstill"
 	RulePorcupine = "porcupine"
 	RuleTimeout   = "porcupine timeout"
+
+	// A scenario finds these, since they take more than a history.
+	RuleTwice     = "granted twice"
+	RuleNeverFree = "never free"
 )
 
 // Violation is one thing that must not have happened.

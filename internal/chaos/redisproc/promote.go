@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -23,7 +24,7 @@ func (s *Server) dropBacklog(ctx context.Context) error {
 }
 
 // ReplaceMaster kills the master, and has a replica promoted without waiting for the sentinels to notice. It
-// returns once all sentinels name the new master and another replica follows it.
+// returns once all sentinels name the new master and another replica follows it. Master is the new one then.
 func (g *Group) ReplaceMaster(ctx context.Context) error {
 	old := g.Master
 	old.Kill()
@@ -39,8 +40,8 @@ func (g *Group) ReplaceMaster(ctx context.Context) error {
 	if err := g.OrderFailover(ctx, 0); err != nil {
 		return err
 	}
-	return untilFine(ctx, func() error {
-		var heir *Server
+	var heir *Server
+	err := untilFine(ctx, func() error {
 		for i := range g.Sentinels {
 			named, err := g.Named(ctx, i)
 			if err != nil {
@@ -52,6 +53,10 @@ func (g *Group) ReplaceMaster(ctx context.Context) error {
 		}
 		return heir.shows(ctx, "connected_slaves:1")
 	})
+	if err == nil {
+		g.Master, g.Replicas[slices.Index(g.Replicas, heir)] = heir, old
+	}
+	return err
 }
 
 // ReplaceMaster kills a master, and promotes its replica without waiting for the Cluster to notice. It returns

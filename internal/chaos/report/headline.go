@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,16 +26,19 @@ func newHeadline(r *Run) headline {
 	broke := func(some ...string) bool {
 		return slices.ContainsFunc(some, func(rule string) bool { return slices.Contains(rules, rule) })
 	}
+	failures := tallyScenarios(r)
 	switch {
 	case broke(judge.RuleOverlap):
 		h.Class, h.Word = "bad", "Exclusion violated"
-		h.Line = "A lock had two holders at once. " + tally(v)
+		h.Line = "A lock had two holders at once. " + cmp.Or(failures, tally(v))
+	case broke(judge.RuleTwice):
+		h.Class, h.Word = "bad", "Exclusion violated"
+		h.Line = "A lock was granted again within its lease. " + cmp.Or(failures, tally(v))
 	case broke(judge.RulePorcupine):
 		h.Class, h.Word = "bad", "Exclusion violated"
 		h.Line = "The history of a lock is not linearizable. " + tally(v)
-	case slices.ContainsFunc(r.Scenarios, func(s Scenario) bool { return s.Class == "bad" }) && len(rules) == 0:
-		h.Class, h.Word = "bad", "A scenario failed"
-		h.Line = "The table says which. No rule was broken in the run that is drawn."
+	case failures != "":
+		h.Class, h.Word, h.Line = "bad", "A scenario failed", failures
 	case broke(judge.RuleMalformed, judge.RuleTimeout):
 		h.Class, h.Word = "unsure", "Exclusion not shown"
 		h.Line = "No two holders at once were found, but part of the history could not be checked. " + tally(v)
@@ -89,6 +93,36 @@ func who(r *Run) string {
 		return count(r.Verdict.Clients, "client", "clients")
 	}
 	return fmt.Sprintf("%s of %s", count(r.Verdict.Clients, "worker", "workers"), count(r.Clients, "client process", "client processes"))
+}
+
+// tallyScenarios counts the scenarios that failed, and tells bugs from limits. It returns "" if none failed.
+func tallyScenarios(r *Run) string {
+	var bugs, limits []string
+	counted := 0
+	for i := range r.Scenarios {
+		s := &r.Scenarios[i]
+		if s.Class != "" {
+			counted++
+		}
+		switch {
+		case s.Class != "bad":
+		case slices.Contains(r.Limits, s.Name):
+			limits = append(limits, s.Name)
+		default:
+			bugs = append(bugs, s.Name)
+		}
+	}
+	if len(bugs)+len(limits) == 0 {
+		return ""
+	}
+	text := fmt.Sprintf("%s of %s failed.", number(len(bugs)+len(limits)), count(counted, "scenario", "scenarios"))
+	if len(bugs) > 0 {
+		text += " A correct lock passes " + clean(strings.Join(bugs, ", "), 300) + "."
+	}
+	if len(limits) > 0 {
+		text += " Every plain Redis lock fails " + clean(strings.Join(limits, ", "), 300) + "."
+	}
+	return text
 }
 
 // tally counts the violations of each rule.

@@ -31,6 +31,7 @@ type Run struct {
 	Kinds    []Fact        // the kinds of faults in words
 
 	Scenarios   []Scenario // the table of directed scenarios; shown right below the verdict
+	Limits      []string   // the names of those failed scenarios that every plain Redis lock fails
 	Stories     []Story    // what happened around violations; shown below the table, before the facts
 	Unshown     string     // why the run shows nothing, although no rule was broken
 	NotInjected []string   // kinds of fault that applied and were never made

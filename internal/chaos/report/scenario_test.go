@@ -3,6 +3,8 @@ package report
 import (
 	"strings"
 	"testing"
+
+	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
 func TestScenariosAndStories(t *testing.T) {
@@ -27,4 +29,17 @@ func TestFailedScenarioIsNoPass(t *testing.T) {
 	says(t, write(t, r), "<title>No overlap seen")
 	r.Scenarios[0].Class = "bad"
 	says(t, write(t, r), "<title>A scenario failed")
+}
+
+func TestTheHeadlineCountsAllScenarios(t *testing.T) {
+	r := program()
+	r.Scenarios = []Scenario{
+		{Name: "pause", Class: "bad"}, {Name: "crash", Class: "ok"}, {Name: "failover"},
+		{Name: "restart", Class: "bad"}, {Name: "eviction", Class: "bad"},
+	}
+	r.Limits = []string{"restart", "eviction"}
+	const tally = "3 of 4 scenarios failed. A correct lock passes pause. Every plain Redis lock fails restart, eviction."
+	says(t, write(t, r), "A lock had two holders at once. "+tally)
+	r.Verdict.Violations = []judge.Violation{{Rule: judge.RuleTwice}}
+	says(t, write(t, r), "<title>Exclusion violated", "A lock was granted again within its lease. "+tally)
 }

@@ -11,6 +11,14 @@ import (
 // Span formats the span between two times of a log: [Lines] or [Seconds].
 type Span func(from, to time.Duration) string
 
+// Acquire returns the operation that stands for the hold's beginning.
+func (h Hold) Acquire() judge.Op {
+	return judge.Op{
+		Client: h.Client, Kind: judge.Acquire, Name: h.Lock, Token: h.ID, Outcome: judge.OK, Start: h.First, End: h.First, Fence: h.Fence,
+		Until: h.Proven + 1, // the end of a judge's interval is not part of it
+	}
+}
+
 // History returns an acquire and a release for each hold that counts.
 func (l *Log) History() judge.History {
 	var all judge.History
@@ -18,11 +26,8 @@ func (l *Log) History() judge.History {
 		if !h.Counts() {
 			continue
 		}
-		end := h.Proven + 1 // the end of a judge's interval is not part of it
-		op := judge.Op{Client: h.Client, Name: h.Lock, Token: h.ID, Outcome: judge.OK}
-		acquire, release := op, op
-		acquire.Kind, acquire.Start, acquire.End, acquire.Until, acquire.Fence = judge.Acquire, h.First, h.First, end, h.Fence
-		release.Kind, release.Start, release.End = judge.Release, end, end
+		acquire := h.Acquire()
+		release := judge.Op{Client: h.Client, Kind: judge.Release, Name: h.Lock, Token: h.ID, Outcome: judge.OK, Start: acquire.Until, End: acquire.Until}
 		all = append(all, acquire, release)
 	}
 	return judge.Merge(all)

@@ -2,6 +2,7 @@
 //
 //	redsync, redislock, rueidislock   another library, used with the care that its own documentation asks for
 //	wrong-context, no-renewal         a faulty program, which redlock chaos must catch
+//	homemade [TRAIT...]               a plain Redlock, whose further arguments switch on classic bugs
 //
 // Each program locks again and again, and never exits. Errors of the servers go to the standard error.
 package main
@@ -37,16 +38,21 @@ var programs = map[string]func(*job) (turn, error){
 	"rueidislock":   withRueidislock,
 	"wrong-context": withWrongContext,
 	"no-renewal":    withoutRenewal,
+	"homemade":      withHomemade,
 }
 
 func main() {
-	if len(os.Args) != 2 || programs[os.Args[1]] == nil {
+	if len(os.Args) < 2 || programs[os.Args[1]] == nil {
 		log.Fatalf("usage: redlock chaos -- peers %s", strings.Join(slices.Sorted(maps.Keys(programs)), "|"))
+	}
+	if err := checkTraits(os.Args[2:]); err != nil {
+		log.Fatal(err)
 	}
 	j, err := jobFromEnv()
 	if err != nil {
 		log.Fatalf("%v; start this program with redlock chaos", err)
 	}
+	j.traits = os.Args[2:]
 	var take turn
 	for {
 		if take, err = programs[os.Args[1]](j); err == nil {
@@ -55,6 +61,11 @@ func main() {
 		log.Print(err)
 		time.Sleep(retryAfter)
 	}
+	repeat(take)
+}
+
+// repeat takes one turn after the other, for ever.
+func repeat(take turn) {
 	for {
 		held, err := take()
 		if err != nil {
@@ -75,6 +86,7 @@ type job struct {
 	ttl, hold time.Duration
 	client    string
 	steps     *os.File
+	traits    []string // of homemade
 }
 
 func jobFromEnv() (j *job, err error) {

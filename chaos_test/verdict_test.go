@@ -1,0 +1,118 @@
+package chaos_test
+
+import (
+	"encoding/json"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// trial is one scenario against the home-made lock of test/interop/peers.
+type trial struct {
+	servers, scenario string
+	traits            string // the lock's bugs and habits
+	before            string // shell commands that each copy runs first
+	want              string // the rule that is broken, or else the verdict
+	note              string // a part of the row's note
+}
+
+const (
+	passes       = string(chaos.Clean)
+	showsNothing = string(chaos.Nothing)
+)
+
+// playTrials plays the trials side by side, since they mostly wait.
+func playTrials(t *testing.T, ttl string, trials []trial) {
+	t.Helper()
+	dir := t.TempDir()
+	command, peers := filepath.Join(dir, "redlock"), filepath.Join(dir, "peers")
+	build(t, ".", "./cmd/redlock", command)
+	build(t, "test/interop", "./peers", peers)
+	for _, c := range trials {
+		t.Run(c.scenario+" "+c.traits+" "+c.before, func(t *testing.T) {
+			t.Parallel()
+			code, _, text := verdicts(t, command, "--self-hosted", c.servers, "--scenario", c.scenario, "--ttl", ttl, "--max-ttl", ttl,
+				"--", "sh", "-c", c.before+"\nexec \"$0\" homemade "+c.traits, peers)
+			var out chaos.Result
+			require.NoError(t, json.Unmarshal([]byte(text), &out))
+			require.Len(t, out.Scenarios, 1, text)
+			row := out.Scenarios[0]
+			got := string(row.Verdict)
+			if len(row.Violations) > 0 {
+				got = row.Violations[0].Rule
+				isPlain := strings.Contains("restart eviction", c.scenario) && !strings.Contains(c.traits, "ignore-renew")
+				require.Equal(t, isPlain, row.Cause == chaos.PlainLock, text)
+			}
+			require.Equal(t, c.want, got, text)
+			require.Contains(t, row.Note, c.note)
+			require.Equal(t, c.want == passes, code == 0, text)
+		})
+	}
+}
+
+// TestVerdictsRestOnEvidence has programs that a race, or a rival that does not compete, would let pass or accuse.
+func TestVerdictsRestOnEvidence(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	lightQueue.join(t)
+	const isSlow = `[ $CHAOS_CLIENT = client1 ] || sleep 3`
+	playTrials(t, "4s", []trial{
+		{"1", "restart", "asks", "", judge.RuleTwice, ""},
+		{"1", "restart-aof", "asks", "", passes, ""},
+		{"1", "restart-aof", "short-ttl", "", passes, ""},
+		{"1", "eviction", "short-ttl asks", "", showsNothing, "a shorter TTL"},
+		{"1", "eviction", "", isSlow, judge.RuleOverlap, ""},
+		{"1", "eviction", "greedy", "", judge.RuleOverlap, ""},
+		{"1", "eviction", "sleeps", "", showsNothing, "retry a refused lock"},
+		{"1", "late-release", "plain-del rests asks", "", judge.RuleTwice, ""},
+		{"3", "minority-waiter", "reachable", "", judge.RuleOverlap, ""},
+		{"1", "stall-release", "get-del", "", judge.RuleOverlap, "between GET and DEL"},
+		{"1", "stall-release", "", "", passes, "no gap"},
+		{"1", "crash-acquire", "setnx-expire", "", judge.RuleNeverFree, "between SETNX and PEXPIRE"},
+	})
+}
+
+// TestClassicBugsAreFound has the table of bugs in docs/chaos-testing.md, and the same lock without them.
+//
+//gotest:campaign
+func TestClassicBugsAreFound(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	lightQueue.join(t)
+	trials := []trial{
+		{"1", "pause", "get-expire", "", passes, ""},
+		{"3", "crash-acquire", "setnx-expire", "", judge.RuleNeverFree, ""},
+		{"3", "crash-release", "get-del", "", passes, "between GET and DEL"},
+		{"1", "stall-acquire", "setnx-expire", "", passes, "between SETNX and PEXPIRE"},
+		{"1", "restart", "ignore-renew greedy", "", judge.RuleOverlap, ""}, // before the fault, so it is a bug
+	}
+	for _, c := range [][4]string{
+		{"1", "late-release", "plain-del", "rests"},
+		{"3", "stall-release", "get-del"},
+		{"1", "stall-acquire", "exists-set", "patient"},
+		{"1", "pause", "blind-renew"},
+		{"1", "pause", "ignore-renew"},
+		{"1", "pause", "host-token"},
+		{"1", "cut-off", "ignore-error"},
+		{"3", "minority-waiter", "process-token", "threads"},
+		{"4", "minority-holder", "half"},
+		{"3", "minority-waiter", "reachable"},
+		{"1", "late-reply", "elapsed", "patient"},
+		{"1", "lost-reply", "fail-open"},
+		{"1", "lost-reply", "lost-reply"},
+	} {
+		servers, scenario, bug, habit := c[0], c[1], c[2], c[3]
+		trials = append(trials, trial{servers, scenario, bug + " " + habit, "", judge.RuleOverlap, ""})
+		if control := (trial{servers, scenario, habit, "", passes, ""}); !slices.Contains(trials, control) {
+			trials = append(trials, control)
+		}
+	}
+	playTrials(t, "10s", trials)
+}

@@ -1,0 +1,227 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// traits are what the arguments of the program "homemade" switch on. Without any, it is a correct plain Redlock.
+var traits = []string{
+	// Bugs of the acquire.
+	"setnx-expire",  // it is SETNX and then PEXPIRE
+	"exists-set",    // it is EXISTS and then SET
+	"host-token",    // all copies have one token
+	"process-token", // all threads of a copy have one token
+	"fail-open",     // an error counts as a vote
+	"lost-reply",    // after an error, any key counts as a vote
+	// Bugs of counting.
+	"half",      // half of the servers are a quorum
+	"reachable", // a majority of those that answer are a quorum
+	"elapsed",   // the validity counts from the reply
+	// Bugs of the renewal.
+	"blind-renew",  // it does not compare the token
+	"get-expire",   // it is GET and then PEXPIRE
+	"ignore-renew", // its result is ignored
+	"ignore-error", // an error counts as a renewal
+	// Bugs of the release.
+	"plain-del", // it does not compare the token
+	"get-del",   // it is GET and then DEL
+	// Habits, which are no bugs.
+	"asks",      // it reads the key before each step
+	"rests",     // it waits a fifth of the TTL after a hold
+	"greedy",    // it acquires again at once
+	"threads",   // three threads want the lock
+	"patient",   // requests have no timeout
+	"short-ttl", // it asks for half of $CHAOS_TTL
+	"sleeps",    // after a refusal it waits for a whole TTL
+}
+
+const (
+	ifMine        = "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end "
+	renewScript   = ifMine + "return redis.call('pexpire', KEYS[1], ARGV[2])"
+	releaseScript = ifMine + "return redis.call('del', KEYS[1])"
+)
+
+var errLost = errors.New("the lock is lost")
+
+// homemade is a Redlock as people write it themselves.
+type homemade struct {
+	*job
+	servers []*redis.Client
+	process string
+}
+
+func (h *homemade) has(trait string) bool { return slices.Contains(h.traits, trait) }
+
+func withHomemade(j *job) (turn, error) {
+	h := &homemade{job: j, process: rand.Text()}
+	timeout := max(j.requestTimeout(), time.Second)
+	if h.has("patient") {
+		timeout = -1
+	}
+	if h.has("short-ttl") {
+		j.ttl /= 2
+	}
+	for _, n := range j.nodes {
+		h.servers = append(h.servers, redis.NewClient(&redis.Options{Addr: n.addrs[0], MaxRetries: -1, DialerRetries: 1, PoolSize: 1000, ReadTimeout: timeout}))
+	}
+	if h.has("threads") {
+		go repeat(h.take)
+		go repeat(h.take)
+	}
+	return h.take, nil
+}
+
+// take is one turn.
+func (h *homemade) take() (held bool, err error) {
+	for held, err = h.holdOnce(); held && h.has("greedy"); {
+		held, err = h.holdOnce()
+	}
+	switch {
+	case held && h.has("rests"):
+		time.Sleep(h.ttl / 5)
+	case !held && h.has("sleeps"):
+		time.Sleep(h.ttl)
+	}
+	return held, err
+}
+
+func (h *homemade) holdOnce() (held bool, err error) {
+	token := rand.Text()
+	switch {
+	case h.has("host-token"):
+		token = "this host"
+	case h.has("process-token"):
+		token = h.process
+	}
+	last := h.ask(h.acquire, token)
+	if last.yes > 0 {
+		defer h.ask(h.release, token)
+	}
+	if !h.wins(last) {
+		return false, nil
+	}
+	return true, h.work(func() error {
+		for time.Since(last.at) > h.ttl/3 {
+			last = h.ask(h.renew, token)
+			isIgnored := h.has("ignore-renew") || h.has("ignore-error") && last.failed > 0
+			if !h.wins(last) && !isIgnored {
+				return errLost
+			}
+		}
+		if h.has("asks") && !h.wins(h.ask(h.owns, token)) {
+			return errLost
+		}
+		return nil
+	})
+}
+
+// votes are the servers' answers to one request.
+type votes struct {
+	yes, failed int
+	at          time.Time // from which the validity counts
+}
+
+// ask sends a request to all servers at once.
+func (h *homemade) ask(request func(context.Context, *redis.Client, string) (bool, error), token string) votes {
+	v := votes{at: time.Now()}
+	yes, errs := make([]bool, len(h.servers)), make([]error, len(h.servers))
+	var asking sync.WaitGroup
+	for i, server := range h.servers {
+		asking.Go(func() { yes[i], errs[i] = request(context.Background(), server, token) })
+	}
+	asking.Wait()
+	for i := range yes {
+		if errs[i] != nil {
+			v.failed++
+		} else if yes[i] {
+			v.yes++
+		}
+	}
+	if h.has("elapsed") {
+		v.at = time.Now()
+	}
+	return v
+}
+
+func (h *homemade) wins(v votes) bool {
+	switch n := len(h.servers); {
+	case h.has("half"):
+		return v.yes >= max(1, n/2)
+	case h.has("reachable"):
+		return v.yes > (n-v.failed)/2
+	default:
+		return v.yes > n/2
+	}
+}
+
+func (h *homemade) acquire(ctx context.Context, server *redis.Client, token string) (bool, error) {
+	switch {
+	case h.has("setnx-expire"):
+		if isSet, err := server.SetNX(ctx, h.key(), token, 0).Result(); !isSet {
+			return false, err
+		}
+		return server.PExpire(ctx, h.key(), h.ttl).Result()
+	case h.has("exists-set"):
+		if n, err := server.Exists(ctx, h.key()).Result(); n > 0 || err != nil {
+			return false, err
+		}
+		return true, server.Set(ctx, h.key(), token, h.ttl).Err()
+	}
+	isSet, err := server.SetNX(ctx, h.key(), token, h.ttl).Result()
+	if err != nil && h.has("lost-reply") {
+		n, err := server.Exists(ctx, h.key()).Result()
+		return n > 0, err
+	}
+	if h.has("fail-open") {
+		return isSet || err != nil, nil
+	}
+	return isSet, err
+}
+
+func (h *homemade) owns(ctx context.Context, server *redis.Client, token string) (bool, error) {
+	value, err := server.Get(ctx, h.key()).Result()
+	if errors.Is(err, redis.Nil) {
+		return false, nil
+	}
+	return value == token, err
+}
+
+func (h *homemade) renew(ctx context.Context, server *redis.Client, token string) (bool, error) {
+	if h.has("get-expire") {
+		if isMine, err := h.owns(ctx, server, token); !isMine {
+			return false, err
+		}
+	} else if !h.has("blind-renew") {
+		return server.Eval(ctx, renewScript, []string{h.key()}, token, h.ttl.Milliseconds()).Bool()
+	}
+	return server.PExpire(ctx, h.key(), h.ttl).Result()
+}
+
+func (h *homemade) release(ctx context.Context, server *redis.Client, token string) (bool, error) {
+	if h.has("get-del") {
+		if isMine, err := h.owns(ctx, server, token); !isMine {
+			return false, err
+		}
+	} else if !h.has("plain-del") {
+		return server.Eval(ctx, releaseScript, []string{h.key()}, token).Bool()
+	}
+	return true, server.Del(ctx, h.key()).Err()
+}
+
+// checkTraits refuses an argument that would silently leave the lock correct.
+func checkTraits(given []string) error {
+	for _, trait := range given {
+		if !slices.Contains(traits, trait) {
+			return fmt.Errorf("%q is none of %v", trait, traits)
+		}
+	}
+	return nil
+}
