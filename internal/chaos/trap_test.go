@@ -18,7 +18,7 @@ func TestATrapSpringsOnlyWithinOneOperation(t *testing.T) {
 		"get ping del":           "between GET and DEL",
 		"get - get - eval":       "",
 		"ping eval":              "",
-		"eval set set":           "",
+		"eval get set":           "",
 	} {
 		var lines int64
 		isMine := true

@@ -40,7 +40,7 @@ var traits = []string{
 	"threads",   // three threads want the lock
 	"patient",   // requests have no timeout
 	"short-ttl", // it asks for half of $CHAOS_TTL
-	"sleeps",    // after a refusal it waits for a whole TTL
+	"retires",   // after its first hold it waits for an hour
 }
 
 const (
@@ -87,8 +87,8 @@ func (h *homemade) take() (held bool, err error) {
 	switch {
 	case held && h.has("rests"):
 		time.Sleep(h.ttl / 5)
-	case !held && h.has("sleeps"):
-		time.Sleep(h.ttl)
+	case held && h.has("retires"):
+		time.Sleep(time.Hour)
 	}
 	return held, err
 }
@@ -165,7 +165,7 @@ func (h *homemade) wins(v votes) bool {
 func (h *homemade) acquire(ctx context.Context, server *redis.Client, token string) (bool, error) {
 	switch {
 	case h.has("setnx-expire"):
-		if isSet, err := server.SetNX(ctx, h.key(), token, 0).Result(); !isSet {
+		if isSet, err := server.Do(ctx, "setnx", h.key(), token).Bool(); !isSet {
 			return false, err
 		}
 		return server.PExpire(ctx, h.key(), h.ttl).Result()
