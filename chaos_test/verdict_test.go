@@ -70,11 +70,14 @@ func TestVerdictsRestOnEvidence(t *testing.T) {
 		{"1", "eviction", "short-ttl asks", "", showsNothing, "a shorter TTL"},
 		{"1", "eviction", "", isSlow, twoHolders, ""},
 		{"1", "eviction", "greedy", "", twoHolders, ""},
-		{"1", "eviction", "retires", "", showsNothing, "retry a refused lock"},
+		{"1", "eviction", "blocks", "", showsNothing, "retry a refused lock"},
+		{"1", "eviction", "retires", "", twoHolders, ""},
 		{"1", "late-release", "plain-del rests asks", "", judge.RuleTwice, ""},
 		{"3", "minority-waiter", "reachable", "", twoHolders, ""},
-		{"1", "stall-release", "get-del", "", twoHolders, "between GET and DEL"},
-		{"1", "stall-release", "", "", passes, "no gap"},
+		{"1", "stall-release", "get-del", "", twoHolders, "before the DEL"},
+		{"1", "stall-release", "", "", passes, "before the EVAL"},
+		{"1", "lost-reply", "fail-open", "", twoHolders, ""},
+		{"1", "late-grant", "elapsed patient", "", twoHolders, "at the reply to SET"},
 		{"1", "crash-acquire", "setnx-expire", "", judge.RuleNeverFree, "between SETNX and PEXPIRE"},
 	})
 }
@@ -89,12 +92,13 @@ func TestClassicBugsAreFound(t *testing.T) {
 	trials := []trial{
 		{"1", "pause", "get-expire", "", passes, ""},
 		{"3", "crash-acquire", "setnx-expire", "", judge.RuleNeverFree, ""},
-		{"3", "crash-release", "get-del", "", passes, "between GET and DEL"},
+		{"3", "crash-release", "get-del", "", passes, "before the DEL"},
 		{"1", "stall-acquire", "setnx-expire", "", passes, "between SETNX and PEXPIRE"},
 	}
 	for _, c := range [][4]string{
 		{"1", "late-release", "plain-del", "rests"},
-		{"3", "stall-release", "get-del"},
+		{"3", "stall-release", "get-del", "asks"},
+		{"3", "late-grant", "elapsed", "patient"},
 		{"1", "stall-acquire", "exists-set", "patient"},
 		{"1", "pause", "blind-renew"},
 		{"1", "pause", "ignore-renew"},

@@ -39,6 +39,8 @@ type attempt struct {
 	holds []worklog.Hold // all of that lock that count
 	began time.Duration  // of the fault; 0 before it
 	ended time.Duration  // of the fault; 0 while it is on
+
+	paused, resumed time.Duration // the holder, for a fault within its lease; else 0
 }
 
 // update takes in the holds of the log.
@@ -76,6 +78,11 @@ func (a *attempt) hasNext() bool {
 func (a *attempt) hasRival() bool {
 	_, has := a.rival()
 	return has
+}
+
+// hasPassed reports whether two clients have held the lock.
+func (a *attempt) hasPassed() bool {
+	return slices.ContainsFunc(a.holds, func(h worklog.Hold) bool { return h.Client != a.first.Client })
 }
 
 // longest is the longest time that the lines of a hold prove, apart from a hold that was paused.
@@ -135,7 +142,7 @@ func (a *attempt) keepsTheLock() bool {
 func (a *attempt) ignoresSignal() bool {
 	isPaused := a.fault == PauseClient && a.ended == 0
 	isDown := isPaused || a.fault == KillClient
-	hasWorkedOn := a.first.Proven > a.began+a.ttl*5/4 && a.first.Proven < a.began+a.ttl*7/5
+	hasWorkedOn := a.first.Proven > a.began+a.ttl*5/4
 	return isDown && hasWorkedOn && !a.hasRival()
 }
 
@@ -146,5 +153,9 @@ func (a *attempt) withoutHolder() (gap time.Duration, known bool) {
 	if !known {
 		return 0, slices.ContainsFunc(a.holds, func(h worklog.Hold) bool { return h.ID != a.first.ID && h.Last >= a.first.First })
 	}
-	return max(0, next.First-a.first.Proven), known
+	end := a.first.Proven
+	if hasGivenUp := a.resumed != 0 && end < a.resumed+a.ttl/10; hasGivenUp && next.First > a.resumed {
+		end = min(end, a.paused) // whether it logs some more steps before it notices is chance
+	}
+	return max(0, next.First-end), known
 }

@@ -39,10 +39,15 @@ type crew interface {
 }
 
 // sides is how many sets of proxies lead to a server, so that a fault can cut off some clients while the others go on.
-const sides = 2
+const sides = 3
 
-// sideOf returns the set of proxies that a client uses.
-func sideOf(client int) int { return client % sides }
+// sideOf returns the set of proxies that a client uses. In a scenario each has its own, and random faults hit half of them.
+func (c Config) sideOf(client int) int {
+	if c.scenario != nil {
+		return client
+	}
+	return client % 2
+}
 
 // ways are the proxies of a member, for each side by the address that clients know.
 type ways [sides]map[string]*faultproxy.Proxy

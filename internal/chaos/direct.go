@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -84,8 +85,11 @@ func (s *stage) weigh(out *Result, ending error) {
 	case s.r.isAstray && out.trouble == nil: // describe has said so
 	case isInDoubt:
 		out.Verdict, out.Reason, out.mayRepeat, out.isUnfit = Nothing, doubt.why, doubt.isBadLuck, doubt.isUnfit
+		if exit := s.noteOfExit(); exit != "" {
+			out.Reason += "; " + exit
+		}
 	case out.Verdict == Clean:
-		out.Reason = s.noteOfPass()
+		out.Reason = cmp.Or(s.noteOfExit(), s.note)
 	}
 }
 
@@ -99,7 +103,8 @@ func (s *stage) causeOf(violated time.Duration) Cause {
 	return Bug
 }
 
-func (s *stage) noteOfPass() string {
+// noteOfExit tells of a copy that has given up, or returns "".
+func (s *stage) noteOfExit() string {
 	for _, p := range s.excused {
 		if p.err == nil {
 			continue
@@ -110,7 +115,7 @@ func (s *stage) noteOfPass() string {
 		}
 		return fmt.Sprintf("%s ended after the fault (%v)", who, p.cmd.ProcessState)
 	}
-	return s.note
+	return ""
 }
 
 // circumstance names the fault under which the lock is to be acquired, as the end of a sentence.

@@ -67,6 +67,15 @@ func TestAScenarioWhoseFaultFailedShowsNothing(t *testing.T) {
 	require.True(t, out.mayRepeat)
 }
 
+func TestAPauseCountsAsTimeWithoutAHolderIfTheHolderThenGivesUp(t *testing.T) {
+	for lastLine, want := range map[float64]float64{0.4: 12.6, 7.6: 12.5, 12: 1} {
+		a := attemptOf(KillEmpty, 1, holdOf("a.1", 0, lastLine), holdOf("b.1", 13, 20))
+		a.paused, a.resumed = inSeconds(0.5), inSeconds(7.5)
+		without, _ := a.withoutHolder()
+		require.InDelta(t, want, without.Seconds(), 0.001)
+	}
+}
+
 func TestOnlyALostKeyExcusesAViolation(t *testing.T) {
 	causeOf := func(name string, c Config, violated float64) Cause {
 		c.scenario = scenarios[slices.Index(ScenarioNames(), name)]

@@ -144,7 +144,7 @@ func withoutSecrets() []string {
 func (f *fleet) order(i, life int) order {
 	c := f.r.c
 	o := order{
-		Client: clientName(i), Nodes: f.r.field.doors[sideOf(i)], Settings: c.settings(f.r.field.prefix), Names: c.Names, Workers: c.Workers,
+		Client: clientName(i), Nodes: f.r.field.doors[c.sideOf(i)], Settings: c.settings(f.r.field.prefix), Names: c.Names, Workers: c.Workers,
 		Origin: f.r.clock.origin, Long: c.lingers(), Elections: c.Elections,
 	}
 	if life > 1 {

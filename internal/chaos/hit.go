@@ -21,9 +21,9 @@ func (r *run) hit(ctx context.Context, f *Fault, i int) error {
 	case KillClient:
 		return r.fleet.replace(i)
 	case CutClient:
-		r.field.cutSide(sideOf(i), silence)
+		r.field.cutSide(r.c.sideOf(i), silence)
 		return nil
-	case HoldRequest:
+	case HoldRequest, HoldReply, LoseReply:
 		return nil
 	}
 	m := r.field.members[i]
@@ -78,13 +78,13 @@ func (r *run) hit(ctx context.Context, f *Fault, i int) error {
 			return errors.Join(err, deleteEach(ctx, c, keys))
 		})
 	default:
-		m.cross(f)
+		m.cross(f, r.c.sideOf(f.Client))
 	}
 	return nil
 }
 
-// cross makes a fault on the way to a node.
-func (m *member) cross(f *Fault) {
+// cross makes a fault on the way to a node. side is that of the fault's client.
+func (m *member) cross(f *Fault, side int) {
 	var p faultproxy.Fault
 	switch f.Kind {
 	case BlackholeUp:
@@ -110,7 +110,7 @@ func (m *member) cross(f *Fault) {
 		}
 	}
 	if f.OneSide {
-		m.ways.onSide(sideOf(f.Client), set)
+		m.ways.onSide(side, set)
 	} else {
 		m.ways.each(set)
 	}
@@ -130,9 +130,9 @@ func (r *run) undo(ctx context.Context, f *Fault, i int) error {
 		r.fleet.resume(i)
 		return nil
 	case f.Kind == CutClient:
-		r.field.cutSide(sideOf(i), faultproxy.Fault{})
+		r.field.cutSide(r.c.sideOf(i), faultproxy.Fault{})
 		return nil
-	case f.Kind == KillClient, f.Kind == HoldRequest, f.Kind.ordinary():
+	case f.Kind == KillClient, f.Kind.isByGate(), f.Kind.ordinary():
 		return nil
 	}
 	m := r.field.members[i]

@@ -77,10 +77,16 @@ const (
 
 // What only scenarios do.
 const (
-	CutClient     Kind = "client_cut_off"    // nothing passes between a client and any node
-	HoldRequest   Kind = "request_held_back" // one request of a client comes late; a trap does that
-	StallReplicas Kind = "replicas_stalled"  // CLIENT PAUSE WRITE of a vote's replicas, until ReplaceMaster
-	ReplaceMaster Kind = "master_replaced"   // SIGKILL of a vote's master, and a promotion at once
+	CutClient     Kind = "client_cut_off"   // nothing passes between a client and any node
+	StallReplicas Kind = "replicas_stalled" // CLIENT PAUSE WRITE of a vote's replicas, until ReplaceMaster
+	ReplaceMaster Kind = "master_replaced"  // SIGKILL of a vote's master, and a promotion at once
+)
+
+// What the script of a scenario does to one message, by a gate in the client's proxies.
+const (
+	HoldRequest Kind = "request_held_back" // a request arrives late
+	HoldReply   Kind = "reply_held_back"   // the reply to a grant arrives late
+	LoseReply   Kind = "reply_lost"        // the reply to a request for the lock is lost, with its connection
 )
 
 // What no lock is made for: only of the profiles beyond, and of two scenarios.
@@ -221,6 +227,9 @@ func (k Kind) resize(grown bool) (after, possible bool) {
 	return k == AddMaster, grown == (k == RemoveMaster)
 }
 
+// isByGate reports whether a script makes the fault itself, so that it only has to be recorded.
+func (k Kind) isByGate() bool { return k == HoldRequest || k == HoldReply || k == LoseReply }
+
 // isByCommand reports whether the kind harms a user's node.
 func (k Kind) isByCommand() bool { return k == CommandKill || k == CommandStop }
 
@@ -315,6 +324,8 @@ var says = map[Kind]string{
 	KillClient:      "a client process is killed, and another one started in its place",
 	CutClient:       "a client process reaches no node",
 	HoldRequest:     "a request is held back until the end of the fault",
+	HoldReply:       "the reply to an acquire is held back until the end of the fault",
+	LoseReply:       "the reply to its next request for the lock is lost, and the connection reset",
 	StallReplicas:   "the replicas stop applying their master's writes",
 	ReplaceMaster:   "the master is killed, and a replica that lacks its latest writes is promoted",
 	DeleteKeys:      "the locks' keys are deleted",

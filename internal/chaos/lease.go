@@ -20,17 +20,20 @@ var errNotAsked = unshown("no other client asked the servers for the lock after 
 type lease struct {
 	from     time.Duration // the holder's first line, which is later than the grant
 	validity time.Duration // that the program was told to ask for
-	expires  time.Duration // the first of the holder's keys; 0 if none with a TTL was seen
-	isIntact bool          // the holder stood still, and its keys were unchanged when the fault struck
+	expires  time.Duration // the first of the holder's keys; 0 if none was seen that has at most the TTL of $CHAOS_TTL
+	soonest  time.Duration // the first expiry of any key, since the test may have mistaken which are the holder's
+	isIntact bool          // the holder stood still, and the keys were unchanged when the fault struck
 	struck   time.Duration // the end of the fault
-	asked    time.Duration // when the servers were seen to have had a rival's request; 0 if never
+	asked    time.Duration // when the servers had a rival's first request for the lock; 0 if never
 }
 
 // watchedUntil leaves the holder time to renew afterwards.
 func (l lease) watchedUntil() time.Duration { return l.from + l.validity*3/4 }
 
 // isCertain reports whether the holder's keys would have outlived the watch, had the fault not struck.
-func (l lease) isCertain() bool { return l.isIntact && l.expires >= l.from+l.validity*4/5 }
+func (l lease) isCertain() bool {
+	return l.isIntact && l.expires != 0 && l.soonest >= l.from+l.validity*4/5
+}
 
 // isBrokenAt reports whether a hold that began at that time was granted within the lease.
 func (l lease) isBrokenAt(granted time.Duration) bool {
@@ -45,53 +48,58 @@ func (l lease) checkRefusal(granted time.Duration) error {
 		case !l.isIntact:
 			return missed("the lock was free after the fault, but the holder may have released it; signals reach only the program's process group")
 		case l.expires == 0:
-			return unshown("the lock was free after the fault, but the test found no key with a TTL that shows the holder's lease; it sees only database 0")
+			return unshown("the lock was free after the fault, but no key with the TTL of $CHAOS_TTL shows the holder's lease; ask for that TTL, or give yours as --ttl")
 		case granted < l.expires:
-			return missed("the lock was free after the fault, but its key had a shorter TTL than $CHAOS_TTL; ask for that TTL, or give yours as --ttl")
+			return missed("the lock was free after the fault, but a key had a shorter TTL than $CHAOS_TTL; ask for that TTL, or give yours as --ttl")
 		}
 		end = l.expires
 	}
+	toLog := (end - l.from) / 10 // from a grant to the rival's first line
 	switch {
-	case l.asked != 0 && l.asked+(end-l.from)/10 < end: // a grant would have been logged in time
+	case l.asked != 0 && l.asked < end-toLog:
 		return nil
 	case l.struck > end-l.validity/4:
-		return missed("the fault missed the lease, since it was over only %.1f s after the grant; try a longer --ttl", (l.struck - l.from).Seconds())
+		return missed("the fault missed the lease, since it was over only %.1f s after the grant; try a longer --ttl and --max-ttl", (l.struck - l.from).Seconds())
 	case l.asked != 0:
-		return missed("the other client asked for the lock only at the end of the lease; retry a refused lock at least every second, or try a longer --ttl")
+		return missed("the other client asked for the lock only at the end of the lease; retry a refused lock at least every second, or try a longer --ttl and --max-ttl")
 	}
 	return errNotAsked
 }
 
-// strikeWithinLease calls strike while all clients stand still, and lets all but the holder go on. It returns nil if the
-// lock was refused to them until shortly before the lease ends.
-func (s *stage) strikeWithinLease(ctx context.Context, strike func()) error {
-	resumeRivals := s.stopRivals()
-	keys, err := s.findKeys(ctx)
+// strikeWithinLease calls strike with the holder's keys while all clients stand still, and lets all but the holder go on.
+// It returns nil if the lock was refused to them until shortly before the lease ends.
+func (s *stage) strikeWithinLease(ctx context.Context, strike func(lockKeys)) error {
+	resumeRivals := s.stop(s.rivals()...)
+	all, keys, err := s.findKeys(ctx)
 	if err != nil {
 		return err
 	}
-	l := lease{from: s.first.First, validity: s.r.c.validity(), expires: keys.firstExpiry()}
+	l := lease{from: s.first.First, validity: s.r.c.validity(), soonest: all.firstExpiry()}
+	if keys.firstExpiry() <= s.latestExpiry() {
+		l.expires = keys.firstExpiry()
+	}
 	resumeHolder := s.inject(ctx, Fault{Kind: PauseClient, Client: s.holder()})
 	s.look()
 	lines := s.first.Lines
+	s.paused = s.now()
 	_ = sleep(ctx, max(l.validity/50, 50*time.Millisecond)) // a release that is under way arrives
-	l.isIntact = s.r.areUnchanged(ctx, keys)
+	l.isIntact = s.r.areUnchanged(ctx, all.where(lockKey.hasTTL))
 	s.began = s.now()
-	strike()
+	strike(keys)
 	l.struck, s.ended = s.now(), s.now()
 
-	requests := s.r.field.countRequests(ctx)
+	if s.r.c.scenario.restarts {
+		keys = nil // no waiter sleeps through a lost connection, and one that sees the uptime may not ask for the key
+	}
+	waiters := s.r.listen(ctx, keys)
+	defer waiters.close()
 	resumeRivals()
-	if err := s.await(ctx, func() bool {
-		if l.asked == 0 && s.r.field.countRequests(ctx).exceeds(requests) {
-			l.asked = s.now()
-		}
-		return s.hasNext() || s.now() > l.watchedUntil()
-	}); err != nil {
+	if err := s.await(ctx, func() bool { return s.hasNext() || s.now() > l.watchedUntil() }); err != nil {
 		return err
 	}
-	l.isIntact = l.isIntact && s.first.Lines <= lines+1
+	l.asked, l.isIntact = waiters.heardAt(), l.isIntact && s.first.Lines <= lines+1
 	resumeHolder()
+	s.resumed = s.now()
 	if err := s.watchFor(ctx, l.validity/10); err != nil { // a holder that works on beside its rival tells the plainer story
 		return err
 	}

@@ -1,7 +1,7 @@
 package chaos
 
 import (
-	"strings"
+	"fmt"
 	"testing"
 	"time"
 
@@ -39,13 +39,22 @@ func TestOnlyAGrantWithinACertainLeaseIsAViolation(t *testing.T) {
 			}
 			return from + inSeconds(s)
 		}
-		l := lease{from: from, validity: 10 * time.Second, expires: at(c.expires), isIntact: !c.mayHaveReleased, struck: at(c.struck), asked: at(c.asked)}
+		l := lease{from: from, validity: 10 * time.Second, expires: at(c.expires), soonest: at(c.expires), isIntact: !c.mayHaveReleased, struck: at(c.struck), asked: at(c.asked)}
 		got := endingOf(l.checkRefusal(at(c.granted)))
 		if c.granted != 0 && l.isBrokenAt(at(c.granted)) {
 			got = "broken"
 		}
 		require.Equal(t, c.want, got, name)
 	}
+}
+
+func TestAKeyThatIsNotTheLocksAccusesNobody(t *testing.T) {
+	l := lease{from: time.Second, validity: 10 * time.Second, expires: 11 * time.Second, soonest: 11 * time.Second, isIntact: true}
+	require.True(t, l.isBrokenAt(5*time.Second))
+	hidden, tooLong := l, l
+	hidden.soonest, tooLong.expires = 4*time.Second, 0
+	require.False(t, hidden.isBrokenAt(5*time.Second), "the lock may be the key that has expired")
+	require.False(t, tooLong.isBrokenAt(5*time.Second), "no key has the TTL of a lease")
 }
 
 // runOn returns a run on one real server, and a client of that.
@@ -63,11 +72,14 @@ func runOn(t *testing.T) (*run, *redis.Client) {
 func TestAReleaseShowsInTheKeysOfTheLease(t *testing.T) {
 	r, admin := runOn(t)
 	ctx := t.Context()
-	for key, ttl := range map[string]time.Duration{"p:job": time.Hour, "p:job:counter": 0, "session": time.Minute, "redlock:q:p:job": time.Minute} {
+	for key, ttl := range map[string]time.Duration{"p:job": time.Hour, "p:job:counter": 0, "p:job:result": 9 * time.Hour, "session": time.Minute, "redlock:q:p:job": time.Second * 30} {
 		require.NoError(t, admin.Set(ctx, key, "a", ttl).Err())
 	}
-	keys := r.scanKeys(ctx, "job").ofTheLease()
-	require.Equal(t, []string{"p:job"}, keys.names())
+	all := r.scanKeys(ctx, "job")
+	keys := all.ofLock("job", 2*time.Hour)
+	require.Len(t, all, 4, "redlock's own keys are left out")
+	require.Len(t, keys, 1)
+	require.Equal(t, "p:job", keys[0].name)
 	require.Greater(t, keys.firstExpiry(), 59*time.Minute)
 
 	require.NoError(t, admin.Expire(ctx, "p:job", 2*time.Hour).Err())
@@ -78,16 +90,35 @@ func TestAReleaseShowsInTheKeysOfTheLease(t *testing.T) {
 	require.False(t, r.areUnchanged(ctx, keys))
 }
 
-func TestAHealthCheckIsNoRequestForTheLock(t *testing.T) {
+func TestALockIsFoundInAnyDatabaseAndByAnyName(t *testing.T) {
 	r, admin := runOn(t)
-	for command, asks := range map[string]bool{"ping": false, "info": false, "get job": true, "set job a nx": true, "eval return 1 job": true} {
-		before := r.field.countRequests(t.Context())
-		var args []any
-		for word := range strings.FieldsSeq(command) {
-			args = append(args, word)
-		}
-		_ = admin.Do(t.Context(), args...)
-		require.Equal(t, asks, r.field.countRequests(t.Context()).exceeds(before), command)
+	require.NoError(t, admin.Set(t.Context(), "job:result", 1, 9*time.Hour).Err())
+	require.NoError(t, admin.Set(t.Context(), "5f3a", 1, time.Hour).Err())
+	require.NoError(t, admin.Move(t.Context(), "5f3a", 3).Err())
+	keys := r.scanKeys(t.Context(), "job").ofLock("job", 2*time.Hour)
+	require.Len(t, keys, 1)
+	require.Equal(t, "3 5f3a", fmt.Sprint(keys[0].db, " ", keys[0].name))
+	require.True(t, r.areUnchanged(t.Context(), keys))
+}
+
+func TestOnlyARequestForTheLockIsHeard(t *testing.T) {
+	const name = "jöb \"1\"\n\\"
+	r, admin := runOn(t)
+	waiters := r.listen(t.Context(), lockKeys{{name: name}})
+	defer waiters.close()
+	require.NoError(t, admin.Ping(t.Context()).Err())
+	require.NoError(t, admin.Exists(t.Context(), "config", name+":signal").Err())
+	require.Never(t, func() bool { return waiters.heardAt() != 0 }, 100*time.Millisecond, 10*time.Millisecond)
+	require.NoError(t, admin.Eval(t.Context(), "return redis.call('exists', ARGV[1] .. ARGV[2])", nil, name[:1], name[1:]).Err())
+	require.Eventually(t, func() bool { return waiters.heardAt() != 0 }, time.Minute, time.Millisecond)
+}
+
+func TestOnlyAReplyAboutTheLockIsLost(t *testing.T) {
+	gate := loseOneReply(lockKeys{{name: "job"}})
+	var passed []bool
+	for _, request := range []string{"ping", "set job", "set job"} {
+		gate.Request(t.Context(), []byte(request))
+		passed = append(passed, gate.Reply(t.Context(), nil))
 	}
-	require.False(t, requestCounts{7}.exceeds(requestCounts{-1}), "the server did not answer before")
+	require.Equal(t, []bool{true, false, true}, passed)
 }

@@ -22,6 +22,7 @@ type scenario struct {
 
 	hasThird   bool // a third client competes
 	file       file // of the plain servers
+	restarts   bool
 	setsClocks bool
 	evicts     bool // the servers have an eviction policy from the start
 	splits     bool // the waiter reaches only some servers, which a lock on one server does not use
@@ -41,7 +42,7 @@ var scenarios = []*scenario{
 	{name: "cut-off", breaks: "the holder reaches the servers", lacks: lacksProxies, faults: only(CutClient), script: (*stage).hinderHolder},
 	{name: "crash", breaks: "the holder releases the lock", faults: only(KillClient), script: (*stage).killHolder},
 	{
-		name: "restart", breaks: "a server keeps its keys, or stays down for a TTL", losesKeys: true, script: (*stage).harmServers,
+		name: "restart", breaks: "a server keeps its keys, or stays down for a TTL", restarts: true, losesKeys: true, script: (*stage).harmServers,
 		lacks: func(c Config) string {
 			harmable := c.commanded("kill") && !c.has(Sentinel, Cluster, Endpoint)
 			return unless(c.can(servers) || harmable, "plain servers: self-hosted, or three of yours that --allow-node-faults may kill")
@@ -54,7 +55,7 @@ var scenarios = []*scenario{
 		},
 	},
 	{
-		name: "restart-aof", breaks: "no server restarts", file: always, lacks: lacksOwnMasters, script: (*stage).harmServers,
+		name: "restart-aof", breaks: "no server restarts", restarts: true, file: always, lacks: lacksOwnMasters, script: (*stage).harmServers,
 		faults: func(c Config) (_, _ Fault) { return c.inBareQuorum(), Fault{Kind: KillAlways, Nodes: []int{0}} },
 	},
 	{
@@ -96,12 +97,8 @@ var scenarios = []*scenario{
 		name: "late-reply", breaks: "a reply comes within the TTL", lacks: lacksProxies, script: (*stage).delayReplies,
 		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: HoldDown, Nodes: c.all(), OneSide: true} },
 	},
-	{
-		name: "lost-reply", breaks: "every request gets its reply", lacks: lacksProxies, script: (*stage).misleadWaiter,
-		faults: func(c Config) (_, _ Fault) {
-			return Fault{}, Fault{Kind: DropReplies, Amount: 1, Nodes: c.all(), OneSide: true}
-		},
-	},
+	{name: "late-grant", breaks: "a grant is heard of at once", hasThird: true, lacks: lacksOwnMasters, faults: only(HoldReply), script: (*stage).interruptAcquire},
+	{name: "lost-reply", breaks: "every request gets its reply", lacks: lacksProxies, faults: only(LoseReply), script: (*stage).misleadWaiter},
 	{
 		name: "minority-holder", breaks: "the holder reaches a majority", lacks: lacksMinority, script: (*stage).hinderHolder,
 		faults: func(c Config) (_, _ Fault) {
@@ -114,9 +111,9 @@ var scenarios = []*scenario{
 			return c.inBareQuorum(), Fault{Kind: Refuse, Nodes: c.all()[:c.size()/2+1], OneSide: true}
 		},
 	},
-	{name: "stall-acquire", breaks: "no acquire stalls halfway", lacks: lacksOwnMasters, faults: only(HoldRequest), script: (*stage).interruptAcquire},
+	{name: "stall-acquire", breaks: "no acquire stalls halfway", hasThird: true, lacks: lacksOwnMasters, faults: only(HoldRequest), script: (*stage).interruptAcquire},
 	{name: "crash-acquire", breaks: "no client dies in its acquire", lacks: lacksOwnMasters, faults: only(KillClient), script: (*stage).interruptAcquire},
-	{name: "stall-release", breaks: "no release stalls halfway", lacks: lacksOwnMasters, faults: only(HoldRequest), script: (*stage).interruptRelease},
+	{name: "stall-release", breaks: "no release stalls halfway", hasThird: true, lacks: lacksOwnMasters, faults: only(HoldRequest), script: (*stage).interruptRelease},
 	{name: "crash-release", breaks: "no client dies in its release", lacks: lacksOwnMasters, faults: only(KillClient), script: (*stage).interruptRelease},
 }
 

@@ -1,18 +1,28 @@
 package chaos
 
-import "context"
+import (
+	"context"
+	"sync/atomic"
+
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+)
 
 // This file has the scripts of the scenarios, apart from those that strike between two commands (between.go).
 
 // script plays a scenario from its first hold on. It returns nil only if the attempt is evidence for a pass.
 type script func(s *stage, ctx context.Context, f Fault) error
 
-// workLong watches a whole hold while a rival waits.
+// workLong watches a whole hold while a rival waits. If none was heard, it watches the next hold too, whose rival is known.
 func (s *stage) workLong(ctx context.Context, _ Fault) error {
-	if err := s.awaitHandOver(ctx); err != nil {
-		return err
+	isHeard, err := s.awaitWaiter(ctx)
+	if err == nil {
+		err = s.follow(ctx)
 	}
-	err := s.follow(ctx)
+	if err == nil && !isHeard {
+		s.r.fleet.resume(s.holder()) // follow may have stopped its replacement
+		s.aimAtRival()
+		err = s.follow(ctx)
+	}
 	if err == nil && s.longest() < s.ttl {
 		s.note = "the program ended its work within the TTL, so no renewal was tested"
 	}
@@ -38,23 +48,32 @@ func (s *stage) killHolder(ctx context.Context, f Fault) error {
 	return s.follow(ctx)
 }
 
-// delayReplies lets the holder have its replies only when a rival has the lock. The requests reach the servers, so a
-// renewal postpones that moment.
+// delayReplies lets the holder have its replies only when a rival has the lock. Its renewals reach the servers
+// at first. Then its requests are held back, since each grant that it never hears of would block the lock for another TTL.
 func (s *stage) delayReplies(ctx context.Context, f Fault) error {
 	end := s.strike(ctx, f)
-	err := s.awaitRival(ctx, end)
-	if end(); err != nil {
+	if err := s.await(ctx, func() bool { return s.hasRival() || s.now() > s.began+s.ttl*4/5 }); err != nil {
 		return err
 	}
+	lifted := make(chan struct{})
+	lift := s.keep(func() { close(lifted) })
+	s.addGates(s.holder(), func(int) faultproxy.Gate {
+		return faultproxy.Gate{Request: func(ctx context.Context, _ []byte) { awaitLift(ctx, lifted) }}
+	})
+	if err := s.awaitRival(ctx, func() {}); err != nil {
+		return err
+	}
+	end()
+	lift()
 	return s.follow(ctx)
 }
 
 // harmServers makes the servers lose the lock, or seem to, within a lease.
 func (s *stage) harmServers(ctx context.Context, f Fault) error {
-	if err := s.awaitHandOver(ctx); err != nil {
+	if _, err := s.awaitWaiter(ctx); err != nil {
 		return err
 	}
-	err := s.strikeWithinLease(ctx, func() {
+	err := s.strikeWithinLease(ctx, func(lockKeys) {
 		s.inject(ctx, f)()
 		s.endBefore()
 	})
@@ -64,20 +83,36 @@ func (s *stage) harmServers(ctx context.Context, f Fault) error {
 	return s.follow(ctx)
 }
 
-// misleadWaiter disturbs the way from the waiter to the servers within a lease.
+// misleadWaiter disturbs the way from the waiter to the servers for the length of a lease.
 func (s *stage) misleadWaiter(ctx context.Context, f Fault) error {
-	if err := s.awaitHandOver(ctx); err != nil {
+	if _, err := s.awaitWaiter(ctx); err != nil {
 		return err
 	}
 	f.Client = 1 - s.holder()
-	err := s.strikeWithinLease(ctx, func() {
+	var end func()
+	if err := s.strikeWithinLease(ctx, func(keys lockKeys) {
 		s.endBefore()
-		s.inject(ctx, f)
-	})
-	if err != nil {
+		if end = s.inject(ctx, f); f.Kind == LoseReply {
+			s.addGates(f.Client, func(int) faultproxy.Gate { return loseOneReply(keys) })
+		}
+	}); err != nil {
 		return err
 	}
-	return s.watchFor(ctx, s.ttl/3)
+	end()
+	return s.follow(ctx)
+}
+
+// loseOneReply returns a gate that loses the reply to the first request for the keys, and not that to a health check.
+func loseOneReply(keys lockKeys) faultproxy.Gate {
+	var isAsked, isLost atomic.Bool
+	return faultproxy.Gate{
+		Request: func(_ context.Context, request []byte) {
+			if keys.mayBeNamedBy(request) {
+				isAsked.Store(true)
+			}
+		},
+		Reply: func(context.Context, []byte) bool { return !isAsked.Load() || isLost.Swap(true) },
+	}
 }
 
 // releaseLate pauses the holder until a second client has the lock, and lets it release within that client's lease. The
@@ -87,9 +122,8 @@ func (s *stage) releaseLate(ctx context.Context, f Fault) error {
 	if err := s.awaitRival(ctx, func() {}); err != nil {
 		return err
 	}
-	rival, _ := s.rival()
-	s.aim(rival)
-	err := s.strikeWithinLease(ctx, func() {
+	s.aimAtRival()
+	err := s.strikeWithinLease(ctx, func(lockKeys) {
 		resume()
 		_ = sleep(ctx, s.r.c.validity()/10) // until its release is over, its requests are not those of a waiter
 	})

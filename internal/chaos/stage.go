@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
@@ -47,7 +48,7 @@ func (s *stage) holder() int {
 }
 
 // aim makes another hold the one that the next fault meets.
-func (s *stage) aim(h worklog.Hold) { s.first, s.fault, s.began, s.ended = h, "", 0, 0 }
+func (s *stage) aim(h worklog.Hold) { s.attempt = attempt{ttl: s.ttl, first: h, holds: s.holds} }
 
 // look takes in all that the clients have written so far.
 func (s *stage) look() {
@@ -96,9 +97,25 @@ func (s *stage) endAll() {
 // inject makes a fault. A copy that it hits may give up.
 func (s *stage) inject(ctx context.Context, f Fault) (end func()) {
 	if len(f.Nodes) == 0 || f.OneSide {
-		s.excused = append(s.excused, s.r.fleet.excuse(f.Client))
+		s.excuse(f.Client)
 	}
 	return s.keep(s.r.begin(ctx, &f))
+}
+
+func (s *stage) excuse(client int) { s.excused = append(s.excused, s.r.fleet.excuse(client)) }
+
+// addGates gives each proxy of a client the gate for its server.
+func (s *stage) addGates(client int, gate func(server int) faultproxy.Gate) (remove func()) {
+	var removals []func()
+	for i, m := range s.r.field.members {
+		g := gate(i)
+		m.ways.onSide(s.r.c.sideOf(client), func(p *faultproxy.Proxy) { removals = append(removals, p.AddGate(g)) })
+	}
+	return s.keep(func() {
+		for _, remove := range removals {
+			remove()
+		}
+	})
 }
 
 // strike makes the fault of the scenario, at the holder.
@@ -111,17 +128,23 @@ func (s *stage) strike(ctx context.Context, f Fault) (end func()) {
 	}
 }
 
-// stopRivals pauses all copies but the holder. That is no fault, and no story tells of it: a copy that was refused the
-// lock only asks again later.
-func (s *stage) stopRivals() (resume func()) {
-	var rivals []int
+// rivals returns the copies other than the holder that still run.
+func (s *stage) rivals() (clients []int) {
 	for i := range s.r.c.Clients {
-		if i != s.holder() && s.r.fleet.pause(i) == nil {
-			rivals = append(rivals, i)
+		if i != s.holder() && !s.r.fleet.current(i).hasEnded() {
+			clients = append(clients, i)
 		}
 	}
+	return clients
+}
+
+// stop pauses copies to put events into order. No story tells of that, so it must not cost a lease.
+func (s *stage) stop(clients ...int) (resume func()) {
+	for _, i := range clients {
+		_ = s.r.fleet.pause(i)
+	}
 	return s.keep(func() {
-		for _, i := range rivals {
+		for _, i := range clients {
 			s.r.fleet.resume(i)
 		}
 	})
@@ -162,23 +185,75 @@ func (s *stage) awaitRival(ctx context.Context, unblock func()) error {
 		"or the program may not reconnect%s", s.patience().Seconds(), s.r.fleet.blame("").lastWords())
 }
 
-// awaitHandOver aims at a hold that has just begun, and has followed one of another client. Both clients are then known
-// to compete, however slowly they start. A holder that keeps the lock is paused until it has lost it.
-func (s *stage) awaitHandOver(ctx context.Context) error {
-	resume := func() {}
-	err := s.awaitRival(ctx, func() { resume = s.inject(ctx, Fault{Kind: PauseClient, Client: s.holder()}) })
-	if resume(); err != nil {
-		return err
-	}
+// aimAtRival makes the rival's hold the one that the next fault meets.
+func (s *stage) aimAtRival() {
 	rival, _ := s.rival()
 	s.aim(rival)
-	return nil
 }
 
-// follow watches from the end of the fault until a rival has held the lock for a while. A holder that keeps the lock is killed.
+// maxHolders is how many holders a script tries until it has heard a waiter.
+const maxHolders = 3
+
+// awaitWaiter aims at a hold that has just begun, while a rival asks for the lock. If none is heard, it may still be
+// starting, so the holder is killed and the next hold is tried. A copy that has released the lock would be no rival to rely
+// on, since it may rest.
+func (s *stage) awaitWaiter(ctx context.Context) (isHeard bool, err error) {
+	if !s.r.c.own() && s.r.c.bypassesProxies() {
+		return false, nil
+	}
+	for n := 1; ; n++ {
+		if isHeard, err = s.hearWaiter(ctx); isHeard || err != nil || s.r.isAstray {
+			return isHeard, err
+		}
+		s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})()
+		if err := s.awaitRival(ctx, func() {}); err != nil {
+			return false, err
+		}
+		if s.aimAtRival(); n+1 == maxHolders { // its waiter may block without asking, until the fault wakes it
+			return false, nil
+		}
+	}
+}
+
+// hearWaiter pauses the holder until the servers have had a request for its keys, for at most a quarter of its lease.
+func (s *stage) hearWaiter(ctx context.Context) (bool, error) {
+	keys := s.r.scanKeys(ctx, s.first.Lock).ofLock(s.first.Lock, s.latestExpiry())
+	s.excuse(s.holder())
+	defer s.stop(s.holder())()
+	_ = sleep(ctx, 2*lookEvery) // its own requests arrive
+	waiters := s.r.listen(ctx, keys)
+	defer waiters.close()
+	end := s.now() + s.r.c.validity()/4
+	err := s.await(ctx, func() bool { return waiters.heardAt() != 0 || s.now() > end })
+	return waiters.heardAt() != 0, err
+}
+
+// latestExpiry is when a key that has the TTL of $CHAOS_TTL now expires, with room for rounding.
+func (s *stage) latestExpiry() time.Duration { return s.now() + s.ttl*21/20 }
+
+// findKeys returns all keys of the clients, and those of the hold at which the fault is aimed. The rivals must stand still.
+// Two more lines prove that the hold was still on when the keys were read.
+func (s *stage) findKeys(ctx context.Context) (all, ofHold lockKeys, err error) {
+	all = s.r.scanKeys(ctx, s.first.Lock)
+	ofHold = all.ofLock(s.first.Lock, s.latestExpiry())
+	s.look()
+	lines, end := s.first.Lines, s.now()+s.ttl/3
+	isProven := func() bool { return s.first.Lines >= lines+2 }
+	if err := s.await(ctx, func() bool { return isProven() || s.now() > end }); err != nil || isProven() {
+		return all, ofHold, err
+	}
+	return nil, nil, missed("the fault missed the hold, which logged no more steps; hold the lock for $CHAOS_HOLD seconds, and write a line about every 20 ms")
+}
+
+// follow watches from the end of the fault until a rival has held the lock for a while. A holder that keeps the lock is
+// killed. Its replacement stands still, since it would not show that the rival competes.
 func (s *stage) follow(ctx context.Context) error {
 	s.ended = max(s.ended, s.now())
-	if err := s.awaitRival(ctx, func() { s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})() }); err != nil {
+	if err := s.awaitRival(ctx, func() {
+		if s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})(); len(s.rivals()) > 0 {
+			s.stop(s.holder())
+		}
+	}); err != nil {
 		return err
 	}
 	if err := s.await(ctx, func() bool { return s.isComplete(s.now()) }); err != nil {

@@ -91,8 +91,6 @@ type testbed struct {
 	changes []string         // the count of writes on each self-hosted master by then
 	unwell  []string         // the nodes in which Check found a problem before the first client
 
-	commands map[string]*redis.CommandInfo // that self-hosted servers know; nil until countRequests has asked
-
 	notice     func(string) // Config.Notice
 	isPrepared bool         // the nodes are sealed
 

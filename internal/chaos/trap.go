@@ -6,90 +6,195 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
+	"strings"
 	"sync"
+
+	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 )
 
-// trap holds back a client's request in the middle of an acquire or a release. It knows these by what the server stores,
-// and by the log: two requests that name the lock's key are parts of one operation if the client has logged no step
-// between them. The names of commands play no part.
+// This file finds a place within an acquire or a release, and holds back a message there. It goes by what the servers store
+// and what the client logs. The names of commands only serve the reader of the result.
+
+// spotter watches the messages between one client and one server. Its methods describe the place if the message is to be
+// held back, and else return "". Calls do not overlap.
+type spotter interface {
+	spotRequest(ctx context.Context, request []byte) (place string)
+	spotReply(ctx context.Context, reply []byte) (place string)
+}
+
+// trap holds back one message of a client at each server.
 type trap struct {
-	names   []string     // of the lock's keys
-	logSize func() int64 // grows only by the client's lines while the trap can spring
-	// opens reports whether a request that reaches the server now may begin the operation, and springs whether one that
-	// continues it is to be held back.
-	opens, springs func(ctx context.Context, server int) bool
-	holdsAll       bool // a server where it has sprung gets no other request either
-
-	lifted  chan struct{} // closed to let the requests go
-	servers []trapState
+	keys     lockKeys
+	holdsAll bool          // a server where it has sprung gets no other request either
+	lifted   chan struct{} // closed to let the messages go
+	servers  []*snare
+	remove   func() // takes it out of the proxies
 }
 
-// trapState is the trap before one server.
-type trapState struct {
-	mu        sync.Mutex
-	isOpen    bool   // an operation has begun, and no line has followed
-	hasOpened bool   // at some time
-	logSize   int64  // when it began
-	passed    string // the command of the latest request that was let pass
-	held      string // the command of the request that was held back; "" until the trap has sprung
+// snare is the trap before one server.
+type snare struct {
+	mu      sync.Mutex
+	spotter spotter
+	place   string // "" until it has sprung
 }
 
-// gate returns what the client's proxy to a server calls for each request.
+// spring asks the spotter unless the snare has sprung before.
+func (n *snare) spring(spot func() string) (now, before bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.place != "" {
+		return false, true
+	}
+	n.place = spot()
+	return n.place != "", false
+}
+
+func (n *snare) sprungAt() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.place
+}
+
 func (t *trap) gate(server int) faultproxy.Gate {
-	return func(ctx context.Context, request []byte) {
-		if t.catches(ctx, server, request) {
-			select {
-			case <-t.lifted:
-			case <-ctx.Done():
+	n := t.servers[server]
+	return faultproxy.Gate{
+		Request: func(ctx context.Context, request []byte) {
+			now, before := n.spring(func() string { return n.spotter.spotRequest(ctx, request) })
+			if isBehind := before && t.holdsAll; now || isBehind {
+				awaitLift(ctx, t.lifted)
 			}
+		},
+		Reply: func(ctx context.Context, reply []byte) bool {
+			if now, _ := n.spring(func() string { return n.spotter.spotReply(ctx, reply) }); now {
+				awaitLift(ctx, t.lifted)
+			}
+			return true
+		},
+	}
+}
+
+func awaitLift(ctx context.Context, lifted <-chan struct{}) {
+	select {
+	case <-lifted:
+	case <-ctx.Done():
+	}
+}
+
+// places returns where the trap has sprung, once for each server.
+func (t *trap) places() (all []string) {
+	for _, n := range t.servers {
+		if place := n.sprungAt(); place != "" {
+			all = append(all, place)
 		}
 	}
+	return all
 }
 
-// catches takes in a request, and reports whether it is to be held back.
-func (t *trap) catches(ctx context.Context, server int, request []byte) bool {
-	st := &t.servers[server]
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	if st.held != "" {
-		return t.holdsAll
-	}
-	if !slices.ContainsFunc(t.names, func(name string) bool { return bytes.Contains(request, []byte(name)) }) {
-		return false
-	}
-	size := t.logSize()
-	if continues := st.isOpen && st.logSize == size; continues && t.springs(ctx, server) {
-		st.held = commandOf(request)
-		return true
-	}
-	st.isOpen, st.logSize, st.passed = t.opens(ctx, server), size, commandOf(request)
-	st.hasOpened = st.hasOpened || st.isOpen
-	return false
+// acquireSpotter takes two requests for parts of one acquire if both name the lock's key, the key was absent before the
+// first, and the client has logged no step between them.
+type acquireSpotter struct {
+	fault   Kind
+	keys    lockKeys
+	isFree  func(context.Context) bool // the server has none of the keys
+	logSize func() int64               // grows only by this client's lines, since its rivals stand still
+	onBegin func()                     // is called when an acquire begins
+
+	first    string // the command that began the acquire; "" outside of one
+	loggedBy int64  // the size of the log then
 }
 
-// trapReport is what a trap has done so far.
-type trapReport struct {
-	hasOpened bool
-	sprung    int    // at so many servers
-	where     string // as "between GET and DEL"
+func (a *acquireSpotter) isWithin() bool { return a.first != "" && a.loggedBy == a.logSize() }
+
+func (a *acquireSpotter) spotRequest(ctx context.Context, request []byte) string {
+	if a.keys.indexIn(request) < 0 {
+		return ""
+	}
+	isFree := a.isFree(ctx)
+	isHarmful := a.fault == HoldRequest || !isFree // a client that has set nothing may die without harm
+	if a.isWithin() && isHarmful && a.fault != HoldReply {
+		return fmt.Sprintf("between %s and %s", a.first, commandOf(request))
+	}
+	if a.first = ""; isFree {
+		a.first, a.loggedBy = commandOf(request), a.logSize()
+		a.onBegin()
+	}
+	return ""
 }
 
-func (t *trap) report() (r trapReport) {
-	for i := range t.servers {
-		t.servers[i].addTo(&r)
+func (a *acquireSpotter) spotReply(ctx context.Context, _ []byte) string {
+	if a.fault == HoldReply && a.isWithin() && !a.isFree(ctx) {
+		return "at the reply to " + a.first
 	}
-	return r
+	return ""
 }
 
-func (st *trapState) addTo(r *trapReport) {
-	st.mu.Lock()
-	defer st.mu.Unlock()
-	if r.hasOpened = r.hasOpened || st.hasOpened; st.held != "" {
-		r.sprung, r.where = r.sprung+1, fmt.Sprintf("between %s and %s", st.passed, st.held)
-	}
+// releaseStudy learns which request removes the holder's key from one server. It holds nothing back.
+type releaseStudy struct {
+	keys    lockKeys
+	isHeld  func(context.Context) bool // the server has the holder's key
+	onLearn func(forms []string)
+
+	pending  []string // the forms of the request that awaits its reply, and of those before it that got an error
+	harmless []string // the forms that have left the key in place; they are not looked at again, which would slow down the client
 }
+
+func (r *releaseStudy) spotRequest(ctx context.Context, request []byte) string {
+	if form := formOf(request, r.keys); form != "" && !slices.Contains(r.harmless, form) && r.isHeld(ctx) {
+		r.pending = append(r.pending, form)
+	}
+	return ""
+}
+
+func (r *releaseStudy) spotReply(ctx context.Context, reply []byte) string {
+	if len(r.pending) == 0 || reply[0] == '-' { // an error, such as NOSCRIPT, says nothing about the request
+		return ""
+	}
+	if r.isHeld(ctx) {
+		r.harmless = append(r.harmless, r.pending...)
+	} else {
+		r.onLearn(r.pending)
+	}
+	r.pending = nil
+	return ""
+}
+
+// releaseSpotter finds the request that removes the holder's key.
+type releaseSpotter struct {
+	keys  lockKeys
+	forms []string // that a releaseStudy has learnt
+}
+
+func (r *releaseSpotter) spotRequest(_ context.Context, request []byte) string {
+	if slices.Contains(r.forms, formOf(request, r.keys)) {
+		return "before the " + commandOf(request) + " that removes the key"
+	}
+	return ""
+}
+
+func (*releaseSpotter) spotReply(context.Context, []byte) string { return "" }
+
+// formOf returns the command that names one of the keys up to that key, which leaves out the token. It returns "" if
+// there is none. A client may send a script in full and later by its hash, so the form has the hash.
+func formOf(request []byte, keys lockKeys) string {
+	end := keys.indexIn(request)
+	if end < 0 {
+		return ""
+	}
+	start := bytes.LastIndex(request[:end], []byte("\r\n*")) + 1
+	_, form, _ := strings.Cut(string(request[start:end]), "\r\n") // after the number of arguments
+	if match := withScript.FindStringSubmatch(form); match != nil {
+		rest := form[len(match[0]):]
+		if length, _ := strconv.Atoi(match[1]); length <= len(rest) {
+			form = "$7\r\nEVALSHA\r\n$40\r\n" + redis.NewScript(rest[:length]).Hash() + rest[length:]
+		}
+	}
+	return strings.ToUpper(form)
+}
+
+var withScript = regexp.MustCompile(`^\$4\r\n(?i:eval)\r\n\$(\d{1,9})\r\n`)
 
 var firstWord = regexp.MustCompile(`^\*\d+\r\n\$\d+\r\n(\w{1,30})\r\n`)
 
@@ -98,5 +203,5 @@ func commandOf(request []byte) string {
 	if match := firstWord.FindSubmatch(request); match != nil {
 		return string(bytes.ToUpper(match[1]))
 	}
-	return "a request"
+	return "request"
 }

@@ -106,7 +106,7 @@ func TestChaosKeepsTheTableIfOneScenarioHasTrouble(t *testing.T) {
 	require.Equal(t, 1, r.code, r.err)
 	require.Regexp(t, `(?m)^long-work +two holders .*\neviction +nothing shown \(1\) .*\n\(1\) client\d ended \(exit status 3\)`, r.out)
 	require.Contains(t, r.out, "volatile-lru", "the program's last words")
-	require.Contains(t, r.out, "bugs     long-work: a correct lock passes")
+	require.Contains(t, r.out, "bugs     long-work: a correct lock would pass")
 	require.FileExists(t, page)
 	require.FileExists(t, filepath.Join(dir, "eviction", "log.txt"))
 }

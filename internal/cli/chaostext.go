@@ -187,7 +187,7 @@ func causes(failed []chaos.Row, width int) []string {
 	}
 	bugs := "none found"
 	if found := causedBy(chaos.Bug, failed); len(found) > 0 {
-		bugs = strings.Join(found, ", ") + ": a correct lock passes here"
+		bugs = strings.Join(found, ", ") + ": a correct lock would pass"
 	}
 	lines := wrap("bugs     ", bugs, width)
 	if limits := causedBy(chaos.PlainLock, failed); len(limits) > 0 {

@@ -1,30 +1,49 @@
 package faultproxy
 
-import "context"
+import (
+	"context"
+	"slices"
+)
 
-// Gate sees each chunk that a client sends, before the server can. A gate that blocks holds back that chunk and the rest
-// of its connection, while other connections go on. It must return when ctx ends, which it does with the connection.
-type Gate func(ctx context.Context, request []byte)
-
-// SetGate replaces the gate of all connections, or removes it if gate is nil. A call that blocks goes on.
-func (p *Proxy) SetGate(gate Gate) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.gate = gate
+// Gate sees each chunk of a connection before its receiver can. A function that blocks holds back that chunk and the rest
+// of its direction, while other connections go on. It must return when ctx ends, which it does with the connection.
+// Either function may be nil.
+type Gate struct {
+	Request func(ctx context.Context, chunk []byte)
+	// Reply returns false to have the chunk lost and the connection reset.
+	Reply func(ctx context.Context, chunk []byte) (passes bool)
 }
 
-func (p *Proxy) currentGate() Gate {
+// AddGate puts a gate before all connections, until it is removed. A call that blocks by then goes on.
+func (p *Proxy) AddGate(gate Gate) (remove func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.gate
+	p.gates = append(slices.Clone(p.gates), &gate)
+	return func() {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		p.gates = slices.DeleteFunc(slices.Clone(p.gates), func(g *Gate) bool { return g == &gate })
+	}
 }
 
-// awaitGate returns when the gate has let a chunk pass.
-func (l *link) awaitGate(chunk []byte) {
-	if l.dir != up {
-		return
+func (p *Proxy) currentGates() []*Gate {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.gates
+}
+
+// passGates returns when all gates have let a chunk pass, or one has had it lost.
+func (l *link) passGates(chunk []byte) (passes bool) {
+	for _, gate := range l.pair.p.currentGates() {
+		switch {
+		case l.dir == up && gate.Request != nil:
+			gate.Request(l.pair.ctx, chunk)
+		case l.dir == down && gate.Reply != nil && !gate.Reply(l.pair.ctx, chunk):
+			l.pair.p.mu.Lock()
+			l.pair.abort(true)
+			l.pair.p.mu.Unlock()
+			return false
+		}
 	}
-	if gate := l.pair.p.currentGate(); gate != nil {
-		gate(l.pair.ctx, chunk)
-	}
+	return true
 }

@@ -11,7 +11,7 @@ import (
 // holdBack makes the proxy hold back the request "late" until lift is closed. held tells when it has one.
 func holdBack(p *Proxy) (held, lift chan struct{}) {
 	held, lift = make(chan struct{}, 1), make(chan struct{})
-	p.SetGate(func(ctx context.Context, request []byte) {
+	p.AddGate(Gate{Request: func(ctx context.Context, request []byte) {
 		if string(request) != "late" {
 			return
 		}
@@ -20,7 +20,7 @@ func holdBack(p *Proxy) (held, lift chan struct{}) {
 		case <-lift:
 		case <-ctx.Done():
 		}
-	})
+	}})
 	return held, lift
 }
 
@@ -34,7 +34,7 @@ func TestAGateHoldsBackOneRequest(t *testing.T) {
 	send(t, client, "late")
 	<-held
 	send(t, server, "late")
-	wants(t, client, "late") // replies pass no gate
+	wants(t, client, "late") // the gate is for requests
 	require.NoError(t, client.Close())
 	require.Zero(t, p.Stats().Up.Passed)
 	both(t, other, itsServer)
@@ -55,4 +55,19 @@ func TestAResetDiscardsWhatAGateHolds(t *testing.T) {
 	got, _ := io.ReadAll(server)
 	require.Empty(t, got)
 	require.Zero(t, p.Stats().Up.Waiting)
+}
+
+func TestAGateLosesAReplyUntilItIsRemoved(t *testing.T) {
+	b := serve(t)
+	p := start(t, b.Addr().String())
+	client, server := b.connect(t, p)
+	other, itsServer := b.connect(t, p)
+	remove := p.AddGate(Gate{Reply: func(context.Context, []byte) bool { return false }})
+
+	send(t, client, "request")
+	wants(t, server, "request")
+	send(t, server, "reply")
+	wantsReset(t, client, "")
+	remove()
+	both(t, other, itsServer)
 }

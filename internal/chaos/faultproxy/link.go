@@ -78,8 +78,7 @@ func (l *link) read() {
 			}
 		}
 		n, err := l.src.Read(buf[:min(room, len(buf))])
-		if n > 0 {
-			l.awaitGate(buf[:n])
+		if n > 0 && l.passGates(buf[:n]) {
 			l.push(chunk{data: bytes.Clone(buf[:n])})
 		}
 		switch {

@@ -20,7 +20,7 @@ type Proxy struct {
 	target string     // of new connections
 	quiet  *sync.Cond // a write has ended
 	fault  Fault      // the shots in it (Cut…, Drop…) are those not yet spent
-	gate   Gate       // or nil
+	gates  []*Gate    // replaced, and never changed
 	epoch  int        // counts the Sets
 	cut    *pair      // the connection that CutReplyAfter hits, once there is one
 	cutIn  int        // after how many more bytes

@@ -117,7 +117,7 @@ func tallyScenarios(r *Run) string {
 	}
 	text := fmt.Sprintf("%s of %s failed.", number(len(bugs)+len(limits)), count(counted, "scenario", "scenarios"))
 	if len(bugs) > 0 {
-		text += " A correct lock passes " + clean(strings.Join(bugs, ", "), 300) + "."
+		text += " A correct lock would pass " + clean(strings.Join(bugs, ", "), 300) + "."
 	}
 	if len(limits) > 0 {
 		text += " Every plain Redis lock fails " + clean(strings.Join(limits, ", "), 300) + "."

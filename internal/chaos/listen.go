@@ -1,0 +1,112 @@
+package chaos
+
+import (
+	"bufio"
+	"context"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+)
+
+// quarantineKey is part of the key that refuses a client of redlock, which then sends no request for the lock itself.
+const quarantineKey = "redlock:quarantine:"
+
+// listener notices a request for a lock's keys. While the holder is paused, that shows that a rival competes.
+// Without keys it notices any request.
+type listener struct {
+	clock   clock
+	heard   atomic.Int64 // the time of the first request
+	ends    []func()
+	reading sync.WaitGroup
+}
+
+// listen uses MONITOR on self-hosted masters, since a program may reach them without a proxy. On a user's nodes, whose
+// traffic is not ours to read, it uses the proxies. A master that does not answer is not heard.
+func (r *run) listen(ctx context.Context, keys lockKeys) *listener {
+	l := &listener{clock: r.clock}
+	for _, m := range r.field.members {
+		if r.field.theirs {
+			l.tapProxies(m, keys)
+		} else if master, err := m.master(ctx); err == nil {
+			l.monitor(ctx, master.Addr, keys)
+		}
+	}
+	return l
+}
+
+// heardAt returns the time of the first request, or 0.
+func (l *listener) heardAt() time.Duration { return time.Duration(l.heard.Load()) }
+
+func (l *listener) noteRequest() { l.heard.CompareAndSwap(0, int64(l.clock.now())) }
+
+func (l *listener) close() {
+	for _, end := range l.ends {
+		end()
+	}
+	l.reading.Wait()
+}
+
+func (l *listener) tapProxies(m *member, keys lockKeys) {
+	gate := faultproxy.Gate{Request: func(_ context.Context, request []byte) {
+		if keys.mayBeNamedBy(request) {
+			l.noteRequest()
+		}
+	}}
+	m.ways.each(func(p *faultproxy.Proxy) { l.ends = append(l.ends, p.AddGate(gate)) })
+}
+
+// monitor returns once the server reports its commands.
+func (l *listener) monitor(ctx context.Context, addr string, keys lockKeys) {
+	const limit = 2 * time.Second
+	conn, err := (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", addr)
+	if err != nil {
+		return
+	}
+	l.ends = append(l.ends, func() { _ = conn.Close() })
+	in := bufio.NewReader(conn)
+	_ = conn.SetDeadline(time.Now().Add(limit))
+	fmt.Fprint(conn, "MONITOR\r\n")
+	if _, err := in.ReadString('\n'); err != nil {
+		return
+	}
+	_ = conn.SetDeadline(time.Time{})
+	words := []string{quarantineKey}
+	for _, k := range keys {
+		words = append(words, quoteAsMonitor(k.name))
+	}
+	l.reading.Go(func() {
+		defer conn.Close()
+		for l.heardAt() == 0 {
+			line, err := in.ReadString('\n')
+			if err != nil {
+				return
+			}
+			if len(keys) == 0 || slices.ContainsFunc(words, func(word string) bool { return strings.Contains(line, word) }) {
+				l.noteRequest()
+			}
+		}
+	})
+}
+
+// quoteAsMonitor writes an argument as MONITOR shows it.
+func quoteAsMonitor(arg string) string {
+	const escaped, letters = "\\\"\n\r\t\a\b", `\"nrtab`
+	var b strings.Builder
+	for _, c := range []byte(arg) {
+		switch i := strings.IndexByte(escaped, c); {
+		case i >= 0:
+			b.WriteString(`\` + letters[i:i+1])
+		case c < ' ' || c > '~':
+			fmt.Fprintf(&b, `\x%02x`, c)
+		default:
+			b.WriteByte(c)
+		}
+	}
+	return `"` + b.String() + `"`
+}
