@@ -94,7 +94,7 @@ func TestScenarios(t *testing.T) {
 	}{
 		{"--self-hosted 3 --scenario all", 0, map[string]chaos.Verdict{
 			"long-work": clean, "pause": clean, "cut-off": clean, "crash": clean, "restart": clean, "restart-aof": clean,
-			"eviction": clean, "clock-jump": violated, "delete-key": violated, "late-release": clean, "late-reply": clean, "lost-reply": clean,
+			"eviction": clean, "clock-jump": violated, "delete-key": violated, "late-release": clean, "late-reply": clean, "late-grant": clean, "lost-reply": clean,
 			"minority-holder": clean, "minority-waiter": clean, "stall-acquire": clean, "crash-acquire": clean, "stall-release": clean, "crash-release": clean,
 		}},
 		{"--self-hosted 1 --scenario delete-key", 1, map[string]chaos.Verdict{"delete-key": violated}},

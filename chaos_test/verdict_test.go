@@ -63,6 +63,7 @@ func TestVerdictsRestOnEvidence(t *testing.T) {
 	testmain.NeedRedis(t)
 	lightQueue.join(t)
 	const isSlow = `[ $CHAOS_CLIENT = client1 ] || sleep 3`
+	const isIdle = `[ $CHAOS_CLIENT != client2 ] || exec redis-cli -u redis://$REDLOCK_NODES -r -1 -i 0.1 exists health`
 	playTrials(t, "4s", []trial{
 		{"1", "restart", "asks", "", judge.RuleTwice, ""},
 		{"1", "restart-aof", "asks", "", passes, ""},
@@ -70,7 +71,8 @@ func TestVerdictsRestOnEvidence(t *testing.T) {
 		{"1", "eviction", "short-ttl asks", "", showsNothing, "a shorter TTL"},
 		{"1", "eviction", "", isSlow, twoHolders, ""},
 		{"1", "eviction", "greedy", "", twoHolders, ""},
-		{"1", "eviction", "blocks", "", showsNothing, "retry a refused lock"},
+		{"1", "eviction", "", isIdle, showsNothing, "retry a refused lock"},
+		{"1", "long-work", "greedy", isIdle, showsNothing, "no other client acquired"},
 		{"1", "eviction", "retires", "", twoHolders, ""},
 		{"1", "late-release", "plain-del rests asks", "", judge.RuleTwice, ""},
 		{"3", "minority-waiter", "reachable", "", twoHolders, ""},

@@ -70,10 +70,10 @@ func TestATrapFindsTheGapOfAnAcquire(t *testing.T) {
 
 func TestATrapLearnsWhichRequestReleases(t *testing.T) {
 	for _, c := range []struct{ first, second, want string }{
-		{"eval get get del! set+", "eval get set get del!", "DEL"},
+		{"eval get exists del! set+", "eval get set get del!", "DEL"},
 		{"evalsha? eval! set", "pexpire evalsha!", "EVALSHA"},
 		{"evalsha? eval get unlink!", "evalsha get unlink!", "UNLINK"},
-		{"eval set set", "eval set", ""},
+		{"eval set get set", "eval set", ""},
 	} {
 		d, release := &dialogue{hasKey: true}, &releaseSpotter{keys: jobKeys}
 		study := &releaseStudy{keys: jobKeys, isHeld: func(context.Context) bool { return d.hasKey }, onLearn: func(forms []string) { release.forms = forms }}

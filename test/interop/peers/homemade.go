@@ -40,7 +40,6 @@ var traits = []string{
 	"threads",   // three threads want the lock
 	"patient",   // requests have no timeout
 	"short-ttl", // it asks for half of $CHAOS_TTL
-	"blocks",    // after a refusal it sends only health checks, for three TTLs
 	"retires",   // after its first hold it waits for an hour
 }
 
@@ -90,11 +89,6 @@ func (h *homemade) take() (held bool, err error) {
 		time.Sleep(h.ttl / 5)
 	case held && h.has("retires"):
 		time.Sleep(time.Hour)
-	case !held && h.has("blocks"):
-		for range 30 {
-			time.Sleep(h.ttl / 10)
-			h.servers[0].Exists(context.Background(), "health")
-		}
 	}
 	return held, err
 }
