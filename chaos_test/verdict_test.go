@@ -29,6 +29,12 @@ const (
 	showsNothing = string(chaos.Nothing)
 )
 
+// What copies do before they start to lock.
+const (
+	isSlow = `[ $CHAOS_CLIENT = client1 ] || sleep 3`
+	isIdle = `[ $CHAOS_CLIENT != client2 ] || exec redis-cli -u redis://$REDLOCK_NODES -r -1 -i 0.1 exists health`
+)
+
 // playTrials plays the trials side by side, since they mostly wait.
 func playTrials(t *testing.T, ttl string, trials []trial) {
 	t.Helper()
@@ -62,17 +68,16 @@ func TestVerdictsRestOnEvidence(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	lightQueue.join(t)
-	const isSlow = `[ $CHAOS_CLIENT = client1 ] || sleep 3`
-	const isIdle = `[ $CHAOS_CLIENT != client2 ] || exec redis-cli -u redis://$REDLOCK_NODES -r -1 -i 0.1 exists health`
 	playTrials(t, "4s", []trial{
 		{"1", "restart", "asks", "", judge.RuleTwice, ""},
 		{"1", "restart-aof", "asks", "", passes, ""},
 		{"1", "restart-aof", "short-ttl", "", passes, ""},
 		{"1", "eviction", "short-ttl asks", "", showsNothing, "a shorter TTL"},
 		{"1", "eviction", "", isSlow, twoHolders, ""},
+		{"1", "restart-aof", "", `sleep 5; ` + isSlow, passes, ""},
+		{"3", "restart", "", `REDLOCK_NODES=$(echo $REDLOCK_NODES | cut -d , -f 2)`, showsNothing, "no key on the first server"},
 		{"1", "eviction", "greedy", "", twoHolders, ""},
 		{"1", "eviction", "", isIdle, showsNothing, "retry a refused lock"},
-		{"1", "long-work", "greedy", isIdle, showsNothing, "no other client acquired"},
 		{"1", "eviction", "retires", "", twoHolders, ""},
 		{"1", "late-release", "plain-del rests asks", "", judge.RuleTwice, ""},
 		{"3", "minority-waiter", "reachable", "", twoHolders, ""},
@@ -92,10 +97,12 @@ func TestClassicBugsAreFound(t *testing.T) {
 	testmain.NeedRedis(t)
 	lightQueue.join(t)
 	trials := []trial{
+		{"1", "long-work", "greedy", isIdle, showsNothing, "no other client acquired"},
+		{"1", "stall-release", "get-del", "CHAOS_TTL=30", showsNothing, "did not come free"},
 		{"1", "pause", "get-expire", "", passes, ""},
 		{"3", "crash-acquire", "setnx-expire", "", judge.RuleNeverFree, ""},
 		{"3", "crash-release", "get-del", "", passes, "before the DEL"},
-		{"1", "stall-acquire", "setnx-expire", "", passes, "between SETNX and PEXPIRE"},
+		{"1", "stall-acquire", "setnx-expire", "", showsNothing, "did not come free"},
 	}
 	for _, c := range [][4]string{
 		{"1", "late-release", "plain-del", "rests"},

@@ -80,6 +80,13 @@ func (a *attempt) hasRival() bool {
 	return has
 }
 
+// stoodStill reports whether the holder has done nothing since its hold had so many lines, but for one that was under way.
+// If it has begun another hold, it has released this one, even if its key looks the same.
+func (a *attempt) stoodStill(lines int) bool {
+	next, _ := a.next()
+	return a.first.Lines <= lines+1 && next.Client != a.first.Client
+}
+
 // hasPassed reports whether two clients have held the lock.
 func (a *attempt) hasPassed() bool {
 	return slices.ContainsFunc(a.holds, func(h worklog.Hold) bool { return h.Client != a.first.Client })

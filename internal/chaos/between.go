@@ -60,18 +60,18 @@ func (s *stage) interruptRelease(ctx context.Context, f Fault) error {
 	if resumeRivals(); err != nil {
 		return err
 	}
-	var learnt atomic.Pointer[[]string]
+	var learnt atomic.Pointer[string]
 	if _, err := s.awaitTrap(ctx, keys, Fault{}, func(server int) spotter {
 		isHeld := func(ctx context.Context) bool {
 			found, err := s.r.readKeys(ctx, server, keys)
 			return err != nil || slices.ContainsFunc(found, keys.has)
 		}
-		return &releaseStudy{keys: keys, isHeld: isHeld, onLearn: func(forms []string) { learnt.CompareAndSwap(nil, &forms) }}
+		return &releaseStudy{keys: keys, isHeld: isHeld, onLearn: func(form string) { learnt.CompareAndSwap(nil, &form) }}
 	}); err != nil {
 		return err
 	}
-	forms := learnt.Load()
-	if forms == nil {
+	form := learnt.Load()
+	if form == nil {
 		return unfit("the test saw no request that removed the lock's key")
 	}
 	next, _ := s.next()
@@ -79,7 +79,7 @@ func (s *stage) interruptRelease(ctx context.Context, f Fault) error {
 	if err := s.watchFor(ctx, s.ttl/4); err != nil { // the new holder may still release what it has won in vain before
 		return err
 	}
-	t, err := s.awaitTrap(ctx, keys, f, func(int) spotter { return &releaseSpotter{keys, *forms} })
+	t, err := s.awaitTrap(ctx, keys, f, func(int) spotter { return &releaseSpotter{keys, *form} })
 	switch {
 	case err != nil:
 		return err
@@ -135,8 +135,7 @@ func (s *stage) stallInTrap(ctx context.Context, t *trap, f Fault) error {
 	}
 	next, came := s.next()
 	if !came {
-		lift()
-		return s.follow(ctx)
+		return unfit("the lock did not come free within 1.5 TTLs, while the message was held back")
 	}
 	s.aim(next)
 	if err := s.strikeWithinLease(ctx, func(lockKeys) {
@@ -164,7 +163,7 @@ func (s *stage) crashInTrap(ctx context.Context, t *trap, f Fault) error {
 	}
 	s.strike(ctx, f)()
 	switch err := s.awaitRival(ctx, func() {}); {
-	case isUnshown(err):
+	case isUnshown(err) && t.keys.firstExpiry() != 0: // a lock that never has a TTL may keep its expiry in the value
 		return s.proveNeverFree(ctx, t.keys, err)
 	case err != nil:
 		return err

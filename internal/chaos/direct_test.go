@@ -76,6 +76,13 @@ func TestAPauseCountsAsTimeWithoutAHolderIfTheHolderThenGivesUp(t *testing.T) {
 	}
 }
 
+func TestAHolderThatWorksOrLocksAgainHasNotStoodStill(t *testing.T) {
+	first := holdOf("a.1", 0, 0.3)
+	require.True(t, attemptOf(KillEmpty, 1, first, holdOf("b.1", 1, 2)).stoodStill(first.Lines-1))
+	require.False(t, attemptOf(KillEmpty, 1, first, holdOf("b.1", 1, 2)).stoodStill(first.Lines-2))
+	require.False(t, attemptOf(KillEmpty, 1, first, holdOf("a.2", 0.3, 0.4)).stoodStill(first.Lines))
+}
+
 func TestOnlyALostKeyExcusesAViolation(t *testing.T) {
 	causeOf := func(name string, c Config, violated float64) Cause {
 		c.scenario = scenarios[slices.Index(ScenarioNames(), name)]

@@ -88,16 +88,13 @@ func (s *stage) strikeWithinLease(ctx context.Context, strike func(lockKeys)) er
 	strike(keys)
 	l.struck, s.ended = s.now(), s.now()
 
-	if s.r.c.scenario.restarts {
-		keys = nil // no waiter sleeps through a lost connection, and one that sees the uptime may not ask for the key
-	}
-	waiters := s.r.listen(ctx, keys)
+	waiters := s.r.listen(ctx, keys, s.r.c.scenario.restarts)
 	defer waiters.close()
 	resumeRivals()
 	if err := s.await(ctx, func() bool { return s.hasNext() || s.now() > l.watchedUntil() }); err != nil {
 		return err
 	}
-	l.asked, l.isIntact = waiters.heardAt(), l.isIntact && s.first.Lines <= lines+1
+	l.asked, l.isIntact = waiters.heardAt(), l.isIntact && s.stoodStill(lines)
 	resumeHolder()
 	s.resumed = s.now()
 	if err := s.watchFor(ctx, l.validity/10); err != nil { // a holder that works on beside its rival tells the plainer story

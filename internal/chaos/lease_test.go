@@ -104,8 +104,12 @@ func TestALockIsFoundInAnyDatabaseAndByAnyName(t *testing.T) {
 func TestOnlyARequestForTheLockIsHeard(t *testing.T) {
 	const name = "jöb \"1\"\n\\"
 	r, admin := runOn(t)
-	waiters := r.listen(t.Context(), lockKeys{{name: name}})
+	waiters := r.listen(t.Context(), lockKeys{{name: name}}, false)
 	defer waiters.close()
+	afterRestart := r.listen(t.Context(), jobKeys, true)
+	defer afterRestart.close()
+	require.NoError(t, admin.Info(t.Context(), "server").Err())
+	require.Eventually(t, func() bool { return afterRestart.heardAt() != 0 }, time.Minute, time.Millisecond)
 	require.NoError(t, admin.Ping(t.Context()).Err())
 	require.NoError(t, admin.Exists(t.Context(), "config", name+":signal").Err())
 	require.Never(t, func() bool { return waiters.heardAt() != 0 }, 100*time.Millisecond, 10*time.Millisecond)

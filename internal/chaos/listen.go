@@ -28,13 +28,23 @@ type listener struct {
 
 // listen uses MONITOR on self-hosted masters, since a program may reach them without a proxy. On a user's nodes, whose
 // traffic is not ours to read, it uses the proxies. A master that does not answer is not heard.
-func (r *run) listen(ctx context.Context, keys lockKeys) *listener {
-	l := &listener{clock: r.clock}
+// After a restart INFO counts too, since a careful lock reads the uptime, and then does not ask for its key.
+func (r *run) listen(ctx context.Context, keys lockKeys, isAfterRestart bool) *listener {
+	l, words := &listener{clock: r.clock}, []string{quarantineKey}
+	for _, k := range keys {
+		words = append(words, quoteAsMonitor(k.name))
+	}
+	if isAfterRestart {
+		words = append(words, `"INFO"`, `"info"`)
+	}
+	isForLock := func(line string) bool {
+		return len(keys) == 0 || slices.ContainsFunc(words, func(word string) bool { return strings.Contains(line, word) })
+	}
 	for _, m := range r.field.members {
 		if r.field.theirs {
 			l.tapProxies(m, keys)
 		} else if master, err := m.master(ctx); err == nil {
-			l.monitor(ctx, master.Addr, keys)
+			l.monitor(ctx, master.Addr, isForLock)
 		}
 	}
 	return l
@@ -62,7 +72,7 @@ func (l *listener) tapProxies(m *member, keys lockKeys) {
 }
 
 // monitor returns once the server reports its commands.
-func (l *listener) monitor(ctx context.Context, addr string, keys lockKeys) {
+func (l *listener) monitor(ctx context.Context, addr string, isForLock func(line string) bool) {
 	const limit = 2 * time.Second
 	conn, err := (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", addr)
 	if err != nil {
@@ -76,10 +86,6 @@ func (l *listener) monitor(ctx context.Context, addr string, keys lockKeys) {
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})
-	words := []string{quarantineKey}
-	for _, k := range keys {
-		words = append(words, quoteAsMonitor(k.name))
-	}
 	l.reading.Go(func() {
 		defer conn.Close()
 		for l.heardAt() == 0 {
@@ -87,7 +93,7 @@ func (l *listener) monitor(ctx context.Context, addr string, keys lockKeys) {
 			if err != nil {
 				return
 			}
-			if len(keys) == 0 || slices.ContainsFunc(words, func(word string) bool { return strings.Contains(line, word) }) {
+			if isForLock(line) {
 				l.noteRequest()
 			}
 		}

@@ -22,7 +22,7 @@ type scenario struct {
 
 	hasThird   bool // a third client competes
 	file       file // of the plain servers
-	restarts   bool // a server, so that the waiter loses a connection
+	restarts   bool // a server
 	setsClocks bool
 	evicts     bool // the servers have an eviction policy from the start
 	splits     bool // the waiter reaches only some servers, which a lock on one server does not use

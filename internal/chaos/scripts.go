@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
 
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
@@ -73,12 +74,17 @@ func (s *stage) harmServers(ctx context.Context, f Fault) error {
 	if _, err := s.awaitWaiter(ctx); err != nil {
 		return err
 	}
-	err := s.strikeWithinLease(ctx, func(lockKeys) {
+	isElsewhere := false
+	err := s.strikeWithinLease(ctx, func(keys lockKeys) {
+		isElsewhere = len(keys) > 0 && !slices.ContainsFunc(keys, func(k lockKey) bool { return slices.Contains(f.Nodes, k.member) })
 		s.inject(ctx, f)()
 		s.endBefore()
 	})
-	if err != nil {
+	switch {
+	case err != nil:
 		return err
+	case isElsewhere:
+		return unfit("the holder had no key on the first server, which the fault hits")
 	}
 	return s.follow(ctx)
 }

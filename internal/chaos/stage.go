@@ -191,28 +191,45 @@ func (s *stage) aimAtRival() {
 	s.aim(rival)
 }
 
-// maxHolders is how many holders a script tries until it has heard a waiter.
-const maxHolders = 3
-
-// awaitWaiter aims at a hold that has just begun, while a rival asks for the lock. If none is heard, it may still be
-// starting, so the holder is killed and the next hold is tried. A copy that has released the lock would be no rival to rely
-// on, since it may rest.
+// awaitWaiter aims at a hold that has just begun, while a rival asks for the lock. If none is heard at the first hold, it
+// may still be starting, so the second is tried. There the rival may rest after its own hold, so that holder is killed.
+// The third hold is taken in any case, since a waiter may block without asking until the fault wakes it.
 func (s *stage) awaitWaiter(ctx context.Context) (isHeard bool, err error) {
 	if !s.r.c.own() && s.r.c.bypassesProxies() {
 		return false, nil
 	}
-	for n := 1; ; n++ {
+	for _, moveOn := range []func(context.Context) error{s.awaitNextHold, s.replaceHolder} {
 		if isHeard, err = s.hearWaiter(ctx); isHeard || err != nil || s.r.isAstray {
 			return isHeard, err
 		}
-		s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})()
-		if err := s.awaitRival(ctx, func() {}); err != nil {
+		if err := moveOn(ctx); err != nil {
 			return false, err
 		}
-		if s.aimAtRival(); n+1 == maxHolders { // its waiter may block without asking, until the fault wakes it
-			return false, nil
-		}
 	}
+	return false, nil
+}
+
+// awaitNextHold aims at the next hold, of whichever client. A holder that does not release is killed.
+func (s *stage) awaitNextHold(ctx context.Context) error {
+	if err := s.await(ctx, func() bool { return s.hasNext() || s.isEndless() || s.now() > s.first.Last+s.patience() }); err != nil {
+		return err
+	}
+	next, came := s.next()
+	if !came {
+		return s.replaceHolder(ctx)
+	}
+	s.aim(next)
+	return nil
+}
+
+// replaceHolder kills the holder, and aims at the next hold.
+func (s *stage) replaceHolder(ctx context.Context) error {
+	s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})()
+	if err := s.awaitRival(ctx, func() {}); err != nil {
+		return err
+	}
+	s.aimAtRival()
+	return nil
 }
 
 // hearWaiter pauses the holder until the servers have had a request for its keys, for at most a quarter of its lease.
@@ -221,7 +238,7 @@ func (s *stage) hearWaiter(ctx context.Context) (bool, error) {
 	s.excuse(s.holder())
 	defer s.stop(s.holder())()
 	_ = sleep(ctx, 2*lookEvery) // its own requests arrive
-	waiters := s.r.listen(ctx, keys)
+	waiters := s.r.listen(ctx, keys, false)
 	defer waiters.close()
 	end := s.now() + s.r.c.validity()/4
 	err := s.await(ctx, func() bool { return waiters.heardAt() != 0 || s.now() > end })

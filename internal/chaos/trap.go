@@ -135,40 +135,39 @@ func (a *acquireSpotter) spotReply(ctx context.Context, _ []byte) string {
 type releaseStudy struct {
 	keys    lockKeys
 	isHeld  func(context.Context) bool // the server has the holder's key
-	onLearn func(forms []string)
+	onLearn func(form string)
 
-	pending  []string // the forms of the request that awaits its reply, and of those before it that got an error
+	pending  string   // the form of the request that awaits its reply, or ""
 	harmless []string // the forms that have left the key in place; they are not looked at again, which would slow down the client
 }
 
 func (r *releaseStudy) spotRequest(ctx context.Context, request []byte) string {
 	if form := formOf(request, r.keys); form != "" && !slices.Contains(r.harmless, form) && r.isHeld(ctx) {
-		r.pending = append(r.pending, form)
+		r.pending = form
 	}
 	return ""
 }
 
 func (r *releaseStudy) spotReply(ctx context.Context, reply []byte) string {
-	if len(r.pending) == 0 || reply[0] == '-' { // an error, such as NOSCRIPT, says nothing about the request
-		return ""
-	}
-	if r.isHeld(ctx) {
-		r.harmless = append(r.harmless, r.pending...)
-	} else {
+	switch {
+	case r.pending == "" || reply[0] == '-': // after an error, such as NOSCRIPT, the request comes again
+	case r.isHeld(ctx):
+		r.harmless = append(r.harmless, r.pending)
+	default:
 		r.onLearn(r.pending)
 	}
-	r.pending = nil
+	r.pending = ""
 	return ""
 }
 
 // releaseSpotter finds the request that removes the holder's key.
 type releaseSpotter struct {
-	keys  lockKeys
-	forms []string // that a releaseStudy has learnt
+	keys lockKeys
+	form string // that a releaseStudy has learnt
 }
 
 func (r *releaseSpotter) spotRequest(_ context.Context, request []byte) string {
-	if slices.Contains(r.forms, formOf(request, r.keys)) {
+	if form := formOf(request, r.keys); form != "" && form == r.form {
 		return "before the " + commandOf(request) + " that removes the key"
 	}
 	return ""

@@ -71,12 +71,12 @@ func TestATrapFindsTheGapOfAnAcquire(t *testing.T) {
 func TestATrapLearnsWhichRequestReleases(t *testing.T) {
 	for _, c := range []struct{ first, second, want string }{
 		{"eval get exists del! set+", "eval get set get del!", "DEL"},
-		{"evalsha? eval! set", "pexpire evalsha!", "EVALSHA"},
+		{"evalsha? ping evalsha! set", "pexpire evalsha!", "EVALSHA"},
 		{"evalsha? eval get unlink!", "evalsha get unlink!", "UNLINK"},
 		{"eval set get set", "eval set", ""},
 	} {
 		d, release := &dialogue{hasKey: true}, &releaseSpotter{keys: jobKeys}
-		study := &releaseStudy{keys: jobKeys, isHeld: func(context.Context) bool { return d.hasKey }, onLearn: func(forms []string) { release.forms = forms }}
+		study := &releaseStudy{keys: jobKeys, isHeld: func(context.Context) bool { return d.hasKey }, onLearn: func(form string) { release.form = form }}
 		require.Empty(t, d.play(t, study, c.first))
 		if place := d.play(t, release, c.second); c.want == "" {
 			require.Empty(t, place)
