@@ -69,10 +69,10 @@ type Config struct {
 	// Notice is told what the user has to know whatever the result, if it is set. Calls may overlap.
 	Notice func(text string)
 
-	scenario *scenario // that this run plays; nil for random faults
-	onHold   func()    // is called when the scenario's first hold has begun
-	members  int       // of a user's nodes, once their Clusters have been looked up
-	noClocks bool      // of servers cannot be set here
+	scenario  *scenario // that this run plays; nil for random faults
+	onStarted func()    // lets another scenario start; may be called again
+	members   int       // of a user's nodes, once their Clusters have been looked up
+	noClocks  bool      // of servers cannot be set here
 }
 
 // MaxNodes is the most nodes that a test can have.

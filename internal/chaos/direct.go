@@ -51,6 +51,7 @@ func (s *stage) perform(ctx context.Context) error {
 	if err := s.r.fleet.startAll(ctx); err != nil {
 		return err
 	}
+	defer time.AfterFunc(startingFor, s.r.c.onStarted).Stop()
 	if err := s.awaitHolder(ctx); err != nil {
 		return err
 	}

@@ -64,6 +64,7 @@ func runOn(t *testing.T) (*run, *redis.Client) {
 	origin, err := Monotonic()
 	require.NoError(t, err)
 	r := &run{field: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
+	t.Cleanup(r.field.readers.close)
 	r.clock, err = newClock(origin)
 	require.NoError(t, err)
 	return r, redistest.Admin(t, server)

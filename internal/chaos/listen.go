@@ -22,7 +22,7 @@ const quarantineKey = "redlock:quarantine:"
 type listener struct {
 	clock   clock
 	heard   atomic.Int64 // the time of the first request
-	ends    []func()
+	stop    context.CancelFunc
 	reading sync.WaitGroup
 }
 
@@ -40,13 +40,14 @@ func (r *run) listen(ctx context.Context, keys lockKeys, isAfterRestart bool) *l
 	isForLock := func(line string) bool {
 		return len(keys) == 0 || slices.ContainsFunc(words, func(word string) bool { return strings.Contains(line, word) })
 	}
-	for _, m := range r.field.members {
+	ctx, l.stop = context.WithCancel(ctx)
+	r.field.eachMember(func(_ int, m *member) {
 		if r.field.theirs {
-			l.tapProxies(m, keys)
+			l.tapProxies(ctx, m, keys)
 		} else if master, err := m.master(ctx); err == nil {
 			l.monitor(ctx, master.Addr, isForLock)
 		}
-	}
+	})
 	return l
 }
 
@@ -56,31 +57,28 @@ func (l *listener) heardAt() time.Duration { return time.Duration(l.heard.Load()
 func (l *listener) noteRequest() { l.heard.CompareAndSwap(0, int64(l.clock.now())) }
 
 func (l *listener) close() {
-	for _, end := range l.ends {
-		end()
-	}
+	l.stop()
 	l.reading.Wait()
 }
 
-func (l *listener) tapProxies(m *member, keys lockKeys) {
+func (l *listener) tapProxies(ctx context.Context, m *member, keys lockKeys) {
 	gate := faultproxy.Gate{Request: func(_ context.Context, request []byte) {
 		if keys.mayBeNamedBy(request) {
 			l.noteRequest()
 		}
 	}}
-	m.ways.each(func(p *faultproxy.Proxy) { l.ends = append(l.ends, p.AddGate(gate)) })
+	m.ways.each(func(p *faultproxy.Proxy) { context.AfterFunc(ctx, p.AddGate(gate)) })
 }
 
 // monitor returns once the server reports its commands.
 func (l *listener) monitor(ctx context.Context, addr string, isForLock func(line string) bool) {
-	const limit = 2 * time.Second
-	conn, err := (&net.Dialer{Timeout: limit}).DialContext(ctx, "tcp", addr)
+	conn, err := (&net.Dialer{Timeout: requestLimit}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return
 	}
-	l.ends = append(l.ends, func() { _ = conn.Close() })
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
 	in := bufio.NewReader(conn)
-	_ = conn.SetDeadline(time.Now().Add(limit))
+	_ = conn.SetDeadline(time.Now().Add(requestLimit))
 	fmt.Fprint(conn, "MONITOR\r\n")
 	if _, err := in.ReadString('\n'); err != nil {
 		return

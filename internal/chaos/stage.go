@@ -157,7 +157,7 @@ func (s *stage) awaitHolder(ctx context.Context) error {
 		return err
 	}
 	s.aim(first)
-	s.r.c.onHold()
+	s.r.c.onStarted()
 	spans := func() bool { return slices.ContainsFunc(s.holds, worklog.Hold.Spans) }
 	end := s.now() + s.ttl
 	if err := s.await(ctx, func() bool { return spans() || s.now() > end }); err != nil || spans() {

@@ -71,7 +71,7 @@ func (t table) deciding() Result {
 const (
 	// maxAttempts is how often a scenario is played whose fault has failed, or has missed the hold.
 	maxAttempts = 3
-	// startingFor is how long a scenario that has no holder yet keeps others from starting.
+	// startingFor is how long the clients of a scenario may keep others from starting, if none holds the lock yet.
 	startingFor = 3 * time.Second
 )
 
@@ -99,9 +99,8 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 		playing.Go(func() {
 			defer func() { <-places }()
 			c := c
-			c.onHold = sync.OnceFunc(func() { <-starting })
-			defer c.onHold()
-			defer time.AfterFunc(startingFor, c.onHold).Stop()
+			c.onStarted = sync.OnceFunc(func() { <-starting })
+			defer c.onStarted()
 			progress.begin(row.Name)
 			if errs[i] = row.play(ctx, c); errs[i] != nil {
 				cancel(errs[i])

@@ -9,6 +9,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/google/uuid"
@@ -83,6 +84,7 @@ type testbed struct {
 	theirs  bool               // the nodes are a user's
 	cluster *redisproc.Cluster // if the votes lie on a self-hosted one
 	locker  *redlock.Locker    // directly to the nodes; for Check
+	readers readers
 
 	urls    []string         // of all votes, directly
 	doors   [sides][]doorway // the same, for the clients
@@ -194,13 +196,22 @@ func (f *testbed) survey(ctx context.Context, c Config) error {
 // countChanges returns how many writes each master has had, in any database.
 func (f *testbed) countChanges(ctx context.Context) []string {
 	counts := make([]string, len(f.members))
-	for i, m := range f.members {
+	f.eachMember(func(i int, m *member) {
 		_ = m.withMaster(ctx, func(c *redis.Client) error {
 			counts[i] = c.InfoMap(ctx, "persistence").Item("Persistence", "rdb_changes_since_last_save")
 			return nil
 		})
-	}
+	})
 	return counts
+}
+
+// eachMember calls do for all members at once.
+func (f *testbed) eachMember(do func(int, *member)) {
+	var doing sync.WaitGroup
+	for i, m := range f.members {
+		doing.Go(func() { do(i, m) })
+	}
+	doing.Wait()
 }
 
 // isUsed reports whether the clients lock on these nodes, and not elsewhere. On a user's nodes others write too, so
@@ -254,6 +265,7 @@ func serverOptions(p file) redisproc.Options {
 
 // close takes everything down. A user's nodes lose what the attack wrote there.
 func (f *testbed) close() {
+	f.readers.close()
 	if f.locker != nil {
 		_ = f.locker.Close()
 	}
@@ -305,22 +317,30 @@ func deleteEach(ctx context.Context, c *redis.Client, keys []string) error {
 	return err
 }
 
+// requestLimit bounds the dial and each request of the test itself.
+const requestLimit = 2 * time.Second
+
 // with lends a connection straight to a server. A fresh one: the last may have
 // been to a server that was killed.
 func with(to *redis.Options, use func(*redis.Client) error) error {
-	return withTimeout(to, 2*time.Second, use)
+	return withTimeout(to, requestLimit, use)
 }
 
 // withTimeout is with, and has a limit for the dial and for each request.
 func withTimeout(to *redis.Options, limit time.Duration, use func(*redis.Client) error) error {
+	c := newClient(to, limit, 1)
+	return errors.Join(backend.WithoutArgs(use(c)), c.Close())
+}
+
+// newClient returns a client that repeats nothing.
+func newClient(to *redis.Options, limit time.Duration, connections int) *redis.Client {
 	opt := *to
 	// A pool as large as its failed dials leaves a goroutine behind that tries again. Each place
 	// costs time when the client is made.
-	opt.MaxRetries, opt.DialerRetries, opt.PoolSize, opt.MaxActiveConns, opt.DisableIdentity = -1, 1, 1000, 1, true
+	opt.MaxRetries, opt.DialerRetries, opt.PoolSize, opt.MaxActiveConns, opt.DisableIdentity = -1, 1, 1000, connections, true
 	opt.DialTimeout, opt.ReadTimeout, opt.WriteTimeout = limit, limit, limit
 	opt.ContextTimeoutEnabled = true
-	c := redis.NewClient(&opt)
-	return errors.Join(backend.WithoutArgs(use(c)), c.Close())
+	return redis.NewClient(&opt)
 }
 
 // tell sends one command to a server of ours.

@@ -1,0 +1,176 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// This file reads the clients' keys within a lease. On a busy machine each round trip is slow, so it keeps its connections,
+// and asks all members at once.
+
+// maxKeys is how many keys of a database are read. Of more, only those with the lock's name are.
+const maxKeys = 200
+
+// readers are the connections to the databases of a run's masters.
+type readers struct {
+	mu      sync.Mutex
+	clients map[database]*redis.Client
+}
+
+type database struct {
+	addr string
+	db   int
+}
+
+func (rs *readers) open(master redis.Options, db int) *redis.Client {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	at := database{master.Addr, db}
+	if rs.clients[at] == nil {
+		if rs.clients == nil {
+			rs.clients = make(map[database]*redis.Client)
+		}
+		master.DB = db
+		rs.clients[at] = newClient(&master, requestLimit, 4)
+	}
+	return rs.clients[at]
+}
+
+func (rs *readers) close() {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	for _, c := range rs.clients {
+		_ = c.Close()
+	}
+}
+
+// withDatabase lends a connection to a database of a member's master.
+func (r *run) withDatabase(ctx context.Context, member, db int, use func(*redis.Client) error) error {
+	master, err := r.field.members[member].master(ctx)
+	if err != nil {
+		return err
+	}
+	return use(r.field.readers.open(*master, db))
+}
+
+// readAll calls read for all members at once. It returns no keys if one fails, since the others prove nothing.
+func (r *run) readAll(read func(member int) (lockKeys, error)) lockKeys {
+	keys, errs := make([]lockKeys, len(r.field.members)), make([]error, len(r.field.members))
+	r.field.eachMember(func(i int, _ *member) { keys[i], errs[i] = read(i) })
+	if errors.Join(errs...) != nil {
+		return nil
+	}
+	return slices.Concat(keys...)
+}
+
+// scanKeys reads the clients' keys on all members.
+func (r *run) scanKeys(ctx context.Context, lock string) lockKeys {
+	return r.readAll(func(member int) (lockKeys, error) {
+		wanted, err := r.listKeys(ctx, member, lock)
+		if err != nil {
+			return nil, err
+		}
+		return r.readKeys(ctx, member, wanted)
+	})
+}
+
+// areUnchanged reports whether all the keys still have their values.
+func (r *run) areUnchanged(ctx context.Context, keys lockKeys) bool {
+	now := r.readAll(func(member int) (lockKeys, error) {
+		return r.readKeys(ctx, member, keys.where(func(k lockKey) bool { return k.member == member }))
+	})
+	return len(keys.where(now.has)) == len(keys)
+}
+
+// listKeys returns the names of the clients' keys on a member: all on a self-hosted one, and on a user's those with the prefix.
+func (r *run) listKeys(ctx context.Context, member int, lock string) (keys lockKeys, err error) {
+	pattern := "*"
+	if r.field.theirs {
+		pattern = "*" + r.field.prefix + "*"
+	}
+	dbs, err := r.listDatabases(ctx, member)
+	for _, db := range dbs {
+		err = errors.Join(err, r.withDatabase(ctx, member, db, func(c *redis.Client) error {
+			names, err := scan(ctx, c, pattern)
+			if names = slices.DeleteFunc(names, isOwnKey); len(names) > maxKeys {
+				names = namesOfLock(lock, names)
+			}
+			if len(names) > maxKeys {
+				return errors.New("too many keys")
+			}
+			for _, name := range names {
+				keys = append(keys, lockKey{db: db, name: name})
+			}
+			return err
+		}))
+	}
+	return keys, err
+}
+
+// listDatabases returns the databases of a self-hosted member that have keys, or the one in a user's address.
+func (r *run) listDatabases(ctx context.Context, member int) (dbs []int, err error) {
+	if r.field.theirs {
+		master, err := r.field.members[member].master(ctx)
+		if err != nil {
+			return nil, err
+		}
+		return []int{master.DB}, nil
+	}
+	err = r.withDatabase(ctx, member, 0, func(c *redis.Client) error {
+		info, err := c.InfoMap(ctx, "keyspace").Result()
+		for field := range info["Keyspace"] {
+			if db, err := strconv.Atoi(strings.TrimPrefix(field, "db")); err == nil {
+				dbs = append(dbs, db)
+			}
+		}
+		return err
+	})
+	return dbs, err
+}
+
+// readKeys returns the keys of a member that have the database and the name of one of the wanted.
+func (r *run) readKeys(ctx context.Context, member int, wanted lockKeys) (keys lockKeys, err error) {
+	names := make(map[int][]string) // by database
+	for _, k := range wanted {
+		if !slices.Contains(names[k.db], k.name) {
+			names[k.db] = append(names[k.db], k.name)
+		}
+	}
+	for db := range names {
+		found, readErr := r.readDatabase(ctx, member, db, names[db])
+		keys, err = append(keys, found...), errors.Join(err, readErr)
+	}
+	return keys, err
+}
+
+func (r *run) readDatabase(ctx context.Context, member, db int, names []string) (keys lockKeys, err error) {
+	asked := r.clock.now()
+	ttls, values := make([]*redis.DurationCmd, len(names)), make([]*redis.StringCmd, len(names))
+	if err := r.withDatabase(ctx, member, db, func(c *redis.Client) error {
+		pipe := c.Pipeline()
+		for i, name := range names {
+			ttls[i], values[i] = pipe.PTTL(ctx, name), pipe.Dump(ctx, name)
+		}
+		_, err := pipe.Exec(ctx)
+		return err
+	}); err != nil && !errors.Is(err, redis.Nil) {
+		return nil, err
+	}
+	for i, name := range names {
+		if errors.Is(values[i].Err(), redis.Nil) {
+			continue
+		}
+		k := lockKey{member: member, db: db, name: name, value: values[i].Val()}
+		if left := ttls[i].Val(); left >= 0 {
+			k.expires = asked + left
+		}
+		keys, err = append(keys, k), errors.Join(err, values[i].Err(), ttls[i].Err())
+	}
+	return keys, err
+}
