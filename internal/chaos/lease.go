@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
@@ -25,6 +26,8 @@ type lease struct {
 	isIntact bool          // the holder stood still, and the keys were unchanged when the fault struck
 	struck   time.Duration // the end of the fault
 	asked    time.Duration // when the servers had a rival's first request for the lock; 0 if never
+
+	isOrphaned bool // the servers have made a grant that its client never used, and that kept the lock closed
 }
 
 // watchedUntil leaves the holder time to renew afterwards.
@@ -56,6 +59,8 @@ func (l lease) checkRefusal(granted time.Duration) error {
 	}
 	toLog := (end - l.from) / 10 // from a grant to the rival's first line
 	switch {
+	case l.isOrphaned:
+		return missed("the servers granted the lock again, but the waiter neither used nor released it; its request may have timed out")
 	case l.asked != 0 && l.asked < end-toLog:
 		return nil
 	case l.struck > end-l.validity/4:
@@ -95,12 +100,25 @@ func (s *stage) strikeWithinLease(ctx context.Context, strike func(lockKeys)) er
 		return err
 	}
 	l.asked, l.isIntact = waiters.heardAt(), l.isIntact && s.stoodStill(lines)
+	if !s.hasNext() {
+		l.isOrphaned = s.hasOrphan(ctx, keys)
+	}
 	resumeHolder()
 	s.resumed = s.now()
 	if err := s.watchFor(ctx, l.validity/10); err != nil { // a holder that works on beside its rival tells the plainer story
 		return err
 	}
 	return s.judgeLease(l)
+}
+
+// hasOrphan reports whether another value has taken the place of one of the holder's keys since its pause, and has stayed
+// for longer than a failed acquire takes to clean up.
+func (s *stage) hasOrphan(ctx context.Context, keys lockKeys) bool {
+	longAgo := s.now() - s.r.c.validity()/10
+	return slices.ContainsFunc(s.r.readAgain(ctx, keys), func(k lockKey) bool {
+		set := k.expires - s.ttl
+		return !keys.has(k) && set > s.paused && set < longAgo
+	})
 }
 
 func (s *stage) judgeLease(l lease) error {

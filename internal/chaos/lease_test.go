@@ -91,6 +91,23 @@ func TestAReleaseShowsInTheKeysOfTheLease(t *testing.T) {
 	require.False(t, r.areUnchanged(ctx, keys))
 }
 
+func TestAGrantThatNobodyUsedIsNoRefusal(t *testing.T) {
+	r, admin := runOn(t)
+	r.c = Config{TTL: 10 * time.Hour, MaxTTL: 10 * time.Hour}
+	s := &stage{attempt: attempt{ttl: r.c.TTL, paused: -5 * time.Hour}, r: r}
+	require.NoError(t, admin.Set(t.Context(), "job", "holder", 8*time.Hour).Err())
+	keys := r.scanKeys(t.Context(), "job")
+	require.False(t, s.hasOrphan(t.Context(), keys))
+	for left, isOrphan := range map[time.Duration]bool{10 * time.Hour: false, 8 * time.Hour: true, time.Minute: false} {
+		require.NoError(t, admin.Set(t.Context(), "job", "rival", left).Err())
+		require.Equal(t, isOrphan, s.hasOrphan(t.Context(), keys), left)
+	}
+	refused := lease{validity: 10 * time.Second, asked: time.Second}
+	require.NoError(t, refused.checkRefusal(0))
+	refused.isOrphaned = true
+	require.Equal(t, "repeat", endingOf(refused.checkRefusal(0)))
+}
+
 func TestALockIsFoundInAnyDatabaseAndByAnyName(t *testing.T) {
 	r, admin := runOn(t)
 	require.NoError(t, admin.Set(t.Context(), "job:result", 1, 9*time.Hour).Err())

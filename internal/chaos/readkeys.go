@@ -80,12 +80,16 @@ func (r *run) scanKeys(ctx context.Context, lock string) lockKeys {
 	})
 }
 
-// areUnchanged reports whether all the keys still have their values.
-func (r *run) areUnchanged(ctx context.Context, keys lockKeys) bool {
-	now := r.readAll(func(member int) (lockKeys, error) {
+// readAgain returns what the members have now in the places of the keys.
+func (r *run) readAgain(ctx context.Context, keys lockKeys) lockKeys {
+	return r.readAll(func(member int) (lockKeys, error) {
 		return r.readKeys(ctx, member, keys.where(func(k lockKey) bool { return k.member == member }))
 	})
-	return len(keys.where(now.has)) == len(keys)
+}
+
+// areUnchanged reports whether all the keys still have their values.
+func (r *run) areUnchanged(ctx context.Context, keys lockKeys) bool {
+	return len(keys.where(r.readAgain(ctx, keys).has)) == len(keys)
 }
 
 // listKeys returns the names of the clients' keys on a member: all on a self-hosted one, and on a user's those with the prefix.
