@@ -30,9 +30,11 @@ func (s *stage) interruptAcquire(ctx context.Context, f Fault) error {
 	}
 	var hasBegun atomic.Bool
 	t, err := s.awaitTrap(ctx, keys, f, func(server int) spotter {
+		// Where the holder has no key, a renewal that sets one would look like an acquire.
+		hasVoted := slices.ContainsFunc(keys, func(k lockKey) bool { return k.member == server })
 		isFree := func(ctx context.Context) bool {
 			found, err := s.r.readKeys(ctx, server, keys)
-			return err == nil && len(found) == 0
+			return hasVoted && err == nil && len(found) == 0
 		}
 		return &acquireSpotter{fault: f.Kind, keys: keys, isFree: isFree, logSize: s.r.witness.size, onBegin: func() { hasBegun.Store(true) }}
 	})

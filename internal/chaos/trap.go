@@ -98,7 +98,7 @@ func (t *trap) places() (all []string) {
 type acquireSpotter struct {
 	fault   Kind
 	keys    lockKeys
-	isFree  func(context.Context) bool // the server has none of the keys
+	isFree  func(context.Context) bool // the server had one of the keys, and has none now
 	logSize func() int64               // grows only by this client's lines, since its rivals stand still
 	onBegin func()                     // is called when an acquire begins
 
