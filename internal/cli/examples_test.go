@@ -51,7 +51,7 @@ var stages = map[string]stage{
 	"check":       {servers: 1, before: initialized},
 	"bench":       {servers: 1, before: initialized + "export REDLOCK_FOR=100ms\n", quick: []string{" --for 10s", ""}},
 	"chaos": {
-		before: `for client in a b; do for step in 1 2; do echo job $client.1; done; done >work.log` + "\n",
+		before: `for client in a b; do for step in 1 2 3; do echo job $client.1; done; done >work.log` + "\n",
 		quick:  []string{"--for 30s", "--for 4s --clients 2", "--seed 7", "--seed 7 --for 20s", "redlock chaos --self-hosted 1", shortChaos + " --scenario crash --self-hosted 1"},
 	},
 	"version":    {needs: []string{"jq"}},
