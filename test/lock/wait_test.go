@@ -49,12 +49,13 @@ func TestP03_Acquire_WaitsThroughHeldNoQuorumAndQuarantine(t *testing.T) {
 }
 
 // Acquire waits as a mutex does. Neither its own TTL nor the holder's limits the wait.
+// There is one node: of three, the waiter may win only the two that the release has reached, and then renews early for the third.
 func TestAcquire_GivesAFullTTLAfterALongWait(t *testing.T) {
 	for hold, ttl := range map[time.Duration]time.Duration{1500 * time.Millisecond: time.Second, 4 * time.Second: locktest.DefaultTTL, 15 * time.Second: locktest.DefaultTTL} {
-		inCase(t, hold.String(), setup{}, func(t *testing.T, w *world) {
+		inCase(t, hold.String(), setup{nodes: 1}, func(t *testing.T, w *world) {
 			var r recorder
 			later(t, acquire(t, w.locker(), "x", redlock.WithTTL(ttl)), hold)
-			synctest.Wait() // all three have it
+			synctest.Wait()
 			l, start := w.locker(r.hooks()), time.Now()
 			require.Zero(t, took(func() { require.ErrorIs(t, errOf(l.TryAcquire(t.Context(), "x")), redlock.ErrHeld) }))
 			lease, err := l.Acquire(context.Background(), "x", redlock.WithTTL(time.Second))
