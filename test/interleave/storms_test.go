@@ -141,6 +141,10 @@ func testStormsCatchMutants(t *testing.T, path string) {
 			})
 		}
 	}
+	t.Run("one node's clock jumps", func(t *testing.T) {
+		broken, _, _ := playOn(t, path, *playFirst, maxStorms, "-faults", "jump", "-workload", "enduring")
+		require.Contains(t, broken, "node 0 backs two tokens")
+	})
 	t.Run("no wake-up arrives", func(t *testing.T) {
 		broken, _, _ := playOn(t, path, *playFirst, maxStorms, "-faults", "deaf")
 		require.Contains(t, broken, "was not woken")

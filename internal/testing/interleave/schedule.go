@@ -39,6 +39,8 @@ type Schedule struct {
 
 	// Trace, when set, hears of each goroutine that goes on, and where.
 	Trace func(line string)
+	// Observer, when set, is called by [Observe].
+	Observer func(receiver any)
 }
 
 // task is a goroutine that has stopped.
@@ -175,6 +177,15 @@ func (s *Schedule) note(what ...uint64) {
 // Digest is the same for two runs that went the same way.
 func (s *Schedule) Digest() uint64 { return s.digest }
 
+// Stall holds up the calling goroutine for d, like a stall that the schedule has drawn.
+func (s *Schedule) Stall(d time.Duration) {
+	end := time.Now().Add(d)
+	if end.After(s.held) {
+		s.held = end
+	}
+	parkTask(&task{seen: true, until: end})
+}
+
 // Steps is how often somebody was let on.
 func (s *Schedule) Steps() int { return s.steps }
 
@@ -196,6 +207,13 @@ func (s *Schedule) Abandon() { s.over = true }
 
 // Stop is a place where the schedule may let others go on.
 func Stop() { park(nil) }
+
+// Observe shows the Observer the receiver of a method that is about to return. Package instrument chooses the methods.
+func Observe(receiver any) {
+	if now != nil && now.Observer != nil {
+		now.Observer(receiver)
+	}
+}
 
 // park stops until the schedule lets this goroutine on, which it does when ready says so.
 func park(ready func() bool) { parkTask(&task{ready: ready}) }

@@ -41,8 +41,14 @@ var Rules = sync.OnceValue(func() protocol.Rules {
 		panic(err)
 	}
 	defer l.Close()
-	return *peek[protocol.Rules](l, "rules")
+	return RulesOf(l)
 })
+
+// RulesOf returns the rules of a Locker.
+func RulesOf(l *redlock.Locker) protocol.Rules { return *peek[protocol.Rules](l, "rules") }
+
+// SetRules replaces the rules of a Locker that has not been used yet. Every token of it then has these.
+func SetRules(l *redlock.Locker, rules protocol.Rules) { *peek[protocol.Rules](l, "rules") = rules }
 
 // NodesOf returns the nodes of a Locker.
 func NodesOf(l *redlock.Locker) *nodeset.Set { return *peek[*nodeset.Set](l, "nodes") }

@@ -25,6 +25,10 @@ var swapped = map[string]map[string]string{
 	"crypto/rand":  {"Read": "Read"},
 }
 
+// observed is the method that ends with a call of interleave.Observe. It alone gives a token the backing of a node, so a
+// test learns of every token that the lemma is about, and the library needs no hook.
+const observed = "recordBacking"
+
 // overlayFile is the format of go build's -overlay flag.
 type overlayFile struct {
 	Replace map[string]string `json:"Replace"`

@@ -56,6 +56,8 @@ func (s *s) f(done <-chan struct{}) int {
 	}
 	return <-s.c
 }
+
+func (s *s) recordBacking() {}
 `
 	instrumented, err := instrument(t, text)
 	require.NoError(t, err)
@@ -70,6 +72,7 @@ func (s *s) f(done <-chan struct{}) int {
 		"case 0: v, ok := case0.V, case0.OK;",
 		"interleave.From(time.After(time.Until(interleave.Now()))); interleave.Select(true, case0) {",
 		"return interleave.Take(s.c)",
+		"recordBacking() { defer interleave.Observe(s);}",
 	} {
 		require.Contains(t, instrumented, want)
 	}

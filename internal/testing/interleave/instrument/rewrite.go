@@ -101,6 +101,10 @@ func (w *rewriter) edits(n ast.Node) (all []edit) {
 			if f, ok := n.Fun.(*ast.Ident); ok && f.Name == "close" {
 				put(f, "interleave.Close")
 			}
+		case *ast.FuncDecl:
+			if n.Recv != nil && n.Name.Name == observed {
+				all = append(all, edit{n.Body.Lbrace + 1, n.Body.Lbrace + 1, " defer interleave.Observe(" + n.Recv.List[0].Names[0].Name + ");"})
+			}
 		case *ast.GoStmt:
 			all = append(all, w.start(n, done)...)
 		case *ast.RangeStmt:

@@ -24,6 +24,8 @@ type faultSet struct {
 	punctual bool         // nothing is delayed or cancelled, so no waiter may depend on its polls
 	cache    bool         // the clients are in cache mode
 	deaf     bool         // all wake-ups are lost
+
+	afterBacking func(*storm, backedToken) // runs on the client's goroutine when a node's answer has counted; may be nil
 }
 
 // maxSkew keeps any two clocks within the default drift of 1 %.
@@ -58,7 +60,8 @@ var faultSets = map[string]faultSet{
 	"endpoint-planned": failOver((*storm).addEndpoint, (*storm).switchTwice),
 	"endpoint-back":    failOver((*storm).addEndpoint, (*storm).switchBack),
 
-	// These must fail: they test checkWokenInTime and awaitGrant.
+	// These must fail: they test checkLemma, checkWokenInTime and awaitGrant.
+	"jump":     {inject: (*storm).stepOneClock},
 	"deaf":     {inject: (*storm).wait, punctual: true, deaf: true},
 	"headless": failOver((*storm).addSentinels, (*storm).killMaster),
 }
@@ -85,6 +88,14 @@ func (s *storm) skewNodes() {
 func (s *storm) speedUpNodes() {
 	for _, n := range s.nodes {
 		n.DriftClock(1 + maxSkew)
+	}
+}
+
+// stepOneClock lets the keys of one node expire early. The other nodes still keep rivals out, so only the lemma is broken.
+func (s *storm) stepOneClock() {
+	for range 10 {
+		interleave.Sleep(s.upTo(stormTTL / 2))
+		s.nodes[0].StepClock(stormTTL)
 	}
 }
 

@@ -120,6 +120,7 @@ func (l *link) Send(calls []backend.Call) {
 	}
 	l.transmit(delay, func() {
 		b.err = backend.Do(l.server, calls, b.replies)
+		s.checkLemma()
 		s.checkBrokenKeys()
 		s.checkStaysUnlocked()
 		s.observeCalls(l.route.n, calls)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	coreclock "github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
 )
@@ -102,9 +103,17 @@ type clock struct {
 	skew   float64
 }
 
-func (c clock) Now() time.Time {
-	now := interleave.Now()
-	return now.Add(time.Duration(float64(now.Sub(c.origin)) * c.skew))
+func (c clock) Now() time.Time { return c.shows(interleave.Now()) }
+
+// shows returns what c shows at the true time t.
+func (c clock) shows(t time.Time) time.Time {
+	return t.Add(time.Duration(float64(t.Sub(c.origin)) * c.skew))
+}
+
+// instant returns what the library would read from c now. Unlike Now it is no stop.
+func (c clock) instant() coreclock.Instant {
+	now := time.Duration(c.shows(time.Now()).UnixNano())
+	return coreclock.Instant{Mono: now, Boot: now, Wall: now}
 }
 
 func (c clock) AfterFunc(d time.Duration, f func()) func() bool {

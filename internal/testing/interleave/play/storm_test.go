@@ -70,6 +70,9 @@ type storm struct {
 	ending    chan struct{} // closed when the long holds have to end
 	owed      int           // calls that began before the ending and have not returned, and grants that are awaited
 
+	backed     []backedToken   // those that have not ended, see lemma_test.go
+	everBacked map[string]bool // by token
+
 	fences       map[string]redlock.Fence // the latest fencing token of each lock
 	brokenTokens map[string]bool          // those that were passed to Break
 	brokenKeys   []brokenKey
@@ -89,11 +92,11 @@ func (w *world) playStorm(load workload, faults faultSet) {
 	s := &storm{
 		world: w, workload: load, faults: faults, resetOdds: 50, ending: make(chan struct{}),
 		fences: make(map[string]redlock.Fence), brokenTokens: make(map[string]bool),
-		freedValues: make(map[string]bool),
-		confirmed:   make(map[string]map[*memnode.Node]time.Time),
+		freedValues: make(map[string]bool), everBacked: make(map[string]bool),
+		confirmed: make(map[string]map[*memnode.Node]time.Time),
 	}
 	s.latency = latencies[w.rand.IntN(len(latencies))]
-	w.storm = s
+	w.storm, w.s.Observer = s, s.observeBacking
 	if load.long {
 		s.usualTerms = terms(w.rand.IntN(int(allTerms)))
 	}

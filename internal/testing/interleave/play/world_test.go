@@ -128,6 +128,7 @@ func (w *world) begin(set setting) *process {
 	if err != nil {
 		panic(err)
 	}
+	locktest.SetRules(l, processRules{locktest.RulesOf(l), p})
 	p.l = l
 	w.processes = append(w.processes, p)
 	return p
@@ -235,6 +236,9 @@ func (w *world) granted(p *process, lease *redlock.Lease, reads bool) *grant {
 		if g.excludes(o) && o.stands() && g.stands() {
 			w.violated("process %d has %s, while process %d relies on it", p.id, name, o.p.id)
 		}
+	}
+	if w.storm != nil {
+		w.storm.checkWasBacked(g)
 	}
 	w.grants++
 	w.held = append(w.held, g)
