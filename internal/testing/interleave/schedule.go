@@ -3,7 +3,7 @@ package interleave
 import (
 	"cmp"
 	"fmt"
-	"hash/fnv"
+	"math/bits"
 	"math/rand/v2"
 	"path/filepath"
 	"runtime"
@@ -29,8 +29,9 @@ type Schedule struct {
 	parked  []*task
 	known   int // so many of them were there in the last step
 	arrived chan struct{}
-	frozen  time.Time // until when nobody goes on
-	held    time.Time // until when somebody is held up
+	told    chan struct{} // a task has said its number
+	frozen  time.Time     // until when nobody goes on
+	held    time.Time     // until when somebody is held up
 	calm    bool
 	over    bool
 	steps   int
@@ -47,12 +48,11 @@ type Schedule struct {
 type task struct {
 	ready func() bool // when it may go on; nil for at once
 	seen  bool
-	until time.Time     // not before
-	wake  chan bool     // true to go on, false to say its number
-	told  chan struct{} // …which it did
-	id    int           // …as the runtime counts
-	timer int           // the number of the timer that began it; 0 for none
-	where string        // for Trace
+	until time.Time // not before
+	wake  chan bool // true to go on, false to say its number
+	id    int       // that number, as the runtime counts
+	timer int       // the number of the timer that began it; 0 for none
+	where string    // for Trace
 }
 
 // now is the schedule that is played. There is one at a time.
@@ -60,7 +60,7 @@ var now *Schedule
 
 // New makes the schedule of a seed.
 func New(seed uint64, odds Odds) *Schedule {
-	return &Schedule{rand: rand.New(rand.NewPCG(seed, 2)), odds: odds, arrived: make(chan struct{}, 1)}
+	return &Schedule{rand: rand.New(rand.NewPCG(seed, 2)), odds: odds, arrived: make(chan struct{}, 1), told: make(chan struct{})}
 }
 
 // Play runs body, and all that it starts, until it returns; false when it has not after
@@ -148,7 +148,7 @@ func (s *Schedule) line() {
 	}
 	for _, t := range fresh {
 		t.wake <- false
-		<-t.told
+		<-s.told
 	}
 	slices.SortFunc(fresh, func(a, b *task) int { return cmp.Or(cmp.Compare(a.timer, b.timer), cmp.Compare(a.id, b.id)) })
 }
@@ -166,12 +166,15 @@ func (s *Schedule) stall(oneIn int) time.Duration {
 	return d
 }
 
+// fnvPrime is the multiplier of the digest. Package fnv would allocate at every step.
+const fnvPrime = 1099511628211
+
 // note adds to the digest.
 func (s *Schedule) note(what ...uint64) {
 	s.steps++
-	h := fnv.New64a()
-	_, _ = fmt.Fprint(h, s.digest, what) // a hash takes everything
-	s.digest = h.Sum64()
+	for _, word := range what {
+		s.digest = (bits.RotateLeft64(s.digest, 31) ^ word) * fnvPrime
+	}
 }
 
 // Digest is the same for two runs that went the same way.
@@ -223,7 +226,7 @@ func parkTask(t *task) {
 	if s == nil {
 		return
 	}
-	t.wake, t.told = make(chan bool), make(chan struct{})
+	t.wake = make(chan bool)
 	if s.Trace != nil {
 		t.where = caller()
 	}
@@ -236,7 +239,7 @@ func parkTask(t *task) {
 	}
 	for !<-t.wake {
 		t.id = number()
-		t.told <- struct{}{}
+		s.told <- struct{}{}
 	}
 }
 
