@@ -9,7 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/mutant"
 )
 
-// storm is a kind of run in which whole Lockers meet the faults of the simulator.
+// storm is a kind of run in which whole Lockers do one kind of work under one set of faults.
 type storm struct {
 	faults, workload string          // keys of faultSets and workloads in internal/testing/interleave/play
 	catches          []mutant.Mutant // each in a tenth of the seeds or more
@@ -27,7 +27,7 @@ var storms = []storm{
 	{"late", "patient", nil},
 	{"drift", "expiring", []mutant.Mutant{"NoDrift", "FreedEarly"}},
 	{"reboot", "expiring", []mutant.Mutant{"NoSeal", "NoQuarantine", "NodeClockOnly"}},
-	{"rollback", "expiring", []mutant.Mutant{"NoInfo"}},
+	{"rollback", "expiring", []mutant.Mutant{"NoInfo", "OnceReplica"}},
 	{"eviction", "expiring", []mutant.Mutant{"Evicting"}},
 	{"cache", "readers", []mutant.Mutant{"NoRestore"}},
 	{"cache", "longkinds", nil},
@@ -36,6 +36,11 @@ var storms = []storm{
 	{"late", "readers", []mutant.Mutant{"UnsharedDebt"}},
 	{"late", "multi", nil},
 	{"late", "tickets", []mutant.Mutant{"AnyTicket", "TicketNumber"}},
+	{"renewals", "eager", []mutant.Mutant{"LateGrant"}},
+	{"managed", "eager", []mutant.Mutant{"LateUndo", "DeleteAhead"}},
+	{"managed", "readers", nil},
+	{"forget", "enduring", []mutant.Mutant{"UnbackedRenewal"}},
+	{"mixed", "eager", nil},
 	{"move", "locks", []mutant.Mutant{"MoveIgnored"}},
 	{"break", "locks", []mutant.Mutant{"NoBreakMark"}},
 	{"none", "long", []mutant.Mutant{"LongAttempt", "NeverLengthened", "RefreshLengthens"}},
@@ -49,7 +54,8 @@ var storms = []storm{
 	{"unlock", "redsync", []mutant.Mutant{"RefillsBlindly", "RefillsAfterGap", "RefillsMajority"}},
 }
 
-// failovers are the storms on a Sentinel group or an endpoint. Each failover meets each kind of lock.
+// failovers are the storms on a Sentinel group, an endpoint or a Cluster. Each failover of the first two meets each kind of
+// lock. A seed on a Cluster takes several times as long, so its failovers share the kinds.
 var failovers = []storm{
 	{"sentinel-cut", "locks", []mutant.Mutant{"NoLag", "Unheard", "FirstSentinel", "KeptPipelines"}},
 	{"sentinel-cut", "enduring", []mutant.Mutant{"CopyCounts", "ShortBacking"}},
@@ -62,6 +68,8 @@ var failovers = []storm{
 	{"sentinel-cut", "longtickets", []mutant.Mutant{"Unheard"}},
 	{"sentinel-cut", "redsync", nil},
 	{"sentinel-cut", "patient", nil},
+
+	{"sentinel-alone", "locks", []mutant.Mutant{"NoLag"}},
 
 	{"sentinel-late", "locks", []mutant.Mutant{"SparesOwnLoss"}},
 	{"sentinel-late", "expiring", []mutant.Mutant{"SparesUnnamed"}},
@@ -118,6 +126,18 @@ var failovers = []storm{
 	{"endpoint-back", "longkinds", nil},
 	{"endpoint-back", "longtickets", nil},
 	{"endpoint-back", "redsync", []mutant.Mutant{"LedBack"}},
+
+	{"cluster-cut", "locks", []mutant.Mutant{"OldMaster", "BucketSeal"}},
+	{"cluster-cut", "readers", nil},
+	{"cluster-cut", "multi", nil},
+	{"cluster-cut", "longkinds", nil},
+
+	{"cluster-planned", "locks", nil},
+	{"cluster-planned", "permits", nil},
+	{"cluster-planned", "tickets", nil},
+
+	{"cluster-slots", "locks", nil},
+	{"cluster-slots", "fair", nil},
 }
 
 func (s storm) name() string { return s.faults + "-" + s.workload }
@@ -141,6 +161,10 @@ func testStormsCatchMutants(t *testing.T, path string) {
 			})
 		}
 	}
+	t.Run("min-replicas-to-write stands in for the sentinels", func(t *testing.T) {
+		broken, _, _ := playOn(t, path, *playFirst, 10, "-faults", "sentinel-alone", "-mutant", "Unheard")
+		require.Empty(t, broken, "either guard is enough: see docs/design/proof.md")
+	})
 	t.Run("one node's clock jumps", func(t *testing.T) {
 		broken, _, _ := playOn(t, path, *playFirst, maxStorms, "-faults", "jump", "-workload", "enduring")
 		require.Contains(t, broken, "node 0 backs two tokens")

@@ -4,12 +4,15 @@ package play
 
 import (
 	"context"
+	"errors"
 	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
 )
 
@@ -21,6 +24,9 @@ var groupQuarantine = seal.Quarantine(stormTTL) + node.DeposedFor
 // failoverTTL is the TTL of long leases and mutexes on a group. It exceeds groupQuarantine, so that their keys are still
 // there when the new master votes.
 const failoverTTL = 5 * stormTTL
+
+// errNoReplicas is what a master with min-replicas-to-write answers when it is alone.
+var errNoReplicas = errors.New("NOREPLICAS Not enough good replicas to write")
 
 // failOver returns faults that play a failover between two grants. Without those, a storm in which nobody gets a lock
 // would pass.
@@ -56,7 +62,7 @@ func (s *storm) checkReleasedLocksAreFree() {
 	interleave.Sleep(node.DeposedFor + stormTTL)
 	for _, key := range s.nodes[0].Keys() {
 		for _, token := range holders(s.nodes[0], key) {
-			if strings.HasPrefix(key, keyPrefix) && (!s.workload.mutexes || s.freedValues[token]) {
+			if strings.HasPrefix(untagged(key), keyPrefix) && (!s.workload.mutexes || s.freedValues[token]) {
 				s.violated("the master has %s, which was released", key)
 			}
 		}
@@ -95,9 +101,25 @@ func (s *storm) isolateMaster() {
 			v.cutServers[0], v.cutSentinels[0] = true, true
 		}
 	}
+	if g.stopsAlone {
+		interleave.AfterFunc(node.DeposedFor-s.upTo(stormTTL/2), func() { refuseWrites(g.servers[0], errNoReplicas) })
+	}
 	g.promote(replicated)
 	interleave.Sleep(partition)
 	g.depose()
+}
+
+// isolateGuardedMaster is isolateMaster with min-replicas-to-write: the old master stops taking writes within node.DeposedFor.
+func (s *storm) isolateGuardedMaster() {
+	s.group.stopsAlone = true
+	s.isolateMaster()
+}
+
+// refuseWrites makes n answer all writes with err, or take them again if err is nil.
+func refuseWrites(n *memnode.Node, err error) {
+	for _, op := range []backend.Op{backend.Acquire, backend.Extend, backend.Release, backend.Raise, backend.Seal} {
+		n.Refuse(op, err)
+	}
 }
 
 // sealLate is isolateMaster with a successor that refuses writes at first, so that a part of its quarantine has passed when

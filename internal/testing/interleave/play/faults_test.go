@@ -25,7 +25,8 @@ type faultSet struct {
 	cache    bool         // the clients are in cache mode
 	deaf     bool         // all wake-ups are lost
 
-	afterBacking func(*storm, backedToken) // runs on the client's goroutine when a node's answer has counted; may be nil
+	detour       func(*storm, trip, []backend.Call) trip // changes the trip of a batch to node 0; may be nil
+	afterBacking func(*storm, backedToken)               // runs on the client's goroutine when a node's answer has counted; may be nil
 }
 
 // maxSkew keeps any two clocks within the default drift of 1 %.
@@ -52,13 +53,21 @@ var faultSets = map[string]faultSet{
 	"rolling":  {prepare: (*storm).endStalls, inject: (*storm).restartInTurn},
 	"unlock":   {prepare: (*storm).endHolds, inject: (*storm).unlockByValue},
 
+	"renewals": {prepare: (*storm).endStalls, inject: (*storm).wait, detour: (*storm).loseRenewals},
+	"managed":  {prepare: (*storm).refuseKills, inject: (*storm).refuseChecks, detour: (*storm).delayDeletes},
+	"forget":   {prepare: (*storm).endStalls, inject: (*storm).forgetVotes, detour: (*storm).loseAnswers, afterBacking: (*storm).pauseAfterVote},
+
 	"sentinel-cut":     failOver((*storm).addSentinels, (*storm).isolateMaster),
+	"sentinel-alone":   failOver((*storm).addSentinels, (*storm).isolateGuardedMaster),
 	"sentinel-planned": failOver((*storm).addSentinels, (*storm).switchTwice),
 	"sentinel-back":    failOver((*storm).addSentinels, (*storm).switchBack),
 	"sentinel-late":    failOver((*storm).addAgedSentinels, (*storm).sealLate),
 	"endpoint-cut":     failOver((*storm).addEndpoint, (*storm).isolateMaster),
 	"endpoint-planned": failOver((*storm).addEndpoint, (*storm).switchTwice),
 	"endpoint-back":    failOver((*storm).addEndpoint, (*storm).switchBack),
+	"cluster-cut":      failOver((*storm).addCluster, (*storm).isolateMaster),
+	"cluster-planned":  failOver((*storm).addCluster, (*storm).switchTwice),
+	"cluster-slots":    failOver((*storm).addCluster, (*storm).moveSlots),
 
 	// These must fail: they test checkLemma, checkWokenInTime and awaitGrant.
 	"jump":     {inject: (*storm).stepOneClock},

@@ -22,10 +22,12 @@ var (
 	sentinelAddrs = []string{"sentinel0:26379", "sentinel1:26379", "sentinel2:26379"}
 )
 
-// group is a master and its replica, behind three sentinels or behind the address of an endpoint.
+// group is a master and its replica, behind three sentinels, behind the address of an endpoint, or in a Cluster.
 type group struct {
 	s          *storm
 	isEndpoint bool
+	stopsAlone bool          // the master has min-replicas-to-write
+	cluster    *stormCluster // nil unless the group is a shard
 	servers    [2]*memnode.Node
 	master     int       // the server that was promoted last
 	sentinels  [3]naming // sentinel 0 is the last to learn of a failover
@@ -42,10 +44,14 @@ type naming struct {
 // addSentinels replaces the storm's nodes with one Sentinel group. Its master then decides alone, so that no other node
 // can hide a vote that should not have counted.
 func (s *storm) addSentinels() {
-	master, replica := s.nodes[0], memnode.New("replica", nil)
-	replica.Follow(master, serverAddrs[1])
 	s.nodes = s.nodes[:1]
-	s.group = &group{s: s, servers: [2]*memnode.Node{master, replica}}
+	s.addGroup(memnode.New("replica", nil))
+}
+
+// addGroup makes a group of node 0 and a replica.
+func (s *storm) addGroup(replica *memnode.Node) {
+	replica.Follow(s.nodes[0], serverAddrs[1])
+	s.group = &group{s: s, servers: [2]*memnode.Node{s.nodes[0], replica}}
 	for i := range s.group.sentinels {
 		s.group.sentinels[i].since = time.Now().Add(-time.Hour)
 	}
@@ -63,14 +69,17 @@ func (s *storm) addEndpoint() {
 	s.group.isEndpoint = true
 }
 
-// addView returns the group as the node of a new process.
-func (g *group) addView(p *process) redlock.Node {
+// addView returns the group as the nodes of a new process.
+func (g *group) addView(p *process) []redlock.Node {
 	v := &view{g: g, p: p}
 	g.views = append(g.views, v)
-	if g.isEndpoint {
-		return redlock.NodeOver(&sentinel.Group{Name: "primary", Addrs: []string{"primary"}, Endpoint: endpoint{v}})
+	switch {
+	case g.cluster != nil:
+		return clusterView{v}.nodes()
+	case g.isEndpoint:
+		return []redlock.Node{redlock.NodeOver(&sentinel.Group{Name: "primary", Addrs: []string{"primary"}, Endpoint: endpoint{v}})}
 	}
-	return redlock.NodeOver(&sentinel.Group{Name: "group", Addrs: slices.Clone(sentinelAddrs), Wire: v})
+	return []redlock.Node{redlock.NodeOver(&sentinel.Group{Name: "group", Addrs: slices.Clone(sentinelAddrs), Wire: v})}
 }
 
 // promote makes the replica the master, with the data in replicated.
@@ -85,6 +94,9 @@ func (g *group) switchMaster() {
 	g.s.nodes[0] = g.servers[g.master]
 	named := naming{master: g.master, epoch: g.sentinels[1].epoch + 1, since: time.Now()}
 	g.sentinels[1], g.sentinels[2] = named, named
+	if g.cluster != nil {
+		g.cluster.elect(named)
+	}
 }
 
 // depose ends all partitions, and makes the old master a replica.
@@ -93,6 +105,9 @@ func (g *group) depose() {
 	g.servers[old].Cut(false)
 	g.servers[old].Follow(g.servers[g.master], serverAddrs[old])
 	g.sentinels[0] = naming{master: g.master, epoch: g.sentinels[1].epoch, since: time.Now()}
+	if g.cluster != nil {
+		g.cluster.depose(g.sentinels[0])
+	}
 	for _, v := range g.views {
 		clear(v.cutServers[:])
 		clear(v.cutSentinels[:])

@@ -89,12 +89,15 @@ func (s *storm) checkNoLockLeft() {
 func (s *storm) checkNoQueueLeft() {
 	for i, n := range s.nodes {
 		for _, key := range n.Keys() {
-			if strings.HasPrefix(key, backend.QueuePrefix) || strings.HasPrefix(key, backend.EndsPrefix) {
+			if strings.HasPrefix(untagged(key), backend.QueuePrefix) || strings.HasPrefix(untagged(key), backend.EndsPrefix) {
 				s.violated("node %d still has %s, although nobody waits", i, key)
 			}
 		}
 	}
 }
+
+// untagged returns a key without the hash tag that it has in a Cluster.
+func untagged(key string) string { return key[strings.IndexByte(key, '}')+1:] }
 
 // holders returns the tokens that n has at the key of a lock.
 func holders(n *memnode.Node, key string) []string {

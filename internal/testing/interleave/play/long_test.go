@@ -156,9 +156,11 @@ func (s *storm) checkKeysExpire(g *grant, end time.Time) {
 
 // timeLeft returns the TTL of a lock's key on n, or zero if the key lacks the token.
 func timeLeft(n *memnode.Node, name, token string) time.Duration {
-	if !slices.Contains(holders(n, keyPrefix+name), token) {
-		return 0
+	for _, key := range n.Keys() {
+		if untagged(key) == keyPrefix+name && slices.Contains(holders(n, key), token) {
+			_, left, _ := n.Get(key)
+			return left
+		}
 	}
-	_, left, _ := n.Get(keyPrefix + name)
-	return left
+	return 0
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/interleave"
 )
 
@@ -36,6 +37,26 @@ func (s *storm) drawDelay() time.Duration {
 	return s.upTo(s.latency)
 }
 
+// trip is what the network does to one batch.
+type trip struct {
+	there, back time.Duration // how long the batch takes, and its answer
+	isLost      bool          // the batch does not arrive, and no later one of its connection does
+	losesAnswer bool          // the node executes the batch, and the client does not hear of it
+	resets      bool          // a proxy resets the client's side, and still forwards what it has read
+}
+
+// drawTrip draws the trip of a batch to n.
+func (s *storm) drawTrip(n *memnode.Node, calls []backend.Call) trip {
+	t := trip{there: s.drawDelay(), back: s.drawDelay(), isLost: s.disturbs(100)}
+	if s.disturbs(s.resetOdds) {
+		t.resets, t.there = true, s.upTo(longestDelay)
+	}
+	if s.faults.detour != nil && !s.calm && n == s.nodes[0] {
+		return s.faults.detour(s, t, calls)
+	}
+	return t
+}
+
 // route leads from one process to one node.
 type route struct {
 	dialer
@@ -49,11 +70,19 @@ func (r route) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, e
 		return nil, errCut
 	}
 	interleave.Sleep(r.s.upTo(r.s.latency))
-	server, err := cmp.Or(r.s.successors[r.n], r.n).Dialer().Dial(ctx, timeout)
+	server, err := r.s.connect(ctx, cmp.Or(r.s.successors[r.n], r.n), timeout)
 	if err != nil {
 		return nil, err
 	}
 	return &link{route: r, server: server, timeout: hedge.Limit(ctx, timeout), changed: make(chan struct{}, 1)}, nil
+}
+
+// connect returns a connection to a server, which answers at once.
+func (s *storm) connect(ctx context.Context, server *memnode.Node, timeout time.Duration) (backend.Conn, error) {
+	if s.isOnCluster() {
+		return s.group.cluster.connect(ctx, server, timeout)
+	}
+	return server.Dialer().Dial(ctx, timeout)
 }
 
 func (r route) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
@@ -108,23 +137,27 @@ func (l *link) Send(calls []backend.Call) {
 	interleave.Stop()
 	s, b := l.route.s, &batch{replies: make([]backend.Reply, len(calls))}
 	l.unread = append(l.unread, b)
-	l.lost = l.lost || *l.route.cut || s.disturbs(100)
-	if l.lost || l.err != nil {
+	if l.lost = l.lost || *l.route.cut; l.lost || l.err != nil {
 		return
 	}
-	calls = slices.Clone(calls)
-	delay := s.drawDelay()
-	if s.disturbs(s.resetOdds) { // a proxy resets the client's side, and still forwards what it has read
-		delay = s.upTo(longestDelay)
+	trip := s.drawTrip(l.route.n, calls)
+	if l.lost = trip.isLost; l.lost {
+		return
+	}
+	if trip.resets {
 		l.fail(syscall.ECONNRESET)
 	}
-	l.transmit(delay, func() {
+	calls = slices.Clone(calls)
+	l.transmit(trip.there, func() {
 		b.err = backend.Do(l.server, calls, b.replies)
 		s.checkLemma()
 		s.checkBrokenKeys()
 		s.checkStaysUnlocked()
 		s.observeCalls(l.route.n, calls)
-		interleave.AfterFunc(s.drawDelay(), func() {
+		if trip.losesAnswer {
+			return
+		}
+		interleave.AfterFunc(trip.back, func() {
 			b.answered = true
 			l.wake()
 		})

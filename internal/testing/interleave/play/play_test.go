@@ -33,6 +33,9 @@ var (
 	stacks       = flag.Bool("stacks", false, "print all goroutines with a violation")
 )
 
+// stepsPerCollection is after how many steps the garbage is collected, between two seeds.
+const stepsPerCollection = 100_000
+
 // TestPlay prints a line for each seed, so that the same seeds can be compared, and ends the
 // process at the first violation: what is stuck then cannot be ended otherwise.
 func TestPlay(t *testing.T) {
@@ -40,7 +43,7 @@ func TestPlay(t *testing.T) {
 	runtime.GOMAXPROCS(1)
 	debug.SetGCPercent(-1) // a collection between two stops changes who comes first
 	play := chosenRun(t)
-	steps, grants := 0, 0
+	steps, collected, grants := 0, 0, 0
 	for seed := *first; seed < *first+uint64(*seeds); seed++ {
 		synctest.Test(t, func(*testing.T) {
 			w := newWorld(seed)
@@ -61,8 +64,9 @@ func TestPlay(t *testing.T) {
 			steps, grants = steps+w.s.Steps(), grants+w.grants
 			fmt.Printf("seed %d, step %d: %x\n", seed, w.s.Steps(), w.s.Digest())
 		})
-		if seed%16 == 0 {
+		if steps-collected > stepsPerCollection {
 			runtime.GC()
+			collected = steps
 		}
 	}
 	fmt.Printf("%d seeds, %d steps, %d grants\n", *seeds, steps, grants)

@@ -30,6 +30,7 @@ type workload struct {
 	tickets bool   // leases are given away, and tickets are redeemed, also late and twice
 	expires bool   // leases are not renewed, and are held until they expire
 	endures bool   // leases are held for three TTLs, and so through a failover
+	eager   bool   // calls try once and often, with mixed TTLs, and holders call Extend; see detours_test.go
 	fair    bool   // half of the calls are fair
 	patient bool   // calls wait for a quorum
 	long    bool   // keys outlast the max TTL, see long_test.go
@@ -41,6 +42,7 @@ var workloads = map[string]workload{
 	"locks":    {wishes: []wish{oneLock}},
 	"expiring": {wishes: []wish{oneLock}, expires: true},
 	"enduring": {wishes: []wish{oneLock}, endures: true},
+	"eager":    {wishes: []wish{oneLock}, eager: true},
 	"fair":     {wishes: []wish{oneLock}, fair: true},
 	"readers":  {wishes: []wish{oneLock, readLock, readLock}},
 	"multi":    {wishes: []wish{oneLock, bothLocks}, fenced: true},
@@ -62,7 +64,7 @@ type storm struct {
 	*world
 	workload workload
 	faults   faultSet
-	group    *group // nil on plain servers; otherwise nodes has only its master
+	group    *group // nil on plain servers; otherwise nodes begins with its master
 
 	latency   time.Duration // how long a message takes at most, unless a fault hits it
 	lossy     bool          // the network delays and loses messages
@@ -78,7 +80,8 @@ type storm struct {
 	brokenKeys   []brokenKey
 	successors   map[*memnode.Node]*memnode.Node // where the address of a replaced master leads
 	lastRelease  time.Time
-	masterGrants int // leases whose key was on the group's master
+	hasForgotten bool // pauseAfterVote has restarted node 0
+	masterGrants int  // leases whose key was on the group's master
 
 	usualTerms  terms                                  // of most long leases, since only equal options allow a hand-over
 	confirmed   map[string]map[*memnode.Node]time.Time // when each node last ran an acquire or an extend of a token
@@ -110,8 +113,9 @@ func (w *world) playStorm(load workload, faults faultSet) {
 	for range 3 {
 		w.begin(s.setting())
 	}
-	w.init(w.processes[0])
-	for _, p := range w.processes {
+	competitors := slices.Clone(w.processes)
+	s.sealNodes()
+	for _, p := range competitors {
 		s.startCaller(p)
 	}
 	s.startCaller(w.processes[0]) // for hand-overs
@@ -139,6 +143,18 @@ func (w *world) playStorm(load workload, faults faultSet) {
 }
 
 func (s *storm) setting() setting { return setting{nodes: len(s.nodes), ttl: stormTTL} }
+
+// sealNodes calls Init. On a Cluster that connects all buckets, whose upkeep would be most of the run, so a process does it
+// that then ends.
+func (s *storm) sealNodes() {
+	if !s.isOnCluster() {
+		s.init(s.processes[0])
+		return
+	}
+	operator := s.begin(s.setting())
+	s.init(operator)
+	operator.close()
+}
 
 // endHolds makes the holders release their leases. Later holds are brief.
 func (s *storm) endHolds() {
@@ -168,9 +184,12 @@ func (s *storm) startCaller(p *process) {
 				s.countGrant(g)
 				s.checkFence(g)
 				s.checkWokenInTime(p, began)
-				if s.workload.long {
+				switch {
+				case s.workload.long:
 					s.holdLong(g, terms, began)
-				} else {
+				case s.workload.eager:
+					s.holdEagerly(lease)
+				default:
 					s.hold()
 				}
 				s.giveUp(g)
@@ -183,6 +202,9 @@ func (s *storm) startCaller(p *process) {
 // drawPause draws the time until a caller's next call. A rival of an expiring lease calls just before that lease's
 // Until, since only then can the drift of the clocks matter.
 func (s *storm) drawPause() time.Duration {
+	if s.workload.eager {
+		return s.upTo(eagerPause)
+	}
 	pause := s.upTo(stormTTL / 5)
 	if !s.workload.expires || len(s.held) == 0 {
 		return pause
@@ -210,7 +232,10 @@ func (s *storm) acquire(p *process, kind wish, opts []redlock.LockOption) (*redl
 	if s.workload.expires {
 		opts = append(opts, redlock.WithoutRenewal())
 	}
-	if s.workload.expires || s.rand.IntN(2) == 0 {
+	if s.workload.eager {
+		opts = append(opts, redlock.WithTTL(s.drawTTL()))
+	}
+	if s.workload.expires || s.workload.eager || s.rand.IntN(2) == 0 {
 		opts = append(opts, redlock.WithWait(0))
 	}
 	if s.workload.patient {

@@ -121,6 +121,9 @@ func (w *world) begin(set setting) *process {
 	if w.storm != nil && w.storm.faults.cache {
 		opts = append(opts, redlock.WithCacheMode())
 	}
+	if w.storm != nil && w.storm.isOnCluster() {
+		opts = append(opts, redlock.WithBucket(stormBucket))
+	}
 	if set.list > 0 {
 		opts = append(opts, redlock.WithListVersion(set.list))
 	}
@@ -137,7 +140,7 @@ func (w *world) begin(set setting) *process {
 // list is the first nodes, as this process reaches them.
 func (p *process) list(n int) (nodes []redlock.Node) {
 	if s := p.w.storm; s != nil && s.group != nil {
-		return []redlock.Node{s.group.addView(p)}
+		return s.group.addView(p)
 	}
 	for i := range n {
 		cut := new(bool)
