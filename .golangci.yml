@@ -126,7 +126,7 @@ linters:
       - std-error-handling
       - common-false-positives
     rules:
-      - path: _test\.go|^internal/testing/(locktest|simclient|search)/ # tests, and what only tests import
+      - path: _test\.go|^internal/testing/(locktest|search)/ # tests, and what only tests import
         linters: [errcheck, gocognit, gosec, musttag, noctx, unparam]
       - path: _test\.go # a test file may have 800 lines, and revive has only one limit
         linters: [revive]

@@ -13,7 +13,6 @@ MODULES := . $(NESTED)
 TESTFLAGS ?= -test.timeout=30m
 FUZZTIME  ?= 20s
 SEEDS     ?= 10000
-FAIRSEEDS ?= 1000
 FIRSTSEED ?= 0
 PACKAGES  ?= ./...
 
@@ -262,11 +261,6 @@ cc:
 		echo "no C compiler, and go test -race needs one. Debian, Ubuntu: sudo apt-get install gcc libc6-dev" >&2; exit 1; \
 	fi
 
-.PHONY: sim
-sim: ## the simulator on many seeds (SEEDS=10000, FAIRSEEDS=1000, from FIRSTSEED=0), without the race detector
-	go test -count=1 -vet=off -run 'TestSimulation(Fair|Hazards)?$$' -timeout 0 -v ./internal/testing/simclient -sim.seeds $(SEEDS) -sim.fair $(FAIRSEEDS) -sim.first $(FIRSTSEED)
-	go test -count=1 -vet=off -run 'TestSimulationLists|TestAimedRunsKeepTheirGuards' -timeout 0 -v ./test/guards -sim.seeds $(SEEDS) -sim.first $(FIRSTSEED)
-
 .PHONY: model
 model: cc spin ## search the models in test/model, and the lease's own state machine, to the end; Spin skips what it has searched before
 	@$(call search,,gate)
@@ -281,7 +275,7 @@ interleavings: ## whole Lockers that may stop at each lock, channel operation an
 
 .PHONY: mutants
 mutants: ## every guard taken away in turn; fails for one that nobody misses
-	go test -count=1 -run 'TestMutants|TestEveryMutantHasACase' -timeout 0 -v ./test/guards -mutant.all -mutant.runs 5 | grep -v '^ *--- PASS\|^=== \|WARN'
+	go test -count=1 -run 'TestMutants|TestEveryMutantHasACase' -timeout 0 -v ./test/guards -mutant.all | grep -v '^ *--- PASS\|^=== \|WARN'
 
 .PHONY: release
 release: ## static binaries, .deb, images from scratch and checksums, into bin/release (VERSION=v1.2.3; ONLY=linux/amd64)

@@ -102,6 +102,20 @@ func (r *rivals) tryRival() *redlock.Lease {
 	return lease
 }
 
+// tryRivalForASecond is tryRival with the time to reconnect.
+func (r *rivals) tryRivalForASecond() *redlock.Lease {
+	lease, _ := r.b.Acquire(r.t.Context(), "x", redlock.WithWait(time.Second))
+	return lease
+}
+
+// restartAll restarts all nodes empty.
+func (r *rivals) restartAll() {
+	synctest.Wait()
+	for _, n := range r.nodes {
+		n.Forget()
+	}
+}
+
 // forgetRivalsVote begins an attempt of B whose SET takes 240 ms to node 1. Node 2 grants it, and restarts empty.
 func (r *rivals) forgetRivalsVote() <-chan *redlock.Lease {
 	r.bLinks[1].plan(batchFault{op: backend.Acquire, requestDelay: 240 * time.Millisecond})
@@ -261,6 +275,70 @@ func scenarioTokenReused(t *testing.T) string {
 		arrive(held)
 		return first, r.tryRival()
 	})
+}
+
+// scenarioAllRestart: all nodes restart empty under A's lease.
+func scenarioAllRestart(t *testing.T) string {
+	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
+		first = r.acquire(redlock.WithoutRenewal())
+		r.restartAll()
+		return first, r.tryRivalForASecond()
+	})
+}
+
+// scenarioQuarantineKeyExpires: all nodes restart empty, and B begins their quarantine. Then their clocks step past its end.
+func scenarioQuarantineKeyExpires(t *testing.T) string {
+	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
+		first = r.acquire(redlock.WithoutRenewal())
+		r.restartAll()
+		require.Nil(r.t, r.tryRivalForASecond())
+		for _, n := range r.nodes {
+			n.StepClock(time.Minute)
+		}
+		r.b = r.connect(&r.bLinks) // it has only the seals to go by
+		return first, r.tryRivalForASecond()
+	})
+}
+
+// scenarioAllLag: replicas that have the seal and lack A's lock replace all nodes. No connection breaks.
+func scenarioAllLag(t *testing.T) string {
+	return replay(t, func(r *rivals) (first, second *redlock.Lease) {
+		var lagging []memnode.Snapshot
+		for _, n := range r.nodes {
+			lagging = append(lagging, n.Snapshot())
+		}
+		first = r.acquire(redlock.WithoutRenewal())
+		synctest.Wait()
+		for i, n := range r.nodes {
+			n.Restore(lagging[i])
+		}
+		return first, r.tryRivalForASecond()
+	})
+}
+
+// TestAClockJumpGivesTwoHolders is Kleppmann's example, which breaks assumption A2. A has the lock on three of five nodes, and
+// the clock of one of them jumps. B reaches that node and the two that A could not.
+func TestAClockJumpGivesTwoHolders(t *testing.T) {
+	for jump, want := range map[time.Duration]error{0: redlock.ErrHeld, time.Minute: nil} {
+		synctest.Test(t, func(t *testing.T) {
+			nodes := locktest.MemNodes(5)
+			a, b := locktest.OverMem(t, nodes, locktest.NoLog), locktest.OverMem(t, nodes, locktest.NoLog)
+			require.NoError(t, a.Init(t.Context()))
+			for _, n := range nodes[3:] {
+				n.RefuseAll(errors.New("LOADING Redis is loading the dataset in memory"))
+			}
+			first, err := a.TryAcquire(t.Context(), "x")
+			require.NoError(t, err)
+			synctest.Wait()
+			for _, n := range nodes[3:] {
+				n.RefuseAll(nil)
+			}
+			nodes[2].StepClock(jump)
+			_, err = b.TryAcquire(t.Context(), "x")
+			require.ErrorIs(t, err, want)
+			require.NoError(t, first.Err())
+		})
+	}
 }
 
 // scenarioHalfQuorum: A reaches one node, and B the others.

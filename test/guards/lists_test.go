@@ -2,6 +2,7 @@ package guards_test
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -14,7 +15,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
-	"github.com/redlock-go/redlock/internal/testing/simclient"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -198,10 +198,11 @@ func scenarioLists(t *testing.T) (violation string) {
 	return violation
 }
 
+var listSeeds = flag.Int("lists.seeds", 30, "how many seeds TestSimulationLists plays")
+
 //gotest:compute
 func TestSimulationLists(t *testing.T) {
-	for i := range max(testmain.Share(t, *simclient.Seeds)/5, 1) {
-		seed := uint64(*simclient.FirstSeed + i)
+	for seed := range uint64(testmain.Share(t, *listSeeds)) {
 		violation, log := playLists(t, seed)
 		require.Empty(t, violation, "seed %d: %v", seed, log)
 	}

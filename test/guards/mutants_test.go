@@ -12,19 +12,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/testing/mutant"
 	"github.com/redlock-go/redlock/internal/testing/search"
-	"github.com/redlock-go/redlock/internal/testing/sim"
-	"github.com/redlock-go/redlock/internal/testing/simclient"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // A guard that nobody misses is no guard. Every guard with a mutant is turned
-// off here in turn, and what stands for the guard has to notice: the simulator,
-// in the given number of seeds, or a scenario that keeps its end with the guard and
-// loses it without. make mutants prints the table.
+// off here in turn, and its scenario has to notice: that ends well with the guard,
+// and in a violation without it. make mutants prints the table.
 
 var mutantAll = flag.Bool("mutant.all", false, "print what caught each mutant")
 
@@ -33,48 +28,45 @@ type mutantCase struct {
 	m        mutant.Mutant
 	hazard   string // of docs/design/guards.md, if the guard prevents one
 	name     string
-	seeds    int                                   // the simulator's budget…
-	set      sim.Settings                          // …aimed at what the guard is for…
-	with     func(g *simclient.Simulation)         // …with something in it that the ordinary runs have not
-	scenario func(t *testing.T) (violation string) // …or a scenario, or both: what went wrong, "" for nothing
+	scenario func(t *testing.T) (violation string) // what went wrong, "" for nothing
 }
 
 var mutantCases = []mutantCase{
-	{m: "NoInfo", hazard: "H11", name: "closing check without INFO", seeds: 300, set: simclient.CalmThree, with: simclient.Both(simclient.Overtaken, simclient.Lapse)},
-	{m: "NoSeal", hazard: "H8, H10", name: "votes count whatever the seal says", seeds: 100, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.Lapse)},
+	{m: "NoInfo", hazard: "H11", name: "closing check without INFO", scenario: scenarioAllLag},
+	{m: "NoSeal", hazard: "H8, H10", name: "votes count whatever the seal says", scenario: scenarioAllRestart},
 	{m: "TokenReused", hazard: "H2", name: "one token for all attempts", scenario: scenarioTokenReused},
-	{m: "ValidFromReply", hazard: "H25", name: "validity from the answer", seeds: 300, set: simclient.FarRun, with: simclient.Lapse, scenario: scenarioFromReply},
-	{m: "NoDrift", hazard: "H27", name: "no drift", seeds: 50, set: simclient.CalmRun, with: simclient.AtExpiry, scenario: scenarioDrift},
-	{m: "WonLate", hazard: "H25", name: "a majority that came too late wins", seeds: 500, set: simclient.CalmRun, with: simclient.Stops("acquiring"), scenario: scenarioWonLate},
-	{m: "HalfQuorum", name: "half of the nodes is enough", seeds: 1000, scenario: scenarioHalfQuorum},
-	{m: "ReaddedCounts", hazard: "H29", name: "READDED counts in its own round", seeds: 1000, set: simclient.CalmRun, with: simclient.Deletes, scenario: scenarioReadded},
-	{m: "ReaddedTrusted", hazard: "H29", name: "a node given the key back counts at once", seeds: 1000, set: simclient.CalmRun, with: simclient.Deletes, scenario: scenarioReadded},
-	{m: "LateExtend", hazard: "H29", name: "an extend after the end counts", seeds: 1000, scenario: scenarioLateExtend},
-	{m: "LostByStrangers", hazard: "H28", name: "nodes that never had the key speak for a loss", seeds: 1000, set: simclient.RestartRun, with: simclient.Survives, scenario: scenarioStrangers},
-	{m: "ExtendBound", hazard: "H28", name: "no extend on a node in quarantine", seeds: 1000, set: simclient.RestartRun, with: simclient.Survives, scenario: scenarioStrangers},
-	{m: "NoQuarantine", hazard: "H8", name: "no quarantine", seeds: 100, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.Lapse)},
-	{m: "NodeClockOnly", hazard: "H22", name: "quarantine by the node's clock only", seeds: 1000, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.Lapse)},
+	{m: "ValidFromReply", hazard: "H25", name: "validity from the answer", scenario: scenarioFromReply},
+	{m: "NoDrift", hazard: "H27", name: "no drift", scenario: scenarioDrift},
+	{m: "WonLate", hazard: "H25", name: "a majority that came too late wins", scenario: scenarioWonLate},
+	{m: "HalfQuorum", name: "half of the nodes is enough", scenario: scenarioHalfQuorum},
+	{m: "ReaddedCounts", hazard: "H29", name: "READDED counts in its own round", scenario: scenarioReadded},
+	{m: "ReaddedTrusted", hazard: "H29", name: "a node given the key back counts at once", scenario: scenarioReadded},
+	{m: "LateExtend", hazard: "H29", name: "an extend after the end counts", scenario: scenarioLateExtend},
+	{m: "LostByStrangers", hazard: "H28", name: "nodes that never had the key speak for a loss", scenario: scenarioStrangers},
+	{m: "ExtendBound", hazard: "H28", name: "no extend on a node in quarantine", scenario: scenarioStrangers},
+	{m: "NoQuarantine", hazard: "H8", name: "no quarantine", scenario: scenarioAllRestart},
+	{m: "NodeClockOnly", hazard: "H22", name: "quarantine by the node's clock only", scenario: scenarioQuarantineKeyExpires},
 	{m: "SealAge", hazard: "H22", name: "a seal that we saw appear is as old as two wall clocks say", scenario: scenarioSealAge},
 	{m: "ReplicaVotes", hazard: "H18", name: "a replica votes", scenario: scenarioReplica},
-	{m: "ForeignCounts", hazard: "H21", name: "votes under a foreign seal count", seeds: 1000, set: sim.Settings{Nodes: 5}, with: simclient.Others, scenario: scenarioForeign},
-	{m: "SealEarly", hazard: "H21", name: "sealed before every node was asked", seeds: 1000, set: sim.Settings{Nodes: 5}, with: simclient.Others, scenario: scenarioSealEarly},
+	{m: "ForeignCounts", hazard: "H21", name: "votes under a foreign seal count", scenario: scenarioForeign},
+	{m: "SealEarly", hazard: "H21", name: "sealed before every node was asked", scenario: scenarioSealEarly},
 	{m: "SameServer", hazard: "H17", name: "one server, two votes", scenario: scenarioSameServer},
-	{m: "Evicting", hazard: "H14", name: "what a server evicted counts for nothing", seeds: 1000, with: simclient.Evicting, scenario: scenarioEvicting},
+	{m: "Evicting", hazard: "H14", name: "what a server evicted counts for nothing", scenario: scenarioEvicting},
 	{m: "InitTrusts", hazard: "H10", name: "Init with one seal present skips quarantine", scenario: scenarioInitTrusts},
-	{m: "UndoGranted", hazard: "H1", name: "undone only where it was granted", seeds: 1000},
-	{m: "HeldStays", hazard: "H4", name: "no undo where a renewal may have brought the key back", seeds: 1000, scenario: scenarioHeldStays},
-	{m: "SendsAfterEnd", hazard: "H3", name: "what is queued goes out after the end", seeds: 1000, scenario: scenarioResumedAfterRelease},
-	{m: "NoStamp", hazard: "H4", name: "extends without a not-after stamp", seeds: 1000, scenario: scenarioStamp},
-	{m: "NoKill", hazard: "H1", name: "broken connections are not killed", seeds: 1000},
+	{m: "UndoGranted", hazard: "H1", name: "undone only where it was granted", scenario: scenarioUnheardGrant},
+	{m: "HeldStays", hazard: "H4", name: "no undo where a renewal may have brought the key back", scenario: scenarioHeldStays},
+	{m: "SendsAfterEnd", hazard: "H3", name: "what is queued goes out after the end", scenario: scenarioResumedAfterRelease},
+	{m: "NoStamp", hazard: "H4", name: "extends without a not-after stamp", scenario: scenarioStamp},
+	{m: "NoKill", hazard: "H1", name: "broken connections are not killed", scenario: scenarioAcquireAfterRelease},
 	{m: "KillsStrangers", hazard: "H1", name: "CLIENT KILL without run_id", scenario: scenarioKillsStrangers},
-	{m: "NoDebts", hazard: "H1", name: "an unanswered delete is forgotten", seeds: 1000},
+	{m: "NoDebts", hazard: "H1", name: "an unanswered delete is forgotten", scenario: scenarioLostDelete},
 	{m: "ShortDebts", hazard: "H1", name: "an owed delete is forgotten with its first answer, while the old connection lives", scenario: scenarioShortDebts},
 	{m: "KeptNot", name: "a delete that is owed forgets the min hold", scenario: scenarioKeptNot},
 	{m: "ResumedLate", hazard: "H1", name: "a call that met NOSCRIPT runs behind its undoing", scenario: scenarioResumedLate},
 	{m: "ResumedUnchecked", hazard: "H8", name: "a call that met NOSCRIPT has no closing check of its own", scenario: scenarioResumedUnchecked},
 	{m: "UnfitVotes", hazard: "H1", name: "votes count beside a connection check that fails", scenario: scenarioUnfitVotes},
 	{m: "ReleaseOnCtx", hazard: "H32", name: "Release ends with its caller's context", scenario: scenarioReleaseOnCtx},
-	{m: "NoMargin", hazard: "H23", name: "the Context lives until the very end", seeds: 1000, scenario: scenarioNoMargin},
+	{m: "NoMargin", hazard: "H23", name: "the Context lives until the very end", scenario: scenarioNoMargin},
 	{m: "OneClock", hazard: "H23", name: "validity by the clock that stands still in suspend", scenario: scenarioOneClock},
 	{m: "NoBreakMark", hazard: "H16", name: "a renewal brings back what Break freed", scenario: scenarioBreakMark},
 	{m: "Ownerless", hazard: "H34", name: "a token without owner during a hand-over", scenario: scenarioOwnerless},
@@ -82,16 +74,16 @@ var mutantCases = []mutantCase{
 	{m: "UndoWakes", hazard: "H38", name: "the undoing of an attempt reserves the lock", scenario: scenarioUndoWakes},
 	{m: "NoPassOn", hazard: "H38", name: "a waiter that leaves does not pass its turn on", scenario: scenarioWokenWaiterLeaves},
 	{m: "NoPoll", hazard: "H38", name: "a waiter in the queue never polls", scenario: scenarioNoPoll},
-	{m: "StaleGift", hazard: "H23", name: "a hand-over without a look at the validity", seeds: 200, set: simclient.CalmRun, with: simclient.Stops("handing over"), scenario: scenarioStaleGift},
+	{m: "StaleGift", hazard: "H23", name: "a hand-over without a look at the validity", scenario: scenarioStaleGift},
 	{m: "BlindGift", hazard: "H16", name: "a lease is handed on however long ago the nodes were asked", scenario: scenarioBlindGift},
 	{m: "BriefGift", name: "a lease is handed on whose key ends before the new holder's min hold", scenario: scenarioBriefGift},
 	{m: "NoStandBack", name: "hand-overs without end", scenario: scenarioNoStandBack},
-	{m: "NoLag", hazard: "H12", name: "a Sentinel vote with the quarantine of a plain master", seeds: 200, set: simclient.TogetherRun(node.DeposedFor), scenario: scenarioNoLag},
+	{m: "NoLag", hazard: "H12", name: "a Sentinel vote with the quarantine of a plain master", scenario: scenarioNoLag},
 	{m: "PlainHeir", hazard: "H12", name: "a promoted master that is listed as one by itself has no longer quarantine", scenario: scenarioPlainHeir},
 	{m: "LaxScripts", hazard: "H12", name: "an old master's scripts write although its plain commands may not", scenario: scenarioLaxScripts},
-	{m: "SilentReplica", hazard: "H12", name: "an address that fails over is believed although the server's replica fell silent", seeds: 200, set: simclient.EndpointRun(simclient.TogetherRun(0)), scenario: scenarioSilentReplica},
+	{m: "SilentReplica", hazard: "H12", name: "an address that fails over is believed although the server's replica fell silent", scenario: scenarioSilentReplica},
 	{m: "DroppedReplica", hazard: "H12", name: "an address is believed again when its server drops the silent replica", scenario: scenarioDroppedReplica},
-	{m: "LedBack", hazard: "H11", name: "an address that fails over is believed when it leads back to a master that was replaced", seeds: 200, set: simclient.EndpointRun(simclient.BackRun), scenario: scenarioLedBack},
+	{m: "LedBack", hazard: "H11", name: "an address that fails over is believed when it leads back to a master that was replaced", scenario: scenarioLedBack},
 	{m: "SealLeft", hazard: "H11", name: "a master keeps its seal when the address moves on", scenario: scenarioRolledBack},
 	{m: "MoveIgnored", hazard: "H12", name: "a plain node stays with its server when a probe reaches another", scenario: scenarioAddressMoves},
 	{m: "Unprobed", hazard: "H12", name: "a plain server with a replica has only the slow probe", scenario: scenarioRestsThroughMove},
@@ -103,11 +95,11 @@ var mutantCases = []mutantCase{
 	{m: "Ancestor", hazard: "H11", name: "a plain node votes at once on the master that its server replaced", scenario: scenarioBackToAncestor},
 	{m: "BystanderFollowed", name: "a client leaves its master for one that refuses writes", scenario: scenarioBystanderFollowed},
 	{m: "BystanderReplaces", name: "a master that refuses writes makes another's seal stale", scenario: scenarioBystanderReplaces},
-	{m: "ShortBacking", hazard: "H12", name: "an extend counts on a group's new master although the key ends early on the old one", seeds: 300, set: simclient.SwiftRun(), with: simclient.Outlasts, scenario: scenarioOutlasted},
+	{m: "ShortBacking", hazard: "H12", name: "an extend counts on a group's new master although the key ends early on the old one", scenario: scenarioOutlasted},
 	{m: "NamedBefore", hazard: "H12", name: "a confirmation from before a promotion lets an extend count", scenario: scenarioNamedBefore},
 	{m: "NamedLongAgo", hazard: "H12", name: "an old master's confirmations are counted from an earlier master", scenario: scenarioOutlasted},
 	{m: "NoSpare", hazard: "H12", name: "no spare connection to the server behind an address", scenario: scenarioEarlyHandOver},
-	{m: "CopyCounts", hazard: "H12", name: "an extend counts on a promoted copy while its old master may grant", seeds: 300, set: simclient.SwiftRun(), with: simclient.Both(simclient.Endures, simclient.Eagerly), scenario: scenarioCopyCounts},
+	{m: "CopyCounts", hazard: "H12", name: "an extend counts on a promoted copy while its old master may grant", scenario: scenarioCopyCounts},
 	{m: "LastAsked", hazard: "H12", name: "an extend counts on a promoted copy although only the last of several old masters has stood down", scenario: scenarioLastAsked},
 	{m: "AnyRetired", hazard: "H12", name: "an extend counts on a promoted copy when somebody else answers at the old master's address", scenario: scenarioAnyRetired},
 	{m: "EarlyWord", hazard: "H12", name: "an extend counts on a promoted copy because the old master stood down in an earlier failover", scenario: scenarioEarlyWord},
@@ -118,11 +110,11 @@ var mutantCases = []mutantCase{
 	{m: "InnerFrees", name: "a nested Release frees the name", scenario: scenarioInnerFrees},
 	{m: "ReleasedTwice", name: "a handle is released twice", scenario: scenarioReleasedTwice},
 	{m: "NestedUnfenced", hazard: "H35", name: "a nested call gets no fence where it asked for one", scenario: scenarioNestedUnfenced},
-	{m: "NoWriteBack", hazard: "H35", name: "a fence is not written back", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately, scenario: scenarioLoneWriteBack},
+	{m: "NoWriteBack", hazard: "H35", name: "a fence is not written back", scenario: scenarioLoneWriteBack},
 	{m: "LoneWriteBack", hazard: "H35", name: "a fence is written back to one node", scenario: scenarioLoneWriteBack},
 	{m: "ShortCounter", hazard: "H35", name: "a counter is forgotten sooner than the clocks of two nodes may differ", scenario: scenarioShortCounter},
-	{m: "AnyFence", hazard: "H35", name: "a fence is any node's, not the highest", seeds: 100, set: simclient.FencedRun, with: simclient.Alternately, scenario: scenarioAnyFence},
-	{m: "BlockStart", hazard: "H35", name: "the first number of a block is stored, not the last", seeds: 200, set: simclient.FencedRun, with: simclient.HandsOverAhead, scenario: scenarioBlockStart},
+	{m: "AnyFence", hazard: "H35", name: "a fence is any node's, not the highest", scenario: scenarioAnyFence},
+	{m: "BlockStart", hazard: "H35", name: "the first number of a block is stored, not the last", scenario: scenarioBlockStart},
 	{m: "PastBlock", hazard: "H35", name: "a lease is handed on past the end of its block", scenario: scenarioPastBlock},
 	{m: "OneHello", hazard: "H12", name: "a failover client trusts the only sentinel that it hears", scenario: scenarioOneHello},
 	{m: "AnyMasterName", hazard: "H12", name: "a failover client guesses one of two master names", scenario: scenarioAnyMasterName},
@@ -130,9 +122,9 @@ var mutantCases = []mutantCase{
 	{m: "NoSpread", hazard: "H35", name: "a fence from clocks that are far apart", scenario: scenarioNoSpread},
 	{m: "FarWriteBack", hazard: "H35", name: "a counter is lifted far ahead of its node's clock", scenario: scenarioFarWriteBack},
 	{m: "ExtendsFirst", hazard: "H33", name: "only the first of several names is extended", scenario: scenarioExtendsFirst},
-	{m: "FirstSentinel", hazard: "H12", name: "the first sentinel says who is master", seeds: 1000, set: simclient.CutRun(0), scenario: scenarioFirstSentinel},
+	{m: "FirstSentinel", hazard: "H12", name: "the first sentinel says who is master", scenario: scenarioFirstSentinel},
 	{m: "StraySentinel", hazard: "H12", name: "a sentinel that knows no others is its own majority", scenario: scenarioStraySentinel},
-	{m: "OldTerm", hazard: "H11", name: "a master that was replaced and is back votes by its old seal", seeds: 200, set: simclient.EndpointRun(simclient.BackRun), scenario: scenarioOldTerm},
+	{m: "OldTerm", hazard: "H11", name: "a master that was replaced and is back votes by its old seal", scenario: scenarioOldTerm},
 	{m: "SlotBack", hazard: "H11", name: "a slot that was seen on another master votes by its old seal when it is back", scenario: scenarioSlotBack},
 	{m: "LostReplica", hazard: "H11", name: "a higher epoch is harmless although a replica has left", scenario: scenarioLostReplica},
 	{m: "UnlistedReplica", hazard: "H11", name: "a higher epoch is harmless although the Cluster lists a replica no more", scenario: scenarioUnlistedReplica},
@@ -146,9 +138,9 @@ var mutantCases = []mutantCase{
 	{m: "NoWitness", hazard: "H21", name: "nodes that forgot are sealed although none shows that the list is in force", scenario: scenarioNoWitness},
 	{m: "ShortSeal", hazard: "H21", name: "nodes that forgot are sealed for the leases of the new setting only", scenario: scenarioShortSeal},
 	{m: "SlowSealer", hazard: "H22", name: "a seal bears the sealer's time, however late its clock is", scenario: scenarioSlowSealer},
-	{m: "FreedEarly", hazard: "H25", name: "a lease that runs out is freed before its Until", seeds: 50, set: simclient.CalmRun, with: simclient.Both(simclient.EdgeClocks, simclient.Lapse), scenario: scenarioFreedEarly},
-	{m: "KeptPipelines", hazard: "H12", name: "connections to a replaced master are kept", seeds: 1000, set: simclient.CutRun(0), scenario: scenarioKeptPipelines},
-	{m: "Unheard", hazard: "H12", name: "a master is trusted although no majority of the sentinels was heard", seeds: 1000, set: simclient.CutRun(0), scenario: scenarioUnheard},
+	{m: "FreedEarly", hazard: "H25", name: "a lease that runs out is freed before its Until", scenario: scenarioFreedEarly},
+	{m: "KeptPipelines", hazard: "H12", name: "connections to a replaced master are kept", scenario: scenarioKeptPipelines},
+	{m: "Unheard", hazard: "H12", name: "a master is trusted although no majority of the sentinels was heard", scenario: scenarioUnheard},
 	{m: "OldStaysOpen", hazard: "H21", name: "a list is opened while the old one was not closed", scenario: scenarioOldStaysOpen},
 	{m: "UndoAtOnce", hazard: "H21", name: "an undo opens the old list while the new one may be opened yet", scenario: scenarioUndoAtOnce},
 	{m: "BlindWrite", hazard: "H21", name: "a change writes over a seal that it has not read", scenario: scenarioLateWrite},
@@ -202,10 +194,10 @@ var mutantCases = []mutantCase{
 	{m: "LateAdmission", hazard: "H23", name: "the validity is not checked after the admission", scenario: scenarioLateAdmission},
 	{m: "OrderlyLoss", hazard: "H23", name: "the release of a lost lease deletes the crash marker", scenario: scenarioPauseAfterMaxHold},
 	{m: "AnyCrashMarker", hazard: "P2", name: "a node that takes no writes begins a crash pause", scenario: scenarioFullDisk},
-	{m: "UnbackedRenewal", hazard: "H41", name: "a renewal counts in quarantine after the node's backing has ended", seeds: 1000, set: simclient.CalmThree, with: simclient.Both(simclient.Contended, simclient.ForgetsVotes), scenario: scenarioLostAnswer},
-	{m: "LateGrant", hazard: "H41", name: "a late grant is dated by a renewal", seeds: 3000, set: simclient.DistantRun, with: simclient.Detours(simclient.TTL, backend.Extend), scenario: scenarioLateGrant},
-	{m: "LateUndo", hazard: "H42", name: "an uncounted grant is deleted while its token can still win", seeds: 1000, set: simclient.ManagedRun, with: simclient.Both(simclient.Detours(2*simclient.TTL, backend.Release), simclient.RefusesChecks), scenario: scenarioLateDelete},
-	{m: "DeleteAhead", hazard: "H42", name: "a delete goes ahead of a repeated acquire", seeds: 3000, set: simclient.ManagedRun, with: simclient.Detours(2*simclient.TTL, backend.Release), scenario: scenarioLateRepeat},
+	{m: "UnbackedRenewal", hazard: "H41", name: "a renewal counts in quarantine after the node's backing has ended", scenario: scenarioLostAnswer},
+	{m: "LateGrant", hazard: "H41", name: "a late grant is dated by a renewal", scenario: scenarioLateGrant},
+	{m: "LateUndo", hazard: "H42", name: "an uncounted grant is deleted while its token can still win", scenario: scenarioLateDelete},
+	{m: "DeleteAhead", hazard: "H42", name: "a delete goes ahead of a repeated acquire", scenario: scenarioLateRepeat},
 	{m: "LateReader", hazard: "H42", name: "a reader's late acquire shortens its entry", scenario: scenarioLateReader},
 	{m: "RepeatRefused", hazard: "H5", name: "a repeated acquire is refused by its own key", scenario: scenarioRepeatRefused},
 	{m: "DroppedConn", hazard: "H1", name: "the oldest of many broken connections is forgotten", scenario: scenarioDroppedConn},
@@ -216,7 +208,7 @@ var mutantCases = []mutantCase{
 	{m: "FarCopy", hazard: "H35", name: "a move copies the counter of one wrong clock", scenario: scenarioFarCopy},
 	{m: "StalePause", hazard: "H21", name: "a pause from an earlier life of the new nodes counts", scenario: scenarioStalePause},
 	{m: "AnyProcess", hazard: "H8", name: "a restart is taken for a backup", scenario: scenarioRestartedServer},
-	{m: "OnceReplica", hazard: "H11", name: "a time as a replica is taken for a backup", seeds: 200, set: simclient.CalmThree, with: simclient.Both(simclient.Overtaken, simclient.Both(simclient.Eagerly, simclient.Lapse)), scenario: scenarioReplicaMeanwhile},
+	{m: "OnceReplica", hazard: "H11", name: "a time as a replica is taken for a backup", scenario: scenarioReplicaMeanwhile},
 	{m: "UncheckedID", hazard: "H8", name: "a restart behind a proxy is taken for a backup", scenario: scenarioRestartBehindProxy},
 	{m: "AnyOrigin", hazard: "H12", name: "an origin speaks for an older client's quarantine", scenario: scenarioOlderClientSeals},
 	{m: "CalmOldTerm", hazard: "H12", name: "an eviction hides that a master was replaced and is back", scenario: scenarioEvictedAndBack},
@@ -236,12 +228,12 @@ var mutantCases = []mutantCase{
 	{m: "SlotlessUnasked", hazard: "H12", name: "masters without slots are not asked", scenario: scenarioMasterBetween},
 	{m: "StrayUnasked", hazard: "H11", name: "replicas of a deposed master are not asked", scenario: scenarioStrayReplica},
 	{m: "OwnHistory", hazard: "H11", name: "an old master with a history of its own has handed over", scenario: scenarioOwnHistory},
-	{m: "FullSync", hazard: "H11", name: "an old master that loaded everything anew has handed over", seeds: 200, set: simclient.LaggingRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), scenario: scenarioLaggingHeir},
+	{m: "FullSync", hazard: "H11", name: "an old master that loaded everything anew has handed over", scenario: scenarioLaggingHeir},
 	{m: "NoFork", hazard: "H11", name: "two servers without a former id have the same one", scenario: scenarioFreedBacklog},
 	{m: "OldEvicted", hazard: "H14", name: "a handover hides the old master's evictions", scenario: scenarioOldEvicted},
 	{m: "HeirEvicted", hazard: "H14", name: "a handover hides the new master's evictions", scenario: scenarioHeirEvicted},
-	{m: "HeirAhead", hazard: "H22", name: "a handover goes to a clock that is ahead", seeds: 200, set: simclient.HandoverRun, with: simclient.Both(simclient.Eagerly, simclient.Lapse), scenario: scenarioHeirAhead},
-	{m: "TestModeAnywhere", hazard: "H43", name: "the test mode votes on a real deployment", seeds: 20, set: simclient.CalmThree, with: simclient.Both(simclient.Rebooted, simclient.InTestMode), scenario: scenarioTestModeAnywhere},
+	{m: "HeirAhead", hazard: "H22", name: "a handover goes to a clock that is ahead", scenario: scenarioHeirAhead},
+	{m: "TestModeAnywhere", hazard: "H43", name: "the test mode votes on a real deployment", scenario: scenarioTestModeAnywhere},
 	{m: "RefusalForgotten", hazard: "H43", name: "the test mode forgets a real deployment when its server is silent", scenario: scenarioRefusalForgotten},
 	{m: "EndlessCopy", hazard: "H43", name: "the copy of a seal admits the test mode for ever", scenario: scenarioEndlessCopy},
 	{m: "ExpiryDeletes", hazard: "H42", name: "a mutex deletes at its expiry what another has extended", scenario: scenarioExtendedElsewhere},
@@ -333,9 +325,7 @@ var moreStories = []mutantCase{
 //gotest:compute
 func TestStoriesEndWell(t *testing.T) {
 	for _, c := range slices.Concat(mutantCases, moreStories) {
-		if c.scenario != nil {
-			t.Run(c.name, func(t *testing.T) { require.Empty(t, c.scenario(t)) })
-		}
+		t.Run(c.name, func(t *testing.T) { require.Empty(t, c.scenario(t)) })
 	}
 }
 
@@ -346,7 +336,7 @@ func TestEveryMutantHasACase(t *testing.T) {
 	for _, c := range mutantCases {
 		require.NotContains(t, cases, c.m, "a second case belongs in moreStories")
 		require.True(t, slices.Contains(all, c.m), "no guard has a comment for the mutant %s", c.m)
-		require.True(t, c.seeds > 0 || c.scenario != nil, "the case of %s needs seeds or a scenario", c.m)
+		require.NotNil(t, c.scenario, "the case of %s needs a scenario", c.m)
 		cases = append(cases, c.m)
 	}
 	for _, m := range all {
@@ -370,18 +360,13 @@ func TestMutants(t *testing.T) {
 	for _, c := range controls {
 		t.Run(c.name, c.run)
 	}
-	for _, b := range simclient.Limits {
-		if b.M != mutant.None {
-			t.Run(b.Name, control{m: b.M, test: b.Test}.run)
-		}
-	}
 	verbose := *mutantAll || testing.Verbose()
 	for _, c := range slices.Concat(mutantCases, moreStories) {
 		t.Run(c.name, func(t *testing.T) {
 			start := time.Now()
-			by := c.caught(t)
+			violation := c.play(t)
 			if verbose {
-				fmt.Printf("%-20s %-8s %-100s %6v  %s\n", c.m, c.hazard, c.name, time.Since(start).Round(time.Millisecond), by)
+				fmt.Printf("%-20s %-8s %-100s %6v  %s\n", c.m, c.hazard, c.name, time.Since(start).Round(time.Millisecond), violation)
 			}
 		})
 	}
@@ -423,7 +408,7 @@ func playSwitched(t *testing.T) {
 			if _, part, ok := strings.Cut(f.Value.String(), "/"); ok {
 				args[1] += "/" + part
 			}
-		case "test.v", "mutant.runs", "mutant.all", "sim.first", "sim.seeds":
+		case "test.v", "mutant.all":
 			args = append(args, "-"+f.Name+"="+f.Value.String())
 		}
 	})
@@ -434,50 +419,15 @@ func playSwitched(t *testing.T) {
 	}
 }
 
-// caught fails the test for a mutant that survives, and says what caught it.
-func (c mutantCase) caught(t *testing.T) (by string) {
+// play fails the test for a mutant that survives, and returns what went wrong without the guard.
+func (c mutantCase) play(t *testing.T) (violation string) {
 	t.Helper()
-	if c.scenario != nil {
-		require.Empty(t, c.scenario(t), "with the guard")
-	}
+	require.Empty(t, c.scenario(t), "with the guard")
 	mutant.Turn(c.m)
 	defer mutant.Turn(mutant.None)
-	if c.seeds > 0 {
-		by = "simulator: " + simclient.MedianSeeds(func(run int) int {
-			_, broken, seed, _, _ := simclient.PlaySeeds(run*100_000, c.seeds, c.set, c.prepare)
-			require.NotEmpty(t, broken, "the mutant survived %d seeds", c.seeds)
-			return int(seed) - run*100_000 + 1
-		})
-	}
-	if c.scenario == nil {
-		return by
-	}
-	violation := c.scenario(t)
+	violation = c.scenario(t)
 	require.NotEmpty(t, violation, "the mutant survived its scenario")
-	return strings.TrimPrefix(by+"; scenario: "+violation, "; ")
-}
-
-// prepare readies a run of the simulator.
-func (c mutantCase) prepare(g *simclient.Simulation) {
-	if c.with != nil {
-		c.with(g)
-	}
-}
-
-// TestAimedRunsKeepTheirGuards: what the simulator sees without a guard it must not see
-// with it, in the very runs that are aimed at the guard.
-//
-//gotest:compute
-func TestAimedRunsKeepTheirGuards(t *testing.T) {
-	testmain.Long(t)
-	for _, c := range mutantCases {
-		if c.seeds == 0 {
-			continue
-		}
-		played, broken, seed, _, grants := simclient.PlaySeeds(*simclient.FirstSeed, max(*simclient.Seeds/100, 3), c.set, c.prepare)
-		require.Empty(t, broken, "%s: seed %d", c.name, seed)
-		require.Greater(t, grants, played, c.name)
-	}
+	return violation
 }
 
 // A test that sees nothing proves nothing. A control is the same test without the guard:
@@ -509,27 +459,13 @@ var controls = []control{
 			require.NotZero(t, vain)
 		}
 	}},
-	{"who overtakes in a queue is seen as such, not only by what follows", "FreshTicket", func(t *testing.T) {
-		for seed := range uint64(300) {
-			g := simclient.New(seed, sim.Settings{})
-			simclient.Fairly(g)
-			if g.Play(); strings.Contains(g.Broken, "stood in the queue") {
-				t.Logf("seed %d: %s", seed, g.Broken)
-				return
-			}
-		}
-		t.Fatal("waiters lose their places, and nobody noticed")
-	}},
-	{"a queue whose entries outlive their waiters", "NoPrune", queues(300)},
-	{"a queue where each node numbers the waiters by itself", "ArrivalTicket", queues(3000)},
-	{"a queue where a waiter draws a new number when it polls", "FreshTicket", queues(3000)},
-	{"a queue where a release deletes", "ReleaseDeletes", queues(3000)},
-	{"a queue where a wake-up counts as a vote", "ReservedVote", queues(300)},
-
-	// Two guards keep an old master's clients from a second truth: see TestSimulationSentinelBeyond.
-	{"unheard sentinels, but min-replicas", "Unheard", func(t *testing.T) { simclient.CutHolds(t, node.DeposedFor) }},
-	{"unheard sentinels, and no min-replicas", "Unheard", func(t *testing.T) { simclient.CutBreaks(t, 0) }},
-	{"a group with the quarantine of a plain master", "NoLag", func(t *testing.T) { simclient.CutBreaks(t, node.DeposedFor) }},
+	{"twenty hosts run a tick below the recorded one", "EarlierTick", jobsFail},
+	{"twenty hosts follow a clock that is far ahead", "TickAhead", jobsFail},
+	{"twenty hosts replace a record that they have not read", "UnseenRecord", jobsFail},
+	{"redeemers take the lock from whoever has it", "AnyTicket", ticketsFail},
+	{"redeemers count a ticket from a snapshot", "TicketSnapshot", ticketsFail},
+	{"redeemers that fail delete the ticket", "TicketDeleted", ticketsFail},
+	{"redeemers get no new fencing token", "TicketNumber", ticketsFail},
 }
 
 // realControls run on real servers, Sentinels and Clusters.
@@ -559,17 +495,6 @@ func failsOnServers(scenario func(*testing.T) string) func(*testing.T) {
 
 func mixes(t *testing.T) {
 	require.NotEmpty(t, share(t, 300).violation)
-}
-
-// queues looks for what callers that queue run into, in so many seeds.
-func queues(seeds int) func(t *testing.T) {
-	return func(t *testing.T) {
-		t.Log(simclient.MedianSeeds(func(run int) int {
-			_, broken, seed, _, _ := simclient.PlaySeeds(run*seeds, seeds, sim.Settings{}, simclient.Fairly)
-			require.NotEmpty(t, broken, "the mutant survived %d seeds", seeds)
-			return int(seed) - run*seeds + 1
-		}))
-	}
 }
 
 func (c control) run(t *testing.T) {

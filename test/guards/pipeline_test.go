@@ -370,3 +370,54 @@ func TestConnectionsThatKeepBreakingArePaced(t *testing.T) {
 		require.Less(t, after-before, 20)
 	})
 }
+
+// keyLeftBehind plays calls of a Locker with three nodes, and reports a key that node 2 still has two seconds later.
+func keyLeftBehind(t *testing.T, calls func(r *rivals)) (violation string) {
+	replay(t, func(r *rivals) (_, _ *redlock.Lease) {
+		calls(r)
+		time.Sleep(2 * time.Second)
+		if _, ttl, ok := r.nodes[2].Get("lock:x"); ok {
+			violation = fmt.Sprintf("a key that nobody holds stays for %v", ttl)
+		}
+		return nil, nil
+	})
+	return violation
+}
+
+// scenarioUnheardGrant: two nodes refuse an attempt before the grant of the third arrives.
+func scenarioUnheardGrant(t *testing.T) string {
+	return keyLeftBehind(t, func(r *rivals) {
+		for _, n := range r.nodes[:2] {
+			n.Put("lock:x", "another holder", time.Second)
+			n.Delay(time.Millisecond) // so that the acquire is sent to all
+		}
+		r.aLinks[2].plan(batchFault{op: backend.Acquire, replyDelay: 100 * time.Millisecond})
+		_, err := r.a.TryAcquire(r.t.Context(), "x")
+		require.ErrorIs(r.t, err, redlock.ErrHeld)
+	})
+}
+
+// scenarioAcquireAfterRelease: an acquire waits in the buffer of a broken connection until its lease is released.
+func scenarioAcquireAfterRelease(t *testing.T) string {
+	return keyLeftBehind(t, func(r *rivals) {
+		held := make(chan struct{})
+		r.aLinks[2].plan(batchFault{op: backend.Acquire, holdUntil: held})
+		lease := r.acquire()
+		r.sleepUntil(100)
+		require.NoError(r.t, lease.Release(r.t.Context()))
+		r.sleepUntil(5000)
+		arrive(held)
+	})
+}
+
+// scenarioLostDelete: a node is out of reach during a release, and comes back.
+func scenarioLostDelete(t *testing.T) string {
+	return keyLeftBehind(t, func(r *rivals) {
+		lease := r.acquire()
+		synctest.Wait()
+		r.aLinks[2].setCut(true)
+		require.NoError(r.t, lease.Release(r.t.Context()))
+		r.sleepUntil(500)
+		r.aLinks[2].setCut(false)
+	})
+}
