@@ -38,7 +38,7 @@ func (n Node) String() string {
 }
 
 // NodeOver returns a Node over any transport. The type of its parameter is internal to this module: package
-// redlocktest, the demo and the simulator use it to run the same lock on in-memory nodes.
+// redlocktest, the demo and the tests use it to run the same lock on in-memory nodes.
 func NodeOver(d backend.Dialer) Node {
 	return Node{dialer: d, where: d.Node()}
 }

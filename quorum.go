@@ -19,7 +19,7 @@ import (
 // That is decided before an answer is counted here; see "What makes an answer a vote" in internal/core/node/doc.go.
 
 // rules implements the two rules of Redlock: the quorum, in this file, and the validity, in clock.go. It is passed to
-// package protocol, so that the library, the simulator and the exhaustive search all run the same code.
+// package protocol, so that the library and the exhaustive search run the same code.
 type rules struct{ drift Drift }
 
 // Majority returns how many of n nodes make a quorum. Any two quorums share a node, and a node grants a lock to only

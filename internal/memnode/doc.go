@@ -1,4 +1,4 @@
-// Package memnode is an in-memory Redis master, with the faults that tests, the demo and the simulator need.
+// Package memnode is an in-memory Redis master, with the faults that tests and the demo need.
 //
 // It has the few commands that the lock uses (commands.go), and runs the lock's own scripts on gopher-lua (lua.go). Every
 // call passes through the encoder and the decoder of package redisconn (exec.go). So a new script needs no change here, if

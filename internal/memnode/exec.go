@@ -9,7 +9,7 @@ import (
 )
 
 // Exec executes calls at once and in order, as the server does when it reads them from the session's connection. It
-// returns io.EOF if that connection is closed. Exec is for simulators that drive a node from one goroutine and model
+// returns io.EOF if that connection is closed. Exec is for tests that drive a node from one goroutine and model
 // delays themselves, so Hang, Delay and LoseReplies do not affect it. The connections of Dialer run the same code.
 func (n *Node) Exec(s *Session, calls []backend.Call, replies []backend.Reply) error {
 	n.mu.Lock()

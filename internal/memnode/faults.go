@@ -51,13 +51,6 @@ func (n *Node) DelayOpen(d time.Duration) {
 	}
 }
 
-// Sever closes one connection.
-func (n *Node) Sever(s *Session) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.closeSession(s)
-}
-
 // Start restarts a killed node as a new process with the old data. It does nothing to a running node.
 func (n *Node) Start() {
 	n.mu.Lock()
@@ -264,24 +257,6 @@ func (n *Node) Restore(s Snapshot) {
 	n.data = copyOf(s.data)
 	n.newHistory(s.replid)
 	n.fork = s
-}
-
-// MoveTo moves all keys to another node with their remaining TTLs, as MIGRATE does.
-func (n *Node) MoveTo(other *Node) {
-	n.mu.Lock()
-	n.tick()
-	data, then := n.data, n.millis()
-	n.data = make(map[string]entry)
-	n.mu.Unlock()
-	other.mu.Lock()
-	defer other.mu.Unlock()
-	other.tick()
-	for key, e := range data {
-		if e.expiresAt != 0 {
-			e.expiresAt += other.millis() - then
-		}
-		other.data[key] = e
-	}
 }
 
 // SetMaxMemory sets maxmemory and its policy, as INFO shows them.

@@ -59,16 +59,6 @@ func (n *Node) unsubscribe(channel string, gone func(*subscription) bool) {
 	}
 }
 
-// Subscribe is the server's side of a subscription, for simulators. While the session is open, onMessage is called with
-// each message that is published on the channel. onMessage must not call the node.
-func (n *Node) Subscribe(s *Session, channel string, onMessage func(message string)) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	if !s.dead {
-		n.subscriptions[channel] = append(n.subscriptions[channel], &subscription{c: &conn{n: n, s: s}, channel: channel, onMessage: onMessage})
-	}
-}
-
 // Alive reports whether the session's connection is open.
 func (n *Node) Alive(s *Session) bool {
 	n.mu.Lock()
@@ -98,18 +88,13 @@ const maxBuffered = 1024
 
 // subscription is a connection that is subscribed to a channel.
 type subscription struct {
-	c         *conn
-	channel   string
-	messages  chan string
-	onMessage func(string)
+	c        *conn
+	channel  string
+	messages chan string
 }
 
 // deliver passes a message to the subscriber without blocking. If the buffer is full, the message is lost.
 func (e *subscription) deliver(message string) {
-	if e.onMessage != nil {
-		e.onMessage(message)
-		return
-	}
 	select {
 	case e.messages <- message:
 	default:

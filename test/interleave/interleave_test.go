@@ -18,7 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// The simulator drives the step functions. What runs them, goroutines, locks, channels and
+// The search drives the step functions. What runs them, goroutines, locks, channels and
 // timers, is played here: package instrument rewrites the source of the library, so that each
 // lock, channel operation and clock reading is a place where a schedule may stop it, and
 // internal/testing/interleave/play plays whole Lockers in such schedules, each from a seed.

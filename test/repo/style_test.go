@@ -102,7 +102,7 @@ func (s *source) checkOwnerBorder() {
 	}
 }
 
-// checkPhase leaves the phases of a lease to the state machine, which the simulator and the search drive too.
+// checkPhase leaves the phases of a lease to the state machine, which the search drives too.
 func (s *source) checkPhase() {
 	if strings.Contains(s.path, "/") {
 		return

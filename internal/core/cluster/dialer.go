@@ -84,7 +84,7 @@ func (d *bucketDialer) Retired(_ context.Context, old node.OldMaster, _ time.Dur
 
 // HasYielded reports whether v holds only the reply of the node with the given ID, and that reply shows another owner
 // of bucket k.
-func (v *View) HasYielded(k int, id string) bool {
+func (v *mergedView) HasYielded(k int, id string) bool {
 	owner := v.Owners[k].ID
 	return len(v.answered) == 1 && v.answered[0] == id && owner != "" && owner != id
 }

@@ -13,7 +13,7 @@
 // # How a failover is noticed
 //
 // Start at Owners.refresh in owners.go. It sends CLUSTER NODES to the masters and waits for a majority of them
-// (lookup.go), since a single one may be an old master that does not know yet that it was replaced. A [View] merges the
+// (lookup.go), since a single one may be an old master that does not know yet that it was replaced. A mergedView merges the
 // replies; the higher config epoch wins. refresh then confirms the owner of each connected bucket, or drops the
 // bucket's connection if the owner has changed. A bucket votes only if its owner was confirmed within
 // [node.ConfirmationTTL].

@@ -38,7 +38,7 @@ func (o *Owners) lookupAddrs() []string {
 // replied. A single one may be an old master that does not know yet that it was replaced (hazard H12). The remaining
 // nodes are queried only if these yield no majority. Several lookups run at once if one is late.
 func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, error) {
-	view := publishedView{&View{useHostnames: o.Cluster.NeedsHostnames()}, clock.Quick(o.clock)}
+	view := publishedView{&mergedView{useHostnames: o.Cluster.NeedsHostnames()}, clock.Quick(o.clock)}
 	poll := hedge.NewPoll(ctx, &o.wg, 2*MaxAddrs, func(ctx context.Context, addr string) (string, error) {
 		m := o.retain(addr)
 		defer o.release(m)
@@ -53,7 +53,7 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 		failed = slices.DeleteFunc(failed, func(late diag.Server) bool { return late.Addr == a.Addr })
 		if a.Err == nil {
 			a.Err = view.Learn(a.Addr, a.Value)
-			o.routes.learn(view.View)
+			o.routes.learn(view.mergedView)
 		}
 		if a.Err != nil {
 			view.timedOut = view.timedOut || diag.IsTimeout(a.Err)
@@ -80,7 +80,7 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 }
 
 // learnAliases remembers the addresses that the configured nodes announce for themselves, where they differ.
-func (o *Owners) learnAliases(view *View) {
+func (o *Owners) learnAliases(view *mergedView) {
 	for _, given := range o.Cluster.Addrs {
 		if announced, ok := view.aliases[given]; ok {
 			o.aliases[given] = announced
@@ -89,7 +89,7 @@ func (o *Owners) learnAliases(view *View) {
 }
 
 // noMajorityError returns an error that says why a lookup failed, and what to do. nodes are the nodes that failed.
-func (v *View) noMajorityError(nodes []diag.Server) error {
+func (v *mergedView) noMajorityError(nodes []diag.Server) error {
 	masters, answered := v.countMasters()
 	what, do := diag.Causes(nodes)
 	if what != "" {

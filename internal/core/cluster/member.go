@@ -31,7 +31,7 @@ type member struct {
 
 	viewSem     chan struct{} // admits one fetchView at a time, and guards view
 	viewQueries atomic.Uint64 // number of queries that fetchView has started
-	view        *View         // the result of the last query; nil if it failed
+	view        *mergedView   // the result of the last query; nil if it failed
 
 	peersSem     chan struct{} // admits one askPeers at a time, and guards peers and peerAddrs
 	peersQueries atomic.Uint64 // number of rounds that askPeers has started
@@ -189,7 +189,7 @@ func explainClusterNodes(err error) error {
 // fetchView returns the owners according to this server alone, or nil if the query fails. Callers that wait share the
 // next query. The reply to a query that started before the call is not good enough: the server may have regained its
 // buckets since, and been replaced again without knowing it (hazard H12).
-func (m *member) fetchView() *View {
+func (m *member) fetchView() *mergedView {
 	before := m.viewQueries.Load()
 	m.viewSem <- struct{}{}
 	defer func() { <-m.viewSem }()
@@ -198,7 +198,7 @@ func (m *member) fetchView() *View {
 		return m.view
 	}
 	m.viewQueries.Add(1)
-	m.view = new(View)
+	m.view = new(mergedView)
 	if text, err := m.clusterNodes(hedge.Patient(m.owners.ctx)); err != nil || m.view.Learn(m.addr, text) != nil {
 		m.view = nil
 	}

@@ -26,11 +26,11 @@ type Owners struct {
 	wg     sync.WaitGroup // counts queries in flight and the links' readers
 
 	lookups                  *hedge.Turns      // admits one lookup at a time, and guards the fields of this block
-	view                     *View             // the result of the last successful lookup; written with mu held too
+	view                     *mergedView       // the result of the last successful lookup; written with mu held too
 	viewAsked                clock.Moment      // when that lookup began
 	lookupBegan, lookupEnded time.Time         // when the last lookup began and ended
 	lookupErr                error             // the error of the last lookup
-	aliases                  map[string]string // see View.aliases
+	aliases                  map[string]string // see mergedView.aliases
 
 	published atomic.Pointer[publishedView] // nil unless the last lookup succeeded
 	routes    routes
@@ -42,7 +42,7 @@ type Owners struct {
 
 // publishedView is the result of a lookup and its start time, which can be read without waiting for a lookup.
 type publishedView struct {
-	*View
+	*mergedView
 	asked clock.Moment
 }
 
@@ -159,18 +159,18 @@ func (o *Owners) refresh(ctx context.Context, calledAt time.Time) error {
 		Try:     func(ctx context.Context) (publishedView, error) { return o.lookUp(ctx, addrs) },
 		Timeout: o.timeout, Group: &o.wg,
 	})
-	if found.View != nil {
-		o.learnAliases(found.View)
+	if found.mergedView != nil {
+		o.learnAliases(found.mergedView)
 	}
 	if o.lookupEnded, o.lookupErr = time.Now(), err; err != nil {
 		o.published.Store(nil)
 		return err
 	}
 	o.mu.Lock()
-	o.view, o.viewAsked = found.View, found.asked
+	o.view, o.viewAsked = found.mergedView, found.asked
 	o.mu.Unlock()
 	o.published.Store(&found)
-	o.routes.keepOnly(found.View)
+	o.routes.keepOnly(found.mergedView)
 	for k := range Buckets {
 		o.confirmOrDrop(k)
 	}
@@ -206,7 +206,7 @@ func (o *Owners) Masters() (ids []string) {
 }
 
 // lastView returns the result of the last successful lookup, or nil. It does not wait for a lookup in progress.
-func (o *Owners) lastView() *View {
+func (o *Owners) lastView() *mergedView {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.view

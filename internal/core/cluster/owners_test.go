@@ -113,7 +113,7 @@ func bucketsAtWork(t *testing.T, f *Owners) []*node.Voter {
 	vote := &Vote{Cluster: f.Cluster}
 	d := node.NewDeployment(vote.BucketNames(), seal.Strict, "lock:", time.Second)
 	d.Groups = make([]int, Buckets)
-	c := node.Config{Name: vote.Node(), Deployment: d, Timeout: time.Second, Lag: node.DeposedFor, ConfirmationTTL: node.ConfirmationTTL}
+	c := node.Config{Name: vote.Node(), Deployment: d, Timeout: time.Second, Lag: node.DeposedFor}
 	_, parts := f.Join(vote, c, node.Watcher{OnEvent: func(*node.Voter, node.Event) {}, OnObserved: func() {}})
 	t.Cleanup(func() {
 		f.Unfollow()

@@ -22,7 +22,7 @@ type nodeEntry struct {
 }
 
 // addEntry records a line of CLUSTER NODES, unless the node is still in its handshake.
-func (v *View) addEntry(fields []string, addr string, epoch int64) {
+func (v *mergedView) addEntry(fields []string, addr string, epoch int64) {
 	if strings.Contains(fields[2], "handshake") {
 		return
 	}
@@ -33,7 +33,7 @@ func (v *View) addEntry(fields []string, addr string, epoch int64) {
 }
 
 // countReplicas returns how many nodes are listed as replicas of the master id, and as nothing else in any reply.
-func (v *View) countReplicas(id string) int {
+func (v *mergedView) countReplicas(id string) int {
 	replicas := make(map[string]bool)
 	for e := range v.entries {
 		if e.master == id {
@@ -51,7 +51,7 @@ func (v *View) countReplicas(id string) int {
 // PossibleMasters returns the addresses of the servers, other than the owner, that may have been the master of bucket k
 // in the given epoch or later. These are masters that have no slots or still claim the bucket, their replicas, and the
 // owner's replicas. A server without an address appears as "".
-func (v *View) PossibleMasters(k int, epoch int64) (addrs []string) {
+func (v *mergedView) PossibleMasters(k int, epoch int64) (addrs []string) {
 	owner := v.Owners[k].ID
 	masters := map[string]bool{owner: true}
 	for e := range v.entries {
@@ -72,7 +72,7 @@ func (v *View) PossibleMasters(k int, epoch int64) (addrs []string) {
 	return slices.Compact(addrs)
 }
 
-// Peers queries the bucket's master, and the servers that [View.PossibleMasters] returns.
+// Peers queries the bucket's master, and the servers that mergedView.PossibleMasters returns.
 func (d *bucketDialer) Peers(ctx context.Context, q node.Question, _ time.Duration) node.Peers {
 	o := d.owners
 	view, err := o.freshView(ctx)

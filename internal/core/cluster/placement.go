@@ -44,7 +44,7 @@ func (o *Owners) Placement() Placement {
 }
 
 // placement computes the Placement of the listed votes. votes is the Cluster's total number of votes.
-func (v *View) placement(listed []int, votes int) Placement {
+func (v *mergedView) placement(listed []int, votes int) Placement {
 	masters := v.mastersWithSlots()
 	l := layout{owners: v.Owners, listed: listed, votes: votes}
 	p := Placement{Masters: len(masters), Votes: len(listed)}

@@ -15,7 +15,7 @@ func masterNamed(i int) BucketOwner {
 
 // The slots are those that redis-cli --cluster rebalance gives a fourth master.
 func TestPlacementAfterAFourthMaster(t *testing.T) {
-	v := &View{}
+	v := &mergedView{}
 	require.NoError(t, v.Learn("a:1", `a a:1@2 myself,master - 0 0 1 connected 1365-5460
 b b:1@2 master - 0 0 2 connected 6827-10922
 c c:1@2 master - 0 0 3 connected 12288-16383
@@ -31,7 +31,7 @@ d d:1@2 master - 0 0 4 connected 0-1364 5461-6826 10923-12287`))
 func TestTheMovesGiveEveryVoteItsOwnMaster(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 500 {
-		votes, masters, v := 1+rnd.IntN(7), 1+rnd.IntN(9), &View{}
+		votes, masters, v := 1+rnd.IntN(7), 1+rnd.IntN(9), &mergedView{}
 		listed := rnd.Perm(votes)[:1+rnd.IntN(votes)]
 		for k := range v.Owners {
 			if v.Owners[k] = masterNamed(rnd.IntN(masters)); k > 0 && rnd.IntN(8) > 0 {

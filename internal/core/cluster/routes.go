@@ -18,7 +18,7 @@ import (
 // This file finds an address at which this client reaches a member. go-redis dials the IP address or the host name,
 // whichever CLUSTER SLOTS shows, and replaces a loopback address with the host that it has asked. A user's ACL need not
 // allow CLUSTER SLOTS, and a client need not reach what that prefers. So all these addresses are tried, and the node ID
-// shows which of them leads to the member. Outside this file a member has one address, that of its [View].
+// shows which of them leads to the member. Outside this file a member has one address, that of its mergedView.
 
 // route is what a member announces of itself.
 type route struct {
@@ -26,7 +26,7 @@ type route struct {
 	addrs [2]string // with its IP address and with its host name; the same twice if it has no name
 }
 
-// routes remembers how to reach the members, by their addresses in a View. The zero value is ready for use.
+// routes remembers how to reach the members, by their addresses in a mergedView. The zero value is ready for use.
 type routes struct {
 	mu        sync.Mutex
 	announced map[string]route
@@ -34,7 +34,7 @@ type routes struct {
 }
 
 // learn adds the routes that v shows.
-func (r *routes) learn(v *View) {
+func (r *routes) learn(v *mergedView) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.announced == nil {
@@ -44,7 +44,7 @@ func (r *routes) learn(v *View) {
 }
 
 // keepOnly forgets the members that v does not show.
-func (r *routes) keepOnly(v *View) {
+func (r *routes) keepOnly(v *mergedView) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.announced, func(addr string, _ route) bool { return v.routes[addr] == route{} })
@@ -152,7 +152,7 @@ func (o *Owners) dialNode(ctx context.Context, id, addr string) (backend.Conn, e
 		conn.Close()
 		return nil, err
 	}
-	var v View
+	var v mergedView
 	if v.Learn(addr, r[0].Value) != nil || !slices.Contains(v.answered, id) { //mutant:AnyMember v.answered == nil
 		conn.Close()
 		return nil, errOtherServer
@@ -160,7 +160,7 @@ func (o *Owners) dialNode(ctx context.Context, id, addr string) (backend.Conn, e
 	return conn, nil
 }
 
-// Dial opens a separate connection to the member that has the given address in a [View].
+// Dial opens a separate connection to the member that has the given address in a mergedView.
 func (o *Owners) Dial(ctx context.Context, member string, timeout time.Duration) (backend.Conn, error) {
 	addr, err := o.reachableAddr(ctx, member)
 	if err != nil {

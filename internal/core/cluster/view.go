@@ -8,9 +8,9 @@ import (
 	"strings"
 )
 
-// View merges replies to CLUSTER NODES into the owner of each bucket. Where the replies differ, the higher config epoch
-// wins, as it does among the nodes themselves. A View does no I/O and reads no clock.
-type View struct {
+// mergedView merges replies to CLUSTER NODES into the owner of each bucket. Where the replies differ, the higher config epoch
+// wins, as it does among the nodes themselves. A mergedView does no I/O and reads no clock.
+type mergedView struct {
 	useHostnames bool // prefer host names to IP addresses, for TLS certificates
 	Owners       [Buckets]BucketOwner
 	addrs        []string           // addresses of all nodes, at most MaxAddrs
@@ -29,7 +29,7 @@ type BucketOwner struct {
 }
 
 // Learn records the reply to CLUSTER NODES from the node at addr. The text is untrusted input.
-func (v *View) Learn(addr, text string) error {
+func (v *mergedView) Learn(addr, text string) error {
 	known := 0
 	for line := range strings.Lines(text) {
 		fields := strings.Fields(line)
@@ -63,7 +63,7 @@ func (v *View) Learn(addr, text string) error {
 }
 
 // addAlias records the address that the node at addr announces, if it differs from addr.
-func (v *View) addAlias(addr, announced string) {
+func (v *mergedView) addAlias(addr, announced string) {
 	if addr == announced {
 		return
 	}
@@ -75,7 +75,7 @@ func (v *View) addAlias(addr, announced string) {
 
 // addRoute records both addresses of the node at addr, from its line in the reply of the node at asked. A node that has
 // failed yields to one that has taken over its address.
-func (v *View) addRoute(addr, asked string, fields []string) {
+func (v *mergedView) addRoute(addr, asked string, fields []string) {
 	if _, taken := v.routes[addr]; taken && strings.Contains(fields[2], "fail") {
 		return
 	}
@@ -87,7 +87,7 @@ func (v *View) addRoute(addr, asked string, fields []string) {
 	v.routes[addr] = route{fields[0], [2]string{byIP, byName}}
 }
 
-func (v *View) addAddr(addr string) {
+func (v *mergedView) addAddr(addr string) {
 	if !slices.Contains(v.addrs, addr) && len(v.addrs) < MaxAddrs {
 		v.addrs = append(v.addrs, addr)
 	}
@@ -95,7 +95,7 @@ func (v *View) addAddr(addr string) {
 
 // addClaim makes o the owner of the buckets in its slot ranges, except those whose owner has the same or a higher
 // epoch. A master whose slots contain no bucket is added to v.bucketless.
-func (v *View) addClaim(o BucketOwner, ranges []string) {
+func (v *mergedView) addClaim(o BucketOwner, ranges []string) {
 	bucketless := len(ranges) > 0 && ranges[0][0] != '['
 	for k := range v.Owners {
 		current := &v.Owners[k]
@@ -130,7 +130,7 @@ func hasID(masters []BucketOwner, id string) bool {
 
 // mastersWithSlots returns up to 64 masters that have slots, starting with those that own buckets. The others are
 // included because they also vote in a failover (hazard H12).
-func (v *View) mastersWithSlots() (all []BucketOwner) {
+func (v *mergedView) mastersWithSlots() (all []BucketOwner) {
 	for _, o := range slices.Concat(v.Owners[:], v.bucketless) {
 		if o.ID != "" && len(all) < Buckets && !hasID(all, o.ID) {
 			all = append(all, o)
@@ -140,7 +140,7 @@ func (v *View) mastersWithSlots() (all []BucketOwner) {
 }
 
 // countMasters returns how many masters have slots, and how many of them have replied.
-func (v *View) countMasters() (all, answered int) {
+func (v *mergedView) countMasters() (all, answered int) {
 	for _, o := range v.mastersWithSlots() {
 		if all++; slices.Contains(v.answered, o.ID) {
 			answered++
@@ -150,7 +150,7 @@ func (v *View) countMasters() (all, answered int) {
 }
 
 // masterAddrs returns the addresses of the masters that have slots.
-func (v *View) masterAddrs() (addrs []string) {
+func (v *mergedView) masterAddrs() (addrs []string) {
 	for _, o := range v.mastersWithSlots() {
 		addrs = append(addrs, o.Addr)
 	}
@@ -159,7 +159,7 @@ func (v *View) masterAddrs() (addrs []string) {
 
 // HasMajority reports whether a majority of the masters has replied. A failover needs the votes of a majority too, so
 // at least one of these masters knows of it.
-func (v *View) HasMajority() bool {
+func (v *mergedView) HasMajority() bool {
 	all, answered := v.countMasters()
 	return all > 0 && 2*answered > all //mutant:FirstView len(v.answered) > 0
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestClusterViewReadsWhatServersSay(t *testing.T) {
-	v := &View{}
+	v := &mergedView{}
 	require.NoError(t, v.Learn("10.0.0.1:7000", strings.Join([]string{
 		"aaa :7000@17000 myself,master - 0 0 3 connected 0-8191 [93-<-bbb]",
 		"bbb 10.0.0.2:7001@17001,host2 master - 0 0 5 connected 8192 8193-16383",
@@ -30,13 +30,13 @@ func TestClusterViewReadsWhatServersSay(t *testing.T) {
 	require.True(t, v.HasMajority())
 	require.Error(t, v.Learn("h:1", "what?"))
 
-	named := &View{useHostnames: true}
+	named := &mergedView{useHostnames: true}
 	require.NoError(t, named.Learn("h:1", "bbb 10.0.0.2:7001@17001,host2 myself,master - 0 0 5 connected 0-16383\n"))
 	require.Equal(t, "host2:7001", named.Owners[0].Addr)
 }
 
 func TestAMasterWithoutBucketsIsOneOfTheCluster(t *testing.T) {
-	v := &View{}
+	v := &mergedView{}
 	for range 2 {
 		require.NoError(t, v.Learn("10.0.0.1:7000", strings.Join([]string{
 			"aaa 10.0.0.1:7000@17000 myself,master - 0 0 3 connected 0 2-8191",
@@ -59,7 +59,7 @@ func TestOfManyMastersThoseWithBucketsCount(t *testing.T) {
 	for i := range masters {
 		fmt.Fprintf(&text, "id%d 10.0.0.1:%d@1 master - 0 0 1 connected %d-%d\n", i, 1+i, i*slotCount/masters, (i+1)*slotCount/masters-1)
 	}
-	v := &View{}
+	v := &mergedView{}
 	require.NoError(t, v.Learn("10.0.0.1:1", text.String()))
 	require.Equal(t, v.Owners[:], v.mastersWithSlots())
 }
@@ -81,14 +81,14 @@ func TestOwnerYields(t *testing.T) {
 		me, owner string
 		yields    bool
 	}{{"old", "new", true}, {"old", "old", false}, {"new", "new", false}, {"old", "", false}} {
-		var v View
+		var v mergedView
 		require.NoError(t, v.Learn("10.0.0.1:6379", text(c.me, c.owner)))
 		require.Equal(t, c.yields, v.HasYielded(7, "old"), "%+v", c)
 	}
 }
 
 func TestAMemberWithoutAPortHasThatOfTheNodeAsked(t *testing.T) {
-	var v View
+	var v mergedView
 	require.NoError(t, v.Learn("h:6380", "aaa 10.0.0.1:0@16379 master - 0 0 3 connected 0-16383"))
 	require.Equal(t, "10.0.0.1:6380", v.Owners[0].Addr)
 }
@@ -96,14 +96,14 @@ func TestAMemberWithoutAPortHasThatOfTheNodeAsked(t *testing.T) {
 func TestAFailedMemberYieldsItsAddress(t *testing.T) {
 	failed, heir := "aaa 10.0.0.1:1@2,a master,fail - 0 0 3 disconnected\n", "bbb 10.0.0.1:1@2,b master - 0 0 4 connected 0-16383\n"
 	for _, text := range []string{failed + heir, heir + failed} {
-		var v View
+		var v mergedView
 		require.NoError(t, v.Learn("h:1", text))
 		require.Equal(t, route{"bbb", [2]string{"10.0.0.1:1", "b:1"}}, v.routes["10.0.0.1:1"])
 	}
 }
 
 func TestAReplicaThatOneReplyListsAsAMasterIsNotCounted(t *testing.T) {
-	var v View
+	var v mergedView
 	require.NoError(t, v.Learn("h:1", "bbb h:2@3 slave aaa 0 0 3 connected\nccc h:3@4 slave aaa 0 0 3 connected"))
 	require.Equal(t, 2, v.countReplicas("aaa"))
 	require.NoError(t, v.Learn("h:4", "bbb h:2@3 master - 0 0 4 connected\nccc h:3@4 slave aaa 0 0 5 connected"))

@@ -10,6 +10,6 @@
 //
 // So every block is stored on a majority before it is used, and any later majority includes a node that has it.
 //
-// An Attempt has no goroutine and reads no clock, so both the Locker and the simulator can drive it. This package sends
+// An Attempt has no goroutine and reads no clock: the Locker drives it. This package sends
 // nothing and decides no round. Package fence checks fencing tokens at the protected resource.
 package fencing

@@ -65,7 +65,7 @@ type address struct {
 
 // isProbed reports whether the pipeline confirms a Plain node.
 func (n *State) isProbed() bool {
-	return n.Kind == Plain && n.address.mayFailOver && n.ConfirmationTTL > 0 //mutant:Unprobed false
+	return n.Kind == Plain && n.address.mayFailOver //mutant:Unprobed false
 }
 
 // learnAddress records the server of a connection check that has passed.
@@ -84,7 +84,7 @@ func (n *State) recordDestination(d Destination, now clock.Instant) (moved bool)
 	a := &n.address
 	moved = a.currentID != "" && a.currentID != d.ID
 	if moved {
-		n.Predecessors.Add(OldMaster{Addr: a.currentID, ID: a.currentID}, d.ID)
+		n.predecessors.Add(OldMaster{Addr: a.currentID, ID: a.currentID}, d.ID)
 		a.returnedAt = clock.Instant{}
 		if a.wasReplaced(d) {
 			a.returnedAt = now
@@ -145,7 +145,7 @@ func (v *Voter) RecordProbe(d Destination, asked clock.Moment) {
 		}
 		moved := n.recordDestination(d, clock.Quick(v.clock).Instant)
 		if moved { //mutant:MoveIgnored false
-			p.Drop()
+			p.drop()
 			n.reports.add(Event{Moved: true})
 		}
 	})
@@ -192,7 +192,7 @@ func (p *Pipeline) probePatience() time.Duration {
 // A lease counts from before its request, so the time of the reply does not matter.
 func (p *Pipeline) lacksProbe(now clock.Moment) bool {
 	n := p.n
-	if now.Since(n.confirmedAt) <= n.ConfirmationTTL { //mutant:RestedUnprobed true
+	if now.Since(n.confirmedAt) <= ConfirmationTTL { //mutant:RestedUnprobed true
 		return false
 	}
 	running := now.Since(n.address.probedAt) // beyond ProbeLimit only if this process was paused
@@ -209,7 +209,7 @@ func (p *Pipeline) limitProbeWait(now clock.Moment) {
 	}
 }
 
-// endProbe is Confirmed for a Plain node.
+// endProbe is Pipeline.confirmed for a Plain node.
 func (p *Pipeline) endProbe(err error, now clock.Moment) {
 	if p.mustAwaitConfirmation(now) {
 		p.progressAt = now.Mono // calls have waited

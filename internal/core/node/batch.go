@@ -39,7 +39,7 @@ type Batch struct {
 	isGreeting      bool          // the batch is the first of a new connection, and has only that check
 	cleansUp        bool          // the batch has kills or owed deletes
 	owed            []*owedDelete // the owed deletes, whose calls start at owedAt
-	Out             []*Call       // the callers' calls; Out[i] corresponds to Calls[outAt+i]
+	out             []*Call       // the callers' calls; out[i] corresponds to Calls[outAt+i]
 	purges          bool          // the call after the callers' calls purges the ledger
 	owedAt, outAt   int
 	sealAt, checkAt int // -1 if absent
@@ -71,10 +71,10 @@ func (p *Pipeline) recycle(b *Batch) {
 	}
 	clear(b.Calls) // do not keep the strings of old batches alive
 	clear(b.Replies)
-	clear(b.Out)
+	clear(b.out)
 	clear(b.owed)
 	clear(b.results)
-	*b = Batch{Calls: b.Calls[:0], Replies: b.Replies[:0], Out: b.Out[:0], owed: b.owed[:0], results: b.results[:0], sealAt: -1, checkAt: -1}
+	*b = Batch{Calls: b.Calls[:0], Replies: b.Replies[:0], out: b.out[:0], owed: b.owed[:0], results: b.results[:0], sealAt: -1, checkAt: -1}
 	p.spare = append(p.spare, b)
 }
 
@@ -88,7 +88,7 @@ func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
 	b.Replies = slices.Grow(b.Replies, len(b.Calls))[:len(b.Calls)]
 	b.sentAt, b.followsLate, b.alone = now.Instant, p.slow, len(p.out) == 0 && p.n.Kind != Bucket
 	p.out = append(p.out, b)
-	p.callsOut += len(b.Out)
+	p.callsOut += len(b.out)
 	return Step{Want: WantSend, Batch: b}
 }
 
@@ -221,12 +221,12 @@ func (p *Pipeline) isCleanupDue() bool {
 // to those that no longer need to be sent. The calls that a late connection holds back (holdsBack) stay at the head of
 // the queue, in their order.
 func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (hasVotes bool, cancelled []Result) {
-	quarantined := p.n.QuarantineAnswer(now) // the quarantine may have been detected after the calls were queued
+	quarantined := p.n.quarantineAnswer(now) // the quarantine may have been detected after the calls were queued
 	seen := 0                                // calls of the queue
 	held, heldRequeued := 0, 0               // those of them that stay, and those of these that have been sent before
 	b.outAt = len(b.Calls)
 	for _, c := range p.queue {
-		if len(b.Out) == maxBatch {
+		if len(b.out) == maxBatch {
 			break
 		}
 		seen++
@@ -276,14 +276,14 @@ func (p *Pipeline) isNeedless(c *Call) bool {
 // as that is now. It also notes in the token what the node may store from now on, which decides about its deletes: Sent,
 // that there may be a key, and LongUntil, until when a long one may last.
 func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
-	b.Out = append(b.Out, c)
+	b.out = append(b.out, c)
 	if c.Written != nil {
 		b.written = append(b.written, c.Written)
 	}
 	if c.Own != nil { // its caller has built the server's call
 		b.Calls = append(b.Calls, *c.Own)
 		k := &b.Calls[len(b.Calls)-1]
-		p.n.AddTermAndOrigin(k, now.Instant)
+		p.n.addTermAndOrigin(k, now.Instant)
 		k.Resumed = c.resumed
 		return c.needsClosingCheck()
 	}

@@ -42,7 +42,7 @@ func TestWhatIsInFlightIsBounded(t *testing.T) {
 			r.submit(slices.Repeat([]*Call{probe()}, maxBatch+1)...)
 			r.wants(WantNothing)
 			r.reply()
-			require.Len(t, r.sends().Out, maxBatch)
+			require.Len(t, r.sends().out, maxBatch)
 			r.wants(WantNothing)
 		})
 	}

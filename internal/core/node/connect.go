@@ -105,7 +105,7 @@ func (v *Voter) handleSilence(silence context.Context) {
 	v.update(func(p *Pipeline, now clock.Moment) (results []Result) {
 		if silence.Err() == nil {
 			results = p.MarkSilent(now)
-			if !p.MustAbort() {
+			if !p.mustAbort() {
 				drops, watchdog = p.drops, v.watchdog
 			}
 		}
@@ -125,7 +125,7 @@ func (v *Voter) handleSilence(silence context.Context) {
 func (v *Voter) tryQuicker() {
 	drops := guarded(v, func(n *Machine, _ clock.Moment) int { return n.Pipeline.drops })
 	if second, err := hedge.InTime(v.ctx, v.openAndGreet); err == nil {
-		v.replaceBy(second, drops, func(p *Pipeline) bool { return p.slow && p.Serves() })
+		v.replaceBy(second, drops, func(p *Pipeline) bool { return p.slow && p.serves() })
 	}
 }
 
@@ -134,8 +134,8 @@ func (v *Voter) tryQuicker() {
 func (v *Voter) replaceBy(second dialled, drops int, isWanted func(*Pipeline) bool) {
 	v.change(func(p *Pipeline) {
 		if isWanted(p) && v.second.conn == nil {
-			p.Replace()
-			v.second, v.secondDrops, second = second, drops+1, dialled{} // Replace counts as one drop
+			p.replace()
+			v.second, v.secondDrops, second = second, drops+1, dialled{} // replace counts as one drop
 		}
 	})
 	second.close()
@@ -152,7 +152,7 @@ func (v *Voter) takeSecond() (d dialled, usable bool) {
 
 // abortIfDue closes a silent connection that the pipeline has given up, which fails its batches. v.mu must be held.
 func (v *Voter) abortIfDue() {
-	if v.state.Pipeline.MustAbort() {
+	if v.state.Pipeline.mustAbort() {
 		v.wg.Go(v.conn.Close)
 	}
 }

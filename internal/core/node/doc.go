@@ -1,7 +1,7 @@
 // Package node manages one voting node: the connection to its server, and the decision whether its answers count.
 //
 // The rest of the lock sees only a [Voter], which has the connection and the goroutines. All decisions are made by two
-// state machines that do no I/O, so that the simulator and the exhaustive search can drive them too. [State] holds what
+// state machines that do no I/O, so that the exhaustive search can drive them too. [State] holds what
 // is known about the server. The [Pipeline] queues calls, returns the next I/O step, and is told the result. A [Machine]
 // holds both. The Pipeline consults and updates the State, and the State cannot reach the Pipeline.
 //

@@ -85,7 +85,7 @@ func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s eligibility, r
 	case r.Code != backend.OK:
 		err := diag.Explain(r.Err)
 		return eligibility{vote: failVote(err), err: err, drop: DropsConn(r.Err)}, false
-	case n.IsUnconfirmed(now):
+	case n.isUnconfirmed(now):
 		return eligibility{vote: vote.Failed, err: n.whyUnconfirmed(), drop: true}, false
 	case !r.Master: //mutant:NoInfo,ReplicaVotes false
 		return eligibility{vote: vote.Failed, err: ErrReplica, drop: true}, false
@@ -121,7 +121,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 		return eligibility{ok: true}
 	}
 	n.naming.learnReplid(r.Replid, now.Instant)
-	spec := n.Spec()
+	spec := n.spec()
 	kind, got := spec.Kind(r.Seal, r.Replid)
 	shown := kind // what the other nodes' membership checks learn of this seal
 	n.learnEndpointTerm(r)
@@ -262,7 +262,7 @@ func failVote(err error) vote.Vote {
 // closingCheck returns the call that ends every batch that may contain a vote. hello says that the batch has a
 // connection check, which may reveal that the server now evicts keys.
 func (n *State) closingCheck(hello bool) backend.Call {
-	c := n.SealCall(backend.Check)
+	c := n.sealCall(backend.Check)
 	c.Evictions = n.eviction.needsCount() || hello
 	if n.seal.passed && !c.Evictions {
 		c.OriginKey = "" // only needed for short quarantines, which follow an eviction or a new connection

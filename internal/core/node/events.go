@@ -4,13 +4,13 @@ package node
 
 // Event reports that a node went down or came up, or a condition to warn about or act on.
 type Event struct {
-	Up           bool
-	Replaceable  bool // a Sentinel group's master lacks min-replicas-to-write
-	SealRefused  bool // the server refused to store its seal; Err says why
-	SealIgnored  bool // the server has another client's seal, which test mode ignores
-	Moved        bool // another server is the master now
-	AskOldMaster bool // the replaced master should be asked whether it has stepped down
-	Err          error
+	Up            bool
+	Replaceable   bool // a Sentinel group's master lacks min-replicas-to-write
+	SealRefused   bool // the server refused to store its seal; Err says why
+	SealIgnored   bool // the server has another client's seal, which test mode ignores
+	Moved         bool // another server is the master now
+	asksOldMaster bool // the replaced master should be asked whether it has stepped down
+	Err           error
 }
 
 // reports holds what the Voter has yet to pass to its Watcher. Any step may add to events and wakeOthers, and TakeEvents
@@ -23,10 +23,10 @@ type reports struct {
 
 func (r *reports) add(e Event) { r.events = append(r.events, e) }
 
-// askOldMaster adds an AskOldMaster event, unless the last pending event is one.
+// askOldMaster adds an event with asksOldMaster, unless the last pending event is one.
 func (r *reports) askOldMaster() {
-	if has := len(r.events); has == 0 || !r.events[has-1].AskOldMaster {
-		r.add(Event{AskOldMaster: true})
+	if has := len(r.events); has == 0 || !r.events[has-1].asksOldMaster {
+		r.add(Event{asksOldMaster: true})
 	}
 }
 

@@ -49,11 +49,11 @@ func (n *State) whyUnconfirmed() error {
 	return [...]error{Sentinel: errUnconfirmedBySentinels, Endpoint: errUnconfirmedEndpoint, Bucket: errUnconfirmedByCluster}[n.Kind]
 }
 
-// IsUnconfirmed reports whether the master's last confirmation has expired, so that its answers do not count.
-func (n *State) IsUnconfirmed(now clock.Moment) bool {
+// isUnconfirmed reports whether the master's last confirmation has expired, so that its answers do not count.
+func (n *State) isUnconfirmed(now clock.Moment) bool {
 	//mutant:OldMaster if n.Kind == Bucket { return false }
 	//mutant:Unheard if n.IsGroup() { return false }
-	return n.Kind != Plain && now.Since(n.confirmedAt) > n.ConfirmationTTL
+	return n.Kind != Plain && now.Since(n.confirmedAt) > ConfirmationTTL
 }
 
 // mustAwaitConfirmation reports whether a batch must wait for a confirmation, because the current one might expire
@@ -63,8 +63,8 @@ func (p *Pipeline) mustAwaitConfirmation(now clock.Moment) bool {
 	if n.Kind == Plain {
 		return n.isProbed() && p.lacksProbe(now)
 	}
-	now.Mono += min(max(n.Timeout, n.pace.lastTrip), n.ConfirmationTTL/3)
-	return n.IsUnconfirmed(now)
+	now.Mono += min(max(n.Timeout, n.pace.lastTrip), ConfirmationTTL/3)
+	return n.isUnconfirmed(now)
 }
 
 func (n *State) confirmEvery() time.Duration {
@@ -72,9 +72,9 @@ func (n *State) confirmEvery() time.Duration {
 		return SentinelEvery
 	}
 	if n.Kind == Plain && n.server.facts.Clients >= crowd {
-		return n.ConfirmationTTL - maxProbeWait
+		return ConfirmationTTL - maxProbeWait
 	}
-	return n.ConfirmationTTL / 3
+	return ConfirmationTTL / 3
 }
 
 // isConfirmDue reports whether a pipeline that has something to send should start a confirmation now.
@@ -88,10 +88,10 @@ func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 	return intervalOver || p.mustAwaitConfirmation(now)
 }
 
-// Confirmed completes a WantConfirm, after ConfirmMaster, ConfirmEpoch or Drop has recorded the result. err is the
-// reason if there was no result. If the master is still unconfirmed, the node is marked down, and Confirmed returns the
+// confirmed completes a WantConfirm, after confirmMaster, confirmEpoch or drop has recorded the result. err is the
+// reason if there was no result. If the master is still unconfirmed, the node is marked down, and it returns the
 // calls that fail as a result.
-func (p *Pipeline) Confirmed(err error, now clock.Moment) []Result {
+func (p *Pipeline) confirmed(err error, now clock.Moment) []Result {
 	if p.n.Kind == Plain {
 		p.endProbe(err, now)
 		return nil
@@ -101,7 +101,7 @@ func (p *Pipeline) Confirmed(err error, now clock.Moment) []Result {
 	}
 	p.confirming = false
 	p.n.newSeal.endAgeLookup(err)
-	if !p.Serves() || !p.mustAwaitConfirmation(now) {
+	if !p.serves() || !p.mustAwaitConfirmation(now) {
 		p.endStall()
 		return nil
 	}
@@ -119,9 +119,9 @@ func (p *Pipeline) recordConfirmation(asked, now clock.Moment) {
 	p.n.confirmedAt = asked.Instant
 }
 
-// ConfirmMaster records that a lookup that started at asked has confirmed m as the master. moved says that m is a
+// confirmMaster records that a lookup that started at asked has confirmed m as the master. moved says that m is a
 // different server than before.
-func (p *Pipeline) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Moment) {
+func (p *Pipeline) confirmMaster(m MasterInfo, moved bool, asked, now clock.Moment) {
 	n := p.n
 	defer p.recordConfirmation(asked, now)
 	if n.Kind == Endpoint { // an endpoint's epochs are recorded only on its servers (term.go)
@@ -134,12 +134,12 @@ func (p *Pipeline) ConfirmMaster(m MasterInfo, moved bool, asked, now clock.Mome
 	if m.Epoch != n.term.epoch {
 		n.newSeal.cause = origin{} //mutant:PlanOfOldTerm skip // another master may have come in between
 	}
-	isNamedAnew := moved || m.Epoch != n.term.epoch || n.IsUnconfirmed(now)
+	isNamedAnew := moved || m.Epoch != n.term.epoch || n.isUnconfirmed(now)
 	if isNamedAnew || !n.term.known { //mutant:NamedLongAgo !n.term.known
 		n.naming.since = now.Instant
 	}
 	// A slow sentinel may have measured the age just now, so the time since the request must not be added to it.
-	n.term.learn(m, now.Instant, !moved && now.Since(n.confirmedAt) <= n.ConfirmationTTL)
+	n.term.learn(m, now.Instant, !moved && now.Since(n.confirmedAt) <= ConfirmationTTL)
 	//mutant:SlowAge n.term.at, n.term.age = asked.Instant, m.Age
 }
 

@@ -18,16 +18,16 @@ import (
 func TestAMasterThatStaysHasItsTermRenewed(t *testing.T) {
 	for gap, stayed := range map[time.Duration]bool{0: true, time.Millisecond: false} {
 		d := NewDeployment([]string{"bucket"}, seal.Strict, "lock:", time.Second)
-		n := NewMachine(Config{Kind: Bucket, Name: "bucket", Deployment: d, Timeout: time.Second, Lag: DeposedFor, ConfirmationTTL: ConfirmationTTL})
+		n := NewMachine(Config{Kind: Bucket, Name: "bucket", Deployment: d, Timeout: time.Second, Lag: DeposedFor})
 		n.Pipeline.phase = phaseOpen
-		n.Pipeline.ConfirmOwner(1, false, at(time.Hour), at(time.Hour))
-		n.Pipeline.ConfirmEpoch(1, at(time.Hour), at(time.Hour))
+		n.Pipeline.confirmOwner(1, false, at(time.Hour), at(time.Hour))
+		n.Pipeline.confirmEpoch(1, at(time.Hour), at(time.Hour))
 		n.seal.recheckTerm = false
 		next := at(time.Hour + n.Lag + gap)
-		n.Pipeline.ConfirmEpoch(2, next, next)
+		n.Pipeline.confirmEpoch(2, next, next)
 		require.Equal(t, stayed, n.seal.recheckTerm, "%v more than the lag later", gap)
 		require.Equal(t, stayed, n.term.epoch == 2)
-		require.Equal(t, stayed, n.Pipeline.Serves())
+		require.Equal(t, stayed, n.Pipeline.serves())
 		require.EqualValues(t, 1, n.term.from, "a seal of the term before is good")
 	}
 }
@@ -36,7 +36,7 @@ func TestAnIdleMasterIsNotConfirmed(t *testing.T) {
 	r := newRig(t, Sentinel, far)
 	r.now += time.Hour
 	r.wants(WantNothing)
-	_, wakes := r.p.WakeAt()
+	_, wakes := r.p.wakeAt()
 	require.False(t, wakes)
 }
 
@@ -51,7 +51,7 @@ func TestARecentMasterIsConfirmedBesideTheCall(t *testing.T) {
 		r.sends(backend.Acquire, backend.Check)
 		r.sendEach(acquire("while the question is out"))
 
-		require.Empty(t, r.p.Confirmed(io.EOF, r.at()))
+		require.Empty(t, r.p.confirmed(io.EOF, r.at()))
 		r.sendEach(acquire("after a question that failed"))
 		for range 4 {
 			require.Equal(t, vote.Granted, r.reply()[0].Answer.Vote)
@@ -68,7 +68,7 @@ func TestAMasterIsConfirmedBeforeTheCallAfterARest(t *testing.T) {
 	r.now += 2 * rigTimeout
 	require.Equal(t, rigTimeout, r.p.Patience(r.at()))
 	r.vouch()
-	require.Empty(t, r.p.Confirmed(nil, r.at()))
+	require.Empty(t, r.p.confirmed(nil, r.at()))
 	r.sends(backend.Acquire, backend.Check)
 	require.Equal(t, rigTimeout, r.p.Patience(r.at()), "the node timeout begins anew")
 	require.Equal(t, vote.Granted, r.reply()[0].Answer.Vote)
@@ -80,7 +80,7 @@ func TestAMasterThatNobodyConfirmsIsDown(t *testing.T) {
 		r.now += ConfirmationTTL
 		r.submit(acquire("x"))
 		r.wants(WantConfirm)
-		results := r.p.Confirmed(err, r.at())
+		results := r.p.confirmed(err, r.at())
 		require.Len(t, results, 1)
 		require.ErrorIs(t, results[0].Answer.Err, want)
 		r.wants(WantHangUp)
@@ -102,7 +102,7 @@ func TestAReleaseAfterARestIsSentBeforeTheClose(t *testing.T) {
 
 func TestCrowdedServerIsProbedLessOften(t *testing.T) {
 	for clients, due := range map[int]time.Duration{10: 2 * time.Second, 1000: 5 * time.Second} {
-		n := NewMachine(Config{ConfirmationTTL: ConfirmationTTL})
+		n := NewMachine(Config{})
 		n.address.mayFailOver, n.server.facts.Clients = true, clients
 		require.False(t, n.Pipeline.isConfirmDue(clock.Moment{Instant: clock.Instant{Mono: due - 1}}))
 		require.True(t, n.Pipeline.isConfirmDue(clock.Moment{Instant: clock.Instant{Mono: due}}))

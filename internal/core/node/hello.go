@@ -71,7 +71,7 @@ var ErrReplica = errors.New("it is a replica, and a vote on it would be lost at 
 // addHello adds the connection check as the first call of a batch.
 func (p *Pipeline) addHello(b *Batch, now clock.Moment) {
 	b.hasHello, p.helloAt = true, now.Instant
-	b.Calls = append(b.Calls, p.n.SealCall(backend.Hello))
+	b.Calls = append(b.Calls, p.n.sealCall(backend.Hello))
 }
 
 // readGreeting processes the connection check of a new connection. Nothing else is sent until it has passed.

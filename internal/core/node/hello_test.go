@@ -21,7 +21,7 @@ func TestWhichServersLetScriptsWrite(t *testing.T) {
 
 func TestNothingIsSentBeforeTheConnectionCheckIsAnswered(t *testing.T) {
 	r := newRig(t, Plain, far) // far, so that a second batch would have room
-	r.p.Drop()
+	r.p.drop()
 	r.wants(WantHangUp)
 	r.submit(acquire("x"))
 	r.dial(nil)
@@ -86,7 +86,7 @@ func TestWhenASharedGreetingDoesNotServe(t *testing.T) {
 		r.dial(g)
 		r.sends(backend.Hello)
 		require.Empty(t, r.reply())
-		require.True(t, r.p.Serves(), "the server was promoted since")
+		require.True(t, r.p.serves(), "the server was promoted since")
 	})
 	t.Run("the node was down", func(t *testing.T) {
 		r := coldRig(t, Plain)
@@ -95,7 +95,7 @@ func TestWhenASharedGreetingDoesNotServe(t *testing.T) {
 		r.p.Dialled(io.EOF, nil, r.at())
 		r.now += maxWait
 		r.dial(r.greeting())
-		require.False(t, r.p.Serves())
+		require.False(t, r.p.serves())
 		r.sends(backend.Hello)
 	})
 }

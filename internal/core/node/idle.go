@@ -50,7 +50,7 @@ type vigil struct {
 func (p *Pipeline) HandleHangUp(now clock.Moment, random float64) {
 	n := p.n
 	// In cache mode the purges keep the connection busy, and notice a restart by themselves.
-	if !p.Serves() || !n.Deployment.beginsQuarantines() || n.purgesLedger() {
+	if !p.serves() || !n.Deployment.beginsQuarantines() || n.purgesLedger() {
 		return
 	}
 	p.hangUp = true
@@ -76,7 +76,7 @@ func (p *Pipeline) planVigilDial(now clock.Moment) {
 
 // judgeVigil decides whether the connection that a vigil has opened stays, once its connection check has returned.
 func (p *Pipeline) judgeVigil() {
-	if !p.vigil.isOn || p.adopted || !p.Serves() {
+	if !p.vigil.isOn || p.adopted || !p.serves() {
 		return
 	}
 	isSameProcess := p.conn.RunID == p.vigil.runID
@@ -120,10 +120,10 @@ func (d *Deployment) attend(calls ...*Call) {
 // before the watch does. And another node may have hung up since the calls of this one were submitted.
 func (p *Pipeline) noteUse(b *Batch, err error) {
 	d := p.n.Deployment
-	if err != nil && len(b.Out) > 0 && !slices.ContainsFunc(b.Out, (*Call).showsUse) {
+	if err != nil && len(b.out) > 0 && !slices.ContainsFunc(b.out, (*Call).showsUse) {
 		d.unattended.Store(d.beginsQuarantines())
 	}
-	d.attend(b.Out...)
+	d.attend(b.out...)
 	d.attend(p.queue...)
 }
 
@@ -161,7 +161,7 @@ func (v *Voter) beginWatch(w *hangUpWatch) {
 	defer v.mu.Unlock()
 	switch p := &v.state.Pipeline; {
 	case v.conn != w.conn:
-	case !p.Serves() || len(p.out) > 0:
+	case !p.serves() || len(p.out) > 0:
 		w.timer.Reset(watchEvery)
 	default:
 		w.ended, w.sent = w.conn.(backend.WatchedConn).Watch(), v.sent

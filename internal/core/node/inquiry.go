@@ -55,7 +55,7 @@ const (
 
 // inquiry is the progress of the inquiry about the current quarantine. readOrigin starts it afresh for a new master.
 type inquiry struct {
-	// The rounds, one at a time. beginInquiry sets out. Inquired clears it, and lengthens the pause before the next.
+	// The rounds, one at a time. beginInquiry sets out. Pipeline.inquired clears it, and lengthens the pause before the next.
 	out  bool
 	wait time.Duration // the pause after the last round; 0 before the first has ended
 	next time.Duration // monotonic: the earliest time of the next round
@@ -93,8 +93,8 @@ func (n *State) beginInquiry() Step {
 	return Step{Want: WantInquiry, Question: Question{Former: n.origin.former.run, Epoch: n.origin.former.epoch, seal: n.seal.text}}
 }
 
-// Inquired completes a WantInquiry. The seal is reread in any case, because another client may have found a proof.
-func (p *Pipeline) Inquired(q Question, peers Peers, now clock.Moment) {
+// inquired completes a WantInquiry. The seal is reread in any case, because another client may have found a proof.
+func (p *Pipeline) inquired(q Question, peers Peers, now clock.Moment) {
 	n := p.n
 	wait := min(max(n.inquiry.wait*5/4, firstInquiryWait), maxInquiryWait)
 	n.inquiry, n.sealing.wantRead = inquiry{wait: wait, next: now.Mono + wait, of: q.seal}, true
@@ -183,7 +183,7 @@ func (n *State) shorten(c backend.Call, now clock.Moment) backend.Call {
 		at, c.TTL = n.Deployment.sealTime(now), clock.CeilMillis(q)
 	}
 	got, _ := seal.Parse(o.seal)
-	c.Expect, c.Value, c.Shortens = o.seal, n.FormatSeal(got.Spec, at, got.Replid), true
+	c.Expect, c.Value, c.Shortens = o.seal, n.formatSeal(got.Spec, at, got.Replid), true
 	c.Term = n.termText(n.rewrittenEpoch(n.seal.term, n.seal.text), c.Value, now.Instant)
 	o.oldMasterStopped, o.seal = true, c.Value
 	c.Origin = o.text()

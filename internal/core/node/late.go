@@ -30,9 +30,9 @@ func (p *Pipeline) MarkSilent(now clock.Moment) (results []Result) {
 		p.failure = errLate
 	}
 	for _, b := range p.out {
-		for i, c := range b.Out {
+		for i, c := range b.out {
 			if c.Op != backend.Extend && !c.abandoned {
-				b.Out[i] = c.abandonedCopy()
+				b.out[i] = c.abandonedCopy()
 				results = append(results, Result{c, Answer{Vote: vote.Failed, Err: errLate}})
 			}
 		}
@@ -61,7 +61,7 @@ func (p *Pipeline) judgePace(b *Batch, late bool, now clock.Moment) []Result {
 		return nil
 	}
 	hasCallersToFail := p.backoff == 0 || len(p.queue) > 0
-	if b.followsLate && p.Serves() && hasCallersToFail {
+	if b.followsLate && p.serves() && hasCallersToFail {
 		return p.MarkStalled(errLate, now)
 	}
 	return nil
@@ -125,7 +125,7 @@ func (p *Pipeline) MarkStalled(err error, now clock.Moment) []Result {
 
 // markConfirmationLate is MarkStalled for a late lookup. It does nothing while the last confirmation lasts.
 func (p *Pipeline) markConfirmationLate(err error, now clock.Moment) []Result {
-	if !p.Serves() || !p.mustAwaitConfirmation(now) {
+	if !p.serves() || !p.mustAwaitConfirmation(now) {
 		return nil
 	}
 	return p.MarkStalled(err, now)
@@ -167,21 +167,21 @@ func (p *Pipeline) outwaitsStall(c *Call) bool {
 // endStall lets callers use the connection again, after a reply in time or a late confirmation.
 func (p *Pipeline) endStall() {
 	wasDown := p.failure != nil || !p.n.reports.up
-	if wasDown && p.Serves() && !p.isLate() {
+	if wasDown && p.serves() && !p.isLate() {
 		p.markUp()
 	}
 }
 
-// Replace gives up a late connection, because a second one is quicker. What the server may still run from a silent
+// replace gives up a late connection, because a second one is quicker. What the server may still run from a silent
 // one is killed and deleted as after a break (promise P8).
-func (p *Pipeline) Replace() {
-	p.Drop()
+func (p *Pipeline) replace() {
+	p.drop()
 	p.hangUp = true
 }
 
-// MustAbort reports whether the driver must close the connection without waiting for its batches. A connection that is
+// mustAbort reports whether the driver must close the connection without waiting for its batches. A connection that is
 // to end gets no overtime: it may lead to a replaced master, whose replies the successor's confirmation does not cover.
-func (p *Pipeline) MustAbort() bool {
+func (p *Pipeline) mustAbort() bool {
 	if !p.silent {
 		return false
 	}

@@ -15,20 +15,20 @@ import (
 //
 // Seals with a term below term.from are invalid, and cause a quarantine. Three steps decide term.from:
 //
-//  1. While the bucket is connected, a higher epoch leaves it alone if the last lookup is at most Lag ago (ConfirmEpoch).
+//  1. While the bucket is connected, a higher epoch leaves it alone if the last lookup is at most Lag ago (confirmEpoch).
 //     A bucket needs longer than that to move away, fail over and return.
 //  2. When the bucket connects, it becomes the owner's epoch, unless the same master has shown the bucket's seal at most
-//     Lag ago (ConfirmOwner).
+//     Lag ago (confirmOwner).
 //  3. The connection check that follows lowers it again if no replica of the owner was promoted (ruleOutFailover).
 //
 // A seal that stays valid is rewritten with the higher epoch, so that clients without such evidence accept it too.
 // A slot that was merely migrated and back needs no term: it takes its seal along, which the other owner replaces. "Moving
 // slots" in docs/design/models.md has the model, and the one case that stays open.
 
-// ConfirmOwner is called when the bucket connects. It records that a majority of the Cluster's masters, queried at
+// confirmOwner is called when the bucket connects. It records that a majority of the Cluster's masters, queried at
 // asked, reported this server as the owner, under epoch. same says that the bucket's last connection led to the same
 // master.
-func (p *Pipeline) ConfirmOwner(epoch int64, same bool, asked, now clock.Moment) {
+func (p *Pipeline) confirmOwner(epoch int64, same bool, asked, now clock.Moment) {
 	n, t := p.n, &p.n.term
 	p.recordConfirmation(asked, now)
 	if !same { //mutant:SlotBack false
@@ -46,14 +46,14 @@ func (p *Pipeline) ConfirmOwner(epoch int64, same bool, asked, now clock.Moment)
 	t.age, t.reportedAge = clock.Longest, clock.Longest // the ages limit the trust in sentinels, which may forget an epoch
 }
 
-// ConfirmEpoch is called for a connected bucket. It records that a majority of the masters, queried at asked, still
+// confirmEpoch is called for a connected bucket. It records that a majority of the masters, queried at asked, still
 // reported the same owner, under epoch. It never invalidates a seal. If the epoch has risen during a gap in the
-// lookups, it drops the connection instead, so that ConfirmOwner and a new connection check decide.
-func (p *Pipeline) ConfirmEpoch(epoch int64, asked, now clock.Moment) {
+// lookups, it drops the connection instead, so that confirmOwner and a new connection check decide.
+func (p *Pipeline) confirmEpoch(epoch int64, asked, now clock.Moment) {
 	n, t := p.n, &p.n.term
 	hasRisen := epoch > t.epoch
 	if hasRisen && now.Since(t.at) > n.Lag {
-		p.Drop()
+		p.drop()
 		return
 	}
 	p.recordConfirmation(asked, now)
@@ -87,12 +87,12 @@ func (v *Voter) RecordReplicas(count int) {
 	v.change(func(p *Pipeline) { p.n.term.replicas = count })
 }
 
-// ConfirmOwner is [Pipeline.ConfirmOwner].
+// ConfirmOwner is Pipeline.confirmOwner.
 func (v *Voter) ConfirmOwner(epoch int64, same bool, asked clock.Moment) {
-	v.change(func(p *Pipeline) { p.ConfirmOwner(epoch, same, asked, clock.Quick(v.clock)) })
+	v.change(func(p *Pipeline) { p.confirmOwner(epoch, same, asked, clock.Quick(v.clock)) })
 }
 
-// ConfirmEpoch is [Pipeline.ConfirmEpoch].
+// ConfirmEpoch is Pipeline.confirmEpoch.
 func (v *Voter) ConfirmEpoch(epoch int64, asked clock.Moment) {
-	v.change(func(p *Pipeline) { p.ConfirmEpoch(epoch, asked, clock.Quick(v.clock)) })
+	v.change(func(p *Pipeline) { p.confirmEpoch(epoch, asked, clock.Quick(v.clock)) })
 }

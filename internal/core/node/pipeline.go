@@ -14,7 +14,7 @@ import (
 )
 
 // This file is the life cycle of a node's connection, as a state machine without goroutine, socket or clock. Its driver
-// (the Voter, the simulator or the search) calls Next, performs the step, and reports the result.
+// (the Voter or the search) calls Next, performs the step, and reports the result.
 
 type phase uint8
 
@@ -51,10 +51,10 @@ type Want uint8
 
 // The actions.
 const (
-	WantNothing Want = iota // wait for a call, a reply, or the time that WakeAt returns
+	WantNothing Want = iota // wait for a call, a reply, or the time that wakeAt returns
 	WantDial                // connect, then call Dialled
-	WantConfirm             // look up the current master in the background, then call Confirmed
-	WantInquiry             // query the group's servers about Step.Question in the background, then call Inquired
+	WantConfirm             // look up the current master in the background, then call confirmed
+	WantInquiry             // query the group's servers about Step.Question in the background, then call inquired
 	WantSend                // send Step.Batch, then call Replied for each batch in the order of sending
 	WantHangUp              // close the connection, which has no batch in flight
 )
@@ -118,11 +118,11 @@ type Pipeline struct {
 	// The dials. Next notes the time and the count of drops when a dial begins. If the count has changed by the time the
 	// connection opens, it may lead to an old master, and is closed at once.
 	mustDial    bool          // dial even if no call is queued or retryAt has not come; cleared when the dial begins
-	drops       int           // how often Drop has been called
+	drops       int           // how often drop has been called
 	dropsAtDial int           // drops when the last dial began
 	dialBegan   clock.Instant // when the last dial began
 
-	// The confirmation of the master (failover.go). nextBatch begins one at a time, and Confirmed ends it.
+	// The confirmation of the master (failover.go). nextBatch begins one at a time, and Pipeline.confirmed ends it.
 	confirming bool
 	confirmAt  time.Duration // monotonic: the earliest start of the next one, unless calls are waiting for it
 
@@ -159,7 +159,7 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 		p.oweIfNeeded(c)
 		return &Answer{Vote: vote.Failed, Err: errQueueFull}
 	case c.Op == backend.Acquire:
-		if a := p.n.QuarantineAnswer(now); a != nil {
+		if a := p.n.quarantineAnswer(now); a != nil {
 			return a
 		}
 	}
@@ -179,7 +179,7 @@ func (p *Pipeline) Next(now clock.Moment) Step {
 	case p.hangUp && len(p.out) == 0:
 		p.endConnection()
 		return Step{Want: WantHangUp}
-	case p.hangUp, p.MustAbort():
+	case p.hangUp, p.mustAbort():
 	case p.phase == phaseOpen:
 		return p.nextBatch(now)
 	case p.closing:
@@ -212,10 +212,10 @@ func (p *Pipeline) isRedialDue(now clock.Moment) bool {
 	return p.mustDial || !p.vigil.rests && now.Mono >= p.retryAt
 }
 
-// hasWork reports whether the result of Next or WakeAt may have changed, after a batch has returned.
+// hasWork reports whether the result of Next or wakeAt may have changed, after a batch has returned.
 func (p *Pipeline) hasWork(now clock.Moment) bool {
 	n := p.n
-	if !p.Serves() || p.closing {
+	if !p.serves() || p.closing {
 		return true
 	}
 	if len(p.queue) > 0 || p.catchesUp || p.slow {
@@ -228,9 +228,9 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 	return later || p.released.checkAt != 0
 }
 
-// WakeAt returns the monotonic time at which Next must be called even if nothing else happens, to redial a node that is
+// wakeAt returns the monotonic time at which Next must be called even if nothing else happens, to redial a node that is
 // down, to stop waiting for a probe, to retry a delete, to check the server or to write a seal. It returns false if there is no such time.
-func (p *Pipeline) WakeAt() (time.Duration, bool) {
+func (p *Pipeline) wakeAt() (time.Duration, bool) {
 	switch {
 	case len(p.out) > 0 || p.closing || p.vigil.rests:
 	case p.phase == phaseDown:
@@ -353,8 +353,8 @@ func (p *Pipeline) endConnection() {
 	}
 }
 
-// Drop closes the connection, or the one being dialled, because another server is the master now.
-func (p *Pipeline) Drop() {
+// drop closes the connection, or the one being dialled, because another server is the master now.
+func (p *Pipeline) drop() {
 	p.endVigil()
 	p.released.isLeft = true
 	p.drops++
@@ -371,12 +371,12 @@ func (p *Pipeline) requeue(calls []*Call, now clock.Moment) {
 	}
 }
 
-// Serves reports whether the pipeline has a connection that accepts calls.
-func (p *Pipeline) Serves() bool { return p.phase == phaseOpen && !p.hangUp }
+// serves reports whether the pipeline has a connection that accepts calls.
+func (p *Pipeline) serves() bool { return p.phase == phaseOpen && !p.hangUp }
 
 // IsSettled reports whether the pipeline is open and idle, with no owed deletes and no connections left to kill.
 func (p *Pipeline) IsSettled() bool {
-	return p.Serves() && len(p.queue)+len(p.out)+len(p.owed.of)+len(p.lost) == 0
+	return p.serves() && len(p.queue)+len(p.out)+len(p.owed.of)+len(p.lost) == 0
 }
 
 // Waiting returns the calls that have not been sent yet.

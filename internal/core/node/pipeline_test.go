@@ -42,7 +42,7 @@ type rig struct {
 func sealedConfig(mem *memnode.Node, kind Kind) Config {
 	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Minute)
 	mem.Put(d.SealKey, d.Spec(0).Text(0, mem.Replid()), 0)
-	return Config{Kind: kind, Name: "a", Deployment: d, Timeout: rigTimeout, ConfirmationTTL: ConfirmationTTL}
+	return Config{Kind: kind, Name: "a", Deployment: d, Timeout: rigTimeout}
 }
 
 // coldRig returns a rig that was never connected.
@@ -70,7 +70,7 @@ func newRig(t *testing.T, kind Kind, trip time.Duration) *rig {
 func (r *rig) at() clock.Moment { return at(r.now) }
 
 func (r *rig) vouch() {
-	r.n.Pipeline.ConfirmMaster(MasterInfo{Epoch: 1, Age: time.Hour}, false, r.at(), r.at())
+	r.n.Pipeline.confirmMaster(MasterInfo{Epoch: 1, Age: time.Hour}, false, r.at(), r.at())
 }
 
 func (r *rig) dial(shared *Greeting) {
@@ -86,7 +86,7 @@ func (r *rig) connect(trip time.Duration) {
 	r.sends(backend.Hello)
 	r.trip = trip
 	require.Empty(r.t, r.reply())
-	require.True(r.t, r.p.Serves())
+	require.True(r.t, r.p.serves())
 }
 
 func (r *rig) submit(calls ...*Call) {
@@ -120,7 +120,7 @@ func (r *rig) sendEach(calls ...*Call) {
 	r.t.Helper()
 	for _, c := range calls {
 		r.submit(c)
-		require.Equal(r.t, []*Call{c}, r.sends().Out)
+		require.Equal(r.t, []*Call{c}, r.sends().out)
 	}
 }
 
@@ -176,7 +176,7 @@ func TestABrokenConnectionRepeatsItsBatchesInOrder(t *testing.T) {
 	r.wants(WantHangUp)
 	r.connect(far)
 	b := r.sends(backend.Kill, backend.Acquire, backend.Acquire, backend.Acquire, backend.Acquire, backend.Check)
-	require.Equal(t, calls, b.Out)
+	require.Equal(t, calls, b.out)
 	for i, c := range b.Calls[1:5] {
 		require.Equal(t, i < 3, c.Repeated)
 	}
@@ -207,13 +207,13 @@ func TestACallIsRepeatedOnceAndNotAfterATimeout(t *testing.T) {
 func TestADroppedConnectionEndsWhenItsBatchesAreBack(t *testing.T) {
 	r := newRig(t, Plain, far)
 	r.sendEach(probe())
-	r.p.Drop()
+	r.p.drop()
 	r.submit(probe())
 	r.wants(WantNothing)
 	require.Len(t, r.reply(), 1)
 	r.wants(WantHangUp)
 	r.dial(nil)
-	r.p.Drop() // the dial may have led to the old master
+	r.p.drop() // the dial may have led to the old master
 	r.sends(backend.Hello)
 	r.reply()
 	r.wants(WantHangUp)

@@ -78,7 +78,7 @@ func (p *Predecessors) EndQuery(of OldMaster, retired bool) {
 	}
 }
 
-// naming says since when the sentinels have named the current master. ConfirmMaster restarts since at a new master, a new
+// naming says since when the sentinels have named the current master. confirmMaster restarts since at a new master, a new
 // epoch or a gap in the confirmations. The checks keep the other two fields up to date.
 type naming struct {
 	since     clock.Instant // when the first of an unbroken series of confirmations ended
@@ -96,7 +96,7 @@ func (m *naming) learnReplid(replid string, now clock.Instant) {
 // bounds that. Once a majority of the sentinels has named this master, none confirms an earlier one, and the confirmations
 // from before expire. An address, in contrast, may lead other clients to the old master for longer.
 func (n *State) oldMastersCountFor(now clock.Instant) (time.Duration, bool) {
-	withDrift := n.ConfirmationTTL + n.ConfirmationTTL/50 // of our clock, and of theirs
+	withDrift := ConfirmationTTL + ConfirmationTTL/50 // of our clock, and of theirs
 	// A server with a new ID may have been a replica since its last confirmation, which shortens its successor's quarantine.
 	isCurrent := n.confirmedAt.Mono > n.naming.changedAt //mutant:NamedBefore true
 	return max(0, withDrift-now.Waited(n.naming.since)), n.Kind == Sentinel && isCurrent

@@ -81,7 +81,7 @@ func (n *State) checkSealAge(s seal.Seal, now clock.Moment) eligibility {
 
 // endQuarantine records that the quarantine is over, and that no replaced master can grant locks any more.
 func (n *State) endQuarantine() {
-	n.seal.passed, n.Predecessors, n.eviction.causedQuarantine = true, Predecessors{}, false
+	n.seal.passed, n.predecessors, n.eviction.causedQuarantine = true, Predecessors{}, false
 	n.address.endReturn()
 	n.Deployment.wasInUse.Store(true)
 }
@@ -99,9 +99,9 @@ func (n *State) quarantined(left time.Duration, why string) eligibility {
 	return eligibility{vote: failVote(err), quarantined: true, left: left, err: err}
 }
 
-// QuarantineAnswer returns the answer to an acquire that need not be sent because the node is known to be in
+// quarantineAnswer returns the answer to an acquire that need not be sent because the node is known to be in
 // quarantine. It returns nil if no quarantine is known.
-func (n *State) QuarantineAnswer(now clock.Moment) *Answer {
+func (n *State) quarantineAnswer(now clock.Moment) *Answer {
 	if !n.Deployment.HasQuarantine() { //mutant:NoSeal true //mutant:BucketSeal n.Votes > 0
 		return nil
 	}

@@ -25,7 +25,7 @@ type releasedKeys struct {
 	due      []*owedDelete
 
 	runID, replid string // the server and its history, by the latest connection check
-	isLeft        bool   // that server has been replaced, and no other has been checked yet; set by Drop
+	isLeft        bool   // that server has been replaced, and no other has been checked yet; set by drop
 
 	// checkAt is the monotonic time of a last check of the server, or 0. An old master may answer releases for a while, and
 	// an idle client would never learn of its successor. Sentinels announce a failover, so their groups need none.
@@ -137,7 +137,7 @@ func (p *Pipeline) UndeletedKeys(failsOver bool, since time.Duration, now clock.
 	}
 	noteReleases(p.queue)
 	for _, b := range p.out {
-		noteReleases(b.Out)
+		noteReleases(b.out)
 	}
 	for _, d := range p.owed.of {
 		if d.until == 0 { // otherwise it was answered, and is repeated only as a precaution

@@ -25,8 +25,8 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	p.noteUse(b, err)
 	heldUp := len(p.queue) > 0 && !p.hasRoom() && !p.silent
 	p.out = slices.Delete(p.out, 0, 1)
-	p.callsOut -= len(b.Out)
-	if err != nil && p.MustAbort() {
+	p.callsOut -= len(b.out)
+	if err != nil && p.mustAbort() {
 		err = errLate // and not that the driver has closed the connection
 	}
 	late := p.wasLate(b, now)
@@ -52,11 +52,11 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 		p.readCleanup(b, now)
 	}
 	if b.purges {
-		n.readPurge(&b.Replies[b.outAt+len(b.Out)], now)
+		n.readPurge(&b.Replies[b.outAt+len(b.out)], now)
 	}
 	st := p.readChecks(b, now)
 	var again []*Call
-	for i, c := range b.Out {
+	for i, c := range b.out {
 		r := &b.Replies[b.outAt+i]
 		if c.abandoned {
 			p.read(b, c, r, &st, err, now)
@@ -104,7 +104,7 @@ func (p *Pipeline) recordRoundTrip(b *Batch, heldUp bool, now clock.Moment) {
 // readChecks processes the replies to the closing check and the Seal call of b, and returns whether b's answers count.
 func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 	p.n.seal.asked = b.sentAt.Mono
-	//mutant:ResumedUnchecked if slices.ContainsFunc(b.Out, func(c *Call) bool { return c.resumed }) { return eligibility{ok: true} }
+	//mutant:ResumedUnchecked if slices.ContainsFunc(b.out, func(c *Call) bool { return c.resumed }) { return eligibility{ok: true} }
 	switch {
 	case p.unfit != nil: //mutant:UnfitVotes false
 		st = eligibility{vote: failVote(p.unfit), err: p.unfit}
@@ -130,7 +130,7 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 
 // prepareRerun prepares call i of b for another run if its reply settles nothing, and reports whether it did.
 func (p *Pipeline) prepareRerun(b *Batch, i int, needsHello bool, err error) bool {
-	c := b.Out[i]
+	c := b.out[i]
 	switch {
 	case p.mayResume(b, i):
 		c.resumed = true
@@ -148,11 +148,11 @@ func (p *Pipeline) prepareRerun(b *Batch, i int, needsHello bool, err error) boo
 // The call goes into a new batch, with its own closing check. It never runs after the call that undoes it: a
 // token ends before its release is sent, which isNeedless checks, and isOvertaken covers the remaining cases.
 func (p *Pipeline) mayResume(b *Batch, i int) bool {
-	c, r := b.Out[i], &b.Replies[b.outAt+i]
+	c, r := b.out[i], &b.Replies[b.outAt+i]
 	if !r.NoScript && !r.BundleDenied {
 		return false
 	}
-	overtaken := p.isOvertaken(c, b.Out[i+1:]) //mutant:ResumedLate false
+	overtaken := p.isOvertaken(c, b.out[i+1:]) //mutant:ResumedLate false
 	return !overtaken
 }
 
@@ -160,12 +160,12 @@ func (p *Pipeline) mayResume(b *Batch, i int) bool {
 // answer would count should the check show that no data was lost. These calls are safe to run twice, as they do after a
 // broken connection. An extend that had to set the key again is not repeated, because a second run would hide that.
 func (p *Pipeline) mayAskAgain(b *Batch, i int) bool {
-	c, code := b.Out[i], b.Replies[b.outAt+i].Code
+	c, code := b.out[i], b.Replies[b.outAt+i].Code
 	failed := code == backend.None || code == backend.Error
 	if failed || code == backend.Readded || !c.needsClosingCheck() {
 		return false
 	}
-	return !c.retried && !c.hasEndedToken() && !p.isOvertaken(c, b.Out[i+1:])
+	return !c.retried && !c.hasEndedToken() && !p.isOvertaken(c, b.out[i+1:])
 }
 
 // isOvertaken reports whether a call that undoes c was sent after it, in the rest of its batch or in a later batch.
@@ -181,7 +181,7 @@ func (p *Pipeline) isOvertaken(c *Call, rest []*Call) bool {
 	default:
 		return false
 	}
-	return slices.ContainsFunc(rest, undoes) || slices.ContainsFunc(p.out, func(b *Batch) bool { return slices.ContainsFunc(b.Out, undoes) })
+	return slices.ContainsFunc(rest, undoes) || slices.ContainsFunc(p.out, func(b *Batch) bool { return slices.ContainsFunc(b.out, undoes) })
 }
 
 // changesQueueEntry reports whether a call writes or removes an entry of a lock's queue.
@@ -311,7 +311,7 @@ func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 	case !st.quarantined: //mutant:ExtendBound true
 		a.Err = st.err // of the nodes that do not vote, only those in quarantine may count for an extend
 		a.Code = backend.Error
-	case p.n.mayHaveReplaced() && !stopped && !p.n.Predecessors.AllRetired():
+	case p.n.mayHaveReplaced() && !stopped && !p.n.predecessors.AllRetired():
 		p.n.awaitOldMaster(a, now.Instant)
 	}
 	return false

@@ -21,7 +21,7 @@ func TestResumedCallsAreAheadOfNewerOnes(t *testing.T) {
 	require.Empty(t, r.reply(0))
 	require.Empty(t, r.reply(0))
 	b := r.sends(backend.Acquire, backend.Acquire, backend.Acquire, backend.Check)
-	require.Equal(t, calls, b.Out)
+	require.Equal(t, calls, b.out)
 	for i, want := range []bool{true, true, false} {
 		require.Equal(t, want, b.Calls[i].Resumed)
 	}
@@ -82,7 +82,7 @@ func TestACallIsNotResumedBehindItsUndoing(t *testing.T) {
 			r.sendEach(do, other)
 			r.submit(undo)
 			require.Empty(t, r.reply(0))
-			require.Equal(t, []*Call{do, undo}, r.sends().Out)
+			require.Equal(t, []*Call{do, undo}, r.sends().out)
 		})
 	}
 }

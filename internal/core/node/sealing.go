@@ -87,7 +87,7 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 			n.seal.text, n.seal.replid, n.seal.term = r.Seal, got.Replid, r.Term
 			n.seal.seen, n.seal.after, n.seal.passed = now.Instant, n.seal.read, false
 			// Only our own seal may be rewritten: a change record is bound to the exact text of a closed or retired seal.
-			n.seal.hasTime = got.At != 0 && got.Spec == n.Spec()
+			n.seal.hasTime = got.At != 0 && got.Spec == n.spec()
 		}
 		return
 	}
@@ -107,7 +107,7 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 // seal's timestamp bounds it too, so that a node whose clock was set back does not prolong other nodes' quarantines.
 func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 	got, ok := seal.Parse(r.Seal)
-	if !ok || r.QuarantineTTL <= 0 || got.Spec != n.Spec() {
+	if !ok || r.QuarantineTTL <= 0 || got.Spec != n.spec() {
 		return
 	}
 	n.sealing.wantTime = got.At-n.Deployment.sealTime(now) > r.QuarantineTTL
@@ -152,7 +152,7 @@ func (n *State) nextSealCallAt() (time.Duration, bool) {
 
 // acceptsSeal reports whether the node is connected, and its last Seal call has not failed.
 func (p *Pipeline) acceptsSeal() bool {
-	return p.n.sealing.err == nil && p.Serves()
+	return p.n.sealing.err == nil && p.serves()
 }
 
 // wantsSeal reports whether the node needs a Seal call now.
@@ -175,7 +175,7 @@ func (n *State) wantsSeal(now clock.Moment) bool {
 
 // beginSeal returns the Seal call that the node needs, and marks it as in flight.
 func (n *State) beginSeal(now clock.Moment) backend.Call {
-	c := n.SealCall(backend.Seal)
+	c := n.sealCall(backend.Seal)
 	n.sealing.out = true
 	switch {
 	case n.Deployment.Mode == seal.Test:
@@ -202,7 +202,7 @@ func (n *State) writeNewSeal(c backend.Call, now clock.Moment) backend.Call {
 	if n.isSparedWhole(*cause) {
 		at, length = 0, 0 // so older clients do not wait either
 	}
-	c.Expect, c.Value = n.newSeal.expect, n.FormatSeal(n.Spec(), at, n.newSeal.replid)
+	c.Expect, c.Value = n.newSeal.expect, n.formatSeal(n.spec(), at, n.newSeal.replid)
 	if n.Deployment.HasQuarantine() {
 		c.TTL = clock.CeilMillis(length)
 	}
@@ -229,13 +229,13 @@ func (n *State) rewriteSeal(c backend.Call, now clock.Moment) backend.Call {
 	c.Expect, c.Value = n.seal.text, n.seal.text
 	switch {
 	case n.isSealTimeObsolete(now), got.At == 0:
-		c.Value = n.FormatSeal(got.Spec, 0, got.Replid)
+		c.Value = n.formatSeal(got.Spec, 0, got.Replid)
 	case n.sealing.wantTime:
 		at := n.Deployment.sealTime(now)
 		if left := n.quarantine.left(now.Instant); left > 0 {
 			at += left - n.sealQuarantine() // so that the seal's age reaches a quarantine when the key expires
 		}
-		c.Value = n.FormatSeal(got.Spec, at, got.Replid)
+		c.Value = n.formatSeal(got.Spec, at, got.Replid)
 	}
 	c.Term = n.termText(n.rewrittenEpoch(n.seal.term, n.seal.text), c.Value, now.Instant)
 	c.Origin = n.originText(n.originOf(n.seal.text), c.Value)

@@ -53,7 +53,7 @@ func TestTheReasonSurvivesASealThatIsSentWithARequest(t *testing.T) {
 	check := backend.Reply{Code: backend.OK, Master: true, Replid: "id", Seal: written, Quarantined: true}
 	require.ErrorContains(t, n.readClosingCheck(&check, now).err, whyNoSeal)
 	n.readSealReply(&backend.Reply{Code: backend.OK, Replid: "id", Seal: written, QuarantineTTL: n.Quarantine()}, now)
-	require.ErrorContains(t, n.QuarantineAnswer(now).Err, whyNoSeal)
+	require.ErrorContains(t, n.quarantineAnswer(now).Err, whyNoSeal)
 	require.False(t, d.WasInUse(), "the client's own seal shows no earlier use")
 
 	check.Seal = d.Spec(0).Text(now.Wall-time.Second, "id")

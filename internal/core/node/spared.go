@@ -90,7 +90,7 @@ func (n *State) hasNeverVoted(got seal.Seal, r *backend.Reply, now clock.Moment)
 	p, copied := n.process, n.originOf(r.Seal)
 	isHeir := p.promoted && copied.replid != "" && p.former == copied.replid
 	t, hasTerm := parseTerm(r.Term, r.Seal)
-	isOfOldMaster := hasTerm && t.epoch < n.term.epoch && got.Spec == n.Spec() && n.isQuarantineOver(got, r, now)
+	isOfOldMaster := hasTerm && t.epoch < n.term.epoch && got.Spec == n.spec() && n.isQuarantineOver(got, r, now)
 	hasEvicted := r.Evicted != 0 || bareID(r.Replid) != r.Replid
 	return isHeir && isOfOldMaster && !hasEvicted
 }

@@ -22,16 +22,15 @@ const (
 
 // Config is the immutable configuration of a node.
 type Config struct {
-	Kind            Kind
-	Index           int // index of the node's vote
-	SealIndex       int // index in the Deployment; equal to Index, except that each bucket of a Cluster has its own
-	Votes           int // number of votes of the Cluster that this bucket belongs to; 0 for other kinds
-	Name            string
-	DB              int
-	Deployment      *Deployment
-	Timeout         time.Duration // the Locker's node timeout, after which a request is late
-	Lag             time.Duration // how long a replaced master of this vote may continue to grant locks
-	ConfirmationTTL time.Duration // the constant ConfirmationTTL, except in simulations
+	Kind       Kind
+	Index      int // index of the node's vote
+	SealIndex  int // index in the Deployment; equal to Index, except that each bucket of a Cluster has its own
+	Votes      int // number of votes of the Cluster that this bucket belongs to; 0 for other kinds
+	Name       string
+	DB         int
+	Deployment *Deployment
+	Timeout    time.Duration // the Locker's node timeout, after which a request is late
+	Lag        time.Duration // how long a replaced master of this vote may continue to grant locks
 }
 
 // IsGroup reports whether the node is a master outside a Cluster that may be replaced by one of its replicas.
@@ -72,7 +71,7 @@ type State struct {
 	confirmedAt  clock.Instant // when the last successful confirmation of the master was requested
 	naming       naming        // for a Sentinel group
 	address      address       // for a Plain node
-	Predecessors Predecessors  // the masters that the current one has replaced
+	predecessors Predecessors  // the masters that the current one has replaced
 	term         term          // the epoch under which the server is the master
 }
 
@@ -90,15 +89,15 @@ func NewMachine(c Config) *Machine {
 	return m
 }
 
-// Spec returns the settings that the node's seal should have.
-func (n *State) Spec() seal.Spec {
+// spec returns the settings that the node's seal should have.
+func (n *State) spec() seal.Spec {
 	s := n.Deployment.Spec(n.DB)
 	s.Votes = n.Votes
 	return s
 }
 
-// SealCall returns a call of op with the keys of the node's seal, quarantine, term and origin filled in.
-func (n *State) SealCall(op backend.Op) backend.Call {
+// sealCall returns a call of op with the keys of the node's seal, quarantine, term and origin filled in.
+func (n *State) sealCall(op backend.Op) backend.Call {
 	d := n.Deployment
 	return backend.Call{
 		Op:       op,
@@ -106,12 +105,12 @@ func (n *State) SealCall(op backend.Op) backend.Call {
 	}
 }
 
-// RunID returns the run_id of the server that the node was last connected to.
-func (n *State) RunID() string { return n.server.facts.RunID }
+// runID returns the run_id of the server that the node was last connected to.
+func (n *State) runID() string { return n.server.facts.RunID }
 
-// ClockAhead returns the node's TIME minus our monotonic clock in µs, or 0 if that is unknown. It may be called without
+// clockAhead returns the node's TIME minus our monotonic clock in µs, or 0 if that is unknown. It may be called without
 // the Voter's mutex.
-func (n *State) ClockAhead() int64 { return n.clock.ahead.Load() }
+func (n *State) clockAhead() int64 { return n.clock.ahead.Load() }
 
 // termKey returns the key of the term, or "" for a server that does not fail over.
 func (n *State) termKey() string {

@@ -19,13 +19,13 @@ func (v *Voter) Config() Config { return v.state.Config }
 func (v *Voter) Dialer() backend.Dialer { return v.dialer }
 
 // Spec returns the settings that the node's seal should have.
-func (v *Voter) Spec() seal.Spec { return v.state.Spec() }
+func (v *Voter) Spec() seal.Spec { return v.state.spec() }
 
-// SealCall is [State.SealCall].
-func (v *Voter) SealCall(op backend.Op) backend.Call { return v.state.SealCall(op) }
+// SealCall is State.sealCall.
+func (v *Voter) SealCall(op backend.Op) backend.Call { return v.state.sealCall(op) }
 
-// ClockAhead is [State.ClockAhead].
-func (v *Voter) ClockAhead() int64 { return v.state.ClockAhead() }
+// ClockAhead is State.clockAhead.
+func (v *Voter) ClockAhead() int64 { return v.state.clockAhead() }
 
 // ForKey returns the voter that is responsible for key: its bucket on a Cluster, and v itself otherwise.
 func (v *Voter) ForKey(key string) *Voter {
@@ -73,8 +73,8 @@ func (v *Voter) Quarantine() time.Duration {
 	return guarded(v, func(n *Machine, _ clock.Moment) time.Duration { return n.Quarantine() })
 }
 
-// QuarantineAnswer is [State.QuarantineAnswer].
-func (v *Voter) QuarantineAnswer() *Answer { return guarded(v, (*Machine).QuarantineAnswer) }
+// QuarantineAnswer is State.quarantineAnswer.
+func (v *Voter) QuarantineAnswer() *Answer { return guarded(v, (*Machine).quarantineAnswer) }
 
 // Quarantined reports whether the node is known to be in quarantine.
 func (v *Voter) Quarantined() bool { return v.QuarantineAnswer() != nil }
@@ -84,8 +84,8 @@ func (v *Voter) WasSent(t *Token) bool {
 	return guarded(v.ForKey(t.RoutingKey), func(n *Machine, _ clock.Moment) bool { return t.Sent[n.Index] })
 }
 
-// IsUnconfirmed is [State.IsUnconfirmed].
-func (v *Voter) IsUnconfirmed() bool { return guarded(v, (*Machine).IsUnconfirmed) }
+// IsUnconfirmed is State.isUnconfirmed.
+func (v *Voter) IsUnconfirmed() bool { return guarded(v, (*Machine).isUnconfirmed) }
 
 // IsDown reports whether calls to the node fail at once.
 func (v *Voter) IsDown() bool {
@@ -108,9 +108,9 @@ func (v *Voter) WhySilent() error {
 	return diag.ErrSilent
 }
 
-// RunID is [State.RunID].
+// RunID is State.runID.
 func (v *Voter) RunID() string {
-	return guarded(v, func(n *Machine, _ clock.Moment) string { return n.RunID() })
+	return guarded(v, func(n *Machine, _ clock.Moment) string { return n.runID() })
 }
 
 // IsConnecting reports whether the node is establishing a connection, and has not reported its seal on it yet. It is
@@ -187,9 +187,9 @@ func (v *Voter) UnprovenFor(r *backend.Reply) time.Duration {
 	})
 }
 
-// FormatSeal is [State.FormatSeal], for a seal that is written outside the pipeline, as by Init.
+// FormatSeal is State.formatSeal, for a seal that is written outside the pipeline, as by Init.
 func (v *Voter) FormatSeal(s seal.Spec, at time.Duration, replid string) string {
-	return guarded(v, func(n *Machine, _ clock.Moment) string { return n.FormatSeal(s, at, replid) })
+	return guarded(v, func(n *Machine, _ clock.Moment) string { return n.formatSeal(s, at, replid) })
 }
 
 // RecordSeal records the reply to a Seal call that did not come from the pipeline, such as one from Init.
@@ -208,15 +208,15 @@ func (v *Voter) Start() {
 	v.change(func(p *Pipeline) { p.mustDial = p.mustDial || !v.started })
 }
 
-// Drop is [Pipeline.Drop].
-func (v *Voter) Drop() { v.change((*Pipeline).Drop) }
+// Drop is Pipeline.drop.
+func (v *Voter) Drop() { v.change((*Pipeline).drop) }
 
-// ConfirmMaster is [Pipeline.ConfirmMaster].
+// ConfirmMaster is Pipeline.confirmMaster.
 func (v *Voter) ConfirmMaster(m MasterInfo, moved bool, asked clock.Moment) {
 	v.change(func(p *Pipeline) {
-		p.ConfirmMaster(m, moved, asked, clock.Quick(v.clock))
+		p.confirmMaster(m, moved, asked, clock.Quick(v.clock))
 		if moved {
-			p.Drop()
+			p.drop()
 			p.n.reports.add(Event{Moved: true})
 		}
 	})
@@ -227,9 +227,9 @@ func (v *Voter) ConfirmMaster(m MasterInfo, moved bool, asked clock.Moment) {
 func (v *Voter) RecordReplaced(old OldMaster, newMaster string) {
 	v.change(func(p *Pipeline) {
 		if old.ID == "" {
-			old.ID = p.n.RunID()
+			old.ID = p.n.runID()
 		}
-		p.n.Predecessors.Add(old, newMaster)
+		p.n.predecessors.Add(old, newMaster)
 	})
 	v.askOldMasters()
 }

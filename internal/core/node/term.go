@@ -142,9 +142,9 @@ func (n *State) rewrittenEpoch(term, seal string) int64 {
 	return n.term.epoch
 }
 
-// FormatSeal returns the text of a seal for this node. If a term is stored with it, the timestamp gets a leading plus,
+// formatSeal returns the text of a seal for this node. If a term is stored with it, the timestamp gets a leading plus,
 // which clients before version 2 of the format read as the sign of the number.
-func (n *State) FormatSeal(s seal.Spec, at time.Duration, replid string) string {
+func (n *State) formatSeal(s seal.Spec, at time.Duration, replid string) string {
 	replid = strings.TrimSuffix(replid, noLedger) // the seal comes with a new ledger
 	if !n.term.known {
 		return s.Text(at, replid)
@@ -154,8 +154,8 @@ func (n *State) FormatSeal(s seal.Spec, at time.Duration, replid string) string 
 	return strings.Join(f, "|")
 }
 
-// AddTermAndOrigin adds this node's term and origin to a call that was built without reference to a node.
-func (n *State) AddTermAndOrigin(c *backend.Call, now clock.Instant) {
+// addTermAndOrigin adds this node's term and origin to a call that was built without reference to a node.
+func (n *State) addTermAndOrigin(c *backend.Call, now clock.Instant) {
 	if c.SealKey == "" {
 		return
 	}

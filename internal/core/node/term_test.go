@@ -28,10 +28,10 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
 			d.EnableSealing()
-			n := NewMachine(Config{Kind: c.kind, Name: "a", Deployment: d, Timeout: time.Second, Lag: DeposedFor, ConfirmationTTL: ConfirmationTTL})
+			n := NewMachine(Config{Kind: c.kind, Name: "a", Deployment: d, Timeout: time.Second, Lag: DeposedFor})
 			now := clock.Moment{Instant: clock.Instant{Mono: time.Hour, Boot: time.Hour, Wall: time.Hour}}
-			n.Pipeline.ConfirmOwner(c.own, false, now, now)
-			text := n.FormatSeal(n.Spec(), time.Second, "id")
+			n.Pipeline.confirmOwner(c.own, false, now, now)
+			text := n.formatSeal(n.spec(), time.Second, "id")
 			stands := &backend.Reply{Seal: text, Term: TermFormat + "|7|0|" + text}
 			n.seal.text, n.seal.term, n.seal.hasTime = stands.Seal, stands.Term, true
 
@@ -52,7 +52,7 @@ func TestSentinelsWordEnds(t *testing.T) {
 		r := newRig(t, Sentinel, near)
 		r.vouch()
 		r.now += after
-		require.Equal(t, over, r.n.IsUnconfirmed(r.at()), after)
+		require.Equal(t, over, r.n.isUnconfirmed(r.at()), after)
 		s := r.n.readClosingCheck(&backend.Reply{Code: backend.OK, Master: true, Replid: "r"}, r.at())
 		require.Equal(t, over, errors.Is(s.err, errUnconfirmedBySentinels), after)
 		require.Equal(t, over, s.drop, after)
@@ -74,8 +74,8 @@ func TestAnOldMasterWantsTheOthersAsked(t *testing.T) {
 	other := NewMachine(Config{Index: 1, SealIndex: 1, Name: "b", Deployment: w, Timeout: time.Second})
 	other.observeSeal(seal.Ours, false, false)
 	n.Lag, n.seal.asked = DeposedFor, time.Minute
-	n.Pipeline.ConfirmOwner(3, false, clock.Moment{}, clock.Moment{})
-	text := n.FormatSeal(n.Spec(), 0, "replid")
+	n.Pipeline.confirmOwner(3, false, clock.Moment{}, clock.Moment{})
+	text := n.formatSeal(n.spec(), 0, "replid")
 	r := backend.Reply{Code: backend.OK, Master: true, Replid: "replid", Seal: text, Term: TermFormat + "|2|0|" + text}
 	require.True(t, n.readClosingCheck(&r, clock.Moment{}).quarantined)
 	require.True(t, w.shouldObserve(1), "nobody would ask the other one")

@@ -157,7 +157,7 @@ func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, driv
 // canDriveInline reports whether the connection is idle and quick enough for a caller to drive. v.mu must be held.
 func (v *Voter) canDriveInline() bool {
 	p := &v.state.Pipeline
-	if !p.Serves() || v.busy || v.receiving {
+	if !p.serves() || v.busy || v.receiving {
 		return false
 	}
 	return !p.slow && p.isNear() && canAwait(v.conn)
@@ -296,7 +296,7 @@ func (v *Voter) nextTask(inline, stepped bool) (t task) {
 		staysAlone := p.isNear() || t.Batch.isGreeting
 		t.reads = !v.receiving && staysAlone
 		v.sent++
-		v.busy = len(t.Batch.Out) > 1
+		v.busy = len(t.Batch.out) > 1
 		t.yields = v.busy
 	case WantHangUp:
 		v.conn = nil
@@ -313,7 +313,7 @@ func (v *Voter) nextTask(inline, stepped bool) (t task) {
 			break
 		}
 		v.driven, t.idle, t.wake = false, true, clock.Longest
-		if at, ok := p.WakeAt(); ok {
+		if at, ok := p.wakeAt(); ok {
 			t.wake = at - now.Mono
 		}
 	case WantDial:
@@ -438,7 +438,7 @@ func (v *Voter) reportEvents() (reported bool) {
 	for _, event := range events {
 		switch {
 		case closing:
-		case event.AskOldMaster:
+		case event.asksOldMaster:
 			v.askOldMasters()
 		default:
 			v.watcher.OnEvent(v, event)
@@ -459,7 +459,7 @@ func (v *Voter) notifyNeedsSeal() {
 // confirm performs a WantConfirm.
 func (v *Voter) confirm() {
 	err := v.follower.Confirm(v.withOvertime(v.ctx, (*Pipeline).markConfirmationLate), v.state.Timeout)
-	v.update(func(p *Pipeline, now clock.Moment) []Result { return p.Confirmed(err, now) })
+	v.update(func(p *Pipeline, now clock.Moment) []Result { return p.confirmed(err, now) })
 	v.Notify()
 }
 
@@ -469,7 +469,7 @@ func (v *Voter) askPeers(q Question) {
 	if v.follower != nil {
 		peers = v.follower.Peers(v.ctx, q, v.state.Timeout)
 	}
-	v.change(func(p *Pipeline) { p.Inquired(q, peers, clock.Quick(v.clock)) })
+	v.change(func(p *Pipeline) { p.inquired(q, peers, clock.Quick(v.clock)) })
 }
 
 // askOldMasters asks the replaced masters whether they have stepped down, at most once a second.
@@ -479,12 +479,12 @@ func (v *Voter) askOldMasters() {
 	if v.follower == nil || v.state.Pipeline.closing {
 		return
 	}
-	for _, old := range v.state.Predecessors.BeginQueries(clock.Quick(v.clock).Instant) {
+	for _, old := range v.state.predecessors.BeginQueries(clock.Quick(v.clock).Instant) {
 		v.wg.Go(func() {
 			retired := v.follower.Retired(hedge.Patient(v.ctx), old, v.state.Timeout)
 			v.mu.Lock()
 			defer v.mu.Unlock()
-			v.state.Predecessors.EndQuery(old, retired)
+			v.state.predecessors.EndQuery(old, retired)
 		})
 	}
 }

@@ -71,7 +71,6 @@ func New(nodes []Site, set Settings, onEvent func(*node.Voter, node.Event)) *Set
 	s.following, s.unfollow = context.WithCancel(context.Background())
 	for i, n := range nodes {
 		c := node.Config{Index: i, SealIndex: len(s.SealSites), Name: n.Dialer.Node(), DB: n.Dialer.DB(), Deployment: s.Deployment, Timeout: set.Timeout}
-		c.ConfirmationTTL = node.ConfirmationTTL
 		if lagging, ok := n.Dialer.(backend.Lagging); ok {
 			c.Lag = lagging.Lag()
 		}

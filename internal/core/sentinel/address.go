@@ -66,7 +66,7 @@ func (a *Address) Retired(ctx context.Context, old node.OldMaster, timeout time.
 	if !ok || hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:]) != nil {
 		return false
 	}
-	return IsRetiredMaster(&r[0], old, "")
+	return isRetiredMaster(&r[0], old, "")
 }
 
 // Peers queries no server. An inquiry needs terms, so a plain node only rereads the seal for what other clients have found.

@@ -33,7 +33,7 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 	defer queries.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	view := NewView(r.name, r.size)
+	view := newMergedView(r.name, r.size)
 	poll := hedge.NewPoll(ctx, &queries, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) {
 		return w.askMember(ctx, r, addr)
 	})
@@ -51,7 +51,7 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 	return c, ctx.Err()
 }
 
-func (v *View) census() Census {
+func (v *mergedView) census() Census {
 	c := Census{Name: v.name, Size: v.size(), Masters: v.reportedMasters()}
 	for _, s := range v.reports {
 		if !s.Known {

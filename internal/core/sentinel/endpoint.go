@@ -66,7 +66,7 @@ func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) 
 	if err != nil {
 		return report, err
 	}
-	report, err = ReadIdentity(s.reply)
+	report, err = readIdentity(s.reply)
 	if err = cmp.Or(err, e.observeSilence(s.reply)); err != nil {
 		s.conn.Close()
 		return Report{}, err
@@ -173,9 +173,9 @@ func (e *endpoint) identify(ctx context.Context, timeout time.Duration) (backend
 // that.
 func serverID(r *backend.Reply) string { return node.DestinationOf(r).ID }
 
-// ReadIdentity converts a server's reply to Identify into the report that a sentinel would give. It returns an error if
+// readIdentity converts a server's reply to Identify into the report that a sentinel would give. It returns an error if
 // the server is a replica, or has a silent replica that may have been promoted.
-func ReadIdentity(r *backend.Reply) (report Report, err error) {
+func readIdentity(r *backend.Reply) (report Report, err error) {
 	switch {
 	case r.Code != backend.OK || r.Facts == nil:
 		return report, diag.Explain(r.Err)

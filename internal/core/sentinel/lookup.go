@@ -29,7 +29,7 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 		return majority{}, err
 	}
 	asked, began := clock.Quick(w.clock), time.Now()
-	view := NewView(r.name, r.size)
+	view := newMergedView(r.name, r.size)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	needed, giveUp := context.WithCancel(w.ctx)
@@ -48,7 +48,7 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 }
 
 // awaitMajority adds the answers of poll to view, until a majority reports the same master or none can.
-func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *View, seeds []string) (node.MasterInfo, error) {
+func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *mergedView, seeds []string) (node.MasterInfo, error) {
 	var grace <-chan time.Time
 	for {
 		a, answered := poll.Next(grace)
@@ -110,7 +110,7 @@ func (w *Watch) askSem(addr string) chan struct{} {
 
 // handleNoMaster returns the error for a lookup that is over or late, and has found no master. A failover client's
 // sentinels may have been replaced, so the Watch listens for them again.
-func (w *Watch) handleNoMaster(view *View, isOver bool) error {
+func (w *Watch) handleNoMaster(view *mergedView, isOver bool) error {
 	if w.search != nil {
 		w.hearAgain()
 		return w.clientError(view, isOver)

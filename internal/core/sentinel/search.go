@@ -114,7 +114,7 @@ func (w *Watch) hearAgain() <-chan struct{} {
 }
 
 // keepRoster records the sentinels that a majority has listed in view, which replace those of r over time.
-func (w *Watch) keepRoster(r roster, view *View) {
+func (w *Watch) keepRoster(r roster, view *mergedView) {
 	if len(view.discovered) >= r.size { // there are fewer just after SENTINEL RESET
 		r.addrs, r.ids = view.discovered, view.ids
 	}
@@ -165,7 +165,7 @@ func newSearch(ctx context.Context, wire Wire) *search {
 
 // clientError returns the error of a failover client's lookup that has no majority in view. Sentinels that have never
 // named a master were heard a moment ago, so if none answers, they are not down but out of reach.
-func (w *Watch) clientError(view *View, isOver bool) error {
+func (w *Watch) clientError(view *mergedView, isOver bool) error {
 	err := view.NoMajorityError()
 	isRefused, isNew := errors.Is(err, diag.ErrConfig), w.group.client.confirmed.Load() == nil
 	what, _ := diag.Causes(view.failed)

@@ -25,7 +25,7 @@ type silence struct {
 }
 
 // observe records a server's reply to Identify. It returns an error if the server must not vote because it has dropped
-// a silent replica. ReadIdentity handles silent replicas that are still listed.
+// a silent replica. readIdentity handles silent replicas that are still listed.
 func (t silenceTracker) observe(r *backend.Reply, now time.Time) error {
 	maps.DeleteFunc(t, func(_ string, s silence) bool { return !now.Before(s.until) })
 	id := serverID(r)

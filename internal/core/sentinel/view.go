@@ -36,9 +36,9 @@ func (r Report) showsFailoverFrom(m node.MasterInfo) bool {
 	return r.Known && (r.Replaces == m.Addr || knowsLater)
 }
 
-// View collects the sentinels' replies during one lookup, and finds the master that a majority reports. It does no I/O
+// mergedView collects the sentinels' replies during one lookup, and finds the master that a majority reports. It does no I/O
 // and reads no clock.
-type View struct {
+type mergedView struct {
 	name     string
 	numSeeds int // number of configured sentinel addresses
 
@@ -50,13 +50,13 @@ type View struct {
 	configErrs [2]int // configuration errors: [1] refusals of discovered sentinels, [0] all others
 }
 
-// NewView returns an empty View of the named group, which has numSeeds configured sentinels.
-func NewView(name string, numSeeds int) *View {
-	return &View{name: name, numSeeds: numSeeds, ids: make(map[string]bool), reports: make(map[string]Report)}
+// newMergedView returns an empty view of the named group, which has numSeeds configured sentinels.
+func newMergedView(name string, numSeeds int) *mergedView {
+	return &mergedView{name: name, numSeeds: numSeeds, ids: make(map[string]bool), reports: make(map[string]Report)}
 }
 
 // Learn records the report of the sentinel at addr. A sentinel that is reached under two addresses counts once.
-func (v *View) Learn(addr string, s Report) {
+func (v *mergedView) Learn(addr string, s Report) {
 	if s.ID == "" {
 		s.ID = addr
 	}
@@ -77,7 +77,7 @@ func (v *View) Learn(addr string, s Report) {
 }
 
 // addAnswer records a sentinel's report or error. isSeed says that the user configured its address.
-func (v *View) addAnswer(a hedge.Answer[Report], isSeed bool) {
+func (v *mergedView) addAnswer(a hedge.Answer[Report], isSeed bool) {
 	v.failed = slices.DeleteFunc(v.failed, func(late diag.Server) bool { return late.Addr == a.Addr })
 	if a.Err != nil {
 		v.addFailure(a.Addr, a.Err, isSeed)
@@ -88,7 +88,7 @@ func (v *View) addAnswer(a hedge.Answer[Report], isSeed bool) {
 
 // addFailure records that a sentinel did not reply, or refused. Discovered sentinels are counted separately, because
 // each may be a seed under another address.
-func (v *View) addFailure(addr string, err error, isSeed bool) {
+func (v *mergedView) addFailure(addr string, err error, isSeed bool) {
 	if _, ok := errtype.As[*diag.Config](err); ok {
 		if isSeed {
 			v.configErrs[0]++
@@ -105,14 +105,14 @@ func (v *View) addFailure(addr string, err error, isSeed bool) {
 
 // size returns the number of sentinels in the group, configured or discovered. A seed that has not replied is assumed
 // to be one of the discovered sentinels.
-func (v *View) size() int { return max(v.numSeeds, len(v.ids)) }
+func (v *mergedView) size() int { return max(v.numSeeds, len(v.ids)) }
 
 // isStray reports whether s is of a sentinel that may have started apart from its group, with a master of its own: it
 // knows too few others, and fewer sentinels than its quorum name its master. Such a report does not count.
 //
 // No group size is derived from the quorum q. With a size of q, two strays of five would be a majority, and with 2q-1,
 // three sentinels with a quorum of 3 could not spare one.
-func (v *View) isStray(s Report) bool {
+func (v *mergedView) isStray(s Report) bool {
 	agree := 0
 	for _, other := range v.reports {
 		if other.Master == s.Master {
@@ -125,7 +125,7 @@ func (v *View) isStray(s Report) bool {
 // Master returns the master that a majority of the sentinels reports, and whether there is one. A failover needs a
 // majority too, so at least one of these sentinels knows of the latest. Epoch is the highest that any of them reports,
 // and Age is how long a majority of the group has known this master.
-func (v *View) Master() (node.MasterInfo, bool) {
+func (v *mergedView) Master() (node.MasterInfo, bool) {
 	count := make(map[string]int)
 	best := node.MasterInfo{}
 	for _, s := range v.reports {
@@ -152,7 +152,7 @@ func (v *View) Master() (node.MasterInfo, bool) {
 
 // NoMajorityError returns an error that says why no master has a majority, and what to do. It is a configuration error
 // if no majority is possible without the sentinels that refused.
-func (v *View) NoMajorityError() error {
+func (v *mergedView) NoMajorityError() error {
 	size := v.size()
 	need := size/2 + 1
 	refused := v.configErrs[0]
@@ -188,7 +188,7 @@ func (v *View) NoMajorityError() error {
 }
 
 // onlyStrays returns one of the reports, and whether there are some and all are of strays.
-func (v *View) onlyStrays() (one Report, ok bool) {
+func (v *mergedView) onlyStrays() (one Report, ok bool) {
 	for _, s := range v.reports {
 		if !v.isStray(s) {
 			return Report{}, false
@@ -201,7 +201,7 @@ func (v *View) onlyStrays() (one Report, ok bool) {
 }
 
 // reportedMasters returns the distinct master addresses in the reports, sorted.
-func (v *View) reportedMasters() (names []string) {
+func (v *mergedView) reportedMasters() (names []string) {
 	for _, s := range v.reports {
 		if s.Known && !slices.Contains(names, s.Master) {
 			names = append(names, s.Master)
@@ -211,8 +211,8 @@ func (v *View) reportedMasters() (names []string) {
 	return names
 }
 
-// Follower tracks which master a voter follows. It does no I/O and reads no clock.
-type Follower struct {
+// followedMaster tracks which master a voter follows. It does no I/O and reads no clock.
+type followedMaster struct {
 	Name string          // the group's name
 	Now  node.MasterInfo // the master that a majority last reported
 }
@@ -220,7 +220,7 @@ type Follower struct {
 // Learn records the master that a majority has reported. moved reports whether it replaces another master, whose
 // connections must then be dropped. Learn accepts a lower config epoch, which means that the sentinels were recreated,
 // or restored from before a failover. The master's term then decides whether it may vote (node/term.go).
-func (f *Follower) Learn(m node.MasterInfo) (moved bool) {
+func (f *followedMaster) Learn(m node.MasterInfo) (moved bool) {
 	was := f.Now.Addr
 	f.Now = m
 	return was != "" && was != m.Addr //mutant:KeptPipelines false

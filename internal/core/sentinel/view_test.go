@@ -14,7 +14,7 @@ func TestSentinelViewNeedsAMajorityOfTheConfigured(t *testing.T) {
 	say := func(id, master string, epoch int64, others ...string) Report {
 		return Report{ID: id, Known: true, Master: master, Epoch: epoch, peerIDs: others}
 	}
-	v := NewView("g", 1)
+	v := newMergedView("g", 1)
 	v.Learn("h1:1", say("a", "m:1", 1, "b", "c"))
 	_, ok := v.Master()
 	require.False(t, ok, "one of three, although one alone was given")
@@ -26,7 +26,7 @@ func TestSentinelViewNeedsAMajorityOfTheConfigured(t *testing.T) {
 	require.True(t, ok)
 	require.Equal(t, node.MasterInfo{Addr: "m:1", Epoch: 3}, m, "the highest epoch of those who agree")
 
-	v = NewView("g", 3)
+	v = newMergedView("g", 3)
 	v.Learn("h1:1", say("a", "m:1", 1))
 	v.Learn("h2:1", say("b", "m:2", 2))
 	require.ErrorContains(t, v.NoMajorityError(), "different masters")
@@ -52,7 +52,7 @@ func TestStraySentinelsAreNoMajority(t *testing.T) {
 		"a quorum of all, with one down": {1, []Report{say("a", 3, "b", "c"), say("b", 3, "a", "c")}, true},
 		"one with a wrong quorum":        {3, []Report{say("a", 9, "b", "c"), say("b", 2, "a", "c"), say("c", 2, "a", "b")}, true},
 	} {
-		v := NewView("g", c.listed)
+		v := newMergedView("g", c.listed)
 		for _, r := range c.reports {
 			v.Learn(r.ID, r)
 		}

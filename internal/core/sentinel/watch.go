@@ -36,11 +36,11 @@ type Watch struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // counts subscriptions, queries in flight and other goroutines
 
-	lookups     *hedge.Turns // admits one lookup at a time, and guards the fields of this block
-	lookupEnded time.Time    // when the last lookup ended
-	lookupErr   error        // the error of the last lookup
-	follower    Follower     // the master that a majority last reported
-	discovered  []string     // addresses of the sentinels that other sentinels have listed
+	lookups     *hedge.Turns   // admits one lookup at a time, and guards the fields of this block
+	lookupEnded time.Time      // when the last lookup ended
+	lookupErr   error          // the error of the last lookup
+	follower    followedMaster // the master that a majority last reported
+	discovered  []string       // addresses of the sentinels that other sentinels have listed
 
 	mu             sync.Mutex
 	askSems        map[string]chan struct{}        // by sentinel address; each admits one query that is not late
@@ -301,10 +301,10 @@ func (w *Watch) Close() {
 // Wait blocks until the goroutines that Close has stopped have returned.
 func (w *Watch) Wait() { w.wg.Wait() }
 
-// IsRetiredMaster reports whether r, the reply to Identify at the address of old, shows that old has stepped down or is
+// isRetiredMaster reports whether r, the reply to Identify at the address of old, shows that old has stepped down or is
 // the current master again. current is the address of the current master. The run_id must match: a restarted server, or
 // another machine at that address, is not the process that granted locks, and proves nothing about it.
-func IsRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool {
+func isRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool {
 	if r.Code != backend.OK || r.Facts == nil || r.Master && old.Addr != current {
 		return false
 	}
@@ -324,14 +324,14 @@ func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Du
 	}
 	r, err := hedge.Do(ctx, hedge.Attempts[*backend.Reply]{Try: identify, Timeout: timeout, Group: &w.wg})
 	current, open := w.currentMaster()
-	return err == nil && open && IsRetiredMaster(r, old, current)
+	return err == nil && open && isRetiredMaster(r, old, current)
 }
 
 // NewWatch returns a Watch of g, with a voter that dials through it. holdsLeases reports whether the Locker holds
 // leases.
 func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher, holdsLeases func() bool) *Watch {
 	w := &Watch{
-		group: g, wire: g.Wire, holdsLeases: holdsLeases, clock: source, timeout: c.Timeout, quarantine: c.Deployment.Quarantine + node.DeposedFor, follower: Follower{Name: g.Name},
+		group: g, wire: g.Wire, holdsLeases: holdsLeases, clock: source, timeout: c.Timeout, quarantine: c.Deployment.Quarantine + node.DeposedFor, follower: followedMaster{Name: g.Name},
 		askSems: make(map[string]chan struct{}), subscriptions: make(map[string]backend.Subscription),
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())

@@ -1,7 +1,7 @@
 // Package waiters decides when a caller that waits for a lock makes its next attempt.
 //
 // Each lock has one queue on every node (backend/queue.go is its specification). The callers of one Locker that wait
-// for the same lock in the same way form a [Line], which has a single [Entry] in that queue. The entry has the same
+// for the same lock in the same way form a line, which has a single entry in that queue. The entry has the same
 // number on all nodes, so all nodes agree on which process is next. That process is said to have the turn.
 //
 // # How a waiter is woken
@@ -15,8 +15,8 @@
 //     entry of the queue, and publishes a wake-up on that entry's channel (release.lua, next.lua and rouse.lua in
 //     scripts).
 //  4. Subscriptions.listen, which runs in one goroutine for each node, receives the message and passes it to
-//     [Lines.HandleWakeUp]. That finds the line, records the wake-up with [Line.HandleWakeUp], and calls Lines.advance.
-//  5. Lines.advance asks [Line.Next] what to do. When a quorum of nodes has woken the line, Next selects the first
+//     [Lines.HandleWakeUp]. That finds the line, records the wake-up with lineState.HandleWakeUp, and calls Lines.advance.
+//  5. Lines.advance asks lineState.Next what to do. When a quorum of nodes has woken the line, Next selects the first
 //     caller (all callers, if they are readers), and advance signals that caller's channel. If fewer nodes have woken
 //     the line, it polls after about half a round trip, and the answers decide. A multi-lock or a semaphore always
 //     polls first, since a wake-up is about one lock only.
@@ -34,8 +34,8 @@
 //
 // # Structure
 //
-// [Line] and [Entry] are state machines without goroutines, channels or clocks, so that the simulator can drive them.
-// In a Locker, [Lines] drives them and [Subscriptions] delivers the wake-ups. This package never asks a node for the
+// lineState and queueEntry are state machines without goroutines, channels or clocks.
+// [Lines] drives them, and [Subscriptions] delivers the wake-ups. This package never asks a node for the
 // lock, and counts no votes.
 //
 // A process that waits costs a node about the same whatever it waits for. Multi-locks that wait behind the same lock

@@ -10,13 +10,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file builds the calls that keep a line's entry in the queues, and turns their replies into a View.
+// This file builds the calls that keep a line's entry in the queues, and turns their replies into a nodeView.
 
 // PermitsQueue is the suffix of the name under which the waiters of a semaphore queue. No lock has that name.
 const PermitsQueue = "#*"
 
-// Entry represents a line in the queues on the nodes.
-type Entry struct {
+// queueEntry represents a line in the queues on the nodes.
+type queueEntry struct {
 	Want
 	Who    string   // the entry's name in the queues; see backend.Entry
 	Keys   []string // the keys of a multi-lock's locks or of a semaphore's permits
@@ -27,8 +27,8 @@ type Entry struct {
 	infos []string
 }
 
-// Role returns the role of the entry of a line that wants w.
-func (w Want) Role() backend.Role {
+// role returns the role of the entry of a line that wants w.
+func (w Want) role() backend.Role {
 	switch {
 	case w.Kind == Shared:
 		return backend.RoleReader
@@ -38,11 +38,11 @@ func (w Want) Role() backend.Role {
 	return backend.RoleOther
 }
 
-// PollCall is one call of a poll.
-type PollCall struct {
+// pollCall is one call of a poll.
+type pollCall struct {
 	backend.Call
 
-	Locks       []int // the locks that the call reads: maps KeyState.Index in the reply to an index into Entry.Keys
+	Locks       []int // the locks that the call reads: maps KeyState.Index in the reply to an index into queueEntry.Keys
 	IgnoreReply bool  // the line needs nothing from the reply
 }
 
@@ -55,8 +55,8 @@ func QueueCall(op backend.Op, key, bucket string) backend.Call {
 }
 
 // Poll returns the calls of a poll that are the same for all nodes, and records in which queues they put the entry.
-// A semaphore also needs the calls of [Entry.ReadPermits].
-func (e *Entry) Poll(p *Poll, info backend.EntryInfo, entryTTL time.Duration) (calls []PollCall) {
+// A semaphore also needs the calls of queueEntry.ReadPermits.
+func (e *queueEntry) Poll(p *plannedPoll, info backend.EntryInfo, entryTTL time.Duration) (calls []pollCall) {
 	if e.infos == nil {
 		e.infos = make([]string, len(e.Queues))
 	}
@@ -66,7 +66,7 @@ func (e *Entry) Poll(p *Poll, info backend.EntryInfo, entryTTL time.Duration) (c
 			calls = e.appendLeave(calls, i)
 			continue
 		}
-		a := PollCall{Call: QueueCall(backend.Register, key, e.Bucket), Locks: []int{i}}
+		a := pollCall{Call: QueueCall(backend.Register, key, e.Bucket), Locks: []int{i}}
 		a.CounterKey, a.LabelKey = backend.QueueCounterPrefix+key, backend.LabelKey(key)
 		a.Who, a.Number, a.Highest, a.Lease, a.Count = e.Who, p.Number, p.Highest, entryTTL, 1
 		switch e.Kind {
@@ -87,8 +87,8 @@ func (e *Entry) Poll(p *Poll, info backend.EntryInfo, entryTTL time.Duration) (c
 	return calls
 }
 
-// belongsIn reports whether the entry belongs in the queue with the given index, for the given [Poll.Anchor].
-func (e *Entry) belongsIn(queue, anchor int) bool {
+// belongsIn reports whether the entry belongs in the queue with the given index, for the given plannedPoll.Anchor.
+func (e *queueEntry) belongsIn(queue, anchor int) bool {
 	if e.Kind == Permit {
 		return queue == anchor || queue == e.Locks
 	}
@@ -96,7 +96,7 @@ func (e *Entry) belongsIn(queue, anchor int) bool {
 }
 
 // nextQueues returns the keys of the queues that hold the waiters behind this entry.
-func (e *Entry) nextQueues() []string {
+func (e *queueEntry) nextQueues() []string {
 	if e.Kind == Multi {
 		return e.Queues
 	}
@@ -105,7 +105,7 @@ func (e *Entry) nextQueues() []string {
 
 // ReadPermits returns the calls that read the permits of a semaphore on one node, with all their TTLs if full is set.
 // home maps a routing key to its bucket, because on a Cluster one call cannot read keys of several buckets.
-func (e *Entry) ReadPermits(full bool, home func(routingKey string) int) (calls []PollCall) {
+func (e *queueEntry) ReadPermits(full bool, home func(routingKey string) int) (calls []pollCall) {
 	if e.Kind != Permit {
 		return nil
 	}
@@ -114,7 +114,7 @@ func (e *Entry) ReadPermits(full bool, home func(routingKey string) int) (calls 
 	for i, key := range e.Keys {
 		part := home(cmp.Or(e.Bucket, key))
 		if _, ok := at[part]; !ok {
-			at[part], keys, calls = len(calls), append(keys, nil), append(calls, PollCall{})
+			at[part], keys, calls = len(calls), append(keys, nil), append(calls, pollCall{})
 		}
 		k := at[part]
 		keys[k], calls[k].Locks = append(keys[k], key), append(calls[k].Locks, i)
@@ -128,7 +128,7 @@ func (e *Entry) ReadPermits(full bool, home func(routingKey string) int) (calls 
 }
 
 // Leave returns the calls that remove the entry from all its queues, and records it as removed.
-func (e *Entry) Leave() (calls []PollCall) {
+func (e *queueEntry) Leave() (calls []pollCall) {
 	//mutant:NoLeave return nil
 	for i := range e.infos {
 		calls = e.appendLeave(calls, i)
@@ -136,17 +136,17 @@ func (e *Entry) Leave() (calls []PollCall) {
 	return calls
 }
 
-func (e *Entry) appendLeave(calls []PollCall, queue int) []PollCall {
+func (e *queueEntry) appendLeave(calls []pollCall, queue int) []pollCall {
 	if e.infos[queue] == "" {
 		return calls
 	}
-	a := PollCall{Call: QueueCall(backend.Leave, e.Queues[queue], e.Bucket), IgnoreReply: true}
+	a := pollCall{Call: QueueCall(backend.Leave, e.Queues[queue], e.Bucket), IgnoreReply: true}
 	a.Who, a.LastEntryInfo, e.infos[queue] = e.Who, e.infos[queue], ""
 	return append(calls, a)
 }
 
 // Add merges into v a node's answer to one call of a poll. kind is the kind of the line that polls.
-func (v *View) Add(kind Kind, call *PollCall, a *node.Answer) {
+func (v *nodeView) Add(kind Kind, call *pollCall, a *node.Answer) {
 	switch {
 	case call.IgnoreReply:
 		return

@@ -30,18 +30,18 @@ type anchorLock struct{ name, bucket string }
 
 // waitsAtAnchor reports whether the line has nothing to do until its turn comes at its anchor. An asking caller needs
 // its own entry, to go ahead of the others.
-func (l *Line[T]) waitsAtAnchor() bool {
+func (l *lineState[T]) waitsAtAnchor() bool {
 	return l.anchor != NoAnchor && !l.Callers[0].asking
 }
 
 // copyAnchor gives a line that has had no answers yet what its own poll would show: that leader waits at one of its
 // locks, and the nodes' time, from which its number follows.
-func (l *Line[T]) copyAnchor(anchor int, leader *Line[T]) {
+func (l *lineState[T]) copyAnchor(anchor int, leader *lineState[T]) {
 	l.anchor, l.offer, l.answeredAt = anchor, leader.offer, leader.answeredAt
 }
 
 // follow stops the polls of the line. Its driver has to remove its entry from the queues.
-func (l *Line[T]) follow() {
+func (l *lineState[T]) follow() {
 	l.follows, l.polling, l.joined, l.sentNumber = true, false, false, 0
 	l.forgetNews()
 }
@@ -52,7 +52,7 @@ func (ls *Lines[L, W]) findGroup(li *line[L, W]) {
 	blocker := li.Callers[0].Data.Blocker
 	if g := ls.groups[anchorLock{blocker, li.Bucket}]; g != nil && li.offer == 0 {
 		ls.makeEntry(li) // its name orders the lines that have the same number
-		li.copyAnchor(slices.Index(li.names, blocker), &g.lines[0].Line)
+		li.copyAnchor(slices.Index(li.names, blocker), &g.lines[0].lineState)
 	}
 }
 

@@ -32,8 +32,8 @@ type Want struct {
 	NoWait bool // for Permit: the line has a single caller, and does not join the queue
 }
 
-// Never is the time of an event that is not scheduled.
-const Never = clock.Longest
+// unscheduled is the time of an event that is not due at any time.
+const unscheduled = clock.Longest
 
 // maxFailures is how many attempts may fail for a reason of the caller's own before it is sent to the back, where it
 // holds up nobody. Such an attempt finishes too late, as with a TTL that is too short, or gets no quorum although the
@@ -62,8 +62,8 @@ type Caller[T any] struct {
 	failedAt time.Duration // when the last of them failed
 }
 
-// Line holds the callers of one process that wait for the same thing, in order of arrival.
-type Line[T any] struct {
+// lineState holds the callers of one process that wait for the same thing, in order of arrival.
+type lineState[T any] struct {
 	// These never change.
 	Want
 	nodes, quorum int
@@ -77,9 +77,9 @@ type Line[T any] struct {
 	trying int  // the number of callers with Trying set
 	tried  bool // some caller has made an attempt; never cleared
 
-	// tryAt is when the first caller tries even without the turn, or Never if the line waits for its turn. It is set for a
+	// tryAt is when the first caller tries even without the turn, or unscheduled if the line waits for its turn. It is set for a
 	// line without an entry whose lock may be free, and after an attempt or a poll that got no quorum. Until then only a
-	// wake-up by a quorum starts an attempt. Every attempt resets it to Never.
+	// wake-up by a quorum starts an attempt. Every attempt resets it to unscheduled.
 	tryAt   time.Duration
 	backoff time.Duration // the latest pause that a caller's Backoff returned
 
@@ -89,18 +89,18 @@ type Line[T any] struct {
 	permitState
 }
 
-// NewLine returns an empty line. buf is an empty slice to reuse for the callers, or nil.
-func NewLine[T any](w Want, nodes, quorum, capacity int, buf []*Caller[T]) Line[T] {
-	l := Line[T]{Want: w, Callers: buf, nodes: nodes, quorum: quorum, capacity: capacity, backoff: PollEvery}
-	l.pollAt, l.earlyPollAt, l.anchor = Never, Never, NoAnchor
+// newLineState returns an empty line. buf is an empty slice to reuse for the callers, or nil.
+func newLineState[T any](w Want, nodes, quorum, capacity int, buf []*Caller[T]) lineState[T] {
+	l := lineState[T]{Want: w, Callers: buf, nodes: nodes, quorum: quorum, capacity: capacity, backoff: PollEvery}
+	l.pollAt, l.earlyPollAt, l.anchor = unscheduled, unscheduled, NoAnchor
 	if w.Kind != Exclusive { // the first caller was already refused, or has no permit to try yet: poll first
-		l.tryAt, l.earlyPollAt = Never, 0
+		l.tryAt, l.earlyPollAt = unscheduled, 0
 	}
 	return l
 }
 
-// Situation is the outside state that a line needs for a decision.
-type Situation struct {
+// situation is the outside state that a line needs for a decision.
+type situation struct {
 	Now          time.Duration
 	HeldLocally  bool          // this process holds the lock, so a hand-over, a release or a loss will follow
 	Unsubscribed bool          // no node can wake this process
@@ -108,9 +108,9 @@ type Situation struct {
 	Random       uint32
 }
 
-// Step is what the driver of a line has to do now, in the order of the fields.
-type Step[T any] struct {
-	Poll   *Poll         // the poll to send, or nil
+// lineStep is what the driver of a line has to do now, in the order of the fields.
+type lineStep[T any] struct {
+	Poll   *plannedPoll  // the poll to send, or nil
 	Notify int           // how many entries to wake, because there are free permits for them
 	Try    []*Caller[T]  // the callers that are to make an attempt; valid until the line changes
 	Report *Report       // the report for the first caller, or nil
@@ -118,13 +118,13 @@ type Step[T any] struct {
 }
 
 // Add appends a caller to the line.
-func (l *Line[T]) Add(c *Caller[T], now time.Duration) {
+func (l *lineState[T]) Add(c *Caller[T], now time.Duration) {
 	c.Since, c.asking, c.arrivedAfter = now, l.Asking, l.seq
 	l.Callers = append(l.Callers, c)
 }
 
 // Remove removes a caller from the line. won reports that the caller has acquired the lock.
-func (l *Line[T]) Remove(c *Caller[T], won bool, now time.Duration) {
+func (l *lineState[T]) Remove(c *Caller[T], won bool, now time.Duration) {
 	i := slices.Index(l.Callers, c)
 	l.Callers = deleteAt(l.Callers, i)
 	//mutant:InheritedNumber if l.Fair && i == 0 && len(l.Callers) > 0 { l.Callers[0].number = c.number }
@@ -156,14 +156,14 @@ func deleteAt[E any](s []*E, i int) []*E {
 }
 
 // Promote moves the first caller ahead of the plain waiters, because its process has asked the holder for the lock.
-func (l *Line[T]) Promote() {
+func (l *lineState[T]) Promote() {
 	if c := l.Callers[0]; !c.asking && !l.Fair {
 		c.asking, c.number, c.arrivedAfter = true, 0, l.seq
 	}
 }
 
 // MarkServed records that this process has had its turn, which moves its plain callers to the back of the queue.
-func (l *Line[T]) MarkServed(now time.Duration) {
+func (l *lineState[T]) MarkServed(now time.Duration) {
 	//mutant:KeepsPlace return
 	l.servedAt = now
 	if len(l.Callers) > 0 && !l.isNumberedByNodes(l.Callers[0]) {
@@ -174,7 +174,7 @@ func (l *Line[T]) MarkServed(now time.Duration) {
 // BeforeRelease is called when this process is about to release the lock. If the entry's number on the nodes is out of
 // date, it returns a poll that must reach them first, so that they reserve the lock for the right entry. Otherwise it
 // returns nil. served reports that the holder came from this line.
-func (l *Line[T]) BeforeRelease(s *Situation, served bool) *Poll {
+func (l *lineState[T]) BeforeRelease(s *situation, served bool) *plannedPoll {
 	if served {
 		l.MarkServed(s.Now)
 	}
@@ -188,12 +188,12 @@ func (l *Line[T]) BeforeRelease(s *Situation, served bool) *Poll {
 
 // HandleLeaseEnd is called when a lease of this process on the lock has ended. A line without an entry tries at once.
 // A line with an entry waits briefly for the wake-up, and then polls.
-func (l *Line[T]) HandleLeaseEnd(s *Situation) {
+func (l *lineState[T]) HandleLeaseEnd(s *situation) {
 	if !l.HasEntry() {
 		l.tryAt = s.Now
 		return
 	}
-	l.tryAt, l.earlyPollAt = Never, min(l.earlyPollAt, s.Now+wakeSpread(s))
+	l.tryAt, l.earlyPollAt = unscheduled, min(l.earlyPollAt, s.Now+wakeSpread(s))
 }
 
 // Loss describes why an attempt failed.
@@ -206,7 +206,7 @@ type Loss struct {
 }
 
 // HandleLoss records that the attempt of c failed, and schedules the next poll or attempt.
-func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
+func (l *lineState[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	c.Trying, l.backoff = false, loss.Backoff
 	l.trying--
 	if loss.Refused {
@@ -239,27 +239,27 @@ func (l *Line[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 }
 
 // sendToBack moves c to the end of the line, as if it had just arrived.
-func (l *Line[T]) sendToBack(c *Caller[T], now time.Duration) {
+func (l *lineState[T]) sendToBack(c *Caller[T], now time.Duration) {
 	i := slices.Index(l.Callers, c)
 	l.Callers, c.Since, c.number, c.asking, c.arrivedAfter = append(slices.Delete(l.Callers, i, i+1), c), now, 0, false, l.seq
 	l.MarkServed(now)
 }
 
 // planTry schedules an attempt by the first caller after the pause, with or without the turn.
-func (l *Line[T]) planTry(now, pause time.Duration) {
-	l.tryAt = now + min(max(pause, time.Millisecond), Never-now-1)
+func (l *lineState[T]) planTry(now, pause time.Duration) {
+	l.tryAt = now + min(max(pause, time.Millisecond), unscheduled-now-1)
 }
 
 // shortenBackoff brings a scheduled attempt forward, to at most PollEvery from now.
-func (l *Line[T]) shortenBackoff(now time.Duration) {
-	if l.tryAt != Never {
+func (l *lineState[T]) shortenBackoff(now time.Duration) {
+	if l.tryAt != unscheduled {
 		l.tryAt = min(l.tryAt, now+PollEvery)
 	}
 }
 
 // AckReport records the caller's response to a Report: its backoff, and in again whether it has removed the obstacle,
 // in which case the line polls at once.
-func (l *Line[T]) AckReport(backoff time.Duration, again bool, now time.Duration) {
+func (l *lineState[T]) AckReport(backoff time.Duration, again bool, now time.Duration) {
 	l.backoff = backoff
 	if again {
 		l.earlyPollAt = now
@@ -267,9 +267,9 @@ func (l *Line[T]) AckReport(backoff time.Duration, again bool, now time.Duration
 }
 
 // Next advances the line to s.Now, and returns what its driver has to do. It may be called at any time.
-func (l *Line[T]) Next(s *Situation) (step Step[T]) {
+func (l *lineState[T]) Next(s *situation) (step lineStep[T]) {
 	if len(l.Callers) == 0 || l.follows {
-		return Step[T]{At: Never}
+		return lineStep[T]{At: unscheduled}
 	}
 	if l.polling && s.Now >= l.pollAt {
 		l.giveUpPoll(s.Now)
@@ -281,7 +281,7 @@ func (l *Line[T]) Next(s *Situation) (step Step[T]) {
 		l.beginTry(c)
 	}
 	if len(step.Try) > 0 {
-		l.tryAt = Never
+		l.tryAt = unscheduled
 		l.forgetNews()
 	}
 	step.Report = l.takeReport(s)
@@ -297,7 +297,7 @@ func (l *Line[T]) Next(s *Situation) (step Step[T]) {
 }
 
 // choose returns the callers that are to try now, and how many entries to wake.
-func (l *Line[T]) choose(s *Situation) (try []*Caller[T], notify int) {
+func (l *lineState[T]) choose(s *situation) (try []*Caller[T], notify int) {
 	oneAtATime := l.Kind == Exclusive || l.Kind == Multi
 	switch {
 	case l.trying == len(l.Callers):
@@ -309,14 +309,14 @@ func (l *Line[T]) choose(s *Situation) (try []*Caller[T], notify int) {
 			return l.pickAnyPermit(s), 0
 		}
 		return l.Callers[:1], 0
-	case l.tryAt != Never && l.wakes < l.quorum:
+	case l.tryAt != unscheduled && l.wakes < l.quorum:
 		return nil, 0 // the backoff is not over
 	}
 	return l.chooseByTurn(s)
 }
 
 // chooseByTurn is choose for a line that tries only if it has the turn.
-func (l *Line[T]) chooseByTurn(s *Situation) (try []*Caller[T], notify int) {
+func (l *lineState[T]) chooseByTurn(s *situation) (try []*Caller[T], notify int) {
 	l.pinEntryNumber()
 	if l.hasStaleEntry() { //mutant:DepartedTurn false
 		return nil, 0 // the turn would be that of a caller that has left
@@ -338,7 +338,7 @@ func (l *Line[T]) chooseByTurn(s *Situation) (try []*Caller[T], notify int) {
 }
 
 // beginTry marks c as trying, and sets the turn that its attempt presents.
-func (l *Line[T]) beginTry(c *Caller[T]) {
+func (l *lineState[T]) beginTry(c *Caller[T]) {
 	c.Trying, c.Turn, l.tried = true, nil, true
 	l.trying++
 	switch {

@@ -43,7 +43,7 @@ type Lines[L, W any] struct {
 
 	// These only save allocations.
 	unused  []*line[L, W] // never a line that had an entry, since late answers may still reach that
-	scratch Situation     // reused by situation
+	scratch situation     // reused by situation
 }
 
 //mutant:RaceLockedBackoff func (ls *Lines[L, W]) Mutex() *sync.Mutex { return &ls.mu }
@@ -59,23 +59,23 @@ func NewLines[L, W any](subs *Subscriptions, capacity int) *Lines[L, W] {
 	return ls
 }
 
-// line is a Line together with the state that Lines needs to drive it.
+// line is a lineState together with the state that Lines needs to drive it.
 type line[L, W any] struct {
-	Line[CallerData[L, W]]
+	lineState[CallerData[L, W]]
 
 	// newLine sets these. Only next changes, when the line behind it is removed.
 	name  string
 	names []string    // the locks of a multi-lock, or the permits of a semaphore
 	next  *line[L, W] // the next line for the same name
 
-	entry   *Entry // made for the first poll, or when a multi-lock finds its group; nil until then
-	verdict error  // why the callers have to wait, as one of them last found (setVerdict)
+	entry   *queueEntry // made for the first poll, or when a multi-lock finds its group; nil until then
+	verdict error       // why the callers have to wait, as one of them last found (setVerdict)
 
 	// The group of a multi-lock, and the line's place in it. Both are set or both are zero; regroup changes them.
 	place anchorPlace
 	group *group[L, W]
 
-	// The timer that calls advance. setTimer only ever brings it forward, and timerAt is Never once it has fired.
+	// The timer that calls advance. setTimer only ever brings it forward, and timerAt is unscheduled once it has fired.
 	timer   *time.Timer
 	timerAt time.Duration
 }
@@ -159,8 +159,8 @@ func (ls *Lines[L, W]) newLine(name string, names []string, want Want) (li *line
 	} else {
 		li = new(line[L, W])
 	}
-	li.Line = NewLine(want, len(ls.set.Voters), ls.set.Majority, ls.Capacity, li.Callers)
-	li.name, li.names, li.next, li.timerAt, li.verdict = name, names, ls.byName[name], Never, nil
+	li.lineState = newLineState(want, len(ls.set.Voters), ls.set.Majority, ls.Capacity, li.Callers)
+	li.name, li.names, li.next, li.timerAt, li.verdict = name, names, ls.byName[name], unscheduled, nil
 	ls.byName[name] = li
 	return li
 }
@@ -248,11 +248,11 @@ func (ls *Lines[L, W]) Close() {
 	}
 }
 
-// situation returns the Situation of li, and opens the subscriptions if li has an entry. ls.mu must be held, and the
+// situation returns the situation of li, and opens the subscriptions if li has an entry. ls.mu must be held, and the
 // result is valid until it is released.
-func (ls *Lines[L, W]) situation(li *line[L, W], now time.Duration) *Situation {
+func (ls *Lines[L, W]) situation(li *line[L, W], now time.Duration) *situation {
 	s := &ls.scratch
-	*s = Situation{Now: now, HeldLocally: ls.holderOf(li) != nil, Random: rand.Uint32()} // #nosec G404 -- a jitter
+	*s = situation{Now: now, HeldLocally: ls.holderOf(li) != nil, Random: rand.Uint32()} // #nosec G404 -- a jitter
 
 	if li.HasPolled() { // an uncontended lock does not pay for these
 		s.RoundTrip, s.Unsubscribed = ls.set.RoundTrip(), li.HasEntry() && !ls.subs.Open()
@@ -260,7 +260,7 @@ func (ls *Lines[L, W]) situation(li *line[L, W], now time.Duration) *Situation {
 	return s
 }
 
-// advance carries out the next Step of li: it sends the poll, signals the callers and sets the timer. ls.mu must be
+// advance carries out the next step of li: it sends the poll, signals the callers and sets the timer. ls.mu must be
 // held, which also makes the calls about an entry reach each node in order.
 func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 	if ls.closed || len(li.Callers) == 0 {
@@ -310,7 +310,7 @@ func (li *line[L, W]) signalJoined() {
 }
 
 func (ls *Lines[L, W]) setTimer(li *line[L, W], at, now time.Duration) {
-	if at == Never || at >= li.timerAt { // a timer that fires early does no harm
+	if at == unscheduled || at >= li.timerAt { // a timer that fires early does no harm
 		return
 	}
 	li.timerAt = at
@@ -321,7 +321,7 @@ func (ls *Lines[L, W]) setTimer(li *line[L, W], at, now time.Duration) {
 	li.timer = time.AfterFunc(at-now, func() {
 		ls.mu.Lock()
 		defer ls.mu.Unlock()
-		li.timerAt = Never
+		li.timerAt = unscheduled
 		ls.advance(li, ls.now())
 	})
 }

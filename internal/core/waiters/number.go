@@ -20,11 +20,11 @@ type numbering struct {
 }
 
 // isNumberedByNodes reports whether c needs its own number from a quorum, which takes a poll.
-func (l *Line[T]) isNumberedByNodes(c *Caller[T]) bool { return l.Fair || c.asking }
+func (l *lineState[T]) isNumberedByNodes(c *Caller[T]) bool { return l.Fair || c.asking }
 
 // number returns the queue number of the first caller, or 0 if it is not known yet. A plain caller's number is computed
 // here from the last offer: it is the nodes' time when the caller arrived, or when its process last had the turn.
-func (l *Line[T]) number() int64 {
+func (l *lineState[T]) number() int64 {
 	c := l.Callers[0]
 	if c.number != 0 || l.offer == 0 || l.isNumberedByNodes(c) {
 		return c.number
@@ -34,20 +34,20 @@ func (l *Line[T]) number() int64 {
 
 // pinNumber stores the first caller's number before it is used. Each offer would give a slightly different one, and the
 // entry would have to be written again after every poll.
-func (l *Line[T]) pinNumber() { l.Callers[0].number = l.number() }
+func (l *lineState[T]) pinNumber() { l.Callers[0].number = l.number() }
 
 // pinEntryNumber is pinNumber before the number is compared with the entry's, which a poll in flight must not undo.
-func (l *Line[T]) pinEntryNumber() {
+func (l *lineState[T]) pinEntryNumber() {
 	if l.HasEntry() {
 		l.pinNumber()
 	}
 }
 
 // hasStaleEntry reports whether the entry on the nodes has another number than the first caller.
-func (l *Line[T]) hasStaleEntry() bool { return l.HasEntry() && l.sentNumber != l.number() }
+func (l *lineState[T]) hasStaleEntry() bool { return l.HasEntry() && l.sentNumber != l.number() }
 
 // isOutdated reports whether a poll is needed to update the entry on the nodes, or to get a number for a caller.
-func (l *Line[T]) isOutdated() bool {
+func (l *lineState[T]) isOutdated() bool {
 	for _, c := range [...]*Caller[T]{l.Callers[0], l.Callers[len(l.Callers)-1]} {
 		if c.number == 0 && c.Full == 0 && l.isNumberedByNodes(c) {
 			return true
@@ -62,7 +62,7 @@ func (l *Line[T]) isOutdated() bool {
 // assignNumbers records the offer of a poll that a quorum has answered, and numbers the fair and asking callers. A fair
 // caller gets the highest offer: any later caller's quorum includes a node that has seen it. An asking caller gets the
 // number just above those of the fair callers.
-func (l *Line[T]) assignNumbers(now time.Duration) {
+func (l *lineState[T]) assignNumbers(now time.Duration) {
 	var offer, counter int64
 	for _, v := range l.views {
 		if v != nil && v.Err == nil {
@@ -81,7 +81,7 @@ func (l *Line[T]) assignNumbers(now time.Duration) {
 
 // firstNewcomer returns the index from which the callers behind the first may need a number from the nodes. It spares
 // each poll a walk through thousands of callers.
-func (l *Line[T]) firstNewcomer() int {
+func (l *lineState[T]) firstNewcomer() int {
 	i := len(l.Callers)
 	if !l.Fair && !l.Asking {
 		return i
@@ -94,7 +94,7 @@ func (l *Line[T]) firstNewcomer() int {
 
 // assignNumber numbers the i-th caller, if it needs a number from the nodes and arrived before the last poll began.
 // counter is the highest counter that the nodes showed.
-func (l *Line[T]) assignNumber(i int, counter int64) {
+func (l *lineState[T]) assignNumber(i int, counter int64) {
 	c := l.Callers[i]
 	needsNumber := l.isNumberedByNodes(c) && c.number == 0
 	if !needsNumber || c.arrivedAfter >= l.seq || l.offer == 0 {
@@ -114,9 +114,9 @@ func (l *Line[T]) assignNumber(i int, counter int64) {
 }
 
 // countFull returns the number of nodes whose queue has no room for a caller with ahead callers before it in the line.
-func (l *Line[T]) countFull(ahead int) int {
+func (l *lineState[T]) countFull(ahead int) int {
 	if l.HasEntry() {
 		ahead-- // the entry, which Length counts, represents one of them
 	}
-	return l.count(func(v *View) bool { return v.Err == nil && v.Length+ahead >= l.capacity })
+	return l.count(func(v *nodeView) bool { return v.Err == nil && v.Length+ahead >= l.capacity })
 }

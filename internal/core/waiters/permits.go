@@ -17,7 +17,7 @@ type permitState struct {
 
 // freePermits returns the permits that are free on at least votes nodes, except those that the line is trying or
 // avoiding.
-func (l *Line[T]) freePermits(votes int, now time.Duration) (free []int) {
+func (l *lineState[T]) freePermits(votes int, now time.Duration) (free []int) {
 	var taken [MaxLocks]bool
 	for i, left := 0, l.trying; left > 0; i++ { // the callers that try are near the front
 		if c := l.Callers[i]; c.Trying {
@@ -25,7 +25,7 @@ func (l *Line[T]) freePermits(votes int, now time.Duration) (free []int) {
 		}
 	}
 	for permit := range l.Locks {
-		showsFree := func(v *View) bool { return v.Err == nil && !v.Blocked[permit] }
+		showsFree := func(v *nodeView) bool { return v.Err == nil && !v.Blocked[permit] }
 		if !taken[permit] && now >= l.avoid[permit] && l.count(showsFree) >= votes {
 			free = append(free, permit)
 		}
@@ -34,15 +34,15 @@ func (l *Line[T]) freePermits(votes int, now time.Duration) (free []int) {
 }
 
 // mayFindPermit reports whether the outstanding answers could still complete a quorum for another free permit.
-func (l *Line[T]) mayFindPermit(now time.Duration) bool {
-	silent := l.nodes - l.count(func(*View) bool { return true })
+func (l *lineState[T]) mayFindPermit(now time.Duration) bool {
+	silent := l.nodes - l.count(func(*nodeView) bool { return true })
 	return len(l.freePermits(max(1, l.quorum-silent), now)) > len(l.freePermits(l.quorum, now))
 }
 
 // pickPermits assigns this process's share of the free permits to its callers. It returns those callers, and how many
 // entries to wake. The permits are dealt round-robin to the waiting processes in queue order, so processes that see the
 // same state try different permits.
-func (l *Line[T]) pickPermits(s *Situation) (try []*Caller[T], notify int) {
+func (l *lineState[T]) pickPermits(s *situation) (try []*Caller[T], notify int) {
 	if l.goodViews < l.quorum {
 		return nil, 0
 	}
@@ -89,7 +89,7 @@ type ceded struct {
 
 // takeUnclaimed returns the free permits that the processes ahead have had enough time to acquire, provided that none
 // of those processes has left the queue. They have died, or use a semaphore with fewer permits.
-func (l *Line[T]) takeUnclaimed(free []int, ahead int, s *Situation) (permits []int) {
+func (l *lineState[T]) takeUnclaimed(free []int, ahead int, s *situation) (permits []int) {
 	if last := l.ceded; len(last.permits) > 0 && last.ahead == ahead && ahead < MaxLocks {
 		if l.answeredAt-last.at < PollEvery/2+8*s.RoundTrip {
 			return nil
@@ -102,10 +102,10 @@ func (l *Line[T]) takeUnclaimed(free []int, ahead int, s *Situation) (permits []
 
 // pickAnyPermit assigns a random permit to the first caller when no quorum could be read. It returns that caller, or
 // nobody if no permit is left to try.
-func (l *Line[T]) pickAnyPermit(s *Situation) (try []*Caller[T]) {
+func (l *lineState[T]) pickAnyPermit(s *situation) (try []*Caller[T]) {
 	permits := l.freePermits(0, s.Now)
 	if len(permits) == 0 {
-		l.tryAt = Never
+		l.tryAt = unscheduled
 		return nil
 	}
 	l.Callers[0].Permit = permits[int(s.Random%MaxLocks)%len(permits)]
@@ -114,7 +114,7 @@ func (l *Line[T]) pickAnyPermit(s *Situation) (try []*Caller[T]) {
 
 // watchPermits makes the first line of a semaphore also queue for a permit whose holder changed between two polls.
 // Older clients use only the queues of the individual permits, and would pass that permit among themselves forever.
-func (l *Line[T]) watchPermits() {
+func (l *lineState[T]) watchPermits() {
 	if l.Kind != Permit {
 		return
 	}
@@ -136,12 +136,12 @@ func (l *Line[T]) watchPermits() {
 
 // avoidPermit keeps the line from trying a permit that looks free during its crash pause, or that a NoWait line has
 // already tried.
-func (l *Line[T]) avoidPermit(permit int, d, now time.Duration) {
+func (l *lineState[T]) avoidPermit(permit int, d, now time.Duration) {
 	if l.avoid == nil {
 		l.avoid = make(map[int]time.Duration)
 	}
 	l.avoid[permit] = now + min(d, EntryLife)
 	if l.NoWait {
-		l.avoid[permit] = Never
+		l.avoid[permit] = unscheduled
 	}
 }

@@ -19,7 +19,7 @@ import (
 //     to expire (turn.go).
 
 const (
-	// EntryLife is the minimum TTL of an entry; see [EntryTTL].
+	// EntryLife is the minimum TTL of an entry; see entryTTLFor.
 	EntryLife = 2 * time.Second
 	// PollEvery is the pause between polls, give or take a tenth. It starts when the last poll was answered, so a slow
 	// link only makes polls rarer.
@@ -29,29 +29,29 @@ const (
 	settleFirst = 500 * time.Microsecond
 )
 
-// EntryTTL returns how long an entry lives unless it is refreshed. A waiter that dies delays the others for that long.
+// entryTTLFor returns how long an entry lives unless it is refreshed. A waiter that dies delays the others for that long.
 // On a slow link the entry outlasts several polls.
-func EntryTTL(roundTrip time.Duration) time.Duration {
+func entryTTLFor(roundTrip time.Duration) time.Duration {
 	//mutant:NoPrune return time.Hour
 	return max(EntryLife, clock.CeilMillis(8*roundTrip))
 }
 
 // wakeSpread returns how long a line that one node has woken waits for the other nodes' wake-ups before it polls.
-func wakeSpread(s *Situation) time.Duration { return s.RoundTrip/2 + time.Millisecond }
+func wakeSpread(s *situation) time.Duration { return s.RoundTrip/2 + time.Millisecond }
 
 // NoAnchor is the Anchor of a poll that singles out no lock or permit. A multi-lock then waits in the queues of all its
 // locks, and a semaphore only in the one queue that it has for all its permits.
 const NoAnchor = -1
 
-// Poll describes one round of calls to all nodes.
-type Poll struct {
+// plannedPoll describes one round of calls to all nodes.
+type plannedPoll struct {
 	Seq     uint32
 	Number  int64 // the entry's number; 0 to write no entry, and leave any earlier one to expire
 	Highest int64 // the nodes are to offer only numbers above this one, which a caller of the line has; 0 for none
 	Anchor  int   // the index of the one lock of a multi-lock, or the one permit, in whose queue the entry waits
 }
 
-// polls is the state of a line's polls. All times are the driver's, as in Situation.Now.
+// polls is the state of a line's polls. All times are the driver's, as in situation.Now.
 type polls struct {
 	Who string // the entry's name; set by the driver when it sends the first poll
 
@@ -63,8 +63,8 @@ type polls struct {
 	failed  bool // the last poll that has ended got no quorum, or showed that the queue is unusable, as when an ACL denies its keys
 
 	// The next poll. pollAt is the regular one: completePoll sets it to interval after the answers. While polling is set,
-	// pollAt is the deadline of the poll in flight instead. Events set earlyPollAt, and beginPoll resets it to Never.
-	pollAt      time.Duration // Never until the first poll is planned or begun
+	// pollAt is the deadline of the poll in flight instead. Events set earlyPollAt, and beginPoll resets it to unscheduled.
+	pollAt      time.Duration // unscheduled until the first poll is planned or begun
 	earlyPollAt time.Duration
 	interval    time.Duration // PollEvery with jitter, drawn for each poll
 
@@ -83,11 +83,11 @@ type polls struct {
 
 	// The news since the last poll began. HandleView and HandleWakeUp add to it. A new poll or attempt uses it up
 	// (forgetNews), so that the same news never starts two attempts.
-	views     []*View // the answers to that poll, by node; nil once they are used up
-	goodViews int     // how many of the views have no error
-	reported  bool    // takeReport has passed the views to the first caller
-	woken     []bool  // by node: a wake-up has arrived
-	wakes     int     // how many of woken are set
+	views     []*nodeView // the answers to that poll, by node; nil once they are used up
+	goodViews int         // how many of the views have no error
+	reported  bool        // takeReport has passed the views to the first caller
+	woken     []bool      // by node: a wake-up has arrived
+	wakes     int         // how many of woken are set
 
 	// Who else waits. These outlast the views, since they are needed when this process releases the lock.
 	hasRival bool   // the queue had another waiter when a quorum last answered
@@ -95,15 +95,15 @@ type polls struct {
 }
 
 // HasPolled reports whether the line has begun a poll.
-func (l *Line[T]) HasPolled() bool { return l.seq > 0 }
+func (l *lineState[T]) HasPolled() bool { return l.seq > 0 }
 
 // HasEntry reports whether the line keeps an entry on the nodes. They may not have stored it yet.
-func (l *Line[T]) HasEntry() bool { return l.sentNumber != 0 }
+func (l *lineState[T]) HasEntry() bool { return l.sentNumber != 0 }
 
 // HasJoined reports whether a quorum has stored the line's entry, with numbers for all fair and asking callers. An
 // asking caller waits for that before it asks the holder to release. So HasJoined is also true if the polls fail, or that
 // caller would never ask.
-func (l *Line[T]) HasJoined() bool {
+func (l *lineState[T]) HasJoined() bool {
 	if l.failed {
 		return true
 	}
@@ -112,23 +112,23 @@ func (l *Line[T]) HasJoined() bool {
 
 // HasLegacyWaiter reports whether a legacy waiter came before this line. It has no place in the queue, so this line may
 // win first, and then has to leave the lock to it at the release.
-func (l *Line[T]) HasLegacyWaiter() bool { return slices.Contains(l.legacy, true) }
+func (l *lineState[T]) HasLegacyWaiter() bool { return slices.Contains(l.legacy, true) }
 
 // awaitsHandOver reports whether the first caller is likely to be handed the lease of this process, which needs no node.
-func (l *Line[T]) awaitsHandOver(s *Situation) bool {
+func (l *lineState[T]) awaitsHandOver(s *situation) bool {
 	return s.HeldLocally && !l.isNumberedByNodes(l.Callers[0])
 }
 
 // planFirstPoll makes a line that awaits a hand-over poll eventually, so that Locker.Inspect lists its callers too.
-func (l *Line[T]) planFirstPoll(s *Situation) {
-	if l.pollAt == Never && l.awaitsHandOver(s) {
+func (l *lineState[T]) planFirstPoll(s *situation) {
+	if l.pollAt == unscheduled && l.awaitsHandOver(s) {
 		l.pollAt = s.Now + PollEvery
 	}
 }
 
 // pollDue returns when the next poll is due or, while one is in flight, when that is given up. An early poll serves only
 // to start an attempt, so it is left out while none could follow.
-func (l *Line[T]) pollDue(s *Situation) time.Duration {
+func (l *lineState[T]) pollDue(s *situation) time.Duration {
 	if l.polling {
 		return l.pollAt
 	}
@@ -142,14 +142,14 @@ func (l *Line[T]) pollDue(s *Situation) time.Duration {
 	case !l.failed && !l.NoWait && l.isOutdated(): // after a failure this would be a busy loop
 		return s.Now
 	case l.goodViews >= l.quorum && !s.HeldLocally:
-		pause := min(l.pauseAfterAnswers(s), 2*PollEvery) // the views say when the lock may be free; Never would overflow the sum
+		pause := min(l.pauseAfterAnswers(s), 2*PollEvery) // the views say when the lock may be free; unscheduled would overflow the sum
 		return min(l.pollAt, l.earlyPollAt, l.answeredAt+pause)
 	}
 	return min(l.pollAt, l.earlyPollAt)
 }
 
 // beginPoll starts a poll, which the driver has to send now.
-func (l *Line[T]) beginPoll(s *Situation) *Poll {
+func (l *lineState[T]) beginPoll(s *situation) *plannedPoll {
 	//mutant:FreshTicket if c := l.Callers[0]; l.joined && s.Now >= l.pollAt { c.number, c.arrivedAfter = 0, l.seq }
 	l.countPollMiss()
 	l.forgetNews()
@@ -157,12 +157,12 @@ func (l *Line[T]) beginPoll(s *Situation) *Poll {
 	if l.woken == nil {
 		l.woken, l.legacy = make([]bool, l.nodes), make([]bool, l.nodes)
 	}
-	l.views, l.goodViews = make([]*View, l.nodes), 0
+	l.views, l.goodViews = make([]*nodeView, l.nodes), 0
 	l.polling, l.reported = true, false
-	l.pollAt, l.earlyPollAt = s.Now+max(PollEvery, 3*s.RoundTrip), Never
+	l.pollAt, l.earlyPollAt = s.Now+max(PollEvery, 3*s.RoundTrip), unscheduled
 	l.pinNumber()
 	switch n := l.number(); {
-	case l.failed && s.Now-l.answeredAt > EntryTTL(s.RoundTrip):
+	case l.failed && s.Now-l.answeredAt > entryTTLFor(s.RoundTrip):
 		// The entry has expired on the nodes that we cannot reach. If it stayed alive on the others, they would refuse
 		// the processes behind it, which may well reach a quorum.
 		l.sentNumber = 0
@@ -171,12 +171,12 @@ func (l *Line[T]) beginPoll(s *Situation) *Poll {
 	}
 	l.sentHighest, l.sentAnchor = l.highest, l.anchor
 	l.interval = PollEvery - PollEvery/10 + time.Duration(s.Random)%(PollEvery/5)
-	return &Poll{Seq: l.seq, Number: l.sentNumber, Highest: l.highest, Anchor: l.anchor}
+	return &plannedPoll{Seq: l.seq, Number: l.sentNumber, Highest: l.highest, Anchor: l.anchor}
 }
 
 // countPollMiss counts the last poll as a miss, unless it has shown a holder or a waiter ahead. It does nothing without the
 // views of a quorum: the poll has then failed, or an attempt has used them up.
-func (l *Line[T]) countPollMiss() {
+func (l *lineState[T]) countPollMiss() {
 	switch {
 	case l.goodViews < l.quorum:
 	case l.isBlocked():
@@ -188,7 +188,7 @@ func (l *Line[T]) countPollMiss() {
 
 // forgetNews discards the answers and wake-ups so far, which the coming attempt or poll supersedes. The answers
 // to a poll in flight stay, or it would never reach its quorum.
-func (l *Line[T]) forgetNews() {
+func (l *lineState[T]) forgetNews() {
 	clear(l.woken)
 	l.wakes = 0
 	if !l.polling {
@@ -197,7 +197,7 @@ func (l *Line[T]) forgetNews() {
 }
 
 // pollAfterRefusal schedules the poll after a refused attempt: at once the first time, then after growing pauses.
-func (l *Line[T]) pollAfterRefusal(now time.Duration) {
+func (l *lineState[T]) pollAfterRefusal(now time.Duration) {
 	if l.misses == 0 || l.NoWait {
 		l.earlyPollAt = now
 	}
@@ -206,7 +206,7 @@ func (l *Line[T]) pollAfterRefusal(now time.Duration) {
 }
 
 // settlePause returns the pause between polls while it is undecided who gets the lock.
-func (l *Line[T]) settlePause() time.Duration {
+func (l *lineState[T]) settlePause() time.Duration {
 	d := settleFirst
 	for i := 0; i < l.misses && d < PollEvery; i++ {
 		d *= 3
@@ -216,7 +216,7 @@ func (l *Line[T]) settlePause() time.Duration {
 
 // HandleWakeUp records a wake-up from a node, and schedules an early poll. If a quorum has woken the line, Next
 // normally starts an attempt instead of that poll.
-func (l *Line[T]) HandleWakeUp(node int, s *Situation) {
+func (l *lineState[T]) HandleWakeUp(node int, s *situation) {
 	if l.seq == 0 || l.woken[node] {
 		return
 	}
@@ -229,7 +229,7 @@ func (l *Line[T]) HandleWakeUp(node int, s *Situation) {
 }
 
 // HandleSubscriptionChange schedules an early poll for a line that has an entry, since a wake-up may have been lost.
-func (l *Line[T]) HandleSubscriptionChange(now time.Duration) {
+func (l *lineState[T]) HandleSubscriptionChange(now time.Duration) {
 	if l.HasEntry() {
 		l.earlyPollAt = min(l.earlyPollAt, now)
 	}
@@ -237,7 +237,7 @@ func (l *Line[T]) HandleSubscriptionChange(now time.Duration) {
 
 // HandleView records a node's answer to the poll with the given Seq. A quorum completes a poll even after it was given up, unless
 // an attempt has begun since.
-func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
+func (l *lineState[T]) HandleView(seq uint32, node int, v *nodeView, now time.Duration) {
 	l.legacy[node] = l.isBehindLegacyWaiter(v)
 	if seq != l.seq || l.views == nil || len(l.Callers) == 0 {
 		return
@@ -249,14 +249,14 @@ func (l *Line[T]) HandleView(seq uint32, node int, v *View, now time.Duration) {
 		if l.goodViews == l.quorum {
 			l.completePoll(now)
 		}
-	case l.polling && l.count(func(v *View) bool { return v.Err != nil }) > l.nodes-l.quorum:
+	case l.polling && l.count(func(v *nodeView) bool { return v.Err != nil }) > l.nodes-l.quorum:
 		l.giveUpPoll(now)
 	}
 }
 
 // isBehindLegacyWaiter reports whether v shows a legacy waiter that came before the line's entry, or any
 // legacy waiter if the line has none. Both are dated by the nodes' time.
-func (l *Line[T]) isBehindLegacyWaiter(v *View) bool {
+func (l *lineState[T]) isBehindLegacyWaiter(v *nodeView) bool {
 	if v.Err != nil || v.LegacySince == 0 {
 		return false
 	}
@@ -264,7 +264,7 @@ func (l *Line[T]) isBehindLegacyWaiter(v *View) bool {
 }
 
 // completePoll ends a poll that a quorum has answered. The answers of the other nodes are still added to the views.
-func (l *Line[T]) completePoll(now time.Duration) {
+func (l *lineState[T]) completePoll(now time.Duration) {
 	l.polling, l.pollAt = false, now+l.interval
 	l.joined = l.HasEntry()
 	if l.joined {
@@ -273,16 +273,16 @@ func (l *Line[T]) completePoll(now time.Duration) {
 	l.assignNumbers(now)
 	// A poll without an offer has not reached the queue. Only a semaphore's gets this far, by reading its permits.
 	l.failed = l.offer == 0
-	l.hasRival = l.count(func(v *View) bool { return showsRival(&v.QueuePosition, l.HasEntry()) }) > 0
+	l.hasRival = l.count(func(v *nodeView) bool { return showsRival(&v.QueuePosition, l.HasEntry()) }) > 0
 	l.watchPermits()
 }
 
 // giveUpPoll ends a poll that got no quorum, and schedules an attempt. Only an attempt gives the caller an error that
 // explains what is wrong, and it may succeed without the queue.
-func (l *Line[T]) giveUpPoll(now time.Duration) {
+func (l *lineState[T]) giveUpPoll(now time.Duration) {
 	l.polling, l.failed, l.pollAt = false, true, now+PollEvery
 	switch {
-	case l.tryAt != Never || l.trying > 0: // an attempt is planned or under way
+	case l.tryAt != unscheduled || l.trying > 0: // an attempt is planned or under way
 	case l.tried && !l.NoWait:
 		l.planTry(now, l.backoff)
 	default:
@@ -291,7 +291,7 @@ func (l *Line[T]) giveUpPoll(now time.Duration) {
 }
 
 // count returns the number of answers to the last poll for which fits is true.
-func (l *Line[T]) count(fits func(*View) bool) (n int) {
+func (l *lineState[T]) count(fits func(*nodeView) bool) (n int) {
 	for _, v := range l.views {
 		if v != nil && fits(v) {
 			n++

@@ -12,13 +12,13 @@ import (
 
 // This file connects the lines to the nodes: it sends polls, and delivers their answers and the wake-ups.
 
-// makeEntry gives li an Entry with a unique name, unless it has one. ls.mu must be held.
+// makeEntry gives li an entry with a unique name, unless it has one. ls.mu must be held.
 func (ls *Lines[L, W]) makeEntry(li *line[L, W]) {
 	if li.entry != nil {
 		return
 	}
 	ls.entryCount++
-	e := &Entry{Want: li.Want, Who: backend.Entry(ls.subs.channel, ls.entryCount, li.Role())}
+	e := &queueEntry{Want: li.Want, Who: backend.Entry(ls.subs.channel, ls.entryCount, li.role())}
 	for _, name := range li.names {
 		e.Keys = append(e.Keys, ls.set.Prefix+name)
 	}
@@ -30,17 +30,17 @@ func (ls *Lines[L, W]) makeEntry(li *line[L, W]) {
 }
 
 // sendPoll sends a poll to all nodes. ls.mu must be held.
-func (ls *Lines[L, W]) sendPoll(li *line[L, W], p *Poll) {
+func (ls *Lines[L, W]) sendPoll(li *line[L, W], p *plannedPoll) {
 	ls.makeEntry(li)
 	now, first := clock.Quick(ls.set.Clock), li.Callers[0]
 	info := backend.EntryInfo{Since: ls.set.Clock.Now().Add(first.Since - ls.now()), Callers: li.entryCallers(), Label: first.Data.Label}
-	common := li.entry.Poll(p, info, EntryTTL(ls.set.RoundTrip()))
+	common := li.entry.Poll(p, info, entryTTLFor(ls.set.RoundTrip()))
 	own := ls.holderOf(li)
 	full := li.Kind == Permit && ls.planRead(li, ls.now())
 	for i, v := range ls.set.Voters {
 		reads := li.entry.ReadPermits(full, func(routingKey string) int { return v.ForKey(routingKey).Config().SealIndex })
 		g := &viewBuilder{kind: li.Kind, calls: slices.Concat(common, reads), voter: v}
-		g.pending, g.done = len(g.calls), func(view *View) { ls.handleView(li, p.Seq, i, view, own) }
+		g.pending, g.done = len(g.calls), func(view *nodeView) { ls.handleView(li, p.Seq, i, view, own) }
 		calls := make([]node.Call, len(g.calls))
 		for k := range calls {
 			calls[k] = node.Call{Op: g.calls[k].Op, Seq: uint32(k), Own: &g.calls[k].Call, Sink: g} // #nosec G115 -- at most 256
@@ -49,20 +49,20 @@ func (ls *Lines[L, W]) sendPoll(li *line[L, W], p *Poll) {
 	}
 }
 
-// viewBuilder collects one node's answers to the calls of a poll into a View.
+// viewBuilder collects one node's answers to the calls of a poll into a nodeView.
 type viewBuilder struct {
 	kind  Kind
-	calls []PollCall
+	calls []pollCall
 	voter *node.Voter
-	done  func(*View)
+	done  func(*nodeView)
 
 	mu      sync.Mutex
-	view    View
+	view    nodeView
 	pending int
 }
 
 // Answered implements the Sink of a call. It may be called from within Submit, with Lines.mu held, so it delivers the
-// finished View in another goroutine.
+// finished view in another goroutine.
 func (g *viewBuilder) Answered(c *node.Call, a *node.Answer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -73,7 +73,7 @@ func (g *viewBuilder) Answered(c *node.Call, a *node.Answer) {
 	}
 }
 
-// finish delivers the View. The view of a node in quarantine gets an error, because that node shows the lock as free
+// finish delivers the view. The view of a node in quarantine gets an error, because that node shows the lock as free
 // but would not grant it.
 func (g *viewBuilder) finish() {
 	last := &g.calls[len(g.calls)-1]
@@ -84,7 +84,7 @@ func (g *viewBuilder) finish() {
 }
 
 // handleView passes a node's answer to a poll to li. own is the holder in this process when the poll was sent, or nil.
-func (ls *Lines[L, W]) handleView(li *line[L, W], seq uint32, node int, v *View, own *Holder[L]) {
+func (ls *Lines[L, W]) handleView(li *line[L, W], seq uint32, node int, v *nodeView, own *Holder[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	now := ls.now()

@@ -13,8 +13,8 @@ import (
 // MaxLocks is the maximum number of locks or permits that a line can wait for.
 const MaxLocks = 128
 
-// View is one node's answer to a poll. It must not be changed after it is passed to a line.
-type View struct {
+// nodeView is one node's answer to a poll. It must not be changed after it is passed to a line.
+type nodeView struct {
 	backend.QueuePosition // for a multi-lock, the worst position among its locks
 
 	Err     error              // why the answer does not count
@@ -24,8 +24,8 @@ type View struct {
 
 // Report holds the answers to a poll after which the callers of a line have to keep waiting.
 type Report struct {
-	Views        []*View // by node; nil if the node has not answered
-	NeedsBackoff bool    // no wake-up can be expected, so the caller's backoff sets the time of the next poll
+	Views        []*nodeView // by node; nil if the node has not answered
+	NeedsBackoff bool        // no wake-up can be expected, so the caller's backoff sets the time of the next poll
 }
 
 // Snapshot returns the state of the locks according to r. keys are the keys of the line's locks.
@@ -40,11 +40,11 @@ func (r *Report) Snapshot(keys []string) *holders.Snapshot {
 }
 
 // takeReport returns the Report of a poll that started no attempt, or nil. It returns each poll's Report only once.
-func (l *Line[T]) takeReport(s *Situation) *Report {
+func (l *lineState[T]) takeReport(s *situation) *Report {
 	switch {
 	case l.goodViews < l.quorum || l.reported: // there is nothing new to report
 		return nil
-	case s.HeldLocally || l.tryAt != Never: // the line already knows what it waits for
+	case s.HeldLocally || l.tryAt != unscheduled: // the line already knows what it waits for
 		return nil
 	case l.NoWait && s.Now < l.pollAt && l.mayFindPermit(s.Now):
 		return nil
@@ -54,7 +54,7 @@ func (l *Line[T]) takeReport(s *Situation) *Report {
 }
 
 // isOpen reports whether a quorum of nodes has woken the line or shown that it could acquire its locks.
-func (l *Line[T]) isOpen() bool {
+func (l *lineState[T]) isOpen() bool {
 	// A wake-up is about one lock only, and does not say whether a legacy waiter is still waiting.
 	wakeIsEnough := l.Kind != Multi && !l.HasLegacyWaiter()
 	open := 0
@@ -69,7 +69,7 @@ func (l *Line[T]) isOpen() bool {
 }
 
 // isOpenIn reports whether v shows that the line could acquire all its locks. v may be nil.
-func (l *Line[T]) isOpenIn(v *View) bool {
+func (l *lineState[T]) isOpenIn(v *nodeView) bool {
 	return v != nil && v.Err == nil && !slices.Contains(v.Blocked[:l.Locks], true)
 }
 
@@ -93,7 +93,7 @@ type anchoring struct {
 // gatherFor returns how long a multi-lock keeps its turn at some locks while it waits for the others. The wait may be in
 // vain, so it is short at first, and doubles each time. At last it outlasts a turn of hand-overs that ends with a hold
 // of a second.
-func (l *Line[T]) gatherFor(s *Situation) time.Duration {
+func (l *lineState[T]) gatherFor(s *situation) time.Duration {
 	//mutant:EndlessGather return time.Hour
 	//mutant:NoGather return 0
 	return (time.Second+turnLength(s.RoundTrip))>>max(0, 5-l.gathers) + 4*s.RoundTrip
@@ -103,7 +103,7 @@ func (l *Line[T]) gatherFor(s *Situation) time.Duration {
 // shows all its locks as available. The multi-lock waits in the queue of one lock that blocks it, the anchor. When it
 // gets the turn there, it enters all its queues, but only for a limited time: the holder of one lock may be waiting for
 // another one, which would be a deadlock.
-func (l *Line[T]) moveAnchor(open bool, s *Situation) bool {
+func (l *lineState[T]) moveAnchor(open bool, s *situation) bool {
 	switch {
 	case l.sentAnchor != NoAnchor:
 		hasTurn := open || l.wakes >= l.quorum
@@ -115,7 +115,7 @@ func (l *Line[T]) moveAnchor(open bool, s *Situation) bool {
 	case !open && l.goodViews >= l.quorum && s.Now >= l.gatherUntil:
 		most := -1
 		for lock := range l.Locks {
-			if n := l.count(func(v *View) bool { return v.Blocked[lock] }); n > most {
+			if n := l.count(func(v *nodeView) bool { return v.Blocked[lock] }); n > most {
 				l.anchor, most = lock, n
 			}
 		}
@@ -127,13 +127,13 @@ func (l *Line[T]) moveAnchor(open bool, s *Situation) bool {
 
 // showsWriter reports whether the last poll found a writer holding the lock. Without one, an asking reader has nobody to
 // ask, and would only overtake the waiting writers.
-func (l *Line[T]) showsWriter() bool {
-	return l.count(func(v *View) bool { return len(v.Seen) > 0 && v.Seen[0].Token != "" && !v.Seen[0].IsReservation() }) > 0
+func (l *lineState[T]) showsWriter() bool {
+	return l.count(func(v *nodeView) bool { return len(v.Seen) > 0 && v.Seen[0].Token != "" && !v.Seen[0].IsReservation() }) > 0
 }
 
 // showsGone reports whether the last poll shows that the holder of token can no longer have a quorum.
-func (l *Line[T]) showsGone(token string) bool {
-	lacks := func(v *View) bool {
+func (l *lineState[T]) showsGone(token string) bool {
+	lacks := func(v *nodeView) bool {
 		hasToken := len(v.Seen) > 0 && v.Seen[0].Token == token
 		return v.Err == nil && !hasToken
 	}
@@ -141,16 +141,16 @@ func (l *Line[T]) showsGone(token string) bool {
 }
 
 // isNext reports whether the line is first in the queue on a quorum of nodes.
-func (l *Line[T]) isNext() bool {
-	return l.count(func(v *View) bool { return v.Err == nil && v.Ahead == 0 }) >= l.quorum
+func (l *lineState[T]) isNext() bool {
+	return l.count(func(v *nodeView) bool { return v.Err == nil && v.Ahead == 0 }) >= l.quorum
 }
 
-func (l *Line[T]) snapshot() *holders.Snapshot {
+func (l *lineState[T]) snapshot() *holders.Snapshot {
 	return (&Report{Views: l.views}).Snapshot(make([]string, l.Locks))
 }
 
 // isBlocked reports whether the line is behind other waiters, or waits for holders whose release will wake it.
-func (l *Line[T]) isBlocked() bool {
+func (l *lineState[T]) isBlocked() bool {
 	if !l.isNext() {
 		return true
 	}
@@ -162,11 +162,11 @@ func (l *Line[T]) isBlocked() bool {
 }
 
 // pauseAfterAnswers returns how long after the last answers the line polls again, unless it is woken first.
-func (l *Line[T]) pauseAfterAnswers(s *Situation) time.Duration {
+func (l *lineState[T]) pauseAfterAnswers(s *situation) time.Duration {
 	if l.NoWait {
-		return Never
+		return unscheduled
 	}
-	d, expires := Never, time.Duration(0)
+	d, expires := unscheduled, time.Duration(0)
 	if s.Unsubscribed || l.failed {
 		d = max(l.backoff, time.Millisecond)
 	}

@@ -15,11 +15,10 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 )
 
-// The library's documented defaults and limits. They are written out here, so that a test notices a change.
+// The library's documented defaults. They are written out here, so that a test notices a change.
 const (
 	DefaultPrefix = "lock:"
 	DefaultTTL    = 10 * time.Second
-	QueueCapacity = 10_000
 )
 
 // GrantedFence takes the name and gives it back.
