@@ -259,6 +259,35 @@ func (n *Node) Restore(s Snapshot) {
 	n.fork = s
 }
 
+// MoveTo moves the keys with a prefix to another node with their remaining TTLs, as MIGRATE does.
+func (n *Node) MoveTo(other *Node, prefix string) {
+	moved, then := n.takeKeys(prefix)
+	other.mu.Lock()
+	defer other.mu.Unlock()
+	other.tick()
+	for key, e := range moved {
+		if e.expiresAt != 0 {
+			e.expiresAt += other.millis() - then
+		}
+		other.data[key] = e
+	}
+}
+
+// takeKeys removes and returns the keys with a prefix, and returns the node's time in ms. It locks n.mu itself.
+func (n *Node) takeKeys(prefix string) (taken map[string]entry, now int64) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.tick()
+	taken = make(map[string]entry)
+	for key, e := range n.data {
+		if strings.HasPrefix(key, prefix) {
+			taken[key] = e
+			delete(n.data, key)
+		}
+	}
+	return taken, n.millis()
+}
+
 // SetMaxMemory sets maxmemory and its policy, as INFO shows them.
 func (n *Node) SetMaxMemory(bytes int64, policy string) {
 	n.mu.Lock()

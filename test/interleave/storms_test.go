@@ -132,11 +132,11 @@ var failovers = []storm{
 	{"cluster-cut", "multi", nil},
 	{"cluster-cut", "longkinds", nil},
 
-	{"cluster-planned", "locks", nil},
+	{"cluster-planned", "expiring", []mutant.Mutant{"BucketSeal"}},
 	{"cluster-planned", "permits", nil},
 	{"cluster-planned", "tickets", nil},
 
-	{"cluster-slots", "locks", nil},
+	{"cluster-slots", "expiring", []mutant.Mutant{"BucketSeal"}},
 	{"cluster-slots", "fair", nil},
 }
 

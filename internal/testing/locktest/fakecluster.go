@@ -104,7 +104,7 @@ func (f *FakeCluster) Give(buckets []int, to int, epoch int64, eyes ...int) {
 	}
 }
 
-// Migrate moves buckets to a node as a resharding does: with their string keys, and under a new epoch.
+// Migrate moves buckets to a node as a resharding does: with their keys, and under a new epoch.
 func (f *FakeCluster) Migrate(buckets []int, to int) {
 	f.mu.Lock()
 	var epoch int64
@@ -114,13 +114,7 @@ func (f *FakeCluster) Migrate(buckets []int, to int) {
 		epoch = max(epoch, o.epoch)
 	}
 	for _, k := range buckets {
-		from := f.Mems[view[k].node]
-		for _, key := range from.Keys() {
-			if value, ttl, ok := from.Get(key); ok && strings.HasPrefix(key, cluster.BucketTags()[k]) {
-				from.Delete(key)
-				f.Mems[to].Put(key, value, ttl)
-			}
-		}
+		f.Mems[view[k].node].MoveTo(f.Mems[to], cluster.BucketTags()[k])
 	}
 	f.Give(buckets, to, epoch+1)
 }

@@ -69,15 +69,27 @@ func (c *stormCluster) depose(named naming) {
 	c.ListReplica(old, heir)
 }
 
-// moveSlots is a resharding. The bucket of the locks moves to another master, and then back or on to the third.
+// moveSlots is a resharding. The bucket of the locks moves to another master, and then back or on to the third. In between,
+// a copy that lacks the lock may replace its master. The bucket then stays for a quarantine, as docs/assumptions.md requires.
 func (s *storm) moveSlots() {
 	c := s.group.cluster
-	for _, to := range []int{c.peers[0], []int{c.servers[0], c.peers[1]}[s.rand.IntN(2)]} {
-		interleave.Sleep(s.upTo((groupQuarantine + stormTTL) >> s.rand.IntN(4)))
-		c.Migrate([]int{c.bucket}, to)
-		s.nodes[0] = c.Mems[to]
+	interleave.Sleep(s.upTo(stormTTL))
+	s.moveBucket(c.peers[0])
+	if s.rand.IntN(2) == 0 {
+		master := s.nodes[0]
+		master.Delete(cluster.BucketTags()[c.bucket] + keyPrefix + contested)
+		master.Restore(master.Snapshot())
+		interleave.Sleep(groupQuarantine)
 	}
+	interleave.Sleep(s.upTo((groupQuarantine + stormTTL) >> s.rand.IntN(4)))
+	s.moveBucket([]int{c.servers[0], c.peers[1]}[s.rand.IntN(2)])
 	s.wait()
+}
+
+func (s *storm) moveBucket(to int) {
+	c := s.group.cluster
+	c.Migrate([]int{c.bucket}, to)
+	s.nodes[0] = c.Mems[to]
 }
 
 // clusterView is the Cluster as one process reaches it.

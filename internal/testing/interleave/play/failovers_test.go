@@ -102,7 +102,7 @@ func (s *storm) isolateMaster() {
 		}
 	}
 	if g.stopsAlone {
-		interleave.AfterFunc(node.DeposedFor-s.upTo(stormTTL/2), func() { refuseWrites(g.servers[0], errNoReplicas) })
+		interleave.AfterFunc(node.DeposedFor-s.upTo(stormTTL/2), func() { refuseWrites(g.servers[0]) })
 	}
 	g.promote(replicated)
 	interleave.Sleep(partition)
@@ -115,10 +115,10 @@ func (s *storm) isolateGuardedMaster() {
 	s.isolateMaster()
 }
 
-// refuseWrites makes n answer all writes with err, or take them again if err is nil.
-func refuseWrites(n *memnode.Node, err error) {
+// refuseWrites makes n answer as a master that lacks its replicas.
+func refuseWrites(n *memnode.Node) {
 	for _, op := range []backend.Op{backend.Acquire, backend.Extend, backend.Release, backend.Raise, backend.Seal} {
-		n.Refuse(op, err)
+		n.Refuse(op, errNoReplicas)
 	}
 }
 
