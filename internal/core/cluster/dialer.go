@@ -79,12 +79,12 @@ func (d *bucketDialer) Retired(_ context.Context, old node.OldMaster, _ time.Dur
 	m := d.owners.retain(old.Addr)
 	defer d.owners.release(m)
 	view := m.fetchView()
-	return view != nil && view.HasYielded(d.bucket, old.ID)
+	return view != nil && view.hasYielded(d.bucket, old.ID)
 }
 
-// HasYielded reports whether v holds only the reply of the node with the given ID, and that reply shows another owner
+// hasYielded reports whether v holds only the reply of the node with the given ID, and that reply shows another owner
 // of bucket k.
-func (v *mergedView) HasYielded(k int, id string) bool {
+func (v *mergedView) hasYielded(k int, id string) bool {
 	owner := v.Owners[k].ID
 	return len(v.answered) == 1 && v.answered[0] == id && owner != "" && owner != id
 }

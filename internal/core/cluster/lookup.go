@@ -52,14 +52,14 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 		}
 		failed = slices.DeleteFunc(failed, func(late diag.Server) bool { return late.Addr == a.Addr })
 		if a.Err == nil {
-			a.Err = view.Learn(a.Addr, a.Value)
+			a.Err = view.learn(a.Addr, a.Value)
 			o.routes.learn(view.mergedView)
 		}
 		if a.Err != nil {
 			view.timedOut = view.timedOut || diag.IsTimeout(a.Err)
 			failed = append(failed, diag.Server{Addr: a.Addr, Err: diag.Explain(diag.ClusterRefusal(a.Err))})
 		}
-		if view.HasMajority() {
+		if view.hasMajority() {
 			return view, nil
 		}
 		if poll.Ask(view.masterAddrs()); !poll.IsOnTime() {

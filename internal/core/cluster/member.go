@@ -199,7 +199,7 @@ func (m *member) fetchView() *mergedView {
 	}
 	m.viewQueries.Add(1)
 	m.view = new(mergedView)
-	if text, err := m.clusterNodes(hedge.Patient(m.owners.ctx)); err != nil || m.view.Learn(m.addr, text) != nil {
+	if text, err := m.clusterNodes(hedge.Patient(m.owners.ctx)); err != nil || m.view.learn(m.addr, text) != nil {
 		m.view = nil
 	}
 	return m.view

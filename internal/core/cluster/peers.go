@@ -48,10 +48,10 @@ func (v *mergedView) countReplicas(id string) int {
 	return len(replicas)
 }
 
-// PossibleMasters returns the addresses of the servers, other than the owner, that may have been the master of bucket k
+// possibleMasters returns the addresses of the servers, other than the owner, that may have been the master of bucket k
 // in the given epoch or later. These are masters that have no slots or still claim the bucket, their replicas, and the
 // owner's replicas. A server without an address appears as "".
-func (v *mergedView) PossibleMasters(k int, epoch int64) (addrs []string) {
+func (v *mergedView) possibleMasters(k int, epoch int64) (addrs []string) {
 	owner := v.Owners[k].ID
 	masters := map[string]bool{owner: true}
 	for e := range v.entries {
@@ -72,14 +72,14 @@ func (v *mergedView) PossibleMasters(k int, epoch int64) (addrs []string) {
 	return slices.Compact(addrs)
 }
 
-// Peers queries the bucket's master, and the servers that mergedView.PossibleMasters returns.
+// Peers queries the bucket's master, and the servers that mergedView.possibleMasters returns.
 func (d *bucketDialer) Peers(ctx context.Context, q node.Question, _ time.Duration) node.Peers {
 	o := d.owners
 	view, err := o.freshView(ctx)
 	if err != nil {
 		return node.Peers{}
 	}
-	master, others := view.Owners[d.bucket].Addr, view.PossibleMasters(d.bucket, q.Epoch)
+	master, others := view.Owners[d.bucket].Addr, view.possibleMasters(d.bucket, q.Epoch)
 	if master == "" || len(others) > MaxAddrs || slices.Contains(others, "") {
 		return node.Peers{}
 	}

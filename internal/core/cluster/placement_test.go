@@ -16,7 +16,7 @@ func masterNamed(i int) BucketOwner {
 // The slots are those that redis-cli --cluster rebalance gives a fourth master.
 func TestPlacementAfterAFourthMaster(t *testing.T) {
 	v := &mergedView{}
-	require.NoError(t, v.Learn("a:1", `a a:1@2 myself,master - 0 0 1 connected 1365-5460
+	require.NoError(t, v.learn("a:1", `a a:1@2 myself,master - 0 0 1 connected 1365-5460
 b b:1@2 master - 0 0 2 connected 6827-10922
 c c:1@2 master - 0 0 3 connected 12288-16383
 d d:1@2 master - 0 0 4 connected 0-1364 5461-6826 10923-12287`))

@@ -153,7 +153,7 @@ func (o *Owners) dialNode(ctx context.Context, id, addr string) (backend.Conn, e
 		return nil, err
 	}
 	var v mergedView
-	if v.Learn(addr, r[0].Value) != nil || !slices.Contains(v.answered, id) { //mutant:AnyMember v.answered == nil
+	if v.learn(addr, r[0].Value) != nil || !slices.Contains(v.answered, id) { //mutant:AnyMember v.answered == nil
 		conn.Close()
 		return nil, errOtherServer
 	}

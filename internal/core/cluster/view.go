@@ -28,8 +28,8 @@ type BucketOwner struct {
 	Epoch    int64
 }
 
-// Learn records the reply to CLUSTER NODES from the node at addr. The text is untrusted input.
-func (v *mergedView) Learn(addr, text string) error {
+// learn records the reply to CLUSTER NODES from the node at addr. The text is untrusted input.
+func (v *mergedView) learn(addr, text string) error {
 	known := 0
 	for line := range strings.Lines(text) {
 		fields := strings.Fields(line)
@@ -157,9 +157,9 @@ func (v *mergedView) masterAddrs() (addrs []string) {
 	return addrs
 }
 
-// HasMajority reports whether a majority of the masters has replied. A failover needs the votes of a majority too, so
+// hasMajority reports whether a majority of the masters has replied. A failover needs the votes of a majority too, so
 // at least one of these masters knows of it.
-func (v *mergedView) HasMajority() bool {
+func (v *mergedView) hasMajority() bool {
 	all, answered := v.countMasters()
 	return all > 0 && 2*answered > all //mutant:FirstView len(v.answered) > 0
 }

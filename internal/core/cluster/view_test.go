@@ -10,7 +10,7 @@ import (
 
 func TestClusterViewReadsWhatServersSay(t *testing.T) {
 	v := &mergedView{}
-	require.NoError(t, v.Learn("10.0.0.1:7000", strings.Join([]string{
+	require.NoError(t, v.learn("10.0.0.1:7000", strings.Join([]string{
 		"aaa :7000@17000 myself,master - 0 0 3 connected 0-8191 [93-<-bbb]",
 		"bbb 10.0.0.2:7001@17001,host2 master - 0 0 5 connected 8192 8193-16383",
 		"ccc 10.0.0.3:7002@17002 slave aaa 0 0 3 connected",
@@ -21,24 +21,24 @@ func TestClusterViewReadsWhatServersSay(t *testing.T) {
 	require.Equal(t, BucketOwner{"aaa", "10.0.0.1:7000", 3}, v.Owners[0])
 	require.Equal(t, BucketOwner{"bbb", "10.0.0.2:7001", 5}, v.Owners[32])
 	require.Equal(t, BucketOwner{"bbb", "10.0.0.2:7001", 5}, v.Owners[63])
-	require.False(t, v.HasMajority(), "one of two")
-	require.NoError(t, v.Learn("10.0.0.3:7002", "ccc 10.0.0.3:7002@17002 myself,master - 0 0 8 connected 0-8191\n"))
+	require.False(t, v.hasMajority(), "one of two")
+	require.NoError(t, v.learn("10.0.0.3:7002", "ccc 10.0.0.3:7002@17002 myself,master - 0 0 8 connected 0-8191\n"))
 	require.Equal(t, "ccc", v.Owners[0].ID, "the higher epoch is right")
 	require.Equal(t, []string{"10.0.0.3:7002", "10.0.0.2:7001"}, v.masterAddrs())
-	require.False(t, v.HasMajority(), "aaa is no master of the two any more")
-	require.NoError(t, v.Learn("10.0.0.2:7001", "bbb 10.0.0.2:7001@17001 myself,master - 0 0 5 connected 8192-16383\n"))
-	require.True(t, v.HasMajority())
-	require.Error(t, v.Learn("h:1", "what?"))
+	require.False(t, v.hasMajority(), "aaa is no master of the two any more")
+	require.NoError(t, v.learn("10.0.0.2:7001", "bbb 10.0.0.2:7001@17001 myself,master - 0 0 5 connected 8192-16383\n"))
+	require.True(t, v.hasMajority())
+	require.Error(t, v.learn("h:1", "what?"))
 
 	named := &mergedView{useHostnames: true}
-	require.NoError(t, named.Learn("h:1", "bbb 10.0.0.2:7001@17001,host2 myself,master - 0 0 5 connected 0-16383\n"))
+	require.NoError(t, named.learn("h:1", "bbb 10.0.0.2:7001@17001,host2 myself,master - 0 0 5 connected 0-16383\n"))
 	require.Equal(t, "host2:7001", named.Owners[0].Addr)
 }
 
 func TestAMasterWithoutBucketsIsOneOfTheCluster(t *testing.T) {
 	v := &mergedView{}
 	for range 2 {
-		require.NoError(t, v.Learn("10.0.0.1:7000", strings.Join([]string{
+		require.NoError(t, v.learn("10.0.0.1:7000", strings.Join([]string{
 			"aaa 10.0.0.1:7000@17000 myself,master - 0 0 3 connected 0 2-8191",
 			"bbb 10.0.0.2:7000@17000 master - 0 0 4 connected 8192-16383",
 			"ccc 10.0.0.3:7000@17000 master - 0 0 5 connected 1",
@@ -47,9 +47,9 @@ func TestAMasterWithoutBucketsIsOneOfTheCluster(t *testing.T) {
 		}, "\n")))
 	}
 	require.Equal(t, []string{"10.0.0.1:7000", "10.0.0.2:7000", "10.0.0.3:7000"}, v.masterAddrs())
-	require.False(t, v.HasMajority())
-	require.NoError(t, v.Learn("10.0.0.3:7000", "ccc 10.0.0.3:7000@17000 myself,master - 0 0 5 connected 1"))
-	require.True(t, v.HasMajority())
+	require.False(t, v.hasMajority())
+	require.NoError(t, v.learn("10.0.0.3:7000", "ccc 10.0.0.3:7000@17000 myself,master - 0 0 5 connected 1"))
+	require.True(t, v.hasMajority())
 }
 
 // A look-up asks a bounded number of nodes, so a majority must not need more.
@@ -60,7 +60,7 @@ func TestOfManyMastersThoseWithBucketsCount(t *testing.T) {
 		fmt.Fprintf(&text, "id%d 10.0.0.1:%d@1 master - 0 0 1 connected %d-%d\n", i, 1+i, i*slotCount/masters, (i+1)*slotCount/masters-1)
 	}
 	v := &mergedView{}
-	require.NoError(t, v.Learn("10.0.0.1:1", text.String()))
+	require.NoError(t, v.learn("10.0.0.1:1", text.String()))
 	require.Equal(t, v.Owners[:], v.mastersWithSlots())
 }
 
@@ -82,14 +82,14 @@ func TestOwnerYields(t *testing.T) {
 		yields    bool
 	}{{"old", "new", true}, {"old", "old", false}, {"new", "new", false}, {"old", "", false}} {
 		var v mergedView
-		require.NoError(t, v.Learn("10.0.0.1:6379", text(c.me, c.owner)))
-		require.Equal(t, c.yields, v.HasYielded(7, "old"), "%+v", c)
+		require.NoError(t, v.learn("10.0.0.1:6379", text(c.me, c.owner)))
+		require.Equal(t, c.yields, v.hasYielded(7, "old"), "%+v", c)
 	}
 }
 
 func TestAMemberWithoutAPortHasThatOfTheNodeAsked(t *testing.T) {
 	var v mergedView
-	require.NoError(t, v.Learn("h:6380", "aaa 10.0.0.1:0@16379 master - 0 0 3 connected 0-16383"))
+	require.NoError(t, v.learn("h:6380", "aaa 10.0.0.1:0@16379 master - 0 0 3 connected 0-16383"))
 	require.Equal(t, "10.0.0.1:6380", v.Owners[0].Addr)
 }
 
@@ -97,15 +97,15 @@ func TestAFailedMemberYieldsItsAddress(t *testing.T) {
 	failed, heir := "aaa 10.0.0.1:1@2,a master,fail - 0 0 3 disconnected\n", "bbb 10.0.0.1:1@2,b master - 0 0 4 connected 0-16383\n"
 	for _, text := range []string{failed + heir, heir + failed} {
 		var v mergedView
-		require.NoError(t, v.Learn("h:1", text))
+		require.NoError(t, v.learn("h:1", text))
 		require.Equal(t, route{"bbb", [2]string{"10.0.0.1:1", "b:1"}}, v.routes["10.0.0.1:1"])
 	}
 }
 
 func TestAReplicaThatOneReplyListsAsAMasterIsNotCounted(t *testing.T) {
 	var v mergedView
-	require.NoError(t, v.Learn("h:1", "bbb h:2@3 slave aaa 0 0 3 connected\nccc h:3@4 slave aaa 0 0 3 connected"))
+	require.NoError(t, v.learn("h:1", "bbb h:2@3 slave aaa 0 0 3 connected\nccc h:3@4 slave aaa 0 0 3 connected"))
 	require.Equal(t, 2, v.countReplicas("aaa"))
-	require.NoError(t, v.Learn("h:4", "bbb h:2@3 master - 0 0 4 connected\nccc h:3@4 slave aaa 0 0 5 connected"))
+	require.NoError(t, v.learn("h:4", "bbb h:2@3 master - 0 0 4 connected\nccc h:3@4 slave aaa 0 0 5 connected"))
 	require.Equal(t, 1, v.countReplicas("aaa"))
 }

@@ -55,7 +55,7 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 		if answered {
 			view.addAnswer(a, slices.Contains(seeds, a.Addr))
 		}
-		m, ok := view.Master()
+		m, ok := view.master()
 		switch {
 		case ctx.Err() != nil:
 			return m, diag.ErrClosed
@@ -118,7 +118,7 @@ func (w *Watch) handleNoMaster(view *mergedView, isOver bool) error {
 	if w.group.Endpoint != nil && len(view.failed) > 0 {
 		return view.failed[0].Err // an endpoint is its own only sentinel
 	}
-	return view.NoMajorityError()
+	return view.noMajorityError()
 }
 
 // Failover is a failover that a sentinel has shown. The zero value stands for none.

@@ -166,7 +166,7 @@ func newSearch(ctx context.Context, wire Wire) *search {
 // clientError returns the error of a failover client's lookup that has no majority in view. Sentinels that have never
 // named a master were heard a moment ago, so if none answers, they are not down but out of reach.
 func (w *Watch) clientError(view *mergedView, isOver bool) error {
-	err := view.NoMajorityError()
+	err := view.noMajorityError()
 	isRefused, isNew := errors.Is(err, diag.ErrConfig), w.group.client.confirmed.Load() == nil
 	what, _ := diag.Causes(view.failed)
 	lookup := diag.LookUp{Late: true, Do: ClientAdvice,

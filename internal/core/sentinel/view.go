@@ -55,8 +55,8 @@ func newMergedView(name string, numSeeds int) *mergedView {
 	return &mergedView{name: name, numSeeds: numSeeds, ids: make(map[string]bool), reports: make(map[string]Report)}
 }
 
-// Learn records the report of the sentinel at addr. A sentinel that is reached under two addresses counts once.
-func (v *mergedView) Learn(addr string, s Report) {
+// learn records the report of the sentinel at addr. A sentinel that is reached under two addresses counts once.
+func (v *mergedView) learn(addr string, s Report) {
 	if s.ID == "" {
 		s.ID = addr
 	}
@@ -82,7 +82,7 @@ func (v *mergedView) addAnswer(a hedge.Answer[Report], isSeed bool) {
 	if a.Err != nil {
 		v.addFailure(a.Addr, a.Err, isSeed)
 	} else {
-		v.Learn(a.Addr, a.Value)
+		v.learn(a.Addr, a.Value)
 	}
 }
 
@@ -122,10 +122,10 @@ func (v *mergedView) isStray(s Report) bool {
 	return s.knowsTooFew() && agree < s.Quorum //mutant:StraySentinel false
 }
 
-// Master returns the master that a majority of the sentinels reports, and whether there is one. A failover needs a
+// master returns the master that a majority of the sentinels reports, and whether there is one. A failover needs a
 // majority too, so at least one of these sentinels knows of the latest. Epoch is the highest that any of them reports,
 // and Age is how long a majority of the group has known this master.
-func (v *mergedView) Master() (node.MasterInfo, bool) {
+func (v *mergedView) master() (node.MasterInfo, bool) {
 	count := make(map[string]int)
 	best := node.MasterInfo{}
 	for _, s := range v.reports {
@@ -150,9 +150,9 @@ func (v *mergedView) Master() (node.MasterInfo, bool) {
 	return best, best.Addr != ""
 }
 
-// NoMajorityError returns an error that says why no master has a majority, and what to do. It is a configuration error
+// noMajorityError returns an error that says why no master has a majority, and what to do. It is a configuration error
 // if no majority is possible without the sentinels that refused.
-func (v *mergedView) NoMajorityError() error {
+func (v *mergedView) noMajorityError() error {
 	size := v.size()
 	need := size/2 + 1
 	refused := v.configErrs[0]
@@ -217,10 +217,10 @@ type followedMaster struct {
 	Now  node.MasterInfo // the master that a majority last reported
 }
 
-// Learn records the master that a majority has reported. moved reports whether it replaces another master, whose
-// connections must then be dropped. Learn accepts a lower config epoch, which means that the sentinels were recreated,
+// learn records the master that a majority has reported. moved reports whether it replaces another master, whose
+// connections must then be dropped. It accepts a lower config epoch, which means that the sentinels were recreated,
 // or restored from before a failover. The master's term then decides whether it may vote (node/term.go).
-func (f *followedMaster) Learn(m node.MasterInfo) (moved bool) {
+func (f *followedMaster) learn(m node.MasterInfo) (moved bool) {
 	was := f.Now.Addr
 	f.Now = m
 	return was != "" && was != m.Addr //mutant:KeptPipelines false

@@ -15,22 +15,22 @@ func TestSentinelViewNeedsAMajorityOfTheConfigured(t *testing.T) {
 		return Report{ID: id, Known: true, Master: master, Epoch: epoch, peerIDs: others}
 	}
 	v := newMergedView("g", 1)
-	v.Learn("h1:1", say("a", "m:1", 1, "b", "c"))
-	_, ok := v.Master()
+	v.learn("h1:1", say("a", "m:1", 1, "b", "c"))
+	_, ok := v.master()
 	require.False(t, ok, "one of three, although one alone was given")
-	v.Learn("10.0.0.1:1", say("a", "m:1", 1, "b", "c"))
-	_, ok = v.Master()
+	v.learn("10.0.0.1:1", say("a", "m:1", 1, "b", "c"))
+	_, ok = v.master()
 	require.False(t, ok, "the same one under another address")
-	v.Learn("h2:1", say("b", "m:1", 3, "a", "c"))
-	m, ok := v.Master()
+	v.learn("h2:1", say("b", "m:1", 3, "a", "c"))
+	m, ok := v.master()
 	require.True(t, ok)
 	require.Equal(t, node.MasterInfo{Addr: "m:1", Epoch: 3}, m, "the highest epoch of those who agree")
 
 	v = newMergedView("g", 3)
-	v.Learn("h1:1", say("a", "m:1", 1))
-	v.Learn("h2:1", say("b", "m:2", 2))
-	require.ErrorContains(t, v.NoMajorityError(), "different masters")
-	require.NotErrorIs(t, v.NoMajorityError(), diag.ErrConfig)
+	v.learn("h1:1", say("a", "m:1", 1))
+	v.learn("h2:1", say("b", "m:2", 2))
+	require.ErrorContains(t, v.noMajorityError(), "different masters")
+	require.NotErrorIs(t, v.noMajorityError(), diag.ErrConfig)
 }
 
 func TestStraySentinelsAreNoMajority(t *testing.T) {
@@ -54,13 +54,13 @@ func TestStraySentinelsAreNoMajority(t *testing.T) {
 	} {
 		v := newMergedView("g", c.listed)
 		for _, r := range c.reports {
-			v.Learn(r.ID, r)
+			v.learn(r.ID, r)
 		}
-		_, ok := v.Master()
+		_, ok := v.master()
 		require.Equal(t, c.counts, ok, name)
 		if !ok {
-			require.ErrorContains(t, v.NoMajorityError(), "SENTINEL SET g quorum", name)
-			require.NotErrorIs(t, v.NoMajorityError(), diag.ErrConfig, name)
+			require.ErrorContains(t, v.noMajorityError(), "SENTINEL SET g quorum", name)
+			require.NotErrorIs(t, v.noMajorityError(), diag.ErrConfig, name)
 		}
 	}
 }

@@ -126,7 +126,7 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 		w.discovered = found.discovered
 	}
 	m, was := found.master, w.follower.Now
-	moved := w.follower.Learn(m)
+	moved := w.follower.learn(m)
 	w.mu.Lock()
 	w.current = m.Addr
 	w.mu.Unlock()

@@ -15,8 +15,8 @@
 //     entry of the queue, and publishes a wake-up on that entry's channel (release.lua, next.lua and rouse.lua in
 //     scripts).
 //  4. Subscriptions.listen, which runs in one goroutine for each node, receives the message and passes it to
-//     [Lines.HandleWakeUp]. That finds the line, records the wake-up with lineState.HandleWakeUp, and calls Lines.advance.
-//  5. Lines.advance asks lineState.Next what to do. When a quorum of nodes has woken the line, Next selects the first
+//     [Lines.HandleWakeUp]. That finds the line, records the wake-up with lineState.handleWakeUp, and calls Lines.advance.
+//  5. Lines.advance asks lineState.nextStep what to do. When a quorum of nodes has woken the line, nextStep selects the first
 //     caller (all callers, if they are readers), and advance signals that caller's channel. If fewer nodes have woken
 //     the line, it polls after about half a round trip, and the answers decide. A multi-lock or a semaphore always
 //     polls first, since a wake-up is about one lock only.

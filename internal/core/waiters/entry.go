@@ -22,8 +22,8 @@ type queueEntry struct {
 	Keys   []string // the keys of a multi-lock's locks or of a semaphore's permits
 	Queues []string // the keys whose queues the entry may join: Keys, then the key of the single lock or semaphore
 
-	// infos is the only field that changes. By queue, it has the EntryInfo that Poll last wrote there, or "" if the entry is
-	// not in that queue. So Leave is sent only where it is needed.
+	// infos is the only field that changes. By queue, it has the EntryInfo that pollCalls last wrote there, or "" if the entry is
+	// not in that queue. So a Leave is sent only where it is needed.
 	infos []string
 }
 
@@ -54,9 +54,9 @@ func QueueCall(op backend.Op, key, bucket string) backend.Call {
 	}
 }
 
-// Poll returns the calls of a poll that are the same for all nodes, and records in which queues they put the entry.
-// A semaphore also needs the calls of queueEntry.ReadPermits.
-func (e *queueEntry) Poll(p *plannedPoll, info backend.EntryInfo, entryTTL time.Duration) (calls []pollCall) {
+// pollCalls returns the calls of a poll that are the same for all nodes, and records in which queues they put the entry.
+// A semaphore also needs the calls of queueEntry.readPermits.
+func (e *queueEntry) pollCalls(p *plannedPoll, info backend.EntryInfo, entryTTL time.Duration) (calls []pollCall) {
 	if e.infos == nil {
 		e.infos = make([]string, len(e.Queues))
 	}
@@ -103,9 +103,9 @@ func (e *queueEntry) nextQueues() []string {
 	return e.Queues[len(e.Keys):]
 }
 
-// ReadPermits returns the calls that read the permits of a semaphore on one node, with all their TTLs if full is set.
+// readPermits returns the calls that read the permits of a semaphore on one node, with all their TTLs if full is set.
 // home maps a routing key to its bucket, because on a Cluster one call cannot read keys of several buckets.
-func (e *queueEntry) ReadPermits(full bool, home func(routingKey string) int) (calls []pollCall) {
+func (e *queueEntry) readPermits(full bool, home func(routingKey string) int) (calls []pollCall) {
 	if e.Kind != Permit {
 		return nil
 	}
@@ -127,8 +127,8 @@ func (e *queueEntry) ReadPermits(full bool, home func(routingKey string) int) (c
 	return calls
 }
 
-// Leave returns the calls that remove the entry from all its queues, and records it as removed.
-func (e *queueEntry) Leave() (calls []pollCall) {
+// leave returns the calls that remove the entry from all its queues, and records it as removed.
+func (e *queueEntry) leave() (calls []pollCall) {
 	//mutant:NoLeave return nil
 	for i := range e.infos {
 		calls = e.appendLeave(calls, i)
@@ -145,8 +145,8 @@ func (e *queueEntry) appendLeave(calls []pollCall, queue int) []pollCall {
 	return append(calls, a)
 }
 
-// Add merges into v a node's answer to one call of a poll. kind is the kind of the line that polls.
-func (v *nodeView) Add(kind Kind, call *pollCall, a *node.Answer) {
+// add merges into v a node's answer to one call of a poll. kind is the kind of the line that polls.
+func (v *nodeView) add(kind Kind, call *pollCall, a *node.Answer) {
 	switch {
 	case call.IgnoreReply:
 		return

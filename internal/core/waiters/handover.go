@@ -101,7 +101,7 @@ func (ls *Lines[L, W]) BeginRivalSearch(w *Waiter[L, W], h *Holder[L]) *RivalSea
 		return nil
 	}
 	li := w.Data.line
-	search := &RivalSearch{hasEntry: li.HasEntry()}
+	search := &RivalSearch{hasEntry: li.hasEntry()}
 	read := QueueCall(backend.Register, h.Token.Key, li.Bucket) // without a number it writes no entry
 	read.Who = backend.Entry(ls.subs.channel, 0, backend.RoleOther)
 	now := clock.Quick(ls.set.Clock)

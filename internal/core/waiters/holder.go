@@ -49,8 +49,8 @@ func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 	if w != nil {
 		h.served = w.Data.line.Want
 	}
-	if w != nil && w.Data.line.HasPolled() {
-		h.yields = w.Data.line.HasLegacyWaiter()
+	if w != nil && w.Data.line.hasPolled() {
+		h.yields = w.Data.line.hasLegacyWaiter()
 	} else if len(ls.memos) > 0 {
 		h.yields = ls.hasMemo(memo{t.Name, wokeLegacy}, ls.now()) // h beat the waiter that the last release woke
 	}
@@ -63,12 +63,12 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	for li := ls.byName[h.Token.Name]; li != nil && !ls.closed; li = li.next {
-		if li.Callers[0].asking && li.HasEntry() {
+		if li.Callers[0].asking && li.hasEntry() {
 			wanted = false // an asking caller of this process is already ahead in the queue, like any other
 		}
 		if li.Kind == Exclusive {
 			s := ls.situation(li, ls.now())
-			p := li.BeforeRelease(s, li.Want == h.served)
+			p := li.beforeRelease(s, li.Want == h.served)
 			if p != nil {
 				ls.sendPoll(li, p)
 			}
@@ -192,7 +192,7 @@ func (ls *Lines[L, W]) holderOf(li *line[L, W]) *Holder[L] {
 func (ls *Lines[L, W]) resumeLines(name string) {
 	for li := ls.byName[name]; li != nil; li = li.next {
 		if now := ls.now(); li.Kind == Exclusive {
-			li.HandleLeaseEnd(ls.situation(li, now))
+			li.handleLeaseEnd(ls.situation(li, now))
 			ls.advance(li, now)
 		}
 	}
@@ -207,7 +207,7 @@ func (ls *Lines[L, W]) RecordReleaseRequest(name string, d time.Duration) {
 	for _, li := range ls.byName {
 		for ; li != nil; li = li.next {
 			if li.waitsFor(name) {
-				li.Promote()
+				li.promote()
 				ls.advance(li, ls.now())
 			}
 		}

@@ -44,20 +44,20 @@ const maxFailures = 3
 type Caller[T any] struct {
 	Data T
 
-	// The caller's place. Add sets it. number stays once it is known, unless Promote or sendToBack moves the caller, or
-	// MarkServed a plain first one. Full ends the call, and is never cleared.
+	// The caller's place. add sets it. number stays once it is known, unless promote or sendToBack moves the caller, or
+	// markServed a plain first one. Full ends the call, and is never cleared.
 	Since        time.Duration // when the caller arrived
 	arrivedAfter uint32        // the Seq of the last poll that began before that; only a later one can number the caller
 	asking       bool          // the caller goes ahead of the plain waiters
 	number       int64         // the caller's number in the queue; 0 until it is known
 	Full         int           // if above 0, the caller gets no number, since the queue is full on so many nodes
 
-	// The caller's attempt. Next sets Trying, and HandleLoss or Remove ends it. Turn and Permit apply only in between.
+	// The caller's attempt. nextStep sets Trying, and handleLoss or remove ends it. Turn and Permit apply only in between.
 	Trying bool
 	Turn   *token.Turn // the turn to present; nil if the attempt ignores the queue
 	Permit int         // the permit to try
 
-	// The attempts that failed for a reason of the caller's own (maxFailures). HandleLoss counts them, and nothing resets them.
+	// The attempts that failed for a reason of the caller's own (maxFailures). handleLoss counts them, and nothing resets them.
 	failures int
 	failedAt time.Duration // when the last of them failed
 }
@@ -69,9 +69,9 @@ type lineState[T any] struct {
 	nodes, quorum int
 	capacity      int // how many fair callers the queue admits
 
-	// Callers changes only by Add, Remove and sendToBack. The entry on the nodes stands for the first one.
+	// Callers changes only by add, remove and sendToBack. The entry on the nodes stands for the first one.
 	Callers  []*Caller[T]
-	servedAt time.Duration // when this process last had its turn (MarkServed); no plain caller's number is older
+	servedAt time.Duration // when this process last had its turn (markServed); no plain caller's number is older
 
 	// The attempts. Only readers and the callers of a semaphore try side by side.
 	trying int  // the number of callers with Trying set
@@ -114,17 +114,17 @@ type lineStep[T any] struct {
 	Notify int           // how many entries to wake, because there are free permits for them
 	Try    []*Caller[T]  // the callers that are to make an attempt; valid until the line changes
 	Report *Report       // the report for the first caller, or nil
-	At     time.Duration // when to call Next again, unless an event comes first
+	At     time.Duration // when to call nextStep again, unless an event comes first
 }
 
-// Add appends a caller to the line.
-func (l *lineState[T]) Add(c *Caller[T], now time.Duration) {
+// add appends a caller to the line.
+func (l *lineState[T]) add(c *Caller[T], now time.Duration) {
 	c.Since, c.asking, c.arrivedAfter = now, l.Asking, l.seq
 	l.Callers = append(l.Callers, c)
 }
 
-// Remove removes a caller from the line. won reports that the caller has acquired the lock.
-func (l *lineState[T]) Remove(c *Caller[T], won bool, now time.Duration) {
+// remove removes a caller from the line. won reports that the caller has acquired the lock.
+func (l *lineState[T]) remove(c *Caller[T], won bool, now time.Duration) {
 	i := slices.Index(l.Callers, c)
 	l.Callers = deleteAt(l.Callers, i)
 	//mutant:InheritedNumber if l.Fair && i == 0 && len(l.Callers) > 0 { l.Callers[0].number = c.number }
@@ -138,7 +138,7 @@ func (l *lineState[T]) Remove(c *Caller[T], won bool, now time.Duration) {
 	switch {
 	case won:
 		l.misses, l.anchor, l.gathers, l.permitTokens = 0, NoAnchor, 0, nil
-		l.MarkServed(now)
+		l.markServed(now)
 	case l.seq == 0:
 		l.tryAt = now
 	default:
@@ -155,15 +155,15 @@ func deleteAt[E any](s []*E, i int) []*E {
 	return s[1:]
 }
 
-// Promote moves the first caller ahead of the plain waiters, because its process has asked the holder for the lock.
-func (l *lineState[T]) Promote() {
+// promote moves the first caller ahead of the plain waiters, because its process has asked the holder for the lock.
+func (l *lineState[T]) promote() {
 	if c := l.Callers[0]; !c.asking && !l.Fair {
 		c.asking, c.number, c.arrivedAfter = true, 0, l.seq
 	}
 }
 
-// MarkServed records that this process has had its turn, which moves its plain callers to the back of the queue.
-func (l *lineState[T]) MarkServed(now time.Duration) {
+// markServed records that this process has had its turn, which moves its plain callers to the back of the queue.
+func (l *lineState[T]) markServed(now time.Duration) {
 	//mutant:KeepsPlace return
 	l.servedAt = now
 	if len(l.Callers) > 0 && !l.isNumberedByNodes(l.Callers[0]) {
@@ -171,12 +171,12 @@ func (l *lineState[T]) MarkServed(now time.Duration) {
 	}
 }
 
-// BeforeRelease is called when this process is about to release the lock. If the entry's number on the nodes is out of
+// beforeRelease is called when this process is about to release the lock. If the entry's number on the nodes is out of
 // date, it returns a poll that must reach them first, so that they reserve the lock for the right entry. Otherwise it
 // returns nil. served reports that the holder came from this line.
-func (l *lineState[T]) BeforeRelease(s *situation, served bool) *plannedPoll {
+func (l *lineState[T]) beforeRelease(s *situation, served bool) *plannedPoll {
 	if served {
-		l.MarkServed(s.Now)
+		l.markServed(s.Now)
 	}
 	l.pinEntryNumber()
 	if l.hasStaleEntry() {
@@ -186,10 +186,10 @@ func (l *lineState[T]) BeforeRelease(s *situation, served bool) *plannedPoll {
 	return nil
 }
 
-// HandleLeaseEnd is called when a lease of this process on the lock has ended. A line without an entry tries at once.
+// handleLeaseEnd is called when a lease of this process on the lock has ended. A line without an entry tries at once.
 // A line with an entry waits briefly for the wake-up, and then polls.
-func (l *lineState[T]) HandleLeaseEnd(s *situation) {
-	if !l.HasEntry() {
+func (l *lineState[T]) handleLeaseEnd(s *situation) {
+	if !l.hasEntry() {
 		l.tryAt = s.Now
 		return
 	}
@@ -205,8 +205,8 @@ type Loss struct {
 	Backoff    time.Duration // the pause that the caller's Backoff returned
 }
 
-// HandleLoss records that the attempt of c failed, and schedules the next poll or attempt.
-func (l *lineState[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
+// handleLoss records that the attempt of c failed, and schedules the next poll or attempt.
+func (l *lineState[T]) handleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	c.Trying, l.backoff = false, loss.Backoff
 	l.trying--
 	if loss.Refused {
@@ -226,7 +226,7 @@ func (l *lineState[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 		pause = min(pause, loss.RetryAfter+time.Millisecond)
 	}
 	l.planTry(now, pause)
-	if l.HasEntry() {
+	if l.hasEntry() {
 		l.shortenBackoff(now) // others may be waiting for this caller
 	}
 	pollsSucceed := !l.failed && l.answeredAt > c.failedAt
@@ -242,7 +242,7 @@ func (l *lineState[T]) HandleLoss(c *Caller[T], loss Loss, now time.Duration) {
 func (l *lineState[T]) sendToBack(c *Caller[T], now time.Duration) {
 	i := slices.Index(l.Callers, c)
 	l.Callers, c.Since, c.number, c.asking, c.arrivedAfter = append(slices.Delete(l.Callers, i, i+1), c), now, 0, false, l.seq
-	l.MarkServed(now)
+	l.markServed(now)
 }
 
 // planTry schedules an attempt by the first caller after the pause, with or without the turn.
@@ -257,17 +257,17 @@ func (l *lineState[T]) shortenBackoff(now time.Duration) {
 	}
 }
 
-// AckReport records the caller's response to a Report: its backoff, and in again whether it has removed the obstacle,
+// ackReport records the caller's response to a Report: its backoff, and in again whether it has removed the obstacle,
 // in which case the line polls at once.
-func (l *lineState[T]) AckReport(backoff time.Duration, again bool, now time.Duration) {
+func (l *lineState[T]) ackReport(backoff time.Duration, again bool, now time.Duration) {
 	l.backoff = backoff
 	if again {
 		l.earlyPollAt = now
 	}
 }
 
-// Next advances the line to s.Now, and returns what its driver has to do. It may be called at any time.
-func (l *lineState[T]) Next(s *situation) (step lineStep[T]) {
+// nextStep advances the line to s.Now, and returns what its driver has to do. It may be called at any time.
+func (l *lineState[T]) nextStep(s *situation) (step lineStep[T]) {
 	if len(l.Callers) == 0 || l.follows {
 		return lineStep[T]{At: unscheduled}
 	}
@@ -343,7 +343,7 @@ func (l *lineState[T]) beginTry(c *Caller[T]) {
 	l.trying++
 	switch {
 	case l.Kind == Permit && c.Permit != l.anchor:
-	case l.HasEntry() && l.number() != 0:
+	case l.hasEntry() && l.number() != 0:
 		l.pinNumber()
 		c.Turn = &token.Turn{Who: l.Who, Number: l.number()}
 		//mutant:DepartedTurn c.Turn.Number = l.sentNumber

@@ -136,10 +136,10 @@ func (ls *Lines[L, W]) Enter(name string, names []string, want Want, data Caller
 	w := &Waiter[L, W]{Data: data}
 	w.Data.line, w.Data.blocked = li, true
 	now := ls.now()
-	li.Add(w, now)
+	li.add(w, now)
 	li.countArrivals(1)
 	if len(li.Callers) == 1 && ls.hasAsked(li, now) {
-		li.Promote()
+		li.promote()
 	}
 	if li.Fair || li.Asking || len(li.Callers) == li.trying+1 { // any other caller only changes the count of callers
 		ls.advance(li, now)
@@ -173,18 +173,18 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) 
 	li, now := w.Data.line, ls.now()
 	matters := w.Trying || w == li.Callers[0]
 	li.countArrivals(-1)
-	li.Remove(w, won, now)
+	li.remove(w, won, now)
 	switch {
 	case len(li.Callers) == 0:
 		ls.removeLine(li, now)
 	case won && li.Kind == Exclusive && ls.holderOf(li) == nil: // no RemoveHolder will follow to resume the others
-		li.HandleLeaseEnd(ls.situation(li, now))
+		li.handleLeaseEnd(ls.situation(li, now))
 		ls.advance(li, now)
 	case matters:
 		ls.advance(li, now)
 	}
 	wonShortLease := won && w.Data.ExpiresEarly
-	if wonShortLease && li.HasEntry() && !ls.closed {
+	if wonShortLease && li.hasEntry() && !ls.closed {
 		for _, key := range li.entry.nextQueues() {
 			ls.notify(key, li.Bucket, 1) // the next waiter has to poll, to learn when the lease expires
 		}
@@ -230,7 +230,7 @@ func (ls *Lines[L, W]) withdraw(li *line[L, W]) {
 
 // removeEntry removes the entry of a line that has polled from all queues. ls.mu must be held.
 func (ls *Lines[L, W]) removeEntry(li *line[L, W]) {
-	for _, call := range li.entry.Leave() {
+	for _, call := range li.entry.leave() {
 		ls.broadcast(call.Call)
 	}
 }
@@ -254,8 +254,8 @@ func (ls *Lines[L, W]) situation(li *line[L, W], now time.Duration) *situation {
 	s := &ls.scratch
 	*s = situation{Now: now, HeldLocally: ls.holderOf(li) != nil, Random: rand.Uint32()} // #nosec G404 -- a jitter
 
-	if li.HasPolled() { // an uncontended lock does not pay for these
-		s.RoundTrip, s.Unsubscribed = ls.set.RoundTrip(), li.HasEntry() && !ls.subs.Open()
+	if li.hasPolled() { // an uncontended lock does not pay for these
+		s.RoundTrip, s.Unsubscribed = ls.set.RoundTrip(), li.hasEntry() && !ls.subs.Open()
 	}
 	return s
 }
@@ -269,7 +269,7 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 	if li.Kind == Multi {
 		ls.findGroup(li)
 	}
-	step := li.Next(ls.situation(li, now))
+	step := li.nextStep(ls.situation(li, now))
 	if li.Kind == Multi {
 		ls.regroup(li, now)
 	}
@@ -297,7 +297,7 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 
 // signalJoined signals the newest callers once they are in the queue, or have been found not to fit in it.
 func (li *line[L, W]) signalJoined() {
-	joined := li.HasJoined()
+	joined := li.hasJoined()
 	for i := len(li.Callers) - 1; i >= 0 && !li.Callers[i].Data.joinSignaled; i-- {
 		w := li.Callers[i]
 		if w.Full > 0 {
@@ -364,7 +364,7 @@ func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 	li, now := w.Data.line, ls.now()
 	li.setVerdict(verdict)
 	w.Data.blocked = true
-	li.HandleLoss(w, loss, now)
+	li.handleLoss(w, loss, now)
 	ls.advance(li, now)
 }
 
@@ -376,7 +376,7 @@ func (ls *Lines[L, W]) AckReport(w *Waiter[L, W], verdict error, backoff time.Du
 	li, now := w.Data.line, ls.now()
 	li.setVerdict(verdict)
 	w.Data.blocked = true
-	li.AckReport(backoff, again, now)
+	li.ackReport(backoff, again, now)
 	ls.advance(li, now)
 }
 
@@ -414,7 +414,7 @@ func (ls *Lines[L, W]) Entries(name string) (joined []string, callers int) {
 	defer ls.mu.Unlock()
 	for li := ls.byName[name]; li != nil; li = li.next {
 		callers += len(li.Callers)
-		if li.HasEntry() && li.HasJoined() {
+		if li.hasEntry() && li.hasJoined() {
 			joined = append(joined, li.Who)
 		}
 	}

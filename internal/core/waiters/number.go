@@ -38,13 +38,13 @@ func (l *lineState[T]) pinNumber() { l.Callers[0].number = l.number() }
 
 // pinEntryNumber is pinNumber before the number is compared with the entry's, which a poll in flight must not undo.
 func (l *lineState[T]) pinEntryNumber() {
-	if l.HasEntry() {
+	if l.hasEntry() {
 		l.pinNumber()
 	}
 }
 
 // hasStaleEntry reports whether the entry on the nodes has another number than the first caller.
-func (l *lineState[T]) hasStaleEntry() bool { return l.HasEntry() && l.sentNumber != l.number() }
+func (l *lineState[T]) hasStaleEntry() bool { return l.hasEntry() && l.sentNumber != l.number() }
 
 // isOutdated reports whether a poll is needed to update the entry on the nodes, or to get a number for a caller.
 func (l *lineState[T]) isOutdated() bool {
@@ -115,7 +115,7 @@ func (l *lineState[T]) assignNumber(i int, counter int64) {
 
 // countFull returns the number of nodes whose queue has no room for a caller with ahead callers before it in the line.
 func (l *lineState[T]) countFull(ahead int) int {
-	if l.HasEntry() {
+	if l.hasEntry() {
 		ahead-- // the entry, which Length counts, represents one of them
 	}
 	return l.count(func(v *nodeView) bool { return v.Err == nil && v.Length+ahead >= l.capacity })

@@ -61,7 +61,7 @@ func (l *lineState[T]) pickPermits(s *situation) (try []*Caller[T], notify int) 
 		due = l.takeUnclaimed(free, ahead, s)
 	}
 	start := 0
-	if !l.HasEntry() { // without an entry, start at random: other newcomers see the same permits
+	if !l.hasEntry() { // without an entry, start at random: other newcomers see the same permits
 		processes, start = processes+1, int(s.Random%MaxLocks)
 	}
 	next := 0
@@ -74,7 +74,7 @@ func (l *lineState[T]) pickPermits(s *situation) (try []*Caller[T], notify int) 
 			next += max(processes, 1)
 		}
 	}
-	if l.HasEntry() && len(due) == len(free) && min(len(free), processes) > 1 {
+	if l.hasEntry() && len(due) == len(free) && min(len(free), processes) > 1 {
 		notify = min(len(free), processes) // a release wakes only the first entry
 	}
 	return try, notify
@@ -120,7 +120,7 @@ func (l *lineState[T]) watchPermits() {
 	}
 	before := l.permitTokens
 	l.permitTokens = nil
-	if !l.HasEntry() || !l.isNext() {
+	if !l.hasEntry() || !l.isNext() {
 		l.anchor = NoAnchor
 		return
 	}

@@ -81,7 +81,7 @@ type polls struct {
 	sentAnchor  int
 	joined      bool // the last poll that a quorum has answered wrote the entry
 
-	// The news since the last poll began. HandleView and HandleWakeUp add to it. A new poll or attempt uses it up
+	// The news since the last poll began. handleView and handleWakeUp add to it. A new poll or attempt uses it up
 	// (forgetNews), so that the same news never starts two attempts.
 	views     []*nodeView // the answers to that poll, by node; nil once they are used up
 	goodViews int         // how many of the views have no error
@@ -94,25 +94,25 @@ type polls struct {
 	legacy   []bool // by node: its last answer showed a legacy waiter that came before this line
 }
 
-// HasPolled reports whether the line has begun a poll.
-func (l *lineState[T]) HasPolled() bool { return l.seq > 0 }
+// hasPolled reports whether the line has begun a poll.
+func (l *lineState[T]) hasPolled() bool { return l.seq > 0 }
 
-// HasEntry reports whether the line keeps an entry on the nodes. They may not have stored it yet.
-func (l *lineState[T]) HasEntry() bool { return l.sentNumber != 0 }
+// hasEntry reports whether the line keeps an entry on the nodes. They may not have stored it yet.
+func (l *lineState[T]) hasEntry() bool { return l.sentNumber != 0 }
 
-// HasJoined reports whether a quorum has stored the line's entry, with numbers for all fair and asking callers. An
-// asking caller waits for that before it asks the holder to release. So HasJoined is also true if the polls fail, or that
+// hasJoined reports whether a quorum has stored the line's entry, with numbers for all fair and asking callers. An
+// asking caller waits for that before it asks the holder to release. So hasJoined is also true if the polls fail, or that
 // caller would never ask.
-func (l *lineState[T]) HasJoined() bool {
+func (l *lineState[T]) hasJoined() bool {
 	if l.failed {
 		return true
 	}
 	return l.joined && !l.polling && !l.isOutdated()
 }
 
-// HasLegacyWaiter reports whether a legacy waiter came before this line. It has no place in the queue, so this line may
+// hasLegacyWaiter reports whether a legacy waiter came before this line. It has no place in the queue, so this line may
 // win first, and then has to leave the lock to it at the release.
-func (l *lineState[T]) HasLegacyWaiter() bool { return slices.Contains(l.legacy, true) }
+func (l *lineState[T]) hasLegacyWaiter() bool { return slices.Contains(l.legacy, true) }
 
 // awaitsHandOver reports whether the first caller is likely to be handed the lease of this process, which needs no node.
 func (l *lineState[T]) awaitsHandOver(s *situation) bool {
@@ -132,8 +132,8 @@ func (l *lineState[T]) pollDue(s *situation) time.Duration {
 	if l.polling {
 		return l.pollAt
 	}
-	readyToJoin := !l.HasEntry() && l.offer != 0 // it has a number, and joins in case no hand-over comes
-	//mutant:NoPoll if l.HasJoined() { return l.earlyPollAt }
+	readyToJoin := !l.hasEntry() && l.offer != 0 // it has a number, and joins in case no hand-over comes
+	//mutant:NoPoll if l.hasJoined() { return l.earlyPollAt }
 	switch {
 	case l.awaitsHandOver(s) && !readyToJoin:
 		return l.pollAt
@@ -214,9 +214,9 @@ func (l *lineState[T]) settlePause() time.Duration {
 	return d
 }
 
-// HandleWakeUp records a wake-up from a node, and schedules an early poll. If a quorum has woken the line, Next
+// handleWakeUp records a wake-up from a node, and schedules an early poll. If a quorum has woken the line, nextStep
 // normally starts an attempt instead of that poll.
-func (l *lineState[T]) HandleWakeUp(node int, s *situation) {
+func (l *lineState[T]) handleWakeUp(node int, s *situation) {
 	if l.seq == 0 || l.woken[node] {
 		return
 	}
@@ -228,16 +228,16 @@ func (l *lineState[T]) HandleWakeUp(node int, s *situation) {
 	}
 }
 
-// HandleSubscriptionChange schedules an early poll for a line that has an entry, since a wake-up may have been lost.
-func (l *lineState[T]) HandleSubscriptionChange(now time.Duration) {
-	if l.HasEntry() {
+// handleSubscriptionChange schedules an early poll for a line that has an entry, since a wake-up may have been lost.
+func (l *lineState[T]) handleSubscriptionChange(now time.Duration) {
+	if l.hasEntry() {
 		l.earlyPollAt = min(l.earlyPollAt, now)
 	}
 }
 
-// HandleView records a node's answer to the poll with the given Seq. A quorum completes a poll even after it was given up, unless
+// handleView records a node's answer to the poll with the given Seq. A quorum completes a poll even after it was given up, unless
 // an attempt has begun since.
-func (l *lineState[T]) HandleView(seq uint32, node int, v *nodeView, now time.Duration) {
+func (l *lineState[T]) handleView(seq uint32, node int, v *nodeView, now time.Duration) {
 	l.legacy[node] = l.isBehindLegacyWaiter(v)
 	if seq != l.seq || l.views == nil || len(l.Callers) == 0 {
 		return
@@ -260,20 +260,20 @@ func (l *lineState[T]) isBehindLegacyWaiter(v *nodeView) bool {
 	if v.Err != nil || v.LegacySince == 0 {
 		return false
 	}
-	return v.LegacySince < l.sentNumber || !l.HasEntry()
+	return v.LegacySince < l.sentNumber || !l.hasEntry()
 }
 
 // completePoll ends a poll that a quorum has answered. The answers of the other nodes are still added to the views.
 func (l *lineState[T]) completePoll(now time.Duration) {
 	l.polling, l.pollAt = false, now+l.interval
-	l.joined = l.HasEntry()
+	l.joined = l.hasEntry()
 	if l.joined {
 		l.shortenBackoff(now) // an earlier failure may have planned a late attempt, and now others queue behind this line
 	}
 	l.assignNumbers(now)
 	// A poll without an offer has not reached the queue. Only a semaphore's gets this far, by reading its permits.
 	l.failed = l.offer == 0
-	l.hasRival = l.count(func(v *nodeView) bool { return showsRival(&v.QueuePosition, l.HasEntry()) }) > 0
+	l.hasRival = l.count(func(v *nodeView) bool { return showsRival(&v.QueuePosition, l.hasEntry()) }) > 0
 	l.watchPermits()
 }
 

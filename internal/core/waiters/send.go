@@ -34,11 +34,11 @@ func (ls *Lines[L, W]) sendPoll(li *line[L, W], p *plannedPoll) {
 	ls.makeEntry(li)
 	now, first := clock.Quick(ls.set.Clock), li.Callers[0]
 	info := backend.EntryInfo{Since: ls.set.Clock.Now().Add(first.Since - ls.now()), Callers: li.entryCallers(), Label: first.Data.Label}
-	common := li.entry.Poll(p, info, entryTTLFor(ls.set.RoundTrip()))
+	common := li.entry.pollCalls(p, info, entryTTLFor(ls.set.RoundTrip()))
 	own := ls.holderOf(li)
 	full := li.Kind == Permit && ls.planRead(li, ls.now())
 	for i, v := range ls.set.Voters {
-		reads := li.entry.ReadPermits(full, func(routingKey string) int { return v.ForKey(routingKey).Config().SealIndex })
+		reads := li.entry.readPermits(full, func(routingKey string) int { return v.ForKey(routingKey).Config().SealIndex })
 		g := &viewBuilder{kind: li.Kind, calls: slices.Concat(common, reads), voter: v}
 		g.pending, g.done = len(g.calls), func(view *nodeView) { ls.handleView(li, p.Seq, i, view, own) }
 		calls := make([]node.Call, len(g.calls))
@@ -66,7 +66,7 @@ type viewBuilder struct {
 func (g *viewBuilder) Answered(c *node.Call, a *node.Answer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.view.Add(g.kind, &g.calls[c.Seq], a)
+	g.view.add(g.kind, &g.calls[c.Seq], a)
 	g.pending--
 	if g.pending == 0 {
 		go g.finish()
@@ -88,7 +88,7 @@ func (ls *Lines[L, W]) handleView(li *line[L, W], seq uint32, node int, v *nodeV
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	now := ls.now()
-	li.HandleView(seq, node, v, now)
+	li.handleView(seq, node, v, now)
 	ls.watchEndlessKeys(li, v)
 	sameHolder := own != nil && own == ls.holderOf(li)
 	if sameHolder && seq == li.seq && li.showsGone(own.Token.ID) {
@@ -120,7 +120,7 @@ func (ls *Lines[L, W]) HandleWakeUp(who string, node int) {
 	defer ls.mu.Unlock()
 	if li := ls.byWho[who]; li != nil {
 		now := ls.now()
-		li.HandleWakeUp(node, ls.situation(li, now))
+		li.handleWakeUp(node, ls.situation(li, now))
 		ls.advance(li, now)
 	}
 }
@@ -132,7 +132,7 @@ func (ls *Lines[L, W]) HandleSubscriptionChange() {
 	defer ls.mu.Unlock()
 	now := ls.now()
 	for _, li := range ls.byWho {
-		li.HandleSubscriptionChange(now)
+		li.handleSubscriptionChange(now)
 		ls.advance(li, now)
 	}
 }

@@ -56,7 +56,7 @@ func (l *lineState[T]) takeReport(s *situation) *Report {
 // isOpen reports whether a quorum of nodes has woken the line or shown that it could acquire its locks.
 func (l *lineState[T]) isOpen() bool {
 	// A wake-up is about one lock only, and does not say whether a legacy waiter is still waiting.
-	wakeIsEnough := l.Kind != Multi && !l.HasLegacyWaiter()
+	wakeIsEnough := l.Kind != Multi && !l.hasLegacyWaiter()
 	open := 0
 	for i, v := range l.views {
 		woken := l.woken[i] && wakeIsEnough
@@ -86,7 +86,7 @@ type anchoring struct {
 	gathers     int // how often the line has gathered since its last win
 
 	// follows is set while another multi-lock of this process polls for this one (follow.go). The line then has no entry,
-	// and Next does nothing.
+	// and nextStep does nothing.
 	follows bool
 }
 
