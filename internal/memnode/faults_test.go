@@ -83,6 +83,20 @@ func TestRestoreBringsBackACopy(t *testing.T) {
 	require.True(t, after.Master)
 }
 
+func TestMoveToTakesWholeKeysOfAPrefix(t *testing.T) {
+	from, to := newBench(t), newBench(t)
+	to.StepClock(time.Hour)
+	from.Put("{a}lock", "token", time.Second)
+	from.RegisterWaiter("{a}waiters", "channel", time.Minute)
+	from.Put("{b}lock", "token", time.Second)
+	from.MoveTo(to.Node, "{a}")
+	require.Equal(t, []string{"{b}lock"}, from.Keys())
+	require.Equal(t, []string{"channel"}, to.Members("{a}waiters"))
+	value, ttl, _ := to.Get("{a}lock")
+	require.Equal(t, "token", value)
+	require.Equal(t, time.Second, ttl)
+}
+
 func TestRefusals(t *testing.T) {
 	b := newBench(t)
 	oom, loading := errors.New("OOM command not allowed"), errors.New("LOADING")

@@ -18,7 +18,7 @@ type storm struct {
 var storms = []storm{
 	{"none", "readers", []mutant.Mutant{"JoinsReaders"}},
 	{"none", "multi", []mutant.Mutant{"ExtendsFirst"}},
-	{"none", "permits", nil},
+	{"none", "permits", []mutant.Mutant{"ValidFromReply"}},
 	{"mixed", "readers", nil},
 	{"mixed", "multi", nil},
 	{"mixed", "permits", []mutant.Mutant{"HalfQuorum"}},
