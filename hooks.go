@@ -188,7 +188,8 @@ func (l *Locker) handleNodeEvent(v *node.Voter, n node.Event) {
 		return
 	}
 	if n.Replaceable {
-		l.log.Warn(l.nodes.Names[v.Config().Index]+" replicas", "redlock: an old master of this group, cut off from its replicas, may keep granting locks",
+		l.log.Warn(l.nodes.Names[v.Config().Index]+" replicas",
+			"redlock: this Sentinel group lacks min-replicas-to-write; that is safe with three sentinels and a quorum of 2, but not with a quorum of 1",
 			"node", v.Config().Name, "do", node.MinReplicasAdvice)
 		return
 	}

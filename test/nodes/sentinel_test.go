@@ -318,6 +318,16 @@ func (l *traffic) grants(who string, since time.Duration) (n int) {
 	return n
 }
 
+// A group with Redis' defaults is within the assumptions, so its warning must not say that it allows two holders.
+func TestSentinelWithoutMinReplicasLogsWhenThatIsSafe(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	host := locktest.NewListHost(t, []redlock.Node{locktest.GroupNode(locktest.StartGroup(t))}, redlock.WithNodeTimeout(2*time.Second))
+	require.NoError(t, host.Init(t.Context()))
+	const warning = "lacks min-replicas-to-write; that is safe with three sentinels and a quorum of 2, but not with a quorum of 1"
+	require.Eventually(t, func() bool { return strings.Contains(host.Said(), warning) }, redisproc.Patience, 10*time.Millisecond)
+}
+
 // TestSentinelWithoutMinReplicas: Check warns of a group that would go on granting
 // on both sides of a cut, and says what to do; done, it is content.
 func TestSentinelWithoutMinReplicas(t *testing.T) {
