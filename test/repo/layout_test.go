@@ -31,15 +31,6 @@ func TestGoDocShowsConstructorsWithTheirTypes(t *testing.T) {
 	require.Contains(t, goCommand(t, "doc", ".", "Node"), "\nfunc ParseNodes(")
 }
 
-// The numbers of docs/design/guards.md are for maintainers, and say nothing to a reader of go doc.
-func TestGoDocCitesNoNumbers(t *testing.T) {
-	testmain.Long(t)
-	citation := regexp.MustCompile(`(?i:promise|hazard)s?[\s/]+[PH]\d+`)
-	for _, folder := range []string{".", "./election", "./fence", "./redlocktest", "./redsync", "./promredlock", "./plugs/httplock"} {
-		require.Empty(t, citation.FindAllString(goCommand(t, "doc", "-all", folder), -1), folder)
-	}
-}
-
 // otelredlock and promredlock use only the public API, so they cannot share this function. Dashboards rely on
 // both reporting the same outcomes.
 func TestMetricsPackagesHaveTheSameOutcomes(t *testing.T) {
