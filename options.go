@@ -143,7 +143,7 @@ func (o *jobOptions) isJob() bool { return o.period > 0 || !o.tick.IsZero() || o
 // WithMaxTTL sets the longest time for which a holder trusts one confirmation by the nodes, and so the longest outage
 // that a lease survives. A longer TTL does not need it; see [WithTTL]. The default is 10 s.
 //
-// A higher max TTL has a price: every quarantine becomes as much longer (docs/deploying.md#quarantine-lengths). With two
+// A higher max TTL has a price: every quarantine becomes as much longer (docs/quarantine.md#quarantine-lengths). With two
 // minutes, a single Redis grants no locks for over two minutes after each restart. The max TTL is also part of the seal,
 // so all clients of a deployment must use the same value, and only [Locker.Reseal] or [Locker.Reconfigure] changes it.
 func WithMaxTTL(d time.Duration) Option {
@@ -204,7 +204,8 @@ func WithBestEffort() Option {
 }
 
 // WithUnsafeTestMode makes throw-away servers grant locks at once: a Redis that is new, restarted or flushed, or
-// miniredis. Never use it in production, since two processes can hold one lock after a server has lost its data.
+// miniredis, also as a Cluster or behind minisentinel. Never use it in production, since two processes can hold one lock
+// after a server has lost its data.
 //
 // The Locker needs no seal and writes none, so Lockers with different max TTLs can share a server, and [Locker.Init]
 // has nothing to do. If a client without the option has just begun a quarantine on the server, the Locker ignores it
@@ -294,8 +295,11 @@ func WithMaxHold(d time.Duration) LockOption {
 // WithMinHold keeps the lock held until d after the acquire, even if it is released earlier, so that a short job
 // does not run twice on hosts whose clocks differ. d is at most the TTL. The default is 0.
 //
+// With a TTL of d it is also the form of a lock that is left to expire, as the example shows: nothing stays on the
+// servers once d is over.
+//
 // Nobody refreshes the keys after the release, so a restart can cut a min hold above the max TTL short. [WithOncePer] is
-// made for long periods.
+// made for long periods of a few named jobs.
 func WithMinHold(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) { s.minHold, s.given = d, s.given|optMinHold })
 }

@@ -364,6 +364,39 @@ func TestWithMinHold_KeepsLateHostsOut(t *testing.T) {
 	})
 }
 
+// The manual's lock that is left to expire, below and above the max TTL. Each message has a name of its own, so nothing
+// may stay for one.
+func TestWithMinHold_LeavesNoKeyAndNoWarning(t *testing.T) {
+	modes := map[string][]redlock.Option{"default": nil, "cache mode": {redlock.WithCacheMode()}, "labels": {redlock.WithProcessLabel()}}
+	for mode, opts := range modes {
+		for _, window := range []time.Duration{5 * time.Second, time.Minute} {
+			inCase(t, mode+" "+window.String(), setup{nodes: 1, delay: time.Millisecond, opts: opts}, func(t *testing.T, w *world) {
+				first, second := locktest.NewListHost(t, w.list(), w.opts...), locktest.NewListHost(t, w.list(), w.opts...)
+				require.NoError(t, first.Init(w.ctx))
+				atStart := first.Said() // Init warns of a server that has just started
+				try := func(host *locktest.ListHost) (*redlock.Lease, error) {
+					return host.TryAcquire(w.ctx, "message:7", redlock.WithTTL(window), redlock.WithMinHold(window))
+				}
+				lease, err := try(first)
+				require.NoError(t, err)
+				granted := time.Now()
+				require.NoError(t, lease.Release(w.ctx))
+				require.ErrorIs(t, errOf(try(first)), redlock.ErrHeld)
+				require.NoError(t, first.Shutdown(w.ctx))
+				require.Less(t, time.Since(granted), 100*time.Millisecond, "neither Release nor Shutdown waits for the window")
+
+				time.Sleep(window - time.Since(granted) - 100*time.Millisecond)
+				require.ErrorIs(t, errOf(try(second)), redlock.ErrHeld)
+				time.Sleep(200 * time.Millisecond)
+				for _, key := range w.mems[0].Keys() {
+					require.NotContains(t, key, "message:7")
+				}
+				require.Equal(t, atStart, first.Said()+second.Said())
+			})
+		}
+	}
+}
+
 // The keys are older than the lease, so Release has to lengthen them.
 func TestWithMinHold_CountsFromTheGrant(t *testing.T) {
 	for _, k := range []kind{plainKind, multiKind, readerKind} {

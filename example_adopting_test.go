@@ -1,0 +1,62 @@
+package redlock_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock"
+)
+
+// A lock that is left to expire drops repeated messages. The min hold keeps the key after the release.
+func ExampleWithMinHold() {
+	locker, _ := example()
+	defer locker.Close()
+	handle := func(_ context.Context, id string) error {
+		fmt.Println("handling", id)
+		return nil
+	}
+
+	receive := func(ctx context.Context, id string) error {
+		const window = 5 * time.Second
+		lease, err := locker.TryAcquire(ctx, "message:"+id, redlock.WithTTL(window), redlock.WithMinHold(window))
+		if errors.Is(err, redlock.ErrHeld) {
+			return nil // a repeat
+		}
+		if err != nil {
+			return err
+		}
+		defer lease.Release(ctx) // returns at once; the key stays until the window is over
+		return handle(lease.Context(), id)
+	}
+
+	for _, id := range []string{"a", "b", "a"} {
+		if err := receive(context.Background(), id); err != nil {
+			log.Fatal(err)
+		}
+	}
+	// Output:
+	// handling a
+	// handling b
+}
+
+// Software that others install knows nothing about their Redis, and nobody runs Init for it.
+func ExampleWithQuorumWait_installedSoftware() { //nolint:testableexamples // needs servers
+	ctx := context.Background()
+	options := &redis.UniversalOptions{Addrs: []string{"redis:6379"}} // from the installer's configuration
+
+	locker, err := redlock.New(redlock.UniversalOptions(options),
+		redlock.WithKeyPrefix("myapp:lock:"),
+		redlock.WithCacheMode(),             // their Redis may be a full cache
+		redlock.WithQuorumWait(time.Minute), // a restart delays calls, and does not fail them
+	)
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close()
+	go locker.Health(ctx) // on a new Redis, the quarantine begins now and not with the first lock
+}
