@@ -17,10 +17,10 @@ import (
 // WithQuorumWait sets for how long a call goes on while no quorum of the nodes votes: in a quarantine, while a server is
 // down, loading, stalled or being replaced, or while this process is too busy to read the answers in time. The default is
 // 0, with which the call returns [ErrNoQuorum] as soon as its [WithWait] allows. 30 s covers the restart of a server
-// with default settings, and 45 s a failover; docs/deploying.md#quarantine-lengths has the figures. [Forever] waits until
+// with default settings, and 45 s a failover; docs/quarantine.md#quarantine-lengths has the figures. [Forever] waits until
 // the context is done.
 //
-// The option is apart from the wait for a holder. A TryAcquire that finds the lock held still returns [ErrHeld] at once.
+// The option does not change the wait for a holder. A TryAcquire that finds the lock held still returns [ErrHeld] at once.
 // An Acquire waits for a holder as long as before, and the option never ends it sooner. d counts from the start of the
 // call, or from when it last heard from a quorum. A last attempt is made when d is over, and may take a node timeout
 // longer. A job with [WithSchedule] does not wait past its next tick.

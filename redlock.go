@@ -34,7 +34,7 @@
 // Each node has a seal, a key that shows whether the server has kept its data. A node that is new, restarted, was
 // promoted or lost its data does not vote until every lease that it may have lost has expired. This wait is the
 // quarantine. It lasts somewhat longer than the max TTL ([WithMaxTTL]), and longer still on a node that can fail over;
-// docs/deploying.md#quarantine-lengths has the figures.
+// docs/quarantine.md#quarantine-lengths has the figures.
 //
 // On new servers, Do and Acquire therefore wait at first, and TryAcquire fails unless it has [WithQuorumWait]. To skip that
 // wait, run "redlock init" or [Locker.Init] once, before the first lock. Never do so at every start. In tests use

@@ -38,7 +38,7 @@ func sources(t *testing.T, folders ...string) string {
 func operatorsPages(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
-	for _, name := range []string{"deploying", "command-line", "operations", "troubleshooting", "design/supervision", "design/run-records", "design/node-changes", "performance", "how-it-works", "design/formats", "design/failovers", "reference", "getting-started"} {
+	for _, name := range []string{"deploying", "command-line", "scheduled-jobs", "quarantine", "operations", "troubleshooting", "design/supervision", "design/run-records", "design/node-changes", "performance", "how-it-works", "design/formats", "design/failovers", "reference", "getting-started"} {
 		all.WriteString(page(t, "docs/"+name+".md"))
 	}
 	return all.String()
@@ -112,11 +112,11 @@ func TestAddressesAreTaken(t *testing.T) {
 	}
 }
 
-// The page on commands has the jobs of the file for cron, which a test of package deploy runs.
+// The page on scheduled jobs has the jobs of the file for cron, which a test of package deploy runs.
 func TestTheCrontabIsThatOfTheFile(t *testing.T) {
 	jobs := regexp.MustCompile(`redlock run .*`).FindAllString(page(t, "deploy/cron/redlock.cron"), -1)
 	require.NotEmpty(t, jobs)
-	_, crontab, _ := strings.Cut(page(t, "docs/command-line.md"), "```crontab\n")
+	_, crontab, _ := strings.Cut(page(t, "docs/scheduled-jobs.md"), "```crontab\n")
 	crontab, _, _ = strings.Cut(crontab, "```")
 	require.Equal(t, jobs, regexp.MustCompile(`redlock run .*`).FindAllString(crontab, -1))
 }

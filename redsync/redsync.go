@@ -11,7 +11,7 @@
 // # Differences from redsync
 //
 //   - A server that is new, has restarted or has evicted keys grants no locks during a quarantine
-//     (docs/deploying.md#quarantine-lengths). For a full cache, see [redlock.WithCacheMode] and [Over].
+//     (docs/quarantine.md#quarantine-lengths). For a full cache, see [redlock.WithCacheMode] and [Over].
 //   - A lock with an expiry above the max TTL ([redlock.WithMaxTTL]) is refreshed while the program keeps the mutex, so
 //     it survives if the servers restart one at a time. Once it has gone a max TTL without a refresh, a server that
 //     restarts empty can let a second holder in, as with redsync.

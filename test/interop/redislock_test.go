@@ -66,8 +66,15 @@ var redislockRows = map[string]func(p pair){
 		p.acquire("new")
 		p.requireHeld("old", "new")
 	},
-	"a `ttl` above 10 s":      longTTLs,
-	"`Options.RetryStrategy`": retries,
+	"`redislock.Obtain(": func(p pair) {
+		_, err := redislock.Obtain(p.Context(), p.server, "old", expiry, nil)
+		require.NoError(p, err)
+		p.acquire("new")
+		p.requireHeld("old", "new")
+	},
+	"a lock that is never released": leftToExpire,
+	"a `ttl` above 10 s":            longTTLs,
+	"`Options.RetryStrategy`":       retries,
 	"`Options.Metadata`": func(p pair) {
 		old := p.obtain("old", expiry, &redislock.Options{Metadata: "web-7"})
 		p.acquire("new", redlock.WithLabel("web-8"))
@@ -127,6 +134,13 @@ var redislockRows = map[string]func(p pair){
 		require.ErrorIs(p, lease.Extend(p.Context(), expiry), redlock.ErrLost)
 		p.requireHeld("old", "new")
 	},
+	"any other error": func(p pair) {
+		require.NoError(p, p.server.FlushAll(p.Context()).Err()) // as a restart without data does
+		p.obtain("old", expiry, nil)
+		_, err := p.ours.TryAcquire(p.Context(), "new")
+		require.ErrorIs(p, err, redlock.ErrNoQuorum)
+		require.NotErrorIs(p, err, redlock.ErrHeld)
+	},
 	"`ErrLockNotHeld`": func(p pair) {
 		old, lease := p.obtain("old", expiry, nil), p.acquire("new")
 		p.swap(old, lease)
@@ -158,6 +172,15 @@ func longTTLs(p pair) {
 	p.acquire("expiring", redlock.WithTTL(time.Hour), redlock.WithoutRenewal())
 	p.requireHeld("old", "renewed", "expiring")
 	require.Greater(p, min(p.left("old"), p.left("renewed"), p.left("expiring")), 59*time.Minute)
+}
+
+func leftToExpire(p pair) {
+	const window = 5 * time.Second
+	p.obtain("old", window, nil)
+	require.NoError(p, p.acquire("new", redlock.WithTTL(window), redlock.WithMinHold(window)).Release(p.Context()))
+	p.requireHeld("old", "new")
+	require.Positive(p, p.left("new"))
+	require.Less(p, p.left("new"), window+time.Second)
 }
 
 func retries(p pair) {
