@@ -45,7 +45,7 @@ func NodeOver(d backend.Dialer) Node {
 
 // ParseNodes returns the nodes for addresses of these forms:
 //
-//	host  host:port  [::1]:6379                  a Redis master; the default port is 6379
+//	host  host:port  :port  [::1]:6379           a Redis master; the defaults are localhost and 6379
 //	redis://user:password@host:port/db           the same, with credentials and a database
 //	rediss://user:password@host:port/db?…        the same over TLS
 //	unix:///path/to/socket?db=1                  a Redis master on a Unix socket
@@ -135,12 +135,16 @@ func Master(opt *redis.Options) Node {
 		return Node{err: &ConfigError{"node", "nil options", "give the address of a Redis master"}}
 	}
 	d := redisconn.New(opt)
-	if opt.Dialer == nil {
-		if err := config.CheckDialled(d.Options.Network, d.Options.Addr); err != nil {
+	n := Node{dialer: d, where: d.Where()} // like the name, as it was written
+	if opt.Dialer == nil && d.Options.Network == "tcp" {
+		switch addr, err := config.HostPort(d.Options.Addr, config.ServerPort); {
+		case err == nil:
+			d.Options.Addr = addr
+		case !errors.Is(err, config.ErrNoHost): // ":", as from unset variables, is one node that is down
 			return Node{err: &ConfigError{"node", "", err.Error()}}
 		}
 	}
-	return Node{dialer: d, where: d.Where()}
+	return n
 }
 
 // Client returns the Node for the Redis master that c connects to. It copies the options of c, and follows the address,
@@ -260,7 +264,7 @@ func (n Node) Options() (*redis.Options, bool) {
 //
 // If a bucket moves to another master, or its master is replaced by a replica, which may lag, the bucket does not vote
 // until every lease that it may have lost has expired. That is the long quarantine, since the old master may still grant
-// locks for a while (docs/deploying.md#quarantine-lengths). It is shorter once the old master reports that it is a replica,
+// locks for a while (docs/quarantine.md#quarantine-lengths). It is shorter once the old master reports that it is a replica,
 // and ends at once if the new master provably has every lock that the old one granted.
 //
 // Existing leases are extended on the new master during the quarantine. The extensions count once the old master has

@@ -7,8 +7,6 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
@@ -28,7 +26,7 @@ import (
 // for as long as the quarantine after a failover.
 //
 // A promoted replica may lack locks that its master had granted. It has no seal of its own, so it does not vote until
-// every such lease has expired. That is the long quarantine (docs/deploying.md#quarantine-lengths), which also covers
+// every such lease has expired. That is the long quarantine (docs/quarantine.md#quarantine-lengths), which also covers
 // the time that clients need to leave the old master. [Locker.Check] warns, and a warning is logged once, unless
 // min-replicas-to-write stops that master too; at a quorum of 1, Check fails. The quarantine is shorter once the old
 // master reports that it is a replica, and ends at once if the new master provably has every lock that the old one
@@ -46,10 +44,11 @@ import (
 // RouteByLatency and RouteRandomly, since these send commands to replicas, which do not vote. An unknown master
 // name and refused credentials are ConfigErrors too, reported when the sentinels are first asked.
 func Sentinel(opt *redis.FailoverOptions, s ...SentinelOption) Node {
-	if err := sentinel.CheckOptions(opt); err != nil {
+	addrs, err := sentinel.Seeds(opt)
+	if err != nil {
 		return Node{err: (*ConfigError)(err)}
 	}
-	g := &sentinel.Group{Name: opt.MasterName, Addrs: slices.Clone(opt.SentinelAddrs), Database: opt.DB}
+	g := &sentinel.Group{Name: opt.MasterName, Addrs: addrs, Database: opt.DB}
 	set := sentinelSettings{tls: opt.TLSConfig}
 	for _, o := range s {
 		if o != nil {
@@ -103,7 +102,7 @@ const sentinelBuffer = 4 << 10
 // refuses writes for lack of replicas replaces no other.
 //
 // A promoted replica may lack locks that its master had granted, so it does not vote until they have expired. That
-// is the long quarantine (docs/deploying.md#quarantine-lengths), since the old master may still grant locks to clients
+// is the long quarantine (docs/quarantine.md#quarantine-lengths), since the old master may still grant locks to clients
 // that reach it. A restart causes the same quarantine. It is shorter once the old master reports that it is a replica,
 // and ends at once if the new master provably has every lock that the old one granted. Existing leases continue
 // meanwhile if the old master confirms that it is no longer a master, as after a manual failover. The Locker asks it
@@ -122,15 +121,7 @@ func Endpoint(opt *redis.Options) Node {
 	if n.err != nil {
 		return n
 	}
-	return endpointOver(n.dialer)
-}
-
-// endpointOver returns an Endpoint node that connects through d, which may be any transport.
-func endpointOver(d backend.Dialer) Node {
-	g := &sentinel.Group{Name: d.Node(), Addrs: []string{d.Node()}, Database: d.DB(), Endpoint: d}
-	where := d.Node()
-	if r, ok := d.(*redisconn.Dialer); ok {
-		where = r.Where()
-	}
-	return Node{dialer: g, where: where}
+	d := n.dialer
+	n.dialer = &sentinel.Group{Name: d.Node(), Addrs: []string{d.Node()}, Database: d.DB(), Endpoint: d}
+	return n
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/cluster"
+	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
@@ -75,7 +76,7 @@ func TestClusterRefusesBadArguments(t *testing.T) {
 	for what, nodes := range map[string][]redlock.Node{
 		"nil options":        redlock.Cluster(nil, 3),
 		"no addresses":       redlock.Cluster(opt(), 3),
-		"bad address":        redlock.Cluster(opt("h1"), 3),
+		"bad address":        redlock.Cluster(opt("h 1"), 3),
 		"too many addresses": redlock.Cluster(opt(strings.Split(strings.Repeat("h:1,", 64)+"h:1", ",")...), 3),
 		"no votes":           redlock.Cluster(opt("h1:1"), 0),
 		"negative votes":     redlock.Cluster(opt("h1:1"), -1),
@@ -129,6 +130,89 @@ func TestWhatMayStandInAHost(t *testing.T) {
 		_, err := redlock.ParseNodes(host + ":6379")
 		require.ErrorIs(t, err, redlock.ErrConfig, host)
 	}
+}
+
+// inOptions returns a node of each kind at addr, by the default port of that kind.
+func inOptions(addr string) map[string][]redlock.Node {
+	return map[string][]redlock.Node{
+		"6379": {
+			redlock.Master(&redis.Options{Addr: addr}), redlock.Endpoint(&redis.Options{Addr: addr}),
+			redlock.Cluster(&redis.ClusterOptions{Addrs: []string{addr}}, 1)[0],
+		},
+		"26379": {redlock.Sentinel(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{addr}})},
+	}
+}
+
+// newError returns the error of New, which dials nothing.
+func newError(nodes ...redlock.Node) error {
+	l, err := redlock.New(nodes)
+	if err != nil {
+		return err
+	}
+	return l.Close()
+}
+
+func TestOneRuleForAddresses(t *testing.T) {
+	for addr, means := range map[string]string{
+		"h:7000": "h:7000", ":7000": "localhost:7000", "[::1]:7000": "[::1]:7000", "h": "h:PORT", "h:": "h:PORT", "[::1]": "[::1]:PORT",
+	} {
+		for _, nodes := range inOptions(addr) {
+			for _, node := range nodes {
+				require.NoError(t, newError(node), addr)
+			}
+		}
+		for form, port := range map[string]string{"%s": "6379", "redis://%s": "6379", "endpoint://%s": "6379", "cluster://%s": "6379", "sentinel://%s/m": "26379"} {
+			nodes, err := redlock.ParseNodes(strings.Replace(form, "%s", addr, 1))
+			require.NoError(t, err, "%s as %s", addr, form)
+			require.Contains(t, nodes[0].String(), strings.Replace(means, "PORT", port, 1))
+		}
+	}
+	for _, addr := range []string{" h:7000", "a:b:c", "password=S3cret", "redis://:S3cret@h:7000"} {
+		for _, nodes := range inOptions(addr) {
+			for _, node := range nodes {
+				err := newError(node)
+				require.ErrorIs(t, err, redlock.ErrConfig, addr)
+				require.NotContains(t, err.Error(), "S3cret")
+			}
+		}
+	}
+	for port, nodes := range inOptions("::1") {
+		require.Contains(t, nodes[len(nodes)-1].String(), "[::1]:"+port)
+	}
+	opt, _ := redlock.Master(&redis.Options{Addr: "h"}).Options()
+	require.Equal(t, "h:6379", opt.Addr)
+	nodes, err := redlock.ParseNodes("rediss://:7000")
+	require.NoError(t, err)
+	opt, _ = nodes[0].Options()
+	require.Equal(t, "localhost", opt.TLSConfig.ServerName)
+}
+
+// Shard hashes the names of nodes, and changes of the nodes store them.
+func TestAddressesInOptionsKeepTheirNames(t *testing.T) {
+	for _, addr := range []string{":7000", "h", "h:redis", ":"} {
+		node := redlock.Master(&redis.Options{Addr: addr})
+		require.NoError(t, newError(node), addr)
+		require.Equal(t, addr, node.String())
+	}
+	seeds := []string{":7000", "h:7000 ", "h:redis"}
+	require.Equal(t, "redis+cluster://:7000,h:7000 ,h:redis?votes=1#1", redlock.Cluster(&redis.ClusterOptions{Addrs: seeds}, 1)[0].String())
+	require.Equal(t, "redis+sentinel://:7000,h:7000 ,h:redis/m", redlock.Sentinel(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: seeds}).String())
+}
+
+func TestThisMachineIsListedOnce(t *testing.T) {
+	err := newError(redlock.Sentinel(&redis.FailoverOptions{MasterName: "m", SentinelAddrs: []string{":26379", "localhost"}}))
+	require.ErrorContains(t, err, "twice")
+	_, err = redlock.ParseNodes("redis+cluster://:6379,localhost")
+	require.ErrorContains(t, err, "twice")
+	nodes, err := redlock.ParseNodes(":6379", "localhost:6379")
+	require.NoError(t, err)
+	require.ErrorContains(t, newError(nodes...), "twice")
+}
+
+func TestAPortAloneInAList(t *testing.T) {
+	require.Equal(t, []string{"redis://:7000", ":7001", ":7002/1"}, config.Split("redis://:7000,:7001,:7002/1"))
+	require.Len(t, config.Split("redis://:a,:7001,b@h"), 1, "a password")
+	require.Len(t, config.Split("redis+sentinel://:7000,:7001/m"), 1)
 }
 
 // Waiting does not make a Redis of what is none.

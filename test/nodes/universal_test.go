@@ -122,7 +122,7 @@ func TestUniversalRefuses(t *testing.T) {
 		says  string
 	}{
 		{redlock.UniversalOptions(nil), "nil options"},
-		{redlock.UniversalOptions(&redis.UniversalOptions{Addrs: []string{"a:1", "b"}}), "not host:port"},
+		{redlock.UniversalOptions(&redis.UniversalOptions{Addrs: []string{"a:1", ""}}), "has no host"},
 		{redlock.Universal(nil), "nil client"},
 		{redlock.Universal((*redis.Client)(nil)), "nil client"},
 		{redlock.Universal((*redis.ClusterClient)(nil)), "nil client"},

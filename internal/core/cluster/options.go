@@ -2,9 +2,7 @@ package cluster
 
 import (
 	"fmt"
-	"net"
 	"reflect"
-	"slices"
 
 	"github.com/redis/go-redis/v9"
 
@@ -17,6 +15,10 @@ import (
 func New(opt *redis.ClusterOptions, votes int) (*Cluster, *diag.Config) {
 	if err := checkOptions(opt, votes); err != nil {
 		return nil, err
+	}
+	addrs, err := config.Seeds(opt.Addrs, config.ServerPort, opt.Dialer != nil)
+	if err != nil {
+		return nil, diag.Wrong("Cluster", "", err.Error())
 	}
 	w := &Redis{Options: redis.Options{
 		ClientName: opt.ClientName, Dialer: opt.Dialer, OnConnect: opt.OnConnect,
@@ -32,7 +34,7 @@ func New(opt *redis.ClusterOptions, votes int) (*Cluster, *diag.Config) {
 	if reflect.ValueOf(opt.NewClient).Pointer() != reflect.ValueOf(redis.NewClient).Pointer() { // the default changes nothing
 		w.newClient = opt.NewClient
 	}
-	return &Cluster{Addrs: slices.Clone(opt.Addrs), Votes: votes, Wire: w}, nil
+	return &Cluster{Addrs: addrs, Votes: votes, Wire: w}, nil
 }
 
 func checkOptions(opt *redis.ClusterOptions, votes int) *diag.Config {
@@ -47,15 +49,6 @@ func checkOptions(opt *redis.ClusterOptions, votes int) *diag.Config {
 		return diag.Wrong("votes", fmt.Sprint(votes), fmt.Sprintf("must be from 1 to %d; give 3, unless the Cluster has five masters or more and two may fail at once", Buckets))
 	case opt.ReadOnly, opt.RouteByLatency, opt.RouteRandomly:
 		return diag.Wrong("Cluster", "ReadOnly, RouteByLatency, RouteRandomly", "send commands to replicas, and a replica has no vote; leave them out")
-	}
-	for _, a := range opt.Addrs {
-		host, port, err := net.SplitHostPort(a)
-		if err != nil || port == "" {
-			return diag.Wrong("Cluster", "", "has an address that is not host:port")
-		}
-		if err := config.CheckHost(host); err != nil && opt.Dialer == nil {
-			return diag.Wrong("Cluster", "", err.Error())
-		}
 	}
 	return nil
 }

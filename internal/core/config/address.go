@@ -1,9 +1,9 @@
 package config
 
 import (
+	"cmp"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"maps"
 	"net"
 	"net/netip"
@@ -11,7 +11,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"unicode"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -109,7 +108,7 @@ func parseServer(s string) (*redis.Options, error) {
 		return nil, errNotURL
 	}
 	opt := &redis.Options{Network: "tcp"}
-	if opt.Addr, err = hostPort(u, "6379"); err != nil {
+	if opt.Addr, err = urlHostPort(u, ServerPort); err != nil {
 		return nil, err
 	}
 	if opt.DB, err = databaseNumber(pathOf(u)); err != nil {
@@ -129,7 +128,7 @@ func parseServer(s string) (*redis.Options, error) {
 		}
 		return opt, nil
 	}
-	opt.TLSConfig, err = parseTLS(u.Hostname(), params)
+	opt.TLSConfig, err = parseTLS(cmp.Or(u.Hostname(), thisMachine), params)
 	return opt, err
 }
 
@@ -166,61 +165,14 @@ func credentials(u *url.URL) (username, password string) {
 	return u.User.Username(), password
 }
 
-// hostPort returns the host:port to dial for u, with defaultPort if u has no port.
-func hostPort(u *url.URL, defaultPort string) (string, error) {
+// urlHostPort returns the host:port to dial for u. Like go-redis, it writes localhost for a missing host.
+func urlHostPort(u *url.URL, defaultPort string) (string, error) {
 	host, port := u.Hostname(), u.Port()
-	if host == "" {
-		return "", errors.New("has no host; write host:port")
-	}
-	if err := CheckHost(host); err != nil {
-		return "", err
-	}
-	if port == "" {
-		port = defaultPort
-	}
-	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
+	if n, err := strconv.Atoi(cmp.Or(port, defaultPort)); err != nil || n < 1 || n > 65535 {
 		return "", errors.New("has a port that is not in 1-65535")
 	}
-	return net.JoinHostPort(host, port), nil
-}
-
-// CheckHost returns an error if host cannot be a host name or an IP address. This keeps such text from being printed as
-// a host: it may be a password, from a list split in the wrong place or from another library's connection string.
-func CheckHost(host string) error {
-	if strings.Contains(host, "=") {
-		return errors.New("looks like a part of a connection string for another library; write rediss://:KEY@host:port, " +
-			"with characters like / ? # % @ percent-encoded in the key")
-	}
-	if strings.Contains(host, ":") { // an IPv6 address is the only host with colons
-		if net.ParseIP(withoutZone(host)) == nil {
-			return errNotURL
-		}
-		return nil
-	}
-	for _, r := range host {
-		if !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-", r) {
-			return fmt.Errorf("has %q in the host's name, where only letters, digits, dots and dashes are allowed", r)
-		}
-	}
-	return nil
-}
-
-// CheckDialled applies CheckHost to the Addr of go-redis options, if the network is TCP.
-func CheckDialled(network, addr string) error {
-	if network != "tcp" {
-		return nil
-	}
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return CheckHost(addr) // probably no port, which the dialer will report
-	}
-	return errors.Join(CheckHost(host), CheckHost(port))
-}
-
-// withoutZone returns an IPv6 address without its %zone suffix.
-func withoutZone(host string) string {
-	host, _, _ = strings.Cut(host, "%")
-	return host
+	addr, err := HostPort(net.JoinHostPort(host, port), defaultPort)
+	return WithHost(addr), err
 }
 
 func databaseNumber(s string) (int, error) {

@@ -10,7 +10,7 @@ import (
 // parseCluster parses redis+cluster://user:password@h1:6379,h2?votes=3 into options and the number of votes. Its errors
 // omit the address.
 func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
-	list, err := parseHosts(s, "6379")
+	list, err := parseHosts(s, ServerPort)
 	if err != nil {
 		return nil, 0, err
 	}

@@ -71,7 +71,7 @@ func parseHosts(s, port string) (hostList, error) {
 		if err != nil || u.Fragment != "" || u.Opaque != "" {
 			return hostList{}, errNotURL
 		}
-		addr, err := hostPort(u, port)
+		addr, err := urlHostPort(u, port)
 		if err != nil {
 			return hostList{}, err
 		}

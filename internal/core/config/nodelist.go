@@ -10,6 +10,7 @@ var (
 	separatorPattern   = regexp.MustCompile(`\s*,\s*|\s*[\r\n]\s*`)
 	unfinishedPassword = regexp.MustCompile(`://(:|[^@:/?,\[]+:[0-9]*[^0-9@/?,\s])[^@]*$`) // the text after the colon is not a port
 	bareHostPort       = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+):[0-9]+(/[0-9]+)?([ \t]*[,\r\n]|$)`)
+	barePort           = regexp.MustCompile(`^:[0-9]+(/[0-9]+)?([ \t]*[,\r\n]|$)`)
 	bareHost           = regexp.MustCompile(`^(\[[0-9A-Fa-f:.]+\]|[A-Za-z0-9_.-]+)(/[0-9]+)?([ \t]*[,\r\n]|$)`)
 )
 
@@ -55,9 +56,10 @@ func isAddressEnd(node, separator, rest string) bool {
 	if bareHostPort.MatchString(rest) {
 		return true
 	}
-	// A host without a port is hard to tell from part of a password, a parameter or a path.
+	// A host or a port alone is hard to tell from part of a password, a parameter or a path.
 	near, _, _ := strings.Cut(rest, "://")
-	return bareHost.MatchString(rest) && !strings.Contains(near, "@") && !strings.Contains(node, "?") && !strings.HasPrefix(node, "unix:")
+	isHalf := bareHost.MatchString(rest) || barePort.MatchString(rest)
+	return isHalf && !strings.Contains(near, "@") && !strings.Contains(node, "?") && !strings.HasPrefix(node, "unix:")
 }
 
 // URLs splits the lists into addresses, and adds the passwords from the environment to those that have none.

@@ -11,7 +11,7 @@ import (
 
 // parseSentinel parses redis+sentinel://user:password@h1,h2:26379/name?db=1 into a. Its errors omit the address.
 func (a *Address) parseSentinel(s string, secure bool) error {
-	list, err := parseHosts(s, "26379")
+	list, err := parseHosts(s, SentinelPort)
 	if err != nil {
 		return err
 	}
