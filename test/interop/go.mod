@@ -3,6 +3,7 @@ module github.com/redlock-go/redlock/test/interop
 go 1.26.0
 
 require (
+	github.com/Bose/minisentinel v0.0.0-20200130220412-917c5a9223bb
 	github.com/alicebob/miniredis/v2 v2.41.0
 	github.com/bsm/redislock v0.10.0
 	github.com/go-redsync/redsync/v4 v4.18.1

@@ -30,17 +30,15 @@ func startMini(t *testing.T) mini {
 	t.Parallel()
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	t.Cleanup(cancel)
-	return mini{runMiniredis(t), t, ctx}
+	return mini{miniredis.RunT(t), t, ctx}
 }
 
-// runMiniredis starts a server that is closed only after its last connection, since it panics on a command that it
-// reads while it closes.
-func runMiniredis(t *testing.T) *miniredis.Miniredis {
-	server := miniredis.RunT(t)
-	t.Cleanup(func() {
-		require.Eventually(t, func() bool { return server.CurrentConnectionCount() == 0 }, time.Minute, time.Millisecond)
+// closeAfterConnections keeps the server open until its last connection has ended. A Locker without test mode sends
+// commands on which a closing miniredis panics.
+func (m mini) closeAfterConnections() {
+	m.t.Cleanup(func() {
+		require.Eventually(m.t, func() bool { return m.CurrentConnectionCount() == 0 }, time.Minute, time.Millisecond)
 	})
-	return server
 }
 
 // locker returns one more process in test mode.
@@ -82,6 +80,7 @@ func (m mini) awaitWaiters(l *redlock.Locker, n int) {
 
 func TestMiniredisNamesTheLine(t *testing.T) {
 	m := startMini(t)
+	m.closeAfterConnections()
 	_, err := m.plainLocker(redlock.WithLogger(slog.New(slog.DiscardHandler))).Acquire(m.ctx, "job")
 	require.ErrorIs(t, err, redlock.ErrConfig)
 	require.ErrorContains(t, err, "WithUnsafeTestMode()")
@@ -193,7 +192,7 @@ func TestMiniredisReadersAndPermits(t *testing.T) {
 
 func TestMiniredisThreeServers(t *testing.T) {
 	m := startMini(t)
-	nodes, err := redlock.ParseNodes(m.Addr(), runMiniredis(t).Addr(), runMiniredis(t).Addr())
+	nodes, err := redlock.ParseNodes(m.Addr(), miniredis.RunT(t).Addr(), miniredis.RunT(t).Addr())
 	require.NoError(t, err)
 	l := m.over(nodes, redlock.WithUnsafeTestMode(), redlock.WithFencing())
 	var last redlock.Fence

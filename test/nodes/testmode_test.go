@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"maps"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -96,13 +97,14 @@ func TestTestModeOnAThrowAwayServer(t *testing.T) {
 func TestTestModeOnSentinelAndCluster(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	c := locktest.StartCluster(t, 3, 0)
-	for _, nodes := range [][]redlock.Node{
-		{locktest.GroupNode(locktest.StartGroup(t))},
+	c, g := locktest.StartCluster(t, 3, 0), locktest.StartGroup(t)
+	for i, nodes := range [][]redlock.Node{
+		{locktest.GroupNode(g)},
+		redlock.Universal(universalClient(t, redis.UniversalOptions{MasterName: g.Name, Addrs: g.Addrs()})),
 		redlock.Cluster(&redis.ClusterOptions{Addrs: []string{c.Masters[0].Addr()}}, 3),
 	} {
 		over := func(prefix string, opts ...redlock.Option) *redlock.Locker {
-			return locktest.OverRealGroup(t, nodes, append(opts, silently, redlock.WithKeyPrefix(prefix))...)
+			return locktest.OverRealGroup(t, nodes, append(opts, silently, redlock.WithKeyPrefix(strconv.Itoa(i)+prefix))...)
 		}
 		locksAtOnce(t, over("new:", redlock.WithUnsafeTestMode()))
 

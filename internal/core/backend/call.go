@@ -39,6 +39,7 @@ type Call struct {
 	Match      string // Keys
 	Channel    string // Yield
 	Evictions  bool   // Check, Identify: also read Reply.Evicted
+	Brief      bool   // Hello: leave out INFO clients and INFO stats, on which a closing miniredis panics
 	TokensOnly bool   // Read: read any number of locks with a few commands, and only one TTL
 
 	Fencing               // Acquire, Raise; unused without a FenceKey
@@ -72,6 +73,7 @@ type SealWrite struct {
 	Expect, ExpectChange string // the values of SealKey and ChangeKey, "" = absent
 	Term, Origin, Change string // the new values of their keys, "" = unchanged
 	Shortens             bool   // shorten a running quarantine instead of starting one
+	AnyResealing         bool   // Expect also matches a seal that differs only in its time and replication ID
 }
 
 // Client is a connection as the server knows it.

@@ -61,6 +61,9 @@ type Reply struct {
 	// InfoRefused is why the server refuses INFO to this user, in a Check or a Hello. The reply is then that of a server
 	// whose INFO shows nothing.
 	InfoRefused error
+	// Miniredis reports that the server has refused a section of INFO in the words of miniredis. It is set even if the
+	// call has failed.
+	Miniredis bool
 
 	Facts  *Facts // Hello, Identify
 	Result Value  // Eval

@@ -44,12 +44,12 @@ type batch struct {
 }
 
 // newLink returns a link over conn, and sends the connection check. The caller must run readLoop.
-func newLink(conn backend.Conn, source clock.Source, watchdog *hedge.Watchdog) *link {
+func newLink(conn backend.Conn, hello backend.Call, source clock.Source, watchdog *hedge.Watchdog) *link {
 	l := &link{
 		conn: conn, clock: source, watchdog: watchdog, sendSem: make(chan struct{}, 1), closing: make(chan struct{}), readerDone: make(chan struct{}),
 		inFlight: make(chan *batch, backend.MaxBatches-2), // one more is being sent, and one is being read
 	}
-	l.hello = l.send([]backend.Call{{Op: backend.Hello}})
+	l.hello = l.send([]backend.Call{hello})
 	return l
 }
 

@@ -84,7 +84,7 @@ func (m *member) open(ctx context.Context) (*link, error) {
 		return nil, err
 	}
 	alarms := hedge.Alarms{OnSilent: m.handleSilence, OnSlow: m.tryQuicker}
-	l := newLink(conn, o.clock, hedge.NewWatchdog(o.timeout, nil, &o.wg, alarms))
+	l := newLink(conn, backend.Call{Op: backend.Hello, Brief: o.testMode}, o.clock, hedge.NewWatchdog(o.timeout, nil, &o.wg, alarms))
 	o.wg.Go(func() {
 		l.readLoop()
 		o.dropBuckets(l)
@@ -166,6 +166,9 @@ func (m *member) clusterNodes(ctx context.Context) (string, error) {
 		l, isNew, err := m.connect(ctx)
 		if err != nil {
 			return "", err
+		}
+		if m.isDouble(ctx, l) {
+			return doubleNodes(m.addr), nil
 		}
 		switch replies, err := l.awaitRequest(ctx, l.send([]backend.Call{{Op: backend.Members}}), m.owners.timeout); {
 		case err == nil:

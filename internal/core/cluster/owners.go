@@ -21,6 +21,8 @@ type Owners struct {
 	clock   clock.Source
 	timeout time.Duration
 
+	testMode bool // set by Join; miniredis may play the Cluster (double.go)
+
 	ctx    context.Context // for dials and lookups; canceled by Unfollow
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // counts queries in flight and the links' readers
@@ -58,6 +60,7 @@ func NewOwners(c *Cluster, source clock.Source, timeout time.Duration) *Owners {
 // indexes, starting at c.SealIndex.
 func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Voter, parts []*node.Voter) {
 	c.Kind, c.Votes = node.Bucket, vote.Cluster.Votes
+	o.testMode = c.Deployment.IsTestMode()
 	from, to := bucketsOf(vote.Index, c.Votes)
 	for k := from; k < to; k++ {
 		part := c

@@ -86,7 +86,7 @@ func (v *Voter) openAndGreet(ctx context.Context) (dialled, error) {
 	}
 	var r [1]backend.Reply
 	sent := clock.Quick(v.clock).Instant
-	err = hedge.Call(ctx, d.conn, v.state.Timeout, []backend.Call{{Op: backend.Hello}}, r[:])
+	err = hedge.Call(ctx, d.conn, v.state.Timeout, []backend.Call{{Op: backend.Hello, Brief: v.state.Deployment.IsTestMode()}}, r[:])
 	if err == nil && r[0].Code != backend.OK {
 		err = diag.Explain(r[0].Err)
 	}

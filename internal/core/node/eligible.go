@@ -109,7 +109,7 @@ var (
 // earlier term, it records that a new one is needed and reports the node as quarantined (except with best effort).
 func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	//mutant:NoInfo if got, ok := seal.Parse(r.Seal); ok { r.Replid = got.Replid }
-	if n.Deployment.Mode == seal.Test {
+	if n.Deployment.IsTestMode() {
 		return n.readInTestMode(r, now)
 	}
 	before := n.seal.read
@@ -263,7 +263,8 @@ func failVote(err error) vote.Vote {
 // connection check, which may reveal that the server now evicts keys.
 func (n *State) closingCheck(hello bool) backend.Call {
 	c := n.sealCall(backend.Check)
-	c.Evictions = n.eviction.needsCount() || hello
+	mayNeedCount := hello && !n.Deployment.IsTestMode() // a closing miniredis panics on INFO stats
+	c.Evictions = n.eviction.needsCount() || mayNeedCount
 	if n.seal.passed && !c.Evictions {
 		c.OriginKey = "" // only needed for short quarantines, which follow an eviction or a new connection
 	}

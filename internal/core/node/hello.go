@@ -35,8 +35,10 @@ func (n *State) HelloError(r *backend.Reply) error {
 		return diag.Explain(r.Err)
 	}
 	f := r.Facts
-	if n.Votes > 0 && f.Mode != "cluster" && r.InfoRefused == nil {
-		return diag.Wrong("node "+n.Name, "", "is reached as a Redis Cluster, but the server is not in cluster mode; "+diag.AsServer())
+	if n.Votes > 0 && f.Mode != "cluster" {
+		if err := n.noClusterError(r); err != nil {
+			return err
+		}
 	}
 	if n.Votes == 0 && f.Mode == "cluster" {
 		return diag.Wrong("node "+n.Name, "", diag.ClusterMember())
@@ -60,6 +62,20 @@ func (n *State) HelloError(r *backend.Reply) error {
 	return nil
 }
 
+// noClusterError returns why a server that does not show cluster mode in r cannot serve a bucket, or nil if it can.
+func (n *State) noClusterError(r *backend.Reply) error {
+	const what = "is reached as a Redis Cluster, but the server is not in cluster mode; "
+	switch {
+	case r.InfoRefused != nil:
+		return nil
+	case !r.Miniredis:
+		return diag.Wrong("node "+n.Name, "", what+diag.AsServer())
+	case !n.Deployment.IsTestMode():
+		return diag.Wrong("node "+n.Name, "", what+"it looks like miniredis, so in tests only, use "+n.Deployment.Reader.TestMode())
+	}
+	return nil
+}
+
 // hasFacts reports whether r is a successful reply that describes the server.
 func hasFacts(r *backend.Reply) bool {
 	return r.Code == backend.OK && r.Facts != nil
@@ -71,7 +87,9 @@ var ErrReplica = errors.New("it is a replica, and a vote on it would be lost at 
 // addHello adds the connection check as the first call of a batch.
 func (p *Pipeline) addHello(b *Batch, now clock.Moment) {
 	b.hasHello, p.helloAt = true, now.Instant
-	b.Calls = append(b.Calls, p.n.sealCall(backend.Hello))
+	hello := p.n.sealCall(backend.Hello)
+	hello.Brief = p.n.Deployment.IsTestMode()
+	b.Calls = append(b.Calls, hello)
 }
 
 // readGreeting processes the connection check of a new connection. Nothing else is sent until it has passed.

@@ -33,6 +33,9 @@ type testMode struct {
 	warned bool  // the SealIgnored event has been emitted
 }
 
+// IsTestMode reports whether the client is in the unsafe test mode.
+func (d *Deployment) IsTestMode() bool { return d.Mode == seal.Test }
+
 // isBegunWithin reports whether the seal was written by a lock request, and its quarantine ended less than span ago.
 // Init writes no timestamp, and a client that outlasts the quarantine clears it.
 func isBegunWithin(s seal.Seal, span, wall time.Duration) bool {

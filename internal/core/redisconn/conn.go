@@ -228,5 +228,8 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 	return err
 }
 
+// RemoteAddr returns the address at which the connection has reached the server.
+func (c *Conn) RemoteAddr() net.Addr { return c.net.RemoteAddr() }
+
 // Close closes the connection, even if batches are in flight.
 func (c *Conn) Close() { _ = c.socket.Close() }

@@ -42,7 +42,9 @@ func (c *Conn) nextOfInfo(r *backend.Reply) (value, error) {
 		return v, err
 	case bytes.HasPrefix(v.text, []byte("NOPERM")), bytes.HasPrefix(v.text, []byte("ERR unknown command")):
 		r.InfoRefused = v.refusal()
-	case !bytes.Contains(v.text, []byte("section (")) || !bytes.HasSuffix(v.text, []byte(") is not supported")):
+	case bytes.Contains(v.text, []byte("section (")) && bytes.HasSuffix(v.text, []byte(") is not supported")):
+		r.Miniredis = true
+	default:
 		return v, err
 	}
 	return value{kind: '$'}, err
@@ -68,13 +70,21 @@ func (c *Conn) readAll(replies []value, infoFrom, infoTo int, r *backend.Reply) 
 // helloReplies is the number of replies in every connection check, not counting the first, to INFO clients.
 const helloReplies = 10
 
+// noSection is a section of INFO that no server has. A brief check asks for it in place of each section that it leaves
+// out, so that its replies have the same order.
+const noSection = "none"
+
 // writeHello appends the connection check. It uses both EVAL and EVALSHA, since an ACL may allow only one of them.
 func (c *Conn) writeHello(k *backend.Call) {
-	c.command("info", "clients")
+	clients, stats := "clients", "stats"
+	if k.Brief {
+		clients, stats = noSection, noSection
+	}
+	c.command("info", clients)
 	c.command("client", "id")
 	c.command("client", "info")
 	c.command("time")
-	for _, section := range [...]string{"server", "memory", "persistence", "replication", "stats"} {
+	for _, section := range [...]string{"server", "memory", "persistence", "replication", stats} {
 		c.command("info", section)
 	}
 	if k.SealKey == "" {

@@ -30,6 +30,8 @@ type roster struct {
 	addrs []string
 	size  int             // the group has at least this many sentinels
 	ids   map[string]bool // of the sentinels of a failover client
+
+	doubleMaster string // in test mode, the address of the miniredis that plays the master; nobody is asked then
 }
 
 // hear returns the sentinels that announce themselves on server. name is the master name, or "" if it is not known.

@@ -29,6 +29,9 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 		return majority{}, err
 	}
 	asked, began := clock.Quick(w.clock), time.Now()
+	if r.doubleMaster != "" {
+		return majority{master: node.MasterInfo{Addr: r.doubleMaster, Age: clock.Longest}, asked: asked}, nil
+	}
 	view := newMergedView(r.name, r.size)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -41,7 +44,10 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 		return majority{}, err
 	}
 	clock.AfterFunc(time.Since(began), giveUp) // where all sentinels are slow, the last one keeps its connection too
-	if w.search != nil {
+	switch {
+	case view.hasDouble():
+		w.keepDouble(m.Addr)
+	case w.search != nil:
 		w.keepRoster(*r, view)
 	}
 	return majority{m, asked, view.discovered}, nil

@@ -27,6 +27,7 @@ import (
 type Redis struct {
 	Master, Sentinel redis.Options
 	gate             usercode.Gate
+	testMode         bool // doubles may play the group (double.go)
 
 	mu     sync.Mutex
 	idle   map[string]*redisconn.Client // by sentinel address; a connection is removed while in use
@@ -80,7 +81,7 @@ func (w *Redis) takeIdle(addr string) *redisconn.Client {
 // askAndKeep queries a sentinel over conn, and keeps conn if the sentinel knows the group and enough of its
 // sentinels. Otherwise it closes conn, since a new connection to the same address may reach another sentinel.
 func (w *Redis) askAndKeep(ctx context.Context, conn *redisconn.Client, addr, name string) (Report, error) {
-	report, err := askSentinel(ctx, conn, name)
+	report, err := askSentinel(ctx, conn, name, w.testMode)
 	if err != nil || !report.Known || report.knowsTooFew() {
 		conn.Close()
 		return report, err
@@ -109,8 +110,9 @@ func (w *Redis) close() {
 var errUnread = errors.New("redlock: no reply")
 
 // askSentinel returns a sentinel's report on the named group. The master's address comes from GET-MASTER-ADDR-BY-NAME,
-// as in other clients, because during a failover that command is updated before SENTINEL MASTER.
-func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (report Report, err error) {
+// as in other clients, because during a failover that command is updated before SENTINEL MASTER. takesDouble says
+// that minisentinel may answer.
+func askSentinel(ctx context.Context, conn *redisconn.Client, name string, takesDouble bool) (report Report, err error) {
 	id := redis.NewStringCmd(ctx, "sentinel", "myid")
 	addr := redis.NewStringSliceCmd(ctx, "sentinel", "get-master-addr-by-name", name)
 	master := redis.NewMapStringStringCmd(ctx, "sentinel", "master", name)
@@ -120,7 +122,8 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (repo
 		cmd.SetErr(errUnread)
 	}
 	all := conn.Run(ctx, commands...)
-	if err := id.Err(); err != nil {
+	report.isDouble = takesDouble && isDoubleRefusal(id.Err())
+	if err := id.Err(); err != nil && !report.isDouble {
 		return report, Refusal(cmp.Or(all, err))
 	}
 	report.ID = id.Val()
@@ -132,11 +135,15 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string) (repo
 	case len(addr.Val()) != 2:
 		return report, errors.New("SENTINEL GET-MASTER-ADDR-BY-NAME returned a reply in an unknown format")
 	}
-	if err := errors.Join(master.Err(), others.Err()); err != nil {
-		return report, Refusal(err)
-	}
 	report.Known = true
 	report.Master = net.JoinHostPort(addr.Val()[0], addr.Val()[1])
+	if report.isDouble {
+		report.Age = clock.Longest
+		return report, nil
+	}
+	if err := errors.Join(master.Err(), others.Err()); err != nil {
+		return Report{}, Refusal(err)
+	}
 	if report.Epoch, err = strconv.ParseInt(master.Val()["config-epoch"], 10, 64); err != nil {
 		return report, errors.New("SENTINEL MASTER shows no config-epoch")
 	}
@@ -193,6 +200,7 @@ func Refusal(err error) error {
 		{"invalid password", "give the sentinels' own password" + where},
 		{"without any password configured", "the sentinel has no password; give none for the sentinels"},
 		{"Unknown sentinel subcommand", "sentinels of Redis 6.2 or newer are needed, for SENTINEL MYID; upgrade the sentinels, even if the servers stay older"},
+		{doubleRefusal, "this looks like minisentinel, so in tests only, use " + diag.Reader{}.TestMode()},
 		{"unknown command 'auth'", diag.CommandAdvice},
 		{"unknown command `auth`", diag.CommandAdvice},
 		{"unknown command", "this is not a sentinel; give the addresses of the sentinels, usually on port 26379, or if it is a single server, " + diag.AsServer()},

@@ -79,6 +79,9 @@ func (w *Watch) findSentinels(ctx context.Context) (*roster, error) {
 		w.roster.Store(r)
 		return r, nil
 	}
+	if r, err := w.findDouble(ctx); r != nil || err != nil {
+		return r, err
+	}
 	return w.hearRoster(ctx)
 }
 

@@ -22,6 +22,7 @@ type Report struct {
 	Age       time.Duration // how long the sentinel has seen this server as the master
 	Quorum    int           // how many sentinels it needs to declare the master down; 0 if not shown
 	Replaces  string        // the address of the master that the sentinel is failing over; "" if it leads no failover
+	isDouble  bool          // the sentinel is minisentinel, which shows only Known and Master
 	peerIDs   []string      // IDs of the other sentinels that it knows
 	peerAddrs []string      // addresses of those sentinels
 }

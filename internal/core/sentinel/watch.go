@@ -338,7 +338,7 @@ func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher
 	w.lookups = hedge.NewTurns(w.ctx, &w.wg)
 	c.Kind = node.Sentinel
 	if r, ok := g.Wire.(*Redis); ok {
-		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, idle: make(map[string]*redisconn.Client)}
+		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, testMode: c.Deployment.IsTestMode(), idle: make(map[string]*redisconn.Client)}
 	}
 	if g.Endpoint != nil {
 		c.Kind = node.Endpoint

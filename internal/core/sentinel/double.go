@@ -1,0 +1,62 @@
+package sentinel
+
+import (
+	"context"
+	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/redisconn"
+)
+
+// This file lets minisentinel and miniredis play a group in test mode. A Watch learns the master's address once, and
+// keeps it: minisentinel panics if it is asked for that address after its miniredis was closed.
+
+// doubleRefusal is how minisentinel refuses SENTINEL MYID. A real sentinel that lacks it uses other words, and so does a
+// server that is no sentinel.
+const doubleRefusal = "ERR unknown command 'MYID'"
+
+func isDoubleRefusal(err error) bool {
+	return err != nil && strings.HasPrefix(err.Error(), doubleRefusal)
+}
+
+// hasDouble reports whether minisentinel has answered.
+func (v *mergedView) hasDouble() bool {
+	for _, s := range v.reports {
+		if s.isDouble {
+			return true
+		}
+	}
+	return false
+}
+
+// keepDouble makes the server at addr the master for the life of the Watch. It returns the new roster, which has no
+// sentinels.
+func (w *Watch) keepDouble(addr string) *roster {
+	r := &roster{name: w.group.Name, doubleMaster: addr}
+	w.roster.Store(r)
+	return r
+}
+
+// findDouble calls keepDouble if, in test mode, the failover client leads to miniredis, on which no sentinel announces
+// itself. Otherwise it returns no roster.
+func (w *Watch) findDouble(ctx context.Context) (*roster, error) {
+	wire, isRedis := w.wire.(*Redis)
+	server, canDial := w.group.hellos.(*redisconn.Dialer)
+	if !isRedis || !canDial || !wire.testMode {
+		return nil, nil
+	}
+	conn, err := server.Dial(ctx, w.timeout)
+	if err != nil {
+		return nil, explainDeaf(err)
+	}
+	defer conn.Close()
+	var r [1]backend.Reply
+	if err := hedge.Call(ctx, conn, w.timeout, []backend.Call{{Op: backend.Identify}}, r[:]); err != nil {
+		return nil, explainDeaf(err)
+	}
+	if !r[0].Miniredis {
+		return nil, nil
+	}
+	return w.keepDouble(conn.(*redisconn.Conn).RemoteAddr().String()), nil
+}
