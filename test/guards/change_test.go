@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
@@ -29,6 +30,48 @@ func scenarioLateWrite(t *testing.T) string {
 		_ = f.Meanwhile(locktest.Close, func() { require.NoError(t, f.Move("012", "345", 1)) }).Reseal("012", 0)
 		return f.Grants("012", 0) && f.Grants("345", 1)
 	})
+}
+
+// scenarioUnrecordedRival is scenarioLateWrite with a move by an older release, which writes no record.
+func scenarioUnrecordedRival(t *testing.T) string {
+	return twoLists(t, func(t *testing.T, f *locktest.Fleet) bool {
+		_ = f.Meanwhile(locktest.Close, func() {
+			require.NoError(t, f.Move("012", "345", 1))
+			for _, m := range f.Mems {
+				m.Delete(backend.ChangePrefix + "lock:")
+			}
+		}).Reseal("012", 0)
+		return f.Grants("012", 0) && f.Grants("345", 1)
+	})
+}
+
+// scenarioSealedMeanwhile: the empty servers of a move become a deployment with the old list's settings, while the first
+// write is on its way.
+func scenarioSealedMeanwhile(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		other := f.Client("345", 0)
+		if f.Meanwhile(locktest.Close, func() { require.NoError(t, other.Init(t.Context())) }).Move("012", "345", 1) == nil {
+			violation = "a move took over the nodes of another deployment"
+		}
+	})
+	return violation
+}
+
+// scenarioLateQuarantine: while the first write of a move is on its way, a client that knows of longer leases begins a
+// quarantine for them.
+func scenarioLateQuarantine(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFleet(t, "012")
+		leasesEnd := time.Now().Add(30 * time.Second)
+		quarantine := func() { f.Mems[0].Put(backend.QuarantinePrefix+"lock:", "1", time.Until(leasesEnd)) }
+		require.NoError(t, f.Meanwhile(locktest.Close, quarantine).Move("012", "345", 1))
+		require.True(t, f.Grants("345", 1))
+		if time.Now().Before(leasesEnd) {
+			violation = "the new list granted a lock during a quarantine of the old one"
+		}
+	})
+	return violation
 }
 
 // scenarioMovedElsewhere: a move has opened its list and retired no node yet, and another operator moves the old list too.

@@ -16,7 +16,7 @@
 
 mtype = {
 	none,
-	conditional,   /* a write replaces only the seal and the record that the command has seen */
+	conditional,   /* a write replaces only the settings and the record that the command has seen */
 	commit,        /* a second pass adds the new list to the records */
 	commit_first,  /* no node is opened before all have committed */
 	keep_old,      /* a node that has committed still names the old list */
@@ -116,13 +116,15 @@ typedef Node {
 Node n[NODES];
 
 /* A record has the id of its run, so a conditional write succeeds only if nobody has written the node meanwhile, or if it
- * was empty and is so again. */
+ * had no record and is again as it was: empty, or sealed with the same settings. A client that writes a seal again changes
+ * nothing here. A command that repeats its first pass (writeFirst) is one that is interrupted and begins again. */
 typedef Operator {
 	byte cmd, pass;
 	byte todo;     /* the nodes that this pass can still write */
 	byte nodes;    /* the nodes that later passes write; none once a write of this pass is bound to fail */
 	byte same;     /* the nodes that are as the command last saw them */
 	byte sawEmpty;
+	byte sawBare[3]; /* for each list, the nodes that had its settings and no record */
 	byte open, was, old
 #if TORN
 	; Node view[NODES]
@@ -183,8 +185,16 @@ inline checkLists() {
 	}
 }
 
+#define anyBare(x) (op[x].sawBare[A] | op[x].sawBare[B] | op[x].sawBare[C])
+#define isBare(i, l) (n[i].seal == IN_FORCE && !n[i].phase && sameSeal(n[i].to, l))
+
+inline keepBare(y, set) {
+	op[y].sawBare[A] = op[y].sawBare[A] & (set); op[y].sawBare[B] = op[y].sawBare[B] & (set); op[y].sawBare[C] = op[y].sawBare[C] & (set)
+}
+
 inline stop(x) {
-	op[x].cmd = 0; op[x].pass = IDLE; op[x].todo = 0; op[x].nodes = 0; op[x].same = 0; op[x].sawEmpty = 0; op[x].open = 0; op[x].was = 0; op[x].old = 0
+	op[x].cmd = 0; op[x].pass = IDLE; op[x].todo = 0; op[x].nodes = 0; op[x].same = 0; op[x].sawEmpty = 0; keepBare(x, 0);
+	op[x].open = 0; op[x].was = 0; op[x].old = 0
 }
 
 /* put writes node i, and tells the operators, but for the writer. */
@@ -196,7 +206,8 @@ inline put(writer, seal_, to_, phase_, open_, was_) {
 		:: k != writer && op[k].pass != IDLE && has(conditional) ->
 			op[k].same = op[k].same & ~one(i);
 			add(op[k].same, i, n[i].seal == EMPTY && in(i, op[k].sawEmpty));
-			when(op[k].pass != READ && in(i, op[k].todo & ~op[k].sawEmpty), op[k].todo = op[k].todo & ~one(i); op[k].nodes = 0);
+			add(op[k].same, i, in(i, op[k].sawBare[n[i].to]) && isBare(i, n[i].to));
+			when(op[k].pass != READ && in(i, op[k].todo & ~op[k].sawEmpty & ~anyBare(k)), op[k].todo = op[k].todo & ~one(i); op[k].nodes = 0);
 			when(op[k].pass != READ && !op[k].nodes, op[k].same = op[k].same & op[k].todo; when(!op[k].todo, stop(k)))
 		:: else
 		fi
@@ -377,6 +388,7 @@ inline judge() {
 inline read() {
 	add(me.same, i, 1);
 	add(me.sawEmpty, i, n[i].seal == EMPTY && losses < LOSSES);
+	for (k : A .. C) { add(me.sawBare[k], i, isBare(i, k) && (losses < LOSSES)) };
 #if TORN
 	v[i].seal = n[i].seal; v[i].to = n[i].to; v[i].phase = n[i].phase; v[i].open = n[i].open; v[i].was = n[i].was; v[i].old = n[i].old
 #endif
@@ -407,7 +419,7 @@ inline begin() {
 		:: else -> printf("operator %d begins init --replace of %c\n", who, 'A' + to)
 		fi;
 		me.nodes = seen & ~stays & (kind == UNDO && verdict == FINISH -> closed : ~retired) | (verdict == CLOSE -> stays : stays & committed);
-		me.pass = verdict; me.todo = me.nodes; me.same = me.same & me.nodes; me.sawEmpty = me.sawEmpty & me.nodes;
+		me.pass = verdict; me.todo = me.nodes; me.same = me.same & me.nodes; me.sawEmpty = me.sawEmpty & me.nodes; keepBare(who, me.nodes);
 		when(verdict == CLOSE, me.open = found; me.was = was; me.old = old);
 		when(RUNS && me.nodes, runs++);
 		when(!me.nodes && kind == UNDO && MISTAKES < 2, stop(who)); /* there was nothing to undo */
@@ -429,7 +441,7 @@ inline write() {
 	:: else -> printf("operator %d retires node %d\n", who, i); a = RETIRED; b = 0; c = FINISH; was = 0
 	fi;
 	put(who, a, to, c, b, was);
-	me.sawEmpty = me.sawEmpty & ~one(i); me.todo = me.todo & ~one(i);
+	me.sawEmpty = me.sawEmpty & ~one(i); keepBare(who, ~one(i)); me.todo = me.todo & ~one(i);
 	if
 	:: !me.nodes -> me.same = me.same & me.todo; when(!me.todo, stop(who))
 	:: me.nodes && !me.todo && me.pass == FINISH -> report()

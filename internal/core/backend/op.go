@@ -62,6 +62,8 @@ const (
 	//
 	// With Shortens no quarantine starts, and a running one is cut to at most TTL, which may be 0.
 	//
+	// With AnyResealing, the value of SealKey may differ from Expect in its time and its replication ID.
+	//
 	// With a ChangeKey, the value of that key must also equal ExpectChange. Change is then written to it, even without
 	// a Value. Reply.Change is the key's value after the call.
 	//

@@ -284,6 +284,10 @@ func (w *twins) seal(c *backend.Call) {
 	if w.rnd.IntN(2) == 0 {
 		c.TTL = 0
 	}
+	if w.rnd.IntN(2) == 0 {
+		dated := func() string { return orNone("v1|") + [...]string{"|0|a", "|+17|b/3", "|x|a"}[w.rnd.IntN(3)] }
+		c.Value, c.Expect, c.AnyResealing = dated(), dated(), true
+	}
 	c.Origin, c.Shortens = orNone("origin"), w.rnd.IntN(3) == 0
 	if w.rnd.IntN(2) == 0 {
 		c.ChangeKey, c.ExpectChange, c.Change = backend.ChangePrefix, orNone("change"), orNone("change")

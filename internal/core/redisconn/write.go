@@ -99,14 +99,17 @@ func (c *Conn) writeSeal(k *backend.Call) {
 		sc = sealCacheScript
 	}
 	delete(c.known, sc.SHA) // Seal is rare and never resumed, so it always sends the source
-	shortens := ""
+	shortens, anyResealing := "", ""
 	if k.Shortens {
 		shortens = "1"
+	}
+	if k.AnyResealing {
+		anyResealing = "1"
 	}
 	none := k.QuarantineKey
 	c.addKeys(k.SealKey, none, cmp.Or(k.TermKey, none), cmp.Or(k.OriginKey, none), cmp.Or(k.ChangeKey, none))
 	c.addUsedKeys(k.LedgerKey)
-	c.script(sc, k.Expect, ms(k.TTL), shortens, k.ExpectChange, k.Value, k.Term, k.Origin, k.Change)
+	c.script(sc, k.Expect, ms(k.TTL), shortens, k.ExpectChange, k.Value, k.Term, k.Origin, k.Change, anyResealing)
 }
 
 // writeTicket calls ticket.lua.

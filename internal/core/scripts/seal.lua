@@ -2,7 +2,8 @@
 -- H8). A running quarantine may cover the leases of earlier settings, so it is shortened only on request.
 -- KEYS: seal, quarantine, term, origin, change record. Pass the quarantine key in place of a key that is not needed.
 -- ARGV: expected seal ('' = none), quarantine ms, '1' if that is a maximum instead of a minimum, expected record ('' =
---       none); then the new seal, term, origin and record ('' = unchanged)
+--       none); then the new seal, term, origin and record ('' = unchanged); then '1' if any seal with the expected
+--       one's settings will do
 -- reply: {1 written or 0, the current seal, ms of quarantine left, the term, the origin, the record}
 local function get(i)
   return KEYS[i] ~= KEYS[2] and redis.call('GET', KEYS[i]) or ''
@@ -16,7 +17,15 @@ local function set(i, text, was)
   written = 1
   return text
 end
-if seal == ARGV[1] and record == ARGV[4] then
+-- A seal ends with its time and its replication ID. Clients change nothing else when they write it again.
+local function settings(text)
+  return string.match(text, '^(.*|)%+?%d+|[^|]*$') or text
+end
+local expected = seal == ARGV[1]
+if not expected and ARGV[9] == '1' then
+  expected = settings(seal) == settings(ARGV[1]) --mutant:AnySettings true
+end
+if expected and record == ARGV[4] then
   seal, record = set(1, ARGV[5], seal), set(5, ARGV[8], record)
   if ARGV[5] ~= '' then
     term, origin = set(3, ARGV[6], term), set(4, ARGV[7], origin)

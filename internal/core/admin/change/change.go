@@ -25,8 +25,9 @@ import (
 //   - openNew writes the new list's seals, with a quarantine;
 //   - finish retires the nodes that leave, and records that the change is done.
 //
-// A pass begins only after all writes of the previous one have succeeded. Each write is conditional on the seal and the
-// change record that the run last read or wrote, so of two runs that share a node at most one proceeds.
+// A pass begins only after all writes of the previous one have succeeded. Each write is conditional on the seal's settings
+// and the change record that the run last read or wrote, so of two runs that share a node at most one proceeds. Clients
+// write seals too, which does not stop a run (resealing.go).
 // test/model/change.pml is the model of this protocol.
 
 // The names of the commands, as they appear in errors.
@@ -50,7 +51,7 @@ func JudgeReseal(ctx context.Context, s *nodeset.Set) error {
 	if _, err := c.judge(); err != nil {
 		return err
 	}
-	return carry.Check(ctx, c.move())
+	return carry.Check(ctx, c.move(s))
 }
 
 // Reconfigure moves a deployment from the list from to the Set's list. gone are the nodes that are permanently shut
@@ -119,7 +120,8 @@ func (c *change) advance(ctx context.Context) error {
 	}
 	if c.op == opRetire {
 		outcomeOf(ctx).Unsealed = c.count(func(p *participant) bool { return p.sealText == "" }) > 0
-		return c.writeLast(ctx, c.retireByHand)
+		outcomeOf(ctx).Idle = c.skipsAll(c.retireByHand)
+		return c.writeFirst(ctx, c.retireByHand, func() error { return nil }) // any node may be retired
 	}
 	opened, err := c.judge()
 	if err != nil {
@@ -141,7 +143,8 @@ func (c *change) advance(ctx context.Context) error {
 		}
 	}
 	c.status = statusOpened
-	return c.writeLast(ctx, c.finish)
+	outcomeOf(ctx).Idle = c.skipsAll(c.finish)
+	return c.write(ctx, c.finish)
 }
 
 // closeLists makes the first pass, and then copies the state that outlives a lease.
@@ -149,17 +152,23 @@ func (c *change) closeLists(ctx context.Context) error {
 	c.status, c.inProgress = statusClosed+replaceDeadAdvice+c.rollbackAdvice(), c.count((*participant).isClosed) > 0
 	if c.op == opUndo { // the old list has lost nothing
 		//mutant:UndoAtOnce return nil
-		return c.write(ctx, c.closeNode)
+		return c.writeFirst(ctx, c.closeNode, c.judgeAgain)
 	}
-	move := c.move()
+	from := c.set
 	if c.op == opMove {
-		move.From = c.newSetOf(func(nodeset.Site) bool { return true })
-		defer move.From.Close()
+		from = c.newSetOf(func(nodeset.Site) bool { return true })
+		defer from.Close()
 	}
+	move := c.move(from)
 	if err := carry.Check(ctx, move); err != nil {
 		return err
 	}
-	if err := c.write(ctx, c.closeNode); err != nil {
+	err := c.writeFirst(ctx, c.closeNode, func() error {
+		err := c.judgeAgain()
+		move = c.move(from) // Copy repeats the tests of Check
+		return err
+	})
+	if err != nil {
 		return err
 	}
 	if err := c.switchLedgers(ctx); err != nil {
@@ -168,9 +177,9 @@ func (c *change) closeLists(ctx context.Context) error {
 	return carry.Copy(ctx, move)
 }
 
-// move describes the change for package carry. Both From and To are c.set; the caller replaces From for a Reconfigure.
-func (c *change) move() carry.Move {
-	m := carry.Move{From: c.set, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets(), Unused: c.isUnused()}
+// move describes the change for package carry. from is the old list, which in a Reseal is c.set.
+func (c *change) move(from *nodeset.Set) carry.Move {
+	m := carry.Move{From: from, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets(), Unused: c.isUnused()}
 	m.StartsLedgers = c.entersCacheMode()
 	if c.was.Mode == "" { // an older release closed all nodes, and wrote no record
 		m.N, m.MaxTTL = c.oldList().N, maxTTLOf(c.quarantine)
@@ -264,16 +273,27 @@ func maxTTLOf(q time.Duration) time.Duration {
 	return clock.CeilMillis(max(seal.MinTTL, q-q/101)) + time.Millisecond // q*100 would overflow at three years
 }
 
-// writeLast makes the last pass of a command. If the pass skips every participant, the Outcome is Idle.
-func (c *change) writeLast(ctx context.Context, pass func(*participant) step) error {
-	outcomeOf(ctx).Idle = c.count(func(p *participant) bool { return pass(p).phase != "" }) == 0
-	return c.write(ctx, pass)
+// skipsAll reports whether a pass has nothing to write.
+func (c *change) skipsAll(pass func(*participant) step) bool {
+	return c.count(func(p *participant) bool { return pass(p).phase != "" }) == 0
 }
 
 // write makes one pass: it writes the step that pass returns to each participant. It fails unless all writes succeed.
 func (c *change) write(ctx context.Context, pass func(*participant) step) error {
+	_, err := c.attempt(ctx, pass)
+	return err
+}
+
+// written is a participant's answer to its write in a pass.
+type written struct {
+	to *participant
+	node.Answer
+}
+
+// attempt is write, but also returns the answers. There are none if ctx has ended.
+func (c *change) attempt(ctx context.Context, pass func(*participant) step) (all []written, err error) {
 	if ctx.Err() != nil { // AskOf would send before it checks ctx
-		return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
+		return nil, &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
 	}
 	var participants []*participant
 	var voters []*node.Voter
@@ -286,18 +306,19 @@ func (c *change) write(ctx context.Context, pass func(*participant) step) error 
 	answers, err := c.set.AskOf(ctx, voters, nil, func(i int) backend.Call { return calls[i] })
 	c.inProgress = c.inProgress || slices.ContainsFunc(answers, func(a node.Answer) bool { return a.Code != backend.Other })
 	if err != nil {
-		return err
+		return nil, err
 	}
 	var failed failures
 	for i, p := range participants {
 		//mutant:BlindWrite if a := answers[i]; a.Code == backend.Other { calls[i].Expect, calls[i].ExpectChange = a.Reply.Seal, a.Reply.Change; again, _ := c.set.AskOf(ctx, voters[i:i+1], nil, func(int) backend.Call { return calls[i] }); answers[i] = again[0] }
+		all = append(all, written{p, answers[i]})
 		if err := recordSealAnswer(p.set, p.index, &answers[i]); err != nil {
 			failed.add(p.set, p.index, c.op, err)
 			continue
 		}
 		p.update(answers[i].Reply)
 	}
-	return failed.all.ErrorOrNil()
+	return all, failed.all.ErrorOrNil()
 }
 
 // callFor returns the conditional write that applies s to p.
@@ -318,6 +339,7 @@ func (c *change) callFor(p *participant, s step) backend.Call {
 	call := aboutChange(p.set, backend.Seal)
 	call.Expect, call.Value, call.TTL = p.sealText, s.seal, s.quarantine
 	call.ExpectChange, call.Change = p.recordText, record.Text()
+	call.AnyResealing = p.seal.IsInForce() // a record is bound to the exact text of any other seal
 	return call
 }
 

@@ -79,6 +79,15 @@ func (p *participant) update(r *backend.Reply) {
 	p.seal, _ = seal.Parse(r.Seal)
 }
 
+// learn is update for a seal that this run has not written, which may give p other names.
+func (p *participant) learn(r *backend.Reply) {
+	p.update(r)
+	if p.names = append(p.votes(), p.addr); p.record != nil {
+		p.names = append(p.names, p.record.Names...)
+	}
+	p.names = slices.Compact(slices.Sorted(slices.Values(p.names)))
+}
+
 // votes returns the names of the votes that p's seal represents. Changing a Cluster's number of votes only divides the
 // same buckets differently, and a change reaches all buckets, so in that case p represents all of the old votes.
 func (p *participant) votes() []string {
@@ -188,11 +197,7 @@ func (c *change) read(ctx context.Context) error {
 				return duplicateServerError(p, q)
 			}
 			servers[id], p.replid = p, hellos[i].Reply.Replid
-			p.update(hellos[i].Reply)
-			if p.names = append(p.votes(), p.addr); p.record != nil {
-				p.names = append(p.names, p.record.Names...)
-			}
-			p.names = slices.Compact(slices.Sorted(slices.Values(p.names)))
+			p.learn(hellos[i].Reply)
 		}
 		c.quarantine = max(c.quarantine, quarantineAfter(s, hellos))
 	}
