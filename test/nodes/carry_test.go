@@ -459,6 +459,28 @@ func TestWhichKeysAreTickets(t *testing.T) {
 	}
 }
 
+// Under the empty prefix the application's keys lie among the locks, and a value may look like a token.
+func TestUnderTheEmptyPrefixOnlyARecordShowsATicket(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems, bare := locktest.MemNodes(1), redlock.WithKeyPrefix("")
+		for i := range 1000 {
+			mems[0].Put(fmt.Sprint("session:", i), "01900000-0000-7000-8000-000000000000", time.Hour)
+		}
+		was, cached := locktest.OverMem(t, mems, bare, locktest.NoLog), locktest.OverMem(t, mems, bare, locktest.NoLog, redlock.WithCacheMode())
+		require.ErrorContains(t, was.Init(t.Context()), "InitForce")
+		require.NoError(t, was.InitForce(t.Context()))
+		_, token := ticketFor(t, was, "x", time.Hour)
+		err := cached.Reseal(t.Context())
+		require.ErrorContains(t, err, `a ticket for the lock "x"`)
+		require.NotContains(t, err.Error(), "redsync")
+
+		require.NoError(t, was.Break(t.Context(), "x", token))
+		before := mems[0].Commands()
+		require.NoError(t, cached.Reseal(t.Context()))
+		require.Less(t, mems[0].Commands()-before, 1000, "no script reads the application's keys")
+	})
+}
+
 func TestATicketThatComesAfterTheCheckRefusesTheCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, mems := otherServers()
@@ -611,19 +633,19 @@ func TestCountSaysWhatOutlivesALease(t *testing.T) {
 	})
 }
 
-// Without a prefix every key may be a ticket. Other people's values stay on the server, and an older client's ticket is found.
+// Every key with the prefix may be a ticket. Other people's values stay on the server, and an older client's ticket is found.
 func TestAChangeFetchesNoLargeValue(t *testing.T) {
 	const keys, size = 200, 50_000
 	a := locktest.StartACL(t, 1)
 	nodes, err := redlock.ParseNodes(a.Servers[0].Addr())
 	require.NoError(t, err)
-	opts := []redlock.Option{redlock.WithKeyPrefix(""), redlock.WithNodeTimeout(locktest.RealTimeout), redlock.WithMaxTTL(5 * time.Second), redlock.WithTTL(5 * time.Second), locktest.NoLog}
+	opts := []redlock.Option{redlock.WithKeyPrefix("cache:"), redlock.WithNodeTimeout(locktest.RealTimeout), redlock.WithMaxTTL(5 * time.Second), redlock.WithTTL(5 * time.Second), locktest.NoLog}
 	was := locktest.OverList(t, nodes, 0, opts...)
 	require.NoError(t, was.Init(t.Context()))
 	const fill = `for i = 1, ARGV[1] do redis.call('SET', 'cache:' .. i, string.rep('v', ARGV[2]), 'EX', 3600) end return 0`
 	require.NoError(t, a.Admins[0].Eval(t.Context(), fill, nil, keys, size).Err())
 	_, token := ticketFor(t, was, "x", time.Hour)
-	require.NoError(t, a.Admins[0].Del(t.Context(), backend.TicketRecordKey("x", token)).Err())
+	require.NoError(t, a.Admins[0].Del(t.Context(), backend.TicketRecordKey("cache:x", token)).Err())
 	require.ErrorContains(t, locktest.OverList(t, nodes, 0, append(opts, redlock.WithMaxTTL(time.Minute))...).Reseal(t.Context()), `a ticket for the lock "x"`)
 	sent, err := strconv.Atoi(a.Admins[0].InfoMap(t.Context(), "stats").Item("Stats", "total_net_output_bytes"))
 	require.NoError(t, err)

@@ -92,7 +92,7 @@ func prepare(ctx context.Context, m Move) (*move, error) {
 		return nil, err
 	}
 	if len(valid) > 0 { //mutant:EndsTickets false
-		return nil, ticketsError(valid, m.To.Clock.Now())
+		return nil, ticketsError(valid, m.From.Prefix, m.To.Clock.Now())
 	}
 	return mv, nil
 }

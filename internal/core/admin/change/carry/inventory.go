@@ -10,7 +10,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
-	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // A site is where keys are stored: a node, or a bucket of a Cluster.
@@ -62,24 +61,15 @@ func newInventory(set *nodeset.Set, hellos map[site]*backend.Reply, maxTTL time.
 	}
 }
 
-// walk finds the records of the locks whose names match, and their tickets if tickets is set. A single glob matches
-// both the locks and their auxiliary keys, so that each server is scanned only once.
+// walk finds the records of the locks whose names match, and their tickets if tickets is set.
 func (inv *inventory) walk(ctx context.Context, tickets bool, match func(name string) bool) error {
 	prefix := inv.set.Prefix
 	kinds := map[string]*kind{
 		backend.FencePrefix: inv.counters, backend.RunPrefix: inv.jobs, backend.HistoryPrefix: inv.jobs, backend.CrashPrefix: inv.crashes,
 	}
-	q := nodeset.Search{Glob: "*" + backend.GlobEscape(prefix) + "*"}
-	q.Peek = func(at site, key string) *backend.Evaluation {
-		if name, ok := strings.CutPrefix(key, prefix); !ok || !tickets || strings.HasPrefix(key, backend.OwnKeys) || !match(name) {
-			return nil
-		}
-		return inv.peek(at)
-	}
-	q.Peeked = func(at site, key, value string) {
-		if token.MayBeTicket(value) {
-			inv.addTicket(ticket{key[len(prefix):], value}, at)
-		}
+	q := nodeset.Search{Glob: backend.OwnKeys + "*" + backend.GlobEscape(prefix) + "*"}
+	if tickets && guessesTickets(prefix) {
+		q = inv.searchWithLocks(match)
 	}
 	q.Found = func(at site, key string) error {
 		head := ""

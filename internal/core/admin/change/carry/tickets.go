@@ -13,19 +13,45 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/scripts"
+	"github.com/redlock-go/redlock/internal/core/token"
 )
 
 // This file finds the tickets that are still valid.
 
-// ticket is a possible ticket: a token that has a ticket record, or whose key outlasts the max TTL. Only the mark in
-// its token tells a long lease from an older client's ticket.
+// ticket is a possible ticket: a token that has a ticket record or, under a prefix, whose key outlasts the max TTL. Only
+// the mark in its token tells a long lease from an older client's ticket.
 type ticket struct{ name, token string }
 
 // maxTicketLife exceeds the lifetime of any ticket, even on a clock that was set back a little.
 const maxTicketLife = 25 * time.Hour
 
 func (inv *inventory) addTicket(t ticket, at site) { inv.tickets[t] = appendNew(inv.tickets[t], at) }
+
+// guessesTickets reports whether a key without a ticket record may count as a ticket, by its TTL and its value. Under the
+// empty prefix the keys are also the application's, whose values can look like tokens.
+func guessesTickets(prefix string) bool { return prefix != "" }
+
+// searchWithLocks returns a search that also reads the locks whose names match, and adds those that look like tickets.
+// A single glob matches both the locks and their auxiliary keys, so that each server is scanned only once.
+func (inv *inventory) searchWithLocks(match func(name string) bool) nodeset.Search {
+	prefix := inv.set.Prefix
+	return nodeset.Search{
+		Glob: "*" + backend.GlobEscape(prefix) + "*",
+		Peek: func(at site, key string) *backend.Evaluation {
+			if name, ok := strings.CutPrefix(key, prefix); !ok || strings.HasPrefix(key, backend.OwnKeys) || !match(name) {
+				return nil
+			}
+			return inv.peek(at)
+		},
+		Peeked: func(at site, key, value string) {
+			if token.MayBeTicket(value) {
+				inv.addTicket(ticket{key[len(prefix):], value}, at)
+			}
+		},
+	}
+}
 
 var peekScript = scripts.Load("peek")
 
@@ -72,7 +98,7 @@ func (inv *inventory) validTickets(ctx context.Context, majority int) (map[strin
 const maxNamesShown = 3
 
 // ticketsError returns the error that refuses a change because of valid tickets.
-func ticketsError(valid map[string]time.Duration, now time.Time) error {
+func ticketsError(valid map[string]time.Duration, prefix string, now time.Time) error {
 	names := slices.Sorted(maps.Keys(valid))
 	var quoted []string
 	for _, name := range names[:min(len(names), maxNamesShown)] {
@@ -84,8 +110,10 @@ func ticketsError(valid map[string]time.Duration, now time.Time) error {
 	}
 	left := slices.Max(slices.Collect(maps.Values(valid))).Truncate(time.Second) + time.Second
 	until := fmt.Sprintf("until %s (%v from now)", now.Add(left).UTC().Format(time.RFC3339), left)
-	ways := "with the old settings, or end %s there with " + diag.ForReader("Locker.Break", "redlock break") + ", or wait until then; then repeat. " +
-		"A lock that package redsync or Extend has made longer than the max TTL counts as a ticket: release it first"
+	ways := "with the old settings, or end %s there with " + diag.ForReader("Locker.Break", "redlock break") + ", or wait until then; then repeat"
+	if guessesTickets(prefix) {
+		ways += ". A lock that package redsync or Extend has made longer than the max TTL counts as a ticket: release it first"
+	}
 	if len(names) == 1 {
 		return diag.Wrong("a ticket for the lock", list, "is valid "+until+", and nobody could redeem it after the change; redeem it "+fmt.Sprintf(ways, "it"))
 	}
