@@ -35,7 +35,7 @@ func (n *State) HelloError(r *backend.Reply) error {
 		return diag.Explain(r.Err)
 	}
 	f := r.Facts
-	if n.Votes > 0 && f.Mode != "cluster" {
+	if n.Votes > 0 && f.Mode != "cluster" && r.InfoRefused == nil {
 		if err := n.noClusterError(r); err != nil {
 			return err
 		}
@@ -66,8 +66,6 @@ func (n *State) HelloError(r *backend.Reply) error {
 func (n *State) noClusterError(r *backend.Reply) error {
 	const what = "is reached as a Redis Cluster, but the server is not in cluster mode; "
 	switch {
-	case r.InfoRefused != nil:
-		return nil
 	case !r.Miniredis:
 		return diag.Wrong("node "+n.Name, "", what+diag.AsServer())
 	case !n.Deployment.IsTestMode():

@@ -30,33 +30,31 @@ func (v *mergedView) hasDouble() bool {
 	return false
 }
 
-// keepDouble makes the server at addr the master for the life of the Watch. It returns the new roster, which has no
-// sentinels.
-func (w *Watch) keepDouble(addr string) *roster {
-	r := &roster{name: w.group.Name, doubleMaster: addr}
-	w.roster.Store(r)
-	return r
+// keepDouble makes the server at addr the master for the life of the Watch. The new roster has no sentinels.
+func (w *Watch) keepDouble(addr string) {
+	w.roster.Store(&roster{name: w.group.Name, doubleMaster: addr})
 }
 
 // findDouble calls keepDouble if, in test mode, the failover client leads to miniredis, on which no sentinel announces
-// itself. Otherwise it returns no roster.
-func (w *Watch) findDouble(ctx context.Context) (*roster, error) {
+// itself. It reports whether it did so.
+func (w *Watch) findDouble(ctx context.Context) (bool, error) {
 	wire, isRedis := w.wire.(*Redis)
 	server, canDial := w.group.hellos.(*redisconn.Dialer)
 	if !isRedis || !canDial || !wire.testMode {
-		return nil, nil
+		return false, nil
 	}
 	conn, err := server.Dial(ctx, w.timeout)
 	if err != nil {
-		return nil, explainDeaf(err)
+		return false, explainDeaf(err)
 	}
 	defer conn.Close()
 	var r [1]backend.Reply
 	if err := hedge.Call(ctx, conn, w.timeout, []backend.Call{{Op: backend.Identify}}, r[:]); err != nil {
-		return nil, explainDeaf(err)
+		return false, explainDeaf(err)
 	}
 	if !r[0].Miniredis {
-		return nil, nil
+		return false, nil
 	}
-	return w.keepDouble(conn.(*redisconn.Conn).RemoteAddr().String()), nil
+	w.keepDouble(conn.(*redisconn.Conn).RemoteAddr().String())
+	return true, nil
 }

@@ -79,8 +79,8 @@ func (w *Watch) findSentinels(ctx context.Context) (*roster, error) {
 		w.roster.Store(r)
 		return r, nil
 	}
-	if r, err := w.findDouble(ctx); r != nil || err != nil {
-		return r, err
+	if found, err := w.findDouble(ctx); found || err != nil {
+		return w.roster.Load(), err
 	}
 	return w.hearRoster(ctx)
 }
