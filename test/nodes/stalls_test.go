@@ -1,6 +1,7 @@
 package nodes_test
 
 import (
+	"context"
 	"errors"
 	"flag"
 	"fmt"
@@ -28,17 +29,17 @@ var measuresStalls = flag.Bool("stalls", false, "measure the longest stall that 
 const lowMaxTTL = 2 * time.Second
 
 // holdingEvenly returns ten leases whose renewals are evenly spread, so that one of them meets a stall at the worst moment.
-func holdingEvenly(t *testing.T, l *redlock.Locker, maxTTL time.Duration, opts ...redlock.LockOption) (leases []*redlock.Lease) {
-	t.Helper()
+func holdingEvenly(ctx context.Context, l *redlock.Locker, maxTTL time.Duration, opts ...redlock.LockOption) ([]*redlock.Lease, error) {
+	var leases []*redlock.Lease
 	for i := range 10 {
-		lease, err := l.Acquire(t.Context(), fmt.Sprint("job", i), opts...)
-		if !assert.NoError(t, err) {
-			break
+		lease, err := l.Acquire(ctx, fmt.Sprint("job", i), opts...)
+		if err != nil {
+			return nil, err
 		}
 		leases = append(leases, lease)
 		time.Sleep(maxTTL / 3 / 10)
 	}
-	return leases
+	return leases, nil
 }
 
 // releaseAll releases the leases, and returns how many of them were lost.
@@ -62,7 +63,8 @@ func TestLowMaxTTL_BoundsTheStallThatALeaseSurvives(t *testing.T) {
 					l := newQuiet(t, locktest.NodesAt(mems, 0), redlock.WithMaxTTL(lowMaxTTL))
 					defer l.Close()
 					require.NoError(t, l.Init(t.Context()))
-					leases := holdingEvenly(t, l, lowMaxTTL, redlock.WithTTL(ttl))
+					leases, err := holdingEvenly(t.Context(), l, lowMaxTTL, redlock.WithTTL(ttl))
+					require.NoError(t, err)
 					mems[0].Hang()
 					time.Sleep(stall)
 					mems[0].Resume()
@@ -106,9 +108,11 @@ func TestStallsOnRealServers(t *testing.T) {
 		"the masters": func(d time.Duration) {
 			for _, s := range masters {
 				s.Stop()
-				defer s.Cont() //nolint:revive // all go on when the stall is over
 			}
 			time.Sleep(d)
+			for _, s := range masters {
+				s.Cont()
+			}
 		},
 		"the holder": func(d time.Duration) {
 			script := fmt.Sprintf("kill -STOP %[1]d; sleep %[2]f; kill -CONT %[1]d", os.Getpid(), d.Seconds())
@@ -138,7 +142,8 @@ func longestStalls(t *testing.T, lockers map[string]*redlock.Locker, maxTTL time
 		leases := make(map[string][]*redlock.Lease)
 		for kind, l := range lockers {
 			holders.Go(func() {
-				held := holdingEvenly(t, l, maxTTL)
+				held, err := holdingEvenly(t.Context(), l, maxTTL)
+				assert.NoError(t, err, kind)
 				mu.Lock()
 				defer mu.Unlock()
 				leases[kind] = held
