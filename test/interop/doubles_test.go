@@ -136,7 +136,6 @@ func TestDoublesLockAndWakeWaiters(t *testing.T) {
 	})
 }
 
-// minisentinel panics if it is asked for the address of a master that is closed.
 func TestDoublesClosedRestartedAndFastForwarded(t *testing.T) {
 	forEachHandOver(t, func(t *testing.T, d *double, nodes func() []redlock.Node) {
 		l := d.inTestMode(nodes(), discard)
@@ -170,6 +169,15 @@ func TestDoublesGetNoCommandThatPanics(t *testing.T) {
 		require.NoError(t, l.Do(d.ctx, "job", nothing))
 		require.NoError(t, l.Close())
 	})
+}
+
+// minisentinel panics if it is asked for the address of a master that is closed. Check would ask it, and subscribe.
+func TestDoublesAskTheSentinelOnce(t *testing.T) {
+	d := startDouble(t)
+	l := d.inTestMode(handOvers["sentinel URL"](d))
+	require.NoError(t, l.Do(d.ctx, "job", nothing))
+	require.True(t, l.Check(d.ctx)[0].OK)
+	require.Equal(t, 1, d.sentinel.TotalConnectionCount())
 }
 
 func TestDoublesCloseInAnyOrder(t *testing.T) {
