@@ -55,6 +55,28 @@ func TestSealBeginsTheQuarantine(t *testing.T) {
 	})
 }
 
+// A full cache evicts between any two requests, so each new seal is stale by the time it is read.
+func TestSealWorksOnAFullCache(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 1)
+		evict := func() {
+			mems[0].Put("page", "text", time.Hour)
+			mems[0].EvictAll()
+		}
+		evict()
+		l := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			time.Sleep(time.Millisecond)
+			evict()
+			return next(calls, replies)
+		}, locktest.NoLog)
+		require.Equal(t, []bool{true}, sealedNow(t, l, 0))
+
+		mems[0].Refuse(backend.Seal, errors.New("OOM command not allowed"))
+		_, err := l.Seal(t.Context(), 0)
+		require.ErrorContains(t, err, "OOM", "an old seal does not count")
+	})
+}
+
 // New nodes look like nodes that have all restarted empty.
 func TestSealDoesNotStandInForInit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

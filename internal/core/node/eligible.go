@@ -230,7 +230,7 @@ func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, befor
 	}
 	n.newSeal.needed, n.newSeal.expect, n.newSeal.replid, n.seal.passed, n.newSeal.cause = true, r.Seal, r.Replid, false, origin{}
 	if shown == seal.Stale {
-		n.eviction.causedQuarantine, n.newSeal.cause = evictedSince(got.Replid, r.Replid), n.explainStaleSeal(got, r, now)
+		n.eviction.causedQuarantine, n.newSeal.cause = EvictedSince(got.Replid, r.Replid), n.explainStaleSeal(got, r, now)
 	}
 	n.newSeal.cause.spared = n.sparedOf(got, r, now)
 	if n.Kind == Endpoint && !n.newSeal.cause.oldMasterStopped {

@@ -133,14 +133,14 @@ func WhyStale(sealed, replid string) string {
 	switch {
 	case replid == sealed+noLedger:
 		return whyLedgerLost
-	case evictedSince(sealed, replid):
+	case EvictedSince(sealed, replid):
 		return whyEvicted
 	}
 	return "it restarted or was promoted, and may have lost locks"
 }
 
-// evictedSince reports whether evictions are the only reason why a seal is stale.
-func evictedSince(sealed, replid string) bool {
+// EvictedSince reports whether evictions are the only reason why a seal is stale.
+func EvictedSince(sealed, replid string) bool {
 	return bareID(sealed) == bareID(replid) && sealed != replid
 }
 

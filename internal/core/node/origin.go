@@ -179,7 +179,7 @@ func (n *State) sealQuarantine() time.Duration { return n.quarantineOf(n.originO
 // explainStaleSeal returns the cause of the quarantine that follows the stale seal got. The zero origin means that
 // nothing is known, and the full quarantine applies.
 func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Moment) origin {
-	if evictedSince(got.Replid, r.Replid) { // the server has been the master throughout, so no other master was replaced
+	if EvictedSince(got.Replid, r.Replid) { // the server has been the master throughout, so no other master was replaced
 		replaced := n.wasReplacedSince(got, r)         //mutant:CalmOldTerm false
 		unproven := n.unprovenFor(r, now.Instant) != 0 //mutant:CalmUnproven false
 		if replaced || unproven {

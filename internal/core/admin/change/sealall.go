@@ -118,7 +118,11 @@ func sealReports(s *nodeset.Set, before, after []node.Answer, began time.Duratio
 		vote := v.Config().Index
 		r, a := &reports[vote], &after[i]
 		r.Node = s.Names[vote]
-		if err := whyUnsealed(s, i, a); err != nil {
+		err := whyUnsealed(s, i, a)
+		if errors.Is(err, errNotSealedYet) && isOutdatedByEviction(&before[i], a.Reply, began) {
+			err = nil
+		}
+		if err != nil {
 			r.Err = cmp.Or(r.Err, err)
 			continue
 		}
@@ -138,6 +142,13 @@ func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
 		return got.At >= began.Truncate(time.Millisecond)
 	}
 	return !got.Corrects(before.Reply.Seal)
+}
+
+// isOutdatedByEviction reports whether the site got a new seal during the call, and has only evicted keys since. That is
+// all that sealing can achieve on a full cache, where no seal stays valid for a round trip.
+func isOutdatedByEviction(before *node.Answer, after *backend.Reply, began time.Duration) bool {
+	got, _ := seal.Parse(after.Seal)
+	return isNewSeal(before, after.Seal, began) && node.EvictedSince(got.Replid, after.Replid)
 }
 
 // whyUnsealed returns why a site may still need a seal, given its answer to a Hello, or nil if it needs none.
