@@ -260,6 +260,7 @@ func (l *Locker) Reseal(ctx context.Context) error { return change.Reseal(ctx, l
 // so that none grants locks, and copies fencing counters, run records and crash pauses to the new list. Then it opens
 // the new list, with a quarantine that outlasts every lease of the old one, and retires the nodes that are no longer
 // listed. So clients of different lists never hold the same lock together. Existing leases end within the max TTL.
+// If an old server has an allkeys-* policy, stop its clients first: it may evict the seal that refuses them.
 //
 // In a move to a Cluster, the records of a lock that uses [WithBucket] are copied to the right bucket only if this
 // Locker has the same option.

@@ -46,9 +46,6 @@ func (c *initCmd) Run(a *app) error {
 	}
 	did, err := a.change(seal)
 	a.warnOfYoung(did.Young)
-	for _, warning := range did.Evicting {
-		fmt.Fprintln(a.stderr, "redlock: warning:", warning)
-	}
 	if errors.Is(err, redlock.ErrQuarantined) {
 		fmt.Fprintln(a.stderr, "redlock: notice:", err) // not a failure: the node votes again after its quarantine
 		fmt.Fprintln(a.stderr, "redlock: notice:", notAtStart)

@@ -20,6 +20,22 @@ func TestInitWarnsOnceOfAServerThatHasJustStarted(t *testing.T) {
 	require.Empty(t, call(t, env, "init").err, "it seals nothing")
 }
 
+// The seal is all that refuses a client of the old list.
+func TestAChangeWarnsOfAServerThatMayEvictItsSeal(t *testing.T) {
+	servers := redistest.Start(t, 2, redisproc.Options{Args: []string{"--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru"}})
+	old, next := servers[0].Addr(), servers[1].Addr()
+	env := []string{"REDLOCK_NODES=" + old, "REDLOCK_NODE_TIMEOUT=2s"}
+	require.Zero(t, call(t, env, "init").code)
+	require.Empty(t, call(t, env, "init", "--replace").err)
+
+	require.NoError(t, redistest.Admin(t, servers[0]).ConfigSet(t.Context(), "maxmemory-policy", "allkeys-lru").Err())
+	for _, command := range []string{"init --replace", "--list-version 1 reconfigure --from " + old + " --to " + next, "init --retire " + old} {
+		got := call(t, env, strings.Fields(command)...)
+		require.Zero(t, got.code, got.err)
+		require.Regexp(t, `^redlock: warning: `+old+` \(maxmemory-policy allkeys-lru\) may evict its seal.*stop such clients.*\n$`, got.err, command)
+	}
+}
+
 func TestInitAndCheckNameCacheModeOnAServerThatMayEvict(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{Args: []string{"--maxmemory", "100mb", "--maxmemory-policy", "volatile-lru"}})[0]
 	env := []string{"REDLOCK_NODES=" + server.Addr(), "REDLOCK_NODE_TIMEOUT=2s"}

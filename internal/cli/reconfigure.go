@@ -67,12 +67,15 @@ func (c *reconfigureCmd) Run(a *app) error {
 	return nil
 }
 
-// change runs a command that writes seals, and returns its outcome. After a signal it returns the command's own error,
+// change runs a command that writes seals, prints its warnings of evictions, and returns its outcome. After a signal it returns the command's own error,
 // which says how far the change got.
 func (a *app) change(command func(context.Context) error) (did change.Outcome, err error) {
 	ctx, stop := untilSignal(a.ctx)
 	defer stop()
 	err = command(change.WithOutcome(ctx, &did))
+	for _, warning := range did.Evicting {
+		fmt.Fprintln(a.stderr, "redlock: warning:", warning)
+	}
 	if by, ok := errtype.As[*interrupted](err); ok {
 		if by.signal == syscall.SIGINT {
 			a.interrupt = groupInterrupted

@@ -188,6 +188,26 @@ func TestAClosedSealMustStayAsItWasWritten(t *testing.T) {
 	})
 }
 
+// The advice of the error works: the repeated command succeeds.
+func TestAChangeBlamesNoRivalForAnEviction(t *testing.T) {
+	for _, key := range []string{fleetSeal, backend.ChangePrefix + "lock:"} {
+		t.Run(key, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := locktest.NewFleet(t, "012")
+				err := f.Meanwhile(locktest.Commit, func() {
+					for _, m := range f.Mems {
+						m.Delete(key)
+					}
+				}).Reseal("012", 0, longerMaxTTL)
+				require.ErrorContains(t, err, "set volatile-lru for the time of the change")
+				require.NotContains(t, err.Error(), "another client")
+				require.NoError(t, f.Reseal("012", 0, longerMaxTTL))
+				require.True(t, f.Grants("012", 0, longerMaxTTL))
+			})
+		})
+	}
+}
+
 // The closed seals keep the length of a quarantine that a client began after the read, although its node has lost it.
 func TestARepeatedChangeOutlastsALateQuarantine(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

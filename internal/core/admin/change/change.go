@@ -104,10 +104,11 @@ func runChange(ctx context.Context, s *nodeset.Set, op string, other, gone []nod
 	if ended && s.Following().Err() != nil {
 		err = diag.ErrClosed
 	}
+	refused := errors.Is(err, errSealedMeanwhile) || errors.Is(err, errSealLost)
 	switch {
 	case err != nil && c.inProgress && c.status != "":
 		return fmt.Errorf("redlock: %s is not complete, and must be repeated: %w; for now, %s", op, err, c.status)
-	case (ended || errors.Is(err, errSealedMeanwhile)) && !c.inProgress:
+	case (ended || refused) && !c.inProgress:
 		return fmt.Errorf("redlock: %s has written nothing: %w", op, err)
 	}
 	return err
@@ -313,6 +314,9 @@ func (c *change) attempt(ctx context.Context, pass func(*participant) step) (all
 		//mutant:BlindWrite if a := answers[i]; a.Code == backend.Other { calls[i].Expect, calls[i].ExpectChange = a.Reply.Seal, a.Reply.Change; again, _ := c.set.AskOf(ctx, voters[i:i+1], nil, func(int) backend.Call { return calls[i] }); answers[i] = again[0] }
 		all = append(all, written{p, answers[i]})
 		if err := recordSealAnswer(p.set, p.index, &answers[i]); err != nil {
+			if errors.Is(err, errSealedMeanwhile) && p.hasLost(answers[i].Reply) {
+				err = errSealLost
+			}
 			failed.add(p.set, p.index, c.op, err)
 			continue
 		}
@@ -353,7 +357,7 @@ type Outcome struct {
 	Waiting  bool // Init has left a node that does not vote until a quarantine is over
 
 	Young    []string // the nodes that Init let vote at once, although their servers started less than a quarantine ago
-	Evicting []string // a warning for each node whose evictions would cause quarantines in the Set's mode
+	Evicting []string // a warning for each node whose evictions would cause quarantines in the Set's mode, or undo a change
 }
 
 type outcomeKey struct{}

@@ -87,3 +87,15 @@ func evictionWarnings(s *nodeset.Set, seen []node.Answer) (warnings []string) {
 	}
 	return warnings
 }
+
+// sealEvictionWarnings returns a warning for each node that may evict what a change writes. seen has each site's answer
+// to a Hello, or the zero Answer.
+func sealEvictionWarnings(s *nodeset.Set, seen []node.Answer) (warnings []string) {
+	for i, site := range s.SealSites {
+		if r := seen[i].Reply; r != nil && node.EvictsAnyKey(r.Facts) {
+			warnings = append(warnings, fmt.Sprintf("%s (maxmemory-policy %.40s) may evict its seal. A client with the old nodes or max TTL could then seal it again, "+
+				"and two processes could hold the same lock; stop such clients, or set maxmemory-policy volatile-lru", s.Names[site.Config().Index], cmp.Or(r.Facts.Policy, "not shown")))
+		}
+	}
+	return slices.Compact(warnings) // a Cluster's vote has many sites
+}

@@ -79,6 +79,12 @@ func (p *participant) update(r *backend.Reply) {
 	p.seal, _ = seal.Parse(r.Seal)
 }
 
+// hasLost reports whether r lacks a seal or a record that p had.
+func (p *participant) hasLost(r *backend.Reply) bool {
+	lostSeal, lostRecord := p.sealText != "" && r.Seal == "", p.recordText != "" && r.Change == ""
+	return lostSeal || lostRecord
+}
+
 // learn is update for a seal that this run has not written, which may give p other names.
 func (p *participant) learn(r *backend.Reply) {
 	p.update(r)
@@ -200,6 +206,7 @@ func (c *change) read(ctx context.Context) error {
 			p.learn(hellos[i].Reply)
 		}
 		c.quarantine = max(c.quarantine, quarantineAfter(s, hellos))
+		outcomeOf(ctx).Evicting = append(outcomeOf(ctx).Evicting, sealEvictionWarnings(s, hellos)...)
 	}
 	return nil
 }

@@ -17,6 +17,10 @@ import (
 // errSealedMeanwhile reports that another client wrote a seal first.
 var errSealedMeanwhile = errors.New("another client or command wrote the seal at the same time; try again")
 
+// errSealLost reports that a node no longer has what a change has read or written there.
+var errSealLost = errors.New("it has lost its seal or the record of the change, by an eviction, a flush or a restart; " +
+	"if its maxmemory-policy begins with allkeys, set volatile-lru for the time of the change; then try again")
+
 // writeSeals writes a seal to each of the given sites. callFor supplies the seal's Value and the quarantine's TTL.
 func writeSeals(ctx context.Context, s *nodeset.Set, op string, nodes []int, callFor func(i int) backend.Call) error {
 	answers, err := s.AskOf(ctx, s.SealSites, nodes, func(i int) backend.Call {
