@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -74,6 +75,26 @@ func TestSealWorksOnAFullCache(t *testing.T) {
 		mems[0].Refuse(backend.Seal, errors.New("OOM command not allowed"))
 		_, err := l.Seal(t.Context(), 0)
 		require.ErrorContains(t, err, "OOM", "an old seal does not count")
+	})
+}
+
+func TestSealAcceptsASealThatAnEvictionOutdatesDuringTheCall(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 1)
+		mems[0].SetMaxMemory(1<<20, "volatile-lru")
+		var hellos atomic.Int64
+		l := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			time.Sleep(time.Millisecond)
+			if calls[0].Op == backend.Hello && hellos.Add(-1) == 0 {
+				mems[0].Put("page", "text", time.Hour)
+				mems[0].EvictAll()
+			}
+			return next(calls, replies)
+		}, locktest.NoLog)
+		require.NoError(t, l.Health(t.Context()).Err())
+		hellos.Store(2) // Seal reads the nodes twice
+		require.Equal(t, []bool{false}, sealedNow(t, l, 0))
+		require.ErrorIs(t, l.Health(t.Context()).Err(), redlock.ErrQuarantined)
 	})
 }
 

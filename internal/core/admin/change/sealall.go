@@ -144,11 +144,15 @@ func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
 	return !got.Corrects(before.Reply.Seal)
 }
 
-// isOutdatedByEviction reports whether the site got a new seal during the call, and has only evicted keys since. That is
+// isOutdatedByEviction reports whether the site had a valid seal during the call, and has only evicted keys since. That is
 // all that sealing can achieve on a full cache, where no seal stays valid for a round trip.
 func isOutdatedByEviction(before *node.Answer, after *backend.Reply, began time.Duration) bool {
 	got, _ := seal.Parse(after.Seal)
-	return isNewSeal(before, after.Seal, began) && node.EvictedSince(got.Replid, after.Replid)
+	if !node.EvictedSince(got.Replid, after.Replid) {
+		return false
+	}
+	wasValid := before.Code == backend.OK && before.Reply.Replid == got.Replid
+	return wasValid || isNewSeal(before, after.Seal, began)
 }
 
 // whyUnsealed returns why a site may still need a seal, given its answer to a Hello, or nil if it needs none.
