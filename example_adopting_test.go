@@ -52,7 +52,7 @@ func ExampleWithQuorumWait_installedSoftware() { //nolint:testableexamples // ne
 	locker, err := redlock.New(redlock.UniversalOptions(options),
 		redlock.WithKeyPrefix("myapp:lock:"),
 		redlock.WithCacheMode(),             // their Redis may be a full cache
-		redlock.WithQuorumWait(time.Minute), // a restart delays calls, and does not fail them
+		redlock.WithQuorumWait(time.Minute), // a restart delays an acquire, and does not fail it
 	)
 	if err != nil {
 		log.Fatal(err)

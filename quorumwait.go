@@ -20,8 +20,8 @@ import (
 // with default settings, and 45 s a failover; docs/quarantine.md#quarantine-lengths has the figures. [Forever] waits until
 // the context is done.
 //
-// The option does not change the wait for a holder. A TryAcquire that finds the lock held still returns [ErrHeld] at once.
-// An Acquire waits for a holder as long as before, and the option never ends it sooner. d counts from the start of the
+// The option does not lengthen the wait for a holder. A TryAcquire that finds the lock held still returns [ErrHeld] at once.
+// An Acquire waits for a holder until its [WithWait] is over, which counts the outage too. d counts from the start of the
 // call, or from when it last heard from a quorum. A last attempt is made when d is over, and may take a node timeout
 // longer. A job with [WithSchedule] does not wait past its next tick.
 //

@@ -117,6 +117,22 @@ var redislockRows = map[string]func(p pair){
 		require.Positive(p, time.Until(lease.Until()))
 		require.Greater(p, p.left("new"), time.Until(lease.Until()))
 	},
+	"`EXISTS`": func(p pair) {
+		inspect := func(name string) (known, held bool) {
+			status, err := p.ours.Inspect(p.Context(), name)
+			require.NoError(p, err)
+			return status.Known, status.Held
+		}
+		p.obtain("old", expiry, nil)
+		known, held := inspect("old")
+		require.True(p, known && held)
+		known, held = inspect("free")
+		require.True(p, known && !held)
+		require.NoError(p, p.server.FlushAll(p.Context()).Err())
+		known, _ = inspect("old")
+		require.False(p, known)
+		require.ErrorIs(p, p.ours.Health(p.Context()).Err(), redlock.ErrNoQuorum)
+	},
 	"`Key()`": func(p pair) {
 		require.Equal(p, []string{"old"}, p.obtain("old", expiry, nil).Keys())
 		require.Equal(p, []string{"new"}, p.acquire("new").Names())

@@ -132,6 +132,31 @@ func TestWithQuorumWait_WaitsNoLongerForAHolder(t *testing.T) {
 	}
 }
 
+// An outage counts against WithWait, so the manual says to add the quorum wait to it.
+func TestWithQuorumWait_CallersThatQueueInAQuarantineNeedALongerWait(t *testing.T) {
+	for wait, want := range map[time.Duration]int64{10 * time.Second: 1, 40 * time.Second: 5} {
+		inCase(t, wait.String(), setup{nodes: 1, delay: time.Millisecond}, func(t *testing.T, w *world) {
+			processes := w.processes(5)
+			w.mems.Forget()
+			var served atomic.Int64
+			work := func(context.Context) error {
+				served.Add(1)
+				time.Sleep(2 * time.Second)
+				return nil
+			}
+			for _, l := range processes {
+				w.callers.Go(func() {
+					if err := l.Do(w.ctx, "x", work, redlock.WithWait(wait), outlasts); err != nil {
+						assert.ErrorIs(t, err, redlock.ErrHeld)
+					}
+				})
+			}
+			w.callers.Wait()
+			require.Equal(t, want, served.Load())
+		})
+	}
+}
+
 // The call has waited for a holder for longer than the option when the outage begins.
 func TestWithQuorumWait_CountsFromTheLastQuorum(t *testing.T) {
 	inWorld(t, oneNode, func(t *testing.T, w *world) {

@@ -13,7 +13,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -139,18 +138,18 @@ func longestStalls(t *testing.T, lockers map[string]*redlock.Locker, maxTTL time
 	for d := maxTTL / 2; len(hasLost) < len(lockers); d += maxTTL / 20 {
 		var mu sync.Mutex
 		var holders sync.WaitGroup
+		var failed error
 		leases := make(map[string][]*redlock.Lease)
 		for kind, l := range lockers {
 			holders.Go(func() {
 				held, err := holdingEvenly(t.Context(), l, maxTTL)
-				assert.NoError(t, err, kind)
 				mu.Lock()
 				defer mu.Unlock()
-				leases[kind] = held
+				leases[kind], failed = held, errors.Join(failed, err)
 			})
 		}
 		holders.Wait()
-		require.False(t, t.Failed())
+		require.NoError(t, failed)
 		stall(d)
 		time.Sleep(maxTTL - d)
 		for kind := range lockers {
