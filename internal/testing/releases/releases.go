@@ -25,6 +25,7 @@ const (
 	V02 Name = "2cf286d"
 	V03 Name = "fcbf479"
 	V04 Name = "9eedd6f3"
+	V05 Name = "1b2215ab"
 )
 
 const (
