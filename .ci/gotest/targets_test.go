@@ -83,6 +83,14 @@ func TestACallersSizeDoesNotShrinkTheReleaseCheck(t *testing.T) {
 	}
 }
 
+// The scheduled workflow gives each run its own seeds. An argument of make would override them.
+func TestASoakPlaysTheCallersSeeds(t *testing.T) {
+	calls, printed, err := script(t, "../..", `[ "$FIRSTSEED" = 70000 ]`, "SOAK=1", "FIRSTSEED=70000", ".ci/release-check", "interleavings")
+	if err != nil || len(calls) != 1 || strings.Contains(calls[0], "FIRSTSEED") {
+		t.Errorf("%v after %q:\n%s", err, calls, printed)
+	}
+}
+
 func TestOnlyWhatPassedTheReleaseCheckIsTagged(t *testing.T) {
 	tag, err := filepath.Abs("../tag")
 	if err != nil {
