@@ -63,6 +63,10 @@ func (c *cutter) serve(ctx context.Context, client net.Conn, server string, pipe
 	}
 }
 
+// changeTimeout is the node timeout of both versions. All scenarios start their processes at once, and 0.2 gives a change
+// up at its first late reply. No scenario waits for this time, since a cutter closes the connection.
+const changeTimeout = 10 * time.Second
+
 // twoVersions is a deployment under a prefix of its own, for the released command and for this library.
 type twoVersions struct {
 	t               *testing.T
@@ -89,7 +93,7 @@ func (d *twoVersions) released(s setting, args ...string) error {
 	cmd := exec.CommandContext(d.t.Context(), d.program, args...)
 	cmd.Env = []string{
 		"REDLOCK_NODES=" + d.addresses(s), fmt.Sprint("REDLOCK_LIST_VERSION=", s.version), "REDLOCK_PREFIX=" + d.prefix,
-		fmt.Sprint("REDLOCK_MAX_TTL=", s.maxTTL), fmt.Sprint("REDLOCK_TTL=", s.maxTTL), fmt.Sprint("REDLOCK_NODE_TIMEOUT=", locktest.RealTimeout),
+		fmt.Sprint("REDLOCK_MAX_TTL=", s.maxTTL), fmt.Sprint("REDLOCK_TTL=", s.maxTTL), fmt.Sprint("REDLOCK_NODE_TIMEOUT=", changeTimeout),
 		"GORACE=atexit_sleep_ms=0",
 	}
 	if out, err := cmd.CombinedOutput(); err != nil {
@@ -106,7 +110,7 @@ func (d *twoVersions) nodes(s setting) []redlock.Node {
 
 func (d *twoVersions) present(s setting) *redlock.Locker {
 	return locktest.OverList(d.t, d.nodes(s), s.version, redlock.WithKeyPrefix(d.prefix), redlock.WithMaxTTL(s.maxTTL),
-		redlock.WithTTL(s.maxTTL), redlock.WithNodeTimeout(locktest.RealTimeout), locktest.NoLog)
+		redlock.WithTTL(s.maxTTL), redlock.WithNodeTimeout(changeTimeout), locktest.NoLog)
 }
 
 func (d *twoVersions) releasedMove() error {
