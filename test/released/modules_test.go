@@ -5,6 +5,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/testing/releases"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -101,5 +103,24 @@ func (g *gate) checkModules(t *testing.T) {
 			}
 			report(t, sortedSet(problems))
 		})
+	}
+}
+
+// Nested modules import internal packages of the root, and a user can upgrade the root alone.
+func TestNestedModulesOfReleasesCompile(t *testing.T) {
+	testmain.Long(t)
+	for name, dir := range modules(t) {
+		folder, err := filepath.Rel(absolute(t, *source), dir)
+		require.NoError(t, err)
+		if folder == "." {
+			continue
+		}
+
+		for _, r := range releases.All(t) {
+			wasReleased := read(t, archive("testdata").path(string(r.Name), "imports", name+".txt")) != ""
+			if wasReleased {
+				t.Run(name+"/"+string(r.Name), func(t *testing.T) { r.CompileModule(t, folder) })
+			}
+		}
 	}
 }

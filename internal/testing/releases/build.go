@@ -28,12 +28,28 @@ func (r Release) Program(tb testing.TB, dir string) string {
 	return r.build(tb, tree, pkg)
 }
 
-// unpack returns a temporary folder with the release's files.
-func (r Release) unpack(tb testing.TB) (tree string) {
+// CompileModule compiles the packages of the release's nested module in dir against this checkout's root module, as for a
+// user who upgrades only the root. The module's other dependencies are those of this checkout, which the build cache has.
+func (r Release) CompileModule(tb testing.TB, dir string) {
+	tb.Helper()
+	present, released := filepath.Join(r.root, dir), filepath.Join(r.unpack(tb, dir), dir)
+	files := replacements(tb, present, released)
+	delete(files, filepath.Join(present, "go.mod"))
+	delete(files, filepath.Join(present, "go.sum"))
+
+	cmd := exec.CommandContext(tb.Context(), "go", "build", "-overlay", writeOverlay(tb, files), "-buildvcs=false", "./...")
+	cmd.Dir = present
+	cmd.Env = append(cmd.Environ(), testmain.BuildFlags())
+	out, err := cmd.CombinedOutput()
+	require.NoError(tb, err, "%s of %s does not compile against this root; keep the internal names that it uses:\n%s", dir, r.Name, out)
+}
+
+// unpack returns a temporary folder with the release's files: those below dirs, or all.
+func (r Release) unpack(tb testing.TB, dirs ...string) (tree string) {
 	tb.Helper()
 	testmain.NeedCommit(tb, string(r.Name))
 	tree, packed := tb.TempDir(), filepath.Join(tb.TempDir(), "tree.tar")
-	run(tb, r.root, "git", "archive", "-o", packed, string(r.Name))
+	run(tb, r.root, "git", append([]string{"archive", "-o", packed, string(r.Name)}, dirs...)...)
 	run(tb, tree, "tar", "-xf", packed)
 	return tree
 }
@@ -44,7 +60,17 @@ func (r Release) unpack(tb testing.TB) (tree string) {
 // frozen folder. -trimpath would serve as well, but compiles the standard library and go-redis once more.
 func (r Release) build(tb testing.TB, tree, pkg string) (program string) {
 	tb.Helper()
-	folder, out := filepath.Join(r.root, archive, string(r.Name)), tb.TempDir()
+	folder := filepath.Join(r.root, archive, string(r.Name))
+	overlay := writeOverlay(tb, replacements(tb, folder, tree))
+	program = filepath.Join(tb.TempDir(), "released")
+	run(tb, folder, "go", "build", "-overlay", overlay, "-tags=released", "-race=false", "-buildvcs=false", "-ldflags=-s -w",
+		"-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", program, pkg)
+	return program
+}
+
+// replacements returns the entries of an overlay that shows the files of tree in place of those of folder.
+func replacements(tb testing.TB, folder, tree string) map[string]string {
+	tb.Helper()
 	files := make(map[string]string)
 	for _, file := range filesIn(tb, folder) {
 		files[filepath.Join(folder, file)] = "" // hidden
@@ -52,13 +78,16 @@ func (r Release) build(tb testing.TB, tree, pkg string) (program string) {
 	for _, file := range filesIn(tb, tree) {
 		files[filepath.Join(folder, file)] = filepath.Join(tree, file)
 	}
+	return files
+}
+
+func writeOverlay(tb testing.TB, files map[string]string) (overlay string) {
+	tb.Helper()
 	text, err := json.Marshal(map[string]map[string]string{"Replace": files})
 	require.NoError(tb, err)
-	overlay, program := filepath.Join(out, "overlay.json"), filepath.Join(out, "released")
+	overlay = filepath.Join(tb.TempDir(), "overlay.json")
 	require.NoError(tb, os.WriteFile(overlay, text, 0o600))
-	run(tb, folder, "go", "build", "-overlay", overlay, "-tags=released", "-race=false", "-buildvcs=false", "-ldflags=-s -w",
-		"-gcflags=github.com/redlock-go/...=-N -l -dwarf=false", "-o", program, pkg)
-	return program
+	return overlay
 }
 
 // filesIn returns the paths of all files below dir, relative to dir.
