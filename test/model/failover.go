@@ -15,6 +15,8 @@ var (
 	back        = strings.Fields("ROUTE=10")
 	backAgain   = strings.Fields("ROUTE=101 TTL=1")
 	mixed       = strings.Fields("ROUTE=10 EVENTS=2 FAULTS=EVICTION+RELEASED FAULTY=1")
+	nameMoves   = strings.Fields("ROUTE=1 MOVES=RESETS")
+	movesEarly  = strings.Fields("ROUTE=1 MOVES=EARLY PREDECESSOR=1")
 	shard       = strings.Fields("KIND=CLUSTER ROUTE=12")
 	shardCrash  = strings.Fields("KIND=CLUSTER ROUTE=12 TTL=1 EVENTS=1 FAULTS=RESTART FAULTY=2")
 	address     = strings.Fields("KIND=ENDPOINT ROUTE=12")
@@ -32,6 +34,8 @@ var failoverChecks = []check{
 	{model: "failover", scope: "Sentinel: 0, 1, 2", defines: twice},
 	{model: "failover", scope: "Sentinel: 0, 1, 0", defines: back},
 	{model: "failover", scope: "Sentinel: 0, 1, 0, 1", defines: backAgain},
+	{model: "failover", scope: "Sentinel: 0, 1; its name moves; resets", defines: nameMoves},
+	{model: "failover", scope: "Sentinel: 0, 1; its name moves early", defines: movesEarly},
 	{model: "failover", scope: "Cluster: 0, 1, 2", defines: shard},
 	{model: "failover", scope: "Cluster: 0, 1, 0", defines: narrowed(back, "KIND=CLUSTER TTL=1")},
 	{model: "failover", scope: "endpoint: 0, 1, 2", defines: address},
@@ -45,12 +49,18 @@ var failoverChecks = []check{
 	beyond("a master falls back, and is promoted", backAgain, "BREAK=NO_SECOND_START"),
 	beyond("a master falls back, and is promoted by hand", once, "FAULTS=BY_HAND FAULTY=2 BREAK=NO_SECOND_START"),
 	beyond("a holder misses a master", twice, "BREAK=NONE_UNSEEN"),
+	beyond("a name moves, and leads back", nameMoves, "BREAK=NAME_STAYS"),
+	beyond("a name moves, and a sentinel is reset at once", nameMoves, "BREAK=NO_QUICK_RESET"),
+	beyond("a name moves to a second heir", movesEarly, "BREAK=NO_EARLY_TWIN"),
+	beyond("a name moves, and a released client seals", nameMoves, "BREAK=ALL_COMPARE"),
 
 	beyond("reached: no pause after a backup", once, "REACH=RENAMED"),
 	beyond("reached: a short pause after an eviction", once, "REACH=CALM"),
 	beyond("reached: a short pause after a failover", once, "REACH=STOOD_DOWN EVENTS=0"),
 	beyond("reached: a pause counts from the failover", once, "REACH=SPARED EVENTS=0"),
 	beyond("reached: no pause, Sentinel", once, "REACH=HANDED_OVER EVENTS=0"),
+	beyond("reached: no pause without a run id", movesEarly, "REACH=WHILE_BLANK"),
+	beyond("reached: votes after a name moves", nameMoves, "REACH=TWIN_VOTES"),
 	beyond("reached: no pause, Cluster", shard, "REACH=HANDED_OVER"),
 	beyond("reached: no pause, endpoint", address, "REACH=HANDED_OVER"),
 }
@@ -66,6 +76,7 @@ var longFailoverChecks = []check{
 	{model: "failover", scope: "Sentinel: 0, 1, 0; any fault", defines: narrowed(once, "TTL=1 ROUTE=10")},
 	{model: "failover", scope: "Sentinel: 0, 1, 0; evictions, released clients", defines: mixed},
 	{model: "failover", scope: "Sentinel: 0, 1, 2; a lag above the TTL", defines: narrowed(twice, "LAG=3")},
+	{model: "failover", scope: "Sentinel: 0, 1; its name moves early; resets", defines: narrowed(movesEarly, "MOVES=EARLY+RESETS")},
 	{model: "failover", scope: "Cluster: 0, 1, 2; any fault", defines: narrowed(shard, "TTL=1 EVENTS=1")},
 	{model: "failover", scope: "Cluster: 0, 1, 0; any fault", defines: narrowed(once, "KIND=CLUSTER TTL=1 ROUTE=10")},
 	{model: "failover", scope: "endpoint: 0, 1, 2; any fault", defines: narrowed(address, "TTL=1 EVENTS=1")},
@@ -84,6 +95,15 @@ var failoverGuards = map[string][]string{
 	"heir_whole":      narrowed(once, "FAULTS=EVICTION"),
 	"calm_renewal":    narrowed(once, "EVENTS=0"),
 	"named_since":     back,
+	"same_process":    nameMoves,
+	"copy_renews_not": nameMoves,
+	"shown_by_most":   nameMoves,
+	"blank_no_seal":   nameMoves,
+	"blank_no_return": nameMoves,
+	"blind_asks_name": nameMoves,
+	"since_watched":   nameMoves,
+	"watched_renewal": nameMoves,
+	"only_for_heir":   movesEarly,
 	"exact_text":      mixed,
 	"same_run":        narrowed(once, "FAULTS=RESTART"),
 	"never_replica":   narrowed(addressBack, "EVENTS=0"),

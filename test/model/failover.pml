@@ -6,6 +6,8 @@
  * Replication ids follow Redis: a promotion, and a partial resynchronization with a promoted master,
  * keep the old id as the second one; a full one, a first replica and a freed backlog clear it.
  *
+ * With MOVES, the last master's host name moves to a new process, its twin, while that master runs on. No epoch begins.
+ *
  * The model follows one lease, from its first grant for as long as the vote backs it. The claim is that no rival can be
  * granted the lock meanwhile. A call and its closing check are one step: node.pml has what lies between them.
  * A quarantine runs in true time, since the seal's time guards it against the server's clock.
@@ -28,6 +30,15 @@ mtype = {
 	heir_whole,      /* and it has evicted nothing */
 	calm_renewal,    /* a renewal in quarantine counts only if no old master is still serving */
 	named_since,     /* or if the backing outlasts them, and sentinels have named the server since it last became a master */
+	same_process,    /* a process grants nothing while most sentinels show another run id */
+	copy_renews_not, /* and renews nothing, not even a key that it has */
+	shown_by_most,   /* one sentinel's run id is not enough */
+	blank_no_seal,   /* while they show no run id, only a process that is sealed or was promoted in this epoch is used */
+	blank_no_return, /* and not one that clients have left: a reset also restarts the age of the naming */
+	blind_asks_name, /* for a sentinel that goes on showing none, clients look where the name leads */
+	since_watched,   /* a quarantine counts from when they showed the process, unless it was promoted in this epoch */
+	watched_renewal, /* and so does the time that a backing has to outlast */
+	only_for_heir,   /* an old master that has stepped down vouches only for a promoted process */
 	exact_text,      /* an origin's facts about the quarantine count only beside the very seal that they were written with */
 	same_run,        /* a new replication id is harmless only in the process that was sealed */
 	never_replica,   /* and only if that shows no master_replid2 */
@@ -77,6 +88,11 @@ mtype = {
 #ifndef PREDECESSOR
 #define PREDECESSOR 0 /* 1: a holder renews in quarantine on the word of its own old master, too */
 #endif
+#define EARLY 1  /* the name may move before the failover's quarantine is over */
+#define RESETS 2 /* sentinels may be reset, and may get no INFO */
+#ifndef MOVES
+#define MOVES 0 /* a sum of those two. Server 2 is then the twin. For Sentinel and ROUTE=1 */
+#endif
 
 /* -DBREAK=name drops an assumption. */
 #define BACKLOG_LASTS 1   /* a promoted server keeps its backlog for a quarantine */
@@ -87,6 +103,10 @@ mtype = {
 #define NO_SECOND_START 6 /* a master that fell back to older data is not promoted while clients still use it */
 #define NO_SECOND_HEIR 7  /* a replaced master is not promoted by hand while clients still use it */
 #define NONE_UNSEEN 8     /* a holder sees every master */
+#define NAME_STAYS 9      /* a name does not lead back to a process that has run on */
+#define NO_QUICK_RESET 10 /* a sentinel that has followed the name is not reset while clients still use the old process */
+#define NO_EARLY_TWIN 11  /* the name does not move to a replica that is promoted by hand just after a failover */
+#define ALL_COMPARE 12    /* no client of 1b2215ab or older seals the twin */
 #ifndef BREAK
 #define BREAK 0
 #endif
@@ -98,6 +118,8 @@ mtype = {
 #define STOOD_DOWN 3
 #define HANDED_OVER 4
 #define SPARED 5
+#define WHILE_BLANK 6 /* HANDED_OVER, before any sentinel shows a run id */
+#define TWIN_VOTES 7
 #ifndef REACH
 #define REACH 0
 #endif
@@ -135,8 +157,21 @@ byte cut, cutOn;                  /* the write of an inquiry that is on its way 
 byte length;     /* of the quarantine that this step begins */
 byte s, e, a, b; /* this step's server, its client's epoch, and two other servers; 0 between steps */
 
+/* What a sentinel shows as the master's run id: that of server NAMED or TWIN, or none. */
+#define BLANK 0 /* since a failover or a reset, for less than a quarantine */
+#define NAMED 1
+#define TWIN 2
+#define BLIND 3 /* for longer, since it gets no INFO */
+byte shows[3];
+bool linked[3];       /* by sentinel: it is blank, and its connection leads to the twin */
+bool hasTwin, moved;  /* the twin runs; the name leads to it */
+bool twinWatched;     /* a majority has shown the twin */
+byte usable[3];       /* by server: for how many ticks clients of the last epoch may still use it */
+byte owedTwin;        /* what is left of a long quarantine that began with twinWatched */
+
 inline tick() {
 	printf("a tick passes\n");
+	countDown(usable[NAMED]); countDown(usable[TWIN]); countDown(owedTwin);
 	countDown(backed);
 	for (k : 0 .. 3) { countDown(n[k].key); countDown(n[k].left); countDown(n[k].backlog); countDown(n[k].young); countDown(goesOn[k]); countDown(owed[k]) }
 }
@@ -170,7 +205,8 @@ inline promote() {
 
 #define lastLed(i) (epoch >= 3 && master(3) == i -> 4 : (epoch >= 2 && master(2) == i -> 3 : (epoch >= 1 && master(1) == i -> 2 : (i == 0))))
 #define matters(i) (KIND == CLUSTER || i < 2 || leadsLater(i) || ledSince(i, 0) || may(BY_HAND))
-#define follows (n[s].replica && matters(s) && (KIND != CLUSTER || lastLed(a) > lastLed(s) || !assumed(SHARD_KNOWN)))
+#define replicates (MOVES == 0 || ((MOVES) & EARLY) && !hasTwin) /* which keeps the searches with a twin small */
+#define follows (replicates && n[s].replica && matters(s) && (KIND != CLUSTER || lastLed(a) > lastLed(s) || !assumed(SHARD_KNOWN)))
 /* Of two that are short, either may have more. */
 #define mayContinue (n[s].id == n[a].id || n[s].id == n[a].id2 && (n[s].short1 || !n[a].short2))
 
@@ -220,6 +256,40 @@ inline restart(asReplica, withId) {
 	if :: cutOn == s -> cut = 0; cutOn = 0 :: else fi
 }
 
+/* The name that moves (internal/core/sentinel/process.go and node/watched.go). A lookup is one step here, may miss any one
+ * sentinel, and is trusted for as long as an epoch. Clients reach either process at any time, by old and new connections. */
+
+#define isTwin (MOVES && s == TWIN)
+#define showsRun(i, p) (shows[i] == p || shows[i] == BLIND && (p == (moved -> TWIN : NAMED) || !has(blind_asks_name)))
+#define showing(p) (showsRun(0, p) + showsRun(1, p) + showsRun(2, p))
+#define blanks ((shows[0] == BLANK) + (shows[1] == BLANK) + (shows[2] == BLANK))
+#define watched(p) (showing(p) >= (has(shown_by_most) -> 2 : 1))
+#define isHeir(p) (n[p].hasRead && n[p].sealId != 0 && n[p].sealTerm < epoch)
+#define wasLeft(p) (twinWatched && usable[p] == 0 && has(blank_no_return))
+#define tolerated(p) (showing(p) + blanks >= 2 && (n[p].sealId == n[p].id || isHeir(p) || !has(blank_no_seal)) && !wasLeft(p))
+#define admitted(p) (watched(p) || tolerated(p) || !has(same_process))
+#define mayUse (e < FAILOVERS || usable[s] > 0)
+#define isSettled (!lasts(0) && watched(NAMED) && n[NAMED].sealTerm == epoch && (!PREDECESSOR || backedIn == epoch))
+#define mayReset (!showsRun(a, TWIN) || usable[NAMED] == 0 || !assumed(NO_QUICK_RESET))
+
+inline lookUp() {
+	if :: !twinWatched -> owedTwin = (has(since_watched) -> LONG : 0); twinWatched = hasTwin && watched(TWIN) :: else fi;
+	if :: admitted(NAMED) -> usable[NAMED] = LAG + 1 :: else fi;
+	if :: hasTwin && admitted(TWIN) -> usable[TWIN] = LAG + 1 :: else fi
+}
+
+inline moveName(withData, byHand) {
+	s = TWIN; hasTwin = 1; moved = 1;
+	printf("the name of server 1 moves to server 2; with a copy of the data: %d; promoted by hand: %d\n", withData, byHand);
+	if :: withData -> copy(TWIN, NAMED) :: else fi;
+	promote(); n[s].hasRead = byHand
+}
+
+/* A sentinel that takes no such step has kept its connection, or shows a stale run id. */
+inline readInfo(ofTwin) { shows[a] = (ofTwin -> TWIN : NAMED); linked[a] = 0; printf("a sentinel shows server %d\n", shows[a]) }
+inline reset() { printf("a sentinel is reset\n"); shows[a] = BLANK; linked[a] = moved }
+inline goBlind() { printf("a sentinel gets no INFO\n"); shows[a] = BLIND; linked[a] = 0 }
+
 /* Seals (internal/core/node/eligible.go and origin.go). An endpoint's term is known only to clients that have seen the
  * successor, so the model does without it. Only slot.pml needs a Cluster's. */
 
@@ -246,7 +316,8 @@ inline writeSeal(ticks) {
 /* internal/core/node/spared.go. The model leaves out the limit by the uptime, which only lengthens a quarantine. */
 #define neverVoted ((n[s].hasRead || !has(heir_promoted)) && n[s].originRun != 0 && n[s].id2 == n[s].originId && \
 	n[s].sealTerm < e && n[s].left == 0 && (n[s].evicted == 0 || !has(heir_whole)))
-#define needed (KIND != SENTINEL || e < n[s].since && has(named_anew) -> LONG : max(owed[e], (neverVoted || !has(own_loss) -> 0 : TTL)))
+#define unwatched (isTwin && !isHeir(s) -> owedTwin : 0)
+#define needed (KIND != SENTINEL || e < n[s].since && has(named_anew) -> LONG : max(max(owed[e], unwatched), (neverVoted || !has(own_loss) -> 0 : TTL)))
 
 inline seal() {
 	a = isCalm; b = !a && knowsFormer; length = (a -> TTL : needed);
@@ -300,7 +371,7 @@ inline inquire() {
 }
 
 inline cutQuarantine() {
-	s = cutOn; took((n[s].left > TTL -> cut : 0));
+	s = cutOn; took((n[s].left > TTL -> (MOVES && blanks == 3 && cut == HANDED_OVER -> WHILE_BLANK : cut) : 0));
 	if
 	:: cut == HANDED_OVER || !has(leases_expire) -> printf("the quarantine of server %d is deleted\n", s); n[s].left = 0; clearFormer()
 	:: else -> printf("the quarantine of server %d is shortened\n", s); n[s].left = (n[s].left > TTL -> TTL : n[s].left)
@@ -312,22 +383,24 @@ inline cutQuarantine() {
 
 /* internal/core/node/predecessor.go */
 #define predecessorRetired (PREDECESSOR && e > backedIn && runOf(master(backedIn)) == backedBy && n[master(backedIn)].replica && \
-	(e == backedIn + 1 || !assumed(NONE_UNSEEN)))
+	(e == backedIn + 1 || !assumed(NONE_UNSEEN)) && (!isTwin || n[s].hasRead || !has(only_for_heir)))
 /* confirm.pml has how a holder knows that its backing outlasts the earlier epochs. */
 #define outlasted(i) (e <= i || goesOn[i] <= backed)
-#define outlasts (KIND == SENTINEL && (e >= n[s].since || !has(named_since)) && outlasted(0) && outlasted(1) && outlasted(2))
+#define outlastsNamed (!isTwin || twinWatched && usable[NAMED] <= backed || !has(watched_renewal))
+#define outlasts (KIND == SENTINEL && outlastsNamed && (e >= n[s].since || !has(named_since)) && outlasted(0) && outlasted(1) && outlasted(2))
 #define renews (backed > 0 && (isCalm || outlasts || predecessorRetired || !has(calm_renewal)))
 
 inline hold() {
 	printf("server %d grants or renews the lease, for a client of epoch %d\n", s, e);
 	n[s].key = max(n[s].key, TTL + ahead(s)); backed = TTL; wrote();
+	took((isTwin && votes -> TWIN_VOTES : 0));
 	if :: PREDECESSOR && (votes || isCalm) -> backedIn = e; backedBy = runOf(s) :: else fi
 }
 
 inline grantRival() { printf("server %d grants the lock to a rival of epoch %d\n", s, e); broken = (REACH == 0) }
 
 #define inUse(i) (lasts(i) && !n[master(i)].replica)
-#define isUsed(i) (lasts(0) && i == 0 || lasts(1) && i == master(1) || lasts(2) && i == master(2) || lasts(3) && i == master(3))
+#define isUsed(i) (hasTwin && i == TWIN || lasts(0) && i == 0 || lasts(1) && i == master(1) || lasts(2) && i == master(2) || lasts(3) && i == master(3))
 #define usedBefore(i, t) (t < n[i].since && lasts(t) && master(t) == i)
 #define leadsLater(i) (epoch < 1 && master(1) == i || epoch < 2 && FAILOVERS >= 2 && master(2) == i || epoch < 3 && FAILOVERS == 3 && master(3) == i)
 
@@ -349,7 +422,34 @@ inline tidy() {
 		if :: n[k].left == 0 -> n[k].calm = 0; n[k].former = 0; n[k].formerEvicted = 0; n[k].formerTerm = 0 :: else fi
 	}
 	for (k : 0 .. 3) { if :: !lasts(k) -> owed[k] = 0 :: else fi }
+#if MOVES
+	if :: epoch == FAILOVERS -> lookUp() :: else fi;
+	/* The sentinels are alike, so they are kept in order. */
+	for (k : 0 .. 2) {
+		a = k % 2;
+		if
+		:: 2 * shows[a] + linked[a] > 2 * shows[a + 1] + linked[a + 1] ->
+			b = shows[a]; shows[a] = shows[a + 1]; shows[a + 1] = b;
+			b = linked[a]; linked[a] = linked[a + 1]; linked[a + 1] = b
+		:: else
+		fi
+	}
+#endif
 	s = 0; e = 0; a = 0; b = 0; length = 0
+}
+
+/* One request of a client of epoch e to server s. */
+inline serve() {
+	if
+	:: step(votes || renews, hold())
+	:: step(votes && backed > 0 && n[s].key <= ahead(s), grantRival())
+	:: step(!sealed, seal())
+	:: step(may(RELEASED) && (FAULTY & 1 << s) && !sealedForReleased, events++; sealAsReleased())
+	:: step(votes && (n[s].originId != n[s].id || n[s].originRun != runOf(s)), renewOrigin())
+	:: step(inquires, inquire(); cutQuarantine())
+	:: step(inquires && may(LATE), events++; inquire())
+	:: else
+	fi
 }
 
 active proctype world() {
@@ -361,6 +461,22 @@ active proctype world() {
 		:: step(backed != 1, tick())
 		:: step(cut != 0 && !n[cutOn].replica, cutQuarantine())
 		:: step(epoch < FAILOVERS && mayLead(master(epoch + 1)), failOver())
+#if MOVES
+		:: epoch == FAILOVERS && (((MOVES) & EARLY) || n[NAMED].sealTerm == epoch && n[NAMED].left == 0) ->
+			if
+			:: step(!hasTwin, moveName(0, 0))
+			:: step(!hasTwin, moveName(1, 0))
+			:: step(!hasTwin && (isSettled || !assumed(NO_EARLY_TWIN)), moveName(1, 1))
+			:: step(moved && !assumed(NAME_STAYS), printf("the name leads back to server 1\n"); moved = 0)
+			:: if :: skip :: a = 1 :: a = 2 fi;
+				if
+				:: step(shows[a] == BLANK, readInfo(linked[a]))
+				:: step(true, readInfo(moved))
+				:: step(((MOVES) & RESETS) && mayReset, reset())
+				:: step(((MOVES) & RESETS) && shows[a] == BLANK, goBlind())
+				fi
+			fi
+#endif
 		:: events < EVENTS ->
 			if :: FAULTY & 1 :: FAULTY & 2 -> s = 1 :: FAULTY & 4 -> s = 2 fi;
 			if
@@ -373,7 +489,7 @@ active proctype world() {
 			fi
 		:: if :: !n[0].replica :: !n[1].replica -> a = 1 :: !n[2].replica -> a = 2 fi;
 			if
-			:: step(true, standDown())
+			:: step(MOVES == 0 || a == 0 && replicates, standDown())
 			:: if :: s = (a + 1) % 3 :: s = (a + 2) % 3 fi;
 				if
 				:: step(follows && mayContinue, sync(true))
@@ -381,18 +497,18 @@ active proctype world() {
 				:: else
 				fi
 			fi
-		:: if :: inUse(0) :: inUse(1) -> e = 1 :: inUse(2) -> e = 2 :: inUse(3) -> e = 3 fi;
-			d_step { s = master(e); a = serverOf(n[s].former); b = (6 - s - a) % 3 }
+		:: if :: inUse(0) :: inUse(1) -> e = 1 :: inUse(2) -> e = 2 :: inUse(3) -> e = 3 :: hasTwin && !n[TWIN].replica -> e = epoch; s = TWIN fi;
+			d_step { s = (isTwin -> TWIN : master(e)); a = serverOf(n[s].former); b = (6 - s - a) % 3 }
+#if MOVES
 			if
-			:: step(votes || renews, hold())
-			:: step(votes && backed > 0 && n[s].key <= ahead(s), grantRival())
-			:: step(!sealed, seal())
-			:: step(may(RELEASED) && (FAULTY & 1 << s) && !sealedForReleased, events++; sealAsReleased())
-			:: step(votes && (n[s].originId != n[s].id || n[s].originRun != runOf(s)), renewOrigin())
-			:: step(inquires, inquire(); cutQuarantine())
-			:: step(inquires && may(LATE), events++; inquire())
+			:: mayUse -> serve()
+			:: step(!mayUse && backed > 0 && n[s].key > 0 && !has(copy_renews_not), hold())
+			:: step(!mayUse && !sealed && !assumed(ALL_COMPARE), sealAsReleased())
 			:: else
 			fi
+#else
+			serve()
+#endif
 		fi;
 		d_step { tidy() }
 	}
