@@ -75,6 +75,12 @@ var failovers = []storm{
 	{"sentinel-late", "expiring", []mutant.Mutant{"SparesUnnamed"}},
 	{"sentinel-late", "longkinds", nil},
 
+	{"sentinel-name", "locks", []mutant.Mutant{"AnyRunID"}},
+	{"sentinel-name", "enduring", []mutant.Mutant{"AnyRunID"}},
+	{"sentinel-name", "readers", nil},
+	{"sentinel-name", "tickets", nil},
+	{"sentinel-name", "longkinds", nil},
+
 	{"sentinel-planned", "locks", nil},
 	{"sentinel-planned", "expiring", []mutant.Mutant{"FullSync", "HeirAhead"}},
 	{"sentinel-planned", "readers", nil},

@@ -50,6 +50,7 @@ var outageStages = map[string]func(t *testing.T) outageStage{
 		g := locktest.StartGroup(t, "--appendonly", "yes")
 		for _, s := range g.Sentinels {
 			tellServer(t, s, "sentinel set main down-after-milliseconds 5000")
+			tellServer(t, s, "sentinel debug info-period 10000") // the default, which decides when a restart is noticed
 		}
 		return outageStage{"redis+sentinel://" + strings.Join(g.Addrs(), ",") + "/main", g.Master, func() {
 			assert.Eventually(t, func() bool {

@@ -60,7 +60,8 @@
 // demoted master by its role, a promoted replica by its new replication ID, and a master that was replaced and has
 // returned by its outdated term (term.go). The new master is quarantined. Meanwhile renewals count on it only once the
 // old master is known to have stopped granting locks (predecessor.go). A Sentinel group is also watched
-// between calls (package sentinel). A plain server that takes part in replication is probed like an endpoint, but loses
+// between calls (package sentinel), and only the process that its sentinels watch is used (watched.go).
+// A plain server that takes part in replication is probed like an endpoint, but loses
 // its vote only when a probe reaches another master (address.go).
 //
 // # When a node is slow

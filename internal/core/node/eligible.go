@@ -87,6 +87,8 @@ func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s eligibility, r
 		return eligibility{vote: failVote(err), err: err, drop: DropsConn(r.Err)}, false
 	case n.isUnconfirmed(now):
 		return eligibility{vote: vote.Failed, err: n.whyUnconfirmed(), drop: true}, false
+	case n.watched.excludes(n.runID()): //mutant:ConnectedStays,KeptPipelines false // the sentinels showed none at the connection check
+		return eligibility{vote: vote.Failed, err: n.watched.otherProcessError(n.runID()), drop: true}, false
 	case !r.Master: //mutant:NoInfo,ReplicaVotes false
 		return eligibility{vote: vote.Failed, err: ErrReplica, drop: true}, false
 	case r.Replid == "":

@@ -128,6 +128,10 @@ func (p *Pipeline) confirmMaster(m MasterInfo, moved bool, asked, now clock.Mome
 		n.term.known, n.term.age, n.term.reportedAge = true, clock.Longest, clock.Longest
 		return
 	}
+
+	n.watched.learn(m, n.confirmedAt, now.Instant)
+	m.Age = n.watched.limitAge(m.Age, now.Instant)
+
 	if m.Epoch != n.term.epoch || m.Age < n.term.reportedAge {
 		n.seal.recheckTerm = true
 	}
@@ -148,6 +152,15 @@ type MasterInfo struct {
 	Addr  string
 	Epoch int64
 	Age   time.Duration
+
+	RunID  string // of the process that sentinels watch at Addr; "" if that is unknown
+	Unseen bool   // fewer than a majority of the sentinels show a run_id
+}
+
+// TakesAddressOf reports whether m is known to be another process than was, at the same address.
+func (m MasterInfo) TakesAddressOf(was MasterInfo) bool {
+	areKnown := m.RunID != "" && was.RunID != ""
+	return areKnown && m.Addr == was.Addr && m.RunID != was.RunID
 }
 
 // LookupTTL is how long the result of a finished master lookup is reused by later dials; when a master fails, all its

@@ -52,7 +52,11 @@ func (n *State) HelloError(r *backend.Reply) error {
 	if r.Replid == "" {
 		return n.hiddenFieldError("master_replid", "a restart that loses locks cannot be detected")
 	}
-	err := n.Deployment.RecordRunID(n.SealIndex, f.RunID)
+	err := n.unwatchedError(r)
+	if err != nil {
+		return err
+	}
+	err = n.Deployment.RecordRunID(n.SealIndex, f.RunID)
 	if err != nil {
 		return err
 	}

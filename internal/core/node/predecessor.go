@@ -99,7 +99,17 @@ func (n *State) oldMastersCountFor(now clock.Instant) (time.Duration, bool) {
 	withDrift := ConfirmationTTL + ConfirmationTTL/50 // of our clock, and of theirs
 	// A server with a new ID may have been a replica since its last confirmation, which shortens its successor's quarantine.
 	isCurrent := n.confirmedAt.Mono > n.naming.changedAt //mutant:NamedBefore true
-	return max(0, withDrift-now.Waited(n.naming.since)), n.Kind == Sentinel && isCurrent
+
+	namedFor := now.Waited(n.naming.since)
+	if n.mayHaveTakenAddress() {
+		namedFor = min(namedFor, n.watched.seenFor(now))
+	}
+	return max(0, withDrift-namedFor), n.Kind == Sentinel && isCurrent
+}
+
+// haveOldMastersRetired reports whether every master that the server has replaced is known to have stepped down.
+func (n *State) haveOldMastersRetired() bool {
+	return n.predecessors.AllRetired() && !n.mayHaveTakenAddress()
 }
 
 // awaitOldMaster marks the answer to an extend as one that counts only if no old master can grant the lock.

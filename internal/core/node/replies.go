@@ -311,7 +311,7 @@ func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 	case !st.quarantined: //mutant:ExtendBound true
 		a.Err = st.err // of the nodes that do not vote, only those in quarantine may count for an extend
 		a.Code = backend.Error
-	case p.n.mayHaveReplaced() && !stopped && !p.n.predecessors.AllRetired():
+	case p.n.mayHaveReplaced() && !stopped && !p.n.haveOldMastersRetired():
 		p.n.awaitOldMaster(a, now.Instant)
 	}
 	return false

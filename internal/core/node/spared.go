@@ -12,8 +12,9 @@ import (
 // notices that. A quarantine has to outlast two things:
 //
 //   - The votes of earlier masters. They are over a long quarantine after a majority of the sentinels began to name this
-//     one, since no later lookup confirms another. The sentinels know only an address, so that time counts from no earlier
-//     than the start of the process that has it now.
+//     one, since no later lookup confirms another. They report that time for the address, which another process may have
+//     had until just now. So unless they have promoted the server, the time counts from when this client first found them
+//     watching it (watched.go), and never from before its start.
 //   - This server's own votes, which it may have lost just now. They are over a short quarantine from now, unless it has
 //     never voted.
 //
@@ -80,6 +81,9 @@ func (n *State) sparedOf(got seal.Seal, r *backend.Reply, now clock.Moment) time
 	most := n.Lag
 	if n.hasNeverVoted(got, r, now) { //mutant:SparesOwnLoss true
 		most = n.Quarantine()
+	}
+	if n.watched.hasProcess() && !n.isHeirOfTerm(r) { //mutant:SparesUnwatched false
+		most = min(most, lessDrift(n.watched.seenFor(now.Instant)))
 	}
 	return min(n.namedFor(), lessDrift(up), most)
 }

@@ -70,6 +70,7 @@ type State struct {
 	// (address.go). Except on a Plain node, no vote counts once confirmedAt is more than ConfirmationTTL ago.
 	confirmedAt  clock.Instant // when the last successful confirmation of the master was requested
 	naming       naming        // for a Sentinel group
+	watched      watched       // for a Sentinel group
 	address      address       // for a Plain node
 	predecessors Predecessors  // the masters that the current one has replaced
 	term         term          // the epoch under which the server is the master

@@ -17,6 +17,7 @@ type Census struct {
 	Quorum   int      // the lowest quorum among those; 0 if one shows none, or none answered
 	Silent   []string // addresses at which no sentinel of the group answered, sorted
 	Masters  []string // the masters that the sentinels name, sorted
+	RunIDs   []string // the processes that they watch at the address that a majority names, sorted
 }
 
 // TakeCensus asks the known sentinels, and all that they list, until each has answered or is late.
@@ -52,7 +53,7 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 }
 
 func (v *mergedView) census() Census {
-	c := Census{Name: v.name, Size: v.size(), Masters: v.reportedMasters()}
+	c := Census{Name: v.name, Size: v.size(), Masters: v.reportedMasters(), RunIDs: v.shownRunIDs()}
 	for _, s := range v.reports {
 		if !s.Known {
 			continue

@@ -33,12 +33,16 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 		return majority{master: node.MasterInfo{Addr: r.doubleMaster, Age: clock.Longest}, asked: asked}, nil
 	}
 	view := newMergedView(r.name, r.size)
+	view.ignoresRunIDs = !w.voter.Config().Deployment.HasQuarantine() // such a mode goes on at once after a restart
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	needed, giveUp := context.WithCancel(w.ctx)
 	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, needed, r, addr) })
 	poll.Ask(slices.Concat(r.addrs, discovered))
 	m, err := w.awaitMajority(ctx, poll, view, r.addrs)
+	if err == nil {
+		m, err = w.probeForBlind(ctx, view, m)
+	}
 	if err != nil {
 		giveUp()
 		return majority{}, err
@@ -62,10 +66,11 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 			view.addAnswer(a, slices.Contains(seeds, a.Addr))
 		}
 		m, ok := view.master()
+		isSettled := m.Age >= w.quarantine && !m.Unseen
 		switch {
 		case ctx.Err() != nil:
 			return m, diag.ErrClosed
-		case ok && (!answered || m.Age >= w.quarantine):
+		case ok && (!answered || isSettled):
 			return m, nil
 		case ok && grace == nil: // the master is new to some sentinel; wait briefly for one that has known it longer
 			grace = time.After(w.timeout / 4)

@@ -27,7 +27,8 @@ import (
 type Redis struct {
 	Master, Sentinel redis.Options
 	gate             usercode.Gate
-	testMode         bool // doubles may play the group (double.go)
+	testMode         bool        // doubles may play the group (double.go)
+	isNameProven     func() bool // reports whether a master was ever found under the group's name
 
 	mu     sync.Mutex
 	idle   map[string]*redisconn.Client // by sentinel address; a connection is removed while in use
@@ -82,6 +83,9 @@ func (w *Redis) takeIdle(addr string) *redisconn.Client {
 // sentinels. Otherwise it closes conn, since a new connection to the same address may reach another sentinel.
 func (w *Redis) askAndKeep(ctx context.Context, conn *redisconn.Client, addr, name string) (Report, error) {
 	report, err := askSentinel(ctx, conn, name, w.testMode)
+	if err == nil && !report.Known {
+		report.Forgot, err = w.hasForgotten(ctx, conn, name)
+	}
 	if err != nil || !report.Known || report.knowsTooFew() {
 		conn.Close()
 		return report, err
@@ -94,6 +98,27 @@ func (w *Redis) askAndKeep(ctx context.Context, conn *redisconn.Client, addr, na
 		w.idle[addr] = conn
 	}
 	return report, nil
+}
+
+// hasForgotten reports whether a sentinel that does not monitor the group has a passing fault. If not, the name is taken
+// for a mistake. It asks over conn, since a new connection may reach another sentinel.
+func (w *Redis) hasForgotten(ctx context.Context, conn *redisconn.Client, name string) (bool, error) {
+	if w.isNameProven() {
+		return true, nil
+	}
+
+	masters := redis.NewSliceCmd(ctx, "sentinel", "masters")
+	masters.SetErr(errUnread)
+	err := cmp.Or(conn.Run(ctx, masters), masters.Err())
+	if _, isRefused := errtype.As[redis.Error](err); isRefused {
+		return false, nil // the lock's user need not have this right
+	}
+	if err != nil {
+		return false, Refusal(err)
+	}
+
+	isBack := slices.ContainsFunc(masters.Val(), func(m any) bool { return parsePairs(m)["name"] == name })
+	return len(masters.Val()) == 0 || isBack, nil
 }
 
 func (w *Redis) close() {
@@ -147,15 +172,18 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string, takes
 	if report.Epoch, err = strconv.ParseInt(master.Val()["config-epoch"], 10, 64); err != nil {
 		return report, errors.New("SENTINEL MASTER shows no config-epoch")
 	}
-	// The time for which the sentinel has seen this server as a master. Every failover and restart resets it.
+	// The time for which the sentinel has seen this server as a master. Every failover resets it, and so does its own restart.
 	age, err := strconv.ParseInt(master.Val()["role-reported-time"], 10, 64)
 	if err != nil || age < 0 {
 		return report, errors.New("SENTINEL MASTER shows no role-reported-time")
 	}
 	// The leader of a failover names the new master while SENTINEL MASTER still describes the old one.
 	described := net.JoinHostPort(master.Val()["ip"], master.Val()["port"])
+	report.Sight = Blank
 	if described == report.Master {
 		report.Age = clock.Of(age, time.Millisecond)
+		report.RunID = master.Val()["runid"]
+		report.Sight = sightOf(master.Val(), report.Age)
 	}
 	if slices.Contains(strings.Split(master.Val()["flags"], ","), "failover_in_progress") {
 		report.Replaces = described

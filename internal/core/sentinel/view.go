@@ -2,6 +2,7 @@ package sentinel
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -17,7 +18,10 @@ import (
 type Report struct {
 	ID        string        // the sentinel's own ID
 	Known     bool          // the sentinel monitors a master with the group's name
+	Forgot    bool          // Known is false, but nothing suggests that the name is wrong
 	Master    string        // the master's address
+	RunID     string        // of the process that the sentinel watches there; "" unless it Sees, and for an endpoint or a double
+	Sight     Sight         // whether the sentinel knows that process
 	Epoch     int64         // the group's config epoch
 	Age       time.Duration // how long the sentinel has seen this server as the master
 	Quorum    int           // how many sentinels it needs to declare the master down; 0 if not shown
@@ -43,6 +47,8 @@ type mergedView struct {
 	name     string
 	numSeeds int // number of configured sentinel addresses
 
+	ignoresRunIDs bool // a majority for the address is enough
+
 	ids        map[string]bool   // sentinels that replied, or were listed by another
 	reports    map[string]Report // by sentinel ID
 	discovered []string          // addresses listed by sentinels, at most MaxSentinels
@@ -54,6 +60,12 @@ type mergedView struct {
 // newMergedView returns an empty view of the named group, which has numSeeds configured sentinels.
 func newMergedView(name string, numSeeds int) *mergedView {
 	return &mergedView{name: name, numSeeds: numSeeds, ids: make(map[string]bool), reports: make(map[string]Report)}
+}
+
+// errForgot is no configuration error: operators remove a group from a sentinel, and add it again a moment later.
+var errForgot = &diag.Hinted{
+	Err: errors.New("this sentinel does not monitor the group at present"),
+	Do:  "wait if it is being set up, and otherwise send it SENTINEL MONITOR",
 }
 
 // learn records the report of the sentinel at addr. A sentinel that is reached under two addresses counts once.
@@ -71,7 +83,11 @@ func (v *mergedView) learn(addr string, s Report) {
 			v.discovered = append(v.discovered, a)
 		}
 	}
-	if !s.Known {
+	switch {
+	case s.Known:
+	case s.Forgot:
+		v.failed = append(v.failed, diag.Server{Addr: addr, Err: errForgot})
+	default:
 		v.configErrs[0]++
 		v.failed = append(v.failed, diag.Server{Addr: addr, Err: diag.Wrong("master name", v.name, "is not monitored by this sentinel; give a name that SENTINEL MASTERS lists there")})
 	}
@@ -123,10 +139,10 @@ func (v *mergedView) isStray(s Report) bool {
 	return s.knowsTooFew() && agree < s.Quorum //mutant:StraySentinel false
 }
 
-// master returns the master that a majority of the sentinels reports, and whether there is one. A failover needs a
+// namedMaster returns the address that a majority of the sentinels reports, and whether there is one. A failover needs a
 // majority too, so at least one of these sentinels knows of the latest. Epoch is the highest that any of them reports,
 // and Age is how long a majority of the group has known this master.
-func (v *mergedView) master() (node.MasterInfo, bool) {
+func (v *mergedView) namedMaster() (node.MasterInfo, bool) {
 	count := make(map[string]int)
 	best := node.MasterInfo{}
 	for _, s := range v.reports {
@@ -154,6 +170,10 @@ func (v *mergedView) master() (node.MasterInfo, bool) {
 // noMajorityError returns an error that says why no master has a majority, and what to do. It is a configuration error
 // if no majority is possible without the sentinels that refused.
 func (v *mergedView) noMajorityError() error {
+	if m, isNamed := v.namedMaster(); isNamed {
+		return v.splitError(m.Addr)
+	}
+
 	size := v.size()
 	need := size/2 + 1
 	refused := v.configErrs[0]
@@ -173,7 +193,8 @@ func (v *mergedView) noMajorityError() error {
 			v.name, s.Master, s.Quorum, len(s.peerIDs)),
 			Do: fmt.Sprintf("list all sentinels, and let each reach and log in to the same master, where they announce themselves to each other, or, if the group has no more, lower the quorum on each (SENTINEL SET %s quorum %d)", v.name, need)}
 	}
-	text := fmt.Sprintf("no master of %q: %d of its %d sentinels answered, and %d must agree on the master", v.name, len(v.reports), size, need)
+	answered := v.census().Answered
+	text := fmt.Sprintf("no master of %q: %d of its %d sentinels answered, and %d must agree on the master", v.name, answered, size, need)
 	if what != "" {
 		text += " (" + what + ")"
 	}
@@ -182,7 +203,7 @@ func (v *mergedView) noMajorityError() error {
 			Do: "wait, since they agree soon after a failover, or make all of them monitor the master under the same address"}
 	}
 	do = cmp.Or(do, "start the others, or correct the addresses that they are given or announce")
-	if len(v.reports) > 0 { // those that answered still count the others
+	if answered > 0 && len(v.reports) < size { // those that answered still count the others
 		do += "; if some are gone for good, run SENTINEL RESET " + v.name + " on the others, one sentinel at a time, 30 s apart"
 	}
 	return diag.LookUp{Late: v.timedOut, Text: text, Do: do}
@@ -222,7 +243,13 @@ type followedMaster struct {
 // connections must then be dropped. It accepts a lower config epoch, which means that the sentinels were recreated,
 // or restored from before a failover. The master's term then decides whether it may vote (node/term.go).
 func (f *followedMaster) learn(m node.MasterInfo) (moved bool) {
-	was := f.Now.Addr
+	was := f.Now
+	isSameNaming := m.Addr == was.Addr && m.Epoch <= was.Epoch
+	if m.RunID == "" && isSameNaming { // a reset must not hide a change of the process
+		m.RunID = was.RunID
+	}
 	f.Now = m
-	return was != "" && was != m.Addr //mutant:KeptPipelines false
+
+	hasNewAddr := was.Addr != "" && was.Addr != m.Addr
+	return hasNewAddr || m.TakesAddressOf(was) //mutant:KeptPipelines false
 }

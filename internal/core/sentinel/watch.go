@@ -69,14 +69,17 @@ func (w *Watch) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, 
 	if err != nil {
 		return nil, err
 	}
-	explain := func(err error) error {
-		return diag.ExplainAnnounced("master "+m.Addr, "as the sentinels name it", "monitor it under an address that clients reach, which its replicas have to announce too (replica-announce-ip)", err)
-	}
+	explain := func(err error) error { return explainMaster(m.Addr, err) }
 	conn, err := w.wire.Dial(hedge.Explained(ctx, explain), m.Addr, timeout)
 	if err != nil {
 		return nil, explain(err)
 	}
 	return conn, nil
+}
+
+// explainMaster adds advice to an error of connecting to the master at addr.
+func explainMaster(addr string, err error) error {
+	return diag.ExplainAnnounced("master "+addr, "as the sentinels name it", "monitor it under an address that clients reach, which its replicas have to announce too (replica-announce-ip)", err)
 }
 
 // Confirm looks up the master, and reports the result to the voter.
@@ -125,8 +128,9 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 	if len(found.discovered) > 0 {
 		w.discovered = found.discovered
 	}
-	m, was := found.master, w.follower.Now
-	moved := w.follower.learn(m)
+	was := w.follower.Now
+	moved := w.follower.learn(found.master)
+	m := w.follower.Now
 	w.mu.Lock()
 	w.current = m.Addr
 	w.mu.Unlock()
@@ -313,18 +317,27 @@ func isRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool 
 
 // Retired queries an old master directly, and reports whether it has stepped down or is the current master again.
 func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
-	identify := func(ctx context.Context) (*backend.Reply, error) { // it works even while the server loads its successor's data
-		conn, err := w.wire.Dial(ctx, old.Addr, timeout)
-		if err != nil {
-			return nil, err
-		}
-		defer conn.Close()
-		var r [1]backend.Reply
-		return &r[0], hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:])
-	}
+	identify := func(ctx context.Context) (*backend.Reply, error) { return w.identify(ctx, old.Addr, timeout) }
 	r, err := hedge.Do(ctx, hedge.Attempts[*backend.Reply]{Try: identify, Timeout: timeout, Group: &w.wg})
 	current, open := w.currentMaster()
 	return err == nil && open && isRetiredMaster(r, old, current)
+}
+
+// identify asks the server at addr what it is, over a new connection. That works even while the server loads its data.
+func (w *Watch) identify(ctx context.Context, addr string, timeout time.Duration) (*backend.Reply, error) {
+	conn, err := w.wire.Dial(ctx, addr, timeout)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+	var r [1]backend.Reply
+	return &r[0], hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:])
+}
+
+// hasFoundMaster reports whether any lookup has succeeded.
+func (w *Watch) hasFoundMaster() bool {
+	addr, _ := w.currentMaster()
+	return addr != ""
 }
 
 // NewWatch returns a Watch of g, with a voter that dials through it. holdsLeases reports whether the Locker holds
@@ -338,7 +351,7 @@ func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher
 	w.lookups = hedge.NewTurns(w.ctx, &w.wg)
 	c.Kind = node.Sentinel
 	if r, ok := g.Wire.(*Redis); ok {
-		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, testMode: c.Deployment.IsTestMode(), idle: make(map[string]*redisconn.Client)}
+		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, testMode: c.Deployment.IsTestMode(), isNameProven: w.hasFoundMaster, idle: make(map[string]*redisconn.Client)}
 	}
 	if g.Endpoint != nil {
 		c.Kind = node.Endpoint

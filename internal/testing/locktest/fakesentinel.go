@@ -3,6 +3,7 @@ package locktest
 import (
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -68,6 +69,35 @@ func (f *FakeGroup) Since(then time.Time) *FakeGroup {
 	return f
 }
 
+// Watches lets the given sentinels show the present run_id of a server. After Names they confirm only an address.
+func (f *FakeGroup) Watches(server *memnode.Node, sentinels ...int) *FakeGroup {
+	return f.show(server.RunID(), sentinel.Sees, sentinels)
+}
+
+// ShowsNoRunID makes the given sentinels blank or blind.
+func (f *FakeGroup) ShowsNoRunID(sight sentinel.Sight, sentinels ...int) *FakeGroup {
+	return f.show("", sight, sentinels)
+}
+
+func (f *FakeGroup) show(runID string, sight sentinel.Sight, sentinels []int) *FakeGroup {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	for _, i := range sentinels {
+		f.said[i].RunID = runID
+		f.said[i].Sight = sight
+	}
+	return f
+}
+
+// MoveName lets the address of server mem lead new connections to another server. Open connections stay.
+func (f *FakeGroup) MoveName(mem int, to *memnode.Node) *FakeGroup {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	f.Mems = slices.Clone(f.Mems) // the view of another client may share it
+	f.Mems[mem] = to
+	return f
+}
+
 // FailsOver lets a sentinel lead a failover, in which no replica has been promoted yet. Names ends it.
 func (f *FakeGroup) FailsOver(leader int) {
 	f.Mu.Lock()
@@ -111,15 +141,18 @@ func (f *FakeGroup) Listen(context.Context, string, time.Duration) (backend.Subs
 // Dial connects to a server of the group.
 func (f *FakeGroup) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
 	time.Sleep(f.Slow)
+	return f.serverAt(addr).Dialer().Dial(ctx, timeout)
+}
+
+func (f *FakeGroup) serverAt(addr string) *memnode.Node {
 	f.Mu.Lock()
-	mem := f.Mems[fakeIndex(addr)]
-	f.Mu.Unlock()
-	return mem.Dialer().Dial(ctx, timeout)
+	defer f.Mu.Unlock()
+	return f.Mems[fakeIndex(addr)]
 }
 
 // ListenMaster subscribes at a server of the group.
 func (f *FakeGroup) ListenMaster(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error) {
-	return f.Mems[fakeIndex(addr)].Dialer().(backend.Listener).Listen(ctx, channel, timeout)
+	return f.serverAt(addr).Dialer().(backend.Listener).Listen(ctx, channel, timeout)
 }
 
 // OverGroup makes a Locker over one fake group, with a max TTL of a second.

@@ -3,6 +3,7 @@ package check
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -22,6 +23,7 @@ func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *ba
 		r.addUnchecked(ctx, "its sentinels", err)
 	} else {
 		checkCensus(r, &c)
+		checkProcesses(r, &c, f.RunID)
 	}
 	const lacks = "it is a Sentinel group's master without min-replicas-to-write"
 	switch {
@@ -49,5 +51,14 @@ func checkCensus(r *Report, c *sentinel.Census) {
 		r.add(Warning, fmt.Sprintf("a quorum of %d is no majority of its %d sentinels, and not all are listed: if a minority starts apart from the others, with a master of its own, %s",
 			c.Quorum, c.Answered, twoHolders),
 			fmt.Sprintf("list all sentinels, or send SENTINEL SET %s quorum %d to each", c.Name, c.Answered/2+1))
+	}
+}
+
+// checkProcesses warns if a sentinel watches another process than the server with runID. If most do, the connection check
+// has refused that server already, except in a mode without a quarantine.
+func checkProcesses(r *Report, c *sentinel.Census, runID string) {
+	others := slices.DeleteFunc(slices.Clone(c.RunIDs), func(id string) bool { return id == runID })
+	if runID != "" && len(others) > 0 {
+		r.add(Warning, fmt.Sprintf("not all sentinels watch this server: its run id is %s, and some show %s", runID, strings.Join(others, ", ")), node.OtherProcessAdvice)
 	}
 }

@@ -171,6 +171,57 @@ func (s *storm) switchBack() {
 	g.depose()
 }
 
+// addTwin is addAgedSentinels with an empty master in place of the replica.
+func (s *storm) addTwin() {
+	twin := memnode.New("twin", nil)
+	s.addAgedSentinels()
+	s.group.servers[1] = twin
+}
+
+// moveName gives the master's host name to another process, while the master runs on. Sentinel 0 and some clients follow
+// the name at once, sentinel 1 late, and sentinel 2 never.
+func (s *storm) moveName() {
+	g := s.group
+	old, twin := g.servers[0], g.servers[1]
+	interleave.Sleep(s.upTo(stormTTL))
+	switch s.rand.IntN(3) { // or it stays empty
+	case 0:
+		twin.Restore(old.Snapshot())
+	case 1:
+		twin.TakeOver(old.Snapshot())
+	}
+
+	g.sentinels[0].followedName = true
+	for _, v := range g.views {
+		v.nameMoved = s.rand.IntN(2) == 0
+	}
+	old.Reset()
+	interleave.Sleep(s.upTo(2 * groupQuarantine >> s.rand.IntN(6)))
+
+	if s.rand.IntN(2) == 0 { // it follows because it is reset
+		g.sentinels[1] = naming{since: time.Now(), blankFor: s.upTo(infoPeriod)}
+	}
+	g.sentinels[1].followedName = true
+	interleave.Sleep(g.sentinels[1].blankFor)
+	g.master = 1
+	s.nodes[0] = twin
+
+	// The clients of the old process learn nothing of that, and use it until their confirmations expire.
+	partition := groupQuarantine + s.upTo(stormTTL)
+	for _, v := range g.views {
+		if !v.nameMoved {
+			v.cutSentinels = [3]bool{true, true, false}
+			v.p.strandedUntil = time.Now().Add(partition)
+		}
+	}
+	interleave.Sleep(partition)
+
+	for _, v := range g.views {
+		v.nameMoved = true
+		clear(v.cutSentinels[:])
+	}
+}
+
 // killMaster is a failover that never comes.
 func (s *storm) killMaster() { s.nodes[0].Kill() }
 

@@ -61,6 +61,7 @@ var faultSets = map[string]faultSet{
 	"sentinel-alone":   failOver((*storm).addSentinels, (*storm).isolateGuardedMaster),
 	"sentinel-planned": failOver((*storm).addSentinels, (*storm).switchTwice),
 	"sentinel-back":    failOver((*storm).addSentinels, (*storm).switchBack),
+	"sentinel-name":    failOver((*storm).addTwin, (*storm).moveName),
 	"sentinel-late":    failOver((*storm).addAgedSentinels, (*storm).sealLate),
 	"endpoint-cut":     failOver((*storm).addEndpoint, (*storm).isolateMaster),
 	"endpoint-planned": failOver((*storm).addEndpoint, (*storm).switchTwice),

@@ -22,6 +22,9 @@ var (
 	sentinelAddrs = []string{"sentinel0:26379", "sentinel1:26379", "sentinel2:26379"}
 )
 
+// infoPeriod is how often a sentinel reads the run_id of its master.
+const infoPeriod = 10 * time.Second
+
 // group is a master and its replica, behind three sentinels, behind the address of an endpoint, or in a Cluster.
 type group struct {
 	s          *storm
@@ -39,6 +42,9 @@ type naming struct {
 	master int
 	epoch  int64
 	since  time.Time
+
+	blankFor     time.Duration // for how long after since it shows no run_id
+	followedName bool          // it watches server 1 at the address of server 0 (moveName)
 }
 
 // addSentinels replaces the storm's nodes with one Sentinel group. Its master then decides alone, so that no other node
@@ -71,7 +77,7 @@ func (s *storm) addEndpoint() {
 
 // addView returns the group as the nodes of a new process.
 func (g *group) addView(p *process) []redlock.Node {
-	v := &view{g: g, p: p}
+	v := &view{g: g, p: p, nameMoved: g.sentinels[0].followedName}
 	g.views = append(g.views, v)
 	switch {
 	case g.cluster != nil:
@@ -93,6 +99,7 @@ func (g *group) switchMaster() {
 	g.master = 1 - g.master
 	g.s.nodes[0] = g.servers[g.master]
 	named := naming{master: g.master, epoch: g.sentinels[1].epoch + 1, since: time.Now()}
+	named.blankFor = g.s.upTo(infoPeriod)
 	g.sentinels[1], g.sentinels[2] = named, named
 	if g.cluster != nil {
 		g.cluster.elect(named)
@@ -120,6 +127,14 @@ type view struct {
 	p            *process
 	cutServers   [2]bool
 	cutSentinels [3]bool
+	nameMoved    bool // the address of server 0 leads to server 1
+}
+
+func (v *view) resolve(addr string) route {
+	if v.nameMoved {
+		return v.routeTo(1)
+	}
+	return v.routeTo(slices.Index(serverAddrs, addr))
 }
 
 func (v *view) routeTo(server int) route {
@@ -135,6 +150,14 @@ func (v *view) Ask(_ context.Context, addr, _ string, timeout time.Duration) (se
 	}
 	says := v.g.sentinels[i]
 	report := sentinel.Report{ID: addr, Known: true, Master: serverAddrs[says.master], Epoch: says.epoch, Age: time.Since(says.since)}
+	switch {
+	case report.Age < says.blankFor:
+		report.Sight = sentinel.Blank
+	case says.followedName:
+		report.RunID = v.g.servers[1].RunID()
+	default:
+		report.RunID = v.g.servers[says.master].RunID()
+	}
 	interleave.Sleep(v.g.s.drawDelay())
 	return report, nil
 }
@@ -145,11 +168,11 @@ func (*view) Listen(context.Context, string, time.Duration) (backend.Subscriptio
 }
 
 func (v *view) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
-	return v.routeTo(slices.Index(serverAddrs, addr)).Dial(ctx, timeout)
+	return v.resolve(addr).Dial(ctx, timeout)
 }
 
 func (v *view) ListenMaster(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error) {
-	return v.routeTo(slices.Index(serverAddrs, addr)).Listen(ctx, channel, timeout)
+	return v.resolve(addr).Listen(ctx, channel, timeout)
 }
 
 // endpoint is the address of a managed primary, as one process reaches it.

@@ -1,0 +1,23 @@
+package sentinel
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestSightOfASentinel(t *testing.T) {
+	for name, c := range map[string]struct {
+		runID, lastInfo string
+		age             time.Duration
+		want            Sight
+	}{
+		"it has a run_id":               {"abc", "900", time.Hour, Sees},
+		"just after a failover":         {"", "7969", time.Second, Blank},
+		"its next INFO is overdue":      {"", "20000", 13 * time.Second, Blind},
+		"it has never received an INFO": {"", "0", time.Second, Blind},
+	} {
+		require.Equal(t, c.want, sightOf(map[string]string{"runid": c.runID, "info-refresh": c.lastInfo}, c.age), name)
+	}
+}
