@@ -20,6 +20,10 @@ import (
 // trip. When a majority names another master, the connection to the old one is dropped. If no majority has
 // answered for 6 s, the group does not vote. A sentinel that knows fewer sentinels than its quorum is no majority.
 //
+// The majority also confirms the master's process, by its run_id, since a host name can move while the old process runs
+// on. Another process neither grants nor renews a lock. Sentinels need up to 10 s to notice a restart, so a restart of the
+// master usually ends the leases on a single group.
+//
 // A server votes only if its own role is master and no other server has replaced it since it was sealed. The Locker
 // checks the latter by the config epoch, and by how long the sentinels have known the server as master. So if a majority
 // of the sentinels restarted while no client was connected, the group does not vote until they have known the master
@@ -42,7 +46,8 @@ import (
 // sentinels too, and so does TLSConfig unless [SentinelTLS] is given. The Locker has its own timeouts and pools.
 // [New] reports a *[ConfigError] for an empty MasterName, for no or more than 16 addresses, and for ReplicaOnly,
 // RouteByLatency and RouteRandomly, since these send commands to replicas, which do not vote. An unknown master
-// name and refused credentials are ConfigErrors too, reported when the sentinels are first asked.
+// name and refused credentials are ConfigErrors too, reported when the sentinels are first asked. A sentinel that
+// lacks the name only counts as down if it monitors nothing, or if the Locker has found the master before.
 func Sentinel(opt *redis.FailoverOptions, s ...SentinelOption) Node {
 	addrs, err := sentinel.Seeds(opt)
 	if err != nil {
