@@ -108,22 +108,18 @@ func (g *plannedGroup) failOver(env ...string) (code int, out string) {
 
 // before returns the variable with which the script runs a shell command before it sends a server the given words.
 func (g *plannedGroup) before(words, command string) string {
-	path := filepath.Join(g.t.TempDir(), "cli")
-	testmain.WriteProgram(g.t, path, fmt.Sprintf("#!/bin/sh\ncase \"$*\" in *'%s'*) %s ;; esac\nexec redis-cli \"$@\"\n", words, command))
+	return before(g.t, words, command)
+}
+
+func before(t *testing.T, words, command string) string {
+	path := filepath.Join(t.TempDir(), "cli")
+	testmain.WriteProgram(t, path, fmt.Sprintf("#!/bin/sh\ncase \"$*\" in *'%s'*) %s ;; esac\nexec redis-cli \"$@\"\n", words, command))
 	return "REDIS_CLI=" + path
 }
 
 // allowLongPause gives the script its longest pause, so that it does not refuse on a busy machine.
 func (g *plannedGroup) allowLongPause() {
 	g.tell(g.Sentinels, "sentinel set main down-after-milliseconds 20000")
-}
-
-// skipIfCoordinated skips a test of the steps that the script leaves to servers with a coordinated failover.
-func (g *plannedGroup) skipIfCoordinated() {
-	help := redistest.Admin(g.t, g.Sentinels[0]).Do(g.t.Context(), "sentinel", "help")
-	if strings.Contains(fmt.Sprint(help.Val()), "COORDINATED") {
-		g.t.Skip("these servers hand over by themselves")
-	}
 }
 
 // lockLoad is two processes that compete for one lock, and a third that holds four.
@@ -139,9 +135,13 @@ type lockLoad struct {
 }
 
 func (g *plannedGroup) startLoad() *lockLoad {
-	t, load := g.t, new(lockLoad)
+	return startLoad(g.t, locktest.GroupNode(g.Group))
+}
+
+func startLoad(t *testing.T, group redlock.Node) *lockLoad {
+	load := new(lockLoad)
 	open := func() *redlock.Locker {
-		return locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g.Group)}, locktest.NoLog)
+		return locktest.OverRealGroup(t, []redlock.Node{group}, locktest.NoLog)
 	}
 	holder := open()
 	for i := range 4 {
@@ -278,7 +278,6 @@ func TestPlannedFailoverChangesNothingUnlessItCanFinish(t *testing.T) {
 	refuses("set masterauth")
 	require.NoError(t, redistest.Admin(t, g.Replicas[0]).ConfigSet(t.Context(), "masterauth", "").Err())
 
-	g.skipIfCoordinated()
 	lagging := g.Replicas[1]
 	defer lagging.Cont()
 	refuses("has not caught up", g.before("client pause 10000", fmt.Sprint("kill -STOP ", lagging.PID())))
@@ -303,7 +302,6 @@ func TestPlannedFailoverGoesOnIfTheAnswerToItsOrderIsLost(t *testing.T) {
 func TestPlannedFailoverThatIsKilled(t *testing.T) {
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
-	g.skipIfCoordinated()
 	load, old := g.startLoad(), g.Master
 	code, out := g.failOver(g.before(" replicaof ", `kill -KILL "$SCRIPT"; exit`))
 	require.Equal(t, -1, code, out)
@@ -318,7 +316,6 @@ func TestPlannedFailoverThatIsKilled(t *testing.T) {
 func TestPlannedFailoverThatIsAbandoned(t *testing.T) {
 	t.Parallel()
 	g := startPlannedGroup(t, 0)
-	g.skipIfCoordinated()
 	load := g.startLoad()
 	code, out := g.failOver("VOTE_WAIT=3", g.before(" replicaof ", fmt.Sprint("kill -KILL ", g.Sentinels[0].PID())))
 	require.Equal(t, unfinished, code, out)

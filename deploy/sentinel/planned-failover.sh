@@ -5,12 +5,13 @@
 #   planned-failover.sh SENTINEL-HOST SENTINEL-PORT GROUP
 #
 # It needs Redis 6.2 or Valkey, and redis-cli, timeout and redlock in PATH. Give it the clients' REDLOCK_NODES and other
-# REDLOCK_ variables. Its own commands need an administrator, not the lock's user:
+# REDLOCK_ variables. Do not run it under redlock run, whose lease depends on the master that it pauses. Its own commands
+# need an administrator, not the lock's user:
 #
 #   REDIS_CLI               how to reach a server; for example "redis-cli --user admin --tls --cacert /etc/ssl/ca.pem"
 #   REDIS_PASSWORD_FILE     a file with that user's password
-#   SENTINEL_CLI            how to reach the sentinel; "redis-cli" by default, like REDIS_CLI
-#   SENTINEL_PASSWORD_FILE  a file with the sentinel's password
+#   SENTINEL_CLI            how to reach a sentinel; "redis-cli" by default, like REDIS_CLI
+#   SENTINEL_PASSWORD_FILE  a file with the sentinels' password
 #   VOTE_WAIT               for how many seconds to wait until the group votes again; 120 by default
 #
 # The exit code is 0 when the group votes with a new master, 1 if no failover was ordered, and 2 if one was ordered but did
@@ -35,15 +36,45 @@ call() (
 )
 server() { call "${REDIS_CLI:-redis-cli}" "${REDIS_PASSWORD_FILE:-}" "$@"; }
 master() { server "$master_host" "$master_port" "$@"; }
-sentinel() { call "${SENTINEL_CLI:-redis-cli}" "${SENTINEL_PASSWORD_FILE:-}" "$sentinel_host" "$sentinel_port" sentinel "$@"; }
+sentinel_at() { call "${SENTINEL_CLI:-redis-cli}" "${SENTINEL_PASSWORD_FILE:-}" "$@"; }
+sentinel() { sentinel_at "$sentinel_host" "$sentinel_port" sentinel "$@"; }
 
 # These read a reply from the standard input: a field of INFO, or of a list of names and values.
 info_field() { tr -d '\r' | sed -n "s/^$1://p"; }
 list_field() { awk -v name="$1" 'NR % 2 == 0 && key == name { print; exit } { key = $0 }'; }
 
+# live_entries reads a sentinel's list of servers or sentinels, and prints "HOST,PORT RUN-ID" for each that is not down.
+live_entries() {
+	awk '
+		NR % 2 == 0 { field[key] = $0 }
+		NR % 2 == 0 && key == "flags" && !/s_down/ { print field["ip"] "," field["port"], field["runid"] }
+		{ key = $0 }'
+}
+
 # now prints the master's clock in milliseconds, by which its pause ends.
 now() { master time | awk 'NR == 1 { seconds = $0 } NR == 2 { printf "%.0f\n", seconds * 1000 + $0 / 1000 }'; }
 is_before() { [ "$(now)" -lt "$1" ] 2>/dev/null; }
+
+# views asks the sentinels all at once, and prints "HOST,PORT FLAGS EPOCH" of the group for each that answers in a second.
+views() (
+	patience=1
+	for asked in $sentinels; do
+		{
+			view=$(sentinel_at "${asked%,*}" "${asked#*,}" sentinel master "$group") || exit
+			echo "$asked $(echo "$view" | list_field flags) $(echo "$view" | list_field config-epoch)"
+		} &
+	done
+	wait
+)
+
+# shows_other_failover reads views, and succeeds if one has a failover that this run did not order. Only the sentinel that
+# leads a failover has the flag, and a higher epoch remains when it has finished.
+shows_other_failover() {
+	awk -v epoch="$epoch" -v ordered_at="$ordered_at" '
+		$2 ~ /failover_in_progress/ && $1 != ordered_at { found = 1 }
+		$3 > epoch && ordered_at == "" { found = 1 }
+		END { exit !found }'
+}
 
 check_group() {
 	about=$(sentinel master "$group") || refuse "the sentinel does not show the group: ${about:-no answer}"
@@ -53,12 +84,26 @@ check_group() {
 	reply=$(sentinel ckquorum "$group") || refuse "too few sentinels are up: $reply"
 	reply=$(sentinel failover "$group does not exist")
 	case $reply in *"No such master"*) ;; *) refuse "the sentinel would refuse a failover: $reply" ;; esac
+	tilt=$(sentinel_at "$sentinel_host" "$sentinel_port" info sentinel | info_field sentinel_tilt)
+	[ "$tilt" != 1 ] || refuse "the sentinel is in TILT mode, and would begin the failover only after the pause; try again in 30 s"
 
 	# A paused master does not answer the sentinels, so the pause must end well before they take it for down.
 	down_after=$(echo "$about" | list_field down-after-milliseconds)
 	pause=$((down_after * 3 / 5))
 	[ "$pause" -le 10000 ] || pause=10000
 	[ "$pause" -ge 1500 ] || refuse "down-after-milliseconds is $down_after, which leaves no time for a pause; raise it to 2500 or more"
+}
+
+# check_sentinels sets sentinels to those that answer, each as HOST,PORT, so that a silent one uses up none of the pause.
+check_sentinels() {
+	epoch=$(echo "$about" | list_field config-epoch)
+	ordered_at=
+	sentinels="$sentinel_host,$sentinel_port $(sentinel sentinels "$group" | live_entries | cut -d ' ' -f 1)"
+	reply=$(views)
+	if echo "$reply" | shows_other_failover; then
+		refuse "a sentinel shows another failover"
+	fi
+	sentinels=$(echo "$reply" | cut -d ' ' -f 1)
 }
 
 check_master() {
@@ -83,6 +128,14 @@ check_replicas() {
 	[ "$(echo "$reply" | grep -c -x slave-priority)" = "$(echo "$about" | list_field num-slaves)" ] ||
 		refuse "the sentinel hides a replica that it might promote; set replica-announced yes on it"
 	[ -n "$replicas" ] || refuse "the group has no replica that could be promoted"
+
+	# The sentinel would promote such a server under one address, and make it its own replica under the other.
+	twice=$(printf '%s\n' "$about" "$reply" | live_entries | awk '
+		$2 in first { print first[$2], "and as", $1; exit }
+		$2 != "" { first[$2] = $1 }' | tr , :)
+	[ -z "$twice" ] ||
+		refuse "the sentinel lists one server twice, as $twice; set its replica-announce-ip, then send SENTINEL RESET to each sentinel, 30 s apart"
+
 	for replica in $replicas; do
 		host=${replica%,*} port=${replica#*,}
 		reply=$(server "$host" "$port" info replication) || refuse "cannot use the replica $host:$port: ${reply:-no answer}"
@@ -93,9 +146,28 @@ check_replicas() {
 	done
 }
 
+# check_redis has every check that needs no redlock command.
+check_redis() {
+	check_group
+	check_sentinels
+	check_master
+	check_replicas
+}
+
 check_lock() {
 	reply=$(redlock check --json 2>&1) || refuse "not all nodes vote; run redlock check, with the clients' REDLOCK_ variables"
 	case $reply in *"/$group\""* | *"/$group?"*) ;; *) refuse "REDLOCK_NODES does not list the sentinels of $group" ;; esac
+}
+
+# claim_pause lets only one of two simultaneous runs go on. Two sentinels would both accept an order, and could promote different
+# replicas. A paused server holds back a transaction that has a script, so this one begins a short pause only if none is on.
+claim_pause() {
+	printf '%s\n' multi 'client pause 1500 write' 'eval return 0' exec | master >/dev/null 2>&1
+	# Only timeout has a higher exit code. A user who may not run scripts goes on without this guard.
+	[ $? -gt 1 ] || return 0
+
+	trap - EXIT # the pause is not this run's
+	refuse "the master is paused already, perhaps by another run, or does not answer"
 }
 
 # await_replicas waits until every replica that may be promoted has all that the paused master has written.
@@ -108,16 +180,22 @@ await_replicas() {
 			sleep 0.02
 		done
 	done
-	is_before $((paused_at + pause / 2)) || refuse "too little of the pause is left; try again from a nearer host"
 }
 
-# order_failover [OPTION] goes on unless the sentinel has refused. Without an answer it may have begun all the same.
+# order_failover goes on unless the sentinel has refused. Without an answer it may have begun all the same.
 order_failover() {
+	# A sentinel accepts the order while another one fails over, and afterwards would replace a master that is not paused.
+	if views | shows_other_failover; then
+		refuse "another failover has begun meanwhile"
+	fi
+	is_before $((paused_at + pause / 2)) || refuse "too little of the pause is left; try again from a nearer host"
+
 	trap '' HUP INT TERM # from here on, finishing is quicker than stopping
-	reply=$(sentinel failover "$group" "$@") || case $reply in
+	reply=$(sentinel failover "$group") || case $reply in
 		ERR\ * | NO[A-Z]* | INPROG* | DENIED*) refuse "the sentinel refused: $reply" ;;
 		*) say "warning: the sentinel did not answer the order" ;;
 	esac
+	ordered_at=$sentinel_host,$sentinel_port
 }
 
 # await_promotion sets host and port to the replica that has become a master. It goes on after the pause, since the old master
@@ -137,67 +215,112 @@ await_promotion() {
 # demote does what the sentinels would do only seconds later, and without the pause.
 demote() {
 	reply=$(master replicaof "$host" "$port") || give_up "the old master did not step down, which is left to the sentinels: $reply"
-	is_before $((paused_at + pause)) || say "warning: the pause may have ended before the old master stepped down, so its last writes may be lost"
+	demoted=$(master info replication) # at once, since a full sync overwrites its offset
 	master client kill type normal >/dev/null
 	master client kill type pubsub >/dev/null
 }
 
 unpause() { master client unpause >/dev/null || say "warning: the pause could not be ended, and ends by itself within $pause ms"; }
+has_stepped_down() { [ "$(master role | head -n 1)" = slave ]; }
+
+# end_own_pause is for a run that stops early. A server has only one pause, on which another run's failover may depend.
+end_own_pause() {
+	if views | shows_other_failover && ! has_stepped_down; then
+		say "the pause is left to the other failover, and ends by itself within $pause ms"
+	else
+		unpause
+	fi
+}
+
+# has_kept_writes compares the offset at which the old master stepped down with that of the promotion. The clock cannot
+# tell, since any client can end a pause.
+has_kept_writes() {
+	promoted=$(server "$host" "$port" info replication) || return
+	old_id=$(echo "$promoted" | info_field master_replid2)
+	first_missing=$(echo "$promoted" | info_field second_repl_offset)
+	last_written=$(echo "$demoted" | info_field master_repl_offset)
+	ping_size=14 # a paused master still pings its replicas, and every write is longer
+
+	case $demoted in
+		*"master_replid:$old_id"*) [ "$last_written" -lt $((first_missing + ping_size)) ] ;;
+		*"master_replid2:$old_id"*) true ;; # its successor has compared the offsets, and granted a partial sync
+		*) false ;;
+	esac
+}
 
 hand_over() {
 	patience=1
-	trap unpause EXIT
+	trap end_own_pause EXIT
 	paused_at=$(now)
+	claim_pause
 	reply=$(master client pause "$pause" write) || refuse "the master did not pause: $reply"
+	if has_stepped_down; then
+		say "another failover has replaced the master meanwhile, so this run orders none"
+		exit 1
+	fi
+
 	await_replicas
 	order_failover
 	await_promotion
 	demote
 	unpause
 	trap - EXIT
+
 	patience=5
+	has_kept_writes || say "warning: the offsets do not show that the new master has all of the old one's writes, so the last writes may be lost"
 	reply=$(master config rewrite) || case $reply in
 		*"without a config file"*) ;;
 		*) say "warning: the old master would restart as a master, until the sentinels correct that: $reply" ;;
 	esac
 }
 
-has_new_master() {
-	named=$(sentinel get-master-addr-by-name "$group") && [ "$(echo "$named" | xargs)" != "$master_host $master_port" ] &&
-		[ "$(master role | head -n 1)" != master ]
+# has_finished succeeds once the sentinel has switched to the promoted replica. GET-MASTER-ADDR-BY-NAME names that server
+# earlier, while the other replicas do not follow it yet.
+has_finished() {
+	about=$(sentinel master "$group") || return
+	[ "$(echo "$about" | list_field ip),$(echo "$about" | list_field port)" = "$host,$port" ]
+}
+
+# await_sentinel DEADLINE and await_votes DEADLINE take a time of date +%s.
+await_sentinel() {
+	until has_finished; do
+		[ "$(date +%s)" -lt "$1" ] ||
+			give_up "the sentinel has not finished: it waits for a replica, or has abandoned the failover or stopped; see SENTINEL MASTER $group on each"
+		sleep 0.1
+	done
 }
 
 await_votes() {
-	trap 'give_up "interrupted; the failover goes on, and the next lock or redlock check --seal --no-defaults ends its pause"' HUP INT TERM
-	deadline=$(($(date +%s) + ${VOTE_WAIT:-120}))
-	until has_new_master; do
-		[ "$(date +%s)" -lt "$deadline" ] || give_up "the sentinel names no new master, so it has abandoned the failover or stopped; see SENTINEL MASTER $group on the others"
-		sleep 0.1
-	done
 	until reply=$(redlock check --seal --no-defaults 2>&1 && redlock check 2>&1); do
-		[ "$(date +%s)" -lt "$deadline" ] || give_up "the group does not vote yet: $reply"
+		[ "$(date +%s)" -lt "$1" ] || give_up "the group does not vote yet: $reply"
 		sleep 0.2
 	done
 }
 
+need_programs() {
+	for program; do
+		command -v "$program" >/dev/null || refuse "$program is not in PATH"
+	done
+}
+
+# The preStop hook in deploy/kubernetes reads this file for the steps above.
+[ -z "${PLANNED_FAILOVER_STEPS_ONLY:-}" ] || return 0
+
 [ $# = 3 ] || refuse "usage: planned-failover.sh SENTINEL-HOST SENTINEL-PORT GROUP"
 sentinel_host=$1 sentinel_port=$2 group=$3
 case ${VOTE_WAIT:-120} in *[!0-9]* | 0?*) refuse "VOTE_WAIT must be a number of seconds" ;; esac
-for program in timeout redlock; do
-	command -v "$program" >/dev/null || refuse "$program is not in PATH"
-done
+need_programs timeout redlock
+
 trap 'refuse interrupted' HUP INT TERM
-check_group
-check_master
-check_replicas
+check_redis
 check_lock
 # The short pause needs a seal that knows the master's present replication ID, which an idle deployment may lack.
 reply=$(redlock check --seal --no-defaults 2>&1) || refuse "$reply"
 
-if sentinel help | grep -q COORDINATED; then # the servers pause and hand over by themselves
-	order_failover coordinated
-else
-	hand_over
-fi
-await_votes
-echo "$group votes again; its master is $(echo "$named" | xargs | sed 's/ / port /'), and the old one may be stopped"
+hand_over
+
+trap 'give_up "interrupted; the failover goes on, and the next lock or redlock check --seal --no-defaults ends its pause"' HUP INT TERM
+deadline=$(($(date +%s) + ${VOTE_WAIT:-120}))
+await_sentinel "$deadline"
+await_votes "$deadline"
+echo "$group votes again; its master is $host port $port, and the old one may be stopped"
