@@ -89,7 +89,7 @@ func (r *release) deb(arch string, binary []byte, others entry) ([]byte, error) 
 	}
 	license[0].name = "copyright"
 	examples, err := r.documents("deploy/cron/redlock.cron", "deploy/systemd/scheduler.service", "deploy/systemd/backup.service", "deploy/systemd/backup.timer", "deploy/systemd/redlock.env",
-		"deploy/cron/redlock-seal.cron", "deploy/systemd/redlock-seal.conf", "deploy/sentinel/redlock-seal.sh")
+		"deploy/cron/redlock-seal.cron", "deploy/systemd/redlock-seal.conf", "deploy/sentinel/redlock-seal.sh", "deploy/sentinel/planned-failover.sh")
 	if err != nil {
 		return nil, err
 	}

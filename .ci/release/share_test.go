@@ -33,6 +33,7 @@ for share in share usr/share; do
 	grep -q '^# bash completion' $share/bash-completion/completions/redlock
 	grep -q '^# fish completion' $share/fish/vendor_completions.d/redlock.fish
 done
+sh usr/share/doc/redlock/examples/planned-failover.sh 2>&1 | grep -q usage:
 grep -q '^#compdef redlock' share/zsh/site-functions/_redlock
 cmp share/zsh/site-functions/_redlock usr/share/zsh/vendor-completions/_redlock
 grep -A3 '^===== github.com/spf13/cobra@' THIRD_PARTY_LICENSES | grep -q 'Apache License'
