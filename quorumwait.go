@@ -17,8 +17,8 @@ import (
 // WithQuorumWait sets for how long a call goes on while no quorum of the nodes votes: in a quarantine, while a server is
 // down, loading, stalled or being replaced, or while this process is too busy to read the answers in time. The default is
 // 0, with which the call returns [ErrNoQuorum] as soon as its [WithWait] allows. 30 s covers the restart of a server
-// with default settings, and 45 s a failover; docs/quarantine.md#quarantine-lengths has the figures. [Forever] waits until
-// the context is done.
+// with default settings, and 45 s a failover or a restart under Sentinel; docs/quarantine.md#quarantine-lengths has the
+// figures. [Forever] waits until the context is done.
 //
 // The option does not lengthen the wait for a holder. A TryAcquire that finds the lock held still returns [ErrHeld] at once.
 // An Acquire waits for a holder until its [WithWait] is over, which counts the outage too. d counts from the start of the

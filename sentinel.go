@@ -14,10 +14,10 @@ import (
 // master. With three groups the lock survives the loss of one group.
 //
 // The master is the server that a majority of the sentinels names (two of three, three of five), counting the
-// sentinels in opt and those that they report. All sentinels are asked at once, over persistent connections:
+// sentinels in opt and those that they report. All sentinels are asked at once, over connections that last 5 s:
 // before every new connection to the master, once a second while calls are made or leases are held, and when one
-// of them announces a failover or disconnects. An idle Locker does not ask, so its next call takes one more round
-// trip. When a majority names another master, the connection to the old one is dropped. If no majority has
+// of them announces a failover or disconnects. An idle Locker does not ask, so its next call first connects and
+// asks. When a majority names another master, the connection to the old one is dropped. If no majority has
 // answered for 6 s, the group does not vote. A sentinel that knows fewer sentinels than its quorum is no majority.
 //
 // The majority also confirms the master's process, by its run_id, since a host name can move while the old process runs

@@ -270,6 +270,7 @@ var mutantCases = []mutantCase{
 	{m: "ConnectedStays", hazard: "H12", name: "a run_id is compared only at the connection check", scenario: scenarioNameMovesAfterFailover},
 	{m: "AgeOfAddress", hazard: "H12", name: "a process that has taken an address has its age", scenario: scenarioSealedByARelease},
 	{m: "RenewsByAddress", hazard: "H12", name: "a renewal counts on a copy since its address was named long ago", scenario: scenarioRenewalOnACopy},
+	{m: "RenewsByHand", hazard: "H12", name: "a renewal counts on a promoted process that has just taken the address", scenario: scenarioRenewalOnAPromotedTwin},
 	{m: "UnconfirmedTTL", name: "a lease without renewal does not wait for its long TTL", scenario: scenarioUnconfirmedTTL},
 	{m: "UnlockAtQuorum", name: "the Unlock of a long mutex returns at its quorum", scenario: scenarioUnlockAndExit},
 	{m: "ExitOwing", name: "Shutdown does not wait for long deletes", scenario: scenarioExitInOutage},

@@ -164,3 +164,17 @@ func scenarioRenewalOnACopy(t *testing.T) string {
 		return g.client(g.other)
 	})
 }
+
+// scenarioRenewalOnAPromotedTwin: the holder hears early from one sentinel that the name has moved to a replica, which was
+// promoted by hand. A majority shows that only shortly before the key expires on the master.
+func scenarioRenewalOnAPromotedTwin(t *testing.T) string {
+	return onMovingName(t, func(g *movingName) *redlock.Locker {
+		g.twin.TakeOver(g.master.Snapshot())
+		g.own.MoveName(0, g.twin).Watches(g.twin, 0).ShowsNoRunID(sentinel.Blank, 1).Cut(2)
+		time.AfterFunc(7*time.Second, func() {
+			g.own.Watches(g.twin, 1)
+			g.other.Cut(0, 1, 2)
+		})
+		return g.client(g.other)
+	})
+}

@@ -98,6 +98,7 @@ var failoverGuards = map[string][]string{
 	"same_process":    nameMoves,
 	"copy_renews_not": nameMoves,
 	"shown_by_most":   nameMoves,
+	"redials":         nameMoves,
 	"blank_no_seal":   nameMoves,
 	"blank_no_return": nameMoves,
 	"blind_asks_name": nameMoves,

@@ -33,6 +33,7 @@ mtype = {
 	same_process,    /* a process grants nothing while most sentinels show another run id */
 	copy_renews_not, /* and renews nothing, not even a key that it has */
 	shown_by_most,   /* one sentinel's run id is not enough */
+	redials,         /* clients connect to the sentinels again and again, and so leave one that was replaced */
 	blank_no_seal,   /* while they show no run id, only a process that is sealed or was promoted in this epoch is used */
 	blank_no_return, /* and not one that clients have left: a reset also restarts the age of the naming */
 	blind_asks_name, /* for a sentinel that goes on showing none, clients look where the name leads */
@@ -165,6 +166,7 @@ byte s, e, a, b; /* this step's server, its client's epoch, and two other server
 byte shows[3];
 bool linked[3];       /* by sentinel: it is blank, and its connection leads to the twin */
 bool hasTwin, moved;  /* the twin runs; the name leads to it */
+bool ghost;           /* a sentinel that was replaced runs on, and shows the old process to clients that stay with it */
 bool twinWatched;     /* a majority has shown the twin */
 byte usable[3];       /* by server: for how many ticks clients of the last epoch may still use it */
 byte owedTwin;        /* what is left of a long quarantine that began with twinWatched */
@@ -261,7 +263,7 @@ inline restart(asReplica, withId) {
 
 #define isTwin (MOVES && s == TWIN)
 #define showsRun(i, p) (shows[i] == p || shows[i] == BLIND && (p == (moved -> TWIN : NAMED) || !has(blind_asks_name)))
-#define showing(p) (showsRun(0, p) + showsRun(1, p) + showsRun(2, p))
+#define showing(p) (showsRun(0, p) + showsRun(1, p) + showsRun(2, p) + (ghost && p == NAMED))
 #define blanks ((shows[0] == BLANK) + (shows[1] == BLANK) + (shows[2] == BLANK))
 #define watched(p) (showing(p) >= (has(shown_by_most) -> 2 : 1))
 #define isHeir(p) (n[p].hasRead && n[p].sealId != 0 && n[p].sealTerm < epoch)
@@ -287,6 +289,8 @@ inline moveName(withData, byHand) {
 
 /* A sentinel that takes no such step has kept its connection, or shows a stale run id. */
 inline readInfo(ofTwin) { shows[a] = (ofTwin -> TWIN : NAMED); linked[a] = 0; printf("a sentinel shows server %d\n", shows[a]) }
+/* The time until clients have left the old sentinel is a part of LAG. */
+inline replaceSentinel() { printf("a sentinel's name moves too\n"); shows[a] = TWIN; ghost = !has(redials) }
 inline reset() { printf("a sentinel is reset\n"); shows[a] = BLANK; linked[a] = moved }
 inline goBlind() { printf("a sentinel gets no INFO\n"); shows[a] = BLIND; linked[a] = 0 }
 
@@ -472,6 +476,7 @@ active proctype world() {
 				if
 				:: step(shows[a] == BLANK, readInfo(linked[a]))
 				:: step(true, readInfo(moved))
+				:: step(moved && shows[a] == NAMED, replaceSentinel())
 				:: step(((MOVES) & RESETS) && mayReset, reset())
 				:: step(((MOVES) & RESETS) && shows[a] == BLANK, goBlind())
 				fi

@@ -1,11 +1,15 @@
 package nodes_test
 
 import (
+	"context"
 	"fmt"
+	"net"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -165,16 +169,17 @@ func TestSentinelsThatWatchDifferentProcesses(t *testing.T) {
 	})
 }
 
+func clientOfPods(t *testing.T, g *pods.Group) *redlock.Locker {
+	return locktest.OverRealGroup(t, []redlock.Node{redlock.Sentinel(g.Options())}, silently, redlock.WithMaxTTL(5*time.Second))
+}
+
 // The master's pod is deleted by force, and its processes run on.
 func TestAMastersNameMovesToANewPod(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	pods.Isolate(t, func() {
 		g := pods.Start(t)
-		client := func() *redlock.Locker {
-			return locktest.OverRealGroup(t, []redlock.Node{redlock.Sentinel(g.Options())}, silently, redlock.WithMaxTTL(5*time.Second))
-		}
-		holder, rival := client(), client()
+		holder, rival := clientOfPods(t, g), clientOfPods(t, g)
 		require.NoError(t, holder.Init(t.Context()))
 		held, err := holder.Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -197,6 +202,50 @@ func TestAMastersNameMovesToANewPod(t *testing.T) {
 		require.ErrorIs(t, held.Err(), redlock.ErrLost)
 		require.NoError(t, second.Release(t.Context()))
 	})
+}
+
+// The old pod's sentinel runs on too, with the ID of the new one. When a second sentinel follows the name, each process has
+// two sentinels that watch it.
+func TestAnOldPodsSentinelMakesNoSecondMajority(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	pods.Isolate(t, func() {
+		g := pods.Start(t)
+		holder := clientOfPods(t, g)
+		require.NoError(t, holder.Init(t.Context()))
+		held, err := holder.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+
+		g.Replace(0)
+		g.Pods[1].Stop()
+		g.Replace(1)
+		second, err := clientOfPods(t, g).Acquire(t.Context(), "x", redlock.WithWait(2*time.Minute))
+		require.NoError(t, err)
+		require.ErrorIs(t, held.Err(), redlock.ErrLost)
+		require.NoError(t, second.Release(t.Context()))
+	})
+}
+
+func TestALeaseOutlastsAnOutageOfNewConnections(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	g := locktest.StartGroup(t)
+	var hangs atomic.Bool
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		if hangs.Load() { // as a name server may
+			<-ctx.Done()
+		}
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	group := redlock.Sentinel(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs(), Dialer: dial})
+	l := locktest.OverRealGroup(t, []redlock.Node{group}, silently, redlock.WithNodeTimeout(2*time.Second))
+	require.NoError(t, l.Init(t.Context()))
+	held, err := l.Acquire(t.Context(), "x")
+	require.NoError(t, err)
+
+	hangs.Store(true)
+	time.Sleep(longQuarantine) // more than a connection, its last confirmation and the lease last together
+	require.NoError(t, held.Release(t.Context()))
 }
 
 // Such sentinels cannot fail over, but they name a master that works.

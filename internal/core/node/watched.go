@@ -23,8 +23,8 @@ import (
 // test/model/failover.pml models these rules.
 
 // OtherProcessAdvice is the advice if two processes seem to have the master's address.
-const OtherProcessAdvice = "after a restart, wait: the sentinels notice it within 10 s; if this lasts, stop the old process that had the address, " +
-	"or if none runs, let the sentinels reach and log in to the new one"
+const OtherProcessAdvice = "after a restart, wait: the sentinels notice it within 10 s, or within their down-after-milliseconds if the old host has vanished; " +
+	"if this lasts, stop the old process that had the address, or if none runs, let the sentinels reach and log in to the new one"
 
 var errUnseen = &diag.Hinted{
 	Err: errors.New("its sentinels do not show yet which process they watch, as after a failover or their reset, and the master has no seal of its own"),
@@ -124,5 +124,8 @@ func (n *State) mayHaveTakenAddress() bool {
 	if !n.watched.hasProcess() {
 		return false
 	}
-	return n.watched.tookAddress || !n.process.promoted //mutant:RenewsByAddress false
+	if n.watched.tookAddress { //mutant:RenewsByHand false
+		return true
+	}
+	return !n.process.promoted //mutant:RenewsByAddress false
 }

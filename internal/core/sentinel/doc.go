@@ -6,7 +6,7 @@
 //
 // # How a failover is noticed
 //
-// Start at [Watch.Master] in watch.go. It queries all sentinels concurrently, over persistent connections, and accepts
+// Start at [Watch.Master] in watch.go. It queries all sentinels concurrently, over connections that last some seconds, and accepts
 // the master that a majority of them reports, since a single sentinel may be on the wrong side of a partition. A mergedView
 // counts the replies. Master is called before each connection, when a sentinel publishes +switch-master, and once a
 // second while calls are sent to the group or leases are held.

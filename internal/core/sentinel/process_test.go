@@ -21,3 +21,12 @@ func TestSightOfASentinel(t *testing.T) {
 		require.Equal(t, c.want, sightOf(map[string]string{"runid": c.runID, "info-refresh": c.lastInfo}, c.age), name)
 	}
 }
+
+func TestAStraysRunIDDoesNotCount(t *testing.T) {
+	v := newMergedView("g", 3)
+	v.learn("a", Report{Known: true, Master: "m:1", RunID: "old"})
+	v.learn("b", Report{Known: true, Master: "m:1", RunID: "new"})
+	v.learn("c", Report{Known: true, Master: "m:1", RunID: "new", Quorum: 4})
+	_, ok := v.master()
+	require.False(t, ok)
+}

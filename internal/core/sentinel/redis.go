@@ -18,6 +18,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 	"github.com/redlock-go/redlock/internal/core/usercode"
 )
@@ -31,7 +33,7 @@ type Redis struct {
 	isNameProven     func() bool // reports whether a master was ever found under the group's name
 
 	mu     sync.Mutex
-	idle   map[string]*redisconn.Client // by sentinel address; a connection is removed while in use
+	idle   map[string]*sentinelConn // by sentinel address; a connection is removed while in use
 	closed bool
 }
 
@@ -55,23 +57,66 @@ func (w *Redis) Listen(ctx context.Context, addr string, timeout time.Duration) 
 	return w.dialer(w.Sentinel, addr).Listen(ctx, "+switch-master", timeout)
 }
 
+// A sentinel's address can move like a master's. The old sentinel may run on, with the same ID as the new one, and would
+// then count in a second majority for as long as a client keeps its connection (hazard H12).
+const (
+	// redialEvery is for how long a connection is used before a new one is tried. With node.ConfirmationTTL it must stay
+	// below node.DeposedFor.
+	redialEvery = 5 * time.Second
+	// maxRedial limits that try, so that a name server that hangs does not let the last confirmation expire.
+	maxRedial = node.ConfirmationTTL / 3
+)
+
+// sentinelConn is a connection to a sentinel.
+type sentinelConn struct {
+	*redisconn.Client
+	dialled time.Time // when its address was last dialled, even in vain
+}
+
+func (c *sentinelConn) isRedialDue() bool {
+	byWallClock := time.Since(c.dialled.Round(0)) // the monotonic clock misses a suspend
+	return max(time.Since(c.dialled), byWallClock) >= redialEvery
+}
+
 // Ask queries the sentinel at addr about the named group. It uses the idle connection if there is one, and a new
-// connection if that fails with anything but a timeout.
-func (w *Redis) Ask(ctx context.Context, addr, name string, timeout time.Duration) (report Report, err error) {
+// connection if that is due, or if the idle one fails with anything but a timeout.
+func (w *Redis) Ask(ctx context.Context, addr, name string, timeout time.Duration) (Report, error) {
+	askAnew := func(ctx context.Context) (Report, error) { return w.dialAndAsk(ctx, addr, name, timeout) }
 	conn := w.takeIdle(addr)
-	if conn != nil {
-		if report, err = w.askAndKeep(ctx, conn, addr, name); err == nil || diag.IsTimeout(err) || ctx.Err() != nil {
-			return report, err
+	if conn == nil {
+		return askAnew(ctx)
+	}
+
+	// If the new connection fails, the old one goes on: an outage of DNS or a changed password must not end the leases.
+	if conn.isRedialDue() {
+		conn.dialled = time.Now()
+		limited, cancel := context.WithTimeout(ctx, maxRedial)
+		defer cancel()
+		report, err := hedge.InTime(limited, askAnew)
+		if err == nil {
+			conn.Close()
+			return report, nil
 		}
 	}
-	if conn, err = w.dialer(w.Sentinel, addr).Connect(ctx, timeout); err != nil {
-		return report, Refusal(err)
+
+	report, err := w.askAndKeep(ctx, conn, addr, name)
+	if err == nil || diag.IsTimeout(err) || ctx.Err() != nil {
+		return report, err
 	}
-	return w.askAndKeep(ctx, conn, addr, name)
+	return askAnew(ctx)
+}
+
+func (w *Redis) dialAndAsk(ctx context.Context, addr, name string, timeout time.Duration) (Report, error) {
+	dialled := time.Now()
+	client, err := w.dialer(w.Sentinel, addr).Connect(ctx, timeout)
+	if err != nil {
+		return Report{}, Refusal(err)
+	}
+	return w.askAndKeep(ctx, &sentinelConn{client, dialled}, addr, name)
 }
 
 // takeIdle removes and returns the idle connection to a sentinel. It returns nil if there is none.
-func (w *Redis) takeIdle(addr string) *redisconn.Client {
+func (w *Redis) takeIdle(addr string) *sentinelConn {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	conn := w.idle[addr]
@@ -81,10 +126,10 @@ func (w *Redis) takeIdle(addr string) *redisconn.Client {
 
 // askAndKeep queries a sentinel over conn, and keeps conn if the sentinel knows the group and enough of its
 // sentinels. Otherwise it closes conn, since a new connection to the same address may reach another sentinel.
-func (w *Redis) askAndKeep(ctx context.Context, conn *redisconn.Client, addr, name string) (Report, error) {
-	report, err := askSentinel(ctx, conn, name, w.testMode)
+func (w *Redis) askAndKeep(ctx context.Context, conn *sentinelConn, addr, name string) (Report, error) {
+	report, err := askSentinel(ctx, conn.Client, name, w.testMode)
 	if err == nil && !report.Known {
-		report.Forgot, err = w.hasForgotten(ctx, conn, name)
+		report.Forgot, err = w.hasForgotten(ctx, conn.Client, name)
 	}
 	if err != nil || !report.Known || report.knowsTooFew() {
 		conn.Close()
@@ -117,8 +162,14 @@ func (w *Redis) hasForgotten(ctx context.Context, conn *redisconn.Client, name s
 		return false, Refusal(err)
 	}
 
-	isBack := slices.ContainsFunc(masters.Val(), func(m any) bool { return parsePairs(m)["name"] == name })
-	return len(masters.Val()) == 0 || isBack, nil
+	return !listsOnlyOthers(masters.Val(), name), nil
+}
+
+// listsOnlyOthers reports whether a reply to SENTINEL MASTERS has groups, but not the named one. That may have been added
+// since the sentinel denied it.
+func listsOnlyOthers(masters []any, name string) bool {
+	hasName := slices.ContainsFunc(masters, func(m any) bool { return parsePairs(m)["name"] == name })
+	return len(masters) > 0 && !hasName
 }
 
 func (w *Redis) close() {

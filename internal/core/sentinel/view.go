@@ -193,8 +193,7 @@ func (v *mergedView) noMajorityError() error {
 			v.name, s.Master, s.Quorum, len(s.peerIDs)),
 			Do: fmt.Sprintf("list all sentinels, and let each reach and log in to the same master, where they announce themselves to each other, or, if the group has no more, lower the quorum on each (SENTINEL SET %s quorum %d)", v.name, need)}
 	}
-	answered := v.census().Answered
-	text := fmt.Sprintf("no master of %q: %d of its %d sentinels answered, and %d must agree on the master", v.name, answered, size, need)
+	text := fmt.Sprintf("no master of %q: %d of its %d sentinels answered, and %d must agree on the master", v.name, len(v.reports), size, need)
 	if what != "" {
 		text += " (" + what + ")"
 	}
@@ -203,7 +202,7 @@ func (v *mergedView) noMajorityError() error {
 			Do: "wait, since they agree soon after a failover, or make all of them monitor the master under the same address"}
 	}
 	do = cmp.Or(do, "start the others, or correct the addresses that they are given or announce")
-	if answered > 0 && len(v.reports) < size { // those that answered still count the others
+	if len(v.reports) > 0 && len(v.reports) < size { // those that answered still count the others
 		do += "; if some are gone for good, run SENTINEL RESET " + v.name + " on the others, one sentinel at a time, 30 s apart"
 	}
 	return diag.LookUp{Late: v.timedOut, Text: text, Do: do}

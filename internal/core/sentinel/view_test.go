@@ -78,3 +78,10 @@ func TestASentinelInProtectedModeIsAnOutageWithAdvice(t *testing.T) {
 	require.ErrorContains(t, err, "requirepass")
 	require.ErrorIs(t, Refusal(errors.New("tls: failed to verify certificate: x509: certificate signed by unknown authority")), diag.ErrConfig)
 }
+
+func TestOnlyOtherGroupsSuggestAWrongName(t *testing.T) {
+	ours, other := []any{"name", "g"}, []any{"name", "h"}
+	require.False(t, listsOnlyOthers(nil, "g"))
+	require.False(t, listsOnlyOthers([]any{other, ours}, "g"))
+	require.True(t, listsOnlyOthers([]any{other}, "g"))
+}

@@ -14,7 +14,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
-	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
 // Watch tracks the master of a Sentinel group or an endpoint for one Locker, and makes the voter drop its connection
@@ -351,7 +350,7 @@ func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher
 	w.lookups = hedge.NewTurns(w.ctx, &w.wg)
 	c.Kind = node.Sentinel
 	if r, ok := g.Wire.(*Redis); ok {
-		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, testMode: c.Deployment.IsTestMode(), isNameProven: w.hasFoundMaster, idle: make(map[string]*redisconn.Client)}
+		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, testMode: c.Deployment.IsTestMode(), isNameProven: w.hasFoundMaster, idle: make(map[string]*sentinelConn)}
 	}
 	if g.Endpoint != nil {
 		c.Kind = node.Endpoint
