@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"time"
@@ -186,6 +187,37 @@ func TestPlannedFailoverUnpausesIfItsOwnFailoverFails(t *testing.T) {
 	code, out := g.failOver(g.before(" replicaof ", "exit 1"))
 	require.Equal(t, unfinished, code, out)
 	require.False(t, g.isPaused())
+}
+
+// A ping between the promotion and the demotion would cost every other server a full sync.
+func TestPlannedFailoverStopsPingsOnlyWhileItRuns(t *testing.T) {
+	testmain.ReleaseOnly(t)
+	t.Parallel()
+	const setting = "repl-ping-replica-period"
+	for name, c := range map[string]struct {
+		rights, atDemotion, period string
+		code                       int
+	}{
+		"it succeeds":           {"+config", "true", "2000000000", 0},
+		"it stops early":        {"+config", "exit 1", "2000000000", unfinished},
+		"it may not use CONFIG": {"-config", "true", "7", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			g := startPlannedGroup(t, 0)
+			g.allowLongPause()
+			servers := append([]*redisproc.Server{g.Master}, g.Replicas...)
+			g.tell(servers, "config set "+setting+" 7")
+			g.tell(servers, "acl setuser admin on nopass ~* &* +@all "+c.rights)
+			seen := filepath.Join(t.TempDir(), "period")
+
+			code, out := g.failOver(g.before(" replicaof ", cliOf(g.Master)+"config get "+setting+" >"+seen+"; "+c.atDemotion) + asAdmin)
+			require.Equal(t, c.code, code, out)
+			require.NotContains(t, out, setting)
+			require.Equal(t, []string{setting, c.period}, strings.Fields(read(t, seen)))
+			require.Equal(t, "7", redistest.Admin(t, g.Master).ConfigGet(t.Context(), setting).Val()[setting])
+		})
+	}
 }
 
 func TestPlannedFailoverWaitsForTheSentinelToFinish(t *testing.T) {

@@ -73,8 +73,7 @@ type chart struct {
 func withChart(t *testing.T, body func(*chart)) {
 	t.Helper()
 	pods.Isolate(t, func() {
-		// A periodic ping between the promotion and the demotion would cost a short quarantine, by chance.
-		group := pods.Start(t, "min-replicas-to-write 1", "repl-ping-replica-period 3600")
+		group := pods.Start(t, "min-replicas-to-write 1")
 		body(&chart{group, newContainer(t, "redis-cli")})
 	})
 }
@@ -262,7 +261,7 @@ func TestHookWithPasswordsAndTLS(t *testing.T) {
 	cli := fmt.Sprintf("redis-cli --tls --cacert %[1]s --cert %[1]s --key %[1]s", certificate)
 	tls := fmt.Sprintf("tls-cert-file %[1]s\ntls-key-file %[1]s\ntls-ca-cert-file %[1]s\ntls-replication yes\ntls-port ", certificate)
 
-	const server = "\nrequirepass secret\nmasterauth secret\nrepl-diskless-sync-delay 0\nrepl-ping-replica-period 3600\n"
+	const server = "\nrequirepass secret\nmasterauth secret\nrepl-diskless-sync-delay 0\n"
 	startFromFile(t, write("master.conf", tls+ports[0]+server))
 	startFromFile(t, write("replica.conf", tls+ports[1]+server+"replicaof 127.0.0.1 "+ports[0]))
 	sentinel := "\nrequirepass another\nsentinel monitor main 127.0.0.1 " + ports[0] + " 1\nsentinel auth-pass main secret\n"

@@ -25,10 +25,15 @@ own_info() { server "$own_host" "$own_port" info "$1"; }
 
 # fail_over is one attempt, through the sentinel at sentinel_host.
 fail_over() {
+	trap 'refuse interrupted' HUP INT TERM
 	check_redis
+
 	# The name of a pod that was deleted by force may already lead to its successor, which must stay.
-	[ "$(master info server | info_field run_id)" = "$(own_info server | info_field run_id)" ] ||
-		refuse "the sentinel's master is not this pod's server"
+	named_id=$(master info server | info_field run_id)
+	own_id=$(own_info server | info_field run_id)
+	[ -n "$named_id" ] || refuse "the sentinel's master does not show its run id"
+	[ -n "$own_id" ] || refuse "this pod's server does not show its run id"
+	[ "$named_id" = "$own_id" ] || refuse "the sentinel's master is not this pod's server, whose last writes may be lost"
 
 	hand_over
 	await_sentinel $(($(date +%s) + work_for))
@@ -39,8 +44,13 @@ fail_over() {
 # find_peers sets peers to the hosts of the server's replicas, and fails if the server is a replica itself. This pod's own
 # sentinel is of no use: it gets SIGTERM as the hook begins, and a failover ends with the sentinel that leads it.
 find_peers() {
-	reply=$(own_info replication) || refuse "cannot use this pod's server: ${reply:-no answer}"
-	peers=$(echo "$reply" | sed -n 's/^slave[0-9]*:ip=\([^,]*\),.*/\1/p')
+	reply=$(own_info replication) || case $reply in
+		*NOAUTH*) refuse "this pod's server needs a password; give it in the file that REDIS_PASSWORD_FILE names" ;;
+		*) refuse "cannot use this pod's server: ${reply:-no answer}" ;;
+	esac
+
+	connected=$(echo "$reply" | sed -n 's/^slave[0-9]*:ip=\([^,]*\),.*/\1/p')
+	peers=${connected:-${peers:-}} # replicas leave in somebody else's failover, and their sentinels can tell that
 	[ "$(echo "$reply" | info_field role)" != slave ]
 }
 

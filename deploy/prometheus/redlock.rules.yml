@@ -7,7 +7,7 @@ groups:
     rules:
       - alert: RedlockNoQuorum
         expr: sum by (job, instance) (redlock_node_votes) <= count by (job, instance) (redlock_node_votes) / 2
-        for: 30s # longer than the default quarantine after a restart or failover; raise it with the max TTL
+        for: 30s # longer than the default quarantine after a restart or failover; raise it with the max TTL, and by 10s under Sentinel
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no quorum: {{ $value }} of its nodes vote"

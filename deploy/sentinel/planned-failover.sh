@@ -155,7 +155,7 @@ check_redis() {
 }
 
 check_lock() {
-	reply=$(redlock check --json 2>&1) || refuse "not all nodes vote; run redlock check, with the clients' REDLOCK_ variables"
+	reply=$(redlock check --json 2>&1) || refuse "not all nodes vote, as during another failover; run redlock check, with the clients' REDLOCK_ variables"
 	case $reply in *"/$group\""* | *"/$group?"*) ;; *) refuse "REDLOCK_NODES does not list the sentinels of $group" ;; esac
 }
 
@@ -168,6 +168,24 @@ claim_pause() {
 
 	trap - EXIT # the pause is not this run's
 	refuse "the master is paused already, perhaps by another run, or does not answer"
+}
+
+# stop_pings keeps the paused master from pinging its replicas. One ping after the promotion would put all other servers ahead
+# of the new master, so that they need a full sync. A user who may not run CONFIG goes on without this.
+stop_pings() {
+	never=2000000000
+	period=$(master config get repl-ping-replica-period | sed -n 2p)
+	case $period in '' | "$never") return ;; esac # in the second case, another run knows the real value
+
+	ping_period=$period
+	master config set repl-ping-replica-period "$never" >/dev/null
+	[ $? != 1 ] || ping_period= # after a timeout it may have been set all the same
+}
+
+resume_pings() {
+	[ -n "$ping_period" ] || return 0
+	master config set repl-ping-replica-period "$ping_period" >/dev/null ||
+		say "warning: set repl-ping-replica-period back to $ping_period on $master_host:$master_port"
 }
 
 # await_replicas waits until every replica that may be promoted has all that the paused master has written.
@@ -239,7 +257,7 @@ has_kept_writes() {
 	old_id=$(echo "$promoted" | info_field master_replid2)
 	first_missing=$(echo "$promoted" | info_field second_repl_offset)
 	last_written=$(echo "$demoted" | info_field master_repl_offset)
-	ping_size=14 # a paused master still pings its replicas, and every write is longer
+	ping_size=14 # the master may have refused to stop its pings, and every write is longer
 
 	case $demoted in
 		*"master_replid:$old_id"*) [ "$last_written" -lt $((first_missing + ping_size)) ] ;;
@@ -250,7 +268,8 @@ has_kept_writes() {
 
 hand_over() {
 	patience=1
-	trap end_own_pause EXIT
+	ping_period=
+	trap 'end_own_pause; resume_pings' EXIT
 	paused_at=$(now)
 	claim_pause
 	reply=$(master client pause "$pause" write) || refuse "the master did not pause: $reply"
@@ -259,6 +278,7 @@ hand_over() {
 		exit 1
 	fi
 
+	stop_pings
 	await_replicas
 	order_failover
 	await_promotion
@@ -267,6 +287,7 @@ hand_over() {
 	trap - EXIT
 
 	patience=5
+	resume_pings
 	has_kept_writes || say "warning: the offsets do not show that the new master has all of the old one's writes, so the last writes may be lost"
 	reply=$(master config rewrite) || case $reply in
 		*"without a config file"*) ;;
