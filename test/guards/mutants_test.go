@@ -324,6 +324,7 @@ var mutantCases = []mutantCase{
 
 // moreStories are further situations in which a guard of mutantCases is needed.
 var moreStories = []mutantCase{
+	{m: "KeptPipelines", hazard: "H12", name: "the connection to a process that the sentinels do not watch is kept", scenario: scenarioNameMovesAfterFailover},
 	{m: "RecurringDebt", name: "the long release of a value that recurs is sent again after a restart", scenario: scenarioRecurringAfterRestart},
 	{m: "OldMaster", name: "a master is cut off with a client, and replaced by force", scenario: scenarioForcedFailover},
 	{m: "UnbackedRenewal", name: "an answer is lost while a lease renews itself", scenario: scenarioLostAnswerWhileRenewing},
