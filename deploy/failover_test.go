@@ -73,6 +73,14 @@ func startPlannedGroup(t *testing.T, roundTrip time.Duration) *plannedGroup {
 	g.tell(g.Sentinels, "sentinel set main down-after-milliseconds 5000 failover-timeout 60000")
 	g.tell(g.Sentinels, "sentinel debug info-period 10000 publish-period 2000 ask-period 1000") // Redis' defaults
 	g.seal("redis+sentinel://" + strings.Join(g.Addrs(), ",") + "/main")
+
+	// The master calls a replica online while that still loads its data.
+	for _, replica := range g.Replicas {
+		admin := redistest.Admin(t, replica)
+		require.EventuallyWithT(t, func(c *assert.CollectT) {
+			require.Contains(c, admin.Info(t.Context(), "replication").Val(), "master_link_status:up")
+		}, redisproc.Patience, 20*time.Millisecond)
+	}
 	return g
 }
 

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
@@ -63,8 +64,9 @@ func (g *plannedGroup) stallFailovers(replicas []*redisproc.Server) {
 func (g *plannedGroup) awaitShown(text string, times int, command ...any) {
 	g.t.Helper()
 	sentinel := redistest.Admin(g.t, g.Sentinels[0])
-	require.Eventually(g.t, func() bool {
-		return strings.Count(fmt.Sprint(sentinel.Do(g.t.Context(), command...).Val()), text) == times
+	require.EventuallyWithT(g.t, func(c *assert.CollectT) {
+		reply := fmt.Sprint(sentinel.Do(g.t.Context(), command...).Val())
+		require.Equal(c, times, strings.Count(reply, text), "%q in %s", text, reply)
 	}, redisproc.Patience, 20*time.Millisecond)
 }
 
@@ -77,8 +79,9 @@ func TestPlannedFailoverRefusesAServerThatIsListedTwice(t *testing.T) {
 
 	// This is another name of 127.0.0.1. Unlike localhost, it never leads to an IPv6 address.
 	g.tell(g.Replicas[:1], "config set replica-announce-ip 127.1")
-	g.tell(g.Replicas[:1], "client kill type master")
-	runID := redistest.Admin(t, g.Replicas[0]).InfoMap(t.Context(), "server").Item("Server", "run_id")
+	replica := redistest.Admin(t, g.Replicas[0])
+	require.EqualValues(t, 1, replica.ClientKillByFilter(t.Context(), "type", "master").Val(), "only a new link announces the name")
+	runID := replica.InfoMap(t.Context(), "server").Item("Server", "run_id")
 	g.awaitShown(runID, 2, "sentinel", "replicas", "main")
 
 	g.requireRefusal("lists one server twice")
