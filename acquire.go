@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -69,12 +68,12 @@ func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	l.waiting.enter()
 	defer l.waiting.leave()
 	if l.settings.hooks == nil {
-		return r.acquireAndAdmit(ctx)
+		return r.acquire(ctx)
 	}
 	var few [4]context.Context // saves an allocation
 	started := l.notifyAcquireStart(ctx, r.name, few[:0])
 	start := clock.Quick(l.settings.clock).Mono
-	lease, err := r.acquireAndAdmit(ctx)
+	lease, err := r.acquire(ctx)
 	e := AcquireEvent{Name: r.name, Shared: r.kind == kindShared, Attempts: r.attempts, Waited: clock.Quick(l.settings.clock).Mono - start, Err: err}
 	switch {
 	case r.kind != kindSemaphore:
@@ -86,36 +85,67 @@ func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	return lease, err
 }
 
-// wait makes attempts until one wins or the wait ends.
-func (r *request) wait(ctx context.Context) (*Lease, error) {
-	switch {
-	case ctx.Err() != nil:
-		return nil, r.contextError(ctx) // before anything is sent
-	case r.kind == kindRedeem:
-		return r.redeem(ctx)
-	case r.kind == kindAdopt:
-		return r.adopt(ctx)
-	case r.opts.wait == 0 && r.kind == kindSemaphore:
-		return r.waitInLine(ctx)
-	case r.opts.wait == 0:
-		return r.acquireNoWait(ctx)
+// acquire is the retry loop of every kind of call. It tries until the caller has the lock, or the call's limits end it.
+func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
+	tick, err := r.prepareSteps(ctx)
+	if err != nil {
+		return nil, err
 	}
-	r.until = r.opts.deadline()
-	r.settleBy = r.until
-	if r.kind == kindShared || r.kind == kindMulti { // these join a line only after a refusal
-		if lease, err := r.attempt(ctx, r.firstTurn()); err == nil || isFinal(err) {
-			return lease, err
+
+	now := time.Now() // shared with the first try, so that even the shortest wait enters a line
+	r.limits = newLimits(&r.opts, tick, now)
+	turns := r.l.newQuorumWait(r.l.stopping)
+	defer func() { turns.end(err) }()
+
+	for {
+		r.limits.beginTry(now)
+		won, failed := r.try(ctx)
+		if won != nil {
+			won.hold.quorumWait = r.opts.quorumWait
+			return won, nil
 		}
-		if err := r.checkWaitOver(ctx); err != nil {
+
+		switch retry, retryAt := r.limits.planRetry(failed, time.Now()); retry {
+		case giveUp:
+			err = r.withAdvice(failed.err)
+		case retryAtOnce:
+		case retryLater:
+			err = r.pauseUntil(ctx, failed.err, retryAt)
+		case retryInTurn:
+			err = r.awaitTurn(ctx, &turns, failed.err, retryAt)
+		}
+		if err != nil {
 			return nil, err
 		}
+		now = time.Now()
 	}
-	lease, err := r.waitInLine(ctx)
-	if errors.Is(err, errNoVerdict) { // no node answered in time: try once more without waiting, to get a result
-		r.opts.wait, r.until = 0, time.Time{}
-		return r.wait(ctx)
+}
+
+// try wins the lock, and then runs the admission steps, if the call has any (admit.go).
+func (r *request) try(ctx context.Context) (*Lease, failure) {
+	var lease *Lease
+	var err error
+	switch {
+	case ctx.Err() != nil:
+		err = r.contextError(ctx) // before anything is sent
+	case r.kind == kindRedeem:
+		lease, err = r.redeem(ctx)
+	case r.kind == kindAdopt:
+		lease, err = r.adopt(ctx)
+	case r.limits.queues && r.needsWatchers():
+		lease, err = r.waitWithWatchers(ctx)
+	case r.limits.queues:
+		lease, err = r.waitForLock(ctx) // an attempt whenever the lock may be free (wait.go)
+	case r.kind == kindSemaphore:
+		lease, err = r.waitInLine(ctx) // only a line's poll finds a free permit
+	default:
+		lease, err = r.acquireNoWait(ctx) // one attempt, unless the vote is split (contend.go)
 	}
-	return lease, err
+	if err != nil {
+		return nil, failure{err: r.explainOverdue(ctx, err)}
+	}
+
+	return r.admitOrRelease(ctx, lease)
 }
 
 // firstTurn returns the turn for an attempt that is made outside a line. A nil turn means a plain SET NX; with any
@@ -136,23 +166,24 @@ func (r *request) respectsQueue() bool {
 }
 
 // attempt runs one round, and returns the lease or the reason for the failure. If it finds that an obstacle has gone
-// (request.cleared), it retries, at most once per call.
+// (request.cleared), it runs a second round, at most once per call.
 func (r *request) attempt(ctx context.Context, turn *token.Turn) (*Lease, error) {
-	if r.l.isStopping() {
-		return nil, ErrClosed
+	for !r.l.isStopping() {
+		r.l.prepareNodes(ctx)
+		a := r.newAttempt(turn)
+		err := a.runRound(ctx, r.limits.settleBy)
+		if err == nil {
+			return r.startLease(ctx, a)
+		}
+
+		a.awaitUndo(ctx)
+		wasCleared := r.cleared
+		err = r.explainLoss(ctx, a, err)
+		if wasCleared || !r.cleared {
+			return nil, err
+		}
 	}
-	r.l.prepareNodes(ctx)
-	a := r.newAttempt(turn)
-	err := a.runRound(ctx, r.settleBy)
-	if err == nil {
-		return r.startLease(ctx, a)
-	}
-	a.awaitUndo(ctx)
-	first := !r.cleared
-	if err = r.explainLoss(ctx, a, err); first && r.cleared {
-		return r.attempt(ctx, turn)
-	}
-	return nil, err
+	return nil, ErrClosed
 }
 
 // prepareNodes allows nodes that need a seal to be sealed. It also rereads foreign seals, since an operator may have
@@ -173,7 +204,7 @@ func (r *request) newAttempt(turn *token.Turn) *attempt {
 	r.attempts++
 	p := attemptPlan{
 		name: r.name, ticket: r.ticket, turn: turn, split: r.split,
-		shared: r.kind == kindShared, noWait: r.opts.wait == 0, hidden: r.hasSteps(),
+		shared: r.kind == kindShared, noWait: !r.limits.queues, hidden: r.hasSteps(),
 	}
 	if r.kind == kindMulti {
 		p.several = r.names

@@ -11,62 +11,33 @@ import (
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
-// This file holds the outer loop of every acquire: win the lock, run the admission steps, and then check the validity.
+// This file admits a caller that has won the lock: it runs the admission steps, and then checks the validity.
 // If a step or the check fails, the lock is released. There are three optional steps: the crash pause, the run record
 // of a job, and the lengthening of a long lease.
 
-// acquireAndAdmit runs a call that is not nested.
-func (r *request) acquireAndAdmit(ctx context.Context) (lease *Lease, err error) {
-	if err := r.prepareSteps(ctx); err != nil {
-		return nil, err
-	}
-	wait := r.opts.acquireQuorumWait()
-	if wait > 0 {
-		lease, err = r.acquireThroughOutage(ctx, wait)
-	} else {
-		lease, err = r.winAndAdmit(ctx)
-	}
-	if err != nil && r.mayWaitForQuorum() {
-		return nil, withQuorumAdvice(err, quorumDeadline(r.votedAt, wait))
-	}
-	if lease != nil {
-		lease.hold.quorumWait = r.opts.quorumWait
-	}
-	return lease, err
-}
-
-// mayWaitForQuorum reports whether the call's program could give it WithQuorumWait.
-func (r *request) mayWaitForQuorum() bool {
-	hasOnlySpread := r.opts.scheduled != nil && !r.opts.isJob()
-	return !hasOnlySpread && r.opts.byValue == nil
-}
-
-// winAndAdmit wins the lock and runs the admission steps, and retries both while the call may wait for a holder.
-func (r *request) winAndAdmit(ctx context.Context) (*Lease, error) {
+// admitOrRelease returns a lease that was just won, if the admission steps allow that. Otherwise it releases the lease.
+func (r *request) admitOrRelease(ctx context.Context, lease *Lease) (*Lease, failure) {
 	if !r.hasSteps() {
-		return r.winLock(ctx)
+		return lease, failure{}
 	}
-	until := r.opts.deadline()
-	for tries := 1; ; tries++ {
-		lease, err := r.winLock(ctx)
-		if err != nil {
-			return nil, r.explainOverdue(ctx, err)
+
+	unfinished, err := r.admit(ctx, lease)
+	if err == nil {
+		if r.job != nil {
+			r.reportGaps()
 		}
-		unfinished, err := r.admit(ctx, lease)
-		if err == nil {
-			if r.job != nil {
-				r.reportGaps()
-			}
-			return lease, nil
-		}
-		lease.releaseUnused(ctx)
-		// If the lease expired after a run was recorded, the run can be withdrawn only under a new lease. That is worth
-		// a second try even for a caller that does not wait.
-		again := unfinished && tries == 1
-		if err := r.pauseBeforeRetry(ctx, err, tries, until, again); err != nil {
-			return nil, err
-		}
+		return lease, failure{}
 	}
+
+	lease.releaseUnused(ctx)
+	if _, mayPass := asQuorum(err); !mayPass || isFinal(err) {
+		return nil, failure{err: err}
+	}
+
+	// If the lease expired after a run was recorded, the run can be withdrawn only under a new lease. That is worth
+	// a second try even for a caller that does not wait.
+	r.unadmitted++
+	return nil, failure{err: err, backoff: r.opts.pauseAfter(r.unadmitted), mustRetry: unfinished && r.unadmitted == 1}
 }
 
 // hasSteps reports whether the call has any admission steps.
@@ -79,77 +50,84 @@ func (r *request) hasSteps() bool {
 // attempt, because a failure must not release the lock.
 func (r *request) takesOverKeys() bool { return r.kind == kindRedeem || r.kind == kindAdopt }
 
-// prepareSteps sets up the admission steps that the options ask for. If the call is for a job that has already run, it
-// returns an error at once.
-func (r *request) prepareSteps(ctx context.Context) error {
-	opts := &r.opts
-	if opts.crashPause > 0 && r.kind != kindRedeem && r.kind != kindSemaphore {
-		r.crash = marker.NewCrash(r.l.nodes, r.name, opts.bucket)
+// prepareSteps sets up the admission steps that the options ask for, and returns the limits that a job's schedule sets.
+// If the call is for a job that has already run, it returns an error at once.
+func (r *request) prepareSteps(ctx context.Context) (tickLimits, error) {
+	if r.opts.crashPause > 0 && r.kind != kindRedeem && r.kind != kindSemaphore {
+		r.crash = marker.NewCrash(r.l.nodes, r.name, r.opts.bucket)
 	}
 	if err := r.checkRecordsKept(ctx); err != nil {
-		return err
+		return tickLimits{}, err
 	}
-	if !opts.isJob() {
-		return nil
+	if !r.opts.isJob() {
+		return tickLimits{}, nil
 	}
+	return r.prepareJob(ctx)
+}
+
+// prepareJob is the part of prepareSteps that finds a job's tick and reads its run records.
+func (r *request) prepareJob(ctx context.Context) (limit tickLimits, err error) {
 	if ctx.Err() != nil {
-		return r.contextError(ctx) // before anything is sent
+		return limit, r.contextError(ctx) // before anything is sent
 	}
-	tick := opts.tick
-	if tick.IsZero() && opts.schedule != nil {
+
+	opts := &r.opts
+	want := marker.Want{Period: opts.period, Tick: opts.tick, Schedule: opts.schedule, Rerun: opts.rerun, Label: opts.label}
+	if want.Tick.IsZero() && opts.schedule != nil {
 		now := r.l.settings.clock.Now()
-		if tick = marker.TickAt(opts.schedule, now); tick.IsZero() {
-			return &ConfigError{"schedule", "", "has no tick now, and had none in the last 366 days; check the schedule and this host's clock"}
+		want.Tick = marker.TickAt(opts.schedule, now)
+		if want.Tick.IsZero() {
+			return limit, &ConfigError{"schedule", "", "has no tick now, and had none in the last 366 days; check the schedule and this host's clock"}
 		}
-		if next := opts.schedule.Next(tick); next.After(now) {
-			opts.wait = min(opts.wait, next.Sub(now))
+		if next := opts.schedule.Next(want.Tick); next.After(now) {
+			limit.wait = next.Sub(now)
 		}
-		r.limitInterval(tick)
+		want.Period = r.choosePeriod(want.Tick)
 	}
-	r.limitQuorumWait(tick)
-	r.job = marker.NewJob(r.l.nodes, r.name, opts.bucket, marker.Want{Period: opts.period, Tick: tick, Schedule: opts.schedule, Rerun: opts.rerun, Label: opts.label})
+	limit.lastTryAt = r.lastTryFor(want.Tick)
+
+	r.job = marker.NewJob(r.l.nodes, r.name, opts.bucket, want)
 	refusal, err := r.job.Check(ctx)
 	if refusal != nil {
-		return r.doneError(refusal)
+		return limit, r.doneError(refusal)
 	}
-	return err
+	return limit, err
 }
 
-// limitQuorumWait ends the wait for a quorum in time for the job's next tick, whose run it would otherwise hold up.
-func (r *request) limitQuorumWait(tick time.Time) {
+// lastTryFor returns when the wait for a quorum has to end so as not to hold up the run of the next tick, or the zero time.
+func (r *request) lastTryFor(tick time.Time) time.Time {
 	if r.opts.schedule == nil || r.opts.acquireQuorumWait() == 0 {
-		return
+		return time.Time{}
 	}
-	if next := r.opts.schedule.Next(tick); next.After(tick) {
-		left := clock.Bound(next.Sub(r.l.settings.clock.Now()))
-		r.lastTryAt = time.Now().Add(left - r.l.settings.nodeTimeout)
+	next := r.opts.schedule.Next(tick)
+	if !next.After(tick) {
+		return time.Time{}
 	}
+
+	left := clock.Bound(next.Sub(r.l.settings.clock.Now()))
+	return time.Now().Add(left - r.l.settings.nodeTimeout)
 }
 
-// limitInterval gives a period to a job whose schedule is an interval, such as "@every 1h" of robfig/cron. Every caller
-// gets a tick of its own from such a schedule, so the ticks alone would refuse nobody. The period lets a caller be as
-// early as a schedule does.
-func (r *request) limitInterval(tick time.Time) {
+// choosePeriod returns the period of a job with a schedule, or 0. It gives one to a job whose schedule is an interval,
+// such as "@every 1h" of robfig/cron. Every caller gets a tick of its own from such a schedule, so the ticks alone would
+// refuse nobody. The period lets a caller be as early as a schedule does.
+func (r *request) choosePeriod(tick time.Time) time.Duration {
 	interval := marker.IntervalOf(r.opts.schedule, tick)
 	if interval == 0 || r.opts.period != 0 {
-		return
+		return r.opts.period
 	}
-	r.opts.period = clock.CeilMillis(interval - min(marker.Tolerance, interval/2))
+
+	period := clock.CeilMillis(interval - min(marker.Tolerance, interval/2))
 	r.l.log.Warn(r.name+" interval", "redlock: a job's schedule is an interval, which gives the hosts no ticks in common, so a period limits its runs; "+
-		"give WithSchedule fixed times, or use WithOncePer instead", "name", r.name, "interval", interval, "period", r.opts.period)
+		"give WithSchedule fixed times, or use WithOncePer instead", "name", r.name, "interval", interval, "period", period)
+	return period
 }
 
-// winLock waits for the lock. Meanwhile it asks the holders to release (WithAsking), and ends the wait if the call's
-// job has run elsewhere.
-func (r *request) winLock(ctx context.Context) (*Lease, error) {
-	needsWatchers := r.opts.asking || r.job != nil
-	if r.opts.wait == 0 || !needsWatchers {
-		return r.wait(ctx)
-	}
-	return r.waitWithWatchers(ctx)
-}
+// needsWatchers reports whether the call, while it waits, asks the holders to release (WithAsking), or has to notice
+// that its job has run elsewhere.
+func (r *request) needsWatchers() bool { return r.opts.asking || r.job != nil }
 
-// waitWithWatchers runs r.wait alongside the goroutines that ask the holders and watch the job's run record.
+// waitWithWatchers runs waitForLock alongside the goroutines that ask the holders and watch the job's run record.
 func (r *request) waitWithWatchers(ctx context.Context) (lease *Lease, err error) {
 	waits, stop := context.WithCancelCause(ctx)
 	var watchers sync.WaitGroup
@@ -171,7 +149,7 @@ func (r *request) waitWithWatchers(ctx context.Context) (lease *Lease, err error
 		watchers.Wait()
 		r.withdrawRequests(ctx, lease, asked)
 	}()
-	lease, err = r.wait(waits)
+	lease, err = r.waitForLock(waits)
 	if _, ended := errtype.As[*diag.Ended](err); ended && ctx.Err() == nil {
 		err = context.Cause(waits)
 	}
@@ -239,21 +217,10 @@ func (r *request) runSteps(ctx context.Context, token string, marked bool) error
 	return err
 }
 
-// pausePoll is how often a waiter checks whether an operator has ended a crash pause. It is not a network timeout.
-const pausePoll = 5 * time.Second
-
-// pauseBeforeRetry sleeps before the next try of a call that was not admitted. If the call is not to be retried, it
-// returns the call's error. until is the deadline of WithWait; if again is set, the call is retried even beyond it.
-func (r *request) pauseBeforeRetry(ctx context.Context, verdict error, tries int, until time.Time, again bool) error {
-	q, ok := asQuorum(verdict)
-	if !ok || isFinal(verdict) {
-		return verdict
-	}
-	pause := r.opts.pauseAfter(tries)
-	if !until.IsZero() && time.Until(until) < max(pause, q.RetryAfter) && !again {
-		return verdict
-	}
-	timer := time.NewTimer(max(pause, min(q.RetryAfter, pausePoll)))
+// pauseUntil sleeps before the next try of a call whose last one has ended with verdict. It returns an error if ctx ends
+// or the Locker stops.
+func (r *request) pauseUntil(ctx context.Context, verdict error, retryAt time.Time) error {
+	timer := time.NewTimer(time.Until(retryAt))
 	defer timer.Stop()
 	select {
 	case <-timer.C:
@@ -262,10 +229,9 @@ func (r *request) pauseBeforeRetry(ctx context.Context, verdict error, tries int
 	case <-r.l.stopping:
 		return ErrClosed
 	}
-	r.verdict, r.split = verdict, nil
-	if !until.IsZero() {
-		r.opts.wait = max(0, time.Until(until))
-	}
+
+	r.verdict = verdict
+	r.split = nil
 	return nil
 }
 

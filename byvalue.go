@@ -34,17 +34,16 @@ const verdictPoll = 10 * time.Millisecond
 // prolongWait moves the deadline of a call that counts tries, so that it keeps its place in the queue from one try to the
 // next. It reports whether the wait goes on.
 func (r *request) prolongWait(verdict error) bool {
-	deadline := r.until
 	// A failure that the call has counted is no new one. The attempt of a caller ahead gets as long as its own would.
 	isCounted := errors.Is(r.opts.byValue.Unanswered, verdict)
-	awaitsNext := isCounted && time.Since(r.settleBy) < r.l.settings.nodeTimeout
+	awaitsNext := isCounted && time.Since(r.limits.waitEnd) < r.l.settings.nodeTimeout
 	switch {
 	case verdict == nil, awaitsNext:
-		r.until = time.Now().Add(verdictPoll)
+		return r.limits.postponeCheck(time.Now().Add(verdictPoll))
 	case errors.Is(verdict, ErrHeld):
-		r.until = r.opts.byValue.SkipTry()
+		return r.limits.postponeCheck(r.opts.byValue.SkipTry())
 	}
-	return r.until.After(deadline)
+	return false
 }
 
 // adopt makes a lease from existing keys that have the call's value, with one round of extends.

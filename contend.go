@@ -26,7 +26,7 @@ func (r *request) explainLoss(ctx context.Context, a *attempt, err error) error 
 	}
 	r.oneHolder, r.blocker = false, a.firstBlocker()
 	if q, ok := asQuorum(err); ok {
-		if q.isHeld() && r.kind != kindRedeem && r.opts.wait == 0 { // a waiter gets these details from its next poll
+		if q.isHeld() && r.kind != kindRedeem && !r.limits.queues { // a waiter gets these details from its next poll
 			r.explainRefusal(ctx, a, q)
 		}
 		if errors.Is(q, ErrQuarantined) {
@@ -49,7 +49,7 @@ func (r *request) acquireNoWait(ctx context.Context) (*Lease, error) {
 		if !ok || !r.lostToRivals(q) {
 			return lease, err
 		}
-		gaveUp, taken := r.last.awaitRivals(ctx, r.settleBy)
+		gaveUp, taken := r.last.awaitRivals(ctx, r.limits.settleBy)
 		r.split = r.last.splitVote
 		if taken != nil {
 			q.Holder = taken.Label(r.l.nodes.Majority)
@@ -109,7 +109,7 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 	if q.RetryAfter = s.UntilAllFree(q.Need); r.kind == kindSemaphore {
 		q.RetryAfter = s.UntilOneFree(q.Need)
 	}
-	if endless := s.NoTTLError(); endless != nil && r.opts.wait > 0 {
+	if endless := s.NoTTLError(); endless != nil && r.limits.queues {
 		l.log.Warn(r.name, "redlock: the lock is blocked by a key that never expires", "name", r.name, "error", endless)
 	}
 	return q, r.describe(ctx, s, q)
@@ -134,7 +134,7 @@ func (r *request) describe(ctx context.Context, s *holders.Snapshot, q *QuorumEr
 // waits until those nodes are sealed, because the seal starts the quarantine. If a seal cannot be written, the node's
 // error in q gives the reason.
 func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
-	if r.opts.wait == 0 {
+	if !r.limits.queues {
 		r.l.nodes.AwaitSeals(ctx)
 		if r.l.refreshQuarantines(q, r.l.nodes.RoutingKey(r.name, r.opts.bucket)) && !r.cleared {
 			r.cleared = true

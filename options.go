@@ -425,14 +425,6 @@ func (opts *lockSettings) check(s *settings) error {
 	return nil
 }
 
-// deadline returns when the wait of a call that begins now ends, or the zero time for Forever.
-func (opts *lockSettings) deadline() time.Time {
-	if opts.wait == Forever {
-		return time.Time{}
-	}
-	return time.Now().Add(clock.Bound(opts.wait))
-}
-
 // pauseAfter returns the pause that the caller's Backoff chooses after the given attempt, and at least a millisecond.
 func (opts *lockSettings) pauseAfter(attempt int) time.Duration {
 	return max(clock.Bound(opts.backoff(attempt)), time.Millisecond)

@@ -163,40 +163,37 @@ func quorumDeadline(since time.Time, wait time.Duration) time.Time {
 	return since.Add(clock.Bound(wait))
 }
 
-// acquireThroughOutage runs winAndAdmit, and repeats it while no quorum votes. The repeats wait for a holder only
-// for the rest of the call's own wait.
-func (r *request) acquireThroughOutage(ctx context.Context, wait time.Duration) (lease *Lease, err error) {
-	w := r.l.newQuorumWait(r.l.stopping)
-	defer func() { w.end(err) }()
-	holderUntil := r.opts.deadline()
-	r.votedAt = time.Now()
-	for {
-		lease, err = r.winAndAdmit(ctx)
-		deadline := quorumDeadline(r.votedAt, wait)
-		if !r.lastTryAt.IsZero() && r.lastTryAt.Before(deadline) {
-			deadline = r.lastTryAt
-		}
-		if !lacksQuorum(err) || !time.Now().Before(deadline) {
-			return lease, err
-		}
-		if ended := w.pause(ctx, err, deadline); ended != nil {
-			return nil, ended
-		}
-		r.prepareRetry(err, holderUntil)
+// withAdvice returns the error with which the call gives up, with advice on WithQuorumWait if that would help.
+func (r *request) withAdvice(err error) error {
+	if !r.mayWaitForQuorum() {
+		return err
 	}
+	return withQuorumAdvice(err, r.limits.quorumOptionEnd())
 }
 
-// prepareRetry resets what belongs to one try of the call, which has ended with verdict. holderUntil is the deadline of
-// WithWait, or zero if there is none.
-func (r *request) prepareRetry(verdict error, holderUntil time.Time) {
-	r.verdict, r.split, r.last, r.permitsTried = verdict, nil, nil, 0
-	r.until, r.settleBy = time.Time{}, time.Time{}
+// mayWaitForQuorum reports whether the call's program could give it WithQuorumWait.
+func (r *request) mayWaitForQuorum() bool {
+	hasOnlySpread := r.opts.scheduled != nil && !r.opts.isJob()
+	return !hasOnlySpread && r.opts.byValue == nil
+}
+
+// awaitTurn waits until a call whose try has found no quorum is to try again, which is at retryAt at the latest. It
+// returns an error if ctx ends or the Locker stops.
+func (r *request) awaitTurn(ctx context.Context, turns *quorumWait, verdict error, retryAt time.Time) error {
+	if err := turns.pause(ctx, verdict, retryAt); err != nil {
+		return err
+	}
+
+	// The next try starts afresh, since a failure for lack of a quorum says nothing about the lock.
+	r.verdict = verdict
+	r.split = nil
+	r.last = nil
+	r.permitsTried = 0
+	r.unadmitted = 0
 	if r.job != nil {
 		r.job.NoteOutage()
 	}
-	if !holderUntil.IsZero() {
-		r.opts.wait = max(0, time.Until(holderUntil))
-	}
+	return nil
 }
 
 // retryForQuorum calls try, and repeats it while no quorum votes and until is ahead. until may move meanwhile. It serves

@@ -2,7 +2,6 @@ package redlock
 
 import (
 	"context"
-	"time"
 
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/token"
@@ -22,6 +21,7 @@ type request struct {
 	admission
 	attemptHistory
 	waitState
+	limits limits
 }
 
 // requestKind is what a call acquires. It is set before dispatch, and does not change. Reentry is no kind, because a
@@ -44,7 +44,7 @@ type kindArguments struct {
 	turn   *token.Turn   // for kindExclusive: the queue entry for which a semaphore's caller tries this permit, or nil
 }
 
-// callOptions are the settings of one call.
+// callOptions are the settings of one call. They do not change once dispatch has begun.
 type callOptions struct {
 	opts     lockSettings
 	defaults bool // opts are the Locker's own, except for the wait
@@ -61,6 +61,7 @@ type admission struct {
 type attemptHistory struct {
 	attempts      int
 	permitsTried  int        // by a semaphore, since the call last waited for a quorum
+	unadmitted    int        // the tries that won the lock and were not admitted, since the call last waited for a quorum
 	maybeRedeemed bool       // an attempt to redeem the ticket has lost its answers
 	verdict       error      // the error of the last round
 	blocker       string     // the first lock of a multi-lock that a quorum refused in the last round; "" if unknown
@@ -70,17 +71,11 @@ type attemptHistory struct {
 	split         *splitVote // nil unless a call that does not wait has backed off in a split vote
 }
 
-// waitState is where and until when a call waits between its attempts (wait.go).
+// waitState is where a call waits between its attempts (wait.go).
 type waitState struct {
-	waiter   *waiter       // the call's place in its line; nil while it is not in one
-	joined   chan struct{} // signaled once the call is in the queue on the nodes; may be nil
-	pauses   int           // the number of calls to Backoff
-	until    time.Time     // the deadline of WithWait; zero for Forever, and for a call that does not wait
-	settleBy time.Time     // the deadline of WithWait, which also limits a split vote; zero if none
-
-	// These limit the wait for a quorum (quorumwait.go).
-	votedAt   time.Time // when the call began, or its line last heard from a quorum
-	lastTryAt time.Time // just before the next tick of the call's schedule; zero if none
+	waiter *waiter       // the call's place in its line; nil while it is not in one
+	joined chan struct{} // signaled once the call is in the queue on the nodes; may be nil
+	pauses int           // the number of calls to Backoff
 }
 
 // newRequest returns a request with the Locker's default options.

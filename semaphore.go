@@ -113,12 +113,13 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 func (r *request) tryPermit(ctx context.Context, i int, turn *token.Turn) (*Lease, error) {
 	one := r.l.newRequest(kindExclusive, r.names[i])
 	one.opts, one.turn = r.opts, turn
-	one.settleBy, one.verdict = r.settleBy, r.latestVerdict()
-	one.opts.wait = 0
-	if err := one.prepareSteps(ctx); err != nil {
+	one.limits = r.limits.forPermit()
+	one.verdict = r.latestVerdict()
+	if _, err := one.prepareSteps(ctx); err != nil {
 		return nil, err
 	}
-	lease, err := one.winAndAdmit(ctx)
+
+	lease, err := one.takePermit(ctx)
 	r.attempts++
 	r.permitsTried++
 	if q, ok := err.(*QuorumError); ok { //nolint:errorlint // one that is wrapped belongs to an error that ends the call
@@ -126,4 +127,18 @@ func (r *request) tryPermit(ctx context.Context, i int, turn *token.Turn) (*Leas
 		r.verdict = q
 	}
 	return lease, err
+}
+
+// takePermit is try for the request of one permit. The semaphore's own request does all waiting and retrying.
+func (r *request) takePermit(ctx context.Context) (*Lease, error) {
+	if ctx.Err() != nil {
+		return nil, r.contextError(ctx) // before anything is sent
+	}
+	lease, err := r.acquireNoWait(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	lease, failed := r.admitOrRelease(ctx, lease)
+	return lease, failed.err
 }

@@ -1,7 +1,6 @@
 package redlock
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -20,7 +19,7 @@ import (
 
 // want describes what the call waits for, which selects its line.
 func (r *request) want() waiters.Want {
-	w := waiters.Want{Locks: max(1, len(r.names)), Bucket: r.opts.bucket, Fair: r.opts.fair, Asking: r.opts.asking, NoWait: r.opts.wait == 0}
+	w := waiters.Want{Locks: max(1, len(r.names)), Bucket: r.opts.bucket, Fair: r.opts.fair, Asking: r.opts.asking, NoWait: !r.limits.queues}
 	switch r.kind {
 	case kindSemaphore:
 		w.Kind = waiters.Permit
@@ -40,7 +39,22 @@ func (r *request) expiresAfter() time.Duration {
 	return r.opts.ttl
 }
 
+// waitForLock makes attempts until one wins or the wait ends.
+func (r *request) waitForLock(ctx context.Context) (*Lease, error) {
+	if r.kind == kindShared || r.kind == kindMulti { // these join a line only after a refusal
+		lease, err := r.attempt(ctx, r.firstTurn())
+		if err == nil || isFinal(err) {
+			return lease, err
+		}
+		if err := r.checkWaitOver(ctx); err != nil {
+			return nil, err
+		}
+	}
+	return r.waitInLine(ctx)
+}
+
 // waitInLine joins a line and carries out the moves that the line returns, until the call has a lease or the wait ends.
+// It is a loop within one try, because a return gives up the caller's place.
 func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 	lines := r.l.lines
 	r.waiter = lines.Enter(r.name, r.names, r.want(), waiters.CallerData[*owner, *lockSettings]{
@@ -48,8 +62,8 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 		ExpiresEarly: !r.opts.renew && r.opts.ttl < waiters.PollEvery, ExpiresAfter: r.expiresAfter(),
 	})
 	defer func() { // also when the caller's Backoff panics
-		if lease == nil && r.opts.acquireQuorumWait() > 0 {
-			r.noteVotes()
+		if lease == nil && r.limits.quorumWait > 0 {
+			r.limits.notePoll(lines.LastAnswered(r.waiter))
 		}
 		if handed := lines.Exit(r.waiter, lease != nil); handed != nil {
 			handed.Lease.declineHandOver()
@@ -86,13 +100,6 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 	}
 }
 
-// noteVotes records when the call's line has last heard from a quorum, if that was during the call.
-func (r *request) noteVotes() {
-	if at := r.l.lines.LastAnswered(r.waiter); at.After(r.votedAt) {
-		r.votedAt = at
-	}
-}
-
 // tryInLine makes the attempt that the line has asked for.
 func (r *request) tryInLine(ctx context.Context, m waiters.Move[*owner]) (*Lease, error) {
 	if r.kind == kindSemaphore {
@@ -112,7 +119,7 @@ func (r *request) lossOf(err error) waiters.Loss {
 
 // isLastTry reports whether err ends a call that does not wait, because trying another permit would not help.
 func (r *request) isLastTry(err error) bool {
-	if r.opts.wait != 0 {
+	if r.limits.queues {
 		return false
 	}
 	return !errors.Is(err, ErrHeld) || r.permitsTried >= len(r.names)
@@ -126,7 +133,7 @@ func (r *request) readReport(ctx context.Context, report *waiters.Report) error 
 	verdict, cleared := r.explainPoll(bounded, report)
 	r.verdict = verdict
 	newlyCleared := cleared && !r.cleared
-	if r.opts.wait == 0 && !newlyCleared {
+	if !r.limits.queues && !newlyCleared {
 		return verdict
 	}
 	r.cleared = r.cleared || cleared
@@ -150,8 +157,8 @@ func (r *request) backoff() time.Duration {
 // If the wait ends first, it returns the reason.
 func (r *request) awaitWakeUp(ctx context.Context) error {
 	var limit <-chan time.Time
-	if !r.until.IsZero() {
-		t := r.l.getTimer(time.Until(r.until))
+	if !r.limits.checkAt.IsZero() {
+		t := r.l.getTimer(time.Until(r.limits.checkAt))
 		defer r.l.putTimer(t)
 		limit = t.C
 	}
@@ -169,37 +176,34 @@ func (r *request) awaitWakeUp(ctx context.Context) error {
 
 // withWaitDeadline returns a child of ctx with the deadline of WithWait, if there is one.
 func (r *request) withWaitDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	if r.until.IsZero() || r.countsTries() {
+	end := r.limits.lineEnd()
+	if end.IsZero() || r.countsTries() {
 		return context.WithCancel(ctx)
 	}
-	return context.WithDeadline(ctx, r.until)
+	return context.WithDeadline(ctx, end)
 }
 
-// checkWaitOver returns an error if ctx has ended, the Locker is stopping or the deadline of WithWait has passed.
+// checkWaitOver returns an error if ctx has ended, the Locker is stopping or the call's limits end its wait.
 func (r *request) checkWaitOver(ctx context.Context) error {
 	switch {
 	case ctx.Err() != nil:
 		return r.contextError(ctx)
 	case r.l.isStopping():
 		return ErrClosed
-	case !r.until.IsZero() && !time.Now().Before(r.until):
+	case r.limits.isCheckDue(time.Now()):
 		return r.handleDeadline()
 	}
 	return nil
 }
 
-// handleDeadline returns the error for a call that has reached the deadline of WithWait, or nil if it has moved the
-// deadline.
+// handleDeadline returns the error for a call that has reached limits.checkAt, or nil if its wait goes on.
 func (r *request) handleDeadline() error {
 	verdict := r.latestVerdict()
 	if r.countsTries() && r.prolongWait(verdict) {
 		return nil
 	}
-	return cmp.Or(verdict, errNoVerdict)
+	return r.limits.reviewWait(verdict, time.Now())
 }
-
-// errNoVerdict means that the wait timed out before any node answered. request.wait handles it, so no caller sees it.
-var errNoVerdict = errors.New("redlock: no verdict yet")
 
 // contextError returns the error of a wait that ctx has ended.
 func (r *request) contextError(ctx context.Context) error {

@@ -1,0 +1,159 @@
+package redlock
+
+import (
+	"errors"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/clock"
+)
+
+// This file decides for how long an acquire goes on. It does no I/O and reads no clock.
+
+// limits has all time limits of one call, apart from its context. The retry loop calls beginTry before each try, and
+// planRetry after one that has failed. A try that waits in a line also calls reviewWait whenever checkAt is reached.
+type limits struct {
+	// These never change.
+	waitEnd    time.Time     // the end of WithWait, or the job's next tick if that is sooner; zero if there is neither
+	quorumWait time.Duration // counts from votedAt
+	lastTryAt  time.Time     // ends the wait for a quorum just before the job's next tick; zero if there is none
+
+	votedAt time.Time // when the call began, or last heard from a quorum
+
+	// The current try.
+	queues   bool      // the try waits for a holder, in a line
+	checkAt  time.Time // when the try has to call reviewWait; zero for never
+	settleBy time.Time // the deadline for a split vote; zero for none
+}
+
+// tickLimits are the limits that the next tick of a job's schedule sets. The zero value sets none.
+type tickLimits struct {
+	wait      time.Duration // the longest wait for a holder
+	lastTryAt time.Time     // the latest end of a wait for a quorum
+}
+
+// newLimits returns the limits of a call that begins now.
+func newLimits(opts *lockSettings, tick tickLimits, now time.Time) limits {
+	lim := limits{quorumWait: opts.acquireQuorumWait(), lastTryAt: tick.lastTryAt, votedAt: now}
+
+	wait := opts.wait
+	if tick.wait > 0 {
+		wait = min(wait, tick.wait)
+	}
+	if wait != Forever {
+		lim.waitEnd = now.Add(clock.Bound(wait))
+	}
+	return lim
+}
+
+// forPermit returns the limits of a semaphore's try for one permit, which waits for nothing.
+func (lim *limits) forPermit() limits { return limits{settleBy: lim.settleBy} }
+
+// beginTry decides whether the try that begins now waits for a holder.
+func (lim *limits) beginTry(now time.Time) {
+	lim.queues = lim.waitLeft(now) > 0
+	lim.checkAt = time.Time{}
+	if lim.queues {
+		lim.checkAt = lim.waitEnd
+		lim.settleBy = lim.waitEnd // it stays for a last try, which is late already
+	}
+}
+
+// isCheckDue reports whether the try has reached checkAt.
+func (lim *limits) isCheckDue(now time.Time) bool {
+	return !lim.checkAt.IsZero() && !now.Before(lim.checkAt)
+}
+
+// postponeCheck moves checkAt for a call that counts its tries, and reports whether to is later.
+func (lim *limits) postponeCheck(to time.Time) (isLater bool) {
+	isLater = to.After(lim.checkAt)
+	lim.checkAt = to
+	return isLater
+}
+
+// errNoVerdict means that a wait has ended before any node answered. planRetry handles it, so no caller sees it.
+var errNoVerdict = errors.New("redlock: no verdict yet")
+
+// reviewWait returns the error with which a try leaves its line, or nil if the try stays. verdict says why the try is
+// waiting, and is nil if no node has answered yet.
+func (lim *limits) reviewWait(verdict error, now time.Time) error {
+	switch {
+	case lim.waitLeft(now) > 0:
+		return nil
+	case verdict == nil:
+		return errNoVerdict
+	}
+	return verdict
+}
+
+// notePoll records when a quorum has last answered a poll of the call's line.
+func (lim *limits) notePoll(at time.Time) {
+	if at.After(lim.votedAt) {
+		lim.votedAt = at
+	}
+}
+
+// failure is how a try has ended without a lease.
+type failure struct {
+	err error
+
+	// These are set if the try won the lock and was not admitted, but a later try may be.
+	backoff   time.Duration // the pause that the caller's Backoff asks for
+	mustRetry bool          // the try has left a run record, which only a new lease can withdraw
+}
+
+// retryKind is what a call does after a failure.
+type retryKind uint8
+
+const (
+	giveUp      retryKind = iota
+	retryAtOnce           // without a pause
+	retryLater            // after a pause of its own
+	retryInTurn           // in turn with the Locker's other calls that lack a quorum
+)
+
+// pausePoll is how often a waiter checks whether an operator has ended a crash pause. It is not a network timeout.
+const pausePoll = 5 * time.Second
+
+// planRetry returns how a call goes on whose try has just failed, and when its next try is due at the latest.
+func (lim *limits) planRetry(f failure, now time.Time) (retryKind, time.Time) {
+	blockedFor := retryAfter(f.err)
+	mayBeAdmitted := f.backoff > 0 && lim.waitLeft(now) >= max(f.backoff, blockedFor)
+
+	switch {
+	case errors.Is(f.err, errNoVerdict):
+		return retryAtOnce, now // the wait is over, so this try only gets the caller a result
+	case f.mustRetry, mayBeAdmitted:
+		return retryLater, now.Add(max(f.backoff, min(blockedFor, pausePoll)))
+	case lacksQuorum(f.err) && now.Before(lim.quorumEnd()):
+		lim.settleBy = time.Time{} // all callers try at once after an outage, so a split vote needs its whole time
+		return retryInTurn, lim.quorumEnd()
+	}
+	return giveUp, now
+}
+
+// waitLeft returns for how much longer the call may wait for a holder.
+func (lim *limits) waitLeft(now time.Time) time.Duration {
+	if lim.waitEnd.IsZero() {
+		return Forever
+	}
+	return lim.waitEnd.Sub(now)
+}
+
+// lineEnd returns when the current try leaves its line at the latest, or the zero time if no such time is known.
+func (lim *limits) lineEnd() time.Time {
+	if !lim.queues {
+		return time.Time{}
+	}
+	return lim.waitEnd
+}
+
+// quorumEnd returns when the wait for a quorum is over, or the zero time if the call has no such wait.
+func (lim *limits) quorumEnd() time.Time {
+	if lim.lastTryAt.IsZero() {
+		return lim.quorumOptionEnd()
+	}
+	return earlier(lim.quorumOptionEnd(), lim.lastTryAt)
+}
+
+// quorumOptionEnd is quorumEnd without regard to a job's schedule.
+func (lim *limits) quorumOptionEnd() time.Time { return quorumDeadline(lim.votedAt, lim.quorumWait) }

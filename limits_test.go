@@ -1,0 +1,113 @@
+package redlock
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+)
+
+var (
+	callBegin = time.Unix(1_000_000, 0)
+
+	errTaken  = &QuorumError{N: 1, Need: 1, Held: 1}
+	errDown   = &QuorumError{N: 1, Need: 1, Failed: 1}
+	errPaused = &QuorumError{N: 1, Need: 1, Held: 1, RetryAfter: 8 * time.Second, paused: true}
+)
+
+// second returns the time n seconds into the call.
+func second(n float64) time.Time { return callBegin.Add(time.Duration(n * float64(time.Second))) }
+
+// limitsOf returns the limits of a call that has begun its first try.
+func limitsOf(tick tickLimits, given ...LockOption) limits {
+	opts := defaults().lock
+	for _, option := range given {
+		option.applyLock(&opts)
+	}
+	lim := newLimits(&opts, tick, callBegin)
+	lim.beginTry(callBegin)
+	return lim
+}
+
+// deadline returns when the wait of a call that begins now ends.
+func (opts *lockSettings) deadline() time.Time {
+	return newLimits(opts, tickLimits{}, time.Now()).waitEnd
+}
+
+func TestLimits_FirstTry(t *testing.T) {
+	for name, c := range map[string]struct {
+		wait, nextTick time.Duration
+		queues         bool
+		end            time.Time
+	}{
+		"no limit":           {Forever, 0, true, time.Time{}},
+		"a try":              {0, 0, false, time.Time{}},
+		"the shortest wait":  {1, 0, true, callBegin.Add(1)},
+		"the tick is sooner": {Forever, 3 * time.Second, true, second(3)},
+		"the wait is sooner": {time.Second, 3 * time.Second, true, second(1)},
+	} {
+		t.Run(name, func(t *testing.T) {
+			lim := limitsOf(tickLimits{wait: c.nextTick}, WithWait(c.wait))
+			require.Equal(t, c.queues, lim.queues)
+			require.Equal(t, c.end, lim.checkAt)
+			require.Equal(t, c.end, lim.lineEnd())
+			require.Equal(t, limits{settleBy: c.end}, lim.forPermit())
+		})
+	}
+}
+
+func TestLimits_AWaitEndsWithItsVerdict(t *testing.T) {
+	lim := limitsOf(tickLimits{}, WithWait(5*time.Second))
+	require.False(t, lim.isCheckDue(second(4)))
+	require.NoError(t, lim.reviewWait(errTaken, second(4)))
+
+	require.True(t, lim.isCheckDue(second(5)))
+	require.ErrorIs(t, lim.reviewWait(errTaken, second(5)), ErrHeld)
+	require.ErrorIs(t, lim.reviewWait(errDown, second(5)), ErrNoQuorum)
+	require.ErrorIs(t, lim.reviewWait(nil, second(5)), errNoVerdict)
+}
+
+func TestLimits_AfterAFailure(t *testing.T) {
+	wait, quorumWait := WithWait(10*time.Second), WithQuorumWait(30*time.Second)
+	waits, outlasts := limitsOf(tickLimits{}, wait), limitsOf(tickLimits{}, wait, quorumWait)
+	job := limitsOf(tickLimits{lastTryAt: second(20)}, wait, quorumWait)
+	polled := outlasts
+	polled.notePoll(second(8))
+	polled.notePoll(time.Time{})
+
+	for name, c := range map[string]struct {
+		limits   limits
+		failure  failure
+		failedAt float64
+		want     retryKind
+		retryAt  float64
+		queues   bool // the next try does
+	}{
+		"held":                         {outlasts, failure{err: errTaken}, 10, giveUp, 10, false},
+		"no quorum":                    {waits, failure{err: errDown}, 10, giveUp, 10, false},
+		"no answer yet":                {waits, failure{err: errNoVerdict}, 10, retryAtOnce, 10, false},
+		"a quorum wait":                {outlasts, failure{err: errDown}, 10, retryInTurn, 30, false},
+		"a quorum wait that is over":   {outlasts, failure{err: errDown}, 30, giveUp, 30, false},
+		"a quorum wait after a poll":   {polled, failure{err: errDown}, 30, retryInTurn, 38, false},
+		"a quorum wait before a tick":  {job, failure{err: errDown}, 10, retryInTurn, 20, false},
+		"the context has ended":        {outlasts, failure{err: &diag.Ended{Ctx: context.Canceled, Verdict: errDown}}, 10, giveUp, 10, false},
+		"not admitted":                 {waits, failure{err: errDown, backoff: time.Second}, 2, retryLater, 3, true},
+		"not admitted, and too late":   {waits, failure{err: errDown, backoff: time.Second}, 10, giveUp, 10, false},
+		"a run record to withdraw":     {waits, failure{err: errDown, backoff: time.Second, mustRetry: true}, 10, retryLater, 11, false},
+		"a crash pause within a wait":  {waits, failure{err: errPaused, backoff: time.Second}, 2, retryLater, 7, true},
+		"a crash pause beyond its end": {waits, failure{err: errPaused, backoff: time.Second}, 3, giveUp, 3, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			kind, retryAt := c.limits.planRetry(c.failure, second(c.failedAt))
+			require.Equal(t, c.want, kind)
+			require.Equal(t, second(c.retryAt), retryAt)
+
+			c.limits.beginTry(retryAt)
+			require.Equal(t, c.queues, c.limits.queues)
+			require.Equal(t, kind == retryInTurn, c.limits.settleBy.IsZero(), "only an outage lifts the deadline of a split vote")
+		})
+	}
+}
