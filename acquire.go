@@ -2,43 +2,14 @@ package redlock
 
 import (
 	"context"
-	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file acquires a lock. A call (request) makes attempts until one wins or the wait ends. Each attempt is one run of
-// the Redlock algorithm: see runRound in attempt.go. wait.go waits between attempts, contend.go handles an attempt that
-// lost, and admit.go one that won.
-
-// Acquire waits for the lock on name and returns its lease. It keeps waiting while the lock is held, no quorum answers
-// or nodes are in quarantine, until ctx ends or the timeout of [WithWait] expires. ctx bounds the call, not the lease,
-// which lasts until it is released or lost, it reaches its max hold, or the Locker is closed. The lease's Context
-// carries the values of ctx.
-//
-// Keep a reference to the Lease. An unreachable Lease is not renewed after the next garbage collection, and expires
-// with its TTL. For a lock that lasts as long as the process, use [Locker.Do] or package election.
-//
-// Processes acquire the lock in the order of their arrival. The callers of one Locker share one entry in the lock's
-// queue on the nodes. A release reserves the lock for the first entry and wakes that process. A poll every 667 ms
-// covers a lost wake-up, and a waiter that has died delays the others by at most 2 s. See [Lease.Release] for the
-// hand-over between callers of one Locker, and [WithFair] for a strict order among all callers.
-//
-// Errors:
-//   - a *[QuorumError] that matches [ErrHeld] or [ErrNoQuorum] when the timeout of WithWait expires, and the same
-//     joined with ctx.Err() when ctx has ended;
-//   - [ErrConfig], at once, for a bad argument or deployment;
-//   - [ErrClosed].
-func (l *Locker) Acquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
-	r := l.newRequest(kindExclusive, name)
-	r.defaults = len(opts) == 0
-	if err := r.applyOptions(ctx, opts); err != nil {
-		return nil, err
-	}
-	return r.dispatch(ctx)
-}
+// This file has what surrounds the retry loop of redlock.go: the hooks of a call, and the setup of each attempt. wait.go
+// waits between attempts, contend.go handles an attempt that lost, and admit.go one that won.
 
 // TryAcquire acquires the lock on name if it is free, and does not wait for a holder. Otherwise it is like
 // [Locker.Acquire]. Of several simultaneous callers exactly one acquires a free lock.
@@ -85,69 +56,6 @@ func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	return lease, err
 }
 
-// acquire is the retry loop of every kind of call. It tries until the caller has the lock, or the call's limits end it.
-func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
-	tick, err := r.prepareSteps(ctx)
-	if err != nil {
-		return nil, err
-	}
-
-	now := time.Now() // shared with the first try, so that even the shortest wait enters a line
-	r.limits = newLimits(&r.opts, tick, now)
-	turns := r.l.newQuorumWait(r.l.stopping)
-	defer func() { turns.end(err) }()
-
-	for {
-		r.limits.beginTry(now)
-		won, failed := r.try(ctx)
-		if won != nil {
-			won.hold.quorumWait = r.opts.quorumWait
-			return won, nil
-		}
-
-		switch retry, retryAt := r.limits.planRetry(failed, time.Now()); retry {
-		case giveUp:
-			err = r.withAdvice(failed.err)
-		case retryAtOnce:
-		case retryLater:
-			err = r.pauseUntil(ctx, failed.err, retryAt)
-		case retryInTurn:
-			err = r.awaitTurn(ctx, &turns, failed.err, retryAt)
-		}
-		if err != nil {
-			return nil, err
-		}
-		now = time.Now()
-	}
-}
-
-// try wins the lock, and then runs the admission steps, if the call has any (admit.go).
-func (r *request) try(ctx context.Context) (*Lease, failure) {
-	var lease *Lease
-	var err error
-	switch {
-	case ctx.Err() != nil:
-		err = r.contextError(ctx) // before anything is sent
-	case r.kind == kindRedeem:
-		lease, err = r.redeem(ctx)
-	case r.kind == kindAdopt:
-		lease, err = r.adopt(ctx)
-	case r.limits.queues && r.needsWatchers():
-		lease, err = r.waitWithWatchers(ctx)
-	case r.limits.queues:
-		lease, err = r.waitForLock(ctx) // an attempt whenever the lock may be free (wait.go)
-	case r.kind == kindSemaphore:
-		lease, err = r.waitInLine(ctx) // only a line's poll finds a free permit
-	default:
-		lease, err = r.acquireNoWait(ctx) // one attempt, unless the vote is split (contend.go)
-	}
-	if err != nil {
-		return nil, failure{err: r.explainOverdue(ctx, err)}
-	}
-
-	return r.admitOrRelease(ctx, lease)
-}
-
 // firstTurn returns the turn for an attempt that is made outside a line. A nil turn means a plain SET NX; with any
 // other, the attempt does not overtake queued waiters.
 func (r *request) firstTurn() *token.Turn {
@@ -163,27 +71,6 @@ func (r *request) respectsQueue() bool {
 		return true
 	}
 	return r.kind == kindMulti && r.l.lines.HasYielded(r.name)
-}
-
-// attempt runs one round, and returns the lease or the reason for the failure. If it finds that an obstacle has gone
-// (request.cleared), it runs a second round, at most once per call.
-func (r *request) attempt(ctx context.Context, turn *token.Turn) (*Lease, error) {
-	for !r.l.isStopping() {
-		r.l.prepareNodes(ctx)
-		a := r.newAttempt(turn)
-		err := a.runRound(ctx, r.limits.settleBy)
-		if err == nil {
-			return r.startLease(ctx, a)
-		}
-
-		a.awaitUndo(ctx)
-		wasCleared := r.cleared
-		err = r.explainLoss(ctx, a, err)
-		if wasCleared || !r.cleared {
-			return nil, err
-		}
-	}
-	return nil, ErrClosed
 }
 
 // prepareNodes allows nodes that need a seal to be sealed. It also rereads foreign seals, since an operator may have

@@ -16,8 +16,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file is the Redlock algorithm: see runRound. quorum.go counts its votes, and clock.go computes how long its lease
-// is valid.
+// This file has the steps of runRound (redlock.go), and turns an attempt that has won into a lease.
 
 // attempt is a token that has not won yet. It contains the owner of the lease that it may become, so that both take one
 // allocation. An owner cannot reach its attempt.
@@ -37,48 +36,6 @@ type attemptPlan struct {
 	shared  bool          // the call is a reader
 	noWait  bool          // the call does not wait for a holder
 	hidden  bool          // the lease is hidden from the hooks until it is admitted
-}
-
-// runRound runs the Redlock algorithm: one attempt, with its own token. It returns nil if the lease was won. settleBy
-// is the deadline of the caller's wait, or zero if there is none.
-func (a *attempt) runRound(ctx context.Context, settleBy time.Time) error {
-	// 1. Take the time. The validity counts from here, before the first byte is sent.
-	a.state.RoundStart = clock.Read(a.l.settings.clock)
-
-	// 2. Ask all nodes at once: SET key token NX PX ttl.
-	a.askNodes(ctx)
-
-	// 3. Count the votes until a quorum has granted the lock, or no longer can (quorum.go).
-	ctxErr := a.awaitVerdict(ctx)
-	for ctxErr == nil && a.retrySplitVote(ctx, settleBy) {
-		ctxErr = a.awaitVerdict(ctx)
-	}
-	if ctxErr == nil {
-		ctxErr = a.commitFence(ctx) // WithFencing: a second round, if the nodes' numbers differ
-	}
-
-	// 4. Check the validity: the TTL, less the drift and the time since step 1, must be above zero (clock.go).
-	err := a.decide(ctx, ctxErr)
-
-	// 5. After a failure, delete the key on every node that may have set it, including those that did not answer.
-	if err != nil {
-		a.undo()
-	}
-	return err
-}
-
-// askNodes sends the acquire to every node.
-func (a *attempt) askNodes(ctx context.Context) {
-	nodes := a.l.nodes
-	a.proposeFence()
-	calls := nodes.CallSet()
-	ask := node.Call{Op: backend.Acquire, Token: &a.state.Token, TTL: a.state.TTL, Sink: a, Patient: nodes.Serving() < nodes.Majority}
-	//mutant:LongAttempt ask.TTL = a.opts.ttl
-	// With a single node the caller's goroutine does the I/O itself, unless that could overrun the deadline of ctx.
-	inline := len(nodes.Voters) == 1 && !endsSoon(ctx, a.l.settings.nodeTimeout)
-	for i, v := range nodes.Voters {
-		v.Submit(calls.Put(i, ask), a.state.RoundStart, inline)
-	}
 }
 
 // endsSoon reports whether the deadline of ctx is less than wait away.

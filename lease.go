@@ -101,31 +101,6 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	return le.hold.extend(ctx, ttl)
 }
 
-// Release releases the lock, and reports whether the lease had been lost. It uses the values of ctx but ignores its
-// cancellation. It takes at most the node timeout, plus the time to connect to any node that is disconnected. The lease
-// of a job first records the outcome of its run, which takes one more round. With [WithQuorumWait], Release tries again
-// while no quorum answers, for at most that time and while the lock's keys last.
-//
-// If the next waiter in the same Locker asked for the same TTL, label, bucket, renewal, fencing and crash pause,
-// Release may hand the lease over to that waiter without contacting the nodes, at most eight times in a row. Once the
-// Locker has had the lock for 20 round trips (at least 20 ms), the waiter first asks the nodes, and gives way if others
-// wait. Fair leases, shared leases and multi-locks are never handed over, nor is a lease within its min hold.
-//
-// Release returns:
-//   - nil if the lease was valid until now;
-//   - a *[LostError] if the lease had already ended, so work may have overlapped with another holder's. Keys that
-//     outlast the max TTL are deleted all the same, as soon as the nodes answer and while the Locker is open;
-//   - a *[QuorumError] if no quorum answered. The holder may no longer use the lease, the deletes are still pending,
-//     and another call to Release retries them;
-//   - [ErrReleased] if the lease was already released.
-func (le *Lease) Release(ctx context.Context) error {
-	deadline := le.hold.quorumDeadline()
-	if le.ownsRun() {
-		le.endRun(ctx, deadline)
-	}
-	return le.hold.release(ctx, deadline)
-}
-
 // Context returns a context that is done when the lease is released or lost, or [Locker.Shutdown] asks its holder to
 // stop. Its cause ([context.Cause]) is [ErrReleased], a *[LostError] or [ErrShutdown]. It carries the values of the
 // context that was passed to Acquire, but not its cancellation. It is done before [Lease.Until], even if the network

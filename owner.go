@@ -24,8 +24,8 @@ import (
 //
 //	request ──► attempt ──► owner ◄── hold ◄── Lease
 //
-// A call (request) waits, and makes attempts. An attempt runs one vote (attempt.go, split.go). The owner of an attempt
-// that has won renews the lease and ends it (renewal.go, long.go, sweep.go, loss.go, release.go). A hold is the share of
+// A call (request) waits, and makes attempts. An attempt runs one vote (redlock.go, attempt.go, split.go). The owner of an
+// attempt that has won renews the lease and ends it (renewal.go, long.go, sweep.go, loss.go, release.go). A hold is the share of
 // one Lease in it (hold.go, reentry.go). Only these files take owner.mu or read owner.state, which test/repo checks.
 
 // owner drives the state of one token. It guards the state with a mutex, submits calls to the nodes, receives their

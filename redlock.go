@@ -1,207 +1,224 @@
-// Package redlock provides distributed locks on Redis or Valkey, using the Redlock algorithm.
-//
-//	rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379"}) // the client that you already have
-//	locker, err := redlock.New([]redlock.Node{redlock.Client(rdb)})
-//	if err != nil {
-//		return err
-//	}
-//	defer locker.Close()
-//
-//	return locker.Do(ctx, "invoice:42", func(ctx context.Context) error { // waits for the lock
-//		return send(ctx) // one process at a time; ctx is cancelled if the lock is lost
-//	})
-//
-// [Locker.Do] releases the lock when the function returns. [Locker.Acquire] and [Locker.TryAcquire] return the held
-// lock as a [Lease], which you release yourself. Call [Locker.Shutdown] when a service stops, so that other processes
-// can acquire its locks at once.
-//
-// # How it works
-//
-// An acquire sends SET NX PX to all nodes at once, and succeeds if a quorum (a majority) grants the lock in time. The
-// lease is valid for the TTL, counted from before the request, minus an allowance for clock drift. It is renewed
-// automatically every third of the TTL, so a long job does not need a long TTL. A TTL above the max TTL keeps the keys
-// longer, but validity and renewals follow the max TTL ([WithTTL]). A release is a compare-and-delete on every node, and
-// wakes the next waiter.
-//
-// # Deployments
-//
-// One node is enough; three independent nodes survive the failure of one. A [Node] is a plain server ([Client],
-// [Master]), a [Sentinel] group, one of the votes on a Redis [Cluster], or a managed primary ([Endpoint]). [ParseNodes]
-// creates nodes from URLs, and [FromEnv] creates a [Locker] from environment variables.
-//
-// # First start
-//
-// Each node has a seal, a key that shows whether the server has kept its data. A node that is new, restarted, was
-// promoted or lost its data does not vote until every lease that it may have lost has expired. This wait is the
-// quarantine. It lasts somewhat longer than the max TTL ([WithMaxTTL]), and longer still on a node that can fail over;
-// docs/quarantine.md#quarantine-lengths has the figures.
-//
-// On new servers, Do and Acquire therefore wait at first, and TryAcquire fails unless it has [WithQuorumWait]. To skip that
-// wait, run "redlock init" or [Locker.Init] once, before the first lock. Never do so at every start. In tests use
-// [WithUnsafeTestMode].
-//
-// # Guarantee and assumptions
-//
-// Two leases of one lock never overlap, unless both are read locks. A lease lasts from the return of the acquire until
-// Release is called, [Lease.Context] is done or [Lease.Until] is reached, whichever comes first. Locks are still
-// granted while a minority of the nodes is down, hung, slow or cut off, or has lost its data.
-//
-// The guarantee rests on assumptions about clocks, servers and the settings of the clients. Read docs/assumptions.md,
-// which lists them all, before you rely on the lock.
-//
-// # Features
-//
-//   - Fencing tokens: [WithFencing], and package [github.com/redlock-go/redlock/fence] to check them at the resource.
-//   - Leader election: package [github.com/redlock-go/redlock/election].
-//   - Read/write locks: [Locker.AcquireShared]. Semaphores: [NewSemaphore].
-//   - FIFO (fair) locks: [WithFair]. Reentrant locks: [WithReentry].
-//   - Multi-lock (several locks at once, all or none): [Locker.AcquireAll].
-//   - Jobs that run once per period or per tick of a schedule: [WithOncePer], [WithSchedule].
-//   - Tickets, which pass a held lock to another process: [Lease.Ticket].
-//   - In-memory nodes with fault injection, for your tests: package [github.com/redlock-go/redlock/redlocktest].
-//
-// # Limits
-//
-// A lease is not a mutex: code that continues after its context is done may overlap with the next holder. A paused
-// process can still write late, and no lock prevents that: reject stale writes with a fencing token. No lock is granted
-// without a quorum. docs/limits.md has the limits on names, counts and durations.
-//
-// Paths that begin with docs/ are pages of the manual, in this module's repository.
 package redlock
 
 import (
-	"errors"
-	"fmt"
-	"strings"
-	"sync"
-	"sync/atomic"
-	"unicode"
-	"unicode/utf8"
-
-	"github.com/hashicorp/go-multierror"
+	"context"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/events"
-	"github.com/redlock-go/redlock/internal/core/marker"
-	"github.com/redlock-go/redlock/internal/core/nodeset"
-	"github.com/redlock-go/redlock/internal/core/protocol"
-	"github.com/redlock-go/redlock/internal/core/schedule"
-	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/token"
-	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// Locker acquires locks on one set of nodes. Create it once, like a database handle, with [New] or [FromEnv]. It is
-// safe for concurrent use. It connects on the first call, and all its callers share one connection to each server until
-// Close. Waiting for a lock takes a second connection, for Pub/Sub.
-type Locker struct {
-	settings      settings
-	rules         protocol.Rules
-	waiting       activity     // acquire calls in progress
-	nodeBackAt    atomic.Int64 // when a node last came back up, on the monotonic clock
-	renewalFailed atomic.Bool  // a renewal has failed since nodeBackAt
-	outage        *outage
-	nodes         *nodeset.Set
-	sched         *schedule.Scheduler[*owner]
-	lines         *waiters.Lines[*owner, *lockSettings]
-	subscriptions *waiters.Subscriptions
-	lists         nodeset.Lists
-	sweeper       marker.Sweeper
-	log           *events.Log
-	events        *events.Dispatcher
-	token         func() string
-	timers        sync.Pool // of *time.Timer
-	signals       sync.Pool // of chan struct{}
+// This file is the Redlock algorithm, from an acquire to its release:
+//
+//	Acquire
+//	└─ acquire               the retry loop; limits.go decides for how long it goes on
+//	   └─ try                waits for a holder, if the call may (wait.go)
+//	      └─ attempt
+//	         └─ runRound     one vote: quorum.go counts it, and clock.go computes how long the lease is valid
+//	            └─ askNodes  SET key token NX PX ttl, to all nodes at once
+//	Release
+//	└─ sendDeletes           internal/core/scripts/release.lua, to all nodes at once
+//
+// Between the two, renewal.go keeps the lease alive. locker.go has the Locker and New.
 
-	admissions activity      // calls that may have to undo their writes; Close waits for them, so that the undo is sent
-	releases   activity      // Release and Ticket calls whose nodes or hooks have not finished
-	stopping   chan struct{} // closed once Shutdown or Close has begun
-	shutDown   atomic.Bool   // Shutdown has begun
-	stopOnce   sync.Once
-	closing    sync.Once
-	unreleased []string // the locks that were still held at Close; written only inside closing.Do
-}
-
-// New returns a Locker over the given nodes. A lock needs a quorum (a majority) of them. One node is enough;
-// three survive the failure of one, and five the failure of two. New does no I/O. All bad arguments are reported
-// together, each as a *[ConfigError].
-func New(nodes []Node, opts ...Option) (*Locker, error) {
-	set := defaults()
-	for _, o := range opts {
-		if o == nil {
-			return nil, &ConfigError{"option", "nil", "leave it out"}
-		}
-		o.applyLocker(&set)
-	}
-	if err := errors.Join(checkNodes(nodes), set.complete()); err != nil {
+// Acquire waits for the lock on name and returns its lease. It keeps waiting while the lock is held, no quorum answers
+// or nodes are in quarantine, until ctx ends or the timeout of [WithWait] expires. ctx bounds the call, not the lease,
+// which lasts until it is released or lost, it reaches its max hold, or the Locker is closed. The lease's Context
+// carries the values of ctx.
+//
+// Keep a reference to the Lease. An unreachable Lease is not renewed after the next garbage collection, and expires
+// with its TTL. For a lock that lasts as long as the process, use [Locker.Do] or package election.
+//
+// Processes acquire the lock in the order of their arrival. The callers of one Locker share one entry in the lock's
+// queue on the nodes. A release reserves the lock for the first entry and wakes that process. A poll every 667 ms
+// covers a lost wake-up, and a waiter that has died delays the others by at most 2 s. See [Lease.Release] for the
+// hand-over between callers of one Locker, and [WithFair] for a strict order among all callers.
+//
+// Errors:
+//   - a *[QuorumError] that matches [ErrHeld] or [ErrNoQuorum] when the timeout of WithWait expires, and the same
+//     joined with ctx.Err() when ctx has ended;
+//   - [ErrConfig], at once, for a bad argument or deployment;
+//   - [ErrClosed].
+func (l *Locker) Acquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
+	r := l.newRequest(kindExclusive, name)
+	r.defaults = len(opts) == 0
+	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
-	l := &Locker{settings: set, rules: rules{set.drift}, token: token.Dated(set.clock), outage: newOutage(), stopping: make(chan struct{})}
-	l.sched = schedule.New[*owner](set.clock)
-	l.log = events.NewLog(set.logger, set.clock)
-	l.events = events.NewDispatcher(l.log)
-	l.nodes = nodeset.New(sites(nodes), set.nodeSettings(len(nodes), l.sched.HasLeases), l.handleNodeEvent)
-	l.subscriptions = waiters.NewSubscriptions(l.nodes)
-	l.lines = waiters.NewLines[*owner, *lockSettings](l.subscriptions, set.queueCapacity)
-	l.sweeper.Set = l.nodes
-	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, OnMismatch: l.notifyOtherServers}
-	//mutant:TokenReused only := l.token(); l.token = func() string { return only }
-	return l, nil
+	return r.dispatch(ctx) // calls r.acquire, between the hooks
 }
 
-// nodeSettings returns the settings for a set of n nodes. holds reports whether the Locker holds any lease.
-func (s *settings) nodeSettings(n int, holds func() bool) nodeset.Settings {
-	need, mode := rules{}.Majority(n), seal.Strict
+// acquire is the retry loop of every kind of call. It tries until the caller has the lock, or the call's limits end it.
+func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
+	tick, err := r.prepareSteps(ctx)
+	if err != nil {
+		return nil, err
+	}
+
+	now := time.Now() // shared with the first try, so that even the shortest wait enters a line
+	r.limits = newLimits(&r.opts, tick, now)
+	turns := r.l.newQuorumWait(r.l.stopping)
+	defer func() { turns.end(err) }()
+
+	for {
+		r.limits.beginTry(now)
+		won, failed := r.try(ctx)
+		if won != nil {
+			won.hold.quorumWait = r.opts.quorumWait
+			return won, nil
+		}
+
+		switch retry, retryAt := r.limits.planRetry(failed, time.Now()); retry {
+		case giveUp:
+			err = r.withAdvice(failed.err)
+		case retryAtOnce:
+		case retryLater:
+			err = r.pauseUntil(ctx, failed.err, retryAt)
+		case retryInTurn:
+			err = r.awaitTurn(ctx, &turns, failed.err, retryAt)
+		}
+		if err != nil {
+			return nil, err
+		}
+		now = time.Now()
+	}
+}
+
+// try wins the lock, and then runs the admission steps, if the call has any (admit.go).
+func (r *request) try(ctx context.Context) (*Lease, failure) {
+	var lease *Lease
+	var err error
 	switch {
-	case s.testMode:
-		mode = seal.Test
-	case s.cacheMode:
-		mode = seal.Cache
-	case s.bestEffort:
-		mode = seal.BestEffort
+	case ctx.Err() != nil:
+		err = r.contextError(ctx) // before anything is sent
+	case r.kind == kindRedeem:
+		lease, err = r.redeem(ctx)
+	case r.kind == kindAdopt:
+		lease, err = r.adopt(ctx)
+	case r.limits.queues && r.needsWatchers():
+		lease, err = r.waitWithWatchers(ctx)
+	case r.limits.queues:
+		lease, err = r.waitForLock(ctx) // an attempt whenever the lock may be free (wait.go)
+	case r.kind == kindSemaphore:
+		lease, err = r.waitInLine(ctx) // only a line's poll finds a free permit
+	default:
+		lease, err = r.acquireNoWait(ctx) // one attempt, unless the vote is split (contend.go)
 	}
-	return nodeset.Settings{
-		Mode: mode, Prefix: s.prefix, Bucket: s.lock.bucket, MaxTTL: s.maxTTL, List: s.list, Timeout: s.nodeTimeout, Clock: s.clock, Failed: appendNode,
-		Majority: need, Holds: holds, Reader: diag.Reader{Redsync: s.lock.byValue != nil},
-		NoMajority: func(name string, granted int, nodes *multierror.Error) error {
-			return &QuorumError{Name: name, N: n, Need: need, Granted: granted, Failed: n - granted, Nodes: nodes}
-		},
-		Missing: func(op string, n, granted, failed int, nodes *multierror.Error) error {
-			return &QuorumError{Name: op, N: n, Need: n, Granted: granted, Failed: failed, Nodes: nodes, late: true}
-		},
+	if err != nil {
+		return nil, failure{err: r.explainOverdue(ctx, err)}
 	}
+
+	return r.admitOrRelease(ctx, lease)
 }
 
-const maxName = 512
+// attempt runs one round, and returns the lease or the reason for the failure. If it finds that an obstacle has gone
+// (request.cleared), it runs a second round, at most once per call.
+func (r *request) attempt(ctx context.Context, turn *token.Turn) (*Lease, error) {
+	for !r.l.isStopping() {
+		r.l.prepareNodes(ctx)
+		a := r.newAttempt(turn)
+		err := a.runRound(ctx, r.limits.settleBy)
+		if err == nil {
+			return r.startLease(ctx, a)
+		}
 
-// checkName rejects a lock name that cannot safely appear in keys, logs and errors. A long name is rejected rather than
-// hashed, so that an operator can always find a key by the lock's name.
-func (l *Locker) checkName(name string) error {
-	switch {
-	case strings.HasPrefix(l.settings.prefix+name, backend.OwnKeys):
-		return &ConfigError{"name", fmt.Sprintf("%.32q", name), "makes a key that begins with " + backend.OwnKeys +
-			", which is where the lock keeps labels and seals; use another name or WithKeyPrefix"}
-	case name == "":
-		return &ConfigError{"name", `""`, "must not be empty"}
-	case len(name) > maxName:
-		return &ConfigError{"name", fmt.Sprintf("%.32q… (%d bytes)", name, len(name)),
-			fmt.Sprintf("must be at most %d bytes; shorten it, or lock a digest of it", maxName)}
-	case !isPrintable(name):
-		return &ConfigError{"name", fmt.Sprintf("%q", name), "must be valid UTF-8 without control characters"}
-	}
-	return nil
-}
-
-// isPrintable reports whether s is valid UTF-8 without control characters.
-func isPrintable(s string) bool {
-	if !utf8.ValidString(s) {
-		return false
-	}
-	for _, r := range s {
-		if unicode.IsControl(r) {
-			return false
+		a.awaitUndo(ctx)
+		wasCleared := r.cleared
+		err = r.explainLoss(ctx, a, err)
+		if wasCleared || !r.cleared {
+			return nil, err
 		}
 	}
-	return true
+	return nil, ErrClosed
+}
+
+// runRound runs the Redlock algorithm: one attempt, with its own token. It returns nil if the lease was won. settleBy
+// is the deadline of the caller's wait, or zero if there is none.
+func (a *attempt) runRound(ctx context.Context, settleBy time.Time) error {
+	// 1. Take the time. The validity counts from here, before the first byte is sent.
+	a.state.RoundStart = clock.Read(a.l.settings.clock)
+
+	// 2. Ask all nodes at once: SET key token NX PX ttl.
+	a.askNodes(ctx)
+
+	// 3. Count the votes until a quorum has granted the lock, or no longer can (quorum.go).
+	ctxErr := a.awaitVerdict(ctx)
+	for ctxErr == nil && a.retrySplitVote(ctx, settleBy) {
+		ctxErr = a.awaitVerdict(ctx)
+	}
+	if ctxErr == nil {
+		ctxErr = a.commitFence(ctx) // WithFencing: a second round, if the nodes' numbers differ
+	}
+
+	// 4. Check the validity: the TTL, less the drift and the time since step 1, must be above zero (clock.go).
+	err := a.decide(ctx, ctxErr)
+
+	// 5. After a failure, delete the key on every node that may have set it, including those that did not answer.
+	if err != nil {
+		a.undo()
+	}
+	return err
+}
+
+// askNodes sends SET NX PX to every node, each over its own connection, so that a slow node holds up no other. The
+// votes arrive in owner.Answered.
+func (a *attempt) askNodes(ctx context.Context) {
+	nodes := a.l.nodes
+	a.proposeFence()
+	calls := nodes.CallSet()
+	ask := node.Call{Op: backend.Acquire, Token: &a.state.Token, TTL: a.state.TTL, Sink: a, Patient: nodes.Serving() < nodes.Majority}
+	//mutant:LongAttempt ask.TTL = a.opts.ttl
+
+	// With a single node the caller's goroutine does the I/O itself, unless that could overrun the deadline of ctx.
+	inline := len(nodes.Voters) == 1 && !endsSoon(ctx, a.l.settings.nodeTimeout)
+	for i, v := range nodes.Voters {
+		v.Submit(calls.Put(i, ask), a.state.RoundStart, inline)
+	}
+}
+
+// Release releases the lock, and reports whether the lease had been lost. It uses the values of ctx but ignores its
+// cancellation. It takes at most the node timeout, plus the time to connect to any node that is disconnected. The lease
+// of a job first records the outcome of its run, which takes one more round. With [WithQuorumWait], Release tries again
+// while no quorum answers, for at most that time and while the lock's keys last.
+//
+// If the next waiter in the same Locker asked for the same TTL, label, bucket, renewal, fencing and crash pause,
+// Release may hand the lease over to that waiter without contacting the nodes, at most eight times in a row. Once the
+// Locker has had the lock for 20 round trips (at least 20 ms), the waiter first asks the nodes, and gives way if others
+// wait. Fair leases, shared leases and multi-locks are never handed over, nor is a lease within its min hold.
+//
+// Release returns:
+//   - nil if the lease was valid until now;
+//   - a *[LostError] if the lease had already ended, so work may have overlapped with another holder's. Keys that
+//     outlast the max TTL are deleted all the same, as soon as the nodes answer and while the Locker is open;
+//   - a *[QuorumError] if no quorum answered. The holder may no longer use the lease, the deletes are still pending,
+//     and another call to Release retries them;
+//   - [ErrReleased] if the lease was already released.
+func (le *Lease) Release(ctx context.Context) error {
+	deadline := le.hold.quorumDeadline()
+	if le.ownsRun() {
+		le.endRun(ctx, deadline)
+	}
+
+	// This ends the lease. Unless it is handed over, release.go then calls sendDeletes, and waits for a quorum.
+	return le.hold.release(ctx, deadline)
+}
+
+// sendDeletes runs release.lua on every node, which deletes the key only if it still has this lease's token. A node that
+// did not vote gets it too, since only its answer may have been lost. Before and after that, the lines send the calls
+// that determine the next holder. If inline is set, the caller's goroutine may do the I/O. o.mu must not be held.
+func (o *owner) sendDeletes(seq uint32, now clock.Moment, inline bool) {
+	o.mu.Lock()
+	asked := o.asked
+	o.mu.Unlock()
+	o.l.lines.BeforeRelease(&o.inLine, o.opts.bucket, asked)
+
+	calls := o.l.nodes.CallSet()
+	release := node.Call{Op: backend.Release, Seq: seq, Token: &o.state.Token, Sink: o, Patient: o.shouldRedial()}
+	for i, v := range o.l.nodes.Voters {
+		v.Submit(calls.Put(i, release), now, inline)
+	}
+
+	o.l.lines.AfterRelease(&o.inLine, o.opts.bucket)
 }

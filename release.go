@@ -7,7 +7,6 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
@@ -205,21 +204,6 @@ func (o *owner) settleRelease() protocol.ReleaseOutcome {
 		o.result = cmp.Or(o.state.ExpireRelease(), protocol.ReleaseNoQuorum)
 	}
 	return o.result
-}
-
-// sendDeletes sends the release to every node. Before and after that, the lines send the calls that determine the next
-// holder. If inline is set, the caller's goroutine may do the I/O. o.mu must not be held.
-func (o *owner) sendDeletes(seq uint32, now clock.Moment, inline bool) {
-	o.mu.Lock()
-	asked := o.asked
-	o.mu.Unlock()
-	o.l.lines.BeforeRelease(&o.inLine, o.opts.bucket, asked)
-	calls := o.l.nodes.CallSet()
-	release := node.Call{Op: backend.Release, Seq: seq, Token: &o.state.Token, Sink: o, Patient: o.shouldRedial()}
-	for i, v := range o.l.nodes.Voters {
-		v.Submit(calls.Put(i, release), now, inline)
-	}
-	o.l.lines.AfterRelease(&o.inLine, o.opts.bucket)
 }
 
 // finishRelease ends a release round, wakes concurrent Release calls, and returns the result.

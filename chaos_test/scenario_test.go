@@ -41,7 +41,7 @@ func verdicts(t *testing.T, command string, args ...string) (code int, rows map[
 // withoutQuarantine builds the command with a library whose every Locker counts the votes of a node that has lost data.
 func withoutQuarantine(t *testing.T) (command string) {
 	t.Helper()
-	source, err := filepath.Abs("../redlock.go")
+	source, err := filepath.Abs("../locker.go")
 	require.NoError(t, err)
 	text, err := os.ReadFile(source)
 	require.NoError(t, err)

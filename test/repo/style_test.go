@@ -75,7 +75,7 @@ func (s *source) locks() {
 }
 
 // ownerFiles are the files of the root that may take an owner's mutex and read its state.
-var ownerFiles = []string{"attempt.go", "split.go", "hold.go", "reentry.go", "owner.go", "loss.go", "renewal.go", "release.go", "long.go", "sweep.go"}
+var ownerFiles = []string{"redlock.go", "attempt.go", "split.go", "hold.go", "reentry.go", "owner.go", "loss.go", "renewal.go", "release.go", "long.go", "sweep.go"}
 
 // checkOwnerBorder keeps the code that an owner's mutex guards in ownerFiles, so that whoever changes how a lease ends has
 // to read only those. The compiler keeps no border inside a package.

@@ -1,7 +1,13 @@
--- Compare-and-delete: only the holder's token releases a lock. The next waiter is then woken whatever the key's value
--- was, because the lock is free on a quorum even if this node did not vote for the lease. If there is a queue, the lock
--- is reserved for its first entry. The locks may be those of one holder, or a bundle of several holders' releases. They
--- share each command, which costs far more than a further key in it, so no lock may be given twice.
+-- Compare-and-delete: only the holder's token releases a lock. For one lock without waiters, this script is:
+--
+--   if redis.call('GET', key) == token then
+--     redis.call('DEL', key)
+--   end
+--
+-- The next waiter is then woken whatever the key's value was, because the lock is free on a quorum even if this node
+-- did not vote for the lease. If there is a queue, the lock is reserved for its first entry. The locks may be those of
+-- one holder, or a bundle of several holders' releases. They share each command, which costs far more than a further
+-- key in it, so no lock may be given twice.
 -- KEYS: n locks [, n labels] [, crash marker] [, n waiters [, n queues, n ends]]
 -- ARGV: ms to keep the keys (0 = delete; used by WithMinHold), number of a lock's keys before waiters, each lock's token
 -- reply: for each lock 1 released, 0 absent or another holder; plus 2 if an older client's waiter was woken. The reply

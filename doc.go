@@ -1,0 +1,70 @@
+// Package redlock provides distributed locks on Redis or Valkey, using the Redlock algorithm.
+//
+//	rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379"}) // the client that you already have
+//	locker, err := redlock.New([]redlock.Node{redlock.Client(rdb)})
+//	if err != nil {
+//		return err
+//	}
+//	defer locker.Close()
+//
+//	return locker.Do(ctx, "invoice:42", func(ctx context.Context) error { // waits for the lock
+//		return send(ctx) // one process at a time; ctx is cancelled if the lock is lost
+//	})
+//
+// [Locker.Do] releases the lock when the function returns. [Locker.Acquire] and [Locker.TryAcquire] return the held
+// lock as a [Lease], which you release yourself. Call [Locker.Shutdown] when a service stops, so that other processes
+// can acquire its locks at once.
+//
+// # How it works
+//
+// An acquire sends SET NX PX to all nodes at once, and succeeds if a quorum (a majority) grants the lock in time. The
+// lease is valid for the TTL, counted from before the request, minus an allowance for clock drift. It is renewed
+// automatically every third of the TTL, so a long job does not need a long TTL. A TTL above the max TTL keeps the keys
+// longer, but validity and renewals follow the max TTL ([WithTTL]). A release is a compare-and-delete on every node, and
+// wakes the next waiter.
+//
+// # Deployments
+//
+// One node is enough; three independent nodes survive the failure of one. A [Node] is a plain server ([Client],
+// [Master]), a [Sentinel] group, one of the votes on a Redis [Cluster], or a managed primary ([Endpoint]). [ParseNodes]
+// creates nodes from URLs, and [FromEnv] creates a [Locker] from environment variables.
+//
+// # First start
+//
+// Each node has a seal, a key that shows whether the server has kept its data. A node that is new, restarted, was
+// promoted or lost its data does not vote until every lease that it may have lost has expired. This wait is the
+// quarantine. It lasts somewhat longer than the max TTL ([WithMaxTTL]), and longer still on a node that can fail over;
+// docs/quarantine.md#quarantine-lengths has the figures.
+//
+// On new servers, Do and Acquire therefore wait at first, and TryAcquire fails unless it has [WithQuorumWait]. To skip that
+// wait, run "redlock init" or [Locker.Init] once, before the first lock. Never do so at every start. In tests use
+// [WithUnsafeTestMode].
+//
+// # Guarantee and assumptions
+//
+// Two leases of one lock never overlap, unless both are read locks. A lease lasts from the return of the acquire until
+// Release is called, [Lease.Context] is done or [Lease.Until] is reached, whichever comes first. Locks are still
+// granted while a minority of the nodes is down, hung, slow or cut off, or has lost its data.
+//
+// The guarantee rests on assumptions about clocks, servers and the settings of the clients. Read docs/assumptions.md,
+// which lists them all, before you rely on the lock.
+//
+// # Features
+//
+//   - Fencing tokens: [WithFencing], and package [github.com/redlock-go/redlock/fence] to check them at the resource.
+//   - Leader election: package [github.com/redlock-go/redlock/election].
+//   - Read/write locks: [Locker.AcquireShared]. Semaphores: [NewSemaphore].
+//   - FIFO (fair) locks: [WithFair]. Reentrant locks: [WithReentry].
+//   - Multi-lock (several locks at once, all or none): [Locker.AcquireAll].
+//   - Jobs that run once per period or per tick of a schedule: [WithOncePer], [WithSchedule].
+//   - Tickets, which pass a held lock to another process: [Lease.Ticket].
+//   - In-memory nodes with fault injection, for your tests: package [github.com/redlock-go/redlock/redlocktest].
+//
+// # Limits
+//
+// A lease is not a mutex: code that continues after its context is done may overlap with the next holder. A paused
+// process can still write late, and no lock prevents that: reject stale writes with a fencing token. No lock is granted
+// without a quorum. docs/limits.md has the limits on names, counts and durations.
+//
+// Paths that begin with docs/ are pages of the manual, in this module's repository.
+package redlock

@@ -1,0 +1,138 @@
+package redlock
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/hashicorp/go-multierror"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/events"
+	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+	"github.com/redlock-go/redlock/internal/core/protocol"
+	"github.com/redlock-go/redlock/internal/core/schedule"
+	"github.com/redlock-go/redlock/internal/core/seal"
+	"github.com/redlock-go/redlock/internal/core/token"
+	"github.com/redlock-go/redlock/internal/core/waiters"
+)
+
+// Locker acquires locks on one set of nodes. Create it once, like a database handle, with [New] or [FromEnv]. It is
+// safe for concurrent use. It connects on the first call, and all its callers share one connection to each server until
+// Close. Waiting for a lock takes a second connection, for Pub/Sub.
+type Locker struct {
+	settings      settings
+	rules         protocol.Rules
+	waiting       activity     // acquire calls in progress
+	nodeBackAt    atomic.Int64 // when a node last came back up, on the monotonic clock
+	renewalFailed atomic.Bool  // a renewal has failed since nodeBackAt
+	outage        *outage
+	nodes         *nodeset.Set
+	sched         *schedule.Scheduler[*owner]
+	lines         *waiters.Lines[*owner, *lockSettings]
+	subscriptions *waiters.Subscriptions
+	lists         nodeset.Lists
+	sweeper       marker.Sweeper
+	log           *events.Log
+	events        *events.Dispatcher
+	token         func() string
+	timers        sync.Pool // of *time.Timer
+	signals       sync.Pool // of chan struct{}
+
+	admissions activity      // calls that may have to undo their writes; Close waits for them, so that the undo is sent
+	releases   activity      // Release and Ticket calls whose nodes or hooks have not finished
+	stopping   chan struct{} // closed once Shutdown or Close has begun
+	shutDown   atomic.Bool   // Shutdown has begun
+	stopOnce   sync.Once
+	closing    sync.Once
+	unreleased []string // the locks that were still held at Close; written only inside closing.Do
+}
+
+// New returns a Locker over the given nodes. A lock needs a quorum (a majority) of them. One node is enough;
+// three survive the failure of one, and five the failure of two. New does no I/O. All bad arguments are reported
+// together, each as a *[ConfigError].
+func New(nodes []Node, opts ...Option) (*Locker, error) {
+	set := defaults()
+	for _, o := range opts {
+		if o == nil {
+			return nil, &ConfigError{"option", "nil", "leave it out"}
+		}
+		o.applyLocker(&set)
+	}
+	if err := errors.Join(checkNodes(nodes), set.complete()); err != nil {
+		return nil, err
+	}
+	l := &Locker{settings: set, rules: rules{set.drift}, token: token.Dated(set.clock), outage: newOutage(), stopping: make(chan struct{})}
+	l.sched = schedule.New[*owner](set.clock)
+	l.log = events.NewLog(set.logger, set.clock)
+	l.events = events.NewDispatcher(l.log)
+	l.nodes = nodeset.New(sites(nodes), set.nodeSettings(len(nodes), l.sched.HasLeases), l.handleNodeEvent)
+	l.subscriptions = waiters.NewSubscriptions(l.nodes)
+	l.lines = waiters.NewLines[*owner, *lockSettings](l.subscriptions, set.queueCapacity)
+	l.sweeper.Set = l.nodes
+	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, OnMismatch: l.notifyOtherServers}
+	//mutant:TokenReused only := l.token(); l.token = func() string { return only }
+	return l, nil
+}
+
+// nodeSettings returns the settings for a set of n nodes. holds reports whether the Locker holds any lease.
+func (s *settings) nodeSettings(n int, holds func() bool) nodeset.Settings {
+	need, mode := rules{}.Majority(n), seal.Strict
+	switch {
+	case s.testMode:
+		mode = seal.Test
+	case s.cacheMode:
+		mode = seal.Cache
+	case s.bestEffort:
+		mode = seal.BestEffort
+	}
+	return nodeset.Settings{
+		Mode: mode, Prefix: s.prefix, Bucket: s.lock.bucket, MaxTTL: s.maxTTL, List: s.list, Timeout: s.nodeTimeout, Clock: s.clock, Failed: appendNode,
+		Majority: need, Holds: holds, Reader: diag.Reader{Redsync: s.lock.byValue != nil},
+		NoMajority: func(name string, granted int, nodes *multierror.Error) error {
+			return &QuorumError{Name: name, N: n, Need: need, Granted: granted, Failed: n - granted, Nodes: nodes}
+		},
+		Missing: func(op string, n, granted, failed int, nodes *multierror.Error) error {
+			return &QuorumError{Name: op, N: n, Need: n, Granted: granted, Failed: failed, Nodes: nodes, late: true}
+		},
+	}
+}
+
+const maxName = 512
+
+// checkName rejects a lock name that cannot safely appear in keys, logs and errors. A long name is rejected rather than
+// hashed, so that an operator can always find a key by the lock's name.
+func (l *Locker) checkName(name string) error {
+	switch {
+	case strings.HasPrefix(l.settings.prefix+name, backend.OwnKeys):
+		return &ConfigError{"name", fmt.Sprintf("%.32q", name), "makes a key that begins with " + backend.OwnKeys +
+			", which is where the lock keeps labels and seals; use another name or WithKeyPrefix"}
+	case name == "":
+		return &ConfigError{"name", `""`, "must not be empty"}
+	case len(name) > maxName:
+		return &ConfigError{"name", fmt.Sprintf("%.32q… (%d bytes)", name, len(name)),
+			fmt.Sprintf("must be at most %d bytes; shorten it, or lock a digest of it", maxName)}
+	case !isPrintable(name):
+		return &ConfigError{"name", fmt.Sprintf("%q", name), "must be valid UTF-8 without control characters"}
+	}
+	return nil
+}
+
+// isPrintable reports whether s is valid UTF-8 without control characters.
+func isPrintable(s string) bool {
+	if !utf8.ValidString(s) {
+		return false
+	}
+	for _, r := range s {
+		if unicode.IsControl(r) {
+			return false
+		}
+	}
+	return true
+}
