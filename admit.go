@@ -21,6 +21,10 @@ func (r *request) admitOrRelease(ctx context.Context, lease *Lease) (*Lease, fai
 		return lease, failure{}
 	}
 
+	if r.limits.hasHolderWait && r.limits.holder.metOutage { //mutant:OutwaitedInLine false
+		r.noteOutage() // only now, since the job's watcher has ended
+	}
+
 	unfinished, err := r.admit(ctx, lease)
 	if err == nil {
 		if r.job != nil {

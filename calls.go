@@ -29,6 +29,7 @@ const (
 	optTick
 	optRerun
 	optQuorumWait
+	optHolderWait
 )
 
 // callKind is a column of optionTable. Acquire and Do have none, since every option applies to them.
@@ -75,6 +76,7 @@ var optionTable = [...]struct {
 	{optMaxHold, "WithMaxHold", "max hold", uses{applies, carried, applies, applies, applies, applies}, fieldOf(func(s *lockSettings) *time.Duration { return &s.maxHold })},
 	{optMinHold, "WithMinHold", "min hold", uses{applies, carried, applies, applies, applies, applies}, fieldOf(func(s *lockSettings) *time.Duration { return &s.minHold })},
 	{optWait, "WithWait", "wait", uses{warned, applies, applies, applies, applies, warned}, fieldOf(func(s *lockSettings) *time.Duration { return &s.wait })},
+	{optHolderWait, "WithHolderWait", "holder wait", uses{warned, applies, applies, applies, applies, warned}, fieldOf(func(s *lockSettings) *holderWait { return &s.holderWait })},
 	{optQuorumWait, "WithQuorumWait", "quorum wait", uses{applies, applies, applies, applies, applies, applies}, optionField{}},
 	{optBackoff, "WithBackoff", "backoff", uses{applies, applies, applies, applies, applies, applies}, optionField{}},
 	{optFair, "WithFair", "fair", uses{applies, applies, refused, skipped, warned, warned}, fieldOf(func(s *lockSettings) *bool { return &s.fair })},

@@ -13,11 +13,14 @@ import (
 // planRetry after one that has failed. A try that waits in a line also calls reviewWait whenever checkAt is reached.
 type limits struct {
 	// These never change.
-	waitEnd    time.Time     // the end of WithWait, or the job's next tick if that is sooner; zero if there is neither
-	quorumWait time.Duration // counts from votedAt
-	lastTryAt  time.Time     // ends the wait for a quorum just before the job's next tick; zero if there is none
+	waitEnd       time.Time     // the end of WithWait, or the job's next tick if that is sooner; zero if there is neither
+	quorumWait    time.Duration // counts from the last quorum
+	lastTryAt     time.Time     // ends the wait for a quorum just before the job's next tick; zero if there is none
+	hasHolderWait bool          // the call has WithHolderWait, so an outage does not count as a wait for a holder
 
-	votedAt time.Time // when the call began, or last heard from a quorum
+	// What the call has heard.
+	polledAt time.Time   // when the call began, or a quorum last answered a poll of its line
+	holder   holderTimer // applies only with hasHolderWait
 
 	// The current try.
 	queues   bool      // the try waits for a holder, in a line
@@ -33,7 +36,11 @@ type tickLimits struct {
 
 // newLimits returns the limits of a call that begins now.
 func newLimits(opts *lockSettings, tick tickLimits, now time.Time) limits {
-	lim := limits{quorumWait: opts.acquireQuorumWait(), lastTryAt: tick.lastTryAt, votedAt: now}
+	lim := limits{quorumWait: opts.acquireQuorumWait(), lastTryAt: tick.lastTryAt, polledAt: now}
+	if opts.holderWait.isSet {
+		lim.hasHolderWait = true
+		lim.holder = holderTimer{left: opts.holderWait.limit, leftAt: now}
+	}
 
 	wait := opts.wait
 	if tick.wait > 0 {
@@ -53,9 +60,25 @@ func (lim *limits) beginTry(now time.Time) {
 	lim.queues = lim.waitLeft(now) > 0
 	lim.checkAt = time.Time{}
 	if lim.queues {
-		lim.checkAt = lim.waitEnd
+		lim.checkAt = lim.nextCheck(now)
 		lim.settleBy = lim.waitEnd // it stays for a last try, which is late already
 	}
+}
+
+// holderCheck is how often a call with WithHolderWait reads the findings of its line, which costs no request.
+const holderCheck = 250 * time.Millisecond
+
+// nextCheck returns when a try that stays in its line has to call reviewWait, or the zero time for never.
+func (lim *limits) nextCheck(now time.Time) time.Time {
+	if !lim.hasHolderWait {
+		return lim.waitEnd
+	}
+
+	pause := min(holderCheck, lim.waitLeft(now))
+	if lim.holder.obstacle != aHolder {
+		pause = max(pause, holderCheck/10) // the timer stands still, so a tiny rest would make this a busy loop
+	}
+	return now.Add(pause)
 }
 
 // isCheckDue reports whether the try has reached checkAt.
@@ -70,16 +93,22 @@ func (lim *limits) postponeCheck(to time.Time) (isLater bool) {
 	return isLater
 }
 
-// errNoVerdict means that a wait has ended before any node answered. planRetry handles it, so no caller sees it.
+// errNoVerdict means that a wait has ended without an answer of the nodes that could be the call's result. planRetry
+// handles it, so no caller sees it.
 var errNoVerdict = errors.New("redlock: no verdict yet")
 
 // reviewWait returns the error with which a try leaves its line, or nil if the try stays. verdict says why the try is
 // waiting, and is nil if no node has answered yet.
 func (lim *limits) reviewWait(verdict error, now time.Time) error {
-	switch {
-	case lim.waitLeft(now) > 0:
+	if lim.waitLeft(now) > 0 {
+		lim.checkAt = lim.nextCheck(now)
 		return nil
-	case verdict == nil:
+	}
+
+	// WithHolderWait must not take an outage that nobody has noticed yet for a holder, nor miss the end of one.
+	isSurelyHeld := errors.Is(verdict, ErrHeld) && lim.holder.isSurelyHeld(now)
+	needsLastTry := lim.hasHolderWait && !isSurelyHeld && lim.untilWaitEnd(now) > 0
+	if verdict == nil || needsLastTry {
 		return errNoVerdict
 	}
 	return verdict
@@ -87,8 +116,8 @@ func (lim *limits) reviewWait(verdict error, now time.Time) error {
 
 // notePoll records when a quorum has last answered a poll of the call's line.
 func (lim *limits) notePoll(at time.Time) {
-	if at.After(lim.votedAt) {
-		lim.votedAt = at
+	if at.After(lim.polledAt) {
+		lim.polledAt = at
 	}
 }
 
@@ -116,6 +145,8 @@ const pausePoll = 5 * time.Second
 
 // planRetry returns how a call goes on whose try has just failed, and when its next try is due at the latest.
 func (lim *limits) planRetry(f failure, now time.Time) (retryKind, time.Time) {
+	lim.holder.noteVerdict(f.err, now)
+
 	blockedFor := retryAfter(f.err)
 	mayBeAdmitted := f.backoff > 0 && lim.waitLeft(now) >= max(f.backoff, blockedFor)
 
@@ -124,6 +155,8 @@ func (lim *limits) planRetry(f failure, now time.Time) (retryKind, time.Time) {
 		return retryAtOnce, now // the wait is over, so this try only gets the caller a result
 	case f.mustRetry, mayBeAdmitted:
 		return retryLater, now.Add(max(f.backoff, min(blockedFor, pausePoll)))
+	case lim.resumesHolderWait(f, now):
+		return retryLater, now.Add(max(f.backoff, time.Millisecond))
 	case lacksQuorum(f.err) && now.Before(lim.quorumEnd()):
 		lim.settleBy = time.Time{} // all callers try at once after an outage, so a split vote needs its whole time
 		return retryInTurn, lim.quorumEnd()
@@ -131,8 +164,31 @@ func (lim *limits) planRetry(f failure, now time.Time) (retryKind, time.Time) {
 	return giveUp, now
 }
 
-// waitLeft returns for how much longer the call may wait for a holder.
+// resumesHolderWait reports whether a call with WithHolderWait goes back to its line, because the failure has shown that
+// it has time left. Such a call takes no turn, which it would keep from the others while it waits for a holder.
+func (lim *limits) resumesHolderWait(f failure, now time.Time) bool {
+	if !lim.hasHolderWait || isFinal(f.err) || lim.waitLeft(now) <= 0 {
+		return false
+	}
+	lastTryMetHolder := !lim.queues && errors.Is(f.err, ErrHeld)
+	return lastTryMetHolder || lacksQuorum(f.err)
+}
+
+// waitLeft returns for how much longer the call may wait in a line, unless it hears something new.
 func (lim *limits) waitLeft(now time.Time) time.Duration {
+	left := lim.untilWaitEnd(now)
+	if !lim.hasHolderWait {
+		return left
+	}
+
+	if lim.holder.obstacle == anOutage {
+		left = min(left, lim.quorumEnd().Sub(now))
+	}
+	return min(left, lim.holder.leftBy(now))
+}
+
+// untilWaitEnd returns the time until waitEnd, or Forever if there is none.
+func (lim *limits) untilWaitEnd(now time.Time) time.Duration {
 	if lim.waitEnd.IsZero() {
 		return Forever
 	}
@@ -156,4 +212,10 @@ func (lim *limits) quorumEnd() time.Time {
 }
 
 // quorumOptionEnd is quorumEnd without regard to a job's schedule.
-func (lim *limits) quorumOptionEnd() time.Time { return quorumDeadline(lim.votedAt, lim.quorumWait) }
+func (lim *limits) quorumOptionEnd() time.Time {
+	if lim.hasHolderWait {
+		// Nothing else would end the call on a server that answers polls and refuses locks, so a mere poll does not count.
+		return quorumDeadline(lim.holder.leftAt, lim.quorumWait)
+	}
+	return quorumDeadline(lim.polledAt, lim.quorumWait)
+}

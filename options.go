@@ -125,6 +125,7 @@ type waitOptions struct {
 	asking  bool
 	reentry bool
 
+	holderWait holderWait // if it is set, wait is Forever
 	quorumWait time.Duration
 	scheduled  *marker.Scheduled // set only by the integrations for schedulers
 }
@@ -238,12 +239,17 @@ func WithTTL(d time.Duration) LockOption {
 }
 
 // WithWait limits how long Acquire waits. With 0, Acquire does not wait for a holder, like TryAcquire. The default is
-// [Forever]: until the context is done. To wait longer for the nodes than for a holder, add [WithQuorumWait].
+// [Forever]: until the context is done. An outage counts against d. To limit only the wait for a holder, use
+// [WithHolderWait] instead; the last of the two applies.
 //
 // The call may take a little longer than d. An attempt that is in progress is completed, which takes a node timeout if
 // nodes hang. A split vote between simultaneous callers gets a node timeout and eight round trips to be resolved.
 func WithWait(d time.Duration) LockOption {
-	return lockOption(func(s *lockSettings) { s.wait, s.given = d, s.given|optWait })
+	return lockOption(func(s *lockSettings) {
+		s.wait = d
+		s.holderWait = holderWait{}
+		s.given = s.given&^optHolderWait | optWait
+	})
 }
 
 // WithBackoff sets the delay between a waiter's attempts when no wake-up can be expected: after an attempt without a
@@ -406,6 +412,8 @@ func (opts *lockSettings) check(s *settings) error {
 		return &ConfigError{"max TTL", s.maxTTL.String(), "must be longer than the allowance for clock drift, " + s.drift.of(s.maxTTL).String()}
 	case opts.wait < 0:
 		return &ConfigError{"wait", opts.wait.String(), "must not be negative; 0 does not wait, and " + diag.ForReader("Forever", "a run without --wait") + " waits without a limit"}
+	case opts.holderWait.limit < 0:
+		return &ConfigError{"holder wait", opts.holderWait.limit.String(), "must not be negative; 0 does not wait for a holder"}
 	case opts.quorumWait < 0:
 		return &ConfigError{"quorum wait", opts.quorumWait.String(), "must not be negative; 0 does not wait for a quorum"}
 	case opts.backoff == nil:

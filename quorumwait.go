@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"sync/atomic"
@@ -45,6 +46,8 @@ func (f lockOption) Scheduled(terms marker.Scheduled) LockOption {
 // acquireQuorumWait returns for how long the acquire goes on without a quorum.
 func (opts *lockSettings) acquireQuorumWait() time.Duration {
 	switch {
+	case opts.holderWait.isSet:
+		return cmp.Or(opts.quorumWait, Forever)
 	case opts.scheduled == nil:
 		return opts.quorumWait
 	case !opts.isJob():
@@ -190,10 +193,15 @@ func (r *request) awaitTurn(ctx context.Context, turns *quorumWait, verdict erro
 	r.last = nil
 	r.permitsTried = 0
 	r.unadmitted = 0
+	r.noteOutage()
+	return nil
+}
+
+// noteOutage records that the call has waited for a quorum, so that its result is for a later time than it asked about.
+func (r *request) noteOutage() {
 	if r.job != nil {
 		r.job.NoteOutage()
 	}
-	return nil
 }
 
 // retryForQuorum calls try, and repeats it while no quorum votes and until is ahead. until may move meanwhile. It serves

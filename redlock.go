@@ -24,9 +24,9 @@ import (
 // Between the two, renewal.go keeps the lease alive. locker.go has the Locker and New.
 
 // Acquire waits for the lock on name and returns its lease. It keeps waiting while the lock is held, no quorum answers
-// or nodes are in quarantine, until ctx ends or the timeout of [WithWait] expires. ctx bounds the call, not the lease,
-// which lasts until it is released or lost, it reaches its max hold, or the Locker is closed. The lease's Context
-// carries the values of ctx.
+// or nodes are in quarantine, until ctx ends or the limit of [WithWait] or [WithHolderWait] is reached. ctx bounds the
+// call, not the lease, which lasts until it is released or lost, it reaches its max hold, or the Locker is closed. The
+// lease's Context carries the values of ctx.
 //
 // Keep a reference to the Lease. An unreachable Lease is not renewed after the next garbage collection, and expires
 // with its TTL. For a lock that lasts as long as the process, use [Locker.Do] or package election.
@@ -37,7 +37,7 @@ import (
 // hand-over between callers of one Locker, and [WithFair] for a strict order among all callers.
 //
 // Errors:
-//   - a *[QuorumError] that matches [ErrHeld] or [ErrNoQuorum] when the timeout of WithWait expires, and the same
+//   - a *[QuorumError] that matches [ErrHeld] or [ErrNoQuorum] when that limit is reached, and the same
 //     joined with ctx.Err() when ctx has ended;
 //   - [ErrConfig], at once, for a bad argument or deployment;
 //   - [ErrClosed].

@@ -310,7 +310,12 @@ func (o *owner) confirmHandOver(ctx context.Context, w *waiter, bound deadliner,
 	}
 	until, cancel := bound(ctx)
 	defer cancel()
-	if o.extend(until, o.opts.ttl, gen) != nil || ctx.Err() != nil {
+
+	err := o.extend(until, o.opts.ttl, gen)
+	if lacksQuorum(err) {
+		o.l.lines.RecordOutage(w) // the line makes no attempt that could notice it while the lease is passed along
+	}
+	if err != nil || ctx.Err() != nil {
 		return false
 	}
 	return search == nil || o.l.lines.EndRivalSearch(&o.inLine, search)

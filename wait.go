@@ -46,6 +46,7 @@ func (r *request) waitForLock(ctx context.Context) (*Lease, error) {
 		if err == nil || isFinal(err) {
 			return lease, err
 		}
+		r.limits.holder.noteVerdict(err, time.Now())
 		if err := r.checkWaitOver(ctx); err != nil {
 			return nil, err
 		}
@@ -61,7 +62,9 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 		Options: &r.opts, Label: r.opts.label, Blocker: r.blocker, Joined: r.joined,
 		ExpiresEarly: !r.opts.renew && r.opts.ttl < waiters.PollEvery, ExpiresAfter: r.expiresAfter(),
 	})
+	r.readFindings()
 	defer func() { // also when the caller's Backoff panics
+		r.readFindings() // even after a win, since the admission may fail
 		if lease == nil && r.limits.quorumWait > 0 {
 			r.limits.notePoll(lines.LastAnswered(r.waiter))
 		}
@@ -97,6 +100,13 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 		if err := r.checkWaitOver(ctx); err != nil {
 			return nil, err
 		}
+	}
+}
+
+// readFindings tells the timer of WithHolderWait what the call's line has found.
+func (r *request) readFindings() {
+	if r.limits.hasHolderWait && r.waiter != nil {
+		r.limits.holder.noteFindings(r.l.lines.Findings(r.waiter))
 	}
 }
 
@@ -198,6 +208,7 @@ func (r *request) checkWaitOver(ctx context.Context) error {
 
 // handleDeadline returns the error for a call that has reached limits.checkAt, or nil if its wait goes on.
 func (r *request) handleDeadline() error {
+	r.readFindings()
 	verdict := r.latestVerdict()
 	if r.countsTries() && r.prolongWait(verdict) {
 		return nil

@@ -48,8 +48,8 @@ type Election struct {
 //   - [redlock.WithTTL] sets how soon another candidate takes over after a crash
 //   - [redlock.WithMaxHold] limits the length of a term
 //
-// Every term has a fencing token. [redlock.WithWait] has no effect, since Run's context limits the wait, and
-// [redlock.WithReentry] does not let a leader campaign in its own election.
+// Every term has a fencing token. [redlock.WithWait] and [redlock.WithHolderWait] have no effect, since Run's context limits
+// the wait. [redlock.WithReentry] does not let a leader campaign in its own election.
 func New(l *redlock.Locker, name string, opts ...redlock.LockOption) *Election {
 	return &Election{
 		l: l, name: name,

@@ -91,10 +91,7 @@ func (c *runCmd) acquireUnprefixed(ctx context.Context, a *app, l *redlock.Locke
 			fmt.Fprintf(a.stderr, "redlock: notice: waiting for %q%s; %s\n", name, holderOf(s), whyUnprefixed)
 		}
 	})()
-	opts := []redlock.LockOption{redlock.WithMinHold(time.Duration(c.HoldAtLeast))}
-	if c.Wait != nil {
-		opts = append(opts, redlock.WithWait(time.Duration(*c.Wait)))
-	}
+	opts := []redlock.LockOption{redlock.WithMinHold(time.Duration(c.HoldAtLeast)), c.waitOption()}
 	if c.Shared {
 		return l.AcquireShared(ctx, name, opts...)
 	}

@@ -267,7 +267,9 @@ func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 
 // watchHolder warns once about an overdue holder during an unlimited wait, which returns no error that could say so.
 func (c *runCmd) watchHolder(a *app, l *redlock.Locker) (stop func()) {
-	if c.Wait != nil || c.Quiet || !c.isJob() && c.MaxHold == 0 {
+	hasLimit := c.Wait != nil || c.HolderWait != nil
+	canBeOverdue := c.isJob() || c.MaxHold != 0
+	if hasLimit || c.Quiet || !canBeOverdue {
 		return func() {}
 	}
 	ctx, cancel := context.WithCancel(a.ctx)

@@ -77,7 +77,7 @@ func (c *runCmd) dropInheritedSilence(a *app) {
 	restore("exit-lost", &c.ExitLost, exitLost)
 	restore("exit-config", &c.ExitConfig, exitConfig)
 	// A script that limits the wait by itself expects skips, and may depend on the exit code.
-	if !a.given["wait"] && !a.given["nonblock"] && !a.given["wait-seconds"] {
+	if a.countWaitFlags() == 0 {
 		restore("exit-held", &c.ExitHeld, exitHeld)
 	}
 	ownQuiet, ownSuccess := c.Quiet && !a.inherits("quiet"), c.ExitHeld == exitOK && !a.inherits("exit-held")

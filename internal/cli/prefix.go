@@ -76,7 +76,8 @@ func (c *runCmd) awaitQuorum(ctx context.Context, a *app, read func() error) err
 	for first := true; ; first = false {
 		begin := time.Now()
 		err := read()
-		mayWait := c.Wait == nil || *c.Wait > 0 || time.Since(firstBegin) < time.Duration(a.flags.QuorumWait)
+		hasWaitLeft := c.Wait != nil && *c.Wait > 0
+		mayWait := c.outlastsAnyOutage() || hasWaitLeft || time.Since(firstBegin) < time.Duration(a.flags.QuorumWait)
 		if !errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrConfig) || !mayWait {
 			return err
 		}

@@ -23,6 +23,7 @@ type runCmd struct {
 	Wait        *duration `help:"How long to wait for the lock. 0s does not wait. By default there is no limit. With --schedule, the wait also ends when the tick has had its run or the next tick is due." placeholder:"D"`
 	Nonblock    bool      `help:"Do not wait, like flock -n. The same as --wait 0s." short:"n"`
 	WaitSeconds *seconds  `help:"Like flock -w: the same as --wait, but a bare number means seconds." short:"w" placeholder:"S" name:"wait-seconds"`
+	HolderWait  *duration `help:"Like --wait, but only the time in which the lock is held counts. While too few servers vote, as after a restart, the wait goes on: without a limit, or for --quorum-wait if that is above 0s." placeholder:"D" name:"holder-wait"`
 	Permits     *int      `help:"Use a semaphore: let up to N hosts (1 to 128) run at a time. Give the same N on all hosts; if they differ, the largest is the limit. The permits are the locks NAME#0, NAME#1, …, so they do not keep out a run of NAME without this flag." placeholder:"N"`
 	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default 2s: a fifth of the TTL, or of the max TTL if that is shorter." default:"0s" placeholder:"D"`
 	MaxHold     duration  `help:"Stop the command after this time, and exit with the code of --exit-lost. By default there is no limit." default:"0s" placeholder:"D" name:"max-hold"`
@@ -53,6 +54,7 @@ type runCmd struct {
 	rest     supervise.Rest // what happens to leftover processes without --all
 	granted  time.Time
 
+	hasQuorumWait  bool   // --quorum-wait is above 0
 	mustReportSkip bool   // a skip is printed in spite of --quiet and an exit code of 0
 	zoneTrouble    string // why the guessed zone has dropped this start; likewise printed
 }
@@ -224,9 +226,7 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	if c.Fair {
 		opts = append(opts, redlock.WithFair())
 	}
-	if c.Wait != nil {
-		opts = append(opts, redlock.WithWait(time.Duration(*c.Wait)))
-	}
+	opts = append(opts, c.waitOption())
 	if c.schedule != nil {
 		opts = append(opts, redlock.WithSchedule(c.schedule))
 	}
@@ -270,7 +270,7 @@ func (c *runCmd) abortWait(a *app, l *redlock.Locker, lease *redlock.Lease, by s
 func (c *runCmd) isSilent() bool { return c.Quiet || c.ExitHeld == exitOK }
 
 // shouldDeferLog reports whether outage warnings can wait for the result. An unlimited wait must show them immediately.
-func (c *runCmd) shouldDeferLog() bool { return c.ExitHeld == exitOK && c.Wait != nil }
+func (c *runCmd) shouldDeferLog() bool { return c.ExitHeld == exitOK && !c.outlastsAnyOutage() }
 
 // label returns --label, or else the default label with user, host, process, time and command.
 func (c *runCmd) label(a *app) string {

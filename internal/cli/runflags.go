@@ -8,26 +8,59 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 )
 
-// This file implements run's -n and -w (as in flock), --permits and --verbose.
+// This file implements run's -n and -w (as in flock), --holder-wait, --permits and --verbose.
 
-// checkWait converts -n and -w to --wait. Both take precedence over REDLOCK_WAIT.
-func (c *runCmd) checkWait(a *app) error {
-	given := 0
-	for _, flag := range []string{"wait", "nonblock", "wait-seconds"} {
+// countWaitFlags returns how many flags on the command line limit the wait for a holder.
+func (a *app) countWaitFlags() (given int) {
+	for _, flag := range []string{"wait", "nonblock", "wait-seconds", "holder-wait"} {
 		if a.given[flag] {
 			given++
 		}
 	}
-	switch {
+	return given
+}
+
+// checkWait leaves at most one of c.Wait and c.HolderWait set, and converts -n and -w to the former. A flag takes precedence
+// over the variables of the others. Among the variables, REDLOCK_HOLDER_WAIT comes last.
+func (c *runCmd) checkWait(a *app) error {
+	switch given := a.countWaitFlags(); {
+	case given > 1 && a.given["holder-wait"]:
+		return &usageError{"--holder-wait cannot be used with --wait, -n or -w; to limit the wait for the servers too, add --quorum-wait"}
 	case given > 1:
 		return &usageError{"--wait, -n and -w cannot be used together"}
+	case a.given["holder-wait"]:
+		c.Wait = nil
 	case a.given["wait"]:
 	case c.Nonblock && !a.given["wait-seconds"]:
 		c.Wait = new(duration)
 	case c.WaitSeconds != nil:
 		c.Wait = (*duration)(c.WaitSeconds)
 	}
+
+	if c.Wait != nil {
+		c.HolderWait = nil
+	}
+	c.hasQuorumWait = a.flags.QuorumWait != 0
 	return nil
+}
+
+// waitOption returns the option that limits the run's wait for a holder.
+func (c *runCmd) waitOption() redlock.LockOption {
+	switch {
+	case c.Wait != nil:
+		return redlock.WithWait(time.Duration(*c.Wait))
+	case c.HolderWait != nil:
+		return redlock.WithHolderWait(time.Duration(*c.HolderWait))
+	}
+	return redlock.WithWait(redlock.Forever)
+}
+
+// outlastsAnyOutage reports whether the run waits for a quorum without a limit.
+func (c *runCmd) outlastsAnyOutage() bool {
+	if c.HolderWait != nil {
+		return !c.hasQuorumWait
+	}
+	return c.Wait == nil
 }
 
 // maxPermits is the limit of [redlock.NewSemaphore].

@@ -40,6 +40,7 @@ var table = []row{
 	{"redlock.WithCrashPause", 1, day, false, ofCall(redlock.WithCrashPause)},
 	{"redlock.WithMaxHold", 1, most, false, maxHold},
 	{"redlock.WithWait", 0, most, false, wait},
+	{"redlock.WithHolderWait", 0, most, false, holderWait},
 	{"redlock.WithQuorumWait", 0, most, false, quorumWait},
 	{"redlock.Backoff", least, most, false, func(w world, d time.Duration) error { return backOff(w, func(int) time.Duration { return d }) }},
 	{"redlock.FullJitter", 1, most, false, func(w world, d time.Duration) error { return backOff(w, redlock.FullJitter(d, d)) }},
@@ -183,10 +184,16 @@ func term(w world, d time.Duration) error {
 	return err
 }
 
-func wait(w world, d time.Duration) error {
+func wait(w world, d time.Duration) error { return waitBehindHolder(w, d, redlock.WithWait(d)) }
+
+func holderWait(w world, d time.Duration) error {
+	return waitBehindHolder(w, d, redlock.WithHolderWait(d))
+}
+
+func waitBehindHolder(w world, d time.Duration, limit redlock.LockOption) error {
 	w.onAll(func(n *redlocktest.Node) { n.Put("lock:x", "other", time.Hour) })
 	began := time.Now()
-	err := w.l.Do(w.aMinute(), "x", nothing, redlock.WithWait(d))
+	err := w.l.Do(w.aMinute(), "x", nothing, limit)
 	w.requireTook(began, d)
 	if errors.Is(err, redlock.ErrHeld) {
 		return nil

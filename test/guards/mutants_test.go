@@ -282,6 +282,7 @@ var mutantCases = []mutantCase{
 	{m: "SlowRepair", name: "a lease that a node has refused waits two renewals for that vote", scenario: scenarioBareQuorum},
 	{m: "SpreadWaits", name: "a job without run records waits for a quorum", scenario: scenarioSpreadInOutage},
 	{m: "OutwaitedPeriod", name: "a job runs again for a caller whose wait for a quorum has outlasted the period", scenario: scenarioPeriodInOutage},
+	{m: "OutwaitedInLine", name: "a job runs again for a caller whose WithHolderWait has outlasted an outage and the period", scenario: scenarioPeriodInLine},
 	{m: "SweepsAttempts", name: "a holder deletes the key of an attempt", scenario: scenarioAttemptBesideHolder},
 	{m: "NoRefresh", hazard: "H8", name: "a long mutex is not refreshed", scenario: scenarioMutexInRollingRestart},
 	{m: "NoRefillInQuarantine", hazard: "H8", name: "a mutex needs a quorum to refill a restarted node", scenario: scenarioMutexOnBareQuorum},

@@ -110,9 +110,16 @@ func scenarioSpreadInOutage(t *testing.T) string {
 }
 
 // scenarioPeriodInOutage: two hosts have a job with a period, and one of them gets no answers until that is over.
-func scenarioPeriodInOutage(t *testing.T) string {
+func scenarioPeriodInOutage(t *testing.T) string { return outwaitPeriod(t, redlock.WithWait(0)) }
+
+// scenarioPeriodInLine is scenarioPeriodInOutage for a host that spends the outage in a line.
+func scenarioPeriodInLine(t *testing.T) string {
+	return outwaitPeriod(t, redlock.WithHolderWait(time.Second))
+}
+
+func outwaitPeriod(t *testing.T, wait redlock.LockOption) string {
 	return onThreeNodes(t, func(t *testing.T, mems []*memnode.Node) string {
-		opts := []redlock.LockOption{redlock.WithWait(0), redlock.WithQuorumWait(time.Minute), redlock.WithOncePer(5 * time.Second)}
+		opts := []redlock.LockOption{wait, redlock.WithQuorumWait(time.Minute), redlock.WithOncePer(5 * time.Second)}
 		require.NoError(t, runOnce(t, mems, opts...))
 		synctest.Wait()
 		for _, m := range mems {

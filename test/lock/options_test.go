@@ -128,6 +128,9 @@ var effects = map[string]effect{
 	"WithWait": {fixed(redlock.WithWait(3 * time.Second)), func(c *cell) bool {
 		return c.behindAHolder(func(*redlock.Lease) {}).Round(time.Second) == 3*time.Second
 	}},
+	"WithHolderWait": {fixed(redlock.WithHolderWait(3 * time.Second)), func(c *cell) bool {
+		return c.behindAHolder(func(*redlock.Lease) {}).Round(time.Second) == 3*time.Second
+	}},
 	"WithBackoff": {fixed(redlock.WithBackoff(func(int) time.Duration { backoffCalls.Add(1); return time.Second })), func(c *cell) bool {
 		before := backoffCalls.Load()
 		c.behindAHolder(func(*redlock.Lease) {})
@@ -312,6 +315,7 @@ func TestP02_Acquire_RefusesBadOptionsBeforeAnyIO(t *testing.T) {
 		{"TTL", "at least 10ms", options{redlock.WithTTL(9 * ms), redlock.WithTTL(999 * time.Microsecond), redlock.WithTTL(0), redlock.WithTTL(-1), redlock.WithTTL(-time.Second)}},
 		{"TTL", "at most ten years", options{redlock.WithTTL(87600*time.Hour + 1), redlock.WithTTL(math.MaxInt64)}},
 		{"wait", "wait", options{redlock.WithWait(-1), redlock.WithWait(-2), redlock.WithWait(-time.Hour)}},
+		{"holder wait", "not be negative", options{redlock.WithHolderWait(-1)}},
 		{"backoff", "backoff", options{redlock.WithBackoff(nil), redlock.WithBackoff(redlock.FullJitter(0, -1)), redlock.WithBackoff(redlock.FullJitter(-1, 1)), redlock.WithBackoff(redlock.FullJitter(1, 0))}},
 		{"max hold", "max hold", options{redlock.WithMaxHold(0)}},
 		{"min hold", "min hold", options{redlock.WithMinHold(time.Minute)}},

@@ -17,6 +17,8 @@ type group[L, W any] struct {
 	lines   []*line[L, W] // the leader first
 	callers int           // of all lines
 	verdict error         // why they have to wait, as one of them last found
+
+	findings Findings // of all lines, while they were in the group
 }
 
 // anchorPlace is where a multi-lock waits for its turn. The zero value is that of a line outside any group.

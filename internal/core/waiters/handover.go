@@ -61,6 +61,7 @@ func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W]
 		idle := w.Data.blocked && !w.Trying && w.Data.handedLease == nil
 		if takesHandOvers && idle && fits(w.Data.Options) {
 			w.Data.handedLease, h.served = h, li.Want
+			h.inUse = false
 			return w
 		}
 	}

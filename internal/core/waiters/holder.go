@@ -24,6 +24,8 @@ type Holder[L any] struct {
 	served Want          // identifies the line whose caller holds the lease; zero if the caller was in no line
 	turnAt time.Duration // when the nodes granted the lock, or last showed that no other line waits for it
 
+	inUse bool // a caller has the lease; false while it is being handed over or released
+
 	// What has been found out since the lock was won. Neither is ever cleared.
 	broken bool // the lease is known to be gone from the nodes: it is not handed over, and no line waits for it
 	yields bool // a legacy waiter is next, so the release has to leave the lock to it
@@ -41,6 +43,7 @@ func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 	}
 	if t.Several == nil {
 		ls.held[t.Name], h.turnAt = h, ls.now()
+		h.inUse = true
 	} else {
 		for _, name := range t.Several.Names {
 			delete(ls.memos, memo{name, asked})
@@ -62,6 +65,7 @@ func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+	h.inUse = false
 	for li := ls.byName[h.Token.Name]; li != nil && !ls.closed; li = li.next {
 		if li.Callers[0].asking && li.hasEntry() {
 			wanted = false // an asking caller of this process is already ahead in the queue, like any other

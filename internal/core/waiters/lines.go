@@ -71,6 +71,8 @@ type line[L, W any] struct {
 	entry   *queueEntry // made for the first poll, or when a multi-lock finds its group; nil until then
 	verdict error       // why the callers have to wait, as one of them last found (setVerdict)
 
+	findings Findings // see findings.go
+
 	// The group of a multi-lock, and the line's place in it. Both are set or both are zero; regroup changes them.
 	place anchorPlace
 	group *group[L, W]
@@ -161,6 +163,7 @@ func (ls *Lines[L, W]) newLine(name string, names []string, want Want) (li *line
 	}
 	li.lineState = newLineState(want, len(ls.set.Voters), ls.set.Majority, ls.Capacity, li.Callers)
 	li.name, li.names, li.next, li.timerAt, li.verdict = name, names, ls.byName[name], unscheduled, nil
+	li.findings = Findings{}
 	ls.byName[name] = li
 	return li
 }
@@ -174,6 +177,9 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) 
 	matters := w.Trying || w == li.Callers[0]
 	li.countArrivals(-1)
 	li.remove(w, won, now)
+	if won {
+		ls.recordWin(li, now)
+	}
 	switch {
 	case len(li.Callers) == 0:
 		ls.removeLine(li, now)
@@ -289,6 +295,10 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 		first.Data.report = step.Report
 		Signal(first.Data.Signal)
 	}
+	// While an attempt is under way, only its result counts, since a server may answer polls and refuse locks.
+	if step.Report != nil && li.trying == 0 {
+		ls.addFinding(li, true, now)
+	}
 	if li.Fair || li.Asking {
 		li.signalJoined()
 	}
@@ -364,6 +374,7 @@ func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 	li, now := w.Data.line, ls.now()
 	li.setVerdict(verdict)
 	w.Data.blocked = true
+	ls.addFinding(li, loss.Refused, now)
 	li.handleLoss(w, loss, now)
 	ls.advance(li, now)
 }

@@ -239,7 +239,11 @@ func (s *storm) acquire(p *process, kind wish, opts []redlock.LockOption) (*redl
 		opts = append(opts, redlock.WithWait(0))
 	}
 	if s.workload.patient {
-		opts = append(opts, redlock.WithQuorumWait(s.upTo(3*stormTTL)))
+		patience := s.upTo(3 * stormTTL)
+		opts = append(opts, redlock.WithQuorumWait(patience))
+		if patience < stormTTL {
+			opts = append(opts, redlock.WithHolderWait(patience/2))
+		}
 	}
 	if s.workload.fair && s.rand.IntN(2) == 0 {
 		opts = append(opts, redlock.WithFair())

@@ -1,0 +1,111 @@
+package redlock
+
+import (
+	"errors"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/waiters"
+)
+
+// This file measures for how long a call has waited for a holder. limits.go decides what follows from that.
+
+// WithHolderWait limits how long Acquire waits for a holder. Unlike with [WithWait], an outage does not count, so callers
+// that have queued up in a quarantine still have time to wait for each other. The call returns [ErrHeld] once it has found
+// the lock held for d in all. With 0 it waits for the nodes, and for no holder.
+//
+// While no quorum votes, the call goes on until its context is done. A [WithQuorumWait] above 0 ends it sooner, that long
+// after the last quorum. To limit the whole call, give the context a deadline. A job with [WithSchedule] does not wait past
+// its next tick.
+//
+// WithWait and WithHolderWait are one setting: the last one given applies, and that of a call replaces the Locker's.
+// Whatever ignores WithWait ignores this option too, as TryAcquire, Redeem, elections and schedulers do.
+//
+// A waiter learns of an outage only when a request fails. So a stall of up to about 2 s may count, and a wait that runs out
+// in the first second of an outage may end with ErrHeld. The time in which another caller of the same Locker holds the lock
+// always counts.
+func WithHolderWait(d time.Duration) LockOption {
+	return lockOption(func(s *lockSettings) {
+		s.wait = Forever
+		s.holderWait = holderWait{isSet: true, limit: d}
+		s.given = s.given&^optWait | optHolderWait
+	})
+}
+
+// holderWait is the setting of WithHolderWait.
+type holderWait struct {
+	isSet bool
+	limit time.Duration
+}
+
+// obstacle is what keeps a call from the lock.
+type obstacle uint8
+
+const (
+	unknownObstacle obstacle = iota // no node has answered yet
+	aHolder
+	anOutage
+)
+
+// holderTimer counts down WithHolderWait. Only the time between two findings of a holder is used up for good. The time
+// since the last one is given back if an outage is found next, since nobody knows when that began.
+type holderTimer struct {
+	left   time.Duration // what was left at leftAt
+	leftAt time.Time     // when the call began, or last found a holder
+
+	obstacle  obstacle  // the last finding
+	foundAt   time.Time // its time; that of a line may be from before the call
+	metOutage bool      // some finding has been an outage
+}
+
+// note records a finding, unless a later one is known.
+func (t *holderTimer) note(found obstacle, at time.Time) {
+	if at.IsZero() || at.Before(t.foundAt) {
+		return
+	}
+
+	if found == aHolder && at.After(t.leftAt) {
+		t.left = t.leftBy(at)
+		t.leftAt = at
+	}
+	t.obstacle, t.foundAt = found, at
+	t.metOutage = t.metOutage || found == anOutage
+}
+
+// noteVerdict records the error of one of the call's own attempts.
+func (t *holderTimer) noteVerdict(verdict error, at time.Time) {
+	switch {
+	case errors.Is(verdict, ErrHeld):
+		t.note(aHolder, at)
+	case lacksQuorum(verdict):
+		t.note(anOutage, at)
+	}
+}
+
+// noteFindings records the findings of the call's line, in their order.
+func (t *holderTimer) noteFindings(f waiters.Findings) {
+	if f.IsHeld {
+		t.note(anOutage, f.FailedAt)
+	}
+	t.note(aHolder, f.HeldFrom)
+	t.note(aHolder, f.HeldAt)
+	if !f.IsHeld {
+		t.note(anOutage, f.FailedAt)
+	}
+}
+
+// leftBy returns what is left at the given time, if the last finding still applies then.
+func (t *holderTimer) leftBy(at time.Time) time.Duration {
+	if t.obstacle != aHolder {
+		return t.left
+	}
+	return t.left - at.Sub(t.leftAt)
+}
+
+// findingLife is for how long a finding of a holder is believed. The next poll is overdue by then, so the nodes may be
+// gone. It is no network timeout: on a slow link it only costs a last try.
+const findingLife = waiters.PollEvery * 3 / 2
+
+// isSurelyHeld reports whether the last finding is a holder, and recent.
+func (t *holderTimer) isSurelyHeld(now time.Time) bool {
+	return t.obstacle == aHolder && now.Sub(t.foundAt) <= findingLife
+}
