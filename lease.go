@@ -181,6 +181,9 @@ func FromContext(ctx context.Context) (*Lease, bool) {
 // the key expires with its TTL, and the Released hook gets the error. An error of [Locker.Acquire] is returned
 // unchanged, and fn does not run.
 //
+// With [WithQuorumWait], Do waits for its release as [Lease.Release] does. In an outage it can therefore return that long
+// after fn, even if ctx is done.
+//
 // [Locker.Shutdown] cancels the context of fn but does not end the lease. A nil result from fn therefore still means
 // that the work is complete, and a job's run is recorded as such. If fn stops early, it should return its context's
 // error.

@@ -304,6 +304,9 @@ func WithMaxHold(d time.Duration) LockOption {
 // With a TTL of d it is also the form of a lock that is left to expire, as the example shows: nothing stays on the
 // servers once d is over.
 //
+// Pass such a try [WithQuorumWait] with 0, and no [WithHolderWait]. A try that waits for the nodes can outlast the min hold,
+// and repeat the work. A Locker logs a warning the first time that such a try acquires a lock after a wait.
+//
 // Nobody refreshes the keys after the release, so a restart can cut a min hold above the max TTL short. [WithOncePer] is
 // made for long periods of a few named jobs.
 func WithMinHold(d time.Duration) LockOption {
@@ -466,6 +469,7 @@ func FullJitter(first, most time.Duration) Backoff {
 // acquires the lock before any later caller with WithFair, in any process. The order of simultaneous callers is
 // undefined. The queue is stored on the nodes, and survives the loss of a minority of them. A caller moves to the back
 // if three of its attempts fail for a reason that affects only that caller, such as a TTL that is too short.
+// The order does not survive every outage: if the lock is free when a quorum votes again, any waiter may acquire it first.
 //
 // A fair lease is never handed over, and a fair caller never overtakes a waiter. Callers without WithFair may overtake
 // in two ways. They hand a lease over within their process, at most eight times in a row. And a newcomer may acquire a

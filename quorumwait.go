@@ -12,8 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
-// This file lets a call go on while no quorum votes. The calls of a Locker that do so take turns to try the nodes, and
-// the first that reaches a quorum wakes the others. So the nodes see one caller, however many wait.
+// This file lets a call go on while no quorum votes. The tries of a Locker that do so take turns, and the first that
+// reaches a quorum wakes the others. So the nodes see one of them, however many wait. A call in a line takes no turns.
 
 // WithQuorumWait sets for how long a call goes on while no quorum of the nodes votes: in a quarantine, while a server is
 // down, loading, stalled or being replaced, or while this process is too busy to read the answers in time. The default is
@@ -22,14 +22,19 @@ import (
 // figures. [Forever] waits until the context is done.
 //
 // The option does not lengthen the wait for a holder. A TryAcquire that finds the lock held still returns [ErrHeld] at once.
-// An Acquire waits for a holder until its [WithWait] is over, which counts the outage too. d counts from the start of the
-// call, or from when it last heard from a quorum. A last attempt is made when d is over, and may take a node timeout
+// An Acquire waits for a holder until its [WithWait] is over, which counts the outage too; [WithHolderWait] does not, and
+// without this option outlasts any outage. d counts from the start of the call,
+// or from when it last heard from a quorum. A last attempt is made when d is over, and may take a node timeout
 // longer. A job with [WithSchedule] does not wait past its next tick.
 //
 // The option also applies to the lease. [Lease.Extend] then waits for at most d and the lease's validity, and
-// [Lease.Release] for at most d and the life of the lock's keys. A lease that expires in the outage is lost all the same.
+// [Lease.Release] for at most d and the life of the lock's keys. [Locker.Do] waits for that release too, even after its
+// context is done. A lease that expires in the outage is lost all the same.
 //
-// The waiting calls of a Locker try the nodes one at a time, at most 500 ms apart.
+// Only tries take turns: the calls of a Locker that do not wait for a holder, or no longer, try the nodes one at a time, at
+// most 500 ms apart. Calls that may still wait for a holder try after each [WithBackoff], for each lock separately.
+//
+// A try with [WithMinHold] should not wait, since it could outlast the min hold that was to refuse it.
 func WithQuorumWait(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) { s.quorumWait, s.given = d, s.given|optQuorumWait })
 }
@@ -174,10 +179,33 @@ func (r *request) withAdvice(err error) error {
 	return withQuorumAdvice(err, r.limits.quorumOptionEnd())
 }
 
-// mayWaitForQuorum reports whether the call's program could give it WithQuorumWait.
+// mayWaitForQuorum reports whether the call's program could give it WithQuorumWait, and would not repeat its work then.
 func (r *request) mayWaitForQuorum() bool {
 	hasOnlySpread := r.opts.scheduled != nil && !r.opts.isJob()
-	return !hasOnlySpread && r.opts.byValue == nil
+	return !hasOnlySpread && r.opts.byValue == nil && !r.reliesOnMinHold()
+}
+
+// reliesOnMinHold reports whether the call is a try that only another caller's min hold keeps from repeating the work.
+func (r *request) reliesOnMinHold() bool {
+	isTry := r.opts.wait == 0 || r.opts.holderWait == holderWait{isSet: true}
+	hasOnlyMinHold := r.opts.minHold > 0 && !r.opts.isJob()
+	return isTry && hasOnlyMinHold && !r.takesOverKeys()
+}
+
+// warnOfRepeat warns if the call that has just won may have outwaited a min hold. Nothing on the nodes can tell, since
+// that key is gone. The remedy is a change of the program, so a Locker says it once.
+func (r *request) warnOfRepeat() {
+	if !r.waitedForQuorum || !r.reliesOnMinHold() {
+		return
+	}
+	if hasWarned := r.l.warnedOfRepeat.Swap(true); hasWarned {
+		return
+	}
+
+	r.l.log.Warn("min hold", "redlock: a try with a min hold has waited for Redis, so it may repeat work whose min hold ended meanwhile", "name", r.name,
+		"do", diag.ForReader(
+			"for a job with one exclusive lock, use WithOncePer; otherwise do not wait: pass WithWait(0) and WithQuorumWait(0)",
+			"for a job with an exclusive lock, use --once-per; otherwise do not wait: give -n and --quorum-wait 0s"))
 }
 
 // awaitTurn waits until a call whose try has found no quorum is to try again, which is at retryAt at the latest. It
@@ -199,6 +227,7 @@ func (r *request) awaitTurn(ctx context.Context, turns *quorumWait, verdict erro
 
 // noteOutage records that the call has waited for a quorum, so that its result is for a later time than it asked about.
 func (r *request) noteOutage() {
+	r.waitedForQuorum = true
 	if r.job != nil {
 		r.job.NoteOutage()
 	}

@@ -67,6 +67,7 @@ func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
 		won, failed := r.try(ctx)
 		if won != nil {
 			won.hold.quorumWait = r.opts.quorumWait
+			r.warnOfRepeat()
 			return won, nil
 		}
 

@@ -76,6 +76,8 @@ type waitState struct {
 	waiter *waiter       // the call's place in its line; nil while it is not in one
 	joined chan struct{} // signaled once the call is in the queue on the nodes; may be nil
 	pauses int           // the number of calls to Backoff
+
+	waitedForQuorum bool // see noteOutage
 }
 
 // newRequest returns a request with the Locker's default options.
