@@ -78,9 +78,25 @@ func (c *runCmd) addOtherPrefix(ctx context.Context, a *app, lease *redlock.Leas
 	both, stop := untilEither(lease.Context(), second.Context())
 	return &leasePair{lease, second, both}, func() {
 		stop()
-		_ = second.Release(a.ctx)                 // otherwise it expires
-		a.leaving.Go(func() { c.shutDown(a, l) }) // or the first lease could expire before its release
+		c.releaseUnprefixed(a, l, second)
 	}, nil
+}
+
+// releaseUnprefixed releases the second lease, and shuts its Locker down. A wait for the nodes goes on in the background,
+// or the first lease could expire before its release.
+func (c *runCmd) releaseUnprefixed(a *app, l *redlock.Locker, second *redlock.Lease) {
+	shutDown := c.prepareShutDown(a, l)
+	released := make(chan struct{})
+	a.leaving.Go(func() {
+		_ = second.Release(a.ctx) // otherwise it expires
+		close(released)
+		shutDown()
+	})
+
+	select {
+	case <-released: // so the next holder of the first lock finds this one free
+	case <-time.After(c.departure.releaseTime / 2):
+	}
 }
 
 const whyUnprefixed = "this is the lock without a prefix, which is needed too while REDLOCK_PREFIX is set and empty"

@@ -50,6 +50,7 @@ func (c *electCmd) Run(a *app) error {
 	s := supervise.Start(a.ctx, a.asyncStderr, a.stderr)
 	defer s.Close()
 	r.renewals = newRenewals(time.Duration(r.Grace))
+	r.departure = newDeparture(a)
 	nodes, err := r.supervisedNodes(a, s)
 	if err != nil {
 		return r.exitWith(a, err)
@@ -63,7 +64,8 @@ func (c *electCmd) campaignOn(a *app, r *runCmd, s *supervise.Supervisor, nodes 
 	if err != nil {
 		return r.exitWith(a, err)
 	}
-	defer r.leave(a, l)
+	leave := r.prepareLeave(a, l)
+	defer leave()
 	if err := supervise.Startable(a.command[0]); err != nil {
 		return a.startFailure(err)
 	}
@@ -108,6 +110,7 @@ func (p *candidate) campaign(e *election.Election) error {
 
 // beginWait schedules a notice that explains the wait for a term, if the wait is long.
 func (p *candidate) beginWait() {
+	p.run.departure.stopListening() // a signal now ends the campaign
 	p.stop = p.a.explainWait(p.l, p.run.Name, p.label, func(s redlock.Status) {
 		p.printEvent(electEvent{Event: "waiting", Name: p.run.Name, Reason: p.run.waitingFor(s)})
 	})
@@ -117,6 +120,7 @@ func (p *candidate) beginWait() {
 // succeeded before the grace period, even though the lease has not expired.
 func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	p.stop()
+	p.run.departure.stopListening()
 	p.refused, p.again = false, false
 	lease, _ := redlock.FromContext(ctx)
 	held, release, err := p.run.holdBoth(p.a, p.s, lease)
@@ -127,6 +131,7 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	cmd := p.run.commandFor(p.a, lease, held)
 	cmd.Started = func() { p.printEvent(electEvent{Event: "elected", Name: term.Name, Fence: term.Fence}) }
 	end, err := p.s.Run(cmd)
+	p.run.departure.listen()
 	if errors.Is(err, redlock.ErrLost) {
 		p.again = true
 		p.beginWait()
@@ -155,7 +160,7 @@ func (p *candidate) result(err error) error {
 	switch {
 	case signaled && (errors.Is(err, context.Canceled) || lost != nil && lost.Reason == redlock.LostMaxHold):
 		return p.a.exitBySignal(by) // reaching --max-term is not a loss
-	case lost != nil:
+	case lost != nil && !isClosedBySignal(lost):
 		return p.run.exitWith(p.a, lost)
 	}
 	return p.run.exitWith(p.a, err)

@@ -5,30 +5,102 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// leave is shutDown for the last Locker of run or elect. It also waits for those that are being shut down in the background.
-func (c *runCmd) leave(a *app, l *redlock.Locker) (isFreed bool) {
-	defer a.leaving.Wait()
-	return c.shutDown(a, l)
+// This file ends run and elect. In an outage they wait for the nodes after their command has exited: to record its
+// outcome, to release the lock, and to delete long keys. One signal ends all these waits, by closing the Lockers.
+
+// departure lets a signal end the waits that follow a command. Only one goroutine calls its methods.
+type departure struct {
+	hurried context.Context //nolint:containedctx // done once a signal has ended the waits
+	hurry   context.CancelFunc
+
+	// releaseTime is enough for a release on nodes that answer. No signal cuts it short, since that would leave the lock to
+	// its TTL without need.
+	releaseTime time.Duration
+
+	stop func() // ends listen; nil while it is not listening
 }
 
-// shutDown closes a Locker whose lease has been released. With a TTL above the max TTL it first waits for deletes that an
-// outage or a failover has held up, unless a further SIGINT or SIGTERM arrives. It reports whether the lock is then
-// known to be free, even if its Release has failed.
+func newDeparture(a *app) *departure {
+	hurried, hurry := context.WithCancel(context.WithoutCancel(a.ctx))
+	return &departure{hurried: hurried, hurry: hurry, releaseTime: max(time.Second, 4*time.Duration(a.flags.NodeTimeout))}
+}
+
+// listen makes the next signal end the waits. An earlier signal was meant for the command, or for the wait for the lock.
+func (d *departure) listen() {
+	if d.stop != nil {
+		return
+	}
+
+	heard := make(chan os.Signal, 1)
+	signal.Notify(heard, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT)
+	if !signal.Ignored(syscall.SIGHUP) { // as it is under nohup
+		signal.Notify(heard, syscall.SIGHUP)
+	}
+
+	stopped := make(chan struct{})
+	timer := time.AfterFunc(d.releaseTime, func() {
+		select {
+		case <-heard:
+			d.hurry()
+		case <-stopped:
+		}
+	})
+	d.stop = func() {
+		timer.Stop()
+		signal.Stop(heard)
+		close(stopped)
+	}
+}
+
+// stopListening undoes listen. It has to be called before a further command starts, whose lease a signal must not end.
+func (d *departure) stopListening() {
+	if d.stop != nil {
+		d.stop()
+		d.stop = nil
+	}
+}
+
+// prepareShutDown returns a function that calls shutDown for l once. A signal that ends the waits calls it too.
+func (c *runCmd) prepareShutDown(a *app, l *redlock.Locker) func() (isFreed bool) {
+	shutDown := sync.OnceValue(func() bool { return c.shutDown(a, l) })
+	detach := context.AfterFunc(c.departure.hurried, func() { shutDown() })
+	return func() bool {
+		detach()
+		return shutDown()
+	}
+}
+
+// prepareLeave is prepareShutDown for the last Locker of run or elect. Its function also waits for the Lockers that are
+// being shut down in the background.
+func (c *runCmd) prepareLeave(a *app, l *redlock.Locker) func() (isFreed bool) {
+	shutDown := c.prepareShutDown(a, l)
+	return func() bool {
+		c.departure.listen()
+		defer c.departure.stopListening()
+		defer a.leaving.Wait()
+		return shutDown()
+	}
+}
+
+// shutDown closes a Locker whose command has ended. With a TTL above the max TTL it first waits for deletes that an
+// outage or a failover has held up, unless a signal ends the waits. It reports whether the lock is then known to be free,
+// even if its Release has failed.
 func (c *runCmd) shutDown(a *app, l *redlock.Locker) (isFreed bool) {
 	defer l.Close()
 	if a.flags.TTL <= a.flags.MaxTTL {
 		return false
 	}
-	ctx, stop := signal.NotifyContext(context.WithoutCancel(a.ctx), os.Interrupt, syscall.SIGTERM)
-	defer stop()
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(a.flags.MaxTTL))
+
+	ctx, cancel := context.WithTimeout(c.departure.hurried, time.Duration(a.flags.MaxTTL))
 	defer cancel()
 	var left []string
 	err := l.Shutdown(nodeset.WithLeftLocks(ctx, func(names []string) { left = names }))
@@ -37,4 +109,11 @@ func (c *runCmd) shutDown(a *app, l *redlock.Locker) (isFreed bool) {
 			left[0], time.Duration(a.flags.TTL))
 	}
 	return err == nil && len(left) == 0
+}
+
+// isClosedBySignal reports whether err is the end of a lease whose Locker a signal has closed. That is no loss, since the
+// lease has outlasted the command.
+func isClosedBySignal(err error) bool {
+	lost, ok := errtype.As[*redlock.LostError](err)
+	return ok && lost.Reason == redlock.LostClosed
 }

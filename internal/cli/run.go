@@ -48,11 +48,12 @@ type runCmd struct {
 	ExitLost     int  `help:"Exit code when the lease was lost while the command ran, or --max-hold stopped the command. 70 by default." default:"70" placeholder:"N"`
 	ExitConfig   int  `help:"Exit code when this host's configuration is invalid or does not match the servers. 78 by default." default:"78" placeholder:"N"`
 
-	schedule redlock.Schedule // Schedule, parsed; nil without one
-	guess    *guess           // the schedule's time zone; nil if the user has named it
-	renewals *renewals
-	rest     supervise.Rest // what happens to leftover processes without --all
-	granted  time.Time
+	schedule  redlock.Schedule // Schedule, parsed; nil without one
+	guess     *guess           // the schedule's time zone; nil if the user has named it
+	renewals  *renewals
+	departure *departure
+	rest      supervise.Rest // what happens to leftover processes without --all
+	granted   time.Time
 
 	hasQuorumWait  bool   // --quorum-wait is above 0
 	mustReportSkip bool   // a skip is printed in spite of --quiet and an exit code of 0
@@ -119,6 +120,7 @@ func (c *runCmd) Run(a *app) error {
 	s := supervise.Start(a.ctx, a.asyncStderr, a.stderr)
 	defer s.Close()
 	c.renewals = newRenewals(time.Duration(c.Grace))
+	c.departure = newDeparture(a)
 	nodes, err := c.supervisedNodes(a, s)
 	if err != nil {
 		return c.exitWith(a, err)
@@ -133,7 +135,8 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 	if err != nil {
 		return c.exitWith(a, err)
 	}
-	defer c.leave(a, l)
+	leave := c.prepareLeave(a, l)
+	defer leave()
 	if err := supervise.Startable(a.command[0]); err != nil {
 		return a.startFailure(err)
 	}
@@ -156,12 +159,13 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 	}
 	c.logGrant(a, lease, begin)
 	end, err := s.Run(c.commandFor(a, lease, held))
+	c.departure.listen()
 	release()
 	if err != nil {
 		c.withdraw(a, l, lease)
 		return c.exitWith(a, a.startFailure(err))
 	}
-	return c.finish(a, l, lease, end)
+	return c.finish(a, lease, end, leave)
 }
 
 // supervisedNodes returns the nodes of run and elect, and chooses the prefix. A signal ends the wait for a file or for
@@ -321,6 +325,7 @@ func (c *runCmd) rules() supervise.Rules {
 // withdraw removes the run record of a command that was not started, and releases the lock immediately, even with
 // --hold-at-least, since another host may be able to run the command. Unmark comes first because it needs the lock.
 func (c *runCmd) withdraw(a *app, l *redlock.Locker, lease *redlock.Lease) {
+	c.departure.listen()
 	if err := lease.Unmark(a.ctx); err != nil {
 		fmt.Fprintln(a.stderr, "redlock: notice: the command was not started, but its run may stay recorded, so other hosts may skip it:", err)
 	}
@@ -344,7 +349,7 @@ func (a *app) startFailure(err error) error {
 }
 
 // finish records the outcome, releases the lock, and returns the command's exit code or the loss of the lease.
-func (c *runCmd) finish(a *app, l *redlock.Locker, lease *redlock.Lease, end *supervise.End) error {
+func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End, leave func() (isFreed bool)) error {
 	lost := c.renewals.lossOf(lease, end)
 	if end.Finished { // the loss stopped nothing, so Release decides whether the lock was held throughout
 		lost = nil
@@ -355,12 +360,12 @@ func (c *runCmd) finish(a *app, l *redlock.Locker, lease *redlock.Lease, end *su
 		c.logRelease(a, lease, end)
 	}
 	outlastedMaxHold := atMaxHold(err) && time.Now().Before(lease.Until()) // the key lasts until then, so nobody else held the lock
-	isFreed := c.leave(a, l)
+	isFreed := leave()
 	switch {
 	case lost != nil:
 		return c.exitWith(a, lost)
 	case outlastedMaxHold:
-	case errors.Is(err, redlock.ErrLost):
+	case errors.Is(err, redlock.ErrLost) && !isClosedBySignal(err):
 		return c.exitWith(a, err)
 	case err != nil && !isFreed:
 		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the lock could not be released and expires with its TTL:", err)

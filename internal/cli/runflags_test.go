@@ -2,6 +2,7 @@ package cli
 
 import (
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -40,4 +41,28 @@ func TestAPeriodOfZeroIsTold(t *testing.T) {
 	r := run(t, longFleet(t).env, "run", "--once-per", "0", "job", "--", "true")
 	require.Zero(t, r.code, r.err)
 	require.Contains(t, r.err, "--once-per is 0, so there is no period")
+}
+
+func TestHolderWaitAndTheOtherWaits(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := longFleet(t)
+	defer f.hold(t, "job")()
+
+	// A run that took the hour would outlast the test.
+	for _, c := range []struct {
+		variables, flags string
+		want             int
+	}{
+		{"", "--holder-wait=100ms", exitHeld},
+		{"REDLOCK_HOLDER_WAIT=0s", "", exitHeld},
+		{"REDLOCK_HOLDER_WAIT=1h", "-n", exitHeld},
+		{"REDLOCK_HOLDER_WAIT=1h", "--wait=100ms", exitHeld},
+		{"REDLOCK_HOLDER_WAIT=1h REDLOCK_WAIT=0s", "", exitHeld},
+		{"REDLOCK_WAIT=1h REDLOCK_WAIT_SECONDS=3600", "--holder-wait=0s", exitHeld},
+		{"", "--holder-wait=1s -n", exitUsage},
+	} {
+		r := run(t, append(f.env, strings.Fields(c.variables)...), strings.Fields("run "+c.flags+" job -- true")...)
+		require.Equal(t, c.want, r.code, "%v: %s", c, r.err)
+	}
 }

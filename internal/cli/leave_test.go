@@ -1,0 +1,86 @@
+package cli
+
+import (
+	"bytes"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+// signalUntilExit runs redlock with a job that ends with the given lines, and keeps sending it a signal. The job ignores
+// the signal, so it does not matter which of them is the first after the job's end.
+func signalUntilExit(t *testing.T, f *fleet, sig syscall.Signal, args, lines string) said {
+	t.Helper()
+	began := filepath.Join(t.TempDir(), "began")
+	job := script(t, fmt.Sprintf("trap '' TERM QUIT; : >'%s'; %s", began, lines))
+	cmd := process(t, f.env, append(strings.Fields(args), "job", "--", job)...)
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	require.NoError(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Process.Kill() })
+	require.Eventually(t, func() bool { _, err := os.Stat(began); return err == nil }, waitFor, tick)
+
+	exited := make(chan error, 1)
+	go func() { exited <- cmd.Wait() }()
+	for limit := time.Now().Add(waitFor); time.Now().Before(limit); {
+		_ = cmd.Process.Signal(sig) // it may just have exited
+		select {
+		case <-exited:
+			return said{code: cmd.ProcessState.ExitCode(), err: stderr.String()}
+		case <-time.After(700 * time.Millisecond):
+		}
+	}
+	require.FailNow(t, "redlock has ignored the signals")
+	return said{}
+}
+
+func TestASignalEndsTheWaitOfARelease(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	bothPrefixes := func(t *testing.T) *fleet { return prefixedFleet(t, "", "", "lock:") }
+	for name, c := range map[string]struct {
+		fleet func(*testing.T) *fleet
+		args  string
+		code  int
+		says  string
+	}{
+		"run":                  {longFleet, "run --ttl=1h", 3, "stays locked"},
+		"a short TTL":          {longFleet, "run", 3, "could not be released"},
+		"an outcome to record": {longFleet, "run --ttl=1h --once-per=1h --rerun", 0, "could not be released"},
+		"elect":                {longFleet, "elect --ttl=1h", 3, "stays locked"},
+		"run, two prefixes":    {bothPrefixes, "run --ttl=1h", 3, "stays locked"},
+		"elect, two prefixes":  {bothPrefixes, "elect --ttl=1h", 3, "stays locked"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := c.fleet(t)
+			outage := "sleep 0.2; kill -9"
+			for _, s := range f.servers {
+				outage += fmt.Sprint(" ", s.PID())
+			}
+
+			r := signalUntilExit(t, f, syscall.SIGTERM, c.args+" --quorum-wait=1h --node-timeout=500ms", fmt.Sprint(outage, "; exit ", c.code))
+			require.Equal(t, c.code, r.code, r.err)
+			require.Contains(t, r.err, c.says)
+		})
+	}
+}
+
+func TestASignalLeavesSlowServersTimeForTheRelease(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := longFleet(t)
+	stall := fmt.Sprintf("kill -STOP %[1]d %[2]d; (sleep 1; kill -CONT %[1]d %[2]d) >/dev/null 2>&1 &", f.servers[0].PID(), f.servers[1].PID())
+
+	r := signalUntilExit(t, f, syscall.SIGQUIT, "run --once-per=1h --quorum-wait=1h --node-timeout=5s", stall)
+	require.Equal(t, exitOK, r.code, r.err)
+	f.free(t)
+}
