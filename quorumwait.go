@@ -149,17 +149,31 @@ func (w *quorumWait) end(result error) {
 func lacksQuorum(err error) bool { return errors.Is(err, ErrNoQuorum) && !isFinal(err) }
 
 // withQuorumAdvice returns err with advice on WithQuorumWait, if that would have kept the call from ending for lack of a
-// quorum. deadline is when the option was over, or zero if the call had none. Several calls may share err, so it is copied.
+// quorum. deadline is when the option was over, or zero if the call had none.
 func withQuorumAdvice(err error, deadline time.Time) error {
-	q, ok := err.(*QuorumError) //nolint:errorlint // the text of a wrapping error is fixed already
-	if !ok || q.isHeld() || time.Now().Before(deadline) {
+	if !errors.Is(err, ErrNoQuorum) || time.Now().Before(deadline) {
 		return err
 	}
-	advised, option := *q, diag.ForReader("WithQuorumWait", "--quorum-wait")
-	advised.advice = "to wait for a quorum, set " + option
-	if !deadline.IsZero() {
-		advised.advice = "to wait longer for a quorum, raise " + option
+
+	option := diag.ForReader("WithQuorumWait", "--quorum-wait")
+	if deadline.IsZero() {
+		return appendAdvice(err, "to wait for a quorum, set "+option)
 	}
+	return appendAdvice(err, "to wait longer for a quorum, raise "+option)
+}
+
+// appendAdvice returns err with further advice, if err reports a missing quorum. Several calls may share err, so it is copied.
+func appendAdvice(err error, advice string) error {
+	q, ok := err.(*QuorumError) //nolint:errorlint // the text of a wrapping error is fixed already
+	if !ok || q.isHeld() || advice == "" {
+		return err
+	}
+
+	advised := *q
+	if advised.advice != "" {
+		advised.advice += "; "
+	}
+	advised.advice += advice
 	return &advised
 }
 
@@ -171,12 +185,15 @@ func quorumDeadline(since time.Time, wait time.Duration) time.Time {
 	return since.Add(clock.Bound(wait))
 }
 
-// withAdvice returns the error with which the call gives up, with advice on WithQuorumWait if that would help.
+// withAdvice returns the error with which the call gives up, with any advice on its wait for a quorum.
 func (r *request) withAdvice(err error) error {
-	if !r.mayWaitForQuorum() {
-		return err
+	if r.mayWaitForQuorum() {
+		err = withQuorumAdvice(err, r.limits.quorumOptionEnd())
 	}
-	return withQuorumAdvice(err, r.limits.quorumOptionEnd())
+	if r.opts.scheduled != nil && r.waitedForQuorum {
+		err = appendAdvice(err, r.opts.scheduled.Advice)
+	}
+	return err
 }
 
 // mayWaitForQuorum reports whether the call's program could give it WithQuorumWait, and would not repeat its work then.

@@ -18,6 +18,9 @@
 // with only a spread never waits, whatever its options and its Locker's, since it could run twice.
 // The scheduler's Shutdown, or the end of the job's context, ends the wait.
 //
+// A job that waits holds its slot of [gocron.WithLimitConcurrentJobs], and [gocron.LimitModeReschedule] drops the other
+// jobs meanwhile, even those without a lock. With a limit, use [gocron.LimitModeWait], or pass redlock.WithQuorumWait(0).
+//
 // If a host crashes during a job, the lock expires after its TTL, and the job runs again at its next tick. With
 // [redlock.WithRerun], a host that asks later in the same tick or period repeats the run; no host waits for that. A run
 // that succeeds after its lock was lost is recorded as soon as the lock can be acquired again, and may be repeated
@@ -57,6 +60,9 @@ type Locker struct {
 	ended map[string]error          // the results of the jobs that have returned and are not unlocked yet
 }
 
+// limitAdvice is given after every wait that has run out, since a scheduler does not show whether it has a limit.
+const limitAdvice = "a job that waits holds its slot in gocron, so with a limit of concurrent jobs use LimitModeWait or WithQuorumWait(0)"
+
 // NewLocker returns a Locker that locks each job under the job's name, so name every job with [gocron.WithName].
 //
 // A lock stays held for spread after the job's start, even if the job ends earlier, and a host that is later than that
@@ -72,7 +78,7 @@ type Locker struct {
 // Monitor, a success counts even after the cancellation, so a task that gives up must return an error.
 func NewLocker(l *redlock.Locker, spread time.Duration, opts ...redlock.LockOption) *Locker {
 	return &Locker{
-		locker: l, spread: spread, opts: append(jobs.Scheduled(opts), redlock.WithMinHold(spread)),
+		locker: l, spread: spread, opts: append(jobs.ScheduledWithAdvice(opts, limitAdvice), redlock.WithMinHold(spread)),
 		held: make(map[string]*redlock.Lease), ended: make(map[string]error),
 		notify: func(job string, err error) {
 			slog.Warn("redlock: trouble with a scheduled job", "job", job, "error", err)

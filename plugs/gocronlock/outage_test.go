@@ -1,12 +1,15 @@
 package gocronlock_test
 
 import (
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/go-co-op/gocron/v2"
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
 )
 
 func (f *fleet) killAll() {
@@ -45,4 +48,30 @@ func TestShutdownEndsTheWaitForAQuorum(t *testing.T) {
 		require.Empty(t, runs)
 		require.Empty(t, trouble)
 	})
+}
+
+func TestAWaitThatRanOutNamesTheLimitOfJobs(t *testing.T) {
+	for name, c := range map[string]struct {
+		schedule string
+		lock     []redlock.LockOption
+		waits    bool
+	}{
+		"for a minute":        {"0 3 * * *", nil, true},
+		"until the next tick": {"0,1 3 * * *", nil, true},
+		"not at all":          {"0 3 * * *", []redlock.LockOption{redlock.WithQuorumWait(0)}, false},
+		"nor for a holder":    {"0 3 * * *", []redlock.LockOption{redlock.WithQuorumWait(0), redlock.WithHolderWait(time.Hour)}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f := newFleet(t, "01-02 02:59:55")
+				f.start(gocron.CronJob(c.schedule, false), host{lock: c.lock})
+				f.killAll()
+
+				_, trouble := f.after(90 * time.Second)
+				require.Len(t, trouble, 1)
+				require.ErrorIs(t, trouble[0], redlock.ErrNoQuorum)
+				require.Equal(t, c.waits, strings.Contains(trouble[0].Error(), "LimitModeWait or WithQuorumWait(0)"), trouble[0])
+			})
+		})
+	}
 }

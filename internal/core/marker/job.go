@@ -301,4 +301,5 @@ func (j *Job) Reset(ctx context.Context, token string) (period, tick bool, err e
 // Scheduled is what an integration for a scheduler asks of an acquire.
 type Scheduled struct {
 	QuorumWait time.Duration // for how long a job with run records waits for a quorum, unless it has an option of its own
+	Advice     string        // is added to the error of such a wait that has run out; may be empty
 }

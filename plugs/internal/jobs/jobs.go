@@ -23,11 +23,14 @@ const quorumWait = time.Minute
 // Scheduled returns opts and the options of a scheduler's job, which does not wait for a holder. A job with a tick or a
 // period waits for a quorum, for quorumWait unless opts say otherwise. Any other job never does, since nothing would tell
 // it that another host has run it meanwhile.
-func Scheduled(opts []redlock.LockOption) []redlock.LockOption {
+func Scheduled(opts []redlock.LockOption) []redlock.LockOption { return ScheduledWithAdvice(opts, "") }
+
+// ScheduledWithAdvice is [Scheduled] with advice for the error of a wait that has run out.
+func ScheduledWithAdvice(opts []redlock.LockOption, advice string) []redlock.LockOption {
 	noWait := redlock.WithWait(0).(interface {
 		Scheduled(terms marker.Scheduled) redlock.LockOption
 	})
-	return append(slices.Clone(opts), noWait.Scheduled(marker.Scheduled{QuorumWait: quorumWait}))
+	return append(slices.Clone(opts), noWait.Scheduled(marker.Scheduled{QuorumWait: quorumWait, Advice: advice}))
 }
 
 // WithTick returns opts and the options that tie a run to its tick of s.
