@@ -45,6 +45,22 @@ func ExampleWithMinHold() {
 	// handling b
 }
 
+// The call waits 50 ms for a holder. It would wait for Redis for up to a minute, which does not count against the 50 ms.
+func ExampleWithHolderWait() {
+	locker, _ := example()
+	defer locker.Close()
+	ctx := context.Background()
+	held, err := locker.Acquire(ctx, "invoice:42")
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer held.Release(ctx)
+
+	_, err = locker.Acquire(ctx, "invoice:42", redlock.WithHolderWait(50*time.Millisecond), redlock.WithQuorumWait(time.Minute))
+	fmt.Println(errors.Is(err, redlock.ErrHeld))
+	// Output: true
+}
+
 // Software that others install knows nothing about their Redis, and nobody runs Init for it.
 func ExampleWithQuorumWait_installedSoftware() { //nolint:testableexamples // needs servers
 	ctx := context.Background()

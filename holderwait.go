@@ -46,6 +46,17 @@ const (
 	anOutage
 )
 
+// obstacleOf returns the obstacle that an error reports.
+func obstacleOf(verdict error) obstacle {
+	switch {
+	case errors.Is(verdict, ErrHeld):
+		return aHolder
+	case lacksQuorum(verdict):
+		return anOutage
+	}
+	return unknownObstacle
+}
+
 // holderTimer counts down WithHolderWait. Only the time between two findings of a holder is used up for good. The time
 // since the last one is given back if an outage is found next, since nobody knows when that began.
 type holderTimer struct {
@@ -73,22 +84,19 @@ func (t *holderTimer) note(found obstacle, at time.Time) {
 
 // noteVerdict records the error of one of the call's own attempts.
 func (t *holderTimer) noteVerdict(verdict error, at time.Time) {
-	switch {
-	case errors.Is(verdict, ErrHeld):
-		t.note(aHolder, at)
-	case lacksQuorum(verdict):
-		t.note(anOutage, at)
+	if found := obstacleOf(verdict); found != unknownObstacle {
+		t.note(found, at)
 	}
 }
 
 // noteFindings records the findings of the call's line, in their order.
 func (t *holderTimer) noteFindings(f waiters.Findings) {
-	if f.IsHeld {
+	if f.Outage == nil {
 		t.note(anOutage, f.FailedAt)
 	}
 	t.note(aHolder, f.HeldFrom)
 	t.note(aHolder, f.HeldAt)
-	if !f.IsHeld {
+	if f.Outage != nil {
 		t.note(anOutage, f.FailedAt)
 	}
 }
@@ -101,11 +109,11 @@ func (t *holderTimer) leftBy(at time.Time) time.Duration {
 	return t.left - at.Sub(t.leftAt)
 }
 
-// findingLife is for how long a finding of a holder is believed. The next poll is overdue by then, so the nodes may be
-// gone. It is no network timeout: on a slow link it only costs a last try.
+// findingLife is for how long a finding is believed. The next poll is overdue by then, so the nodes may have gone, or
+// come back. It is no network timeout: on a slow link it only costs a last try.
 const findingLife = waiters.PollEvery * 3 / 2
 
-// isSurelyHeld reports whether the last finding is a holder, and recent.
-func (t *holderTimer) isSurelyHeld(now time.Time) bool {
-	return t.obstacle == aHolder && now.Sub(t.foundAt) <= findingLife
+// confirms reports whether the last finding is recent, and agrees with verdict.
+func (t *holderTimer) confirms(verdict error, now time.Time) bool {
+	return obstacleOf(verdict) == t.obstacle && now.Sub(t.foundAt) <= findingLife
 }

@@ -106,8 +106,7 @@ func (lim *limits) reviewWait(verdict error, now time.Time) error {
 	}
 
 	// WithHolderWait must not take an outage that nobody has noticed yet for a holder, nor miss the end of one.
-	isSurelyHeld := errors.Is(verdict, ErrHeld) && lim.holder.isSurelyHeld(now)
-	needsLastTry := lim.hasHolderWait && !isSurelyHeld && lim.untilWaitEnd(now) > 0
+	needsLastTry := lim.hasHolderWait && !lim.holder.confirms(verdict, now) && lim.untilWaitEnd(now) > 0
 	if verdict == nil || needsLastTry {
 		return errNoVerdict
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
 var (
@@ -108,6 +109,72 @@ func TestLimits_AfterAFailure(t *testing.T) {
 			c.limits.beginTry(retryAt)
 			require.Equal(t, c.queues, c.limits.queues)
 			require.Equal(t, kind == retryInTurn, c.limits.settleBy.IsZero(), "only an outage lifts the deadline of a split vote")
+		})
+	}
+}
+
+func TestLimits_AHolderWaitInItsLine(t *testing.T) {
+	type findings = []waiters.Findings
+	held := func(from, to float64) waiters.Findings {
+		return waiters.Findings{HeldFrom: second(from), HeldAt: second(to)}
+	}
+	withOutage := func(f waiters.Findings, at float64) waiters.Findings {
+		f.FailedAt = second(at)
+		if f.FailedAt.After(f.HeldAt) {
+			f.Outage = errDown
+		}
+		return f
+	}
+
+	for name, c := range map[string]struct {
+		found  findings
+		endsAt float64
+		want   error
+	}{
+		"a holder":                      {findings{held(0, 4.5)}, 5, ErrHeld},
+		"a holder from before the call": {findings{held(-9, 4.5)}, 5, ErrHeld},
+		"a late first answer":           {findings{held(3, 7.5)}, 8, ErrHeld},
+		"a holder, and then silence":    {findings{held(0, 3)}, 5, errNoVerdict},
+		"an outage first":               {findings{withOutage(held(12, 16.5), 11)}, 17, ErrHeld},
+		"an outage between two reads":   {findings{held(0, 2), withOutage(held(4, 6.5), 3)}, 7, ErrHeld},
+		"an outage that stays":          {findings{withOutage(held(0, 2), 4)}, 22, errNoVerdict},
+		"an outdated holder":            {findings{{FailedAt: second(4), Outage: errDown}, held(0, 2)}, 20, errNoVerdict},
+		"the next tick":                 {findings{withOutage(held(58, 58), 57)}, 60, ErrHeld},
+	} {
+		t.Run(name, func(t *testing.T) {
+			lim := limitsOf(tickLimits{wait: time.Minute}, WithHolderWait(5*time.Second), WithQuorumWait(20*time.Second))
+			for _, f := range c.found {
+				lim.holder.noteFindings(f)
+			}
+
+			end := second(c.endsAt)
+			require.NoError(t, lim.reviewWait(errTaken, end.Add(-holderCheck/2)))
+			require.Equal(t, end, lim.checkAt)
+			require.ErrorIs(t, lim.reviewWait(errTaken, end), c.want)
+		})
+	}
+}
+
+func TestLimits_AHolderWaitAfterItsLastTry(t *testing.T) {
+	for name, c := range map[string]struct {
+		believed, found error
+		triedAt         float64
+		want            retryKind
+	}{
+		"the holder is confirmed": {errTaken, errTaken, 5, giveUp},
+		"the outage is confirmed": {errDown, errDown, 20, giveUp},
+		"an outage has begun":     {errTaken, errDown, 5, retryLater},
+		"the outage is over":      {errDown, errTaken, 20, retryLater},
+	} {
+		t.Run(name, func(t *testing.T) {
+			lim := limitsOf(tickLimits{}, WithHolderWait(5*time.Second), WithQuorumWait(20*time.Second))
+			lim.holder.noteVerdict(c.believed, callBegin)
+			end := second(c.triedAt)
+			lim.beginTry(end)
+			require.False(t, lim.queues)
+
+			kind, _ := lim.planRetry(failure{err: c.found}, end)
+			require.Equal(t, c.want, kind)
 		})
 	}
 }

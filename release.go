@@ -313,7 +313,7 @@ func (o *owner) confirmHandOver(ctx context.Context, w *waiter, bound deadliner,
 
 	err := o.extend(until, o.opts.ttl, gen)
 	if lacksQuorum(err) {
-		o.l.lines.RecordOutage(w) // the line makes no attempt that could notice it while the lease is passed along
+		o.l.lines.RecordOutage(w, err) // the line makes no attempt that could notice it while the lease is passed along
 	}
 	if err != nil || ctx.Err() != nil {
 		return false

@@ -227,6 +227,13 @@ func (r *request) latestVerdict() error {
 	if r.waiter == nil {
 		return r.verdict
 	}
+
+	if r.limits.hasHolderWait { // the line's latest error may be from a poll that proves no holder
+		if outage := r.l.lines.Findings(r.waiter).Outage; outage != nil {
+			return r.adoptVerdict(outage)
+		}
+	}
+
 	switch own, verdict := r.l.lines.Verdict(r.waiter); {
 	case own != nil:
 		taken := r.l.heldError(r.name, 0)

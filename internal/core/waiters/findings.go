@@ -10,52 +10,66 @@ import "time"
 type Findings struct {
 	HeldFrom, HeldAt time.Time // the first and the last of the latest findings of a holder that have no outage between them
 	FailedAt         time.Time // the last finding of no quorum
-	IsHeld           bool      // the last finding was a holder
+	Outage           error     // the error of that finding; nil if a holder has been found since
 }
 
-// add records a holder, or else that no quorum has voted.
-func (f *Findings) add(isHeld bool, at time.Time) {
+// add records an outage, or a holder if outage is nil.
+func (f *Findings) add(outage error, at time.Time) {
 	switch {
-	case !isHeld:
+	case outage != nil:
 		f.FailedAt = at
-	case f.IsHeld:
+	case f.Outage == nil && !f.HeldAt.IsZero():
 		f.HeldAt = at
 	default:
 		f.HeldFrom, f.HeldAt = at, at
 	}
-	f.IsHeld = isHeld
+	f.Outage = outage
 }
 
 // lastAt returns the time of the last finding.
 func (f *Findings) lastAt() time.Time {
-	if f.IsHeld {
+	if f.Outage == nil {
 		return f.HeldAt
 	}
 	return f.FailedAt
 }
 
-// addFinding records a finding of li, also for the multi-locks that follow it. ls.mu must be held.
-func (ls *Lines[L, W]) addFinding(li *line[L, W], isHeld bool, now time.Duration) {
+// addFinding is Findings.add for li, and for the multi-locks that follow it. ls.mu must be held.
+func (ls *Lines[L, W]) addFinding(li *line[L, W], outage error, now time.Duration) {
 	at := ls.began.Add(now)
-	li.findings.add(isHeld, at)
+	li.findings.add(outage, at)
 	if li.group != nil {
-		li.group.findings.add(isHeld, at)
+		li.group.findings.add(outage, at)
 	}
+}
+
+// isReportAFinding reports whether a poll that has started no attempt counts as the finding of a holder. A server may answer
+// polls and refuse locks, so an outage ends only with a poll that shows nothing to try.
+func (li *line[L, W]) isReportAFinding(now time.Duration) bool {
+	switch {
+	case li.findings.Outage == nil:
+		return true
+	case li.trying > 0:
+		return false // the attempt will tell
+	case li.Kind == Permit:
+		return len(li.freePermits(li.quorum, now)) == 0
+	}
+	return !li.isOpen()
 }
 
 // recordWin records that a caller of li has acquired the lock, so that the others now wait for a holder. ls.mu must be held.
 func (ls *Lines[L, W]) recordWin(li *line[L, W], now time.Duration) {
-	ls.addFinding(li, true, now)
+	ls.addFinding(li, nil, now)
 	if h := ls.holderOf(li); h != nil {
 		h.inUse = true // after a hand-over
 	}
 }
 
 // RecordOutage records that no quorum has confirmed a lease that was handed to w.
-func (ls *Lines[L, W]) RecordOutage(w *Waiter[L, W]) {
+func (ls *Lines[L, W]) RecordOutage(w *Waiter[L, W], outage error) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	ls.addFinding(w.Data.line, false, ls.now())
+	ls.addFinding(w.Data.line, outage, ls.now())
 }
 
 // Findings returns what the line of w has found so far.
@@ -71,7 +85,7 @@ func (ls *Lines[L, W]) Findings(w *Waiter[L, W]) Findings {
 
 	// A holder in this process needs no confirmation by the nodes. Once it has let go, the line waits only for them.
 	if h := ls.holderOf(li); h != nil && h.inUse {
-		found.add(true, time.Now())
+		found.add(nil, time.Now())
 	}
 	return found
 }

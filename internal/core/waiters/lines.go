@@ -295,9 +295,8 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 		first.Data.report = step.Report
 		Signal(first.Data.Signal)
 	}
-	// While an attempt is under way, only its result counts, since a server may answer polls and refuse locks.
-	if step.Report != nil && li.trying == 0 {
-		ls.addFinding(li, true, now)
+	if step.Report != nil && li.isReportAFinding(now) {
+		ls.addFinding(li, nil, now)
 	}
 	if li.Fair || li.Asking {
 		li.signalJoined()
@@ -374,7 +373,11 @@ func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 	li, now := w.Data.line, ls.now()
 	li.setVerdict(verdict)
 	w.Data.blocked = true
-	ls.addFinding(li, loss.Refused, now)
+	if loss.Refused {
+		ls.addFinding(li, nil, now)
+	} else {
+		ls.addFinding(li, verdict, now)
+	}
 	li.handleLoss(w, loss, now)
 	ls.advance(li, now)
 }
