@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
 )
 
 // While nodes give no votes, cron mails from a host that ran the job or failed, and from no other.
@@ -28,6 +30,9 @@ func TestWhoComesTooLateIsSilentInAnOutage(t *testing.T) {
 func TestDeferredLogDefersOnlyOutages(t *testing.T) {
 	require.False(t, (&runCmd{}).shouldDeferLog(), "it may wait for ever")
 	require.False(t, (&runCmd{ExitHeld: exitHeld, Wait: new(duration)}).shouldDeferLog(), "it speaks anyway")
+	require.False(t, (&runCmd{HolderWait: new(duration)}).shouldDeferLog(), "it outlasts any outage")
+	require.True(t, (&runCmd{HolderWait: new(duration), hasQuorumWait: true}).shouldDeferLog())
+	require.True(t, (&runCmd{HolderWait: new(duration), schedule: struct{ redlock.Schedule }{}}).shouldDeferLog())
 	var out strings.Builder
 	h := &deferredLog{w: lineWriter{&out}}
 	log := logTo(h)

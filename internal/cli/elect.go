@@ -75,7 +75,13 @@ func (c *electCmd) campaignOn(a *app, r *runCmd, s *supervise.Supervisor, nodes 
 		opts = append(opts, redlock.WithMaxHold(time.Duration(c.MaxTerm)))
 	}
 	p := &candidate{a: a, run: r, s: s, l: l, label: label}
-	return p.result(p.campaign(election.New(l, c.Name, opts...)))
+	err = p.campaign(election.New(l, c.Name, opts...))
+
+	// The signal that has ended the campaign also ends the waits that are left from a lost term.
+	if p.endedUnsignalled && s.Context().Err() != nil {
+		r.departure.hurry()
+	}
+	return p.result(err)
 }
 
 // candidate campaigns for leadership until its command exits by itself or a signal arrives.
@@ -88,6 +94,8 @@ type candidate struct {
 	again   bool   // the last term was lost, so campaign again
 	refused bool   // a configuration error has been printed since the last term
 	stop    func() // cancels the notice of beginWait
+
+	endedUnsignalled bool // the last command has ended before any signal to stop
 }
 
 // campaign runs the election, and runs it again after each lost term.
@@ -132,6 +140,7 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	cmd.Started = func() { p.printEvent(electEvent{Event: "elected", Name: term.Name, Fence: term.Fence}) }
 	end, err := p.s.Run(cmd)
 	p.run.departure.listen()
+	p.endedUnsignalled = p.s.Context().Err() == nil
 	if errors.Is(err, redlock.ErrLost) {
 		p.again = true
 		p.beginWait()
@@ -160,7 +169,7 @@ func (p *candidate) result(err error) error {
 	switch {
 	case signaled && (errors.Is(err, context.Canceled) || lost != nil && lost.Reason == redlock.LostMaxHold):
 		return p.a.exitBySignal(by) // reaching --max-term is not a loss
-	case lost != nil && !isClosedBySignal(lost):
+	case lost != nil && lost.Reason != redlock.LostClosed: // only a signal after the command's end closes the Locker
 		return p.run.exitWith(p.a, lost)
 	}
 	return p.run.exitWith(p.a, err)

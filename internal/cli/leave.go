@@ -29,9 +29,9 @@ type departure struct {
 	stop func() // ends listen; nil while it is not listening
 }
 
-func newDeparture(a *app) *departure {
+func newDeparture(a *app) departure {
 	hurried, hurry := context.WithCancel(context.WithoutCancel(a.ctx))
-	return &departure{hurried: hurried, hurry: hurry, releaseTime: max(time.Second, 4*time.Duration(a.flags.NodeTimeout))}
+	return departure{hurried: hurried, hurry: hurry, releaseTime: max(time.Second, 4*time.Duration(a.flags.NodeTimeout))}
 }
 
 // listen makes the next signal end the waits. An earlier signal was meant for the command, or for the wait for the lock.
@@ -111,9 +111,12 @@ func (c *runCmd) shutDown(a *app, l *redlock.Locker) (isFreed bool) {
 	return err == nil && len(left) == 0
 }
 
-// isClosedBySignal reports whether err is the end of a lease whose Locker a signal has closed. That is no loss, since the
-// lease has outlasted the command.
-func isClosedBySignal(err error) bool {
+// hasCutShort reports whether a signal has ended the waits, and err only says that the lease ended during them. That is
+// no loss for a command that the lease has outlasted.
+func (d *departure) hasCutShort(err error) bool {
 	lost, ok := errtype.As[*redlock.LostError](err)
-	return ok && lost.Reason == redlock.LostClosed
+	if !ok || d.hurried.Err() == nil {
+		return false
+	}
+	return lost.Reason == redlock.LostClosed || lost.Reason == redlock.LostNoQuorum
 }

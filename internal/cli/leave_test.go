@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bufio"
 	"bytes"
 	"fmt"
 	"os"
@@ -62,12 +63,7 @@ func TestASignalEndsTheWaitOfARelease(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			f := c.fleet(t)
-			outage := "sleep 0.2; kill -9"
-			for _, s := range f.servers {
-				outage += fmt.Sprint(" ", s.PID())
-			}
-
-			r := signalUntilExit(t, f, syscall.SIGTERM, c.args+" --quorum-wait=1h --node-timeout=500ms", fmt.Sprint(outage, "; exit ", c.code))
+			r := signalUntilExit(t, f, syscall.SIGTERM, c.args+" --quorum-wait=1h --node-timeout=500ms", fmt.Sprint(killServers(f), "; exit ", c.code))
 			require.Equal(t, c.code, r.code, r.err)
 			require.Contains(t, r.err, c.says)
 		})
@@ -83,4 +79,45 @@ func TestASignalLeavesSlowServersTimeForTheRelease(t *testing.T) {
 	r := signalUntilExit(t, f, syscall.SIGQUIT, "run --once-per=1h --quorum-wait=1h --node-timeout=5s", stall)
 	require.Equal(t, exitOK, r.code, r.err)
 	f.free(t)
+}
+
+// The lease has expired in the outage by the time of the only signal.
+func TestALateSignalEndsTheWaitOfARelease(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	for name, c := range map[string]struct {
+		args, rest, awaited string
+		codes               []int
+	}{
+		"a lost term":          {"elect", "exec sleep 100", "campaigning again", []int{exitLost, 143}}, // 143 once the next campaign has begun
+		"an outcome to record": {"run --once-per=1h --rerun", "true", "too few nodes recorded", []int{exitOK}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := prefixedFleet(t, "", "", "lock:")
+			job := script(t, killServers(f)+"; "+c.rest)
+			cmd := process(t, f.env, append(strings.Fields(c.args), "--ttl=1h", "--quorum-wait=1h", "job", "--", job)...)
+			stderr, err := cmd.StderrPipe()
+			require.NoError(t, err)
+			require.NoError(t, cmd.Start())
+			defer time.AfterFunc(5*waitFor, func() { _ = cmd.Process.Kill() }).Stop()
+
+			for lines := bufio.NewScanner(stderr); lines.Scan(); {
+				if strings.Contains(lines.Text(), c.awaited) {
+					require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+				}
+			}
+			_ = cmd.Wait() // the exit code tells
+			require.Contains(t, c.codes, cmd.ProcessState.ExitCode())
+		})
+	}
+}
+
+// killServers returns a line for a job that kills the servers of f, once they have lengthened its keys.
+func killServers(f *fleet) string {
+	line := []string{"sleep 0.2; kill -9"}
+	for _, s := range f.servers {
+		line = append(line, fmt.Sprint(s.PID()))
+	}
+	return strings.Join(line, " ")
 }

@@ -23,7 +23,7 @@ type runCmd struct {
 	Wait        *duration `help:"How long to wait for the lock. 0s does not wait. By default there is no limit. With --schedule, the wait also ends when the tick has had its run or the next tick is due." placeholder:"D"`
 	Nonblock    bool      `help:"Do not wait, like flock -n. The same as --wait 0s." short:"n"`
 	WaitSeconds *seconds  `help:"Like flock -w: the same as --wait, but a bare number means seconds." short:"w" placeholder:"S" name:"wait-seconds"`
-	HolderWait  *duration `help:"Like --wait, but only the time in which the lock is held counts. While too few servers vote, as after a restart, the wait goes on: without a limit, or for --quorum-wait if that is above 0s." placeholder:"D" name:"holder-wait"`
+	HolderWait  *duration `help:"Like --wait, but only the time in which the lock is held counts. While too few servers vote, as after a restart, the wait goes on: for --quorum-wait if that is above 0s, and with --schedule until the next tick at most." placeholder:"D" name:"holder-wait"`
 	Permits     *int      `help:"Use a semaphore: let up to N hosts (1 to 128) run at a time. Give the same N on all hosts; if they differ, the largest is the limit. The permits are the locks NAME#0, NAME#1, …, so they do not keep out a run of NAME without this flag." placeholder:"N"`
 	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default 2s: a fifth of the TTL, or of the max TTL if that is shorter." default:"0s" placeholder:"D"`
 	MaxHold     duration  `help:"Stop the command after this time, and exit with the code of --exit-lost. By default there is no limit." default:"0s" placeholder:"D" name:"max-hold"`
@@ -51,7 +51,7 @@ type runCmd struct {
 	schedule  redlock.Schedule // Schedule, parsed; nil without one
 	guess     *guess           // the schedule's time zone; nil if the user has named it
 	renewals  *renewals
-	departure *departure
+	departure departure
 	rest      supervise.Rest // what happens to leftover processes without --all
 	granted   time.Time
 
@@ -274,7 +274,11 @@ func (c *runCmd) abortWait(a *app, l *redlock.Locker, lease *redlock.Lease, by s
 func (c *runCmd) isSilent() bool { return c.Quiet || c.ExitHeld == exitOK }
 
 // shouldDeferLog reports whether outage warnings can wait for the result. An unlimited wait must show them immediately.
-func (c *runCmd) shouldDeferLog() bool { return c.ExitHeld == exitOK && !c.outlastsAnyOutage() }
+func (c *runCmd) shouldDeferLog() bool {
+	endsAtNextTick := c.HolderWait != nil && c.schedule != nil
+	hasLimit := endsAtNextTick || !c.outlastsAnyOutage()
+	return c.ExitHeld == exitOK && hasLimit
+}
 
 // label returns --label, or else the default label with user, host, process, time and command.
 func (c *runCmd) label(a *app) string {
@@ -326,6 +330,8 @@ func (c *runCmd) rules() supervise.Rules {
 // --hold-at-least, since another host may be able to run the command. Unmark comes first because it needs the lock.
 func (c *runCmd) withdraw(a *app, l *redlock.Locker, lease *redlock.Lease) {
 	c.departure.listen()
+	defer c.departure.stopListening()
+
 	if err := lease.Unmark(a.ctx); err != nil {
 		fmt.Fprintln(a.stderr, "redlock: notice: the command was not started, but its run may stay recorded, so other hosts may skip it:", err)
 	}
@@ -354,6 +360,7 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End, leave 
 	if end.Finished { // the loss stopped nothing, so Release decides whether the lock was held throughout
 		lost = nil
 	}
+	wasHeld := lease.Err() == nil
 	c.record(a, lease, end, lost)
 	err := lease.Release(a.ctx)
 	if err == nil {
@@ -365,7 +372,9 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End, leave 
 	case lost != nil:
 		return c.exitWith(a, lost)
 	case outlastedMaxHold:
-	case errors.Is(err, redlock.ErrLost) && !isClosedBySignal(err):
+	case wasHeld && c.departure.hasCutShort(err):
+		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the lock could not be released and expires with its TTL: a signal has ended the wait for the servers")
+	case errors.Is(err, redlock.ErrLost):
 		return c.exitWith(a, err)
 	case err != nil && !isFreed:
 		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the lock could not be released and expires with its TTL:", err)
