@@ -14,15 +14,16 @@ import (
 // the lock held for d in all. With 0 it waits for the nodes, and for no holder.
 //
 // While no quorum votes, the call goes on until its context is done. A [WithQuorumWait] above 0 ends it sooner, that long
-// after the last quorum. To limit the whole call, give the context a deadline. A job with [WithSchedule] does not wait past
-// its next tick.
+// after the last quorum. To limit the whole call, give the context a deadline. A job's next tick ends the wait as
+// [WithSchedule] says.
 //
 // WithWait and WithHolderWait are one setting: the last one given applies, and that of a call replaces the Locker's.
 // Whatever ignores WithWait ignores this option too, as TryAcquire, Redeem, elections and schedulers do.
 //
 // A waiter learns of an outage only when a request fails. So a stall of up to about 2 s may count, and a wait that runs out
-// in the first second of an outage may end with ErrHeld. The time in which another caller of the same Locker holds the lock
-// always counts.
+// in the first second of an outage may end with ErrHeld. Behind a holder of the same Locker, an outage can count too.
+// So does the time behind other waiters, and behind the key of a release that failed. The option does not make Release wait
+// for the nodes; WithQuorumWait does.
 func WithHolderWait(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.wait = Forever

@@ -23,9 +23,9 @@ import (
 //
 // The option does not lengthen the wait for a holder. A TryAcquire that finds the lock held still returns [ErrHeld] at once.
 // An Acquire waits for a holder until its [WithWait] is over, which counts the outage too; [WithHolderWait] does not, and
-// without this option outlasts any outage. d counts from the start of the call,
-// or from when it last heard from a quorum. A last attempt is made when d is over, and may take a node timeout
-// longer. A job with [WithSchedule] does not wait past its next tick.
+// without this option outlasts any outage. d counts from the start of the call, or from when it last heard from a quorum.
+// A last attempt is made when d is over, and may take a node timeout longer. A job with [WithSchedule] does not wait past
+// its next tick.
 //
 // The option also applies to the lease. [Lease.Extend] then waits for at most d and the lease's validity, and
 // [Lease.Release] for at most d and the life of the lock's keys. [Locker.Do] waits for that release too, even after its
@@ -222,7 +222,7 @@ func (r *request) warnOfRepeat() {
 	r.l.log.Warn("min hold", "redlock: a try with a min hold has waited for Redis, so it may repeat work whose min hold ended meanwhile", "name", r.name,
 		"do", diag.ForReader(
 			"for a job with one exclusive lock, use WithOncePer; otherwise do not wait: pass WithWait(0) and WithQuorumWait(0)",
-			"for a job with an exclusive lock, use --once-per; otherwise do not wait: give -n and --quorum-wait 0s"))
+			"for a job with an exclusive lock, use --once-per; otherwise do not wait: give -n and --quorum-wait 0s, and no --holder-wait"))
 }
 
 // awaitTurn waits until a call whose try has found no quorum is to try again, which is at retryAt at the latest. It

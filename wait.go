@@ -62,9 +62,7 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 		Options: &r.opts, Label: r.opts.label, Blocker: r.blocker, Joined: r.joined,
 		ExpiresEarly: !r.opts.renew && r.opts.ttl < waiters.PollEvery, ExpiresAfter: r.expiresAfter(),
 	})
-	r.readFindings()
 	defer func() { // also when the caller's Backoff panics
-		r.readFindings() // even after a win, since the admission may fail
 		if lease == nil && r.limits.quorumWait > 0 {
 			r.limits.notePoll(lines.LastAnswered(r.waiter))
 		}
@@ -74,7 +72,10 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 		r.waiter = nil
 	}()
 	for {
-		switch m := lines.NextMove(r.waiter); {
+		m := lines.NextMove(r.waiter)
+		r.readFindings() // before the move, since after a win they would show the call's own lease as a holder
+
+		switch {
 		case m.HandedLease != nil:
 			if o := m.HandedLease.Lease; o.acceptHandOver(ctx, r.waiter, r.withWaitDeadline) {
 				r.attempts++

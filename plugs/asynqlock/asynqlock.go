@@ -36,10 +36,10 @@ func (e *NotYetError) Unwrap() error { return e.Err }
 // OneAtATime returns middleware that runs each task under the lock whose name the function name returns. Tasks with an
 // empty name run without a lock. The order of tasks is not preserved.
 //
-// A task waits a second for its lock, or as long as [redlock.WithWait] says. It then returns to the queue with a
-// *[NotYetError], which frees the worker; the server's Config needs [IsFailure] and [RetryDelay] for that. Without
-// WithWait, other tasks for that lock are requeued without waiting for the next second, so that one backlog does not
-// occupy all workers.
+// A task waits a second for its lock, or as long as [redlock.WithWait] or [redlock.WithHolderWait] says. It then returns
+// to the queue with a *[NotYetError], which frees the worker; the server's Config needs [IsFailure] and [RetryDelay] for
+// that. Without WithWait, other tasks for that lock are requeued without waiting for the next second, so that one backlog
+// does not occupy all workers.
 //
 // The handler's context is cancelled when the lock is lost or the Locker shuts down. If the handler then returns the
 // context's error or cause, the task is requeued in the same way. A task that [redlock.WithMaxHold] stopped has failed

@@ -23,8 +23,8 @@ import (
 )
 
 // Unary returns an interceptor that serves each call under the lock whose name the function name returns. Calls with an
-// empty name are served without a lock. A call does not wait for a holder unless opts include [redlock.WithWait]; it
-// then waits at most until its deadline.
+// empty name are served without a lock. A call does not wait for a holder unless opts include [redlock.WithWait] or
+// [redlock.WithHolderWait]; it then waits at most until its deadline.
 //
 // The handler's context is cancelled when the lock is lost or the Locker shuts down. If the handler then returns the
 // context's error or cause, wrapped or as a status, the client gets Aborted with a RetryInfo. A response or any other

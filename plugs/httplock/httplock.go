@@ -27,7 +27,7 @@ import (
 
 // OneAtATime returns middleware that serves each request under the lock whose name the function name returns. Requests
 // with an empty name are served without a lock. A request does not wait for a holder unless opts include
-// [redlock.WithWait]; it then stops waiting if the client disconnects.
+// [redlock.WithWait] or [redlock.WithHolderWait]; it then stops waiting if the client disconnects.
 //
 // The request's context is cancelled when the lock is lost or the Locker shuts down. If the handler then returns without
 // having written anything, the client gets 503. A response that the handler has written is kept, so write the status

@@ -21,10 +21,10 @@ import (
 // OneAtATime returns middleware that runs each job under the lock whose name the function name returns. Jobs with an
 // empty name run without a lock. The order of jobs is not preserved.
 //
-// A job waits a second for its lock, or as long as [redlock.WithWait] says. If another job still holds the lock, too few
-// nodes vote or the Locker is closed, the job is snoozed for one to two seconds, which uses up no attempt. Without
-// WithWait, other jobs for that lock are snoozed without waiting for the next second, so that one backlog does not
-// occupy all workers.
+// A job waits a second for its lock, or as long as [redlock.WithWait] or [redlock.WithHolderWait] says. If another job
+// still holds the lock, too few nodes vote or the Locker is closed, the job is snoozed for one to two seconds, which uses
+// up no attempt. Without WithWait, other jobs for that lock are snoozed without waiting for the next second, so that one
+// backlog does not occupy all workers.
 //
 // The worker's context is cancelled when the lock is lost or the Locker shuts down. If the worker then returns the
 // context's error or cause, the job is snoozed too, even on its last attempt. A job that [redlock.WithMaxHold] stopped has

@@ -66,8 +66,8 @@ func TestWithHolderWait_EndsInTimeBehindAHolder(t *testing.T) {
 					w.callers.Go(func() {
 						began := time.Now()
 						_, err := k.acquire(w.ctx, lockers[i%2], redlock.WithHolderWait(wait))
-						assert.ErrorIs(t, err, redlock.ErrHeld)
 						assert.WithinRange(t, time.Now(), began.Add(wait), began.Add(wait+30*time.Millisecond))
+						assert.ErrorIs(t, err, redlock.ErrHeld)
 					})
 					time.Sleep(20 * time.Millisecond)
 				}
@@ -117,9 +117,9 @@ func TestWithHolderWait_EndsInAnOutage(t *testing.T) {
 					w.callers.Go(func() {
 						var err error
 						waited := took(func() { _, err = k.acquire(expiring(t, time.Minute), l, c.opts...) })
-						assert.ErrorIs(t, err, redlock.ErrNoQuorum)
 						assert.Equal(t, c.want == time.Minute, errors.Is(err, context.DeadlineExceeded), err)
 						assert.InDelta(t, c.want, waited, float64(time.Second))
+						assert.ErrorIs(t, err, redlock.ErrNoQuorum)
 					})
 				}
 				w.callers.Wait()
@@ -140,6 +140,40 @@ func TestWithHolderWait_AJobStopsAtItsNextTick(t *testing.T) {
 
 			require.ErrorIs(t, l.Do(w.ctx, "job", nothing, redlock.WithSchedule(every(time.Minute)), redlock.WithHolderWait(time.Hour)), want)
 			require.WithinRange(t, time.Now(), tick.Add(59*time.Second), tick.Add(61*time.Second))
+		})
+	}
+}
+
+func TestWithHolderWait_DoesNotTakeItsOwnLeaseForAHolder(t *testing.T) {
+	inWorld(t, setup{nodes: 1, delay: rack}, func(t *testing.T, w *world) {
+		l, began := w.process(), time.Now()
+		w.mems.Refuse(backend.Eval, errors.New("ERR the record cannot be written")) // so every admission fails
+
+		err := l.Do(expiring(t, time.Minute), "job", nothing, redlock.WithOncePer(time.Hour), twoSecondsHeld, outlasts)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.WithinRange(t, time.Now(), began.Add(30*time.Second), began.Add(31*time.Second))
+	})
+}
+
+// Attempts still find the lock held, since they write nothing then.
+func TestWithHolderWait_DoesNotCountWhileWritesAreRefused(t *testing.T) {
+	noWrites := outage{
+		"no writes",
+		func(m memNodes) { m.Refuse(backend.Register, errors.New("OOM command not allowed")) },
+		func(m memNodes) { m.Refuse(backend.Register, nil) },
+	}
+	for _, k := range kinds {
+		inCase(t, k.name, oneNode, func(t *testing.T, w *world) {
+			l, began := w.process(), time.Now()
+			w.mems.Put("lock:"+hot, "other", time.Hour)
+			noWrites.lasting(w, 10*time.Second)
+
+			_, err := k.acquire(w.ctx, l, twoSecondsHeld, redlock.WithQuorumWait(5*time.Second))
+			requireError(t, err, redlock.ErrNoQuorum, "OOM")
+
+			_, err = k.acquire(expiring(t, time.Minute), l, twoSecondsHeld)
+			require.ErrorIs(t, err, redlock.ErrHeld)
+			require.WithinRange(t, time.Now(), began.Add(12*time.Second), began.Add(14*time.Second))
 		})
 	}
 }

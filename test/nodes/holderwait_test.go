@@ -44,6 +44,7 @@ func TestHolderWaitServesACrowdThroughAnOutage(t *testing.T) {
 			time.Sleep(2 * time.Second)
 		}
 	}
+	t.Run("plain/full memory", func(t *testing.T) { playCrowd(t, stages["plain"](t), "full memory") })
 	plays.Wait()
 }
 
@@ -82,8 +83,9 @@ func playCrowd(t *testing.T, stage outageStage, event string) {
 	began = time.Now()
 	for i := range crowdSize {
 		callers.Go(func() {
-			assert.ErrorIs(t, lockers[i%2].Do(ctx, "x", work, redlock.WithHolderWait(crowdWait)), redlock.ErrHeld)
+			err := lockers[i%2].Do(ctx, "x", work, redlock.WithHolderWait(crowdWait))
 			assert.WithinRange(t, time.Now(), began.Add(crowdWait), began.Add(2*crowdWait))
+			assert.ErrorIs(t, err, redlock.ErrHeld)
 		})
 	}
 	callers.Wait()

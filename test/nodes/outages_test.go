@@ -78,6 +78,10 @@ func (s outageStage) strike(t *testing.T, event string) {
 	case "kill":
 		s.master.Kill()
 		s.replace()
+	case "full memory":
+		tellServer(t, s.master, "config set maxmemory 1")
+		time.Sleep(4 * time.Second)
+		tellServer(t, s.master, "config set maxmemory 0")
 	case "stall":
 		s.master.Stop()
 		time.Sleep(2 * time.Second)

@@ -88,3 +88,13 @@ func LacksRight(err error) bool {
 	e, ok := errtype.As[*Config](err)
 	return ok && (e.Rule == RightsAdvice || e.Rule == CommandAdvice)
 }
+
+// RefusesWrites reports whether err is from a server that takes no writes for now, although it may answer reads.
+func RefusesWrites(err error) bool {
+	hinted, ok := errtype.As[*Hinted](err)
+	if !ok {
+		return false
+	}
+	code, _, _ := strings.Cut(hinted.Error(), " ")
+	return code == "OOM" || code == "MISCONF" || code == "NOREPLICAS"
+}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/inspect"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/vote"
@@ -147,6 +148,10 @@ func (e *queueEntry) appendLeave(calls []pollCall, queue int) []pollCall {
 
 // add merges into v a node's answer to one call of a poll. kind is the kind of the line that polls.
 func (v *nodeView) add(kind Kind, call *pollCall, a *node.Answer) {
+	if a.Err != nil && diag.RefusesWrites(a.Err) {
+		v.Unwritable = a.Err
+	}
+
 	switch {
 	case call.IgnoreReply:
 		return

@@ -1,6 +1,11 @@
 package waiters
 
-import "time"
+import (
+	"strings"
+	"time"
+
+	"github.com/hashicorp/go-multierror"
+)
 
 // This file records when a line has waited for a holder, and when for a quorum. Most callers of a line send nothing, so
 // they learn here which of their limits the time counts against.
@@ -43,6 +48,44 @@ func (ls *Lines[L, W]) addFinding(li *line[L, W], outage error, now time.Duratio
 	}
 }
 
+// recordBlocked records that a key or a waiter ahead keeps li from the lock. While the nodes refuse writes, that is part
+// of the outage: a release may fail, and the waiter ahead cannot take its turn. ls.mu must be held.
+func (ls *Lines[L, W]) recordBlocked(li *line[L, W], now time.Duration) {
+	ls.addFinding(li, li.unwritable, now)
+}
+
+// watchWrites learns from the answers to the last poll whether the nodes refuse writes. An attempt that finds the lock
+// taken writes nothing, and so cannot tell. ls.mu must be held.
+func (ls *Lines[L, W]) watchWrites(li *line[L, W], now time.Duration) {
+	var refusals *multierror.Error
+	accepted := 0
+	for i, v := range li.views {
+		switch {
+		case v == nil:
+		case v.Unwritable != nil:
+			refusals = ls.set.Failed(refusals, ls.set.Names[i], "acquire", v.Unwritable)
+		case v.Err == nil:
+			accepted++
+		}
+	}
+
+	switch {
+	case len(refusals.WrappedErrors()) > li.nodes-li.quorum:
+		li.unwritable = ls.set.NoMajority(li.subject(), 0, refusals)
+		ls.addFinding(li, li.unwritable, now)
+	case accepted >= li.quorum && li.hasEntry(): // a poll without an entry only reads
+		li.unwritable = nil
+	}
+}
+
+// subject returns the name that the errors of li have.
+func (li *line[L, W]) subject() string {
+	if li.Kind == Permit {
+		return strings.TrimSuffix(li.name, PermitsQueue)
+	}
+	return li.name
+}
+
 // isReportAFinding reports whether a poll that has started no attempt counts as the finding of a holder. A server may answer
 // polls and refuse locks, so an outage ends only with a poll that shows nothing to try.
 func (li *line[L, W]) isReportAFinding(now time.Duration) bool {
@@ -59,6 +102,7 @@ func (li *line[L, W]) isReportAFinding(now time.Duration) bool {
 
 // recordWin records that a caller of li has acquired the lock, so that the others now wait for a holder. ls.mu must be held.
 func (ls *Lines[L, W]) recordWin(li *line[L, W], now time.Duration) {
+	li.unwritable = nil
 	ls.addFinding(li, nil, now)
 	if h := ls.holderOf(li); h != nil {
 		h.inUse = true // after a hand-over

@@ -71,7 +71,8 @@ type line[L, W any] struct {
 	entry   *queueEntry // made for the first poll, or when a multi-lock finds its group; nil until then
 	verdict error       // why the callers have to wait, as one of them last found (setVerdict)
 
-	findings Findings // see findings.go
+	findings   Findings // see findings.go
+	unwritable error    // set while so many nodes refuse writes that no quorum is left (watchWrites)
 
 	// The group of a multi-lock, and the line's place in it. Both are set or both are zero; regroup changes them.
 	place anchorPlace
@@ -164,6 +165,7 @@ func (ls *Lines[L, W]) newLine(name string, names []string, want Want) (li *line
 	li.lineState = newLineState(want, len(ls.set.Voters), ls.set.Majority, ls.Capacity, li.Callers)
 	li.name, li.names, li.next, li.timerAt, li.verdict = name, names, ls.byName[name], unscheduled, nil
 	li.findings = Findings{}
+	li.unwritable = nil
 	ls.byName[name] = li
 	return li
 }
@@ -296,7 +298,7 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 		Signal(first.Data.Signal)
 	}
 	if step.Report != nil && li.isReportAFinding(now) {
-		ls.addFinding(li, nil, now)
+		ls.recordBlocked(li, now)
 	}
 	if li.Fair || li.Asking {
 		li.signalJoined()
@@ -374,7 +376,7 @@ func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 	li.setVerdict(verdict)
 	w.Data.blocked = true
 	if loss.Refused {
-		ls.addFinding(li, nil, now)
+		ls.recordBlocked(li, now)
 	} else {
 		ls.addFinding(li, verdict, now)
 	}

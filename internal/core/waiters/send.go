@@ -89,6 +89,7 @@ func (ls *Lines[L, W]) handleView(li *line[L, W], seq uint32, node int, v *nodeV
 	defer ls.mu.Unlock()
 	now := ls.now()
 	li.handleView(seq, node, v, now)
+	ls.watchWrites(li, now)
 	ls.watchEndlessKeys(li, v)
 	sameHolder := own != nil && own == ls.holderOf(li)
 	if sameHolder && seq == li.seq && li.showsGone(own.Token.ID) {

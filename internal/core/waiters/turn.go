@@ -20,6 +20,8 @@ type nodeView struct {
 	Err     error              // why the answer does not count
 	Seen    []backend.KeyState // the locks that are not free
 	Blocked [MaxLocks]bool     // by lock: the line could not acquire it on this node
+
+	Unwritable error // why the node takes no writes for now, or nil
 }
 
 // Report holds the answers to a poll after which the callers of a line have to keep waiting.
