@@ -21,7 +21,7 @@ import (
 func signalUntilExit(t *testing.T, f *fleet, sig syscall.Signal, args, lines string) said {
 	t.Helper()
 	began := filepath.Join(t.TempDir(), "began")
-	job := script(t, fmt.Sprintf("trap '' TERM QUIT; : >'%s'; %s", began, lines))
+	job := script(t, fmt.Sprintf("trap '' TERM HUP; : >'%s'; %s", began, lines))
 	cmd := process(t, f.env, append(strings.Fields(args), "job", "--", job)...)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
@@ -76,7 +76,7 @@ func TestASignalLeavesSlowServersTimeForTheRelease(t *testing.T) {
 	f := longFleet(t)
 	stall := fmt.Sprintf("kill -STOP %[1]d %[2]d; (sleep 1; kill -CONT %[1]d %[2]d) >/dev/null 2>&1 &", f.servers[0].PID(), f.servers[1].PID())
 
-	r := signalUntilExit(t, f, syscall.SIGQUIT, "run --once-per=1h --quorum-wait=1h --node-timeout=5s", stall)
+	r := signalUntilExit(t, f, syscall.SIGHUP, "run --once-per=1h --quorum-wait=1h --node-timeout=5s", stall)
 	require.Equal(t, exitOK, r.code, r.err)
 	f.free(t)
 }

@@ -13,12 +13,13 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
 var twoSecondsHeld = redlock.WithHolderWait(2 * time.Second)
 
-// serveCrowd lets 50 callers work for 10 ms each, and begins an outage of 5 s while they do. All have to acquire the lock.
-func (w *world) serveCrowd(lockers []*redlock.Locker, k kind, fault outage) {
+// serveCrowd lets 50 callers work for 10 ms each, and begins an outage while they do. All have to acquire the lock.
+func (w *world) serveCrowd(lockers []*redlock.Locker, k kind, fault outage, lasts time.Duration) {
 	for i := range 50 {
 		w.callers.Go(func() {
 			lease, err := k.acquire(w.ctx, lockers[i%len(lockers)], twoSecondsHeld)
@@ -29,7 +30,7 @@ func (w *world) serveCrowd(lockers []*redlock.Locker, k kind, fault outage) {
 		})
 	}
 	time.Sleep(105 * time.Millisecond)
-	fault.lasting(w, 5*time.Second)
+	fault.lasting(w, lasts)
 	w.callers.Wait()
 }
 
@@ -38,7 +39,7 @@ func TestWithHolderWait_ServesAllCallersThroughAnOutage(t *testing.T) {
 		for _, k := range append(slices.Clip(kinds), plainKind.with("long", redlock.WithTTL(30*time.Second))) {
 			for _, processes := range firstOrAll(t, 5, 1, 50) {
 				inCase(t, fmt.Sprint(fault.name, "/", k.name, "/", processes), setup{nodes: 1, delay: rack}, func(t *testing.T, w *world) {
-					w.serveCrowd(w.processes(processes), k, fault)
+					w.serveCrowd(w.processes(processes), k, fault, 5*time.Second)
 				})
 			}
 		}
@@ -50,7 +51,7 @@ func TestWithHolderWait_DoesNotCountAnOutageThatIsNoticedLate(t *testing.T) {
 	for _, k := range []kind{plainKind, fairKind} {
 		for _, timeout := range []time.Duration{time.Second, 2 * time.Second} {
 			inCase(t, fmt.Sprint(k.name, timeout), oneNode, func(t *testing.T, w *world) {
-				w.serveCrowd([]*redlock.Locker{w.connected(redlock.WithNodeTimeout(timeout))}, k, hanging)
+				w.serveCrowd([]*redlock.Locker{w.connected(redlock.WithNodeTimeout(timeout))}, k, hanging, 5*time.Second)
 			})
 		}
 	}
@@ -157,16 +158,20 @@ func TestWithHolderWait_DoesNotTakeItsOwnLeaseForAHolder(t *testing.T) {
 
 // Attempts still find the lock held, since they write nothing then.
 func TestWithHolderWait_DoesNotCountWhileWritesAreRefused(t *testing.T) {
-	noWrites := outage{
-		"no writes",
-		func(m memNodes) { m.Refuse(backend.Register, errors.New("OOM command not allowed")) },
-		func(m memNodes) { m.Refuse(backend.Register, nil) },
-	}
 	for _, k := range kinds {
 		inCase(t, k.name, oneNode, func(t *testing.T, w *world) {
-			l, began := w.process(), time.Now()
+			began := time.Now()
+			l := locktest.Through(t, w.mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+				err := next(calls, replies)
+				for i := range calls {
+					writesEntry := calls[i].Op == backend.Register && calls[i].Number != 0
+					if writesEntry && time.Since(began) < 10*time.Second {
+						replies[i] = backend.Reply{Code: backend.Error, Err: errors.New("OOM command not allowed")}
+					}
+				}
+				return err
+			}, locktest.NoLog)
 			w.mems.Put("lock:"+hot, "other", time.Hour)
-			noWrites.lasting(w, 10*time.Second)
 
 			_, err := k.acquire(w.ctx, l, twoSecondsHeld, redlock.WithQuorumWait(5*time.Second))
 			requireError(t, err, redlock.ErrNoQuorum, "OOM")
@@ -176,4 +181,54 @@ func TestWithHolderWait_DoesNotCountWhileWritesAreRefused(t *testing.T) {
 			require.WithinRange(t, time.Now(), began.Add(12*time.Second), began.Add(14*time.Second))
 		})
 	}
+}
+
+// The stall is over before the line makes an attempt.
+func TestWithHolderWait_LearnsOfAnOutageFromAFailedHandOver(t *testing.T) {
+	inWorld(t, oneNode, func(t *testing.T, w *world) {
+		w.serveCrowd([]*redlock.Locker{w.connected(redlock.WithNodeTimeout(time.Second))}, plainKind, hanging, 1800*time.Millisecond)
+	})
+}
+
+func TestWithHolderWait_EndsBehindALeaseThatWasHandedOver(t *testing.T) {
+	inWorld(t, oneNode, func(t *testing.T, w *world) {
+		l := w.process()
+		first := acquire(t, l, hot)
+		w.start(0, l, plainKind, 5*time.Second)
+		w.settle()
+		require.NoError(t, first.Release(w.ctx))
+		w.settle()
+
+		require.ErrorIs(t, l.Do(w.ctx, hot, nothing, twoSecondsHeld), redlock.ErrHeld)
+		w.callers.Wait()
+	})
+}
+
+// No attempt is refused after the outage: the callers ahead win, and release at once.
+func TestWithHolderWait_EndsBehindManyBriefHolders(t *testing.T) {
+	inWorld(t, setup{nodes: 1, delay: region}, func(t *testing.T, w *world) {
+		l := w.process()
+		stillLoading.lasting(w, time.Second)
+		for i := range 100 {
+			w.start(i, l, plainKind, 0, redlock.WithLabel(fmt.Sprint(i))) // the labels prevent hand-overs
+		}
+		w.settle()
+
+		require.ErrorIs(t, w.use(w.ctx, 100, l, plainKind, 0, twoSecondsHeld), redlock.ErrHeld)
+		w.callers.Wait()
+	})
+}
+
+func TestWithHolderWait_AMultiLockLearnsFromTheOneThatPollsForIt(t *testing.T) {
+	inWorld(t, oneNode, func(t *testing.T, w *world) {
+		l := w.process()
+		w.mems.Put("lock:"+hot, "other", 2*time.Minute)
+		w.callers.Go(func() { assert.Error(t, w.use(expiring(t, time.Minute), 0, l, multiKind, 0)) })
+		w.settle()
+		time.AfterFunc(time.Second, w.mems.Kill)
+
+		began := time.Now()
+		require.ErrorIs(t, l.DoAll(w.ctx, []string{hot, "y"}, nothing, redlock.WithHolderWait(time.Hour), outlasts), redlock.ErrNoQuorum)
+		require.WithinRange(t, time.Now(), began.Add(30*time.Second), began.Add(32*time.Second))
+	})
 }

@@ -87,7 +87,7 @@ func (li *line[L, W]) subject() string {
 }
 
 // isReportAFinding reports whether a poll that has started no attempt counts as the finding of a holder. A server may answer
-// polls and refuse locks, so an outage ends only with a poll that shows nothing to try.
+// polls and refuse locks, so an outage ends only with a poll that shows the lock as taken. A waiter ahead is not enough.
 func (li *line[L, W]) isReportAFinding(now time.Duration) bool {
 	switch {
 	case li.findings.Outage == nil:
@@ -97,7 +97,7 @@ func (li *line[L, W]) isReportAFinding(now time.Duration) bool {
 	case li.Kind == Permit:
 		return len(li.freePermits(li.quorum, now)) == 0
 	}
-	return !li.isOpen()
+	return li.count(func(v *nodeView) bool { return len(v.Seen) > 0 }) > 0
 }
 
 // recordWin records that a caller of li has acquired the lock, so that the others now wait for a holder. ls.mu must be held.
