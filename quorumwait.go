@@ -24,8 +24,8 @@ import (
 // The option does not lengthen the wait for a holder. A TryAcquire that finds the lock held still returns [ErrHeld] at once.
 // An Acquire waits for a holder until its [WithWait] is over, which counts the outage too; [WithHolderWait] does not, and
 // without this option outlasts any outage. d counts from the start of the call, or from when it last heard from a quorum.
-// A last attempt is made when d is over, and may take a node timeout longer. A job with [WithSchedule] does not wait past
-// its next tick.
+// A last attempt is made when d is over, and may take a node timeout longer; with WithHolderWait, one of the last second
+// can stand for it. A job with [WithSchedule] does not wait past its next tick.
 //
 // The option also applies to the lease. [Lease.Extend] then waits for at most d and the lease's validity, and
 // [Lease.Release] for at most d and the life of the lock's keys. [Locker.Do] waits for that release too, even after its
