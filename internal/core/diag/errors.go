@@ -111,8 +111,15 @@ func Timeout(err error) error {
 	if err == nil || !IsTimeout(err) || errors.Is(err, ErrSilent) {
 		return err
 	}
-	return fmt.Errorf("%w: %w", err, ErrSilent)
+	return &timeoutError{err}
 }
+
+// timeoutError is a timeout with the advice of ErrSilent. Its text is made when it is read, because a package's variable
+// may hold it from before the command has started.
+type timeoutError struct{ cause error }
+
+func (e *timeoutError) Error() string   { return e.cause.Error() + ": " + ErrSilent.Error() }
+func (e *timeoutError) Unwrap() []error { return []error{e.cause, ErrSilent} }
 
 // callbackError is an error that the user's code has returned. Its words do not mean what they would from a server.
 type callbackError struct {

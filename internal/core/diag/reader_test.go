@@ -5,6 +5,7 @@ import (
 	"go/parser"
 	"go/token"
 	"io/fs"
+	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -110,4 +111,14 @@ func TestMisdirectedRejectsBadInput(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, misdirected(expr, true, true), want, source)
 	}
+}
+
+func TestATimeoutFromBeforeTheCommandsStartAdvisesItsFlag(t *testing.T) {
+	early := Timeout(os.ErrDeadlineExceeded)
+	AdviseCommand()
+	t.Cleanup(func() { inCommand.Store(false) })
+
+	require.ErrorContains(t, early, "--node-timeout")
+	require.ErrorIs(t, early, ErrSilent)
+	require.ErrorIs(t, early, os.ErrDeadlineExceeded)
 }
