@@ -13,14 +13,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
-	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
 // Redis connects to the nodes of a real Cluster.
 type Redis struct {
 	Options   redis.Options
 	newClient func(*redis.Options) *redis.Client // the user's ClusterOptions.NewClient; nil for none
-	gate      usercode.Gate
+	shared    redisconn.Shared
 
 	mu      sync.Mutex
 	dialers map[string]*redisconn.Dialer // by address; what newClient has made of Options
@@ -59,7 +58,7 @@ func (w *Redis) dialer(ctx context.Context, addr string, timeout time.Duration) 
 	opt := w.Options
 	opt.Addr = addr
 	if w.newClient == nil {
-		return redisconn.New(&opt).Behind(&w.gate), nil
+		return redisconn.New(&opt).Sharing(&w.shared), nil
 	}
 	d := w.keptDialer(addr)
 	if d != nil {
@@ -68,7 +67,7 @@ func (w *Redis) dialer(ctx context.Context, addr string, timeout time.Duration) 
 	ctx, timer := hedge.NewTimer(ctx)
 	defer timer.Stop()
 	timer.Expect(max(timeout, newClientTime), errNewClientLate)
-	err := w.gate.Run(ctx, "NewClient "+addr, func() (err error) {
+	err := w.shared.Gate.Run(ctx, "NewClient "+addr, func() (err error) {
 		if d, err = w.callNewClient(&opt); err == nil {
 			w.keepDialer(addr, d)
 		}
@@ -106,7 +105,7 @@ func (w *Redis) callNewClient(opt *redis.Options) (*redisconn.Dialer, error) {
 	if w.Options.Dialer == nil && redisconn.IsDefaultDialer(own.Dialer) {
 		own.Dialer = nil
 	}
-	return redisconn.New(&own).Behind(&w.gate), nil
+	return redisconn.New(&own).Sharing(&w.shared), nil
 }
 
 func (w *Redis) keptDialer(addr string) *redisconn.Dialer {

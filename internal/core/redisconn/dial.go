@@ -37,7 +37,7 @@ func (d *Dialer) dial(ctx context.Context, timer *hedge.Timer, timeout time.Dura
 	}
 	limit := max(lookupSteps*timeout, minLookupTime) + d.LookupTime
 	timer.ExpectLong(limit, resolverOvertime, &diag.Hinted{Err: diag.FromCallback("the Dialer", lateError("dial", opt)), Do: "it has not returned: see whether it hangs, or the server is cut off"})
-	ctx, done := d.gate.Limit(ctx, "Dialer "+opt.Addr, limit)
+	ctx, done := d.shared.Gate.Limit(ctx, "Dialer "+opt.Addr, limit)
 	defer done()
 	conn, err := opt.Dialer(ctx, opt.Network, opt.Addr)
 	if err != nil {

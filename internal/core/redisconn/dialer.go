@@ -14,7 +14,6 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
 // Dialer connects to one server. It is safe for concurrent use.
@@ -23,14 +22,14 @@ type Dialer struct {
 	// LookupTime is how long Options.Dialer is known to wait for other servers, in addition to the time that any Dialer gets.
 	LookupTime time.Duration
 
-	name string
-	gate *usercode.Gate
+	name   string
+	shared *Shared
 }
 
 // New returns a Dialer for the server in opt. It copies only the options that say how to reach the server. The others
 // configure a pool, and may not work for a single connection.
 func New(opt *redis.Options) *Dialer {
-	d := &Dialer{gate: new(usercode.Gate), Options: redis.Options{
+	d := &Dialer{shared: new(Shared), Options: redis.Options{
 		Network: opt.Network, Addr: opt.Addr, Dialer: opt.Dialer, TLSConfig: opt.TLSConfig,
 		Username: opt.Username, Password: opt.Password, DB: opt.DB,
 		CredentialsProvider: opt.CredentialsProvider, CredentialsProviderContext: opt.CredentialsProviderContext,
@@ -64,9 +63,9 @@ func New(opt *redis.Options) *Dialer {
 	return d
 }
 
-// Behind returns a copy of d that calls the user's code through gate, for those who make a Dialer for each connection.
-func (d *Dialer) Behind(gate *usercode.Gate) *Dialer {
-	return &Dialer{Options: d.Options, LookupTime: d.LookupTime, name: d.name, gate: gate}
+// Sharing returns a copy of d that uses shared, for those who make a Dialer for each connection.
+func (d *Dialer) Sharing(shared *Shared) *Dialer {
+	return &Dialer{Options: d.Options, LookupTime: d.LookupTime, name: d.name, shared: shared}
 }
 
 // currentCredentials adapts a streaming provider, so that each new connection fetches the current credentials. When

@@ -93,7 +93,7 @@ func (d *Dialer) connect(ctx context.Context, timeout time.Duration, then func(*
 	setUp := func(ctx context.Context, s *socket) error {
 		if d.speaksTLS() {
 			if err := s.encrypt(ctx); err != nil {
-				return explainHandshake(err)
+				return d.explainHandshake(err)
 			}
 		}
 		loggingIn.Store(true)
@@ -123,7 +123,7 @@ func (d *Dialer) open(ctx context.Context, timeout time.Duration, setUp func(con
 	if hedge.HasOvertime(ctx) { // calls that hung for a subscription must not delay these
 		subject += " for renewals"
 	}
-	err := d.gate.Run(ctx, subject, func() error {
+	err := d.shared.Gate.Run(ctx, subject, func() error {
 		nc, err := d.dial(ctx, timer, timeout)
 		if err != nil {
 			return d.explainOpen(err)

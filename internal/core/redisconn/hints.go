@@ -32,6 +32,9 @@ func (d *Dialer) withTLS() string {
 	return diag.WithTLS()
 }
 
+// stoppedAdvice is for a server that hangs up, and has answered before.
+const stoppedAdvice = "it has answered before: see whether it has stopped or has too many clients"
+
 // explainHangUp adds the likely causes to the error of a connection that was closed before its first reply. A server
 // that rejects the client's certificate closes the connection at once, and its alert is usually lost. A TLS port sends
 // nothing that a client without TLS could read. Other errors are returned unchanged.
@@ -40,6 +43,9 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 		return err
 	}
 	err = fmt.Errorf("the server hung up: %w", err)
+	if d.speaksTLS() && d.hasAnswered() {
+		return &diag.Hinted{Err: err, Do: stoppedAdvice + ", or no longer trusts the client's certificate"}
+	}
 	if d.speaksTLS() {
 		return &diag.Hinted{Err: err, Do: "over TLS a server hangs up like this on a client without a certificate that it trusts, and a proxy when its server is down: " +
 			"start that server, or give " + diag.ClientCertificate()}
@@ -50,6 +56,9 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 	if d.Options.Network == "unix" {
 		return err
 	}
+	if d.hasAnswered() {
+		return &diag.Hinted{Err: err, Do: stoppedAdvice}
+	}
 	return &diag.Hinted{Err: err, Do: "a TLS port hangs up like this, and so do a proxy whose server is down and a server that is not Redis: " +
 		"check the port and the server, and for TLS " + d.withTLS()}
 }
@@ -59,6 +68,7 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 func (d *Dialer) explainSilence(late error) error {
 	do := "see whether the server hangs or is cut off, or " + diag.MoreTime()
 	switch {
+	case d.hasAnswered():
 	case d.speaksTLS():
 		do = "if the server speaks no TLS on its port, give its TLS port, or " + diag.WithoutTLS() + ", and otherwise " + do
 	case d.Options.Network != "unix":
@@ -143,12 +153,17 @@ func (d *Dialer) explainOpen(err error) error {
 }
 
 // explainHandshake adds a remedy to the error of a failed TLS handshake. diag.TLSAdvice has those for TLS's own errors.
-func explainHandshake(err error) error {
-	if isHangUp(err) {
-		return &diag.Hinted{Err: fmt.Errorf("the server hung up in the TLS handshake: %w", err), Do: "a port without TLS hangs up like this, and so does a proxy whose server is down: " +
-			"check the port and the server, and if it has no TLS, " + diag.WithoutTLS()}
+func (d *Dialer) explainHandshake(err error) error {
+	if !isHangUp(err) {
+		return diag.ExplainMissingSAN(err)
 	}
-	return diag.ExplainMissingSAN(err)
+
+	err = fmt.Errorf("the server hung up in the TLS handshake: %w", err)
+	if d.hasAnswered() {
+		return &diag.Hinted{Err: err, Do: stoppedAdvice}
+	}
+	return &diag.Hinted{Err: err, Do: "a port without TLS hangs up like this, and so does a proxy whose server is down: " +
+		"check the port and the server, and if it has no TLS, " + diag.WithoutTLS()}
 }
 
 // explainSocketError explains a Unix socket that cannot be reached.

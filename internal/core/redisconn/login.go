@@ -80,7 +80,7 @@ func (s *socket) credentials(ctx context.Context) (username, password string, er
 	opt := &s.dialer.Options
 	switch {
 	case opt.CredentialsProviderContext != nil:
-		ctx, done := s.dialer.gate.Limit(ctx, "credentials "+opt.Addr, s.paced.callbackTime())
+		ctx, done := s.dialer.shared.Gate.Limit(ctx, "credentials "+opt.Addr, s.paced.callbackTime())
 		defer done()
 		return opt.CredentialsProviderContext(ctx)
 	case opt.CredentialsProvider != nil:
@@ -117,7 +117,7 @@ func (s *socket) runOnConnect(ctx context.Context, cn *redis.Conn) error {
 	if err := s.setName(); err != nil {
 		return err
 	}
-	ctx, done := s.dialer.gate.Limit(ctx, "OnConnect "+s.dialer.Options.Addr, s.paced.callbackTime())
+	ctx, done := s.dialer.shared.Gate.Limit(ctx, "OnConnect "+s.dialer.Options.Addr, s.paced.callbackTime())
 	defer done()
 	if err := own(ctx, cn); err != nil {
 		return diag.FromCallback("OnConnect", err)
@@ -166,6 +166,8 @@ func (l *login) Read(b []byte) (n int, err error) {
 	if n > 0 {
 		if foreign := l.dialer.checkFirstByte(b[0]); foreign != nil {
 			n, l.broken = 0, foreign
+		} else {
+			l.dialer.noteAnswer()
 		}
 	}
 	if l.answered = n > 0; l.answered || l.broken == nil {

@@ -26,5 +26,5 @@ func (d *Dialer) ReplicaAt(addr string) backend.Dialer {
 		o.TLSConfig = o.TLSConfig.Clone()
 		o.TLSConfig.ServerName = cmp.Or(o.TLSConfig.ServerName, ours)
 	}
-	return New(&o).Behind(d.gate)
+	return New(&o).Sharing(d.shared)
 }

@@ -21,14 +21,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/redisconn"
-	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
 // Redis is the [Wire] to real sentinels and masters. Each Watch has its own copy, which keeps a connection to each
 // sentinel.
 type Redis struct {
 	Master, Sentinel redis.Options
-	gate             usercode.Gate
+	shared           redisconn.Shared
 	testMode         bool        // doubles may play the group (double.go)
 	isNameProven     func() bool // reports whether a master was ever found under the group's name
 
@@ -39,7 +38,7 @@ type Redis struct {
 
 func (w *Redis) dialer(base redis.Options, addr string) *redisconn.Dialer {
 	base.Addr = addr
-	return redisconn.New(&base).Behind(&w.gate)
+	return redisconn.New(&base).Sharing(&w.shared)
 }
 
 // Dial connects to a master.
