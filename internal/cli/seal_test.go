@@ -106,3 +106,21 @@ func TestSealingAnEmptyListNeedsTheSettings(t *testing.T) {
 	}
 	require.Equal(t, exitUsage, call(t, f.env, "check", "--no-defaults").code)
 }
+
+func TestSealingIsAdvisedOnlyIfItWorks(t *testing.T) {
+	const advice = "check --seal --no-defaults"
+	f := longFleet(t)
+	env := []string{f.env[0], "REDLOCK_NODE_TIMEOUT=2s"}
+
+	require.NoError(t, f.servers[0].Restart(t.Context(), true))
+	require.Contains(t, run(t, env, "check", "--json").out, advice)
+	require.Zero(t, run(t, env, strings.Fields(advice)...).code)
+
+	for _, s := range f.servers {
+		require.NoError(t, s.Restart(t.Context(), true))
+	}
+	for _, text := range []string{run(t, env, "check", "--json").out, run(t, env, "history", "job").err} {
+		require.Contains(t, text, "the next acquire")
+		require.NotContains(t, text, "--seal")
+	}
+}

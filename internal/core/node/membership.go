@@ -31,6 +31,12 @@ type observation struct {
 // needsSeal reports whether the node is waiting for a new seal.
 func (s observation) needsSeal() bool { return s.unsealed }
 
+// hasOwnSettings reports whether the node has shown a seal with this client's settings, valid or stale.
+func (s observation) hasOwnSettings() bool {
+	isOwn := s.seal == seal.Ours || s.seal == seal.Stale
+	return s.answered && isOwn
+}
+
 // observe records the observation of node i, and reports whether the other pipelines should be woken. newlyUnsealed
 // says that the node has just been found to need a seal. Observations older than maxAge then no longer count, so those
 // nodes are checked again.
@@ -92,8 +98,7 @@ func (d *Deployment) IsInForce() bool {
 func (d *Deployment) isInForce() bool {
 	own := 0
 	for _, s := range d.observations {
-		hasOurSettings := s.seal == seal.Ours || s.seal == seal.Stale
-		if s.answered && hasOurSettings {
+		if s.hasOwnSettings() {
 			own++
 		}
 	}

@@ -22,6 +22,8 @@ type reason struct {
 const (
 	whyNoSeal         = "it showed no seal, so it is new or has lost its data"
 	whyPerhapsEvicted = "it evicted keys, restarted or was promoted, or the settings were changed"
+	whySealGone       = "its seal is gone, as after an empty restart, a flush or an eviction"
+	whyResealed       = "another client has begun its quarantine, as after a restart, a failover, a flush or an eviction"
 )
 
 // whyUnsealed returns the reason why a node needs a new seal, for error messages.
@@ -80,7 +82,7 @@ func (n *State) explain(why string) (full, do string) {
 	case n.eviction.causedQuarantine:
 		return whyLedgerLost, VolatileAdvice
 	case n.newSeal.needed && !d.IsSealingEnabled(): // this client only reads, so waiting alone would not help
-		return why, "the quarantine begins with the next acquire, or with " + SealName()
+		return why, "the quarantine begins with " + d.Sealers()
 	case why == whyPerhapsEvicted, why == whyNoSeal && n.hasEvicted():
 		return why, n.evictionAdvice()
 	case why != whyNoSeal:
@@ -95,8 +97,21 @@ func (n *State) explain(why string) (full, do string) {
 	return why, ""
 }
 
-// SealName returns the reader's name for the operation that begins the quarantines that are due.
-func SealName() string { return diag.ForReader("Locker.Seal", "redlock check --seal --no-defaults") }
+// Sealers names what the reader can use to begin the quarantines that are due.
+func (d *Deployment) Sealers() string {
+	const acquire = "the next acquire"
+	if !d.showsOwnSettings() { // the command then refuses to seal, unless it is given the clients' settings
+		return diag.ForReader("Locker.Seal or "+acquire, acquire)
+	}
+	return diag.ForReader("Locker.Seal", "redlock check --seal --no-defaults") + " or " + acquire
+}
+
+// showsOwnSettings reports whether any node has a seal with this client's settings.
+func (d *Deployment) showsOwnSettings() bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return slices.ContainsFunc(d.observations, observation.hasOwnSettings)
+}
 
 // evictionAdvice returns the next step in a quarantine of a server that evicts keys. The command's steps include init,
 // which nobody should learn from an error during an outage, so check gives them.

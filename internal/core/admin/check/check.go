@@ -226,7 +226,7 @@ func sealAdvice(s *nodeset.Set, i int) string {
 	}
 	left := s.Voters[i].DueQuarantine()
 	if left <= time.Millisecond {
-		return "its quarantine has passed already, so it votes once the next acquire or " + node.SealName() + " has sealed it"
+		return "its quarantine has passed already, so it votes once " + s.Deployment.Sealers() + " has sealed it"
 	}
-	return "begin its quarantine with " + node.SealName() + ", after which it does not vote for " + left.Round(time.Millisecond).String()
+	return "begin its quarantine with " + s.Deployment.Sealers() + ", after which it does not vote for " + left.Round(time.Millisecond).String()
 }
