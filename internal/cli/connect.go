@@ -59,7 +59,7 @@ func (a *app) options() []redlock.Option {
 	opts := []redlock.Option{
 		redlock.WithTTL(time.Duration(f.TTL)), redlock.WithMaxTTL(time.Duration(f.MaxTTL)),
 		redlock.WithKeyPrefix(f.Prefix), redlock.WithListVersion(f.ListVersion),
-		redlock.WithQuorumWait(time.Duration(f.QuorumWait)), redlock.WithLogger(logTo(a.stderr)),
+		redlock.WithQuorumWait(time.Duration(f.QuorumWait)), redlock.WithLogger(logTo(a.logOutput())),
 	}
 	if f.NodeTimeout != 0 {
 		opts = append(opts, redlock.WithNodeTimeout(time.Duration(f.NodeTimeout)))

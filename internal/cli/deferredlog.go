@@ -8,11 +8,14 @@ import (
 )
 
 // outageWarnings are prefixes of the warnings that every host would log alike, and that do not indicate two holders.
-var outageWarnings = []string{"redlock: a node does not vote", "redlock: no quorum while nodes are in quarantine"}
+var outageWarnings = []string{
+	"a node does not vote", "no quorum while nodes are in quarantine", "no quorum in time",
+	"a node has lost its data", "a node may have lost data", "a node votes again",
+}
 
 // gapWarnings are prefixes of the warnings about missed ticks and lost runs. Only the host that runs the job logs them,
 // so they are never deferred.
-var gapWarnings = []string{"redlock: ticks of a job were missed", "redlock: the last run of a job was lost"}
+var gapWarnings = []string{"ticks of a job were missed", "the last run of a job was lost"}
 
 // deferredLog is a log writer that holds back outageWarnings until it is known whether this host runs the job.
 // Otherwise a single node that is down would make cron send mail from every host.
@@ -28,7 +31,11 @@ type deferredLog struct {
 func (h *deferredLog) Write(line []byte) (int, error) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	says := func(text string) bool { return bytes.Contains(line, []byte(`msg="`+text)) }
+
+	_, message, _ := bytes.Cut(line, []byte(`msg="`))
+	message = bytes.TrimPrefix(message, []byte("redlock: "))
+	says := func(text string) bool { return bytes.HasPrefix(message, []byte(text)) }
+
 	if h.quiet && slices.ContainsFunc(gapWarnings, says) {
 		return len(line), nil
 	}
