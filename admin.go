@@ -9,9 +9,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/admin/change"
 	"github.com/redlock-go/redlock/internal/core/admin/check"
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // This file has the methods with which operators check, seal and change a list of nodes. The packages in
@@ -161,8 +159,7 @@ func (h Health) Err() error {
 func (l *Locker) Health(ctx context.Context) Health {
 	l.nodes.Deployment.EnableSealing()
 	h := Health{Waiting: int(l.waiting.open.Load()), Leases: l.countLeases()}
-	try := backend.Call{Op: backend.Try, Key: l.settings.prefix + node.NewID(), RoutingKey: l.nodes.Deployment.TryKey} // no lock has that key
-	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call { return try })
+	answers, err := l.nodes.AskVotes(ctx, l.nodes.Deployment.TryKey)
 	for i := range answers {
 		h.Nodes = append(h.Nodes, NodeHealth{l.nodes.Names[i], answers[i].Err})
 	}

@@ -26,7 +26,8 @@ type Hooks struct {
 	Lost func(e LostEvent)
 	// Released is called when Release has succeeded or failed, and when Ticket has turned a lease into a ticket.
 	Released func(ctx context.Context, e ReleaseEvent)
-	// NodeDown is called when a node stops answering or refuses requests, and not again until the node is back.
+	// NodeDown is called when a node stops answering or refuses requests, and not again until the node is back. A server refuses
+	// them if it is full, cannot save, lacks replicas or is busy with a script. A quarantine alone does not count.
 	NodeDown func(e NodeEvent)
 	// NodeUp is called when a node that was down is back.
 	NodeUp func(e NodeEvent)
@@ -170,42 +171,6 @@ func (l *Locker) notifyAcquireDone(started []context.Context, e AcquireEvent) {
 			l.events.Guard(func() { hook(ctx, e) })
 		}
 	}
-}
-
-// handleNodeEvent logs a node's event, and calls the hooks if the node went down or came back. It also drops the Pub/Sub
-// connection to a server that is down or was replaced, and retries failed renewals and waiting calls when a node is back.
-func (l *Locker) handleNodeEvent(v *node.Voter, n node.Event) {
-	if n.SealIgnored {
-		name := l.nodes.Names[v.Config().Index]
-		l.log.Warn(name+" test mode", "redlock: unsafe test mode ignores the seal and quarantine of another client, so both may hold one lock",
-			"node", name, "do", "on a throw-away server turn test mode on for that client too; anywhere else turn it off for this client")
-		return
-	}
-	if !n.Up && !n.Replaceable {
-		l.subscriptions.Disconnect(v.Config().Index)
-	}
-	if n.Moved {
-		return
-	}
-	if n.Replaceable {
-		l.log.Warn(l.nodes.Names[v.Config().Index]+" replicas",
-			"redlock: this Sentinel group lacks min-replicas-to-write; that is safe with three sentinels and a quorum of 2, but not with a quorum of 1",
-			"node", v.Config().Name, "do", node.MinReplicasAdvice)
-		return
-	}
-	if n.SealRefused {
-		l.log.Warn(l.nodes.Names[v.Config().Index]+" seal", "redlock: a node refuses its seal, and does not vote without one", "node", v.Config().Name, "error", n.Err)
-		return
-	}
-	name := v.Config().Name // a Cluster vote has many buckets, so the log is rate-limited per vote, not by this name
-	if n.Up {
-		l.retryFailedRenewals()
-		l.outage.announce()
-		l.notifyNode(v, true, NodeEvent{Node: name})
-		return
-	}
-	l.log.Warn(l.nodes.Names[v.Config().Index], "redlock: a node does not vote", "node", name, "error", n.Err)
-	l.notifyNode(v, false, NodeEvent{Node: name, Err: n.Err})
 }
 
 func (l *Locker) notifyNode(v *node.Voter, up bool, e NodeEvent) {

@@ -27,6 +27,7 @@ import (
 // safe for concurrent use. It connects on the first call, and all its callers share one connection to each server until
 // Close. Waiting for a lock takes a second connection, for Pub/Sub.
 type Locker struct {
+	carrier
 	settings       settings
 	rules          protocol.Rules
 	waiting        activity     // acquire calls in progress
@@ -41,6 +42,7 @@ type Locker struct {
 	lists          nodeset.Lists
 	sweeper        marker.Sweeper
 	log            *events.Log
+	nodeLogs       []*events.NodeLog // by node
 	events         *events.Dispatcher
 	token          func() string
 	timers         sync.Pool // of *time.Timer
@@ -54,6 +56,9 @@ type Locker struct {
 	closing    sync.Once
 	unreleased []string // the locks that were still held at Close; written only inside closing.Do
 }
+
+// carrier lets the command reach the nodes of a Locker, through nodeset.Of.
+type carrier = nodeset.Carrier
 
 // New returns a Locker over the given nodes. A lock needs a quorum (a majority) of them. One node is enough;
 // three survive the failure of one, and five the failure of two. New does no I/O. All bad arguments are reported
@@ -73,7 +78,11 @@ func New(nodes []Node, opts ...Option) (*Locker, error) {
 	l.sched = schedule.New[*owner](set.clock)
 	l.log = events.NewLog(set.logger, set.clock)
 	l.events = events.NewDispatcher(l.log)
+	for _, n := range nodes {
+		l.nodeLogs = append(l.nodeLogs, l.log.ForNode(n.dialer.Node()))
+	}
 	l.nodes = nodeset.New(sites(nodes), set.nodeSettings(len(nodes), l.sched.HasLeases), l.handleNodeEvent)
+	l.carrier = nodeset.Carry(l.nodes)
 	l.subscriptions = waiters.NewSubscriptions(l.nodes)
 	l.lines = waiters.NewLines[*owner, *lockSettings](l.subscriptions, set.queueCapacity)
 	l.sweeper.Set = l.nodes

@@ -259,6 +259,9 @@ func (l *Locker) retryForQuorum(ctx context.Context, until func() time.Time, try
 		if err = try(); !lacksQuorum(err) {
 			return err
 		}
+		if time.Now().Before(until()) {
+			l.logOutage(err)
+		}
 		switch ended := w.pause(ctx, err, until()); {
 		case ended != nil && ctx.Err() != nil:
 			return ended

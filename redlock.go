@@ -76,8 +76,10 @@ func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
 			err = r.withAdvice(failed.err)
 		case retryAtOnce:
 		case retryLater:
+			r.l.logOutage(failed.err)
 			err = r.pauseUntil(ctx, failed.err, retryAt)
 		case retryInTurn:
+			r.l.logOutage(failed.err)
 			err = r.awaitTurn(ctx, &turns, failed.err, retryAt)
 		}
 		if err != nil {

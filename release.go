@@ -178,14 +178,19 @@ func (o *owner) deleteThroughOutage(ctx context.Context, seq uint32, now clock.M
 			o.sendDeletes(o.repeatRelease(), clock.Quick(o.l.settings.clock), false)
 			_ = o.await(bounded)
 		}
+
+		var outage error
 		o.mu.Lock()
 		outcome := o.settleRelease()
-		o.mu.Unlock()
-		if outcome != protocol.ReleaseNoQuorum {
-			return nil
+		if outcome == protocol.ReleaseNoQuorum {
+			outage = o.releaseError()
 		}
-		o.l.lines.RemoveHolder(&o.inLine) // the callers of this Locker no longer wait for a holder, but for the nodes
-		return ErrNoQuorum
+		o.mu.Unlock()
+
+		if outage != nil {
+			o.l.lines.RemoveHolder(&o.inLine) // the callers of this Locker no longer wait for a holder, but for the nodes
+		}
+		return outage
 	})
 }
 
@@ -229,13 +234,19 @@ func (o *owner) finishRelease(left time.Duration) error {
 		}
 		return o.lost
 	case protocol.ReleaseNoQuorum:
-		done := s.DeletedCount()
-		return &QuorumError{
-			Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Granted: done, Failed: len(s.Nodes) - done,
-			Nodes: o.nodeErrors("release"), late: true,
-		}
+		return o.releaseError()
 	}
 	return nil
+}
+
+// releaseError returns the error of a release round that has found no quorum. o.mu must be held.
+func (o *owner) releaseError() error {
+	s := &o.state
+	done := s.DeletedCount()
+	return &QuorumError{
+		Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Granted: done, Failed: len(s.Nodes) - done,
+		Nodes: o.nodeErrors("release"), late: true,
+	}
 }
 
 // handOver passes the lease to the next waiter of this Locker that has the same lease options, without contacting a

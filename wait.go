@@ -85,6 +85,7 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 			if lease, err = r.tryInLine(ctx, m); err == nil || isFinal(err) || r.isLastTry(err) {
 				return lease, err
 			}
+			r.l.logOutage(err)
 			lines.HandleLoss(r.waiter, err, r.lossOf(err))
 		case m.Full > 0:
 			return nil, &QueueFullError{Name: r.name, Places: lines.Capacity, N: len(r.l.nodes.Voters), Full: m.Full, verdict: r.l.heldError(r.name, 0)}

@@ -130,7 +130,7 @@ func (c *runCmd) Run(a *app) error {
 
 // runOn acquires the lock on nodes, and runs the command.
 func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) error {
-	log := &deferredLog{w: a.stderr, open: !c.shouldDeferLog(), quiet: c.Quiet}
+	log := &deferredLog{w: a.logOutput(), open: !c.shouldDeferLog(), quiet: c.Quiet}
 	l, err := redlock.New(nodes, append(a.options(), c.renewals.hook(), redlock.WithLogger(logTo(log)))...)
 	if err != nil {
 		return c.exitWith(a, err)
@@ -246,9 +246,9 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	if c.MaxHold > 0 {
 		opts = append(opts, redlock.WithMaxHold(time.Duration(c.MaxHold)))
 	}
-	stop := a.explainWait(l, c.Name, label, func(s redlock.Status) {
+	stop := a.explainWait(l, c.Name, label, func(status redlock.Status) {
 		if !c.isSilent() {
-			fmt.Fprintf(a.stderr, "redlock: notice: %s\n", c.waitingFor(s))
+			fmt.Fprintf(a.stderr, "redlock: notice: %s%s\n", c.waitingFor(status), c.crashPauseOf(s.Context(), l, status))
 		}
 	})
 	stopWatch := c.watchHolder(a, l)

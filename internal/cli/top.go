@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock"
@@ -22,12 +23,14 @@ type topCmd struct {
 
 // snapshot is the result of one poll.
 type snapshot struct {
-	at     time.Time
-	locks  []redlock.Status // most callers first
-	nodes  []redlock.NodeStatus
-	fresh  int     // the number of holders that the previous poll did not show
-	grants float64 // fresh per second since the previous poll; -1 for the first poll, or if err is set
-	err    error
+	at         time.Time
+	locks      []redlock.Status // most callers first
+	nodes      votes
+	isReadable bool     // a quorum shows which locks are held, as nodes do that refuse only writes
+	untested   []string // the nodes on which this user may not write
+	fresh      int      // the number of holders that the previous poll did not show
+	grants     float64  // fresh per second since the previous poll; -1 for the first poll, or if err is set
+	err        error
 }
 
 // snapshotJSON is a snapshot as one line of --json.
@@ -40,6 +43,15 @@ type snapshotJSON struct {
 	Grants  *float64  `json:"grants_per_second,omitempty"` // a lower bound; absent for the first poll, or one that failed
 	locksJSON
 	Error string `json:"error,omitempty"`
+
+	NotVoting       []noVoteJSON `json:"not_voting,omitempty"`
+	WritesNotTested []string     `json:"writes_not_tested,omitempty"` // nodes that count as voting if they answer reads
+}
+
+// noVoteJSON says why a node does not vote.
+type noVoteJSON struct {
+	Node  string `json:"node"`
+	Error string `json:"error"`
 }
 
 // Run is called by kong to execute the command.
@@ -109,8 +121,10 @@ func endOfTop(ctx context.Context) error {
 // poll reads the nodes. A failure is stored in the snapshot, since top should keep running and show an outage.
 func (c *topCmd) poll(ctx context.Context, l *redlock.Locker, seen *grantCounter) snapshot {
 	now := snapshot{at: time.Now(), grants: -1}
-	s, err := l.Inspect(ctx, "redlock top") // shows which nodes vote, even if no lock is held
-	if now.nodes = s.Nodes; err == nil {
+	s, err := l.Inspect(ctx, "redlock top") // shows which nodes answer, even if no lock is held
+	if err == nil {
+		now.isReadable = s.Known
+		now.nodes, now.untested = askVotes(ctx, l, s)
 		now.locks, err = l.Busy(ctx, c.Pattern)
 	}
 	if now.err = err; err == nil {
@@ -147,14 +161,9 @@ func (g *grantCounter) next(held []redlock.Status, at time.Time) (fresh int, per
 	return fresh, float64(fresh) / at.Sub(last.at).Seconds()
 }
 
-// voting returns the number of nodes that vote.
-func (k snapshot) voting() (n int) {
-	for _, node := range k.nodes {
-		if node.Err == nil && !node.Quarantined {
-			n++
-		}
-	}
-	return n
+// untestedNote returns the words for k.untested.
+func (k snapshot) untestedNote() string {
+	return "writes were not tested, since this user may not write on " + strings.Join(k.untested, ", ")
 }
 
 // totals counts the held locks, the waiters and their callers. A waiter for several locks counts once.
@@ -179,16 +188,22 @@ func (k snapshot) totals() (held, waiting, callers int) {
 func (a *app) printSnapshot(k snapshot) error {
 	held, waiting, callers := k.totals()
 	if a.flags.JSON {
-		j := snapshotJSON{Time: k.at.UTC(), Voting: k.voting(), Nodes: len(k.nodes), Waiting: waiting, Callers: callers, locksJSON: locksAt(k.locks, k.at)}
+		j := snapshotJSON{Time: k.at.UTC(), Voting: k.nodes.count(), Nodes: len(k.nodes), Waiting: waiting, Callers: callers, locksJSON: locksAt(k.locks, k.at)}
 		if k.grants >= 0 {
 			j.Grants = &k.grants
 		}
 		if k.err != nil {
 			j.Error = k.err.Error()
 		}
+		for _, n := range k.nodes {
+			if why := whyNoVote(n); why != "" {
+				j.NotVoting = append(j.NotVoting, noVoteJSON{n.Node, why})
+			}
+		}
+		j.WritesNotTested = k.untested
 		return encodeJSON(a.out, j, "")
 	}
-	line := fmt.Sprintf("%s voting=%d/%d", k.at.Format(time.RFC3339), k.voting(), len(k.nodes))
+	line := fmt.Sprintf("%s voting=%d/%d", k.at.Format(time.RFC3339), k.nodes.count(), len(k.nodes))
 	switch {
 	case k.err != nil:
 		line += fmt.Sprintf(" error=%q", k.err)
@@ -197,13 +212,19 @@ func (a *app) printSnapshot(k snapshot) error {
 	default:
 		line += fmt.Sprintf(" held=%d waiting=%d grants/s=%.1f callers=%d", held, waiting, k.grants, callers)
 	}
+	if causes := k.nodes.String(); causes != "" {
+		line += fmt.Sprintf(" not_voting=%q", causes)
+	}
+	if len(k.untested) > 0 {
+		line += fmt.Sprintf(" note=%q", k.untestedNote())
+	}
 	_, err := fmt.Fprintln(a.stdout, line)
 	return err
 }
 
 // lines formats a snapshot for the screen, with the title first.
 func (k snapshot) lines(pattern string, room int) []string {
-	title := fmt.Sprintf("redlock top  %s  %d of %d nodes vote", k.at.Format(time.TimeOnly), k.voting(), len(k.nodes))
+	title := fmt.Sprintf("redlock top  %s  %d of %d nodes vote", k.at.Format(time.TimeOnly), k.nodes.count(), len(k.nodes))
 	if pattern != "*" {
 		title += "  " + pattern
 	}
@@ -215,17 +236,13 @@ func (k snapshot) lines(pattern string, room int) []string {
 			figures += fmt.Sprintf("  new holders since the last poll: %d", k.fresh)
 		}
 		lines = append(lines, figures)
-		if k.voting() <= len(k.nodes)/2 {
+		if !k.isReadable && !k.nodes.hasQuorum() {
 			lines[1] = tooFewVote
 		}
 	}
-	for _, node := range k.nodes {
-		switch {
-		case node.Err != nil:
-			lines = append(lines, node.Node+": "+node.Err.Error())
-		case node.Quarantined:
-			lines = append(lines, node.Node+": in quarantine; redlock check says for how long")
-		}
+	lines = append(lines, k.nodes.causes()...)
+	if len(k.untested) > 0 {
+		lines = append(lines, k.untestedNote())
 	}
 	if k.err != nil {
 		return append(lines, "", k.err.Error())

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 func TestTopInAPipePrintsLines(t *testing.T) {
@@ -120,4 +121,23 @@ func TestScreenHasRoomForSoMuch(t *testing.T) {
 	require.Equal(t, top+bold+"title"+plain+"\r\näö…öü\r\nx"+restOfLine+"\r\n… …re", text)
 	require.Equal(t, top+bold+`\x1b[J`+plain+"\r\n日本語", frame([]string{"\x1b[J", "日本語"}, 6, 2))
 	require.Equal(t, top+bold+"title"+plain+"\r\n"+restBelow, frame([]string{"title"}, 5, 4))
+}
+
+func TestTopSealsNothing(t *testing.T) {
+	f := longFleet(t)
+	require.NoError(t, f.servers[0].Restart(t.Context(), true))
+
+	require.Regexp(t, "voting=2/3 .*no seal", call(t, f.env, "top", "--every", "100ms", "--count", "3").out)
+	require.Empty(t, redistest.Admin(t, f.servers[0]).Keys(t.Context(), "*").Val())
+}
+
+func TestTopNeedsNotTheSettingsOfTheClients(t *testing.T) {
+	f := longFleet(t)
+	require.NoError(t, redistest.Admin(t, f.servers[0]).ConfigSet(t.Context(), "maxmemory", "1").Err())
+	require.Regexp(t, "voting=2/3 .*OOM", call(t, f.env, "top", "--count", "1", "--best-effort").out)
+}
+
+func TestTopCountsTheLocksOfAFullServer(t *testing.T) {
+	k := snapshot{nodes: votes{{Node: "a", Err: errors.New("OOM")}}, isReadable: true, grants: -1}
+	require.Equal(t, []string{"0 held  0 waiting", "a: OOM"}, k.lines("*", 80)[1:3])
 }

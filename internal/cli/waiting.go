@@ -17,7 +17,8 @@ const (
 )
 
 // explainWait calls tell once with the lock's status if a wait lasts longer than explainAfter. stop cancels that, and
-// returns when tell can no longer be called. label is the label with which this process asks for the lock.
+// returns when tell can no longer be called. label is the label with which this process asks for the lock. In that status,
+// Known says that a quorum votes, and the nodes are [votes].
 func (a *app) explainWait(l *redlock.Locker, name, label string, tell func(redlock.Status)) (stop func()) {
 	ctx, cancel := context.WithCancel(a.ctx)
 	done, begin := make(chan struct{}), time.Now()
@@ -33,7 +34,15 @@ func (a *app) explainWait(l *redlock.Locker, name, label string, tell func(redlo
 				fmt.Fprintf(a.stderr, "redlock: notice: still waiting for %q, which an enclosing redlock holds: unless that one uses other servers, this is a deadlock; acquire the lock only once\n", name)
 			}
 		}
-		if status, ok := inspectRival(ctx, l, name, label, begin); ok {
+
+		status, ok := inspectRival(ctx, l, name, label, begin)
+		if !ok {
+			return
+		}
+		nodes, _ := askVotes(ctx, l, status)
+		status.Nodes = nodes
+		status.Known = nodes.hasQuorum()
+		if ctx.Err() == nil {
 			tell(status)
 		}
 	}()
@@ -67,13 +76,17 @@ func inspectRival(ctx context.Context, l *redlock.Locker, name, label string, be
 	}
 }
 
-// holderOf returns a clause that says who holds a lock, or why it is unavailable.
+// holderOf returns a clause that says who holds a lock, or why it is unavailable. It is "" if s shows neither.
 func holderOf(s redlock.Status) string {
+	if !s.Known {
+		return heldBy(s) + ": too few nodes vote: " + votes(s.Nodes).String()
+	}
+	return heldBy(s)
+}
+
+// heldBy returns a clause that says who holds a lock, or "" if s shows no holder.
+func heldBy(s redlock.Status) string {
 	switch {
-	case !s.Known && slices.ContainsFunc(s.Nodes, func(n redlock.NodeStatus) bool { return n.Quarantined }):
-		return ": too few nodes vote while some are in quarantine; redlock check says why, and for how long"
-	case !s.Known:
-		return ": too few nodes vote; redlock check says why"
 	case s.Label != "":
 		return ", held by " + s.Label
 	case s.Foreign != "":
@@ -85,5 +98,18 @@ func holderOf(s redlock.Status) string {
 	case s.Held:
 		return ", held by a holder without a label"
 	}
-	return ": nobody holds it, but nodes are slow or in quarantine, other waiters come first, or a crash pause is running; redlock check says more"
+	return ""
+}
+
+// crashPauseOf returns a clause on the crash pause that keeps this run from a lock that nobody holds, or "".
+func (c *runCmd) crashPauseOf(ctx context.Context, l *redlock.Locker, s redlock.Status) string {
+	if c.CrashPause == 0 || s.Held || !s.Known {
+		return ""
+	}
+
+	job, err := l.Job(ctx, c.Name)
+	if err != nil || job.PauseLeft <= 0 {
+		return ""
+	}
+	return fmt.Sprintf(": its last holder did not release it, so a crash pause runs for another %v", job.PauseLeft.Round(100*time.Millisecond))
 }

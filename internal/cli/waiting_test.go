@@ -42,3 +42,19 @@ func TestAWaiterIsNotToldOfItsOwnAttempt(t *testing.T) {
 		})
 	}
 }
+
+func TestAWaiterIsToldOfACrashPauseOnlyIfThereIsOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1)
+		c, free := &runCmd{Name: "job", CrashPause: duration(time.Minute)}, redlock.Status{Known: true}
+		require.Equal(t, `waiting for "job"`, c.waitingFor(free)+c.crashPauseOf(t.Context(), l, free))
+
+		pause := redlock.WithCrashPause(time.Minute)
+		_, err := l.Acquire(t.Context(), "job", pause, redlock.WithoutRenewal())
+		require.NoError(t, err)
+		time.Sleep(time.Minute)
+		_, err = l.TryAcquire(t.Context(), "job", pause)
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.Contains(t, c.crashPauseOf(t.Context(), l, free), "a crash pause runs for another 1m0s")
+	})
+}

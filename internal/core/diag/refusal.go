@@ -89,12 +89,17 @@ func LacksRight(err error) bool {
 	return ok && (e.Rule == RightsAdvice || e.Rule == CommandAdvice)
 }
 
-// RefusesWrites reports whether err is from a server that takes no writes for now, although it may answer reads.
-func RefusesWrites(err error) bool {
+// RefusesLocks reports whether err is from a server that takes no locks from anybody for now, although it keeps its
+// connections and may answer reads.
+func RefusesLocks(err error) bool {
 	hinted, ok := errtype.As[*Hinted](err)
 	if !ok {
 		return false
 	}
-	code, _, _ := strings.Cut(hinted.Error(), " ")
-	return code == "OOM" || code == "MISCONF" || code == "NOREPLICAS"
+
+	switch code, _, _ := strings.Cut(hinted.Err.Error(), " "); code {
+	case "OOM", "MISCONF", "NOREPLICAS", "BUSY":
+		return true
+	}
+	return false
 }

@@ -54,8 +54,17 @@ func ClosedOf(ctx context.Context) <-chan struct{} {
 
 // Warn writes a warning, unless one about the same subject was written in the last ten seconds.
 func (g *Log) Warn(subject, text string, args ...any) {
+	if g.takeTurn(subject) {
+		g.write(func() { g.out.Warn(text, args...) })
+	}
+}
+
+// takeTurn reports whether a warning about subject may be written now, and if so begins the subject's quiet time.
+func (g *Log) takeTurn(subject string) bool {
 	now := g.clock.Now()
 	g.mu.Lock()
+	defer g.mu.Unlock()
+
 	if now.Sub(g.swept) >= quietFor { // subjects include lock names, so the map would grow without limit
 		g.swept = now
 		maps.DeleteFunc(g.last, func(_ string, last time.Time) bool { return now.Sub(last) >= quietFor })
@@ -65,10 +74,7 @@ func (g *Log) Warn(subject, text string, args ...any) {
 	if !quiet {
 		g.last[subject] = now
 	}
-	g.mu.Unlock()
-	if !quiet {
-		g.write(func() { g.out.Warn(text, args...) })
-	}
+	return !quiet
 }
 
 // maxOverdue limits the warnings that wait for a handler that hangs, as on a full pipe. Further ones are dropped.

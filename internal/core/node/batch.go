@@ -145,6 +145,7 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		return Step{}
 	}
 	p.beginOwedRetry(now)
+	p.queueWriteTest(now)
 	if p.released.isCheckDue(now) {
 		p.beginLastCheck()
 	}

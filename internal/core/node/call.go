@@ -36,6 +36,8 @@ type Call struct {
 	OnlyMine bool // this Extend does not set an absent key
 	Undo     bool // this Release undoes a failed attempt, and is skipped if nothing was sent to the node
 
+	isWriteTest bool // the pipeline has made this call itself (standing.go)
+
 	// Written, if not nil, gets a signal whenever the call has been written to a connection, unless it is full.
 	Written chan<- struct{}
 

@@ -40,13 +40,14 @@ type Deployment struct {
 	runIDs        []string      // of the servers that are currently connected
 	foreign       []foreignSeal
 
-	// These are read without mu. The first two summarize the above for the hot path, and change only under mu. The last two
+	// These are read without mu. The first two summarize the above for the hot path, and change only under mu. The last three
 	// are never cleared.
 	nForeign       atomic.Int32 // number of foreign seals that block all votes
 	needsAttention atomic.Bool  // a node needs a seal, or has a foreign one
 	unattended     atomic.Bool  // a server has hung up on the idle Locker, and the program has not used it since (idle.go)
 	manualSeals    atomic.Int32 // number of Init or Reseal calls in progress, during which pipelines write no seals
 	wasInUse       atomic.Bool  // a node has voted, or has shown a seal that this client did not write
+	hasVoted       atomic.Bool  // a node has been found out of quarantine
 	sealingEnabled atomic.Bool  // a lock has been requested; a client that only inspects writes nothing
 }
 

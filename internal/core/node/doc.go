@@ -39,7 +39,8 @@
 //
 // In best-effort mode, a node whose seal is missing or outdated is sealed again and keeps voting.
 //
-// Start at judgeCheck in eligible.go. readAcquire in replies.go applies the result to the reply.
+// Start at judgeCheck in eligible.go. readAcquire in replies.go applies the result to the reply. standing.go reports
+// what the answers show, for the log and the hooks.
 //
 // # When a node restarts empty
 //

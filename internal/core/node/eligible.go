@@ -140,6 +140,9 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	if kind == seal.Foreign {
 		return n.readForeignSeal(spec, got, r.Seal)
 	}
+	if r.Seal == "" {
+		n.reportLoss(Event{Loss: whySealGone, IsLossCertain: true})
+	}
 	n.leftEmpty = shown == seal.Missing && n.Deployment.unattended.Load() //mutant:IdleSealsEmpty false
 	if n.leftEmpty {
 		n.newSeal.needed, n.seal.passed = false, false
@@ -157,6 +160,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	n.observeSeal(shown, needsSeal && !n.newSeal.isPlannedFor(r), wasReplaced)
 	if needsSeal {
 		n.wantSeal(shown, got, r, before, now)
+		n.reportLoss(Event{Loss: whyUnsealed(kind, got, r)})
 		if bestEffort {
 			return eligibility{ok: true}
 		}
@@ -171,6 +175,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	}
 	if bestEffort {
 		n.seal.text, n.seal.replid, n.seal.term, n.seal.passed = r.Seal, r.Replid, r.Term, true
+		n.standing.hasSeal = true
 		return eligibility{ok: true}
 	}
 	return n.readOwnSeal(got, r, before, now)
@@ -188,7 +193,11 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 	if r.Seal != n.seal.text || r.Replid != n.seal.replid {
 		n.seal.text, n.seal.replid, n.seal.seen, n.seal.passed = r.Seal, r.Replid, now.Instant, false
 		n.seal.after = before
+		if r.Quarantined { // another client has noticed first
+			n.reportLoss(Event{Loss: whyResealed})
+		}
 	}
+	n.standing.hasSeal = true
 	//mutant:NoQuarantine return eligibility{ok: true}
 	if r.Quarantined {
 		left := n.quarantine.left(now.Instant)

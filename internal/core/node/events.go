@@ -11,6 +11,14 @@ type Event struct {
 	Moved         bool // another server is the master now
 	asksOldMaster bool // the replaced master should be asked whether it has stepped down
 	Err           error
+
+	// What the answers of a node show (standing.go).
+	Refuses       bool   // it takes no locks, and Err says why; with Up, it is not known to take them again
+	Accepts       bool   // it no longer refuses
+	Denies        bool   // it has answered an acquire with Err, which may concern only that lock or this user
+	VotesAgain    bool   // it has voted, after it had missed a vote
+	Loss          string // why it may have lost locks; "" in any other event
+	IsLossCertain bool
 }
 
 // reports holds what the Voter has yet to pass to its Watcher. Any step may add to events and wakeOthers, and TakeEvents

@@ -104,9 +104,9 @@ func (p *Pipeline) endVigil() {
 }
 
 // showsUse reports whether c comes from the program. The comparison of the node lists, which may follow the last lease
-// by some seconds, does not.
+// by some seconds, does not. Nor does the pipeline's write test.
 func (c *Call) showsUse() bool {
-	return c.Op != backend.Lists && c.Op != backend.Identify
+	return c.Op != backend.Lists && c.Op != backend.Identify && !c.isWriteTest
 }
 
 // attend ends the Locker's idleness if one of the calls shows that it is in use.

@@ -23,6 +23,7 @@ var errLate = diag.Timeout(os.ErrDeadlineExceeded)
 // fail for it.
 func (p *Pipeline) MarkSilent(now clock.Moment) (results []Result) {
 	p.silent = true
+	p.n.standing.hasMissedVote = true
 	if p.phase == phaseGreeting {
 		return p.MarkStalled(p.explainGreeting(errLate), now)
 	}
@@ -147,6 +148,7 @@ func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []R
 	p.requeued = 0
 	if !p.vigil.isOn { // no caller has missed the node
 		n.reports.up = false
+		n.standing.hasMissedVote = true
 		n.reports.add(Event{Err: p.failure})
 	}
 	return results

@@ -140,6 +140,7 @@ type Pipeline struct {
 	// dials, but that is not reported, and the first call ends it.
 	vigil vigil
 
+	refusal  refusal      // whether the server takes no locks, although it answers; outlasts connections
 	released releasedKeys // the long releases to send again if the server changes
 
 	// progressAt is the monotonic time from which the node timeout of the waiting calls counts (Patience). Whatever they
@@ -225,7 +226,7 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 		return true
 	}
 	_, later := n.nextUpkeepAt()
-	return later || p.released.checkAt != 0
+	return later || p.released.checkAt != 0 || p.refusal.isOn
 }
 
 // wakeAt returns the monotonic time at which Next must be called even if nothing else happens, to redial a node that is
@@ -244,6 +245,9 @@ func (p *Pipeline) wakeAt() (time.Duration, bool) {
 		}
 		if checkAt := p.released.checkAt; checkAt != 0 && (!wakes || checkAt < at) {
 			at, wakes = checkAt, true
+		}
+		if testAt := p.refusal.testAt; p.refusal.isOn && (!wakes || testAt < at) {
+			at, wakes = testAt, true
 		}
 		return at, wakes
 	}
@@ -286,7 +290,7 @@ func (p *Pipeline) markUp() {
 	p.backoff, p.failure, p.catchesUp = 0, nil, true
 	if !p.n.reports.up {
 		p.n.reports.up = true
-		p.n.reports.add(Event{Up: true})
+		p.n.reports.add(Event{Up: true, Refuses: p.refusal.isOn})
 	}
 }
 

@@ -84,6 +84,7 @@ func (n *State) endQuarantine() {
 	n.seal.passed, n.predecessors, n.eviction.causedQuarantine = true, Predecessors{}, false
 	n.address.endReturn()
 	n.Deployment.wasInUse.Store(true)
+	n.Deployment.hasVoted.Store(true)
 }
 
 func (n *State) quarantined(left time.Duration, why string) eligibility {

@@ -72,6 +72,7 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 		if goesOn {
 			again = append(again, c)
 		} else {
+			p.followAnswer(c, &a, &st, now)
 			b.results = append(b.results, Result{c, a})
 		}
 	}

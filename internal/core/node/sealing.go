@@ -76,6 +76,7 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 	}
 	if r.Code == backend.OK || r.Code == backend.Other {
 		n.bindReason(r.Seal)
+		n.standing.hasSeal = n.standing.hasSeal || r.Seal != ""
 		n.newSeal.needed, n.sealing.wantRead, n.sealing.wantTerm, n.sealing.wantTime = false, false, false, false
 		n.sealing.endBackoff()
 		n.learnEndpointTerm(r)
@@ -205,6 +206,9 @@ func (n *State) writeNewSeal(c backend.Call, now clock.Moment) backend.Call {
 	c.Expect, c.Value = n.newSeal.expect, n.formatSeal(n.spec(), at, n.newSeal.replid)
 	if n.Deployment.HasQuarantine() {
 		c.TTL = clock.CeilMillis(length)
+	}
+	if c.TTL > 0 {
+		n.reportEarlierLoss()
 	}
 	c.Term, c.Origin = n.termText(n.term.epoch, c.Value, now.Instant), n.originText(*cause, c.Value)
 	return c

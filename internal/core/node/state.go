@@ -41,7 +41,8 @@ func (c Config) IsGroup() bool { return c.Kind == Sentinel || c.Kind == Endpoint
 // connections, so each part describes the server that answered last. The type of each part says what changes it.
 type State struct {
 	Config
-	reports reports
+	reports  reports
+	standing standing
 
 	// The server. Most of this comes from the connection checks (hello.go), which only a busy pipeline repeats.
 	server      server

@@ -148,7 +148,7 @@ func (e *queueEntry) appendLeave(calls []pollCall, queue int) []pollCall {
 
 // add merges into v a node's answer to one call of a poll. kind is the kind of the line that polls.
 func (v *nodeView) add(kind Kind, call *pollCall, a *node.Answer) {
-	if a.Err != nil && diag.RefusesWrites(a.Err) {
+	if a.Err != nil && diag.RefusesLocks(a.Err) {
 		v.Unwritable = a.Err
 	}
 

@@ -51,7 +51,7 @@ func RulesOf(l *redlock.Locker) protocol.Rules { return *peek[protocol.Rules](l,
 func SetRules(l *redlock.Locker, rules protocol.Rules) { *peek[protocol.Rules](l, "rules") = rules }
 
 // NodesOf returns the nodes of a Locker.
-func NodesOf(l *redlock.Locker) *nodeset.Set { return *peek[*nodeset.Set](l, "nodes") }
+func NodesOf(l *redlock.Locker) *nodeset.Set { return nodeset.Of(l) }
 
 // NodeTimeoutOf returns the node timeout of a Locker.
 func NodeTimeoutOf(l *redlock.Locker) time.Duration {

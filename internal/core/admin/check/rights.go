@@ -43,11 +43,7 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 	name := node.NewID()
 	key := s.Prefix + name
 	tried, _ := s.Ask(ctx, nodes, func(int) backend.Call { return rightsCall(key, name) })
-	written, _ := s.Ask(ctx, nodes, func(int) backend.Call { // before Redis 6.2.7, scripts may write where plain commands may not
-		c := s.About(backend.Check)
-		c.TryKey = s.Deployment.TryKey
-		return c
-	})
+	unwritten := testWrites(ctx, s, nodes)
 	killed, _ := s.Ask(ctx, nodes, func(int) backend.Call {
 		return backend.Call{Op: backend.Kill, Key: key, Client: backend.Client{ClientID: 1 << 62}}
 	})
@@ -62,16 +58,16 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 				r.add(Problem, "the user may not "+strings.ReplaceAll(what, name, "…"), diag.RightsAdvice)
 			}
 		}
-		unexplained := [...]error{tried[i].Err, written[i].Err, killed[i].Err, checkSubscriptions(ctx, s, r, i, backend.ChannelPrefix+name)}
+		unexplained := [...]error{tried[i].Err, unwritten[i].Err, killed[i].Err, checkSubscriptions(ctx, s, r, i, backend.ChannelPrefix+name)}
 		if diag.LacksRight(tried[i].Err) {
 			what, do := diag.Advice(tried[i].Err, diag.RightsAdvice)
 			r.add(Problem, what, do)
 			unexplained[0] = nil
 		}
-		if e, ok := errtype.As[*diag.Hinted](written[i].Err); ok && written[i].Code == backend.Error {
+		if e, ok := errtype.As[*diag.Hinted](unwritten[i].Err); ok && unwritten[i].Code == backend.Error {
 			r.addWritesRefused(e.Err.Error())
 			unexplained[1] = nil
-		} else if diag.LacksRight(written[i].Err) && !r.OK {
+		} else if diag.LacksRight(unwritten[i].Err) && !r.OK {
 			unexplained[1] = nil // the script has already reported the missing right
 		}
 		refusal := s.Voters[i].KillRefused()
@@ -86,6 +82,31 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 			r.addUnchecked(ctx, "the user's rights", why)
 		}
 	}
+}
+
+// testWrites asks the given nodes whether they vote, on a Cluster with every bucket. It returns by node the first answer
+// with an error, except those that checkSeal explains.
+func testWrites(ctx context.Context, s *nodeset.Set, nodes []int) []node.Answer {
+	sites := slices.DeleteFunc(slices.Clone(s.SealSites), func(v *node.Voter) bool { return !slices.Contains(nodes, v.Config().Index) })
+	answers, _ := s.AskVotesOf(ctx, sites)
+
+	unwritten := make([]node.Answer, len(s.Voters))
+	for at, a := range answers {
+		i := sites[at].Config().Index
+		if !isAboutSeal(&a) && unwritten[i].Err == nil {
+			unwritten[i] = a
+		}
+	}
+	return unwritten
+}
+
+// isAboutSeal reports whether a node has taken the write of testWrites, and lacks its vote only because of a seal.
+func isAboutSeal(a *node.Answer) bool {
+	isWritten := a.Reply != nil && a.Reply.Code == backend.OK
+	if !isWritten || diag.LacksRight(a.Err) {
+		return false
+	}
+	return a.Quarantined || errors.Is(a.Err, diag.ErrConfig)
 }
 
 // checkSubscriptions tries SUBSCRIBE on node i and on its sentinels, and adds a finding if it is refused. It returns an

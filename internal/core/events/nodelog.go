@@ -1,0 +1,55 @@
+package events
+
+import (
+	"sync/atomic"
+
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// NodeLog writes the lines that say whether one node votes. The buckets of a Cluster's vote share one NodeLog, and with it
+// one rate, so each line takes the name of what it is about.
+type NodeLog struct {
+	log      *Log
+	subject  string
+	isMissed atomic.Bool // the last line has said that the node does not vote
+}
+
+// ForNode returns a NodeLog for the named node.
+func (g *Log) ForNode(name string) *NodeLog { return &NodeLog{log: g, subject: name} }
+
+// ReportNoVote logs why the node does not vote.
+func (n *NodeLog) ReportNoVote(name string, why error) {
+	if !n.log.takeTurn(n.subject) {
+		return
+	}
+	n.isMissed.Store(true)
+	n.log.write(func() { n.log.out.Warn("redlock: a node does not vote", "node", name, "error", why) })
+}
+
+// ReportLoss logs an event that has a Loss. It has a rate of its own, since it mostly follows ReportNoVote within seconds.
+func (n *NodeLog) ReportLoss(c node.Config, e node.Event) {
+	if !n.log.takeTurn(n.subject + " data") {
+		return
+	}
+
+	text := "redlock: a node may have lost data"
+	if e.IsLossCertain {
+		text = "redlock: a node has lost its data"
+	}
+
+	effect := "with best effort it goes on voting, so a lock may have two holders"
+	if c.Deployment.HasQuarantine() {
+		effect = "it gives no votes during its quarantine"
+		n.isMissed.Store(true)
+	}
+	n.log.write(func() { n.log.out.Warn(text, "node", c.Name, "cause", e.Loss, "effect", effect) })
+}
+
+// ReportVote logs that the node votes again, if the log has said otherwise. That also limits its rate. It is a warning, so
+// that whoever sees an incident begin also sees it end.
+func (n *NodeLog) ReportVote(name string) {
+	wasMissed := n.isMissed.Swap(false)
+	if wasMissed {
+		n.log.write(func() { n.log.out.Warn("redlock: a node votes again", "node", name) })
+	}
+}

@@ -1,0 +1,132 @@
+package node
+
+import (
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/errtype"
+	"github.com/redlock-go/redlock/internal/core/vote"
+)
+
+// This file follows whether a node that answers also votes, for the log and the hooks. It reads the answers that the
+// callers get, and changes none of them. late.go reports a node that does not answer.
+
+// standing is what has been reported about the node's votes and its data. No step of the pipeline depends on it.
+type standing struct {
+	hasMissedVote bool // the next vote is to be reported
+	hasSeal       bool // a valid seal has been seen since the last report of a loss
+}
+
+// refusal is the state of a server that answers, but takes no locks. Callers' calls are still sent to it.
+//
+// Any call can begin a refusal, but only the pipeline's own write test ends it. A full server still runs some writes,
+// such as renewals, so the callers' answers would have the node go down and up at their own rate. And an idle Locker has none.
+type refusal struct {
+	isOn   bool
+	testAt time.Duration // monotonic: when the next write test is due
+}
+
+// writeTestEvery is the interval of the write tests. It delays no caller, only the report that a refusal is over.
+const writeTestEvery = time.Second
+
+// WriteTest returns a write that changes nothing, provided that key does not exist. Its answer has an error exactly if the
+// node would give an acquire no vote.
+func WriteTest(key string) backend.Call { return backend.Call{Op: backend.Try, Key: key} }
+
+// queueWriteTest queues a write test if one is due.
+func (p *Pipeline) queueWriteTest(now clock.Moment) {
+	isDue := p.refusal.isOn && now.Mono >= p.refusal.testAt
+	if !isDue || p.closing {
+		return
+	}
+
+	p.refusal.testAt = now.Mono + writeTestEvery
+	test := WriteTest(p.n.Deployment.TryKey)
+	p.queue = append(p.queue, &Call{Op: test.Op, Own: &test, isWriteTest: true})
+}
+
+// followAnswer reports what the answer a to c shows about the node's votes. st is the verdict of its closing check.
+func (p *Pipeline) followAnswer(c *Call, a *Answer, st *eligibility, now clock.Moment) {
+	n := p.n
+	if a.Err != nil && diag.RefusesLocks(a.Err) {
+		p.noteRefusal(c, a.Err, now)
+		return
+	}
+
+	if c.isWriteTest && a.Code != backend.None && p.refusal.isOn {
+		p.refusal = refusal{}
+		if n.reports.up { // otherwise markUp reports the node's return
+			n.reports.add(Event{Accepts: true})
+		}
+	}
+
+	switch {
+	case a.Err != nil && c.needsClosingCheck():
+		n.standing.hasMissedVote = true
+		if c.Op == backend.Acquire && isDenial(a) {
+			n.reports.add(Event{Denies: true, Err: a.Err})
+		}
+	case n.standing.hasMissedVote && st.ok && p.showsVote(c, a):
+		n.standing.hasMissedVote = false
+		n.reports.add(Event{VotesAgain: true})
+	}
+}
+
+// noteRefusal records that the server has refused c with err. However many calls fail, it reports only the first, and then
+// each write test.
+func (p *Pipeline) noteRefusal(c *Call, err error, now clock.Moment) {
+	begins := !p.refusal.isOn
+	if begins {
+		p.refusal = refusal{isOn: true, testAt: now.Mono + writeTestEvery}
+	}
+
+	p.n.standing.hasMissedVote = true
+	if begins || c.isWriteTest {
+		p.n.reports.add(Event{Refuses: true, Err: err})
+	}
+}
+
+// isDenial reports whether a is the failure of an acquire that no other event explains, as for a missing right. An
+// error that ends the connection is reported if the next one fails too, and a Cluster's slots move in normal operation.
+func isDenial(a *Answer) bool {
+	if a.Code != backend.Error {
+		return a.Vote == vote.Misconfigured
+	}
+	_, isOfSlot := errtype.As[*diag.Slot](a.Err)
+	return !isOfSlot && !DropsConn(a.Reply.Err)
+}
+
+// showsVote reports whether the answer a to c, whose closing check has passed, shows that the node votes.
+func (p *Pipeline) showsVote(c *Call, a *Answer) bool {
+	if p.isLate() { // no caller has waited for this answer
+		return false
+	}
+
+	switch c.Op {
+	case backend.Acquire, backend.Try:
+		return a.Code == backend.OK || !p.refusal.isOn // finding the lock held takes no write
+	case backend.Extend:
+		return !p.refusal.isOn // a full server still renews
+	}
+	return false
+}
+
+// reportLoss reports that the node no longer has the valid seal that this client has seen, once for each such seal.
+func (n *State) reportLoss(loss Event) {
+	if n.standing.hasSeal {
+		n.standing = standing{hasMissedVote: true}
+		n.reports.add(loss)
+	}
+}
+
+// reportEarlierLoss reports a loss from before this client's start, as the client gives the node its new seal.
+// Unless another node votes, the deployment may be new, and the callers report the quarantine.
+func (n *State) reportEarlierLoss() {
+	isFirstSeal := n.seal.text == "" && n.sealing.err == nil
+	if isFirstSeal && n.Deployment.hasVoted.Load() {
+		n.standing.hasMissedVote = true
+		n.reports.add(Event{Loss: n.reason.why})
+	}
+}
