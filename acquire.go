@@ -45,6 +45,7 @@ func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	started := l.notifyAcquireStart(ctx, r.name, few[:0])
 	start := clock.Quick(l.settings.clock).Mono
 	lease, err := r.acquire(ctx)
+	r.finishSampling(err)
 	e := AcquireEvent{Name: r.name, Shared: r.kind == kindShared, Attempts: r.attempts, Waited: clock.Quick(l.settings.clock).Mono - start, Err: err}
 	switch {
 	case r.kind != kindSemaphore:

@@ -30,6 +30,7 @@ const (
 	optRerun
 	optQuorumWait
 	optHolderWait
+	optStandby
 )
 
 // callKind is a column of optionTable. Acquire and Do have none, since every option applies to them.
@@ -79,6 +80,7 @@ var optionTable = [...]struct {
 	{optHolderWait, "WithHolderWait", "holder wait", uses{warned, applies, applies, applies, applies, warned}, fieldOf(func(s *lockSettings) *holderWait { return &s.holderWait })},
 	{optQuorumWait, "WithQuorumWait", "quorum wait", uses{applies, applies, applies, applies, applies, applies}, optionField{}},
 	{optBackoff, "WithBackoff", "backoff", uses{applies, applies, applies, applies, applies, applies}, optionField{}},
+	{optStandby, "WithStandby", "standby", uses{applies, applies, applies, applies, applies, applies}, optionField{}},
 	{optFair, "WithFair", "fair", uses{applies, applies, refused, skipped, warned, warned}, fieldOf(func(s *lockSettings) *bool { return &s.fair })},
 	{optAsking, "WithAsking", "asking", uses{applies, applies, applies, applies, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.asking })},
 	{optReentry, "WithReentry", "reentry", uses{applies, applies, warned, skipped, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.reentry })},

@@ -38,6 +38,7 @@ type Locker struct {
 	nodes          *nodeset.Set
 	sched          *schedule.Scheduler[*owner]
 	lines          *waiters.Lines[*owner, *lockSettings]
+	blockages      waiters.Blockages
 	subscriptions  *waiters.Subscriptions
 	lists          nodeset.Lists
 	sweeper        marker.Sweeper

@@ -124,6 +124,7 @@ type waitOptions struct {
 	fair    bool
 	asking  bool
 	reentry bool
+	standby bool
 
 	holderWait holderWait // if it is set, wait is Forever
 	quorumWait time.Duration

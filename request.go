@@ -2,6 +2,7 @@ package redlock
 
 import (
 	"context"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/token"
@@ -78,6 +79,8 @@ type waitState struct {
 	pauses int           // the number of calls to Backoff
 
 	waitedForQuorum bool // see noteOutage
+
+	sampler *time.Timer // see armSampler; nil until the call has to wait
 }
 
 // newRequest returns a request with the Locker's default options.

@@ -181,6 +181,9 @@ func (r *request) awaitWakeUp(ctx context.Context) error {
 		return r.contextError(ctx)
 	case <-r.l.stopping:
 		return ErrClosed
+	case <-r.armSampler():
+		r.sampleWait()
+		return nil
 	case <-limit:
 		return r.handleDeadline()
 	}

@@ -49,11 +49,12 @@ type Election struct {
 //   - [redlock.WithMaxHold] limits the length of a term
 //
 // Every term has a fencing token. [redlock.WithWait] and [redlock.WithHolderWait] have no effect, since Run's context limits
-// the wait. [redlock.WithReentry] does not let a leader campaign in its own election.
+// the wait. [redlock.WithReentry] does not let a leader campaign in its own election. Every candidate has
+// [redlock.WithStandby], so its wait raises no alert.
 func New(l *redlock.Locker, name string, opts ...redlock.LockOption) *Election {
 	return &Election{
 		l: l, name: name,
-		opts: append(slices.Clone(opts), redlock.WithFencing(), redlock.WithWait(redlock.Forever)),
+		opts: append(slices.Clone(opts), redlock.WithFencing(), redlock.WithWait(redlock.Forever), redlock.WithStandby()),
 	}
 }
 

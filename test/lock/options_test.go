@@ -157,6 +157,10 @@ var effects = map[string]effect{
 		c.behindAHolder(func(holder *redlock.Lease) { wanted = holder.Wanted() })
 		return isClosed(wanted)
 	}},
+	"WithStandby": {redlock.WithStandby, func(c *cell) bool {
+		c.behindAHolder(func(*redlock.Lease) {})
+		return len(c.l.Blocked()) == 0
+	}},
 	"WithReentry": {redlock.WithReentry, func(c *cell) bool {
 		outer := c.lease()
 		inner, err := c.call(outer.Context())
@@ -178,6 +182,9 @@ func inCell(t *testing.T, kind, option, to string, test func(c *cell)) {
 			opts = append(opts, redlock.WithOncePer(time.Hour))
 		}
 		defaults := []redlock.Option{logTo(&c.log)}
+		if option == "WithStandby" {
+			defaults = append(defaults, redlock.WithHooks(redlock.Hooks{}))
+		}
 		switch to {
 		case "call":
 			c.opts = opts

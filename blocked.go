@@ -1,0 +1,84 @@
+package redlock
+
+import (
+	"errors"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/waiters"
+)
+
+// This file measures for how long holders keep callers out, for metrics. The hooks cannot show that, since they report
+// a wait only when it ends.
+
+// Blocked returns, by the name of a lock, for how long this Locker's callers have waited for its holder without any of
+// them acquiring it. A time that keeps growing means a holder that hangs, or callers that starve. Blocked does no I/O.
+// Only a Locker with [WithHooks] measures these times.
+//
+// One long wait counts, in steps of 10 s, and so does a series of waits that give up. A lock leaves the result when a
+// caller acquires it, or when no waiter has found it held for a minute, as in an outage. A multi-lock counts under its
+// first name.
+//
+// Calls that expect a holder do not count: those that do not wait, jobs ([WithOncePer], [WithTick], [WithSchedule]),
+// and those with [WithStandby].
+func (l *Locker) Blocked() map[string]time.Duration { return l.blockages.Lengths(time.Now()) }
+
+// WithStandby declares that a call waits to take over from a holder that may keep the lock for ever. Its wait does not
+// count in [Locker.Blocked], and so raises no alert. The option changes nothing else. Package election sets it.
+func WithStandby() LockOption {
+	return lockOption(func(s *lockSettings) {
+		s.standby = true
+		s.given |= optStandby
+	})
+}
+
+// expectsHolder reports whether it is normal for the call to find the lock held, for however long.
+func (r *request) expectsHolder() bool {
+	isTry := r.opts.wait == 0 || r.opts.holderWait == holderWait{isSet: true}
+	return isTry || r.opts.standby || r.opts.isJob()
+}
+
+// goal returns the key of the call's blockage.
+func (r *request) goal() waiters.Goal {
+	goal := waiters.Goal{Kind: r.want().Kind, Name: r.name}
+	if r.kind == kindMulti {
+		goal.Names = strings.Join(r.names, "\x00")
+	}
+	return goal
+}
+
+// armSampler returns the channel that tells a call in a line to call sampleWait, or nil if its wait is not measured.
+func (r *request) armSampler() <-chan time.Time {
+	if r.l.settings.hooks == nil || r.expectsHolder() {
+		return nil
+	}
+
+	// One timer serves the whole call, or frequent wake-ups would put the sample off for ever.
+	if r.sampler == nil {
+		r.sampler = r.l.getTimer(waiters.SampleEvery)
+	}
+	return r.sampler.C
+}
+
+// sampleWait records that the call is still waiting, unless the cause is an outage.
+func (r *request) sampleWait() {
+	r.sampler.Reset(waiters.SampleEvery)
+
+	if found := r.l.lines.Findings(r.waiter); found.Outage == nil {
+		r.l.blockages.NoteWaiting(r.goal(), time.Now())
+	}
+}
+
+// finishSampling records the result of the call.
+func (r *request) finishSampling(err error) {
+	if r.sampler != nil {
+		r.l.putTimer(r.sampler)
+	}
+
+	switch {
+	case err == nil:
+		r.l.blockages.NoteAcquired(r.goal())
+	case errors.Is(err, ErrHeld) && !r.expectsHolder():
+		r.l.blockages.NoteGaveUp(r.goal(), time.Now())
+	}
+}
