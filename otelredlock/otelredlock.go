@@ -58,7 +58,7 @@ func WithTracerProvider(p trace.TracerProvider) Option { return func(s *settings
 
 // WithNames adds the attribute redlock.name to the metrics of acquires, leases and losses. class maps a lock's name to
 // the attribute's value, such as "order:4711" to "order". It should return few distinct values, because each creates its
-// own series. Spans always have the full name.
+// own series. Spans always have the full name. Pass the option to [Watch] too, for redlock.blocked.
 func WithNames(class func(name string) string) Option { return func(s *settings) { s.class = class } }
 
 // Hooks returns hooks that record metrics and spans. Pass them to [redlock.WithHooks]. Several Lockers may share them,
@@ -71,6 +71,7 @@ func WithNames(class func(name string) string) Option { return func(s *settings)
 //	redlock.lease.held         histogram  time from acquire to release; redlock.outcome
 //	redlock.lease.left         histogram  validity left at the release, 0 if the lease had ended; redlock.outcome
 //	redlock.renewal.duration   histogram  latency of a renewal round; redlock.outcome
+//	redlock.acquires.cancelled counter    acquires that their context ended; redlock.reason
 //	redlock.leases.lost        counter    leases lost before their release; redlock.reason
 //	redlock.nodes.down         up-down    nodes that do not vote; redlock.node
 //	redlock.servers.other      counter    times that a client was found to vote on other servers; redlock.node
@@ -78,7 +79,8 @@ func WithNames(class func(name string) string) Option { return func(s *settings)
 //
 // redlock.outcome is acquired, released or renewed on success, and otherwise held, queue_full, no_quorum, lost, config,
 // closed, cancelled or other. A job that has already run ([redlock.ErrDone]) counts as held. redlock.reason is expired,
-// taken, broken, no_quorum, max_hold or closed.
+// taken, broken, no_quorum, max_hold or closed for a lease. For a cancelled acquire it is what the call was waiting for:
+// held, no_quorum, or no_answer if the nodes had given no verdict yet.
 //
 // Each acquire is a span named redlock.acquire, with the lock's name, the number of rounds and the outcome. A failed
 // acquire has the status Error, and its outcome as error.type. These are not failures: a lock that another caller holds,
@@ -110,10 +112,10 @@ type observer struct {
 	tracer trace.Tracer
 	class  func(name string) string
 
-	wait, held, left, renewal metric.Float64Histogram
-	attempts                  metric.Int64Histogram
-	losses, dropped, other    metric.Int64Counter
-	down                      metric.Int64UpDownCounter
+	wait, held, left, renewal         metric.Float64Histogram
+	attempts                          metric.Int64Histogram
+	cancelled, losses, dropped, other metric.Int64Counter
+	down                              metric.Int64UpDownCounter
 }
 
 func (o *observer) instruments(m metric.Meter) error {
@@ -121,7 +123,7 @@ func (o *observer) instruments(m metric.Meter) error {
 		return m.Float64Histogram(name, metric.WithDescription(about), metric.WithUnit("s"),
 			metric.WithExplicitBucketBoundaries(secondBounds...))
 	}
-	var errs [9]error
+	var errs [10]error
 	o.wait, errs[0] = seconds("redlock.acquire.duration", "Latency of an acquire, including its wait.")
 	o.held, errs[1] = seconds("redlock.lease.held", "Time from acquire to release.")
 	o.left, errs[2] = seconds("redlock.lease.left", "Validity that was left at the release.")
@@ -132,6 +134,8 @@ func (o *observer) instruments(m metric.Meter) error {
 	o.dropped, errs[6] = m.Int64Counter("redlock.events.dropped", metric.WithDescription("Events lost because the hooks were too slow."), metric.WithUnit("{event}"))
 	o.down, errs[7] = m.Int64UpDownCounter("redlock.nodes.down", metric.WithDescription("Nodes that do not vote."), metric.WithUnit("{node}"))
 	o.other, errs[8] = m.Int64Counter("redlock.servers.other", metric.WithDescription("Times that a client was found to vote on other servers."), metric.WithUnit("{time}"))
+	o.cancelled, errs[9] = m.Int64Counter("redlock.acquires.cancelled",
+		metric.WithDescription("Acquires that their context ended, by what they were waiting for."), metric.WithUnit("{call}"))
 	return errors.Join(errs[:]...)
 }
 
@@ -154,6 +158,10 @@ func (o *observer) acquired(ctx context.Context, e redlock.AcquireEvent) {
 	with := o.named(e.Name, outcomeKey.String(result), sharedKey.Bool(e.Shared))
 	o.wait.Record(ctx, e.Waited.Seconds(), with)
 	o.attempts.Record(ctx, int64(e.Attempts), with)
+	if result == cancelled {
+		o.cancelled.Add(ctx, 1, o.named(e.Name, reasonKey.String(obstacle(e.Err))))
+	}
+
 	span := trace.SpanFromContext(ctx)
 	span.SetAttributes(outcomeKey.String(result), attemptsKey.Int(e.Attempts), sharedKey.Bool(e.Shared))
 	if len(e.Names) > 0 {

@@ -28,7 +28,7 @@ type point struct {
 	bounds []float64
 }
 
-// inPrometheus are the counters and histograms of OpenTelemetry, named by its rules for Prometheus.
+// inPrometheus are the metrics of OpenTelemetry, named by its rules for Prometheus.
 func (w *watch) inPrometheus() map[string]point {
 	var all metricdata.ResourceMetrics
 	require.NoError(w.t, w.reader.Collect(w.t.Context(), &all))
@@ -51,6 +51,10 @@ func (w *watch) inPrometheus() map[string]point {
 		case metricdata.Histogram[int64]:
 			for _, p := range data.DataPoints {
 				add(m.Name, p.Attributes, point{float64(p.Count), p.Bounds})
+			}
+		case metricdata.Gauge[int64]:
+			for _, p := range data.DataPoints {
+				add(m.Name, p.Attributes, point{value: float64(p.Value)})
 			}
 		case metricdata.Sum[int64]:
 			for _, p := range data.DataPoints {

@@ -11,6 +11,9 @@ import (
 // Package promredlock has a copy of these attribute values, and TestPromredlockHasTheSameSeries checks that they match. A
 // shared internal package would tie this module to one version of the library.
 
+// cancelled is the outcome of a call that its context has ended.
+const cancelled = "cancelled"
+
 // outcome returns the attribute value for err, or good if err is nil.
 func outcome(err error, good string) string {
 	if err == nil {
@@ -22,8 +25,8 @@ func outcome(err error, good string) string {
 	}{
 		{redlock.ErrQueueFull, "queue_full"}, // which is ErrHeld, too
 		{redlock.ErrClosed, "closed"},
-		{context.Canceled, "cancelled"}, // beside the last verdict
-		{context.DeadlineExceeded, "cancelled"},
+		{context.Canceled, cancelled}, // beside the last verdict
+		{context.DeadlineExceeded, cancelled},
 		{redlock.ErrLost, "lost"},
 		{redlock.ErrHeld, "held"},
 		{redlock.ErrDone, "held"}, // another caller had the run of this period or tick
@@ -35,6 +38,17 @@ func outcome(err error, good string) string {
 		}
 	}
 	return "other"
+}
+
+// obstacle returns the attribute value for what a cancelled acquire was waiting for.
+func obstacle(err error) string {
+	switch {
+	case errors.Is(err, redlock.ErrHeld):
+		return "held"
+	case errors.Is(err, redlock.ErrNoQuorum):
+		return "no_quorum"
+	}
+	return "no_answer" // the context ended before the nodes had given any verdict
 }
 
 // reason is why a lease was lost.

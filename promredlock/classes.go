@@ -30,6 +30,21 @@ func (c *classes) values(name string, others ...string) []string {
 	return append(others, c.admit(valid(c.of(name))))
 }
 
+// classify returns the class of a name, or "other" if the user's function panics. The Locker recovers and logs that panic
+// in a hook, but during a scrape it would end the process.
+func (c *classes) classify(name string) (class string) {
+	if c.of == nil {
+		return ""
+	}
+
+	defer func() {
+		if recover() != nil {
+			class = "other"
+		}
+	}()
+	return c.admit(valid(c.of(name)))
+}
+
 // admit returns class, or "other" for a new class beyond the limit.
 func (c *classes) admit(class string) string {
 	c.mu.Lock()

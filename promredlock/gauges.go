@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -12,17 +13,23 @@ import (
 
 // gauges is the Collector of the metrics that Lockers are asked for at each scrape.
 type gauges struct {
-	leases, waiting, votes *prometheus.Desc
+	leases, waiting, votes, quarantined, blocked *prometheus.Desc
+
+	classes *classes
 
 	mu      sync.Mutex
 	lockers []*redlock.Locker
 }
 
-func newGauges() *gauges {
+func newGauges(c *classes) *gauges {
 	return &gauges{
 		leases:  prometheus.NewDesc("redlock_leases", "Leases that are held.", nil, nil),
 		waiting: prometheus.NewDesc("redlock_waiting", "Callers that are waiting for a lock.", nil, nil),
 		votes:   prometheus.NewDesc("redlock_node_votes", "1 for a node that votes, 0 for one that does not.", []string{nodeLabel}, nil),
+
+		quarantined: prometheus.NewDesc("redlock_node_quarantined", "1 for a node in quarantine.", []string{nodeLabel}, nil),
+		blocked:     prometheus.NewDesc("redlock_blocked_seconds", "Longest time for which callers have waited for a held lock, and none has acquired it.", c.labels(), nil),
+		classes:     c,
 	}
 }
 
@@ -43,6 +50,8 @@ func (g *gauges) Describe(ch chan<- *prometheus.Desc) {
 	ch <- g.leases
 	ch <- g.waiting
 	ch <- g.votes
+	ch <- g.quarantined
+	ch <- g.blocked
 }
 
 // Collect implements [prometheus.Collector].
@@ -57,6 +66,11 @@ func (g *gauges) Collect(ch chan<- prometheus.Metric) {
 	for name, vote := range nodes {
 		ch <- prometheus.MustNewConstMetric(g.votes, prometheus.GaugeValue, vote, name)
 	}
+	for name := range inQuarantine(all.Nodes) {
+		ch <- prometheus.MustNewConstMetric(g.quarantined, prometheus.GaugeValue, 1, name)
+	}
+
+	g.collectBlocked(ch, lockers)
 }
 
 // standing asks all Lockers at once. A node votes if it does for each Locker that is open: a closed one says nothing
@@ -75,6 +89,7 @@ func standing(ctx context.Context, lockers []*redlock.Locker) (all redlock.Healt
 		if errors.Is(h.Err(), redlock.ErrClosed) && h.Voting() <= len(h.Nodes)/2 { // during a Shutdown the nodes still answer
 			continue
 		}
+		all.Nodes = append(all.Nodes, h.Nodes...)
 		for _, n := range h.Nodes {
 			name := valid(n.Node)
 			switch _, seen := nodes[name]; {
@@ -86,4 +101,41 @@ func standing(ctx context.Context, lockers []*redlock.Locker) (all redlock.Healt
 		}
 	}
 	return all, nodes
+}
+
+// inQuarantine returns the names of the nodes that only a quarantine keeps from voting.
+func inQuarantine(nodes []redlock.NodeHealth) map[string]bool {
+	names := make(map[string]bool)
+	for _, n := range nodes {
+		if errors.Is(n.Err, redlock.ErrQuarantined) {
+			names[valid(n.Node)] = true
+		}
+	}
+
+	// The alert rules excuse a quarantine, which must not hide another Locker's failure on that node.
+	for _, n := range nodes {
+		if n.Err != nil && !errors.Is(n.Err, redlock.ErrQuarantined) {
+			delete(names, valid(n.Node))
+		}
+	}
+	return names
+}
+
+// collectBlocked sends the longest time of [redlock.Locker.Blocked] in each class.
+func (g *gauges) collectBlocked(ch chan<- prometheus.Metric, lockers []*redlock.Locker) {
+	longest := make(map[string]time.Duration)
+	for _, l := range lockers {
+		for name, length := range l.Blocked() {
+			class := g.classes.classify(name)
+			longest[class] = max(longest[class], length)
+		}
+	}
+
+	for class, length := range longest {
+		var with []string
+		if g.classes.of != nil {
+			with = []string{class}
+		}
+		ch <- prometheus.MustNewConstMetric(g.blocked, prometheus.GaugeValue, length.Seconds(), with...)
+	}
 }

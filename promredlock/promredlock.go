@@ -13,12 +13,18 @@
 //	redlock_lease_held_seconds         histogram  time from acquire to release; redlock_outcome
 //	redlock_lease_left_seconds         histogram  validity left at the release, 0 if the lease had ended; redlock_outcome
 //	redlock_renewal_duration_seconds   histogram  latency of a renewal round; redlock_outcome
+//	redlock_acquires_cancelled_total   counter    acquires that their context ended; redlock_reason
 //	redlock_leases_lost_total          counter    leases lost before their release; redlock_reason
 //	redlock_servers_other_total        counter    times that a client was found to vote on other servers; redlock_node
 //	redlock_events_dropped_total       counter    events that a Locker dropped because these hooks were too slow
 //	redlock_leases                     gauge      leases that are held
 //	redlock_waiting                    gauge      callers that are waiting for a lock
 //	redlock_node_votes                 gauge      1 for a node that votes, 0 for one that does not; redlock_node
+//	redlock_node_quarantined           gauge      1 for a node in quarantine, absent for others; redlock_node
+//	redlock_blocked_seconds            gauge      the longest time of Locker.Blocked, absent if no lock is blocked
+//
+// The reason of a cancelled acquire is what it was waiting for: held, no_quorum, or no_answer if the nodes had given no
+// verdict yet. [redlock.Locker.Blocked] says which waits count as blocked.
 //
 // The gauges need [Metrics.Watch], and [NewWithNames] adds a label for classes of locks. Module otelredlock produces the
 // same names, labels and buckets in Prometheus, so the dashboard in deploy/grafana and the alert rules in
@@ -58,7 +64,7 @@ var (
 // register each with a label ([prometheus.WrapRegistererWith]).
 type Metrics struct {
 	wait, attempts, held, left, renewal *prometheus.HistogramVec
-	losses, other, dropped              *prometheus.CounterVec
+	cancelled, losses, other, dropped   *prometheus.CounterVec
 
 	gauges  *gauges
 	classes classes
@@ -68,13 +74,15 @@ type Metrics struct {
 // New returns Metrics that are not yet registered. Pass their Hooks to a Locker.
 func New() *Metrics { return NewWithNames(nil) }
 
-// NewWithNames is like [New], but adds the label redlock_name to the metrics of acquires, leases and losses. class maps a
-// lock's name to the label's value, such as "order:4711" to "order", and is called concurrently. A multi-lock counts
-// under its first name. A nil class adds no label.
+// NewWithNames is like [New], but adds the label redlock_name to the metrics of acquires, blocked locks, leases and losses.
+// class maps a lock's name to the label's value, such as "order:4711" to "order", and is called concurrently.
+// A multi-lock counts under its first name. A nil class adds no label.
 //
 // Each class creates its own series, so only the first 100 classes keep their value; later ones count as "other".
 func NewWithNames(class func(name string) string) *Metrics {
-	m := &Metrics{gauges: newGauges(), classes: classes{of: class, seen: make(map[string]bool)}}
+	m := &Metrics{classes: classes{of: class, seen: make(map[string]bool)}}
+	m.gauges = newGauges(&m.classes)
+
 	histogram := func(name, help string, bounds []float64, labels []string) *prometheus.HistogramVec {
 		return prometheus.NewHistogramVec(prometheus.HistogramOpts{Name: name, Help: help, Buckets: bounds}, labels)
 	}
@@ -87,6 +95,7 @@ func NewWithNames(class func(name string) string) *Metrics {
 	m.held = histogram("redlock_lease_held_seconds", "Time from acquire to release.", seconds, ofRelease)
 	m.left = histogram("redlock_lease_left_seconds", "Validity that was left at the release.", seconds, ofRelease)
 	m.renewal = histogram("redlock_renewal_duration_seconds", "How long a renewal round took.", seconds, []string{outcomeLabel})
+	m.cancelled = counter("redlock_acquires_cancelled_total", "Acquires that their context ended, by what they were waiting for.", m.classes.labels(reasonLabel))
 	m.losses = counter("redlock_leases_lost_total", "Leases lost before their release.", m.classes.labels(reasonLabel))
 	m.other = counter("redlock_servers_other_total", "Times that a client was found to vote on other servers.", []string{nodeLabel})
 	m.dropped = counter("redlock_events_dropped_total", "Events lost because the hooks were too slow.", nil)
@@ -101,9 +110,14 @@ func NewWithNames(class func(name string) string) *Metrics {
 func (m *Metrics) Hooks() redlock.Hooks {
 	return redlock.Hooks{
 		AcquireDone: func(_ context.Context, e redlock.AcquireEvent) {
-			with := m.classes.values(e.Name, outcome(e.Err, "acquired"), strconv.FormatBool(e.Shared))
+			result := outcome(e.Err, "acquired")
+			with := m.classes.values(e.Name, result, strconv.FormatBool(e.Shared))
 			m.wait.WithLabelValues(with...).Observe(e.Waited.Seconds())
 			m.attempts.WithLabelValues(with...).Observe(float64(e.Attempts))
+
+			if result == cancelled {
+				m.cancelled.WithLabelValues(m.classes.values(e.Name, obstacle(e.Err))...).Inc()
+			}
 		},
 		Released: func(_ context.Context, e redlock.ReleaseEvent) {
 			with := m.classes.values(first(e.Names), outcome(e.Err, "released"))
@@ -151,7 +165,7 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 }
 
 func (m *Metrics) parts() []prometheus.Collector {
-	return []prometheus.Collector{m.wait, m.attempts, m.held, m.left, m.renewal, m.losses, m.other, m.dropped, m.gauges}
+	return []prometheus.Collector{m.wait, m.attempts, m.held, m.left, m.renewal, m.cancelled, m.losses, m.other, m.dropped, m.gauges}
 }
 
 // ServeHTTP serves only these metrics to a Prometheus scrape.

@@ -10,6 +10,9 @@ import (
 
 // Module otelredlock has a copy of these label values, and a test there checks that they match.
 
+// cancelled is the outcome of a call that its context has ended.
+const cancelled = "cancelled"
+
 // outcome returns the label value for err, or good if err is nil.
 func outcome(err error, good string) string {
 	if err == nil {
@@ -21,8 +24,8 @@ func outcome(err error, good string) string {
 	}{
 		{redlock.ErrQueueFull, "queue_full"}, // which is ErrHeld, too
 		{redlock.ErrClosed, "closed"},
-		{context.Canceled, "cancelled"}, // beside the last verdict
-		{context.DeadlineExceeded, "cancelled"},
+		{context.Canceled, cancelled}, // beside the last verdict
+		{context.DeadlineExceeded, cancelled},
 		{redlock.ErrLost, "lost"},
 		{redlock.ErrHeld, "held"},
 		{redlock.ErrDone, "held"}, // another caller had the run of this period or tick
@@ -34,6 +37,17 @@ func outcome(err error, good string) string {
 		}
 	}
 	return "other"
+}
+
+// obstacle returns the label value for what a cancelled acquire was waiting for.
+func obstacle(err error) string {
+	switch {
+	case errors.Is(err, redlock.ErrHeld):
+		return "held"
+	case errors.Is(err, redlock.ErrNoQuorum):
+		return "no_quorum"
+	}
+	return "no_answer" // the context ended before the nodes had given any verdict
 }
 
 // reasons are the words for why a lease was lost.
