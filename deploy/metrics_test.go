@@ -2,8 +2,10 @@
 package deploy
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -12,6 +14,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -25,8 +29,17 @@ import (
 func metrics(t *testing.T) map[string]bool {
 	t.Helper()
 	m := promredlock.New()
-	l, _ := redlocktest.NewLocker(t, 1)
+	l, nodes := redlocktest.NewLocker(t, 1, redlock.WithHooks(m.Hooks()), redlock.WithLogger(slog.New(slog.DiscardHandler)))
 	m.Watch(l)
+
+	// Some metrics need a caller that is blocked until its deadline, and a quarantine.
+	nodes.At(0).Put("lock:a", "another", time.Hour)
+	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
+	defer cancel()
+	_, err := l.Acquire(ctx, "a")
+	require.ErrorIs(t, err, redlock.ErrHeld)
+	nodes.At(0).Flush()
+
 	h := m.Hooks() // a metric is served from its first event on
 	h.AcquireDone(t.Context(), redlock.AcquireEvent{})
 	h.Released(t.Context(), redlock.ReleaseEvent{})
@@ -47,7 +60,8 @@ func metrics(t *testing.T) map[string]bool {
 
 // The dashboard and the rules ask for metrics that there are.
 func TestWhatIsAskedOfPrometheusIsThere(t *testing.T) {
-	there := metrics(t)
+	var there map[string]bool
+	synctest.Test(t, func(t *testing.T) { there = metrics(t) })
 	var board struct {
 		Panels []struct {
 			Title   string

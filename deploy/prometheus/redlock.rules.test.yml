@@ -17,6 +17,7 @@ tests:
             exp_annotations:
               summary: redis3 does not vote
               description: Locking continues while a quorum of the nodes votes. redlock check says what to do.
+              runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlocknodedown
       - {eval_time: 5m, alertname: RedlockNoQuorum}
       - eval_time: 6m
         alertname: RedlockNoQuorum
@@ -25,6 +26,7 @@ tests:
             exp_annotations:
               summary: "a has no quorum: 1 of its nodes vote"
               description: redlock check says what is wrong with each node, and what to do.
+              runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlocknoquorum
 
   - name: the first loss of a process counts, too, and the end of max hold does not
     interval: 15s
@@ -41,6 +43,7 @@ tests:
             exp_annotations:
               summary: web lost leases before their release (expired)
               description: "Work that ignored its context may have overlapped with the next holder. expired: the process stalled; no_quorum: too few nodes answered; taken: the keys were deleted or lost; broken: redlock break was used."
+              runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlockleaselost
       - {eval_time: 9m, alertname: RedlockLeaseLost}
       - eval_time: 3m
         alertname: RedlockOtherServers
@@ -49,6 +52,7 @@ tests:
             exp_annotations:
               summary: "A client does not vote on redis1 but on other servers: a lock may have two holders"
               description: Give every client the same list of nodes. The log of web names the other servers.
+              runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlockotherservers
       - {eval_time: 15m, alertname: RedlockOtherServers}
 
   - name: renewals fail, and callers wait
@@ -68,6 +72,7 @@ tests:
             exp_annotations:
               summary: Renewals of a fail
               description: A lease survives a failed renewal, but is lost if renewals keep failing until it expires. Run redlock check.
+              runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlockrenewalsfail
       - eval_time: 12m
         alertname: RedlockWaitsLong
         exp_alerts:
@@ -75,6 +80,7 @@ tests:
             exp_annotations:
               summary: 5 % of the callers of web wait for a lock for more than 58s
               description: Work under the lock is slower, or there are more callers. redlock top shows the locks with the most waiters.
+              runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlockwaitslong
 
   - name: with classes, a busy lock that is quick does not hide a slow one
     interval: 15s
@@ -95,6 +101,7 @@ tests:
             exp_annotations:
               summary: web lost leases of order before their release (taken)
               description: "Work that ignored its context may have overlapped with the next holder. expired: the process stalled; no_quorum: too few nodes answered; taken: the keys were deleted or lost; broken: redlock break was used."
+              runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlockleaselost
       - eval_time: 12m
         alertname: RedlockWaitsLong
         exp_alerts:
@@ -102,3 +109,4 @@ tests:
             exp_annotations:
               summary: 5 % of the callers of web wait for a lock of report for more than 58s
               description: Work under the lock is slower, or there are more callers. redlock top shows the locks with the most waiters.
+              runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlockwaitslong

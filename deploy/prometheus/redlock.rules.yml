@@ -1,17 +1,24 @@
 # Alert rules for redlock, for the metrics of promredlock and of otelredlock in Prometheus.
-# With classes of names, the alerts for lost leases and long waits name the class of locks.
+# With classes of names, the alerts for lost leases, blocked callers and long waits name the class of locks.
 # docs/troubleshooting.md#alerts has the cause and the remedy for each alert.
 # In prometheus.yml: rule_files: [redlock.rules.yml]
 groups:
   - name: redlock
     rules:
+      # An ordinary restart or failover ends in a quarantine, so the unless clause counts a quarantined node as voting
+      # for 1m after its last vote. Raise that with the max TTL.
       - alert: RedlockNoQuorum
-        expr: sum by (job, instance) (redlock_node_votes) <= count by (job, instance) (redlock_node_votes) / 2
-        for: 30s # longer than the default quarantine after a restart or failover; raise it with the max TTL, and by 10s under Sentinel
+        expr: >-
+          sum by (job, instance) (redlock_node_votes) <= count by (job, instance) (redlock_node_votes) / 2
+          unless
+          sum by (job, instance) ((max_over_time(redlock_node_votes[1m]) and redlock_node_quarantined) or redlock_node_votes)
+            > count by (job, instance) (redlock_node_votes) / 2
+        for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no quorum: {{ $value }} of its nodes vote"
           description: "redlock check says what is wrong with each node, and what to do."
+          runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlocknoquorum
 
       - alert: RedlockNodeDown
         expr: min by (job, redlock_node) (redlock_node_votes) == 0
@@ -20,29 +27,57 @@ groups:
         annotations:
           summary: "{{ $labels.redlock_node }} does not vote"
           description: "Locking continues while a quorum of the nodes votes. redlock check says what to do."
+          runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlocknodedown
 
-      # increase() misses the first sample of a new series, so the unless clause counts that one.
+      # One good scrape resets the two alerts above. resets() counts how often a node has stopped voting, which a rolling
+      # update of a group of three may cause three times. The short range ends the alert.
+      - alert: RedlockNodeFlaps
+        expr: max by (job, redlock_node) (resets(redlock_node_votes[15m]) >= 4 and resets(redlock_node_votes[4m]) > 0)
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.redlock_node }} has stopped voting {{ $value }} times in 15 minutes"
+          description: "The server keeps restarting, failing over, stalling or evicting keys. The log of {{ $labels.job }} has the errors."
+          runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlocknodeflaps
+
+      # increase() misses the first sample of a new series, so the first unless clause counts that one. A series is also
+      # absent after a missed scrape, so the second clause drops a value that is known from before. A process that
+      # did report without the series has restarted, and its value is new. redlock_leases stands in for up where metrics are pushed.
       - alert: RedlockLeaseLost
         expr: >-
           sum by (job, redlock_name, redlock_reason) (
-            (redlock_leases_lost_total{redlock_reason!~"max_hold|closed"} unless redlock_leases_lost_total offset 5m)
+            (
+              redlock_leases_lost_total{redlock_reason!~"max_hold|closed"} unless redlock_leases_lost_total offset 5m
+              unless (
+                redlock_leases_lost_total == last_over_time(redlock_leases_lost_total[1d] offset 5m)
+                unless on (job, instance) (up offset 5m == 1 or redlock_leases offset 5m)
+              )
+            )
             or increase(redlock_leases_lost_total{redlock_reason!~"max_hold|closed"}[5m])
           ) > 0
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} lost leases{{ with $labels.redlock_name }} of {{ . }}{{ end }} before their release ({{ $labels.redlock_reason }})"
           description: "Work that ignored its context may have overlapped with the next holder. expired: the process stalled; no_quorum: too few nodes answered; taken: the keys were deleted or lost; broken: redlock break was used."
+          runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlockleaselost
 
+      # The unless clauses are those of RedlockLeaseLost.
       - alert: RedlockOtherServers
         expr: >-
           sum by (job, redlock_node) (
-            (redlock_servers_other_total unless redlock_servers_other_total offset 10m)
+            (
+              redlock_servers_other_total unless redlock_servers_other_total offset 10m
+              unless (
+                redlock_servers_other_total == last_over_time(redlock_servers_other_total[1d] offset 10m)
+                unless on (job, instance) (up offset 10m == 1 or redlock_leases offset 10m)
+              )
+            )
             or increase(redlock_servers_other_total[10m])
           ) > 0
         labels: {severity: critical}
         annotations:
           summary: "A client does not vote on {{ $labels.redlock_node }} but on other servers: a lock may have two holders"
           description: "Give every client the same list of nodes. The log of {{ $labels.job }} names the other servers."
+          runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlockotherservers
 
       - alert: RedlockRenewalsFail
         expr: sum by (job, instance) (rate(redlock_renewal_duration_seconds_count{redlock_outcome!="renewed"}[2m])) > 0
@@ -51,6 +86,7 @@ groups:
         annotations:
           summary: "Renewals of {{ $labels.instance }} fail"
           description: "A lease survives a failed renewal, but is lost if renewals keep failing until it expires. Run redlock check."
+          runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlockrenewalsfail
 
       # Adjust the threshold of 30 s to your workload.
       - alert: RedlockWaitsLong
@@ -60,3 +96,27 @@ groups:
         annotations:
           summary: "5 % of the callers of {{ $labels.job }} wait for a lock{{ with $labels.redlock_name }} of {{ . }}{{ end }} for more than {{ $value | humanizeDuration }}"
           description: "Work under the lock is slower, or there are more callers. redlock top shows the locks with the most waiters."
+          runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlockwaitslong
+
+      # Raise the threshold of 300 s above your longest healthy hold. last_over_time() bridges missed scrapes.
+      - alert: RedlockCallersBlocked
+        expr: max by (job, redlock_name) (last_over_time(redlock_blocked_seconds[1m]) or redlock_blocked_seconds) > 300
+        labels: {severity: warning}
+        annotations:
+          summary: "Callers of {{ $labels.job }} have not acquired a held lock{{ with $labels.redlock_name }} of {{ . }}{{ end }} for {{ $value | humanizeDuration }}"
+          description: "Its holder hangs, or these callers starve. redlock ls shows the holders, and for how long they have held their locks."
+          runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlockcallersblocked
+
+      # This covers the waits that redlock_blocked_seconds leaves out, such as those of jobs. Standbys do not grow in number.
+      - alert: RedlockWaitersPileUp
+        expr: >-
+          sum by (job, instance) (delta(redlock_waiting[3m])) > 0
+          unless on (job, instance) rate(redlock_acquire_duration_seconds_count{redlock_outcome="acquired"}[3m]) > 0
+          unless on (job, instance) avg by (job, instance) (redlock_node_votes) <= 0.5
+          unless on (job, instance) redlock_blocked_seconds
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Ever more callers of {{ $labels.instance }} wait, and none acquires a lock"
+          description: "A quorum of the nodes votes, so look for a holder that hangs, or a crash pause. redlock top shows the locks with the most waiters."
+          runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlockwaiterspileup
