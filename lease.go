@@ -66,7 +66,8 @@ func (le *Lease) Names() []string { return le.hold.names() }
 
 // Token returns the value of the lock's key; for the fencing token see [Lease.Fence]. The value is unique, except
 // that a nested lease ([WithReentry]) and a lease that was handed over ([Lease.Release]) keep that of the lease
-// they came from. Treat it as a secret: anybody who knows it can release the lock.
+// they came from. Only a hold of at most a second ends in a hand-over, so no later holder has the token of a slower one.
+// Treat the token as a secret: anybody who knows it can release the lock.
 func (le *Lease) Token() string { return le.hold.token() }
 
 // Fence returns the fencing token, to be sent to the resource with every write. It is greater than that of every

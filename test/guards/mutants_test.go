@@ -77,6 +77,7 @@ var mutantCases = []mutantCase{
 	{m: "StaleGift", hazard: "H23", name: "a hand-over without a look at the validity", scenario: scenarioStaleGift},
 	{m: "BlindGift", hazard: "H16", name: "a lease is handed on however long ago the nodes were asked", scenario: scenarioBlindGift},
 	{m: "BriefGift", name: "a lease is handed on whose key ends before the new holder's min hold", scenario: scenarioBriefGift},
+	{m: "SeenToken", name: "a slow holder hands its token over", scenario: scenarioSeenToken},
 	{m: "NoStandBack", name: "hand-overs without end", scenario: scenarioNoStandBack},
 	{m: "NoLag", hazard: "H12", name: "a Sentinel vote with the quarantine of a plain master", scenario: scenarioNoLag},
 	{m: "PlainHeir", hazard: "H12", name: "a promoted master that is listed as one by itself has no longer quarantine", scenario: scenarioPlainHeir},

@@ -115,3 +115,20 @@ func scenarioNoStandBack(t *testing.T) (violation string) {
 	})
 	return violation
 }
+
+// scenarioSeenToken: an operator reads the token of a slow holder, which finishes before the Break.
+func scenarioSeenToken(t *testing.T) string {
+	return locktest.Scenario(t, func(t *testing.T, _ []*memnode.Node, a, operator *redlock.Locker) string {
+		slow, err := a.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+		next := locktest.NextHolder(t, a, slow, func() { time.Sleep(2 * time.Second) })
+
+		err = operator.Break(t.Context(), "x", slow.Token())
+		if err == nil {
+			return "Break took the lock from a later holder"
+		}
+		require.ErrorIs(t, err, redlock.ErrHeld)
+		require.NoError(t, next.Release(t.Context()))
+		return ""
+	})
+}

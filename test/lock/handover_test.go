@@ -191,13 +191,13 @@ func TestAcquire_DoesNotContendWithItsOwnProcess(t *testing.T) {
 func TestHandOver_ExtendsAShortLease(t *testing.T) {
 	inWorld(t, setup{delay: rack / 2}, func(t *testing.T, w *world) {
 		a := w.process()
-		held := acquire(t, a, "x", redlock.WithoutRenewal())
-		got := wants(t, a, redlock.WithoutRenewal())
-		time.Sleep(6 * time.Second)
+		held := acquire(t, a, "x", redlock.WithoutRenewal(), redlock.WithTTL(time.Second))
+		got := wants(t, a, redlock.WithoutRenewal(), redlock.WithTTL(time.Second))
+		time.Sleep(600 * time.Millisecond)
 		require.NoError(t, held.Release(t.Context()))
 		lease := <-got
 		require.Equal(t, held.Token(), lease.Token())
-		require.Greater(t, time.Until(lease.Until()), 9*time.Second)
+		require.Greater(t, time.Until(lease.Until()), 900*time.Millisecond)
 		require.NoError(t, lease.Release(t.Context()))
 	})
 }
@@ -305,7 +305,7 @@ func TestHandOver_GoesOnWhileItSavesTime(t *testing.T) {
 }
 
 func TestHandOver_GoesOnWhileNobodyElseWaits(t *testing.T) {
-	for _, hold := range []time.Duration{50 * time.Millisecond, time.Second, time.Minute} {
+	for _, hold := range []time.Duration{50 * time.Millisecond, 990 * time.Millisecond} {
 		inCase(t, hold.String(), setup{roundTrip: rack}, func(t *testing.T, w *world) {
 			l := w.process()
 			lease := acquire(t, l, "x")
@@ -315,6 +315,26 @@ func TestHandOver_GoesOnWhileNobodyElseWaits(t *testing.T) {
 				lease = next
 			}
 			require.NoError(t, lease.Release(w.ctx))
+		})
+	}
+}
+
+// Operators take a token for one hold: they read from it how long a holder has been busy.
+func TestHandOver_FollowsNoHoldOfMoreThanASecond(t *testing.T) {
+	for hold, handedOver := range map[time.Duration]bool{time.Second: true, time.Second + time.Millisecond: false, time.Minute: false} {
+		inCase(t, hold.String(), setup{}, func(t *testing.T, w *world) {
+			l := w.connected()
+			first := acquire(t, l, "x")
+			began := time.Now()
+
+			next := locktest.NextHolder(t, l, first, func() { time.Sleep(hold) })
+			require.Equal(t, handedOver, first.Token() == next.Token())
+			require.Equal(t, hold, time.Since(began), "the next caller does not wait for a poll")
+
+			status, err := l.Inspect(w.ctx, "x")
+			require.NoError(t, err)
+			require.Equal(t, handedOver, time.Since(status.Since) >= hold)
+			require.NoError(t, next.Release(w.ctx))
 		})
 	}
 }

@@ -338,11 +338,13 @@ func TestLongTTL_GivesTheNextCallerOfALockerItsOwnTTL(t *testing.T) {
 		handedOver        bool
 	}{
 		"at once":             {ttl: time.Minute, hold: time.Millisecond, handedOver: true},
-		"after a refresh":     {ttl: time.Minute, hold: 3380 * time.Millisecond, handedOver: true},
-		"between refreshes":   {ttl: time.Minute, hold: 25 * time.Second, handedOver: true},
-		"after a long Extend": {ttl: 5 * time.Second, extend: time.Hour, hold: time.Second},
+		"after a refresh":     {ttl: time.Minute, hold: 338 * time.Millisecond, handedOver: true},
+		"between refreshes":   {ttl: time.Minute, hold: 850 * time.Millisecond, handedOver: true},
+		"after a long hold":   {ttl: time.Minute, hold: 25 * time.Second},
+		"after a long Extend": {ttl: 500 * time.Millisecond, extend: time.Hour, hold: 100 * time.Millisecond},
 	} {
-		inCase(t, name, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		// With this max TTL, refreshes fall within a hold that can end in a hand-over.
+		inCase(t, name, setup{ttl: time.Second, delay: time.Millisecond}, func(t *testing.T, w *world) {
 			l, opts := w.process(), []redlock.LockOption{redlock.WithTTL(c.ttl), redlock.WithoutRenewal()}
 			first := acquire(t, l, "x", opts...)
 			if c.extend > 0 {

@@ -11,10 +11,16 @@ import (
 // if local callers are waiting, so that other processes do not starve.
 const MaxHandOvers = 8
 
+// longestHandedHold is the longest hold that may end in a hand-over. An operator may have read the token of a slower holder
+// in order to break its lock, so the next holder needs a token of its own.
+const longestHandedHold = time.Second
+
 // CanHandOver reports whether the lease may pass to another caller of this process.
 func (s *State) CanHandOver(now clock.Moment) bool {
 	switch {
 	case s.HandOvers >= s.handOverLimit():
+		return false
+	case now.Since(s.HeldSince) > longestHandedHold: //mutant:SeenToken false
 		return false
 	case now.Mono-s.HeldSince.Mono < s.MinHold: // the release keeps the key for the rest of the min hold
 		return false
