@@ -1,6 +1,7 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -27,14 +28,14 @@ const (
 	RunRunning   Outcome = "running"   // its holder still holds the lock
 	RunSucceeded Outcome = "succeeded" // [Lease.MarkDone] was called, or the function of [Locker.Do] returned nil
 	RunFailed    Outcome = "failed"    // [Lease.MarkFailed] was called, Do's function failed or panicked, or the max hold ended
-	RunLost      Outcome = "lost"      // no outcome was recorded: its host crashed, or lost the lease
+	RunLost      Outcome = "lost"      // it may have finished, but its host crashed, lost the lease, or could not record the outcome
 	RunEnded     Outcome = "ended"     // released without MarkDone or MarkFailed
 	RunHandedOn  Outcome = "handed on" // passed on by [Lease.Ticket]; the ticket or its redeemer still holds the lock
 	RunWithdrawn Outcome = "withdrawn" // [Lease.Unmark] was called, so the run does not count
 	RunUnknown   Outcome = "unknown"   // its client records no outcomes (docs/upgrading.md)
 )
 
-// IsFailure reports whether the run failed or was lost.
+// IsFailure reports whether the run failed or was lost. A lost run may have done its work all the same.
 func (o Outcome) IsFailure() bool { return o == RunFailed || o == RunLost }
 
 // RunRecord is one run of a job.
@@ -81,6 +82,7 @@ func (le *Lease) Record() (RunRecord, bool) {
 // With [WithRerun] the run counts only after MarkDone. MarkDone then retries until a quorum has the record, while the
 // lease is valid and for at most its TTL or the max TTL, and ignores the cancellation of ctx. An error means that the job
 // may run again. Without WithRerun the run already counts: MarkDone returns nil at once, and Release writes the outcome.
+// Release logs a warning if the outcome stays unrecorded.
 func (le *Lease) MarkDone(ctx context.Context) error {
 	if le.job == nil {
 		return nil
@@ -139,23 +141,41 @@ func (le *Lease) markOutcome(ctx context.Context, fnErr, lost error) {
 	case fnErr != nil:
 		le.MarkFailed("")
 	case le.job.Record().Outcome != marker.Failed:
-		if err := le.MarkDone(ctx); err != nil {
-			name := le.hold.name()
-			le.l.log.Warn(name+" run", "redlock: a job succeeded, but too few nodes recorded that, so it may run again", "name", name, "error", err)
-		}
+		_ = le.MarkDone(ctx) // endRun tries again, and logs a failure
 	}
 }
 
-// endRun writes the outcome of the run before the lease is released. If the write fails, the run is reported as lost.
+// endRun writes the outcome of the run before the lease is released. If the write fails, others see the run as lost.
 // deadline is that of the release's wait for a quorum, or zero.
 func (le *Lease) endRun(ctx context.Context, deadline time.Time) {
 	switch err := le.Err(); {
+	case errors.Is(err, ErrReleased): // an earlier Release or a ticket has dealt with the run
+		return
 	case isMaxHold(err):
 		le.job.Conclude(marker.Failed, LostMaxHold.String())
 	case err == nil:
 		le.job.Conclude(marker.Ended, "")
 	}
+
 	le.hold.retryBeforeRelease(context.WithoutCancel(ctx), deadline, le.saveRun)
+	if unsaved, cause := le.job.Unsaved(); unsaved {
+		le.reportUnsaved(cmp.Or(cause, le.Err())) // a lease that has ended makes no try
+	}
+}
+
+// reportUnsaved logs an outcome that the nodes lack, since nothing else can tell an operator how the run ended.
+func (le *Lease) reportUnsaved(cause error) {
+	outcome := le.job.Record().Outcome
+	if outcome == marker.Withdrawn {
+		return // Unmark has returned the cause
+	}
+
+	text := "redlock: too few nodes recorded the outcome of a job's run, so the run may show as lost"
+	if le.rerun && outcome == marker.Succeeded {
+		text = "redlock: a job succeeded, but too few nodes recorded that, so it may run again"
+	}
+	name := le.hold.name()
+	le.l.log.Warn(name+" run", text, "name", name, "outcome", string(outcome), "error", cause)
 }
 
 // saveRun writes the outcome of the run. That needs the lease's keys on the nodes, so saveRun returns the error of a

@@ -70,13 +70,7 @@ func (c *runCmd) record(a *app, lease *redlock.Lease, end *supervise.End, lost e
 	case end.Code() != exitOK:
 		lease.MarkFailed(end.String())
 	default:
-		if err := lease.MarkDone(a.ctx); err != nil {
-			then := "the run may count as lost"
-			if c.Rerun {
-				then = "another host may run it again"
-			}
-			fmt.Fprintf(a.stderr, "redlock: notice: the command succeeded, but too few nodes recorded that, so %s: %v\n", then, err)
-		}
+		_ = lease.MarkDone(a.ctx) // Release tries again, and logs a failure
 	}
 }
 

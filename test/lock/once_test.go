@@ -367,6 +367,82 @@ func TestWithRerun_RepeatsNoLongRunThatSucceeded(t *testing.T) {
 	})
 }
 
+var errFull = errors.New("OOM command not allowed")
+
+func TestRelease_LogsAnUnrecordedOutcomeOnce(t *testing.T) {
+	for name, c := range map[string]struct {
+		option redlock.LockOption
+		takes  time.Duration
+		result error
+		want   string
+	}{
+		"success":        {redlock.WithQuorumWait(0), 0, nil, "show as lost.*outcome=succeeded.*OOM"},
+		"failure":        {redlock.WithQuorumWait(0), 0, errors.New("failed"), "show as lost.*outcome=failed.*OOM"},
+		"quorum wait":    {redlock.WithQuorumWait(time.Minute), 0, nil, "show as lost.*outcome=succeeded.*OOM"},
+		"max hold":       {redlock.WithMaxHold(time.Second), 2 * time.Second, nil, "show as lost.*outcome=failed.*OOM"},
+		"rerun, success": {redlock.WithRerun(), 0, nil, "may run again.*outcome=succeeded.*OOM"},
+		"rerun, failure": {redlock.WithRerun(), 0, errors.New("failed"), "show as lost.*outcome=failed.*OOM"},
+	} {
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			var log strings.Builder
+			l := w.locker(logTo(&log))
+
+			_ = l.Do(w.ctx, "job", func(context.Context) error {
+				synctest.Wait()
+				w.mems.Refuse(backend.Eval, errFull)
+				time.Sleep(c.takes)
+				return c.result
+			}, redlock.WithOncePer(day), c.option)
+
+			synctest.Wait()
+			require.Regexp(t, c.want, log.String())
+			require.Equal(t, 1, strings.Count(log.String(), "too few nodes recorded"))
+		})
+	}
+}
+
+// Each case begins while the nodes refuse records, and is followed by a Release.
+func TestRelease_LogsOnlyWhatStaysUnknown(t *testing.T) {
+	for name, c := range map[string]struct {
+		before   func(w *world, lease *redlock.Lease)
+		warnings int
+		cause    string
+	}{
+		"recorded by the release": {func(w *world, lease *redlock.Lease) {
+			require.Error(w.t, lease.MarkDone(w.ctx))
+			w.mems.Refuse(backend.Eval, nil)
+		}, 0, ""},
+		"reported by Unmark": {func(w *world, lease *redlock.Lease) { require.Error(w.t, lease.Unmark(w.ctx)) }, 0, ""},
+		"released before": {func(w *world, lease *redlock.Lease) {
+			require.NoError(w.t, lease.Release(w.ctx))
+			time.Sleep(time.Minute)
+		}, 1, "OOM"},
+		"a later try fails otherwise": {func(w *world, lease *redlock.Lease) {
+			require.Error(w.t, lease.MarkDone(w.ctx))
+			w.mems.Hang()
+		}, 1, "too few nodes recorded.*OOM"},
+		"lost before any try": {func(w *world, lease *redlock.Lease) {
+			w.mems.Kill()
+			<-lease.Context().Done()
+			lease.MarkFailed("")
+		}, 1, "too few nodes recorded.*no quorum to renew"},
+	} {
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			var log strings.Builder
+			lease := acquire(t, w.locker(logTo(&log)), "job", redlock.WithOncePer(day), redlock.WithRerun())
+			synctest.Wait()
+			w.mems.Refuse(backend.Eval, errFull)
+
+			c.before(w, lease)
+			_ = lease.Release(w.ctx)
+
+			synctest.Wait()
+			require.Equal(t, c.warnings, strings.Count(log.String(), "too few nodes recorded"))
+			require.Regexp(t, c.cause, log.String())
+		})
+	}
+}
+
 func TestUnmark_WithdrawsTheRun(t *testing.T) {
 	inWorld(t, setup{}, func(t *testing.T, w *world) {
 		l := w.locker()

@@ -33,11 +33,11 @@ func (w *Want) tick() int64 {
 }
 
 // Job manages the run records of a job for one call, and afterwards for that call's lease. Only the methods used by the
-// lease (Record, Conclude and Save) are safe for concurrent use.
+// lease (Record, Conclude, Save and Unsaved) are safe for concurrent use.
 type Job struct {
 	view
 	want Want
-	busy chan struct{} // a mutex for those three methods; it is held while they wait for nodes
+	busy chan struct{} // a mutex for those methods; it is held while they wait for nodes
 
 	calledAt      clock.Instant // when the call began
 	calledAtNodes int64         // calledAt by the nodes' clocks; 0 if they did not answer the first read
@@ -47,6 +47,7 @@ type Job struct {
 	run     *Run          // the caller's own run; nil before claim and after Withdraw
 	began   clock.Instant // the start of run; zero if the run came with a ticket
 	unsaved bool          // run has an outcome that a majority has not stored yet
+	saveErr error         // the first error of Save since its last success; a later try may only have been cut short
 }
 
 // NewJob returns the Job for one call.
@@ -249,6 +250,26 @@ func (j *Job) Save(ctx context.Context, token string) error {
 	if !j.unsaved {
 		return nil
 	}
+
+	if err := j.saveOutcome(ctx, token); err != nil {
+		j.saveErr = cmp.Or(j.saveErr, err)
+		return err
+	}
+	j.unsaved = false
+	j.saveErr = nil
+	return nil
+}
+
+// Unsaved reports whether the run has an outcome that no majority has confirmed. cause is why Save has failed, or nil if
+// it was not called.
+func (j *Job) Unsaved() (unsaved bool, cause error) {
+	j.lock()
+	defer j.unlock()
+	return j.unsaved, j.saveErr
+}
+
+// saveOutcome is one try of Save.
+func (j *Job) saveOutcome(ctx context.Context, token string) error {
 	if !j.isKnown() { // the run came with a ticket, so the history has not been read yet
 		if err := j.refresh(ctx); err != nil {
 			return err
@@ -258,9 +279,7 @@ func (j *Job) Save(ctx context.Context, token string) error {
 			j.run = stored
 		}
 	}
-	err := j.save(ctx, token)
-	j.unsaved = err != nil
-	return err
+	return j.save(ctx, token)
 }
 
 // save writes the history to a majority. A node in quarantine counts here, since no decision depends on its answer.
