@@ -113,7 +113,8 @@ var (
 	// ErrDone means that a job has already run in this period, or for this tick. A program that schedules the job on
 	// several hosts should treat it as success, unless the error also matches [ErrRunFailed].
 	ErrDone = errors.New("redlock: done already in this period")
-	// ErrRunFailed is matched in addition to [ErrDone] if the earlier run failed or was lost.
+	// ErrRunFailed is matched in addition to [ErrDone] if the earlier run failed or was lost. A lost run may have
+	// finished, so check [DoneError.Outcome] before you repeat its work.
 	ErrRunFailed = errors.New("redlock: the run that counts did not succeed")
 )
 
@@ -146,7 +147,7 @@ func (e *DoneError) Error() string {
 	}
 	switch {
 	case e.Outcome == RunLost:
-		b.WriteString("; that run did not finish: its host crashed or lost the lock")
+		b.WriteString("; that run was lost: it may have finished, but no outcome was recorded; see its host's log")
 	case e.Outcome == RunFailed && e.Reason != "":
 		fmt.Fprintf(&b, "; that run failed (%s)", e.Reason)
 	case e.Outcome == RunFailed:
@@ -155,7 +156,7 @@ func (e *DoneError) Error() string {
 	if e.Tick.IsZero() {
 		fmt.Fprintf(&b, "; the next run may begin in %v", e.RetryAfter.Round(time.Second))
 	}
-	if e.Outcome.IsFailure() {
+	if e.Outcome == RunFailed {
 		b.WriteString("; " + diag.ForReader("WithRerun", "--rerun") + " repeats such runs")
 	}
 	if e.OffSchedule {
@@ -225,7 +226,7 @@ func (r *request) explainOverdue(ctx context.Context, err error) error {
 func (r *request) reportGaps() {
 	run := r.job.Record()
 	if run.AfterLoss {
-		r.l.log.Warn(r.name+" lost", "redlock: the last run of a job was lost: its host crashed or lost the lock", "name", r.name)
+		r.l.log.Warn(r.name+" lost", "redlock: the last run of a job was lost: it may have finished, but no outcome was recorded", "name", r.name)
 	}
 	if run.Missed > 0 {
 		r.l.log.Warn(r.name+" missed", "redlock: ticks of a job were missed, and are not made up", "name", r.name, "missed", run.Missed,

@@ -142,6 +142,7 @@ func (c *historyCmd) Run(a *app) error {
 		a.printObstacles(&job)
 	default:
 		a.printLines(fit(a.outputWidth(), func(b brevity) [][]string { return historyRows(job.Runs, b) }))
+		a.explainLost(job.Runs)
 		a.printObstacles(&job)
 	}
 	if len(job.Runs) == 0 {
@@ -183,7 +184,18 @@ func (a *app) printJob(job *jobJSON, named []string) {
 		}
 		fmt.Fprintln(a.stdout, strings.Join(parts, "; "))
 	}
+	a.explainLost(job.Runs)
 	a.printObstacles(job)
+}
+
+// lostMeaning says what is known of a lost run.
+const lostMeaning = "it may have finished, but no outcome was recorded; see its host's log"
+
+// explainLost prints a note if one of the runs is lost, since that word alone reads as a failure.
+func (a *app) explainLost(runs []recordJSON) {
+	if slices.ContainsFunc(runs, func(r recordJSON) bool { return r.Outcome == redlock.RunLost }) {
+		fmt.Fprintln(a.stdout, "lost run:", lostMeaning)
+	}
 }
 
 // printObstacles prints what prevents the next run, and the command that clears it.

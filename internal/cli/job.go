@@ -96,7 +96,7 @@ func (c *runCmd) skipped(f *failure, err error) (alarming bool) {
 		f.Status = *c.ExitFailed
 	}
 	if failed || done.OffSchedule {
-		f.Text = c.explain(done, failed)
+		f.Text = c.explain(done)
 	}
 	return failed || done.OffSchedule
 }
@@ -110,21 +110,28 @@ func (c *runCmd) noRun() string {
 }
 
 // explain formats a DoneError with advice that names flags, where the library's text names Go options.
-func (c *runCmd) explain(done *redlock.DoneError, failed bool) string {
-	var b strings.Builder
+func (c *runCmd) explain(done *redlock.DoneError) string {
 	period := done.Tick.IsZero()
+	failed := done.Outcome == redlock.RunFailed
+	lost := done.Outcome == redlock.RunLost // its work may be done, so nothing advises to repeat it
+
+	var b strings.Builder
 	if period {
 		fmt.Fprintf(&b, "%q was run already in this period%s", c.Name, sinceBy(", since ", done.Since, done.Label))
 	} else {
 		fmt.Fprintf(&b, "%q was run already for the tick of %s%s", c.Name, stamp(done.Tick), sinceBy(", since ", done.Since, done.Label))
 	}
-	if done.Outcome == redlock.RunLost {
-		b.WriteString(", and that run was lost: its host recorded no end")
+	if lost {
+		b.WriteString(", and that run was lost: " + lostMeaning)
 	} else if failed {
 		fmt.Fprintf(&b, ", and that run failed (%s)", cmp.Or(done.Reason, "no reason given"))
 	}
 	if period {
-		fmt.Fprintf(&b, "; the next run may begin in %v, or after %s", done.RetryAfter.Round(time.Second), resetLine(c.Name))
+		fmt.Fprintf(&b, "; the next run may begin in %v", done.RetryAfter.Round(time.Second))
+	}
+
+	if period && !lost {
+		b.WriteString(", or after " + resetLine(c.Name))
 	}
 	if done.OffSchedule {
 		advice := "use --schedule, or set --once-per to half of the time between two runs"

@@ -125,6 +125,66 @@ func TestSkipAfterAFailedRun(t *testing.T) {
 	require.Regexp(t, `\nlast run: .*\noutcome: failed \(exit code 3\); period 12h0m0s; run since \S+\nperiod: \S+ left; redlock reset job --yes ends it\n`, call(t, f.env, "inspect", "job").out)
 }
 
+// onEachServer returns a line for a job that sends a command to all servers of f.
+func (f *fleet) onEachServer(command string) string {
+	var line []string
+	for _, addr := range f.addrs() {
+		line = append(line, fmt.Sprintf("redis-cli -u redis://%s %s >/dev/null", addr, command))
+	}
+	return strings.Join(line, "; ")
+}
+
+func TestAnUnrecordedOutcomeIsToldWithItsCause(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	fill := func(f *fleet) string { return f.onEachServer("config set maxmemory 1") }
+	needReplicas := func(f *fleet) string { return f.onEachServer("config set min-replicas-to-write 1") }
+	for name, c := range map[string]struct {
+		fault func(*fleet) string
+		flag  string
+		code  int
+		want  string
+	}{
+		"full memory":      {fill, "--quiet", 0, "succeeded.*OOM"},
+		"a failed job":     {fill, "--rerun", 3, "failed.*OOM"},
+		"too few replicas": {needReplicas, "--exit-held=0", 0, "succeeded.*NOREPLICAS"},
+		"dead servers":     {killServers, "--quorum-wait=1s", 0, "succeeded.*127.0.0.1"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			f := longFleet(t)
+
+			r := f.job(t, fmt.Sprint(c.fault(f), "; exit ", c.code), "--once-per=1h", c.flag)
+			require.Equal(t, c.code, r.code, r.err)
+			require.Regexp(t, "too few nodes recorded.*"+c.want, r.err)
+			require.Equal(t, 1, strings.Count(r.err, "too few nodes recorded"), r.err)
+		})
+	}
+}
+
+func TestNothingAdvisesToRepeatALostRun(t *testing.T) {
+	t.Parallel()
+	schedule, last := daily()
+	f := longFleet(t)
+	l := f.locker(t)
+	lease, err := l.Acquire(t.Context(), "job", redlock.WithTick(last), redlock.WithOncePer(time.Hour))
+	require.NoError(t, err)
+	require.NoError(t, l.Break(t.Context(), "job", lease.Token()))
+	require.NoError(t, l.Close())
+	require.ErrorIs(t, lease.Err(), redlock.ErrLost)
+
+	for _, flag := range []string{"--schedule=" + schedule, "--once-per=1h"} {
+		r := f.job(t, "true", flag, "--exit-held=0")
+		require.Equal(t, exitHeld, r.code)
+		require.Contains(t, r.err, "may have finished")
+		require.NotRegexp(t, "fail|--schedule|--rerun|reset", r.err)
+	}
+
+	require.Equal(t, redlock.RunLost, f.history(t)[0].Outcome)
+	require.Contains(t, call(t, f.env, "history", "job").out, "may have finished")
+	require.Contains(t, call(t, f.env, "inspect", "job").out, "may have finished")
+}
+
 // With --rerun a tick is repeated until a run succeeds, and every try is recorded with its cause.
 func TestOutcomes(t *testing.T) {
 	t.Parallel()

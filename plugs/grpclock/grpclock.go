@@ -33,8 +33,8 @@ import (
 // A call that does not acquire the lock gets one of these codes:
 //
 //   - Aborted, with a RetryInfo: another call holds the lock, or held it in the period of [redlock.WithOncePer]
-//   - FailedPrecondition, with a RetryInfo for the rest of the period: the call that used up the period failed. With
-//     [redlock.WithRerun] the call is served instead
+//   - FailedPrecondition, with a RetryInfo for the rest of the period: the call that used up the period failed, or its
+//     outcome was not recorded. With [redlock.WithRerun] the call is served instead
 //   - Unavailable, with a RetryInfo: too few nodes vote, or the Locker is closed
 //   - InvalidArgument: the lock's name is invalid
 //   - Internal: the lock is misconfigured. The reason goes to slog's default logger
@@ -116,6 +116,8 @@ func refusal(ctx context.Context, err error) error {
 	switch {
 	case ctx.Err() != nil:
 		return status.FromContextError(ctx.Err()).Err()
+	case done != nil && done.Outcome == redlock.RunLost:
+		return retry(codes.FailedPrecondition, "the call that held the lock in this period may have finished, but no outcome was recorded", max(time.Second, done.RetryAfter))
 	case done != nil && done.Outcome.IsFailure():
 		return retry(codes.FailedPrecondition, "the call that held the lock in this period failed", max(time.Second, done.RetryAfter))
 	case done != nil:

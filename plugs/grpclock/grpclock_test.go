@@ -180,6 +180,19 @@ func TestANameThatHadItsRun(t *testing.T) {
 	require.Equal(t, time.Hour, status.Convert(err).Details()[0].(*errdetails.RetryInfo).GetRetryDelay().AsDuration().Round(time.Hour))
 }
 
+func TestASkipAfterALostCallClaimsNoFailure(t *testing.T) {
+	l, _ := redlocktest.NewLocker(t, 3)
+	lease, err := l.Acquire(t.Context(), "x", redlock.WithOncePer(time.Hour))
+	require.NoError(t, err)
+	require.NoError(t, l.Break(t.Context(), "x", lease.Token()))
+	require.ErrorIs(t, lease.Extend(t.Context(), time.Second), redlock.ErrLost)
+
+	call := grpclock.Unary(l, func(context.Context, any) string { return "x" }, redlock.WithOncePer(time.Hour))
+	_, err = call(t.Context(), nil, nil, nil)
+	requireRetry(t, codes.FailedPrecondition, err)
+	require.ErrorContains(t, err, "may have finished")
+}
+
 func TestASkipAfterAFailedCallSaysSo(t *testing.T) {
 	l, _ := redlocktest.NewLocker(t, 3)
 	call := grpclock.Unary(l, func(context.Context, any) string { return "x" }, redlock.WithOncePer(time.Hour))

@@ -36,8 +36,8 @@ import (
 // A request that does not acquire the lock gets one of these responses, and the handler is not called:
 //
 //   - 409 Conflict: another request holds the lock, or held it in the period of [redlock.WithOncePer]
-//   - 424 Failed Dependency: the request that used up the period failed with a 5xx, a panic or a lost lock. With
-//     [redlock.WithRerun] the request is served instead
+//   - 424 Failed Dependency: the request that used up the period failed with a 5xx or a panic, or its outcome was not
+//     recorded, as after a lost lock. With [redlock.WithRerun] the request is served instead
 //   - 503 Service Unavailable: too few nodes vote, the Locker is closed, or the request was cancelled while it waited
 //   - 400 Bad Request: the lock's name is invalid
 //   - 500 Internal Server Error: the lock is misconfigured. The reason goes to slog's default logger

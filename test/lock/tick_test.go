@@ -294,7 +294,8 @@ func TestJob_ReportsEachOutcome(t *testing.T) {
 			done, last := requireDone(t, runJob(t, other, nil, hourly)), jobOf(t, other).Runs[0]
 			require.Equal(t, []any{c.outcome, c.reason, c.outcome, c.reason, "host 1"}, []any{done.Outcome, done.Reason, last.Outcome, last.Reason, last.Label})
 			require.Equal(t, c.outcome.IsFailure(), errors.Is(done, redlock.ErrRunFailed))
-			require.Equal(t, c.outcome.IsFailure(), strings.Contains(done.Error(), "WithRerun"), "%v", done)
+			require.Equal(t, c.outcome == redlock.RunFailed, strings.Contains(done.Error(), "WithRerun"), "%v", done)
+			require.Equal(t, c.outcome == redlock.RunLost, strings.Contains(done.Error(), "may have finished"), "%v", done)
 			require.Equal(t, c.outcome == redlock.RunLost || c.outcome == redlock.RunRunning, last.End.IsZero())
 			time.Sleep(time.Hour)
 		}

@@ -69,7 +69,7 @@ func Missed(name string, lease *redlock.Lease) error {
 	switch {
 	case run.Missed > 0:
 	case run.AfterLoss:
-		return fmt.Errorf("redlock: the last run of %q was lost: its host crashed or lost the lock", name)
+		return fmt.Errorf("redlock: the last run of %q was lost: it may have finished, but no outcome was recorded", name)
 	default:
 		return nil
 	}
