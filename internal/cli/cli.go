@@ -166,7 +166,8 @@ func (a *app) adjustDefaults() {
 
 // validity returns how long a lease lasts after a renewal, and the flag that limits it.
 func (a *app) validity() (d time.Duration, flag string) {
-	if a.flags.TTL > a.flags.MaxTTL {
+	followsMaxTTL := a.flags.TTL == a.flags.MaxTTL && a.isSet("max-ttl") && !a.isSet("ttl") // see adjustDefaults
+	if a.flags.TTL > a.flags.MaxTTL || followsMaxTTL {
 		return time.Duration(a.flags.MaxTTL), "--max-ttl"
 	}
 	return time.Duration(a.flags.TTL), "--ttl"

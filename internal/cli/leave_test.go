@@ -113,6 +113,17 @@ func TestALateSignalEndsTheWaitOfARelease(t *testing.T) {
 	}
 }
 
+func TestALeaseThatExpiresAfterItsCommandIsToldAsSuch(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := midFleet(t)
+
+	r := f.job(t, killServers(f), "--once-per=1h", "--rerun")
+	require.Equal(t, exitLost, r.code, r.err)
+	require.Contains(t, r.err, `ended with exit code 0 while it held "job"`)
+	require.Equal(t, 1, strings.Count(r.err, "may run again"), r.err)
+}
+
 // killServers returns a line for a job that kills the servers of f, once they have lengthened its keys.
 func killServers(f *fleet) string {
 	line := []string{"sleep 0.2; kill -9"}

@@ -66,11 +66,11 @@ func (c *runCmd) check(a *app) error {
 	switch {
 	case !a.dashes || len(a.command) == 0 || a.command[0] == "":
 		return &usageError{"no command; put it after --, as in redlock run NAME -- CMD ARG…"}
-	case c.Grace != 0 && time.Duration(c.Grace) < supervise.LeastGrace:
-		return &usageError{fmt.Sprintf("--grace %v must be at least %v: the command is killed %v before the lease expires, and must get TERM before that",
-			time.Duration(c.Grace), supervise.LeastGrace, supervise.KillBefore)}
-	case validity > 0 && time.Duration(c.Grace) > validity/2: // New reports an invalid TTL
-		return &usageError{fmt.Sprintf("--grace %v must be from 0s to half of %s, %v, so that two renewals may fail before it", time.Duration(c.Grace), limit, validity/2)}
+	case validity > 0 && validity < 5*supervise.LeastGrace:
+		return &usageError{fmt.Sprintf("%s %v is too short to stop a command before its lease expires; use %v or more", limit, validity, 5*supervise.LeastGrace)}
+	case !isValidGrace(time.Duration(c.Grace), validity):
+		return &usageError{fmt.Sprintf("--grace %v must be from %v to half of %s, %v: the command must get TERM before it is killed, and two renewals may fail before that",
+			time.Duration(c.Grace), supervise.LeastGrace, limit, validity/2)}
 	case c.StopTimeout != nil && *c.StopTimeout < 0:
 		return &usageError{"--stop-timeout must be above zero, or 0s for no limit"}
 	case c.MaxHold < 0:
@@ -79,8 +79,6 @@ func (c *runCmd) check(a *app) error {
 		return &usageError{"--shared and --fair cannot be used together: readers are not queued in order"}
 	case c.Shared && c.CrashPause != 0:
 		return &usageError{"--shared and --crash-pause cannot be used together"}
-	case validity > 0 && validity < 5*supervise.LeastGrace:
-		return &usageError{fmt.Sprintf("%s %v is too short to stop a command before its lease expires; use %v or more", limit, validity, 5*supervise.LeastGrace)}
 	}
 	if c.Grace == 0 {
 		c.Grace = duration(validity / 5)
@@ -374,6 +372,9 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End, leave 
 	case outlastedMaxHold:
 	case wasHeld && c.departure.hasCutShort(err):
 		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the lock could not be released and expires with its TTL: a signal has ended the wait for the servers")
+	case wasHeld && c.isJob() && hasExpired(err):
+		text := fmt.Sprintf("the command ended with %v while it held %q; the lease expired only afterwards, during the wait to record that", end, c.Name)
+		return c.exitWith(a, &rewordedError{text, err})
 	case errors.Is(err, redlock.ErrLost):
 		return c.exitWith(a, err)
 	case err != nil && !isFreed:
@@ -384,6 +385,16 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End, leave 
 			"--all keeps the lock until they exit, and --quiet omits this notice\n", end.Background)
 	}
 	return a.exitAs(end)
+}
+
+// hasExpired reports whether err is the loss of a lease that lasted to the end of its validity. A lease that was broken or
+// taken may have ended before its holder noticed.
+func hasExpired(err error) bool {
+	lost, ok := errtype.As[*redlock.LostError](err)
+	if !ok {
+		return false
+	}
+	return lost.Reason == redlock.LostNoQuorum || lost.Reason == redlock.LostExpired
 }
 
 // startCode returns the exit code that a shell uses for a command that could not be started.

@@ -8,7 +8,7 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 )
 
-// This file implements run's -n and -w (as in flock), --holder-wait, --permits and --verbose.
+// This file implements run's -n and -w (as in flock), --holder-wait, --grace, --permits and --verbose.
 
 // countWaitFlags returns how many flags on the command line limit the wait for a holder.
 func (a *app) countWaitFlags() (given int) {
@@ -61,6 +61,14 @@ func (c *runCmd) outlastsAnyOutage() bool {
 		return !c.hasQuorumWait
 	}
 	return c.Wait == nil
+}
+
+// isValidGrace reports whether a value of --grace suits a lease of the given validity.
+func isValidGrace(grace, validity time.Duration) bool {
+	if grace < supervise.LeastGrace {
+		return grace == 0 // the default
+	}
+	return validity <= 0 || grace <= validity/2 // New reports an invalid TTL
 }
 
 // maxPermits is the limit of [redlock.NewSemaphore].

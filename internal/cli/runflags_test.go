@@ -66,3 +66,19 @@ func TestHolderWaitAndTheOtherWaits(t *testing.T) {
 		require.Equal(t, c.want, r.code, "%v: %s", c, r.err)
 	}
 }
+
+func TestARefusedDurationNamesItsFlagAndRange(t *testing.T) {
+	t.Parallel()
+	for flags, want := range map[string]string{
+		"--max-ttl=9ms":           "--max-ttl 9ms is too short",
+		"--ttl=9ms":               "--ttl 9ms is too short",
+		"--ttl=40ms --grace=30ms": "--ttl 40ms is too short",
+		"--grace=29ms":            "from 30ms to half of --ttl, 5s",
+		"--grace=5001ms":          "from 30ms to half of --ttl, 5s",
+		"--max-ttl=2s --grace=2s": "from 30ms to half of --max-ttl, 1s",
+	} {
+		r := new(fleet).job(t, "true", strings.Fields(flags)...)
+		require.Equal(t, exitUsage, r.code, flags)
+		require.Contains(t, r.err, want)
+	}
+}
