@@ -34,8 +34,7 @@ func WithStandby() LockOption {
 
 // expectsHolder reports whether it is normal for the call to find the lock held, for however long.
 func (r *request) expectsHolder() bool {
-	isTry := r.opts.wait == 0 || r.opts.holderWait == holderWait{isSet: true}
-	return isTry || r.opts.standby || r.opts.isJob()
+	return r.isTry() || r.opts.standby || r.opts.isJob()
 }
 
 // goal returns the key of the call's blockage.

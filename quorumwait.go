@@ -202,11 +202,15 @@ func (r *request) mayWaitForQuorum() bool {
 	return !hasOnlySpread && r.opts.byValue == nil && !r.reliesOnMinHold()
 }
 
+// isTry reports whether the call waits for no holder.
+func (r *request) isTry() bool {
+	return r.opts.wait == 0 || r.opts.holderWait == holderWait{isSet: true}
+}
+
 // reliesOnMinHold reports whether the call is a try that only another caller's min hold keeps from repeating the work.
 func (r *request) reliesOnMinHold() bool {
-	isTry := r.opts.wait == 0 || r.opts.holderWait == holderWait{isSet: true}
 	hasOnlyMinHold := r.opts.minHold > 0 && !r.opts.isJob()
-	return isTry && hasOnlyMinHold && !r.takesOverKeys()
+	return r.isTry() && hasOnlyMinHold && !r.takesOverKeys()
 }
 
 // warnOfRepeat warns if the call that has just won may have outwaited a min hold. Nothing on the nodes can tell, since
