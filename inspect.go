@@ -43,7 +43,8 @@ type Status struct {
 	// because the nodes know only how many there are.
 	Queue []string
 	// Since is when the holder's process acquired the lock, by its own clock; with several readers, the earliest
-	// time. It is zero if the token has no time, like those of other libraries.
+	// time. It is zero if the token has no time, like those of other libraries. A hand-over keeps Token and Since, so
+	// Since may include up to eight earlier holds of at most a second each ([Lease.Release]).
 	Since time.Time
 	// Waiting lists every waiter that a quorum of the nodes has, in the order in which they get the lock.
 	Waiting []Waiting
@@ -268,6 +269,9 @@ func checkPattern(pattern string) error {
 // TTL ends. Until then there may be two holders. For a hundredth of the TTL after the last renewal, the holder's
 // process may still hand the lease over to another of its callers. To break a lock that is acquired with [WithBucket],
 // make the Locker with that option.
+//
+// A holder that releases within a second may hand its token over to another caller of its process ([Lease.Release]), and
+// Break then ends that caller's lease. The token of a longer hold passes to nobody.
 //
 // Break also deletes a foreign client's key that has the token, without notifying that client. It never deletes a key
 // without a token ([Status.Foreign]).

@@ -189,7 +189,8 @@ func (a *attempt) askNodes(ctx context.Context) {
 // If the next waiter in the same Locker asked for the same TTL, label, bucket, renewal, fencing and crash pause,
 // Release may hand the lease over to that waiter without contacting the nodes, at most eight times in a row. Once the
 // Locker has had the lock for 20 round trips (at least 20 ms), the waiter first asks the nodes, and gives way if others
-// wait. Fair leases, shared leases and multi-locks are never handed over, nor is a lease within its min hold.
+// wait. Fair leases, shared leases and multi-locks are never handed over, nor is a lease within its min hold, or after
+// a hold of more than a second.
 //
 // Release returns:
 //   - nil if the lease was valid until now;

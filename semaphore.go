@@ -27,8 +27,8 @@ type Semaphore struct {
 }
 
 // NewSemaphore returns a semaphore of n permits, from 1 to 128, on l. name follows the rules for the name of a
-// lock, and has at most 508 bytes. NewSemaphore does no I/O; every call on the semaphore reports a bad argument
-// as a *[ConfigError].
+// lock, and so do the names of the permits: 508 bytes fit with any n. NewSemaphore does no I/O; every call on the
+// semaphore reports a bad argument as a *[ConfigError].
 func NewSemaphore(l *Locker, name string, n int) *Semaphore {
 	s := &Semaphore{l: l, name: name}
 	switch {

@@ -23,3 +23,15 @@ func TestPromiseAnOutageDoesNotCountAgainstAHolderWait(t *testing.T) {
 		require.NoError(t, lease.Release(ctx))
 	})
 }
+
+func TestPromiseASlowHoldersTokenPassesToNobody(t *testing.T) {
+	play(t, func(t *testing.T, w world) {
+		slow := must(w.a.Acquire(ctx, "x"))
+		time.AfterFunc(2*time.Second, func() { _ = slow.Release(ctx) })
+		next := must(w.a.Acquire(ctx, "x"))
+		settle()
+
+		require.ErrorIs(t, w.b.Break(ctx, "x", slow.Token()), redlock.ErrHeld)
+		require.NoError(t, next.Release(ctx))
+	})
+}
