@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -29,16 +28,15 @@ import (
 func metrics(t *testing.T) map[string]bool {
 	t.Helper()
 	m := promredlock.New()
-	l, nodes := redlocktest.NewLocker(t, 1, redlock.WithHooks(m.Hooks()), redlock.WithLogger(slog.New(slog.DiscardHandler)))
+	l, nodes := redlocktest.NewLocker(t, 1, redlock.WithHooks(m.Hooks()))
 	m.Watch(l)
 
-	// Some metrics need a caller that is blocked until its deadline, and a quarantine.
+	// Some metrics need a caller that is blocked until its deadline.
 	nodes.At(0).Put("lock:a", "another", time.Hour)
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 	defer cancel()
 	_, err := l.Acquire(ctx, "a")
 	require.ErrorIs(t, err, redlock.ErrHeld)
-	nodes.At(0).Flush()
 
 	h := m.Hooks() // a metric is served from its first event on
 	h.AcquireDone(t.Context(), redlock.AcquireEvent{})

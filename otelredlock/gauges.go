@@ -19,7 +19,6 @@ import (
 //	redlock.leases            gauge  leases that are held
 //	redlock.waiting           gauge  callers that are waiting for a lock
 //	redlock.node.votes        gauge  1 for a node that votes, 0 for one that does not; redlock.node
-//	redlock.node.quarantined  gauge  1 for a node in quarantine, absent for others; redlock.node
 //	redlock.blocked           gauge  the longest time of Locker.Blocked in seconds, absent if no lock is blocked
 func Watch(lockers []*redlock.Locker, opts ...Option) (stop func() error, err error) {
 	s := settings{meters: otel.GetMeterProvider()}
@@ -27,7 +26,7 @@ func Watch(lockers []*redlock.Locker, opts ...Option) (stop func() error, err er
 		o(&s)
 	}
 	m := s.meters.Meter(scope)
-	var errs [5]error
+	var errs [4]error
 	gauge := func(i int, name, about, unit string) metric.Int64ObservableGauge {
 		g, err := m.Int64ObservableGauge(name, metric.WithDescription(about), metric.WithUnit(unit))
 		errs[i] = err
@@ -36,8 +35,7 @@ func Watch(lockers []*redlock.Locker, opts ...Option) (stop func() error, err er
 	leases := gauge(0, "redlock.leases", "Leases that are held.", "{lease}")
 	waiting := gauge(1, "redlock.waiting", "Callers that are waiting for a lock.", "{caller}")
 	votes := gauge(2, "redlock.node.votes", "1 for a node that votes, 0 for one that does not.", "{vote}")
-	quarantined := gauge(3, "redlock.node.quarantined", "1 for a node in quarantine.", "{node}")
-	blocked := gauge(4, "redlock.blocked", "Longest time for which callers have waited for a held lock, and none has acquired it.", "s")
+	blocked := gauge(3, "redlock.blocked", "Longest time for which callers have waited for a held lock, and none has acquired it.", "s")
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, err
 	}
@@ -48,9 +46,6 @@ func Watch(lockers []*redlock.Locker, opts ...Option) (stop func() error, err er
 		for name, vote := range nodes {
 			o.ObserveInt64(votes, vote, metric.WithAttributes(nodeKey.String(name)))
 		}
-		for name := range inQuarantine(all.Nodes) {
-			o.ObserveInt64(quarantined, 1, metric.WithAttributes(nodeKey.String(name)))
-		}
 
 		for class, length := range longestBlocked(lockers, s.class) {
 			var with []metric.ObserveOption
@@ -60,7 +55,7 @@ func Watch(lockers []*redlock.Locker, opts ...Option) (stop func() error, err er
 			o.ObserveInt64(blocked, int64(length.Seconds()), with...)
 		}
 		return nil
-	}, leases, waiting, votes, quarantined, blocked)
+	}, leases, waiting, votes, blocked)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +78,6 @@ func standing(ctx context.Context, lockers []*redlock.Locker) (all redlock.Healt
 		if errors.Is(h.Err(), redlock.ErrClosed) && h.Voting() <= len(h.Nodes)/2 { // during a Shutdown the nodes still answer
 			continue
 		}
-		all.Nodes = append(all.Nodes, h.Nodes...)
 		for _, n := range h.Nodes {
 			name := valid(n.Node)
 			switch _, seen := nodes[name]; {
@@ -95,24 +89,6 @@ func standing(ctx context.Context, lockers []*redlock.Locker) (all redlock.Healt
 		}
 	}
 	return all, nodes
-}
-
-// inQuarantine returns the names of the nodes that only a quarantine keeps from voting.
-func inQuarantine(nodes []redlock.NodeHealth) map[string]bool {
-	names := make(map[string]bool)
-	for _, n := range nodes {
-		if errors.Is(n.Err, redlock.ErrQuarantined) {
-			names[valid(n.Node)] = true
-		}
-	}
-
-	// The alert rules excuse a quarantine, which must not hide another Locker's failure on that node.
-	for _, n := range nodes {
-		if n.Err != nil && !errors.Is(n.Err, redlock.ErrQuarantined) {
-			delete(names, valid(n.Node))
-		}
-	}
-	return names
 }
 
 // longestBlocked returns the longest time of [redlock.Locker.Blocked] in each class. A nil class puts all locks into one.

@@ -54,25 +54,6 @@ func TestTheLongestBlockedLockOfEachClass(t *testing.T) {
 	})
 }
 
-func TestADeadNodeIsNotInQuarantine(t *testing.T) {
-	const series = "redlock_node_quarantined redlock_node=mem0"
-	synctest.Test(t, func(t *testing.T) {
-		one, here := redlocktest.NewLocker(t, 1, quiet)
-		two, there := redlocktest.NewLocker(t, 1, quiet) // its node has the same name
-		collect := watchWithBoth(t, nil, one, two)
-		require.NotContains(t, collect(), series)
-
-		here.At(0).Flush()
-		there.At(0).Flush()
-		require.Equal(t, point{value: 1}, collect()[series])
-
-		synctest.Wait()
-		there.At(0).Kill()
-		synctest.Wait()
-		require.NotContains(t, collect(), series)
-	})
-}
-
 func TestACancelledAcquireHasItsReason(t *testing.T) {
 	for reason, verdict := range map[string]error{"held": redlock.ErrHeld, "no_quorum": redlock.ErrNoQuorum, "no_answer": nil} {
 		w := newWatch(t)

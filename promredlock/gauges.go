@@ -13,7 +13,7 @@ import (
 
 // gauges is the Collector of the metrics that Lockers are asked for at each scrape.
 type gauges struct {
-	leases, waiting, votes, quarantined, blocked *prometheus.Desc
+	leases, waiting, votes, blocked *prometheus.Desc
 
 	classes *classes
 
@@ -27,9 +27,8 @@ func newGauges(c *classes) *gauges {
 		waiting: prometheus.NewDesc("redlock_waiting", "Callers that are waiting for a lock.", nil, nil),
 		votes:   prometheus.NewDesc("redlock_node_votes", "1 for a node that votes, 0 for one that does not.", []string{nodeLabel}, nil),
 
-		quarantined: prometheus.NewDesc("redlock_node_quarantined", "1 for a node in quarantine.", []string{nodeLabel}, nil),
-		blocked:     prometheus.NewDesc("redlock_blocked_seconds", "Longest time for which callers have waited for a held lock, and none has acquired it.", c.labels(), nil),
-		classes:     c,
+		blocked: prometheus.NewDesc("redlock_blocked_seconds", "Longest time for which callers have waited for a held lock, and none has acquired it.", c.labels(), nil),
+		classes: c,
 	}
 }
 
@@ -50,7 +49,6 @@ func (g *gauges) Describe(ch chan<- *prometheus.Desc) {
 	ch <- g.leases
 	ch <- g.waiting
 	ch <- g.votes
-	ch <- g.quarantined
 	ch <- g.blocked
 }
 
@@ -65,9 +63,6 @@ func (g *gauges) Collect(ch chan<- prometheus.Metric) {
 	ch <- prometheus.MustNewConstMetric(g.waiting, prometheus.GaugeValue, float64(all.Waiting))
 	for name, vote := range nodes {
 		ch <- prometheus.MustNewConstMetric(g.votes, prometheus.GaugeValue, vote, name)
-	}
-	for name := range inQuarantine(all.Nodes) {
-		ch <- prometheus.MustNewConstMetric(g.quarantined, prometheus.GaugeValue, 1, name)
 	}
 
 	g.collectBlocked(ch, lockers)
@@ -89,7 +84,6 @@ func standing(ctx context.Context, lockers []*redlock.Locker) (all redlock.Healt
 		if errors.Is(h.Err(), redlock.ErrClosed) && h.Voting() <= len(h.Nodes)/2 { // during a Shutdown the nodes still answer
 			continue
 		}
-		all.Nodes = append(all.Nodes, h.Nodes...)
 		for _, n := range h.Nodes {
 			name := valid(n.Node)
 			switch _, seen := nodes[name]; {
@@ -101,24 +95,6 @@ func standing(ctx context.Context, lockers []*redlock.Locker) (all redlock.Healt
 		}
 	}
 	return all, nodes
-}
-
-// inQuarantine returns the names of the nodes that only a quarantine keeps from voting.
-func inQuarantine(nodes []redlock.NodeHealth) map[string]bool {
-	names := make(map[string]bool)
-	for _, n := range nodes {
-		if errors.Is(n.Err, redlock.ErrQuarantined) {
-			names[valid(n.Node)] = true
-		}
-	}
-
-	// The alert rules excuse a quarantine, which must not hide another Locker's failure on that node.
-	for _, n := range nodes {
-		if n.Err != nil && !errors.Is(n.Err, redlock.ErrQuarantined) {
-			delete(names, valid(n.Node))
-		}
-	}
-	return names
 }
 
 // collectBlocked sends the longest time of [redlock.Locker.Blocked] in each class.

@@ -20,7 +20,6 @@
 //	redlock_leases                     gauge      leases that are held
 //	redlock_waiting                    gauge      callers that are waiting for a lock
 //	redlock_node_votes                 gauge      1 for a node that votes, 0 for one that does not; redlock_node
-//	redlock_node_quarantined           gauge      1 for a node in quarantine, absent for others; redlock_node
 //	redlock_blocked_seconds            gauge      the longest time of Locker.Blocked, absent if no lock is blocked
 //
 // The reason of a cancelled acquire is what it was waiting for: held, no_quorum, or no_answer if the nodes had given no

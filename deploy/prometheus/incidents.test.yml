@@ -76,11 +76,10 @@ tests:
     promql_expr_test:
       - {expr: *firedIn30m, eval_time: 30m, exp_samples: []}
 
-  - name: a failover takes 35 s
+  - name: one restart costs a quarantine of 24 s
     interval: 15s
     input_series:
-      - {series: 'redlock_node_votes{redlock_node="a"}', values: 1x19 0 0 0 1x120}
-      - {series: 'redlock_node_quarantined{redlock_node="a"}', values: _x22 1 stale}
+      - {series: 'redlock_node_votes{redlock_node="a"}', values: 1x19 0 0 1x120}
     promql_expr_test:
       - {expr: *firedIn30m, eval_time: 30m, exp_samples: []}
 
@@ -93,25 +92,6 @@ tests:
       - {expr: *firing, eval_time: 5m30s, exp_samples: [{labels: '{alertname="RedlockNoQuorum"}', value: 1}]}
       - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="RedlockNoQuorum"}', value: 1}, {labels: '{alertname="RedlockNodeDown"}', value: 1}]}
       - {expr: *firing, eval_time: 10m, exp_samples: []}
-
-  - name: a quarantine does not end
-    interval: 15s
-    input_series:
-      - {series: 'redlock_node_votes{redlock_node="a"}', values: 1x19 0x20}
-      - {series: 'redlock_node_quarantined{redlock_node="a"}', values: _x20 1x20}
-    promql_expr_test:
-      - {expr: *firing, eval_time: 6m, exp_samples: []}
-      - {expr: *firing, eval_time: 6m30s, exp_samples: [{labels: '{alertname="RedlockNoQuorum"}', value: 1}]}
-
-  - name: one quarantine does not excuse two dead servers
-    interval: 15s
-    input_series:
-      - {series: 'redlock_node_votes{redlock_node="a"}', values: 1x19 0x9}
-      - {series: 'redlock_node_votes{redlock_node="b"}', values: 1x19 0x9}
-      - {series: 'redlock_node_votes{redlock_node="c"}', values: 1x19 0x9}
-      - {series: 'redlock_node_quarantined{redlock_node="a"}', values: _x20 1x9}
-    promql_expr_test:
-      - {expr: *firing, eval_time: 5m30s, exp_samples: [{labels: '{alertname="RedlockNoQuorum"}', value: 1}]}
 
   - name: one scrape fails, and later those of ten minutes
     interval: 15s

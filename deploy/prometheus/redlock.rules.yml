@@ -5,15 +5,9 @@
 groups:
   - name: redlock
     rules:
-      # An ordinary restart or failover ends in a quarantine, so the unless clause counts a quarantined node as voting
-      # for 1m after its last vote. Raise that with the max TTL.
       - alert: RedlockNoQuorum
-        expr: >-
-          sum by (job, instance) (redlock_node_votes) <= count by (job, instance) (redlock_node_votes) / 2
-          unless
-          sum by (job, instance) ((max_over_time(redlock_node_votes[1m]) and redlock_node_quarantined) or redlock_node_votes)
-            > count by (job, instance) (redlock_node_votes) / 2
-        for: 30s
+        expr: sum by (job, instance) (redlock_node_votes) <= count by (job, instance) (redlock_node_votes) / 2
+        for: 30s # longer than the default quarantine after a restart or failover; raise it with the max TTL, and by 10s under Sentinel
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} has no quorum: {{ $value }} of its nodes vote"
@@ -107,7 +101,8 @@ groups:
           description: "Its holder hangs, or these callers starve. redlock ls shows the holders, and for how long they have held their locks."
           runbook_url: https://github.com/redlock-go/redlock/blob/main/docs/troubleshooting.md#redlockcallersblocked
 
-      # This covers the waits that redlock_blocked_seconds leaves out, such as those of jobs. Standbys do not grow in number.
+      # This covers the waits that redlock_blocked_seconds leaves out, such as crash pauses, in a process that acquires nothing.
+      # Standbys do not grow in number.
       - alert: RedlockWaitersPileUp
         expr: >-
           sum by (job, instance) (delta(redlock_waiting[3m])) > 0
