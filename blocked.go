@@ -16,15 +16,15 @@ import (
 // Only a Locker with [WithHooks] measures these times.
 //
 // One long wait counts, in steps of 10 s, and so does a series of waits that give up. A lock leaves the result when a
-// caller acquires it, or when no waiter has found it held for a minute, as in an outage. A multi-lock counts under its
+// caller acquires it, or when no waiter has found it held for 90 s, as in an outage. A multi-lock counts under its
 // first name.
 //
-// Calls that expect a holder do not count: those that do not wait, jobs ([WithOncePer], [WithTick], [WithSchedule]),
-// and those with [WithStandby].
+// Calls that expect a holder do not count: those that do not wait, and those with [WithStandby] or [WithRerun]. A crash
+// pause is no holder either.
 func (l *Locker) Blocked() map[string]time.Duration { return l.blockages.Lengths(time.Now()) }
 
 // WithStandby declares that a call waits to take over from a holder that may keep the lock for ever. Its wait does not
-// count in [Locker.Blocked], and so raises no alert. The option changes nothing else. Package election sets it.
+// count in [Locker.Blocked]. The option changes nothing else. Package election sets it.
 func WithStandby() LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.standby = true
@@ -32,9 +32,10 @@ func WithStandby() LockOption {
 	})
 }
 
-// expectsHolder reports whether it is normal for the call to find the lock held, for however long.
+// expectsHolder reports whether it is normal for the call to find the lock held, for however long. A job waits
+// for the current run only with WithRerun, and otherwise for one that should have ended.
 func (r *request) expectsHolder() bool {
-	return r.isTry() || r.opts.standby || r.opts.isJob()
+	return r.isTry() || r.opts.standby || r.opts.rerun
 }
 
 // goal returns the key of the call's blockage.
@@ -74,10 +75,14 @@ func (r *request) finishSampling(err error) {
 		r.l.putTimer(r.sampler)
 	}
 
-	switch {
-	case err == nil:
+	if err == nil {
 		r.l.blockages.NoteAcquired(r.goal())
-	case errors.Is(err, ErrHeld) && !r.expectsHolder():
+		return
+	}
+
+	q, ok := asQuorum(err)
+	isPaused := ok && q.paused
+	if errors.Is(err, ErrHeld) && !isPaused && !r.expectsHolder() {
 		r.l.blockages.NoteGaveUp(r.goal(), time.Now())
 	}
 }

@@ -233,7 +233,9 @@ func (r *request) latestVerdict() error {
 		return r.verdict
 	}
 
-	if r.limits.hasHolderWait { // the line's latest error may be from a poll that proves no holder
+	// The line's latest error may be from a poll that proves no holder. That of a semaphore even passes on a server that
+	// refuses writes.
+	if r.limits.hasHolderWait || r.kind == kindSemaphore {
 		if outage := r.l.lines.Findings(r.waiter).Outage; outage != nil {
 			return r.adoptVerdict(outage)
 		}

@@ -139,13 +139,13 @@ func TestOtherAcquiresDoNotHideAStuckHolder(t *testing.T) {
 }
 
 func TestCallersThatExpectAHolderAreNotBlocked(t *testing.T) {
-	for name, option := range map[string]redlock.LockOption{
-		"no wait": redlock.WithWait(0), "no holder wait": redlock.WithHolderWait(0),
-		"standby": redlock.WithStandby(), "job": redlock.WithOncePer(time.Hour),
+	for name, opts := range map[string][]redlock.LockOption{
+		"no wait": {redlock.WithWait(0)}, "no holder wait": {redlock.WithHolderWait(0)},
+		"standby": {redlock.WithStandby()}, "rerun": {redlock.WithOncePer(time.Hour), redlock.WithRerun()},
 	} {
 		inService(t, name, func(s *service) {
 			s.repeat(time.Hour, do(s.other, hang))
-			s.repeat(25*time.Second, do(s.l, nothing, option))
+			s.repeat(25*time.Second, do(s.l, nothing, opts...))
 
 			time.Sleep(time.Minute)
 			require.Zero(s, s.blocked())
@@ -162,6 +162,32 @@ func TestCallersThatExpectAHolderAreNotBlocked(t *testing.T) {
 			return err
 		})
 
+		time.Sleep(time.Minute)
+		require.Zero(s, s.blocked())
+	})
+}
+
+func TestAJobIsBlockedOnlyByARunOfAnEarlierPeriod(t *testing.T) {
+	inService(t, "once in two minutes", func(s *service) {
+		period := redlock.WithOncePer(2 * time.Minute)
+		s.repeat(time.Hour, do(s.other, hang, period))
+		s.repeat(time.Hour, do(s.l, nothing, period))
+
+		time.Sleep(110 * time.Second)
+		require.Zero(s, s.blocked())
+		time.Sleep(time.Minute)
+		require.Positive(s, s.blocked())
+	})
+}
+
+func TestACrashPauseIsNoHolder(t *testing.T) {
+	inService(t, "callers with deadlines", func(s *service) {
+		pause := redlock.WithCrashPause(time.Hour)
+		_, err := s.other.Acquire(s.Context(), hot, pause, redlock.WithoutRenewal())
+		require.NoError(s, err)
+		time.Sleep(time.Minute)
+
+		s.repeat(2*time.Second, do(s.l, nothing, pause))
 		time.Sleep(time.Minute)
 		require.Zero(s, s.blocked())
 	})

@@ -11,8 +11,8 @@ const (
 	SampleEvery = 10 * time.Second
 
 	// blockageGap ends a blockage that nobody has confirmed for this long. It is longer than an ordinary restart or
-	// failover, which a holder may survive.
-	blockageGap = time.Minute
+	// failover, which a holder may survive, and than the pause of a caller that comes once a minute.
+	blockageGap = 90 * time.Second
 
 	// maxBlockages limits what callers leave behind when they give up, since each may have had a name of its own.
 	maxBlockages = 4096

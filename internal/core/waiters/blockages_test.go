@@ -15,13 +15,13 @@ func TestBlockages_AGapBeginsANewOne(t *testing.T) {
 	require.Empty(t, bs.Lengths(time.Unix(0, 0)))
 
 	bs.NoteGaveUp(goal, time.Unix(60, 0))
-	require.Equal(t, time.Minute, bs.Lengths(time.Unix(120, 0))["a"])
-	require.Empty(t, bs.Lengths(time.Unix(121, 0)))
+	require.Equal(t, time.Minute, bs.Lengths(time.Unix(150, 0))["a"])
+	require.Empty(t, bs.Lengths(time.Unix(151, 0)))
 
-	bs.NoteGaveUp(Goal{Name: "b"}, time.Unix(120, 0)) // so that no sweep is due
-	bs.NoteGaveUp(goal, time.Unix(121, 0))
-	bs.NoteGaveUp(goal, time.Unix(122, 0))
-	require.Equal(t, time.Second, bs.Lengths(time.Unix(122, 0))["a"])
+	bs.NoteGaveUp(Goal{Name: "b"}, time.Unix(150, 0)) // so that no sweep is due
+	bs.NoteGaveUp(goal, time.Unix(151, 0))
+	bs.NoteGaveUp(goal, time.Unix(152, 0))
+	require.Equal(t, time.Second, bs.Lengths(time.Unix(152, 0))["a"])
 }
 
 func TestBlockages_AFloodOfNamesIsBoundedAndHidesNothing(t *testing.T) {
