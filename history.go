@@ -137,12 +137,28 @@ func (le *Lease) ownsRun() bool { return le.job != nil && !le.hold.isNested() }
 // markOutcome records the outcome of Do's function, which returned fnErr. lost is the lease's error at that time.
 func (le *Lease) markOutcome(ctx context.Context, fnErr, lost error) {
 	switch {
+	case errors.Is(lost, ErrLost) && !isMaxHold(lost):
+		le.reportLateEnd(fnErr, lost)
 	case lost != nil: // endRun sets the outcome
 	case fnErr != nil:
 		le.MarkFailed("")
 	case le.job.Record().Outcome != marker.Failed:
 		_ = le.MarkDone(ctx) // endRun tries again, and logs a failure
 	}
+}
+
+// reportLateEnd logs how Do's function has ended after the loss of its lease, when nothing can be recorded any more. nil is
+// not called a success, since the function may have stopped early for its context.
+func (le *Lease) reportLateEnd(fnErr, lost error) {
+	if le.job.Record().Outcome != marker.Running {
+		return // the function has set one, which endRun reports
+	}
+
+	outcome := "its function returned nil after the lease had ended"
+	if fnErr != nil {
+		outcome = "its function failed after the lease had ended"
+	}
+	le.warnOfUnsaved(outcome, lost)
 }
 
 // endRun writes the outcome of the run before the lease is released. If the write fails, others see the run as lost.
@@ -170,12 +186,16 @@ func (le *Lease) reportUnsaved(cause error) {
 		return // Unmark has returned the cause
 	}
 
+	le.warnOfUnsaved(string(outcome), cause)
+}
+
+func (le *Lease) warnOfUnsaved(outcome string, cause error) {
 	text := "redlock: too few nodes recorded the outcome of a job's run, so the run may show as lost"
-	if le.rerun && outcome == marker.Succeeded {
+	if le.rerun && outcome == string(marker.Succeeded) {
 		text = "redlock: a job succeeded, but too few nodes recorded that, so it may run again"
 	}
 	name := le.hold.name()
-	le.l.log.Warn(name+" run", text, "name", name, "outcome", string(outcome), "error", cause)
+	le.l.log.Warn(name+" run", text, "name", name, "outcome", outcome, "error", cause)
 }
 
 // saveRun writes the outcome of the run. That needs the lease's keys on the nodes, so saveRun returns the error of a

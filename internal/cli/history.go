@@ -201,7 +201,11 @@ func (a *app) explainLost(runs []recordJSON) {
 // printObstacles prints what prevents the next run, and the command that clears it.
 func (a *app) printObstacles(job *jobJSON) {
 	if job.PeriodLeft != "" {
-		fmt.Fprintf(a.stdout, "period: %s left; %s ends it\n", job.PeriodLeft, resetLine(job.Name))
+		advice := "; " + resetLine(job.Name) + " ends it"
+		if len(job.Runs) > 0 && job.Runs[0].Outcome == redlock.RunLost {
+			advice = "" // the next run might repeat work that is done
+		}
+		fmt.Fprintf(a.stdout, "period: %s left%s\n", job.PeriodLeft, advice)
 	}
 	if job.PauseLeft != "" {
 		fmt.Fprintf(a.stdout, "crash pause: %s left; %s ends it\n", job.PauseLeft, resetLine(job.Name))

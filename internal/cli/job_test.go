@@ -379,3 +379,11 @@ func TestResetEndsACrashPause(t *testing.T) {
 	require.Equal(t, said{out: "job: ended the crash pause\n"}, call(t, f.env, "reset", "job", "--yes"))
 	require.Equal(t, said{out: "ran\n"}, next())
 }
+
+func TestNoResetIsAdvisedAfterALostRun(t *testing.T) {
+	for outcome, isAdvised := range map[redlock.Outcome]bool{redlock.RunFailed: true, redlock.RunLost: false} {
+		var out strings.Builder
+		(&app{stdout: lineWriter{&out}}).printObstacles(&jobJSON{Name: "job", PeriodLeft: "1h", Runs: []recordJSON{{Outcome: outcome}}})
+		require.Equal(t, isAdvised, strings.Contains(out.String(), "reset"), outcome)
+	}
+}

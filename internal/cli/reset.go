@@ -75,7 +75,7 @@ func resetText(ended redlock.ResetResult) string {
 		what = append(what, "dropped a recorded tick that was in the future")
 	}
 	if what == nil {
-		return "nothing to end: it has no period and no crash pause. A tick that has already run is not reset; to run such a job by hand, leave --schedule out"
+		return "nothing to end: it has no period and no crash pause. A tick that has already run is not reset; if you know that its work was not done, start the job by hand, and leave --schedule out"
 	}
 	return strings.Join(what, ", and ")
 }
