@@ -69,12 +69,14 @@ func (l *Locker) logOutage(verdict error) {
 			continue
 		}
 
-		switch i := slices.Index(l.nodes.Names, failed.Node); {
-		case errors.Is(err, ErrQuarantined): // handleQuarantine logs one line for all nodes
-		case i >= 0:
+		i := slices.Index(l.nodes.Names, failed.Node)
+		isMissingVote := failed.Op == "acquire" && !q.late && i >= 0
+		switch {
+		case !isMissingVote: // a healthy node may have this error too, as for a key that is gone
+			l.log.Warn("quorum", "redlock: a call waits for a quorum", "name", q.Name, "error", q)
+			return
+		case !errors.Is(err, ErrQuarantined): // handleQuarantine logs one line for all nodes
 			l.nodeLogs[i].ReportNoVote(failed.Node, failed.Err)
-		default:
-			l.log.Warn("late quorum", "redlock: no quorum in time", "name", q.Name, "error", failed.Err)
 		}
 	}
 }

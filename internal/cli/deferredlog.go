@@ -7,9 +7,9 @@ import (
 	"sync"
 )
 
-// outageWarnings are prefixes of the warnings that every host would log alike, and that do not indicate two holders.
+// outageWarnings are prefixes of the warnings that every host would log alike, and that do not indicate a wrong setup.
 var outageWarnings = []string{
-	"a node does not vote", "no quorum while nodes are in quarantine", "no quorum in time",
+	"a node does not vote", "no quorum while nodes are in quarantine", "a call waits for a quorum",
 	"a node has lost its data", "a node may have lost data", "a node votes again",
 }
 

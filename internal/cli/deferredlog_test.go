@@ -1,12 +1,16 @@
 package cli
 
 import (
+	"io"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/events"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // While nodes give no votes, cron mails from a host that ran the job or failed, and from no other.
@@ -45,4 +49,18 @@ func TestDeferredLogDefersOnlyOutages(t *testing.T) {
 	log.Warn(outageWarnings[0])
 	require.Regexp(t, "(?s)"+outageWarnings[1]+".*"+outageWarnings[0], out.String())
 	require.Equal(t, 4, strings.Count(out.String(), "\n"), "each warning has its own line")
+}
+
+func TestDeferredLogDefersTheWholeStoryOfANode(t *testing.T) {
+	var out strings.Builder
+	log := events.NewLog(logTo(&deferredLog{w: &out}), clock.System())
+	c := node.Config{Deployment: &node.Deployment{}}
+
+	for name, isCertain := range map[string]bool{"a": true, "b": false} {
+		n := log.ForNode(name)
+		n.ReportNoVote(name, io.EOF)
+		n.ReportLoss(c, node.Event{Loss: "a restart", IsLossCertain: isCertain})
+		n.ReportVote(name)
+	}
+	require.Empty(t, out.String())
 }

@@ -246,7 +246,7 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	}
 	stop := a.explainWait(l, c.Name, label, func(status redlock.Status) {
 		if !c.isSilent() {
-			fmt.Fprintf(a.stderr, "redlock: notice: %s%s\n", c.waitingFor(status), c.crashPauseOf(s.Context(), l, status))
+			fmt.Fprintf(a.stderr, "redlock: notice: %s\n", c.describeWait(a.ctx, l, status))
 		}
 	})
 	stopWatch := c.watchHolder(a, l)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // topCmd repeatedly shows the locks that are held or have waiters.
@@ -124,7 +125,8 @@ func (c *topCmd) poll(ctx context.Context, l *redlock.Locker, seen *grantCounter
 	s, err := l.Inspect(ctx, "redlock top") // shows which nodes answer, even if no lock is held
 	if err == nil {
 		now.isReadable = s.Known
-		now.nodes, now.untested = askVotes(ctx, l, s)
+		set := nodeset.Of(l)
+		now.nodes, now.untested = askVotes(ctx, set, set.SealSites, s.Nodes)
 		now.locks, err = l.Busy(ctx, c.Pattern)
 	}
 	if now.err = err; err == nil {

@@ -9,6 +9,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
@@ -17,28 +18,46 @@ import (
 // votes is the status of a lock on each node, in which Err says why the node gives no vote.
 type votes []redlock.NodeStatus
 
-// askVotes adds to the nodes of s the answer of Health's write, without sealing any. untested names the nodes on which the
-// user may not send that write.
-func askVotes(ctx context.Context, l *redlock.Locker, s redlock.Status) (all votes, untested []string) {
-	set := nodeset.Of(l)
-	answers, _ := set.AskVotes(ctx, set.RoutingKey(s.Name, ""))
+// askVotes adds to nodes the answers of sites to Health's write, without sealing any. A Cluster's vote gets the first error
+// of its buckets. untested names the nodes on which a command that only reads may not send that write.
+func askVotes(ctx context.Context, set *nodeset.Set, sites []*node.Voter, nodes votes) (all votes, untested []string) {
+	answers, _ := set.AskVotesOf(ctx, sites)
+	onlyReads := !set.Deployment.IsSealingEnabled()
 
-	all = slices.Clone(s.Nodes)
-	for i := range all {
-		err := answers[i].Err
-		isWritten := answers[i].Reply != nil && answers[i].Reply.Code == backend.OK
-		hasOtherSettings := isWritten && errors.Is(err, redlock.ErrConfig)
+	all = slices.Clone(nodes)
+	for at, a := range answers {
+		n := &all[sites[at].Config().Index]
+		isWritten := a.Reply != nil && a.Reply.Code == backend.OK
+		hasOtherSettings := isWritten && errors.Is(a.Err, redlock.ErrConfig)
 
 		switch {
-		case diag.LacksRight(err):
-			untested = append(untested, all[i].Node)
-		case hasOtherSettings && !set.Deployment.IsInForce():
-			// A command that only reads need not have the clients' settings, and the node may well vote for those.
-		case err != nil:
-			all[i].Err = err
+		case onlyReads && diag.LacksRight(a.Err):
+			untested = append(untested, n.Node)
+		case onlyReads && hasOtherSettings && !set.Deployment.IsInForce():
+			// Such a command need not have the clients' settings, and the node may well vote for those.
+		case n.Err == nil:
+			n.Err = a.Err
 		}
 	}
-	return all, untested
+	return all, slices.Compact(untested)
+}
+
+// withVotes returns s with the nodes' votes for the named locks. Known then says that a quorum votes.
+func withVotes(ctx context.Context, l *redlock.Locker, s redlock.Status, names ...string) redlock.Status {
+	set := nodeset.Of(l)
+	var nodes votes
+	var sites []*node.Voter
+	for i := range set.Voters {
+		nodes = append(nodes, redlock.NodeStatus{Node: set.Names[i]})
+		for _, name := range names {
+			sites = append(sites, set.VoterFor(i, name, ""))
+		}
+	}
+
+	nodes, _ = askVotes(ctx, set, slices.Compact(sites), nodes)
+	s.Nodes = nodes
+	s.Known = nodes.hasQuorum()
+	return s
 }
 
 // whyNoVote returns why a node does not vote, or "" if it does.

@@ -17,8 +17,8 @@ const (
 )
 
 // explainWait calls tell once with the lock's status if a wait lasts longer than explainAfter. stop cancels that, and
-// returns when tell can no longer be called. label is the label with which this process asks for the lock. In that status,
-// Known says that a quorum votes, and the nodes are [votes].
+// returns when tell can no longer be called. label is the label with which this process asks for the lock. The status is
+// that of [withVotes].
 func (a *app) explainWait(l *redlock.Locker, name, label string, tell func(redlock.Status)) (stop func()) {
 	ctx, cancel := context.WithCancel(a.ctx)
 	done, begin := make(chan struct{}), time.Now()
@@ -39,9 +39,7 @@ func (a *app) explainWait(l *redlock.Locker, name, label string, tell func(redlo
 		if !ok {
 			return
 		}
-		nodes, _ := askVotes(ctx, l, status)
-		status.Nodes = nodes
-		status.Known = nodes.hasQuorum()
+		status = withVotes(ctx, l, status, name)
 		if ctx.Err() == nil {
 			tell(status)
 		}
@@ -99,6 +97,20 @@ func heldBy(s redlock.Status) string {
 		return ", held by a holder without a label"
 	}
 	return ""
+}
+
+// describeWait returns run's notice for the status from explainWait.
+func (c *runCmd) describeWait(ctx context.Context, l *redlock.Locker, s redlock.Status) string {
+	if c.Permits == nil {
+		return c.waitingFor(s) + c.crashPauseOf(ctx, l, s)
+	}
+
+	// On a Cluster, the permits may be on other masters than the lock that s is about.
+	permits := make([]string, *c.Permits)
+	for i := range permits {
+		permits[i] = fmt.Sprint(c.Name, "#", i)
+	}
+	return c.waitingFor(withVotes(ctx, l, redlock.Status{}, permits...))
 }
 
 // crashPauseOf returns a clause on the crash pause that keeps this run from a lock that nobody holds, or "".

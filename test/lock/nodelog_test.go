@@ -1,6 +1,7 @@
 package lock_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -8,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -83,6 +85,7 @@ func TestLog_NamesWhyAReleaseWaits(t *testing.T) {
 
 		require.ErrorIs(t, lease.Release(w.ctx), redlock.ErrNoQuorum)
 		require.Equal(t, 1, countLines(log, "ERR not now"))
+		require.Zero(t, countLines(log, noVote), "a release does not show that")
 	})
 }
 
@@ -92,8 +95,12 @@ func TestLog_NamesAMinorityThatDeniesLocks(t *testing.T) {
 		l := w.connected(logTo(log))
 		refuseWrites(w.mems[1], errors.New("NOPERM no access"))
 
-		acquire(t, l, "x")
+		lease := acquire(t, l, "x")
 		require.Equal(t, 1, countLines(log, "NOPERM"))
+
+		time.Sleep(time.Minute)
+		require.Zero(t, countLines(log, votesAgain), "renewals need other rights")
+		w.release(lease)
 	})
 }
 
@@ -113,6 +120,14 @@ func TestLog_FollowsAFullServerWithoutCallers(t *testing.T) {
 		require.Zero(t, countLines(log, votesAgain), "neither a renewal nor a new connection shows that it takes locks")
 		require.Equal(t, []string{"down mem1"}, r.read().outages)
 		require.NoError(t, lease.Release(w.ctx))
+
+		for range 20 { // the server hangs up on the idle client, at any phase of its tests
+			time.Sleep(3100 * time.Millisecond)
+			w.mems[1].Reset()
+		}
+		refuseWrites(w.mems[1], errors.New("READONLY for maintenance"))
+		time.Sleep(time.Minute)
+		require.Equal(t, []string{"down mem1"}, r.read().outages)
 
 		refuseWrites(w.mems[1], nil)
 		time.Sleep(time.Second)
@@ -179,4 +194,74 @@ func TestLog_TellsOfNoLossAtAFirstStart(t *testing.T) {
 		w.callers.Wait()
 		require.Zero(t, countLines(log, `msg="redlock: a node`), log.Said())
 	})
+}
+
+func TestLog_TellsAStandbyThatANodeIsBack(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		log := &locktest.ListHost{}
+		leader := w.hold(hot)
+		w.join(0, w.connected(logTo(log)), plainKind)
+
+		w.mems[1].Forget()
+		time.Sleep(10 * time.Second)
+		require.Zero(t, countLines(log, votesAgain))
+		time.Sleep(5 * time.Second)
+		require.Equal(t, 1, countLines(log, votesAgain), log.Said())
+
+		w.release(leader)
+		w.callers.Wait()
+	})
+}
+
+func TestLog_TakesNoBackupForALoss_OnRedis(t *testing.T) {
+	server, log := startServers(t, 1), &locktest.ListHost{}
+	l := server.locker(t, logTo(log), unhurried, redlock.WithBestEffort())
+	use := func() {
+		for range 3 {
+			require.NoError(t, l.Do(t.Context(), "x", nothing))
+		}
+	}
+
+	use()
+	require.NoError(t, server[0].admin.ConfigSet(t.Context(), "repl-diskless-sync-delay", "0").Err())
+	require.NoError(t, server[0].Backup(t.Context()))
+	use()
+	require.Empty(t, log.Said())
+
+	hasSaved := func() bool { return server[0].admin.Save(t.Context()).Err() == nil } // once the backup's process has ended
+	require.Eventually(t, hasSaved, 10*time.Second, time.Millisecond)
+	require.NoError(t, server[0].Restart(t.Context(), false))
+	use()
+	require.Eventually(t, func() bool { return strings.Contains(log.Said(), "two holders") }, 10*time.Second, time.Millisecond)
+}
+
+func TestLog_SaysHowAJobEndedAfterItsLease(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		log := &locktest.ListHost{}
+		err := w.connected(logTo(log)).Do(w.ctx, "x", func(context.Context) error {
+			w.mems[0].Kill()
+			time.Sleep(time.Minute)
+			return nil
+		}, redlock.WithOncePer(time.Hour))
+
+		require.ErrorIs(t, err, redlock.ErrLost)
+		require.Regexp(t, "too few nodes recorded.*returned nil", log.Said())
+	})
+}
+
+func TestAcquire_BlamesNoHolderOnAFullServer(t *testing.T) {
+	for _, k := range kinds {
+		inCase(t, k.name, setup{nodes: 1, delay: time.Millisecond}, func(t *testing.T, w *world) {
+			l := w.connected()
+			refuseWrites(w.mems[0], errNoMemory)
+			for range 30 {
+				w.callers.Go(func() {
+					_, err := k.acquire(w.ctx, l, redlock.WithWait(2*time.Second))
+					assert.ErrorContains(t, err, "OOM")
+				})
+				time.Sleep(100 * time.Millisecond)
+			}
+			w.callers.Wait()
+		})
+	}
 }

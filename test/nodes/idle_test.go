@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
@@ -232,5 +233,21 @@ func TestIdleLocker_ThatHasNeverLockedDoesNothing(t *testing.T) {
 		mems[0].Kill()
 		mems[0].Start()
 		require.Zero(t, idleService{t, l, mems}.costOf(time.Hour))
+	})
+}
+
+// The tests of a full server are no use of the Locker, whose settings may be outdated.
+func TestIdleLocker_DoesNotSealForItsWriteTests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 1)
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		mems[0].Refuse(backend.Try, errors.New("OOM command not allowed"))
+		require.Error(t, l.Health(t.Context()).Err())
+		time.Sleep(time.Minute + 500*time.Millisecond)
+
+		mems[0].Forget()
+		mems[0].Refuse(backend.Try, nil)
+		time.Sleep(time.Minute)
+		require.False(t, isSealed(mems[0]))
 	})
 }

@@ -286,7 +286,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 		k := &b.Calls[len(b.Calls)-1]
 		p.n.addTermAndOrigin(k, now.Instant)
 		k.Resumed = c.resumed
-		return c.needsClosingCheck()
+		return c.needsClosingCheck() || p.n.standing.wantsCheckAfter(c)
 	}
 	t := c.Token
 	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.AlsoKeys(), Shared: t.Shared}

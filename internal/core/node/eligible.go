@@ -160,7 +160,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	n.observeSeal(shown, needsSeal && !n.newSeal.isPlannedFor(r), wasReplaced)
 	if needsSeal {
 		n.wantSeal(shown, got, r, before, now)
-		n.reportLoss(Event{Loss: whyUnsealed(kind, got, r)})
+		n.reportStaleSeal(whyUnsealed(kind, got, r))
 		if bestEffort {
 			return eligibility{ok: true}
 		}
@@ -175,7 +175,7 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	}
 	if bestEffort {
 		n.seal.text, n.seal.replid, n.seal.term, n.seal.passed = r.Seal, r.Replid, r.Term, true
-		n.standing.hasSeal = true
+		n.noteSeal()
 		return eligibility{ok: true}
 	}
 	return n.readOwnSeal(got, r, before, now)
@@ -197,7 +197,7 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 			n.reportLoss(Event{Loss: whyResealed})
 		}
 	}
-	n.standing.hasSeal = true
+	n.noteSeal()
 	//mutant:NoQuarantine return eligibility{ok: true}
 	if r.Quarantined {
 		left := n.quarantine.left(now.Instant)

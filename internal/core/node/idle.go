@@ -58,7 +58,8 @@ func (p *Pipeline) HandleHangUp(now clock.Moment, random float64) {
 		return
 	}
 	n.Deployment.unattended.Store(true)
-	if !n.newSeal.needed && !p.owed.retries { // otherwise there is work left, for which the pipeline dials as after a break
+	hasWorkLeft := n.newSeal.needed || p.owed.retries || p.refusal.isOn
+	if !hasWorkLeft { // otherwise the pipeline dials as after a break
 		p.vigil = vigil{isOn: true, runID: p.conn.RunID, until: now.Mono + VigilFor, pause: firstVigilPause, share: (1 + random) / 2}
 		p.planVigilDial(now)
 	}

@@ -76,7 +76,9 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 	}
 	if r.Code == backend.OK || r.Code == backend.Other {
 		n.bindReason(r.Seal)
-		n.standing.hasSeal = n.standing.hasSeal || r.Seal != ""
+		if r.Seal != "" {
+			n.noteSeal()
+		}
 		n.newSeal.needed, n.sealing.wantRead, n.sealing.wantTerm, n.sealing.wantTime = false, false, false, false
 		n.sealing.endBackoff()
 		n.learnEndpointTerm(r)

@@ -13,10 +13,12 @@ import (
 // This file follows whether a node that answers also votes, for the log and the hooks. It reads the answers that the
 // callers get, and changes none of them. late.go reports a node that does not answer.
 
-// standing is what has been reported about the node's votes and its data. No step of the pipeline depends on it.
+// standing is what has been reported about the node's votes and its data.
 type standing struct {
-	hasMissedVote bool // the next vote is to be reported
-	hasSeal       bool // a valid seal has been seen since the last report of a loss
+	hasMissedVote bool   // the next vote is to be reported
+	hasDenied     bool   // the node has denied an acquire since it last voted
+	hasSeal       bool   // a valid seal has been seen since the last report of a loss
+	sealedRun     string // the run_id of the server that had it
 }
 
 // refusal is the state of a server that answers, but takes no locks. Callers' calls are still sent to it.
@@ -55,7 +57,8 @@ func (p *Pipeline) followAnswer(c *Call, a *Answer, st *eligibility, now clock.M
 		return
 	}
 
-	if c.isWriteTest && a.Code != backend.None && p.refusal.isOn {
+	hasPassed := c.isWriteTest && a.Code != backend.None && !p.hangUp // an error that ends the connection is no recovery
+	if hasPassed && p.refusal.isOn {
 		p.refusal = refusal{}
 		if n.reports.up { // otherwise markUp reports the node's return
 			n.reports.add(Event{Accepts: true})
@@ -66,10 +69,13 @@ func (p *Pipeline) followAnswer(c *Call, a *Answer, st *eligibility, now clock.M
 	case a.Err != nil && c.needsClosingCheck():
 		n.standing.hasMissedVote = true
 		if c.Op == backend.Acquire && isDenial(a) {
+			n.standing.hasDenied = true
 			n.reports.add(Event{Denies: true, Err: a.Err})
 		}
+	case a.Err != nil:
 	case n.standing.hasMissedVote && st.ok && p.showsVote(c, a):
 		n.standing.hasMissedVote = false
+		n.standing.hasDenied = false
 		n.reports.add(Event{VotesAgain: true})
 	}
 }
@@ -104,19 +110,41 @@ func (p *Pipeline) showsVote(c *Call, a *Answer) bool {
 		return false
 	}
 
+	// A server that takes no locks may still renew them, and show them as held.
+	needsWrite := p.refusal.isOn || p.n.standing.hasDenied
 	switch c.Op {
 	case backend.Acquire, backend.Try:
-		return a.Code == backend.OK || !p.refusal.isOn // finding the lock held takes no write
-	case backend.Extend:
-		return !p.refusal.isOn // a full server still renews
+		return a.Code == backend.OK || !needsWrite
+	case backend.Extend, backend.Register:
+		return !needsWrite
 	}
 	return false
+}
+
+// wantsCheckAfter reports whether c gets a closing check only to find out whether the node votes again. A waiter behind a
+// holder, such as a leader's standby, sends nothing but polls.
+func (s *standing) wantsCheckAfter(c *Call) bool { return s.hasMissedVote && c.Op == backend.Register }
+
+// noteSeal records that the node has a valid seal.
+func (n *State) noteSeal() {
+	n.standing.hasSeal = true
+	n.standing.sealedRun = n.runID()
+}
+
+// reportStaleSeal is reportLoss for a seal that is no longer valid.
+func (n *State) reportStaleSeal(why string) {
+	// A first replica or a backup changes the replication ID, and best effort keeps no origin that would explain it.
+	isSameProcess := n.runID() == n.standing.sealedRun
+	if n.Deployment.HasQuarantine() || !isSameProcess {
+		n.reportLoss(Event{Loss: why})
+	}
 }
 
 // reportLoss reports that the node no longer has the valid seal that this client has seen, once for each such seal.
 func (n *State) reportLoss(loss Event) {
 	if n.standing.hasSeal {
-		n.standing = standing{hasMissedVote: true}
+		n.standing.hasSeal = false
+		n.standing.hasMissedVote = true
 		n.reports.add(loss)
 	}
 }

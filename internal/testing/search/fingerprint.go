@@ -16,7 +16,7 @@ import (
 var unreadFields = map[string]string{
 	"node.Pipeline.spare":      "empty batches, which behave like new ones",
 	"node.Pipeline.progressAt": "read by Patience alone, and A gives up at any time",
-	"node.State.standing":      "decides only what is logged",
+	"node.State.standing":      "decides what is logged, and the checks after polls, which the search does not send",
 	"node.Deployment.hasVoted": "decides only what is logged",
 	"node.pace.rtt":            "every round trip is longer than node.NearLink",
 	"search.holder.setting":    "constant, but for catalogs that only grow",
