@@ -102,13 +102,15 @@ func TestALateSignalEndsTheWaitOfARelease(t *testing.T) {
 			require.NoError(t, cmd.Start())
 			defer time.AfterFunc(5*waitFor, func() { _ = cmd.Process.Kill() }).Stop()
 
+			var printed []string
 			for lines := bufio.NewScanner(stderr); lines.Scan(); {
+				printed = append(printed, lines.Text())
 				if strings.Contains(lines.Text(), c.awaited) {
 					require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 				}
 			}
 			_ = cmd.Wait() // the exit code tells
-			require.Contains(t, c.codes, cmd.ProcessState.ExitCode())
+			require.Contains(t, c.codes, cmd.ProcessState.ExitCode(), printed)
 		})
 	}
 }
