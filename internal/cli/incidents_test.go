@@ -243,4 +243,7 @@ func TestTopSaysThatItMayNotTestWrites(t *testing.T) {
 	require.Regexp(t, "voting=1/1 held=0 .*writes were not tested", got.out)
 	require.Empty(t, got.err)
 	require.Contains(t, call(t, env, "top", "--count", "1", "--json").out, `"writes_not_tested":["`+p.Addr())
+
+	p.do("acl setuser viewer +@write -info")
+	require.NotContains(t, call(t, env, "top", "--count", "1").out, "may not write", "it lacks another right")
 }

@@ -31,11 +31,12 @@ func askVotes(ctx context.Context, set *nodeset.Set, sites []*node.Voter, nodes 
 		hasOtherSettings := isWritten && errors.Is(a.Err, redlock.ErrConfig)
 
 		switch {
+		case n.Err != nil:
 		case onlyReads && diag.LacksRight(a.Err):
 			untested = append(untested, n.Node)
 		case onlyReads && hasOtherSettings && !set.Deployment.IsInForce():
 			// Such a command need not have the clients' settings, and the node may well vote for those.
-		case n.Err == nil:
+		default:
 			n.Err = a.Err
 		}
 	}
