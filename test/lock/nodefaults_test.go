@@ -468,3 +468,29 @@ func TestCheck_PromisesNoQuarantineWithBestEffort(t *testing.T) {
 		require.Contains(t, fmt.Sprint(l.Check(t.Context())), "two clients may then hold the same lock")
 	})
 }
+
+// A semaphore's polls pass on a full server, and must not replace the error of its attempts.
+func TestSemaphore_BlamesNoHolderOnAFullServer_OnRedis(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	server := startServers(t, 1)
+	l := server.locker(t, unhurried)
+	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, server[0].admin.ConfigSet(t.Context(), "maxmemory", "1").Err())
+
+	var callers sync.WaitGroup
+	errs := make([]error, 80) // the first seconds of an outage do not show it
+	for i := range errs {
+		callers.Go(func() {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			defer cancel()
+			_, errs[i] = redlock.NewSemaphore(l, "s", 1).Acquire(ctx)
+		})
+		time.Sleep(100 * time.Millisecond)
+	}
+	callers.Wait()
+
+	for _, err := range errs {
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+	}
+}

@@ -9,7 +9,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -247,21 +246,4 @@ func TestLog_SaysHowAJobEndedAfterItsLease(t *testing.T) {
 		require.ErrorIs(t, err, redlock.ErrLost)
 		require.Regexp(t, "too few nodes recorded.*returned nil", log.Said())
 	})
-}
-
-func TestAcquire_BlamesNoHolderOnAFullServer(t *testing.T) {
-	for _, k := range kinds {
-		inCase(t, k.name, setup{nodes: 1, delay: time.Millisecond}, func(t *testing.T, w *world) {
-			l := w.connected()
-			refuseWrites(w.mems[0], errNoMemory)
-			for range 30 {
-				w.callers.Go(func() {
-					_, err := k.acquire(w.ctx, l, redlock.WithWait(2*time.Second))
-					assert.ErrorContains(t, err, "OOM")
-				})
-				time.Sleep(100 * time.Millisecond)
-			}
-			w.callers.Wait()
-		})
-	}
 }
