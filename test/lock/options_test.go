@@ -139,7 +139,8 @@ var effects = map[string]effect{
 	"WithQuorumWait": {fixed(redlock.WithQuorumWait(time.Minute)), func(c *cell) bool {
 		lease := c.lease()
 		memNodes(c.mems).Hang()
-		defer c.log.Reset() // it has the outage
+		defer c.log.Reset()   // it has the outage
+		defer synctest.Wait() // the log tells of its end after the call has returned
 		resume := time.AfterFunc(time.Second, memNodes(c.mems).Resume)
 		defer resume.Stop()
 		defer memNodes(c.mems).Resume()
