@@ -233,15 +233,18 @@ func (r *request) latestVerdict() error {
 		return r.verdict
 	}
 
+	own, verdict := r.l.lines.Verdict(r.waiter)
+
 	// The line's latest error may be from a poll that proves no holder. That of a semaphore even passes on a server that
-	// refuses writes.
-	if r.limits.hasHolderWait || r.kind == kindSemaphore {
+	// refuses writes, and has a RetryAfter only if all permits are held.
+	mayHaveFreePermit := r.kind == kindSemaphore && retryAfter(verdict) == 0
+	if r.limits.hasHolderWait || mayHaveFreePermit {
 		if outage := r.l.lines.Findings(r.waiter).Outage; outage != nil {
 			return r.adoptVerdict(outage)
 		}
 	}
 
-	switch own, verdict := r.l.lines.Verdict(r.waiter); {
+	switch {
 	case own != nil:
 		taken := r.l.heldError(r.name, 0)
 		taken.Holder = own.Label

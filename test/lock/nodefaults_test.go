@@ -476,7 +476,11 @@ func TestSemaphore_BlamesNoHolderOnAFullServer_OnRedis(t *testing.T) {
 	server := startServers(t, 1)
 	l := server.locker(t, unhurried)
 	require.NoError(t, l.Init(t.Context()))
+	require.NoError(t, server[0].admin.Set(t.Context(), "lock:taken#0", "another", time.Hour).Err())
 	require.NoError(t, server[0].admin.ConfigSet(t.Context(), "maxmemory", "1").Err())
+
+	_, refusal := redlock.NewSemaphore(l, "taken", 1).Acquire(t.Context(), redlock.WithWait(2*time.Second))
+	require.ErrorIs(t, refusal, redlock.ErrHeld, "a real holder is still the answer")
 
 	var callers sync.WaitGroup
 	errs := make([]error, 80) // the first seconds of an outage do not show it
