@@ -32,6 +32,9 @@ var gateChecks = []check{
 	{model: "long", scope: "3 nodes, all forget, TTL 4, max TTL 2"},
 	{model: "refill", scope: "3 nodes, unlocks by value, rolling restarts"},
 	{model: "refill", scope: "an unlock misses a node, and another forgets", defines: []string{"SCENES=FORGOTTEN"}, breaks: true},
+	{model: "setback", scope: "1 node, new and released clients, 2 lengths"},
+	{model: "setback", scope: "reached: a quarantine is cut", defines: []string{"REACH=CUT"}, breaks: true},
+	{model: "setback", scope: "reached: a quarantine cannot be cut", defines: []string{"REACH=UNCUT"}, breaks: true},
 	{model: "alone", scope: "1 node, 2 mutexes, no loss after a Break"},
 	{model: "alone", scope: "the node forgets a Break", defines: []string{"FORGETS_BREAKS=true"}, breaks: true},
 	{model: "record", scope: "a node loses what only one other has", defines: []string{"LOSSES=1"}, breaks: true},
@@ -48,7 +51,7 @@ var longChecks = []check{
 	{model: "ticket", scope: "3 nodes, all restart, 2 calls of Ticket", defines: []string{"FORGETFUL=3"}},
 }
 
-var models = []string{"node", "lock", "long", "refill", "alone", "fence", "record", "ticket", "queue", "change", "failover", "confirm", "slot", "ledger"}
+var models = []string{"node", "lock", "long", "refill", "alone", "fence", "record", "ticket", "queue", "change", "failover", "confirm", "slot", "ledger", "setback"}
 
 // guardScopes has the scope of each guard, for the models in which no one scope needs them all.
 var guardScopes = map[string]map[string][]string{
