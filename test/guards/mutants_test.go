@@ -139,6 +139,8 @@ var mutantCases = []mutantCase{
 	{m: "NoWitness", hazard: "H21", name: "nodes that forgot are sealed although none shows that the list is in force", scenario: scenarioNoWitness},
 	{m: "ShortSeal", hazard: "H21", name: "nodes that forgot are sealed for the leases of the new setting only", scenario: scenarioShortSeal},
 	{m: "SlowSealer", hazard: "H22", name: "a seal bears the sealer's time, however late its clock is", scenario: scenarioSlowSealer},
+	{m: "BoundOfAnySeal", hazard: "H22", name: "a quarantine is cut to the bound of an earlier seal", scenario: scenarioBoundOfAnotherSeal},
+	{m: "EndedUnwaited", hazard: "H22", name: "a client ends a quarantine that it has not waited out", scenario: scenarioEndedUnwaited},
 	{m: "FreedEarly", hazard: "H25", name: "a lease that runs out is freed before its Until", scenario: scenarioFreedEarly},
 	{m: "KeptPipelines", hazard: "H12", name: "connections to a replaced master are kept", scenario: scenarioKeptPipelines},
 	{m: "Unheard", hazard: "H12", name: "a master is trusted although no majority of the sentinels was heard", scenario: scenarioUnheard},

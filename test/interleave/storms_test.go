@@ -27,6 +27,8 @@ var storms = []storm{
 	{"late", "patient", nil},
 	{"drift", "expiring", []mutant.Mutant{"NoDrift", "FreedEarly"}},
 	{"reboot", "expiring", []mutant.Mutant{"NoSeal", "NoQuarantine", "NodeClockOnly"}},
+	{"setback", "expiring", []mutant.Mutant{"NoQuarantine"}},
+	{"setback-cache", "expiring", nil},
 	{"rollback", "expiring", []mutant.Mutant{"NoInfo", "OnceReplica"}},
 	{"eviction", "expiring", []mutant.Mutant{"Evicting"}},
 	{"cache", "readers", []mutant.Mutant{"NoRestore"}},

@@ -13,6 +13,7 @@ import "strings"
 //	"\n" + entry     LedgerScore of its key, by which a key's entries are found
 //	"fence"          the high-water mark: the highest fencing counter that the clock has passed
 //	""               minus the end of the quarantine in ms, or 0; a ledger without this member was lost
+//	ms + "|" + seal  -1: the bound of that quarantine (lib/bound.lua)
 //
 // An entry is a key, "\n", a letter and a value. With "l" the value is the holder's token, and with "r" that of one
 // reader. With "v" it is a record's text. With "f" it is a fencing counter, until the clock has passed that.

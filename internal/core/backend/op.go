@@ -56,9 +56,9 @@ const (
 	// Seal writes the seal and starts the quarantine (seal.lua). If the value of SealKey equals Expect ("" for a
 	// missing key) and Value is not empty, it returns OK and sets
 	//   - SealKey to Value;
-	//   - QuarantineKey to "1" for TTL, if TTL > 0 and that key would otherwise expire sooner;
+	//   - QuarantineKey to its bound (lib/bound.lua), for TTL or for the rest of a running quarantine if that is longer;
 	//   - TermKey to Term and OriginKey to Origin, if those values are given.
-	// Otherwise it writes nothing and returns Other.
+	// Otherwise it returns Other. In both cases it first cuts a quarantine that exceeds its bound.
 	//
 	// With Shortens no quarantine starts, and a running one is cut to at most TTL, which may be 0.
 	//

@@ -58,6 +58,10 @@ type Reply struct {
 	Evicted       int64         // Hello; Check, Identify with Evictions: evicted_keys, -1 if INFO does not show it
 	LedgerLost    bool          // Check and Hello with a LedgerKey: the ledger is absent or incomplete
 
+	// Hello only. QuarantineTTL is never above a known bound, although the server keeps the excess until the next Seal.
+	QuarantineBound  time.Duration // the most that can be left of the quarantine; 0 if unknown
+	QuarantineExcess time.Duration // what a clock that was set back has added beyond that
+
 	// InfoRefused is why the server refuses INFO to this user, in a Check or a Hello. The reply is then that of a server
 	// whose INFO shows nothing.
 	InfoRefused error

@@ -201,8 +201,13 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 	//mutant:NoQuarantine return eligibility{ok: true}
 	if r.Quarantined {
 		left := n.quarantine.left(now.Instant)
-		if left <= 0 {
-			left, n.sealing.wantRead = n.sealQuarantine(), true
+		switch {
+		case n.hasWaitedOut(now.Instant) && n.Deployment.mayRewriteSeal():
+			left = n.Timeout // for the call that ends it
+			n.sealing.wantCut = true
+		case left <= 0:
+			left = n.sealQuarantine()
+			n.sealing.wantRead = true
 		}
 		s := n.quarantined(left, n.whyQuarantined())
 		s.oldMasterStopped = n.originOf(r.Seal).oldMasterStopped && n.unprovenFor(r, now.Instant) == 0

@@ -172,7 +172,7 @@ func (n *State) learnHello(r *backend.Reply, dropping bool, sent clock.Instant, 
 	n.ruleOutFailover(r.Facts)
 	n.seal.asked = sent.Mono
 	if r.Quarantined {
-		n.quarantine = quarantine{from: now.Instant, length: r.QuarantineTTL}
+		n.quarantine = quarantine{from: now.Instant, length: r.QuarantineTTL, seal: r.Seal}
 	} else {
 		n.quarantine.length = 0
 	}

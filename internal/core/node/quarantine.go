@@ -16,6 +16,7 @@ import (
 type quarantine struct {
 	from   clock.Instant // when the remaining quarantine was last read
 	length time.Duration // the remaining quarantine at that time
+	seal   string        // the seal that was read with it
 }
 
 // left returns the remaining quarantine as far as it is known. It is zero or negative if there is none.
@@ -28,6 +29,15 @@ func (q *quarantine) left(now clock.Instant) time.Duration {
 
 // end returns the monotonic time at which the quarantine key expires.
 func (q *quarantine) end() time.Duration { return q.from.Mono + q.length }
+
+// hasWaitedOut reports whether all the time has passed that the quarantine of the current seal had left when we read it.
+// If its key still exists, the server's clock was set back, and we may end it (test/model/setback.pml).
+func (n *State) hasWaitedOut(now clock.Instant) bool {
+	if n.quarantine.length == 0 || n.quarantine.seal != n.seal.text {
+		return false
+	}
+	return n.quarantine.left(now) <= 0 //mutant:EndedUnwaited true
+}
 
 // Quarantine returns how long the node does not vote after it may have lost locks: the deployment's quarantine, plus
 // the time for which a replaced master of this vote may continue to grant locks (hazard H12).

@@ -43,6 +43,7 @@ type sealing struct {
 	wantRead bool // a quarantine was seen, and its remaining time must be read
 	wantTerm bool // the seal is valid, but its term or origin must be rewritten
 	wantTime bool // the seal is valid, but was dated in the future by a clock that was ahead
+	wantCut  bool // the seal is valid, but a clock that was set back has lengthened its quarantine
 
 	// The call in flight, of which there is at most one: from beginSeal until readSealReply.
 	out       bool
@@ -64,6 +65,16 @@ func (s *sealing) backOff(now clock.Instant) {
 // endBackoff forgets the failed Seal calls.
 func (s *sealing) endBackoff() { s.err, s.wait = nil, 0 }
 
+// wantsRewrite reports whether a check has found a reason to rewrite a valid seal.
+func (s *sealing) wantsRewrite() bool { return s.wantTerm || s.wantTime || s.wantCut }
+
+// endRewrites forgets those reasons.
+func (s *sealing) endRewrites() {
+	s.wantTerm = false
+	s.wantTime = false
+	s.wantCut = false
+}
+
 // readSealReply processes the reply to a Seal call. It backs off after a failure, because a server that is out of
 // memory, cannot save, or denies access to the key refuses every attempt immediately.
 func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
@@ -71,7 +82,8 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 	n.sealing.out, n.sealing.rewriting = false, false
 	if rewrote && r.Code == backend.Other && r.Seal == "" {
 		// The node has lost the seal. The closing check detects that too, and the state that it sets must be kept.
-		n.sealing.wantTerm, n.sealing.wantTime, n.seal.hasTime = false, false, false
+		n.sealing.endRewrites()
+		n.seal.hasTime = false
 		return
 	}
 	if r.Code == backend.OK || r.Code == backend.Other {
@@ -79,10 +91,12 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 		if r.Seal != "" {
 			n.noteSeal()
 		}
-		n.newSeal.needed, n.sealing.wantRead, n.sealing.wantTerm, n.sealing.wantTime = false, false, false, false
+		n.newSeal.needed = false
+		n.sealing.wantRead = false
+		n.sealing.endRewrites()
 		n.sealing.endBackoff()
 		n.learnEndpointTerm(r)
-		n.quarantine = quarantine{from: now.Instant, length: r.QuarantineTTL}
+		n.quarantine = quarantine{from: now.Instant, length: r.QuarantineTTL, seal: r.Seal}
 		n.readQuarantine(r, now)
 		if got, ok := seal.Parse(r.Seal); ok && got.Corrects(n.seal.text) {
 			n.seal.text, n.seal.term, n.seal.hasTime = r.Seal, r.Term, got.At != 0 && n.seal.hasTime
@@ -95,7 +109,8 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 		return
 	}
 	if !n.newSeal.needed && !n.sealing.wantRead { // only a rewrite for other clients failed; the next connection retries it
-		n.sealing.wantTerm, n.sealing.wantTime, n.seal.hasTime = false, false, false
+		n.sealing.endRewrites()
+		n.seal.hasTime = false
 		return
 	}
 	n.sealing.err = vote.ErrNoReply
@@ -114,6 +129,8 @@ func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 		return
 	}
 	n.sealing.wantTime = got.At-n.Deployment.sealTime(now) > r.QuarantineTTL
+	n.sealing.wantCut = r.QuarantineExcess > 0 && r.Seal == n.seal.text
+
 	q := n.quarantineOf(n.originOf(r.Seal))
 	remaining, lag := min(r.QuarantineTTL, got.At+q-now.Wall), max(0, q-n.Deployment.Quarantine)
 	if left := got.QuarantineAfter(remaining, lag) - lag; left > n.Deployment.Quarantine {
@@ -158,6 +175,13 @@ func (p *Pipeline) acceptsSeal() bool {
 	return p.n.sealing.err == nil && p.serves()
 }
 
+// AwaitsCut reports whether the pipeline is about to cut a quarantine that a step of the server's clock has lengthened.
+func (v *Voter) AwaitsCut() bool {
+	return guarded(v, func(n *Machine, _ clock.Moment) bool {
+		return n.sealing.wantCut && !n.newSeal.needed && n.Deployment.mayRewriteSeal() && n.Pipeline.acceptsSeal()
+	})
+}
+
 // wantsSeal reports whether the node needs a Seal call now.
 func (n *State) wantsSeal(now clock.Moment) bool {
 	switch {
@@ -169,7 +193,7 @@ func (n *State) wantsSeal(now clock.Moment) bool {
 		return true
 	case n.newSeal.needed:
 		return n.mayWriteSeal()
-	case !n.isSealTimeObsolete(now) && !n.sealing.wantTerm && !n.sealing.wantTime:
+	case !n.isSealTimeObsolete(now) && !n.sealing.wantsRewrite():
 		return false // the hot path: do not parse the seal unless it is needed
 	}
 	_, ok := seal.Parse(n.seal.text)
@@ -229,10 +253,11 @@ func (n *State) sealTimeObsoleteAt() time.Duration {
 // rewriteSeal turns c into a call that rewrites a valid seal for the benefit of other clients. It clears the timestamp
 // once we have watched the seal for a full quarantine, whichever clock wrote it. It corrects a timestamp that lies
 // after the node's own quarantine: that came from a clock that was ahead, and clients that run for less than a
-// quarantine would never see it pass.
+// quarantine would never see it pass. And it ends a quarantine that we have waited out.
 func (n *State) rewriteSeal(c backend.Call, now clock.Moment) backend.Call {
 	got, _ := seal.Parse(n.seal.text)
 	c.Expect, c.Value = n.seal.text, n.seal.text
+	c.Shortens = n.hasWaitedOut(now.Instant)
 	switch {
 	case n.isSealTimeObsolete(now), got.At == 0:
 		c.Value = n.formatSeal(got.Spec, 0, got.Replid)

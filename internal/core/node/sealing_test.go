@@ -99,3 +99,19 @@ func TestASealFromAClockThatWasAheadIsPutRight(t *testing.T) {
 		})
 	}
 }
+
+// A batch's closing check is read before its Seal reply, although it ran later. So the client may know a seal, and only the
+// quarantine from before that seal.
+func TestAClientEndsOnlyAQuarantineThatItHasRead(t *testing.T) {
+	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
+	d.EnableSealing()
+	text := d.Spec(0).Text(time.Second, "id")
+	for read, ends := range map[string]bool{text: true, "": false} {
+		n := NewMachine(Config{Name: "a", Deployment: d, Timeout: time.Second})
+		n.seal = lastSeal{text: text, replid: "id", hasTime: true}
+		n.readSealReply(&backend.Reply{Code: backend.Other, Seal: read, QuarantineTTL: time.Second}, at(time.Second))
+
+		require.True(t, n.wantsSeal(at(time.Minute)))
+		require.Equal(t, ends, n.beginSeal(at(time.Minute)).Shortens)
+	}
+}

@@ -34,6 +34,7 @@ func (s *Set) AwaitSeals(ctx context.Context) {
 func (s *Set) isSealPending() bool {
 	return slices.ContainsFunc(s.SealSites, (*node.Voter).IsConnecting) ||
 		slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsSeal) && s.Deployment.SealsSoon() ||
+		slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsCut) ||
 		slices.ContainsFunc(s.SealSites, (*node.Voter).IsInquiring)
 }
 

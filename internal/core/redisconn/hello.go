@@ -93,10 +93,14 @@ func (c *Conn) writeHello(k *backend.Call) {
 		return
 	}
 	none := k.QuarantineKey
-	if k.ChangeKey != "" {
-		c.writeSeal(k) // without a Value and a Change it only reads
-	} else {
-		c.command("eval", lookScript.Source, 4, k.SealKey, none, cmp.Or(k.TermKey, none), cmp.Or(k.OriginKey, none))
+	term, origin := cmp.Or(k.TermKey, none), cmp.Or(k.OriginKey, none)
+	switch {
+	case k.ChangeKey != "":
+		c.writeSeal(k) // without a Value and a Change it writes no seal
+	case k.LedgerKey != "":
+		c.command("eval", lookScript.Source, 5, k.SealKey, none, term, origin, k.LedgerKey)
+	default:
+		c.command("eval", lookScript.Source, 4, k.SealKey, none, term, origin)
 	}
 	c.command("evalsha", lookScript.SHA, 4, k.SealKey, none, none, none)
 }
@@ -162,6 +166,7 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	f.Promoted = formerID(replication) != "" && stats.text("total_net_repl_input_bytes") != "0"
 	r.Code, r.Facts = backend.OK, f
 	if sealed {
+		r.QuarantineBound = clock.Of(seal.list[0].num, time.Millisecond) // 0 from seal.lua, which has made the cut
 		readSealed(seal.list, r)
 	}
 	readRole(replication, r)
@@ -270,12 +275,26 @@ func scriptsNeeded(err error) error {
 // readSealed reads the seal and the quarantine from the answer of seal.lua or look.lua.
 func readSealed(v []value, r *backend.Reply) {
 	r.Seal = v[1].word()
-	r.QuarantineTTL = clock.Of(v[2].num, time.Millisecond)
-	r.Quarantined = v[2].num > 0
+	addQuarantine(r, v[2].num)
 	r.Term, r.Origin = v[3].word(), v[4].word()
 	if len(v) > 5 {
 		r.Change = v[5].word()
 	}
+}
+
+// addQuarantine adds to r that the quarantine key, or the ledger's copy of it, has millis left by the server's clock.
+func addQuarantine(r *backend.Reply, millis int64) {
+	if millis <= 0 {
+		return
+	}
+
+	left := clock.Of(millis, time.Millisecond)
+	if bound := r.QuarantineBound; bound > 0 && left > bound {
+		r.QuarantineExcess = left - bound
+		left = bound
+	}
+	r.Quarantined = true
+	r.QuarantineTTL = max(r.QuarantineTTL, left)
 }
 
 // readServer fills f from INFO server. Valkey reports its mode as server_mode unless extended-redis-compat is on, and

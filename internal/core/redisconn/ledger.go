@@ -3,10 +3,8 @@ package redisconn
 import (
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/scripts"
 )
 
@@ -104,8 +102,6 @@ func (c *Conn) readLedgerCheck(r *backend.Reply) error {
 	if err != nil {
 		return errProtocol
 	}
-	if left := -int64(score) - now; left > 0 { //mutant:QuarantineEvicted false
-		r.Quarantined, r.QuarantineTTL = true, max(r.QuarantineTTL, clock.Of(left, time.Millisecond))
-	}
+	addQuarantine(r, -int64(score)-now) //mutant:QuarantineEvicted skip
 	return nil
 }

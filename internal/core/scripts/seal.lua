@@ -1,10 +1,12 @@
 -- Compare-and-set the seal together with its quarantine, so that all clients agree on when the quarantine began (hazard
--- H8). A running quarantine may cover the leases of earlier settings, so it is shortened only on request.
--- KEYS: seal, quarantine, term, origin, change record. Pass the quarantine key in place of a key that is not needed.
+-- H8). A running quarantine may cover the leases of earlier settings, so it is shortened only on request, or to its bound.
+-- KEYS: seal, quarantine, term, origin, change record; in cache mode the ledger. Pass the quarantine key in place of a key
+--       that is not needed.
 -- ARGV: expected seal ('' = none), quarantine ms, '1' if that is a maximum instead of a minimum, expected record ('' =
 --       none); then the new seal, term, origin and record ('' = unchanged); then '1' if any seal with the expected
 --       one's settings will do
 -- reply: {1 written or 0, the current seal, ms of quarantine left, the term, the origin, the record}
+-- include lib/bound.lua
 local function get(i)
   return KEYS[i] ~= KEYS[2] and redis.call('GET', KEYS[i]) or ''
 end
@@ -21,6 +23,14 @@ end
 local function settings(text)
   return string.match(text, '^(.*|)%+?%d+|[^|]*$') or text
 end
+
+-- More is left than the bound allows only if the clock was set back. A server that refuses the cut must still answer a read.
+local left, bound = math.max(0, redis.call('PTTL', KEYS[2])), longest(seal, KEYS[6])
+if bound and left > bound then
+  left = bound
+  redis.pcall('PEXPIRE', KEYS[2], string.format('%.0f', left))
+end
+
 local expected = seal == ARGV[1]
 if not expected and ARGV[9] == '1' then
   expected = settings(seal) == settings(ARGV[1]) --mutant:AnySettings true
@@ -29,16 +39,15 @@ if expected and record == ARGV[4] then
   seal, record = set(1, ARGV[5], seal), set(5, ARGV[8], record)
   if ARGV[5] ~= '' then
     term, origin = set(3, ARGV[6], term), set(4, ARGV[7], origin)
-    local ms, left = tonumber(ARGV[2]), redis.call('PTTL', KEYS[2])
-    if ARGV[3] ~= '1' then
-      if ms > 0 and left < ms then
-        redis.call('SET', KEYS[2], '1', 'PX', ARGV[2])
-      end
-    elseif ms == 0 then
+
+    local shortens = ARGV[3] == '1'
+    left = (shortens and math.min or math.max)(left, tonumber(ARGV[2]))
+    if left > 0 then
+      local ms = string.format('%.0f', left)
+      redis.call('SET', KEYS[2], ms .. '|' .. seal, 'PX', ms)
+    elseif shortens then
       redis.call('DEL', KEYS[2])
-    elseif left > ms then
-      redis.call('PEXPIRE', KEYS[2], ARGV[2])
     end
   end
 end
-return {written, seal, math.max(0, redis.call('PTTL', KEYS[2])), term, origin, record}
+return {written, seal, left, term, origin, record}

@@ -207,7 +207,7 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 			}
 			r.add(Problem, what, "wait: it votes in "+left.Round(time.Millisecond).String())
 		} else if reply.Quarantined && s.Deployment.HasQuarantine() {
-			r.add(Problem, "it is quarantined for another "+reply.QuarantineTTL.Round(time.Millisecond).String(), "wait")
+			checkQuarantine(s, r, i, reply)
 		} else if at := got.At - now.Wall; at > s.Deployment.Quarantine && s.Deployment.HasQuarantine() {
 			r.add(Warning, fmt.Sprintf("its seal was written by a clock that is %v ahead of ours, so it does not vote for a client that waits less than %v",
 				at.Round(time.Second), s.Voters[i].Quarantine()), "let one process wait for longer than that ("+diag.ForReader("WithWait", "redlock run --wait")+"), which corrects the seal; and synchronize the clocks with NTP")

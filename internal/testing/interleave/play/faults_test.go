@@ -53,6 +53,9 @@ var faultSets = map[string]faultSet{
 	"rolling":  {prepare: (*storm).endStalls, inject: (*storm).restartInTurn},
 	"unlock":   {prepare: (*storm).endHolds, inject: (*storm).unlockByValue},
 
+	"setback":       {inject: (*storm).setClocksBack},
+	"setback-cache": {inject: (*storm).setClocksBack, cache: true},
+
 	"renewals": {prepare: (*storm).endStalls, inject: (*storm).wait, detour: (*storm).loseRenewals},
 	"managed":  {prepare: (*storm).refuseKills, inject: (*storm).refuseChecks, detour: (*storm).delayDeletes},
 	"forget":   {prepare: (*storm).endStalls, inject: (*storm).forgetVotes, detour: (*storm).loseAnswers, afterBacking: (*storm).pauseAfterVote},
@@ -176,6 +179,34 @@ func (s *storm) rebootAll() {
 		n.StepClock(2 * seal.Quarantine(stormTTL))
 	}
 	s.wait()
+}
+
+// setClocksBack restarts all nodes empty, and sets their clocks back by many quarantines during the one that follows. A
+// process that starts then has not seen it begin. No node may stay in quarantine for the length of the step.
+func (s *storm) setClocksBack() {
+	const quarantineKey = backend.QuarantinePrefix + keyPrefix
+	quarantine := seal.Quarantine(stormTTL)
+
+	interleave.Sleep(s.upTo(stormTTL / 2))
+	for _, n := range s.nodes {
+		n.Forget()
+	}
+
+	interleave.Sleep(s.upTo(stormTTL))
+	for _, n := range s.nodes {
+		n.StepClock(-10 * quarantine)
+		if s.faults.cache && s.rand.IntN(2) == 0 {
+			n.Evict(quarantineKey)
+		}
+	}
+	s.startCaller(s.begin(s.setting()))
+
+	interleave.Sleep(2 * quarantine)
+	for i, n := range s.nodes {
+		if _, left, _ := n.Get(quarantineKey); left > quarantine {
+			s.violated("node %d is in quarantine for another %v", i, left)
+		}
+	}
 }
 
 // rollBackAll replaces all nodes with replicas that have the seal but no lock. No connection breaks.

@@ -1,0 +1,56 @@
+package check
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
+)
+
+// This file explains a running quarantine.
+
+// noticeableStep is the least step of a clock that is worth more advice than to wait.
+const noticeableStep = time.Second
+
+// checkQuarantine reports the quarantine of node i, whose seal is valid, and why it lasts longer than usual if it does.
+func checkQuarantine(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
+	left := reply.QuarantineTTL.Round(time.Millisecond)
+	what := "it is quarantined for another " + (left + reply.QuarantineExcess).String()
+
+	// Another client may know of a failover that this one cannot see, so only the long quarantine is enough for all.
+	long := clock.CeilMillis(max(s.Voters[i].Quarantine(), s.Deployment.Quarantine+node.DeposedFor))
+
+	switch {
+	case reply.QuarantineExcess > noticeableStep:
+		r.add(Problem, what+", because its clock was set back, or is behind that of the master before it",
+			fmt.Sprintf("cut that to %v with %s", left, s.Deployment.Sealers()))
+	case left > long+noticeableStep:
+		r.add(Problem, what+", which is more than these settings need: either it covers the leases of an earlier, higher max TTL, "+
+			"or its clock was set back and no client can tell by how much, as after a seal by redlock 0.5 or older",
+			fmt.Sprintf("wait, if a lease of a higher max TTL may still be held; otherwise cut it to %v: %s", long, cutAdvice(s, i, long)))
+	default:
+		r.add(Problem, what, "wait")
+	}
+}
+
+// cutBoth moves the end of the quarantine in its key and in the ledger. It creates neither.
+const cutBoth = `redis.call('PEXPIRE',KEYS[1],ARGV[1]) return redis.call('ZADD',KEYS[2],'XX','CH',-(redis.call('TIME')[1]+1)*1000-ARGV[1],'')`
+
+// cutAdvice returns how an operator lets the quarantine of node i last for length. The command counts from when it
+// is run, so it stays safe if another quarantine has begun by then.
+func cutAdvice(s *nodeset.Set, i int, length time.Duration) string {
+	spec := s.Voters[i].Spec()
+	where, tag := fmt.Sprintf("in database %d of its master", spec.DB), ""
+	if spec.Votes > 0 {
+		where, tag = "on each master, for each such key and with its hash tag in place of {TAG}", "{TAG}"
+	}
+
+	key := tag + s.Deployment.QuarantineKey
+	if s.Deployment.LedgerKey == "" {
+		return fmt.Sprintf("%s, run PEXPIRE %q %d", where, key, length.Milliseconds())
+	}
+	return fmt.Sprintf("%s, run EVAL %q 2 %q %q %d", where, cutBoth, key, tag+s.Deployment.LedgerKey, length.Milliseconds())
+}
