@@ -191,12 +191,21 @@ func sameResult(a, b *backend.Reply, slack time.Duration) bool {
 		return reflect.DeepEqual(a.Result, b.Result)
 	}
 	x, y := inspect.StateIn(a), inspect.StateIn(b)
-	if sameCounter(x.Value, y.Value, slack) {
+	if sameCounter(x.Value, y.Value, slack) || sameBound(x.Value, y.Value, slack) {
 		x.Value, x.Label = y.Value, y.Label
 	}
 	near := sameTTL(x.TTL, y.TTL) && len(x.EntryInfos) == len(y.EntryInfos) && len(x.Waiting) == len(y.Waiting)
 	x.TTL, x.EntryInfos, x.Waiting = y.TTL, y.EntryInfos, y.Waiting
 	return near && reflect.DeepEqual(x, y)
+}
+
+// sameBound says whether two values are the bounds of a quarantine that differ in nothing but their clocks.
+func sameBound(a, b string, slack time.Duration) bool {
+	millisA, sealA, isBound := strings.Cut(a, "|")
+	millisB, sealB, _ := strings.Cut(b, "|")
+	x, errA := time.ParseDuration(millisA + "ms")
+	y, errB := time.ParseDuration(millisB + "ms")
+	return isBound && errA == nil && errB == nil && sealA == sealB && (x-y).Abs() <= slack
 }
 
 // ttl is one that is long against the slack, or one that ends soon; the latter
