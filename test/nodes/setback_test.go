@@ -18,6 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/releases"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // This file is the quarantine of a server whose clock is set back.
@@ -336,4 +337,33 @@ func TestAClockSetBack_LengthensOnlyTheLocksOfDeadProcesses(t *testing.T) {
 		require.NoError(t, try("held"))
 		require.NoError(t, try("awaited"))
 	})
+}
+
+func TestASentinelWhoseClockWasSetBackCountsAfterARestart(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	clocks, err := redisproc.NewClocks(t.Context(), t.TempDir())
+	if err != nil {
+		t.Skip(err)
+	}
+	clock, err := clocks.New()
+	require.NoError(t, err)
+	master := redistest.Start(t, 1, redisproc.Options{})[0]
+	monitor := "sentinel monitor main " + strings.Replace(master.Addr(), ":", " ", 1) + " 1\n"
+	sentinel := redistest.Start(t, 1, redisproc.Options{Clock: clock, Sentinel: monitor})[0]
+	nodes, err := redlock.ParseNodes("redis+sentinel://" + sentinel.Addr() + "/main")
+	require.NoError(t, err)
+	watch := locktest.NodesOf(locktest.OverRealGroup(t, nodes, silently)).Groups[0]
+
+	require.NoError(t, clock.Set(-time.Hour, 1))
+	require.Eventually(t, func() bool {
+		_, err := watch.Master(0)
+		return err != nil && strings.Contains(err.Error(), "so restart this sentinel")
+	}, redisproc.Patience, 10*time.Millisecond)
+
+	require.NoError(t, sentinel.Restart(t.Context(), false))
+	require.Eventually(t, func() bool {
+		_, err := watch.Master(0)
+		return err == nil
+	}, redisproc.Patience, 10*time.Millisecond)
 }

@@ -224,8 +224,11 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string, takes
 	}
 	// The time for which the sentinel has seen this server as a master. Every failover resets it, and so does its own restart.
 	age, err := strconv.ParseInt(master.Val()["role-reported-time"], 10, 64)
-	if err != nil || age < 0 {
+	if err != nil {
 		return report, errors.New("SENTINEL MASTER shows no role-reported-time")
+	}
+	if age < 0 { // a sentinel times its own checks by that clock, so its view may be stale
+		return report, errors.New("its clock was set back to before it first saw the master, so restart this sentinel")
 	}
 	// The leader of a failover names the new master while SENTINEL MASTER still describes the old one.
 	described := net.JoinHostPort(master.Val()["ip"], master.Val()["port"])
