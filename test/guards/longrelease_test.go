@@ -75,7 +75,17 @@ func scenarioExitInOutage(t *testing.T) string {
 }
 
 // scenarioExitInFailover: a process releases on the old master and shuts down, when only one sentinel knows the new one.
-func scenarioExitInFailover(t *testing.T) (violation string) {
+func scenarioExitInFailover(t *testing.T) string {
+	return exitBeforeNewMaster(t, func(g *locktest.FakeGroup) { g.Names(1, 2, 0) })
+}
+
+// scenarioExitInPartition: the same, when the process reaches only one sentinel, which knows of no failover.
+func scenarioExitInPartition(t *testing.T) string {
+	return exitBeforeNewMaster(t, func(g *locktest.FakeGroup) { g.Cut(1, 2) })
+}
+
+// exitBeforeNewMaster releases and shuts down after prepare, a second before all sentinels name the new master.
+func exitBeforeNewMaster(t *testing.T, prepare func(*locktest.FakeGroup)) (violation string) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.MemNodes(2)
 		g := locktest.NewFakeGroup(mems).Names(0, 1)
@@ -84,7 +94,7 @@ func scenarioExitInFailover(t *testing.T) (violation string) {
 		lease := holdLong(t, l, time.Hour)
 		synctest.Wait()
 		mems[1].TakeOver(mems[0].Snapshot())
-		g.Names(1, 2, 0)
+		prepare(g)
 		time.AfterFunc(time.Second, func() { g.Names(1, 2) })
 		defer time.Sleep(time.Second)
 		require.NoError(t, errors.Join(lease.Release(t.Context()), l.Shutdown(t.Context())))

@@ -278,6 +278,7 @@ var mutantCases = []mutantCase{
 	{m: "UnlockAtQuorum", name: "the Unlock of a long mutex returns at its quorum", scenario: scenarioUnlockAndExit},
 	{m: "ExitOwing", name: "Shutdown does not wait for long deletes", scenario: scenarioExitInOutage},
 	{m: "ExitInFailover", name: "Shutdown does not ask the sentinels after a long release", scenario: scenarioExitInFailover},
+	{m: "SilentIsCalm", name: "Shutdown takes silent sentinels for no failover", scenario: scenarioExitInPartition},
 	{m: "ForgetsReleases", name: "a long release is not sent again to the next master", scenario: scenarioReleaseOnOldPrimary},
 	{m: "IdleReleaser", name: "an idle client does not check the server that has answered its long release", scenario: scenarioReleaseOnOldPrimary},
 	{m: "RecurringRetry", hazard: "H2", name: "a release that waits for a quorum repeats the delete of a value that recurs", scenario: scenarioRecurringRetry},

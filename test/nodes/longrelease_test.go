@@ -200,6 +200,13 @@ func TestShutdown_AsksTheSentinelsAfterALongRelease(t *testing.T) {
 			g.FailsOver(2)
 			time.AfterFunc(time.Second, func() { g.Cut(2) })
 		}},
+		"two are down": {asks: true, takes: 10 * time.Second, staysLocked: true, sentinels: func(g *locktest.FakeGroup) {
+			g.Cut(1, 2)
+		}},
+		"two are down for a while": {asks: true, takes: 2 * time.Second, sentinels: func(g *locktest.FakeGroup) {
+			g.Cut(1, 2)
+			time.AfterFunc(2*time.Second, func() { g.Names(0, 1, 1) })
+		}},
 		"it is abandoned": {asks: true, takes: 2 * time.Second, sentinels: func(g *locktest.FakeGroup) {
 			g.FailsOver(2)
 			time.AfterFunc(2*time.Second, func() { g.Names(0, 1) })

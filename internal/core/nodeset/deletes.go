@@ -47,7 +47,7 @@ type doubtedGroup struct {
 	failover sentinel.Failover // zero until its sentinels have been asked
 }
 
-// askSentinels returns those of the groups that show a failover, and makes them follow their new master once a majority
+// askSentinels returns those of the groups that may be failing over, and makes them follow their new master once a majority
 // names it. It changes the slice.
 func askSentinels(ctx context.Context, groups []doubtedGroup) []doubtedGroup {
 	isCalm := func(g doubtedGroup) bool { return g.failover == sentinel.Failover{} }
@@ -56,7 +56,7 @@ func askSentinels(ctx context.Context, groups []doubtedGroup) []doubtedGroup {
 		asked.Go(func() {
 			g := &groups[i]
 			g.failover = g.watch.FindFailover(ctx, g.failover) //mutant:ExitInFailover skip
-			if !isCalm(*g) {
+			if g.failover.IsShown() {                          // a lookup among silent sentinels would only hold up the other groups
 				_ = g.watch.Confirm(ctx, 0) // the next round tries again
 			}
 		})

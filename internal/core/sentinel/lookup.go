@@ -1,6 +1,7 @@
 package sentinel
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -132,41 +133,57 @@ func (w *Watch) handleNoMaster(view *mergedView, isOver bool) error {
 	return view.noMajorityError()
 }
 
-// Failover is a failover that a sentinel has shown. The zero value stands for none.
+// Failover is a failover that a sentinel has shown, or that too few have ruled out. The zero value stands for none.
 type Failover struct {
 	from    string // the master that is being replaced
 	witness string // the sentinel
+
+	isPossible bool // none has shown one, but the silent sentinels could elect a leader among themselves
 }
 
+// IsShown reports whether a sentinel has shown the failover.
+func (f Failover) IsShown() bool { return f.witness != "" }
+
 // FindFailover asks every sentinel once whether it is replacing the master that the Watch follows, or has replaced it. Only
-// the leader of a failover knows of it at first, so no majority is needed. known is the result of the last call, which
-// stands while its sentinel does not answer and the master is the same.
+// the leader of a failover knows of it at first, so one sentinel can show it, but it takes a majority to rule it out. known is
+// the result of the last call, which stands while its sentinel does not answer and the master is the same.
 func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 	r := w.roster.Load()
 	if w.group.Endpoint != nil || r == nil {
 		return Failover{}
 	}
+	if ctx.Err() != nil {
+		return known // a sentinel that was not asked is not silent
+	}
+
 	last, err := hedge.InTurn(ctx, w.lookups, func(context.Context) (majority, error) {
 		return majority{master: w.follower.Now, discovered: w.discovered}, nil
 	})
 	if err != nil {
-		return known
+		return cmp.Or(known, Failover{isPossible: true})
 	}
 	if known.from != last.master.Addr {
 		known = Failover{}
 	}
+
+	view := newMergedView(r.name, r.size)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, ctx, r, addr) })
 	poll.Ask(slices.Concat(r.addrs, last.discovered))
 	for poll.IsOnTime() && ctx.Err() == nil {
-		switch a, answered := poll.Next(nil); {
+		a, answered := poll.Next(nil)
+		switch {
 		case !answered || a.Err != nil:
+			continue
 		case a.Value.showsFailoverFrom(last.master):
 			return Failover{from: last.master.Addr, witness: a.Addr}
 		case a.Addr == known.witness:
 			known = Failover{}
 		}
+		view.learn(a.Addr, a.Value)
 	}
-	return known
+
+	isPossible := !view.hasHeardMajority() //mutant:SilentIsCalm false
+	return cmp.Or(known, Failover{isPossible: isPossible})
 }

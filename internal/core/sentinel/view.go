@@ -124,6 +124,17 @@ func (v *mergedView) addFailure(addr string, err error, isSeed bool) {
 // to be one of the discovered sentinels.
 func (v *mergedView) size() int { return max(v.numSeeds, len(v.ids)) }
 
+// hasHeardMajority reports whether a majority of the sentinels has replied about the group.
+func (v *mergedView) hasHeardMajority() bool {
+	heard := 0
+	for _, s := range v.reports {
+		if s.Known {
+			heard++
+		}
+	}
+	return 2*heard > v.size()
+}
+
 // isStray reports whether s is of a sentinel that may have started apart from its group, with a master of its own: it
 // knows too few others, and fewer sentinels than its quorum name its master. Such a report does not count.
 //
