@@ -100,7 +100,7 @@ func (p *Pipeline) hasRoom() bool {
 	if len(p.out) == 0 {
 		return true
 	}
-	return !p.isNear() && len(p.out) < backend.MaxBatches && p.callsOut < maxCallsOut
+	return !p.isNear() && len(p.out) < backend.MaxBatches && p.callsOut+p.outElsewhere < maxCallsOut
 }
 
 // upkeep is what is due on a node, whether or not a caller wants anything of it.

@@ -15,13 +15,17 @@ import (
 type buckets struct {
 	parts    []*Voter
 	bucketOf func(key string) int // returns the index in parts for a key
+	usage    usage                // of all parts (bounds.go)
 }
 
 // NewBuckets returns a vote that consists of parts. bucketOf maps a key to an index in parts. The vote itself never
 // dials d, which is used only for subscriptions.
 func NewBuckets(c Config, d backend.Dialer, source clock.Source, parts []*Voter, bucketOf func(key string) int) *Voter {
 	v := NewVoter(c, d, source, Watcher{})
-	v.buckets = &buckets{parts, bucketOf}
+	v.buckets = &buckets{parts: parts, bucketOf: bucketOf}
+	for _, part := range parts {
+		part.partOf = v.buckets
+	}
 	return v
 }
 

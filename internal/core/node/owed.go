@@ -21,9 +21,10 @@ type owedDelete struct {
 	keepUntil            time.Duration // monotonic: the lock stays taken until then (WithMinHold)
 	until                time.Duration // monotonic: stop repeating the delete then; 0 until it is first answered
 	answeredAt           time.Duration // monotonic: when a server last answered it for good (released.go); else 0
+	expiresAt            time.Duration // monotonic: when it is forgotten (expiry.go); 0 while that is not known
 	call                 *backend.Call // a ticket step to send instead of the delete
 	resumed              bool          // its last run met NOSCRIPT
-	cancelled            bool          // another release of the token has succeeded
+	cancelled            bool          // another release of the token has succeeded, or it has expired
 }
 
 // isLong reports whether the delete is for long keys that may still exist.
@@ -53,13 +54,18 @@ func (ds *owedDeletes) add(d owedDelete) {
 		ds.of = make(map[string]*owedDelete)
 	}
 	if len(ds.list) >= maxOwed {
-		if oldest := ds.list[0]; !oldest.cancelled {
-			delete(ds.of, oldest.Token)
-		}
-		ds.list[0], ds.list = nil, ds.list[1:]
+		ds.dropOldest()
 	}
 	ds.of[d.Token] = &d
 	ds.push(&d)
+}
+
+// dropOldest forgets the first delete of the list. There must be one.
+func (ds *owedDeletes) dropOldest() {
+	if oldest := ds.list[0]; !oldest.cancelled {
+		delete(ds.of, oldest.Token)
+	}
+	ds.list = withoutOldest(ds.list)
 }
 
 // push puts a delete at the end of the list, so that the others go first.
@@ -80,7 +86,7 @@ func (ds *owedDeletes) take() *owedDelete {
 	return nil
 }
 
-// cancel drops the owed delete of a token, because another release of the token has succeeded.
+// cancel drops the owed delete of a token, because another release of the token has succeeded or the delete has expired.
 func (ds *owedDeletes) cancel(token string) {
 	if d := ds.of[token]; d != nil {
 		d.cancelled = true
@@ -99,7 +105,7 @@ type lostConn struct {
 }
 
 const (
-	// maxOwed bounds the owed deletes of one pipeline. The oldest is dropped first, and its key expires by its TTL.
+	// maxOwed bounds the owed deletes of one node. The oldest is dropped first, and its key expires by its TTL.
 	maxOwed = 1 << 14
 	// maxLost bounds the broken connections that a pipeline remembers.
 	maxLost = 8
@@ -255,6 +261,9 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 		for _, r := range b.Replies[at : at+d.calls()] {
 			d.resumed = d.resumed || r.NoScript
 			done = done && r.Code != backend.None && r.Code != backend.Error
+		}
+		if b.Replies[at].Code != backend.None {
+			p.beginExpiry(d, now)
 		}
 		at += d.calls()
 		if done && d.until == 0 {

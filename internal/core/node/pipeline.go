@@ -27,7 +27,7 @@ const (
 	phaseDown                  // the last dial or connection failed; calls fail fast until a dial succeeds
 )
 
-// These limits bound the memory that an unresponsive node can consume.
+// These limits bound the memory that an unresponsive node can consume. The buckets of a vote share them (bounds.go).
 const (
 	maxQueue    = 1 << 16 // queued calls; further calls fail immediately
 	maxBatch    = 512     // calls in one batch
@@ -90,6 +90,9 @@ type Pipeline struct {
 	delivering int      // the number of batches that have left out, and whose answers the Voter is still delivering
 	spare      []*Batch // empty, for reuse
 
+	// The calls of the vote's other buckets that count against maxQueue and maxCallsOut. The Voter sets them (bounds.go).
+	queuedElsewhere, outElsewhere int
+
 	// The connection check (hello.go). markOpen records conn, which outlasts its connection so that a break can add it
 	// to lost. addHello sets helloAt; zeroing it makes the next batch carry a check.
 	conn    lostConn      // how the server knows the connection
@@ -143,6 +146,8 @@ type Pipeline struct {
 	refusal  refusal      // whether the server takes no locks, although it answers; outlasts connections
 	released releasedKeys // the long releases to send again if the server changes
 
+	nextExpiry time.Duration // monotonic: nothing in owed or released expires sooner; 0 if nothing will (expiry.go)
+
 	// progressAt is the monotonic time from which the node timeout of the waiting calls counts (Patience). Whatever they
 	// had to wait for moves it: a new connection, a confirmation, a batch ahead of them, or their own rerun.
 	progressAt time.Duration
@@ -156,7 +161,7 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 	case p.backoff > 0 && !c.Patient && !p.outwaitsStall(c): // calls wait for the first dial after a break, but not for later dials
 		p.oweIfNeeded(c)
 		return &Answer{Vote: failVote(p.failure), Err: p.failure}
-	case len(p.queue) >= maxQueue:
+	case len(p.queue)+p.queuedElsewhere >= maxQueue:
 		p.oweIfNeeded(c)
 		return &Answer{Vote: vote.Failed, Err: errQueueFull}
 	case c.Op == backend.Acquire:

@@ -14,7 +14,8 @@ import (
 // So the pipeline remembers its recent long releases, and sends them again to the next server. That is safe for the same
 // reason as an owed delete: the delete checks its token, which has ended and does not recur.
 
-// MaxReleased bounds the long releases that one pipeline remembers. The oldest is dropped first.
+// MaxReleased bounds the long releases that are remembered for one node. The oldest is dropped first; on a Cluster, that of
+// the bucket that has the most.
 const MaxReleased = 1 << 13
 
 // releasedKeys are the releases of long keys that a server has answered, and whose keys would not have expired yet.
@@ -50,21 +51,29 @@ func (p *Pipeline) remember(d *owedDelete, now clock.Moment) {
 	if d.call != nil || d.longUntil <= now.Mono { //mutant:ForgetsReleases true
 		return
 	}
-	for len(r.answered) > 0 && r.answered[0].longUntil <= now.Mono {
-		r.answered = withoutOldest(r.answered)
+	if r.count() >= MaxReleased {
+		r.dropOldest()
 	}
-	switch isFull := len(r.answered)+len(r.due) >= MaxReleased; {
-	case isFull && len(r.due) > 0:
-		r.due = withoutOldest(r.due)
-	case isFull:
-		r.answered = withoutOldest(r.answered)
-	}
+
 	isNews := d.answeredAt == 0
 	d.answeredAt, d.until, d.resumed = now.Mono, 0, false
 	r.answered = append(r.answered, d)
+	p.expireAt(d, d.longUntil)
+
 	failsOverUnannounced := n.Kind == Endpoint || n.Kind == Bucket || n.isProbed()
 	if isNews && failsOverUnannounced { //mutant:IdleReleaser false
 		r.checkAt = now.Mono + DeposedFor
+	}
+}
+
+func (r *releasedKeys) count() int { return len(r.answered) + len(r.due) }
+
+// dropOldest forgets the oldest release. There must be one.
+func (r *releasedKeys) dropOldest() {
+	if len(r.due) > 0 {
+		r.due = withoutOldest(r.due)
+	} else {
+		r.answered = withoutOldest(r.answered)
 	}
 }
 

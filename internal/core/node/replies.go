@@ -259,6 +259,10 @@ func (p *Pipeline) readRelease(c *Call, code backend.Code, checked bool, now clo
 		p.owed.cancel(c.Token.ID)
 		p.rememberRelease(c, now)
 	}
+	if code != backend.None && c.Token != nil {
+		p.beginExpiry(p.owed.of[c.Token.ID], now)
+	}
+
 	if code != backend.Gone || c.Undo || checked {
 		return false
 	}

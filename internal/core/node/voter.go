@@ -27,12 +27,14 @@ type Voter struct {
 	clock    clock.Source
 	watcher  Watcher
 	buckets  *buckets // for a Cluster's vote; nil for any other node
+	partOf   *buckets // for a bucket: its vote
 
 	// These can be read without mu. The first two are copies of the state, made by update and at a hang-up.
 	// receive sets the third.
 	serves      atomic.Bool // the pipeline is open, and not late
 	needsSeal   atomic.Bool
 	lostRenewal atomic.Bool // the connection of the last renewal ended before its reply
+	usage       usage       // of a bucket; changes only under mu (bounds.go)
 
 	// The Voter's goroutines. Close cancels ctx, and waits for wg.
 	ctx    context.Context // for dials and lookups
@@ -40,8 +42,9 @@ type Voter struct {
 	kick   chan struct{} // passes the claimed pipeline to the driver goroutine
 	wg     sync.WaitGroup
 
-	mu    sync.Mutex // guards the fields below, except state.Config
-	state *Machine
+	mu     sync.Mutex // guards the fields below, except state.Config
+	state  *Machine
+	expiry expiryTimer
 
 	// The connections (connect.go). dial sets conn and watchdog, and a WantHangUp clears conn. replaceBy leaves a
 	// connection in second, which the next dial takes unless the master has changed meanwhile.
@@ -103,6 +106,7 @@ func (v *Voter) Submit(c *Call, now clock.Moment, inline bool) {
 	}
 	a, drives, inline := v.enqueue(c, now, inline)
 	if a != nil {
+		v.trimVote() // c may be owed now
 		deliver(c, a)
 	}
 	switch {
@@ -127,6 +131,7 @@ func (v *Voter) SubmitAll(calls []Call, now clock.Moment) {
 	for i := range calls {
 		a, drives, _ := v.enqueue(&calls[i], now, false)
 		if a != nil {
+			v.trimVote()
 			deliver(&calls[i], a)
 		}
 		claimed = claimed || drives
@@ -147,6 +152,7 @@ func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, driv
 		return &Answer{Vote: vote.Failed, Err: diag.ErrClosed}, false, false
 	}
 	a = p.Submit(c, now)
+	v.account()
 	if a != nil && !p.mustDial {
 		return a, false, false
 	}
@@ -189,11 +195,18 @@ func (v *Voter) change(f func(p *Pipeline)) {
 	defer v.mu.Unlock()
 	p := &v.state.Pipeline
 	f(p)
+	v.account()
 	v.abortIfDue()
 	starts := p.mustDial && !p.closing
 	if v.started || starts {
 		v.wakeDriver()
 	}
+}
+
+// account follows a change of the pipeline, which may now keep more or less. v.mu must be held.
+func (v *Voter) account() {
+	v.recordUsage()
+	v.setExpiryTimer()
 }
 
 // wakeDriver passes the pipeline to the driver goroutine, unless a goroutine is driving. v.mu must be held.
@@ -290,6 +303,7 @@ func (v *Voter) nextTask(inline, stepped bool) (t task) {
 	p, now := &v.state.Pipeline, clock.Quick(v.clock)
 	if !inline || !stepped {
 		t.Step, t.conn = p.Next(now), v.conn
+		v.account()
 	}
 	switch t.Want {
 	case WantSend:
@@ -402,11 +416,13 @@ func (v *Voter) update(f func(p *Pipeline, now clock.Moment) []Result) {
 	v.mu.Lock()
 	n := v.state
 	results := f(&n.Pipeline, clock.Quick(v.clock))
+	v.account()
 	v.abortIfDue()
 	pending := n.reports.isPending()
 	v.serves.Store(n.Pipeline.phase == phaseOpen && n.Pipeline.failure == nil)
 	v.needsSeal.Store(n.newSeal.needed)
 	v.mu.Unlock()
+	v.trimVote()
 	deliverAll(results)
 	for pending {
 		pending = v.reportEvents()
