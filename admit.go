@@ -38,7 +38,7 @@ func (r *request) admitOrRelease(ctx context.Context, lease *Lease) (*Lease, fai
 		return nil, failure{err: err}
 	}
 
-	// If the lease expired after a run was recorded, the run can be withdrawn only under a new lease. That is worth
+	// If the lease expired after a run was recorded, that record may have refused the other hosts. That is worth
 	// a second try even for a caller that does not wait.
 	r.unadmitted++
 	return nil, failure{err: err, backoff: r.opts.pauseAfter(r.unadmitted), mustRetry: unfinished && r.unadmitted == 1}
@@ -189,6 +189,7 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 		err = l.lateError(r.name, "record")
 	}
 	if r.crash != nil && !marked {
+		h.forbidHandOver() //mutant:UndoneHandOver skip
 		r.crash.Withdraw(lease.Token())
 	}
 	return r.job != nil && r.job.Withdraw(lease.Token()) && lost != nil, err

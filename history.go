@@ -121,7 +121,8 @@ func (le *Lease) MarkFailed(reason string) {
 
 // Unmark withdraws the run of this lease, so that the next caller may run the job in this period, or for this tick.
 // Call it before Release, if no work was done under the lease. It ignores the cancellation of ctx, and fails if the
-// lease has ended or no quorum has recorded the withdrawal. It does nothing if the lease does not belong to a job.
+// lease has ended or no quorum has recorded the withdrawal. In the second case the Locker keeps sending it.
+// Unmark does nothing if the lease does not belong to a job.
 func (le *Lease) Unmark(ctx context.Context) error {
 	if le.job == nil {
 		return nil

@@ -135,6 +135,14 @@ func (h *hold) release(ctx context.Context, deadline time.Time) error {
 	return h.explainReleased(err)
 }
 
+// forbidHandOver makes the release end the lease's token, because its crash marker is being withdrawn.
+func (h *hold) forbidHandOver() {
+	o := h.owner
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.undoesMarker = true
+}
+
 // waiveMinHold makes the release delete the keys at once.
 func (h *hold) waiveMinHold() {
 	h.owner.mu.Lock()

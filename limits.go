@@ -126,7 +126,7 @@ type failure struct {
 
 	// These are set if the try won the lock and was not admitted, but a later try may be.
 	backoff   time.Duration // the pause that the caller's Backoff asks for
-	mustRetry bool          // the try has left a run record, which only a new lease can withdraw
+	mustRetry bool          // the try has recorded a run under a lease that then expired
 }
 
 // retryKind is what a call does after a failure.

@@ -56,6 +56,7 @@ type owner struct {
 	releaseReported bool // a Release has been reported to the hooks
 	asked           bool // a waiter has asked the holder to release
 	hasCrashMarker  bool // the token has a crash marker on the nodes
+	undoesMarker    bool // the withdrawal of the crash marker may still be on its way
 	hiddenFromHooks bool // no caller has received the lease yet, so the hooks are not told of its end
 
 	sweeping atomic.Bool // sweepAt is inspecting another token's key that blocks the renewals on a node

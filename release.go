@@ -263,6 +263,9 @@ func (o *owner) handOver(now clock.Moment) *waiter {
 	if o.outgrown {
 		return nil // a crash of the next holder would block the lock for longer than its TTL
 	}
+	if o.undoesMarker {
+		return nil // a late undo would delete the next holder's crash marker, which has the same token
+	}
 	t := o.l.lines.NextWaiter(&o.inLine, func(wants *lockSettings) bool { return wants.leaseOptions == o.opts.leaseOptions })
 	if t == nil {
 		return nil

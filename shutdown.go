@@ -111,7 +111,8 @@ func (e *ShutdownError) Unwrap() error { return e.Err }
 //
 // Pending commands are still sent to the nodes that answer, and Close waits for them for at most a few node timeouts.
 // If the Locker has tried to acquire a lock, Close also waits up to twelve node timeouts for a node that is still
-// connecting or needs a seal, so that a restarted node begins its quarantine. Close may be called more than once.
+// connecting or needs a seal, so that a restarted node begins its quarantine. It waits as long for a quorum to withdraw
+// the run record or crash marker of a call that got no lease. Close may be called more than once.
 func (l *Locker) Close() error {
 	l.closing.Do(func() {
 		l.stop()
@@ -122,6 +123,7 @@ func (l *Locker) Close() error {
 		}
 		l.lines.Close()
 		usercode.Await(l.admissions.idle(), max(admissionSteps*l.settings.nodeTimeout, minAdmissionTime))
+		l.nodes.AwaitUndos()
 		l.nodes.AwaitSeals(context.Background())
 		l.nodes.Unfollow()
 		l.subscriptions.Close()

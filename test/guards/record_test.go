@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -185,4 +186,102 @@ func scenarioFullDisk(t *testing.T) string {
 		}
 		return ""
 	})
+}
+
+// scenarioCutOffAtRecord: a host's run reaches the node. Then the host is cut off until its lock has expired.
+func scenarioCutOffAtRecord(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		mems, tick := locktest.InitialisedNodes(t, 1), redlock.WithTick(time.Now())
+		var isCut atomic.Bool
+		cut := sync.OnceFunc(func() { isCut.Store(true) })
+		host := locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+			if isCut.Load() {
+				return io.EOF
+			}
+			err := next(calls, replies)
+			if writesRecord(calls) {
+				cut()
+			}
+			if isCut.Load() {
+				clear(replies)
+				return io.EOF
+			}
+			return err
+		})
+		_, err := host.TryAcquire(t.Context(), "job", tick)
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+
+		time.Sleep(time.Minute)
+		isCut.Store(false)
+		time.Sleep(time.Second)
+		if runOnce(t, mems, tick) != nil {
+			violation = "a run that never began has used up its tick"
+		}
+	})
+	return violation
+}
+
+// undoesLate returns a host whose first record is written, but answered with an error. Its first undo reaches the node
+// once more when repeat is called.
+func undoesLate(t *testing.T, mems []*memnode.Node) (host *redlock.Locker, repeat func()) {
+	var hasFailed atomic.Bool
+	var undo atomic.Pointer[backend.Call]
+	host = locktest.Through(t, mems, func(_ int, calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+		time.Sleep(10 * time.Millisecond)
+		err := next(calls, replies)
+		for i, c := range calls {
+			switch {
+			case !locktest.IsHolderWrite(c):
+			case c.Eval.Undoes != "":
+				undo.CompareAndSwap(nil, &c)
+			case !hasFailed.Swap(true):
+				replies[i] = backend.Reply{Code: backend.Error, Err: io.ErrUnexpectedEOF}
+			}
+		}
+		return err
+	})
+	return host, func() {
+		require.NoError(t, mems[0].Exec(mems[0].NewSession(), []backend.Call{*undo.Load()}, make([]backend.Reply, 1)))
+	}
+}
+
+// scenarioLateWithdrawal: the withdrawal of a run arrives when the job has run: in the same call, or on another host.
+func scenarioLateWithdrawal(t *testing.T) (violation string) {
+	for _, wait := range []time.Duration{0, time.Minute} {
+		synctest.Test(t, func(t *testing.T) {
+			mems, tick, period := locktest.InitialisedNodes(t, 1), redlock.WithTick(time.Now()), redlock.WithOncePer(time.Hour)
+			host, repeatUndo := undoesLate(t, mems)
+			err := host.Do(t.Context(), "job", func(context.Context) error { return nil }, tick, period, redlock.WithWait(wait))
+			if wait == 0 {
+				err = runOnce(t, mems, tick, period)
+			}
+			require.NoError(t, err)
+
+			repeatUndo()
+			violation += sinIfRuns(t, mems, period) + sinIfRuns(t, mems, tick)
+		})
+	}
+	return violation
+}
+
+// scenarioUndoAfterHandOver: the undo of a crash marker arrives when the next caller of the same Locker holds the lock.
+func scenarioUndoAfterHandOver(t *testing.T) (violation string) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 1)
+		host, repeatUndo := undoesLate(t, mems)
+		var callers sync.WaitGroup
+		for range 2 {
+			callers.Go(func() {
+				_, _ = host.Acquire(t.Context(), "job", redlock.WithCrashPause(time.Minute), redlock.WithWait(5*time.Second))
+			})
+			time.Sleep(time.Millisecond)
+		}
+		callers.Wait()
+
+		repeatUndo()
+		if !slices.Contains(mems[0].Keys(), backend.CrashPrefix+"lock:job") {
+			violation = "no pause would follow a crash of the holder"
+		}
+	})
+	return violation
 }

@@ -20,6 +20,7 @@ mtype = {
 	quarantine,     /* a node that restarts during a round has no vote in it */
 	judge_again,    /* a host decides again whether to run before it repeats a refused write */
 	outranks,       /* in a merge, a withdrawal outranks its run */
+	late_undo,      /* a withdrawal, which is repeated without the lock, replaces only what its host has merged */
 	withdraw_most,  /* a withdrawal is done when two nodes have it */
 	read_most       /* a host skips its run only on the replies of two nodes */
 };
@@ -149,12 +150,14 @@ inline lose(i, x, entry) {
 #define admitted(x) (inTheWay(h[x].view.entries, x) == 0)
 #define enough(x, guarded) (guarded -> most(h[x].nodes) : h[x].nodes != 0)
 #define mayWrite(x, i) (h[x].sent.entries != 0 && accepts(i, h[x].sent.entries, h[x].sent.version))
+#define undoesBlindly(x, i) (!has(late_undo) && (h[x].view.entries & withdrawn(x)) && (n[i].entries & began(x)))
+#define mayCopy(x, i) (accepts(i, h[x].view.entries, h[x].view.version) || undoesBlindly(x, i))
 
 #define stepsAt(x, i) \
 	:: step(h[x].phase != OVER, read(x, i)) \
 	:: step(h[x].phase == WRITING && mayWrite(x, i), write(x, i)) \
 	:: step(mayWrite(x, i), writeUnheard(x, i)) \
-	:: step(h[x].phase >= WITHDRAWING && accepts(i, h[x].view.entries, h[x].view.version), copy(x, i)) \
+	:: step(h[x].phase >= WITHDRAWING && mayCopy(x, i), copy(x, i)) \
 	:: step(mayLose(i, began(x)) && !(n[i].entries & withdrawn(x)), lose(i, x, began(x))) \
 	:: step(mayLose(i, withdrawn(x)), lose(i, x, withdrawn(x)))
 

@@ -30,6 +30,7 @@ func NewCrash(set *nodeset.Set, name, bucket string) *Crash {
 func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (left time.Duration, err error) {
 	c.own = append(c.own, token)
 	answers, err := c.ask(ctx, c.call(token, &RecordWrite{Marker: token, MarkerTTL: MaxPeriod, Seen: c.own}), isHolding)
+	c.noteWrite(answers)
 	if err != nil {
 		return 0, err
 	}
@@ -66,9 +67,12 @@ func (c *Crash) deleteHandled(markers []string) {
 	}
 }
 
-// Withdraw deletes the markers of a call that returns no lease. It does not wait for the nodes.
+// Withdraw deletes the markers of a call that returns no lease. It does not wait for the nodes. The lease of token
+// must not be handed over afterwards, since the next holder would write an equal marker.
 func (c *Crash) Withdraw(token string) {
-	c.broadcast(c.call(token, &RecordWrite{Seen: slices.Clone(c.own)}))
+	if slices.Contains(c.own, token) {
+		c.undo(token, &RecordWrite{Seen: c.own})
+	}
 }
 
 // Status returns the remaining pause, and whether a majority shows a holder that disappeared without releasing the lock.

@@ -129,6 +129,7 @@ func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
 		if j.isKnown() && j.refusal(token) == nil {
 			j.claim(token, id)
 			err = j.exchange(ctx, j.writeCall(token), isHolding)
+			j.noteWrite(j.answers)
 		} else {
 			err = j.refresh(ctx)
 		}
@@ -186,7 +187,10 @@ func (j *Job) nextOrder() int64 {
 }
 
 // writeCall returns the call that writes the history and the period's marker if token holds the lock.
-func (j *Job) writeCall(token string) backend.Call {
+func (j *Job) writeCall(token string) backend.Call { return j.call(token, j.prepareRunWrite()) }
+
+// prepareRunWrite is prepareWrite with the marker that the caller's run needs.
+func (j *Job) prepareRunWrite() *RecordWrite {
 	w := j.prepareWrite()
 	switch r := j.run; {
 	case r == nil:
@@ -198,11 +202,11 @@ func (j *Job) writeCall(token string) backend.Call {
 			w.Marker, w.MarkerTTL = "", 0 // and do not restore a longer period that this run replaced
 		}
 	}
-	return j.call(token, w)
+	return w
 }
 
 // Withdraw voids the run of an attempt that returns no lease, without waiting for the nodes. It reports whether there was
-// a run that nodes may have recorded. If the lease has expired, nothing is written until the next Begin of this Job.
+// a run that nodes may have recorded. The next Begin of this Job voids it too.
 func (j *Job) Withdraw(token string) (recorded bool) {
 	r := j.run
 	if r == nil {
@@ -210,7 +214,7 @@ func (j *Job) Withdraw(token string) (recorded bool) {
 		return false
 	}
 	r.Outcome = void
-	j.broadcast(j.writeCall(token))
+	j.undo(token, j.prepareRunWrite())
 	j.run = nil
 	return true
 }
@@ -243,7 +247,8 @@ func (j *Job) Conclude(outcome Outcome, reason string) {
 	}
 }
 
-// Save writes the run's outcome to a majority, unless it is already saved. token must hold the lock.
+// Save writes the run's outcome to a majority, unless it is already saved. token must hold the lock. A withdrawal that
+// fails stays owed to the nodes.
 func (j *Job) Save(ctx context.Context, token string) error {
 	j.lock()
 	defer j.unlock()
@@ -252,6 +257,9 @@ func (j *Job) Save(ctx context.Context, token string) error {
 	}
 
 	if err := j.saveOutcome(ctx, token); err != nil {
+		if j.run.Outcome == Withdrawn {
+			j.undo(token, j.prepareRunWrite())
+		}
 		j.saveErr = cmp.Or(j.saveErr, err)
 		return err
 	}

@@ -61,6 +61,14 @@ func (k RecordKeys) Call(routingKey, token string, w *RecordWrite) backend.Call 
 	return e.Call(routingKey)
 }
 
+// undoCall is Call for a w that takes back what the holder of token has written. Where the records name token, it needs the
+// lock no more. It is safe at any later time, because w has not seen what a later lease writes.
+func (k RecordKeys) undoCall(routingKey, token string, w *RecordWrite) backend.Call {
+	c := k.Call(routingKey, "undo "+token, w)
+	c.Eval.Undoes = token + " record " + HistoryStamp(w.History)
+	return c
+}
+
 func recordOutcome(v backend.Value) backend.Code {
 	if !v.IsListOf(backend.Integer, backend.Integer, backend.Text, backend.Text, backend.Integer, backend.Text) {
 		return backend.None

@@ -3,6 +3,7 @@ package marker
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/hashicorp/go-multierror"
@@ -21,6 +22,8 @@ type site struct {
 	name string
 	keys RecordKeys   // none for a ticket
 	read backend.Call // the call that reads the records
+
+	refusedAll []bool // by node: it has answered every write of the caller with an error; nil before the first write
 }
 
 // newSite returns the site of a marker and, unless historyPrefix is "", of a history.
@@ -76,6 +79,26 @@ var (
 func (s *site) broadcast(c backend.Call) {
 	for i := range s.set.Voters {
 		s.set.Send(i, node.Call{Own: &c})
+	}
+}
+
+// noteWrite records the answers to a write that may have to be undone.
+func (s *site) noteWrite(answers []node.Answer) {
+	if s.refusedAll == nil {
+		s.refusedAll = slices.Repeat([]bool{true}, len(answers))
+	}
+	for i := range answers {
+		s.refusedAll[i] = s.refusedAll[i] && answers[i].Code == backend.Error
+	}
+}
+
+// undo sends w, which takes back what the holder of token has written, ahead of the release and without waiting. It is owed
+// to the nodes that do not confirm it, except those that have nothing to undo and may refuse it for good.
+func (s *site) undo(token string, w *RecordWrite) {
+	c := s.keys.undoCall(s.read.RoutingKey, token, w)
+	for i := range s.set.Voters {
+		mayHaveWrite := s.refusedAll == nil || !s.refusedAll[i] //mutant:UndoOnce false
+		s.set.Send(i, node.Call{Own: &c, Owed: mayHaveWrite})
 	}
 }
 

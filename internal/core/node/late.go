@@ -33,6 +33,7 @@ func (p *Pipeline) MarkSilent(now clock.Moment) (results []Result) {
 	for _, b := range p.out {
 		for i, c := range b.out {
 			if c.Op != backend.Extend && !c.abandoned {
+				p.oweUndo(c, now) // now, since its release may be owed before this batch fails
 				b.out[i] = c.abandonedCopy()
 				results = append(results, Result{c, Answer{Vote: vote.Failed, Err: errLate}})
 			}
@@ -80,7 +81,7 @@ func (p *Pipeline) holdsBack(c *Call, behind bool) bool {
 	if !p.isLate() || p.closing || c.Renews {
 		return false
 	}
-	return behind || c.Op != backend.Release || !p.slow
+	return behind || !c.cleansUp() || !p.slow
 }
 
 // hasSendable reports whether a queued call is not held back.
@@ -141,7 +142,7 @@ func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []R
 		if p.outwaitsStall(c) {
 			return false
 		}
-		p.oweIfNeeded(c)
+		p.oweIfNeeded(c, now)
 		results = append(results, Result{c, Answer{Vote: failVote(p.failure), Err: p.failure}})
 		return true
 	})
@@ -155,7 +156,7 @@ func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []R
 }
 
 // outwaitsStall reports whether c stays queued although the node is down for callers. A renewal does while the node is
-// merely late, and a release while the connection still answers.
+// merely late, and a release or an undo while the connection still answers.
 func (p *Pipeline) outwaitsStall(c *Call) bool {
 	switch {
 	case p.phase == phaseDown || p.isNeedless(c):
@@ -163,7 +164,7 @@ func (p *Pipeline) outwaitsStall(c *Call) bool {
 	case c.Renews:
 		return p.phase == phaseOpen || diag.IsTimeout(p.failure)
 	}
-	return c.Op == backend.Release && p.slow
+	return c.cleansUp() && p.slow
 }
 
 // endStall lets callers use the connection again, after a reply in time or a late confirmation.

@@ -22,13 +22,13 @@ type owedDelete struct {
 	until                time.Duration // monotonic: stop repeating the delete then; 0 until it is first answered
 	answeredAt           time.Duration // monotonic: when a server last answered it for good (released.go); else 0
 	expiresAt            time.Duration // monotonic: when it is forgotten (expiry.go); 0 while that is not known
-	call                 *backend.Call // a ticket step to send instead of the delete
+	call                 *backend.Call // a ticket step or an undo to send instead of the delete
 	resumed              bool          // its last run met NOSCRIPT
 	cancelled            bool          // another release of the token has succeeded, or it has expired
 }
 
-// isLong reports whether the delete is for long keys that may still exist.
-func (d *owedDelete) isLong() bool { return d.longUntil != 0 }
+// isLong reports whether the delete is for long keys that may still exist, or for a record.
+func (d *owedDelete) isLong() bool { return d.longUntil != 0 || d.undoesRecord() }
 
 // owedDeletes holds a pipeline's owed deletes. It is indexed by token, because a partitioned process with ten thousand
 // leases owes that many deletes at once.
@@ -113,11 +113,13 @@ const (
 	owedRetryEvery = time.Second
 )
 
-// oweIfNeeded records a call that did not reach the node as an owed delete, if it is a release or an Owed ticket step.
-func (p *Pipeline) oweIfNeeded(c *Call) {
+// oweIfNeeded records a call that did not reach the node as an owed delete, if it is a release or is Owed.
+func (p *Pipeline) oweIfNeeded(c *Call, now clock.Moment) {
 	switch c.Op {
 	case backend.Release, OpRecheck:
 		p.oweRelease(c)
+	case backend.Eval:
+		p.oweUndo(c, now)
 	case backend.Ticket:
 		if own := *c.Own; c.Owed {
 			p.owed.add(owedDelete{Token: own.From + " " + string(own.Step) + " " + own.Token, call: &own})

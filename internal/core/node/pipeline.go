@@ -159,10 +159,10 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 	p.endVigil()
 	switch {
 	case p.backoff > 0 && !c.Patient && !p.outwaitsStall(c): // calls wait for the first dial after a break, but not for later dials
-		p.oweIfNeeded(c)
+		p.oweIfNeeded(c, now)
 		return &Answer{Vote: failVote(p.failure), Err: p.failure}
 	case len(p.queue)+p.queuedElsewhere >= maxQueue:
-		p.oweIfNeeded(c)
+		p.oweIfNeeded(c, now)
 		return &Answer{Vote: vote.Failed, Err: errQueueFull}
 	case c.Op == backend.Acquire:
 		if a := p.n.quarantineAnswer(now); a != nil {

@@ -225,7 +225,7 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 	case backend.Eval, backend.Ticket:
 		unsure := a.Err != nil || len(p.lost) > 0
 		if c.Owed && unsure {
-			p.oweIfNeeded(c)
+			p.oweIfNeeded(c, now)
 		}
 		if c.needsClosingCheck() {
 			a.Err = cmp.Or(a.Err, st.err) // keep the reply: a node that does not vote may still have the record

@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
-// This file lets an orderly exit finish the deletes of long keys, which nobody else would send.
+// This file lets an orderly exit finish the deletes of long keys and the undos of records, which nobody else would send.
 
 // deletePoll is how often AwaitLongDeletes looks at the pipelines, and asks a group that is failing over.
 const deletePoll = 50 * time.Millisecond
@@ -39,6 +39,27 @@ func (s *Set) AwaitLongDeletes(ctx context.Context) (left []string) {
 			return left
 		}
 	}
+}
+
+// undoSteps is the number of node timeouts for which an exit waits for undos. It allows for a new connection.
+const undoSteps = 12
+
+// AwaitUndos waits until a quorum has run the undos of records, but at most for undoSteps node timeouts. A record that stays
+// would refuse other hosts for far longer than a lock's key does.
+func (s *Set) AwaitUndos() {
+	for start := time.Now(); time.Since(start) < undoSteps*s.Timeout && !s.hasQuorumUndone(); {
+		time.Sleep(time.Millisecond) // polls local state only
+	}
+}
+
+func (s *Set) hasQuorumUndone() bool {
+	done := 0
+	for _, v := range s.Voters {
+		if !v.HasOpenUndo() {
+			done++
+		}
+	}
+	return done >= s.Majority
 }
 
 // doubtedGroup is a Sentinel group whose next master may lack recent releases.

@@ -1,5 +1,6 @@
 -- Read the data that outlives a lease: a marker and, for a job, its history. With arguments, also replace both, but
 -- only if the caller holds the lock and has seen the current values. So a late holder changes nothing.
+-- Only an undo, whose token follows 'undo ', may come after its lock has gone, if the values still name that token.
 -- KEYS: lock, marker [, history]
 -- ARGV: none to read; or token ('' = a copy, which needs no lock), new marker ('' = delete), its ttl ms, new history
 --       ('' = unchanged), its ttl ms, then every marker and history stamp (first word) that was seen
@@ -13,7 +14,9 @@ local marker = redis.call('GET', KEYS[2]) or ''
 local history = KEYS[3] and redis.call('GET', KEYS[3]) or ''
 local t = redis.call('TIME')
 local reply = {0, t[1] * 1000000 + t[2], holder, marker, redis.call('PTTL', KEYS[2]), history}
-local may_write = ARGV[1] == '' or ARGV[1] == holder --mutant:LateRecord true
+local undone = string.match(ARGV[1] or '', '^undo (.+)')
+local left_behind = undone and string.find(marker .. history, undone, 1, true) --mutant:UndoNeedsLock false
+local may_write = ARGV[1] == '' or (undone or ARGV[1]) == holder or left_behind --mutant:LateRecord true
 if #ARGV == 0 or not may_write then
   return reply
 end
@@ -21,6 +24,7 @@ local seen = {[''] = true, [ARGV[2]] = true}
 for i = 6, #ARGV do
   seen[ARGV[i]] = true
 end
+--mutant:BlindUndo if undone then seen[marker] = true seen[string.match(history, '^[^ ]*')] = true end
 if not seen[marker] or not seen[string.match(history, '^[^ ]*')] then --mutant:UnseenRecord false
   reply[1] = 2
   return reply

@@ -1,0 +1,61 @@
+package node
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
+)
+
+// This file owes the undo of a record, such as the withdrawal of a run, to a node that has not confirmed it. The pipeline
+// treats an undo as it does a release, so the release behind it does not let the next holder find the record.
+
+// undoFor is for how long an undo stays owed. A record may last a year, but an undo holds a job's whole history.
+const undoFor = time.Hour
+
+// undoesRecord reports whether c is an undo that is owed if it fails.
+func (c *Call) undoesRecord() bool { return c.Owed && c.Op == backend.Eval }
+
+// cleansUp reports whether c only takes back what the client has written.
+func (c *Call) cleansUp() bool { return c.Op == backend.Release || c.undoesRecord() }
+
+// undoesRecord reports whether d repeats an undo.
+func (d *owedDelete) undoesRecord() bool { return d.call != nil && d.call.Op == backend.Eval }
+
+// oweUndo records c as an owed delete, if it undoes a record.
+func (p *Pipeline) oweUndo(c *Call, now clock.Moment) {
+	if !c.undoesRecord() {
+		return
+	}
+
+	own := *c.Own
+	p.owed.add(owedDelete{Token: own.Eval.Undoes, call: &own})
+	p.expireAt(p.owed.of[own.Eval.Undoes], now.Mono+undoFor)
+}
+
+// hasOpenUndo reports whether the server has yet to run an undo.
+func (p *Pipeline) hasOpenUndo() bool {
+	for _, d := range p.owed.of {
+		if d.undoesRecord() && d.until == 0 {
+			return true
+		}
+	}
+	for _, b := range p.out {
+		if slices.ContainsFunc(b.out, (*Call).undoesRecord) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(p.queue, (*Call).undoesRecord)
+}
+
+// HasOpenUndo reports whether the node, or on a Cluster any of its buckets, has yet to run the undo of a record.
+func (v *Voter) HasOpenUndo() bool {
+	if v.buckets != nil {
+		return slices.ContainsFunc(v.buckets.parts, (*Voter).HasOpenUndo)
+	}
+
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	return v.state.Pipeline.hasOpenUndo()
+}

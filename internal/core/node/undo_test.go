@@ -1,0 +1,48 @@
+package node
+
+import (
+	"io"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+)
+
+func undo() *Call {
+	c := own(backend.Evaluation{Keys: []string{"lock:a"}, Undoes: "a record"}.Call(""))
+	c.Owed = true
+	return c
+}
+
+func TestAnUndoInFlightIsOwedAheadOfItsRelease(t *testing.T) {
+	r := newRig(t, Plain, near)
+	r.sendEach(undo())
+	r.submit(sentRelease("a", 0))
+	r.p.MarkSilent(r.at())
+	r.p.MarkStalled(errLate, r.at())
+	r.p.Replied(io.EOF, r.at())
+
+	r.wants(WantHangUp)
+	r.connect(near)
+	r.sends(backend.Kill, backend.Eval, backend.Release)
+}
+
+func TestASlowConnectionCarriesAnUndoAheadOfItsRelease(t *testing.T) {
+	r := newRig(t, Plain, far)
+	r.p.slow = true
+	r.p.MarkStalled(errLate, r.at())
+
+	r.submit(undo(), sentRelease("a", 0))
+	r.sends(backend.Eval, backend.Release, backend.Check)
+}
+
+func TestAnOwedUndoExpires(t *testing.T) {
+	r := newRig(t, Plain, near)
+	r.p.oweUndo(undo(), r.at())
+
+	r.p.dropExpired(at(r.now + undoFor - 1))
+	require.True(t, r.p.hasOpenUndo())
+	r.p.dropExpired(at(r.now + undoFor))
+	require.False(t, r.p.hasOpenUndo())
+}
