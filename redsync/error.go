@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
@@ -44,7 +45,9 @@ type RedisError struct {
 	Err  error
 }
 
-func (e RedisError) Error() string { return fmt.Sprintf("node #%d: %s", e.Node, e.Err) }
+func (e RedisError) Error() string {
+	return diag.Escape(fmt.Sprintf("node #%d: %s", e.Node, e.Err)) // a server may repeat the mutex's name
+}
 
 // Unwrap returns the cause.
 func (e RedisError) Unwrap() error { return e.Err }

@@ -71,7 +71,7 @@ func Do(ctx context.Context, c redis.Scripter, key string, n uint64, command ...
 	text, _ := reply[1].(string)
 	highest, err := strconv.ParseUint(text, 10, 64)
 	if err != nil {
-		return nil, errors.New("fenceredis: the key " + NumberKey(key) + " does not contain a fencing token; delete it only when no stale writer can remain")
+		return nil, fmt.Errorf("fenceredis: the key %q does not contain a fencing token; delete it only when no stale writer can remain", NumberKey(key))
 	}
 	return nil, &fence.StaleError{Key: key, Fence: n, Highest: highest}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
@@ -55,8 +56,20 @@ func ClosedOf(ctx context.Context) <-chan struct{} {
 // Warn writes a warning, unless one about the same subject was written in the last ten seconds.
 func (g *Log) Warn(subject, text string, args ...any) {
 	if g.takeTurn(subject) {
-		g.write(func() { g.out.Warn(text, args...) })
+		g.write(func() { g.out.Warn(text, withNameAsText(args)...) })
 	}
+}
+
+// withNameAsText returns the keys and values of a warning with the lock's name as text. A handler would otherwise pass
+// its bytes on, or drop those that JSON cannot hold.
+func withNameAsText(args []any) []any {
+	args = slices.Clone(args)
+	for i := 1; i < len(args); i += 2 {
+		if name, ok := args[i].(string); ok && args[i-1] == "name" {
+			args[i] = diag.AsText(name)
+		}
+	}
+	return args
 }
 
 // takeTurn reports whether a warning about subject may be written now, and if so begins the subject's quiet time.

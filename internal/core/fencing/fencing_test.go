@@ -16,3 +16,7 @@ func TestProposal(t *testing.T) {
 	require.Equal(t, 900+lead, Propose([]int64{100, 900, 500}, 0))
 	require.Equal(t, 900+lead, Propose([]int64{100, 900, 500, 1 << 50}, 0), "nobody else would follow that one")
 }
+
+func TestTheKeyOfACounterIsShownAsText(t *testing.T) {
+	require.ErrorContains(t, &spreadError{what: "counter", key: "a\xff"}, `delete "a\xff" on`)
+}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // ErrClockSpread means that the nodes' clocks or counters are too far apart for fencing.
@@ -80,7 +81,7 @@ func (e *spreadError) Error() string {
 		return fmt.Sprintf("the fencing token would be more than %v ahead of its clock; %s", e.limit.Round(time.Millisecond), advice)
 	}
 	if e.what == "counter" {
-		advice = "fix its clock, wait for longer than the quarantine, then delete " + e.key + " on that node"
+		advice = "fix its clock, wait for longer than the quarantine, then delete " + diag.AsText(e.key) + " on that node"
 		if e.by < 0 {
 			advice = "the other nodes' counters are ahead of the clocks, as after a move to servers whose clocks are behind; this node votes on the lock again when its clock has caught up"
 		}

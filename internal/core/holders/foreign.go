@@ -21,9 +21,9 @@ type ForeignKeyError struct {
 func (e *ForeignKeyError) Error() string {
 	const stuck = "; if it is a lock whose holder has stopped, "
 	if e.seen.Token != "" {
-		return "key " + e.key + " has no TTL, and is held by a foreign client" + stuck + "free it with " + diag.ForReader("Locker.Break", "redlock break")
+		return "key " + diag.AsText(e.key) + " has no TTL, and is held by a foreign client" + stuck + "free it with " + diag.ForReader("Locker.Break", "redlock break")
 	}
-	text := "key " + e.key + " is a " + e.seen.Type + ", held by a foreign client"
+	text := "key " + diag.AsText(e.key) + " is a " + e.seen.Type + ", held by a foreign client"
 	if e.seen.TTL < 0 {
 		text += ", and has no TTL" + stuck + "delete it (DEL)"
 	}

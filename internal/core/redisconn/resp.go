@@ -9,6 +9,7 @@ import (
 	"strconv"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // This file implements the part of RESP2, the Redis protocol, that the lock needs. go-redis only sets up the
@@ -232,7 +233,8 @@ func (v *value) refusal() error {
 	if v.kind != '-' {
 		return nil
 	}
-	return backend.WithoutArgs(backend.RefusalError(unwrapped(v.text)))
+	text := diag.Escape(string(unwrapped(v.text))) // a server may repeat a key, as in NOPERM
+	return backend.WithoutArgs(backend.RefusalError(text))
 }
 
 // scriptPrefix matches what Redis 6 puts before the error of a command in a script. Some errors get the position twice,

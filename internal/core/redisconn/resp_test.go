@@ -108,3 +108,8 @@ func TestRefusalsInScriptsReadAlike(t *testing.T) {
 		require.EqualError(t, v.refusal(), want)
 	}
 }
+
+func TestARefusalThatRepeatsAKeyIsText(t *testing.T) {
+	v := value{kind: '-', text: []byte("NOPERM no permissions to access the 'a\x1b\xff' key")}
+	require.EqualError(t, v.refusal(), `NOPERM no permissions to access the 'a\x1b\xff' key`)
+}
