@@ -115,5 +115,5 @@ func classify(name string, class func(name string) string) (value string) {
 			value = "other"
 		}
 	}()
-	return valid(class(name))
+	return asText(class(name))
 }

@@ -142,14 +142,14 @@ func (o *observer) instruments(m metric.Meter) error {
 // named are attributes, and the class of the name where that is wanted.
 func (o *observer) named(name string, with ...attribute.KeyValue) metric.MeasurementOption {
 	if o.class != nil {
-		with = append(with, nameKey.String(valid(o.class(name))))
+		with = append(with, nameKey.String(asText(o.class(name))))
 	}
 	return metric.WithAttributes(with...)
 }
 
 func (o *observer) started(ctx context.Context, name string) context.Context {
 	ctx, _ = o.tracer.Start( //nolint:spancheck // acquired ends it
-		ctx, "redlock.acquire", trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(nameKey.String(valid(name))))
+		ctx, "redlock.acquire", trace.WithSpanKind(trace.SpanKindClient), trace.WithAttributes(nameKey.String(asText(name))))
 	return ctx
 }
 
@@ -215,7 +215,7 @@ func (o *observer) drops(ctx context.Context, n int) {
 func allNames(names []string) attribute.KeyValue {
 	values := make([]string, len(names))
 	for i, name := range names {
-		values[i] = valid(name)
+		values[i] = asText(name)
 	}
 	return namesKey.StringSlice(values)
 }

@@ -237,6 +237,16 @@ func TestNamesWithOddBytes(t *testing.T) {
 	require.Contains(t, w.series(), "redlock.acquire.attempts redlock.name=a?,redlock.outcome=acquired,redlock.shared=false")
 }
 
+func TestNamesWithControlCharacters(t *testing.T) {
+	w := newWatch(t, otelredlock.WithNames(func(name string) string { return name }))
+	const name = "a\x00\n"
+	w.told.AcquireDone(w.told.AcquireStart(t.Context(), name), redlock.AcquireEvent{Name: name, Names: []string{name}})
+
+	require.Contains(t, w.lastSpan().Attributes(), attribute.String("redlock.name", "a??"))
+	require.Contains(t, w.lastSpan().Attributes(), attribute.StringSlice("redlock.names", []string{"a??"}))
+	require.Contains(t, w.series(), "redlock.acquire.attempts redlock.name=a??,redlock.outcome=acquired,redlock.shared=false")
+}
+
 func TestAJobThatHadItsRunCountsAsHeld(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWatch(t)

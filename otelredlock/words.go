@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"unicode"
 
 	"github.com/redlock-go/redlock"
 )
@@ -83,3 +84,13 @@ func isFailure(err error) bool {
 
 // valid makes UTF-8 of an attribute's value. OTLP is protobuf, whose strings may have no other bytes.
 func valid(value string) string { return strings.ToValidUTF8(value, "?") }
+
+// asText returns a lock's name or class with ? for invalid UTF-8 and control characters, which package redsync allows.
+func asText(name string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return '?'
+		}
+		return r
+	}, valid(name))
+}

@@ -27,7 +27,7 @@ func (c *classes) values(name string, others ...string) []string {
 	if c.of == nil {
 		return others
 	}
-	return append(others, c.admit(valid(c.of(name))))
+	return append(others, c.admit(asText(c.of(name))))
 }
 
 // classify returns the class of a name, or "other" if the user's function panics. The Locker recovers and logs that panic
@@ -42,7 +42,7 @@ func (c *classes) classify(name string) (class string) {
 			class = "other"
 		}
 	}()
-	return c.admit(valid(c.of(name)))
+	return c.admit(asText(c.of(name)))
 }
 
 // admit returns class, or "other" for a new class beyond the limit.

@@ -225,6 +225,13 @@ func TestNamesWithOddBytes(t *testing.T) {
 	})
 }
 
+func TestNamesWithControlCharacters(t *testing.T) {
+	m := promredlock.NewWithNames(func(name string) string { return name })
+	m.Hooks().Lost(redlock.LostEvent{Names: []string{"a\x00\r\xff"}})
+
+	requireLines(t, scrape(t, m), `redlock_leases_lost_total{redlock_name="a???",redlock_reason="other"} 1`)
+}
+
 func TestHooksCountWhatIsRare(t *testing.T) {
 	m := promredlock.New()
 	h := m.Hooks()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"strings"
+	"unicode"
 
 	"github.com/redlock-go/redlock"
 )
@@ -65,3 +66,13 @@ func reason(err *redlock.LostError) string {
 
 // valid makes UTF-8 of a label's value. client_golang panics at other bytes.
 func valid(value string) string { return strings.ToValidUTF8(value, "?") }
+
+// asText returns a lock's name or class with ? for invalid UTF-8 and control characters, which package redsync allows.
+func asText(name string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.IsControl(r) {
+			return '?'
+		}
+		return r
+	}, valid(name))
+}
