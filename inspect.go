@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/hashicorp/go-multierror"
@@ -75,7 +74,8 @@ type NodeStatus struct {
 // Inspect reads the holder and the waiters of the lock on name from every node. The result is a snapshot, and may
 // be out of date when Inspect returns. Nodes that do not answer are reported in the Status. To inspect a lock that
 // is acquired with [WithBucket], make the Locker with that option. The waiters of a [Semaphore] are those of
-// its name followed by "#*".
+// its name followed by "#*". Like [Locker.Held] and [Locker.Break], Inspect also takes the names that only package
+// redsync can lock, which have control characters or are not UTF-8.
 //
 // The error is that of ctx, [ErrClosed], or [ErrConfig] for an invalid name or a list of nodes that is not in force. A
 // list is not in force if one of its nodes is retired, closed by an unfinished change, or sealed for a later list or
@@ -256,13 +256,8 @@ func (l *Locker) list(ctx context.Context, pattern string, find func(context.Con
 	return all, nil
 }
 
-// checkPattern returns an error for a pattern that no valid name could match.
-func checkPattern(pattern string) error {
-	if len(pattern) > maxName || !isPrintable(pattern) {
-		return &ConfigError{"pattern", strconv.Quote(pattern[:min(len(pattern), 32)]), "must be at most " + strconv.Itoa(maxName) + " bytes of UTF-8 without control characters"}
-	}
-	return nil
-}
+// maxToken is the length of the longest token, which is a value that a program of package redsync has chosen.
+const maxToken = 512
 
 // Break forcibly releases the lock on name, but only from the holder whose token is given. The holder's renewals do not
 // restore the lock: its Lease is lost ([LostBroken]) at the next renewal, and a lease without renewal lasts until its
@@ -286,7 +281,7 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 	if err := l.checkName(name); err != nil {
 		return err
 	}
-	if token == "" || len(token) > maxName {
+	if token == "" || len(token) > maxToken {
 		return &ConfigError{"token", "", "must be the holder's token, which Inspect shows"}
 	}
 	if err := l.nodes.RequireInForce(ctx, name, l.settings.lock.bucket); err != nil {

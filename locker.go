@@ -2,16 +2,11 @@ package redlock
 
 import (
 	"errors"
-	"fmt"
-	"strings"
 	"sync"
 	"sync/atomic"
-	"unicode"
-	"unicode/utf8"
 
 	"github.com/hashicorp/go-multierror"
 
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/events"
 	"github.com/redlock-go/redlock/internal/core/marker"
@@ -113,37 +108,4 @@ func (s *settings) nodeSettings(n int, holds func() bool) nodeset.Settings {
 			return &QuorumError{Name: op, N: n, Need: n, Granted: granted, Failed: failed, Nodes: nodes, late: true}
 		},
 	}
-}
-
-const maxName = 512
-
-// checkName rejects a lock name that cannot safely appear in keys, logs and errors. A long name is rejected rather than
-// hashed, so that an operator can always find a key by the lock's name.
-func (l *Locker) checkName(name string) error {
-	switch {
-	case strings.HasPrefix(l.settings.prefix+name, backend.OwnKeys):
-		return &ConfigError{"name", fmt.Sprintf("%.32q", name), "makes a key that begins with " + backend.OwnKeys +
-			", which is where the lock keeps labels and seals; use another name or WithKeyPrefix"}
-	case name == "":
-		return &ConfigError{"name", `""`, "must not be empty"}
-	case len(name) > maxName:
-		return &ConfigError{"name", fmt.Sprintf("%.32q… (%d bytes)", name, len(name)),
-			fmt.Sprintf("must be at most %d bytes; shorten it, or lock a digest of it", maxName)}
-	case !isPrintable(name):
-		return &ConfigError{"name", fmt.Sprintf("%q", name), "must be valid UTF-8 without control characters"}
-	}
-	return nil
-}
-
-// isPrintable reports whether s is valid UTF-8 without control characters.
-func isPrintable(s string) bool {
-	if !utf8.ValidString(s) {
-		return false
-	}
-	for _, r := range s {
-		if unicode.IsControl(r) {
-			return false
-		}
-	}
-	return true
 }

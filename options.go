@@ -373,7 +373,7 @@ func (s *settings) complete() error {
 	if s.logger == nil {
 		s.logger = slog.Default()
 	}
-	if len(s.prefix) > 128 || !isPrintable(s.prefix) {
+	if len(s.prefix) > 128 || !diag.IsText(s.prefix) {
 		bad("key prefix", "", "must be at most 128 bytes of UTF-8 without control characters")
 	}
 	errs = append(errs, s.lock.check(s))
@@ -429,9 +429,9 @@ func (opts *lockSettings) check(s *settings) error {
 	case opts.fair && s.cacheMode:
 		return &ConfigError{"fair", "", "is not for cache mode, since the server may evict the queue, and so its order; leave out " +
 			diag.ForReader("WithFair", "--fair") + ", or use servers that do not evict"}
-	case len(opts.bucket) > maxName || !isPrintable(opts.bucket):
-		return &ConfigError{"bucket", "", fmt.Sprintf("must be at most %d bytes of UTF-8 without control characters", maxName)}
-	case len(opts.label) > 512 || !isPrintable(opts.label):
+	case len(opts.bucket) > maxBucket || !diag.IsText(opts.bucket):
+		return &ConfigError{"bucket", "", fmt.Sprintf("must be at most %d bytes of UTF-8 without control characters", maxBucket)}
+	case len(opts.label) > 512 || !diag.IsText(opts.label):
 		return &ConfigError{"label", "", "must be at most 512 bytes of UTF-8 without control characters"}
 	}
 	return nil

@@ -1,7 +1,9 @@
 package redlock
 
 import (
+	"cmp"
 	"context"
+	"strconv"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/marker"
@@ -90,12 +92,12 @@ func (l *Locker) newRequest(kind requestKind, name string) *request {
 
 // applyOptions applies the options of a call and checks its arguments, before any I/O.
 func (r *request) applyOptions(ctx context.Context, opts []LockOption) error {
-	if err := r.l.checkName(r.name); err != nil {
+	// The options decide which names are valid, but a bad name is reported first.
+	badOption := r.opts.apply(opts, &r.l.settings)
+	if err := cmp.Or(r.checkName(), badOption); err != nil {
 		return err
 	}
-	if err := r.opts.apply(opts, &r.l.settings); err != nil {
-		return err
-	}
+
 	if r.noWait || r.opts.wait == 0 {
 		_ = r.l.fitOptions(callTry, &r.opts, &noOptions) // callTry rejects no option
 	}
@@ -104,7 +106,7 @@ func (r *request) applyOptions(ctx context.Context, opts []LockOption) error {
 		return err
 	}
 	if r.outer != nil && !r.opts.reentry {
-		return &ConfigError{"name", `"` + r.name + `"`, "is held by the lease in this context, so acquiring it would wait for itself; " +
+		return &ConfigError{"name", strconv.Quote(r.name), "is held by the lease in this context, so acquiring it would wait for itself; " +
 			"allow it (WithReentry), use that lease (FromContext), or a context without it"}
 	}
 	return nil

@@ -27,7 +27,7 @@ type Semaphore struct {
 }
 
 // NewSemaphore returns a semaphore of n permits, from 1 to 128, on l. name follows the rules for the name of a
-// lock, and so do the names of the permits: 508 bytes fit with any n. NewSemaphore does no I/O; every call on the
+// lock, and so do the names of the permits: 4 092 bytes fit with any n. NewSemaphore does no I/O; every call on the
 // semaphore reports a bad argument as a *[ConfigError].
 func NewSemaphore(l *Locker, name string, n int) *Semaphore {
 	s := &Semaphore{l: l, name: name}
@@ -36,14 +36,14 @@ func NewSemaphore(l *Locker, name string, n int) *Semaphore {
 		s.err = &ConfigError{"semaphore", fmt.Sprintf("%.40q of %d", name, n), fmt.Sprintf("must have from 1 to %d permits", maxPermits)}
 		return s
 	case name == "":
-		s.err = l.checkName(name)
+		s.err = l.checkNativeName(name)
 		return s
 	}
 	permits := make([]string, n)
 	for i := range permits {
 		permits[i] = name + "#" + strconv.Itoa(i)
 	}
-	s.permits, s.err = &permits, l.checkName(permits[n-1])
+	s.permits, s.err = &permits, l.checkNativeName(permits[n-1])
 	return s
 }
 

@@ -67,9 +67,9 @@ const longestTicket = 24 * time.Hour
 // planned one; or a moved slot. A node that is unreachable during the call never gets the ticket, so Ticket waits for
 // all nodes that are not known to be failing, for up to two node timeouts.
 //
-// The ticket has about 300 bytes, and is safe for JSON, URLs and headers. Like a [Lease.Token] it is a secret: anybody
-// who has it can acquire or free the lock. Keep it out of logs. Inside [Locker.Do], Ticket also cancels the function's
-// context, and Do returns ErrGivenAway.
+// The ticket has about 300 bytes, and grows with the lock's name. It is safe for JSON, URLs and headers.
+// Like a [Lease.Token] it is a secret: anybody who has it can acquire or free the lock. Keep it out of logs. Inside
+// [Locker.Do], Ticket also cancels the function's context, and Do returns ErrGivenAway.
 //
 // After a failed call the caller still has its lease. If the nodes' answers were lost and the process exits, the next
 // caller that finds the keys shortens them to the max TTL. For that reason a failed call also shortens a longer validity,
@@ -77,7 +77,7 @@ const longestTicket = 24 * time.Hour
 //   - a *[QuorumError] if no quorum confirmed the ticket in time;
 //   - the error of [Lease.Err] if the lease has already ended;
 //   - a *[ConfigError] for a multi-lock, a read lock, a lease with nested leases, and a lease with [WithRerun], whose
-//     run must end in this process; and with [WithCacheMode].
+//     run must end in this process; for a name that only package redsync can lock; and with [WithCacheMode].
 func (le *Lease) Ticket(ctx context.Context, validFor time.Duration) (string, error) {
 	if err := le.l.checkTicketsKept(); err != nil {
 		return "", err
@@ -85,6 +85,11 @@ func (le *Lease) Ticket(ctx context.Context, validFor time.Duration) (string, er
 	if validFor <= 0 || validFor > longestTicket {
 		return "", &ConfigError{"ticket", validFor.String(), "must be valid for more than 0 and at most " + longestTicket.String()}
 	}
+	if name := le.Names()[0]; !diag.IsText(name) { // Redeem would refuse it, and the lock would stay blocked
+		return "", &ConfigError{"ticket", "", fmt.Sprintf("needs a name of UTF-8 without control characters, not %q; "+
+			"send the mutex's Value instead, for redsync.WithValue", name)}
+	}
+
 	done, err := le.takeTicketSlot(ctx)
 	if err != nil {
 		return "", err

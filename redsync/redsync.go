@@ -21,8 +21,8 @@
 //   - Extend never shortens a lock, and Unlock works even if its context is done.
 //   - The lock has its own connections, so the client's hooks do not see its commands. The first call sends one EVAL
 //     through the client, to check that its hooks do not change keys.
-//   - An expiry below 10 ms is rejected. So is a name that is empty, exceeds 512 bytes, contains control characters or
-//     begins with "redlock:".
+//   - An expiry below 10 ms is rejected. So is a name that is empty, exceeds 4 096 bytes or begins with "redlock:",
+//     and in cache mode one with a line feed. Otherwise a name may have any bytes.
 //   - Errors also match those of package redlock. An unsupported setup is a *[redlock.ConfigError] that says what to do,
 //     and is logged with slog.
 //

@@ -123,7 +123,7 @@ func TestUnary(t *testing.T) {
 	requireRetry(t, codes.Aborted, check("slow"))
 	require.NoError(t, check("other"))
 	require.NoError(t, check(""))
-	require.Equal(t, codes.InvalidArgument, status.Code(check(strings.Repeat("x", 1000))))
+	require.Equal(t, codes.InvalidArgument, status.Code(check(strings.Repeat("x", 5000))))
 	close(end)
 	require.NoError(t, <-first)
 	for i := range 2 {

@@ -61,7 +61,7 @@ func TestOneAtATime(t *testing.T) {
 		go func() { first <- post(patient, "/slow", "").Code }()
 		require.Equal(t, http.StatusOK, post(h, "/other", "").Code)
 		require.Equal(t, http.StatusOK, post(h, "/", "").Code)
-		require.Equal(t, http.StatusBadRequest, post(h, "/"+strings.Repeat("x", 1000), "").Code)
+		require.Equal(t, http.StatusBadRequest, post(h, "/"+strings.Repeat("x", 5000), "").Code)
 		end <- struct{}{}
 		require.Equal(t, http.StatusOK, <-first)
 		<-began

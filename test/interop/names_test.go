@@ -22,6 +22,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 	ourredsync "github.com/redlock-go/redlock/redsync"
 	ourredis "github.com/redlock-go/redlock/redsync/redis"
@@ -201,4 +202,23 @@ func TestMiniredis(t *testing.T) {
 	server.FlushAll()
 	require.NoError(t, next.TryLock())
 	require.Equal(t, "true <nil>", fmt.Sprint(next.Unlock()))
+}
+
+func TestBothRedsyncsExcludeEachOtherOnNamesFromData(t *testing.T) {
+	b := newBoth(t, 1)
+	rs := ourredsync.New(ourgoredis.NewPool(b.nodes[0]))
+	defer rs.Close()
+
+	for _, name := range locktest.NamesFromData() {
+		theirs, ours := b.mutex(name), rs.NewMutex(name)
+		require.NoError(t, theirs.TryLock())
+		require.ErrorIs(t, ours.TryLock(), redlock.ErrHeld)
+		_, err := theirs.Unlock()
+		require.NoError(t, err)
+
+		require.NoError(t, ours.TryLock())
+		require.ErrorAs(t, theirs.TryLock(), new(*redsync.ErrTaken))
+		_, err = ours.Unlock()
+		require.NoError(t, err)
+	}
 }

@@ -81,8 +81,8 @@ func TestHeld_CountsByMajority(t *testing.T) {
 				w.mems[i].Put("lock:"+name, token, time.Minute)
 			}
 		}
-		w.mems[0].Put("lock:nobody's\n", "a", time.Minute) // no name of ours can be so
-		w.mems[1].Put("lock:nobody's\n", "a", time.Minute)
+		w.mems[0].Put("lock:"+strings.Repeat("x", 4097), "a", time.Minute) // no name of ours can be so
+		w.mems[1].Put("lock:"+strings.Repeat("x", 4097), "a", time.Minute)
 		all, err := l.Held(t.Context(), "")
 		require.NoError(t, err)
 		require.Equal(t, []string{"two"}, namesOf(all))
@@ -103,6 +103,24 @@ func TestHeld_CountsByMajority(t *testing.T) {
 	})
 }
 
+func TestHeld_MatchesAnyBytes(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		l, stars := w.connected(), strings.Repeat("*", 4096)
+		for _, name := range []string{"\x00\n", stars, "aab", "\ufffd", "\xfe", "\xff", "\xff\xfe"} {
+			w.mems[0].Put("lock:"+name, "t", time.Minute)
+		}
+
+		for pattern, want := range map[string][]string{
+			"\xff": {"\xff"}, "\xff*": {"\xff", "\xff\xfe"}, "*\xfe": {"\xfe", "\xff\xfe"}, "*\ufffd": {"\ufffd"}, "\x00?": {"\x00\n"},
+			"?": {"\ufffd", "\xfe", "\xff"}, "*???": {stars, "aab"}, "*ab**": {"aab"}, strings.Repeat(`\*`, 4096): {stars},
+		} {
+			all, err := l.Held(t.Context(), pattern)
+			require.NoError(t, err)
+			require.Equal(t, want, namesOf(all), "%.20q", pattern)
+		}
+	})
+}
+
 func TestHeld_MatchesPatterns(t *testing.T) {
 	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 		l, bare := w.connected(), w.locker(redlock.WithKeyPrefix(""))
@@ -117,7 +135,7 @@ func TestHeld_MatchesPatterns(t *testing.T) {
 			require.NoError(t, err)
 			require.Equal(t, want, namesOf(all), pattern)
 		}
-		require.ErrorIs(t, errOf(l.Held(t.Context(), "a\nb")), redlock.ErrConfig)
+		require.ErrorIs(t, errOf(l.Held(t.Context(), strings.Repeat("x", 8193))), redlock.ErrConfig)
 		require.ErrorIs(t, errOf(bare.Held(t.Context(), "*")), redlock.ErrConfig)
 		all, err := bare.Held(t.Context(), "lock:a*")
 		require.NoError(t, err)

@@ -21,6 +21,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/redlocktest"
@@ -291,14 +292,22 @@ func TestP02_Acquire_RefusesBadNamesBeforeAnyIO(t *testing.T) {
 		l, before := w.spy(), time.Now()
 		for rule, names := range map[string][]string{
 			"must not be empty":  {""},
-			"at most 512 bytes":  {strings.Repeat("x", 513)},
+			"at most 4096 bytes": {strings.Repeat("x", 4097)},
 			"shorten it":         {strings.Repeat("y", 64<<10)},
 			"control characters": {"a\nb", "a\x00b", "a\u0085b", "a\x7fb"},
 			"UTF-8":              {"\xff", "a\xffb", "a\xe2\x82"},
 		} {
 			for _, name := range names {
 				ctx := t.Context()
-				for _, err := range []error{errOf(l.Acquire(ctx, name)), errOf(l.TryAcquire(ctx, name)), l.Do(ctx, name, nil), errOf(l.Inspect(ctx, name)), l.Break(ctx, name, "token")} {
+				errs := []error{
+					errOf(l.Acquire(ctx, name)), errOf(l.TryAcquire(ctx, name)), l.Do(ctx, name, nil),
+					errOf(l.AcquireShared(ctx, name)), errOf(l.AcquireAll(ctx, []string{"a", name})),
+				}
+				if diag.IsText(name) { // package redsync can lock the others
+					errs = append(errs, errOf(l.Inspect(ctx, name)), l.Break(ctx, name, "token"))
+				}
+
+				for _, err := range errs {
 					require.Equal(t, "name", requireConfig(t, err, "name", rule).What)
 					require.Less(t, len(err.Error()), 300, "the error does not repeat what is too long")
 				}
@@ -306,7 +315,7 @@ func TestP02_Acquire_RefusesBadNamesBeforeAnyIO(t *testing.T) {
 		}
 		require.Empty(t, l.sent)
 		require.Equal(t, before, time.Now())
-		for _, name := range []string{"a", strings.Repeat("x", 512), "x{b}y", "{}", "{{q}}", "é", "日本語", "a b", "*", "%s", `"`, ":"} {
+		for _, name := range []string{"a", strings.Repeat("x", 4096), "x{b}y", "{}", "{{q}}", "é", "日本語", "a b", "*", "%s", `"`, ":"} {
 			require.NoError(t, acquire(t, l, name).Release(t.Context()), "%q", name)
 		}
 	})

@@ -342,7 +342,7 @@ func TestSemaphore_RefusesBadArguments(t *testing.T) {
 		l := w.locker()
 		for _, s := range []*redlock.Semaphore{
 			redlock.NewSemaphore(l, "pool", 0), redlock.NewSemaphore(l, "pool", 129), redlock.NewSemaphore(l, "", 1),
-			redlock.NewSemaphore(l, strings.Repeat("x", 511), 1), redlock.NewSemaphore(l, "a\nb", 1),
+			redlock.NewSemaphore(l, strings.Repeat("x", 4095), 1), redlock.NewSemaphore(l, "a\nb", 1),
 		} {
 			require.ErrorIs(t, errOf(s.Acquire(t.Context())), redlock.ErrConfig)
 			require.ErrorIs(t, s.Do(t.Context(), nil), redlock.ErrConfig)

@@ -3,6 +3,9 @@ package backend
 // This file names the keys that the library stores in addition to the locks. A lock's own key is the clients' prefix
 // followed by the lock's name.
 
+// MaxName is the length of the longest name of a lock, in bytes. A page of [PageKeys] such keys must fit in one reply.
+const MaxName = 4096
+
 // OwnKeys is the prefix of all keys other than locks, so no lock's key may begin with it.
 const OwnKeys = "redlock:"
 

@@ -29,8 +29,17 @@ const (
 	KeptRecord  Kept = "v" // an entry for as long as the key would last
 )
 
+// FitsLedger reports whether an entry can have a lock's name. A line feed would end the entry's key too early.
+func FitsLedger(name string) bool { return !strings.Contains(name, "\n") }
+
 // HowKept returns how the ledger keeps a key, which has no hash tag.
 func HowKept(key string) Kept {
+	// Cache mode refuses such a lock, but a move to that mode reads the records that it has left. In a mark's key the
+	// line feed is the token's.
+	if !FitsLedger(key) && !strings.HasPrefix(key, markPrefix) {
+		return NotKept
+	}
+
 	if !strings.HasPrefix(key, OwnKeys) {
 		return KeptLock
 	}

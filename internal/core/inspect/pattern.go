@@ -1,51 +1,86 @@
 package inspect
 
 import (
-	"regexp"
 	"strconv"
-	"strings"
+	"unicode/utf8"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// namePattern is a parsed pattern for lock names.
+// namePattern is a parsed pattern for lock names. It is no regular expression, since those match only UTF-8.
 type namePattern struct {
-	start   string // the text that every matching name starts with
-	exact   bool   // the pattern has no wildcard, so start is the only match
-	matches func(name string) bool
+	start string // the text that every matching name starts with
+	exact bool   // the pattern has no wildcard, so start is the only match
+	parts []int  // each is a byte, anyText or anyCharacter
 }
+
+// The wildcards among the parts of a pattern.
+const (
+	anyText      = -1
+	anyCharacter = -2 // a byte that is not UTF-8 counts as a character
+)
 
 // readPattern parses a pattern for the names under a key prefix.
 func readPattern(prefix, pattern string) (namePattern, error) {
 	if pattern == "" {
 		pattern = "*"
 	}
-	var text strings.Builder
-	text.WriteString(`(?s)\A`)
-	var plain strings.Builder // the text before the first wildcard
-	literal, escaped := true, false
-	for _, r := range pattern {
+
+	var parts []int
+	var start []byte
+	escaped := false
+	for _, b := range []byte(pattern) {
 		switch {
-		case !escaped && r == '\\':
+		case !escaped && b == '\\':
 			escaped = true
 			continue
-		case !escaped && r == '*':
-			literal = false
-			text.WriteString(".*")
-		case !escaped && r == '?':
-			literal = false
-			text.WriteString(".")
+		case !escaped && b == '*':
+			parts = append(parts, anyText)
+		case !escaped && b == '?':
+			parts = append(parts, anyCharacter)
 		default:
-			text.WriteString(regexp.QuoteMeta(string(r)))
-			if literal {
-				plain.WriteRune(r)
+			if len(start) == len(parts) { // no wildcard so far
+				start = append(start, b)
 			}
+			parts = append(parts, int(b))
 		}
 		escaped = false
 	}
-	start := plain.String()
-	if prefix+start == "" {
+
+	if prefix == "" && len(start) == 0 {
 		return namePattern{}, diag.Wrong("pattern", strconv.Quote(pattern), "must say what the names begin with, as in invoice:*: without a key prefix every key of the server could be a lock")
 	}
-	return namePattern{start, literal, regexp.MustCompile(text.String() + `\z`).MatchString}, nil
+	return namePattern{start: string(start), exact: len(start) == len(parts), parts: parts}, nil
+}
+
+// matches reports whether the pattern matches all of name.
+func (p namePattern) matches(name string) bool {
+	// After a mismatch the last * takes one more character. An earlier one never needs to, which bounds the work.
+	var afterStar []int
+	var untaken string
+
+	for parts := p.parts; len(parts) > 0 || name != ""; {
+		bothGoOn := len(parts) > 0 && name != ""
+		switch {
+		case len(parts) > 0 && parts[0] == anyText:
+			parts = parts[1:]
+			afterStar, untaken = parts, name
+		case bothGoOn && parts[0] == anyCharacter:
+			parts, name = parts[1:], afterCharacter(name)
+		case bothGoOn && parts[0] == int(name[0]):
+			parts, name = parts[1:], name[1:]
+		case untaken != "":
+			untaken = afterCharacter(untaken)
+			parts, name = afterStar, untaken
+		default:
+			return false
+		}
+	}
+	return true
+}
+
+// afterCharacter returns s without its first character.
+func afterCharacter(s string) string {
+	_, size := utf8.DecodeRuneInString(s)
+	return s[size:]
 }

@@ -1,0 +1,72 @@
+package redlock
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
+)
+
+// This file has the rules for the names of locks.
+
+const (
+	maxName    = backend.MaxName
+	maxPattern = 2 * maxName // each byte of a name may need a backslash
+	maxBucket  = 512
+)
+
+// checkName rejects a name that no caller can lock, not even through package redsync. A long name is rejected rather
+// than hashed, so that an operator can always find a key by the lock's name.
+func (l *Locker) checkName(name string) error {
+	switch {
+	case strings.HasPrefix(l.settings.prefix+name, backend.OwnKeys):
+		return &ConfigError{"name", fmt.Sprintf("%.32q", name), "makes a key that begins with " + backend.OwnKeys +
+			", which is where the lock keeps labels and seals; use another name or WithKeyPrefix"}
+	case name == "":
+		return &ConfigError{"name", `""`, "must not be empty"}
+	case len(name) > maxName:
+		return &ConfigError{"name", abridged(name), fmt.Sprintf("must be at most %d bytes; shorten it, or lock a digest of it", maxName)}
+	case l.settings.cacheMode && !backend.FitsLedger(name):
+		return &ConfigError{"name", abridged(name), "must have no line feed in cache mode, whose ledger cannot store one; " +
+			"remove or encode control characters, in every program that uses this lock"}
+	}
+	return nil
+}
+
+// checkNativeName rejects a name that this package's own calls do not acquire. They take only text, since a stray line
+// end, as from a file, would make a second lock.
+func (l *Locker) checkNativeName(name string) error {
+	if err := l.checkName(name); err != nil {
+		return err
+	}
+	if !diag.IsText(name) {
+		return &ConfigError{"name", abridged(name), "must be valid UTF-8 without control characters; remove a stray line end, or encode the name"}
+	}
+	return nil
+}
+
+// checkName rejects a name that the call cannot acquire. Package redsync has to use the same keys as redsync, whatever
+// their bytes are.
+func (r *request) checkName() error {
+	if r.opts.byValue != nil {
+		return r.l.checkName(r.name)
+	}
+	return r.l.checkNativeName(r.name)
+}
+
+// checkPattern rejects a pattern that is longer than any name needs.
+func checkPattern(pattern string) error {
+	if len(pattern) > maxPattern {
+		return &ConfigError{"pattern", abridged(pattern), fmt.Sprintf("must be at most %d bytes; end it earlier, with *", maxPattern)}
+	}
+	return nil
+}
+
+// abridged returns a rejected name in quotes. Of one that is too long it returns only the beginning, and the length.
+func abridged(name string) string {
+	if len(name) > maxName {
+		return fmt.Sprintf("%.32q… (%d bytes)", name, len(name))
+	}
+	return fmt.Sprintf("%q", name)
+}
