@@ -15,11 +15,13 @@ type breakCmd struct {
 	Name  string `arg:"" help:"The lock's name. For a semaphore, the permit's name as ls shows it, such as pool#0."`
 	Token string `help:"The holder's token, as shown by redlock inspect NAME." required:"" placeholder:"T"`
 	Yes   bool   `help:"Confirm. A holder that is still running only notices at its next renewal, a few seconds later."`
+	quoting
 }
 
 // breakJSON is what break --json prints.
 type breakJSON struct {
 	Name     string `json:"name"`
+	Quoted   string `json:"name_quoted,omitempty"`
 	Released bool   `json:"released"`         // the token held the lock, and no longer does
 	Label    string `json:"label,omitempty"`  // the former holder's label
 	Shared   bool   `json:"shared,omitempty"` // the former holder was a reader
@@ -28,6 +30,10 @@ type breakJSON struct {
 
 // Run is called by kong to execute the command.
 func (c *breakCmd) Run(a *app) error {
+	if err := c.unquote(&c.Name); err != nil {
+		return err
+	}
+
 	if !c.Yes {
 		return &usageError{fmt.Sprintf("would take %q from the holder with token %s, which may still be running; add --yes to confirm", c.Name, c.Token)}
 	}
@@ -97,7 +103,7 @@ func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) 
 
 // compare returns what happened to the token, and the nodes that do not confirm its removal.
 func (c *breakCmd) compare(before, after redlock.Status) (did breakJSON, unsure []string) {
-	did = breakJSON{Name: c.Name, Shared: slices.Contains(before.Shared, c.Token)}
+	did = breakJSON{Name: c.Name, Quoted: quotedName(c.Name), Shared: slices.Contains(before.Shared, c.Token)}
 	if did.Released = did.Shared || before.Token == c.Token; did.Released {
 		did.Label = before.Label
 	}

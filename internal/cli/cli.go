@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -126,7 +127,8 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		args = []string{"--help"}
 	}
 	if i := slices.IndexFunc(args, func(arg string) bool { return !utf8.ValidString(arg) }); i >= 0 {
-		return a.exit(&usageError{fmt.Sprintf("%q is not valid UTF-8, so it could not be told apart from other invalid text; retype it", args[i])})
+		return a.exit(&usageError{fmt.Sprintf("%q is not valid UTF-8, so it could not be told apart from other invalid text; retype it. "+
+			"To give inspect, break, ls or top such a name, write --quoted %s", args[i], shellWord(strconv.Quote(args[i])))})
 	}
 	parsed, err := parser.Parse(args)
 	if err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // This file prints run records, for history, ls --jobs and inspect.
@@ -20,6 +21,7 @@ type historyCmd struct {
 // jobJSON is redlock.JobStatus, with each duration as text and in milliseconds.
 type jobJSON struct {
 	Name         string       `json:"name"`
+	Quoted       string       `json:"name_quoted,omitempty"`
 	PeriodLeft   string       `json:"period_left,omitempty"`
 	PeriodLeftMS *int64       `json:"period_left_ms,omitempty"`
 	PauseLeft    string       `json:"crash_pause_left,omitempty"`
@@ -46,7 +48,7 @@ type recordJSON struct {
 
 // jobOf converts s, and keeps only its newest runs, up to the number most.
 func jobOf(s redlock.JobStatus, most int) jobJSON {
-	job := jobJSON{Name: s.Name, Crashed: s.Crashed, Runs: []recordJSON{}}
+	job := jobJSON{Name: s.Name, Quoted: quotedName(s.Name), Crashed: s.Crashed, Runs: []recordJSON{}}
 	job.PeriodLeft, job.PeriodLeftMS = optional(s.PeriodLeft)
 	job.PauseLeft, job.PauseLeftMS = optional(s.PauseLeft)
 	for _, r := range s.Runs[:min(most, len(s.Runs))] {
@@ -252,7 +254,7 @@ func jobRows(jobs []jobJSON, b brevity) [][]string {
 			last = job.Runs[0]
 		}
 		rows = append(rows, []string{
-			job.Name, b.cell(last.Tick, time.Time{}), b.cell(last.Start, time.Time{}), last.result(), cmp.Or(job.PeriodLeft, "-"), b.label(last.who()),
+			diag.AsText(job.Name), b.cell(last.Tick, time.Time{}), b.cell(last.Start, time.Time{}), last.result(), cmp.Or(job.PeriodLeft, "-"), b.label(last.who()),
 		})
 	}
 	if b == terse {

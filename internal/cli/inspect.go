@@ -8,16 +8,19 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // inspectCmd shows the holder and the waiters of a lock.
 type inspectCmd struct {
 	Name string `arg:"" help:"The lock's name."`
+	quoting
 }
 
 // statusJSON is redlock.Status, with each duration as text and in milliseconds.
 type statusJSON struct {
 	Name    string     `json:"name"`
+	Quoted  string     `json:"name_quoted,omitempty"`
 	Verdict string     `json:"verdict"`
 	Token   string     `json:"token,omitempty"`
 	Label   string     `json:"label,omitempty"`
@@ -53,6 +56,10 @@ type nodeJSON struct {
 
 // Run is called by kong to execute the command.
 func (c *inspectCmd) Run(a *app) error {
+	if err := c.unquote(&c.Name); err != nil {
+		return err
+	}
+
 	l, err := a.observer()
 	if err != nil {
 		return err
@@ -111,7 +118,7 @@ func foreignAdvice(endless bool) string {
 
 // describe converts s for printing, and determines the verdict.
 func describe(s redlock.Status) statusJSON {
-	out := statusJSON{Name: s.Name, Token: s.Token, Label: s.Label, Foreign: s.Foreign, Verdict: "free", waitersJSON: waitersOf(s)}
+	out := statusJSON{Name: s.Name, Quoted: quotedName(s.Name), Token: s.Token, Label: s.Label, Foreign: s.Foreign, Verdict: "free", waitersJSON: waitersOf(s)}
 	stuck, taken := 0, 0
 	for _, n := range s.Nodes {
 		j := nodeJSON{Node: n.Node, Token: n.Token, Label: n.Label, Quarantined: n.Quarantined}
@@ -159,12 +166,13 @@ func describe(s redlock.Status) statusJSON {
 
 // printStatus prints a lock's state, its job and its nodes. It prints each label only once.
 func (a *app) printStatus(s statusJSON, semaphore bool) {
-	line := s.Name + ": " + s.Verdict
+	name := diag.AsText(s.Name)
+	line := name + ": " + s.Verdict
 	switch {
 	case s.Verdict == "split":
 		line += ": nobody holds the lock, and nobody can acquire it until some of these keys expire"
 	case semaphore && s.Verdict == "free":
-		line = s.Name + ": the queue of a semaphore; redlock ls shows the holders of its permits"
+		line = name + ": the queue of a semaphore; redlock ls shows the holders of its permits"
 	case s.Verdict == "free" && len(s.Waiting) > 0:
 		line += ", but its waiters come first"
 	case s.Foreign != "" && s.Left == noEnd:

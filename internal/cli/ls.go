@@ -6,17 +6,20 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // lsCmd lists the locks that are held or have waiters.
 type lsCmd struct {
 	Pattern string `arg:"" optional:"" help:"The lock names to list: * matches any text, ? one character. Quote it, so that the shell does not expand it. With --prefix '', every key counts as a lock, so give a pattern." default:"*"`
 	Jobs    bool   `help:"List jobs (run --schedule or --once-per) instead of locks, each with its last run."`
+	quoting
 }
 
 // heldJSON is a lock that is held or has waiters, with each duration as text and in milliseconds.
 type heldJSON struct {
 	Name    string     `json:"name"`
+	Quoted  string     `json:"name_quoted,omitempty"`
 	Token   string     `json:"token,omitempty"`
 	Label   string     `json:"label,omitempty"`
 	Shared  []string   `json:"shared,omitempty"`  // the readers' tokens
@@ -41,7 +44,7 @@ func locksAt(all []redlock.Status, now time.Time) locksJSON {
 		if s.Held {
 			j.Held = append(j.Held, heldAt(s, now))
 		} else {
-			j.Awaited = append(j.Awaited, heldJSON{Name: s.Name, waitersJSON: waitersOf(s)})
+			j.Awaited = append(j.Awaited, heldJSON{Name: s.Name, Quoted: quotedName(s.Name), waitersJSON: waitersOf(s)})
 		}
 	}
 	return j
@@ -49,6 +52,10 @@ func locksAt(all []redlock.Status, now time.Time) locksJSON {
 
 // Run is called by kong to execute the command.
 func (c *lsCmd) Run(a *app) error {
+	if err := c.unquote(&c.Pattern); err != nil {
+		return err
+	}
+
 	l, err := a.observer()
 	if err != nil {
 		return err
@@ -113,7 +120,10 @@ func (c *lsCmd) like() string {
 }
 
 func heldAt(s redlock.Status, now time.Time) heldJSON {
-	j := heldJSON{Name: s.Name, Token: s.Token, Label: s.Label, Shared: s.Shared, Foreign: s.Foreign, Left: left(s), LeftMS: millis(s.TTL), waitersJSON: waitersOf(s)}
+	j := heldJSON{
+		Name: s.Name, Quoted: quotedName(s.Name), Token: s.Token, Label: s.Label, Shared: s.Shared, Foreign: s.Foreign,
+		Left: left(s), LeftMS: millis(s.TTL), waitersJSON: waitersOf(s),
+	}
 	if !s.Since.IsZero() {
 		since := s.Since.UTC()
 		j.Since, j.For, j.ForMS = &since, heldFor(s, now), millis(max(now.Sub(since), 0))
@@ -167,7 +177,7 @@ func heldRow(s redlock.Status, now time.Time) []string {
 	case holder == "":
 		holder = "no label, token " + s.Token
 	}
-	return []string{s.Name, since, heldFor(s, now), ttl, waits(s, now), holder}
+	return []string{diag.AsText(s.Name), since, heldFor(s, now), ttl, waits(s, now), holder}
 }
 
 // heldFor formats how long a lock has been held.

@@ -11,7 +11,8 @@ import (
 	"golang.org/x/term"
 )
 
-// widestCell is the maximum width of a cell, in columns. Every name, token and label that redlock writes fits.
+// widestCell is the maximum width of a cell, in columns. Every token and label that redlock writes fits. Only a lock's
+// name may be wider, since inspect and break need all of it.
 const widestCell = 1024
 
 // brevity is how much a table leaves out to fit a terminal.
@@ -111,7 +112,12 @@ func widthsOf(rows [][]string) (widths []int) {
 			if i == len(widths) {
 				widths = append(widths, 0)
 			}
-			widths[i] = max(widths[i], textWidth(printed(cell)))
+
+			widest := widestCell
+			if i == 0 && rows[0][0] == "NAME" {
+				widest = widestName
+			}
+			widths[i] = max(widths[i], textWidth(shorten(escape(cell), widest)))
 		}
 	}
 	return widths
@@ -123,7 +129,8 @@ func align(rows [][]string, widths []int) (lines []string) {
 		var b strings.Builder
 		for i, cell := range row {
 			cell = shorten(escape(cell), widths[i])
-			b.WriteString(cell + strings.Repeat(" ", widths[i]-textWidth(cell)+gap))
+			padding := max(0, min(widths[i], widestCell)-textWidth(cell)) // one huge name must not inflate every row
+			b.WriteString(cell + strings.Repeat(" ", padding+gap))
 		}
 		lines = append(lines, strings.TrimRight(b.String(), " "))
 	}

@@ -15,8 +15,9 @@ import (
 // This file sanitizes all output. Names, labels, tokens and errors come from servers and users, so no command prints
 // them unescaped.
 
-// longestLine is the maximum width of a line, in columns. It is enough for an error that names 15 nodes.
-const longestLine = 8000
+// longestLine is the maximum width of a line, in columns. It is enough for an error that names 15 nodes, and for a row
+// of ls with any name.
+const longestLine = widestName + 3*widestCell
 
 // lineWriter wraps the standard output and the standard error of every command. Each Write is one line: lineWriter
 // escapes characters that could control a terminal or forge another line, and shortens the line to longestLine. Print

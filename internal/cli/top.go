@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
@@ -20,6 +21,7 @@ type topCmd struct {
 	Pattern string   `arg:"" optional:"" help:"The lock names to show: * matches any text, ? one character. Quote it, so that the shell does not expand it." default:"*"`
 	Every   duration `help:"The interval between polls. It is longer if the servers have many keys." default:"2s" placeholder:"2s"`
 	Count   int      `help:"Exit after this many polls. 0 is no limit." default:"0" placeholder:"0"`
+	quoting
 }
 
 // snapshot is the result of one poll.
@@ -57,6 +59,10 @@ type noVoteJSON struct {
 
 // Run is called by kong to execute the command.
 func (c *topCmd) Run(a *app) error {
+	if err := c.unquote(&c.Pattern); err != nil {
+		return err
+	}
+
 	if c.Every < duration(100*time.Millisecond) {
 		return &usageError{fmt.Sprintf("--every %v would put too much load on the servers; use 100ms or more", time.Duration(c.Every))}
 	}
@@ -228,7 +234,7 @@ func (a *app) printSnapshot(k snapshot) error {
 func (k snapshot) lines(pattern string, room int) []string {
 	title := fmt.Sprintf("redlock top  %s  %d of %d nodes vote", k.at.Format(time.TimeOnly), k.nodes.count(), len(k.nodes))
 	if pattern != "*" {
-		title += "  " + pattern
+		title += "  " + diag.AsText(pattern)
 	}
 	lines := []string{title + "  (q quits)"}
 	if k.err == nil {
