@@ -118,8 +118,8 @@ const firstTries = 3
 // report that.
 //
 // A failed write is rolled back together with its token; for a new key, MySQL and MariaDB keep a row with 0. key has at
-// most 512 bytes. The isolation level is the database's default. If another transaction changes the token
-// concurrently, Do starts again before calling write.
+// most 512 bytes, so pass a digest of a lock's name that may be longer, or is not text. The isolation level is the
+// database's default. If another transaction changes the token concurrently, Do starts again before calling write.
 //
 // The key's row stays locked until the transaction ends, so a holder that is paused inside write blocks later holders.
 // Limit that with idle_in_transaction_session_timeout on PostgreSQL, idle_transaction_timeout on MariaDB, or wait_timeout
@@ -139,6 +139,7 @@ func (s *SQL) Do(ctx context.Context, key string, n uint64, write func(ctx conte
 			if _, err = s.db.ExecContext(ctx, s.insert, key, 0); err == nil {
 				continue
 			}
+			err = explainInsert(key, err)
 		}
 		var ended *endedError
 		if errors.As(err, &ended) { // part of the write may be committed without its token
@@ -221,7 +222,7 @@ func (s *SQL) pass(ctx context.Context, tx *sql.Tx, key string, n uint64) (again
 			return true, errNoRow
 		case errors.Is(err, sql.ErrNoRows):
 			if rows, err := changed(ctx, tx, s.insert, key, int64(n)); err != nil || rows > 0 {
-				return err != nil, err
+				return err != nil, explainInsert(key, err)
 			}
 			highest = 0 // a trigger put the row elsewhere, or nowhere
 		case err != nil:
@@ -234,6 +235,18 @@ func (s *SQL) pass(ctx context.Context, tx *sql.Tx, key string, n uint64) (again
 		return false, &TableError{s.table, fmt.Sprintf("the token of %q stays %d, although %d was written; %s", key, highest, n, silent)}
 	}
 	return false, nil // MySQL counts no row that stayed as it was; the second UPDATE has locked it
+}
+
+// keyMost is the width of the column name. A lock's name may be longer.
+const keyMost = 512
+
+// explainInsert adds advice to the error of a long key's INSERT. Such a key is not refused beforehand, since SQLite and a
+// wider column take it.
+func explainInsert(key string, err error) error {
+	if err == nil || len(key) <= keyMost {
+		return err
+	}
+	return fmt.Errorf("fence: %.32q… has %d bytes, and a key has at most %d; pass a digest of it: %w", key, len(key), keyMost, err)
 }
 
 // changed runs a statement and says how many rows it changed.

@@ -176,6 +176,23 @@ func TestKeysOfMariaDB(t *testing.T) {
 	require.ErrorIs(t, g.Do(t.Context(), "a", 3, nothing), fence.ErrStale, "as the doc of NewSQL says of such a column")
 }
 
+// A lock's name may be longer than a key.
+func TestALongKeyIsStoredWholeOrRefusedWithAdvice(t *testing.T) {
+	on(t, usual(), func(t *testing.T, d database) {
+		g := gateOver(t, connect(t, d.driver, d.dsn(t)), d)
+		require.NoError(t, g.Create(t.Context()))
+		longest := strings.Repeat("x", 512)
+		require.NoError(t, g.Do(t.Context(), longest, 9, nothing))
+
+		err := g.Do(t.Context(), longest+"y", 3, nothing)
+		if d.driver == "sqlite" {
+			require.NoError(t, err)
+		} else {
+			require.ErrorContains(t, err, "at most 512; pass a digest")
+		}
+	})
+}
+
 // Exec needs a number in every row.
 func TestExecOnARowWithoutANumber(t *testing.T) {
 	on(t, usual(), func(t *testing.T, d database) {
