@@ -373,8 +373,8 @@ func (s *settings) complete() error {
 	if s.logger == nil {
 		s.logger = slog.Default()
 	}
-	if len(s.prefix) > 128 || !diag.IsText(s.prefix) {
-		bad("key prefix", "", "must be at most 128 bytes of UTF-8 without control characters")
+	if !config.IsValidPrefix(s.prefix) {
+		bad("key prefix", "", config.PrefixRule)
 	}
 	errs = append(errs, s.lock.check(s))
 	return errors.Join(errs...)

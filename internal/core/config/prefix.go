@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -14,6 +15,14 @@ const Prefix = "prefix"
 
 // DefaultPrefix is the key prefix of a client that sets none.
 const DefaultPrefix = "lock:"
+
+// PrefixRule says what [IsValidPrefix] requires.
+const PrefixRule = "must be at most 128 bytes of UTF-8 without control characters"
+
+// IsValidPrefix reports whether a Locker takes the key prefix.
+func IsValidPrefix(prefix string) bool {
+	return len(prefix) <= 128 && utf8.ValidString(prefix) && !strings.ContainsFunc(prefix, unicode.IsControl)
+}
 
 // HasEmptyPrefix reports whether the prefix's variable is set to nothing. The command of 0.1 read that as the prefix "",
 // and later releases as [DefaultPrefix].
