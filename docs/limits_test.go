@@ -170,6 +170,7 @@ func TestLimitsAreTheConstantsOfTheCode(t *testing.T) {
 		"body of a request with a key":                     {"plugs/httplock", "defaultMaxBody"},
 		"one stored response":                              {"plugs/httplock", "defaultMaxBody"},
 		"masters of a Cluster that a client asks":          {"internal/core/cluster", "MaxAddrs"},
+		"file with a password, certificates or a key":      {"internal/core/config", "maxFileSize"},
 		"buckets of a Cluster":                             {"internal/core/cluster", "Buckets"},
 		"events that wait for a slow hook":                 {"internal/core/events", "maxEvents"},
 		"classes of lock names in `promredlock`":           {"promredlock", "maxClasses"},

@@ -1,18 +1,14 @@
 package config
 
 import (
-	"bytes"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/netip"
 	"net/url"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
 	"unicode"
-	"unicode/utf16"
 )
 
 // Passwords holds the passwords from the environment, for addresses that have none of their own.
@@ -53,9 +49,9 @@ func (v Variables) Password(name string) (string, error) {
 	if file == "" {
 		return v[name], nil
 	}
-	data, err := os.ReadFile(file)
+	data, err := readFile(file)
 	if err != nil {
-		return "", fmt.Errorf("%s cannot be read; name a file that this user may read", name+InFile)
+		return "", fmt.Errorf("%s %w", name+InFile, err)
 	}
 	password, err := parsePassword([][]byte{data})
 	if err != nil {
@@ -101,26 +97,6 @@ func takePasswordFile(params map[string]string, username string, password *strin
 	}
 	*password = s.value
 	return func() (string, string) { return username, s.current() }, nil
-}
-
-// decodeText decodes a text file: UTF-8, or UTF-16 with a byte order mark, as Windows editors save it. ok is false if
-// the data is neither.
-func decodeText(data []byte) (text string, ok bool) {
-	var order binary.ByteOrder
-	switch {
-	case bytes.HasPrefix(data, []byte("\xff\xfe")):
-		order = binary.LittleEndian
-	case bytes.HasPrefix(data, []byte("\xfe\xff")):
-		order = binary.BigEndian
-	default:
-		data = bytes.TrimPrefix(data, []byte("\xef\xbb\xbf"))
-		return string(data), !bytes.ContainsRune(data, 0)
-	}
-	units := make([]uint16, 0, len(data)/2)
-	for data = data[2:]; len(data) > 1; data = data[2:] {
-		units = append(units, order.Uint16(data))
-	}
-	return string(utf16.Decode(units)), len(data) == 0
 }
 
 // passwordParam matches a password among the parameters of an address.

@@ -3,7 +3,6 @@ package config
 import (
 	"bytes"
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -82,9 +81,9 @@ func (s *secret[T]) reload() error {
 
 func readAll(paths []string) (texts [][]byte, err error) {
 	for _, path := range paths {
-		text, err := os.ReadFile(path) // #nosec G304 -- the user names the file
+		text, err := readFile(path)
 		if err != nil {
-			return nil, fmt.Errorf("cannot be read: %w", withoutPath(err))
+			return nil, err
 		}
 		texts = append(texts, text)
 	}

@@ -35,3 +35,8 @@ func TestAFileThatHangsLeavesItsLastValue(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, []byte("new"), 0o600))
 	require.Eventually(t, func() bool { return current() == "new" }, time.Minute, time.Millisecond)
 }
+
+func TestAFileWithoutAnEndIsRefused(t *testing.T) {
+	_, err := config.Parse("redis://h?password_file=/dev/zero")
+	require.ErrorContains(t, err, "larger than 16 MiB")
+}

@@ -7,10 +7,8 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
-
-	"github.com/redlock-go/redlock/internal/core/errtype"
+	"strings"
 )
 
 // parseTLS parses the TLS parameters of a rediss:// URL. If host is empty, each server's certificate is verified
@@ -62,16 +60,23 @@ func loadTLSFiles(c *tls.Config, ca, cert, key string) (err error) {
 	return nil
 }
 
+// decodePEM returns the contents of a file as package pem needs them. A bundle that was joined from several files has
+// their byte order marks in its middle, and the parser would silently skip the block after each.
+func decodePEM(data []byte) []byte {
+	text, _ := decodeText(data) // anything may stand between the blocks
+	return []byte(strings.NewReplacer(byteOrderMark, "\n", "\r\n", "\n", "\r", "\n").Replace(text))
+}
+
 func parseRoots(texts [][]byte) (*x509.CertPool, error) {
 	roots := x509.NewCertPool()
-	if !roots.AppendCertsFromPEM(texts[0]) {
+	if !roots.AppendCertsFromPEM(decodePEM(texts[0])) {
 		return nil, errors.New("holds no PEM certificate")
 	}
 	return roots, nil
 }
 
 func parsePair(texts [][]byte) (tls.Certificate, error) {
-	pair, err := tls.X509KeyPair(texts[0], texts[1])
+	pair, err := tls.X509KeyPair(decodePEM(texts[0]), decodePEM(texts[1]))
 	if err != nil {
 		return pair, fmt.Errorf("cannot be used: %w", err)
 	}
@@ -81,6 +86,7 @@ func parsePair(texts [][]byte) (tls.Certificate, error) {
 // isCompletePEM reports whether the last PEM block of text is complete. The parsers would silently accept the first
 // certificates of a truncated bundle.
 func isCompletePEM(text []byte) bool {
+	text = decodePEM(text)
 	block, _ := pem.Decode(text[max(0, bytes.LastIndex(text, []byte("-----BEGIN"))):])
 	return block != nil
 }
@@ -110,11 +116,3 @@ func (tlsFiles) Get(string) (*tls.ClientSessionState, bool) { return nil, false 
 
 // Put implements tls.ClientSessionCache. It discards the session.
 func (tlsFiles) Put(string, *tls.ClientSessionState) {}
-
-// withoutPath strips the path from a file error. In a malformed URL, the supposed path may contain a secret.
-func withoutPath(err error) error {
-	if e, ok := errtype.As[*os.PathError](err); ok {
-		return e.Err
-	}
-	return err
-}

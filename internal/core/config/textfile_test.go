@@ -1,0 +1,91 @@
+package config_test
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/binary"
+	"io/fs"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf16"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/core/config"
+)
+
+func asUTF16(order binary.AppendByteOrder, text string) (data []byte) {
+	for _, unit := range utf16.Encode([]rune("\ufeff" + text)) {
+		data = order.AppendUint16(data, unit)
+	}
+	return data
+}
+
+var encodings = map[string]func(text string) []byte{
+	"UTF-8":           func(text string) []byte { return []byte(text) },
+	"UTF-8 with mark": func(text string) []byte { return []byte("\ufeff" + text) },
+	"UTF-16LE":        func(text string) []byte { return asUTF16(binary.LittleEndian, text) },
+	"UTF-16BE":        func(text string) []byte { return asUTF16(binary.BigEndian, text) },
+}
+
+func TestAllFilesAreReadAsTheyAreSaved(t *testing.T) {
+	t.Chdir(t.TempDir())
+	cert, key := selfSigned(t)
+	other, _ := selfSigned(t)
+	both := x509.NewCertPool()
+	both.AppendCertsFromPEM(slices.Concat(cert, other))
+	const password = " p\r\n\ufeffä\r🔑"
+
+	for name, encode := range encodings {
+		for _, end := range []string{"\n", "\r\n", "\r"} {
+			saved := func(text []byte) []byte { return encode(strings.ReplaceAll(string(text), "\n", end)) }
+			save(t, "ca", saved(cert))
+			save(t, "cert", saved(cert))
+			save(t, "key", saved(key))
+			save(t, "password", encode(password+end))
+
+			a, err := config.Parse("rediss://h?ca_file=ca&cert_file=cert&key_file=key&password_file=password")
+			require.NoError(t, err, "%s %q", name, end)
+			require.Equal(t, password, a.Server.Password, "%s %q", name, end)
+
+			save(t, "ca", slices.Concat(saved(cert), saved(other)))
+			c := a.Server.TLSConfig
+			c.ClientSessionCache.(interface{ Renew(*tls.Config) }).Renew(c)
+			require.True(t, both.Equal(c.RootCAs), "a second file is appended: %s %q", name, end)
+		}
+	}
+}
+
+func TestABundleMayBeLargeAndHaveAnyBytesBetweenItsBlocks(t *testing.T) {
+	t.Chdir(t.TempDir())
+	cert, _ := selfSigned(t)
+	save(t, "ca", bytes.Repeat(append(cert, "\x00\xff\n"...), 5000))
+
+	_, err := config.Parse("rediss://h?ca_file=ca")
+	require.NoError(t, err)
+}
+
+func TestALargeFileIsRefused(t *testing.T) {
+	t.Chdir(t.TempDir())
+	save(t, "small", nil)
+	save(t, "secret", nil)
+	require.NoError(t, os.Truncate("secret", 17<<20))
+
+	for _, params := range []string{"password_file=secret", "ca_file=secret", "cert_file=small&key_file=secret", "sentinel_password_file=secret"} {
+		_, err := config.Parse("rediss+sentinel://h/main?" + params)
+		require.ErrorContains(t, err, "larger than 16 MiB", params)
+		require.NotContains(t, err.Error(), "secret")
+	}
+
+	_, err := config.Variables{"REDLOCK_PASSWORD_FILE": "secret"}.Passwords()
+	require.ErrorContains(t, err, "larger than 16 MiB")
+}
+
+func TestAnUnreadableFileKeepsItsCause(t *testing.T) {
+	_, err := config.Variables{"REDLOCK_PASSWORD_FILE": "secret"}.Passwords()
+	require.ErrorIs(t, err, fs.ErrNotExist)
+	require.NotContains(t, err.Error(), "secret")
+}
