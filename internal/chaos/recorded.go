@@ -8,12 +8,13 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
+	"github.com/redlock-go/redlock/internal/core/config"
 )
 
 // Judge judges what a user has recorded elsewhere: a work log, or a history as [Config.Dir] gets it.
 func Judge(recorded io.Reader) (Result, error) {
 	out := Result{Verdict: Clean, Profile: Assume, NodeNames: []string{}, Faults: []FaultRecord{}, FaultCounts: map[Kind]int{}}
-	in := bufio.NewReader(recorded)
+	in := bufio.NewReader(config.Decode(recorded))
 	span, isSparse := worklog.Seconds, false
 	if start, _ := in.Peek(2); bytes.Equal(start, []byte(`{"`)) {
 		h, err := judge.Read(in)

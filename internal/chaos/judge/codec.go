@@ -28,6 +28,7 @@ func Read(r io.Reader) (History, error) {
 			return h, fmt.Errorf("history line %d: %w", n, err)
 		}
 		last := err != nil
+		line = bytes.TrimLeft(line, "\ufeff") // joined files keep their byte order marks
 		if line = bytes.TrimSpace(line); len(line) > 0 && line[0] != '#' {
 			o, err := decode(line)
 			if err != nil {

@@ -57,9 +57,9 @@ func (e *LineError) Unwrap() error { return e.Err }
 // Add adds the next line. at must rise from line to line by at least two nanoseconds. An error is a *[LineError], and
 // leaves the holds as they were.
 func (l *Log) Add(line string, at time.Duration) error {
-	if l.lines++; l.lines == 1 {
-		line = strings.TrimPrefix(line, "\ufeff")
-	}
+	l.lines++
+	line = strings.TrimLeft(line, "\ufeff") // each writer of the log may begin with a byte order mark
+
 	if err := l.add(line, at); err != nil {
 		return &LineError{l.lines, line, err}
 	}
