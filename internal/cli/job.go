@@ -41,6 +41,10 @@ func (c *runCmd) checkJob(a *app) (err error) {
 	if c.schedule, err = crontab.Parse(c.Schedule, zone); err != nil {
 		return &usageError{fmt.Sprintf("%s %.100q: %s", a.source("schedule"), c.Schedule, err)}
 	}
+
+	if warning := crontab.Warning(c.Schedule); warning != "" {
+		fmt.Fprintf(a.stderr, "redlock: warning: %s %.100q: %s\n", a.source("schedule"), c.Schedule, warning)
+	}
 	return nil
 }
 

@@ -43,6 +43,13 @@ func TestAPeriodOfZeroIsTold(t *testing.T) {
 	require.Contains(t, r.err, "--once-per is 0, so there is no period")
 }
 
+func TestAScheduleOfAWSIsTold(t *testing.T) {
+	t.Parallel()
+	r := run(t, longFleet(t).env, "run", "--schedule", "0 3 * * ? *", "job", "--", "true")
+	require.Zero(t, r.code, r.err)
+	require.Contains(t, r.err, `warning: --schedule "0 3 * * ? *": the ? is in the month field`)
+}
+
 func TestHolderWaitAndTheOtherWaits(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

@@ -63,6 +63,31 @@ func Parse(text string, zone *time.Location) (marker.Schedule, error) {
 	return marker.InZone(utc, text, zone), nil
 }
 
+// Warning returns why a schedule that [Parse] accepts probably has other ticks than its author meant, or "". A ? belongs
+// in a day field. AWS requires one there, and has a year but no seconds, so its ? lands in the month or the hour.
+func Warning(text string) string {
+	fields, _, _ := cutZone(strings.Fields(text), nil)
+	if len(fields) < 5 {
+		return ""
+	}
+
+	var misplaced string
+	switch withoutSeconds := fields[len(fields)-5:]; {
+	case strings.Contains(withoutSeconds[3], "?"):
+		misplaced = "month"
+	case strings.Contains(withoutSeconds[1], "?"):
+		misplaced = "hour"
+	default:
+		return ""
+	}
+
+	warning := fmt.Sprintf("the ? is in the %s field, and means every %[1]s; write * if that is meant", misplaced)
+	if len(fields) == 6 {
+		warning += ". The first of six fields is seconds: if the schedule is from AWS, leave out its last field, the year, and write days of the week as names"
+	}
+	return warning
+}
+
 // cutZone removes a zone prefix from the fields, and returns the zone that applies.
 func cutZone(fields []string, zone *time.Location) ([]string, *time.Location, error) {
 	if len(fields) > 0 {

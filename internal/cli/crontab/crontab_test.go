@@ -102,3 +102,14 @@ func FuzzParse(f *testing.F) {
 		require.True(t, first.After(thursday) && s.Next(first).After(first), text)
 	})
 }
+
+func TestAMisplacedQuestionMarkGetsAWarning(t *testing.T) {
+	for text, says := range map[string]string{
+		"0 3 * * ? *": "month field.*AWS", "TZ=UTC 0 3 * * ? *": "month field.*AWS", "0 3 ? * 2 *": "hour field.*AWS", "TZ=UTC 0 3 * ? *": "month field.*meant$",
+		"0 3 * * ?": "^$", "TZ=UTC 0 3 ? * MON": "^$", "0 0 3 * * ?": "^$", "0 0 3 ? * MON": "^$", "@daily": "^$",
+	} {
+		_, err := Parse(text, nil)
+		require.NoError(t, err, text)
+		require.Regexp(t, says, Warning(text), text)
+	}
+}
