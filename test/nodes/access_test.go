@@ -81,7 +81,7 @@ func TestSYS07_TheRightsAreEnoughForEverything(t *testing.T) {
 		"the connection of the node that hung is ended")
 	for _, r := range l.Check(t.Context()) {
 		for _, f := range r.Findings {
-			require.NotEqual(t, diag.RightsAdvice, f.Do, "%+v", f)
+			require.NotContains(t, f.Do, diag.RightsAdvice, "%+v", f)
 		}
 	}
 	require.NoError(t, l.Reseal(t.Context()))

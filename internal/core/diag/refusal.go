@@ -9,9 +9,6 @@ import (
 
 // This file turns error replies from servers into advice that the user can act on.
 
-// RightsAdvice is the advice for a Redis user that lacks ACL rights.
-const RightsAdvice = "give the user the rights that redlock acl prints, with this prefix (and --cluster for members of a Cluster, --db for a database other than 0)"
-
 // CommandAdvice is the advice for a server on which a command was disabled or renamed.
 const CommandAdvice = "the server does not know this command, or has it under another name (rename-command); " +
 	"enable the commands that redlock acl lists, and restrict other users with ACLs instead"
@@ -39,13 +36,16 @@ func Explain(err error) error {
 	if _, ok := errtype.As[*Config](err); ok {
 		return err
 	}
+
 	text := err.Error()
+	isDenied := strings.Contains(text, "NOPERM") || ScriptRefused(text)
+	if isDenied && MayBeReply(err) {
+		return Wrong("refused", text, serverRightsAdvice(text))
+	}
+
 	for _, rule := range [...]struct{ word, do string }{
 		{"WRONGPASS", "give the node's user and password; the password goes " + wherePassword()},
 		{"NOAUTH", "the node requires a password; give it " + wherePassword()},
-		{"NOPERM", RightsAdvice},
-		{"user executing the script", RightsAdvice}, // Redis 7.0's wording for a denied command, key or channel
-		{"ACL failure in script", RightsAdvice},
 		{"invalid password", "give the node's password " + wherePassword()},
 		{"without any password configured", "the node has no password; give none"},
 		{"unknown command", CommandAdvice},
@@ -86,7 +86,10 @@ func Explain(err error) error {
 // LacksRight reports whether err is a Config for a missing ACL right or a missing command.
 func LacksRight(err error) bool {
 	e, ok := errtype.As[*Config](err)
-	return ok && (e.Rule == RightsAdvice || e.Rule == CommandAdvice)
+	if !ok {
+		return false
+	}
+	return strings.HasPrefix(e.Rule, RightsAdvice) || e.Rule == CommandAdvice
 }
 
 // RefusesLocks reports whether err is from a server that takes no locks from anybody for now, although it keeps its

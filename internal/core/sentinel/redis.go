@@ -155,7 +155,7 @@ func (w *Redis) hasForgotten(ctx context.Context, conn *redisconn.Client, name s
 	masters.SetErr(errUnread)
 	err := cmp.Or(conn.Run(ctx, masters), masters.Err())
 	if _, isRefused := errtype.As[redis.Error](err); isRefused {
-		return false, nil // the lock's user need not have this right
+		return false, nil // a user from before redlock acl had this right
 	}
 	if err != nil {
 		return false, Refusal(err)
@@ -265,8 +265,8 @@ func parsePairs(v any) map[string]string {
 	return m
 }
 
-// RightsAdvice is the advice for a sentinel user that lacks ACL rights.
-const RightsAdvice = "give the sentinel's user the rights that redlock acl --sentinel prints"
+// RightsAdvice begins the advice for a sentinel user that lacks ACL rights.
+const RightsAdvice = diag.SentinelRightsAdvice
 
 // Refusal adds advice to an error from a sentinel. Errors that waiting does not fix become a [diag.Config].
 func Refusal(err error) error {
@@ -277,7 +277,7 @@ func Refusal(err error) error {
 	for _, rule := range [...]struct{ word, do string }{
 		{"WRONGPASS", "give the sentinels' own user and password" + where},
 		{"NOAUTH", "the sentinel requires a password of its own; give it" + where},
-		{"NOPERM", RightsAdvice},
+		{"NOPERM", diag.SentinelAdvice(err.Error())},
 		{"invalid password", "give the sentinels' own password" + where},
 		{"without any password configured", "the sentinel has no password; give none for the sentinels"},
 		{"Unknown sentinel subcommand", "sentinels of Redis 6.2 or newer are needed, for SENTINEL MYID; upgrade the sentinels, even if the servers stay older"},

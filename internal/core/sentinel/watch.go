@@ -266,7 +266,7 @@ func (w *Watch) CheckSubscribe() (denied bool, err error) {
 	}
 	for range r.addrs {
 		why := <-failures
-		if e, ok := errtype.As[*diag.Config](Refusal(why)); ok && e.Rule == RightsAdvice {
+		if e, ok := errtype.As[*diag.Config](Refusal(why)); ok && strings.HasPrefix(e.Rule, RightsAdvice) {
 			denied = true
 		} else if why != nil {
 			err = Refusal(why)
