@@ -83,7 +83,7 @@ func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s eligibility, r
 	case r.Code == backend.None:
 		return eligibility{vote: vote.Failed, err: errNoCheck}, false
 	case r.Code != backend.OK:
-		err := diag.Explain(r.Err)
+		err := n.Keys().Explain(r.Err)
 		return eligibility{vote: failVote(err), err: err, drop: DropsConn(r.Err)}, false
 	case n.isUnconfirmed(now):
 		return eligibility{vote: vote.Failed, err: n.whyUnconfirmed(), drop: true}, false

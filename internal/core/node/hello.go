@@ -32,7 +32,7 @@ func (n *State) HelloError(r *backend.Reply) error {
 		if r.Err == nil {
 			return errors.New("no answer to the connection check")
 		}
-		return diag.Explain(r.Err)
+		return n.Keys().Explain(r.Err)
 	}
 	f := r.Facts
 	if n.Votes > 0 && f.Mode != "cluster" && r.InfoRefused == nil {

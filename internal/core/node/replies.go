@@ -207,7 +207,7 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 	a = Answer{Code: r.Code, Reply: r, Quarantined: st.quarantined, Left: st.left}
 	switch r.Code {
 	case backend.Error:
-		a.Err = diag.Explain(r.Err)
+		a.Err = p.n.Keys().Explain(r.Err)
 		p.hangUp = p.hangUp || DropsConn(r.Err)
 	case backend.None:
 		a.Err = cmp.Or(err, vote.ErrNoReply)

@@ -5,7 +5,6 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
-	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
@@ -115,7 +114,7 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 	}
 	n.sealing.err = vote.ErrNoReply
 	if r.Code == backend.Error {
-		n.sealing.err = diag.Explain(r.Err)
+		n.sealing.err = n.Keys().Explain(r.Err)
 		n.reports.add(Event{SealRefused: true, Err: n.sealing.err})
 	}
 	n.sealing.backOff(now.Instant)

@@ -327,7 +327,7 @@ func (w *walk) peek(conn backend.Conn, hits []hit, calls []backend.Call) (refusa
 	defer w.mu.Unlock()
 	for i := range values {
 		if values[i].Err != nil {
-			return diag.Explain(values[i].Err), nil
+			return hits[i].at.Config().Keys().Explain(values[i].Err), nil
 		}
 		if values[i].Result.Text != "" {
 			w.Peeked(hits[i].at, hits[i].key, values[i].Result.Text)

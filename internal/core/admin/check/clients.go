@@ -25,7 +25,7 @@ func checkLists(ctx context.Context, s *nodeset.Set, reports []Report, hellos []
 	for s.CanListsDiffer() {
 		found := probe.Compare(ctx)
 		if found.Refused {
-			reports[0].add(Info, "whether other clients vote on the same servers is not known: the user may not use "+s.Deployment.ListsKey, diag.RightsAdvice)
+			reports[0].add(Info, "whether other clients vote on the same servers is not known: the user may not use "+s.Deployment.ListsKey, s.Voters[0].Config().Keys().Advice())
 			return
 		}
 		if c := found.Conflict; c != nil {

@@ -55,7 +55,8 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 					r.addWritesRefused(why)
 					continue
 				}
-				r.add(Problem, "the user may not "+strings.ReplaceAll(what, name, "…"), diag.RightsAdvice)
+				_, do := diag.Advice(s.Voters[i].Config().Keys().Explain(errors.New(what)), diag.RightsAdvice)
+				r.add(Problem, "the user may not "+strings.ReplaceAll(what, name, "…"), do)
 			}
 		}
 		unexplained := [...]error{tried[i].Err, unwritten[i].Err, killed[i].Err, checkSubscriptions(ctx, s, r, i, backend.ChannelPrefix+name)}
@@ -114,7 +115,7 @@ func isAboutSeal(a *node.Answer) bool {
 func checkSubscriptions(ctx context.Context, s *nodeset.Set, r *Report, i int, channel string) error {
 	if w, ok := s.Voters[i].Dialer().(*sentinel.Watch); ok {
 		if refused, err := w.CheckSubscribe(); refused {
-			r.add(Warning, "SUBSCRIBE is refused by a sentinel, so a failover may be noticed a second later", sentinel.RightsAdvice)
+			r.add(Warning, "SUBSCRIBE is refused by a sentinel, so a failover may be noticed a second later", sentinel.RightsAdvice+diag.OrAdd("+subscribe "+diag.SentinelChannelRule))
 		} else if err != nil {
 			r.addUnchecked(ctx, "the user's rights on a sentinel", err)
 		}
