@@ -2,9 +2,12 @@ package cli
 
 import (
 	"fmt"
+	"strings"
 
 	"github.com/redlock-go/redlock/internal/cli/acl"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // aclCmd prints the ACL rules that the lock needs.
@@ -24,21 +27,27 @@ type aclJSON struct {
 
 // Run is called by kong to execute the command.
 func (c *aclCmd) Run(a *app) error {
-	rules := acl.Sentinel
+	if c.User == "" || strings.ContainsAny(c.User, " \t\n\v\f\r\x00") {
+		return &usageError{fmt.Sprintf("%s %.80q is no name for a Redis user; give one word, without white space", a.source("user"), c.User)}
+	}
 	if !c.Sentinel {
 		if err := c.choosePrefix(a); err != nil {
 			return err
 		}
-		var err error
-		rules, err = acl.Rules(acl.Need{Version: c.ServerVersion, Prefix: a.flags.Prefix, DB: c.DB, Cluster: c.Cluster})
-		if err != nil {
-			return &usageError{err.Error()}
+		if err := c.checkPrefix(a); err != nil {
+			return err
 		}
 	}
+
+	rules, err := acl.Rules(acl.Need{Version: c.ServerVersion, Prefix: a.flags.Prefix, DB: c.DB, Cluster: c.Cluster, Sentinel: c.Sentinel})
+	if err != nil {
+		return &usageError{err.Error()}
+	}
+
 	if a.flags.JSON {
 		return a.printJSON(aclJSON{c.User, rules})
 	}
-	fmt.Fprintf(a.stdout, "ACL SETUSER %s reset on >PASSWORD %s\n", c.User, rules)
+	fmt.Fprintf(a.stdout, "ACL SETUSER %s reset on >PASSWORD %s\n", diag.QuoteWord(c.User), rules)
 	return nil
 }
 
@@ -49,4 +58,15 @@ func (c *aclCmd) choosePrefix(a *app) error {
 	}
 	nodes, _ := a.nodes() // without nodes, no prefix counts as sealed
 	return a.choosePrefix(a.ctx, nodes)
+}
+
+// checkPrefix refuses a prefix with which no client could lock.
+func (c *aclCmd) checkPrefix(a *app) error {
+	switch {
+	case !config.IsValidPrefix(a.flags.Prefix):
+		return &usageError{a.source(config.Prefix) + " " + config.PrefixRule}
+	case strings.HasPrefix(a.flags.Prefix, backend.OwnKeys):
+		return &usageError{fmt.Sprintf("%s begins with %q, as only the lock's own records may; choose another prefix", a.source(config.Prefix), backend.OwnKeys)}
+	}
+	return nil
 }

@@ -54,3 +54,22 @@ func TestSYS07_TheCommandsNeedNoMore(t *testing.T) {
 		require.Empty(t, log)
 	}
 }
+
+func TestACLPrintsNoLineThatCannotWork(t *testing.T) {
+	for _, c := range []struct{ flags, says string }{
+		{"--user=", "--user"},
+		{"--user=a b", "--user"},
+		{"--user=a\n", "--user"},
+		{"--user=\xff", "UTF-8"},
+		{"--prefix=a\t", "--prefix must be"},
+		{"--prefix=" + strings.Repeat("x", 129), "--prefix must be"},
+		{"--prefix=redlock:", "choose another prefix"},
+		{"--sentinel,--server-version=6.0", "6.2 or newer"},
+		{"--sentinel,--server-version=seven", "not a Redis version"},
+	} {
+		r := call(t, nil, strings.Split("acl,"+c.flags, ",")...)
+		require.Equal(t, exitUsage, r.code, c.flags)
+		require.Contains(t, r.err, c.says)
+		require.Empty(t, r.out)
+	}
+}

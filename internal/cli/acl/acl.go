@@ -2,27 +2,21 @@ package acl
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
-	"unicode"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // Need describes the server and the keys for which rules are wanted.
 type Need struct {
-	Version string // the server's version, as 6.2, 7.0.15 or "valkey 9.1"; "" for rules that work from 6.2 on
-	Prefix  string // the prefix of the lock's keys
-	DB      int
-	Cluster bool // the server is a member of a Redis Cluster
+	Version  string // the server's version, as 6.2, 7.0.15 or "valkey 9.1"; "" for rules that work from 6.2 on
+	Prefix   string // the prefix of the lock's keys
+	DB       int
+	Cluster  bool // the server is a member of a Redis Cluster
+	Sentinel bool // the server is a sentinel, which has no keys
 }
-
-// commands are the commands that a pipeline and its scripts send; a script runs with its caller's permissions. PING and
-// SCRIPT LOAD are for clients of earlier versions, which may share the user.
-const commands = "+ping +time +info +client|setname +client|id +client|info +client|kill" + // the connection check, owed deletes
-	" +eval +evalsha +script|load" +
-	" +get +mget +set +del +exists +type +pttl +pexpire" +
-	" +zadd +zrem +zscore +zcard +zrange +zrangebyscore +zpopmin" + // the queue of waiters
-	" +publish +subscribe" + // wake-ups
-	" +scan" // listing the prefix's keys and the seals
 
 // Rules returns the arguments of ACL SETUSER that follow the user's name and password. They allow what the lock needs,
 // and nothing else. The rules depend on the version, since a server rejects the whole line if it does not know one
@@ -30,26 +24,24 @@ const commands = "+ping +time +info +client|setname +client|id +client|info +cli
 func Rules(n Need) (string, error) {
 	version, valkey := strings.CutPrefix(n.Version, "valkey")
 	major, minor, err := parse(strings.TrimLeft(version, " -"))
+	isFrom62 := slices.Compare([]int{major, minor}, []int{6, 2}) >= 0
 	switch {
 	case err != nil:
 		return "", err
+	case n.Sentinel && !isFrom62:
+		return "", fmt.Errorf("sentinels of Redis %s have no ACLs, and the lock needs sentinels of 6.2 or newer; upgrade them, and give their version", n.Version)
+	case n.Sentinel:
+		return Sentinel, nil
 	case major < 6:
 		return "", fmt.Errorf("Redis %s has no ACLs, which came with 6.0; protect it with requirepass and the network", n.Version) //nolint:staticcheck // a name
 	}
+
 	var b strings.Builder
-	b.WriteString("resetkeys")
-	tag := ""
-	if n.Cluster {
-		tag = "{b*}" // the lock's buckets
+	b.WriteString("resetkeys " + diag.Keys{Prefix: n.Prefix, Cluster: n.Cluster}.Rules())
+	if isFrom62 {
+		b.WriteString(" resetchannels " + diag.ChannelRule)
 	}
-	p := escape(n.Prefix)
-	for _, key := range [...]string{p + "*", "redlock:?:" + p + "*", "redlock:seal:" + p, "redlock:quarantine:" + p} {
-		b.WriteString(" " + quote("~"+tag+key))
-	}
-	if major > 6 || minor >= 2 {
-		b.WriteString(" resetchannels &redlock:wake:*")
-	}
-	b.WriteString(" -@all " + commands)
+	b.WriteString(" -@all " + diag.CommandRules)
 	b.WriteString(deletes(valkey, major, minor))
 	if n.DB != 0 {
 		b.WriteString(" +select")
@@ -58,7 +50,7 @@ func Rules(n Need) (string, error) {
 		b.WriteString(" +hello")
 	}
 	if n.Cluster {
-		b.WriteString(" +cluster|nodes")
+		b.WriteString(" " + diag.ClusterRule)
 	}
 	return b.String(), nil
 }
@@ -76,8 +68,7 @@ func deletes(valkey bool, major, minor int) string {
 }
 
 // Sentinel holds the rules for the lock's user on sentinels that have ACLs.
-const Sentinel = "resetkeys resetchannels &+switch-master -@all +ping +client|setname +subscribe" +
-	" +sentinel|myid +sentinel|get-master-addr-by-name +sentinel|master +sentinel|sentinels"
+const Sentinel = "resetkeys resetchannels " + diag.SentinelChannelRule + " -@all " + diag.SentinelCommandRules
 
 // parse returns the first two numbers of a version, and ignores the rest.
 func parse(version string) (major, minor int, err error) {
@@ -92,31 +83,4 @@ func parse(version string) (major, minor int, err error) {
 		return 0, 0, fmt.Errorf("%.40q is not a Redis version; give it as redis-server --version or INFO server shows it, as in 7.0.15", version)
 	}
 	return major, minor, nil
-}
-
-// escape escapes the glob characters in s.
-func escape(s string) string {
-	return strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `\[`, `]`, `\]`).Replace(s)
-}
-
-// quote writes a rule so that redis-cli reads it as one word. Characters that a terminal would not show, such as
-// bidi controls, are written as bytes.
-func quote(rule string) string {
-	var b strings.Builder
-	for _, r := range rule {
-		switch {
-		case r == '"' || r == '\\':
-			b.WriteString(`\` + string(r))
-		case unicode.IsGraphic(r):
-			b.WriteRune(r)
-		default:
-			for _, c := range []byte(string(r)) {
-				fmt.Fprintf(&b, `\x%02x`, c)
-			}
-		}
-	}
-	if b.String() != rule || strings.ContainsAny(rule, " '") {
-		return `"` + b.String() + `"`
-	}
-	return rule
 }

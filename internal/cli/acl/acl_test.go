@@ -34,7 +34,7 @@ func TestRules(t *testing.T) {
 	}
 	rules, err := Rules(Need{Prefix: `a*"b `, DB: 2, Cluster: true})
 	require.NoError(t, err)
-	require.Contains(t, rules, `"~{b*}a\\*\"b *"`, "quoted, and the star is no pattern")
+	require.Contains(t, rules, `"~{b*}a\\*\"b[^!-~]*"`, "quoted, and the star is no pattern")
 	require.Contains(t, rules, "+select")
 	require.Contains(t, rules, "+cluster|nodes")
 	for _, version := range []string{"5.0.7", "seven", "7.x", "valkey x", "-1", "0.9"} {
