@@ -30,18 +30,10 @@ func (c *aclCmd) Run(a *app) error {
 	if c.User == "" || strings.ContainsAny(c.User, " \t\n\v\f\r\x00") {
 		return &usageError{fmt.Sprintf("%s %.80q is no name for a Redis user; give one word, without white space", a.source("user"), c.User)}
 	}
-	if !c.Sentinel {
-		if err := c.choosePrefix(a); err != nil {
-			return err
-		}
-		if err := c.checkPrefix(a); err != nil {
-			return err
-		}
-	}
 
-	rules, err := acl.Rules(acl.Need{Version: c.ServerVersion, Prefix: a.flags.Prefix, DB: c.DB, Cluster: c.Cluster, Sentinel: c.Sentinel})
+	rules, err := c.findRules(a)
 	if err != nil {
-		return &usageError{err.Error()}
+		return err
 	}
 
 	if a.flags.JSON {
@@ -58,6 +50,30 @@ func (c *aclCmd) choosePrefix(a *app) error {
 	}
 	nodes, _ := a.nodes() // without nodes, no prefix counts as sealed
 	return a.choosePrefix(a.ctx, nodes)
+}
+
+// findRules returns the rules for a sentinel or a server.
+func (c *aclCmd) findRules(a *app) (string, error) {
+	if c.Sentinel {
+		// A script may give the version of its servers to every call, and have newer sentinels.
+		if acl.IsBefore62(c.ServerVersion) {
+			fmt.Fprintln(a.stderr, "redlock: warning: this line is for sentinels of Redis 6.2 or newer; older ones have no ACLs, and the lock cannot use them")
+		}
+		return acl.Sentinel, nil
+	}
+
+	if err := c.choosePrefix(a); err != nil {
+		return "", err
+	}
+	if err := c.checkPrefix(a); err != nil {
+		return "", err
+	}
+
+	rules, err := acl.Rules(acl.Need{Version: c.ServerVersion, Prefix: a.flags.Prefix, DB: c.DB, Cluster: c.Cluster})
+	if err != nil {
+		return "", &usageError{err.Error()}
+	}
+	return rules, nil
 }
 
 // checkPrefix refuses a prefix with which no client could lock.

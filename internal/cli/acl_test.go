@@ -64,12 +64,21 @@ func TestACLPrintsNoLineThatCannotWork(t *testing.T) {
 		{"--prefix=a\t", "--prefix must be"},
 		{"--prefix=" + strings.Repeat("x", 129), "--prefix must be"},
 		{"--prefix=redlock:", "choose another prefix"},
-		{"--sentinel,--server-version=6.0", "6.2 or newer"},
-		{"--sentinel,--server-version=seven", "not a Redis version"},
 	} {
 		r := call(t, nil, strings.Split("acl,"+c.flags, ",")...)
 		require.Equal(t, exitUsage, r.code, c.flags)
 		require.Contains(t, r.err, c.says)
 		require.Empty(t, r.out)
 	}
+}
+
+func TestACLOfASentinelIsTheSameForEveryVersion(t *testing.T) {
+	want := call(t, nil, "acl", "--sentinel")
+	for _, version := range []string{"6.2", "valkey 9.1", "latest"} {
+		require.Equal(t, want, call(t, nil, "acl", "--sentinel", "--server-version", version))
+	}
+
+	r := call(t, nil, "acl", "--sentinel", "--server-version", "6.0")
+	require.Equal(t, said{exitOK, want.out, r.err}, r)
+	require.Contains(t, r.err, "6.2 or newer")
 }

@@ -11,11 +11,10 @@ import (
 
 // Need describes the server and the keys for which rules are wanted.
 type Need struct {
-	Version  string // the server's version, as 6.2, 7.0.15 or "valkey 9.1"; "" for rules that work from 6.2 on
-	Prefix   string // the prefix of the lock's keys
-	DB       int
-	Cluster  bool // the server is a member of a Redis Cluster
-	Sentinel bool // the server is a sentinel, which has no keys
+	Version string // the server's version, as 6.2, 7.0.15 or "valkey 9.1"; "" for rules that work from 6.2 on
+	Prefix  string // the prefix of the lock's keys
+	DB      int
+	Cluster bool // the server is a member of a Redis Cluster
 }
 
 // Rules returns the arguments of ACL SETUSER that follow the user's name and password. They allow what the lock needs,
@@ -24,21 +23,16 @@ type Need struct {
 func Rules(n Need) (string, error) {
 	version, valkey := strings.CutPrefix(n.Version, "valkey")
 	major, minor, err := parse(strings.TrimLeft(version, " -"))
-	isFrom62 := slices.Compare([]int{major, minor}, []int{6, 2}) >= 0
 	switch {
 	case err != nil:
 		return "", err
-	case n.Sentinel && !isFrom62:
-		return "", fmt.Errorf("sentinels of Redis %s have no ACLs, and the lock needs sentinels of 6.2 or newer; upgrade them, and give their version", n.Version)
-	case n.Sentinel:
-		return Sentinel, nil
 	case major < 6:
 		return "", fmt.Errorf("Redis %s has no ACLs, which came with 6.0; protect it with requirepass and the network", n.Version) //nolint:staticcheck // a name
 	}
 
 	var b strings.Builder
 	b.WriteString("resetkeys " + diag.Keys{Prefix: n.Prefix, Cluster: n.Cluster}.Rules())
-	if isFrom62 {
+	if major > 6 || minor >= 2 {
 		b.WriteString(" resetchannels " + diag.ChannelRule)
 	}
 	b.WriteString(" -@all " + diag.CommandRules)
@@ -69,6 +63,12 @@ func deletes(valkey bool, major, minor int) string {
 
 // Sentinel holds the rules for the lock's user on sentinels that have ACLs.
 const Sentinel = "resetkeys resetchannels " + diag.SentinelChannelRule + " -@all " + diag.SentinelCommandRules
+
+// IsBefore62 reports whether version names a Redis that has no ACLs on its sentinels.
+func IsBefore62(version string) bool {
+	major, minor, err := parse(version)
+	return err == nil && slices.Compare([]int{major, minor}, []int{6, 2}) < 0
+}
 
 // parse returns the first two numbers of a version, and ignores the rest.
 func parse(version string) (major, minor int, err error) {

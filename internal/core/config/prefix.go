@@ -5,8 +5,8 @@ import (
 	"regexp"
 	"strings"
 	"unicode"
-	"unicode/utf8"
 
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
@@ -21,7 +21,7 @@ const PrefixRule = "must be at most 128 bytes of UTF-8 without control character
 
 // IsValidPrefix reports whether a Locker takes the key prefix.
 func IsValidPrefix(prefix string) bool {
-	return len(prefix) <= 128 && utf8.ValidString(prefix) && !strings.ContainsFunc(prefix, unicode.IsControl)
+	return len(prefix) <= 128 && diag.IsText(prefix)
 }
 
 // HasEmptyPrefix reports whether the prefix's variable is set to nothing. The command of 0.1 read that as the prefix "",
