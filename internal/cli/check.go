@@ -11,6 +11,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/admin/check"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 // checkCmd reports on the nodes.
@@ -114,9 +115,19 @@ func checkLines(reports []redlock.NodeReport, width int) []string {
 		if len(reports) > 1 && len(nodesOf[f]) == len(reports) {
 			nodes = "all nodes"
 		}
-		lines = slices.Concat(lines, []string{""}, wrap(f.Severity.String()+": ", nodes, width), wrap("  ", f.What, width), wrap("  do: ", f.Do, width))
+		lines = slices.Concat(lines, []string{""}, wrap(f.Severity.String()+": ", nodes, width), wrap("  ", f.What, width), adviceLines(f.Do, width))
 	}
 	return lines
+}
+
+// adviceLines wraps an advice, except for a Redis command at its end.
+func adviceLines(advice string, width int) []string {
+	const lead = "  do: "
+	prose, command, hasCommand := strings.Cut(advice, diag.CommandLead)
+	if !hasCommand {
+		return wrap(lead, advice, width)
+	}
+	return append(wrap(lead, prose+diag.CommandLead, width), strings.Repeat(" ", len(lead))+command)
 }
 
 // proseWidth returns the width at which sentences wrap: the terminal's, limited to a readable range. It is 80 for a

@@ -98,3 +98,9 @@ func TestCheckSaysThatTheMaxTTLCameFromTheSeals(t *testing.T) {
 	require.Equal(t, exitFailed, r.code)
 	require.Contains(t, r.unwrapped(), "sealed for another setting")
 }
+
+func TestCheckPrintsARedisCommandOnOneLine(t *testing.T) {
+	const command = "PEXPIRE redlock:quarantine:lock: 24100"
+	lines := adviceLines("on its master, enter in redis-cli: "+command, 30)
+	require.Equal(t, []string{"  do: on its master, enter in", "      redis-cli:", "      " + command}, lines)
+}

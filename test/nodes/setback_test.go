@@ -2,6 +2,7 @@ package nodes_test
 
 import (
 	"context"
+	"errors"
 	"os/exec"
 	"strings"
 	"testing"
@@ -141,6 +142,36 @@ func TestAClockSetBack_IsMendedAsCheckAdvises(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAClockSetBack_SealReportsWhetherItHasCut(t *testing.T) {
+	onEarlyServers(t, func(s earlyServer) {
+		require.ErrorIs(s, s.tryOnce(), redlock.ErrNoQuorum)
+		s.setBack()
+
+		s.Refuse(backend.Seal, errors.New("NOREPLICAS Not enough good replicas to write."))
+		refused := s.client()
+		reports, _ := refused.Seal(s.Context(), 0)
+		require.ErrorContains(s, reports[0].Err, "not cut yet")
+		require.NoError(s, refused.Close())
+
+		s.Refuse(backend.Seal, nil)
+		reports, err := s.client().Seal(s.Context(), 0)
+		require.NoError(s, err)
+		require.True(s, reports[0].Sealed)
+	})
+}
+
+func TestAClockSetBack_IsNotUndoneWithoutTheSeal(t *testing.T) {
+	onEarlyServers(t, func(s earlyServer) {
+		require.ErrorIs(s, s.tryOnce(), redlock.ErrNoQuorum)
+		s.setBack()
+		s.Evict(backend.SealPrefix + locktest.DefaultPrefix)
+		require.Contains(s, adviceOf(s.client().Check(s.Context())), "does not vote for 1h0m12")
+
+		require.ErrorIs(s, s.tryOnce(), redlock.ErrNoQuorum)
+		require.Contains(s, adviceOf(s.client().Check(s.Context())), "otherwise cut it to 24.1s")
+	})
 }
 
 func TestAClockSetBack_DoesNotLengthenAChange(t *testing.T) {
@@ -299,7 +330,7 @@ func playWayOutOfAQuarantine(s steppedServer) {
 	s.setBack()
 	require.Greater(s, s.tryInQuarantine(steppedMaxTTL), 50*time.Minute, "the release has stored no bound")
 
-	_, advice, _ := strings.Cut(adviceOf(s.client(steppedMaxTTL).Check(s.Context())), "cut it to 19.05s: in database 0 of its master, run ")
+	_, advice, _ := strings.Cut(adviceOf(s.client(steppedMaxTTL).Check(s.Context())), "cut it to 19.05s: in database 0 of its master, enter in redis-cli: ")
 	command, _, _ := strings.Cut(advice, "\n")
 	cli := exec.CommandContext(s.Context(), "redis-cli", "-u", "redis://"+s.Addr())
 	cli.Stdin = strings.NewReader(command + "\n")

@@ -9,6 +9,9 @@ import (
 
 // This file turns error replies from servers into advice that the user can act on.
 
+// CommandLead precedes a Redis command at the end of an advice. The command must be printed on one line, to be pasted.
+const CommandLead = ", enter in redis-cli: "
+
 // CommandAdvice is the advice for a server on which a command was disabled or renamed.
 const CommandAdvice = "the server does not know this command, or has it under another name (rename-command); " +
 	"enable the commands that redlock acl lists, and restrict other users with ACLs instead"

@@ -11,6 +11,9 @@ import (
 
 // This file says how long a node's quarantine lasts. sealing.go starts it, and reason.go explains it.
 
+// NoticeableStep is the least step back of a server's clock that an operator is told about.
+const NoticeableStep = time.Second
+
 // quarantine is what the server last reported of its quarantine key. A connection check and the reply to a Seal call
 // replace it. A closing check shows only whether the key exists.
 type quarantine struct {

@@ -31,6 +31,8 @@ const sealRetryDelay = 250 * time.Millisecond
 
 var errNotSealedYet = errors.New("it needs a seal, which is not written yet; try again")
 
+var errNotCutYet = errors.New("its clock was set back, and its quarantine is not cut yet; see whether it accepts writes, and try again")
+
 type emptyListKey struct{}
 
 // WithEmptyList returns a context for a caller of [SealAll] whose settings may not be the deployment's. SealAll then
@@ -135,13 +137,14 @@ func sealReports(s *nodeset.Set, before, after []node.Answer, began time.Duratio
 }
 
 // isNewSeal reports whether the seal text was written after the site gave the answer before. If the site did not answer
-// then, the seal's timestamp decides. A seal whose timestamp was only corrected is not new.
+// then, the seal's timestamp decides. A seal whose timestamp was only corrected is not new, unless its
+// quarantine had to be cut, which begins it again.
 func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
 	got, _ := seal.Parse(text)
 	if before.Code != backend.OK {
 		return got.At >= began.Truncate(time.Millisecond)
 	}
-	return !got.Corrects(before.Reply.Seal)
+	return !got.Corrects(before.Reply.Seal) || before.Reply.QuarantineExcess > node.NoticeableStep
 }
 
 // isOutdatedByEviction reports whether the site had a valid seal during the call, and has only evicted keys since. That is
@@ -171,6 +174,8 @@ func whyUnsealed(s *nodeset.Set, site int, a *node.Answer) error {
 	switch {
 	case kind == seal.Foreign:
 		return s.Deployment.RecordForeign(site, v.Spec(), got, a.Reply.Seal)
+	case kind == seal.Ours && s.Deployment.HasQuarantine() && a.Reply.QuarantineExcess > node.NoticeableStep:
+		return errNotCutYet
 	case kind == seal.Ours && a.Reply.Quarantined:
 		return nil
 	}

@@ -188,13 +188,13 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 		}
 		r.add(Problem, "it is sealed for another setting: "+got.Contrast(reply.Seal, "this client has", spec), got.Advice(spec, s.Reader))
 	case seal.Missing:
-		do := sealAdvice(s, i)
+		do := sealAdvice(s, i, reply)
 		if mayBeNew {
 			do = "if no node of the list was ever used, " + diag.ForReader("call Locker.Init once", "run redlock init") + "; otherwise " + do + ". In tests only, use " + s.Reader.TestMode()
 		}
 		r.add(Problem, "it has no seal: it is new, or it lost its data", do)
 	case seal.Stale:
-		do := sealAdvice(s, i)
+		do := sealAdvice(s, i, reply)
 		if s.Mode == seal.Strict && node.Evicts(reply.Facts) && reply.Evicted > 0 {
 			do = "if the cache is full, follow the warning about evictions; otherwise " + do
 		}
@@ -216,7 +216,7 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 }
 
 // sealAdvice returns advice on how node i gets the seal that it needs.
-func sealAdvice(s *nodeset.Set, i int) string {
+func sealAdvice(s *nodeset.Set, i int, reply *backend.Reply) string {
 	if s.Deployment.ForeignError() != nil {
 		return "first fix the nodes that are sealed for another setting"
 	}
@@ -224,7 +224,7 @@ func sealAdvice(s *nodeset.Set, i int) string {
 		_, do := diag.Advice(err, "")
 		return do
 	}
-	left := s.Voters[i].DueQuarantine()
+	left := max(s.Voters[i].DueQuarantine(), reply.QuarantineTTL) // a new seal does not shorten a running quarantine
 	if left <= time.Millisecond {
 		return "its quarantine has passed already, so it votes once " + s.Deployment.Sealers() + " has sealed it"
 	}

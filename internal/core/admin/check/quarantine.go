@@ -6,14 +6,12 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // This file explains a running quarantine.
-
-// noticeableStep is the least step of a clock that is worth more advice than to wait.
-const noticeableStep = time.Second
 
 // checkQuarantine reports the quarantine of node i, whose seal is valid, and why it lasts longer than usual if it does.
 func checkQuarantine(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
@@ -24,10 +22,14 @@ func checkQuarantine(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 	long := clock.CeilMillis(max(s.Voters[i].Quarantine(), s.Deployment.Quarantine+node.DeposedFor))
 
 	switch {
-	case reply.QuarantineExcess > noticeableStep:
+	case reply.QuarantineExcess > node.NoticeableStep:
+		cutter := s.Deployment.Sealers()
+		if s.Voters[i].Spec().Votes > 0 {
+			cutter += " in each bucket"
+		}
 		r.add(Problem, what+", because its clock was set back, or is behind that of the master before it",
-			fmt.Sprintf("cut that to %v with %s", left, s.Deployment.Sealers()))
-	case left > long+noticeableStep:
+			fmt.Sprintf("cut that to %v with %s", left, cutter))
+	case left > long+node.NoticeableStep:
 		r.add(Problem, what+", which is more than these settings need: either it covers the leases of an earlier, higher max TTL, "+
 			"or its clock was set back and no client can tell by how much, as after a seal by redlock 0.5 or older",
 			fmt.Sprintf("wait, if a lease of a higher max TTL may still be held; otherwise cut it to %v: %s", long, cutAdvice(s, i, long)))
@@ -45,12 +47,12 @@ func cutAdvice(s *nodeset.Set, i int, length time.Duration) string {
 	spec := s.Voters[i].Spec()
 	where, tag := fmt.Sprintf("in database %d of its master", spec.DB), ""
 	if spec.Votes > 0 {
-		where, tag = "on each master, for each such key and with its hash tag in place of {TAG}", "{TAG}"
+		where, tag = "for each bucket, on its master and with its hash tag in place of {TAG} (docs/quarantine.md has a loop)", "{TAG}"
 	}
 
 	key := tag + s.Deployment.QuarantineKey
 	if s.Deployment.LedgerKey == "" {
-		return fmt.Sprintf("%s, run PEXPIRE %q %d", where, key, length.Milliseconds())
+		return where + diag.CommandLead + fmt.Sprintf("PEXPIRE %s %d", diag.QuoteWord(key), length.Milliseconds())
 	}
-	return fmt.Sprintf("%s, run EVAL %q 2 %q %q %d", where, cutBoth, key, tag+s.Deployment.LedgerKey, length.Milliseconds())
+	return where + diag.CommandLead + fmt.Sprintf("EVAL %q 2 %s %s %d", cutBoth, diag.QuoteWord(key), diag.QuoteWord(tag+s.Deployment.LedgerKey), length.Milliseconds())
 }
