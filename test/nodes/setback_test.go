@@ -102,6 +102,7 @@ func TestAClockSetBack_CostsALaterClientOneQuarantine(t *testing.T) {
 		l := s.client()
 		requireGrantAfter(s.T, shortQuarantine, l)
 
+		time.Sleep(time.Second) // no request to the old process is under way
 		s.Forget()
 		requireGrantAfter(s.T, shortQuarantine, l) // it has not taken the hour for the leases of an earlier max TTL
 	})
