@@ -3,8 +3,10 @@ package chaos
 import (
 	"encoding/binary"
 	"encoding/json"
+	"io"
 	"strings"
 	"testing"
+	"testing/iotest"
 	"unicode/utf16"
 
 	"github.com/stretchr/testify/require"
@@ -34,5 +36,63 @@ func TestByteOrderMarksChangeNoVerdict(t *testing.T) {
 		wide, err := binary.Append(nil, binary.LittleEndian, utf16.Encode([]rune(marked)))
 		require.NoError(t, err)
 		require.Equal(t, want, judged(string(wide)))
+	}
+}
+
+// overlapOn returns a log and a history in which two clients hold a lock at once.
+func overlapOn(t *testing.T, name string) []string {
+	t.Helper()
+	log := strings.Repeat(name+" a.1\n"+name+" b.1\n", 3)
+	result, err := Judge(strings.NewReader(log))
+	require.NoError(t, err)
+
+	var history strings.Builder
+	require.NoError(t, result.History.Write(&history))
+	return []string{log, history.String()}
+}
+
+func asUTF16(order binary.ByteOrder, text string) string {
+	wide, _ := binary.Append(nil, order, utf16.Encode([]rune("\ufeff"+text)))
+	return string(wide)
+}
+
+func TestJudgeReadsEveryNameAndLineEnd(t *testing.T) {
+	for _, name := range []string{"job", "上海不动", "ताला", strings.Repeat("<", 4096)} {
+		for _, plain := range overlapOn(t, name) {
+			want, err := Judge(strings.NewReader(plain))
+			require.NoError(t, err)
+			require.Equal(t, Violated, want.Verdict)
+
+			for _, end := range []string{"\n", "\r\n", "\r"} {
+				text := strings.ReplaceAll(plain, "\n", end)
+				for _, file := range []io.Reader{
+					iotest.OneByteReader(strings.NewReader(text)),
+					strings.NewReader(asUTF16(binary.BigEndian, text)),
+					strings.NewReader(asUTF16(binary.LittleEndian, text+"tor") + "n"),
+				} {
+					got, err := Judge(file)
+					require.NoError(t, err, "%.20q %q", name, end)
+					require.Equal(t, want, got)
+				}
+			}
+		}
+	}
+}
+
+func TestJudgeRefusesMixedEncodings(t *testing.T) {
+	for _, plain := range overlapOn(t, "job") {
+		for _, end := range []string{"\n", "\r\n", "\r"} {
+			text := strings.ReplaceAll(plain, "\n", end)
+			line, _, _ := strings.Cut(text, end)
+			little, big := asUTF16(binary.LittleEndian, text), asUTF16(binary.BigEndian, text)
+
+			for i, file := range []string{
+				little + text, big + text, little + line, little + text + little, big + line + end + big[2:],
+				little + big, big + little[2:], little + "j" + little, text + little, text + big[2:],
+			} {
+				_, err := Judge(strings.NewReader(file))
+				require.Error(t, err, "%d %q", i, end)
+			}
+		}
 	}
 }

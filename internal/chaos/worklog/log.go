@@ -11,7 +11,10 @@ import (
 )
 
 // MaxLine is the length of the longest line, in bytes.
-const MaxLine = 4096
+const MaxLine = 2 * maxPart
+
+// maxPart is the length of the longest name of a lock, and of the longest rest of its line.
+const maxPart = 4096
 
 // Hold is the lines of one acquisition. Its times are those that were given to [Log.Add].
 type Hold struct {
@@ -68,9 +71,14 @@ func (l *Log) Add(line string, at time.Duration) error {
 
 func (l *Log) add(line string, at time.Duration) error {
 	words := strings.Fields(line)
+	nameSize := 0
+	if len(words) > 0 {
+		nameSize = len(words[0])
+	}
+
 	switch {
-	case len(line) > MaxLine:
-		return fmt.Errorf("is longer than %d bytes; end each line with a newline", MaxLine)
+	case max(nameSize, len(line)-nameSize) > maxPart:
+		return fmt.Errorf("is longer than %d bytes in LOCK or after it; end each line with a newline", maxPart)
 	case len(words) == 0:
 		return nil
 	case !utf8.ValidString(line) || strings.ContainsRune(line, 0):

@@ -1,14 +1,12 @@
 package config
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/binary"
 	"fmt"
 	"io"
 	"os"
 	"unicode/utf16"
-	"unicode/utf8"
 
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -48,76 +46,46 @@ func unreadableError(err error) error {
 	return fmt.Errorf("cannot be read: %w; name a file that this user may read", err)
 }
 
-// decodeText is [Decode] for a whole file. ok is false if the data is not text.
+// decodeText is [Decode] with a check. ok is false if the data is not text.
 func decodeText(data []byte) (text string, ok bool) {
-	decoded, _ := io.ReadAll(Decode(bytes.NewReader(data))) // memory does not fail
-
-	if utf16Order(data) != nil {
-		return string(decoded), len(data)%2 == 0
+	if IsUTF16(data) {
+		return Decode(data), len(data)%2 == 0
 	}
-	return string(decoded), !bytes.ContainsRune(data, 0)
+	return Decode(data), !bytes.ContainsRune(data, 0)
 }
 
-const byteOrderMark = "\ufeff"
+// The byte order marks.
+const (
+	markUTF8    = "\ufeff"
+	markUTF16LE = "\xff\xfe"
+	markUTF16BE = "\xfe\xff"
+)
 
 // Decode returns the text of a file as UTF-8, without the byte order mark at its start. The file has UTF-8, or UTF-16
-// with a mark, as Windows saves it.
-func Decode(file io.Reader) io.Reader {
-	in := bufio.NewReader(file)
-	start, _ := in.Peek(len(byteOrderMark)) // the next read meets the error again
+// with a mark, as Windows saves it. An odd last byte of UTF-16, which a killed writer may leave, is dropped.
+func Decode(data []byte) string {
+	order := utf16Order(data)
+	if order == nil {
+		return string(bytes.TrimPrefix(data, []byte(markUTF8)))
+	}
 
-	if order := utf16Order(start); order != nil {
-		_, _ = in.Discard(2)
-		return &utf16Reader{in: in, order: order}
+	units := make([]uint16, len(data)/2)
+	for i := range units {
+		units[i] = order.Uint16(data[2*i:])
 	}
-	if string(start) == byteOrderMark {
-		_, _ = in.Discard(len(byteOrderMark))
-	}
-	return in
+	return string(utf16.Decode(units[1:]))
 }
+
+// IsUTF16 reports whether a file starts with a byte order mark of UTF-16.
+func IsUTF16(start []byte) bool { return utf16Order(start) != nil }
 
 // utf16Order returns the byte order that the start of a file announces, or nil if it has no mark of UTF-16.
 func utf16Order(start []byte) binary.ByteOrder {
 	switch {
-	case bytes.HasPrefix(start, []byte("\xff\xfe")):
+	case bytes.HasPrefix(start, []byte(markUTF16LE)):
 		return binary.LittleEndian
-	case bytes.HasPrefix(start, []byte("\xfe\xff")):
+	case bytes.HasPrefix(start, []byte(markUTF16BE)):
 		return binary.BigEndian
 	}
 	return nil
-}
-
-// utf16Reader converts UTF-16 to UTF-8. It drops an odd last byte, which a killed writer may leave.
-type utf16Reader struct {
-	in      *bufio.Reader
-	order   binary.ByteOrder
-	decoded bytes.Buffer
-}
-
-func (u *utf16Reader) Read(p []byte) (int, error) {
-	if u.decoded.Len() == 0 {
-		if err := u.decodeRune(); err != nil {
-			return 0, err
-		}
-	}
-	return u.decoded.Read(p)
-}
-
-// decodeRune moves one character, of one unit or two, from u.in to u.decoded.
-func (u *utf16Reader) decodeRune() error {
-	units, err := u.in.Peek(4)
-	if len(units) < 2 {
-		return err
-	}
-
-	char, size := rune(u.order.Uint16(units)), 2
-	if len(units) == 4 {
-		if pair := utf16.DecodeRune(char, rune(u.order.Uint16(units[2:]))); pair != utf8.RuneError {
-			char, size = pair, 4
-		}
-	}
-
-	u.decoded.WriteRune(char)
-	_, err = u.in.Discard(size)
-	return err
 }

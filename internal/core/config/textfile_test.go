@@ -59,6 +59,24 @@ func TestAllFilesAreReadAsTheyAreSaved(t *testing.T) {
 	}
 }
 
+func TestABundleMayMixEncodings(t *testing.T) {
+	t.Chdir(t.TempDir())
+	cert, _ := selfSigned(t)
+	other, _ := selfSigned(t)
+	both := x509.NewCertPool()
+	both.AppendCertsFromPEM(slices.Concat(cert, other))
+
+	for first, encodeFirst := range encodings {
+		for second, encodeSecond := range encodings {
+			save(t, "ca", slices.Concat(encodeFirst("# Fő 上\n"+string(cert)), encodeSecond(string(other))))
+
+			a, err := config.Parse("rediss://h?ca_file=ca")
+			require.NoError(t, err)
+			require.True(t, both.Equal(a.Server.TLSConfig.RootCAs), "%s, then %s", first, second)
+		}
+	}
+}
+
 func TestABundleMayBeLargeAndHaveAnyBytesBetweenItsBlocks(t *testing.T) {
 	t.Chdir(t.TempDir())
 	cert, _ := selfSigned(t)

@@ -60,11 +60,11 @@ func loadTLSFiles(c *tls.Config, ca, cert, key string) (err error) {
 	return nil
 }
 
-// decodePEM returns the contents of a file as package pem needs them. A bundle that was joined from several files has
-// their byte order marks in its middle, and the parser would silently skip the block after each.
+// decodePEM returns the contents of a file as package pem needs them. Each part of a joined bundle may have its own
+// encoding and byte order mark, and the parser would silently skip such blocks.
 func decodePEM(data []byte) []byte {
-	text, _ := decodeText(data) // anything may stand between the blocks
-	return []byte(strings.NewReplacer(byteOrderMark, "\n", "\r\n", "\n", "\r", "\n").Replace(text))
+	text := strings.ReplaceAll(string(data), "\x00", "") // PEM is ASCII, to which UTF-16 only adds zeros
+	return []byte(strings.NewReplacer(markUTF8, "\n", markUTF16LE, "\n", markUTF16BE, "\n", "\r\n", "\n", "\r", "\n").Replace(text))
 }
 
 func parseRoots(texts [][]byte) (*x509.CertPool, error) {
