@@ -7,6 +7,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
 // The commands need no more than the rights that redlock acl prints: with them all
@@ -81,4 +83,29 @@ func TestACLOfASentinelIsTheSameForEveryVersion(t *testing.T) {
 	r := call(t, nil, "acl", "--sentinel", "--server-version", "6.0")
 	require.Equal(t, said{exitOK, want.out, r.err}, r)
 	require.Contains(t, r.err, "6.2 or newer")
+}
+
+func TestTheAdviceForTheEmptyPrefixServesTheCommand(t *testing.T) {
+	f := longFleet(t)
+	require.Zero(t, call(t, f.env, "--prefix=", "init").code)
+	allow := func(rules string) {
+		for _, s := range f.servers {
+			require.NoError(t, redistest.Admin(t, s).ACLSetUser(t.Context(), "default", strings.Fields(rules)...).Err())
+		}
+	}
+
+	const records = "~redlock:?:* ~redlock:seal: ~redlock:quarantine:"
+	for _, command := range []string{"ls id:*", "top --count=1 id:*", "check"} {
+		args := strings.Fields("--prefix= " + command)
+		allow("resetkeys ~id:* " + records)
+
+		advice := strings.Join(strings.Fields(call(t, f.env, "--prefix=", "check").out), " ")
+		require.Contains(t, advice, "add "+records+" ~* to")
+		require.Contains(t, advice, "the redlock command and health checks need the last pattern as it is")
+
+		allow(records + " ~*")
+		r := call(t, f.env, args...)
+		require.Zero(t, r.code, r.out+r.err)
+		require.NotContains(t, r.out, "NOPERM")
+	}
 }

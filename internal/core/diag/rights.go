@@ -72,7 +72,8 @@ var patternEscaper = strings.NewReplacer(`\`, `\\`, `*`, `\*`, `?`, `\?`, `[`, `
 func (k Keys) Advice() string {
 	advice := RightsAdvice + OrAdd(k.Rules())
 	if k.Prefix == "" {
-		advice += " (the last pattern need only match the names of your locks)"
+		advice += " (the redlock command and health checks need the last pattern as it is, since they try names of their own; " +
+			"for a program that only locks, it need only match the names of your locks)"
 	}
 	return advice
 }
