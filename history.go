@@ -229,7 +229,7 @@ type Run struct {
 // The error matches [ErrNoQuorum] if too few nodes answered to tell, and [ErrConfig] if the list of nodes is not in
 // force (see [Locker.Inspect]). [Locker.Job] returns the job's history as well.
 func (l *Locker) LastRun(ctx context.Context, name string) (*Run, error) {
-	if err := l.checkName(name); err != nil {
+	if err := l.checkNativeName(name); err != nil {
 		return nil, err
 	}
 	var s marker.Status
@@ -258,7 +258,8 @@ type JobStatus struct {
 }
 
 // Job returns the last runs of the job on name, and any period or crash pause that blocks its next run. For a lock that
-// is acquired with [WithBucket], make the Locker with that option. The errors are those of [Locker.LastRun].
+// is acquired with [WithBucket], make the Locker with that option. The errors are those of [Locker.LastRun], but Job
+// also takes the names that only package redsync can lock, since those can have a crash pause.
 func (l *Locker) Job(ctx context.Context, name string) (JobStatus, error) {
 	if err := l.checkName(name); err != nil {
 		return JobStatus{}, err

@@ -48,6 +48,14 @@ func (c *breakCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
+
+	if isUnused(before) {
+		if err := c.refuseStray("name", c.Name); err != nil {
+			return err
+		}
+		c.hintAtQuoting(a, c.Name)
+	}
+
 	broke := l.Break(a.ctx, c.Name, c.Token)
 	if errors.Is(broke, redlock.ErrNoQuorum) {
 		return &rewordedError{fmt.Sprintf("%q may still be held, so try again when more nodes answer: %s", c.Name, failureOf(broke).Text), broke}

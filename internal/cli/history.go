@@ -124,6 +124,10 @@ func ticks(n int) string {
 
 // Run is called by kong to execute the command.
 func (c *historyCmd) Run(a *app) error {
+	if !diag.IsText(c.Name) { // Job takes any name, for inspect
+		return diag.Wrong("name", diag.AsText(c.Name), diag.TextRule)
+	}
+
 	l, err := a.observer()
 	if err != nil {
 		return err
@@ -227,6 +231,13 @@ func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
 	if err != nil {
 		return err
 	}
+
+	if len(all) == 0 && unknown == nil {
+		if err := c.refuseStray("pattern", c.Pattern); err != nil {
+			return err
+		}
+	}
+
 	jobs := make([]jobJSON, 0, len(all))
 	for _, s := range all {
 		jobs = append(jobs, jobOf(s, 1))

@@ -79,6 +79,14 @@ func (c *inspectCmd) Run(a *app) error {
 	if job, err := l.Job(a.ctx, c.Name); err == nil && (len(job.Runs) > 0 || job.PauseLeft > 0 || job.Crashed) {
 		out.Job = pointerTo(jobOf(job, 1))
 	}
+
+	if isUnused(s) && out.Run == nil && out.Job == nil {
+		if err := c.refuseStray("name", c.Name); err != nil {
+			return err
+		}
+		c.hintAtQuoting(a, c.Name)
+	}
+
 	if a.flags.JSON {
 		err = a.printJSON(out)
 	} else {

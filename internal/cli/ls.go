@@ -72,6 +72,13 @@ func (c *lsCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
+
+	if len(all) == 0 && unknown == nil {
+		if err := c.refuseStray("pattern", c.Pattern); err != nil {
+			return err
+		}
+	}
+
 	switch now := time.Now(); {
 	case a.flags.JSON:
 		err = a.printJSON(struct {

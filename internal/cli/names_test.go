@@ -57,9 +57,57 @@ func TestInspectAndBreakReachWhatLsShows(t *testing.T) {
 func TestAdviceOnQuotedNames(t *testing.T) {
 	require.Contains(t, call(t, nil, "inspect", "a\xff").err, `--quoted '"a\xff"'`)
 
-	r := call(t, nil, "inspect", "--quoted", `a\xff`)
+	r := call(t, nil, "inspect", "--quoted", `"a\xff`)
 	require.Equal(t, exitUsage, r.code)
 	require.Contains(t, r.err, "keep the double quotes")
+}
+
+func TestARawControlCharacterIsRefusedUnlessALockHasIt(t *testing.T) {
+	f := longFleet(t)
+	for _, s := range f.servers {
+		require.NoError(t, redistest.Admin(t, s).Set(t.Context(), "lock:a\tb", "t", time.Minute).Err())
+	}
+
+	for _, command := range []string{"inspect", "ls", "top --count=1", "break --yes --token=t"} {
+		with := func(args ...string) said { return call(t, f.env, append(strings.Fields(command), args...)...) }
+
+		r := with("backup\r")
+		require.Equal(t, exitConfig, r.code, command)
+		require.Contains(t, r.err, `stray '\r', or if it is meant, write --quoted '"backup\r"'`)
+		require.Empty(t, r.out)
+
+		require.Equal(t, with("backup").code, with("--quoted", `"backup\r"`).code, command)
+		require.Zero(t, with("a\tb").code, command)
+	}
+	require.Equal(t, exitConfig, call(t, f.env, "history", "backup\r").code)
+	require.Equal(t, exitConfig, call(t, f.env, "ls", "--jobs", "backup\r").code)
+
+	require.NoError(t, redistest.Admin(t, f.servers[0]).Set(t.Context(), "lock:left\r", "t", time.Minute).Err())
+	require.Equal(t, exitFailed, call(t, f.env, "inspect", "left\r").code, "one node's key is shown")
+}
+
+func TestAPastedNameGetsAHint(t *testing.T) {
+	f := longFleet(t)
+	for _, command := range []string{"inspect ", "break --yes --token=t "} {
+		for args, literal := range map[string]string{`"a\tb"`: `"a\tb"`, `a\xff`: `"a\xff"`, `--quoted a\tb`: `"a\tb"`} {
+			r := call(t, f.env, strings.Fields(command+args)...)
+			require.Equal(t, exitFailed, r.code)
+			require.Contains(t, r.err, "write --quoted '"+literal+"'")
+		}
+		for _, args := range []string{`"a"`, `C:\temp`, `--quoted "a\tb"`} {
+			require.Empty(t, call(t, f.env, strings.Fields(command+args)...).err)
+		}
+	}
+}
+
+func TestQuotedLeavesOtherArgumentsAlone(t *testing.T) {
+	f := longFleet(t)
+	require.Zero(t, call(t, f.env, "ls", "--quoted").code)
+	require.Zero(t, call(t, f.env, "top", "--quoted", "--count=1").code)
+
+	for _, name := range []string{"job", "'a'", "`a`"} {
+		require.Contains(t, call(t, append(f.env, "REDLOCK_QUOTED=true"), "inspect", name).out, name+": free")
+	}
 }
 
 func TestRunAndElectRefuseAStrayLineEnd(t *testing.T) {

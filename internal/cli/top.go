@@ -96,6 +96,13 @@ func (c *topCmd) Run(a *app) error {
 		if ctx.Err() != nil {
 			return endOfTop(ctx)
 		}
+
+		if i == 1 && now.err == nil && now.isReadable && len(now.locks) == 0 {
+			if err := c.refuseStray("pattern", c.Pattern); err != nil {
+				return err
+			}
+		}
+
 		if screen != nil {
 			drawn = now.lines(c.Pattern, a.outputWidth())
 			screen.draw(drawn)

@@ -14,6 +14,9 @@ func IsText(s string) bool {
 	return utf8.ValidString(s) && !strings.ContainsFunc(s, unicode.IsControl)
 }
 
+// TextRule is the advice for a name that has to be text, and is not.
+const TextRule = "must be valid UTF-8 without control characters; remove a stray line end, or encode the name"
+
 // AsText returns a name or a key as it is if it is text, and otherwise as a Go string literal, which loses no byte.
 func AsText(name string) string {
 	if IsText(name) {
