@@ -151,7 +151,7 @@ func (e *LostError) Error() string {
 	if e.Reason == LostTaken {
 		why += ": the nodes no longer have its key: they restarted, or the key was deleted or evicted"
 	}
-	fmt.Fprintf(&b, "redlock: lease of %q lost (%s); it was valid until %s", strings.Join(e.Names, ", "), why, e.Until.Format(time.RFC3339Nano))
+	fmt.Fprintf(&b, "redlock: lease of %q lost (%s); it was valid until %s", shownNames(strings.Join(e.Names, ", ")), why, e.Until.Format(time.RFC3339Nano))
 	writeNodes(&b, e.Nodes)
 	return b.String()
 }

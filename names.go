@@ -41,7 +41,7 @@ func (l *Locker) checkNativeName(name string) error {
 		return err
 	}
 	if !diag.IsText(name) {
-		return &ConfigError{"name", abridged(name), "must be valid UTF-8 without control characters; remove a stray line end, or encode the name"}
+		return &ConfigError{"name", abridged(name), diag.TextRule}
 	}
 	return nil
 }
@@ -69,4 +69,28 @@ func abridged(name string) string {
 		return fmt.Sprintf("%.32q… (%d bytes)", name, len(name))
 	}
 	return fmt.Sprintf("%q", name)
+}
+
+// maxShownName is the length of the longest name that the error of a lease or a quorum shows whole.
+const maxShownName = 512
+
+// shownNames returns a name, or the comma-separated names of a multi-lock, with only the beginning of each long one.
+func shownNames(list string) string {
+	const separator = ", "
+
+	names := strings.Split(list, separator)
+	for i, name := range names {
+		names[i] = abridgedAbove(maxShownName, name)
+	}
+
+	// Long names may have separators of their own.
+	return abridgedAbove(maxNames*(maxShownName+len(separator)), strings.Join(names, separator))
+}
+
+// abridgedAbove returns text, or its beginning and its length if it has more than limit bytes.
+func abridgedAbove(limit int, text string) string {
+	if len(text) <= limit {
+		return text
+	}
+	return fmt.Sprintf("%.64s… (%d bytes)", text, len(text))
 }

@@ -124,20 +124,22 @@ func (e *QuorumError) quarantineLeft() time.Duration {
 }
 
 func (e *QuorumError) Error() string {
+	name := shownNames(e.Name)
+
 	var b strings.Builder
 	switch {
 	case e.paused:
 		return fmt.Sprintf("redlock: %q is held back by a crash pause, since its last holder did not release it; try again in %v, or end the pause with %s",
-			e.Name, e.RetryAfter.Round(time.Millisecond), diag.ForReader("Locker.Reset", "redlock reset"))
+			name, e.RetryAfter.Round(time.Millisecond), diag.ForReader("Locker.Reset", "redlock reset"))
 	case e.isHeld():
-		fmt.Fprintf(&b, "redlock: %q is held by another", e.Name)
+		fmt.Fprintf(&b, "redlock: %q is held by another", name)
 		if e.Holder != "" {
 			fmt.Fprintf(&b, ": %q", e.Holder)
 		}
 	case e.Name == "": // the error is about the nodes, not a lock
 		b.WriteString("redlock: no quorum")
 	default:
-		fmt.Fprintf(&b, "redlock: no quorum for %q", e.Name)
+		fmt.Fprintf(&b, "redlock: no quorum for %q", name)
 	}
 	fmt.Fprintf(&b, " (%d of %d needed; %d granted, %d held, %d failed, %d silent)",
 		e.Need, e.N, e.Granted, e.Held, e.Failed, e.Pending)

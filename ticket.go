@@ -67,7 +67,8 @@ const longestTicket = 24 * time.Hour
 // planned one; or a moved slot. A node that is unreachable during the call never gets the ticket, so Ticket waits for
 // all nodes that are not known to be failing, for up to two node timeouts.
 //
-// The ticket has about 300 bytes, and grows with the lock's name. It is safe for JSON, URLs and headers.
+// The ticket has about 300 bytes, and grows with the lock's name. Its characters are safe for JSON, URLs and headers,
+// but with a long name it may exceed a server's size limit for a URL or a header.
 // Like a [Lease.Token] it is a secret: anybody who has it can acquire or free the lock. Keep it out of logs. Inside
 // [Locker.Do], Ticket also cancels the function's context, and Do returns ErrGivenAway.
 //

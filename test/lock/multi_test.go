@@ -519,3 +519,27 @@ func TestAcquireAll_GoesAheadOfSharedPollsWhenItAsks(t *testing.T) {
 		require.Equal(t, upTo(2), w.order())
 	})
 }
+
+func TestAcquireAll_AbridgesOnlyLongNamesInErrors(t *testing.T) {
+	for _, rest := range []string{strings.Repeat("x", 509), strings.Repeat("x", 510), strings.Repeat("x", 4093), strings.Repeat(", x", 1364)} {
+		inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+			var names []string
+			for i := range 128 {
+				names = append(names, fmt.Sprintf("%03d%s", i, rest))
+			}
+			acquire(t, w.connected(), names[0])
+
+			var held *redlock.QuorumError
+			require.ErrorAs(t, errOf(w.connected().AcquireAll(t.Context(), names, redlock.WithWait(0))), &held)
+			require.Equal(t, strings.Join(names, ", "), held.Name)
+
+			for _, err := range []error{held, &redlock.LostError{Names: names}} {
+				if len(names[0]) <= 512 {
+					require.ErrorContains(t, err, held.Name)
+				} else {
+					require.Less(t, len(err.Error()), 12_000)
+				}
+			}
+		})
+	}
+}
