@@ -13,9 +13,17 @@ import (
 
 // logRefusal warns of an error that no retry cures. Many programs take every error of Lock for another holder.
 func logRefusal(name string, err error) {
-	if refusal, ok := errtype.As[*redlock.ConfigError](err); ok && !isTransient(err) {
-		warnings.log().Warn(refusal.What, "redsync: this setup can never lock", "name", fmt.Sprintf("%.128s", name), "error", err)
+	refusal, ok := errtype.As[*redlock.ConfigError](err)
+	if !ok || isTransient(err) {
+		return
 	}
+
+	name = fmt.Sprintf("%.128s", name)
+	if refusal.What == "name" { // other names may lock
+		warnings.log().Warn(refusal.What, "redsync: this name is refused", "name", name, "error", err)
+		return
+	}
+	warnings.log().Warn(refusal.What, "redsync: this setup can never lock", "name", name, "error", err)
 }
 
 // defaultLog limits the warnings of the whole process, since a program may create a Redsync for each request.

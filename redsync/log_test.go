@@ -41,3 +41,21 @@ func TestASetupThatCanNeverLockIsLoggedOnce(t *testing.T) {
 		})
 	}
 }
+
+func TestARefusedNameIsNotBlamedOnTheSetup(t *testing.T) {
+	var text strings.Builder
+	defer log.SetOutput(log.Writer())
+	defer slog.SetDefault(slog.Default())
+	slog.SetDefault(slog.New(slog.NewTextHandler(&text, nil)))
+
+	synctest.Test(t, func(t *testing.T) {
+		l, _ := redlocktest.NewLocker(t, 1, redlock.WithCacheMode())
+		for _, name := range []string{"a\nb", "c\nd"} {
+			require.ErrorIs(t, redsync.Over(l).NewMutex(name).Lock(), redlock.ErrConfig)
+		}
+		require.ErrorIs(t, over(t, nil).NewMutex("job").Lock(), redlock.ErrConfig)
+	})
+
+	require.Equal(t, 1, strings.Count(text.String(), "this name is refused"), text.String())
+	require.Equal(t, 1, strings.Count(text.String(), "can never lock"), text.String())
+}
