@@ -91,7 +91,8 @@ func decodeRecorded(recorded io.Reader) (*bufio.Reader, error) {
 	return bufio.NewReader(strings.NewReader(text)), nil
 }
 
-// lineFeedReader replaces each CR that no LF follows with an LF.
+// lineFeedReader replaces each CR that no LF follows with an LF. One before a blank stays: it ends a word that a
+// writer has read from a file with CRLF, and not the line.
 type lineFeedReader struct{ in *bufio.Reader }
 
 func (r lineFeedReader) Read(p []byte) (int, error) {
@@ -105,7 +106,7 @@ func (r lineFeedReader) Read(p []byte) (int, error) {
 		if len(rest) == 0 {
 			rest, _ = r.in.Peek(1) // the next read meets the error again
 		}
-		if !bytes.HasPrefix(rest, []byte("\n")) {
+		if len(rest) == 0 || !bytes.ContainsAny(rest[:1], "\n \t") {
 			p[i] = '\n'
 		}
 	}

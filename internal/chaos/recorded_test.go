@@ -96,3 +96,13 @@ func TestJudgeRefusesMixedEncodings(t *testing.T) {
 		}
 	}
 }
+
+func TestJudgeTakesACarriageReturnAfterAWordForABlank(t *testing.T) {
+	const log = "job a.1\njob b.1\njob a.1\n"
+	want, err := Judge(strings.NewReader(log))
+	require.NoError(t, err)
+
+	got, err := Judge(strings.NewReader(strings.ReplaceAll(log, " ", "\r ")))
+	require.NoError(t, err)
+	require.Equal(t, want, got)
+}
