@@ -150,7 +150,7 @@ func TestAClockSetBack_SealReportsWhetherItHasCut(t *testing.T) {
 		require.ErrorIs(s, s.tryOnce(), redlock.ErrNoQuorum)
 		s.setBack()
 
-		s.Refuse(backend.Seal, errors.New("NOREPLICAS Not enough good replicas to write."))
+		s.Refuse(backend.Seal, errors.New("NOREPLICAS Not enough good replicas to write"))
 		refused := s.client()
 		reports, _ := refused.Seal(s.Context(), 0)
 		require.ErrorContains(s, reports[0].Err, "not cut yet")

@@ -26,8 +26,8 @@ func TestAnIdleVoterForgetsExpiredReleases(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		v := undrivenBuckets(t, 1)[0]
 		v.clock = runningClock{began: time.Now()}
-		for _, hours := range []time.Duration{3, 1, 2} {
-			rememberIn(v, sentRelease(hours.String(), hours*time.Hour))
+		for _, ttl := range []time.Duration{3 * time.Hour, time.Hour, 2 * time.Hour} {
+			rememberIn(v, sentRelease(ttl.String(), ttl))
 		}
 
 		time.Sleep(time.Minute)
