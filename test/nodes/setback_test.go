@@ -163,6 +163,20 @@ func TestAClockSetBack_SealReportsWhetherItHasCut(t *testing.T) {
 	})
 }
 
+// Its reply shows the bound, so the client that has asked sees no reason for another call.
+func TestAClockSetBack_IsCutByASealCallThatWritesNoSeal(t *testing.T) {
+	onEarlyServers(t, func(s earlyServer) {
+		require.ErrorIs(s, s.tryOnce(), redlock.ErrNoQuorum)
+		s.setBack()
+
+		set := locktest.NodesOf(s.client())
+		_, err := set.Ask(s.Context(), nil, func(int) backend.Call { return set.About(backend.Seal) })
+		require.NoError(s, err)
+		_, left, _ := s.Get(defaultQuarantineKey)
+		require.Equal(s, shortQuarantine, left)
+	})
+}
+
 func TestAClockSetBack_IsNotUndoneWithoutTheSeal(t *testing.T) {
 	onEarlyServers(t, func(s earlyServer) {
 		require.ErrorIs(s, s.tryOnce(), redlock.ErrNoQuorum)
