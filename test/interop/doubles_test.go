@@ -136,6 +136,17 @@ func TestDoublesLockAndWakeWaiters(t *testing.T) {
 	})
 }
 
+func TestDoublesShutDownAtOnceAfterALongLock(t *testing.T) {
+	forEachHandOver(t, func(t *testing.T, d *double, nodes func() []redlock.Node) {
+		l := d.inTestMode(nodes())
+		require.NoError(t, l.Do(d.ctx, "job", nothing, redlock.WithTTL(time.Hour)))
+
+		began := time.Now()
+		require.NoError(t, l.Shutdown(d.ctx))
+		require.Less(t, time.Since(began), 5*time.Second)
+	})
+}
+
 func TestDoublesClosedRestartedAndFastForwarded(t *testing.T) {
 	forEachHandOver(t, func(t *testing.T, d *double, nodes func() []redlock.Node) {
 		l := d.inTestMode(nodes(), discard)

@@ -144,12 +144,15 @@ type Failover struct {
 // IsShown reports whether a sentinel has shown the failover.
 func (f Failover) IsShown() bool { return f.witness != "" }
 
+// failoverPatience is for how long FindFailover waits for late sentinels. It is bounded so that the others are asked again.
+const failoverPatience = 3 * time.Second
+
 // FindFailover asks every sentinel once whether it is replacing the master that the Watch follows, or has replaced it. Only
 // the leader of a failover knows of it at first, so one sentinel can show it, but it takes a majority to rule it out. known is
 // the result of the last call, which stands while its sentinel does not answer and the master is the same.
 func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 	r := w.roster.Load()
-	if w.group.Endpoint != nil || r == nil {
+	if w.group.Endpoint != nil || r == nil || r.doubleMaster != "" {
 		return Failover{}
 	}
 	if ctx.Err() != nil {
@@ -171,10 +174,22 @@ func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 	defer cancel()
 	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, ctx, r, addr) })
 	poll.Ask(slices.Concat(r.addrs, last.discovered))
-	for poll.IsOnTime() && ctx.Err() == nil {
-		a, answered := poll.Next(nil)
+	patience := time.After(failoverPatience)
+	for !poll.IsOver() {
+		var until <-chan time.Time
+		if !poll.IsOnTime() {
+			if view.hasHeardMajority() {
+				break
+			}
+			until = patience
+		}
+		a, answered := poll.Next(until)
+		if !answered {
+			break
+		}
+
 		switch {
-		case !answered || a.Err != nil:
+		case a.Err != nil:
 			continue
 		case a.Value.showsFailoverFrom(last.master):
 			return Failover{from: last.master.Addr, witness: a.Addr}

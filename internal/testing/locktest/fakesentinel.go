@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/memnode"
 )
@@ -32,7 +33,8 @@ type FakeGroup struct {
 	said []sentinel.Report // per sentinel; one without id is out of reach
 	from []time.Time       // …and since when it has this master
 	asks int
-	Slow time.Duration // to connect to a master
+	late [3]time.Duration // per sentinel: how long after the timeout it answers, or 0
+	Slow time.Duration    // to connect to a master
 
 	Quorum int // what the sentinels report as their quorum; they know no others
 }
@@ -114,8 +116,38 @@ func (f *FakeGroup) Cut(sentinels ...int) {
 	}
 }
 
+// Delay lets sentinels answer d after the timeout.
+func (f *FakeGroup) Delay(d time.Duration, sentinels ...int) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	for _, i := range sentinels {
+		f.late[i] = d
+	}
+}
+
+// awaitAnswer waits for a delayed sentinel, or until ctx ends.
+func (f *FakeGroup) awaitAnswer(ctx context.Context, addr string, timeout time.Duration) error {
+	f.Mu.Lock()
+	late := f.late[fakeIndex(addr)]
+	f.Mu.Unlock()
+	if late == 0 {
+		return nil
+	}
+
+	defer time.AfterFunc(timeout, func() { hedge.ReportLate(ctx, context.DeadlineExceeded) }).Stop()
+	select {
+	case <-time.After(timeout + late):
+	case <-ctx.Done():
+	}
+	return ctx.Err()
+}
+
 // Ask returns what a sentinel says.
-func (f *FakeGroup) Ask(_ context.Context, addr, _ string, _ time.Duration) (sentinel.Report, error) {
+func (f *FakeGroup) Ask(ctx context.Context, addr, _ string, timeout time.Duration) (sentinel.Report, error) {
+	if err := f.awaitAnswer(ctx, addr, timeout); err != nil {
+		return sentinel.Report{}, err
+	}
+
 	f.Mu.Lock()
 	defer f.Mu.Unlock()
 	f.asks++
