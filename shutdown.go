@@ -35,7 +35,7 @@ var ErrShutdown = fmt.Errorf("%w: the holder is asked to stop and release, for a
 //     the max TTL it waits until the keys expire, and also for a lease that was lost in an outage.
 //  4. If a lock with a TTL above the max TTL was released in an outage or a failover, and its keys could still block it,
 //     Shutdown waits for their deletes, for at most the max TTL. It logs the locks that stay blocked, which is no error.
-//  5. Shutdown calls [Locker.Close].
+//  5. Shutdown calls [Locker.Close], whose wait for withdrawals ends with ctx, and within the same max TTL.
 //
 // If ctx ends first, Shutdown closes the Locker and returns a *[ShutdownError] that names the locks that were still
 // held. Their keys are left to expire, since their holders may still be working. Pass a context with a deadline, not
@@ -55,6 +55,11 @@ func (l *Locker) Shutdown(ctx context.Context) error {
 		awaitClosed(ctx, l.releases.idle()) //mutant:RaceUnawaitedRelease skip
 	}
 	why := cmp.Or(ctx.Err(), ErrClosed)
+
+	// One limit holds for all that is owed to the nodes, also in a Close that has already begun.
+	ctx, cancel := context.WithTimeout(ctx, l.settings.maxTTL)
+	defer cancel()
+	context.AfterFunc(ctx, func() { l.hurried.Store(true) })
 	l.finishLongDeletes(ctx) //mutant:ExitOwing skip
 	_ = l.Close()            // always nil
 	if len(l.unreleased) == 0 {
@@ -68,10 +73,7 @@ func (l *Locker) finishLongDeletes(ctx context.Context) {
 	if l.nodes.IsClosed() {
 		return
 	}
-	var names []string
-	for _, key := range l.nodes.AwaitLongDeletes(ctx) {
-		names = append(names, strings.TrimPrefix(key, l.settings.prefix))
-	}
+	names := l.namesOfKeys(l.nodes.AwaitLongDeletes(ctx))
 	switch report := nodeset.LeftLocksReporter(ctx); {
 	case len(names) == 0:
 	case report != nil:
@@ -80,6 +82,21 @@ func (l *Locker) finishLongDeletes(ctx context.Context) {
 		l.log.Warn("undeleted", "redlock: the nodes may have missed the release of long locks, which then stay locked until their TTL is over",
 			"locks", listNames(names), "do", "when the nodes are back, free them with "+diag.ForReader("Locker.Break", "redlock break --token"))
 	}
+}
+
+// reportOpenUndos logs the locks whose records a closed Locker could not withdraw.
+func (l *Locker) reportOpenUndos() {
+	if names := l.namesOfKeys(l.nodes.OpenUndos()); len(names) > 0 {
+		l.log.Warn("unwithdrawn", "redlock: the nodes may have missed the withdrawal of run records or crash markers, which then refuse other callers",
+			"locks", listNames(names), "do", "when the nodes are back, end a period or a crash pause with "+diag.ForReader("Locker.Reset", "redlock reset"))
+	}
+}
+
+func (l *Locker) namesOfKeys(keys []string) (names []string) {
+	for _, key := range keys {
+		names = append(names, strings.TrimPrefix(key, l.settings.prefix))
+	}
+	return names
 }
 
 // listNames returns the first few names, quoted, and how many more there are.
@@ -111,8 +128,9 @@ func (e *ShutdownError) Unwrap() error { return e.Err }
 //
 // Pending commands are still sent to the nodes that answer, and Close waits for them for at most a few node timeouts.
 // If the Locker has tried to acquire a lock, Close also waits up to twelve node timeouts for a node that is still
-// connecting or needs a seal, so that a restarted node begins its quarantine. It waits as long for a quorum to withdraw
-// the run record or crash marker of a call that got no lease. Close may be called more than once.
+// connecting or needs a seal, so that a restarted node begins its quarantine. It waits as long, but at most the max TTL,
+// for a quorum to withdraw the run record or crash marker that a failed call has left, and logs those that may stay.
+// Close may be called more than once.
 func (l *Locker) Close() error {
 	l.closing.Do(func() {
 		l.stop()
@@ -123,12 +141,13 @@ func (l *Locker) Close() error {
 		}
 		l.lines.Close()
 		usercode.Await(l.admissions.idle(), max(admissionSteps*l.settings.nodeTimeout, minAdmissionTime))
-		l.nodes.AwaitUndos()
+		l.nodes.AwaitUndos(l.hurried.Load)
 		l.nodes.AwaitSeals(context.Background())
 		l.nodes.Unfollow()
 		l.subscriptions.Close()
 		l.lists.Worker.Wait()
 		l.nodes.Disconnect()
+		l.reportOpenUndos() // only now, since the nodes that answer have got what was pending
 		l.events.Close()
 	})
 	return nil

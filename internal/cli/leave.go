@@ -15,7 +15,7 @@ import (
 )
 
 // This file ends run and elect. In an outage they wait for the nodes after their command has exited: to record its
-// outcome, to release the lock, and to delete long keys. One signal ends all these waits, by closing the Lockers.
+// outcome, to release the lock, to withdraw records and to delete long keys. One signal ends all these waits.
 
 // departure lets a signal end the waits that follow a command. Only one goroutine calls its methods.
 type departure struct {
@@ -95,8 +95,11 @@ func (c *runCmd) prepareLeave(a *app, l *redlock.Locker) func() (isFreed bool) {
 // outage or a failover has held up, unless a signal ends the waits. It reports whether the lock is then known to be free,
 // even if its Release has failed.
 func (c *runCmd) shutDown(a *app, l *redlock.Locker) (isFreed bool) {
-	defer l.Close()
 	if a.flags.TTL <= a.flags.MaxTTL {
+		hurried := c.departure.hurried
+		detach := context.AfterFunc(hurried, func() { _ = l.Shutdown(hurried) }) // ends the wait of Close for withdrawals
+		defer detach()
+		_ = l.Close() // always nil
 		return false
 	}
 

@@ -140,6 +140,9 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 	}
 	begin := time.Now()
 	lease, err := c.acquire(a, l, s)
+	if err != nil && a.flags.TTL <= a.flags.MaxTTL {
+		context.AfterFunc(s.Context(), c.departure.hurry) // no release needs time, so any signal ends the waits at once
+	}
 	if err != nil && failureOf(err).Status == exitHeld {
 		c.zoneTrouble = c.explainZone(a, l, begin, err)
 	} else {

@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -207,6 +208,17 @@ func TestShutdown_AsksTheSentinelsAfterALongRelease(t *testing.T) {
 			g.Cut(1, 2)
 			time.AfterFunc(2*time.Second, func() { g.Names(0, 1, 1) })
 		}},
+		"two are late": {asks: true, takes: 400 * time.Millisecond, sentinels: func(g *locktest.FakeGroup) {
+			g.Delay(300*time.Millisecond, 1, 2)
+		}},
+		"one hangs": {asks: true, takes: 100 * time.Millisecond, sentinels: func(g *locktest.FakeGroup) {
+			g.Delay(time.Hour, 2)
+		}},
+		"one hangs, and one restarts": {asks: true, takes: 3150 * time.Millisecond, sentinels: func(g *locktest.FakeGroup) {
+			g.Delay(time.Hour, 2)
+			g.Cut(1)
+			time.AfterFunc(time.Second, func() { g.Names(0, 1, 1) })
+		}},
 		"it is abandoned": {asks: true, takes: 2 * time.Second, sentinels: func(g *locktest.FakeGroup) {
 			g.FailsOver(2)
 			time.AfterFunc(2*time.Second, func() { g.Names(0, 1) })
@@ -231,6 +243,26 @@ func TestShutdown_AsksTheSentinelsAfterALongRelease(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestShutdown_WaitsOnlyForAQuorumOfGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var last *locktest.FakeGroup
+		var nodes []redlock.Node
+		mems, addrs := locktest.MemNodes(3), []string{locktest.FakeAddr(0), locktest.FakeAddr(1), locktest.FakeAddr(2)}
+		for i := range mems {
+			last = locktest.NewFakeGroup(mems).Names(i, 1)
+			nodes = append(nodes, redlock.NodeOver(&sentinel.Group{Name: fmt.Sprint("g", i), Addrs: addrs, Wire: last}))
+		}
+		l, err := redlock.New(nodes, silently)
+		require.NoError(t, err)
+		require.NoError(t, l.Init(t.Context()))
+		require.NoError(t, holdForLong(t, l, "x").Release(t.Context()))
+		time.Sleep(2 * time.Second)
+
+		last.Delay(time.Hour, 1, 2)
+		require.Less(t, shutDown(t.Context(), t, l), 10*time.Millisecond)
+	})
 }
 
 // The lock is nearly always held, so the promoted replica has the key of a holder that then releases on the old master.

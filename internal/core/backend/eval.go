@@ -15,7 +15,8 @@ type Evaluation struct {
 	Args   []string
 	// Ends is a token whose hold on the lock the script ends, so that cache mode removes its entry from the ledger.
 	Ends string
-	// Undoes identifies the write that the script takes back, if it does. Such a script must be safe to run at any later time.
+	// Undoes identifies the write that the script takes back, if it does. Such a script must be safe to run at any later time,
+	// and its first key must be that of the lock.
 	Undoes string
 	// Checked sends the closing check with the call. The answer of a node that may not vote then has an error, beside
 	// its Result.

@@ -1,7 +1,7 @@
 package node
 
 import (
-	"slices"
+	"maps"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
@@ -34,28 +34,40 @@ func (p *Pipeline) oweUndo(c *Call, now clock.Moment) {
 	p.expireAt(p.owed.of[own.Eval.Undoes], now.Mono+undoFor)
 }
 
-// hasOpenUndo reports whether the server has yet to run an undo.
-func (p *Pipeline) hasOpenUndo() bool {
+// openUndos returns the keys of the locks for which the server has yet to run an undo.
+func (p *Pipeline) openUndos() map[string]bool {
+	keys := make(map[string]bool)
 	for _, d := range p.owed.of {
 		if d.undoesRecord() && d.until == 0 {
-			return true
+			keys[d.call.Eval.Keys[0]] = true
 		}
 	}
+
+	note := func(calls []*Call) {
+		for _, c := range calls {
+			if c.undoesRecord() {
+				keys[c.Own.Eval.Keys[0]] = true
+			}
+		}
+	}
+	note(p.queue)
 	for _, b := range p.out {
-		if slices.ContainsFunc(b.out, (*Call).undoesRecord) {
-			return true
-		}
+		note(b.out)
 	}
-	return slices.ContainsFunc(p.queue, (*Call).undoesRecord)
+	return keys
 }
 
-// HasOpenUndo reports whether the node, or on a Cluster any of its buckets, has yet to run the undo of a record.
-func (v *Voter) HasOpenUndo() bool {
+// OpenUndos returns the keys of the locks for which the node, or on a Cluster any of its buckets, has yet to run an undo.
+func (v *Voter) OpenUndos() map[string]bool {
 	if v.buckets != nil {
-		return slices.ContainsFunc(v.buckets.parts, (*Voter).HasOpenUndo)
+		keys := make(map[string]bool)
+		for _, part := range v.buckets.parts {
+			maps.Copy(keys, part.OpenUndos())
+		}
+		return keys
 	}
 
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	return v.state.Pipeline.hasOpenUndo()
+	return v.state.Pipeline.openUndos()
 }

@@ -42,7 +42,7 @@ func TestAnOwedUndoExpires(t *testing.T) {
 	r.p.oweUndo(undo(), r.at())
 
 	r.p.dropExpired(at(r.now + undoFor - 1))
-	require.True(t, r.p.hasOpenUndo())
+	require.NotEmpty(t, r.p.openUndos())
 	r.p.dropExpired(at(r.now + undoFor))
-	require.False(t, r.p.hasOpenUndo())
+	require.Empty(t, r.p.openUndos())
 }

@@ -535,6 +535,9 @@ func (v *Voter) finish() bool {
 		return false
 	}
 	left, conn := p.queue, v.conn
+	for _, c := range left {
+		p.oweUndo(c, clock.Quick(v.clock)) // so that OpenUndos still shows it
+	}
 	v.driven, p.queue, v.conn = true, nil, nil
 	v.mu.Unlock()
 	for _, c := range left {

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -17,80 +18,98 @@ import (
 // deletePoll is how often AwaitLongDeletes looks at the pipelines, and asks a group that is failing over.
 const deletePoll = 50 * time.Millisecond
 
-// AwaitLongDeletes waits while long keys that this client has released could block their lock: for at most the max TTL, and
-// until ctx ends or the Set is closed. It returns the keys that still could.
+// AwaitLongDeletes waits while long keys that this client has released could block their lock, until ctx ends or the Set is
+// closed. It returns the keys that still could.
 func (s *Set) AwaitLongDeletes(ctx context.Context) (left []string) {
-	ctx, cancel := context.WithTimeout(ctx, s.MaxTTL)
-	defer cancel()
 	since := clock.Quick(s.Clock).Mono - node.DeposedFor // an earlier release has reached the replicas, or the old master took no more
-	var doubted []doubtedGroup
+	var doubted []*doubtedGroup
 	for _, w := range s.Groups {
 		if len(w.Voter().UndeletedKeys(true, since)) > 0 {
-			doubted = append(doubted, doubtedGroup{watch: w})
+			doubted = append(doubted, &doubtedGroup{watch: w})
 		}
 	}
 	if len(s.blockingKeys(doubted, since)) == 0 {
 		return nil // whatever the sentinels say
 	}
-	for {
-		doubted = askSentinels(ctx, doubted)
-		left = s.blockingKeys(doubted, since)
-		if len(left) == 0 || !s.Pause(ctx, deletePoll) {
-			return left
+
+	// Each group is asked at its own pace, so that late sentinels hold up no other group.
+	ctx, stop := context.WithCancel(ctx)
+	var asking sync.WaitGroup
+	for _, g := range doubted {
+		asking.Go(func() {
+			s.followFailover(ctx, g)
+			if len(s.blockingKeys(doubted, since)) == 0 {
+				stop()
+			}
+		})
+	}
+	for s.Pause(ctx, deletePoll) {
+		if len(s.blockingKeys(doubted, since)) == 0 {
+			break
 		}
 	}
+
+	stop()
+	asking.Wait()
+	return s.blockingKeys(doubted, since)
 }
 
 // undoSteps is the number of node timeouts for which an exit waits for undos. It allows for a new connection.
 const undoSteps = 12
 
-// AwaitUndos waits until a quorum has run the undos of records, but at most for undoSteps node timeouts. A record that stays
-// would refuse other hosts for far longer than a lock's key does.
-func (s *Set) AwaitUndos() {
-	for start := time.Now(); time.Since(start) < undoSteps*s.Timeout && !s.hasQuorumUndone(); {
+// AwaitUndos waits until a quorum has run the undos of records: at most for undoSteps node timeouts or the max TTL, and
+// until isHurried. A record that stays would refuse other hosts for far longer than a lock's key does.
+func (s *Set) AwaitUndos(isHurried func() bool) {
+	end := time.Now().Add(min(undoSteps*s.Timeout, s.MaxTTL))
+	for time.Now().Before(end) && !isHurried() && len(s.OpenUndos()) > 0 {
 		time.Sleep(time.Millisecond) // polls local state only
 	}
 }
 
-func (s *Set) hasQuorumUndone() bool {
-	done := 0
+// OpenUndos returns, sorted, the keys of the locks with a record whose undo no quorum has run.
+func (s *Set) OpenUndos() []string {
+	lacking := make(map[string]int)
 	for _, v := range s.Voters {
-		if !v.HasOpenUndo() {
-			done++
+		for key := range v.OpenUndos() {
+			lacking[key]++
 		}
 	}
-	return done >= s.Majority
+
+	maps.DeleteFunc(lacking, func(_ string, nodes int) bool { return len(s.Voters)-nodes >= s.Majority })
+	return slices.Sorted(maps.Keys(lacking))
 }
 
 // doubtedGroup is a Sentinel group whose next master may lack recent releases.
 type doubtedGroup struct {
-	watch    *sentinel.Watch
-	failover sentinel.Failover // zero until its sentinels have been asked
+	watch  *sentinel.Watch
+	isCalm atomic.Bool // its sentinels have ruled a failover out
 }
 
-// askSentinels returns those of the groups that may be failing over, and makes them follow their new master once a majority
-// names it. It changes the slice.
-func askSentinels(ctx context.Context, groups []doubtedGroup) []doubtedGroup {
-	isCalm := func(g doubtedGroup) bool { return g.failover == sentinel.Failover{} }
-	var asked sync.WaitGroup
-	for i := range groups {
-		asked.Go(func() {
-			g := &groups[i]
-			g.failover = g.watch.FindFailover(ctx, g.failover) //mutant:ExitInFailover skip
-			if g.failover.IsShown() {                          // a lookup among silent sentinels would only hold up the other groups
-				_ = g.watch.Confirm(ctx, 0) // the next round tries again
-			}
-		})
+// followFailover asks the sentinels of g until g is calm or ctx ends, and makes g follow its new master once a majority
+// names it.
+func (s *Set) followFailover(ctx context.Context, g *doubtedGroup) {
+	var failover sentinel.Failover
+	for {
+		failover = g.watch.FindFailover(ctx, failover) //mutant:ExitInFailover skip
+		if failover == (sentinel.Failover{}) {
+			g.isCalm.Store(true)
+			return
+		}
+
+		if failover.IsShown() { // a lookup among silent sentinels would only hold up the next round
+			_ = g.watch.Confirm(ctx, 0) // the next round tries again
+		}
+		if !s.Pause(ctx, deletePoll) {
+			return
+		}
 	}
-	asked.Wait()
-	return slices.DeleteFunc(groups, isCalm)
 }
 
 // blockingKeys returns, sorted, the released keys that some node may still have, unless a quorum is up and free of them.
-func (s *Set) blockingKeys(doubted []doubtedGroup, since time.Duration) []string {
+func (s *Set) blockingKeys(doubted []*doubtedGroup, since time.Duration) []string {
 	undeleted, all := make([]map[string]bool, len(s.Voters)), make(map[string]bool)
 	for i, v := range s.Voters {
-		failsOver := slices.ContainsFunc(doubted, func(g doubtedGroup) bool { return g.watch.Voter() == v })
+		failsOver := slices.ContainsFunc(doubted, func(g *doubtedGroup) bool { return g.watch.Voter() == v && !g.isCalm.Load() })
 		undeleted[i] = v.UndeletedKeys(failsOver, since)
 		maps.Copy(all, undeleted[i])
 	}
