@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/marker"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
@@ -155,6 +156,9 @@ func (o *owner) deleteKeys(ctx context.Context, p *releasePlan, now clock.Moment
 		o.awaitOtherDeletes()
 	}
 	err := o.finishRelease(p.left)
+	if mayRepeat && lacksQuorum(err) {
+		o.withdrawCrashMarker()
+	}
 	o.l.lines.RemoveHolder(&o.inLine)
 	o.reportRelease(ctx, p, err)
 	return err
@@ -373,5 +377,17 @@ func (o *owner) clearMarkerOnRelease() {
 	orderly := o.lost == nil //mutant:OrderlyLoss true
 	if o.hasCrashMarker && orderly && o.state.CrashKey == "" {
 		o.state.CrashKey = backend.CrashPrefix + o.state.Key
+	}
+}
+
+// withdrawCrashMarker owes the nodes the delete of the crash marker that a failed release has left, if any. The owed
+// release is not enough: it deletes the marker only while the lock lasts, and no exit waits for it.
+func (o *owner) withdrawCrashMarker() {
+	o.mu.Lock()
+	isLeft := o.state.CrashKey != ""
+	o.mu.Unlock()
+
+	if isLeft {
+		marker.NewCrash(o.l.nodes, o.state.Name, o.opts.bucket).WithdrawReleased(o.state.ID)
 	}
 }

@@ -70,6 +70,18 @@ func TestASignalEndsTheWaitOfARelease(t *testing.T) {
 	}
 }
 
+func TestASignalEndsTheWaitForAWithdrawal(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := fleetOf(t, "30s", "1s")
+
+	began := time.Now()
+	r := signalUntilExit(t, f, syscall.SIGTERM, "run --crash-pause=1h", killServers(f))
+	require.Less(t, time.Since(began), 12*time.Second)
+	require.Equal(t, exitOK, r.code, r.err)
+	require.Contains(t, r.err, "missed the withdrawal")
+}
+
 func TestASignalLeavesSlowServersTimeForTheRelease(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

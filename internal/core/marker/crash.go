@@ -75,6 +75,9 @@ func (c *Crash) Withdraw(token string) {
 	}
 }
 
+// WithdrawReleased deletes the marker of token, whose holder has released the lock. It does not wait for the nodes.
+func (c *Crash) WithdrawReleased(token string) { c.undo(token, &RecordWrite{Seen: []string{token}}) }
+
 // Status returns the remaining pause, and whether a majority shows a holder that disappeared without releasing the lock.
 func (c *Crash) Status(ctx context.Context) (left time.Duration, crashed bool, err error) {
 	answers, err := c.ask(ctx, c.read, isEligible)
