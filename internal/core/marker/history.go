@@ -188,4 +188,17 @@ func (h *history) text() (string, time.Duration) {
 	return hex.EncodeToString(digest[:12]) + " " + string(list), min(life, keptAtMost)
 }
 
+// polledStamp returns the stamp that the stored history text gets when a refused caller marks the run id as Polled. That
+// needs no lock and adds no run, so a withdrawal of the run may replace such a history unread.
+func polledStamp(text, id string) string {
+	var h history
+	h.merge(text)
+	if r := h.find(id); r != nil {
+		r.Polled = true
+	}
+
+	polled, _ := h.text()
+	return HistoryStamp(polled)
+}
+
 func millis(ms int64) time.Duration { return clock.Of(ms, time.Millisecond) }

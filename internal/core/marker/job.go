@@ -48,6 +48,11 @@ type Job struct {
 	began   clock.Instant // the start of run; zero if the run came with a ticket
 	unsaved bool          // run has an outcome that a majority has not stored yet
 	saveErr error         // the first error of Save since its last success; a later try may only have been cut short
+
+	// A withdrawal needs these, since the answers to a write may be missing.
+	counted   string        // the last history that was sent while run counted
+	earlier   period        // the period of another run that was in force at claim, if any
+	earlierAt clock.Instant // when earlier had its remaining time
 }
 
 // NewJob returns the Job for one call.
@@ -128,6 +133,7 @@ func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
 		}
 		if j.isKnown() && j.refusal(token) == nil {
 			j.claim(token, id)
+			j.noteEarlierPeriod()
 			err = j.exchange(ctx, j.writeCall(token), isHolding)
 			j.noteWrite(j.answers)
 		} else {
@@ -177,6 +183,30 @@ func (j *Job) claim(token, id string) {
 	}
 }
 
+// noteEarlierPeriod remembers the period in force, which has not refused the caller, for a withdrawal to restore.
+func (j *Job) noteEarlierPeriod() {
+	for _, p := range j.periods() {
+		if p.run != j.run {
+			j.earlier = p
+			j.earlierAt = clock.Read(j.set.Clock).Instant
+			return
+		}
+	}
+}
+
+// restoreEarlierPeriod gives w the marker of that period, if it still lasts and w has no other.
+func (j *Job) restoreEarlierPeriod(w *RecordWrite) {
+	if j.earlier.run == nil || w.Marker != "" {
+		return
+	}
+
+	r := j.runOf(j.earlier.marker)
+	left := (j.earlier.left - j.since(j.earlierAt)).Truncate(time.Millisecond)
+	if left > 0 && !r.Reset && !r.isCancelled() {
+		w.Marker, w.MarkerTTL = j.earlier.marker, left
+	}
+}
+
 // nextOrder returns the Order of a new run.
 func (j *Job) nextOrder() int64 {
 	order := max(j.now(), j.floor+1)
@@ -195,8 +225,10 @@ func (j *Job) prepareRunWrite() *RecordWrite {
 	switch r := j.run; {
 	case r == nil:
 	case r.isCancelled():
-		w.Seen = append(w.Seen, r.marker())
+		w.Seen = append(w.Seen, r.marker(), polledStamp(j.counted, r.ID))
+		j.restoreEarlierPeriod(w)
 	case r.counts() && r.Period > 0 && j.began != clock.Instant{}:
+		j.counted = w.History
 		w.Marker, w.MarkerTTL = r.marker(), clock.CeilMillis(millis(r.Period)-j.since(j.began))
 		if w.MarkerTTL <= 0 {
 			w.Marker, w.MarkerTTL = "", 0 // and do not restore a longer period that this run replaced
