@@ -3,7 +3,9 @@ package lock_test
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -27,14 +29,14 @@ func (w *world) stall(d time.Duration) {
 }
 
 // stalledAtRecord returns a process before whose first record the nodes stall for d.
-func (w *world) stalledAtRecord(d time.Duration) *redlock.Locker {
+func (w *world) stalledAtRecord(d time.Duration, opts ...redlock.Option) *redlock.Locker {
 	stall := sync.OnceFunc(func() { w.stall(d) })
 	return w.through(func(b batch) error {
 		if b.writesARecord() {
 			stall()
 		}
 		return b.send()
-	})
+	}, opts...)
 }
 
 // Three hosts start a job as a scheduler does. The servers stall for a second before each of their requests in turn.
@@ -55,9 +57,11 @@ func TestJob_RunsOnceWhereverTheServersStall(t *testing.T) {
 		for _, seed := range firstOrAll[uint64](t, 0, 1, 2, 3, 4, 5) {
 			t.Run(fmt.Sprint(name, ", seed ", seed), func(t *testing.T) {
 				for request, hasStalled := int32(1), true; hasStalled; request++ {
-					inWorld(t, c.setup, func(_ *testing.T, w *world) {
-						hasStalled = w.runThroughStall(seed, request, append(c.extra, steps[c.step]()))
-					})
+					for _, isOvertaken := range []bool{false, true} {
+						inWorld(t, c.setup, func(_ *testing.T, w *world) {
+							hasStalled = w.runThroughStall(seed, request, isOvertaken, append(c.extra, steps[c.step]()))
+						})
+					}
 				}
 			})
 		}
@@ -65,21 +69,26 @@ func TestJob_RunsOnceWhereverTheServersStall(t *testing.T) {
 }
 
 // runThroughStall requires one run of a job on three hosts, and reports whether they got to the request that stalls. The
-// seed decides when each host starts, and how far away it is.
-func (w *world) runThroughStall(seed uint64, request int32, opts []redlock.LockOption) (hasStalled bool) {
+// seed decides when each host starts, and how far away it is. With isOvertaken, another host holds the lock when the stalled
+// one tries again.
+func (w *world) runThroughStall(seed uint64, request int32, isOvertaken bool, opts []redlock.LockOption) (hasStalled bool) {
 	opts = append(opts, redlock.WithWait(0), redlock.WithQuorumWait(time.Minute))
 	rnd := rand.New(rand.NewPCG(seed, 0))
 	spread := []time.Duration{500 * time.Millisecond, time.Millisecond, 2 * time.Second}[seed%3]
 
 	var j job
-	var sent atomic.Int32
+	var sent, stalledHost atomic.Int32 // hosts count from 1
 	var hosts sync.WaitGroup
 	results := make([]error, 3)
 	for i := range results {
 		start, distance := time.Duration(rnd.Int64N(int64(spread))), time.Duration(1+rnd.Int64N(int64(2*rack)))
 		l := w.through(func(b batch) error {
 			time.Sleep(distance)
+			if stalled := stalledHost.Load(); isOvertaken && stalled != 0 {
+				time.Sleep(overtakingDelay(b, stalled == int32(i+1)))
+			}
 			if b.node == 0 && sent.Add(1) == request {
+				stalledHost.Store(int32(i + 1))
 				w.stall(time.Second)
 			}
 			return b.send()
@@ -94,6 +103,20 @@ func (w *world) runThroughStall(seed uint64, request int32, opts []redlock.LockO
 
 	require.EqualValues(w.t, 1, j.runs.Load(), "with a stall before request %d the hosts got %q", request, results)
 	return sent.Load() >= request
+}
+
+// overtakingDelay orders the requests after a stall: the stalled host's release, another's acquire, the stalled host's
+// acquire, and the other's release.
+func overtakingDelay(b batch, isOfStalledHost bool) time.Duration {
+	switch {
+	case b.has(backend.Acquire) && isOfStalledHost:
+		return 120 * time.Millisecond
+	case b.has(backend.Acquire):
+		return 50 * time.Millisecond
+	case b.has(backend.Release) && !isOfStalledHost:
+		return 180 * time.Millisecond
+	}
+	return 0
 }
 
 func TestAdmission_IsWithdrawnAfterAStall(t *testing.T) {
@@ -113,23 +136,46 @@ func TestAdmission_IsWithdrawnAfterAStall(t *testing.T) {
 
 func TestClose_WaitsBrieflyForAnUndo(t *testing.T) {
 	for name, c := range map[string]struct {
-		fault func(memNodes)
-		takes time.Duration
+		setup
+		resumed  int           // the nodes that answer again a second into the wait
+		shutDown time.Duration // if not 0, a Shutdown with this timeout comes before Close
+		takes    time.Duration
 	}{
-		"no node answers":     {func(memNodes) {}, 3 * time.Second},
-		"a quorum answers":    {func(m memNodes) { time.AfterFunc(2*time.Second, m[:2].Resume) }, time.Second},
-		"nothing was written": {func(m memNodes) { m.Refuse(backend.Eval, errFull); time.AfterFunc(time.Millisecond, m.Resume) }, 0},
+		"no node answers":    {takes: 3 * time.Second},
+		"a minority answers": {resumed: 1, takes: 3 * time.Second},
+		"a quorum answers":   {resumed: 2, takes: time.Second},
+		"a short max TTL":    {setup: setup{ttl: 2 * time.Second}, takes: 2 * time.Second},
+		"a hurried Shutdown": {shutDown: 100 * time.Millisecond, takes: 100 * time.Millisecond},
 	} {
-		inCase(t, name, setup{}, func(t *testing.T, w *world) {
-			l := w.stalledAtRecord(time.Minute)
-			c.fault(w.mems)
+		inCase(t, name, c.setup, func(t *testing.T, w *world) {
+			var log strings.Builder
+			l := w.stalledAtRecord(time.Minute, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 			require.Error(t, runJob(t, l, nil, redlock.WithCrashPause(time.Hour), redlock.WithWait(0)))
 
 			began := time.Now()
+			time.AfterFunc(time.Second, w.mems[:c.resumed].Resume)
+			if c.shutDown > 0 {
+				ctx, cancel := context.WithTimeout(w.ctx, c.shutDown)
+				defer cancel()
+				require.NoError(t, l.Shutdown(ctx))
+			}
 			require.NoError(t, l.Close())
-			require.InDelta(t, c.takes, time.Since(began), float64(time.Second))
+			require.WithinRange(t, time.Now(), began.Add(c.takes), began.Add(c.takes+500*time.Millisecond))
+			require.Equal(t, c.resumed < 2, strings.Contains(log.String(), `refuse other callers" locks="[\"job\"]"`), log.String())
 		})
 	}
+}
+
+func TestClose_WaitsForNoUndoOfARefusedWrite(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.process()
+		w.mems.Refuse(backend.Eval, errFull)
+		require.Error(t, runJob(t, l, nil, redlock.WithCrashPause(time.Hour), redlock.WithWait(0)))
+
+		began := time.Now()
+		require.NoError(t, l.Close())
+		require.Less(t, time.Since(began), 500*time.Millisecond)
+	})
 }
 
 // The release succeeds, and the process then idles.
@@ -146,4 +192,72 @@ func TestUnmark_IsRepeatedAfterARefusal(t *testing.T) {
 		time.Sleep(2 * time.Second)
 		require.NoError(t, runJob(t, w.locker(), nil, once))
 	})
+}
+
+func TestRelease_StartsNoCrashPauseAfterAPassingFault(t *testing.T) {
+	refuse := func(w *world, err error) {
+		w.mems.Refuse(backend.Release, err)
+		w.mems.Refuse(backend.Eval, err)
+	}
+	for name, c := range map[string]struct {
+		fault func(*world)
+		exits bool
+	}{
+		"a stall and an exit": {func(w *world) { w.stall(2 * time.Second) }, true},
+		"refusals outlast the lock": {func(w *world) {
+			refuse(w, errFull)
+			time.AfterFunc(30*time.Second, func() { refuse(w, nil) })
+		}, false},
+	} {
+		inCase(t, name, setup{nodes: 1, ttl: 10 * time.Second}, func(t *testing.T, w *world) {
+			l, pause := w.process(), redlock.WithCrashPause(time.Hour)
+			lease := acquire(t, l, "job", pause, redlock.WithOncePer(time.Second))
+			c.fault(w)
+			require.ErrorIs(t, lease.Release(w.ctx), redlock.ErrNoQuorum)
+			if c.exits {
+				require.NoError(t, l.Close())
+			}
+
+			time.Sleep(time.Minute)
+			require.NoError(t, runJob(t, w.locker(), nil, pause, redlock.WithWait(0)))
+		})
+	}
+}
+
+// A caller that is refused in the middle of a period notes that in the history, without the lock.
+func TestUnmark_IsRepeatedAfterAPoll(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		once := redlock.WithOncePer(10 * time.Minute)
+		lease := acquire(t, w.process(), "job", once)
+		time.Sleep(90 * time.Second)
+		requireDone(t, runJob(t, w.locker(), nil, once))
+		time.Sleep(time.Second)
+
+		w.mems.Refuse(backend.Eval, errFull)
+		require.ErrorIs(t, lease.Unmark(w.ctx), redlock.ErrNoQuorum)
+		require.NoError(t, lease.Release(w.ctx))
+		w.mems.Refuse(backend.Eval, nil)
+		time.Sleep(5 * time.Second)
+		require.NoError(t, runJob(t, w.locker(), nil, once))
+	})
+}
+
+func TestAdmission_IsWithdrawnWithinAnEarlierPeriod(t *testing.T) {
+	for name, opts := range map[string][]redlock.LockOption{
+		"a shorter period": {redlock.WithOncePer(time.Minute)},
+		"a rerun":          {redlock.WithOncePer(time.Minute), redlock.WithRerun()},
+		"a tick":           {redlock.WithSchedule(every(day))},
+	} {
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			daily := redlock.WithOncePer(day)
+			require.NoError(t, runJob(t, w.locker(), nil, daily))
+			time.Sleep(2 * time.Minute)
+			require.ErrorIs(t, runJob(t, w.stalledAtRecord(time.Second), nil, append(opts, redlock.WithWait(0))...), redlock.ErrNoQuorum)
+			time.Sleep(2 * time.Minute)
+
+			requireDone(t, runJob(t, w.locker(), nil, daily))
+			run, _ := acquire(t, w.locker(), "job", opts...).Record()
+			require.False(t, run.AfterLoss)
+		})
+	}
 }
