@@ -3,16 +3,21 @@ package cli
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -80,6 +85,43 @@ func TestASignalEndsTheWaitForAWithdrawal(t *testing.T) {
 	require.Less(t, time.Since(began), 12*time.Second)
 	require.Equal(t, exitOK, r.code, r.err)
 	require.Contains(t, r.err, "missed the withdrawal")
+}
+
+// The server goes away at the write of the crash marker. The wait for its withdrawal would take twelve minutes.
+func TestTheSignalThatEndsAnAcquireEndsTheWaitForAWithdrawal(t *testing.T) {
+	t.Parallel()
+	testmain.NeedRedis(t)
+	servers, err := redisproc.StartN(t.Context(), 1, redisproc.Options{})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = servers[0].Close() })
+	proxy, err := faultproxy.New(servers[0].Addr())
+	require.NoError(t, err)
+	t.Cleanup(proxy.Close)
+	env := []string{"REDLOCK_NODES=" + proxy.Addr(), "REDLOCK_TTL=1h", "REDLOCK_MAX_TTL=1h", "REDLOCK_NODE_TIMEOUT=1m"}
+	sealed := call(t, env, "init")
+	require.Equal(t, exitOK, sealed.code, sealed.err)
+
+	var isWriting atomic.Bool
+	proxy.AddGate(faultproxy.Gate{Request: func(ctx context.Context, chunk []byte) {
+		if bytes.Contains(chunk, []byte(backend.CrashPrefix)) {
+			isWriting.Store(true)
+			<-ctx.Done()
+		}
+	}})
+	cmd := process(t, env, "run", "--crash-pause=1h", "job", "--", "true")
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	require.NoError(t, cmd.Start())
+	t.Cleanup(func() { _ = cmd.Process.Kill() })
+	require.Eventually(t, isWriting.Load, 5*waitFor, tick)
+	proxy.Set(faultproxy.Fault{RefuseNew: true})
+	proxy.Reset()
+
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+	defer time.AfterFunc(5*waitFor, func() { _ = cmd.Process.Kill() }).Stop()
+	_ = cmd.Wait() // the exit code tells
+	require.Equal(t, 143, cmd.ProcessState.ExitCode(), stderr.String())
+	require.Contains(t, stderr.String(), "missed the withdrawal")
 }
 
 func TestASignalLeavesSlowServersTimeForTheRelease(t *testing.T) {

@@ -2,6 +2,7 @@ package lock_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"math/rand/v2"
@@ -258,6 +259,36 @@ func TestAdmission_IsWithdrawnWithinAnEarlierPeriod(t *testing.T) {
 			requireDone(t, runJob(t, w.locker(), nil, daily))
 			run, _ := acquire(t, w.locker(), "job", opts...).Record()
 			require.False(t, run.AfterLoss)
+		})
+	}
+}
+
+// The earlier period ends between a caller's read and its acquire. Its marker would still refuse older clients, which read
+// no history.
+func TestUnmark_RestoresNoPeriodThatWasEnded(t *testing.T) {
+	for name, end := range map[string]func(*world, *redlock.Lease) error{
+		"reset": func(w *world, earlier *redlock.Lease) error {
+			return errors.Join(earlier.Release(w.ctx), errOf(w.locker().Reset(w.ctx, "job")))
+		},
+		"withdrawn": func(w *world, earlier *redlock.Lease) error {
+			return errors.Join(earlier.Unmark(w.ctx), earlier.Release(w.ctx))
+		},
+	} {
+		inCase(t, name, setup{nodes: 1}, func(t *testing.T, w *world) {
+			earlier := acquire(t, w.locker(), "job", redlock.WithOncePer(day))
+			time.Sleep(2 * time.Minute)
+			endOnce := sync.OnceValue(func() error { return end(w, earlier) })
+			l := w.through(func(b batch) error {
+				if b.has(backend.Acquire) {
+					_ = endOnce() // checked below
+				}
+				return b.send()
+			})
+			lease := acquire(t, l, "job", redlock.WithOncePer(time.Minute))
+			require.NoError(t, endOnce())
+
+			require.NoError(t, lease.Unmark(w.ctx))
+			require.NotContains(t, w.mems[0].Keys(), backend.RunPrefix+"lock:job")
 		})
 	}
 }

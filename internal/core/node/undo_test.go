@@ -3,10 +3,12 @@ package node
 import (
 	"io"
 	"testing"
+	"testing/synctest"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
 func undo() *Call {
@@ -45,4 +47,15 @@ func TestAnOwedUndoExpires(t *testing.T) {
 	require.NotEmpty(t, r.p.openUndos())
 	r.p.dropExpired(at(r.now + undoFor))
 	require.Empty(t, r.p.openUndos())
+}
+
+func TestAnUndoThatCloseFindsQueuedStaysOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := newShell(t, far)
+		s.submit(undo()) // it waits for the dial
+		s.v.Close()
+
+		require.ErrorIs(t, (<-s.answers).Err, diag.ErrClosed)
+		require.Equal(t, map[string]bool{"lock:a": true}, s.v.OpenUndos())
+	})
 }
