@@ -156,7 +156,7 @@ func (o *owner) deleteKeys(ctx context.Context, p *releasePlan, now clock.Moment
 		o.awaitOtherDeletes()
 	}
 	err := o.finishRelease(p.left)
-	if mayRepeat && lacksQuorum(err) {
+	if mayRepeat && lacksQuorum(err) && !marker.IsInterrupted(ctx) {
 		o.withdrawCrashMarker()
 	}
 	o.l.lines.RemoveHolder(&o.inLine)

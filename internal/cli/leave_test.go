@@ -124,6 +124,17 @@ func TestTheSignalThatEndsAnAcquireEndsTheWaitForAWithdrawal(t *testing.T) {
 	require.Contains(t, stderr.String(), "missed the withdrawal")
 }
 
+// The lease is still valid at the release, since the command is stopped ahead of its end.
+func TestACommandThatAnOutageStopsWithdrawsNoCrashMarker(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	f := longFleet(t)
+
+	r := f.job(t, killServers(f)+"; exec sleep 100", "--crash-pause=1h")
+	require.Equal(t, exitLost, r.code, r.err)
+	require.NotContains(t, r.err, "missed the withdrawal")
+}
+
 func TestASignalLeavesSlowServersTimeForTheRelease(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

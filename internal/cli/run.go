@@ -15,6 +15,7 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/errtype"
+	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
 // runCmd runs a command under a lock, like flock(1) across hosts.
@@ -363,7 +364,12 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End, leave 
 	}
 	wasHeld := lease.Err() == nil
 	c.record(a, lease, end, lost)
-	err := lease.Release(a.ctx)
+
+	ctx := a.ctx
+	if lost != nil {
+		ctx = marker.WithInterrupted(ctx) // --grace stops the command while the lease is still valid
+	}
+	err := lease.Release(ctx)
 	if err == nil {
 		c.logRelease(a, lease, end)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
 // This file is the undo of a run record or a crash marker whose write has met a passing fault.
@@ -223,6 +224,19 @@ func TestRelease_StartsNoCrashPauseAfterAPassingFault(t *testing.T) {
 			require.NoError(t, runJob(t, w.locker(), nil, pause, redlock.WithWait(0)))
 		})
 	}
+}
+
+func TestRelease_LeavesTheCrashMarkerOfInterruptedWork(t *testing.T) {
+	inWorld(t, setup{ttl: 10 * time.Second}, func(t *testing.T, w *world) {
+		pause := redlock.WithCrashPause(time.Hour)
+		lease := acquire(t, w.process(), "job", pause)
+		w.stall(20 * time.Second)
+		time.Sleep(8 * time.Second)
+		require.ErrorIs(t, lease.Release(marker.WithInterrupted(w.ctx)), redlock.ErrNoQuorum)
+
+		time.Sleep(time.Minute)
+		require.ErrorContains(t, runJob(t, w.locker(), nil, pause, redlock.WithWait(0)), "crash")
+	})
 }
 
 // A caller that is refused in the middle of a period notes that in the history, without the lock.

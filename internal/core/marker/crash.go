@@ -78,6 +78,17 @@ func (c *Crash) Withdraw(token string) {
 // WithdrawReleased deletes the marker of token, whose holder has released the lock. It does not wait for the nodes.
 func (c *Crash) WithdrawReleased(token string) { c.undo(token, &RecordWrite{Seen: []string{token}}) }
 
+type interruptedKey struct{}
+
+// WithInterrupted returns a context for the Release of a holder that has stopped its work because the lease was about to
+// expire. That counts as a loss, so the crash marker is not withdrawn if the Release fails.
+func WithInterrupted(ctx context.Context) context.Context {
+	return context.WithValue(ctx, interruptedKey{}, true)
+}
+
+// IsInterrupted reports whether ctx comes from WithInterrupted.
+func IsInterrupted(ctx context.Context) bool { return ctx.Value(interruptedKey{}) != nil }
+
 // Status returns the remaining pause, and whether a majority shows a holder that disappeared without releasing the lock.
 func (c *Crash) Status(ctx context.Context) (left time.Duration, crashed bool, err error) {
 	answers, err := c.ask(ctx, c.read, isEligible)
