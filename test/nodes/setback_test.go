@@ -250,9 +250,9 @@ func onSteppedServers(t *testing.T, r releases.Release, play func(s steppedServe
 			continue
 		}
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			clock, err := clocks.New()
+			clock, err := clocks.New() // not safe for concurrent use
 			require.NoError(t, err)
+			t.Parallel()
 			play(steppedServer{t, redistest.Start(t, 1, redisproc.Options{Clock: clock})[0], clock, program, cache})
 		})
 	}
