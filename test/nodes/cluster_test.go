@@ -428,7 +428,7 @@ func TestSYS04_SeveralKeysInACluster(t *testing.T) {
 	require.ErrorContains(t, err, "WithBucket")
 	_, err = l.Acquire(t.Context(), strings.Repeat("x", 64<<10))
 	require.ErrorIs(t, err, redlock.ErrConfig)
-	require.ErrorContains(t, err, "at most 512 bytes")
+	require.ErrorContains(t, err, "at most 4096 bytes")
 
 	for _, s := range c.Masters {
 		stats := redistest.Admin(t, s).Info(t.Context(), "errorstats").Val()
