@@ -132,9 +132,13 @@ func TestEndpointBesideClientsThatListAMaster(t *testing.T) {
 				require.Less(t, locktest.TimeToAcquire(t, p.A, "x"), time.Second)
 				time.Sleep(time.Second)
 			}
+
+			// An idle client that connected between these steps would see a restart, and no promotion.
+			p.Heir.RefuseNew(true)
 			p.Heir.Forget()
 			p.Heir.Demote()
 			p.Heir.Promote()
+			p.Heir.RefuseNew(false)
 		}
 	})
 }
