@@ -256,7 +256,7 @@ func (n *State) sealTimeObsoleteAt() time.Duration {
 func (n *State) rewriteSeal(c backend.Call, now clock.Moment) backend.Call {
 	got, _ := seal.Parse(n.seal.text)
 	c.Expect, c.Value = n.seal.text, n.seal.text
-	c.Shortens = n.hasWaitedOut(now.Instant)
+	c.Shortens = n.hasWaitedOut(now.Instant) // c.TTL is 0, so that ends the quarantine
 	switch {
 	case n.isSealTimeObsolete(now), got.At == 0:
 		c.Value = n.formatSeal(got.Spec, 0, got.Replid)
