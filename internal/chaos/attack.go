@@ -10,6 +10,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/chaos/wire"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
@@ -34,8 +35,9 @@ type run struct {
 	clock    clock
 	field    *testbed
 	fleet    *fleet
-	witness  *witness // nil unless the clients write a work log
-	table    table    // the scenarios that were played before
+	witness  *witness       // nil unless the clients write a work log
+	traffic  *wire.Recorder // nil under random faults
+	table    table          // the scenarios that were played before
 	schedule []Fault
 	began    time.Duration           // of the schedule, on the clock
 	isAstray bool                    // the clients do not use the nodes
@@ -121,6 +123,7 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 		return Result{}, err
 	}
 	defer r.fleet.close()
+	r.recordTraffic()
 	if c.logs() {
 		if r.witness, err = newWitness(r); err != nil {
 			return Result{}, err

@@ -78,6 +78,7 @@ func (l *link) read() {
 			}
 		}
 		n, err := l.src.Read(buf[:min(room, len(buf))])
+		l.reportRead(buf[:n])
 		if n > 0 && l.passGates(buf[:n]) {
 			l.push(chunk{data: bytes.Clone(buf[:n])})
 		}
@@ -139,7 +140,7 @@ func (l *link) write() {
 		data, end, wait := l.next()
 		switch {
 		case len(data) > 0:
-			n, err := l.dst.Write(data)
+			n, err := l.deliver(data)
 			l.wrote(n, err)
 		case end == fin:
 			_ = l.dst.CloseWrite()

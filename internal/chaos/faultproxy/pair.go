@@ -34,6 +34,7 @@ type pair struct {
 	cancel context.CancelFunc
 	client *net.TCPConn
 	done   chan struct{} // closed when both connections are
+	tap    func() Tap    // opens it at the first call; nil if nobody watches
 
 	// Under p.mu.
 	server   stream // nil until connected, as are the links

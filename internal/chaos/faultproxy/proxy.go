@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -12,6 +13,8 @@ import (
 type Proxy struct {
 	addr string
 	free func() // gives the port back
+
+	openTap atomic.Pointer[func() Tap]
 
 	setMu sync.Mutex // one Set, Reset or Close at a time; before mu
 	door  *door      // nil while new connections are refused
@@ -179,6 +182,7 @@ func (p *Proxy) add(client *net.TCPConn) {
 	defer p.mu.Unlock()
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &pair{p: p, target: p.target, ctx: ctx, cancel: cancel, client: client, done: make(chan struct{})}
+	c.tap = sync.OnceValue(p.newTap)
 	p.pairs[c] = struct{}{}
 	p.stats.Accepted++
 	p.stats.Open++

@@ -1,0 +1,2 @@
+// Package wire reads the traffic between clients and Redis servers, and picks the requests that explain a violation.
+package wire
