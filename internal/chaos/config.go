@@ -158,8 +158,13 @@ func (c Config) bypassesProxies() bool { return c.Program != nil && c.has(Sentin
 // validity is how long a holder trusts one renewal.
 func (c Config) validity() time.Duration { return min(c.TTL, c.MaxTTL) }
 
-// hold is how long clients that write a work log are to hold a lock: so long that it has to be renewed.
-func (c Config) hold() time.Duration { return 2 * c.TTL }
+// hold is how long clients that write a work log are to hold a lock.
+func (c Config) hold() time.Duration {
+	if c.scenario == nil {
+		return usualHold * c.TTL
+	}
+	return time.Duration(cmp.Or(c.scenario.hold, usualHold)) * c.TTL
+}
 
 // quarantine is how long a vote abstains that may have forgotten leases.
 func (c Config) quarantine() time.Duration {

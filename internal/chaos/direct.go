@@ -24,6 +24,7 @@ func (r *run) direct(ctx context.Context) (Result, error) {
 	if errors.Is(ending, errViolated) {
 		_ = sleep(ctx, r.c.TTL/10) // so that the story shows more than an instant
 	}
+	r.fleet.killAll() // a copy that is still paused must not go on when its fault ends
 	s.endAll()
 	out := r.judgeLines(judge.Window{}, s.breaches)
 	if err := r.stopped(ctx); err != nil {
@@ -45,13 +46,18 @@ func (r *run) direct(ctx context.Context) (Result, error) {
 func (s *stage) perform(ctx context.Context) error {
 	sc := s.r.c.scenario
 	before, during := sc.faults(s.r.c)
+	defer time.AfterFunc(startingFor, s.r.c.onStarted).Stop()
+	if sc.startsClients {
+		return sc.script(s, ctx, during)
+	}
+
 	if before.Kind != "" {
+		s.noteStrike()
 		s.endBefore = s.inject(ctx, before)
 	}
 	if err := s.r.fleet.startAll(ctx); err != nil {
 		return err
 	}
-	defer time.AfterFunc(startingFor, s.r.c.onStarted).Stop()
 	if err := s.awaitHolder(ctx); err != nil {
 		return err
 	}
@@ -76,11 +82,12 @@ func (s *stage) weigh(out *Result, ending error) {
 		withoutHolder := seconds(gap)
 		out.withoutHolder = &withoutHolder
 	}
+	out.ending = ending
 	doubt, isInDoubt := errtype.As[*unshownError](ending)
 	failed := slices.IndexFunc(out.Faults, func(f FaultRecord) bool { return f.Error != "" })
 	switch {
 	case out.Verdict == Violated:
-		out.Reason, out.cause = s.note, s.causeOf(out.Judged.Violations[0].At)
+		s.explain(out, &out.Judged.Violations[0])
 	case failed >= 0:
 		out.Verdict, out.Reason, out.mayRepeat = Nothing, out.Faults[failed].Failure(), !out.Theirs
 	case s.r.isAstray && out.trouble == nil: // describe has said so
@@ -91,6 +98,24 @@ func (s *stage) weigh(out *Result, ending error) {
 		}
 	case out.Verdict == Clean:
 		out.Reason = cmp.Or(s.noteOfExit(), s.note)
+	}
+}
+
+// explain says what has led to a violation.
+func (s *stage) explain(out *Result, v *judge.Violation) {
+	out.Reason, out.cause = s.note, s.causeOf(v.At)
+	if v.Rule == judge.RuleNeverFree { // no lost key excuses one that stays
+		out.cause = Bug
+	}
+
+	hasStruck := s.firstStrike != 0 && v.At >= s.firstStrike
+	out.isUnprovoked = !hasStruck
+	switch {
+	case hasStruck:
+	case s.r.c.scenario.name != withoutFault:
+		out.Reason = "this came before the scenario's fault, which is not its cause"
+	case v.Rule == judge.RuleOverlap && v.At-v.Ops[0].End > s.ttl*3/4:
+		out.Reason = "the work outlasted the TTL; renew the lock, or if it has no renewal, stop the work before the TTL"
 	}
 }
 

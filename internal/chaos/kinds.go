@@ -85,7 +85,7 @@ const (
 // What the script of a scenario does to one message, by a gate in the client's proxies.
 const (
 	HoldRequest Kind = "request_held_back" // a request arrives late
-	HoldReply   Kind = "reply_held_back"   // the reply to a grant arrives late
+	HoldReply   Kind = "reply_held_back"   // a reply arrives late
 	LoseReply   Kind = "reply_lost"        // the reply to a request for the lock is lost, with its connection
 )
 
@@ -324,7 +324,7 @@ var says = map[Kind]string{
 	KillClient:      "a client process is killed, and another one started in its place",
 	CutClient:       "a client process reaches no node",
 	HoldRequest:     "a request is held back until the end of the fault",
-	HoldReply:       "the reply to an acquire is held back until the end of the fault",
+	HoldReply:       "a reply is held back until the end of the fault",
 	LoseReply:       "the reply to its next request for the lock is lost, and the connection reset",
 	StallReplicas:   "the replicas stop applying their master's writes",
 	ReplaceMaster:   "the master is killed, and a replica that lacks its latest writes is promoted",

@@ -89,6 +89,7 @@ func (s *stage) strikeWithinLease(ctx context.Context, strike func(lockKeys)) er
 	s.paused = s.now()
 	_ = sleep(ctx, max(l.validity/50, 50*time.Millisecond)) // a release that is under way arrives
 	l.isIntact = s.r.areUnchanged(ctx, all.where(lockKey.hasTTL))
+	s.noteStrike()
 	s.began = s.now()
 	strike(keys)
 	l.struck, s.ended = s.now(), s.now()
@@ -96,7 +97,7 @@ func (s *stage) strikeWithinLease(ctx context.Context, strike func(lockKeys)) er
 	waiters := s.r.listen(ctx, keys, s.r.c.scenario.restarts)
 	defer waiters.close()
 	resumeRivals()
-	if err := s.await(ctx, func() bool { return s.hasNext() || s.now() > l.watchedUntil() }); err != nil {
+	if err := s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasNext() || s.now() > l.watchedUntil() }); err != nil {
 		return err
 	}
 	l.asked, l.isIntact = waiters.heardAt(), l.isIntact && s.stoodStill(lines)

@@ -33,6 +33,10 @@ func (keys lockKeys) preferring(matches func(lockKey) bool) lockKeys {
 
 func (k lockKey) hasTTL() bool { return k.expires != 0 }
 
+func (k lockKey) isSameKey(o lockKey) bool {
+	return k.member == o.member && k.db == o.db && k.name == o.name
+}
+
 // ofLock returns the keys that are most likely those of a lease that ends by a time. A counter or a cache entry lives longer.
 func (keys lockKeys) ofLock(lock string, end time.Duration) lockKeys {
 	return keys.preferring(func(k lockKey) bool { return k.hasTTL() && k.expires <= end }).

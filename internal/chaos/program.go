@@ -154,17 +154,23 @@ func (r *run) judgeLines(quiet judge.Window, breaches []judge.Violation) Result 
 	r.fleet.killAll()
 	log := r.witness.finish()
 	v := log.Judge(worklog.Seconds)
-	if v.OK() {
+	// To prove that a lock is never free the test deletes keys, perhaps also the counter of the fencing tokens.
+	isTampered := len(breaches) > 0 && breaches[0].Rule == judge.RuleNeverFree
+	if v.OK() || isTampered {
 		v.Violations = breaches
 	}
 	out := r.describe(log.History(), v, quiet, r.clock.now()-r.began)
+	out.files = r.evidence()
+	if r.c.scenario != nil && r.c.scenario.startsClients { // a copy that was stopped in its acquire need not log at all
+		return out
+	}
+
 	if !hasPassed(out.History) {
 		out.showsNothing("the lock never passed from one client to another; pass a longer --for, and let a copy pause between its holds")
 	}
 	if !log.CouldShowOverlap() {
 		out.showsNothing(sparseLog)
 	}
-	out.files = r.evidence()
 	return out
 }
 

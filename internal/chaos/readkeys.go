@@ -21,6 +21,10 @@ const maxKeys = 200
 type readers struct {
 	mu      sync.Mutex
 	clients map[database]*redis.Client
+
+	// Only the script's goroutine sets these.
+	hasScanned bool
+	scanned    lockKeys // what the last scan has found
 }
 
 type database struct {
@@ -69,15 +73,53 @@ func (r *run) readAll(read func(member int) (lockKeys, error)) lockKeys {
 	return slices.Concat(keys...)
 }
 
-// scanKeys reads the clients' keys on all members.
+// scanKeys reads the clients' keys on all members. A scan of a user's server may take longer than a lease, so there it
+// first tries the names that it knows.
 func (r *run) scanKeys(ctx context.Context, lock string) lockKeys {
-	return r.readAll(func(member int) (lockKeys, error) {
+	if r.field.theirs {
+		known := r.readAll(func(member int) (lockKeys, error) { return r.readKnownKeys(ctx, member, lock) })
+		if len(known) > 0 || r.field.readers.hasScanned {
+			return known
+		}
+	}
+
+	keys := r.readAll(func(member int) (lockKeys, error) {
 		wanted, err := r.listKeys(ctx, member, lock)
 		if err != nil {
 			return nil, err
 		}
 		return r.readKeys(ctx, member, wanted)
 	})
+	r.field.readers.scanned, r.field.readers.hasScanned = keys, true
+	return keys
+}
+
+// readKnownKeys reads the keys of a user's server that a scan has found, or else those that the clients' requests name.
+func (r *run) readKnownKeys(ctx context.Context, member int, lock string) (lockKeys, error) {
+	if scanned := r.field.readers.scanned; len(scanned) > 0 {
+		// The next holder may win other servers, but a key of a Cluster has only one.
+		isSharded := r.field.members[member].tag != ""
+		return r.readKeys(ctx, member, scanned.where(func(k lockKey) bool { return !isSharded || k.member == member }))
+	}
+
+	var names []string
+	for _, p := range r.fleet.lives() {
+		names = append(names, r.traffic.Arguments(p.name, member)...)
+	}
+	names = slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name, r.field.prefix) || isOwnKey(name) })
+	if len(names) > maxKeys {
+		names = namesOfLock(lock, names)
+	}
+
+	master, err := r.field.members[member].master(ctx)
+	if err != nil {
+		return nil, err
+	}
+	wanted := make(lockKeys, len(names))
+	for i, name := range names {
+		wanted[i] = lockKey{db: master.DB, name: name}
+	}
+	return r.readKeys(ctx, member, wanted)
 }
 
 // readAgain returns what the members have now in the places of the keys.

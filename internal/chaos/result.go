@@ -64,6 +64,8 @@ type Result struct {
 	cause         Cause             // see Row
 	mayRepeat     bool              // another attempt at the scenario may show more
 	isUnfit       bool              // the scenario does not apply to the program
+	isUnprovoked  bool              // the violation came before the scenario's fault
+	ending        error             // of the scenario's script
 	trouble       *ProgramError     // that has ended the scenario, or nil
 }
 

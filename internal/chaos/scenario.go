@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/redlock-go/redlock/internal/chaos/sweep"
 )
 
 // AllScenarios in [Config.Scenarios] stands for all of them. Those that cannot be played get a row that says why.
@@ -19,6 +21,13 @@ type scenario struct {
 	// faults returns the fault under which the lock is acquired, and the one that the script makes. Either may have no Kind.
 	faults func(Config) (before, during Fault)
 	script script
+	// part is its share of the sweep, or nil. Each play of that is a copy of the scenario with a script of its own.
+	part *part
+	// includes are the scenarios whose faults are contained in this one's, so that their bugs show here too.
+	includes []string
+
+	startsClients bool // the script does, and its end alone says whether the play is evidence
+	hold          int  // $CHAOS_HOLD in TTLs; 0 is usualHold
 
 	hasThird   bool // a third client competes
 	file       file // of the plain servers
@@ -35,11 +44,26 @@ func only(kind Kind) func(Config) (before, during Fault) {
 	return func(Config) (_, _ Fault) { return Fault{}, Fault{Kind: kind} }
 }
 
+// usualHold is how many TTLs a hold lasts: so long that it has to be renewed.
+const usualHold = 2
+
+// The scenarios in which a lease ends without its holder's release, from the simplest on.
+var (
+	upToPause       = []string{withCrash, "pause"}
+	upToCutOff      = []string{withCrash, "pause", "cut-off"}
+	upToLateRelease = []string{withCrash, "pause", "late-release"}
+)
+
+// partOfSweep returns a scenario that stops a copy at each request of an operation.
+func partOfSweep(name, breaks string, p *part, includes []string, more ...string) *scenario {
+	return &scenario{name: name, breaks: breaks, part: p, includes: slices.Concat(includes, more), lacks: lacksOwnMasters, faults: only("")}
+}
+
 // scenarios are in the order of the table.
 var scenarios = []*scenario{
 	{name: "long-work", breaks: "the work ends within the TTL", faults: only(""), script: (*stage).workLong},
-	{name: "pause", breaks: "the holder never pauses for a TTL", faults: only(PauseClient), script: (*stage).hinderHolder},
-	{name: "cut-off", breaks: "the holder reaches the servers", lacks: lacksProxies, faults: only(CutClient), script: (*stage).hinderHolder},
+	{name: "pause", breaks: "the holder never pauses for a TTL", includes: []string{withCrash}, faults: only(PauseClient), script: (*stage).hinderHolder},
+	{name: "cut-off", breaks: "the holder reaches the servers", includes: upToPause, lacks: lacksProxies, faults: only(CutClient), script: (*stage).hinderHolder},
 	{name: "crash", breaks: "the holder releases the lock", faults: only(KillClient), script: (*stage).killHolder},
 	{
 		name: "restart", breaks: "a server keeps its keys, or stays down for a TTL", restarts: true, losesKeys: true, script: (*stage).harmServers,
@@ -88,19 +112,19 @@ var scenarios = []*scenario{
 		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: DeleteKeys, Nodes: c.all()} },
 	},
 	{
-		name: "late-release", breaks: "a release comes within the TTL", hasThird: true, faults: only(PauseClient), script: (*stage).releaseLate,
+		name: "late-release", breaks: "a release comes within the TTL", includes: upToPause, hasThird: true, faults: only(PauseClient), script: (*stage).releaseLate,
 		lacks: func(c Config) string {
 			return unless(c.own() || !c.bypassesProxies(), "self-hosted or plain servers, to see that the waiters ask for the lock")
 		},
 	},
 	{
-		name: "late-reply", breaks: "a reply comes within the TTL", lacks: lacksProxies, script: (*stage).delayReplies,
+		name: "late-reply", breaks: "a reply comes within the TTL", includes: upToCutOff, lacks: lacksProxies, script: (*stage).delayReplies,
 		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: HoldDown, Nodes: c.all(), OneSide: true} },
 	},
-	{name: "late-grant", breaks: "a grant is heard of at once", hasThird: true, lacks: lacksOwnMasters, faults: only(HoldReply), script: (*stage).interruptAcquire},
+	partOfSweep("late-grant", "a grant is heard of at once", pausesIn(sweep.Acquire, sweep.AtReply), upToLateRelease, "stall-acquire"),
 	{name: "lost-reply", breaks: "every request gets its reply", lacks: lacksProxies, faults: only(LoseReply), script: (*stage).misleadWaiter},
 	{
-		name: "minority-holder", breaks: "the holder reaches a majority", lacks: lacksMinority, script: (*stage).hinderHolder,
+		name: "minority-holder", breaks: "the holder reaches a majority", includes: upToCutOff, lacks: lacksMinority, script: (*stage).hinderHolder,
 		faults: func(c Config) (_, _ Fault) {
 			return Fault{}, Fault{Kind: Refuse, Nodes: c.all()[:(c.size()+1)/2], OneSide: true}
 		},
@@ -111,10 +135,12 @@ var scenarios = []*scenario{
 			return c.inBareQuorum(), Fault{Kind: Refuse, Nodes: c.all()[:c.size()/2+1], OneSide: true}
 		},
 	},
-	{name: "stall-acquire", breaks: "no acquire stalls halfway", hasThird: true, lacks: lacksOwnMasters, faults: only(HoldRequest), script: (*stage).interruptAcquire},
-	{name: "crash-acquire", breaks: "no client dies in its acquire", lacks: lacksOwnMasters, faults: only(KillClient), script: (*stage).interruptAcquire},
-	{name: "stall-release", breaks: "no release stalls halfway", hasThird: true, lacks: lacksOwnMasters, faults: only(HoldRequest), script: (*stage).interruptRelease},
-	{name: "crash-release", breaks: "no client dies in its release", lacks: lacksOwnMasters, faults: only(KillClient), script: (*stage).interruptRelease},
+	partOfSweep("stall-acquire", "no acquire stalls halfway", pausesIn(sweep.Acquire, sweep.BeforeRequest), upToLateRelease),
+	partOfSweep("crash-acquire", "no client dies in its acquire", crashesIn(sweep.Acquire), nil, withCrash),
+	partOfSweep("stall-release", "no release stalls halfway", pausesIn(sweep.Release, sweep.BeforeRequest), upToLateRelease),
+	partOfSweep("crash-release", "no client dies in its release", crashesIn(sweep.Release), nil, withCrash),
+	partOfSweep("stall-renewal", "no renewal stalls halfway", pausesIn(sweep.Renewal, sweep.InWork, sweep.BeforeRequest, sweep.AtReply),
+		upToLateRelease, "cut-off", "late-reply"),
 }
 
 func unless(present bool, need string) string {

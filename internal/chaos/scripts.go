@@ -8,7 +8,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 )
 
-// This file has the scripts of the scenarios, apart from those that strike between two commands (between.go).
+// This file has the scripts of the scenarios, apart from those of the sweep (interrupt.go).
 
 // script plays a scenario from its first hold on. It returns nil only if the attempt is evidence for a pass.
 type script func(s *stage, ctx context.Context, f Fault) error
@@ -33,7 +33,7 @@ func (s *stage) workLong(ctx context.Context, _ Fault) error {
 // hinderHolder keeps the holder from renewing until a rival has the lock.
 func (s *stage) hinderHolder(ctx context.Context, f Fault) error {
 	end := s.strike(ctx, f)
-	err := s.watchFor(ctx, s.ttl*3/2)
+	err := s.outwaitHolder(ctx)
 	if end(); err != nil {
 		return err
 	}
@@ -41,6 +41,19 @@ func (s *stage) hinderHolder(ctx context.Context, f Fault) error {
 		return err
 	}
 	return s.checkLoss()
+}
+
+// outwaitHolder watches for one and a half TTLs. A waiter that blocks may sleep past the expiry, so it gets help then.
+func (s *stage) outwaitHolder(ctx context.Context) error {
+	if err := s.watchFor(ctx, s.ttl*23/20); err != nil {
+		return err
+	}
+	if !s.hasRival() {
+		if err := s.addWaiter(nil); err != nil {
+			return err
+		}
+	}
+	return s.watchFor(ctx, s.ttl*7/20)
 }
 
 // killHolder kills the holder, and waits for the lock to come free.
@@ -59,7 +72,12 @@ func (s *stage) delayReplies(ctx context.Context, f Fault) error {
 	lifted := make(chan struct{})
 	lift := s.keep(func() { close(lifted) })
 	s.addGates(s.holder(), func(int) faultproxy.Gate {
-		return faultproxy.Gate{Request: func(ctx context.Context, _ []byte) { awaitLift(ctx, lifted) }}
+		return faultproxy.Gate{Request: func(ctx context.Context, _ []byte) {
+			select {
+			case <-lifted:
+			case <-ctx.Done():
+			}
+		}}
 	})
 	if err := s.awaitRival(ctx, func() {}); err != nil {
 		return err
@@ -124,13 +142,21 @@ func loseOneReply(keys lockKeys) faultproxy.Gate {
 // releaseLate pauses the holder until a second client has the lock, and lets it release within that client's lease. The
 // third client finds out whether that has freed the lock.
 func (s *stage) releaseLate(ctx context.Context, f Fault) error {
+	if err := s.learnKeys(ctx); err != nil {
+		return err
+	}
 	resume := s.strike(ctx, f)
 	if err := s.awaitRival(ctx, func() {}); err != nil {
 		return err
 	}
 	s.aimAtRival()
+	return s.wakeWithinLease(ctx, resume)
+}
+
+// wakeWithinLease lets a copy whose lease is over go on within the lease at which the stage is aimed.
+func (s *stage) wakeWithinLease(ctx context.Context, wake func()) error {
 	err := s.strikeWithinLease(ctx, func(lockKeys) {
-		resume()
+		wake()
 		_ = sleep(ctx, s.r.c.validity()/10) // until its release is over, its requests are not those of a waiter
 	})
 	if err != nil {

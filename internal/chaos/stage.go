@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -18,6 +19,9 @@ import (
 // errViolated ends a script, since a rule is broken.
 var errViolated = errors.New("a rule is broken")
 
+// errSignalMissed is a holder that has worked on while it should have been paused or dead.
+var errSignalMissed = unshown("the fault missed the holder, which worked on; signals reach only the program's process group, and no container")
+
 // stage is one play of a scenario. Only the goroutine of its script uses it.
 type stage struct {
 	attempt
@@ -26,6 +30,9 @@ type stage struct {
 	endBefore func()     // ends the fault under which the lock is acquired
 	ends      []func()   // of all that was begun; each may be called again
 	excused   []*process // the copies that a fault has hit
+
+	firstStrike time.Duration // of the scenario's own faults; 0 before it
+	rehearsed   lockKeys      // the keys of an undisturbed hold, which only the sweep knows
 
 	breaches []judge.Violation // the violations that the order of the lines does not show
 	note     string            // for the row, unless the attempt shows nothing
@@ -64,7 +71,7 @@ func (s *stage) await(ctx context.Context, isDone func() bool) error {
 		case s.r.witness.hasViolation():
 			return errViolated
 		case s.ignoresSignal():
-			return unshown("the fault missed the holder, which worked on; signals reach only the program's process group, and no container")
+			return errSignalMissed
 		case isDone():
 			return nil
 		}
@@ -120,6 +127,7 @@ func (s *stage) addGates(client int, gate func(server int) faultproxy.Gate) (rem
 
 // strike makes the fault of the scenario, at the holder.
 func (s *stage) strike(ctx context.Context, f Fault) (end func()) {
+	s.noteStrike()
 	f.Client, s.fault, s.began = s.holder(), f.Kind, s.now()
 	undo := s.inject(ctx, f)
 	return func() {
@@ -127,6 +135,8 @@ func (s *stage) strike(ctx context.Context, f Fault) (end func()) {
 		s.ended = s.now()
 	}
 }
+
+func (s *stage) noteStrike() { s.firstStrike = cmp.Or(s.firstStrike, s.now()) }
 
 // rivals returns the copies other than the holder that still run.
 func (s *stage) rivals() (clients []int) {
@@ -181,8 +191,9 @@ func (s *stage) awaitRival(ctx context.Context, unblock func()) error {
 	if err != nil || s.hasRival() {
 		return err
 	}
-	return unshown("no other client acquired the lock within %.0f s; its key may have no TTL, or a longer one than $CHAOS_TTL, "+
+	doubt := unshown("no other client acquired the lock within %.0f s; its lease may be longer than $CHAOS_TTL, "+
 		"or the program may not reconnect%s", s.patience().Seconds(), s.r.fleet.blame("").lastWords())
+	return s.proveNeverFree(ctx, doubt)
 }
 
 // aimAtRival makes the rival's hold the one that the next fault meets.
@@ -198,6 +209,9 @@ func (s *stage) awaitWaiter(ctx context.Context) (isHeard bool, err error) {
 	if !s.r.c.own() && s.r.c.bypassesProxies() {
 		return false, nil
 	}
+	if err := s.learnKeys(ctx); err != nil {
+		return false, err
+	}
 	for _, moveOn := range []func(context.Context) error{s.awaitNextHold, s.replaceHolder} {
 		if isHeard, err = s.hearWaiter(ctx); isHeard || err != nil || s.r.isAstray {
 			return isHeard, err
@@ -207,6 +221,23 @@ func (s *stage) awaitWaiter(ctx context.Context) (isHeard bool, err error) {
 		}
 	}
 	return false, nil
+}
+
+// learnKeys finds the names of the lock's keys. If that has taken a long scan, it aims at the next hold.
+func (s *stage) learnKeys(ctx context.Context) error {
+	if !s.r.field.theirs {
+		return nil
+	}
+
+	began := s.now()
+	s.r.scanKeys(ctx, s.first.Lock)
+	if s.now() < began+s.r.c.validity()/10 {
+		return nil
+	}
+
+	s.look()
+	s.aim(s.holds[len(s.holds)-1])
+	return s.awaitNextHold(ctx)
 }
 
 // awaitNextHold aims at the next hold, of whichever client. A holder that does not release is killed.
@@ -241,8 +272,13 @@ func (s *stage) hearWaiter(ctx context.Context) (bool, error) {
 	waiters := s.r.listen(ctx, keys, false)
 	defer waiters.close()
 	end := s.now() + s.r.c.validity()/4
-	err := s.await(ctx, func() bool { return waiters.heardAt() != 0 || s.now() > end })
-	return waiters.heardAt() != 0, err
+	isHeard := func() bool {
+		// A waiter that blocks has asked before. So has a rival that rests after a hold of its own.
+		isBlocking := s.hasWaiter(keys) && !s.hasPassed()
+		return waiters.heardAt() != 0 || isBlocking
+	}
+	err := s.await(ctx, func() bool { return isHeard() || s.now() > end })
+	return isHeard(), err
 }
 
 // latestExpiry is when a key that has the TTL of $CHAOS_TTL now expires, with room for rounding.

@@ -5,12 +5,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"strings"
 	"sync"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/sweep"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
@@ -28,20 +28,16 @@ type Row struct {
 	Cause         Cause       `json:"cause,omitempty"` // of a violation
 	Attempts      int         `json:"attempts"`
 	Violations    []Violation `json:"violations,omitempty"`
+	// SameAs is the scenario whose bug explains what this one has seen.
+	SameAs string `json:"same_as,omitempty"`
+	// Places are those of a part of the sweep.
+	Places *sweep.Coverage `json:"places,omitempty"`
 
 	scenario *scenario
+	needsGap bool   // the sweep's fault did no harm at an earlier request
 	run      Result // of the last attempt
 	err      error  // that kept the scenario from being played, or nil
 }
-
-// Cause is who is to blame for the violation in a scenario.
-type Cause string
-
-// The causes.
-const (
-	Bug       Cause = "bug"        // a correct lock passes
-	PlainLock Cause = "plain lock" // the servers have lost the key, so every plain Redis lock fails
-)
 
 // table is the rows of a test.
 type table []Row
@@ -51,7 +47,7 @@ func (t table) has(v Verdict) bool { return t.first(v) != nil }
 
 func (t table) first(v Verdict) *Row {
 	for i := range t {
-		if t[i].Counts && t[i].Verdict == v {
+		if t[i].Counts && t[i].Verdict == v && t[i].SameAs == "" {
 			return &t[i]
 		}
 	}
@@ -86,41 +82,63 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 	defer reportProgress(c.Progress, progress.snapshot)()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+
 	var playing sync.WaitGroup
-	places, errs := make(chan struct{}, c.scenariosAtOnce()), make([]error, len(due))
-	starting := make(chan struct{}, 2*runtime.GOMAXPROCS(0)) // programs that all start at once would starve each other
+	errs := make([]error, len(due))
+	track := func(i int, play func() error) {
+		progress.begin(due[i].Name)
+		errs[i] = play()
+		if errs[i] != nil {
+			cancel(errs[i])
+			return
+		}
+		progress.end(*due[i])
+	}
+
+	// The sweep comes first, since it takes longest. Each of its plays takes a seat.
+	seats := newSeats(c.scenariosAtOnce())
+	sweeper := &sweeper{c: c, seats: seats}
 	for i, row := range due {
-		if places <- struct{}{}; progress.isHopeless(cap(places)) {
-			<-places
+		if row.scenario.part != nil {
+			playing.Go(func() { track(i, func() error { return sweeper.play(ctx, row) }) })
+		}
+	}
+
+	for i, row := range due {
+		if row.scenario.part != nil {
+			continue
+		}
+		leave := seats.take()
+		if progress.isHopeless(c.scenariosAtOnce()) {
+			leave()
 			row.Counts, row.Note = false, "the program held no lock in the first scenarios"
 			continue
 		}
-		starting <- struct{}{}
+		c := c
+		c.onStarted = seats.awaitStart()
 		playing.Go(func() {
-			defer func() { <-places }()
-			c := c
-			c.onStarted = sync.OnceFunc(func() { <-starting })
+			defer leave()
 			defer c.onStarted()
-			progress.begin(row.Name)
-			if errs[i] = row.play(ctx, c); errs[i] != nil {
-				cancel(errs[i])
-			} else {
-				progress.end(*row)
-			}
+			track(i, func() error { return row.play(ctx, c) })
 		})
 	}
 	playing.Wait()
+
+	rows.chargeOnce(c.names)
 	if undo, found := errtype.As[*UndoError](errors.Join(errs...)); found {
 		return nil, undo // the user must hear of it, whatever has ended the test
 	}
 	return rows, cmp.Or(context.Cause(ctx), c.checkLocked(due))
 }
 
+// names reports whether a scenario was asked for by its name.
+func (c Config) names(scenario string) bool { return slices.Contains(c.Scenarios, scenario) }
+
 // planTable returns a row for each scenario that was asked for, and those of them that can be played.
 func (c Config) planTable() (rows table, due []*Row) {
 	rows = make(table, 0, len(scenarios)) // so that due stays valid
 	for _, s := range scenarios {
-		named := slices.Contains(c.Scenarios, s.name)
+		named := c.names(s.name)
 		if !named && !slices.Contains(c.Scenarios, AllScenarios) {
 			continue
 		}
@@ -164,29 +182,54 @@ func (c Config) scenariosAtOnce() int {
 	return len(scenarios)
 }
 
-// play plays the row's scenario until an attempt has shown something, and fills in the row. An error ends the test.
+// play plays the row's scenario, and fills in the row. An error ends the test.
 func (row *Row) play(ctx context.Context, c Config) error {
-	if c.scenario, c.Clients = row.scenario, 2; row.scenario.hasThird {
+	result, err := c.playScenario(ctx, row.scenario, maxAttempts)
+	if err != nil {
+		return err
+	}
+	row.take(result)
+	return row.fill(c.names(row.Name))
+}
+
+// outcome is what came of the attempts at a scenario.
+type outcome struct {
+	run      Result // of the last attempt
+	attempts int
+	err      error // that kept it from being played, or nil
+}
+
+func (row *Row) take(result outcome) {
+	row.run = result.run
+	row.Attempts = result.attempts
+	row.err = result.err
+}
+
+// playScenario plays a scenario until an attempt has shown something. An error ends the test.
+func (c Config) playScenario(ctx context.Context, sc *scenario, attempts int) (result outcome, _ error) {
+	c.scenario, c.Clients = sc, 2
+	if sc.hasThird {
 		c.Clients = 3
 	}
 	c = c.withDefaults()
-	for again := true; again && row.Attempts < maxAttempts; row.Attempts++ {
+
+	for again := true; again && result.attempts < attempts; result.attempts++ {
 		if ctx.Err() != nil {
-			return context.Cause(ctx)
+			return outcome{}, context.Cause(ctx)
 		}
 		out, err := withRun(ctx, c, func(ctx context.Context, r *run) (Result, error) { return r.direct(ctx) })
 		_, isHarmed := errtype.As[*UndoError](err)
 		switch {
 		case err == nil:
-			row.run, again = out, out.mayRepeat
+			result.run, again = out, out.mayRepeat
 		case ctx.Err() != nil, isHarmed && !c.own():
-			return err
+			return outcome{}, err
 		default:
-			row.err, again = err, false
-			row.run = c.resultOfFailure(err)
+			result.err, again = err, false
+			result.run = c.resultOfFailure(err)
 		}
 	}
-	return row.fill(slices.Contains(c.Scenarios, row.Name))
+	return result, nil
 }
 
 // resultOfFailure is the result of a scenario whose servers or clients could not be run.
@@ -201,15 +244,20 @@ func (c Config) resultOfFailure(err error) Result {
 
 // fill copies the result of the last attempt. A scenario that does not apply counts only if it was asked for by name.
 func (row *Row) fill(isNamed bool) error {
-	out := &row.run
-	row.Verdict, row.Note, row.Cause, row.WithoutHolder, row.Violations = out.Verdict, out.Reason, out.cause, out.withoutHolder, out.Violations
+	row.copyResult()
 	switch {
 	case row.Verdict == NotRun && isNamed:
 		return fmt.Errorf("chaos: %s", row.Note)
-	case out.isUnfit && !isNamed:
+	case row.run.isUnfit && !isNamed:
 		row.Verdict, row.Counts, row.WithoutHolder = NotRun, false, nil
 	}
 	return nil
+}
+
+func (row *Row) copyResult() {
+	row.Verdict, row.Note = row.run.Verdict, row.run.Reason
+	row.Violations, row.Cause = row.run.Violations, row.run.cause
+	row.WithoutHolder = row.run.withoutHolder
 }
 
 // board tracks the scenarios for Progress.

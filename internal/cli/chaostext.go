@@ -84,9 +84,9 @@ func verdict(out *chaos.Result) string {
 	return "VIOLATED in " + strings.Join(failed, ", ")
 }
 
-// failedRows returns the scenarios whose violations count.
+// failedRows returns the scenarios whose violations count, apart from those that repeat another.
 func failedRows(out *chaos.Result) []chaos.Row {
-	return slices.DeleteFunc(slices.Clone(out.Scenarios), func(row chaos.Row) bool { return !row.Counts || row.Verdict != chaos.Violated })
+	return slices.DeleteFunc(slices.Clone(out.Scenarios), func(row chaos.Row) bool { return !row.Counts || row.Verdict != chaos.Violated || row.SameAs != "" })
 }
 
 // violationWords name the rules that a scenario can find broken.

@@ -1,0 +1,175 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/core/diag"
+)
+
+// This file has the rule "never free": the holder is dead, a rival keeps asking, the keys do not come nearer to their
+// expiry, and the rival acquires the lock once the test has deleted them.
+
+// proveNeverFree applies the rule to a lock that no rival has acquired in time. It returns doubt if the rule does not hold.
+func (s *stage) proveNeverFree(ctx context.Context, doubt error) error {
+	keys := s.r.scanKeys(ctx, s.first.Lock)
+	if len(keys) == 0 {
+		return doubt
+	}
+
+	// A holder that lives may keep the lock by right.
+	if s.r.fleet.current(s.holder()).name == s.first.Client {
+		s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})()
+	}
+	left, err := s.watchRemains(ctx, keys)
+	if err != nil {
+		return err
+	}
+	stuck := left.stuck(s.rehearsed, s.now()+2*s.ttl)
+	if len(stuck) == 0 {
+		return doubt
+	}
+
+	blockedUntil := s.now()
+	isAcquired := s.freeLock(ctx, stuck)
+	if !isAcquired {
+		return doubt
+	}
+	how := "has no TTL"
+	if stuck.firstExpiry() != 0 {
+		how = "gets a new TTL from the waiters"
+	}
+	text := fmt.Sprintf("%s died and left a key of %q that %s; nobody acquired the lock for %.0f s, until the test deleted that key",
+		s.first.Client, s.first.Lock, how, (blockedUntil - s.first.Proven).Seconds())
+	return s.accuse(judge.RuleNeverFree, blockedUntil, text, s.first)
+}
+
+// remains are the keys that have outlasted a dead holder.
+type remains struct {
+	expiring   lockKeys // their TTL runs down
+	renewed    lockKeys // their TTL is set again and again
+	persistent lockKeys // they have no TTL
+	hasTime    bool     // a persistent key stores a time of day, or could not be read
+}
+
+// stuck returns the keys that will stay for ever. It returns none if an expiry could free the lock before the end of the
+// proof. rehearsed are the keys of an undisturbed hold, if they are known.
+func (left remains) stuck(rehearsed lockKeys, proofEnds time.Duration) lockKeys {
+	if soonest := left.expiring.firstExpiry(); soonest != 0 && soonest < proofEnds {
+		return nil
+	}
+
+	// A key that never has a TTL may have its expiry in its value, or in another key.
+	mayExpireOtherwise := left.hasTime || len(left.expiring) > 0
+	return append(left.persistent.where(func(k lockKey) bool {
+		hasLostTTL := slices.ContainsFunc(rehearsed, func(o lockKey) bool { return o.name == k.name && o.hasTTL() })
+		return hasLostTTL || !mayExpireOtherwise
+	}), left.renewed...)
+}
+
+// watchRemains watches keys for a TTL. It returns none if anybody has worked meanwhile, or nobody has asked for them.
+func (s *stage) watchRemains(ctx context.Context, keys lockKeys) (left remains, err error) {
+	length := max(s.ttl, 4*time.Second) // a rival may ask only once in a second
+	logged, end := s.r.witness.size(), s.now()+length
+
+	waiters := s.r.listen(ctx, keys, false)
+	defer waiters.close()
+	if err := s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasRival() || s.now() > end }); err != nil {
+		return remains{}, err
+	}
+	waiters.close() // the reads below are no rival's
+	if waiters.heardAt() == 0 || s.r.witness.size() != logged {
+		return remains{}, nil
+	}
+
+	for _, k := range s.r.readAgain(ctx, keys) {
+		earlier := keys[slices.IndexFunc(keys, k.isSameKey)]
+		switch {
+		case !k.hasTTL():
+			left.persistent = append(left.persistent, k)
+			left.hasTime = left.hasTime || s.r.mayStoreTime(ctx, k)
+		case earlier.hasTTL() && k.expires > earlier.expires+length/2:
+			left.renewed = append(left.renewed, k)
+		default:
+			left.expiring = append(left.expiring, k)
+		}
+	}
+	return left, nil
+}
+
+// freeLock deletes keys, and tells whether a rival has then acquired the lock. It ends the clients, since the test itself
+// has now broken the lock.
+func (s *stage) freeLock(ctx context.Context, keys lockKeys) (isAcquired bool) {
+	s.look()
+	if s.hasRival() {
+		return false
+	}
+	for _, k := range keys {
+		_ = s.r.withDatabase(ctx, k.member, k.db, func(c *redis.Client) error { return c.Del(ctx, k.name).Err() })
+	}
+
+	waiters := s.r.listen(ctx, keys, false)
+	defer waiters.close()
+	end := s.now() + max(s.ttl, 2*time.Second)
+	_ = s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasRival() || s.now() > end })
+
+	s.r.fleet.killAll()
+	s.look()
+	return s.hasRival()
+}
+
+// mayStoreTime reports whether a key holds a time of day, or whether that cannot be seen.
+func (r *run) mayStoreTime(ctx context.Context, k lockKey) bool {
+	var content string
+	err := r.withDatabase(ctx, k.member, k.db, func(c *redis.Client) error {
+		read, isKnown := map[string][]any{
+			"string": {"GET", k.name}, "hash": {"HGETALL", k.name}, "list": {"LRANGE", k.name, 0, -1},
+			"set": {"SMEMBERS", k.name}, "zset": {"ZRANGE", k.name, 0, -1, "WITHSCORES"},
+		}[c.Type(ctx, k.name).Val()]
+		if !isKnown {
+			return errors.ErrUnsupported
+		}
+		value, err := c.Do(ctx, read...).Result()
+		content = fmt.Sprint(value)
+		return err
+	})
+	return err != nil || mayBeTime(content, time.Now())
+}
+
+var tenDigitsOrMore = regexp.MustCompile(`\d{10,}`)
+
+// mayBeTime reports whether a value has a date or a Unix time, in any unit, that is within two days of now. A binary
+// value may have one, too.
+func mayBeTime(value string, now time.Time) bool {
+	const near = 48 * time.Hour
+	if !diag.IsText(value) {
+		return true
+	}
+
+	for offset := -near; offset <= near; offset += 24 * time.Hour {
+		if strings.Contains(value, now.Add(offset).Format(time.DateOnly)) {
+			return true
+		}
+	}
+
+	// A score is printed as 1.8e+09, and a token's digits may come right before a time.
+	value = strings.NewReplacer(".", "", "e+", "000000000").Replace(value)
+	for _, digits := range tenDigitsOrMore.FindAllString(value, -1) {
+		for ; len(digits) >= 10; digits = digits[1:] {
+			seconds, _ := strconv.ParseInt(digits[:10], 10, 64)
+			if now.Sub(time.Unix(seconds, 0)).Abs() < near {
+				return true
+			}
+		}
+	}
+	return false
+}

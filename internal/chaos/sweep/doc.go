@@ -1,0 +1,7 @@
+// Package sweep finds the places at which a lock can be interrupted, and stops a process there. It knows no command's
+// name: a place is a request that a copy of the program was seen to send, or the reply to it.
+//
+// A [Recorder] takes down the requests of a copy that runs alone, and [Find] makes a [Plan] of them. For each [Place] of
+// the plan, a new copy runs alone on new servers, so that it sends the same requests, until a [Trap] stops it. Package
+// chaos starts those copies, brings in their rivals and judges the log. [Coverage] says which places were tried.
+package sweep

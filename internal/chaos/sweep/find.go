@@ -1,0 +1,166 @@
+package sweep
+
+import (
+	"slices"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/chaos/wire"
+)
+
+// Recording is what a copy did that ran alone, from its start to its second hold.
+type Recording struct {
+	Lock        string
+	Requests    []Request
+	First, Last time.Duration // lines of the first hold
+	Next        time.Duration // the first line of the second hold; 0 if none came
+
+	// FirstKey returns the index of the first word that names one of the program's keys, or 0.
+	FirstKey func(wire.Command) int
+}
+
+// step is a request that names a key.
+type step struct {
+	Request
+	form  form
+	index int // in the requests to its server
+}
+
+// Find returns a place for each request that differs from the earlier ones of its operation, by itself or by the request
+// before it. So a loop is tried once, and the second GET of GET, SET, GET is tried too.
+func Find(r Recording) Plan {
+	plan := Plan{keyless: make(map[Operation][]string), seen: make(map[string]bool)}
+	requests := r.toBusiestServer()
+
+	steps := make(map[Operation][]step)
+	for i, request := range requests {
+		operation := r.operationOf(request)
+		if f, hasKey := r.formOf(request); hasKey {
+			steps[operation] = append(steps[operation], step{request, f, i})
+		} else {
+			plan.addKeyless(operation, nameOf(request.Commands[0]))
+		}
+	}
+
+	if r.Next != 0 {
+		steps[Release] = withoutNextAcquire(steps[Release], steps[Acquire])
+	}
+	steps[Release] = withoutLastRenewal(steps[Release], steps[Renewal])
+
+	for _, operation := range []Operation{Acquire, Renewal, Release} {
+		r.addPlaces(&plan, operation, steps[operation], requests)
+	}
+	return plan
+}
+
+// addPlaces adds the places of one operation. requests are all that its server got.
+func (r Recording) addPlaces(plan *Plan, operation Operation, steps []step, requests []Request) {
+	var previous step
+	var follows string
+	for _, s := range steps {
+		if s.Logged != previous.Logged { // a step of the work ends one renewal
+			previous, follows = step{}, ""
+		}
+		pair := string(operation) + previous.form.id() + s.form.id()
+		isNew := !plan.seen[pair]
+		plan.seen[pair] = true
+		previous = s
+
+		if s.Failed { // it has done nothing, so a pause before it is one before the next request
+			continue
+		}
+		if isNew {
+			plan.places = append(plan.places, found{pair: pair, Place: Place{
+				Operation: operation, Due: max(0, s.At-r.First), form: s.form, follows: follows,
+				nth: count(requests[:s.index], s.form) + 1, servers: r.serversWith(s.form),
+			}})
+		}
+		follows = nameOf(s.form.head)
+	}
+}
+
+// toBusiestServer returns the requests to the server that got most of those with a key. A Redlock sends the same to all
+// servers, and another lock may use just one.
+func (r Recording) toBusiestServer() []Request {
+	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q Request) bool { return r.Next != 0 && q.At > r.Next })
+
+	// The acquire decides, since a slow server may get its part only after the work has begun.
+	busiest, counts := 0, make(map[int]int)
+	for _, request := range requests {
+		if request.At > r.First {
+			break
+		}
+		if _, hasKey := r.formOf(request); hasKey {
+			counts[request.Server]++
+		}
+		if counts[request.Server] > counts[busiest] {
+			busiest = request.Server
+		}
+	}
+	return slices.DeleteFunc(requests, func(q Request) bool { return q.Server != busiest })
+}
+
+func (r Recording) operationOf(request Request) Operation {
+	switch {
+	case request.At < r.First:
+		return Acquire
+	case request.At < r.Last:
+		return Renewal
+	}
+	return Release
+}
+
+// formOf returns the form of the first command that names the lock, or else of the last that names any key.
+func (r Recording) formOf(request Request) (f form, hasKey bool) {
+	for _, c := range request.Commands {
+		if firstKey := r.FirstKey(c); firstKey > 0 {
+			f, hasKey = formOf(c, firstKey, r.Lock), true
+		}
+		if f.namesLock {
+			break
+		}
+	}
+	return f, hasKey
+}
+
+func (r Recording) serversWith(f form) int {
+	servers := make(map[int]bool)
+	for _, request := range r.Requests {
+		if slices.ContainsFunc(request.Commands, f.matches) {
+			servers[request.Server] = true
+		}
+	}
+	return len(servers)
+}
+
+// count returns how many commands have a form.
+func count(requests []Request, f form) (n int) {
+	for _, request := range requests {
+		n += f.countIn(request.Commands)
+	}
+	return n
+}
+
+// withoutNextAcquire takes the requests between two holds, and removes those from the end that repeat the first acquire.
+// The second acquire may be shorter, as when the server knows its script by then.
+func withoutNextAcquire(between, acquire []step) []step {
+	for _, s := range slices.Backward(acquire) {
+		last := len(between) - 1
+		if last >= 0 && between[last].form.id() == s.form.id() {
+			between = between[:last]
+		}
+	}
+	return between
+}
+
+// withoutLastRenewal removes the requests from the start of a release that were seen during the work, since a renewal or
+// a check may follow the last line. The last request stays: a release may look just like a renewal.
+func withoutLastRenewal(release, renewals []step) []step {
+	for len(release) > 1 {
+		id := release[0].form.id()
+		if !slices.ContainsFunc(renewals, func(s step) bool { return s.form.id() == id }) {
+			break
+		}
+		release = release[1:]
+	}
+	return release
+}

@@ -1,0 +1,106 @@
+package sweep
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/chaos/wire"
+)
+
+// Operation is the part of a hold to which a request belongs. Only the work log tells the parts apart.
+type Operation string
+
+// The operations.
+const (
+	Acquire Operation = "acquire" // before the hold's first line
+	Renewal Operation = "renewal" // between its lines
+	Release Operation = "release" // after its last line
+)
+
+// Moment is how far a request has come when its process is stopped.
+type Moment int
+
+// The moments.
+const (
+	BeforeRequest Moment = iota // it is sent, and the server does not have it yet
+	AtReply                     // the server has executed it, and the process does not know yet
+	InWork                      // it is not sent yet: the process is between two steps of its work
+)
+
+// Place is where a process is stopped.
+type Place struct {
+	Operation  Operation
+	Moment     Moment
+	AfterCrash bool          // the request is sent only if the last holder has died
+	Due        time.Duration // how long after the hold's first line the request was seen; 0 in an acquire
+
+	form    form
+	nth     int    // among the requests of that form to one server, from 1
+	servers int    // that have had such a request
+	follows string // the command before it in the same operation, or ""
+}
+
+// String names the place for the reader of a result.
+func (p Place) String() string {
+	var text string
+	switch {
+	case p.Moment == InWork:
+		text = "between two steps of the work"
+	case p.Moment == AtReply:
+		text = "at the reply to " + nameOf(p.form.head)
+	case p.follows == "", p.Operation == Release:
+		text = "before the " + nameOf(p.form.head)
+	default:
+		text = fmt.Sprintf("between %s and %s", p.follows, nameOf(p.form.head))
+	}
+
+	if p.AfterCrash {
+		text += " after a holder's crash"
+	}
+	return text
+}
+
+// form is what a request has in common with the same request of another copy, whose tokens and key prefix differ.
+type form struct {
+	head      wire.Command // the words before the first key, which tell one script from another
+	words     int
+	lock      string
+	namesLock bool // tells the lock's GET from that of a cache
+}
+
+func formOf(c wire.Command, firstKey int, lock string) form {
+	return form{head: c[:firstKey], words: len(c), lock: lock, namesLock: mentions(c, lock)}
+}
+
+func (f form) matches(c wire.Command) bool {
+	return len(c) == f.words && slices.Equal(c[:len(f.head)], f.head) && mentions(c, f.lock) == f.namesLock
+}
+
+func (f form) countIn(commands []wire.Command) (n int) {
+	for _, c := range commands {
+		if f.matches(c) {
+			n++
+		}
+	}
+	return n
+}
+
+// id is equal for equal forms.
+func (f form) id() string { return fmt.Sprintf("%q %d %t", []string(f.head), f.words, f.namesLock) }
+
+func mentions(c wire.Command, text string) bool {
+	return slices.ContainsFunc(c[1:], func(word string) bool { return strings.Contains(word, text) })
+}
+
+var commandName = regexp.MustCompile(`^[\w.]{1,30}$`)
+
+// nameOf names a request for the reader of a result.
+func nameOf(c wire.Command) string {
+	if !commandName.MatchString(c[0]) {
+		return "request"
+	}
+	return strings.ToUpper(c[0])
+}

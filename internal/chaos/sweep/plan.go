@@ -1,0 +1,79 @@
+package sweep
+
+import (
+	"fmt"
+	"slices"
+)
+
+// Plan is the places of a program.
+type Plan struct {
+	places  []found                // before each request, in the order of the recording
+	keyless map[Operation][]string // the commands that name no key
+	seen    map[string]bool        // the pairs of successive requests
+}
+
+// found is a place, and the pair of requests that has made it one.
+type found struct {
+	Place
+	pair string
+}
+
+func (p *Plan) addKeyless(operation Operation, command string) {
+	if !slices.Contains(p.keyless[operation], command) {
+		p.keyless[operation] = append(p.keyless[operation], command)
+	}
+}
+
+// AddTakeover adds the requests that only an acquire after a holder's crash has. A lock that keeps its expiry in the
+// value has its races there.
+func (p *Plan) AddTakeover(afterCrash Plan) {
+	for _, f := range afterCrash.places {
+		if f.Operation == Acquire && !p.seen[f.pair] {
+			f.AfterCrash = true
+			p.places = append(p.places, f)
+		}
+	}
+}
+
+// Choose returns the places of an operation at the given moments, for at most so many of its requests. The coverage has
+// what is left out.
+func (p *Plan) Choose(operation Operation, moments []Moment, most int) (places []Place, c Coverage) {
+	c = Coverage{Tried: []string{}, LeftOut: []Omission{}}
+	for _, command := range p.keyless[operation] {
+		c.LeaveOut(command, "no key of the lock is named")
+	}
+
+	requests := p.requestsOf(operation)
+	if len(requests) > 0 && slices.Contains(moments, InWork) {
+		places = append(places, Place{Operation: operation, Moment: InWork})
+	}
+
+	for i, place := range requests {
+		for _, moment := range moments {
+			place.Moment = moment
+			switch {
+			case moment == InWork:
+			case i < most:
+				places = append(places, place)
+			default:
+				c.LeaveOut(place.String(), fmt.Sprintf("past the limit of %d requests", most))
+			}
+		}
+	}
+	return places, c
+}
+
+// requestsOf returns first the requests that name the lock, so that a limit cuts off the program's other traffic.
+func (p *Plan) requestsOf(operation Operation) []Place {
+	var ofLock, others []Place
+	for _, f := range p.places {
+		switch {
+		case f.Operation != operation:
+		case f.form.namesLock:
+			ofLock = append(ofLock, f.Place)
+		default:
+			others = append(others, f.Place)
+		}
+	}
+	return append(ofLock, others...)
+}

@@ -1,0 +1,85 @@
+package sweep
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/wire"
+)
+
+// maxRecorded bounds the bytes that are kept of a program whose work is to send requests.
+const maxRecorded = 64 << 20
+
+// Request is the commands that a copy has sent at once. No pause can come between those of a pipeline.
+type Request struct {
+	Server   int
+	Commands []wire.Command
+	At       time.Duration // later than every line that was logged before it, and earlier than all others
+	Logged   int64         // the size of the work log by then
+	Failed   bool          // its only command got an error, as a script does that the server does not know yet
+}
+
+// Recorder takes down the requests of one copy. Its methods are safe for concurrent use.
+type Recorder struct {
+	// Stamp returns At and Logged for a request that arrives now.
+	Stamp func() (at time.Duration, logged int64)
+
+	connections connections[recordedConnection]
+
+	mu       sync.Mutex
+	requests []Request
+	bytes    int
+}
+
+type recordedConnection struct {
+	decoder    wire.Decoder
+	unanswered []int // indexes of the requests since the last reply; under Recorder.mu
+}
+
+// Gate returns the gate for the copy's proxy before a server. It holds nothing back.
+func (r *Recorder) Gate(server int) faultproxy.Gate {
+	return faultproxy.Gate{
+		Request: func(ctx context.Context, chunk []byte) { r.addRequest(r.connections.track(ctx), server, chunk) },
+		Reply: func(ctx context.Context, chunk []byte) bool {
+			r.addReply(r.connections.track(ctx), chunk)
+			return true
+		},
+	}
+}
+
+func (r *Recorder) addRequest(conn *recordedConnection, server int, chunk []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	r.bytes += len(chunk)
+	commands := conn.decoder.Feed(chunk)
+	if len(commands) == 0 || r.bytes > maxRecorded {
+		return
+	}
+
+	at, logged := r.Stamp()
+	conn.unanswered = append(conn.unanswered, len(r.requests))
+	r.requests = append(r.requests, Request{Server: server, Commands: commands, At: at, Logged: logged})
+}
+
+// addReply notes an error only where one command awaits its reply. One that is overlooked just costs a play.
+func (r *Recorder) addReply(conn *recordedConnection, chunk []byte) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	if len(conn.unanswered) == 1 {
+		request := &r.requests[conn.unanswered[0]]
+		request.Failed = len(request.Commands) == 1 && chunk[0] == '-'
+	}
+	conn.unanswered = nil
+}
+
+// Requests returns what was recorded so far, in order.
+func (r *Recorder) Requests() []Request {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Clone(r.requests)
+}

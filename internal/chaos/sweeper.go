@@ -1,0 +1,238 @@
+package chaos
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"github.com/redlock-go/redlock/internal/chaos/sweep"
+)
+
+// This file plays the scenarios that are parts of the sweep. Each has many plays, which make one row.
+
+const (
+	// sweptRequests is at how many requests of an operation a default run stops a copy, so that it ends in time.
+	sweptRequests = 6
+	// sweptRequestsByName is the same for a scenario that was asked for by name.
+	sweptRequestsByName = 30
+	// placeAttempts is how often a place is played that was missed.
+	placeAttempts = 2
+)
+
+// part is the share of the sweep that has a scenario's name.
+type part struct {
+	operation sweep.Operation
+	moments   []sweep.Moment
+	kills     bool
+}
+
+func pausesIn(operation sweep.Operation, moments ...sweep.Moment) *part {
+	return &part{operation: operation, moments: moments}
+}
+
+func crashesIn(operation sweep.Operation) *part {
+	return &part{operation: operation, moments: []sweep.Moment{sweep.BeforeRequest}, kills: true}
+}
+
+// fatesAt returns the plays of a place.
+func (p *part) fatesAt(place sweep.Place) []fate {
+	switch {
+	case p.kills:
+		return []fate{dies}
+	case place.Moment == sweep.InWork:
+		return []fate{wakesAfter} // late-release is the other
+	case place.Moment == sweep.AtReply:
+		return []fate{wakesWithin} // a reply is no less stale then
+	}
+	return []fate{wakesWithin, wakesAfter}
+}
+
+// holdIn returns $CHAOS_HOLD for the plays of an operation, in TTLs.
+func holdIn(operation sweep.Operation) int {
+	switch operation {
+	case sweep.Renewal:
+		return 6 // the victim has work left when it wakes
+	case sweep.Release:
+		return 1 // as in the rehearsal, so that the same requests lead to the release
+	default:
+		return usualHold
+	}
+}
+
+// sweeper plays the parts of the sweep in one test.
+type sweeper struct {
+	c     Config
+	seats *seats
+
+	rehearsing sync.Once
+	rehearsal  rehearsal
+	alone      outcome // of the rehearsal
+	afterCrash outcome // of that of a takeover
+
+	controlling sync.Once
+	control     outcome // of two copies without a fault
+}
+
+// play fills in a row. An error ends the test.
+func (w *sweeper) play(ctx context.Context, row *Row) error {
+	// A copy that runs alone cannot overlap with another before the fault. A default run has long-work to show that.
+	isNamed := w.c.names(row.Name)
+	var controlling sync.WaitGroup
+	if isNamed {
+		controlling.Go(func() { w.controlling.Do(func() { w.playControl(ctx, row.scenario) }) })
+	}
+
+	w.rehearsing.Do(func() { w.rehearse(ctx, row.scenario) })
+	result := w.alone
+	if result.run.Verdict == Clean {
+		result = w.playPlaces(ctx, row)
+	}
+
+	controlling.Wait()
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	if isNamed && w.control.run.Verdict == Violated {
+		result = w.control
+	}
+
+	row.take(result)
+	row.run.Scenario = row.Name // the rehearsal and the control serve all rows
+	row.run.isUnfit = row.run.Verdict == Nothing
+	return row.fill(isNamed)
+}
+
+// playSeated plays a variant of a scenario as soon as the machine has room.
+func (w *sweeper) playSeated(ctx context.Context, sc scenario) outcome {
+	c := w.c
+	leave := w.seats.take()
+	defer leave()
+	c.onStarted = w.seats.awaitStart()
+	defer c.onStarted()
+
+	// On self-hosted servers the only error is the end of ctx, which play looks at.
+	result, _ := c.playScenario(ctx, &sc, placeAttempts)
+	return result
+}
+
+func (w *sweeper) playControl(ctx context.Context, sc *scenario) {
+	control := *sc
+	control.script = func(s *stage, ctx context.Context, _ Fault) error { return s.follow(ctx) }
+	w.control = w.playSeated(ctx, control)
+}
+
+// rehearse finds the places.
+func (w *sweeper) rehearse(ctx context.Context, sc *scenario) {
+	solo := *sc
+	solo.startsClients, solo.hold = true, holdIn(sweep.Release)
+
+	var takeover sweep.Plan
+	alone, afterCrash := solo, solo
+	alone.script = func(s *stage, ctx context.Context, _ Fault) (err error) {
+		w.rehearsal, err = s.rehearse(ctx)
+		return err
+	}
+	afterCrash.script = func(s *stage, ctx context.Context, _ Fault) (err error) {
+		takeover, err = s.rehearseTakeover(ctx)
+		return err
+	}
+
+	var playing sync.WaitGroup
+	playing.Go(func() { w.alone = w.playSeated(ctx, alone) })
+	playing.Go(func() { w.afterCrash = w.playSeated(ctx, afterCrash) })
+	playing.Wait()
+	w.rehearsal.plan.AddTakeover(takeover)
+}
+
+// playPlaces plays all places of a row side by side, and returns the play that stands for them.
+func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
+	part, most := row.scenario.part, sweptRequests
+	if w.c.names(row.Name) {
+		most = sweptRequestsByName
+	}
+
+	places, coverage := w.rehearsal.plan.Choose(part.operation, part.moments, most)
+	if len(places) == 0 {
+		result := w.alone
+		result.run.showsNothing("the test saw no " + string(part.operation) + " of the lock's key")
+		return result
+	}
+	if part.operation == sweep.Acquire && w.afterCrash.run.Verdict != Clean {
+		coverage.LeaveOut("the acquire after a holder's crash", w.afterCrash.run.Reason)
+	}
+
+	plays := make([][]outcome, len(places))
+	var playing sync.WaitGroup
+	for i, place := range places {
+		fates := part.fatesAt(place)
+		plays[i] = make([]outcome, len(fates))
+		for j, fate := range fates {
+			sc := *row.scenario
+			sc.startsClients, sc.hold = true, holdIn(part.operation)
+			sc.hasThird = fate == wakesWithin // it finds out whether the victim has freed the rival's lock
+			sc.script = interruption{&w.rehearsal, place, fate}.play
+			playing.Go(func() { plays[i][j] = w.playSeated(ctx, sc) })
+		}
+	}
+	playing.Wait()
+
+	row.Places = &coverage
+	return row.sumUp(places, plays)
+}
+
+// sumUp adds the places to the row's coverage, and returns the play that stands for the row. plays are by place.
+func (row *Row) sumUp(places []sweep.Place, plays [][]outcome) outcome {
+	var violated, blocked, passed, unshown []outcome
+	for i, place := range places {
+		result := worstOf(plays[i])
+		switch {
+		case result.run.Verdict == Violated:
+			if len(violated) == 0 {
+				row.needsGap = hasPassedBefore(places[:i], plays, place.Moment)
+			}
+			violated = append(violated, result)
+		case result.run.Verdict == Clean:
+			passed = append(passed, result)
+		case errors.Is(result.run.ending, errBlocked):
+			blocked = append(blocked, result)
+		default:
+			unshown = append(unshown, result)
+		}
+
+		if result.run.Verdict == Nothing {
+			row.Places.LeaveOut(place.String(), result.run.Reason)
+		} else {
+			row.Places.Tried = append(row.Places.Tried, place.String())
+		}
+	}
+
+	// A place that blocks the lock is the one that matters, so the others make no pass of the row.
+	result := slices.Concat(violated, blocked, passed, unshown)[0]
+	if result.run.Verdict == Violated {
+		result.run.Reason += "; " + row.Places.String()
+	} else {
+		result.run.Reason = row.Places.String()
+	}
+	return result
+}
+
+// hasPassedBefore reports whether the same fault did no harm at an earlier request.
+func hasPassedBefore(earlier []sweep.Place, plays [][]outcome, moment sweep.Moment) bool {
+	for i, place := range earlier {
+		if place.Moment == moment && worstOf(plays[i]).run.Verdict == Clean {
+			return true
+		}
+	}
+	return false
+}
+
+// worstOf returns the first play with a violation, or else the first that shows nothing.
+func worstOf(plays []outcome) outcome {
+	for _, verdict := range []Verdict{Violated, Nothing} {
+		if i := slices.IndexFunc(plays, func(o outcome) bool { return o.run.Verdict == verdict }); i >= 0 {
+			return plays[i]
+		}
+	}
+	return plays[0]
+}

@@ -1,0 +1,52 @@
+package chaos
+
+import (
+	"context"
+	"slices"
+)
+
+// This file makes up for waiters that block until a release or an expiry. Such a waiter does not notice a lost key, but
+// the first request of a new copy is an acquire.
+
+// awaitAsking is like await, and starts another copy if no rival is heard within a fifth of a lease.
+func (s *stage) awaitAsking(ctx context.Context, waiters *listener, keys lockKeys, isDone func() bool) error {
+	due := s.now() + s.r.c.validity()/5
+	if err := s.await(ctx, func() bool { return isDone() || s.now() > due }); err != nil {
+		return err
+	}
+
+	if waiters.heardAt() == 0 && !isDone() {
+		if err := s.addWaiter(keys); err != nil {
+			return err
+		}
+	}
+	return s.await(ctx, isDone)
+}
+
+// addWaiter starts a copy beside a rival that has fallen silent, with the same way to the servers and so the same faults.
+// That rival lives on, since its place in a queue would outlast it. One that has never asked for the lock is no waiter.
+func (s *stage) addWaiter(keys lockKeys) error {
+	isTrafficHidden := !s.hasAsked(s.first.Client, keys)
+	for _, rival := range slices.Backward(s.rivals()) {
+		if !isTrafficHidden && !s.hasAsked(s.r.fleet.current(rival).name, keys) {
+			continue
+		}
+		if _, err := s.r.fleet.start(rival); err != nil {
+			return err
+		}
+		s.excuse(rival)
+		break
+	}
+	return nil
+}
+
+// hasWaiter reports whether the proxies have seen a request of a rival for one of the keys.
+func (s *stage) hasWaiter(keys lockKeys) bool {
+	return slices.ContainsFunc(s.rivals(), func(rival int) bool { return s.hasAsked(s.r.fleet.current(rival).name, keys) })
+}
+
+func (s *stage) hasAsked(copyName string, keys lockKeys) bool {
+	return slices.ContainsFunc(keys, func(k lockKey) bool {
+		return slices.Contains(s.r.traffic.Arguments(copyName, k.member), k.name)
+	})
+}
