@@ -96,6 +96,7 @@ func TestScenarios(t *testing.T) {
 			"long-work": clean, "pause": clean, "cut-off": clean, "crash": clean, "restart": clean, "restart-aof": clean,
 			"eviction": clean, "clock-jump": violated, "delete-key": violated, "late-release": clean, "late-reply": clean, "late-grant": clean, "lost-reply": clean,
 			"minority-holder": clean, "minority-waiter": clean, "stall-acquire": clean, "crash-acquire": clean, "stall-release": clean, "crash-release": clean,
+			"stall-renewal": clean,
 		}},
 		{"--self-hosted 1 --scenario delete-key", 1, map[string]chaos.Verdict{"delete-key": violated}},
 		{"--self-hosted 1 --as sentinel --scenario failover", 0, map[string]chaos.Verdict{"failover": clean}},

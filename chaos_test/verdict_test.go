@@ -86,6 +86,13 @@ func TestVerdictsRestOnEvidence(t *testing.T) {
 		{"1", "lost-reply", "fail-open", "", twoHolders, ""},
 		{"1", "late-grant", "elapsed patient", "", twoHolders, "at the reply to SET"},
 		{"1", "crash-acquire", "setnx-expire", "", judge.RuleNeverFree, "between SETNX and PEXPIRE"},
+		{"1", "stall-renewal", "get-expire patient", "", twoHolders, "tried 5 places"},
+		{"1", "stall-renewal", "retake", "", twoHolders, "resumed after the next lease"},
+		{"1", "stall-acquire", "no-renew", "", twoHolders, "before the scenario's fault"},
+		{"1", "crash", "always-expire", "", judge.RuleNeverFree, ""},
+		{"1", "crash", "", "CHAOS_TTL=600", showsNothing, "no other client acquired"},
+		{"1", "lost-reply", "blocks", "", passes, ""},
+		{"1", "eviction", "blocks", "", twoHolders, ""},
 	})
 }
 
@@ -98,7 +105,7 @@ func TestClassicBugsAreFound(t *testing.T) {
 	lightQueue.join(t)
 	trials := []trial{
 		{"1", "long-work", "greedy", isIdle, showsNothing, "no other client acquired"},
-		{"1", "stall-release", "get-del", "CHAOS_TTL=30", showsNothing, "did not come free"},
+		{"1", "stall-release", "get-del", "CHAOS_TTL=60", showsNothing, "did not come free"},
 		{"1", "pause", "get-expire", "", passes, ""},
 		{"3", "crash-acquire", "setnx-expire", "", judge.RuleNeverFree, ""},
 		{"3", "crash-release", "get-del", "", passes, "before the DEL"},
@@ -109,6 +116,8 @@ func TestClassicBugsAreFound(t *testing.T) {
 		{"3", "stall-release", "get-del", "asks"},
 		{"3", "late-grant", "elapsed", "patient"},
 		{"1", "stall-acquire", "exists-set", "patient"},
+		{"3", "stall-renewal", "get-expire", "patient"},
+		{"3", "stall-renewal", "retake"},
 		{"1", "pause", "blind-renew"},
 		{"1", "pause", "ignore-renew"},
 		{"1", "pause", "host-token"},
@@ -127,4 +136,34 @@ func TestClassicBugsAreFound(t *testing.T) {
 		}
 	}
 	playTrials(t, "10s", trials)
+}
+
+// TestADefaultRunReportsEachBugOnce has bugs that show in many scenarios.
+//
+//gotest:campaign
+func TestADefaultRunReportsEachBugOnce(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	heavyQueue.join(t)
+	dir := t.TempDir()
+	command, peers := filepath.Join(dir, "redlock"), filepath.Join(dir, "peers")
+	build(t, ".", "./cmd/redlock", command)
+	build(t, "test/interop", "./peers", peers)
+
+	for traits, want := range map[string][]string{
+		"no-renew":            {"long-work"},
+		"blind-renew get-del": {"pause", "stall-release"},
+	} {
+		_, _, text := verdicts(t, command, append([]string{"--self-hosted", "1", "--ttl", "6s", "--", peers, "homemade"}, strings.Fields(traits)...)...)
+		var out chaos.Result
+		require.NoError(t, json.Unmarshal([]byte(text), &out))
+
+		var bugs []string
+		for _, row := range out.Scenarios {
+			if row.Cause == chaos.Bug {
+				bugs = append(bugs, row.Name)
+			}
+		}
+		require.Equal(t, want, bugs, text)
+	}
 }

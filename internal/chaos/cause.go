@@ -20,10 +20,11 @@ const (
 	Repeat    Cause = "repeat"     // the bug of the scenario in [Row.SameAs] explains it
 )
 
-// The scenarios whose faults the others use, too.
+// The scenarios whose bugs may show in any other.
 const (
-	withoutFault = "long-work"
-	withCrash    = "crash"
+	withoutFault   = "long-work"
+	withCrash      = "crash"
+	withAcquireGap = "stall-acquire"
 )
 
 // chargeOnce leaves each bug in one row. A scenario that was asked for by name keeps what it has seen.
@@ -36,7 +37,10 @@ func (t table) chargeOnce(isNamed func(scenario string) bool) {
 	}
 
 	for _, row := range accused {
-		if row.run.isUnprovoked {
+		switch gap := t.named(withAcquireGap); {
+		case row.run.isRace && gap.hasProvokedBug(): // the sweep brings about every time what this row has met by chance
+			row.withdraw(gap)
+		case row.run.isUnprovoked:
 			t.rehome(row)
 		}
 	}
@@ -63,6 +67,14 @@ func (t table) named(name string) *Row {
 	return nil
 }
 
+// hasProvokedBug reports whether the row's own fault has shown a bug. The row may be nil.
+func (row *Row) hasProvokedBug() bool {
+	if row == nil || row.Cause != Bug {
+		return false
+	}
+	return !row.run.isRace && !row.run.isUnprovoked
+}
+
 // rehome hands a violation that came before the row's fault to the scenario that has only what had happened by then.
 func (t table) rehome(row *Row) {
 	home := t.named(withoutFault)
@@ -77,7 +89,7 @@ func (t table) rehome(row *Row) {
 		home.run = row.run
 		home.run.Scenario, home.run.Reason = home.Name, fmt.Sprintf("seen in a play of %s, before its fault", row.Name)
 		home.copyResult()
-		home.Counts = true
+		home.Counts, home.SameAs = true, ""
 	}
 	row.withdraw(home)
 }

@@ -101,6 +101,9 @@ func (s *stage) weigh(out *Result, ending error) {
 	}
 }
 
+// raceWindow is less than any script takes from the start of a hold to its fault.
+const raceWindow = 100 * time.Millisecond
+
 // explain says what has led to a violation.
 func (s *stage) explain(out *Result, v *judge.Violation) {
 	out.Reason, out.cause = s.note, s.causeOf(v.At)
@@ -110,6 +113,7 @@ func (s *stage) explain(out *Result, v *judge.Violation) {
 
 	hasStruck := s.firstStrike != 0 && v.At >= s.firstStrike
 	out.isUnprovoked = !hasStruck
+	out.isRace = v.Rule == judge.RuleOverlap && v.At-v.Ops[0].End < raceWindow
 	switch {
 	case hasStruck:
 	case s.r.c.scenario.name != withoutFault:

@@ -33,7 +33,7 @@ type interruption struct {
 }
 
 // play is the script.
-func (i interruption) play(s *stage, ctx context.Context, _ Fault) error {
+func (i interruption) play(s *stage, ctx context.Context, f Fault) error {
 	s.rehearsed = i.rehearsal.keys
 	lift, err := s.runTo(ctx, i.place, i.rehearsal.lock)
 	if err != nil {
@@ -45,8 +45,8 @@ func (i interruption) play(s *stage, ctx context.Context, _ Fault) error {
 		return s.killVictim(ctx, lift)
 	}
 
-	wake := s.pauseVictim(ctx, i.place, lift)
-	if err := s.startRivals(); err != nil {
+	wake := s.pauseVictim(ctx, f.Kind, lift)
+	if err := s.startRivals(ctx); err != nil {
 		return err
 	}
 	if err := s.await(ctx, func() bool { return s.hasRival() || s.now() > s.began+3*s.ttl }); err != nil {
@@ -133,14 +133,10 @@ func (s *stage) awaitTrap(ctx context.Context, trap *sweep.Trap, place sweep.Pla
 }
 
 // pauseVictim makes the stop a fault of the story, and returns what ends it.
-func (s *stage) pauseVictim(ctx context.Context, place sweep.Place, lift func()) (wake func()) {
+func (s *stage) pauseVictim(ctx context.Context, kind Kind, lift func()) (wake func()) {
 	deliver := func() {}
-	switch place.Moment {
-	case sweep.BeforeRequest:
-		deliver = s.inject(ctx, Fault{Kind: HoldRequest, Client: victim})
-	case sweep.AtReply:
-		deliver = s.inject(ctx, Fault{Kind: HoldReply, Client: victim})
-	case sweep.InWork:
+	if kind.isByGate() {
+		deliver = s.inject(ctx, Fault{Kind: kind, Client: victim})
 	}
 	resume := s.strike(ctx, Fault{Kind: PauseClient})
 
@@ -154,8 +150,12 @@ func (s *stage) pauseVictim(ctx context.Context, place sweep.Place, lift func())
 }
 
 // startRivals starts all clients but the victim. They may give up when the victim disturbs their lease.
-func (s *stage) startRivals() error {
+func (s *stage) startRivals(ctx context.Context) error {
 	for client := victim + 1; client < s.r.c.Clients; client++ {
+		// Copies that ask in step could race with each other, and end the play before the victim wakes.
+		if err := sleep(ctx, raceWindow*3/2); err != nil {
+			return err
+		}
 		if _, err := s.r.fleet.start(client); err != nil {
 			return err
 		}
@@ -187,7 +187,7 @@ func (s *stage) killVictim(ctx context.Context, lift func()) error {
 	lift()
 
 	s.strike(ctx, Fault{Kind: KillClient})()
-	if err := s.startRivals(); err != nil {
+	if err := s.startRivals(ctx); err != nil {
 		return err
 	}
 	if err := s.awaitRival(ctx, func() {}); err != nil {

@@ -12,6 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
+var jobKeys = lockKeys{{name: "job"}}
+
 func TestOnlyAGrantWithinACertainLeaseIsAViolation(t *testing.T) {
 	for name, c := range map[string]struct {
 		expires, struck, asked, granted float64 // after the first line of a lease of 10 s; 0 is never
@@ -143,4 +145,14 @@ func TestOnlyAReplyAboutTheLockIsLost(t *testing.T) {
 		passed = append(passed, gate.Reply(t.Context(), nil))
 	}
 	require.Equal(t, []bool{true, false, true}, passed)
+}
+
+func TestAUsersServerIsScannedOnce(t *testing.T) {
+	r, admin := runOn(t)
+	r.fleet, r.field.theirs, r.field.prefix = &fleet{r: r}, true, "p:"
+	require.NoError(t, admin.MSet(t.Context(), "p:job", 1, "theirs", 1).Err())
+	for range 3 {
+		require.Len(t, r.scanKeys(t.Context(), "job"), 1)
+	}
+	require.Contains(t, admin.Info(t.Context(), "commandstats").Val(), "cmdstat_scan:calls=1,")
 }

@@ -64,6 +64,7 @@ type Result struct {
 	cause         Cause             // see Row
 	mayRepeat     bool              // another attempt at the scenario may show more
 	isUnfit       bool              // the scenario does not apply to the program
+	isRace        bool              // the two holders acquired the lock at the same moment
 	isUnprovoked  bool              // the violation came before the scenario's fault
 	ending        error             // of the scenario's script
 	trouble       *ProgramError     // that has ended the scenario, or nil

@@ -56,7 +56,10 @@ var (
 
 // partOfSweep returns a scenario that stops a copy at each request of an operation.
 func partOfSweep(name, breaks string, p *part, includes []string, more ...string) *scenario {
-	return &scenario{name: name, breaks: breaks, part: p, includes: slices.Concat(includes, more), lacks: lacksOwnMasters, faults: only("")}
+	return &scenario{
+		name: name, breaks: breaks, part: p, includes: slices.Concat(includes, more),
+		lacks: lacksOwnMasters, faults: only(p.faultAt(p.moments[0])),
+	}
 }
 
 // scenarios are in the order of the table.

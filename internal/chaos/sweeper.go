@@ -35,6 +35,19 @@ func crashesIn(operation sweep.Operation) *part {
 	return &part{operation: operation, moments: []sweep.Moment{sweep.BeforeRequest}, kills: true}
 }
 
+// faultAt returns the fault by which a story tells that a copy was stopped at a moment.
+func (p *part) faultAt(moment sweep.Moment) Kind {
+	switch {
+	case p.kills:
+		return KillClient
+	case moment == sweep.BeforeRequest:
+		return HoldRequest
+	case moment == sweep.AtReply:
+		return HoldReply
+	}
+	return PauseClient
+}
+
 // fatesAt returns the plays of a place.
 func (p *part) fatesAt(place sweep.Place) []fate {
 	switch {
@@ -171,6 +184,7 @@ func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
 			sc := *row.scenario
 			sc.startsClients, sc.hold = true, holdIn(part.operation)
 			sc.hasThird = fate == wakesWithin // it finds out whether the victim has freed the rival's lock
+			sc.faults = only(part.faultAt(place.Moment))
 			sc.script = interruption{&w.rehearsal, place, fate}.play
 			playing.Go(func() { plays[i][j] = w.playSeated(ctx, sc) })
 		}
@@ -183,10 +197,12 @@ func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
 
 // sumUp adds the places to the row's coverage, and returns the play that stands for the row. plays are by place.
 func (row *Row) sumUp(places []sweep.Place, plays [][]outcome) outcome {
-	var violated, blocked, passed, unshown []outcome
+	var violated, raced, blocked, passed, unshown []outcome
 	for i, place := range places {
 		result := worstOf(plays[i])
 		switch {
+		case result.run.isRace: // of the rivals, which says nothing about the place
+			raced = append(raced, result)
 		case result.run.Verdict == Violated:
 			if len(violated) == 0 {
 				row.needsGap = hasPassedBefore(places[:i], plays, place.Moment)
@@ -208,7 +224,7 @@ func (row *Row) sumUp(places []sweep.Place, plays [][]outcome) outcome {
 	}
 
 	// A place that blocks the lock is the one that matters, so the others make no pass of the row.
-	result := slices.Concat(violated, blocked, passed, unshown)[0]
+	result := slices.Concat(violated, raced, blocked, passed, unshown)[0]
 	if result.run.Verdict == Violated {
 		result.run.Reason += "; " + row.Places.String()
 	} else {

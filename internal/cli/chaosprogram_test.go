@@ -79,7 +79,7 @@ func TestChaosPassesNoProgramWithoutEvidence(t *testing.T) {
 		"one line for each":  {"pause", `while n=$((n+1)); do echo job $CHAOS_CLIENT.$n >>$CHAOS_LOG; sleep 0.1; done`, "has only one line"},
 		"one burst":          {"pause", step + `;` + step + `; sleep 600`, "and then no more"},
 		"it truncates":       {"long-work", lock + `while ` + step + `; do sleep 0.3; : >$CHAOS_LOG; sleep 0.3; done`, "open it for appending"},
-		"a lock without TTL": {"crash", lock + `while ` + step + `; do sleep 0.02; done`, "NOTHING SHOWN: scenario crash: no other client acquired the lock"},
+		"a lock without TTL": {"crash", lock + `while ` + step + `; do sleep 0.02; done`, "crash: never free"},
 		"a lock elsewhere": {
 			"restart", `flock "$(dirname $CHAOS_LOG)/lock" timeout --foreground 2 sh -c 'while ` + step + `; do sleep 0.02; done'; sleep 600`,
 			"the clients do not lock on the servers in $REDLOCK_NODES",
@@ -344,4 +344,14 @@ func TestChaosNamesTheRedisThatAFailoverNeeds(t *testing.T) {
 		require.Equal(t, 1, r.code)
 		require.Contains(t, r.err, "need Redis 7 or newer")
 	}
+}
+
+func TestChaosTakesTheKeysOfTheirServerFromTheRequests(t *testing.T) {
+	testmain.Long(t)
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	const script = `redis-cli -u redis://$REDLOCK_NODES acl setuser default -scan
+		until [ "$(redis-cli -u redis://$REDLOCK_NODES set ${REDLOCK_PREFIX}job 1 nx)" = OK ]; do sleep 0.1; done
+		while ` + step + `; do sleep 0.02; done`
+	r := run(t, []string{"TMPDIR=" + t.TempDir()}, "--nodes", server.Addr(), "chaos", "--scenario", "crash", "--ttl", "1s", "--max-ttl", "1s", "--", "sh", "-c", script)
+	require.Contains(t, r.out, "crash: never free", r.err)
 }

@@ -1,6 +1,7 @@
 package sweep
 
 import (
+	"fmt"
 	"slices"
 	"time"
 
@@ -54,27 +55,36 @@ func Find(r Recording) Plan {
 
 // addPlaces adds the places of one operation. requests are all that its server got.
 func (r Recording) addPlaces(plan *Plan, operation Operation, steps []step, requests []Request) {
-	var previous step
-	var follows string
+	var logged int64
+	var previous, follows string // the request before: its id, and its name for the reader
+	uses := make(map[string]int) // how many places have a command
+
 	for _, s := range steps {
-		if s.Logged != previous.Logged { // a step of the work ends one renewal
-			previous, follows = step{}, ""
+		if s.Logged != logged { // a step of the work ends one renewal
+			previous, follows = "", ""
 		}
-		pair := string(operation) + previous.form.id() + s.form.id()
+		pair := string(operation) + previous + s.form.id()
 		isNew := !plan.seen[pair]
 		plan.seen[pair] = true
-		previous = s
+		previous = s.form.id()
+		logged = s.Logged
 
 		if s.Failed { // it has done nothing, so a pause before it is one before the next request
 			continue
 		}
+
+		command := nameOf(s.form.head)
 		if isNew {
+			uses[command]++
+			if uses[command] > 1 {
+				command = fmt.Sprintf("%s #%d", command, uses[command])
+			}
 			plan.places = append(plan.places, found{pair: pair, Place: Place{
-				Operation: operation, Due: max(0, s.At-r.First), form: s.form, follows: follows,
-				nth: count(requests[:s.index], s.form) + 1, servers: r.serversWith(s.form),
+				Operation: operation, Due: max(0, s.At-r.First), command: command, follows: follows,
+				form: s.form, nth: count(requests[:s.index], s.form) + 1, servers: r.serversWith(s.form),
 			}})
 		}
-		follows = nameOf(s.form.head)
+		follows = command
 	}
 }
 
@@ -141,11 +151,11 @@ func count(requests []Request, f form) (n int) {
 }
 
 // withoutNextAcquire takes the requests between two holds, and removes those from the end that repeat the first acquire.
-// The second acquire may be shorter, as when the server knows its script by then.
+// The second acquire may be shorter, as when the first had to set something up.
 func withoutNextAcquire(between, acquire []step) []step {
 	for _, s := range slices.Backward(acquire) {
 		last := len(between) - 1
-		if last >= 0 && between[last].form.id() == s.form.id() {
+		if last >= 0 && !s.Failed && between[last].form.id() == s.form.id() {
 			between = between[:last]
 		}
 	}

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/redlock-go/redlock/internal/chaos/wire"
 )
 
@@ -40,6 +42,7 @@ type Place struct {
 	form    form
 	nth     int    // among the requests of that form to one server, from 1
 	servers int    // that have had such a request
+	command string // its name, with a number if an earlier place has that too
 	follows string // the command before it in the same operation, or ""
 }
 
@@ -50,11 +53,11 @@ func (p Place) String() string {
 	case p.Moment == InWork:
 		text = "between two steps of the work"
 	case p.Moment == AtReply:
-		text = "at the reply to " + nameOf(p.form.head)
+		text = "at the reply to " + p.command
 	case p.follows == "", p.Operation == Release:
-		text = "before the " + nameOf(p.form.head)
+		text = "before the " + p.command
 	default:
-		text = fmt.Sprintf("between %s and %s", p.follows, nameOf(p.form.head))
+		text = fmt.Sprintf("between %s and %s", p.follows, p.command)
 	}
 
 	if p.AfterCrash {
@@ -88,8 +91,20 @@ func (f form) countIn(commands []wire.Command) (n int) {
 	return n
 }
 
-// id is equal for equal forms.
-func (f form) id() string { return fmt.Sprintf("%q %d %t", []string(f.head), f.words, f.namesLock) }
+var scriptHash = regexp.MustCompile(`^[0-9a-fA-F]{40}$`)
+
+// id is equal for requests that do the same. A client may send a script in full at first, and later by its hash.
+func (f form) id() string {
+	what := f.head[0]
+	if len(f.head) > 1 {
+		what = f.head[1]
+		if !scriptHash.MatchString(what) {
+			what = redis.NewScript(what).Hash()
+		}
+		what += fmt.Sprintf("%q", []string(f.head[2:]))
+	}
+	return fmt.Sprintf("%q %d %t", strings.ToLower(what), f.words, f.namesLock)
+}
 
 func mentions(c wire.Command, text string) bool {
 	return slices.ContainsFunc(c[1:], func(word string) bool { return strings.Contains(word, text) })

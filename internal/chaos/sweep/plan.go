@@ -43,19 +43,18 @@ func (p *Plan) Choose(operation Operation, moments []Moment, most int) (places [
 		c.LeaveOut(command, "no key of the lock is named")
 	}
 
-	requests := p.requestsOf(operation)
-	if len(requests) > 0 && slices.Contains(moments, InWork) {
-		places = append(places, Place{Operation: operation, Moment: InWork})
-	}
+	requests, isChosen := p.requestsOf(operation, most)
+	for _, moment := range moments {
+		if moment == InWork && len(requests) > 0 {
+			places = append(places, Place{Operation: operation, Moment: InWork})
+			continue
+		}
 
-	for i, place := range requests {
-		for _, moment := range moments {
+		for i, place := range requests {
 			place.Moment = moment
-			switch {
-			case moment == InWork:
-			case i < most:
+			if isChosen[i] {
 				places = append(places, place)
-			default:
+			} else {
 				c.LeaveOut(place.String(), fmt.Sprintf("past the limit of %d requests", most))
 			}
 		}
@@ -63,17 +62,22 @@ func (p *Plan) Choose(operation Operation, moments []Moment, most int) (places [
 	return places, c
 }
 
-// requestsOf returns first the requests that name the lock, so that a limit cuts off the program's other traffic.
-func (p *Plan) requestsOf(operation Operation) []Place {
-	var ofLock, others []Place
+// requestsOf returns the requests of an operation in their order, and chooses at most so many. Those that name the lock
+// come first, so that the limit cuts off the program's other traffic.
+func (p *Plan) requestsOf(operation Operation, most int) (requests []Place, isChosen map[int]bool) {
 	for _, f := range p.places {
-		switch {
-		case f.Operation != operation:
-		case f.form.namesLock:
-			ofLock = append(ofLock, f.Place)
-		default:
-			others = append(others, f.Place)
+		if f.Operation == operation {
+			requests = append(requests, f.Place)
 		}
 	}
-	return append(ofLock, others...)
+
+	isChosen = make(map[int]bool)
+	for _, namesLock := range []bool{true, false} {
+		for i, place := range requests {
+			if place.form.namesLock == namesLock && len(isChosen) < most {
+				isChosen[i] = true
+			}
+		}
+	}
+	return requests, isChosen
 }

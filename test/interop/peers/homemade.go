@@ -21,6 +21,7 @@ var traits = []string{
 	"process-token", // all threads of a copy have one token
 	"fail-open",     // an error counts as a vote
 	"lost-reply",    // after an error, any key counts as a vote
+	"always-expire", // a refused one sets the TTL too
 	// Bugs of counting.
 	"half",      // half of the servers are a quorum
 	"reachable", // a majority of those that answer are a quorum
@@ -28,6 +29,8 @@ var traits = []string{
 	// Bugs of the renewal.
 	"blind-renew",  // it does not compare the token
 	"get-expire",   // it is GET and then PEXPIRE
+	"retake",       // it sets the key again if that is gone
+	"no-renew",     // there is none
 	"ignore-renew", // its result is ignored
 	"ignore-error", // an error counts as a renewal
 	// Bugs of the release.
@@ -40,12 +43,14 @@ var traits = []string{
 	"threads",   // three threads want the lock
 	"patient",   // requests have no timeout
 	"short-ttl", // it asks for half of $CHAOS_TTL
+	"blocks",    // a waiter blocks until the key expires or is released
 	"retires",   // after its first hold it waits for an hour
 }
 
 const (
 	ifMine        = "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end "
 	renewScript   = ifMine + "return redis.call('pexpire', KEYS[1], ARGV[2])"
+	retakeScript  = "redis.call('set', KEYS[1], ARGV[1], 'NX') " + renewScript
 	releaseScript = ifMine + "return redis.call('del', KEYS[1])"
 )
 
@@ -106,10 +111,13 @@ func (h *homemade) holdOnce() (held bool, err error) {
 		defer h.ask(h.release, token)
 	}
 	if !h.wins(last) {
+		if h.has("blocks") {
+			h.awaitRelease()
+		}
 		return false, nil
 	}
 	return true, h.work(func() error {
-		for time.Since(last.at) > h.ttl/3 {
+		for time.Since(last.at) > h.ttl/3 && !h.has("no-renew") {
 			last = h.ask(h.renew, token)
 			isIgnored := h.has("ignore-renew") || h.has("ignore-error") && last.failed > 0
 			if !h.wins(last) && !isIgnored {
@@ -121,6 +129,18 @@ func (h *homemade) holdOnce() (held bool, err error) {
 		}
 		return nil
 	})
+}
+
+// awaitRelease sends nothing until the first server's key is released or expires.
+func (h *homemade) awaitRelease() {
+	ctx, server := context.Background(), h.servers[0]
+	released := server.Subscribe(ctx, h.prefix+"released")
+	defer released.Close()
+
+	select {
+	case <-released.Channel():
+	case <-time.After(server.PTTL(ctx, h.key()).Val()):
+	}
 }
 
 // votes are the servers' answers to one request.
@@ -180,6 +200,9 @@ func (h *homemade) acquire(ctx context.Context, server *redis.Client, token stri
 		n, err := server.Exists(ctx, h.key()).Result()
 		return n > 0, err
 	}
+	if h.has("always-expire") {
+		server.PExpire(ctx, h.key(), h.ttl)
+	}
 	if h.has("fail-open") {
 		return isSet || err != nil, nil
 	}
@@ -195,6 +218,9 @@ func (h *homemade) owns(ctx context.Context, server *redis.Client, token string)
 }
 
 func (h *homemade) renew(ctx context.Context, server *redis.Client, token string) (bool, error) {
+	if h.has("retake") {
+		return server.Eval(ctx, retakeScript, []string{h.key()}, token, h.ttl.Milliseconds()).Bool()
+	}
 	if h.has("get-expire") {
 		if isMine, err := h.owns(ctx, server, token); !isMine {
 			return false, err
@@ -206,6 +232,9 @@ func (h *homemade) renew(ctx context.Context, server *redis.Client, token string
 }
 
 func (h *homemade) release(ctx context.Context, server *redis.Client, token string) (bool, error) {
+	if h.has("blocks") {
+		defer server.Publish(ctx, h.prefix+"released", "")
+	}
 	if h.has("get-del") {
 		if isMine, err := h.owns(ctx, server, token); !isMine {
 			return false, err

@@ -1,0 +1,50 @@
+package chaos
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestNoKeyThatMayExpireIsStuck(t *testing.T) {
+	bare, soon, late := lockKeys{{name: "job"}}, lockKeys{{name: "job", expires: time.Second}}, lockKeys{{name: "job", expires: time.Hour}}
+	for name, c := range map[string]struct {
+		left      remains
+		rehearsed lockKeys
+		isStuck   bool
+	}{
+		"no TTL":                               {remains{persistent: bare}, nil, true},
+		"the waiters renew it":                 {remains{renewed: soon, expiring: late}, nil, true},
+		"a long TTL":                           {remains{expiring: late}, nil, false},
+		"an expiry in the value":               {remains{persistent: bare, hasTime: true}, bare, false},
+		"an expiry in another key":             {remains{persistent: bare, expiring: late}, nil, false},
+		"it has lost its TTL":                  {remains{persistent: bare, expiring: late, hasTime: true}, soon, true},
+		"another key expires during the proof": {remains{renewed: late, expiring: soon}, nil, false},
+	} {
+		require.Equal(t, c.isStuck, len(c.left.stuck(c.rehearsed, time.Minute)) > 0, name)
+	}
+}
+
+func TestAnExpiryIsSeenInAnyValue(t *testing.T) {
+	r, admin := runOn(t)
+	soon := time.Now().Add(time.Hour)
+	for _, c := range []struct {
+		write   []any
+		hasTime bool
+	}{
+		{[]any{"SET", "job", "5f3a0123456789012"}, false},
+		{[]any{"HSET", "job", "owner", 1}, false},
+		{[]any{"SET", "job", soon.Unix()}, true},
+		{[]any{"SET", "job", fmt.Sprint("5f3a99", soon.UnixMilli())}, true},
+		{[]any{"SET", "job", "\x00\x00\x01\xa2"}, true},
+		{[]any{"HSET", "job", "until", soon.Format(time.RFC3339)}, true},
+		{[]any{"ZADD", "job", soon.Unix() / 100 * 100, "owner"}, true},
+		{[]any{"XADD", "job", "*", "owner", 1}, true},
+	} {
+		require.NoError(t, admin.Del(t.Context(), "job").Err())
+		require.NoError(t, admin.Do(t.Context(), c.write...).Err())
+		require.Equal(t, c.hasTime, r.mayStoreTime(t.Context(), lockKey{name: "job"}), c.write)
+	}
+}

@@ -1,0 +1,51 @@
+package chaos
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/sweep"
+	"github.com/redlock-go/redlock/internal/chaos/wire"
+	"github.com/redlock-go/redlock/internal/chaos/worklog"
+)
+
+func TestARowCountsOnlyThePlacesThatShowedSomething(t *testing.T) {
+	passed, violated := outcome{run: Result{Verdict: Clean}}, outcome{run: Result{Verdict: Violated}}
+	unshown, blocked := outcome{run: Result{Verdict: Nothing}}, outcome{run: Result{Verdict: Nothing, ending: errBlocked}}
+	for name, c := range map[string]struct {
+		plays    [][]outcome
+		want     Verdict
+		tried    int
+		needsGap bool
+	}{
+		"one play was missed":    {[][]outcome{{passed, unshown}, {passed}}, Clean, 1, false},
+		"all were missed":        {[][]outcome{{unshown}, {unshown}}, Nothing, 0, false},
+		"a place blocks":         {[][]outcome{{passed}, {blocked}}, Nothing, 1, false},
+		"the first place fails":  {[][]outcome{{unshown, violated}, {passed}}, Violated, 2, false},
+		"the second place fails": {[][]outcome{{passed}, {violated}}, Violated, 2, true},
+	} {
+		row := Row{Places: new(sweep.Coverage)}
+		require.Equal(t, c.want, row.sumUp(make([]sweep.Place, 2), c.plays).run.Verdict, name)
+		require.Len(t, row.Places.Tried, c.tried, name)
+		require.Len(t, row.Places.LeftOut, 2-c.tried, name)
+		require.Equal(t, c.needsGap, row.needsGap, name)
+	}
+}
+
+func TestAKeyIsFoundInAnyRequest(t *testing.T) {
+	r, _ := runOn(t)
+	finder := keyFinder{r: r, hold: worklog.Hold{Lock: "job"}, stored: lockKeys{{name: "5f3a"}}, positions: make(map[commandShape]int)}
+	for _, c := range []struct {
+		request wire.Command
+		want    int
+	}{
+		{wire.Command{"PING"}, 0},
+		{wire.Command{"SETNX", "guard", "1"}, 1},
+		{wire.Command{"EVAL", "-- job", "1", "p:job", "token"}, 3},
+		{wire.Command{"EVAL", "return 1", "0", "5f3a"}, 3},
+		{wire.Command{"GET", "redlock:seal:lock:"}, 0},
+	} {
+		require.Equal(t, c.want, finder.find(t.Context(), c.request), c.request)
+	}
+}
