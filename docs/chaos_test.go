@@ -49,6 +49,31 @@ func TestChaosInGoTest(t *testing.T) {
 	require.Contains(t, out, "--- PASS: TestChaos")
 }
 
+// Without a renewal, the examples stop before the TTL, and still work long enough for a verdict.
+// Both acquires block here, so the second copy's grant comes late.
+func TestChaosLoopWithoutRenewalPassesLongWork(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	const play = "redlock chaos --self-hosted 1 --scenario long-work --ttl 4s -- "
+
+	t.Run("Go", func(t *testing.T) {
+		dir := withRedlock(t)
+		// The work does not get the lease's context, so only the loop can stop it in time.
+		write(t, dir+"/worker.go", changed(t, page(t, "examples/chaostest/main.go"),
+			"redlock.WithFencing()", "redlock.WithoutRenewal()", "= lease.Context(),", "= ctx,", "renew: ", "// renew: "))
+		script := "go build -o " + dir + "/worker " + dir + "/worker.go\n" + play + dir + "/worker"
+		require.Contains(t, sh(t, dir, "", offline+script, testmain.BuildFlags(), "TMPDIR="+t.TempDir()), "no overlap seen")
+	})
+
+	t.Run("Python", func(t *testing.T) {
+		needs(t, "python3-redis", "/usr/bin/python3 -c 'import redis'")
+		dir := withRedlock(t)
+		write(t, dir+"/lock.py", changed(t, page(t, "examples/chaostest/lock.py"),
+			"blocking=False", "blocking=True", "def release(", "renew = None\ndef release("))
+		require.Contains(t, sh(t, dir, dir, play+"/usr/bin/python3 lock.py", "TMPDIR="+t.TempDir()), "no overlap seen")
+	})
+}
+
 func TestChaosPageIsWhole(t *testing.T) {
 	text := page(t, "docs/chaos-testing.md")
 	python := regexp.MustCompile("(?s)```python\n(.*?)```").FindStringSubmatch(text)

@@ -148,7 +148,7 @@ func TestReadmeChaosTestFindsAWrongContext(t *testing.T) {
 	testmain.NeedRedis(t)
 	dir := withRedlock(t)
 	write(t, dir+"/worker.go", changed(t, page(t, "examples/chaostest/main.go"),
-		`"job", work,`, `"job", func(context.Context) error { return work(context.Background()) },`))
+		"= lease.Context(),", "= ctx,"))
 	script := "go build -o " + dir + "/worker " + dir + "/worker.go\n" +
 		"redlock chaos --self-hosted 1 --scenario pause --ttl 4s -- " + dir + "/worker || true"
 	require.Contains(t, sh(t, dir, "", offline+script, testmain.BuildFlags(), "TMPDIR="+t.TempDir()), "VIOLATED in pause")
