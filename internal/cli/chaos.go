@@ -24,7 +24,7 @@ import (
 type chaosCmd struct {
 	SelfHosted int      `help:"Start N redis-servers, 5 by default, and inject faults into them. With --nodes, faults only affect the connections from here to your servers." default:"0" placeholder:"N" name:"self-hosted"`
 	Deployment string   `help:"The topology that --self-hosted N starts. masters: N servers. sentinel: N groups, each with a master, two replicas and three sentinels. cluster: a Cluster of N masters, each with a replica. endpoint: N managed primaries, each behind an address that follows a failover. For the last three, N is 3 by default." enum:"masters,sentinel,cluster,endpoint" default:"masters" placeholder:"masters" name:"as"`
-	Scenario   []string `help:"Play only these scenarios: long-work, pause, cut-off, crash, restart, restart-aof, failover, eviction, clock-jump, delete-key, late-release, late-reply, late-grant, lost-reply, minority-holder, minority-waiter, stall-acquire, crash-acquire, stall-release, crash-release, or all. clock-jump and delete-key break redlock's assumptions, so they affect the exit code only if you name them. By default all scenarios are played; with --faults, a beyond profile or a --for below 60s, none is." placeholder:"NAME"`
+	Scenario   []string `help:"Play only these scenarios: long-work, pause, cut-off, crash, restart, restart-aof, failover, eviction, clock-jump, delete-key, late-release, late-reply, late-grant, lost-reply, minority-holder, minority-waiter, stall-acquire, crash-acquire, stall-release, crash-release, stall-renewal, or all. clock-jump and delete-key break redlock's assumptions, so they affect the exit code only if you name them. By default all scenarios are played; with --faults, a beyond profile or a --for below 60s, none is." placeholder:"NAME"`
 	Judge      string   `help:"Start nothing, and judge a log that your own setup has written, or a history.jsonl of --keep. - is the standard input." placeholder:"FILE"`
 	For        duration `help:"The length of the random faults, which follow the scenarios. The last seconds have no faults. With a program or --scenario, random faults are left out unless you give --for, --faults, --seed, --clients or --profile." default:"60s" placeholder:"60s"`
 	Profile    string   `help:"What the random faults may do. With assume, nodes fail, at times a majority of the self-hosted ones, and no lock may ever have two holders. The other profiles violate the lock's assumptions, and pass only if two holders are detected. beyond-forget erases a majority while the clients skip the quarantine, beyond-clock sets a majority's clocks forward, beyond-delete deletes keys, and beyond does all three." enum:"assume,beyond,beyond-forget,beyond-clock,beyond-delete" default:"assume" placeholder:"assume"`
@@ -44,10 +44,10 @@ type chaosCmd struct {
 
 // programHelp is the contract of a user's program.
 const programHelp = "Test your own lock instead of the built-in client. Copies of the program get the servers in REDLOCK_NODES. " +
-	"Each locks again and again, with a TTL of $CHAOS_TTL seconds, and works for $CHAOS_HOLD seconds. " +
+	"Each locks again and again, with a TTL of $CHAOS_TTL seconds, and works for $CHAOS_HOLD seconds; without a renewal, it stops its work before the TTL. " +
 	"At each step of the work, after the check that it normally makes, it appends the line 'LOCK HOLD [FENCING-TOKEN]' to the file $CHAOS_LOG. " +
 	"HOLD is $CHAOS_CLIENT, a dot, and a word that is new for each acquisition. Holds whose lines interleave are two holders. " +
-	"If the program takes only one address, pass --self-hosted 1."
+	"If the program takes only one address, pass --self-hosted 1. In a wrapper script, exec the program."
 
 // config validates the flags and converts them to a chaos.Config.
 func (c *chaosCmd) config(a *app) (chaos.Config, error) {
