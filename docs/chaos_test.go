@@ -17,7 +17,7 @@ func runFirstChaos(t *testing.T, lines string) {
 	testmain.NeedRedis(t)
 	needs(t, "python3-redis", "/usr/bin/python3 -c 'import redis'")
 	out := sh(t, withRedlock(t), "", strings.TrimSpace(lines)+" 2>/dev/null || echo exit $?", "TMPDIR="+t.TempDir())
-	shape := func(text string) string { return regexp.MustCompile(`[\d.]+| +`).ReplaceAllString(text, "") }
+	shape := func(text string) string { return regexp.MustCompile(`\w+…#\w+|[\d.]+| +`).ReplaceAllString(text, "") }
 	_, shown, _ := strings.Cut(page(t, "docs/chaos-testing.md"), "lock.py\n")
 	shown, _, _ = strings.Cut(shown, "```")
 	for line := range strings.Lines(shown + "exit 1\n") {

@@ -116,6 +116,10 @@ type Violation struct {
 	AtMillis int64  `json:"at_ms"`
 	Text     string `json:"text"`
 	Story    []Step `json:"story,omitempty"` // of the first MaxStories
+
+	Requests     []Request `json:"requests,omitempty"`      // of a story
+	RequestsNote string    `json:"requests_note,omitempty"` // what Requests does not show
+	Nodes        []string  `json:"-"`                       // the names of all nodes of its run
 }
 
 // Latency is a distribution.
@@ -164,6 +168,7 @@ func (r *run) describe(h judge.History, v judge.Verdict, quiet judge.Window, len
 	}
 	out.count(r.c)
 	out.accuse(v, worklog.Seconds)
+	r.addRequests(&out)
 	switch {
 	case !v.OK():
 		out.Verdict = Violated

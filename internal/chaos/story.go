@@ -16,7 +16,9 @@ type Step struct {
 	Text  string `json:"text"`
 	Fault bool   `json:"fault"`
 
-	from time.Duration
+	From, To time.Duration `json:"-"`
+	Client   string        `json:"-"` // the copy that holds or is hit; may be ""
+	Nodes    []int         `json:"-"` // that a fault hits
 }
 
 const (
@@ -61,7 +63,7 @@ func (r *Result) story(v *judge.Violation, holds []Hold, span worklog.Span) []St
 		faults = lastOf(r.faultSteps(v, since, span), maxStoryFaults)
 	}
 	steps := slices.Concat(lastOf(holdSteps(v, holds, span), maxStoryHolds), faults)
-	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.from, b.from) })
+	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.From, b.From) })
 	return steps
 }
 
@@ -89,7 +91,7 @@ func holdSteps(v *judge.Violation, holds []Hold, span worklog.Span) (steps []Ste
 		if len(clients) < len(holds) {
 			text += fmt.Sprintf(" (hold %d)", i+1)
 		}
-		steps = append(steps, Step{When: span(h.From, h.To), Text: text, from: h.From})
+		steps = append(steps, Step{When: span(h.From, h.To), Text: text, From: h.From, To: h.To, Client: h.Client})
 	}
 	return steps
 }
@@ -105,7 +107,7 @@ func (r *Result) faultSteps(v *judge.Violation, since time.Duration, span worklo
 		if f.Error != "" {
 			text += " (this failed)"
 		}
-		steps = append(steps, Step{When: span(from, to), Text: text, Fault: true, from: from})
+		steps = append(steps, Step{When: span(from, to), Text: text, Fault: true, From: from, To: to, Client: f.Client, Nodes: f.Hit})
 	}
 	return steps
 }

@@ -10,7 +10,8 @@ func (r *run) recordTraffic() {
 	if r.c.scenario == nil {
 		return
 	}
-	r.traffic = wire.NewRecorder()
+	origin := r.clock.at.Add(-r.clock.of(r.clock.at))
+	r.traffic = wire.NewRecorder(wire.Options{Origin: origin, Secrets: r.field.secrets, KeysOnly: r.field.theirs})
 
 	for client := range r.c.Clients {
 		for server, m := range r.field.members {

@@ -21,7 +21,7 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 		Title: "redlock chaos on " + nodesOf(out), Nodes: len(out.NodeNames), Clients: out.Clients,
 		TTL: time.Duration(out.TTLMillis) * time.Millisecond, Took: ms(out.Seconds * 1000), Ops: out.History, Verdict: out.Judged,
 		Note: note(out), Unshown: out.Reason, FromLog: out.FromLog, Untimed: out.Untimed, NotInjected: notInjected(out),
-		Scenarios: scenarioRows(out), Limits: causedBy(chaos.PlainLock, failedRows(out)), Stories: c.stories(out), Command: c.replayCommand(out),
+		Scenarios: scenarioRows(out), Limits: causedBy(chaos.PlainLock, failedRows(out)), Command: c.replayCommand(out),
 		Facts: []report.Fact{{Name: "Grants with a fencing token", Value: strconv.Itoa(out.Fenced)}, {Name: "Rules checked", Value: c.judgedRules(out)}},
 	}
 	switch {
@@ -35,6 +35,10 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 		if len(out.Scenarios) > 0 {
 			r.Drawn = "the random faults"
 		}
+	}
+	for _, s := range c.stories(out) {
+		r.Stories = append(r.Stories, s.Story)
+		r.Traffic = append(r.Traffic, s.Traffic)
 	}
 	for _, k := range slices.Sorted(maps.Keys(out.FaultCounts)) {
 		if out.FaultCounts[k] > 0 {
@@ -75,13 +79,9 @@ func scenarioRows(out *chaos.Result) (rows []report.Scenario) {
 }
 
 // stories returns the first violation of each scenario that failed, or else the first violations of the run.
-func (c *chaosCmd) stories(out *chaos.Result) (stories []report.Story) {
+func (c *chaosCmd) stories(out *chaos.Result) (stories []chaosStory) {
 	tell := func(title string, v chaos.Violation, command string) {
-		s := report.Story{Title: title + headlineOf(v), Command: command}
-		for _, step := range v.Story {
-			s.Steps = append(s.Steps, report.Step{When: step.When, Text: step.Text, Fault: step.Fault})
-		}
-		stories = append(stories, s)
+		stories = append(stories, newStory(title+headlineOf(v), v, command))
 	}
 	for _, row := range failedRows(out) {
 		tell(row.Name+": ", row.Violations[0], c.commandLine(out, "--scenario", row.Name))

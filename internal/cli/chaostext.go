@@ -128,15 +128,7 @@ func (c *chaosCmd) print(a *app, out *chaos.Result) {
 	a.printLines(causes(failedRows(out), width))
 	for _, s := range c.stories(out) {
 		fmt.Fprintln(a.stdout)
-		a.printLines(wrap("", s.Title, width))
-		var rows [][]string
-		for _, step := range s.Steps {
-			rows = append(rows, []string{"  " + step.When, step.Text})
-		}
-		a.printLines(wrapLastColumn(rows, width))
-		if s.Command != "" {
-			fmt.Fprintln(a.stdout, "  to run it again:", s.Command)
-		}
+		a.printLines(storyLines(&s, width))
 	}
 	if more := len(out.Violations) - chaos.MaxStories; more > 0 {
 		fmt.Fprintf(a.stdout, "and %d more\n", more)

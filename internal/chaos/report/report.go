@@ -33,6 +33,7 @@ type Run struct {
 	Scenarios   []Scenario // the table of directed scenarios; shown right below the verdict
 	Limits      []string   // the names of those failed scenarios that every plain Redis lock fails
 	Stories     []Story    // what happened around violations; shown below the table, before the facts
+	Traffic     []Traffic  // of the Stories, in their order; may be shorter
 	Unshown     string     // why the run shows nothing, although no rule was broken
 	NotInjected []string   // kinds of fault that applied and were never made
 	// FromLog says that the holds come from a program's log lines, not from the built-in
@@ -116,7 +117,10 @@ const (
 //go:embed page.html
 var pageText string
 
-var page = template.Must(template.New("page").Parse(pageText))
+//go:embed sequence.html
+var sequenceText string
+
+var page = template.Must(template.Must(template.New("page").Parse(sequenceText)).Parse(pageText))
 
 // Write writes the page. All of it or, when the page cannot be made, nothing is
 // given to w.
@@ -156,6 +160,7 @@ type view struct {
 	MoreScenarios    int
 	Stories          []storyView
 	MoreStories      int
+	HasSequence      bool
 	NotInjected      []string
 	MoreNotInjected  int
 	Drawn            string
@@ -207,6 +212,7 @@ func newView(r *Run) *view {
 	v.Violations, v.MoreBad = d.list, len(r.Verdict.Violations)-len(d.list)
 	v.scenarios(r.Scenarios)
 	v.stories(r.Stories)
+	v.addTraffic(r.Traffic)
 	v.faults(r.Faults)
 	v.notInjected(r.NotInjected)
 	v.Kinds = cleaned(r.Kinds)

@@ -12,6 +12,9 @@ type storyView struct {
 	Story
 	Cut  int // the index of the step before which some are left out
 	More int // steps that are left out
+
+	Sequence *sequence // nil without requests
+	Notes    []string
 }
 
 // signs has the classes that the page knows.

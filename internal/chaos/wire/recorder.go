@@ -1,14 +1,28 @@
 package wire
 
 import (
+	"cmp"
+	"slices"
 	"sync"
 	"time"
 )
 
+// Options say what a Recorder may show.
+type Options struct {
+	Origin   time.Time // from which its times count; before the first request
+	Secrets  []string  // passwords, besides those that it sees in requests
+	KeysOnly bool      // it shows no values, scripts and replies
+}
+
 // Recorder keeps the traffic of a run. It is safe for concurrent use. A nil Recorder has seen nothing.
 type Recorder struct {
-	mu        sync.Mutex
-	arguments map[route]*arguments
+	origin time.Time
+
+	mu            sync.Mutex
+	printer       printer
+	arguments     map[route]*arguments
+	journals      map[string]*journal // by client
+	hasUnreadable bool
 }
 
 // route is the way from a client to a server.
@@ -18,13 +32,13 @@ type route struct {
 }
 
 // NewRecorder returns an empty Recorder.
-func NewRecorder() *Recorder { return &Recorder{arguments: make(map[route]*arguments)} }
-
-// Conn records one connection.
-type Conn struct {
-	recorder *Recorder
-	route    route
-	requests Decoder
+func NewRecorder(o Options) *Recorder {
+	r := &Recorder{
+		origin: o.Origin, printer: printer{keysOnly: o.KeysOnly, scripts: make(map[string]string)},
+		arguments: make(map[route]*arguments), journals: make(map[string]*journal),
+	}
+	r.printer.passwords.add(o.Secrets...)
+	return r
 }
 
 // Open begins to record a connection.
@@ -35,23 +49,114 @@ func (r *Recorder) Open(client string, server int) *Conn {
 	if r.arguments[way] == nil {
 		r.arguments[way] = &arguments{lastUse: make(map[string]int)}
 	}
+	if r.journals[client] == nil {
+		r.journals[client] = new(journal)
+	}
 	return &Conn{recorder: r, route: way}
 }
 
-// Sent notes bytes that the client has sent.
-func (c *Conn) Sent(chunk []byte, _ time.Time) {
-	c.recorder.mu.Lock()
-	defer c.recorder.mu.Unlock()
-	for _, command := range c.requests.Feed(chunk) {
-		c.recorder.arguments[c.route].add(command[1:])
+// HasUnreadable reports whether a client has sent something other than RESP, such as TLS.
+func (r *Recorder) HasUnreadable() bool {
+	if r == nil {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.hasUnreadable
+}
+
+// SpokeBefore reports whether a client had sent a request by a time.
+func (r *Recorder) SpokeBefore(client string, at time.Duration) bool {
+	if r == nil {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	j := r.journals[client]
+	return j != nil && j.began != 0 && j.began <= at
+}
+
+// exchange is a request with its reply, or a push. A time of 0 means that this has not happened.
+type exchange struct {
+	request request
+	reply   reply
+	server  int
+	count   int // more than 1 if it stands for repeats
+
+	sent, arrived, answered, received time.Duration
+
+	requestEnd, replyEnd int64 // offsets in the streams of its connection
+}
+
+// The bounds of a journal.
+const (
+	maxExchanges = 20_000
+	silence      = 500 * time.Millisecond
+	keptOfAKind  = 50
+	mergeWithin  = 50 * time.Millisecond
+)
+
+// journal is the exchanges of one client.
+type journal struct {
+	exchanges []*exchange
+	began     time.Duration
+	hasGaps   bool
+}
+
+// add makes room at the cost of the most frequent requests, so that a busy loop cannot push out a rare one.
+func (j *journal) add(e *exchange) {
+	j.began = cmp.Or(j.began, e.sent)
+	j.exchanges = append(j.exchanges, e)
+	if len(j.exchanges) < maxExchanges {
+		return
+	}
+
+	const enough = maxExchanges * 3 / 4
+	j.mergeRepeats()
+	if len(j.exchanges) > enough {
+		j.dropFrequent(len(j.exchanges) - enough)
+		j.exchanges = slices.Delete(j.exchanges, 0, max(0, len(j.exchanges)-enough))
+		j.hasGaps = true
 	}
 }
 
-// Arrived notes that the server was given n more bytes.
-func (*Conn) Arrived(int, time.Time) {}
+func (j *journal) mergeRepeats() {
+	latest := make(map[slot]*exchange)
+	j.exchanges = slices.DeleteFunc(j.exchanges, func(e *exchange) bool {
+		if e.received == 0 || e.received-e.sent > lateAfter {
+			return false
+		}
+		at := slot{e.server, e.request.form}
+		if first := latest[at]; first != nil && first.reply == e.reply && e.sent-first.sent < mergeWithin {
+			first.count += e.count
+			return true
+		}
+		latest[at] = e
+		return false
+	})
+}
 
-// Answered notes bytes that the server has sent.
-func (*Conn) Answered([]byte, time.Time) {}
+// dropFrequent removes up to n exchanges of frequent kinds. Of each kind the first and the last few stay, and those
+// around a silence, which may be a pause.
+func (j *journal) dropFrequent(n int) {
+	total, seen := make(map[kind]int), make(map[kind]int)
+	isNearSilence := make(map[*exchange]bool)
+	for i, e := range j.exchanges {
+		total[e.kind()]++
+		if i > 0 && e.sent-j.exchanges[i-1].sent > silence {
+			for _, near := range j.exchanges[max(0, i-keptOfAKind):min(len(j.exchanges), i+keptOfAKind)] {
+				isNearSilence[near] = true
+			}
+		}
+	}
 
-// Received notes that the client was given n more bytes.
-func (*Conn) Received(int, time.Time) {}
+	j.exchanges = slices.DeleteFunc(j.exchanges, func(e *exchange) bool {
+		k := e.kind()
+		seen[k]++
+		if n == 0 || min(seen[k], total[k]-seen[k]) < keptOfAKind || isNearSilence[e] {
+			return false
+		}
+		n--
+		return true
+	})
+}

@@ -1,0 +1,44 @@
+package chaos
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/wire"
+	"github.com/redlock-go/redlock/internal/chaos/worklog"
+)
+
+func TestAStoryHasTheRequestOfAHolderThatWakes(t *testing.T) {
+	const s = time.Second
+	r := &run{field: new(testbed), fleet: &fleet{all: []*process{{name: "a"}, {name: "a#2"}, {name: "a#3"}}}, traffic: wire.NewRecorder(wire.Options{})}
+	conn := r.traffic.Open("a#2", 0)
+	for i, request := range []string{"GET job\n", "DEL job\n", "TTL job\n"} {
+		conn.Sent([]byte(request), time.Time{}.Add(s+time.Duration(i)*8*s))
+	}
+	h := judge.History{held("a#2", "one", s, s, 10*s), held("b", "two", 5*s, 5*s, 7*s)}
+	out := Result{
+		Scenario: "pause", History: h, Judged: judge.Judge(h, judge.Options{}), NodeNames: []string{"n1"},
+		Faults: []FaultRecord{{AtMillis: 2000, Millis: 7000, Kind: PauseClient, Client: "a"}},
+	}
+	out.accuse(out.Judged, worklog.Seconds)
+	r.addRequests(&out)
+
+	v := out.Violations[0]
+	require.Len(t, v.Requests, 2)
+	require.Equal(t, "DEL job", v.Requests[1].Command)
+	require.Equal(t, "a#2", v.Story[1].Client)
+}
+
+func TestAStorySaysWhyItHasNoRequests(t *testing.T) {
+	r := &run{c: Config{Nodes: 1, Program: []string{"true"}}, field: new(testbed)}
+	require.Contains(t, r.noteOnRequests(false, false), "only in scenarios")
+	r.traffic = wire.NewRecorder(wire.Options{})
+	require.Empty(t, r.noteOnRequests(false, false))
+	r.traffic.Open("a", 0).Sent([]byte("\x16\x03"), time.Now())
+	require.Contains(t, r.noteOnRequests(false, false), "TLS")
+	r.c.Deployment = Sentinel
+	require.Contains(t, r.noteOnRequests(false, false), "Sentinel")
+}

@@ -1,0 +1,168 @@
+package wire
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+)
+
+const (
+	// MaxLines is how many lines an excerpt has of one client.
+	MaxLines = 16
+	// usualLines is up to how many lines are filled with requests that are merely recent.
+	usualLines = 8
+	// nearMark is how many kinds of request are kept at each side of a mark.
+	nearMark = 3
+)
+
+// chatter is the commands of handshakes and health checks.
+var chatter = setOf("AUTH HELLO CLIENT SELECT PING ECHO COMMAND INFO ROLE READONLY CLUSTER SCRIPT QUIT")
+
+// Mark is an event across which no repeats are folded, such as the start of a hold or of a fault.
+type Mark struct {
+	At     time.Duration
+	Client string // whose requests around the mark are kept; may be ""
+}
+
+// Window is the part of a run that explains a violation.
+type Window struct {
+	Lock  string
+	End   time.Duration
+	Marks []Mark // the most important first
+}
+
+// Excerpt returns the lines that tell most about a window, in the order in which the servers got them. isPartial says
+// that more than chatter was left out.
+func (r *Recorder) Excerpt(w Window) (lines []Line, isPartial bool) {
+	if r == nil {
+		return nil, false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+
+	var chosen []*Line
+	lockKeys := r.keysOf(w.Lock)
+	for _, client := range slices.Sorted(maps.Keys(r.journals)) {
+		j := r.journals[client]
+		all := foldServers(foldRepeats(j.lines(client, w)))
+		c := choice{lockKeys: lockKeys}
+		c.choose(all, client, w.Marks)
+
+		isPartial = isPartial || j.hasGaps || len(c.taken) < len(all)
+		chosen = append(chosen, where(all, c.has)...)
+	}
+
+	slices.SortStableFunc(chosen, byTime)
+	for _, l := range chosen {
+		lines = append(lines, *l)
+	}
+	return lines, isPartial
+}
+
+// keysOf returns the keys that may be a lock's: those that end in its name, and those that several clients use.
+func (r *Recorder) keysOf(lock string) map[string]bool {
+	keys, user := make(map[string]bool), make(map[string]string)
+	for client, j := range r.journals {
+		for _, e := range j.exchanges {
+			key := e.request.key
+			user[key] = cmp.Or(user[key], client)
+			if user[key] != client || strings.HasSuffix(key, lock) {
+				keys[key] = key != ""
+			}
+		}
+	}
+	return keys
+}
+
+// lines returns a line for each exchange in the window. Chatter counts only where a fault has met it.
+func (j *journal) lines(client string, w Window) (lines []*Line) {
+	for _, e := range j.exchanges {
+		l := e.lineAt(w.End)
+		if l == nil {
+			continue
+		}
+		if chatter[e.request.name] && !l.isDisturbed() {
+			continue
+		}
+		l.Client = client
+		for _, m := range w.Marks {
+			if m.At < l.From {
+				l.segment++
+			}
+		}
+		lines = append(lines, l)
+	}
+	slices.SortStableFunc(lines, byTime)
+	return lines
+}
+
+// choice picks the lines of one client. It goes by kinds of request, so that a frequent one takes no other's place.
+type choice struct {
+	lockKeys map[string]bool
+	taken    []*Line
+}
+
+func (c *choice) has(l *Line) bool { return slices.Contains(c.taken, l) }
+
+func (c *choice) choose(all []*Line, client string, marks []Mark) {
+	latest := slices.Clone(all)
+	slices.SortStableFunc(latest, func(a, b *Line) int { return cmp.Compare(a.To, b.To) })
+	slices.Reverse(latest)
+	isOfLock := func(l *Line) bool { return c.lockKeys[l.first.request.key] }
+	ofLock := where(latest, isOfLock)
+
+	c.take(where(ofLock, (*Line).isDisturbed), nearMark, 1, MaxLines)
+	c.take(ofLock, nearMark, 1, MaxLines)
+	for _, m := range marks {
+		if m.Client == client {
+			c.take(where(ofLock, func(l *Line) bool { return l.From <= m.At }), nearMark, 1, MaxLines-nearMark)
+			c.take(where(all, func(l *Line) bool { return l.From > m.At && isOfLock(l) }), nearMark, 1, MaxLines-nearMark)
+		}
+	}
+	c.take(ofLock, MaxLines, 1, MaxLines)
+	c.take(where(latest, (*Line).isDisturbed), nearMark, 1, MaxLines)
+	c.completeBroadcasts(all)
+	c.take(latest, usualLines, 1, MaxLines)
+	c.take(latest, MaxLines, 3, usualLines)
+}
+
+// take adds the first n of the lines, with at most ofAKind of each kind, while fewer than total are taken.
+func (c *choice) take(lines []*Line, n, ofAKind, total int) {
+	seen := make(map[kind]int)
+	for _, l := range lines {
+		if n == 0 || len(c.taken) >= total {
+			return
+		}
+		k := l.first.kind()
+		if key := l.first.request.key; c.lockKeys[key] {
+			k.key = key
+		}
+		if seen[k] == ofAKind {
+			continue
+		}
+
+		seen[k]++
+		n--
+		if !c.has(l) {
+			c.taken = append(c.taken, l)
+		}
+	}
+}
+
+// completeBroadcasts adds what the other servers said to the requests that are taken, since a quorum depends on it.
+func (c *choice) completeBroadcasts(all []*Line) {
+	for _, taken := range slices.Clone(c.taken) {
+		for _, l := range all {
+			isBeside := l.isBeside(taken) && l.first.request.form == taken.first.request.form
+			if isBeside && len(c.taken) < MaxLines && !c.has(l) {
+				c.taken = append(c.taken, l)
+			}
+		}
+	}
+}
+
+func where(lines []*Line, isWanted func(*Line) bool) []*Line {
+	return slices.DeleteFunc(slices.Clone(lines), func(l *Line) bool { return !isWanted(l) })
+}

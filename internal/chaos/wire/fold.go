@@ -1,0 +1,171 @@
+package wire
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+const (
+	// lateAfter is how long a message may take through a proxy without being called late.
+	lateAfter = 100 * time.Millisecond
+	// broadcastWithin is how far apart the same request may arrive at several servers to be one line.
+	broadcastWithin = 250 * time.Millisecond
+)
+
+// Fate is how far a request had come by the end of a story.
+type Fate string
+
+// The fates.
+const (
+	Answered    Fate = "answered"
+	NotArrived  Fate = "not arrived"
+	Unanswered  Fate = "no reply"
+	NotReceived Fate = "reply not received"
+)
+
+// Line is a request with its reply and its repeats.
+type Line struct {
+	Client   string
+	Servers  []int
+	Request  string // of the last repeat; "" for a push
+	Reply    string
+	Fate     Fate
+	From, To time.Duration // when the first and the last repeat arrived, or were sent if they did not
+	Count    int           // at the server that got the most
+	Varies   bool          // the repeats differ in an argument, such as a token
+
+	// These times are 0 unless the message took long.
+	Sent     time.Duration // of a request that was held back
+	Answered time.Duration // of a request that blocked
+	Received time.Duration // of a reply that was held back
+
+	first   *exchange
+	reply   reply // empty if there was none in time
+	segment int   // the number of marks before it
+}
+
+// slot is a request to a server, whatever its token.
+type slot struct {
+	server int
+	form   string
+}
+
+// kind is what a request does and how it went.
+type kind struct{ action, outcome, key string }
+
+func (e *exchange) kind() kind { return kind{action: e.request.action, outcome: e.reply.outcome} }
+
+func (l *Line) isDisturbed() bool { return l.Fate != Answered || l.Sent != 0 || l.Received != 0 }
+
+// lineAt returns what had become of an exchange at the time end, or nil if it came later.
+func (e *exchange) lineAt(end time.Duration) *Line {
+	if e.sent > end {
+		return nil
+	}
+	isUnderWay := e.sent > end-lateAfter
+	if isUnderWay && e.received == 0 { // the end of the run has cut it off, and no fault
+		return nil
+	}
+	hasHappened := func(at time.Duration) bool { return at != 0 && at <= max(end, e.sent+lateAfter) }
+	ifLate := func(at, from, to time.Duration) time.Duration {
+		if hasHappened(to) && to-from > lateAfter {
+			return at
+		}
+		return 0
+	}
+
+	l := &Line{
+		Servers: []int{e.server}, Request: e.request.text, Fate: Answered, From: e.arrived, To: e.arrived, Count: e.count, first: e,
+		Sent:     ifLate(e.sent, e.sent, e.arrived),
+		Answered: ifLate(e.answered, e.arrived, e.answered),
+		Received: ifLate(e.received, e.answered, e.received),
+	}
+	switch {
+	case !hasHappened(e.arrived):
+		l.Fate, l.From, l.To = NotArrived, e.sent, e.sent
+	case !hasHappened(e.answered):
+		l.Fate = Unanswered
+	case !hasHappened(e.received):
+		l.Fate = NotReceived
+	}
+	if hasHappened(e.answered) {
+		l.Reply, l.reply = e.reply.text, e.reply
+	}
+	return l
+}
+
+// isLike reports whether two lines differ only in server, time and tokens.
+func (l *Line) isLike(o *Line) bool {
+	isSame := l.first.request.form == o.first.request.form && l.reply == o.reply && l.Fate == o.Fate
+	isAsLate := (l.Sent-o.Sent).Abs() < broadcastWithin && (l.Received-o.Received).Abs() < broadcastWithin
+	return isSame && isAsLate && l.isDisturbed() == o.isDisturbed()
+}
+
+// foldRepeats joins the repeats at each server, also those of a cycle. A repeat begins a new line after a mark, after
+// another reply, and after a request that is no part of a cycle, since the order matters there.
+func foldRepeats(lines []*Line) (folded []*Line) {
+	type place struct {
+		kind
+		server, segment int
+	}
+	placeOf := func(l *Line) place { return place{l.first.kind(), l.first.server, l.segment} }
+	counts := make(map[place]int)
+	for _, l := range lines {
+		counts[placeOf(l)] += l.Count
+	}
+
+	open := make(map[int]map[string]*Line) // by server and form
+	for _, l := range lines {
+		server, form := l.first.server, l.first.request.form
+		if open[server] == nil || counts[placeOf(l)] == 1 {
+			open[server] = make(map[string]*Line)
+		}
+
+		run := open[server][form]
+		if run == nil || run.segment != l.segment || !run.isLike(l) {
+			open[server][form] = l
+			folded = append(folded, l)
+			continue
+		}
+		run.Count += l.Count
+		run.Varies = run.Varies || run.Request != l.Request
+		run.Request, run.To, run.Answered = l.Request, l.To, l.Answered
+	}
+	return folded
+}
+
+// foldServers joins the lines of one request to several servers.
+func foldServers(lines []*Line) (folded []*Line) {
+	const lookBack = 100
+	for _, l := range lines {
+		recent := folded[max(0, len(folded)-lookBack):]
+		i := slices.IndexFunc(recent, l.isBroadcastOf)
+		if i < 0 {
+			folded = append(folded, l)
+			continue
+		}
+		same := recent[i]
+		same.Servers = append(same.Servers, l.first.server)
+		slices.Sort(same.Servers)
+		same.To = max(same.To, l.To)
+		same.Count = max(same.Count, l.Count)
+	}
+	return folded
+}
+
+// isBeside reports whether l went to another server than o, at about the same time.
+func (l *Line) isBeside(o *Line) bool {
+	isAtOnce := (l.From-o.From).Abs() < broadcastWithin && (l.To-o.To).Abs() < broadcastWithin
+	return isAtOnce && !slices.Contains(o.Servers, l.first.server)
+}
+
+func (l *Line) isBroadcastOf(o *Line) bool {
+	if !l.isBeside(o) || !l.isLike(o) {
+		return false
+	}
+	bothVary := l.Varies && o.Varies
+	return bothVary || l.Request == o.Request
+}
+
+func byTime(a, b *Line) int { return cmp.Compare(a.From, b.From) }
