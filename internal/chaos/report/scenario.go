@@ -25,7 +25,7 @@ func (v *view) scenarios(all []Scenario) {
 	for i := range all {
 		s := &all[i]
 		row := scenarioRow{Scenario{
-			Name: orDash(clean(s.Name, 80)), Verdict: orDash(clean(s.Verdict, 120)), Note: clean(s.Note, 300),
+			Name: orDash(clean(s.Name, 80)), Verdict: orDash(clean(s.Verdict, 120)), Note: clean(s.Note, 1500),
 			WithoutHolder: orDash(clean(s.WithoutHolder, 40)), Breaks: orDash(clean(s.Breaks, 200)), Class: "aside",
 		}, signs[s.Class]}
 		if row.Sign != "" {

@@ -62,22 +62,27 @@ func (p *Plan) Choose(operation Operation, moments []Moment, most int) (places [
 	return places, c
 }
 
-// requestsOf returns the requests of an operation in their order, and chooses at most so many. Those that name the lock
-// come first, so that the limit cuts off the program's other traffic.
+// requestsOf returns the requests of an operation in their order, and chooses at most so many. The limit first cuts off
+// the repeats, of which interleaving threads make many, and then the requests that do not name the lock.
 func (p *Plan) requestsOf(operation Operation, most int) (requests []Place, isChosen map[int]bool) {
+	var ofLock, others, repeats []int
 	for _, f := range p.places {
-		if f.Operation == operation {
-			requests = append(requests, f.Place)
+		switch i := len(requests); {
+		case f.Operation != operation:
+			continue
+		case slices.ContainsFunc(requests, func(earlier Place) bool { return earlier.form.id() == f.form.id() }):
+			repeats = append(repeats, i)
+		case f.form.namesLock:
+			ofLock = append(ofLock, i)
+		default:
+			others = append(others, i)
 		}
+		requests = append(requests, f.Place)
 	}
 
 	isChosen = make(map[int]bool)
-	for _, namesLock := range []bool{true, false} {
-		for i, place := range requests {
-			if place.form.namesLock == namesLock && len(isChosen) < most {
-				isChosen[i] = true
-			}
-		}
+	for rank, i := range slices.Concat(ofLock, others, repeats) {
+		isChosen[i] = rank < most
 	}
 	return requests, isChosen
 }
