@@ -32,8 +32,8 @@ type interruption struct {
 	fate      fate
 }
 
-// play is the script.
-func (i interruption) play(s *stage, ctx context.Context, f Fault) error {
+// interrupt stops the victim at a place, and lets it meet its fate.
+func (s *stage) interrupt(ctx context.Context, i interruption, f Fault) error {
 	s.rehearsed = i.rehearsal.keys
 	lift, err := s.runTo(ctx, i.place, i.rehearsal.lock)
 	if err != nil {

@@ -111,18 +111,12 @@ func (s *stage) inject(ctx context.Context, f Fault) (end func()) {
 
 func (s *stage) excuse(client int) { s.excused = append(s.excused, s.r.fleet.excuse(client)) }
 
-// addGates gives each proxy of a client the gate for its server.
-func (s *stage) addGates(client int, gate func(server int) faultproxy.Gate) (remove func()) {
-	var removals []func()
+// addGates gives each proxy of a client the gate for its server, until the play ends.
+func (s *stage) addGates(client int, gate func(server int) faultproxy.Gate) {
 	for i, m := range s.r.field.members {
 		g := gate(i)
-		m.ways.onSide(s.r.c.sideOf(client), func(p *faultproxy.Proxy) { removals = append(removals, p.AddGate(g)) })
+		m.ways.onSide(s.r.c.sideOf(client), func(p *faultproxy.Proxy) { s.keep(p.AddGate(g)) })
 	}
-	return s.keep(func() {
-		for _, remove := range removals {
-			remove()
-		}
-	})
 }
 
 // strike makes the fault of the scenario, at the holder.

@@ -185,7 +185,9 @@ func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
 			sc.startsClients, sc.hold = true, holdIn(part.operation)
 			sc.hasThird = fate == wakesWithin // it finds out whether the victim has freed the rival's lock
 			sc.faults = only(part.faultAt(place.Moment))
-			sc.script = interruption{&w.rehearsal, place, fate}.play
+			sc.script = func(s *stage, ctx context.Context, f Fault) error {
+				return s.interrupt(ctx, interruption{&w.rehearsal, place, fate}, f)
+			}
 			playing.Go(func() { plays[i][j] = w.playSeated(ctx, sc) })
 		}
 	}

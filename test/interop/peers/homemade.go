@@ -29,6 +29,7 @@ var traits = []string{
 	// Bugs of the renewal.
 	"blind-renew",  // it does not compare the token
 	"get-expire",   // it is GET and then PEXPIRE
+	"get-set",      // it is GET and then SET XX
 	"retake",       // it sets the key again if that is gone
 	"no-renew",     // there is none
 	"ignore-renew", // its result is ignored
@@ -221,12 +222,15 @@ func (h *homemade) renew(ctx context.Context, server *redis.Client, token string
 	if h.has("retake") {
 		return server.Eval(ctx, retakeScript, []string{h.key()}, token, h.ttl.Milliseconds()).Bool()
 	}
-	if h.has("get-expire") {
+	if h.has("get-expire") || h.has("get-set") {
 		if isMine, err := h.owns(ctx, server, token); !isMine {
 			return false, err
 		}
 	} else if !h.has("blind-renew") {
 		return server.Eval(ctx, renewScript, []string{h.key()}, token, h.ttl.Milliseconds()).Bool()
+	}
+	if h.has("get-set") {
+		return server.SetXX(ctx, h.key(), token, h.ttl).Result()
 	}
 	return server.PExpire(ctx, h.key(), h.ttl).Result()
 }
