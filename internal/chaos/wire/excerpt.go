@@ -56,6 +56,9 @@ func (r *Recorder) Excerpt(w Window) (lines []Line, isPartial bool) {
 
 	slices.SortStableFunc(chosen, byTime)
 	for _, l := range chosen {
+		learnedLater := r.printer.passwords[l.first.request.knownPasswords:]
+		l.Request = learnedLater.withhold(l.Request)
+		l.Reply = learnedLater.withhold(l.Reply)
 		lines = append(lines, *l)
 	}
 	return lines, isPartial

@@ -10,7 +10,9 @@ import (
 
 const (
 	hidden       = "(a password)"
+	withheld     = "(hidden)"
 	maxPasswords = 1000
+	tellingStart = 3 // a shorter start of a password would match too many tokens
 )
 
 // secretCommands may have a password anywhere in their arguments or their reply.
@@ -82,4 +84,21 @@ func (p *passwords) hide(text string) string {
 		end = max(end, span[1])
 	}
 	return out.String() + text[end:]
+}
+
+// withhold checks a text that was escaped and cut before these passwords were known. It withholds all of the text,
+// since the checksum of a cut word tells of the password too.
+func (p *passwords) withhold(text string) string {
+	for _, password := range *p {
+		shown := escape(password)
+		if strings.Contains(text, shown) {
+			return withheld
+		}
+		for n := tellingStart; n < min(len(shown), len(text)); n++ {
+			if strings.Contains(text, shown[:n]+"…") {
+				return withheld
+			}
+		}
+	}
+	return text
 }

@@ -57,6 +57,7 @@ type request struct {
 	action          string // the name, the script and the options
 	form            string // all but the words that may be tokens
 	arguments       int
+	knownPasswords  int // how many the printer had when it worded the request
 	isSecret        bool
 }
 
@@ -77,7 +78,7 @@ type printer struct {
 // readRequest words a command, and notes its passwords and its script.
 func (p *printer) readRequest(c Command) request {
 	name, args := strings.ToUpper(c[0]), c[1:]
-	r := request{name: "(unknown)", arguments: len(args), isSecret: true}
+	r := request{name: "(unknown)", arguments: len(args), knownPasswords: len(p.passwords), isSecret: true}
 	if commandName.MatchString(name) && p.passwords.hide(c[0]) == c[0] {
 		r.name, r.isSecret = name, secretCommands[name]
 	}
@@ -178,7 +179,7 @@ func (p *printer) reply(m message, isSecret bool) reply {
 	switch {
 	case p.keysOnly:
 	case isSecret && m.kind != '-' && m.head() != "OK", isSecret && len(words) > 1:
-		r.text = "(hidden)"
+		r.text = withheld
 	case isOneOf(m.kind, aggregateTypes):
 		r.text = cut("["+join(words...)+"]", TextLength)
 	default:

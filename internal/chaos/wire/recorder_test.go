@@ -192,3 +192,11 @@ func TestTLSIsUnreadable(t *testing.T) {
 	require.Empty(t, b.Arguments("a", 0))
 	require.Empty(t, (*Recorder)(nil).Arguments("a", 0))
 }
+
+func TestAPasswordIsHiddenBeforeItsFirstUseToo(t *testing.T) {
+	for _, password := range []string{"zq1", "zq\x01", "zq-with-more-than-sixteen-characters"} {
+		b := newBench(Options{})
+		b.play("SET conf "+password, "+OK", "GET conf", "+p:"+password, "GET job", "+x", "AUTH "+password, "+OK", "DEL "+password, ":0")
+		require.Equal(t, "(hidden)>OK; GET conf>(hidden); GET job>x; DEL (a password)>0", b.story())
+	}
+}
