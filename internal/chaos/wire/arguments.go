@@ -9,6 +9,9 @@ import (
 // keptArguments is how many of the latest arguments are kept at least. At most twice as many are.
 const keptArguments = 1000
 
+// maxArgument is the length of the longest argument that is kept. A longer one is hardly a lock's key, and costs memory.
+const maxArgument = 1024
+
 // arguments are the distinct words that a client has sent to a server.
 type arguments struct {
 	lastUse map[string]int
@@ -17,6 +20,9 @@ type arguments struct {
 
 func (a *arguments) add(words []string) {
 	for _, word := range words {
+		if len(word) > maxArgument {
+			continue
+		}
 		a.uses++
 		a.lastUse[word] = a.uses
 	}

@@ -200,3 +200,9 @@ func TestAPasswordIsHiddenBeforeItsFirstUseToo(t *testing.T) {
 		require.Equal(t, "(hidden)>OK; GET conf>(hidden); GET job>x; DEL (a password)>0", b.story())
 	}
 }
+
+func TestLargeValuesAreNotKept(t *testing.T) {
+	b := newBench(Options{})
+	b.send("SET", "job", strings.Repeat("x", 2000))
+	require.Equal(t, []string{"job"}, b.Arguments("a", 0))
+}
