@@ -15,6 +15,8 @@ const (
 	usualLines = 8
 	// nearMark is how many kinds of request are kept at each side of a mark.
 	nearMark = 3
+	// maxSharedKeys is how many keys of a client count as the lock's because other clients use them too.
+	maxSharedKeys = 4
 )
 
 // chatter is the commands of handshakes and health checks.
@@ -64,19 +66,38 @@ func (r *Recorder) Excerpt(w Window) (lines []Line, isPartial bool) {
 	return lines, isPartial
 }
 
-// keysOf returns the keys that may be a lock's: those that end in its name, and those that several clients use.
+// keysOf returns the keys that may be a lock's: those that end in its name, and the first few that a client shares with
+// another. Later ones are rather the data of the work, which comes after the acquire.
 func (r *Recorder) keysOf(lock string) map[string]bool {
-	keys, user := make(map[string]bool), make(map[string]string)
-	for client, j := range r.journals {
+	keys, shared := make(map[string]bool), r.sharedKeys()
+	for _, j := range r.journals {
+		first := make(map[string]bool)
 		for _, e := range j.exchanges {
 			key := e.request.key
-			user[key] = cmp.Or(user[key], client)
-			if user[key] != client || strings.HasSuffix(key, lock) {
+			if shared[key] && len(first) < maxSharedKeys {
+				first[key] = true
+			}
+			if first[key] || strings.HasSuffix(key, lock) {
 				keys[key] = key != ""
 			}
 		}
 	}
 	return keys
+}
+
+// sharedKeys returns the keys that several clients use.
+func (r *Recorder) sharedKeys() map[string]bool {
+	shared, user := make(map[string]bool), make(map[string]string)
+	for client, j := range r.journals {
+		for _, e := range j.exchanges {
+			key := e.request.key
+			user[key] = cmp.Or(user[key], client)
+			if user[key] != client {
+				shared[key] = key != ""
+			}
+		}
+	}
+	return shared
 }
 
 // lines returns a line for each exchange in the window. Chatter counts only where a fault has met it.

@@ -206,3 +206,18 @@ func TestLargeValuesAreNotKept(t *testing.T) {
 	b.send("SET", "job", strings.Repeat("x", 2000))
 	require.Equal(t, []string{"job"}, b.Arguments("a", 0))
 }
+
+func TestSharedDataDoesNotPushOutTheHarm(t *testing.T) {
+	for _, key := range []string{"job", "mutex"} {
+		b := newBench(Options{})
+		for _, client := range []string{"a", "b"} {
+			b.conn = b.Open(client, 0)
+			b.play("SET "+key+" "+client, "+OK", "DEL "+key, ":1")
+			for i := range 100 {
+				b.play(fmt.Sprint("GET row", i), "_")
+			}
+		}
+		require.Contains(t, b.story(), "SET "+key+" a>OK; DEL "+key+">1")
+		require.LessOrEqual(t, len(b.lines()), 2*usualLines)
+	}
+}
