@@ -25,6 +25,9 @@ type Conn struct {
 	skipsReply    bool // by CLIENT REPLY SKIP
 	isMonitor     bool // the server sends the requests of others
 	queuedSecret  bool // the reply to the next EXEC may have a password
+
+	isAfterMulti bool
+	firstQueued  request // of the last transaction
 }
 
 // Sent notes bytes that the client has sent.
@@ -39,12 +42,26 @@ func (c *Conn) Sent(chunk []byte, at time.Time) {
 
 	c.requests.decode(chunk, func(command Command, end int64) {
 		e := &exchange{request: r.printer.readRequest(command), server: c.route.server, count: 1, sent: at.Sub(r.origin), requestEnd: end}
+		c.followTransaction(&e.request)
 		r.arguments[c.route].add(command[1:])
 		r.journals[c.route.client].add(e)
 		c.unarrived = append(c.unarrived, e)
 		c.expectReply(e, command)
 	})
 	r.hasUnreadable = r.hasUnreadable || in.isBroken
+}
+
+// followTransaction files an EXEC under the first request that it executes, since it has the reply that matters.
+func (c *Conn) followTransaction(r *request) {
+	switch {
+	case c.isAfterMulti:
+		c.firstQueued = *r
+	case r.name == "EXEC":
+		r.key = c.firstQueued.key
+		r.action = join(r.action, c.firstQueued.action)
+		r.form = join(r.form, c.firstQueued.form)
+	}
+	c.isAfterMulti = r.name == "MULTI"
 }
 
 func (c *Conn) expectReply(e *exchange, command Command) {

@@ -221,3 +221,14 @@ func TestSharedDataDoesNotPushOutTheHarm(t *testing.T) {
 		require.LessOrEqual(t, len(b.lines()), 2*usualLines)
 	}
 }
+
+func TestATransactionKeepsItsResult(t *testing.T) {
+	b := newBench(Options{})
+	b.play("MULTI", "+OK", "DEL job", "+QUEUED", "EXEC", "*1 :1")
+	b.play("MULTI", "+OK", "SETNX job a", "+QUEUED", "EXEC", "*1 :1")
+	for i := range 10 {
+		b.play("MULTI", "+OK", fmt.Sprint("INCR row", i), "+QUEUED", "EXEC", "*1 :1")
+	}
+	require.Regexp(t, `^DEL job>QUEUED; EXEC>\[1\]; SETNX job a>QUEUED; EXEC>\[1\]; `, b.story())
+	require.NotContains(t, b.story(), "MULTI")
+}
