@@ -110,15 +110,9 @@ func (r *run) noteOnRequests(hasLines, isPartial bool) string {
 	return strings.Join(notes, "; ")
 }
 
-// windowOf returns the part of the run whose requests explain a violation. An overlap is evident only when the earlier
-// holder works on, which after a pause is long after the later hold began. A scenario ends soon after that.
+// windowOf returns the part of the run whose requests explain a violation.
 func (r *Result) windowOf(v *judge.Violation, story []Step) wire.Window {
-	w := wire.Window{Lock: v.Name, End: v.At}
-	for _, h := range Holds(r.History) {
-		if v.Rule == judge.RuleOverlap && h.From < v.At && operationOf(v, h) != nil {
-			w.End = max(w.End, h.To)
-		}
-	}
+	w := wire.Window{Lock: v.Name, End: endOfStory(v, Holds(r.History))}
 
 	var ofHolds []wire.Mark
 	for _, step := range slices.Backward(story) {

@@ -42,3 +42,17 @@ func TestAStorySaysWhyItHasNoRequests(t *testing.T) {
 	r.c.Deployment = Sentinel
 	require.Contains(t, r.noteOnRequests(false, false), "Sentinel")
 }
+
+func TestAStoryHasTheFaultsAmongItsRequests(t *testing.T) {
+	const s = time.Second
+	h := judge.History{held("a", "one", s, s, 10*s), held("b", "two", 5*s, 5*s, 6*s)}
+	out := Result{Scenario: "stall-renewal", History: h, Faults: []FaultRecord{
+		{AtMillis: 6000, Millis: 5000, Kind: PauseClient, Client: "b"},
+		{AtMillis: 11000, Millis: 1000, Kind: PauseClient, Client: "a"},
+	}}
+	out.accuse(judge.Judge(h, judge.Options{}), worklog.Seconds)
+
+	story := out.Violations[0].Story
+	require.Len(t, story, 3)
+	require.Contains(t, story[2].Text, "b: a client process is paused")
+}

@@ -46,7 +46,7 @@ func (r *Result) accuse(v judge.Verdict, span worklog.Span) {
 	}
 }
 
-// story tells what led to a violation. That of a scenario has all holds of the lock and all faults up to it. Under random
+// story tells what led to a violation. That of a scenario has all holds of the lock and all faults up to its end. Under random
 // faults these are too many, so it has the holds that break the rule, and the last faults since the first of them.
 func (r *Result) story(v *judge.Violation, holds []Hold, span worklog.Span) []Step {
 	isScenario := r.Scenario != ""
@@ -54,17 +54,29 @@ func (r *Result) story(v *judge.Violation, holds []Hold, span worklog.Span) []St
 		isEarlier := isScenario && h.Name == v.Name && h.From <= v.At
 		return !isEarlier && operationOf(v, h) == nil
 	})
-	faults := r.faultSteps(v, 0, span)
+	faults := r.faultSteps(0, endOfStory(v, holds), span)
 	if !isScenario {
 		since := v.At - time.Duration(r.TTLMillis)*time.Millisecond
 		if len(holds) > 0 {
 			since = holds[0].Asked // what was over before cannot have taken this hold's keys
 		}
-		faults = lastOf(r.faultSteps(v, since, span), maxStoryFaults)
+		faults = lastOf(r.faultSteps(since, v.At, span), maxStoryFaults)
 	}
 	steps := slices.Concat(lastOf(holdSteps(v, holds, span), maxStoryHolds), faults)
 	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.From, b.From) })
 	return steps
+}
+
+// endOfStory returns when a violation has become evident. An overlap does so only when the earlier holder works on,
+// which after a pause is long after the later hold began. A scenario ends soon after that.
+func endOfStory(v *judge.Violation, holds []Hold) time.Duration {
+	end := v.At
+	for _, h := range holds {
+		if v.Rule == judge.RuleOverlap && h.From < v.At && operationOf(v, h) != nil {
+			end = max(end, h.To)
+		}
+	}
+	return end
 }
 
 func lastOf(steps []Step, most int) []Step { return steps[max(0, len(steps)-most):] }
@@ -96,11 +108,11 @@ func holdSteps(v *judge.Violation, holds []Hold, span worklog.Span) (steps []Ste
 	return steps
 }
 
-// faultSteps returns the faults that were on between since and the violation.
-func (r *Result) faultSteps(v *judge.Violation, since time.Duration, span worklog.Span) (steps []Step) {
+// faultSteps returns the faults that were on between since and until.
+func (r *Result) faultSteps(since, until time.Duration, span worklog.Span) (steps []Step) {
 	for _, f := range r.Faults {
 		from, to := time.Duration(f.AtMillis)*time.Millisecond, time.Duration(f.AtMillis+f.Millis+1)*time.Millisecond
-		if from > v.At || to < since {
+		if from > until || to < since {
 			continue
 		}
 		text := f.Target() + ": " + f.Kind.Says()
