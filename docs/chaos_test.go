@@ -86,3 +86,21 @@ func TestChaosPageIsWhole(t *testing.T) {
 		require.Regexp(t, m[1]+`(/v\d)? `+m[2]+"\n", modules, "the table was measured with another version")
 	}
 }
+
+// The client connects only at its first request, so this needs no server.
+func TestPythonChaosLoopReadsAPassword(t *testing.T) {
+	needs(t, "python3-redis", "/usr/bin/python3 -c 'import redis'")
+	dir := t.TempDir()
+	functions, _, _ := strings.Cut(page(t, "examples/chaostest/lock.py"), "steps = open(")
+	write(t, dir+"/lock.py", functions+`
+options = connect(sys.argv[1]).connection_pool.connection_kwargs
+print(*(options.get(name) or "-" for name in ("host", "username", "password", "db")))`)
+
+	for nodes, want := range map[string]string{
+		"127.0.0.1:1,127.0.0.1:2":                            "127.0.0.1 - - -\n",
+		"redis://u:a%2Fb@127.0.0.1:1/2,redis://127.0.0.1:2":  "127.0.0.1 u a/b 2\n",
+		"redis+sentinel://:a@127.0.0.1:1,127.0.0.1:2/group1": "- - a -\n",
+	} {
+		require.Equal(t, want, sh(t, dir, dir, "/usr/bin/python3 lock.py "+nodes, "CHAOS_TTL=4", "CHAOS_HOLD=8", "REDLOCK_PREFIX="))
+	}
+}

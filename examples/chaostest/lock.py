@@ -5,7 +5,7 @@ To test your own lock, copy this file and change acquire, renew and release.
 The first two return a true value if they succeed. All may raise, and acquire may block.
 """
 import os, sys, time, uuid
-from urllib.parse import urlsplit
+from urllib.parse import unquote, urlsplit
 
 import redis
 
@@ -40,13 +40,16 @@ class Hold:
 
 def connect(nodes):
     url = urlsplit(nodes if "://" in nodes else "//" + nodes)
-    hosts = [host.rsplit(":", 1) for host in url.netloc.split(",")]
+    hosts = [host.rsplit(":", 1) for host in url.netloc.rpartition("@")[2].split(",")]
+    login = {"username": unquote(url.username or "") or None, "password": unquote(url.password or "") or None}
+    path = url.path[1:].split(",")[0]  # a group's name, or a database
+
     if url.scheme == "redis+sentinel":
-        return redis.Sentinel(hosts, socket_timeout=TTL / 10).master_for(url.path[1:].split(",")[0])
+        return redis.Sentinel(hosts, socket_timeout=TTL / 10).master_for(path, **login)
     if url.scheme == "redis+cluster":
         seeds = [redis.cluster.ClusterNode(host, int(port)) for host, port in hosts]
-        return redis.RedisCluster(startup_nodes=seeds, socket_timeout=TTL / 10)
-    return redis.Redis(*hosts[0], socket_timeout=TTL / 10)
+        return redis.RedisCluster(startup_nodes=seeds, socket_timeout=TTL / 10, **login)
+    return redis.Redis(*hosts[0], db=int(path) if path.isdigit() else 0, socket_timeout=TTL / 10, **login)
 
 
 def attempt(server, hold):
