@@ -40,6 +40,7 @@ func (t table) chargeOnce(isNamed func(scenario string) bool) {
 		switch gap := t.named(withAcquireGap); {
 		case row.run.isRace && gap.hasProvokedBug(): // the sweep brings about every time what this row has met by chance
 			row.withdraw(gap)
+			row.Note = "two copies acquired the lock at once, which the bug of " + gap.Name + " explains; mend that first"
 		case row.run.isUnprovoked:
 			t.rehome(row)
 		}

@@ -2,6 +2,7 @@ package chaos
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -22,14 +23,25 @@ const (
 	dies        fate = "killed"
 )
 
-// errBlocked is a place at which the paused copy keeps its rivals out. That is no bug while the copy lives.
-var errBlocked = unfit("the lock did not come free within three TTLs of the pause")
+// errNotSent is a place that the victim has not come to.
+var errNotSent = missed("another copy did not send that request")
 
 // interruption is one play of the sweep.
 type interruption struct {
 	rehearsal *rehearsal
 	place     sweep.Place
 	fate      fate
+}
+
+// script returns the script for all attempts at the play.
+func (i interruption) script() script {
+	return func(s *stage, ctx context.Context, f Fault) error {
+		err := s.interrupt(ctx, i, f)
+		if errors.Is(err, errNotSent) {
+			i.place = i.place.WithAnyScript()
+		}
+		return err
+	}
 }
 
 // interrupt stops the victim at a place, and lets it meet its fate.
@@ -49,11 +61,12 @@ func (s *stage) interrupt(ctx context.Context, i interruption, f Fault) error {
 	if err := s.startRivals(ctx); err != nil {
 		return err
 	}
-	if err := s.await(ctx, func() bool { return s.hasRival() || s.now() > s.began+3*s.ttl }); err != nil {
+	end := s.began + i.rehearsal.startUp + 3*s.ttl
+	if err := s.await(ctx, func() bool { return s.hasRival() || s.now() > end }); err != nil {
 		return err
 	}
 	if !s.hasRival() {
-		return errBlocked
+		return blocked("the lock did not come free within three TTLs of the pause") // which is no bug while the victim lives
 	}
 
 	s.aimAtRival()
@@ -113,7 +126,7 @@ func (s *stage) awaitTrap(ctx context.Context, trap *sweep.Trap, place sweep.Pla
 		return err
 	}
 	if !trap.HasSprung() {
-		return missed("another copy did not send that request")
+		return errNotSent
 	}
 
 	// A lock that asks its servers in turn, without a timeout, gets no further than the first.

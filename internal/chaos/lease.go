@@ -15,7 +15,8 @@ import (
 // at the start of its lease, so it can neither notice nor release. No other client may then acquire the lock.
 
 // errNotAsked is a lease in which no rival has asked for the lock.
-var errNotAsked = unshown("no other client asked the servers for the lock after the fault; retry a refused lock at least every second")
+var errNotAsked = unshown("no other client asked the servers for the lock after the fault; retry a refused lock at least every second, " +
+	"or if waiters block, give a --ttl and --max-ttl of four times what the program takes to start")
 
 // lease is what is known of the lease of a paused holder. Its times are on the run's clock.
 type lease struct {
@@ -27,6 +28,7 @@ type lease struct {
 	struck   time.Duration // the end of the fault
 	asked    time.Duration // when the servers had a rival's first request for the lock; 0 if never
 
+	isUnharmed bool // the sweep's victim has left the holder's keys as they were, which is evidence even if nobody asks
 	isOrphaned bool // the servers have made a grant that its client never used, and that kept the lock closed
 }
 
@@ -65,6 +67,8 @@ func (l lease) checkRefusal(granted time.Duration) error {
 		return nil
 	case l.struck > end-l.validity/4:
 		return missed("the fault missed the lease, since it was over only %.1f s after the grant; try a longer --ttl and --max-ttl", (l.struck - l.from).Seconds())
+	case l.isUnharmed:
+		return nil
 	case l.asked != 0:
 		return missed("the other client asked for the lock only at the end of the lease; retry a refused lock at least every second, or try a longer --ttl and --max-ttl")
 	}
@@ -103,6 +107,7 @@ func (s *stage) strikeWithinLease(ctx context.Context, strike func(lockKeys)) er
 	l.asked, l.isIntact = waiters.heardAt(), l.isIntact && s.stoodStill(lines)
 	if !s.hasNext() {
 		l.isOrphaned = s.hasOrphan(ctx, keys)
+		l.isUnharmed = s.r.c.scenario.part != nil && len(keys) > 0 && s.r.areUnchanged(ctx, keys)
 	}
 	resumeHolder()
 	s.resumed = s.now()

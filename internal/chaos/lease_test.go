@@ -59,6 +59,13 @@ func TestAKeyThatIsNotTheLocksAccusesNobody(t *testing.T) {
 	require.False(t, tooLong.isBrokenAt(5*time.Second), "no key has the TTL of a lease")
 }
 
+func TestUnharmedKeysNeedNoRivalsRequest(t *testing.T) {
+	l := lease{validity: 10 * time.Second, struck: time.Second, isUnharmed: true}
+	require.NoError(t, l.checkRefusal(0))
+	l.struck = 7 * time.Second
+	require.Equal(t, "repeat", endingOf(l.checkRefusal(0)), "the victim had no time to do harm")
+}
+
 // runOn returns a run on one real server, and a client of that.
 func runOn(t *testing.T) (*run, *redis.Client) {
 	t.Helper()

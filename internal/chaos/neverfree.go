@@ -30,11 +30,10 @@ func (s *stage) proveNeverFree(ctx context.Context, doubt error) error {
 	if s.r.fleet.current(s.holder()).name == s.first.Client {
 		s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})()
 	}
-	left, err := s.watchRemains(ctx, keys)
+	stuck, err := s.findStuck(ctx, keys)
 	if err != nil {
 		return err
 	}
-	stuck := left.stuck(s.rehearsed, s.now()+2*s.ttl)
 	if len(stuck) == 0 {
 		return doubt
 	}
@@ -44,14 +43,47 @@ func (s *stage) proveNeverFree(ctx context.Context, doubt error) error {
 	if !isAcquired {
 		return doubt
 	}
-	how := "has no TTL"
-	if stuck.firstExpiry() != 0 {
-		how = "gets a new TTL from the waiters"
-	}
-	text := fmt.Sprintf("%s died and left a key of %q that %s; nobody acquired the lock for %.0f s, until the test deleted that key",
-		s.first.Client, s.first.Lock, how, (blockedUntil - s.first.Proven).Seconds())
+	text := fmt.Sprintf("%s died, and nobody acquired %q for %.0f s, until the test deleted %s",
+		s.first.Client, s.first.Lock, (blockedUntil - s.first.Proven).Seconds(), s.describeStuck(stuck))
 	return s.accuse(judge.RuleNeverFree, blockedUntil, text, s.first)
 }
+
+// describeStuck names some of the keys, and says why they would not expire.
+func (s *stage) describeStuck(keys lockKeys) string {
+	var parts []string
+	for _, k := range keys.preferring(func(k lockKey) bool { return strings.Contains(k.name, s.first.Lock) }) {
+		why := "which had no TTL"
+		if k.hasTTL() {
+			why = "whose TTL the waiters set again and again"
+		}
+		part := fmt.Sprintf("%.60q, %s", s.r.field.secrets.Hide(k.name), why)
+		if len(parts) < 3 && !slices.Contains(parts, part) {
+			parts = append(parts, part)
+		}
+	}
+	return strings.Join(parts, ", and ")
+}
+
+// findStuck returns the keys that will stay for ever. It waits out the expiries that are near, since the acquire after
+// one would be taken for the proof.
+func (s *stage) findStuck(ctx context.Context, keys lockKeys) (lockKeys, error) {
+	const watches = 4 // enough for a key that is near its expiry after the first
+	for range watches {
+		left, err := s.watchRemains(ctx, keys)
+		stuck := left.stuck(s.rehearsed)
+		if err != nil || len(stuck) == 0 {
+			return nil, err
+		}
+		if left.isSettled(keys, s.now()+s.watchLength()*5/4) {
+			return stuck, nil
+		}
+		keys = left.all()
+	}
+	return nil, nil
+}
+
+// watchLength is a TTL, and enough for some requests of a rival that asks once in a second.
+func (s *stage) watchLength() time.Duration { return max(s.ttl, 4*time.Second) }
 
 // remains are the keys that have outlasted a dead holder.
 type remains struct {
@@ -61,24 +93,37 @@ type remains struct {
 	hasTime    bool     // a persistent key stores a time of day, or could not be read
 }
 
-// stuck returns the keys that will stay for ever. It returns none if an expiry could free the lock before the end of the
-// proof. rehearsed are the keys of an undisturbed hold, if they are known.
-func (left remains) stuck(rehearsed lockKeys, proofEnds time.Duration) lockKeys {
-	if soonest := left.expiring.firstExpiry(); soonest != 0 && soonest < proofEnds {
-		return nil
-	}
+func (left remains) all() lockKeys {
+	return slices.Concat(left.expiring, left.renewed, left.persistent)
+}
 
-	// A key that never has a TTL may have its expiry in its value, or in another key.
-	mayExpireOtherwise := left.hasTime || len(left.expiring) > 0
-	return append(left.persistent.where(func(k lockKey) bool {
-		hasLostTTL := slices.ContainsFunc(rehearsed, func(o lockKey) bool { return o.name == k.name && o.hasTTL() })
-		return hasLostTTL || !mayExpireOtherwise
-	}), left.renewed...)
+// isSettled reports whether none of the watched keys has just expired, and none will before a time.
+func (left remains) isSettled(watched lockKeys, until time.Duration) bool {
+	soonest := left.expiring.firstExpiry()
+	isNear := soonest != 0 && soonest < until
+	return !isNear && len(left.all()) == len(watched)
+}
+
+// stuck returns the keys that nothing will end. rehearsed are the keys of an undisturbed hold, if they are known.
+func (left remains) stuck(rehearsed lockKeys) lockKeys {
+	withLostTTL := left.persistent.where(func(k lockKey) bool {
+		return slices.ContainsFunc(rehearsed, func(o lockKey) bool { return o.name == k.name && o.hasTTL() })
+	})
+
+	switch {
+	case len(withLostTTL) > 0:
+		return withLostTTL
+	case left.hasTime: // the lock's expiry may be in that value
+		return nil
+	case len(left.expiring) > 0: // a key without a TTL may count only while another one exists
+		return left.renewed
+	}
+	return slices.Concat(left.persistent, left.renewed)
 }
 
 // watchRemains watches keys for a TTL. It returns none if anybody has worked meanwhile, or nobody has asked for them.
 func (s *stage) watchRemains(ctx context.Context, keys lockKeys) (left remains, err error) {
-	length := max(s.ttl, 4*time.Second) // a rival may ask only once in a second
+	length := s.watchLength()
 	logged, end := s.r.witness.size(), s.now()+length
 
 	waiters := s.r.listen(ctx, keys, false)
@@ -119,7 +164,7 @@ func (s *stage) freeLock(ctx context.Context, keys lockKeys) (isAcquired bool) {
 
 	waiters := s.r.listen(ctx, keys, false)
 	defer waiters.close()
-	end := s.now() + max(s.ttl, 2*time.Second)
+	end := s.now() + s.watchLength()
 	_ = s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasRival() || s.now() > end })
 
 	s.r.fleet.killAll()

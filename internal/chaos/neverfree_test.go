@@ -15,16 +15,24 @@ func TestNoKeyThatMayExpireIsStuck(t *testing.T) {
 		rehearsed lockKeys
 		isStuck   bool
 	}{
-		"no TTL":                               {remains{persistent: bare}, nil, true},
-		"the waiters renew it":                 {remains{renewed: soon, expiring: late}, nil, true},
-		"a long TTL":                           {remains{expiring: late}, nil, false},
-		"an expiry in the value":               {remains{persistent: bare, hasTime: true}, bare, false},
-		"an expiry in another key":             {remains{persistent: bare, expiring: late}, nil, false},
-		"it has lost its TTL":                  {remains{persistent: bare, expiring: late, hasTime: true}, soon, true},
-		"another key expires during the proof": {remains{renewed: late, expiring: soon}, nil, false},
+		"no TTL":                          {remains{persistent: bare}, nil, true},
+		"the waiters renew it":            {remains{renewed: soon, expiring: late}, nil, true},
+		"a long TTL":                      {remains{expiring: late}, nil, false},
+		"an expiry in the value":          {remains{persistent: bare, hasTime: true}, bare, false},
+		"an expiry in another key":        {remains{persistent: bare, expiring: late}, nil, false},
+		"it has lost its TTL":             {remains{persistent: bare, expiring: late, hasTime: true}, soon, true},
+		"a heartbeat beside such a value": {remains{renewed: soon, persistent: bare, hasTime: true}, nil, false},
 	} {
-		require.Equal(t, c.isStuck, len(c.left.stuck(c.rehearsed, time.Minute)) > 0, name)
+		require.Equal(t, c.isStuck, len(c.left.stuck(c.rehearsed)) > 0, name)
 	}
+}
+
+func TestNoKeyIsDeletedAroundAnExpiry(t *testing.T) {
+	watched := lockKeys{{name: "counter"}, {name: "job", expires: time.Minute}}
+	left := remains{persistent: watched[:1], expiring: watched[1:]}
+	require.True(t, left.isSettled(watched, time.Second))
+	require.False(t, left.isSettled(watched, time.Hour))
+	require.False(t, remains{persistent: watched[:1]}.isSettled(watched, time.Second), "the rival may not have asked since")
 }
 
 func TestAnExpiryIsSeenInAnyValue(t *testing.T) {

@@ -20,9 +20,10 @@ const victim = 0
 
 // rehearsal is what a copy did that ran alone.
 type rehearsal struct {
-	lock string
-	keys lockKeys // during its hold
-	plan sweep.Plan
+	lock    string
+	keys    lockKeys // during its hold
+	plan    sweep.Plan
+	startUp time.Duration // until its hold
 }
 
 // rehearse records an acquire, the renewals of one hold, and a release.
@@ -36,9 +37,9 @@ func (s *stage) rehearse(ctx context.Context) (rehearsal, error) {
 	}
 	keys := s.r.scanKeys(ctx, s.first.Lock)
 
-	// A program may rest after its hold, or never end it.
+	// A program may release long after its last line, rest after that, or never end its hold.
 	s.excuse(victim)
-	if err := s.await(ctx, func() bool { return s.hasNext() || s.now() > s.first.Last+s.ttl/2 || s.isEndless() }); err != nil {
+	if err := s.await(ctx, func() bool { return s.hasNext() || s.now() > s.first.Last+s.ttl*3/2 || s.isEndless() }); err != nil {
 		return rehearsal{}, err
 	}
 
@@ -48,7 +49,7 @@ func (s *stage) rehearse(ctx context.Context) (rehearsal, error) {
 	if s.isEndless() {
 		recording.Last = s.now() // no request is a release
 	}
-	return rehearsal{lock: s.first.Lock, keys: keys, plan: sweep.Find(recording)}, nil
+	return rehearsal{lock: s.first.Lock, keys: keys, startUp: s.first.First, plan: sweep.Find(recording)}, nil
 }
 
 // rehearseTakeover records an acquire that follows the crash of a holder.
@@ -105,8 +106,14 @@ func (s *stage) recordVictim() *sweep.Recorder {
 // recordingOf returns the requests around the hold at which the stage is aimed. stored are the keys during that hold.
 func (s *stage) recordingOf(ctx context.Context, recorder *sweep.Recorder, stored lockKeys) sweep.Recording {
 	finder := keyFinder{r: s.r, hold: s.first, stored: stored, positions: make(map[commandShape]int)}
+
+	var names []string
+	for _, k := range stored.ofLock(s.first.Lock, s.latestExpiry()) {
+		names = append(names, k.name)
+	}
+
 	return sweep.Recording{
-		Lock: s.first.Lock, Requests: recorder.Requests(), First: s.first.First, Last: s.first.Last,
+		Lock: s.first.Lock, Keys: names, Requests: recorder.Requests(), First: s.first.First, Last: s.first.Last,
 		FirstKey: func(c wire.Command) int { return finder.find(ctx, c) },
 	}
 }

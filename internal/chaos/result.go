@@ -66,7 +66,7 @@ type Result struct {
 	isUnfit       bool              // the scenario does not apply to the program
 	isRace        bool              // the two holders acquired the lock at the same moment
 	isUnprovoked  bool              // the violation came before the scenario's fault
-	ending        error             // of the scenario's script
+	isBlocked     bool              // nothing was shown, since the lock did not come free
 	trouble       *ProgramError     // that has ended the scenario, or nil
 }
 

@@ -185,7 +185,7 @@ func (s *stage) awaitRival(ctx context.Context, unblock func()) error {
 	if err != nil || s.hasRival() {
 		return err
 	}
-	doubt := unshown("no other client acquired the lock within %.0f s; its lease may be longer than $CHAOS_TTL, "+
+	doubt := blocked("no other client acquired the lock within %.0f s; its lease may be longer than $CHAOS_TTL, "+
 		"or the program may not reconnect%s", s.patience().Seconds(), s.r.fleet.blame("").lastWords())
 	return s.proveNeverFree(ctx, doubt)
 }

@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync"
 
@@ -185,9 +184,7 @@ func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
 			sc.startsClients, sc.hold = true, holdIn(part.operation)
 			sc.hasThird = fate == wakesWithin // it finds out whether the victim has freed the rival's lock
 			sc.faults = only(part.faultAt(place.Moment))
-			sc.script = func(s *stage, ctx context.Context, f Fault) error {
-				return s.interrupt(ctx, interruption{&w.rehearsal, place, fate}, f)
-			}
+			sc.script = interruption{&w.rehearsal, place, fate}.script()
 			playing.Go(func() { plays[i][j] = w.playSeated(ctx, sc) })
 		}
 	}
@@ -212,7 +209,7 @@ func (row *Row) sumUp(places []sweep.Place, plays [][]outcome) outcome {
 			violated = append(violated, result)
 		case result.run.Verdict == Clean:
 			passed = append(passed, result)
-		case errors.Is(result.run.ending, errBlocked):
+		case result.run.isBlocked:
 			blocked = append(blocked, result)
 		default:
 			unshown = append(unshown, result)

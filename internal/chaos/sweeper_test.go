@@ -12,7 +12,7 @@ import (
 
 func TestARowCountsOnlyThePlacesThatShowedSomething(t *testing.T) {
 	passed, violated := outcome{run: Result{Verdict: Clean}}, outcome{run: Result{Verdict: Violated}}
-	unshown, blocked := outcome{run: Result{Verdict: Nothing}}, outcome{run: Result{Verdict: Nothing, ending: errBlocked}}
+	unshown, blocked := outcome{run: Result{Verdict: Nothing}}, outcome{run: Result{Verdict: Nothing, isBlocked: true}}
 	for name, c := range map[string]struct {
 		plays    [][]outcome
 		want     Verdict

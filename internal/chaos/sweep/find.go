@@ -11,6 +11,7 @@ import (
 // Recording is what a copy did that ran alone, from its start to its second hold.
 type Recording struct {
 	Lock        string
+	Keys        []string // that are most likely the lock's own
 	Requests    []Request
 	First, Last time.Duration // lines of the first hold
 	Next        time.Duration // the first line of the second hold; 0 if none came
@@ -79,9 +80,10 @@ func (r Recording) addPlaces(plan *Plan, operation Operation, steps []step, requ
 			if uses[command] > 1 {
 				command = fmt.Sprintf("%s #%d", command, uses[command])
 			}
-			plan.places = append(plan.places, found{pair: pair, Place: Place{
+			plan.places = append(plan.places, found{pair: pair, isOfLock: r.isOfLock(s.Request), Place: Place{
 				Operation: operation, Due: max(0, s.At-r.First), command: command, follows: follows,
 				form: s.form, nth: count(requests[:s.index], s.form) + 1, servers: r.serversWith(s.form),
+				nthOfAnyScript: count(requests[:s.index], s.form.withAnyScript()) + 1,
 			}})
 		}
 		follows = command
@@ -130,6 +132,10 @@ func (r Recording) formOf(request Request) (f form, hasKey bool) {
 		}
 	}
 	return f, hasKey
+}
+
+func (r Recording) isOfLock(request Request) bool {
+	return slices.ContainsFunc(slices.Concat(request.Commands...), func(word string) bool { return slices.Contains(r.Keys, word) })
 }
 
 func (r Recording) serversWith(f form) int {

@@ -14,7 +14,7 @@ import (
 // recordingOf reads events between commas: "-" is a line of the first hold, "=" one of the second, and all else a request
 // to each server. "+" joins the commands of a pipeline, and a final "?" is an error. The keys are "job" and "other".
 func recordingOf(events string, servers ...int) Recording {
-	r := Recording{Lock: "job", FirstKey: func(c wire.Command) int {
+	r := Recording{Lock: "job", Keys: []string{"job"}, FirstKey: func(c wire.Command) int {
 		return max(0, slices.IndexFunc(c, func(word string) bool { return word == "job" || word == "other" }))
 	}}
 
@@ -100,4 +100,10 @@ func TestWhatIsLeftOutIsNamed(t *testing.T) {
 	coverage.Tried = []string{"here", "there"}
 	require.Equal(t, "tried 2 places: here, there; left out: PING (no key of the lock is named); "+
 		"left out: before the INCR, at the reply to INCR (past the limit of 1 requests)", coverage.String())
+}
+
+func TestTheLimitKeepsEachRequestOfTheLock(t *testing.T) {
+	plan := Find(recordingOf("hget other jobs, get job, get job, set job, -", 0))
+	places, _ := plan.Choose(Acquire, []Moment{AtReply}, 2)
+	require.Equal(t, "at the reply to GET, at the reply to SET", namesOf(places))
 }

@@ -44,6 +44,15 @@ type Place struct {
 	servers int    // that have had such a request
 	command string // its name, with a number if an earlier place has that too
 	follows string // the command before it in the same operation, or ""
+
+	nthOfAnyScript int
+}
+
+// WithAnyScript returns the place for a lock that writes its token into the text of a script, which then never comes again.
+func (p Place) WithAnyScript() Place {
+	p.form = p.form.withAnyScript()
+	p.nth = p.nthOfAnyScript
+	return p
 }
 
 // String names the place for the reader of a result.
@@ -76,6 +85,11 @@ type form struct {
 
 func formOf(c wire.Command, firstKey int, lock string) form {
 	return form{head: c[:firstKey], words: len(c), lock: lock, namesLock: mentions(c, lock)}
+}
+
+func (f form) withAnyScript() form {
+	f.head = f.head[:1]
+	return f
 }
 
 func (f form) matches(c wire.Command) bool {

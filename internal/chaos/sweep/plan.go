@@ -15,7 +15,8 @@ type Plan struct {
 // found is a place, and the pair of requests that has made it one.
 type found struct {
 	Place
-	pair string
+	pair     string
+	isOfLock bool // the request names one of the lock's own keys
 }
 
 func (p *Plan) addKeyless(operation Operation, command string) {
@@ -63,25 +64,25 @@ func (p *Plan) Choose(operation Operation, moments []Moment, most int) (places [
 }
 
 // requestsOf returns the requests of an operation in their order, and chooses at most so many. The limit first cuts off
-// the repeats, of which interleaving threads make many, and then the requests that do not name the lock.
+// the program's other traffic, and then the repeats, of which interleaving threads make many.
 func (p *Plan) requestsOf(operation Operation, most int) (requests []Place, isChosen map[int]bool) {
 	var ofLock, others, repeats []int
 	for _, f := range p.places {
 		switch i := len(requests); {
 		case f.Operation != operation:
 			continue
-		case slices.ContainsFunc(requests, func(earlier Place) bool { return earlier.form.id() == f.form.id() }):
-			repeats = append(repeats, i)
-		case f.form.namesLock:
-			ofLock = append(ofLock, i)
-		default:
+		case !f.isOfLock:
 			others = append(others, i)
+		case slices.ContainsFunc(ofLock, func(earlier int) bool { return requests[earlier].form.id() == f.form.id() }):
+			repeats = append(repeats, i)
+		default:
+			ofLock = append(ofLock, i)
 		}
 		requests = append(requests, f.Place)
 	}
 
 	isChosen = make(map[int]bool)
-	for rank, i := range slices.Concat(ofLock, others, repeats) {
+	for rank, i := range slices.Concat(ofLock, repeats, others) {
 		isChosen[i] = rank < most
 	}
 	return requests, isChosen

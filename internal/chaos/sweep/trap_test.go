@@ -103,3 +103,15 @@ func TestARecorderNotesWhichRequestsFailed(t *testing.T) {
 		require.Empty(t, recorder.connections.open)
 	})
 }
+
+func TestAScriptWithATokenInItsTextIsFoundByItsTurn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		place := lastPlace(BeforeRequest, "eval read-t 1 job, eval write-t 1 job", 0)
+		exact, loose := NewTrap(place, func() {}), NewTrap(place.WithAnyScript(), func() {})
+		for _, trap := range []*Trap{exact, loose} {
+			require.True(t, send(t, trap.Gate(0), "eval read-u 1 job", ":1").isAnswered.Load())
+			send(t, trap.Gate(0), "eval write-u 1 job", ":1")
+			require.Equal(t, trap == loose, trap.HasSprung())
+		}
+	})
+}
