@@ -106,6 +106,8 @@ func TestClassicBugsAreFound(t *testing.T) {
 	trials := []trial{
 		{"1", "long-work", "greedy", isIdle, showsNothing, "no other client acquired"},
 		{"1", "stall-release", "get-del", "CHAOS_TTL=60", showsNothing, "did not come free"},
+		{"3", "stall-release", "get-del in-turn", "", twoHolders, "before the DEL"},
+		{"3", "stall-release", "in-turn patient", "", passes, "on a minority of the servers"},
 		{"1", "pause", "get-expire", "", passes, ""},
 		{"3", "crash-acquire", "setnx-expire", "", judge.RuleNeverFree, ""},
 		{"3", "crash-release", "get-del", "", passes, "before the DEL"},

@@ -14,7 +14,6 @@ import (
 type unshownError struct {
 	why       string
 	isBadLuck bool // another attempt may do better
-	isBlocked bool // the lock did not come free
 	isUnfit   bool // the scenario does not apply to the program
 }
 
@@ -30,10 +29,6 @@ func missed(format string, args ...any) error {
 
 func unfit(format string, args ...any) error {
 	return &unshownError{why: fmt.Sprintf(format, args...), isUnfit: true}
-}
-
-func blocked(format string, args ...any) error {
-	return &unshownError{why: fmt.Sprintf(format, args...), isBlocked: true}
 }
 
 // attempt is what one play of a scenario has seen.

@@ -82,6 +82,9 @@ func (s *stage) weigh(out *Result, ending error) {
 		withoutHolder := seconds(gap)
 		out.withoutHolder = &withoutHolder
 	}
+	out.isOnMinority = s.isOnMinority
+	out.isBlocked = s.isBlocked
+
 	doubt, isInDoubt := errtype.As[*unshownError](ending)
 	failed := slices.IndexFunc(out.Faults, func(f FaultRecord) bool { return f.Error != "" })
 	switch {
@@ -92,7 +95,6 @@ func (s *stage) weigh(out *Result, ending error) {
 	case s.r.isAstray && out.trouble == nil: // describe has said so
 	case isInDoubt:
 		out.Verdict, out.Reason, out.mayRepeat, out.isUnfit = Nothing, doubt.why, doubt.isBadLuck, doubt.isUnfit
-		out.isBlocked = doubt.isBlocked
 		if exit := s.noteOfExit(); exit != "" {
 			out.Reason += "; " + exit
 		}

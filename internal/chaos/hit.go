@@ -72,15 +72,24 @@ func (r *run) hit(ctx context.Context, f *Fault, i int) error {
 		host, port, _ := strings.Cut(r.field.members[f.Peer].server.Addr(), ":")
 		return ask("REPLICAOF", host, port)
 	case DeleteKeys:
-		return m.withMaster(ctx, func(c *redis.Client) error {
-			keys, err := scan(ctx, c, "*")
-			keys = slices.DeleteFunc(keys, func(key string) bool { return r.field.seals[key] })
-			return errors.Join(err, deleteEach(ctx, c, keys))
-		})
+		return r.deleteKeys(ctx, i)
 	default:
 		m.cross(f, r.c.sideOf(f.Client))
 	}
 	return nil
+}
+
+// deleteKeys deletes all keys of a member but its seals, in whichever database a program has them.
+func (r *run) deleteKeys(ctx context.Context, member int) error {
+	dbs, err := r.listDatabases(ctx, member)
+	for _, db := range dbs {
+		err = errors.Join(err, r.withDatabase(ctx, member, db, func(c *redis.Client) error {
+			keys, err := scan(ctx, c, "*")
+			keys = slices.DeleteFunc(keys, func(key string) bool { return r.field.seals[key] })
+			return errors.Join(err, deleteEach(ctx, c, keys))
+		}))
+	}
+	return err
 }
 
 // cross makes a fault on the way to a node. side is that of the fault's client.

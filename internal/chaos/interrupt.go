@@ -40,6 +40,9 @@ func (i interruption) script() script {
 		if errors.Is(err, errNotSent) {
 			i.place = i.place.WithAnyScript()
 		}
+		if isUnshown(err) {
+			s.isBlocked = len(s.r.readAgain(ctx, s.rehearsed).withLostTTL(s.rehearsed)) > 0
+		}
 		return err
 	}
 }
@@ -66,7 +69,7 @@ func (s *stage) interrupt(ctx context.Context, i interruption, f Fault) error {
 		return err
 	}
 	if !s.hasRival() {
-		return blocked("the lock did not come free within three TTLs of the pause") // which is no bug while the victim lives
+		return unshown("the lock did not come free within three TTLs of the pause") // which is no bug while the victim lives
 	}
 
 	s.aimAtRival()
@@ -129,12 +132,16 @@ func (s *stage) awaitTrap(ctx context.Context, trap *sweep.Trap, place sweep.Pla
 		return errNotSent
 	}
 
-	// A lock that asks its servers in turn, without a timeout, gets no further than the first.
+	// A lock that asks its servers in turn comes to the next one by a timeout. Without one it stays at the first.
 	s.excuse(victim)
-	end = s.now() + s.ttl/2
-	if err := s.await(ctx, func() bool { return trap.HasStopped() || s.now() > end }); err != nil {
-		return err
+	for held := 0; !trap.HasStopped() && trap.Held() > held; {
+		held = trap.Held()
+		end = s.now() + s.ttl
+		if err := s.await(ctx, func() bool { return trap.Held() > held || s.now() > end }); err != nil {
+			return err
+		}
 	}
+	s.isOnMinority = !trap.HasStopped()
 
 	s.first.First, s.first.Proven = s.now(), s.now()
 	for _, h := range s.holds {

@@ -136,6 +136,9 @@ func (s *stage) judgeLease(l lease) error {
 	if errors.Is(err, errNotAsked) && s.r.c.scenario.splits {
 		return unfit("the waiter asked none of the servers that it could reach")
 	}
+	if errors.Is(err, errNotAsked) && s.hasAddedWaiter { // which may start faster next time
+		return missed("%v", err)
+	}
 	return err
 }
 

@@ -163,3 +163,18 @@ func TestAUsersServerIsScannedOnce(t *testing.T) {
 	}
 	require.Contains(t, admin.Info(t.Context(), "commandstats").Val(), "cmdstat_scan:calls=1,")
 }
+
+func TestKeysAreDeletedInAnyDatabase(t *testing.T) {
+	r, admin := runOn(t)
+	require.NoError(t, admin.Set(t.Context(), "job", 1, time.Hour).Err())
+	require.NoError(t, admin.Move(t.Context(), "job", 3).Err())
+	require.NoError(t, r.hit(t.Context(), &Fault{Kind: DeleteKeys}, 0))
+	require.Empty(t, r.scanKeys(t.Context(), "job"))
+}
+
+func TestAnAddedWaiterThatStartsTooLateGetsAnotherPlay(t *testing.T) {
+	for hasAddedWaiter, want := range map[bool]string{true: "repeat", false: "nothing"} {
+		s := &stage{r: &run{c: Config{scenario: new(scenario)}}, hasAddedWaiter: hasAddedWaiter}
+		require.Equal(t, want, endingOf(s.judgeLease(lease{validity: 10 * time.Second})))
+	}
+}

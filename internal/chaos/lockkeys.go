@@ -44,6 +44,13 @@ func (keys lockKeys) ofLock(lock string, end time.Duration) lockKeys {
 		preferring(lockKey.hasTTL)
 }
 
+// withLostTTL returns the keys that have no TTL, although they had one in an undisturbed hold.
+func (keys lockKeys) withLostTTL(rehearsed lockKeys) lockKeys {
+	return keys.where(func(k lockKey) bool {
+		return !k.hasTTL() && slices.ContainsFunc(rehearsed, func(o lockKey) bool { return o.name == k.name && o.hasTTL() })
+	})
+}
+
 // firstExpiry returns 0 if no key has a TTL.
 func (keys lockKeys) firstExpiry() (first time.Duration) {
 	for _, k := range keys.where(lockKey.hasTTL) {

@@ -106,10 +106,7 @@ func (left remains) isSettled(watched lockKeys, until time.Duration) bool {
 
 // stuck returns the keys that nothing will end. rehearsed are the keys of an undisturbed hold, if they are known.
 func (left remains) stuck(rehearsed lockKeys) lockKeys {
-	withLostTTL := left.persistent.where(func(k lockKey) bool {
-		return slices.ContainsFunc(rehearsed, func(o lockKey) bool { return o.name == k.name && o.hasTTL() })
-	})
-
+	withLostTTL := left.persistent.withLostTTL(rehearsed)
 	switch {
 	case len(withLostTTL) > 0:
 		return withLostTTL

@@ -61,7 +61,12 @@ func (s *stage) rehearseTakeover(ctx context.Context) (sweep.Plan, error) {
 	recorder := s.recordVictim()
 	resume()
 
-	end := s.now() + s.first.First + s.ttl // it takes as long to start as the dead copy did
+	// The copy starts among all other plays, so its TTL counts from its first request.
+	end := s.now() + s.patience()
+	if err := s.await(ctx, func() bool { return len(recorder.Requests()) > 0 || s.hasNext() || s.now() > end }); err != nil {
+		return sweep.Plan{}, err
+	}
+	end = s.now() + s.first.First + s.ttl
 	if err := s.await(ctx, func() bool { return s.hasNext() || s.now() > end }); err != nil {
 		return sweep.Plan{}, err
 	}

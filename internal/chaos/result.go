@@ -66,7 +66,8 @@ type Result struct {
 	isUnfit       bool              // the scenario does not apply to the program
 	isRace        bool              // the two holders acquired the lock at the same moment
 	isUnprovoked  bool              // the violation came before the scenario's fault
-	isBlocked     bool              // nothing was shown, since the lock did not come free
+	isBlocked     bool              // see stage
+	isOnMinority  bool              // see stage
 	trouble       *ProgramError     // that has ended the scenario, or nil
 }
 

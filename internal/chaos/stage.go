@@ -34,6 +34,10 @@ type stage struct {
 	firstStrike time.Duration // of the scenario's own faults; 0 before it
 	rehearsed   lockKeys      // the keys of an undisturbed hold, which only the sweep knows
 
+	isOnMinority   bool // the sweep has stopped its victim on fewer servers than a majority
+	isBlocked      bool // the victim has left a key without the TTL that it normally has
+	hasAddedWaiter bool
+
 	breaches []judge.Violation // the violations that the order of the lines does not show
 	note     string            // for the row, unless the attempt shows nothing
 }
@@ -185,7 +189,7 @@ func (s *stage) awaitRival(ctx context.Context, unblock func()) error {
 	if err != nil || s.hasRival() {
 		return err
 	}
-	doubt := blocked("no other client acquired the lock within %.0f s; its lease may be longer than $CHAOS_TTL, "+
+	doubt := unshown("no other client acquired the lock within %.0f s; its lease may be longer than $CHAOS_TTL, "+
 		"or the program may not reconnect%s", s.patience().Seconds(), s.r.fleet.blame("").lastWords())
 	return s.proveNeverFree(ctx, doubt)
 }

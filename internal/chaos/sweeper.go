@@ -111,7 +111,10 @@ func (w *sweeper) play(ctx context.Context, row *Row) error {
 
 	row.take(result)
 	row.run.Scenario = row.Name // the rehearsal and the control serve all rows
-	row.run.isUnfit = row.run.Verdict == Nothing
+
+	// A sweep without a result does not fit the program. One that could not begin counts, as in any other scenario.
+	hasBegun := w.alone.err == nil && w.alone.run.trouble == nil
+	row.run.isUnfit = row.run.Verdict == Nothing && hasBegun
 	return row.fill(isNamed)
 }
 
@@ -215,14 +218,17 @@ func (row *Row) sumUp(places []sweep.Place, plays [][]outcome) outcome {
 			unshown = append(unshown, result)
 		}
 
-		if result.run.Verdict == Nothing {
+		switch {
+		case result.run.Verdict == Nothing:
 			row.Places.LeaveOut(place.String(), result.run.Reason)
-		} else {
+		case result.run.isOnMinority:
+			row.Places.Tried = append(row.Places.Tried, place.String()+" (on a minority of the servers)")
+		default:
 			row.Places.Tried = append(row.Places.Tried, place.String())
 		}
 	}
 
-	// A place that blocks the lock is the one that matters, so the others make no pass of the row.
+	// A place at which the key lacks its TTL is the one that matters, so the others make no pass of the row.
 	result := slices.Concat(violated, raced, blocked, passed, unshown)[0]
 	if result.run.Verdict == Violated {
 		result.run.Reason += "; " + row.Places.String()

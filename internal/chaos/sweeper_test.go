@@ -49,3 +49,14 @@ func TestAKeyIsFoundInAnyRequest(t *testing.T) {
 		require.Equal(t, c.want, finder.find(t.Context(), c.request), c.request)
 	}
 }
+
+func TestASweepThatCouldNotBeginCounts(t *testing.T) {
+	for trouble, want := range map[*ProgramError]Verdict{{Problem: "the program never locked"}: Nothing, nil: NotRun} {
+		w := &sweeper{alone: outcome{run: Result{Verdict: Nothing, trouble: trouble}}}
+		w.rehearsing.Do(func() {})
+		row := Row{Counts: true}
+		require.NoError(t, w.play(t.Context(), &row))
+		require.Equal(t, want, row.Verdict)
+		require.Equal(t, trouble != nil, row.Counts)
+	}
+}

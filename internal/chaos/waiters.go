@@ -35,6 +35,7 @@ func (s *stage) addWaiter(keys lockKeys) error {
 			return err
 		}
 		s.excuse(rival)
+		s.hasAddedWaiter = true
 		break
 	}
 	return nil

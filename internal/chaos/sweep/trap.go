@@ -89,19 +89,18 @@ func (t *Trap) awaitLift(ctx context.Context) {
 	}
 }
 
-// HasSprung reports whether the copy has come to the place on any server.
-func (t *Trap) HasSprung() bool {
+// Held returns on how many servers the copy has come to the place.
+func (t *Trap) Held() int {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.held > 0
+	return t.held
 }
 
+// HasSprung reports whether it has on any.
+func (t *Trap) HasSprung() bool { return t.Held() > 0 }
+
 // HasStopped reports whether it has on a majority.
-func (t *Trap) HasStopped() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.held >= t.majority()
-}
+func (t *Trap) HasStopped() bool { return t.Held() >= t.majority() }
 
 // Lift lets all messages go, now and later. It may be called again.
 func (t *Trap) Lift() {

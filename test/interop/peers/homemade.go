@@ -45,6 +45,7 @@ var traits = []string{
 	"patient",   // requests have no timeout
 	"short-ttl", // it asks for half of $CHAOS_TTL
 	"blocks",    // a waiter blocks until the key expires or is released
+	"in-turn",   // it asks one server after the other, with a timeout of 0.6 TTLs
 	"retires",   // after its first hold it waits for an hour
 }
 
@@ -69,6 +70,9 @@ func (h *homemade) has(trait string) bool { return slices.Contains(h.traits, tra
 func withHomemade(j *job) (turn, error) {
 	h := &homemade{job: j, process: rand.Text()}
 	timeout := max(j.requestTimeout(), time.Second)
+	if h.has("in-turn") {
+		timeout = j.ttl * 3 / 5
+	}
 	if h.has("patient") {
 		timeout = -1
 	}
@@ -150,13 +154,16 @@ type votes struct {
 	at          time.Time // from which the validity counts
 }
 
-// ask sends a request to all servers at once.
+// ask sends a request to all servers.
 func (h *homemade) ask(request func(context.Context, *redis.Client, string) (bool, error), token string) votes {
 	v := votes{at: time.Now()}
 	yes, errs := make([]bool, len(h.servers)), make([]error, len(h.servers))
 	var asking sync.WaitGroup
 	for i, server := range h.servers {
 		asking.Go(func() { yes[i], errs[i] = request(context.Background(), server, token) })
+		if h.has("in-turn") {
+			asking.Wait()
+		}
 	}
 	asking.Wait()
 	for i := range yes {
