@@ -39,7 +39,11 @@ func (s *stage) proveNeverFree(ctx context.Context, doubt error) error {
 	}
 
 	blockedUntil := s.now()
-	isAcquired := s.freeLock(ctx, stuck)
+	isAcquired, err := s.freeLock(ctx, stuck)
+	if err != nil {
+		return unshown("nobody acquired the lock after its holder's death, and the test could not delete its keys to find out why: %s",
+			s.r.field.secrets.Hide(err.Error()))
+	}
 	if !isAcquired {
 		return doubt
 	}
@@ -150,23 +154,28 @@ func (s *stage) watchRemains(ctx context.Context, keys lockKeys) (left remains, 
 
 // freeLock deletes keys, and tells whether a rival has then acquired the lock. It ends the clients, since the test itself
 // has now broken the lock.
-func (s *stage) freeLock(ctx context.Context, keys lockKeys) (isAcquired bool) {
+func (s *stage) freeLock(ctx context.Context, keys lockKeys) (isAcquired bool, _ error) {
 	s.look()
-	if s.hasRival() {
-		return false
+	if s.hasRival() { // it did not need the deletion
+		return false, nil
 	}
+
 	for _, k := range keys {
-		_ = s.r.withDatabase(ctx, k.member, k.db, func(c *redis.Client) error { return c.Del(ctx, k.name).Err() })
+		err := s.r.withDatabase(ctx, k.member, k.db, func(c *redis.Client) error { return c.Del(ctx, k.name).Err() })
+		if err != nil {
+			return false, err
+		}
 	}
 
 	waiters := s.r.listen(ctx, keys, false)
 	defer waiters.close()
 	end := s.now() + s.watchLength()
+	// A violation from here on is the test's own doing, and direct reports an interrupt.
 	_ = s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasRival() || s.now() > end })
 
 	s.r.fleet.killAll()
 	s.look()
-	return s.hasRival()
+	return s.hasRival(), nil
 }
 
 // mayStoreTime reports whether a key holds a time of day, or whether that cannot be seen.

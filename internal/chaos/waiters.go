@@ -25,6 +25,7 @@ func (s *stage) awaitAsking(ctx context.Context, waiters *listener, keys lockKey
 
 // addWaiter starts a copy beside a rival that has fallen silent, with the same way to the servers and so the same faults.
 // That rival lives on, since its place in a queue would outlast it. One that has never asked for the lock is no waiter.
+// Without keys, or if the requests cannot be read, any rival counts as one.
 func (s *stage) addWaiter(keys lockKeys) error {
 	isTrafficHidden := !s.hasAsked(s.first.Client, keys)
 	for _, rival := range slices.Backward(s.rivals()) {

@@ -80,6 +80,15 @@ func TestChaosPassesNoProgramWithoutEvidence(t *testing.T) {
 		"one burst":          {"pause", step + `;` + step + `; sleep 600`, "and then no more"},
 		"it truncates":       {"long-work", lock + `while ` + step + `; do sleep 0.3; : >$CHAOS_LOG; sleep 0.3; done`, "open it for appending"},
 		"a lock without TTL": {"crash", lock + `while ` + step + `; do sleep 0.02; done`, "crash: never free"},
+		"no rival asks for its key": {
+			"crash", `cli="redis-cli -u redis://$REDLOCK_NODES/5"; until [ "$($cli dbsize)" = 0 ] && [ "$($cli set job 1 nx)" = OK ]; do sleep 0.1; done; ` +
+				`while ` + step + `; do sleep 0.02; done`,
+			"NOTHING SHOWN: scenario crash: no other client acquired the lock",
+		},
+		"its key cannot be deleted": {
+			"crash", `redis-cli -u redis://$REDLOCK_NODES acl setuser default -del; ` + lock + `while ` + step + `; do sleep 0.02; done`,
+			"could not delete its keys to find out why: NOPERM",
+		},
 		"a lock elsewhere": {
 			"restart", `flock "$(dirname $CHAOS_LOG)/lock" timeout --foreground 2 sh -c 'while ` + step + `; do sleep 0.02; done'; sleep 600`,
 			"the clients do not lock on the servers in $REDLOCK_NODES",
