@@ -119,5 +119,5 @@ func (r *request) startLease(ctx context.Context, a *attempt) (*Lease, error) {
 	if err := a.start(ctx, r.waiter, r.takesOverKeys()); err != nil {
 		return nil, r.explainLoss(ctx, a, err)
 	}
-	return r.l.newLease(ctx, a.asOwner()), nil
+	return r.l.newLease(ctx, a.asDriver()), nil
 }

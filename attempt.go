@@ -18,10 +18,10 @@ import (
 
 // This file has the steps of runRound (redlock.go), and turns an attempt that has won into a lease.
 
-// attempt is a token that has not won yet. It contains the owner of the lease that it may become, so that both take one
-// allocation. An owner cannot reach its attempt.
+// attempt is a token that has not won yet. It contains the leaseDriver of the lease that it may become, so that both take one
+// allocation. A leaseDriver cannot reach its attempt.
 type attempt struct {
-	owner
+	leaseDriver
 	noWait    bool       // the call does not wait for a holder
 	splitVote *splitVote // nil unless the vote was split
 }
@@ -171,8 +171,8 @@ func (l *Locker) newAttempt(p *attemptPlan, opts *lockSettings) *attempt {
 	return a
 }
 
-// asOwner returns the owner of the lease that the attempt has become.
-func (a *attempt) asOwner() *owner { return &a.owner }
+// asDriver returns the leaseDriver of the lease that the attempt has become.
+func (a *attempt) asDriver() *leaseDriver { return &a.leaseDriver }
 
 // start starts renewing a lease that was won. w is the place of its call in a line, or nil. If lengthens is set, start
 // also gives long keys their whole TTL. After an error the attempt has been undone.
@@ -236,7 +236,7 @@ func (a *attempt) adopt(ctx context.Context) error {
 	for i, v := range l.nodes.Voters {
 		extend := node.Call{
 			Op: backend.Extend, Node: int32(i), Token: &a.state.Token, TTL: a.state.TTL,
-			Sink: adoption{&a.owner}, Patient: true, OnlyMine: a.state.OnlyMine,
+			Sink: adoption{&a.leaseDriver}, Patient: true, OnlyMine: a.state.OnlyMine,
 		}
 		v.Submit(&extend, a.state.RoundStart, false)
 	}
@@ -256,11 +256,11 @@ func (a *attempt) adopt(ctx context.Context) error {
 }
 
 // adoption counts the answers to the extends of adopt as the votes of an acquire.
-type adoption struct{ owner *owner }
+type adoption struct{ driver *leaseDriver }
 
-// Answered passes the answer of one node to the owner as a vote.
+// Answered passes the answer of one node to the leaseDriver as a vote.
 func (d adoption) Answered(c *node.Call, answer *node.Answer) {
-	d.owner.Answered(&node.Call{Op: backend.Acquire, Node: c.Node}, protocol.AdoptionVote(answer))
+	d.driver.Answered(&node.Call{Op: backend.Acquire, Node: c.Node}, protocol.AdoptionVote(answer))
 }
 
 // awaitUndo waits until a failed attempt for a long mutex is undone on the nodes that had set its key. The program may

@@ -54,5 +54,5 @@ func (r *request) adopt(ctx context.Context) (*Lease, error) {
 	if err := a.adopt(ctx); err != nil {
 		return nil, err
 	}
-	return l.newLease(ctx, a.asOwner()), nil
+	return l.newLease(ctx, a.asDriver()), nil
 }

@@ -14,48 +14,48 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file has all that a Lease may do to its owner, apart from nesting (reentry.go). The methods take the owner's mutex
+// This file has all that a Lease may do to its leaseDriver, apart from nesting (reentry.go). The methods take the leaseDriver's mutex
 // themselves, unless their comment says that it must be held.
 
-// hold is one Lease's share of a token. It is a part of the Lease, so the owner must never refer to it.
+// hold is one Lease's share of a token. It is a part of the Lease, so the leaseDriver must never refer to it.
 type hold struct {
-	owner      *owner
+	driver     *leaseDriver
 	fence      Fence
-	gen        uint32          // differs from owner.state.Generation after a hand-over or a Ticket
+	gen        uint32          // differs from leaseDriver.state.Generation after a hand-over or a Ticket
 	givenAway  atomic.Bool     // Ticket has given the lease away
 	handle     *handle         // nil unless the lease is nested
-	end        time.Time       // the final value of Until, once this Lease no longer holds the token; guarded by owner.mu
+	end        time.Time       // the final value of Until, once this Lease no longer holds the token; guarded by leaseDriver.mu
 	quorumWait time.Duration   // of this holder's call; 0 until the Lease is admitted
 	cleanup    runtime.Cleanup // abandons the lease if the Lease becomes unreachable
 }
 
 // These values never change once the lease is won, so they need no mutex.
 
-func (h *hold) name() string           { return h.owner.state.Name }
-func (h *hold) names() []string        { return h.owner.state.Names() }
-func (h *hold) token() string          { return h.owner.state.ID }
-func (h *hold) isShared() bool         { return h.owner.state.Shared }
+func (h *hold) name() string           { return h.driver.state.Name }
+func (h *hold) names() []string        { return h.driver.state.Names() }
+func (h *hold) token() string          { return h.driver.state.ID }
+func (h *hold) isShared() bool         { return h.driver.state.Shared }
 func (h *hold) isNested() bool         { return h.handle != nil }
-func (h *hold) options() *lockSettings { return h.owner.opts }
+func (h *hold) options() *lockSettings { return h.driver.opts }
 
-// open makes h the current holder of o.
-func (h *hold) open(o *owner) {
-	o.mu.Lock()
-	h.owner, h.gen, h.fence = o, o.state.Generation, Fence(o.state.FencingToken())
-	o.mu.Unlock()
+// open makes h the current holder of ld.
+func (h *hold) open(ld *leaseDriver) {
+	ld.mu.Lock()
+	h.driver, h.gen, h.fence = ld, ld.state.Generation, Fence(ld.state.FencingToken())
+	ld.mu.Unlock()
 	// An unreachable Lease can never be released, so it must not be renewed forever (promise P4). The cleanup can run
-	// because the owner has no reference to the Lease.
-	h.cleanup = runtime.AddCleanup(h, (*owner).abandon, o)
+	// because the leaseDriver has no reference to the Lease.
+	h.cleanup = runtime.AddCleanup(h, (*leaseDriver).abandon, ld)
 }
 
 // until implements Lease.Until.
 func (h *hold) until() time.Time {
-	h.owner.mu.Lock()
-	defer h.owner.mu.Unlock()
-	if h.gen != h.owner.state.Generation || h.isHandleClosedLocked() {
+	h.driver.mu.Lock()
+	defer h.driver.mu.Unlock()
+	if h.gen != h.driver.state.Generation || h.isHandleClosedLocked() {
 		return h.end
 	}
-	return h.owner.state.Validity.Until()
+	return h.driver.state.Validity.Until()
 }
 
 // err implements Lease.Err.
@@ -63,7 +63,7 @@ func (h *hold) err() error {
 	if h.isHandleClosed() {
 		return ErrReleased
 	}
-	err := h.owner.check(h.gen)
+	err := h.driver.check(h.gen)
 	runtime.KeepAlive(h)
 	return h.explainReleased(err)
 }
@@ -74,7 +74,7 @@ func (h *hold) extend(ctx context.Context, ttl time.Duration) error {
 		return ErrReleased
 	}
 	deadline := h.quorumDeadline()
-	err := h.retryWhileValid(ctx, deadline, func() error { return h.owner.extend(ctx, clock.CeilMillis(ttl), h.gen) })
+	err := h.retryWhileValid(ctx, deadline, func() error { return h.driver.extend(ctx, clock.CeilMillis(ttl), h.gen) })
 	runtime.KeepAlive(h)
 	return h.explainReleased(h.advise(err, deadline))
 }
@@ -93,11 +93,11 @@ func (h *hold) retryWhileValid(ctx context.Context, deadline time.Time, try func
 	if deadline.IsZero() {
 		return try()
 	}
-	o := h.owner
-	until := func() time.Time { return earlier(deadline, time.Now().Add(o.aliveFor(h.gen))) }
-	err := o.l.retryForQuorum(ctx, until, try)
+	ld := h.driver
+	until := func() time.Time { return earlier(deadline, time.Now().Add(ld.aliveFor(h.gen))) }
+	err := ld.l.retryForQuorum(ctx, until, try)
 	if lacksQuorum(err) {
-		return cmp.Or(o.check(h.gen), err)
+		return cmp.Or(ld.check(h.gen), err)
 	}
 	return err
 }
@@ -109,7 +109,7 @@ func (h *hold) retryBeforeRelease(ctx context.Context, deadline time.Time, try f
 		_ = try(ctx)
 		return
 	}
-	deadline = earlier(deadline, time.Now().Add(h.owner.aliveFor(h.gen)/2))
+	deadline = earlier(deadline, time.Now().Add(h.driver.aliveFor(h.gen)/2))
 	bounded, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
 	tryCtx := ctx // the first try gets its whole node timeout, as without the option
@@ -129,7 +129,7 @@ func (h *hold) advise(err error, deadline time.Time) error {
 
 // release implements Lease.Release. It waits for a quorum until the deadline, if that is not zero.
 func (h *hold) release(ctx context.Context, deadline time.Time) error {
-	err := h.advise(h.owner.release(ctx, h, deadline), deadline)
+	err := h.advise(h.driver.release(ctx, h, deadline), deadline)
 	h.cleanup.Stop()
 	runtime.KeepAlive(h)
 	return h.explainReleased(err)
@@ -137,102 +137,102 @@ func (h *hold) release(ctx context.Context, deadline time.Time) error {
 
 // forbidHandOver makes the release end the lease's token, because its crash marker is being withdrawn.
 func (h *hold) forbidHandOver() {
-	o := h.owner
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.undoesMarker = true
+	ld := h.driver
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	ld.undoesMarker = true
 }
 
 // waiveMinHold makes the release delete the keys at once.
 func (h *hold) waiveMinHold() {
-	h.owner.mu.Lock()
-	if h.gen == h.owner.state.Generation {
-		h.owner.state.MinHold = 0
+	h.driver.mu.Lock()
+	if h.gen == h.driver.state.Generation {
+		h.driver.state.MinHold = 0
 	}
-	h.owner.mu.Unlock()
+	h.driver.mu.Unlock()
 }
 
 // watch calls cancel when the lease ends, or its holder is asked to stop. base is the context of the acquire.
 func (h *hold) watch(base context.Context, cancel context.CancelCauseFunc) {
-	o := h.owner
-	o.mu.Lock()
+	ld := h.driver
+	ld.mu.Lock()
 	switch {
-	case h.gen != o.state.Generation || h.isHandleClosedLocked():
+	case h.gen != ld.state.Generation || h.isHandleClosedLocked():
 		cancel(h.explainReleased(ErrReleased))
-	case o.lost != nil:
-		cancel(o.lost)
-	case o.state.Phase != protocol.Held:
+	case ld.lost != nil:
+		cancel(ld.lost)
+	case ld.state.Phase != protocol.Held:
 		cancel(ErrReleased)
 	case h.isAskedToStop():
 		cancel(ErrShutdown)
 	case h.handle != nil:
 		h.handle.cancel = cancel
 	default:
-		o.cancel = cancel
+		ld.cancel = cancel
 	}
-	o.mu.Unlock()
+	ld.mu.Unlock()
 	if h.isFinishing() {
 		forwardShutdown(base, cancel)
 	}
 }
 
 // isAskedToStop reports whether a Shutdown has begun that concerns this holder.
-func (h *hold) isAskedToStop() bool { return h.owner.l.shutDown.Load() && !h.isFinishing() }
+func (h *hold) isAskedToStop() bool { return h.driver.l.shutDown.Load() && !h.isFinishing() }
 
 // wanted implements Lease.Wanted.
 func (h *hold) wanted() <-chan struct{} {
-	o := h.owner
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if h.gen != o.state.Generation {
+	ld := h.driver
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	if h.gen != ld.state.Generation {
 		return nil // the lease has ended, so it is never wanted; a nil channel blocks forever
 	}
-	if o.wanted == nil {
-		o.wanted = make(chan struct{})
+	if ld.wanted == nil {
+		ld.wanted = make(chan struct{})
 		gen := h.gen // the goroutine must not keep h reachable, or a leaked Lease would be renewed forever
-		go func() { o.pollWanted(gen) }()
+		go func() { ld.pollWanted(gen) }()
 	}
-	return o.wanted
+	return ld.wanted
 }
 
-// pollWanted checks for a request to release the lease of generation gen, and closes o.wanted if there is one.
+// pollWanted checks for a request to release the lease of generation gen, and closes ld.wanted if there is one.
 // Otherwise it schedules the next check, until the lease ends.
-func (o *owner) pollWanted(gen uint32) {
-	l := o.l
-	if o.check(gen) != nil || l.nodes.IsClosed() {
+func (ld *leaseDriver) pollWanted(gen uint32) {
+	l := ld.l
+	if ld.check(gen) != nil || l.nodes.IsClosed() {
 		return
 	}
-	for _, name := range o.state.Names() {
-		if marker.NewReleaseRequest(l.nodes, name, o.opts.bucket).IsFor(context.Background(), o.state.ID) {
-			o.mu.Lock()
-			defer o.mu.Unlock()
-			if o.state.Generation == gen {
-				o.asked = true
-				close(o.wanted)
+	for _, name := range ld.state.Names() {
+		if marker.NewReleaseRequest(l.nodes, name, ld.opts.bucket).IsFor(context.Background(), ld.state.ID) {
+			ld.mu.Lock()
+			defer ld.mu.Unlock()
+			if ld.state.Generation == gen {
+				ld.asked = true
+				close(ld.wanted)
 			}
 			return
 		}
 	}
-	l.settings.clock.AfterFunc(o.state.TTL/3, func() { o.pollWanted(gen) })
+	l.settings.clock.AfterFunc(ld.state.TTL/3, func() { ld.pollWanted(gen) })
 }
 
 // isFinishing reports whether h is a nested lease that was acquired during a Shutdown.
 func (h *hold) isFinishing() bool { return h.handle != nil && h.handle.finishing }
 
-// isHandleClosedLocked reports whether h was closed while other Leases of its owner remained open. h.owner.mu must be
+// isHandleClosedLocked reports whether h was closed while other Leases of its leaseDriver remained open. h.driver.mu must be
 // held.
 func (h *hold) isHandleClosedLocked() bool {
 	if h.handle != nil {
 		return h.handle.closed
 	}
-	return h.owner.handles.firstClosed
+	return h.driver.handles.firstClosed
 }
 
-// isHandleClosed is like isHandleClosedLocked, but locks h.owner.mu itself. It returns false after a hand-over.
+// isHandleClosed is like isHandleClosedLocked, but locks h.driver.mu itself. It returns false after a hand-over.
 func (h *hold) isHandleClosed() bool {
-	h.owner.mu.Lock()
-	defer h.owner.mu.Unlock()
-	return h.gen == h.owner.state.Generation && h.isHandleClosedLocked()
+	h.driver.mu.Lock()
+	defer h.driver.mu.Unlock()
+	return h.gen == h.driver.state.Generation && h.isHandleClosedLocked()
 }
 
 // explainReleased replaces ErrReleased with ErrGivenAway if the lease was ended by Ticket.
@@ -255,55 +255,55 @@ func forwardShutdown(ctx context.Context, cancel context.CancelCauseFunc) {
 
 // markCrash records that the token has a crash marker on the nodes.
 func (h *hold) markCrash() {
-	o := h.owner
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.hasCrashMarker = true
+	ld := h.driver
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	ld.hasCrashMarker = true
 }
 
-// setReported is owner.setReported for this holder.
-func (h *hold) setReported(reported bool) (marked bool) { return h.owner.setReported(h.gen, reported) }
+// setReported is leaseDriver.setReported for this holder.
+func (h *hold) setReported(reported bool) (marked bool) { return h.driver.setReported(h.gen, reported) }
 
-// lengthen is owner.lengthen for this holder.
-func (h *hold) lengthen(ctx context.Context) error { return h.owner.lengthen(ctx, h.gen) }
+// lengthen is leaseDriver.lengthen for this holder.
+func (h *hold) lengthen(ctx context.Context) error { return h.driver.lengthen(ctx, h.gen) }
 
 // ticket implements Lease.Ticket. run is the run of the Lease.
 func (h *hold) ticket(ctx context.Context, validFor time.Duration, run jobRun) (string, error) {
 	if err := h.ifTransferable(run, func() {}); err != nil {
 		return "", err
 	}
-	o := h.owner
-	o.l.releases.enter()
-	defer o.l.releases.leave()
-	t, event, err := h.giveAway(ctx, max(clock.CeilMillis(validFor), o.keyTTL()), run)
+	ld := h.driver
+	ld.l.releases.enter()
+	defer ld.l.releases.leave()
+	t, event, err := h.giveAway(ctx, max(clock.CeilMillis(validFor), ld.keyTTL()), run)
 	if err != nil {
 		return "", err
 	}
 	h.cleanup.Stop()
-	o.l.lines.RemoveHolder(&o.inLine)
-	o.l.notifyReleased(ctx, event)
+	ld.l.lines.RemoveHolder(&ld.inLine)
+	ld.l.notifyReleased(ctx, event)
 	return t.Text(), nil
 }
 
 // giveAway offers the ticket to the nodes, and ends the lease if a quorum has stored it. Close waits for giveAway, so
 // that the offer is always confirmed or revoked.
 func (h *hold) giveAway(ctx context.Context, validFor time.Duration, run jobRun) (t token.Ticket, event ReleaseEvent, err error) {
-	o := h.owner
-	o.l.admissions.enter()
-	defer o.l.admissions.leave()
-	record, offer := marker.NewTicket(o.l.nodes, o.state.Name, o.state.RoutingKey, o.state.ID), o.l.token()
-	record.LeaseTTL = o.keyTTL()
-	began := clock.Read(o.l.settings.clock)
-	lacking, err := record.Offer(ctx, &o.state.Token, offer, validFor)
-	if lacking && o.extend(ctx, o.opts.ttl, h.gen) == nil { // the extend sets the key on nodes that lack it
-		_, err = record.Offer(ctx, &o.state.Token, offer, validFor)
+	ld := h.driver
+	ld.l.admissions.enter()
+	defer ld.l.admissions.leave()
+	record, offer := marker.NewTicket(ld.l.nodes, ld.state.Name, ld.state.RoutingKey, ld.state.ID), ld.l.token()
+	record.LeaseTTL = ld.keyTTL()
+	began := clock.Read(ld.l.settings.clock)
+	lacking, err := record.Offer(ctx, &ld.state.Token, offer, validFor)
+	if lacking && ld.extend(ctx, ld.opts.ttl, h.gen) == nil { // the extend sets the key on nodes that lack it
+		_, err = record.Offer(ctx, &ld.state.Token, offer, validFor)
 	}
 	if err == nil {
 		t, event, err = h.endForTicket(run)
 	}
 	if err != nil {
 		record.Revoke(offer) //mutant:LongTicket skip
-		o.cutToMaxTTL(began)
+		ld.cutToMaxTTL(began)
 		return t, event, cmp.Or(h.err(), err)
 	}
 	ctx = context.WithoutCancel(ctx)
@@ -314,48 +314,48 @@ func (h *hold) giveAway(ctx context.Context, validFor time.Duration, run jobRun)
 
 // endForTicket ends the lease and returns its ticket. It fails if the lease can no longer be given away.
 func (h *hold) endForTicket(run jobRun) (t token.Ticket, event ReleaseEvent, err error) {
-	o := h.owner
+	ld := h.driver
 	err = h.ifTransferable(run, func() {
-		s, now := &o.state, clock.Read(o.l.settings.clock)
+		s, now := &ld.state, clock.Read(ld.l.settings.clock)
 		event = ReleaseEvent{Names: s.Names(), Held: now.Mono - s.HeldSince.Mono, Left: s.Validity.Left(now.Instant)}
-		t = token.Ticket{Name: s.Name, Token: s.ID, Namespace: o.l.namespace(), Group: o.l.groupDigest(), Bucket: o.opts.bucket, Recorded: true}
+		t = token.Ticket{Name: s.Name, Token: s.ID, Namespace: ld.l.namespace(), Group: ld.l.groupDigest(), Bucket: ld.opts.bucket, Recorded: true}
 		t.MinHold = max(0, clock.CeilMillis(s.MinHold-event.Held).Milliseconds())
 		if s.Fence != nil {
 			t.Fence = s.Fence.Value
 		}
 		if s.Redeems != nil {
 			t.CrashMarker = s.Redeems.CrashMarker
-		} else if o.hasCrashMarker {
+		} else if ld.hasCrashMarker {
 			t.CrashMarker = s.ID
 		}
 		h.end = s.Validity.Until()
 		h.givenAway.Store(true)
-		o.cancelAll(ErrGivenAway)
+		ld.cancelAll(ErrGivenAway)
 		s.GiveAway()
-		o.l.sched.Drop(&o.due)
-		o.wakeExtenders()
+		ld.l.sched.Drop(&ld.due)
+		ld.wakeExtenders()
 	})
 	runtime.KeepAlive(h)
 	return t, event, err
 }
 
-// ifTransferable calls do with o.mu held if the lease can be given away. Otherwise it returns the reason.
+// ifTransferable calls do with ld.mu held if the lease can be given away. Otherwise it returns the reason.
 func (h *hold) ifTransferable(run jobRun, do func()) error {
-	o := h.owner
-	o.mu.Lock()
-	fx, err := o.checkLocked(h.gen)
+	ld := h.driver
+	ld.mu.Lock()
+	fx, err := ld.checkLocked(h.gen)
 	switch {
 	case err != nil:
 	case h.isHandleClosedLocked():
 		err = ErrReleased
-	case o.state.Several != nil || o.state.Shared || o.handles.openCount() > 1:
+	case ld.state.Several != nil || ld.state.Shared || ld.handles.openCount() > 1:
 		err = &ConfigError{"ticket", "", "needs a single exclusive lock without nested leases; release nested leases first, or let the other process acquire the locks itself"}
 	case run.job != nil && run.rerun:
 		err = &ConfigError{"ticket", "", "would end the run, and another host would repeat it; leave WithRerun out"}
 	default:
 		do()
 	}
-	o.mu.Unlock()
-	o.apply(&fx)
+	ld.mu.Unlock()
+	ld.apply(&fx)
 	return h.explainReleased(err)
 }

@@ -54,10 +54,10 @@ func (f Fence) Value() (driver.Value, error) {
 // fencing token. It is found in the chain of an [ErrNoQuorum].
 var ErrClockSpread = fencing.ErrClockSpread
 
-// newLease returns the Lease for the current holder of o.
-func (l *Locker) newLease(ctx context.Context, o *owner) *Lease {
+// newLease returns the Lease for the current holder of ld.
+func (l *Locker) newLease(ctx context.Context, ld *leaseDriver) *Lease {
 	le := &Lease{l: l, base: ctx}
-	le.hold.open(o)
+	le.hold.open(ld)
 	return le
 }
 

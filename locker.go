@@ -31,8 +31,8 @@ type Locker struct {
 	warnedOfRepeat atomic.Bool  // see warnOfRepeat
 	outage         *outage
 	nodes          *nodeset.Set
-	sched          *schedule.Scheduler[*owner]
-	lines          *waiters.Lines[*owner, *lockSettings]
+	sched          *schedule.Scheduler[*leaseDriver]
+	lines          *waiters.Lines[*leaseDriver, *lockSettings]
 	blockages      waiters.Blockages
 	subscriptions  *waiters.Subscriptions
 	lists          nodeset.Lists
@@ -72,7 +72,7 @@ func New(nodes []Node, opts ...Option) (*Locker, error) {
 		return nil, err
 	}
 	l := &Locker{settings: set, rules: rules{set.drift}, token: token.Dated(set.clock), outage: newOutage(), stopping: make(chan struct{})}
-	l.sched = schedule.New[*owner](set.clock)
+	l.sched = schedule.New[*leaseDriver](set.clock)
 	l.log = events.NewLog(set.logger, set.clock)
 	l.events = events.NewDispatcher(l.log)
 	for _, n := range nodes {
@@ -81,7 +81,7 @@ func New(nodes []Node, opts ...Option) (*Locker, error) {
 	l.nodes = nodeset.New(sites(nodes), set.nodeSettings(len(nodes), l.sched.HasLeases), l.handleNodeEvent)
 	l.carrier = nodeset.Carry(l.nodes)
 	l.subscriptions = waiters.NewSubscriptions(l.nodes)
-	l.lines = waiters.NewLines[*owner, *lockSettings](l.subscriptions, set.queueCapacity)
+	l.lines = waiters.NewLines[*leaseDriver, *lockSettings](l.subscriptions, set.queueCapacity)
 	l.sweeper.Set = l.nodes
 	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, OnMismatch: l.notifyOtherServers}
 	//mutant:TokenReused only := l.token(); l.token = func() string { return only }

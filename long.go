@@ -16,50 +16,50 @@ import (
 // isLong reports whether keys with the given TTL may outlast a quarantine.
 func (s *settings) isLong(ttl time.Duration) bool { return ttl > s.maxTTL }
 
-// prepareFor makes the lease long if it is about to ask for a long ttl. o.mu must be held, unless o is new.
-func (o *owner) prepareFor(ttl time.Duration) {
-	if !o.l.settings.isLong(ttl) {
+// prepareFor makes the lease long if it is about to ask for a long ttl. ld.mu must be held, unless ld is new.
+func (ld *leaseDriver) prepareFor(ttl time.Duration) {
+	if !ld.l.settings.isLong(ttl) {
 		return
 	}
-	if o.state.Long == nil {
-		o.state.Long = &protocol.Long{MaxTTL: o.l.settings.maxTTL, TrustsExpiry: o.opts.byValue != nil}
+	if ld.state.Long == nil {
+		ld.state.Long = &protocol.Long{MaxTTL: ld.l.settings.maxTTL, TrustsExpiry: ld.opts.byValue != nil}
 	}
-	o.outgrown = o.outgrown || ttl > o.opts.ttl
+	ld.outgrown = ld.outgrown || ttl > ld.opts.ttl
 }
 
 // lengthen gives the keys of a long lease their whole TTL, before the caller of generation gen gets the lease. It waits for
 // the answers only if the caller relies on that TTL. Its errors are those of an attempt.
-func (o *owner) lengthen(ctx context.Context, gen uint32) error {
-	if !o.l.settings.isLong(o.opts.ttl) { //mutant:NeverLengthened true
+func (ld *leaseDriver) lengthen(ctx context.Context, gen uint32) error {
+	if !ld.l.settings.isLong(ld.opts.ttl) { //mutant:NeverLengthened true
 		return nil
 	}
-	o.mu.Lock()
-	done := o.state.IsLengthened()
-	reliesOnTTL := !o.renew || o.state.MinHold > 0 || o.state.Redeems != nil //mutant:UnconfirmedTTL false
-	o.mu.Unlock()
+	ld.mu.Lock()
+	done := ld.state.IsLengthened()
+	reliesOnTTL := !ld.renew || ld.state.MinHold > 0 || ld.state.Redeems != nil //mutant:UnconfirmedTTL false
+	ld.mu.Unlock()
 	if done {
 		return nil
 	}
 	if !reliesOnTTL {
-		o.sendLengthening(ctx, gen)
+		ld.sendLengthening(ctx, gen)
 		return nil
 	}
-	err := o.extend(ctx, o.opts.ttl, gen)
+	err := ld.extend(ctx, ld.opts.ttl, gen)
 	if errors.Is(err, ErrLost) {
-		return o.l.lateError(o.state.Name, "extend")
+		return ld.l.lateError(ld.state.Name, "extend")
 	}
-	if err == nil && o.opts.byValue != nil {
-		o.awaitAllNodes(ctx)
+	if err == nil && ld.opts.byValue != nil {
+		ld.awaitAllNodes(ctx)
 	}
 	return err
 }
 
 // sendLengthening begins the first renewal, and waits for as many writes of it as a quorum has nodes, so that it does not
 // die with a process that exits at once. The lease is valid without the answers, and the scheduler repeats a round that fails.
-func (o *owner) sendLengthening(ctx context.Context, gen uint32) {
-	l := o.l
+func (ld *leaseDriver) sendLengthening(ctx context.Context, gen uint32) {
+	l := ld.l
 	written := make(chan struct{}, len(l.nodes.Voters))
-	sent, round := o.beginRound(o.opts.ttl, gen, written)
+	sent, round := ld.beginRound(ld.opts.ttl, gen, written)
 	if !sent { // the lease has ended, or was handed over with a renewal in flight
 		return
 	}
@@ -77,65 +77,65 @@ func (o *owner) sendLengthening(ctx context.Context, gen uint32) {
 	}
 }
 
-// isKeptAlive reports whether the scheduler renews or refreshes the lease. o.mu must be held.
-func (o *owner) isKeptAlive() bool {
-	refreshes := o.state.NeedsRefresh() && !o.abandoned //mutant:NoRefresh false
-	return o.renew || refreshes
+// isKeptAlive reports whether the scheduler renews or refreshes the lease. ld.mu must be held.
+func (ld *leaseDriver) isKeptAlive() bool {
+	refreshes := ld.state.NeedsRefresh() && !ld.abandoned //mutant:NoRefresh false
+	return ld.renew || refreshes
 }
 
-// scheduledTTL returns the TTL that the scheduler's rounds ask for. o.mu must be held.
-func (o *owner) scheduledTTL() time.Duration {
-	if o.renew {
-		return o.opts.ttl
+// scheduledTTL returns the TTL that the scheduler's rounds ask for. ld.mu must be held.
+func (ld *leaseDriver) scheduledTTL() time.Duration {
+	if ld.renew {
+		return ld.opts.ttl
 	}
 	return protocol.Refresh
 }
 
 // shouldRedial reports whether a caller's round is to dial the nodes that are down, instead of failing at once. Long
-// keys outlast an outage, which may have ended since the last dial. o.mu must not be held.
-func (o *owner) shouldRedial() bool {
-	o.mu.Lock()
-	isLong := o.state.Long != nil
-	o.mu.Unlock()
-	return isLong && o.l.nodes.Serving() < o.l.nodes.Majority
+// keys outlast an outage, which may have ended since the last dial. ld.mu must not be held.
+func (ld *leaseDriver) shouldRedial() bool {
+	ld.mu.Lock()
+	isLong := ld.state.Long != nil
+	ld.mu.Unlock()
+	return isLong && ld.l.nodes.Serving() < ld.l.nodes.Majority
 }
 
 // keyTTL returns the lease's TTL, or the rest of a long Extend if that is more.
-func (o *owner) keyTTL() time.Duration {
-	now := clock.Read(o.l.settings.clock)
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.state.KeyTTL(o.opts.ttl, now.Instant)
+func (ld *leaseDriver) keyTTL() time.Duration {
+	now := clock.Read(ld.l.settings.clock)
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	return ld.state.KeyTTL(ld.opts.ttl, now.Instant)
 }
 
 // cutToMaxTTL limits the lease's validity to the max TTL after a failed offer, since any caller may have shortened the
 // keys of an unconfirmed offer. Only a lease of package redsync can be longer than that.
-func (o *owner) cutToMaxTTL(offered clock.Moment) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.state.CutToMaxTTL(offered) //mutant:LongAfterOffer skip
-	o.schedule()
+func (ld *leaseDriver) cutToMaxTTL(offered clock.Moment) {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	ld.state.CutToMaxTTL(offered) //mutant:LongAfterOffer skip
+	ld.schedule()
 }
 
 // awaitAllNodes waits until the nodes outside the quorum have lengthened their keys too, for at most a twentieth of the
 // TTL, as redsync does. The program may exit and leave the lock to its expiry, and then only those keys let it survive
 // the restart of a node. awaitAllNodes must be called before any caller has the lease.
-func (o *owner) awaitAllNodes(ctx context.Context) {
-	if o.opts.byValue.FailsFast {
+func (ld *leaseDriver) awaitAllNodes(ctx context.Context) {
+	if ld.opts.byValue.FailsFast {
 		return
 	}
-	o.mu.Lock()
-	o.decided = o.l.newSignal()
-	done := o.isDoneExtending()
-	o.mu.Unlock()
+	ld.mu.Lock()
+	ld.decided = ld.l.newSignal()
+	done := ld.isDoneExtending()
+	ld.mu.Unlock()
 	if !done {
-		ctx, cancel := context.WithTimeout(ctx, o.opts.ttl/20)
+		ctx, cancel := context.WithTimeout(ctx, ld.opts.ttl/20)
 		defer cancel()
-		_ = o.await(ctx) // the lease is valid without these answers
+		_ = ld.await(ctx) // the lease is valid without these answers
 	}
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.recycleSignal()
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	ld.recycleSignal()
 }
 
 // unlockGrace is how long the release of a long mutex waits for the nodes outside its quorum.
@@ -143,18 +143,18 @@ const unlockGrace = 500 * time.Millisecond
 
 // awaitsAllDeletes reports whether a release waits for more nodes than a quorum. A program of package redsync closes
 // nothing before it exits, and no later holder deletes the long key that it leaves.
-func (o *owner) awaitsAllDeletes() bool {
-	terms := o.opts.byValue
-	return terms != nil && !terms.FailsFast && o.state.LongUntil.Load() != 0 //mutant:UnlockAtQuorum false
+func (ld *leaseDriver) awaitsAllDeletes() bool {
+	terms := ld.opts.byValue
+	return terms != nil && !terms.FailsFast && ld.state.LongUntil.Load() != 0 //mutant:UnlockAtQuorum false
 }
 
 // awaitOtherDeletes waits until every connected node has answered the release, for at most unlockGrace.
-func (o *owner) awaitOtherDeletes() {
-	grace := o.l.getTimer(unlockGrace)
-	defer o.l.putTimer(grace)
-	for o.awaitsConnectedNode() {
+func (ld *leaseDriver) awaitOtherDeletes() {
+	grace := ld.l.getTimer(unlockGrace)
+	defer ld.l.putTimer(grace)
+	for ld.awaitsConnectedNode() {
 		select {
-		case <-o.decided:
+		case <-ld.decided:
 		case <-grace.C:
 			return
 		}
@@ -162,14 +162,14 @@ func (o *owner) awaitOtherDeletes() {
 }
 
 // awaitsConnectedNode reports whether a quorum has answered the release, and a node that is connected has not.
-func (o *owner) awaitsConnectedNode() bool {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.result == protocol.ReleaseOpen || o.result == protocol.ReleaseNoQuorum {
+func (ld *leaseDriver) awaitsConnectedNode() bool {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	if ld.result == protocol.ReleaseOpen || ld.result == protocol.ReleaseNoQuorum {
 		return false
 	}
-	for i, v := range o.l.nodes.Voters {
-		if o.state.Awaits(i) && v.ForKey(o.state.RoutingKey).Serves() {
+	for i, v := range ld.l.nodes.Voters {
+		if ld.state.Awaits(i) && v.ForKey(ld.state.RoutingKey).Serves() {
 			return true
 		}
 	}

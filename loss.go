@@ -8,31 +8,31 @@ import (
 )
 
 // This file ends a lease without a release: it is lost, reaches its max hold, or its Locker is closed. Start at
-// owner.end. release.go has the orderly end.
+// leaseDriver.end. release.go has the orderly end.
 
 // end ends a held lease and cancels its Contexts; for any other phase it does nothing. The state machine decides what
 // becomes of the keys (protocol.Ending). If they are to be deleted later, the lease stays in the scheduler. After
-// RanOut the scheduler deletes them. Otherwise it only lets Shutdown wait for the holder's release. o.mu must be held.
-func (o *owner) end(reason LostReason) (fx effects) {
-	s := &o.state
+// RanOut the scheduler deletes them. Otherwise it only lets Shutdown wait for the holder's release. ld.mu must be held.
+func (ld *leaseDriver) end(reason LostReason) (fx effects) {
+	s := &ld.state
 	if s.Phase != protocol.Held {
 		return fx
 	}
-	now := clock.Quick(o.l.settings.clock)
-	o.lost = o.lostError(reason, "extend")
+	now := clock.Quick(ld.l.settings.clock)
+	ld.lost = ld.lostError(reason, "extend")
 	if reason == LostNoQuorum {
-		o.lost.Nodes = o.whyUnrenewed()
+		ld.lost.Nodes = ld.whyUnrenewed()
 	}
 	s.End(endingOf(reason))
-	fx.lost, fx.held, fx.hiddenFromHooks = o.lost, now.Mono-s.HeldSince.Mono, o.hiddenFromHooks
-	o.cancelAll(fx.lost)
-	o.wakeExtenders()
+	fx.lost, fx.held, fx.hiddenFromHooks = ld.lost, now.Mono-s.HeldSince.Mono, ld.hiddenFromHooks
+	ld.cancelAll(fx.lost)
+	ld.wakeExtenders()
 	fx.wakeNext = s.Phase == protocol.Left
 	if s.AwaitsDelete() {
-		o.scheduleEnded(now)
+		ld.scheduleEnded(now)
 		return fx
 	}
-	o.l.sched.Drop(&o.due)
+	ld.l.sched.Drop(&ld.due)
 	fx.free = s.Phase == protocol.Lost
 	return fx
 }
@@ -50,129 +50,129 @@ func endingOf(reason LostReason) protocol.Ending {
 	return protocol.Taken
 }
 
-// expiryReason returns the LostReason for a lease whose validity has run out. o.mu must be held.
-func (o *owner) expiryReason() LostReason {
-	if o.state.TrustsExpiry() && o.state.IsRefresh() {
+// expiryReason returns the LostReason for a lease whose validity has run out. ld.mu must be held.
+func (ld *leaseDriver) expiryReason() LostReason {
+	if ld.state.TrustsExpiry() && ld.state.IsRefresh() {
 		return LostExpired // no refresh could have prevented it
 	}
-	if o.state.FailedExtends > 0 || o.state.InFlight {
+	if ld.state.FailedExtends > 0 || ld.state.InFlight {
 		return LostNoQuorum
 	}
 	return LostExpired
 }
 
-// lostError returns the error of a lease that was lost in a round of op. o.mu must be held.
-func (o *owner) lostError(reason LostReason, op string) *LostError {
-	stalled := reason == LostExpired && o.isKeptAlive() && !o.state.TrustsExpiry()
-	return &LostError{Names: o.state.Names(), Reason: reason, Until: o.state.Validity.Until(), Nodes: o.nodeErrors(op), Stalled: stalled}
+// lostError returns the error of a lease that was lost in a round of op. ld.mu must be held.
+func (ld *leaseDriver) lostError(reason LostReason, op string) *LostError {
+	stalled := reason == LostExpired && ld.isKeptAlive() && !ld.state.TrustsExpiry()
+	return &LostError{Names: ld.state.Names(), Reason: reason, Until: ld.state.Validity.Until(), Nodes: ld.nodeErrors(op), Stalled: stalled}
 }
 
 // Expire implements [schedule.Lease]. It ends the lease if its validity or max hold has run out, and reports whether it
 // did.
-func (o *owner) Expire(now clock.Moment) bool {
+func (ld *leaseDriver) Expire(now clock.Moment) bool {
 	var fx effects
-	o.mu.Lock()
-	switch s := &o.state; {
+	ld.mu.Lock()
+	switch s := &ld.state; {
 	case s.Phase != protocol.Held:
 	case s.Validity.Left(now.Instant) <= s.Margin():
-		fx = o.end(o.expiryReason())
-	case o.maxHold > 0 && now.Since(s.HeldSince) >= o.maxHold:
-		fx = o.end(LostMaxHold)
+		fx = ld.end(ld.expiryReason())
+	case ld.maxHold > 0 && now.Since(s.HeldSince) >= ld.maxHold:
+		fx = ld.end(LostMaxHold)
 	}
-	o.mu.Unlock()
-	o.apply(&fx)
+	ld.mu.Unlock()
+	ld.apply(&fx)
 	return fx.lost != nil
 }
 
 // check returns nil if the lease of generation gen is still valid, and otherwise why it ended. It reads the clock and
 // ends an expired lease itself, because the scheduler's timer may be late.
-func (o *owner) check(gen uint32) error {
-	o.mu.Lock()
-	fx, err := o.checkLocked(gen)
-	o.mu.Unlock()
-	o.apply(&fx)
+func (ld *leaseDriver) check(gen uint32) error {
+	ld.mu.Lock()
+	fx, err := ld.checkLocked(gen)
+	ld.mu.Unlock()
+	ld.apply(&fx)
 	return err
 }
 
 // aliveFor returns how much longer the lease of generation gen lasts without a renewal.
-func (o *owner) aliveFor(gen uint32) time.Duration {
-	now := clock.Read(o.l.settings.clock)
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if gen != o.state.Generation || o.state.Phase != protocol.Held {
+func (ld *leaseDriver) aliveFor(gen uint32) time.Duration {
+	now := clock.Read(ld.l.settings.clock)
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	if gen != ld.state.Generation || ld.state.Phase != protocol.Held {
 		return 0
 	}
-	return min(o.state.Validity.Left(now.Instant)-o.state.Margin(), o.endAt()-now.Mono)
+	return min(ld.state.Validity.Left(now.Instant)-ld.state.Margin(), ld.endAt()-now.Mono)
 }
 
-// checkLocked is like check, but leaves the effects to its caller. o.mu must be held.
-func (o *owner) checkLocked(gen uint32) (fx effects, err error) {
-	s := &o.state
+// checkLocked is like check, but leaves the effects to its caller. ld.mu must be held.
+func (ld *leaseDriver) checkLocked(gen uint32) (fx effects, err error) {
+	s := &ld.state
 	if gen != s.Generation {
 		return fx, ErrReleased
 	}
 	if s.Phase == protocol.Held {
-		if s.IsAlive(clock.Read(o.l.settings.clock).Instant) {
+		if s.IsAlive(clock.Read(ld.l.settings.clock).Instant) {
 			return fx, nil
 		}
-		fx = o.end(o.expiryReason())
+		fx = ld.end(ld.expiryReason())
 	}
-	if o.lost != nil {
-		return fx, o.lost
+	if ld.lost != nil {
+		return fx, ld.lost
 	}
 	return fx, ErrReleased
 }
 
 // endForClose ends the lease for Close. It returns the names of its locks if the holder had yet to release them.
-func (o *owner) endForClose() []string {
-	o.mu.Lock()
-	fx := o.end(LostClosed)
-	unreleased := fx.lost != nil || o.state.AwaitsRelease()
-	o.mu.Unlock()
-	o.apply(&fx)
+func (ld *leaseDriver) endForClose() []string {
+	ld.mu.Lock()
+	fx := ld.end(LostClosed)
+	unreleased := fx.lost != nil || ld.state.AwaitsRelease()
+	ld.mu.Unlock()
+	ld.apply(&fx)
 	if unreleased {
-		return o.state.Names()
+		return ld.state.Names()
 	}
 	return nil
 }
 
 // abandon stops renewing a lease whose Lease has become unreachable, and so can never be released.
-func (o *owner) abandon() {
-	o.mu.Lock()
-	if o.handles.openCount() > 1 { // nested leases keep it alive
-		o.handles.firstClosed = true
-		o.mu.Unlock()
+func (ld *leaseDriver) abandon() {
+	ld.mu.Lock()
+	if ld.handles.openCount() > 1 { // nested leases keep it alive
+		ld.handles.firstClosed = true
+		ld.mu.Unlock()
 		return
 	}
-	held := o.state.Phase == protocol.Held
-	o.renew, o.abandoned = false, true
-	hasKeys := held || o.state.AwaitsRelease()
-	if hasKeys && o.opts.byValue != nil { // a redsync lock is meant to stay until it expires, so just forget it
+	held := ld.state.Phase == protocol.Held
+	ld.renew, ld.abandoned = false, true
+	hasKeys := held || ld.state.AwaitsRelease()
+	if hasKeys && ld.opts.byValue != nil { // a redsync lock is meant to stay until it expires, so just forget it
 		if held {
-			o.state.End(protocol.LeftToExpire)
+			ld.state.End(protocol.LeftToExpire)
 		}
-		o.l.sched.Drop(&o.due)
+		ld.l.sched.Drop(&ld.due)
 		held = false
 	}
-	o.mu.Unlock()
+	ld.mu.Unlock()
 	if held {
-		o.l.log.Warn("abandoned", "redlock: a lease became unreachable without Release; it is no longer renewed, and expires with its TTL",
-			"name", o.state.Name)
+		ld.l.log.Warn("abandoned", "redlock: a lease became unreachable without Release; it is no longer renewed, and expires with its TTL",
+			"name", ld.state.Name)
 	}
 }
 
 // scheduleEnded plans the next visit to a lease that has ended. That is within the max TTL, since the Lease may be
-// abandoned meanwhile. o.mu must be held.
-func (o *owner) scheduleEnded(now clock.Moment) {
-	at := min(o.keptKeys(now.Instant).End(), now.Mono+o.l.settings.maxTTL)
-	o.l.sched.Set(&o.due, at, at)
+// abandoned meanwhile. ld.mu must be held.
+func (ld *leaseDriver) scheduleEnded(now clock.Moment) {
+	at := min(ld.keptKeys(now.Instant).End(), now.Mono+ld.l.settings.maxTTL)
+	ld.l.sched.Set(&ld.due, at, at)
 }
 
 // keptKeys returns for how long a lease that has ended stays in the scheduler: its validity, or the life of its long keys
-// if a holder can still release them. o.mu must be held.
-func (o *owner) keptKeys(now clock.Instant) protocol.Validity {
-	s := &o.state
-	releasable := o.state.AwaitsRelease() && !o.abandoned
+// if a holder can still release them. ld.mu must be held.
+func (ld *leaseDriver) keptKeys(now clock.Instant) protocol.Validity {
+	s := &ld.state
+	releasable := ld.state.AwaitsRelease() && !ld.abandoned
 	if !releasable || s.Long == nil || s.TrustsExpiry() {
 		return s.Validity
 	}
@@ -180,13 +180,13 @@ func (o *owner) keptKeys(now clock.Instant) protocol.Validity {
 }
 
 // takeExpiredKeys reports, once, that the keys of a lost lease may be deleted. They stay until Lease.Until, on which
-// the holder may rely; before that time it schedules another call. o.mu must be held.
-func (o *owner) takeExpiredKeys(now clock.Moment) (free bool) {
-	s := &o.state
-	if s.AwaitsDelete() && o.keptKeys(now.Instant).Left(now.Instant) > 0 {
-		o.scheduleEnded(now)
+// the holder may rely; before that time it schedules another call. ld.mu must be held.
+func (ld *leaseDriver) takeExpiredKeys(now clock.Moment) (free bool) {
+	s := &ld.state
+	if s.AwaitsDelete() && ld.keptKeys(now.Instant).Left(now.Instant) > 0 {
+		ld.scheduleEnded(now)
 		return false
 	}
-	o.l.sched.Drop(&o.due)
+	ld.l.sched.Drop(&ld.due)
 	return s.KeepUntilExpiry.Swap(false)
 }

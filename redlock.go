@@ -166,7 +166,7 @@ func (a *attempt) runRound(ctx context.Context, settleBy time.Time) error {
 }
 
 // askNodes sends SET NX PX to every node, each over its own connection, so that a slow node holds up no other. The
-// votes arrive in owner.Answered.
+// votes arrive in leaseDriver.Answered.
 func (a *attempt) askNodes(ctx context.Context) {
 	nodes := a.l.nodes
 	a.proposeFence()
@@ -211,18 +211,18 @@ func (le *Lease) Release(ctx context.Context) error {
 
 // sendDeletes runs release.lua on every node, which deletes the key only if it still has this lease's token. A node that
 // did not vote gets it too, since only its answer may have been lost. Before and after that, the lines send the calls
-// that determine the next holder. If inline is set, the caller's goroutine may do the I/O. o.mu must not be held.
-func (o *owner) sendDeletes(seq uint32, now clock.Moment, inline bool) {
-	o.mu.Lock()
-	asked := o.asked
-	o.mu.Unlock()
-	o.l.lines.BeforeRelease(&o.inLine, o.opts.bucket, asked)
+// that determine the next holder. If inline is set, the caller's goroutine may do the I/O. ld.mu must not be held.
+func (ld *leaseDriver) sendDeletes(seq uint32, now clock.Moment, inline bool) {
+	ld.mu.Lock()
+	asked := ld.asked
+	ld.mu.Unlock()
+	ld.l.lines.BeforeRelease(&ld.inLine, ld.opts.bucket, asked)
 
-	calls := o.l.nodes.CallSet()
-	release := node.Call{Op: backend.Release, Seq: seq, Token: &o.state.Token, Sink: o, Patient: o.shouldRedial()}
-	for i, v := range o.l.nodes.Voters {
+	calls := ld.l.nodes.CallSet()
+	release := node.Call{Op: backend.Release, Seq: seq, Token: &ld.state.Token, Sink: ld, Patient: ld.shouldRedial()}
+	for i, v := range ld.l.nodes.Voters {
 		v.Submit(calls.Put(i, release), now, inline)
 	}
 
-	o.l.lines.AfterRelease(&o.inLine, o.opts.bucket)
+	ld.l.lines.AfterRelease(&ld.inLine, ld.opts.bucket)
 }

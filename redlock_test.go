@@ -152,8 +152,8 @@ func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 	for range 20 {
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
-		old, b := lease.Context(), lease.hold.owner
-		seat := waiters.CallerData[*owner, *lockSettings]{Options: &l.settings.lock}
+		old, b := lease.Context(), lease.hold.driver
+		seat := waiters.CallerData[*leaseDriver, *lockSettings]{Options: &l.settings.lock}
 		first := l.lines.Enter("x", nil, waiters.Want{Locks: 1}, seat)
 		second := l.lines.Enter("x", nil, waiters.Want{Locks: 1}, seat)
 		require.Nil(t, l.lines.Exit(first, false))
@@ -224,7 +224,7 @@ func TestAReleasedLeaseBeginsNoExtend(t *testing.T) {
 		lease, err := l.Acquire(t.Context(), "a")
 		require.NoError(t, err)
 		require.NoError(t, lease.Release(t.Context()))
-		sent, done := lease.hold.owner.beginExtend(time.Second, lease.hold.gen)
+		sent, done := lease.hold.driver.beginExtend(time.Second, lease.hold.gen)
 		require.False(t, sent)
 		require.Nil(t, done)
 	})

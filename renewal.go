@@ -19,43 +19,43 @@ import (
 // This file renews leases: it decides when to send an extend round, and handles the outcome.
 
 // endAt returns the monotonic time at which the scheduler must end the lease: a margin before the end of its validity,
-// or at the end of its max hold if that is earlier. o.mu must be held.
-func (o *owner) endAt() time.Duration {
-	s := &o.state
+// or at the end of its max hold if that is earlier. ld.mu must be held.
+func (ld *leaseDriver) endAt() time.Duration {
+	s := &ld.state
 	at := s.Validity.End() - s.Margin()
-	if o.maxHold > 0 {
-		at = min(at, s.HeldSince.Mono+o.maxHold)
+	if ld.maxHold > 0 {
+		at = min(at, s.HeldSince.Mono+ld.maxHold)
 	}
 	return at
 }
 
-// dueAt returns the monotonic time at which the scheduler must next visit the lease. o.mu must be held.
-func (o *owner) dueAt() time.Duration {
+// dueAt returns the monotonic time at which the scheduler must next visit the lease. ld.mu must be held.
+func (ld *leaseDriver) dueAt() time.Duration {
 	switch {
-	case o.state.InFlight:
-		return min(o.state.RoundStart.Mono+o.extendTimeout(), o.askAgainAt())
-	case o.isKeptAlive():
-		return o.renewAt()
+	case ld.state.InFlight:
+		return min(ld.state.RoundStart.Mono+ld.extendTimeout(), ld.askAgainAt())
+	case ld.isKeptAlive():
+		return ld.renewAt()
 	}
-	return o.endAt()
+	return ld.endAt()
 }
 
 // renewAt returns when the next extend round is due. A failed round is retried at once if a node has come back since
-// that round began. o.mu must be held.
-func (o *owner) renewAt() time.Duration {
-	s := &o.state
-	if back := time.Duration(o.l.nodeBackAt.Load()); s.FailedExtends > 0 && back > s.RoundStart.Mono {
+// that round began. ld.mu must be held.
+func (ld *leaseDriver) renewAt() time.Duration {
+	s := &ld.state
+	if back := time.Duration(ld.l.nodeBackAt.Load()); s.FailedExtends > 0 && back > s.RoundStart.Mono {
 		return back
 	}
 	return s.RenewAt()
 }
 
-// askAgainAt is like renewAt, for the nodes that have failed the round in flight. o.mu must be held.
-func (o *owner) askAgainAt() time.Duration {
-	if back := time.Duration(o.l.nodeBackAt.Load()); back > o.state.AskedAt {
+// askAgainAt is like renewAt, for the nodes that have failed the round in flight. ld.mu must be held.
+func (ld *leaseDriver) askAgainAt() time.Duration {
+	if back := time.Duration(ld.l.nodeBackAt.Load()); back > ld.state.AskedAt {
 		return back
 	}
-	return o.state.AskAgainAt()
+	return ld.state.AskAgainAt()
 }
 
 // retryFailedRenewals reschedules the leases so that failed renewals are retried at once. It is called when a node has
@@ -72,147 +72,147 @@ func (l *Locker) retryFailedRenewals() {
 	}
 }
 
-// schedule tells the scheduler when the lease is next due. o.mu must be held, so that an older update cannot overwrite
+// schedule tells the scheduler when the lease is next due. ld.mu must be held, so that an older update cannot overwrite
 // a newer one.
-func (o *owner) schedule() {
-	if o.scheduled && o.state.Phase == protocol.Held {
-		o.l.sched.Set(&o.due, o.dueAt(), o.endAt())
+func (ld *leaseDriver) schedule() {
+	if ld.scheduled && ld.state.Phase == protocol.Held {
+		ld.l.sched.Set(&ld.due, ld.dueAt(), ld.endAt())
 	}
 }
 
 // extendTimeout returns how long a renewal may stay in flight. Rounds that take more than half of the period cannot keep a
 // lease, since each is dated by its start. Giving one up sooner would gain nothing: the next would wait behind it, and a
 // pipeline replaces a dropped connection by itself.
-func (o *owner) extendTimeout() time.Duration {
-	return max(o.l.settings.nodeTimeout, o.state.Period()/2)
+func (ld *leaseDriver) extendTimeout() time.Duration {
+	return max(ld.l.settings.nodeTimeout, ld.state.Period()/2)
 }
 
 // overdueAfter returns how long a renewal is in flight before the Renewed hook is warned, while there is time to act.
-func (o *owner) overdueAfter() time.Duration {
-	return max(o.l.settings.nodeTimeout, o.state.Period()/6)
+func (ld *leaseDriver) overdueAfter() time.Duration {
+	return max(ld.l.settings.nodeTimeout, ld.state.Period()/6)
 }
 
 // Tick implements [schedule.Lease]. It starts a renewal that is due, follows up or fails one that is in flight, or
 // deletes the keys of a lease that has expired.
-func (o *owner) Tick(now clock.Moment) {
+func (ld *leaseDriver) Tick(now clock.Moment) {
 	var fx effects
 	var extend node.Call
 	var again []int
-	o.mu.Lock()
-	switch s := &o.state; {
+	ld.mu.Lock()
+	switch s := &ld.state; {
 	case s.Phase != protocol.Held:
-		fx.free = o.takeExpiredKeys(now)
-	case s.InFlight && now.Mono-s.RoundStart.Mono >= o.extendTimeout():
-		fx = o.expireExtend()
-	case s.InFlight && now.Mono >= o.askAgainAt():
-		if now.Mono-s.RoundStart.Mono >= o.overdueAfter() && o.reportsRenewals() {
-			fx.renewed = o.renewEvent(o.unansweredError())
+		fx.free = ld.takeExpiredKeys(now)
+	case s.InFlight && now.Mono-s.RoundStart.Mono >= ld.extendTimeout():
+		fx = ld.expireExtend()
+	case s.InFlight && now.Mono >= ld.askAgainAt():
+		if now.Mono-s.RoundStart.Mono >= ld.overdueAfter() && ld.reportsRenewals() {
+			fx.renewed = ld.renewEvent(ld.unansweredError())
 		}
 		if again = s.AskAgain(now); again != nil {
-			o.l.renewalFailed.Store(true)
-			extend = o.extendCall()
+			ld.l.renewalFailed.Store(true)
+			extend = ld.extendCall()
 		}
-	case !s.InFlight && o.isKeptAlive() && now.Mono >= o.renewAt():
-		s.BeginExtend(o.scheduledTTL(), now)
-		extend = o.extendCall()
+	case !s.InFlight && ld.isKeptAlive() && now.Mono >= ld.renewAt():
+		s.BeginExtend(ld.scheduledTTL(), now)
+		extend = ld.extendCall()
 		extend.Patient = s.FailedExtends == 0 && s.IsLastChance(now.Instant) // dial a node that is down at once
 	}
-	o.schedule()
-	o.mu.Unlock()
+	ld.schedule()
+	ld.mu.Unlock()
 	if extend.Seq > 0 {
-		o.sendExtends(extend, again, now)
+		ld.sendExtends(extend, again, now)
 	}
-	o.apply(&fx)
+	ld.apply(&fx)
 }
 
-// extendCall returns the call of the round in flight. o.mu must be held.
-func (o *owner) extendCall() node.Call {
-	s := &o.state
-	return node.Call{Op: backend.Extend, Seq: s.Seq, Token: &s.Token, TTL: s.SentTTL, Sink: o, Renews: o.renew || s.IsRefresh()}
+// extendCall returns the call of the round in flight. ld.mu must be held.
+func (ld *leaseDriver) extendCall() node.Call {
+	s := &ld.state
+	return node.Call{Op: backend.Extend, Seq: s.Seq, Token: &s.Token, TTL: s.SentTTL, Sink: ld, Renews: ld.renew || s.IsRefresh()}
 }
 
-// sendExtends sends c to the given nodes, or to all if only is nil. o.mu must not be held.
-func (o *owner) sendExtends(c node.Call, only []int, now clock.Moment) {
-	o.l.lists.RecordVote()
-	calls := o.l.nodes.CallSet()
-	for i, v := range o.l.nodes.Voters {
+// sendExtends sends c to the given nodes, or to all if only is nil. ld.mu must not be held.
+func (ld *leaseDriver) sendExtends(c node.Call, only []int, now clock.Moment) {
+	ld.l.lists.RecordVote()
+	calls := ld.l.nodes.CallSet()
+	for i, v := range ld.l.nodes.Voters {
 		if only != nil && !slices.Contains(only, i) {
 			calls.Done(1)
 			continue
 		}
-		if o.opts.byValue != nil {
-			o.mu.Lock()
+		if ld.opts.byValue != nil {
+			ld.mu.Lock()
 			c.OnlyMine = true
-			if c.Seq == o.state.Seq {
-				c.OnlyMine, c.TTL = !o.state.MaySetKey(i, clock.Read(o.l.settings.clock).Instant), o.state.TTLFor(i)
+			if c.Seq == ld.state.Seq {
+				c.OnlyMine, c.TTL = !ld.state.MaySetKey(i, clock.Read(ld.l.settings.clock).Instant), ld.state.TTLFor(i)
 			}
-			o.mu.Unlock()
+			ld.mu.Unlock()
 		}
 		v.Submit(calls.Put(i, c), now, false)
 	}
 }
 
 // handleExtendOutcome acts on the outcome of an extend round. It does nothing while the round is open.
-// o.mu must be held.
-func (o *owner) handleExtendOutcome(outcome protocol.ExtendOutcome) (fx effects) {
-	s := &o.state
+// ld.mu must be held.
+func (ld *leaseDriver) handleExtendOutcome(outcome protocol.ExtendOutcome) (fx effects) {
+	s := &ld.state
 	switch outcome {
 	case protocol.ExtendOpen:
 		return fx
 	case protocol.ExtendLost:
 		if s.HasSeenBreak() {
-			return o.end(LostBroken)
+			return ld.end(LostBroken)
 		}
-		return o.end(LostTaken)
+		return ld.end(LostTaken)
 	}
 	var err error
 	if outcome == protocol.ExtendFailed {
-		o.l.renewalFailed.Store(true)
-		err = o.extendError()
+		ld.l.renewalFailed.Store(true)
+		err = ld.extendError()
 	}
 	s.ExtendErr = err
-	o.wakeExtenders()
-	o.schedule()
-	completesAcquire := err == nil && s.Seq == o.lengthenedIn
-	if o.reportsRenewals() && !completesAcquire {
-		fx.renewed = o.renewEvent(err)
+	ld.wakeExtenders()
+	ld.schedule()
+	completesAcquire := err == nil && s.Seq == ld.lengthenedIn
+	if ld.reportsRenewals() && !completesAcquire {
+		fx.renewed = ld.renewEvent(err)
 	}
 	return fx
 }
 
-// reportsRenewals reports whether a hook is to hear of extend rounds. o.mu must be held.
-func (o *owner) reportsRenewals() bool { return o.l.hasRenewedHook() && !o.hiddenFromHooks }
+// reportsRenewals reports whether a hook is to hear of extend rounds. ld.mu must be held.
+func (ld *leaseDriver) reportsRenewals() bool { return ld.l.hasRenewedHook() && !ld.hiddenFromHooks }
 
-// renewEvent returns the event for the latest extend round. o.mu must be held.
-func (o *owner) renewEvent(err error) *RenewEvent {
-	s := &o.state
-	return &RenewEvent{Names: s.Names(), Until: s.Validity.Until(), Err: err, Took: clock.Quick(o.l.settings.clock).Mono - s.RoundStart.Mono}
+// renewEvent returns the event for the latest extend round. ld.mu must be held.
+func (ld *leaseDriver) renewEvent(err error) *RenewEvent {
+	s := &ld.state
+	return &RenewEvent{Names: s.Names(), Until: s.Validity.Until(), Err: err, Took: clock.Quick(ld.l.settings.clock).Mono - s.RoundStart.Mono}
 }
 
-// extendError returns the error for the latest extend round, as it stands. o.mu must be held.
-func (o *owner) extendError() *QuorumError {
-	s := &o.state
+// extendError returns the error for the latest extend round, as it stands. ld.mu must be held.
+func (ld *leaseDriver) extendError() *QuorumError {
+	s := &ld.state
 	g, hd, f, p := s.ExtendCounts()
 	return &QuorumError{
 		Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Granted: g, Held: hd, Failed: f, Pending: p,
-		Nodes: o.nodeErrors("extend"), late: g >= s.Round.Need,
+		Nodes: ld.nodeErrors("extend"), late: g >= s.Round.Need,
 	}
 }
 
 // whySilent returns why node i has not answered.
-func (o *owner) whySilent(i int) error {
-	return cmp.Or(o.l.nodes.Voters[i].ForKey(o.state.RoutingKey).Failure(), diag.ErrSilent)
+func (ld *leaseDriver) whySilent(i int) error {
+	return cmp.Or(ld.l.nodes.Voters[i].ForKey(ld.state.RoutingKey).Failure(), diag.ErrSilent)
 }
 
-// expireExtend fails the round in flight, if any. o.mu must be held.
-func (o *owner) expireExtend() effects {
-	s := &o.state
+// expireExtend fails the round in flight, if any. ld.mu must be held.
+func (ld *leaseDriver) expireExtend() effects {
+	s := &ld.state
 	for i := range s.Nodes {
 		if s.InFlight && s.Awaits(i) {
-			s.Nodes[i].Err = o.whySilent(i)
+			s.Nodes[i].Err = ld.whySilent(i)
 		}
 	}
-	return o.handleExtendOutcome(s.ExpireExtend())
+	return ld.handleExtendOutcome(s.ExpireExtend())
 }
 
 // The reasons why a node that reported no error did not help to renew a lease.
@@ -222,9 +222,9 @@ var (
 )
 
 // whyUnrenewed returns the nodes' errors for a lease that expired because no quorum renewed it. A round in flight has
-// only some of its answers, so the errors of the failed round before it are preferred. o.mu must be held.
-func (o *owner) whyUnrenewed() (all *multierror.Error) {
-	s := &o.state
+// only some of its answers, so the errors of the failed round before it are preferred. ld.mu must be held.
+func (ld *leaseDriver) whyUnrenewed() (all *multierror.Error) {
+	s := &ld.state
 	if failed, ok := asQuorum(s.ExtendErr); s.InFlight && ok && failed.Nodes != nil {
 		return failed.Nodes
 	}
@@ -233,9 +233,9 @@ func (o *owner) whyUnrenewed() (all *multierror.Error) {
 	for i := range s.Nodes {
 		switch n := &s.Nodes[i]; {
 		case !n.Counted:
-			all = appendNode(all, o.l.nodes.Names[i], "extend", cmp.Or(n.Err, errUnanswered))
+			all = appendNode(all, ld.l.nodes.Names[i], "extend", cmp.Or(n.Err, errUnanswered))
 		case granted >= s.Round.Need: // the quorum was complete only after the round had failed
-			all = appendNode(all, o.l.nodes.Names[i], "extend", errTooLate)
+			all = appendNode(all, ld.l.nodes.Names[i], "extend", errTooLate)
 		}
 	}
 	return all
@@ -248,114 +248,114 @@ type extendResult struct {
 	err     error // set before decided is closed
 }
 
-// wakeExtenders wakes all goroutines that wait for an extend round. o.mu must be held.
-func (o *owner) wakeExtenders() {
-	if o.extending != nil {
-		o.extending.err = o.state.ExtendErr
-		close(o.extending.decided)
-		o.extending = nil
+// wakeExtenders wakes all goroutines that wait for an extend round. ld.mu must be held.
+func (ld *leaseDriver) wakeExtenders() {
+	if ld.extending != nil {
+		ld.extending.err = ld.state.ExtendErr
+		close(ld.extending.decided)
+		ld.extending = nil
 	}
 }
 
 // extend implements Lease.Extend. It waits for any round that is in flight, and then runs its own.
-func (o *owner) extend(ctx context.Context, ttl time.Duration, gen uint32) error {
+func (ld *leaseDriver) extend(ctx context.Context, ttl time.Duration, gen uint32) error {
 	for first := true; ; first = false {
-		if err := o.check(gen); err != nil {
+		if err := ld.check(gen); err != nil {
 			return err
 		}
-		sent, round := o.beginExtend(ttl, gen)
+		sent, round := ld.beginExtend(ttl, gen)
 		if round == nil {
 			continue // the lease has ended since the check, which now says why
 		}
-		decided, err := o.awaitExtend(ctx, round.decided)
+		decided, err := ld.awaitExtend(ctx, round.decided)
 		if err != nil {
 			return &diag.Ended{Ctx: err, Cause: context.Cause(ctx)}
 		}
 		waitsAgain := first && !sent // another's round gets a second wait, in which a dropped connection is replaced
 		if !decided && !waitsAgain {
-			if err := o.leaveExtend(round); err != nil {
-				return cmp.Or(o.check(gen), err)
+			if err := ld.leaveExtend(round); err != nil {
+				return cmp.Or(ld.check(gen), err)
 			}
 		}
 		if sent {
-			return cmp.Or(o.check(gen), round.err)
+			return cmp.Or(ld.check(gen), round.err)
 		}
 	}
 }
 
 // beginExtend sends an extend round, unless one is in flight, and returns the result to wait for. A refresh in flight is
 // replaced. If the lease of generation gen has ended, nothing is sent and round is nil.
-func (o *owner) beginExtend(ttl time.Duration, gen uint32) (sent bool, round *extendResult) {
-	return o.beginRound(ttl, gen, nil)
+func (ld *leaseDriver) beginExtend(ttl time.Duration, gen uint32) (sent bool, round *extendResult) {
+	return ld.beginRound(ttl, gen, nil)
 }
 
 // beginRound is beginExtend. written is nil, except for the round that lengthens a new lease in the background.
-func (o *owner) beginRound(ttl time.Duration, gen uint32, written chan<- struct{}) (sent bool, round *extendResult) {
-	now := clock.Read(o.l.settings.clock)
+func (ld *leaseDriver) beginRound(ttl time.Duration, gen uint32, written chan<- struct{}) (sent bool, round *extendResult) {
+	now := clock.Read(ld.l.settings.clock)
 	var extend node.Call
-	o.mu.Lock()
-	if o.state.Phase == protocol.Held && o.state.Generation == gen {
-		if o.extending == nil {
-			o.extending = &extendResult{decided: make(chan struct{})}
+	ld.mu.Lock()
+	if ld.state.Phase == protocol.Held && ld.state.Generation == gen {
+		if ld.extending == nil {
+			ld.extending = &extendResult{decided: make(chan struct{})}
 		}
-		sent, round = !o.state.InFlight || o.state.IsRefresh(), o.extending
+		sent, round = !ld.state.InFlight || ld.state.IsRefresh(), ld.extending
 	}
 	if sent {
-		o.prepareFor(ttl)
-		o.state.BeginExtend(ttl, now)
-		extend = o.extendCall()
+		ld.prepareFor(ttl)
+		ld.state.BeginExtend(ttl, now)
+		extend = ld.extendCall()
 		if written != nil {
-			extend.Written, o.lengthenedIn = written, extend.Seq
-			o.state.LeaveLengthening()
+			extend.Written, ld.lengthenedIn = written, extend.Seq
+			ld.state.LeaveLengthening()
 		}
-		o.schedule()
+		ld.schedule()
 	}
-	o.mu.Unlock()
+	ld.mu.Unlock()
 	if sent {
-		extend.Patient = o.shouldRedial()
-		o.sendExtends(extend, nil, now)
+		extend.Patient = ld.shouldRedial()
+		ld.sendExtends(extend, nil, now)
 	}
 	return sent, round
 }
 
 // awaitExtend is awaitNodes for an extend round. A caller does not wait for nodes that are down, although the round may.
-func (o *owner) awaitExtend(ctx context.Context, done <-chan struct{}) (decided bool, err error) {
+func (ld *leaseDriver) awaitExtend(ctx context.Context, done <-chan struct{}) (decided bool, err error) {
 	up := 0
-	for _, v := range o.l.nodes.Voters {
-		if !v.ForKey(o.state.RoutingKey).IsDown() {
+	for _, v := range ld.l.nodes.Voters {
+		if !v.ForKey(ld.state.RoutingKey).IsDown() {
 			up++
 		}
 	}
-	if up < o.l.nodes.Majority && !o.shouldRedial() {
+	if up < ld.l.nodes.Majority && !ld.shouldRedial() {
 		return false, nil
 	}
-	return o.awaitNodes(ctx, done)
+	return ld.awaitNodes(ctx, done)
 }
 
 // leaveExtend ends a caller's wait for a round. For a lease that renews itself the round goes on, and
 // leaveExtend returns the caller's error. Otherwise the round is decided afterwards.
-func (o *owner) leaveExtend(round *extendResult) error {
+func (ld *leaseDriver) leaveExtend(round *extendResult) error {
 	var fx effects
-	defer o.apply(&fx)
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	defer ld.apply(&fx)
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
 	switch {
-	case o.extending != round:
+	case ld.extending != round:
 		return nil
-	case !o.renew:
-		fx = o.expireExtend()
+	case !ld.renew:
+		fx = ld.expireExtend()
 		return nil
 	}
-	return o.unansweredError()
+	return ld.unansweredError()
 }
 
-// unansweredError returns the error that the round in flight would have if it failed now. o.mu must be held.
-func (o *owner) unansweredError() *QuorumError {
-	err := o.extendError()
+// unansweredError returns the error that the round in flight would have if it failed now. ld.mu must be held.
+func (ld *leaseDriver) unansweredError() *QuorumError {
+	err := ld.extendError()
 	err.Failed, err.Pending = err.Failed+err.Pending, 0
-	for i, name := range o.l.nodes.Names {
-		if o.state.Awaits(i) {
-			err.Nodes = appendNode(err.Nodes, name, "extend", o.whySilent(i))
+	for i, name := range ld.l.nodes.Names {
+		if ld.state.Awaits(i) {
+			err.Nodes = appendNode(err.Nodes, name, "extend", ld.whySilent(i))
 		}
 	}
 	return err

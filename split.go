@@ -21,7 +21,7 @@ import (
 
 // splitVote is the state of a call's effort to resolve a split vote.
 type splitVote struct {
-	dead  []string          // tokens that are still on nodes, although their owners have given up
+	dead  []string          // tokens that are still on nodes, although their leaseDrivers have given up
 	seen  *holders.Snapshot // the result of the attempt's latest read of the nodes
 	reads int               // the number of times the attempt has read the nodes
 	until time.Duration     // the deadline, on the monotonic clock; 0 before the first read

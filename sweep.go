@@ -15,21 +15,21 @@ import (
 
 // sweepAt deletes a dead ticket or the key of a long lease that has ended, if that is why node i refuses to renew the
 // lease. The lease may need that node later.
-func (o *owner) sweepAt(i int) {
-	defer o.sweeping.Store(false)
-	ctx, l := context.Background(), o.l
-	seen := inspect.Probe(ctx, l.nodes, &o.state.Token, []int{i})
-	if seen == nil || l.sweeper.Sweep(ctx, seen, o.opts.bucket) {
+func (ld *leaseDriver) sweepAt(i int) {
+	defer ld.sweeping.Store(false)
+	ctx, l := context.Background(), ld.l
+	seen := inspect.Probe(ctx, l.nodes, &ld.state.Token, []int{i})
+	if seen == nil || l.sweeper.Sweep(ctx, seen, ld.opts.bucket) {
 		return
 	}
 	won := seen.Outlasting(l.settings.maxTTL) // an attempt has no long key, and may yet win
 	//mutant:SweepsAttempts won = seen.Outlasting(0)
 	for _, left := range won {
-		if left.Token == o.state.ID || !token.IsLong(left.Token) {
+		if left.Token == ld.state.ID || !token.IsLong(left.Token) {
 			continue
 		}
-		if o.confirmHold(ctx, left.Key) { //mutant:SweepsBlindly true
-			call := inspect.BreakCall(left.Key, o.state.RoutingKey, left.Token, l.settings.maxTTL)
+		if ld.confirmHold(ctx, left.Key) { //mutant:SweepsBlindly true
+			call := inspect.BreakCall(left.Key, ld.state.RoutingKey, left.Token, l.settings.maxTTL)
 			_, _ = l.nodes.Ask(ctx, []int{i}, func(int) backend.Call { return call }) // the next renewal tries again
 		}
 	}
@@ -37,8 +37,8 @@ func (o *owner) sweepAt(i int) {
 
 // confirmHold reads the nodes, and reports whether the lease is valid and has key on a quorum. Every lease that had won
 // that lock before the call has then ended. The validity alone would miss a Break.
-func (o *owner) confirmHold(ctx context.Context, key string) bool {
-	l, s := o.l, &o.state
+func (ld *leaseDriver) confirmHold(ctx context.Context, key string) bool {
+	l, s := ld.l, &ld.state
 	all := make([]int, len(l.nodes.Voters))
 	for i := range all {
 		all[i] = i
@@ -48,7 +48,7 @@ func (o *owner) confirmHold(ctx context.Context, key string) bool {
 		return false
 	}
 	now := clock.Read(l.settings.clock)
-	o.mu.Lock()
-	defer o.mu.Unlock()
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
 	return s.IsAlive(now.Instant) && !s.TrustsExpiry()
 }

@@ -58,7 +58,7 @@ func (r *request) waitForLock(ctx context.Context) (*Lease, error) {
 // It is a loop within one try, because a return gives up the caller's place.
 func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 	lines := r.l.lines
-	r.waiter = lines.Enter(r.name, r.names, r.want(), waiters.CallerData[*owner, *lockSettings]{
+	r.waiter = lines.Enter(r.name, r.names, r.want(), waiters.CallerData[*leaseDriver, *lockSettings]{
 		Options: &r.opts, Label: r.opts.label, Blocker: r.blocker, Joined: r.joined,
 		ExpiresEarly: !r.opts.renew && r.opts.ttl < waiters.PollEvery, ExpiresAfter: r.expiresAfter(),
 	})
@@ -77,9 +77,9 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 
 		switch {
 		case m.HandedLease != nil:
-			if o := m.HandedLease.Lease; o.acceptHandOver(ctx, r.waiter, r.withWaitDeadline) {
+			if ld := m.HandedLease.Lease; ld.acceptHandOver(ctx, r.waiter, r.withWaitDeadline) {
 				r.attempts++
-				return r.l.newLease(ctx, o), nil
+				return r.l.newLease(ctx, ld), nil
 			}
 		case m.Try:
 			if lease, err = r.tryInLine(ctx, m); err == nil || isFinal(err) || r.isLastTry(err) {
@@ -113,7 +113,7 @@ func (r *request) readFindings() {
 }
 
 // tryInLine makes the attempt that the line has asked for.
-func (r *request) tryInLine(ctx context.Context, m waiters.Move[*owner]) (*Lease, error) {
+func (r *request) tryInLine(ctx context.Context, m waiters.Move[*leaseDriver]) (*Lease, error) {
 	if r.kind == kindSemaphore {
 		return r.tryPermit(ctx, m.Permit, m.Turn)
 	}

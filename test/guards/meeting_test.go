@@ -185,7 +185,7 @@ func playRows(t *testing.T, rows map[string]meeting) {
 			}
 			t.Logf("%d of %d meetings without exactly one winner; the slowest won after %v", len(failed), seeds, slowest)
 			assert.Empty(t, failed, "seeds")
-			// The owner of a key may be slow, and is waited for. Readers that all give way look like one holder to a
+			// The caller that set a key may be slow, and is waited for. Readers that all give way look like one holder to a
 			// waiting writer, until its next poll.
 			if m.far == 0 && m.hung == 0 && !m.left && (m.readers < 2 || m.wait == 0) {
 				assert.Less(t, slowest, m.apart+soonEnough)

@@ -69,7 +69,7 @@ var mutantCases = []mutantCase{
 	{m: "NoMargin", hazard: "H23", name: "the Context lives until the very end", scenario: scenarioNoMargin},
 	{m: "OneClock", hazard: "H23", name: "validity by the clock that stands still in suspend", scenario: scenarioOneClock},
 	{m: "NoBreakMark", hazard: "H16", name: "a renewal brings back what Break freed", scenario: scenarioBreakMark},
-	{m: "Ownerless", hazard: "H34", name: "a token without owner during a hand-over", scenario: scenarioOwnerless},
+	{m: "Ownerless", hazard: "H34", name: "a token that nobody holds during a hand-over", scenario: scenarioOwnerless},
 	{m: "OldHandle", hazard: "H34", name: "a lease that was handed over still releases", scenario: scenarioOldHandle},
 	{m: "UndoWakes", hazard: "H38", name: "the undoing of an attempt reserves the lock", scenario: scenarioUndoWakes},
 	{m: "NoPassOn", hazard: "H38", name: "a waiter that leaves does not pass its turn on", scenario: scenarioWokenWaiterLeaves},

@@ -34,7 +34,7 @@ func breaches(path string, text []byte) ([]string, error) {
 	s.file = file
 	if !s.isTest() {
 		s.locks()
-		s.checkOwnerBorder()
+		s.checkDriverBorder()
 		s.checkPhase()
 		s.checkHeaders()
 	}
@@ -74,18 +74,18 @@ func (s *source) locks() {
 	}
 }
 
-// ownerFiles are the files of the root that may take an owner's mutex and read its state.
-var ownerFiles = []string{"redlock.go", "attempt.go", "split.go", "hold.go", "reentry.go", "owner.go", "loss.go", "renewal.go", "release.go", "long.go", "sweep.go"}
+// driverFiles are the files of the root that may take a leaseDriver's mutex and read its state.
+var driverFiles = []string{"redlock.go", "attempt.go", "split.go", "hold.go", "reentry.go", "leasedriver.go", "loss.go", "renewal.go", "release.go", "long.go", "sweep.go"}
 
-// checkOwnerBorder keeps the code that an owner's mutex guards in ownerFiles, so that whoever changes how a lease ends has
+// checkDriverBorder keeps the code that a leaseDriver's mutex guards in driverFiles, so that whoever changes how a lease ends has
 // to read only those. The compiler keeps no border inside a package.
-func (s *source) checkOwnerBorder() {
-	if strings.Contains(s.path, "/") || slices.Contains(ownerFiles, s.path) {
+func (s *source) checkDriverBorder() {
+	if strings.Contains(s.path, "/") || slices.Contains(driverFiles, s.path) {
 		return
 	}
 	for _, d := range s.file.Decls {
 		self, selfType := receiverOf(d)
-		hasOwnMutex := selfType != "owner" && selfType != "attempt"
+		hasOwnMutex := selfType != "leaseDriver" && selfType != "attempt"
 		ast.Inspect(d, func(n ast.Node) bool {
 			sel, ok := n.(*ast.SelectorExpr)
 			if !ok {
@@ -94,8 +94,8 @@ func (s *source) checkOwnerBorder() {
 			name := sel.Sel.Name
 			isOwnField := hasOwnMutex && types.ExprString(sel.X) == self
 			isOthersMutex := name == "mu" && !isOwnField
-			if isOthersMutex || name == "state" || name == "owner" {
-				s.addf(sel.Pos(), "%s crosses the border of the owner: give attempt or hold a method for it", types.ExprString(sel))
+			if isOthersMutex || name == "state" || name == "driver" {
+				s.addf(sel.Pos(), "%s crosses the border of the leaseDriver: give attempt or hold a method for it", types.ExprString(sel))
 			}
 			return true
 		})
@@ -187,13 +187,13 @@ func TestStyleRulesRejectBadInput(t *testing.T) {
 		"unlocks for a moment": {"a.go", "package p\nfunc (t *t) f() { t.mu.Unlock(); t.mu.Lock() }\n", "f locks what it does not unlock"},
 		"another unlocks":      {"a.go", "package p\nfunc (t *t) f() { t.mu.Unlock() }\n", "f locks what it does not unlock"},
 
-		"a hold reads the state":       {"hold.go", "package p\nfunc (h *hold) f() { _ = h.owner.state }\n", ""},
-		"another package has a state":  {"a/a.go", "package p\nfunc (v *v) f() { _ = v.state }\n", ""},
-		"a request reads the state":    {"wait.go", "package p\nfunc (r *request) f() { _ = r.last.state }\n", "r.last.state crosses"},
-		"a Lease reaches its owner":    {"lease.go", "package p\nfunc (le *Lease) f() { le.hold.owner.f() }\n", "le.hold.owner crosses"},
-		"a Locker takes the mutex":     {"shutdown.go", "package p\nfunc (l *Locker) f(o *owner) { g(&o.mu) }\n", "o.mu crosses"},
-		"an owner's method in another": {"ticket.go", "package p\nfunc (o *owner) f() { g(&o.mu) }\n", "o.mu crosses"},
-		"the root assigns a phase":     {"release.go", "package p\nfunc f() { n, s.Phase = 1, 2 }\n", "assigns a Phase"},
+		"a hold reads the state":            {"hold.go", "package p\nfunc (h *hold) f() { _ = h.driver.state }\n", ""},
+		"another package has a state":       {"a/a.go", "package p\nfunc (v *v) f() { _ = v.state }\n", ""},
+		"a request reads the state":         {"wait.go", "package p\nfunc (r *request) f() { _ = r.last.state }\n", "r.last.state crosses"},
+		"a Lease reaches its leaseDriver":   {"lease.go", "package p\nfunc (le *Lease) f() { le.hold.driver.f() }\n", "le.hold.driver crosses"},
+		"a Locker takes the mutex":          {"shutdown.go", "package p\nfunc (l *Locker) f(o *leaseDriver) { g(&o.mu) }\n", "o.mu crosses"},
+		"a leaseDriver's method in another": {"ticket.go", "package p\nfunc (o *leaseDriver) f() { g(&o.mu) }\n", "o.mu crosses"},
+		"the root assigns a phase":          {"release.go", "package p\nfunc f() { n, s.Phase = 1, 2 }\n", "assigns a Phase"},
 
 		"a header declares":     {"internal/core/node/a.go", "package p\nfunc f() { if n := p.n; n > 0 {} }\n", ""},
 		"a header assigns":      {"internal/core/node/a.go", "package p\nfunc f() { if p.n = 1; ok {} }\n", "header changes"},

@@ -157,7 +157,7 @@ func (s *Snapshot) Outlasting(ttl time.Duration) (all []Holder) {
 	return all
 }
 
-// Attempts returns the tokens in s, once for each key, except those in dead, whose owners are known to have given up.
+// Attempts returns the tokens in s, once for each key, except those in dead, whose callers are known to have given up.
 func (s *Snapshot) Attempts(dead []string) (tokens []string) {
 	for _, x := range slices.Concat(s.occupants...) {
 		if x.isAttempt() && !slices.Contains(dead, x.Token) {

@@ -139,7 +139,7 @@ func (s *State) SplitVote(noWait bool) (refused []int) {
 }
 
 // ShouldGoOn reports whether this attempt is the one to continue after a split vote: it has a vote, it is not shut out,
-// and no rival has a smaller token. dead lists the tokens whose owners are known to have given up.
+// and no rival has a smaller token. dead lists the tokens whose callers are known to have given up.
 func (s *State) ShouldGoOn(snapshot *holders.Snapshot, dead []string) bool {
 	if s.Round.Granted == 0 || s.IsShutOut(snapshot) {
 		return false

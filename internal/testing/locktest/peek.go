@@ -104,10 +104,10 @@ func GenerationOf(lease *redlock.Lease) int { return int(*peek[uint32](lease, "h
 
 // IsConfirmedBy reports whether node i counted in the last successful round of a lease.
 func IsConfirmedBy(lease *redlock.Lease, i int) bool {
-	mu := peek[sync.Mutex](lease, "hold", "owner", "mu")
+	mu := peek[sync.Mutex](lease, "hold", "driver", "mu")
 	mu.Lock()
 	defer mu.Unlock()
-	return peek[protocol.State](lease, "hold", "owner", "state").Nodes[i].Confirmed
+	return peek[protocol.State](lease, "hold", "driver", "state").Nodes[i].Confirmed
 }
 
 // SetLag sets by how much the quarantine of a node that was not used yet is longer.
@@ -115,5 +115,5 @@ func SetLag(v *node.Voter, lag time.Duration) { *peek[time.Duration](v, "state",
 
 // RoutingKeyOf returns what decides the bucket of a lease's keys in a Cluster.
 func RoutingKeyOf(lease *redlock.Lease) string {
-	return *peek[string](lease, "hold", "owner", "state", "RoutingKey")
+	return *peek[string](lease, "hold", "driver", "state", "RoutingKey")
 }

@@ -35,10 +35,10 @@ func (s *searchScope) String() string {
 	return text
 }
 
-type keyOwner uint8
+type whoseKey uint8
 
 const (
-	nobodysKey keyOwner = iota
+	nobodysKey whoseKey = iota
 	keyOfA
 	keyOfB
 )
@@ -46,7 +46,7 @@ const (
 // searchNode is a server, and its answer on the way to A.
 type searchNode struct {
 	forgetful        bool
-	key              keyOwner
+	key              whoseKey
 	life, quarantine uint8 // ticks that are left
 	backsB           bool
 
@@ -177,7 +177,7 @@ func (w *searchWorld) renew(ttl uint8) bool {
 
 func (w *searchWorld) askAgain() bool { return w.lease.InFlight && w.lease.AskAgain(w.moment()) != nil }
 
-// decide is what owner.handleExtendOutcome does to the state.
+// decide is what leaseDriver.handleExtendOutcome does to the state.
 func (w *searchWorld) decide(outcome protocol.ExtendOutcome) (goesOn bool) {
 	if outcome == protocol.ExtendFailed {
 		w.lease.ExtendErr = diag.ErrSilent

@@ -20,18 +20,18 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// This file has the owner, which drives the protocol.State of one token.
+// This file has the leaseDriver, which drives the protocol.State of one token.
 //
-//	request ──► attempt ──► owner ◄── hold ◄── Lease
+//	request ──► attempt ──► leaseDriver ◄── hold ◄── Lease
 //
-// A call (request) waits, and makes attempts. An attempt runs one vote (redlock.go, attempt.go, split.go). The owner of an
+// A call (request) waits, and makes attempts. An attempt runs one vote (redlock.go, attempt.go, split.go). The leaseDriver of an
 // attempt that has won renews the lease and ends it (renewal.go, long.go, sweep.go, loss.go, release.go). A hold is the share of
-// one Lease in it (hold.go, reentry.go). Only these files take owner.mu or read owner.state, which test/repo checks.
+// one Lease in it (hold.go, reentry.go). Only these files take leaseDriver.mu or read leaseDriver.state, which test/repo checks.
 
-// owner drives the state of one token. It guards the state with a mutex, submits calls to the nodes, receives their
+// leaseDriver drives the state of one token. It guards the state with a mutex, submits calls to the nodes, receives their
 // answers, and wakes the goroutine that waits for a verdict. One allocation serves both an attempt and the lease that
 // it becomes.
-type owner struct {
+type leaseDriver struct {
 	mu    sync.Mutex
 	state protocol.State
 	l     *Locker
@@ -61,16 +61,16 @@ type owner struct {
 
 	sweeping atomic.Bool // sweepAt is inspecting another token's key that blocks the renewals on a node
 
-	due    schedule.Entry[*owner]
-	inLine waiters.Holder[*owner]
+	due    schedule.Entry[*leaseDriver]
+	inLine waiters.Holder[*leaseDriver]
 
 	inline inlineBuffers
 }
 
 // waiter is a call's place in its line.
-type waiter = waiters.Waiter[*owner, *lockSettings]
+type waiter = waiters.Waiter[*leaseDriver, *lockSettings]
 
-// inlineNodes is the largest number of nodes for which an attempt needs no allocation besides its owner.
+// inlineNodes is the largest number of nodes for which an attempt needs no allocation besides its leaseDriver.
 const inlineNodes = 5
 
 type inlineBuffers struct {
@@ -79,12 +79,12 @@ type inlineBuffers struct {
 	sent  [inlineNodes]bool
 }
 
-// init prepares the owner of a new attempt. opts must not be modified afterwards.
-func (o *owner) init(l *Locker, name string, opts *lockSettings) {
+// init prepares the leaseDriver of a new attempt. opts must not be modified afterwards.
+func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 	n := len(l.nodes.Voters)
-	o.l, o.opts, o.maxHold, o.renew, o.decided = l, opts, opts.maxHold, opts.renew, l.newSignal()
-	s := &o.state
-	o.due.Lease, o.inLine.Lease, o.inLine.Token = o, o, &s.Token
+	ld.l, ld.opts, ld.maxHold, ld.renew, ld.decided = l, opts, opts.maxHold, opts.renew, l.newSignal()
+	s := &ld.state
+	ld.due.Lease, ld.inLine.Lease, ld.inLine.Token = ld, ld, &s.Token
 	s.SetKeys(l.settings.prefix, name)
 	s.ID = l.token()
 	s.RoutingKey = cmp.Or(opts.bucket, s.Key)
@@ -105,10 +105,10 @@ func (o *owner) init(l *Locker, name string, opts *lockSettings) {
 		//mutant:ShortCounter s.Fence.Keep = max(10*opts.ttl, time.Hour)
 	}
 	s.TTL = min(opts.ttl, l.settings.maxTTL) // after AskForFence, whose counter must outlast the keys
-	o.prepareFor(opts.ttl)
+	ld.prepareFor(opts.ttl)
 	if n <= inlineNodes {
-		s.Nodes, s.Sent = o.inline.nodes[:n], o.inline.sent[:n]
-		s.Round = vote.NewRound(l.rules, n, o.inline.votes[:0])
+		s.Nodes, s.Sent = ld.inline.nodes[:n], ld.inline.sent[:n]
+		s.Round = vote.NewRound(l.rules, n, ld.inline.votes[:0])
 	} else {
 		s.Nodes, s.Sent = make([]protocol.Node, n), make([]bool, n)
 		s.Round = vote.NewRound(l.rules, n, nil)
@@ -117,60 +117,60 @@ func (o *owner) init(l *Locker, name string, opts *lockSettings) {
 
 // Answered receives a node's answer to any call of the token, and signals the waiting goroutine if the answer decides
 // the round.
-func (o *owner) Answered(c *node.Call, a *node.Answer) {
+func (ld *leaseDriver) Answered(c *node.Call, a *node.Answer) {
 	i := int(c.Node)
 	var fx effects
-	o.mu.Lock()
+	ld.mu.Lock()
 	switch c.Op {
 	case backend.Acquire:
-		open := o.state.Round.Verdict == vote.Undecided
-		if outcome := o.state.RecordVote(i, a); open && outcome != vote.Undecided {
-			o.signal()
+		open := ld.state.Round.Verdict == vote.Undecided
+		if outcome := ld.state.RecordVote(i, a); open && outcome != vote.Undecided {
+			ld.signal()
 		}
-		if o.state.RepairAt != 0 {
-			o.schedule() // the refusal may have come after the win
+		if ld.state.RepairAt != 0 {
+			ld.schedule() // the refusal may have come after the win
 		}
 	case backend.Extend:
-		fx = o.handleExtendOutcome(o.state.RecordExtend(i, c.Seq, a, clock.Read(o.l.settings.clock)))
-		if o.state.AwaitsRefill() || o.state.RepairAt != 0 {
-			o.schedule() // the answer may have come after the verdict
+		fx = ld.handleExtendOutcome(ld.state.RecordExtend(i, c.Seq, a, clock.Read(ld.l.settings.clock)))
+		if ld.state.AwaitsRefill() || ld.state.RepairAt != 0 {
+			ld.schedule() // the answer may have come after the verdict
 		}
-		if o.decided != nil && o.isDoneExtending() {
-			o.signal() // only awaitAllNodes waits in these phases
+		if ld.decided != nil && ld.isDoneExtending() {
+			ld.signal() // only awaitAllNodes waits in these phases
 		}
 	case backend.Raise:
-		if o.state.Phase == protocol.Acquiring && o.state.Fence.WriteBack.Verdict == vote.Undecided && o.state.RecordWriteBack(i, a) != vote.Undecided {
-			o.signal()
+		if ld.state.Phase == protocol.Acquiring && ld.state.Fence.WriteBack.Verdict == vote.Undecided && ld.state.RecordWriteBack(i, a) != vote.Undecided {
+			ld.signal()
 		}
 	case backend.Release, node.OpRecheck:
 		if a.Reply != nil && a.Reply.Woken {
-			o.l.lines.RecordLegacyWakeUp(&o.inLine)
+			ld.l.lines.RecordLegacyWakeUp(&ld.inLine)
 		}
-		if f := o.state.RecordRelease(i, c.Seq, a); f != protocol.ReleaseOpen && o.result == protocol.ReleaseOpen {
-			o.result = f
-			o.signal()
+		if f := ld.state.RecordRelease(i, c.Seq, a); f != protocol.ReleaseOpen && ld.result == protocol.ReleaseOpen {
+			ld.result = f
+			ld.signal()
 		}
-		if o.state.Phase == protocol.Releasing && o.result != protocol.ReleaseOpen && o.awaitsAllDeletes() {
-			o.signal()
+		if ld.state.Phase == protocol.Releasing && ld.result != protocol.ReleaseOpen && ld.awaitsAllDeletes() {
+			ld.signal()
 		}
 	}
-	o.mu.Unlock()
-	o.apply(&fx)
+	ld.mu.Unlock()
+	ld.apply(&fx)
 	metOtherToken := c.Op == backend.Extend && a.Code == backend.Other
-	if metOtherToken && !o.state.Ended.Load() && !o.sweeping.Swap(true) {
-		go func() { o.sweepAt(i) }()
+	if metOtherToken && !ld.state.Ended.Load() && !ld.sweeping.Swap(true) {
+		go func() { ld.sweepAt(i) }()
 	}
 }
 
-// isDoneExtending reports whether the lease was left, or is held and awaits no more answers. o.mu must be held.
-func (o *owner) isDoneExtending() bool {
-	if o.state.Phase == protocol.Held {
-		return !o.state.AwaitsAny()
+// isDoneExtending reports whether the lease was left, or is held and awaits no more answers. ld.mu must be held.
+func (ld *leaseDriver) isDoneExtending() bool {
+	if ld.state.Phase == protocol.Held {
+		return !ld.state.AwaitsAny()
 	}
-	return o.state.Phase == protocol.Left
+	return ld.state.Phase == protocol.Left
 }
 
-// newSignal returns an empty channel for owner.decided, from the pool if possible.
+// newSignal returns an empty channel for leaseDriver.decided, from the pool if possible.
 func (l *Locker) newSignal() chan struct{} {
 	if s, ok := l.signals.Get().(chan struct{}); ok {
 		return s
@@ -178,47 +178,47 @@ func (l *Locker) newSignal() chan struct{} {
 	return make(chan struct{}, 1)
 }
 
-// recycleSignal returns o.decided to the pool. o.mu must be held, so that a concurrent signal cannot send on the
-// channel once another owner has it.
-func (o *owner) recycleSignal() {
-	o.drainSignal()
-	o.l.signals.Put(o.decided)
-	o.decided = nil
+// recycleSignal returns ld.decided to the pool. ld.mu must be held, so that a concurrent signal cannot send on the
+// channel once another leaseDriver has it.
+func (ld *leaseDriver) recycleSignal() {
+	ld.drainSignal()
+	ld.l.signals.Put(ld.decided)
+	ld.decided = nil
 }
 
-// drainSignal discards a signal that was not received. o.mu must be held.
-func (o *owner) drainSignal() {
+// drainSignal discards a signal that was not received. ld.mu must be held.
+func (ld *leaseDriver) drainSignal() {
 	select {
-	case <-o.decided:
+	case <-ld.decided:
 	default:
 	}
 }
 
-// signal wakes the goroutine that waits for a verdict. o.mu must be held.
-func (o *owner) signal() { waiters.Signal(o.decided) }
+// signal wakes the goroutine that waits for a verdict. ld.mu must be held.
+func (ld *leaseDriver) signal() { waiters.Signal(ld.decided) }
 
 // await waits until the round is decided or the nodes time out. It returns ctx.Err() if ctx ends first.
-func (o *owner) await(ctx context.Context) error {
-	_, err := o.awaitNodes(ctx, o.decided)
+func (ld *leaseDriver) await(ctx context.Context) error {
+	_, err := ld.awaitNodes(ctx, ld.decided)
 	return err
 }
 
 // awaitNodes waits for signal, which the nodes' answers trigger, for one node timeout. The wait is prolonged by
 // extraTime while a node that has not answered is still making progress. It returns ctx.Err() if ctx ends first.
-func (o *owner) awaitNodes(ctx context.Context, signal <-chan struct{}) (signalled bool, err error) {
+func (ld *leaseDriver) awaitNodes(ctx context.Context, signal <-chan struct{}) (signalled bool, err error) {
 	select {
 	case <-signal:
 		return true, nil
 	default:
 	}
-	t := o.l.getTimer(o.l.settings.nodeTimeout)
-	defer o.l.putTimer(t)
+	t := ld.l.getTimer(ld.l.settings.nodeTimeout)
+	defer ld.l.putTimer(t)
 	for {
 		select {
 		case <-signal:
 			return true, nil
 		case <-t.C:
-			more := o.extraTime()
+			more := ld.extraTime()
 			if more == 0 {
 				return false, nil
 			}
@@ -231,13 +231,13 @@ func (o *owner) awaitNodes(ctx context.Context, signal <-chan struct{}) (signall
 
 // extraTime returns how much longer to wait for missing answers from nodes that are connecting, are still answering
 // earlier calls, or have to be asked again.
-func (o *owner) extraTime() (d time.Duration) {
-	for i, v := range o.l.nodes.Voters {
-		o.mu.Lock()
-		awaited := o.state.Awaits(i)
-		o.mu.Unlock()
+func (ld *leaseDriver) extraTime() (d time.Duration) {
+	for i, v := range ld.l.nodes.Voters {
+		ld.mu.Lock()
+		awaited := ld.state.Awaits(i)
+		ld.mu.Unlock()
 		if awaited {
-			d = max(d, v.ForKey(o.state.RoutingKey).Patience())
+			d = max(d, v.ForKey(ld.state.RoutingKey).Patience())
 		}
 	}
 	return d
@@ -261,7 +261,7 @@ func (l *Locker) putTimer(t *time.Timer) {
 	}
 }
 
-// effects lists the actions that follow from a change to a lease. They are collected under o.mu, and applied after it
+// effects lists the actions that follow from a change to a lease. They are collected under ld.mu, and applied after it
 // is unlocked.
 type effects struct {
 	lost            *LostError    // why the lease was lost; nil if it was not
@@ -272,64 +272,64 @@ type effects struct {
 	renewed         *RenewEvent   // the result of an extend round, for the hooks
 }
 
-// apply carries out effects. o.mu must not be held.
-func (o *owner) apply(fx *effects) {
+// apply carries out effects. ld.mu must not be held.
+func (ld *leaseDriver) apply(fx *effects) {
 	if fx.free {
-		o.undo()
+		ld.undo()
 	}
 	if fx.free || fx.wakeNext {
-		o.l.lines.RemoveHolder(&o.inLine)
+		ld.l.lines.RemoveHolder(&ld.inLine)
 	}
 	if fx.lost != nil && !fx.hiddenFromHooks {
-		o.l.notifyLost(LostEvent{Names: fx.lost.Names, Err: fx.lost, Held: fx.held})
+		ld.l.notifyLost(LostEvent{Names: fx.lost.Names, Err: fx.lost, Held: fx.held})
 	}
 	if fx.renewed != nil {
-		o.l.notifyRenewed(*fx.renewed)
+		ld.l.notifyRenewed(*fx.renewed)
 	}
 }
 
 // setReported sets whether the end of the lease of generation gen is reported to the hooks, which must not see a lease
 // that was never admitted. It returns whether the lease has a crash marker.
-func (o *owner) setReported(gen uint32, reported bool) (marked bool) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if gen == o.state.Generation {
-		o.hiddenFromHooks = !reported
+func (ld *leaseDriver) setReported(gen uint32, reported bool) (marked bool) {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	if gen == ld.state.Generation {
+		ld.hiddenFromHooks = !reported
 	}
-	return o.hasCrashMarker
+	return ld.hasCrashMarker
 }
 
 // askToStop cancels the contexts of a held lease with ErrShutdown. The lease itself stays valid.
-func (o *owner) askToStop() {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.state.Phase == protocol.Held {
-		o.cancelAll(ErrShutdown)
+func (ld *leaseDriver) askToStop() {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+	if ld.state.Phase == protocol.Held {
+		ld.cancelAll(ErrShutdown)
 	}
 }
 
 // undo deletes the key of a failed attempt or a lost lease on every node that may have set it. It does not wait.
-func (o *owner) undo() {
-	for i, v := range o.l.nodes.Voters {
-		o.mu.Lock() // answers may still arrive
-		undoes := o.state.ShouldUndo(i)
-		o.mu.Unlock()
+func (ld *leaseDriver) undo() {
+	for i, v := range ld.l.nodes.Voters {
+		ld.mu.Lock() // answers may still arrive
+		undoes := ld.state.ShouldUndo(i)
+		ld.mu.Unlock()
 		if !undoes {
 			continue
 		}
-		v.Submit(&node.Call{Op: backend.Release, Node: int32(i), Token: &o.state.Token, Undo: true}, clock.Quick(o.l.settings.clock), false)
+		v.Submit(&node.Call{Op: backend.Release, Node: int32(i), Token: &ld.state.Token, Undo: true}, clock.Quick(ld.l.settings.clock), false)
 	}
 }
 
-// nodeErrors returns the errors of the nodes whose answers did not count in the latest round. o.mu must be held.
-func (o *owner) nodeErrors(op string) (all *multierror.Error) {
-	for i := range o.state.Nodes {
-		err := o.state.Nodes[i].Err
+// nodeErrors returns the errors of the nodes whose answers did not count in the latest round. ld.mu must be held.
+func (ld *leaseDriver) nodeErrors(op string) (all *multierror.Error) {
+	for i := range ld.state.Nodes {
+		err := ld.state.Nodes[i].Err
 		if err == diag.ErrSilent { //nolint:errorlint // only the bare one, which names no cause
-			err = o.l.nodes.Voters[i].ForKey(o.state.RoutingKey).WhySilent()
+			err = ld.l.nodes.Voters[i].ForKey(ld.state.RoutingKey).WhySilent()
 		}
 		if err != nil {
-			all = appendNode(all, o.l.nodes.Names[i], op, err)
+			all = appendNode(all, ld.l.nodes.Names[i], op, err)
 		}
 	}
 	return all
@@ -338,12 +338,12 @@ func (o *owner) nodeErrors(op string) (all *multierror.Error) {
 // countLeases counts the leases that this Locker holds.
 func (l *Locker) countLeases() (n int) {
 	for _, e := range l.sched.All() {
-		o := e.Lease
-		o.mu.Lock()
-		if o.state.Phase == protocol.Held {
+		ld := e.Lease
+		ld.mu.Lock()
+		if ld.state.Phase == protocol.Held {
 			n++
 		}
-		o.mu.Unlock()
+		ld.mu.Unlock()
 	}
 	return n
 }
