@@ -278,7 +278,7 @@ func (a *attempt) awaitUndo(ctx context.Context) {
 	}
 	a.mu.Unlock()
 	if set != nil { // a node runs its calls in order, so the answer to this read follows the undo
-		inspect.Probe(ctx, a.l.nodes, &a.state.Token, set)
+		inspect.ReadHolders(ctx, a.l.nodes, &a.state.Token, set)
 	}
 }
 

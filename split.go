@@ -75,7 +75,7 @@ func (a *attempt) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
 	split := a.splitVote
 	split.begin(a.l, settleBy)
 	split.reads++
-	if split.seen = inspect.Probe(ctx, a.l.nodes, &a.state.Token, refused); split.seen == nil {
+	if split.seen = inspect.ReadHolders(ctx, a.l.nodes, &a.state.Token, refused); split.seen == nil {
 		return false
 	}
 	a.mu.Lock() // votes may have arrived during the read
@@ -133,7 +133,7 @@ func (a *attempt) awaitRivals(ctx context.Context, settleBy time.Time) (gaveUp b
 		a.mu.Lock()
 		voters := a.state.Round.Voters()
 		a.mu.Unlock()
-		s := inspect.Probe(ctx, l.nodes, &a.state.Token, voters)
+		s := inspect.ReadHolders(ctx, l.nodes, &a.state.Token, voters)
 		if s == nil || len(s.Foreign) > 0 {
 			return false, nil
 		}
@@ -169,7 +169,7 @@ func (a *attempt) readRefusals(ctx context.Context) (s *holders.Snapshot, beaten
 		s = a.splitVote.seen
 	}
 	if s == nil {
-		s = inspect.Probe(ctx, a.l.nodes, &a.state.Token, refusers)
+		s = inspect.ReadHolders(ctx, a.l.nodes, &a.state.Token, refusers)
 	}
 	return s, beaten
 }

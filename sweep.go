@@ -18,7 +18,7 @@ import (
 func (ld *leaseDriver) sweepAt(i int) {
 	defer ld.sweeping.Store(false)
 	ctx, l := context.Background(), ld.l
-	seen := inspect.Probe(ctx, l.nodes, &ld.state.Token, []int{i})
+	seen := inspect.ReadHolders(ctx, l.nodes, &ld.state.Token, []int{i})
 	if seen == nil || l.sweeper.Sweep(ctx, seen, ld.opts.bucket) {
 		return
 	}
@@ -43,7 +43,7 @@ func (ld *leaseDriver) confirmHold(ctx context.Context, key string) bool {
 	for i := range all {
 		all[i] = i
 	}
-	seen := inspect.Probe(ctx, l.nodes, &s.Token, all)
+	seen := inspect.ReadHolders(ctx, l.nodes, &s.Token, all)
 	if seen == nil || seen.Token(slices.Index(s.LockKeys(), key), l.nodes.Majority) != s.ID {
 		return false
 	}

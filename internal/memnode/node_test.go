@@ -76,7 +76,7 @@ func TestExpiryIsByTheNodesClock(t *testing.T) {
 	b.advance(time.Millisecond)
 	b.absent("k")
 	require.Empty(t, b.Keys())
-	require.Equal(t, backend.PTTL(-2), b.do(backend.Call{Op: backend.Probe, Key: "k"}).TTL)
+	require.Equal(t, backend.PTTL(-2), b.do(backend.Call{Op: backend.ReadType, Key: "k"}).TTL)
 	require.Equal(t, backend.OK, b.do(acquire("k", "b", 1500*time.Microsecond)).Code)
 	b.stands("k", "b", 1)
 }

@@ -126,7 +126,7 @@ func TestInspectAndProbe(t *testing.T) {
 	b.Put(backend.LabelKey("k"), "me", 0)
 	b.Put("k", "a", time.Second)
 	require.Equal(t, inspect.State{Type: "string", TTL: time.Second, Value: "a", Label: "me"}, state())
-	require.Equal(t, backend.Reply{Code: backend.OK, Type: "string", TTL: time.Second}, b.do(backend.Call{Op: backend.Probe, Key: "k"}))
+	require.Equal(t, backend.Reply{Code: backend.OK, Type: "string", TTL: time.Second}, b.do(backend.Call{Op: backend.ReadType, Key: "k"}))
 	b.PutList("k")
 	require.Equal(t, inspect.State{Type: "list", TTL: -1}, state())
 }

@@ -32,15 +32,15 @@ import (
 // UseTicks: give them a Locker with [redlock.WithOncePer] ([gocron.WithDistributedJobLocker]), or use an [Elector].
 func (l *Locker) UseTicks(scheduler gocron.Scheduler) error {
 	// A scheduler shows its location only in the times of a daily job, so one is added and removed.
-	probe, err := scheduler.NewJob(gocron.DailyJob(1, gocron.NewAtTimes(gocron.NewAtTime(12, 0, 0))), gocron.NewTask(func() {}),
+	sample, err := scheduler.NewJob(gocron.DailyJob(1, gocron.NewAtTimes(gocron.NewAtTime(12, 0, 0))), gocron.NewTask(func() {}),
 		gocron.WithName("gocronlock: time zone"), gocron.WithDisabledDistributedJobLocker(true))
 	if err == nil {
-		err = scheduler.RemoveJob(probe.ID())
+		err = scheduler.RemoveJob(sample.ID())
 	}
 	if err != nil {
 		return fmt.Errorf("gocronlock: cannot read the scheduler's time zone: %w", err)
 	}
-	daily, _ := probe.Schedule().(gocron.DailyJobSchedule)
+	daily, _ := sample.Schedule().(gocron.DailyJobSchedule)
 	l.ticks.Store(&timetable{scheduler, daily.AtTimes[0].Location()})
 	return nil
 }

@@ -40,9 +40,9 @@ const (
 	// TTL instead of being deleted, and the Code is still Deleted. With a WakeKey and without KeepFor it then wakes the
 	// next waiter (see queue.go). Reply.Woken reports whether that waiter belonged to an older client.
 	Release
-	// Probe reads the type and TTL of Key, and returns OK. Reply.Type is the result of TYPE ("none", "string", "list",
+	// ReadType reads the type and TTL of Key, and returns OK. Reply.Type is the result of TYPE ("none", "string", "list",
 	// …). Reply.TTL is the result of PTTL: -1 ns for a key without a TTL, and -2 ns for a missing key.
-	Probe
+	ReadType
 	// Check is the closing check of a batch: MGET SealKey QuarantineKey, and INFO replication. It returns OK and sets
 	// Reply.Seal, Quarantined, Master and Replid. In Check, Hello and Seal, a TermKey also requests Reply.Term, and an
 	// OriginKey requests Reply.Origin. With a TryKey, which must not exist, Check first deletes that key, and so
@@ -134,7 +134,7 @@ func (o Op) String() string {
 		return "extend"
 	case Release:
 		return "release"
-	case Probe, Read:
+	case ReadType, Read:
 		return "probe"
 	case Check:
 		return "check"

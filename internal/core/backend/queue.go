@@ -74,7 +74,7 @@ type QueuePosition struct {
 type KeyState struct {
 	Index int           // the lock's index, as for [Call.Lock]
 	Type  string        // the result of TYPE, or [Readers]
-	TTL   time.Duration // as in the reply to a Probe
+	TTL   time.Duration // as in the reply to a ReadType
 	Token string        // the first 256 bytes of the value, if it is a string
 	Label string        // the label, if the value is a string and the call has a LabelKey
 

@@ -33,8 +33,8 @@ type Reply struct {
 	// cause may be another call's key, so the call is resumed as after NoScript.
 	BundleDenied bool
 
-	TTL    time.Duration // Probe
-	Type   string        // Probe
+	TTL    time.Duration // ReadType
+	Type   string        // ReadType
 	Value  string        // Members, Ticket; Keys: the next cursor
 	Values []string      // Keys, Lists, Identify
 	Time   int64         // stale Extend, Acquire with a FenceKey, Lists, Identify: the node's TIME in µs

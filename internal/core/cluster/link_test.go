@@ -134,7 +134,7 @@ func openLink(t *testing.T) (*link, *slowMaster) {
 	return l, w
 }
 
-func probeOf(key string) []backend.Call { return []backend.Call{{Op: backend.Probe, Key: key}} }
+func probeOf(key string) []backend.Call { return []backend.Call{{Op: backend.ReadType, Key: key}} }
 
 // Together the senders have more batches than a connection takes, while the first one is slow.
 func TestEverySenderOnALinkGetsItsOwnReplies(t *testing.T) {

@@ -1,6 +1,6 @@
 // Package holders works out from the nodes' answers who holds a lock, and for how long.
 //
-// A [Snapshot] is filled by inspect.Probe, or from the refusals of an acquire. It tells a holder from the callers of a
+// A [Snapshot] is filled by inspect.ReadHolders, or from the refusals of an acquire. It tells a holder from the callers of a
 // split vote and from a foreign client's key. It may be out of date, so no lease is ever granted on its basis.
 //
 // This package does no I/O.

@@ -1,6 +1,6 @@
 // Package inspect reads who holds a lock and who waits for it. Only [BreakCall] changes a lock.
 //
-//   - [Probe] returns a [holders.Snapshot] of what blocked a failed attempt: a holder, the callers of a split vote, or a
+//   - [ReadHolders] returns a [holders.Snapshot] of what blocked a failed attempt: a holder, the callers of a split vote, or a
 //     foreign client's key.
 //   - [Names] finds the locks that may be held, and [Busy] also those that may have waiters. Both scan the servers'
 //     keys, unless the pattern is one exact name.

@@ -92,7 +92,7 @@ func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...str
 	}
 	var failed []error
 	if want.exact {
-		failed, err = s.probe(ctx, kinds, s.Prefix+want.start, add)
+		failed, err = s.findKeysOf(ctx, kinds, s.Prefix+want.start, add)
 	} else {
 		failed, err = s.Scan(ctx, nodeset.Search{Glob: glob + backend.GlobEscape(s.Prefix+want.start) + "*", Found: add})
 	}
@@ -114,12 +114,12 @@ func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...str
 	return found, nil
 }
 
-// probe replaces [nodeset.Set.Scan] for the keys of a single lock. It asks every bucket of a Cluster, since the holder
+// findKeysOf replaces [nodeset.Set.Scan] for the keys of a single lock. It asks every bucket of a Cluster, since the holder
 // may have chosen any of them.
-func (s search) probe(ctx context.Context, kinds []string, key string, found func(*node.Voter, string) error) ([]error, error) {
+func (s search) findKeysOf(ctx context.Context, kinds []string, key string, found func(*node.Voter, string) error) ([]error, error) {
 	failed := make([]error, len(s.Voters))
 	for _, kind := range kinds {
-		answers, err := s.AskOf(ctx, s.SealSites, nil, func(int) backend.Call { return backend.Call{Op: backend.Probe, Key: kind + key} })
+		answers, err := s.AskOf(ctx, s.SealSites, nil, func(int) backend.Call { return backend.Call{Op: backend.ReadType, Key: kind + key} })
 		for i, at := range s.SealSites {
 			switch {
 			case answers[i].Err != nil:

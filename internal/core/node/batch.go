@@ -339,7 +339,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 		}
 	case OpRecheck: // a release has found its key gone, and the check tells why
 		// This read of the key is a placeholder that keeps the replies aligned with the calls.
-		k = backend.Call{Op: backend.Probe, Key: t.Key}
+		k = backend.Call{Op: backend.ReadType, Key: t.Key}
 		isVote = true
 	}
 	k.Resumed = c.resumed

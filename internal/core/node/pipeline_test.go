@@ -153,7 +153,7 @@ func release(c *Call) *Call {
 
 func own(k backend.Call) *Call { return &Call{Op: k.Op, Own: &k} }
 
-func probe() *Call { return own(backend.Call{Op: backend.Probe, Key: "k"}) }
+func probe() *Call { return own(backend.Call{Op: backend.ReadType, Key: "k"}) }
 
 func callsOf(results []Result) (calls []*Call) {
 	for _, res := range results {

@@ -282,7 +282,7 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 		return diag.Explain(page[0].Err), nil
 	}
 	var hits []hit
-	var probes, peeks []backend.Call
+	var typeReads, peeks []backend.Call
 	var peeked []hit
 	for _, key := range page[0].Values {
 		h := w.locate(key)
@@ -295,10 +295,10 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 			continue
 		}
 		if hits = append(hits, h); w.Locks {
-			probes = append(probes, backend.Call{Op: backend.Probe, Key: key})
+			typeReads = append(typeReads, backend.Call{Op: backend.ReadType, Key: key})
 		}
 	}
-	types, err := exchange(conn, probes...)
+	types, err := exchange(conn, typeReads...)
 	if err != nil {
 		return nil, err
 	}

@@ -60,7 +60,7 @@ func TestReleasesGoOutTogether(t *testing.T) {
 		"over acquires of others":   {[]backend.Call{redistest.Acquire("x", "1"), freeCall("a", "t"), redistest.Acquire("y", "2"), freeCall("b", "t"), freeCall("c", "t")}, [][]int{{1, 3, 4}}},
 		"not over one of its own":   {[]backend.Call{freeCall("a", "t"), redistest.Acquire("b", "u"), freeCall("b", "u"), freeCall("c", "t")}, [][]int{{2, 3}}},
 		"each name once":            {[]backend.Call{freeCall("a", "t"), freeCall("a", "u"), redistest.Acquire("a", "v"), freeCall("b", "t")}, [][]int{{1, 3}}},
-		"not over a look":           {[]backend.Call{freeCall("a", "t"), {Op: backend.Probe, Key: "b"}, freeCall("b", "t")}, nil},
+		"not over a look":           {[]backend.Call{freeCall("a", "t"), {Op: backend.ReadType, Key: "b"}, freeCall("b", "t")}, nil},
 		"not over the check":        {[]backend.Call{freeCall("a", "t"), {Op: backend.Check}, freeCall("b", "t")}, nil},
 		"not over several names":    {[]backend.Call{freeCall("a", "t"), several, freeCall("b", "t")}, nil},
 		"not too far":               {append(far, freeCall("b", "t")), nil},

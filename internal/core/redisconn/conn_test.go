@@ -103,8 +103,8 @@ func TestConnOps(t *testing.T) {
 		r := redistest.Do(t, c, step.call)[0]
 		require.Equal(t, step.want, r.Code, "%v of %q by %q: %v", step.call.Op, step.call.Key, step.call.Token, r.Err)
 	}
-	r := redistest.Do(t, c, checkOf(), backend.Call{Op: backend.Probe, Key: "a"}, backend.Call{Op: backend.Probe, Key: "none"},
-		backend.Call{Op: backend.Probe, Key: "list"}, labelledOf("d", "t4"), backend.Call{Op: backend.Read, Key: "d", LabelKey: "l:d"})
+	r := redistest.Do(t, c, checkOf(), backend.Call{Op: backend.ReadType, Key: "a"}, backend.Call{Op: backend.ReadType, Key: "none"},
+		backend.Call{Op: backend.ReadType, Key: "list"}, labelledOf("d", "t4"), backend.Call{Op: backend.Read, Key: "d", LabelKey: "l:d"})
 	require.Equal(t, "two", r[0].Seal)
 	require.True(t, r[0].Master)
 	require.Len(t, r[0].Replid, 40)

@@ -268,7 +268,7 @@ func (w *twins) one() backend.Call {
 		w.also(&c)
 		w.queue(&c, key)
 	case 7:
-		if c.Op = backend.Probe; w.rnd.IntN(2) == 0 {
+		if c.Op = backend.ReadType; w.rnd.IntN(2) == 0 {
 			most := backend.Millis(time.Duration(w.rnd.IntN(2)) * 1000 * time.Hour)
 			return backend.Evaluation{Script: scripts.Load("peek"), Keys: []string{key}, Args: []string{"0", most}, Outcome: backend.Text.Outcome}.Call("")
 		}

@@ -145,7 +145,7 @@ func TestDifferentialSharedEnds(t *testing.T) {
 	require.Equal(t, backend.Deleted, do(partCall("a")))
 	require.Equal(t, backend.Deleted, do(partCall("short")))
 	require.Equal(t, backend.OK, do(short))
-	s.until(backend.Call{Op: backend.Probe, Key: "k"}, func(r backend.Reply) bool { return r.Type == "none" })
+	s.until(backend.Call{Op: backend.ReadType, Key: "k"}, func(r backend.Reply) bool { return r.Type == "none" })
 	require.Equal(t, backend.OK, do(write))
 
 	// One with a long time that left, and one whose time is up, keep nobody out.

@@ -170,7 +170,7 @@ func (q *rules) outlive(ttl time.Duration) {
 	for _, conn := range q.conns {
 		redistest.Do(q.t, conn, timer)
 		require.Eventually(q.t, func() bool {
-			return redistest.Do(q.t, conn, backend.Call{Op: backend.Probe, Key: "timer"})[0].Type == "none"
+			return redistest.Do(q.t, conn, backend.Call{Op: backend.ReadType, Key: "timer"})[0].Type == "none"
 		}, 5*time.Second, time.Millisecond)
 	}
 }
@@ -471,7 +471,7 @@ func TestAPauseLeavesTheLockToOthers(t *testing.T) {
 	require.NotContains(t, q.members("ek"), "yield", "another process is first, and has asked")
 	q.do(yielding("holder", "c"))
 	require.Equal(t, 0, q.do(entering("c.1w", 1)).QueuePosition.Ahead, "something stands at the lock")
-	require.Greater(t, q.do(backend.Call{Op: backend.Probe, Key: "ek"}).TTL, 45*time.Second)
+	require.Greater(t, q.do(backend.Call{Op: backend.ReadType, Key: "ek"}).TTL, 45*time.Second)
 
 	q.enlist("wk", "old")
 	require.True(t, q.do(freeing("holder")).Woken)
@@ -542,6 +542,6 @@ func TestALongReaderThatLeavesShortensTheKey(t *testing.T) {
 		q.granted(long)
 		q.granted(other)
 		require.Equal(t, backend.Deleted, q.do(release).Code)
-		require.InDelta(t, want, q.do(backend.Call{Op: backend.Probe}).TTL, float64(time.Minute))
+		require.InDelta(t, want, q.do(backend.Call{Op: backend.ReadType}).TTL, float64(time.Minute))
 	}
 }

@@ -16,8 +16,8 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	switch k.Op {
 	case backend.Check:
 		return c.readCheck(k, r)
-	case backend.Probe:
-		return c.readProbe(r)
+	case backend.ReadType:
+		return c.readTypeAndTTL(r)
 	case backend.Identify:
 		return c.readIdentify(k, r)
 	case backend.Lists:
@@ -187,8 +187,8 @@ func readTicket(v []value, r *backend.Reply) {
 	}
 }
 
-// readProbe reads TYPE and PTTL.
-func (c *Conn) readProbe(r *backend.Reply) error {
+// readTypeAndTTL reads TYPE and PTTL.
+func (c *Conn) readTypeAndTTL(r *backend.Reply) error {
 	v, err := c.next(c.net)
 	if err != nil {
 		return err

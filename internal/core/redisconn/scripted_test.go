@@ -106,7 +106,7 @@ func TestAReplyThatNobodyAskedForEndsTheConnection(t *testing.T) {
 // An answer of a wrong kind may be another call's: the connection is of no more use.
 func TestAWrongKindEndsTheConnection(t *testing.T) {
 	for op, said := range map[backend.Op]string{
-		backend.Release: "+OK\r\n", backend.Acquire: ":1\r\n", backend.Check: ":1\r\n$1\r\nx\r\n", backend.Probe: ":1\r\n:1\r\n", backend.Extend: "$-1\r\n",
+		backend.Release: "+OK\r\n", backend.Acquire: ":1\r\n", backend.Check: ":1\r\n$1\r\nx\r\n", backend.ReadType: ":1\r\n:1\r\n", backend.Extend: "$-1\r\n",
 	} {
 		c, _ := scripted(said)
 		r := make([]backend.Reply, 1)

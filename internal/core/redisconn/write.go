@@ -64,7 +64,7 @@ func (c *Conn) writeQuery(k *backend.Call) {
 		}
 	case backend.Try:
 		c.command("set", k.Key, "", "xx", "px", 1)
-	case backend.Probe:
+	case backend.ReadType:
 		c.command("type", k.Key)
 		c.command("pttl", k.Key)
 	case backend.Read:

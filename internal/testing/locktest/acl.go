@@ -114,7 +114,7 @@ func (a *ACLServers) Queue(t *testing.T) {
 		{Op: backend.Notify, Key: "lock:q", Queue: q},
 		{Op: backend.Yield, Key: "lock:q", Token: "u", TTL: time.Millisecond, Queue: q},
 		{Op: backend.Read, Key: "lock:q", LabelKey: backend.LabelKey("lock:q")},
-		{Op: backend.Probe, Key: "lock:q"},
+		{Op: backend.ReadType, Key: "lock:q"},
 		{Op: backend.Try, Key: "lock:none"},
 		{Op: backend.Release, Key: "lock:q", Token: "t", WakeKey: wake, Queue: q},
 		{Op: backend.Leave, Key: "lock:q", WakeKey: wake, Queue: q},

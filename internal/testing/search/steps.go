@@ -189,7 +189,7 @@ func (p *pipelineSearch) fail(s *pipelineState, how holderAction, n int) bool {
 func (p *pipelineSearch) withoutReads(calls string) string {
 	var writes []byte
 	for _, n := range []byte(calls) {
-		if op := p.calls.values[n].Op; op != backend.Check && op != backend.Hello && op != backend.Probe {
+		if op := p.calls.values[n].Op; op != backend.Check && op != backend.Hello && op != backend.ReadType {
 			writes = append(writes, n)
 		}
 	}

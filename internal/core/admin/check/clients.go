@@ -21,9 +21,9 @@ import (
 // for longer than an active client takes to publish it. It does not wait if there already is a Problem, since the
 // operator will check again after fixing that.
 func checkLists(ctx context.Context, s *nodeset.Set, reports []Report, hellos []node.Answer) {
-	probe := s.NewListProbe(hellos)
+	reader := s.NewListReader(hellos)
 	for s.CanListsDiffer() {
-		found := probe.Compare(ctx)
+		found := reader.Compare(ctx)
 		if found.Refused {
 			reports[0].add(Info, "whether other clients vote on the same servers is not known: the user may not use "+s.Deployment.ListsKey, s.Voters[0].Config().Keys().Advice())
 			return
@@ -44,7 +44,7 @@ func checkLists(ctx context.Context, s *nodeset.Set, reports []Report, hellos []
 			}
 			return
 		}
-		probe.Pause(ctx) // once ctx ends, no node is identified and the loop ends
+		reader.Pause(ctx) // once ctx ends, no node is identified and the loop ends
 	}
 }
 

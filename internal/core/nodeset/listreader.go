@@ -9,19 +9,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// ListsRecent is how recently another list must have been in use for a ListProbe to report it. It is measured on the node's
+// ListsRecent is how recently another list must have been in use for a ListReader to report it. It is measured on the node's
 // own clock, so the round trip does not matter.
 const ListsRecent = 90 * time.Second
 
-// A ListProbe compares the Set's list with those that other clients have published. Unlike [Lists], it publishes
+// A ListReader compares the Set's list with those that other clients have published. Unlike [Lists], it publishes
 // nothing.
-type ListProbe struct {
+type ListReader struct {
 	set     *Set
 	hellos  []node.Answer
-	ownUses [][]listUse // the probe's own reads; per node, by its clock
+	ownUses [][]listUse // the reader's own reads; per node, by its clock
 }
 
-// ListComparison is the result of [ListProbe.Compare]. Nodes are indexes into Set.Voters.
+// ListComparison is the result of [ListReader.Compare]. Nodes are indexes into Set.Voters.
 type ListComparison struct {
 	Refused    bool          // the user may not read the lists
 	Identified []int         // the nodes that were compared
@@ -36,36 +36,36 @@ type ListConflict struct {
 	Ago     time.Duration // the time since that client last used its list
 }
 
-// NewListProbe returns a ListProbe. hellos are the nodes' answers to a Hello.
-func (s *Set) NewListProbe(hellos []node.Answer) *ListProbe {
-	return &ListProbe{set: s, hellos: hellos, ownUses: make([][]listUse, len(s.Voters))}
+// NewListReader returns a ListReader. hellos are the nodes' answers to a Hello.
+func (s *Set) NewListReader(hellos []node.Answer) *ListReader {
+	return &ListReader{set: s, hellos: hellos, ownUses: make([][]listUse, len(s.Voters))}
 }
 
 // Compare reads the published lists once. A later call may decide what this one leaves undecided.
-func (p *ListProbe) Compare(ctx context.Context) ListComparison {
-	own := p.set.identifyNodes(ctx)
+func (lr *ListReader) Compare(ctx context.Context) ListComparison {
+	own := lr.set.identifyNodes(ctx)
 	if own.refused != nil {
 		return ListComparison{Refused: true}
 	}
 	result := ListComparison{Identified: own.voters}
 	for _, i := range own.voters {
 		at, all := own.replies[i].Time/1000, parseListUses(&own.replies[i])
-		p.ownUses[i] = append(p.ownUses[i], listUse{nodeList: own.nodeList, since: at})
-		if other, lacks := own.findConflict(all, own.inUseSince(slices.Concat(p.ownUses[i], all), at), at, ListsRecent); len(lacks) > 0 {
+		lr.ownUses[i] = append(lr.ownUses[i], listUse{nodeList: own.nodeList, since: at})
+		if other, lacks := own.findConflict(all, own.inUseSince(slices.Concat(lr.ownUses[i], all), at), at, ListsRecent); len(lacks) > 0 {
 			result.Conflict = &ListConflict{Instead: own.extraNames(&other.nodeList), Ago: clock.Of(at-other.last, time.Millisecond)}
 			for _, k := range lacks {
 				result.Conflict.Lacks = append(result.Conflict.Lacks, own.voters[k])
 			}
 			return result
 		}
-		_, lacks := own.findConflict(all, upSince(at, own.voters, p.hellos), at, max(ListsEvery, p.set.MaxTTL/3)+listsWindow)
+		_, lacks := own.findConflict(all, upSince(at, own.voters, lr.hellos), at, max(ListsEvery, lr.set.MaxTTL/3)+listsWindow)
 		result.Undecided = result.Undecided || len(lacks) > 0
 	}
 	return result
 }
 
 // Pause waits until another comparison is worthwhile, or ctx ends.
-func (p *ListProbe) Pause(ctx context.Context) { p.set.Pause(ctx, listsWindow) }
+func (lr *ListReader) Pause(ctx context.Context) { lr.set.Pause(ctx, listsWindow) }
 
 // upSince returns the start time of each of the voters' servers, in ms on the clock that gave now. A list that lacks a
 // server and was used after that server started is a possible conflict, though it may only be an old list. No order has

@@ -9,9 +9,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// Probe reads the locks of the attempt t on the nodes at, with one call for each node. It returns nil if ctx ends before
+// ReadHolders reads the locks of the attempt t on the nodes at, with one call for each node. It returns nil if ctx ends before
 // they have answered.
-func Probe(ctx context.Context, set *nodeset.Set, t *node.Token, at []int) *holders.Snapshot {
+func ReadHolders(ctx context.Context, set *nodeset.Set, t *node.Token, at []int) *holders.Snapshot {
 	read := ReadCall(t.LockKeys(), t.RoutingKey)
 	answers, err := set.Ask(ctx, at, func(int) backend.Call { return read })
 	if err != nil {
