@@ -78,7 +78,7 @@ func TestAShortMaxTTLShortensTheDefaultTTL(t *testing.T) {
 }
 
 // What a server is decides whether it may vote, and what Check says of it.
-func TestSYS08_OtherVersionsVote(t *testing.T) {
+func TestServerVersionAndModeDecideTheVote(t *testing.T) {
 	for name, c := range map[string]struct{ version, kind, mode, warns string }{
 		"5.0":             {"5.0.14", "", "standalone", "older than 6.2"},
 		"6.0":             {"6.0.16", "", "standalone", "older than 6.2"},

@@ -55,7 +55,7 @@ func TestTheGateKeepsItsTests(t *testing.T) {
 		{"/chaos_test", "TestContainersUnderFaults", "long"},
 		{"/chaos_test", "TestKillTwoOfFiveUnderLoad", "long"},
 		{"/chaos_test", "TestTheDefaultRunNeedsTheQuarantine", "long"},
-		{"/test/nodes", "TestSYS02_SentinelFailover", "long"},
+		{"/test/nodes", "TestSentinelFailover_OnEachVersion", "long"},
 		{"/test/nodes", "TestEndpointFailsOverByHand", "long"},
 		{"/test/nodes", "TestClusterFullCoverageAndAMovingSlot", "long"},
 		{"/test/guards", "TestMutants", "compute"},

@@ -13,7 +13,7 @@ import (
 
 // The commands need no more than the rights that redlock acl prints: with them all
 // work, and the servers have refused nothing.
-func TestSYS07_TheCommandsNeedNoMore(t *testing.T) {
+func TestCommands_NeedOnlyThePrintedPermissions(t *testing.T) {
 	f := longFleet(t)
 	rules := call(t, nil, "acl")
 	require.Zero(t, rules.code, rules.err)

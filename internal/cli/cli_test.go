@@ -42,7 +42,7 @@ func TestHelpIsGolden(t *testing.T) {
 	}
 }
 
-func TestTTL05_ADurationNeedsItsUnit(t *testing.T) {
+func TestADurationNeedsItsUnit(t *testing.T) {
 	for _, args := range [][]string{{"--ttl", "300", "check"}, {"--ttl", "1700000000", "check"}, {"--max-ttl", "x", "check"}} {
 		r := call(t, nil, args...)
 		require.Equal(t, 64, r.code)
@@ -62,7 +62,7 @@ func TestUsage(t *testing.T) {
 	require.Equal(t, 0, call(t, nil).code, "no arguments show the help")
 }
 
-func TestERR05_NoSecretIsShown(t *testing.T) {
+func TestNoSecretIsShown(t *testing.T) {
 	const secret = "S3CRET"
 	for _, node := range []string{"redis://u:" + secret + "@127.0.0.1:1", "redis://u:" + secret + "@127.0.0.1:x", "redis://u:" + secret + "%zz@h:1", "rediss://:" + secret + "@127.0.0.1:1"} {
 		for _, cmd := range [][]string{{"inspect", "x"}, {"check"}, {"init"}, {"run", "--wait", "0s", "x", "--", "true"}} {
@@ -76,7 +76,7 @@ func TestERR05_NoSecretIsShown(t *testing.T) {
 	}
 }
 
-func TestCLI08_InspectAndBreak(t *testing.T) {
+func TestInspectAndBreak(t *testing.T) {
 	f := midFleet(t)
 	l, err := redlock.New(mustNodes(t, f), redlock.WithMaxTTL(3*time.Second), redlock.WithNodeTimeout(time.Second))
 	require.NoError(t, err)
@@ -104,7 +104,7 @@ func TestCLI08_InspectAndBreak(t *testing.T) {
 }
 
 // Whatever stands on the nodes, inspect says who holds the name, if anybody does.
-func TestCLI08_InspectOfEveryMix(t *testing.T) {
+func TestInspect_ShowsEveryMixOfAnswers(t *testing.T) {
 	f := longFleet(t)
 	for what, c := range map[string]struct {
 		tokens  [3]string
@@ -146,7 +146,7 @@ func TestCLI08_InspectOfEveryMix(t *testing.T) {
 }
 
 // A key without an end is freed as inspect says.
-func TestCLI08_AStuckKey(t *testing.T) {
+func TestInspect_ShowsAStuckKey(t *testing.T) {
 	f := newFleet(t)
 	for _, s := range f.servers {
 		admin := redis.NewClient(&redis.Options{Addr: s.Addr()})
@@ -161,7 +161,7 @@ func TestCLI08_AStuckKey(t *testing.T) {
 }
 
 // Who runs a command is told without anybody's doing.
-func TestCLI08_TheHolderIsKnown(t *testing.T) {
+func TestInspect_NamesTheHolder(t *testing.T) {
 	f := longFleet(t)
 	wait, pid, _ := started(t, f, "exec sleep 100")
 	host, err := os.Hostname()

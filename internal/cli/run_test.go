@@ -54,7 +54,7 @@ func started(t *testing.T, f *fleet, text string, flags ...string) (wait func() 
 }
 
 // The command hears what its wrapper is sent, and decides.
-func TestCLI02_SignalsAreForwarded(t *testing.T) {
+func TestRun_SignalsAreForwarded(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	heard := []syscall.Signal{
@@ -91,7 +91,7 @@ func zombie(pid int) bool {
 	return err != nil || strings.Contains(string(stat), ") Z ")
 }
 
-func TestCLI03_AWaitEndsWithASignal(t *testing.T) {
+func TestRun_AWaitEndsWithASignal(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	release := f.hold(t, "job")
@@ -108,7 +108,7 @@ func TestCLI03_AWaitEndsWithASignal(t *testing.T) {
 	f.free(t)
 }
 
-func TestCLI04_ExitCodesPassThrough(t *testing.T) {
+func TestRun_ExitCodesPassThrough(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	for text, code := range map[string]int{"exit 75": 75, "kill -SEGV $$": 139} {
@@ -126,7 +126,7 @@ func TestCLI04_ExitCodesPassThrough(t *testing.T) {
 
 // The command is done, and then no majority answers the release: its exit status
 // stands, and the user is told that the name is not free yet.
-func TestCLI04_AFailedReleaseIsANotice(t *testing.T) {
+func TestRun_AFailedReleaseIsANotice(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
@@ -140,7 +140,7 @@ func TestCLI04_AFailedReleaseIsANotice(t *testing.T) {
 	require.Contains(t, r.err, "notice: the command is done, but the lock could not be released and expires with its TTL")
 }
 
-func TestCLI04_OwnCodesCanBeMoved(t *testing.T) {
+func TestRun_OwnCodesCanBeMoved(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
@@ -162,7 +162,7 @@ func TestCLI04_OwnCodesCanBeMoved(t *testing.T) {
 	require.Equal(t, 78, call(t, append(f.env, "REDLOCK_TTL=5s", "REDLOCK_MAX_TTL=5s"), "run", "job", "--", "true").code, "another max TTL than the seal's")
 }
 
-func TestCLI05_ArgumentsAndStreams(t *testing.T) {
+func TestRun_ArgumentsAndStreams(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t) // whose nodes have more time, too: a slow one is told on the standard error
 	args := []string{"a b", "-v", "--help", "", "*", "$HOME", "--"}
@@ -185,7 +185,7 @@ func TestCLI05_ArgumentsAndStreams(t *testing.T) {
 	}
 }
 
-func TestCLI06_WaitLimits(t *testing.T) {
+func TestRun_WaitLimits(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	release := f.hold(t, "job")
@@ -202,7 +202,7 @@ func TestCLI06_WaitLimits(t *testing.T) {
 }
 
 // Killed, the wrapper takes the command with it, all of its group, and who has left that.
-func TestCLI07_AKilledRunnerIsFreedByItsTTL(t *testing.T) {
+func TestRun_AKilledRunnerIsFreedByItsTTL(t *testing.T) {
 	t.Parallel()
 	f := midFleet(t)
 	cmd := process(t, f.env, "run", "job", "--", script(t, "sleep 100 & echo $$ $!\nsetsid sh -c 'echo $$; exec sleep 100'"))
@@ -277,7 +277,7 @@ func TestRunChildSeesNoSecrets(t *testing.T) {
 }
 
 // Four hosts whose clocks differ start a job that takes no time.
-func TestTTL07_HoldAtLeastKeepsShortJobsFromRunningTwice(t *testing.T) {
+func TestRun_HoldAtLeastKeepsShortJobsFromRunningTwice(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)

@@ -71,7 +71,7 @@ func TestAPasswordPipeIsReadOnce(t *testing.T) {
 
 // Whatever way a password comes, nobody is told of it: not by errors, the log or the
 // child's environment.
-func TestERR05_NoSecretLeavesTheProcess(t *testing.T) {
+func TestNoSecretLeavesTheProcess(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	const secret = "S3CRET"

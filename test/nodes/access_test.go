@@ -32,7 +32,7 @@ import (
 )
 
 // The whole life of a lock needs what redlock acl prints, all of it, and nothing else.
-func TestSYS07_TheRightsAreEnoughForEverything(t *testing.T) {
+func TestPrintedPermissionsSuffice_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	a := locktest.StartACL(t, 3)
@@ -183,7 +183,7 @@ func TestACLRefusesAnythingMore(t *testing.T) {
 
 // A user without one of the rights is told which one, and what to do. What is found
 // when the node is asked at all is an error of every call.
-func TestSYS07_ARightThatLacksIsNamed(t *testing.T) {
+func TestAMissingPermissionIsNamed_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	a := locktest.StartACL(t, 1)

@@ -400,7 +400,7 @@ func TestOneVoteOfEachCluster(t *testing.T) {
 
 // Names with and without braces have all their keys in one slot of a Cluster: whatever
 // a call does, no server says CROSSSLOT. Names that lie apart are refused before any I/O.
-func TestSYS04_SeveralKeysInACluster(t *testing.T) {
+func TestSeveralKeysInACluster_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	c := locktest.StartCluster(t, 3, 1)
@@ -438,7 +438,7 @@ func TestSYS04_SeveralKeysInACluster(t *testing.T) {
 
 // A Cluster's masters, a master and its replica, one address twice, one server under
 // two names: none of these are independent nodes, and none is taken for a held lock.
-func TestSYS05_OneClusterIsNotNIndependentNodes(t *testing.T) {
+func TestOneClusterIsNotNIndependentNodes_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	c := locktest.StartCluster(t, 3, 0)
@@ -482,7 +482,7 @@ func TestSYS05_OneClusterIsNotNIndependentNodes(t *testing.T) {
 // The slot of a lock that is held is moved, and then its master is killed. The holder
 // renews: it keeps its lease through the move, and through the failover, or is told
 // that it is lost before anybody else can have it.
-func TestSYS06_TheSlotMovesAndItsMasterDies(t *testing.T) {
+func TestTheSlotMovesAndItsMasterDies_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	c := locktest.StartCluster(t, 3, 1)

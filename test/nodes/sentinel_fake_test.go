@@ -199,7 +199,7 @@ func (s *turns) progress(d time.Duration) bool {
 }
 
 // After a failover both clients go on, not only the one that held the name.
-func TestNODE04_EverybodyGoesOnAfterAFailover(t *testing.T) {
+func TestAllClientsAcquireAfterAFailover_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	synctest.Test(t, func(t *testing.T) {
 		all := newDuos(3)
@@ -229,7 +229,7 @@ func TestNODE04_EverybodyGoesOnAfterAFailover(t *testing.T) {
 
 // A failover to a replica that lacks the lock makes no second holder: of three
 // groups two still have it. One alone abstains, and its holder is told.
-func TestNODE05_AReplicaThatLacksTheLock(t *testing.T) {
+func TestAReplicaThatLacksTheLock_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	for _, n := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
@@ -299,7 +299,7 @@ func TestAMasterGetsSentinels(t *testing.T) {
 }
 
 // A switch of masters without any connection lost costs a holder nothing.
-func TestSYS02_ASwitchWithoutALostConnection(t *testing.T) {
+func TestASwitchWithoutALostConnection_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	for _, n := range []int{1, 3} {
 		synctest.Test(t, func(t *testing.T) {
@@ -329,7 +329,7 @@ func TestSYS02_ASwitchWithoutALostConnection(t *testing.T) {
 }
 
 // The same of real servers, where the sentinels decide.
-func TestSYS02_SentinelFailover(t *testing.T) {
+func TestSentinelFailover_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	g := locktest.StartGroup(t)

@@ -424,7 +424,7 @@ func securedGroup(t *testing.T, a *authority, cert string) (sentinels []string) 
 // Sentinels have other passwords than the masters, and only the masters speak TLS: that
 // can be said in options and in addresses. A certificate that has expired costs its own
 // node's vote, and the error says so.
-func TestSYS09_SentinelsWithOtherPasswordsAndNoTLS(t *testing.T) {
+func TestSentinelsWithOtherPasswordsAndNoTLS_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	a := newAuthority(t)
@@ -490,7 +490,7 @@ func freePort(t *testing.T) string {
 
 // A group that speaks TLS everywhere, its replica and its sentinels too, fails over: the
 // new master is found and reached the same way, with the same password.
-func TestSYS09_FailoverOfAGroupThatSpeaksTLS(t *testing.T) {
+func TestFailoverOfAGroupThatSpeaksTLS_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	a := newAuthority(t)

@@ -32,7 +32,7 @@ func TestSilenceOfReplicas(t *testing.T) {
 
 // What servers say in INFO server, of versions that are not at hand. The mode decides
 // whether a server may vote at all: Valkey has another name for it.
-func TestSYS08_WhatOtherVersionsSay(t *testing.T) {
+func TestHelloReadsTheServersMode_OnEachVersion(t *testing.T) {
 	const rest = "os:Linux 6.1.0 x86_64\nrun_id:4ed6032a97b67e844ed6032a97b67e844ed6032a\nuptime_in_seconds:42\n"
 	for name, c := range map[string]struct{ info, version, kind, mode string }{
 		"5.0":             {"# Server\nredis_version:5.0.14\nredis_mode:standalone\n", "5.0.14", "", "standalone"},

@@ -18,7 +18,7 @@ import (
 
 // Tokens are compared byte by byte, whatever is in them, by SET's holder and in every
 // script: one that differs in a byte, or in how it would read, is another.
-func TestSYS13_TokensAreComparedByteByByte(t *testing.T) {
+func TestTokensAreComparedByteByByte_OnEachVersion(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
