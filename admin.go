@@ -232,7 +232,8 @@ func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, er
 	reports := make([]SealReport, len(all))
 	var failed *multierror.Error
 	for i, r := range all {
-		if reports[i] = SealReport(r); r.Err != nil {
+		reports[i] = SealReport(r)
+		if r.Err != nil {
 			failed = appendNode(failed, r.Node, "seal", r.Err)
 		}
 	}

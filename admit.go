@@ -169,7 +169,8 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 	defer l.admissions.leave()
 	marked := h.setReported(false)
 	if !l.isStopping() {
-		if err = r.runSteps(ctx, lease.Token(), marked); err == nil {
+		err = r.runSteps(ctx, lease.Token(), marked)
+		if err == nil {
 			err = h.lengthen(ctx)
 		}
 	}

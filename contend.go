@@ -106,7 +106,8 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 		keys[i] = l.settings.prefix + keys[i]
 	}
 	s := report.Snapshot(keys)
-	if q.RetryAfter = s.UntilAllFree(q.Need); r.kind == kindSemaphore {
+	q.RetryAfter = s.UntilAllFree(q.Need)
+	if r.kind == kindSemaphore {
 		q.RetryAfter = s.UntilOneFree(q.Need)
 	}
 	if endless := s.NoTTLError(); endless != nil && r.limits.queues {
@@ -124,7 +125,8 @@ func (r *request) describe(ctx context.Context, s *holders.Snapshot, q *QuorumEr
 	if r.kind != kindSemaphore {
 		q.Holder = s.Label(q.Need)
 	}
-	if cleared = r.l.sweeper.Sweep(ctx, s, r.opts.bucket); cleared {
+	cleared = r.l.sweeper.Sweep(ctx, s, r.opts.bucket)
+	if cleared {
 		q.RetryAfter = 0
 	}
 	return cleared

@@ -44,7 +44,8 @@ func FromEnv(opts ...Option) (*Locker, error) {
 	nodes, err := envNodes(vars)
 	own, more := envOptions(vars, opts)
 	var l *Locker
-	if err = errors.Join(err, more); err == nil {
+	err = errors.Join(err, more)
+	if err == nil {
 		l, err = New(nodes, append(own, opts...)...)
 	}
 	if !setsPrefix(opts) {
@@ -152,7 +153,8 @@ func envOptions(vars config.Variables, given []Option) (opts []Option, err error
 		}
 		if text != "" && err == nil {
 			var option Option
-			if option, err = envOption(setting, text); option != nil {
+			option, err = envOption(setting, text)
+			if option != nil {
 				opts = append(opts, option)
 			}
 		}

@@ -346,7 +346,8 @@ func (l *Locker) Reset(ctx context.Context, name string, opts ...LockOption) (en
 	}
 	defer func() { _ = lease.Release(ctx) }()
 	bucket := lease.hold.options().bucket
-	if ended.Period, ended.Tick, err = marker.NewJob(l.nodes, name, bucket, marker.Want{}).Reset(ctx, lease.Token()); err != nil {
+	ended.Period, ended.Tick, err = marker.NewJob(l.nodes, name, bucket, marker.Want{}).Reset(ctx, lease.Token())
+	if err != nil {
 		return ended, err
 	}
 	ended.CrashPause, err = marker.NewCrash(l.nodes, name, bucket).Reset(ctx, lease.Token())

@@ -93,7 +93,8 @@ func (le *Lease) Err() error { return le.hold.err() }
 // again while the lease is valid.
 func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	opts := *le.hold.options()
-	if opts.ttl = ttl; opts.minHold > ttl {
+	opts.ttl = ttl
+	if opts.minHold > ttl {
 		opts.minHold = 0
 	}
 	if err := opts.check(&le.l.settings); err != nil {

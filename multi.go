@@ -42,7 +42,8 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 		return nil, &ConfigError{"names", "none", "give at least one"}
 	}
 	for i, name := range r.names {
-		if r.name = name; i > 0 {
+		r.name = name
+		if i > 0 {
 			opts = nil // already applied with the first name
 		}
 		if err := r.applyOptions(ctx, opts); err != nil {
@@ -55,7 +56,8 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 			return nil, err
 		}
 	}
-	if r.name = r.names[0]; len(r.names) == 1 {
+	r.name = r.names[0]
+	if len(r.names) == 1 {
 		r.kind, r.names = kindExclusive, nil
 	} else if err := l.fitOptions(callAll, &r.opts, &noOptions); err != nil {
 		return nil, err

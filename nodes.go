@@ -106,7 +106,8 @@ func parseNode(url string) ([]Node, error) {
 		nodes = Cluster(a.Cluster, a.Votes)
 	case a.Group != nil:
 		nodes = []Node{Sentinel(a.Group, func(s *sentinelSettings) {
-			if s.credentials = a.SentinelCredentials; a.OwnTLS {
+			s.credentials = a.SentinelCredentials
+			if a.OwnTLS {
 				s.tls = a.SentinelTLS
 			}
 		})}

@@ -260,7 +260,8 @@ func (l *Locker) retryForQuorum(ctx context.Context, until func() time.Time, try
 	w := l.newQuorumWait(l.nodes.Closed)
 	defer func() { w.end(err) }()
 	for {
-		if err = try(); !lacksQuorum(err) {
+		err = try()
+		if !lacksQuorum(err) {
 			return err
 		}
 		if time.Now().Before(until()) {

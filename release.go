@@ -105,7 +105,8 @@ func (ld *leaseDriver) beginRelease(h *hold, now clock.Moment) (p releasePlan) {
 		return p
 	}
 	if s.Phase == protocol.Held {
-		if p.nextWaiter = ld.handOver(now); p.nextWaiter != nil {
+		p.nextWaiter = ld.handOver(now)
+		if p.nextWaiter != nil {
 			h.end = s.Validity.Until()
 			p.step = stepHanded
 			return p

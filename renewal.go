@@ -108,7 +108,8 @@ func (ld *leaseDriver) Tick(now clock.Moment) {
 		if now.Mono-s.RoundStart.Mono >= ld.overdueAfter() && ld.reportsRenewals() {
 			fx.renewed = ld.renewEvent(ld.unansweredError())
 		}
-		if again = s.AskAgain(now); again != nil {
+		again = s.AskAgain(now)
+		if again != nil {
 			ld.l.renewalFailed.Store(true)
 			extend = ld.extendCall()
 		}

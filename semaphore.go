@@ -92,7 +92,8 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 	carried := 0
 	for _, name := range *s.permits {
 		if outer := s.l.leaseIn(ctx, name); outer != nil {
-			if carried++; r.opts.reentry {
+			carried++
+			if r.opts.reentry {
 				nested := s.l.newRequest(kindExclusive, name)
 				nested.opts, nested.outer = r.opts, outer
 				return nested.dispatch(ctx)

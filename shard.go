@@ -401,7 +401,8 @@ func (s *Sharded) Check(ctx context.Context) []NodeReport {
 	}
 	each := make([][]NodeReport, len(s.groups))
 	s.each(func(i int, l *Locker) {
-		if each[i] = l.Check(ctx); len(s.groups) > 1 {
+		each[i] = l.Check(ctx)
+		if len(s.groups) > 1 {
 			s.checkLeftBehind(ctx, i, &each[i][0])
 		}
 	})

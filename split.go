@@ -75,7 +75,8 @@ func (a *attempt) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
 	split := a.splitVote
 	split.begin(a.l, settleBy)
 	split.reads++
-	if split.seen = inspect.ReadHolders(ctx, a.l.nodes, &a.state.Token, refused); split.seen == nil {
+	split.seen = inspect.ReadHolders(ctx, a.l.nodes, &a.state.Token, refused)
+	if split.seen == nil {
 		return false
 	}
 	a.mu.Lock() // votes may have arrived during the read

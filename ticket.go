@@ -196,7 +196,8 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 			return nil, &TicketError{Name: t.Name, Used: state.Used}
 		}
 		q, refused := asQuorum(err)
-		if refused = refused && q.isHeld(); refused {
+		refused = refused && q.isHeld()
+		if refused {
 			q.late, q.Nodes = true, appendNode(q.Nodes, "all nodes", "redeem", errTicketOnTooFew)
 		}
 		lostAnswers := r.maybeRedeemed || slices.ContainsFunc(state.Unanswered, r.last.wasSent)

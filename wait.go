@@ -82,7 +82,8 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 				return r.l.newLease(ctx, ld), nil
 			}
 		case m.Try:
-			if lease, err = r.tryInLine(ctx, m); err == nil || isFinal(err) || r.isLastTry(err) {
+			lease, err = r.tryInLine(ctx, m)
+			if err == nil || isFinal(err) || r.isLastTry(err) {
 				return lease, err
 			}
 			r.l.logOutage(err)

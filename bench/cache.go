@@ -57,7 +57,8 @@ func (o *ours) hold(ctx context.Context, name string, d time.Duration, crashes b
 		renewal = redlock.WithoutRenewal()
 	}
 	held, err := o.l.TryAcquire(lasting, name, renewal)
-	if s.Got = now(); err != nil {
+	s.Got = now()
+	if err != nil {
 		return s, false, err
 	}
 	if crashes {
@@ -77,7 +78,8 @@ func (o *ours) hold(ctx context.Context, name string, d time.Duration, crashes b
 func (p *peer) hold(ctx context.Context, name string, d time.Duration, crashes bool) (s stay, lost bool, err error) {
 	m, lasting := p.rs.NewMutex(name, p.opts...), context.WithoutCancel(ctx)
 	err = m.TryLockContext(lasting)
-	if s.Got, s.Left = now(), stampOf(m.Until()); err != nil || crashes {
+	s.Got, s.Left = now(), stampOf(m.Until())
+	if err != nil || crashes {
 		return s, false, err
 	}
 	renewed := true
@@ -221,7 +223,8 @@ func (c *cacheCell) contend(ctx context.Context, hold holder, name string, stays
 		}
 		if s, lost, err := hold(ctx, name, d, kind == 3); err == nil {
 			c.mu.Lock()
-			if *stays = append(*stays, s); lost {
+			*stays = append(*stays, s)
+			if lost {
 				c.lost++
 			}
 			c.mu.Unlock()
@@ -233,7 +236,8 @@ func (c *cacheCell) callFree(ctx context.Context, hold holder, fresh names) {
 	for pause(ctx, 50*time.Millisecond) {
 		_, _, err := hold(ctx, fresh.take(1)[0], 0, false)
 		c.mu.Lock()
-		if c.free++; err != nil {
+		c.free++
+		if err != nil {
 			c.refused[refusalOf(err)]++
 		}
 		c.mu.Unlock()
@@ -345,11 +349,13 @@ func printCacheCost(ctx context.Context, w io.Writer) error {
 	for i := range sides {
 		s := &sides[i]
 		var err error
-		if s.srv, err = startCaches(ctx, 1, s.policy); err != nil {
+		s.srv, err = startCaches(ctx, 1, s.policy)
+		if err != nil {
 			return err
 		}
 		defer func() { _ = s.srv.close() }()
-		if s.l, err = openOnCache(ctx, s.client, s.srv.addrs); err != nil {
+		s.l, err = openOnCache(ctx, s.client, s.srv.addrs)
+		if err != nil {
 			return err
 		}
 		defer s.l.close()

@@ -98,10 +98,12 @@ func (c capacity) measure(ctx context.Context) (out costs, err error) {
 		return out, err
 	}
 	mine := &ours{l}
-	if out.lone, _, err = srv.perPair(ctx, mine, 1, c.load, "lone"); err != nil {
+	out.lone, _, err = srv.perPair(ctx, mine, 1, c.load, "lone")
+	if err != nil {
 		return out, err
 	}
-	if out.busy, out.pairs, err = srv.perPair(ctx, mine, crowd, c.load, "busy"); err != nil {
+	out.busy, out.pairs, err = srv.perPair(ctx, mine, crowd, c.load, "busy")
+	if err != nil {
 		return out, err
 	}
 	if err := c.keep(ctx, srv, mine, &out); err != nil {
@@ -146,7 +148,8 @@ func (s *servers) perPair(ctx context.Context, l locker, callers int, d time.Dur
 	}
 	run := parallel(ctx, l, callers, d, prefix)
 	after, err := s.used(ctx)
-	if err = errors.Join(run.err, err); err != nil {
+	err = errors.Join(run.err, err)
+	if err != nil {
 		return 0, 0, err
 	}
 	return (after.cpu - before.cpu) / float64(max(run.pairs, 1)), run.pairs, nil

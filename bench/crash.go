@@ -90,7 +90,8 @@ func (n *network) crashTasks(c crash, at map[kind]*deployment) []task {
 			defer client.close()
 			_, err = n.pair(ctx, client, 0)
 		}
-		if ready.Done(); err != nil {
+		ready.Done()
+		if err != nil {
 			return nil, err
 		}
 		gap, err := n.outage(ctx, client, func() error {
@@ -156,7 +157,8 @@ func (n *network) outage(ctx context.Context, c remote, strike func() error) (lo
 		case at := <-grants:
 			longest, last, count = max(longest, at.Sub(last)), at, count+1
 		case err := <-struck:
-			if struck, count = nil, 0; err != nil {
+			struck, count = nil, 0
+			if err != nil {
 				return 0, err
 			}
 		case <-ctx.Done():

@@ -46,7 +46,8 @@ func (j *job) do(ctx context.Context, l locker) (o outcome) {
 	time.Sleep(time.Duration(j.Start - now()))
 	o.Stay.Asked = now()
 	unlock, err := l.lock(ctx, j.Name)
-	if o.Stay.Got = now(); err == nil {
+	o.Stay.Got = now()
+	if err == nil {
 		time.Sleep(j.Hold)
 		o.Stay.Left = now()
 		err = unlock()
@@ -147,7 +148,8 @@ func newClient(ctx context.Context, s spec) (*client, error) {
 	}
 	c := &client{cmd, in, json.NewEncoder(in), json.NewDecoder(bufio.NewReader(out))}
 	var r ready
-	if err = c.to.Encode(s); err == nil {
+	err = c.to.Encode(s)
+	if err == nil {
 		err = c.out.Decode(&r)
 	}
 	if err == nil && r.Err != "" {

@@ -84,7 +84,8 @@ func (p *networkPlan) startDeployments(ctx context.Context, kinds ...kind) (all 
 func (d *deployment) start(ctx context.Context, etcd string) (err error) {
 	switch d.kind {
 	case kindEtcd:
-		if d.members, err = startEtcd(ctx, etcd); err == nil {
+		d.members, err = startEtcd(ctx, etcd)
+		if err == nil {
 			d.servers, d.given = d.members.addrs, d.members.addrs
 		}
 		return err
@@ -164,7 +165,8 @@ func (d *deployment) startTLS(ctx context.Context, n int) error {
 	}
 	defer os.RemoveAll(dir) // a server reads its certificate when it starts
 	file := filepath.Join(dir, "server.pem")
-	if d.tls, err = writeCertificate(file); err != nil {
+	d.tls, err = writeCertificate(file)
+	if err != nil {
 		return err
 	}
 	for failures := 0; len(d.procs) < n; {

@@ -48,8 +48,10 @@ func startEtcd(ctx context.Context, binary string) (*etcdCluster, error) {
 		return nil, err
 	}
 	c, peers := &etcdCluster{addrs: addrs[:3]}, addrs[3:]
-	if c.dir, err = os.MkdirTemp("/dev/shm", "redlock-bench-"); err != nil {
-		if c.dir, err = os.MkdirTemp("", "redlock-bench-"); err != nil {
+	c.dir, err = os.MkdirTemp("/dev/shm", "redlock-bench-")
+	if err != nil {
+		c.dir, err = os.MkdirTemp("", "redlock-bench-")
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -62,7 +64,8 @@ func startEtcd(ctx context.Context, binary string) (*etcdCluster, error) {
 		cmd := exec.CommandContext(ctx, binary, "--name", name, "--data-dir", filepath.Join(c.dir, name),
 			"--listen-client-urls", clients, "--advertise-client-urls", clients, "--initial-cluster", strings.Join(members, ","),
 			"--listen-peer-urls", "http://"+peer, "--initial-advertise-peer-urls", "http://"+peer)
-		if err = cmd.Start(); err != nil {
+		err = cmd.Start()
+		if err != nil {
 			break
 		}
 		c.cmds = append(c.cmds, cmd)

@@ -15,7 +15,8 @@ func runS4(ctx context.Context, p *plan, n int) (*record, error) {
 		for i := range makers {
 			m, pairs := makers[(i+round)%len(makers)], p.faulty
 			if m.name == nameRedsync { // by default it waits for every node, so each pair costs its timeouts
-				if pairs = 1; !p.hung || round > 0 {
+				pairs = 1
+				if !p.hung || round > 0 {
 					continue
 				}
 			}

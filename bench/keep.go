@@ -87,7 +87,8 @@ func (h hoard) keep(ctx context.Context, r *record, m maker) error {
 	r.add(mReleased, m.name, millis(time.Since(start)))
 	n := 0
 	lost.Range(func(_, err any) bool {
-		if n++; n == 1 {
+		n++
+		if n == 1 {
 			r.problem("%s: a lease did not last: %v", m.name, err)
 		}
 		return true

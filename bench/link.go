@@ -181,7 +181,8 @@ func (m *meter) Read(p []byte) (int, error) {
 		m.command = append(m.command, b)
 		switch {
 		case m.payload > 0:
-			if m.payload--; m.payload == 0 {
+			m.payload--
+			if m.payload == 0 {
 				m.endArgument()
 			}
 		case m.header == 0:
@@ -199,7 +200,8 @@ func (m *meter) Read(p []byte) (int, error) {
 
 // endArgument counts the command if that argument was its last.
 func (m *meter) endArgument() {
-	if m.missing--; m.missing != 0 {
+	m.missing--
+	if m.missing != 0 {
 		return
 	}
 	m.link.commands.Add(1)

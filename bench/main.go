@@ -74,7 +74,8 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	var errs [2]error
 	o.only, errs[0] = regexp.Compile(o.scenarios)
 	o.implementation, errs[1] = regexp.Compile(o.impls)
-	if err = errors.Join(errs[:]...); err != nil {
+	err = errors.Join(errs[:]...)
+	if err != nil {
 		_, _ = fmt.Fprintln(stderr, err)
 	}
 	return &o, err
@@ -133,7 +134,8 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	if err == nil && !o.sale && !o.crash {
 		records, err = p.runAll(ctx, o.only)
 	}
-	if err = errors.Join(err, stop()); len(records) > 0 {
+	err = errors.Join(err, stop())
+	if len(records) > 0 {
 		_, _ = fmt.Fprintf(stdout, "On loopback: %s, %d CPUs shared with the servers, %d rounds of %d pairs, %.0f s\n\n",
 			runtime.Version(), runtime.NumCPU(), p.rounds, p.pairs, time.Since(start).Seconds())
 		missed := printRecords(stdout, &p, records)
@@ -181,10 +183,12 @@ func (p *plan) runAll(ctx context.Context, only *regexp.Regexp) (all []*record, 
 func (o *options) profile() (stop func() error, err error) {
 	var cpu *os.File
 	if o.cpu != "" {
-		if cpu, err = os.Create(o.cpu); err != nil {
+		cpu, err = os.Create(o.cpu)
+		if err != nil {
 			return nil, err
 		}
-		if err = pprof.StartCPUProfile(cpu); err != nil {
+		err = pprof.StartCPUProfile(cpu)
+		if err != nil {
 			return nil, errors.Join(err, cpu.Close())
 		}
 	}

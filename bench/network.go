@@ -162,10 +162,12 @@ func (n *network) tasks(impls []string, rows []*row, m measurement) (all []task)
 
 // connect opens a client with links of its own. done closes both.
 func connect(ctx context.Context, impl string, d *deployment, s settings, rtts ...time.Duration) (c remote, r *route, done func(), err error) {
-	if r, err = d.route(ctx, rtts...); err != nil {
+	r, err = d.route(ctx, rtts...)
+	if err != nil {
 		return c, nil, nil, err
 	}
-	if c, err = remotes[impl](r, s); err != nil {
+	c, err = remotes[impl](r, s)
+	if err != nil {
 		r.close()
 		return c, nil, nil, err
 	}
@@ -182,7 +184,8 @@ func (n *network) home(impl string) *deployment {
 
 // processes opens clients that stand for processes, and connects them. They share a route, but no connection.
 func (n *network) processes(ctx context.Context, impl string, count int, rtt, ttl time.Duration) (all []remote, r *route, done func(), err error) {
-	if r, err = n.home(impl).route(ctx, rtt); err != nil {
+	r, err = n.home(impl).route(ctx, rtt)
+	if err != nil {
 		return nil, nil, nil, err
 	}
 	clients := make([]remote, count)
@@ -197,7 +200,8 @@ func (n *network) processes(ctx context.Context, impl string, count int, rtt, tt
 	}
 	if err := each(count, func(i int) error {
 		c, err := remotes[impl](r, settings{option: crowdTimeout, ttl: ttl})
-		if clients[i] = c; err == nil {
+		clients[i] = c
+		if err == nil {
 			_, _ = n.pair(ctx, c, 0) // it may time out while hundreds connect
 		}
 		return err

@@ -132,7 +132,8 @@ func (n *network) load(ctx context.Context, c remote, callers int, count func(ti
 				continue
 			}
 			mu.Lock()
-			if pairs++; err != nil {
+			pairs++
+			if err != nil {
 				failed, first = failed+1, cmp.Or(first, err)
 			} else {
 				count(t)

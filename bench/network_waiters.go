@@ -22,7 +22,8 @@ var crowdTimeout = redlock.WithNodeTimeout(2 * time.Second)
 
 // lockers opens connected Lockers that share one route. done closes them all.
 func (d *deployment) lockers(ctx context.Context, rtt time.Duration, count int) (all []*redlock.Locker, r *route, done func(), err error) {
-	if r, err = d.route(ctx, rtt); err != nil {
+	r, err = d.route(ctx, rtt)
+	if err != nil {
 		return nil, nil, nil, err
 	}
 	var opened []*redlock.Locker
@@ -264,7 +265,8 @@ func (n *network) countSpan(ctx context.Context, r *route) ([]float64, error) {
 		}
 		for _, found := range commandStat.FindAllStringSubmatch(stats, -1) {
 			calls, _ := strconv.ParseFloat(found[2], 64)
-			if run += calls; strings.HasPrefix(found[1], "eval") {
+			run += calls
+			if strings.HasPrefix(found[1], "eval") {
 				scripts += calls
 			}
 		}

@@ -165,7 +165,8 @@ func (s *sale) run(ctx context.Context, shops []remote, limit time.Duration, end
 // buy returns how long the buyer waited for the lock. The end of ctx is no error.
 func (s *sale) buy(ctx context.Context, shop remote, start time.Time) (wait time.Duration, err error) {
 	release, err := shop.acquire(ctx, s.name)
-	if wait = time.Since(start); err == nil {
+	wait = time.Since(start)
+	if err == nil {
 		if left := s.stock.Load(); left > 0 && pause(ctx, saleHold) {
 			s.stock.Store(left - 1)
 			s.sold.Add(1)

@@ -16,7 +16,8 @@ func runS3e(ctx context.Context, p *plan, n int) (*record, error) {
 	defer func() { _ = srv.close() }()
 	crews, fresh := make([]crew, len(makers)), make([]names, len(makers))
 	for i, m := range makers {
-		if crews[i], err = newCrew(ctx, m, srv.addrs, 2); err != nil {
+		crews[i], err = newCrew(ctx, m, srv.addrs, 2)
+		if err != nil {
 			return nil, err
 		}
 		defer crews[i].close()

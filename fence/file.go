@@ -50,14 +50,17 @@ func fenced(path string, n uint64, write func(target string) error) (err error) 
 func enter(path string) (target string, numbers numberFiles, err error) {
 	target, files, err := resolve(path)
 	for err == nil {
-		if err = noNumber(target); err != nil {
+		err = noNumber(target)
+		if err != nil {
 			break
 		}
-		if numbers, err = lockNumbers(files); err != nil {
+		numbers, err = lockNumbers(files)
+		if err != nil {
 			break
 		}
 		var now string
-		if now, files, err = resolve(path); err == nil && now == target {
+		now, files, err = resolve(path)
+		if err == nil && now == target {
 			return target, numbers, nil
 		}
 		target = now // the link was changed while we waited
@@ -131,7 +134,8 @@ func WriteFile(path string, n uint64, data []byte, perm os.FileMode) error {
 			return err
 		}
 		_, err = tmp.Write(data)
-		if err = errors.Join(err, tmp.Chmod(perm), fsync(tmp), tmp.Close()); err == nil {
+		err = errors.Join(err, tmp.Chmod(perm), fsync(tmp), tmp.Close())
+		if err == nil {
 			err = os.Rename(tmp.Name(), target)
 		}
 		if err != nil {

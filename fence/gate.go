@@ -47,7 +47,8 @@ func (g *Gate) unlock(key string, e *entry) {
 	e.mu.Unlock()
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if e.users--; e.users == 0 && e.highest.Load() == 0 {
+	e.users--
+	if e.users == 0 && e.highest.Load() == 0 {
 		delete(g.m, key)
 	}
 }

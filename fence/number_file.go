@@ -52,7 +52,8 @@ func lockNumbers(names []string) (all numberFiles, err error) {
 		if err := lock(f); err != nil {
 			return all, err
 		}
-		if one.highest, err = readNumber(f); err != nil {
+		one.highest, err = readNumber(f)
+		if err != nil {
 			return all, err
 		}
 	}

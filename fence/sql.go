@@ -136,7 +136,8 @@ func (s *SQL) Do(ctx context.Context, key string, n uint64, write func(ctx conte
 	for try := 1; ; try++ {
 		again, err := s.once(ctx, key, n, write)
 		if errors.Is(err, errNoRow) && try <= firstTries {
-			if _, err = s.db.ExecContext(ctx, s.insert, key, 0); err == nil {
+			_, err = s.db.ExecContext(ctx, s.insert, key, 0)
+			if err == nil {
 				continue
 			}
 			err = explainInsert(key, err)
@@ -176,7 +177,8 @@ func (s *SQL) once(ctx context.Context, key string, n uint64, write func(context
 		return false, err
 	}
 	defer func() { _ = tx.Rollback() }() // of no effect once it is committed
-	if again, err = s.pass(ctx, tx, key, n); err != nil {
+	again, err = s.pass(ctx, tx, key, n)
+	if err != nil {
 		return again || isConflict(err), err
 	}
 	s.sound.Store(true) // the table was there when it was tried out

@@ -29,7 +29,8 @@ func (r *Redsync) checkKeys(ctx context.Context, k *link, name string) error {
 			return err
 		}
 	}
-	if r.checked.Store(true); bare {
+	r.checked.Store(true)
+	if bare {
 		k.checked.Store(true)
 	}
 	return nil

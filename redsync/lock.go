@@ -85,7 +85,8 @@ func (m *Mutex) newTerms() (terms token.ByValue, err error) {
 	if m.newValue == nil {
 		return terms, nil
 	}
-	if terms.Value, err = m.newValue(); err != nil {
+	terms.Value, err = m.newValue()
+	if err != nil {
 		return terms, err
 	}
 	return terms, checkValue(terms.Value)
@@ -97,7 +98,8 @@ func (m *Mutex) acquire(ctx context.Context, k *link, terms token.ByValue, opts 
 	if err != nil {
 		return err
 	}
-	if err = m.redsync.checkKeys(ctx, k, m.name); err == nil && terms.Value != "" {
+	err = m.redsync.checkKeys(ctx, k, m.name)
+	if err == nil && terms.Value != "" {
 		// An acquire that is sent twice takes a key with its value for its own. That may be an older one, with less time left.
 		err = lease.Extend(ctx, m.expiry)
 	}

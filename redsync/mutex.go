@@ -105,7 +105,8 @@ func (m *Mutex) call(ctx context.Context, f func(ctx context.Context, k *link) e
 	if err := r.checkKeys(ctx, k, m.name); errors.Is(err, redlock.ErrConfig) {
 		return err // what else is wrong, f finds out
 	}
-	if err = f(ctx, k); err != nil && r.open.Err() != nil {
+	err = f(ctx, k)
+	if err != nil && r.open.Err() != nil {
 		return redlock.ErrClosed
 	}
 	return err
@@ -138,7 +139,8 @@ func (m *Mutex) unlock(ctx context.Context, k *link) error {
 	switch {
 	case lease != nil:
 		// A lease that is past its max hold still has its keys, and Shutdown waits for its Release.
-		if ended = lease.Err(); !errors.Is(ended, redlock.ErrLost) || wasLost(ended, redlock.LostMaxHold) && time.Now().Before(lease.Until()) {
+		ended = lease.Err()
+		if !errors.Is(ended, redlock.ErrLost) || wasLost(ended, redlock.LostMaxHold) && time.Now().Before(lease.Until()) {
 			ended = lease.Release(ctx)
 		}
 		if errors.Is(ended, redlock.ErrClosed) && !errors.Is(ended, redlock.ErrLost) {
@@ -176,7 +178,8 @@ func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status
 	}
 	for _, node := range found.Nodes {
 		if node.Token == value || node.Err != nil && !found.Known {
-			if err = k.locker.Break(ctx, m.name, value); errors.Is(err, redlock.ErrHeld) {
+			err = k.locker.Break(ctx, m.name, value)
+			if errors.Is(err, redlock.ErrHeld) {
 				err = nil // another holder has the lock, so this mutex does not
 			}
 			break
@@ -281,7 +284,8 @@ func (m *Mutex) ValidContext(ctx context.Context) (valid bool, err error) {
 			}
 		}
 		found, err := k.locker.Inspect(ctx, m.name)
-		if valid = found.Held && found.Token == value; err != nil || found.Known {
+		valid = found.Held && found.Token == value
+		if err != nil || found.Known {
 			return err
 		}
 		return k.unknown(found)

@@ -141,7 +141,8 @@ func (g *registry) enter(r *Redsync, timeout time.Duration) (*link, error) {
 	k := g.links[key]
 	if k == nil {
 		var err error
-		if k, err = r.newLink(key); err != nil {
+		k, err = r.newLink(key)
+		if err != nil {
 			return nil, err
 		}
 		g.thinOut()
@@ -226,7 +227,8 @@ func (g *registry) leave(r *Redsync) (unused []*link) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for _, k := range r.links {
-		if k.users--; g.links[k.key] == k && (k.users == 0 || k.isIdle()) {
+		k.users--
+		if g.links[k.key] == k && (k.users == 0 || k.isIdle()) {
 			g.remove(k)
 			unused = append(unused, k)
 		}

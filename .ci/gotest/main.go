@@ -43,7 +43,8 @@ func run(name, only string, testFlags []string) error {
 		return fmt.Errorf("ONLY: %w", err)
 	}
 	if os.Getenv(testmain.SizeVariable) == "" {
-		if err = os.Setenv(testmain.SizeVariable, p.size); err != nil {
+		err = os.Setenv(testmain.SizeVariable, p.size)
+		if err != nil {
 			return err
 		}
 	}
@@ -72,7 +73,8 @@ func run(name, only string, testFlags []string) error {
 	if len(jobs) == 0 {
 		return fmt.Errorf("ONLY=%s fits no package of the part %q, so nothing was tested", only, name)
 	}
-	if err = runJobs(all, jobs, p.atOnce, testFlags); err != nil {
+	err = runJobs(all, jobs, p.atOnce, testFlags)
+	if err != nil {
 		return err
 	}
 	return cmp.Or(all.summary(time.Since(start)), all.requirePass())

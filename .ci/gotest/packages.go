@@ -106,12 +106,14 @@ func listModule(module string, args ...string) (packages []*testPackage, err err
 			TestGoFiles  []string `json:"TestGoFiles"`
 			XTestGoFiles []string `json:"XTestGoFiles"`
 		}
-		if err = all.Decode(&listed); err != nil {
+		err = all.Decode(&listed)
+		if err != nil {
 			return nil, err
 		}
 		p := &testPackage{module: module, path: listed.ImportPath, dir: listed.Dir, tests: make(map[string]kind), mentions: make(mentions)}
 		for _, file := range slices.Concat(listed.TestGoFiles, listed.XTestGoFiles) {
-			if err = p.readTests(filepath.Join(p.dir, file)); err != nil {
+			err = p.readTests(filepath.Join(p.dir, file))
+			if err != nil {
 				return nil, err
 			}
 		}
@@ -140,7 +142,8 @@ func (p *testPackage) readTests(path string) error {
 		}
 		marked = ordinary
 		if name, isDirective := strings.CutPrefix(line, "//gotest:"); isDirective {
-			if marked = kind(name); marked != compute && marked != campaign {
+			marked = kind(name)
+			if marked != compute && marked != campaign {
 				return fmt.Errorf("%s:%d: %s: write //gotest:compute or //gotest:campaign", path, i+1, line)
 			}
 		}

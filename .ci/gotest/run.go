@@ -124,7 +124,8 @@ func follow(all *report, cmd *exec.Cmd) error {
 	if err != nil {
 		return err
 	}
-	if err = <-ended; failed {
+	err = <-ended
+	if failed {
 		return nil // the report has the package, which says more than an exit code
 	}
 	return err

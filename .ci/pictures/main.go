@@ -50,7 +50,8 @@ func draw(title string, lines []string) string {
 	b.WriteString(`<g xml:space="preserve" fill="#e4e8ef" font-family="DejaVu Sans Mono, Menlo, Consolas, monospace" font-size="14">` + "\n")
 	for i, line := range lines {
 		strong := bold.MatchString(line)
-		if line = escapes.ReplaceAllString(line, ""); strings.TrimSpace(line) == "" {
+		line = escapes.ReplaceAllString(line, "")
+		if strings.TrimSpace(line) == "" {
 			continue
 		}
 		weight := ""

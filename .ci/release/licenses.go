@@ -27,7 +27,8 @@ func licenses(t target) (entry, error) {
 	for _, line := range slices.Compact(slices.Sorted(strings.Lines(string(out)))) {
 		module, dir, _ := strings.Cut(strings.TrimSpace(line), " ")
 		files, err := os.ReadDir(dir)
-		if files = slices.DeleteFunc(files, func(f os.DirEntry) bool { return !licenseFile.MatchString(f.Name()) }); len(files) == 0 {
+		files = slices.DeleteFunc(files, func(f os.DirEntry) bool { return !licenseFile.MatchString(f.Name()) })
+		if len(files) == 0 {
 			return entry{}, errors.Join(fmt.Errorf("%s has no licence file in %s", module, dir), err)
 		}
 		for _, f := range files {

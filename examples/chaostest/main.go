@@ -21,7 +21,8 @@ func main() {
 	var lease *redlock.Lease
 	loop(lock{
 		acquire: func(ctx context.Context, h *hold) (ok bool, err error) {
-			if lease, err = locker.Acquire(ctx, "job", redlock.WithFencing()); err == nil {
+			lease, err = locker.Acquire(ctx, "job", redlock.WithFencing())
+			if err == nil {
 				h.ctx, h.fence = lease.Context(), uint64(lease.Fence())
 			}
 			return err == nil, err

@@ -114,18 +114,21 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 	if err != nil {
 		return Result{}, err
 	}
-	if r.clock, err = newClock(origin); err != nil {
+	r.clock, err = newClock(origin)
+	if err != nil {
 		return Result{}, err
 	}
 	ctx, r.abort = context.WithCancelCause(ctx)
 	defer r.abort(nil)
-	if r.fleet, err = newFleet(r); err != nil {
+	r.fleet, err = newFleet(r)
+	if err != nil {
 		return Result{}, err
 	}
 	defer r.fleet.close()
 	r.recordTraffic()
 	if c.logs() {
-		if r.witness, err = newWitness(r); err != nil {
+		r.witness, err = newWitness(r)
+		if err != nil {
 			return Result{}, err
 		}
 		defer r.witness.close()

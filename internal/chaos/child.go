@@ -125,7 +125,8 @@ func (c *client) run(ctx context.Context, cancel context.CancelCauseFunc, out io
 	if c.o.Long {
 		opts = append(opts, redlock.WithoutRenewal())
 	}
-	if c.locker, err = c.o.locker(opts...); err != nil {
+	c.locker, err = c.o.locker(opts...)
+	if err != nil {
 		return err
 	}
 	var working, telling sync.WaitGroup

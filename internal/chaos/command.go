@@ -44,7 +44,8 @@ const takingEffect = 10 * time.Second
 func (r *run) harm(ctx context.Context, i int, action string) error {
 	m := r.field.members[i]
 	master, err := m.master(ctx)
-	if m.opt = master; err != nil {
+	m.opt = master
+	if err != nil {
 		m.opt = nil
 		return err
 	}
@@ -90,7 +91,8 @@ func (r *run) restore(ctx context.Context, i int, action string) error {
 	switch {
 	case err == nil:
 		ping := func(c *redis.Client) error { return c.Ping(ctx).Err() }
-		if err = persist(ctx, func() error { return with(harmed, ping) }); err == nil {
+		err = persist(ctx, func() error { return with(harmed, ping) })
+		if err == nil {
 			return nil
 		}
 		err = fmt.Errorf("the command for node faults succeeded for REDLOCK_ACTION=%s, but %s does not answer: %w", action, harmed.Addr, err)

@@ -97,7 +97,8 @@ func (c Config) withDefaults() Config {
 	case c.Profile != Assume: // whose faults are what it is about
 		c.Quiet = c.For / 10
 	default:
-		if c.Quiet = c.bound().All + 500*time.Millisecond; c.Quiet > c.For/2 {
+		c.Quiet = c.bound().All + 500*time.Millisecond
+		if c.Quiet > c.For/2 {
 			c.Quiet = c.For / 4
 		}
 	}

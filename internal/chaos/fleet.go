@@ -86,7 +86,8 @@ func (s *saying) Write(p []byte) (int, error) {
 		if err != nil {
 			continue // a test binary has a last word of its own
 		}
-		if s.last = n; s.heard != nil {
+		s.last = n
+		if s.heard != nil {
 			close(s.heard)
 			s.heard = nil
 		}
@@ -150,7 +151,8 @@ func (f *fleet) order(i, life int) order {
 	if life > 1 {
 		o.Client += fmt.Sprintf("#%d", life)
 	}
-	if o.File = filepath.Join(f.dir, o.Client+".jsonl"); c.logs() {
+	o.File = filepath.Join(f.dir, o.Client+".jsonl")
+	if c.logs() {
 		o.File, o.Hold = f.r.witness.file.Name(), c.hold()
 	}
 	return o
@@ -185,7 +187,8 @@ func (f *fleet) start(i int) (*process, error) {
 		return nil, err
 	}
 	p.cmd.SysProcAttr = ofItsOwn()
-	if p.stdin, err = p.cmd.StdinPipe(); err != nil {
+	p.stdin, err = p.cmd.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	if f.r.witness != nil {

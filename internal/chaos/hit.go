@@ -114,7 +114,8 @@ func (m *member) cross(f *Fault, side int) {
 		p.RefuseNew = true
 	}
 	set := func(way *faultproxy.Proxy) {
-		if way.Set(p); f.Kind == Refuse || f.Kind == Reset {
+		way.Set(p)
+		if f.Kind == Refuse || f.Kind == Reset {
 			way.Reset()
 		}
 	}

@@ -32,8 +32,10 @@ func prepareDir(dir string) error {
 
 // keep writes the evidence of the run that out describes, and that of each scenario into a folder of its name.
 func (c Config) keep(out *Result) (err error) {
-	if out.Kept = c.Dir; c.Dir == "" {
-		if out.Kept, err = os.MkdirTemp("", fmt.Sprintf("redlock-chaos-seed%d-", c.Seed)); err != nil {
+	out.Kept = c.Dir
+	if c.Dir == "" {
+		out.Kept, err = os.MkdirTemp("", fmt.Sprintf("redlock-chaos-seed%d-", c.Seed))
+		if err != nil {
 			return err
 		}
 	}

@@ -48,7 +48,8 @@ func (f *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, e
 				if err != nil {
 					return err
 				}
-				if l.Node, l.At = m.name, now.now(); !stays {
+				l.Node, l.At = m.name, now.now()
+				if !stays {
 					left = append(left, l)
 				}
 			}

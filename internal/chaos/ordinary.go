@@ -41,7 +41,8 @@ func (r *run) operate(ctx context.Context, kind Kind, m *member) (err error) {
 func (m *member) backup(ctx context.Context, kind Kind) (err error) {
 	master, replicas := m.server, []*redisproc.Server(nil)
 	if m.crew != nil {
-		if master, replicas, err = m.crew.servers(ctx); err != nil {
+		master, replicas, err = m.crew.servers(ctx)
+		if err != nil {
 			return err
 		}
 	}

@@ -86,7 +86,8 @@ func (c Config) giveUp(failure *ProgramError, hasLocked bool, files map[string][
 func (f *fleet) copyOfProgram(p *process, o order) (input []byte, err error) {
 	nodes := make([]string, len(o.Nodes))
 	for i, d := range o.Nodes {
-		if nodes[i], err = d.forProgram(); err != nil {
+		nodes[i], err = d.forProgram()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -120,7 +121,8 @@ func (r *run) awaitHolder(ctx context.Context) (worklog.Hold, error) {
 		since, holds := seen, r.witness.holds()
 		for _, h := range holds {
 			isLong := h.Last-h.First >= least || h.Last > holds[0].First+r.c.TTL/2
-			if seen = max(seen, h.Last); h.Counts() && h.Last > since && isLong {
+			seen = max(seen, h.Last)
+			if h.Counts() && h.Last > since && isLong {
 				canTell := r.c.own() || !r.c.bypassesProxies()
 				r.isAstray = canTell && !r.field.isUsed(ctx)
 				return h, nil

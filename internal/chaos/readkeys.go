@@ -144,7 +144,8 @@ func (r *run) listKeys(ctx context.Context, member int, lock string) (keys lockK
 	for _, db := range dbs {
 		err = errors.Join(err, r.withDatabase(ctx, member, db, func(c *redis.Client) error {
 			names, err := scan(ctx, c, pattern)
-			if names = slices.DeleteFunc(names, isOwnKey); len(names) > maxKeys {
+			names = slices.DeleteFunc(names, isOwnKey)
+			if len(names) > maxKeys {
 				names = namesOfLock(lock, names)
 			}
 			if len(names) > maxKeys {

@@ -36,7 +36,8 @@ func newClock(origin time.Duration) (clock, error) {
 			return c, err
 		}
 		c.at = time.Now()
-		if c.mono, err = Monotonic(); err != nil {
+		c.mono, err = Monotonic()
+		if err != nil {
 			return c, err
 		}
 		if c.mono-before < anchorSlack {

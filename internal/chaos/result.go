@@ -213,7 +213,8 @@ func (r *Result) showsNothing(reason string) {
 
 // conclude adds the scenarios to the result of a run. It keeps the evidence if that was asked for, or has to be looked at.
 func (c Config) conclude(out Result, played table) (Result, error) {
-	if out.Scenarios = played; out.Verdict != Nothing {
+	out.Scenarios = played
+	if out.Verdict != Nothing {
 		out.Reason = ""
 	}
 	if row := played.first(Nothing); row != nil && out.Verdict != Violated {

@@ -34,7 +34,8 @@ func (s *stage) workLong(ctx context.Context, _ Fault) error {
 func (s *stage) hinderHolder(ctx context.Context, f Fault) error {
 	end := s.strike(ctx, f)
 	err := s.outwaitHolder(ctx)
-	if end(); err != nil {
+	end()
+	if err != nil {
 		return err
 	}
 	if err := s.follow(ctx); err != nil {
@@ -116,7 +117,8 @@ func (s *stage) misleadWaiter(ctx context.Context, f Fault) error {
 	var end func()
 	if err := s.strikeWithinLease(ctx, func(keys lockKeys) {
 		s.endBefore()
-		if end = s.inject(ctx, f); f.Kind == LoseReply {
+		end = s.inject(ctx, f)
+		if f.Kind == LoseReply {
 			s.addGates(f.Client, func(int) faultproxy.Gate { return loseOneReply(keys) })
 		}
 	}); err != nil {

@@ -133,14 +133,16 @@ func (s *shard) undo(ctx context.Context, f *Fault) error {
 		s.away.Cont()
 	case LaggingReplica:
 		err := persist(ctx, func() error { return tell(ctx, s.away.Addr(), "cluster", "failover", "takeover") })
-		if err = errors.Join(err, s.away.Login(ctx, "", "")); err != nil {
+		err = errors.Join(err, s.away.Login(ctx, "", ""))
+		if err != nil {
 			return err
 		}
 	case MoveSlots:
 		for _, slot := range s.moved {
 			from := s.away
 			if err := persist(ctx, func() error {
-				if from = s.cluster.Owner(ctx, slot); from == nil {
+				from = s.cluster.Owner(ctx, slot)
+				if from == nil {
 					return fmt.Errorf("no master claims slot %d", slot) // for a moment, after a fault
 				}
 				return nil

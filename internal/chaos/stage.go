@@ -179,7 +179,8 @@ func (s *stage) awaitRival(ctx context.Context, unblock func()) error {
 	since, isUnblocked := s.now(), false
 	err := s.await(ctx, func() bool {
 		if !isUnblocked {
-			if since = max(since, s.first.Last); s.keepsTheLock() {
+			since = max(since, s.first.Last)
+			if s.keepsTheLock() {
 				unblock()
 				since, isUnblocked = s.now(), true
 			}
@@ -211,7 +212,8 @@ func (s *stage) awaitWaiter(ctx context.Context) (isHeard bool, err error) {
 		return false, err
 	}
 	for _, moveOn := range []func(context.Context) error{s.awaitNextHold, s.replaceHolder} {
-		if isHeard, err = s.hearWaiter(ctx); isHeard || err != nil || s.r.isAstray {
+		isHeard, err = s.hearWaiter(ctx)
+		if isHeard || err != nil || s.r.isAstray {
 			return isHeard, err
 		}
 		if err := moveOn(ctx); err != nil {
@@ -301,7 +303,8 @@ func (s *stage) findKeys(ctx context.Context) (all, ofHold lockKeys, err error) 
 func (s *stage) follow(ctx context.Context) error {
 	s.ended = max(s.ended, s.now())
 	if err := s.awaitRival(ctx, func() {
-		if s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})(); len(s.rivals()) > 0 {
+		s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})()
+		if len(s.rivals()) > 0 {
 			s.stop(s.holder())
 		}
 	}); err != nil {

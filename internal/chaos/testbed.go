@@ -138,7 +138,8 @@ func newField(ctx context.Context, c Config) (_ *testbed, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if f.votes = len(nodes); c.NodeCommand != "" {
+	f.votes = len(nodes)
+	if c.NodeCommand != "" {
 		if err := f.checkMinority(); err != nil {
 			return nil, err
 		}
@@ -156,7 +157,8 @@ func newField(ctx context.Context, c Config) (_ *testbed, err error) {
 // seal prepares the nodes. That is no part of the attack, and a Cluster has many seals, so it has its time.
 func (f *testbed) seal(ctx context.Context, c Config, nodes []redlock.Node) (err error) {
 	opts := c.settings(f.prefix).options()
-	if f.locker, err = redlock.New(nodes, opts...); err != nil {
+	f.locker, err = redlock.New(nodes, opts...)
+	if err != nil {
 		return err
 	}
 	patient, err := redlock.New(nodes, append(opts, redlock.WithNodeTimeout(5*time.Second))...)
@@ -227,7 +229,8 @@ func (f *testbed) isUsed(ctx context.Context) bool {
 func (f *testbed) start(ctx context.Context, c Config) (err error) {
 	var clocks *redisproc.Clocks
 	if c.scenario == nil || c.scenario.setsClocks {
-		if f.dir, err = os.MkdirTemp("", "redlock-clocks-"); err != nil {
+		f.dir, err = os.MkdirTemp("", "redlock-clocks-")
+		if err != nil {
 			return err
 		}
 		clocks, f.noClocks = redisproc.NewClocks(ctx, f.dir)
@@ -238,12 +241,14 @@ func (f *testbed) start(ctx context.Context, c Config) (err error) {
 			o = serverOptions(c.scenario.file)
 		}
 		if clocks != nil {
-			if m.clock, err = clocks.New(); err != nil {
+			m.clock, err = clocks.New()
+			if err != nil {
 				return err
 			}
 			o.Clock = m.clock
 		}
-		if m.server, err = redisproc.Start(ctx, o); err != nil {
+		m.server, err = redisproc.Start(ctx, o)
+		if err != nil {
 			return err
 		}
 		m.name, m.opt = m.server.Addr(), &redis.Options{Addr: m.server.Addr()}

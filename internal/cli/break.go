@@ -112,7 +112,8 @@ func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) 
 // compare returns what happened to the token, and the nodes that do not confirm its removal.
 func (c *breakCmd) compare(before, after redlock.Status) (did breakJSON, unsure []string) {
 	did = breakJSON{Name: c.Name, Quoted: quotedName(c.Name), Shared: slices.Contains(before.Shared, c.Token)}
-	if did.Released = did.Shared || before.Token == c.Token; did.Released {
+	did.Released = did.Shared || before.Token == c.Token
+	if did.Released {
 		did.Label = before.Label
 	}
 	for i, n := range after.Nodes {

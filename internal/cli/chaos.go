@@ -60,12 +60,14 @@ func (c *chaosCmd) config(a *app) (chaos.Config, error) {
 		NodeCommand: c.AllowNodeFaults, NodeActions: c.NodeFaults,
 	}
 	var err error
-	if cfg.URLs, err = a.urls(a.flags.Nodes); err != nil {
+	cfg.URLs, err = a.urls(a.flags.Nodes)
+	if err != nil {
 		return cfg, err
 	}
 	cfg.Deployment = chaos.Deployment(c.Deployment)
 	if cfg.Nodes == 0 && len(cfg.URLs) == 0 {
-		if cfg.Nodes = 5; cfg.Deployment != chaos.Masters {
+		cfg.Nodes = 5
+		if cfg.Deployment != chaos.Masters {
 			cfg.Nodes = 3
 		}
 	}
@@ -155,7 +157,8 @@ func (c *chaosCmd) chooseParts(a *app, cfg *chaos.Config) error {
 		cfg.Program = a.command
 	}
 	isSpecial := len(c.Faults) > 0 || cfg.Profile != chaos.Assume || cfg.For < time.Minute
-	if cfg.Scenarios = c.Scenario; len(c.Scenario) == 0 && !isSpecial {
+	cfg.Scenarios = c.Scenario
+	if len(c.Scenario) == 0 && !isSpecial {
 		cfg.Scenarios = []string{chaos.AllScenarios}
 	}
 	wantsRandom := isSpecial || slices.ContainsFunc([]string{"for", "seed", "clients", "upgrade-to"}, a.isSet)
@@ -175,7 +178,8 @@ func (c *chaosCmd) chooseFaults(cfg *chaos.Config) (err error) {
 		cfg.Faults = append(cfg.Faults, chaos.Kind(name))
 	}
 	if c.UpgradeTo != "" {
-		if cfg.UpgradeTo, err = exec.LookPath(c.UpgradeTo); err != nil {
+		cfg.UpgradeTo, err = exec.LookPath(c.UpgradeTo)
+		if err != nil {
 			return &usageError{fmt.Sprintf("--upgrade-to must name a server binary: %v", err)}
 		}
 	}

@@ -70,7 +70,8 @@ func scenarioRows(out *chaos.Result) (rows []report.Scenario) {
 	classes := map[chaos.Verdict]string{chaos.Clean: "ok", chaos.Violated: "bad", chaos.Nothing: "unsure"}
 	for _, row := range out.Scenarios {
 		s := report.Scenario{Name: row.Name, Breaks: row.Breaks}
-		if s.Verdict, s.WithoutHolder, s.Note = scenarioWords(row); row.Counts && row.SameAs == "" {
+		s.Verdict, s.WithoutHolder, s.Note = scenarioWords(row)
+		if row.Counts && row.SameAs == "" {
 			s.Class = classes[row.Verdict]
 		}
 		rows = append(rows, s)

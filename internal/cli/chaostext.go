@@ -262,7 +262,8 @@ func kinds(faults []chaos.FaultRecord) string {
 	var order []chaos.Kind
 	count := make(map[chaos.Kind]int)
 	for _, f := range faults {
-		if count[f.Kind]++; count[f.Kind] == 1 {
+		count[f.Kind]++
+		if count[f.Kind] == 1 {
 			order = append(order, f.Kind)
 		}
 	}

@@ -146,7 +146,8 @@ func wrap(lead, text string, width int) (lines []string) {
 	for text = shorten(escape(text), longestLine); text != ""; lead = strings.Repeat(" ", indent) {
 		end, room := len(text), width-indent
 		for i, r := range text {
-			if room -= runeWidth(r); room < 0 {
+			room -= runeWidth(r)
+			if room < 0 {
 				end = cmp.Or(strings.LastIndexByte(text[:i+1], ' ')+1, strings.LastIndexByte(text[:i], ',')+1, i)
 				break
 			}

@@ -91,7 +91,8 @@ func cell(t time.Time) string {
 // cell formats t without its date if left, the time in the previous column, has the same date. The terse form also
 // omits the current year.
 func (b brevity) cell(t, left time.Time) string {
-	switch t = t.Local(); {
+	t = t.Local()
+	switch {
 	case b == whole || t.IsZero():
 	case t.Format(time.DateOnly) == left.Local().Format(time.DateOnly):
 		return t.Format(time.TimeOnly)

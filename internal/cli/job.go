@@ -38,7 +38,8 @@ func (c *runCmd) checkJob(a *app) (err error) {
 	if err != nil {
 		return err
 	}
-	if c.schedule, err = crontab.Parse(c.Schedule, zone); err != nil {
+	c.schedule, err = crontab.Parse(c.Schedule, zone)
+	if err != nil {
 		return &usageError{fmt.Sprintf("%s %.100q: %s", a.source("schedule"), c.Schedule, err)}
 	}
 

@@ -42,7 +42,8 @@ type samples struct {
 }
 
 func (s *samples) fail(err error) {
-	if s.failed++; s.err == nil {
+	s.failed++
+	if s.err == nil {
 		s.err = err
 	}
 }

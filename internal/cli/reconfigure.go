@@ -31,7 +31,8 @@ func (c *reconfigureCmd) Run(a *app) error {
 	}
 	var gone []redlock.Node
 	if len(c.Gone) > 0 {
-		if gone, err = a.nodesIn(c.Gone); err != nil {
+		gone, err = a.nodesIn(c.Gone)
+		if err != nil {
 			return err
 		}
 	}

@@ -97,7 +97,8 @@ func (c *runCmd) waitingFor(s redlock.Status) string {
 
 // logGrant notes the time of the grant, and logs it with --verbose. begin is when the wait began.
 func (c *runCmd) logGrant(a *app, lease *redlock.Lease, begin time.Time) {
-	if c.granted = time.Now(); !c.Verbose {
+	c.granted = time.Now()
+	if !c.Verbose {
 		return
 	}
 	fence := ""

@@ -85,7 +85,8 @@ func fit(room int, form func(brevity) [][]string) []string {
 	var widths []int
 	for b := whole; b <= terse; b++ {
 		rows = form(b)
-		if widths = widthsOf(rows); lineWidth(widths) <= room {
+		widths = widthsOf(rows)
+		if lineWidth(widths) <= room {
 			break
 		}
 	}

@@ -142,7 +142,8 @@ func (c *topCmd) poll(ctx context.Context, l *redlock.Locker, seen *grantCounter
 		now.nodes, now.untested = askVotes(ctx, set, set.SealSites, s.Nodes)
 		now.locks, err = l.Busy(ctx, c.Pattern)
 	}
-	if now.err = err; err == nil {
+	now.err = err
+	if err == nil {
 		now.fresh, now.grants = seen.next(now.locks, now.at)
 	}
 	slices.SortStableFunc(now.locks, func(a, b redlock.Status) int { return cmp.Compare(callers(b), callers(a)) })

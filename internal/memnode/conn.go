@@ -125,7 +125,8 @@ func (c *conn) Send(calls []backend.Call) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	r := c.spare
-	if c.spare = nil; r == nil {
+	c.spare = nil
+	if r == nil {
 		r = new(request)
 	}
 	*r = request{s: c.s, calls: calls, replies: slices.Grow(r.replies[:0], len(calls))[:len(calls)]}

@@ -54,7 +54,8 @@ func cmdPublish(c client, args []string) (backend.Value, error) {
 
 // unsubscribe removes the subscriptions of a channel for which gone is true.
 func (n *Node) unsubscribe(channel string, gone func(*subscription) bool) {
-	if n.subscriptions[channel] = slices.DeleteFunc(n.subscriptions[channel], gone); len(n.subscriptions[channel]) == 0 {
+	n.subscriptions[channel] = slices.DeleteFunc(n.subscriptions[channel], gone)
+	if len(n.subscriptions[channel]) == 0 {
 		delete(n.subscriptions, channel)
 	}
 }

@@ -142,7 +142,8 @@ func listMembers(members []member, options []string) (backend.Value, error) {
 	}
 	var items []backend.Value
 	for _, m := range members {
-		if items = append(items, text(m.name)); withScores {
+		items = append(items, text(m.name))
+		if withScores {
 			items = append(items, decimal(m.score))
 		}
 	}

@@ -124,7 +124,8 @@ func (s *sharedLock) leaveAt(end time.Time, t *turn, id int64) {
 func (s *sharedLock) leave(t *turn, id int64) {
 	s.busy <- struct{}{}
 	defer func() { <-s.busy }()
-	if delete(t.jobs, id); len(t.jobs) == 0 {
+	delete(t.jobs, id)
+	if len(t.jobs) == 0 {
 		_ = t.lease.Release(context.Background()) // run has already logged a loss, and a leftover key expires
 	}
 }

@@ -30,7 +30,8 @@ type ginWriter interface {
 // beneath returns the first writer of type T among w and the writers that it wraps.
 func beneath[T any](w http.ResponseWriter) (found T, ok bool) {
 	for {
-		if found, ok = w.(T); ok {
+		found, ok = w.(T)
+		if ok {
 			return found, true
 		}
 		wrapper, wraps := w.(interface{ Unwrap() http.ResponseWriter })

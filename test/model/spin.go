@@ -38,7 +38,8 @@ func (c *check) search(ctx context.Context, models fs.FS, earlier memory) (r res
 		return r, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }()
-	if err = os.CopyFS(dir, models); err != nil {
+	err = os.CopyFS(dir, models)
+	if err != nil {
 		return r, err
 	}
 	key, err := c.hashInputs(ctx, dir)
@@ -47,7 +48,8 @@ func (c *check) search(ctx context.Context, models fs.FS, earlier memory) (r res
 	}
 	out, recalled := earlier.recall(key)
 	if !recalled {
-		if out, err = c.verify(ctx, dir); err != nil {
+		out, err = c.verify(ctx, dir)
+		if err != nil {
 			return r, err
 		}
 		earlier.keep(key, out)
@@ -85,14 +87,17 @@ func (c *check) flags() (compiler, verifier []string) {
 
 // verify generates the verifier of a check in dir, and runs it. A search that does not reach its end is an error.
 func (c *check) verify(ctx context.Context, dir string) (out output, err error) {
-	if _, err = c.spin(ctx, dir, "-a"); err != nil {
+	_, err = c.spin(ctx, dir, "-a")
+	if err != nil {
 		return out, err
 	}
 	compiler, verifier := c.flags()
-	if _, err = run(ctx, dir, "gcc", compiler...); err != nil {
+	_, err = run(ctx, dir, "gcc", compiler...)
+	if err != nil {
 		return out, err
 	}
-	if out.Report, err = run(ctx, dir, "./pan", verifier...); err != nil {
+	out.Report, err = run(ctx, dir, "./pan", verifier...)
+	if err != nil {
 		return out, err
 	}
 	_, violated, err := readReport(out.Report)
@@ -144,7 +149,8 @@ func readReport(report string) (states int, violated bool, err error) {
 // readTrail returns the lines that the model printed while Spin replayed a counterexample.
 func readTrail(trail string) (steps []string) {
 	for line := range strings.Lines(trail) {
-		if line = strings.TrimSpace(line); line != "" && !strings.HasPrefix(line, "spin:") {
+		line = strings.TrimSpace(line)
+		if line != "" && !strings.HasPrefix(line, "spin:") {
 			steps = append(steps, line)
 		}
 	}

@@ -58,7 +58,8 @@ func (s SQL) Alone(ctx context.Context, product string, f func(context.Context, 
 	if err := tx.QueryRowContext(ctx, `UPDATE stock SET turn = turn + 1 WHERE product = $1 RETURNING remaining`, product).Scan(&left); err != nil {
 		return fmt.Errorf("stock of %q: %w", product, err)
 	}
-	if left, err = f(ctx, left); err != nil {
+	left, err = f(ctx, left)
+	if err != nil {
 		return err
 	}
 	if _, err := tx.ExecContext(ctx, `UPDATE stock SET remaining = $1 WHERE product = $2`, left, product); err != nil {

@@ -204,7 +204,8 @@ func (p *Proxy) swallow(l *link) bool {
 		return false
 	}
 	l.lost = true
-	if p.fault.DropReplies--; p.fault.DropReplies == 0 && p.fault.DropThenReset {
+	p.fault.DropReplies--
+	if p.fault.DropReplies == 0 && p.fault.DropThenReset {
 		for c := range p.pairs {
 			if c.down != nil && c.down.lost {
 				c.abort(true)
@@ -233,7 +234,8 @@ func (p *Proxy) cutAfter(c *pair, n int) {
 	if p.cut != c {
 		return
 	}
-	if p.cutIn -= n; p.cutIn <= 0 {
+	p.cutIn -= n
+	if p.cutIn <= 0 {
 		p.cut, p.fault.CutReplyAfter = nil, 0
 		c.abort(true)
 	}

@@ -29,7 +29,8 @@ func Read(r io.Reader) (History, error) {
 		}
 		last := err != nil
 		line = bytes.TrimLeft(line, "\ufeff") // joined files keep their byte order marks
-		if line = bytes.TrimSpace(line); len(line) > 0 && line[0] != '#' {
+		line = bytes.TrimSpace(line)
+		if len(line) > 0 && line[0] != '#' {
 			o, err := decode(line)
 			if err != nil {
 				if last {

@@ -31,7 +31,8 @@ func (s *Server) Backup(ctx context.Context) error {
 			return err
 		}
 		for reply = ""; reply == ""; reply = strings.TrimSpace(reply) { // empty lines keep the connection alive
-			if reply, err = in.ReadString('\n'); err != nil {
+			reply, err = in.ReadString('\n')
+			if err != nil {
 				return fmt.Errorf("%s: %s: %w", s.Addr(), command, err)
 			}
 		}

@@ -47,7 +47,8 @@ func (g *Group) ReplaceMaster(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			if heir = g.at(named); heir == old {
+			heir = g.at(named)
+			if heir == old {
 				return fmt.Errorf("sentinel %d still names the master that was killed", i)
 			}
 		}

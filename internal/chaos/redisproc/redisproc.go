@@ -72,10 +72,12 @@ func Start(ctx context.Context, opt Options) (*Server, error) {
 	s := &Server{path: path, opt: opt, dir: dir}
 	// A port that is free now may be taken when the server binds it.
 	for range 5 {
-		if s.port, err = freePort(); err != nil {
+		s.port, err = freePort()
+		if err != nil {
 			break
 		}
-		if err = s.start(ctx); err == nil {
+		err = s.start(ctx)
+		if err == nil {
 			return s, nil
 		}
 		if !strings.Contains(err.Error(), portTaken) {
@@ -150,7 +152,8 @@ func (s *Server) start(ctx context.Context, more ...string) error {
 	}
 	args = append(append(args, s.opt.Args...), more...)
 	if s.opt.Sentinel != "" {
-		if args, err = s.sentinelArgs(); err != nil {
+		args, err = s.sentinelArgs()
+		if err != nil {
 			return err
 		}
 	}

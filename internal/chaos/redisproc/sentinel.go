@@ -37,7 +37,8 @@ func StartGroupBehind(ctx context.Context, name string, replicas, sentinels int,
 	args = append([]string{"--repl-diskless-sync-delay", "0"}, args...)
 	fail := func(err error) (*Group, error) { return nil, errors.Join(err, g.Close()) }
 	var err error
-	if g.Master, err = startBehind(ctx, front, args); err != nil {
+	g.Master, err = startBehind(ctx, front, args)
+	if err != nil {
 		return fail(err)
 	}
 	host, port, err := net.SplitHostPort(g.Master.Known())
@@ -184,10 +185,12 @@ func (g *Group) Failover(ctx context.Context) error {
 func (g *Group) failover(ctx context.Context, order func() error) (err error) {
 	old := g.Master
 	for range failoverOrders {
-		if err = order(); err != nil {
+		err = order()
+		if err != nil {
 			return err
 		}
-		if err = g.Settled(ctx); err != nil || g.Master != old {
+		err = g.Settled(ctx)
+		if err != nil || g.Master != old {
 			return err
 		}
 	}

@@ -85,7 +85,8 @@ func (a axis) step(parts int, least time.Duration) time.Duration {
 		all = lineSteps
 	}
 	for d := range all {
-		if last = d; d >= least && (a.to-a.from)/d < time.Duration(parts) {
+		last = d
+		if d >= least && (a.to-a.from)/d < time.Duration(parts) {
 			break
 		}
 	}

@@ -21,7 +21,8 @@ func clean(s string, runes int) string {
 	}
 	n := 0
 	for i := range s {
-		if n++; n > runes {
+		n++
+		if n > runes {
 			return s[:i] + "…"
 		}
 	}

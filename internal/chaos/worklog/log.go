@@ -89,7 +89,8 @@ func (l *Log) add(line string, at time.Duration) error {
 	var fence uint64
 	if len(words) == 3 {
 		var err error
-		if fence, err = strconv.ParseUint(words[2], 10, 64); err != nil {
+		fence, err = strconv.ParseUint(words[2], 10, 64)
+		if err != nil {
 			return errors.New("is not LOCK HOLD [FENCING-TOKEN]: the third word must be a whole number from 0 to 2^64-1; " +
 				"write nothing before LOCK, such as a time, and each line with one unbuffered write")
 		}

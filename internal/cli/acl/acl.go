@@ -76,7 +76,8 @@ func parse(version string) (major, minor int, err error) {
 		return 8, 0, nil
 	}
 	part := strings.SplitN(version, ".", 3)
-	if major, err = strconv.Atoi(part[0]); err == nil && len(part) > 1 {
+	major, err = strconv.Atoi(part[0])
+	if err == nil && len(part) > 1 {
 		minor, err = strconv.Atoi(part[1])
 	}
 	if err != nil || major < 1 || minor < 0 {

@@ -51,7 +51,8 @@ func (s *Supervisor) Run(cmd Command) (*End, error) {
 	}
 	defer closeTerminal(c.tty)
 	var err error
-	if c.path, err = find(c.Argv[0]); err != nil {
+	c.path, err = find(c.Argv[0])
+	if err != nil {
 		return nil, err
 	}
 	if err := c.startWatchdog(); err != nil {
@@ -220,7 +221,8 @@ func (c *command) follow() (*Outcome, error) {
 func (c *command) take(r report) {
 	switch {
 	case r.Started != 0:
-		if c.pid = r.Started; c.Started != nil {
+		c.pid = r.Started
+		if c.Started != nil {
 			c.Started()
 		}
 	case r.Group != 0:
@@ -240,7 +242,8 @@ func (c *command) take(r report) {
 // send adds the lease's current state to an order, and sends it to the watchdog.
 func (c *command) send(o order) {
 	c.until = c.Lease.Until()
-	if o.Cut = c.why != nil; !c.expired {
+	o.Cut = c.why != nil
+	if !c.expired {
 		o.End = now() + remains(c.until)
 	}
 	c.link.send(o)
@@ -296,7 +299,8 @@ func (c *command) orphaned() (Outcome, error) {
 	case c.pid == 0 && c.why != nil:
 		return Outcome{}, c.why
 	}
-	if c.s.warn("the command's watchdog was killed, so the job was killed"); c.why == nil && !treeVisible() {
+	c.s.warn("the command's watchdog was killed, so the job was killed")
+	if c.why == nil && !treeVisible() {
 		c.s.warn(groupOnly)
 	}
 	return Outcome{Status: status, Cut: c.why != nil, Unkillable: unkillable}, nil

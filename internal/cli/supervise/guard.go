@@ -81,7 +81,8 @@ func (g *guard) commandEnded(status syscall.WaitStatus) {
 func (g *guard) step() (wait time.Duration, over bool) {
 	g.passSignals()
 	if g.over && !g.keepsLock() {
-		if g.outcome.Finished = g.outcome.Finished || !g.outcome.Cut; g.tree.running(withDaemons) {
+		g.outcome.Finished = g.outcome.Finished || !g.outcome.Cut
+		if g.tree.running(withDaemons) {
 			g.outcome.Background = g.tree.names(withDaemons)
 		}
 		if g.Rest == AwaitRest && (g.stopping || g.now() < g.hangup) { // the command's success says nothing about the other processes
@@ -154,7 +155,8 @@ func (g *guard) stopRest() phase {
 			g.tree.terminateRest(g.reach())
 		}
 	case g.rest != killed && g.StopTimeout > 0 && now >= g.restAt+g.StopTimeout:
-		if g.rest = killed; g.Rest == LeaveRest {
+		g.rest = killed
+		if g.Rest == LeaveRest {
 			g.outcome.Status = syscall.WaitStatus(syscall.SIGKILL)
 		}
 		text := fmt.Sprintf("the command has exited, and its remaining processes did not exit within --stop-timeout %v, so they are killed: %s", g.StopTimeout, g.tree.names(g.reach()))

@@ -98,7 +98,8 @@ func (j *job) follow() (moved bool) {
 		return false
 	}
 	group, err := syscall.Getpgid(j.command)
-	if moved = err == nil && group != j.group; moved {
+	moved = err == nil && group != j.group
+	if moved {
 		j.group = group
 	}
 	return moved
@@ -153,7 +154,8 @@ func (j *job) terminate(sig syscall.Signal, r reach) {
 		j.told[group] = sig
 	}
 	for _, p := range all {
-		if j.note(sig, p); !slices.Contains(j.groups(), p.group) {
+		j.note(sig, p)
+		if !slices.Contains(j.groups(), p.group) {
 			_ = p.signal(sig, syscall.SIGCONT)
 		}
 	}

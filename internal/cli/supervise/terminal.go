@@ -86,7 +86,8 @@ func setForegroundGroup(tty, group int, heard chan<- os.Signal) (err error) {
 // setForeground gives the terminal to the command if front is set, and otherwise to this process. A command in its own
 // session cannot have the terminal; this process then keeps it, and forwards Ctrl-C.
 func (c *command) setForeground(front bool) {
-	if c.front = front && setForegroundGroup(c.tty, c.group, c.s.heard) == nil; !c.front {
+	c.front = front && setForegroundGroup(c.tty, c.group, c.s.heard) == nil
+	if !c.front {
 		_ = setForegroundGroup(c.tty, syscall.Getpgrp(), c.s.heard)
 	}
 }

@@ -78,7 +78,8 @@ func (w *watchdog) start() bool {
 			continue
 		}
 		var err error
-		if w.job, err = startJob(l, w.tty); err != nil {
+		w.job, err = startJob(l, w.tty)
+		if err != nil {
 			errno, ok := errtype.As[syscall.Errno](err)
 			if !ok {
 				errno = syscall.EINVAL

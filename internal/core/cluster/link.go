@@ -142,7 +142,8 @@ func (l *link) readLoop() {
 			usedSinceWatch = true
 			b.err = l.conn.Receive(b.calls, b.replies)
 			b.answered, l.readErr = clock.Quick(l.clock).Instant, b.err
-			if l.recordRefusals(b); b.err != nil {
+			l.recordRefusals(b)
+			if b.err != nil {
 				l.close() // first, so that a caller who sees the error and reconnects gets a new link
 			}
 			l.watchdog.RecordReply(b.answered.Mono - b.sent.Mono)

@@ -62,7 +62,8 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 		if view.hasMajority() {
 			return view, nil
 		}
-		if poll.Ask(view.masterAddrs()); !poll.IsOnTime() {
+		poll.Ask(view.masterAddrs())
+		if !poll.IsOnTime() {
 			poll.Ask(slices.Concat(o.Cluster.Addrs, view.addrs))
 			if last := o.lastView(); last != nil {
 				poll.Ask(last.addrs)

@@ -48,7 +48,8 @@ func newMember(o *Owners, addr string) *member {
 // Callers that wait for the same dial share its result. ctx ends only a wait, so a lookup that already has its majority
 // still queries every server that is connected.
 func (m *member) connect(ctx context.Context) (l *link, isNew bool, err error) {
-	if l = m.link.Load(); l != nil && l.isReady() && m.ctx.Err() == nil {
+	l = m.link.Load()
+	if l != nil && l.isReady() && m.ctx.Err() == nil {
 		return l, false, nil
 	}
 	before := m.dials.Load()
@@ -64,7 +65,8 @@ func (m *member) connect(ctx context.Context) (l *link, isNew bool, err error) {
 			return nil, m.dialErr
 		}
 		defer m.dials.Add(1)
-		if l, m.dialErr = hedge.Do(ctx, m.attempts(m.open)); m.dialErr == nil {
+		l, m.dialErr = hedge.Do(ctx, m.attempts(m.open))
+		if m.dialErr == nil {
 			m.use(l)
 		}
 		return l, m.dialErr

@@ -116,7 +116,8 @@ func (o *Owners) Owner(k int) (BucketOwner, error) {
 // used, even during another lookup, if it is recent enough for a bucket to vote and shows an owner other than suspect.
 func (o *Owners) findOwner(ctx context.Context, k int, suspect BucketOwner) (owner BucketOwner, asked clock.Moment, err error) {
 	if s := o.published.Load(); s != nil && clock.Quick(o.clock).Since(s.asked.Instant) < node.ConfirmationTTL-node.ConfirmEvery {
-		if owner = s.Owners[k]; owner != suspect && owner.ID != "" {
+		owner = s.Owners[k]
+		if owner != suspect && owner.ID != "" {
 			return owner, s.asked, nil
 		}
 	}
@@ -124,7 +125,8 @@ func (o *Owners) findOwner(ctx context.Context, k int, suspect BucketOwner) (own
 	if err != nil {
 		return BucketOwner{}, asked, err
 	}
-	if owner, asked = view.Owners[k], view.asked; owner.ID == "" {
+	owner, asked = view.Owners[k], view.asked
+	if owner.ID == "" {
 		err = fmt.Errorf("no master serves slot %d; see redis-cli --cluster check", BucketSlot(k))
 	}
 	return owner, asked, err
@@ -165,7 +167,8 @@ func (o *Owners) refresh(ctx context.Context, calledAt time.Time) error {
 	if found.mergedView != nil {
 		o.learnAliases(found.mergedView)
 	}
-	if o.lookupEnded, o.lookupErr = time.Now(), err; err != nil {
+	o.lookupEnded, o.lookupErr = time.Now(), err
+	if err != nil {
 		o.published.Store(nil)
 		return err
 	}

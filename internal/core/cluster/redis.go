@@ -68,7 +68,8 @@ func (w *Redis) dialer(ctx context.Context, addr string, timeout time.Duration) 
 	defer timer.Stop()
 	timer.Expect(max(timeout, newClientTime), errNewClientLate)
 	err := w.shared.Gate.Run(ctx, "NewClient "+addr, func() (err error) {
-		if d, err = w.callNewClient(&opt); err == nil {
+		d, err = w.callNewClient(&opt)
+		if err == nil {
 			w.keepDialer(addr, d)
 		}
 		return err

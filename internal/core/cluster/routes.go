@@ -130,7 +130,8 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 		if a.Addr == addrs[0] {
 			failure = a.Err
 		}
-		if poll.Ask(addrs); poll.IsOver() {
+		poll.Ask(addrs)
+		if poll.IsOver() {
 			return nil, failure
 		}
 		othersLate := !answered || !poll.IsOnTime() // a silent name server is on time for longer than callers wait
@@ -148,7 +149,8 @@ func (o *Owners) dialNode(ctx context.Context, id, addr string) (backend.Conn, e
 		return nil, err
 	}
 	var r [1]backend.Reply
-	if err = hedge.Call(ctx, conn, o.timeout, []backend.Call{{Op: backend.Members}}, r[:]); err != nil {
+	err = hedge.Call(ctx, conn, o.timeout, []backend.Call{{Op: backend.Members}}, r[:])
+	if err != nil {
 		conn.Close()
 		return nil, err
 	}

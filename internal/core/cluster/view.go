@@ -101,7 +101,8 @@ func (v *mergedView) addClaim(o BucketOwner, ranges []string) {
 		current := &v.Owners[k]
 		newer := current.ID == "" || current.Epoch < o.Epoch
 		if (newer || bucketless) && hasSlot(ranges, BucketSlot(k)) {
-			if bucketless = false; newer {
+			bucketless = false
+			if newer {
 				*current = o
 			}
 		}
@@ -142,7 +143,8 @@ func (v *mergedView) mastersWithSlots() (all []BucketOwner) {
 // countMasters returns how many masters have slots, and how many of them have replied.
 func (v *mergedView) countMasters() (all, answered int) {
 	for _, o := range v.mastersWithSlots() {
-		if all++; slices.Contains(v.answered, o.ID) {
+		all++
+		if slices.Contains(v.answered, o.ID) {
 			answered++
 		}
 	}
@@ -186,7 +188,8 @@ func nodeAddr(field, asked string, hostnames bool) (string, bool) {
 	}
 	if host == "" {
 		var err error
-		if host, _, err = net.SplitHostPort(asked); err != nil {
+		host, _, err = net.SplitHostPort(asked)
+		if err != nil {
 			return "", false
 		}
 	}

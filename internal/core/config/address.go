@@ -108,10 +108,12 @@ func parseServer(s string) (*redis.Options, error) {
 		return nil, errNotURL
 	}
 	opt := &redis.Options{Network: "tcp"}
-	if opt.Addr, err = urlHostPort(u, ServerPort); err != nil {
+	opt.Addr, err = urlHostPort(u, ServerPort)
+	if err != nil {
 		return nil, err
 	}
-	if opt.DB, err = databaseNumber(pathOf(u)); err != nil {
+	opt.DB, err = databaseNumber(pathOf(u))
+	if err != nil {
 		return nil, err
 	}
 	params, err := parseQuery(u)
@@ -119,7 +121,8 @@ func parseServer(s string) (*redis.Options, error) {
 		return nil, err
 	}
 	opt.Username, opt.Password = credentials(u)
-	if opt.CredentialsProvider, err = takePasswordFile(params, opt.Username, &opt.Password); err != nil {
+	opt.CredentialsProvider, err = takePasswordFile(params, opt.Username, &opt.Password)
+	if err != nil {
 		return nil, err
 	}
 	if !secure {
@@ -146,7 +149,8 @@ func parseUnix(rest string) (*redis.Options, error) {
 		return nil, err
 	}
 	opt.Username, opt.Password = credentials(u)
-	if opt.CredentialsProvider, err = takePasswordFile(params, opt.Username, &opt.Password); err != nil {
+	opt.CredentialsProvider, err = takePasswordFile(params, opt.Username, &opt.Password)
+	if err != nil {
 		return nil, err
 	}
 	opt.DB, err = databaseNumber(params["db"])

@@ -19,7 +19,8 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 		return nil, 0, errors.New("has a database, and a Cluster has only database 0; leave it out")
 	}
 	opt.Username, opt.Password = credentials(list.first)
-	if opt.CredentialsProvider, err = takePasswordFile(list.params, opt.Username, &opt.Password); err != nil {
+	opt.CredentialsProvider, err = takePasswordFile(list.params, opt.Username, &opt.Password)
+	if err != nil {
 		return nil, 0, err
 	}
 	votes, err := takeVotes(list.params)
@@ -28,7 +29,8 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 	}
 	switch {
 	case secure:
-		if opt.TLSConfig, err = parseTLS("", list.params); err != nil {
+		opt.TLSConfig, err = parseTLS("", list.params)
+		if err != nil {
 			return nil, 0, err
 		}
 	case len(list.params) > 0:

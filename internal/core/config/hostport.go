@@ -57,7 +57,8 @@ func Seeds(addrs []string, defaultPort string, hasDialer bool) ([]string, error)
 			continue
 		}
 		var err error
-		if seeds[i], err = HostPort(addr, defaultPort); err != nil {
+		seeds[i], err = HostPort(addr, defaultPort)
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -19,7 +19,8 @@ var (
 // every separator. A text in a foreignForm stays whole.
 func Split(list string) (nodes []string) {
 	add := func(node string) {
-		if node = strings.TrimSpace(node); node != "" {
+		node = strings.TrimSpace(node)
+		if node != "" {
 			nodes = append(nodes, node)
 		}
 	}

@@ -33,7 +33,8 @@ const WhyKept = "the outer redlock does not pass passwords on to its command, no
 
 // Passwords reads the passwords of the nodes and of the sentinels.
 func (v Variables) Passwords() (p Passwords, err error) {
-	if p.Node, err = v.Password(NodePassword); err != nil {
+	p.Node, err = v.Password(NodePassword)
+	if err != nil {
 		return p, err
 	}
 	p.Sentinel, err = v.Password(SentinelPassword)

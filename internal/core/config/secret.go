@@ -35,11 +35,13 @@ func newSecret[T any](parse func([][]byte) (T, error), isComplete func([]byte) b
 		return nil, err
 	}
 	s := &secret[T]{parse: parse, isComplete: isComplete, texts: texts}
-	if s.value, err = parse(texts); err != nil {
+	s.value, err = parse(texts)
+	if err != nil {
 		return nil, err
 	}
 	for _, path := range paths {
-		if path = rereadablePath(path); path == "" {
+		path = rereadablePath(path)
+		if path == "" {
 			s.paths = nil
 			break
 		}

@@ -24,22 +24,26 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 	}
 	opt.Username, opt.Password = credentials(list.first)
 	params, own := splitSentinelParams(list.params)
-	if opt.CredentialsProvider, err = takePasswordFile(params, opt.Username, &opt.Password); err != nil {
+	opt.CredentialsProvider, err = takePasswordFile(params, opt.Username, &opt.Password)
+	if err != nil {
 		return err
 	}
-	if opt.DB, err = databaseNumber(params["db"]); err != nil {
+	opt.DB, err = databaseNumber(params["db"])
+	if err != nil {
 		return err
 	}
 	delete(params, "db")
 	opt.SentinelUsername, opt.SentinelPassword = own["username"], own["password"]
 	delete(own, "username")
 	delete(own, "password")
-	if a.SentinelCredentials, err = takePasswordFile(own, opt.SentinelUsername, &opt.SentinelPassword); err != nil {
+	a.SentinelCredentials, err = takePasswordFile(own, opt.SentinelUsername, &opt.SentinelPassword)
+	if err != nil {
 		return fmt.Errorf("of the sentinels: %w", err)
 	}
 	switch {
 	case secure:
-		if opt.TLSConfig, err = parseTLS("", params); err != nil {
+		opt.TLSConfig, err = parseTLS("", params)
+		if err != nil {
 			return err
 		}
 	case len(params) > 0:
@@ -76,7 +80,8 @@ func parseSentinelTLS(own map[string]string, secure bool) (c *tls.Config, differ
 		return nil, false, nil // the same as for the masters
 	}
 	if wanted != "false" {
-		if c, err = parseTLS("", own); err != nil {
+		c, err = parseTLS("", own)
+		if err != nil {
 			return nil, false, fmt.Errorf("of the sentinels: %w", err)
 		}
 	} else if len(own) > 0 {

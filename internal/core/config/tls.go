@@ -41,7 +41,8 @@ func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 func loadTLSFiles(c *tls.Config, ca, cert, key string) (err error) {
 	var files tlsFiles
 	if ca != "" {
-		if files.roots, err = newSecret(parseRoots, isCompletePEM, ca); err != nil {
+		files.roots, err = newSecret(parseRoots, isCompletePEM, ca)
+		if err != nil {
 			return fmt.Errorf("ca_file %w", err)
 		}
 	}
@@ -49,7 +50,8 @@ func loadTLSFiles(c *tls.Config, ca, cert, key string) (err error) {
 		return errors.New("cert_file and key_file go together")
 	}
 	if cert != "" {
-		if files.pair, err = newSecret(parsePair, isCompletePEM, cert, key); err != nil {
+		files.pair, err = newSecret(parsePair, isCompletePEM, cert, key)
+		if err != nil {
 			return fmt.Errorf("cert_file and key_file %w", err)
 		}
 	}

@@ -52,7 +52,8 @@ func Causes(all []Server) (what, do string) {
 			texts = append(texts, text)
 		}
 		addrsOf[text] = append(addrsOf[text], s.Addr)
-		if rule = strings.ReplaceAll(rule, "; ", ": "); rule != "" && !slices.Contains(rules, rule) {
+		rule = strings.ReplaceAll(rule, "; ", ": ")
+		if rule != "" && !slices.Contains(rules, rule) {
 			rules = append(rules, rule)
 		}
 	}

@@ -77,7 +77,8 @@ func (t *Timer) Expect(d time.Duration, err error) { t.ExpectLong(d, Overtime, e
 func (t *Timer) ExpectLong(d, overtime time.Duration, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.endStep(); t.ctx.Err() != nil {
+	t.endStep()
+	if t.ctx.Err() != nil {
 		return
 	}
 	step := t.step
@@ -101,7 +102,8 @@ func (t *Timer) beginOvertime(step int, overtime time.Duration, err error) bool 
 
 // endStep stops the timer of the current step. t.mu must be held.
 func (t *Timer) endStep() {
-	if t.step++; t.timer != nil {
+	t.step++
+	if t.timer != nil {
 		t.timer.Stop()
 	}
 }

@@ -64,7 +64,8 @@ func (p *Poll[T]) Next(until <-chan time.Time) (Answer[T], bool) {
 			if a.late && !p.onTime[a.Addr] {
 				continue
 			}
-			if delete(p.onTime, a.Addr); !a.late {
+			delete(p.onTime, a.Addr)
+			if !a.late {
 				delete(p.pending, a.Addr)
 			}
 			return a, true

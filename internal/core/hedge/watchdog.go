@@ -46,7 +46,8 @@ func NewWatchdog(timeout time.Duration, shared *Watchdog, group *sync.WaitGroup,
 func (w *Watchdog) RecordSend() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.inFlight++; w.inFlight == 1 {
+	w.inFlight++
+	if w.inFlight == 1 {
 		w.beginWait()
 	}
 }
@@ -56,12 +57,14 @@ func (w *Watchdog) RecordReply(trip time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.endSilence()
-	if w.inFlight--; w.inFlight > 0 {
+	w.inFlight--
+	if w.inFlight > 0 {
 		w.beginWait()
 	} else {
 		w.expected = time.Time{}
 	}
-	switch w.lastTrip = trip; {
+	w.lastTrip = trip
+	switch {
 	case trip <= w.timeout || w.shared != nil:
 		w.slowSince = time.Time{}
 	case w.slowSince.IsZero():
@@ -77,7 +80,8 @@ func (w *Watchdog) Stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.endSilence()
-	if w.stopped = true; w.timer != nil {
+	w.stopped = true
+	if w.timer != nil {
 		w.timer.Stop()
 	}
 }
@@ -130,7 +134,8 @@ func (w *Watchdog) AwaitUnusual(ctx context.Context) {
 
 // beginWait restarts the timeout. w.mu must be held.
 func (w *Watchdog) beginWait() {
-	if w.since = time.Now(); w.timer == nil && !w.stopped {
+	w.since = time.Now()
+	if w.timer == nil && !w.stopped {
 		w.timer = time.AfterFunc(w.timeout, w.check)
 	}
 }
@@ -147,7 +152,8 @@ func (w *Watchdog) endSilence() {
 func (w *Watchdog) check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.timer = nil; w.inFlight == 0 || w.stopped {
+	w.timer = nil
+	if w.inFlight == 0 || w.stopped {
 		return
 	}
 	waited := time.Since(w.since)

@@ -131,7 +131,8 @@ func untilFree(nodes []int, locks [][]occupant, need int) time.Duration {
 			left[i] = max(left[i], ttl)
 		}
 	}
-	if slices.Sort(left); need < 1 || need > len(left) || left[need-1] == clock.Longest {
+	slices.Sort(left)
+	if need < 1 || need > len(left) || left[need-1] == clock.Longest {
 		return 0
 	}
 	return left[need-1]

@@ -71,7 +71,8 @@ func Waiters(states []*State, need int) (all []Waiter, unlisted int) {
 	for _, s := range states {
 		beyond = append(beyond, s.Unlisted)
 	}
-	if slices.Sort(beyond); len(beyond) >= need {
+	slices.Sort(beyond)
+	if len(beyond) >= need {
 		unlisted = beyond[len(beyond)-need]
 	}
 	return append(queued(states, need), legacyWaiters(states)...), unlisted
@@ -89,7 +90,8 @@ func queued(states []*State, need int) (all []Waiter) {
 	}
 	var entries []backend.Waiter
 	for who, each := range numbers {
-		if slices.Sort(each); len(each) >= need {
+		slices.Sort(each)
+		if len(each) >= need {
 			entries = append(entries, backend.Waiter{Who: who, Number: each[need-1]})
 		}
 	}

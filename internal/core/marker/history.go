@@ -161,7 +161,8 @@ func (h *history) trim(now int64, needed func(*Run) bool) {
 		if r.Outcome == void {
 			room = &voids
 		}
-		if *room--; *room >= 0 && now-r.At < keptAtMost.Milliseconds() || needed(r) {
+		*room--
+		if *room >= 0 && now-r.At < keptAtMost.Milliseconds() || needed(r) {
 			kept = append(kept, r)
 		} else if r.Outcome != void { // a void run may be newer than a run that its writer has not read
 			h.floor = max(h.floor, r.Order)

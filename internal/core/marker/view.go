@@ -45,7 +45,8 @@ func (v *view) exchange(ctx context.Context, c backend.Call, counts func(*node.A
 			times = append(times, recordOf(a).Time/1000)
 		}
 	}
-	if slices.Sort(times); len(times) >= v.set.Majority {
+	slices.Sort(times)
+	if len(times) >= v.set.Majority {
 		v.early, v.late, v.clocksAt = times[(len(times)-1)/2], times[len(times)/2], v.readAt
 	}
 	return err
@@ -119,7 +120,8 @@ func (v *view) resolve(r *Run, own string) Run {
 		held := v.countNodes(func(s *Recorded) bool { // the token of a ticket's redeemer is not recorded
 			return s.Holder != own && s.Holder != "" && (s.Holder == r.Holder || r.Outcome == HandedOn)
 		})
-		if resolved.Outcome = cmp.Or(r.Outcome, Running); !newest || held == 0 {
+		resolved.Outcome = cmp.Or(r.Outcome, Running)
+		if !newest || held == 0 {
 			resolved.Outcome = Lost
 		}
 	}

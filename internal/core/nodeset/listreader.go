@@ -73,7 +73,8 @@ func (lr *ListReader) Pause(ctx context.Context) { lr.set.Pause(ctx, listsWindow
 func upSince(now int64, voters []int, hellos []node.Answer) []int64 {
 	since := make([]int64, len(voters))
 	for k, i := range voters {
-		if since[k] = now - listsMinGap.Milliseconds(); hellos[i].Reply != nil && hellos[i].Reply.Facts != nil {
+		since[k] = now - listsMinGap.Milliseconds()
+		if hellos[i].Reply != nil && hellos[i].Reply.Facts != nil {
 			since[k] -= (hellos[i].Reply.Facts.UptimeSecond + 1) * 1000 // the uptime is truncated to seconds
 		}
 	}

@@ -87,7 +87,8 @@ func (w *Lists) work() {
 	for idle := false; !idle; {
 		w.active.Store(false)
 		next := ListsEvery
-		if w.compare(); !w.compared {
+		w.compare()
+		if !w.compared {
 			w.compared = true
 			next /= 3 // only a second comparison shows whether two lists were in use at once
 		}
@@ -105,7 +106,8 @@ func (w *Lists) work() {
 // compare runs compareLists and compareAddresses concurrently.
 func (w *Lists) compare() {
 	run := func(compare func(), first chan struct{}) {
-		if compare(); !w.compared {
+		compare()
+		if !w.compared {
 			close(first)
 		}
 	}

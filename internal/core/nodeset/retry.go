@@ -30,7 +30,8 @@ func (s *Set) AskWithRetries(ctx context.Context, voters []*node.Voter, nodes []
 	}
 	for lastProgress := clock.Quick(s.Clock).Mono; ; {
 		before, now := len(pending), clock.Quick(s.Clock).Mono
-		if pending = slices.DeleteFunc(pending, func(i int) bool { return !retry(&answers[i]) }); len(pending) < before {
+		pending = slices.DeleteFunc(pending, func(i int) bool { return !retry(&answers[i]) })
+		if len(pending) < before {
 			lastProgress = now
 		}
 		if len(pending) == 0 || now-lastProgress >= RetryFor {

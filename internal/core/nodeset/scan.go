@@ -56,7 +56,8 @@ func (s *Set) Scan(ctx context.Context, q Search) (failed []error, err error) {
 			if err == nil && s.Mode == seal.Cache { //mutant:EvictedUnlisted false
 				err = w.readLedgers(running)
 			}
-			if err = cmp.Or(err, w.movedError()); err != nil {
+			err = cmp.Or(err, w.movedError())
+			if err != nil {
 				sc.fail(w.sealSites, err)
 			}
 		})
@@ -212,7 +213,8 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 	}
 	for !w.done {
 		began = time.Now()
-		if refusal, err = w.readPage(conn); refusal != nil || err != nil {
+		refusal, err = w.readPage(conn)
+		if refusal != nil || err != nil {
 			return refusal, err
 		}
 		// Leave the server idle for as long as it worked on the page. It has already been idle for the round trip.
@@ -220,7 +222,8 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 			return nil, diag.ErrClosed
 		}
 	}
-	if r, err = exchange(conn, identify); err == nil && serverOf(&r[0]) != w.server {
+	r, err = exchange(conn, identify)
+	if err == nil && serverOf(&r[0]) != w.server {
 		w.server, err = "", errOtherServer // a demoted master keeps its connections, but drops its keys
 	}
 	return nil, err
@@ -294,7 +297,8 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 			peeked, peeks = append(peeked, h), append(peeks, peek.Call(""))
 			continue
 		}
-		if hits = append(hits, h); w.Locks {
+		hits = append(hits, h)
+		if w.Locks {
 			typeReads = append(typeReads, backend.Call{Op: backend.ReadType, Key: key})
 		}
 	}
@@ -302,7 +306,8 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	if err != nil {
 		return nil, err
 	}
-	if refusal, err = w.peek(conn, peeked, peeks); refusal != nil || err != nil {
+	refusal, err = w.peek(conn, peeked, peeks)
+	if refusal != nil || err != nil {
 		return refusal, err
 	}
 	w.cursor, w.done, w.failingSince = page[0].Value, page[0].Value == "", time.Time{}

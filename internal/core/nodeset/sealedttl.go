@@ -33,7 +33,8 @@ func reportSealedTTL(ctx context.Context, answers []node.Answer) {
 		if !got.IsInForce() || got.MaxTTL < seal.MinTTL || got.MaxTTL > clock.Longest {
 			continue
 		}
-		if count[got.MaxTTL]++; count[got.MaxTTL] > count[most] {
+		count[got.MaxTTL]++
+		if count[got.MaxTTL] > count[most] {
 			most = got.MaxTTL
 		}
 	}

@@ -343,7 +343,8 @@ func (g *collector) Answered(c *node.Call, a *node.Answer) {
 		g.enough = nil
 		close(g.satisfied)
 	}
-	if g.pending--; g.pending == 0 {
+	g.pending--
+	if g.pending == 0 {
 		close(g.done)
 	}
 }

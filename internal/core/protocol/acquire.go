@@ -151,7 +151,8 @@ func (s *State) ShouldGoOn(snapshot *holders.Snapshot, dead []string) bool {
 func (s *State) Reopen() (refused []int) {
 	refused, s.Refusals = s.Round.Reopen(), nil
 	for _, i := range refused {
-		if s.Nodes[i].Queued = false; s.Fence != nil {
+		s.Nodes[i].Queued = false
+		if s.Fence != nil {
 			s.Fence.Reopen(i)
 		}
 	}

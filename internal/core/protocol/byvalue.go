@@ -85,7 +85,8 @@ func (s *State) planRefills(now clock.Instant) {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		fits := n.Refilled || spare > 0
-		if n.Refills = fits && s.hasLostKey(i) && !s.hasGap(now); n.Refills && !n.Refilled {
+		n.Refills = fits && s.hasLostKey(i) && !s.hasGap(now)
+		if n.Refills && !n.Refilled {
 			n.Refilled = true
 			spare--
 		}

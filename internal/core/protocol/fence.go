@@ -54,7 +54,8 @@ func (s *State) SettleFence() bool {
 	//mutant:LoneWriteBack f.WriteBack.Need = 1
 	f.WriteTo = make([]bool, len(s.Nodes))
 	for i, v := range s.Round.Votes {
-		if f.WriteTo[i] = v == vote.Granted || v == vote.Pending; !f.WriteTo[i] {
+		f.WriteTo[i] = v == vote.Granted || v == vote.Pending
+		if !f.WriteTo[i] {
 			f.WriteBack.Cast(i, vote.Failed)
 		}
 	}

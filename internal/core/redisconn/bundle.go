@@ -108,7 +108,8 @@ func (g *bundling) members(first int) iter.Seq[int] {
 			if g.leads[i] != first {
 				continue
 			}
-			if left--; !yield(i) {
+			left--
+			if !yield(i) {
 				return
 			}
 		}

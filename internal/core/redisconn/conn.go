@@ -107,7 +107,8 @@ func (c *Conn) writeBatch(calls []backend.Call, p *plan) {
 		}
 	}
 	for i := range calls {
-		switch c.call = &calls[i]; {
+		c.call = &calls[i]
+		switch {
 		case p.sizes[i] > 1:
 			c.writeBundle(calls, &p.bundling, i)
 		case p.leads[i] == i:
@@ -182,7 +183,8 @@ func (c *Conn) awaitWatch(d time.Duration) time.Duration {
 func (c *Conn) Receive(calls []backend.Call, replies []backend.Reply) error {
 	p := <-c.inFlight
 	if c.readErr == nil {
-		if c.readErr = c.readBatch(calls, replies, p); c.readErr != nil {
+		c.readErr = c.readBatch(calls, replies, p)
+		if c.readErr != nil {
 			c.Close() // otherwise the next batch would read this batch's outstanding replies
 			if c.explainHangUp != nil {
 				c.readErr = c.explainHangUp(c.readErr)
@@ -214,7 +216,8 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 		case p.sizes[i] > 1:
 			err = c.readBundle(calls, replies, &p.bundling, i)
 		case p.leads[i] == i:
-			if err = c.read(&calls[i], &replies[i]); err == nil && checksLedger(&calls[i]) {
+			err = c.read(&calls[i], &replies[i])
+			if err == nil && checksLedger(&calls[i]) {
 				err = c.readLedgerCheck(&replies[i])
 			}
 			if calls[i].Resumed && replies[i].NoScript {

@@ -117,7 +117,8 @@ func race(ctx context.Context, pause time.Duration, addrs []string, dial func(co
 				conn, err := dial(ctx, addr)
 				outcomes <- outcome{conn, err}
 			}()
-			if begun++; begun < len(addrs) {
+			begun++
+			if begun < len(addrs) {
 				next.Reset(pause)
 			}
 		case o := <-outcomes:
@@ -133,7 +134,8 @@ func race(ctx context.Context, pause time.Duration, addrs []string, dial func(co
 			if first == nil {
 				first = o.err
 			}
-			if failed++; failed == len(addrs) {
+			failed++
+			if failed == len(addrs) {
 				return nil, first
 			}
 			if begun == failed {

@@ -138,7 +138,8 @@ func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
 	pipe := s.login.commands.Pipeline()
 	_ = pipe.BatchProcess(ctx, commands...)
 	name := redis.NewStatusCmd(ctx, "client", "setname", s.name)
-	if s.name = ""; first {
+	s.name = ""
+	if first {
 		_ = pipe.Process(ctx, name)
 	}
 	request, timer := hedge.NewTimer(ctx)
@@ -149,7 +150,8 @@ func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
 		err = context.Cause(request)
 	}
 	timer.Stop()
-	switch err = backend.WithoutArgs(err); {
+	err = backend.WithoutArgs(err)
+	switch {
 	case name.Err() != nil && !slices.ContainsFunc(commands, func(c redis.Cmder) bool { return c.Err() != nil }):
 		return unlessRefused(err) // only CLIENT SETNAME failed, and locks work without the name
 	case first:

@@ -180,7 +180,8 @@ func (s *socket) hangUp() { _ = s.paced.Close() }
 
 // close hangs up, and lets go-redis forget the connection. It must not be called during the login.
 func (s *socket) close() {
-	if s.hangUp(); s.login != nil {
+	s.hangUp()
+	if s.login != nil {
 		s.login.end()
 	}
 }

@@ -116,7 +116,8 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 	if err := c.readAll(replies[:], 3, 8, r); err != nil {
 		return err
 	}
-	if readGreeting(replies, k.SealKey != "", r); r.Facts != nil {
+	readGreeting(replies, k.SealKey != "", r)
+	if r.Facts != nil {
 		r.Facts.Clients = int(clients.number("connected_clients") + clients.number("cluster_connections"))
 		r.Facts.MaxClients = int(clients.number("maxclients"))
 	}
@@ -129,10 +130,12 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	server, memory, persistence, replication := infoText(replies[3].text), infoText(replies[4].text), infoText(replies[5].text), infoText(replies[6].text)
 	f := &backend.Facts{MinReplicas: goodReplicas(replication), ClientID: id.num}
 	// CLIENT ID may be refused even if everything else works.
-	if f.KillRefused = errors.Join(id.refusal(), client.refusal()); client.kind == '$' {
+	f.KillRefused = errors.Join(id.refusal(), client.refusal())
+	if client.kind == '$' {
 		f.Addr = clientAddr(string(client.text))
 	}
-	if readServer(server, f); f.Mode == "sentinel" || isLockedSentinel(&replies) {
+	readServer(server, f)
+	if f.Mode == "sentinel" || isLockedSentinel(&replies) {
 		r.Code, r.Err = backend.Error, diag.ErrSentinel // a sentinel lacks most of the commands
 		return
 	}

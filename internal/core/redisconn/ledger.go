@@ -91,7 +91,8 @@ func (c *Conn) readLedgerCheck(r *backend.Reply) error {
 		return err
 	}
 	now, failed := timeOf(&v)/1000, r.Code != backend.OK || readRefusal(&v, r)
-	if v, err = c.next(c.net); err != nil || failed || readRefusal(&v, r) {
+	v, err = c.next(c.net)
+	if err != nil || failed || readRefusal(&v, r) {
 		return err
 	}
 	if v.kind == null {

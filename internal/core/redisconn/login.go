@@ -64,12 +64,14 @@ func loginOf(ctx context.Context) *login { return ctx.Value(loginKey{}).(*login)
 func (s *socket) logIn(ctx context.Context) (err error) {
 	l := &login{socket: s, pubsub: loginClient().Subscribe(ctx)}
 	s.login = l
-	if l.username, l.password, err = s.credentials(ctx); err != nil {
+	l.username, l.password, err = s.credentials(ctx)
+	if err != nil {
 		return diag.FromCallback("the credentials provider", err)
 	}
 	// go-redis connects only in order to send a command. finish mutes that, which saves a round trip.
 	err = l.pubsub.Ping(context.WithValue(ctx, loginKey{}, l))
-	if l.muted = false; !l.accepted {
+	l.muted = false
+	if !l.accepted {
 		return cmp.Or(errors.Unwrap(err), err) // without the words that go-redis puts before the server's
 	}
 	return err
@@ -92,7 +94,8 @@ func (s *socket) credentials(ctx context.Context) (username, password string, er
 
 // finish runs the steps after the authentication.
 func (l *login) finish(ctx context.Context, cn *redis.Conn) error {
-	if l.accepted = true; l.broken != nil {
+	l.accepted = true
+	if l.broken != nil {
 		return l.broken
 	}
 	if db := l.dialer.Options.DB; db > 0 {
@@ -128,7 +131,8 @@ func (s *socket) runOnConnect(ctx context.Context, cn *redis.Conn) error {
 // setName sets the client name in a separate round trip, unless that was already done. Locks work without the name.
 func (s *socket) setName() error {
 	name := s.name
-	if s.name = ""; name == "" {
+	s.name = ""
+	if name == "" {
 		return nil
 	}
 	return unlessRefused(s.do("client", "setname", name))
@@ -170,7 +174,8 @@ func (l *login) Read(b []byte) (n int, err error) {
 			l.dialer.noteAnswer()
 		}
 	}
-	if l.answered = n > 0; l.answered || l.broken == nil {
+	l.answered = n > 0
+	if l.answered || l.broken == nil {
 		return n, nil
 	}
 	return copy(b, "*0\r\n"), nil

@@ -194,7 +194,8 @@ func (c *Conn) readTypeAndTTL(r *backend.Reply) error {
 		return err
 	}
 	kind, bad := v.word(), readRefusal(&v, r)
-	if v, err = c.next(c.net); err != nil || bad || readRefusal(&v, r) {
+	v, err = c.next(c.net)
+	if err != nil || bad || readRefusal(&v, r) {
 		return err
 	}
 	if kind == "" || v.kind != ':' {
@@ -238,10 +239,12 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	if !bad && k.OriginKey != "" {
 		origin = c.origin.of(v.list[3].text)
 	}
-	if v, err = c.nextOfInfo(r); err != nil {
+	v, err = c.nextOfInfo(r)
+	if err != nil {
 		return err
 	}
-	if bad = bad || readRefusal(&v, r); !bad {
+	bad = bad || readRefusal(&v, r)
+	if !bad {
 		if v.kind != '$' {
 			return errProtocol
 		}
@@ -251,7 +254,8 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 		r.Replid = c.replid.of(field(v.text, "master_replid"))
 	}
 	if k.Evictions {
-		if v, err = c.nextOfInfo(r); err == nil && !bad && !readRefusal(&v, r) {
+		v, err = c.nextOfInfo(r)
+		if err == nil && !bad && !readRefusal(&v, r) {
 			r.Evicted = evicted(v.text)
 		}
 	}
@@ -277,7 +281,8 @@ func (c *Conn) readLists(r *backend.Reply) error {
 	if info := infoText(v.text); !bad {
 		readRole(info, r)
 	}
-	if v, err = c.next(c.net); err != nil || bad || readRefusal(&v, r) {
+	v, err = c.next(c.net)
+	if err != nil || bad || readRefusal(&v, r) {
 		return err
 	}
 	words := v.words()

@@ -22,7 +22,8 @@ func (d *Dialer) ReplicaAt(addr string) backend.Dialer {
 	if secret && !checked && theirs != ours {
 		return nil
 	}
-	if o.Addr = addr; o.TLSConfig != nil {
+	o.Addr = addr
+	if o.TLSConfig != nil {
 		o.TLSConfig = o.TLSConfig.Clone()
 		o.TLSConfig.ServerName = cmp.Or(o.TLSConfig.ServerName, ours)
 	}

@@ -90,7 +90,8 @@ func (p *resp) next(from io.Reader) (value, error) {
 		case err != nil:
 			return value{}, err
 		case size > 0:
-			if p.items = p.items[:0]; cap(p.items) > maxItems {
+			p.items = p.items[:0]
+			if cap(p.items) > maxItems {
 				p.items = nil
 			}
 			v, _ := p.parse(p.in[p.from : p.from+size])

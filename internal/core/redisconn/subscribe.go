@@ -44,7 +44,8 @@ func (v *value) isPush(kind string) bool { return len(v.list) == 3 && v.list[0].
 func (e *subscriber) Next() (string, error) {
 	for {
 		v, err := e.next(e.socket)
-		if err = cmp.Or(err, v.refusal()); err != nil {
+		err = cmp.Or(err, v.refusal())
+		if err != nil {
 			return "", err
 		}
 		if v.isPush("message") {

@@ -225,7 +225,8 @@ func (s *Scheduler[L]) due() (due []*Entry[L]) {
 	}
 	for len(s.queue) > 0 && s.queue[0].due <= now.Mono {
 		e := s.queue[0]
-		if e.due, e.seen = e.ends, now.Mono; e.ends <= now.Mono {
+		e.due, e.seen = e.ends, now.Mono
+		if e.ends <= now.Mono {
 			e.due = math.MaxInt64 // until Expire or Tick reschedules or drops it
 		}
 		heap.Fix(&s.queue, 0) //mutant:RaceUnqueuedLease skip

@@ -72,7 +72,8 @@ func code(file, script string) string {
 			text.WriteString(script)
 		}
 		line, _, _ = strings.Cut(line, "--")
-		if line = strings.TrimSpace(line); line != "" {
+		line = strings.TrimSpace(line)
+		if line != "" {
 			text.WriteString(line + "\n")
 		}
 	}

@@ -46,7 +46,8 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 		view.addAnswer(a, slices.Contains(r.addrs, a.Addr))
 	}
 	c := view.census()
-	if c.Listed = len(w.group.Addrs); w.search != nil {
+	c.Listed = len(w.group.Addrs)
+	if w.search != nil {
 		c.Listed = 2 // see rosters.choose
 	}
 	return c, ctx.Err()
@@ -58,7 +59,8 @@ func (v *mergedView) census() Census {
 		if !s.Known {
 			continue
 		}
-		if c.Answered++; c.Answered == 1 || s.Quorum < c.Quorum {
+		c.Answered++
+		if c.Answered == 1 || s.Quorum < c.Quorum {
 			c.Quorum = s.Quorum
 		}
 	}

@@ -67,7 +67,8 @@ func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) 
 		return report, err
 	}
 	report, err = readIdentity(s.reply)
-	if err = cmp.Or(err, e.observeSilence(s.reply)); err != nil {
+	err = cmp.Or(err, e.observeSilence(s.reply))
+	if err != nil {
 		s.conn.Close()
 		return Report{}, err
 	}

@@ -76,7 +76,8 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 		case ok && grace == nil: // the master is new to some sentinel; wait briefly for one that has known it longer
 			grace = time.After(w.timeout / 4)
 		}
-		switch poll.Ask(view.discovered); {
+		poll.Ask(view.discovered)
+		switch {
 		case poll.IsOnTime():
 		case ok:
 			return m, nil

@@ -85,7 +85,8 @@ func (s *peerConn) ask() backend.Reply {
 	if s.err != nil || s.ctx.Err() != nil {
 		return r[0]
 	}
-	if s.err = hedge.Call(s.ctx, s.conn, s.timeout, node.IdentifyCalls(), r[:]); s.err != nil {
+	s.err = hedge.Call(s.ctx, s.conn, s.timeout, node.IdentifyCalls(), r[:])
+	if s.err != nil {
 		return backend.Reply{}
 	}
 	return r[0]

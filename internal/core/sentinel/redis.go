@@ -219,7 +219,8 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string, takes
 	if err := errors.Join(master.Err(), others.Err()); err != nil {
 		return Report{}, Refusal(err)
 	}
-	if report.Epoch, err = strconv.ParseInt(master.Val()["config-epoch"], 10, 64); err != nil {
+	report.Epoch, err = strconv.ParseInt(master.Val()["config-epoch"], 10, 64)
+	if err != nil {
 		return report, errors.New("SENTINEL MASTER shows no config-epoch")
 	}
 	// The time for which the sentinel has seen this server as a master. Every failover resets it, and so does its own restart.
@@ -270,7 +271,8 @@ const RightsAdvice = diag.SentinelRightsAdvice
 
 // Refusal adds advice to an error from a sentinel. Errors that waiting does not fix become a [diag.Config].
 func Refusal(err error) error {
-	if err = backend.WithoutArgs(err); err == nil {
+	err = backend.WithoutArgs(err)
+	if err == nil {
 		return nil
 	}
 	where := " as " + diag.ForReader("SentinelPassword, or in an address as sentinel_password, or for FromEnv in ", "sentinel_password in the address, or in ") + config.SentinelPassword

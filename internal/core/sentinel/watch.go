@@ -121,7 +121,8 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 		Try:     func(ctx context.Context) (majority, error) { return w.lookUp(ctx, discovered) },
 		Timeout: w.timeout, Group: &w.wg,
 	})
-	if w.lookupEnded, w.lookupErr = time.Now(), err; err != nil {
+	w.lookupEnded, w.lookupErr = time.Now(), err
+	if err != nil {
 		return node.MasterInfo{}, err
 	}
 	if len(found.discovered) > 0 {
@@ -210,7 +211,8 @@ func (w *Watch) receiveSwitches(addr string) {
 	defer w.recordDisconnect()
 	for open := w.setSubscription(addr, subscription); open; {
 		text, err := subscription.Next()
-		if open = err == nil; open && strings.HasPrefix(text, w.roster.Load().name+" ") {
+		open = err == nil
+		if open && strings.HasPrefix(text, w.roster.Load().name+" ") {
 			_, _ = w.Master(0)
 		}
 	}
@@ -229,7 +231,8 @@ func (w *Watch) recordDisconnect() {
 func (w *Watch) setSubscription(addr string, subscription backend.Subscription) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.subscriptions[addr] = subscription; subscription == nil {
+	w.subscriptions[addr] = subscription
+	if subscription == nil {
 		delete(w.subscriptions, addr)
 	}
 	return !w.closed

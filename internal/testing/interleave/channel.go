@@ -35,7 +35,8 @@ func (r *Recv[T]) wait() reflect.SelectCase {
 }
 
 func (r *Recv[T]) got(v reflect.Value, ok bool) {
-	if r.OK = ok; ok {
+	r.OK = ok
+	if ok {
 		r.V, _ = reflect.TypeAssert[T](v)
 	}
 }

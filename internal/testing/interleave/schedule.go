@@ -143,7 +143,8 @@ func (s *Schedule) next() (*task, time.Duration) {
 // who of them came first may be the machine's doing.
 func (s *Schedule) line() {
 	fresh := s.parked[s.known:]
-	if s.known = len(s.parked); len(fresh) < 2 {
+	s.known = len(s.parked)
+	if len(fresh) < 2 {
 		return
 	}
 	for _, t := range fresh {

@@ -158,7 +158,8 @@ func (f *FakeCluster) members(i int, timeout time.Duration) (string, error) {
 	f.asks[i]++
 	slow := f.slow[i]
 	f.mu.Unlock()
-	if time.Sleep(min(slow, timeout)); slow >= timeout {
+	time.Sleep(min(slow, timeout))
+	if slow >= timeout {
 		return "", os.ErrDeadlineExceeded
 	}
 	f.mu.Lock()

@@ -129,7 +129,8 @@ func (c *intercepted) Receive(_ []backend.Call, replies []backend.Reply) error {
 	b := c.out[0]
 	c.out = c.out[1:]
 	c.mu.Unlock()
-	if <-b.done; c.reported == nil {
+	<-b.done
+	if c.reported == nil {
 		c.reported = b.err
 		copy(replies, b.replies)
 	}

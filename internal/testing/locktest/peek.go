@@ -22,7 +22,8 @@ import (
 func privateField[Of any](of *Of, path ...string) reflect.Value {
 	v := reflect.ValueOf(of)
 	for _, name := range path {
-		if v = reflect.Indirect(v).FieldByName(name); !v.IsValid() {
+		v = reflect.Indirect(v).FieldByName(name)
+		if !v.IsValid() {
 			panic("locktest: " + reflect.TypeFor[Of]().String() + " has no field " + name + " any more: change peek.go")
 		}
 	}

@@ -15,7 +15,8 @@ var languages = map[string]language{".go": golang, ".lua": lua}
 // Overlay writes the source below root with its switches to a directory, and returns the path of an overlay for
 // go build that puts it in the place of the source.
 func Overlay(root, to string) (overlay string, err error) {
-	if root, err = filepath.Abs(root); err != nil {
+	root, err = filepath.Abs(root)
+	if err != nil {
 		return "", err
 	}
 	files, err := switchedFiles(os.DirFS(root))

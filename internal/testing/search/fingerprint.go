@@ -85,7 +85,8 @@ func (w *walker) walk(v reflect.Value) {
 		w.walk(v.Elem())
 	case kind == reflect.Pointer:
 		at := w.index(v)
-		if w.number(int64(at)); at == len(w.pointers) {
+		w.number(int64(at))
+		if at == len(w.pointers) {
 			w.pointers = append(w.pointers, v)
 			w.walk(v.Elem())
 		}

@@ -82,7 +82,8 @@ func (c *catalog[T]) number(value *T) byte {
 	if ok {
 		return n
 	}
-	if n = byte(len(c.values)); int(n) != len(c.values) {
+	n = byte(len(c.values))
+	if int(n) != len(c.values) {
 		panic("the scope has more than 256 different calls or replies")
 	}
 	if c.numbers == nil {

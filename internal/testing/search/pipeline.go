@@ -129,10 +129,12 @@ func (p *pipelineSearch) run() (states int, counterexample []string) {
 			return len(edges), append(p.describe(path), v)
 		}
 		for i, step := range steps {
-			if next = queue[0]; !step.apply(&next) || next == queue[0] {
+			next = queue[0]
+			if !step.apply(&next) || next == queue[0] {
 				continue
 			}
-			if seen[next] = struct{}{}; len(seen) > len(edges) {
+			seen[next] = struct{}{}
+			if len(seen) > len(edges) {
 				edges, queue = append(edges, edge{int32(at), uint8(i)}), append(queue, next)
 			}
 		}

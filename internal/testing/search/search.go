@@ -75,11 +75,13 @@ func search(scope *searchScope) (states int, counterexample []string) {
 			return len(edges), append(counterexample, v)
 		}
 		for step := range steps {
-			if next.copyFrom(&w); !steps[step].apply(&next) {
+			next.copyFrom(&w)
+			if !steps[step].apply(&next) {
 				continue
 			}
 			known := len(seen)
-			if seen[next.key()] = struct{}{}; len(seen) > known {
+			seen[next.key()] = struct{}{}
+			if len(seen) > known {
 				edges = append(edges, edge{int32(at), uint8(step)})
 			}
 		}

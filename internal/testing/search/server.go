@@ -92,7 +92,8 @@ func (s *server) apply(e serverEvent) (reply byte) {
 	case serverGrantsRival:
 		s.grantRival()
 	case serverReleasesRival:
-		if s.rivalLeft = 0; s.view().token == rivalToken {
+		s.rivalLeft = 0
+		if s.view().token == rivalToken {
 			s.node.Delete(lockKey)
 		}
 	case serverIsSealed:

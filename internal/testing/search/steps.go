@@ -88,7 +88,8 @@ func (p *pipelineSearch) spendFault(s *pipelineState) bool {
 }
 
 func (p *pipelineSearch) tick(s *pipelineState) bool {
-	if s.ticks++; int(s.ticks) > p.ticks {
+	s.ticks++
+	if int(s.ticks) > p.ticks {
 		return false
 	}
 	p.holders.step(&s.holder, holderEvent{action: holderTicks})

@@ -92,7 +92,8 @@ func (w *searchWorld) violation() string {
 		if !w.leases[i].Backing.Lasts(now) {
 			continue
 		}
-		if backers++; w.nodes[i].backsB {
+		backers++
+		if w.nodes[i].backsB {
 			return fmt.Sprintf("node %d backs both A and B", i)
 		}
 	}
@@ -141,7 +142,8 @@ func (w *searchWorld) tick() bool {
 		n := &w.nodes[i]
 		n.quarantine -= min(n.quarantine, 1)
 		n.backsB = n.backsB && w.rivalLeft > 0
-		if n.life -= min(n.life, 1); n.life == 0 {
+		n.life -= min(n.life, 1)
+		if n.life == 0 {
 			n.key = nobodysKey
 		}
 	}
@@ -206,7 +208,8 @@ func (w *searchWorld) runCall(i int, unheard bool) bool {
 	default:
 		n.answer = backend.Readded
 	}
-	if n.life = max(n.life, w.roundLeft()); n.life > 0 {
+	n.life = max(n.life, w.roundLeft())
+	if n.life > 0 {
 		n.key = keyOfA
 	}
 	return true

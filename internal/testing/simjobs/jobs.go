@@ -243,7 +243,8 @@ func (j *jobs) call(h *host, s *start) {
 	tick := j.tickAt(p.Now().Add(time.Minute)) // with the tolerance
 	if s.trap != nil {
 		s.trap.sprung = func() {
-			if j.hostFault(h, s.trap.fault); s.trap.fault == cancelled {
+			j.hostFault(h, s.trap.fault)
+			if s.trap.fault == cancelled {
 				cancel()
 			}
 		}
@@ -253,7 +254,8 @@ func (j *jobs) call(h *host, s *start) {
 	var err error
 	if s.withdraws {
 		var lease *redlock.Lease
-		if lease, err = p.Acquire(ctx, name, j.options(h, s)...); err == nil {
+		lease, err = p.Acquire(ctx, name, j.options(h, s)...)
+		if err == nil {
 			j.hostFault(h, withdrawn)
 			_ = lease.Unmark(ctx)
 			_ = lease.Release(ctx)

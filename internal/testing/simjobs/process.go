@@ -127,7 +127,8 @@ func (p *process) due(calls []backend.Call) *trap {
 	if t == nil || t.atWrite && !slices.ContainsFunc(calls, writes) {
 		return nil
 	}
-	if t.requests--; t.requests >= 0 {
+	t.requests--
+	if t.requests >= 0 {
 		return nil
 	}
 	p.trap = nil

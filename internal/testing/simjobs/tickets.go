@@ -56,7 +56,8 @@ func Tickets(t *testing.T, seed uint64, set TicketSettings) Result {
 		defer func() { _ = s.stranger.Close() }()
 		for number := 0; number < set.Tickets && !w.isViolated(); number++ {
 			k := &ticket{number: number}
-			if s.give(k); k.text == "" {
+			s.give(k)
+			if k.text == "" {
 				continue
 			}
 			s.travel(k)
@@ -79,7 +80,8 @@ func (s *tickets) isFaulty(oneIn int) bool { return !s.set.Calm && s.oneIn(oneIn
 func (s *tickets) granted(k *ticket, lease *redlock.Lease, byTicket bool) {
 	s.locked(func() {
 		if byTicket {
-			if k.leases++; k.leases > 1 {
+			k.leases++
+			if k.leases > 1 {
 				s.violated("ticket %d gave a second lease", k.number)
 			}
 		}
@@ -144,7 +146,8 @@ func (s *tickets) troubled(p *process, requests int) context.Context {
 	ctx, cancel := context.WithCancel(s.t.Context())
 	t := s.newTrap(requests, paused, crashed, deaf, cutOff, cancelled, cancelled)
 	t.sprung = func() {
-		if s.count(t.fault); t.fault == cancelled {
+		s.count(t.fault)
+		if t.fault == cancelled {
 			cancel()
 		}
 	}
@@ -188,7 +191,8 @@ func (s *tickets) give(k *ticket) {
 		k.exposed = true
 	}
 	s.at(time.Now().Add(s.upTo(3*time.Millisecond)), func() { _ = s.acquires(k, time.Second) })
-	if k.text, err = lease.Ticket(ctx, ticketTTL); err != nil && s.oneIn(2) {
+	k.text, err = lease.Ticket(ctx, ticketTTL)
+	if err != nil && s.oneIn(2) {
 		k.text, err = lease.Ticket(s.t.Context(), ticketTTL)
 	}
 	k.expires = time.Now().Add(ticketTTL)
@@ -261,7 +265,8 @@ func (s *tickets) redeemers(k *ticket, n int, faults bool) error {
 			time.Sleep(late)
 			began := time.Now()
 			lease, err := p.Redeem(ctx, k.text)
-			switch errs[i] = err; {
+			errs[i] = err
+			switch {
 			case err == nil:
 				s.granted(k, lease, true)
 				time.Sleep(holds)

@@ -57,7 +57,8 @@ func (t *Tasks) Do(ctx context.Context, name string, handler func(context.Contex
 func (t *Tasks) Insist(ctx context.Context, name string, handler func(context.Context) error) (again bool, err error) {
 	opts := append(slices.Clone(t.opts), redlock.WithWait(redlock.Forever))
 	for {
-		if again, err = t.attempt(ctx, name, handler, opts); !again {
+		again, err = t.attempt(ctx, name, handler, opts)
+		if !again {
 			return false, err
 		}
 		select {

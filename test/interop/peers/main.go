@@ -55,7 +55,8 @@ func main() {
 	j.traits = os.Args[2:]
 	var take turn
 	for {
-		if take, err = programs[os.Args[1]](j); err == nil {
+		take, err = programs[os.Args[1]](j)
+		if err == nil {
 			break
 		}
 		log.Print(err)
@@ -91,16 +92,20 @@ type job struct {
 
 func jobFromEnv() (j *job, err error) {
 	j = &job{prefix: os.Getenv("REDLOCK_PREFIX"), client: os.Getenv("CHAOS_CLIENT")}
-	if j.nodes, err = parseNodes(os.Getenv("REDLOCK_NODES")); err != nil {
+	j.nodes, err = parseNodes(os.Getenv("REDLOCK_NODES"))
+	if err != nil {
 		return nil, fmt.Errorf("REDLOCK_NODES: %w", err)
 	}
-	if j.ttl, err = time.ParseDuration(os.Getenv("CHAOS_TTL") + "s"); err != nil {
+	j.ttl, err = time.ParseDuration(os.Getenv("CHAOS_TTL") + "s")
+	if err != nil {
 		return nil, fmt.Errorf("CHAOS_TTL: %w", err)
 	}
-	if j.hold, err = time.ParseDuration(os.Getenv("CHAOS_HOLD") + "s"); err != nil {
+	j.hold, err = time.ParseDuration(os.Getenv("CHAOS_HOLD") + "s")
+	if err != nil {
 		return nil, fmt.Errorf("CHAOS_HOLD: %w", err)
 	}
-	if j.steps, err = os.OpenFile(os.Getenv("CHAOS_LOG"), os.O_WRONLY|os.O_APPEND, 0); err != nil {
+	j.steps, err = os.OpenFile(os.Getenv("CHAOS_LOG"), os.O_WRONLY|os.O_APPEND, 0)
+	if err != nil {
 		return nil, fmt.Errorf("CHAOS_LOG: %w", err)
 	}
 	return j, nil

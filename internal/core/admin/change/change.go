@@ -262,7 +262,8 @@ func (c *change) retireByHand(p *participant) step {
 		return step{}
 	}
 	spec := p.voter().Spec()
-	if spec.Mode = seal.Retired; p.seal.IsInForce() {
+	spec.Mode = seal.Retired
+	if p.seal.IsInForce() {
 		spec.List = p.seal.List
 	}
 	return step{phase: seal.ByHand, seal: p.formatSeal(spec, 0)}

@@ -86,7 +86,8 @@ func initInTestMode(ctx context.Context, s *nodeset.Set) error {
 
 // findUnsealed reads all seals, and returns the answers and the sites that have no seal. A foreign seal is an error.
 func findUnsealed(ctx context.Context, s *nodeset.Set) (seen []node.Answer, fresh []int, err error) {
-	if seen, err = survey(ctx, s, "init", nil); err != nil {
+	seen, err = survey(ctx, s, "init", nil)
+	if err != nil {
 		return nil, nil, err
 	}
 	for i, a := range seen {

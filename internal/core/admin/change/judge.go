@@ -82,7 +82,8 @@ func (c *change) oldSeal() (old seal.Seal) {
 		if !c.isOld(p) || !s.IsInForce() {
 			continue
 		}
-		if counts[s.Spec]++; old.Mode == "" || s.List > old.List || s.List == old.List && counts[s.Spec] > counts[old.Spec] {
+		counts[s.Spec]++
+		if old.Mode == "" || s.List > old.List || s.List == old.List && counts[s.Spec] > counts[old.Spec] {
 			old = s
 		}
 	}

@@ -88,7 +88,8 @@ func (p *participant) hasLost(r *backend.Reply) bool {
 // learn is update for a seal that this run has not written, which may give p other names.
 func (p *participant) learn(r *backend.Reply) {
 	p.update(r)
-	if p.names = append(p.votes(), p.addr); p.record != nil {
+	p.names = append(p.votes(), p.addr)
+	if p.record != nil {
 		p.names = append(p.names, p.record.Names...)
 	}
 	p.names = slices.Compact(slices.Sorted(slices.Values(p.names)))

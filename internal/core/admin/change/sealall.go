@@ -59,7 +59,8 @@ func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration) ([]SealRep
 			return nil, err
 		}
 		if !enabled {
-			if enabled, refusal = enableSealing(ctx, s, after); enabled || refusal != nil {
+			enabled, refusal = enableSealing(ctx, s, after)
+			if enabled || refusal != nil {
 				continue
 			}
 		}

@@ -115,7 +115,8 @@ func Nodes(ctx context.Context, s *nodeset.Set) []Report {
 
 // checkRoundTrip sets r.RoundTrip, and warns if it is close to the node timeout.
 func checkRoundTrip(s *nodeset.Set, r *Report, i int) {
-	if r.RoundTrip = s.Voters[i].RoundTrip(); 5*r.RoundTrip > 4*s.Timeout {
+	r.RoundTrip = s.Voters[i].RoundTrip()
+	if 5*r.RoundTrip > 4*s.Timeout {
 		r.add(Warning, fmt.Sprintf("a round trip takes %v, and an answer that takes longer than the node timeout of %v does not count", r.RoundTrip.Round(time.Millisecond), s.Timeout),
 			"set the node timeout to two round trips or more, with "+diag.ForReader("WithNodeTimeout", "--node-timeout"))
 	}

@@ -26,7 +26,8 @@ func checkClocks(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 			continue
 		}
 		offset := time.Duration(a.Reply.Facts.Time)*time.Microsecond - sent.Wall - took/2
-		if offsets = append(offsets, offset); offset.Abs()-took/2 > 10*time.Second {
+		offsets = append(offsets, offset)
+		if offset.Abs()-took/2 > 10*time.Second {
 			reports[i].add(Warning, fmt.Sprintf("its clock is %v from this machine's", offset.Round(time.Millisecond)), "synchronize both clocks with NTP")
 		}
 	}

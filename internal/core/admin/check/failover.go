@@ -96,7 +96,8 @@ func checkReplicationSettings(ctx context.Context, s *nodeset.Set, r *Report, i 
 func serverOf(v *node.Voter) (server *redisconn.Dialer, err error) {
 	d := v.Dialer()
 	if finder, ok := d.(masterFinder); ok {
-		if d, err = finder.MasterDialer(); err != nil {
+		d, err = finder.MasterDialer()
+		if err != nil {
 			return nil, err
 		}
 	}

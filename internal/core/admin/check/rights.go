@@ -129,7 +129,8 @@ func checkSubscriptions(ctx context.Context, s *nodeset.Set, r *Report, i int, c
 		subscription.Close()
 		return nil
 	}
-	if err = diag.Explain(err); !diag.LacksRight(err) {
+	err = diag.Explain(err)
+	if !diag.LacksRight(err) {
 		return err
 	}
 	_, do := diag.Advice(err, diag.RightsAdvice)

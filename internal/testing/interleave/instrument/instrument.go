@@ -57,7 +57,8 @@ func Packages(dirs []string, out, base string) (overlay string, err error) {
 		if source[path], err = os.ReadFile(cmp.Or(replace[path], path)); err != nil { // #nosec G304 -- of the package that is given
 			return "", err
 		}
-		if parsed[path], err = parser.ParseFile(set, path, source[path], parser.SkipObjectResolution); err != nil {
+		parsed[path], err = parser.ParseFile(set, path, source[path], parser.SkipObjectResolution)
+		if err != nil {
 			return "", err
 		}
 	}

@@ -125,7 +125,8 @@ func (w *rewriter) start(s *ast.GoStmt, done map[ast.Node]bool) []edit {
 	if f, ok := s.Call.Fun.(*ast.FuncLit); ok {
 		return []edit{{f.Body.Lbrace + 1, f.Body.Lbrace + 1, " interleave.Stop();"}}
 	}
-	if done[s.Call] = true; len(s.Call.Args) > 0 {
+	done[s.Call] = true
+	if len(s.Call.Args) > 0 {
 		w.errs = append(w.errs, fmt.Errorf("at byte %d: a go statement with arguments has to begin a function literal", s.Pos()-w.base))
 		return nil
 	}
