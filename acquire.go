@@ -15,7 +15,8 @@ import (
 // [Locker.Acquire]. Of several simultaneous callers exactly one acquires a free lock.
 func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	r := l.newRequest(kindExclusive, name)
-	r.defaults, r.noWait = len(opts) == 0, true
+	r.defaults = len(opts) == 0
+	r.noWait = true
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}

@@ -183,7 +183,8 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 		if r.crash != nil {
 			h.markCrash()
 		}
-		lease.job, lease.rerun = r.job, r.opts.rerun
+		lease.job = r.job
+		lease.rerun = r.opts.rerun
 		h.setReported(true)
 		return false, nil
 	case err == nil:

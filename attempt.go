@@ -158,7 +158,9 @@ func (a *attempt) roundError(late error) error {
 func (l *Locker) newAttempt(p *attemptPlan, opts *lockSettings) *attempt {
 	a := &attempt{noWait: p.noWait}
 	a.init(l, p.name, opts)
-	a.state.Shared, a.state.Turn, a.hiddenFromHooks = p.shared, p.turn, p.hidden
+	a.state.Shared = p.shared
+	a.state.Turn = p.turn
+	a.hiddenFromHooks = p.hidden
 	if p.split != nil {
 		a.splitVote = &splitVote{dead: p.split.dead, until: p.split.until}
 	}

@@ -20,7 +20,9 @@ func (f lockOption) ByValue(terms *token.ByValue) LockOption {
 			s.label = "" // an acquire with a label would treat an existing key with the same value as its own
 		}
 		if terms.Adopts { // adopting is not a new grant of the lock
-			s.fencing, s.crashPause, s.jobOptions = false, 0, jobOptions{}
+			s.fencing = false
+			s.crashPause = 0
+			s.jobOptions = jobOptions{}
 		}
 	})
 }

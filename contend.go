@@ -79,7 +79,8 @@ func (r *request) explainRefusal(ctx context.Context, a *attempt, q *QuorumError
 	r.oneHolder = r.oneHolder || s.Held(q.Need) > 0
 	q.RetryAfter = s.UntilAllFree(q.Need - q.Granted)
 	if r.describe(ctx, s, q) {
-		r.cleared, r.oneHolder = true, false
+		r.cleared = true
+		r.oneHolder = false
 	}
 }
 

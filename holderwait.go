@@ -79,7 +79,8 @@ func (t *holderTimer) note(found obstacle, at time.Time) {
 		t.left = t.leftBy(at)
 		t.leftAt = at
 	}
-	t.obstacle, t.foundAt = found, at
+	t.obstacle = found
+	t.foundAt = at
 	t.metOutage = t.metOutage || found == anOutage
 }
 

@@ -173,7 +173,10 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 			if !quarantined || state.Type != "none" {
 				known++ // a node in quarantine may have lost the key, so a missing key proves nothing there
 			}
-			ns.Token, ns.Label, ns.TTL, ns.Type = state.Value, state.Label, state.TTL, state.Type
+			ns.Token = state.Value
+			ns.Label = state.Label
+			ns.TTL = state.TTL
+			ns.Type = state.Type
 			if w, reserved := inspect.ReservedFor(state); reserved {
 				ns.Token, ns.Reserved = "", w.String()
 			}
@@ -186,7 +189,8 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 				ttls[ns.Token] = append(ttls[ns.Token], ns.TTL)
 				labels[ns.Token] = ns.Label
 			case ns.Type != "none" && ns.Reserved == "" && len(ns.Shared) == 0:
-				foreign, foreignType = append(foreign, ns.TTL), ns.Type
+				foreign = append(foreign, ns.TTL)
+				foreignType = ns.Type
 			}
 		}
 		ns.Quarantined = quarantined

@@ -88,7 +88,9 @@ func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 	s.SetKeys(l.settings.prefix, name)
 	s.ID = l.token()
 	s.RoutingKey = cmp.Or(opts.bucket, s.Key)
-	s.TTL, s.Rules, s.MinHold = opts.ttl, l.rules, opts.minHold
+	s.TTL = opts.ttl
+	s.Rules = l.rules
+	s.MinHold = opts.minHold
 	if opts.byValue != nil {
 		s.TakeValue(opts.byValue)
 	} else if l.settings.isLong(opts.ttl) {
@@ -107,10 +109,12 @@ func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 	s.TTL = min(opts.ttl, l.settings.maxTTL) // after AskForFence, whose counter must outlast the keys
 	ld.prepareFor(opts.ttl)
 	if n <= inlineNodes {
-		s.Nodes, s.Sent = ld.inline.nodes[:n], ld.inline.sent[:n]
+		s.Nodes = ld.inline.nodes[:n]
+		s.Sent = ld.inline.sent[:n]
 		s.Round = vote.NewRound(l.rules, n, ld.inline.votes[:0])
 	} else {
-		s.Nodes, s.Sent = make([]protocol.Node, n), make([]bool, n)
+		s.Nodes = make([]protocol.Node, n)
+		s.Sent = make([]bool, n)
 		s.Round = vote.NewRound(l.rules, n, nil)
 	}
 }

@@ -24,7 +24,9 @@ func (ld *leaseDriver) end(reason LostReason) (fx effects) {
 		ld.lost.Nodes = ld.whyUnrenewed()
 	}
 	s.End(endingOf(reason))
-	fx.lost, fx.held, fx.hiddenFromHooks = ld.lost, now.Mono-s.HeldSince.Mono, ld.hiddenFromHooks
+	fx.lost = ld.lost
+	fx.held = now.Mono - s.HeldSince.Mono
+	fx.hiddenFromHooks = ld.hiddenFromHooks
 	ld.cancelAll(fx.lost)
 	ld.wakeExtenders()
 	fx.wakeNext = s.Phase == protocol.Left
@@ -145,7 +147,8 @@ func (ld *leaseDriver) abandon() {
 		return
 	}
 	held := ld.state.Phase == protocol.Held
-	ld.renew, ld.abandoned = false, true
+	ld.renew = false
+	ld.abandoned = true
 	hasKeys := held || ld.state.AwaitsRelease()
 	if hasKeys && ld.opts.byValue != nil { // a redsync lock is meant to stay until it expires, so just forget it
 		if held {

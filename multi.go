@@ -58,7 +58,8 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 	}
 	r.name = r.names[0]
 	if len(r.names) == 1 {
-		r.kind, r.names = kindExclusive, nil
+		r.kind = kindExclusive
+		r.names = nil
 	} else if err := l.fitOptions(callAll, &r.opts, &noOptions); err != nil {
 		return nil, err
 	}

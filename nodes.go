@@ -227,7 +227,9 @@ func UniversalOptions(opt *redis.UniversalOptions) []Node {
 	own := *opt // Failover and Cluster write a default into Addrs
 	switch {
 	case own.MasterName != "":
-		own.ReadOnly, own.RouteByLatency, own.RouteRandomly = false, false, false
+		own.ReadOnly = false
+		own.RouteByLatency = false
+		own.RouteRandomly = false
 		return []Node{Sentinel(own.Failover())}
 	case len(own.Addrs) > 1 || own.IsClusterMode:
 		return clusterOfMasters(*own.Cluster())
@@ -238,7 +240,9 @@ func UniversalOptions(opt *redis.UniversalOptions) []Node {
 // clusterOfMasters returns the default number of votes on a Cluster. It clears the read routing in opt, which is meant
 // for the application's own reads.
 func clusterOfMasters(opt redis.ClusterOptions) []Node {
-	opt.ReadOnly, opt.RouteByLatency, opt.RouteRandomly = false, false, false
+	opt.ReadOnly = false
+	opt.RouteByLatency = false
+	opt.RouteRandomly = false
 	return Cluster(&opt, config.DefaultVotes)
 }
 

@@ -33,7 +33,8 @@ import (
 // nor start one.
 func WithOncePer(period time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
-		s.period, s.given = clock.CeilMillis(period), s.given|optPeriod
+		s.period = clock.CeilMillis(period)
+		s.given = s.given | optPeriod
 		if period < time.Second || period > marker.MaxPeriod {
 			s.err = errors.Join(s.err, &ConfigError{"period", period.String(), "must be from 1s to " + marker.MaxPeriod.String() + "; for a plain lock, leave out " + diag.ForReader("WithOncePer", "--once-per")})
 		}
@@ -49,7 +50,8 @@ func WithOncePer(period time.Duration) LockOption {
 // guarantee and its limits are those of [WithOncePer]. If both options are given, both must admit the run.
 func WithTick(tick time.Time) LockOption {
 	return lockOption(func(s *lockSettings) {
-		s.tick, s.given = tick, s.given|optTick
+		s.tick = tick
+		s.given = s.given | optTick
 		if tick.UnixMilli() <= 0 {
 			s.err = errors.Join(s.err, &ConfigError{"tick", tick.Format(time.RFC3339), "must be after 1970; give WithTick the time at which the run was due"})
 		}
@@ -73,7 +75,8 @@ type Schedule interface {
 // uses a period of the interval less the time by which a host may be early: 59 minutes in this example.
 func WithSchedule(schedule Schedule) LockOption {
 	return lockOption(func(s *lockSettings) {
-		s.schedule, s.given = schedule, s.given|optTick
+		s.schedule = schedule
+		s.given = s.given | optTick
 		if schedule == nil {
 			s.err = errors.Join(s.err, &ConfigError{"schedule", "nil", "give one, or leave WithSchedule out"})
 		}
@@ -102,7 +105,8 @@ func WithRerun() LockOption {
 // The option costs one more round trip for an acquire. d is from 1 ms to 24 h.
 func WithCrashPause(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
-		s.crashPause, s.given = clock.CeilMillis(d), s.given|optCrashPause
+		s.crashPause = clock.CeilMillis(d)
+		s.given = s.given | optCrashPause
 		if d <= 0 || d > 24*time.Hour {
 			s.err = errors.Join(s.err, &ConfigError{"crash pause", d.String(), "must be above zero and at most 24h; for no pause, leave out " + diag.ForReader("WithCrashPause", "--crash-pause")})
 		}

@@ -289,7 +289,8 @@ func WithFencing() LockOption {
 // working, so the key is left to expire unless the holder releases it. The default is [Forever]: no limit.
 func WithMaxHold(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
-		s.maxHold, s.given = clock.Bound(d), s.given|optMaxHold
+		s.maxHold = clock.Bound(d)
+		s.given = s.given | optMaxHold
 		if d == Forever {
 			s.maxHold = 0
 		}

@@ -115,7 +115,8 @@ func (w *quorumWait) pause(ctx context.Context, verdict error, deadline time.Tim
 		began, timer := time.Now(), time.NewTimer(limit)
 		select {
 		case turn <- struct{}{}:
-			w.hasTurn, turn = true, nil
+			w.hasTurn = true
+			turn = nil
 			limit = min(limit-time.Since(began), w.outage.nextPause())
 		case <-timer.C:
 			limit = 0

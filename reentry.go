@@ -55,10 +55,12 @@ func (ld *leaseDriver) closeHandle(h *hold) bool {
 	h.end = ld.state.Validity.Until()
 	cancel := ld.cancel
 	if g := h.handle; g != nil {
-		g.closed, cancel = true, g.cancel
+		g.closed = true
+		cancel = g.cancel
 		ld.handles.drop(g)
 	} else {
-		ld.handles.firstClosed, ld.cancel = true, nil
+		ld.handles.firstClosed = true
+		ld.cancel = nil
 	}
 	if cancel != nil {
 		cancel(ErrReleased)
@@ -118,7 +120,10 @@ func (h *hold) nestIn(outer *hold, optionErr error) (nested bool, err error) {
 	}
 	g := &handle{driver: ld, finishing: ld.l.shutDown.Load()}
 	ld.handles.nested = append(ld.handles.nested, g)
-	h.driver, h.gen, h.handle, h.fence = ld, outer.gen, g, outer.fence
+	h.driver = ld
+	h.gen = outer.gen
+	h.handle = g
+	h.fence = outer.fence
 	h.cleanup = runtime.AddCleanup(h, (*handle).abandon, g)
 	return true, nil
 }

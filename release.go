@@ -128,7 +128,8 @@ func (ld *leaseDriver) beginDelete(p *releasePlan) {
 			s.KeepUntil = s.HeldSince.Mono + s.MinHold
 		}
 	}
-	p.step, p.left = stepDelete, ld.left
+	p.step = stepDelete
+	p.left = ld.left
 	ld.releaseReported = true
 	p.seq = s.BeginRelease()
 	ld.result = protocol.ReleaseOpen
@@ -276,7 +277,9 @@ func (ld *leaseDriver) handOver(now clock.Moment) *waiter {
 		return nil
 	}
 	ld.cancelAll(ErrReleased) // before the next holder has the lease
-	ld.cancel, ld.handles, ld.hiddenFromHooks = nil, handles{}, false
+	ld.cancel = nil
+	ld.handles = handles{}
+	ld.hiddenFromHooks = false
 	ld.state.HandOver(now, t.Data.Options.minHold)
 	ld.wanted = nil // the next holder gets its own channel
 	ld.maxHold = t.Data.Options.maxHold

@@ -306,7 +306,8 @@ func (ld *leaseDriver) beginRound(ttl time.Duration, gen uint32, written chan<- 
 		ld.state.BeginExtend(ttl, now)
 		extend = ld.extendCall()
 		if written != nil {
-			extend.Written, ld.lengthenedIn = written, extend.Seq
+			extend.Written = written
+			ld.lengthenedIn = extend.Seq
 			ld.state.LeaveLengthening()
 		}
 		ld.schedule()
@@ -353,7 +354,8 @@ func (ld *leaseDriver) leaveExtend(round *extendResult) error {
 // unansweredError returns the error that the round in flight would have if it failed now. ld.mu must be held.
 func (ld *leaseDriver) unansweredError() *QuorumError {
 	err := ld.extendError()
-	err.Failed, err.Pending = err.Failed+err.Pending, 0
+	err.Failed = err.Failed + err.Pending
+	err.Pending = 0
 	for i, name := range ld.l.nodes.Names {
 		if ld.state.Awaits(i) {
 			err.Nodes = appendNode(err.Nodes, name, "extend", ld.whySilent(i))

@@ -95,7 +95,8 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 			carried++
 			if r.opts.reentry {
 				nested := s.l.newRequest(kindExclusive, name)
-				nested.opts, nested.outer = r.opts, outer
+				nested.opts = r.opts
+				nested.outer = outer
 				return nested.dispatch(ctx)
 			}
 		}
@@ -113,7 +114,8 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 // tryPermit tries to acquire permit i without waiting. A *QuorumError is changed to name the semaphore, not the permit.
 func (r *request) tryPermit(ctx context.Context, i int, turn *token.Turn) (*Lease, error) {
 	one := r.l.newRequest(kindExclusive, r.names[i])
-	one.opts, one.turn = r.opts, turn
+	one.opts = r.opts
+	one.turn = turn
 	one.limits = r.limits.forPermit()
 	one.verdict = r.latestVerdict()
 	if _, err := one.prepareSteps(ctx); err != nil {

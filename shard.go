@@ -350,7 +350,8 @@ func (s *Sharded) Health(ctx context.Context) Health {
 	var all Health
 	for i, h := range each {
 		all.Nodes, all.groups = append(all.Nodes, h.Nodes...), append(all.groups, s.wrapGroupError(i, h.Err()))
-		all.Leases, all.Waiting = all.Leases+h.Leases, all.Waiting+h.Waiting
+		all.Leases = all.Leases + h.Leases
+		all.Waiting = all.Waiting + h.Waiting
 	}
 	return all
 }

@@ -103,7 +103,9 @@ func (le *Lease) Ticket(ctx context.Context, validFor time.Duration) (string, er
 func (j jobRun) handOn(ctx context.Context, t *token.Ticket) {
 	if j.job != nil {
 		run := j.job.Record()
-		t.Run, t.Tick, t.Period = run.ID, run.Tick, run.Period
+		t.Run = run.ID
+		t.Tick = run.Tick
+		t.Period = run.Period
 		j.job.Conclude(marker.HandedOn, "")
 		_ = j.job.Save(ctx, t.Token) // after an error the run is reported as lost until the redeemer records its end
 	}
@@ -163,12 +165,15 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 		origin.crashPause = r.opts.crashPause
 	}
 	if t.Run != "" || !t.Recorded { // a ticket of an older version does not say whether it belongs to a job
-		origin.period, origin.tick, origin.schedule = r.opts.period, r.opts.tick, r.opts.schedule
+		origin.period = r.opts.period
+		origin.tick = r.opts.tick
+		origin.schedule = r.opts.schedule
 	}
 	if err := l.fitOptions(callRedeem, &r.opts, &origin); err != nil {
 		return nil, err
 	}
-	r.outer, r.opts.jobOptions = nil, jobOptions{}
+	r.outer = nil
+	r.opts.jobOptions = jobOptions{}
 	r.opts.fencing = r.opts.fencing || t.Fence > 0
 	r.opts.minHold = max(r.opts.minHold, clock.Of(t.MinHold, time.Millisecond))
 	return r.dispatch(ctx)

@@ -125,7 +125,9 @@ func (r *request) tryInLine(ctx context.Context, m waiters.Move[*leaseDriver]) (
 func (r *request) lossOf(err error) waiters.Loss {
 	loss := waiters.Loss{RetryAfter: retryAfter(err), Backoff: r.backoff()}
 	if q, ok := asQuorum(err); ok {
-		loss.Refused, loss.Paused, loss.Late = q.isHeld(), q.paused, q.late
+		loss.Refused = q.isHeld()
+		loss.Paused = q.paused
+		loss.Late = q.late
 	}
 	return loss
 }

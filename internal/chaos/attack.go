@@ -109,7 +109,8 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 		return Result{}, err
 	}
 	defer r.field.close()
-	r.c.members, r.c.noClocks = len(r.field.members), r.field.noClocks != nil
+	r.c.members = len(r.field.members)
+	r.c.noClocks = r.field.noClocks != nil
 	origin, err := Monotonic() // when there is something to see
 	if err != nil {
 		return Result{}, err

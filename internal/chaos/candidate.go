@@ -33,7 +33,8 @@ func (w *worker) stand(ctx context.Context) error {
 		h := w.got(&o, lease)
 		w.lead(ctx, h)
 		end := w.letGo(h) // Run releases it
-		end.Outcome, end.End = judge.Unknown, end.Start
+		end.Outcome = judge.Unknown
+		end.End = end.Start
 		w.rec.done(end)
 		if ctx.Err() == nil {
 			resigned = true
@@ -46,7 +47,8 @@ func (w *worker) stand(ctx context.Context) error {
 		return context.Cause(ctx)
 	})
 	if !resigned {
-		o.End, o.Outcome = w.clock.now(), judge.Failed
+		o.End = w.clock.now()
+		o.Outcome = judge.Failed
 		w.rec.done(o)
 		if ctx.Err() == nil {
 			return fmt.Errorf("%w: %w", errLeft, err)

@@ -90,7 +90,8 @@ func (t table) rehome(row *Row) {
 		home.run = row.run
 		home.run.Scenario, home.run.Reason = home.Name, fmt.Sprintf("seen in a play of %s, before its fault", row.Name)
 		home.copyResult()
-		home.Counts, home.SameAs = true, ""
+		home.Counts = true
+		home.SameAs = ""
 	}
 	row.withdraw(home)
 }
@@ -140,14 +141,18 @@ func (row *Row) referTo(origin *Row) {
 		row.withdraw(origin)
 		return
 	}
-	row.Cause, row.SameAs = Repeat, origin.Name
+	row.Cause = Repeat
+	row.SameAs = origin.Name
 	row.Note = fmt.Sprintf("the bug of %s explains this too; mend that first, or name this scenario to get its own story", origin.Name)
 }
 
 // withdraw takes back a violation that needs none of the row's faults.
 func (row *Row) withdraw(origin *Row) {
-	row.Verdict, row.Counts = Nothing, false
-	row.Cause, row.SameAs = "", origin.Name
-	row.Violations, row.WithoutHolder = nil, nil
+	row.Verdict = Nothing
+	row.Counts = false
+	row.Cause = ""
+	row.SameAs = origin.Name
+	row.Violations = nil
+	row.WithoutHolder = nil
 	row.Note = fmt.Sprintf("the lock fails without this fault, so the result cannot be told from the bug of %s; mend that first", origin.Name)
 }

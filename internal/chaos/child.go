@@ -253,7 +253,8 @@ func (w *worker) got(o *judge.Op, lease *redlock.Lease) *holding {
 	w.rec.done(*o)
 	w.grants.Add(1)
 	h := &holding{lease: lease, op: *o, acquired: o.Until, noted: make(map[time.Duration]bool)}
-	h.op.Until, h.op.Fence = 0, 0
+	h.op.Until = 0
+	h.op.Fence = 0
 	w.mu.Lock()
 	w.open[o.Name] = h
 	w.mu.Unlock()

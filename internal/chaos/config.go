@@ -80,8 +80,12 @@ const MaxNodes = 15
 
 // withDefaults fills in what is not set.
 func (c Config) withDefaults() Config {
-	c.Clients, c.Workers, c.Names = cmp.Or(c.Clients, 4), cmp.Or(c.Workers, 4), cmp.Or(c.Names, 4)
-	c.For, c.Profile, c.Deployment = cmp.Or(c.For, time.Minute), cmp.Or(c.Profile, Assume), cmp.Or(c.Deployment, Masters)
+	c.Clients = cmp.Or(c.Clients, 4)
+	c.Workers = cmp.Or(c.Workers, 4)
+	c.Names = cmp.Or(c.Names, 4)
+	c.For = cmp.Or(c.For, time.Minute)
+	c.Profile = cmp.Or(c.Profile, Assume)
+	c.Deployment = cmp.Or(c.Deployment, Masters)
 	switch {
 	case c.TTL != 0:
 	case c.scenario != nil:

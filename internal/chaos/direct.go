@@ -94,7 +94,10 @@ func (s *stage) weigh(out *Result, ending error) {
 		out.Verdict, out.Reason, out.mayRepeat = Nothing, out.Faults[failed].Failure(), !out.Theirs
 	case s.r.isAstray && out.trouble == nil: // describe has said so
 	case isInDoubt:
-		out.Verdict, out.Reason, out.mayRepeat, out.isUnfit = Nothing, doubt.why, doubt.isBadLuck, doubt.isUnfit
+		out.Verdict = Nothing
+		out.Reason = doubt.why
+		out.mayRepeat = doubt.isBadLuck
+		out.isUnfit = doubt.isUnfit
 		if exit := s.noteOfExit(); exit != "" {
 			out.Reason += "; " + exit
 		}

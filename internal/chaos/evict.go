@@ -43,7 +43,9 @@ func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
 	if r.field.theirs {
 		return errors.New("only self-hosted servers are made to evict") // on a user's server it would empty the cache
 	}
-	policy, usualPolicy, usualMemory := cachePolicy, "noeviction", "0"
+	policy := cachePolicy
+	usualPolicy := "noeviction"
+	usualMemory := "0"
 	if kind == EvictAllKeys {
 		policy = "allkeys-lru"
 	}

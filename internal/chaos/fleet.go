@@ -214,7 +214,8 @@ func (f *fleet) start(i int) (*process, error) {
 	if err := <-started; err != nil {
 		return nil, fmt.Errorf("chaos: %s cannot be started: %w", p.name, err)
 	}
-	f.now[i], f.all = p, append(f.all, p)
+	f.now[i] = p
+	f.all = append(f.all, p)
 	if len(input) > 0 {
 		_, err = p.stdin.Write(input)
 	}

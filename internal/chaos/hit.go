@@ -105,11 +105,13 @@ func (m *member) cross(f *Fault, side int) {
 	case HoldDown:
 		p.HoldDown = true
 	case Delay:
-		p.DelayUp, p.DelayDown = f.Delay, f.Delay
+		p.DelayUp = f.Delay
+		p.DelayDown = f.Delay
 	case CutReply:
 		p.CutReplyAfter = f.Amount
 	case DropReplies:
-		p.DropReplies, p.DropThenReset = f.Amount, true
+		p.DropReplies = f.Amount
+		p.DropThenReset = true
 	case Refuse:
 		p.RefuseNew = true
 	}

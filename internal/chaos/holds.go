@@ -46,7 +46,8 @@ func Holds(h judge.History) []Hold {
 	for _, t := range order {
 		b := by[t]
 		if at, ok := end[t]; ok && at <= b.To {
-			b.To, b.Released = at, released[t]
+			b.To = at
+			b.Released = released[t]
 		}
 		holds = append(holds, *b)
 	}

@@ -27,7 +27,8 @@ func killHeirs(variables []string) {
 			pid, err := strconv.Atoi(entry.Name())
 			if err == nil && !killed[pid] && hasInherited(pid, variables) {
 				_ = syscall.Kill(pid, syscall.SIGKILL)
-				killed[pid], found = true, true
+				killed[pid] = true
+				found = true
 			}
 		}
 	}

@@ -90,7 +90,8 @@ func (r *run) scanKeys(ctx context.Context, lock string) lockKeys {
 		}
 		return r.readKeys(ctx, member, wanted)
 	})
-	r.field.readers.scanned, r.field.readers.hasScanned = keys, true
+	r.field.readers.scanned = keys
+	r.field.readers.hasScanned = true
 	return keys
 }
 

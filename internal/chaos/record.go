@@ -72,7 +72,8 @@ type recorder struct {
 // begin notes an operation that is about to be done, so that one under way when
 // the client is killed is known to be.
 func (r *recorder) begin(o judge.Op) {
-	o.Outcome, o.End = judge.Unknown, o.Start
+	o.Outcome = judge.Unknown
+	o.End = o.Start
 	r.line(beginMark, o)
 }
 

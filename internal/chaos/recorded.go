@@ -38,7 +38,11 @@ func Judge(recorded io.Reader) (Result, error) {
 		out.History, out.Judged, out.FromLog, out.Untimed = log.History(), log.Judge(span), true, true
 	}
 	v := out.Judged
-	out.Ops, out.Unknowns, out.Grants, out.Names, out.Clients = v.Ops, v.Unknowns, v.Grants, v.Names, v.Clients
+	out.Ops = v.Ops
+	out.Unknowns = v.Unknowns
+	out.Grants = v.Grants
+	out.Names = v.Names
+	out.Clients = v.Clients
 	out.Fenced = countFenced(out.History)
 	out.accuse(v, span)
 	switch {

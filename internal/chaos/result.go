@@ -163,7 +163,9 @@ func (r *run) describe(h judge.History, v judge.Verdict, quiet judge.Window, len
 	}
 	slices.SortStableFunc(out.Faults, func(a, b FaultRecord) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
 	if out.FromLog {
-		out.Workers, out.Names, out.ProgressJudged = 1, v.Names, false
+		out.Workers = 1
+		out.Names = v.Names
+		out.ProgressJudged = false
 	} else {
 		out.measure(h)
 	}
@@ -207,7 +209,8 @@ func (c Config) lackOfFaults(faults []FaultRecord) string {
 // showsNothing makes Nothing of a clean verdict, unless reason is "".
 func (r *Result) showsNothing(reason string) {
 	if r.Verdict == Clean && reason != "" {
-		r.Verdict, r.Reason = Nothing, reason
+		r.Verdict = Nothing
+		r.Reason = reason
 	}
 }
 

@@ -113,7 +113,8 @@ func (p *plan) assume() {
 func (p *plan) pauseAll(t time.Duration) {
 	for i := range p.clients {
 		f := Fault{At: t, Kind: PauseClient, Client: i, Peer: -1, For: p.length(t, 1250, 1250)}
-		p.clients[i], p.faults = t+f.For+settle, append(p.faults, f)
+		p.clients[i] = t + f.For + settle
+		p.faults = append(p.faults, f)
 	}
 }
 
@@ -166,7 +167,8 @@ func (p *plan) hitSomeNode(t time.Duration) {
 			continue
 		}
 		if p.hitNode(t, k) {
-			p.deck, p.grown = slices.Delete(p.deck, i, i+1), grown
+			p.deck = slices.Delete(p.deck, i, i+1)
+			p.grown = grown
 			return
 		}
 		if p.c.everywhere(k.kind) {

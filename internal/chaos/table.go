@@ -111,7 +111,8 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 		leave := seats.take()
 		if progress.isHopeless(c.scenariosAtOnce()) {
 			leave()
-			row.Counts, row.Note = false, "the program held no lock in the first scenarios"
+			row.Counts = false
+			row.Note = "the program held no lock in the first scenarios"
 			continue
 		}
 		c := c
@@ -207,7 +208,8 @@ func (row *Row) take(result outcome) {
 
 // playScenario plays a scenario until an attempt has shown something. An error ends the test.
 func (c Config) playScenario(ctx context.Context, sc *scenario, attempts int) (result outcome, _ error) {
-	c.scenario, c.Clients = sc, 2
+	c.scenario = sc
+	c.Clients = 2
 	if sc.hasThird {
 		c.Clients = 3
 	}
@@ -221,11 +223,13 @@ func (c Config) playScenario(ctx context.Context, sc *scenario, attempts int) (r
 		_, isHarmed := errtype.As[*UndoError](err)
 		switch {
 		case err == nil:
-			result.run, again = out, out.mayRepeat
+			result.run = out
+			again = out.mayRepeat
 		case ctx.Err() != nil, isHarmed && !c.own():
 			return outcome{}, err
 		default:
-			result.err, again = err, false
+			result.err = err
+			again = false
 			result.run = c.resultOfFailure(err)
 		}
 	}
@@ -249,14 +253,18 @@ func (row *Row) fill(isNamed bool) error {
 	case row.Verdict == NotRun && isNamed:
 		return fmt.Errorf("chaos: %s", row.Note)
 	case row.run.isUnfit && !isNamed:
-		row.Verdict, row.Counts, row.WithoutHolder = NotRun, false, nil
+		row.Verdict = NotRun
+		row.Counts = false
+		row.WithoutHolder = nil
 	}
 	return nil
 }
 
 func (row *Row) copyResult() {
-	row.Verdict, row.Note = row.run.Verdict, row.run.Reason
-	row.Violations, row.Cause = row.run.Violations, row.run.cause
+	row.Verdict = row.run.Verdict
+	row.Note = row.run.Reason
+	row.Violations = row.run.Violations
+	row.Cause = row.run.cause
 	row.WithoutHolder = row.run.withoutHolder
 }
 

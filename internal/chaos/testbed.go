@@ -342,8 +342,14 @@ func newClient(to *redis.Options, limit time.Duration, connections int) *redis.C
 	opt := *to
 	// A pool as large as its failed dials leaves a goroutine behind that tries again. Each place
 	// costs time when the client is made.
-	opt.MaxRetries, opt.DialerRetries, opt.PoolSize, opt.MaxActiveConns, opt.DisableIdentity = -1, 1, 1000, connections, true
-	opt.DialTimeout, opt.ReadTimeout, opt.WriteTimeout = limit, limit, limit
+	opt.MaxRetries = -1
+	opt.DialerRetries = 1
+	opt.PoolSize = 1000
+	opt.MaxActiveConns = connections
+	opt.DisableIdentity = true
+	opt.DialTimeout = limit
+	opt.ReadTimeout = limit
+	opt.WriteTimeout = limit
 	opt.ContextTimeoutEnabled = true
 	return redis.NewClient(&opt)
 }

@@ -157,13 +157,15 @@ func (f *testbed) connectCluster(ctx context.Context, url string, a config.Addre
 	var members []*member
 	for _, master := range masters {
 		m := &member{name: "the shard of " + master.addr, tag: clusterTag, votes: (a.Votes + len(masters) - 1) / len(masters), failsOver: true}
-		f.members, members = append(f.members, m), append(members, m)
+		f.members = append(f.members, m)
+		members = append(members, m)
 		var ids, addrs []string
 		for _, s := range all {
 			if s.id != master.id && s.follows != master.id {
 				continue
 			}
-			ids, addrs = append(ids, s.id), append(addrs, s.addr)
+			ids = append(ids, s.id)
+			addrs = append(addrs, s.addr)
 			if err := errors.Join(m.ways.open(s.addr, s.addr), m.ways.open(s.announced, s.addr)); err != nil {
 				return err
 			}

@@ -110,7 +110,9 @@ func (c *chaosCmd) checkRanges(cfg *chaos.Config) error {
 
 // applyLockSettings applies the global flags to cfg, and says which of them it cannot use.
 func (a *app) applyLockSettings(cfg *chaos.Config) error {
-	cfg.NodeTimeout, cfg.BestEffort, cfg.Prefix = time.Duration(a.flags.NodeTimeout), a.flags.BestEffort, a.flags.Prefix
+	cfg.NodeTimeout = time.Duration(a.flags.NodeTimeout)
+	cfg.BestEffort = a.flags.BestEffort
+	cfg.Prefix = a.flags.Prefix
 	cfg.CacheMode = a.flags.CacheMode
 	if err := cfg.CheckCacheMode(); err != nil {
 		return &usageError{err.Error()}
@@ -124,7 +126,8 @@ func (a *app) applyLockSettings(cfg *chaos.Config) error {
 	case isGiven && !isWithin(time.Hour):
 		return &usageError{fmt.Sprintf("chaos needs a TTL and a max TTL from 100ms to 1h, not %v and %v; set --ttl and --max-ttl", ttl, maxTTL)}
 	case isGiven, isInherited && isWithin(time.Minute):
-		cfg.TTL, cfg.MaxTTL = ttl, maxTTL
+		cfg.TTL = ttl
+		cfg.MaxTTL = maxTTL
 	case isInherited: // set for other commands, and a run takes several TTLs
 		fmt.Fprintln(a.stderr, "redlock: notice: chaos uses REDLOCK_TTL and REDLOCK_MAX_TTL only from 100ms to 1m; for longer ones, pass --ttl and --max-ttl")
 	}

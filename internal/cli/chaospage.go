@@ -30,7 +30,8 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 	case out.Scenario != "":
 		r.Drawn = "scenario " + out.Scenario
 	default:
-		r.Seed, r.Profile = out.Seed, string(out.Profile)
+		r.Seed = out.Seed
+		r.Profile = string(out.Profile)
 		r.Facts = slices.Insert(r.Facts, 0, report.Fact{Name: "Fault-free end", Value: fmt.Sprintf("%.1fs", out.QuietSeconds)})
 		if len(out.Scenarios) > 0 {
 			r.Drawn = "the random faults"
@@ -58,7 +59,8 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 			r.Faults = append(r.Faults, one)
 		}
 		for _, i := range f.Hit {
-			one.Node, one.Target = i, out.NodeNames[i]
+			one.Node = i
+			one.Target = out.NodeNames[i]
 			r.Faults = append(r.Faults, one)
 		}
 	}

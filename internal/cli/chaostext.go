@@ -96,7 +96,9 @@ var violationWords = map[string]string{
 
 // scenarioWords returns the verdict of a scenario, its time without a holder, and a note.
 func scenarioWords(row chaos.Row) (verdict, without, note string) {
-	verdict, without, note = string(row.Verdict), "-", row.Note
+	verdict = string(row.Verdict)
+	without = "-"
+	note = row.Note
 	switch row.Verdict {
 	case chaos.Violated:
 		verdict = violationWords[row.Violations[0].Rule]

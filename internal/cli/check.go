@@ -152,7 +152,8 @@ func wrap(lead, text string, width int) (lines []string) {
 				break
 			}
 		}
-		lines, text = append(lines, strings.TrimRight(lead+text[:end], " ")), text[end:]
+		lines = append(lines, strings.TrimRight(lead+text[:end], " "))
+		text = text[end:]
 	}
 	return lines
 }

@@ -236,7 +236,8 @@ func (p *progress) show(what string, s *shop) {
 	if !p.on {
 		return
 	}
-	p.quit, p.done = make(chan struct{}), make(chan struct{})
+	p.quit = make(chan struct{})
+	p.done = make(chan struct{})
 	go func() {
 		defer close(p.done)
 		tick := time.NewTicker(50 * time.Millisecond)

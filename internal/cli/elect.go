@@ -129,7 +129,8 @@ func (p *candidate) beginWait() {
 func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	p.stop()
 	p.run.departure.stopListening()
-	p.refused, p.again = false, false
+	p.refused = false
+	p.again = false
 	lease, _ := redlock.FromContext(ctx)
 	held, release, err := p.run.holdBoth(p.a, p.s, lease)
 	if err != nil {

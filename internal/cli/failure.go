@@ -70,22 +70,28 @@ func failureOf(err error) failure {
 	by, signaled := errtype.As[*interrupted](err)
 	switch {
 	case signaled:
-		f.Kind, f.Status = "interrupted", exitSignal+int(by.signal)
+		f.Kind = "interrupted"
+		f.Status = exitSignal + int(by.signal)
 	case usage:
-		f.Kind, f.Status = "usage", exitUsage
+		f.Kind = "usage"
+		f.Status = exitUsage
 	case errors.Is(err, redlock.ErrLost):
 		f.Kind, f.Status, f.Nodes = "lost", exitLost, lostNodes(err)
 	case errors.Is(err, redlock.ErrDone):
-		f.Kind, f.Status = "done", exitHeld
+		f.Kind = "done"
+		f.Status = exitHeld
 	case errors.Is(err, redlock.ErrHeld):
-		f.Kind, f.Status = "held", exitHeld
+		f.Kind = "held"
+		f.Status = exitHeld
 		if q, ok := errtype.As[*redlock.QuorumError](err); ok {
 			f.Holder = q.Holder
 		}
 	case errors.Is(err, redlock.ErrNoQuorum):
-		f.Kind, f.Status = "no_quorum", exitNoQuorum
+		f.Kind = "no_quorum"
+		f.Status = exitNoQuorum
 	case errors.Is(err, redlock.ErrConfig):
-		f.Kind, f.Status = "config", exitConfig
+		f.Kind = "config"
+		f.Status = exitConfig
 	}
 	return f
 }

@@ -95,7 +95,8 @@ func (c *runCmd) skipped(f *failure, err error) (alarming bool) {
 	if !ok {
 		return false
 	}
-	f.Status, f.Outcome = *c.ExitDone, done.Outcome
+	f.Status = *c.ExitDone
+	f.Outcome = done.Outcome
 	failed := errors.Is(err, redlock.ErrRunFailed)
 	if failed {
 		f.Status = *c.ExitFailed

@@ -166,7 +166,9 @@ func lockRows(all []redlock.Status, now time.Time, b brevity) [][]string {
 
 // heldRow returns the table row of a lock.
 func heldRow(s redlock.Status, now time.Time) []string {
-	since, ttl, holder := "-", left(s), s.Label
+	since := "-"
+	ttl := left(s)
+	holder := s.Label
 	if !s.Since.IsZero() {
 		since = s.Since.Local().Format(time.DateTime)
 	}

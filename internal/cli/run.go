@@ -320,7 +320,8 @@ const stopTimeout = 30 * time.Second
 func (c *runCmd) rules() supervise.Rules {
 	r := supervise.Rules{Grace: time.Duration(c.Grace), Rest: c.rest, StopTimeout: stopTimeout}
 	if c.All { // the remaining processes are then the job itself, so their stop has no time limit either
-		r.Rest, r.StopTimeout = supervise.AwaitRest, 0
+		r.Rest = supervise.AwaitRest
+		r.StopTimeout = 0
 	}
 	if c.StopTimeout != nil {
 		r.StopTimeout = time.Duration(*c.StopTimeout)

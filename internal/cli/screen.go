@@ -37,7 +37,8 @@ func (a *app) openScreen(ctx context.Context) (*screen, context.Context) {
 	s := &screen{out: out, keys: -1}
 	if in, ok := a.stdin.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
 		if was, err := term.MakeRaw(int(in.Fd())); err == nil {
-			s.keys, s.was = int(in.Fd()), was
+			s.keys = int(in.Fd())
+			s.was = was
 			keyed, quit := context.WithCancelCause(ctx)
 			ctx = keyed
 			go func() { quit(untilQuit(in)) }()

@@ -128,7 +128,9 @@ func shorten(text string, width int) string {
 		return text
 	}
 	runes := []rune(text)
-	head, tail, left := 0, len(runes), width-1
+	head := 0
+	tail := len(runes)
+	left := width - 1
 	for ; head < most/2 && left-runeWidth(runes[head]) >= width/2; head++ {
 		left -= runeWidth(runes[head])
 	}

@@ -110,7 +110,9 @@ func waiterRows(s redlock.Status, now time.Time, b brevity) [][]string {
 		place, count, kind := strconv.Itoa(i+1), strconv.Itoa(w.Callers), "plain"
 		switch {
 		case w.ID == "":
-			place, count, kind = "-", "1+", "older client"
+			place = "-"
+			count = "1+"
+			kind = "older client"
 		case w.Shared:
 			kind = "reader"
 		case w.Fair:

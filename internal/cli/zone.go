@@ -31,9 +31,13 @@ func (c *runCmd) zone(a *app) (*time.Location, error) {
 	case strings.Contains(c.Schedule, "TZ="):
 		return nil, nil //nolint:nilnil // the schedule's own
 	case a.env["CRON_TZ"] != "":
-		source, name, c.guess = "CRON_TZ", a.env["CRON_TZ"], &guess{variable: "CRON_TZ"}
+		source = "CRON_TZ"
+		name = a.env["CRON_TZ"]
+		c.guess = &guess{variable: "CRON_TZ"}
 	case tz != "" && !strings.HasPrefix(tz, "/"): // Go silently uses UTC for a TZ that it cannot load
-		source, name, c.guess = "TZ", tz, &guess{variable: "TZ"}
+		source = "TZ"
+		name = tz
+		c.guess = &guess{variable: "TZ"}
 	default:
 		c.guess = &guess{zone: time.Local}
 		if _, ok := a.env["TZ"]; ok { // Go has loaded the file that it names, or UTC if it is empty

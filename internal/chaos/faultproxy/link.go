@@ -210,7 +210,8 @@ func (l *link) next() (data []byte, end ending, wait time.Duration) {
 		if isReply {
 			n = p.untilCut(l.pair, n)
 		}
-		l.writing, l.epoch = true, p.epoch
+		l.writing = true
+		l.epoch = p.epoch
 		_ = l.dst.SetWriteDeadline(time.Time{})
 		return head.data[:n], goesOn, 0
 	}

@@ -131,7 +131,8 @@ func (c *pair) gone() {
 		c.p.flow(l.dir).Waiting -= int64(l.size)
 	}
 	if c.p.cut == c { // it ended otherwise, so the shot is another's
-		c.p.cut, c.p.cutIn = nil, c.p.fault.CutReplyAfter
+		c.p.cut = nil
+		c.p.cutIn = c.p.fault.CutReplyAfter
 	}
 	c.p.mu.Unlock()
 	close(c.done)

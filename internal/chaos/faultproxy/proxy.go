@@ -93,10 +93,12 @@ func (p *Proxy) Set(f Fault) {
 		p.mu.Unlock()
 		return
 	}
-	f.CutReplyAfter, f.DropReplies = max(0, f.CutReplyAfter), max(0, f.DropReplies)
+	f.CutReplyAfter = max(0, f.CutReplyAfter)
+	f.DropReplies = max(0, f.DropReplies)
 	p.fault = f
 	p.epoch++
-	p.cut, p.cutIn = nil, f.CutReplyAfter
+	p.cut = nil
+	p.cutIn = f.CutReplyAfter
 	var ended []*pair
 	for c := range p.pairs {
 		if c.passesGap(&f) {
@@ -236,7 +238,8 @@ func (p *Proxy) cutAfter(c *pair, n int) {
 	}
 	p.cutIn -= n
 	if p.cutIn <= 0 {
-		p.cut, p.fault.CutReplyAfter = nil, 0
+		p.cut = nil
+		p.fault.CutReplyAfter = 0
 		c.abort(true)
 	}
 }

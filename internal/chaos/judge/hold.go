@@ -71,7 +71,8 @@ func read(h History) *ledger {
 		}
 	}
 	for k, b := range l.holds {
-		b.from, b.closer = b.got.End, l.ends[k]
+		b.from = b.got.End
+		b.closer = l.ends[k]
 		for i := range b.given {
 			b.to = max(b.to, b.given[i].Until)
 		}

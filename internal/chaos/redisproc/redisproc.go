@@ -158,7 +158,8 @@ func (s *Server) start(ctx context.Context, more ...string) error {
 		}
 	}
 	cmd := exec.Command(s.path, args...)
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout = log
+	cmd.Stderr = log
 	cmd.SysProcAttr = dieWithParent()
 	if s.opt.Clock != nil {
 		cmd.Env = s.opt.Clock.environ()

@@ -29,7 +29,9 @@ func (c *Cluster) Grow(ctx context.Context) error {
 	if len(c.spares) == 0 {
 		return errors.New("the Cluster has no spare servers")
 	}
-	n, master, replicas := len(c.Masters), c.spares[0], c.spares[1:]
+	n := len(c.Masters)
+	master := c.spares[0]
+	replicas := c.spares[1:]
 	for _, s := range c.spares {
 		// A new process with a new node id, since the others ban a forgotten one for a minute; and of their version.
 		s.Kill()
@@ -41,7 +43,9 @@ func (c *Cluster) Grow(ctx context.Context) error {
 			return err
 		}
 	}
-	c.Masters, c.Replicas, c.spares = append(c.Masters, master), append(c.Replicas, replicas), nil
+	c.Masters = append(c.Masters, master)
+	c.Replicas = append(c.Replicas, replicas)
+	c.spares = nil
 	if err := errors.Join(c.replicate(ctx, n), c.Settled(ctx)); err != nil {
 		return err
 	}

@@ -143,7 +143,8 @@ func (d *drawing) name(b *bar, next time.Duration) {
 	for _, s := range b.texts {
 		switch {
 		case d.fits(s, b.from, b.to):
-			b.Label, b.TextX = s, b.X
+			b.Label = s
+			b.TextX = b.X
 		case d.fits(s, b.to, next):
 			b.Label, b.TextX = s, pct(d.part(b.to))
 		default:

@@ -29,36 +29,48 @@ func newHeadline(r *Run) headline {
 	failures := tallyScenarios(r)
 	switch {
 	case broke(judge.RuleOverlap):
-		h.Class, h.Word = "bad", "Exclusion violated"
+		h.Class = "bad"
+		h.Word = "Exclusion violated"
 		h.Line = "A lock had two holders at once. " + cmp.Or(failures, tally(v))
 	case broke(judge.RuleTwice):
-		h.Class, h.Word = "bad", "Exclusion violated"
+		h.Class = "bad"
+		h.Word = "Exclusion violated"
 		h.Line = "A lock was granted again within its lease. " + cmp.Or(failures, tally(v))
 	case broke(judge.RulePorcupine):
-		h.Class, h.Word = "bad", "Exclusion violated"
+		h.Class = "bad"
+		h.Word = "Exclusion violated"
 		h.Line = "The history of a lock is not linearizable. " + tally(v)
 	case failures != "":
-		h.Class, h.Word, h.Line = "bad", "A scenario failed", failures
+		h.Class = "bad"
+		h.Word = "A scenario failed"
+		h.Line = failures
 	case broke(judge.RuleMalformed, judge.RuleTimeout):
-		h.Class, h.Word = "unsure", "Exclusion not shown"
+		h.Class = "unsure"
+		h.Word = "Exclusion not shown"
 		h.Line = "No two holders at once were found, but part of the history could not be checked. " + tally(v)
 	case len(rules) > 0:
-		h.Class, h.Word = "bad", held+", other rules broken"
+		h.Class = "bad"
+		h.Word = held + ", other rules broken"
 		h.Line = "No two holders at once were found. " + tally(v)
 	case r.Unshown != "":
-		h.Class, h.Word = "unsure", "Nothing shown"
+		h.Class = "unsure"
+		h.Word = "Nothing shown"
 		h.Line = "No rule was broken, but the run is no evidence: " + strings.TrimSuffix(clean(r.Unshown, 500), ".") + "."
 	case v.Grants == 0 && r.FromLog:
-		h.Class, h.Word = "unsure", "Nothing shown"
+		h.Class = "unsure"
+		h.Word = "Nothing shown"
 		h.Line = "No rule was broken, but the log has no hold of three lines or more, so it says nothing about exclusion."
 	case v.Grants == 0:
-		h.Class, h.Word = "unsure", "Nothing shown"
+		h.Class = "unsure"
+		h.Word = "Nothing shown"
 		h.Line = "No rule was broken, but nobody was ever granted a lock, so the run says nothing about exclusion."
 	case r.FromLog:
-		h.Class, h.Word = "ok", held
+		h.Class = "ok"
+		h.Word = held
 		h.Line = "The log shows no two holders of a lock at once. That is evidence, not proof: another run may find an overlap."
 	default:
-		h.Class, h.Word = "ok", held
+		h.Class = "ok"
+		h.Word = held
 		h.Line = "No two clients held a lock at once, and no other rule was broken."
 	}
 	h.Sign = signs[h.Class]

@@ -64,7 +64,8 @@ func holds(ops []judge.Op) map[string][]*hold {
 	}
 	for k, h := range held {
 		if e, ok := ends[k]; ok && e.at <= h.to {
-			h.to, h.end = e.at, e.why
+			h.to = e.at
+			h.end = e.why
 		}
 	}
 	for _, hs := range named {

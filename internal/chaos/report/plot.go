@@ -71,7 +71,8 @@ func (d *drawing) plot() plot {
 	y = d.lockLanes(&p.Locks, y+headHeight)
 	locks := count(len(p.Locks.Lanes), "lock", "locks")
 	if d.lines {
-		p.Bottom, p.Height = y, y+laneGap
+		p.Bottom = y
+		p.Height = y + laneGap
 		p.Summary = fmt.Sprintf("From %s to %s of the log: %s.", d.moment(d.from), d.moment(d.to), locks)
 		return p
 	}
@@ -154,7 +155,8 @@ func (d *drawing) holdBar(h *hold, y int) bar {
 		b.Tip += ", in violation " + numbers(ns)
 	}
 	if who := clean(h.process, 24); d.fits(who, h.from, h.to) {
-		b.Label, b.TextX = who, b.X
+		b.Label = who
+		b.TextX = b.X
 	}
 	return b
 }

@@ -263,7 +263,8 @@ func (v *view) faults(faults []Fault) {
 			From: exact(f.From), To: exact(f.To), Took: short(f.To - f.From), Error: clean(f.Error, 300),
 		}
 		if f.To <= f.From {
-			row.To, row.Took = row.From, "an instant"
+			row.To = row.From
+			row.Took = "an instant"
 		}
 		v.Faults = append(v.Faults, row)
 	}

@@ -41,7 +41,8 @@ func (v *view) stories(all []Story) {
 		out := storyView{Story: Story{Title: orDash(clean(s.Title, 200)), Command: command(s.Command)}, Cut: -1}
 		steps, more := bothEnds(s.Steps, maxSteps) // the cause is at the beginning, and the second holder at the end
 		if more > 0 {
-			out.Cut, out.More = maxSteps/2, more
+			out.Cut = maxSteps / 2
+			out.More = more
 		}
 		for _, step := range steps {
 			out.Steps = append(out.Steps, Step{clean(step.When, 40), clean(step.Text, 300), step.Fault})

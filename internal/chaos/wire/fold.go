@@ -83,14 +83,17 @@ func (e *exchange) lineAt(end time.Duration) *Line {
 	}
 	switch {
 	case !hasHappened(e.arrived):
-		l.Fate, l.From, l.To = NotArrived, e.sent, e.sent
+		l.Fate = NotArrived
+		l.From = e.sent
+		l.To = e.sent
 	case !hasHappened(e.answered):
 		l.Fate = Unanswered
 	case !hasHappened(e.received):
 		l.Fate = NotReceived
 	}
 	if hasHappened(e.answered) {
-		l.Reply, l.reply = e.reply.text, e.reply
+		l.Reply = e.reply.text
+		l.reply = e.reply
 	}
 	return l
 }
@@ -130,7 +133,9 @@ func foldRepeats(lines []*Line) (folded []*Line) {
 		}
 		run.Count += l.Count
 		run.Varies = run.Varies || run.Request != l.Request
-		run.Request, run.To, run.Answered = l.Request, l.To, l.Answered
+		run.Request = l.Request
+		run.To = l.To
+		run.Answered = l.Answered
 	}
 	return folded
 }

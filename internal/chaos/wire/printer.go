@@ -80,7 +80,8 @@ func (p *printer) readRequest(c Command) request {
 	name, args := strings.ToUpper(c[0]), c[1:]
 	r := request{name: "(unknown)", arguments: len(args), knownPasswords: len(p.passwords), isSecret: true}
 	if commandName.MatchString(name) && p.passwords.hide(c[0]) == c[0] {
-		r.name, r.isSecret = name, secretCommands[name]
+		r.name = name
+		r.isSecret = secretCommands[name]
 	}
 
 	var script, moreKeys string

@@ -142,7 +142,9 @@ func (s *scanner) readHeader(kind byte, rest string) (endsValue bool) {
 		s.add(null, "")
 		return true
 	case isOneOf(kind, blobTypes):
-		s.blobKind, s.blobSize, s.blobLeft = kind, size, size+2
+		s.blobKind = kind
+		s.blobSize = size
+		s.blobLeft = size + 2
 	case size == 0:
 		return kind != attribute
 	case kind == '%', kind == attribute:

@@ -55,7 +55,8 @@ func (a *AsyncWriter) write(done chan struct{}) {
 		for {
 			a.mu.Lock()
 			lines, lost := a.lines, a.lost
-			a.lines, a.lost = nil, 0
+			a.lines = nil
+			a.lost = 0
 			if len(lines) == 0 {
 				a.work = nil
 				a.mu.Unlock()

@@ -112,7 +112,8 @@ func (c *command) startWatchdog() error {
 		c.link.close()
 		return err
 	}
-	c.s.watchdogPID, c.group = c.watchdog.Process.Pid, c.watchdog.Process.Pid
+	c.s.watchdogPID = c.watchdog.Process.Pid
+	c.group = c.watchdog.Process.Pid
 	return nil
 }
 
@@ -146,7 +147,9 @@ func (c *command) run() (Outcome, error) {
 	case outcome == nil:
 		return c.orphaned()
 	case killed && outcome.By(syscall.SIGKILL):
-		outcome.Cut, outcome.Killed, outcome.Finished = true, true, false
+		outcome.Cut = true
+		outcome.Killed = true
+		outcome.Finished = false
 	}
 	return *outcome, nil
 }
@@ -261,7 +264,9 @@ func (c *command) control(sig syscall.Signal) { c.send(order{Control: sig}) }
 // startBackupKiller starts a goroutine that kills the job just before the lease expires, in case the watchdog cannot,
 // for example because a debugger has stopped it. stop ends the goroutine, and reports whether it killed the job.
 func (c *command) startBackupKiller() (stop func() (killed bool)) {
-	dog, stopped, killed := c.watchdog.Process.Pid, make(chan struct{}), false
+	dog := c.watchdog.Process.Pid
+	stopped := make(chan struct{})
+	killed := false
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for left := time.Duration(1); left > 0; left = remains(c.Lease.Until()) - KillBefore/2 {

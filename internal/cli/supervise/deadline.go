@@ -38,7 +38,8 @@ type deadline struct {
 func (l *deadline) due(now time.Duration) (action, time.Duration) {
 	kill := l.end - KillBefore - l.lead
 	if !l.termSent && (l.cut || now >= l.end-l.grace) && now < kill {
-		l.termSent, l.killAt = true, now+l.grace
+		l.termSent = true
+		l.killAt = now + l.grace
 		return sendTerm, 0
 	}
 	if l.termSent {

@@ -63,7 +63,8 @@ func (g *guard) receive(sig syscall.Signal, by receivers) {
 	case sig == syscall.SIGHUP: // the job may have received it already
 		g.askedBy, g.hangup = sig, g.now()+holdBack
 	case IsTermination(sig):
-		g.askedBy, g.stopping = sig, true
+		g.askedBy = sig
+		g.stopping = true
 	}
 }
 
@@ -92,7 +93,8 @@ func (g *guard) step() (wait time.Duration, over bool) {
 	}
 	what, wait := g.deadline.due(g.now())
 	if what != keepRunning && !g.outcome.Cut {
-		g.outcome.Cut, g.outcome.Finished = true, g.over && g.Rest == LeaveRest && !g.stopping
+		g.outcome.Cut = true
+		g.outcome.Finished = g.over && g.Rest == LeaveRest && !g.stopping
 	}
 	switch what {
 	case sendTerm:
@@ -151,7 +153,8 @@ func (g *guard) stopRest() phase {
 	case !g.over || !g.stopping || g.outcome.Cut || now < g.overAt+linger:
 	case g.rest == notAsked:
 		if !held {
-			g.rest, g.restAt = asked, now
+			g.rest = asked
+			g.restAt = now
 			g.tree.terminateRest(g.reach())
 		}
 	case g.rest != killed && g.StopTimeout > 0 && now >= g.restAt+g.StopTimeout:

@@ -87,7 +87,8 @@ func (j *job) reap() (stopped syscall.Signal) {
 		case c.status.Stopped():
 			stopped = c.status.StopSignal()
 		default:
-			j.command, j.status = 0, c.status
+			j.command = 0
+			j.status = c.status
 		}
 	}
 }

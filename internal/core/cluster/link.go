@@ -141,7 +141,8 @@ func (l *link) readLoop() {
 		case b := <-l.inFlight:
 			usedSinceWatch = true
 			b.err = l.conn.Receive(b.calls, b.replies)
-			b.answered, l.readErr = clock.Quick(l.clock).Instant, b.err
+			b.answered = clock.Quick(l.clock).Instant
+			l.readErr = b.err
 			l.recordRefusals(b)
 			if b.err != nil {
 				l.close() // first, so that a caller who sees the error and reconnects gets a new link
@@ -156,7 +157,8 @@ func (l *link) readLoop() {
 
 // closeAfterHangUp ends readLoop.
 func (l *link) closeAfterHangUp() {
-	l.readErr, l.hungUp = io.EOF, true
+	l.readErr = io.EOF
+	l.hungUp = true
 	l.close()
 }
 

@@ -59,12 +59,14 @@ func NewOwners(c *Cluster, source clock.Source, timeout time.Duration) *Owners {
 // Join creates the voter for one vote of the Cluster, and the voters of its buckets. The buckets get consecutive seal
 // indexes, starting at c.SealIndex.
 func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Voter, parts []*node.Voter) {
-	c.Kind, c.Votes = node.Bucket, vote.Cluster.Votes
+	c.Kind = node.Bucket
+	c.Votes = vote.Cluster.Votes
 	o.testMode = c.Deployment.IsTestMode()
 	from, to := bucketsOf(vote.Index, c.Votes)
 	for k := from; k < to; k++ {
 		part := c
-		part.Name, part.SealIndex = bucketName(c.Name, k), c.SealIndex+k-from
+		part.Name = bucketName(c.Name, k)
+		part.SealIndex = c.SealIndex + k - from
 		o.buckets[k] = node.NewVoter(part, &bucketDialer{owners: o, bucket: k, name: part.Name}, o.clock, w)
 	}
 	parts = o.buckets[from:to]
@@ -167,13 +169,15 @@ func (o *Owners) refresh(ctx context.Context, calledAt time.Time) error {
 	if found.mergedView != nil {
 		o.learnAliases(found.mergedView)
 	}
-	o.lookupEnded, o.lookupErr = time.Now(), err
+	o.lookupEnded = time.Now()
+	o.lookupErr = err
 	if err != nil {
 		o.published.Store(nil)
 		return err
 	}
 	o.mu.Lock()
-	o.view, o.viewAsked = found.mergedView, found.asked
+	o.view = found.mergedView
+	o.viewAsked = found.asked
 	o.mu.Unlock()
 	o.published.Store(&found)
 	o.routes.keepOnly(found.mergedView)

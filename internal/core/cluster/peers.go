@@ -104,7 +104,8 @@ func (m *member) askPeers(addrs []string) node.Peers {
 		defer m.owners.release(other)
 		others[i] = other.identify
 	}
-	m.peers, m.peerAddrs = node.AskPeers(m.identify, m.identify(), others), addrs
+	m.peers = node.AskPeers(m.identify, m.identify(), others)
+	m.peerAddrs = addrs
 	return m.peers
 }
 

@@ -64,7 +64,8 @@ func (v *mergedView) placement(listed []int, votes int) Placement {
 		}
 		i := slices.IndexFunc(p.Moves, func(m Move) bool { return m.From == from.Addr && m.To == to.Addr })
 		if i < 0 {
-			i, p.Moves = len(p.Moves), append(p.Moves, Move{From: from.Addr, To: to.Addr})
+			i = len(p.Moves)
+			p.Moves = append(p.Moves, Move{From: from.Addr, To: to.Addr})
 		}
 		p.Moves[i].Slots = append(p.Moves[i].Slots, BucketSlot(k))
 	}

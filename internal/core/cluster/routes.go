@@ -38,7 +38,8 @@ func (r *routes) learn(v *mergedView) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.announced == nil {
-		r.announced, r.reached = make(map[string]route), make(map[string]string)
+		r.announced = make(map[string]route)
+		r.reached = make(map[string]string)
 	}
 	maps.Copy(r.announced, v.routes)
 }

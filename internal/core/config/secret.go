@@ -76,7 +76,8 @@ func (s *secret[T]) reload() error {
 	}
 	value, err := s.parse(texts)
 	if err == nil {
-		s.texts, s.value = texts, value
+		s.texts = texts
+		s.value = value
 	}
 	return err
 }

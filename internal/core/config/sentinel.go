@@ -33,7 +33,8 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 		return err
 	}
 	delete(params, "db")
-	opt.SentinelUsername, opt.SentinelPassword = own["username"], own["password"]
+	opt.SentinelUsername = own["username"]
+	opt.SentinelPassword = own["password"]
 	delete(own, "username")
 	delete(own, "password")
 	a.SentinelCredentials, err = takePasswordFile(own, opt.SentinelUsername, &opt.SentinelPassword)

@@ -57,7 +57,8 @@ func loadTLSFiles(c *tls.Config, ca, cert, key string) (err error) {
 	}
 	if files != (tlsFiles{}) {
 		files.Renew(c)
-		c.ClientSessionCache, c.SessionTicketsDisabled = files, true
+		c.ClientSessionCache = files
+		c.SessionTicketsDisabled = true
 	}
 	return nil
 }

@@ -59,7 +59,9 @@ func (f *Attempt) RecordAnswer(i int, v vote.Vote, a *vote.Answer) {
 	if n := &f.nodes[i]; n.vote == vote.Pending {
 		n.vote = v
 		if a.Reply != nil && a.Reply.Time > 0 {
-			n.known, n.clock, n.end = true, a.Clock, a.Reply.Fence
+			n.known = true
+			n.clock = a.Clock
+			n.end = a.Reply.Fence
 		}
 	}
 }

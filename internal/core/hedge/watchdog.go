@@ -144,7 +144,8 @@ func (w *Watchdog) beginWait() {
 func (w *Watchdog) endSilence() {
 	if w.silence != nil {
 		w.end()
-		w.silence, w.silent = nil, make(chan struct{})
+		w.silence = nil
+		w.silent = make(chan struct{})
 	}
 }
 
@@ -165,7 +166,8 @@ func (w *Watchdog) check() {
 		return
 	}
 	silence, end := context.WithCancel(context.Background())
-	w.silence, w.end = silence, end
+	w.silence = silence
+	w.end = end
 	close(w.silent)
 	w.group.Go(func() { w.alarms.OnSilent(silence) })
 }

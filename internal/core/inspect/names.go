@@ -161,7 +161,8 @@ func (s search) inspectBatch(ctx context.Context, names []string, found map[stri
 			if v == nil {
 				v = s.Voters[i]
 			}
-			who, what = append(who, v), append(what, question{name, i})
+			who = append(who, v)
+			what = append(what, question{name, i})
 		}
 	}
 	answers, err := s.AskOf(ctx, who, nil, func(i int) backend.Call {

@@ -39,7 +39,9 @@ func waiterOf(entry backend.Waiter, infos map[string]backend.EntryInfo) Waiter {
 		w.Shared, w.Fair = backend.Role(role[0]) == backend.RoleReader, backend.Role(role[0]) == backend.RoleFair
 	}
 	if info, ok := infos[entry.Who]; ok {
-		w.Since, w.Label, w.Callers = info.Since, info.Label, info.Callers
+		w.Since = info.Since
+		w.Label = info.Label
+		w.Callers = info.Callers
 	}
 	return w
 }

@@ -43,11 +43,13 @@ func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (l
 		}
 		r := recordOf(&answers[i])
 		if !strings.HasPrefix(r.Marker, pausePrefix) {
-			w.Marker, w.MarkerTTL = pausePrefix+token, pause
+			w.Marker = pausePrefix + token
+			w.MarkerTTL = pause
 			break
 		}
 		if left := max(r.MarkerLeft, time.Millisecond); left > w.MarkerTTL {
-			w.Marker, w.MarkerTTL = r.Marker, left
+			w.Marker = r.Marker
+			w.MarkerTTL = left
 		}
 	}
 	if w.Marker != "" {

@@ -71,9 +71,13 @@ func (r *Run) counts() bool { return !r.isCancelled() && (!r.Rerun || r.Outcome 
 
 // absorb merges another record of the same run into r.
 func (r *Run) absorb(other *Run) {
-	r.Reset, r.Misdated, r.Polled = r.Reset || other.Reset, r.Misdated || other.Misdated, r.Polled || other.Polled
+	r.Reset = r.Reset || other.Reset
+	r.Misdated = r.Misdated || other.Misdated
+	r.Polled = r.Polled || other.Polled
 	if other.Outcome.outranks(r.Outcome) {
-		r.Outcome, r.Reason, r.End = other.Outcome, other.Reason, other.End
+		r.Outcome = other.Outcome
+		r.Reason = other.Reason
+		r.End = other.End
 	}
 }
 

@@ -203,7 +203,8 @@ func (j *Job) restoreEarlierPeriod(w *RecordWrite) {
 	r := j.runOf(j.earlier.marker)
 	left := (j.earlier.left - j.since(j.earlierAt)).Truncate(time.Millisecond)
 	if left > 0 && !r.Reset && !r.isCancelled() {
-		w.Marker, w.MarkerTTL = j.earlier.marker, left
+		w.Marker = j.earlier.marker
+		w.MarkerTTL = left
 	}
 }
 
@@ -254,7 +255,8 @@ func (j *Job) Withdraw(token string) (recorded bool) {
 // Resume returns the Job for a run that another process has passed on in a ticket.
 func Resume(set *nodeset.Set, name, bucket string, run Run) *Job {
 	j := NewJob(set, name, bucket, Want{})
-	j.run, run.Outcome = &run, HandedOn
+	j.run = &run
+	run.Outcome = HandedOn
 	return j
 }
 
@@ -344,11 +346,13 @@ func (j *Job) Reset(ctx context.Context, token string) (period, tick bool, err e
 			p.run.Order = j.nextOrder()
 			j.runs = append(j.runs, p.run)
 		}
-		p.run.Reset, period = true, true
+		p.run.Reset = true
+		period = true
 	}
 	for _, r := range j.runs {
 		if r.Tick != 0 && !r.isCancelled() && j.ahead(r.Tick) > MaxTickAhead {
-			r.Misdated, tick = true, true
+			r.Misdated = true
+			tick = true
 		}
 	}
 	if period || tick {

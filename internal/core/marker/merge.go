@@ -38,7 +38,8 @@ func MergeJob(set *nodeset.Set, old, others []*backend.Reply) (w RecordWrite, is
 			best = p
 		}
 	}
-	w.Marker, w.MarkerTTL = best.marker, best.left
+	w.Marker = best.marker
+	w.MarkerTTL = best.left
 	return w, isOpen
 }
 
@@ -98,7 +99,9 @@ func TicketLeft(token string, nodes []TicketKeys, majority int) time.Duration {
 	for _, n := range nodes {
 		line, _, _ := strings.Cut(n.Record.Value, "\n")
 		words := append(strings.Split(line, " "), "", "")
-		phase, sealed, by := words[0], words[1], words[2]
+		phase := words[0]
+		sealed := words[1]
+		by := words[2]
 		replid, _, _ := strings.Cut(n.Replid, "/")
 		intact := sealed == "" || replid == "" || sealed == replid // in best-effort mode a ticket is not bound to a server
 		switch {

@@ -65,7 +65,8 @@ func (s *Sweeper) rememberAlive(h holders.Holder) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now := clock.Quick(s.Set.Clock).Mono; now >= s.forgetAt || len(s.alive) >= maxAlive {
-		s.alive, s.forgetAt = make(map[holders.Holder]bool), now+s.Set.MaxTTL
+		s.alive = make(map[holders.Holder]bool)
+		s.forgetAt = now + s.Set.MaxTTL
 	}
 	s.alive[h] = true
 }

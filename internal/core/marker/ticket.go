@@ -30,7 +30,9 @@ func NewTicket(set *nodeset.Set, name, routingKey, token string) *Ticket {
 // depend on it.
 func (t *Ticket) step(step backend.TicketStep, id string) backend.Call {
 	c := t.read
-	c.Step, c.Token, c.KeepFor = step, id, max(t.set.MaxTTL, t.LeaseTTL)
+	c.Step = step
+	c.Token = id
+	c.KeepFor = max(t.set.MaxTTL, t.LeaseTTL)
 	return c
 }
 
@@ -127,7 +129,8 @@ func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState
 		s.remains = s.remains || a.Code == backend.Mine || a.Code == backend.Other
 	}
 	s.Dead = s.spent || redeemable+taking+len(s.Unanswered) < t.set.Majority
-	s.Redeemable, s.BeingRedeemed = !s.Dead && redeemable >= t.set.Majority, taking > 0
+	s.Redeemable = !s.Dead && redeemable >= t.set.Majority
+	s.BeingRedeemed = taking > 0
 	return s
 }
 

@@ -47,7 +47,9 @@ func (v *view) exchange(ctx context.Context, c backend.Call, counts func(*node.A
 	}
 	slices.Sort(times)
 	if len(times) >= v.set.Majority {
-		v.early, v.late, v.clocksAt = times[(len(times)-1)/2], times[len(times)/2], v.readAt
+		v.early = times[(len(times)-1)/2]
+		v.late = times[len(times)/2]
+		v.clocksAt = v.readAt
 	}
 	return err
 }
@@ -137,7 +139,8 @@ func (v *view) prepareWrite() *RecordWrite {
 	w.History, w.HistoryTTL = v.text()
 	v.addStamp(w.History)
 	if all := v.periods(); len(all) > 0 {
-		w.Marker, w.MarkerTTL = all[0].marker, all[0].left
+		w.Marker = all[0].marker
+		w.MarkerTTL = all[0].left
 	}
 	return w
 }
@@ -166,7 +169,8 @@ func ReadStatus(ctx context.Context, set *nodeset.Set, name, bucket string) (s S
 	v := newView(set, name, bucket)
 	err = v.refresh(ctx)
 	if all := v.periods(); len(all) > 0 {
-		s.Period, s.Left = all[0].run, all[0].left
+		s.Period = all[0].run
+		s.Left = all[0].left
 		if v.find(s.Period.ID) == nil {
 			s.Runs = append(s.Runs, *s.Period)
 		}

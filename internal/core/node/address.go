@@ -205,7 +205,8 @@ func (p *Pipeline) lacksProbe(now clock.Moment) bool {
 func (p *Pipeline) limitProbeWait(now clock.Moment) {
 	n := p.n
 	if end := n.address.probedAt.Mono + p.probePatience(); n.Kind == Plain && end > now.Mono {
-		n.address.waitEnd, p.progressAt = end, end
+		n.address.waitEnd = end
+		p.progressAt = end
 	}
 }
 

@@ -86,7 +86,9 @@ func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
 		}
 	}
 	b.Replies = slices.Grow(b.Replies, len(b.Calls))[:len(b.Calls)]
-	b.sentAt, b.followsLate, b.alone = now.Instant, p.slow, len(p.out) == 0 && p.n.Kind != Bucket
+	b.sentAt = now.Instant
+	b.followsLate = p.slow
+	b.alone = len(p.out) == 0 && p.n.Kind != Bucket
 	p.out = append(p.out, b)
 	p.callsOut += len(b.out)
 	return Step{Want: WantSend, Batch: b}
@@ -138,7 +140,8 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		return n.beginInquiry()
 	}
 	if p.isAgeLookupDue() {
-		p.confirming, n.newSeal.age = true, ageAsked
+		p.confirming = true
+		n.newSeal.age = ageAsked
 		return Step{Want: WantConfirm}
 	}
 	if !p.hasRoom() {
@@ -248,7 +251,8 @@ func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (hasVotes bool, cancel
 			cancelled = append(cancelled, Result{c, Answer{Vote: vote.Failed, Err: ErrCancelled}})
 		}
 	}
-	p.queue, p.requeued = slices.Delete(p.queue, held, seen), max(0, p.requeued-seen)+heldRequeued
+	p.queue = slices.Delete(p.queue, held, seen)
+	p.requeued = max(0, p.requeued-seen) + heldRequeued
 	return hasVotes, cancelled
 }
 
@@ -328,10 +332,13 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 		t.Sent[p.n.Index] = true
 		isVote = true
 	case backend.Release:
-		k.KeepFor, k.MaxTTL = t.KeepFor(now.Mono), p.n.Deployment.MaxTTL
+		k.KeepFor = t.KeepFor(now.Mono)
+		k.MaxTTL = p.n.Deployment.MaxTTL
 		if !c.Undo { //mutant:UndoWakes true
 			k.WakeKey = t.WakeKey // undoing a failed attempt wakes no waiter and ignores the queue
-			k.QueueKey, k.EndsKey, k.MarkerKey = t.QueueKey, t.EndsKey, t.CrashKey
+			k.QueueKey = t.QueueKey
+			k.EndsKey = t.EndsKey
+			k.MarkerKey = t.CrashKey
 			//mutant:ReleaseDeletes k.QueueKey = ""
 		}
 		if restore := p.n.Deployment.restoreCall(t); restore != nil {

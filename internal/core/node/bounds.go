@@ -19,7 +19,9 @@ func (v *Voter) recordUsage() {
 		return
 	}
 
-	p, own, all := &v.state.Pipeline, &v.usage, &v.partOf.usage
+	p := &v.state.Pipeline
+	own := &v.usage
+	all := &v.partOf.usage
 	setShare(&own.owed, &all.owed, len(p.owed.list))
 	setShare(&own.released, &all.released, p.released.count())
 	p.queuedElsewhere = setCallShare(&own.queued, &all.queued, len(p.queue))

@@ -69,7 +69,8 @@ func (w *worst) Answered(c *Call, a *Answer) {
 	rank, b := w.buckets.judge(int(c.Node), a)
 	w.mu.Lock()
 	if rank > w.rank {
-		w.rank, w.a = rank, b
+		w.rank = rank
+		w.a = b
 		if a.Reply != nil {
 			w.reply = *a.Reply
 		}

@@ -54,7 +54,8 @@ func (n *State) adjustExtendSlack() {
 // lets a hung node restore a key.
 func (n *State) correctTime(micros int64, sent, now clock.Instant) {
 	sent.Mono = max(sent.Mono, now.Mono-n.Timeout)
-	n.clock.micros, n.clock.at = micros, sent
+	n.clock.micros = micros
+	n.clock.at = sent
 	n.clock.ahead.Store(micros - sent.Mono.Microseconds())
 }
 

@@ -146,7 +146,8 @@ func (v *Voter) replaceBy(second dialled, drops int, isWanted func(*Pipeline) bo
 func (v *Voter) takeSecond() (d dialled, usable bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	d, v.second = v.second, dialled{}
+	d = v.second
+	v.second = dialled{}
 	return d, d.conn != nil && v.secondDrops == v.state.Pipeline.drops
 }
 

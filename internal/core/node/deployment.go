@@ -64,7 +64,8 @@ func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *D
 	case seal.Strict:
 		d.originKey = backend.OriginPrefix + prefix
 	case seal.Cache:
-		d.originKey, d.LedgerKey = backend.OriginPrefix+prefix, backend.LedgerPrefix+prefix
+		d.originKey = backend.OriginPrefix + prefix
+		d.LedgerKey = backend.LedgerPrefix + prefix
 	case seal.Test:
 		d.originKey = backend.UnsafePrefix + prefix
 	}

@@ -115,7 +115,8 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 		return n.readInTestMode(r, now)
 	}
 	before := n.seal.read
-	n.seal.read, n.leftEmpty = now.Instant, false
+	n.seal.read = now.Instant
+	n.leftEmpty = false
 	if n.seal.isStillAccepted(r) { // the fast path
 		if n.Deployment.needsAttention.Load() {
 			n.observeSeal(seal.Ours, false, false)
@@ -145,7 +146,8 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	}
 	n.leftEmpty = shown == seal.Missing && n.Deployment.unattended.Load() //mutant:IdleSealsEmpty false
 	if n.leftEmpty {
-		n.newSeal.needed, n.seal.passed = false, false
+		n.newSeal.needed = false
+		n.seal.passed = false
 		n.observeSilence(now.Instant) // by the time of the next call, the answer will be out of date
 		return eligibility{vote: vote.Failed, err: errNoCheck}
 	}
@@ -174,7 +176,10 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 		n.sealing.endBackoff() // another client wrote it
 	}
 	if bestEffort {
-		n.seal.text, n.seal.replid, n.seal.term, n.seal.passed = r.Seal, r.Replid, r.Term, true
+		n.seal.text = r.Seal
+		n.seal.replid = r.Replid
+		n.seal.term = r.Term
+		n.seal.passed = true
 		n.noteSeal()
 		return eligibility{ok: true}
 	}
@@ -183,7 +188,8 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 
 // readOwnSeal evaluates the quarantine of a node whose seal is valid. before is the time of the previous read.
 func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instant, now clock.Moment) eligibility {
-	n.seal.term, n.seal.recheckTerm = r.Term, false
+	n.seal.term = r.Term
+	n.seal.recheckTerm = false
 	if r.Facts == nil && r.Seal != n.seal.text && n.quarantine.left(now.Instant) > 0 {
 		n.sealing.wantRead = true // another client may have shortened the quarantine
 	}
@@ -191,7 +197,10 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 		n.seal.text = r.Seal
 	}
 	if r.Seal != n.seal.text || r.Replid != n.seal.replid {
-		n.seal.text, n.seal.replid, n.seal.seen, n.seal.passed = r.Seal, r.Replid, now.Instant, false
+		n.seal.text = r.Seal
+		n.seal.replid = r.Replid
+		n.seal.seen = now.Instant
+		n.seal.passed = false
 		n.seal.after = before
 		if r.Quarantined { // another client has noticed first
 			n.reportLoss(Event{Loss: whyResealed})
@@ -244,7 +253,11 @@ func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, befor
 	if !n.newSeal.isPlannedFor(r) {
 		n.newSeal.age = ageUnasked
 	}
-	n.newSeal.needed, n.newSeal.expect, n.newSeal.replid, n.seal.passed, n.newSeal.cause = true, r.Seal, r.Replid, false, origin{}
+	n.newSeal.needed = true
+	n.newSeal.expect = r.Seal
+	n.newSeal.replid = r.Replid
+	n.seal.passed = false
+	n.newSeal.cause = origin{}
 	if shown == seal.Stale {
 		n.eviction.causedQuarantine, n.newSeal.cause = EvictedSince(got.Replid, r.Replid), n.explainStaleSeal(got, r, now)
 	}

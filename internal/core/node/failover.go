@@ -125,7 +125,9 @@ func (p *Pipeline) confirmMaster(m MasterInfo, moved bool, asked, now clock.Mome
 	n := p.n
 	defer p.recordConfirmation(asked, now)
 	if n.Kind == Endpoint { // an endpoint's epochs are recorded only on its servers (term.go)
-		n.term.known, n.term.age, n.term.reportedAge = true, clock.Longest, clock.Longest
+		n.term.known = true
+		n.term.age = clock.Longest
+		n.term.reportedAge = clock.Longest
 		return
 	}
 

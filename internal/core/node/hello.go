@@ -88,7 +88,8 @@ var ErrReplica = errors.New("it is a replica, and a vote on it would be lost at 
 
 // addHello adds the connection check as the first call of a batch.
 func (p *Pipeline) addHello(b *Batch, now clock.Moment) {
-	b.hasHello, p.helloAt = true, now.Instant
+	b.hasHello = true
+	p.helloAt = now.Instant
 	hello := p.n.sealCall(backend.Hello)
 	hello.Brief = p.n.Deployment.IsTestMode()
 	b.Calls = append(b.Calls, hello)
@@ -159,7 +160,8 @@ func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
 		n.learnFacts(f, g.Sent, g.Answered)
 	}
 	p.markOpen(g.Reply.Facts, now)
-	p.helloAt, p.adopted = clock.Instant{}, true
+	p.helloAt = clock.Instant{}
+	p.adopted = true
 }
 
 // learnHello records a connection check that has passed. It also evaluates the seal, so that a quarantine starts early.
@@ -182,7 +184,8 @@ func (n *State) learnHello(r *backend.Reply, dropping bool, sent clock.Instant, 
 
 // learnFacts records the facts of a connection check that was sent at sent.
 func (n *State) learnFacts(f *backend.Facts, sent, now clock.Instant) {
-	n.server.facts, n.server.known = *f, true
+	n.server.facts = *f
+	n.server.known = true
 	n.correctTime(f.Time, sent, now)
 	if f.KillRefused != nil {
 		n.server.killRefused = f.KillRefused

@@ -72,7 +72,8 @@ func (d *Deployment) beginsQuarantines() bool { return d.IsSealingEnabled() && d
 func (p *Pipeline) planVigilDial(now clock.Moment) {
 	v := &p.vigil
 	p.retryAt = now.Mono + time.Duration(v.share*float64(v.pause))
-	v.pause, v.rests = min(2*v.pause, maxVigilPause), p.retryAt > v.until
+	v.pause = min(2*v.pause, maxVigilPause)
+	v.rests = p.retryAt > v.until
 }
 
 // judgeVigil decides whether the connection that a vigil has opened stays, once its connection check has returned.
@@ -82,7 +83,8 @@ func (p *Pipeline) judgeVigil() {
 	}
 	isSameProcess := p.conn.RunID == p.vigil.runID
 	if isSameProcess && !p.n.newSeal.needed {
-		p.vigil.rests, p.hangUp = true, true
+		p.vigil.rests = true
+		p.hangUp = true
 		return
 	}
 	p.vigil = vigil{}
@@ -96,7 +98,8 @@ func (p *Pipeline) endVigil() {
 	}
 	p.vigil = vigil{}
 	if p.phase != phaseOpen {
-		p.backoff, p.failure = 0, nil
+		p.backoff = 0
+		p.failure = nil
 	}
 	if p.phase == phaseDown {
 		p.phase = phaseCold
@@ -152,7 +155,8 @@ func (v *Voter) watchNewConn(w *hangUpWatch) {
 	if conn == nil || conn == w.conn || !v.state.Deployment.HasQuarantine() {
 		return
 	}
-	w.conn, w.ended = conn, nil
+	w.conn = conn
+	w.ended = nil
 	w.timer.Reset(watchEvery)
 }
 
@@ -165,7 +169,8 @@ func (v *Voter) beginWatch(w *hangUpWatch) {
 	case !p.serves() || len(p.out) > 0:
 		w.timer.Reset(watchEvery)
 	default:
-		w.ended, w.sent = w.conn.(backend.WatchedConn).Watch(), v.sent
+		w.ended = w.conn.(backend.WatchedConn).Watch()
+		w.sent = v.sent
 	}
 }
 

@@ -97,7 +97,8 @@ func (n *State) beginInquiry() Step {
 func (p *Pipeline) inquired(q Question, peers Peers, now clock.Moment) {
 	n := p.n
 	wait := min(max(n.inquiry.wait*5/4, firstInquiryWait), maxInquiryWait)
-	n.inquiry, n.sealing.wantRead = inquiry{wait: wait, next: now.Mono + wait, of: q.seal}, true
+	n.inquiry = inquiry{wait: wait, next: now.Mono + wait, of: q.seal}
+	n.sealing.wantRead = true
 	n.inquiry.found = n.judgePeers(n.originOf(q.seal), peers)
 }
 
@@ -185,7 +186,8 @@ func (n *State) shorten(c backend.Call, now clock.Moment) backend.Call {
 	got, _ := seal.Parse(o.seal)
 	c.Expect, c.Value, c.Shortens = o.seal, n.formatSeal(got.Spec, at, got.Replid), true
 	c.Term = n.termText(n.rewrittenEpoch(n.seal.term, n.seal.text), c.Value, now.Instant)
-	o.oldMasterStopped, o.seal = true, c.Value
+	o.oldMasterStopped = true
+	o.seal = c.Value
 	c.Origin = o.text()
 	return c
 }

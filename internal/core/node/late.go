@@ -107,7 +107,10 @@ func (b *Batch) renews() bool {
 // abandonedCopy returns the call that stays in flight in place of c, which may be reused once it is answered.
 func (c *Call) abandonedCopy() *Call {
 	left := *c
-	left.Sink, left.set, left.abandoned, left.retried = nil, nil, true, true
+	left.Sink = nil
+	left.set = nil
+	left.abandoned = true
+	left.retried = true
 	if c.Own != nil {
 		own := *c.Own
 		left.Own = &own

@@ -69,7 +69,8 @@ func (n *State) beginPurge(now clock.Moment) backend.Call {
 func (n *State) readPurge(r *backend.Reply, now clock.Moment) {
 	n.purging.resumes = r.NoScript
 	if r.Result.Integer == 1 {
-		n.purging.due, n.purging.idle = now.Mono, now.Mono
+		n.purging.due = now.Mono
+		n.purging.idle = now.Mono
 	}
 }
 

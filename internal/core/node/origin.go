@@ -88,7 +88,8 @@ func (n *State) readOrigin(r *backend.Reply) {
 		if o.replid != n.origin.replid {
 			n.inquiry = inquiry{out: n.inquiry.out}
 		}
-		n.origin, n.originRead = o, r.Origin
+		n.origin = o
+		n.originRead = r.Origin
 	}
 	if r.Facts != nil {
 		p := process{r.Facts.RunID, r.Replid, r.Former, r.Facts.Promoted}
@@ -133,7 +134,9 @@ func (n *State) originText(o origin, text string) string {
 	if n.process.run == "" || !n.isProcessID(sealedID(text)) {
 		return ""
 	}
-	o.run, o.replid, o.seal = n.process.run, n.process.replid, text
+	o.run = n.process.run
+	o.replid = n.process.replid
+	o.seal = text
 	return o.text()
 }
 

@@ -168,7 +168,9 @@ func (p *Pipeline) rememberLost(c lostConn) {
 // beginOwedRetry makes the next batch carry the owed deletes, if their retry is due.
 func (p *Pipeline) beginOwedRetry(now clock.Moment) {
 	if ds := &p.owed; ds.retries && !p.cleaningUp && now.Mono >= ds.retryAt {
-		ds.retries, ds.retryAt, p.catchesUp = false, now.Mono+owedRetryEvery, true
+		ds.retries = false
+		ds.retryAt = now.Mono + owedRetryEvery
+		p.catchesUp = true
 	}
 }
 

@@ -41,7 +41,8 @@ func (p *Pipeline) confirmOwner(epoch int64, same bool, asked, now clock.Moment)
 	if !wasFollowed {
 		t.from = epoch
 	}
-	t.epoch, t.at = epoch, asked.Instant
+	t.epoch = epoch
+	t.at = asked.Instant
 	t.known = true
 	t.age, t.reportedAge = clock.Longest, clock.Longest // the ages limit the trust in sentinels, which may forget an epoch
 }
@@ -63,7 +64,8 @@ func (p *Pipeline) confirmEpoch(epoch int64, asked, now clock.Moment) {
 	if hasRisen {
 		n.seal.recheckTerm = true // the next closing check then finds that the stored term is to be rewritten
 	}
-	t.epoch, t.at = epoch, asked.Instant
+	t.epoch = epoch
+	t.at = asked.Instant
 }
 
 // ruleOutFailover accepts the seals of the owner's earlier epochs if the connection check f shows that none of its

@@ -195,7 +195,10 @@ func (p *Pipeline) Next(now clock.Moment) Step {
 		p.addHello(b, now)
 		return p.send(b, now)
 	case p.isAboutToDial(), p.isRedialDue(now):
-		p.phase, p.mustDial, p.dropsAtDial, p.dialledAt = phaseDialing, false, p.drops, now.Mono
+		p.phase = phaseDialing
+		p.mustDial = false
+		p.dropsAtDial = p.drops
+		p.dialledAt = now.Mono
 		p.dialBegan = now.Instant
 		return Step{Want: WantDial}
 	}
@@ -281,7 +284,8 @@ func (p *Pipeline) wasRefused() bool {
 // markOpen opens the pipeline after a successful connection check.
 func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 	p.conn = lostConn{ID: f.ClientID, Addr: f.Addr, RunID: f.RunID}
-	p.phase, p.progressAt = phaseOpen, now.Mono
+	p.phase = phaseOpen
+	p.progressAt = now.Mono
 	p.hangUp = p.dropsAtDial != p.drops // the dial may have gone to the old master
 	p.n.seal.passed = false             // the seal is evaluated again on every connection
 	p.catchesUp = true
@@ -292,7 +296,9 @@ func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 
 // markUp ends a failure. The deletes that became owed during it are sent next.
 func (p *Pipeline) markUp() {
-	p.backoff, p.failure, p.catchesUp = 0, nil, true
+	p.backoff = 0
+	p.failure = nil
+	p.catchesUp = true
 	if !p.n.reports.up {
 		p.n.reports.up = true
 		p.n.reports.add(Event{Up: true, Refuses: p.refusal.isOn})
@@ -319,7 +325,8 @@ func (p *Pipeline) markDown(err error, now clock.Moment, results []Result) []Res
 
 // reject closes the connection to a server that cannot vote, and fails the queued calls.
 func (p *Pipeline) reject(err error, now clock.Moment, results []Result) []Result {
-	p.hangUp, p.unfit = true, err
+	p.hangUp = true
+	p.unfit = err
 	return p.markDown(err, now, results)
 }
 
@@ -330,12 +337,14 @@ func (p *Pipeline) markBroken(err error, now clock.Moment, results []Result) []R
 	if p.broken {
 		return results
 	}
-	p.broken, p.hangUp = true, true
+	p.broken = true
+	p.hangUp = true
 	p.rememberLost(p.conn)
 	if p.phase != phaseOpen {
 		return results
 	}
-	p.failure, p.breaks = err, min(p.breaks+1, maxBreaks)
+	p.failure = err
+	p.breaks = min(p.breaks+1, maxBreaks)
 	if p.breaks <= quickBreaks {
 		return results
 	}
@@ -352,13 +361,20 @@ const (
 // endConnection resets the state of a connection that has no batch in flight. Unless the node is down or in a vigil, the next
 // connection is dialled immediately, and calls wait for it.
 func (p *Pipeline) endConnection() {
-	p.hangUp, p.silent, p.slow, p.broken, p.adopted, p.unfit = false, false, false, false, false, nil
+	p.hangUp = false
+	p.silent = false
+	p.slow = false
+	p.broken = false
+	p.adopted = false
+	p.unfit = nil
 	if p.phase != phaseDown {
 		p.n.Deployment.forgetRunID(p.n.SealIndex)
-		p.phase, p.mustDial = phaseCold, true
+		p.phase = phaseCold
+		p.mustDial = true
 	}
 	if p.vigil.isOn {
-		p.phase, p.mustDial = phaseDown, false
+		p.phase = phaseDown
+		p.mustDial = false
 	}
 }
 

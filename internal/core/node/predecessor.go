@@ -61,7 +61,8 @@ func (p *Predecessors) BeginQueries(now clock.Instant) []OldMaster {
 	if p.pending > 0 || now.Mono < p.Next.Mono {
 		return nil
 	}
-	p.pending, p.Next = len(p.Active), now
+	p.pending = len(p.Active)
+	p.Next = now
 	p.Next.Mono += SentinelEvery
 	return slices.Clone(p.Active)
 }
@@ -88,7 +89,8 @@ type naming struct {
 
 func (m *naming) learnReplid(replid string, now clock.Instant) {
 	if replid != m.replid {
-		m.replid, m.changedAt = replid, now.Mono
+		m.replid = replid
+		m.changedAt = now.Mono
 	}
 }
 

@@ -94,7 +94,9 @@ func (n *State) checkSealAge(s seal.Seal, now clock.Moment) eligibility {
 
 // endQuarantine records that the quarantine is over, and that no replaced master can grant locks any more.
 func (n *State) endQuarantine() {
-	n.seal.passed, n.predecessors, n.eviction.causedQuarantine = true, Predecessors{}, false
+	n.seal.passed = true
+	n.predecessors = Predecessors{}
+	n.eviction.causedQuarantine = false
 	n.address.endReturn()
 	n.Deployment.wasInUse.Store(true)
 	n.Deployment.hasVoted.Store(true)

@@ -56,7 +56,9 @@ func (p *Pipeline) remember(d *owedDelete, now clock.Moment) {
 	}
 
 	isNews := d.answeredAt == 0
-	d.answeredAt, d.until, d.resumed = now.Mono, 0, false
+	d.answeredAt = now.Mono
+	d.until = 0
+	d.resumed = false
 	r.answered = append(r.answered, d)
 	p.expireAt(d, d.longUntil)
 
@@ -87,8 +89,10 @@ func (p *Pipeline) learnServer(reply *backend.Reply) {
 	r := &p.released
 	replid := bareID(reply.Replid) // an eviction brings no key back
 	if r.runID != reply.Facts.RunID || r.replid != replid {
-		r.runID, r.replid = reply.Facts.RunID, replid
-		r.due, r.answered = append(r.due, r.answered...), nil
+		r.runID = reply.Facts.RunID
+		r.replid = replid
+		r.due = append(r.due, r.answered...)
+		r.answered = nil
 		p.owed.retries = p.owed.retries || len(r.due) > 0
 	}
 	r.isLeft = r.isLeft && p.hangUp
@@ -117,7 +121,8 @@ func (r *releasedKeys) isCheckDue(now clock.Moment) bool {
 // beginLastCheck is called when that check is due. If no call is queued, the Locker is idle, and so does not seal an
 // empty server that the check may lead to.
 func (p *Pipeline) beginLastCheck() {
-	p.released.checkAt, p.released.checks = 0, true
+	p.released.checkAt = 0
+	p.released.checks = true
 	if d := p.n.Deployment; len(p.queue)+len(p.out) == 0 {
 		d.unattended.Store(d.beginsQuarantines())
 	}

@@ -115,7 +115,8 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 		st = p.n.readClosingCheck(&b.Replies[b.checkAt], now)
 		p.hangUp = p.hangUp || st.drop
 		if st.needsHello {
-			p.helloAt, p.catchesUp = clock.Instant{}, true
+			p.helloAt = clock.Instant{}
+			p.catchesUp = true
 			p.n.address.mayFailOver = true // a first replica changes the replication ID, and the connection check will tell
 		}
 	}
@@ -220,7 +221,8 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 		p.readAcquire(c, &a, st)
 	case backend.Raise, backend.Try:
 		if !st.ok && a.Err == nil {
-			a.Code, a.Err = backend.Error, st.err
+			a.Code = backend.Error
+			a.Err = st.err
 		}
 	case backend.Eval, backend.Ticket:
 		unsure := a.Err != nil || len(p.lost) > 0
@@ -239,9 +241,11 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 			_ = p.readHello(r, b.sentAt, now) // the caller evaluates the reply itself
 		}
 	case OpRecheck:
-		a.Code, a.Err = backend.Gone, nil
+		a.Code = backend.Gone
+		a.Err = nil
 		if r.Code == backend.None {
-			a.Code, a.Err = backend.None, err
+			a.Code = backend.None
+			a.Err = err
 		}
 	}
 	return a, again
@@ -288,7 +292,8 @@ func (p *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 	default:
 		a.Vote = failVote(a.Err)
 		if st.vote == vote.Foreign {
-			a.Vote, a.Err = vote.Foreign, st.err
+			a.Vote = vote.Foreign
+			a.Err = st.err
 		}
 		return
 	}

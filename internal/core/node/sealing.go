@@ -78,7 +78,8 @@ func (s *sealing) endRewrites() {
 // memory, cannot save, or denies access to the key refuses every attempt immediately.
 func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 	rewrote := n.sealing.rewriting
-	n.sealing.out, n.sealing.rewriting = false, false
+	n.sealing.out = false
+	n.sealing.rewriting = false
 	if rewrote && r.Code == backend.Other && r.Seal == "" {
 		// The node has lost the seal. The closing check detects that too, and the state that it sets must be kept.
 		n.sealing.endRewrites()
@@ -98,10 +99,16 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 		n.quarantine = quarantine{from: now.Instant, length: r.QuarantineTTL, seal: r.Seal}
 		n.readQuarantine(r, now)
 		if got, ok := seal.Parse(r.Seal); ok && got.Corrects(n.seal.text) {
-			n.seal.text, n.seal.term, n.seal.hasTime = r.Seal, r.Term, got.At != 0 && n.seal.hasTime
+			n.seal.text = r.Seal
+			n.seal.term = r.Term
+			n.seal.hasTime = got.At != 0 && n.seal.hasTime
 		} else if ok && r.Seal != n.seal.text {
-			n.seal.text, n.seal.replid, n.seal.term = r.Seal, got.Replid, r.Term
-			n.seal.seen, n.seal.after, n.seal.passed = now.Instant, n.seal.read, false
+			n.seal.text = r.Seal
+			n.seal.replid = got.Replid
+			n.seal.term = r.Term
+			n.seal.seen = now.Instant
+			n.seal.after = n.seal.read
+			n.seal.passed = false
 			// Only our own seal may be rewritten: a change record is bound to the exact text of a closed or retired seal.
 			n.seal.hasTime = got.At != 0 && got.Spec == n.spec()
 		}
@@ -255,7 +262,8 @@ func (n *State) sealTimeObsoleteAt() time.Duration {
 // quarantine would never see it pass. And it ends a quarantine that we have waited out.
 func (n *State) rewriteSeal(c backend.Call, now clock.Moment) backend.Call {
 	got, _ := seal.Parse(n.seal.text)
-	c.Expect, c.Value = n.seal.text, n.seal.text
+	c.Expect = n.seal.text
+	c.Value = n.seal.text
 	c.Shortens = n.hasWaitedOut(now.Instant) // c.TTL is 0, so that ends the quarantine
 	switch {
 	case n.isSealTimeObsolete(now), got.At == 0:

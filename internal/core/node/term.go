@@ -159,7 +159,8 @@ func (n *State) addTermAndOrigin(c *backend.Call, now clock.Instant) {
 	if c.SealKey == "" {
 		return
 	}
-	c.TermKey, c.OriginKey = n.termKey(), n.Deployment.originKey
+	c.TermKey = n.termKey()
+	c.OriginKey = n.Deployment.originKey
 	if c.Op == backend.Seal && c.Value != "" {
 		c.Term, c.Origin = n.termText(n.term.epoch, c.Value, now), n.originText(origin{}, c.Value)
 	}

@@ -78,13 +78,16 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 		shown = seal.Missing
 	}
 	n.observeSeal(shown, wants && !n.newSeal.needed, false)
-	n.newSeal.needed, n.newSeal.expect = wants, r.Seal
+	n.newSeal.needed = wants
+	n.newSeal.expect = r.Seal
 	return eligibility{ok: true}
 }
 
 // copySeal turns c into a Seal call that writes the copy, and leaves the seal and its quarantine unchanged.
 func (n *State) copySeal(c backend.Call) backend.Call {
-	c.Expect, c.Value, c.Origin = n.newSeal.expect, n.newSeal.expect, n.newSeal.expect
+	c.Expect = n.newSeal.expect
+	c.Value = n.newSeal.expect
+	c.Origin = n.newSeal.expect
 	return c
 }
 

@@ -302,7 +302,8 @@ func (v *Voter) nextTask(inline, stepped bool) (t task) {
 	defer v.mu.Unlock()
 	p, now := &v.state.Pipeline, clock.Quick(v.clock)
 	if !inline || !stepped {
-		t.Step, t.conn = p.Next(now), v.conn
+		t.Step = p.Next(now)
+		t.conn = v.conn
 		v.account()
 	}
 	switch t.Want {
@@ -326,7 +327,9 @@ func (v *Voter) nextTask(inline, stepped bool) (t task) {
 		if t.leaves {
 			break
 		}
-		v.driven, t.idle, t.wake = false, true, clock.Longest
+		v.driven = false
+		t.idle = true
+		t.wake = clock.Longest
 		if at, ok := p.wakeAt(); ok {
 			t.wake = at - now.Mono
 		}
@@ -538,7 +541,9 @@ func (v *Voter) finish() bool {
 	for _, c := range left {
 		p.oweUndo(c, clock.Quick(v.clock)) // so that OpenUndos still shows it
 	}
-	v.driven, p.queue, v.conn = true, nil, nil
+	v.driven = true
+	p.queue = nil
+	v.conn = nil
 	v.mu.Unlock()
 	for _, c := range left {
 		deliver(c, &Answer{Vote: vote.Failed, Err: diag.ErrClosed})

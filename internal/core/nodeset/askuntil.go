@@ -16,7 +16,8 @@ import (
 // have lost. enough must not block. If it is nil, AskUntil waits for all nodes that are not known to be failing.
 func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.Answer) bool) ([]node.Answer, error) {
 	g := newCollector(len(s.Voters), len(s.Voters))
-	g.enough, g.satisfied = enough, make(chan struct{})
+	g.enough = enough
+	g.satisfied = make(chan struct{})
 	call.Sink, call.Patient = g, s.Serving() < s.Majority
 	all := make([]int, len(s.Voters))
 	for i := range all {

@@ -137,9 +137,11 @@ func (sc *scan) walks() (all []*walk) {
 			w := of[owner.ID]
 			if w == nil {
 				w = &walk{scan: sc, owners: owners}
-				of[owner.ID], all = w, append(all, w)
+				of[owner.ID] = w
+				all = append(all, w)
 			}
-			w.sealSites, w.buckets = append(w.sealSites, v), append(w.buckets, k)
+			w.sealSites = append(w.sealSites, v)
+			w.buckets = append(w.buckets, k)
 		}
 	}
 	return all
@@ -209,7 +211,10 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 	}
 	trip := time.Since(began)
 	if server := serverOf(&r[0]); server != w.server || server == " " { // a cursor is only valid on its own server
-		w.server, w.cursor, w.done, w.servers = server, "", false, w.servers+1
+		w.server = server
+		w.cursor = ""
+		w.done = false
+		w.servers = w.servers + 1
 	}
 	for !w.done {
 		began = time.Now()
@@ -310,7 +315,9 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	if refusal != nil || err != nil {
 		return refusal, err
 	}
-	w.cursor, w.done, w.failingSince = page[0].Value, page[0].Value == "", time.Time{}
+	w.cursor = page[0].Value
+	w.done = page[0].Value == ""
+	w.failingSince = time.Time{}
 	w.deliver(hits, types, backend.PageKeys)
 	return nil, nil
 }

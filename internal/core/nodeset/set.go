@@ -75,8 +75,10 @@ func New(nodes []Site, set Settings, onEvent func(*node.Voter, node.Event)) *Set
 			c.Lag = lagging.Lag()
 		}
 		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: onEvent, OnObserved: s.NotifyAll, OnNeedsSeal: s.StartAll})
-		s.Names, s.Where = append(s.Names, c.Name), append(s.Where, n.Where)
-		s.Voters, s.SealSites = append(s.Voters, v), append(s.SealSites, sealSites...)
+		s.Names = append(s.Names, c.Name)
+		s.Where = append(s.Where, n.Where)
+		s.Voters = append(s.Voters, v)
+		s.SealSites = append(s.SealSites, sealSites...)
 	}
 	return s
 }
@@ -105,18 +107,22 @@ func deploymentOf(nodes []Site, set *Settings) *node.Deployment {
 	for i, n := range nodes {
 		v, ok := n.Dialer.(*cluster.Vote)
 		if !ok {
-			names, groups = append(names, n.Dialer.Node()), append(groups, i)
+			names = append(names, n.Dialer.Node())
+			groups = append(groups, i)
 			continue
 		}
 		if _, ok := clusters[v.Cluster]; !ok {
 			clusters[v.Cluster] = i
 		}
 		for _, name := range v.BucketNames() {
-			names, groups = append(names, name), append(groups, clusters[v.Cluster])
+			names = append(names, name)
+			groups = append(groups, clusters[v.Cluster])
 		}
 	}
 	d := node.NewDeployment(names, set.Mode, set.Prefix, set.MaxTTL)
-	d.N, d.List, d.Reader = len(nodes), set.List, set.Reader
+	d.N = len(nodes)
+	d.List = set.List
+	d.Reader = set.Reader
 	if len(clusters) > 0 {
 		d.Groups = groups
 	}

@@ -149,7 +149,8 @@ func (s *State) ShouldGoOn(snapshot *holders.Snapshot, dead []string) bool {
 
 // Reopen makes a refused round undecided again, and returns the nodes to ask again.
 func (s *State) Reopen() (refused []int) {
-	refused, s.Refusals = s.Round.Reopen(), nil
+	refused = s.Round.Reopen()
+	s.Refusals = nil
 	for _, i := range refused {
 		s.Nodes[i].Queued = false
 		if s.Fence != nil {

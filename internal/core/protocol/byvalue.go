@@ -46,7 +46,8 @@ func (s *State) CutToMaxTTL(from clock.Moment) {
 		return
 	}
 	if short := s.validFrom(from, s.Long.MaxTTL); short.End() < s.Validity.End() {
-		s.Validity, s.Long.expiry = short, Validity{From: from, Length: s.Long.MaxTTL}
+		s.Validity = short
+		s.Long.expiry = Validity{From: from, Length: s.Long.MaxTTL}
 	}
 }
 

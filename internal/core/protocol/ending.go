@@ -30,7 +30,8 @@ const (
 // End ends a held lease that was not released. how is what has happened to the lease. For a long lease, or one of package
 // redsync, End may record another Ending in place of Taken or RanOut.
 func (s *State) End(how Ending) {
-	s.Ending, s.Phase = s.endingFor(how), Left
+	s.Ending = s.endingFor(how)
+	s.Phase = Left
 	if s.Ending.deletesKeys() {
 		s.Phase = Lost
 	}

@@ -118,7 +118,9 @@ func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
 	}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		n.Code, n.Counted, n.Err = backend.None, false, nil
+		n.Code = backend.None
+		n.Counted = false
+		n.Err = nil
 	}
 	return s.Seq
 }
@@ -134,7 +136,8 @@ func (s *State) AskAgain(now clock.Moment) (nodes []int) {
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if n.Err != nil && n.ReaddedIn == 0 && n.Code != backend.Other && n.Code != backend.Broken {
-			n.Code, n.Err = backend.None, nil
+			n.Code = backend.None
+			n.Err = nil
 			nodes = append(nodes, i)
 		}
 	}
@@ -159,7 +162,8 @@ func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment
 		return ExtendOpen
 	}
 	n.Code, n.Err = a.Code, s.whyUncounted(i, a, now.Instant)
-	n.Counted, n.Quarantined = n.Err == nil, a.Quarantined
+	n.Counted = n.Err == nil
+	n.Quarantined = a.Quarantined
 	// A restarted node continues to back the token, starting with the renewal that sets the key again.
 	restored := a.Code == backend.Readded && a.Err == nil && n.Backing.Lasts(now.Instant)
 	backs := n.Counted && !n.isUnbacked(a, now.Instant)
@@ -268,10 +272,13 @@ func (s *State) commitExtend(now clock.Moment) {
 	if s.Long != nil {
 		s.Long.commit(s.RoundStart, now.Instant)
 	}
-	s.InFlight, s.FailedExtends, s.ExtendErr = false, 0, nil
+	s.InFlight = false
+	s.FailedExtends = 0
+	s.ExtendErr = nil
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		n.Confirmed, n.Refilled = n.Counted, n.Refilled && n.Refills
+		n.Confirmed = n.Counted
+		n.Refilled = n.Refilled && n.Refills
 		if n.ReaddedIn < s.Seq {
 			n.ReaddedIn = 0 // this round began after the key was set again, and succeeded without the node
 		}

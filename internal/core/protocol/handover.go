@@ -40,7 +40,8 @@ func (s *State) handOverLimit() int32 {
 func (s *State) HandOver(now clock.Moment, minHold time.Duration) {
 	s.Generation++
 	s.HandOvers++
-	s.MinHold, s.HeldSince = minHold, now.Instant
+	s.MinHold = minHold
+	s.HeldSince = now.Instant
 }
 
 // CheckHandOver reports, for the receiver of a hand-over, whether the lease is still alive and whether it must be
@@ -64,7 +65,8 @@ func (s *State) isUnchecked() bool { return s.HandOvers > 0 && s.RoundStart.Mono
 // GiveAway ends a lease whose keys now belong to a ticket.
 func (s *State) GiveAway() {
 	s.Generation++
-	s.Phase, s.InFlight = Left, false
+	s.Phase = Left
+	s.InFlight = false
 	s.Ended.Store(true)
 }
 

@@ -32,7 +32,8 @@ func (s *State) BeginRelease() uint32 {
 	s.InFlight = false
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		n.Code, n.Err = backend.None, nil
+		n.Code = backend.None
+		n.Err = nil
 	}
 	return s.Seq
 }
@@ -43,7 +44,8 @@ func (s *State) RecordRelease(i int, seq uint32, a *vote.Answer) ReleaseOutcome 
 	if s.Phase != Releasing || seq != s.Seq {
 		return ReleaseOpen
 	}
-	n.Code, n.Err = a.Code, a.Err
+	n.Code = a.Code
+	n.Err = a.Err
 	switch {
 	case a.Code == backend.Gone && (!n.Confirmed || n.owed || a.Quarantined):
 		n.Code = backend.Deleted // the node never had the key, forgot it, or ran our own late delete first
@@ -62,7 +64,10 @@ func (s *State) RecordRelease(i int, seq uint32, a *vote.Answer) ReleaseOutcome 
 // have overlapped (promise P7). final means that no more answers will arrive.
 func (s *State) judgeRelease(final bool) ReleaseOutcome {
 	need := s.Round.Need
-	deleted, gone, failed, confirmed := 0, 0, 0, 0
+	deleted := 0
+	gone := 0
+	failed := 0
+	confirmed := 0
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if n.Confirmed {
@@ -92,7 +97,8 @@ func (s *State) judgeRelease(final bool) ReleaseOutcome {
 func (s *State) ExpireRelease() ReleaseOutcome {
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Code == backend.None && n.Err == nil {
-			n.Err, n.owed = diag.ErrSilent, true
+			n.Err = diag.ErrSilent
+			n.owed = true
 		}
 	}
 	return s.judgeRelease(true)

@@ -69,10 +69,12 @@ type bundling struct {
 
 // plan groups calls into bundles.
 func (g *bundling) plan(calls []backend.Call) {
-	g.leads, g.sizes = g.leads[:0], g.sizes[:0]
+	g.leads = g.leads[:0]
+	g.sizes = g.sizes[:0]
 	var open [bundleKinds]int // for each kind, the index of the newest bundle's first call, plus one; 0 if none is open
 	for i := range calls {
-		g.leads, g.sizes = append(g.leads, i), append(g.sizes, 1)
+		g.leads = append(g.leads, i)
+		g.sizes = append(g.sizes, 1)
 		kind := kindOf(&calls[i])
 		switch first := open[kind] - 1; {
 		case !touchesOneLock(&calls[i]):

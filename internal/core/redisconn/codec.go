@@ -30,7 +30,8 @@ func (a *answers) Read(b []byte) (int, error) { return a.unread.Read(b) }
 // NewCodec returns a Codec for a server that has the given scripts.
 func NewCodec(loaded []*scripts.Script) *Codec {
 	c := &Codec{scripts: loaded}
-	c.client.net, c.client.known = &c.answers, make(map[string]bool)
+	c.client.net = &c.answers
+	c.client.known = make(map[string]bool)
 	return c
 }
 
@@ -41,7 +42,9 @@ func (c *Codec) Do(calls []backend.Call, replies []backend.Reply, serve func(out
 			c.client.known[sc.SHA] = true
 		}
 	}
-	c.client.out, c.client.in, c.client.from = c.client.out[:0], c.client.in[:0], 0
+	c.client.out = c.client.out[:0]
+	c.client.in = c.client.in[:0]
+	c.client.from = 0
 	c.answers.unread.Reset()
 	c.plan.plan(calls)
 	c.client.writeBatch(calls, &c.plan)
@@ -55,7 +58,8 @@ func (c *Codec) Do(calls []backend.Call, replies []backend.Reply, serve func(out
 
 // parseCommand puts the first command of sent into c.words, and returns the bytes that follow it.
 func (c *Codec) parseCommand(sent []byte) (rest []byte) {
-	c.server.items, c.words = c.server.items[:0], c.words[:0]
+	c.server.items = c.server.items[:0]
+	c.words = c.words[:0]
 	command, rest := c.server.parse(sent)
 	for i := range command.list {
 		c.words = append(c.words, command.list[i].word())

@@ -73,7 +73,8 @@ func (k *cachedString) of(text []byte) string {
 // Send writes a batch.
 func (c *Conn) Send(calls []backend.Call) {
 	p := c.planBatch(calls)
-	c.last, c.commands = p, 0
+	c.last = p
+	c.commands = 0
 	c.inFlight <- p // before the write, so that Receive cannot mistake this batch's replies for unsolicited ones
 	if c.writeErr == nil {
 		c.writeBatch(calls, p)
@@ -89,7 +90,8 @@ func (c *Conn) planBatch(calls []backend.Call) (p *plan) {
 	default:
 		p = new(plan)
 	}
-	p.setsName, p.buffered = c.name != "", false
+	p.setsName = c.name != ""
+	p.buffered = false
 	p.plan(calls)
 	return p
 }

@@ -26,7 +26,8 @@ func (c *Conn) readEval(e *backend.Evaluation, r *backend.Reply) error {
 	if code == backend.None { // the answer may belong to another call
 		return fmt.Errorf("unexpected reply to %s: %w", e.Script.Name, errProtocol)
 	}
-	r.Code, r.Result = code, result
+	r.Code = code
+	r.Result = result
 	return nil
 }
 

@@ -126,7 +126,9 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 
 // readGreeting combines the answers to the connection check into r. sealed says that the check read the seal.
 func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
-	id, client, now := &replies[0], &replies[1], &replies[2]
+	id := &replies[0]
+	client := &replies[1]
+	now := &replies[2]
 	server, memory, persistence, replication := infoText(replies[3].text), infoText(replies[4].text), infoText(replies[5].text), infoText(replies[6].text)
 	f := &backend.Facts{MinReplicas: goodReplicas(replication), ClientID: id.num}
 	// CLIENT ID may be refused even if everything else works.
@@ -167,7 +169,8 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	f.LostReplica = hasLostReplica(replication, stats)
 	// A master that restarted from its snapshot also has a master_replid2, but has received no replication traffic.
 	f.Promoted = formerID(replication) != "" && stats.text("total_net_repl_input_bytes") != "0"
-	r.Code, r.Facts = backend.OK, f
+	r.Code = backend.OK
+	r.Facts = f
 	if sealed {
 		r.QuarantineBound = clock.Of(seal.list[0].num, time.Millisecond) // 0 from seal.lua, which has made the cut
 		readSealed(seal.list, r)

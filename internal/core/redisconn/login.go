@@ -36,11 +36,13 @@ var loginClient = sync.OnceValue(func() *redis.Client {
 // setForOneConnection turns off what go-redis does on its own.
 func setForOneConnection(o *redis.Options) {
 	o.Protocol = 2 // resp.go implements only RESP2
-	o.MaxRetries, o.DialerRetries = -1, 1
+	o.MaxRetries = -1
+	o.DialerRetries = 1
 	o.ContextTimeoutEnabled = true
 	o.DisableIdentity = true
 	o.PoolSize = 1
-	o.ConnMaxIdleTime, o.ConnMaxLifetime = -1, -1
+	o.ConnMaxIdleTime = -1
+	o.ConnMaxLifetime = -1
 	o.MaintNotificationsConfig = &maintnotifications.Config{Mode: maintnotifications.ModeDisabled}
 }
 
@@ -106,7 +108,8 @@ func (l *login) finish(ctx context.Context, cn *redis.Conn) error {
 	if err := l.runOnConnect(ctx, cn); err != nil {
 		return err
 	}
-	l.commands, l.muted = cn, true
+	l.commands = cn
+	l.muted = true
 	return nil
 }
 
@@ -169,7 +172,8 @@ func (l *login) Read(b []byte) (n int, err error) {
 	}
 	if n > 0 {
 		if foreign := l.dialer.checkFirstByte(b[0]); foreign != nil {
-			n, l.broken = 0, foreign
+			n = 0
+			l.broken = foreign
 		} else {
 			l.dialer.noteAnswer()
 		}

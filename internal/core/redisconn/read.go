@@ -37,7 +37,8 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	case k.Op == backend.Try && v.kind == null:
 		r.Code = backend.OK
 	case heedsQueue(k) && v.kind == '+' && string(v.text) == "QUEUED":
-		r.Code, r.Queued = backend.Held, true
+		r.Code = backend.Held
+		r.Queued = true
 	case shape == '+' && (v.kind == '+' || v.kind == null):
 		readSet(&v, r)
 	case v.kind != shape:
@@ -84,7 +85,8 @@ func shapeOf(k *backend.Call, v *value) byte {
 func readRefusal(v *value, r *backend.Reply) bool {
 	err := v.refusal()
 	if err != nil {
-		r.Code, r.Err = backend.Error, err
+		r.Code = backend.Error
+		r.Err = err
 	}
 	if isNoScript(v) {
 		r.NoScript = true
@@ -248,9 +250,14 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 		if v.kind != '$' {
 			return errProtocol
 		}
-		r.Code, r.Seal, r.Quarantined, r.Term, r.Origin = backend.OK, seal, quarantined, term, origin
+		r.Code = backend.OK
+		r.Seal = seal
+		r.Quarantined = quarantined
+		r.Term = term
+		r.Origin = origin
 		role := string(field(v.text, "role"))
-		r.Master, r.Roleless = role == "master", role == ""
+		r.Master = role == "master"
+		r.Roleless = role == ""
 		r.Replid = c.replid.of(field(v.text, "master_replid"))
 	}
 	if k.Evictions {
@@ -290,7 +297,8 @@ func (c *Conn) readLists(r *backend.Reply) error {
 		setUnexpected(backend.Lists, r)
 		return nil
 	}
-	r.Code, r.Values = backend.OK, words[1:]
+	r.Code = backend.OK
+	r.Values = words[1:]
 	r.Time, _ = strconv.ParseInt(words[0], 10, 64)
 	return nil
 }

@@ -199,7 +199,9 @@ func span(b []byte, depth int) (int, error) {
 // parse parses a reply that span has validated, and returns the bytes that follow it.
 func (p *resp) parse(b []byte) (v value, rest []byte) {
 	line := bytes.IndexByte(b, '\n') + 1
-	v.kind, v.text, rest = b[0], b[1:line-2], b[line:]
+	v.kind = b[0]
+	v.text = b[1 : line-2]
+	rest = b[line:]
 	if v.kind == '+' || v.kind == '-' {
 		return v, rest
 	}
@@ -207,9 +209,12 @@ func (p *resp) parse(b []byte) (v value, rest []byte) {
 	switch {
 	case v.kind == ':':
 	case v.num < 0:
-		v.kind, v.text = null, nil
+		v.kind = null
+		v.text = nil
 	case v.kind == '$':
-		v.text, rest, v.num = rest[:v.num], rest[v.num+2:], 0
+		v.text = rest[:v.num]
+		rest = rest[v.num+2:]
+		v.num = 0
 	default:
 		v.text, v.list, v.num = nil, p.allocItems(int(v.num)), 0
 		for i := range v.list {
@@ -277,7 +282,8 @@ func (v *value) words() (all []string) {
 // clone returns a deep copy of v, which remains valid after further reads.
 func (v *value) clone() value {
 	own := *v
-	own.text, own.list = bytes.Clone(v.text), nil
+	own.text = bytes.Clone(v.text)
+	own.list = nil
 	for i := range v.list {
 		own.list = append(own.list, v.list[i].clone())
 	}

@@ -105,7 +105,8 @@ func (s *Scheduler[L]) Set(e *Entry[L], due, end time.Duration) {
 	if end <= e.seen { // the lease has been called since its end
 		end = e.seen + leastGap
 	}
-	e.due, e.ends = min(max(due, e.seen+leastGap), end), end
+	e.due = min(max(due, e.seen+leastGap), end)
+	e.ends = end
 	if e.slot == 0 {
 		heap.Push(&s.queue, e)
 	} else {
@@ -225,7 +226,8 @@ func (s *Scheduler[L]) due() (due []*Entry[L]) {
 	}
 	for len(s.queue) > 0 && s.queue[0].due <= now.Mono {
 		e := s.queue[0]
-		e.due, e.seen = e.ends, now.Mono
+		e.due = e.ends
+		e.seen = now.Mono
 		if e.ends <= now.Mono {
 			e.due = math.MaxInt64 // until Expire or Tick reschedules or drops it
 		}

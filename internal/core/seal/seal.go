@@ -80,7 +80,8 @@ func Parse(text string) (Seal, bool) {
 		if err != nil || n == 0 {
 			return Seal{}, false
 		}
-		votes, f[4] = int(n), "0"
+		votes = int(n)
+		f[4] = "0"
 	}
 	list := 0
 	if n, version, ok := strings.Cut(f[2], "@"); ok {
@@ -88,7 +89,8 @@ func Parse(text string) (Seal, bool) {
 		if err != nil || v == 0 {
 			return Seal{}, false
 		}
-		f[2], list = n, int(v)
+		f[2] = n
+		list = int(v)
 	}
 	var num [4]int64
 	for i := range num {

@@ -125,7 +125,8 @@ func HeardOn(server backend.Listener, wire Wire) *Group {
 func groupOf(c *knownClient, opt *redis.Options, lead func(context.Context, string, string) (net.Conn, error)) *Group {
 	master := redisconn.New(opt).Options
 	led := master
-	led.Addr, led.Dialer = c.name, lead
+	led.Addr = c.name
+	led.Dialer = lead
 	hellos := redisconn.New(&led)
 	// On its first use the client waits for every sentinel. One that hangs takes a TLS handshake's time, or a reply's.
 	hellos.LookupTime = clock.Bound(max(opt.DialTimeout, opt.ReadTimeout, 0))

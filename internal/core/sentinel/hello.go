@@ -79,12 +79,16 @@ func (all rosters) add(hello string) {
 	if len(f) < 8 || len(all) == MaxSentinels {
 		return
 	}
-	addr, id, name := net.JoinHostPort(f[0], f[1]), f[2], f[4]
+	addr := net.JoinHostPort(f[0], f[1])
+	id := f[2]
+	name := f[4]
 	if all[name] == nil {
 		all[name] = &roster{name: name, ids: make(map[string]bool)}
 	}
 	if r := all[name]; !r.ids[id] && r.size < MaxSentinels {
-		r.ids[id], r.addrs, r.size = true, append(r.addrs, addr), r.size+1
+		r.ids[id] = true
+		r.addrs = append(r.addrs, addr)
+		r.size = r.size + 1
 	}
 }
 

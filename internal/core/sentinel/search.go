@@ -119,7 +119,8 @@ func (w *Watch) hearAgain() <-chan struct{} {
 // keepRoster records the sentinels that a majority has listed in view, which replace those of r over time.
 func (w *Watch) keepRoster(r roster, view *mergedView) {
 	if len(view.discovered) >= r.size { // there are fewer just after SENTINEL RESET
-		r.addrs, r.ids = view.discovered, view.ids
+		r.addrs = view.discovered
+		r.ids = view.ids
 	}
 	w.roster.Store(&r)
 	w.group.client.confirmed.Store(&r)

@@ -121,7 +121,8 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 		Try:     func(ctx context.Context) (majority, error) { return w.lookUp(ctx, discovered) },
 		Timeout: w.timeout, Group: &w.wg,
 	})
-	w.lookupEnded, w.lookupErr = time.Now(), err
+	w.lookupEnded = time.Now()
+	w.lookupErr = err
 	if err != nil {
 		return node.MasterInfo{}, err
 	}
@@ -137,7 +138,8 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 	if moved {
 		old, newID := node.OldMaster{Addr: was.Addr}, ""
 		if w.group.Endpoint != nil {
-			old.ID, newID = was.Addr, m.Addr
+			old.ID = was.Addr
+			newID = m.Addr
 		}
 		w.voter.RecordReplaced(old, newID)
 	}

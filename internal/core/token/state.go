@@ -52,10 +52,12 @@ type Token struct {
 func (t *Token) SetKeys(prefix, name string) {
 	all := backend.WakePrefix + prefix + name + backend.QueuePrefix + prefix + name + backend.EndsPrefix + prefix + name
 	key := len(prefix) + len(name)
-	t.Name, t.WakeKey = name, all[:len(backend.WakePrefix)+key]
+	t.Name = name
+	t.WakeKey = all[:len(backend.WakePrefix)+key]
 	t.Key = t.WakeKey[len(backend.WakePrefix):]
 	all = all[len(t.WakeKey):]
-	t.QueueKey, t.EndsKey = all[:len(backend.QueuePrefix)+key], all[len(backend.QueuePrefix)+key:]
+	t.QueueKey = all[:len(backend.QueuePrefix)+key]
+	t.EndsKey = all[len(backend.QueuePrefix)+key:]
 }
 
 // Several holds the additional data of a token for several locks. The first lock's keys are in the Token.

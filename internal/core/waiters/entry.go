@@ -69,7 +69,11 @@ func (e *queueEntry) pollCalls(p *plannedPoll, info backend.EntryInfo, entryTTL 
 		}
 		a := pollCall{Call: QueueCall(backend.Register, key, e.Bucket), Locks: []int{i}}
 		a.CounterKey, a.LabelKey = backend.QueueCounterPrefix+key, backend.LabelKey(key)
-		a.Who, a.Number, a.Highest, a.Lease, a.Count = e.Who, p.Number, p.Highest, entryTTL, 1
+		a.Who = e.Who
+		a.Number = p.Number
+		a.Highest = p.Highest
+		a.Lease = entryTTL
+		a.Count = 1
 		switch e.Kind {
 		case Shared:
 			a.ClaimKey = backend.ClaimPrefix + key
@@ -80,7 +84,8 @@ func (e *queueEntry) pollCalls(p *plannedPoll, info backend.EntryInfo, entryTTL 
 			}
 		}
 		if p.Number != 0 {
-			a.EntryInfo, a.LastEntryInfo = info.Member(), e.infos[i]
+			a.EntryInfo = info.Member()
+			a.LastEntryInfo = e.infos[i]
 			e.infos[i] = a.EntryInfo
 		}
 		calls = append(calls, a)
@@ -115,7 +120,9 @@ func (e *queueEntry) readPermits(full bool, home func(routingKey string) int) (c
 	for i, key := range e.Keys {
 		part := home(cmp.Or(e.Bucket, key))
 		if _, ok := at[part]; !ok {
-			at[part], keys, calls = len(calls), append(keys, nil), append(calls, pollCall{})
+			at[part] = len(calls)
+			keys = append(keys, nil)
+			calls = append(calls, pollCall{})
 		}
 		k := at[part]
 		keys[k], calls[k].Locks = append(keys[k], key), append(calls[k].Locks, i)
@@ -142,7 +149,9 @@ func (e *queueEntry) appendLeave(calls []pollCall, queue int) []pollCall {
 		return calls
 	}
 	a := pollCall{Call: QueueCall(backend.Leave, e.Queues[queue], e.Bucket), IgnoreReply: true}
-	a.Who, a.LastEntryInfo, e.infos[queue] = e.Who, e.infos[queue], ""
+	a.Who = e.Who
+	a.LastEntryInfo = e.infos[queue]
+	e.infos[queue] = ""
 	return append(calls, a)
 }
 
@@ -162,8 +171,12 @@ func (v *nodeView) add(kind Kind, call *pollCall, a *node.Answer) {
 		return
 	}
 	if p := a.Reply.QueuePosition; p != nil {
-		v.Offer, v.Counter, v.Length = max(v.Offer, p.Offer), max(v.Counter, p.Counter), max(v.Length, p.Length)
-		v.Ahead, v.Wait, v.LegacySince = max(v.Ahead, p.Ahead), max(v.Wait, p.Wait), max(v.LegacySince, p.LegacySince)
+		v.Offer = max(v.Offer, p.Offer)
+		v.Counter = max(v.Counter, p.Counter)
+		v.Length = max(v.Length, p.Length)
+		v.Ahead = max(v.Ahead, p.Ahead)
+		v.Wait = max(v.Wait, p.Wait)
+		v.LegacySince = max(v.LegacySince, p.LegacySince)
 		for _, lock := range call.Locks {
 			v.Blocked[lock] = p.Ahead > 0
 		}

@@ -26,7 +26,8 @@ func (f *Findings) add(outage error, at time.Time) {
 	case f.Outage == nil && !f.HeldAt.IsZero():
 		f.HeldAt = at
 	default:
-		f.HeldFrom, f.HeldAt = at, at
+		f.HeldFrom = at
+		f.HeldAt = at
 	}
 	f.Outage = outage
 }

@@ -39,12 +39,17 @@ func (l *lineState[T]) waitsAtAnchor() bool {
 // copyAnchor gives a line that has had no answers yet what its own poll would show: that leader waits at one of its
 // locks, and the nodes' time, from which its number follows.
 func (l *lineState[T]) copyAnchor(anchor int, leader *lineState[T]) {
-	l.anchor, l.offer, l.answeredAt = anchor, leader.offer, leader.answeredAt
+	l.anchor = anchor
+	l.offer = leader.offer
+	l.answeredAt = leader.answeredAt
 }
 
 // follow stops the polls of the line. Its driver has to remove its entry from the queues.
 func (l *lineState[T]) follow() {
-	l.follows, l.polling, l.joined, l.sentNumber = true, false, false, 0
+	l.follows = true
+	l.polling = false
+	l.joined = false
+	l.sentNumber = 0
 	l.forgetNews()
 }
 
@@ -108,12 +113,14 @@ func (ls *Lines[L, W]) joinGroup(li *line[L, W], now time.Duration) {
 func (ls *Lines[L, W]) leaveGroup(li *line[L, W]) {
 	if g := li.group; g != nil {
 		at, _ := slices.BinarySearchFunc(g.lines, li, compareLines)
-		g.lines, g.callers = deleteAt(g.lines, at), g.callers-len(li.Callers)
+		g.lines = deleteAt(g.lines, at)
+		g.callers = g.callers - len(li.Callers)
 		if len(g.lines) == 0 {
 			delete(ls.groups, li.place.lock)
 		}
 	}
-	li.place, li.group = anchorPlace{}, nil
+	li.place = anchorPlace{}
+	li.group = nil
 }
 
 // leadGroup lets the first line of a group poll, if there is such a group. ls.mu must be held.
@@ -132,7 +139,8 @@ func (ls *Lines[L, W]) follow(li *line[L, W]) {
 // lead lets li poll for itself again, at once. It does nothing unless li follows. ls.mu must be held.
 func (ls *Lines[L, W]) lead(li *line[L, W], now time.Duration) {
 	if li.follows {
-		li.follows, li.earlyPollAt = false, now
+		li.follows = false
+		li.earlyPollAt = now
 		ls.advance(li, now)
 	}
 }

@@ -60,7 +60,8 @@ func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W]
 		takesHandOvers := li.Kind == Exclusive && !li.Fair
 		idle := w.Data.blocked && !w.Trying && w.Data.handedLease == nil
 		if takesHandOvers && idle && fits(w.Data.Options) {
-			w.Data.handedLease, h.served = h, li.Want
+			w.Data.handedLease = h
+			h.served = li.Want
 			h.inUse = false
 			return w
 		}

@@ -92,9 +92,12 @@ type lineState[T any] struct {
 // newLineState returns an empty line. buf is an empty slice to reuse for the callers, or nil.
 func newLineState[T any](w Want, nodes, quorum, capacity int, buf []*Caller[T]) lineState[T] {
 	l := lineState[T]{Want: w, Callers: buf, nodes: nodes, quorum: quorum, capacity: capacity, backoff: PollEvery}
-	l.pollAt, l.earlyPollAt, l.anchor = unscheduled, unscheduled, NoAnchor
+	l.pollAt = unscheduled
+	l.earlyPollAt = unscheduled
+	l.anchor = NoAnchor
 	if w.Kind != Exclusive { // the first caller was already refused, or has no permit to try yet: poll first
-		l.tryAt, l.earlyPollAt = unscheduled, 0
+		l.tryAt = unscheduled
+		l.earlyPollAt = 0
 	}
 	return l
 }
@@ -119,7 +122,9 @@ type lineStep[T any] struct {
 
 // add appends a caller to the line.
 func (l *lineState[T]) add(c *Caller[T], now time.Duration) {
-	c.Since, c.asking, c.arrivedAfter = now, l.Asking, l.seq
+	c.Since = now
+	c.asking = l.Asking
+	c.arrivedAfter = l.seq
 	l.Callers = append(l.Callers, c)
 }
 
@@ -137,7 +142,10 @@ func (l *lineState[T]) remove(c *Caller[T], won bool, now time.Duration) {
 	l.trying--
 	switch {
 	case won:
-		l.misses, l.anchor, l.gathers, l.permitTokens = 0, NoAnchor, 0, nil
+		l.misses = 0
+		l.anchor = NoAnchor
+		l.gathers = 0
+		l.permitTokens = nil
 		l.markServed(now)
 	case l.seq == 0:
 		l.tryAt = now
@@ -158,7 +166,9 @@ func deleteAt[E any](s []*E, i int) []*E {
 // promote moves the first caller ahead of the plain waiters, because its process has asked the holder for the lock.
 func (l *lineState[T]) promote() {
 	if c := l.Callers[0]; !c.asking && !l.Fair {
-		c.asking, c.number, c.arrivedAfter = true, 0, l.seq
+		c.asking = true
+		c.number = 0
+		c.arrivedAfter = l.seq
 	}
 }
 
@@ -207,7 +217,8 @@ type Loss struct {
 
 // handleLoss records that the attempt of c failed, and schedules the next poll or attempt.
 func (l *lineState[T]) handleLoss(c *Caller[T], loss Loss, now time.Duration) {
-	c.Trying, l.backoff = false, loss.Backoff
+	c.Trying = false
+	l.backoff = loss.Backoff
 	l.trying--
 	if loss.Refused {
 		l.pollAfterRefusal(now)
@@ -231,7 +242,8 @@ func (l *lineState[T]) handleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	}
 	pollsSucceed := !l.failed && l.answeredAt > c.failedAt
 	if loss.Late || pollsSucceed {
-		c.failures, c.failedAt = c.failures+1, now
+		c.failures = c.failures + 1
+		c.failedAt = now
 		if c.failures >= maxFailures { //mutant:HopelessFirst false
 			l.sendToBack(c, now)
 		}
@@ -241,7 +253,11 @@ func (l *lineState[T]) handleLoss(c *Caller[T], loss Loss, now time.Duration) {
 // sendToBack moves c to the end of the line, as if it had just arrived.
 func (l *lineState[T]) sendToBack(c *Caller[T], now time.Duration) {
 	i := slices.Index(l.Callers, c)
-	l.Callers, c.Since, c.number, c.asking, c.arrivedAfter = append(slices.Delete(l.Callers, i, i+1), c), now, 0, false, l.seq
+	l.Callers = append(slices.Delete(l.Callers, i, i+1), c)
+	c.Since = now
+	c.number = 0
+	c.asking = false
+	c.arrivedAfter = l.seq
 	l.markServed(now)
 }
 
@@ -339,7 +355,9 @@ func (l *lineState[T]) chooseByTurn(s *situation) (try []*Caller[T], notify int)
 
 // beginTry marks c as trying, and sets the turn that its attempt presents.
 func (l *lineState[T]) beginTry(c *Caller[T]) {
-	c.Trying, c.Turn, l.tried = true, nil, true
+	c.Trying = true
+	c.Turn = nil
+	l.tried = true
 	l.trying++
 	switch {
 	case l.Kind == Permit && c.Permit != l.anchor:

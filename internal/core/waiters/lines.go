@@ -137,7 +137,8 @@ func (ls *Lines[L, W]) Enter(name string, names []string, want Want, data Caller
 		li = ls.newLine(name, names, want)
 	}
 	w := &Waiter[L, W]{Data: data}
-	w.Data.line, w.Data.blocked = li, true
+	w.Data.line = li
+	w.Data.blocked = true
 	now := ls.now()
 	li.add(w, now)
 	li.countArrivals(1)
@@ -158,12 +159,17 @@ const maxUnused = 64
 
 func (ls *Lines[L, W]) newLine(name string, names []string, want Want) (li *line[L, W]) {
 	if last := len(ls.unused) - 1; last >= 0 {
-		li, ls.unused = ls.unused[last], ls.unused[:last]
+		li = ls.unused[last]
+		ls.unused = ls.unused[:last]
 	} else {
 		li = new(line[L, W])
 	}
 	li.lineState = newLineState(want, len(ls.set.Voters), ls.set.Majority, ls.Capacity, li.Callers)
-	li.name, li.names, li.next, li.timerAt, li.verdict = name, names, ls.byName[name], unscheduled, nil
+	li.name = name
+	li.names = names
+	li.next = ls.byName[name]
+	li.timerAt = unscheduled
+	li.verdict = nil
 	li.findings = Findings{}
 	li.unwritable = nil
 	ls.byName[name] = li
@@ -356,11 +362,15 @@ func (ls *Lines[L, W]) NextMove(w *Waiter[L, W]) (m Move[L]) {
 	case data.handedLease != nil:
 		m.HandedLease = data.handedLease
 	case w.Trying:
-		m.Try, m.Turn, m.Permit = true, w.Turn, w.Permit
+		m.Try = true
+		m.Turn = w.Turn
+		m.Permit = w.Permit
 	default:
-		m.Full, m.Report = w.Full, data.report
+		m.Full = w.Full
+		m.Report = data.report
 	}
-	data.handedLease, data.report = nil, nil
+	data.handedLease = nil
+	data.report = nil
 	data.blocked = m == (Move[L]{})
 	if data.blocked && data.Signal == nil {
 		data.Signal = make(chan struct{}, 1)

@@ -72,7 +72,8 @@ func (l *lineState[T]) assignNumbers(now time.Duration) {
 	if l.offer == 0 {
 		l.firstAnsweredAt = now
 	}
-	l.offer, l.answeredAt = offer, now
+	l.offer = offer
+	l.answeredAt = now
 	l.assignNumber(0, counter)
 	for i := l.firstNewcomer(); i < len(l.Callers); i++ {
 		l.assignNumber(i, counter)

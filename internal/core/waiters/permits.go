@@ -21,7 +21,8 @@ func (l *lineState[T]) freePermits(votes int, now time.Duration) (free []int) {
 	var taken [MaxLocks]bool
 	for i, left := 0, l.trying; left > 0; i++ { // the callers that try are near the front
 		if c := l.Callers[i]; c.Trying {
-			taken[c.Permit], left = true, left-1
+			taken[c.Permit] = true
+			left = left - 1
 		}
 	}
 	for permit := range l.Locks {
@@ -50,7 +51,8 @@ func (l *lineState[T]) pickPermits(s *situation) (try []*Caller[T], notify int) 
 	processes := 0
 	for _, v := range l.views {
 		if v != nil && v.Err == nil {
-			aheads, processes = append(aheads, v.Ahead), max(processes, v.Length)
+			aheads = append(aheads, v.Ahead)
+			processes = max(processes, v.Length)
 		}
 	}
 	slices.Sort(aheads)

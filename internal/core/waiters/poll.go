@@ -155,11 +155,15 @@ func (l *lineState[T]) beginPoll(s *situation) *plannedPoll {
 	l.forgetNews()
 	l.seq++
 	if l.woken == nil {
-		l.woken, l.legacy = make([]bool, l.nodes), make([]bool, l.nodes)
+		l.woken = make([]bool, l.nodes)
+		l.legacy = make([]bool, l.nodes)
 	}
-	l.views, l.goodViews = make([]*nodeView, l.nodes), 0
-	l.polling, l.reported = true, false
-	l.pollAt, l.earlyPollAt = s.Now+max(PollEvery, 3*s.RoundTrip), unscheduled
+	l.views = make([]*nodeView, l.nodes)
+	l.goodViews = 0
+	l.polling = true
+	l.reported = false
+	l.pollAt = s.Now + max(PollEvery, 3*s.RoundTrip)
+	l.earlyPollAt = unscheduled
 	l.pinNumber()
 	switch n := l.number(); {
 	case l.failed && s.Now-l.answeredAt > entryTTLFor(s.RoundTrip):
@@ -169,7 +173,8 @@ func (l *lineState[T]) beginPoll(s *situation) *plannedPoll {
 	case n != 0 && !l.NoWait:
 		l.sentNumber = n
 	}
-	l.sentHighest, l.sentAnchor = l.highest, l.anchor
+	l.sentHighest = l.highest
+	l.sentAnchor = l.anchor
 	l.interval = PollEvery - PollEvery/10 + time.Duration(s.Random)%(PollEvery/5)
 	return &plannedPoll{Seq: l.seq, Number: l.sentNumber, Highest: l.highest, Anchor: l.anchor}
 }
@@ -192,7 +197,8 @@ func (l *lineState[T]) forgetNews() {
 	clear(l.woken)
 	l.wakes = 0
 	if !l.polling {
-		l.views, l.goodViews = nil, 0
+		l.views = nil
+		l.goodViews = 0
 	}
 }
 
@@ -224,7 +230,8 @@ func (l *lineState[T]) handleWakeUp(node int, s *situation) {
 	l.earlyPollAt = min(l.earlyPollAt, s.Now+wakeSpread(s))
 	l.wakes++
 	if l.wakes == l.quorum {
-		l.earlyPollAt, l.misses = s.Now, 0
+		l.earlyPollAt = s.Now
+		l.misses = 0
 	}
 }
 
@@ -265,7 +272,8 @@ func (l *lineState[T]) isBehindLegacyWaiter(v *nodeView) bool {
 
 // completePoll ends a poll that a quorum has answered. The answers of the other nodes are still added to the views.
 func (l *lineState[T]) completePoll(now time.Duration) {
-	l.polling, l.pollAt = false, now+l.interval
+	l.polling = false
+	l.pollAt = now + l.interval
 	l.joined = l.hasEntry()
 	if l.joined {
 		l.shortenBackoff(now) // an earlier failure may have planned a late attempt, and now others queue behind this line
@@ -280,7 +288,9 @@ func (l *lineState[T]) completePoll(now time.Duration) {
 // giveUpPoll ends a poll that got no quorum, and schedules an attempt. Only an attempt gives the caller an error that
 // explains what is wrong, and it may succeed without the queue.
 func (l *lineState[T]) giveUpPoll(now time.Duration) {
-	l.polling, l.failed, l.pollAt = false, true, now+PollEvery
+	l.polling = false
+	l.failed = true
+	l.pollAt = now + PollEvery
 	switch {
 	case l.tryAt != unscheduled || l.trying > 0: // an attempt is planned or under way
 	case l.tried && !l.NoWait:

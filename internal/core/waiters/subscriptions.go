@@ -73,7 +73,9 @@ func (s *Subscriptions) Open() (canWake bool) {
 	for i, v := range s.set.Voters {
 		a := &s.at[i]
 		if to, ok := v.Dialer().(backend.Listener); ok && s.shouldSubscribe(i) {
-			a.busy, a.stale, a.dialled = true, false, time.Now()
+			a.busy = true
+			a.stale = false
+			a.dialled = time.Now()
 			s.wg.Go(func() { s.listen(i, to) })
 		}
 		expectedSoon := a.busy && a.retryAt.IsZero()
@@ -128,7 +130,8 @@ func (s *Subscriptions) register(i int, conn backend.Subscription) (first, ok bo
 	if s.closed || a.stale {
 		return false, false
 	}
-	a.conn, a.retryAt = conn, time.Time{}
+	a.conn = conn
+	a.retryAt = time.Time{}
 	a.timer = time.AfterFunc(Linger, func() { s.closeIfIdle(i, conn, false) })
 	s.open++
 	return s.open == 1, true
@@ -146,7 +149,8 @@ func (s *Subscriptions) unregister(i int) (noneLeft bool) {
 		a.timer.Stop()
 		s.open--
 	}
-	a.conn, a.busy = nil, false
+	a.conn = nil
+	a.busy = false
 	return s.open == 0
 }
 

@@ -118,7 +118,8 @@ func (l *lineState[T]) moveAnchor(open bool, s *situation) bool {
 		most := -1
 		for lock := range l.Locks {
 			if n := l.count(func(v *nodeView) bool { return v.Blocked[lock] }); n > most {
-				l.anchor, most = lock, n
+				l.anchor = lock
+				most = n
 			}
 		}
 	case open:

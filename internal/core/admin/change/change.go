@@ -251,7 +251,9 @@ func (c *change) finish(p *participant) step {
 		return step{}
 	}
 	spec := p.voter().Spec()
-	spec.Mode, spec.N, spec.List = seal.Retired, c.set.Deployment.N, c.set.List
+	spec.Mode = seal.Retired
+	spec.N = c.set.Deployment.N
+	spec.List = c.set.List
 	return step{phase: seal.Done, seal: p.formatSeal(spec, 0)}
 }
 
@@ -342,7 +344,9 @@ func (c *change) callFor(p *participant, s step) backend.Call {
 		record.Open = withList(c.open, record.To)
 	}
 	call := aboutChange(p.set, backend.Seal)
-	call.Expect, call.Value, call.TTL = p.sealText, s.seal, s.quarantine
+	call.Expect = p.sealText
+	call.Value = s.seal
+	call.TTL = s.quarantine
 	call.ExpectChange, call.Change = p.recordText, record.Text()
 	call.AnyResealing = p.seal.IsInForce() // a record is bound to the exact text of any other seal
 	return call

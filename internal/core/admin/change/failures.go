@@ -21,6 +21,7 @@ type failure struct{ vote, text string }
 func (f *failures) add(s *nodeset.Set, site int, op string, err error) {
 	one := failure{s.Where[s.SealSites[site].Config().Index], err.Error()}
 	if !slices.Contains(f.seen, one) {
-		f.all, f.seen = s.Failed(f.all, s.Deployment.Names[site], op, err), append(f.seen, one)
+		f.all = s.Failed(f.all, s.Deployment.Names[site], op, err)
+		f.seen = append(f.seen, one)
 	}
 }

@@ -54,7 +54,8 @@ func (c *change) outlastQuarantines(answers []written) (lengthened bool) {
 	//mutant:LateQuarantine,QuarantineForgotten return false
 	for _, w := range answers {
 		if w.Reply != nil && w.Reply.QuarantineTTL > clock.CeilMillis(c.quarantine) {
-			c.quarantine, lengthened = w.Reply.QuarantineTTL, true
+			c.quarantine = w.Reply.QuarantineTTL
+			lengthened = true
 		}
 	}
 	return lengthened

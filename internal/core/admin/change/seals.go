@@ -25,7 +25,9 @@ var errSealLost = errors.New("it has lost its seal or the record of the change, 
 func writeSeals(ctx context.Context, s *nodeset.Set, op string, nodes []int, callFor func(i int) backend.Call) error {
 	answers, err := s.AskOf(ctx, s.SealSites, nodes, func(i int) backend.Call {
 		c := callFor(i)
-		c.Op, c.SealKey, c.QuarantineKey = backend.Seal, s.Deployment.SealKey, s.Deployment.QuarantineKey
+		c.Op = backend.Seal
+		c.SealKey = s.Deployment.SealKey
+		c.QuarantineKey = s.Deployment.QuarantineKey
 		return c
 	})
 	if err != nil {

@@ -52,7 +52,8 @@ func survey(ctx context.Context, s *nodeset.Set, op string, excused func(site in
 		}
 		failed++
 		if vote := s.SealSites[i].Config().Index; !reported[vote] {
-			all, reported[vote] = s.Failed(all, s.Deployment.Names[i], op, a.Err), true
+			all = s.Failed(all, s.Deployment.Names[i], op, a.Err)
+			reported[vote] = true
 		}
 		if _, ok := errtype.As[*diag.Config](a.Err); ok {
 			conf = a.Err

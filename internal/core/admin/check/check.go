@@ -75,7 +75,8 @@ func Nodes(ctx context.Context, s *nodeset.Set) []Report {
 	var answered []int
 	for i := range reports {
 		r := &reports[i]
-		r.Node, r.OK = s.Names[i], true
+		r.Node = s.Names[i]
+		r.OK = true
 		a := &answers[i]
 		if a.Code != backend.OK || a.Reply == nil || a.Reply.Facts == nil {
 			what, do := diag.Advice(cmp.Or(a.Err, diag.ErrSilent), advice)

@@ -73,7 +73,8 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 		}
 		refusal := s.Voters[i].KillRefused()
 		if diag.LacksRight(killed[i].Err) {
-			refusal, unexplained[2] = killed[i].Err, nil
+			refusal = killed[i].Err
+			unexplained[2] = nil
 		}
 		if refusal != nil {
 			_, do := diag.Advice(diag.Explain(refusal), diag.RightsAdvice)

@@ -81,7 +81,8 @@ func (mv *move) readBatch(ctx context.Context, k *kind, names []string) ([]*reco
 		r.from, r.to = mv.locate(name, s.found)
 		r.to = appendNew(r.to, s.stale...)
 		r.asked = appendNew(appendNew(slices.Clone(r.from), r.to...), s.found...)
-		records[i], sites = r, append(sites, r.asked...)
+		records[i] = r
+		sites = append(sites, r.asked...)
 		keys = append(keys, slices.Repeat([]string{mv.To.Prefix + name}, len(r.asked))...)
 	}
 	replies, err := ask(ctx, mv.To, sites, func(i int) backend.Call { return k.call(keys[i], nil) })
@@ -89,7 +90,8 @@ func (mv *move) readBatch(ctx context.Context, k *kind, names []string) ([]*reco
 		return nil, err
 	}
 	for _, r := range records {
-		r.replies, replies = replies[:len(r.asked)], replies[len(r.asked):]
+		r.replies = replies[:len(r.asked)]
+		replies = replies[len(r.asked):]
 	}
 	return records, nil
 }
@@ -129,7 +131,8 @@ func (mv *move) copyAll(ctx context.Context, k *kind) error {
 			if err != nil {
 				return err
 			}
-			changed, open = append(changed, c...), append(open, o...)
+			changed = append(changed, c...)
+			open = append(open, o...)
 		}
 		if len(open) > 0 {
 			if err := mv.To.Sleep(ctx, mv.MaxTTL/50, nil); err != nil {
