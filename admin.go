@@ -9,7 +9,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/admin/change"
 	"github.com/redlock-go/redlock/internal/core/admin/check"
-	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // This file has the methods with which operators check, seal and change a list of nodes. The packages in
@@ -73,8 +73,11 @@ func (r *NodeReport) add(s Severity, what, do string) {
 //
 // The reports are in the order of the Locker's nodes. A check that could not be made, for example because ctx ended, is
 // reported as a Finding.
-func (l *Locker) Check(ctx context.Context) []NodeReport {
-	all := check.Nodes(ctx, l.nodes)
+func (l *Locker) Check(ctx context.Context) []NodeReport { return l.diagnose(ctx, 0) }
+
+// diagnose implements Check. scanLimit is that of [check.Nodes].
+func (l *Locker) diagnose(ctx context.Context, scanLimit time.Duration) []NodeReport {
+	all := check.Nodes(ctx, l.nodes, scanLimit)
 	reports := make([]NodeReport, len(all))
 	for i, r := range all {
 		reports[i] = reportOf(r)
@@ -85,7 +88,7 @@ func (l *Locker) Check(ctx context.Context) []NodeReport {
 func reportOf(r check.Report) NodeReport {
 	report := NodeReport{Node: r.Node, OK: r.OK, RoundTrip: r.RoundTrip, OtherPrefixes: r.OtherPrefixes}
 	for _, f := range r.Findings {
-		// Package nodeset numbers the severities in the same order.
+		// Package check numbers the severities in the same order.
 		report.Findings = append(report.Findings, Finding{Severity(f.Severity), f.What, f.Do})
 	}
 	return report
@@ -225,7 +228,7 @@ type SealReport struct {
 // The reports are in the order of the Locker's nodes. The error is nil if all nodes are sealed, and otherwise has a
 // *[NodeError] for each node that may not be. If ctx is done or the Locker is closed, there are no reports.
 func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, error) {
-	all, err := change.SealAll(ctx, l.nodes, clock.Bound(wait))
+	all, err := change.SealAll(ctx, l.nodes, wait, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -252,7 +255,10 @@ func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, er
 // Reseal returns a *[QuorumError] if a node does not answer. The error matches [ErrConfig] if the list has fewer nodes
 // than the seals record, the list version differs, a node is retired, or an outstanding ticket could not be redeemed
 // with the new settings.
-func (l *Locker) Reseal(ctx context.Context) error { return change.Reseal(ctx, l.nodes) }
+func (l *Locker) Reseal(ctx context.Context) error {
+	_, err := change.Reseal(ctx, l.nodes)
+	return err
+}
 
 // Reconfigure moves a deployment from another list of nodes to this Locker's. It first closes every node of both lists,
 // so that none grants locks, and copies fencing counters, run records and crash pauses to the new list. Then it opens
@@ -278,10 +284,8 @@ func (l *Locker) Reseal(ctx context.Context) error { return change.Reseal(ctx, l
 // ticket is outstanding, or the new nodes' clocks are so far behind that fencing tokens would decrease. The message says
 // what to do, and whether nodes are closed.
 func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) error {
-	if err := errors.Join(checkOptionalNodes(from), checkOptionalNodes(gone)); err != nil {
-		return err
-	}
-	return change.Reconfigure(ctx, l.nodes, sites(from), sites(gone))
+	_, err := l.changeList(ctx, change.Reconfigure, from, gone)
+	return err
 }
 
 // UndoReconfigure cancels a [Locker.Reconfigure] that has not opened the new list. This Locker must have the old
@@ -293,10 +297,8 @@ func (l *Locker) Reconfigure(ctx context.Context, from []Node, gone ...Node) err
 // UndoReconfigure returns nil only if a majority of the old list's nodes has that list's seal again. If the new list was
 // already opened, the error matches [ErrConfig]: finish the change, and then move back with another Reconfigure.
 func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) error {
-	if err := errors.Join(checkOptionalNodes(to), checkOptionalNodes(gone)); err != nil {
-		return err
-	}
-	return change.UndoReconfigure(ctx, l.nodes, sites(to), sites(gone))
+	_, err := l.changeList(ctx, change.UndoReconfigure, to, gone)
+	return err
 }
 
 // Retire removes all nodes of this Locker from whichever list they belonged to, by giving each a seal that no client
@@ -306,7 +308,21 @@ func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) e
 //
 // All nodes must answer, and the call may be repeated. A retired node must not lose its data while clients of its
 // old list still run: shut the node down, or stop those clients.
-func (l *Locker) Retire(ctx context.Context) error { return change.Retire(ctx, l.nodes) }
+func (l *Locker) Retire(ctx context.Context) error {
+	_, err := change.Retire(ctx, l.nodes)
+	return err
+}
+
+// listChange is change.Reconfigure or change.UndoReconfigure.
+type listChange func(ctx context.Context, s *nodeset.Set, other, gone []nodeset.Site) (change.Outcome, error)
+
+// changeList runs a change between the Locker's nodes and other. New has not seen other and gone, so they are checked here.
+func (l *Locker) changeList(ctx context.Context, run listChange, other, gone []Node) (change.Outcome, error) {
+	if err := errors.Join(checkOptionalNodes(other), checkOptionalNodes(gone)); err != nil {
+		return change.Outcome{}, err
+	}
+	return run(ctx, l.nodes, sites(other), sites(gone))
+}
 
 // checkOptionalNodes is checkNodes for a list that may be empty.
 func checkOptionalNodes(nodes []Node) error {

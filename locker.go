@@ -54,8 +54,8 @@ type Locker struct {
 	unreleased []string // the locks that were still held at Close; written only inside closing.Do
 }
 
-// carrier lets the command reach the nodes of a Locker, through nodeset.Of.
-type carrier = nodeset.Carrier
+// carrier lets the command reach the nodes and the commandAPI of a Locker, through nodeset.Of and nodeset.CommandAPIOf.
+type carrier = nodeset.Carrier[commandAPI]
 
 // New returns a Locker over the given nodes. A lock needs a quorum (a majority) of them. One node is enough;
 // three survive the failure of one, and five the failure of two. New does no I/O. All bad arguments are reported
@@ -79,7 +79,7 @@ func New(nodes []Node, opts ...Option) (*Locker, error) {
 		l.nodeLogs = append(l.nodeLogs, l.log.ForNode(n.dialer.Node()))
 	}
 	l.nodes = nodeset.New(sites(nodes), set.nodeSettings(len(nodes), l.sched.HasLeases), l.handleNodeEvent)
-	l.carrier = nodeset.Carry(l.nodes)
+	l.carrier = nodeset.Carry(l.nodes, commandAPI{l})
 	l.subscriptions = waiters.NewSubscriptions(l.nodes)
 	l.lines = waiters.NewLines[*leaseDriver, *lockSettings](l.subscriptions, set.queueCapacity)
 	l.sweeper.Set = l.nodes

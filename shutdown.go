@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
@@ -43,7 +42,11 @@ var ErrShutdown = fmt.Errorf("%w: the holder is asked to stop and release, for a
 //
 // Shutdown may be called more than once, and concurrently with Close; each call reports the locks that were held when
 // the Locker closed. A holder or a hook must call Shutdown in a new goroutine, or it would wait for itself.
-func (l *Locker) Shutdown(ctx context.Context) error {
+func (l *Locker) Shutdown(ctx context.Context) error { return l.drainAndClose(ctx, l.logBlockedLocks) }
+
+// drainAndClose implements Shutdown. If long locks stay blocked, it passes their names to reportBlocked before it closes
+// the Locker, and with it the log.
+func (l *Locker) drainAndClose(ctx context.Context, reportBlocked func(names []string)) error {
 	l.shutDown.Store(true)
 	l.stop()
 	for _, e := range l.sched.All() {
@@ -60,8 +63,8 @@ func (l *Locker) Shutdown(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, l.settings.maxTTL)
 	defer cancel()
 	context.AfterFunc(ctx, func() { l.hurried.Store(true) })
-	l.finishLongDeletes(ctx) //mutant:ExitOwing skip
-	_ = l.Close()            // always nil
+	l.finishLongDeletes(ctx, reportBlocked) //mutant:ExitOwing skip
+	_ = l.Close()                           // always nil
 	if len(l.unreleased) == 0 {
 		return nil
 	}
@@ -69,19 +72,19 @@ func (l *Locker) Shutdown(ctx context.Context) error {
 }
 
 // finishLongDeletes waits for the deletes of long keys, and reports the locks that stay blocked.
-func (l *Locker) finishLongDeletes(ctx context.Context) {
+func (l *Locker) finishLongDeletes(ctx context.Context, reportBlocked func(names []string)) {
 	if l.nodes.IsClosed() {
 		return
 	}
 	names := l.namesOfKeys(l.nodes.AwaitLongDeletes(ctx))
-	switch report := nodeset.LeftLocksReporter(ctx); {
-	case len(names) == 0:
-	case report != nil:
-		report(names)
-	default:
-		l.log.Warn("undeleted", "redlock: the nodes may have missed the release of long locks, which then stay locked until their TTL is over",
-			"locks", listNames(names), "do", "when the nodes are back, free them with "+diag.ForReader("Locker.Break", "redlock break --token"))
+	if len(names) > 0 {
+		reportBlocked(names)
 	}
+}
+
+func (l *Locker) logBlockedLocks(names []string) {
+	l.log.Warn("undeleted", "redlock: the nodes may have missed the release of long locks, which then stay locked until their TTL is over",
+		"locks", listNames(names), "do", "when the nodes are back, free them with "+diag.ForReader("Locker.Break", "redlock break --token"))
 }
 
 // reportOpenUndos logs the locks whose records a closed Locker could not withdraw.

@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/admin/change"
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // benchCmd measures the lock on a deployment.
@@ -79,7 +80,7 @@ func (c *benchCmd) Run(a *app) (err error) {
 		clients = append(clients, l)
 	}
 	if c.SelfHosted > 0 {
-		if err := clients[0].Init(change.WithOutcome(ctx, new(change.Outcome))); err != nil { // no warning: the servers are new
+		if _, err := change.Init(ctx, nodeset.Of(clients[0]), false); err != nil { // no warning: the servers are new
 			return err
 		}
 	}

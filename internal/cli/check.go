@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/core/admin/check"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // checkCmd reports on the nodes.
@@ -49,7 +49,8 @@ func (c *checkCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
-	out := checkJSON{Sound: true, MaxTTLFromSeal: a.flags.MaxTTL != own, Nodes: l.Check(check.WithScanLimit(a.ctx, time.Duration(c.ScanFor)))}
+	reports := nodeset.CommandAPIOf(l).Check(a.ctx, time.Duration(c.ScanFor))
+	out := checkJSON{Sound: true, MaxTTLFromSeal: a.flags.MaxTTL != own, Nodes: reports}
 	for i := range out.Nodes {
 		r := &out.Nodes[i]
 		if out.MaxTTLFromSeal {

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/admin/change"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // initCmd seals new nodes, so that they vote without a quarantine.
@@ -37,14 +38,12 @@ func (c *initCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
-	seal := l.Init
-	switch {
-	case c.Replace:
-		seal = l.Reseal
-	case c.Force:
-		seal = l.InitForce
-	}
-	did, err := a.change(seal)
+	did, err := a.change(func(ctx context.Context) (change.Outcome, error) {
+		if c.Replace {
+			return change.Reseal(ctx, nodeset.Of(l))
+		}
+		return change.Init(ctx, nodeset.Of(l), c.Force)
+	})
 	a.warnOfYoung(did.Young)
 	if errors.Is(err, redlock.ErrQuarantined) {
 		fmt.Fprintln(a.stderr, "redlock: notice:", err) // not a failure: the node votes again after its quarantine
@@ -100,7 +99,7 @@ func (c *initCmd) retire(a *app) error {
 		return err
 	}
 	defer l.Close()
-	did, err := a.change(l.Retire)
+	did, err := a.change(func(ctx context.Context) (change.Outcome, error) { return change.Retire(ctx, nodeset.Of(l)) })
 	switch {
 	case err != nil:
 		return err

@@ -105,8 +105,7 @@ func (c *runCmd) shutDown(a *app, l *redlock.Locker) (isFreed bool) {
 
 	ctx, cancel := context.WithTimeout(c.departure.hurried, time.Duration(a.flags.MaxTTL))
 	defer cancel()
-	var left []string
-	err := l.Shutdown(nodeset.WithLeftLocks(ctx, func(names []string) { left = names }))
+	left, err := nodeset.CommandAPIOf(l).Shutdown(ctx)
 	if len(left) > 0 && !c.Quiet && !a.flags.JSON {
 		fmt.Fprintf(a.stderr, "redlock: notice: if the nodes missed the release, %q stays locked for up to %v; redlock break frees it sooner\n",
 			left[0], time.Duration(a.flags.TTL))

@@ -49,12 +49,11 @@ func (a *app) isSet(flag string) bool {
 
 // sealedMaxTTL returns the max TTL that the nodes are sealed for, or 0 if no node shows one. It ignores errors, since
 // the command itself will get the same ones.
-func (a *app) sealedMaxTTL(nodes []redlock.Node) (sealed time.Duration) {
+func (a *app) sealedMaxTTL(nodes []redlock.Node) time.Duration {
 	l, err := redlock.New(nodes, append(a.options(), redlock.WithLogger(slog.New(slog.DiscardHandler)))...)
 	if err != nil {
 		return 0
 	}
 	defer l.Close()
-	_, _ = l.Inspect(nodeset.WithSealedTTL(a.ctx, func(d time.Duration) { sealed = d }), "max TTL")
-	return sealed
+	return nodeset.Of(l).ReadSealedTTL(a.ctx)
 }

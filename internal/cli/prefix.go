@@ -55,16 +55,13 @@ func (a *app) requireSealed(ctx context.Context, nodes []redlock.Node, odd *conf
 }
 
 // prefixUse reads the seals of a prefix. With invalid settings it finds none, and the command itself reports them.
-func (a *app) prefixUse(ctx context.Context, nodes []redlock.Node, prefix string) (use nodeset.PrefixUse) {
+func (a *app) prefixUse(ctx context.Context, nodes []redlock.Node, prefix string) nodeset.PrefixUse {
 	l, err := redlock.New(nodes, append(a.options(), redlock.WithKeyPrefix(prefix), redlock.WithLogger(logTo(io.Discard)))...)
 	if err != nil {
-		return use
+		return nodeset.PrefixUse{}
 	}
 	defer l.Close()
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	_, _ = l.Inspect(nodeset.WithPrefixUse(ctx, func(read nodeset.PrefixUse) { use = read; cancel() }), "redlock prefix")
-	return use
+	return nodeset.Of(l).ReadPrefixUse(ctx)
 }
 
 // rereadAfter is the pause between two attempts to read the seals.

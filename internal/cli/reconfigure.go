@@ -9,6 +9,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/admin/change"
 	"github.com/redlock-go/redlock/internal/core/errtype"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // reconfigureCmd moves a deployment to another list of nodes.
@@ -47,11 +48,11 @@ func (c *reconfigureCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
-	move := l.Reconfigure
+	move := nodeset.CommandAPIOf(l).Reconfigure
 	if c.Undo {
-		move = l.UndoReconfigure
+		move = nodeset.CommandAPIOf(l).UndoReconfigure
 	}
-	did, err := a.change(func(ctx context.Context) error { return move(ctx, from, gone...) })
+	did, err := a.change(func(ctx context.Context) (change.Outcome, error) { return move(ctx, from, gone) })
 	if err != nil {
 		return err
 	}
@@ -70,10 +71,10 @@ func (c *reconfigureCmd) Run(a *app) error {
 
 // change runs a command that writes seals, prints its warnings of evictions, and returns its outcome. After a signal it returns the command's own error,
 // which says how far the change got.
-func (a *app) change(command func(context.Context) error) (did change.Outcome, err error) {
+func (a *app) change(command func(context.Context) (change.Outcome, error)) (change.Outcome, error) {
 	ctx, stop := untilSignal(a.ctx)
 	defer stop()
-	err = command(change.WithOutcome(ctx, &did))
+	did, err := command(ctx)
 	for _, warning := range did.Evicting {
 		fmt.Fprintln(a.stderr, "redlock: warning:", warning)
 	}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -11,6 +10,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/admin/change"
 	"github.com/redlock-go/redlock/internal/core/config"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // sealJSON is what check --seal --json prints.
@@ -51,17 +51,18 @@ func (c *checkCmd) seal(a *app) error {
 		return err
 	}
 	defer l.Close()
-	reports, err := l.Seal(c.guardSettings(a), time.Duration(c.Wait))
-	if reports == nil {
+	reports, err := change.SealAll(a.ctx, nodeset.Of(l), time.Duration(c.Wait), c.guardSettings(a))
+	if err != nil {
 		return err
 	}
-	out := sealJSON{Complete: err == nil}
+	out := sealJSON{Complete: true}
 	for _, r := range reports {
 		n := sealNodeJSON{Node: r.Node, Sealed: r.Sealed}
 		if r.Quarantine > 0 {
 			n.Quarantine, n.QuarantineMS = r.Quarantine.Round(time.Millisecond).String(), millis(r.Quarantine)
 		}
 		if r.Err != nil {
+			out.Complete = false
 			n.Error = strings.TrimPrefix(r.Err.Error(), "redlock: ")
 		}
 		out.Nodes = append(out.Nodes, n)
@@ -86,19 +87,20 @@ func (c *checkCmd) seal(a *app) error {
 	return nil
 }
 
-// guardSettings returns the context for Seal. The seals are the only record of a deployment's settings, so once all are
+// guardSettings returns the function that decides whether to seal a list without any seal, or nil if that is safe.
+// The seals are the only record of a deployment's settings, so once all are
 // lost, this command's defaults could lock the clients out, and make the quarantine too short for their leases.
-func (c *checkCmd) guardSettings(a *app) context.Context {
+func (c *checkCmd) guardSettings(a *app) func() error {
 	missing := slices.DeleteFunc([]string{"max-ttl", "list-version"}, a.isSet)
 	if len(missing) == 0 || a.flags.TestMode {
-		return a.ctx
+		return nil
 	}
 	for i, flag := range missing {
 		missing[i] = fmt.Sprintf("--%s (%s)", flag, config.Name(flag))
 	}
 	give := "give the clients' " + strings.Join(missing, " and ")
 	own := fmt.Sprintf("--max-ttl %v --list-version %d", time.Duration(a.flags.MaxTTL), a.flags.ListVersion)
-	return change.WithEmptyList(a.ctx, func() error {
+	return func() error {
 		if c.NoDefaults {
 			return fmt.Errorf("no node has a seal that shows the deployment's settings; %s, and --cache-mode or --best-effort if they use it. "+
 				"Clients that set nothing have a max TTL of 10s and the list version 0", give)
@@ -106,5 +108,5 @@ func (c *checkCmd) guardSettings(a *app) context.Context {
 		fmt.Fprintf(a.stderr, "redlock: warning: sealing from defaults (%s), since no node has a seal; "+
 			"clients with other settings will be refused. Add --no-defaults, and %s\n", own, give)
 		return nil
-	})
+	}
 }

@@ -249,18 +249,21 @@ func TestAMoveIsRepeatedWithOtherAddresses(t *testing.T) {
 func TestAChangeWithNothingToDo(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f := locktest.NewFleet(t, "012")
-		isIdle := func(command func(context.Context) error) bool {
-			before, did := f.Seals(), change.Outcome{}
-			require.NoError(t, command(change.WithOutcome(t.Context(), &did)))
+		ctx := t.Context()
+		before := f.Seals()
+		isIdle := func(did change.Outcome, err error) bool {
+			require.NoError(t, err)
 			require.Equal(t, did.Idle, slices.Equal(before, f.Seals()))
+			before = f.Seals()
 			return did.Idle
 		}
-		require.True(t, isIdle(f.Client("012", 0).Init))
-		require.False(t, isIdle(f.Client("678", 0).Init))
-		require.True(t, isIdle(func(ctx context.Context) error { return f.Client("012", 0).UndoReconfigure(ctx, f.Nodes("678")) }))
+
+		require.True(t, isIdle(change.Init(ctx, nodeset.Of(f.Client("012", 0)), false)))
+		require.False(t, isIdle(change.Init(ctx, nodeset.Of(f.Client("678", 0)), false)))
+		require.True(t, isIdle(nodeset.CommandAPIOf(f.Client("012", 0)).UndoReconfigure(ctx, f.Nodes("678"), nil)))
 		for _, idle := range []bool{false, true} {
-			require.Equal(t, idle, isIdle(func(ctx context.Context) error { return f.Client("234", 1).Reconfigure(ctx, f.Nodes("012")) }))
-			require.Equal(t, idle, isIdle(f.Client("6", 0).Retire))
+			require.Equal(t, idle, isIdle(nodeset.CommandAPIOf(f.Client("234", 1)).Reconfigure(ctx, f.Nodes("012"), nil)))
+			require.Equal(t, idle, isIdle(change.Retire(ctx, nodeset.Of(f.Client("6", 0)))))
 		}
 	})
 }

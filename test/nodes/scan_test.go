@@ -15,7 +15,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/core/admin/check"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/node"
@@ -358,12 +357,12 @@ func TestScanOfCheckHasALimit(t *testing.T) {
 			time.Sleep(20 * time.Millisecond)
 			return nil
 		})
-		all := l.Check(check.WithScanLimit(t.Context(), 0))[0]
+		all := nodeset.CommandAPIOf(l).Check(t.Context(), 0)[0]
 		require.Len(t, all.OtherPrefixes, 100)
 		require.Empty(t, found(all, redlock.Warning))
 		whole := pages.Swap(0)
 
-		part := l.Check(check.WithScanLimit(t.Context(), time.Duration(whole)*30*time.Millisecond))[0]
+		part := nodeset.CommandAPIOf(l).Check(t.Context(), time.Duration(whole)*30*time.Millisecond)[0]
 		require.Less(t, pages.Load(), whole)
 		require.True(t, part.OK)
 		require.NotEmpty(t, part.OtherPrefixes)

@@ -1,12 +1,23 @@
 package nodeset
 
-// Carrier gives the type that embeds it a private method, by which [Of] finds its Set. Users' programs cannot call either.
-type Carrier struct{ set *Set }
+// This file lets the module's own packages reach into a Locker, without an exported name that would have to stay forever.
 
-// Carry returns a Carrier for s.
-func Carry(s *Set) Carrier { return Carrier{s} }
+// Carrier gives the Locker that embeds it two private methods, which only [Of] and [CommandAPIOf] can call. Users'
+// programs cannot import either. API is a private type of the root package, which this package cannot name.
+type Carrier[API any] struct {
+	set *Set
+	api API
+}
 
-func (c Carrier) carried() *Set { return c.set }
+// Carry returns a Carrier for s and api.
+func Carry[API any](s *Set, api API) Carrier[API] { return Carrier[API]{s, api} }
+
+func (c Carrier[API]) carriedSet() *Set { return c.set }
+
+func (c Carrier[API]) carriedAPI() API { return c.api }
 
 // Of returns the nodes of a Locker.
-func Of(locker interface{ carried() *Set }) *Set { return locker.carried() }
+func Of(locker interface{ carriedSet() *Set }) *Set { return locker.carriedSet() }
+
+// CommandAPIOf returns the methods that a Locker has only for the redlock command. They are in the root's commandapi.go.
+func CommandAPIOf[API any](locker interface{ carriedAPI() API }) API { return locker.carriedAPI() }

@@ -123,17 +123,3 @@ func (s *Set) blockingKeys(doubted []*doubtedGroup, since time.Duration) []strin
 		return free >= s.Majority
 	})
 }
-
-type leftLocksKey struct{}
-
-// WithLeftLocks returns a context with which Locker.Shutdown passes the names of the locks that it leaves blocked to report,
-// and does not log them. The command words that itself.
-func WithLeftLocks(ctx context.Context, report func(names []string)) context.Context {
-	return context.WithValue(ctx, leftLocksKey{}, report)
-}
-
-// LeftLocksReporter returns the function of WithLeftLocks, or nil.
-func LeftLocksReporter(ctx context.Context) func(names []string) {
-	report, _ := ctx.Value(leftLocksKey{}).(func([]string))
-	return report
-}

@@ -21,7 +21,6 @@ import (
 // servers of a real deployment.
 func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 	answers, err := s.askSeals(ctx, name, bucket)
-	reportSealedTTL(ctx, answers)
 	if refusal := s.Deployment.ForeignError(); refusal != nil && s.Mode == seal.Test {
 		return refusal
 	}
@@ -75,7 +74,6 @@ func shownSeal(a *node.Answer) string {
 // WhileInForce runs read concurrently with [Set.RequireInForce], so that together they take one round trip. An outdated
 // list explains any failure of read, so that error takes precedence.
 func (s *Set) WhileInForce(ctx context.Context, name, bucket string, read func() error) error {
-	s.reportPrefixUse(ctx)
 	sealed := make(chan error, 1)
 	go func() { sealed <- s.RequireInForce(ctx, name, bucket) }()
 	err := read()

@@ -24,12 +24,12 @@ type PrefixUse struct {
 func ReadPrefixUse(nodes []Site, set Settings) PrefixUse {
 	s := New(nodes, set, func(*node.Voter, node.Event) {})
 	defer s.Close()
-	return s.readPrefixUse(context.Background())
+	return s.ReadPrefixUse(context.Background())
 }
 
-// readPrefixUse reads the seals, and writes nothing. It does not wait for a minority that hangs. A prefix that the
+// ReadPrefixUse reads the seals, and writes nothing. It does not wait for a minority that hangs. A prefix that the
 // user's ACL forbids counts as unused: no client with these credentials can lock under it.
-func (s *Set) readPrefixUse(ctx context.Context) (use PrefixUse) {
+func (s *Set) ReadPrefixUse(ctx context.Context) (use PrefixUse) {
 	const name = "any"
 	check := s.About(backend.Check)
 	check.RoutingKey = s.RoutingKey(name, "")
@@ -52,18 +52,4 @@ func (s *Set) readPrefixUse(ctx context.Context) (use PrefixUse) {
 		use.Err = s.NoMajority(s.Deployment.SealKey, Count(answers, isAnswer), failed)
 	}
 	return use
-}
-
-type prefixUseKey struct{}
-
-// WithPrefixUse returns a context that makes [Set.WhileInForce] first call f with the use of the Set's prefix.
-// It serves the command, which has no access to a Locker's Set.
-func WithPrefixUse(ctx context.Context, f func(PrefixUse)) context.Context {
-	return context.WithValue(ctx, prefixUseKey{}, f)
-}
-
-func (s *Set) reportPrefixUse(ctx context.Context) {
-	if f, ok := ctx.Value(prefixUseKey{}).(func(PrefixUse)); ok {
-		f(s.readPrefixUse(ctx))
-	}
 }

@@ -39,7 +39,9 @@ const (
 )
 
 // Reseal seals the nodes again with the Set's settings.
-func Reseal(ctx context.Context, s *nodeset.Set) error { return runChange(ctx, s, opReseal, nil, nil) }
+func Reseal(ctx context.Context, s *nodeset.Set) (Outcome, error) {
+	return runChange(ctx, s, opReseal, nil, nil)
+}
 
 // JudgeReseal returns the error with which Reseal would be refused now, or nil. It writes nothing.
 func JudgeReseal(ctx context.Context, s *nodeset.Set) error {
@@ -56,17 +58,19 @@ func JudgeReseal(ctx context.Context, s *nodeset.Set) error {
 
 // Reconfigure moves a deployment from the list from to the Set's list. gone are the nodes that are permanently shut
 // down, and need not answer.
-func Reconfigure(ctx context.Context, s *nodeset.Set, from, gone []nodeset.Site) error {
+func Reconfigure(ctx context.Context, s *nodeset.Set, from, gone []nodeset.Site) (Outcome, error) {
 	return runChange(ctx, s, opMove, from, gone)
 }
 
 // UndoReconfigure rolls back a move from the Set's list to the list to, which must not have been opened yet.
-func UndoReconfigure(ctx context.Context, s *nodeset.Set, to, gone []nodeset.Site) error {
+func UndoReconfigure(ctx context.Context, s *nodeset.Set, to, gone []nodeset.Site) (Outcome, error) {
 	return runChange(ctx, s, opUndo, to, gone)
 }
 
 // Retire removes all nodes of the Set from whichever list they belong to.
-func Retire(ctx context.Context, s *nodeset.Set) error { return runChange(ctx, s, opRetire, nil, nil) }
+func Retire(ctx context.Context, s *nodeset.Set) (Outcome, error) {
+	return runChange(ctx, s, opRetire, nil, nil)
+}
 
 // change is the state of one run of a command.
 type change struct {
@@ -83,6 +87,7 @@ type change struct {
 	open       []seal.List // the lists that may still grant locks, or be opened
 	status     string      // the state of the deployment if the run fails now, for the error
 	inProgress bool        // a node is closed, or may have applied a write of this run
+	outcome    Outcome
 }
 
 // Texts for change.status, which tell the operator what state a failed run has left.
@@ -93,7 +98,7 @@ const (
 )
 
 // runChange runs a command. If the command fails midway, the error describes the state that it has left.
-func runChange(ctx context.Context, s *nodeset.Set, op string, other, gone []nodeset.Site) error {
+func runChange(ctx context.Context, s *nodeset.Set, op string, other, gone []nodeset.Site) (Outcome, error) {
 	c := newChange(s, op, other, gone)
 	defer c.end()
 	ctx, cancel := context.WithCancel(ctx)
@@ -107,11 +112,11 @@ func runChange(ctx context.Context, s *nodeset.Set, op string, other, gone []nod
 	refused := errors.Is(err, errSealedMeanwhile) || errors.Is(err, errSealLost)
 	switch {
 	case err != nil && c.inProgress && c.status != "":
-		return fmt.Errorf("redlock: %s is not complete, and must be repeated: %w; for now, %s", op, err, c.status)
+		err = fmt.Errorf("redlock: %s is not complete, and must be repeated: %w; for now, %s", op, err, c.status)
 	case (ended || refused) && !c.inProgress:
-		return fmt.Errorf("redlock: %s has written nothing: %w", op, err)
+		err = fmt.Errorf("redlock: %s has written nothing: %w", op, err)
 	}
-	return err
+	return c.outcome, err
 }
 
 // advance reads the nodes, and makes the passes that remain to complete the change.
@@ -120,8 +125,8 @@ func (c *change) advance(ctx context.Context) error {
 		return err
 	}
 	if c.op == opRetire {
-		outcomeOf(ctx).Unsealed = c.count(func(p *participant) bool { return p.sealText == "" }) > 0
-		outcomeOf(ctx).Idle = c.skipsAll(c.retireByHand)
+		c.outcome.Unsealed = c.count(func(p *participant) bool { return p.sealText == "" }) > 0
+		c.outcome.Idle = c.skipsAll(c.retireByHand)
 		return c.writeFirst(ctx, c.retireByHand, func() error { return nil }) // any node may be retired
 	}
 	opened, err := c.judge()
@@ -144,7 +149,7 @@ func (c *change) advance(ctx context.Context) error {
 		}
 	}
 	c.status = statusOpened
-	outcomeOf(ctx).Idle = c.skipsAll(c.finish)
+	c.outcome.Idle = c.skipsAll(c.finish)
 	return c.write(ctx, c.finish)
 }
 
@@ -355,7 +360,7 @@ func (c *change) callFor(p *participant, s step) backend.Call {
 // target returns the list that is in force after the command.
 func (c *change) target() seal.List { return seal.List{N: len(c.set.Where), Nodes: c.set.Where} }
 
-// Outcome holds details of a successful Init or change, for the command line to print.
+// Outcome holds details of an Init or a change, for its caller to print. Its warnings also apply after an error.
 type Outcome struct {
 	Idle     bool // there was nothing to do
 	Unsealed bool // Retire found a node without a seal, so its clients may use another prefix or database
@@ -363,19 +368,4 @@ type Outcome struct {
 
 	Young    []string // the nodes that Init let vote at once, although their servers started less than a quarantine ago
 	Evicting []string // a warning for each node whose evictions would cause quarantines in the Set's mode, or undo a change
-}
-
-type outcomeKey struct{}
-
-// WithOutcome returns a context that makes Init or a change fill in o. Use it for one call only. It exists because the
-// signatures of the public API cannot return an Outcome.
-func WithOutcome(ctx context.Context, o *Outcome) context.Context {
-	return context.WithValue(ctx, outcomeKey{}, o)
-}
-
-func outcomeOf(ctx context.Context) *Outcome {
-	if o, ok := ctx.Value(outcomeKey{}).(*Outcome); ok {
-		return o
-	}
-	return &Outcome{}
 }

@@ -24,17 +24,16 @@ const initSteps = 12
 // Init seals the nodes that have no seal. If no node has one, they can vote at once, but Init refuses nodes that have
 // keys with the prefix unless force is set. If only some lack a seal, Init quarantines them and returns an error.
 //
-// Init returns the Outcome for the caller to log. It is empty if ctx has an Outcome, whose owner then reports it.
-func Init(ctx context.Context, s *nodeset.Set, force bool) (own Outcome, err error) {
-	if ctx.Value(outcomeKey{}) == nil {
-		ctx = WithOutcome(ctx, &own)
-	}
-	err = initAll(ctx, s, force)
-	return own, err
+// Init returns the Outcome for the caller to log or print, also with an error.
+func Init(ctx context.Context, s *nodeset.Set, force bool) (Outcome, error) {
+	var outcome Outcome
+	err := initAll(ctx, s, force, &outcome)
+	return outcome, err
 }
 
-func initAll(ctx context.Context, s *nodeset.Set, force bool) error {
+func initAll(ctx context.Context, s *nodeset.Set, force bool, outcome *Outcome) error {
 	if s.Deployment.Mode == seal.Test {
+		outcome.Idle = true
 		return initInTestMode(ctx, s)
 	}
 	defer beginManualSeal(s)()
@@ -43,15 +42,15 @@ func initAll(ctx context.Context, s *nodeset.Set, force bool) error {
 		if err != nil {
 			return err
 		}
-		outcomeOf(ctx).Evicting = evictionWarnings(s, seen)
+		outcome.Evicting = evictionWarnings(s, seen)
 		waited := clock.Quick(s.Clock).Mono - begin
 		switch {
 		case len(fresh) == 0:
-			outcomeOf(ctx).Idle = first // otherwise a concurrent Init has just sealed them
-			outcomeOf(ctx).Waiting = needsWait(s, seen)
+			outcome.Idle = first // otherwise a concurrent Init has just sealed them
+			outcome.Waiting = needsWait(s, seen)
 			return nil
 		case len(fresh) == len(seen): //mutant:InitTrusts true
-			if err = initNew(ctx, s, fresh, seen, force); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > nodeset.RetryFor+initSteps*s.RoundTrip() {
+			if err = initNew(ctx, s, fresh, seen, force, outcome); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > nodeset.RetryFor+initSteps*s.RoundTrip() {
 				return err
 			}
 		case waited < ConcurrentInitWait+initSteps*s.RoundTrip():
@@ -77,7 +76,6 @@ func needsWait(s *nodeset.Set, seen []node.Answer) bool {
 
 // initInTestMode writes nothing, and fails if acquiring a lock would.
 func initInTestMode(ctx context.Context, s *nodeset.Set) error {
-	outcomeOf(ctx).Idle = true
 	if _, err := survey(ctx, s, "init", nil); err != nil {
 		return err
 	}
@@ -104,7 +102,7 @@ func findUnsealed(ctx context.Context, s *nodeset.Set) (seen []node.Answer, fres
 }
 
 // initNew seals a list in which no node has a seal. It begins a quarantine only on a server that may have evicted one.
-func initNew(ctx context.Context, s *nodeset.Set, fresh []int, seen []node.Answer, force bool) error {
+func initNew(ctx context.Context, s *nodeset.Set, fresh []int, seen []node.Answer, force bool, outcome *Outcome) error {
 	if !force {
 		if err := requireNoKeys(ctx, s); err != nil {
 			if _, still, askErr := findUnsealed(ctx, s); askErr == nil && len(still) < len(fresh) {
@@ -121,8 +119,8 @@ func initNew(ctx context.Context, s *nodeset.Set, fresh []int, seen []node.Answe
 		return backend.Call{Value: site.FormatSeal(site.Spec(), 0, r.Replid)}
 	})
 	if err == nil || errors.Is(err, errSealedMeanwhile) { // concurrent calls may each have written some seals
-		outcomeOf(ctx).Young = youngNodes(s, seen, force)
-		outcomeOf(ctx).Waiting = !force && slices.ContainsFunc(seen, func(a node.Answer) bool { return mayHaveEvictedSeal(s, a.Reply) })
+		outcome.Young = youngNodes(s, seen, force)
+		outcome.Waiting = !force && slices.ContainsFunc(seen, func(a node.Answer) bool { return mayHaveEvictedSeal(s, a.Reply) })
 	}
 	return err
 }

@@ -207,7 +207,7 @@ func (c *change) read(ctx context.Context) error {
 			p.learn(hellos[i].Reply)
 		}
 		c.quarantine = max(c.quarantine, quarantineAfter(s, hellos))
-		outcomeOf(ctx).Evicting = append(outcomeOf(ctx).Evicting, sealEvictionWarnings(s, hellos)...)
+		c.outcome.Evicting = append(c.outcome.Evicting, sealEvictionWarnings(s, hellos)...)
 	}
 	return nil
 }

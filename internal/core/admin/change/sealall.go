@@ -33,25 +33,21 @@ var errNotSealedYet = errors.New("it needs a seal, which is not written yet; try
 
 var errNotCutYet = errors.New("its clock was set back, and its quarantine is not cut yet; see whether it accepts writes, and try again")
 
-type emptyListKey struct{}
-
-// WithEmptyList returns a context for a caller of [SealAll] whose settings may not be the deployment's. SealAll then
-// writes nothing until a node shows a seal with these settings, or until all nodes show none and permit returns nil.
-// An error of permit is reported for every node.
-func WithEmptyList(ctx context.Context, permit func() error) context.Context {
-	return context.WithValue(ctx, emptyListKey{}, permit)
-}
-
 // SealAll seals every site that needs a seal. It retries for up to wait, unless all remaining failures are
 // configuration errors. It returns an error only if ctx ends or the Set is closed.
-func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration) ([]SealReport, error) {
+//
+// permitEmpty is nil, unless the caller's settings may not be the deployment's. SealAll then writes nothing until a node
+// shows a seal with these settings, or until all nodes show none and permitEmpty returns nil. An error of permitEmpty is
+// reported for every node.
+func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration, permitEmpty func() error) ([]SealReport, error) {
+	wait = clock.Bound(wait)
 	began := clock.Read(s.Clock)
 	hello := func(int) backend.Call { return s.About(backend.Hello) }
 	before, err := s.AskOf(ctx, s.SealSites, nil, hello)
 	if err != nil {
 		return nil, err
 	}
-	enabled, refusal := enableSealing(ctx, s, before)
+	enabled, refusal := enableSealing(s, before, permitEmpty)
 	for refusal == nil {
 		s.AwaitSeals(ctx)
 		after, err := s.AskOf(ctx, s.SealSites, nil, hello)
@@ -59,7 +55,7 @@ func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration) ([]SealRep
 			return nil, err
 		}
 		if !enabled {
-			enabled, refusal = enableSealing(ctx, s, after)
+			enabled, refusal = enableSealing(s, after, permitEmpty)
 			if enabled || refusal != nil {
 				continue
 			}
@@ -80,13 +76,13 @@ func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration) ([]SealRep
 	return reports, nil
 }
 
-// enableSealing lets the pipelines seal, unless [WithEmptyList] forbids that for these answers to a Hello.
-func enableSealing(ctx context.Context, s *nodeset.Set, answers []node.Answer) (enabled bool, refusal error) {
-	if permit, ok := ctx.Value(emptyListKey{}).(func() error); ok && !showsOwnSettings(s, answers) {
+// enableSealing lets the pipelines seal, unless SealAll's permitEmpty forbids that for these answers to a Hello.
+func enableSealing(s *nodeset.Set, answers []node.Answer, permitEmpty func() error) (enabled bool, refusal error) {
+	if permitEmpty != nil && !showsOwnSettings(s, answers) {
 		if slices.ContainsFunc(answers, mayHaveSeal) {
 			return false, nil // that node may yet return empty
 		}
-		if err := permit(); err != nil {
+		if err := permitEmpty(); err != nil {
 			return false, err
 		}
 	}

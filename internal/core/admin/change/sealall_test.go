@@ -1,7 +1,6 @@
 package change_test
 
 import (
-	"context"
 	"errors"
 	"testing"
 	"testing/synctest"
@@ -16,8 +15,13 @@ import (
 
 var errEmpty = errors.New("the list is empty")
 
-func refusingEmpty(t *testing.T) context.Context {
-	return change.WithEmptyList(t.Context(), func() error { return errEmpty })
+// sealUnlessEmpty runs SealAll with a guard that refuses a list without seals, and returns the nodes' errors.
+func sealUnlessEmpty(t *testing.T, l *redlock.Locker, wait time.Duration) error {
+	reports, err := change.SealAll(t.Context(), locktest.NodesOf(l), wait, func() error { return errEmpty })
+	for _, r := range reports {
+		err = errors.Join(err, r.Err)
+	}
+	return err
 }
 
 // A hook often starts before its server answers.
@@ -33,11 +37,11 @@ func TestALateNodeDecidesWhetherTheListIsEmpty(t *testing.T) {
 			}
 			mems[2].Kill()
 			l := locktest.OverMem(t, mems, locktest.NoLog)
-			_, err := l.Seal(refusingEmpty(t), 0)
+			err := sealUnlessEmpty(t, l, 0)
 			require.ErrorContains(t, err, "start the unreachable nodes")
 
 			time.AfterFunc(time.Second, mems[2].Start)
-			_, err = l.Seal(refusingEmpty(t), time.Minute)
+			err = sealUnlessEmpty(t, l, time.Minute)
 			require.ErrorIs(t, err, want)
 			synctest.Wait()
 			require.Equal(t, want != nil, len(mems[0].Keys()) == 0)
@@ -55,7 +59,7 @@ func TestASealWithOtherSettingsPermitsNoSealOnceItIsLost(t *testing.T) {
 				m.Start()
 			}
 		})
-		_, err := locktest.OverMem(t, mems, locktest.NoLog, redlock.WithListVersion(1)).Seal(refusingEmpty(t), time.Minute)
+		err := sealUnlessEmpty(t, locktest.OverMem(t, mems, locktest.NoLog, redlock.WithListVersion(1)), time.Minute)
 		require.ErrorIs(t, err, errEmpty)
 		require.Empty(t, mems[0].Keys())
 	})

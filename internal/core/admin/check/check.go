@@ -59,8 +59,9 @@ func (r *Report) addUnchecked(ctx context.Context, what string, why error) {
 	r.add(Warning, "not checked: "+what+": "+text, do)
 }
 
-// Nodes diagnoses every node, and returns one Report per node.
-func Nodes(ctx context.Context, s *nodeset.Set) []Report {
+// Nodes diagnoses every node, and returns one Report per node. scanLimit limits the scan for other prefixes; 0 means no
+// limit. A scan takes a round trip per page, which adds up to minutes on a large and distant server.
+func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) []Report {
 	answers, err := s.Ask(ctx, nil, func(int) backend.Call { return s.About(backend.Hello) })
 	if err != nil && answers == nil {
 		answers = make([]node.Answer, len(s.Voters))
@@ -105,7 +106,7 @@ func Nodes(ctx context.Context, s *nodeset.Set) []Report {
 	checkAddresses(ctx, s, reports, answered)
 	checkLists(ctx, s, reports, answers)
 	if len(answered) > 0 {
-		checkPrefixes(ctx, s, reports, answered) // last, since its scan may use up ctx
+		checkPrefixes(ctx, s, reports, answered, scanLimit) // last, since its scan may use up ctx
 	}
 	if n := len(reports); n > 0 && n%2 == 0 {
 		reports[0].add(Warning, fmt.Sprintf("N = %d is even: it tolerates no more node failures than %d would", n, n-1),

@@ -15,19 +15,10 @@ import (
 
 // This file finds the other prefixes for which the nodes are sealed. No key lists them, so this needs a scan.
 
-type scanLimitKey struct{}
-
-// WithScanLimit returns a context that limits the scan of [Nodes] to the given duration; 0 means no limit. A scan
-// takes a round trip per page, which adds up to minutes on a large and distant server.
-func WithScanLimit(ctx context.Context, limit time.Duration) context.Context {
-	return context.WithValue(ctx, scanLimitKey{}, limit)
-}
-
 // checkPrefixes scans each node for seal keys, and reports on their prefixes. If a scan ends early, it reports that as
 // well as the prefixes found so far.
-func checkPrefixes(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int) {
+func checkPrefixes(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int, limit time.Duration) {
 	limited := ctx
-	limit, _ := ctx.Value(scanLimitKey{}).(time.Duration)
 	if limit > 0 {
 		var cancel context.CancelFunc
 		limited, cancel = context.WithTimeout(ctx, limit)
