@@ -6,7 +6,7 @@ linters:
   disable:
     - containedctx      # a Lease has a context by design: the one that ends with it
     - contextcheck      # a release must outlive the context of who asked for the lock
-    - cyclop            # gocognit and funlen bound functions; three such measures say one thing
+    - cyclop            # gocognit and test/repo bound functions; three such measures say one thing
     - dupl              # table tests look alike on purpose
     - embeddedstructfieldcheck # where an embedded mutex stands is the author's choice
     - err113            # messages that say what to do are made where the facts are; the kinds are typed in errors.go
@@ -16,6 +16,7 @@ linters:
     - forcetypeassert   # container/heap hands over any; elsewhere the compiler's types do
     - forbidigo         # test/repo has our own bans
     - funcorder         # files read from the caller's view down, not by visibility
+    - funlen            # it counts blank lines; test/repo limits the lines of code
     - gochecknoglobals  # embedded scripts and sentinel errors are globals; state is not, reviewed by hand
     - gocyclo           # as cyclop
     - godoclint         # revive demands doc comments; their style is the reviewer's
@@ -78,10 +79,6 @@ linters:
         - fmt.Fprint
         - fmt.Fprintf
         - fmt.Fprintln
-    funlen:
-      lines: 80
-      statements: -1
-      ignore-comments: false
     gocritic:
       disabled-checks:
         - exitAfterDefer # examples end with log.Fatal, as a reader's main does
@@ -110,8 +107,6 @@ linters:
         - name: errorf
         - name: exported
           arguments: [disableStutteringCheck]
-        - name: file-length-limit
-          arguments: [{max: 600}]
         - name: increment-decrement
         - name: indent-error-flow
         - name: range
@@ -128,9 +123,6 @@ linters:
     rules:
       - path: _test\.go|^internal/testing/(locktest|search)/ # tests, and what only tests import
         linters: [errcheck, gocognit, gosec, musttag, noctx, unparam]
-      - path: _test\.go # a test file may have 800 lines, and revive has only one limit
-        linters: [revive]
-        text: file length is ([67]\d\d|800) lines
       - path: ^(bench|chaos_test|examples|test/interop|\.ci)/
         linters: [depguard, gosec, noctx]
       - path: ^examples/(first|fromenv)/ # as the README and Getting started show them

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"go/ast"
 	"go/parser"
+	"go/scanner"
 	"go/token"
 	"go/types"
 	"io/fs"
@@ -32,6 +33,8 @@ func breaches(path string, text []byte) ([]string, error) {
 		return nil, err
 	}
 	s.file = file
+
+	s.checkLengths(text)
 	if !s.isTest() {
 		s.locks()
 		s.checkDriverBorder()
@@ -45,6 +48,66 @@ func (s *source) isTest() bool { return strings.HasSuffix(s.path, "_test.go") }
 
 func (s *source) addf(at token.Pos, format string, args ...any) {
 	s.bad = append(s.bad, fmt.Sprintf("%s:%d: ", s.path, s.fset.Position(at).Line)+fmt.Sprintf(format, args...))
+}
+
+// The limits count only lines of code, so that nobody drops a paragraph or a reason to meet them.
+const (
+	maxFunctionLines = 80
+	maxFileLines     = 600
+	maxTestFileLines = 800
+)
+
+// checkLengths limits the file and the bodies of its functions.
+func (s *source) checkLengths(text []byte) {
+	code := linesWithCode(text)
+
+	limit := maxFileLines
+	if s.isTest() {
+		limit = maxTestFileLines
+	}
+	if len(code) > limit {
+		s.addf(s.file.Pos(), "the file has %d lines of code, and may have %d: give one of its subjects a new file", len(code), limit)
+	}
+
+	for _, d := range s.file.Decls {
+		f, ok := d.(*ast.FuncDecl)
+		if !ok {
+			continue
+		}
+
+		length := 0
+		for line := s.fset.Position(f.Pos()).Line + 1; line < s.fset.Position(f.End()).Line; line++ {
+			if code[line] {
+				length++
+			}
+		}
+		if length > maxFunctionLines {
+			s.addf(f.Pos(), "%s has %d lines of code, and may have %d: make a function of one of its steps", f.Name.Name, length, maxFunctionLines)
+		}
+	}
+}
+
+// linesWithCode returns the numbers of the lines that have more than space and comments.
+func linesWithCode(text []byte) map[int]bool {
+	file := token.NewFileSet().AddFile("", -1, len(text))
+	var tokens scanner.Scanner
+	tokens.Init(file, text, nil, 0)
+
+	code := make(map[int]bool)
+	for {
+		at, kind, literal := tokens.Scan()
+		if kind == token.EOF {
+			return code
+		}
+		if kind == token.SEMICOLON {
+			continue // the scanner inserts these, with a line feed as their text
+		}
+
+		// A raw string may span lines.
+		for i := range strings.Count(literal, "\n") + 1 {
+			code[file.Line(at)+i] = true
+		}
+	}
 }
 
 // locks: who locks unlocks. A function that ends what its caller began deadlocks in the hands of another
@@ -180,6 +243,11 @@ func TestStyleRules(t *testing.T) {
 }
 
 func TestStyleRulesRejectBadInput(t *testing.T) {
+	function := func(lines int, line string) string {
+		return "package p\nfunc f() {\n" + strings.Repeat(line, lines) + "}\n"
+	}
+	file := func(lines int) string { return "package p\n" + strings.Repeat("\n// Why.\nvar _ int\n", lines-1) }
+
 	for name, c := range map[string]struct {
 		path, text, want string // want is part of the only message; "" for none
 	}{
@@ -194,6 +262,14 @@ func TestStyleRulesRejectBadInput(t *testing.T) {
 		"a Locker takes the mutex":          {"shutdown.go", "package p\nfunc (l *Locker) f(o *leaseDriver) { g(&o.mu) }\n", "o.mu crosses"},
 		"a leaseDriver's method in another": {"ticket.go", "package p\nfunc (o *leaseDriver) f() { g(&o.mu) }\n", "o.mu crosses"},
 		"the root assigns a phase":          {"release.go", "package p\nfunc f() { n, s.Phase = 1, 2 }\n", "assigns a Phase"},
+
+		"the longest function":  {"a.go", function(80, "\n// Why.\ng()\n"), ""},
+		"too long a function":   {"a_test.go", function(81, "g() // why\n"), "f has 81 lines"},
+		"raw strings are code":  {"a.go", function(27, "g(`\n// text\n`)\n"), "f has 81 lines"},
+		"the longest file":      {"a.go", file(600), ""},
+		"too long a file":       {"a.go", file(601), "file has 601 lines"},
+		"the longest test file": {"a_test.go", file(800), ""},
+		"too long a test file":  {"a_test.go", file(801), "file has 801 lines"},
 
 		"a header declares":     {"internal/core/node/a.go", "package p\nfunc f() { if n := p.n; n > 0 {} }\n", ""},
 		"a header assigns":      {"internal/core/node/a.go", "package p\nfunc f() { if p.n = 1; ok {} }\n", "header changes"},
