@@ -173,7 +173,12 @@ func (d *deployment) startTLS(ctx context.Context, n int) error {
 		addr, s, err := startTLSServer(ctx, file)
 		if err == nil {
 			d.procs, d.servers = append(d.procs, s), append(d.servers, addr)
-		} else if failures++; failures == 3 { // a free port may be taken before the server binds it
+			continue
+		}
+
+		// A free port may be taken before the server binds it.
+		failures++
+		if failures == 3 {
 			return err
 		}
 	}

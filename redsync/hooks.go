@@ -71,7 +71,11 @@ func askForKeys(ctx context.Context, pools []redis.Pool, name string) error {
 			}
 			if err != nil {
 				silent = append(silent, err)
-			} else if passed++; passed == len(pools)/2+1 {
+				continue
+			}
+
+			passed++
+			if passed == len(pools)/2+1 {
 				enough = time.After(leastTimeout)
 			}
 		}

@@ -34,7 +34,11 @@ func rewriteLua(f *file) error {
 		for _, c := range g.changes {
 			if g.standsAlone() {
 				code = fmt.Sprintf("%sif %s then %s end ", code, c.isOff, c.code)
-			} else if code = luaSwitch(code, c); code == "" {
+				continue
+			}
+
+			code = luaSwitch(code, c)
+			if code == "" {
 				return f.errorAt(g, "this line has no condition of an if and no assignment to one variable")
 			}
 		}

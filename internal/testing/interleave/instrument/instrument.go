@@ -54,7 +54,8 @@ func Packages(dirs []string, out, base string) (overlay string, err error) {
 		if strings.HasSuffix(path, "_test.go") {
 			continue
 		}
-		if source[path], err = os.ReadFile(cmp.Or(replace[path], path)); err != nil { // #nosec G304 -- of the package that is given
+		source[path], err = os.ReadFile(cmp.Or(replace[path], path)) // #nosec G304 -- of the package that is given
+		if err != nil {
 			return "", err
 		}
 		parsed[path], err = parser.ParseFile(set, path, source[path], parser.SkipObjectResolution)
