@@ -18,9 +18,9 @@ import (
 // ProbeLimit is how long a probe may take. It allows for a name server that does not answer.
 const ProbeLimit = hedge.Overtime
 
-// crowd is the number of connections from which a server is probed as seldom as possible. A TLS handshake costs it about
+// manyClients is the number of connections from which a server is probed as seldom as possible. A TLS handshake costs it about
 // a millisecond, so a thousand clients that probe every 2 s would make it too slow to vote.
-const crowd = 250
+const manyClients = 250
 
 // errUnprobed is the error of a call that was sent before a check showed that it should have waited for a probe.
 var errUnprobed = errors.New("it has or had a replica, which may have been promoted; the next request checks where its address leads")

@@ -181,7 +181,7 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 	n := p.n
 	b = p.newBatch()
 	b.unprobed = n.Kind == Plain && p.lacksProbe(now)
-	if p.helloAt == (clock.Instant{}) || now.Since(p.helloAt) > factsAge {
+	if p.helloAt == (clock.Instant{}) || now.Since(p.helloAt) > helloEvery {
 		p.addHello(b, now)
 	}
 	if p.isCleanupDue() {

@@ -28,7 +28,7 @@ func TestOnANearLinkCallsShareTheNextBatch(t *testing.T) {
 	r.sends(backend.Acquire, backend.Acquire, backend.Check)
 }
 
-func TestWhatIsInFlightIsBounded(t *testing.T) {
+func TestBatchesAndCallsInFlightAreBounded(t *testing.T) {
 	for name, c := range map[string]struct{ batches, size int }{
 		"batches": {backend.MaxBatches, 1},
 		"calls":   {maxCallsOut / maxBatch, maxBatch},
@@ -36,10 +36,10 @@ func TestWhatIsInFlightIsBounded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, Plain, far)
 			for range c.batches {
-				r.submit(slices.Repeat([]*Call{probe()}, c.size)...)
+				r.submit(slices.Repeat([]*Call{plainRead()}, c.size)...)
 				r.sends()
 			}
-			r.submit(slices.Repeat([]*Call{probe()}, maxBatch+1)...)
+			r.submit(slices.Repeat([]*Call{plainRead()}, maxBatch+1)...)
 			r.wants(WantNothing)
 			r.reply()
 			require.Len(t, r.sends().out, maxBatch)

@@ -72,7 +72,7 @@ func TestBucketsShareTheBoundsOfDeletes(t *testing.T) {
 func TestBucketsShareTheBoundsOfCalls(t *testing.T) {
 	parts := undrivenBuckets(t, 2)
 	fill := func(v *Voter) (queued int) {
-		for c := probe(); ; queued++ {
+		for c := plainRead(); ; queued++ {
 			if a, _, _ := v.enqueue(c, at(time.Hour), false); a != nil {
 				return queued
 			}

@@ -13,7 +13,7 @@ import (
 
 // An answer may have waited for a process that stood still, so that nobody knows when the
 // node read its clock: its extends must not be good for so much longer.
-func TestAStampAfterAStandstill(t *testing.T) {
+func TestAPausedProcessDoesNotPostponeTheDeadlineOfExtends(t *testing.T) {
 	const patience = 100 * time.Millisecond
 	n := NewMachine(Config{Name: "node", Deployment: NewDeployment([]string{"node"}, seal.Strict, "lock:", time.Second), Timeout: patience})
 	now := clock.Instant{Mono: 3 * time.Second, Boot: 3 * time.Second, Wall: 3 * time.Second}
@@ -26,7 +26,7 @@ func TestTheRoundTripFollowsALinkThatChanges(t *testing.T) {
 	r := newRig(t, Plain, near)
 	pass := func(batches int, trip time.Duration) time.Duration {
 		for range batches {
-			r.submit(probe())
+			r.submit(plainRead())
 			r.sends()
 			r.now += trip
 			r.reply()

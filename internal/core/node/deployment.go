@@ -44,7 +44,7 @@ type Deployment struct {
 	// are never cleared.
 	nForeign       atomic.Int32 // number of foreign seals that block all votes
 	needsAttention atomic.Bool  // a node needs a seal, or has a foreign one
-	unattended     atomic.Bool  // a server has hung up on the idle Locker, and the program has not used it since (idle.go)
+	isIdle         atomic.Bool  // a server has hung up on the idle Locker, and the program has not used it since (idle.go)
 	manualSeals    atomic.Int32 // number of Init or Reseal calls in progress, during which pipelines write no seals
 	wasInUse       atomic.Bool  // a node has voted, or has shown a seal that this client did not write
 	hasVoted       atomic.Bool  // a node has been found out of quarantine
@@ -81,8 +81,8 @@ func (d *Deployment) EnableSealing() {
 	if !d.sealingEnabled.Load() {
 		d.sealingEnabled.Store(true)
 	}
-	if d.unattended.Load() {
-		d.unattended.Store(false)
+	if d.isIdle.Load() {
+		d.isIdle.Store(false)
 	}
 }
 

@@ -68,7 +68,7 @@ func (n *State) readClosingCheck(r *backend.Reply, now clock.Moment) eligibility
 	n.leftEmpty = false // also if the check fails, or it would be repeated at once
 	s, read := n.judgeCheck(r, now)
 	if !read && n.Deployment.needsAttention.Load() {
-		n.observeSilence(now.Instant)
+		n.observeNoAnswer(now.Instant)
 	}
 	return s
 }
@@ -144,11 +144,11 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	if r.Seal == "" {
 		n.reportLoss(Event{Loss: whySealGone, IsLossCertain: true})
 	}
-	n.leftEmpty = shown == seal.Missing && n.Deployment.unattended.Load() //mutant:IdleSealsEmpty false
+	n.leftEmpty = shown == seal.Missing && n.Deployment.isIdle.Load() //mutant:IdleSealsEmpty false
 	if n.leftEmpty {
 		n.newSeal.needed = false
 		n.seal.passed = false
-		n.observeSilence(now.Instant) // by the time of the next call, the answer will be out of date
+		n.observeNoAnswer(now.Instant) // by the time of the next call, the answer will be out of date
 		return eligibility{vote: vote.Failed, err: errNoCheck}
 	}
 	bestEffort := n.Deployment.Mode == seal.BestEffort

@@ -71,7 +71,7 @@ func (n *State) confirmEvery() time.Duration {
 	if n.Kind == Sentinel {
 		return SentinelEvery
 	}
-	if n.Kind == Plain && n.server.facts.Clients >= crowd {
+	if n.Kind == Plain && n.server.facts.Clients >= manyClients {
 		return ConfirmationTTL - maxProbeWait
 	}
 	return ConfirmationTTL / 3

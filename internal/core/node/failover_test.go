@@ -15,7 +15,7 @@ import (
 
 // A master of a Cluster whose epoch rose was given slots, or was replaced and is back. Only a client that looked
 // again within the lag can tell, and any other connects anew.
-func TestAMasterThatStaysHasItsTermRenewed(t *testing.T) {
+func TestAMasterThatStaysHasItsTermRewritten(t *testing.T) {
 	for gap, stayed := range map[time.Duration]bool{0: true, time.Millisecond: false} {
 		d := NewDeployment([]string{"bucket"}, seal.Strict, "lock:", time.Second)
 		n := NewMachine(Config{Kind: Bucket, Name: "bucket", Deployment: d, Timeout: time.Second, Lag: DeposedFor})
@@ -59,7 +59,7 @@ func TestARecentMasterIsConfirmedBesideTheCall(t *testing.T) {
 	}
 }
 
-func TestAMasterIsConfirmedBeforeTheCallAfterARest(t *testing.T) {
+func TestAMasterIsConfirmedBeforeTheCallAfterIdleness(t *testing.T) {
 	r := newRig(t, Sentinel, far)
 	r.now = r.n.confirmedAt.Mono + ConfirmationTTL - rigTimeout + 1 // the answer might come too late to count
 	r.submit(acquire("x"))
@@ -89,7 +89,7 @@ func TestAMasterThatNobodyConfirmsIsDown(t *testing.T) {
 }
 
 // A process may end right after a Release. A delete is no vote, so it needs no confirmation.
-func TestAReleaseAfterARestIsSentBeforeTheClose(t *testing.T) {
+func TestAReleaseAfterIdlenessIsSentBeforeTheClose(t *testing.T) {
 	r := newRig(t, Sentinel, far)
 	c := acquire("x")
 	r.sendEach(c)
@@ -100,7 +100,7 @@ func TestAReleaseAfterARestIsSentBeforeTheClose(t *testing.T) {
 	r.sends(backend.Release)
 }
 
-func TestCrowdedServerIsProbedLessOften(t *testing.T) {
+func TestAServerWithManyClientsIsProbedLessOften(t *testing.T) {
 	for clients, due := range map[int]time.Duration{10: 2 * time.Second, 1000: 5 * time.Second} {
 		n := NewMachine(Config{})
 		n.address.mayFailOver, n.server.facts.Clients = true, clients

@@ -10,9 +10,9 @@ import (
 // readTime processes the TIME in the reply to an acquire. It returns the node's TIME minus our monotonic clock in µs,
 // accurate to half a round trip.
 func (n *State) readTime(time int64, sent clock.Instant, now clock.Moment) (ahead int64) {
-	slow := n.clock.timeAt(sent) - token.FenceLead.Microseconds()
-	fast := n.clock.timeAt(now.Instant)
-	if !n.server.known || time < slow || time > fast {
+	earliest := n.clock.timeAt(sent) - token.FenceLead.Microseconds()
+	latest := n.clock.timeAt(now.Instant)
+	if !n.server.known || time < earliest || time > latest {
 		n.correctTime(time, sent, now.Instant) // the node's clock was stepped, or drifts
 	}
 	return time - ((sent.Mono + now.Mono) / 2).Microseconds()

@@ -35,7 +35,7 @@ func TestNothingIsSentBeforeTheConnectionCheckIsAnswered(t *testing.T) {
 // The closing checks of these batches pass: only the connection check sees that the server has changed.
 func TestAFailedConnectionCheckVoidsTheVotesInFlight(t *testing.T) {
 	r := newRig(t, Plain, far)
-	r.now += factsAge + 1
+	r.now += helloEvery + 1
 	r.submit(acquire("x"))
 	first := r.sends(backend.Hello, backend.Acquire, backend.Check)
 	r.sendEach(acquire("y"))
@@ -77,7 +77,7 @@ func TestASharedGreetingSavesARoundTrip(t *testing.T) {
 	}
 }
 
-func TestWhenASharedGreetingDoesNotServe(t *testing.T) {
+func TestADoubtfulSharedGreetingIsRepeated(t *testing.T) {
 	t.Run("it shows a replica", func(t *testing.T) {
 		r := coldRig(t, Plain)
 		g := r.greeting()

@@ -23,11 +23,11 @@ import (
 // VigilFor is for how long an idle Locker tries to reach a server that has hung up.
 const VigilFor = 10 * time.Minute
 
-// The pause before each dial of a vigil doubles from firstVigilPause to maxVigilPause, and is shortened by up to half at
+// The pause before each dial of a vigil doubles from firstIdlePause to maxIdlePause, and is shortened by up to half at
 // random. All clients of a server lose their connections at once, and they need not all be the first to return.
 const (
-	firstVigilPause = time.Second
-	maxVigilPause   = 8 * time.Second
+	firstIdlePause = time.Second
+	maxIdlePause   = 8 * time.Second
 )
 
 // watchEvery is how often the Voter looks whether its connection is idle, as long as it is not watching it. A watch costs
@@ -35,15 +35,15 @@ const (
 // on the pipeline's own timer: a seeded schedule cannot order two timers of one select that fire together.
 const watchEvery = 997 * time.Millisecond
 
-// vigil is the state of a pipeline whose server has hung up while it was idle. HandleHangUp sets all fields. endVigil
+// vigil is the state of a pipeline whose server has hung up while it was idle. HandleHangUp sets all fields. endIdleDials
 // clears them when the connection is needed, or is to stay.
-type vigil struct {
-	isOn  bool
-	rests bool          // nothing is dialled any more: the process was the same, or VigilFor is over
-	runID string        // of the process that has hung up
-	until time.Duration // monotonic: when VigilFor is over
-	pause time.Duration // before the next dial, without jitter
-	share float64       // the part of each pause that this pipeline waits, from a half to one
+type idleDials struct {
+	isOn    bool
+	stopped bool          // nothing is dialled any more: the process was the same, or VigilFor is over
+	runID   string        // of the process that has hung up
+	until   time.Duration // monotonic: when VigilFor is over
+	pause   time.Duration // before the next dial, without jitter
+	share   float64       // the part of each pause that this pipeline waits, from a half to one
 }
 
 // HandleHangUp records that the server has closed the connection while that was idle. random is from 0 to 1.
@@ -57,46 +57,46 @@ func (p *Pipeline) HandleHangUp(now clock.Moment, random float64) {
 	if len(p.queue)+len(p.out) > 0 {
 		return
 	}
-	n.Deployment.unattended.Store(true)
+	n.Deployment.isIdle.Store(true)
 	hasWorkLeft := n.newSeal.needed || p.owed.retries || p.refusal.isOn
 	if !hasWorkLeft { // otherwise the pipeline dials as after a break
-		p.vigil = vigil{isOn: true, runID: p.conn.RunID, until: now.Mono + VigilFor, pause: firstVigilPause, share: (1 + random) / 2}
-		p.planVigilDial(now)
+		p.idleDials = idleDials{isOn: true, runID: p.conn.RunID, until: now.Mono + VigilFor, pause: firstIdlePause, share: (1 + random) / 2}
+		p.planIdleDial(now)
 	}
 }
 
 // beginsQuarantines reports whether the Locker has asked for a lock, in a mode that has quarantines.
 func (d *Deployment) beginsQuarantines() bool { return d.IsSealingEnabled() && d.HasQuarantine() }
 
-// planVigilDial sets the time of the vigil's next dial, or makes the pipeline rest.
-func (p *Pipeline) planVigilDial(now clock.Moment) {
-	v := &p.vigil
+// planIdleDial sets the time of the vigil's next dial, or makes the pipeline rest.
+func (p *Pipeline) planIdleDial(now clock.Moment) {
+	v := &p.idleDials
 	p.retryAt = now.Mono + time.Duration(v.share*float64(v.pause))
-	v.pause = min(2*v.pause, maxVigilPause)
-	v.rests = p.retryAt > v.until
+	v.pause = min(2*v.pause, maxIdlePause)
+	v.stopped = p.retryAt > v.until
 }
 
-// judgeVigil decides whether the connection that a vigil has opened stays, once its connection check has returned.
-func (p *Pipeline) judgeVigil() {
-	if !p.vigil.isOn || p.adopted || !p.serves() {
+// judgeIdleDial decides whether the connection that a vigil has opened stays, once its connection check has returned.
+func (p *Pipeline) judgeIdleDial() {
+	if !p.idleDials.isOn || p.adopted || !p.serves() {
 		return
 	}
-	isSameProcess := p.conn.RunID == p.vigil.runID
+	isSameProcess := p.conn.RunID == p.idleDials.runID
 	if isSameProcess && !p.n.newSeal.needed {
-		p.vigil.rests = true
+		p.idleDials.stopped = true
 		p.hangUp = true
 		return
 	}
-	p.vigil = vigil{}
+	p.idleDials = idleDials{}
 }
 
-// endVigil makes the pipeline connect as usual. What the vigil's last dial has found may be long past, so a call waits for
+// endIdleDials makes the pipeline connect as usual. What the vigil's last dial has found may be long past, so a call waits for
 // a new dial, as it would have without the vigil.
-func (p *Pipeline) endVigil() {
-	if !p.vigil.isOn {
+func (p *Pipeline) endIdleDials() {
+	if !p.idleDials.isOn {
 		return
 	}
-	p.vigil = vigil{}
+	p.idleDials = idleDials{}
 	if p.phase != phaseOpen {
 		p.backoff = 0
 		p.failure = nil
@@ -113,10 +113,10 @@ func (c *Call) showsUse() bool {
 	return c.Op != backend.Lists && c.Op != backend.Identify && !c.isWriteTest
 }
 
-// attend ends the Locker's idleness if one of the calls shows that it is in use.
-func (d *Deployment) attend(calls ...*Call) {
-	if d.unattended.Load() && slices.ContainsFunc(calls, (*Call).showsUse) {
-		d.unattended.Store(false)
+// endIdleness ends the Locker's idleness if one of the calls shows that it is in use.
+func (d *Deployment) endIdleness(calls ...*Call) {
+	if d.isIdle.Load() && slices.ContainsFunc(calls, (*Call).showsUse) {
+		d.isIdle.Store(false)
 	}
 }
 
@@ -125,10 +125,10 @@ func (d *Deployment) attend(calls ...*Call) {
 func (p *Pipeline) noteUse(b *Batch, err error) {
 	d := p.n.Deployment
 	if err != nil && len(b.out) > 0 && !slices.ContainsFunc(b.out, (*Call).showsUse) {
-		d.unattended.Store(d.beginsQuarantines())
+		d.isIdle.Store(d.beginsQuarantines())
 	}
-	d.attend(b.out...)
-	d.attend(p.queue...)
+	d.endIdleness(b.out...)
+	d.endIdleness(p.queue...)
 }
 
 // HandleHangUp is [Pipeline.HandleHangUp], for a shared connection, which is watched as a whole.

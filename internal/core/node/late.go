@@ -139,10 +139,10 @@ func (p *Pipeline) markConfirmationLate(err error, now clock.Moment) []Result {
 // failQueued reports the node as down, and appends the queued calls to results as failed, except those that outwait it.
 func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []Result {
 	n := p.n
-	n.observeSilence(now.Instant)
+	n.observeNoAnswer(now.Instant)
 	p.failure = diag.Timeout(err)
 	p.queue = slices.DeleteFunc(p.queue, func(c *Call) bool {
-		if p.outwaitsStall(c) {
+		if p.staysQueued(c) {
 			return false
 		}
 		p.oweIfNeeded(c, now)
@@ -150,7 +150,7 @@ func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []R
 		return true
 	})
 	p.requeued = 0
-	if !p.vigil.isOn { // no caller has missed the node
+	if !p.idleDials.isOn { // no caller has missed the node
 		n.reports.up = false
 		n.standing.hasMissedVote = true
 		n.reports.add(Event{Err: p.failure})
@@ -158,9 +158,9 @@ func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []R
 	return results
 }
 
-// outwaitsStall reports whether c stays queued although the node is down for callers. A renewal does while the node is
+// staysQueued reports whether c stays queued although the node is down for callers. A renewal does while the node is
 // merely late, and a release or an undo while the connection still answers.
-func (p *Pipeline) outwaitsStall(c *Call) bool {
+func (p *Pipeline) staysQueued(c *Call) bool {
 	switch {
 	case p.phase == phaseDown || p.isNeedless(c):
 		return false

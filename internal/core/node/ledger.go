@@ -17,9 +17,9 @@ import (
 // that may evict those evicts the keys that nobody has used for the longest time, which it counts in seconds. None of
 // these times limits a request.
 const (
-	purgeEvery     = time.Second
-	keenPurgeEvery = 250 * time.Millisecond // in quarantine, which another eviction of the ledger would begin again
-	idlePurgeEvery = 10 * time.Second       // without calls, on a server that keeps keys without a TTL
+	purgeEvery           = time.Second
+	quarantinePurgeEvery = 250 * time.Millisecond // in quarantine, which another eviction of the ledger would begin again
+	idlePurgeEvery       = 10 * time.Second       // without calls, on a server that keeps keys without a TTL
 )
 
 var purgeScript = scripts.Load("purge")
@@ -59,7 +59,7 @@ func (n *State) beginPurge(now clock.Moment) backend.Call {
 	if EvictsAnyKey(&n.server.facts) { //mutant:ColdLedger false
 		n.purging.idle = n.purging.due
 		if n.newSeal.needed || n.quarantine.left(now.Instant) > 0 {
-			n.purging.idle = now.Mono + keenPurgeEvery
+			n.purging.idle = now.Mono + quarantinePurgeEvery
 		}
 	}
 	return call

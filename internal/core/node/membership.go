@@ -60,14 +60,14 @@ func (d *Deployment) observe(i int, s observation, newlyUnsealed bool, maxAge ti
 // and either all of them answered or one of them vouches for the list. Otherwise two nodes that lost their data,
 // partitioned together with a client of the old list, could form a quorum of that list (hazard H21). d.mu must be held.
 func (d *Deployment) isListVerified() bool {
-	silent, foreign := false, false
+	unanswered, foreign := false, false
 	vouched := false //mutant:NoWitness true
 	for _, s := range d.observations {
 		switch {
 		case !s.known || s.asked < d.freshAfter:
 			return false
 		case !s.answered:
-			silent = true
+			unanswered = true
 		case s.seal == seal.Foreign:
 			foreign = true
 		}
@@ -76,7 +76,7 @@ func (d *Deployment) isListVerified() bool {
 	if foreign && !d.isInForce() {
 		return false // this client's settings may be the outdated ones
 	}
-	return !silent || vouched
+	return !unanswered || vouched
 }
 
 // hasOwnSeal reports whether any node has a valid seal of this list. Every node of the previous list was closed before
@@ -130,7 +130,7 @@ func (d *Deployment) nextCheckAt(i int) (time.Duration, bool) {
 func (n *State) wantsCheck(now clock.Moment) bool {
 	at, ok := n.Deployment.nextCheckAt(n.SealIndex)
 	due := ok && now.Mono >= at
-	mayBeSealedNow := n.leftEmpty && !n.Deployment.unattended.Load()
+	mayBeSealedNow := n.leftEmpty && !n.Deployment.isIdle.Load()
 	return due || mayBeSealedNow || n.Deployment.shouldObserve(n.SealIndex)
 }
 
@@ -175,7 +175,7 @@ var errListUnverified = errors.New("no reachable node has this list's seal, and 
 func (d *Deployment) MembershipError() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	silent := false
+	unanswered := false
 	for _, s := range d.observations {
 		if !s.known || s.asked < d.freshAfter {
 			return nil
@@ -184,9 +184,9 @@ func (d *Deployment) MembershipError() error {
 		if s.answered && showsList {
 			return nil
 		}
-		silent = silent || !s.answered
+		unanswered = unanswered || !s.answered
 	}
-	if !silent {
+	if !unanswered {
 		return nil
 	}
 	return errListUnverified
@@ -228,8 +228,8 @@ func (d *Deployment) sealTime(now clock.Moment) time.Duration {
 	return max(now.Wall, clocks[len(clocks)/2])
 }
 
-// observeSilence records that the node did not answer.
-func (n *State) observeSilence(now clock.Instant) {
+// observeNoAnswer records that the node did not answer.
+func (n *State) observeNoAnswer(now clock.Instant) {
 	wake := n.Deployment.observe(n.SealIndex, observation{asked: now.Mono, unsealed: n.newSeal.needed}, false, 0)
 	if wake {
 		n.reports.wakeOthers = true

@@ -215,8 +215,8 @@ func (n *State) isQuarantineOver(got seal.Seal, r *backend.Reply, now clock.Mome
 		return true
 	}
 	q := n.quarantineOf(n.originOf(r.Seal))
-	watched := n.newSeal.staleAfter == clock.Instant{} || now.Mono-n.newSeal.staleAfter.Mono >= q
-	return got.At+q <= now.Wall && watched
+	mayBeThatOld := n.newSeal.staleAfter == clock.Instant{} || now.Mono-n.newSeal.staleAfter.Mono >= q
+	return got.At+q <= now.Wall && mayBeThatOld
 }
 
 // followsTerm reports whether the terms show no other master between t and the current term. Sentinels count every

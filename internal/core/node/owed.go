@@ -182,9 +182,9 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 	// Forget the connections to an earlier server process, and those that could not be killed but whose writes have
 	// expired.
 	p.lost = slices.DeleteFunc(p.lost, func(c lostConn) bool {
-		stranger := c.RunID != p.conn.RunID //mutant:KillsStrangers false
+		ofOtherProcess := c.RunID != p.conn.RunID //mutant:KillsStrangers false
 		expired := c.until != 0 && now.Mono >= c.until
-		return stranger || expired //mutant:NoKill true
+		return ofOtherProcess || expired //mutant:NoKill true
 	})
 	first := len(b.Calls)
 	for i := range p.lost {

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLedger(t *testing.T) {
+func TestOwedDeletesAreBoundedAndOnePerToken(t *testing.T) {
 	var g owedDeletes
 	for i := range maxOwed + 2 {
 		g.add(owedDelete{Token: fmt.Sprint(i)})

@@ -41,8 +41,8 @@ const (
 	maxWait   = 500 * time.Millisecond
 )
 
-// factsAge is the interval of the connection check. A repeated check is added to a batch, so it delays no call.
-const factsAge = time.Minute
+// helloEvery is the interval of the connection check. A repeated check is added to a batch, so it delays no call.
+const helloEvery = time.Minute
 
 var errQueueFull = errors.New("too many requests are queued for this node; it answers more slowly than they arrive")
 
@@ -141,7 +141,7 @@ type Pipeline struct {
 
 	// vigil is on while the pipeline dials only because its server has hung up (idle.go). It is in phaseDown between those
 	// dials, but that is not reported, and the first call ends it.
-	vigil vigil
+	idleDials idleDials
 
 	refusal  refusal      // whether the server takes no locks, although it answers; outlasts connections
 	released releasedKeys // the long releases to send again if the server changes
@@ -155,10 +155,10 @@ type Pipeline struct {
 
 // Submit queues a call and returns nil. If the call can be rejected immediately, Submit returns its answer instead.
 func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
-	p.n.Deployment.attend(c)
-	p.endVigil()
+	p.n.Deployment.endIdleness(c)
+	p.endIdleDials()
 	switch {
-	case p.backoff > 0 && !c.Patient && !p.outwaitsStall(c): // calls wait for the first dial after a break, but not for later dials
+	case p.backoff > 0 && !c.Patient && !p.staysQueued(c): // calls wait for the first dial after a break, but not for later dials
 		p.oweIfNeeded(c, now)
 		return &Answer{Vote: failVote(p.failure), Err: p.failure}
 	case len(p.queue)+p.queuedElsewhere >= maxQueue:
@@ -177,10 +177,10 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 // Next returns the step that the driver should perform now.
 func (p *Pipeline) Next(now clock.Moment) Step {
 	p.n.address.waitEnd = 0
-	if p.vigil.isOn && p.phase == phaseDown && p.n.Deployment.shouldObserve(p.n.SealIndex) {
+	if p.idleDials.isOn && p.phase == phaseDown && p.n.Deployment.shouldObserve(p.n.SealIndex) {
 		p.mustDial = true // another node's seal waits for this node's
 	}
-	p.judgeVigil()
+	p.judgeIdleDial()
 	switch {
 	case p.hangUp && len(p.out) == 0:
 		p.endConnection()
@@ -218,7 +218,7 @@ func (p *Pipeline) isRedialDue(now clock.Moment) bool {
 	if p.phase != phaseDown {
 		return false
 	}
-	return p.mustDial || !p.vigil.rests && now.Mono >= p.retryAt
+	return p.mustDial || !p.idleDials.stopped && now.Mono >= p.retryAt
 }
 
 // hasWork reports whether the result of Next or wakeAt may have changed, after a batch has returned.
@@ -241,7 +241,7 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 // down, to stop waiting for a probe, to retry a delete, to check the server or to write a seal. It returns false if there is no such time.
 func (p *Pipeline) wakeAt() (time.Duration, bool) {
 	switch {
-	case len(p.out) > 0 || p.closing || p.vigil.rests:
+	case len(p.out) > 0 || p.closing || p.idleDials.stopped:
 	case p.phase == phaseDown:
 		return p.retryAt, true
 	case p.n.address.waitEnd != 0:
@@ -317,8 +317,8 @@ func (p *Pipeline) markDown(err error, now clock.Moment, results []Result) []Res
 	p.phase = phaseDown
 	p.backoff = min(max(2*p.backoff, firstWait), max(2*n.Timeout, 5*firstWait), maxWait)
 	p.retryAt = p.dialledAt + p.backoff
-	if p.vigil.isOn {
-		p.planVigilDial(now)
+	if p.idleDials.isOn {
+		p.planIdleDial(now)
 	}
 	return p.failQueued(err, now, results)
 }
@@ -372,7 +372,7 @@ func (p *Pipeline) endConnection() {
 		p.phase = phaseCold
 		p.mustDial = true
 	}
-	if p.vigil.isOn {
+	if p.idleDials.isOn {
 		p.phase = phaseDown
 		p.mustDial = false
 	}
@@ -380,7 +380,7 @@ func (p *Pipeline) endConnection() {
 
 // drop closes the connection, or the one being dialled, because another server is the master now.
 func (p *Pipeline) drop() {
-	p.endVigil()
+	p.endIdleDials()
 	p.released.isLeft = true
 	p.drops++
 	p.hangUp = p.hangUp || p.phase == phaseOpen

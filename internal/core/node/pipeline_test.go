@@ -131,7 +131,7 @@ func (r *rig) reply(forgotten ...int) []Result {
 	r.now = max(r.now, b.sentAt.Mono+r.trip)
 	for i := range b.Calls {
 		if slices.Contains(forgotten, i) {
-			b.Replies[i] = backend.Reply{Code: backend.Error, Err: errForgotten, NoScript: true}
+			b.Replies[i] = backend.Reply{Code: backend.Error, Err: errNoScript, NoScript: true}
 			continue
 		}
 		require.NoError(r.t, r.mem.Exec(r.session, b.Calls[i:i+1], b.Replies[i:i+1]))
@@ -153,7 +153,7 @@ func release(c *Call) *Call {
 
 func own(k backend.Call) *Call { return &Call{Op: k.Op, Own: &k} }
 
-func probe() *Call { return own(backend.Call{Op: backend.ReadType, Key: "k"}) }
+func plainRead() *Call { return own(backend.Call{Op: backend.ReadType, Key: "k"}) }
 
 func callsOf(results []Result) (calls []*Call) {
 	for _, res := range results {
@@ -206,9 +206,9 @@ func TestACallIsRepeatedOnceAndNotAfterATimeout(t *testing.T) {
 
 func TestADroppedConnectionEndsWhenItsBatchesAreBack(t *testing.T) {
 	r := newRig(t, Plain, far)
-	r.sendEach(probe())
+	r.sendEach(plainRead())
 	r.p.drop()
-	r.submit(probe())
+	r.submit(plainRead())
 	r.wants(WantNothing)
 	require.Len(t, r.reply(), 1)
 	r.wants(WantHangUp)
@@ -223,7 +223,7 @@ func TestTheQueueIsBounded(t *testing.T) {
 	r := newRig(t, Plain, near)
 	held := acquire("a")
 	r.sendEach(held)
-	r.submit(slices.Repeat([]*Call{probe()}, maxQueue)...)
+	r.submit(slices.Repeat([]*Call{plainRead()}, maxQueue)...)
 	require.Equal(t, &Answer{Vote: vote.Failed, Err: errQueueFull}, r.p.Submit(release(held), r.at()))
 	require.Contains(t, r.p.owed.of, held.Token.ID, "the release is not lost")
 }

@@ -55,7 +55,7 @@ func (p *Pipeline) remember(d *owedDelete, now clock.Moment) {
 		r.dropOldest()
 	}
 
-	isNews := d.answeredAt == 0
+	isFirstAnswer := d.answeredAt == 0
 	d.answeredAt = now.Mono
 	d.until = 0
 	d.resumed = false
@@ -63,7 +63,7 @@ func (p *Pipeline) remember(d *owedDelete, now clock.Moment) {
 	p.expireAt(d, d.longUntil)
 
 	failsOverUnannounced := n.Kind == Endpoint || n.Kind == Bucket || n.isProbed()
-	if isNews && failsOverUnannounced { //mutant:IdleReleaser false
+	if isFirstAnswer && failsOverUnannounced { //mutant:IdleReleaser false
 		r.checkAt = now.Mono + DeposedFor
 	}
 }
@@ -124,7 +124,7 @@ func (p *Pipeline) beginLastCheck() {
 	p.released.checkAt = 0
 	p.released.checks = true
 	if d := p.n.Deployment; len(p.queue)+len(p.out) == 0 {
-		d.unattended.Store(d.beginsQuarantines())
+		d.isIdle.Store(d.beginsQuarantines())
 	}
 }
 

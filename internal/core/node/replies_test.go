@@ -11,7 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-var errForgotten = errors.New("NOSCRIPT No matching script")
+var errNoScript = errors.New("NOSCRIPT No matching script")
 
 func TestResumedCallsAreAheadOfNewerOnes(t *testing.T) {
 	r := newRig(t, Plain, far)
@@ -69,7 +69,7 @@ func TestACallIsNotResumedBehindItsUndoing(t *testing.T) {
 		t.Run(name+", in a later batch", func(t *testing.T) {
 			r := newRig(t, Plain, far)
 			do, undo := pair("a")
-			r.sendEach(do, probe(), undo)
+			r.sendEach(do, plainRead(), undo)
 			results := r.reply(0)
 			require.Equal(t, []*Call{do}, callsOf(results))
 			require.Error(t, results[0].Answer.Err)

@@ -13,7 +13,7 @@ import (
 
 // A node forgets everything just when its seal is to be written once more, because its time has
 // passed. That answer must not hide what the closing check of the same batch has found.
-func TestANodeThatForgotWhileItsSealWasRenewed(t *testing.T) {
+func TestALossOfDataDuringARewriteOfTheSealIsNoticed(t *testing.T) {
 	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
 	d.EnableSealing()
 	n := NewMachine(Config{Name: "a", Deployment: d, Timeout: time.Second})
@@ -69,7 +69,7 @@ func ops(calls []backend.Call) (all []backend.Op) {
 
 // The machine that sealed a node had a clock an hour ahead. Whoever meets that seal puts it right
 // at once: a process that lives shorter than a quarantine would wait for its time in vain.
-func TestASealFromAClockThatWasAheadIsPutRight(t *testing.T) {
+func TestASealFromAClockThatWasAheadIsCorrected(t *testing.T) {
 	now := clock.Moment{Instant: clock.Instant{Mono: time.Minute, Boot: time.Minute, Wall: 24 * time.Hour}}
 	for name, c := range map[string]struct {
 		meet func(n *Machine, ahead string)

@@ -82,7 +82,7 @@ func (n *State) sparedOf(got seal.Seal, r *backend.Reply, now clock.Moment) time
 	if n.hasNeverVoted(got, r, now) { //mutant:SparesOwnLoss true
 		most = n.Quarantine()
 	}
-	if n.watched.hasProcess() && !n.isHeirOfTerm(r) { //mutant:SparesUnwatched false
+	if n.watched.hasProcess() && !n.wasPromotedBySentinels(r) { //mutant:SparesUnwatched false
 		most = min(most, lessDrift(n.watched.seenFor(now.Instant)))
 	}
 	return min(n.namedFor(), lessDrift(up), most)
@@ -92,11 +92,11 @@ func (n *State) sparedOf(got seal.Seal, r *backend.Reply, now clock.Moment) time
 // its old master. A server without a seal may have voted, and so may one that has restarted from such a copy.
 func (n *State) hasNeverVoted(got seal.Seal, r *backend.Reply, now clock.Moment) bool {
 	p, copied := n.process, n.originOf(r.Seal)
-	isHeir := p.promoted && copied.replid != "" && p.former == copied.replid
+	isSuccessor := p.promoted && copied.replid != "" && p.former == copied.replid
 	t, hasTerm := parseTerm(r.Term, r.Seal)
 	isOfOldMaster := hasTerm && t.epoch < n.term.epoch && got.Spec == n.spec() && n.isQuarantineOver(got, r, now)
 	hasEvicted := r.Evicted != 0 || bareID(r.Replid) != r.Replid
-	return isHeir && isOfOldMaster && !hasEvicted
+	return isSuccessor && isOfOldMaster && !hasEvicted
 }
 
 // isSparedWhole reports whether nothing is left of the quarantine with origin o.

@@ -32,10 +32,10 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 			now := clock.Moment{Instant: clock.Instant{Mono: time.Hour, Boot: time.Hour, Wall: time.Hour}}
 			n.Pipeline.confirmOwner(c.own, false, now, now)
 			text := n.formatSeal(n.spec(), time.Second, "id")
-			stands := &backend.Reply{Seal: text, Term: TermFormat + "|7|0|" + text}
-			n.seal.text, n.seal.term, n.seal.hasTime = stands.Seal, stands.Term, true
+			stored := &backend.Reply{Seal: text, Term: TermFormat + "|7|0|" + text}
+			n.seal.text, n.seal.term, n.seal.hasTime = stored.Seal, stored.Term, true
 
-			require.Equal(t, c.want != 7, n.shouldRewriteTerm(stands, now.Instant))
+			require.Equal(t, c.want != 7, n.shouldRewriteTerm(stored, now.Instant))
 			require.True(t, n.wantsSeal(now), "the end of a quarantine is written in any case")
 			call := n.beginSeal(now)
 			written, ok := parseTerm(call.Term, call.Value)
@@ -47,7 +47,7 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 
 // The word of a majority serves for half of the time that the successor's
 // quarantine is the longer by, at the send and at the check behind it.
-func TestSentinelsWordEnds(t *testing.T) {
+func TestAConfirmationBySentinelsExpires(t *testing.T) {
 	for after, over := range map[time.Duration]bool{0: false, ConfirmationTTL: false, ConfirmationTTL + 1: true, time.Hour: true} {
 		r := newRig(t, Sentinel, near)
 		r.vouch()
@@ -57,7 +57,7 @@ func TestSentinelsWordEnds(t *testing.T) {
 		require.Equal(t, over, errors.Is(s.err, errUnconfirmedBySentinels), after)
 		require.Equal(t, over, s.drop, after)
 		if over {
-			r.submit(probe())
+			r.submit(plainRead())
 			r.wants(WantConfirm)
 			r.wants(WantNothing)
 		}
@@ -67,7 +67,7 @@ func TestSentinelsWordEnds(t *testing.T) {
 
 // A master that is back is sealed anew once the others were asked whether the list is still
 // in force, so they have to be asked. It cannot vouch for that itself.
-func TestAnOldMasterWantsTheOthersAsked(t *testing.T) {
+func TestAReturnedMasterIsSealedOnlyAfterTheOtherNodesAreChecked(t *testing.T) {
 	w := NewDeployment([]string{"a", "b"}, seal.Strict, "lock:", time.Second)
 	w.sealingEnabled.Store(true)
 	n := NewMachine(Config{Name: "a", Deployment: w, Timeout: time.Second})
@@ -80,7 +80,7 @@ func TestAnOldMasterWantsTheOthersAsked(t *testing.T) {
 	require.True(t, n.readClosingCheck(&r, clock.Moment{}).quarantined)
 	require.True(t, w.shouldObserve(1), "nobody would ask the other one")
 	require.False(t, w.MaySeal())
-	other.observeSilence(clock.Instant{Mono: 2 * time.Minute})
+	other.observeNoAnswer(clock.Instant{Mono: 2 * time.Minute})
 	require.False(t, w.MaySeal(), "the old master does not know whether its list was replaced")
 	other.seal.asked = 3 * time.Minute
 	other.observeSeal(seal.Ours, false, false)

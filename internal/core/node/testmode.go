@@ -73,12 +73,12 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 		n.reports.add(Event{SealIgnored: true})
 	}
 	// Like a seal, the copy is written only after the other nodes were checked: one of them may show a real deployment.
-	wants, shown := r.Seal != "" && !got.Corrects(r.Origin), seal.Ours
-	if wants {
+	needsCopy, shown := r.Seal != "" && !got.Corrects(r.Origin), seal.Ours
+	if needsCopy {
 		shown = seal.Missing
 	}
-	n.observeSeal(shown, wants && !n.newSeal.needed, false)
-	n.newSeal.needed = wants
+	n.observeSeal(shown, needsCopy && !n.newSeal.needed, false)
+	n.newSeal.needed = needsCopy
 	n.newSeal.expect = r.Seal
 	return eligibility{ok: true}
 }

@@ -51,7 +51,7 @@ func TestAnOwedUndoExpires(t *testing.T) {
 
 func TestAnUndoThatCloseFindsQueuedStaysOpen(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShell(t, far)
+		s := newVoterRig(t, far)
 		s.submit(undo()) // it waits for the dial
 		s.v.Close()
 

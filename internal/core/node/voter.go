@@ -250,14 +250,14 @@ func (v *Voter) work() {
 // driveHere drives the pipeline in the calling goroutine. If the caller's log handler panics, the pipeline passes to the
 // driver goroutine, so that it keeps working after the caller recovers.
 func (v *Voter) driveHere() {
-	over := false
+	returned := false
 	defer func() {
-		if !over {
+		if !returned {
 			v.kick <- struct{}{}
 		}
 	}()
 	v.drive(true)
-	over = true
+	returned = true
 }
 
 // drive performs the pipeline's steps until it is idle, and returns the time until it must be woken. If inline is set,
@@ -267,7 +267,7 @@ func (v *Voter) drive(inline bool) (wake time.Duration) {
 		t := v.nextTask(inline, stepped)
 		deliverAll(t.Cancelled)
 		switch {
-		case t.leaves:
+		case t.passesOn:
 			v.kick <- struct{}{}
 			return 0
 		case t.Want == WantDial:
@@ -288,12 +288,12 @@ func (v *Voter) drive(inline bool) (wake time.Duration) {
 // task is a step of the pipeline, with what the driver needs to perform it without the mutex.
 type task struct {
 	Step
-	conn   backend.Conn
-	reads  bool          // WantSend: the driver reads the replies itself
-	yields bool          // WantSend: yield afterwards, so that other goroutines can queue more calls
-	leaves bool          // the driver goroutine must take over
-	idle   bool          // the claim on the pipeline has been released
-	wake   time.Duration // if idle: the time until the pipeline must be woken
+	conn     backend.Conn
+	reads    bool          // WantSend: the driver reads the replies itself
+	yields   bool          // WantSend: yield afterwards, so that other goroutines can queue more calls
+	passesOn bool          // the driver goroutine must take over
+	idle     bool          // the claim on the pipeline has been released
+	wake     time.Duration // if idle: the time until the pipeline must be woken
 }
 
 // nextTask returns the pipeline's next step. A caller that drives inline and has already stepped gets no further step.
@@ -322,9 +322,9 @@ func (v *Voter) nextTask(inline, stepped bool) (t task) {
 		q := t.Question
 		v.wg.Go(func() { v.askPeers(q) })
 	case WantNothing:
-		t.leaves = inline && p.hasWork(now)
-		//mutant:RaceIdlePipeline t.leaves = t.leaves && !p.closing
-		if t.leaves {
+		t.passesOn = inline && p.hasWork(now)
+		//mutant:RaceIdlePipeline t.passesOn = t.passesOn && !p.closing
+		if t.passesOn {
 			break
 		}
 		v.driven = false

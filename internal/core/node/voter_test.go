@@ -19,8 +19,8 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 )
 
-// shell is a Voter over a node in memory. It is the Voter's dialer, and counts what happens to the connections.
-type shell struct {
+// voterRig is a Voter over a node in memory. It is the Voter's dialer, and counts what happens to the connections.
+type voterRig struct {
 	backend.Dialer
 	v           *Voter
 	mem         *memnode.Node
@@ -28,32 +28,32 @@ type shell struct {
 	dials, open atomic.Int32
 }
 
-type shellConn struct {
+type countedConn struct {
 	backend.Conn
-	s    *shell
+	s    *voterRig
 	once sync.Once
 }
 
-func (s *shell) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
+func (s *voterRig) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
 	s.dials.Add(1)
 	conn, err := s.Dialer.Dial(ctx, timeout)
 	if err != nil {
 		return nil, err
 	}
 	s.open.Add(1)
-	return &shellConn{Conn: conn, s: s}, nil
+	return &countedConn{Conn: conn, s: s}, nil
 }
 
-func (c *shellConn) Close() {
+func (c *countedConn) Close() {
 	c.once.Do(func() { c.s.open.Add(-1) })
 	c.Conn.Close()
 }
 
-// newShell returns a shell whose Voter is not connected yet. With names the deployment has those nodes.
-func newShell(t *testing.T, trip time.Duration, names ...string) *shell {
+// newVoterRig returns a voterRig whose Voter is not connected yet. With names the deployment has those nodes.
+func newVoterRig(t *testing.T, trip time.Duration, names ...string) *voterRig {
 	mem := memnode.New("a", nil)
 	mem.Delay(trip)
-	s, c := &shell{Dialer: mem.Dialer(), mem: mem, answers: make(chan Answer, 100)}, sealedConfig(mem, Plain)
+	s, c := &voterRig{Dialer: mem.Dialer(), mem: mem, answers: make(chan Answer, 100)}, sealedConfig(mem, Plain)
 	if names != nil {
 		c.Deployment = NewDeployment(names, seal.Strict, "lock:", time.Minute)
 	}
@@ -68,7 +68,7 @@ type answered func(*Answer)
 func (f answered) Answered(_ *Call, a *Answer) { f(a) }
 
 // submit hands a call to the Voter, and waits until the Voter has done what takes no time.
-func (s *shell) submit(c *Call) {
+func (s *voterRig) submit(c *Call) {
 	if c.Sink == nil {
 		c.Sink = answered(func(a *Answer) { s.answers <- *a })
 	}
@@ -76,8 +76,8 @@ func (s *shell) submit(c *Call) {
 	synctest.Wait()
 }
 
-func (s *shell) connect() {
-	s.submit(probe())
+func (s *voterRig) connect() {
+	s.submit(plainRead())
 	<-s.answers
 }
 
@@ -85,8 +85,8 @@ func (s *shell) connect() {
 func TestACallFromWithinAnAnswerNeedsNoNewConnection(t *testing.T) {
 	for _, trip := range []time.Duration{near, far} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newShell(t, trip)
-			first, second := probe(), acquire("a")
+			s := newVoterRig(t, trip)
+			first, second := plainRead(), acquire("a")
 			second.Sink = answered(func(a *Answer) { s.answers <- *a })
 			first.Sink = answered(func(*Answer) { s.v.Submit(second, clock.Quick(s.v.clock), true) })
 			s.submit(first)
@@ -97,9 +97,9 @@ func TestACallFromWithinAnAnswerNeedsNoNewConnection(t *testing.T) {
 }
 
 // A caller's timeout may run out between the reading of its answer and its delivery.
-func TestAnAnswerThatIsHandedOutKeepsItsCallerWaiting(t *testing.T) {
+func TestACallerWaitsWhileItsAnswerIsDelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShell(t, far)
+		s := newVoterRig(t, far)
 		patience, c := make(chan time.Duration, 1), acquire("a")
 		c.Sink = answered(func(*Answer) { patience <- s.v.Patience() })
 		s.submit(c)
@@ -113,7 +113,7 @@ func TestALoneCallerWaitsForNobody(t *testing.T) {
 	for calls, gathers := range map[int]bool{1: false, 2: true} {
 		r := newRig(t, Plain, near)
 		for range calls {
-			r.submit(probe())
+			r.submit(plainRead())
 		}
 		v := &Voter{state: r.n, clock: clock.System()}
 		require.Equal(t, gathers, v.nextTask(false, false).yields)
@@ -122,7 +122,7 @@ func TestALoneCallerWaitsForNobody(t *testing.T) {
 
 func TestCallsToAFarNodeTakeOneRoundTripEach(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShell(t, far)
+		s := newVoterRig(t, far)
 		s.connect()
 		began := time.Now()
 		for i := range 5 {
@@ -140,7 +140,7 @@ func TestCallsToAFarNodeTakeOneRoundTripEach(t *testing.T) {
 func closedAfter(t *testing.T, after time.Duration) (a Answer) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		s := newShell(t, far)
+		s := newVoterRig(t, far)
 		s.submit(acquire("a"))
 		time.Sleep(after)
 		began := time.Now()
@@ -169,7 +169,7 @@ func TestCallsBehindAnAbortedConnectionCheckAreToldOfTheClose(t *testing.T) {
 func TestCloseLetsBatchesInFlightAndWaitingCallsEnd(t *testing.T) {
 	for _, trip := range []time.Duration{near, far} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newShell(t, trip)
+			s := newVoterRig(t, trip)
 			s.connect()
 			c := acquire("a")
 			s.submit(c)
@@ -180,7 +180,7 @@ func TestCloseLetsBatchesInFlightAndWaitingCallsEnd(t *testing.T) {
 			require.Equal(t, backend.Deleted, (<-s.answers).Code)
 			require.Zero(t, s.open.Load())
 
-			s.submit(probe())
+			s.submit(plainRead())
 			require.ErrorIs(t, (<-s.answers).Err, diag.ErrClosed)
 		})
 	}
@@ -189,11 +189,11 @@ func TestCloseLetsBatchesInFlightAndWaitingCallsEnd(t *testing.T) {
 func TestCloseWaitsOneTimeoutForANodeThatHangs(t *testing.T) {
 	for _, trip := range []time.Duration{near, far} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newShell(t, trip)
+			s := newVoterRig(t, trip)
 			s.connect()
 			s.mem.Hang()
 			for range 3 {
-				s.submit(probe())
+				s.submit(plainRead())
 			}
 			began := time.Now()
 			s.v.Close()
@@ -208,7 +208,7 @@ func TestCloseWaitsOneTimeoutForANodeThatHangs(t *testing.T) {
 // The link changes between near and far, and breaks, so that the driver, the receiver and callers take turns reading.
 func TestEveryCallIsAnsweredOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := newShell(t, 0)
+		s := newVoterRig(t, 0)
 		var callers sync.WaitGroup
 		for caller := range 4 {
 			callers.Go(func() {
@@ -219,7 +219,7 @@ func TestEveryCallIsAnsweredOnce(t *testing.T) {
 					if caller == 1 && i%30 == 0 {
 						s.mem.Reset()
 					}
-					c, done := probe(), make(chan struct{})
+					c, done := plainRead(), make(chan struct{})
 					c.Sink = answered(func(*Answer) { close(done) })
 					s.v.Submit(c, clock.Quick(s.v.clock), i%2 == 0)
 					<-done
@@ -236,7 +236,7 @@ func TestEveryCallIsAnsweredOnce(t *testing.T) {
 func TestASecondConnectionIsNotUsedOnceTheMasterHasChanged(t *testing.T) {
 	for changes, dials := range map[bool]int32{false: 2, true: 3} {
 		synctest.Test(t, func(t *testing.T) {
-			s := newShell(t, far)
+			s := newVoterRig(t, far)
 			s.connect()
 			s.mem.DropSilently()
 			c := acquire("a")

@@ -18,7 +18,7 @@ import (
 // where the key would expire.
 //
 // Sentinels show no run_id for up to 10 s after a failover, which a planned one must not wait for. The promoted replica is
-// then known by its seal (isHeirOfTerm).
+// then known by its seal (wasPromotedBySentinels).
 //
 // test/model/failover.pml models these rules.
 
@@ -102,16 +102,16 @@ func (n *State) unwatchedError(r *backend.Reply) error {
 	}
 
 	hasOwnSeal := sealedID(r.Seal) == bareID(r.Replid) // so it has passed this check before
-	if hasOwnSeal || n.isHeirOfTerm(r) {
+	if hasOwnSeal || n.wasPromotedBySentinels(r) {
 		return nil
 	}
 	return errUnseen
 }
 
-// isHeirOfTerm reports whether the server that sent the check r is the replica that the sentinels have promoted: it still
+// wasPromotedBySentinels reports whether the server that sent the check r is the replica that the sentinels have promoted: it still
 // has the seal of an earlier term. A copy that starts from a snapshot was not promoted, and a replica that is promoted by
 // hand has the seal of the current term.
-func (n *State) isHeirOfTerm(r *backend.Reply) bool {
+func (n *State) wasPromotedBySentinels(r *backend.Reply) bool {
 	t, hasTerm := parseTerm(r.Term, r.Seal)
 	isOfEarlierTerm := hasTerm && t.epoch < n.term.epoch //mutant:HeirByHand true
 	wasPromoted := n.process.promoted                    //mutant:HeirByCopy true
