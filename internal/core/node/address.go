@@ -127,7 +127,8 @@ func (n *State) returnedFor(now clock.Instant) time.Duration {
 
 // endReturn records that the current server has served its quarantine.
 func (a *address) endReturn() {
-	a.returnedAt, a.left = clock.Instant{}, slices.DeleteFunc(a.left, func(id string) bool { return id == a.currentID })
+	a.returnedAt = clock.Instant{}
+	a.left = slices.DeleteFunc(a.left, func(id string) bool { return id == a.currentID })
 }
 
 // RecordProbe records that a probe that began at asked has reached d, and drops the connection to any other server. A

@@ -158,7 +158,8 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		p.catchesUp = false
 		return Step{}
 	case p.isConfirmDue(now):
-		p.confirming, p.confirmAt = true, now.Mono+n.confirmEvery()
+		p.confirming = true
+		p.confirmAt = now.Mono + n.confirmEvery()
 		n.address.probedAt = now.Instant // a Plain node's confirmation is a probe
 		return Step{Want: WantConfirm}
 	case p.mustAwaitConfirmation(now) && !p.closing: // during Close, releases are sent anyway, and no vote counts
@@ -190,13 +191,16 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 	p.catchesUp = false
 	hasVotes, cancelled := p.addWaiting(b, now)
 	if due.purge {
-		b.purges, b.Calls = true, append(b.Calls, n.beginPurge(now))
+		b.purges = true
+		b.Calls = append(b.Calls, n.beginPurge(now))
 	}
 	if due.seal {
-		b.sealAt, b.Calls = len(b.Calls), append(b.Calls, n.beginSeal(now))
+		b.sealAt = len(b.Calls)
+		b.Calls = append(b.Calls, n.beginSeal(now))
 	}
 	if hasVotes || due.check {
-		b.checkAt, b.Calls = len(b.Calls), append(b.Calls, n.closingCheck(b.hasHello))
+		b.checkAt = len(b.Calls)
+		b.Calls = append(b.Calls, n.closingCheck(b.hasHello))
 		p.released.checks = false
 	}
 	return b, cancelled
@@ -227,7 +231,8 @@ func (p *Pipeline) isCleanupDue() bool {
 func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (hasVotes bool, cancelled []Result) {
 	quarantined := p.n.quarantineAnswer(now) // the quarantine may have been detected after the calls were queued
 	seen := 0                                // calls of the queue
-	held, heldRequeued := 0, 0               // those of them that stay, and those of these that have been sent before
+	held := 0
+	heldRequeued := 0 // those of them that stay, and those of these that have been sent before
 	b.outAt = len(b.Calls)
 	for _, c := range p.queue {
 		if len(b.out) == maxBatch {
@@ -244,7 +249,8 @@ func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (hasVotes bool, cancel
 		case c.Op == backend.Acquire && quarantined != nil:
 			cancelled = append(cancelled, Result{c, *quarantined})
 		case !p.isNeedless(c):
-			hasVotes = p.add(b, c, now) || hasVotes
+			isVote := p.add(b, c, now)
+			hasVotes = hasVotes || isVote
 		case c.Op == backend.Release: // an undo with nothing to undo
 			cancelled = append(cancelled, Result{c, Answer{Code: backend.Gone}})
 		default:
@@ -296,7 +302,9 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.AlsoKeys(), Shared: t.Shared}
 	switch c.Op {
 	case backend.Acquire:
-		k.TTL, k.Label, k.Repeated = c.TTL, t.Label, c.retried //mutant:RepeatRefused false
+		k.TTL = c.TTL
+		k.Label = t.Label
+		k.Repeated = c.retried //mutant:RepeatRefused false
 		if t.Shared {
 			k.ClaimKey = backend.ClaimPrefix + t.Key
 		}
@@ -319,7 +327,9 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 		//mutant:FarWriteBack k.Limit = 1 << 53
 		isVote = true
 	case backend.Extend:
-		k.TTL, k.Label, k.MarkKey = c.TTL, t.Label, backend.MarkKey(t.Key, t.ID)
+		k.TTL = c.TTL
+		k.Label = t.Label
+		k.MarkKey = backend.MarkKey(t.Key, t.ID)
 		if c.OnlyMine { //mutant:AdoptsAbsent false
 			k.MarkKey = t.Key // tells extend.lua never to set an absent key
 		}

@@ -23,7 +23,8 @@ func undrivenBuckets(t *testing.T, n int) (parts []*Voter) {
 	for range n {
 		r := newRig(t, Plain, far)
 		v := NewVoter(r.n.Config, nil, stillClock{}, Watcher{OnEvent: func(*Voter, Event) {}, OnObserved: func() {}})
-		v.state, v.driven = r.n, true
+		v.state = r.n
+		v.driven = true
 		t.Cleanup(v.Close)
 		parts = append(parts, v)
 	}
@@ -48,7 +49,8 @@ func rememberIn(v *Voter, c *Call) {
 
 func TestBucketsShareTheBoundsOfDeletes(t *testing.T) {
 	owe := func(v *Voter, c *Call) {
-		v.state.Pipeline.backoff, v.state.Pipeline.failure = firstWait, io.EOF
+		v.state.Pipeline.backoff = firstWait
+		v.state.Pipeline.failure = io.EOF
 		v.Submit(c, at(time.Hour), false)
 	}
 	for bound, keep := range map[int]func(*Voter, *Call){MaxReleased: rememberIn, maxOwed: owe} {

@@ -88,7 +88,8 @@ func (w *worst) Answered(c *Call, a *Answer) {
 
 // judge ranks the answer of bucket i. A higher rank is worse.
 func (f *buckets) judge(i int, a *Answer) (rank int, b Answer) {
-	v, b := f.parts[i], *a
+	v := f.parts[i]
+	b = *a
 	if b.Err == nil && b.Reply != nil && hasFacts(b.Reply) {
 		b.Err = v.HelloError(b.Reply)
 		if b.Err == nil {

@@ -113,7 +113,8 @@ func (s *CallSet) Done(k int) {
 
 // Put stores c as the call for node i, and returns a pointer to it.
 func (s *CallSet) Put(i int, c Call) *Call {
-	c.Node, c.set = int32(i), s // #nosec G115 -- a handful
+	c.Node = int32(i) // #nosec G115 -- a handful
+	c.set = s
 	s.Of[i] = c
 	return &s.Of[i]
 }

@@ -60,7 +60,8 @@ func (v *Voter) dial() {
 		d.greeting, whole = shared.Attach()
 	}
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
-		v.conn, v.watchdog = d.conn, hedge.NewWatchdog(v.state.Timeout, whole, &v.wg, hedge.Alarms{OnSilent: v.handleSilence, OnSlow: v.tryQuicker})
+		v.conn = d.conn
+		v.watchdog = hedge.NewWatchdog(v.state.Timeout, whole, &v.wg, hedge.Alarms{OnSilent: v.handleSilence, OnSlow: v.tryQuicker})
 		if p.closing {
 			return nil // an aborted dial says nothing about the node
 		}
@@ -106,7 +107,8 @@ func (v *Voter) handleSilence(silence context.Context) {
 		if silence.Err() == nil {
 			results = p.MarkSilent(now)
 			if !p.mustAbort() {
-				drops, watchdog = p.drops, v.watchdog
+				drops = p.drops
+				watchdog = v.watchdog
 			}
 		}
 		return results
@@ -135,7 +137,9 @@ func (v *Voter) replaceBy(second dialled, drops int, isWanted func(*Pipeline) bo
 	v.change(func(p *Pipeline) {
 		if isWanted(p) && v.second.conn == nil {
 			p.replace()
-			v.second, v.secondDrops, second = second, drops+1, dialled{} // replace counts as one drop
+			v.second = second
+			v.secondDrops = drops + 1 // replace counts as one drop
+			second = dialled{}
 		}
 	})
 	second.close()

@@ -136,7 +136,8 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	}
 	ofEarlierList := kind == seal.Foreign && got.IsLeftOver(spec) && got.List < spec.List
 	if ofEarlierList && n.Deployment.hasOwnSeal() {
-		kind, shown = seal.Stale, seal.Missing // an earlier list's seal is no evidence for this list
+		kind = seal.Stale
+		shown = seal.Missing // an earlier list's seal is no evidence for this list
 	}
 	if kind == seal.Foreign {
 		return n.readForeignSeal(spec, got, r.Seal)
@@ -259,7 +260,8 @@ func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, befor
 	n.seal.passed = false
 	n.newSeal.cause = origin{}
 	if shown == seal.Stale {
-		n.eviction.causedQuarantine, n.newSeal.cause = EvictedSince(got.Replid, r.Replid), n.explainStaleSeal(got, r, now)
+		n.eviction.causedQuarantine = EvictedSince(got.Replid, r.Replid)
+		n.newSeal.cause = n.explainStaleSeal(got, r, now)
 	}
 	n.newSeal.cause.spared = n.sparedOf(got, r, now)
 	if n.Kind == Endpoint && !n.newSeal.cause.oldMasterStopped {

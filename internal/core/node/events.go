@@ -42,7 +42,8 @@ func (r *reports) isPending() bool { return len(r.events) > 0 || r.wakeOthers }
 
 // TakeEvents returns and clears the pending events. wakeOthers reports whether the other pipelines must be woken.
 func (n *State) TakeEvents() (events []Event, wakeOthers bool) {
-	events, wakeOthers = n.reports.events, n.reports.wakeOthers
+	events = n.reports.events
+	wakeOthers = n.reports.wakeOthers
 	n.reports.events = nil
 	n.reports.wakeOthers = false
 	return events, wakeOthers

@@ -114,7 +114,8 @@ func (p *Pipeline) confirmed(err error, now clock.Moment) []Result {
 // recordConfirmation records that a lookup that started at asked has confirmed the master.
 func (p *Pipeline) recordConfirmation(asked, now clock.Moment) {
 	if p.mustAwaitConfirmation(now) { //mutant:RestedTrust false
-		p.n.seal.recheckTerm, p.progressAt = true, now.Mono // a failover may have been missed, and calls may have waited
+		p.n.seal.recheckTerm = true
+		p.progressAt = now.Mono // a failover may have been missed, and calls may have waited
 	}
 	p.n.confirmedAt = asked.Instant
 }

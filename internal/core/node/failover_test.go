@@ -103,7 +103,8 @@ func TestAReleaseAfterIdlenessIsSentBeforeTheClose(t *testing.T) {
 func TestAServerWithManyClientsIsProbedLessOften(t *testing.T) {
 	for clients, due := range map[int]time.Duration{10: 2 * time.Second, 1000: 5 * time.Second} {
 		n := NewMachine(Config{})
-		n.address.mayFailOver, n.server.facts.Clients = true, clients
+		n.address.mayFailOver = true
+		n.server.facts.Clients = clients
 		require.False(t, n.Pipeline.isConfirmDue(clock.Moment{Instant: clock.Instant{Mono: due - 1}}))
 		require.True(t, n.Pipeline.isConfirmDue(clock.Moment{Instant: clock.Instant{Mono: due}}))
 	}

@@ -150,7 +150,8 @@ type Greeting struct {
 // adopt opens the pipeline on a connection that has already passed a connection check, which saves a round trip.
 // The pipeline sends its own check with its first batch, and no vote counts unless that check passes too.
 func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
-	n, replies := p.n, []backend.Reply{g.Reply}
+	n := p.n
+	replies := []backend.Reply{g.Reply}
 	n.readIdentities([]backend.Call{{Op: backend.Hello}}, replies)
 	err := n.HelloError(&replies[0])
 	if err != nil {

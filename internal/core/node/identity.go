@@ -17,7 +17,8 @@ import (
 // identity that a valid seal must contain.
 func (n *State) readIdentities(calls []backend.Call, replies []backend.Reply) {
 	for i := range replies {
-		c, r := &calls[i], &replies[i]
+		c := &calls[i]
+		r := &replies[i]
 		if c.OriginKey != "" {
 			n.readOrigin(r)
 		}
@@ -41,7 +42,9 @@ const HiddenReplid = "hidden"
 func (n *State) assumeHidden(r *backend.Reply) {
 	if n.Deployment.HasQuarantine() {
 		if r.InfoRefused != nil && r.Code == backend.OK {
-			r.Code, r.Err, r.Facts = backend.Error, fmt.Errorf("%w (INFO is needed to detect restarts, except with best effort)", r.InfoRefused), nil
+			r.Code = backend.Error
+			r.Err = fmt.Errorf("%w (INFO is needed to detect restarts, except with best effort)", r.InfoRefused)
+			r.Facts = nil
 		}
 		return
 	}

@@ -121,7 +121,8 @@ func (n *State) judgePeers(o origin, peers Peers) proof {
 	if inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return !r.isReplica() }) { //mutant:MasterBetween false
 		return noProof
 	}
-	old, newMaster := &peers.Others[at], &peers.Master
+	old := &peers.Others[at]
+	newMaster := &peers.Master
 	got, _ := seal.Parse(o.seal)
 	switch {
 	case newMaster.Code != backend.OK:
@@ -170,7 +171,8 @@ func (r *Peer) sharesForkWith(master *backend.Reply) bool {
 
 // shorten turns the Seal call c into one that applies the inquiry's proof. If that gains nothing, c only reads.
 func (n *State) shorten(c backend.Call, now clock.Moment) backend.Call {
-	found, o := n.inquiry.found, n.originOf(n.inquiry.of)
+	found := n.inquiry.found
+	o := n.originOf(n.inquiry.of)
 	n.inquiry.found = noProof
 	var at time.Duration
 	switch q := n.Deployment.Quarantine; {
@@ -181,10 +183,13 @@ func (n *State) shorten(c backend.Call, now clock.Moment) backend.Call {
 	case o.oldMasterStopped || n.quarantine.left(now.Instant) <= q:
 		return c
 	default:
-		at, c.TTL = n.Deployment.sealTime(now), clock.CeilMillis(q)
+		at = n.Deployment.sealTime(now)
+		c.TTL = clock.CeilMillis(q)
 	}
 	got, _ := seal.Parse(o.seal)
-	c.Expect, c.Value, c.Shortens = o.seal, n.formatSeal(got.Spec, at, got.Replid), true
+	c.Expect = o.seal
+	c.Value = n.formatSeal(got.Spec, at, got.Replid)
+	c.Shortens = true
 	c.Term = n.termText(n.rewrittenEpoch(n.seal.term, n.seal.text), c.Value, now.Instant)
 	o.oldMasterStopped = true
 	o.seal = c.Value

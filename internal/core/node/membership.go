@@ -43,7 +43,8 @@ func (s observation) hasOwnSettings() bool {
 func (d *Deployment) observe(i int, s observation, newlyUnsealed bool, maxAge time.Duration) (wake bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	verified, foreign := d.isListVerified(), d.nForeign.Load()
+	wasVerified := d.isListVerified()
+	foreignBefore := d.nForeign.Load()
 	s.known = true
 	d.observations[i] = s
 	if s.seal != seal.Foreign {
@@ -53,14 +54,15 @@ func (d *Deployment) observe(i int, s observation, newlyUnsealed bool, maxAge ti
 		d.freshAfter = max(d.freshAfter, s.asked-maxAge)
 	}
 	d.needsAttention.Store(s.seal == seal.Foreign || d.nForeign.Load() > 0 || slices.ContainsFunc(d.observations, observation.needsSeal))
-	return newlyUnsealed || verified != d.isListVerified() || foreign != d.nForeign.Load()
+	return newlyUnsealed || wasVerified != d.isListVerified() || foreignBefore != d.nForeign.Load()
 }
 
 // isListVerified reports whether this client's list is known to be current. Every node must have a fresh observation,
 // and either all of them answered or one of them vouches for the list. Otherwise two nodes that lost their data,
 // partitioned together with a client of the old list, could form a quorum of that list (hazard H21). d.mu must be held.
 func (d *Deployment) isListVerified() bool {
-	unanswered, foreign := false, false
+	unanswered := false
+	foreign := false
 	vouched := false //mutant:NoWitness true
 	for _, s := range d.observations {
 		switch {

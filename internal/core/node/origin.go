@@ -93,7 +93,8 @@ func (n *State) readOrigin(r *backend.Reply) {
 	}
 	if r.Facts != nil {
 		p := process{r.Facts.RunID, r.Replid, r.Former, r.Facts.Promoted}
-		n.process, n.seal.recheckTerm = p, n.seal.recheckTerm || p != n.process
+		n.seal.recheckTerm = n.seal.recheckTerm || p != n.process
+		n.process = p
 	}
 }
 
@@ -150,7 +151,8 @@ func (n *State) originOf(text string) origin {
 
 // shouldRewriteOrigin reports whether the origin of a valid seal is missing or no longer describes the server.
 func (n *State) shouldRewriteOrigin(r *backend.Reply) bool {
-	o, p := n.origin, n.process
+	o := n.origin
+	p := n.process
 	if p.run == "" || !n.isProcessID(r.Replid) {
 		return false
 	}
@@ -191,7 +193,8 @@ func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Mome
 		stopped := n.originOf(r.Seal).oldMasterStopped || n.isQuarantineOver(got, r, now) //mutant:CalmEarly true
 		return origin{oldMasterStopped: stopped}
 	}
-	o, p := n.origin, n.process
+	o := n.origin
+	p := n.process
 	t, hasTerm := parseTerm(r.Term, r.Seal)
 	continuesHistory := p.former == o.replid //mutant:OtherHistory true
 	promoted := p.promoted                   //mutant:RestartedHeir true

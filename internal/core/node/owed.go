@@ -78,7 +78,8 @@ func (ds *owedDeletes) push(d *owedDelete) {
 func (ds *owedDeletes) take() *owedDelete {
 	for len(ds.list) > 0 {
 		d := ds.list[0]
-		ds.list[0], ds.list = nil, ds.list[1:]
+		ds.list[0] = nil
+		ds.list = ds.list[1:]
 		if !d.cancelled {
 			return d
 		}
@@ -203,7 +204,8 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 		if d == nil {
 			break
 		}
-		b.owed, b.Calls = append(b.owed, d), d.appendCalls(b.Calls, now.Mono, p.n.Deployment.MaxTTL)
+		b.owed = append(b.owed, d)
+		b.Calls = d.appendCalls(b.Calls, now.Mono, p.n.Deployment.MaxTTL)
 	}
 	if len(p.released.due) > 0 || slices.ContainsFunc(p.owed.list, (*owedDelete).isLong) { // the batch had no room for it
 		p.owed.retries = true
@@ -258,7 +260,8 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 	}
 	p.lost = kept
 	unsure := len(p.lost) > 0 //mutant:ShortDebts false
-	at, allDone := b.owedAt, len(b.owed) > 0
+	at := b.owedAt
+	allDone := len(b.owed) > 0
 	for _, d := range b.owed {
 		done := true
 		d.resumed = false

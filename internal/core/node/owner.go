@@ -29,7 +29,8 @@ import (
 // asked, reported this server as the owner, under epoch. same says that the bucket's last connection led to the same
 // master.
 func (p *Pipeline) confirmOwner(epoch int64, same bool, asked, now clock.Moment) {
-	n, t := p.n, &p.n.term
+	n := p.n
+	t := &p.n.term
 	p.recordConfirmation(asked, now)
 	if !same { //mutant:SlotBack false
 		t.elsewhere = t.epoch // the previous owner's epoch, or 0 at the first connection
@@ -44,14 +45,16 @@ func (p *Pipeline) confirmOwner(epoch int64, same bool, asked, now clock.Moment)
 	t.epoch = epoch
 	t.at = asked.Instant
 	t.known = true
-	t.age, t.reportedAge = clock.Longest, clock.Longest // the ages limit the trust in sentinels, which may forget an epoch
+	t.age = clock.Longest
+	t.reportedAge = clock.Longest // the ages limit the trust in sentinels, which may forget an epoch
 }
 
 // confirmEpoch is called for a connected bucket. It records that a majority of the masters, queried at asked, still
 // reported the same owner, under epoch. It never invalidates a seal. If the epoch has risen during a gap in the
 // lookups, it drops the connection instead, so that confirmOwner and a new connection check decide.
 func (p *Pipeline) confirmEpoch(epoch int64, asked, now clock.Moment) {
-	n, t := p.n, &p.n.term
+	n := p.n
+	t := &p.n.term
 	hasRisen := epoch > t.epoch
 	if hasRisen && now.Since(t.at) > n.Lag {
 		p.drop()

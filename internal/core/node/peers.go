@@ -32,7 +32,8 @@ func AskPeers(master Asker, first backend.Reply, others []Asker) Peers {
 		r := &peers.Others[i]
 		for n := 0; n < clockSamples && r.Behind > MaxClockAhead && r.mayBeReplicatedTo(&first); n++ {
 			// The new master's clock is read second, so the delay between the reads can only overstate the offset.
-			old, newMaster := ask(), master()
+			old := ask()
+			newMaster := master()
 			unchanged := old.Replid == r.Replid && newMaster.Replid == first.Replid
 			if old.Time > 0 && newMaster.Time > 0 && unchanged {
 				r.Behind = min(r.Behind, clock.Of(newMaster.Time-old.Time, time.Microsecond))

@@ -249,13 +249,16 @@ func (p *Pipeline) wakeAt() (time.Duration, bool) {
 	case p.phase == phaseOpen && !p.confirming:
 		at, wakes := p.n.nextUpkeepAt()
 		if p.owed.retries && (!wakes || p.owed.retryAt < at) {
-			at, wakes = p.owed.retryAt, true
+			at = p.owed.retryAt
+			wakes = true
 		}
 		if checkAt := p.released.checkAt; checkAt != 0 && (!wakes || checkAt < at) {
-			at, wakes = checkAt, true
+			at = checkAt
+			wakes = true
 		}
 		if testAt := p.refusal.testAt; p.refusal.isOn && (!wakes || testAt < at) {
-			at, wakes = testAt, true
+			at = testAt
+			wakes = true
 		}
 		return at, wakes
 	}

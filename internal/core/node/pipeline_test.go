@@ -164,7 +164,8 @@ func callsOf(results []Result) (calls []*Call) {
 
 func TestABrokenConnectionRepeatsItsBatchesInOrder(t *testing.T) {
 	r := newRig(t, Plain, far)
-	calls, old := []*Call{acquire("a"), acquire("b"), acquire("c"), acquire("newer")}, r.session
+	calls := []*Call{acquire("a"), acquire("b"), acquire("c"), acquire("newer")}
+	old := r.session
 	r.sendEach(calls[:3]...)
 	r.submit(calls[3])
 	for range 3 {

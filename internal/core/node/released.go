@@ -47,7 +47,8 @@ func (p *Pipeline) rememberRelease(c *Call, now clock.Moment) {
 
 // remember records that the server has answered d.
 func (p *Pipeline) remember(d *owedDelete, now clock.Moment) {
-	r, n := &p.released, p.n
+	r := &p.released
+	n := p.n
 	if d.call != nil || d.longUntil <= now.Mono { //mutant:ForgetsReleases true
 		return
 	}
@@ -105,7 +106,8 @@ func (p *Pipeline) takeDelete(now clock.Moment) *owedDelete {
 	for len(p.owed.list) == 0 && len(r.due) > 0 {
 		last := len(r.due) - 1
 		d := r.due[last]
-		r.due[last], r.due = nil, r.due[:last]
+		r.due[last] = nil
+		r.due = r.due[:last]
 		if d.longUntil > now.Mono {
 			p.owed.add(*d)
 		}

@@ -21,7 +21,8 @@ type Result struct {
 // Replied processes the replies to the oldest batch in flight, and returns the calls that are now answered. err is the
 // error from Conn.Receive.
 func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
-	n, b := p.n, p.out[0]
+	n := p.n
+	b := p.out[0]
 	p.noteUse(b, err)
 	heldUp := len(p.queue) > 0 && !p.hasRoom() && !p.silent
 	p.out = slices.Delete(p.out, 0, 1)
@@ -150,7 +151,8 @@ func (p *Pipeline) prepareRerun(b *Batch, i int, needsHello bool, err error) boo
 // The call goes into a new batch, with its own closing check. It never runs after the call that undoes it: a
 // token ends before its release is sent, which isNeedless checks, and isOvertaken covers the remaining cases.
 func (p *Pipeline) mayResume(b *Batch, i int) bool {
-	c, r := b.out[i], &b.Replies[b.outAt+i]
+	c := b.out[i]
+	r := &b.Replies[b.outAt+i]
 	if !r.NoScript && !r.BundleDenied {
 		return false
 	}
@@ -162,7 +164,8 @@ func (p *Pipeline) mayResume(b *Batch, i int) bool {
 // answer would count should the check show that no data was lost. These calls are safe to run twice, as they do after a
 // broken connection. An extend that had to set the key again is not repeated, because a second run would hide that.
 func (p *Pipeline) mayAskAgain(b *Batch, i int) bool {
-	c, code := b.out[i], b.Replies[b.outAt+i].Code
+	c := b.out[i]
+	code := b.Replies[b.outAt+i].Code
 	failed := code == backend.None || code == backend.Error
 	if failed || code == backend.Readded || !c.needsClosingCheck() {
 		return false
@@ -299,7 +302,8 @@ func (p *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 	}
 	if !st.ok {
 		//mutant:LateUndo if a.Vote == vote.Granted && c.Token.Newest.Load() == 0 { p.queue = slices.Insert(p.queue, 0, &Call{Op: backend.Release, Node: c.Node, Token: c.Token, Undo: true}) }
-		a.Vote, a.Err = st.vote, st.err
+		a.Vote = st.vote
+		a.Err = st.err
 	}
 }
 

@@ -62,7 +62,10 @@ func (s *sealing) backOff(now clock.Instant) {
 }
 
 // endBackoff forgets the failed Seal calls.
-func (s *sealing) endBackoff() { s.err, s.wait = nil, 0 }
+func (s *sealing) endBackoff() {
+	s.err = nil
+	s.wait = 0
+}
 
 // wantsRewrite reports whether a check has found a reason to rewrite a valid seal.
 func (s *sealing) wantsRewrite() bool { return s.wantTerm || s.wantTime || s.wantCut }
@@ -138,7 +141,8 @@ func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 	n.sealing.wantCut = r.QuarantineExcess > 0 && r.Seal == n.seal.text
 
 	q := n.quarantineOf(n.originOf(r.Seal))
-	remaining, lag := min(r.QuarantineTTL, got.At+q-now.Wall), max(0, q-n.Deployment.Quarantine)
+	remaining := min(r.QuarantineTTL, got.At+q-now.Wall)
+	lag := max(0, q-n.Deployment.Quarantine)
 	if left := got.QuarantineAfter(remaining, lag) - lag; left > n.Deployment.Quarantine {
 		n.Deployment.recordQuarantineEnd(now.Mono + left)
 	}
@@ -149,7 +153,8 @@ func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 func (n *State) nextUpkeepAt() (time.Duration, bool) {
 	at, ok := n.nextSealCallAt()
 	if n.purgesLedger() && (!ok || n.purging.idle < at) {
-		at, ok = n.purging.idle, true
+		at = n.purging.idle
+		ok = true
 	}
 	checkAt, checks := n.Deployment.nextCheckAt(n.SealIndex)
 	if !checks {
@@ -226,23 +231,29 @@ func (n *State) beginSeal(now clock.Moment) backend.Call {
 
 // writeNewSeal turns c into the call that writes the new seal, and begins its quarantine.
 func (n *State) writeNewSeal(c backend.Call, now clock.Moment) backend.Call {
-	cause, extra := &n.newSeal.cause, n.Deployment.extraQuarantine(now.Mono)
+	cause := &n.newSeal.cause
+	extra := n.Deployment.extraQuarantine(now.Mono)
 	cause.spared = n.confirmedSpared()
 	if extra > 0 { //mutant:LongerLeases false
-		cause.former, cause.spared = former{}, 0 // neither the old master nor the sentinels can vouch for the longer leases
+		cause.former = former{}
+		cause.spared = 0 // neither the old master nor the sentinels can vouch for the longer leases
 	}
-	at, length := n.Deployment.sealTime(now)+extra, n.quarantineOf(*cause)+extra
+	at := n.Deployment.sealTime(now) + extra
+	length := n.quarantineOf(*cause) + extra
 	if n.isSparedWhole(*cause) {
-		at, length = 0, 0 // so older clients do not wait either
+		at = 0
+		length = 0 // so older clients do not wait either
 	}
-	c.Expect, c.Value = n.newSeal.expect, n.formatSeal(n.spec(), at, n.newSeal.replid)
+	c.Expect = n.newSeal.expect
+	c.Value = n.formatSeal(n.spec(), at, n.newSeal.replid)
 	if n.Deployment.HasQuarantine() {
 		c.TTL = clock.CeilMillis(length)
 	}
 	if c.TTL > 0 {
 		n.reportEarlierLoss()
 	}
-	c.Term, c.Origin = n.termText(n.term.epoch, c.Value, now.Instant), n.originText(*cause, c.Value)
+	c.Term = n.termText(n.term.epoch, c.Value, now.Instant)
+	c.Origin = n.originText(*cause, c.Value)
 	return c
 }
 

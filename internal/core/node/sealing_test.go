@@ -18,8 +18,12 @@ func TestALossOfDataDuringARewriteOfTheSealIsNoticed(t *testing.T) {
 	d.EnableSealing()
 	n := NewMachine(Config{Name: "a", Deployment: d, Timeout: time.Second})
 	p := &n.Pipeline
-	p.phase, p.helloAt = phaseOpen, at(time.Minute).Instant
-	n.seal.text, n.seal.replid, n.seal.passed, n.seal.hasTime = d.Spec(0).Text(time.Second, "id"), "id", true, true
+	p.phase = phaseOpen
+	p.helloAt = at(time.Minute).Instant
+	n.seal.text = d.Spec(0).Text(time.Second, "id")
+	n.seal.replid = "id"
+	n.seal.passed = true
+	n.seal.hasTime = true
 
 	now := at(time.Minute)
 	token := &Token{Key: "lock:x", ID: "1", Sent: make([]bool, 1)}

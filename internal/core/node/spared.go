@@ -91,7 +91,8 @@ func (n *State) sparedOf(got seal.Seal, r *backend.Reply, now clock.Moment) time
 // hasNeverVoted reports whether this process was promoted in the current term, and still has the seal that it copied from
 // its old master. A server without a seal may have voted, and so may one that has restarted from such a copy.
 func (n *State) hasNeverVoted(got seal.Seal, r *backend.Reply, now clock.Moment) bool {
-	p, copied := n.process, n.originOf(r.Seal)
+	p := n.process
+	copied := n.originOf(r.Seal)
 	isSuccessor := p.promoted && copied.replid != "" && p.former == copied.replid
 	t, hasTerm := parseTerm(r.Term, r.Seal)
 	isOfOldMaster := hasTerm && t.epoch < n.term.epoch && got.Spec == n.spec() && n.isQuarantineOver(got, r, now)

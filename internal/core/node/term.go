@@ -103,7 +103,8 @@ func (n *State) wasReplacedSince(got seal.Seal, r *backend.Reply) bool {
 // the clients that have seen its successor detect that.
 func (n *State) learnEndpointTerm(r *backend.Reply) {
 	if t, ok := parseTerm(r.Term, r.Seal); n.Kind == Endpoint && ok && t.epoch >= n.term.from { //mutant:LedBack false
-		n.term.epoch, n.term.from = t.epoch, t.epoch
+		n.term.epoch = t.epoch
+		n.term.from = t.epoch
 	}
 }
 
@@ -162,6 +163,7 @@ func (n *State) addTermAndOrigin(c *backend.Call, now clock.Instant) {
 	c.TermKey = n.termKey()
 	c.OriginKey = n.Deployment.originKey
 	if c.Op == backend.Seal && c.Value != "" {
-		c.Term, c.Origin = n.termText(n.term.epoch, c.Value, now), n.originText(origin{}, c.Value)
+		c.Term = n.termText(n.term.epoch, c.Value, now)
+		c.Origin = n.originText(origin{}, c.Value)
 	}
 }

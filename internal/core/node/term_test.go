@@ -33,7 +33,9 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 			n.Pipeline.confirmOwner(c.own, false, now, now)
 			text := n.formatSeal(n.spec(), time.Second, "id")
 			stored := &backend.Reply{Seal: text, Term: TermFormat + "|7|0|" + text}
-			n.seal.text, n.seal.term, n.seal.hasTime = stored.Seal, stored.Term, true
+			n.seal.text = stored.Seal
+			n.seal.term = stored.Term
+			n.seal.hasTime = true
 
 			require.Equal(t, c.want != 7, n.shouldRewriteTerm(stored, now.Instant))
 			require.True(t, n.wantsSeal(now), "the end of a quarantine is written in any case")
@@ -73,7 +75,8 @@ func TestAReturnedMasterIsSealedOnlyAfterTheOtherNodesAreChecked(t *testing.T) {
 	n := NewMachine(Config{Name: "a", Deployment: w, Timeout: time.Second})
 	other := NewMachine(Config{Index: 1, SealIndex: 1, Name: "b", Deployment: w, Timeout: time.Second})
 	other.observeSeal(seal.Ours, false, false)
-	n.Lag, n.seal.asked = DeposedFor, time.Minute
+	n.Lag = DeposedFor
+	n.seal.asked = time.Minute
 	n.Pipeline.confirmOwner(3, false, clock.Moment{}, clock.Moment{})
 	text := n.formatSeal(n.spec(), 0, "replid")
 	r := backend.Reply{Code: backend.OK, Master: true, Replid: "replid", Seal: text, Term: TermFormat + "|2|0|" + text}

@@ -73,7 +73,8 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 		n.reports.add(Event{SealIgnored: true})
 	}
 	// Like a seal, the copy is written only after the other nodes were checked: one of them may show a real deployment.
-	needsCopy, shown := r.Seal != "" && !got.Corrects(r.Origin), seal.Ours
+	needsCopy := r.Seal != "" && !got.Corrects(r.Origin)
+	shown := seal.Ours
 	if needsCopy {
 		shown = seal.Missing
 	}

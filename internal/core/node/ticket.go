@@ -25,7 +25,12 @@ func (d *Deployment) MarkTTL() time.Duration { return 2 * d.Quarantine }
 // takeCall returns the acquire for a token that redeems a ticket.
 func (d *Deployment) takeCall(t *Token, ttl time.Duration) backend.Call {
 	k := d.TicketCall(backend.TicketTake, t.Key, t.Redeems.From)
-	k.Op, k.Token, k.TTL, k.Label, k.KeepFor, k.NeedsRecord = backend.Acquire, t.ID, ttl, t.Label, d.MarkTTL(), t.Redeems.NeedsRecord
+	k.Op = backend.Acquire
+	k.Token = t.ID
+	k.TTL = ttl
+	k.Label = t.Label
+	k.KeepFor = d.MarkTTL()
+	k.NeedsRecord = t.Redeems.NeedsRecord
 	return k
 }
 

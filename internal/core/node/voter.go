@@ -300,7 +300,8 @@ type task struct {
 func (v *Voter) nextTask(inline, stepped bool) (t task) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	p, now := &v.state.Pipeline, clock.Quick(v.clock)
+	p := &v.state.Pipeline
+	now := clock.Quick(v.clock)
 	if !inline || !stepped {
 		t.Step = p.Next(now)
 		t.conn = v.conn
@@ -537,7 +538,8 @@ func (v *Voter) finish() bool {
 		v.mu.Unlock()
 		return false
 	}
-	left, conn := p.queue, v.conn
+	left := p.queue
+	conn := v.conn
 	for _, c := range left {
 		p.oweUndo(c, clock.Quick(v.clock)) // so that OpenUndos still shows it
 	}

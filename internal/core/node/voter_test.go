@@ -53,7 +53,8 @@ func (c *countedConn) Close() {
 func newVoterRig(t *testing.T, trip time.Duration, names ...string) *voterRig {
 	mem := memnode.New("a", nil)
 	mem.Delay(trip)
-	s, c := &voterRig{Dialer: mem.Dialer(), mem: mem, answers: make(chan Answer, 100)}, sealedConfig(mem, Plain)
+	s := &voterRig{Dialer: mem.Dialer(), mem: mem, answers: make(chan Answer, 100)}
+	c := sealedConfig(mem, Plain)
 	if names != nil {
 		c.Deployment = NewDeployment(names, seal.Strict, "lock:", time.Minute)
 	}
@@ -86,7 +87,8 @@ func TestACallFromWithinAnAnswerNeedsNoNewConnection(t *testing.T) {
 	for _, trip := range []time.Duration{near, far} {
 		synctest.Test(t, func(t *testing.T) {
 			s := newVoterRig(t, trip)
-			first, second := plainRead(), acquire("a")
+			first := plainRead()
+			second := acquire("a")
 			second.Sink = answered(func(a *Answer) { s.answers <- *a })
 			first.Sink = answered(func(*Answer) { s.v.Submit(second, clock.Quick(s.v.clock), true) })
 			s.submit(first)
@@ -100,7 +102,8 @@ func TestACallFromWithinAnAnswerNeedsNoNewConnection(t *testing.T) {
 func TestACallerWaitsWhileItsAnswerIsDelivered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newVoterRig(t, far)
-		patience, c := make(chan time.Duration, 1), acquire("a")
+		patience := make(chan time.Duration, 1)
+		c := acquire("a")
 		c.Sink = answered(func(*Answer) { patience <- s.v.Patience() })
 		s.submit(c)
 		require.Positive(t, <-patience)
@@ -219,7 +222,8 @@ func TestEveryCallIsAnsweredOnce(t *testing.T) {
 					if caller == 1 && i%30 == 0 {
 						s.mem.Reset()
 					}
-					c, done := plainRead(), make(chan struct{})
+					c := plainRead()
+					done := make(chan struct{})
 					c.Sink = answered(func(*Answer) { close(done) })
 					s.v.Submit(c, clock.Quick(s.v.clock), i%2 == 0)
 					<-done
@@ -240,7 +244,8 @@ func TestASecondConnectionIsNotUsedOnceTheMasterHasChanged(t *testing.T) {
 			s.connect()
 			s.mem.DropSilently()
 			c := acquire("a")
-			c.Op, c.Sink = backend.Extend, answered(func(*Answer) { // when the silent connection is closed
+			c.Op = backend.Extend
+			c.Sink = answered(func(*Answer) { // when the silent connection is closed
 				if changes {
 					s.v.Drop()
 				}
