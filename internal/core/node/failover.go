@@ -145,8 +145,9 @@ func (p *Pipeline) confirmMaster(m MasterInfo, moved bool, asked, now clock.Mome
 	if isNamedAnew || !n.term.known { //mutant:NamedLongAgo !n.term.known
 		n.naming.since = now.Instant
 	}
+	wasFollowed := !moved && now.Since(n.confirmedAt) <= ConfirmationTTL
 	// A slow sentinel may have measured the age just now, so the time since the request must not be added to it.
-	n.term.learn(m, now.Instant, !moved && now.Since(n.confirmedAt) <= ConfirmationTTL)
+	n.term.learn(m, now.Instant, wasFollowed)
 	//mutant:SlowAge n.term.at, n.term.age = asked.Instant, m.Age
 }
 

@@ -81,7 +81,11 @@ func (p *Pipeline) holdsBack(c *Call, behind bool) bool {
 	if !p.isLate() || p.closing || c.Renews {
 		return false
 	}
-	return behind || !c.cleansUp() || !p.slow
+	if behind {
+		return true
+	}
+	freesLock := c.cleansUp() && p.slow
+	return !freesLock
 }
 
 // hasSendable reports whether a queued call is not held back.

@@ -218,7 +218,8 @@ func (p *Pipeline) isRedialDue(now clock.Moment) bool {
 	if p.phase != phaseDown {
 		return false
 	}
-	return p.mustDial || !p.idleDials.stopped && now.Mono >= p.retryAt
+	isTime := !p.idleDials.stopped && now.Mono >= p.retryAt
+	return p.mustDial || isTime
 }
 
 // hasWork reports whether the result of Next or wakeAt may have changed, after a batch has returned.
@@ -273,7 +274,8 @@ func (p *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Resu
 	}
 	p.phase = phaseGreeting
 	if shared != nil && !p.wasRefused() { // after a refusal, that check is not trusted
-		p.slow = p.backoff > 0 || shared.Answered.Mono-shared.Sent.Mono > p.n.Timeout
+		wasLate := shared.Answered.Mono-shared.Sent.Mono > p.n.Timeout
+		p.slow = p.backoff > 0 || wasLate
 		p.adopt(shared, now)
 	}
 	return nil
@@ -318,7 +320,9 @@ func (p *Pipeline) markDown(err error, now clock.Moment, results []Result) []Res
 		p.dialledAt = now.Mono
 	}
 	p.phase = phaseDown
-	p.backoff = min(max(2*p.backoff, firstWait), max(2*n.Timeout, 5*firstWait), maxWait)
+	doubled := max(2*p.backoff, firstWait)
+	limit := min(max(2*n.Timeout, 5*firstWait), maxWait)
+	p.backoff = min(doubled, limit)
 	p.retryAt = p.dialledAt + p.backoff
 	if p.idleDials.isOn {
 		p.planIdleDial(now)

@@ -80,7 +80,9 @@ func (n *State) checkSealAge(s seal.Seal, now clock.Moment) eligibility {
 		n.endQuarantine()
 		return eligibility{ok: true}
 	}
-	left := min(s.At+q-now.Wall, q-now.Waited(n.seal.seen))
+	byTimestamp := s.At + q - now.Wall
+	byFirstRead := q - now.Waited(n.seal.seen)
+	left := min(byTimestamp, byFirstRead)
 	if n.seal.after != (clock.Instant{}) { //mutant:SealAge false
 		left = max(left, q-(now.Mono-n.seal.after.Mono))
 	}

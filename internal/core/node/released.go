@@ -163,8 +163,9 @@ func (p *Pipeline) UndeletedKeys(failsOver bool, since time.Duration, now clock.
 	for _, d := range p.released.due {
 		note(d)
 	}
+	isReplaced := failsOver || p.released.isLeft
 	for _, d := range p.released.answered {
-		if (failsOver || p.released.isLeft) && d.answeredAt >= since {
+		if isReplaced && d.answeredAt >= since {
 			note(d)
 		}
 	}

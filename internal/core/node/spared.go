@@ -35,13 +35,16 @@ const (
 
 // awaitsAge reports whether the new seal is not to be written before the sentinels have been asked again.
 func (s *newSeal) awaitsAge() bool {
-	return s.needed && s.cause.spared > 0 && (s.age == ageUnasked || s.age == ageAsked)
+	isPending := s.age == ageUnasked || s.age == ageAsked
+	return s.needed && s.cause.spared > 0 && isPending
 }
 
 // isAgeLookupDue reports whether the pipeline should begin that lookup now. A confirmation that is under way began too early.
 func (p *Pipeline) isAgeLookupDue() bool {
 	s := &p.n.newSeal
-	return s.awaitsAge() && s.age == ageUnasked && !p.confirming && !p.closing && p.n.Deployment.MaySeal()
+	isWanted := s.awaitsAge() && s.age == ageUnasked
+	canBegin := !p.confirming && !p.closing
+	return isWanted && canBegin && p.n.Deployment.MaySeal()
 }
 
 // endAgeLookup records that a confirmation has ended with err.

@@ -116,7 +116,8 @@ func (n *State) unprovenFor(r *backend.Reply, now clock.Instant) time.Duration {
 	}
 	age := n.term.since(now)
 	t, ok := parseTerm(r.Term, r.Seal)
-	if ok && t.epoch == n.term.epoch && t.at >= n.clock.timeAt(now)-age.Microseconds() {
+	masterSince := n.clock.timeAt(now) - age.Microseconds()
+	if ok && t.epoch == n.term.epoch && t.at >= masterSince {
 		return 0
 	}
 	return max(0, n.Quarantine()-age)
@@ -130,7 +131,8 @@ func (n *State) shouldRewriteTerm(r *backend.Reply, now clock.Instant) bool {
 	}
 	t, ok := parseTerm(r.Term, r.Seal)
 	reportedAge := n.term.reportedAge + max(0, now.Waited(n.term.at))
-	return !ok || t.epoch != n.rewrittenEpoch(r.Term, r.Seal) || t.at < n.clock.timeAt(now)-reportedAge.Microseconds()
+	reportedSince := n.clock.timeAt(now) - reportedAge.Microseconds()
+	return !ok || t.epoch != n.rewrittenEpoch(r.Term, r.Seal) || t.at < reportedSince
 }
 
 // rewrittenEpoch returns the epoch to write when rewriting a valid seal with the given stored term. A Cluster's epochs
@@ -150,8 +152,9 @@ func (n *State) formatSeal(s seal.Spec, at time.Duration, replid string) string 
 	if !n.term.known {
 		return s.Text(at, replid)
 	}
-	f := strings.SplitN(s.Text(at, replid), "|", 6)
-	f[5] = "+" + f[5]
+	const timeField = 5
+	f := strings.SplitN(s.Text(at, replid), "|", timeField+1)
+	f[timeField] = "+" + f[timeField]
 	return strings.Join(f, "|")
 }
 
