@@ -59,6 +59,7 @@ func (p *Pipeline) newBatch() *Batch {
 	if len(p.spare) == 0 {
 		return &Batch{sealAt: -1, checkAt: -1}
 	}
+
 	b := p.spare[len(p.spare)-1]
 	p.spare = p.spare[:len(p.spare)-1]
 	return b
@@ -69,11 +70,14 @@ func (p *Pipeline) recycle(b *Batch) {
 	if len(p.spare) == spareBatches {
 		return
 	}
-	clear(b.Calls) // do not keep the strings of old batches alive
+
+	// The slices are reused, and must not keep old calls and their strings alive.
+	clear(b.Calls)
 	clear(b.Replies)
 	clear(b.out)
 	clear(b.owed)
 	clear(b.results)
+
 	*b = Batch{Calls: b.Calls[:0], Replies: b.Replies[:0], out: b.out[:0], owed: b.owed[:0], results: b.results[:0], sealAt: -1, checkAt: -1}
 	p.spare = append(p.spare, b)
 }
@@ -85,10 +89,12 @@ func (p *Pipeline) send(b *Batch, now clock.Moment) Step {
 			b.Calls[i].LedgerKey = ledgerKey
 		}
 	}
+
 	b.Replies = slices.Grow(b.Replies, len(b.Calls))[:len(b.Calls)]
 	b.sentAt = now.Instant
 	b.followsLate = p.slow
 	b.alone = len(p.out) == 0 && p.n.Kind != Bucket
+
 	p.out = append(p.out, b)
 	p.callsOut += len(b.out)
 	return Step{Want: WantSend, Batch: b}
@@ -115,7 +121,8 @@ type upkeep struct {
 // dueUpkeep returns the upkeep for a batch that is built now.
 func (p *Pipeline) dueUpkeep(now clock.Moment) upkeep {
 	n := p.n
-	testsPace := p.slow && !p.closing // only a reply in time ends a stall, and until then only renewals and deletes are sent
+	// Only a reply in time ends a stall, and the callers' calls that could bring one are held back until then.
+	testsPace := p.slow && !p.closing
 	hasCallers := len(p.queue) > 0
 	purge := !p.closing && n.isPurgeDue(now, hasCallers)
 	return upkeep{purge: purge, seal: n.wantsSeal(now), check: n.wantsCheck(now) || testsPace || purge || p.released.checks}
@@ -136,6 +143,8 @@ func (p *Pipeline) needsBatch(due upkeep) bool {
 // is too old for the batch's votes to count.
 func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	n := p.n
+
+	// Inquiries and lookups do not use the connection, so they need no room on it.
 	if n.isInquiryDue(now) && !p.closing {
 		return n.beginInquiry()
 	}
@@ -144,14 +153,17 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		n.newSeal.age = ageAsked
 		return Step{Want: WantConfirm}
 	}
+
 	if !p.hasRoom() {
 		return Step{}
 	}
+
 	p.beginOwedRetry(now)
 	p.queueWriteTest(now)
 	if p.released.isCheckDue(now) {
 		p.beginLastCheck()
 	}
+
 	due := p.dueUpkeep(now)
 	switch {
 	case !p.needsBatch(due): // an idle pipeline does not confirm its master either
@@ -166,11 +178,13 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 		p.limitProbeWait(now)
 		return Step{}
 	}
+
 	b, cancelled := p.buildBatch(due, now)
 	if len(b.Calls) == 0 { // all calls were cancelled
 		p.recycle(b)
 		return Step{Cancelled: cancelled}
 	}
+
 	step := p.send(b, now)
 	step.Cancelled = cancelled
 	return step
@@ -182,6 +196,7 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 	n := p.n
 	b = p.newBatch()
 	b.unprobed = n.Kind == Plain && p.lacksProbe(now)
+
 	if p.helloAt == (clock.Instant{}) || now.Since(p.helloAt) > helloEvery {
 		p.addHello(b, now)
 	}
@@ -189,7 +204,9 @@ func (p *Pipeline) buildBatch(due upkeep, now clock.Moment) (b *Batch, cancelled
 		p.addOwed(b, now)
 	}
 	p.catchesUp = false
+
 	hasVotes, cancelled := p.addWaiting(b, now)
+
 	if due.purge {
 		b.purges = true
 		b.Calls = append(b.Calls, n.beginPurge(now))
@@ -230,10 +247,11 @@ func (p *Pipeline) isCleanupDue() bool {
 // the queue, in their order.
 func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (hasVotes bool, cancelled []Result) {
 	quarantined := p.n.quarantineAnswer(now) // the quarantine may have been detected after the calls were queued
-	seen := 0                                // calls of the queue
-	held := 0
-	heldRequeued := 0 // those of them that stay, and those of these that have been sent before
+	seen := 0                                // how many calls of the queue have been examined
+	held := 0                                // how many of those stay queued
+	heldRequeued := 0                        // how many of the held calls have been sent before
 	b.outAt = len(b.Calls)
+
 	for _, c := range p.queue {
 		if len(b.out) == maxBatch {
 			break
@@ -257,6 +275,7 @@ func (p *Pipeline) addWaiting(b *Batch, now clock.Moment) (hasVotes bool, cancel
 			cancelled = append(cancelled, Result{c, Answer{Vote: vote.Failed, Err: ErrCancelled}})
 		}
 	}
+
 	p.queue = slices.Delete(p.queue, held, seen)
 	p.requeued = max(0, p.requeued-seen) + heldRequeued
 	return hasVotes, cancelled
@@ -274,8 +293,10 @@ func (p *Pipeline) isNeedless(c *Call) bool {
 	if c.Op == backend.Extend && c.Seq < c.Token.Newest.Load() {
 		return true // a later round has replaced it
 	}
+
 	switch c.Op {
 	case backend.Acquire, backend.Extend, backend.Raise, backend.Ticket:
+		// After a release or a loss nothing may write the token's keys again.
 		return c.Token.Ended.Load() //mutant:SendsAfterEnd false // promise P8, checked just before the bytes are written
 	case backend.Release:
 		return c.Undo && !c.Token.Sent[p.n.Index] // the node has none of its keys
@@ -291,6 +312,7 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 	if c.Written != nil {
 		b.written = append(b.written, c.Written)
 	}
+
 	if c.Own != nil { // its caller has built the server's call
 		b.Calls = append(b.Calls, *c.Own)
 		k := &b.Calls[len(b.Calls)-1]
@@ -298,10 +320,12 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 		k.Resumed = c.resumed
 		return c.needsClosingCheck() || p.n.standing.wantsCheckAfter(c)
 	}
+
 	t := c.Token
 	k := backend.Call{Op: c.Op, Key: t.Key, Token: t.ID, LabelKey: t.LabelKey, Also: t.AlsoKeys(), Shared: t.Shared}
 	switch c.Op {
 	case backend.Acquire:
+		// Repeated keeps a retried acquire from being refused by the key of its own first run (hazard H5).
 		k.TTL = c.TTL
 		k.Label = t.Label
 		k.Repeated = c.retried //mutant:RepeatRefused false
@@ -309,9 +333,12 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 			k.ClaimKey = backend.ClaimPrefix + t.Key
 		}
 		//mutant:JoinsReaders k.Shared = true
+
 		if t.Redeems != nil {
 			k = p.n.Deployment.takeCall(t, c.TTL)
 		}
+
+		// A grant reserves a whole block of fencing tokens, for the holders to which the lease may be handed over.
 		if f := t.Proposal; f != nil {
 			k.Fencing = backend.Fencing{FenceKey: f.Key, Fence: f.Propose, Block: f.Block, FenceTTL: f.Keep}
 			//mutant:BlockStart k.Block = 1
@@ -319,46 +346,62 @@ func (p *Pipeline) add(b *Batch, c *Call, now clock.Moment) (isVote bool) {
 		if turn := t.Turn; turn != nil {
 			k.Queue = backend.Queue{QueueKey: t.QueueKey, EndsKey: t.EndsKey, InTurn: true, Who: turn.Who, Number: turn.Number}
 		}
+
 		t.Sent[p.n.Index] = true
 		isVote = true
+
 	case backend.Raise: // the write-back of a fencing token
+		// The limit keeps a majority of wrong clocks from lifting this node's counter far ahead of its own clock.
 		f := t.Proposal
 		k.Fencing = backend.Fencing{FenceKey: f.Key, Fence: f.Value, FenceTTL: f.Keep, Limit: f.Limit}
 		//mutant:FarWriteBack k.Limit = 1 << 53
 		isVote = true
+
 	case backend.Extend:
 		k.TTL = c.TTL
 		k.Label = t.Label
+
+		// An extend sets an absent key again, unless Break has left a marker for the token. OnlyMine is for locks that
+		// another process may have released by their value, and that must not come back.
 		k.MarkKey = backend.MarkKey(t.Key, t.ID)
 		if c.OnlyMine { //mutant:AdoptsAbsent false
 			k.MarkKey = t.Key // tells extend.lua never to set an absent key
 		}
+
 		if c.TTL > p.n.Deployment.MaxTTL {
 			t.LongUntil.Store(max(t.LongUntil.Load(), int64(now.Mono+c.TTL)))
 		}
+
+		// Without a deadline, a hung server could prolong a lease that its holder has given up (hazard H4).
 		k.NotAfter = p.n.notAfter(now.Instant)
 		//mutant:NoBreakMark k.MarkKey = ""
 		//mutant:ExtendsFirst k.Also = nil
 		t.Sent[p.n.Index] = true
 		isVote = true
+
 	case backend.Release:
 		k.KeepFor = t.KeepFor(now.Mono)
 		k.MaxTTL = p.n.Deployment.MaxTTL
+
+		// A failed attempt never held the lock, so its undo must not reserve the lock for a waiter, or wake one.
 		if !c.Undo { //mutant:UndoWakes true
-			k.WakeKey = t.WakeKey // undoing a failed attempt wakes no waiter and ignores the queue
+			k.WakeKey = t.WakeKey
 			k.QueueKey = t.QueueKey
 			k.EndsKey = t.EndsKey
 			k.MarkerKey = t.CrashKey
 			//mutant:ReleaseDeletes k.QueueKey = ""
 		}
+
 		if restore := p.n.Deployment.restoreCall(t); restore != nil {
 			k = *restore // a failed Redeem gives the keys back to the ticket
 		}
+
 	case OpRecheck: // a release has found its key gone, and the check tells why
 		// This read of the key is a placeholder that keeps the replies aligned with the calls.
 		k = backend.Call{Op: backend.ReadType, Key: t.Key}
 		isVote = true
 	}
+
 	k.Resumed = c.resumed
 	b.Calls = append(b.Calls, k)
 	return isVote

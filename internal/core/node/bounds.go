@@ -2,8 +2,12 @@ package node
 
 import "sync/atomic"
 
-// This file makes the bounds of a pipeline hold for all buckets of a Cluster's vote together. One bucket may fill a bound,
-// and gives way when others need room. The buckets share only counters, which a short lock on a healthy node just reads.
+// This file bounds the memory that a Cluster's vote uses for queued calls, calls in flight, owed deletes and remembered
+// releases. Each bucket has a pipeline, so a pipeline's own bounds would otherwise be multiplied by the number of
+// buckets. One bucket may fill a bound, and gives way when others need room.
+//
+// The buckets share only counters. A lock with a short key on a healthy node writes none of them, so buckets do not
+// contend.
 
 // freeCalls is how many calls a bucket may have queued, and how many in flight, before they count towards the vote's bounds.
 // So a bucket whose server is slow shuts out no other.

@@ -34,6 +34,7 @@ func (f *buckets) bucket(key string) *Voter {
 	return f.parts[f.bucketOf(key)]
 }
 
+// submit routes c for Voter.Submit.
 func (f *buckets) submit(c *Call, now clock.Moment, inline bool) {
 	switch {
 	case c.Token != nil:
@@ -57,16 +58,17 @@ func (f *buckets) all(c *Call, now clock.Moment) {
 // worst is the Sink that collects the answers of all buckets, and keeps the worst.
 type worst struct {
 	mu      sync.Mutex
-	c       *Call
+	c       *Call // the call to answer
 	buckets *buckets
-	open    int
-	rank    int
+	open    int // how many buckets have yet to answer
+	rank    int // the rank of a; -1 before the first answer
 	a       Answer
-	reply   backend.Reply
+	reply   backend.Reply // a copy of a.Reply, which a Sink must not retain
 }
 
 func (w *worst) Answered(c *Call, a *Answer) {
 	rank, b := w.buckets.judge(int(c.Node), a)
+
 	w.mu.Lock()
 	if rank > w.rank {
 		w.rank = rank
@@ -78,6 +80,8 @@ func (w *worst) Answered(c *Call, a *Answer) {
 	w.open--
 	last := w.open == 0
 	w.mu.Unlock()
+
+	// After the last answer no other goroutine uses w, so the mutex is not needed.
 	if last {
 		if w.a.Reply != nil {
 			w.a.Reply = &w.reply
@@ -93,6 +97,7 @@ func (f *buckets) judge(i int, a *Answer) (rank int, b Answer) {
 	if b.Err == nil && b.Reply != nil && hasFacts(b.Reply) {
 		b.Err = v.HelloError(b.Reply)
 		if b.Err == nil {
+			// Each kind of seal has an even rank, which leaves 1 for a valid seal in quarantine.
 			kind, _ := v.Spec().Kind(b.Reply.Seal, b.Reply.Replid)
 			rank = slices.Index([]seal.Kind{seal.Ours, seal.Stale, seal.Missing, seal.Foreign}, kind) * 2
 			if kind == seal.Ours && b.Reply.Quarantined {
@@ -101,9 +106,10 @@ func (f *buckets) judge(i int, a *Answer) (rank int, b Answer) {
 			return rank, b
 		}
 	}
+
 	if b.Err != nil {
 		b.Code = backend.Error
-		return 8, b
+		return 8, b // worse than any seal
 	}
 	return 0, b
 }

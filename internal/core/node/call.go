@@ -42,7 +42,7 @@ type Call struct {
 	Written chan<- struct{}
 
 	// What has happened to it. The pipeline sets these (replies.go, late.go), and never clears them.
-	resumed   bool // an earlier run met NOSCRIPT
+	resumed   bool // an earlier run found that the server lacked its script (NOSCRIPT)
 	retried   bool // the single retry is used up: by a broken connection, a connection check or a Stale extend
 	abandoned bool // the caller has been told that the node is silent; the reply only updates the pipeline
 }
@@ -81,6 +81,8 @@ func deliver(c *Call, a *Answer) {
 	if c.Sink != nil {
 		c.Sink.Answered(c, a)
 	}
+
+	// The set is told last, because it may clear and reuse the call.
 	if c.set != nil {
 		c.set.Done(1)
 	}

@@ -13,8 +13,8 @@ type answeredSink struct{ nodes []int32 }
 
 func (s *answeredSink) Answered(c *Call, _ *Answer) { s.nodes = append(s.nodes, c.Node) }
 
-// A round's calls are another's only when the last of them was answered: until then a
-// slow node's pipeline still has its own.
+// A round's calls are reused only when the last of them was answered. Until then a slow node's pipeline still has its
+// call.
 func TestCallSet(t *testing.T) {
 	var home sync.Pool
 	var sink answeredSink

@@ -8,7 +8,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
-// This file estimates a node's clock and round-trip time.
+// This file estimates a node's clock and round-trip time. The clock gives extends a deadline, so that a hung server
+// cannot later prolong a lease that its holder has given up (hazard H4). It also dates terms and fencing tokens. The
+// round-trip time decides whether several batches may be in flight (NearLink).
 
 // serverClock is the estimate of a node's clock. Only correctTime sets it: at each connection check, and when a reply
 // shows that the estimate is off.
@@ -82,6 +84,7 @@ func (r *roundTrip) measure(d, now time.Duration) {
 	if hasEnough := r.count >= windowTrips && age >= windowSpan; hasEnough || age > windowTime {
 		*r = roundTrip{last: r.current, since: now}
 	}
+
 	r.count++
 	if r.current == 0 || d < r.current {
 		r.current = d

@@ -11,8 +11,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// An answer may have waited for a process that stood still, so that nobody knows when the
-// node read its clock: its extends must not be good for so much longer.
+// If the process was paused during a request, the node may have read its clock at any time since. The deadline of
+// extends must not move by the length of the pause.
 func TestAPausedProcessDoesNotPostponeTheDeadlineOfExtends(t *testing.T) {
 	const patience = 100 * time.Millisecond
 	n := NewMachine(Config{Name: "node", Deployment: NewDeployment([]string{"node"}, seal.Strict, "lock:", time.Second), Timeout: patience})

@@ -9,7 +9,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
-// This file opens a Voter's connections: the one that the pipeline wants, and a second beside one that is silent.
+// This file opens a Voter's connections: the one that the pipeline wants, and a second beside one that is late. At the
+// node timeout a slow server looks like a connection that a firewall has dropped. Only in the latter case does a second
+// connection answer sooner. The connection's Watchdog (package hedge) calls handleSilence and tryQuicker.
 
 // sharedConn is a Conn that other nodes use too.
 type sharedConn interface {
@@ -39,7 +41,7 @@ func (v *Voter) withOvertime(ctx context.Context, mark func(*Pipeline, error, cl
 	return hedge.WithOvertime(ctx, func(err error) {
 		v.update(func(p *Pipeline, now clock.Moment) []Result {
 			if ctx.Err() != nil {
-				return nil
+				return nil // the request is no longer wanted, so its delay must not take the node down
 			}
 			return mark(p, err, now)
 		})
@@ -55,10 +57,12 @@ func (v *Voter) dial() {
 		d.close()
 		d, err = hedge.Do(v.withOvertime(v.ctx, (*Pipeline).MarkStalled), v.attempts(v.open))
 	}
+
 	var whole *hedge.Watchdog
 	if shared, ok := d.conn.(sharedConn); ok {
 		d.greeting, whole = shared.Attach()
 	}
+
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
 		v.conn = d.conn
 		v.watchdog = hedge.NewWatchdog(v.state.Timeout, whole, &v.wg, hedge.Alarms{OnSilent: v.handleSilence, OnSlow: v.tryQuicker})
@@ -85,6 +89,7 @@ func (v *Voter) openAndGreet(ctx context.Context) (dialled, error) {
 	if err != nil {
 		return d, err
 	}
+
 	var r [1]backend.Reply
 	sent := clock.Quick(v.clock).Instant
 	err = hedge.Call(ctx, d.conn, v.state.Timeout, []backend.Call{{Op: backend.Hello, Brief: v.state.Deployment.IsTestMode()}}, r[:])
@@ -95,6 +100,7 @@ func (v *Voter) openAndGreet(ctx context.Context) (dialled, error) {
 		d.close()
 		return dialled{}, err
 	}
+
 	d.greeting = &Greeting{Reply: r[0], Sent: sent, Answered: clock.Quick(v.clock).Instant}
 	return d, nil
 }
@@ -104,6 +110,7 @@ func (v *Voter) handleSilence(silence context.Context) {
 	var drops int
 	var watchdog *hedge.Watchdog // nil if there is nothing to wait for
 	v.update(func(p *Pipeline, now clock.Moment) (results []Result) {
+		// The reply may have come while this goroutine waited for the mutex.
 		if silence.Err() == nil {
 			results = p.MarkSilent(now)
 			if !p.mustAbort() {
@@ -116,6 +123,8 @@ func (v *Voter) handleSilence(silence context.Context) {
 	if watchdog == nil {
 		return
 	}
+
+	// Without this wait, a server that is known to be slow would get a second connection for every reply.
 	watchdog.AwaitUnusual(silence)
 	second, ok := hedge.Retry(v.withOvertime(silence, (*Pipeline).MarkStalled), v.attempts(v.openAndGreet))
 	if ok {
@@ -139,7 +148,7 @@ func (v *Voter) replaceBy(second dialled, drops int, isWanted func(*Pipeline) bo
 			p.replace()
 			v.second = second
 			v.secondDrops = drops + 1 // replace counts as one drop
-			second = dialled{}
+			second = dialled{}        // the Voter has it now, so it is not closed below
 		}
 	})
 	second.close()
@@ -150,6 +159,7 @@ func (v *Voter) replaceBy(second dialled, drops int, isWanted func(*Pipeline) bo
 func (v *Voter) takeSecond() (d dialled, usable bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	d = v.second
 	v.second = dialled{}
 	return d, d.conn != nil && v.secondDrops == v.state.Pipeline.drops
@@ -158,6 +168,6 @@ func (v *Voter) takeSecond() (d dialled, usable bool) {
 // abortIfDue closes a silent connection that the pipeline has given up, which fails its batches. v.mu must be held.
 func (v *Voter) abortIfDue() {
 	if v.state.Pipeline.mustAbort() {
-		v.wg.Go(v.conn.Close)
+		v.wg.Go(v.conn.Close) // in the background, since Close may block and v.mu is held
 	}
 }

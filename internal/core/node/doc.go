@@ -9,16 +9,27 @@
 //
 //   - A call is one request, and a batch is the calls that are sent in one write (batch.go). The driver is whoever
 //     performs a pipeline's steps.
-//   - A token is the value of one attempt's or lease's keys. A key is long if its TTL exceeds the max TTL.
+//   - A node is Plain, a Sentinel group, an Endpoint (an address that is declared to fail over) or a Bucket; see [Kind].
+//   - The seal is a key with the deployment's settings and the server's replication ID, so a loss of data invalidates
+//     it. A seal is stale if it has another ID, and foreign if it has other settings. Its origin is a key beside it
+//     that names the sealed process. A node that gets a new seal does not vote during its quarantine.
+//   - Strict mode, the default, and cache mode have quarantines. Best effort and test mode have none.
+//   - A token is the value of one attempt's or lease's keys. It has ended once the attempt has failed or the lease is
+//     over. A key is long if its TTL exceeds the max TTL. A round sends one call of a token to each node.
+//   - An extend prolongs a key, and a renewal is an extend that keeps a lease alive. An undo takes back the keys of a
+//     failed attempt, or a record such as that of a job's run.
 //   - The connection check (Hello) asks a server what it is: on each new connection, and once a minute. The closing check
 //     ends a batch; see below.
 //   - A reply is late if it takes longer than the node timeout. The connection is silent until it comes, and slow after it.
+//     A late connection is stalled once calls fail without waiting; late.go has a table. A link is near if its round
+//     trip is at most [NearLink].
 //   - A confirmation is a lookup that shows that the server is still the master. A probe is the confirmation of a plain
 //     address: a new connection, which shows where the address leads.
 //   - A Cluster divides the locks among buckets. Each bucket lives in one slot, and is a node with its own seal. Its
 //     owner is the master that serves the slot.
 //   - An epoch is the number by which sentinels or a Cluster order their masters. The term is the epoch that is stored
-//     with a seal. The lag is for how long a replaced master may still grant locks.
+//     with a seal. The lag is for how long a replaced master may still grant locks. The long quarantine includes the
+//     lag, and the short one does not.
 //   - An inquiry asks the other servers of a group for proof that a quarantine may be shorter.
 //   - A delete is owed until the server has answered it. A kill closes one of our broken connections on the server.
 //   - The ledger is the key with which cache mode restores evicted keys. A purge removes its expired entries.
@@ -50,8 +61,9 @@
 // which time every lease that it may have lost has expired. A restart from a snapshot or a promotion leaves
 // a seal with an outdated replication ID, and has the same effect. So does an eviction, since the client appends the
 // count of evicted keys to that ID (identity.go). The quarantine is skipped or shortened only if the servers prove that
-// less was lost (origin.go, inquiry.go), or sentinels show that a part of it has passed (spared.go). In cache mode only the loss of the ledger counts as an eviction (ledger.go).
-// An idle client notices a restart by the server's hang-up, and begins the quarantine unless the server is empty (idle.go).
+// less was lost (origin.go, inquiry.go), or sentinels show that a part of it has passed (spared.go). In cache mode only
+// the loss of the ledger counts as an eviction (ledger.go). An idle client notices a restart by the server's hang-up,
+// and begins the quarantine unless the server is empty (idle.go).
 //
 // # How a failover is noticed
 //

@@ -1,6 +1,7 @@
 package node
 
-// This file has what a State leaves for its Voter to report.
+// This file has the events that a State collects for the log and the hooks. The State changes under the Voter's mutex,
+// where no callback may run, so Voter.reportEvents passes them on afterwards.
 
 // Event reports that a node went down or came up, or a condition to warn about or act on.
 type Event struct {

@@ -21,7 +21,7 @@ func (p *Pipeline) expireAt(d *owedDelete, at time.Duration) {
 	}
 }
 
-// beginExpiry lets an owed release expire, once the server has replied to it in any way. It cannot before: a stalled
+// beginExpiry lets an owed release expire, once the server has replied to it in any way. It cannot before: a hung
 // server may still run the acquire, however late. A second max TTL allows for a connection that could not be killed.
 func (p *Pipeline) beginExpiry(d *owedDelete, now clock.Moment) {
 	if d != nil && d.call == nil && d.expiresAt == 0 {
@@ -36,6 +36,7 @@ func (p *Pipeline) dropExpired(now clock.Moment) {
 	r.answered = slices.DeleteFunc(r.answered, isExpired)
 	r.due = slices.DeleteFunc(r.due, isExpired)
 
+	// Passing each remaining delete to expireAt again finds the earliest expiry.
 	p.nextExpiry = 0
 	for token, d := range p.owed.of {
 		if isExpired(d) {
@@ -81,6 +82,8 @@ func (v *Voter) setExpiryTimer() {
 func (v *Voter) dropExpired() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
+	// The timer has fired, so account must set a new one even if nextExpiry stays the same.
 	v.expiry.at = 0
 	v.state.Pipeline.dropExpired(clock.Quick(v.clock))
 	v.account()

@@ -11,7 +11,8 @@ import (
 )
 
 // This file handles the connection check (backend.Hello), which runs before a connection carries any call, and again
-// once a minute.
+// once a minute. It refuses servers that cannot vote, such as replicas, and records the facts about the others. The
+// first check of a connection is called its greeting.
 
 // server is what the server has reported about itself. learnFacts updates it with each connection check that passes, and
 // readCleanup updates killRefused.
@@ -24,6 +25,7 @@ type server struct {
 // HelloError returns the reason why the server that sent the connection check r cannot vote, or nil if it can. It
 // records the server's run_id, to detect a server that is listed twice.
 func (n *State) HelloError(r *backend.Reply) error {
+	// A sentinel may fail the check, so it is recognized first, to give better advice than its own error.
 	inSentinelMode := r.Facts != nil && r.Facts.Mode == "sentinel"
 	if errors.Is(r.Err, diag.ErrSentinel) || inSentinelMode {
 		return diag.Wrong("node "+n.Name, "", "is a Sentinel, not a Redis master; "+diag.AsGroup())
@@ -34,6 +36,8 @@ func (n *State) HelloError(r *backend.Reply) error {
 		}
 		return n.Keys().Explain(r.Err)
 	}
+
+	// The server must be of the kind that was listed. Votes is above 0 only for a bucket.
 	f := r.Facts
 	if n.Votes > 0 && f.Mode != "cluster" && r.InfoRefused == nil {
 		if err := n.noClusterError(r); err != nil {
@@ -43,6 +47,7 @@ func (n *State) HelloError(r *backend.Reply) error {
 	if n.Votes == 0 && f.Mode == "cluster" {
 		return diag.Wrong("node "+n.Name, "", diag.ClusterMember())
 	}
+
 	if r.Roleless && !r.Master {
 		return n.hiddenFieldError("role", "a master cannot be told from a replica")
 	}
@@ -52,6 +57,7 @@ func (n *State) HelloError(r *backend.Reply) error {
 	if r.Replid == "" {
 		return n.hiddenFieldError("master_replid", "a restart that loses locks cannot be detected")
 	}
+
 	err := n.unwatchedError(r)
 	if err != nil {
 		return err
@@ -60,6 +66,8 @@ func (n *State) HelloError(r *backend.Reply) error {
 	if err != nil {
 		return err
 	}
+
+	// A server that may evict keys votes only if it shows when it has done so.
 	if n.Deployment.Mode == seal.Strict && Evicts(f) && r.Evicted < 0 {
 		return n.hiddenFieldError("evicted_keys", "the eviction of locks cannot be detected")
 	}
@@ -75,7 +83,7 @@ func (n *State) noClusterError(r *backend.Reply) error {
 	case !n.Deployment.IsTestMode():
 		return diag.Wrong("node "+n.Name, "", what+"it looks like miniredis, so in tests only, use "+n.Deployment.Reader.TestMode())
 	}
-	return nil
+	return nil // in test mode, miniredis may stand in for a Cluster
 }
 
 // hasFacts reports whether r is a successful reply that describes the server.
@@ -104,6 +112,7 @@ func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result 
 	if p.hangUp {
 		return nil // a second connection has replaced this one
 	}
+
 	if err == nil {
 		err = p.n.HelloError(r)
 	} else {
@@ -115,6 +124,7 @@ func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result 
 	if err != nil {
 		return p.reject(err, now, nil)
 	}
+
 	p.markOpen(r.Facts, now)
 	p.n.recordDial(p.dialBegan)
 	p.n.learnHello(r, p.hangUp, b.sentAt, now)
@@ -151,17 +161,20 @@ type Greeting struct {
 // The pipeline sends its own check with its first batch, and no vote counts unless that check passes too.
 func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
 	n := p.n
-	replies := []backend.Reply{g.Reply}
+	replies := []backend.Reply{g.Reply} // a copy, since readIdentities changes it and buckets share g
 	n.readIdentities([]backend.Call{{Op: backend.Hello}}, replies)
 	err := n.HelloError(&replies[0])
 	if err != nil {
 		return // the greeting may be out of date, so run our own check
 	}
+
+	// The greeting may be older than what this node already knows of the same process.
 	if f := g.Reply.Facts; !n.server.known || f.RunID != n.server.facts.RunID {
 		n.learnFacts(f, g.Sent, g.Answered)
 	}
+
 	p.markOpen(g.Reply.Facts, now)
-	p.helloAt = clock.Instant{}
+	p.helloAt = clock.Instant{} // so that the first batch carries a check
 	p.adopted = true
 }
 
@@ -172,7 +185,8 @@ func (n *State) learnHello(r *backend.Reply, dropping bool, sent clock.Instant, 
 	if !dropping { // a connection that is being dropped shows where the address led before
 		n.learnAddress(r.Facts, now.Instant)
 	}
-	n.ruleOutFailover(r.Facts)
+	n.ruleOutFailover(r.Facts) // before readSeal, which compares the seal's term
+
 	n.seal.asked = sent.Mono
 	if r.Quarantined {
 		n.quarantine = quarantine{from: now.Instant, length: r.QuarantineTTL, seal: r.Seal}
@@ -188,9 +202,11 @@ func (n *State) learnFacts(f *backend.Facts, sent, now clock.Instant) {
 	n.server.facts = *f
 	n.server.known = true
 	n.correctTime(f.Time, sent, now)
+
 	if f.KillRefused != nil {
 		n.server.killRefused = f.KillRefused
 	}
+
 	n.pace.rtt.measure(now.Mono-sent.Mono, now.Mono)
 	n.learnReplicas(f)
 }

@@ -10,33 +10,33 @@ import (
 )
 
 // This file lets a quarantine pass while the Locker is idle. A quarantine begins when a client finds that the server has
-// restarted. If only callers looked, the first caller after each restart would meet all of it.
+// restarted. If only callers' calls found that out, the first caller after each restart would wait for all of it.
 //
-// So the Voter watches an idle connection, without sending anything. If the server hangs up, the pipeline keeps a vigil:
-// it dials now and then, for at most VigilFor. The connection check then finds one of three things:
+// So the Voter watches an idle connection, without sending anything. If the server hangs up, the pipeline dials now and
+// then, for at most VigilFor. These are the idle dials. The connection check then finds one of three things:
 //
 //   - A stale seal of this deployment. The pipeline writes a new one, as it would for a caller.
 //   - No seal. The pipeline leaves the server alone until the next call: a client that nobody uses may have outdated
 //     settings, and the first seal decides those of the deployment.
-//   - The same process as before, as after the server's idle timeout. The pipeline hangs up too, and rests.
+//   - The same process as before, as after the server's idle timeout. The pipeline hangs up too, and stops dialling.
 
 // VigilFor is for how long an idle Locker tries to reach a server that has hung up.
 const VigilFor = 10 * time.Minute
 
-// The pause before each dial of a vigil doubles from firstIdlePause to maxIdlePause, and is shortened by up to half at
+// The pause before each idle dial doubles from firstIdlePause to maxIdlePause, and is shortened by up to half at
 // random. All clients of a server lose their connections at once, and they need not all be the first to return.
 const (
 	firstIdlePause = time.Second
 	maxIdlePause   = 8 * time.Second
 )
 
-// watchEvery is how often the Voter looks whether its connection is idle, as long as it is not watching it. A watch costs
-// the next batch a goroutine switch, which is too much for every batch. The figure is odd so that the look does not fall
-// on the pipeline's own timer: a seeded schedule cannot order two timers of one select that fire together.
+// watchEvery is how often the Voter tests whether its connection is idle, as long as it is not watching it. A watch
+// costs the next batch a goroutine switch, which is too much for every batch. The figure is odd so that the test does
+// not fall on the pipeline's own timer: a seeded schedule cannot order two timers of one select that fire together.
 const watchEvery = 997 * time.Millisecond
 
-// vigil is the state of a pipeline whose server has hung up while it was idle. HandleHangUp sets all fields. endIdleDials
-// clears them when the connection is needed, or is to stay.
+// idleDials is the state of a pipeline whose server has hung up while it was idle. HandleHangUp sets all fields. They
+// are cleared when a connection is needed (endIdleDials), or is to stay (judgeIdleDial).
 type idleDials struct {
 	isOn    bool
 	stopped bool          // nothing is dialled any more: the process was the same, or VigilFor is over
@@ -53,10 +53,12 @@ func (p *Pipeline) HandleHangUp(now clock.Moment, random float64) {
 	if !p.serves() || !n.Deployment.beginsQuarantines() || n.purgesLedger() {
 		return
 	}
+
 	p.hangUp = true
 	if len(p.queue)+len(p.out) > 0 {
-		return
+		return // a call has come meanwhile, so the pipeline reconnects at once
 	}
+
 	n.Deployment.isIdle.Store(true)
 	hasWorkLeft := n.newSeal.needed || p.owed.retries || p.refusal.isOn
 	if !hasWorkLeft { // otherwise the pipeline dials as after a break
@@ -68,7 +70,7 @@ func (p *Pipeline) HandleHangUp(now clock.Moment, random float64) {
 // beginsQuarantines reports whether the Locker has asked for a lock, in a mode that has quarantines.
 func (d *Deployment) beginsQuarantines() bool { return d.IsSealingEnabled() && d.HasQuarantine() }
 
-// planIdleDial sets the time of the vigil's next dial, or makes the pipeline rest.
+// planIdleDial sets the time of the next idle dial, or stops them if VigilFor is over by then.
 func (p *Pipeline) planIdleDial(now clock.Moment) {
 	v := &p.idleDials
 	p.retryAt = now.Mono + time.Duration(v.share*float64(v.pause))
@@ -76,26 +78,30 @@ func (p *Pipeline) planIdleDial(now clock.Moment) {
 	v.stopped = p.retryAt > v.until
 }
 
-// judgeIdleDial decides whether the connection that a vigil has opened stays, once its connection check has returned.
+// judgeIdleDial decides whether the connection of an idle dial stays, once its connection check has returned.
 func (p *Pipeline) judgeIdleDial() {
 	if !p.idleDials.isOn || p.adopted || !p.serves() {
 		return
 	}
+
+	// A server that has hung up without a restart closes idle connections, and would close this one too.
 	isSameProcess := p.conn.RunID == p.idleDials.runID
 	if isSameProcess && !p.n.newSeal.needed {
 		p.idleDials.stopped = true
 		p.hangUp = true
 		return
 	}
+
 	p.idleDials = idleDials{}
 }
 
-// endIdleDials makes the pipeline connect as usual. What the vigil's last dial has found may be long past, so a call waits for
-// a new dial, as it would have without the vigil.
+// endIdleDials makes the pipeline connect as usual. The failure of the last idle dial may be long past, so it is
+// forgotten, and a call waits for a new dial.
 func (p *Pipeline) endIdleDials() {
 	if !p.idleDials.isOn {
 		return
 	}
+
 	p.idleDials = idleDials{}
 	if p.phase != phaseOpen {
 		p.backoff = 0
@@ -142,7 +148,7 @@ func (v *Voter) handleHangUp(p *Pipeline) {
 // or ended is set, unless the server has hung up and the pipeline has ignored that.
 type hangUpWatch struct {
 	conn  backend.Conn // the connection that the other fields are about
-	timer *time.Timer  // calls for the next look whether conn is idle
+	timer *time.Timer  // fires when it is time to test again whether conn is idle
 	ended <-chan struct{}
 	sent  uint64 // Voter.sent when the watch began
 }
@@ -151,21 +157,24 @@ type hangUpWatch struct {
 func (v *Voter) watchNewConn(w *hangUpWatch) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	conn, _ := v.conn.(backend.WatchedConn)
 	if conn == nil || conn == w.conn || !v.state.Deployment.HasQuarantine() {
 		return
 	}
+
 	w.conn = conn
 	w.ended = nil
 	w.timer.Reset(watchEvery)
 }
 
-// beginWatch watches the connection if it is idle, and otherwise looks again later.
+// beginWatch watches the connection if it is idle, and otherwise tries again later.
 func (v *Voter) beginWatch(w *hangUpWatch) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	switch p := &v.state.Pipeline; {
-	case v.conn != w.conn:
+	case v.conn != w.conn: // the connection has ended; watchNewConn takes care of the next
 	case !p.serves() || len(p.out) > 0:
 		w.timer.Reset(watchEvery)
 	default:
@@ -180,7 +189,7 @@ func (v *Voter) endWatch(w *hangUpWatch) {
 	w.ended = nil
 	v.change(func(p *Pipeline) {
 		switch {
-		case v.conn != w.conn:
+		case v.conn != w.conn: // the client has ended the connection itself
 		case v.sent != w.sent:
 			w.timer.Reset(watchEvery)
 		default:

@@ -11,10 +11,23 @@ import (
 )
 
 // This file is what a pipeline does when the node timeout elapses. Callers get an error. The connection, the dial or the
-// lookup goes on, and renewals wait for it. connect.go tries a second connection meanwhile.
+// lookup goes on, and renewals wait for it. connect.go reports the timeout, and tries a second connection meanwhile.
 //
-// From then on only renewals, deletes and checks are sent, until a reply comes in time. An acquire whose caller cannot
-// hear the answer would only keep others from the lock.
+// A reply is late if it takes longer than the node timeout. Four words describe its connection:
+//
+//	word     means                           until            callers' calls
+//	-------  ------------------------------  ---------------  -------------------------------------------------
+//	silent   a late reply has not come yet   any reply        those in flight fail, except extends
+//	slow     the last reply came, but late   a reply in time  releases and undos are sent too, in their turn
+//	late     silent, slow or both (isLate)   a reply in time  renewals are sent, and the others wait in the queue
+//	stalled  late, and the node is reported  a reply in time  those that would wait fail at once
+//	         as down (isStalled)
+//
+// One late reply does not stall a connection. It stalls if it is late again, if the second connection is late, refused
+// or put off, or if the late reply is that of its first connection check.
+//
+// A late connection carries no acquire: its caller could not hear the answer, so the key would only keep others from the
+// lock. The pipeline sends checks instead, to find out when replies come in time again.
 
 // errLate is the error of a call on a silent connection.
 var errLate = diag.Timeout(os.ErrDeadlineExceeded)
@@ -24,21 +37,32 @@ var errLate = diag.Timeout(os.ErrDeadlineExceeded)
 func (p *Pipeline) MarkSilent(now clock.Moment) (results []Result) {
 	p.silent = true
 	p.n.standing.hasMissedVote = true
+
+	// No renewal can use a connection that has not passed its check, so this counts as a late dial.
 	if p.phase == phaseGreeting {
 		return p.MarkStalled(p.explainGreeting(errLate), now)
 	}
+
+	// A node that is down already keeps the error that took it down.
 	if p.backoff == 0 {
 		p.failure = errLate
 	}
+
+	// Extends stay in flight, since a late reply still renews a lease. Any other call is answered now, and leaves a
+	// copy in its place to receive the reply.
 	for _, b := range p.out {
 		for i, c := range b.out {
 			if c.Op != backend.Extend && !c.abandoned {
-				p.oweUndo(c, now) // now, since its release may be owed before this batch fails
+				// The release that follows an undo may become owed before this batch fails, and must not get ahead of
+				// it.
+				p.oweUndo(c, now)
 				b.out[i] = c.abandonedCopy()
 				results = append(results, Result{c, Answer{Vote: vote.Failed, Err: errLate}})
 			}
 		}
 	}
+
+	// The previous reply was late too, so the delay is no single incident.
 	if p.slow {
 		results = append(results, p.MarkStalled(errLate, now)...)
 	}
@@ -62,6 +86,7 @@ func (p *Pipeline) judgePace(b *Batch, late bool, now clock.Moment) []Result {
 		p.endStall()
 		return nil
 	}
+
 	hasCallersToFail := p.backoff == 0 || len(p.queue) > 0
 	if b.followsLate && p.serves() && hasCallersToFail {
 		return p.MarkStalled(errLate, now)
@@ -75,15 +100,19 @@ func (p *Pipeline) isLate() bool { return p.silent || p.slow }
 // isStalled reports whether the connection is late, and the node is down for callers.
 func (p *Pipeline) isStalled() bool { return p.isLate() && p.backoff > 0 }
 
-// holdsBack reports whether c must wait for a reply that comes in time. behind says that an earlier call does, which only
-// a renewal may overtake. Close sends what is left, as long as the connection answers.
+// holdsBack reports whether c must wait for a reply that comes in time. behind says that an earlier call does.
 func (p *Pipeline) holdsBack(c *Call, behind bool) bool {
+	// A late reply still renews a lease. Close sends what is left, as long as the connection answers.
 	if !p.isLate() || p.closing || c.Renews {
 		return false
 	}
+
+	// The calls keep their order, so that a release never overtakes the acquire that it undoes.
 	if behind {
 		return true
 	}
+
+	// A server that answers, though late, can still free a lock. Any other call would miss its caller.
 	freesLock := c.cleansUp() && p.slow
 	return !freesLock
 }
@@ -91,6 +120,7 @@ func (p *Pipeline) holdsBack(c *Call, behind bool) bool {
 // hasSendable reports whether a queued call is not held back.
 func (p *Pipeline) hasSendable() bool {
 	for i, c := range p.queue {
+		// The loop gets past a call only if that is held back, so every call but the first is behind one.
 		if !p.holdsBack(c, i > 0) {
 			return true
 		}
@@ -114,7 +144,8 @@ func (c *Call) abandonedCopy() *Call {
 	left.Sink = nil
 	left.set = nil
 	left.abandoned = true
-	left.retried = true
+	left.retried = true // nobody waits for a second run
+
 	if c.Own != nil {
 		own := *c.Own
 		left.Own = &own
@@ -128,6 +159,7 @@ func (p *Pipeline) MarkStalled(err error, now clock.Moment) []Result {
 	if p.closing {
 		return nil
 	}
+
 	p.backoff = max(p.backoff, firstWait)
 	return p.failQueued(diag.Explain(err), now, nil)
 }
@@ -140,11 +172,13 @@ func (p *Pipeline) markConfirmationLate(err error, now clock.Moment) []Result {
 	return p.MarkStalled(err, now)
 }
 
-// failQueued reports the node as down, and appends the queued calls to results as failed, except those that outwait it.
+// failQueued reports the node as down, and appends the queued calls to results as failed, except those that stay
+// queued.
 func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []Result {
 	n := p.n
-	n.observeNoAnswer(now.Instant)
+	n.observeNoAnswer(now.Instant) // or the seals of other nodes would wait for this node's check
 	p.failure = diag.Timeout(err)
+
 	p.queue = slices.DeleteFunc(p.queue, func(c *Call) bool {
 		if p.staysQueued(c) {
 			return false
@@ -154,7 +188,9 @@ func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []R
 		return true
 	})
 	p.requeued = 0
-	if !p.idleDials.isOn { // no caller has missed the node
+
+	// If only an idle Locker's own dial has failed, no caller has missed the node.
+	if !p.idleDials.isOn {
 		n.reports.up = false
 		n.standing.hasMissedVote = true
 		n.reports.add(Event{Err: p.failure})
@@ -182,21 +218,24 @@ func (p *Pipeline) endStall() {
 	}
 }
 
-// replace gives up a late connection, because a second one is quicker. What the server may still run from a silent
-// one is killed and deleted as after a break (promise P8).
+// replace gives up a late connection, because a second one is quicker. A silent one is then treated as broken: it is
+// killed on the server, and the keys that it may still write are deleted (promise P8).
 func (p *Pipeline) replace() {
 	p.drop()
-	p.hangUp = true
+	p.hangUp = true // drop does that only in phaseOpen, and the first connection check may be the late reply
 }
 
-// mustAbort reports whether the driver must close the connection without waiting for its batches. A connection that is
-// to end gets no overtime: it may lead to a replaced master, whose replies the successor's confirmation does not cover.
+// mustAbort reports whether the driver must close the connection without waiting for its batches.
 func (p *Pipeline) mustAbort() bool {
 	if !p.silent {
 		return false
 	}
+
 	if p.closing {
 		return true
 	}
+
+	// A connection that is to end may lead to a replaced master. Its late replies would be counted under the
+	// confirmation of the successor.
 	return p.hangUp //mutant:SlowOldMaster false
 }

@@ -9,6 +9,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
+// This file removes the keys that a failed release or a broken connection may have left on a server (hazard H1). They
+// would block their locks on that node for a TTL. addOwed puts the kills and deletes into a batch, and readCleanup reads
+// the replies.
+
 // owedDelete is a release that the node has not confirmed: it got no reply, or was not sent because the node was down.
 // The next connection sends it before any other call. This also cleans up after every write of unknown outcome, because
 // a running client ends each token with a release on every node that was sent anything.
@@ -50,12 +54,14 @@ func (ds *owedDeletes) add(d owedDelete) {
 	if ds.of[d.Token] != nil {
 		return
 	}
+
 	if ds.of == nil {
 		ds.of = make(map[string]*owedDelete)
 	}
 	if len(ds.list) >= maxOwed {
 		ds.dropOldest()
 	}
+
 	ds.of[d.Token] = &d
 	ds.push(&d)
 }
@@ -122,6 +128,7 @@ func (p *Pipeline) oweIfNeeded(c *Call, now clock.Moment) {
 	case backend.Eval:
 		p.oweUndo(c, now)
 	case backend.Ticket:
+		// A ticket has several steps that may be owed at once, so the token alone would not tell them apart.
 		if own := *c.Own; c.Owed {
 			p.owed.add(owedDelete{Token: own.From + " " + string(own.Step) + " " + own.Token, call: &own})
 		}
@@ -142,9 +149,12 @@ func (p *Pipeline) deleteOf(c *Call) (d owedDelete, ok bool) {
 	if c.Token == nil || !c.Token.Sent[p.n.Index] {
 		return d, false
 	}
+	// A later lease may have the same value, and a repeated delete would remove its key (hazard H2).
 	if c.Token.Recurs { //mutant:RecurringDebt false
 		return d, false
 	}
+
+	// The delete must do what the release would have done: keep the min hold, and remove only a reader's own entry.
 	d = owedDelete{Key: c.Token.Key, Token: c.Token.ID, labelKey: c.Token.LabelKey, also: c.Token.AlsoKeys(), shared: c.Token.Shared, keepUntil: c.Token.KeepUntil}
 	d.longUntil = time.Duration(c.Token.LongUntil.Load())
 	//mutant:KeptNot d.keepUntil = 0
@@ -180,13 +190,16 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 	if len(p.lost)+len(p.owed.list)+len(p.released.due) == 0 {
 		return
 	}
-	// Forget the connections to an earlier server process, and those that could not be killed but whose writes have
-	// expired.
+
+	// Forget the connections to an earlier server process, whose IDs may now be those of other clients. Also forget
+	// those that could not be killed, but whose writes have expired.
 	p.lost = slices.DeleteFunc(p.lost, func(c lostConn) bool {
 		ofOtherProcess := c.RunID != p.conn.RunID //mutant:KillsStrangers false
 		expired := c.until != 0 && now.Mono >= c.until
 		return ofOtherProcess || expired //mutant:NoKill true
 	})
+
+	// The kills come first, or a buffered acquire could still set a key after its delete.
 	first := len(b.Calls)
 	for i := range p.lost {
 		c := &p.lost[i]
@@ -198,6 +211,7 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 		c.call = len(b.Calls)
 		b.Calls = append(b.Calls, backend.Call{Op: backend.Kill, Client: backend.Client{ClientID: c.ID, Addr: c.Addr}})
 	}
+
 	b.owedAt = len(b.Calls)
 	for len(b.Calls)-b.owedAt < maxBatch {
 		d := p.takeDelete(now)
@@ -207,9 +221,11 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 		b.owed = append(b.owed, d)
 		b.Calls = d.appendCalls(b.Calls, now.Mono, p.n.Deployment.MaxTTL)
 	}
+
 	if len(p.released.due) > 0 || slices.ContainsFunc(p.owed.list, (*owedDelete).isLong) { // the batch had no room for it
 		p.owed.retries = true
 	}
+
 	b.cleansUp = len(b.Calls) > first
 	p.cleaningUp = b.cleansUp
 }
@@ -242,6 +258,8 @@ func (d *owedDelete) calls() int { return 1 + len(d.also) }
 // key written by a buffered call could live.
 func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 	p.cleaningUp = false
+
+	// Only a confirmed kill shows that a connection can write nothing more.
 	kept := p.lost[:0]
 	for _, c := range p.lost {
 		if c.call >= 0 {
@@ -259,9 +277,12 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 		kept = append(kept, c)
 	}
 	p.lost = kept
+
+	// While a lost connection may live, it may set a key again whose delete has just succeeded.
 	unsure := len(p.lost) > 0 //mutant:ShortDebts false
 	at := b.owedAt
 	allDone := len(b.owed) > 0
+
 	for _, d := range b.owed {
 		done := true
 		d.resumed = false
@@ -273,15 +294,17 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 			p.beginExpiry(d, now)
 		}
 		at += d.calls()
+
 		if done && d.until == 0 {
 			d.until = now.Mono + p.n.Deployment.MaxTTL
 		}
 		if now.Mono > d.longUntil {
-			d.longUntil = 0
+			d.longUntil = 0 // the long keys have expired, so an idle pipeline need not retry
 		}
+
 		repeats := unsure && now.Mono < d.until
 		switch {
-		case d.cancelled:
+		case d.cancelled: // cancel has removed it while the batch was in flight
 		case done && !repeats:
 			delete(p.owed.of, d.Token)
 			p.remember(d, now)
@@ -290,6 +313,7 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 			allDone = false
 		}
 	}
+
 	if allDone {
 		p.owed.retryAt = 0 // the server takes deletes, so those that did not fit the batch need no pause
 	}

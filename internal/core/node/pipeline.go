@@ -99,9 +99,9 @@ type Pipeline struct {
 	helloAt clock.Instant // when the last check was sent
 	adopted bool          // the connection came with a check of its own (adopt), and the pipeline's has not returned yet
 
-	// What the server may have kept against our will (owed.go). markBroken adds to lost, and a release that the server
-	// has not confirmed adds to owed. Both shrink when the server confirms a kill or a delete, or when that is no longer
-	// needed. They outlast connections, and at most one batch in flight carries them.
+	// The keys that the server may have although nobody wants them (owed.go). markBroken adds to lost, and a release
+	// that the server has not confirmed adds to owed. Both shrink when the server confirms a kill or a delete, or when
+	// that is no longer needed. They outlast connections, and at most one batch in flight carries them.
 	lost       []lostConn // broken connections that may still have buffered calls, and must be killed
 	owed       owedDeletes
 	cleaningUp bool // a batch in flight carries kills or owed deletes
@@ -139,8 +139,8 @@ type Pipeline struct {
 	dialledAt time.Duration // monotonic: when the last dial began, or the open connection was given up
 	retryAt   time.Duration // monotonic: dialledAt plus backoff, when the next dial is due in phaseDown
 
-	// vigil is on while the pipeline dials only because its server has hung up (idle.go). It is in phaseDown between those
-	// dials, but that is not reported, and the first call ends it.
+	// idleDials is on while the pipeline dials only because its server has hung up (idle.go). It is in phaseDown
+	// between those dials, but that is not reported, and the first call ends it.
 	idleDials idleDials
 
 	refusal  refusal      // whether the server takes no locks, although it answers; outlasts connections
@@ -157,38 +157,43 @@ type Pipeline struct {
 func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 	p.n.Deployment.endIdleness(c)
 	p.endIdleDials()
+
 	switch {
-	case p.backoff > 0 && !c.Patient && !p.staysQueued(c): // calls wait for the first dial after a break, but not for later dials
+	case p.backoff > 0 && !c.Patient && !p.staysQueued(c):
+		// A single break sets no backoff, so calls wait for the dial after it, and fail only once that has failed.
 		p.oweIfNeeded(c, now)
 		return &Answer{Vote: failVote(p.failure), Err: p.failure}
 	case len(p.queue)+p.queuedElsewhere >= maxQueue:
 		p.oweIfNeeded(c, now)
 		return &Answer{Vote: vote.Failed, Err: errQueueFull}
 	case c.Op == backend.Acquire:
+		// A grant would not count in quarantine, and would only leave a key to delete.
 		if a := p.n.quarantineAnswer(now); a != nil {
 			return a
 		}
 	}
+
 	p.queue = append(p.queue, c)
-	p.mustDial = p.mustDial || p.phase == phaseDown
+	p.mustDial = p.mustDial || p.phase == phaseDown // a Patient call does not wait for the backoff
 	return nil
 }
 
 // Next returns the step that the driver should perform now.
 func (p *Pipeline) Next(now clock.Moment) Step {
-	p.n.address.waitEnd = 0
+	p.n.address.waitEnd = 0 // limitProbeWait sets it again if a batch still waits
 	if p.idleDials.isOn && p.phase == phaseDown && p.n.Deployment.shouldObserve(p.n.SealIndex) {
-		p.mustDial = true // another node's seal waits for this node's
+		p.mustDial = true // another node cannot be sealed until this one has been checked
 	}
 	p.judgeIdleDial()
+
 	switch {
 	case p.hangUp && len(p.out) == 0:
 		p.endConnection()
 		return Step{Want: WantHangUp}
-	case p.hangUp, p.mustAbort():
+	case p.hangUp, p.mustAbort(): // send nothing more, and wait for the batches in flight to return or fail
 	case p.phase == phaseOpen:
 		return p.nextBatch(now)
-	case p.closing:
+	case p.closing: // Close opens no connection
 	case p.phase == phaseGreeting && len(p.out) == 0:
 		b := p.newBatch()
 		b.isGreeting = true
@@ -218,6 +223,7 @@ func (p *Pipeline) isRedialDue(now clock.Moment) bool {
 	if p.phase != phaseDown {
 		return false
 	}
+
 	isTime := !p.idleDials.stopped && now.Mono >= p.retryAt
 	return p.mustDial || isTime
 }
@@ -234,15 +240,17 @@ func (p *Pipeline) hasWork(now clock.Moment) bool {
 	if n.wantsSeal(now) || p.isAgeLookupDue() || n.Deployment.shouldObserve(n.SealIndex) || p.owed.retries {
 		return true
 	}
+
 	_, later := n.nextUpkeepAt()
 	return later || p.released.checkAt != 0 || p.refusal.isOn
 }
 
 // wakeAt returns the monotonic time at which Next must be called even if nothing else happens, to redial a node that is
-// down, to stop waiting for a probe, to retry a delete, to check the server or to write a seal. It returns false if there is no such time.
+// down, to stop waiting for a probe, to retry a delete, to check the server or to write a seal. It returns false if
+// there is no such time.
 func (p *Pipeline) wakeAt() (time.Duration, bool) {
 	switch {
-	case len(p.out) > 0 || p.closing || p.idleDials.stopped:
+	case len(p.out) > 0 || p.closing || p.idleDials.stopped: // a reply will wake the driver, or nothing is planned
 	case p.phase == phaseDown:
 		return p.retryAt, true
 	case p.n.address.waitEnd != 0:
@@ -272,8 +280,10 @@ func (p *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Resu
 	if err != nil {
 		return p.markDown(diag.Explain(err), now, nil)
 	}
+
 	p.phase = phaseGreeting
 	if shared != nil && !p.wasRefused() { // after a refusal, that check is not trusted
+		// A node that has timed out stays down until one of its own batches is answered in time.
 		wasLate := shared.Answered.Mono-shared.Sent.Mono > p.n.Timeout
 		p.slow = p.backoff > 0 || wasLate
 		p.adopt(shared, now)
@@ -294,6 +304,8 @@ func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
 	p.hangUp = p.dropsAtDial != p.drops // the dial may have gone to the old master
 	p.n.seal.passed = false             // the seal is evaluated again on every connection
 	p.catchesUp = true
+
+	// After a late check only renewals and deletes use the connection, until a reply comes in time (endStall).
 	if !p.slow {
 		p.markUp()
 	}
@@ -304,6 +316,7 @@ func (p *Pipeline) markUp() {
 	p.backoff = 0
 	p.failure = nil
 	p.catchesUp = true
+
 	if !p.n.reports.up {
 		p.n.reports.up = true
 		p.n.reports.add(Event{Up: true, Refuses: p.refusal.isOn})
@@ -311,22 +324,25 @@ func (p *Pipeline) markUp() {
 }
 
 // markDown records that the node cannot vote, and appends the queued calls to results as failed. Later calls fail fast
-// until a dial succeeds. The backoff counts from the start of the dial, so that a stalled server has a dial waiting
-// when it resumes.
+// until a dial succeeds.
 func (p *Pipeline) markDown(err error, now clock.Moment, results []Result) []Result {
 	n := p.n
 	if p.phase == phaseOpen {
 		n.Deployment.forgetRunID(n.SealIndex)
 		p.dialledAt = now.Mono
 	}
+
 	p.phase = phaseDown
 	doubled := max(2*p.backoff, firstWait)
 	limit := min(max(2*n.Timeout, 5*firstWait), maxWait)
 	p.backoff = min(doubled, limit)
+
+	// The backoff counts from the start of the dial, so that a hung server has a dial waiting when it resumes.
 	p.retryAt = p.dialledAt + p.backoff
 	if p.idleDials.isOn {
 		p.planIdleDial(now)
 	}
+
 	return p.failQueued(err, now, results)
 }
 
@@ -342,19 +358,23 @@ func (p *Pipeline) reject(err error, now clock.Moment, results []Result) []Resul
 // row pass their check and then break, the node is marked down, and the queued calls are appended to results as failed.
 func (p *Pipeline) markBroken(err error, now clock.Moment, results []Result) []Result {
 	if p.broken {
-		return results
+		return results // every batch in flight fails, but the connection counts once
 	}
+
 	p.broken = true
 	p.hangUp = true
 	p.rememberLost(p.conn)
 	if p.phase != phaseOpen {
-		return results
+		return results // the node has been marked down already, and keeps that reason
 	}
+
 	p.failure = err
 	p.breaks = min(p.breaks+1, maxBreaks)
 	if p.breaks <= quickBreaks {
 		return results
 	}
+
+	// Each of those connections has reset the backoff when it opened, so it is derived from their number.
 	p.backoff = firstWait << (p.breaks - quickBreaks - 1)
 	return p.markDown(err, now, results)
 }
@@ -365,8 +385,8 @@ const (
 	maxBreaks   = quickBreaks + 6
 )
 
-// endConnection resets the state of a connection that has no batch in flight. Unless the node is down or in a vigil, the next
-// connection is dialled immediately, and calls wait for it.
+// endConnection resets the state of a connection that has no batch in flight. Unless the node is down or idleDials is
+// on, the next connection is dialled immediately, and calls wait for it.
 func (p *Pipeline) endConnection() {
 	p.hangUp = false
 	p.silent = false
@@ -374,11 +394,14 @@ func (p *Pipeline) endConnection() {
 	p.broken = false
 	p.adopted = false
 	p.unfit = nil
+
 	if p.phase != phaseDown {
 		p.n.Deployment.forgetRunID(p.n.SealIndex)
 		p.phase = phaseCold
 		p.mustDial = true
 	}
+
+	// Idle dials wait for retryAt, which applies only in phaseDown.
 	if p.idleDials.isOn {
 		p.phase = phaseDown
 		p.mustDial = false
@@ -389,7 +412,7 @@ func (p *Pipeline) endConnection() {
 func (p *Pipeline) drop() {
 	p.endIdleDials()
 	p.released.isLeft = true
-	p.drops++
+	p.drops++ // markOpen closes a connection whose dial began before this
 	p.hangUp = p.hangUp || p.phase == phaseOpen
 }
 
@@ -443,6 +466,7 @@ func DropsConn(err error) bool {
 	if e, ok := errtype.As[*diag.Slot](err); ok {
 		return e.Moves
 	}
+
 	text := err.Error()
 	for _, word := range [...]string{"READONLY", "LOADING", "MOVED", "CLUSTERDOWN", "MASTERDOWN", "NOAUTH"} {
 		if strings.HasPrefix(text, word) {

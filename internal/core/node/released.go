@@ -39,6 +39,7 @@ func (p *Pipeline) rememberRelease(c *Call, now clock.Moment) {
 	if c.Token.LongUntil.Load() == 0 {
 		return
 	}
+
 	d, ok := p.deleteOf(c)
 	if ok {
 		p.remember(&d, now)
@@ -49,9 +50,11 @@ func (p *Pipeline) rememberRelease(c *Call, now clock.Moment) {
 func (p *Pipeline) remember(d *owedDelete, now clock.Moment) {
 	r := &p.released
 	n := p.n
+	// Only long keys that have not expired can come back and block their lock.
 	if d.call != nil || d.longUntil <= now.Mono { //mutant:ForgetsReleases true
 		return
 	}
+
 	if r.count() >= MaxReleased {
 		r.dropOldest()
 	}
@@ -63,6 +66,7 @@ func (p *Pipeline) remember(d *owedDelete, now clock.Moment) {
 	r.answered = append(r.answered, d)
 	p.expireAt(d, d.longUntil)
 
+	// Only the first answer plans a check. A release that was sent again has already reached the next server.
 	failsOverUnannounced := n.Kind == Endpoint || n.Kind == Bucket || n.isProbed()
 	if isFirstAnswer && failsOverUnannounced { //mutant:IdleReleaser false
 		r.checkAt = now.Mono + DeposedFor
@@ -73,6 +77,7 @@ func (r *releasedKeys) count() int { return len(r.answered) + len(r.due) }
 
 // dropOldest forgets the oldest release. There must be one.
 func (r *releasedKeys) dropOldest() {
+	// The due releases were answered by an earlier server, so they are the older ones.
 	if len(r.due) > 0 {
 		r.due = withoutOldest(r.due)
 	} else {
@@ -96,6 +101,8 @@ func (p *Pipeline) learnServer(reply *backend.Reply) {
 		r.answered = nil
 		p.owed.retries = p.owed.retries || len(r.due) > 0
 	}
+
+	// A connection that is being dropped still leads to the replaced server.
 	r.isLeft = r.isLeft && p.hangUp
 }
 
@@ -144,6 +151,7 @@ func (p *Pipeline) UndeletedKeys(failsOver bool, since time.Duration, now clock.
 			keys[d.also[i].Key] = true
 		}
 	}
+
 	noteReleases := func(calls []*Call) {
 		for _, c := range calls {
 			if d, ok := p.deleteOf(c); ok && c.Op == backend.Release {
@@ -151,15 +159,19 @@ func (p *Pipeline) UndeletedKeys(failsOver bool, since time.Duration, now clock.
 			}
 		}
 	}
+
 	noteReleases(p.queue)
 	for _, b := range p.out {
 		noteReleases(b.out)
 	}
+
 	for _, d := range p.owed.of {
 		if d.until == 0 { // otherwise it was answered, and is repeated only as a precaution
 			note(d)
 		}
 	}
+
+	// These were answered by a server whose successor may lack the delete.
 	for _, d := range p.released.due {
 		note(d)
 	}
@@ -181,6 +193,7 @@ func (v *Voter) UndeletedKeys(failsOver bool, since time.Duration) map[string]bo
 		}
 		return keys
 	}
+
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	return v.state.Pipeline.UndeletedKeys(failsOver, since, clock.Quick(v.clock))

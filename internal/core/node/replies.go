@@ -10,7 +10,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file turns the replies to a batch into answers and votes.
+// This file turns the replies to a batch into answers and votes; start at Replied, which the driver calls for each
+// batch. It also decides which calls run again: after a broken connection, a missing script, or a doubt about the
+// server.
 
 // Result is a call with its answer, which the driver delivers to the call's sink.
 type Result struct {
@@ -24,24 +26,33 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	n := p.n
 	b := p.out[0]
 	p.noteUse(b, err)
+
+	// hasRoom must be asked while b still counts as in flight.
 	heldUp := len(p.queue) > 0 && !p.hasRoom() && !p.silent
 	p.out = slices.Delete(p.out, 0, 1)
 	p.callsOut -= len(b.out)
+
+	// If the driver has closed a silent connection, the callers are told of the silence and not of the closed socket.
+	// Only a reply ends the silence, so that the batches behind b fail in the same way.
 	if err != nil && p.mustAbort() {
-		err = errLate // and not that the driver has closed the connection
+		err = errLate
 	}
 	late := p.wasLate(b, now)
 	p.silent = p.silent && err != nil
 	err = diag.Timeout(err)
+
 	n.readIdentities(b.Calls, b.Replies)
 	if b.isGreeting {
 		p.slow = late
 		return p.readGreeting(b, err, now)
 	}
+
 	if err == nil {
 		p.recordRoundTrip(b, heldUp, now)
 		b.results = append(b.results, p.judgePace(b, late, now)...)
 	}
+
+	// The connection check is read first, since the closing check is judged by its facts.
 	if b.hasHello && err == nil && p.unfit == nil {
 		p.adopted = false
 		why := p.readHello(&b.Replies[0], b.sentAt, now)
@@ -49,26 +60,32 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 			b.results = p.reject(why, now, b.results)
 		}
 	}
+
 	if b.cleansUp {
 		p.readCleanup(b, now)
 	}
 	if b.purges {
 		n.readPurge(&b.Replies[b.outAt+len(b.out)], now)
 	}
+
+	// The closing check was sent last, but decides what the callers' replies are worth.
 	st := p.readChecks(b, now)
 	var again []*Call
 	for i, c := range b.out {
 		r := &b.Replies[b.outAt+i]
 		if c.abandoned {
+			// The caller has its answer already, but the reply may still leave a delete owed.
 			p.read(b, c, r, &st, err, now)
 			continue
 		}
+
 		reruns := p.prepareRerun(b, i, st.needsHello, err)
 		if reruns {
 			//mutant:DeleteAhead if r.Code == backend.None && c.Op == backend.Acquire && c.Token.Redeems == nil { again = append(again, &Call{Op: backend.Release, Node: c.Node, Token: c.Token, Undo: true}) }
 			again = append(again, c)
 			continue
 		}
+
 		a, goesOn := p.read(b, c, r, &st, err, now)
 		if goesOn {
 			again = append(again, c)
@@ -77,6 +94,8 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 			b.results = append(b.results, Result{c, a})
 		}
 	}
+
+	// The calls are queued first, so that they fail with the others if the break takes the node down.
 	p.requeue(again, now)
 	if err != nil {
 		return p.markBroken(err, now, b.results)
@@ -93,9 +112,11 @@ func (p *Pipeline) recordRoundTrip(b *Batch, heldUp bool, now clock.Moment) {
 	}
 	p.n.pace.rtt.measure(trip, now.Mono)
 	p.n.pace.lastTrip = trip
+
 	if p.n.pace.extendSlack > 0 && b.renews() { // a check may be quick on a node whose writes are slow
 		p.n.adjustExtendSlack()
 	}
+
 	p.breaks = 0
 	inTimeForQueue := len(p.queue) > 0 && trip <= p.n.Timeout
 	if heldUp || inTimeForQueue {
@@ -109,8 +130,10 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 	//mutant:ResumedUnchecked if slices.ContainsFunc(b.out, func(c *Call) bool { return c.resumed }) { return eligibility{ok: true} }
 	switch {
 	case p.unfit != nil: //mutant:UnfitVotes false
+		// The server was rejected, as by a connection check, for a reason that a closing check need not show.
 		st = eligibility{vote: failVote(p.unfit), err: p.unfit}
 	case b.unprobed && p.n.isProbed(): //mutant:LearntLate false
+		// The server has turned out to have a replica, so its address may have moved before this batch was sent.
 		st = eligibility{vote: vote.Failed, err: errUnprobed, needsHello: true}
 	case b.checkAt >= 0:
 		st = p.n.readClosingCheck(&b.Replies[b.checkAt], now)
@@ -121,6 +144,7 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 			p.n.address.mayFailOver = true // a first replica changes the replication ID, and the connection check will tell
 		}
 	}
+
 	if b.sealAt >= 0 {
 		r := &b.Replies[b.sealAt]
 		p.n.readSealReply(r, now)
@@ -156,6 +180,7 @@ func (p *Pipeline) mayResume(b *Batch, i int) bool {
 	if !r.NoScript && !r.BundleDenied {
 		return false
 	}
+
 	overtaken := p.isOvertaken(c, b.out[i+1:]) //mutant:ResumedLate false
 	return !overtaken
 }
@@ -192,17 +217,20 @@ func (p *Pipeline) isOvertaken(c *Call, rest []*Call) bool {
 // changesQueueEntry reports whether a call writes or removes an entry of a lock's queue.
 func changesQueueEntry(c *Call) bool { return c.Op == backend.Register || c.Op == backend.Leave }
 
-// mayRepeat reports whether c gets its one retry on the next connection, after err has ended this one. A broken connection, such as an
-// idle one after a server restart, is no reason to lose the vote. After a timeout only a renewal is retried, since callers
-// have given up by then. No delete is sent ahead of a repeated acquire: it could arrive late, when the token has become
-// a lease (hazard H5).
+// mayRepeat reports whether c gets its one retry on the next connection, after err has ended this one. A broken
+// connection, such as an idle one after a server restart, is no reason to lose the vote. No delete is sent ahead of a
+// repeated acquire: it could arrive late, when the token has become a lease (hazard H5).
 func (c *Call) mayRepeat(err error) bool {
 	if err == nil || c.retried {
 		return false
 	}
+
+	// After a timeout the callers have given up, and only a renewal is still of use.
 	if diag.IsTimeout(err) && !c.Renews {
 		return false
 	}
+
+	// A token ends before its release is sent, so a release is repeated regardless.
 	return c.Op == backend.Release || c.Op == OpRecheck || !c.hasEndedToken()
 }
 
@@ -216,6 +244,7 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 	case backend.None:
 		a.Err = cmp.Or(err, vote.ErrNoReply)
 	}
+
 	switch c.Op {
 	case backend.Acquire:
 		if r.Time > 0 {
@@ -228,6 +257,7 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 			a.Err = st.err
 		}
 	case backend.Eval, backend.Ticket:
+		// Even after a success, a lost connection may still run the write that this call takes back.
 		unsure := a.Err != nil || len(p.lost) > 0
 		if c.Owed && unsure {
 			p.oweIfNeeded(c, now)
@@ -244,6 +274,7 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 			_ = p.readHello(r, b.sentAt, now) // the caller evaluates the reply itself
 		}
 	case OpRecheck:
+		// The release has found the key gone. This reply is that of a placeholder, and only the closing check is new.
 		a.Code = backend.Gone
 		a.Err = nil
 		if r.Code == backend.None {
@@ -270,9 +301,12 @@ func (p *Pipeline) readRelease(c *Call, code backend.Code, checked bool, now clo
 		p.beginExpiry(p.owed.of[c.Token.ID], now)
 	}
 
+	// A holder needs to know why its key is gone, unless the batch's own closing check has told. A failed attempt does
+	// not.
 	if code != backend.Gone || c.Undo || checked {
 		return false
 	}
+
 	if c.Token != nil && !c.Token.Sent[p.n.Index] { // the key was never there
 		return false
 	}
@@ -289,17 +323,23 @@ func (p *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 		a.Vote = vote.Granted
 	case backend.Held:
 		a.Vote = vote.Held
-		if c.Token != nil && !c.retried && c.Token.Newest.Load() == 0 { // otherwise an extend may be in flight, and set the key
-			c.Token.Sent[p.n.Index] = false // nothing was written, so an undo that is already queued can be skipped
+
+		// A refusal writes nothing, so an undo that is already queued can be skipped. That does not hold if an earlier
+		// run of this call, or an extend in flight, may set the key.
+		if c.Token != nil && !c.retried && c.Token.Newest.Load() == 0 {
+			c.Token.Sent[p.n.Index] = false
 		}
 	default:
 		a.Vote = failVote(a.Err)
+		// Wrong settings matter more to the caller than the call's own error.
 		if st.vote == vote.Foreign {
 			a.Vote = vote.Foreign
 			a.Err = st.err
 		}
 		return
 	}
+
+	// A refusal from a node that may not vote counts no more than a grant.
 	if !st.ok {
 		//mutant:LateUndo if a.Vote == vote.Granted && c.Token.Newest.Load() == 0 { p.queue = slices.Insert(p.queue, 0, &Call{Op: backend.Release, Node: c.Node, Token: c.Token, Undo: true}) }
 		a.Vote = st.vote
@@ -309,6 +349,8 @@ func (p *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 
 // readExtend decides whether the answer to an extend counts. It returns true if the call must be sent again.
 func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.Instant, now clock.Moment) (again bool) {
+	// A Stale extend has missed its deadline, and wrote nothing. Either our estimate of the node's clock is off or the
+	// node is slow, so the retry allows for both.
 	if a.Code == backend.Stale {
 		p.n.correctTime(a.Reply.Time, sent, now.Instant)
 		p.n.adjustExtendSlack()
@@ -317,13 +359,17 @@ func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 			return true
 		}
 	}
+
 	if st.ok || st.renews || a.Err != nil {
 		return false
 	}
-	stopped := st.oldMasterStopped && !p.n.address.hasReturned() // the origin knows nothing of a return
+
+	// Of the nodes that do not vote, only one in quarantine may count for an extend: it gives no other client a vote
+	// meanwhile. But a master that it has replaced may still do so (predecessor.go).
+	stopped := st.oldMasterStopped && !p.n.address.hasReturned() // the origin does not show that an address has led back
 	switch {
 	case !st.quarantined: //mutant:ExtendBound true
-		a.Err = st.err // of the nodes that do not vote, only those in quarantine may count for an extend
+		a.Err = st.err
 		a.Code = backend.Error
 	case p.n.mayHaveReplaced() && !stopped && !p.n.haveOldMastersRetired():
 		p.n.awaitOldMaster(a, now.Instant)

@@ -44,7 +44,7 @@ func TestACallIsNotResumedBehindItsTokensRelease(t *testing.T) {
 	}
 }
 
-// undoings return a call about a name, and the call that undoes it.
+// undoings return a call for a lock, and the call that undoes it.
 var undoings = map[string]func(name string) (do, undo *Call){
 	"Register": func(name string) (do, undo *Call) {
 		queue := backend.Queue{QueueKey: "q" + name, EndsKey: "e" + name, CounterKey: "t" + name, Who: "c.1w", Number: 1, Lease: time.Minute, Count: 1}
@@ -66,6 +66,7 @@ func TestACallIsNotResumedBehindItsUndoing(t *testing.T) {
 			require.Equal(t, []*Call{do, undo}, callsOf(r.reply(0)))
 			r.wants(WantNothing)
 		})
+
 		t.Run(name+", in a later batch", func(t *testing.T) {
 			r := newRig(t, Plain, far)
 			do, undo := pair("a")
@@ -75,6 +76,7 @@ func TestACallIsNotResumedBehindItsUndoing(t *testing.T) {
 			require.Error(t, results[0].Answer.Err)
 			r.wants(WantNothing)
 		})
+
 		t.Run(name+", not sent yet", func(t *testing.T) {
 			r := newRig(t, Plain, far)
 			do, undo := pair("a")

@@ -72,7 +72,7 @@ func (p *Pipeline) followAnswer(c *Call, a *Answer, st *eligibility, now clock.M
 			n.standing.hasDenied = true
 			n.reports.add(Event{Denies: true, Err: a.Err})
 		}
-	case a.Err != nil:
+	case a.Err != nil: // the call was no vote, so its failure shows nothing
 	case n.standing.hasMissedVote && st.ok && p.showsVote(c, a):
 		n.standing.hasMissedVote = false
 		n.standing.hasDenied = false
@@ -100,6 +100,7 @@ func isDenial(a *Answer) bool {
 	if a.Code != backend.Error {
 		return a.Vote == vote.Misconfigured
 	}
+
 	_, isOfSlot := errtype.As[*diag.Slot](a.Err)
 	return !isOfSlot && !DropsConn(a.Reply.Err)
 }

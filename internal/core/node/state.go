@@ -8,6 +8,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
+// This file declares a node's configuration and its State. Each part of the State has its logic in a file of its own.
+
 // Kind says how a node's server is located.
 type Kind uint8
 

@@ -10,7 +10,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file has the methods of Voter that read or update its state without submitting a call.
+// This file has the methods of Voter that read or update its state without submitting a call. Most only take the mutex
+// around a method of State or Pipeline. The Locker reads them to decide how long to wait and what to report, and a
+// Follower records its lookups with them.
 
 // Config returns the node's configuration.
 func (v *Voter) Config() Config { return v.state.Config }
@@ -121,6 +123,8 @@ func (v *Voter) IsConnecting() bool {
 		if p.isConnecting() && p.backoff == 0 {
 			return true
 		}
+
+		// An adopted connection is open, but the check that came with it had no seal.
 		return p.adopted && !p.isStalled()
 	})
 }
@@ -231,5 +235,5 @@ func (v *Voter) RecordReplaced(old OldMaster, newMaster string) {
 		}
 		p.n.predecessors.Add(old, newMaster)
 	})
-	v.askOldMasters()
+	v.askOldMasters() // outside change, since it takes v.mu
 }

@@ -7,13 +7,15 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file builds the calls that redeem a ticket, and that restore it after a failed attempt.
+// This file builds the calls that redeem a ticket, and that restore it after a failed attempt. A ticket passes a lock
+// to another process: the holder ends its lease but leaves the keys, and the redeemer replaces their token with its
+// own. The pipeline sends these calls in place of that token's acquire and undo.
 
 // TicketCall returns the call for one step of the ticket that the token from issued for the lock at key. With best
 // effort and in test mode, tickets do not depend on the seal, just as votes do not.
 func (d *Deployment) TicketCall(step backend.TicketStep, key, from string) backend.Call {
 	if d.Mode != seal.Strict {
-		return backend.TicketCall(step, key, from, d.TryKey)
+		return backend.TicketCall(step, key, from, d.TryKey) // a key that never exists stands in for the seal
 	}
 	return backend.TicketCall(step, key, from, d.SealKey)
 }
@@ -39,6 +41,8 @@ func (d *Deployment) restoreCall(t *Token) *backend.Call {
 	if t.Redeems == nil || t.Redeems.Won.Load() { //mutant:TicketDeleted true
 		return nil
 	}
+
+	// A plain delete would free the lock, and void a ticket that can still be redeemed.
 	k := d.TicketCall(backend.TicketRestore, t.Key, t.Redeems.From)
 	k.Token = t.ID
 	return &k

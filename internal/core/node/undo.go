@@ -8,8 +8,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file owes the undo of a record, such as the withdrawal of a run, to a node that has not confirmed it. The pipeline
-// treats an undo as it does a release, so the release behind it does not let the next holder find the record.
+// This file repeats the undo of a record until the node has confirmed it. An example is the script that withdraws the
+// record of a job's run. The pipeline treats an undo as it does a release (owed.go). So the undo stays ahead of the
+// lock's release, and the next holder does not find the record.
 
 // undoFor is for how long an undo stays owed. A record may last a year, but an undo holds a job's whole history.
 const undoFor = time.Hour
@@ -38,7 +39,7 @@ func (p *Pipeline) oweUndo(c *Call, now clock.Moment) {
 func (p *Pipeline) openUndos() map[string]bool {
 	keys := make(map[string]bool)
 	for _, d := range p.owed.of {
-		if d.undoesRecord() && d.until == 0 {
+		if d.undoesRecord() && d.until == 0 { // until is set by the first successful run
 			keys[d.call.Eval.Keys[0]] = true
 		}
 	}

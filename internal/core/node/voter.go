@@ -53,7 +53,7 @@ type Voter struct {
 	second      dialled
 	secondDrops int // the pipeline's drops for which second is usable
 
-	// Who drives. Only the goroutine that has set driven (claim) may call Pipeline.Next. It either passes the claim on
+	// The driver. Only the goroutine that has set driven (claim) may call Pipeline.Next. It either passes the claim on
 	// through kick, or gives it up under mu once Next has nothing to do. So a call that is queued meanwhile is never
 	// overlooked.
 	driven  bool
@@ -61,8 +61,8 @@ type Voter struct {
 	busy    bool   // the last batch had several calls, so more are likely to follow
 	sent    uint64 // counts the batches, by which a watch tells a reply from a hang-up (idle.go)
 
-	// Who reads. While receiving is set, the receiver goroutine reads all replies, which keeps them in order. send starts
-	// it, and takeUnread ends it when unread is 0.
+	// The receiver. While receiving is set, the receiver goroutine reads all replies, which keeps them in order. send
+	// starts it, and takeUnread ends it when unread is 0.
 	receiving bool
 	unread    int // the number of batches left for the receiver goroutine to read
 
@@ -104,11 +104,13 @@ func (v *Voter) Submit(c *Call, now clock.Moment, inline bool) {
 		v.buckets.submit(c, now, inline)
 		return
 	}
+
 	a, drives, inline := v.enqueue(c, now, inline)
 	if a != nil {
 		v.trimVote() // c may be owed now
 		deliver(c, a)
 	}
+
 	switch {
 	case inline:
 		v.driveHere()
@@ -127,6 +129,7 @@ func (v *Voter) SubmitAll(calls []Call, now clock.Moment) {
 		}
 		return
 	}
+
 	claimed := false
 	for i := range calls {
 		a, drives, _ := v.enqueue(&calls[i], now, false)
@@ -136,6 +139,7 @@ func (v *Voter) SubmitAll(calls []Call, now clock.Moment) {
 		}
 		claimed = claimed || drives
 	}
+
 	if claimed {
 		v.kick <- struct{}{}
 	}
@@ -147,12 +151,16 @@ func (v *Voter) SubmitAll(calls []Call, now clock.Moment) {
 func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, drives, here bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	p := &v.state.Pipeline
 	if p.closing {
 		return &Answer{Vote: vote.Failed, Err: diag.ErrClosed}, false, false
 	}
+
 	a = p.Submit(c, now)
 	v.account()
+
+	// Even a rejected call may have ended the idle dials, and then the driver has to connect.
 	if a != nil && !p.mustDial {
 		return a, false, false
 	}
@@ -181,6 +189,7 @@ func (v *Voter) claim() bool {
 	if v.driven {
 		return false
 	}
+
 	v.driven = true
 	if !v.started {
 		v.started = true
@@ -193,17 +202,20 @@ func (v *Voter) claim() bool {
 func (v *Voter) change(f func(p *Pipeline)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	p := &v.state.Pipeline
 	f(p)
 	v.account()
 	v.abortIfDue()
+
+	// A Voter that has never been used gets no goroutine until it is to connect.
 	starts := p.mustDial && !p.closing
 	if v.started || starts {
 		v.wakeDriver()
 	}
 }
 
-// account follows a change of the pipeline, which may now keep more or less. v.mu must be held.
+// account updates the shared bounds and the expiry timer after a change of the pipeline. v.mu must be held.
 func (v *Voter) account() {
 	v.recordUsage()
 	v.setExpiryTimer()
@@ -224,7 +236,9 @@ func (v *Voter) work() {
 	watch := &hangUpWatch{timer: time.NewTimer(clock.Longest)}
 	watch.timer.Stop()
 	defer watch.timer.Stop()
+
 	for {
+		// Only a kick comes with the claim on the pipeline, so no other case may drive.
 		select {
 		case <-v.kick:
 		case <-timer.C:
@@ -237,6 +251,7 @@ func (v *Voter) work() {
 			v.endWatch(watch)
 			continue
 		}
+
 		wake := v.drive(false)
 		v.watchNewConn(watch)
 		finished := v.finish()
@@ -256,6 +271,7 @@ func (v *Voter) driveHere() {
 			v.kick <- struct{}{}
 		}
 	}()
+
 	v.drive(true)
 	returned = true
 }
@@ -279,6 +295,7 @@ func (v *Voter) drive(inline bool) (wake time.Duration) {
 		case t.idle:
 			return t.wake
 		}
+
 		if t.yields && !inline {
 			runtime.Gosched()
 		}
@@ -300,6 +317,7 @@ type task struct {
 func (v *Voter) nextTask(inline, stepped bool) (t task) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	p := &v.state.Pipeline
 	now := clock.Quick(v.clock)
 	if !inline || !stepped {
@@ -307,8 +325,11 @@ func (v *Voter) nextTask(inline, stepped bool) (t task) {
 		t.conn = v.conn
 		v.account()
 	}
+
 	switch t.Want {
 	case WantSend:
+		// If no batch can be sent before this one returns, the driver may as well read it, which saves a goroutine
+		// switch.
 		staysAlone := p.isNear() || t.Batch.isGreeting
 		t.reads = !v.receiving && staysAlone
 		v.sent++
@@ -323,18 +344,21 @@ func (v *Voter) nextTask(inline, stepped bool) (t task) {
 		q := t.Question
 		v.wg.Go(func() { v.askPeers(q) })
 	case WantNothing:
+		// A caller has no timer, and must return. So it passes on any work, including a Close that found the pipeline
+		// claimed and would otherwise wait for ever.
 		t.passesOn = inline && p.hasWork(now)
 		//mutant:RaceIdlePipeline t.passesOn = t.passesOn && !p.closing
 		if t.passesOn {
 			break
 		}
+
 		v.driven = false
 		t.idle = true
 		t.wake = clock.Longest
 		if at, ok := p.wakeAt(); ok {
 			t.wake = at - now.Mono
 		}
-	case WantDial:
+	case WantDial: // drive dials, without the mutex
 	}
 	return t
 }
@@ -347,6 +371,7 @@ func (v *Voter) send(conn backend.Conn, b *Batch, reads, inline bool) {
 		// If only writes are slow, a second connection always answers its check first, and would cut off every renewal.
 		v.watchdog.ExpectLate()
 	}
+
 	conn.Send(b.Calls)
 	for _, written := range b.written {
 		select {
@@ -354,6 +379,8 @@ func (v *Voter) send(conn backend.Conn, b *Batch, reads, inline bool) {
 		default:
 		}
 	}
+
+	// A caller must return at the node timeout, and Receive would wait for a late reply.
 	if reads && inline {
 		reads = conn.(backend.AwaitingConn).Await(v.state.Timeout)
 	}
@@ -361,6 +388,7 @@ func (v *Voter) send(conn backend.Conn, b *Batch, reads, inline bool) {
 		v.receive(conn, b)
 		return
 	}
+
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.unread++
@@ -386,10 +414,12 @@ func (v *Voter) receiveAll() {
 func (v *Voter) takeUnread() (backend.Conn, *Batch) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	p := &v.state.Pipeline
 	if v.unread == 0 || p.hasWork(clock.Quick(v.clock)) {
 		v.wakeDriver()
 	}
+
 	if v.unread == 0 {
 		v.receiving = false
 		return nil, nil
@@ -404,11 +434,14 @@ func (v *Voter) receive(conn backend.Conn, b *Batch) {
 	if b.renews() {
 		v.lostRenewal.Store(err != nil)
 	}
+
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
 		v.watchdog.RecordReply(now.Mono - b.sentAt.Mono)
-		p.delivering++
+		p.delivering++ // until the answers are delivered, Patience must keep their callers waiting
 		return p.Replied(err, now)
 	})
+
+	// The results point into b, so it can be reused only after update has delivered them.
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.state.Pipeline.delivering--
@@ -426,8 +459,12 @@ func (v *Voter) update(f func(p *Pipeline, now clock.Moment) []Result) {
 	v.serves.Store(n.Pipeline.phase == phaseOpen && n.Pipeline.failure == nil)
 	v.needsSeal.Store(n.newSeal.needed)
 	v.mu.Unlock()
+
+	// The rest runs without the mutex, since sinks and watchers may call the Voter again.
 	v.trimVote()
 	deliverAll(results)
+
+	// Other goroutines leave their events to the one that is reporting, so it goes on until none is left.
 	for pending {
 		pending = v.reportEvents()
 	}
@@ -450,20 +487,24 @@ func (v *Voter) reportEvents() (reported bool) {
 	if !reported {
 		return false
 	}
+
+	// The flag is cleared even if a callback panics, or no event would be reported again.
 	defer func() {
 		v.mu.Lock()
 		defer v.mu.Unlock()
 		v.reporting = false
 	}()
+
 	for _, event := range events {
 		switch {
-		case closing:
+		case closing: // a node that is being closed reports nothing
 		case event.asksOldMaster:
 			v.askOldMasters()
 		default:
 			v.watcher.OnEvent(v, event)
 		}
 	}
+
 	if wakeOthers {
 		v.watcher.OnObserved()
 	}
@@ -496,9 +537,11 @@ func (v *Voter) askPeers(q Question) {
 func (v *Voter) askOldMasters() {
 	v.mu.Lock()
 	defer v.mu.Unlock()
+
 	if v.follower == nil || v.state.Pipeline.closing {
 		return
 	}
+
 	for _, old := range v.state.predecessors.BeginQueries(clock.Quick(v.clock).Instant) {
 		v.wg.Go(func() {
 			retired := v.follower.Retired(hedge.Patient(v.ctx), old, v.state.Timeout)
@@ -520,10 +563,14 @@ func (v *Voter) Close() {
 			greeting = v.conn
 		}
 	})
+
+	// The context ends dials and lookups. The wait for a first connection check ends only with its connection.
 	v.cancel()
 	if greeting != nil {
 		greeting.Close()
 	}
+
+	// Only when the goroutines have ended can none of them leave another second connection.
 	v.wg.Wait()
 	second, _ := v.takeSecond()
 	second.close()
@@ -538,6 +585,7 @@ func (v *Voter) finish() bool {
 		v.mu.Unlock()
 		return false
 	}
+
 	left := p.queue
 	conn := v.conn
 	for _, c := range left {
@@ -547,6 +595,7 @@ func (v *Voter) finish() bool {
 	p.queue = nil
 	v.conn = nil
 	v.mu.Unlock()
+
 	for _, c := range left {
 		deliver(c, &Answer{Vote: vote.Failed, Err: diag.ErrClosed})
 	}

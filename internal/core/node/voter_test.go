@@ -82,7 +82,7 @@ func (s *voterRig) connect() {
 	<-s.answers
 }
 
-// A caller may ask again before the pipeline that answered it has come to rest.
+// A caller may ask again before the pipeline that answered it has become idle.
 func TestACallFromWithinAnAnswerNeedsNoNewConnection(t *testing.T) {
 	for _, trip := range []time.Duration{near, far} {
 		synctest.Test(t, func(t *testing.T) {
@@ -212,6 +212,7 @@ func TestCloseWaitsOneTimeoutForANodeThatHangs(t *testing.T) {
 func TestEveryCallIsAnsweredOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newVoterRig(t, 0)
+
 		var callers sync.WaitGroup
 		for caller := range 4 {
 			callers.Go(func() {
@@ -222,6 +223,7 @@ func TestEveryCallIsAnsweredOnce(t *testing.T) {
 					if caller == 1 && i%30 == 0 {
 						s.mem.Reset()
 					}
+
 					c := plainRead()
 					done := make(chan struct{})
 					c.Sink = answered(func(*Answer) { close(done) })
@@ -231,6 +233,7 @@ func TestEveryCallIsAnsweredOnce(t *testing.T) {
 				}
 			})
 		}
+
 		callers.Wait()
 		s.v.Close()
 		require.Zero(t, s.open.Load())
