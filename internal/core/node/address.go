@@ -18,8 +18,8 @@ import (
 // ProbeLimit is how long a probe may take. It allows for a name server that does not answer.
 const ProbeLimit = hedge.Overtime
 
-// manyClients is the number of connections from which a server is probed as seldom as possible. A TLS handshake costs it about
-// a millisecond, so a thousand clients that probe every 2 s would make it too slow to vote.
+// manyClients is the number of connections from which a server is probed as seldom as possible. A TLS handshake costs
+// it about a millisecond, so a thousand clients that probe every 2 s would make it too slow to vote.
 const manyClients = 250
 
 // errUnprobed is the error of a call that was sent before a check showed that it should have waited for a probe.
@@ -73,9 +73,13 @@ func (n *State) learnAddress(f *backend.Facts, now clock.Instant) {
 	if n.Kind != Plain {
 		return
 	}
+
+	// MinReplicas is negative unless min-replicas-to-write is set. A replica that is gone counts too, since it may have
+	// left by being promoted.
 	hasReplicas := f.Replicas > 0 || f.MinReplicas >= 0
 	hadReplicas := f.HadReplicas //mutant:ReplicasForgotten false
 	n.address.mayFailOver = hasReplicas || hadReplicas || f.Promoted
+
 	n.recordDestination(newDestination(f, n.process.replid, n.process.former), now)
 }
 
@@ -91,6 +95,8 @@ func (n *State) recordDestination(d Destination, now clock.Instant) (moved bool)
 		}
 	}
 	a.currentID = d.ID
+
+	// A server that refuses writes grants no locks, so the server before it has missed none.
 	if d.RefusesWrites {
 		return moved
 	}
@@ -107,6 +113,8 @@ func (a *address) wasReplaced(d Destination) bool {
 	if d.Succeeds(a.granting) {
 		return false // its promotion has made its seal stale
 	}
+
+	// Either this client has left d itself, or it knows only the replica that was promoted in the place of d.
 	wasLeft := slices.Contains(a.left, d.ID) //mutant:LeftServer false
 	isAncestor := a.granting.Succeeds(d)     //mutant:Ancestor false
 	return wasLeft || isAncestor
@@ -140,10 +148,13 @@ func (v *Voter) RecordProbe(d Destination, asked clock.Moment) {
 		if asked.Mono < p.dialBegan.Mono {
 			return // the pipeline's own connection is newer
 		}
+
 		isSuccessor := d.Succeeds(n.address.granting) //mutant:MuteSuccessor false
 		if d.RefusesWrites && !isSuccessor {
 			return
 		}
+
+		// The old server may still answer, but other clients now get their locks from the new one.
 		moved := n.recordDestination(d, clock.Quick(v.clock).Instant)
 		if moved { //mutant:MoveIgnored false
 			p.drop()
@@ -157,7 +168,7 @@ func (v *Voter) RecordProbe(d Destination, asked clock.Moment) {
 func (v *Voter) WantsSpare() bool {
 	return guarded(v, func(n *Machine, _ clock.Moment) bool {
 		f := &n.server.facts
-		hasRoom := f.MaxClients == 0 || 4*f.Clients < f.MaxClients
+		hasRoom := f.MaxClients == 0 || 4*f.Clients < f.MaxClients // MaxClients is 0 if unknown
 		return n.isProbed() && hasRoom
 	})
 }
@@ -186,6 +197,7 @@ func (p *Pipeline) probePatience() time.Duration {
 			wait = min(wait, c.TTL/40, n.Deployment.MaxTTL/40)
 		}
 	}
+
 	return wait + 6*min(n.pace.rtt.least(), n.Timeout)
 }
 
@@ -196,6 +208,7 @@ func (p *Pipeline) lacksProbe(now clock.Moment) bool {
 	if now.Since(n.confirmedAt) <= ConfirmationTTL { //mutant:RestedUnprobed true
 		return false
 	}
+
 	running := now.Since(n.address.probedAt) // beyond ProbeLimit only if this process was paused
 	isOverdue := p.confirming && running >= p.probePatience() && running <= ProbeLimit
 	return !isOverdue
@@ -213,13 +226,17 @@ func (p *Pipeline) limitProbeWait(now clock.Moment) {
 
 // endProbe is Pipeline.confirmed for a Plain node.
 func (p *Pipeline) endProbe(err error, now clock.Moment) {
+	// The time for which calls have waited for the probe is not a part of their node timeout.
 	if p.mustAwaitConfirmation(now) {
-		p.progressAt = now.Mono // calls have waited
+		p.progressAt = now.Mono
 	}
 	p.confirming = false
+
+	// A failed probe counts from its end, or a busy client would wait anew for each probe that hangs. But if this
+	// process was paused, the failure may be old, and another probe is due.
 	at := p.n.address.probedAt
 	if wasPaused := now.Since(at) > ProbeLimit+maxProbeWait; err != nil && !wasPaused {
-		at = now.Instant // or a busy client would wait anew for each probe that hangs
+		at = now.Instant
 	}
 	p.n.recordDial(at)
 }

@@ -30,9 +30,9 @@ type Deployment struct {
 	LedgerKey                       string // "" except in cache mode
 	ListsKey                        string // where clients record which list of nodes they use
 
-	// What the pipelines have found, by Config.SealIndex. Each writes only its own element, and reads all. A change
-	// of the nodes also records foreign seals. freshAfter and
-	// quarantineEnd only move forward. mu guards these, and is taken after a Voter's mutex.
+	// The pipelines' findings, by Config.SealIndex. Each writes only its own element, and reads all. A change of the
+	// nodes also records foreign seals. freshAfter and quarantineEnd only move forward. mu guards these, and is taken
+	// after a Voter's mutex.
 	mu            sync.Mutex
 	observations  []observation // the last observation of each node
 	freshAfter    time.Duration // monotonic: observations from before this time do not count for sealing
@@ -60,6 +60,7 @@ func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *D
 		ListsKey:     backend.ListsPrefix + prefix,
 		observations: make([]observation, n), runIDs: make([]string, n), Names: names, foreign: make([]foreignSeal, n),
 	}
+
 	switch mode {
 	case seal.Strict:
 		d.originKey = backend.OriginPrefix + prefix
@@ -78,6 +79,7 @@ func (d *Deployment) HasQuarantine() bool { return seal.HasQuarantine(d.Mode) }
 // EnableSealing allows the pipelines to seal nodes, also empty ones that an idle Locker has left alone. It is called
 // when a lock is requested.
 func (d *Deployment) EnableSealing() {
+	// Every acquire comes here, and loads do not contend as stores would.
 	if !d.sealingEnabled.Load() {
 		d.sealingEnabled.Store(true)
 	}
@@ -105,12 +107,15 @@ func (d *Deployment) Spec(db int) seal.Spec {
 func (d *Deployment) RecordRunID(i int, runID string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
+	// A server that is listed twice would have two votes. One that hides its run_id cannot be compared.
 	for j, id := range d.runIDs {
 		sameServer := id == runID && runID != ""
 		if sameServer && !d.mayShareServer(i, j) { //mutant:SameServer false
 			return diag.Wrong("node "+d.Names[i], "", fmt.Sprintf("is the same server as node %s (run_id %.8s…); list every server once", d.Names[j], runID))
 		}
 	}
+
 	d.runIDs[i] = runID
 	return nil
 }

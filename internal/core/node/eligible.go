@@ -65,8 +65,11 @@ func (s *lastSeal) isStillAccepted(r *backend.Reply) bool {
 // check detects any flush, restart or role change that preceded the SET, and one that follows the check loses only our
 // own key.
 func (n *State) readClosingCheck(r *backend.Reply, now clock.Moment) eligibility {
-	n.leftEmpty = false // also if the check fails, or it would be repeated at once
+	// readSeal clears this too, but a failed check does not get there, and would be repeated at once (wantsCheck).
+	n.leftEmpty = false
 	s, read := n.judgeCheck(r, now)
+
+	// Another node's seal may be waiting for this check, and must learn that it has failed.
 	if !read && n.Deployment.needsAttention.Load() {
 		n.observeNoAnswer(now.Instant)
 	}
@@ -88,12 +91,15 @@ func (n *State) judgeCheck(r *backend.Reply, now clock.Moment) (s eligibility, r
 	case n.isUnconfirmed(now):
 		return eligibility{vote: vote.Failed, err: n.whyUnconfirmed(), drop: true}, false
 	case n.watched.excludes(n.runID()): //mutant:ConnectedStays,KeptPipelines false // the sentinels showed none at the connection check
+		// The master's address has led to another process than the one whose run_id the sentinels show (watched.go).
 		return eligibility{vote: vote.Failed, err: n.watched.otherProcessError(n.runID()), drop: true}, false
 	case !r.Master: //mutant:NoInfo,ReplicaVotes false
+		// A replica loses its own keys at the next sync (hazard H18).
 		return eligibility{vote: vote.Failed, err: ErrReplica, drop: true}, false
 	case r.Replid == "":
 		return eligibility{vote: vote.Failed, err: errNoReplid}, false
 	}
+
 	s = n.readSeal(r, now)
 	if err := n.Deployment.ForeignError(); err != nil {
 		// A foreign seal on any node invalidates the votes of all nodes (promise P2).
@@ -114,37 +120,50 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	if n.Deployment.IsTestMode() {
 		return n.readInTestMode(r, now)
 	}
+
 	before := n.seal.read
 	n.seal.read = now.Instant
 	n.leftEmpty = false
-	if n.seal.isStillAccepted(r) { // the fast path
+
+	// Nearly every check ends here. The Deployment's mutex is taken only while some node's seal is in question.
+	if n.seal.isStillAccepted(r) {
 		if n.Deployment.needsAttention.Load() {
 			n.observeSeal(seal.Ours, false, false)
 		}
 		return eligibility{ok: true}
 	}
+
 	n.naming.learnReplid(r.Replid, now.Instant)
 	spec := n.spec()
 	kind, got := spec.Kind(r.Seal, r.Replid)
 	shown := kind // what the other nodes' membership checks learn of this seal
 	n.learnEndpointTerm(r)
-	if n.sealing.out { // the closing check is read before the reply to a Seal call of its batch
+
+	// The closing check is read before the reply to a Seal call of its batch, so it may be the first to show our new
+	// seal. Any other seal shows that the deployment is not new.
+	if n.sealing.out {
 		n.bindReason(r.Seal)
 	}
 	if r.Seal != "" && !got.Corrects(n.reason.seal) {
 		n.Deployment.wasInUse.Store(true)
 	}
+
+	// If another node has this list's seal, the earlier list is closed, and this node was restored from an old
+	// snapshot. Its seal may be replaced, but is no evidence that this list is current.
 	ofEarlierList := kind == seal.Foreign && got.IsLeftOver(spec) && got.List < spec.List
 	if ofEarlierList && n.Deployment.hasOwnSeal() {
 		kind = seal.Stale
-		shown = seal.Missing // an earlier list's seal is no evidence for this list
+		shown = seal.Missing
 	}
 	if kind == seal.Foreign {
 		return n.readForeignSeal(spec, got, r.Seal)
 	}
+
 	if r.Seal == "" {
 		n.reportLoss(Event{Loss: whySealGone, IsLossCertain: true})
 	}
+
+	// An idle client may have outdated settings, so it does not give an empty server its first seal (idle.go).
 	n.leftEmpty = shown == seal.Missing && n.Deployment.isIdle.Load() //mutant:IdleSealsEmpty false
 	if n.leftEmpty {
 		n.newSeal.needed = false
@@ -152,12 +171,17 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 		n.observeNoAnswer(now.Instant) // by the time of the next call, the answer will be out of date
 		return eligibility{vote: vote.Failed, err: errNoCheck}
 	}
+
+	// A new replication ID may come from a mere backup, which needs no seal. Only the run_id in a connection check
+	// tells.
 	bestEffort := n.Deployment.Mode == seal.BestEffort
 	if shown == seal.Stale && !bestEffort && n.isFromUnknownProcess(r) {
 		s := n.quarantined(n.Quarantine(), WhyStale(got.Replid, r.Replid))
 		s.needsHello = true
 		return s
 	}
+
+	// A valid seal must be replaced too if another server has been the master since it was written (term.go).
 	wasReplaced := kind == seal.Ours && n.wasReplacedSince(got, r)
 	needsSeal := kind != seal.Ours || wasReplaced
 	n.observeSeal(shown, needsSeal && !n.newSeal.isPlannedFor(r), wasReplaced)
@@ -167,15 +191,18 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 		if bestEffort {
 			return eligibility{ok: true}
 		}
+
 		n.reason = reason{why: whyUnsealed(kind, got, r)}
 		s := n.quarantined(n.quarantineOf(n.newSeal.cause), n.reason.why)
 		s.oldMasterStopped = n.newSeal.cause.oldMasterStopped
 		return s
 	}
+
 	n.newSeal.needed = false
 	if !r.Quarantined {
 		n.sealing.endBackoff() // another client wrote it
 	}
+
 	if bestEffort {
 		n.seal.text = r.Seal
 		n.seal.replid = r.Replid
@@ -191,9 +218,13 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instant, now clock.Moment) eligibility {
 	n.seal.term = r.Term
 	n.seal.recheckTerm = false
+
+	// A closing check, which has no Facts, does not show how much of the quarantine is left.
 	if r.Facts == nil && r.Seal != n.seal.text && n.quarantine.left(now.Instant) > 0 {
 		n.sealing.wantRead = true // another client may have shortened the quarantine
 	}
+
+	// A corrected timestamp makes no new seal, so the time for which we have seen this one still counts.
 	if r.Replid == n.seal.replid && r.Seal != n.seal.text && got.Corrects(n.seal.text) {
 		n.seal.text = r.Seal
 	}
@@ -208,14 +239,18 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 		}
 	}
 	n.noteSeal()
+
+	// Leases that the node has lost may be valid for as long as the quarantine key exists (hazard H8).
 	//mutant:NoQuarantine return eligibility{ok: true}
 	if r.Quarantined {
 		left := n.quarantine.left(now.Instant)
 		switch {
 		case n.hasWaitedOut(now.Instant) && n.Deployment.mayRewriteSeal():
-			left = n.Timeout // for the call that ends it
+			// The server's clock was set back. A Seal call ends the quarantine, within one node timeout.
+			left = n.Timeout
 			n.sealing.wantCut = true
 		case left <= 0:
+			// The remaining time is unknown, so assume a whole quarantine until it has been read.
 			left = n.sealQuarantine()
 			n.sealing.wantRead = true
 		}
@@ -223,6 +258,9 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 		s.oldMasterStopped = n.originOf(r.Seal).oldMasterStopped && n.unprovenFor(r, now.Instant) == 0
 		return s
 	}
+
+	// Another master may have granted locks in between without a trace on this server: if the address has led back to
+	// it, or if its sentinels have forgotten a failover.
 	if left := n.returnedFor(now.Instant); left > 0 {
 		n.seal.passed = false
 		return n.quarantined(left, whyReturned)
@@ -231,6 +269,7 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 		n.seal.passed = false //mutant:DoubtedOnce skip // so that the next check does not take the fast path
 		return n.quarantined(left, "its sentinels have known it as the master only for a short time, as after their restart or reset, and it may have been replaced before that")
 	}
+
 	s := n.checkSealAge(got, now)
 	s.oldMasterStopped = n.originOf(r.Seal).oldMasterStopped
 	n.sealing.wantTerm = s.ok && n.shouldRewriteSeal(r, now.Instant)
@@ -245,6 +284,8 @@ func (n *State) shouldRewriteSeal(r *backend.Reply, now clock.Instant) bool {
 // wantSeal records that the node needs a new seal. shown classifies its current seal, and before is the time of the
 // previous read.
 func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, before clock.Instant, now clock.Moment) {
+	// The age of the invalid seal is bounded by our last read before it appeared (isQuarantineOver). A repeated check
+	// of the same seal must not move that bound.
 	switch {
 	case r.Seal == n.seal.text:
 		n.newSeal.staleAfter = n.seal.after
@@ -252,18 +293,22 @@ func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, befor
 		n.newSeal.staleAfter = before
 	}
 	if !n.newSeal.isPlannedFor(r) {
-		n.newSeal.age = ageUnasked
+		n.newSeal.age = ageUnasked // the sentinels must be asked after this check (spared.go)
 	}
+
 	n.newSeal.needed = true
 	n.newSeal.expect = r.Seal
 	n.newSeal.replid = r.Replid
 	n.seal.passed = false
+
 	n.newSeal.cause = origin{}
 	if shown == seal.Stale {
 		n.eviction.causedQuarantine = EvictedSince(got.Replid, r.Replid)
 		n.newSeal.cause = n.explainStaleSeal(got, r, now)
 	}
 	n.newSeal.cause.spared = n.sparedOf(got, r, now)
+
+	// Nothing but its clients counts the failovers of an endpoint (learnEndpointTerm).
 	if n.Kind == Endpoint && !n.newSeal.cause.oldMasterStopped {
 		n.term.epoch = max(n.term.from+1, n.Deployment.sealTime(now).Milliseconds())
 	}
@@ -272,6 +317,7 @@ func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, befor
 // readForeignSeal records a seal with other settings. A left-over seal invalidates only this node's vote, and any other
 // foreign seal invalidates all votes.
 func (n *State) readForeignSeal(spec seal.Spec, got seal.Seal, text string) eligibility {
+	// The quorums of clients with other settings need not overlap with ours, nor their quarantines outlast our leases.
 	//mutant:ForeignCounts return eligibility{ok: true}
 	err := n.Deployment.RecordForeign(n.SealIndex, spec, got, text)
 	n.observeSeal(seal.Foreign, false, false) // last, since other nodes may be sealed once this one counts as checked
@@ -299,6 +345,8 @@ func (n *State) closingCheck(hello bool) backend.Call {
 	if n.seal.passed && !c.Evictions {
 		c.OriginKey = "" // only needed for short quarantines, which follow an eviction or a new connection
 	}
+
+	// If scripts ignore min-replicas-to-write, only a plain write shows that an isolated master should grant nothing.
 	if n.replication.scriptsBypass {
 		c.TryKey = n.Deployment.TryKey
 	}

@@ -63,6 +63,9 @@ func (p *Pipeline) mustAwaitConfirmation(now clock.Moment) bool {
 	if n.Kind == Plain {
 		return n.isProbed() && p.lacksProbe(now)
 	}
+
+	// The replies are expected within the node timeout, or as late as the last ones. The margin is capped, or with a
+	// long timeout even a new confirmation would not do.
 	now.Mono += min(max(n.Timeout, n.pace.lastTrip), ConfirmationTTL/3)
 	return n.isUnconfirmed(now)
 }
@@ -72,7 +75,7 @@ func (n *State) confirmEvery() time.Duration {
 		return SentinelEvery
 	}
 	if n.Kind == Plain && n.server.facts.Clients >= manyClients {
-		return ConfirmationTTL - maxProbeWait
+		return ConfirmationTTL - maxProbeWait // the probe still has time to finish before calls would wait for it
 	}
 	return ConfirmationTTL / 3
 }
@@ -84,6 +87,8 @@ func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 	if isFixed || p.confirming || p.closing {
 		return false
 	}
+
+	// confirmedAt moves only on success, so confirmAt spaces out the lookups that fail.
 	intervalOver := now.Since(n.confirmedAt) >= n.confirmEvery() && now.Mono >= p.confirmAt
 	return intervalOver || p.mustAwaitConfirmation(now)
 }
@@ -99,12 +104,16 @@ func (p *Pipeline) confirmed(err error, now clock.Moment) []Result {
 	if errors.Is(err, diag.ErrClosed) {
 		return nil // the Locker is closing: there are no more lookups, and Close sends the queued calls
 	}
+
 	p.confirming = false
 	p.n.newSeal.endAgeLookup(err)
+
+	// A failed lookup costs nothing while the last confirmation lasts.
 	if !p.serves() || !p.mustAwaitConfirmation(now) {
 		p.endStall()
 		return nil
 	}
+
 	if err == nil {
 		err = p.n.whyUnconfirmed()
 	}
@@ -113,10 +122,14 @@ func (p *Pipeline) confirmed(err error, now clock.Moment) []Result {
 
 // recordConfirmation records that a lookup that started at asked has confirmed the master.
 func (p *Pipeline) recordConfirmation(asked, now clock.Moment) {
+	// After a gap in the confirmations a failover may have been missed, so the term is compared again. Calls may have
+	// waited, so their node timeout starts now.
 	if p.mustAwaitConfirmation(now) { //mutant:RestedTrust false
 		p.n.seal.recheckTerm = true
-		p.progressAt = now.Mono // a failover may have been missed, and calls may have waited
+		p.progressAt = now.Mono
 	}
+
+	// The answer may be from any moment of the lookup, so it counts from the start.
 	p.n.confirmedAt = asked.Instant
 }
 
@@ -124,7 +137,8 @@ func (p *Pipeline) recordConfirmation(asked, now clock.Moment) {
 // different server than before.
 func (p *Pipeline) confirmMaster(m MasterInfo, moved bool, asked, now clock.Moment) {
 	n := p.n
-	defer p.recordConfirmation(asked, now)
+	defer p.recordConfirmation(asked, now) // deferred, since the code below needs the previous confirmedAt
+
 	if n.Kind == Endpoint { // an endpoint's epochs are recorded only on its servers (term.go)
 		n.term.known = true
 		n.term.age = clock.Longest
@@ -135,18 +149,23 @@ func (p *Pipeline) confirmMaster(m MasterInfo, moved bool, asked, now clock.Mome
 	n.watched.learn(m, n.confirmedAt, now.Instant)
 	m.Age = n.watched.limitAge(m.Age, now.Instant)
 
+	// A lower age means that the sentinels have restarted or were reset, and may have forgotten a failover.
 	if m.Epoch != n.term.epoch || m.Age < n.term.reportedAge {
 		n.seal.recheckTerm = true
 	}
 	if m.Epoch != n.term.epoch {
 		n.newSeal.cause = origin{} //mutant:PlanOfOldTerm skip // another master may have come in between
 	}
+
+	// Renewals wait for an old master's confirmations to expire, counted from naming.since (oldMastersCountFor). That
+	// time restarts whenever another master may have been confirmed in between.
 	isNamedAnew := moved || m.Epoch != n.term.epoch || n.isUnconfirmed(now)
 	if isNamedAnew || !n.term.known { //mutant:NamedLongAgo !n.term.known
 		n.naming.since = now.Instant
 	}
-	wasFollowed := !moved && now.Since(n.confirmedAt) <= ConfirmationTTL
+
 	// A slow sentinel may have measured the age just now, so the time since the request must not be added to it.
+	wasFollowed := !moved && now.Since(n.confirmedAt) <= ConfirmationTTL
 	n.term.learn(m, now.Instant, wasFollowed)
 	//mutant:SlowAge n.term.at, n.term.age = asked.Instant, m.Age
 }

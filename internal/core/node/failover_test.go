@@ -13,8 +13,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// A master of a Cluster whose epoch rose was given slots, or was replaced and is back. Only a client that looked
-// again within the lag can tell, and any other connects anew.
+// A master of a Cluster whose epoch rose was given slots, or was replaced and is back. Only a client whose last lookup
+// is within the lag can tell, and any other connects anew.
 func TestAMasterThatStaysHasItsTermRewritten(t *testing.T) {
 	for gap, stayed := range map[time.Duration]bool{0: true, time.Millisecond: false} {
 		d := NewDeployment([]string{"bucket"}, seal.Strict, "lock:", time.Second)

@@ -7,7 +7,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file tracks the nodes whose seal has other settings than this client's.
+// This file tracks the nodes whose seal has other settings than this client's. Clients with different settings may not
+// exclude each other (hazard H21), so one such seal blocks the votes of all nodes. The exception is a left-over seal:
+// an earlier one of this deployment, as an old snapshot brings it back. readSeal records the seals, and judgeCheck
+// asks.
 
 // RecordForeign records a foreign seal on node i, and returns the error that describes it. A left-over seal (see
 // seal.Seal.IsLeftOver) invalidates only that node's vote.
@@ -21,6 +24,7 @@ func (d *Deployment) RecordForeign(i int, spec seal.Spec, got seal.Seal, text st
 func (d *Deployment) setForeign(i int, f foreignSeal) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if f.blocksAll {
 		d.nForeign.Add(1) // first, since ForeignError reads the count without d.mu
 	}
@@ -46,9 +50,11 @@ func (d *Deployment) forgetForeign(i int) {
 
 // clearForeign clears the foreign seal of node i, because the node no longer has it or is unreachable. d.mu must be held.
 func (d *Deployment) clearForeign(i int) {
+	// Test mode must not forget a real deployment, whose servers would look new after a restart.
 	if d.foreign[i].permanent { //mutant:RefusalForgotten false
 		return
 	}
+
 	if d.foreign[i].blocksAll {
 		d.nForeign.Add(-1)
 	}
@@ -57,9 +63,11 @@ func (d *Deployment) clearForeign(i int) {
 
 // ForeignError returns the error of a foreign seal that blocks all votes, or nil if there is none.
 func (d *Deployment) ForeignError() error {
+	// Every closing check comes here, so the usual case takes no mutex.
 	if d.nForeign.Load() == 0 {
 		return nil
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	for _, f := range d.foreign {
@@ -84,8 +92,10 @@ func (d *Deployment) ForeignNodes() []int {
 	if !d.needsAttention.Load() {
 		return nil
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	var nodes []int
 	ours := d.isInForce()
 	for i, f := range d.foreign {
@@ -102,8 +112,11 @@ func (d *Deployment) SealMismatch() error {
 	if err := d.ForeignError(); err != nil || !d.needsAttention.Load() {
 		return err
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
+	// If most nodes have our settings, a left-over seal is only its own node's fault.
 	if d.isInForce() {
 		return nil
 	}

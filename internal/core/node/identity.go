@@ -12,6 +12,9 @@ import (
 )
 
 // This file derives a server's identity from the reply to any check, and records whether a replica may take its place.
+// The identity is the replication ID, adjusted so that it changes whenever locks may have been lost, and seldom
+// otherwise. Pipeline.Replied has it put into the replies first, so all other code only compares Reply.Replid with the
+// seal.
 
 // readIdentities records the origins in a batch's replies. It rewrites Replid in the reply to each check into the
 // identity that a valid seal must contain.
@@ -23,6 +26,7 @@ func (n *State) readIdentities(calls []backend.Call, replies []backend.Reply) {
 			n.readOrigin(r)
 		}
 		if c.Op == backend.Hello || c.Op == backend.Check {
+			// The count of evictions is appended last, since keepID compares bare IDs.
 			n.assumeHidden(r)
 			n.keepID(r)
 			n.addEvictions(c, r)
@@ -37,8 +41,8 @@ func (n *State) readIdentities(calls []backend.Call, replies []backend.Reply) {
 // used in strict mode.
 const HiddenReplid = "hidden"
 
-// assumeHidden fills in the role and replication ID that a server omits, except in strict mode, where a refusal of INFO
-// fails the check.
+// assumeHidden fills in the role and replication ID that a server omits. In a mode with quarantines it assumes nothing,
+// and a refusal of INFO fails the check.
 func (n *State) assumeHidden(r *backend.Reply) {
 	if n.Deployment.HasQuarantine() {
 		if r.InfoRefused != nil && r.Code == backend.OK {
@@ -48,11 +52,14 @@ func (n *State) assumeHidden(r *backend.Reply) {
 		}
 		return
 	}
+
 	if r.Roleless {
 		r.Master = true
 	}
 	if r.Master && r.Replid == "" {
-		got, _ := seal.Parse(r.Seal) // a user with more rights may have written it, and would write it again
+		// A client with the right to read the ID may have written the seal. Without taking that ID, the two clients
+		// would keep replacing each other's seals.
+		got, _ := seal.Parse(r.Seal)
 		r.Replid = cmp.Or(got.Replid, HiddenReplid)
 	}
 }
@@ -113,14 +120,17 @@ func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {
 	if r.Replid != "" && r.LedgerLost {
 		r.Replid += noLedger
 	}
+	// Only strict mode counts evictions, any of which may have been that of a lock (hazard H14).
 	if r.Replid == "" || n.Deployment.Mode != seal.Strict { //mutant:Evicting true
 		return
 	}
+
 	if r.Facts != nil {
 		hasEvicted := r.Evicted > 0 //mutant:PolicyNow false // the policy may have changed after an eviction
 		n.eviction.possible = Evicts(r.Facts) || hasEvicted
 	}
 	n.eviction.inSeal = strings.Contains(r.Seal, evictionsSep)
+
 	hasCount := c.Evictions && r.Evicted >= 0
 	switch {
 	case !n.eviction.needsCount():
@@ -178,7 +188,8 @@ type replication struct {
 func (n *State) learnReplicas(f *backend.Facts) {
 	n.replication.wasReplica = f.Promoted && n.Votes == 0
 	n.replication.scriptsBypass = f.MinReplicas >= 0 && LetsScriptsWrite(f.Version) //mutant:LaxScripts false
-	lacksSetting := f.MinReplicas < 0 && f.Version != ""                            // without INFO the setting is unknown
+
+	lacksSetting := f.MinReplicas < 0 && f.Version != "" // without INFO the setting is unknown
 	if n.Kind == Sentinel && lacksSetting && !n.replication.warned {
 		n.replication.warned = true
 		n.reports.add(Event{Replaceable: true})

@@ -21,7 +21,7 @@ const MaxClockAhead = 2 * time.Millisecond
 
 // The bounds of the backoff between inquiry rounds. It starts at a reply, so it does not depend on the round-trip time.
 const (
-	firstInquiryWait = 25 * time.Millisecond
+	firstInquiryWait = 25 * time.Millisecond // each further wait is a quarter longer
 	maxInquiryWait   = time.Second
 )
 
@@ -104,6 +104,7 @@ func (p *Pipeline) inquired(q Question, peers Peers, now clock.Moment) {
 
 // judgePeers returns what the servers' replies prove about the quarantine with origin o.
 func (n *State) judgePeers(o origin, peers Peers) proof {
+	// Only the very process that was sealed can show that it grants no more locks, and only by being a replica now.
 	at := slices.IndexFunc(peers.Others, func(r Peer) bool {
 		if r.Facts == nil {
 			return false
@@ -116,6 +117,7 @@ func (n *State) judgePeers(o origin, peers Peers) proof {
 	if o.former.run == "" || at < 0 {
 		return noProof
 	}
+
 	// In a Cluster, any other server of the shard may have been its master in between.
 	inCluster := n.Kind == Bucket
 	if inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return !r.isReplica() }) { //mutant:MasterBetween false
@@ -124,6 +126,14 @@ func (n *State) judgePeers(o origin, peers Peers) proof {
 	old := &peers.Others[at]
 	newMaster := &peers.Master
 	got, _ := seal.Parse(o.seal)
+
+	// The old master has stepped down. Each empty case is a way in which the new one may still lack a lock. In order:
+	//
+	//   - The new master has not answered, or has another history than when it was sealed.
+	//   - The old master may have accepted writes that were not replicated.
+	//   - Another server of the shard was promoted in between, or a restart may have hidden that (two cases).
+	//   - The old master or the new one has evicted keys, or may have evicted the ledger (three cases).
+	//   - The new master's clock is ahead, so replicated keys expire early.
 	switch {
 	case newMaster.Code != backend.OK:
 	case newMaster.Replid != o.replid: //mutant:NoFork false
@@ -156,7 +166,7 @@ func (r *Peer) hasFollowed(master *backend.Reply) bool {
 // isYounger reports whether the process may have started less than d ago. Loading a snapshot may then have erased the
 // traces of a promotion.
 func (r *Peer) isYounger(d time.Duration) bool {
-	return r.Facts.UptimeSecond <= int64(d.Seconds())+1
+	return r.Facts.UptimeSecond <= int64(d.Seconds())+1 // the uptime is in whole seconds
 }
 
 // sharesForkWith reports whether the replica has followed master from the exact offset at which master was promoted.
@@ -165,6 +175,8 @@ func (r *Peer) sharesForkWith(master *backend.Reply) bool {
 	if r.Replid != master.Replid { //mutant:OwnHistory false
 		return false
 	}
+
+	// Two empty former IDs are equal, but show no common history.
 	hasForked := r.Former != ""                                                                    //mutant:NoFork true
 	return hasForked && r.Former == master.Former && r.Facts.ForkOffset == master.Facts.ForkOffset //mutant:FullSync true
 }
@@ -174,18 +186,23 @@ func (n *State) shorten(c backend.Call, now clock.Moment) backend.Call {
 	found := n.inquiry.found
 	o := n.originOf(n.inquiry.of)
 	n.inquiry.found = noProof
+
 	var at time.Duration
 	switch q := n.Deployment.Quarantine; {
 	case found == noProof, o.former.run == "", o.seal != n.seal.text, n.newSeal.needed:
-		return c
+		return c // there is no proof about the current seal
 	case found == fullyReplicated:
+		// No lock was lost. The TTL and the timestamp stay 0, which ends the quarantine, and no further inquiry is
+		// needed.
 		o.former = former{}
 	case o.oldMasterStopped || n.quarantine.left(now.Instant) <= q:
-		return c
+		return c // no more than the short quarantine is left anyway
 	default:
+		// The old master may have granted locks until now, so the short quarantine counts from now.
 		at = n.Deployment.sealTime(now)
 		c.TTL = clock.CeilMillis(q)
 	}
+
 	got, _ := seal.Parse(o.seal)
 	c.Expect = o.seal
 	c.Value = n.formatSeal(got.Spec, at, got.Replid)

@@ -10,12 +10,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/scripts"
 )
 
-// This file looks after the ledger of cache mode, which backend/ledger.go specifies. identity.go notices its loss.
+// This file looks after the ledger of cache mode, which backend/ledger.go specifies. The ledger has no TTL, so the
+// entries of crashed holders would stay for ever. buildBatch therefore adds a purge now and then. identity.go notices
+// the ledger's loss.
 
-// The times between purges, which remove the ledger's expired entries.
-// Each purge goes with a closing check, and so uses the ledger and the seal. A server
-// that may evict those evicts the keys that nobody has used for the longest time, which it counts in seconds. None of
-// these times limits a request.
+// The times between purges. Each purge goes with a closing check, and so uses the ledger and the seal. That protects
+// both from a server that evicts the least recently used keys, whose idle time it counts in seconds. None of these
+// times limits a request.
 const (
 	purgeEvery           = time.Second
 	quarantinePurgeEvery = 250 * time.Millisecond // in quarantine, which another eviction of the ledger would begin again
@@ -55,7 +56,9 @@ func (n *State) isPurgeDue(now clock.Moment, busy bool) bool {
 func (n *State) beginPurge(now clock.Moment) backend.Call {
 	call := backend.Evaluation{Script: purgeScript, Keys: []string{n.Deployment.LedgerKey}, Outcome: backend.Integer.Outcome}.Call("")
 	call.Resumed = n.purging.resumes
+
 	n.purging = purging{due: now.Mono + purgeEvery, idle: now.Mono + idlePurgeEvery}
+	// If the server may evict the ledger, even an idle client keeps it recently used.
 	if EvictsAnyKey(&n.server.facts) { //mutant:ColdLedger false
 		n.purging.idle = n.purging.due
 		if n.newSeal.needed || n.quarantine.left(now.Instant) > 0 {
@@ -68,7 +71,7 @@ func (n *State) beginPurge(now clock.Moment) backend.Call {
 // readPurge plans the next purge for now if this one has left expired entries.
 func (n *State) readPurge(r *backend.Reply, now clock.Moment) {
 	n.purging.resumes = r.NoScript
-	if r.Result.Integer == 1 {
+	if r.Result.Integer == 1 { // the script has stopped at its limit
 		n.purging.due = now.Mono
 		n.purging.idle = now.Mono
 	}

@@ -43,8 +43,10 @@ func (s observation) hasOwnSettings() bool {
 func (d *Deployment) observe(i int, s observation, newlyUnsealed bool, maxAge time.Duration) (wake bool) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	wasVerified := d.isListVerified()
 	foreignBefore := d.nForeign.Load()
+
 	s.known = true
 	d.observations[i] = s
 	if s.seal != seal.Foreign {
@@ -53,7 +55,10 @@ func (d *Deployment) observe(i int, s observation, newlyUnsealed bool, maxAge ti
 	if newlyUnsealed {
 		d.freshAfter = max(d.freshAfter, s.asked-maxAge)
 	}
+
 	d.needsAttention.Store(s.seal == seal.Foreign || d.nForeign.Load() > 0 || slices.ContainsFunc(d.observations, observation.needsSeal))
+
+	// The other pipelines have to read their seals again, or MaySeal may have changed for them.
 	return newlyUnsealed || wasVerified != d.isListVerified() || foreignBefore != d.nForeign.Load()
 }
 
@@ -75,6 +80,7 @@ func (d *Deployment) isListVerified() bool {
 		}
 		vouched = vouched || s.vouches
 	}
+
 	if foreign && !d.isInForce() {
 		return false // this client's settings may be the outdated ones
 	}
@@ -112,6 +118,7 @@ func (d *Deployment) shouldObserve(i int) bool {
 	if !d.needsAttention.Load() || !d.letsPipelinesSeal() {
 		return false
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.observations[i].asked < d.freshAfter
@@ -123,6 +130,7 @@ func (d *Deployment) nextCheckAt(i int) (time.Duration, bool) {
 	if !d.needsAttention.Load() || !d.letsPipelinesSeal() {
 		return 0, false
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.observations[i].asked + MaxSealWait, !d.isListVerified() && slices.ContainsFunc(d.observations, observation.needsSeal)
@@ -143,6 +151,7 @@ func (d *Deployment) MaySeal() bool {
 	if !d.letsPipelinesSeal() {
 		return false
 	}
+
 	//mutant:SealEarly return true
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -154,6 +163,7 @@ func (d *Deployment) SealsSoon() bool {
 	if !d.needsAttention.Load() || !d.letsPipelinesSeal() || d.nForeign.Load() > 0 {
 		return false
 	}
+
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.isListVerified() || slices.ContainsFunc(d.observations, func(s observation) bool { return !s.known || s.asked < d.freshAfter })
@@ -177,17 +187,20 @@ var errListUnverified = errors.New("no reachable node has this list's seal, and 
 func (d *Deployment) MembershipError() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	unanswered := false
 	for _, s := range d.observations {
 		if !s.known || s.asked < d.freshAfter {
 			return nil
 		}
+
 		showsList := s.vouches || s.seal == seal.Foreign
 		if s.answered && showsList {
 			return nil
 		}
 		unanswered = unanswered || !s.answered
 	}
+
 	if !unanswered {
 		return nil
 	}
@@ -205,6 +218,7 @@ func (d *Deployment) recordQuarantineEnd(until time.Duration) {
 
 // extraQuarantine returns how much longer than d.Quarantine a quarantine that begins now must last.
 func (d *Deployment) extraQuarantine(now time.Duration) time.Duration {
+	// A node that has lost its data may have lost the longer leases of earlier settings too.
 	//mutant:ShortSeal return 0
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -217,6 +231,7 @@ func (d *Deployment) sealTime(now clock.Moment) time.Duration {
 	//mutant:SlowSealer return now.Wall
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	var clocks []time.Duration
 	for _, s := range d.observations {
 		if s.answered && s.ahead != 0 {
@@ -226,6 +241,7 @@ func (d *Deployment) sealTime(now clock.Moment) time.Duration {
 	if len(clocks) == 0 {
 		return now.Wall
 	}
+
 	slices.Sort(clocks)
 	return max(now.Wall, clocks[len(clocks)/2])
 }
@@ -246,12 +262,14 @@ func (n *State) observeSeal(kind seal.Kind, newlyUnsealed, wasReplaced bool) {
 	case seal.Ours:
 		s.vouches = !wasReplaced
 	case seal.Stale:
-		s.vouches = n.server.facts.AOF
+		s.vouches = n.server.facts.AOF // a snapshot may be older than the seal that closed this list
 	}
 	s.unsealed = kind == seal.Missing || kind == seal.Stale || wasReplaced
+
 	if ahead := n.clock.ahead.Load(); ahead != 0 {
 		s.ahead = time.Duration(ahead) * time.Microsecond
 	}
+
 	wake := n.Deployment.observe(n.SealIndex, s, newlyUnsealed, n.Timeout)
 	if wake {
 		n.reports.wakeOthers = true

@@ -54,11 +54,13 @@ func parseOrigin(text string) origin {
 	if len(f) != 8 || f[0] != originFormat || f[1] == "" {
 		return origin{}
 	}
+
 	evicted, err1 := strconv.ParseInt(f[5], 10, 64)
 	epoch, err2 := strconv.ParseInt(f[6], 10, 64)
 	if err1 != nil || err2 != nil {
 		return origin{}
 	}
+
 	spared, _ := strconv.ParseInt(f[3], 10, 64) // 0 for a word
 	return origin{
 		run: f[1], replid: f[2], oldMasterStopped: f[3] == "true", spared: clock.Of(max(0, spared), time.Millisecond),
@@ -80,17 +82,20 @@ type process struct {
 
 // readOrigin records the origin in r, and the process too if r is the reply to a connection check.
 func (n *State) readOrigin(r *backend.Reply) {
+	// Other is the reply to a Seal call that wrote nothing, and still shows what is stored.
 	if r.Code != backend.OK && r.Code != backend.Other {
 		return
 	}
+
 	if r.Origin != n.originRead {
 		o := parseOrigin(r.Origin)
 		if o.replid != n.origin.replid {
-			n.inquiry = inquiry{out: n.inquiry.out}
+			n.inquiry = inquiry{out: n.inquiry.out} // a round in progress must still end before the next begins
 		}
 		n.origin = o
 		n.originRead = r.Origin
 	}
+
 	if r.Facts != nil {
 		p := process{r.Facts.RunID, r.Replid, r.Former, r.Facts.Promoted}
 		n.seal.recheckTerm = n.seal.recheckTerm || p != n.process
@@ -112,6 +117,7 @@ func (n *State) continuousID() string {
 
 // keepID replaces r.Replid with the ID in the seal if the server changed its ID without losing data.
 func (n *State) keepID(r *backend.Reply) {
+	// An ID that no connection check has shown may be that of a process that has restarted behind a proxy.
 	isChecked := r.Replid == n.process.replid //mutant:UncheckedID true
 	if id := n.continuousID(); id != "" && isChecked && id == sealedID(r.Seal) {
 		r.Replid = id
@@ -143,6 +149,7 @@ func (n *State) originText(o origin, text string) string {
 
 // originOf returns the stored origin if it belongs to exactly this seal text, and the zero origin otherwise.
 func (n *State) originOf(text string) origin {
+	// An older client writes a new seal and leaves the origin, which then describes an earlier quarantine.
 	if n.origin.seal != text { //mutant:AnyOrigin false
 		return origin{}
 	}
@@ -156,6 +163,7 @@ func (n *State) shouldRewriteOrigin(r *backend.Reply) bool {
 	if p.run == "" || !n.isProcessID(r.Replid) {
 		return false
 	}
+
 	return o.run != p.run || o.replid != p.replid || sealedID(o.seal) != sealedID(r.Seal)
 }
 
@@ -172,6 +180,8 @@ func (n *State) dueQuarantine(now clock.Moment) time.Duration {
 	if !n.newSeal.needed {
 		return n.Quarantine()
 	}
+
+	// Nothing is spared while longer leases of earlier settings may last, as in writeNewSeal.
 	if extra := n.Deployment.extraQuarantine(now.Mono); extra > 0 {
 		return n.quarantineOf(origin{oldMasterStopped: n.newSeal.cause.oldMasterStopped}) + extra
 	}
@@ -184,7 +194,9 @@ func (n *State) sealQuarantine() time.Duration { return n.quarantineOf(n.originO
 // explainStaleSeal returns the cause of the quarantine that follows the stale seal got. The zero origin means that
 // nothing is known, and the full quarantine applies.
 func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Moment) origin {
-	if EvictedSince(got.Replid, r.Replid) { // the server has been the master throughout, so no other master was replaced
+	// An eviction replaces no master, so the short quarantine is enough. But it must not hide that this server may have
+	// been replaced in between, nor end a wait for an old master that is still running.
+	if EvictedSince(got.Replid, r.Replid) {
 		replaced := n.wasReplacedSince(got, r)         //mutant:CalmOldTerm false
 		unproven := n.unprovenFor(r, now.Instant) != 0 //mutant:CalmUnproven false
 		if replaced || unproven {
@@ -193,6 +205,9 @@ func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Mome
 		stopped := n.originOf(r.Seal).oldMasterStopped || n.isQuarantineOver(got, r, now) //mutant:CalmEarly true
 		return origin{oldMasterStopped: stopped}
 	}
+
+	// After a failover, the old master's evidence counts only for its own replica. A restart from a snapshot shows the
+	// same former ID as a promotion does, so both are tested.
 	o := n.origin
 	p := n.process
 	t, hasTerm := parseTerm(r.Term, r.Seal)
@@ -201,6 +216,8 @@ func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Mome
 	if sealedID(o.seal) != bareID(got.Replid) || !continuesHistory || !promoted {
 		return origin{} // the server is not the direct successor of the process that was sealed
 	}
+
+	// The old master knows nothing of the locks that it had lost itself, nor of those of a master in between.
 	quarantined := !n.isQuarantineOver(got, r, now) //mutant:CopiedQuarantine false
 	if !hasTerm || !n.followsTerm(t) || quarantined {
 		return origin{}
@@ -215,8 +232,10 @@ func (n *State) isQuarantineOver(got seal.Seal, r *backend.Reply, now clock.Mome
 		return false
 	}
 	if got.At == 0 {
-		return true
+		return true // the seal never had a quarantine, or a client has seen all of it pass
 	}
+
+	// The timestamp may be from a wrong clock. A seal that we saw appear is no older than our last read before it.
 	q := n.quarantineOf(n.originOf(r.Seal))
 	mayBeThatOld := n.newSeal.staleAfter == clock.Instant{} || now.Mono-n.newSeal.staleAfter.Mono >= q
 	return got.At+q <= now.Wall && mayBeThatOld

@@ -32,21 +32,27 @@ func (p *Pipeline) confirmOwner(epoch int64, same bool, asked, now clock.Moment)
 	n := p.n
 	t := &p.n.term
 	p.recordConfirmation(asked, now)
+
+	// If the slot returns to an earlier owner, ruleOutFailover must not accept the seal from before it left.
 	if !same { //mutant:SlotBack false
 		t.elsewhere = t.epoch // the previous owner's epoch, or 0 at the first connection
 	}
 	if epoch < t.epoch {
 		return // the lookup is older than what we know
 	}
+
 	wasFollowed := same && t.known && now.Since(n.seal.read) <= n.Lag
 	if !wasFollowed {
 		t.from = epoch
 	}
+
 	t.epoch = epoch
 	t.at = asked.Instant
 	t.known = true
+
+	// The ages only limit the trust in sentinels, which may forget an epoch. A Cluster does not.
 	t.age = clock.Longest
-	t.reportedAge = clock.Longest // the ages limit the trust in sentinels, which may forget an epoch
+	t.reportedAge = clock.Longest
 }
 
 // confirmEpoch is called for a connected bucket. It records that a majority of the masters, queried at asked, still
@@ -60,10 +66,12 @@ func (p *Pipeline) confirmEpoch(epoch int64, asked, now clock.Moment) {
 		p.drop()
 		return
 	}
+
 	p.recordConfirmation(asked, now)
 	if epoch < t.epoch {
 		return // the lookup is older than what we know
 	}
+
 	if hasRisen {
 		n.seal.recheckTerm = true // the next closing check then finds that the stored term is to be rewritten
 	}

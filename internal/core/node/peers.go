@@ -8,7 +8,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file queries the servers of a group for an inquiry. inquiry.go evaluates the replies.
+// This file queries the servers of a group for an inquiry, on behalf of packages sentinel and cluster. inquiry.go
+// evaluates the replies. The clocks matter because keys are replicated with absolute expiry times, and so expire early
+// on a new master whose clock is ahead.
 
 // IdentifyCalls returns the batch that an inquiry sends to each server.
 func IdentifyCalls() []backend.Call { return []backend.Call{{Op: backend.Identify, Evictions: true}} }
@@ -28,12 +30,16 @@ func AskPeers(master Asker, first backend.Reply, others []Asker) Peers {
 		all.Go(func() { peers.Others[i] = Peer{Reply: ask(), Behind: clock.Longest} })
 	}
 	all.Wait()
+
+	// Each sample is an upper bound, so the least one counts, and the first that is small enough ends the sampling.
 	for i, ask := range others {
 		r := &peers.Others[i]
 		for n := 0; n < clockSamples && r.Behind > MaxClockAhead && r.mayBeReplicatedTo(&first); n++ {
 			// The new master's clock is read second, so the delay between the reads can only overstate the offset.
 			old := ask()
 			newMaster := master()
+
+			// After a restart or another failover, the sample would not belong to the replies above.
 			unchanged := old.Replid == r.Replid && newMaster.Replid == first.Replid
 			if old.Time > 0 && newMaster.Time > 0 && unchanged {
 				r.Behind = min(r.Behind, clock.Of(newMaster.Time-old.Time, time.Microsecond))

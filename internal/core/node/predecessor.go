@@ -46,6 +46,9 @@ func (p *Predecessors) Add(old OldMaster, newMaster string) {
 	if p.pending > 0 {
 		p.outdated = append(p.outdated, old)
 	}
+
+	// All earlier masters stay, since any of them may still grant locks. Only one that is the master again leaves the
+	// list.
 	p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o.ID == newMaster || o == old }) //mutant:LastAsked nil
 	p.overflowed = p.overflowed || len(p.Active) == MaxOld
 	if !p.overflowed {
@@ -61,6 +64,7 @@ func (p *Predecessors) BeginQueries(now clock.Instant) []OldMaster {
 	if p.pending > 0 || now.Mono < p.Next.Mono {
 		return nil
 	}
+
 	p.pending = len(p.Active)
 	p.Next = now
 	p.Next.Mono += SentinelEvery
@@ -69,10 +73,12 @@ func (p *Predecessors) BeginQueries(now clock.Instant) []OldMaster {
 
 // EndQuery records the result of a query that BeginQueries returned.
 func (p *Predecessors) EndQuery(of OldMaster, retired bool) {
+	// A server that was replaced again since the query began may have been promoted after it answered.
 	outdated := slices.Contains(p.outdated, of) //mutant:SlowWord false
 	if retired && !outdated {
 		p.Active = slices.DeleteFunc(p.Active, func(o OldMaster) bool { return o == of })
 	}
+
 	p.pending = max(p.pending-1, 0)
 	if p.pending == 0 {
 		p.outdated = nil
@@ -99,7 +105,9 @@ func (m *naming) learnReplid(replid string, now clock.Instant) {
 // from before expire. An address, in contrast, may lead other clients to the old master for longer.
 func (n *State) oldMastersCountFor(now clock.Instant) (time.Duration, bool) {
 	withDrift := ConfirmationTTL + ConfirmationTTL/50 // of our clock, and of theirs
-	// A server with a new ID may have been a replica since its last confirmation, which shortens its successor's quarantine.
+
+	// A server with a new ID may have been a replica since its last confirmation, which shortens its successor's
+	// quarantine.
 	isCurrent := n.confirmedAt.Mono > n.naming.changedAt //mutant:NamedBefore true
 
 	namedFor := now.Waited(n.naming.since)
@@ -118,8 +126,10 @@ func (n *State) haveOldMastersRetired() bool {
 func (n *State) awaitOldMaster(a *Answer, now clock.Instant) {
 	a.Err = vote.ErrOldMaster
 	n.reports.askOldMaster()
+
 	switch {
 	case a.Code == backend.Mine:
+		// The new master has the key. The extend counts if the key on the old master outlasts that master's votes.
 		a.OldMaster.CountsFor, a.OldMaster.IsBounded = n.oldMastersCountFor(now)
 	case a.Code == backend.Readded && n.replication.wasReplica:
 		// The old master grants locks for a second or two after the promotion, and their keys are not replicated. The

@@ -11,14 +11,14 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// A copy inherits what its old masters have not given away: every one of them is heard to
-// be none any more, by itself.
+// Extends count on a promoted replica only when each of its old masters has itself reported that it has stepped down.
 func TestPredecessors(t *testing.T) {
 	var p Predecessors
 	at := func(d time.Duration) clock.Instant { return clock.Instant{Mono: d} }
 	a, b := OldMaster{Addr: "a", ID: "1"}, OldMaster{Addr: "b", ID: "2"}
 	require.Empty(t, p.BeginQueries(at(0)), "nobody was replaced")
 	require.False(t, p.AllRetired(), "nor seen to be")
+
 	p.Add(a, "")
 	p.Next = at(0)
 	require.Equal(t, []OldMaster{a}, p.BeginQueries(at(0)))
@@ -26,10 +26,12 @@ func TestPredecessors(t *testing.T) {
 	p.EndQuery(a, false)
 	require.Empty(t, p.BeginQueries(at(SentinelEvery-1)))
 	require.Equal(t, []OldMaster{a}, p.BeginQueries(at(SentinelEvery)))
+
 	p.EndQuery(b, true)
 	require.False(t, p.AllRetired(), "that was about another one")
 	p.EndQuery(a, true)
 	require.True(t, p.AllRetired())
+
 	p.Add(b, "")
 	p.Add(a, "")
 	require.False(t, p.AllRetired())
@@ -37,10 +39,12 @@ func TestPredecessors(t *testing.T) {
 	p.EndQuery(a, true)
 	p.EndQuery(b, false)
 	require.False(t, p.AllRetired(), "one of two")
+
 	p.Add(a, "2")
 	require.Equal(t, []OldMaster{a}, p.Active, "b is the master again")
 	p.EndQuery(a, true)
 	require.True(t, p.AllRetired())
+
 	for i := range MaxOld + 1 {
 		p.Add(OldMaster{Addr: "c", ID: fmt.Sprint(i)}, "")
 	}

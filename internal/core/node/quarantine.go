@@ -75,11 +75,14 @@ func (n *State) checkSealAge(s seal.Seal, now clock.Moment) eligibility {
 	if n.seal.passed {
 		return eligibility{ok: true}
 	}
+
+	// A seal has no timestamp if it needed no quarantine, or if a client has seen all of that pass.
 	n.seal.hasTime = s.At != 0
 	if s.At == 0 { //mutant:NodeClockOnly true
 		n.endQuarantine()
 		return eligibility{ok: true}
 	}
+
 	byTimestamp := s.At + q - now.Wall
 	byFirstRead := q - now.Waited(n.seal.seen)
 	left := min(byTimestamp, byFirstRead)
@@ -90,6 +93,8 @@ func (n *State) checkSealAge(s seal.Seal, now clock.Moment) eligibility {
 		n.endQuarantine()
 		return eligibility{ok: true}
 	}
+
+	// A timestamp far in the future is corrected, or every new client would wait a whole quarantine by its own clock.
 	n.sealing.wantTime = s.At > n.Deployment.sealTime(now)+q
 	return n.quarantined(left, "its seal was written less than a quarantine ago, by this client's clock")
 }
@@ -104,12 +109,16 @@ func (n *State) endQuarantine() {
 	n.Deployment.hasVoted.Store(true)
 }
 
+// quarantined returns the verdict on a node whose quarantine lasts for left, with the error for the callers.
 func (n *State) quarantined(left time.Duration, why string) eligibility {
 	why, do := n.explain(why)
+
+	// The quarantine begins only with the new seal, so the error also says what keeps that from being written.
 	unsealed := n.sealing.err
 	if unsealed == nil && n.newSeal.needed {
 		unsealed = n.Deployment.MembershipError()
 	}
+
 	var err error = &diag.Quarantined{Left: left, Why: why, Do: do, Evicted: n.evictionsRecur(), Unsealed: unsealed}
 	if c, ok := errtype.As[*diag.Config](n.sealing.err); ok { // waiting does not fix a configuration error
 		err = diag.Wrong("quarantined, and its seal was refused:", c.Value, c.Rule)
@@ -123,13 +132,15 @@ func (n *State) quarantineAnswer(now clock.Moment) *Answer {
 	if !n.Deployment.HasQuarantine() { //mutant:NoSeal true //mutant:BucketSeal n.Votes > 0
 		return nil
 	}
+
 	left := n.quarantine.left(now.Instant) //mutant:NoQuarantine 0
 	if n.newSeal.needed {
-		left = n.quarantineOf(n.newSeal.cause)
+		left = n.quarantineOf(n.newSeal.cause) // the quarantine has not begun yet
 	}
 	if left <= 0 {
 		return nil
 	}
+
 	s := n.quarantined(left, n.whyQuarantined())
 	return &Answer{Vote: s.vote, Err: s.err, Left: left, Quarantined: true}
 }

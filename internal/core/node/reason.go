@@ -8,7 +8,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file says why a node is in quarantine, and what the reader can do. Nothing here decides a vote.
+// This file says why a node is in quarantine, and what the reader of the error can do. State.quarantined puts both into
+// the error. Nothing here decides a vote.
 //
 // No advice names Init. A request for a lock has begun the quarantine, which Init does not end, and after a restart
 // Init would allow two holders. So would the test mode, which is named only to a Go test.
@@ -90,8 +91,9 @@ func (n *State) explain(why string) (full, do string) {
 	case d.Mode == seal.Cache && EvictsAnyKey(&n.server.facts):
 		return why, "if it evicts its seal, " + VolatileAdvice
 	case d.wasInUse.Load() || n.server.facts.Promoted:
-		return "it showed no seal, so it has lost its data or replaces another server", ""
+		return "it showed no seal, so it has lost its data or replaces another server", "" // the deployment is not new
 	case diag.IsReadInTest() && d.haveAllAnswered():
+		// Every node has answered, and none shows earlier use, so these may be throw-away servers.
 		return why, "wait, or in tests only, skip the wait with " + d.Reader.TestMode()
 	}
 	return why, ""

@@ -9,7 +9,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file writes a node's seal: a new one with its quarantine, or a valid one with a corrected timestamp, term or origin.
+// This file writes a node's seal: a new one with its quarantine, or a valid one with a corrected timestamp, term or
+// origin. The checks in eligible.go find the need. The pipeline asks wantsSeal for each batch, sends the call of
+// beginSeal, and passes the reply to readSealReply. A Seal call is a compare-and-set, so of several clients only one
+// begins the quarantine.
 
 // MaxSealWait is the longest backoff after a refused Seal call, and so bounds how late the client notices that the
 // server accepts writes again. The backoff starts at the refusal, so it does not depend on the round-trip time. It
@@ -83,24 +86,32 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 	rewrote := n.sealing.rewriting
 	n.sealing.out = false
 	n.sealing.rewriting = false
+
 	if rewrote && r.Code == backend.Other && r.Seal == "" {
 		// The node has lost the seal. The closing check detects that too, and the state that it sets must be kept.
 		n.sealing.endRewrites()
 		n.seal.hasTime = false
 		return
 	}
+
+	// Other means that nothing was written, as when another client was first. Either way the reply shows what is stored
+	// now.
 	if r.Code == backend.OK || r.Code == backend.Other {
 		n.bindReason(r.Seal)
 		if r.Seal != "" {
 			n.noteSeal()
 		}
+
 		n.newSeal.needed = false
 		n.sealing.wantRead = false
 		n.sealing.endRewrites()
 		n.sealing.endBackoff()
+
 		n.learnEndpointTerm(r)
 		n.quarantine = quarantine{from: now.Instant, length: r.QuarantineTTL, seal: r.Seal}
 		n.readQuarantine(r, now)
+
+		// A corrected timestamp makes no new seal, so the time for which we have seen this one still counts.
 		if got, ok := seal.Parse(r.Seal); ok && got.Corrects(n.seal.text) {
 			n.seal.text = r.Seal
 			n.seal.term = r.Term
@@ -117,11 +128,14 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 		}
 		return
 	}
-	if !n.newSeal.needed && !n.sealing.wantRead { // only a rewrite for other clients failed; the next connection retries it
+
+	// Only a rewrite for other clients has failed. No vote of ours depends on it, so it waits for the next connection.
+	if !n.newSeal.needed && !n.sealing.wantRead {
 		n.sealing.endRewrites()
 		n.seal.hasTime = false
 		return
 	}
+
 	n.sealing.err = vote.ErrNoReply
 	if r.Code == backend.Error {
 		n.sealing.err = n.Keys().Explain(r.Err)
@@ -137,9 +151,12 @@ func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 	if !ok || r.QuarantineTTL <= 0 || got.Spec != n.spec() {
 		return
 	}
+
+	// A seal that is dated after the end of its own quarantine was written by a clock that is ahead.
 	n.sealing.wantTime = got.At-n.Deployment.sealTime(now) > r.QuarantineTTL
 	n.sealing.wantCut = r.QuarantineExcess > 0 && r.Seal == n.seal.text
 
+	// The lag is taken off, since each node adds its own.
 	q := n.quarantineOf(n.originOf(r.Seal))
 	remaining := min(r.QuarantineTTL, got.At+q-now.Wall)
 	lag := max(0, q-n.Deployment.Quarantine)
@@ -156,6 +173,7 @@ func (n *State) nextUpkeepAt() (time.Duration, bool) {
 		at = n.purging.idle
 		ok = true
 	}
+
 	checkAt, checks := n.Deployment.nextCheckAt(n.SealIndex)
 	if !checks {
 		return at, ok
@@ -172,7 +190,7 @@ func (n *State) nextSealCallAt() (time.Duration, bool) {
 	case n.sealing.out:
 		return 0, false
 	case n.sealing.wantRead, n.mayWriteSeal():
-		return n.sealing.next.Mono, n.sealing.wait > 0
+		return n.sealing.next.Mono, n.sealing.wait > 0 // without a backoff the call is sent at once, and needs no timer
 	case n.canShortenQuarantine():
 		return n.inquiry.next, !n.inquiry.out
 	case n.seal.hasTime && !n.newSeal.needed && n.Deployment.mayRewriteSeal():
@@ -199,7 +217,7 @@ func (n *State) wantsSeal(now clock.Moment) bool {
 	case n.sealing.out:
 		return false
 	case n.sealing.wait > 0 && now.Mono < n.sealing.next.Mono: //mutant:SealAtOnce false
-		return false
+		return false // a server that refuses the seal would otherwise be asked in a tight loop
 	case n.sealing.wantRead:
 		return true
 	case n.newSeal.needed:
@@ -207,6 +225,7 @@ func (n *State) wantsSeal(now clock.Moment) bool {
 	case !n.isSealTimeObsolete(now) && !n.sealing.wantsRewrite():
 		return false // the hot path: do not parse the seal unless it is needed
 	}
+
 	_, ok := seal.Parse(n.seal.text)
 	return ok && n.Deployment.mayRewriteSeal()
 }
@@ -215,6 +234,7 @@ func (n *State) wantsSeal(now clock.Moment) bool {
 func (n *State) beginSeal(now clock.Moment) backend.Call {
 	c := n.sealCall(backend.Seal)
 	n.sealing.out = true
+
 	switch {
 	case n.Deployment.Mode == seal.Test:
 		return n.copySeal(c)
@@ -226,7 +246,7 @@ func (n *State) beginSeal(now clock.Moment) backend.Call {
 		n.sealing.rewriting = true
 		return n.rewriteSeal(c, now)
 	}
-	return c
+	return c // the new seal may no longer be written, so the call only reads
 }
 
 // writeNewSeal turns c into the call that writes the new seal, and begins its quarantine.
@@ -234,24 +254,32 @@ func (n *State) writeNewSeal(c backend.Call, now clock.Moment) backend.Call {
 	cause := &n.newSeal.cause
 	extra := n.Deployment.extraQuarantine(now.Mono)
 	cause.spared = n.confirmedSpared()
+
+	// Longer leases of earlier settings may still be valid. Neither the old master nor the sentinels can rule that out.
 	if extra > 0 { //mutant:LongerLeases false
 		cause.former = former{}
-		cause.spared = 0 // neither the old master nor the sentinels can vouch for the longer leases
+		cause.spared = 0
 	}
+
+	// Clients also wait for a quarantine after the timestamp (checkSealAge), so the extra time is added to both.
 	at := n.Deployment.sealTime(now) + extra
 	length := n.quarantineOf(*cause) + extra
 	if n.isSparedWhole(*cause) {
+		// Without a timestamp, older clients do not wait either.
 		at = 0
-		length = 0 // so older clients do not wait either
+		length = 0
 	}
+
 	c.Expect = n.newSeal.expect
 	c.Value = n.formatSeal(n.spec(), at, n.newSeal.replid)
 	if n.Deployment.HasQuarantine() {
 		c.TTL = clock.CeilMillis(length)
 	}
+
 	if c.TTL > 0 {
 		n.reportEarlierLoss()
 	}
+
 	c.Term = n.termText(n.term.epoch, c.Value, now.Instant)
 	c.Origin = n.originText(*cause, c.Value)
 	return c
@@ -276,6 +304,7 @@ func (n *State) rewriteSeal(c backend.Call, now clock.Moment) backend.Call {
 	c.Expect = n.seal.text
 	c.Value = n.seal.text
 	c.Shortens = n.hasWaitedOut(now.Instant) // c.TTL is 0, so that ends the quarantine
+
 	switch {
 	case n.isSealTimeObsolete(now), got.At == 0:
 		c.Value = n.formatSeal(got.Spec, 0, got.Replid)
@@ -286,6 +315,7 @@ func (n *State) rewriteSeal(c backend.Call, now clock.Moment) backend.Call {
 		}
 		c.Value = n.formatSeal(got.Spec, at, got.Replid)
 	}
+
 	c.Term = n.termText(n.rewrittenEpoch(n.seal.term, n.seal.text), c.Value, now.Instant)
 	c.Origin = n.originText(n.originOf(n.seal.text), c.Value)
 	return c

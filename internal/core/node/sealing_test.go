@@ -11,8 +11,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// A node forgets everything just when its seal is to be written once more, because its time has
-// passed. That answer must not hide what the closing check of the same batch has found.
+// A node loses its data just when its seal is rewritten to clear the timestamp. The reply to that call must not hide
+// what the closing check of the same batch has found.
 func TestALossOfDataDuringARewriteOfTheSealIsNoticed(t *testing.T) {
 	d := NewDeployment([]string{"a"}, seal.Strict, "lock:", time.Second)
 	d.EnableSealing()
@@ -33,7 +33,7 @@ func TestALossOfDataDuringARewriteOfTheSealIsNoticed(t *testing.T) {
 	require.Equal(t, []backend.Op{backend.Acquire, backend.Seal, backend.Check}, ops(step.Batch.Calls))
 	require.NotEmpty(t, step.Batch.Calls[1].Expect)
 	step.Batch.Replies[0].Code = backend.OK
-	step.Batch.Replies[1].Code = backend.Other // nothing stands there
+	step.Batch.Replies[1].Code = backend.Other // the server has no seal
 	step.Batch.Replies[2] = backend.Reply{Code: backend.OK, Master: true, Replid: "id"}
 	p.Replied(nil, now)
 
@@ -71,8 +71,8 @@ func ops(calls []backend.Call) (all []backend.Op) {
 	return all
 }
 
-// The machine that sealed a node had a clock an hour ahead. Whoever meets that seal puts it right
-// at once: a process that lives shorter than a quarantine would wait for its time in vain.
+// The machine that sealed a node had a clock an hour ahead. The first client to read that seal corrects it at once,
+// since a process that lives for less than a quarantine would never get a vote.
 func TestASealFromAClockThatWasAheadIsCorrected(t *testing.T) {
 	now := clock.Moment{Instant: clock.Instant{Mono: time.Minute, Boot: time.Minute, Wall: 24 * time.Hour}}
 	for name, c := range map[string]struct {

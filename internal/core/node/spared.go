@@ -9,7 +9,8 @@ import (
 )
 
 // This file lets the quarantine of a Sentinel group's master count from its failover, and not from the first caller who
-// notices that. A quarantine has to outlast two things:
+// notices that. The part that has passed by then is called spared; wantSeal plans it, and writeNewSeal takes it off. A
+// quarantine has to outlast two things:
 //
 //   - The votes of earlier masters. They are over a long quarantine after a majority of the sentinels began to name this
 //     one, since no later lookup confirms another. They report that time for the address, which another process may have
@@ -50,7 +51,7 @@ func (p *Pipeline) isAgeLookupDue() bool {
 // endAgeLookup records that a confirmation has ended with err.
 func (s *newSeal) endAgeLookup(err error) {
 	switch {
-	case s.age != ageAsked:
+	case s.age != ageAsked: // an ordinary confirmation, which may have begun too early
 	case err == nil:
 		s.age = ageKnown
 	default:
@@ -80,11 +81,17 @@ func (n *State) sparedOf(got seal.Seal, r *backend.Reply, now clock.Moment) time
 	if n.Kind != Sentinel || !n.term.known || !n.isProcessID(r.Replid) { // the uptime may be that of another process
 		return 0
 	}
+
+	// Before the server's start another process had the address, so no more than the uptime is spared.
 	up := clock.Of(n.server.facts.UptimeSecond-1, time.Second) //mutant:SparesYoung clock.Longest // it counts whole seconds
+
+	// A server that may have voted needs the short quarantine for its own locks, so only the lag can be spared.
 	most := n.Lag
 	if n.hasNeverVoted(got, r, now) { //mutant:SparesOwnLoss true
 		most = n.Quarantine()
 	}
+
+	// Unless the sentinels have promoted this process, it may have taken the address long after they named that.
 	if n.watched.hasProcess() && !n.wasPromotedBySentinels(r) { //mutant:SparesUnwatched false
 		most = min(most, lessDrift(n.watched.seenFor(now.Instant)))
 	}
@@ -97,6 +104,7 @@ func (n *State) hasNeverVoted(got seal.Seal, r *backend.Reply, now clock.Moment)
 	p := n.process
 	copied := n.originOf(r.Seal)
 	isSuccessor := p.promoted && copied.replid != "" && p.former == copied.replid
+
 	t, hasTerm := parseTerm(r.Term, r.Seal)
 	isOfOldMaster := hasTerm && t.epoch < n.term.epoch && got.Spec == n.spec() && n.isQuarantineOver(got, r, now)
 	hasEvicted := r.Evicted != 0 || bareID(r.Replid) != r.Replid

@@ -48,7 +48,7 @@ type term struct {
 func (t *term) learn(m MasterInfo, now clock.Instant, same bool) {
 	age := m.Age
 	if same && t.known {
-		age = max(age, t.since(now))
+		age = max(age, t.since(now)) // sentinels that have restarted report less than this client has seen
 	}
 	*t = term{known: true, epoch: m.Epoch, from: m.Epoch, at: now, age: age, reportedAge: m.Age}
 }
@@ -77,6 +77,7 @@ func parseTerm(text, seal string) (t sealedTerm, ok bool) {
 	if len(f) != 4 || f[0] != TermFormat || f[3] != seal {
 		return t, false
 	}
+
 	var err1, err2 error
 	t.epoch, err1 = strconv.ParseInt(f[1], 10, 64)
 	t.at, err2 = strconv.ParseInt(f[2], 10, 64)
@@ -90,6 +91,7 @@ func (n *State) wasReplacedSince(got seal.Seal, r *backend.Reply) bool {
 	if !n.term.known { //mutant:OldTerm true
 		return false
 	}
+
 	t, ok := parseTerm(r.Term, r.Seal)
 	if !ok {
 		return got.Termed
@@ -114,12 +116,16 @@ func (n *State) unprovenFor(r *backend.Reply, now clock.Instant) time.Duration {
 	if !n.term.known { //mutant:NamedAnew true
 		return 0
 	}
+
+	// The term is dated by the node's clock, so masterSince is on that clock too.
 	age := n.term.since(now)
 	t, ok := parseTerm(r.Term, r.Seal)
 	masterSince := n.clock.timeAt(now) - age.Microseconds()
 	if ok && t.epoch == n.term.epoch && t.at >= masterSince {
 		return 0
 	}
+
+	// After a whole quarantine as the master, the locks of any master in between have expired.
 	return max(0, n.Quarantine()-age)
 }
 
@@ -129,6 +135,8 @@ func (n *State) shouldRewriteTerm(r *backend.Reply, now clock.Instant) bool {
 	if !n.term.known {
 		return false
 	}
+
+	// A new client has only the age that the sentinels report, and not the longer one that this client has seen.
 	t, ok := parseTerm(r.Term, r.Seal)
 	reportedAge := n.term.reportedAge + max(0, now.Waited(n.term.at))
 	reportedSince := n.clock.timeAt(now) - reportedAge.Microseconds()
@@ -152,6 +160,7 @@ func (n *State) formatSeal(s seal.Spec, at time.Duration, replid string) string 
 	if !n.term.known {
 		return s.Text(at, replid)
 	}
+
 	const timeField = 5
 	f := strings.SplitN(s.Text(at, replid), "|", timeField+1)
 	f[timeField] = "+" + f[timeField]
@@ -163,9 +172,10 @@ func (n *State) addTermAndOrigin(c *backend.Call, now clock.Instant) {
 	if c.SealKey == "" {
 		return
 	}
+
 	c.TermKey = n.termKey()
 	c.OriginKey = n.Deployment.originKey
-	if c.Op == backend.Seal && c.Value != "" {
+	if c.Op == backend.Seal && c.Value != "" { // a Seal call without a value writes no seal
 		c.Term = n.termText(n.term.epoch, c.Value, now)
 		c.Origin = n.originText(origin{}, c.Value)
 	}

@@ -47,8 +47,8 @@ func TestAClusterTermNeverGoesBack(t *testing.T) {
 	}
 }
 
-// The word of a majority serves for half of the time that the successor's
-// quarantine is the longer by, at the send and at the check behind it.
+// A confirmation by a majority of the sentinels lasts for half of the lag. It must be valid both when a batch is sent
+// and at its closing check.
 func TestAConfirmationBySentinelsExpires(t *testing.T) {
 	for after, over := range map[time.Duration]bool{0: false, ConfirmationTTL: false, ConfirmationTTL + 1: true, time.Hour: true} {
 		r := newRig(t, Sentinel, near)

@@ -47,6 +47,9 @@ func isReal(r *backend.Reply, wall time.Duration) bool {
 	if r.Seal == "" || r.Seal == r.Origin { // no other client has written or rewritten a seal
 		return false
 	}
+
+	// The seal may have lost its timestamp since it was copied, so the copy tells its age. That age is limited too, or
+	// one test run would admit test mode for ever.
 	got, _ := seal.Parse(r.Seal)
 	if got.Corrects(r.Origin) {
 		copied, _ := seal.Parse(r.Origin)
@@ -68,15 +71,17 @@ func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 		n.observeSeal(seal.Foreign, false, false)
 		return eligibility{vote: vote.Foreign, err: n.testMode.err}
 	}
+
 	if r.Seal != "" && !n.testMode.warned {
 		n.testMode.warned = true
 		n.reports.add(Event{SealIgnored: true})
 	}
+
 	// Like a seal, the copy is written only after the other nodes were checked: one of them may show a real deployment.
 	needsCopy := r.Seal != "" && !got.Corrects(r.Origin)
 	shown := seal.Ours
 	if needsCopy {
-		shown = seal.Missing
+		shown = seal.Missing // makes the other pipelines check their nodes
 	}
 	n.observeSeal(shown, needsCopy && !n.newSeal.needed, false)
 	n.newSeal.needed = needsCopy

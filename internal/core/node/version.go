@@ -23,6 +23,8 @@ func AtLeast(version string, want ...int) bool {
 		if i == len(part) {
 			return true
 		}
+
+		// The first part that differs decides.
 		if n, err := strconv.Atoi(part[i]); err != nil || n != w {
 			return err != nil || n > w
 		}

@@ -10,8 +10,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// This file keeps a Sentinel group's vote on the process that its sentinels watch. The master's address may lead to a new
-// process while the old one runs on, and neither the epoch nor the age of the naming shows that (hazard H12).
+// This file keeps a Sentinel group's vote on the process that its sentinels watch. The master's address may lead to a
+// new process while the old one runs on (hazard H12). Neither the epoch shows that, nor the time for which the
+// sentinels have named the address.
 //
 // Any other process is refused at its connection check. So it gets no seal, and its quarantine cannot pass before the
 // sentinels have followed. It renews nothing either: a master that has restarted looks like a copy beside a live master,
@@ -71,7 +72,7 @@ func (w *watched) seenFor(now clock.Instant) time.Duration {
 }
 
 // limitAge returns the age that the sentinels report for the address, or less if another process had the address since.
-// A seal from before that, as a released client writes it, then proves nothing (unprovenFor).
+// A seal from before that, as an older version of the client writes it, then proves nothing (unprovenFor).
 func (w *watched) limitAge(age time.Duration, now clock.Instant) time.Duration {
 	if !w.tookAddress { //mutant:AgeOfAddress true
 		return age
@@ -101,6 +102,7 @@ func (n *State) unwatchedError(r *backend.Reply) error {
 		return nil
 	}
 
+	// The sentinels show no run_id yet, so the server's own data has to show that it is no copy beside a live master.
 	hasOwnSeal := sealedID(r.Seal) == bareID(r.Replid) // so it has passed this check before
 	if hasOwnSeal || n.wasPromotedBySentinels(r) {
 		return nil
@@ -108,9 +110,9 @@ func (n *State) unwatchedError(r *backend.Reply) error {
 	return errUnseen
 }
 
-// wasPromotedBySentinels reports whether the server that sent the check r is the replica that the sentinels have promoted: it still
-// has the seal of an earlier term. A copy that starts from a snapshot was not promoted, and a replica that is promoted by
-// hand has the seal of the current term.
+// wasPromotedBySentinels reports whether the server that sent the check r is the replica that the sentinels have
+// promoted: it still has the seal of an earlier term. A copy that starts from a snapshot was not promoted, and a
+// replica that is promoted by hand has the seal of the current term.
 func (n *State) wasPromotedBySentinels(r *backend.Reply) bool {
 	t, hasTerm := parseTerm(r.Term, r.Seal)
 	isOfEarlierTerm := hasTerm && t.epoch < n.term.epoch //mutant:HeirByHand true
@@ -124,8 +126,12 @@ func (n *State) mayHaveTakenAddress() bool {
 	if !n.watched.hasProcess() {
 		return false
 	}
+
+	// If this client has seen the address change hands, a promotion proves nothing: it may have been made by hand.
 	if n.watched.tookAddress { //mutant:RenewsByHand false
 		return true
 	}
+
+	// A process that was not promoted may be a copy that has started under the master's name.
 	return !n.process.promoted //mutant:RenewsByAddress false
 }
