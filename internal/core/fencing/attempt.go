@@ -103,7 +103,8 @@ func (f *Attempt) ChooseBlock(votes []vote.Vote, need int) bool {
 		if votes[i] != vote.Granted || f.nodes[i].end == 0 {
 			continue
 		}
-		end, alike := f.nodes[i].end, 0
+		end := f.nodes[i].end
+		alike := 0
 		for j := range f.nodes {
 			if votes[j] == vote.Granted && f.nodes[j].end == end {
 				alike++

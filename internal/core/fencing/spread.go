@@ -21,13 +21,14 @@ func (f *Attempt) TooFarAheadError() error {
 // medians returns the median of the clocks that the nodes reported, and the median of the block ends of the nodes whose
 // clocks are near that median. The end of a reused block is as old as that block, so current replaces it.
 func (f *Attempt) medians() (clock, end int64) {
-	clocks, ends := make([]int64, 0, usualNodes), make([]int64, 0, usualNodes)
+	clocks := make([]int64, 0, usualNodes)
 	for i := range f.nodes {
 		if n := &f.nodes[i]; n.known {
 			clocks = append(clocks, n.clock)
 		}
 	}
 	clock = median(clocks)
+	ends := make([]int64, 0, usualNodes)
 	for i := range f.nodes {
 		if n := &f.nodes[i]; n.end > 0 && f.isNear(n.clock-clock) {
 			ends = append(ends, n.end)

@@ -11,7 +11,8 @@ import (
 )
 
 func TestForeignKeysAreOneHolder(t *testing.T) {
-	hash, readers := backend.KeyState{Type: "hash", TTL: time.Second}, backend.KeyState{Type: backend.Readers, TTL: time.Second}
+	hash := backend.KeyState{Type: "hash", TTL: time.Second}
+	readers := backend.KeyState{Type: backend.Readers, TTL: time.Second}
 	endless := backend.KeyState{Type: "string", Token: "a", TTL: -1}
 	for what, c := range map[string]struct {
 		first, second backend.KeyState

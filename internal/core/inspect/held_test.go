@@ -38,7 +38,12 @@ func TestDifferentialHeld(t *testing.T) {
 		entry := func(k int) string { return backend.Entry("p", uint64(k), backend.RoleOther) }
 		register := func(k int, lease time.Duration, callers int) {
 			c := backend.Call{Key: "l?:001", Queue: backend.Queue{QueueKey: backend.QueuePrefix + "l?:001", EndsKey: backend.EndsPrefix + "l?:001"}}
-			c.Op, c.CounterKey, c.Count, c.Who, c.Number, c.Lease = backend.Register, "counter", 1, entry(k), int64(k+1), lease
+			c.Op = backend.Register
+			c.CounterKey = "counter"
+			c.Count = 1
+			c.Who = entry(k)
+			c.Number = int64(k + 1)
+			c.Lease = lease
 			if callers > 0 {
 				c.EntryInfo = backend.EntryInfo{Who: c.Who, Since: time.UnixMilli(5), Callers: callers, Label: "a b"}.Member()
 			}
@@ -56,7 +61,8 @@ func TestDifferentialHeld(t *testing.T) {
 			for _, key := range r.Values {
 				keys[key] = true
 			}
-			if at = r.Value; at == "" {
+			at = r.Value
+			if at == "" {
 				break
 			}
 		}
@@ -64,7 +70,8 @@ func TestDifferentialHeld(t *testing.T) {
 		for _, name := range []string{"l?:001", "l?:002"} {
 			reply := do(inspect.Call(name, ""))
 			r := inspect.StateIn(&reply)
-			if r.TTL = 0; name == "l?:001" {
+			r.TTL = 0
+			if name == "l?:001" {
 				require.Len(t, r.Queue, 1000)
 				require.Equal(t, 3, r.Unlisted)
 				require.Equal(t, []string{entry(1) + "\n5 7 a b"}, r.EntryInfos)

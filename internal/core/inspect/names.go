@@ -173,9 +173,11 @@ func (s search) inspectBatch(ctx context.Context, names []string, found map[stri
 	}
 	for next := 0; next < len(what); {
 		name := what[next].name
-		of, at := make([]node.Answer, len(s.Voters)), slices.Clone(s.Voters)
+		of := make([]node.Answer, len(s.Voters))
+		at := slices.Clone(s.Voters)
 		for ; next < len(what) && what[next].name == name; next++ {
-			of[what[next].vote], at[what[next].vote] = answers[next], who[next]
+			of[what[next].vote] = answers[next]
+			at[what[next].vote] = who[next]
 		}
 		each(name, of, at)
 	}

@@ -64,14 +64,18 @@ func (p namePattern) matches(name string) bool {
 		switch {
 		case len(parts) > 0 && parts[0] == anyText:
 			parts = parts[1:]
-			afterStar, untaken = parts, name
+			afterStar = parts
+			untaken = name
 		case bothGoOn && parts[0] == anyCharacter:
-			parts, name = parts[1:], afterCharacter(name)
+			parts = parts[1:]
+			name = afterCharacter(name)
 		case bothGoOn && parts[0] == int(name[0]):
-			parts, name = parts[1:], name[1:]
+			parts = parts[1:]
+			name = name[1:]
 		case untaken != "":
 			untaken = afterCharacter(untaken)
-			parts, name = afterStar, untaken
+			parts = afterStar
+			name = untaken
 		default:
 			return false
 		}

@@ -36,7 +36,8 @@ func waiterOf(entry backend.Waiter, infos map[string]backend.EntryInfo) Waiter {
 	w.Process = process
 	if role := strings.TrimLeft(line, "0123456789"); len(role) == 1 {
 		w.ID = strings.TrimSuffix(w.ID, role)
-		w.Shared, w.Fair = backend.Role(role[0]) == backend.RoleReader, backend.Role(role[0]) == backend.RoleFair
+		w.Shared = backend.Role(role[0]) == backend.RoleReader
+		w.Fair = backend.Role(role[0]) == backend.RoleFair
 	}
 	if info, ok := infos[entry.Who]; ok {
 		w.Since = info.Since
@@ -83,7 +84,8 @@ func Waiters(states []*State, need int) (all []Waiter, unlisted int) {
 // queued returns the entries that at least need nodes have, in queue order. The nodes disagree about the number of an
 // entry that is being moved back, so each entry is sorted by the number at which a quorum would give it the turn.
 func queued(states []*State, need int) (all []Waiter) {
-	numbers, infos := make(map[string][]int64), make(map[string]backend.EntryInfo)
+	numbers := make(map[string][]int64)
+	infos := make(map[string]backend.EntryInfo)
 	for _, s := range states {
 		for _, e := range s.Queue {
 			numbers[e.Who] = append(numbers[e.Who], e.Number)

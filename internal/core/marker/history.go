@@ -159,7 +159,8 @@ func (h *history) lastTick(except *Run) (last *Run) {
 // trim drops the runs that exceed the limits on number and age, except those for which needed is true.
 func (h *history) trim(now int64, needed func(*Run) bool) {
 	var kept []*Run
-	runs, voids := keptRuns, keptVoid
+	runs := keptRuns
+	voids := keptVoid
 	for _, r := range slices.Backward(h.runs) {
 		room := &runs
 		if r.Outcome == void {

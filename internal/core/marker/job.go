@@ -68,7 +68,8 @@ func (j *Job) NoteOutage() { j.metOutage = true }
 // the nodes' clocks.
 func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 	first := j.answers == nil
-	if j.refresh(ctx) == nil && first {
+	err := j.refresh(ctx)
+	if err == nil && first {
 		j.calledAtNodes = j.now()
 		for _, r := range j.runs {
 			if r.Outcome != "" {
@@ -112,7 +113,7 @@ func (j *Job) Await(ctx context.Context) *Refusal {
 // FindOverdue returns the lock's holder if its run should have ended long ago, and nil otherwise. It reads the records
 // again, even if ctx has ended, which takes one round.
 func (j *Job) FindOverdue(ctx context.Context) *Overdue {
-	if j.refresh(context.WithoutCancel(ctx)) != nil {
+	if err := j.refresh(context.WithoutCancel(ctx)); err != nil {
 		return nil
 	}
 	return j.overdue()
@@ -168,7 +169,8 @@ func (j *Job) claim(token, id string) {
 	if j.find(id) == nil {
 		j.runs = append(j.runs, r)
 	}
-	r.At, r.Order = j.now(), j.nextOrder()
+	r.At = j.now()
+	r.Order = j.nextOrder()
 	for _, before := range j.runs {
 		if before != r && before.Outcome != void {
 			repeats := before.Rerun && before.Tick == r.Tick && (r.Tick != 0 || r.At < before.At+before.Period)
@@ -230,9 +232,12 @@ func (j *Job) prepareRunWrite() *RecordWrite {
 		j.restoreEarlierPeriod(w)
 	case r.counts() && r.Period > 0 && j.began != clock.Instant{}:
 		j.counted = w.History
-		w.Marker, w.MarkerTTL = r.marker(), clock.CeilMillis(millis(r.Period)-j.since(j.began))
+		w.Marker = r.marker()
+		w.MarkerTTL = clock.CeilMillis(millis(r.Period) - j.since(j.began))
 		if w.MarkerTTL <= 0 {
-			w.Marker, w.MarkerTTL = "", 0 // and do not restore a longer period that this run replaced
+			// Do not restore a longer period that this run replaced, either.
+			w.Marker = ""
+			w.MarkerTTL = 0
 		}
 	}
 	return w
@@ -277,7 +282,10 @@ func (j *Job) Conclude(outcome Outcome, reason string) {
 	j.lock()
 	defer j.unlock()
 	if r := j.run; outcome.outranks(r.Outcome) {
-		r.Outcome, r.Reason, r.End, j.unsaved = outcome, reason, j.set.Clock.Now().UnixMilli(), true
+		r.Outcome = outcome
+		r.Reason = reason
+		r.End = j.set.Clock.Now().UnixMilli()
+		j.unsaved = true
 	}
 }
 

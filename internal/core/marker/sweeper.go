@@ -40,7 +40,8 @@ func (s *Sweeper) Sweep(ctx context.Context, seen *holders.Snapshot, bucket stri
 			if state.Redeemable { // also true of a lease, whose key is on a quorum
 				s.rememberAlive(long)
 			}
-			if ticket.sweep(ctx, state) {
+			deleted := ticket.sweep(ctx, state)
+			if deleted {
 				swept.Store(true)
 			}
 		})

@@ -16,7 +16,8 @@ import (
 func TestSweeperForgetsHoldersPastItsLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := Sweeper{Set: &nodeset.Set{}}
-		s.Set.Clock, s.Set.MaxTTL = clock.System(), time.Minute
+		s.Set.Clock = clock.System()
+		s.Set.MaxTTL = time.Minute
 		for i := range 3 * maxAlive {
 			h := holders.Holder{Key: strconv.Itoa(i), Token: "t"}
 			s.rememberAlive(h)

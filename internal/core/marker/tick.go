@@ -11,7 +11,8 @@ type Schedule interface{ Next(time.Time) time.Time }
 // TickAt returns the tick that a start at now belongs to: the next tick if it is within the tolerance, and otherwise the
 // latest one. The result is zero if the schedule had no tick within MaxPeriod.
 func TickAt(s Schedule, now time.Time) time.Time {
-	last, next := latestTick(s, now), s.Next(now)
+	last := latestTick(s, now)
+	next := s.Next(now)
 	early := next.Sub(now)
 	if next.After(now) && early <= Tolerance && (last.IsZero() || early <= next.Sub(last)/2) {
 		return next
@@ -25,7 +26,8 @@ func latestTick(s Schedule, now time.Time) (tick time.Time) {
 	from, to := now.Add(-MaxPeriod), now
 	for at := from; to.Sub(from) > time.Millisecond; at = from.Add(to.Sub(from) / 2) {
 		if next := s.Next(at); next.After(at) && !next.After(now) {
-			tick, from = next, next
+			tick = next
+			from = next
 		} else {
 			to = at
 		}

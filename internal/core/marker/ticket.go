@@ -107,7 +107,8 @@ func (t *Ticket) Read(ctx context.Context, needsRecord bool) TicketState {
 }
 
 func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState) {
-	redeemable, taking := 0, 0
+	redeemable := 0
+	taking := 0
 	for i := range answers {
 		a := &answers[i]
 		if !isUsable(a) {

@@ -132,7 +132,8 @@ func (v *view) resolve(r *Run, own string) Run {
 
 // prepareWrite trims the history, and returns the write that stores it on a node together with the marker in force.
 func (v *view) prepareWrite() *RecordWrite {
-	seen, last := markers(v.answers), v.lastTick(nil)
+	seen := markers(v.answers)
+	last := v.lastTick(nil)
 	before := v.lastTick(last) // kept too, since the last one may still be withdrawn
 	v.trim(v.now(), func(r *Run) bool { return r == last || r == before || slices.Contains(seen, r.marker()) })
 	w := &RecordWrite{Seen: slices.Concat(seen, v.stamps)}

@@ -47,7 +47,8 @@ func (z zoned) Next(after time.Time) time.Time {
 		} else if end.IsZero() || end.Sub(after) > day { // no tick is left, and no repeated hour can bring one back
 			return time.Time{}
 		}
-		after, at = end.Add(-time.Nanosecond), end
+		after = end.Add(-time.Nanosecond)
+		at = end
 	}
 }
 
@@ -59,7 +60,8 @@ func (z zoned) searchFrom(after, start time.Time, off time.Duration) time.Time {
 	}
 	last := start.Add(-time.Nanosecond)
 	reached := last.UTC().Add(offset(last)) // what the clock showed just before the jump
-	repeated, skipped := wall.Before(reached), after.Before(start) && wall.After(reached)
+	repeated := wall.Before(reached)
+	skipped := after.Before(start) && wall.After(reached)
 	if (repeated || skipped) && !z.realTime {
 		return reached
 	}

@@ -74,10 +74,13 @@ func TestTicksThroughDaylightSaving(t *testing.T) {
 			t.Fatal(err)
 		}
 		from, _ := time.ParseInLocation("2006-01-02 15:04", c.from, zone)
-		s, ticks, shown := marker.InZone(c.schedule, c.schedule.spec(), zone), []time.Time{}, []string{}
+		s := marker.InZone(c.schedule, c.schedule.spec(), zone)
+		var ticks []time.Time
+		var shown []string
 		for tick := from; len(ticks) <= strings.Count(c.want, ","); {
 			tick = s.Next(tick)
-			ticks, shown = append(ticks, tick), append(shown, tick.Format("02 15:04-0700"))
+			ticks = append(ticks, tick)
+			shown = append(shown, tick.Format("02 15:04-0700"))
 		}
 		if got := strings.Join(shown, ", "); got != c.want {
 			t.Errorf("%s, %v after %s: %s, want %s", c.zone, c.schedule, c.from, got, c.want)

@@ -14,7 +14,8 @@ import (
 // RecordVote records the answer of node i to the acquire, and returns the round's verdict.
 func (s *State) RecordVote(i int, a *vote.Answer) vote.Verdict {
 	if s.Phase == Acquiring {
-		s.Nodes[i].Err, s.Nodes[i].Code = a.Err, a.Code
+		s.Nodes[i].Err = a.Err
+		s.Nodes[i].Code = a.Code
 		if a.Vote == vote.Held && a.Reply != nil {
 			s.recordRefusal(i, a.Reply)
 		}

@@ -18,7 +18,9 @@ import (
 // TakeValue applies the terms of a lock of package redsync to the attempt.
 func (s *State) TakeValue(terms *token.ByValue) {
 	s.ByValue = true
-	s.ID, s.Recurs, s.OnlyMine = cmp.Or(terms.Value, s.ID), terms.MayRecur(), !terms.SetsAgain
+	s.ID = cmp.Or(terms.Value, s.ID)
+	s.Recurs = terms.MayRecur()
+	s.OnlyMine = !terms.SetsAgain
 }
 
 // AdoptionVote converts an answer to an extend into a vote, for a caller that knows the key only by its value. A node

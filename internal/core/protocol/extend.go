@@ -112,7 +112,10 @@ func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
 	}
 	s.Seq++
 	s.Newest.Store(s.Seq)
-	s.InFlight, s.RoundStart, s.AskedAt, s.SentTTL = true, now, now.Mono, s.KeyTTL(ttl, now.Instant)
+	s.InFlight = true
+	s.RoundStart = now
+	s.AskedAt = now.Mono
+	s.SentTTL = s.KeyTTL(ttl, now.Instant)
 	if s.Long != nil {
 		s.Long.asked = ttl
 	}
@@ -161,7 +164,8 @@ func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment
 	if seq != s.Seq {
 		return ExtendOpen
 	}
-	n.Code, n.Err = a.Code, s.whyUncounted(i, a, now.Instant)
+	n.Code = a.Code
+	n.Err = s.whyUncounted(i, a, now.Instant)
 	n.Counted = n.Err == nil
 	n.Quarantined = a.Quarantined
 	// A restarted node continues to back the token, starting with the renewal that sets the key again.
@@ -227,7 +231,8 @@ func extendError(c backend.Code) error {
 // decideExtend decides the round as early as the answers allow.
 func (s *State) decideExtend(now clock.Moment) ExtendOutcome {
 	need := s.Round.Need
-	counted, uncounted := 0, 0
+	counted := 0
+	uncounted := 0
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		switch {

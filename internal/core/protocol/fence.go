@@ -46,7 +46,11 @@ func (s *State) recount(final bool) vote.Verdict {
 // holder could get a lower token from a different quorum (hazard H35).
 func (s *State) SettleFence() bool {
 	f := s.Fence
-	if f == nil || f.ChooseBlock(s.Round.Votes, s.Round.Need) {
+	if f == nil {
+		return true
+	}
+	isStored := f.ChooseBlock(s.Round.Votes, s.Round.Need)
+	if isStored {
 		return true
 	}
 	//mutant:NoWriteBack return true

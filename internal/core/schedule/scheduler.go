@@ -70,7 +70,8 @@ func (q dueQueue[L]) Len() int           { return len(q) }
 func (q dueQueue[L]) Less(i, j int) bool { return q[i].due < q[j].due }
 func (q dueQueue[L]) Swap(i, j int) {
 	q[i], q[j] = q[j], q[i]
-	q[i].slot, q[j].slot = i+1, j+1
+	q[i].slot = i + 1
+	q[j].slot = j + 1
 }
 
 // Push implements [heap.Interface].
@@ -169,13 +170,15 @@ const TicksAtOnce = 32
 // Fire processes all leases that are due. It ends expired leases first, because their holders rely on being stopped in
 // time, whereas renewals and deletes can wait.
 func (s *Scheduler[L]) Fire() {
-	if !s.begin() {
+	begun := s.begin()
+	if !begun {
 		return
 	}
 	var rest []*Entry[L]
 	for {
 		for _, e := range s.due() {
-			if !e.Lease.Expire(clock.Read(s.clock)) {
+			expired := e.Lease.Expire(clock.Read(s.clock))
+			if !expired {
 				rest = append(rest, e)
 			}
 		}

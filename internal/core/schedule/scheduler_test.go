@@ -38,7 +38,8 @@ const tooOften = 10_000
 
 // add schedules a lease, now and in each Tick, for the times that next returns. It returns the count of its Ticks.
 func add(s *Scheduler[ticker], next func(now time.Duration) (due, end time.Duration)) *atomic.Int64 {
-	e, ticks := &Entry[ticker]{}, &atomic.Int64{}
+	e := &Entry[ticker]{}
+	ticks := &atomic.Int64{}
 	set := func(now time.Duration) {
 		due, end := next(now)
 		s.Set(e, due, end)

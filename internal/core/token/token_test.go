@@ -16,7 +16,8 @@ func (stoppedClock) Now() time.Time { return time.UnixMilli(1_700_000_000_000) }
 func (stoppedClock) AfterFunc(time.Duration, func()) func() bool { return nil }
 
 func TestTokensOfOneMillisecondDiffer(t *testing.T) {
-	next, seen := Dated(stoppedClock{}), map[string]bool{}
+	next := Dated(stoppedClock{})
+	seen := map[string]bool{}
 	for range 1000 {
 		token := next()
 		u, err := uuid.Parse(token)

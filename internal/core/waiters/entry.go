@@ -68,7 +68,8 @@ func (e *queueEntry) pollCalls(p *plannedPoll, info backend.EntryInfo, entryTTL 
 			continue
 		}
 		a := pollCall{Call: QueueCall(backend.Register, key, e.Bucket), Locks: []int{i}}
-		a.CounterKey, a.LabelKey = backend.QueueCounterPrefix+key, backend.LabelKey(key)
+		a.CounterKey = backend.QueueCounterPrefix + key
+		a.LabelKey = backend.LabelKey(key)
 		a.Who = e.Who
 		a.Number = p.Number
 		a.Highest = p.Highest
@@ -78,7 +79,9 @@ func (e *queueEntry) pollCalls(p *plannedPoll, info backend.EntryInfo, entryTTL 
 		case Shared:
 			a.ClaimKey = backend.ClaimPrefix + key
 		case Permit:
-			a.Count, a.Locks, a.IgnoreReply = MaxLocks, nil, i < e.Locks
+			a.Count = MaxLocks
+			a.Locks = nil
+			a.IgnoreReply = i < e.Locks
 			if i == e.Locks {
 				a.WakeKey = "" // older clients wait only at the permits
 			}
@@ -125,11 +128,13 @@ func (e *queueEntry) readPermits(full bool, home func(routingKey string) int) (c
 			calls = append(calls, pollCall{})
 		}
 		k := at[part]
-		keys[k], calls[k].Locks = append(keys[k], key), append(calls[k].Locks, i)
+		keys[k] = append(keys[k], key)
+		calls[k].Locks = append(calls[k].Locks, i)
 	}
 	for k := range calls {
 		calls[k].Call = inspect.ReadCall(keys[k], e.Bucket)
-		calls[k].Who, calls[k].LabelKey = e.Who, "" // a semaphore reports no holder's label
+		calls[k].Who = e.Who
+		calls[k].LabelKey = "" // a semaphore reports no holder's label
 		calls[k].TokensOnly = !full
 	}
 	return calls

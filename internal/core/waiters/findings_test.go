@@ -14,7 +14,8 @@ import (
 func lineInOutage() (*Lines[int, int], *line[int, int]) {
 	ls := &Lines[int, int]{began: time.Now()}
 	li := &line[int, int]{unwritable: errors.New("OOM")}
-	li.nodes, li.quorum = 1, 1
+	li.nodes = 1
+	li.quorum = 1
 	li.views = []*nodeView{{}}
 	ls.recordBlocked(li, time.Second)
 	return ls, li

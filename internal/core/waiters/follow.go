@@ -97,7 +97,8 @@ func (ls *Lines[L, W]) joinGroup(li *line[L, W], now time.Duration) {
 		ls.groups[li.place.lock] = g
 	}
 	at, _ := slices.BinarySearchFunc(g.lines, li, compareLines)
-	g.lines, li.group = slices.Insert(g.lines, at, li), g
+	g.lines = slices.Insert(g.lines, at, li)
+	li.group = g
 	g.callers += len(li.Callers)
 	if at > 0 {
 		ls.follow(li)
@@ -114,7 +115,7 @@ func (ls *Lines[L, W]) leaveGroup(li *line[L, W]) {
 	if g := li.group; g != nil {
 		at, _ := slices.BinarySearchFunc(g.lines, li, compareLines)
 		g.lines = deleteAt(g.lines, at)
-		g.callers = g.callers - len(li.Callers)
+		g.callers -= len(li.Callers)
 		if len(g.lines) == 0 {
 			delete(ls.groups, li.place.lock)
 		}

@@ -12,7 +12,8 @@ func TestFullReadsOfManySemaphoresAreForgotten(t *testing.T) {
 	type none = struct{}
 	ls := &Lines[none, none]{fullReads: make(map[string]time.Duration)}
 	li := &line[none, none]{}
-	li.Locks, li.Callers = fewPermits+1, []*Waiter[none, none]{{}}
+	li.Locks = fewPermits + 1
+	li.Callers = []*Waiter[none, none]{{}}
 	for i := range 3 * maxFullReads {
 		li.name = strconv.Itoa(i)
 		require.True(t, ls.planRead(li, 0), "the first read of a semaphore")

@@ -42,7 +42,8 @@ func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 		return
 	}
 	if t.Several == nil {
-		ls.held[t.Name], h.turnAt = h, ls.now()
+		ls.held[t.Name] = h
+		h.turnAt = ls.now()
 		h.inUse = true
 	} else {
 		for _, name := range t.Several.Names {
@@ -85,11 +86,14 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 	}
 	for _, key := range h.Token.LockKeys() {
 		c := QueueCall(backend.Yield, key, bucket)
-		c.Token, c.TTL = h.Token.ID, ls.yieldTime()
+		c.Token = h.Token.ID
+		c.TTL = ls.yieldTime()
 		if wanted {
 			// An asking process that is first in the queue gets the lock at once. One outside may need two round
 			// trips to join.
-			c.Channel, c.CounterKey, c.TTL = ls.subs.channel, backend.QueueCounterPrefix+key, c.TTL+clock.CeilMillis(ls.set.Timeout)
+			c.Channel = ls.subs.channel
+			c.CounterKey = backend.QueueCounterPrefix + key
+			c.TTL += clock.CeilMillis(ls.set.Timeout)
 		}
 		ls.broadcast(c)
 		ls.addMemo(memo{key[len(ls.set.Prefix):], yielded}, c.TTL)

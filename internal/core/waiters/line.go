@@ -203,7 +203,8 @@ func (l *lineState[T]) handleLeaseEnd(s *situation) {
 		l.tryAt = s.Now
 		return
 	}
-	l.tryAt, l.earlyPollAt = unscheduled, min(l.earlyPollAt, s.Now+wakeSpread(s))
+	l.tryAt = unscheduled
+	l.earlyPollAt = min(l.earlyPollAt, s.Now+wakeSpread(s))
 }
 
 // Loss describes why an attempt failed.
@@ -242,7 +243,7 @@ func (l *lineState[T]) handleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	}
 	pollsSucceed := !l.failed && l.answeredAt > c.failedAt
 	if loss.Late || pollsSucceed {
-		c.failures = c.failures + 1
+		c.failures++
 		c.failedAt = now
 		if c.failures >= maxFailures { //mutant:HopelessFirst false
 			l.sendToBack(c, now)

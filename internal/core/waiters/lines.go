@@ -181,7 +181,8 @@ func (ls *Lines[L, W]) newLine(name string, names []string, want Want) (li *line
 func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	li, now := w.Data.line, ls.now()
+	li := w.Data.line
+	now := ls.now()
 	matters := w.Trying || w == li.Callers[0]
 	li.countArrivals(-1)
 	li.remove(w, won, now)
@@ -269,7 +270,11 @@ func (ls *Lines[L, W]) situation(li *line[L, W], now time.Duration) *situation {
 	*s = situation{Now: now, HeldLocally: ls.holderOf(li) != nil, Random: rand.Uint32()} // #nosec G404 -- a jitter
 
 	if li.hasPolled() { // an uncontended lock does not pay for these
-		s.RoundTrip, s.Unsubscribed = ls.set.RoundTrip(), li.hasEntry() && !ls.subs.Open()
+		s.RoundTrip = ls.set.RoundTrip()
+		if li.hasEntry() {
+			canWake := ls.subs.Open()
+			s.Unsubscribed = !canWake
+		}
 	}
 	return s
 }
@@ -382,7 +387,8 @@ func (ls *Lines[L, W]) NextMove(w *Waiter[L, W]) (m Move[L]) {
 func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	li, now := w.Data.line, ls.now()
+	li := w.Data.line
+	now := ls.now()
 	li.setVerdict(verdict)
 	w.Data.blocked = true
 	if loss.Refused {
@@ -399,7 +405,8 @@ func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 func (ls *Lines[L, W]) AckReport(w *Waiter[L, W], verdict error, backoff time.Duration, again bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	li, now := w.Data.line, ls.now()
+	li := w.Data.line
+	now := ls.now()
 	li.setVerdict(verdict)
 	w.Data.blocked = true
 	li.ackReport(backoff, again, now)

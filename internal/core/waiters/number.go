@@ -66,7 +66,8 @@ func (l *lineState[T]) assignNumbers(now time.Duration) {
 	var offer, counter int64
 	for _, v := range l.views {
 		if v != nil && v.Err == nil {
-			offer, counter = max(offer, v.Offer), max(counter, v.Counter)
+			offer = max(offer, v.Offer)
+			counter = max(counter, v.Counter)
 		}
 	}
 	if l.offer == 0 {

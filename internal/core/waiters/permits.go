@@ -22,7 +22,7 @@ func (l *lineState[T]) freePermits(votes int, now time.Duration) (free []int) {
 	for i, left := 0, l.trying; left > 0; i++ { // the callers that try are near the front
 		if c := l.Callers[i]; c.Trying {
 			taken[c.Permit] = true
-			left = left - 1
+			left--
 		}
 	}
 	for permit := range l.Locks {
@@ -64,7 +64,8 @@ func (l *lineState[T]) pickPermits(s *situation) (try []*Caller[T], notify int) 
 	}
 	start := 0
 	if !l.hasEntry() { // without an entry, start at random: other newcomers see the same permits
-		processes, start = processes+1, int(s.Random%MaxLocks)
+		processes++
+		start = int(s.Random % MaxLocks)
 	}
 	next := 0
 	for _, c := range l.Callers {
@@ -72,7 +73,8 @@ func (l *lineState[T]) pickPermits(s *situation) (try []*Caller[T], notify int) 
 			break
 		}
 		if !c.Trying {
-			c.Permit, try = due[(start+next)%len(due)], append(try, c)
+			c.Permit = due[(start+next)%len(due)]
+			try = append(try, c)
 			next += max(processes, 1)
 		}
 	}

@@ -26,21 +26,28 @@ func (ls *Lines[L, W]) makeEntry(li *line[L, W]) {
 	if li.Kind != Multi {
 		e.Queues = append(e.Queues, ls.set.Prefix+li.name)
 	}
-	li.entry, li.Who, ls.byWho[e.Who] = e, e.Who, li
+	li.entry = e
+	li.Who = e.Who
+	ls.byWho[e.Who] = li
 }
 
 // sendPoll sends a poll to all nodes. ls.mu must be held.
 func (ls *Lines[L, W]) sendPoll(li *line[L, W], p *plannedPoll) {
 	ls.makeEntry(li)
-	now, first := clock.Quick(ls.set.Clock), li.Callers[0]
+	now := clock.Quick(ls.set.Clock)
+	first := li.Callers[0]
 	info := backend.EntryInfo{Since: ls.set.Clock.Now().Add(first.Since - ls.now()), Callers: li.entryCallers(), Label: first.Data.Label}
 	common := li.entry.pollCalls(p, info, entryTTLFor(ls.set.RoundTrip()))
 	own := ls.holderOf(li)
-	full := li.Kind == Permit && ls.planRead(li, ls.now())
+	full := false
+	if li.Kind == Permit {
+		full = ls.planRead(li, ls.now())
+	}
 	for i, v := range ls.set.Voters {
 		reads := li.entry.readPermits(full, func(routingKey string) int { return v.ForKey(routingKey).Config().SealIndex })
 		g := &viewBuilder{kind: li.Kind, calls: slices.Concat(common, reads), voter: v}
-		g.pending, g.done = len(g.calls), func(view *nodeView) { ls.handleView(li, p.Seq, i, view, own) }
+		g.pending = len(g.calls)
+		g.done = func(view *nodeView) { ls.handleView(li, p.Seq, i, view, own) }
 		calls := make([]node.Call, len(g.calls))
 		for k := range calls {
 			calls[k] = node.Call{Op: g.calls[k].Op, Seq: uint32(k), Own: &g.calls[k].Call, Sink: g} // #nosec G115 -- at most 256

@@ -110,7 +110,8 @@ func (l *lineState[T]) moveAnchor(open bool, s *situation) bool {
 	case l.sentAnchor != NoAnchor:
 		hasTurn := open || l.wakes >= l.quorum
 		if l.anchor != NoAnchor && hasTurn {
-			l.anchor, l.gatherUntil = NoAnchor, s.Now+l.gatherFor(s)
+			l.anchor = NoAnchor
+			l.gatherUntil = s.Now + l.gatherFor(s)
 			l.gathers++
 		}
 		return false
@@ -169,13 +170,14 @@ func (l *lineState[T]) pauseAfterAnswers(s *situation) time.Duration {
 	if l.NoWait {
 		return unscheduled
 	}
-	d, expires := unscheduled, time.Duration(0)
+	d := unscheduled
 	if s.Unsubscribed || l.failed {
 		d = max(l.backoff, time.Millisecond)
 	}
 	if l.gatherUntil > l.answeredAt && l.anchor == NoAnchor {
 		d = min(d, l.gatherUntil-l.answeredAt)
 	}
+	var expires time.Duration
 	switch {
 	case !l.isNext():
 		for _, v := range l.views {
