@@ -45,13 +45,13 @@ func Propose(clocks []int64, now time.Duration) int64 {
 	if len(clocks) == 0 {
 		return 0
 	}
-	most := median(clocks)
+	fastest := median(clocks)
 	for _, c := range clocks {
-		if c > most && c-most <= (backend.FenceReach-token.FenceLead).Microseconds() {
-			most = c
+		if c > fastest && c-fastest <= (backend.FenceReach-token.FenceLead).Microseconds() {
+			fastest = c
 		}
 	}
-	return most + (now + token.FenceLead).Microseconds()
+	return fastest + (now + token.FenceLead).Microseconds()
 }
 
 // RecordAnswer records the answer of node i, unless that node has already answered.
@@ -76,7 +76,7 @@ func (f *Attempt) Votes(final bool, report func(i int, why error)) []vote.Vote {
 	for i := range f.nodes {
 		f.votes[i] = f.nodes[i].vote
 	}
-	open := !final && slices.Contains(f.votes, vote.Pending)
+	mediansMayMove := !final && slices.Contains(f.votes, vote.Pending)
 	clock, end := f.medians()
 	for i := range f.nodes {
 		n := &f.nodes[i]
@@ -87,7 +87,7 @@ func (f *Attempt) Votes(final bool, report func(i int, why error)) []vote.Vote {
 		report(i, err)
 		switch {
 		case err == nil:
-		case open:
+		case mediansMayMove:
 			f.votes[i] = vote.Pending
 		default:
 			f.votes[i] = vote.Failed

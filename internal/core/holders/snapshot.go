@@ -37,7 +37,8 @@ func (s *Snapshot) Add(node int, seen []backend.KeyState) {
 		if x.Index < 0 || x.Index >= len(s.keys) {
 			continue
 		}
-		if x.TTL < 0 || x.Token == "" && x.Type != backend.Readers {
+		hasForeignType := x.Token == "" && x.Type != backend.Readers
+		if x.TTL < 0 || hasForeignType {
 			s.Foreign = append(s.Foreign, ForeignKey{node, &ForeignKeyError{s.keys[x.Index], x}})
 		}
 		s.occupants[x.Index] = append(s.occupants[x.Index], occupant{x, node})
@@ -112,7 +113,9 @@ func (s *Snapshot) UntilAllFree(nodes int) time.Duration {
 // UntilOneFree is like UntilAllFree, for the lock that expires first.
 func (s *Snapshot) UntilOneFree(nodes int) (least time.Duration) {
 	for lock := range s.occupants {
-		if d := untilFree(s.nodes, s.occupants[lock:lock+1], nodes); d > 0 && (least == 0 || d < least) {
+		d := untilFree(s.nodes, s.occupants[lock:lock+1], nodes)
+		isSoonest := least == 0 || d < least
+		if d > 0 && isSoonest {
 			least = d
 		}
 	}

@@ -149,10 +149,10 @@ func (p foundAt) count() (n int) {
 func (s search) inspectBatch(ctx context.Context, names []string, found map[string]foundAt, each Found) error {
 	type question struct {
 		name string
-		vote int
+		node int
 	}
-	var who []*node.Voter
-	var what []question
+	var voters []*node.Voter
+	var questions []question
 	for _, name := range names {
 		for i, v := range found[name] {
 			if v == nil && s.Voters[i].Config().Kind == node.Bucket {
@@ -161,25 +161,26 @@ func (s search) inspectBatch(ctx context.Context, names []string, found map[stri
 			if v == nil {
 				v = s.Voters[i]
 			}
-			who = append(who, v)
-			what = append(what, question{name, i})
+			voters = append(voters, v)
+			questions = append(questions, question{name, i})
 		}
 	}
-	answers, err := s.AskOf(ctx, who, nil, func(i int) backend.Call {
-		return Call(s.Prefix+what[i].name, "")
+	answers, err := s.AskOf(ctx, voters, nil, func(i int) backend.Call {
+		return Call(s.Prefix+questions[i].name, "")
 	})
 	if err != nil {
 		return err
 	}
-	for next := 0; next < len(what); {
-		name := what[next].name
-		of := make([]node.Answer, len(s.Voters))
+	for next := 0; next < len(questions); {
+		name := questions[next].name
+		byNode := make([]node.Answer, len(s.Voters))
 		at := slices.Clone(s.Voters)
-		for ; next < len(what) && what[next].name == name; next++ {
-			of[what[next].vote] = answers[next]
-			at[what[next].vote] = who[next]
+		for ; next < len(questions) && questions[next].name == name; next++ {
+			i := questions[next].node
+			byNode[i] = answers[next]
+			at[i] = voters[next]
 		}
-		each(name, of, at)
+		each(name, byNode, at)
 	}
 	return nil
 }

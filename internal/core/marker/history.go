@@ -149,7 +149,11 @@ func (h *history) find(id string) *Run {
 // that tick it prefers one that counts, and then the newest.
 func (h *history) lastTick(except *Run) (last *Run) {
 	for _, r := range h.runs {
-		if r != except && r.Tick != 0 && !r.isCancelled() && (last == nil || r.Tick > last.Tick || r.Tick == last.Tick && !last.counts()) {
+		if r == except || r.Tick == 0 || r.isCancelled() {
+			continue
+		}
+		replacesUncounted := last != nil && r.Tick == last.Tick && !last.counts()
+		if last == nil || r.Tick > last.Tick || replacesUncounted {
 			last = r
 		}
 	}
@@ -159,15 +163,16 @@ func (h *history) lastTick(except *Run) (last *Run) {
 // trim drops the runs that exceed the limits on number and age, except those for which needed is true.
 func (h *history) trim(now int64, needed func(*Run) bool) {
 	var kept []*Run
-	runs := keptRuns
-	voids := keptVoid
+	roomForRuns := keptRuns
+	roomForVoid := keptVoid
 	for _, r := range slices.Backward(h.runs) {
-		room := &runs
+		room := &roomForRuns
 		if r.Outcome == void {
-			room = &voids
+			room = &roomForVoid
 		}
 		*room--
-		if *room >= 0 && now-r.At < keptAtMost.Milliseconds() || needed(r) {
+		withinLimits := *room >= 0 && now-r.At < keptAtMost.Milliseconds()
+		if withinLimits || needed(r) {
 			kept = append(kept, r)
 		} else if r.Outcome != void { // a void run may be newer than a run that its writer has not read
 			h.floor = max(h.floor, r.Order)

@@ -44,14 +44,14 @@ type Job struct {
 	endedBefore   []string      // the IDs of the runs that already had an outcome at the first read
 	metOutage     bool          // the call has waited for a quorum
 
-	run     *Run          // the caller's own run; nil before claim and after Withdraw
+	run     *Run          // the caller's own run; nil before addOwnRun and after Withdraw
 	began   clock.Instant // the start of run; zero if the run came with a ticket
 	unsaved bool          // run has an outcome that a majority has not stored yet
 	saveErr error         // the first error of Save since its last success; a later try may only have been cut short
 
 	// A withdrawal needs these, since the answers to a write may be missing.
 	counted   string        // the last history that was sent while run counted
-	earlier   period        // the period of another run that was in force at claim, if any
+	earlier   period        // the period of another run that was in force at addOwnRun, if any
 	earlierAt clock.Instant // when earlier had its remaining time
 }
 
@@ -81,10 +81,14 @@ func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 		return nil, err
 	}
 	refusal := j.refusal("")
-	if refusal == nil || j.set.Majority > j.countNodes(func(r *Recorded) bool {
-		return strings.Contains(r.Marker, refusal.Run.ID) || strings.Contains(r.History, refusal.Run.ID)
-	}) {
+	if refusal == nil {
 		return nil, nil //nolint:nilnil // no run is in the way
+	}
+	showsRun := func(r *Recorded) bool {
+		return strings.Contains(r.Marker, refusal.Run.ID) || strings.Contains(r.History, refusal.Run.ID)
+	}
+	if j.countNodes(showsRun) < j.set.Majority {
+		return nil, nil //nolint:nilnil // the run may still be withdrawn
 	}
 	if r := j.find(refusal.Run.ID); r != nil && refusal.midPeriod {
 		r.Polled = true
@@ -126,14 +130,14 @@ const maxRounds = 5
 // Begin records the run with the given id, unless another run refuses it. token must hold the lock. Begin takes one
 // round if nothing has changed since Check. Unless both results are nil, the caller must call Withdraw.
 func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
-	took := func(a *node.Answer) bool { return isEligible(a) && hasWritten(a) }
+	hasStored := func(a *node.Answer) bool { return isEligible(a) && hasWritten(a) }
 	for range maxRounds {
 		err := j.checkTick()
 		if err != nil {
 			return nil, err
 		}
 		if j.isKnown() && j.refusal(token) == nil {
-			j.claim(token, id)
+			j.addOwnRun(token, id)
 			j.noteEarlierPeriod()
 			err = j.exchange(ctx, j.writeCall(token), isHolding)
 			j.noteWrite(j.answers)
@@ -146,11 +150,11 @@ func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
 		if refusal != nil || err != nil {
 			return refusal, err
 		}
-		if j.noMajority(j.answers, took) == nil && j.find(id) != nil { // find fails if a node showed a floor above the run
+		if j.noMajority(j.answers, hasStored) == nil && j.find(id) != nil { // find fails if a node showed a floor above the run
 			return nil, nil //nolint:nilnil // the run has begun
 		}
 	}
-	return nil, cmp.Or(j.noMajority(j.answers, took), j.set.NoMajority(j.name, 0, nil))
+	return nil, cmp.Or(j.noMajority(j.answers, hasStored), j.set.NoMajority(j.name, 0, nil))
 }
 
 // ThisProcess returns the host name and the process ID, which identify who ran a job even if the lease has no label.
@@ -159,8 +163,8 @@ var ThisProcess = sync.OnceValue(func() string {
 	return strings.TrimSpace(fmt.Sprint(host, " pid ", os.Getpid()))
 })
 
-// claim adds the caller's run to the local history, or updates it from what the nodes have shown since.
-func (j *Job) claim(token, id string) {
+// addOwnRun adds the caller's run to the local history, or updates it from what the nodes have shown since.
+func (j *Job) addOwnRun(token, id string) {
 	if j.run == nil {
 		j.run = &Run{ID: id, Holder: token, Label: j.want.Label, Host: ThisProcess(), Period: j.want.Period.Milliseconds(), Tick: j.want.tick(), Rerun: j.want.Rerun}
 		j.began = clock.Read(j.set.Clock).Instant
@@ -173,7 +177,9 @@ func (j *Job) claim(token, id string) {
 	r.Order = j.nextOrder()
 	for _, before := range j.runs {
 		if before != r && before.Outcome != void {
-			repeats := before.Rerun && before.Tick == r.Tick && (r.Tick != 0 || r.At < before.At+before.Period)
+			withinPeriod := r.At < before.At+before.Period
+			sameTickOrPeriod := before.Tick == r.Tick && (r.Tick != 0 || withinPeriod)
+			repeats := before.Rerun && sameTickOrPeriod
 			r.AfterLoss = before.isOpen() && !repeats // this caller holds the lock, so an open run has lost it
 		}
 	}

@@ -33,8 +33,12 @@ func MergeJob(set *nodeset.Set, old, others []*backend.Reply) (w RecordWrite, is
 	}
 	isOpen = slices.ContainsFunc(v.runs, func(r *Run) bool { return v.resolve(r, "").Outcome == Running })
 	for _, p := range v.periodsOf(others) {
-		judged := slices.ContainsFunc(old, func(r *backend.Reply) bool { return RecordedIn(r).Marker == p.marker })
-		if !judged && !v.isReplaced(p.run) && (best.run == nil || best.run.Order > 0 && p.run.Order > best.run.Order) {
+		onOldNode := slices.ContainsFunc(old, func(r *backend.Reply) bool { return RecordedIn(r).Marker == p.marker })
+		if onOldNode || v.isReplaced(p.run) {
+			continue
+		}
+		isNewer := best.run != nil && best.run.Order > 0 && p.run.Order > best.run.Order
+		if best.run == nil || isNewer {
 			best = p
 		}
 	}
@@ -68,7 +72,8 @@ func MergeCrash(old []*backend.Reply) (w RecordWrite, isOpen bool) {
 	for _, r := range old {
 		if m := RecordedIn(r).Marker; m != "" {
 			nodes[m]++
-			isOpen = isOpen || RecordedIn(r).Holder != "" && !strings.HasPrefix(m, pausePrefix)
+			stillHeld := RecordedIn(r).Holder != "" && !strings.HasPrefix(m, pausePrefix)
+			isOpen = isOpen || stillHeld
 		}
 	}
 	for m, n := range nodes {
@@ -100,16 +105,19 @@ func TicketLeft(token string, nodes []TicketKeys, majority int) time.Duration {
 		line, _, _ := strings.Cut(n.Record.Value, "\n")
 		words := append(strings.Split(line, " "), "", "")
 		phase := words[0]
-		sealed := words[1]
-		by := words[2]
+		offerReplid := words[1]
+		redeemer := words[2]
 		replid, _, _ := strings.Cut(n.Replid, "/")
-		intact := sealed == "" || replid == "" || sealed == replid // in best-effort mode a ticket is not bound to a server
+		intact := offerReplid == "" || replid == "" || offerReplid == replid // in best-effort mode a ticket is not bound to a server
+		unused := phase == backend.TicketOffered || phase == backend.TicketGiven
+		hasValidRecord := intact && unused
+		redeemable := !recorded || hasValidRecord
 		switch {
 		case phase == backend.TicketUsed:
 			return 0
-		case phase == backend.TicketTaken && n.Lock.Value == by: // the redeeming attempt may fail and restore the ticket
+		case phase == backend.TicketTaken && n.Lock.Value == redeemer: // the redeeming attempt may fail and restore the ticket
 			lefts = append(lefts, n.Record.TTL)
-		case n.Lock.Value == token && (!recorded || intact && (phase == backend.TicketOffered || phase == backend.TicketGiven)):
+		case n.Lock.Value == token && redeemable:
 			lefts = append(lefts, n.Lock.TTL)
 		}
 	}

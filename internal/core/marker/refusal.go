@@ -43,16 +43,16 @@ func (j *Job) refusal(own string) *Refusal {
 		}
 	}
 	for _, r := range j.runs {
-		if j.hasOutwaited(r) {
+		if j.hasWaitedPastPeriod(r) {
 			return &Refusal{Run: *r}
 		}
 	}
 	return nil
 }
 
-// hasOutwaited reports whether the caller arrived before the end of r's period, and has waited since: for the outcome of a
+// hasWaitedPastPeriod reports whether the caller arrived before the end of r's period, and has waited since: for the outcome of a
 // run with Rerun, or for a quorum. The marker has expired by now, but the run still refuses that caller.
-func (j *Job) hasOutwaited(r *Run) bool {
+func (j *Job) hasWaitedPastPeriod(r *Run) bool {
 	if r == j.run || !r.counts() || r.Reset || slices.Contains(j.endedBefore, r.ID) {
 		return false
 	}
@@ -92,7 +92,9 @@ func (j *Job) isOffSchedule(r *Run, age time.Duration) bool {
 	if before == nil || age < period/10 {
 		return false
 	}
-	return (millis(r.At-before.At) + age - 2*period).Abs() < period/20
+	interval := 2 * period
+	sinceRunBefore := millis(r.At-before.At) + age
+	return (sinceRunBefore - interval).Abs() < period/20
 }
 
 // MaxTickAhead is how far a tick may be ahead of the nodes' clocks. Without a limit, a host whose clock is fast would

@@ -25,7 +25,7 @@ func (w *ReleaseRequest) IsFor(ctx context.Context, token string) bool {
 
 // Write stores a request for the holder of token on a majority. The request expires after the max TTL.
 func (w *ReleaseRequest) Write(ctx context.Context, token string) error {
-	c := w.claim(token)
+	c := w.claimCall(token)
 	c.TTL = w.set.MaxTTL
 	_, err := w.ask(ctx, c, hasWritten)
 	return err
@@ -33,9 +33,9 @@ func (w *ReleaseRequest) Write(ctx context.Context, token string) error {
 
 // Withdraw deletes the request if it is for token.
 func (w *ReleaseRequest) Withdraw(ctx context.Context, token string) {
-	_, _ = w.ask(ctx, w.claim(token), hasWritten) // a marker that remains expires after the max TTL
+	_, _ = w.ask(ctx, w.claimCall(token), hasWritten) // a marker that remains expires after the max TTL
 }
 
-func (w *ReleaseRequest) claim(token string) backend.Call {
+func (w *ReleaseRequest) claimCall(token string) backend.Call {
 	return backend.Call{Op: backend.Claim, Key: w.read.Key, RoutingKey: w.read.RoutingKey, ClaimKey: w.keys.Marker, Token: token}
 }

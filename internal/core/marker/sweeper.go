@@ -33,7 +33,7 @@ type Sweeper struct {
 func (s *Sweeper) Sweep(ctx context.Context, seen *holders.Snapshot, bucket string) bool {
 	var swept atomic.Bool
 	var reads sync.WaitGroup
-	for _, long := range s.suspects(seen) {
+	for _, long := range s.possiblyDead(seen) {
 		reads.Go(func() {
 			ticket := NewTicket(s.Set, strings.TrimPrefix(long.Key, s.Set.Prefix), cmp.Or(bucket, long.Key), long.Token)
 			state := ticket.Read(ctx, false)
@@ -50,9 +50,9 @@ func (s *Sweeper) Sweep(ctx context.Context, seen *holders.Snapshot, bucket stri
 	return swept.Load()
 }
 
-// suspects returns the holders in seen that may be dead tickets. One that was alive is among them once it has lost
+// possiblyDead returns the holders in seen that may be dead tickets. One that was alive is among them once it has lost
 // its quorum, since it may have been redeemed.
-func (s *Sweeper) suspects(seen *holders.Snapshot) []holders.Holder {
+func (s *Sweeper) possiblyDead(seen *holders.Snapshot) []holders.Holder {
 	long := seen.Outlasting(s.Set.MaxTTL)
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,7 +14,9 @@ func TickAt(s Schedule, now time.Time) time.Time {
 	last := latestTick(s, now)
 	next := s.Next(now)
 	early := next.Sub(now)
-	if next.After(now) && early <= Tolerance && (last.IsZero() || early <= next.Sub(last)/2) {
+	withinTolerance := next.After(now) && early <= Tolerance
+	nearerThanLast := last.IsZero() || early <= next.Sub(last)/2
+	if withinTolerance && nearerThanLast {
 		return next
 	}
 	return last

@@ -51,7 +51,7 @@ func (t *Ticket) Offer(ctx context.Context, lease *node.Token, id string, ttl ti
 }
 
 // Revoke undoes an offer without waiting for the nodes. The call is retried on the nodes that do not answer.
-func (t *Ticket) Revoke(id string) { t.oweAll(t.step(backend.TicketRevoke, id)) }
+func (t *Ticket) Revoke(id string) { t.sendUntilConfirmed(t.step(backend.TicketRevoke, id)) }
 
 // Confirm records that the giver's lease has ended and the ticket is issued. A [Sweeper] may cut an unconfirmed offer to the
 // max TTL, so Confirm waits for a majority, and the call is retried on the nodes that do not answer.
@@ -62,15 +62,15 @@ func (t *Ticket) Confirm(ctx context.Context, id string) {
 
 // Spend records that the ticket has been redeemed, and deletes the giver's keys on the nodes that the redeemer missed.
 // It does not wait for the nodes. The call is retried on those that do not answer.
-func (t *Ticket) Spend() { t.oweAll(t.spend(backend.TicketUsed)) }
+func (t *Ticket) Spend() { t.sendUntilConfirmed(t.spendCall(backend.TicketUsed)) }
 
-func (t *Ticket) spend(phase string) backend.Call {
+func (t *Ticket) spendCall(phase string) backend.Call {
 	c := t.step(backend.TicketSpend, phase)
 	c.KeepFor = t.set.Deployment.MarkTTL()
 	return c
 }
 
-func (t *Ticket) oweAll(c backend.Call) {
+func (t *Ticket) sendUntilConfirmed(c backend.Call) {
 	for i := range t.set.Voters {
 		t.set.Send(i, node.Call{Own: &c, Owed: true})
 	}
@@ -101,7 +101,9 @@ type TicketState struct {
 func (t *Ticket) Read(ctx context.Context, needsRecord bool) TicketState {
 	answers, _ := t.set.AskUntil(ctx, node.Call{Own: &t.read}, func(answers []node.Answer) bool {
 		s := t.stateOf(answers, needsRecord)
-		return s.Redeemable || s.Dead || len(answers)-len(s.Unanswered) >= t.set.Majority && s.BeingRedeemed
+		majorityAnswered := len(answers)-len(s.Unanswered) >= t.set.Majority
+		dependsOnRedeemer := majorityAnswered && s.BeingRedeemed
+		return s.Redeemable || s.Dead || dependsOnRedeemer
 	})
 	return t.stateOf(answers, needsRecord)
 }
@@ -116,17 +118,20 @@ func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState
 			continue
 		}
 		phase := a.Reply.Value
+		isTicket := phase != "" || !needsRecord
 		switch {
-		case a.Code == backend.Mine && (phase != "" || !needsRecord):
+		case a.Code == backend.Mine && isTicket:
 			redeemable++
 		case a.Code == backend.Held:
 			taking++
 		}
-		ownMark := phase == backend.TicketTaken || phase == backend.TicketVoid // left by a take, which may have failed
+		markedByTake := phase == backend.TicketTaken || phase == backend.TicketVoid // left by a take, which may have failed
+		markedAsEnded := a.Code == backend.Broken && !markedByTake
+		pastOffer := phase != "" && phase != backend.TicketOffered
 		s.spent = s.spent || phase == backend.TicketUsed
-		s.Used = s.Used || s.spent || a.Code == backend.Broken && !ownMark
+		s.Used = s.Used || s.spent || markedAsEnded
 		s.recorded = s.recorded || phase != ""
-		s.given = s.given || phase != "" && phase != backend.TicketOffered
+		s.given = s.given || pastOffer
 		s.remains = s.remains || a.Code == backend.Mine || a.Code == backend.Other
 	}
 	s.Dead = s.spent || redeemable+taking+len(s.Unanswered) < t.set.Majority
@@ -145,7 +150,7 @@ func (t *Ticket) DeleteRemains(ctx context.Context, s TicketState) bool {
 	if s.spent {
 		phase = backend.TicketUsed
 	}
-	_, _ = t.ask(ctx, t.spend(phase), isUsable)
+	_, _ = t.ask(ctx, t.spendCall(phase), isUsable)
 	return true
 }
 

@@ -89,7 +89,8 @@ func (v *view) periods() (all []period) {
 		}
 		p := period{v.runOf(r.Marker), r.Marker, (r.MarkerLeft - v.since(v.readAt)).Truncate(time.Millisecond)}
 		dropped := v.find(p.run.ID) == nil && strings.Contains(r.History, p.run.ID) // the others trimmed it while this node was away
-		if p.left > 0 && !dropped && !p.run.Reset && !p.run.isCancelled() && !v.hasExpired(p) {
+		overridden := dropped || p.run.Reset || p.run.isCancelled()
+		if p.left > 0 && !overridden && !v.hasExpired(p) {
 			all = append(all, p)
 		}
 	}
@@ -120,7 +121,8 @@ func (v *view) resolve(r *Run, own string) Run {
 	if r.isOpen() {
 		newest := !slices.ContainsFunc(v.runs, func(later *Run) bool { return later.Order > r.Order && later.Outcome != void })
 		held := v.countNodes(func(s *Recorded) bool { // the token of a ticket's redeemer is not recorded
-			return s.Holder != own && s.Holder != "" && (s.Holder == r.Holder || r.Outcome == HandedOn)
+			mayBeOfRun := s.Holder == r.Holder || r.Outcome == HandedOn
+			return s.Holder != own && s.Holder != "" && mayBeOfRun
 		})
 		resolved.Outcome = cmp.Or(r.Outcome, Running)
 		if !newest || held == 0 {

@@ -18,8 +18,10 @@ import (
 func InZone(utc Schedule, spec string, zone *time.Location) Schedule {
 	fields := strings.Fields(spec) // a zone and the seconds may precede the minute
 	n := len(fields)
-	realTime := n >= 5 && (fields[n-5][0] == '*' || fields[n-4][0] == '*') || n > 0 && strings.EqualFold(fields[n-1], "@hourly")
-	return zoned{utc, zone, realTime}
+	starredMinute := n >= 5 && fields[n-5][0] == '*'
+	starredHour := n >= 5 && fields[n-4][0] == '*'
+	hourly := n > 0 && strings.EqualFold(fields[n-1], "@hourly")
+	return zoned{utc: utc, zone: zone, realTime: starredMinute || starredHour || hourly}
 }
 
 type zoned struct {

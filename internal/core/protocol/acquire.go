@@ -58,13 +58,19 @@ func (s *State) IsBeaten() bool {
 			queued++
 		}
 	}
-	return s.lacksQuorumWithout(queued) || s.Refusals != nil && s.Refusals.Held(s.Round.Need) > 0
+	if s.lacksQuorumWithout(queued) {
+		return true
+	}
+	return s.Refusals != nil && s.Refusals.Held(s.Round.Need) > 0
 }
 
 // IsShutOut reports whether snapshot shows that the vote was not split: either the lock is held, or the attempt has no
 // turn and so many nodes are reserved for waiters that the rest cannot form a quorum.
 func (s *State) IsShutOut(snapshot *holders.Snapshot) bool {
-	return snapshot.Held(s.Round.Need) > 0 || s.Turn == nil && s.lacksQuorumWithout(snapshot.Reserved())
+	if snapshot.Held(s.Round.Need) > 0 {
+		return true
+	}
+	return s.Turn == nil && s.lacksQuorumWithout(snapshot.Reserved())
 }
 
 // lacksQuorumWithout reports whether the nodes without an error fall short of a quorum once kept of them are set aside
@@ -133,7 +139,9 @@ func (s *State) SplitVote(noWait bool) (refused []int) {
 	if noWait {
 		votes += s.Round.Pending
 	}
-	if s.Round.Verdict != vote.Refused || votes == 0 || s.IsBeaten() || s.Shared || s.Redeems != nil { //mutant:NobodyGoesOn true
+	maybeSplit := s.Round.Verdict == vote.Refused && votes > 0 && !s.IsBeaten()
+	alwaysBacksOff := s.Shared || s.Redeems != nil
+	if !maybeSplit || alwaysBacksOff { //mutant:NobodyGoesOn true
 		return nil
 	}
 	return s.Round.Refusers()

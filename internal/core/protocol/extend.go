@@ -53,7 +53,9 @@ func (s *State) RenewAt() time.Duration {
 		}
 		return at - at%(period/200)
 	}
-	pause := min(max(period/50, time.Millisecond)<<min(s.FailedExtends-1, 8), period/20)
+	firstPause := max(period/50, time.Millisecond)
+	doublings := min(s.FailedExtends-1, 8)
+	pause := min(firstPause<<doublings, period/20)
 	if s.isWaitingForOldMaster() {
 		pause = min(pause, vote.OldMasterPoll) // the old master is polled at this rate, and may step down just in time
 	}
@@ -138,7 +140,8 @@ func (s *State) AskAgain(now clock.Moment) (nodes []int) {
 	s.AskedAt = now.Mono
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
-		if n.Err != nil && n.ReaddedIn == 0 && n.Code != backend.Other && n.Code != backend.Broken {
+		cannotCount := n.ReaddedIn != 0 || n.Code == backend.Other || n.Code == backend.Broken
+		if n.Err != nil && !cannotCount {
 			n.Code = backend.None
 			n.Err = nil
 			nodes = append(nodes, i)

@@ -46,8 +46,9 @@ func (s *State) RecordRelease(i int, seq uint32, a *vote.Answer) ReleaseOutcome 
 	}
 	n.Code = a.Code
 	n.Err = a.Err
+	mayLackKey := !n.Confirmed || n.owed || a.Quarantined
 	switch {
-	case a.Code == backend.Gone && (!n.Confirmed || n.owed || a.Quarantined):
+	case a.Code == backend.Gone && mayLackKey:
 		n.Code = backend.Deleted // the node never had the key, forgot it, or ran our own late delete first
 	case a.Code == backend.Gone:
 		n.Err = errGone

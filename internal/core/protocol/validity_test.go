@@ -9,7 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-func TestExtendedNeverShortens(t *testing.T) {
+func TestLater_NeverShortensAValidity(t *testing.T) {
 	t0 := clock.Moment{}
 	t1 := clock.Moment{Instant: at(time.Second, time.Second, time.Second), At: t0.At.Add(time.Second)}
 	long := Validity{From: t0, Length: 10 * time.Second}

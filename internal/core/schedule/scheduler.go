@@ -52,9 +52,9 @@ const clockCheckEvery = 500 * time.Millisecond
 // suspended.
 const slack = 5 * time.Millisecond
 
-// leastGap is the shortest time between two calls of one lease, unless its end comes first. A lease that is always due
+// minGap is the shortest time between two calls of one lease, unless its end comes first. A lease that is always due
 // would otherwise fill a core.
-const leastGap = time.Millisecond
+const minGap = time.Millisecond
 
 // New returns an empty Scheduler.
 func New[L Lease](c clock.Source) *Scheduler[L] {
@@ -104,9 +104,9 @@ func (s *Scheduler[L]) Set(e *Entry[L], due, end time.Duration) {
 		e.seen = math.MinInt64
 	}
 	if end <= e.seen { // the lease has been called since its end
-		end = e.seen + leastGap
+		end = e.seen + minGap
 	}
-	e.due = min(max(due, e.seen+leastGap), end)
+	e.due = min(max(due, e.seen+minGap), end)
 	e.ends = end
 	if e.slot == 0 {
 		heap.Push(&s.queue, e)
@@ -174,23 +174,23 @@ func (s *Scheduler[L]) Fire() {
 	if !begun {
 		return
 	}
-	var rest []*Entry[L]
+	var toTick []*Entry[L]
 	for {
-		for _, e := range s.due() {
+		for _, e := range s.takeDue() {
 			expired := e.Lease.Expire(clock.Read(s.clock))
 			if !expired {
-				rest = append(rest, e)
+				toTick = append(toTick, e)
 			}
 		}
-		if len(rest) == 0 {
+		if len(toTick) == 0 {
 			break
 		}
-		now := rest[:min(len(rest), TicksAtOnce)]
-		for _, e := range now {
+		batch := toTick[:min(len(toTick), TicksAtOnce)]
+		for _, e := range batch {
 			e.Lease.Tick(clock.Read(s.clock))
 		}
-		clear(now)
-		rest = rest[len(now):]
+		clear(batch)
+		toTick = toTick[len(batch):]
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -211,9 +211,10 @@ func (s *Scheduler[L]) begin() bool {
 	return true
 }
 
-// due returns the entries that are due, or every entry if the machine may have been suspended. A due entry stays in the
-// heap, rescheduled for its end, so that while it waits for its Tick it is still found by Close and still expires on time.
-func (s *Scheduler[L]) due() (due []*Entry[L]) {
+// takeDue returns the entries that are due, or every entry if the machine may have been suspended. A due entry stays in
+// the heap, rescheduled for its end, so that while it waits for its Tick it is still found by Close and still expires
+// on time.
+func (s *Scheduler[L]) takeDue() (due []*Entry[L]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := clock.Read(s.clock)
@@ -222,9 +223,9 @@ func (s *Scheduler[L]) due() (due []*Entry[L]) {
 	}
 	// Due times are on the monotonic clock, so they are too late if the other clocks have advanced further. Every pass
 	// checks that, since busy leases can keep one firing going for any time.
-	all := s.last != (clock.Instant{}) && now.Since(s.last) > now.Mono-s.last.Mono+slack
+	suspended := s.last != (clock.Instant{}) && now.Since(s.last) > now.Mono-s.last.Mono+slack
 	s.last = now.Instant
-	if all {
+	if suspended {
 		due = slices.Clone(s.queue)
 	}
 	for len(s.queue) > 0 && s.queue[0].due <= now.Mono {
@@ -236,7 +237,7 @@ func (s *Scheduler[L]) due() (due []*Entry[L]) {
 		}
 		heap.Fix(&s.queue, 0) //mutant:RaceUnqueuedLease skip
 		//mutant:RaceUnqueuedLease heap.Pop(&s.queue)
-		if !all {
+		if !suspended {
 			due = append(due, e)
 		}
 	}

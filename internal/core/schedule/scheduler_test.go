@@ -79,7 +79,7 @@ func TestASuspendIsNoticedWhileOneLeaseKeepsTheSchedulerBusy(t *testing.T) {
 		defer s.Close()
 		quiet := add(s, func(now time.Duration) (_, _ time.Duration) { return now + time.Hour, now + time.Hour })
 		add(s, func(now time.Duration) (_, _ time.Duration) {
-			time.Sleep(2 * leastGap)
+			time.Sleep(2 * minGap)
 			return now, now + time.Hour
 		})
 		time.Sleep(time.Second)

@@ -51,13 +51,13 @@ type Token struct {
 // SetKeys sets the lock's name and its keys, which share one allocation.
 func (t *Token) SetKeys(prefix, name string) {
 	all := backend.WakePrefix + prefix + name + backend.QueuePrefix + prefix + name + backend.EndsPrefix + prefix + name
-	key := len(prefix) + len(name)
+	keyLen := len(prefix) + len(name)
 	t.Name = name
-	t.WakeKey = all[:len(backend.WakePrefix)+key]
+	t.WakeKey = all[:len(backend.WakePrefix)+keyLen]
 	t.Key = t.WakeKey[len(backend.WakePrefix):]
 	all = all[len(t.WakeKey):]
-	t.QueueKey = all[:len(backend.QueuePrefix)+key]
-	t.EndsKey = all[len(backend.QueuePrefix)+key:]
+	t.QueueKey = all[:len(backend.QueuePrefix)+keyLen]
+	t.EndsKey = all[len(t.QueueKey):]
 }
 
 // Several holds the additional data of a token for several locks. The first lock's keys are in the Token.

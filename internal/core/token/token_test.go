@@ -29,7 +29,7 @@ func TestTokensOfOneMillisecondDiffer(t *testing.T) {
 	}
 }
 
-func TestTheClockOfAHostIsNoAdvantage(t *testing.T) {
+func TestComesFirst_IgnoresTheTimestamp(t *testing.T) {
 	const early, late = "019b4a00-0000-7123-8123-ffffffffffff", "019b4aff-ffff-7123-8123-000000000000"
 	require.True(t, ComesFirst(late, early))
 	require.False(t, ComesFirst(early, late))

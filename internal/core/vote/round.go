@@ -57,9 +57,10 @@ func (t Tally) RetryAfter(left []time.Duration) time.Duration {
 }
 
 func (t *Tally) add(v Vote, n int) {
-	*[...]*int{
+	counts := [...]*int{
 		Pending: &t.Pending, Granted: &t.Granted, Held: &t.Held, Failed: &t.Failed, Misconfigured: &t.Misconfigured, Foreign: &t.Foreign,
-	}[v] += n
+	}
+	*counts[v] += n
 }
 
 // Round records the votes of one round, and asks its rules for the verdict.

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestBlockages_AGapBeginsANewOne(t *testing.T) {
+func TestBlockages_BeginAnewAfterAGap(t *testing.T) {
 	var bs Blockages
 	goal := Goal{Name: "a"}
 	bs.NoteGaveUp(goal, time.Unix(0, 0))
@@ -24,7 +24,7 @@ func TestBlockages_AGapBeginsANewOne(t *testing.T) {
 	require.Equal(t, time.Second, bs.Lengths(time.Unix(152, 0))["a"])
 }
 
-func TestBlockages_AFloodOfNamesIsBoundedAndHidesNothing(t *testing.T) {
+func TestBlockages_LimitNamesButKeepThoseWithWaiters(t *testing.T) {
 	var bs Blockages
 	for i := range 2 * maxBlockages {
 		bs.NoteGaveUp(Goal{Name: strconv.Itoa(i)}, time.Unix(0, 0))

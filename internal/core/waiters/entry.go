@@ -113,21 +113,21 @@ func (e *queueEntry) nextQueues() []string {
 }
 
 // readPermits returns the calls that read the permits of a semaphore on one node, with all their TTLs if full is set.
-// home maps a routing key to its bucket, because on a Cluster one call cannot read keys of several buckets.
-func (e *queueEntry) readPermits(full bool, home func(routingKey string) int) (calls []pollCall) {
+// bucketOf maps a routing key to its bucket, because on a Cluster one call cannot read keys of several buckets.
+func (e *queueEntry) readPermits(full bool, bucketOf func(routingKey string) int) (calls []pollCall) {
 	if e.Kind != Permit {
 		return nil
 	}
 	var keys [][]string
-	at := make(map[int]int)
+	callOf := make(map[int]int)
 	for i, key := range e.Keys {
-		part := home(cmp.Or(e.Bucket, key))
-		if _, ok := at[part]; !ok {
-			at[part] = len(calls)
+		bucket := bucketOf(cmp.Or(e.Bucket, key))
+		if _, ok := callOf[bucket]; !ok {
+			callOf[bucket] = len(calls)
 			keys = append(keys, nil)
 			calls = append(calls, pollCall{})
 		}
-		k := at[part]
+		k := callOf[bucket]
 		keys[k] = append(keys[k], key)
 		calls[k].Locks = append(calls[k].Locks, i)
 	}

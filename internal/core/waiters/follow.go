@@ -70,10 +70,10 @@ func (ls *Lines[L, W]) regroup(li *line[L, W], now time.Duration) {
 		li.pinNumber()
 		place = anchorPlace{anchorLock{li.names[li.anchor], li.Bucket}, li.number()}
 	}
-	left := li.place.lock
 	if place == li.place {
 		return
 	}
+	oldGroup := li.place.lock
 	ls.leaveGroup(li)
 	li.place = place
 	if place == (anchorPlace{}) {
@@ -81,7 +81,7 @@ func (ls *Lines[L, W]) regroup(li *line[L, W], now time.Duration) {
 	} else {
 		ls.joinGroup(li, now)
 	}
-	ls.leadGroup(left, now)
+	ls.leadGroup(oldGroup, now)
 }
 
 // compareLines orders the lines of a group as the nodes order their entries.

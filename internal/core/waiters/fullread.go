@@ -39,9 +39,9 @@ func (ls *Lines[L, W]) planRead(li *line[L, W], now time.Duration) (full bool) {
 	return true
 }
 
-// watchEndlessKeys keeps the reads of a semaphore full while v shows a key without a TTL, so that the callers' errors
+// watchKeysWithoutTTL keeps the reads of a semaphore full while v shows a key without a TTL, so that the callers' errors
 // name that key. ls.mu must be held.
-func (ls *Lines[L, W]) watchEndlessKeys(li *line[L, W], v *nodeView) {
+func (ls *Lines[L, W]) watchKeysWithoutTTL(li *line[L, W], v *nodeView) {
 	if slices.ContainsFunc(v.Seen, func(key backend.KeyState) bool { return key.Token != "" && key.TTL < 0 }) {
 		delete(ls.fullReads, li.name)
 	}

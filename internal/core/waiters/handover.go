@@ -13,17 +13,17 @@ import (
 // waiter outside that caller's line, which a hand-over makes wait longer.
 
 const (
-	// turnTrips is for how many round trips a process may go on handing over while a rival waits. Passing the lock
+	// turnRoundTrips is for how many round trips a process may go on handing over while a rival waits. Passing the lock
 	// through the nodes takes two, so from then on hand-overs would save less than a tenth of the time.
-	turnTrips = 20
-	// leastTrip is the least that counts as a round trip. On a faster link, waking a process takes longer than the link.
-	leastTrip = time.Millisecond
+	turnRoundTrips = 20
+	// minRoundTrip is the least that counts as a round trip. On a faster link, waking a process takes longer than the link.
+	minRoundTrip = time.Millisecond
 )
 
 // turnLength returns for how long a process may go on handing over while a rival waits.
 func turnLength(roundTrip time.Duration) time.Duration {
 	//mutant:NoStandBack return time.Hour
-	return turnTrips * max(roundTrip, leastTrip)
+	return turnRoundTrips * max(roundTrip, minRoundTrip)
 }
 
 // isTurnOver reports whether a further hand-over of h is allowed only if no rival waits. ls.mu must be held.

@@ -123,7 +123,8 @@ func (ls *Lines[L, W]) AfterRelease(h *Holder[L], bucket string) {
 func (ls *Lines[L, W]) AfterReleaseReplies(h *Holder[L], bucket string) {
 	h.forEachKey(func(key string) {
 		queue := semaphoreQueueOf(key)
-		if queue != "" && bucket == "" && slices.ContainsFunc(ls.set.Voters, func(v *node.Voter) bool { return v.ForKey(key) != v.ForKey(queue) }) {
+		separatesThem := func(v *node.Voter) bool { return v.ForKey(key) != v.ForKey(queue) }
+		if queue != "" && bucket == "" && slices.ContainsFunc(ls.set.Voters, separatesThem) {
 			ls.notify(queue, bucket, 1)
 		}
 	})
@@ -169,8 +170,8 @@ func semaphoreQueueOf(key string) string {
 func (ls *Lines[L, W]) RecordLegacyWakeUp(h *Holder[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
-	if now := ls.held[h.Token.Name]; now != nil && now != h {
-		now.yields = true
+	if current := ls.held[h.Token.Name]; current != nil && current != h {
+		current.yields = true
 		return
 	}
 	ls.addMemo(memo{h.Token.Name, wokeLegacy}, ls.yieldTime())

@@ -147,7 +147,7 @@ func (l *lineState[T]) remove(c *Caller[T], won bool, now time.Duration) {
 		l.gathers = 0
 		l.permitTokens = nil
 		l.markServed(now)
-	case l.seq == 0:
+	case !l.hasPolled():
 		l.tryAt = now
 	default:
 		l.earlyPollAt = now

@@ -145,7 +145,8 @@ func (ls *Lines[L, W]) Enter(name string, names []string, want Want, data Caller
 	if len(li.Callers) == 1 && ls.hasAsked(li, now) {
 		li.promote()
 	}
-	if li.Fair || li.Asking || len(li.Callers) == li.trying+1 { // any other caller only changes the count of callers
+	othersAreTrying := len(li.Callers) == li.trying+1
+	if li.Fair || li.Asking || othersAreTrying { // any other caller only changes the count of callers
 		ls.advance(li, now)
 	}
 	return w
@@ -183,7 +184,7 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) 
 	defer ls.mu.Unlock()
 	li := w.Data.line
 	now := ls.now()
-	matters := w.Trying || w == li.Callers[0]
+	changesNextStep := w.Trying || w == li.Callers[0]
 	li.countArrivals(-1)
 	li.remove(w, won, now)
 	if won {
@@ -195,7 +196,7 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) 
 	case won && li.Kind == Exclusive && ls.holderOf(li) == nil: // no RemoveHolder will follow to resume the others
 		li.handleLeaseEnd(ls.situation(li, now))
 		ls.advance(li, now)
-	case matters:
+	case changesNextStep:
 		ls.advance(li, now)
 	}
 	wonShortLease := won && w.Data.ExpiresEarly
@@ -221,9 +222,9 @@ func (ls *Lines[L, W]) removeLine(li *line[L, W], now time.Duration) {
 		delete(ls.byName, li.name)
 	}
 	if li.Kind == Multi {
-		left := li.place.lock
+		oldGroup := li.place.lock
 		ls.leaveGroup(li)
-		ls.leadGroup(left, now)
+		ls.leadGroup(oldGroup, now)
 	}
 	ls.withdraw(li)
 	li.next = nil

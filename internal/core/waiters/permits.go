@@ -47,20 +47,11 @@ func (l *lineState[T]) pickPermits(s *situation) (try []*Caller[T], notify int) 
 	if l.goodViews < l.quorum {
 		return nil, 0
 	}
-	var aheads []int
-	processes := 0
-	for _, v := range l.views {
-		if v != nil && v.Err == nil {
-			aheads = append(aheads, v.Ahead)
-			processes = max(processes, v.Length)
-		}
-	}
-	slices.Sort(aheads)
+	ahead, processes := l.placeInQueue()
 	free := l.freePermits(l.quorum, s.Now)
-	ahead := aheads[l.quorum-1]
-	due := free[min(ahead, len(free)):]
-	if len(due) == 0 {
-		due = l.takeUnclaimed(free, ahead, s)
+	remaining := free[min(ahead, len(free)):]
+	if len(remaining) == 0 {
+		remaining = l.takeUnclaimed(free, ahead, s)
 	}
 	start := 0
 	if !l.hasEntry() { // without an entry, start at random: other newcomers see the same permits
@@ -69,19 +60,36 @@ func (l *lineState[T]) pickPermits(s *situation) (try []*Caller[T], notify int) 
 	}
 	next := 0
 	for _, c := range l.Callers {
-		if next >= len(due) {
+		if next >= len(remaining) {
 			break
 		}
 		if !c.Trying {
-			c.Permit = due[(start+next)%len(due)]
+			c.Permit = remaining[(start+next)%len(remaining)]
 			try = append(try, c)
 			next += max(processes, 1)
 		}
 	}
-	if l.hasEntry() && len(due) == len(free) && min(len(free), processes) > 1 {
-		notify = min(len(free), processes) // a release wakes only the first entry
+	leftNoneAhead := l.hasEntry() && len(remaining) == len(free)
+	served := min(len(free), processes)
+	if leftNoneAhead && served > 1 {
+		return try, served // a release wakes only the first entry
 	}
-	return try, notify
+	return try, 0
+}
+
+// placeInQueue returns how many processes are ahead of this line, and how many wait in all. The nodes may disagree, so
+// ahead is the lowest number that a quorum of them does not exceed. A quorum must have answered.
+func (l *lineState[T]) placeInQueue() (ahead, processes int) {
+	var aheads []int
+	for _, v := range l.views {
+		if v != nil && v.Err == nil {
+			aheads = append(aheads, v.Ahead)
+			processes = max(processes, v.Length)
+		}
+	}
+
+	slices.Sort(aheads)
+	return aheads[l.quorum-1], processes
 }
 
 // ceded records the free permits that a line has left to the processes ahead of it.

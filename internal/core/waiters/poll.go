@@ -24,9 +24,9 @@ const (
 	// PollEvery is the pause between polls, give or take a tenth. It starts when the last poll was answered, so a slow
 	// link only makes polls rarer.
 	PollEvery = EntryLife / 3
-	// settleFirst is the pause of a line that has the turn, while no quorum shows the lock as held and none as free, as in
+	// firstSettlePause is the pause of a line that has the turn, while no quorum shows the lock as held and none as free, as in
 	// a split vote. It triples with each miss. It only limits the load where a round trip takes less than that.
-	settleFirst = 500 * time.Microsecond
+	firstSettlePause = 500 * time.Microsecond
 )
 
 // entryTTLFor returns how long an entry lives unless it is refreshed. A waiter that dies delays the others for that long.
@@ -213,7 +213,7 @@ func (l *lineState[T]) pollAfterRefusal(now time.Duration) {
 
 // settlePause returns the pause between polls while it is undecided who gets the lock.
 func (l *lineState[T]) settlePause() time.Duration {
-	d := settleFirst
+	d := firstSettlePause
 	for i := 0; i < l.misses && d < PollEvery; i++ {
 		d *= 3
 	}
@@ -223,7 +223,7 @@ func (l *lineState[T]) settlePause() time.Duration {
 // handleWakeUp records a wake-up from a node, and schedules an early poll. If a quorum has woken the line, nextStep
 // normally starts an attempt instead of that poll.
 func (l *lineState[T]) handleWakeUp(node int, s *situation) {
-	if l.seq == 0 || l.woken[node] {
+	if !l.hasPolled() || l.woken[node] {
 		return
 	}
 	l.woken[node] = true

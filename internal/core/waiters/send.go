@@ -97,7 +97,7 @@ func (ls *Lines[L, W]) handleView(li *line[L, W], seq uint32, node int, v *nodeV
 	now := ls.now()
 	li.handleView(seq, node, v, now)
 	ls.watchWrites(li, now)
-	ls.watchEndlessKeys(li, v)
+	ls.watchKeysWithoutTTL(li, v)
 	sameHolder := own != nil && own == ls.holderOf(li)
 	if sameHolder && seq == li.seq && li.showsGone(own.Token.ID) {
 		own.broken = true // otherwise the line would keep the turn unused until the holder notices its loss

@@ -154,15 +154,15 @@ func (s *Subscriptions) unregister(i int) (noneLeft bool) {
 	return s.open == 0
 }
 
-// closeIfIdle closes conn if no line needed it at two consecutive checks. unused is the result of the previous check.
-func (s *Subscriptions) closeIfIdle(i int, conn backend.Subscription, unused bool) {
-	used := s.lines.NeedsWakeUps()
+// closeIfIdle closes conn if no line needed it at two consecutive checks. wasIdle is the result of the previous check.
+func (s *Subscriptions) closeIfIdle(i int, conn backend.Subscription, wasIdle bool) {
+	isIdle := !s.lines.NeedsWakeUps()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	switch a := &s.at[i]; {
 	case a.conn != conn || s.closed:
-	case used || !unused:
-		a.timer = time.AfterFunc(Linger, func() { s.closeIfIdle(i, conn, !used) })
+	case !isIdle || !wasIdle:
+		a.timer = time.AfterFunc(Linger, func() { s.closeIfIdle(i, conn, isIdle) })
 	default:
 		conn.Close() // listen returns, and unregisters it
 	}

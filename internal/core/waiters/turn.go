@@ -98,7 +98,9 @@ type anchoring struct {
 func (l *lineState[T]) gatherFor(s *situation) time.Duration {
 	//mutant:EndlessGather return time.Hour
 	//mutant:NoGather return 0
-	return (time.Second+turnLength(s.RoundTrip))>>max(0, 5-l.gathers) + 4*s.RoundTrip
+	longest := time.Second + turnLength(s.RoundTrip)
+	halvings := max(0, 5-l.gathers)
+	return longest>>halvings + 4*s.RoundTrip
 }
 
 // moveAnchor decides which queues a multi-lock waits in, and reports whether it may try. open reports that a quorum
