@@ -57,8 +57,12 @@
 //     permit, and never joins the queue.
 //   - The backoff is the pause that the caller's own Backoff function asks for. It applies after an attempt that got no
 //     quorum or won too late, and where the queue or the wake-ups do not work.
-//   - The driver is whoever carries out a line's steps. Nodes wake a line, and the driver signals a caller. To notify is
+//   - The driver, [Lines], carries out a line's steps. Nodes wake a line, and the driver signals a caller. To notify is
 //     to ask the nodes to wake other entries.
+//   - To yield is to pause the queue at a release, so that a caller outside the queue can acquire the lock.
+//   - A verdict is the error that tells a caller why it has to wait.
+//   - A voter is the client's handle on one node. On a Cluster, a node's keys are spread over buckets, which are hash
+//     tags, and one call can use only the keys of one bucket.
 //
 // A comment that begins with "mutant:" is a fault that a test build switches on, to show that a test notices it.
 package waiters

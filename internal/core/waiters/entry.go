@@ -62,11 +62,13 @@ func (e *queueEntry) pollCalls(p *plannedPoll, info backend.EntryInfo, entryTTL 
 		e.infos = make([]string, len(e.Queues))
 	}
 	info.Who = e.Who
+
 	for i, key := range e.Queues {
 		if !e.belongsIn(i, p.Anchor) {
 			calls = e.appendLeave(calls, i)
 			continue
 		}
+
 		a := pollCall{Call: QueueCall(backend.Register, key, e.Bucket), Locks: []int{i}}
 		a.CounterKey = backend.QueueCounterPrefix + key
 		a.LabelKey = backend.LabelKey(key)
@@ -75,10 +77,14 @@ func (e *queueEntry) pollCalls(p *plannedPoll, info backend.EntryInfo, entryTTL 
 		a.Highest = p.Highest
 		a.Lease = entryTTL
 		a.Count = 1
+
 		switch e.Kind {
 		case Shared:
+			// A waiting writer of an older client keeps new readers out with this key.
 			a.ClaimKey = backend.ClaimPrefix + key
 		case Permit:
+			// A semaphore needs its exact place to choose permits, while other lines ask only whether anybody is ahead.
+			// Only the semaphore's own queue, which is the last one, gives that place. readPermits reads the locks.
 			a.Count = MaxLocks
 			a.Locks = nil
 			a.IgnoreReply = i < e.Locks
@@ -86,6 +92,8 @@ func (e *queueEntry) pollCalls(p *plannedPoll, info backend.EntryInfo, entryTTL 
 				a.WakeKey = "" // older clients wait only at the permits
 			}
 		}
+
+		// A poll without a number writes no entry, so there will be nothing to remove.
 		if p.Number != 0 {
 			a.EntryInfo = info.Member()
 			a.LastEntryInfo = e.infos[i]
@@ -118,6 +126,7 @@ func (e *queueEntry) readPermits(full bool, bucketOf func(routingKey string) int
 	if e.Kind != Permit {
 		return nil
 	}
+
 	var keys [][]string
 	callOf := make(map[int]int)
 	for i, key := range e.Keys {
@@ -131,6 +140,7 @@ func (e *queueEntry) readPermits(full bool, bucketOf func(routingKey string) int
 		keys[k] = append(keys[k], key)
 		calls[k].Locks = append(calls[k].Locks, i)
 	}
+
 	for k := range calls {
 		calls[k].Call = inspect.ReadCall(keys[k], e.Bucket)
 		calls[k].Who = e.Who
@@ -142,6 +152,7 @@ func (e *queueEntry) readPermits(full bool, bucketOf func(routingKey string) int
 
 // leave returns the calls that remove the entry from all its queues, and records it as removed.
 func (e *queueEntry) leave() (calls []pollCall) {
+	// An entry that stayed would hold up the waiters behind it until it expires.
 	//mutant:NoLeave return nil
 	for i := range e.infos {
 		calls = e.appendLeave(calls, i)
@@ -149,10 +160,12 @@ func (e *queueEntry) leave() (calls []pollCall) {
 	return calls
 }
 
+// appendLeave appends the call that removes the entry from the queue with the given index, if the entry is there.
 func (e *queueEntry) appendLeave(calls []pollCall, queue int) []pollCall {
 	if e.infos[queue] == "" {
 		return calls
 	}
+
 	a := pollCall{Call: QueueCall(backend.Leave, e.Queues[queue], e.Bucket), IgnoreReply: true}
 	a.Who = e.Who
 	a.LastEntryInfo = e.infos[queue]
@@ -162,6 +175,7 @@ func (e *queueEntry) appendLeave(calls []pollCall, queue int) []pollCall {
 
 // add merges into v a node's answer to one call of a poll. kind is the kind of the line that polls.
 func (v *nodeView) add(kind Kind, call *pollCall, a *node.Answer) {
+	// This comes before the checks below, since a call whose reply is not needed can still show that writes fail.
 	if a.Err != nil && diag.RefusesLocks(a.Err) {
 		v.Unwritable = a.Err
 	}
@@ -169,12 +183,15 @@ func (v *nodeView) add(kind Kind, call *pollCall, a *node.Answer) {
 	switch {
 	case call.IgnoreReply:
 		return
-	case call.Locks == nil && a.Code != backend.OK: // permits can be acquired even if their queue is unusable
+	case call.Locks == nil && a.Code != backend.OK:
+		// The call went to a semaphore's queue. The permits can be acquired even if that queue is unusable.
 		return
 	case a.Err != nil || a.Code != backend.OK:
 		v.Err = cmp.Or(v.Err, a.Err, vote.ErrNoReply)
 		return
 	}
+
+	// A multi-lock has a position in each of its queues, and the worst one decides.
 	if p := a.Reply.QueuePosition; p != nil {
 		v.Offer = max(v.Offer, p.Offer)
 		v.Counter = max(v.Counter, p.Counter)
@@ -186,10 +203,12 @@ func (v *nodeView) add(kind Kind, call *pollCall, a *node.Answer) {
 			v.Blocked[lock] = p.Ahead > 0
 		}
 	}
+
 	for _, x := range a.Reply.Seen {
 		if x.Index < 0 || x.Index >= len(call.Locks) {
 			continue
 		}
+
 		x.Index = call.Locks[x.Index]
 		v.Seen = append(v.Seen, x)
 		v.Blocked[x.Index] = v.Blocked[x.Index] || !kind.canAcquireOver(&x, call.Who)
@@ -198,11 +217,14 @@ func (v *nodeView) add(kind Kind, call *pollCall, a *node.Answer) {
 
 // canAcquireOver reports whether a line of this kind, whose entry is who, can acquire a lock although its key exists.
 func (k Kind) canAcquireOver(key *backend.KeyState, who string) bool {
+	// An attempt that has the turn overrides any reservation. A semaphore mostly tries without the turn of the permit's
+	// queue, so it counts only on a reservation for its own entry.
 	if k != Permit && key.IsReservation() {
 		return true
 	}
 	if key.Token == backend.Reserved+who {
 		return true
 	}
+
 	return k == Shared && key.Type == backend.Readers
 }

@@ -7,8 +7,9 @@ import (
 	"github.com/hashicorp/go-multierror"
 )
 
-// This file records when a line has waited for a holder, and when for a quorum. Most callers of a line send nothing, so
-// they learn here which of their limits the time counts against.
+// This file records when a line has waited for a holder, and when for a quorum, because WithHolderWait limits only the
+// first kind of wait. Most callers of a line send nothing, so they learn here what the others have found. A finding is
+// the result of one attempt or poll: a holder, or an outage, in which no quorum can grant the lock.
 
 // Findings say since when a line has found its lock held, and when it last found no quorum. A time is zero if there was
 // no such finding.
@@ -29,6 +30,7 @@ func (f *Findings) add(outage error, at time.Time) {
 		f.HeldFrom = at
 		f.HeldAt = at
 	}
+
 	f.Outage = outage
 }
 
@@ -62,7 +64,7 @@ func (ls *Lines[L, W]) watchWrites(li *line[L, W], now time.Duration) {
 	accepted := 0
 	for i, v := range li.views {
 		switch {
-		case v == nil:
+		case v == nil: // the node has not answered yet
 		case v.Unwritable != nil:
 			refusals = ls.set.Failed(refusals, ls.set.Names[i], "acquire", v.Unwritable)
 		case v.Err == nil:
@@ -105,8 +107,10 @@ func (li *line[L, W]) isReportAFinding(now time.Duration) bool {
 func (ls *Lines[L, W]) recordWin(li *line[L, W], now time.Duration) {
 	li.unwritable = nil
 	ls.addFinding(li, nil, now)
+
+	// NextWaiter has cleared inUse if the caller got its lease by a hand-over.
 	if h := ls.holderOf(li); h != nil {
-		h.inUse = true // after a hand-over
+		h.inUse = true
 	}
 }
 
@@ -123,12 +127,14 @@ func (ls *Lines[L, W]) Findings(w *Waiter[L, W]) Findings {
 	defer ls.mu.Unlock()
 	li := w.Data.line
 
+	// A multi-lock that follows another sends no polls, so its group may know more.
 	found := li.findings
 	if li.group != nil && li.group.findings.lastAt().After(found.lastAt()) {
 		found = li.group.findings
 	}
 
-	// A holder in this process needs no confirmation by the nodes. Once it has let go, the line waits only for them.
+	// A holder in this process needs no confirmation by the nodes. Once its release has begun, only the nodes can delay
+	// the line.
 	if h := ls.holderOf(li); h != nil && h.inUse {
 		found.add(nil, time.Now())
 	}

@@ -36,8 +36,8 @@ func (l *lineState[T]) waitsAtAnchor() bool {
 	return l.anchor != NoAnchor && !l.Callers[0].asking
 }
 
-// copyAnchor gives a line that has had no answers yet what its own poll would show: that leader waits at one of its
-// locks, and the nodes' time, from which its number follows.
+// copyAnchor spares a new line its first poll. It sets the anchor at which leader waits, and copies what leader knows
+// of the nodes' time, from which the new line computes its number.
 func (l *lineState[T]) copyAnchor(anchor int, leader *lineState[T]) {
 	l.anchor = anchor
 	l.offer = leader.offer
@@ -58,7 +58,7 @@ func (l *lineState[T]) follow() {
 func (ls *Lines[L, W]) findGroup(li *line[L, W]) {
 	blocker := li.Callers[0].Data.Blocker
 	if g := ls.groups[anchorLock{blocker, li.Bucket}]; g != nil && li.offer == 0 {
-		ls.makeEntry(li) // its name orders the lines that have the same number
+		ls.makeEntry(li) // the entry's name orders the lines that have the same number
 		li.copyAnchor(slices.Index(li.names, blocker), &g.lines[0].lineState)
 	}
 }
@@ -73,6 +73,7 @@ func (ls *Lines[L, W]) regroup(li *line[L, W], now time.Duration) {
 	if place == li.place {
 		return
 	}
+
 	oldGroup := li.place.lock
 	ls.leaveGroup(li)
 	li.place = place
@@ -81,6 +82,8 @@ func (ls *Lines[L, W]) regroup(li *line[L, W], now time.Duration) {
 	} else {
 		ls.joinGroup(li, now)
 	}
+
+	// The old group needs a new leader if li led it. This comes last, since li may have joined the same group again.
 	ls.leadGroup(oldGroup, now)
 }
 
@@ -96,14 +99,18 @@ func (ls *Lines[L, W]) joinGroup(li *line[L, W], now time.Duration) {
 		g = new(group[L, W])
 		ls.groups[li.place.lock] = g
 	}
+
 	at, _ := slices.BinarySearchFunc(g.lines, li, compareLines)
 	g.lines = slices.Insert(g.lines, at, li)
 	li.group = g
 	g.callers += len(li.Callers)
+
 	if at > 0 {
 		ls.follow(li)
 		return
 	}
+
+	// The line has the lowest number, so it replaces the previous leader.
 	ls.lead(li, now)
 	if len(g.lines) > 1 {
 		ls.follow(g.lines[1])
@@ -120,6 +127,7 @@ func (ls *Lines[L, W]) leaveGroup(li *line[L, W]) {
 			delete(ls.groups, li.place.lock)
 		}
 	}
+
 	li.place = anchorPlace{}
 	li.group = nil
 }

@@ -8,8 +8,8 @@ import (
 )
 
 // This file decides when the poll of a semaphore is a full read, which takes three commands for each permit. Any other
-// poll reads all tokens with one command, and only the TTL of the oldest. That misses the expiry of a newer permit, a dead
-// ticket and a key without a TTL.
+// poll reads all tokens with one command, and only the TTL of the oldest. Such a poll cannot tell when a newer permit
+// expires. Nor does it notice a permit that is stuck: by a key without a TTL, or by a ticket that nobody can redeem.
 
 const (
 	// fewPermits is how many permits every poll may read in full, which costs less than the rest of the poll.
@@ -25,8 +25,11 @@ const (
 // planRead reports whether the next poll of a semaphore's line is a full read, and if so records it. The record outlives
 // the line, since callers that wait briefly make a new line each. ls.mu must be held.
 func (ls *Lines[L, W]) planRead(li *line[L, W], now time.Duration) (full bool) {
-	expiresAfter := li.Callers[0].Data.ExpiresAfter // the other holders are likely to be alike
+	// A semaphore that limits a rate lets its permits expire, which wakes nobody, so its waiters need every TTL. The
+	// holders are likely to have the same options as this caller.
+	expiresAfter := li.Callers[0].Data.ExpiresAfter
 	limitsRate := expiresAfter > 0 && expiresAfter < briefLease
+
 	switch {
 	case li.Locks <= fewPermits || li.NoWait || limitsRate:
 		return true
@@ -35,6 +38,7 @@ func (ls *Lines[L, W]) planRead(li *line[L, W], now time.Duration) (full bool) {
 	case len(ls.fullReads) >= maxFullReads:
 		clear(ls.fullReads)
 	}
+
 	ls.fullReads[li.name] = now + time.Duration(li.Locks)*pausePerPermit
 	return true
 }

@@ -14,6 +14,7 @@ func TestFullReadsOfManySemaphoresAreForgotten(t *testing.T) {
 	li := &line[none, none]{}
 	li.Locks = fewPermits + 1
 	li.Callers = []*Waiter[none, none]{{}}
+
 	for i := range 3 * maxFullReads {
 		li.name = strconv.Itoa(i)
 		require.True(t, ls.planRead(li, 0), "the first read of a semaphore")

@@ -10,7 +10,8 @@ import (
 )
 
 // This file decides whether a lease is handed over to another caller of this process, and to which one. A rival is a
-// waiter outside that caller's line, which a hand-over makes wait longer.
+// waiter outside that caller's line, which a hand-over makes wait longer. So that rivals do not starve, the turn of
+// this process ends some round trips after it got the lock.
 
 const (
 	// turnRoundTrips is for how many round trips a process may go on handing over while a rival waits. Passing the lock
@@ -29,7 +30,9 @@ func turnLength(roundTrip time.Duration) time.Duration {
 // isTurnOver reports whether a further hand-over of h is allowed only if no rival waits. ls.mu must be held.
 func (ls *Lines[L, W]) isTurnOver(h *Holder[L]) bool {
 	lasted := ls.now() - h.turnAt
-	return lasted > turnLength(0) && lasted > turnLength(ls.set.QuorumRoundTrip()) // the first test locks no voter
+
+	// The first comparison is a shortcut, since QuorumRoundTrip takes the mutexes of the voters.
+	return lasted > turnLength(0) && lasted > turnLength(ls.set.QuorumRoundTrip())
 }
 
 // showsRival reports whether the queue has a waiter besides the line's own entry, if it has one.
@@ -49,13 +52,16 @@ func showsRival(p *backend.QueuePosition, hasEntry bool) bool {
 func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W] {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	if h.broken || ls.held[h.Token.Name] != h {
 		return nil
 	}
+
 	for li := ls.byName[h.Token.Name]; li != nil; li = li.next {
 		if li.hasRival && ls.isTurnOver(h) {
 			return nil
 		}
+
 		w := li.Callers[0]
 		takesHandOvers := li.Kind == Exclusive && !li.Fair
 		idle := w.Data.blocked && !w.Trying && w.Data.handedLease == nil
@@ -99,13 +105,16 @@ func (s *RivalSearch) Answered(_ *node.Call, a *node.Answer) {
 func (ls *Lines[L, W]) BeginRivalSearch(w *Waiter[L, W], h *Holder[L]) *RivalSearch {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	if !ls.isTurnOver(h) {
 		return nil
 	}
+
 	li := w.Data.line
 	search := &RivalSearch{hasEntry: li.hasEntry()}
 	read := QueueCall(backend.Register, h.Token.Key, li.Bucket) // without a number it writes no entry
 	read.Who = backend.Entry(ls.subs.channel, 0, backend.RoleOther)
+
 	now := clock.Quick(ls.set.Clock)
 	for _, v := range ls.set.Voters {
 		v.Submit(&node.Call{Op: read.Op, Own: &read, Sink: search}, now, false)
@@ -117,9 +126,11 @@ func (ls *Lines[L, W]) BeginRivalSearch(w *Waiter[L, W], h *Holder[L]) *RivalSea
 func (ls *Lines[L, W]) EndRivalSearch(h *Holder[L], search *RivalSearch) (keeps bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	if search.found.Load() {
 		return false
 	}
+
 	h.turnAt = ls.now()
 	return true
 }
@@ -129,6 +140,7 @@ func (ls *Lines[L, W]) EndRivalSearch(h *Holder[L], search *RivalSearch) (keeps 
 func (ls *Lines[L, W]) MarkBroken(name, token string) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	if h := ls.held[name]; h != nil && h.Token.ID == token {
 		h.broken = true
 		ls.resumeLines(name)

@@ -20,7 +20,8 @@ type Holder[L any] struct {
 	Lease L
 	Token *node.Token
 
-	// The turn of this process. AddHolder sets both. A hand-over changes served, and a search that finds no rival turnAt.
+	// The turn of this process. AddHolder sets both fields. NextWaiter changes served, and EndRivalSearch changes
+	// turnAt.
 	served Want          // identifies the line whose caller holds the lease; zero if the caller was in no line
 	turnAt time.Duration // when the nodes granted the lock, or last showed that no other line waits for it
 
@@ -36,11 +37,15 @@ type Holder[L any] struct {
 func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
+	// If this process has asked for the lock, that request is now met, and its next caller must not jump the queue.
 	t := h.Token
 	delete(ls.memos, memo{t.Name, asked})
 	if t.Shared {
 		return
 	}
+
+	// Only the exclusive lease of a single lock can be handed over, so the lines wait locally for no other.
 	if t.Several == nil {
 		ls.held[t.Name] = h
 		h.turnAt = ls.now()
@@ -50,13 +55,17 @@ func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 			delete(ls.memos, memo{name, asked})
 		}
 	}
+
 	if w != nil {
 		h.served = w.Data.line.Want
 	}
+
+	// A legacy waiter has no place in the queue, so h may have overtaken one. The line's polls show that. Without a
+	// poll, the only sign is that the last release of this process woke one.
 	if w != nil && w.Data.line.hasPolled() {
 		h.yields = w.Data.line.hasLegacyWaiter()
 	} else if len(ls.memos) > 0 {
-		h.yields = ls.hasMemo(memo{t.Name, wokeLegacy}, ls.now()) // h beat the waiter that the last release woke
+		h.yields = ls.hasMemo(memo{t.Name, wokeLegacy}, ls.now())
 	}
 }
 
@@ -66,7 +75,9 @@ func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	h.inUse = false
+	// The release reserves the lock for the first entry, so the entries of this process need their new numbers first.
 	for li := ls.byName[h.Token.Name]; li != nil && !ls.closed; li = li.next {
 		if li.Callers[0].asking && li.hasEntry() {
 			wanted = false // an asking caller of this process is already ahead in the queue, like any other
@@ -79,11 +90,15 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 			}
 		}
 	}
+
+	// The caller that has asked may not be in the queue, and a legacy waiter never is. Without a yield, the lock would
+	// go to a queued waiter or back to this process.
 	yieldsToAsker := wanted    //mutant:NoYield false
 	yieldsToLegacy := h.yields //mutant:OlderIgnored false
 	if !yieldsToAsker && !yieldsToLegacy {
 		return
 	}
+
 	for _, key := range h.Token.LockKeys() {
 		c := QueueCall(backend.Yield, key, bucket)
 		c.Token = h.Token.ID
@@ -95,6 +110,7 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 			c.CounterKey = backend.QueueCounterPrefix + key
 			c.TTL += clock.CeilMillis(ls.set.Timeout)
 		}
+
 		ls.broadcast(c)
 		ls.addMemo(memo{key[len(ls.set.Prefix):], yielded}, c.TTL)
 	}
@@ -170,10 +186,12 @@ func semaphoreQueueOf(key string) string {
 func (ls *Lines[L, W]) RecordLegacyWakeUp(h *Holder[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	if current := ls.held[h.Token.Name]; current != nil && current != h {
 		current.yields = true
 		return
 	}
+
 	ls.addMemo(memo{h.Token.Name, wokeLegacy}, ls.yieldTime())
 }
 
@@ -182,9 +200,12 @@ func (ls *Lines[L, W]) RemoveHolder(h *Holder[L]) {
 	name := h.Token.Name
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
+	// h is not in held if it is a reader or a multi-lock, or if a later lease has replaced it.
 	if ls.held[name] != h {
 		return
 	}
+
 	delete(ls.held, name)
 	ls.resumeLines(name)
 }
@@ -213,6 +234,8 @@ func (ls *Lines[L, W]) RecordReleaseRequest(name string, d time.Duration) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
 	ls.addMemo(memo{name, asked}, d)
+
+	// A multi-lock is listed under its joined names, so a lookup by name would miss it.
 	for _, li := range ls.byName {
 		for ; li != nil; li = li.next {
 			if li.waitsFor(name) {

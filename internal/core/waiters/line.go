@@ -44,8 +44,8 @@ const maxFailures = 3
 type Caller[T any] struct {
 	Data T
 
-	// The caller's place. add sets it. number stays once it is known, unless promote or sendToBack moves the caller, or
-	// markServed a plain first one. Full ends the call, and is never cleared.
+	// The caller's place, which add sets. number stays once it is known, unless promote, sendToBack or markServed moves
+	// the caller. Full ends the call, and is never cleared.
 	Since        time.Duration // when the caller arrived
 	arrivedAfter uint32        // the Seq of the last poll that began before that; only a later one can number the caller
 	asking       bool          // the caller goes ahead of the plain waiters
@@ -95,7 +95,10 @@ func newLineState[T any](w Want, nodes, quorum, capacity int, buf []*Caller[T]) 
 	l.pollAt = unscheduled
 	l.earlyPollAt = unscheduled
 	l.anchor = NoAnchor
-	if w.Kind != Exclusive { // the first caller was already refused, or has no permit to try yet: poll first
+
+	// An exclusive line keeps a tryAt of 0 and tries at once, so a free lock costs no poll. The other kinds poll first:
+	// a reader or a multi-lock has been refused already, and a semaphore has no permit to try yet.
+	if w.Kind != Exclusive {
 		l.tryAt = unscheduled
 		l.earlyPollAt = 0
 	}
@@ -130,15 +133,20 @@ func (l *lineState[T]) add(c *Caller[T], now time.Duration) {
 
 // remove removes a caller from the line. won reports that the caller has acquired the lock.
 func (l *lineState[T]) remove(c *Caller[T], won bool, now time.Duration) {
+	// The next caller does not inherit the number of c, or it would overtake other processes that came before it.
 	i := slices.Index(l.Callers, c)
 	l.Callers = deleteAt(l.Callers, i)
 	//mutant:InheritedNumber if l.Fair && i == 0 && len(l.Callers) > 0 { l.Callers[0].number = c.number }
+
 	if !c.Trying {
 		if i == 0 {
 			l.shortenBackoff(now) // the backoff was that of the caller that left
 		}
 		return
 	}
+
+	// If the attempt has not won, the lock may be free, and no wake-up would say so. The line therefore tries or polls
+	// at once.
 	l.trying--
 	switch {
 	case won:
@@ -159,6 +167,7 @@ func deleteAt[E any](s []*E, i int) []*E {
 	if i > 0 || len(s) <= 2 { // a short slice keeps its capacity, for reuse
 		return slices.Delete(s, i, i+1)
 	}
+
 	s[0] = nil
 	return s[1:]
 }
@@ -174,6 +183,7 @@ func (l *lineState[T]) promote() {
 
 // markServed records that this process has had its turn, which moves its plain callers to the back of the queue.
 func (l *lineState[T]) markServed(now time.Duration) {
+	// Without this a process with many callers would stay first for ever. Fair and asking callers keep their numbers.
 	//mutant:KeepsPlace return
 	l.servedAt = now
 	if len(l.Callers) > 0 && !l.isNumberedByNodes(l.Callers[0]) {
@@ -188,10 +198,13 @@ func (l *lineState[T]) beforeRelease(s *situation, served bool) *plannedPoll {
 	if served {
 		l.markServed(s.Now)
 	}
+
 	l.pinEntryNumber()
 	if l.hasStaleEntry() {
 		return l.beginPoll(s)
 	}
+
+	// The answers so far describe the lock before this release, and must not decide the next step.
 	l.forgetNews()
 	return nil
 }
@@ -221,18 +234,26 @@ func (l *lineState[T]) handleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	c.Trying = false
 	l.backoff = loss.Backoff
 	l.trying--
+
+	// After a refusal the line waits for its turn, and a poll shows what is in the way.
 	if loss.Refused {
 		l.pollAfterRefusal(now)
-		if l.failed && l.Kind != Permit { // the polls fail, so fall back on the backoff
+
+		// While the polls fail, only another attempt can find the lock free. A multi-lock also gives up its anchor:
+		// another lock may be in the way, so its followers must not wait for this line.
+		if l.failed && l.Kind != Permit {
 			l.planTry(now, loss.Backoff)
-			l.anchor = NoAnchor // another lock may be in the way, so the followers must not wait for this line
+			l.anchor = NoAnchor
 		}
+
 		retryIsFutile := loss.Paused || l.NoWait
 		if l.Kind == Permit && retryIsFutile {
 			l.avoidPermit(c.Permit, loss.RetryAfter, now)
 		}
 		return
 	}
+
+	// The attempt got no quorum, or won too late. No release will announce a better moment, so the line sets a time.
 	pause := loss.Backoff
 	if loss.RetryAfter > 0 {
 		pause = min(pause, loss.RetryAfter+time.Millisecond)
@@ -241,6 +262,9 @@ func (l *lineState[T]) handleLoss(c *Caller[T], loss Loss, now time.Duration) {
 	if l.hasEntry() {
 		l.shortenBackoff(now) // others may be waiting for this caller
 	}
+
+	// A caller that fails although the nodes work may never win, and would hold up the whole queue. An outage does not
+	// count against the caller, so a quorum must have answered a poll since its last failure.
 	pollsSucceed := !l.failed && l.answeredAt > c.failedAt
 	if loss.Late || pollsSucceed {
 		c.failures++
@@ -255,6 +279,7 @@ func (l *lineState[T]) handleLoss(c *Caller[T], loss Loss, now time.Duration) {
 func (l *lineState[T]) sendToBack(c *Caller[T], now time.Duration) {
 	i := slices.Index(l.Callers, c)
 	l.Callers = append(slices.Delete(l.Callers, i, i+1), c)
+
 	c.Since = now
 	c.number = 0
 	c.asking = false
@@ -264,6 +289,7 @@ func (l *lineState[T]) sendToBack(c *Caller[T], now time.Duration) {
 
 // planTry schedules an attempt by the first caller after the pause, with or without the turn.
 func (l *lineState[T]) planTry(now, pause time.Duration) {
+	// The lower limit prevents a busy loop. The upper one keeps a huge backoff from reading as unscheduled.
 	l.tryAt = now + min(max(pause, time.Millisecond), unscheduled-now-1)
 }
 
@@ -288,9 +314,12 @@ func (l *lineState[T]) nextStep(s *situation) (step lineStep[T]) {
 	if len(l.Callers) == 0 || l.follows {
 		return lineStep[T]{At: unscheduled}
 	}
+
 	if l.polling && s.Now >= l.pollAt {
 		l.giveUpPoll(s.Now)
 	}
+
+	// While this process holds the lock, an attempt could only be refused.
 	if !s.HeldLocally {
 		step.Try, step.Notify = l.choose(s)
 	}
@@ -301,11 +330,15 @@ func (l *lineState[T]) nextStep(s *situation) (step lineStep[T]) {
 		l.tryAt = unscheduled
 		l.forgetNews()
 	}
+
 	step.Report = l.takeReport(s)
+
 	l.planFirstPoll(s)
 	if l.pollDue(s) <= s.Now {
 		step.Poll = l.beginPoll(s)
 	}
+
+	// tryAt counts only when an attempt could begin. Otherwise a time in the past would fire the timer again and again.
 	step.At = l.pollDue(s)
 	if !s.HeldLocally && l.trying == 0 {
 		step.At = min(step.At, l.tryAt)
@@ -322,6 +355,7 @@ func (l *lineState[T]) choose(s *situation) (try []*Caller[T], notify int) {
 	case l.trying > 0 && oneAtATime:
 		return nil, 0
 	case l.tryAt <= s.Now && l.trying == 0:
+		// A planned attempt is due, which needs no turn.
 		if l.Kind == Permit {
 			return l.pickAnyPermit(s), 0
 		}
@@ -334,17 +368,22 @@ func (l *lineState[T]) choose(s *situation) (try []*Caller[T], notify int) {
 
 // chooseByTurn is choose for a line that tries only if it has the turn.
 func (l *lineState[T]) chooseByTurn(s *situation) (try []*Caller[T], notify int) {
+	// The nodes may still have the number of a caller that has left. The next caller would overtake other processes
+	// with that turn, so it waits for the poll that moves the entry.
 	l.pinEntryNumber()
 	if l.hasStaleEntry() { //mutant:DepartedTurn false
-		return nil, 0 // the turn would be that of a caller that has left
+		return nil, 0
 	}
+
 	if l.Kind == Permit {
 		return l.pickPermits(s)
 	}
+
 	mayTry := l.isOpen()
 	if l.Kind == Multi {
 		mayTry = l.moveAnchor(mayTry, s)
 	}
+
 	switch {
 	case !mayTry:
 		return nil, 0
@@ -360,13 +399,17 @@ func (l *lineState[T]) beginTry(c *Caller[T]) {
 	c.Turn = nil
 	l.tried = true
 	l.trying++
+
 	switch {
 	case l.Kind == Permit && c.Permit != l.anchor:
+		// The line is not in the queue of this permit, so it has no turn to present there.
 	case l.hasEntry() && l.number() != 0:
 		l.pinNumber()
 		c.Turn = &token.Turn{Who: l.Who, Number: l.number()}
 		//mutant:DepartedTurn c.Turn.Number = l.sentNumber
 	case l.offer != 0 || l.Fair || l.Kind == Shared:
+		// The empty Turn does not overtake queued waiters. Only a plain caller whose line has not read the queue goes
+		// without a Turn, so that a free lock costs a single SET.
 		c.Turn = &token.Turn{}
 	}
 }

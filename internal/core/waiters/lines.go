@@ -99,8 +99,9 @@ type CallerData[L, W any] struct {
 	line         *line[L, W] // set by Enter
 	joinSignaled bool        // Joined has been signaled; never cleared
 
-	// What awaits the caller. Lines leaves a lease or a report here and then signals, and NextMove takes it. A signal may be
-	// spurious. A lease is handed only to a caller that is blocked, since any other would leave it unused meanwhile.
+	// The messages for the caller. Lines leaves a lease or a report here and then signals, and NextMove takes it. A
+	// signal may be spurious. A lease is handed only to a caller that is blocked, since any other would leave it unused
+	// meanwhile.
 	Signal      chan struct{} // nil until the caller first blocks
 	blocked     bool          // the caller is waiting on Signal or about to call NextMove; false while it makes a move
 	handedLease *Holder[L]
@@ -121,14 +122,17 @@ func (ls *Lines[L, W]) now() time.Duration { return time.Since(ls.began) }
 // Enter adds a caller to its line, which it creates if necessary. names are the locks of a multi-lock, or the permits
 // of the semaphore called name.
 func (ls *Lines[L, W]) Enter(name string, names []string, want Want, data CallerData[L, W]) *Waiter[L, W] {
+	// The lines of multi-locks and semaphores get names that keep them apart from those of single locks.
 	switch want.Kind {
 	case Multi:
 		name = strings.Join(names, "\n")
 	case Permit:
 		name += PermitsQueue
 	}
+
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	li := ls.byName[name]
 	for li != nil && !li.admits(want) {
 		li = li.next
@@ -136,17 +140,23 @@ func (ls *Lines[L, W]) Enter(name string, names []string, want Want, data Caller
 	if li == nil {
 		li = ls.newLine(name, names, want)
 	}
+
 	w := &Waiter[L, W]{Data: data}
 	w.Data.line = li
 	w.Data.blocked = true
 	now := ls.now()
 	li.add(w, now)
 	li.countArrivals(1)
+
+	// RecordReleaseRequest could not promote a caller that had not arrived yet.
 	if len(li.Callers) == 1 && ls.hasAsked(li, now) {
 		li.promote()
 	}
+
+	// A fair or asking caller needs a poll for its number, and a caller with no idle one before it may be able to try.
+	// Any other caller leaves the next step as it is.
 	othersAreTrying := len(li.Callers) == li.trying+1
-	if li.Fair || li.Asking || othersAreTrying { // any other caller only changes the count of callers
+	if li.Fair || li.Asking || othersAreTrying {
 		ls.advance(li, now)
 	}
 	return w
@@ -158,6 +168,7 @@ func (li *line[L, W]) admits(want Want) bool { return li.Want == want && !want.N
 // maxUnused limits how many lines are kept for reuse. Most lines have one caller, and last for one round trip.
 const maxUnused = 64
 
+// newLine adds an empty line to byName. ls.mu must be held.
 func (ls *Lines[L, W]) newLine(name string, names []string, want Want) (li *line[L, W]) {
 	if last := len(ls.unused) - 1; last >= 0 {
 		li = ls.unused[last]
@@ -165,6 +176,8 @@ func (ls *Lines[L, W]) newLine(name string, names []string, want Want) (li *line
 	} else {
 		li = new(line[L, W])
 	}
+
+	// A reused line keeps its timer and the memory of its callers.
 	li.lineState = newLineState(want, len(ls.set.Voters), ls.set.Majority, ls.Capacity, li.Callers)
 	li.name = name
 	li.names = names
@@ -173,6 +186,7 @@ func (ls *Lines[L, W]) newLine(name string, names []string, want Want) (li *line
 	li.verdict = nil
 	li.findings = Findings{}
 	li.unwritable = nil
+
 	ls.byName[name] = li
 	return li
 }
@@ -182,6 +196,7 @@ func (ls *Lines[L, W]) newLine(name string, names []string, want Want) (li *line
 func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	li := w.Data.line
 	now := ls.now()
 	changesNextStep := w.Trying || w == li.Callers[0]
@@ -190,19 +205,23 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) 
 	if won {
 		ls.recordWin(li, now)
 	}
+
 	switch {
 	case len(li.Callers) == 0:
 		ls.removeLine(li, now)
-	case won && li.Kind == Exclusive && ls.holderOf(li) == nil: // no RemoveHolder will follow to resume the others
+	case won && li.Kind == Exclusive && ls.holderOf(li) == nil:
+		// The lease is not registered as a holder here, so no RemoveHolder will follow to resume the other callers.
 		li.handleLeaseEnd(ls.situation(li, now))
 		ls.advance(li, now)
 	case changesNextStep:
 		ls.advance(li, now)
 	}
+
+	// An expiry wakes nobody. So the next waiter is woken now, to learn when the lease expires.
 	wonShortLease := won && w.Data.ExpiresEarly
 	if wonShortLease && li.hasEntry() && !ls.closed {
 		for _, key := range li.entry.nextQueues() {
-			ls.notify(key, li.Bucket, 1) // the next waiter has to poll, to learn when the lease expires
+			ls.notify(key, li.Bucket, 1)
 		}
 	}
 	return w.Data.handedLease
@@ -221,13 +240,17 @@ func (ls *Lines[L, W]) removeLine(li *line[L, W], now time.Duration) {
 	default:
 		delete(ls.byName, li.name)
 	}
+
 	if li.Kind == Multi {
 		oldGroup := li.place.lock
 		ls.leaveGroup(li)
 		ls.leadGroup(oldGroup, now)
 	}
+
 	ls.withdraw(li)
 	li.next = nil
+
+	// Late answers may still reach a line that had an entry, and a long slice of callers would waste memory.
 	if li.entry == nil && len(ls.unused) < maxUnused && cap(li.Callers) <= 2 {
 		ls.unused = append(ls.unused, li)
 	}
@@ -256,6 +279,7 @@ func (ls *Lines[L, W]) removeEntry(li *line[L, W]) {
 func (ls *Lines[L, W]) Close() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	ls.closed = true
 	for _, li := range ls.byName {
 		for ; li != nil; li = li.next {
@@ -270,7 +294,8 @@ func (ls *Lines[L, W]) situation(li *line[L, W], now time.Duration) *situation {
 	s := &ls.scratch
 	*s = situation{Now: now, HeldLocally: ls.holderOf(li) != nil, Random: rand.Uint32()} // #nosec G404 -- a jitter
 
-	if li.hasPolled() { // an uncontended lock does not pay for these
+	// These calls take further mutexes. An uncontended lock never polls, and so does not pay for them.
+	if li.hasPolled() {
 		s.RoundTrip = ls.set.RoundTrip()
 		if li.hasEntry() {
 			canWake := ls.subs.Open()
@@ -286,6 +311,7 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 	if ls.closed || len(li.Callers) == 0 {
 		return
 	}
+
 	if li.Kind == Multi {
 		ls.findGroup(li)
 	}
@@ -293,18 +319,24 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 	if li.Kind == Multi {
 		ls.regroup(li, now)
 	}
+
+	// regroup may just have made the line a follower, which must not write an entry.
 	if step.Poll != nil && !li.follows {
 		ls.sendPoll(li, step.Poll)
 	}
 	if step.Notify > 0 {
 		ls.notify(ls.set.Prefix+li.name, li.Bucket, step.Notify)
 	}
+
 	for _, w := range step.Try {
+		// An attempt without a Turn ignores the queue and its pause. It would take back the lock that this process has
+		// just yielded.
 		if w.Turn == nil && li.Kind != Permit && ls.hasMemo(memo{li.name, yielded}, now) {
 			w.Turn = &token.Turn{}
 		}
 		Signal(w.Data.Signal)
 	}
+
 	if first := li.Callers[0]; step.Report != nil {
 		first.Data.report = step.Report
 		Signal(first.Data.Signal)
@@ -312,9 +344,11 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 	if step.Report != nil && li.isReportAFinding(now) {
 		ls.recordBlocked(li, now)
 	}
+
 	if li.Fair || li.Asking {
 		li.signalJoined()
 	}
+
 	ls.setTimer(li, step.At, now)
 }
 
@@ -332,15 +366,19 @@ func (li *line[L, W]) signalJoined() {
 	}
 }
 
+// setTimer makes the timer of li call advance at the time at, or earlier. ls.mu must be held.
 func (ls *Lines[L, W]) setTimer(li *line[L, W], at, now time.Duration) {
-	if at == unscheduled || at >= li.timerAt { // a timer that fires early does no harm
+	// A timer that fires early does no harm, since advance sets it again.
+	if at == unscheduled || at >= li.timerAt {
 		return
 	}
+
 	li.timerAt = at
 	if li.timer != nil {
 		li.timer.Reset(at - now)
 		return
 	}
+
 	li.timer = time.AfterFunc(at-now, func() {
 		ls.mu.Lock()
 		defer ls.mu.Unlock()
@@ -363,6 +401,7 @@ type Move[L any] struct {
 func (ls *Lines[L, W]) NextMove(w *Waiter[L, W]) (m Move[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	data := &w.Data
 	switch {
 	case data.handedLease != nil:
@@ -375,8 +414,12 @@ func (ls *Lines[L, W]) NextMove(w *Waiter[L, W]) (m Move[L]) {
 		m.Full = w.Full
 		m.Report = data.report
 	}
+
+	// A report that was not returned is dropped, since the lease or the attempt supersedes it.
 	data.handedLease = nil
 	data.report = nil
+
+	// The channel is made only now, so that a caller that wins at once does not allocate it.
 	data.blocked = m == (Move[L]{})
 	if data.blocked && data.Signal == nil {
 		data.Signal = make(chan struct{}, 1)
@@ -388,6 +431,7 @@ func (ls *Lines[L, W]) NextMove(w *Waiter[L, W]) (m Move[L]) {
 func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	li := w.Data.line
 	now := ls.now()
 	li.setVerdict(verdict)
@@ -397,6 +441,7 @@ func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 	} else {
 		ls.addFinding(li, verdict, now)
 	}
+
 	li.handleLoss(w, loss, now)
 	ls.advance(li, now)
 }
@@ -406,10 +451,12 @@ func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 func (ls *Lines[L, W]) AckReport(w *Waiter[L, W], verdict error, backoff time.Duration, again bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	li := w.Data.line
 	now := ls.now()
 	li.setVerdict(verdict)
 	w.Data.blocked = true
+
 	li.ackReport(backoff, again, now)
 	ls.advance(li, now)
 }
@@ -420,6 +467,7 @@ func (ls *Lines[L, W]) AckReport(w *Waiter[L, W], verdict error, backoff time.Du
 func (ls *Lines[L, W]) Verdict(w *Waiter[L, W]) (own *node.Token, verdict error) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	li := w.Data.line
 	if h := ls.holderOf(li); h != nil {
 		own = h.Token
@@ -432,10 +480,13 @@ func (ls *Lines[L, W]) Verdict(w *Waiter[L, W]) (own *node.Token, verdict error)
 func (ls *Lines[L, W]) LastAnswered(w *Waiter[L, W]) time.Time {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
+	// The leader of a group polls for all its lines.
 	li := w.Data.line
 	if li.group != nil {
 		li = li.group.lines[0]
 	}
+
 	if li.NoWait || li.answeredAt == 0 {
 		return time.Time{}
 	}
@@ -446,6 +497,7 @@ func (ls *Lines[L, W]) LastAnswered(w *Waiter[L, W]) time.Time {
 func (ls *Lines[L, W]) Entries(name string) (joined []string, callers int) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	for li := ls.byName[name]; li != nil; li = li.next {
 		callers += len(li.Callers)
 		if li.hasEntry() && li.hasJoined() {

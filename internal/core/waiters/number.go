@@ -36,7 +36,8 @@ func (l *lineState[T]) number() int64 {
 // entry would have to be written again after every poll.
 func (l *lineState[T]) pinNumber() { l.Callers[0].number = l.number() }
 
-// pinEntryNumber is pinNumber before the number is compared with the entry's, which a poll in flight must not undo.
+// pinEntryNumber is pinNumber for a line that has an entry. It precedes hasStaleEntry, whose result could otherwise
+// change with the offer of a poll in flight.
 func (l *lineState[T]) pinEntryNumber() {
 	if l.hasEntry() {
 		l.pinNumber()
@@ -48,11 +49,13 @@ func (l *lineState[T]) hasStaleEntry() bool { return l.hasEntry() && l.sentNumbe
 
 // isOutdated reports whether a poll is needed to update the entry on the nodes, or to get a number for a caller.
 func (l *lineState[T]) isOutdated() bool {
+	// Checking both ends is enough: promote clears the first caller's number, and new callers arrive at the back.
 	for _, c := range [...]*Caller[T]{l.Callers[0], l.Callers[len(l.Callers)-1]} {
 		if c.number == 0 && c.Full == 0 && l.isNumberedByNodes(c) {
 			return true
 		}
 	}
+
 	renumbered := l.number() != l.sentNumber && l.number() != 0
 	counterBehind := l.highest > l.sentHighest
 	anchorMoved := l.anchor != l.sentAnchor && l.seq > 0
@@ -70,11 +73,13 @@ func (l *lineState[T]) assignNumbers(now time.Duration) {
 			counter = max(counter, v.Counter)
 		}
 	}
+
 	if l.offer == 0 {
 		l.firstAnsweredAt = now
 	}
 	l.offer = offer
 	l.answeredAt = now
+
 	l.assignNumber(0, counter)
 	for i := l.firstNewcomer(); i < len(l.Callers); i++ {
 		l.assignNumber(i, counter)
@@ -88,6 +93,7 @@ func (l *lineState[T]) firstNewcomer() int {
 	if !l.Fair && !l.Asking {
 		return i
 	}
+
 	for i > 1 && l.Callers[i-1].number == 0 {
 		i--
 	}
@@ -97,20 +103,27 @@ func (l *lineState[T]) firstNewcomer() int {
 // assignNumber numbers the i-th caller, if it needs a number from the nodes and arrived before the last poll began.
 // counter is the highest counter that the nodes showed.
 func (l *lineState[T]) assignNumber(i int, counter int64) {
+	// A poll that began before the caller arrived may have missed an earlier waiter, which the caller would overtake.
 	c := l.Callers[i]
 	needsNumber := l.isNumberedByNodes(c) && c.number == 0
 	if !needsNumber || c.arrivedAfter >= l.seq || l.offer == 0 {
 		return
 	}
+
 	if full := l.countFull(i); l.Fair && full > l.nodes-l.quorum {
 		c.Full = full
 		return
 	}
+
+	// Only fair and asking callers raise the counter, so the number after it goes ahead of the plain waiters. Otherwise
+	// the lock that this caller has asked for would go to one of them.
 	c.number = l.offer
 	meetsHolder := l.Kind != Shared || l.showsWriter()
 	if c.asking && meetsHolder { //mutant:AskerBehind false
 		c.number = counter + 1
 	}
+
+	// The nodes may not have heard of the last number that this line gave, and its callers have to keep their order.
 	c.number = max(c.number, l.highest)
 	l.highest = c.number
 }
@@ -118,7 +131,7 @@ func (l *lineState[T]) assignNumber(i int, counter int64) {
 // countFull returns the number of nodes whose queue has no room for a caller with ahead callers before it in the line.
 func (l *lineState[T]) countFull(ahead int) int {
 	if l.hasEntry() {
-		ahead-- // the entry, which Length counts, represents one of them
+		ahead-- // Length already counts one of these callers, as the line's entry
 	}
 	return l.count(func(v *nodeView) bool { return v.Err == nil && v.Length+ahead >= l.capacity })
 }

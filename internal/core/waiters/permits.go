@@ -18,13 +18,15 @@ type permitState struct {
 // freePermits returns the permits that are free on at least votes nodes, except those that the line is trying or
 // avoiding.
 func (l *lineState[T]) freePermits(votes int, now time.Duration) (free []int) {
+	// The callers that try are near the front, so the loop ends early in a long line.
 	var taken [MaxLocks]bool
-	for i, left := 0, l.trying; left > 0; i++ { // the callers that try are near the front
+	for i, left := 0, l.trying; left > 0; i++ {
 		if c := l.Callers[i]; c.Trying {
 			taken[c.Permit] = true
 			left--
 		}
 	}
+
 	for permit := range l.Locks {
 		showsFree := func(v *nodeView) bool { return v.Err == nil && !v.Blocked[permit] }
 		if !taken[permit] && now >= l.avoid[permit] && l.count(showsFree) >= votes {
@@ -47,17 +49,25 @@ func (l *lineState[T]) pickPermits(s *situation) (try []*Caller[T], notify int) 
 	if l.goodViews < l.quorum {
 		return nil, 0
 	}
+
+	// Leave one free permit to each process ahead of this one. If nothing remains, take those that they have not used.
 	ahead, processes := l.placeInQueue()
 	free := l.freePermits(l.quorum, s.Now)
 	remaining := free[min(ahead, len(free)):]
 	if len(remaining) == 0 {
 		remaining = l.takeUnclaimed(free, ahead, s)
 	}
+
+	// A newcomer is not in the queue yet. It counts itself, and starts at random, since other newcomers see the same
+	// permits.
 	start := 0
-	if !l.hasEntry() { // without an entry, start at random: other newcomers see the same permits
+	if !l.hasEntry() {
 		processes++
 		start = int(s.Random % MaxLocks)
 	}
+
+	// Take one permit in each round of the deal. Of seven free permits, the second of three processes tries the second
+	// and the fifth.
 	next := 0
 	for _, c := range l.Callers {
 		if next >= len(remaining) {
@@ -69,10 +79,12 @@ func (l *lineState[T]) pickPermits(s *situation) (try []*Caller[T], notify int) 
 			next += max(processes, 1)
 		}
 	}
+
+	// A release wakes only the first entry, so that process wakes the others for which there is a permit.
 	leftNoneAhead := l.hasEntry() && len(remaining) == len(free)
 	served := min(len(free), processes)
 	if leftNoneAhead && served > 1 {
-		return try, served // a release wakes only the first entry
+		return try, served
 	}
 	return try, 0
 }
@@ -102,12 +114,14 @@ type ceded struct {
 // takeUnclaimed returns the free permits that the processes ahead have had enough time to acquire, provided that none
 // of those processes has left the queue. They have died, or use a semaphore with fewer permits.
 func (l *lineState[T]) takeUnclaimed(free []int, ahead int, s *situation) (permits []int) {
+	// The nodes count at most MaxLocks entries ahead. At that limit, an equal count does not show that none has left.
 	if last := l.ceded; len(last.permits) > 0 && last.ahead == ahead && ahead < MaxLocks {
 		if l.answeredAt-last.at < PollEvery/2+8*s.RoundTrip {
 			return nil
 		}
 		permits = slices.DeleteFunc(slices.Clone(free), func(permit int) bool { return !slices.Contains(last.permits, permit) })
 	}
+
 	l.ceded = ceded{free, ahead, l.answeredAt}
 	return permits
 }
@@ -120,6 +134,7 @@ func (l *lineState[T]) pickAnyPermit(s *situation) (try []*Caller[T]) {
 		l.tryAt = unscheduled
 		return nil
 	}
+
 	l.Callers[0].Permit = permits[int(s.Random%MaxLocks)%len(permits)]
 	return l.Callers[:1]
 }
@@ -130,12 +145,14 @@ func (l *lineState[T]) watchPermits() {
 	if l.Kind != Permit {
 		return
 	}
+
 	before := l.permitTokens
 	l.permitTokens = nil
 	if !l.hasEntry() || !l.isNext() {
 		l.anchor = NoAnchor
 		return
 	}
+
 	snapshot := l.snapshot()
 	for permit := range l.Locks {
 		l.permitTokens = append(l.permitTokens, snapshot.Token(permit, l.quorum))
@@ -146,12 +163,14 @@ func (l *lineState[T]) watchPermits() {
 	}
 }
 
-// avoidPermit keeps the line from trying a permit that looks free during its crash pause, or that a NoWait line has
-// already tried.
+// avoidPermit keeps the line from trying a permit that a NoWait line has already tried, or that looks free during the
+// pause that WithCrashPause imposes after a holder's crash. d is the rest of that pause.
 func (l *lineState[T]) avoidPermit(permit int, d, now time.Duration) {
 	if l.avoid == nil {
 		l.avoid = make(map[int]time.Duration)
 	}
+
+	// A long pause is checked again after EntryLife, so the line notices if an operator has ended it.
 	l.avoid[permit] = now + min(d, EntryLife)
 	if l.NoWait {
 		l.avoid[permit] = unscheduled

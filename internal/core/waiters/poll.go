@@ -24,8 +24,9 @@ const (
 	// PollEvery is the pause between polls, give or take a tenth. It starts when the last poll was answered, so a slow
 	// link only makes polls rarer.
 	PollEvery = EntryLife / 3
-	// firstSettlePause is the pause of a line that has the turn, while no quorum shows the lock as held and none as free, as in
-	// a split vote. It triples with each miss. It only limits the load where a round trip takes less than that.
+	// firstSettlePause is the pause of a line that has the turn, while no quorum shows the lock as held and none as
+	// free, as in a split vote. The pause triples with each miss. It limits the load only where a round trip is
+	// shorter.
 	firstSettlePause = 500 * time.Microsecond
 )
 
@@ -89,7 +90,7 @@ type polls struct {
 	woken     []bool      // by node: a wake-up has arrived
 	wakes     int         // how many of woken are set
 
-	// Who else waits. These outlast the views, since they are needed when this process releases the lock.
+	// The other waiters. These fields outlast the views, since they are needed when this process releases the lock.
 	hasRival bool   // the queue had another waiter when a quorum last answered
 	legacy   []bool // by node: its last answer showed a legacy waiter that came before this line
 }
@@ -132,17 +133,23 @@ func (l *lineState[T]) pollDue(s *situation) time.Duration {
 	if l.polling {
 		return l.pollAt
 	}
-	readyToJoin := !l.hasEntry() && l.offer != 0 // it has a number, and joins in case no hand-over comes
+
+	// A line that knows its number joins the queue even while it awaits a hand-over, in case none comes.
+	readyToJoin := !l.hasEntry() && l.offer != 0
+
+	// No case waits beyond the regular poll, since a wake-up may be lost.
 	//mutant:NoPoll if l.hasJoined() { return l.earlyPollAt }
 	switch {
 	case l.awaitsHandOver(s) && !readyToJoin:
 		return l.pollAt
 	case l.trying == len(l.Callers):
 		return l.pollAt // all callers are trying already
-	case !l.failed && !l.NoWait && l.isOutdated(): // after a failure this would be a busy loop
+	case !l.failed && !l.NoWait && l.isOutdated():
+		// A line whose polls fail stays outdated, so for such a line this would be a busy loop.
 		return s.Now
 	case l.goodViews >= l.quorum && !s.HeldLocally:
-		pause := min(l.pauseAfterAnswers(s), 2*PollEvery) // the views say when the lock may be free; unscheduled would overflow the sum
+		// The views say when the lock may become free. The pause may be unscheduled, so it is bounded before the sum.
+		pause := min(l.pauseAfterAnswers(s), 2*PollEvery)
 		return min(l.pollAt, l.earlyPollAt, l.answeredAt+pause)
 	}
 	return min(l.pollAt, l.earlyPollAt)
@@ -150,9 +157,12 @@ func (l *lineState[T]) pollDue(s *situation) time.Duration {
 
 // beginPoll starts a poll, which the driver has to send now.
 func (l *lineState[T]) beginPoll(s *situation) *plannedPoll {
+	// The last poll is judged before its views are discarded. The caller keeps its number, or it would lose its place
+	// with every poll.
 	//mutant:FreshTicket if c := l.Callers[0]; l.joined && s.Now >= l.pollAt { c.number, c.arrivedAfter = 0, l.seq }
 	l.countPollMiss()
 	l.forgetNews()
+
 	l.seq++
 	if l.woken == nil {
 		l.woken = make([]bool, l.nodes)
@@ -164,6 +174,7 @@ func (l *lineState[T]) beginPoll(s *situation) *plannedPoll {
 	l.reported = false
 	l.pollAt = s.Now + max(PollEvery, 3*s.RoundTrip)
 	l.earlyPollAt = unscheduled
+
 	l.pinNumber()
 	switch n := l.number(); {
 	case l.failed && s.Now-l.answeredAt > entryTTLFor(s.RoundTrip):
@@ -175,6 +186,8 @@ func (l *lineState[T]) beginPoll(s *situation) *plannedPoll {
 	}
 	l.sentHighest = l.highest
 	l.sentAnchor = l.anchor
+
+	// The jitter of a tenth either way keeps the processes from polling in step.
 	l.interval = PollEvery - PollEvery/10 + time.Duration(s.Random)%(PollEvery/5)
 	return &plannedPoll{Seq: l.seq, Number: l.sentNumber, Highest: l.highest, Anchor: l.anchor}
 }
@@ -183,7 +196,7 @@ func (l *lineState[T]) beginPoll(s *situation) *plannedPoll {
 // views of a quorum: the poll has then failed, or an attempt has used them up.
 func (l *lineState[T]) countPollMiss() {
 	switch {
-	case l.goodViews < l.quorum:
+	case l.goodViews < l.quorum: // there is nothing to judge
 	case l.isBlocked():
 		l.misses = 0
 	default:
@@ -204,6 +217,7 @@ func (l *lineState[T]) forgetNews() {
 
 // pollAfterRefusal schedules the poll after a refused attempt: at once the first time, then after growing pauses.
 func (l *lineState[T]) pollAfterRefusal(now time.Duration) {
+	// A NoWait line goes on to another permit, so it need not wait for a split vote to end.
 	if l.misses == 0 || l.NoWait {
 		l.earlyPollAt = now
 	}
@@ -223,9 +237,11 @@ func (l *lineState[T]) settlePause() time.Duration {
 // handleWakeUp records a wake-up from a node, and schedules an early poll. If a quorum has woken the line, nextStep
 // normally starts an attempt instead of that poll.
 func (l *lineState[T]) handleWakeUp(node int, s *situation) {
+	// A multi-lock that has only followed another has no woken slice yet. And each node counts once towards the quorum.
 	if !l.hasPolled() || l.woken[node] {
 		return
 	}
+
 	l.woken[node] = true
 	l.earlyPollAt = min(l.earlyPollAt, s.Now+wakeSpread(s))
 	l.wakes++
@@ -245,10 +261,12 @@ func (l *lineState[T]) handleSubscriptionChange(now time.Duration) {
 // handleView records a node's answer to the poll with the given Seq. A quorum completes a poll even after it was given up, unless
 // an attempt has begun since.
 func (l *lineState[T]) handleView(seq uint32, node int, v *nodeView, now time.Duration) {
+	// Even a late answer may show a legacy waiter, which waits at only one node.
 	l.legacy[node] = l.isBehindLegacyWaiter(v)
 	if seq != l.seq || l.views == nil || len(l.Callers) == 0 {
 		return
 	}
+
 	l.views[node] = v
 	switch {
 	case v.Err == nil:
@@ -257,6 +275,7 @@ func (l *lineState[T]) handleView(seq uint32, node int, v *nodeView, now time.Du
 			l.completePoll(now)
 		}
 	case l.polling && l.count(func(v *nodeView) bool { return v.Err != nil }) > l.nodes-l.quorum:
+		// So many nodes have failed that no quorum is left to wait for.
 		l.giveUpPoll(now)
 	}
 }
@@ -274,13 +293,19 @@ func (l *lineState[T]) isBehindLegacyWaiter(v *nodeView) bool {
 func (l *lineState[T]) completePoll(now time.Duration) {
 	l.polling = false
 	l.pollAt = now + l.interval
+
+	// An earlier failure may have planned a late attempt. That must not hold up those who now queue behind this line.
 	l.joined = l.hasEntry()
 	if l.joined {
-		l.shortenBackoff(now) // an earlier failure may have planned a late attempt, and now others queue behind this line
+		l.shortenBackoff(now)
 	}
+
 	l.assignNumbers(now)
-	// A poll without an offer has not reached the queue. Only a semaphore's gets this far, by reading its permits.
+
+	// A poll without an offer has not reached the queue. Only the poll of a semaphore gets this far, by reading its
+	// permits.
 	l.failed = l.offer == 0
+
 	l.hasRival = l.count(func(v *nodeView) bool { return showsRival(&v.QueuePosition, l.hasEntry()) }) > 0
 	l.watchPermits()
 }
@@ -291,6 +316,7 @@ func (l *lineState[T]) giveUpPoll(now time.Duration) {
 	l.polling = false
 	l.failed = true
 	l.pollAt = now + PollEvery
+
 	switch {
 	case l.tryAt != unscheduled || l.trying > 0: // an attempt is planned or under way
 	case l.tried && !l.NoWait:

@@ -17,6 +17,7 @@ func (ls *Lines[L, W]) makeEntry(li *line[L, W]) {
 	if li.entry != nil {
 		return
 	}
+
 	ls.entryCount++
 	e := &queueEntry{Want: li.Want, Who: backend.Entry(ls.subs.channel, ls.entryCount, li.role())}
 	for _, name := range li.names {
@@ -26,6 +27,7 @@ func (ls *Lines[L, W]) makeEntry(li *line[L, W]) {
 	if li.Kind != Multi {
 		e.Queues = append(e.Queues, ls.set.Prefix+li.name)
 	}
+
 	li.entry = e
 	li.Who = e.Who
 	ls.byWho[e.Who] = li
@@ -35,19 +37,25 @@ func (ls *Lines[L, W]) makeEntry(li *line[L, W]) {
 func (ls *Lines[L, W]) sendPoll(li *line[L, W], p *plannedPoll) {
 	ls.makeEntry(li)
 	now := clock.Quick(ls.set.Clock)
+
+	// first.Since is in the time of this package, while operators need a time of day.
 	first := li.Callers[0]
 	info := backend.EntryInfo{Since: ls.set.Clock.Now().Add(first.Since - ls.now()), Callers: li.entryCallers(), Label: first.Data.Label}
 	common := li.entry.pollCalls(p, info, entryTTLFor(ls.set.RoundTrip()))
+
 	own := ls.holderOf(li)
 	full := false
 	if li.Kind == Permit {
 		full = ls.planRead(li, ls.now())
 	}
+
+	// The reads of permits are built for each node, since their buckets depend on the node.
 	for i, v := range ls.set.Voters {
 		reads := li.entry.readPermits(full, func(routingKey string) int { return v.ForKey(routingKey).Config().SealIndex })
 		g := &viewBuilder{kind: li.Kind, calls: slices.Concat(common, reads), voter: v}
 		g.pending = len(g.calls)
 		g.done = func(view *nodeView) { ls.handleView(li, p.Seq, i, view, own) }
+
 		calls := make([]node.Call, len(g.calls))
 		for k := range calls {
 			calls[k] = node.Call{Op: g.calls[k].Op, Seq: uint32(k), Own: &g.calls[k].Call, Sink: g} // #nosec G115 -- at most 256
@@ -73,6 +81,7 @@ type viewBuilder struct {
 func (g *viewBuilder) Answered(c *node.Call, a *node.Answer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	g.view.add(g.kind, &g.calls[c.Seq], a)
 	g.pending--
 	if g.pending == 0 {
@@ -94,15 +103,20 @@ func (g *viewBuilder) finish() {
 func (ls *Lines[L, W]) handleView(li *line[L, W], seq uint32, node int, v *nodeView, own *Holder[L]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	now := ls.now()
 	li.handleView(seq, node, v, now)
 	ls.watchWrites(li, now)
 	ls.watchKeysWithoutTTL(li, v)
+
+	// A poll may show that the holder in this process has lost the lock. The line would otherwise leave its turn unused
+	// until the holder notices. Only a poll that was sent during this lease can show that.
 	sameHolder := own != nil && own == ls.holderOf(li)
 	if sameHolder && seq == li.seq && li.showsGone(own.Token.ID) {
-		own.broken = true // otherwise the line would keep the turn unused until the holder notices its loss
+		own.broken = true
 		ls.resumeLines(li.name)
 	}
+
 	ls.advance(li, now)
 }
 
@@ -126,6 +140,7 @@ func (ls *Lines[L, W]) notify(key, bucket string, entries int) {
 func (ls *Lines[L, W]) HandleWakeUp(who string, node int) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	if li := ls.byWho[who]; li != nil {
 		now := ls.now()
 		li.handleWakeUp(node, ls.situation(li, now))
@@ -138,6 +153,7 @@ func (ls *Lines[L, W]) HandleWakeUp(who string, node int) {
 func (ls *Lines[L, W]) HandleSubscriptionChange() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
+
 	now := ls.now()
 	for _, li := range ls.byWho {
 		li.handleSubscriptionChange(now)

@@ -70,6 +70,7 @@ func (s *Subscriptions) IsSubscribed(i int) bool {
 func (s *Subscriptions) Open() (canWake bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	for i, v := range s.set.Voters {
 		a := &s.at[i]
 		if to, ok := v.Dialer().(backend.Listener); ok && s.shouldSubscribe(i) {
@@ -78,6 +79,8 @@ func (s *Subscriptions) Open() (canWake bool) {
 			a.dialled = time.Now()
 			s.wg.Go(func() { s.listen(i, to) })
 		}
+
+		// A dial after a failure is likely to fail again, so the lines do not count on it.
 		expectedSoon := a.busy && a.retryAt.IsZero()
 		canWake = canWake || a.conn != nil || expectedSoon
 	}
@@ -101,15 +104,19 @@ func (s *Subscriptions) listen(i int, to backend.Listener) {
 			s.lines.HandleSubscriptionChange()
 		}
 	}()
+
+	// Errors are dropped, since wake-ups are only hints: the lines go on polling, and Open dials again.
 	conn, err := to.Listen(s.set.Following(), s.channel, s.set.Timeout)
 	if err != nil {
 		return
 	}
 	defer conn.Close()
+
 	first, ok := s.register(i, conn)
 	if first {
 		s.lines.HandleSubscriptionChange()
 	}
+
 	for ok {
 		m, err := conn.Next()
 		if err != nil {
@@ -126,10 +133,12 @@ func (s *Subscriptions) listen(i int, to backend.Listener) {
 func (s *Subscriptions) register(i int, conn backend.Subscription) (first, ok bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	a := &s.at[i]
 	if s.closed || a.stale {
 		return false, false
 	}
+
 	a.conn = conn
 	a.retryAt = time.Time{}
 	a.timer = time.AfterFunc(Linger, func() { s.closeIfIdle(i, conn, false) })
@@ -141,10 +150,14 @@ func (s *Subscriptions) register(i int, conn backend.Subscription) (first, ok bo
 func (s *Subscriptions) unregister(i int) (noneLeft bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
+	// Every step of a waiting line calls Open. Without a pause, a node that refuses or drops subscriptions would be
+	// dialled in a busy loop.
 	a := &s.at[i]
 	if a.conn == nil || time.Since(a.dialled) < redialPause {
 		a.retryAt = time.Now().Add(redialPause)
 	}
+
 	if a.conn != nil {
 		a.timer.Stop()
 		s.open--
@@ -156,15 +169,18 @@ func (s *Subscriptions) unregister(i int) (noneLeft bool) {
 
 // closeIfIdle closes conn if no line needed it at two consecutive checks. wasIdle is the result of the previous check.
 func (s *Subscriptions) closeIfIdle(i int, conn backend.Subscription, wasIdle bool) {
+	// This call takes Lines.mu, which must not be taken under s.mu.
 	isIdle := !s.lines.NeedsWakeUps()
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	switch a := &s.at[i]; {
-	case a.conn != conn || s.closed:
+	case a.conn != conn || s.closed: // conn has been closed already
 	case !isIdle || !wasIdle:
 		a.timer = time.AfterFunc(Linger, func() { s.closeIfIdle(i, conn, isIdle) })
 	default:
-		conn.Close() // listen returns, and unregisters it
+		conn.Close() // listen then returns, and unregisters conn
 	}
 }
 
@@ -175,6 +191,7 @@ func (s *Subscriptions) Disconnect(i int) {
 	conn := s.at[i].conn
 	s.at[i].stale = true
 	s.mu.Unlock()
+
 	if conn != nil {
 		conn.Close()
 	}
@@ -191,5 +208,7 @@ func (s *Subscriptions) Close() {
 		}
 	}
 	s.mu.Unlock()
+
+	// The goroutines need s.mu to unregister, so the wait comes after the unlock.
 	s.wg.Wait()
 }

@@ -8,7 +8,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/holders"
 )
 
-// This file interprets the answers to a poll: whether the line has the turn, and if not, how long it pauses.
+// This file interprets the answers to a poll for lineState.nextStep: whether the line has the turn, and if not, how
+// long it pauses. It also decides in which queues a multi-lock waits.
 
 // MaxLocks is the maximum number of locks or permits that a line can wait for.
 const MaxLocks = 128
@@ -49,8 +50,11 @@ func (l *lineState[T]) takeReport(s *situation) *Report {
 	case s.HeldLocally || l.tryAt != unscheduled: // the line already knows what it waits for
 		return nil
 	case l.NoWait && s.Now < l.pollAt && l.mayFindPermit(s.Now):
+		// A report ends a call that does not wait, and the missing answers may still show a free permit.
 		return nil
 	}
+
+	// The caller reads the report without the mutex, while late answers are still added to l.views.
 	l.reported = true
 	return &Report{Views: slices.Clone(l.views), NeedsBackoff: s.Unsubscribed || l.failed}
 }
@@ -59,6 +63,7 @@ func (l *lineState[T]) takeReport(s *situation) *Report {
 func (l *lineState[T]) isOpen() bool {
 	// A wake-up is about one lock only, and does not say whether a legacy waiter is still waiting.
 	wakeIsEnough := l.Kind != Multi && !l.hasLegacyWaiter()
+
 	open := 0
 	for i, v := range l.views {
 		woken := l.woken[i] && wakeIsEnough
@@ -66,6 +71,8 @@ func (l *lineState[T]) isOpen() bool {
 			open++
 		}
 	}
+
+	// The loop finds nothing once the views have been discarded, so the wake-ups are also counted alone.
 	wokenByQuorum := wakeIsEnough && l.wakes >= l.quorum
 	return open >= l.quorum || wokenByQuorum
 }
@@ -75,7 +82,7 @@ func (l *lineState[T]) isOpenIn(v *nodeView) bool {
 	return v != nil && v.Err == nil && !slices.Contains(v.Blocked[:l.Locks], true)
 }
 
-// anchoring is in which queues a line waits that has several locks or permits.
+// anchoring records in which queues a multi-lock or a semaphore waits.
 type anchoring struct {
 	// anchor is the one lock of a multi-lock in whose queue the entry waits, or a permit in whose queue a semaphore waits
 	// besides its own. moveAnchor, copyAnchor and watchPermits choose it. A win resets it to NoAnchor, and so does a
@@ -92,10 +99,12 @@ type anchoring struct {
 	follows bool
 }
 
-// gatherFor returns how long a multi-lock keeps its turn at some locks while it waits for the others. The wait may be in
-// vain, so it is short at first, and doubles each time. At last it outlasts a turn of hand-overs that ends with a hold
-// of a second.
+// gatherFor returns how long a multi-lock keeps its turn at some locks while it waits for the others. The wait may be
+// in vain, so it is short at first, and doubles each time. The longest wait outlasts another process's turn of
+// hand-overs, even if that ends with a hold of a second.
 func (l *lineState[T]) gatherFor(s *situation) time.Duration {
+	// An endless wait could deadlock with a holder that wants a second lock. With no wait at all, two busy locks would
+	// never be free together.
 	//mutant:EndlessGather return time.Hour
 	//mutant:NoGather return 0
 	longest := time.Second + turnLength(s.RoundTrip)
@@ -110,6 +119,8 @@ func (l *lineState[T]) gatherFor(s *situation) time.Duration {
 func (l *lineState[T]) moveAnchor(open bool, s *situation) bool {
 	switch {
 	case l.sentAnchor != NoAnchor:
+		// The last poll read only the anchor. Even with the turn there, the line has to poll all its locks before it
+		// tries.
 		hasTurn := open || l.wakes >= l.quorum
 		if l.anchor != NoAnchor && hasTurn {
 			l.anchor = NoAnchor
@@ -118,6 +129,7 @@ func (l *lineState[T]) moveAnchor(open bool, s *situation) bool {
 		}
 		return false
 	case !open && l.goodViews >= l.quorum && s.Now >= l.gatherUntil:
+		// The new anchor is the lock that is blocked on the most nodes.
 		most := -1
 		for lock := range l.Locks {
 			if n := l.count(func(v *nodeView) bool { return v.Blocked[lock] }); n > most {
@@ -151,6 +163,7 @@ func (l *lineState[T]) isNext() bool {
 	return l.count(func(v *nodeView) bool { return v.Err == nil && v.Ahead == 0 }) >= l.quorum
 }
 
+// snapshot returns the holders that the last poll showed. Its keys are empty, since the line builds no errors from it.
 func (l *lineState[T]) snapshot() *holders.Snapshot {
 	return (&Report{Views: l.views}).Snapshot(make([]string, l.Locks))
 }
@@ -160,6 +173,7 @@ func (l *lineState[T]) isBlocked() bool {
 	if !l.isNext() {
 		return true
 	}
+
 	held := l.snapshot().Held(l.quorum)
 	if l.Kind == Permit {
 		return held == l.Locks
@@ -172,31 +186,39 @@ func (l *lineState[T]) pauseAfterAnswers(s *situation) time.Duration {
 	if l.NoWait {
 		return unscheduled
 	}
+
+	// If no wake-up can be expected, the caller's backoff sets the pace.
 	d := unscheduled
 	if s.Unsubscribed || l.failed {
 		d = max(l.backoff, time.Millisecond)
 	}
+
+	// A multi-lock has to give up its turns when its time to gather ends.
 	if l.gatherUntil > l.answeredAt && l.anchor == NoAnchor {
 		d = min(d, l.gatherUntil-l.answeredAt)
 	}
+
 	var expires time.Duration
 	switch {
 	case !l.isNext():
+		// The process of the first entry may have died, and the expiry of its entry wakes nobody.
 		for _, v := range l.views {
 			if v == nil || v.Wait <= 0 {
 				continue
 			}
 			if expires == 0 || v.Wait < expires {
-				expires = v.Wait // the process of the first entry may have died
+				expires = v.Wait
 			}
 		}
 	case !l.isBlocked():
-		return min(d, l.settlePause()) // the callers of a split vote delete their keys without waking anybody
+		// This looks like a split vote, whose callers delete their keys without waking anybody.
+		return min(d, l.settlePause())
 	case l.Kind == Permit:
 		expires = l.snapshot().UntilOneFree(l.quorum)
 	default:
 		expires = l.snapshot().UntilAllFree(l.quorum)
 	}
+
 	if expires > 0 {
 		d = min(d, expires+2*time.Millisecond) // Redis deletes a key in the millisecond after its TTL ends
 	}
