@@ -45,6 +45,8 @@ func Propose(clocks []int64, now time.Duration) int64 {
 	if len(clocks) == 0 {
 		return 0
 	}
+
+	// A clock is an offset from our monotonic clock, so adding now gives the node's time.
 	fastest := median(clocks)
 	for _, c := range clocks {
 		if c > fastest && c-fastest <= (backend.FenceReach-token.FenceLead).Microseconds() {
@@ -77,16 +79,20 @@ func (f *Attempt) Votes(final bool, report func(i int, why error)) []vote.Vote {
 		f.votes[i] = f.nodes[i].vote
 	}
 	mediansMayMove := !final && slices.Contains(f.votes, vote.Pending)
+
+	// A node whose clock or counter is far off could make tokens fall, since a node without a counter continues from
+	// its clock.
 	clock, end := f.medians()
 	for i := range f.nodes {
 		n := &f.nodes[i]
 		if n.vote != vote.Granted { //mutant:NoSpread true
 			continue
 		}
+
 		err := f.checkSpread(n, clock, end)
 		report(i, err)
 		switch {
-		case err == nil:
+		case err == nil: // the grant counts
 		case mediansMayMove:
 			f.votes[i] = vote.Pending
 		default:
@@ -103,6 +109,7 @@ func (f *Attempt) ChooseBlock(votes []vote.Vote, need int) bool {
 		if votes[i] != vote.Granted || f.nodes[i].end == 0 {
 			continue
 		}
+
 		end := f.nodes[i].end
 		alike := 0
 		for j := range f.nodes {
@@ -114,6 +121,8 @@ func (f *Attempt) ChooseBlock(votes []vote.Vote, need int) bool {
 			f.Value = end
 			return true
 		}
+
+		// A lower end may come from a node that missed the previous grant. Only the highest is sure to be above that.
 		higher := end > f.Value //mutant:AnyFence false
 		if f.Value == 0 || higher {
 			f.Value = end
@@ -125,6 +134,7 @@ func (f *Attempt) ChooseBlock(votes []vote.Vote, need int) bool {
 // Number returns the fencing token of the lease after handed hand-overs: the first number of the block, plus one for
 // each hand-over.
 func (f *Attempt) Number(handed int32) int64 {
+	// The nodes store the end of the block, so counting up from there would run into the next lease's numbers.
 	first := f.Value - f.Block + 1 //mutant:BlockStart f.Value
 	return first + int64(handed)
 }

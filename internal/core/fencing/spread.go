@@ -10,6 +10,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
+// This file finds the nodes whose clock or counter is too far from the others', for Attempt.Votes. A node that has lost
+// its counter continues from its clock, so fencing tokens rise only while the clocks and the counters are close
+// together.
+
 // ErrClockSpread means that the nodes' clocks or counters are too far apart for fencing.
 var ErrClockSpread = errors.New("redlock: clocks of the nodes too far apart")
 
@@ -19,7 +23,7 @@ func (f *Attempt) TooFarAheadError() error {
 }
 
 // medians returns the median of the clocks that the nodes reported, and the median of the block ends of the nodes whose
-// clocks are near that median. The end of a reused block is as old as that block, so current replaces it.
+// clocks are near that median.
 func (f *Attempt) medians() (clock, end int64) {
 	clocks := make([]int64, 0, usualNodes)
 	for i := range f.nodes {
@@ -28,6 +32,9 @@ func (f *Attempt) medians() (clock, end int64) {
 		}
 	}
 	clock = median(clocks)
+
+	// A block follows its node's clock. So one clock that is far ahead would shift this median too, and a healthy node
+	// could lose its vote.
 	ends := make([]int64, 0, usualNodes)
 	for i := range f.nodes {
 		if n := &f.nodes[i]; n.end > 0 && f.isNear(n.clock-clock) {
@@ -45,6 +52,7 @@ func median(of []int64) int64 {
 	if len(of) == 0 {
 		return 0
 	}
+
 	slices.Sort(of)
 	lower, upper := of[(len(of)-1)/2], of[len(of)/2]
 	return lower + (upper-lower)/2
@@ -67,7 +75,7 @@ func micros(n int64) time.Duration { return clock.Of(n, time.Microsecond) }
 
 // spreadError describes a node whose clock or counter is too far from the others'. It matches [ErrClockSpread].
 type spreadError struct {
-	what      string
+	what      string // "clock", "counter", or "fence" for a refused write-back
 	by, limit time.Duration
 	key       string
 }
@@ -77,6 +85,7 @@ func (e *spreadError) Error() string {
 	if e.by < 0 {
 		side = "behind"
 	}
+
 	advice := "set its clock (NTP)"
 	if e.what == "fence" {
 		return fmt.Sprintf("the fencing token would be more than %v ahead of its clock; %s", e.limit.Round(time.Millisecond), advice)
@@ -87,6 +96,7 @@ func (e *spreadError) Error() string {
 			advice = "the other nodes' counters are ahead of the clocks, as after a move to servers whose clocks are behind; this node votes on the lock again when its clock has caught up"
 		}
 	}
+
 	return fmt.Sprintf("its %s is %v %s the median of the nodes, and fencing allows %v; %s",
 		e.what, e.by.Abs().Round(time.Millisecond), side, e.limit.Round(time.Millisecond), advice)
 }

@@ -11,8 +11,8 @@ type ForeignKey struct {
 	Err  *ForeignKeyError
 }
 
-// ForeignKeyError describes a [ForeignKey] (hazards H16, H40). The foreign client may be using the lock, so the message
-// never suggests another name or prefix, which would end mutual exclusion with that client.
+// ForeignKeyError describes a [ForeignKey]. The foreign client may be using the lock, so the message never suggests
+// another name or prefix, which would end mutual exclusion with that client (hazards H16, H40).
 type ForeignKeyError struct {
 	key  string
 	seen backend.KeyState
@@ -23,6 +23,8 @@ func (e *ForeignKeyError) Error() string {
 	if e.seen.Token != "" {
 		return "key " + diag.AsText(e.key) + " has no TTL, and is held by a foreign client" + stuck + "free it with " + diag.ForReader("Locker.Break", "redlock break")
 	}
+
+	// Break needs a token to tell one holder from the next, so it cannot free a key of another type.
 	text := "key " + diag.AsText(e.key) + " is a " + e.seen.Type + ", held by a foreign client"
 	if e.seen.TTL < 0 {
 		text += ", and has no TTL" + stuck + "delete it (DEL)"

@@ -33,10 +33,12 @@ func NewSnapshot(keys []string) *Snapshot {
 // Add records a node's answer. seen lists the locks that are not free on that node.
 func (s *Snapshot) Add(node int, seen []backend.KeyState) {
 	s.nodes = append(s.nodes, node)
+
 	for _, x := range seen {
 		if x.Index < 0 || x.Index >= len(s.keys) {
 			continue
 		}
+
 		hasForeignType := x.Token == "" && x.Type != backend.Readers
 		if x.TTL < 0 || hasForeignType {
 			s.Foreign = append(s.Foreign, ForeignKey{node, &ForeignKeyError{s.keys[x.Index], x}})
@@ -50,6 +52,7 @@ func (s *Snapshot) holder(lock, votes int) *occupant {
 	for i, who := range s.occupants[lock] {
 		n := 0
 		for _, x := range s.occupants[lock] {
+			// Readers and keys of a foreign type both have no token, but are different holders.
 			if x.Token == who.Token && (x.Type == backend.Readers) == (who.Type == backend.Readers) {
 				n++
 			}
@@ -122,7 +125,9 @@ func (s *Snapshot) UntilOneFree(nodes int) (least time.Duration) {
 	return least
 }
 
+// untilFree returns the time until all the locks have expired on need of the nodes, or 0 if that is unknown.
 func untilFree(nodes []int, locks [][]occupant, need int) time.Duration {
+	// A node is free when its last key expires. A key without a known TTL may stay for ever.
 	left := make([]time.Duration, len(nodes))
 	for _, occupants := range locks {
 		for _, x := range occupants {
@@ -134,6 +139,7 @@ func untilFree(nodes []int, locks [][]occupant, need int) time.Duration {
 			left[i] = max(left[i], ttl)
 		}
 	}
+
 	slices.Sort(left)
 	if need < 1 || need > len(left) || left[need-1] == clock.Longest {
 		return 0

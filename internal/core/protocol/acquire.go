@@ -11,8 +11,12 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
+// This file has the steps of an attempt, from the nodes' votes to Win or Fail. Simultaneous callers may split the vote,
+// so that none has a quorum. One of them then goes on, and asks again for the votes that the others give back.
+
 // RecordVote records the answer of node i to the acquire, and returns the round's verdict.
 func (s *State) RecordVote(i int, a *vote.Answer) vote.Verdict {
+	// A vote may arrive after the win, and must not overwrite the node's answer to a later round.
 	if s.Phase == Acquiring {
 		s.Nodes[i].Err = a.Err
 		s.Nodes[i].Code = a.Code
@@ -20,17 +24,24 @@ func (s *State) RecordVote(i int, a *vote.Answer) vote.Verdict {
 			s.recordRefusal(i, a.Reply)
 		}
 	}
+
+	// A refusal stays a refusal even if the attempt has the turn in the queue: a wake-up or a reservation is no vote.
 	v := a.Vote
 	//mutant:ReservedVote if v == vote.Held && s.Turn != nil && s.Turn.Who != "" { v = vote.Granted }
 	if v == vote.Held && s.Phase == Held {
 		s.planRepair()
 	}
+
 	if v == vote.Granted {
 		s.Nodes[i].Confirmed = true
-		if s.Seq == 0 { //mutant:LateGrant true // after that RoundStart is that of a renewal, which this node may never get
+
+		// Once an extend has begun, RoundStart is that of a round which this node may never get. A backing from then
+		// would outlast the node's key.
+		if s.Seq == 0 { //mutant:LateGrant true
 			s.recordBacking(i, s.TTL)
 		}
 	}
+
 	if s.Fence != nil {
 		return s.castFenced(i, v, a)
 	}
@@ -43,6 +54,7 @@ func (s *State) recordRefusal(i int, r *backend.Reply) {
 	if len(r.Seen) == 0 {
 		return
 	}
+
 	if s.Refusals == nil {
 		s.Refusals = holders.NewSnapshot(s.LockKeys())
 	}
@@ -58,6 +70,7 @@ func (s *State) IsBeaten() bool {
 			queued++
 		}
 	}
+
 	if s.lacksQuorumWithout(queued) {
 		return true
 	}
@@ -82,6 +95,8 @@ func (s *State) lacksQuorumWithout(kept int) bool {
 			open++
 		}
 	}
+
+	// Unlike the votes of a split, these nodes are not given back, so going on would only delay the waiter.
 	return kept > 0 && open < s.Round.Need //mutant:FightsReservations false
 }
 
@@ -90,20 +105,25 @@ func (s *State) ExpireAcquire() {
 	if s.Round.Verdict != vote.Undecided {
 		return
 	}
+
 	for i, v := range s.Round.Votes {
 		if v == vote.Pending {
 			s.Nodes[i].Err = diag.ErrSilent
 		}
 	}
+
+	// A grant whose clock is far from the median has stayed pending so far, and has to fail now.
 	if s.Fence != nil {
 		s.recount(true)
 	}
 	s.Round.Expire()
 }
 
-// Win turns an attempt that has a quorum into a lease. It returns false if the validity has already ended or the
-// fencing token is stale; the attempt must then be undone like any other that failed.
+// Win turns an attempt that has a quorum into a lease. It returns false if the validity has already ended; the attempt
+// must then be undone like any other that failed.
 func (s *State) Win(now clock.Moment) bool {
+	// The keys' TTLs may have been running since the round began. So the validity counts from then, and after a slow
+	// round another caller may hold the lock already.
 	s.Validity = s.validFrom(s.RoundStart, s.TTL)
 	//mutant:ValidFromReply s.Validity.From = now
 	s.HeldSince = now.Instant
@@ -111,6 +131,7 @@ func (s *State) Win(now clock.Moment) bool {
 		s.Phase = Failed
 		return false
 	}
+
 	s.Phase = Held
 	if s.Round.Held > 0 {
 		s.planRepair()
@@ -124,6 +145,9 @@ func (s *State) Win(now clock.Moment) bool {
 // Fail ends an attempt without a lease. None of its acquires is sent after this.
 func (s *State) Fail() {
 	s.Phase = Failed
+
+	// An attempt can still fail after Win, before its caller gets the lease. Its deletes must then restore the ticket.
+	// They need not wait for the end of the validity, on which nobody has relied.
 	if s.Redeems != nil {
 		s.Redeems.Won.Store(false)
 	}
@@ -139,6 +163,8 @@ func (s *State) SplitVote(noWait bool) (refused []int) {
 	if noWait {
 		votes += s.Round.Pending
 	}
+
+	// If every caller backed off from a split vote, the free lock would go to none of them.
 	maybeSplit := s.Round.Verdict == vote.Refused && votes > 0 && !s.IsBeaten()
 	alwaysBacksOff := s.Shared || s.Redeems != nil
 	if !maybeSplit || alwaysBacksOff { //mutant:NobodyGoesOn true
@@ -153,6 +179,8 @@ func (s *State) ShouldGoOn(snapshot *holders.Snapshot, dead []string) bool {
 	if s.Round.Granted == 0 || s.IsShutOut(snapshot) {
 		return false
 	}
+
+	// If every caller went on, none would give back the votes that the winner needs.
 	return len(snapshot.Rivals(s.ID, dead)) == 0 //mutant:AllGoOn true
 }
 
@@ -160,6 +188,7 @@ func (s *State) ShouldGoOn(snapshot *holders.Snapshot, dead []string) bool {
 func (s *State) Reopen() (refused []int) {
 	refused = s.Round.Reopen()
 	s.Refusals = nil
+
 	for _, i := range refused {
 		s.Nodes[i].Queued = false
 		if s.Fence != nil {
@@ -175,6 +204,7 @@ func (s *State) JoinNames(prefix string, all []string) {
 	if s.Fence != nil {
 		s.Fence.Block = 1 // a multi-lock is never handed over
 	}
+
 	for _, name := range all[1:] {
 		key := prefix + name
 		n := backend.Names{
@@ -186,5 +216,6 @@ func (s *State) JoinNames(prefix string, all []string) {
 		}
 		s.Several.Also = append(s.Several.Also, n)
 	}
+
 	s.Name = strings.Join(all, ", ")
 }

@@ -47,20 +47,22 @@ func (s *State) CutToMaxTTL(from clock.Moment) {
 	if !s.TrustsExpiry() {
 		return
 	}
+
 	if short := s.validFrom(from, s.Long.MaxTTL); short.End() < s.Validity.End() {
 		s.Validity = short
 		s.Long.expiry = Validity{From: from, Length: s.Long.MaxTTL}
 	}
 }
 
-// The rest of this file decides where a round may refill, that is, set an absent key. Any process
-// that knows the value may have unlocked it, and takes a quorum of its keys as proof that the lock was held throughout.
+// The rest of this file decides where a round may refill, that is, set an absent key. A key may be absent because
+// another process has unlocked it by its value. And any process takes a quorum of keys as proof that the lock was held
+// throughout. So refills must never bring an unlocked lock back on a quorum.
 
 // onlyChecksValue reports whether the latest round is a refresh that adds no validity.
 func (s *State) onlyChecksValue() bool { return s.TrustsExpiry() && s.IsRefresh() }
 
 // needsBacking reports whether a node in quarantine counts in the latest round only with an earlier vote. A round that
-// adds no validity needs none, and failing it for a whole quarantine would make a gap.
+// adds no validity needs no such vote. If it did, the refreshes could fail for a whole quarantine (see hasGap).
 func (s *State) needsBacking() bool {
 	return !s.onlyChecksValue() //mutant:RefreshNeedsBacking true
 }
@@ -71,6 +73,8 @@ func (s *State) limitsRefills() bool { return s.OnlyMine || s.onlyChecksValue() 
 // planRefills chooses the nodes that the next round may refill, from the answers to the previous one. Refilled keys never
 // form a quorum between two successful rounds.
 func (s *State) planRefills(now clock.Instant) {
+	// The nodes that missed the last successful round are a minority, so their keys cannot revive the lock. Without
+	// those keys, the lock could stay on a bare quorum, and be lost with one restart.
 	if !s.NeedsRefresh() {
 		for i := range s.Nodes {
 			n := &s.Nodes[i]
@@ -79,12 +83,15 @@ func (s *State) planRefills(now clock.Instant) {
 		}
 		return
 	}
+
+	// A long lock has to survive the restarts of all nodes, so any node may be refilled, but only a minority at a time.
 	spare := len(s.Nodes) - s.Round.Need //mutant:RefillsMajority len(s.Nodes)
 	for i := range s.Nodes {
 		if s.Nodes[i].Refilled {
 			spare--
 		}
 	}
+
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		fits := n.Refilled || spare > 0
@@ -103,6 +110,8 @@ func (s *State) hasLostKey(i int) bool {
 	if s.Nodes[i].Code != backend.Broken {
 		return false
 	}
+
+	// A lock on a bare quorum finds no quorum after one restart, so the quarantine alone has to be enough.
 	restarted := s.Nodes[i].Quarantined //mutant:NoRefillInQuarantine false
 	foundQuorum := !s.InFlight && s.FailedExtends == 0
 	return restarted || foundQuorum
@@ -120,6 +129,7 @@ func (s *State) ExpectKeysAfterGap(now clock.Instant) {
 	if !s.TrustsExpiry() || !s.hasGap(now) { //mutant:GapExcused true
 		return
 	}
+
 	for i := range s.Nodes {
 		s.Nodes[i].Confirmed = true
 	}
@@ -148,6 +158,8 @@ func (s *State) AwaitsRefill() bool {
 	if !s.NeedsRefresh() || !s.limitsRefills() {
 		return false
 	}
+
+	// Both cases bring the next round forward, since another node may restart before the regular refresh.
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		absent := n.Code == backend.Broken && !n.Refills

@@ -24,4 +24,19 @@
 //
 // The rules of Redlock itself are passed in as [Rules]. In package redlock, quorum.go decides whether a round is won,
 // and clock.go how long the lease is valid. docs/design/safety.md has the argument for mutual exclusion.
+//
+// # Words
+//
+//   - A round is one call to all nodes, and their answers. The max TTL is the longest time for which a holder trusts a
+//     round. A long lease has keys with a higher TTL, and a refresh confirms them without making them last longer.
+//   - A node backs a token for as long as the validity of a round in which its answer counted ([Backing]).
+//   - A node answers an extend with Mine if it had the key, Readded if it has set the absent key again, Other if
+//     another holder has the lock, and Broken if the key is absent and may not be set. It answers a release with
+//     Deleted, or with Gone if it lacked the key.
+//   - A hand-over passes a lease to another caller of the same Locker. A ticket passes the lock to another process,
+//     which redeems it.
+//   - An owed delete is one that the client sends again because a node has not confirmed it.
+//
+// docs/design/guards.md lists the hazards (H1) and promises (P1) that comments cite. A comment that begins with
+// "mutant:" is a fault that a test build switches on, to show that a test notices it.
 package protocol

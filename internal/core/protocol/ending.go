@@ -35,6 +35,9 @@ func (s *State) End(how Ending) {
 	if s.Ending.deletesKeys() {
 		s.Phase = Lost
 	}
+
+	// The holder of a lease that ran out may rely on its keys until Lease.Until. The flag is set before Ended, or a
+	// pipeline could find the token deletable in between.
 	s.KeepUntilExpiry.Store(s.Ending == RanOut) //mutant:FreedEarly skip
 	s.Ended.Store(true)
 	s.InFlight = false
@@ -45,9 +48,13 @@ func (s *State) endingFor(how Ending) Ending {
 	if !how.deletesKeys() {
 		return how
 	}
+
+	// Another process may have extended the keys by their value, and would lose its lock.
 	if s.ByValue { //mutant:ExpiryDeletes false
 		return LeftToExpire
 	}
+
+	// The holder has asked for a long TTL, which has to keep others out while it is slow to stop.
 	if how == RanOut && (s.NeedsRefresh() || s.isBeingLengthened()) { //mutant:LongFreedEarly false
 		return Outlived
 	}

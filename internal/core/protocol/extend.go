@@ -10,6 +10,13 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
+// This file renews a held lease. The driver calls BeginExtend at RenewAt, or for Lease.Extend, and passes each answer
+// to RecordExtend. An extend also sets the key where it is absent, so most rules here decide when such a node counts
+// again.
+//
+// The period is the lease's TTL, or the max TTL for a long lease. A repair is an early round that wins a missing vote.
+// A refill sets an absent key of a lock of package redsync (byvalue.go).
+
 // ExtendOutcome is the result of an extend round, or ExtendOpen while it is undecided.
 type ExtendOutcome uint8
 
@@ -46,6 +53,7 @@ func (s *State) RenewAt() time.Duration {
 			at = s.RoundStart.Mono + period/50
 		}
 		if s.isUnchecked() {
+			// No round has run since the hand-over, and Break may have ended the lease on the nodes.
 			at = s.HeldSince.Mono + s.maxUnchecked()
 		}
 		if s.RepairAt != 0 {
@@ -53,6 +61,8 @@ func (s *State) RenewAt() time.Duration {
 		}
 		return at - at%(period/200)
 	}
+
+	// The last round has failed. The doublings are limited so that the shift cannot overflow.
 	firstPause := max(period/50, time.Millisecond)
 	doublings := min(s.FailedExtends-1, 8)
 	pause := min(firstPause<<doublings, period/20)
@@ -76,6 +86,8 @@ func (s *State) backingLead() time.Duration { return s.Period() / 20 }
 // previous ones before its backing ends. A restarted node counts during its quarantine only while its backing lasts.
 func (s *State) beforeBackingEnds(at time.Duration) time.Duration {
 	for i := range s.Nodes {
+		// A backing is skipped if the latest round was its last chance already. Otherwise a node that is down would
+		// make every round due at once.
 		if last := s.Nodes[i].Backing.End() - s.backingLead(); last > s.RoundStart.Mono+s.backingLead() {
 			at = min(at, last)
 		}
@@ -107,11 +119,16 @@ func (s *State) isWaitingForOldMaster() bool {
 // BeginExtend begins an extend round for ttl, which may be Refresh, and returns its number. The caller sends an extend
 // with that number and SentTTL to every node.
 func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
+	// These two judge the previous round, so they come before its answers are cleared.
 	s.ExpectKeysAfterGap(now.Instant)
 	s.planRefills(now.Instant)
-	if now.Mono >= s.RepairAt-s.Period()/200 { // the round that lengthens a long lease is too early to count as the repair
+
+	// A round before RepairAt, such as the one that lengthens a long lease, is too early to count as the repair. The
+	// tolerance is for the rounding in RenewAt.
+	if now.Mono >= s.RepairAt-s.Period()/200 {
 		s.RepairAt = 0
 	}
+
 	s.Seq++
 	s.Newest.Store(s.Seq)
 	s.InFlight = true
@@ -121,6 +138,7 @@ func (s *State) BeginExtend(ttl time.Duration, now clock.Moment) uint32 {
 	if s.Long != nil {
 		s.Long.asked = ttl
 	}
+
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		n.Code = backend.None
@@ -157,35 +175,48 @@ func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment
 	if s.Phase != Held {
 		return ExtendOpen
 	}
+
+	// Outside a quarantine, a key is absent because it was deleted, has expired or was never set. Another client may
+	// have had the node's vote meanwhile. That matters even if the answer belongs to an earlier round.
 	if a.Code == backend.Readded && !a.Quarantined {
-		if now.Mono >= s.CalmUntil { // a node that loses the key again and again must not speed up every round
+		// A node that loses the key again and again must not speed up every round.
+		if now.Mono >= s.CalmUntil {
 			s.planRepair()
 			s.CalmUntil = now.Mono + s.Period()
 		}
 		n.ReaddedIn = s.Seq
 	}
+
+	// A backing is dated by RoundStart, which is too late for the answer to an earlier round.
 	if seq != s.Seq {
 		return ExtendOpen
 	}
+
 	n.Code = a.Code
 	n.Err = s.whyUncounted(i, a, now.Instant)
 	n.Counted = n.Err == nil
 	n.Quarantined = a.Quarantined
+
 	// A restarted node continues to back the token, starting with the renewal that sets the key again.
 	restored := a.Code == backend.Readded && a.Err == nil && n.Backing.Lasts(now.Instant)
 	backs := n.Counted && !n.isUnbacked(a, now.Instant)
 	if backs || restored {
 		s.recordBacking(i, s.SentTTL)
 	}
-	if !s.InFlight { // the round was decided without this node
+
+	// The round may have been decided without this node. Its answer still shows whether the node has the key.
+	if !s.InFlight {
 		if s.ExtendErr == nil && n.Counted {
 			n.Confirmed = true
 		}
-		if s.TrustsExpiry() && s.isGone() { // or it would be refreshed in vain until its expiry
+
+		// A lease that is valid for its whole long TTL would otherwise be refreshed in vain until it expires.
+		if s.TrustsExpiry() && s.isGone() {
 			return ExtendLost
 		}
 		return ExtendOpen
 	}
+
 	return s.decideExtend(now)
 }
 
@@ -198,10 +229,12 @@ func (n *Node) isUnbacked(a *vote.Answer, now clock.Instant) bool {
 func (s *State) whyUncounted(i int, a *vote.Answer, now clock.Instant) error {
 	switch n := &s.Nodes[i]; {
 	case a.Err != nil && !n.Backing.outlasts(a.OldMaster, now):
+		// The only error that is forgiven is that of a replaced master whose votes end before our key there does.
 		return a.Err
 	case a.Code == backend.Broken && s.limitsRefills():
 		return errAbsent
 	case a.Code != backend.Mine:
+		// Readded does not count either, since another client may have held the lock while the key was absent.
 		//mutant:ReaddedCounts if a.Code == backend.Readded { n.ReaddedIn = 0; return nil }
 		return extendError(a.Code)
 	case n.isUnbacked(a, now) && s.needsBacking():
@@ -245,10 +278,12 @@ func (s *State) decideExtend(now clock.Moment) ExtendOutcome {
 			uncounted++
 		}
 	}
+
 	switch {
 	case s.isGone():
 		return ExtendLost
 	case counted >= need:
+		// Another client may have held the lock since the validity ended, so a late quorum cannot revive the lease.
 		if s.Validity.Left(now.Instant) <= 0 { //mutant:LateExtend false
 			return s.failExtend()
 		}
@@ -264,11 +299,12 @@ func (s *State) decideExtend(now clock.Moment) ExtendOutcome {
 func (s *State) isGone() bool {
 	gone := 0
 	for i := range s.Nodes {
+		// Only a node that had the key can have lost it. The others are no sign that the lease was taken.
 		n := &s.Nodes[i]
 		hadKey := n.Confirmed //mutant:LostByStrangers true
 		lostKey := n.Code == backend.Readded || n.Code == backend.Other || n.Code == backend.Broken
 		if hadKey && lostKey {
-			gone++ // only nodes that had the key can have lost it
+			gone++
 		}
 	}
 	return gone >= s.Round.Need
@@ -280,15 +316,19 @@ func (s *State) commitExtend(now clock.Moment) {
 	if s.Long != nil {
 		s.Long.commit(s.RoundStart, now.Instant)
 	}
+
 	s.InFlight = false
 	s.FailedExtends = 0
 	s.ExtendErr = nil
+
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		n.Confirmed = n.Counted
 		n.Refilled = n.Refilled && n.Refills
+
+		// A node whose key was set again counts once a round that began later has succeeded without it.
 		if n.ReaddedIn < s.Seq {
-			n.ReaddedIn = 0 // this round began after the key was set again, and succeeded without the node
+			n.ReaddedIn = 0
 		}
 	}
 }
@@ -305,6 +345,7 @@ func (s *State) ExpireExtend() ExtendOutcome {
 	if !s.InFlight {
 		return ExtendOpen
 	}
+
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Code == backend.None && n.Err == nil {
 			n.Err = diag.ErrSilent

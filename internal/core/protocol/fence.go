@@ -8,6 +8,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
+// This file adds a fencing token to an attempt. Each node that grants the lock returns a block of numbers, and package
+// fencing chooses one. Unless a quorum returned that block, a second round, the write-back, stores it on a quorum.
+
 // FenceBlock is how many fencing tokens a grant reserves: its own, and one for each hand-over that may follow.
 const FenceBlock = MaxHandOvers + 1
 
@@ -27,9 +30,11 @@ func (s *State) AskForFence(n int, quarantine time.Duration) {
 // castFenced records a vote in a round with a fencing token. Whether a vote counts depends on all the answers, because
 // a node whose clock or counter is far from the others' does not vote.
 func (s *State) castFenced(i int, v vote.Vote, a *vote.Answer) vote.Verdict {
+	// A lost round needs the answer too, since it may be reopened after a split vote.
 	if s.Round.Verdict != vote.Won {
-		s.Fence.RecordAnswer(i, v, a) // even in a lost round, which may be reopened after a split vote
+		s.Fence.RecordAnswer(i, v, a)
 	}
+
 	if s.Round.Verdict != vote.Undecided {
 		return s.Round.Cast(i, v)
 	}
@@ -49,13 +54,18 @@ func (s *State) SettleFence() bool {
 	if f == nil {
 		return true
 	}
+
 	isStored := f.ChooseBlock(s.Round.Votes, s.Round.Need)
 	if isStored {
 		return true
 	}
+
+	// The write-back needs a quorum of its own, so that every later quorum has a node that knows the token.
 	//mutant:NoWriteBack return true
 	f.WriteBack = vote.NewRound(s.Rules, len(s.Nodes), nil)
 	//mutant:LoneWriteBack f.WriteBack.Need = 1
+
+	// A node that gets no write-back fails it at once, or the round would wait for its answer.
 	f.WriteTo = make([]bool, len(s.Nodes))
 	for i, v := range s.Round.Votes {
 		f.WriteTo[i] = v == vote.Granted || v == vote.Pending
@@ -73,7 +83,7 @@ func (s *State) RecordWriteBack(i int, a *vote.Answer) vote.Verdict {
 	switch {
 	case a.Code == backend.Mine:
 		v = vote.Granted
-	case s.Phase != Acquiring:
+	case s.Phase != Acquiring: // the attempt is over, and needs no more reasons for its error
 	case a.Code == backend.Ahead:
 		s.Nodes[i].Err = f.TooFarAheadError()
 	case a.Err != nil:
@@ -81,6 +91,7 @@ func (s *State) RecordWriteBack(i int, a *vote.Answer) vote.Verdict {
 	default:
 		s.Nodes[i].Err = errGone
 	}
+
 	return f.WriteBack.Cast(i, v)
 }
 

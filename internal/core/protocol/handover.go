@@ -7,6 +7,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
+// This file passes a lock on without releasing it. A hand-over keeps the token and its keys, and so saves the round
+// trips of a release and an acquire. Package waiters picks the receiver. GiveAway and Redeem are the two ends of a
+// ticket.
+
 // MaxHandOvers is the maximum number of consecutive hand-overs within a process. After that the lease is released even
 // if local callers are waiting, so that other processes do not starve.
 const MaxHandOvers = 8
@@ -48,6 +52,7 @@ func (s *State) HandOver(now clock.Moment, minHold time.Duration) {
 // extended first. It must if the nodes last confirmed it too long ago, or if it would expire within the receiver's min
 // hold.
 func (s *State) CheckHandOver(now clock.Moment) (alive, extendFirst bool) {
+	// CanHandOver has checked the validity already, but the receiver's goroutine may have been paused since.
 	//mutant:StaleGift return true, false
 	unchecked := now.Since(s.Validity.From.Instant) >= s.maxUnchecked()
 	//mutant:BlindGift unchecked = 3*s.Validity.Left(now.Instant) < 2*s.TTL

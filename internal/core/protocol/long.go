@@ -6,8 +6,11 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file has the rules for a TTL above the max TTL. The TTL says how long the keys stay. The max TTL says how long
-// a holder trusts one round, because a node that forgets the keys stays in quarantine only for that long.
+// This file has the rules for a TTL above the max TTL. The TTL says how long the keys stay. The max TTL says how long a
+// holder trusts one round, because a node that forgets the keys stays in quarantine only for that long.
+//
+// An attempt asks only for the max TTL, since it may fail and never reach the nodes again. After the win, an extend
+// round lengthens the keys to the whole TTL.
 
 // Refresh is the TTL that an extend round asks for if it is to confirm the keys without lengthening them.
 const Refresh time.Duration = 0
@@ -80,12 +83,15 @@ func (s *State) KeyTTL(ttl time.Duration, now clock.Instant) time.Duration {
 	if s.Long == nil || s.Long.expiry.Length == 0 {
 		return ttl
 	}
+
+	// A refresh sends only the time that is left. With the whole TTL, a lease without renewal would never end.
 	//mutant:RefreshLengthens ttl = max(ttl, s.Long.expiry.Length)
 	return max(ttl, s.Long.expiry.Left(now).Truncate(time.Millisecond), time.Millisecond)
 }
 
 // trusted returns for how much of ttl the holder relies on a node that has confirmed it.
 func (s *State) trusted(ttl time.Duration) time.Duration {
+	// A node that loses the key votes for others after a quarantine, which covers only the max TTL.
 	if s.Long == nil || s.Long.TrustsExpiry { //mutant:LongTrusted true
 		return ttl
 	}
@@ -103,6 +109,8 @@ func (s *State) confirmedValidity() Validity {
 // commit records a successful round that began at from.
 func (l *Long) commit(from clock.Moment, now clock.Instant) {
 	l.refreshedAt = from.Instant
+
+	// An extend never shortens a key, so a refresh or a shorter TTL leaves the expiry as it is.
 	if confirmed := (Validity{From: from, Length: l.asked}); l.expiry.Length == 0 || confirmed.Left(now) >= l.expiry.Left(now) {
 		l.expiry = confirmed
 	}

@@ -9,6 +9,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
+// This file has the release round. Besides freeing the lock, a release tells the holder whether its keys were still
+// there, and so whether its work may have overlapped with another holder's.
+
 // ReleaseOutcome is the result of a release round, or ReleaseOpen while it is undecided.
 type ReleaseOutcome uint8
 
@@ -30,6 +33,7 @@ func (s *State) BeginRelease() uint32 {
 	s.Phase = Releasing
 	s.Ended.Store(true)
 	s.InFlight = false
+
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		n.Code = backend.None
@@ -44,20 +48,25 @@ func (s *State) RecordRelease(i int, seq uint32, a *vote.Answer) ReleaseOutcome 
 	if s.Phase != Releasing || seq != s.Seq {
 		return ReleaseOpen
 	}
+
 	n.Code = a.Code
 	n.Err = a.Err
 	mayLackKey := !n.Confirmed || n.owed || a.Quarantined
 	switch {
 	case a.Code == backend.Gone && mayLackKey:
-		n.Code = backend.Deleted // the node never had the key, forgot it, or ran our own late delete first
+		// This is no sign of a loss: the node never had the key, ran an earlier delete of ours, or has lost its data
+		// and grants nothing for now.
+		n.Code = backend.Deleted
 	case a.Code == backend.Gone:
 		n.Err = errGone
 	case a.Code != backend.Deleted:
+		// The delete may have run, or may still run, so a repeated release has to expect Gone from this node.
 		n.owed = true
 		if n.Err == nil {
 			n.Err = vote.ErrNoReply
 		}
 	}
+
 	return s.judgeRelease(false)
 }
 
@@ -83,8 +92,10 @@ func (s *State) judgeRelease(final bool) ReleaseOutcome {
 			failed++
 		}
 	}
+
 	switch {
 	case gone > 0 && gone >= s.Rules.Majority(confirmed):
+		// Only nodes that had confirmed the lease count as gone, so the majority is taken of those.
 		return ReleaseLost
 	case deleted >= need:
 		return ReleaseDone
@@ -118,6 +129,7 @@ func (s *State) EndRelease(outcome ReleaseOutcome, left time.Duration) ReleaseOu
 		s.Phase = ReleaseOwed
 		return ReleaseNoQuorum
 	}
+
 	s.Phase = Released
 	return ReleaseDone
 }

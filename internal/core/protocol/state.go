@@ -91,12 +91,14 @@ func (s *State) Names() []string {
 // IsAlive reports whether the holder may continue working. It becomes false a margin before the end of the validity
 // (promise P6).
 func (s *State) IsAlive(now clock.Instant) bool {
+	// Left uses whichever local clock has advanced furthest, since the monotonic clock stops while a host is suspended.
 	//mutant:OneClock now.Boot, now.Wall = s.Validity.From.Boot, s.Validity.From.Wall
 	return s.Phase == Held && s.Validity.Left(now) > s.Margin()
 }
 
 // Margin returns how long before the end of the validity the holder is told to stop.
 func (s *State) Margin() time.Duration {
+	// Timers fire late, and the holder's context has to be done before the validity ends.
 	//mutant:NoMargin return 0
 	return s.Rules.Margin(s.TTL)
 }

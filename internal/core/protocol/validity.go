@@ -49,8 +49,8 @@ type Backing struct {
 // Lasts reports whether the node still backs the token.
 func (b Backing) Lasts(now clock.Instant) bool { return now.Since(b.From) < b.Length }
 
-// outlasts reports whether the token's key stays on a replaced master for as long as that master's votes count for
-// anybody. No other token can then gain one of them.
+// outlasts reports whether the token's key stays on a replaced master for as long as any client counts that master's
+// votes. The old master can then give no vote to another token, so renewals may count on its successor.
 func (b Backing) outlasts(old vote.OldMaster, now clock.Instant) bool {
 	//mutant:ShortBacking old.CountsFor = 0
 	return old.IsBounded && now.Since(b.From)+old.CountsFor < b.Length

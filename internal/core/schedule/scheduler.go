@@ -35,7 +35,7 @@ type Scheduler[L Lease] struct {
 	mu     sync.Mutex
 	queue  dueQueue[L]
 	armed  time.Duration // when the timer fires, on the monotonic clock; MaxInt64 if it is not set
-	stop   func() bool
+	stop   func() bool   // stops the timer; nil until it is first set
 	firing bool
 	closed bool
 	idle   sync.Cond     // broadcast when firing becomes false
@@ -85,7 +85,7 @@ func (q *dueQueue[L]) Push(x any) {
 func (q *dueQueue[L]) Pop() any {
 	old := *q
 	e := old[len(old)-1]
-	old[len(old)-1] = nil
+	old[len(old)-1] = nil // the array must not keep the lease alive
 	*q = old[:len(old)-1]
 	e.slot = 0
 	return e
@@ -97,17 +97,22 @@ func (q *dueQueue[L]) Pop() any {
 func (s *Scheduler[L]) Set(e *Entry[L], due, end time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.closed {
 		return
 	}
+
+	// minGap delays the next call, but never past the end, since the holder has to be stopped in time. An end for which
+	// the lease has been called already gets no such exception, or the lease would be due without a pause.
 	if e.slot == 0 {
 		e.seen = math.MinInt64
 	}
-	if end <= e.seen { // the lease has been called since its end
+	if end <= e.seen {
 		end = e.seen + minGap
 	}
 	e.due = min(max(due, e.seen+minGap), end)
 	e.ends = end
+
 	if e.slot == 0 {
 		heap.Push(&s.queue, e)
 	} else {
@@ -120,6 +125,7 @@ func (s *Scheduler[L]) Set(e *Entry[L], due, end time.Duration) {
 func (s *Scheduler[L]) Drop(e *Entry[L]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if e.slot != 0 {
 		heap.Remove(&s.queue, e.slot-1)
 		s.wakeIfEmpty()
@@ -130,9 +136,12 @@ func (s *Scheduler[L]) Drop(e *Entry[L]) {
 func (s *Scheduler[L]) Emptied() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.empty == nil {
 		s.empty = make(chan struct{})
 	}
+
+	// wakeIfEmpty may clear s.empty.
 	empty := s.empty
 	s.wakeIfEmpty()
 	return empty
@@ -149,14 +158,18 @@ func (s *Scheduler[L]) wakeIfEmpty() {
 // arm sets the timer for the first due entry. It only ever moves the timer to an earlier time, since firing too early
 // costs just one check of the heap. s.mu must be held.
 func (s *Scheduler[L]) arm() {
+	// A running Fire arms the timer itself when it returns.
 	if s.firing || s.closed || len(s.queue) == 0 || s.armed <= s.queue[0].due {
 		return
 	}
+
+	// A due time in the past is raised to now, since at-now could otherwise overflow.
 	now := clock.Quick(s.clock).Mono
-	at := max(now, min(s.queue[0].due, now+clockCheckEvery)) // for a time long past, at-now would overflow
+	at := max(now, min(s.queue[0].due, now+clockCheckEvery))
 	if s.armed <= at {
 		return
 	}
+
 	if s.stop != nil {
 		s.stop()
 	}
@@ -174,6 +187,7 @@ func (s *Scheduler[L]) Fire() {
 	if !begun {
 		return
 	}
+
 	var toTick []*Entry[L]
 	for {
 		for _, e := range s.takeDue() {
@@ -185,6 +199,8 @@ func (s *Scheduler[L]) Fire() {
 		if len(toTick) == 0 {
 			break
 		}
+
+		// More leases may expire during a burst of renewals, so only a few are renewed before the next check.
 		batch := toTick[:min(len(toTick), TicksAtOnce)]
 		for _, e := range batch {
 			e.Lease.Tick(clock.Read(s.clock))
@@ -192,6 +208,7 @@ func (s *Scheduler[L]) Fire() {
 		clear(batch)
 		toTick = toTick[len(batch):]
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.firing = false
@@ -203,9 +220,11 @@ func (s *Scheduler[L]) Fire() {
 func (s *Scheduler[L]) begin() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if s.firing || s.closed {
 		return false
 	}
+
 	s.firing = true
 	s.armed = math.MaxInt64
 	return true
@@ -217,10 +236,12 @@ func (s *Scheduler[L]) begin() bool {
 func (s *Scheduler[L]) takeDue() (due []*Entry[L]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	now := clock.Read(s.clock)
 	if s.closed {
 		return nil
 	}
+
 	// Due times are on the monotonic clock, so they are too late if the other clocks have advanced further. Every pass
 	// checks that, since busy leases can keep one firing going for any time.
 	suspended := s.last != (clock.Instant{}) && now.Since(s.last) > now.Mono-s.last.Mono+slack
@@ -228,15 +249,18 @@ func (s *Scheduler[L]) takeDue() (due []*Entry[L]) {
 	if suspended {
 		due = slices.Clone(s.queue)
 	}
+
 	for len(s.queue) > 0 && s.queue[0].due <= now.Mono {
 		e := s.queue[0]
 		e.due = e.ends
 		e.seen = now.Mono
 		if e.ends <= now.Mono {
-			e.due = math.MaxInt64 // until Expire or Tick reschedules or drops it
+			e.due = math.MaxInt64 // not due again, until Expire or Tick reschedules the lease
 		}
 		heap.Fix(&s.queue, 0) //mutant:RaceUnqueuedLease skip
 		//mutant:RaceUnqueuedLease heap.Pop(&s.queue)
+
+		// After a suspend, due has every entry already.
 		if !suspended {
 			due = append(due, e)
 		}
@@ -248,6 +272,7 @@ func (s *Scheduler[L]) takeDue() (due []*Entry[L]) {
 func (s *Scheduler[L]) Close() []*Entry[L] {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.closed = true
 	if s.stop != nil {
 		s.stop()
@@ -255,6 +280,7 @@ func (s *Scheduler[L]) Close() []*Entry[L] {
 	for s.firing {
 		s.idle.Wait()
 	}
+
 	left := s.queue
 	s.queue = nil
 	s.wakeIfEmpty()

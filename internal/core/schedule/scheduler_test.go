@@ -63,6 +63,7 @@ func TestNoTimesOfOneLeaseDisturbAnother(t *testing.T) {
 					defer s.Close()
 					odd := add(s, func(time.Duration) (_, _ time.Duration) { return due, end })
 					usual := add(s, func(now time.Duration) (_, _ time.Duration) { return now + 10*time.Millisecond, now + time.Second })
+
 					time.Sleep(105 * time.Millisecond)
 					require.EqualValues(t, 10, usual.Load(), "due %v, end %v", due, end)
 					require.Less(t, odd.Load(), int64(110), "due %v, end %v", due, end)
@@ -82,6 +83,7 @@ func TestASuspendIsNoticedWhileOneLeaseKeepsTheSchedulerBusy(t *testing.T) {
 			time.Sleep(2 * minGap)
 			return now, now + time.Hour
 		})
+
 		time.Sleep(time.Second)
 		c.suspended.Store(int64(time.Hour))
 		time.Sleep(clockCheckEvery)

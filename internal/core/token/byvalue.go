@@ -14,8 +14,8 @@ type ByValue struct {
 	SetsAgain bool   // an extension sets the key again on nodes where the lock is free
 	FailsFast bool   // the call does not wait for more nodes than a quorum
 
-	// Unanswered is the error of the latest try of the call that reached no quorum, or nil. The line may still show it as
-	// its verdict.
+	// Unanswered is the error of the latest try of the call that reached no quorum, or nil. Package waiters may still
+	// report it as the reason for the wait.
 	Unanswered error
 
 	// SkipTry, if not nil, is called when the wait for a holder reaches its deadline. It returns the next deadline, or

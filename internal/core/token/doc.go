@@ -5,7 +5,8 @@
 // another process, with a checksum that detects corruption. Only with package redsync can a program choose the token
 // ([ByValue]).
 //
-// A [Token] has the value, the keys and the flags that an attempt shares with the nodes' pipelines.
+// A [Token] has the value, the keys and the flags that an attempt shares with the nodes' pipelines, which send the
+// calls to each server in batches.
 //
 // This package contacts no node, and does not know whether a token holds a lock.
 package token

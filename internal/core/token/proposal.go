@@ -8,7 +8,8 @@ import (
 // passed it even if the call waits for a batch. The network delay is already included in a node's measured clock.
 const FenceLead = 20 * time.Millisecond
 
-// Proposal describes the fencing token that an attempt requests from the nodes.
+// Proposal describes the fencing token that an attempt requests from the nodes. Package fencing fills it in. Each node
+// grants a block of numbers from its counter, and a Raise writes the chosen block back if the nodes differ.
 type Proposal struct {
 	Key     string        // key of the fencing counter
 	Keep    time.Duration // TTL of the counter

@@ -26,7 +26,7 @@ type Token struct {
 	KeepUntil  time.Duration // monotonic: the lock stays taken until then despite the Release; set before that is submitted
 	Several    *Several      // for AcquireAll; nil for a single lock
 	Shared     bool          // for AcquireShared
-	Recurs     bool          // a later lease may have the same ID, so its deletes never become owed deletes
+	Recurs     bool          // a later lease may have the same ID, so an unconfirmed delete is not repeated later
 	OnlyMine   bool          // extends set an absent key only where protocol.State.MaySetKey allows it
 	Proposal   *Proposal     // the requested fencing token; nil without WithFencing
 	Turn       *Turn         // nil unless the acquire respects the queue
@@ -52,9 +52,11 @@ type Token struct {
 func (t *Token) SetKeys(prefix, name string) {
 	all := backend.WakePrefix + prefix + name + backend.QueuePrefix + prefix + name + backend.EndsPrefix + prefix + name
 	keyLen := len(prefix) + len(name)
+
 	t.Name = name
 	t.WakeKey = all[:len(backend.WakePrefix)+keyLen]
 	t.Key = t.WakeKey[len(backend.WakePrefix):]
+
 	all = all[len(t.WakeKey):]
 	t.QueueKey = all[:len(backend.QueuePrefix)+keyLen]
 	t.EndsKey = all[len(t.QueueKey):]

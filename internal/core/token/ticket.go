@@ -9,7 +9,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// Ticket is the content of a ticket.
+// Ticket is the content of the string with which a holder, the giver, passes its lock to another process. Lease.Ticket
+// writes it, and Locker.Redeem reads it.
 type Ticket struct {
 	Name        string `json:"n"`
 	Token       string `json:"t"`
@@ -49,5 +50,6 @@ func ReadTicket(text string) (*Ticket, error) {
 			return t, nil
 		}
 	}
+
 	return nil, diag.Wrong("ticket", "", "is truncated or corrupted; pass it on exactly as Lease.Ticket returned it")
 }

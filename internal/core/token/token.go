@@ -19,6 +19,8 @@ func Dated(c clock.Source) func() string {
 		var u uuid.UUID
 		binary.BigEndian.PutUint64(u[:8], uint64(c.Now().UnixMilli())<<16) // #nosec G115 -- after 1970
 		_, _ = rand.Read(u[6:])                                            // never fails
+
+		// RFC 9562 prescribes these bits: the version 7, and the variant 10.
 		u[6] = u[6]&0x0f | 0x70
 		u[8] = u[8]&0x3f | 0x80
 		return u.String()
@@ -28,6 +30,7 @@ func Dated(c clock.Source) func() string {
 // Since returns the creation time of a token. It returns the zero Time for a token without one, such as those of other
 // libraries and of earlier versions.
 func Since(token string) time.Time {
+	// Parse also accepts forms of other lengths, in which the variant is not at variantDigit.
 	u, err := uuid.Parse(token)
 	if err != nil || len(token) != 36 || u.Version() != 7 {
 		return time.Time{}
@@ -48,6 +51,7 @@ func MarkLong(token string) string {
 	if !MayBeTicket(token) {
 		return token
 	}
+
 	marked := []byte(token)
 	marked[variantDigit] = longVariant[strings.IndexByte(usualVariant, token[variantDigit])]
 	return string(marked)
@@ -67,6 +71,7 @@ func MayBeTicket(token string) bool {
 // callers that see both tokens must agree. The random end of the token decides, because a token begins with its host's
 // time, and the host with the slowest clock would otherwise always win.
 func ComesFirst(x, y string) bool {
+	// The last group of a UUID has 12 digits, all random. The tokens of other libraries may be shorter.
 	last := func(token string) string { return token[max(len(token)-12, 0):] }
 	return cmp.Or(strings.Compare(last(x), last(y)), strings.Compare(x, y)) < 0
 }

@@ -52,10 +52,13 @@ func (t Tally) RetryAfter(left []time.Duration) time.Duration {
 	if missing <= 0 || len(left) < missing {
 		return 0
 	}
+
+	// A retry can win as soon as the missing number of nodes is free, and the soonest ones will do.
 	slices.Sort(left)
 	return left[missing-1]
 }
 
+// add adds n to the count of the vote v.
 func (t *Tally) add(v Vote, n int) {
 	counts := [...]*int{
 		Pending: &t.Pending, Granted: &t.Granted, Held: &t.Held, Failed: &t.Failed, Misconfigured: &t.Misconfigured, Foreign: &t.Foreign,
@@ -82,6 +85,7 @@ func (r *Round) Cast(i int, v Vote) Verdict {
 	if r.Votes[i] != Pending || v == Pending {
 		return r.Verdict
 	}
+
 	r.set(i, v)
 	if r.Verdict == Undecided {
 		r.Verdict = r.rules.Judge(r.Tally)
@@ -95,6 +99,7 @@ func (r *Round) Recast(votes []Vote) Verdict {
 	if r.Verdict != Undecided {
 		return r.Verdict
 	}
+
 	for i, v := range votes {
 		r.set(i, v)
 	}
@@ -140,6 +145,7 @@ func (r *Round) Expire() Verdict {
 	return r.Verdict
 }
 
+// set replaces the vote of node i, and keeps the tally in step.
 func (r *Round) set(i int, v Vote) {
 	r.add(r.Votes[i], -1)
 	r.add(v, 1)
