@@ -12,6 +12,8 @@ var breakScript = scripts.Load("break")
 // BreakCall returns the call that removes the holder or reader token from the lock at key, and keeps it from coming back
 // for maxTTL. The Code is Deleted, Gone if it was absent, or Other if the lock has another holder.
 func BreakCall(key, routingKey, token string, maxTTL time.Duration) backend.Call {
+	// The key at MarkKey keeps the holder's next renewal from setting the key again. Ends does the same for cache mode,
+	// which would take the deleted key for an evicted one, and put it back.
 	return backend.Evaluation{
 		Script:  breakScript,
 		Keys:    []string{key, backend.MarkKey(key, token), backend.LabelKey(key)},

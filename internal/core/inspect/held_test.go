@@ -15,10 +15,11 @@ import (
 )
 
 // A real server and the in-memory one list the same keys, and the same waiters: the first thousand, each with the
-// note that lives longest.
+// EntryInfo that lives longest.
 func TestDifferentialHeld(t *testing.T) {
 	servers := redistest.Start(t, 1, redisproc.Options{})
 	mem := locktest.MemNodes(1)[0]
+
 	var got [2][]string
 	for i, d := range []backend.Dialer{locktest.NodesOf(locktest.OverServers(t, servers)).Voters[0].Dialer(), mem.Dialer()} {
 		conn, err := d.Dial(t.Context(), 5*time.Second)
@@ -31,10 +32,12 @@ func TestDifferentialHeld(t *testing.T) {
 			return replies[0]
 		}
 		do(backend.Call{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "redlock:seal:l?:", QuarantineKey: "q"}})
+
 		for k := range 700 {
 			do(backend.Call{Op: backend.Acquire, Key: fmt.Sprintf("l?:%03d", k), Token: "t", TTL: time.Minute})
 		}
 		do(backend.Call{Op: backend.Acquire, Key: "lx:1", Token: "t", TTL: time.Minute})
+
 		entry := func(k int) string { return backend.Entry("p", uint64(k), backend.RoleOther) }
 		register := func(k int, lease time.Duration, callers int) {
 			c := backend.Call{Key: "l?:001", Queue: backend.Queue{QueueKey: backend.QueuePrefix + "l?:001", EndsKey: backend.EndsPrefix + "l?:001"}}
@@ -55,6 +58,7 @@ func TestDifferentialHeld(t *testing.T) {
 		register(1, 3*time.Hour, 7)
 		register(1, 2*time.Hour, 8)
 		register(1002, time.Hour, 9)
+
 		keys := make(map[string]bool)
 		for at := ""; ; {
 			r := do(backend.Call{Op: backend.Keys, Match: `l\?:*`, Value: at})
@@ -67,6 +71,7 @@ func TestDifferentialHeld(t *testing.T) {
 			}
 		}
 		require.Len(t, keys, 700)
+
 		for _, name := range []string{"l?:001", "l?:002"} {
 			reply := do(inspect.Call(name, ""))
 			r := inspect.StateIn(&reply)
@@ -79,5 +84,6 @@ func TestDifferentialHeld(t *testing.T) {
 			got[i] = append(got[i], fmt.Sprintf("%+v", r))
 		}
 	}
+
 	require.Equal(t, got[0], got[1])
 }

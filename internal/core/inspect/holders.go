@@ -17,6 +17,7 @@ func ReadHolders(ctx context.Context, set *nodeset.Set, t *node.Token, at []int)
 	if err != nil {
 		return nil
 	}
+
 	s := holders.NewSnapshot(t.LockKeys())
 	for _, i := range at {
 		if answers[i].Code == backend.OK && answers[i].Err == nil {

@@ -14,6 +14,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
+// This file lists the locks and jobs that match a pattern, as for "redlock ls". It scans the servers' keys, because an
+// index of the locks would cost every acquire a write, and be wrong after a crash.
+
 // Found receives the nodes' answers about one lock. at holds, by node, the voter that has the lock's keys.
 type Found func(name string, answers []node.Answer, at []*node.Voter)
 
@@ -27,6 +30,7 @@ func Names(ctx context.Context, set *nodeset.Set, pattern string, each Found) er
 	if err != nil {
 		return err
 	}
+
 	maps.DeleteFunc(found, func(_ string, at foundAt) bool { return at.count() < set.Majority })
 	return s.inspectAll(ctx, found, each)
 }
@@ -76,13 +80,16 @@ func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...str
 	if err != nil {
 		return nil, err
 	}
+
 	found := make(map[string]foundAt)
 	add := func(at *node.Voter, key string) error {
 		for _, kind := range kinds {
+			// With an empty key prefix, the library's own keys would pass for locks.
 			name, ok := strings.CutPrefix(key, kind+s.Prefix)
 			if !ok || strings.HasPrefix(key[len(kind):], backend.OwnKeys) || !want.matches(name) {
 				continue
 			}
+
 			if found[name] == nil {
 				found[name] = make(foundAt, len(s.Voters))
 			}
@@ -90,6 +97,7 @@ func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...str
 		}
 		return nil
 	}
+
 	var failed []error
 	if want.exact {
 		failed, err = s.findKeysOf(ctx, kinds, s.Prefix+want.start, add)
@@ -99,6 +107,8 @@ func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...str
 	if err != nil {
 		return nil, err
 	}
+
+	// A held lock has its key on a majority. Only the complete scans of a majority are sure to meet one of those nodes.
 	var all *multierror.Error
 	complete := 0
 	for i, why := range failed {
@@ -151,6 +161,7 @@ func (s search) inspectBatch(ctx context.Context, names []string, found map[stri
 		name string
 		node int
 	}
+
 	var voters []*node.Voter
 	var questions []question
 	for _, name := range names {
@@ -165,12 +176,15 @@ func (s search) inspectBatch(ctx context.Context, names []string, found map[stri
 			questions = append(questions, question{name, i})
 		}
 	}
+
 	answers, err := s.AskOf(ctx, voters, nil, func(i int) backend.Call {
 		return Call(s.Prefix+questions[i].name, "")
 	})
 	if err != nil {
 		return err
 	}
+
+	// The questions about one lock are adjacent, but their number varies.
 	for next := 0; next < len(questions); {
 		name := questions[next].name
 		byNode := make([]node.Answer, len(s.Voters))

@@ -7,7 +7,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// namePattern is a parsed pattern for lock names. It is no regular expression, since those match only UTF-8.
+// namePattern is a parsed pattern for lock names, by which Names, Busy and Jobs select. * matches any text, ? matches
+// one character, and a backslash escapes. It is no regular expression, since those match only UTF-8.
 type namePattern struct {
 	start string // the text that every matching name starts with
 	exact bool   // the pattern has no wildcard, so start is the only match
@@ -56,8 +57,8 @@ func readPattern(prefix, pattern string) (namePattern, error) {
 // matches reports whether the pattern matches all of name.
 func (p namePattern) matches(name string) bool {
 	// After a mismatch the last * takes one more character. An earlier one never needs to, which bounds the work.
-	var afterStar []int
-	var untaken string
+	var afterStar []int // the parts after the last *
+	var untaken string  // the rest of the name after the text that this * has taken
 
 	for parts := p.parts; len(parts) > 0 || name != ""; {
 		bothGoOn := len(parts) > 0 && name != ""

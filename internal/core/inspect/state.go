@@ -35,6 +35,7 @@ func KeyCall(key string) backend.Call {
 	return backend.Evaluation{Script: inspectScript, Keys: []string{key, key}, Outcome: stateOutcome}.Call("")
 }
 
+// stateOutcome checks the shape of a reply of inspect.lua, so that StateIn can index it. The script lists the fields.
 func stateOutcome(v backend.Value) backend.Code {
 	const text, integer, list = backend.Text, backend.Integer, backend.List
 	if v.IsListOf(text, integer, text, text, list, list, list, list, integer) && v.List[0].Text != "" {

@@ -9,6 +9,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
+// This file turns the nodes' queues into the one list of waiters that Locker.Inspect shows.
+
 // Waiter describes the callers of one process that wait together for a lock.
 type Waiter struct {
 	Process      string
@@ -30,6 +32,8 @@ func (w Waiter) String() string {
 // waiterOf parses a queue entry. An entry without an EntryInfo counts as one caller, with the entry's number as its
 // approximate time of arrival.
 func waiterOf(entry backend.Waiter, infos map[string]backend.EntryInfo) Waiter {
+	// An entry is "process.number", followed by a letter for its role. That of an older client has a space and a label
+	// instead, and is always fair.
 	w := Waiter{Since: time.UnixMicro(entry.Number), Callers: 1, Fair: true}
 	w.ID, w.Label, _ = strings.Cut(strings.TrimPrefix(entry.Who, backend.ChannelPrefix), " ")
 	process, line, _ := strings.Cut(w.ID, ".")
@@ -39,6 +43,7 @@ func waiterOf(entry backend.Waiter, infos map[string]backend.EntryInfo) Waiter {
 		w.Shared = backend.Role(role[0]) == backend.RoleReader
 		w.Fair = backend.Role(role[0]) == backend.RoleFair
 	}
+
 	if info, ok := infos[entry.Who]; ok {
 		w.Since = info.Since
 		w.Label = info.Label
@@ -62,6 +67,7 @@ func ReservedFor(s *State) (w Waiter, reserved bool) {
 	if !reserved {
 		return Waiter{}, false
 	}
+
 	infos := make(map[string]backend.EntryInfo)
 	readEntryInfos(infos, s)
 	return waiterOf(backend.Waiter{Who: who}, infos), true
@@ -78,6 +84,7 @@ func Waiters(states []*State, need int) (all []Waiter, unlisted int) {
 	if len(beyond) >= need {
 		unlisted = beyond[len(beyond)-need]
 	}
+
 	return append(queued(states, need), legacyWaiters(states)...), unlisted
 }
 
@@ -92,6 +99,7 @@ func queued(states []*State, need int) (all []Waiter) {
 		}
 		readEntryInfos(infos, s)
 	}
+
 	var entries []backend.Waiter
 	for who, each := range numbers {
 		slices.Sort(each)
@@ -99,6 +107,7 @@ func queued(states []*State, need int) (all []Waiter) {
 			entries = append(entries, backend.Waiter{Who: who, Number: each[need-1]})
 		}
 	}
+
 	slices.SortFunc(entries, byNumber)
 	for _, e := range entries {
 		all = append(all, waiterOf(e, infos))
@@ -114,6 +123,7 @@ func legacyWaiters(states []*State) (all []Waiter) {
 		entries = append(entries, s.Waiting...)
 	}
 	slices.SortFunc(entries, byNumber)
+
 	seen := make(map[string]bool)
 	for _, e := range entries {
 		if !seen[e.Who] {

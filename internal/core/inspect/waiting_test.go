@@ -26,6 +26,7 @@ func TestWaitersOfEveryKind(t *testing.T) {
 		EntryInfos: []string{backend.EntryInfo{Who: channel + "af.1w", Since: since, Callers: 200, Label: "web 1"}.Member(), channel + "b.3f\nno note"},
 		Waiting:    []backend.Waiter{at("plain", 0)},
 	}
+
 	all, unlisted := inspect.Waiters(statesOf(r, r, r), 2)
 	require.Zero(t, unlisted)
 	require.Equal(t, []inspect.Waiter{
@@ -36,6 +37,7 @@ func TestWaitersOfEveryKind(t *testing.T) {
 		{Process: "old", ID: "old.5", Since: time.UnixMicro(5), Callers: 1, Fair: true},
 		{Process: "plain", Since: time.UnixMicro(0), Callers: 1},
 	}, all)
+
 	w, reserved := inspect.ReservedFor(r)
 	require.True(t, reserved)
 	require.Equal(t, "af.1 web 1", w.String())

@@ -11,6 +11,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
+// This file implements WithCrashPause, which keeps a lock unused for a while after a holder has vanished without a
+// release. Each holder writes a marker. If the next holder finds one, it replaces it with a marker that expires with
+// the pause.
+
 // pausePrefix begins the marker of a crash pause. Any other marker is the token of a holder that has not released the lock.
 const pausePrefix = "pause "
 
@@ -28,19 +32,25 @@ func NewCrash(set *nodeset.Set, name, bucket string) *Crash {
 // Enter writes the marker of the holder of token. If the previous holder never released the lock, Enter starts a pause
 // instead. It returns the remaining pause, or 0 if the holder may proceed. After an error the caller must call Withdraw.
 func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (left time.Duration, err error) {
+	// The write replaces only the markers of this call. A node that has any other marker answers Other.
 	c.own = append(c.own, token)
 	answers, err := c.ask(ctx, c.call(token, &RecordWrite{Marker: token, MarkerTTL: MaxPeriod, Seen: c.own}), isHolding)
 	c.noteWrite(answers)
 	if err != nil {
 		return 0, err
 	}
+
 	w := &RecordWrite{Seen: append(markers(answers), token)}
 	for i := range answers {
+		// A marker counts only on a node that has granted the lock. Any other node may accept no writes, and would
+		// start a pause again and again with a marker that nobody can delete.
 		otherHolder := answers[i].Code == backend.Other
 		//mutant:AnyCrashMarker if r := recordOf(&answers[i]); r != nil && r.Marker != "" { otherHolder = true }
 		if !otherHolder {
-			continue // no marker is in the way, or the node did not grant the lock and may accept no writes
+			continue
 		}
+
+		// A holder's marker starts a new pause. Otherwise the longest pause that is in force goes on.
 		r := recordOf(&answers[i])
 		if !strings.HasPrefix(r.Marker, pausePrefix) {
 			w.Marker = pausePrefix + token
@@ -52,11 +62,14 @@ func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (l
 			w.MarkerTTL = left
 		}
 	}
+
+	// The pause also replaces the markers that were written just now, which would look like another crash.
 	if w.Marker != "" {
-		if _, err := c.ask(ctx, c.call(token, w), isHolding); err != nil { // also replaces the markers written just now
+		if _, err := c.ask(ctx, c.call(token, w), isHolding); err != nil {
 			return 0, err
 		}
 	}
+
 	c.deleteHandled(slices.DeleteFunc(markers(answers), func(m string) bool { return m == token || strings.HasPrefix(m, pausePrefix) }))
 	return w.MarkerTTL, nil
 }
@@ -100,6 +113,8 @@ func (c *Crash) Status(ctx context.Context) (left time.Duration, crashed bool, e
 			left = max(left, r.MarkerLeft)
 			return false
 		}
+
+		// A marker shows no crash while the lock is still held.
 		return r != nil && r.Marker != "" && r.Holder == ""
 	})
 	return left, marked >= c.set.Majority, err
@@ -113,6 +128,7 @@ func (c *Crash) Reset(ctx context.Context, token string) (bool, error) {
 	if err != nil || len(seen) == 0 {
 		return false, err
 	}
+
 	if _, err := c.ask(ctx, c.call(token, &RecordWrite{Seen: seen}), hasWritten); err != nil {
 		return false, err
 	}

@@ -17,4 +17,17 @@
 //
 // No vote depends on a run record or a crash marker. Losing one repeats a job or skips a pause, but never produces two
 // holders. This package acquires no lock.
+//
+// # Words
+//
+//   - A marker is a key beside the lock's own. That of a job names a run, and expires with the run's period.
+//   - A job runs at most once for each tick, which is a time of its schedule, or once in each period, which begins with
+//     a run. A run counts if it uses up its tick or period. With Rerun, only a successful run counts.
+//   - A history's stamp is a digest of it. A write lists the stamps and markers that its writer has seen, and replaces
+//     no others.
+//   - A ticket passes a lock from its holder, the giver, to another process, which redeems it. A dead ticket can no
+//     longer be redeemed, but its keys may still block the lock.
+//   - An owed call is sent again to the nodes that have not confirmed it.
+//
+// docs/design/run-records.md explains the guarantees for jobs.
 package marker

@@ -108,12 +108,17 @@ type stored struct {
 
 // merge merges a history read from a node into h. If text cannot be parsed, only its stamp is kept.
 func (h *history) merge(text string) {
+	// The stamp is kept in any case, so that a write can replace a damaged history.
 	h.addStamp(text)
+
 	_, data, _ := strings.Cut(text, " ")
 	var s stored
 	if json.Unmarshal([]byte(data), &s) != nil || slices.Contains(s.Runs, nil) {
 		return
 	}
+
+	// A run that either side has trimmed stays out. A stale node could otherwise bring back a run without the record
+	// that it was withdrawn.
 	theirs := history{runs: s.Runs}
 	h.runs = slices.DeleteFunc(h.runs, func(r *Run) bool { return s.Floor > 0 && r.Order <= s.Floor && theirs.find(r.ID) == nil })
 	for _, r := range s.Runs {
@@ -124,6 +129,8 @@ func (h *history) merge(text string) {
 		}
 	}
 	h.floor = max(h.floor, s.Floor)
+
+	// The ID breaks ties, so that every host gets the same order, and with it the same stamp.
 	slices.SortFunc(h.runs, func(a, b *Run) int { return cmp.Or(cmp.Compare(a.Order, b.Order), cmp.Compare(a.ID, b.ID)) })
 }
 
@@ -152,6 +159,7 @@ func (h *history) lastTick(except *Run) (last *Run) {
 		if r == except || r.Tick == 0 || r.isCancelled() {
 			continue
 		}
+
 		replacesUncounted := last != nil && r.Tick == last.Tick && !last.counts()
 		if last == nil || r.Tick > last.Tick || replacesUncounted {
 			last = r
@@ -166,18 +174,22 @@ func (h *history) trim(now int64, needed func(*Run) bool) {
 	roomForRuns := keptRuns
 	roomForVoid := keptVoid
 	for _, r := range slices.Backward(h.runs) {
+		// Void runs have a limit of their own, so that failed attempts do not push the real runs out.
 		room := &roomForRuns
 		if r.Outcome == void {
 			room = &roomForVoid
 		}
 		*room--
+
 		withinLimits := *room >= 0 && now-r.At < keptAtMost.Milliseconds()
 		if withinLimits || needed(r) {
 			kept = append(kept, r)
-		} else if r.Outcome != void { // a void run may be newer than a run that its writer has not read
+		} else if r.Outcome != void {
+			// A void run does not raise the floor: it may be newer than a real run that its writer has not read.
 			h.floor = max(h.floor, r.Order)
 		}
 	}
+
 	slices.Reverse(kept)
 	h.runs = kept
 }
@@ -187,6 +199,7 @@ func (h *history) text() (string, time.Duration) {
 	if len(h.runs) == 0 {
 		return "", 0
 	}
+
 	life := keptAtLeast
 	for _, r := range h.runs {
 		life = max(life, keptPeriods*min(millis(r.Period), MaxPeriod))
@@ -194,6 +207,7 @@ func (h *history) text() (string, time.Duration) {
 			life = keptAtMost
 		}
 	}
+
 	list, _ := json.Marshal(stored{h.floor, h.runs}) //nolint:errchkjson // strings and numbers: it cannot fail
 	digest := sha256.Sum256(list)
 	return hex.EncodeToString(digest[:12]) + " " + string(list), min(life, keptAtMost)

@@ -6,11 +6,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Whatever stands on two nodes, their merged history reads back as it was written, and merging it again changes nothing.
+// Whatever two nodes store, their merged history reads back as it was written, and merging it again changes nothing.
 func FuzzHistory(f *testing.F) {
 	f.Add(`a {"runs":[{"id":"x","order":1,"tick":5,"outcome":"failed"}]}`, `b {"runs":[{"id":"x","order":1,"tick":5,"outcome":"withdrawn"},{"id":"y"}]}`)
 	f.Add(`a {"floor":3,"runs":[{"id":"x","order":1}]}`, `b {"floor":1,"runs":[{"id":"x","order":1},{"id":"y","order":2}]}`)
 	f.Add(`a {"runs":[null]}`, `no history`)
+
 	f.Fuzz(func(t *testing.T, a, b string) {
 		var both, again history
 		both.merge(a)

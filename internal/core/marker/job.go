@@ -15,6 +15,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
+// This file records the runs of a job, so that several hosts run it only once. An acquire (admit.go in package redlock)
+// calls Check before it takes the lock, and Begin once it holds the lock. It calls Withdraw if it returns no lease
+// after all. The lease records the outcome with Conclude and Save.
+
 // Want describes the run that a caller asks for.
 type Want struct {
 	Period   time.Duration // 0 for none
@@ -67,6 +71,8 @@ func (j *Job) NoteOutage() { j.metOutage = true }
 // a run on fewer nodes may still be withdrawn, so Begin decides. It returns an error only if the tick is too far from
 // the nodes' clocks.
 func (j *Job) Check(ctx context.Context) (*Refusal, error) {
+	// A failed read is no error here, since Begin decides under the lock. The first read dates the caller's arrival, by
+	// which a run may refuse it even after the run's period (hasWaitedPastPeriod).
 	first := j.answers == nil
 	err := j.refresh(ctx)
 	if err == nil && first {
@@ -77,19 +83,25 @@ func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 			}
 		}
 	}
+
 	if err := j.checkTick(); err != nil {
 		return nil, err
 	}
+
 	refusal := j.refusal("")
 	if refusal == nil {
 		return nil, nil //nolint:nilnil // no run is in the way
 	}
+
 	showsRun := func(r *Recorded) bool {
 		return strings.Contains(r.Marker, refusal.Run.ID) || strings.Contains(r.History, refusal.Run.ID)
 	}
 	if j.countNodes(showsRun) < j.set.Majority {
 		return nil, nil //nolint:nilnil // the run may still be withdrawn
 	}
+
+	// A caller in the middle of the period shows that the hosts follow no schedule. The history notes that, so that
+	// later callers are not reported as off schedule.
 	if r := j.find(refusal.Run.ID); r != nil && refusal.midPeriod {
 		r.Polled = true
 	}
@@ -107,7 +119,8 @@ const (
 // Await checks the records until another run refuses the caller. It returns nil when ctx ends or the Set is closed.
 func (j *Job) Await(ctx context.Context) *Refusal {
 	for d := firstCheck; j.set.Pause(ctx, d); d = min(2*d, lastCheck) {
-		if refusal, _ := j.Check(ctx); refusal != nil { // Begin returns the error again
+		// An error of Check is ignored here, since Begin returns it again.
+		if refusal, _ := j.Check(ctx); refusal != nil {
 			return refusal
 		}
 	}
@@ -136,6 +149,8 @@ func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
 		if err != nil {
 			return nil, err
 		}
+
+		// A write needs the nodes' time. A refusal is checked by a new read, since its run may have been withdrawn.
 		if j.isKnown() && j.refusal(token) == nil {
 			j.addOwnRun(token, id)
 			j.noteEarlierPeriod()
@@ -144,16 +159,22 @@ func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
 		} else {
 			err = j.refresh(ctx)
 		}
+
 		// The answers show the records as they were before the write, so this finds a run that only one node remembers.
 		refusal := j.refusal(token)
 		//mutant:UnjudgedRecord if j.run != nil { refusal = nil }
 		if refusal != nil || err != nil {
 			return refusal, err
 		}
-		if j.noMajority(j.answers, hasStored) == nil && j.find(id) != nil { // find fails if a node showed a floor above the run
+
+		// Another round is needed if nodes had records that the write had not seen. The same holds if a node's history
+		// was trimmed beyond the run's Order, so that the merge has dropped the run.
+		if j.noMajority(j.answers, hasStored) == nil && j.find(id) != nil {
 			return nil, nil //nolint:nilnil // the run has begun
 		}
 	}
+
+	// The second error is for a run that a majority has stored, but that the last merge has dropped.
 	return nil, cmp.Or(j.noMajority(j.answers, hasStored), j.set.NoMajority(j.name, 0, nil))
 }
 
@@ -169,20 +190,24 @@ func (j *Job) addOwnRun(token, id string) {
 		j.run = &Run{ID: id, Holder: token, Label: j.want.Label, Host: ThisProcess(), Period: j.want.Period.Milliseconds(), Tick: j.want.tick(), Rerun: j.want.Rerun}
 		j.began = clock.Read(j.set.Clock).Instant
 	}
+
 	r := j.run
 	if j.find(id) == nil {
 		j.runs = append(j.runs, r)
 	}
 	r.At = j.now()
 	r.Order = j.nextOrder()
+
+	// The runs are sorted, so the last one before r decides. This caller holds the lock, so an open run has lost it.
 	for _, before := range j.runs {
 		if before != r && before.Outcome != void {
 			withinPeriod := r.At < before.At+before.Period
 			sameTickOrPeriod := before.Tick == r.Tick && (r.Tick != 0 || withinPeriod)
 			repeats := before.Rerun && sameTickOrPeriod
-			r.AfterLoss = before.isOpen() && !repeats // this caller holds the lock, so an open run has lost it
+			r.AfterLoss = before.isOpen() && !repeats
 		}
 	}
+
 	if last := j.lastTick(r); last != nil && r.Tick != 0 {
 		r.Previous = last.Tick
 		if j.want.Schedule != nil {
@@ -202,7 +227,7 @@ func (j *Job) noteEarlierPeriod() {
 	}
 }
 
-// restoreEarlierPeriod gives w the marker of that period, if it still lasts and w has no other.
+// restoreEarlierPeriod gives w the marker of j.earlier, if that period still lasts and w has no other marker.
 func (j *Job) restoreEarlierPeriod(w *RecordWrite) {
 	if j.earlier.run == nil || w.Marker != "" {
 		return
@@ -232,8 +257,9 @@ func (j *Job) writeCall(token string) backend.Call { return j.call(token, j.prep
 func (j *Job) prepareRunWrite() *RecordWrite {
 	w := j.prepareWrite()
 	switch r := j.run; {
-	case r == nil:
+	case r == nil: // Reset writes without a run of its own
 	case r.isCancelled():
+		// The nodes may have the run's marker and history although no answer has shown them.
 		w.Seen = append(w.Seen, r.marker(), polledStamp(j.counted, r.ID))
 		j.restoreEarlierPeriod(w)
 	case r.counts() && r.Period > 0 && j.began != clock.Instant{}:
@@ -241,7 +267,7 @@ func (j *Job) prepareRunWrite() *RecordWrite {
 		w.Marker = r.marker()
 		w.MarkerTTL = clock.CeilMillis(millis(r.Period) - j.since(j.began))
 		if w.MarkerTTL <= 0 {
-			// Do not restore a longer period that this run replaced, either.
+			// The run's period is over. A longer period that the run has replaced must not come back either.
 			w.Marker = ""
 			w.MarkerTTL = 0
 		}
@@ -257,6 +283,7 @@ func (j *Job) Withdraw(token string) (recorded bool) {
 		j.repairNodes()
 		return false
 	}
+
 	r.Outcome = void
 	j.undo(token, j.prepareRunWrite())
 	j.run = nil
@@ -278,6 +305,7 @@ func (j *Job) unlock() { <-j.busy }
 func (j *Job) Record() Run {
 	j.lock()
 	defer j.unlock()
+
 	r := *j.run
 	r.Outcome = cmp.Or(r.Outcome, Running)
 	return r
@@ -287,6 +315,7 @@ func (j *Job) Record() Run {
 func (j *Job) Conclude(outcome Outcome, reason string) {
 	j.lock()
 	defer j.unlock()
+
 	if r := j.run; outcome.outranks(r.Outcome) {
 		r.Outcome = outcome
 		r.Reason = reason
@@ -300,6 +329,7 @@ func (j *Job) Conclude(outcome Outcome, reason string) {
 func (j *Job) Save(ctx context.Context, token string) error {
 	j.lock()
 	defer j.unlock()
+
 	if !j.unsaved {
 		return nil
 	}
@@ -311,6 +341,7 @@ func (j *Job) Save(ctx context.Context, token string) error {
 		j.saveErr = cmp.Or(j.saveErr, err)
 		return err
 	}
+
 	j.unsaved = false
 	j.saveErr = nil
 	return nil
@@ -326,7 +357,8 @@ func (j *Job) Unsaved() (unsaved bool, cause error) {
 
 // saveOutcome is one try of Save.
 func (j *Job) saveOutcome(ctx context.Context, token string) error {
-	if !j.isKnown() { // the run came with a ticket, so the history has not been read yet
+	// A run that came with a ticket has not read the history yet, and has only a part of its own record.
+	if !j.isKnown() {
 		if err := j.refresh(ctx); err != nil {
 			return err
 		}
@@ -335,12 +367,14 @@ func (j *Job) saveOutcome(ctx context.Context, token string) error {
 			j.run = stored
 		}
 	}
+
 	return j.save(ctx, token)
 }
 
 // save writes the history to a majority. A node in quarantine counts here, since no decision depends on its answer.
 func (j *Job) save(ctx context.Context, token string) error {
 	for range maxRounds {
+		// Other means that the node has records which the write had not seen. exchange merges them for the next round.
 		err := j.exchange(ctx, j.writeCall(token), func(a *node.Answer) bool { return a.Code == backend.OK || a.Code == backend.Other })
 		if err != nil || j.noMajority(j.answers, hasWritten) == nil {
 			return err
@@ -355,7 +389,10 @@ func (j *Job) Reset(ctx context.Context, token string) (period, tick bool, err e
 	if err := j.refresh(ctx); err != nil {
 		return false, false, err
 	}
+
 	for _, p := range j.periods() {
+		// An older client's run has only a marker. It joins the history, so that the reset also overrides that marker
+		// on a node that misses this write.
 		if j.find(p.run.ID) == nil {
 			p.run.Order = j.nextOrder()
 			j.runs = append(j.runs, p.run)
@@ -363,12 +400,14 @@ func (j *Job) Reset(ctx context.Context, token string) (period, tick bool, err e
 		p.run.Reset = true
 		period = true
 	}
+
 	for _, r := range j.runs {
 		if r.Tick != 0 && !r.isCancelled() && j.ahead(r.Tick) > MaxTickAhead {
 			r.Misdated = true
 			tick = true
 		}
 	}
+
 	if period || tick {
 		err = j.save(ctx, token)
 	}

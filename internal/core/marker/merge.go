@@ -13,8 +13,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// This file merges the records of several nodes for a change of the node list. The seals are closed during a change,
-// so no answer counts as a vote, and these functions take raw replies.
+// This file merges the records of several nodes for a change of the node list, which copies them to the new nodes
+// (admin/change). The seals are closed during a change, so no answer counts as a vote, and these functions take raw
+// replies.
 
 // MergeJob returns the history and the period to write to the new nodes. old are the replies to record.lua from set,
 // the list that was in force. others are the replies from any other server, whose records may be left from earlier use.
@@ -27,11 +28,16 @@ func MergeJob(set *nodeset.Set, old, others []*backend.Reply) (w RecordWrite, is
 		v.merge(RecordedIn(r).History)
 	}
 	w.History, w.HistoryTTL = v.text()
+
+	// resolve uses the answers that periodsOf has set, so isOpen has to be computed before the other servers are read.
 	var best period
 	if all := v.periodsOf(old); len(all) > 0 {
 		best = all[0]
 	}
 	isOpen = slices.ContainsFunc(v.runs, func(r *Run) bool { return v.resolve(r, "").Outcome == Running })
+
+	// A marker that an old node has too was judged above, and must not come back if it has expired there. An older
+	// client's run has no Order, so no run counts as newer than it.
 	for _, p := range v.periodsOf(others) {
 		onOldNode := slices.ContainsFunc(old, func(r *backend.Reply) bool { return RecordedIn(r).Marker == p.marker })
 		if onOldNode || v.isReplaced(p.run) {
@@ -42,6 +48,7 @@ func MergeJob(set *nodeset.Set, old, others []*backend.Reply) (w RecordWrite, is
 			best = p
 		}
 	}
+
 	w.Marker = best.marker
 	w.MarkerTTL = best.left
 	return w, isOpen
@@ -76,12 +83,16 @@ func MergeCrash(old []*backend.Reply) (w RecordWrite, isOpen bool) {
 			isOpen = isOpen || stillHeld
 		}
 	}
+
+	// Tokens begin with a timestamp, so the higher one is newer. The last comparison makes the result independent of
+	// the map's order.
 	for m, n := range nodes {
-		newer := cmp.Compare(strings.TrimPrefix(m, pausePrefix), strings.TrimPrefix(w.Marker, pausePrefix)) // tokens begin with a timestamp
+		newer := cmp.Compare(strings.TrimPrefix(m, pausePrefix), strings.TrimPrefix(w.Marker, pausePrefix))
 		if cmp.Or(cmp.Compare(n, nodes[w.Marker]), newer, cmp.Compare(m, w.Marker)) > 0 {
 			w.Marker = m
 		}
 	}
+
 	for _, r := range old {
 		if RecordedIn(r).Marker == w.Marker {
 			w.MarkerTTL = max(w.MarkerTTL, RecordedIn(r).MarkerLeft, time.Millisecond)
@@ -102,25 +113,33 @@ func TicketLeft(token string, nodes []TicketKeys, majority int) time.Duration {
 	recorded := slices.ContainsFunc(nodes, func(n TicketKeys) bool { return n.Record.Value != "" })
 	var lefts []time.Duration
 	for _, n := range nodes {
+		// The first line of a record is "phase replid id". The padding is for records that are absent or shorter.
 		line, _, _ := strings.Cut(n.Record.Value, "\n")
 		words := append(strings.Split(line, " "), "", "")
 		phase := words[0]
 		offerReplid := words[1]
 		redeemer := words[2]
+
 		replid, _, _ := strings.Cut(n.Replid, "/")
-		intact := offerReplid == "" || replid == "" || offerReplid == replid // in best-effort mode a ticket is not bound to a server
+
+		// A server with another replication ID may have forgotten that the ticket was used. In best-effort mode an ID
+		// is empty, and a ticket is not bound to a server.
+		intact := offerReplid == "" || replid == "" || offerReplid == replid
 		unused := phase == backend.TicketOffered || phase == backend.TicketGiven
 		hasValidRecord := intact && unused
 		redeemable := !recorded || hasValidRecord
+
 		switch {
 		case phase == backend.TicketUsed:
 			return 0
-		case phase == backend.TicketTaken && n.Lock.Value == redeemer: // the redeeming attempt may fail and restore the ticket
+		case phase == backend.TicketTaken && n.Lock.Value == redeemer:
+			// The redeeming attempt may still fail, and then restores the ticket with the record's TTL.
 			lefts = append(lefts, n.Record.TTL)
 		case n.Lock.Value == token && redeemable:
 			lefts = append(lefts, n.Lock.TTL)
 		}
 	}
+
 	if len(lefts) < majority {
 		return 0
 	}

@@ -61,14 +61,16 @@ func (k RecordKeys) Call(routingKey, token string, w *RecordWrite) backend.Call 
 	return e.Call(routingKey)
 }
 
-// undoCall is Call for a w that takes back what the holder of token has written. Where the records name token, it needs the
-// lock no more. It is safe at any later time, because w has not seen what a later lease writes.
+// undoCall is Call for a w that takes back what the holder of token has written. On a node whose records name token,
+// the call works even after the lock has expired. It is safe at any later time, because w has not seen what a later
+// lease writes.
 func (k RecordKeys) undoCall(routingKey, token string, w *RecordWrite) backend.Call {
 	c := k.Call(routingKey, "undo "+token, w)
 	c.Eval.Undoes = token + " record " + HistoryStamp(w.History)
 	return c
 }
 
+// recordOutcome returns the Code of a reply of record.lua, or None if the reply has another shape.
 func recordOutcome(v backend.Value) backend.Code {
 	if !v.IsListOf(backend.Integer, backend.Integer, backend.Text, backend.Text, backend.Integer, backend.Text) {
 		return backend.None

@@ -9,7 +9,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file decides from the records whether a caller may run a job.
+// This file decides from the records whether a caller may run a job, for Job.Check and Job.Begin. It also finds two
+// mishaps that would otherwise look like an ordinary refusal: a run off schedule, whose period swallows the next
+// scheduled run, and a holder that is overdue.
 
 // Refusal describes the run because of which a caller must not run the job.
 type Refusal struct {
@@ -23,6 +25,8 @@ type Refusal struct {
 
 // refusal returns why the caller must not run the job, or nil. own is the token of the caller's lease, or "".
 func (j *Job) refusal(own string) *Refusal {
+	// A later tick refuses the caller too. Otherwise a host that was paused, or whose clock is behind, would run an old
+	// tick again.
 	if tick := j.want.tick(); tick != 0 {
 		r := j.lastTick(j.run)
 		laterRan := r != nil && r.Tick > tick //mutant:EarlierTick false
@@ -31,17 +35,20 @@ func (j *Job) refusal(own string) *Refusal {
 			return &Refusal{Run: j.resolve(r, own), ByTick: true}
 		}
 	}
+
 	if j.want.Period == 0 {
 		return nil
 	}
 	for _, p := range j.periods() {
+		// The caller's period may be shorter than the one that the run has recorded, and then applies instead.
 		age := j.ageOf(p)
-		if left := min(p.left, j.want.Period-age); p.run != j.run && left > 0 { // the caller's period may be shorter
+		if left := min(p.left, j.want.Period-age); p.run != j.run && left > 0 {
 			age -= j.since(j.calledAt) // the age when the call began
 			off := j.isOffSchedule(p.run, age)
 			return &Refusal{Run: j.resolve(p.run, own), Left: left, OffSchedule: off && !p.run.Polled, midPeriod: !off && age >= j.want.Period/10}
 		}
 	}
+
 	for _, r := range j.runs {
 		if j.hasWaitedPastPeriod(r) {
 			return &Refusal{Run: *r}
@@ -50,14 +57,17 @@ func (j *Job) refusal(own string) *Refusal {
 	return nil
 }
 
-// hasWaitedPastPeriod reports whether the caller arrived before the end of r's period, and has waited since: for the outcome of a
-// run with Rerun, or for a quorum. The marker has expired by now, but the run still refuses that caller.
+// hasWaitedPastPeriod reports whether the caller arrived before the end of r's period, and has waited since: for the
+// outcome of a run with Rerun, or for a quorum. The marker has expired by now, but the run still refuses that caller,
+// which would otherwise run the job a second time.
 func (j *Job) hasWaitedPastPeriod(r *Run) bool {
 	if r == j.run || !r.counts() || r.Reset || slices.Contains(j.endedBefore, r.ID) {
 		return false
 	}
+
 	periodEnd := r.At + min(r.Period, j.want.Period.Milliseconds())
 	if j.metOutage && j.isKnown() { //mutant:OutwaitedPeriod false
+		// The first read may have failed in the outage, so the arrival is computed back from the nodes' present time.
 		return r.Period > 0 && j.now()-j.since(j.calledAt).Milliseconds() < periodEnd
 	}
 	return r.Rerun && j.calledAtNodes > 0 && j.calledAtNodes < periodEnd
@@ -83,6 +93,7 @@ func (j *Job) isOffSchedule(r *Run, age time.Duration) bool {
 	if age > period/2 {
 		return true
 	}
+
 	var before *Run
 	for _, other := range j.runs {
 		if other.Order < r.Order && other.counts() {
@@ -92,6 +103,7 @@ func (j *Job) isOffSchedule(r *Run, age time.Duration) bool {
 	if before == nil || age < period/10 {
 		return false
 	}
+
 	interval := 2 * period
 	sinceRunBefore := millis(r.At-before.At) + age
 	return (sinceRunBefore - interval).Abs() < period/20
@@ -108,6 +120,7 @@ func (j *Job) checkTick() error {
 	if tick.IsZero() || !j.isKnown() {
 		return nil
 	}
+
 	text := tick.UTC().Format(time.RFC3339)
 	if ahead := j.ahead(tick.UnixMilli()); ahead > MaxTickAhead { //mutant:TickAhead false
 		return diag.Wrong("tick", text, fmt.Sprintf("is %v ahead of the nodes' clocks, and may be %v at most; set this host's clock, or the nodes'", ahead.Round(time.Second), MaxTickAhead))
@@ -120,6 +133,8 @@ func (j *Job) checkTick() error {
 
 // ahead returns how far a time in Unix milliseconds is ahead of the nodes' clocks.
 func (v *view) ahead(ms int64) time.Duration {
+	// now uses the earlier of the two middle clocks. The later one applies here, so that one slow clock refuses no
+	// tick.
 	return time.UnixMilli(ms).Sub(time.UnixMilli(v.now() + v.late - v.early))
 }
 
@@ -138,23 +153,29 @@ func (j *Job) overdue() *Overdue {
 			holder = r.Holder
 		}
 	}
+
+	// A holder without a recorded run is dated by its token.
 	run := &Run{ID: holder, At: token.Since(holder).UnixMilli()}
 	for _, r := range j.runs {
 		if r.Holder == holder && r.Outcome == "" {
 			run = r
 		}
 	}
+
 	var late bool
 	switch tick := j.want.tick(); {
-	case run.At <= 0: // a token without a timestamp belongs to readers, or to another library
+	case run.At <= 0:
+		// A token without a timestamp belongs to readers, or to another library.
 		late = holder != "" && j.refusal("") == nil
 	case tick != 0 && run.Tick != 0:
 		late = run.Tick < tick
 	case tick != 0:
+		// A host may start this much before its tick.
 		late = run.At < tick-Tolerance.Milliseconds()
 	default:
 		late = millis(j.now()-run.At) >= j.want.Period
 	}
+
 	if !late {
 		return nil
 	}

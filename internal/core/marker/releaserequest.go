@@ -8,6 +8,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
+// This file stores the requests of Locker.AskFor and WithAsking. A holder polls for them with IsFor, and decides itself
+// when to release.
+
 // ReleaseRequest asks the holder of a lock to release it. Its marker contains the holder's token, so it does not affect
 // later holders. Writing it does not require the lock.
 type ReleaseRequest struct{ site }
@@ -19,6 +22,7 @@ func NewReleaseRequest(set *nodeset.Set, name, bucket string) *ReleaseRequest {
 
 // IsFor reports whether any node that answered has a request for the holder of token.
 func (w *ReleaseRequest) IsFor(ctx context.Context, token string) bool {
+	// One node that has the request is enough, so the lack of a majority is no error.
 	answers, _ := w.ask(ctx, w.read, isEligible)
 	return slices.Contains(markers(answers), token)
 }
@@ -36,6 +40,7 @@ func (w *ReleaseRequest) Withdraw(ctx context.Context, token string) {
 	_, _ = w.ask(ctx, w.claimCall(token), hasWritten) // a marker that remains expires after the max TTL
 }
 
+// claimCall returns the call that deletes the request for token. With a TTL, the call stores the request instead.
 func (w *ReleaseRequest) claimCall(token string) backend.Call {
 	return backend.Call{Op: backend.Claim, Key: w.read.Key, RoutingKey: w.read.RoutingKey, ClaimKey: w.keys.Marker, Token: token}
 }

@@ -16,7 +16,8 @@ import (
 // MaxPeriod is the longest period: that of a yearly job in a leap year.
 const MaxPeriod = 366 * 24 * time.Hour
 
-// site addresses the records of one lock on the nodes.
+// site addresses the records of one lock on the nodes. Job, Crash, Ticket and ReleaseRequest embed it, to send their
+// calls to all nodes and to judge whether a majority has answered.
 type site struct {
 	set  *nodeset.Set
 	name string
@@ -53,10 +54,11 @@ func (s *site) noMajority(answers []node.Answer, counts func(*node.Answer) bool)
 	if n >= s.set.Majority {
 		return nil
 	}
+
 	var failed *multierror.Error
 	for i := range answers {
 		switch a := &answers[i]; {
-		case counts(a):
+		case counts(a): // this node has not failed
 		case a.Err != nil:
 			failed = s.set.Failed(failed, s.set.Names[i], s.read.Name(), a.Err)
 		case a.Code == backend.Other && recordOf(a) != nil:
@@ -92,11 +94,12 @@ func (s *site) noteWrite(answers []node.Answer) {
 	}
 }
 
-// undo sends w, which takes back what the holder of token has written, ahead of the release and without waiting. It is owed
-// to the nodes that do not confirm it, except those that have nothing to undo and may refuse it for good.
+// undo sends w, which takes back what the holder of token has written, ahead of the release and without waiting.
 func (s *site) undo(token string, w *RecordWrite) {
 	c := s.keys.undoCall(s.read.RoutingKey, token, w)
 	for i := range s.set.Voters {
+		// The undo is repeated until the node confirms it, since a record that stayed would skip a run or start a
+		// pause. But a node that has refused every write has nothing to undo, and may refuse the undo for ever.
 		mayHaveWrite := s.refusedAll == nil || !s.refusedAll[i] //mutant:UndoOnce false
 		s.set.Send(i, node.Call{Own: &c, Owed: mayHaveWrite})
 	}

@@ -25,7 +25,7 @@ type Sweeper struct {
 
 	mu       sync.Mutex
 	alive    map[holders.Holder]bool // the holders that were found not to be dead tickets
-	forgetAt time.Duration           // on the monotonic clock
+	forgetAt time.Duration           // when alive is discarded, on the monotonic clock
 }
 
 // Sweep deletes the keys of dead tickets among the holders in seen, and reports whether it deleted any. It reads all
@@ -40,12 +40,14 @@ func (s *Sweeper) Sweep(ctx context.Context, seen *holders.Snapshot, bucket stri
 			if state.Redeemable { // also true of a lease, whose key is on a quorum
 				s.rememberAlive(long)
 			}
+
 			deleted := ticket.sweep(ctx, state)
 			if deleted {
 				swept.Store(true)
 			}
 		})
 	}
+
 	reads.Wait()
 	return swept.Load()
 }
@@ -54,6 +56,7 @@ func (s *Sweeper) Sweep(ctx context.Context, seen *holders.Snapshot, bucket stri
 // its quorum, since it may have been redeemed.
 func (s *Sweeper) possiblyDead(seen *holders.Snapshot) []holders.Holder {
 	long := seen.Outlasting(s.Set.MaxTTL)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if clock.Quick(s.Set.Clock).Mono >= s.forgetAt {
@@ -62,9 +65,11 @@ func (s *Sweeper) possiblyDead(seen *holders.Snapshot) []holders.Holder {
 	return slices.DeleteFunc(long, func(h holders.Holder) bool { return s.alive[h] && seen.Holds(h, s.Set.Majority) })
 }
 
+// rememberAlive records that h is no dead ticket. All holders are forgotten together, so none needs a time of its own.
 func (s *Sweeper) rememberAlive(h holders.Holder) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if now := clock.Quick(s.Set.Clock).Mono; now >= s.forgetAt || len(s.alive) >= maxAlive {
 		s.alive = make(map[holders.Holder]bool)
 		s.forgetAt = now + s.Set.MaxTTL

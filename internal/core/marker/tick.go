@@ -2,6 +2,9 @@ package marker
 
 import "time"
 
+// This file maps the start of a job to a tick of its schedule. Hosts start at slightly different times, and have to
+// arrive at the same tick, or each of them would run the job.
+
 // Tolerance is how early a host may start for a tick. Half the interval applies instead if that is shorter.
 const Tolerance = time.Minute
 
@@ -13,6 +16,7 @@ type Schedule interface{ Next(time.Time) time.Time }
 func TickAt(s Schedule, now time.Time) time.Time {
 	last := latestTick(s, now)
 	next := s.Next(now)
+
 	early := next.Sub(now)
 	withinTolerance := next.After(now) && early <= Tolerance
 	nearerThanLast := last.IsZero() || early <= next.Sub(last)/2
@@ -34,6 +38,8 @@ func latestTick(s Schedule, now time.Time) (tick time.Time) {
 			to = at
 		}
 	}
+
+	// The bisection stops at a span of a millisecond, which may hide one more tick.
 	if next := s.Next(from); next.After(from) && !next.After(now) {
 		return next
 	}
@@ -45,6 +51,8 @@ func latestTick(s Schedule, now time.Time) (tick time.Time) {
 func IntervalOf(s Schedule, tick time.Time) time.Duration {
 	next := s.Next(tick)
 	interval := next.Sub(tick)
+
+	// Asked halfway to next, a schedule with fixed ticks still answers next. An interval answers with a later time.
 	if interval <= 0 || interval > MaxPeriod || !s.Next(tick.Add(interval/2)).After(next) {
 		return 0
 	}
@@ -56,6 +64,7 @@ const maxMissed = 10_000
 
 // ticksBetween counts the ticks after from and before to.
 func ticksBetween(s Schedule, from, to time.Time) (n int) {
+	// A schedule may count in the zone of its argument, and a stored tick has lost its zone.
 	for at := from.In(to.Location()); n < maxMissed; n++ {
 		next := s.Next(at)
 		if !next.After(at) || !next.Before(to) {

@@ -27,6 +27,7 @@ func TestTickAt(t *testing.T) {
 		for range 20 {
 			ticks = append(ticks, ticks[len(ticks)-1].Add(time.Duration(1+rnd.IntN(1<<rnd.IntN(24)))*time.Second))
 		}
+
 		for i := 1; i < len(ticks); i++ {
 			before, tick := ticks[i-1], ticks[i]
 			first := tick.Add(-min(time.Minute, tick.Sub(before)/2))
@@ -35,6 +36,7 @@ func TestTickAt(t *testing.T) {
 			require.Equal(t, before, TickAt(ticks, first.Add(-time.Nanosecond)))
 			require.Equal(t, i-1, ticksBetween(ticks, ticks[0], tick))
 		}
+
 		require.Zero(t, TickAt(ticks, ticks[0].Add(-61*time.Second)))
 		require.Zero(t, TickAt(ticks, ticks[20].Add(MaxPeriod+time.Second)))
 	}

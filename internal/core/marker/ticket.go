@@ -11,8 +11,9 @@ import (
 )
 
 // Ticket manages a ticket's record on the nodes. The record is named after the token of the giver, the holder that
-// issues the ticket. The methods are the steps before and after the two votes: for the giver's lease, and for the
-// redeemer's.
+// issues the ticket. The giver calls Offer, and then Confirm or Revoke. The redeemer takes the keys in an ordinary
+// round of votes, and then calls Spend. So a record passes through the phases offered, given, taken and used, or ends
+// as void.
 type Ticket struct {
 	site
 
@@ -46,6 +47,7 @@ func (t *Ticket) Offer(ctx context.Context, lease *node.Token, id string, ttl ti
 	if err != nil {
 		return false, err
 	}
+
 	lacking = slices.ContainsFunc(answers, func(a node.Answer) bool { return a.Code == backend.Gone && a.Err == nil })
 	return lacking, t.noMajority(answers, func(a *node.Answer) bool { return a.Code == backend.Mine && a.Err == nil })
 }
@@ -64,12 +66,14 @@ func (t *Ticket) Confirm(ctx context.Context, id string) {
 // It does not wait for the nodes. The call is retried on those that do not answer.
 func (t *Ticket) Spend() { t.sendUntilConfirmed(t.spendCall(backend.TicketUsed)) }
 
+// spendCall returns the call that deletes the giver's keys, and ends the record with the given phase: used or void.
 func (t *Ticket) spendCall(phase string) backend.Call {
 	c := t.step(backend.TicketSpend, phase)
 	c.KeepFor = t.set.Deployment.MarkTTL()
 	return c
 }
 
+// sendUntilConfirmed sends c to all nodes as an owed call, and does not wait.
 func (t *Ticket) sendUntilConfirmed(c backend.Call) {
 	for i := range t.set.Voters {
 		t.set.Send(i, node.Call{Own: &c, Owed: true})
@@ -99,6 +103,7 @@ type TicketState struct {
 // Read returns the state of the ticket. If needsRecord is set, a key without a record does not count as a ticket.
 // Otherwise it does: it may be an older client's ticket, or an offer that is still in flight.
 func (t *Ticket) Read(ctx context.Context, needsRecord bool) TicketState {
+	// The error is not needed, since the state lists the nodes that have not answered.
 	answers, _ := t.set.AskUntil(ctx, node.Call{Own: &t.read}, func(answers []node.Answer) bool {
 		s := t.stateOf(answers, needsRecord)
 		majorityAnswered := len(answers)-len(s.Unanswered) >= t.set.Majority
@@ -108,6 +113,9 @@ func (t *Ticket) Read(ctx context.Context, needsRecord bool) TicketState {
 	return t.stateOf(answers, needsRecord)
 }
 
+// stateOf combines the nodes' answers to a read. A node answers Mine if the ticket can be taken there, Held if an
+// attempt has taken it, Other if the giver's key exists but the ticket is void, and Broken if the key is gone and its
+// token is marked as ended.
 func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState) {
 	redeemable := 0
 	taking := 0
@@ -117,6 +125,7 @@ func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState
 			s.Unanswered = append(s.Unanswered, i)
 			continue
 		}
+
 		phase := a.Reply.Value
 		isTicket := phase != "" || !needsRecord
 		switch {
@@ -125,8 +134,11 @@ func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState
 		case a.Code == backend.Held:
 			taking++
 		}
-		markedByTake := phase == backend.TicketTaken || phase == backend.TicketVoid // left by a take, which may have failed
+
+		// An attempt to redeem also marks the giver's token, and may have failed since. Its mark is no proof of a use.
+		markedByTake := phase == backend.TicketTaken || phase == backend.TicketVoid
 		markedAsEnded := a.Code == backend.Broken && !markedByTake
+
 		pastOffer := phase != "" && phase != backend.TicketOffered
 		s.spent = s.spent || phase == backend.TicketUsed
 		s.Used = s.Used || s.spent || markedAsEnded
@@ -134,6 +146,8 @@ func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState
 		s.given = s.given || pastOffer
 		s.remains = s.remains || a.Code == backend.Mine || a.Code == backend.Other
 	}
+
+	// A node that has not answered may have the ticket, and an attempt that has taken it may fail and put it back.
 	s.Dead = s.spent || redeemable+taking+len(s.Unanswered) < t.set.Majority
 	s.Redeemable = !s.Dead && redeemable >= t.set.Majority
 	s.BeingRedeemed = taking > 0
@@ -146,10 +160,13 @@ func (t *Ticket) DeleteRemains(ctx context.Context, s TicketState) bool {
 	if !s.Dead || !s.remains {
 		return false
 	}
+
 	phase := backend.TicketVoid
 	if s.spent {
 		phase = backend.TicketUsed
 	}
+
+	// The error is ignored, since the next caller that a remaining key blocks deletes it.
 	_, _ = t.ask(ctx, t.spendCall(phase), isUsable)
 	return true
 }
@@ -164,7 +181,8 @@ func (t *Ticket) sweep(ctx context.Context, s TicketState) bool {
 	case s.spent:
 		return t.DeleteRemains(ctx, s)
 	case s.given && s.Dead:
-		// The nodes were read at different moments, some perhaps before the offer. Now it is complete, so read again.
+		// The nodes were read at different moments, some perhaps before the offer. The offer is complete by now, so a
+		// second read is reliable.
 		return t.DeleteRemains(ctx, t.Read(ctx, false))
 	case !s.given && len(t.set.Voters)-len(s.Unanswered) >= t.set.Majority:
 		// The offer may have failed while its lease continues. If it is confirmed after all, the keys get their TTL back.

@@ -15,7 +15,7 @@ import (
 )
 
 // view is what a caller knows about a job's records: the union of all histories that it has read, and the latest
-// answers for everything else.
+// answers for everything else. A Job decides on its view and writes it back, and ReadStatus shows one to an operator.
 type view struct {
 	site
 	history
@@ -35,6 +35,8 @@ func newView(set *nodeset.Set, name, bucket string) view {
 func (v *view) exchange(ctx context.Context, c backend.Call, counts func(*node.Answer) bool) (err error) {
 	v.readAt = clock.Read(v.set.Clock).Instant
 	v.answers, err = v.ask(ctx, c, counts)
+
+	// Even a failed round or a node in quarantine may show a run that the others have lost.
 	var times []int64
 	for i := range v.answers {
 		a := &v.answers[i]
@@ -45,6 +47,7 @@ func (v *view) exchange(ctx context.Context, c backend.Call, counts func(*node.A
 			times = append(times, recordOf(a).Time/1000)
 		}
 	}
+
 	slices.Sort(times)
 	if len(times) >= v.set.Majority {
 		v.early = times[(len(times)-1)/2]
@@ -87,13 +90,17 @@ func (v *view) periods() (all []period) {
 		if r == nil || r.Marker == "" {
 			continue
 		}
+
+		// One node's marker is enough, unless the others know better. A run that only this node's history has was
+		// trimmed by the others while the node was away.
 		p := period{v.runOf(r.Marker), r.Marker, (r.MarkerLeft - v.since(v.readAt)).Truncate(time.Millisecond)}
-		dropped := v.find(p.run.ID) == nil && strings.Contains(r.History, p.run.ID) // the others trimmed it while this node was away
+		dropped := v.find(p.run.ID) == nil && strings.Contains(r.History, p.run.ID)
 		overridden := dropped || p.run.Reset || p.run.isCancelled()
 		if p.left > 0 && !overridden && !v.hasExpired(p) {
 			all = append(all, p)
 		}
 	}
+
 	slices.SortFunc(all, func(a, b period) int { return int((b.left - a.left).Milliseconds()) })
 	return all
 }
@@ -120,10 +127,12 @@ func (v *view) resolve(r *Run, own string) Run {
 	resolved := *r
 	if r.isOpen() {
 		newest := !slices.ContainsFunc(v.runs, func(later *Run) bool { return later.Order > r.Order && later.Outcome != void })
-		held := v.countNodes(func(s *Recorded) bool { // the token of a ticket's redeemer is not recorded
+		held := v.countNodes(func(s *Recorded) bool {
+			// The token of a ticket's redeemer is not recorded, so any holder may be continuing such a run.
 			mayBeOfRun := s.Holder == r.Holder || r.Outcome == HandedOn
 			return s.Holder != own && s.Holder != "" && mayBeOfRun
 		})
+
 		resolved.Outcome = cmp.Or(r.Outcome, Running)
 		if !newest || held == 0 {
 			resolved.Outcome = Lost
@@ -134,13 +143,18 @@ func (v *view) resolve(r *Run, own string) Run {
 
 // prepareWrite trims the history, and returns the write that stores it on a node together with the marker in force.
 func (v *view) prepareWrite() *RecordWrite {
+	// The runs that may refuse a caller outlast the limits: those with a marker, and that of the last tick. The tick
+	// before it stays too, since the last one may still be withdrawn.
 	seen := markers(v.answers)
 	last := v.lastTick(nil)
-	before := v.lastTick(last) // kept too, since the last one may still be withdrawn
+	before := v.lastTick(last)
 	v.trim(v.now(), func(r *Run) bool { return r == last || r == before || slices.Contains(seen, r.marker()) })
+
+	// The new history counts as seen from now on, so that the next write may replace it without reading it back.
 	w := &RecordWrite{Seen: slices.Concat(seen, v.stamps)}
 	w.History, w.HistoryTTL = v.text()
 	v.addStamp(w.History)
+
 	if all := v.periods(); len(all) > 0 {
 		w.Marker = all[0].marker
 		w.MarkerTTL = all[0].left
@@ -174,10 +188,13 @@ func ReadStatus(ctx context.Context, set *nodeset.Set, name, bucket string) (s S
 	if all := v.periods(); len(all) > 0 {
 		s.Period = all[0].run
 		s.Left = all[0].left
+
+		// An older client's run is not in the history.
 		if v.find(s.Period.ID) == nil {
 			s.Runs = append(s.Runs, *s.Period)
 		}
 	}
+
 	for _, r := range slices.Backward(v.runs) {
 		if r.Outcome != void && len(s.Runs) < keptRuns {
 			s.Runs = append(s.Runs, v.resolve(r, ""))

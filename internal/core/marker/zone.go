@@ -16,7 +16,8 @@ import (
 // first pass), and once at the moment of the jump for the times that it skips. A schedule whose minute or hour begins
 // with a star follows real time: it ticks in both passes of a repeated hour, and not in a skipped hour.
 func InZone(utc Schedule, spec string, zone *time.Location) Schedule {
-	fields := strings.Fields(spec) // a zone and the seconds may precede the minute
+	// The fields are counted from the end, since a zone and the seconds may precede the minute.
+	fields := strings.Fields(spec)
 	n := len(fields)
 	starredMinute := n >= 5 && fields[n-5][0] == '*'
 	starredHour := n >= 5 && fields[n-4][0] == '*'
@@ -24,10 +25,11 @@ func InZone(utc Schedule, spec string, zone *time.Location) Schedule {
 	return zoned{utc: utc, zone: zone, realTime: starredMinute || starredHour || hourly}
 }
 
+// zoned is the Schedule that InZone returns.
 type zoned struct {
 	utc      Schedule
 	zone     *time.Location
-	realTime bool
+	realTime bool // the schedule ticks in both passes of a repeated hour, and not in a skipped one
 }
 
 const day = 24 * time.Hour
@@ -38,17 +40,22 @@ func (z zoned) Next(after time.Time) time.Time {
 		start, end := bounds(at)
 		from := z.searchFrom(after, start, offset(at))
 		wall := z.utc.Next(from)
+
 		if wall.After(from) {
 			tick := wall.Add(-offset(at))
-			if tick.Before(start) { // a skipped time
+			if tick.Before(start) {
+				// Daylight saving has skipped this time, so the tick is at the moment of the jump.
 				tick = start
 			}
 			if end.IsZero() || tick.Before(end) {
 				return tick.In(z.zone)
 			}
-		} else if end.IsZero() || end.Sub(after) > day { // no tick is left, and no repeated hour can bring one back
+		} else if end.IsZero() || end.Sub(after) > day {
+			// The schedule has ended, and no repeated hour is near enough to bring a tick back.
 			return time.Time{}
 		}
+
+		// The search is for times after its argument, and a tick may fall on the first instant of the next span.
 		after = end.Add(-time.Nanosecond)
 		at = end
 	}
@@ -60,8 +67,11 @@ func (z zoned) searchFrom(after, start time.Time, off time.Duration) time.Time {
 	if start.IsZero() {
 		return wall
 	}
+
+	// A schedule with fixed times goes on from what the clock showed just before the jump. So it does not tick again in
+	// a repeated hour, and it finds the ticks of a skipped one.
 	last := start.Add(-time.Nanosecond)
-	reached := last.UTC().Add(offset(last)) // what the clock showed just before the jump
+	reached := last.UTC().Add(offset(last))
 	repeated := wall.Before(reached)
 	skipped := after.Before(start) && wall.After(reached)
 	if (repeated || skipped) && !z.realTime {
@@ -70,6 +80,7 @@ func (z zoned) searchFrom(after, start time.Time, off time.Duration) time.Time {
 	return wall
 }
 
+// offset returns how far the zone of t is ahead of UTC at that time.
 func offset(t time.Time) time.Duration {
 	_, seconds := t.Zone()
 	return time.Duration(seconds) * time.Second

@@ -74,6 +74,7 @@ func TestTicksThroughDaylightSaving(t *testing.T) {
 			t.Fatal(err)
 		}
 		from, _ := time.ParseInLocation("2006-01-02 15:04", c.from, zone)
+
 		s := marker.InZone(c.schedule, c.schedule.spec(), zone)
 		var ticks []time.Time
 		var shown []string
@@ -86,6 +87,7 @@ func TestTicksThroughDaylightSaving(t *testing.T) {
 			t.Errorf("%s, %v after %s: %s, want %s", c.zone, c.schedule, c.from, got, c.want)
 			continue
 		}
+
 		// Hosts ask at different instants, and have to find the same ticks.
 		for _, tick := range ticks {
 			for now := from; now.Before(tick); now = now.Add(5 * time.Minute) {
