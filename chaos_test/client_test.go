@@ -53,7 +53,8 @@ func (b *begun) locked(name string, o *clientOrder) error {
 	if b.names[name] {
 		return nil
 	}
-	if b.names[name] = true; len(b.names) < o.Names {
+	b.names[name] = true
+	if len(b.names) < o.Names {
 		return nil
 	}
 	return os.WriteFile(o.File+atWork, nil, 0o600)
@@ -142,7 +143,8 @@ func lockAway(ctx context.Context, o *clientOrder, saw *records, stop *atomic.Bo
 	nodes := masters(o.Addrs)
 	if o.URLs != nil {
 		var err error
-		if nodes, err = redlock.ParseNodes(o.URLs...); err != nil {
+		nodes, err = redlock.ParseNodes(o.URLs...)
+		if err != nil {
 			return err
 		}
 	}
@@ -168,11 +170,13 @@ func lockAway(ctx context.Context, o *clientOrder, saw *records, stop *atomic.Bo
 func lockOnce(ctx context.Context, o *clientOrder, l *redlock.Locker, saw *records, first *begun) error {
 	op := judge.Op{Client: o.Client, Kind: judge.Acquire, Name: fmt.Sprintf("chaos-%d", rand.IntN(o.Names))}
 	var err error
-	if op.Start, err = chaos.Monotonic(); err != nil {
+	op.Start, err = chaos.Monotonic()
+	if err != nil {
 		return err
 	}
 	lease, lockErr := l.Acquire(ctx, op.Name)
-	if op.End, err = chaos.Monotonic(); err != nil {
+	op.End, err = chaos.Monotonic()
+	if err != nil {
 		return err
 	}
 	if lockErr != nil {
@@ -180,7 +184,8 @@ func lockOnce(ctx context.Context, o *clientOrder, l *redlock.Locker, saw *recor
 		saw.add(op)
 		return nil //nolint:nilerr // the history has it
 	}
-	op.Outcome, op.Token = judge.OK, fmt.Sprintf("%s-%d", o.Client, saw.next.Add(1)) // one of its own, also after a hand-over
+	op.Outcome = judge.OK
+	op.Token = fmt.Sprintf("%s-%d", o.Client, saw.next.Add(1))
 	if err := first.locked(op.Name, o); err != nil {
 		return err
 	}
@@ -207,7 +212,8 @@ func work(lease *redlock.Lease, ttl time.Duration) {
 // it for good reason: the clock is read first and the lease asked after,
 // and a lost lease counts only to the end of its validity.
 func leave(lease *redlock.Lease, op judge.Op, saw *records) (err error) {
-	if op.Until, err = chaos.Monotonic(); err != nil {
+	op.Until, err = chaos.Monotonic()
+	if err != nil {
 		return err
 	}
 	lost := lease.Err() != nil
@@ -220,11 +226,13 @@ func leave(lease *redlock.Lease, op judge.Op, saw *records) (err error) {
 	}
 	end := judge.Op{Client: op.Client, Kind: judge.Release, Name: op.Name, Token: op.Token, Start: op.Until, End: op.Until, Outcome: judge.OK}
 	if err := lease.Release(context.Background()); err != nil && !lost {
-		if lost = errors.Is(err, redlock.ErrLost); !lost {
+		lost = errors.Is(err, redlock.ErrLost)
+		if !lost {
 			end.Outcome = judge.Unknown
 		}
 	}
-	if saw.add(op); !lost { // a lost one just ended
+	saw.add(op)
+	if !lost {
 		saw.add(end)
 	}
 	return nil

@@ -48,7 +48,8 @@ func TestClusterUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	moved.high, moved.seen = monotonic(t), time.Now()
+	moved.high = monotonic(t)
+	moved.seen = time.Now()
 	time.Sleep(time.Until(moved.seen.Add(groupsQ + groupsProgress)))
 
 	silence(t, c.Masters[0])

@@ -71,7 +71,8 @@ func TestContainersUnderFaults(t *testing.T) {
 			f.undo(nodes[i])
 		}
 		from = monotonic(t)
-		back, quarantined := time.Now(), false
+		back := time.Now()
+		quarantined := false
 		eventually(t, 4*q, "all five nodes are sound", func() bool {
 			time.Sleep(50 * time.Millisecond) // a check is work for the nodes
 			for _, i := range f.nodes {

@@ -84,13 +84,21 @@ func redisImage(t *testing.T, cli *testcontainers.DockerClient) string {
 	defer imageMu.Unlock()
 	named := os.Getenv("REDLOCK_REDIS_IMAGE")
 	if named == "" {
-		if has(t, cli, publicImage) || pull(t, cli, publicImage) {
+		if has(t, cli, publicImage) {
+			return publicImage
+		}
+		if pulled := pull(t, cli, publicImage); pulled {
 			return publicImage
 		}
 		named = localImage
 	}
-	if has(t, cli, named) || named != localImage && pull(t, cli, named) {
+	if has(t, cli, named) {
 		return named
+	}
+	if named != localImage {
+		if pulled := pull(t, cli, named); pulled {
+			return named
+		}
 	}
 	ctx, cancel := context.WithTimeout(t.Context(), pullPatience)
 	defer cancel()
@@ -148,7 +156,8 @@ func startNodes(t *testing.T, n int) (all []*node, addrs []string) {
 	for range n {
 		nd := &node{t: t, cli: cli, net: nw, image: image}
 		nd.run()
-		all, addrs = append(all, nd), append(addrs, nd.addr)
+		all = append(all, nd)
+		addrs = append(addrs, nd.addr)
 	}
 	return all, addrs
 }
@@ -159,7 +168,8 @@ func (n *node) run() {
 	var err error
 	for range 3 { // a port that is free now may be taken when the engine binds it
 		n.addr = freeAddr(n.t)
-		if err = n.create(); err == nil {
+		err = n.create()
+		if err == nil {
 			break
 		}
 	}

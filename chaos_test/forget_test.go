@@ -19,7 +19,8 @@ func TestForgetfulNodeMakesNoSecondHolder(t *testing.T) {
 	const q = ttl + ttl/100 + 2*time.Second
 	servers, addrs := startServers(t, 3)
 	initNodes(t, addrs, settings(ttl)...)
-	holder, rival := newLocker(t, addrs, settings(ttl)...), newLocker(t, addrs, settings(ttl)...)
+	holder := newLocker(t, addrs, settings(ttl)...)
+	rival := newLocker(t, addrs, settings(ttl)...)
 	if _, err := rival.Inspect(t.Context(), "n"); err != nil { // so that it has connections before the fault
 		t.Fatal(err)
 	}
@@ -34,7 +35,8 @@ func TestForgetfulNodeMakesNoSecondHolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	back := time.Now()
-	key, c := "lock:n", admin(t, addrs[1])
+	key := "lock:n"
+	c := admin(t, addrs[1])
 	readded := eventually(t, ttl, "the renewal puts the key back", func() bool {
 		got, err := c.Get(t.Context(), key).Result()
 		return err == nil && got == lease.Token()
@@ -42,7 +44,7 @@ func TestForgetfulNodeMakesNoSecondHolder(t *testing.T) {
 	t.Logf("key back on the emptied node after %v", readded)
 
 	// The rival asks all the time, past the end of the quarantine.
-	abstained, held := 0, 0
+	var abstained, held int
 	var first time.Duration // when the node was first seen to vote again
 	for time.Since(back) < q+2*time.Second {
 		got, err := rival.TryAcquire(t.Context(), "n")
@@ -52,7 +54,8 @@ func TestForgetfulNodeMakesNoSecondHolder(t *testing.T) {
 		case errors.Is(err, redlock.ErrQuarantined):
 			abstained++
 		case errors.Is(err, redlock.ErrHeld): // which takes a majority of votes, and the third node is dead
-			if held++; first == 0 {
+			held++
+			if first == 0 {
 				first = time.Since(forgot)
 			}
 		}
@@ -62,7 +65,8 @@ func TestForgetfulNodeMakesNoSecondHolder(t *testing.T) {
 		time.Sleep(5 * time.Millisecond)
 	}
 	t.Logf("rival refused %d times by quarantine, %d times as held (first %v after the restart, Q is %v)", abstained, held, first, q)
-	if abstained == 0 || held > 0 && first < q {
+	votedEarly := held > 0 && first < q
+	if abstained == 0 || votedEarly {
 		t.Errorf("the node abstained for %v only, Q is %v", first, q)
 	}
 	if held == 0 {
@@ -90,7 +94,8 @@ func TestAllNodesForget(t *testing.T) {
 	const ttl = time.Second
 	servers, addrs := startServers(t, 3)
 	initNodes(t, addrs, settings(ttl)...)
-	holder, rival := newLocker(t, addrs, settings(ttl)...), newLocker(t, addrs, settings(ttl)...)
+	holder := newLocker(t, addrs, settings(ttl)...)
+	rival := newLocker(t, addrs, settings(ttl)...)
 	lease, err := holder.Acquire(t.Context(), "n", redlock.WithoutRenewal())
 	if err != nil {
 		t.Fatal(err)

@@ -89,7 +89,8 @@ func promotion(t *testing.T, heir, old *redisproc.Server, order func() error) (f
 		f.low = before
 		return false
 	})
-	f.high, f.seen = monotonic(t), time.Now()
+	f.high = monotonic(t)
+	f.seen = time.Now()
 	return f
 }
 

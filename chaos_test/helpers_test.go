@@ -71,7 +71,8 @@ const waiterLife = 5 * time.Second
 // more, but could not say so while the node was away, is forgotten by its TTL.
 func mustBeClean(t *testing.T, addr string) {
 	t.Helper()
-	c, begin := admin(t, addr), time.Now()
+	c := admin(t, addr)
+	begin := time.Now()
 	for {
 		keys, err := lockKeys(t.Context(), c)
 		waiters := slices.DeleteFunc(slices.Clone(keys), func(k string) bool {
@@ -159,7 +160,8 @@ func startClients(t *testing.T, n int, length time.Duration, o clientOrder) *run
 		c := exec.CommandContext(ctx, os.Args[0], "-test.run=^$")
 		c.Env = append(os.Environ(), clientEnv+"="+string(text))
 		out := new(strings.Builder)
-		c.Stdout, c.Stderr = out, out
+		c.Stdout = out
+		c.Stderr = out
 		if o.Early {
 			in, err := c.StdinPipe()
 			if err != nil {
@@ -170,7 +172,9 @@ func startClients(t *testing.T, n int, length time.Duration, o clientOrder) *run
 		if err := c.Start(); err != nil {
 			t.Fatal(err)
 		}
-		r.clients, r.files, r.said = append(r.clients, c), append(r.files, o.File), append(r.said, out)
+		r.clients = append(r.clients, c)
+		r.files = append(r.files, o.File)
+		r.said = append(r.said, out)
 	}
 	for _, file := range r.files {
 		eventually(t, startPatience, "a client is at work: "+filepath.Base(file), func() bool {
@@ -203,7 +207,9 @@ func (r *run) end(t *testing.T) judge.History {
 // judged holds a run that has ended to all rules. Its clients waited for each name for as long as it lasted.
 func (r *run) judged(t *testing.T, p judge.Patience, o judge.Options) {
 	t.Helper()
-	p.End, o.TTL, o.Patience = r.order.End, r.order.TTL, &p
+	p.End = r.order.End
+	o.TTL = r.order.TTL
+	o.Patience = &p
 	if r.order.Early && !r.order.Cancels { // whoever waited got the name
 		p.End = 0
 		for i := range r.saw {

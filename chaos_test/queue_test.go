@@ -21,7 +21,8 @@ var heavyQueue, lightQueue queue
 // The time that go test reports for the test includes this wait.
 func (q *queue) join(t *testing.T) {
 	t.Helper()
-	previous, done := q.last, make(chan struct{})
+	previous := q.last
+	done := make(chan struct{})
 	q.last = done // until t.Parallel, top-level tests run one at a time
 	t.Cleanup(func() { close(done) })
 	t.Parallel()

@@ -36,10 +36,12 @@ func TestReplicaOfALaggingCopyAndBack(t *testing.T) {
 func laggingCopy(t *testing.T, n int) {
 	const ttl = 8 * time.Second // the copies are made while the lease stands
 	_, addrs := startServers(t, n+1)
-	copied, addrs := addrs[n], addrs[:n]
+	copied := addrs[n]
+	addrs = addrs[:n]
 	// A node that is slow on a busy machine would be taken for silent, not for one in quarantine.
 	opts := append(settings(ttl), redlock.WithoutRenewal(), redlock.WithNodeTimeout(2*time.Second))
-	node, replica := admin(t, addrs[0]), admin(t, copied)
+	node := admin(t, addrs[0])
+	replica := admin(t, copied)
 
 	// The copy holds the seal, and is cut before the lease. It is attached before
 	// the seal is written, because a master's first replica changes its
@@ -49,7 +51,8 @@ func laggingCopy(t *testing.T, n int) {
 	eventually(t, 5*time.Second, "the seal on the copy", func() bool { return get(t, replica, sealKey) != "" })
 	command(t, replica, "replicaof", "no", "one")
 
-	holder, rival := newLocker(t, addrs, opts...), newLocker(t, addrs, opts...)
+	holder := newLocker(t, addrs, opts...)
+	rival := newLocker(t, addrs, opts...)
 	lease, err := holder.Acquire(t.Context(), "n")
 	if err != nil {
 		t.Fatal(err)
@@ -63,7 +66,8 @@ func laggingCopy(t *testing.T, n int) {
 		// away. Now node 0 decides.
 		command(t, admin(t, addrs[2]), "del", "lock:n")
 	}
-	before, seal := clientIDs(t, node), get(t, node, sealKey)
+	before := clientIDs(t, node)
+	seal := get(t, node, sealKey)
 
 	follow(t, node, copied)
 	command(t, node, "replicaof", "no", "one")

@@ -39,7 +39,8 @@ const (
 func playTrials(t *testing.T, ttl string, trials []trial) {
 	t.Helper()
 	dir := t.TempDir()
-	command, peers := filepath.Join(dir, "redlock"), filepath.Join(dir, "peers")
+	command := filepath.Join(dir, "redlock")
+	peers := filepath.Join(dir, "peers")
 	build(t, ".", "./cmd/redlock", command)
 	build(t, "test/interop", "./peers", peers)
 	for _, c := range trials {
@@ -148,7 +149,8 @@ func TestADefaultRunReportsEachBugOnce(t *testing.T) {
 	testmain.NeedRedis(t)
 	heavyQueue.join(t)
 	dir := t.TempDir()
-	command, peers := filepath.Join(dir, "redlock"), filepath.Join(dir, "peers")
+	command := filepath.Join(dir, "redlock")
+	peers := filepath.Join(dir, "peers")
 	build(t, ".", "./cmd/redlock", command)
 	build(t, "test/interop", "./peers", peers)
 

@@ -67,11 +67,19 @@ const (
 
 // blackholes reports whether bytes of that direction are thrown away.
 func (f *Fault) blackholes(d direction) bool {
-	return d == up && f.BlackholeUp || d == down && f.BlackholeDown
+	if d == up {
+		return f.BlackholeUp
+	}
+	return f.BlackholeDown
 }
 
 // holds reports whether bytes of that direction are kept.
-func (f *Fault) holds(d direction) bool { return d == up && f.HoldUp || d == down && f.HoldDown }
+func (f *Fault) holds(d direction) bool {
+	if d == up {
+		return f.HoldUp
+	}
+	return f.HoldDown
+}
 
 // delay is how late bytes of that direction are.
 func (f *Fault) delay(d direction) time.Duration {

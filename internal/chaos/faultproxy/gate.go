@@ -38,7 +38,10 @@ func (l *link) passGates(chunk []byte) (passes bool) {
 		switch {
 		case l.dir == up && gate.Request != nil:
 			gate.Request(l.pair.ctx, chunk)
-		case l.dir == down && gate.Reply != nil && !gate.Reply(l.pair.ctx, chunk):
+		case l.dir == down && gate.Reply != nil:
+			if gate.Reply(l.pair.ctx, chunk) {
+				continue
+			}
 			l.pair.p.mu.Lock()
 			l.pair.abort(true)
 			l.pair.p.mu.Unlock()

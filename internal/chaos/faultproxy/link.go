@@ -79,8 +79,10 @@ func (l *link) read() {
 		}
 		n, err := l.src.Read(buf[:min(room, len(buf))])
 		l.reportRead(buf[:n])
-		if n > 0 && l.passGates(buf[:n]) {
-			l.push(chunk{data: bytes.Clone(buf[:n])})
+		if n > 0 {
+			if passes := l.passGates(buf[:n]); passes {
+				l.push(chunk{data: bytes.Clone(buf[:n])})
+			}
 		}
 		switch {
 		case errors.Is(err, io.EOF):
@@ -199,7 +201,8 @@ func (l *link) next() (data []byte, end ending, wait time.Duration) {
 		if wait := f.delay(l.dir) - time.Since(head.at); wait > 0 {
 			return nil, goesOn, wait
 		}
-		if isReply && p.swallow(l) {
+		if isReply && f.DropReplies > 0 {
+			p.swallow(l)
 			l.drop()
 			continue
 		}

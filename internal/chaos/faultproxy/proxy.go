@@ -199,11 +199,11 @@ func (p *Proxy) flow(d direction) *Flow {
 	return &p.stats.Down
 }
 
-// swallow reports whether the next chunk of reply is to be thrown away. It
-// counts the shots, and at the last one does what is to follow.
-func (p *Proxy) swallow(l *link) bool {
+// swallow counts a chunk of reply against DropReplies, if any of those are left. At the last one it
+// carries out DropThenReset. The caller holds p.mu, and discards the chunk.
+func (p *Proxy) swallow(l *link) {
 	if p.fault.DropReplies == 0 {
-		return false
+		return
 	}
 	l.lost = true
 	p.fault.DropReplies--
@@ -214,7 +214,6 @@ func (p *Proxy) swallow(l *link) bool {
 			}
 		}
 	}
-	return true
 }
 
 // untilCut is how many of n bytes of reply may pass before the connection is cut.

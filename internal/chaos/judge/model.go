@@ -56,7 +56,8 @@ func lockModel(holder string) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return holder },
 		Step: func(state, in, _ any) (bool, any) {
-			now, i := state.(string), in.(input)
+			now := state.(string)
+			i := in.(input)
 			switch i.kind {
 			case Acquire:
 				return now == "", i.token
@@ -149,7 +150,8 @@ func (p piece) cut(at int64, size int, token string) (before, after piece, ok bo
 	if n < size {
 		return before, after, false
 	}
-	before.holder, after.holder = p.holder, token
+	before.holder = p.holder
+	after.holder = token
 	for _, o := range p.ops[:n] {
 		i := o.Input.(input)
 		switch {
@@ -242,7 +244,8 @@ func (p piece) violation(name string, result porcupine.CheckResult, timeout time
 		state = "after " + m.DescribeOperation(last.Input, nil)
 	}
 	o := p.ops[odd]
-	v.At, v.Ops = time.Duration(o.Return), append(v.Ops, *o.Input.(input).from)
+	v.At = time.Duration(o.Return)
+	v.Ops = append(v.Ops, *o.Input.(input).from)
 	v.Text = fmt.Sprintf("no order of the %d operations of %q from %v to %v is valid for a lock; the longest valid one has %d (%s), and %s, called at %v, had returned at %v",
 		len(p.ops), name, from, to, len(best), state, m.DescribeOperation(o.Input, nil), time.Duration(o.Call), time.Duration(o.Return))
 	return v

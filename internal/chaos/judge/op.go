@@ -74,6 +74,7 @@ func (o *Op) check() error {
 			return fmt.Errorf("%q is not UTF-8", s)
 		}
 	}
+	needsToken := o.Kind != Acquire || o.Outcome == OK
 	switch {
 	case !slices.Contains([]Kind{Acquire, Extend, Release, Lost, Check}, o.Kind):
 		return fmt.Errorf("unknown kind %.40q", string(o.Kind))
@@ -83,7 +84,7 @@ func (o *Op) check() error {
 		return fmt.Errorf("%s without a client", o.Kind)
 	case o.Name == "":
 		return fmt.Errorf("%s without a name", o.Kind)
-	case o.Token == "" && (o.Kind != Acquire || o.Outcome == OK):
+	case o.Token == "" && needsToken:
 		return fmt.Errorf("%s %s without a token", o.Kind, o.Outcome)
 	case o.Start < 0 || o.End < o.Start:
 		return fmt.Errorf("%s from %d to %d", o.Kind, o.Start, o.End)

@@ -39,7 +39,7 @@ func Visualize(w io.Writer, h History, name string, timeout time.Duration) (fail
 
 // beside are the operations within the piece's time that are not in it.
 func beside(h History, name string, p piece, client func(string) int) []porcupine.Annotation {
-	from, to := int64(0), int64(0)
+	var from, to int64
 	for i, o := range p.ops {
 		if i == 0 {
 			from = o.Call // they are in the order of their calls
@@ -49,7 +49,11 @@ func beside(h History, name string, p piece, client func(string) int) []porcupin
 	var notes []porcupine.Annotation
 	for i := range h {
 		o := &h[i]
-		if o.Name != name || o.promises() || len(p.ops) > 0 && (int64(o.End) < from || int64(o.Start) > to) {
+		isOutside := int64(o.End) < from || int64(o.Start) > to
+		if isOutside && len(p.ops) > 0 {
+			continue
+		}
+		if o.Name != name || o.promises() {
 			continue
 		}
 		notes = append(notes, porcupine.Annotation{

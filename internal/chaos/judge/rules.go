@@ -111,7 +111,8 @@ func EarlyTrust(h History) []Violation {
 	var found []Violation
 	l := read(h)
 	for _, o := range Merge(h) {
-		if o.Outcome != OK || o.Kind != Check && o.Kind != Extend {
+		testsLease := o.Kind == Check || o.Kind == Extend
+		if !testsLease || o.Outcome != OK {
 			continue
 		}
 		k := tokenKey{o.Name, o.Token}
@@ -194,7 +195,10 @@ func FenceOrder(h History) []Violation {
 			}
 			if a := with[b.got.Fence]; a != nil {
 				add(a, "the same as")
-			} else if with[b.got.Fence] = b; top != nil && top.got.Fence > b.got.Fence {
+				continue
+			}
+			with[b.got.Fence] = b
+			if top != nil && top.got.Fence > b.got.Fence {
 				add(top, "less than")
 			}
 		}

@@ -20,20 +20,26 @@ type Leftover struct {
 // of a killed client, the last operation of all counts.
 func Leftovers(h History, keys []Leftover, ttl time.Duration) []Violation {
 	var found []Violation
-	last, end := make(map[string]*Op), time.Duration(0)
+	last := make(map[string]*Op)
+	var end time.Duration
 	for i := range h {
 		o := &h[i]
 		end = max(end, o.End)
 		token := onNodes(o.Token)
-		if token != "" && (last[token] == nil || o.End > last[token].End) {
+		isLatest := last[token] == nil || o.End > last[token].End
+		if token != "" && isLatest {
 			last[token] = o
 		}
 	}
 	for _, k := range keys {
 		v := Violation{Rule: RuleLeftover, Name: k.Key, At: k.At}
-		from, who := end, "no client of this history"
+		from := end
+		who := "no client of this history"
 		if o := last[k.Token]; o != nil {
-			from, who, v.Name, v.Ops = o.End, o.Client, o.Name, []Op{*o}
+			from = o.End
+			who = o.Client
+			v.Name = o.Name
+			v.Ops = []Op{*o}
 		}
 		v.Text = fmt.Sprintf("%s still had %q (token %s, of %s) at %v, ", k.Node, k.Key, k.Token, who, k.At)
 		switch {
@@ -88,18 +94,19 @@ func Progress(h History, w Window, bound Bound) []Violation {
 		if limit > w.To {
 			continue
 		}
-		got := false
+		mayBeGranted := false
 		var late []Op
 		for _, o := range tries[name] {
 			if o.Start > limit || o.End < w.From {
 				continue
 			}
-			got = got || o.Outcome == OK && o.End <= limit || o.Outcome == Unknown
+			grantedInTime := o.Outcome == OK && o.End <= limit
+			mayBeGranted = mayBeGranted || grantedInTime || o.Outcome == Unknown
 			if o.End >= limit-bound.Slack {
 				late = append(late, o)
 			}
 		}
-		if got || len(late) == 0 {
+		if mayBeGranted || len(late) == 0 {
 			continue
 		}
 		slices.SortStableFunc(late, func(a, b Op) int { return cmp.Compare(a.Start, b.Start) })

@@ -55,7 +55,8 @@ func (g *Group) ReplaceMaster(ctx context.Context) error {
 		return heir.shows(ctx, "connected_slaves:1")
 	})
 	if err == nil {
-		g.Master, g.Replicas[slices.Index(g.Replicas, heir)] = heir, old
+		g.Replicas[slices.Index(g.Replicas, heir)] = old
+		g.Master = heir
 	}
 	return err
 }

@@ -66,7 +66,9 @@ func (c *Cluster) Shrink(ctx context.Context) error {
 			return err
 		}
 	}
-	c.Masters, c.Replicas, c.spares = c.Masters[:n], c.Replicas[:n], c.shard(n)
+	c.spares = c.shard(n)
+	c.Masters = c.Masters[:n]
+	c.Replicas = c.Replicas[:n]
 	for _, gone := range c.spares {
 		id, err := query(ctx, gone, "cluster", "myid")
 		if err != nil {
@@ -139,7 +141,8 @@ func (c *Cluster) shard(i int) []*Server { return append([]*Server{c.Masters[i]}
 // roles waits until a shard has one master, and returns it and the others.
 func (c *Cluster) roles(ctx context.Context, i int) (master *Server, replicas []*Server, err error) {
 	err = untilFine(ctx, func() error {
-		master, replicas = nil, nil
+		master = nil
+		replicas = nil
 		for _, s := range c.shard(i) {
 			if s.shows(ctx, "role:master") == nil {
 				master = s

@@ -140,7 +140,9 @@ func (g *Group) Settled(ctx context.Context) error {
 				return err
 			}
 			// A sentinel that looks during a backup lists that as one more replica, for good.
-			if known, _ := strconv.Atoi(f["num-slaves"]); known < len(g.Replicas) || f["num-other-sentinels"] != strconv.Itoa(len(g.Sentinels)-1) || f["flags"] != "master" {
+			replicas, _ := strconv.Atoi(f["num-slaves"])
+			knowsAll := replicas >= len(g.Replicas) && f["num-other-sentinels"] == strconv.Itoa(len(g.Sentinels)-1)
+			if !knowsAll || f["flags"] != "master" {
 				return fmt.Errorf("%s: does not know all: %v", s.Addr(), f)
 			}
 			addr := f["ip"] + ":" + f["port"]

@@ -36,7 +36,8 @@ func NewClocks(ctx context.Context, dir string) (*Clocks, error) {
 	if err != nil {
 		return nil, fmt.Errorf("to set a server's clock takes a C compiler (apt-get install gcc libc6-dev): %w", err)
 	}
-	source, c := filepath.Join(dir, "skew.c"), &Clocks{dir: dir, library: filepath.Join(dir, "skew.so")}
+	source := filepath.Join(dir, "skew.c")
+	c := &Clocks{dir: dir, library: filepath.Join(dir, "skew.so")}
 	if err := os.WriteFile(source, skewSource, 0o600); err != nil {
 		return nil, err
 	}

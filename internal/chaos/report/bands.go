@@ -146,7 +146,8 @@ func (d *drawing) name(b *bar, next time.Duration) {
 			b.Label = s
 			b.TextX = b.X
 		case d.fits(s, b.to, next):
-			b.Label, b.TextX = s, pct(d.part(b.to))
+			b.Label = s
+			b.TextX = pct(d.part(b.to))
 		default:
 			continue
 		}

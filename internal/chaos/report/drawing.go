@@ -97,7 +97,7 @@ func (d *drawing) lanes() []string {
 // pick is what of the holds is drawn, by name.
 func (d *drawing) pick(names []string) map[string][]*hold {
 	picked := make(map[string][]*hold, len(names))
-	all, empty := 0, 0
+	var all, empty int
 	for _, name := range names {
 		for _, h := range d.named[name] {
 			switch {

@@ -36,7 +36,8 @@ type end struct {
 // loss and the last promise. A token that was granted twice counts once.
 func holds(ops []judge.Op) map[string][]*hold {
 	ops = judge.Merge(ops)
-	held, ends := make(map[token]*hold), make(map[token]end)
+	held := make(map[token]*hold)
+	ends := make(map[token]end)
 	named := make(map[string][]*hold)
 	for i := range ops {
 		o := &ops[i]

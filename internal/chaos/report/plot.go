@@ -119,7 +119,8 @@ func (d *drawing) lockLanes(g *group, y int) int {
 		l := lane{Label: clean(name, 22), Full: clean(name, 200), Y: y}
 		taken := rows{most: maxRows}
 		for _, h := range picked[name] {
-			l.Bars = append(l.Bars, d.holdBar(h, y+taken.put(h.from, h.to)*rowHeight))
+			row := taken.put(h.from, h.to)
+			l.Bars = append(l.Bars, d.holdBar(h, y+row*rowHeight))
 		}
 		l.Height = max(len(taken.ends), 1) * rowHeight
 		l.TextY = y + l.Height/2 + 4

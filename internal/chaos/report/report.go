@@ -209,7 +209,8 @@ func newView(r *Run) *view {
 	}
 	v.Clients, v.MoreNames = d.legend()
 	v.Repeats = len(d.clients) > colours
-	v.Violations, v.MoreBad = d.list, len(r.Verdict.Violations)-len(d.list)
+	v.Violations = d.list
+	v.MoreBad = len(r.Verdict.Violations) - len(d.list)
 	v.scenarios(r.Scenarios)
 	v.stories(r.Stories)
 	v.addTraffic(r.Traffic)

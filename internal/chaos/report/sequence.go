@@ -151,7 +151,9 @@ func (d *sequence) addRow(e *Event) {
 	row := sequenceRow{When: clean(e.When, 40), Text: clean(e.Text, 300), Class: "holds", X: client, IsRight: client > d.Lifelines[0].X, at: e.From}
 	switch {
 	case e.Exchange != nil:
-		row.Class, row.Client, row.Remark = "request", clean(e.Client, 40), clean(e.Exchange.Remark, 200)
+		row.Class = "request"
+		row.Client = clean(e.Client, 40)
+		row.Remark = clean(e.Exchange.Remark, 200)
 		for _, server := range servers {
 			row.addArrow(arrow{From: client, To: server, Passage: e.Exchange.Request})
 			row.addArrow(arrow{From: server, To: client, Passage: e.Exchange.Reply, IsReply: true})

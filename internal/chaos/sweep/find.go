@@ -62,7 +62,8 @@ func (r Recording) addPlaces(plan *Plan, operation Operation, steps []step, requ
 
 	for _, s := range steps {
 		if s.Logged != logged { // a step of the work ends one renewal
-			previous, follows = "", ""
+			previous = ""
+			follows = ""
 		}
 		pair := string(operation) + previous + s.form.id()
 		isNew := !plan.seen[pair]
@@ -96,7 +97,8 @@ func (r Recording) toBusiestServer() []Request {
 	requests := slices.DeleteFunc(slices.Clone(r.Requests), func(q Request) bool { return r.Next != 0 && q.At > r.Next })
 
 	// The acquire decides, since a slow server may get its part only after the work has begun.
-	busiest, counts := 0, make(map[int]int)
+	busiest := 0
+	counts := make(map[int]int)
 	for _, request := range requests {
 		if request.At > r.First {
 			break
@@ -125,7 +127,8 @@ func (r Recording) operationOf(request Request) Operation {
 func (r Recording) formOf(request Request) (f form, hasKey bool) {
 	for _, c := range request.Commands {
 		if firstKey := r.FirstKey(c); firstKey > 0 {
-			f, hasKey = formOf(c, firstKey, r.Lock), true
+			f = formOf(c, firstKey, r.Lock)
+			hasKey = true
 		}
 		if f.namesLock {
 			break

@@ -32,7 +32,8 @@ type Conn struct {
 
 // Sent notes bytes that the client has sent.
 func (c *Conn) Sent(chunk []byte, at time.Time) {
-	r, in := c.recorder, &c.requests.scanner
+	r := c.recorder
+	in := &c.requests.scanner
 	r.mu.Lock()
 	defer r.mu.Unlock()
 

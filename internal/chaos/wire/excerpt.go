@@ -69,7 +69,8 @@ func (r *Recorder) Excerpt(w Window) (lines []Line, isPartial bool) {
 // keysOf returns the keys that may be a lock's: those that end in its name, and the first few that a client shares with
 // another. Later ones are rather the data of the work, which comes after the acquire.
 func (r *Recorder) keysOf(lock string) map[string]bool {
-	keys, shared := make(map[string]bool), r.sharedKeys()
+	keys := make(map[string]bool)
+	shared := r.sharedKeys()
 	for _, j := range r.journals {
 		first := make(map[string]bool)
 		for _, e := range j.exchanges {
@@ -87,7 +88,8 @@ func (r *Recorder) keysOf(lock string) map[string]bool {
 
 // sharedKeys returns the keys that several clients use.
 func (r *Recorder) sharedKeys() map[string]bool {
-	shared, user := make(map[string]bool), make(map[string]string)
+	shared := make(map[string]bool)
+	user := make(map[string]string)
 	for client, j := range r.journals {
 		for _, e := range j.exchanges {
 			key := e.request.key

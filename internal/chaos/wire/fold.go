@@ -120,7 +120,8 @@ func foldRepeats(lines []*Line) (folded []*Line) {
 
 	open := make(map[int]map[string]*Line) // by server and form
 	for _, l := range lines {
-		server, form := l.first.server, l.first.request.form
+		server := l.first.server
+		form := l.first.request.form
 		if open[server] == nil || counts[placeOf(l)] == 1 {
 			open[server] = make(map[string]*Line)
 		}

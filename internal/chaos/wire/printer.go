@@ -77,7 +77,8 @@ type printer struct {
 
 // readRequest words a command, and notes its passwords and its script.
 func (p *printer) readRequest(c Command) request {
-	name, args := strings.ToUpper(c[0]), c[1:]
+	name := strings.ToUpper(c[0])
+	args := c[1:]
 	r := request{name: "(unknown)", arguments: len(args), knownPasswords: len(p.passwords), isSecret: true}
 	if commandName.MatchString(name) && p.passwords.hide(c[0]) == c[0] {
 		r.name = name

@@ -139,7 +139,8 @@ func (j *journal) mergeRepeats() {
 // dropFrequent removes up to n exchanges of frequent kinds. Of each kind the first and the last few stay, and those
 // around a silence, which may be a pause.
 func (j *journal) dropFrequent(n int) {
-	total, seen := make(map[kind]int), make(map[kind]int)
+	total := make(map[kind]int)
+	seen := make(map[kind]int)
 	isNearSilence := make(map[*exchange]bool)
 	for i, e := range j.exchanges {
 		total[e.kind()]++

@@ -69,7 +69,10 @@ func (s *scanner) scan(chunk []byte, isRequest bool, found func(message)) {
 		chunk = chunk[n:]
 		s.offset += int64(n)
 
-		if endsValue && s.closeLevels() {
+		if !endsValue {
+			continue
+		}
+		if endsMessage := s.closeLevels(); endsMessage {
 			found(s.current)
 			s.current = message{}
 		}

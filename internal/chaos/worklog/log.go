@@ -104,7 +104,7 @@ func (l *Log) add(line string, at time.Duration) error {
 	if h.Fence != fence {
 		return fmt.Errorf("has another fencing token than the earlier lines of its hold, %d; give each acquisition a new HOLD", h.Fence)
 	}
-	h.Lines = h.Lines + 1
+	h.Lines++
 	h.Proven = h.Last
 	h.Last = at
 	return nil

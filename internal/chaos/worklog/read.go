@@ -11,7 +11,8 @@ import (
 // Read reads a finished log. It has no times, so line N gets the time of N seconds. A last line without a newline is
 // left out if it is malformed, since its writer may have been killed.
 func Read(r io.Reader) (*Log, error) {
-	l, in := new(Log), bufio.NewReaderSize(r, 2*MaxLine)
+	l := new(Log)
+	in := bufio.NewReaderSize(r, 2*MaxLine)
 	for at := time.Second; ; at += time.Second {
 		line, err := in.ReadSlice('\n')
 		ended := errors.Is(err, io.EOF)
