@@ -9,9 +9,9 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// attacked runs an attack on five nodes of its own. A history that shows what
+// runRandomFaults runs an attack on five nodes of its own. A history that shows what
 // should not be is kept, not removed with the test.
-func attacked(t *testing.T, c chaos.Config) chaos.Result {
+func runRandomFaults(t *testing.T, c chaos.Config) chaos.Result {
 	t.Helper()
 	testmain.NeedRedis(t)
 	c.Nodes = 5
@@ -28,20 +28,20 @@ func attacked(t *testing.T, c chaos.Config) chaos.Result {
 	return out
 }
 
-var attackSeed = flag.Uint64("attack.seed", 1, "the schedule of TestAttackAssume and TestAttackReplicas")
+var attackSeed = flag.Uint64("attack.seed", 1, "the schedule of TestAttackWithinAssumptions and TestAttackReplicas")
 
 // attackLength gives each kind of fault its turn, and one that comes too late for its place another. Most kinds
 // keep one of two places busy for a quarantine, so by the schedule of seed 1 the last has its turn after about 100 s.
 // An overloaded machine makes a quarter fewer faults in that time.
 const attackLength = 180 * time.Second
 
-// TestAttackAssume is faults of a minority at a time, of each kind.
+// TestAttackWithinAssumptions is faults of a minority at a time, of each kind.
 //
 //gotest:campaign
-func TestAttackAssume(t *testing.T) {
+func TestAttackWithinAssumptions(t *testing.T) {
 	testmain.Long(t)
 	lightQueue.join(t)
-	out := attacked(t, chaos.Config{For: attackLength, Seed: *attackSeed})
+	out := runRandomFaults(t, chaos.Config{For: attackLength, Seed: *attackSeed})
 	if !out.AsExpected() {
 		t.Errorf("verdict %s; replay it with redlock chaos --self-hosted 5 --for %v --seed %d; the history is in %s", out.Verdict, attackLength, *attackSeed, out.Kept)
 		for _, v := range out.Violations[:min(len(out.Violations), 5)] {
@@ -72,7 +72,7 @@ func TestAttackReplicas(t *testing.T) {
 	heavyQueue.join(t)
 	for _, d := range []chaos.Deployment{chaos.Sentinel, chaos.Cluster} {
 		t.Run(string(d), func(t *testing.T) {
-			out := attacked(t, chaos.Config{For: 65 * time.Second, Seed: *attackSeed, Deployment: d})
+			out := runRandomFaults(t, chaos.Config{For: 65 * time.Second, Seed: *attackSeed, Deployment: d})
 			if !out.AsExpected() {
 				t.Errorf("verdict %s; replay it with redlock chaos --self-hosted 5 --as %s --for 65s --seed %d; the history is in %s", out.Verdict, d, *attackSeed, out.Kept)
 				for _, v := range out.Violations[:min(len(out.Violations), 5)] {

@@ -23,41 +23,41 @@ import (
 // clientEnv holds the order of a client process, a clientOrder as JSON.
 const clientEnv = "REDLOCK_CHAOS_CLIENT"
 
-// clientOrder is what a client process is told.
-type clientOrder struct {
-	Client     string
-	File       string // where the history goes
-	Addrs      []string
-	URLs       []string // nodes of other kinds than masters, instead
-	Names      int
-	Goroutines int
-	End        time.Duration // of the run, by the clock of the histories
-	TTL        time.Duration
-	Early      bool // the run may end before End: when standard input does
-	Cancels    bool // an early end cancels the waits, as End does
+// clientConfig is what a client process is told.
+type clientConfig struct {
+	Client       string
+	File         string // where the history goes
+	Addrs        []string
+	URLs         []string // nodes of other kinds than masters, instead
+	Locks        int
+	Goroutines   int
+	End          time.Duration // of the run, by the clock of the histories
+	TTL          time.Duration
+	StopsAtEOF   bool // the run may end before End: when standard input does
+	CancelsWaits bool // an early end cancels the waits, as End does
 }
 
-// begun counts the names that a client has locked. When it has had each of them it is at work on all
+// readiness counts the names that a client has locked. When it has had each of them it is at work on all
 // nodes, and says so by a file beside its history.
-type begun struct {
+type readiness struct {
 	mu    sync.Mutex
 	names map[string]bool
 }
 
-// atWork ends the name of that file.
-const atWork = ".works"
+// readySuffix ends the name of that file.
+const readySuffix = ".works"
 
-func (b *begun) locked(name string, o *clientOrder) error {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if b.names[name] {
+func (r *readiness) noteAcquired(name string, o *clientConfig) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.names[name] {
 		return nil
 	}
-	b.names[name] = true
-	if len(b.names) < o.Names {
+	r.names[name] = true
+	if len(r.names) < o.Locks {
 		return nil
 	}
-	return os.WriteFile(o.File+atWork, nil, 0o600)
+	return os.WriteFile(o.File+readySuffix, nil, 0o600)
 }
 
 // settings are what every client of a run, and the test that prepares it, share.
@@ -76,14 +76,14 @@ func masters(addrs []string) []redlock.Node {
 	return nodes
 }
 
-// records are what the workers of a client saw.
-type records struct {
-	next atomic.Int64 // token
-	mu   sync.Mutex
-	ops  judge.History
+// recorder are what the workers of a client saw.
+type recorder struct {
+	lastToken atomic.Int64 // token
+	mu        sync.Mutex
+	ops       judge.History
 }
 
-func (r *records) add(ops ...judge.Op) {
+func (r *recorder) add(ops ...judge.Op) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.ops = append(r.ops, ops...)
@@ -92,7 +92,7 @@ func (r *records) add(ops ...judge.Op) {
 // clientMain is a client process: it locks and releases until the end of the
 // run, writes what it saw, and leaves no goroutine behind.
 func clientMain(text string) error {
-	var o clientOrder
+	var o clientConfig
 	if err := json.Unmarshal([]byte(text), &o); err != nil {
 		return err
 	}
@@ -104,30 +104,30 @@ func clientMain(text string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), o.End-now)
 	defer cancel()
 	var stop atomic.Bool
-	if o.Early {
+	if o.StopsAtEOF {
 		go func() {
 			_, _ = io.Copy(io.Discard, os.Stdin)
 			stop.Store(true)
-			if o.Cancels {
+			if o.CancelsWaits {
 				cancel()
 			}
 		}()
 	}
-	var saw records
-	err = lockAway(ctx, &o, &saw, &stop)
-	if left := settle(base); left > base {
+	var history recorder
+	err = runWorkers(ctx, &o, &history, &stop)
+	if left := awaitGoroutines(base); left > base {
 		err = errors.Join(err, fmt.Errorf("%d goroutines after Close, %d before New", left, base))
 	}
 	f, createErr := os.Create(o.File)
 	if createErr != nil {
 		return errors.Join(err, createErr)
 	}
-	return errors.Join(err, saw.ops.Write(f), f.Close())
+	return errors.Join(err, history.ops.Write(f), f.Close())
 }
 
-// settle waits until the goroutines are back to base, and says how many there
+// awaitGoroutines waits until the goroutines are back to base, and says how many there
 // are: a goroutine that has returned may still be counted for a moment.
-func settle(base int) int {
+func awaitGoroutines(base int) int {
 	for range 100 {
 		if runtime.NumGoroutine() <= base {
 			break
@@ -137,9 +137,9 @@ func settle(base int) int {
 	return runtime.NumGoroutine()
 }
 
-// lockAway is the run of one client. Stopped, it ends what it began, and begins
+// runWorkers is the run of one client. Stopped, it ends what it began, and begins
 // nothing more.
-func lockAway(ctx context.Context, o *clientOrder, saw *records, stop *atomic.Bool) error {
+func runWorkers(ctx context.Context, o *clientConfig, history *recorder, stop *atomic.Bool) error {
 	nodes := masters(o.Addrs)
 	if o.URLs != nil {
 		var err error
@@ -153,12 +153,12 @@ func lockAway(ctx context.Context, o *clientOrder, saw *records, stop *atomic.Bo
 		return err
 	}
 	errs := make([]error, o.Goroutines)
-	first := begun{names: make(map[string]bool)}
+	ready := readiness{names: make(map[string]bool)}
 	var wg sync.WaitGroup
 	for g := range o.Goroutines {
 		wg.Go(func() {
 			for errs[g] == nil && ctx.Err() == nil && !stop.Load() {
-				errs[g] = lockOnce(ctx, o, l, saw, &first)
+				errs[g] = lockOnce(ctx, o, l, history, &ready)
 			}
 		})
 	}
@@ -167,8 +167,8 @@ func lockAway(ctx context.Context, o *clientOrder, saw *records, stop *atomic.Bo
 }
 
 // lockOnce is one acquisition, and its end.
-func lockOnce(ctx context.Context, o *clientOrder, l *redlock.Locker, saw *records, first *begun) error {
-	op := judge.Op{Client: o.Client, Kind: judge.Acquire, Name: fmt.Sprintf("chaos-%d", rand.IntN(o.Names))}
+func lockOnce(ctx context.Context, o *clientConfig, l *redlock.Locker, history *recorder, ready *readiness) error {
+	op := judge.Op{Client: o.Client, Kind: judge.Acquire, Name: fmt.Sprintf("chaos-%d", rand.IntN(o.Locks))}
 	var err error
 	op.Start, err = chaos.Monotonic()
 	if err != nil {
@@ -181,16 +181,16 @@ func lockOnce(ctx context.Context, o *clientOrder, l *redlock.Locker, saw *recor
 	}
 	if lockErr != nil {
 		op.Outcome = judge.Failed
-		saw.add(op)
+		history.add(op)
 		return nil //nolint:nilerr // the history has it
 	}
 	op.Outcome = judge.OK
-	op.Token = fmt.Sprintf("%s-%d", o.Client, saw.next.Add(1))
-	if err := first.locked(op.Name, o); err != nil {
+	op.Token = fmt.Sprintf("%s-%d", o.Client, history.lastToken.Add(1))
+	if err := ready.noteAcquired(op.Name, o); err != nil {
 		return err
 	}
 	work(lease, o.TTL)
-	return leave(lease, op, saw)
+	return releaseAndRecord(lease, op, history)
 }
 
 // work holds for some milliseconds, and now and then for longer than the TTL,
@@ -208,10 +208,10 @@ func work(lease *redlock.Lease, ttl time.Duration) {
 	}
 }
 
-// leave ends a lease. Its promise lasts to a moment at which the holder still relied on
+// releaseAndRecord ends a lease. Its promise lasts to a moment at which the holder still relied on
 // it for good reason: the clock is read first and the lease asked after,
 // and a lost lease counts only to the end of its validity.
-func leave(lease *redlock.Lease, op judge.Op, saw *records) (err error) {
+func releaseAndRecord(lease *redlock.Lease, op judge.Op, history *recorder) (err error) {
 	op.Until, err = chaos.Monotonic()
 	if err != nil {
 		return err
@@ -231,9 +231,9 @@ func leave(lease *redlock.Lease, op judge.Op, saw *records) (err error) {
 			end.Outcome = judge.Unknown
 		}
 	}
-	saw.add(op)
+	history.add(op)
 	if !lost {
-		saw.add(end)
+		history.add(end)
 	}
 	return nil
 }

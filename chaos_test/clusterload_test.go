@@ -31,10 +31,10 @@ func TestClusterUnderLoad(t *testing.T) {
 		}
 	})
 	url := "redis+cluster://" + strings.Join(c.Addrs(), ",") + "?votes=3"
-	initialise(t, url)
-	clients := startClients(t, 4, 2*groupsQ+time.Minute, clientOrder{URLs: []string{url}, Names: 4, Goroutines: 4, TTL: groupsTTL, Early: true})
+	initURLs(t, url)
+	clients := startClients(t, 4, 2*groupsQuarantine+time.Minute, clientConfig{URLs: []string{url}, Locks: 4, Goroutines: 4, TTL: groupsTTL, StopsAtEOF: true})
 
-	moved := failover{low: monotonic(t)}
+	moved := failover{earliest: monotonic(t)}
 	// Buckets of the third vote: away, and back once all know. Two masters that take slots at the
 	// same time may give themselves the same epoch, and then the servers long disagree on slots.
 	for _, to := range []*redisproc.Server{c.Masters[0], c.Masters[2]} {
@@ -48,16 +48,16 @@ func TestClusterUnderLoad(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	moved.high = monotonic(t)
+	moved.latest = monotonic(t)
 	moved.seen = time.Now()
-	time.Sleep(time.Until(moved.seen.Add(groupsQ + groupsProgress)))
+	time.Sleep(time.Until(moved.seen.Add(groupsQuarantine + groupsProgress)))
 
-	silence(t, c.Masters[0])
-	first := promotion(t, c.Replicas[0][0], nil, func() error { return c.Failover(t.Context(), c.Replicas[0][0]) })
+	preventShortQuarantine(t, c.Masters[0])
+	first := promote(t, c.Replicas[0][0], nil, func() error { return c.Failover(t.Context(), c.Replicas[0][0]) })
 	time.Sleep(time.Until(first.seen.Add(groupsProgress))) // progress by the two others
-	second := promotion(t, c.Replicas[1][0], c.Masters[1], nil)
-	time.Sleep(time.Until(first.seen.Add(groupsQ + groupsProgress)))
-	saw := clients.end(t)
-	clients.judged(t, judge.Patience{Grants: 200}, judge.Options{})
-	judgeGroups(t, saw, []failover{moved, first}, first, second)
+	second := promote(t, c.Replicas[1][0], c.Masters[1], nil)
+	time.Sleep(time.Until(first.seen.Add(groupsQuarantine + groupsProgress)))
+	history := clients.end(t)
+	clients.mustPassJudge(t, judge.Patience{Grants: 200}, judge.Options{})
+	checkGrantTimes(t, history, []failover{moved, first}, first, second)
 }

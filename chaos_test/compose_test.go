@@ -140,8 +140,8 @@ func TestComposeUp(t *testing.T) {
 			defer cancel()
 			// A group takes writes once its replicas are in sync; one that did so after
 			// the others begins with a quarantine.
-			patiently(ctx, t, func() error { return l.Init(ctx) })
-			patiently(ctx, t, func() error {
+			retryUntilDone(ctx, t, func() error { return l.Init(ctx) })
+			retryUntilDone(ctx, t, func() error {
 				for _, r := range l.Check(ctx) {
 					if !r.OK {
 						return fmt.Errorf("%s is not fit: %v", r.Node, r.Findings)
@@ -162,8 +162,8 @@ func TestComposeUp(t *testing.T) {
 	}
 }
 
-// patiently repeats what fails until the context ends.
-func patiently(ctx context.Context, t *testing.T, try func() error) {
+// retryUntilDone repeats what fails until the context ends.
+func retryUntilDone(ctx context.Context, t *testing.T, try func() error) {
 	t.Helper()
 	for err := try(); err != nil; err = try() {
 		select {

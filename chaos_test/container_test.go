@@ -18,15 +18,15 @@ func TestContainersKilledAndStartedAgain(t *testing.T) {
 	testmain.Long(t)
 	lightQueue.join(t)
 	const (
-		ttl   = time.Second
-		q     = ttl + ttl/100 + 2*time.Second
-		phase = 4 * time.Second // of work before the kill, without the two, and with them again
+		ttl        = time.Second
+		quarantine = ttl + ttl/100 + 2*time.Second
+		phase      = 4 * time.Second // of work before the kill, without the two, and with them again
 	)
 	nodes, addrs := startNodes(t, 5)
 	initNodes(t, addrs, settings(ttl)...)
 	// The clients work until they are told to end: their requests begin the quarantine of a node that is back,
 	// and a busy engine brings it back late. The length is for a test that does not get that far.
-	clients := startClients(t, 3, 2*time.Minute, clientOrder{Addrs: addrs, Names: 4, Goroutines: 4, TTL: ttl, Early: true, Cancels: true})
+	clients := startClients(t, 3, 2*time.Minute, clientConfig{Addrs: addrs, Locks: 4, Goroutines: 4, TTL: ttl, StopsAtEOF: true, CancelsWaits: true})
 
 	time.Sleep(phase)
 	nodes[1].kill()
@@ -39,22 +39,22 @@ func TestContainersKilledAndStartedAgain(t *testing.T) {
 	nodes[3].start()
 	// Who looks has time, on a machine that is busy with all this.
 	l := newLocker(t, addrs, append(settings(ttl), redlock.WithNodeTimeout(2*time.Second))...)
-	eventually(t, 4*q, "all five nodes are sound", func() bool {
+	eventually(t, 4*quarantine, "all five nodes are sound", func() bool {
 		time.Sleep(50 * time.Millisecond) // a check is work for the nodes
-		return allSound(t.Context(), l)
+		return allHealthy(t.Context(), l)
 	})
-	abstained := time.Since(back)
-	t.Logf("started them again; they vote %v later, Q is %v", abstained.Round(time.Millisecond), q)
-	if abstained < q {
-		t.Errorf("the nodes that came back abstained for %v only", abstained)
+	withoutVote := time.Since(back)
+	t.Logf("started them again; they vote %v later, Q is %v", withoutVote.Round(time.Millisecond), quarantine)
+	if withoutVote < quarantine {
+		t.Errorf("the nodes that came back abstained for %v only", withoutVote)
 	}
 
 	time.Sleep(phase)
 	clients.end(t)
-	clients.judged(t, judge.Patience{Late: time.Second, Gap: 3 * time.Second, Grants: 200}, judge.Options{})
+	clients.mustPassJudge(t, judge.Patience{Late: time.Second, Gap: 3 * time.Second, Grants: 200}, judge.Options{})
 
 	for _, a := range addrs {
-		mustBeClean(t, a)
+		mustHaveNoLockKeys(t, a)
 	}
 
 	// Without two others there is no majority but with the two that were killed.
@@ -68,11 +68,11 @@ func TestContainersKilledAndStartedAgain(t *testing.T) {
 		t.Errorf("Release: %v", err)
 	}
 	for _, i := range []int{1, 3, 4} {
-		mustBeClean(t, addrs[i])
+		mustHaveNoLockKeys(t, addrs[i])
 	}
 }
 
-func allSound(ctx context.Context, l *redlock.Locker) bool {
+func allHealthy(ctx context.Context, l *redlock.Locker) bool {
 	for _, r := range l.Check(ctx) {
 		if !r.OK {
 			return false

@@ -27,7 +27,7 @@ const (
 	localImage  = "redlock/redis:local" // what image.sh builds
 	redisPort   = "6379/tcp"
 	// A pull may hang for ever where packets to the registry are dropped.
-	pullPatience = 90 * time.Second
+	pullTimeout = 90 * time.Second
 )
 
 // engine is the container engine, or the end of the test.
@@ -84,23 +84,23 @@ func redisImage(t *testing.T, cli *testcontainers.DockerClient) string {
 	defer imageMu.Unlock()
 	named := os.Getenv("REDLOCK_REDIS_IMAGE")
 	if named == "" {
-		if has(t, cli, publicImage) {
+		if hasImage(t, cli, publicImage) {
 			return publicImage
 		}
-		if pulled := pull(t, cli, publicImage); pulled {
+		if pulled := pullImage(t, cli, publicImage); pulled {
 			return publicImage
 		}
 		named = localImage
 	}
-	if has(t, cli, named) {
+	if hasImage(t, cli, named) {
 		return named
 	}
 	if named != localImage {
-		if pulled := pull(t, cli, named); pulled {
+		if pulled := pullImage(t, cli, named); pulled {
 			return named
 		}
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), pullPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), pullTimeout)
 	defer cancel()
 	if out, err := exec.CommandContext(ctx, "./image.sh", named).CombinedOutput(); err != nil {
 		testmain.Need(t, fmt.Errorf("no image %s, and it cannot be built: %w\n%s", named, err, out))
@@ -108,15 +108,15 @@ func redisImage(t *testing.T, cli *testcontainers.DockerClient) string {
 	return named
 }
 
-func has(t *testing.T, cli *testcontainers.DockerClient, image string) bool {
+func hasImage(t *testing.T, cli *testcontainers.DockerClient, image string) bool {
 	t.Helper()
 	_, err := cli.ImageInspect(t.Context(), image)
 	return err == nil
 }
 
-func pull(t *testing.T, cli *testcontainers.DockerClient, image string) bool {
+func pullImage(t *testing.T, cli *testcontainers.DockerClient, image string) bool {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), pullPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), pullTimeout)
 	defer cancel()
 	progress, err := cli.ImagePull(ctx, image, client.ImagePullOptions{})
 	if err == nil {
@@ -200,8 +200,8 @@ func (n *node) create() error {
 	return err
 }
 
-// did fails the test if the engine could not do something to the node.
-func (n *node) did(what string, err error) {
+// must fails the test if the engine could not do something to the node.
+func (n *node) must(what string, err error) {
 	n.t.Helper()
 	if err != nil {
 		n.t.Fatalf("%s the container at %s: %v", what, n.addr, err)
@@ -212,14 +212,14 @@ func (n *node) did(what string, err error) {
 func (n *node) kill() {
 	n.t.Helper()
 	_, err := n.cli.ContainerKill(n.t.Context(), n.c.GetContainerID(), client.ContainerKillOptions{Signal: "KILL"})
-	n.did("killing", err)
+	n.must("killing", err)
 }
 
 // start starts it again, with its data and at its port.
 func (n *node) start() {
 	n.t.Helper()
 	_, err := n.cli.ContainerStart(n.t.Context(), n.c.GetContainerID(), client.ContainerStartOptions{})
-	n.did("starting", err)
+	n.must("starting", err)
 	awaitRedis(n.t, n.addr)
 }
 
@@ -227,14 +227,14 @@ func (n *node) start() {
 func (n *node) stop() {
 	n.t.Helper()
 	_, err := n.cli.ContainerStop(n.t.Context(), n.c.GetContainerID(), client.ContainerStopOptions{})
-	n.did("stopping", err)
+	n.must("stopping", err)
 }
 
 // replace has a new container with no data take the place of one that is dead.
 func (n *node) replace() {
 	n.t.Helper()
-	n.did("removing", testcontainers.TerminateContainer(n.c, testcontainers.StopTimeout(0)))
-	n.did("replacing", n.create())
+	n.must("removing", testcontainers.TerminateContainer(n.c, testcontainers.StopTimeout(0)))
+	n.must("replacing", n.create())
 	awaitRedis(n.t, n.addr)
 }
 
@@ -243,14 +243,14 @@ func (n *node) replace() {
 func (n *node) pause() {
 	n.t.Helper()
 	_, err := n.cli.ContainerPause(n.t.Context(), n.c.GetContainerID(), client.ContainerPauseOptions{})
-	n.did("pausing", err)
+	n.must("pausing", err)
 }
 
 // unpause lets it go on.
 func (n *node) unpause() {
 	n.t.Helper()
 	_, err := n.cli.ContainerUnpause(n.t.Context(), n.c.GetContainerID(), client.ContainerUnpauseOptions{})
-	n.did("unpausing", err)
+	n.must("unpausing", err)
 	awaitRedis(n.t, n.addr)
 }
 
@@ -259,14 +259,14 @@ func (n *node) unpause() {
 func (n *node) disconnect() {
 	n.t.Helper()
 	_, err := n.cli.NetworkDisconnect(n.t.Context(), n.net.ID, client.NetworkDisconnectOptions{Container: n.c.GetContainerID()})
-	n.did("disconnecting", err)
+	n.must("disconnecting", err)
 }
 
 // connect gives the network back, and with it the published port.
 func (n *node) connect() {
 	n.t.Helper()
 	_, err := n.cli.NetworkConnect(n.t.Context(), n.net.ID, client.NetworkConnectOptions{Container: n.c.GetContainerID()})
-	n.did("connecting", err)
+	n.must("connecting", err)
 	awaitRedis(n.t, n.addr)
 }
 

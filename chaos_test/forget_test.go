@@ -13,10 +13,10 @@ import (
 // node of it comes back empty, and with the third node it could make a second
 // majority. It abstains until everything that it forgot has ended, and the
 // holder's renewal puts the key back there, so the holder does not even notice.
-func TestForgetfulNodeMakesNoSecondHolder(t *testing.T) {
+func TestEmptyRestartOfOneNodeMakesNoSecondHolder(t *testing.T) {
 	testmain.Long(t)
 	const ttl = 3 * time.Second // for a restart and two renewals
-	const q = ttl + ttl/100 + 2*time.Second
+	const quarantine = ttl + ttl/100 + 2*time.Second
 	servers, addrs := startServers(t, 3)
 	initNodes(t, addrs, settings(ttl)...)
 	holder := newLocker(t, addrs, settings(ttl)...)
@@ -30,7 +30,7 @@ func TestForgetfulNodeMakesNoSecondHolder(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	forgot := time.Now()
+	killed := time.Now()
 	if err := servers[1].Restart(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}
@@ -44,19 +44,19 @@ func TestForgetfulNodeMakesNoSecondHolder(t *testing.T) {
 	t.Logf("key back on the emptied node after %v", readded)
 
 	// The rival asks all the time, past the end of the quarantine.
-	var abstained, held int
-	var first time.Duration // when the node was first seen to vote again
-	for time.Since(back) < q+2*time.Second {
+	var quarantined, held int
+	var firstVote time.Duration // when the node was first seen to vote again
+	for time.Since(back) < quarantine+2*time.Second {
 		got, err := rival.TryAcquire(t.Context(), "n")
 		switch {
 		case err == nil:
 			t.Fatalf("second holder (%s) %v after the restart; the first says %v", got.Token(), time.Since(back), lease.Err())
 		case errors.Is(err, redlock.ErrQuarantined):
-			abstained++
+			quarantined++
 		case errors.Is(err, redlock.ErrHeld): // which takes a majority of votes, and the third node is dead
 			held++
-			if first == 0 {
-				first = time.Since(forgot)
+			if firstVote == 0 {
+				firstVote = time.Since(killed)
 			}
 		}
 		if err := lease.Err(); err != nil {
@@ -64,10 +64,10 @@ func TestForgetfulNodeMakesNoSecondHolder(t *testing.T) {
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
-	t.Logf("rival refused %d times by quarantine, %d times as held (first %v after the restart, Q is %v)", abstained, held, first, q)
-	votedEarly := held > 0 && first < q
-	if abstained == 0 || votedEarly {
-		t.Errorf("the node abstained for %v only, Q is %v", first, q)
+	t.Logf("rival refused %d times by quarantine, %d times as held (first %v after the restart, Q is %v)", quarantined, held, firstVote, quarantine)
+	votedEarly := held > 0 && firstVote < quarantine
+	if quarantined == 0 || votedEarly {
+		t.Errorf("the node abstained for %v only, Q is %v", firstVote, quarantine)
 	}
 	if held == 0 {
 		t.Error("the node did not vote again after its quarantine")
@@ -83,13 +83,13 @@ func TestForgetfulNodeMakesNoSecondHolder(t *testing.T) {
 	if err := after.Release(t.Context()); err != nil {
 		t.Errorf("Release: %v", err)
 	}
-	mustBeClean(t, addrs[0])
-	mustBeClean(t, addrs[1])
+	mustHaveNoLockKeys(t, addrs[0])
+	mustHaveNoLockKeys(t, addrs[1])
 }
 
 // The same without a holder's renewal to help: every lease that the nodes forgot
 // must have ended before they grant again, also when all of them forgot.
-func TestAllNodesForget(t *testing.T) {
+func TestEmptyRestartOfAllNodesMakesNoSecondHolder(t *testing.T) {
 	testmain.Long(t)
 	const ttl = time.Second
 	servers, addrs := startServers(t, 3)

@@ -17,9 +17,9 @@ import (
 
 const (
 	groupsTTL = time.Second
-	// groupsQ is how long a promoted master of a group abstains with that max TTL:
+	// groupsQuarantine is how long a promoted master of a group abstains with that max TTL:
 	// 1 % and 2 s more, and 12 s in which an old master may go on.
-	groupsQ = groupsTTL + groupsTTL/100 + 14*time.Second
+	groupsQuarantine = groupsTTL + groupsTTL/100 + 14*time.Second
 	// groupsProgress is within what the lock has to go on after a promotion.
 	groupsProgress = 5 * time.Second
 )
@@ -41,33 +41,33 @@ func groupsRounds(t *testing.T) int {
 // failover is one promotion, by the histories' clock: it was after low,
 // and before high.
 type failover struct {
-	low, high time.Duration
-	killed    time.Duration // the old master was killed then; 0 for one that was asked to go
-	seen      time.Time
+	earliest, latest time.Duration
+	killed           time.Duration // the old master was killed then; 0 for one that was asked to go
+	seen             time.Time
 }
 
 // failOver promotes a group's replica, by a sentinel's order or by killing the master.
 func failOver(t *testing.T, g *redisproc.Group, kill bool) failover {
 	t.Helper()
 	if kill {
-		return promotion(t, g.Replicas[0], g.Master, nil)
+		return promote(t, g.Replicas[0], g.Master, nil)
 	}
-	return promotion(t, g.Replicas[0], nil, func() error { return g.OrderFailover(t.Context(), 0) })
+	return promote(t, g.Replicas[0], nil, func() error { return g.OrderFailover(t.Context(), 0) })
 }
 
-// silence keeps a master that is about to be replaced from shortening its successor's quarantine: an inquiry asks for its TIME.
-func silence(t *testing.T, old *redisproc.Server) {
+// preventShortQuarantine keeps a master that is about to be replaced from shortening its successor's quarantine: an inquiry asks for its TIME.
+func preventShortQuarantine(t *testing.T, old *redisproc.Server) {
 	t.Helper()
 	if err := admin(t, old.Addr()).Do(t.Context(), "acl", "setuser", "default", "-time").Err(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// promotion waits until heir is a master: because old is killed, or order asks for it.
-func promotion(t *testing.T, heir, old *redisproc.Server, order func() error) (f failover) {
+// promote waits until heir is a master: because old is killed, or order asks for it.
+func promote(t *testing.T, replica, old *redisproc.Server, order func() error) (f failover) {
 	t.Helper()
-	watch := admin(t, heir.Addr())
-	f.low = monotonic(t)
+	watch := admin(t, replica.Addr())
+	f.earliest = monotonic(t)
 	if old != nil {
 		old.Kill()
 		f.killed = monotonic(t)
@@ -86,10 +86,10 @@ func promotion(t *testing.T, heir, old *redisproc.Server, order func() error) (f
 		if err == nil && strings.Contains(info, "role:master") {
 			return true
 		}
-		f.low = before
+		f.earliest = before
 		return false
 	})
-	f.high = monotonic(t)
+	f.latest = monotonic(t)
 	f.seen = time.Now()
 	return f
 }
@@ -114,8 +114,8 @@ func startGroups(t *testing.T, n int) (groups []*redisproc.Group, urls []string)
 	return groups, urls
 }
 
-// initialise seals what the addresses stand for.
-func initialise(t *testing.T, urls ...string) {
+// initURLs seals what the addresses stand for.
+func initURLs(t *testing.T, urls ...string) {
 	t.Helper()
 	nodes, err := redlock.ParseNodes(urls...)
 	if err != nil {
@@ -144,42 +144,42 @@ func TestThreeGroupsUnderLoad(t *testing.T) {
 	heavyQueue.join(t)
 	rounds := groupsRounds(t)
 	groups, urls := startGroups(t, 3)
-	initialise(t, urls...)
-	length := time.Duration(rounds)*(groupsQ+30*time.Second) + groupsQ + time.Minute // Early ends it
-	clients := startClients(t, 4, length, clientOrder{URLs: urls, Names: 4, Goroutines: 4, TTL: groupsTTL, Early: true})
+	initURLs(t, urls...)
+	length := time.Duration(rounds)*(groupsQuarantine+30*time.Second) + groupsQuarantine + time.Minute // Early ends it
+	clients := startClients(t, 4, length, clientConfig{URLs: urls, Locks: 4, Goroutines: 4, TTL: groupsTTL, StopsAtEOF: true})
 
-	var alone []failover
+	var single []failover
 	for i := range rounds {
 		g := groups[i%3]
 		old := g.Master
 		f := failOver(t, g, i%2 == 1)
-		alone = append(alone, f)
+		single = append(single, f)
 		if f.killed != 0 {
 			if err := old.Restart(t.Context(), false); err != nil { // a master again, for a while
 				t.Fatal(err)
 			}
 		}
-		time.Sleep(time.Until(f.seen.Add(groupsQ + groupsProgress)))
+		time.Sleep(time.Until(f.seen.Add(groupsQuarantine + groupsProgress)))
 		if err := g.Settled(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	silence(t, groups[rounds%3].Master)
+	preventShortQuarantine(t, groups[rounds%3].Master)
 	first := failOver(t, groups[rounds%3], false)
 	time.Sleep(time.Until(first.seen.Add(groupsProgress))) // progress by the two others
 	second := failOver(t, groups[(rounds+1)%3], true)
-	time.Sleep(time.Until(first.seen.Add(groupsQ + groupsProgress)))
-	saw := clients.end(t)
-	clients.judged(t, judge.Patience{Grants: 200}, judge.Options{})
-	judgeGroups(t, saw, append(alone, first), first, second)
+	time.Sleep(time.Until(first.seen.Add(groupsQuarantine + groupsProgress)))
+	history := clients.end(t)
+	clients.mustPassJudge(t, judge.Patience{Grants: 200}, judge.Options{})
+	checkGrantTimes(t, history, append(single, first), first, second)
 }
 
-// judgeGroups looks at when there were grants, which the judge of overlaps does not.
-func judgeGroups(t *testing.T, saw judge.History, alone []failover, first, second failover) {
+// checkGrantTimes looks at when there were grants, which the judge of overlaps does not.
+func checkGrantTimes(t *testing.T, history judge.History, single []failover, first, second failover) {
 	t.Helper()
 	var grants []time.Duration // when they were known
-	for i := range saw {
-		if o := &saw[i]; o.Kind == judge.Acquire && o.Outcome == judge.OK {
+	for i := range history {
+		if o := &history[i]; o.Kind == judge.Acquire && o.Outcome == judge.OK {
 			grants = append(grants, o.End)
 		}
 	}
@@ -191,8 +191,8 @@ func judgeGroups(t *testing.T, saw judge.History, alone []failover, first, secon
 		}
 		return grants[i] - after
 	}
-	for i, f := range alone {
-		d := next(f.high)
+	for i, f := range single {
+		d := next(f.latest)
 		t.Logf("failover %d: a grant %v after the promotion", i, d.Round(time.Millisecond))
 		if d > groupsProgress {
 			t.Errorf("failover %d: no grant within %v of the promotion", i, groupsProgress)
@@ -200,15 +200,15 @@ func judgeGroups(t *testing.T, saw judge.History, alone []failover, first, secon
 	}
 	// What was held when the second master was killed goes on, and is handed over within
 	// its process; that is over after three TTLs.
-	from, until := second.killed+3*groupsTTL, first.low+groupsQ
+	from, until := second.killed+3*groupsTTL, first.earliest+groupsQuarantine
 	if d := next(from); from+d < until {
 		t.Errorf("a grant %v before the end of the first quarantine, while two groups of three were out", until-from-d)
 	}
-	end := first.high + groupsQ
+	end := first.latest + groupsQuarantine
 	d := next(end)
 	t.Logf("two within Q: nothing for %v; the next grant %v after the end of the first quarantine",
 		(until - from).Round(time.Millisecond), d.Round(time.Millisecond))
-	if until-from < groupsQ/4 {
+	if until-from < groupsQuarantine/4 {
 		t.Errorf("the second failover took so long that only %v of the quarantine were left to look at", until-from)
 	}
 	if d > groupsProgress {

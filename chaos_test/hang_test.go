@@ -17,14 +17,14 @@ import (
 // in its buffers must not become a lock when it goes on.
 //
 // The test counts the goroutines of the whole process, so it is not parallel.
-func TestHungNodeCostsNothing(t *testing.T) {
+func TestHungNodeFailsNoCallAndLeavesNoKey(t *testing.T) {
 	testmain.Long(t)
 	const n, pairs = 5, 400
 	servers, addrs := startServers(t, n)
 	initNodes(t, addrs)
 	l := newLocker(t, addrs) // the TTL of 10 s outlives the test: a key that is gone was deleted
 	for range 20 {
-		pair(t, l)
+		acquireAndRelease(t, l)
 	}
 	base := runtime.NumGoroutine()
 	most := base
@@ -33,7 +33,7 @@ func TestHungNodeCostsNothing(t *testing.T) {
 	servers[2].Stop()
 	defer servers[2].Cont()
 	for range pairs {
-		took = append(took, pair(t, l))
+		took = append(took, acquireAndRelease(t, l))
 		most = max(most, runtime.NumGoroutine())
 	}
 	slices.Sort(took)
@@ -60,13 +60,13 @@ func TestHungNodeCostsNothing(t *testing.T) {
 		}
 	}
 	for _, a := range addrs {
-		mustBeClean(t, a)
+		mustHaveNoLockKeys(t, a)
 	}
 	mustVoteAgain(t, servers[0].Stop, servers[0].Cont, servers[4].Stop, servers[4].Cont, l)
 }
 
-// pair is one acquire and release, both of which have to succeed.
-func pair(t *testing.T, l *redlock.Locker) time.Duration {
+// acquireAndRelease is one acquire and release, both of which have to succeed.
+func acquireAndRelease(t *testing.T, l *redlock.Locker) time.Duration {
 	t.Helper()
 	start := time.Now()
 	lease, err := l.TryAcquire(t.Context(), "pair")

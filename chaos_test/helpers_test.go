@@ -64,12 +64,12 @@ func lockKeys(ctx context.Context, c *redis.Client) ([]string, error) {
 	}), err
 }
 
-// waiterLife is how long the registration of a waiter stands that could not be taken back.
-const waiterLife = 5 * time.Second
+// waiterTTL is how long the registration of a waiter stands that could not be taken back.
+const waiterTTL = 5 * time.Second
 
-// mustBeClean fails the test if keys of locks are left on a node. Who waits there no
+// mustHaveNoLockKeys fails the test if keys of locks are left on a node. Who waits there no
 // more, but could not say so while the node was away, is forgotten by its TTL.
-func mustBeClean(t *testing.T, addr string) {
+func mustHaveNoLockKeys(t *testing.T, addr string) {
 	t.Helper()
 	c := admin(t, addr)
 	begin := time.Now()
@@ -83,7 +83,7 @@ func mustBeClean(t *testing.T, addr string) {
 		switch {
 		case err == nil && len(keys) == 0:
 			return
-		case err != nil || len(waiters) < len(keys) || time.Since(begin) > waiterLife+time.Second:
+		case err != nil || len(waiters) < len(keys) || time.Since(begin) > waiterTTL+time.Second:
 			t.Errorf("%s: keys left behind: %q, %v", addr, keys, err)
 			return
 		}
@@ -114,34 +114,34 @@ func monotonic(t *testing.T) time.Duration {
 	return now
 }
 
-// startPatience is within what a client process has had every name.
-const startPatience = 30 * time.Second
+// startTimeout is within what a client process has had every name.
+const startTimeout = 30 * time.Second
 
 // run is client processes at work.
 type run struct {
-	order   clientOrder
+	config  clientConfig
 	clients []*exec.Cmd
 	files   []string
-	said    []*strings.Builder
+	outputs []*strings.Builder
 	inputs  []io.Closer
-	saw     judge.History
-	over    bool
+	history judge.History
+	ended   bool
 }
 
 // startClients starts client processes that lock until the run is over, and returns when each of them
 // has had every name.
-func startClients(t *testing.T, n int, length time.Duration, o clientOrder) *run {
+func startClients(t *testing.T, n int, length time.Duration, o clientConfig) *run {
 	t.Helper()
 	dir := t.TempDir()
 	o.End = monotonic(t) + length
-	r := &run{order: o}
+	r := &run{config: o}
 	t.Cleanup(func() {
 		if t.Failed() {
-			for i, said := range r.said {
-				t.Logf("client %d said:\n%.8000s", i, said)
+			for i, output := range r.outputs {
+				t.Logf("client %d said:\n%.8000s", i, output)
 			}
 		}
-		if !r.over { // the test failed before
+		if !r.ended { // the test failed before
 			for _, c := range r.clients {
 				_ = c.Process.Kill()
 				_ = c.Wait()
@@ -162,7 +162,7 @@ func startClients(t *testing.T, n int, length time.Duration, o clientOrder) *run
 		out := new(strings.Builder)
 		c.Stdout = out
 		c.Stderr = out
-		if o.Early {
+		if o.StopsAtEOF {
 			in, err := c.StdinPipe()
 			if err != nil {
 				t.Fatal(err)
@@ -174,11 +174,11 @@ func startClients(t *testing.T, n int, length time.Duration, o clientOrder) *run
 		}
 		r.clients = append(r.clients, c)
 		r.files = append(r.files, o.File)
-		r.said = append(r.said, out)
+		r.outputs = append(r.outputs, out)
 	}
 	for _, file := range r.files {
-		eventually(t, startPatience, "a client is at work: "+filepath.Base(file), func() bool {
-			_, err := os.Stat(file + atWork)
+		eventually(t, startTimeout, "a client is at work: "+filepath.Base(file), func() bool {
+			_, err := os.Stat(file + readySuffix)
 			return err == nil
 		})
 	}
@@ -188,36 +188,36 @@ func startClients(t *testing.T, n int, length time.Duration, o clientOrder) *run
 // end waits for the clients, and gives what they saw. Those whose order says Early are told to end.
 func (r *run) end(t *testing.T) judge.History {
 	t.Helper()
-	r.over = true
-	if r.order.Cancels {
-		r.order.End = monotonic(t)
+	r.ended = true
+	if r.config.CancelsWaits {
+		r.config.End = monotonic(t)
 	}
 	for _, in := range r.inputs {
 		_ = in.Close()
 	}
 	for i, c := range r.clients {
 		if err := c.Wait(); err != nil {
-			t.Errorf("client %d: %v\n%.4000s", i, err, r.said[i])
+			t.Errorf("client %d: %v\n%.4000s", i, err, r.outputs[i])
 		}
-		r.saw = append(r.saw, readHistory(t, r.files[i])...)
+		r.history = append(r.history, readHistory(t, r.files[i])...)
 	}
-	return r.saw
+	return r.history
 }
 
-// judged holds a run that has ended to all rules. Its clients waited for each name for as long as it lasted.
-func (r *run) judged(t *testing.T, p judge.Patience, o judge.Options) {
+// mustPassJudge holds a run that has ended to all rules. Its clients waited for each name for as long as it lasted.
+func (r *run) mustPassJudge(t *testing.T, p judge.Patience, o judge.Options) {
 	t.Helper()
-	p.End = r.order.End
-	o.TTL = r.order.TTL
+	p.End = r.config.End
+	o.TTL = r.config.TTL
 	o.Patience = &p
-	if r.order.Early && !r.order.Cancels { // whoever waited got the name
+	if r.config.StopsAtEOF && !r.config.CancelsWaits { // whoever waited got the name
 		p.End = 0
-		for i := range r.saw {
-			p.End = max(p.End, r.saw[i].End+1)
+		for i := range r.history {
+			p.End = max(p.End, r.history[i].End+1)
 		}
 	}
 	p.Late += nodeTimeout(o.TTL)
-	v := judge.Judge(r.saw, o)
+	v := judge.Judge(r.history, o)
 	t.Logf("%v", v)
 	if !v.OK() {
 		t.Errorf("the judge condemns the run")

@@ -20,7 +20,7 @@ func TestKillTwoOfFiveUnderLoad(t *testing.T) {
 	)
 	servers, addrs := startServers(t, 5)
 	initNodes(t, addrs, settings(ttl)...)
-	clients := startClients(t, 4, length, clientOrder{Addrs: addrs, Names: 8, Goroutines: 8, TTL: ttl})
+	clients := startClients(t, 4, length, clientConfig{Addrs: addrs, Locks: 8, Goroutines: 8, TTL: ttl})
 
 	time.Sleep(length / 4)
 	servers[1].Kill()
@@ -29,7 +29,7 @@ func TestKillTwoOfFiveUnderLoad(t *testing.T) {
 
 	clients.end(t)
 	for _, i := range []int{0, 2, 4} {
-		mustBeClean(t, addrs[i])
+		mustHaveNoLockKeys(t, addrs[i])
 	}
-	clients.judged(t, judge.Patience{Late: time.Second, Gap: 2 * time.Second, Grants: 500}, judge.Options{})
+	clients.mustPassJudge(t, judge.Patience{Late: time.Second, Gap: 2 * time.Second, Grants: 500}, judge.Options{})
 }

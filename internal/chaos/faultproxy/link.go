@@ -19,7 +19,7 @@ const (
 type ending int
 
 const (
-	goesOn ending = iota
+	notEnded ending = iota
 	fin
 	rst
 )
@@ -56,8 +56,8 @@ func newLink(c *pair, d direction, src, dst stream) *link {
 	}
 }
 
-// poke makes a goroutine look again, now or when it next would wait.
-func poke(c chan struct{}) {
+// notify makes a goroutine look again, now or when it next would wait.
+func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
 	default:
@@ -113,7 +113,7 @@ func (l *link) pushLocked(c chunk) {
 	l.queue = append(l.queue, c)
 	l.size += len(c.data)
 	l.pair.p.flow(l.dir).Waiting += int64(len(c.data))
-	poke(l.wake)
+	notify(l.wake)
 }
 
 // pop takes n bytes off the head of the queue, and the head when it is empty.
@@ -126,7 +126,7 @@ func (l *link) pop(n int) {
 	}
 	l.size -= n
 	l.pair.p.flow(l.dir).Waiting -= int64(n)
-	poke(l.space)
+	notify(l.space)
 }
 
 // drop throws the head of the queue away.
@@ -182,7 +182,7 @@ func (l *link) next() (data []byte, end ending, wait time.Duration) {
 	f := &p.fault
 	for len(l.queue) > 0 && !l.pair.ended {
 		head := l.queue[0]
-		isReply := l.dir == down && head.end == goesOn
+		isReply := l.dir == down && head.end == notEnded
 		blackhole := f.blackholes(l.dir)
 		switch {
 		case l.dead:
@@ -191,22 +191,22 @@ func (l *link) next() (data []byte, end ending, wait time.Duration) {
 		case blackhole || l.lost:
 			l.lost = true
 			if isReply && !blackhole {
-				p.swallow(l)
+				p.countDroppedReply(l)
 			}
 			l.drop()
 			continue
 		case f.holds(l.dir):
-			return nil, goesOn, 0
+			return nil, notEnded, 0
 		}
 		if wait := f.delay(l.dir) - time.Since(head.at); wait > 0 {
-			return nil, goesOn, wait
+			return nil, notEnded, wait
 		}
 		if isReply && f.DropReplies > 0 {
-			p.swallow(l)
+			p.countDroppedReply(l)
 			l.drop()
 			continue
 		}
-		if head.end != goesOn {
+		if head.end != notEnded {
 			return nil, head.end, 0
 		}
 		n := len(head.data)
@@ -216,9 +216,9 @@ func (l *link) next() (data []byte, end ending, wait time.Duration) {
 		l.writing = true
 		l.epoch = p.epoch
 		_ = l.dst.SetWriteDeadline(time.Time{})
-		return head.data[:n], goesOn, 0
+		return head.data[:n], notEnded, 0
 	}
-	return nil, goesOn, 0
+	return nil, notEnded, 0
 }
 
 // wrote notes what became of the bytes that next gave.
@@ -227,7 +227,7 @@ func (l *link) wrote(n int, err error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l.writing = false
-	p.quiet.Broadcast()
+	p.writeEnded.Broadcast()
 	p.flow(l.dir).Passed += int64(n)
 	l.pop(n)
 	switch {

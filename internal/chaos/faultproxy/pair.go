@@ -43,10 +43,10 @@ type pair struct {
 }
 
 func (c *pair) run() {
-	defer c.gone()
+	defer c.unregister()
 	d := net.Dialer{Timeout: dialLimit}
 	nc, err := d.DialContext(c.ctx, networkOf(c.target), c.target)
-	if !c.connected(nc, err) {
+	if !c.attachServer(nc, err) {
 		return
 	}
 	var wg sync.WaitGroup
@@ -57,8 +57,8 @@ func (c *pair) run() {
 	wg.Wait()
 }
 
-// connected takes over the connection to the server; false if the pair ended.
-func (c *pair) connected(nc net.Conn, err error) bool {
+// attachServer takes over the connection to the server; false if the pair ended.
+func (c *pair) attachServer(nc net.Conn, err error) bool {
 	c.p.mu.Lock()
 	defer c.p.mu.Unlock()
 	if err != nil {
@@ -122,8 +122,8 @@ func (c *pair) finish() {
 	_ = c.server.Close()
 }
 
-// gone takes the pair out of the books.
-func (c *pair) gone() {
+// unregister takes the pair out of the books.
+func (c *pair) unregister() {
 	c.p.mu.Lock()
 	delete(c.p.pairs, c)
 	c.p.stats.Open--

@@ -16,20 +16,20 @@ type Proxy struct {
 
 	openTap atomic.Pointer[func() Tap]
 
-	setMu sync.Mutex // one Set, Reset or Close at a time; before mu
-	door  *door      // nil while new connections are refused
+	setMu      sync.Mutex  // one Set, Reset or Close at a time; before mu
+	acceptLoop *acceptLoop // nil while new connections are refused
 
-	mu     sync.Mutex
-	target string     // of new connections
-	quiet  *sync.Cond // a write has ended
-	fault  Fault      // the shots in it (Cut…, Drop…) are those not yet spent
-	gates  []*Gate    // replaced, and never changed
-	epoch  int        // counts the Sets
-	cut    *pair      // the connection that CutReplyAfter hits, once there is one
-	cutIn  int        // after how many more bytes
-	pairs  map[*pair]struct{}
-	stats  Stats
-	closed bool
+	mu         sync.Mutex
+	target     string     // of new connections
+	writeEnded *sync.Cond // a write has ended
+	fault      Fault      // the shots in it (Cut…, Drop…) are those not yet spent
+	gates      []*Gate    // replaced, and never changed
+	epoch      int        // counts the Sets
+	cut        *pair      // the connection that CutReplyAfter hits, once there is one
+	cutIn      int        // after how many more bytes
+	pairs      map[*pair]struct{}
+	stats      Stats
+	closed     bool
 
 	running sync.WaitGroup // pairs
 }
@@ -50,8 +50,8 @@ func New(target string) (*Proxy, error) {
 		return nil, err
 	}
 	p := &Proxy{target: target, addr: ln.Addr().String(), free: free, pairs: make(map[*pair]struct{})}
-	p.quiet = sync.NewCond(&p.mu)
-	p.door = p.open(ln)
+	p.writeEnded = sync.NewCond(&p.mu)
+	p.acceptLoop = p.startAccepting(ln)
 	return p, nil
 }
 
@@ -109,13 +109,13 @@ func (p *Proxy) Set(f Fault) {
 			if l.writing {
 				_ = l.dst.SetWriteDeadline(time.Unix(1, 0)) // it decides anew about the rest
 			}
-			poke(l.wake)
+			notify(l.wake)
 		}
 	}
 	for c := range p.pairs {
 		for _, l := range c.links() {
 			for l.writing && l.epoch != p.epoch {
-				p.quiet.Wait()
+				p.writeEnded.Wait()
 			}
 		}
 	}
@@ -124,15 +124,15 @@ func (p *Proxy) Set(f Fault) {
 		<-c.done
 	}
 	switch {
-	case f.RefuseNew && p.door != nil:
-		p.door.shut()
-		p.door = nil
-	case !f.RefuseNew && p.door == nil:
+	case f.RefuseNew && p.acceptLoop != nil:
+		p.acceptLoop.stop()
+		p.acceptLoop = nil
+	case !f.RefuseNew && p.acceptLoop == nil:
 		ln, err := listen(p.addr)
 		if err != nil {
 			ln = nil // the door tries again, until somebody shuts it
 		}
-		p.door = p.open(ln)
+		p.acceptLoop = p.startAccepting(ln)
 	}
 }
 
@@ -163,15 +163,15 @@ func (p *Proxy) Close() {
 	p.setMu.Lock()
 	defer p.setMu.Unlock()
 	p.mu.Lock()
-	again := p.closed
+	wasClosed := p.closed
 	p.closed = true
 	p.mu.Unlock()
-	if again {
+	if wasClosed {
 		return
 	}
-	if p.door != nil {
-		p.door.shut()
-		p.door = nil
+	if p.acceptLoop != nil {
+		p.acceptLoop.stop()
+		p.acceptLoop = nil
 	}
 	p.abortAll(false)
 	p.running.Wait()
@@ -199,9 +199,9 @@ func (p *Proxy) flow(d direction) *Flow {
 	return &p.stats.Down
 }
 
-// swallow counts a chunk of reply against DropReplies, if any of those are left. At the last one it
+// countDroppedReply counts a chunk of reply against DropReplies, if any of those are left. At the last one it
 // carries out DropThenReset. The caller holds p.mu, and discards the chunk.
-func (p *Proxy) swallow(l *link) {
+func (p *Proxy) countDroppedReply(l *link) {
 	if p.fault.DropReplies == 0 {
 		return
 	}

@@ -12,27 +12,27 @@ type tokenKey struct{ name, token string }
 
 // hold is a grant and what became of it.
 type hold struct {
-	key    tokenKey
-	got    Op   // the Acquire
-	given  []Op // all promises: got, then in the order of their starts
-	closer *Op  // its Release, or where it was seen done; nil: it lapsed
-	from   time.Duration
-	to     time.Duration // from which its client may not work any more
+	key              tokenKey
+	acquire          Op   // the Acquire
+	grantAndRenewals []Op // all promises: got, then in the order of their starts
+	endedBy          *Op  // its Release, or where it was seen done; nil: it lapsed
+	from             time.Duration
+	to               time.Duration // from which its client may not work any more
 }
 
-// ledger is a history in order.
-type ledger struct {
-	holds map[tokenKey]*hold
-	ends  map[tokenKey]*Op // the earliest Release or Lost, by closes
-	named map[string][]*hold
-	again []Op // grants of a token that had been granted already
+// holdIndex is a history in order.
+type holdIndex struct {
+	holds           map[tokenKey]*hold
+	ends            map[tokenKey]*Op // the earliest Release or Lost, by closes
+	byLock          map[string][]*hold
+	duplicateGrants []Op // grants of a token that had been granted already
 }
 
-// closes is when an operation ends the interval of its token, if it does. A
+// endsHoldAt is when an operation ends the interval of its token, if it does. A
 // client that has begun to release does not work any more, whatever becomes of
 // the release; one that saw its context done may have worked until it saw that.
 // A Check that Failed is such a sight too.
-func closes(o *Op) (time.Duration, bool) {
+func endsHoldAt(o *Op) (time.Duration, bool) {
 	switch {
 	case o.Kind == Release:
 		return o.Start, true
@@ -42,49 +42,49 @@ func closes(o *Op) (time.Duration, bool) {
 	return 0, false
 }
 
-// read makes the ledger of a history.
-func read(h History) *ledger {
-	l := &ledger{holds: make(map[tokenKey]*hold), ends: make(map[tokenKey]*Op), named: make(map[string][]*hold)}
+// indexHolds makes the ledger of a history.
+func indexHolds(h History) *holdIndex {
+	l := &holdIndex{holds: make(map[tokenKey]*hold), ends: make(map[tokenKey]*Op), byLock: make(map[string][]*hold)}
 	ops := Merge(h)
 	for i := range ops {
 		o := &ops[i]
 		k := tokenKey{o.Name, o.Token}
 		if o.Kind == Acquire && o.Outcome == OK {
 			if l.holds[k] != nil {
-				l.again = append(l.again, *o)
+				l.duplicateGrants = append(l.duplicateGrants, *o)
 				continue
 			}
-			l.holds[k] = &hold{key: k, got: *o, given: []Op{*o}}
-			l.named[o.Name] = append(l.named[o.Name], l.holds[k])
+			l.holds[k] = &hold{key: k, acquire: *o, grantAndRenewals: []Op{*o}}
+			l.byLock[o.Name] = append(l.byLock[o.Name], l.holds[k])
 		}
-		if at, ok := closes(o); ok {
-			if e := l.ends[k]; e == nil || at < first(closes(e)) {
+		if at, ok := endsHoldAt(o); ok {
+			if e := l.ends[k]; e == nil || at < first(endsHoldAt(e)) {
 				l.ends[k] = o
 			}
 		}
 	}
 	for i := range ops {
-		if o := &ops[i]; o.Kind == Extend && o.promises() {
+		if o := &ops[i]; o.Kind == Extend && o.grantsValidity() {
 			if b := l.holds[tokenKey{o.Name, o.Token}]; b != nil {
-				b.given = append(b.given, *o)
+				b.grantAndRenewals = append(b.grantAndRenewals, *o)
 			}
 		}
 	}
 	for k, b := range l.holds {
-		b.from = b.got.End
-		b.closer = l.ends[k]
-		for i := range b.given {
-			b.to = max(b.to, b.given[i].Until)
+		b.from = b.acquire.End
+		b.endedBy = l.ends[k]
+		for i := range b.grantAndRenewals {
+			b.to = max(b.to, b.grantAndRenewals[i].Until)
 		}
-		if b.closer != nil {
-			if at, _ := closes(b.closer); at <= b.to {
+		if b.endedBy != nil {
+			if at, _ := endsHoldAt(b.endedBy); at <= b.to {
 				b.to = at
 			} else {
-				b.closer = nil // it had lapsed before
+				b.endedBy = nil // it had lapsed before
 			}
 		}
 	}
-	for _, holds := range l.named {
+	for _, holds := range l.byLock {
 		slices.SortStableFunc(holds, func(a, b *hold) int { return cmp.Compare(a.from, b.from) })
 	}
 	return l
@@ -92,12 +92,12 @@ func read(h History) *ledger {
 
 func first[A, B any](a A, _ B) A { return a }
 
-// how says what ended the hold.
-func (b *hold) how() string {
+// endReason says what ended the hold.
+func (b *hold) endReason() string {
 	switch {
-	case b.closer == nil:
+	case b.endedBy == nil:
 		return "its lease expired"
-	case b.closer.Kind == Release:
+	case b.endedBy.Kind == Release:
 		return "it began to release"
 	}
 	return "it saw that its lease had ended"
@@ -105,14 +105,14 @@ func (b *hold) how() string {
 
 func (b *hold) String() string {
 	return fmt.Sprintf("%s (token %s) held %q from %v to %v, when %s",
-		b.got.Client, b.key.token, b.key.name, b.from, b.to, b.how())
+		b.acquire.Client, b.key.token, b.key.name, b.from, b.to, b.endReason())
 }
 
 // ops are the operations that show the hold.
 func (b *hold) ops() []Op {
-	ops := slices.Clone(b.given)
-	if b.closer != nil {
-		ops = append(ops, *b.closer)
+	ops := slices.Clone(b.grantAndRenewals)
+	if b.endedBy != nil {
+		ops = append(ops, *b.endedBy)
 	}
 	return ops
 }

@@ -56,15 +56,15 @@ func lockModel(holder string) porcupine.Model {
 	return porcupine.Model{
 		Init: func() any { return holder },
 		Step: func(state, in, _ any) (bool, any) {
-			now := state.(string)
+			current := state.(string)
 			i := in.(input)
 			switch i.kind {
 			case Acquire:
-				return now == "", i.token
+				return current == "", i.token
 			case Extend:
-				return now == i.token, now
+				return current == i.token, current
 			default:
-				return now == i.token, ""
+				return current == i.token, ""
 			}
 		},
 		DescribeOperation: func(in, _ any) string {
@@ -72,7 +72,7 @@ func lockModel(holder string) porcupine.Model {
 			what := string(i.kind)
 			if i.kind == Lost {
 				what = "end, by " + string(i.from.Kind)
-				if i.from.promises() {
+				if i.from.grantsValidity() {
 					what = "end, by expiry"
 				}
 			}
@@ -96,15 +96,15 @@ func operations(holds []*hold, client func(string) int) []porcupine.Operation {
 		})
 	}
 	for _, b := range holds {
-		for i := range b.given {
-			o := &b.given[i]
+		for i := range b.grantAndRenewals {
+			o := &b.grantAndRenewals[i]
 			add(o.Kind, o, b.key.token, o.Start, o.End)
 		}
-		by := b.closer
+		by := b.endedBy
 		if by == nil {
-			by = &b.got
+			by = &b.acquire
 		}
-		add(Lost, by, b.key.token, b.to, max(b.to, b.got.End))
+		add(Lost, by, b.key.token, b.to, max(b.to, b.acquire.End))
 	}
 	slices.SortStableFunc(ops, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
 	return ops
@@ -129,18 +129,18 @@ const pieceSize = 200
 // that includes the end of an Acquire under way whose own hold ended before.
 func pieces(holds []*hold, size int, client func(string) int) []piece {
 	var done []piece
-	now := piece{ops: operations(holds, client)}
+	current := piece{ops: operations(holds, client)}
 	for _, b := range holds { // by their beginnings
 		at := b.from + 1
 		if at >= b.to {
 			continue
 		}
-		if before, after, ok := now.cut(int64(at), size, b.key.token); ok {
+		if before, after, ok := current.cut(int64(at), size, b.key.token); ok {
 			done = append(done, before)
-			now = after
+			current = after
 		}
 	}
-	return append(done, now)
+	return append(done, current)
 }
 
 // cut cuts at a moment at which the token holds, if that may be and the piece
@@ -178,9 +178,9 @@ func Linearizable(h History, timeout time.Duration) []Violation {
 		timeout = DefaultTimeout
 	}
 	var found []Violation
-	l := read(h)
+	l := indexHolds(h)
 	for _, name := range h.names() {
-		if p, result := l.failing(name, timeout, noClient); result != porcupine.Ok {
+		if p, result := l.firstFailingPiece(name, timeout, noClient); result != porcupine.Ok {
 			found = append(found, p.violation(name, result, timeout))
 		}
 	}
@@ -189,10 +189,10 @@ func Linearizable(h History, timeout time.Duration) []Violation {
 
 func noClient(string) int { return 0 }
 
-// failing is the first piece of a name that the model does not allow.
-func (l *ledger) failing(name string, timeout time.Duration, client func(string) int) (piece, porcupine.CheckResult) {
+// firstFailingPiece is the first piece of a name that the model does not allow.
+func (l *holdIndex) firstFailingPiece(name string, timeout time.Duration, client func(string) int) (piece, porcupine.CheckResult) {
 	until := time.Now().Add(timeout)
-	for _, p := range pieces(l.named[name], pieceSize, client) {
+	for _, p := range pieces(l.byLock[name], pieceSize, client) {
 		if len(p.ops) == 0 {
 			continue // nobody got the name
 		}
@@ -227,10 +227,10 @@ func (p piece) violation(name string, result porcupine.CheckResult, timeout time
 	for _, i := range best {
 		fits[i] = true
 	}
-	odd := -1
+	misfit := -1
 	for i := range p.ops {
-		if !fits[i] && (odd < 0 || p.ops[i].Return < p.ops[odd].Return) {
-			odd = i
+		if !fits[i] && (misfit < 0 || p.ops[i].Return < p.ops[misfit].Return) {
+			misfit = i
 		}
 	}
 	m := lockModel(p.holder)
@@ -243,7 +243,7 @@ func (p piece) violation(name string, result porcupine.CheckResult, timeout time
 		v.Ops = append(v.Ops, *last.Input.(input).from)
 		state = "after " + m.DescribeOperation(last.Input, nil)
 	}
-	o := p.ops[odd]
+	o := p.ops[misfit]
 	v.At = time.Duration(o.Return)
 	v.Ops = append(v.Ops, *o.Input.(input).from)
 	v.Text = fmt.Sprintf("no order of the %d operations of %q from %v to %v is valid for a lock; the longest valid one has %d (%s), and %s, called at %v, had returned at %v",

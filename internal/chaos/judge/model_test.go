@@ -25,7 +25,7 @@ func usual(h History) (porcupine.Model, []porcupine.Operation) {
 	add := func(kind, token string, call, ret time.Duration) {
 		ops = append(ops, porcupine.Operation{Input: maybe{kind, token}, Call: int64(call), Return: int64(ret)})
 	}
-	l := read(h)
+	l := indexHolds(h)
 	for i := range h {
 		switch o := &h[i]; {
 		case o.Kind == Acquire && o.Outcome == OK:
@@ -64,7 +64,7 @@ func usual(h History) (porcupine.Model, []porcupine.Operation) {
 	}, ops
 }
 
-func TestModelSaysWhatTheUsualOneSays(t *testing.T) {
+func TestModelAgreesWithTheUsualModel(t *testing.T) {
 	testmain.Long(t)
 	rnd := rand.New(rand.NewPCG(4, 4))
 	said := make(map[bool]int)
@@ -73,7 +73,7 @@ func TestModelSaysWhatTheUsualOneSays(t *testing.T) {
 		want := porcupine.CheckOperations(usual(h))
 		require.Equal(t, want, len(Linearizable(h, 0)) == 0, "%v", h)
 		ok := true
-		for _, p := range pieces(read(h).named["x"], 1, noClient) {
+		for _, p := range pieces(indexHolds(h).byLock["x"], 1, noClient) {
 			ok = ok && porcupine.CheckOperations(lockModel(p.holder), p.ops)
 		}
 		require.Equal(t, want, ok, "in pieces: %v", h)
@@ -82,8 +82,8 @@ func TestModelSaysWhatTheUsualOneSays(t *testing.T) {
 	require.Greater(t, min(said[true], said[false]), 300)
 }
 
-// TestPiecesSayWhatTheWholeSays compares with the history that is not cut.
-func TestPiecesSayWhatTheWholeSays(t *testing.T) {
+// TestPiecesGetTheVerdictOfTheWholeHistory compares with the history that is not cut.
+func TestPiecesGetTheVerdictOfTheWholeHistory(t *testing.T) {
 	testmain.Long(t)
 	cuts, said := 0, make(map[bool]int)
 	for seed := range uint64(40) {
@@ -92,7 +92,7 @@ func TestPiecesSayWhatTheWholeSays(t *testing.T) {
 		if a, b := next(h, rnd); seed%3 > 0 && a != nil {
 			h = mutations[[]string{"hold beyond", "second grant"}[seed%2]].mutate(h, rnd, a, b)
 		}
-		holds := read(h).named["n0"]
+		holds := indexHolds(h).byLock["n0"]
 		parts, n, ok := pieces(holds, 1+int(seed%20), noClient), 0, true
 		for _, p := range parts {
 			n += len(p.ops)

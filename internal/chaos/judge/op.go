@@ -94,8 +94,8 @@ func (o *Op) check() error {
 	return nil
 }
 
-// promises reports whether the operation gave its client a validity.
-func (o *Op) promises() bool {
+// grantsValidity reports whether the operation gave its client a validity.
+func (o *Op) grantsValidity() bool {
 	return o.Outcome == OK && (o.Kind == Acquire || o.Kind == Extend)
 }
 
@@ -110,7 +110,7 @@ func (o Op) String() string {
 		fmt.Fprintf(&b, " fence %d", o.Fence)
 	}
 	fmt.Fprintf(&b, " from %v to %v: %s", o.Start, o.End, o.Outcome)
-	if o.promises() {
+	if o.grantsValidity() {
 		fmt.Fprintf(&b, ", until %v", o.Until)
 	}
 	return b.String()

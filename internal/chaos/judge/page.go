@@ -23,22 +23,22 @@ func Visualize(w io.Writer, h History, name string, timeout time.Duration) (fail
 		}
 		return ids[c]
 	}
-	l := read(h)
-	p, result := l.failing(name, timeout, client)
+	l := indexHolds(h)
+	p, result := l.firstFailingPiece(name, timeout, client)
 	if result == porcupine.Ok {
-		p = piece{ops: operations(l.named[name], client)}
+		p = piece{ops: operations(l.byLock[name], client)}
 	}
 	m := lockModel(p.holder)
 	_, info := porcupine.CheckOperationsVerbose(m, p.ops, timeout)
-	info.AddAnnotations(beside(h, name, p, client))
+	info.AddAnnotations(annotations(h, name, p, client))
 	if err := porcupine.Visualize(m, info, w); err != nil {
 		return false, fmt.Errorf("page of %q: %w", name, err)
 	}
 	return result != porcupine.Ok, nil
 }
 
-// beside are the operations within the piece's time that are not in it.
-func beside(h History, name string, p piece, client func(string) int) []porcupine.Annotation {
+// annotations are the operations within the piece's time that are not in it.
+func annotations(h History, name string, p piece, client func(string) int) []porcupine.Annotation {
 	var from, to int64
 	for i, o := range p.ops {
 		if i == 0 {
@@ -53,7 +53,7 @@ func beside(h History, name string, p piece, client func(string) int) []porcupin
 		if isOutside && len(p.ops) > 0 {
 			continue
 		}
-		if o.Name != name || o.promises() {
+		if o.Name != name || o.grantsValidity() {
 			continue
 		}
 		notes = append(notes, porcupine.Annotation{

@@ -23,7 +23,7 @@ var legal = sync.OnceValue(func() []History {
 	return histories
 })
 
-func TestLegalIsAcquitted(t *testing.T) {
+func TestLegalHistoriesPass(t *testing.T) {
 	all := Verdict{}
 	for seed, h := range legal() {
 		v := Judge(h, Options{TTL: toyTTL})
@@ -39,9 +39,9 @@ func TestLegalIsAcquitted(t *testing.T) {
 // and that one; nil when there is none.
 func next(h History, rnd *rand.Rand) (a, b *hold) {
 	var pairs [][2]*hold
-	l := read(h)
+	l := indexHolds(h)
 	for _, name := range h.names() {
-		holds := l.named[name]
+		holds := l.byLock[name]
 		for i := 1; i < len(holds); i++ {
 			if a, b := holds[i-1], holds[i]; a.to-a.from > 10 && b.to-b.from > 10 {
 				pairs = append(pairs, [2]*hold{a, b})
@@ -58,7 +58,7 @@ func next(h History, rnd *rand.Rand) (a, b *hold) {
 // without is the history without what ends a token.
 func without(h History, b *hold) History {
 	return slices.DeleteFunc(slices.Clone(h), func(o Op) bool {
-		_, ends := closes(&o)
+		_, ends := endsHoldAt(&o)
 		return ends && o.Token == b.key.token && o.Name == b.key.name
 	})
 }
@@ -87,19 +87,19 @@ var mutations = map[string]struct {
 	}},
 	"trust": {[]string{RuleTrust}, func(h History, rnd *rand.Rand, a, _ *hold) History {
 		at := a.to + 1 + time.Duration(rnd.Int64N(int64(toyTTL)))
-		return append(h, Op{Client: a.got.Client, Kind: Check, Name: a.key.name, Token: a.key.token, Start: at, End: at, Outcome: OK})
+		return append(h, Op{Client: a.acquire.Client, Kind: Check, Name: a.key.name, Token: a.key.token, Start: at, End: at, Outcome: OK})
 	}},
 	"same fence": {[]string{RuleFence}, func(h History, _ *rand.Rand, a, b *hold) History {
 		for i := range h {
 			if o := &h[i]; o.Kind == Acquire && o.Token == b.key.token {
-				o.Fence = a.got.Fence
+				o.Fence = a.acquire.Fence
 			}
 		}
 		return h
 	}},
 }
 
-func TestMutatedIsCondemned(t *testing.T) {
+func TestMutatedHistoriesFail(t *testing.T) {
 	for name, m := range mutations {
 		t.Run(name, func(t *testing.T) {
 			tried := 0
@@ -160,7 +160,7 @@ func chaos(rnd *rand.Rand) History {
 	return h
 }
 
-func TestWhatOverlapsHasNoOrder(t *testing.T) {
+func TestOverlappingHoldsAreNotLinearizable(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(3, 3))
 	both, none, more := 0, 0, 0
 	for range 5_000 {

@@ -47,17 +47,17 @@ func Malformed(h History) []Violation {
 		o := &h[i]
 		if err := o.check(); err != nil {
 			bad(o, err.Error())
-		} else if o.promises() && o.Until < o.Start {
+		} else if o.grantsValidity() && o.Until < o.Start {
 			bad(o, "a lease that had expired before it was requested")
 		}
 	}
-	l := read(h)
-	for i := range l.again {
-		bad(&l.again[i], "a token that had been granted before")
+	l := indexHolds(h)
+	for i := range l.duplicateGrants {
+		bad(&l.duplicateGrants[i], "a token that had been granted before")
 	}
 	for k, b := range l.holds {
-		if e := l.ends[k]; e != nil && first(closes(e)) < b.got.Start {
-			bad(e, fmt.Sprintf("the end of a lease that was requested only at %v", b.got.Start))
+		if e := l.ends[k]; e != nil && first(endsHoldAt(e)) < b.acquire.Start {
+			bad(e, fmt.Sprintf("the end of a lease that was requested only at %v", b.acquire.Start))
 		}
 	}
 	slices.SortStableFunc(found, func(a, b Violation) int { return cmp.Compare(a.At, b.At) })
@@ -77,22 +77,22 @@ func Malformed(h History) []Violation {
 // that reaches furthest.
 func Overlaps(h History) []Violation {
 	var found []Violation
-	l := read(h)
+	l := indexHolds(h)
 	for _, name := range h.names() {
-		var far *hold // the one so far that ends last
-		for _, b := range l.named[name] {
+		var endsLast *hold // the one so far that ends last
+		for _, b := range l.byLock[name] {
 			if b.to <= b.from {
 				continue // over before its client knew of it
 			}
-			if far != nil && b.from < far.to {
-				both := min(far.to, b.to) - b.from
+			if endsLast != nil && b.from < endsLast.to {
+				overlap := min(endsLast.to, b.to) - b.from
 				found = append(found, Violation{
-					RuleOverlap, name, b.from, append(far.ops(), b.ops()...),
-					fmt.Sprintf("two holders of %q for %v: %v; %v", name, both, far, b),
+					RuleOverlap, name, b.from, append(endsLast.ops(), b.ops()...),
+					fmt.Sprintf("two holders of %q for %v: %v; %v", name, overlap, endsLast, b),
 				})
 			}
-			if far == nil || b.to > far.to {
-				far = b
+			if endsLast == nil || b.to > endsLast.to {
+				endsLast = b
 			}
 		}
 	}
@@ -109,7 +109,7 @@ func Overlaps(h History) []Violation {
 // its operation, because the client knows of it before it writes the end down.
 func EarlyTrust(h History) []Violation {
 	var found []Violation
-	l := read(h)
+	l := indexHolds(h)
 	for _, o := range Merge(h) {
 		testsLease := o.Kind == Check || o.Kind == Extend
 		if !testsLease || o.Outcome != OK {
@@ -132,16 +132,16 @@ func EarlyTrust(h History) []Violation {
 			add(nil, "which no successful Acquire had granted")
 			continue
 		}
-		if o.End < b.got.Start {
-			add([]Op{b.got}, "%v before it was requested", b.got.Start-o.End)
+		if o.End < b.acquire.Start {
+			add([]Op{b.acquire}, "%v before it was requested", b.acquire.Start-o.End)
 			continue
 		}
-		if until, p := b.promised(&o); o.Start > until {
+		if until, p := b.knownExpiry(&o); o.Start > until {
 			add([]Op{p}, "%v after the lease had expired at %v", o.Start-until, until)
 			continue
 		}
 		if e := l.ends[k]; e != nil {
-			if at, _ := closes(e); o.Start > at {
+			if at, _ := endsHoldAt(e); o.Start > at {
 				add([]Op{*e}, "%v after its own %s at %v", o.Start-at, e.Kind, at)
 			}
 		}
@@ -149,11 +149,11 @@ func EarlyTrust(h History) []Violation {
 	return found
 }
 
-// promised is the last Until that the client could know of when it did o, and
+// knownExpiry is the last Until that the client could know of when it did o, and
 // the operation that promised it. An Extend must not vouch for itself.
-func (b *hold) promised(o *Op) (time.Duration, Op) {
-	by := b.got
-	for _, p := range b.given {
+func (b *hold) knownExpiry(o *Op) (time.Duration, Op) {
+	by := b.acquire
+	for _, p := range b.grantAndRenewals {
 		if p == *o || p.Start > o.End {
 			break // they are in the order of their starts
 		}
@@ -170,36 +170,36 @@ func (b *hold) promised(o *Op) (time.Duration, Op) {
 // A fence of 0 is none.
 func FenceOrder(h History) []Violation {
 	var found []Violation
-	l := read(h)
+	l := indexHolds(h)
 	for _, name := range h.names() {
-		fenced := slices.DeleteFunc(slices.Clone(l.named[name]), func(b *hold) bool { return b.got.Fence == 0 })
+		fenced := slices.DeleteFunc(slices.Clone(l.byLock[name]), func(b *hold) bool { return b.acquire.Fence == 0 })
 		ended := slices.Clone(fenced)
-		slices.SortStableFunc(fenced, func(a, b *hold) int { return cmp.Compare(a.got.Start, b.got.Start) })
-		slices.SortStableFunc(ended, func(a, b *hold) int { return cmp.Compare(a.got.End, b.got.End) })
-		var top *hold // the greatest fence of those that ended before
-		with := make(map[uint64]*hold)
+		slices.SortStableFunc(fenced, func(a, b *hold) int { return cmp.Compare(a.acquire.Start, b.acquire.Start) })
+		slices.SortStableFunc(ended, func(a, b *hold) int { return cmp.Compare(a.acquire.End, b.acquire.End) })
+		var highest *hold // the greatest fence of those that ended before
+		byFence := make(map[uint64]*hold)
 		for _, b := range fenced {
-			for len(ended) > 0 && ended[0].got.End < b.got.Start {
-				if top == nil || ended[0].got.Fence > top.got.Fence {
-					top = ended[0]
+			for len(ended) > 0 && ended[0].acquire.End < b.acquire.Start {
+				if highest == nil || ended[0].acquire.Fence > highest.acquire.Fence {
+					highest = ended[0]
 				}
 				ended = ended[1:]
 			}
 			add := func(a *hold, what string) {
 				found = append(found, Violation{
-					RuleFence, name, b.got.End, []Op{a.got, b.got},
+					RuleFence, name, b.acquire.End, []Op{a.acquire, b.acquire},
 					fmt.Sprintf("%s got %q (token %s) at %v with fencing token %d, %s %d, which %s had got (token %s) at %v",
-						b.got.Client, name, b.key.token, b.got.End, b.got.Fence, what, a.got.Fence,
-						a.got.Client, a.key.token, a.got.End),
+						b.acquire.Client, name, b.key.token, b.acquire.End, b.acquire.Fence, what, a.acquire.Fence,
+						a.acquire.Client, a.key.token, a.acquire.End),
 				})
 			}
-			if a := with[b.got.Fence]; a != nil {
+			if a := byFence[b.acquire.Fence]; a != nil {
 				add(a, "the same as")
 				continue
 			}
-			with[b.got.Fence] = b
-			if top != nil && top.got.Fence > b.got.Fence {
-				add(top, "less than")
+			byFence[b.acquire.Fence] = b
+			if highest != nil && highest.acquire.Fence > b.acquire.Fence {
+				add(highest, "less than")
 			}
 		}
 	}

@@ -76,7 +76,7 @@ type Bound struct {
 // may have got the name.
 func Progress(h History, w Window, bound Bound) []Violation {
 	var found []Violation
-	l := read(h)
+	l := indexHolds(h)
 	tries := make(map[string][]Op)
 	for i := range h {
 		if h[i].Kind == Acquire {
@@ -85,7 +85,7 @@ func Progress(h History, w Window, bound Bound) []Violation {
 	}
 	for _, name := range h.names() {
 		since := w.From
-		for _, b := range l.named[name] { // in the order of their beginnings
+		for _, b := range l.byLock[name] { // in the order of their beginnings
 			if b.from <= since && b.to > since {
 				since = b.to
 			}

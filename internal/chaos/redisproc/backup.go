@@ -81,7 +81,7 @@ func (s *Server) FreeBacklog(ctx context.Context, replicas ...*Server) error {
 		err = errors.Join(err, r.Login(ctx, "", ""))
 	}
 	for _, r := range replicas {
-		err = errors.Join(err, r.await(ctx, linked))
+		err = errors.Join(err, r.await(ctx, linkUp))
 	}
 	return err
 }
@@ -94,18 +94,18 @@ func (s *Server) Login(ctx context.Context, user, password string) error {
 
 // DropReplicas closes a master's connections to its replicas.
 func (s *Server) DropReplicas(ctx context.Context) error {
-	cl := s.member()
+	cl := s.newClient()
 	defer cl.Close()
 	return cl.ClientKillByFilter(ctx, "type", "replica").Err()
 }
 
 // set changes a setting, and tries again while the server is late.
 func (s *Server) set(ctx context.Context, name string, value any) error {
-	return untilFine(ctx, func() error { return tell(ctx, s, "config", "set", name, value) })
+	return retry(ctx, func() error { return send(ctx, s, "config", "set", name, value) })
 }
 
-// linked is in the INFO of a replica that is in sync.
-const linked = "master_link_status:up"
+// linkUp is in the INFO of a replica that is in sync.
+const linkUp = "master_link_status:up"
 
 // shows returns an error unless INFO replication has the line.
 func (s *Server) shows(ctx context.Context, line string) error {
@@ -118,5 +118,5 @@ func (s *Server) shows(ctx context.Context, line string) error {
 
 // await waits until INFO replication has the line.
 func (s *Server) await(ctx context.Context, line string) error {
-	return untilFine(ctx, func() error { return s.shows(ctx, line) })
+	return retry(ctx, func() error { return s.shows(ctx, line) })
 }

@@ -103,12 +103,12 @@ func (c *Cluster) join(ctx context.Context) error {
 	n := len(c.Masters)
 	first := c.Masters[0]
 	for i, s := range c.Servers() {
-		if err := tell(ctx, s, "cluster", "set-config-epoch", i+1); err != nil {
+		if err := send(ctx, s, "cluster", "set-config-epoch", i+1); err != nil {
 			return err
 		}
 		if i < n {
 			from, to := i*clusterSlots/n, (i+1)*clusterSlots/n-1
-			if err := tell(ctx, s, "cluster", "addslotsrange", from, to); err != nil {
+			if err := send(ctx, s, "cluster", "addslotsrange", from, to); err != nil {
 				return err
 			}
 		}
@@ -133,7 +133,7 @@ func (c *Cluster) meet(ctx context.Context, s *Server) error {
 	if err != nil {
 		return err
 	}
-	return tell(ctx, s, "cluster", "meet", "127.0.0.1", c.Masters[0].port, bus)
+	return send(ctx, s, "cluster", "meet", "127.0.0.1", c.Masters[0].port, bus)
 }
 
 // replicate makes Replicas[i] replicas of their master.
@@ -144,7 +144,7 @@ func (c *Cluster) replicate(ctx context.Context, i int) error {
 	}
 	for _, s := range c.Replicas[i] {
 		// It has to have heard of its master first.
-		if err := untilFine(ctx, func() error { return tell(ctx, s, "cluster", "replicate", id) }); err != nil {
+		if err := retry(ctx, func() error { return send(ctx, s, "cluster", "replicate", id) }); err != nil {
 			return err
 		}
 	}
@@ -166,7 +166,7 @@ func (s *Server) busPort(ctx context.Context) (int, error) {
 // it knows all others, and who owns which slot as the others do, and until the
 // replicas have the link to their master.
 func (c *Cluster) Settled(ctx context.Context) error {
-	return untilFine(ctx, func() error {
+	return retry(ctx, func() error {
 		owners := ""
 		for _, s := range c.Servers() {
 			if s.PID() == 0 {
@@ -202,7 +202,7 @@ func (c *Cluster) Settled(ctx context.Context) error {
 
 // owners are the masters with their slots, as the server sees them.
 func (s *Server) owners(ctx context.Context) (string, error) {
-	cl := s.member()
+	cl := s.newClient()
 	defer cl.Close()
 	slots, err := cl.ClusterSlots(ctx).Result() // CLUSTER SHARDS came with 7.0
 	var b strings.Builder
@@ -221,7 +221,7 @@ func (c *Cluster) Owner(ctx context.Context, slot int) *Server {
 		if s.PID() == 0 {
 			continue
 		}
-		cl := s.member()
+		cl := s.newClient()
 		nodes, err := cl.ClusterNodes(ctx).Result()
 		_ = cl.Close()
 		if err != nil {
@@ -258,10 +258,10 @@ const failoverTimeout = 5 * time.Second
 // waits until it is and all know. A failover that was given up is ordered again.
 func (c *Cluster) Failover(ctx context.Context, replica *Server) error {
 	var ordered time.Time
-	err := untilFine(ctx, func() error {
+	err := retry(ctx, func() error {
 		err := replica.shows(ctx, "role:master")
 		if err != nil && time.Since(ordered) > failoverTimeout {
-			if err := tell(ctx, replica, "cluster", "failover"); err != nil {
+			if err := send(ctx, replica, "cluster", "failover"); err != nil {
 				return err
 			}
 			ordered = time.Now()
@@ -319,7 +319,7 @@ func (c *Cluster) migrate(ctx context.Context, first, end int, from, to *Server,
 
 // setSlots sends CLUSTER SETSLOT for the slots from first to below end.
 func (s *Server) setSlots(ctx context.Context, first, end int, state, id string) error {
-	cl := s.member()
+	cl := s.newClient()
 	defer cl.Close()
 	pipe := cl.Pipeline()
 	for slot := first; slot < end; slot++ {
@@ -333,7 +333,7 @@ func (s *Server) setSlots(ctx context.Context, first, end int, state, id string)
 
 // moveKeys migrates the keys of the slots from first to below end.
 func (s *Server) moveKeys(ctx context.Context, first, end int, to *Server) error {
-	cl := s.member()
+	cl := s.newClient()
 	defer cl.Close()
 	for slot := first; slot < end; {
 		keys, err := cl.ClusterGetKeysInSlot(ctx, slot, 100).Result()
@@ -348,15 +348,15 @@ func (s *Server) moveKeys(ctx context.Context, first, end int, to *Server) error
 		for _, k := range keys {
 			args = append(args, k)
 		}
-		if err := tell(ctx, s, args...); err != nil {
+		if err := send(ctx, s, args...); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// member is a connection of its own to a server.
-func (s *Server) member() *redis.Client {
+// newClient is a connection of its own to a server.
+func (s *Server) newClient() *redis.Client {
 	return redis.NewClient(&redis.Options{
 		Addr: s.Addr(), DisableIdentity: true, MaxRetries: -1, DialerRetries: 1, Protocol: 2,
 		DialTimeout: 5 * time.Second, ReadTimeout: 5 * time.Second,
@@ -365,7 +365,7 @@ func (s *Server) member() *redis.Client {
 
 // query sends one command and returns its answer as text.
 func query(ctx context.Context, s *Server, args ...any) (string, error) {
-	cl := s.member()
+	cl := s.newClient()
 	defer cl.Close()
 	text, err := cl.Do(ctx, args...).Text()
 	if err != nil {
@@ -374,7 +374,7 @@ func query(ctx context.Context, s *Server, args ...any) (string, error) {
 	return text, nil
 }
 
-func tell(ctx context.Context, s *Server, args ...any) error {
+func send(ctx context.Context, s *Server, args ...any) error {
 	_, err := query(ctx, s, args...)
 	return err
 }
@@ -383,8 +383,8 @@ func tell(ctx context.Context, s *Server, args ...any) error {
 // try again after some seconds, and may be split again.
 const Patience = time.Minute
 
-// untilFine repeats f until it succeeds, for Patience at most.
-func untilFine(ctx context.Context, f func() error) error {
+// retry repeats f until it succeeds, for Patience at most.
+func retry(ctx context.Context, f func() error) error {
 	poll := time.NewTicker(20 * time.Millisecond)
 	defer poll.Stop()
 	limit := time.NewTimer(Patience)

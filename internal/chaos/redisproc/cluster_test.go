@@ -18,7 +18,7 @@ func TestClusterFailsOverAndMovesSlots(t *testing.T) {
 	require.Same(t, c.Masters[1], c.Owner(t.Context(), 6000))
 
 	// "hello" lies in slot 866, "foo" in 12182, "x{bar}" in 5061.
-	require.NoError(t, tell(t.Context(), c.Masters[2], "set", "foo", "y", "px", 60_000))
+	require.NoError(t, send(t.Context(), c.Masters[2], "set", "foo", "y", "px", 60_000))
 	var steps []string
 	require.NoError(t, c.Migrate(t.Context(), 12182, c.Masters[2], c.Masters[1], func(s string) { steps = append(steps, s) }))
 	require.Equal(t, []string{"begun", "moved"}, steps)
@@ -35,8 +35,8 @@ func TestClusterFailsOverAndMovesSlots(t *testing.T) {
 
 	start := time.Now()
 	c.Masters[2].Kill()
-	require.NoError(t, untilFine(t.Context(), func() error {
-		return tell(t.Context(), c.Replicas[2][0], "set", "{foobar}", "y")
+	require.NoError(t, retry(t.Context(), func() error {
+		return send(t.Context(), c.Replicas[2][0], "set", "{foobar}", "y")
 	}))
 	t.Log("a master was replaced after", time.Since(start))
 }

@@ -13,12 +13,12 @@ import (
 
 // Stall keeps a replica from applying its master's writes, while it goes on answering and acknowledging.
 func (s *Server) Stall(ctx context.Context) error {
-	return tell(ctx, s, "client", "pause", (24 * time.Hour).Milliseconds(), "write")
+	return send(ctx, s, "client", "pause", (24 * time.Hour).Milliseconds(), "write")
 }
 
-// dropBacklog ends a Stall. What the replica has not applied is lost with the link to its master.
-func (s *Server) dropBacklog(ctx context.Context) error {
-	cl := s.member()
+// dropUnapplied ends a Stall. What the replica has not applied is lost with the link to its master.
+func (s *Server) dropUnapplied(ctx context.Context) error {
+	cl := s.newClient()
 	defer cl.Close()
 	return errors.Join(cl.Do(ctx, "client", "kill", "type", "master").Err(), cl.Do(ctx, "client", "unpause").Err())
 }
@@ -29,34 +29,34 @@ func (g *Group) ReplaceMaster(ctx context.Context) error {
 	old := g.Master
 	old.Kill()
 	for _, r := range g.Replicas {
-		if err := r.dropBacklog(ctx); err != nil {
+		if err := r.dropUnapplied(ctx); err != nil {
 			return err
 		}
 	}
 	// The sentinel sees the promotion in the replica's INFO, which it asks for too rarely after Calm.
-	if err := tell(ctx, g.Sentinels[0], "sentinel", "debug", "info-period", 200); err != nil {
+	if err := send(ctx, g.Sentinels[0], "sentinel", "debug", "info-period", 200); err != nil {
 		return err
 	}
 	if err := g.OrderFailover(ctx, 0); err != nil {
 		return err
 	}
-	var heir *Server
-	err := untilFine(ctx, func() error {
+	var successor *Server
+	err := retry(ctx, func() error {
 		for i := range g.Sentinels {
 			named, err := g.Named(ctx, i)
 			if err != nil {
 				return err
 			}
-			heir = g.at(named)
-			if heir == old {
+			successor = g.at(named)
+			if successor == old {
 				return fmt.Errorf("sentinel %d still names the master that was killed", i)
 			}
 		}
-		return heir.shows(ctx, "connected_slaves:1")
+		return successor.shows(ctx, "connected_slaves:1")
 	})
 	if err == nil {
-		g.Replicas[slices.Index(g.Replicas, heir)] = old
-		g.Master = heir
+		g.Replicas[slices.Index(g.Replicas, successor)] = old
+		g.Master = successor
 	}
 	return err
 }
@@ -65,7 +65,7 @@ func (g *Group) ReplaceMaster(ctx context.Context) error {
 // once all masters name the replica as the owner of its slots.
 func (c *Cluster) ReplaceMaster(ctx context.Context, master, replica *Server) error {
 	master.Kill()
-	if err := replica.dropBacklog(ctx); err != nil {
+	if err := replica.dropUnapplied(ctx); err != nil {
 		return err
 	}
 	how := "force" // asks a majority of the masters, as a failover that nobody ordered does
@@ -73,11 +73,11 @@ func (c *Cluster) ReplaceMaster(ctx context.Context, master, replica *Server) er
 		how = "takeover" // no majority is left; that is safe, since the old master is dead
 	}
 	var ordered time.Time
-	return untilFine(ctx, func() error {
+	return retry(ctx, func() error {
 		err := replica.shows(ctx, "role:master")
 		if err != nil && time.Since(ordered) > failoverTimeout {
 			ordered = time.Now()
-			return errors.Join(err, tell(ctx, replica, "cluster", "failover", how))
+			return errors.Join(err, send(ctx, replica, "cluster", "failover", how))
 		}
 		if err != nil {
 			return err
@@ -106,8 +106,8 @@ func (c *Cluster) hasDropped(ctx context.Context, gone *Server) error {
 // Calm gives the sentinels their default patience, so that a busy machine causes no failover that nobody ordered.
 func (g *Group) Calm(ctx context.Context) (err error) {
 	for _, s := range g.Sentinels {
-		err = errors.Join(err, tell(ctx, s, "sentinel", "set", g.Name, "down-after-milliseconds", 30_000, "failover-timeout", 30_000),
-			tell(ctx, s, "sentinel", "debug", "info-period", 1000))
+		err = errors.Join(err, send(ctx, s, "sentinel", "set", g.Name, "down-after-milliseconds", 30_000, "failover-timeout", 30_000),
+			send(ctx, s, "sentinel", "debug", "info-period", 1000))
 	}
 	return err
 }
@@ -115,7 +115,7 @@ func (g *Group) Calm(ctx context.Context) (err error) {
 // Calm does the same for a Cluster, with the longest cluster-node-timeout that the manual allows.
 func (c *Cluster) Calm(ctx context.Context) (err error) {
 	for _, s := range c.Servers() {
-		err = errors.Join(err, tell(ctx, s, "config", "set", "cluster-node-timeout", 10_000))
+		err = errors.Join(err, send(ctx, s, "config", "set", "cluster-node-timeout", 10_000))
 	}
 	return err
 }

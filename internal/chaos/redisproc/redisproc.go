@@ -35,7 +35,7 @@ type Server struct {
 	port  int
 	known string // to its group, if that is not Addr
 
-	life sync.Mutex // one Restart or Close at a time
+	restartMu sync.Mutex // one Restart or Close at a time
 
 	mu   sync.Mutex
 	proc *process
@@ -143,7 +143,7 @@ func (s *Server) start(ctx context.Context, more ...string) error {
 	}
 	defer log.Close()
 	args := []string{"--port", strconv.Itoa(s.port), "--bind", "127.0.0.1", "--dir", s.dir, "--save", ""}
-	if !old(ctx, s.path) {
+	if !isBeforeRedis7(ctx, s.path) {
 		args = append(args, "--enable-debug-command", "yes")
 	}
 	args = append(args, "--appendonly", "no")
@@ -186,7 +186,7 @@ func (s *Server) start(ctx context.Context, more ...string) error {
 	s.mu.Lock()
 	s.proc = p
 	s.mu.Unlock()
-	if err := s.ready(ctx, p); err != nil {
+	if err := s.awaitReady(ctx, p); err != nil {
 		s.Kill()
 		return fmt.Errorf("%w%s", err, s.lastLog())
 	}
@@ -197,23 +197,23 @@ func (s *Server) start(ctx context.Context, more ...string) error {
 // cluster-port.
 func CheckFailovers(ctx context.Context) error {
 	path, err := Find()
-	if err == nil && old(ctx, path) {
+	if err == nil && isBeforeRedis7(ctx, path) {
 		return fmt.Errorf("self-hosted servers that fail over need Redis 7 or newer, and %s is older; put a newer one first in PATH, or test on plain servers", path)
 	}
 	return err
 }
 
-// old reports whether a server is Redis 5 or 6, which has DEBUG as it is and refuses to start
+// isBeforeRedis7 reports whether a server is Redis 5 or 6, which has DEBUG as it is and refuses to start
 // with an option that it does not know.
-func old(ctx context.Context, path string) bool {
+func isBeforeRedis7(ctx context.Context, path string) bool {
 	if known, ok := oldByPath.Load(path); ok {
 		return known.(bool)
 	}
-	said, err := exec.CommandContext(ctx, path, "--version").Output()
+	version, err := exec.CommandContext(ctx, path, "--version").Output()
 	if err != nil {
 		return false
 	}
-	isOld := strings.Contains(string(said), " v=5.") || strings.Contains(string(said), " v=6.")
+	isOld := strings.Contains(string(version), " v=5.") || strings.Contains(string(version), " v=6.")
 	oldByPath.Store(path, isOld)
 	return isOld
 }
@@ -236,8 +236,8 @@ func (s *Server) sentinelArgs() ([]string, error) {
 
 const sentinelFile = "sentinel.conf"
 
-// ready waits until the server answers.
-func (s *Server) ready(ctx context.Context, p *process) error {
+// awaitReady waits until the server answers.
+func (s *Server) awaitReady(ctx context.Context, p *process) error {
 	// After as many failed dials as its pool has places, go-redis leaves a goroutine behind that tries
 	// again. Each place costs time when the client is made.
 	c := redis.NewClient(&redis.Options{
@@ -337,8 +337,8 @@ func (s *Server) Kill() {
 // Restart kills the server, if it runs, and starts it on the same port: with
 // what it persisted, or empty.
 func (s *Server) Restart(ctx context.Context, empty bool) error {
-	s.life.Lock()
-	defer s.life.Unlock()
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
 	s.Kill()
 	if empty { // a SAVE, or having been a replica, leaves a dump.rdb
 		for _, name := range []string{"appendonlydir", "dump.rdb", sentinelFile} {
@@ -352,8 +352,8 @@ func (s *Server) Restart(ctx context.Context, empty bool) error {
 
 // Close kills the server and removes its folder.
 func (s *Server) Close() error {
-	s.life.Lock()
-	defer s.life.Unlock()
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
 	s.Kill()
 	return os.RemoveAll(s.dir)
 }

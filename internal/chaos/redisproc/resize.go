@@ -75,11 +75,11 @@ func (c *Cluster) Shrink(ctx context.Context) error {
 			return err
 		}
 		for _, s := range c.Servers() {
-			if err := tell(ctx, s, "cluster", "forget", id); err != nil {
+			if err := send(ctx, s, "cluster", "forget", id); err != nil {
 				return err
 			}
 		}
-		if err := tell(ctx, gone, "cluster", "reset", "soft"); err != nil {
+		if err := send(ctx, gone, "cluster", "reset", "soft"); err != nil {
 			return err
 		}
 	}
@@ -116,10 +116,10 @@ func (c *Cluster) moveRange(ctx context.Context, first, end int, from, to *Serve
 		return err
 	}
 	order := func() error {
-		return tell(ctx, from, "cluster", "migrateslots", "slotsrange", first, end-1, "node", id)
+		return send(ctx, from, "cluster", "migrateslots", "slotsrange", first, end-1, "node", id)
 	}
 	if err := order(); err == nil || !strings.Contains(err.Error(), "nknown subcommand") {
-		return untilFine(ctx, func() error {
+		return retry(ctx, func() error {
 			if c.Owner(ctx, first) == to {
 				return nil
 			}
@@ -140,7 +140,7 @@ func (c *Cluster) shard(i int) []*Server { return append([]*Server{c.Masters[i]}
 
 // roles waits until a shard has one master, and returns it and the others.
 func (c *Cluster) roles(ctx context.Context, i int) (master *Server, replicas []*Server, err error) {
-	err = untilFine(ctx, func() error {
+	err = retry(ctx, func() error {
 		master = nil
 		replicas = nil
 		for _, s := range c.shard(i) {

@@ -52,7 +52,7 @@ func StartGroupBehind(ctx context.Context, name string, replicas, sentinels int,
 		}
 		g.Replicas = append(g.Replicas, r)
 		// Not as an argument: once it was promoted and killed it comes back as a master.
-		if err := tell(ctx, r, "replicaof", host, port); err != nil {
+		if err := send(ctx, r, "replicaof", host, port); err != nil {
 			return fail(err)
 		}
 	}
@@ -67,7 +67,7 @@ func StartGroupBehind(ctx context.Context, name string, replicas, sentinels int,
 		// A lower ping-period keeps replicas from being chosen. After four publish-periods the other
 		// sentinels make a promoted replica a replica again, and the one that promoted it needs a second to tell them.
 		// One that got no processor for 2 s does nothing for a tilt-period, which is 30 s.
-		if err := tell(ctx, s, "sentinel", "debug", "info-period", 200, "publish-period", 500, "ask-period", 100, "tilt-period", 2000); err != nil {
+		if err := send(ctx, s, "sentinel", "debug", "info-period", 200, "publish-period", 500, "ask-period", 100, "tilt-period", 2000); err != nil {
 			return fail(err)
 		}
 	}
@@ -101,7 +101,7 @@ func (s *Server) announce(ctx context.Context, addr string) error {
 	}
 	s.known = addr
 	s.opt.Args = append(s.opt.Args, "--replica-announce-ip", host, "--replica-announce-port", port)
-	return errors.Join(tell(ctx, s, "config", "set", "replica-announce-ip", host), tell(ctx, s, "config", "set", "replica-announce-port", port))
+	return errors.Join(send(ctx, s, "config", "set", "replica-announce-ip", host), send(ctx, s, "config", "set", "replica-announce-port", port))
 }
 
 // Known is the address by which the server's group knows it, which is its own unless
@@ -129,13 +129,13 @@ func (g *Group) Servers() []*Server { return append([]*Server{g.Master}, g.Repli
 // replicas and all other sentinels, and until the replicas are in sync. Master
 // and Replicas say afterwards who is what.
 func (g *Group) Settled(ctx context.Context) error {
-	return untilFine(ctx, func() error {
+	return retry(ctx, func() error {
 		master := ""
 		for _, s := range g.Sentinels {
 			if s.PID() == 0 {
 				continue
 			}
-			f, err := s.watched(ctx, g.Name)
+			f, err := s.sentinelMaster(ctx, g.Name)
 			if err != nil {
 				return err
 			}
@@ -210,15 +210,15 @@ func (g *Group) OrderFailover(ctx context.Context, sentinel int) error {
 // order sends SENTINEL FAILOVER with the options, after prepare unless that is nil. It sends none if the
 // sentinels have failed over by themselves meanwhile.
 func (g *Group) order(ctx context.Context, s *Server, prepare func() error, options ...any) error {
-	before, err := s.watched(ctx, g.Name)
+	before, err := s.sentinelMaster(ctx, g.Name)
 	if err == nil && prepare != nil {
 		err = prepare()
 	}
 	if err != nil {
 		return err
 	}
-	return untilFine(ctx, func() error {
-		now, err := s.watched(ctx, g.Name)
+	return retry(ctx, func() error {
+		now, err := s.sentinelMaster(ctx, g.Name)
 		if err != nil || now["config-epoch"] != before["config-epoch"] {
 			return err
 		}
@@ -226,7 +226,7 @@ func (g *Group) order(ctx context.Context, s *Server, prepare func() error, opti
 		case "send_slaveof_noone", "wait_promotion":
 			return nil
 		case "": // none was ordered, or it was given up because the replica's last INFO was too old
-			err = tell(ctx, s, append([]any{"sentinel", "failover", g.Name}, options...)...)
+			err = send(ctx, s, append([]any{"sentinel", "failover", g.Name}, options...)...)
 		}
 		return errors.Join(errors.New("the sentinel has chosen no replica"), err)
 	})
@@ -234,7 +234,7 @@ func (g *Group) order(ctx context.Context, s *Server, prepare func() error, opti
 
 // Named is the address of the master that a sentinel names.
 func (g *Group) Named(ctx context.Context, sentinel int) (string, error) {
-	cl := g.Sentinels[sentinel].member()
+	cl := g.Sentinels[sentinel].newClient()
 	defer cl.Close()
 	v, err := cl.Do(ctx, "sentinel", "get-master-addr-by-name", g.Name).StringSlice()
 	if err != nil {
@@ -246,9 +246,9 @@ func (g *Group) Named(ctx context.Context, sentinel int) (string, error) {
 	return v[0] + ":" + v[1], nil
 }
 
-// watched is SENTINEL MASTER.
-func (s *Server) watched(ctx context.Context, name string) (map[string]string, error) {
-	cl := s.member()
+// sentinelMaster is SENTINEL MASTER.
+func (s *Server) sentinelMaster(ctx context.Context, name string) (map[string]string, error) {
+	cl := s.newClient()
 	defer cl.Close()
 	list, err := cl.Do(ctx, "sentinel", "master", name).StringSlice()
 	if err != nil {

@@ -33,26 +33,26 @@ func TestGroupBehindProxies(t *testing.T) {
 			p.Close()
 		}
 	}()
-	old, heir := g.Master, g.Replicas[0]
+	old, successor := g.Master, g.Replicas[0]
 	require.Equal(t, proxies[0].Addr(), old.Known())
 	require.NoError(t, g.Failover(t.Context()))
-	require.Same(t, heir, g.Master)
+	require.Same(t, successor, g.Master)
 	require.Same(t, old, g.Replicas[0])
 	named, err := g.Named(t.Context(), 1)
 	require.NoError(t, err)
-	require.Equal(t, heir.Known(), named)
+	require.Equal(t, successor.Known(), named)
 
 	proxies[1].Set(faultproxy.Fault{BlackholeUp: true, BlackholeDown: true})
 	// Until all sentinels name the promoted one, they would go back to a master that they hear again.
-	require.NoError(t, untilFine(t.Context(), func() error {
+	require.NoError(t, retry(t.Context(), func() error {
 		for i := range g.Sentinels {
 			if named, err := g.Named(t.Context(), i); named != old.Known() {
 				return errors.Join(err, fmt.Errorf("sentinel %d names %s", i, named))
 			}
 		}
-		return tell(t.Context(), old, "set", "x", "y") // a replica refuses it
+		return send(t.Context(), old, "set", "x", "y") // a replica refuses it
 	}))
-	require.Positive(t, heir.PID(), "it was cut off, not killed")
+	require.Positive(t, successor.PID(), "it was cut off, not killed")
 	proxies[1].Heal()
 	require.NoError(t, g.Settled(t.Context()))
 	require.Same(t, old, g.Master)

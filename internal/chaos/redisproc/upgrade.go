@@ -14,12 +14,12 @@ import (
 // upgrade shuts a replica down with a snapshot, starts it from another binary, or from its own if that is "",
 // and waits until it is in sync. The arguments are for this start only.
 func (s *Server) upgrade(ctx context.Context, binary string, args ...string) error {
-	s.life.Lock()
-	defer s.life.Unlock()
-	said := tell(ctx, s, "shutdown", "save") // success has no reply, so the process tells
-	if err := untilFine(ctx, func() error {
+	s.restartMu.Lock()
+	defer s.restartMu.Unlock()
+	shutdownErr := send(ctx, s, "shutdown", "save") // success has no reply, so the process tells
+	if err := retry(ctx, func() error {
 		if s.PID() != 0 {
-			return errors.Join(fmt.Errorf("%s does not shut down", s.Addr()), said)
+			return errors.Join(fmt.Errorf("%s does not shut down", s.Addr()), shutdownErr)
 		}
 		return nil
 	}); err != nil {
@@ -29,7 +29,7 @@ func (s *Server) upgrade(ctx context.Context, binary string, args ...string) err
 	if err := s.start(ctx, args...); err != nil {
 		return fmt.Errorf("%s: %w", s.path, err)
 	}
-	return s.await(ctx, linked)
+	return s.await(ctx, linkUp)
 }
 
 // Upgrade is a rolling upgrade: the replicas restart one by one, one of them takes over by a
@@ -93,7 +93,7 @@ func (c *Cluster) Upgrade(ctx context.Context, binary string) error {
 // settled on it. Sentinels that have SENTINEL FAILOVER … COORDINATED do it. Otherwise the master hands over by
 // FAILOVER, and the sentinels are told afterwards.
 func (g *Group) PlannedFailover(ctx context.Context) (err error) {
-	cl := g.Sentinels[0].member()
+	cl := g.Sentinels[0].newClient()
 	defer cl.Close()
 	help, err := cl.Do(ctx, "sentinel", "help").StringSlice()
 	if err != nil {
@@ -117,40 +117,40 @@ func (g *Group) PlannedFailover(ctx context.Context) (err error) {
 // setDownAfter tells the sentinels how long a server may be silent.
 func (g *Group) setDownAfter(ctx context.Context, d time.Duration) (err error) {
 	for _, s := range g.Sentinels {
-		err = errors.Join(err, tell(ctx, s, "sentinel", "set", g.Name, "down-after-milliseconds", d.Milliseconds()))
+		err = errors.Join(err, send(ctx, s, "sentinel", "set", g.Name, "down-after-milliseconds", d.Milliseconds()))
 	}
 	return err
 }
 
 // handOver sends FAILOVER to the master, and has the sentinels "promote" the heir, which is the master by then.
 // They choose it for the priority that they saw while it was a replica.
-func (g *Group) handOver(ctx context.Context, heir *Server) (err error) {
-	host, port, err := net.SplitHostPort(heir.Known())
+func (g *Group) handOver(ctx context.Context, successor *Server) (err error) {
+	host, port, err := net.SplitHostPort(successor.Known())
 	if err != nil {
 		return err
 	}
-	if err := heir.set(ctx, "replica-priority", 1); err != nil {
+	if err := successor.set(ctx, "replica-priority", 1); err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, heir.set(ctx, "replica-priority", 100)) }()
-	if err := untilFine(ctx, func() error { return g.prefers(ctx, heir) }); err != nil {
+	defer func() { err = errors.Join(err, successor.set(ctx, "replica-priority", 100)) }()
+	if err := retry(ctx, func() error { return g.prefers(ctx, successor) }); err != nil {
 		return err
 	}
 	return g.order(ctx, g.Sentinels[0], func() error {
-		if err := tell(ctx, g.Master, "failover", "to", host, port, "timeout", failoverTimeout.Milliseconds()); err != nil {
+		if err := send(ctx, g.Master, "failover", "to", host, port, "timeout", failoverTimeout.Milliseconds()); err != nil {
 			return err
 		}
 		if err := g.Master.await(ctx, "master_failover_state:no-failover"); err != nil {
 			return err
 		}
-		return heir.shows(ctx, "role:master")
+		return successor.shows(ctx, "role:master")
 	})
 }
 
 // prefers returns an error unless every sentinel would choose the heir, and no other replica.
-func (g *Group) prefers(ctx context.Context, heir *Server) error {
+func (g *Group) prefers(ctx context.Context, successor *Server) error {
 	for _, s := range g.Sentinels {
-		cl := s.member()
+		cl := s.newClient()
 		replicas, err := cl.Do(ctx, "sentinel", "replicas", g.Name).Slice()
 		_ = cl.Close()
 		if err != nil {
@@ -167,8 +167,8 @@ func (g *Group) prefers(ctx context.Context, heir *Server) error {
 				first = append(first, fmt.Sprint(f["name"]))
 			}
 		}
-		if !slices.Equal(first, []string{heir.Known()}) {
-			return fmt.Errorf("%s prefers %v to %s", s.Addr(), first, heir.Known())
+		if !slices.Equal(first, []string{successor.Known()}) {
+			return fmt.Errorf("%s prefers %v to %s", s.Addr(), first, successor.Known())
 		}
 	}
 	return nil

@@ -55,7 +55,7 @@ func (d *drawing) places(at map[place][]int) []place {
 		}
 	}
 	slices.SortFunc(ps, func(a, b place) int {
-		return cmp.Or(cmp.Compare(uint(a.node), uint(b.node)), natural(a.client, b.client)) // -1 becomes the last
+		return cmp.Or(cmp.Compare(uint(a.node), uint(b.node)), compareNatural(a.client, b.client)) // -1 becomes the last
 	})
 	if len(ps) > maxNodeLanes {
 		d.notef("Faults hit %s targets, of which %d are drawn.", number(len(ps)), maxNodeLanes)
@@ -99,13 +99,13 @@ func (d *drawing) nodeLanes(g *group, y int) int {
 			before := len(taken.ends)
 			row := taken.put(f.From, max(f.From+1, f.To))
 			if row < before {
-				d.name(&l.Bars[last[row]], f.From)
+				d.labelBand(&l.Bars[last[row]], f.From)
 			}
 			last[row] = len(l.Bars)
 			l.Bars = append(l.Bars, d.band(i, y+row*rowHeight))
 		}
 		for row := range taken.ends {
-			d.name(&l.Bars[last[row]], d.to)
+			d.labelBand(&l.Bars[last[row]], d.to)
 		}
 		l.Height = max(len(taken.ends), 1) * rowHeight
 		l.TextY = y + l.Height/2 + 4
@@ -137,9 +137,9 @@ func (d *drawing) band(i, y int) bar {
 	return b
 }
 
-// name labels a band: within it, or behind it when the next in the row leaves
+// labelBand labels a band: within it, or behind it when the next in the row leaves
 // room, and with its number when there is room for no more.
-func (d *drawing) name(b *bar, next time.Duration) {
+func (d *drawing) labelBand(b *bar, next time.Duration) {
 	for _, s := range b.texts {
 		switch {
 		case d.fits(s, b.from, b.to):

@@ -204,7 +204,7 @@ func TestTexts(t *testing.T) {
 		{"c1x2", "c1x10", -1},
 		{"", "", 0},
 	} {
-		if got := natural(c.a, c.b); got != c.want {
+		if got := compareNatural(c.a, c.b); got != c.want {
 			t.Errorf("natural(%q, %q) is %d, want %d", c.a, c.b, got, c.want)
 		}
 	}

@@ -39,7 +39,7 @@ func newDrawing(r *Run) *drawing {
 	for c := range d.grants {
 		d.clients = append(d.clients, c)
 	}
-	slices.SortFunc(d.clients, natural)
+	slices.SortFunc(d.clients, compareNatural)
 	for i, c := range d.clients {
 		d.index[c] = i
 	}
@@ -57,7 +57,7 @@ func (d *drawing) legend() (shown []legend, more int) {
 	if len(names) > maxLegend {
 		slices.SortStableFunc(names, func(a, b string) int { return cmp.Compare(d.grants[b], d.grants[a]) })
 		names = names[:maxLegend]
-		slices.SortFunc(names, natural)
+		slices.SortFunc(names, compareNatural)
 	}
 	for _, c := range names {
 		shown = append(shown, legend{d.index[c], d.index[c] % colours, clean(c, 40), d.run.grants(d.grants[c])})
@@ -79,18 +79,18 @@ func (d *drawing) lanes() []string {
 	for i := range d.list {
 		see(d.list[i].name)
 	}
-	wronged := len(names)
+	withViolation := len(names)
 	for i := range d.run.Ops {
 		see(d.run.Ops[i].Name)
 	}
 	if len(names) > maxLanes {
 		d.notef("Of %s locks %d are drawn: those with a listed violation, then those with the most grants.", number(len(names)), maxLanes)
-		slices.SortFunc(names[wronged:], func(a, b string) int {
-			return cmp.Or(cmp.Compare(len(d.named[b]), len(d.named[a])), natural(a, b))
+		slices.SortFunc(names[withViolation:], func(a, b string) int {
+			return cmp.Or(cmp.Compare(len(d.named[b]), len(d.named[a])), compareNatural(a, b))
 		})
 		names = names[:maxLanes]
 	}
-	slices.SortFunc(names, natural)
+	slices.SortFunc(names, compareNatural)
 	return names
 }
 

@@ -79,7 +79,7 @@ func newHeadline(r *Run) headline {
 
 // counts says how much the run that is drawn did.
 func counts(r *Run) string {
-	s := fmt.Sprintf("%s by %s on %s", r.grants(r.Verdict.Grants), who(r), count(r.Verdict.Names, "lock", "locks"))
+	s := fmt.Sprintf("%s by %s on %s", r.grants(r.Verdict.Grants), countClients(r), count(r.Verdict.Names, "lock", "locks"))
 	if !r.Untimed {
 		s += ", " + count(len(r.Faults), "fault", "faults")
 	}
@@ -98,9 +98,9 @@ func counts(r *Run) string {
 	return s + "."
 }
 
-// who had the grants: to the judge each worker of a process is a client, and so is
+// countClients had the grants: to the judge each worker of a process is a client, and so is
 // each process that took the place of a dead one.
-func who(r *Run) string {
+func countClients(r *Run) string {
 	if r.FromLog || r.Clients <= 0 || r.Clients >= r.Verdict.Clients {
 		return count(r.Verdict.Clients, "client", "clients")
 	}

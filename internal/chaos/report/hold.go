@@ -49,7 +49,7 @@ func holds(ops []judge.Op) map[string][]*hold {
 			}
 			named[o.Name] = append(named[o.Name], held[k])
 		}
-		if e, ok := closes(o); ok {
+		if e, ok := endOfHold(o); ok {
 			if was, again := ends[k]; !again || e.at < was.at {
 				ends[k] = e
 			}
@@ -86,8 +86,8 @@ func process(client string) string {
 	return client
 }
 
-// closes says whether an operation ends its token's interval, and when.
-func closes(o *judge.Op) (end, bool) {
+// endOfHold says whether an operation ends its token's interval, and when.
+func endOfHold(o *judge.Op) (end, bool) {
 	switch {
 	case o.Kind == judge.Release:
 		return end{o.Start, "it began to release"}, true

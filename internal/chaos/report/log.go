@@ -25,8 +25,8 @@ func (r *Run) grants(n int) string {
 	return count(n, "grant", "grants")
 }
 
-// logged describes a hold by what a program's log shows of it.
-func (d *drawing) logged(h *hold) string {
+// logTip describes a hold by what a program's log shows of it.
+func (d *drawing) logTip(h *hold) string {
 	s := fmt.Sprintf("%s held %s from %s to %s (hold %s", clean(h.client, 60), clean(h.name, 60),
 		d.moment(h.from), d.moment(h.to), clean(h.token.token, 40))
 	if h.fence != 0 {

@@ -15,8 +15,8 @@ const (
 	rateHeight  = 72
 	maxRows     = 3   // of holders side by side in one lane, which is a violation
 	maxBandRows = 4   // of faults side by side
-	narrow      = 680 // the narrowest that the drawing becomes, which texts must fit
-	letter      = 6.6 // what a letter takes of it
+	minWidth    = 680 // the narrowest that the drawing becomes, which texts must fit
+	letterWidth = 6.6 // what a letter takes of it
 )
 
 // plot is the drawing.
@@ -147,7 +147,7 @@ func (d *drawing) holdBar(h *hold, y int) bar {
 	b.Client = d.index[h.process]
 	b.Class = "c" + strconv.Itoa(b.Client%colours)
 	if d.run.FromLog {
-		b.Tip = d.logged(h)
+		b.Tip = d.logTip(h)
 	} else {
 		b.Tip = h.tip()
 	}
@@ -172,5 +172,5 @@ func (d *drawing) bar(from, to time.Duration, y int) bar {
 
 // fits reports whether a text has room, on the narrowest drawing.
 func (d *drawing) fits(s string, from, to time.Duration) bool {
-	return (d.part(to)-d.part(from))*narrow > float64(len([]rune(s)))*letter+8
+	return (d.part(to)-d.part(from))*minWidth > float64(len([]rune(s)))*letterWidth+8
 }

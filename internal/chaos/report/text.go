@@ -104,8 +104,8 @@ func tidy(d time.Duration) string {
 	return s
 }
 
-// natural orders c2 before c10.
-func natural(a, b string) int {
+// compareNatural orders c2 before c10.
+func compareNatural(a, b string) int {
 	for a != "" && b != "" {
 		x, y := digits(a), digits(b)
 		if x == 0 || y == 0 {

@@ -46,13 +46,13 @@ func (t *Trap) Gate(server int) faultproxy.Gate {
 			case isAtPlace && t.place.Moment == AtReply:
 				conn.holdsReply.Store(true)
 			case isAtPlace:
-				t.spring()
+				t.countHeld()
 				t.awaitLift(ctx)
 			}
 		},
 		Reply: func(ctx context.Context, _ []byte) bool {
 			if t.connections.track(ctx).holdsReply.Swap(false) {
-				t.spring()
+				t.countHeld()
 				t.awaitLift(ctx)
 			}
 			return true
@@ -71,7 +71,7 @@ func (t *Trap) count(server int, commands []wire.Command) (isAtPlace, isPast boo
 	return t.seen[server] >= t.place.nth, false
 }
 
-func (t *Trap) spring() {
+func (t *Trap) countHeld() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.held++

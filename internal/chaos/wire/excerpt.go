@@ -19,8 +19,8 @@ const (
 	maxSharedKeys = 4
 )
 
-// chatter is the commands of handshakes and health checks, and MULTI, which its EXEC implies.
-var chatter = setOf("AUTH HELLO CLIENT SELECT PING ECHO COMMAND INFO ROLE READONLY CLUSTER SCRIPT QUIT MULTI")
+// routineCommands is the commands of handshakes and health checks, and MULTI, which its EXEC implies.
+var routineCommands = setOf("AUTH HELLO CLIENT SELECT PING ECHO COMMAND INFO ROLE READONLY CLUSTER SCRIPT QUIT MULTI")
 
 // Mark is an event across which no repeats are folded, such as the start of a hold or of a fault.
 type Mark struct {
@@ -109,7 +109,7 @@ func (j *journal) lines(client string, w Window) (lines []*Line) {
 		if l == nil {
 			continue
 		}
-		if chatter[e.request.name] && !l.isDisturbed() {
+		if routineCommands[e.request.name] && !l.isDisturbed() {
 			continue
 		}
 		l.Client = client

@@ -9,10 +9,10 @@ import (
 )
 
 const (
-	hidden       = "(a password)"
-	withheld     = "(hidden)"
-	maxPasswords = 1000
-	tellingStart = 3 // a shorter start of a password would match too many tokens
+	hidden            = "(a password)"
+	withheld          = "(hidden)"
+	maxPasswords      = 1000
+	minPasswordPrefix = 3 // a shorter start of a password would match too many tokens
 )
 
 // secretCommands may have a password anywhere in their arguments or their reply.
@@ -94,7 +94,7 @@ func (p *passwords) withhold(text string) string {
 		if strings.Contains(text, shown) {
 			return withheld
 		}
-		for n := tellingStart; n < min(len(shown), len(text)); n++ {
+		for n := minPasswordPrefix; n < min(len(shown), len(text)); n++ {
 			if strings.Contains(text, shown[:n]+"…") {
 				return withheld
 			}

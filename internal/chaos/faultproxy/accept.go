@@ -6,11 +6,11 @@ import (
 	"time"
 )
 
-// retry is how often what the system denied is tried again.
-const retry = 10 * time.Millisecond
+// retryInterval is how often what the system denied is tried again.
+const retryInterval = 10 * time.Millisecond
 
-// door is the time from when new connections are accepted to when they are not.
-type door struct {
+// acceptLoop is the time from when new connections are accepted to when they are not.
+type acceptLoop struct {
 	cancel context.CancelFunc
 	done   chan struct{}
 }
@@ -19,11 +19,11 @@ func listen(addr string) (net.Listener, error) {
 	return new(net.ListenConfig).Listen(context.Background(), "tcp", addr)
 }
 
-// open accepts connections until the door is shut. A nil listener is one that
+// startAccepting accepts connections until the door is shut. A nil listener is one that
 // could not be had yet.
-func (p *Proxy) open(ln net.Listener) *door {
+func (p *Proxy) startAccepting(ln net.Listener) *acceptLoop {
 	ctx, cancel := context.WithCancel(context.Background())
-	d := &door{cancel: cancel, done: make(chan struct{})}
+	d := &acceptLoop{cancel: cancel, done: make(chan struct{})}
 	go func() {
 		defer close(d.done)
 		p.serve(ctx, ln)
@@ -31,15 +31,15 @@ func (p *Proxy) open(ln net.Listener) *door {
 	return d
 }
 
-// shut returns when the port answers with a refusal: a listener that is being
+// stop returns when the port answers with a refusal: a listener that is being
 // accepted from is only closed when the accepting ends.
-func (d *door) shut() {
+func (d *acceptLoop) stop() {
 	d.cancel()
 	<-d.done
 }
 
 func (p *Proxy) serve(ctx context.Context, ln net.Listener) {
-	tick := time.NewTicker(retry)
+	tick := time.NewTicker(retryInterval)
 	defer tick.Stop()
 	pause := func() bool {
 		select {
