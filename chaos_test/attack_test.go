@@ -9,17 +9,19 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// runRandomFaults runs an attack on five nodes of its own. A history that shows what
-// should not be is kept, not removed with the test.
+// runRandomFaults runs the random faults of redlock chaos on five self-hosted nodes, and logs the result. If the run
+// finds a violation, its history is kept after the test.
 func runRandomFaults(t *testing.T, c chaos.Config) chaos.Result {
 	t.Helper()
 	testmain.NeedRedis(t)
+
 	c.Nodes = 5
-	c.NodeTimeout = 250 * time.Millisecond // another attack may run beside it
+	c.NodeTimeout = 250 * time.Millisecond // a test of the other queue may load the machine
 	out, err := chaos.Run(t.Context(), c)
 	if err != nil {
 		t.Fatalf("seed %d: %v", c.Seed, err)
 	}
+
 	t.Logf("seed %d: %d faults (%d left out), %d grants, %.1f a second, hand-over p50 %.1f ms p99 %.1f ms, %d inside a process, %d operations, of unknown outcome %d",
 		out.Seed, len(out.Faults), out.FaultsSkipped, out.Grants, out.GrantsPerSec, out.Handover.P50, out.Handover.P99, out.LocalHandovers, out.Ops, out.Unknowns)
 	for _, f := range out.Faults {
@@ -30,17 +32,18 @@ func runRandomFaults(t *testing.T, c chaos.Config) chaos.Result {
 
 var attackSeed = flag.Uint64("attack.seed", 1, "the schedule of TestAttackWithinAssumptions and TestAttackReplicas")
 
-// attackLength gives each kind of fault its turn, and one that comes too late for its place another. Most kinds
-// keep one of two places busy for a quarantine, so by the schedule of seed 1 the last has its turn after about 100 s.
-// An overloaded machine makes a quarter fewer faults in that time.
+// attackLength is long enough to inject every kind of fault, and to try again one that missed its turn. Only two of the
+// five nodes may be faulty at a time, and most faults occupy a node for a whole quarantine, so with seed 1 the last
+// kind comes after about 100 s. An overloaded machine injects a quarter fewer faults in that time.
 const attackLength = 180 * time.Second
 
-// TestAttackWithinAssumptions is faults of a minority at a time, of each kind.
+// TestAttackWithinAssumptions injects every kind of random fault that the lock must survive on plain servers.
 //
 //gotest:campaign
 func TestAttackWithinAssumptions(t *testing.T) {
 	testmain.Long(t)
 	lightQueue.join(t)
+
 	out := runRandomFaults(t, chaos.Config{For: attackLength, Seed: *attackSeed})
 	if !out.AsExpected() {
 		t.Errorf("verdict %s; replay it with redlock chaos --self-hosted 5 --for %v --seed %d; the history is in %s", out.Verdict, attackLength, *attackSeed, out.Kept)
@@ -48,10 +51,13 @@ func TestAttackWithinAssumptions(t *testing.T) {
 			t.Errorf("%s: %s", v.Rule, v.Text)
 		}
 	}
+
+	// A run with few faults or without grants would pass whatever the lock does.
 	if len(out.Faults) < 30 || out.Grants == 0 || out.LocalHandovers == 0 || !out.ProgressJudged {
 		t.Errorf("%d faults, %d grants, %d handed over inside a process, progress judged: %v; that shows too little",
 			len(out.Faults), out.Grants, out.LocalHandovers, out.ProgressJudged)
 	}
+
 	for kind, n := range out.FaultCounts {
 		if n == 0 {
 			t.Errorf("%s was never made", kind)
@@ -62,14 +68,15 @@ func TestAttackWithinAssumptions(t *testing.T) {
 	}
 }
 
-// TestAttackReplicas is a minute of failovers of five Sentinel groups, and of a Cluster
-// of five masters: by order, of masters that are killed, hang or are cut off with half of
-// the clients, to replicas that lag, and of slots that move.
+// TestAttackReplicas runs a minute of random faults on five Sentinel groups, and then on a Cluster of five masters.
+// Masters fail over on command, or because they are killed, hang or are partitioned together with half of the clients.
+// Lagging replicas are promoted, and slots move.
 //
 //gotest:campaign
 func TestAttackReplicas(t *testing.T) {
 	testmain.Long(t)
 	heavyQueue.join(t)
+
 	for _, d := range []chaos.Deployment{chaos.Sentinel, chaos.Cluster} {
 		t.Run(string(d), func(t *testing.T) {
 			out := runRandomFaults(t, chaos.Config{For: 65 * time.Second, Seed: *attackSeed, Deployment: d})
@@ -79,11 +86,14 @@ func TestAttackReplicas(t *testing.T) {
 					t.Errorf("%s: %s", v.Rule, v.Text)
 				}
 			}
+
+			// The run is evidence only if votes really moved from one server to another.
 			promotions := 0
 			for _, k := range []chaos.Kind{chaos.FailoverByHand, chaos.KillMaster, chaos.StopMaster, chaos.LaggingReplica, chaos.IsolateMaster, chaos.MoveSlots,
 				chaos.PlannedFailover, chaos.RollingUpgrade, chaos.AddMaster, chaos.RemoveMaster} {
 				promotions += out.FaultCounts[k]
 			}
+
 			if promotions < 2 || out.Grants == 0 || !out.ProgressJudged {
 				t.Errorf("%d promotions, %d grants, progress judged: %v; that shows too little", promotions, out.Grants, out.ProgressJudged)
 			}

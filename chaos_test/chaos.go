@@ -1,8 +1,7 @@
-// Package chaos is where the lock is attacked: its tests kill, stop, empty and
-// re-point real Redis servers, in containers and as child processes, while
-// clients in several processes lock. It is a module of its own, so that nobody
-// who imports redlock gets testcontainers-go.
+// Package chaos tests the lock against real Redis servers, in containers and as child processes. The tests kill, stop,
+// empty and fail over the servers while clients in several processes take locks. It is a module of its own, so that
+// users of redlock do not depend on testcontainers-go.
 //
-// The tests are in the _test.go files; the clients write down what they saw,
-// and package judge gives the verdict.
+// The clients record their operations in a history, and package judge checks that afterwards. Begin with
+// TestKillTwoOfFiveUnderLoad in process_test.go.
 package chaos

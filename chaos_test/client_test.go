@@ -20,39 +20,44 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
-// clientEnv holds the order of a client process, a clientOrder as JSON.
+// This file is the client process of the load tests. startClients starts the test binary again with clientEnv set, and
+// TestMain then calls clientMain.
+
+// clientEnv is the environment variable that passes a clientConfig, as JSON, to a client process.
 const clientEnv = "REDLOCK_CHAOS_CLIENT"
 
-// clientConfig is what a client process is told.
+// clientConfig configures a client process.
 type clientConfig struct {
 	Client       string
 	File         string // where the history goes
 	Addrs        []string
-	URLs         []string // nodes of other kinds than masters, instead
+	URLs         []string // replaces Addrs, for Sentinel groups or a Cluster
 	Locks        int
 	Goroutines   int
-	End          time.Duration // of the run, by the clock of the histories
+	End          time.Duration // when the run ends, on the clock of chaos.Monotonic
 	TTL          time.Duration
-	StopsAtEOF   bool // the run may end before End: when standard input does
-	CancelsWaits bool // an early end cancels the waits, as End does
+	StopsAtEOF   bool // the client also stops when its standard input is closed
+	CancelsWaits bool // that stop cancels the waiting acquires, as End does
 }
 
-// readiness counts the names that a client has locked. When it has had each of them it is at work on all
-// nodes, and says so by a file beside its history.
+// readiness tracks which locks a client has acquired. Once it has acquired each of them, the client creates a file
+// beside its history. startClients waits for that file, so that no fault comes before the load.
 type readiness struct {
 	mu    sync.Mutex
 	names map[string]bool
 }
 
-// readySuffix ends the name of that file.
+// readySuffix is appended to the history's path to name that file.
 const readySuffix = ".works"
 
 func (r *readiness) noteAcquired(name string, o *clientConfig) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if r.names[name] {
 		return nil
 	}
+
 	r.names[name] = true
 	if len(r.names) < o.Locks {
 		return nil
@@ -60,7 +65,7 @@ func (r *readiness) noteAcquired(name string, o *clientConfig) error {
 	return os.WriteFile(o.File+readySuffix, nil, 0o600)
 }
 
-// settings are what every client of a run, and the test that prepares it, share.
+// settings returns the options that all Lockers of a test share.
 func settings(ttl time.Duration) []redlock.Option {
 	return []redlock.Option{redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl), redlock.WithNodeTimeout(nodeTimeout(ttl))}
 }
@@ -76,9 +81,9 @@ func masters(addrs []string) []redlock.Node {
 	return nodes
 }
 
-// recorder are what the workers of a client saw.
+// recorder collects the operations of a client's workers.
 type recorder struct {
-	lastToken atomic.Int64 // token
+	lastToken atomic.Int64
 	mu        sync.Mutex
 	ops       judge.History
 }
@@ -89,8 +94,8 @@ func (r *recorder) add(ops ...judge.Op) {
 	r.ops = append(r.ops, ops...)
 }
 
-// clientMain is a client process: it locks and releases until the end of the
-// run, writes what it saw, and leaves no goroutine behind.
+// clientMain runs a client process. It acquires and releases locks until the end of the run, and then writes its
+// history. It fails if the closed Locker has left a goroutine behind.
 func clientMain(text string) error {
 	var o clientConfig
 	if err := json.Unmarshal([]byte(text), &o); err != nil {
@@ -100,6 +105,7 @@ func clientMain(text string) error {
 	if err != nil {
 		return err
 	}
+
 	base := runtime.NumGoroutine()
 	ctx, cancel := context.WithTimeout(context.Background(), o.End-now)
 	defer cancel()
@@ -113,11 +119,14 @@ func clientMain(text string) error {
 			}
 		}()
 	}
+
 	var history recorder
 	err = runWorkers(ctx, &o, &history, &stop)
 	if left := awaitGoroutines(base); left > base {
 		err = errors.Join(err, fmt.Errorf("%d goroutines after Close, %d before New", left, base))
 	}
+
+	// The history is written after an error too, since the test reads it in any case.
 	f, createErr := os.Create(o.File)
 	if createErr != nil {
 		return errors.Join(err, createErr)
@@ -125,8 +134,8 @@ func clientMain(text string) error {
 	return errors.Join(err, history.ops.Write(f), f.Close())
 }
 
-// awaitGoroutines waits until the goroutines are back to base, and says how many there
-// are: a goroutine that has returned may still be counted for a moment.
+// awaitGoroutines waits up to a second for the number of goroutines to fall to base, and returns that number. A
+// goroutine that has returned may still be counted for a moment.
 func awaitGoroutines(base int) int {
 	for range 100 {
 		if runtime.NumGoroutine() <= base {
@@ -137,8 +146,8 @@ func awaitGoroutines(base int) int {
 	return runtime.NumGoroutine()
 }
 
-// runWorkers is the run of one client. Stopped, it ends what it began, and begins
-// nothing more.
+// runWorkers runs the client's workers on one Locker. Once stop is set, each worker finishes its current acquire and
+// release, and returns.
 func runWorkers(ctx context.Context, o *clientConfig, history *recorder, stop *atomic.Bool) error {
 	nodes := masters(o.Addrs)
 	if o.URLs != nil {
@@ -152,6 +161,7 @@ func runWorkers(ctx context.Context, o *clientConfig, history *recorder, stop *a
 	if err != nil {
 		return err
 	}
+
 	errs := make([]error, o.Goroutines)
 	ready := readiness{names: make(map[string]bool)}
 	var wg sync.WaitGroup
@@ -162,11 +172,12 @@ func runWorkers(ctx context.Context, o *clientConfig, history *recorder, stop *a
 			}
 		})
 	}
+
 	wg.Wait()
 	return errors.Join(errors.Join(errs...), l.Close())
 }
 
-// lockOnce is one acquisition, and its end.
+// lockOnce acquires a random lock, works under it, releases it, and records the operations.
 func lockOnce(ctx context.Context, o *clientConfig, l *redlock.Locker, history *recorder, ready *readiness) error {
 	op := judge.Op{Client: o.Client, Kind: judge.Acquire, Name: fmt.Sprintf("chaos-%d", rand.IntN(o.Locks))}
 	var err error
@@ -179,27 +190,32 @@ func lockOnce(ctx context.Context, o *clientConfig, l *redlock.Locker, history *
 	if err != nil {
 		return err
 	}
+
 	if lockErr != nil {
 		op.Outcome = judge.Failed
 		history.add(op)
-		return nil //nolint:nilerr // the history has it
+		return nil //nolint:nilerr // the failure is in the history, for the judge
 	}
+
+	// The judge needs a distinct token for each lease. Lease.Token would repeat after a hand-over within the process.
 	op.Outcome = judge.OK
 	op.Token = fmt.Sprintf("%s-%d", o.Client, history.lastToken.Add(1))
 	if err := ready.noteAcquired(op.Name, o); err != nil {
 		return err
 	}
+
 	work(lease, o.TTL)
 	return releaseAndRecord(lease, op, history)
 }
 
-// work holds for some milliseconds, and now and then for longer than the TTL,
-// so that renewal has to carry the lease through the fault.
+// work holds the lock for some milliseconds, and now and then for longer than the TTL, so that renewals meet the faults
+// too.
 func work(lease *redlock.Lease, ttl time.Duration) {
 	d := time.Duration(1+rand.IntN(5)) * time.Millisecond
 	if rand.IntN(200) == 0 {
 		d = ttl * 3 / 2
 	}
+
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -208,10 +224,11 @@ func work(lease *redlock.Lease, ttl time.Duration) {
 	}
 }
 
-// releaseAndRecord ends a lease. Its promise lasts to a moment at which the holder still relied on
-// it for good reason: the clock is read first and the lease asked after,
-// and a lost lease counts only to the end of its validity.
+// releaseAndRecord releases a lease, and records its acquire op and the release. It sets op.Until to the last moment at
+// which the holder was entitled to rely on the lease.
 func releaseAndRecord(lease *redlock.Lease, op judge.Op, history *recorder) (err error) {
+	// The clock is read before the lease is checked, so a lease that is still valid was valid at that time. A lost
+	// lease counts only to the end of its validity.
 	op.Until, err = chaos.Monotonic()
 	if err != nil {
 		return err
@@ -224,6 +241,7 @@ func releaseAndRecord(lease *redlock.Lease, op judge.Op, history *recorder) (err
 		}
 		op.Until = min(op.Until, now+time.Until(lease.Until()))
 	}
+
 	end := judge.Op{Client: op.Client, Kind: judge.Release, Name: op.Name, Token: op.Token, Start: op.Until, End: op.Until, Outcome: judge.OK}
 	if err := lease.Release(context.Background()); err != nil && !lost {
 		lost = errors.Is(err, redlock.ErrLost)
@@ -231,6 +249,8 @@ func releaseAndRecord(lease *redlock.Lease, op judge.Op, history *recorder) (err
 			end.Outcome = judge.Unknown
 		}
 	}
+
+	// A lost lease gets no release in the history: to the judge it has expired at op.Until.
 	history.add(op)
 	if !lost {
 		history.add(end)

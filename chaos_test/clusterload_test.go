@@ -10,16 +10,16 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// Three votes on a Cluster of three masters and their replicas, with four processes at
-// work. Slots that move and come back, and a failover alone, cost one vote: there is
-// progress within 5 s. While a second master's vote is out within the quarantine of the first nobody can
-// lock until that ends; then there is progress again. No two ever hold.
+// Four processes take locks with three votes on a Cluster of three masters and their replicas. Moving slots or a single
+// failover costs one vote, so locks are granted again within 5 s. If a second master fails during the quarantine of the
+// first, no lock is granted until that quarantine ends. There are never two holders.
 //
 //gotest:campaign
 func TestClusterUnderLoad(t *testing.T) {
 	testmain.Long(t)
 	lightQueue.join(t)
 	testmain.NeedRedis(t)
+
 	c, err := redisproc.StartCluster(t.Context(), 3, 1, "--cluster-require-full-coverage", "no",
 		"--min-replicas-to-write", "1", "--min-replicas-max-lag", "10")
 	if err != nil {
@@ -30,13 +30,14 @@ func TestClusterUnderLoad(t *testing.T) {
 			t.Error(err)
 		}
 	})
+
 	url := "redis+cluster://" + strings.Join(c.Addrs(), ",") + "?votes=3"
 	initURLs(t, url)
 	clients := startClients(t, 4, 2*groupsQuarantine+time.Minute, clientConfig{URLs: []string{url}, Locks: 4, Goroutines: 4, TTL: groupsTTL, StopsAtEOF: true})
 
 	moved := failover{earliest: monotonic(t)}
-	// Buckets of the third vote: away, and back once all know. Two masters that take slots at the
-	// same time may give themselves the same epoch, and then the servers long disagree on slots.
+	// Move slots of the third vote away, and back only once all servers know of the move. Two masters that take slots
+	// at the same time may give themselves the same epoch, and the servers then disagree for a long time.
 	for _, to := range []*redisproc.Server{c.Masters[0], c.Masters[2]} {
 		for k := range 8 {
 			slot := (44 + k) * 256
@@ -54,9 +55,12 @@ func TestClusterUnderLoad(t *testing.T) {
 
 	preventShortQuarantine(t, c.Masters[0])
 	first := promote(t, c.Replicas[0][0], nil, func() error { return c.Failover(t.Context(), c.Replicas[0][0]) })
-	time.Sleep(time.Until(first.seen.Add(groupsProgress))) // progress by the two others
+	time.Sleep(time.Until(first.seen.Add(groupsProgress))) // the two other votes must grant locks meanwhile
+
+	// With the first vote still in quarantine, killing a second master leaves no quorum.
 	second := promote(t, c.Replicas[1][0], c.Masters[1], nil)
 	time.Sleep(time.Until(first.seen.Add(groupsQuarantine + groupsProgress)))
+
 	history := clients.end(t)
 	clients.mustPassJudge(t, judge.Patience{Grants: 200}, judge.Options{})
 	checkGrantTimes(t, history, []failover{moved, first}, first, second)

@@ -17,11 +17,11 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// composeEnv names profiles of docker-compose.yml that TestComposeUp starts:
-// they publish fixed ports and take half a minute, so none is started unasked.
+// composeEnv names the profiles of docker-compose.yml that TestComposeUp starts. None is started by default, since they
+// publish fixed ports and take half a minute.
 const composeEnv = "REDLOCK_TEST_COMPOSE"
 
-// deployments is what docker-compose.yml promises: each profile's services, and
+// deployments has, for each profile of docker-compose.yml, the expected numbers of services and published ports, and
 // the addresses of the nodes as a user gives them.
 var deployments = map[string]struct {
 	services int
@@ -46,6 +46,7 @@ func loadCompose(t *testing.T, profiles ...string) *types.Project {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	p, err := o.LoadProject(t.Context())
 	if err != nil {
 		t.Fatalf("Compose v2 refuses docker-compose.yml: %v", err)
@@ -53,8 +54,8 @@ func loadCompose(t *testing.T, profiles ...string) *types.Project {
 	return p
 }
 
-// TestComposeFile loads the file with the library of Compose v2 and holds each
-// profile to what its header says.
+// TestComposeFile loads docker-compose.yml with the library of Compose v2, and checks each profile against the
+// description in the file's header.
 func TestComposeFile(t *testing.T) {
 	if p := loadCompose(t); len(p.Services) != deployments["masters"].services {
 		t.Errorf("without a profile %v start; .env should name the masters", p.ServiceNames())
@@ -62,12 +63,14 @@ func TestComposeFile(t *testing.T) {
 	if p := loadCompose(t, "masters", "sentinels", "cluster"); len(p.DisabledServices) != 0 {
 		t.Errorf("services of no profile: %v", p.DisabledServices)
 	}
+
 	for profile, want := range deployments {
 		t.Run(profile, func(t *testing.T) {
 			p := loadCompose(t, profile)
 			if len(p.Services) != want.services {
 				t.Errorf("%d services, want %d: %v", len(p.Services), want.services, p.ServiceNames())
 			}
+
 			var ports, stores []string
 			for name, s := range p.Services {
 				if s.Image != localImage {
@@ -86,12 +89,14 @@ func TestComposeFile(t *testing.T) {
 					t.Errorf("%s: no port of its network %q is published", name, of)
 				}
 			}
+
 			if len(ports) != want.ports || !distinct(ports) {
 				t.Errorf("ports %v, want %d different ones", ports, want.ports)
 			}
 			if !distinct(stores) {
 				t.Errorf("two servers share a volume: %v", stores)
 			}
+
 			published := strings.Join(ports, " ")
 			for _, node := range want.nodes {
 				for _, addr := range strings.Split(node, "127.0.0.1:")[1:] {
@@ -113,7 +118,7 @@ func distinct(all []string) bool {
 }
 
 // TestComposeUp starts the profiles that REDLOCK_TEST_COMPOSE names, takes a lock,
-// stops a master and takes it again:
+// kills a master and takes the lock again:
 //
 //	REDLOCK_TEST_COMPOSE="masters sentinels cluster" go -C chaos_test test -run TestComposeUp .
 func TestComposeUp(t *testing.T) {
@@ -125,6 +130,7 @@ func TestComposeUp(t *testing.T) {
 			t.Setenv("REDLOCK_REDIS_IMAGE", localImage)
 			compose(t, profile, "up", "-d")
 			t.Cleanup(func() { compose(t, profile, "down", "-v") })
+
 			nodes, err := redlock.ParseNodes(deployments[profile].nodes...)
 			if err != nil {
 				t.Fatal(err)
@@ -135,11 +141,13 @@ func TestComposeUp(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer l.Close()
+
 			started := time.Now()
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 			defer cancel()
-			// A group takes writes once its replicas are in sync; one that did so after
-			// the others begins with a quarantine.
+
+			// A Sentinel group accepts writes only once its replicas are in sync, so Init may fail at first. A group
+			// that is ready later than the others begins with a quarantine.
 			retryUntilDone(ctx, t, func() error { return l.Init(ctx) })
 			retryUntilDone(ctx, t, func() error {
 				for _, r := range l.Check(ctx) {
@@ -150,10 +158,12 @@ func TestComposeUp(t *testing.T) {
 				return nil
 			})
 			t.Logf("fit after %v", time.Since(started))
+
 			held := func(ctx context.Context) error { return ctx.Err() }
 			if err := l.Do(ctx, "compose", held); err != nil {
 				t.Fatal(err)
 			}
+
 			compose(t, profile, "kill", victims[profile])
 			if err := l.Do(ctx, "compose", held, redlock.WithWait(20*time.Second)); err != nil {
 				t.Errorf("one server of the %s is dead: %v", profile, err)
@@ -162,7 +172,7 @@ func TestComposeUp(t *testing.T) {
 	}
 }
 
-// retryUntilDone repeats what fails until the context ends.
+// retryUntilDone calls try until it succeeds, and fails the test if ctx ends first.
 func retryUntilDone(ctx context.Context, t *testing.T, try func() error) {
 	t.Helper()
 	for err := try(); err != nil; err = try() {
@@ -174,15 +184,19 @@ func retryUntilDone(ctx context.Context, t *testing.T, try func() error) {
 	}
 }
 
-// compose runs Compose v2, or docker-compose 1.29, whichever is there.
+// compose runs Compose v2 if that is installed, and otherwise docker-compose 1.29.
 func compose(t *testing.T, profile string, args ...string) {
 	t.Helper()
+
+	// The test's context has ended by the time that the cleanup runs "down".
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(t.Context()), 3*time.Minute)
 	defer cancel()
+
 	argv := []string{"docker-compose"}
 	if exec.CommandContext(ctx, "docker", "compose", "version").Run() == nil {
 		argv = []string{"docker", "compose"}
 	}
+
 	argv = append(argv, "-f", "../docker-compose.yml", "-p", "redlock-test", "--profile", profile)
 	argv = append(argv, args...)
 	if out, err := exec.CommandContext(ctx, argv[0], argv[1:]...).CombinedOutput(); err != nil {

@@ -10,22 +10,23 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// Five nodes in containers, each at its own port with its data on disk. Two are
-// killed in the middle of what the clients do, and come back later with what
-// they had. A restart changes a node's master_replid, so they abstain for Q, and
-// then vote again.
+// Five nodes run in containers, each with its own port and its data on disk. Two are killed under load, and later
+// restart with their data. A restart changes a node's master_replid, so they do not vote during their quarantine.
+// Afterwards they vote again.
 func TestContainersKilledAndStartedAgain(t *testing.T) {
 	testmain.Long(t)
 	lightQueue.join(t)
+
 	const (
 		ttl        = time.Second
 		quarantine = ttl + ttl/100 + 2*time.Second
-		phase      = 4 * time.Second // of work before the kill, without the two, and with them again
+		phase      = 4 * time.Second // of load before the kill, while the two are down, and after their quarantine
 	)
 	nodes, addrs := startNodes(t, 5)
 	initNodes(t, addrs, settings(ttl)...)
-	// The clients work until they are told to end: their requests begin the quarantine of a node that is back,
-	// and a busy engine brings it back late. The length is for a test that does not get that far.
+
+	// The clients run until clients.end stops them: their requests begin the quarantine of a restarted node, and a busy
+	// container engine may restart it late. The two minutes only bound a test that does not get that far.
 	clients := startClients(t, 3, 2*time.Minute, clientConfig{Addrs: addrs, Locks: 4, Goroutines: 4, TTL: ttl, StopsAtEOF: true, CancelsWaits: true})
 
 	time.Sleep(phase)
@@ -37,12 +38,14 @@ func TestContainersKilledAndStartedAgain(t *testing.T) {
 	nodes[1].start()
 	back := time.Now()
 	nodes[3].start()
-	// Who looks has time, on a machine that is busy with all this.
+
+	// The checking Locker gets a long timeout, because the containers load the machine.
 	l := newLocker(t, addrs, append(settings(ttl), redlock.WithNodeTimeout(2*time.Second))...)
 	eventually(t, 4*quarantine, "all five nodes are sound", func() bool {
-		time.Sleep(50 * time.Millisecond) // a check is work for the nodes
+		time.Sleep(50 * time.Millisecond) // each check loads the nodes
 		return allHealthy(t.Context(), l)
 	})
+
 	withoutVote := time.Since(back)
 	t.Logf("started them again; they vote %v later, Q is %v", withoutVote.Round(time.Millisecond), quarantine)
 	if withoutVote < quarantine {
@@ -57,7 +60,7 @@ func TestContainersKilledAndStartedAgain(t *testing.T) {
 		mustHaveNoLockKeys(t, a)
 	}
 
-	// Without two others there is no majority but with the two that were killed.
+	// With two other nodes killed, a quorum needs the votes of both restarted nodes.
 	nodes[0].kill()
 	nodes[2].kill()
 	lease, err := l.Acquire(t.Context(), "needs both", redlock.WithWait(2*time.Second))

@@ -11,17 +11,17 @@ import (
 
 const quarantineKey = "redlock:quarantine:lock:"
 
-// containerFault is something that happens to a node as a whole.
+// containerFault is a fault of a node's whole container.
 type containerFault struct {
 	name            string
 	inject          func(*node)
 	undo            func(*node)
-	nodes           [2]int // a minority of five, at the same time
-	needsQuarantine bool   // so far as the lock can know: it abstains for Q when it is back
+	nodes           [2]int // the two of five nodes that it hits at the same time
+	needsQuarantine bool   // the lock cannot rule out that the node has lost data
 }
 
-// What can happen to a container, in the order of the test. What is not
-// forgotten comes first: those nodes have to vote again without a quarantine.
+// containerFaults are injected in this order. The faults that lose no data come first: those nodes must vote again
+// without a quarantine.
 var containerFaults = []containerFault{
 	{name: "paused", inject: (*node).pause, undo: (*node).unpause, nodes: [2]int{0, 1}},
 	{name: "cut off from its network", inject: (*node).disconnect, undo: (*node).connect, nodes: [2]int{2, 3}},
@@ -29,36 +29,39 @@ var containerFaults = []containerFault{
 	{name: "replaced by an empty one", inject: (*node).kill, undo: (*node).replace, nodes: [2]int{1, 2}, needsQuarantine: true},
 }
 
-// Five nodes in containers. While twelve workers in three processes lock four
-// names, two nodes at a time are paused, cut off, stopped, and replaced by empty
-// ones. No name has two holders, and each goes on being granted, also while the
-// fault is on. A node that forgot nothing votes as soon as it is back; one that
-// may have forgotten abstains for Q first.
+// Five nodes run in containers. While twelve workers in three processes compete for four locks, two nodes at a time are
+// paused, partitioned, restarted, and replaced by empty ones. No lock has two holders, and each is still granted during
+// the faults. A node that lost no data votes as soon as it is back, and the others after their quarantine.
 func TestContainersUnderFaults(t *testing.T) {
 	testmain.Long(t)
 	lightQueue.join(t)
+
 	const (
 		ttl        = time.Second
 		quarantine = ttl + ttl/100 + 2*time.Second
-		slack      = 2 * time.Second // two slow cores, race detector in three clients
-		// A name that nobody holds is granted after the next poll, should its wake-up
-		// have been lost with the node that was to send it (1 s and a tenth), in a
-		// round that may wait for the silent nodes, and be made twice.
+		slack      = 2 * time.Second // for two slow cores, with the race detector in three clients
+		// bound is how long a free lock may take to be granted. If the wake-up was lost with its node, the waiter
+		// notices at its next poll, after 1.1 s. Its round may wait for the silent nodes, and may be needed twice.
 		bound = 1100*time.Millisecond + 2*ttl/10 + slack
-		fault = bound + 200*time.Millisecond // so that progress is judged while it is on
+		fault = bound + 200*time.Millisecond // the judge checks progress only in a window that is longer than bound
 	)
+
 	nodes, addrs := startNodes(t, 5)
 	initNodes(t, addrs, settings(ttl)...)
-	// Who looks has time, on a machine that is busy with all this.
+
+	// The checking Locker gets a long timeout, because the containers load the machine.
 	l := newLocker(t, addrs, append(settings(ttl), redlock.WithNodeTimeout(2*time.Second))...)
-	// They are told to end; the length is for a test that does not get that far.
+
+	// The clients run until clients.end stops them. The two minutes only bound a test that does not get that far.
 	clients := startClients(t, 3, 2*time.Minute, clientConfig{Addrs: addrs, Locks: 4, Goroutines: 4, TTL: ttl, StopsAtEOF: true})
 
-	var windows []judge.Window // between each two changes
+	// Progress is judged in the windows in which no fault is being injected or undone.
+	var windows []judge.Window
 	from := monotonic(t)
 	endWindow := func() {
 		windows = append(windows, judge.Window{From: from, To: monotonic(t)})
 	}
+
 	for _, f := range containerFaults {
 		endWindow()
 		for _, i := range f.nodes {
@@ -66,29 +69,33 @@ func TestContainersUnderFaults(t *testing.T) {
 		}
 		from = monotonic(t)
 		time.Sleep(fault)
+
 		endWindow()
 		for _, i := range f.nodes {
 			f.undo(nodes[i])
 		}
 		from = monotonic(t)
+
 		back := time.Now()
 		quarantined := false
 		eventually(t, 4*quarantine, "all five nodes are sound", func() bool {
-			time.Sleep(50 * time.Millisecond) // a check is work for the nodes
+			time.Sleep(50 * time.Millisecond) // each check loads the nodes
 			for _, i := range f.nodes {
 				quarantined = quarantined || get(t, admin(t, addrs[i]), quarantineKey) != ""
 			}
 			return allHealthy(t.Context(), l)
 		})
+
 		withoutVote := time.Since(back)
 		t.Logf("%s: nodes %v are sound %v after they are back", f.name, f.nodes, withoutVote.Round(time.Millisecond))
 		switch {
-		case f.needsQuarantine && withoutVote < quarantine-time.Second: // it may have begun as soon as a client found them
+		case f.needsQuarantine && withoutVote < quarantine-time.Second: // a client may have begun the quarantine before undo returned
 			t.Errorf("%s: the nodes abstained for %v only, Q is %v", f.name, withoutVote, quarantine)
 		case quarantined != f.needsQuarantine:
 			t.Errorf("%s: a quarantine was seen: %v, want %v", f.name, quarantined, f.needsQuarantine)
 		}
 	}
+
 	clients.end(t)
 	endWindow()
 	clients.mustPassJudge(t, judge.Patience{Gap: bound, Grants: 200}, judge.Options{Quiet: windows, Bound: judge.Bound{All: bound, Slack: slack}})

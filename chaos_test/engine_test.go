@@ -22,19 +22,22 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
+// This file runs Redis servers in containers, and injects faults through the container engine.
+
 const (
 	publicImage = "redis:7-alpine"
 	localImage  = "redlock/redis:local" // what image.sh builds
 	redisPort   = "6379/tcp"
-	// A pull may hang for ever where packets to the registry are dropped.
+	// pullTimeout bounds a pull, which may hang for ever where packets to the registry are dropped.
 	pullTimeout = 90 * time.Second
 )
 
-// engine is the container engine, or the end of the test.
+// engine returns a client of the container engine. Without an engine the test is skipped, or fails in CI.
 func engine(t *testing.T) *testcontainers.DockerClient {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Second)
 	defer cancel()
+
 	cli, err := dial(ctx)
 	if err != nil {
 		testmain.Need(t, fmt.Errorf("no container engine answers, so nothing was tested in containers: %w", err))
@@ -43,7 +46,7 @@ func engine(t *testing.T) *testcontainers.DockerClient {
 	return cli
 }
 
-// dial makes an error of testcontainers' panic where it finds no engine.
+// dial connects to the engine. Testcontainers panics if it finds none, and dial returns that as an error.
 func dial(ctx context.Context) (cli *testcontainers.DockerClient, err error) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -53,13 +56,14 @@ func dial(ctx context.Context) (cli *testcontainers.DockerClient, err error) {
 	return testcontainers.NewDockerClientWithOpts(ctx)
 }
 
-// configureTestcontainers sets its variables, unless the user has. TestMain calls it, since parallel
-// tests cannot call t.Setenv.
+// configureTestcontainers sets the environment variables of testcontainers, unless the user has. TestMain calls it,
+// since parallel tests cannot call t.Setenv.
 func configureTestcontainers() error {
-	// The reaper is an image of its own, and need not be there; the test cleans
-	// up after itself. In a container the guess of the engine's address is the
-	// gateway, but ports are published on loopback.
+	// Ryuk, which removes leftover containers, needs an image that may be missing. The tests clean up themselves.
 	err := setDefault("TESTCONTAINERS_RYUK_DISABLED", "true")
+
+	// Inside a container, testcontainers takes the gateway for the engine's address, but the ports are published on
+	// loopback.
 	if _, outside := os.Stat("/.dockerenv"); outside != nil {
 		return err
 	}
@@ -76,12 +80,13 @@ func setDefault(key, value string) error {
 // imageMu keeps two tests from pulling or building the same image at once.
 var imageMu sync.Mutex
 
-// redisImage is an image that the engine has: the one that is named, the public
-// one, or one built from this machine's packages.
+// redisImage returns an image that the engine has: the one in REDLOCK_REDIS_IMAGE, the public one, or one built from
+// this machine's packages.
 func redisImage(t *testing.T, cli *testcontainers.DockerClient) string {
 	t.Helper()
 	imageMu.Lock()
 	defer imageMu.Unlock()
+
 	named := os.Getenv("REDLOCK_REDIS_IMAGE")
 	if named == "" {
 		if hasImage(t, cli, publicImage) {
@@ -92,6 +97,7 @@ func redisImage(t *testing.T, cli *testcontainers.DockerClient) string {
 		}
 		named = localImage
 	}
+
 	if hasImage(t, cli, named) {
 		return named
 	}
@@ -100,6 +106,7 @@ func redisImage(t *testing.T, cli *testcontainers.DockerClient) string {
 			return named
 		}
 	}
+
 	ctx, cancel := context.WithTimeout(t.Context(), pullTimeout)
 	defer cancel()
 	if out, err := exec.CommandContext(ctx, "./image.sh", named).CombinedOutput(); err != nil {
@@ -118,6 +125,7 @@ func pullImage(t *testing.T, cli *testcontainers.DockerClient, image string) boo
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), pullTimeout)
 	defer cancel()
+
 	progress, err := cli.ImagePull(ctx, image, client.ImagePullOptions{})
 	if err == nil {
 		err = progress.Wait(ctx)
@@ -129,8 +137,8 @@ func pullImage(t *testing.T, cli *testcontainers.DockerClient, image string) boo
 	return err == nil
 }
 
-// node is a Redis in a container, at a fixed port of the host: a port that the
-// engine chooses changes with every start.
+// node is a Redis server in a container. Its port on the host is fixed, since a port that the engine chooses changes
+// with every start.
 type node struct {
 	t     *testing.T
 	cli   *testcontainers.DockerClient
@@ -140,19 +148,21 @@ type node struct {
 	addr  string
 }
 
-// startNodes starts n of them. They persist their data, as a lock's nodes should.
+// startNodes starts n nodes that sync every write to disk.
 func startNodes(t *testing.T, n int) (all []*node, addrs []string) {
 	t.Helper()
 	cli := engine(t)
 	image := redisImage(t, cli)
 	t.Logf("image %s", image)
-	// A network of the test's own: on the engine's default one a container that is
-	// connected again does not get its published port back.
+
+	// The test needs its own network: on the engine's default one, a reconnected container does not get its published
+	// port back.
 	nw, err := tcnetwork.New(t.Context())
 	testcontainers.CleanupNetwork(t, nw)
 	if err != nil {
 		t.Fatalf("making a network: %v", err)
 	}
+
 	for range n {
 		nd := &node{t: t, cli: cli, net: nw, image: image}
 		nd.run()
@@ -176,6 +186,7 @@ func (n *node) run() {
 	if err != nil {
 		n.t.Fatalf("starting a container of %s: %v", n.image, err)
 	}
+
 	awaitRedis(n.t, n.addr)
 }
 
@@ -196,11 +207,12 @@ func (n *node) create() error {
 		testcontainers.WithWaitStrategyAndDeadline(time.Minute,
 			wait.ForLog("Ready to accept connections").WithPollInterval(10*time.Millisecond)),
 	)
+
 	testcontainers.CleanupContainer(n.t, n.c)
 	return err
 }
 
-// must fails the test if the engine could not do something to the node.
+// must fails the test if an action of the engine on the node has failed.
 func (n *node) must(what string, err error) {
 	n.t.Helper()
 	if err != nil {
@@ -208,14 +220,14 @@ func (n *node) must(what string, err error) {
 	}
 }
 
-// kill ends the node without a word to anybody (SIGKILL).
+// kill kills the server with SIGKILL.
 func (n *node) kill() {
 	n.t.Helper()
 	_, err := n.cli.ContainerKill(n.t.Context(), n.c.GetContainerID(), client.ContainerKillOptions{Signal: "KILL"})
 	n.must("killing", err)
 }
 
-// start starts it again, with its data and at its port.
+// start restarts the container, with its data and its port.
 func (n *node) start() {
 	n.t.Helper()
 	_, err := n.cli.ContainerStart(n.t.Context(), n.c.GetContainerID(), client.ContainerStartOptions{})
@@ -223,14 +235,14 @@ func (n *node) start() {
 	awaitRedis(n.t, n.addr)
 }
 
-// stop asks the server to end (SIGTERM), and waits until it has.
+// stop shuts the server down with SIGTERM, and waits until it has exited.
 func (n *node) stop() {
 	n.t.Helper()
 	_, err := n.cli.ContainerStop(n.t.Context(), n.c.GetContainerID(), client.ContainerStopOptions{})
 	n.must("stopping", err)
 }
 
-// replace has a new container with no data take the place of one that is dead.
+// replace removes the dead container, and starts an empty one at the same port.
 func (n *node) replace() {
 	n.t.Helper()
 	n.must("removing", testcontainers.TerminateContainer(n.c, testcontainers.StopTimeout(0)))
@@ -238,15 +250,14 @@ func (n *node) replace() {
 	awaitRedis(n.t, n.addr)
 }
 
-// pause freezes all processes of the container: it accepts what is sent, and
-// answers nothing.
+// pause freezes all processes of the container. Its port still accepts requests, but none is answered.
 func (n *node) pause() {
 	n.t.Helper()
 	_, err := n.cli.ContainerPause(n.t.Context(), n.c.GetContainerID(), client.ContainerPauseOptions{})
 	n.must("pausing", err)
 }
 
-// unpause lets it go on.
+// unpause resumes a paused container.
 func (n *node) unpause() {
 	n.t.Helper()
 	_, err := n.cli.ContainerUnpause(n.t.Context(), n.c.GetContainerID(), client.ContainerUnpauseOptions{})
@@ -254,8 +265,7 @@ func (n *node) unpause() {
 	awaitRedis(n.t, n.addr)
 }
 
-// disconnect takes the container's network away. The server lives on; who dials
-// its port is refused.
+// disconnect takes the container off its network. The server keeps running, but connections to its port are refused.
 func (n *node) disconnect() {
 	n.t.Helper()
 	_, err := n.cli.NetworkDisconnect(n.t.Context(), n.net.ID, client.NetworkDisconnectOptions{Container: n.c.GetContainerID()})
@@ -270,7 +280,7 @@ func (n *node) connect() {
 	awaitRedis(n.t, n.addr)
 }
 
-// freeAddr is an address on loopback that nobody listens on now.
+// freeAddr returns a loopback address whose port is free at the moment.
 func freeAddr(t *testing.T) string {
 	t.Helper()
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -285,8 +295,10 @@ func freeAddr(t *testing.T) string {
 func awaitRedis(t *testing.T, addr string) {
 	t.Helper()
 	eventually(t, 10*time.Second, "an answer of "+addr, func() bool {
-		c := admin(t, addr) // a new one for each try: a pool remembers that its dial failed
+		// Each try gets a new client, since a pool remembers that its dial failed.
+		c := admin(t, addr)
 		defer c.Close()
+
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		return c.Ping(ctx).Err() == nil

@@ -9,32 +9,35 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// The crash that breaks textbook Redlock: a lease stands on a bare majority, one
-// node of it comes back empty, and with the third node it could make a second
-// majority. It abstains until everything that it forgot has ended, and the
-// holder's renewal puts the key back there, so the holder does not even notice.
+// This is the crash that breaks textbook Redlock. A bare quorum has granted a lease, and one node of it restarts empty.
+// Together with the third node, it could now grant the lock again. Here it does not vote until every lease that it lost
+// has expired. The holder's renewal restores the key there, so the holder keeps its lease.
 func TestEmptyRestartOfOneNodeMakesNoSecondHolder(t *testing.T) {
 	testmain.Long(t)
-	const ttl = 3 * time.Second // for a restart and two renewals
+	const ttl = 3 * time.Second // enough for a restart and two renewals
 	const quarantine = ttl + ttl/100 + 2*time.Second
+
 	servers, addrs := startServers(t, 3)
 	initNodes(t, addrs, settings(ttl)...)
 	holder := newLocker(t, addrs, settings(ttl)...)
 	rival := newLocker(t, addrs, settings(ttl)...)
-	if _, err := rival.Inspect(t.Context(), "n"); err != nil { // so that it has connections before the fault
+	if _, err := rival.Inspect(t.Context(), "n"); err != nil { // connects the rival before the fault
 		t.Fatal(err)
 	}
 
-	servers[2].Kill() // the third node is dead: the lease stands on a bare majority
+	// With the third node dead, the lease has only a bare quorum.
+	servers[2].Kill()
 	lease, err := holder.Acquire(t.Context(), "n")
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	killed := time.Now()
 	if err := servers[1].Restart(t.Context(), true); err != nil {
 		t.Fatal(err)
 	}
 	back := time.Now()
+
 	key := "lock:n"
 	c := admin(t, addrs[1])
 	readded := eventually(t, ttl, "the renewal puts the key back", func() bool {
@@ -43,7 +46,7 @@ func TestEmptyRestartOfOneNodeMakesNoSecondHolder(t *testing.T) {
 	})
 	t.Logf("key back on the emptied node after %v", readded)
 
-	// The rival asks all the time, past the end of the quarantine.
+	// The rival keeps trying until after the end of the quarantine.
 	var quarantined, held int
 	var firstVote time.Duration // when the node was first seen to vote again
 	for time.Since(back) < quarantine+2*time.Second {
@@ -53,17 +56,19 @@ func TestEmptyRestartOfOneNodeMakesNoSecondHolder(t *testing.T) {
 			t.Fatalf("second holder (%s) %v after the restart; the first says %v", got.Token(), time.Since(back), lease.Err())
 		case errors.Is(err, redlock.ErrQuarantined):
 			quarantined++
-		case errors.Is(err, redlock.ErrHeld): // which takes a majority of votes, and the third node is dead
+		case errors.Is(err, redlock.ErrHeld): // needs a quorum of votes, so the restarted node has voted
 			held++
 			if firstVote == 0 {
 				firstVote = time.Since(killed)
 			}
 		}
+
 		if err := lease.Err(); err != nil {
 			t.Fatalf("the holder lost its lease %v after the restart: %v", time.Since(back), err)
 		}
 		time.Sleep(5 * time.Millisecond)
 	}
+
 	t.Logf("rival refused %d times by quarantine, %d times as held (first %v after the restart, Q is %v)", quarantined, held, firstVote, quarantine)
 	votedEarly := held > 0 && firstVote < quarantine
 	if quarantined == 0 || votedEarly {
@@ -83,12 +88,13 @@ func TestEmptyRestartOfOneNodeMakesNoSecondHolder(t *testing.T) {
 	if err := after.Release(t.Context()); err != nil {
 		t.Errorf("Release: %v", err)
 	}
+
 	mustHaveNoLockKeys(t, addrs[0])
 	mustHaveNoLockKeys(t, addrs[1])
 }
 
-// The same without a holder's renewal to help: every lease that the nodes forgot
-// must have ended before they grant again, also when all of them forgot.
+// All nodes restart empty, and no renewal restores the key. The nodes must not grant the lock again before the lost
+// lease has expired.
 func TestEmptyRestartOfAllNodesMakesNoSecondHolder(t *testing.T) {
 	testmain.Long(t)
 	const ttl = time.Second
@@ -96,16 +102,19 @@ func TestEmptyRestartOfAllNodesMakesNoSecondHolder(t *testing.T) {
 	initNodes(t, addrs, settings(ttl)...)
 	holder := newLocker(t, addrs, settings(ttl)...)
 	rival := newLocker(t, addrs, settings(ttl)...)
+
 	lease, err := holder.Acquire(t.Context(), "n", redlock.WithoutRenewal())
 	if err != nil {
 		t.Fatal(err)
 	}
 	until := lease.Until()
+
 	for _, s := range servers {
 		if err := s.Restart(t.Context(), true); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	start := time.Now()
 	second, err := rival.Acquire(t.Context(), "n", redlock.WithWait(10*time.Second))
 	if err != nil {
@@ -115,8 +124,9 @@ func TestEmptyRestartOfAllNodesMakesNoSecondHolder(t *testing.T) {
 	if time.Now().Before(until) {
 		t.Errorf("two holders: the second before %v, the end of the first", until)
 	}
+
 	if err := second.Release(t.Context()); err != nil {
 		t.Errorf("Release: %v", err)
 	}
-	_ = lease.Release(t.Context()) // it ended long ago, and says so
+	_ = lease.Release(t.Context()) // fails, since the lease has expired
 }

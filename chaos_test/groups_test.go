@@ -17,20 +17,21 @@ import (
 
 const (
 	groupsTTL = time.Second
-	// groupsQuarantine is how long a promoted master of a group abstains with that max TTL:
-	// 1 % and 2 s more, and 12 s in which an old master may go on.
+	// groupsQuarantine is the long quarantine of a promoted master: the max TTL plus 1 % and 2 s, and 12 s more in
+	// which the old master may still grant locks.
 	groupsQuarantine = groupsTTL + groupsTTL/100 + 14*time.Second
-	// groupsProgress is within what the lock has to go on after a promotion.
+	// groupsProgress is how soon after a promotion a lock must be granted again.
 	groupsProgress = 5 * time.Second
 )
 
-// groupsRounds is how many failovers further apart than the quarantine come before the
-// two that are closer: REDLOCK_TEST_GROUPS_ROUNDS. A round takes about 20 s.
+// groupsRounds returns REDLOCK_TEST_GROUPS_ROUNDS: how many single failovers, more than a quarantine apart, come before
+// the two that overlap. A round takes about 20 s.
 func groupsRounds(t *testing.T) int {
 	text := os.Getenv("REDLOCK_TEST_GROUPS_ROUNDS")
 	if text == "" {
 		return 0
 	}
+
 	n, err := strconv.Atoi(text)
 	if err != nil {
 		t.Fatalf("REDLOCK_TEST_GROUPS_ROUNDS: %v", err)
@@ -38,15 +39,14 @@ func groupsRounds(t *testing.T) int {
 	return n
 }
 
-// failover is one promotion, by the histories' clock: it was after low,
-// and before high.
+// failover records a promotion, which happened between earliest and latest on the clock of the histories.
 type failover struct {
 	earliest, latest time.Duration
-	killed           time.Duration // the old master was killed then; 0 for one that was asked to go
-	seen             time.Time
+	killed           time.Duration // when the old master was killed; 0 if the failover was ordered
+	seen             time.Time     // latest, as a time.Time
 }
 
-// failOver promotes a group's replica, by a sentinel's order or by killing the master.
+// failOver promotes a group's replica, by SENTINEL FAILOVER or by killing the master.
 func failOver(t *testing.T, g *redisproc.Group, kill bool) failover {
 	t.Helper()
 	if kill {
@@ -55,7 +55,8 @@ func failOver(t *testing.T, g *redisproc.Group, kill bool) failover {
 	return promote(t, g.Replicas[0], nil, func() error { return g.OrderFailover(t.Context(), 0) })
 }
 
-// preventShortQuarantine keeps a master that is about to be replaced from shortening its successor's quarantine: an inquiry asks for its TIME.
+// preventShortQuarantine makes the successor of a master serve the long quarantine. Clients may shorten that after they
+// have questioned the old master. They need its TIME for this, so the command is forbidden there.
 func preventShortQuarantine(t *testing.T, old *redisproc.Server) {
 	t.Helper()
 	if err := admin(t, old.Addr()).Do(t.Context(), "acl", "setuser", "default", "-time").Err(); err != nil {
@@ -63,15 +64,17 @@ func preventShortQuarantine(t *testing.T, old *redisproc.Server) {
 	}
 }
 
-// promote waits until heir is a master: because old is killed, or order asks for it.
+// promote kills old, or calls order if old is nil, and waits until replica is a master.
 func promote(t *testing.T, replica, old *redisproc.Server, order func() error) (f failover) {
 	t.Helper()
 	watch := admin(t, replica.Addr())
 	f.earliest = monotonic(t)
+
 	if old != nil {
 		old.Kill()
 		f.killed = monotonic(t)
-	} else { // an order may return long after the promotion, so we watch meanwhile
+	} else {
+		// order may return long after the promotion, so the replica is watched meanwhile.
 		ordered := make(chan error, 1)
 		go func() { ordered <- order() }()
 		defer func() {
@@ -80,6 +83,7 @@ func promote(t *testing.T, replica, old *redisproc.Server, order func() error) (
 			}
 		}()
 	}
+
 	eventually(t, time.Minute, "a replica is promoted", func() bool {
 		before := monotonic(t)
 		info, err := watch.Info(t.Context(), "replication").Result()
@@ -89,15 +93,17 @@ func promote(t *testing.T, replica, old *redisproc.Server, order func() error) (
 		f.earliest = before
 		return false
 	})
+
 	f.latest = monotonic(t)
 	f.seen = time.Now()
 	return f
 }
 
-// startGroups starts Sentinel groups as they should be run, and gives their addresses.
+// startGroups starts n Sentinel groups of one replica and three sentinels, and returns them with their URLs.
 func startGroups(t *testing.T, n int) (groups []*redisproc.Group, urls []string) {
 	t.Helper()
 	testmain.NeedRedis(t)
+
 	for i := range n {
 		g, err := redisproc.StartGroup(t.Context(), fmt.Sprintf("g%d", i), 1, 3, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "10")
 		if err != nil {
@@ -108,13 +114,14 @@ func startGroups(t *testing.T, n int) (groups []*redisproc.Group, urls []string)
 				t.Error(err)
 			}
 		})
+
 		groups = append(groups, g)
 		urls = append(urls, "redis+sentinel://"+strings.Join(g.Addrs(), ",")+"/"+g.Name)
 	}
 	return groups, urls
 }
 
-// initURLs seals what the addresses stand for.
+// initURLs is initNodes for Sentinel groups or a Cluster.
 func initURLs(t *testing.T, urls ...string) {
 	t.Helper()
 	nodes, err := redlock.ParseNodes(urls...)
@@ -125,6 +132,7 @@ func initURLs(t *testing.T, urls ...string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	if err := lock.Init(t.Context()); err != nil {
 		t.Fatalf("Init: %v", err)
 	}
@@ -133,19 +141,19 @@ func initURLs(t *testing.T, urls ...string) {
 	}
 }
 
-// Three Sentinel groups as three votes, with four processes at work. A failover alone
-// costs nothing but its group's vote: there is progress within 5 s of it. While a second
-// group fails over within the quarantine of the first, nobody can lock until that ends;
-// then there is progress again. No two ever hold.
+// Four processes take locks on three Sentinel groups, each of which has one vote. A single failover costs only that
+// vote, so locks are granted again within 5 s. If a second group fails over during the quarantine of the first, no lock
+// is granted until that quarantine ends. There are never two holders.
 //
 //gotest:campaign
 func TestThreeGroupsUnderLoad(t *testing.T) {
 	testmain.Long(t)
 	heavyQueue.join(t)
+
 	rounds := groupsRounds(t)
 	groups, urls := startGroups(t, 3)
 	initURLs(t, urls...)
-	length := time.Duration(rounds)*(groupsQuarantine+30*time.Second) + groupsQuarantine + time.Minute // Early ends it
+	length := time.Duration(rounds)*(groupsQuarantine+30*time.Second) + groupsQuarantine + time.Minute // clients.end comes earlier
 	clients := startClients(t, 4, length, clientConfig{URLs: urls, Locks: 4, Goroutines: 4, TTL: groupsTTL, StopsAtEOF: true})
 
 	var single []failover
@@ -154,43 +162,53 @@ func TestThreeGroupsUnderLoad(t *testing.T) {
 		old := g.Master
 		f := failOver(t, g, i%2 == 1)
 		single = append(single, f)
+
 		if f.killed != 0 {
-			if err := old.Restart(t.Context(), false); err != nil { // a master again, for a while
+			if err := old.Restart(t.Context(), false); err != nil { // it is a master until the sentinels demote it
 				t.Fatal(err)
 			}
 		}
+
 		time.Sleep(time.Until(f.seen.Add(groupsQuarantine + groupsProgress)))
 		if err := g.Settled(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
+
 	preventShortQuarantine(t, groups[rounds%3].Master)
 	first := failOver(t, groups[rounds%3], false)
-	time.Sleep(time.Until(first.seen.Add(groupsProgress))) // progress by the two others
+	time.Sleep(time.Until(first.seen.Add(groupsProgress))) // the two other groups must grant locks meanwhile
+
+	// With the first group still in quarantine, this failover leaves no quorum.
 	second := failOver(t, groups[(rounds+1)%3], true)
 	time.Sleep(time.Until(first.seen.Add(groupsQuarantine + groupsProgress)))
+
 	history := clients.end(t)
 	clients.mustPassJudge(t, judge.Patience{Grants: 200}, judge.Options{})
 	checkGrantTimes(t, history, append(single, first), first, second)
 }
 
-// checkGrantTimes looks at when there were grants, which the judge of overlaps does not.
+// checkGrantTimes checks when locks were granted: soon after each single failover, never while the failovers first and
+// second both cost a vote, and again soon after the quarantine of first.
 func checkGrantTimes(t *testing.T, history judge.History, single []failover, first, second failover) {
 	t.Helper()
-	var grants []time.Duration // when they were known
+	var grants []time.Duration // when each successful acquire returned
 	for i := range history {
 		if o := &history[i]; o.Kind == judge.Acquire && o.Outcome == judge.OK {
 			grants = append(grants, o.End)
 		}
 	}
 	slices.Sort(grants)
-	next := func(after time.Duration) time.Duration { // the first grant after that, as a distance
+
+	// next returns the time from after to the next grant.
+	next := func(after time.Duration) time.Duration {
 		i, _ := slices.BinarySearch(grants, after)
 		if i == len(grants) {
 			return time.Hour
 		}
 		return grants[i] - after
 	}
+
 	for i, f := range single {
 		d := next(f.latest)
 		t.Logf("failover %d: a grant %v after the promotion", i, d.Round(time.Millisecond))
@@ -198,12 +216,14 @@ func checkGrantTimes(t *testing.T, history judge.History, single []failover, fir
 			t.Errorf("failover %d: no grant within %v of the promotion", i, groupsProgress)
 		}
 	}
-	// What was held when the second master was killed goes on, and is handed over within
-	// its process; that is over after three TTLs.
+
+	// A lease that was held when the second master was killed lasts on, and may be handed over within its process. Such
+	// grants are over after three TTLs.
 	from, until := second.killed+3*groupsTTL, first.earliest+groupsQuarantine
 	if d := next(from); from+d < until {
 		t.Errorf("a grant %v before the end of the first quarantine, while two groups of three were out", until-from-d)
 	}
+
 	end := first.latest + groupsQuarantine
 	d := next(end)
 	t.Logf("two within Q: nothing for %v; the next grant %v after the end of the first quarantine",

@@ -12,9 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// One of five nodes hangs, as a machine that swaps or a stopped process does: it
-// accepts what is sent and answers nothing. Nobody is to notice, and what lies
-// in its buffers must not become a lock when it goes on.
+// One of five nodes hangs, like a swapping machine or a stopped process: it accepts requests and answers none. No call
+// may fail, goroutines must not pile up, and the requests in the node's buffers must leave no lock when it resumes.
 //
 // The test counts the goroutines of the whole process, so it is not parallel.
 func TestHungNodeFailsNoCallAndLeavesNoKey(t *testing.T) {
@@ -22,7 +21,11 @@ func TestHungNodeFailsNoCallAndLeavesNoKey(t *testing.T) {
 	const n, pairs = 5, 400
 	servers, addrs := startServers(t, n)
 	initNodes(t, addrs)
-	l := newLocker(t, addrs) // the TTL of 10 s outlives the test: a key that is gone was deleted
+
+	// The default TTL of 10 s outlasts the test, so a key that is gone was deleted and has not expired.
+	l := newLocker(t, addrs)
+
+	// Warm up, so that the baseline includes the goroutines of the connections.
 	for range 20 {
 		acquireAndRelease(t, l)
 	}
@@ -36,6 +39,7 @@ func TestHungNodeFailsNoCallAndLeavesNoKey(t *testing.T) {
 		took = append(took, acquireAndRelease(t, l))
 		most = max(most, runtime.NumGoroutine())
 	}
+
 	slices.Sort(took)
 	t.Logf("%d pairs with a hung node: p50 %v, p99 %v, slowest %v; goroutines %d before, at most %d",
 		pairs, took[pairs/2], took[pairs*99/100], took[pairs-1], base, most)
@@ -53,7 +57,9 @@ func TestHungNodeFailsNoCallAndLeavesNoKey(t *testing.T) {
 	}
 	after := eventually(t, 5*time.Second, "the node that hung has no lock key", clean)
 	t.Logf("no lock key left on it %v after SIGCONT", after)
-	for range 50 { // nor does one come later out of some buffer
+
+	// No buffered request may set a key later, either.
+	for range 50 {
 		time.Sleep(10 * time.Millisecond)
 		if !clean() {
 			t.Fatal("a lock key came back on the node that had hung")
@@ -62,10 +68,11 @@ func TestHungNodeFailsNoCallAndLeavesNoKey(t *testing.T) {
 	for _, a := range addrs {
 		mustHaveNoLockKeys(t, a)
 	}
+
 	mustVoteAgain(t, servers[0].Stop, servers[0].Cont, servers[4].Stop, servers[4].Cont, l)
 }
 
-// acquireAndRelease is one acquire and release, both of which have to succeed.
+// acquireAndRelease acquires and releases a lock, and returns how long that took. Both calls must succeed.
 func acquireAndRelease(t *testing.T, l *redlock.Locker) time.Duration {
 	t.Helper()
 	start := time.Now()
@@ -79,13 +86,14 @@ func acquireAndRelease(t *testing.T, l *redlock.Locker) time.Duration {
 	return time.Since(start)
 }
 
-// mustVoteAgain stops two others, so that the node that hung makes the majority.
+// mustVoteAgain stops two other nodes, so that a quorum needs the vote of the node that hung.
 func mustVoteAgain(t *testing.T, stop1, cont1, stop2, cont2 func(), l *redlock.Locker) {
 	t.Helper()
 	stop1()
 	stop2()
 	defer cont1()
 	defer cont2()
+
 	eventually(t, 10*time.Second, "a lock with the vote of the node that hung", func() bool {
 		lease, err := l.TryAcquire(t.Context(), "vote")
 		if err != nil {

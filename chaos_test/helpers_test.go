@@ -28,6 +28,7 @@ func newLocker(t *testing.T, addrs []string, opts ...redlock.Option) *redlock.Lo
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	t.Cleanup(func() {
 		if err := l.Close(); err != nil {
 			t.Errorf("Close: %v", err)
@@ -36,9 +37,8 @@ func newLocker(t *testing.T, addrs []string, opts ...redlock.Option) *redlock.Lo
 	return l
 }
 
-// initNodes declares new nodes empty. It is the stage of a test, not its matter, and
-// needs every node: a machine that is busy starting containers gets more time for it
-// than the default of a tenth of a short TTL.
+// initNodes seals new nodes, so that they vote without a quarantine. Init needs an answer from every node and is not
+// under test here, so it gets a long timeout: the machine may be busy starting containers.
 func initNodes(t *testing.T, addrs []string, opts ...redlock.Option) {
 	t.Helper()
 	opts = append(slices.Clone(opts), redlock.WithNodeTimeout(5*time.Second))
@@ -47,7 +47,7 @@ func initNodes(t *testing.T, addrs []string, opts ...redlock.Option) {
 	}
 }
 
-// admin is a plain client of one node, for looking and for breaking.
+// admin returns a plain client of one node, with which a test reads keys and injects faults.
 func admin(t *testing.T, addr string) *redis.Client {
 	t.Helper()
 	c := redis.NewClient(&redis.Options{Addr: addr, MaxRetries: -1, DialerRetries: 1, Protocol: 2, PoolSize: 1, DisableIdentity: true})
@@ -55,8 +55,8 @@ func admin(t *testing.T, addr string) *redis.Client {
 	return c
 }
 
-// lockKeys are the keys of locks on a node: all but the seal, the quarantine, and by which
-// list clients voted, which are the node's own.
+// lockKeys returns the keys of locks on a node. It leaves out the node's own keys: the seal, the seal's origin, the
+// quarantine, and the lists of nodes that clients have reported.
 func lockKeys(ctx context.Context, c *redis.Client) ([]string, error) {
 	keys, err := c.Keys(ctx, "*").Result()
 	return slices.DeleteFunc(keys, func(k string) bool {
@@ -64,22 +64,26 @@ func lockKeys(ctx context.Context, c *redis.Client) ([]string, error) {
 	}), err
 }
 
-// waiterTTL is how long the registration of a waiter stands that could not be taken back.
+// waiterTTL bounds how long the keys of a waiter remain if the waiter could not remove them.
 const waiterTTL = 5 * time.Second
 
-// mustHaveNoLockKeys fails the test if keys of locks are left on a node. Who waits there no
-// more, but could not say so while the node was away, is forgotten by its TTL.
+// mustHaveNoLockKeys fails the test if keys of locks are left on a node.
 func mustHaveNoLockKeys(t *testing.T, addr string) {
 	t.Helper()
 	c := admin(t, addr)
 	begin := time.Now()
+
 	for {
 		keys, err := lockKeys(t.Context(), c)
+
+		// A waiter that left while the node was down could not remove its queue entry or reservation. Such keys get
+		// time to expire. Any other key that still exists fails the test at once.
 		waiters := slices.DeleteFunc(slices.Clone(keys), func(k string) bool {
 			value, err := c.Get(t.Context(), k).Result()
 			gone := errors.Is(err, redis.Nil)
 			return !gone && !strings.HasPrefix(value, "reserved:") && !strings.HasPrefix(k, "redlock:q:") && !strings.HasPrefix(k, "redlock:e:")
 		})
+
 		switch {
 		case err == nil && len(keys) == 0:
 			return
@@ -91,7 +95,7 @@ func mustHaveNoLockKeys(t *testing.T, addr string) {
 	}
 }
 
-// eventually polls until ok says so.
+// eventually polls until ok returns true, and returns how long that took. It fails the test after within.
 func eventually(t *testing.T, within time.Duration, what string, ok func() bool) time.Duration {
 	t.Helper()
 	start := time.Now()
@@ -114,10 +118,10 @@ func monotonic(t *testing.T) time.Duration {
 	return now
 }
 
-// startTimeout is within what a client process has had every name.
+// startTimeout is how long a client process may take to acquire each lock once.
 const startTimeout = 30 * time.Second
 
-// run is client processes at work.
+// run is the client processes of a test.
 type run struct {
 	config  clientConfig
 	clients []*exec.Cmd
@@ -128,26 +132,28 @@ type run struct {
 	ended   bool
 }
 
-// startClients starts client processes that lock until the run is over, and returns when each of them
-// has had every name.
+// startClients starts n client processes that take locks for length. It returns when each of them has acquired every
+// lock once.
 func startClients(t *testing.T, n int, length time.Duration, o clientConfig) *run {
 	t.Helper()
 	dir := t.TempDir()
 	o.End = monotonic(t) + length
 	r := &run{config: o}
+
 	t.Cleanup(func() {
 		if t.Failed() {
 			for i, output := range r.outputs {
 				t.Logf("client %d said:\n%.8000s", i, output)
 			}
 		}
-		if !r.ended { // the test failed before
+		if !r.ended { // the test has failed before it called end
 			for _, c := range r.clients {
 				_ = c.Process.Kill()
 				_ = c.Wait()
 			}
 		}
 	})
+
 	for i := range n {
 		o.Client = fmt.Sprintf("client%d", i)
 		o.File = filepath.Join(dir, o.Client+".jsonl")
@@ -155,6 +161,7 @@ func startClients(t *testing.T, n int, length time.Duration, o clientConfig) *ru
 		if err != nil {
 			t.Fatal(err)
 		}
+
 		ctx, cancel := context.WithTimeout(context.Background(), length+30*time.Second)
 		t.Cleanup(cancel)
 		c := exec.CommandContext(ctx, os.Args[0], "-test.run=^$")
@@ -169,6 +176,7 @@ func startClients(t *testing.T, n int, length time.Duration, o clientConfig) *ru
 			}
 			r.inputs = append(r.inputs, in)
 		}
+
 		if err := c.Start(); err != nil {
 			t.Fatal(err)
 		}
@@ -176,6 +184,7 @@ func startClients(t *testing.T, n int, length time.Duration, o clientConfig) *ru
 		r.files = append(r.files, o.File)
 		r.outputs = append(r.outputs, out)
 	}
+
 	for _, file := range r.files {
 		eventually(t, startTimeout, "a client is at work: "+filepath.Base(file), func() bool {
 			_, err := os.Stat(file + readySuffix)
@@ -185,13 +194,16 @@ func startClients(t *testing.T, n int, length time.Duration, o clientConfig) *ru
 	return r
 }
 
-// end waits for the clients, and gives what they saw. Those whose order says Early are told to end.
+// end waits for the clients to exit, and returns their histories. With StopsAtEOF it tells them to stop first.
 func (r *run) end(t *testing.T) judge.History {
 	t.Helper()
 	r.ended = true
+
+	// The cancelled acquires will fail, which the judge allows only after the end of the run.
 	if r.config.CancelsWaits {
 		r.config.End = monotonic(t)
 	}
+
 	for _, in := range r.inputs {
 		_ = in.Close()
 	}
@@ -204,18 +216,22 @@ func (r *run) end(t *testing.T) judge.History {
 	return r.history
 }
 
-// mustPassJudge holds a run that has ended to all rules. Its clients waited for each name for as long as it lasted.
+// mustPassJudge checks the history of an ended run against all rules. These include that no acquire failed before the
+// end of the run, since the clients wait without a limit.
 func (r *run) mustPassJudge(t *testing.T, p judge.Patience, o judge.Options) {
 	t.Helper()
 	p.End = r.config.End
 	o.TTL = r.config.TTL
 	o.Patience = &p
-	if r.config.StopsAtEOF && !r.config.CancelsWaits { // whoever waited got the name
+
+	// Clients that stop without cancelling finish every acquire, so their run ends just after its last operation.
+	if r.config.StopsAtEOF && !r.config.CancelsWaits {
 		p.End = 0
 		for i := range r.history {
 			p.End = max(p.End, r.history[i].End+1)
 		}
 	}
+
 	p.Late += nodeTimeout(o.TTL)
 	v := judge.Judge(r.history, o)
 	t.Logf("%v", v)
@@ -231,6 +247,7 @@ func readHistory(t *testing.T, path string) judge.History {
 		t.Fatal(err)
 	}
 	defer f.Close()
+
 	h, err := judge.Read(f)
 	if err != nil {
 		t.Fatalf("%s: %v", path, err)

@@ -27,7 +27,7 @@ root=$work/rootfs
 mkdir -p "$root"/{bin,usr/bin,etc,data,tmp,dev,proc,sys,lib64,usr/lib}
 chmod 1777 "$root/tmp"
 
-# one file under four names: it looks at how it was called
+# redis-server is all four programs, and chooses by the name under which it is called.
 cp -L "$server" "$root/usr/bin/redis-server"
 for name in redis-sentinel redis-check-rdb redis-check-aof; do
   ln -s redis-server "$root/usr/bin/$name"
@@ -39,7 +39,7 @@ for name in sh ls cat sleep kill ps date env ip ping nc mkdir rm cp chmod chown 
   ln -s busybox "$root/bin/$name"
 done
 
-# libraries: what ldd prints, kept at the paths that ldd prints
+# The shared libraries keep their paths, so that the loader finds them.
 { ldd "$server"; ldd "$cli"; } |
   awk '/=> \//{print $3} /^\t\/lib/{print $1}' | sort -u |
   while read -r library; do

@@ -14,6 +14,7 @@ import (
 // itself, so clients need no build of their own and have the race detector when
 // the tests have it.
 func TestMain(m *testing.M) {
+	// ChildMain runs the clients of chaos.Run, and clientMain those of startClients.
 	if chaos.ChildMain() {
 		os.Exit(0)
 	}
@@ -24,6 +25,7 @@ func TestMain(m *testing.M) {
 		}
 		os.Exit(0)
 	}
+
 	if err := errors.Join(configureTestcontainers(), liftParallelLimit()); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

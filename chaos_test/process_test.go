@@ -8,12 +8,13 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// Two of five nodes are killed while 32 goroutines in four processes lock eight
-// names. The lock is to go on as if nothing had happened: no two holders, nobody
-// who fails before the end of the run, no standstill, and nothing left behind.
+// Two of five nodes are killed while 32 goroutines in four processes compete for eight locks. The other three are still
+// a quorum, so there are never two holders, no acquire fails before the end of the run, grants never stop, and no key
+// is left behind.
 func TestKillTwoOfFiveUnderLoad(t *testing.T) {
 	testmain.Long(t)
 	lightQueue.join(t)
+
 	const (
 		ttl    = time.Second
 		length = 20 * time.Second

@@ -6,25 +6,28 @@ import (
 	"time"
 )
 
-// queue runs its tests one after the other, beside those of the other queue.
+// queue runs its tests one after the other, in parallel with those of the other queue.
 //
-// A test with client processes waits much, but still takes a third to four fifths of a core. Two of them
-// leave room for other work on two cores. Four do not: their servers miss heartbeats, and the tests their deadlines.
+// A test with client processes mostly waits, but still takes a third to four fifths of a core. Two of them leave room
+// for other work on two cores. With four, the servers miss heartbeats and the tests miss their deadlines.
 type queue struct {
 	last chan struct{} // closed when the test that joined last has ended
 }
 
-// The attacks on Sentinel groups and Clusters take the most CPU, so they are all in one queue and never meet.
+// The tests that take the most CPU, such as random faults on Sentinel groups, are in heavyQueue, so they never overlap.
 var heavyQueue, lightQueue queue
 
 // join makes a top-level test parallel, and returns when those that joined earlier have ended.
 // The time that go test reports for the test includes this wait.
 func (q *queue) join(t *testing.T) {
 	t.Helper()
+
+	// q needs no mutex: until they call t.Parallel, top-level tests run one at a time.
 	previous := q.last
 	done := make(chan struct{})
-	q.last = done // until t.Parallel, top-level tests run one at a time
+	q.last = done
 	t.Cleanup(func() { close(done) })
+
 	t.Parallel()
 	if previous != nil {
 		start := time.Now()

@@ -18,11 +18,9 @@ import (
 
 const sealKey = "redlock:seal:lock:"
 
-// A master that was made a replica of a lagging copy and a master again has lost
-// the lock, and nothing that a client sees at its connection tells: the
-// connection lives on, with its CLIENT ID, the run_id is the same, and the seal
-// in the copied data is the expected one. Only master_replid has changed. A lock
-// that looks at the seal alone grants the name twice here; it was tried.
+// A master becomes the replica of a lagging copy, and then a master again. It has lost the lock, but a connected client
+// sees no sign of that: the connection and its CLIENT ID remain, the run_id is the same, and the copied data has the
+// expected seal. Only master_replid has changed. A client that checked the seal alone would acquire the held lock.
 func TestReplicaOfALaggingCopyAndBack(t *testing.T) {
 	testmain.Long(t)
 	for _, n := range []int{1, 3} {
@@ -34,18 +32,18 @@ func TestReplicaOfALaggingCopyAndBack(t *testing.T) {
 }
 
 func laggingCopy(t *testing.T, n int) {
-	const ttl = 8 * time.Second // the copies are made while the lease stands
+	const ttl = 8 * time.Second // the lease must outlast the replication
 	_, addrs := startServers(t, n+1)
 	copied := addrs[n]
 	addrs = addrs[:n]
-	// A node that is slow on a busy machine would be taken for silent, not for one in quarantine.
+
+	// The timeout is long, or a node on a busy machine would be reported as silent rather than as quarantined.
 	opts := append(settings(ttl), redlock.WithoutRenewal(), redlock.WithNodeTimeout(2*time.Second))
 	node := admin(t, addrs[0])
 	replica := admin(t, copied)
 
-	// The copy holds the seal, and is cut before the lease. It is attached before
-	// the seal is written, because a master's first replica changes its
-	// master_replid.
+	// The copy gets the seal, and is detached before the lock is acquired. It is attached before the seal is written,
+	// because a master's first replica changes its master_replid.
 	follow(t, replica, addrs[0])
 	initNodes(t, addrs, opts...)
 	eventually(t, 5*time.Second, "the seal on the copy", func() bool { return get(t, replica, sealKey) != "" })
@@ -61,9 +59,9 @@ func laggingCopy(t *testing.T, n int) {
 	if _, err := rival.TryAcquire(t.Context(), "n"); !errors.Is(err, redlock.ErrHeld) {
 		t.Fatalf("the rival before the fault: %v, want ErrHeld", err)
 	}
+
 	if n == 3 {
-		// The lease stands on the nodes 0 and 1 alone, as if node 2 had been
-		// away. Now node 0 decides.
+		// Leave the key only on nodes 0 and 1, as if node 2 had been down. Node 0 now decides the rival's quorum.
 		command(t, admin(t, addrs[2]), "del", "lock:n")
 	}
 	before := clientIDs(t, node)
@@ -72,14 +70,15 @@ func laggingCopy(t *testing.T, n int) {
 	follow(t, node, copied)
 	command(t, node, "replicaof", "no", "one")
 
-	// The fault is what it should be: else the test proves nothing.
+	// The test proves something only if the node has lost the lock, but kept its seal and its connections.
 	if got := get(t, node, "lock:n"); got != "" {
 		t.Fatalf("the node still has the lock (%s)", got)
 	}
 	if got := get(t, node, sealKey); got != seal || seal == "" {
 		t.Fatalf("the seal changed from %q to %q", seal, got)
 	}
-	// One by which a Locker looked at the node's list may have come or gone; those of the two Lockers stay.
+
+	// A connection on which a Locker read the node's list may have come or gone. The two main connections must remain.
 	after := clientIDs(t, node)
 	stayed := slices.DeleteFunc(slices.Clone(before), func(id string) bool { return !slices.Contains(after, id) })
 	if len(stayed) < 2 {
@@ -90,7 +89,8 @@ func laggingCopy(t *testing.T, n int) {
 	if err == nil {
 		t.Fatalf("two holders: the node voted with a seal from before its change of role; the first says %v", lease.Err())
 	}
-	// With N = 3 the two other nodes voted, one for the holder: that is ErrHeld.
+
+	// Of three nodes, the two others have voted, and one of them for the holder, so the error is ErrHeld.
 	want := map[int]error{1: redlock.ErrNoQuorum, 3: redlock.ErrHeld}[n]
 	if !errors.Is(err, want) || !errors.Is(err, redlock.ErrQuarantined) {
 		t.Errorf("the rival was refused with %v, want %v and quarantine", err, want)
@@ -99,7 +99,8 @@ func laggingCopy(t *testing.T, n int) {
 		eventually(t, time.Second, "the refused attempt is undone", func() bool { return get(t, node, "lock:n") == "" })
 	}
 
-	second, err := rival.Acquire(t.Context(), "n", redlock.WithWait(30*time.Second)) // promoted: 12 s more, for who connects anew
+	// The wait allows for the long quarantine, 12 s more, since a client that reconnects sees a promoted replica.
+	second, err := rival.Acquire(t.Context(), "n", redlock.WithWait(30*time.Second))
 	if err != nil {
 		t.Fatalf("the rival's turn: %v", err)
 	}
@@ -108,10 +109,11 @@ func laggingCopy(t *testing.T, n int) {
 	if late < 0 {
 		t.Errorf("two holders: the second %v before the end of the first", -late)
 	}
+
 	if err := second.Release(t.Context()); err != nil {
 		t.Errorf("Release: %v", err)
 	}
-	_ = lease.Release(t.Context())
+	_ = lease.Release(t.Context()) // fails, since the lease has expired
 }
 
 // awaitEveryNode waits until all nodes have the lease's key. Acquire returns at a quorum: if a rival reached the
@@ -131,6 +133,7 @@ func follow(t *testing.T, c *redis.Client, master string) {
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	command(t, c, "replicaof", host, port)
 	eventually(t, 10*time.Second, "a replica in step", func() bool {
 		info, err := c.Info(t.Context(), "replication").Result()
@@ -145,7 +148,7 @@ func command(t *testing.T, c *redis.Client, args ...any) {
 	}
 }
 
-// get is a key's value, "" when there is none.
+// get returns a key's value, or "" if the key does not exist.
 func get(t *testing.T, c *redis.Client, key string) string {
 	t.Helper()
 	v, err := c.Get(context.WithoutCancel(t.Context()), key).Result()
@@ -155,19 +158,21 @@ func get(t *testing.T, c *redis.Client, key string) string {
 	return v
 }
 
-// clientIDs are the connections of lock clients on a server.
+// clientIDs returns the ids of the Lockers' connections to a server.
 func clientIDs(t *testing.T, c *redis.Client) []string {
 	t.Helper()
 	list, err := c.ClientList(t.Context()).Result()
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	var ids []string
 	for line := range strings.Lines(list) {
 		if strings.Contains(line, " name=redlock ") {
 			ids = append(ids, strings.Fields(line)[0])
 		}
 	}
+
 	if len(ids) == 0 {
 		t.Fatalf("no connection of a lock client in %q", list)
 	}

@@ -14,7 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// build builds a program of the repository into dir, without the race detector.
+// build builds a program of the repository, without the race detector.
 func build(t *testing.T, module, pkg, to string, flags ...string) {
 	t.Helper()
 	args := append(append([]string{"-C", filepath.Join("..", module), "build", "-o", to}, flags...), pkg)
@@ -27,8 +27,11 @@ func verdicts(t *testing.T, command string, args ...string) (code int, rows map[
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), command, append([]string{"chaos", "--json", "--keep", t.TempDir()}, args...)...)
 	printed, err := cmd.Output()
+
+	// A violation makes the command exit with 1, so err matters only if it has printed no result.
 	var out chaos.Result
 	require.NoError(t, json.Unmarshal(printed, &out), "%v: %s", err, printed)
+
 	rows = make(map[string]chaos.Verdict)
 	for _, row := range out.Scenarios {
 		if row.Verdict != chaos.NotRun {
@@ -46,6 +49,7 @@ func withoutQuarantine(t *testing.T) (command string) {
 	text, err := os.ReadFile(source)
 	require.NoError(t, err)
 	require.Contains(t, string(text), "seal.Strict")
+
 	dir := t.TempDir()
 	mutated := filepath.Join(dir, "mutant.go")
 	overlay := filepath.Join(dir, "overlay.json")
@@ -54,21 +58,25 @@ func withoutQuarantine(t *testing.T) (command string) {
 	replace, err := json.Marshal(map[string]map[string]string{"Replace": {source: mutated}})
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(overlay, replace, 0o600))
+
 	build(t, ".", "./cmd/redlock", command, "-overlay", overlay)
 	return command
 }
 
-// TestTheDefaultRunNeedsTheQuarantine is the control of all other runs: only the quarantine differs.
+// TestTheDefaultRunNeedsTheQuarantine is the control for all other runs: without the quarantine, redlock chaos must
+// find a violation.
 func TestTheDefaultRunNeedsTheQuarantine(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	heavyQueue.join(t)
+
 	command := withoutQuarantine(t)
 	for as, scenario := range map[string]string{"masters": "restart", "sentinel": "failover", "cluster": "failover"} {
 		t.Run(as, func(t *testing.T) {
 			if as != "masters" {
 				testmain.ReleaseOnly(t)
 			}
+
 			code, rows, text := verdicts(t, command, "--as", as)
 			require.Equal(t, 1, code, text)
 			require.Equal(t, chaos.Violated, rows[scenario], text)
@@ -84,11 +92,13 @@ func TestScenarios(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	lightQueue.join(t)
+
 	dir := t.TempDir()
 	command := filepath.Join(dir, "redlock")
 	peers := filepath.Join(dir, "peers")
 	build(t, ".", "./cmd/redlock", command)
 	build(t, "test/interop", "./peers", peers)
+
 	const clean, violated = chaos.Clean, chaos.Violated
 	for _, c := range []struct {
 		args string
@@ -112,7 +122,7 @@ func TestScenarios(t *testing.T) {
 		{"--self-hosted 1 --scenario restart,restart-aof,eviction -- PEERS rueidislock", 1, map[string]chaos.Verdict{"restart": violated, "restart-aof": clean, "eviction": violated}},
 	} {
 		t.Run(c.args, func(t *testing.T) {
-			t.Parallel() // they mostly wait
+			t.Parallel() // the scenarios mostly wait
 			code, rows, text := verdicts(t, command, strings.Fields(strings.Replace(c.args, "PEERS", peers, 1))...)
 			require.Equal(t, c.rows, rows, text)
 			require.Equal(t, c.code, code, text)

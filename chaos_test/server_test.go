@@ -7,8 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// startServers starts n redis-servers as children. They persist nothing: what
-// one forgets, it forgets.
+// startServers starts n redis-servers as child processes, without persistence.
 func startServers(t *testing.T, n int) (all []*redisproc.Server, addrs []string) {
 	t.Helper()
 	testmain.NeedRedis(t)
@@ -16,6 +15,7 @@ func startServers(t *testing.T, n int) (all []*redisproc.Server, addrs []string)
 	if err != nil {
 		t.Fatal(err)
 	}
+
 	for _, s := range all {
 		t.Cleanup(func() {
 			if err := s.Close(); err != nil {

@@ -17,8 +17,8 @@ import (
 // trial is one scenario against the home-made lock of test/interop/peers.
 type trial struct {
 	servers, scenario string
-	traits            string // the lock's bugs and habits
-	before            string // shell commands that each copy runs first
+	traits            string // the lock's bugs and harmless variations, as named in homemade.go
+	before            string // shell commands that each copy of the program runs first
 	want              string // the rule that is broken, or else the verdict; | separates choices
 	note              string // a part of the row's note
 }
@@ -29,7 +29,8 @@ const (
 	showsNothing = string(chaos.Nothing)
 )
 
-// What copies do before they start to lock.
+// Values of trial.before. isSlow delays every copy but client1. isIdle makes client2 send requests, but none for the
+// lock.
 const (
 	isSlow = `[ $CHAOS_CLIENT = client1 ] || sleep 3`
 	isIdle = `[ $CHAOS_CLIENT != client2 ] || exec redis-cli -u redis://$REDLOCK_NODES -r -1 -i 0.1 exists health`
@@ -43,6 +44,7 @@ func playTrials(t *testing.T, ttl string, trials []trial) {
 	peers := filepath.Join(dir, "peers")
 	build(t, ".", "./cmd/redlock", command)
 	build(t, "test/interop", "./peers", peers)
+
 	for _, c := range trials {
 		t.Run(c.scenario+" "+c.traits+" "+c.before, func(t *testing.T) {
 			t.Parallel()
@@ -51,12 +53,15 @@ func playTrials(t *testing.T, ttl string, trials []trial) {
 			var out chaos.Result
 			require.NoError(t, json.Unmarshal([]byte(text), &out))
 			require.Len(t, out.Scenarios, 1, text)
+
 			row := out.Scenarios[0]
 			got := string(row.Verdict)
 			if len(row.Violations) > 0 {
 				got = row.Violations[0].Rule
+				// Every plain Redis lock fails these two scenarios. Any other violation is the fault of this lock.
 				require.Equal(t, c.scenario == "restart" || c.scenario == "eviction", row.Cause == chaos.PlainLock, text)
 			}
+
 			require.Contains(t, strings.Split(c.want, "|"), got, text)
 			require.Contains(t, row.Note, c.note)
 			require.Equal(t, c.want == passes, code == 0, text)
@@ -64,11 +69,13 @@ func playTrials(t *testing.T, ttl string, trials []trial) {
 	}
 }
 
-// TestVerdictsRestOnEvidence has programs that a race, or a rival that does not compete, would let pass or accuse.
+// TestVerdictsRestOnEvidence runs programs that would pass or fail wrongly if a verdict depended on a race, or
+// overlooked that the rival does not compete.
 func TestVerdictsRestOnEvidence(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	lightQueue.join(t)
+
 	playTrials(t, "4s", []trial{
 		{"1", "restart", "asks", "", judge.RuleTwice, ""},
 		{"1", "restart-aof", "asks", "", passes, ""},
@@ -97,13 +104,14 @@ func TestVerdictsRestOnEvidence(t *testing.T) {
 	})
 }
 
-// TestClassicBugsAreFound has the table of bugs in docs/chaos-testing.md, and the same lock without them.
+// TestClassicBugsAreFound checks the table of bugs in docs/chaos-testing.md.
 //
 //gotest:campaign
 func TestClassicBugsAreFound(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	lightQueue.join(t)
+
 	trials := []trial{
 		{"1", "long-work", "greedy", isIdle, showsNothing, "no other client acquired"},
 		{"1", "stall-release", "get-del", "CHAOS_TTL=60", showsNothing, "did not come free"},
@@ -114,6 +122,8 @@ func TestClassicBugsAreFound(t *testing.T) {
 		{"3", "crash-release", "get-del", "", passes, "before the DEL"},
 		{"1", "stall-acquire", "setnx-expire", "", showsNothing, "did not come free"},
 	}
+
+	// Each bug gets a control: the same lock without the bug must pass the same scenario.
 	for _, c := range [][4]string{
 		{"1", "late-release", "plain-del", "rests"},
 		{"3", "stall-release", "get-del", "asks"},
@@ -138,16 +148,18 @@ func TestClassicBugsAreFound(t *testing.T) {
 			trials = append(trials, control)
 		}
 	}
+
 	playTrials(t, "10s", trials)
 }
 
-// TestADefaultRunReportsEachBugOnce has bugs that show in many scenarios.
+// TestADefaultRunReportsEachBugOnce checks that a bug which fails many scenarios is blamed on only one of them.
 //
 //gotest:campaign
 func TestADefaultRunReportsEachBugOnce(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	heavyQueue.join(t)
+
 	dir := t.TempDir()
 	command := filepath.Join(dir, "redlock")
 	peers := filepath.Join(dir, "peers")
