@@ -6,10 +6,11 @@ import (
 	"time"
 )
 
-// retryInterval is how often what the system denied is tried again.
+// retryInterval is the pause after a failed Listen or Accept.
 const retryInterval = 10 * time.Millisecond
 
-// acceptLoop is the time from when new connections are accepted to when they are not.
+// acceptLoop is the goroutine that accepts a proxy's connections. Set stops it for RefuseNew, and starts a new one when
+// that fault ends.
 type acceptLoop struct {
 	cancel context.CancelFunc
 	done   chan struct{}
@@ -19,8 +20,7 @@ func listen(addr string) (net.Listener, error) {
 	return new(net.ListenConfig).Listen(context.Background(), "tcp", addr)
 }
 
-// startAccepting accepts connections until the door is shut. A nil listener is one that
-// could not be had yet.
+// startAccepting accepts connections until the loop is stopped. If ln is nil, the loop first retries listening.
 func (p *Proxy) startAccepting(ln net.Listener) *acceptLoop {
 	ctx, cancel := context.WithCancel(context.Background())
 	d := &acceptLoop{cancel: cancel, done: make(chan struct{})}
@@ -31,8 +31,8 @@ func (p *Proxy) startAccepting(ln net.Listener) *acceptLoop {
 	return d
 }
 
-// stop returns when the port answers with a refusal: a listener that is being
-// accepted from is only closed when the accepting ends.
+// stop returns once the port refuses connections. It waits for the loop, since a listener is only really closed when
+// its pending Accept has returned.
 func (d *acceptLoop) stop() {
 	d.cancel()
 	<-d.done
@@ -49,23 +49,27 @@ func (p *Proxy) serve(ctx context.Context, ln net.Listener) {
 			return false
 		}
 	}
+
 	for ln == nil {
 		if !pause() {
 			return
 		}
 		ln, _ = listen(p.addr)
 	}
+
+	// Only closing the listener interrupts Accept.
 	closed := make(chan struct{})
 	context.AfterFunc(ctx, func() {
 		_ = ln.Close()
 		close(closed)
 	})
+
 	for {
 		nc, err := ln.Accept()
 		switch {
 		case err == nil:
 			p.add(nc.(*net.TCPConn))
-		case !pause(): // with no descriptor left it would spin
+		case !pause(): // without a pause, the loop would spin while file descriptors are exhausted
 			<-closed
 			return
 		}

@@ -2,6 +2,9 @@
 // server, which does to the connection what networks do: refuse it, lose or
 // keep what is sent one way, deliver it late, cut it in the middle of a reply.
 //
+// A pair is a client's connection together with the proxy's connection to the
+// server. It has two links: up for the requests, and down for the replies.
+//
 // It keeps at most 256 KiB for each direction of a connection. At that bound it
 // stops reading, and the sender feels TCP's own backpressure.
 //

@@ -18,6 +18,8 @@ type Gate struct {
 func (p *Proxy) AddGate(gate Gate) (remove func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
+	// passGates reads the slice without the mutex, so it is copied and never changed in place.
 	p.gates = append(slices.Clone(p.gates), &gate)
 	return func() {
 		p.mu.Lock()
@@ -32,7 +34,8 @@ func (p *Proxy) currentGates() []*Gate {
 	return p.gates
 }
 
-// passGates returns when all gates have let a chunk pass, or one has had it lost.
+// passGates shows a chunk to each gate, and blocks while one holds it back. If a gate rejects a reply, passGates resets
+// the connection and returns false.
 func (l *link) passGates(chunk []byte) (passes bool) {
 	for _, gate := range l.pair.p.currentGates() {
 		switch {
@@ -42,6 +45,7 @@ func (l *link) passGates(chunk []byte) (passes bool) {
 			if gate.Reply(l.pair.ctx, chunk) {
 				continue
 			}
+
 			l.pair.p.mu.Lock()
 			l.pair.abort(true)
 			l.pair.p.mu.Unlock()

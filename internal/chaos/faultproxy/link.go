@@ -24,7 +24,7 @@ const (
 	rst
 )
 
-// chunk is what one read gave: bytes, or how they ended.
+// chunk is the result of one read: bytes, or the end of the stream.
 type chunk struct {
 	data []byte
 	end  ending
@@ -36,8 +36,8 @@ type link struct {
 	pair     *pair
 	dir      direction
 	src, dst stream
-	wake     chan struct{} // the writer shall look again
-	space    chan struct{} // the reader shall
+	wake     chan struct{} // tells the writer that the queue or the fault has changed
+	space    chan struct{} // tells the reader that the queue has room again
 
 	// Under p.mu.
 	queue    []chunk
@@ -45,8 +45,8 @@ type link struct {
 	lost     bool // a fault threw something away: nothing may follow it
 	dead     bool // the receiver is gone
 	finished bool // the end was delivered
-	writing  bool // the head of the queue is being written,
-	epoch    int  // since this Set
+	writing  bool // the head of the queue is being written
+	epoch    int  // Proxy.epoch when that write began
 }
 
 func newLink(c *pair, d direction, src, dst stream) *link {
@@ -56,7 +56,7 @@ func newLink(c *pair, d direction, src, dst stream) *link {
 	}
 }
 
-// notify makes a goroutine look again, now or when it next would wait.
+// notify wakes a goroutine, now or at its next wait. It never blocks.
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -68,6 +68,7 @@ func notify(c chan struct{}) {
 func (l *link) read() {
 	buf := make([]byte, readLimit)
 	for {
+		// While the queue is full nothing is read, so the sender feels TCP's backpressure.
 		room := l.room()
 		if room == 0 {
 			select {
@@ -77,6 +78,7 @@ func (l *link) read() {
 				return
 			}
 		}
+
 		n, err := l.src.Read(buf[:min(room, len(buf))])
 		l.reportRead(buf[:n])
 		if n > 0 {
@@ -84,6 +86,8 @@ func (l *link) read() {
 				l.push(chunk{data: bytes.Clone(buf[:n])})
 			}
 		}
+
+		// The end of the stream is queued like data, so that faults delay or lose it too.
 		switch {
 		case errors.Is(err, io.EOF):
 			l.push(chunk{end: fin})
@@ -121,9 +125,10 @@ func (l *link) pop(n int) {
 	head := &l.queue[0]
 	head.data = head.data[n:]
 	if len(head.data) == 0 {
-		l.queue[0] = chunk{}
+		l.queue[0] = chunk{} // lets the garbage collector free the data
 		l.queue = l.queue[1:]
 	}
+
 	l.size -= n
 	l.pair.p.flow(l.dir).Waiting -= int64(n)
 	notify(l.space)
@@ -149,7 +154,7 @@ func (l *link) write() {
 			l.finish()
 		case end == rst:
 			l.pair.p.mu.Lock()
-			l.pair.abort(false) // it is the sender that reset it
+			l.pair.abort(false) // the sender's own reset does not count in Stats.Resets
 			l.pair.p.mu.Unlock()
 			return
 		default:
@@ -158,7 +163,7 @@ func (l *link) write() {
 	}
 }
 
-// sleep waits until there is something to look at, at most that long; 0 is no bound.
+// sleep waits until the writer is woken, for at most the given time. 0 means no limit.
 func (l *link) sleep(most time.Duration) {
 	var due <-chan time.Time
 	if most > 0 {
@@ -166,6 +171,7 @@ func (l *link) sleep(most time.Duration) {
 		defer t.Stop()
 		due = t.C
 	}
+
 	select {
 	case <-l.wake:
 	case <-due:
@@ -173,12 +179,13 @@ func (l *link) sleep(most time.Duration) {
 	}
 }
 
-// next is what is to be delivered now: bytes, or the end; or how long to wait
-// for it, 0 for until somebody pokes.
+// next applies the fault to the queue, and returns what is to be delivered now: bytes, or the end of the stream. If
+// nothing is due, it returns how long to wait, or 0 to wait for a notification.
 func (l *link) next() (data []byte, end ending, wait time.Duration) {
 	p := l.pair.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	f := &p.fault
 	for len(l.queue) > 0 && !l.pair.ended {
 		head := l.queue[0]
@@ -189,6 +196,7 @@ func (l *link) next() (data []byte, end ending, wait time.Duration) {
 			l.drop()
 			continue
 		case blackhole || l.lost:
+			// TCP delivers no bytes after a gap, so a link that has lost some loses all later ones.
 			l.lost = true
 			if isReply && !blackhole {
 				p.countDroppedReply(l)
@@ -198,6 +206,7 @@ func (l *link) next() (data []byte, end ending, wait time.Duration) {
 		case f.holds(l.dir):
 			return nil, notEnded, 0
 		}
+
 		if wait := f.delay(l.dir) - time.Since(head.at); wait > 0 {
 			return nil, notEnded, wait
 		}
@@ -209,10 +218,14 @@ func (l *link) next() (data []byte, end ending, wait time.Duration) {
 		if head.end != notEnded {
 			return nil, head.end, 0
 		}
+
 		n := len(head.data)
 		if isReply {
 			n = p.untilCut(l.pair, n)
 		}
+
+		// Set interrupts a write with a deadline in the past. An old deadline is cleared under the mutex, so that the
+		// deadline of a later Set is not erased.
 		l.writing = true
 		l.epoch = p.epoch
 		_ = l.dst.SetWriteDeadline(time.Time{})
@@ -221,17 +234,20 @@ func (l *link) next() (data []byte, end ending, wait time.Duration) {
 	return nil, notEnded, 0
 }
 
-// wrote notes what became of the bytes that next gave.
+// wrote records the result of writing the bytes that next returned.
 func (l *link) wrote(n int, err error) {
 	p := l.pair.p
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	l.writing = false
 	p.writeEnded.Broadcast()
+
 	p.flow(l.dir).Passed += int64(n)
 	l.pop(n)
 	switch {
-	case err == nil || errors.Is(err, os.ErrDeadlineExceeded): // a Set wants the rest decided anew
+	case err == nil || errors.Is(err, os.ErrDeadlineExceeded):
+		// A deadline only means that Set has interrupted the write, and the rest stays queued for the new fault. Bytes
+		// written under the old fault do not count towards the new CutReplyAfter.
 		if l.dir == down && l.epoch == p.epoch {
 			p.cutAfter(l.pair, n)
 		}
@@ -240,14 +256,16 @@ func (l *link) wrote(n int, err error) {
 	}
 }
 
-// receiverGone sends the news the other way, where a fault may hold it up.
+// receiverGone handles a failed write. It queues a reset for the sender on the opposite link, where a fault may delay
+// or lose it.
 func (l *link) receiverGone() {
 	l.dead = true
 	back := l.pair.up
 	if l.dir == up {
 		back = l.pair.down
 	}
-	if back.dead { // nobody is left to hear it
+
+	if back.dead { // both ends are gone
 		l.pair.abort(false)
 		return
 	}

@@ -8,8 +8,7 @@ import (
 	"time"
 )
 
-// dialLimit bounds the way to a server that does not answer, say one that is
-// stopped and whose backlog is full.
+// dialLimit bounds the dial to a server that does not answer, such as a stopped one whose backlog is full.
 const dialLimit = 10 * time.Second
 
 // stream is a TCP or Unix connection.
@@ -26,15 +25,15 @@ func networkOf(target string) string {
 	return "tcp"
 }
 
-// pair is a client's connection and ours to the server.
+// pair is a client's connection together with the proxy's connection to the server.
 type pair struct {
 	p      *Proxy
 	target string
 	ctx    context.Context // ends with the pair
 	cancel context.CancelFunc
 	client *net.TCPConn
-	done   chan struct{} // closed when both connections are
-	tap    func() Tap    // opens it at the first call; nil if nobody watches
+	done   chan struct{} // closed when both connections are closed
+	tap    func() Tap    // returns the connection's Tap, which the first call opens, or nil
 
 	// Under p.mu.
 	server   stream // nil until connected, as are the links
@@ -49,6 +48,7 @@ func (c *pair) run() {
 	if !c.attachServer(nc, err) {
 		return
 	}
+
 	var wg sync.WaitGroup
 	for _, l := range []*link{c.up, c.down} {
 		wg.Go(l.read)
@@ -57,7 +57,7 @@ func (c *pair) run() {
 	wg.Wait()
 }
 
-// attachServer takes over the connection to the server; false if the pair ended.
+// attachServer takes the result of the dial, and creates the links. It returns false if the pair has ended.
 func (c *pair) attachServer(nc net.Conn, err error) bool {
 	c.p.mu.Lock()
 	defer c.p.mu.Unlock()
@@ -65,11 +65,13 @@ func (c *pair) attachServer(nc net.Conn, err error) bool {
 		c.abort(true)
 		return false
 	}
+
 	c.server = nc.(stream)
-	if c.ended {
+	if c.ended { // the pair was aborted during the dial
 		reset(c.server)
 		return false
 	}
+
 	c.up = newLink(c, up, c.client, c.server)
 	c.down = newLink(c, down, c.server, c.client)
 	return true
@@ -93,17 +95,18 @@ func (c *pair) passesGap(f *Fault) bool {
 	return false
 }
 
-// abort ends the pair with RST towards both ends; but a connection to the
-// server that is still being made is given up, which may look like FIN there.
-// Under p.mu.
+// abort ends the pair with RST towards both ends. A dial that is under way is cancelled, which may look like FIN to the
+// server. count says whether this adds to Stats.Resets. The caller holds p.mu.
 func (c *pair) abort(count bool) {
 	if c.ended {
 		return
 	}
+
 	c.ended = true
 	if count {
 		c.p.stats.Resets++
 	}
+
 	c.cancel()
 	reset(c.client)
 	if c.server != nil {
@@ -111,18 +114,19 @@ func (c *pair) abort(count bool) {
 	}
 }
 
-// finish ends the pair when both directions have. Under p.mu.
+// finish closes both connections once both links have delivered their FIN. The caller holds p.mu.
 func (c *pair) finish() {
 	if c.ended || !c.up.finished || !c.down.finished {
 		return
 	}
+
 	c.ended = true
 	c.cancel()
 	_ = c.client.Close()
 	_ = c.server.Close()
 }
 
-// unregister takes the pair out of the books.
+// unregister removes an ended pair from the proxy and its counters.
 func (c *pair) unregister() {
 	c.p.mu.Lock()
 	delete(c.p.pairs, c)
@@ -130,10 +134,13 @@ func (c *pair) unregister() {
 	for _, l := range c.links() {
 		c.p.flow(l.dir).Waiting -= int64(l.size)
 	}
-	if c.p.cut == c { // it ended otherwise, so the shot is another's
+
+	// If the pair has ended before CutReplyAfter could cut it, the fault waits for another connection.
+	if c.p.cut == c {
 		c.p.cut = nil
 		c.p.cutIn = c.p.fault.CutReplyAfter
 	}
+
 	c.p.mu.Unlock()
 	close(c.done)
 }

@@ -16,17 +16,17 @@ type Proxy struct {
 
 	openTap atomic.Pointer[func() Tap]
 
-	setMu      sync.Mutex  // one Set, Reset or Close at a time; before mu
+	setMu      sync.Mutex  // one Set, Reset or Close at a time; locked before mu
 	acceptLoop *acceptLoop // nil while new connections are refused
 
 	mu         sync.Mutex
 	target     string     // of new connections
-	writeEnded *sync.Cond // a write has ended
-	fault      Fault      // the shots in it (Cut…, Drop…) are those not yet spent
+	writeEnded *sync.Cond // signalled when a link's write returns
+	fault      Fault      // CutReplyAfter and DropReplies are used up as they strike
 	gates      []*Gate    // replaced, and never changed
 	epoch      int        // counts the Sets
 	cut        *pair      // the connection that CutReplyAfter hits, once there is one
-	cutIn      int        // after how many more bytes
+	cutIn      int        // how many more bytes of reply cut may get
 	pairs      map[*pair]struct{}
 	stats      Stats
 	closed     bool
@@ -40,6 +40,7 @@ func New(target string) (*Proxy, error) {
 	if _, _, err := net.SplitHostPort(target); err != nil && networkOf(target) == "tcp" {
 		return nil, fmt.Errorf("target %q is no host:port: %w", target, err)
 	}
+
 	addr, free, err := reserve()
 	if err != nil {
 		return nil, err
@@ -49,6 +50,7 @@ func New(target string) (*Proxy, error) {
 		free()
 		return nil, err
 	}
+
 	p := &Proxy{target: target, addr: ln.Addr().String(), free: free, pairs: make(map[*pair]struct{})}
 	p.writeEnded = sync.NewCond(&p.mu)
 	p.acceptLoop = p.startAccepting(ln)
@@ -88,17 +90,22 @@ func (p *Proxy) Heal() { p.Set(Fault{}) }
 func (p *Proxy) Set(f Fault) {
 	p.setMu.Lock()
 	defer p.setMu.Unlock()
+
 	p.mu.Lock()
 	if p.closed {
 		p.mu.Unlock()
 		return
 	}
+
 	f.CutReplyAfter = max(0, f.CutReplyAfter)
 	f.DropReplies = max(0, f.DropReplies)
 	p.fault = f
 	p.epoch++
 	p.cut = nil
 	p.cutIn = f.CutReplyAfter
+
+	// Reset the connections on which bytes would now follow a gap. Interrupt the writes that are under way, so that the
+	// new fault decides about their remaining bytes.
 	var ended []*pair
 	for c := range p.pairs {
 		if c.passesGap(&f) {
@@ -107,11 +114,13 @@ func (p *Proxy) Set(f Fault) {
 		}
 		for _, l := range c.links() {
 			if l.writing {
-				_ = l.dst.SetWriteDeadline(time.Unix(1, 0)) // it decides anew about the rest
+				_ = l.dst.SetWriteDeadline(time.Unix(1, 0))
 			}
 			notify(l.wake)
 		}
 	}
+
+	// The new fault is in force only when no write that began under the old one is left.
 	for c := range p.pairs {
 		for _, l := range c.links() {
 			for l.writing && l.epoch != p.epoch {
@@ -120,9 +129,12 @@ func (p *Proxy) Set(f Fault) {
 		}
 	}
 	p.mu.Unlock()
+
+	// A pair needs the mutex to finish, so this wait comes after the unlock.
 	for _, c := range ended {
 		<-c.done
 	}
+
 	switch {
 	case f.RefuseNew && p.acceptLoop != nil:
 		p.acceptLoop.stop()
@@ -130,7 +142,7 @@ func (p *Proxy) Set(f Fault) {
 	case !f.RefuseNew && p.acceptLoop == nil:
 		ln, err := listen(p.addr)
 		if err != nil {
-			ln = nil // the door tries again, until somebody shuts it
+			ln = nil // the loop keeps trying to listen
 		}
 		p.acceptLoop = p.startAccepting(ln)
 	}
@@ -143,7 +155,7 @@ func (p *Proxy) Reset() {
 	p.abortAll(true)
 }
 
-// abortAll cuts all connections and waits until they are.
+// abortAll resets all connections, and waits until they are closed.
 func (p *Proxy) abortAll(count bool) {
 	p.mu.Lock()
 	var ended []*pair
@@ -152,6 +164,8 @@ func (p *Proxy) abortAll(count bool) {
 		ended = append(ended, c)
 	}
 	p.mu.Unlock()
+
+	// A pair needs the mutex to finish, so this wait comes after the unlock.
 	for _, c := range ended {
 		<-c.done
 	}
@@ -162,6 +176,7 @@ func (p *Proxy) abortAll(count bool) {
 func (p *Proxy) Close() {
 	p.setMu.Lock()
 	defer p.setMu.Unlock()
+
 	p.mu.Lock()
 	wasClosed := p.closed
 	p.closed = true
@@ -169,6 +184,8 @@ func (p *Proxy) Close() {
 	if wasClosed {
 		return
 	}
+
+	// Accepting stops first, or a new connection could escape abortAll.
 	if p.acceptLoop != nil {
 		p.acceptLoop.stop()
 		p.acceptLoop = nil
@@ -182,6 +199,7 @@ func (p *Proxy) Close() {
 func (p *Proxy) add(client *net.TCPConn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+
 	ctx, cancel := context.WithCancel(context.Background())
 	c := &pair{p: p, target: p.target, ctx: ctx, cancel: cancel, client: client, done: make(chan struct{})}
 	c.tap = sync.OnceValue(p.newTap)
@@ -199,12 +217,13 @@ func (p *Proxy) flow(d direction) *Flow {
 	return &p.stats.Down
 }
 
-// countDroppedReply counts a chunk of reply against DropReplies, if any of those are left. At the last one it
-// carries out DropThenReset. The caller holds p.mu, and discards the chunk.
+// countDroppedReply counts a chunk of reply against DropReplies, if any of those are left. At the last one it carries
+// out DropThenReset. The caller holds p.mu, and discards the chunk.
 func (p *Proxy) countDroppedReply(l *link) {
 	if p.fault.DropReplies == 0 {
 		return
 	}
+
 	l.lost = true
 	p.fault.DropReplies--
 	if p.fault.DropReplies == 0 && p.fault.DropThenReset {
@@ -221,6 +240,7 @@ func (p *Proxy) untilCut(c *pair, n int) int {
 	if p.fault.CutReplyAfter == 0 {
 		return n
 	}
+
 	if p.cut == nil {
 		p.cut = c
 	}
@@ -235,6 +255,7 @@ func (p *Proxy) cutAfter(c *pair, n int) {
 	if p.cut != c {
 		return
 	}
+
 	p.cutIn -= n
 	if p.cutIn <= 0 {
 		p.cut = nil

@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// reserve takes a port for as long as the proxy lives, so that nobody else has
-// it while the listener is closed: a socket that is bound and never listens.
-// Linux lets a listener stand beside it, as both have SO_REUSEADDR.
+// reserve keeps a port for the life of the proxy, so that no other process takes it while RefuseNew has closed the
+// listener. It binds a socket that never listens. Linux lets the listener bind the same port, as both have
+// SO_REUSEADDR.
 func reserve() (addr string, free func(), err error) {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM|syscall.SOCK_CLOEXEC, 0)
 	if err != nil {
@@ -21,12 +21,14 @@ func reserve() (addr string, free func(), err error) {
 			free()
 		}
 	}()
+
 	if err := syscall.SetsockoptInt(fd, syscall.SOL_SOCKET, syscall.SO_REUSEADDR, 1); err != nil {
 		return "", nil, os.NewSyscallError("setsockopt", err)
 	}
 	if err := syscall.Bind(fd, &syscall.SockaddrInet4{Addr: [4]byte{127, 0, 0, 1}}); err != nil {
 		return "", nil, os.NewSyscallError("bind", err)
 	}
+
 	sa, err := syscall.Getsockname(fd)
 	if err != nil {
 		return "", nil, os.NewSyscallError("getsockname", err)

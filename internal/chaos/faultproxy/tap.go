@@ -25,6 +25,7 @@ func (l *link) reportRead(chunk []byte) {
 	if len(chunk) == 0 {
 		return
 	}
+
 	switch tap := l.pair.tap(); {
 	case tap == nil:
 	case l.dir == up:

@@ -19,8 +19,8 @@ type Cluster struct {
 	Masters  []*Server
 	Replicas [][]*Server
 
-	args   []string  // of each server
-	spares []*Server // that are no part of it now
+	args   []string  // extra arguments of each redis-server
+	spares []*Server // servers for Grow, which are no members at present
 }
 
 // nodeTimeout is the cluster-node-timeout: a master that is gone is replaced
@@ -46,20 +46,23 @@ func StartCluster(ctx context.Context, masters, replicas int, args ...string) (*
 			c.Replicas[(i-masters)%masters] = append(c.Replicas[(i-masters)%masters], s)
 		}
 	}
+
 	if err := c.join(ctx); err != nil {
 		return nil, errors.Join(err, c.Close())
 	}
 	return c, nil
 }
 
-// startMember starts a server whose bus has a free port too: the usual one,
-// 10000 higher, may not exist.
+// startMember starts a server in cluster mode. Its bus gets a free port too, since the default, 10000 above the
+// server's port, may be out of range.
 func startMember(ctx context.Context, args []string) (s *Server, err error) {
+	// A port that is free now may be taken when the server binds it.
 	for range 5 {
 		bus, err := freePort()
 		if err != nil {
 			return nil, err
 		}
+
 		s, err = Start(ctx, Options{Args: append([]string{
 			"--cluster-enabled", "yes", "--cluster-node-timeout", strconv.FormatInt(nodeTimeout.Milliseconds(), 10),
 			"--cluster-port", strconv.Itoa(bus), "--repl-diskless-sync-delay", "0",
@@ -102,7 +105,9 @@ func (c *Cluster) Close() error {
 func (c *Cluster) join(ctx context.Context) error {
 	n := len(c.Masters)
 	first := c.Masters[0]
+
 	for i, s := range c.Servers() {
+		// Distinct epochs spare the servers from resolving collisions. Redis accepts this only before they meet.
 		if err := send(ctx, s, "cluster", "set-config-epoch", i+1); err != nil {
 			return err
 		}
@@ -112,6 +117,7 @@ func (c *Cluster) join(ctx context.Context) error {
 				return err
 			}
 		}
+
 		if s == first {
 			continue
 		}
@@ -119,6 +125,7 @@ func (c *Cluster) join(ctx context.Context) error {
 			return err
 		}
 	}
+
 	for i := range n {
 		if err := c.replicate(ctx, i); err != nil {
 			return err
@@ -142,8 +149,9 @@ func (c *Cluster) replicate(ctx context.Context, i int) error {
 	if err != nil {
 		return err
 	}
+
 	for _, s := range c.Replicas[i] {
-		// It has to have heard of its master first.
+		// REPLICATE fails until the server has heard of its master by gossip.
 		if err := retry(ctx, func() error { return send(ctx, s, "cluster", "replicate", id) }); err != nil {
 			return err
 		}
@@ -158,6 +166,8 @@ func (s *Server) busPort(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+
+	// A line begins with "id host:port@bus".
 	_, after, _ := strings.Cut(text, "@")
 	return strconv.Atoi(after[:strings.IndexAny(after, " ,")])
 }
@@ -172,6 +182,7 @@ func (c *Cluster) Settled(ctx context.Context) error {
 			if s.PID() == 0 {
 				continue
 			}
+
 			info, err := query(ctx, s, "cluster", "info")
 			if err != nil {
 				return err
@@ -180,6 +191,7 @@ func (c *Cluster) Settled(ctx context.Context) error {
 			if !strings.Contains(info, "cluster_state:ok\r\n") || !strings.Contains(info, want) {
 				return fmt.Errorf("%s: the cluster is not ok: %.60q", s.Addr(), info)
 			}
+
 			repl, err := query(ctx, s, "info", "replication")
 			if err != nil {
 				return err
@@ -187,6 +199,7 @@ func (c *Cluster) Settled(ctx context.Context) error {
 			if strings.Contains(repl, "role:slave") && !strings.Contains(repl, "master_link_status:up") {
 				return fmt.Errorf("%s: not in sync", s.Addr())
 			}
+
 			own, err := s.owners(ctx)
 			if err != nil {
 				return err
@@ -205,6 +218,7 @@ func (s *Server) owners(ctx context.Context) (string, error) {
 	cl := s.newClient()
 	defer cl.Close()
 	slots, err := cl.ClusterSlots(ctx).Result() // CLUSTER SHARDS came with 7.0
+
 	var b strings.Builder
 	for _, r := range slots {
 		if len(r.Nodes) > 0 {
@@ -214,19 +228,21 @@ func (s *Server) owners(ctx context.Context) (string, error) {
 	return b.String(), err
 }
 
-// Owner is the server that serves a slot now, as a majority of its fellows may
-// not know yet; nil when none does.
+// Owner returns the server that says that it serves a slot, or nil if none does. The other servers may not know yet.
 func (c *Cluster) Owner(ctx context.Context, slot int) *Server {
 	for _, s := range c.Servers() {
 		if s.PID() == 0 {
 			continue
 		}
+
 		cl := s.newClient()
 		nodes, err := cl.ClusterNodes(ctx).Result()
 		_ = cl.Close()
 		if err != nil {
 			continue
 		}
+
+		// The third field of a line has the flags, and the slots begin at the ninth.
 		for line := range strings.Lines(nodes) {
 			if f := strings.Fields(line); len(f) > 8 && strings.Contains(f[2], "myself") && serves(f[8:], slot) {
 				return s
@@ -236,12 +252,14 @@ func (c *Cluster) Owner(ctx context.Context, slot int) *Server {
 	return nil
 }
 
+// serves reports whether slot is in one of the ranges of CLUSTER NODES, such as "7" or "0-5460".
 func serves(ranges []string, slot int) bool {
 	for _, r := range ranges {
 		from, to, ok := strings.Cut(r, "-")
 		if !ok {
 			to = from
 		}
+
 		a, err1 := strconv.Atoi(from)
 		b, err2 := strconv.Atoi(to)
 		if err1 == nil && err2 == nil && a <= slot && slot <= b {
@@ -251,7 +269,7 @@ func serves(ranges []string, slot int) bool {
 	return false
 }
 
-// failoverTimeout is when a master gives up a failover that it was to agree to, and takes writes again.
+// failoverTimeout is how long a master waits for a manual failover before it gives up and accepts writes again.
 const failoverTimeout = 5 * time.Second
 
 // Failover makes a replica the master, in agreement with the one that is, and
@@ -271,6 +289,7 @@ func (c *Cluster) Failover(ctx context.Context, replica *Server) error {
 	if err != nil {
 		return err
 	}
+
 	return c.Settled(ctx)
 }
 
@@ -294,6 +313,8 @@ func (c *Cluster) migrate(ctx context.Context, first, end int, from, to *Server,
 	if err != nil {
 		return err
 	}
+
+	// The target must be importing before the source begins to redirect clients to it.
 	if err := to.setSlots(ctx, first, end, "importing", fromID); err != nil {
 		return err
 	}
@@ -301,15 +322,19 @@ func (c *Cluster) migrate(ctx context.Context, first, end int, from, to *Server,
 		return err
 	}
 	during("begun")
+
 	if err := from.moveKeys(ctx, first, end, to); err != nil {
 		return err
 	}
 	during("moved")
+
+	// The target is told first. Otherwise it would send the clients that the source redirects straight back.
 	for _, s := range append([]*Server{to, from}, c.Masters...) {
 		if s.PID() == 0 {
 			continue
 		}
-		// One that is a replica by now hears of it from its master.
+
+		// A server that has become a replica refuses the command, and learns of the move from the masters.
 		if err := s.setSlots(ctx, first, end, "node", toID); err != nil && !strings.Contains(err.Error(), "SETSLOT only with") {
 			return err
 		}
@@ -321,6 +346,7 @@ func (c *Cluster) migrate(ctx context.Context, first, end int, from, to *Server,
 func (s *Server) setSlots(ctx context.Context, first, end int, state, id string) error {
 	cl := s.newClient()
 	defer cl.Close()
+
 	pipe := cl.Pipeline()
 	for slot := first; slot < end; slot++ {
 		pipe.Do(ctx, "cluster", "setslot", slot, state, id)
@@ -335,6 +361,7 @@ func (s *Server) setSlots(ctx context.Context, first, end int, state, id string)
 func (s *Server) moveKeys(ctx context.Context, first, end int, to *Server) error {
 	cl := s.newClient()
 	defer cl.Close()
+
 	for slot := first; slot < end; {
 		keys, err := cl.ClusterGetKeysInSlot(ctx, slot, 100).Result()
 		if err != nil {
@@ -344,7 +371,9 @@ func (s *Server) moveKeys(ctx context.Context, first, end int, to *Server) error
 			slot++
 			continue
 		}
-		args := []any{"migrate", "127.0.0.1", to.port, "", 0, 5000, "replace", "keys"} // the target may have the keys from an old snapshot
+
+		// REPLACE is needed because the target may have the keys from an old snapshot.
+		args := []any{"migrate", "127.0.0.1", to.port, "", 0, 5000, "replace", "keys"}
 		for _, k := range keys {
 			args = append(args, k)
 		}
@@ -355,7 +384,7 @@ func (s *Server) moveKeys(ctx context.Context, first, end int, to *Server) error
 	return nil
 }
 
-// newClient is a connection of its own to a server.
+// newClient returns a new client of the server, which the caller closes.
 func (s *Server) newClient() *redis.Client {
 	return redis.NewClient(&redis.Options{
 		Addr: s.Addr(), DisableIdentity: true, MaxRetries: -1, DialerRetries: 1, Protocol: 2,
@@ -374,6 +403,7 @@ func query(ctx context.Context, s *Server, args ...any) (string, error) {
 	return text, nil
 }
 
+// send sends one command, and discards its answer.
 func send(ctx context.Context, s *Server, args ...any) error {
 	_, err := query(ctx, s, args...)
 	return err
@@ -389,11 +419,13 @@ func retry(ctx context.Context, f func() error) error {
 	defer poll.Stop()
 	limit := time.NewTimer(Patience)
 	defer limit.Stop()
+
 	for {
 		err := f()
 		if err == nil {
 			return nil
 		}
+
 		select {
 		case <-poll.C:
 		case <-limit.C:

@@ -33,6 +33,7 @@ func (g *Group) ReplaceMaster(ctx context.Context) error {
 			return err
 		}
 	}
+
 	// The sentinel sees the promotion in the replica's INFO, which it asks for too rarely after Calm.
 	if err := send(ctx, g.Sentinels[0], "sentinel", "debug", "info-period", 200); err != nil {
 		return err
@@ -40,6 +41,7 @@ func (g *Group) ReplaceMaster(ctx context.Context) error {
 	if err := g.OrderFailover(ctx, 0); err != nil {
 		return err
 	}
+
 	var successor *Server
 	err := retry(ctx, func() error {
 		for i := range g.Sentinels {
@@ -52,6 +54,8 @@ func (g *Group) ReplaceMaster(ctx context.Context) error {
 				return fmt.Errorf("sentinel %d still names the master that was killed", i)
 			}
 		}
+
+		// Under min-replicas-to-write, the new master accepts no write until a replica follows it.
 		return successor.shows(ctx, "connected_slaves:1")
 	})
 	if err == nil {
@@ -68,20 +72,25 @@ func (c *Cluster) ReplaceMaster(ctx context.Context, master, replica *Server) er
 	if err := replica.dropUnapplied(ctx); err != nil {
 		return err
 	}
-	how := "force" // asks a majority of the masters, as a failover that nobody ordered does
+
+	// FORCE asks a majority of the masters, as an automatic failover does. With fewer than three masters no majority is
+	// left, so TAKEOVER is needed. That is safe, since the old master is dead.
+	how := "force"
 	if len(c.Masters) < 3 {
-		how = "takeover" // no majority is left; that is safe, since the old master is dead
+		how = "takeover"
 	}
+
 	var ordered time.Time
 	return retry(ctx, func() error {
 		err := replica.shows(ctx, "role:master")
-		if err != nil && time.Since(ordered) > failoverTimeout {
+		if err != nil && time.Since(ordered) > failoverTimeout { // Redis has given up any earlier order by now
 			ordered = time.Now()
 			return errors.Join(err, send(ctx, replica, "cluster", "failover", how))
 		}
 		if err != nil {
 			return err
 		}
+
 		return c.hasDropped(ctx, master)
 	})
 }
@@ -92,6 +101,7 @@ func (c *Cluster) hasDropped(ctx context.Context, gone *Server) error {
 		if s.PID() == 0 {
 			continue
 		}
+
 		owners, err := s.owners(ctx)
 		if err != nil {
 			return err
@@ -103,7 +113,7 @@ func (c *Cluster) hasDropped(ctx context.Context, gone *Server) error {
 	return nil
 }
 
-// Calm gives the sentinels their default patience, so that a busy machine causes no failover that nobody ordered.
+// Calm gives the sentinels long timeouts, so that a busy machine causes no failover that nobody ordered.
 func (g *Group) Calm(ctx context.Context) (err error) {
 	for _, s := range g.Sentinels {
 		err = errors.Join(err, send(ctx, s, "sentinel", "set", g.Name, "down-after-milliseconds", 30_000, "failover-timeout", 30_000),

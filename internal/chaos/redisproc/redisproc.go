@@ -33,7 +33,7 @@ type Server struct {
 	opt   Options
 	dir   string
 	port  int
-	known string // to its group, if that is not Addr
+	known string // the address by which its group knows it, if that is not Addr
 
 	restartMu sync.Mutex // one Restart or Close at a time
 
@@ -70,6 +70,7 @@ func Start(ctx context.Context, opt Options) (*Server, error) {
 		return nil, err
 	}
 	s := &Server{path: path, opt: opt, dir: dir}
+
 	// A port that is free now may be taken when the server binds it.
 	for range 5 {
 		s.port, err = freePort()
@@ -80,11 +81,13 @@ func Start(ctx context.Context, opt Options) (*Server, error) {
 		if err == nil {
 			return s, nil
 		}
+
 		if !strings.Contains(err.Error(), portTaken) {
 			break
 		}
-		_ = os.Remove(filepath.Join(dir, sentinelFile)) // it has the port
+		_ = os.Remove(filepath.Join(dir, sentinelFile)) // the file names the port that was taken
 	}
+
 	return nil, errors.Join(err, s.Close())
 }
 
@@ -123,6 +126,7 @@ func (s *Server) PID() int {
 	if s.proc == nil {
 		return 0
 	}
+
 	select {
 	case <-s.proc.done: // it ended by itself
 		return 0
@@ -131,8 +135,8 @@ func (s *Server) PID() int {
 	}
 }
 
-// logPath is where all that the server says goes. It is its standard output,
-// as a server whose arguments are wrong ends before it has opened a logfile.
+// logPath is the file that gets the server's output. The server logs to its standard output, since with wrong arguments
+// it would exit before it has opened a logfile.
 func (s *Server) logPath() string { return filepath.Join(s.dir, "redis.log") }
 
 // start runs the process, with more arguments for this once, and waits for PONG.
@@ -142,13 +146,14 @@ func (s *Server) start(ctx context.Context, more ...string) error {
 		return err
 	}
 	defer log.Close()
+
 	args := []string{"--port", strconv.Itoa(s.port), "--bind", "127.0.0.1", "--dir", s.dir, "--save", ""}
 	if !isBeforeRedis7(ctx, s.path) {
 		args = append(args, "--enable-debug-command", "yes")
 	}
 	args = append(args, "--appendonly", "no")
 	if s.opt.AppendOnly {
-		args = append(args[:len(args)-1], "yes", "--appendfsync", "always")
+		args = append(args[:len(args)-1], "yes", "--appendfsync", "always") // replaces the "no"
 	}
 	args = append(append(args, s.opt.Args...), more...)
 	if s.opt.Sentinel != "" {
@@ -157,6 +162,7 @@ func (s *Server) start(ctx context.Context, more ...string) error {
 			return err
 		}
 	}
+
 	cmd := exec.Command(s.path, args...)
 	cmd.Stdout = log
 	cmd.Stderr = log
@@ -164,15 +170,17 @@ func (s *Server) start(ctx context.Context, more ...string) error {
 	if s.opt.Clock != nil {
 		cmd.Env = s.opt.Clock.environ()
 	}
+
 	p := &process{cmd: cmd, done: make(chan struct{})}
 	started := make(chan error)
 	go func() {
-		// The kernel sends the death signal when the *thread* that forked
-		// ends, so one is kept for as long as the child lives.
+		// The kernel sends the signal of dieWithParent when the thread that forked ends, so this goroutine keeps its
+		// thread for as long as the child lives.
 		runtime.LockOSThread()
-		// Given back, not ended with the goroutine: the thread may be the one that
-		// forked somebody else's child, which would die with it.
+		// The thread is unlocked so that it does not end with the goroutine. It may have forked another child earlier,
+		// which would die with it.
 		defer runtime.UnlockOSThread()
+
 		err := cmd.Start()
 		started <- err
 		if err == nil {
@@ -183,6 +191,7 @@ func (s *Server) start(ctx context.Context, more ...string) error {
 	if err := <-started; err != nil {
 		return err
 	}
+
 	s.mu.Lock()
 	s.proc = p
 	s.mu.Unlock()
@@ -203,12 +212,13 @@ func CheckFailovers(ctx context.Context) error {
 	return err
 }
 
-// isBeforeRedis7 reports whether a server is Redis 5 or 6, which has DEBUG as it is and refuses to start
-// with an option that it does not know.
+// isBeforeRedis7 reports whether the binary is Redis 5 or 6. Those always allow DEBUG, and refuse to start with the
+// option that enables it.
 func isBeforeRedis7(ctx context.Context, path string) bool {
 	if known, ok := oldByPath.Load(path); ok {
 		return known.(bool)
 	}
+
 	version, err := exec.CommandContext(ctx, path, "--version").Output()
 	if err != nil {
 		return false
@@ -218,11 +228,11 @@ func isBeforeRedis7(ctx context.Context, path string) bool {
 	return isOld
 }
 
-// oldByPath spares each start of a server a second process.
+// oldByPath caches the results of isBeforeRedis7, which saves a process at each start of a server.
 var oldByPath sync.Map
 
-// sentinelArgs makes a sentinel's file unless it has one: it keeps there what it
-// knows.
+// sentinelArgs returns the arguments of a sentinel. It writes the configuration file only if there is none, since a
+// sentinel keeps its state there across restarts.
 func (s *Server) sentinelArgs() ([]string, error) {
 	file := filepath.Join(s.dir, sentinelFile)
 	if _, err := os.Stat(file); err != nil {
@@ -238,25 +248,28 @@ const sentinelFile = "sentinel.conf"
 
 // awaitReady waits until the server answers.
 func (s *Server) awaitReady(ctx context.Context, p *process) error {
-	// After as many failed dials as its pool has places, go-redis leaves a goroutine behind that tries
-	// again. Each place costs time when the client is made.
+	// After PoolSize failed dials, go-redis leaves a goroutine behind that keeps dialling. So the pool is large, but
+	// not huge, since its size costs time in NewClient.
 	c := redis.NewClient(&redis.Options{
 		Addr: s.Addr(), DisableIdentity: true, MaxRetries: -1, DialerRetries: 1, PoolSize: 100, MaxActiveConns: 1,
 		DialTimeout: time.Second, ReadTimeout: time.Second, Protocol: 2,
 	})
 	defer c.Close()
+
 	poll := time.NewTicker(2 * time.Millisecond)
 	defer poll.Stop()
 	limit := time.NewTimer(10 * time.Second)
 	defer limit.Stop()
+
 	for {
-		// go-redis logs every dial that fails, so it is asked once one works.
+		// go-redis logs every failed dial, so it is used only once a plain dial succeeds.
 		if nc, err := net.DialTimeout("tcp", s.Addr(), time.Second); err == nil {
 			_ = nc.Close()
 			if c.Ping(ctx).Err() == nil && isProcess(c.Info(ctx, "server").Val(), p.cmd.Process.Pid) {
 				return nil
 			}
 		}
+
 		select {
 		case <-poll.C:
 		case <-p.done:
@@ -269,8 +282,8 @@ func (s *Server) awaitReady(ctx context.Context, p *process) error {
 	}
 }
 
-// isProcess reports whether INFO server is that process's: who answers on the
-// port may be another server that took it before ours could.
+// isProcess reports whether a reply to INFO server comes from the process pid. Another server may have taken the port
+// first, and answer in its place.
 func isProcess(info string, pid int) bool {
 	return strings.Contains(info, "\r\nprocess_id:"+strconv.Itoa(pid)+"\r\n")
 }
@@ -282,6 +295,7 @@ func (s *Server) lastLog() string {
 	if err != nil || len(text) == 0 {
 		return ""
 	}
+
 	end := string(text)
 	if len(end) > most {
 		_, end, _ = strings.Cut(end[len(end)-most:], "\n") // whole lines
@@ -314,6 +328,8 @@ func (s *Server) isAwake() bool {
 	if s.proc == nil {
 		return false
 	}
+
+	// Without /proc the text is empty, so Stop does not wait.
 	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", s.proc.cmd.Process.Pid))
 	return strings.Contains(string(stat), ") R ") || strings.Contains(string(stat), ") S ") || strings.Contains(string(stat), ") D ")
 }
@@ -330,6 +346,7 @@ func (s *Server) Kill() {
 	if p == nil {
 		return
 	}
+
 	_ = p.cmd.Process.Kill()
 	<-p.done
 }
@@ -340,13 +357,16 @@ func (s *Server) Restart(ctx context.Context, empty bool) error {
 	s.restartMu.Lock()
 	defer s.restartMu.Unlock()
 	s.Kill()
-	if empty { // a SAVE, or having been a replica, leaves a dump.rdb
+
+	// Even without persistence there may be a dump.rdb, from a SAVE or from a time as a replica.
+	if empty {
 		for _, name := range []string{"appendonlydir", "dump.rdb", sentinelFile} {
 			if err := os.RemoveAll(filepath.Join(s.dir, name)); err != nil {
 				return err
 			}
 		}
 	}
+
 	return s.start(ctx)
 }
 

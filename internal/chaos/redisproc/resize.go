@@ -29,11 +29,13 @@ func (c *Cluster) Grow(ctx context.Context) error {
 	if len(c.spares) == 0 {
 		return errors.New("the Cluster has no spare servers")
 	}
+
 	n := len(c.Masters)
 	master := c.spares[0]
 	replicas := c.spares[1:]
 	for _, s := range c.spares {
-		// A new process with a new node id, since the others ban a forgotten one for a minute; and of their version.
+		// The spare restarts without its nodes.conf to get a new node id, since the others ban a forgotten id for a
+		// minute. It takes their binary, which an upgrade may have changed.
 		s.Kill()
 		s.path = c.Masters[0].path
 		if err := errors.Join(os.Remove(filepath.Join(s.dir, "nodes.conf")), s.Restart(ctx, true)); err != nil {
@@ -43,12 +45,14 @@ func (c *Cluster) Grow(ctx context.Context) error {
 			return err
 		}
 	}
+
 	c.Masters = append(c.Masters, master)
 	c.Replicas = append(c.Replicas, replicas)
 	c.spares = nil
 	if err := errors.Join(c.replicate(ctx, n), c.Settled(ctx)); err != nil {
 		return err
 	}
+
 	for i := range n {
 		if err := c.rebalance(ctx, i, i, n); err != nil {
 			return err
@@ -66,6 +70,8 @@ func (c *Cluster) Shrink(ctx context.Context) error {
 			return err
 		}
 	}
+
+	// The shard leaves the lists first, so that Servers returns only those that must forget it.
 	c.spares = c.shard(n)
 	c.Masters = c.Masters[:n]
 	c.Replicas = c.Replicas[:n]
@@ -74,6 +80,7 @@ func (c *Cluster) Shrink(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		for _, s := range c.Servers() {
 			if err := send(ctx, s, "cluster", "forget", id); err != nil {
 				return err
@@ -91,9 +98,11 @@ const slotsAtOnce = 32
 
 // rebalance moves the slots that shard i gives to the last shard, from one of the two to the other.
 func (c *Cluster) rebalance(ctx context.Context, i, from, to int) error {
+	// Each of the n original shards gives the lowest 1/(n+1) of its slots, so that all n+1 have equal shares.
 	n := len(c.Masters) - 1
 	first := i * clusterSlots / n
 	end := first + clusterSlots/n/(n+1)
+
 	source, _, err := c.roles(ctx, from)
 	if err != nil {
 		return err
@@ -102,14 +111,15 @@ func (c *Cluster) rebalance(ctx context.Context, i, from, to int) error {
 	if err != nil {
 		return err
 	}
+
 	if err := c.moveRange(ctx, first, end, source, target); err != nil {
 		return err
 	}
 	return c.Settled(ctx) // the next target has to know this one's epoch
 }
 
-// moveRange moves the slots from first to below end: by Valkey's CLUSTER MIGRATESLOTS where there is that, and
-// else key by key.
+// moveRange moves the slots from first to below end: by Valkey's CLUSTER MIGRATESLOTS if the server has that, and
+// otherwise key by key.
 func (c *Cluster) moveRange(ctx context.Context, first, end int, from, to *Server) error {
 	id, err := query(ctx, to, "cluster", "myid")
 	if err != nil {
@@ -118,15 +128,18 @@ func (c *Cluster) moveRange(ctx context.Context, first, end int, from, to *Serve
 	order := func() error {
 		return send(ctx, from, "cluster", "migrateslots", "slotsrange", first, end-1, "node", id)
 	}
+
 	if err := order(); err == nil || !strings.Contains(err.Error(), "nknown subcommand") {
 		return retry(ctx, func() error {
 			if c.Owner(ctx, first) == to {
 				return nil
 			}
-			// An order is refused while one is under way, and takes the place of one that failed.
+
+			// Repeating the order is harmless: it is refused while a migration runs, and restarts one that has failed.
 			return errors.Join(fmt.Errorf("%s does not have slot %d yet", to.Addr(), first), order())
 		})
 	}
+
 	for ; first < end; first += slotsAtOnce {
 		if err := c.migrate(ctx, first, min(first+slotsAtOnce, end), from, to, func(string) {}); err != nil {
 			return err
@@ -150,6 +163,7 @@ func (c *Cluster) roles(ctx context.Context, i int) (master *Server, replicas []
 				replicas = append(replicas, s)
 			}
 		}
+
 		if len(replicas) != len(c.Replicas[i]) {
 			return fmt.Errorf("the shard of %s has not exactly one master", c.Masters[i].Addr())
 		}

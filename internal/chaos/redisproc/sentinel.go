@@ -23,8 +23,8 @@ type Group struct {
 const downAfter = 500 * time.Millisecond
 
 // StartGroup starts a master with replicas, and sentinels of which a majority has
-// to agree, and waits until all know each other. The sentinels look around more
-// often than they usually do. More arguments are the master's and the replicas'.
+// to agree, and waits until all know each other. The sentinels poll more often than by default. args are extra
+// arguments of the master and the replicas.
 func StartGroup(ctx context.Context, name string, replicas, sentinels int, args ...string) (*Group, error) {
 	return StartGroupBehind(ctx, name, replicas, sentinels, func(master string) (string, error) { return master, nil }, args...)
 }
@@ -36,6 +36,7 @@ func StartGroupBehind(ctx context.Context, name string, replicas, sentinels int,
 	g := &Group{Name: name}
 	args = append([]string{"--repl-diskless-sync-delay", "0"}, args...)
 	fail := func(err error) (*Group, error) { return nil, errors.Join(err, g.Close()) }
+
 	var err error
 	g.Master, err = startBehind(ctx, front, args)
 	if err != nil {
@@ -45,17 +46,20 @@ func StartGroupBehind(ctx context.Context, name string, replicas, sentinels int,
 	if err != nil {
 		return fail(err)
 	}
+
 	for range replicas {
 		r, err := startBehind(ctx, front, args)
 		if err != nil {
 			return fail(err)
 		}
 		g.Replicas = append(g.Replicas, r)
-		// Not as an argument: once it was promoted and killed it comes back as a master.
+
+		// REPLICAOF is no argument of the process, so that a replica that was promoted and killed restarts as a master.
 		if err := send(ctx, r, "replicaof", host, port); err != nil {
 			return fail(err)
 		}
 	}
+
 	for range sentinels {
 		s, err := Start(ctx, Options{Sentinel: fmt.Sprintf("sentinel monitor %s %s %s %d\n"+
 			"sentinel down-after-milliseconds %s %d\nsentinel failover-timeout %s 2000\n",
@@ -64,13 +68,16 @@ func StartGroupBehind(ctx context.Context, name string, replicas, sentinels int,
 			return fail(err)
 		}
 		g.Sentinels = append(g.Sentinels, s)
-		// A lower ping-period keeps replicas from being chosen. After four publish-periods the other
-		// sentinels make a promoted replica a replica again, and the one that promoted it needs a second to tell them.
-		// One that got no processor for 2 s does nothing for a tilt-period, which is 30 s.
+
+		// Short periods make failovers fast, within limits. ping-period stays, since a lower one keeps replicas from
+		// being chosen. After four publish-periods the other sentinels demote a promoted replica, and the one that
+		// promoted it needs a second to tell them. A sentinel that got no CPU for 2 s does nothing for a tilt-period,
+		// by default 30 s.
 		if err := send(ctx, s, "sentinel", "debug", "info-period", 200, "publish-period", 500, "ask-period", 100, "tilt-period", 2000); err != nil {
 			return fail(err)
 		}
 	}
+
 	if err := g.Settled(ctx); err != nil {
 		return fail(err)
 	}
@@ -83,6 +90,7 @@ func startBehind(ctx context.Context, front func(string) (string, error), args [
 	if err != nil {
 		return nil, err
 	}
+
 	known, err := front(s.Addr())
 	if err == nil && known != s.Addr() {
 		err = s.announce(ctx, known)
@@ -93,12 +101,13 @@ func startBehind(ctx context.Context, front func(string) (string, error), args [
 	return s, nil
 }
 
-// announce makes the server give another address for its own, in later lives too.
+// announce makes the server report addr as its own address, also after a restart.
 func (s *Server) announce(ctx context.Context, addr string) error {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
 		return err
 	}
+
 	s.known = addr
 	s.opt.Args = append(s.opt.Args, "--replica-announce-ip", host, "--replica-announce-port", port)
 	return errors.Join(send(ctx, s, "config", "set", "replica-announce-ip", host), send(ctx, s, "config", "set", "replica-announce-port", port))
@@ -139,18 +148,21 @@ func (g *Group) Settled(ctx context.Context) error {
 			if err != nil {
 				return err
 			}
-			// A sentinel that looks during a backup lists that as one more replica, for good.
+
+			// There may be too many replicas: a sentinel that polls during a backup lists its client as one for ever.
 			replicas, _ := strconv.Atoi(f["num-slaves"])
 			knowsAll := replicas >= len(g.Replicas) && f["num-other-sentinels"] == strconv.Itoa(len(g.Sentinels)-1)
 			if !knowsAll || f["flags"] != "master" {
 				return fmt.Errorf("%s: does not know all: %v", s.Addr(), f)
 			}
+
 			addr := f["ip"] + ":" + f["port"]
 			if master != "" && master != addr {
 				return errors.New("the sentinels disagree")
 			}
 			master = addr
 		}
+
 		info, err := query(ctx, g.at(master), "info", "replication")
 		if err != nil {
 			return err
@@ -158,6 +170,7 @@ func (g *Group) Settled(ctx context.Context) error {
 		if online := strings.Count(info, "state=online"); online < len(g.Replicas) {
 			return fmt.Errorf("%d of %d replicas are in sync with %s%s", online, len(g.Replicas), master, g.Sentinels[0].lastLog())
 		}
+
 		for i, r := range g.Replicas {
 			if r.Known() == master {
 				g.Master, g.Replicas[i] = r, g.Master
@@ -167,7 +180,7 @@ func (g *Group) Settled(ctx context.Context) error {
 	})
 }
 
-// at is the server that the group knows by an address.
+// at returns the server that the group knows by addr, or the master if there is none.
 func (g *Group) at(addr string) *Server {
 	for _, s := range g.Servers() {
 		if s.Known() == addr {
@@ -183,7 +196,7 @@ func (g *Group) Failover(ctx context.Context) error {
 	return g.failover(ctx, func() error { return g.OrderFailover(ctx, 0) })
 }
 
-// failover orders one until the group has settled on another master.
+// failover calls order until the group has settled on another master.
 func (g *Group) failover(ctx context.Context, order func() error) (err error) {
 	old := g.Master
 	for range failoverOrders {
@@ -191,6 +204,7 @@ func (g *Group) failover(ctx context.Context, order func() error) (err error) {
 		if err != nil {
 			return err
 		}
+
 		err = g.Settled(ctx)
 		if err != nil || g.Master != old {
 			return err
@@ -217,11 +231,14 @@ func (g *Group) order(ctx context.Context, s *Server, prepare func() error, opti
 	if err != nil {
 		return err
 	}
+
 	return retry(ctx, func() error {
+		// A new config epoch means that a failover has happened, so nothing is left to order.
 		now, err := s.sentinelMaster(ctx, g.Name)
 		if err != nil || now["config-epoch"] != before["config-epoch"] {
 			return err
 		}
+
 		switch now["failover-state"] {
 		case "send_slaveof_noone", "wait_promotion":
 			return nil
@@ -246,7 +263,7 @@ func (g *Group) Named(ctx context.Context, sentinel int) (string, error) {
 	return v[0] + ":" + v[1], nil
 }
 
-// sentinelMaster is SENTINEL MASTER.
+// sentinelMaster returns the fields of SENTINEL MASTER.
 func (s *Server) sentinelMaster(ctx context.Context, name string) (map[string]string, error) {
 	cl := s.newClient()
 	defer cl.Close()
@@ -254,6 +271,7 @@ func (s *Server) sentinelMaster(ctx context.Context, name string) (map[string]st
 	if err != nil {
 		return nil, err
 	}
+
 	f := make(map[string]string)
 	for i := 0; i+1 < len(list); i += 2 {
 		f[list[i]] = list[i+1]
@@ -265,7 +283,7 @@ func (s *Server) sentinelMaster(ctx context.Context, name string) (map[string]st
 func (g *Group) Close() error {
 	var errs []error
 	for _, s := range append(append([]*Server(nil), g.Sentinels...), g.Servers()...) {
-		if s != nil {
+		if s != nil { // Master is nil if its start has failed
 			errs = append(errs, s.Close())
 		}
 	}

@@ -11,6 +11,9 @@ import (
 	"time"
 )
 
+// This file gives a server a wrong wall clock. The server preloads the library skew/skew.c, which reads an offset and a
+// rate from a file.
+
 //go:embed skew/skew.c
 var skewSource []byte
 
@@ -36,6 +39,7 @@ func NewClocks(ctx context.Context, dir string) (*Clocks, error) {
 	if err != nil {
 		return nil, fmt.Errorf("to set a server's clock takes a C compiler (apt-get install gcc libc6-dev): %w", err)
 	}
+
 	source := filepath.Join(dir, "skew.c")
 	c := &Clocks{dir: dir, library: filepath.Join(dir, "skew.so")}
 	if err := os.WriteFile(source, skewSource, 0o600); err != nil {
@@ -58,7 +62,7 @@ func (c *Clocks) New() (*Clock, error) {
 // Set puts the clock off by an offset, which is a step, and lets it run at a
 // rate from now on. Servers know within 5 ms.
 func (c *Clock) Set(offset time.Duration, rate float64) error {
-	// Renamed into its place, so that nobody reads half of it.
+	// The file is replaced by a rename, so that no server reads half of it.
 	next := c.file + ".next"
 	if err := os.WriteFile(next, fmt.Appendf(nil, "%d %.9f", offset.Nanoseconds(), rate), 0o600); err != nil {
 		return err
@@ -66,7 +70,7 @@ func (c *Clock) Set(offset time.Duration, rate float64) error {
 	return os.Rename(next, c.file)
 }
 
-// environ is what a server is started with.
+// environ returns the environment of a server that uses the clock.
 func (c *Clock) environ() []string {
 	return append(os.Environ(), "LD_PRELOAD="+c.library, "SKEW_FILE="+c.file)
 }

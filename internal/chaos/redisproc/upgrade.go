@@ -16,7 +16,9 @@ import (
 func (s *Server) upgrade(ctx context.Context, binary string, args ...string) error {
 	s.restartMu.Lock()
 	defer s.restartMu.Unlock()
-	shutdownErr := send(ctx, s, "shutdown", "save") // success has no reply, so the process tells
+
+	// A successful SHUTDOWN has no reply and looks like an error, so the error counts only if the process stays.
+	shutdownErr := send(ctx, s, "shutdown", "save")
 	if err := retry(ctx, func() error {
 		if s.PID() != 0 {
 			return errors.Join(fmt.Errorf("%s does not shut down", s.Addr()), shutdownErr)
@@ -25,6 +27,7 @@ func (s *Server) upgrade(ctx context.Context, binary string, args ...string) err
 	}); err != nil {
 		return err
 	}
+
 	s.path = cmp.Or(binary, s.path)
 	if err := s.start(ctx, args...); err != nil {
 		return fmt.Errorf("%s: %w", s.path, err)
@@ -44,6 +47,7 @@ func (g *Group) UpgradeBy(ctx context.Context, binary string, failOver func(cont
 	if err := g.Settled(ctx); err != nil {
 		return err
 	}
+
 	old := g.Master
 	for _, s := range append(slices.Clone(g.Replicas), old) {
 		if s == g.Master {
@@ -51,6 +55,7 @@ func (g *Group) UpgradeBy(ctx context.Context, binary string, failOver func(cont
 				return err
 			}
 		}
+
 		host, port, err := net.SplitHostPort(g.Master.Known())
 		if err != nil {
 			return err
@@ -72,12 +77,14 @@ func (c *Cluster) Upgrade(ctx context.Context, binary string) error {
 		if err != nil {
 			return err
 		}
+
 		for _, s := range append(replicas, old) {
 			if s == old {
 				if err := c.Failover(ctx, replicas[0]); err != nil {
 					return err
 				}
 			}
+
 			if err := s.upgrade(ctx, binary); err != nil {
 				return err
 			}
@@ -99,15 +106,18 @@ func (g *Group) PlannedFailover(ctx context.Context) (err error) {
 	if err != nil {
 		return err
 	}
+
 	if err := g.Settled(ctx); err != nil {
 		return err
 	}
-	// A coordinated failover closes the sentinels' connections, and they take a second to come back. Ours would
-	// have replaced the new master by then.
+
+	// A coordinated failover closes the sentinels' connections, and they take a second to reconnect. With the short
+	// downAfter they would have replaced the new master by then.
 	defer func() { err = errors.Join(err, g.setDownAfter(ctx, downAfter)) }()
 	if err := g.setDownAfter(ctx, 2*failoverTimeout); err != nil {
 		return err
 	}
+
 	if strings.Contains(strings.Join(help, "\n"), "COORDINATED") {
 		return g.failover(ctx, func() error { return g.order(ctx, g.Sentinels[0], nil, "coordinated") })
 	}
@@ -122,13 +132,14 @@ func (g *Group) setDownAfter(ctx context.Context, d time.Duration) (err error) {
 	return err
 }
 
-// handOver sends FAILOVER to the master, and has the sentinels "promote" the heir, which is the master by then.
+// handOver sends FAILOVER to the master, and has the sentinels "promote" the successor, which is the master by then.
 // They choose it for the priority that they saw while it was a replica.
 func (g *Group) handOver(ctx context.Context, successor *Server) (err error) {
 	host, port, err := net.SplitHostPort(successor.Known())
 	if err != nil {
 		return err
 	}
+
 	if err := successor.set(ctx, "replica-priority", 1); err != nil {
 		return err
 	}
@@ -136,6 +147,7 @@ func (g *Group) handOver(ctx context.Context, successor *Server) (err error) {
 	if err := retry(ctx, func() error { return g.prefers(ctx, successor) }); err != nil {
 		return err
 	}
+
 	return g.order(ctx, g.Sentinels[0], func() error {
 		if err := send(ctx, g.Master, "failover", "to", host, port, "timeout", failoverTimeout.Milliseconds()); err != nil {
 			return err
@@ -147,7 +159,7 @@ func (g *Group) handOver(ctx context.Context, successor *Server) (err error) {
 	})
 }
 
-// prefers returns an error unless every sentinel would choose the heir, and no other replica.
+// prefers returns an error unless every sentinel would choose the successor, and no other replica.
 func (g *Group) prefers(ctx context.Context, successor *Server) error {
 	for _, s := range g.Sentinels {
 		cl := s.newClient()
@@ -156,6 +168,7 @@ func (g *Group) prefers(ctx context.Context, successor *Server) error {
 		if err != nil {
 			return err
 		}
+
 		var first []string
 		for _, r := range replicas {
 			list, _ := r.([]any)
@@ -167,6 +180,7 @@ func (g *Group) prefers(ctx context.Context, successor *Server) error {
 				first = append(first, fmt.Sprint(f["name"]))
 			}
 		}
+
 		if !slices.Equal(first, []string{successor.Known()}) {
 			return fmt.Errorf("%s prefers %v to %s", s.Addr(), first, successor.Known())
 		}
