@@ -9,7 +9,7 @@ import (
 	"io"
 )
 
-// maxLine holds any Op: three texts whose every byte is escaped, and the rest.
+// maxLine is enough for any Op: three texts whose every byte is escaped to six, and the other fields.
 const maxLine = 6*3*maxText + 1024
 
 // Read reads a history: JSON Lines, one Op each, durations in nanoseconds. Empty
@@ -28,6 +28,7 @@ func Read(r io.Reader) (History, error) {
 			return h, fmt.Errorf("history line %d: %w", n, err)
 		}
 		last := err != nil
+
 		line = bytes.TrimLeft(line, "\ufeff") // joined files keep their byte order marks
 		line = bytes.TrimSpace(line)
 		if len(line) > 0 && line[0] != '#' {
@@ -40,22 +41,25 @@ func Read(r io.Reader) (History, error) {
 			}
 			h = append(h, o)
 		}
+
 		if last {
 			return h, nil //nolint:nilerr // the error is io.EOF, the end
 		}
 	}
 }
 
-// decode is strict: a field that is spelled wrong must not be a zero.
+// decode parses one line. It refuses unknown fields, since a misspelled one would silently be read as zero.
 func decode(line []byte) (Op, error) {
 	var o Op
 	d := json.NewDecoder(bytes.NewReader(line))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&o); errors.Is(err, io.ErrUnexpectedEOF) {
-		return o, errors.New("not a whole JSON value") // which of a last line only means that it is torn
+		// The error is replaced, because Read reserves io.ErrUnexpectedEOF for a torn last line.
+		return o, errors.New("not a whole JSON value")
 	} else if err != nil {
 		return o, err
 	}
+
 	if _, err := d.Token(); !errors.Is(err, io.EOF) {
 		return o, errors.New("more than one value")
 	}
@@ -67,6 +71,7 @@ func (h History) Write(w io.Writer) error {
 	out := bufio.NewWriter(w)
 	enc := json.NewEncoder(out)
 	enc.SetEscapeHTML(false)
+
 	for i := range h {
 		if err := h[i].check(); err != nil {
 			return fmt.Errorf("operation %d: %w", i, err)

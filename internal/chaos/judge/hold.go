@@ -7,45 +7,47 @@ import (
 	"time"
 )
 
-// tokenKey is a token of a name: one attempt to lock it.
+// This file derives the holds from the operations of a history. Most rules begin by calling indexHolds.
+
+// tokenKey identifies one attempt to acquire a lock.
 type tokenKey struct{ name, token string }
 
-// hold is a grant and what became of it.
+// hold is a grant, and the interval in which its client could rely on it.
 type hold struct {
 	key              tokenKey
-	acquire          Op   // the Acquire
-	grantAndRenewals []Op // all promises: got, then in the order of their starts
-	endedBy          *Op  // its Release, or where it was seen done; nil: it lapsed
-	from             time.Duration
-	to               time.Duration // from which its client may not work any more
+	acquire          Op
+	grantAndRenewals []Op          // acquire, and then the successful Extends in the order of their starts
+	endedBy          *Op           // the Release, or the operation that saw the loss; nil if the lease expired first
+	from             time.Duration // when acquire returned
+	to               time.Duration // the first moment at which the client may no longer work
 }
 
-// holdIndex is a history in order.
+// holdIndex has the holds of a history, by token and by lock.
 type holdIndex struct {
 	holds           map[tokenKey]*hold
-	ends            map[tokenKey]*Op // the earliest Release or Lost, by closes
-	byLock          map[string][]*hold
-	duplicateGrants []Op // grants of a token that had been granted already
+	ends            map[tokenKey]*Op   // each token's earliest end by endsHoldAt, even if its lease had expired
+	byLock          map[string][]*hold // sorted by hold.from
+	duplicateGrants []Op               // grants of a token that had been granted already
 }
 
-// endsHoldAt is when an operation ends the interval of its token, if it does. A
-// client that has begun to release does not work any more, whatever becomes of
-// the release; one that saw its context done may have worked until it saw that.
-// A Check that Failed is such a sight too.
+// endsHoldAt returns when o ends the hold of its token, and whether it does.
 func endsHoldAt(o *Op) (time.Duration, bool) {
 	switch {
 	case o.Kind == Release:
+		// A client that has begun to release works no more, whatever the outcome of the release.
 		return o.Start, true
 	case o.Kind == Lost, o.Kind == Check && o.Outcome == Failed:
+		// A client that saw its lease lost may have worked until it saw that.
 		return o.End, true
 	}
 	return 0, false
 }
 
-// indexHolds makes the ledger of a history.
+// indexHolds finds the holds of a history.
 func indexHolds(h History) *holdIndex {
 	l := &holdIndex{holds: make(map[tokenKey]*hold), ends: make(map[tokenKey]*Op), byLock: make(map[string][]*hold)}
 	ops := Merge(h)
+
 	for i := range ops {
 		o := &ops[i]
 		k := tokenKey{o.Name, o.Token}
@@ -57,12 +59,15 @@ func indexHolds(h History) *holdIndex {
 			l.holds[k] = &hold{key: k, acquire: *o, grantAndRenewals: []Op{*o}}
 			l.byLock[o.Name] = append(l.byLock[o.Name], l.holds[k])
 		}
+
 		if at, ok := endsHoldAt(o); ok {
 			if e := l.ends[k]; e == nil || at < first(endsHoldAt(e)) {
 				l.ends[k] = o
 			}
 		}
 	}
+
+	// Renewals need a second pass, since an Extend may be sorted before its Acquire.
 	for i := range ops {
 		if o := &ops[i]; o.Kind == Extend && o.grantsValidity() {
 			if b := l.holds[tokenKey{o.Name, o.Token}]; b != nil {
@@ -70,6 +75,8 @@ func indexHolds(h History) *holdIndex {
 			}
 		}
 	}
+
+	// A hold lasts until its latest expiry, unless the client has ended it before.
 	for k, b := range l.holds {
 		b.from = b.acquire.End
 		b.endedBy = l.ends[k]
@@ -80,10 +87,11 @@ func indexHolds(h History) *holdIndex {
 			if at, _ := endsHoldAt(b.endedBy); at <= b.to {
 				b.to = at
 			} else {
-				b.endedBy = nil // it had lapsed before
+				b.endedBy = nil // the lease had expired by then
 			}
 		}
 	}
+
 	for _, holds := range l.byLock {
 		slices.SortStableFunc(holds, func(a, b *hold) int { return cmp.Compare(a.from, b.from) })
 	}

@@ -9,9 +9,9 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// The model is one lock per name, which is free or held by a token. The question
-// is whether some order of the operations, each put at one moment between its
-// call and its return, is one that such a lock allows.
+// This file checks linearizability with porcupine. The model is one lock per name, which is free or held by a token.
+// The question is whether some order of the operations, each put at one moment between its call and its return, is one
+// that such a lock allows.
 //
 //   - An Acquire that is OK takes the lock: it was free, at some moment of the call.
 //   - An Extend that is OK finds it held by its token.
@@ -44,11 +44,11 @@ import (
 // What the model sees beyond Overlaps are the calls themselves: a grant whose
 // interval is empty still took the lock at some moment, and must find it free.
 
-// input of an operation of the model; Kind Lost stands for the end of a hold.
+// input is an operation of the model. The kind Lost stands for any end of a hold.
 type input struct {
 	kind  Kind
 	token string
-	from  *Op // that it comes from
+	from  *Op // the operation of the history that it is derived from
 }
 
 // lockModel is a lock that is held by the given token, or free.
@@ -63,10 +63,11 @@ func lockModel(holder string) porcupine.Model {
 				return current == "", i.token
 			case Extend:
 				return current == i.token, current
-			default:
+			default: // the end of a hold
 				return current == i.token, ""
 			}
 		},
+
 		DescribeOperation: func(in, _ any) string {
 			i := in.(input)
 			what := string(i.kind)
@@ -87,7 +88,7 @@ func lockModel(holder string) porcupine.Model {
 	}
 }
 
-// operations are what the model is asked about for one name, by their calls.
+// operations returns the model's operations for the holds of one lock, sorted by the times of their calls.
 func operations(holds []*hold, client func(string) int) []porcupine.Operation {
 	var ops []porcupine.Operation
 	add := func(kind Kind, o *Op, token string, call, ret time.Duration) {
@@ -95,42 +96,42 @@ func operations(holds []*hold, client func(string) int) []porcupine.Operation {
 			ClientId: client(o.Client), Input: input{kind, token, o}, Call: int64(call), Return: int64(ret),
 		})
 	}
+
 	for _, b := range holds {
 		for i := range b.grantAndRenewals {
 			o := &b.grantAndRenewals[i]
 			add(o.Kind, o, b.key.token, o.Start, o.End)
 		}
+
+		// An expiry has no operation of its own, so it is attributed to the Acquire.
 		by := b.endedBy
 		if by == nil {
 			by = &b.acquire
 		}
 		add(Lost, by, b.key.token, b.to, max(b.to, b.acquire.End))
 	}
+
 	slices.SortStableFunc(ops, func(a, b porcupine.Operation) int { return cmp.Compare(a.Call, b.Call) })
 	return ops
 }
 
-// piece is a part of a name's operations that is judged alone.
+// piece is a part of a lock's operations that can be checked by itself.
 type piece struct {
-	holder string // of the lock when it begins
+	holder string // the token that holds the lock when the piece begins, or ""
 	ops    []porcupine.Operation
 }
 
-// pieceSize is how many operations a piece has at least. The price of a check
-// grows with the square, and a page with more is not readable.
+// pieceSize is how many operations a piece has before it may be cut off. The cost of a check grows with the square of
+// the size, and the page of a larger piece is not readable.
 const pieceSize = 200
 
-// pieces cuts a name's operations where the state of the lock is known: at a
-// moment within a promised interval the lock is that token's in every order
-// there is. What returned before belongs to the piece before. What is under way
-// belongs after, if it cannot have been before: an Acquire whose own hold ends
-// later would hold at the cut, so it comes after; an Extend of the holder may as
-// well be after. At a moment where anything else is under way there is no cut;
-// that includes the end of an Acquire under way whose own hold ended before.
+// pieces cuts a lock's operations at moments at which its state is known: within a hold, that hold's token has the lock
+// in every valid order.
 func pieces(holds []*hold, size int, client func(string) int) []piece {
 	var done []piece
 	current := piece{ops: operations(holds, client)}
-	for _, b := range holds { // by their beginnings
+	for _, b := range holds {
+		// Just after its Acquire has returned, the token certainly holds the lock, unless the hold is over by then.
 		at := b.from + 1
 		if at >= b.to {
 			continue
@@ -143,13 +144,15 @@ func pieces(holds []*hold, size int, client func(string) int) []piece {
 	return append(done, current)
 }
 
-// cut cuts at a moment at which the token holds, if that may be and the piece
-// before is large enough.
+// cut splits p at a moment at which token holds the lock. It fails if an operation could belong to either side, or if
+// the first piece would have fewer than size operations.
 func (p piece) cut(at int64, size int, token string) (before, after piece, ok bool) {
+	// The first n operations were called by the time of the cut.
 	n, _ := slices.BinarySearchFunc(p.ops, at+1, func(o porcupine.Operation, t int64) int { return cmp.Compare(o.Call, t) })
 	if n < size {
 		return before, after, false
 	}
+
 	before.holder = p.holder
 	after.holder = token
 	for _, o := range p.ops[:n] {
@@ -158,11 +161,16 @@ func (p piece) cut(at int64, size int, token string) (before, after piece, ok bo
 		case o.Return < at:
 			before.ops = append(before.ops, o)
 		case i.kind == Acquire, i.kind == Extend && i.token == token:
+			// These are under way at the cut. An Acquire whose hold ends later must take effect after the cut, or it
+			// would hold the lock there too. An Extend of the holder may as well take effect after it.
 			after.ops = append(after.ops, o)
 		default:
+			// Any other operation that is under way prevents the cut. That includes the end of a hold which expired
+			// while its Acquire was still under way.
 			return piece{}, piece{}, false
 		}
 	}
+
 	if len(before.ops) < size {
 		return piece{}, piece{}, false
 	}
@@ -170,13 +178,13 @@ func (p piece) cut(at int64, size int, token string) (before, after piece, ok bo
 	return before, after, true
 }
 
-// Linearizable finds names whose operations no lock allows, in any order. It
-// gives up on a name after the timeout (of real time; 0 is DefaultTimeout), which is a
-// violation too: what was not judged is not acquitted.
+// Linearizable finds locks whose operations are valid in no order. It gives up on a lock after the timeout (of real
+// time; 0 is DefaultTimeout). That is a violation too, since an unchecked history must not pass.
 func Linearizable(h History, timeout time.Duration) []Violation {
 	if timeout <= 0 {
 		timeout = DefaultTimeout
 	}
+
 	var found []Violation
 	l := indexHolds(h)
 	for _, name := range h.names() {
@@ -189,14 +197,15 @@ func Linearizable(h History, timeout time.Duration) []Violation {
 
 func noClient(string) int { return 0 }
 
-// firstFailingPiece is the first piece of a name that the model does not allow.
+// firstFailingPiece returns the first piece of a lock that the model rejects, or whose check times out.
 func (l *holdIndex) firstFailingPiece(name string, timeout time.Duration, client func(string) int) (piece, porcupine.CheckResult) {
 	until := time.Now().Add(timeout)
 	for _, p := range pieces(l.byLock[name], pieceSize, client) {
 		if len(p.ops) == 0 {
-			continue // nobody got the name
+			continue // the lock was never granted
 		}
-		left := max(time.Until(until), 1) // 0 would be for ever
+
+		left := max(time.Until(until), 1) // to porcupine, 0 means no timeout
 		if result := porcupine.CheckOperationsTimeout(lockModel(p.holder), p.ops, left); result != porcupine.Ok {
 			return p, result
 		}
@@ -204,17 +213,20 @@ func (l *holdIndex) firstFailingPiece(name string, timeout time.Duration, client
 	return piece{}, porcupine.Ok
 }
 
-// violation says where a piece fails: at what the longest legal order leaves out.
+// violation describes why a piece has failed its check.
 func (p piece) violation(name string, result porcupine.CheckResult, timeout time.Duration) Violation {
 	from, to := time.Duration(p.ops[0].Call), time.Duration(0)
 	for i := range p.ops {
 		to = max(to, time.Duration(p.ops[i].Return))
 	}
+
 	v := Violation{Rule: RuleTimeout, Name: name, At: from}
 	if result == porcupine.Unknown {
 		v.Text = fmt.Sprintf("%d operations of %q from %v to %v could not be checked within %v", len(p.ops), name, from, to, timeout)
 		return v
 	}
+
+	// Only the verbose check returns the valid partial orders, so the piece is checked again.
 	v.Rule = RulePorcupine
 	_, info := porcupine.CheckOperationsVerbose(lockModel(p.holder), p.ops, timeout)
 	var best []int
@@ -223,6 +235,8 @@ func (p piece) violation(name string, result porcupine.CheckResult, timeout time
 			best = order
 		}
 	}
+
+	// Of the operations that the longest valid order leaves out, blame the one that returned first.
 	fits := make([]bool, len(p.ops))
 	for _, i := range best {
 		fits[i] = true
@@ -233,6 +247,7 @@ func (p piece) violation(name string, result porcupine.CheckResult, timeout time
 			misfit = i
 		}
 	}
+
 	m := lockModel(p.holder)
 	state := "free"
 	if p.holder != "" {
@@ -243,6 +258,7 @@ func (p piece) violation(name string, result porcupine.CheckResult, timeout time
 		v.Ops = append(v.Ops, *last.Input.(input).from)
 		state = "after " + m.DescribeOperation(last.Input, nil)
 	}
+
 	o := p.ops[misfit]
 	v.At = time.Duration(o.Return)
 	v.Ops = append(v.Ops, *o.Input.(input).from)

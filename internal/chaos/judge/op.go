@@ -13,8 +13,8 @@ import (
 // Kind is what a client did.
 type Kind string
 
-// The kinds. Lost is the moment the lease's context was seen done; Check is a
-// look at that context: OK when it was alive, Failed when it was done.
+// The kinds. Lost is the moment the lease's context was seen done; Check is a test of that context: OK when it was
+// alive, Failed when it was done.
 const (
 	Acquire Kind = "acquire"
 	Extend  Kind = "extend"
@@ -55,7 +55,7 @@ func HandedOver(token string, n int) string { return token + "/" + strconv.Itoa(
 // WasHandedOver reports whether a token of a history is of such a lease.
 func WasHandedOver(token string) bool { return strings.Contains(token, "/") }
 
-// onNodes is what the nodes have for the token of a history.
+// onNodes returns a token as the nodes store it, without the suffix of HandedOver.
 func onNodes(token string) string {
 	before, _, _ := strings.Cut(token, "/")
 	return before
@@ -64,7 +64,7 @@ func onNodes(token string) string {
 // maxText bounds each string of an Op, and with it the length of a line.
 const maxText = 4096
 
-// check refuses what no recorder that works writes.
+// check returns an error for an operation that a correct recorder cannot have written.
 func (o *Op) check() error {
 	for _, s := range []string{o.Client, o.Name, o.Token} {
 		if len(s) > maxText {
@@ -74,6 +74,8 @@ func (o *Op) check() error {
 			return fmt.Errorf("%q is not UTF-8", s)
 		}
 	}
+
+	// Only an Acquire that returned no lease may lack a token.
 	needsToken := o.Kind != Acquire || o.Outcome == OK
 	switch {
 	case !slices.Contains([]Kind{Acquire, Extend, Release, Lost, Check}, o.Kind):
@@ -109,6 +111,7 @@ func (o Op) String() string {
 	if o.Fence != 0 {
 		fmt.Fprintf(&b, " fence %d", o.Fence)
 	}
+
 	fmt.Fprintf(&b, " from %v to %v: %s", o.Start, o.End, o.Outcome)
 	if o.grantsValidity() {
 		fmt.Fprintf(&b, ", until %v", o.Until)
@@ -126,7 +129,7 @@ type History []Op
 func Merge(histories ...History) History {
 	all := slices.Concat(histories...)
 	order := func(a, b Op) int { return cmp.Or(cmp.Compare(a.Start, b.Start), cmp.Compare(a.End, b.End)) }
-	if !slices.IsSortedFunc(all, order) { // as it is for every rule after the first
+	if !slices.IsSortedFunc(all, order) { // Judge sorts once, and each rule calls Merge again
 		slices.SortStableFunc(all, order)
 	}
 	return all
@@ -142,6 +145,7 @@ func (h History) names() []string {
 			names = append(names, n)
 		}
 	}
+
 	slices.Sort(names)
 	return names
 }

@@ -16,6 +16,8 @@ func Visualize(w io.Writer, h History, name string, timeout time.Duration) (fail
 	if timeout <= 0 {
 		timeout = DefaultTimeout
 	}
+
+	// Porcupine wants the clients numbered from 0.
 	ids := make(map[string]int)
 	client := func(c string) int {
 		if _, ok := ids[c]; !ok {
@@ -23,11 +25,13 @@ func Visualize(w io.Writer, h History, name string, timeout time.Duration) (fail
 		}
 		return ids[c]
 	}
+
 	l := indexHolds(h)
 	p, result := l.firstFailingPiece(name, timeout, client)
 	if result == porcupine.Ok {
 		p = piece{ops: operations(l.byLock[name], client)}
 	}
+
 	m := lockModel(p.holder)
 	_, info := porcupine.CheckOperationsVerbose(m, p.ops, timeout)
 	info.AddAnnotations(annotations(h, name, p, client))
@@ -37,7 +41,8 @@ func Visualize(w io.Writer, h History, name string, timeout time.Duration) (fail
 	return result != porcupine.Ok, nil
 }
 
-// annotations are the operations within the piece's time that are not in it.
+// annotations returns the operations that the page shows beside the model's: all but grants and renewals. They are
+// limited to the piece's time, unless the piece is empty.
 func annotations(h History, name string, p piece, client func(string) int) []porcupine.Annotation {
 	var from, to int64
 	for i, o := range p.ops {
@@ -46,6 +51,7 @@ func annotations(h History, name string, p piece, client func(string) int) []por
 		}
 		to = max(to, o.Return)
 	}
+
 	var notes []porcupine.Annotation
 	for i := range h {
 		o := &h[i]
@@ -56,6 +62,7 @@ func annotations(h History, name string, p piece, client func(string) int) []por
 		if o.Name != name || o.grantsValidity() {
 			continue
 		}
+
 		notes = append(notes, porcupine.Annotation{
 			ClientId: client(o.Client), Start: int64(o.Start), End: int64(o.End),
 			Description: fmt.Sprintf("%s: %s %s", o.Client, o.Kind, o.Outcome), Details: o.String(),

@@ -6,16 +6,15 @@ import (
 	"time"
 )
 
-// Patience is what a run in which every caller waits for its turn is held to, beside safety.
+// Patience has the liveness requirements for a run in which every caller waits until it acquires its lock.
 type Patience struct {
 	End    time.Duration // of the run, which ends every wait
 	Late   time.Duration // how long after that a call may take to return
 	Gap    time.Duration // the longest time without a grant; 0: not judged
-	Grants int           // at least so many: a lock that grants nothing is not safe but dead
+	Grants int           // the minimum number, since a lock that grants nothing passes every safety rule
 }
 
-// Waited finds callers who gave up, or did not when they should have, and times in which nobody
-// got anything.
+// Waited finds acquires that failed before the end of the run or too long after it, and periods without any grant.
 func Waited(h History, p Patience) []Violation {
 	var found []Violation
 	var grants []time.Duration
@@ -33,9 +32,12 @@ func Waited(h History, p Patience) []Violation {
 			found = append(found, Violation{RuleWait, o.Name, o.End, []Op{*o}, fmt.Sprintf("returned %v after the end of the run: %v", o.End-p.End, o)})
 		}
 	}
+
 	if len(grants) < p.Grants {
 		found = append(found, Violation{Rule: RuleGap, At: p.End, Text: fmt.Sprintf("%d grants, fewer than %d", len(grants), p.Grants)})
 	}
+
+	// The times before the first grant and after the last one are gaps too.
 	slices.Sort(grants)
 	last := begin
 	for _, at := range append(grants, p.End) {

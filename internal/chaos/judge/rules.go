@@ -7,6 +7,8 @@ import (
 	"time"
 )
 
+// This file has the safety rules that need nothing but a history.
+
 // The rules that a Violation names.
 const (
 	RuleMalformed = "malformed"
@@ -43,6 +45,7 @@ func Malformed(h History) []Violation {
 	bad := func(o *Op, text string) {
 		found = append(found, Violation{RuleMalformed, o.Name, o.Start, []Op{*o}, text + ": " + o.String()})
 	}
+
 	for i := range h {
 		o := &h[i]
 		if err := o.check(); err != nil {
@@ -51,6 +54,7 @@ func Malformed(h History) []Violation {
 			bad(o, "a lease that had expired before it was requested")
 		}
 	}
+
 	l := indexHolds(h)
 	for i := range l.duplicateGrants {
 		bad(&l.duplicateGrants[i], "a token that had been granted before")
@@ -60,6 +64,7 @@ func Malformed(h History) []Violation {
 			bad(e, fmt.Sprintf("the end of a lease that was requested only at %v", b.acquire.Start))
 		}
 	}
+
 	slices.SortStableFunc(found, func(a, b Violation) int { return cmp.Compare(a.At, b.At) })
 	return found
 }
@@ -79,11 +84,12 @@ func Overlaps(h History) []Violation {
 	var found []Violation
 	l := indexHolds(h)
 	for _, name := range h.names() {
-		var endsLast *hold // the one so far that ends last
+		var endsLast *hold // among the holds so far
 		for _, b := range l.byLock[name] {
 			if b.to <= b.from {
-				continue // over before its client knew of it
+				continue // the hold was over by the time that its Acquire returned
 			}
+
 			if endsLast != nil && b.from < endsLast.to {
 				overlap := min(endsLast.to, b.to) - b.from
 				found = append(found, Violation{
@@ -115,6 +121,7 @@ func EarlyTrust(h History) []Violation {
 		if !testsLease || o.Outcome != OK {
 			continue
 		}
+
 		k := tokenKey{o.Name, o.Token}
 		did := "saw alive"
 		if o.Kind == Extend {
@@ -127,6 +134,7 @@ func EarlyTrust(h History) []Violation {
 					fmt.Sprintf(format, args...),
 			})
 		}
+
 		b := l.holds[k]
 		if b == nil {
 			add(nil, "which no successful Acquire had granted")
@@ -136,6 +144,7 @@ func EarlyTrust(h History) []Violation {
 			add([]Op{b.acquire}, "%v before it was requested", b.acquire.Start-o.End)
 			continue
 		}
+
 		if until, p := b.knownExpiry(&o); o.Start > until {
 			add([]Op{p}, "%v after the lease had expired at %v", o.Start-until, until)
 			continue
@@ -149,8 +158,8 @@ func EarlyTrust(h History) []Violation {
 	return found
 }
 
-// knownExpiry is the last Until that the client could know of when it did o, and
-// the operation that promised it. An Extend must not vouch for itself.
+// knownExpiry returns the latest Until that the client could know of when it did o, and the operation that promised it.
+// If o is an Extend, its own Until does not count.
 func (b *hold) knownExpiry(o *Op) (time.Duration, Op) {
 	by := b.acquire
 	for _, p := range b.grantAndRenewals {
@@ -176,7 +185,10 @@ func FenceOrder(h History) []Violation {
 		ended := slices.Clone(fenced)
 		slices.SortStableFunc(fenced, func(a, b *hold) int { return cmp.Compare(a.acquire.Start, b.acquire.Start) })
 		slices.SortStableFunc(ended, func(a, b *hold) int { return cmp.Compare(a.acquire.End, b.acquire.End) })
-		var highest *hold // the greatest fence of those that ended before
+
+		// The grants are visited by their starts. highest has the highest fencing token among those whose Acquire had
+		// returned by then.
+		var highest *hold
 		byFence := make(map[uint64]*hold)
 		for _, b := range fenced {
 			for len(ended) > 0 && ended[0].acquire.End < b.acquire.Start {
@@ -185,6 +197,7 @@ func FenceOrder(h History) []Violation {
 				}
 				ended = ended[1:]
 			}
+
 			add := func(a *hold, what string) {
 				found = append(found, Violation{
 					RuleFence, name, b.acquire.End, []Op{a.acquire, b.acquire},
@@ -193,6 +206,7 @@ func FenceOrder(h History) []Violation {
 						a.acquire.Client, a.key.token, a.acquire.End),
 				})
 			}
+
 			if a := byFence[b.acquire.Fence]; a != nil {
 				add(a, "the same as")
 				continue

@@ -7,6 +7,8 @@ import (
 	"time"
 )
 
+// This file has the rules that need more than the history: the keys that a run left, and its times without faults.
+
 // Leftover is a key that was found on a node after a run.
 type Leftover struct {
 	Node, Key, Token string
@@ -26,11 +28,14 @@ func Leftovers(h History, keys []Leftover, ttl time.Duration) []Violation {
 		o := &h[i]
 		end = max(end, o.End)
 		token := onNodes(o.Token)
+
+		// Leases that were handed over share one key on the nodes, so the last operation of any of them counts.
 		isLatest := last[token] == nil || o.End > last[token].End
 		if token != "" && isLatest {
 			last[token] = o
 		}
 	}
+
 	for _, k := range keys {
 		v := Violation{Rule: RuleLeftover, Name: k.Key, At: k.At}
 		from := end
@@ -41,6 +46,7 @@ func Leftovers(h History, keys []Leftover, ttl time.Duration) []Violation {
 			v.Name = o.Name
 			v.Ops = []Op{*o}
 		}
+
 		v.Text = fmt.Sprintf("%s still had %q (token %s, of %s) at %v, ", k.Node, k.Key, k.Token, who, k.At)
 		switch {
 		case k.TTL <= 0:
@@ -58,22 +64,14 @@ func Leftovers(h History, keys []Leftover, ttl time.Duration) []Violation {
 // Window is a time without faults.
 type Window struct{ From, To time.Duration }
 
-// Bound is how long a name may take to be granted when nothing is wrong.
+// Bound is how long a lock may take to be granted when nothing is wrong.
 type Bound struct {
 	All   time.Duration // TTL + quarantine + Slack
 	Slack time.Duration // the part of it that clients have to try again in
 }
 
-// Progress finds names that clients tried to get in a quiet window and that
-// nobody got within the bound.
-//
-// The bound runs from the start of the window; if somebody held the name then,
-// whose lease may be prolonged as often as they like, from the end of that hold.
-// Some Acquire must be OK by then, whenever it began. Three things are no
-// standstill: nobody tried in the last Slack of the bound, because before that
-// the name could still be taken; the window is over before the bound, because
-// then there was a fault again; an Acquire whose outcome is Unknown, because it
-// may have got the name.
+// Progress finds locks that clients tried to acquire in a window without faults, and that no client acquired within the
+// bound. It does not matter when the successful Acquire began.
 func Progress(h History, w Window, bound Bound) []Violation {
 	var found []Violation
 	l := indexHolds(h)
@@ -83,17 +81,22 @@ func Progress(h History, w Window, bound Bound) []Violation {
 			tries[h[i].Name] = append(tries[h[i].Name], h[i])
 		}
 	}
+
 	for _, name := range h.names() {
+		// A holder may renew as often as it likes. So if the lock is held when the window starts, the bound runs from
+		// the end of that hold.
 		since := w.From
-		for _, b := range l.byLock[name] { // in the order of their beginnings
+		for _, b := range l.byLock[name] {
 			if b.from <= since && b.to > since {
 				since = b.to
 			}
 		}
 		limit := since + bound.All
 		if limit > w.To {
-			continue
+			continue // the next fault came before the bound was over
 		}
+
+		// An Acquire whose outcome is unknown may have been granted.
 		mayBeGranted := false
 		var late []Op
 		for _, o := range tries[name] {
@@ -106,9 +109,13 @@ func Progress(h History, w Window, bound Bound) []Violation {
 				late = append(late, o)
 			}
 		}
+
+		// Only attempts in the last Slack of the bound prove a standstill. Before that, an old key or a quarantine may
+		// rightly have kept the lock closed.
 		if mayBeGranted || len(late) == 0 {
 			continue
 		}
+
 		slices.SortStableFunc(late, func(a, b Op) int { return cmp.Compare(a.Start, b.Start) })
 		found = append(found, Violation{
 			RuleProgress, name, limit, late[:min(len(late), 3)],

@@ -48,10 +48,11 @@ func Count(h History) Verdict {
 	return v
 }
 
-// Judge holds a history to all rules.
+// Judge checks a history against all rules.
 func Judge(h History, o Options) Verdict {
 	h = Merge(h)
 	v := Count(h)
+
 	v.Violations = slices.Concat(Malformed(h), Overlaps(h), EarlyTrust(h), FenceOrder(h), Leftovers(h, o.Leftovers, o.TTL))
 	for _, w := range o.Quiet {
 		v.Violations = append(v.Violations, Progress(h, w, o.Bound)...)
@@ -89,6 +90,7 @@ func (v Verdict) String() string {
 	}
 	fmt.Fprintf(&b, "%s; %d operations (%d unknown), %d grants, %d locks, %d clients\n",
 		word, v.Ops, v.Unknowns, v.Grants, v.Names, v.Clients)
+
 	for i := range v.Violations {
 		if i == maxShown {
 			fmt.Fprintf(&b, "  and %d more\n", len(v.Violations)-i)

@@ -13,17 +13,17 @@ import (
 // colours is how many the page has for clients; with more clients they repeat.
 const colours = 10
 
-// drawing is what the parts of the page share.
+// drawing has what the timeline, its legend and the list of violations share, and chooses what they show.
 type drawing struct {
 	axis
 	run     *Run
-	named   map[string][]*hold
-	clients []string       // the processes that got a grant, in natural order
-	index   map[string]int // of a client in clients
-	grants  map[string]int // of a client
+	named   map[string][]*hold // the holds, by lock
+	clients []string           // the processes that got a grant, in natural order
+	index   map[string]int     // of a client in clients
+	grants  map[string]int     // of a client
 	list    []violation
-	bad     map[token][]int // tokens in a listed violation, with its numbers
-	notes   []string
+	bad     map[token][]int // for each token, the numbers of the listed violations that involve it
+	notes   []string        // tell the reader what was left out
 }
 
 func newDrawing(r *Run) *drawing {
@@ -31,6 +31,7 @@ func newDrawing(r *Run) *drawing {
 		axis: newAxis(r), run: r, named: holds(r.Ops),
 		index: make(map[string]int), grants: make(map[string]int), bad: make(map[token][]int),
 	}
+
 	for _, hs := range d.named {
 		for _, h := range hs {
 			d.grants[h.process]++
@@ -43,6 +44,7 @@ func newDrawing(r *Run) *drawing {
 	for i, c := range d.clients {
 		d.index[c] = i
 	}
+
 	d.violations()
 	return d
 }
@@ -51,7 +53,7 @@ func (d *drawing) notef(format string, args ...any) {
 	d.notes = append(d.notes, fmt.Sprintf(format, args...))
 }
 
-// legend are the clients, those with the most grants when there are too many.
+// legend returns the clients of the legend. If there are too many, it keeps those with the most grants.
 func (d *drawing) legend() (shown []legend, more int) {
 	names := slices.Clone(d.clients)
 	if len(names) > maxLegend {
@@ -59,14 +61,15 @@ func (d *drawing) legend() (shown []legend, more int) {
 		names = names[:maxLegend]
 		slices.SortFunc(names, compareNatural)
 	}
+
 	for _, c := range names {
 		shown = append(shown, legend{d.index[c], d.index[c] % colours, clean(c, 40), d.run.grants(d.grants[c])})
 	}
 	return shown, len(d.clients) - len(names)
 }
 
-// lanes are the names that are drawn: when there are too many, those in a listed
-// violation and then those with the most grants.
+// lanes returns the locks that are drawn. If there are too many, it prefers those in a listed violation, and then those
+// with the most grants.
 func (d *drawing) lanes() []string {
 	var names []string
 	seen := make(map[string]bool)
@@ -76,6 +79,7 @@ func (d *drawing) lanes() []string {
 			names = append(names, name)
 		}
 	}
+
 	for i := range d.list {
 		see(d.list[i].name)
 	}
@@ -83,6 +87,7 @@ func (d *drawing) lanes() []string {
 	for i := range d.run.Ops {
 		see(d.run.Ops[i].Name)
 	}
+
 	if len(names) > maxLanes {
 		d.notef("Of %s locks %d are drawn: those with a listed violation, then those with the most grants.", number(len(names)), maxLanes)
 		slices.SortFunc(names[withViolation:], func(a, b string) int {
@@ -90,11 +95,12 @@ func (d *drawing) lanes() []string {
 		})
 		names = names[:maxLanes]
 	}
+
 	slices.SortFunc(names, compareNatural)
 	return names
 }
 
-// pick is what of the holds is drawn, by name.
+// pick returns the holds that are drawn, by lock.
 func (d *drawing) pick(names []string) map[string][]*hold {
 	picked := make(map[string][]*hold, len(names))
 	var all, empty int
@@ -109,14 +115,18 @@ func (d *drawing) pick(names []string) map[string][]*hold {
 			}
 		}
 	}
+
 	if empty > 0 && d.run.FromLog {
 		d.notef("%s not drawn: a hold needs three lines to show anything.", count(empty, "hold is", "holds are"))
 	} else if empty > 0 {
 		d.notef("%s not drawn: the lease had expired before the client got the reply.", count(empty, "grant is", "grants are"))
 	}
+
 	if all <= maxBars {
 		return picked
 	}
+
+	// Each lock gets a share of maxBars in proportion to its holds.
 	drawn := 0
 	for name, hs := range picked {
 		keep := max(1, len(hs)*maxBars/all)
@@ -128,7 +138,7 @@ func (d *drawing) pick(names []string) map[string][]*hold {
 	return picked
 }
 
-// violation is one in the list.
+// violation is an entry of the page's list of violations.
 type violation struct {
 	N              int
 	Rule, At, Lock string
@@ -172,13 +182,16 @@ func (d *drawing) violations() {
 			d.notef("Of %s violations the first %d are listed and marked.", number(len(d.run.Verdict.Violations)), i)
 			return
 		}
+
 		v := &d.run.Verdict.Violations[i]
 		out := violation{
 			N: i + 1, Rule: ruleName(v.Rule), At: d.moment(v.At), Lock: orDash(clean(v.Name, 120)),
 			Text: clean(v.Text, 1500), name: v.Name, at: v.At,
 		}
+
+		// The operations of one holder come first and those of the other last, so the middle is left out.
 		var ops []judge.Op
-		ops, out.More = bothEnds(v.Ops, maxOps) // the two sides of a violation stand one behind the other
+		ops, out.More = bothEnds(v.Ops, maxOps)
 		for j := range ops {
 			if !d.run.FromLog { // a program did not make these operations: they are derived from its lines
 				out.Ops = append(out.Ops, opText(&ops[j]))
@@ -194,7 +207,7 @@ func (d *drawing) violations() {
 // opText is the operation as judge writes it, which may have three long texts.
 func opText(o *judge.Op) string { return clean(o.String(), 300) }
 
-// numbers are those of violations, as #1, #2.
+// numbers formats the numbers of violations, as in "#1, #2".
 func numbers(ns []int) string {
 	s := ""
 	for i, n := range ns {

@@ -9,12 +9,12 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
-// headline is the verdict in plain words. Its class picks the colour, its sign
-// says the same to who sees none.
+// headline is the verdict at the top of the page. Class picks the colour, and Sign says the same to a reader who sees
+// no colours.
 type headline struct{ Class, Sign, Word, Counts, Line string }
 
-// newHeadline says no more than was found: only two rules are about two holders
-// at once, and some say that nothing can be said.
+// newHeadline words the verdict. It claims no more than was found: only some rules are about two holders, and others
+// only say that the history could not be checked.
 func newHeadline(r *Run) headline {
 	v := &r.Verdict
 	h := headline{Counts: counts(r)}
@@ -22,11 +22,14 @@ func newHeadline(r *Run) headline {
 	if r.FromLog { // a log shows only what the program wrote down
 		held = "No overlap seen"
 	}
+
 	rules := v.Rules()
 	broke := func(some ...string) bool {
 		return slices.ContainsFunc(some, func(rule string) bool { return slices.Contains(rules, rule) })
 	}
 	failures := tallyScenarios(r)
+
+	// The gravest finding comes first, and decides.
 	switch {
 	case broke(judge.RuleOverlap):
 		h.Class = "bad"
@@ -73,6 +76,7 @@ func newHeadline(r *Run) headline {
 		h.Word = held
 		h.Line = "No two clients held a lock at once, and no other rule was broken."
 	}
+
 	h.Sign = signs[h.Class]
 	return h
 }
@@ -83,6 +87,7 @@ func counts(r *Run) string {
 	if !r.Untimed {
 		s += ", " + count(len(r.Faults), "fault", "faults")
 	}
+
 	failed := 0
 	for i := range r.Faults {
 		if r.Faults[i].Error != "" {
@@ -92,14 +97,15 @@ func counts(r *Run) string {
 	if failed > 0 {
 		s += ", of which " + number(failed) + " failed"
 	}
+
 	if r.Drawn != "" {
 		s += " (" + clean(r.Drawn, 120) + ")"
 	}
 	return s + "."
 }
 
-// countClients had the grants: to the judge each worker of a process is a client, and so is
-// each process that took the place of a dead one.
+// countClients words the number of clients. To the judge, each worker of a process is a client, also in a process that
+// replaced a killed one. If that makes more than the run was set up with, both numbers are given.
 func countClients(r *Run) string {
 	if r.FromLog || r.Clients <= 0 || r.Clients >= r.Verdict.Clients {
 		return count(r.Verdict.Clients, "client", "clients")
@@ -124,9 +130,11 @@ func tallyScenarios(r *Run) string {
 			bugs = append(bugs, s.Name)
 		}
 	}
+
 	if len(bugs)+len(limits) == 0 {
 		return ""
 	}
+
 	text := fmt.Sprintf("%s of %s failed.", number(len(bugs)+len(limits)), count(counted, "scenario", "scenarios"))
 	if len(bugs) > 0 {
 		text += " A correct lock would pass " + clean(strings.Join(bugs, ", "), 300) + "."
@@ -143,9 +151,10 @@ func tally(v *judge.Verdict) string {
 	for i := range v.Violations {
 		n[v.Violations[i].Rule]++
 	}
+
 	var parts []string
 	for i, rule := range v.Rules() {
-		if i == 12 { // judge has fewer
+		if i == 12 { // judge has no more rules; this only bounds bad input
 			parts = append(parts, "…")
 			break
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
-// token is one attempt to lock a name.
+// token identifies one attempt to acquire a lock.
 type token struct{ name, token string }
 
 // hold is a grant, and the time within which its client relied on it.
@@ -24,21 +24,21 @@ type hold struct {
 	end      string // why it ended
 }
 
-// end is what ended a token's interval first.
+// end is when and why a client ended a hold.
 type end struct {
 	at  time.Duration
 	why string
 }
 
-// holds are the grants of each name, by their beginnings. An interval is the one
-// that judge.Overlaps compares, so that what is drawn is what was judged: from the
-// end of the Acquire to the earliest of the start of the Release, the sight of the
-// loss and the last promise. A token that was granted twice counts once.
+// holds returns the holds of each lock, sorted by their beginnings. They must be the intervals that judge.Overlaps
+// compares, so that the page draws what was judged: from the end of the Acquire until the client began to release, saw
+// the loss, or the lease expired. A token that was granted twice counts once.
 func holds(ops []judge.Op) map[string][]*hold {
 	ops = judge.Merge(ops)
 	held := make(map[token]*hold)
 	ends := make(map[token]end)
 	named := make(map[string][]*hold)
+
 	for i := range ops {
 		o := &ops[i]
 		k := token{o.Name, o.Token}
@@ -49,13 +49,16 @@ func holds(ops []judge.Op) map[string][]*hold {
 			}
 			named[o.Name] = append(named[o.Name], held[k])
 		}
+
 		if e, ok := endOfHold(o); ok {
 			if was, again := ends[k]; !again || e.at < was.at {
 				ends[k] = e
 			}
 		}
 	}
-	for i := range ops { // apart, because an Extend may be found before its Acquire
+
+	// Renewals need a second pass, since an Extend may be sorted before its Acquire.
+	for i := range ops {
 		if o := &ops[i]; o.Kind == judge.Extend && o.Outcome == judge.OK {
 			if h := held[token{o.Name, o.Token}]; h != nil {
 				h.to = max(h.to, o.Until)
@@ -63,12 +66,15 @@ func holds(ops []judge.Op) map[string][]*hold {
 			}
 		}
 	}
+
+	// A release or a loss after the expiry does not lengthen the hold.
 	for k, h := range held {
 		if e, ok := ends[k]; ok && e.at <= h.to {
 			h.to = e.at
 			h.end = e.why
 		}
 	}
+
 	for _, hs := range named {
 		slices.SortStableFunc(hs, func(a, b *hold) int { return cmp.Compare(a.from, b.from) })
 	}
@@ -97,7 +103,7 @@ func endOfHold(o *judge.Op) (end, bool) {
 	return end{}, false
 }
 
-// tip is what is to be known of a hold.
+// tip returns the tooltip of a hold.
 func (h *hold) tip() string {
 	s := fmt.Sprintf("%s held %s from %s to %s (%s), when %s", clean(h.client, 60), clean(h.name, 60),
 		exact(h.from), exact(h.to), short(h.to-h.from), h.end)
@@ -110,13 +116,13 @@ func (h *hold) tip() string {
 	return s + ", token " + clean(h.token.token, 40)
 }
 
-// thin keeps about so many holds: those that must stay, and of the others the
-// longest that begins in each of equal slices of the time. So the picture stays
-// true to what a reader sees of it: busy and idle stretches, and long holds.
+// thin reduces hs to about keep holds. It cuts the axis into keep equal slices, and keeps the longest hold that begins
+// in each, and all for which must is true. The picture then still shows busy and idle stretches, and long holds.
 func thin(hs []*hold, keep int, a axis, must func(*hold) bool) []*hold {
 	if len(hs) <= keep {
 		return hs
 	}
+
 	best := make([]*hold, max(keep, 1))
 	for _, h := range hs {
 		if must(h) {
@@ -127,6 +133,7 @@ func thin(hs []*hold, keep int, a axis, must func(*hold) bool) []*hold {
 			best[i] = h
 		}
 	}
+
 	left := make(map[*hold]bool, len(best))
 	for _, h := range best {
 		left[h] = true

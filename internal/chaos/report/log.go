@@ -5,10 +5,12 @@ import (
 	"time"
 )
 
+// This file words the page for a run that is known only from a program's work log: see Run.FromLog and Run.Untimed.
+
 // line is the number of the line that a time of an untimed log stands for.
 func line(t time.Duration) string { return number(int(t / time.Second)) }
 
-// lineSteps are the distances that a reader counts lines in.
+// lineSteps is steps for an axis of lines.
 func lineSteps(yield func(time.Duration) bool) {
 	for d := time.Second; ; d *= 10 {
 		if !yield(d) || !yield(2*d) || !yield(5*d) || d == 1e9*time.Second { // ten times that overflows

@@ -192,6 +192,7 @@ func newView(r *Run) *view {
 		r.Faults = nil // their times would be taken for lines
 	}
 	r.Verdict.Violations = listed(r.Verdict.Violations)
+
 	d := newDrawing(r)
 	v := &view{
 		Title:   clean(r.Title, 200),
@@ -207,6 +208,7 @@ func newView(r *Run) *view {
 	if v.Title == "" {
 		v.Title = "Chaos run"
 	}
+
 	v.Clients, v.MoreNames = d.legend()
 	v.Repeats = len(d.clients) > colours
 	v.Violations = d.list
@@ -218,15 +220,18 @@ func newView(r *Run) *view {
 	v.notInjected(r.NotInjected)
 	v.Kinds = cleaned(r.Kinds)
 	v.latency(r.Latency)
+
+	// The notes are complete only now that the plot has been laid out.
 	v.Notes = d.notes
 	return v
 }
 
-// facts are what the run was.
+// facts returns the settings and figures that the page lists for a run.
 func facts(r *Run, a axis) []Fact {
 	if r.Untimed {
 		return append([]Fact{{"Lines drawn", line(a.from) + " to " + line(a.to)}}, cleaned(r.Facts)...)
 	}
+
 	var all []Fact
 	if r.Profile != "" {
 		all = append(all, Fact{"Seed", fmt.Sprint(r.Seed)}, Fact{"Profile", clean(r.Profile, 80)})
@@ -244,7 +249,7 @@ func facts(r *Run, a axis) []Fact {
 	return append(all, cleaned(r.Facts)...)
 }
 
-// cleaned are facts as they can be shown.
+// cleaned bounds the facts, and makes their texts fit to be shown.
 func cleaned(facts []Fact) (all []Fact) {
 	for _, f := range facts[:min(len(facts), maxFacts)] {
 		all = append(all, Fact{clean(f.Name, 80), orDash(clean(f.Value, 200))})
@@ -258,6 +263,7 @@ func (v *view) faults(faults []Fault) {
 			v.MoreFaults = len(faults) - i
 			return
 		}
+
 		f := &faults[i]
 		row := faultRow{
 			N: i + 1, Where: f.where(), Target: orDash(clean(f.Target, 80)), Kind: orDash(clean(f.Kind, 80)),

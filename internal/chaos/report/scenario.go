@@ -28,6 +28,8 @@ func (v *view) scenarios(all []Scenario) {
 			Name: orDash(clean(s.Name, 80)), Verdict: orDash(clean(s.Verdict, 120)), Note: clean(s.Note, 1500),
 			WithoutHolder: orDash(clean(s.WithoutHolder, 40)), Breaks: orDash(clean(s.Breaks, 200)), Class: "aside",
 		}, signs[s.Class]}
+
+		// Only a known class reaches the page. Any other row is set aside.
 		if row.Sign != "" {
 			row.Class = s.Class
 		}
@@ -44,6 +46,7 @@ func (v *view) stories(all []Story) {
 			out.Cut = maxSteps / 2
 			out.More = more
 		}
+
 		for _, step := range steps {
 			out.Steps = append(out.Steps, Step{clean(step.When, 40), clean(step.Text, 300), step.Fault})
 		}

@@ -98,6 +98,7 @@ func newSequence(s *Traffic) *sequence {
 	if !slices.ContainsFunc(s.Events, func(e Event) bool { return e.Exchange != nil }) {
 		return nil
 	}
+
 	d := &sequence{More: max(0, len(s.Events)-maxEvents)}
 	events := s.Events[d.More:]
 	d.Lifelines = lifelinesOf(events, s.Servers)
@@ -105,6 +106,8 @@ func newSequence(s *Traffic) *sequence {
 	for i := range events {
 		d.addRow(&events[i])
 	}
+
+	// A hold or a fault whose own row is left out may still last into the rows that are drawn.
 	for i := range s.Events {
 		d.addBars(&s.Events[i])
 	}
@@ -122,13 +125,14 @@ func lifelinesOf(events []Event, servers []string) []lifeline {
 		}
 	}
 	slices.SortFunc(clients, func(a, b lifeline) int { return cmp.Compare(a.client, b.client) })
+
 	for i, name := range servers[:min(len(servers), maxNodeLanes)] {
 		middle = append(middle, lifeline{Name: fmt.Sprint("server ", i+1), Tip: clean(name, 80), server: i})
 	}
 
 	all := slices.Insert(clients, min(1, len(clients)), middle...)
 	for i := range all {
-		all[i].X = percent(100*i+50) / percent(len(all))
+		all[i].X = percent(100*i+50) / percent(len(all)) // the middle of its column
 	}
 	return all
 }
@@ -168,8 +172,10 @@ func (r *sequenceRow) addArrow(a arrow) {
 	if a.Passage == "" {
 		return
 	}
+
 	a.IsLeft = a.To < a.From
 	if a.Passage == Lost {
+		// The arrow of a lost message stops short of its receiver, by at most half of its length.
 		const shortfall = 6
 		a.To += max(-shortfall, min(shortfall, (a.From-a.To)/2))
 	}

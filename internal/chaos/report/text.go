@@ -10,15 +10,15 @@ import (
 	"unicode/utf8"
 )
 
-// clean makes a text fit to be shown: what has no glyph, or would turn the text
-// around it, is spelled out, and no more than so many runes are kept. Names come
-// from the run, and a fuzzer picks them.
+// clean makes an arbitrary text, such as a lock's name, fit to be shown. It escapes characters that have no glyph or
+// would reverse the text around them, and keeps at most so many runes.
 func clean(s string, runes int) string {
 	if strings.IndexFunc(s, func(r rune) bool { return !unicode.IsPrint(r) || r == utf8.RuneError }) >= 0 {
-		s = s[:min(len(s), 4*runes+utf8.UTFMax)] // no rune is longer, so enough is left
+		s = s[:min(len(s), 4*runes+utf8.UTFMax)] // bounds the work of Quote, and leaves more runes than are kept
 		s = strconv.Quote(s)
 		s = s[1 : len(s)-1]
 	}
+
 	n := 0
 	for i := range s {
 		n++
@@ -29,12 +29,13 @@ func clean(s string, runes int) string {
 	return s
 }
 
-// command is cleaned by lines, since a command may have several.
+// command cleans a shell command line by line, so that its line breaks remain.
 func command(s string) string {
 	s = strings.Trim(s, "\n")
 	if len(s) > 8192 {
 		s = s[:8192] + "…"
 	}
+
 	lines := strings.Split(s, "\n")
 	for i, l := range lines {
 		lines[i] = clean(strings.ReplaceAll(l, "\t", "    "), 4096)
@@ -72,7 +73,7 @@ func number(n int) string {
 	return s
 }
 
-// count is a number and what is counted.
+// count formats a number with the singular or the plural of a noun.
 func count(n int, one, more string) string {
 	if n == 1 {
 		return "1 " + one
@@ -80,10 +81,10 @@ func count(n int, one, more string) string {
 	return number(n) + " " + more
 }
 
-// exact is a moment, to the microsecond: enough to find it in a log.
+// exact formats a moment to the microsecond, which is enough to find it in a log.
 func exact(d time.Duration) string { return tidy(d.Round(time.Microsecond)) }
 
-// short is a length of time, to three digits, which is what a reader compares.
+// short formats a duration to three significant digits.
 func short(d time.Duration) string {
 	unit := time.Duration(1)
 	for n := d.Abs(); n >= 1000; n /= 10 {
@@ -115,6 +116,8 @@ func compareNatural(a, b string) int {
 			a, b = a[1:], b[1:]
 			continue
 		}
+
+		// Numbers are compared as text, so that none can overflow: without leading zeros, the longer one is greater.
 		m, n := strings.TrimLeft(a[:x], "0"), strings.TrimLeft(b[:y], "0")
 		if c := cmp.Or(cmp.Compare(len(m), len(n)), cmp.Compare(m, n), cmp.Compare(x, y)); c != 0 {
 			return c
@@ -124,7 +127,7 @@ func compareNatural(a, b string) int {
 	return cmp.Compare(len(a), len(b))
 }
 
-// digits is how many a text begins with.
+// digits returns the number of digits at the start of s.
 func digits(s string) int {
 	n := 0
 	for n < len(s) && '0' <= s[n] && s[n] <= '9' {

@@ -43,6 +43,8 @@ func Find(r Recording) Plan {
 		}
 	}
 
+	// The requests between two holds are more than the release: the next acquire follows it, and a renewal may precede
+	// it.
 	if r.Next != 0 {
 		steps[Release] = withoutNextAcquire(steps[Release], steps[Acquire])
 	}
@@ -61,17 +63,20 @@ func (r Recording) addPlaces(plan *Plan, operation Operation, steps []step, requ
 	uses := make(map[string]int) // how many places have a command
 
 	for _, s := range steps {
-		if s.Logged != logged { // a step of the work ends one renewal
+		// A new line in the work log separates two renewals, so the request has no predecessor in its own.
+		if s.Logged != logged {
 			previous = ""
 			follows = ""
 		}
+
 		pair := string(operation) + previous + s.form.id()
 		isNew := !plan.seen[pair]
 		plan.seen[pair] = true
 		previous = s.form.id()
 		logged = s.Logged
 
-		if s.Failed { // it has done nothing, so a pause before it is one before the next request
+		// A failed request has changed nothing, so a pause before it is the same as one before the next request.
+		if s.Failed {
 			continue
 		}
 
@@ -81,6 +86,8 @@ func (r Recording) addPlaces(plan *Plan, operation Operation, steps []step, requ
 			if uses[command] > 1 {
 				command = fmt.Sprintf("%s #%d", command, uses[command])
 			}
+
+			// A Trap finds the request again by counting those of its form from the start of the copy.
 			plan.places = append(plan.places, found{pair: pair, isOfLock: r.isOfLock(s.Request), Place: Place{
 				Operation: operation, Due: max(0, s.At-r.First), command: command, follows: follows,
 				form: s.form, nth: count(requests[:s.index], s.form) + 1, servers: r.serversWith(s.form),
@@ -141,6 +148,7 @@ func (r Recording) isOfLock(request Request) bool {
 	return slices.ContainsFunc(slices.Concat(request.Commands...), func(word string) bool { return slices.Contains(r.Keys, word) })
 }
 
+// serversWith returns how many servers got a request of the form f.
 func (r Recording) serversWith(f form) int {
 	servers := make(map[int]bool)
 	for _, request := range r.Requests {

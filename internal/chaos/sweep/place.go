@@ -40,12 +40,12 @@ type Place struct {
 	Due        time.Duration // how long after the hold's first line the request was seen; 0 in an acquire
 
 	form    form
-	nth     int    // among the requests of that form to one server, from 1
-	servers int    // that have had such a request
-	command string // its name, with a number if an earlier place has that too
+	nth     int    // the request's number among those of its form to one server, from 1
+	servers int    // how many servers got a request of that form
+	command string // the command's name, with a number if an earlier place has the same
 	follows string // the command before it in the same operation, or ""
 
-	nthOfAnyScript int
+	nthOfAnyScript int // nth, if scripts are not told apart; see WithAnyScript
 }
 
 // WithAnyScript returns the place for a lock that writes its token into the text of a script, which then never comes again.

@@ -46,6 +46,7 @@ func (p *Plan) Choose(operation Operation, moments []Moment, most int) (places [
 
 	requests, isChosen := p.requestsOf(operation, most)
 	for _, moment := range moments {
+		// A pause within the work belongs to no request, so one place is enough.
 		if moment == InWork && len(requests) > 0 {
 			places = append(places, Place{Operation: operation, Moment: InWork})
 			continue

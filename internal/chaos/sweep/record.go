@@ -65,7 +65,8 @@ func (r *Recorder) addRequest(conn *recordedConnection, server int, chunk []byte
 	r.requests = append(r.requests, Request{Server: server, Commands: commands, At: at, Logged: logged})
 }
 
-// addReply notes an error only where one command awaits its reply. One that is overlooked just costs a play.
+// addReply marks a request as failed if its reply is an error. Replies are not parsed, so this works only while a
+// single command awaits one. An overlooked error only makes the sweep try one place more.
 func (r *Recorder) addReply(conn *recordedConnection, chunk []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

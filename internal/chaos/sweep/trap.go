@@ -64,6 +64,7 @@ func (t *Trap) Gate(server int) faultproxy.Gate {
 func (t *Trap) count(server int, commands []wire.Command) (isAtPlace, isPast bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if t.seen[server] >= t.place.nth {
 		return false, true
 	}
@@ -71,6 +72,7 @@ func (t *Trap) count(server int, commands []wire.Command) (isAtPlace, isPast boo
 	return t.seen[server] >= t.place.nth, false
 }
 
+// countHeld notes that the message is held back on one more server, and stops the copy at a majority.
 func (t *Trap) countHeld() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -96,10 +98,10 @@ func (t *Trap) Held() int {
 	return t.held
 }
 
-// HasSprung reports whether it has on any.
+// HasSprung reports whether the copy has come to the place on any server.
 func (t *Trap) HasSprung() bool { return t.Held() > 0 }
 
-// HasStopped reports whether it has on a majority.
+// HasStopped reports whether the copy has come to the place on a majority of its servers.
 func (t *Trap) HasStopped() bool { return t.Held() >= t.majority() }
 
 // Lift lets all messages go, now and later. It may be called again.

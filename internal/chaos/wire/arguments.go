@@ -12,7 +12,7 @@ const keptArguments = 1000
 // maxArgument is the length of the longest argument that is kept. A longer one is hardly a lock's key, and costs memory.
 const maxArgument = 1024
 
-// arguments are the distinct words that a client has sent to a server.
+// arguments are the distinct words that a client has sent to a server. Package chaos finds a lock's keys among them.
 type arguments struct {
 	lastUse map[string]int
 	uses    int
@@ -26,6 +26,8 @@ func (a *arguments) add(words []string) {
 		a.uses++
 		a.lastUse[word] = a.uses
 	}
+
+	// Trimming needs a sort, so it waits until the map has doubled.
 	if len(a.lastUse) <= 2*keptArguments {
 		return
 	}
@@ -46,6 +48,7 @@ func (r *Recorder) Arguments(client string, server int) []string {
 	if r == nil {
 		return nil
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if a := r.arguments[route{client, server}]; a != nil {

@@ -16,7 +16,8 @@ type Conn struct {
 	requests Decoder
 	replies  scanner
 
-	arrived, received                 int64 // bytes that were delivered
+	arrived, received int64 // bytes that were delivered
+	// The exchanges that wait for the server to get the request, for it to answer, and for the client to get the reply.
 	unarrived, unanswered, unreceived []*exchange
 
 	isSubscribed  bool
@@ -37,6 +38,8 @@ func (c *Conn) Sent(chunk []byte, at time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
+	// TLS cannot be read, and a flood of pending requests would grow the queues without bound. Either ends the
+	// recording of this connection's requests.
 	isTLS := in.offset == 0 && len(chunk) > 0 && chunk[0] == tlsHandshake
 	isFlooded := max(len(c.unarrived), len(c.unanswered), len(c.unreceived)) > maxExchanges
 	in.isBroken = in.isBroken || isTLS || isFlooded
@@ -65,6 +68,7 @@ func (c *Conn) followTransaction(r *request) {
 	c.isAfterMulti = r.name == "MULTI"
 }
 
+// expectReply queues e for a reply, unless CLIENT REPLY has told the server to send none.
 func (c *Conn) expectReply(e *exchange, command Command) {
 	isSkipped := c.skipsReply
 	c.skipsReply = false
@@ -72,6 +76,8 @@ func (c *Conn) expectReply(e *exchange, command Command) {
 		c.isMuted = strings.EqualFold(command[2], "OFF")
 		c.skipsReply = strings.EqualFold(command[2], "SKIP")
 	}
+
+	// CLIENT REPLY SKIP suppresses its own reply, and that of the next command.
 	if !isSkipped && !c.skipsReply && !c.isMuted {
 		c.unanswered = append(c.unanswered, e)
 	}
@@ -81,6 +87,7 @@ func (c *Conn) expectReply(e *exchange, command Command) {
 func (c *Conn) Arrived(n int, at time.Time) {
 	c.recorder.mu.Lock()
 	defer c.recorder.mu.Unlock()
+
 	c.arrived += int64(n)
 	for len(c.unarrived) > 0 && c.unarrived[0].requestEnd <= c.arrived {
 		c.unarrived[0].arrived = at.Sub(c.recorder.origin)
@@ -99,6 +106,8 @@ func (c *Conn) Answered(chunk []byte, at time.Time) {
 		if e == nil {
 			return
 		}
+
+		// In a transaction the command itself is answered with QUEUED, and its real reply is part of that to EXEC.
 		isSecret := e.request.isSecret
 		if e.request.name == "EXEC" {
 			isSecret = c.queuedSecret
@@ -108,7 +117,7 @@ func (c *Conn) Answered(chunk []byte, at time.Time) {
 		}
 
 		e.reply = c.recorder.printer.reply(m, isSecret)
-		e.arrived = cmp.Or(e.arrived, now)
+		e.arrived = cmp.Or(e.arrived, now) // the proxy may call Arrived only after Answered
 		e.answered = now
 		e.replyEnd = c.replies.offset
 		c.unreceived = append(c.unreceived, e)
@@ -129,6 +138,7 @@ func (c *Conn) match(m message, now time.Duration) *exchange {
 	if len(c.unanswered) > 0 {
 		asked = c.unanswered[0].request
 	}
+
 	namesRequest := strings.EqualFold(m.head(), asked.name)
 	isPush := m.kind == '>'
 	mayBePush := m.kind == '*' && c.isSubscribed // RESP2 has no type for pushes
@@ -138,6 +148,8 @@ func (c *Conn) match(m message, now time.Duration) *exchange {
 	case c.isMonitor:
 		return nil
 	case mayConfirm && strings.HasSuffix(m.head(), "subscribe"):
+		// The server confirms each channel of a (UN)SUBSCRIBE separately, with the number of subscriptions that are
+		// left. Only the first confirmation counts as the reply.
 		c.isSubscribed = !isPush && m.atoms[len(m.atoms)-1].text != "0"
 		if c.confirmations > 0 || !namesRequest {
 			c.confirmations = max(0, c.confirmations-1)
@@ -161,6 +173,7 @@ func (c *Conn) addPush(now time.Duration) *exchange {
 	if c.recorder.printer.keysOnly || len(c.unreceived) > maxExchanges {
 		return nil
 	}
+
 	e := &exchange{server: c.route.server, count: 1, sent: now}
 	c.recorder.journals[c.route.client].add(e)
 	return e
@@ -170,6 +183,7 @@ func (c *Conn) addPush(now time.Duration) *exchange {
 func (c *Conn) Received(n int, at time.Time) {
 	c.recorder.mu.Lock()
 	defer c.recorder.mu.Unlock()
+
 	c.received += int64(n)
 	for len(c.unreceived) > 0 && c.unreceived[0].replyEnd <= c.received {
 		c.unreceived[0].received = at.Sub(c.recorder.origin)

@@ -25,6 +25,7 @@ func (d *Decoder) decode(chunk []byte, found func(c Command, end int64)) {
 		if len(m.atoms) == 0 || m.kind == null { // a server skips these without a reply
 			return
 		}
+
 		c := make(Command, len(m.atoms))
 		for i, a := range m.atoms {
 			c[i] = a.text
@@ -45,6 +46,7 @@ func splitInline(line string) []string {
 		if len(word) < 2 || word[0] != word[len(word)-1] {
 			continue
 		}
+
 		switch inner := word[1 : len(word)-1]; word[0] {
 		case '\'':
 			words[i] = strings.ReplaceAll(inner, `\'`, "'")

@@ -19,7 +19,7 @@ const (
 	maxSharedKeys = 4
 )
 
-// routineCommands is the commands of handshakes and health checks, and MULTI, which its EXEC implies.
+// routineCommands are those of handshakes and health checks, and MULTI, which its EXEC implies.
 var routineCommands = setOf("AUTH HELLO CLIENT SELECT PING ECHO COMMAND INFO ROLE READONLY CLUSTER SCRIPT QUIT MULTI")
 
 // Mark is an event across which no repeats are folded, such as the start of a hold or of a fault.
@@ -36,11 +36,12 @@ type Window struct {
 }
 
 // Excerpt returns the lines that tell most about a window, in the order in which the servers got them. isPartial says
-// that more than chatter was left out.
+// that more than handshakes and health checks was left out.
 func (r *Recorder) Excerpt(w Window) (lines []Line, isPartial bool) {
 	if r == nil {
 		return nil, false
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
@@ -58,6 +59,7 @@ func (r *Recorder) Excerpt(w Window) (lines []Line, isPartial bool) {
 
 	slices.SortStableFunc(chosen, byTime)
 	for _, l := range chosen {
+		// A request may contain a password that a later AUTH has only revealed as one.
 		learnedLater := r.printer.passwords[l.first.request.knownPasswords:]
 		l.Request = learnedLater.withhold(l.Request)
 		l.Reply = learnedLater.withhold(l.Reply)
@@ -79,7 +81,7 @@ func (r *Recorder) keysOf(lock string) map[string]bool {
 				first[key] = true
 			}
 			if first[key] || strings.HasSuffix(key, lock) {
-				keys[key] = key != ""
+				keys[key] = key != "" // "" stands for a request without a key
 			}
 		}
 	}
@@ -102,7 +104,7 @@ func (r *Recorder) sharedKeys() map[string]bool {
 	return shared
 }
 
-// lines returns a line for each exchange in the window. Chatter counts only where a fault has met it.
+// lines returns a line for each exchange in the window. A routine command gets one only if it was late or lost.
 func (j *journal) lines(client string, w Window) (lines []*Line) {
 	for _, e := range j.exchanges {
 		l := e.lineAt(w.End)
@@ -112,6 +114,7 @@ func (j *journal) lines(client string, w Window) (lines []*Line) {
 		if routineCommands[e.request.name] && !l.isDisturbed() {
 			continue
 		}
+
 		l.Client = client
 		for _, m := range w.Marks {
 			if m.At < l.From {
@@ -120,6 +123,7 @@ func (j *journal) lines(client string, w Window) (lines []*Line) {
 		}
 		lines = append(lines, l)
 	}
+
 	slices.SortStableFunc(lines, byTime)
 	return lines
 }
@@ -132,6 +136,7 @@ type choice struct {
 
 func (c *choice) has(l *Line) bool { return slices.Contains(c.taken, l) }
 
+// choose takes lines in the order of their importance, since the limit cuts off those that come last.
 func (c *choice) choose(all []*Line, client string, marks []Mark) {
 	latest := slices.Clone(all)
 	slices.SortStableFunc(latest, func(a, b *Line) int { return cmp.Compare(a.To, b.To) })
@@ -139,6 +144,8 @@ func (c *choice) choose(all []*Line, client string, marks []Mark) {
 	isOfLock := func(l *Line) bool { return c.lockKeys[l.first.request.key] }
 	ofLock := where(latest, isOfLock)
 
+	// The lock's keys come first: requests that were late or lost, the latest ones, and those around the client's
+	// marks. The marks leave some room for the steps below.
 	c.take(where(ofLock, (*Line).isDisturbed), nearMark, 1, MaxLines)
 	c.take(ofLock, nearMark, 1, MaxLines)
 	for _, m := range marks {
@@ -147,9 +154,12 @@ func (c *choice) choose(all []*Line, client string, marks []Mark) {
 			c.take(where(all, func(l *Line) bool { return l.From > m.At && isOfLock(l) }), nearMark, 1, MaxLines-nearMark)
 		}
 	}
+
 	c.take(ofLock, MaxLines, 1, MaxLines)
 	c.take(where(latest, (*Line).isDisturbed), nearMark, 1, MaxLines)
 	c.completeBroadcasts(all)
+
+	// Other recent requests fill the rest. A kind is repeated only while the excerpt is short.
 	c.take(latest, usualLines, 1, MaxLines)
 	c.take(latest, MaxLines, 3, usualLines)
 }
@@ -161,9 +171,10 @@ func (c *choice) take(lines []*Line, n, ofAKind, total int) {
 		if n == 0 || len(c.taken) >= total {
 			return
 		}
+
 		k := l.first.kind()
 		if key := l.first.request.key; c.lockKeys[key] {
-			k.key = key
+			k.key = key // each key of the lock is a kind of its own
 		}
 		if seen[k] == ofAKind {
 			continue

@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// This file turns exchanges into the lines of an excerpt. A retry loop, or the same request to several servers, becomes
+// one line.
+
 const (
 	// lateAfter is how long a message may take through a proxy without being called late.
 	lateAfter = 100 * time.Millisecond
@@ -56,6 +59,7 @@ type kind struct{ action, outcome, key string }
 
 func (e *exchange) kind() kind { return kind{action: e.request.action, outcome: e.reply.outcome} }
 
+// isDisturbed reports whether the request or its reply was late, or never came.
 func (l *Line) isDisturbed() bool { return l.Fate != Answered || l.Sent != 0 || l.Received != 0 }
 
 // lineAt returns what had become of an exchange at the time end, or nil if it came later.
@@ -64,9 +68,11 @@ func (e *exchange) lineAt(end time.Duration) *Line {
 		return nil
 	}
 	isUnderWay := e.sent > end-lateAfter
-	if isUnderWay && e.received == 0 { // the end of the run has cut it off, and no fault
+	if isUnderWay && e.received == 0 { // the end of the run has cut it off, not a fault
 		return nil
 	}
+
+	// A request that was sent just before the end gets the usual time to complete, or it would seem lost.
 	hasHappened := func(at time.Duration) bool { return at != 0 && at <= max(end, e.sent+lateAfter) }
 	ifLate := func(at, from, to time.Duration) time.Duration {
 		if hasHappened(to) && to-from > lateAfter {
@@ -81,6 +87,7 @@ func (e *exchange) lineAt(end time.Duration) *Line {
 		Answered: ifLate(e.answered, e.arrived, e.answered),
 		Received: ifLate(e.received, e.answered, e.received),
 	}
+
 	switch {
 	case !hasHappened(e.arrived):
 		l.Fate = NotArrived
@@ -122,7 +129,7 @@ func foldRepeats(lines []*Line) (folded []*Line) {
 	for _, l := range lines {
 		server := l.first.server
 		form := l.first.request.form
-		if open[server] == nil || counts[placeOf(l)] == 1 {
+		if open[server] == nil || counts[placeOf(l)] == 1 { // a request that comes only once is no part of a cycle
 			open[server] = make(map[string]*Line)
 		}
 
@@ -132,6 +139,7 @@ func foldRepeats(lines []*Line) (folded []*Line) {
 			folded = append(folded, l)
 			continue
 		}
+
 		run.Count += l.Count
 		run.Varies = run.Varies || run.Request != l.Request
 		run.Request = l.Request
@@ -143,7 +151,7 @@ func foldRepeats(lines []*Line) (folded []*Line) {
 
 // foldServers joins the lines of one request to several servers.
 func foldServers(lines []*Line) (folded []*Line) {
-	const lookBack = 100
+	const lookBack = 100 // keeps the search from becoming quadratic
 	for _, l := range lines {
 		recent := folded[max(0, len(folded)-lookBack):]
 		i := slices.IndexFunc(recent, l.isBroadcastOf)
@@ -151,6 +159,7 @@ func foldServers(lines []*Line) (folded []*Line) {
 			folded = append(folded, l)
 			continue
 		}
+
 		same := recent[i]
 		same.Servers = append(same.Servers, l.first.server)
 		slices.Sort(same.Servers)
@@ -170,6 +179,8 @@ func (l *Line) isBroadcastOf(o *Line) bool {
 	if !l.isBeside(o) || !l.isLike(o) {
 		return false
 	}
+
+	// Lines with varying tokens show only their last repeat, which need not be the same on all servers.
 	bothVary := l.Varies && o.Varies
 	return bothVary || l.Request == o.Request
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 )
 
+// This file keeps passwords out of the recorded requests and replies, which are printed and saved in reports.
+
 const (
 	hidden            = "(a password)"
 	withheld          = "(hidden)"
@@ -45,14 +47,15 @@ func (p *passwords) learn(name string, args []string) {
 		switch word := strings.ToUpper(arg); {
 		case name == "AUTH" && i == len(args)-1:
 			after = 0
-		case name == "ACL" && strings.IndexAny(arg, "<>") == 0:
+		case name == "ACL" && strings.IndexAny(arg, "<>") == 0: // the rules >password and <password
 			p.add(arg[1:])
-		case name == "CONFIG" && !strings.EqualFold(args[0], "SET"):
+		case name == "CONFIG" && !strings.EqualFold(args[0], "SET"): // CONFIG GET names settings, but has no values
 		case word == "AUTH2", word == "AUTH" && name == "HELLO":
-			after = 2
-		case strings.HasSuffix(word, "AUTH"), strings.HasSuffix(word, "PASS"):
+			after = 2 // a user name comes first
+		case strings.HasSuffix(word, "AUTH"), strings.HasSuffix(word, "PASS"): // as in masterauth and requirepass
 			after = 1
 		}
+
 		if after >= 0 && i+after < len(args) {
 			p.add(args[i+after])
 		}
@@ -68,6 +71,8 @@ func (p *passwords) hide(text string) string {
 			spans = append(spans, [2]int{end - len(password), end})
 		}
 	}
+
+	// Neither pattern can match without one of these characters, so most texts skip the search.
 	if strings.ContainsAny(text, "@=") {
 		for _, m := range slices.Concat(passwordInURL.FindAllStringSubmatchIndex(text, -1), passwordInQuery.FindAllStringSubmatchIndex(text, -1)) {
 			spans = append(spans, [2]int{m[2], m[3]})
@@ -94,6 +99,8 @@ func (p *passwords) withhold(text string) string {
 		if strings.Contains(text, shown) {
 			return withheld
 		}
+
+		// The cut may have left only the start of the password.
 		for n := minPasswordPrefix; n < min(len(shown), len(text)); n++ {
 			if strings.Contains(text, shown[:n]+"…") {
 				return withheld

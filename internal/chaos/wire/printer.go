@@ -51,7 +51,7 @@ var (
 	errorCode  = regexp.MustCompile(`^[A-Z]{1,20}\b`)
 )
 
-// request is a Command as it may be shown. That of a push is empty.
+// request is a Command as it may be shown. A push has the zero request.
 type request struct {
 	name, key, text string
 	action          string // the name, the script and the options
@@ -79,6 +79,8 @@ type printer struct {
 func (p *printer) readRequest(c Command) request {
 	name := strings.ToUpper(c[0])
 	args := c[1:]
+
+	// A first word that is no command's name, or contains a password, is not shown, and neither are its arguments.
 	r := request{name: "(unknown)", arguments: len(args), knownPasswords: len(p.passwords), isSecret: true}
 	if commandName.MatchString(name) && p.passwords.hide(c[0]) == c[0] {
 		r.name = name
@@ -94,6 +96,7 @@ func (p *printer) readRequest(c Command) request {
 		script = "LOAD " + p.readScript("EVAL", args[1])
 		args = nil
 	case scriptCommands[name] && len(args) >= 2:
+		// The arguments are the script, the number of keys, the keys, and the rest. The client's number may be wrong.
 		script = p.readScript(name, args[0])
 		keys, _ := strconv.Atoi(args[1])
 		keys = max(0, min(keys, len(args)-2))
@@ -109,6 +112,7 @@ func (p *printer) readRequest(c Command) request {
 		args = args[1:]
 	}
 
+	// EVALSHA counts as EVAL, since a client may send the same script either way.
 	r.action = join(strings.Replace(r.name, "EVALSHA", "EVAL", 1), script)
 	r.form = join(r.action, r.key)
 	r.text = join(r.name, script, r.key, moreKeys)
@@ -119,7 +123,10 @@ func (p *printer) readRequest(c Command) request {
 	return r
 }
 
+// addArguments appends args to the text of r. It adds those that cannot be tokens to its form, and options to its
+// action.
 func (p *printer) addArguments(r *request, args []string) {
+	// An argument takes at least two characters, so later ones would be cut off anyway.
 	for i, arg := range args[:min(len(args), TextLength/2)] {
 		r.text += " " + p.word(arg, ValueLength)
 
@@ -158,7 +165,9 @@ func callsOf(script string) string {
 			calls = append(calls, call)
 		}
 	}
-	if len(calls) > shownCalls { // a script reads first, and writes last
+
+	// The last calls are kept, since a script reads first and writes last.
+	if len(calls) > shownCalls {
 		return "…," + strings.Join(calls[len(calls)-shownCalls:], ",")
 	}
 	return strings.Join(calls, ",")
@@ -181,6 +190,7 @@ func (p *printer) reply(m message, isSecret bool) reply {
 	switch {
 	case p.keysOnly:
 	case isSecret && m.kind != '-' && m.head() != "OK", isSecret && len(words) > 1:
+		// The reply to a secret command is shown only if it is a plain OK or an error's code.
 		r.text = withheld
 	case isOneOf(m.kind, aggregateTypes):
 		r.text = cut("["+join(words...)+"]", TextLength)
@@ -190,6 +200,7 @@ func (p *printer) reply(m message, isSecret bool) reply {
 	return r
 }
 
+// outcome keeps the values by which Redis tells success from refusal. Any other value counts only by its type.
 func (a atom) outcome() string {
 	isSmall := a.text == "0" || a.text == "1" || a.text == "-1" || a.text == "-2"
 	if isSmall || a.kind == '#' {
@@ -209,7 +220,9 @@ func (p *printer) atom(a atom, isSecret bool) string {
 		if isSecret {
 			return join("error:", errorCode.FindString(text))
 		}
-		if quote := strings.IndexAny(text, "'`"); quote >= 0 { // a server cuts what it quotes, and half a password is not recognized
+
+		// A server cuts the arguments that it quotes, and hide would not recognize half a password.
+		if quote := strings.IndexAny(text, "'`"); quote >= 0 {
 			text = text[:quote] + "…"
 		}
 		return "error: " + escape(cut(text, TextLength))
@@ -219,11 +232,15 @@ func (p *printer) atom(a atom, isSecret bool) string {
 
 // word shows a key or a value. One that is cut ends in a checksum, since tokens may differ anywhere.
 func (p *printer) word(text string, length int) string {
+	// Passwords are hidden before the cut, which could leave an unrecognizable part of one.
 	text = p.passwords.hide(text)
 	shown := escape(text[:min(len(text), utf8.UTFMax*(length+1))])
+
+	// Without quotes these would read as no word, a null reply, or several words.
 	if text == "" || text == "nil" || strings.Contains(strings.ReplaceAll(shown, hidden, ""), " ") {
 		shown = `"` + shown + `"`
 	}
+
 	if utf8.RuneCountInString(shown) <= length {
 		return shown
 	}

@@ -45,6 +45,7 @@ func NewRecorder(o Options) *Recorder {
 func (r *Recorder) Open(client string, server int) *Conn {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	way := route{client, server}
 	if r.arguments[way] == nil {
 		r.arguments[way] = &arguments{lastUse: make(map[string]int)}
@@ -60,6 +61,7 @@ func (r *Recorder) HasUnreadable() bool {
 	if r == nil {
 		return false
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.hasUnreadable
@@ -70,6 +72,7 @@ func (r *Recorder) SpokeBefore(client string, at time.Duration) bool {
 	if r == nil {
 		return false
 	}
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	j := r.journals[client]
@@ -91,9 +94,9 @@ type exchange struct {
 // The bounds of a journal.
 const (
 	maxExchanges = 20_000
-	silence      = 500 * time.Millisecond
-	keptOfAKind  = 50
-	mergeWithin  = 50 * time.Millisecond
+	silence      = 500 * time.Millisecond // a longer time without requests may be a pause of the client
+	keptOfAKind  = 50                     // exchanges that dropFrequent keeps at each end of a kind, and at each side of a silence
+	mergeWithin  = 50 * time.Millisecond  // how close together the repeats are that mergeRepeats merges
 )
 
 // journal is the exchanges of one client.
@@ -111,6 +114,8 @@ func (j *journal) add(e *exchange) {
 		return
 	}
 
+	// A quarter is freed at once, so that this work is rare. Merging loses least and comes first. The oldest exchanges
+	// go only if dropping frequent ones is not enough.
 	const enough = maxExchanges * 3 / 4
 	j.mergeRepeats()
 	if len(j.exchanges) > enough {
@@ -120,12 +125,15 @@ func (j *journal) add(e *exchange) {
 	}
 }
 
+// mergeRepeats replaces quick repeats of a request that got the same reply by a count.
 func (j *journal) mergeRepeats() {
 	latest := make(map[slot]*exchange)
 	j.exchanges = slices.DeleteFunc(j.exchanges, func(e *exchange) bool {
+		// A pending exchange is still being filled in by its Conn, and a late one may show a fault.
 		if e.received == 0 || e.received-e.sent > lateAfter {
 			return false
 		}
+
 		at := slot{e.server, e.request.form}
 		if first := latest[at]; first != nil && first.reply == e.reply && e.sent-first.sent < mergeWithin {
 			first.count += e.count

@@ -43,7 +43,7 @@ type level struct {
 	isAttribute bool
 }
 
-// scanner splits one direction of a connection into messages.
+// scanner splits one direction of a connection into messages of RESP, the protocol of Redis. Chunks may end anywhere.
 type scanner struct {
 	offset   int64 // bytes read so far
 	isBroken bool  // the stream is no RESP, so no later byte has a known meaning
@@ -91,6 +91,7 @@ func (s *scanner) readBlob(chunk []byte) (n int, endsValue bool) {
 		return n, false
 	}
 
+	// Cutting to blobSize removes the CRLF.
 	s.add(s.blobKind, string(s.text[:min(s.blobSize, maxWord)]))
 	s.text = s.text[:0]
 	return n, true
@@ -102,13 +103,14 @@ func (s *scanner) readLine(chunk []byte, isRequest bool) (n int, endsValue bool)
 	if !isWhole {
 		return len(chunk), false
 	}
+
 	line := strings.TrimSuffix(string(s.text), "\r")
 	s.text = s.text[:0]
 
 	switch {
 	case isRequest && len(s.open) == 0 && !strings.HasPrefix(line, "*"):
 		endsValue = s.readInline(line)
-	case line == "", isRequest && len(s.open) > 0 && line[0] != '$':
+	case line == "", isRequest && len(s.open) > 0 && line[0] != '$': // the array of a request has only bulk strings
 		s.isBroken = true
 	default:
 		endsValue = s.readHeader(line[0], line[1:])
@@ -122,6 +124,7 @@ func (s *scanner) readInline(line string) (endsValue bool) {
 		s.isBroken = true
 		return false
 	}
+
 	for _, word := range words {
 		s.add(inline, word)
 	}
@@ -141,7 +144,7 @@ func (s *scanner) readHeader(kind byte, rest string) (endsValue bool) {
 	switch {
 	case err != nil, !isOneOf(kind, blobTypes+aggregateTypes), len(s.open) == maxDepth:
 		s.isBroken = true
-	case size < 0:
+	case size < 0: // RESP2's null
 		s.add(null, "")
 		return true
 	case isOneOf(kind, blobTypes):
@@ -149,8 +152,8 @@ func (s *scanner) readHeader(kind byte, rest string) (endsValue bool) {
 		s.blobSize = size
 		s.blobLeft = size + 2
 	case size == 0:
-		return kind != attribute
-	case kind == '%', kind == attribute:
+		return kind != attribute // an empty aggregate is complete, but an attribute is no value
+	case kind == '%', kind == attribute: // size counts pairs of key and value
 		s.open = append(s.open, level{left: 2 * size, isAttribute: kind == attribute})
 	default:
 		s.open = append(s.open, level{left: size})
@@ -161,6 +164,7 @@ func (s *scanner) readHeader(kind byte, rest string) (endsValue bool) {
 func isOneOf(kind byte, kinds string) bool { return strings.IndexByte(kinds, kind) >= 0 }
 
 func (s *scanner) add(kind byte, text string) {
+	// An attribute only describes the next value, so its contents are not kept.
 	for _, l := range s.open {
 		if l.isAttribute {
 			return

@@ -3,7 +3,8 @@
 //
 //	LOCK HOLD [FENCING-TOKEN]
 //
-// Two holds of a lock whose lines interleave are two holders. Only the order of the lines decides, and no clock.
+// A hold is one acquisition of a lock. Two holds of a lock whose lines interleave are two holders. Only the order of
+// the lines decides, and no clock.
 //
 // The last line of a hold does not count, because a pause between the program's check and its write can delay one line
 // under any lock. Every earlier line lies between two checks that passed, so load cannot make a correct lock look wrong.

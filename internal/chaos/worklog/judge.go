@@ -8,6 +8,8 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
+// This file turns a log into a history, so that package judge can apply its rules to it.
+
 // Span formats the span between two times of a log: [Lines] or [Seconds].
 type Span func(from, to time.Duration) string
 
@@ -26,6 +28,7 @@ func (l *Log) History() judge.History {
 		if !h.Counts() {
 			continue
 		}
+
 		acquire := h.Acquire()
 		release := judge.Op{Client: h.Client, Kind: judge.Release, Name: h.Lock, Token: h.ID, Outcome: judge.OK, Start: acquire.Until, End: acquire.Until}
 		all = append(all, acquire, release)
@@ -52,6 +55,7 @@ func (l *Log) CouldShowOverlap() bool {
 		if !h.Counts() {
 			continue
 		}
+
 		earlier, wasHeld := last[h.Lock]
 		hasPassed := wasHeld && earlier.Client != h.Client
 		if hasPassed && (earlier.Spans() || h.Spans()) {
@@ -66,6 +70,7 @@ func (l *Log) CouldShowOverlap() bool {
 func (l *Log) explain(v *judge.Violation, span Span) string {
 	holdOf := func(o judge.Op) Hold { return l.holds[l.index[holdKey{o.Name, o.Token}]] }
 	a, b := holdOf(v.Ops[0]), holdOf(v.Ops[len(v.Ops)-1])
+
 	if v.Rule == judge.RuleOverlap {
 		return fmt.Sprintf("two holders of %q: the lines of %s (%s) and of %s (%s) interleave",
 			v.Name, a.ID, span(a.First, a.Proven), b.ID, span(b.First, b.Proven))

@@ -86,6 +86,7 @@ func (l *Log) add(line string, at time.Duration) error {
 	case len(words) < 2 || len(words) > 3:
 		return errors.New("is not LOCK HOLD [FENCING-TOKEN]; write two or three words, and each line with one unbuffered write")
 	}
+
 	var fence uint64
 	if len(words) == 3 {
 		var err error
@@ -95,15 +96,19 @@ func (l *Log) add(line string, at time.Duration) error {
 				"write nothing before LOCK, such as a time, and each line with one unbuffered write")
 		}
 	}
+
 	key := holdKey{words[0], words[1]}
 	i, known := l.index[key]
 	if !known {
 		return l.begin(key, fence, at)
 	}
+
 	h := &l.holds[i]
 	if h.Fence != fence {
 		return fmt.Errorf("has another fencing token than the earlier lines of its hold, %d; give each acquisition a new HOLD", h.Fence)
 	}
+
+	// The new line proves that the program passed another check after the previous one, which now counts.
 	h.Lines++
 	h.Proven = h.Last
 	h.Last = at
@@ -116,6 +121,7 @@ func (l *Log) begin(key holdKey, fence uint64, at time.Duration) error {
 	if err != nil {
 		return err
 	}
+
 	if l.index == nil {
 		l.index = make(map[holdKey]int)
 	}
@@ -124,6 +130,7 @@ func (l *Log) begin(key holdKey, fence uint64, at time.Duration) error {
 	return nil
 }
 
+// clientOf returns the client that a HOLD names, as described at Log.Clients.
 func (l *Log) clientOf(id string) (string, error) {
 	if len(l.Clients) == 0 {
 		if dot := strings.LastIndexByte(id, '.'); dot > 0 {
@@ -131,6 +138,7 @@ func (l *Log) clientOf(id string) (string, error) {
 		}
 		return id, nil
 	}
+
 	client, rest, _ := strings.Cut(id, ".")
 	if rest == "" || !slices.Contains(l.Clients, client) {
 		return "", errors.New("is not LOCK HOLD [FENCING-TOKEN]: HOLD must be $CHAOS_CLIENT, a dot, and a word that is new for each acquisition")

@@ -14,11 +14,14 @@ func Read(r io.Reader) (*Log, error) {
 	l := new(Log)
 	in := bufio.NewReaderSize(r, 2*MaxLine)
 	for at := time.Second; ; at += time.Second {
+		// A line that fills the buffer goes on to Add, which reports it as too long, with its number.
 		line, err := in.ReadSlice('\n')
 		ended := errors.Is(err, io.EOF)
 		if err != nil && !ended && !errors.Is(err, bufio.ErrBufferFull) {
 			return nil, err
 		}
+
+		// A malformed last line is forgiven only after a valid one. Otherwise the file is probably no log at all.
 		malformed := l.Add(string(line), at)
 		if ended && len(l.holds) > 0 {
 			return l, nil
