@@ -129,7 +129,8 @@ func (h Health) Voting() (n int) {
 // quorum had answered, Err returns the context's error. Once Shutdown or Close has begun, it returns [ErrClosed]. For
 // [Sharded.Health] it joins the errors of all groups that cannot lock.
 func (h Health) Err() error {
-	need, voting := rules{}.Majority(len(h.Nodes)), h.Voting()
+	need := rules{}.Majority(len(h.Nodes))
+	voting := h.Voting()
 	switch {
 	case h.groups != nil:
 		return errors.Join(h.groups...)
@@ -166,7 +167,9 @@ func (l *Locker) Health(ctx context.Context) Health {
 	for i := range answers {
 		h.Nodes = append(h.Nodes, NodeHealth{l.nodes.Names[i], answers[i].Err})
 	}
-	h.closed, h.configErr, h.ctxErr = l.isStopping(), l.nodes.Deployment.SealMismatch(), err
+	h.closed = l.isStopping()
+	h.configErr = l.nodes.Deployment.SealMismatch()
+	h.ctxErr = err
 	return h
 }
 

@@ -164,7 +164,8 @@ func (r *request) waitWithWatchers(ctx context.Context) (lease *Lease, err error
 // failure it withdraws what the steps have written. unfinished reports that the lease expired before a recorded run
 // could be withdrawn.
 func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err error) {
-	l, h := r.l, &lease.hold
+	l := r.l
+	h := &lease.hold
 	l.admissions.enter()
 	defer l.admissions.leave()
 	marked := h.setReported(false)
@@ -194,7 +195,11 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 		h.forbidHandOver() //mutant:UndoneHandOver skip
 		r.crash.Withdraw(lease.Token())
 	}
-	return r.job != nil && r.job.Withdraw(lease.Token()) && lost != nil, err
+	if r.job == nil {
+		return false, err
+	}
+	wasRecorded := r.job.Withdraw(lease.Token())
+	return wasRecorded && lost != nil, err
 }
 
 // runSteps runs the steps that may refuse, and returns an error if the caller must not keep the lock. marked reports that the

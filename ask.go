@@ -50,7 +50,10 @@ func (l *Locker) holderOf(ctx context.Context, name, bucket string) (token strin
 // [WithFair], and behind any waiters ahead of those. Use it, for example, for the preferred leader of an election. A
 // caller of a [Semaphore] asks the holder of one permit. By default no holder is asked.
 func WithAsking() LockOption {
-	return lockOption(func(s *lockSettings) { s.asking, s.given = true, s.given|optAsking })
+	return lockOption(func(s *lockSettings) {
+		s.asking = true
+		s.given |= optAsking
+	})
 }
 
 // namesToAsk returns the locks whose holders the call asks to release: all of its locks, or for a semaphore one random

@@ -68,8 +68,10 @@ func (a *attempt) decide(ctx context.Context, ctxErr error) error {
 		ctxErr = ctx.Err() // a caller that did the I/O itself has not checked ctx yet
 	}
 	mayWin := hasQuorum && ctxErr == nil && s.IsFenced()
-	if mayWin && s.Win(clock.Read(a.l.settings.clock)) {
-		return nil
+	if mayWin {
+		if won := s.Win(clock.Read(a.l.settings.clock)); won {
+			return nil
+		}
 	}
 	s.Fail()
 	switch {
@@ -108,7 +110,11 @@ func (a *attempt) commitFence(ctx context.Context) error {
 		return nil
 	}
 	a.mu.Lock()
-	writeBack := s.Round.Verdict == vote.Won && !s.SettleFence() && s.Fence.WriteBack.Verdict == vote.Undecided
+	writeBack := false
+	if s.Round.Verdict == vote.Won {
+		isStored := s.SettleFence()
+		writeBack = !isStored && s.Fence.WriteBack.Verdict == vote.Undecided
+	}
 	a.drainSignal() // a leftover signal of the acquire must not end the wait for the write-back
 	a.mu.Unlock()
 	if !writeBack {

@@ -16,7 +16,8 @@ import (
 func (f lockOption) ByValue(terms *token.ByValue) LockOption {
 	return lockOption(func(s *lockSettings) {
 		f(s)
-		if s.byValue = terms; terms.Value != "" { //mutant:LabelledValue false
+		s.byValue = terms
+		if terms.Value != "" { //mutant:LabelledValue false
 			s.label = "" // an acquire with a label would treat an existing key with the same value as its own
 		}
 		if terms.Adopts { // adopting is not a new grant of the lock

@@ -123,7 +123,10 @@ var tickField = optionField{
 	equal: func(a, b *lockSettings) bool {
 		return a.tick.Equal(b.tick) && (a.schedule == nil) == (b.schedule == nil)
 	},
-	set: func(to, from *lockSettings) { to.tick, to.schedule = from.tick, from.schedule },
+	set: func(to, from *lockSettings) {
+		to.tick = from.tick
+		to.schedule = from.schedule
+	},
 }
 
 // noOptions is the origin that fitOptions gets for a call without an outer lease or a ticket.
@@ -135,7 +138,8 @@ var noOptions lockSettings
 func (l *Locker) fitOptions(kind callKind, opts, origin *lockSettings) error {
 	for i := range optionTable {
 		row := &optionTable[i]
-		use, given := row.uses[kind], opts.given&row.bit != 0
+		use := row.uses[kind]
+		given := opts.given&row.bit != 0
 		wouldSkipGiven := use == skipped && given
 		switch {
 		case use == applies || row.field.equal(opts, origin):

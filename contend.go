@@ -24,7 +24,8 @@ func (r *request) explainLoss(ctx context.Context, a *attempt, err error) error 
 		}
 		return err
 	}
-	r.oneHolder, r.blocker = false, a.firstBlocker()
+	r.oneHolder = false
+	r.blocker = a.firstBlocker()
 	if q, ok := asQuorum(err); ok {
 		if q.isHeld() && r.kind != kindRedeem && !r.limits.queues { // a waiter gets these details from its next poll
 			r.explainRefusal(ctx, a, q)
@@ -78,7 +79,7 @@ func (r *request) explainRefusal(ctx context.Context, a *attempt, q *QuorumError
 	}
 	r.oneHolder = r.oneHolder || s.Held(q.Need) > 0
 	q.RetryAfter = s.UntilAllFree(q.Need - q.Granted)
-	if r.describe(ctx, s, q) {
+	if swept := r.describe(ctx, s, q); swept {
 		r.cleared = true
 		r.oneHolder = false
 	}
@@ -97,7 +98,8 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 		case v == nil:
 			q.Pending++
 		case v.Err != nil:
-			q.Failed, q.Nodes = q.Failed+1, appendNode(q.Nodes, l.nodes.Names[i], "acquire", v.Err)
+			q.Failed++
+			q.Nodes = appendNode(q.Nodes, l.nodes.Names[i], "acquire", v.Err)
 		default:
 			q.Held++
 		}
@@ -139,7 +141,8 @@ func (r *request) describe(ctx context.Context, s *holders.Snapshot, q *QuorumEr
 func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
 	if !r.limits.queues {
 		r.l.nodes.AwaitSeals(ctx)
-		if r.l.refreshQuarantines(q, r.l.nodes.RoutingKey(r.name, r.opts.bucket)) && !r.cleared {
+		hasEnded := r.l.refreshQuarantines(q, r.l.nodes.RoutingKey(r.name, r.opts.bucket))
+		if hasEnded && !r.cleared {
 			r.cleared = true
 			return
 		}

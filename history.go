@@ -302,9 +302,11 @@ func (l *Locker) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) 
 	if err != nil {
 		return nil, err
 	}
+	names = slices.DeleteFunc(names, func(name string) bool { return l.checkName(name) != nil })
 	var all []JobStatus
-	for some := range slices.Chunk(slices.DeleteFunc(names, func(name string) bool { return l.checkName(name) != nil }), inspect.NamesAtOnce) {
-		jobs, errs := make([]JobStatus, len(some)), make([]error, len(some))
+	for some := range slices.Chunk(names, inspect.NamesAtOnce) {
+		jobs := make([]JobStatus, len(some))
+		errs := make([]error, len(some))
 		var reads sync.WaitGroup
 		for i, name := range some {
 			reads.Go(func() { jobs[i], errs[i] = l.readJob(ctx, name) })
@@ -339,7 +341,11 @@ func (l *Locker) Reset(ctx context.Context, name string, opts ...LockOption) (en
 	if err := l.nodes.RequireInForce(ctx, name, l.settings.lock.bucket); err != nil && !errors.Is(err, ErrNoQuorum) {
 		return ended, err
 	}
-	plain := lockOption(func(s *lockSettings) { s.jobOptions, s.crashPause, s.minHold = jobOptions{}, 0, 0 })
+	plain := lockOption(func(s *lockSettings) {
+		s.jobOptions = jobOptions{}
+		s.crashPause = 0
+		s.minHold = 0
+	})
 	lease, err := l.Acquire(ctx, name, append(slices.Clone(opts), plain)...)
 	if err != nil {
 		return ended, err

@@ -41,7 +41,9 @@ func (h *hold) options() *lockSettings { return h.driver.opts }
 // open makes h the current holder of ld.
 func (h *hold) open(ld *leaseDriver) {
 	ld.mu.Lock()
-	h.driver, h.gen, h.fence = ld, ld.state.Generation, Fence(ld.state.FencingToken())
+	h.driver = ld
+	h.gen = ld.state.Generation
+	h.fence = Fence(ld.state.FencingToken())
 	ld.mu.Unlock()
 	// An unreachable Lease can never be released, so it must not be renewed forever (promise P4). The cleanup can run
 	// because the leaseDriver has no reference to the Lease.
@@ -291,12 +293,15 @@ func (h *hold) giveAway(ctx context.Context, validFor time.Duration, run jobRun)
 	ld := h.driver
 	ld.l.admissions.enter()
 	defer ld.l.admissions.leave()
-	record, offer := marker.NewTicket(ld.l.nodes, ld.state.Name, ld.state.RoutingKey, ld.state.ID), ld.l.token()
+	record := marker.NewTicket(ld.l.nodes, ld.state.Name, ld.state.RoutingKey, ld.state.ID)
+	offer := ld.l.token()
 	record.LeaseTTL = ld.keyTTL()
 	began := clock.Read(ld.l.settings.clock)
 	lacking, err := record.Offer(ctx, &ld.state.Token, offer, validFor)
-	if lacking && ld.extend(ctx, ld.opts.ttl, h.gen) == nil { // the extend sets the key on nodes that lack it
-		_, err = record.Offer(ctx, &ld.state.Token, offer, validFor)
+	if lacking {
+		if extendErr := ld.extend(ctx, ld.opts.ttl, h.gen); extendErr == nil { // the extend sets the key on nodes that lack it
+			_, err = record.Offer(ctx, &ld.state.Token, offer, validFor)
+		}
 	}
 	if err == nil {
 		t, event, err = h.endForTicket(run)
@@ -316,7 +321,8 @@ func (h *hold) giveAway(ctx context.Context, validFor time.Duration, run jobRun)
 func (h *hold) endForTicket(run jobRun) (t token.Ticket, event ReleaseEvent, err error) {
 	ld := h.driver
 	err = h.ifTransferable(run, func() {
-		s, now := &ld.state, clock.Read(ld.l.settings.clock)
+		s := &ld.state
+		now := clock.Read(ld.l.settings.clock)
 		event = ReleaseEvent{Names: s.Names(), Held: now.Mono - s.HeldSince.Mono, Left: s.Validity.Left(now.Instant)}
 		t = token.Ticket{Name: s.Name, Token: s.ID, Namespace: ld.l.namespace(), Group: ld.l.groupDigest(), Bucket: ld.opts.bucket, Recorded: true}
 		t.MinHold = max(0, clock.CeilMillis(s.MinHold-event.Held).Milliseconds())

@@ -177,9 +177,11 @@ func (l *Locker) notifyNode(v *node.Voter, up bool, e NodeEvent) {
 	if l.settings.hooks == nil {
 		return
 	}
-	post, pick := l.events.PostNodeDown, nodeDownHook
+	post := l.events.PostNodeDown
+	pick := nodeDownHook
 	if up {
-		post, pick = l.events.PostNodeUp, nodeUpHook
+		post = l.events.PostNodeUp
+		pick = nodeUpHook
 	}
 	if !hasHook(l.settings.hooks, pick) {
 		post(v, nil) // record the change anyway: the opposite hook depends on it

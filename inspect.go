@@ -147,7 +147,9 @@ func (s *Status) setWaiters(states []*inspect.State, need int) {
 	}
 	for _, w := range all {
 		if w.Fair {
-			s.Queue = append(s.Queue, slices.Repeat([]string{w.ID}, max(0, min(w.Callers-1, maxQueueListed-len(s.Queue))))...)
+			room := maxQueueListed - len(s.Queue)
+			otherCallers := max(0, min(w.Callers-1, room))
+			s.Queue = append(s.Queue, slices.Repeat([]string{w.ID}, otherCallers)...)
 		}
 	}
 }
@@ -156,7 +158,8 @@ func (s *Status) setWaiters(states []*inspect.State, need int) {
 // i; on a Cluster that is the voter of the lock's bucket.
 func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) Status {
 	s := Status{Name: name}
-	need, known := l.nodes.Majority, 0
+	need := l.nodes.Majority
+	known := 0
 	ttls := make(map[string][]time.Duration)
 	shared := make(map[string][]time.Duration)
 	labels := make(map[string]string)
@@ -178,7 +181,8 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 			ns.TTL = state.TTL
 			ns.Type = state.Type
 			if w, reserved := inspect.ReservedFor(state); reserved {
-				ns.Token, ns.Reserved = "", w.String()
+				ns.Token = ""
+				ns.Reserved = w.String()
 			}
 			ns.Shared = state.Readers
 			for _, id := range ns.Shared {
@@ -199,16 +203,24 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 	s.Known = known >= need
 	s.setWaiters(states, need)
 	if len(foreign) >= need {
-		s.Held, s.Foreign, s.TTL = true, foreignType, nthLongest(foreign, need)
+		s.Held = true
+		s.Foreign = foreignType
+		s.TTL = nthLongest(foreign, need)
 	}
 	for id, left := range ttls {
 		if len(left) >= need {
-			s.Held, s.Token, s.Label, s.TTL, s.Since = true, id, labels[id], nthLongest(left, need), token.Since(id)
+			s.Held = true
+			s.Token = id
+			s.Label = labels[id]
+			s.TTL = nthLongest(left, need)
+			s.Since = token.Since(id)
 		}
 	}
 	for id, left := range shared {
 		if len(left) >= need {
-			s.Held, s.Shared, s.TTL = true, append(s.Shared, id), max(s.TTL, nthLongest(left, need))
+			s.Held = true
+			s.Shared = append(s.Shared, id)
+			s.TTL = max(s.TTL, nthLongest(left, need))
 			if at := token.Since(id); s.Since.IsZero() || at.Before(s.Since) {
 				s.Since = at
 			}

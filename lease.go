@@ -214,7 +214,8 @@ func (le *Lease) do(ctx context.Context, fn func(ctx context.Context) error) err
 	if le.ownsRun() {
 		le.markOutcome(ctx, fnErr, lost)
 	}
-	if gone, ok := errtype.As[*LostError](le.Release(ctx)); ok && lost == nil {
+	releaseErr := le.Release(ctx)
+	if gone, ok := errtype.As[*LostError](releaseErr); ok && lost == nil {
 		lost = gone
 	}
 	switch {

@@ -82,9 +82,15 @@ type inlineBuffers struct {
 // init prepares the leaseDriver of a new attempt. opts must not be modified afterwards.
 func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 	n := len(l.nodes.Voters)
-	ld.l, ld.opts, ld.maxHold, ld.renew, ld.decided = l, opts, opts.maxHold, opts.renew, l.newSignal()
+	ld.l = l
+	ld.opts = opts
+	ld.maxHold = opts.maxHold
+	ld.renew = opts.renew
+	ld.decided = l.newSignal()
 	s := &ld.state
-	ld.due.Lease, ld.inLine.Lease, ld.inLine.Token = ld, ld, &s.Token
+	ld.due.Lease = ld
+	ld.inLine.Lease = ld
+	ld.inLine.Token = &s.Token
 	s.SetKeys(l.settings.prefix, name)
 	s.ID = l.token()
 	s.RoutingKey = cmp.Or(opts.bucket, s.Key)
@@ -97,7 +103,8 @@ func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 		s.ID = token.MarkLong(s.ID)
 	}
 	if opts.label != "" {
-		s.Label, s.LabelKey = opts.label, backend.LabelKey(s.Key)
+		s.Label = opts.label
+		s.LabelKey = backend.LabelKey(s.Key)
 	}
 	if opts.fencing {
 		s.AskForFence(n, l.nodes.Deployment.Quarantine)
@@ -143,15 +150,18 @@ func (ld *leaseDriver) Answered(c *node.Call, a *node.Answer) {
 			ld.signal() // only awaitAllNodes waits in these phases
 		}
 	case backend.Raise:
-		if ld.state.Phase == protocol.Acquiring && ld.state.Fence.WriteBack.Verdict == vote.Undecided && ld.state.RecordWriteBack(i, a) != vote.Undecided {
+		if ld.state.Phase != protocol.Acquiring || ld.state.Fence.WriteBack.Verdict != vote.Undecided {
+			break
+		}
+		if verdict := ld.state.RecordWriteBack(i, a); verdict != vote.Undecided {
 			ld.signal()
 		}
 	case backend.Release, node.OpRecheck:
 		if a.Reply != nil && a.Reply.Woken {
 			ld.l.lines.RecordLegacyWakeUp(&ld.inLine)
 		}
-		if f := ld.state.RecordRelease(i, c.Seq, a); f != protocol.ReleaseOpen && ld.result == protocol.ReleaseOpen {
-			ld.result = f
+		if outcome := ld.state.RecordRelease(i, c.Seq, a); outcome != protocol.ReleaseOpen && ld.result == protocol.ReleaseOpen {
+			ld.result = outcome
 			ld.signal()
 		}
 		if ld.state.Phase == protocol.Releasing && ld.result != protocol.ReleaseOpen && ld.awaitsAllDeletes() {
@@ -161,8 +171,8 @@ func (ld *leaseDriver) Answered(c *node.Call, a *node.Answer) {
 	ld.mu.Unlock()
 	ld.apply(&fx)
 	metOtherToken := c.Op == backend.Extend && a.Code == backend.Other
-	if metOtherToken && !ld.state.Ended.Load() && !ld.sweeping.Swap(true) {
-		go func() { ld.sweepAt(i) }()
+	if metOtherToken && !ld.state.Ended.Load() {
+		ld.startSweep(i)
 	}
 }
 

@@ -90,7 +90,8 @@ func New(nodes []Node, opts ...Option) (*Locker, error) {
 
 // nodeSettings returns the settings for a set of n nodes. holds reports whether the Locker holds any lease.
 func (s *settings) nodeSettings(n int, holds func() bool) nodeset.Settings {
-	need, mode := rules{}.Majority(n), seal.Strict
+	need := rules{}.Majority(n)
+	mode := seal.Strict
 	switch {
 	case s.testMode:
 		mode = seal.Test

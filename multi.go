@@ -72,7 +72,8 @@ func (r *request) checkSameBucket(name string) error {
 		return nil
 	}
 	for _, v := range r.l.nodes.Voters {
-		first, other := v.ForKey(r.l.settings.prefix+r.names[0]), v.ForKey(r.l.settings.prefix+name)
+		first := v.ForKey(r.l.settings.prefix + r.names[0])
+		other := v.ForKey(r.l.settings.prefix + name)
 		if first != other {
 			return &ConfigError{"names", fmt.Sprintf("%q in %s and %q in %s", r.names[0], first.Config().Name, name, other.Config().Name),
 				"are in different buckets of the Redis Cluster; give WithBucket to every call that locks them, or lock them one by one"}

@@ -34,7 +34,7 @@ import (
 func WithOncePer(period time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.period = clock.CeilMillis(period)
-		s.given = s.given | optPeriod
+		s.given |= optPeriod
 		if period < time.Second || period > marker.MaxPeriod {
 			s.err = errors.Join(s.err, &ConfigError{"period", period.String(), "must be from 1s to " + marker.MaxPeriod.String() + "; for a plain lock, leave out " + diag.ForReader("WithOncePer", "--once-per")})
 		}
@@ -51,7 +51,7 @@ func WithOncePer(period time.Duration) LockOption {
 func WithTick(tick time.Time) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.tick = tick
-		s.given = s.given | optTick
+		s.given |= optTick
 		if tick.UnixMilli() <= 0 {
 			s.err = errors.Join(s.err, &ConfigError{"tick", tick.Format(time.RFC3339), "must be after 1970; give WithTick the time at which the run was due"})
 		}
@@ -76,7 +76,7 @@ type Schedule interface {
 func WithSchedule(schedule Schedule) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.schedule = schedule
-		s.given = s.given | optTick
+		s.given |= optTick
 		if schedule == nil {
 			s.err = errors.Join(s.err, &ConfigError{"schedule", "nil", "give one, or leave WithSchedule out"})
 		}
@@ -88,7 +88,10 @@ func WithSchedule(schedule Schedule) LockOption {
 // twice, or after a partial run. [Locker.Do] treats a nil error as success; the holder of a [Lease] reports
 // success with [Lease.MarkDone].
 func WithRerun() LockOption {
-	return lockOption(func(s *lockSettings) { s.rerun, s.given = true, s.given|optRerun })
+	return lockOption(func(s *lockSettings) {
+		s.rerun = true
+		s.given |= optRerun
+	})
 }
 
 // WithCrashPause keeps the lock unavailable for d after a holder that did not release it in time: one that crashed,
@@ -106,7 +109,7 @@ func WithRerun() LockOption {
 func WithCrashPause(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.crashPause = clock.CeilMillis(d)
-		s.given = s.given | optCrashPause
+		s.given |= optCrashPause
 		if d <= 0 || d > 24*time.Hour {
 			s.err = errors.Join(s.err, &ConfigError{"crash pause", d.String(), "must be above zero and at most 24h; for no pause, leave out " + diag.ForReader("WithCrashPause", "--crash-pause")})
 		}

@@ -236,7 +236,10 @@ func WithListVersion(version int) Option {
 // Release it then, too: its keys stay until a Release reaches the nodes, or for the whole TTL if the process exits first.
 // [Locker.Shutdown] gives them up to a max TTL.
 func WithTTL(d time.Duration) LockOption {
-	return lockOption(func(s *lockSettings) { s.ttl, s.given = d, s.given|optTTL })
+	return lockOption(func(s *lockSettings) {
+		s.ttl = d
+		s.given |= optTTL
+	})
 }
 
 // WithWait limits how long Acquire waits. With 0, Acquire does not wait for a holder, like TryAcquire. The default is
@@ -257,19 +260,28 @@ func WithWait(d time.Duration) LockOption {
 // quorum, and while the Locker cannot subscribe to any node. For a waiter that has a place in the queue, the delay is
 // limited to 667 ms. The default is [FullJitter] from 10 ms to 500 ms.
 func WithBackoff(b Backoff) LockOption {
-	return lockOption(func(s *lockSettings) { s.backoff, s.given = b, s.given|optBackoff })
+	return lockOption(func(s *lockSettings) {
+		s.backoff = b
+		s.given |= optBackoff
+	})
 }
 
 // WithRenewal renews the lease automatically, every third of its TTL or of the max TTL, whichever is less, until it is
 // released or lost, its max hold is reached or the Locker is closed. It is the default.
 func WithRenewal() LockOption {
-	return lockOption(func(s *lockSettings) { s.renew, s.given = true, s.given|optRenewal })
+	return lockOption(func(s *lockSettings) {
+		s.renew = true
+		s.given |= optRenewal
+	})
 }
 
 // WithoutRenewal turns automatic renewal off: the lease expires with its TTL unless [Lease.Extend] is called. A
 // lease with a TTL above the max TTL is still refreshed until then, which does not lengthen it.
 func WithoutRenewal() LockOption {
-	return lockOption(func(s *lockSettings) { s.renew, s.given = false, s.given|optRenewal })
+	return lockOption(func(s *lockSettings) {
+		s.renew = false
+		s.given |= optRenewal
+	})
 }
 
 // WithFencing gives every lease a fencing token ([Lease.Fence]): a number that is higher than that of every earlier
@@ -282,7 +294,10 @@ func WithoutRenewal() LockOption {
 // the quarantine away from the median of all nodes does not vote on a lease with fencing. If that leaves no quorum, the
 // error matches [ErrClockSpread].
 func WithFencing() LockOption {
-	return lockOption(func(s *lockSettings) { s.fencing, s.given = true, s.given|optFencing })
+	return lockOption(func(s *lockSettings) {
+		s.fencing = true
+		s.given |= optFencing
+	})
 }
 
 // WithMaxHold cancels the lease's Context ([LostMaxHold]) and stops its renewal after d. The holder may still be
@@ -290,7 +305,7 @@ func WithFencing() LockOption {
 func WithMaxHold(d time.Duration) LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.maxHold = clock.Bound(d)
-		s.given = s.given | optMaxHold
+		s.given |= optMaxHold
 		if d == Forever {
 			s.maxHold = 0
 		}
@@ -312,13 +327,19 @@ func WithMaxHold(d time.Duration) LockOption {
 // Nobody refreshes the keys after the release, so a restart can cut a min hold above the max TTL short. [WithOncePer] is
 // made for long periods of a few named jobs.
 func WithMinHold(d time.Duration) LockOption {
-	return lockOption(func(s *lockSettings) { s.minHold, s.given = d, s.given|optMinHold })
+	return lockOption(func(s *lockSettings) {
+		s.minHold = d
+		s.given |= optMinHold
+	})
 }
 
 // WithLabel sets a text that [Locker.Inspect] shows for the holder, such as a host, a process or a job. The label
 // may have at most 512 bytes. It is not secret, and has no influence on which caller acquires the lock.
 func WithLabel(label string) LockOption {
-	return lockOption(func(s *lockSettings) { s.label, s.given = label, s.given|optLabel })
+	return lockOption(func(s *lockSettings) {
+		s.label = label
+		s.given |= optLabel
+	})
 }
 
 // WithProcessLabel is [WithLabel] with this host's name and the process ID, as in "web-7 pid 12". It is not the default,
@@ -482,7 +503,10 @@ func FullJitter(first, most time.Duration) Backoff {
 // lock only if the queue is empty. Passing WithFair to AcquireShared, or to AcquireAll with several names, is a
 // *[ConfigError]. The option has no effect on a [Semaphore], whose waiting processes always take turns.
 func WithFair() LockOption {
-	return lockOption(func(s *lockSettings) { s.fair, s.given = true, s.given|optFair })
+	return lockOption(func(s *lockSettings) {
+		s.fair = true
+		s.given |= optFair
+	})
 }
 
 // defaultQueueCapacity is the number of places in a lock's queue.
@@ -501,7 +525,10 @@ const defaultQueueCapacity = 10_000
 // ends its own Lease and Context, and the last one frees the lock. Hooks report only the outer lease. Reentry is off by
 // default.
 func WithReentry() LockOption {
-	return lockOption(func(s *lockSettings) { s.reentry, s.given = true, s.given|optReentry })
+	return lockOption(func(s *lockSettings) {
+		s.reentry = true
+		s.given |= optReentry
+	})
 }
 
 // WithBucket keeps locks together on a Redis Cluster, so that [Locker.AcquireAll] can hold them as one lease. The
@@ -515,5 +542,8 @@ func WithReentry() LockOption {
 // s is at most 512 bytes of UTF-8 without control characters. Locks with the same s share one master per vote, which
 // carries all their load. The default is "", which selects the bucket by the lock's name.
 func WithBucket(s string) LockOption {
-	return lockOption(func(opts *lockSettings) { opts.bucket, opts.given = s, opts.given|optBucket })
+	return lockOption(func(opts *lockSettings) {
+		opts.bucket = s
+		opts.given |= optBucket
+	})
 }

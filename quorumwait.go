@@ -36,7 +36,10 @@ import (
 //
 // A try with [WithMinHold] should not wait, since it could outlast the min hold that was to refuse it.
 func WithQuorumWait(d time.Duration) LockOption {
-	return lockOption(func(s *lockSettings) { s.quorumWait, s.given = d, s.given|optQuorumWait })
+	return lockOption(func(s *lockSettings) {
+		s.quorumWait = d
+		s.given |= optQuorumWait
+	})
 }
 
 // Scheduled returns the option for the acquire of a scheduler's job. The integrations find this method by a type
@@ -71,7 +74,8 @@ type outage struct {
 }
 
 func newOutage() *outage {
-	o, news := &outage{turn: make(chan struct{}, 1)}, make(chan struct{})
+	o := &outage{turn: make(chan struct{}, 1)}
+	news := make(chan struct{})
 	o.news.Store(&news)
 	return o
 }
@@ -79,7 +83,8 @@ func newOutage() *outage {
 // nextPause returns the pause before the try of a call that has got the turn. It is not the call's own Backoff, since all
 // the others wait behind it.
 func (o *outage) nextPause() time.Duration {
-	return max(FullJitter(10*time.Millisecond, 500*time.Millisecond)(int(o.failures.Add(1))), time.Millisecond)
+	failures := int(o.failures.Add(1))
+	return max(FullJitter(10*time.Millisecond, 500*time.Millisecond)(failures), time.Millisecond)
 }
 
 // announce makes all waiting calls try again. It is called when one of them has reached a quorum, or a node is back.
@@ -112,7 +117,8 @@ func (w *quorumWait) pause(ctx context.Context, verdict error, deadline time.Tim
 	}
 	turn := w.outage.turn
 	for limit > 0 {
-		began, timer := time.Now(), time.NewTimer(limit)
+		began := time.Now()
+		timer := time.NewTimer(limit)
 		select {
 		case turn <- struct{}{}:
 			w.hasTurn = true

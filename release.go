@@ -83,13 +83,15 @@ func (ld *leaseDriver) beginRelease(h *hold, now clock.Moment) (p releasePlan) {
 	if handedOver || released {
 		return releasePlan{err: ErrReleased} // already handed over, given away or closed
 	}
-	p.held, p.left = now.Mono-s.HeldSince.Mono, s.Validity.Left(now.Instant)
+	p.held = now.Mono - s.HeldSince.Mono
+	p.left = s.Validity.Left(now.Instant)
 	switch {
 	case s.Phase == protocol.Held && p.left <= 0:
 		return releasePlan{step: stepExpired, effects: ld.end(ld.expiryReason())} // the timer has not fired yet
 	case s.Phase == protocol.Lost:
 		p.err = ld.lost
-		p.notify, ld.releaseReported = !ld.releaseReported, true // only the first Release of a lost lease calls the hook
+		p.notify = !ld.releaseReported // only the first Release of a lost lease calls the hook
+		ld.releaseReported = true
 		return p
 	case s.Phase == protocol.Released:
 		return releasePlan{err: ErrReleased}
@@ -98,11 +100,13 @@ func (ld *leaseDriver) beginRelease(h *hold, now clock.Moment) (p releasePlan) {
 			ld.releaseDone = make(chan struct{})
 		}
 		return releasePlan{step: stepWait, otherDone: ld.releaseDone}
-	case s.Phase != protocol.ReleaseOwed && ld.closeHandle(h):
-		if s.Ending == protocol.Outlived {
-			p.err = ld.lost
+	case s.Phase != protocol.ReleaseOwed:
+		if othersRemain := ld.closeHandle(h); othersRemain {
+			if s.Ending == protocol.Outlived {
+				p.err = ld.lost
+			}
+			return p
 		}
-		return p
 	}
 	if s.Phase == protocol.Held {
 		p.nextWaiter = ld.handOver(now)
@@ -312,7 +316,11 @@ func (ld *leaseDriver) acceptHandOver(ctx context.Context, w *waiter, bound dead
 		ld.declineHandOver() // lost in the meantime
 		return false
 	}
-	if !alive || ctx.Err() != nil || !ld.confirmHandOver(ctx, w, bound, gen, short) {
+	if !alive || ctx.Err() != nil {
+		ld.declineHandOver()
+		return false
+	}
+	if confirmed := ld.confirmHandOver(ctx, w, bound, gen, short); !confirmed {
 		ld.declineHandOver()
 		return false
 	}
@@ -356,7 +364,8 @@ func (ld *leaseDriver) declineHandOver() {
 		return
 	}
 	var nextWaiter *waiter
-	if s.MinHold = 0; s.Validity.Left(now.Instant) > 0 { // the lease was never used, so no min hold applies
+	s.MinHold = 0 // the lease was never used, so no min hold applies
+	if s.Validity.Left(now.Instant) > 0 {
 		nextWaiter = ld.handOver(now)
 	}
 	var seq uint32

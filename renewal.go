@@ -62,7 +62,7 @@ func (ld *leaseDriver) askAgainAt() time.Duration {
 // come back.
 func (l *Locker) retryFailedRenewals() {
 	l.nodeBackAt.Store(int64(clock.Quick(l.settings.clock).Mono))
-	if !l.renewalFailed.Swap(false) {
+	if anyFailed := l.renewalFailed.Swap(false); !anyFailed {
 		return
 	}
 	for _, e := range l.sched.All() {
@@ -145,7 +145,8 @@ func (ld *leaseDriver) sendExtends(c node.Call, only []int, now clock.Moment) {
 			ld.mu.Lock()
 			c.OnlyMine = true
 			if c.Seq == ld.state.Seq {
-				c.OnlyMine, c.TTL = !ld.state.MaySetKey(i, clock.Read(ld.l.settings.clock).Instant), ld.state.TTLFor(i)
+				c.OnlyMine = !ld.state.MaySetKey(i, clock.Read(ld.l.settings.clock).Instant)
+				c.TTL = ld.state.TTLFor(i)
 			}
 			ld.mu.Unlock()
 		}
@@ -193,10 +194,10 @@ func (ld *leaseDriver) renewEvent(err error) *RenewEvent {
 // extendError returns the error for the latest extend round, as it stands. ld.mu must be held.
 func (ld *leaseDriver) extendError() *QuorumError {
 	s := &ld.state
-	g, hd, f, p := s.ExtendCounts()
+	granted, held, failed, pending := s.ExtendCounts()
 	return &QuorumError{
-		Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Granted: g, Held: hd, Failed: f, Pending: p,
-		Nodes: ld.nodeErrors("extend"), late: g >= s.Round.Need,
+		Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Granted: granted, Held: held, Failed: failed, Pending: pending,
+		Nodes: ld.nodeErrors("extend"), late: granted >= s.Round.Need,
 	}
 }
 
@@ -299,7 +300,8 @@ func (ld *leaseDriver) beginRound(ttl time.Duration, gen uint32, written chan<- 
 		if ld.extending == nil {
 			ld.extending = &extendResult{decided: make(chan struct{})}
 		}
-		sent, round = !ld.state.InFlight || ld.state.IsRefresh(), ld.extending
+		sent = !ld.state.InFlight || ld.state.IsRefresh()
+		round = ld.extending
 	}
 	if sent {
 		ld.prepareFor(ttl)
@@ -354,7 +356,7 @@ func (ld *leaseDriver) leaveExtend(round *extendResult) error {
 // unansweredError returns the error that the round in flight would have if it failed now. ld.mu must be held.
 func (ld *leaseDriver) unansweredError() *QuorumError {
 	err := ld.extendError()
-	err.Failed = err.Failed + err.Pending
+	err.Failed += err.Pending
 	err.Pending = 0
 	for i, name := range ld.l.nodes.Names {
 		if ld.state.Awaits(i) {

@@ -132,7 +132,8 @@ func (l *Locker) leaseIn(ctx context.Context, name string) *Lease {
 // nest returns a lease that is nested in r.outer. It returns nil, nil if r.outer has just ended; the call then proceeds
 // as an ordinary acquire.
 func (r *request) nest(ctx context.Context) (*Lease, error) {
-	outer, opts := r.outer, r.opts
+	outer := r.outer
+	opts := r.opts
 	maxHold, minHold, marked := outer.hold.limits()
 	origin := lockSettings{leaseOptions: outer.hold.options().leaseOptions, holdOptions: holdOptions{maxHold, minHold}}
 	if marked && origin.crashPause == 0 { // the crash marker came with a ticket

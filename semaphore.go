@@ -43,7 +43,8 @@ func NewSemaphore(l *Locker, name string, n int) *Semaphore {
 	for i := range permits {
 		permits[i] = name + "#" + strconv.Itoa(i)
 	}
-	s.permits, s.err = &permits, l.checkNativeName(permits[n-1])
+	s.permits = &permits
+	s.err = l.checkNativeName(permits[n-1])
 	return s
 }
 
@@ -126,7 +127,8 @@ func (r *request) tryPermit(ctx context.Context, i int, turn *token.Turn) (*Leas
 	r.attempts++
 	r.permitsTried++
 	if q, ok := err.(*QuorumError); ok { //nolint:errorlint // one that is wrapped belongs to an error that ends the call
-		q.Name, q.Holder = r.name, ""
+		q.Name = r.name
+		q.Holder = ""
 		r.verdict = q
 	}
 	return lease, err

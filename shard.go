@@ -349,9 +349,10 @@ func (s *Sharded) Health(ctx context.Context) Health {
 	s.each(func(i int, l *Locker) { each[i] = l.Health(ctx) })
 	var all Health
 	for i, h := range each {
-		all.Nodes, all.groups = append(all.Nodes, h.Nodes...), append(all.groups, s.wrapGroupError(i, h.Err()))
-		all.Leases = all.Leases + h.Leases
-		all.Waiting = all.Waiting + h.Waiting
+		all.Nodes = append(all.Nodes, h.Nodes...)
+		all.groups = append(all.groups, s.wrapGroupError(i, h.Err()))
+		all.Leases += h.Leases
+		all.Waiting += h.Waiting
 	}
 	return all
 }

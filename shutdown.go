@@ -199,7 +199,8 @@ type activity struct {
 func (a *activity) enter() { a.open.Add(1) }
 
 func (a *activity) leave() {
-	if a.open.Add(-1) == 0 && a.awaited.Load() {
+	stillOpen := a.open.Add(-1)
+	if stillOpen == 0 && a.awaited.Load() {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		a.wakeIfIdle()

@@ -164,7 +164,9 @@ func (a *attempt) awaitRivals(ctx context.Context, settleBy time.Time) (gaveUp b
 // rule out a split vote.
 func (a *attempt) readRefusals(ctx context.Context) (s *holders.Snapshot, beaten bool) {
 	a.mu.Lock()
-	s, refusers, beaten := a.state.Refusals, a.state.Round.Refusers(), a.state.IsBeaten()
+	s = a.state.Refusals
+	refusers := a.state.Round.Refusers()
+	beaten = a.state.IsBeaten()
 	a.mu.Unlock()
 	if a.splitVote != nil && a.splitVote.seen != nil {
 		s = a.splitVote.seen

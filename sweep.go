@@ -13,13 +13,24 @@ import (
 // This file lets a holder delete long keys that others have left on a minority of the nodes. A node that missed a release
 // comes back with the key, which would cost the lock that node's vote for the whole TTL.
 
+// startSweep runs sweepAt in the background, unless a sweep of this lease is running already.
+func (ld *leaseDriver) startSweep(i int) {
+	if isRunning := ld.sweeping.Swap(true); !isRunning {
+		go func() { ld.sweepAt(i) }()
+	}
+}
+
 // sweepAt deletes a dead ticket or the key of a long lease that has ended, if that is why node i refuses to renew the
 // lease. The lease may need that node later.
 func (ld *leaseDriver) sweepAt(i int) {
 	defer ld.sweeping.Store(false)
-	ctx, l := context.Background(), ld.l
+	ctx := context.Background()
+	l := ld.l
 	seen := inspect.ReadHolders(ctx, l.nodes, &ld.state.Token, []int{i})
-	if seen == nil || l.sweeper.Sweep(ctx, seen, ld.opts.bucket) {
+	if seen == nil {
+		return
+	}
+	if swept := l.sweeper.Sweep(ctx, seen, ld.opts.bucket); swept {
 		return
 	}
 	won := seen.Outlasting(l.settings.maxTTL) // an attempt has no long key, and may yet win
@@ -38,7 +49,8 @@ func (ld *leaseDriver) sweepAt(i int) {
 // confirmHold reads the nodes, and reports whether the lease is valid and has key on a quorum. Every lease that had won
 // that lock before the call has then ended. The validity alone would miss a Break.
 func (ld *leaseDriver) confirmHold(ctx context.Context, key string) bool {
-	l, s := ld.l, &ld.state
+	l := ld.l
+	s := &ld.state
 	all := make([]int, len(l.nodes.Voters))
 	for i := range all {
 		all[i] = i

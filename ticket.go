@@ -185,7 +185,8 @@ const redeemTries = 6
 // redeem turns the call's ticket into a lease. After a failed attempt it reads the ticket's record, to choose the error
 // or to retry a split vote.
 func (r *request) redeem(ctx context.Context) (*Lease, error) {
-	l, t := r.l, r.ticket
+	l := r.l
+	t := r.ticket
 	record := marker.NewTicket(l.nodes, t.Name, l.nodes.RoutingKey(t.Name, t.Bucket), t.Token)
 	for tries := 1; ; tries++ {
 		lease, err := r.takeTicket(ctx, record)
@@ -203,7 +204,8 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 		q, refused := asQuorum(err)
 		refused = refused && q.isHeld()
 		if refused {
-			q.late, q.Nodes = true, appendNode(q.Nodes, "all nodes", "redeem", errTicketOnTooFew)
+			q.late = true
+			q.Nodes = appendNode(q.Nodes, "all nodes", "redeem", errTicketOnTooFew)
 		}
 		lostAnswers := r.maybeRedeemed || slices.ContainsFunc(state.Unanswered, r.last.wasSent)
 		r.maybeRedeemed = lostAnswers && !state.Redeemable
@@ -226,7 +228,8 @@ var errTicketOnTooFew = errors.New("too few of the nodes that answered have the 
 // takeTicket makes one attempt to redeem the ticket. Close waits for it, so that the ticket is always spent or
 // restored.
 func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease, error) {
-	l, t := r.l, r.ticket
+	l := r.l
+	t := r.ticket
 	l.admissions.enter()
 	defer l.admissions.leave()
 	lease, err := r.attempt(ctx, nil)

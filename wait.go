@@ -77,7 +77,8 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 
 		switch {
 		case m.HandedLease != nil:
-			if ld := m.HandedLease.Lease; ld.acceptHandOver(ctx, r.waiter, r.withWaitDeadline) {
+			ld := m.HandedLease.Lease
+			if accepted := ld.acceptHandOver(ctx, r.waiter, r.withWaitDeadline); accepted {
 				r.attempts++
 				return r.l.newLease(ctx, ld), nil
 			}
@@ -218,8 +219,10 @@ func (r *request) checkWaitOver(ctx context.Context) error {
 func (r *request) handleDeadline() error {
 	r.readFindings()
 	verdict := r.latestVerdict()
-	if r.countsTries() && r.prolongWait(verdict) {
-		return nil
+	if r.countsTries() {
+		if goesOn := r.prolongWait(verdict); goesOn {
+			return nil
+		}
 	}
 	return r.limits.reviewWait(verdict, time.Now())
 }
