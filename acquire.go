@@ -15,7 +15,7 @@ import (
 // [Locker.Acquire]. Of several simultaneous callers exactly one acquires a free lock.
 func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	r := l.newRequest(kindExclusive, name)
-	r.defaults = len(opts) == 0
+	r.usesDefaults = len(opts) == 0
 	r.noWait = true
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
@@ -108,7 +108,7 @@ func (r *request) newAttempt(turn *token.Turn) *attempt {
 // leaseSettings returns the settings that the lease keeps. Calls without options share the Locker's, which saves
 // an allocation.
 func (r *request) leaseSettings() *lockSettings {
-	if r.defaults {
+	if r.usesDefaults {
 		return &r.l.settings.lock
 	}
 	opts := r.opts

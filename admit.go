@@ -34,7 +34,7 @@ func (r *request) admitOrRelease(ctx context.Context, lease *Lease) (*Lease, fai
 	}
 
 	lease.releaseUnused(ctx)
-	if _, mayPass := asQuorum(err); !mayPass || isFinal(err) {
+	if _, isTransient := asQuorum(err); !isTransient || isFinal(err) {
 		return nil, failure{err: err}
 	}
 
@@ -168,9 +168,9 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 	h := &lease.hold
 	l.admissions.enter()
 	defer l.admissions.leave()
-	marked := h.setReported(false)
+	hasCrashMarker := h.setReported(false)
 	if !l.isStopping() {
-		err = r.runSteps(ctx, lease.Token(), marked)
+		err = r.runSteps(ctx, lease.Token(), hasCrashMarker)
 		if err == nil {
 			err = h.lengthen(ctx)
 		}
@@ -191,7 +191,7 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 	case err == nil:
 		err = l.lateError(r.name, "record")
 	}
-	if r.crash != nil && !marked {
+	if r.crash != nil && !hasCrashMarker {
 		h.forbidHandOver() //mutant:UndoneHandOver skip
 		r.crash.Withdraw(lease.Token())
 	}
@@ -202,13 +202,13 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 	return wasRecorded && lost != nil, err
 }
 
-// runSteps runs the steps that may refuse, and returns an error if the caller must not keep the lock. marked reports that the
+// runSteps runs the steps that may refuse, and returns an error if the caller must not keep the lock. hasCrashMarker reports that the
 // lease was handed over together with its crash marker.
-func (r *request) runSteps(ctx context.Context, token string, marked bool) error {
+func (r *request) runSteps(ctx context.Context, token string, hasCrashMarker bool) error {
 	if err := r.checkRecordsKept(ctx); err != nil { // the nodes may have been down when the call began
 		return err
 	}
-	if r.crash != nil && !marked {
+	if r.crash != nil && !hasCrashMarker {
 		left, err := r.crash.Enter(ctx, token, r.opts.crashPause)
 		if err != nil {
 			return err

@@ -24,7 +24,7 @@ func (r *request) explainLoss(ctx context.Context, a *attempt, err error) error 
 		}
 		return err
 	}
-	r.oneHolder = false
+	r.lostToHolder = false
 	r.blocker = a.firstBlocker()
 	if q, ok := asQuorum(err); ok {
 		if q.isHeld() && r.kind != kindRedeem && !r.limits.queues { // a waiter gets these details from its next poll
@@ -63,7 +63,7 @@ func (r *request) acquireNoWait(ctx context.Context) (*Lease, error) {
 
 // lostToRivals reports whether q may be the result of a split vote that the call has to see resolved.
 func (r *request) lostToRivals(q *QuorumError) bool {
-	return q.isHeld() && !r.oneHolder && r.kind != kindShared
+	return q.isHeld() && !r.lostToHolder && r.kind != kindShared
 }
 
 // explainRefusal adds details about the holder to q, the error of a refused attempt. If it has to read them from the nodes,
@@ -72,16 +72,16 @@ func (r *request) explainRefusal(ctx context.Context, a *attempt, q *QuorumError
 	l := r.l
 	ctx, cancel := context.WithTimeout(ctx, l.settings.nodeTimeout+l.nodes.RoundTrip())
 	defer cancel()
-	s, beaten := a.readRefusals(ctx)
-	r.oneHolder = beaten
+	s, notSplit := a.readRefusals(ctx)
+	r.lostToHolder = notSplit
 	if s == nil {
 		return
 	}
-	r.oneHolder = r.oneHolder || s.Held(q.Need) > 0
+	r.lostToHolder = r.lostToHolder || s.Held(q.Need) > 0
 	q.RetryAfter = s.UntilAllFree(q.Need - q.Granted)
-	if swept := r.describe(ctx, s, q); swept {
-		r.cleared = true
-		r.oneHolder = false
+	if swept := r.describeAndSweep(ctx, s, q); swept {
+		r.obstacleGone = true
+		r.lostToHolder = false
 	}
 }
 
@@ -116,12 +116,12 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 	if endless := s.NoTTLError(); endless != nil && r.limits.queues {
 		l.log.Warn(r.name, "redlock: the lock is blocked by a key that never expires", "name", r.name, "error", endless)
 	}
-	return q, r.describe(ctx, s, q)
+	return q, r.describeAndSweep(ctx, s, q)
 }
 
-// describe adds the holder's label and any foreign keys to q. It also deletes the keys of dead tickets, and reports
+// describeAndSweep adds the holder's label and any foreign keys to q. It also deletes the keys of dead tickets, and reports
 // whether there were any.
-func (r *request) describe(ctx context.Context, s *holders.Snapshot, q *QuorumError) (cleared bool) {
+func (r *request) describeAndSweep(ctx context.Context, s *holders.Snapshot, q *QuorumError) (cleared bool) {
 	for _, k := range s.Foreign {
 		q.Nodes = appendNode(q.Nodes, r.l.nodes.Names[k.Node], "acquire", k.Err)
 	}
@@ -142,8 +142,8 @@ func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
 	if !r.limits.queues {
 		r.l.nodes.AwaitSeals(ctx)
 		hasEnded := r.l.refreshQuarantines(q, r.l.nodes.RoutingKey(r.name, r.opts.bucket))
-		if hasEnded && !r.cleared {
-			r.cleared = true
+		if hasEnded && !r.obstacleGone {
+			r.obstacleGone = true
 			return
 		}
 	}

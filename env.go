@@ -42,11 +42,11 @@ import (
 func FromEnv(opts ...Option) (*Locker, error) {
 	vars := config.Of(os.Environ())
 	nodes, err := envNodes(vars)
-	own, more := envOptions(vars, opts)
+	envOpts, optionsErr := envOptions(vars, opts)
 	var l *Locker
-	err = errors.Join(err, more)
+	err = errors.Join(err, optionsErr)
 	if err == nil {
-		l, err = New(nodes, append(own, opts...)...)
+		l, err = New(nodes, append(envOpts, opts...)...)
 	}
 	if !setsPrefix(opts) {
 		if refusal := checkEnvPrefix(vars, nodes, l); refusal != nil {

@@ -173,13 +173,13 @@ func (h *hold) watch(base context.Context, cancel context.CancelCauseFunc) {
 		ld.cancel = cancel
 	}
 	ld.mu.Unlock()
-	if h.isFinishing() {
+	if h.isNestedDuringShutdown() {
 		forwardShutdown(base, cancel)
 	}
 }
 
 // isAskedToStop reports whether a Shutdown has begun that concerns this holder.
-func (h *hold) isAskedToStop() bool { return h.driver.l.shutDown.Load() && !h.isFinishing() }
+func (h *hold) isAskedToStop() bool { return h.driver.l.shutDown.Load() && !h.isNestedDuringShutdown() }
 
 // wanted implements Lease.Wanted.
 func (h *hold) wanted() <-chan struct{} {
@@ -218,8 +218,8 @@ func (ld *leaseDriver) pollWanted(gen uint32) {
 	l.settings.clock.AfterFunc(ld.state.TTL/3, func() { ld.pollWanted(gen) })
 }
 
-// isFinishing reports whether h is a nested lease that was acquired during a Shutdown.
-func (h *hold) isFinishing() bool { return h.handle != nil && h.handle.finishing }
+// isNestedDuringShutdown reports whether h is a nested lease that was acquired during a Shutdown.
+func (h *hold) isNestedDuringShutdown() bool { return h.handle != nil && h.handle.duringShutdown }
 
 // isHandleClosedLocked reports whether h was closed while other Leases of its leaseDriver remained open. h.driver.mu must be
 // held.
@@ -264,7 +264,9 @@ func (h *hold) markCrash() {
 }
 
 // setReported is leaseDriver.setReported for this holder.
-func (h *hold) setReported(reported bool) (marked bool) { return h.driver.setReported(h.gen, reported) }
+func (h *hold) setReported(reported bool) (hasCrashMarker bool) {
+	return h.driver.setReported(h.gen, reported)
+}
 
 // lengthen is leaseDriver.lengthen for this holder.
 func (h *hold) lengthen(ctx context.Context) error { return h.driver.lengthen(ctx, h.gen) }

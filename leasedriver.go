@@ -51,7 +51,7 @@ type leaseDriver struct {
 	renew           bool
 	result          protocol.ReleaseOutcome
 	abandoned       bool // the Lease has become unreachable
-	outgrown        bool // Extend may have made the keys longer than both the TTL and the max TTL
+	extendedPastTTL bool // Extend may have made the keys longer than both the TTL and the max TTL
 	scheduled       bool // the lease has been added to the scheduler
 	releaseReported bool // a Release has been reported to the hooks
 	asked           bool // a waiter has asked the holder to release
@@ -304,7 +304,7 @@ func (ld *leaseDriver) apply(fx *effects) {
 
 // setReported sets whether the end of the lease of generation gen is reported to the hooks, which must not see a lease
 // that was never admitted. It returns whether the lease has a crash marker.
-func (ld *leaseDriver) setReported(gen uint32, reported bool) (marked bool) {
+func (ld *leaseDriver) setReported(gen uint32, reported bool) (hasCrashMarker bool) {
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
 	if gen == ld.state.Generation {

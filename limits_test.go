@@ -72,8 +72,10 @@ func TestLimits_AWaitEndsWithItsVerdict(t *testing.T) {
 }
 
 func TestLimits_AfterAFailure(t *testing.T) {
-	wait, quorumWait := WithWait(10*time.Second), WithQuorumWait(30*time.Second)
-	waits, outlasts := limitsOf(tickLimits{}, wait), limitsOf(tickLimits{}, wait, quorumWait)
+	wait := WithWait(10 * time.Second)
+	quorumWait := WithQuorumWait(30 * time.Second)
+	waits := limitsOf(tickLimits{}, wait)
+	outlasts := limitsOf(tickLimits{}, wait, quorumWait)
 	job := limitsOf(tickLimits{lastTryAt: second(20)}, wait, quorumWait)
 	polled := outlasts
 	polled.notePoll(second(8))

@@ -48,7 +48,7 @@ type Locker struct {
 	releases   activity      // Release and Ticket calls whose nodes or hooks have not finished
 	stopping   chan struct{} // closed once Shutdown or Close has begun
 	shutDown   atomic.Bool   // Shutdown has begun
-	hurried    atomic.Bool   // a Shutdown has run out of time, so Close waits for no undo
+	outOfTime  atomic.Bool   // a Shutdown has run out of time, so Close waits for no undo
 	stopOnce   sync.Once
 	closing    sync.Once
 	unreleased []string // the locks that were still held at Close; written only inside closing.Do

@@ -24,7 +24,7 @@ func (ld *leaseDriver) prepareFor(ttl time.Duration) {
 	if ld.state.Long == nil {
 		ld.state.Long = &protocol.Long{MaxTTL: ld.l.settings.maxTTL, TrustsExpiry: ld.opts.byValue != nil}
 	}
-	ld.outgrown = ld.outgrown || ttl > ld.opts.ttl
+	ld.extendedPastTTL = ld.extendedPastTTL || ttl > ld.opts.ttl
 }
 
 // lengthen gives the keys of a long lease their whole TTL, before the caller of generation gen gets the lease. It waits for

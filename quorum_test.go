@@ -9,8 +9,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// every calls f with every sequence of length n over the votes.
-func every(n int, votes []vote.Vote, f func([]vote.Vote)) {
+// forEachSequence calls f with every sequence of length n over the votes.
+func forEachSequence(n int, votes []vote.Vote, f func([]vote.Vote)) {
 	seq := make([]vote.Vote, n)
 	var fill func(int)
 	fill = func(i int) {
@@ -26,29 +26,30 @@ func every(n int, votes []vote.Vote, f func([]vote.Vote)) {
 	fill(0)
 }
 
-// truth is what a round should say when all votes are in, written down from the
+// expectedVerdict is what a round should say when all votes are in, written down from the
 // promise (P1, P2) and not from the code.
-func truth(seq []vote.Vote) vote.Verdict {
-	n, g, h, c := len(seq), 0, 0, 0
+func expectedVerdict(seq []vote.Vote) vote.Verdict {
+	n := len(seq)
+	var granted, held, misconfigured int
 	for _, v := range seq {
 		switch v {
 		case vote.Foreign:
 			return vote.BadConfig
 		case vote.Granted:
-			g++
+			granted++
 		case vote.Held:
-			h++
+			held++
 		case vote.Misconfigured:
-			c++
+			misconfigured++
 		}
 	}
-	q := n/2 + 1
+	quorum := n/2 + 1
 	switch {
-	case g >= q:
+	case granted >= quorum:
 		return vote.Won
-	case g+h >= q:
+	case granted+held >= quorum:
 		return vote.Refused
-	case n-c < q:
+	case n-misconfigured < quorum:
 		return vote.BadConfig
 	}
 	return vote.NoQuorum
@@ -60,7 +61,7 @@ func TestRoundAllOutcomesAndOrders(t *testing.T) {
 	votes := []vote.Vote{vote.Granted, vote.Held, vote.Failed, vote.Misconfigured}
 	for n := 1; n <= 7; n++ {
 		t.Run(fmt.Sprint("N=", n), func(t *testing.T) {
-			every(n, votes, func(seq []vote.Vote) {
+			forEachSequence(n, votes, func(seq []vote.Vote) {
 				r := vote.NewRound(rules{}, n, nil)
 				decided := vote.Undecided
 				for i, v := range seq {
@@ -69,11 +70,11 @@ func TestRoundAllOutcomesAndOrders(t *testing.T) {
 						t.Fatalf("%v: verdict changed from %v to %v at %d", seq, decided, got, i)
 					}
 					decided = got
-					if want := certain(seq[:i+1], n); want != vote.Undecided && got == vote.Undecided {
+					if want := certainVerdict(seq[:i+1], n); want != vote.Undecided && got == vote.Undecided {
 						t.Fatalf("%v: undecided after %d votes, although only %v is possible", seq, i+1, want)
 					}
 				}
-				want := truth(seq)
+				want := expectedVerdict(seq)
 				// Failures are told from configuration as soon as a majority is
 				// out of reach, so which of the two it is may depend on the order.
 				if decided != want && (want != vote.BadConfig || decided != vote.NoQuorum) && (want != vote.NoQuorum || decided != vote.BadConfig) {
@@ -88,34 +89,34 @@ func TestRoundAllOutcomesAndOrders(t *testing.T) {
 	}
 }
 
-// certain is the verdict that every completion of a prefix leads to, for the
+// certainVerdict is the verdict that every completion of a prefix leads to, for the
 // two that the caller waits for: granted, and not granted.
-func certain(prefix []vote.Vote, n int) vote.Verdict {
-	g, h, bad := 0, 0, 0
+func certainVerdict(prefix []vote.Vote, n int) vote.Verdict {
+	var granted, held, bad int
 	for _, v := range prefix {
 		switch v {
 		case vote.Granted:
-			g++
+			granted++
 		case vote.Held:
-			h++
+			held++
 		default:
 			bad++
 		}
 	}
-	q := n/2 + 1
+	quorum := n/2 + 1
 	open := n - len(prefix)
 	switch {
-	case g >= q:
+	case granted >= quorum:
 		return vote.Won
-	case g+open < q && g+h >= q:
+	case granted+open < quorum && granted+held >= quorum:
 		return vote.Refused
-	case bad > n-q:
+	case bad > n-quorum:
 		return vote.NoQuorum
 	}
 	return vote.Undecided
 }
 
-func TestRoundForeignSealEndsIt(t *testing.T) {
+func TestRoundEndsAtAForeignSeal(t *testing.T) {
 	r := vote.NewRound(rules{}, 3, nil)
 	require.Equal(t, vote.Undecided, r.Cast(0, vote.Granted))
 	require.Equal(t, vote.BadConfig, r.Cast(1, vote.Foreign))
@@ -158,7 +159,7 @@ func TestRoundExpire(t *testing.T) {
 func TestRoundRecast(t *testing.T) {
 	votes := []vote.Vote{vote.Pending, vote.Granted, vote.Held, vote.Failed, vote.Misconfigured, vote.Foreign}
 	for n := 1; n <= 5; n++ {
-		every(n, votes, func(seq []vote.Vote) {
+		forEachSequence(n, votes, func(seq []vote.Vote) {
 			r := vote.NewRound(rules{}, n, nil)
 			r.Recast([]vote.Vote{vote.Pending, vote.Pending, vote.Pending, vote.Pending, vote.Pending}[:n])
 			got := r.Recast(seq)

@@ -68,15 +68,15 @@ func (opts *lockSettings) acquireQuorumWait() time.Duration {
 
 // outage is what the calls of a Locker share while they wait for a quorum.
 type outage struct {
-	turn     chan struct{}                 // full while one call pauses and tries for all; the others get it in order
-	failures atomic.Int64                  // how many turns have found no quorum since announce
-	news     atomic.Pointer[chan struct{}] // closed and replaced by announce
+	turn      chan struct{}                 // full while one call pauses and tries for all; the others get it in order
+	failures  atomic.Int64                  // how many turns have found no quorum since announce
+	announced atomic.Pointer[chan struct{}] // closed and replaced by announce
 }
 
 func newOutage() *outage {
 	o := &outage{turn: make(chan struct{}, 1)}
-	news := make(chan struct{})
-	o.news.Store(&news)
+	announced := make(chan struct{})
+	o.announced.Store(&announced)
 	return o
 }
 
@@ -91,20 +91,20 @@ func (o *outage) nextPause() time.Duration {
 func (o *outage) announce() {
 	next := make(chan struct{})
 	o.failures.Store(0)
-	close(*o.news.Swap(&next))
+	close(*o.announced.Swap(&next))
 }
 
 // quorumWait is one call's wait for a quorum. The call makes it before its first try, calls pause after each try
 // that found no quorum, and calls end when it returns.
 type quorumWait struct {
-	outage  *outage
-	stop    <-chan struct{} // ends the wait with ErrClosed
-	news    <-chan struct{} // from before the last try, so that an announcement during that try is not missed
-	hasTurn bool
+	outage    *outage
+	stop      <-chan struct{} // ends the wait with ErrClosed
+	announced <-chan struct{} // from before the last try, so that an announcement during that try is not missed
+	hasTurn   bool
 }
 
 func (l *Locker) newQuorumWait(stop <-chan struct{}) quorumWait {
-	return quorumWait{outage: l.outage, stop: stop, news: *l.outage.news.Load()}
+	return quorumWait{outage: l.outage, stop: stop, announced: *l.outage.announced.Load()}
 }
 
 // pause waits until the call is to try again, or until the deadline. verdict is the error of its last try. pause returns
@@ -126,7 +126,7 @@ func (w *quorumWait) pause(ctx context.Context, verdict error, deadline time.Tim
 			limit = min(limit-time.Since(began), w.outage.nextPause())
 		case <-timer.C:
 			limit = 0
-		case <-w.news:
+		case <-w.announced:
 			limit = 0
 		case <-ctx.Done():
 			return &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx), Verdict: verdict}
@@ -135,7 +135,7 @@ func (w *quorumWait) pause(ctx context.Context, verdict error, deadline time.Tim
 		}
 		timer.Stop()
 	}
-	w.news = *w.outage.news.Load()
+	w.announced = *w.outage.announced.Load()
 	return nil
 }
 
@@ -205,8 +205,8 @@ func (r *request) withAdvice(err error) error {
 
 // mayWaitForQuorum reports whether the call's program could give it WithQuorumWait, and would not repeat its work then.
 func (r *request) mayWaitForQuorum() bool {
-	hasOnlySpread := r.opts.scheduled != nil && !r.opts.isJob()
-	return !hasOnlySpread && r.opts.byValue == nil && !r.reliesOnMinHold()
+	scheduledWithoutRecords := r.opts.scheduled != nil && !r.opts.isJob()
+	return !scheduledWithoutRecords && r.opts.byValue == nil && !r.reliesOnMinHold()
 }
 
 // isTry reports whether the call waits for no holder.

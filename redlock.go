@@ -43,7 +43,7 @@ import (
 //   - [ErrClosed].
 func (l *Locker) Acquire(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	r := l.newRequest(kindExclusive, name)
-	r.defaults = len(opts) == 0
+	r.usesDefaults = len(opts) == 0
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
@@ -117,7 +117,7 @@ func (r *request) try(ctx context.Context) (*Lease, failure) {
 }
 
 // attempt runs one round, and returns the lease or the reason for the failure. If it finds that an obstacle has gone
-// (request.cleared), it runs a second round, at most once per call.
+// (request.obstacleGone), it runs a second round, at most once per call.
 func (r *request) attempt(ctx context.Context, turn *token.Turn) (*Lease, error) {
 	for !r.l.isStopping() {
 		r.l.prepareNodes(ctx)
@@ -128,9 +128,9 @@ func (r *request) attempt(ctx context.Context, turn *token.Turn) (*Lease, error)
 		}
 
 		a.awaitUndo(ctx)
-		wasCleared := r.cleared
+		wasGone := r.obstacleGone
 		err = r.explainLoss(ctx, a, err)
-		if wasCleared || !r.cleared {
+		if wasGone || !r.obstacleGone {
 			return nil, err
 		}
 	}

@@ -36,8 +36,8 @@ func memNodes(n int) []*memnode.Node {
 	return nodes
 }
 
-// overMem makes a Locker over in-memory nodes, which ends with the test.
-func overMem(t *testing.T, mems []*memnode.Node, opts ...Option) *Locker {
+// newMemLocker makes a Locker over in-memory nodes, which ends with the test.
+func newMemLocker(t *testing.T, mems []*memnode.Node, opts ...Option) *Locker {
 	t.Helper()
 	var nodes []Node
 	for _, m := range mems {
@@ -49,8 +49,8 @@ func overMem(t *testing.T, mems []*memnode.Node, opts ...Option) *Locker {
 	return l
 }
 
-// found are the findings of a severity, as text.
-func found(r NodeReport, s Severity) string {
+// findingsText are the findings of a severity, as text.
+func findingsText(r NodeReport, s Severity) string {
 	var b strings.Builder
 	for _, f := range r.Findings {
 		if f.Severity == s {
@@ -115,13 +115,13 @@ func TestServerVersionAndModeDecideTheVote(t *testing.T) {
 				require.Error(t, n.HelloError(reply))
 			}
 
-			l := overMem(t, memNodes(1))
+			l := newMemLocker(t, memNodes(1))
 			r := check.Report{OK: true}
 			check.Server(l.nodes, &r, 0, reply)
 			if c.warns == "" {
-				require.Empty(t, found(reportOf(r), Warning))
+				require.Empty(t, findingsText(reportOf(r), Warning))
 			} else {
-				require.Contains(t, found(reportOf(r), Warning), c.warns)
+				require.Contains(t, findingsText(reportOf(r), Warning), c.warns)
 			}
 		})
 	}
@@ -147,33 +147,34 @@ func (*jumpClock) AfterFunc(d time.Duration, f func()) func() bool { return time
 // At no moment may the next one have the lease while the old Context is open. And who is
 // woken may only just have taken its place in the line.
 func TestHandOverEndsTheOldContextFirst(t *testing.T) {
-	l := overMem(t, memNodes(3))
+	l := newMemLocker(t, memNodes(3))
 	require.NoError(t, l.Init(t.Context()))
 	for range 20 {
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
-		old, b := lease.Context(), lease.hold.driver
-		seat := waiters.CallerData[*leaseDriver, *lockSettings]{Options: &l.settings.lock}
-		first := l.lines.Enter("x", nil, waiters.Want{Locks: 1}, seat)
-		second := l.lines.Enter("x", nil, waiters.Want{Locks: 1}, seat)
+		old := lease.Context()
+		driver := lease.hold.driver
+		caller := waiters.CallerData[*leaseDriver, *lockSettings]{Options: &l.settings.lock}
+		first := l.lines.Enter("x", nil, waiters.Want{Locks: 1}, caller)
+		second := l.lines.Enter("x", nil, waiters.Want{Locks: 1}, caller)
 		require.Nil(t, l.lines.Exit(first, false))
 
-		b.mu.Lock()
-		heir := b.handOver(clock.Read(l.settings.clock))
+		driver.mu.Lock()
+		next := driver.handOver(clock.Read(l.settings.clock))
 		select {
 		case <-old.Done():
 		default:
 			t.Error("the lease is another's, and the old Context is open")
 		}
-		b.mu.Unlock()
-		require.Same(t, second, heir)
+		driver.mu.Unlock()
+		require.Same(t, second, next)
 		var wg sync.WaitGroup
-		wg.Go(func() { b.wakeNextWaiter(heir) })
+		wg.Go(func() { driver.wakeNextWaiter(next) })
 		got := l.lines.NextMove(second).HandedLease
 		wg.Wait()
-		require.Same(t, b, got.Lease)
+		require.Same(t, driver, got.Lease)
 		require.Nil(t, l.lines.Exit(second, true))
-		b.declineHandOver()
+		driver.declineHandOver()
 	}
 }
 
@@ -181,7 +182,7 @@ func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 // Contexts must not wait for deletes to nodes that do not answer.
 func TestLeasesEndBeforeAnyIsFreed(t *testing.T) {
 	c := &jumpClock{}
-	l := overMem(t, memNodes(3), WithClock(c), WithLogger(slog.New(slog.DiscardHandler)))
+	l := newMemLocker(t, memNodes(3), WithClock(c), WithLogger(slog.New(slog.DiscardHandler)))
 	require.NoError(t, l.Init(t.Context()))
 	var held []*Lease
 	for i := range 2 * schedule.TicksAtOnce {
@@ -209,7 +210,7 @@ func TestLeasesEndBeforeAnyIsFreed(t *testing.T) {
 
 // A timer that has fired is not used again: its time may still be in the channel.
 func TestTimersThatFiredAreNotUsedAgain(t *testing.T) {
-	l := overMem(t, memNodes(1))
+	l := newMemLocker(t, memNodes(1))
 	fired := l.getTimer(0)
 	<-fired.C
 	l.putTimer(fired)
@@ -219,7 +220,7 @@ func TestTimersThatFiredAreNotUsedAgain(t *testing.T) {
 // A release just before an Extend takes the mutex must not leave it waiting for a round that is never sent.
 func TestAReleasedLeaseBeginsNoExtend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		l := overMem(t, memNodes(3))
+		l := newMemLocker(t, memNodes(3))
 		require.NoError(t, l.Init(t.Context()))
 		lease, err := l.Acquire(t.Context(), "a")
 		require.NoError(t, err)

@@ -17,9 +17,9 @@ type handle struct {
 	closed bool // the Lease was released or became unreachable; guarded by leaseDriver.mu
 	cancel context.CancelCauseFunc
 
-	// finishing is set if the Lease was acquired during a Shutdown, which does not cancel its Context: the holder has been
+	// duringShutdown is set if the Lease was acquired during a Shutdown, which does not cancel its Context: the holder has been
 	// asked to stop, and needs a live context to finish its step.
-	finishing bool
+	duringShutdown bool
 }
 
 // handles tracks the Leases that share a leaseDriver: the first one, which was acquired, and the nested ones.
@@ -75,7 +75,7 @@ func (ld *leaseDriver) cancelAll(cause error) {
 		ld.cancel(cause)
 	}
 	for _, g := range ld.handles.nested {
-		mayFinish := g.finishing && cause == ErrShutdown //nolint:errorlint // it is never wrapped here
+		mayFinish := g.duringShutdown && cause == ErrShutdown //nolint:errorlint // it is never wrapped here
 		if g.cancel != nil && !mayFinish {
 			g.cancel(cause)
 		}
@@ -99,7 +99,7 @@ func (g *handle) abandon() {
 }
 
 // limits returns the current holder's limits, and whether the token has a crash marker.
-func (h *hold) limits() (maxHold, minHold time.Duration, marked bool) {
+func (h *hold) limits() (maxHold, minHold time.Duration, hasCrashMarker bool) {
 	ld := h.driver
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
@@ -118,7 +118,7 @@ func (h *hold) nestIn(outer *hold, optionErr error) (nested bool, err error) {
 	if optionErr != nil { //mutant:NestedUnfenced false
 		return false, optionErr
 	}
-	g := &handle{driver: ld, finishing: ld.l.shutDown.Load()}
+	g := &handle{driver: ld, duringShutdown: ld.l.shutDown.Load()}
 	ld.handles.nested = append(ld.handles.nested, g)
 	h.driver = ld
 	h.gen = outer.gen

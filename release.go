@@ -270,26 +270,26 @@ func (ld *leaseDriver) handOver(now clock.Moment) *waiter {
 	if owedToQueue || !ld.state.CanHandOver(now) || ld.l.isStopping() {
 		return nil
 	}
-	if ld.outgrown {
+	if ld.extendedPastTTL {
 		return nil // a crash of the next holder would block the lock for longer than its TTL
 	}
 	if ld.undoesMarker {
 		return nil // a late undo would delete the next holder's crash marker, which has the same token
 	}
-	t := ld.l.lines.NextWaiter(&ld.inLine, func(wants *lockSettings) bool { return wants.leaseOptions == ld.opts.leaseOptions })
-	if t == nil {
+	next := ld.l.lines.NextWaiter(&ld.inLine, func(wants *lockSettings) bool { return wants.leaseOptions == ld.opts.leaseOptions })
+	if next == nil {
 		return nil
 	}
 	ld.cancelAll(ErrReleased) // before the next holder has the lease
 	ld.cancel = nil
 	ld.handles = handles{}
 	ld.hiddenFromHooks = false
-	ld.state.HandOver(now, t.Data.Options.minHold)
+	ld.state.HandOver(now, next.Data.Options.minHold)
 	ld.wanted = nil // the next holder gets its own channel
-	ld.maxHold = t.Data.Options.maxHold
+	ld.maxHold = next.Data.Options.maxHold
 	ld.wakeExtenders()
 	ld.schedule()
-	return t
+	return next
 }
 
 // wakeNextWaiter wakes the waiter that handOver returned. ld.mu must not be held.
@@ -310,7 +310,7 @@ func (ld *leaseDriver) acceptHandOver(ctx context.Context, w *waiter, bound dead
 	ld.mu.Lock()
 	gen := ld.state.Generation
 	held := ld.state.Phase == protocol.Held
-	alive, short := ld.state.CheckHandOver(now)
+	alive, mustExtend := ld.state.CheckHandOver(now)
 	ld.mu.Unlock()
 	if !held {
 		ld.declineHandOver() // lost in the meantime
@@ -320,7 +320,7 @@ func (ld *leaseDriver) acceptHandOver(ctx context.Context, w *waiter, bound dead
 		ld.declineHandOver()
 		return false
 	}
-	if confirmed := ld.confirmHandOver(ctx, w, bound, gen, short); !confirmed {
+	if confirmed := ld.confirmHandOver(ctx, w, bound, gen, mustExtend); !confirmed {
 		ld.declineHandOver()
 		return false
 	}
@@ -333,9 +333,9 @@ func (ld *leaseDriver) acceptHandOver(ctx context.Context, w *waiter, bound dead
 
 // confirmHandOver reports whether the call may keep a lease that was handed to it. It takes one round trip if the lease
 // is short, or if this process has had its turn: then it renews the lease, and gives way to any other waiter.
-func (ld *leaseDriver) confirmHandOver(ctx context.Context, w *waiter, bound deadliner, gen uint32, short bool) bool {
+func (ld *leaseDriver) confirmHandOver(ctx context.Context, w *waiter, bound deadliner, gen uint32, mustExtend bool) bool {
 	search := ld.l.lines.BeginRivalSearch(w, &ld.inLine)
-	if search == nil && !short {
+	if search == nil && !mustExtend {
 		return true
 	}
 	until, cancel := bound(ctx)

@@ -49,9 +49,9 @@ type kindArguments struct {
 
 // callOptions are the settings of one call. They do not change once dispatch has begun.
 type callOptions struct {
-	opts     lockSettings
-	defaults bool // opts are the Locker's own, except for the wait
-	noWait   bool // the call is a TryAcquire
+	opts         lockSettings
+	usesDefaults bool // opts are the Locker's own, except for the wait
+	noWait       bool // the call is a TryAcquire
 }
 
 // admission has the steps that admit the caller once the lock is won (admit.go).
@@ -68,8 +68,8 @@ type attemptHistory struct {
 	maybeRedeemed bool       // an attempt to redeem the ticket has lost its answers
 	verdict       error      // the error of the last round
 	blocker       string     // the first lock of a multi-lock that a quorum refused in the last round; "" if unknown
-	oneHolder     bool       // the last round lost to a holder, and not to a split vote
-	cleared       bool       // an obstacle has gone (a dead ticket's keys, or a quarantine), so a retry may win
+	lostToHolder  bool       // the last round lost to a holder, and not to a split vote
+	obstacleGone  bool       // an obstacle has gone (a dead ticket's keys, or a quarantine), so a retry may win
 	last          *attempt   // the last attempt of a call that does not wait
 	split         *splitVote // nil unless a call that does not wait has backed off in a split vote
 }
@@ -134,9 +134,9 @@ func (l *Locker) leaseIn(ctx context.Context, name string) *Lease {
 func (r *request) nest(ctx context.Context) (*Lease, error) {
 	outer := r.outer
 	opts := r.opts
-	maxHold, minHold, marked := outer.hold.limits()
+	maxHold, minHold, hasCrashMarker := outer.hold.limits()
 	origin := lockSettings{leaseOptions: outer.hold.options().leaseOptions, holdOptions: holdOptions{maxHold, minHold}}
-	if marked && origin.crashPause == 0 { // the crash marker came with a ticket
+	if hasCrashMarker && origin.crashPause == 0 { // the crash marker came with a ticket
 		origin.crashPause = opts.crashPause
 	}
 	if opts.given&optQuorumWait == 0 { // the last Release frees the lock, whichever lease that is

@@ -458,21 +458,21 @@ func (s *Sharded) Redeem(ctx context.Context, ticket string, opts ...LockOption)
 	if s.err != nil {
 		return nil, s.err
 	}
-	var over, undecided error
+	var invalid, undecided error
 	for _, l := range s.groupsOf(t) {
 		lease, err := l.Redeem(ctx, ticket, opts...)
-		switch e, isOver := errtype.As[*TicketError](err); {
+		switch e, isInvalid := errtype.As[*TicketError](err); {
 		case err == nil:
 			return lease, nil
-		case isOver && e.Used:
+		case isInvalid && e.Used:
 			return lease, err
-		case isOver:
-			over = err
+		case isInvalid:
+			invalid = err
 		case undecided == nil, errors.Is(err, ErrRedeemUnknown):
 			undecided = err
 		}
 	}
-	return nil, cmp.Or(undecided, over)
+	return nil, cmp.Or(undecided, invalid)
 }
 
 // groupsOf returns the groups that may have issued t, starting from the group of t.Name. If no group can have issued

@@ -62,7 +62,7 @@ func (l *Locker) drainAndClose(ctx context.Context, reportBlocked func(names []s
 	// One limit holds for all that is owed to the nodes, also in a Close that has already begun.
 	ctx, cancel := context.WithTimeout(ctx, l.settings.maxTTL)
 	defer cancel()
-	context.AfterFunc(ctx, func() { l.hurried.Store(true) })
+	context.AfterFunc(ctx, func() { l.outOfTime.Store(true) })
 	l.finishLongDeletes(ctx, reportBlocked) //mutant:ExitOwing skip
 	_ = l.Close()                           // always nil
 	if len(l.unreleased) == 0 {
@@ -144,7 +144,7 @@ func (l *Locker) Close() error {
 		}
 		l.lines.Close()
 		usercode.Await(l.admissions.idle(), max(admissionSteps*l.settings.nodeTimeout, minAdmissionTime))
-		l.nodes.AwaitUndos(l.hurried.Load)
+		l.nodes.AwaitUndos(l.outOfTime.Load)
 		l.nodes.AwaitSeals(context.Background())
 		l.nodes.Unfollow()
 		l.subscriptions.Close()

@@ -160,13 +160,13 @@ func (a *attempt) awaitRivals(ctx context.Context, settleBy time.Time) (gaveUp b
 	return false, nil
 }
 
-// readRefusals returns what refused the attempt, or nil if the nodes cannot be read. beaten reports that the votes alone
+// readRefusals returns what refused the attempt, or nil if the nodes cannot be read. notSplit reports that the votes alone
 // rule out a split vote.
-func (a *attempt) readRefusals(ctx context.Context) (s *holders.Snapshot, beaten bool) {
+func (a *attempt) readRefusals(ctx context.Context) (s *holders.Snapshot, notSplit bool) {
 	a.mu.Lock()
 	s = a.state.Refusals
 	refusers := a.state.Round.Refusers()
-	beaten = a.state.IsBeaten()
+	notSplit = a.state.IsBeaten()
 	a.mu.Unlock()
 	if a.splitVote != nil && a.splitVote.seen != nil {
 		s = a.splitVote.seen
@@ -174,5 +174,5 @@ func (a *attempt) readRefusals(ctx context.Context) (s *holders.Snapshot, beaten
 	if s == nil {
 		s = inspect.ReadHolders(ctx, a.l.nodes, &a.state.Token, refusers)
 	}
-	return s, beaten
+	return s, notSplit
 }

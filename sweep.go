@@ -33,14 +33,14 @@ func (ld *leaseDriver) sweepAt(i int) {
 	if swept := l.sweeper.Sweep(ctx, seen, ld.opts.bucket); swept {
 		return
 	}
-	won := seen.Outlasting(l.settings.maxTTL) // an attempt has no long key, and may yet win
-	//mutant:SweepsAttempts won = seen.Outlasting(0)
-	for _, left := range won {
-		if left.Token == ld.state.ID || !token.IsLong(left.Token) {
+	longKeys := seen.Outlasting(l.settings.maxTTL) // an attempt has no long key, and may yet win
+	//mutant:SweepsAttempts longKeys = seen.Outlasting(0)
+	for _, leftover := range longKeys {
+		if leftover.Token == ld.state.ID || !token.IsLong(leftover.Token) {
 			continue
 		}
-		if ld.confirmHold(ctx, left.Key) { //mutant:SweepsBlindly true
-			call := inspect.BreakCall(left.Key, ld.state.RoutingKey, left.Token, l.settings.maxTTL)
+		if ld.confirmHold(ctx, leftover.Key) { //mutant:SweepsBlindly true
+			call := inspect.BreakCall(leftover.Key, ld.state.RoutingKey, leftover.Token, l.settings.maxTTL)
 			_, _ = l.nodes.Ask(ctx, []int{i}, func(int) backend.Call { return call }) // the next renewal tries again
 		}
 	}

@@ -148,11 +148,11 @@ func (r *request) readReport(ctx context.Context, report *waiters.Report) error 
 	defer cancel()
 	verdict, cleared := r.explainPoll(bounded, report)
 	r.verdict = verdict
-	newlyCleared := cleared && !r.cleared
+	newlyCleared := cleared && !r.obstacleGone
 	if !r.limits.queues && !newlyCleared {
 		return verdict
 	}
-	r.cleared = r.cleared || cleared
+	r.obstacleGone = r.obstacleGone || cleared
 	pause := waiters.PollEvery
 	if report.NeedsBackoff || r.pauses == 0 { // also the first time, since the subscription may still fail
 		pause = r.backoff()
@@ -246,7 +246,7 @@ func (r *request) latestVerdict() error {
 	mayHaveFreePermit := r.kind == kindSemaphore && retryAfter(verdict) == 0
 	if r.limits.hasHolderWait || mayHaveFreePermit {
 		if outage := r.l.lines.Findings(r.waiter).Outage; outage != nil {
-			return r.adoptVerdict(outage)
+			return r.withOwnNames(outage)
 		}
 	}
 
@@ -256,13 +256,13 @@ func (r *request) latestVerdict() error {
 		taken.Holder = own.Label
 		return taken
 	case verdict != nil:
-		return r.adoptVerdict(verdict)
+		return r.withOwnNames(verdict)
 	}
 	return r.verdict
 }
 
-// adoptVerdict returns the verdict of a line with the names of this call, since multi-locks share their polls.
-func (r *request) adoptVerdict(verdict error) error {
+// withOwnNames returns the verdict of a line with the names of this call, since multi-locks share their polls.
+func (r *request) withOwnNames(verdict error) error {
 	shared, ok := verdict.(*QuorumError) //nolint:errorlint // the verdict of a poll is not wrapped
 	if !ok || r.kind != kindMulti {
 		return verdict
