@@ -5,6 +5,13 @@ import (
 	"time"
 )
 
+// This file is the validity of Redlock: step 4 of runRound in redlock.go, which has the whole algorithm. Once a quorum
+// (quorum.go) has granted the lock, the holder may rely on it for
+//
+//	TTL - drift - the time since just before the request was sent
+//
+// Without the drift, a node whose clock runs fast would expire the key while the holder still relies on it.
+
 // Clock is a Locker's source of time. The default is the system clock. Tests and simulations give each Locker a
 // Clock of its own, since clocks that disagree are the main risk to this lock.
 //

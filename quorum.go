@@ -12,8 +12,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
 
-// This file decides a round from its tally of votes, and builds the caller's error for a round that was not won. It
-// does no I/O and reads no clock.
+// This file is the quorum of Redlock: step 3 of runRound in redlock.go, which has the whole algorithm. It decides a
+// round from its tally of votes, and builds the caller's error for a round that was not won. It does no I/O and reads
+// no clock.
 //
 // Not every successful SET is a vote: the server must also be a master with a valid seal, and not be in quarantine.
 // That is decided before an answer is counted here; see "What makes an answer a vote" in internal/core/node/doc.go.
@@ -33,13 +34,14 @@ func (rules) Majority(n int) int {
 func (rules) Judge(t vote.Tally) vote.Verdict {
 	switch {
 	case t.Foreign > 0:
+		// A node is sealed for other settings. Their clients may count another quorum, which need not overlap ours.
 		return vote.BadConfig
 	case t.Granted >= t.Need:
 		return vote.Won
 	case t.Granted+t.Pending >= t.Need:
 		return vote.Undecided // a quorum for us is still possible
 	case t.Granted+t.Held >= t.Need:
-		return vote.Refused
+		return vote.Refused // a quorum has voted, so the obstacle is another caller, and not an outage
 	case t.Failed+t.Misconfigured > t.Nodes()-t.Need:
 		return withoutQuorum(t)
 	}
@@ -68,6 +70,7 @@ func checkNodes(nodes []Node) error {
 	if len(nodes) == 0 {
 		return &ConfigError{"nodes", "none", "give at least one; three or five to survive the loss of one or two"}
 	}
+
 	var errs []error
 	seen := make(map[string]int)
 	for i, n := range nodes {
@@ -77,6 +80,7 @@ func checkNodes(nodes []Node) error {
 		case n.dialer == nil:
 			errs = append(errs, &ConfigError{fmt.Sprintf("node %d", i), "", "is the zero Node; make it with Master, Client or ParseNodes"})
 		default:
+			// A server that is listed twice would make the list look safer than it is: it has only one vote.
 			if j, ok := seen[n.where]; ok {
 				errs = append(errs, &ConfigError{fmt.Sprintf("node %d", i), n.String(), fmt.Sprintf("is listed twice (node %d is the same); list every server once", j)})
 			}
@@ -120,6 +124,7 @@ func (e *QuorumError) quarantineLeft() time.Duration {
 			left = append(left, q.Left)
 		}
 	}
+
 	return vote.Tally{Need: e.Need, Granted: e.Granted}.RetryAfter(left)
 }
 
@@ -141,6 +146,7 @@ func (e *QuorumError) Error() string {
 	default:
 		fmt.Fprintf(&b, "redlock: no quorum for %q", name)
 	}
+
 	fmt.Fprintf(&b, " (%d of %d needed; %d granted, %d held, %d failed, %d silent)",
 		e.Need, e.N, e.Granted, e.Held, e.Failed, e.Pending)
 	if e.RetryAfter > 0 {
@@ -149,6 +155,7 @@ func (e *QuorumError) Error() string {
 	if e.advice != "" {
 		b.WriteString("; " + e.advice)
 	}
+
 	writeNodes(&b, e.Nodes)
 	return b.String()
 }

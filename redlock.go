@@ -10,18 +10,24 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file is the Redlock algorithm, from an acquire to its release:
+// This file is the Redlock algorithm, from an acquire to its release. Begin with runRound, which has its five steps.
 //
 //	Acquire
-//	└─ acquire               the retry loop; limits.go decides for how long it goes on
-//	   └─ try                waits for a holder, if the call may (wait.go)
-//	      └─ attempt
-//	         └─ runRound     one vote: quorum.go counts it, and clock.go computes how long the lease is valid
-//	            └─ askNodes  SET key token NX PX ttl, to all nodes at once
+//	└─ acquire                   the retry loop; limits.go decides for how long it goes on
+//	   └─ try                    waits for a holder, if the call may (wait.go)
+//	      └─ attempt             draws a new token
+//	         └─ runRound
+//	            ├─ askNodes      the fan-out: SET key token NX PX ttl, to all nodes at once
+//	            ├─ awaitVerdict  the quorum: n/2 + 1 nodes must grant the lock (rules.Judge in quorum.go)
+//	            ├─ decide        the validity: TTL - drift - elapsed time (rules.ValidFor in clock.go)
+//	            └─ undo          after a failure, deletes the key wherever it may have been set
 //	Release
-//	└─ sendDeletes           internal/core/scripts/release.lua, to all nodes at once
+//	└─ sendDeletes               a compare-and-delete, to all nodes at once
 //
-// Between the two, renewal.go keeps the lease alive. locker.go has the Locker and New.
+// The SET itself is in writeAcquire, in internal/core/redisconn/locks.go. A script takes its place if the call needs
+// more, such as a label, a fencing token or the queue. The compare-and-delete is internal/core/scripts/release.lua.
+//
+// Between the acquire and the release, renewal.go keeps the lease alive. locker.go has the Locker and New.
 
 // Acquire waits for the lock on name and returns its lease. It keeps waiting while the lock is held, no quorum answers
 // or nodes are in quarantine, until ctx ends or the limit of [WithWait] or [WithHolderWait] is reached. ctx bounds the
@@ -47,6 +53,7 @@ func (l *Locker) Acquire(ctx context.Context, name string, opts ...LockOption) (
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
+
 	return r.dispatch(ctx) // calls r.acquire, between the hooks
 }
 
@@ -57,8 +64,11 @@ func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
 		return nil, err
 	}
 
-	now := time.Now() // shared with the first try, so that even the shortest wait enters a line
+	// The first try uses the same reading of the clock as the limits, so that even the shortest wait enters a line.
+	now := time.Now()
 	r.limits = newLimits(&r.opts, tick, now)
+
+	// During an outage the calls of a Locker take turns to try the nodes (quorumwait.go).
 	turns := r.l.newQuorumWait(r.l.stopping)
 	defer func() { turns.end(err) }()
 
@@ -66,6 +76,8 @@ func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
 		r.limits.beginTry(now)
 		won, failed := r.try(ctx)
 		if won != nil {
+			// The wait is set only now, so that the release of a lease that was not admitted does not wait for a
+			// quorum.
 			won.hold.quorumWait = r.opts.quorumWait
 			r.warnOfRepeat()
 			return won, nil
@@ -85,6 +97,7 @@ func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
 		if err != nil {
 			return nil, err
 		}
+
 		now = time.Now()
 	}
 }
@@ -116,8 +129,7 @@ func (r *request) try(ctx context.Context) (*Lease, failure) {
 	return r.admitOrRelease(ctx, lease)
 }
 
-// attempt runs one round, and returns the lease or the reason for the failure. If it finds that an obstacle has gone
-// (request.obstacleGone), it runs a second round, at most once per call.
+// attempt runs one round, and returns the lease or the reason for the failure.
 func (r *request) attempt(ctx context.Context, turn *token.Turn) (*Lease, error) {
 	for !r.l.isStopping() {
 		r.l.prepareNodes(ctx)
@@ -128,6 +140,9 @@ func (r *request) attempt(ctx context.Context, turn *token.Turn) (*Lease, error)
 		}
 
 		a.awaitUndo(ctx)
+
+		// explainLoss may find that the obstacle has gone: it has deleted a dead ticket's keys, or a quarantine has
+		// ended. That is worth another round, but only once in a call.
 		wasGone := r.obstacleGone
 		err = r.explainLoss(ctx, a, err)
 		if wasGone || !r.obstacleGone {
@@ -170,11 +185,15 @@ func (a *attempt) runRound(ctx context.Context, settleBy time.Time) error {
 func (a *attempt) askNodes(ctx context.Context) {
 	nodes := a.l.nodes
 	a.proposeFence()
+
+	// If too few nodes are up for a quorum, the call waits for their next dial (Patient), since it could only fail
+	// otherwise. It asks for at most the max TTL, so that an attempt that fails leaves no long key.
 	calls := nodes.CallSet()
 	ask := node.Call{Op: backend.Acquire, Token: &a.state.Token, TTL: a.state.TTL, Sink: a, Patient: nodes.Serving() < nodes.Majority}
 	//mutant:LongAttempt ask.TTL = a.opts.ttl
 
-	// With a single node the caller's goroutine does the I/O itself, unless that could overrun the deadline of ctx.
+	// With a single node the caller's goroutine does the I/O itself, which saves two goroutine switches, unless that
+	// could overrun the deadline of ctx.
 	inline := len(nodes.Voters) == 1 && !endsSoon(ctx, a.l.settings.nodeTimeout)
 	for i, v := range nodes.Voters {
 		v.Submit(calls.Put(i, ask), a.state.RoundStart, inline)
@@ -201,6 +220,8 @@ func (a *attempt) askNodes(ctx context.Context) {
 //   - [ErrReleased] if the lease was already released.
 func (le *Lease) Release(ctx context.Context) error {
 	deadline := le.hold.quorumDeadline()
+
+	// A job's outcome is written first, since the nodes accept it only from the holder of the lock.
 	if le.ownsRun() {
 		le.endRun(ctx, deadline)
 	}
