@@ -20,6 +20,8 @@ func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
+
+	// Package redsync extends a mutex that it knows only by its value through this method (byvalue.go).
 	if terms := r.opts.byValue; terms != nil && terms.Adopts {
 		r.kind = kindAdopt
 	}
@@ -29,30 +31,37 @@ func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption
 // dispatch runs a call whose options have been checked, and reports its start and end to the hooks.
 func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	l := r.l
-	if r.outer != nil && ctx.Err() == nil { // also during a Shutdown, since the caller is a holder
+
+	// Reentry comes first, since a holder may need it to finish its work during a Shutdown.
+	if r.outer != nil && ctx.Err() == nil {
 		if lease, err := r.nest(ctx); lease != nil || err != nil {
 			return lease, err
 		}
 	}
+
+	// This check precedes waiting.enter, so that a flood of new calls cannot hold up Shutdown.
 	if l.isStopping() {
-		return nil, ErrClosed // before waiting.enter, so that a flood of new calls cannot hold up Shutdown
+		return nil, ErrClosed
 	}
 	l.waiting.enter()
 	defer l.waiting.leave()
+
 	if l.settings.hooks == nil {
 		return r.acquire(ctx)
 	}
+
 	var few [4]context.Context // saves an allocation
 	started := l.notifyAcquireStart(ctx, r.name, few[:0])
 	start := clock.Quick(l.settings.clock).Mono
 	lease, err := r.acquire(ctx)
 	r.finishSampling(err)
+
 	e := AcquireEvent{Name: r.name, Shared: r.kind == kindShared, Attempts: r.attempts, Waited: clock.Quick(l.settings.clock).Mono - start, Err: err}
 	switch {
 	case r.kind != kindSemaphore:
 		e.Names = r.names
 	case lease != nil:
-		e.Name = lease.hold.name()
+		e.Name = lease.hold.name() // the permit that the semaphore has acquired
 	}
 	l.notifyAcquireDone(started, e)
 	return lease, err
@@ -72,19 +81,27 @@ func (r *request) respectsQueue() bool {
 	if r.opts.fair || r.kind == kindShared {
 		return true
 	}
+
+	// A multi-lock makes its first attempt outside a line. It must not take back a lock that this process has just left
+	// to other processes.
 	return r.kind == kindMulti && r.l.lines.HasYielded(r.name)
 }
 
-// prepareNodes allows nodes that need a seal to be sealed. It also rereads foreign seals, since an operator may have
-// replaced them since the last attempt. The first attempt waits here for the sentinels of failover clients.
+// prepareNodes makes the nodes ready for an attempt.
 func (l *Locker) prepareNodes(ctx context.Context) {
+	// A failover client needs seconds to find its sentinels, which must not count against the first lease's validity.
 	sentinel.Prepare(ctx, l.nodes.Groups, len(l.nodes.Voters)-l.nodes.Majority)
+
+	// An operator may have replaced a foreign seal since the last attempt.
 	if foreign := l.nodes.Deployment.ForeignNodes(); len(foreign) > 0 {
 		l.nodes.Recheck(ctx, foreign)
 	}
+
+	// An idle Locker seals no empty server. From now on this one does.
 	l.nodes.Deployment.EnableSealing()
 	if l.settings.cacheMode {
-		l.nodes.StartAll() // a bucket of a Cluster that nobody uses would lose its ledger first
+		// A server evicts unused keys first, so even a Cluster's idle buckets have to use their ledgers (cache.go).
+		l.nodes.StartAll()
 	}
 }
 
@@ -98,9 +115,10 @@ func (r *request) newAttempt(turn *token.Turn) *attempt {
 	if r.kind == kindMulti {
 		p.several = r.names
 	}
+
 	a := r.l.newAttempt(&p, r.leaseSettings())
 	if p.noWait {
-		r.last = a
+		r.last = a // acquireNoWait and redeem examine the attempt after a failure
 	}
 	return a
 }

@@ -78,6 +78,7 @@ func (l *Locker) Check(ctx context.Context) []NodeReport { return l.diagnose(ctx
 // diagnose implements Check. scanLimit is that of [check.Nodes].
 func (l *Locker) diagnose(ctx context.Context, scanLimit time.Duration) []NodeReport {
 	all := check.Nodes(ctx, l.nodes, scanLimit)
+
 	reports := make([]NodeReport, len(all))
 	for i, r := range all {
 		reports[i] = reportOf(r)
@@ -139,10 +140,11 @@ func (h Health) Err() error {
 	case h.configErr != nil:
 		return h.configErr
 	case voting >= need:
-		return nil
+		return nil // even if the context has ended before the other nodes answered
 	case h.ctxErr != nil:
 		return h.ctxErr
 	}
+
 	var all *multierror.Error
 	for _, node := range h.Nodes {
 		if node.Err != nil {
@@ -162,11 +164,13 @@ func (h Health) Err() error {
 // ready would never become ready. After Close no node votes.
 func (l *Locker) Health(ctx context.Context) Health {
 	l.nodes.Deployment.EnableSealing()
+
 	h := Health{Waiting: int(l.waiting.open.Load()), Leases: l.countLeases()}
 	answers, err := l.nodes.AskVotes(ctx, l.nodes.Deployment.TryKey)
 	for i := range answers {
 		h.Nodes = append(h.Nodes, NodeHealth{l.nodes.Names[i], answers[i].Err})
 	}
+
 	h.closed = l.isStopping()
 	h.configErr = l.nodes.Deployment.SealMismatch()
 	h.ctxErr = err
@@ -199,6 +203,8 @@ func (l *Locker) InitForce(ctx context.Context) error { return l.initNodes(ctx, 
 
 func (l *Locker) initNodes(ctx context.Context, force bool) error {
 	did, err := change.Init(ctx, l.nodes, force)
+
+	// Init may return nil in both of these cases, so only the log can tell an operator of them.
 	if len(did.Young) > 0 {
 		l.log.Warn("init", "redlock: Init skipped the quarantine of a server that has just started: if it held locks before, two processes may hold the same lock",
 			"nodes", did.Young, "do", change.YoungAdvice)
@@ -235,6 +241,7 @@ func (l *Locker) Seal(ctx context.Context, wait time.Duration) ([]SealReport, er
 	if err != nil {
 		return nil, err
 	}
+
 	reports := make([]SealReport, len(all))
 	var failed *multierror.Error
 	for i, r := range all {

@@ -21,6 +21,8 @@ func (r *request) admitOrRelease(ctx context.Context, lease *Lease) (*Lease, fai
 		return lease, failure{}
 	}
 
+	// A job's period may have ended during an outage that the call has spent in its line. That period must still
+	// refuse the call, or the job would run twice.
 	if r.limits.hasHolderWait && r.limits.holder.metOutage { //mutant:OutwaitedInLine false
 		r.noteOutage() // only now, since the job's watcher has ended
 	}
@@ -34,6 +36,8 @@ func (r *request) admitOrRelease(ctx context.Context, lease *Lease) (*Lease, fai
 	}
 
 	lease.releaseUnused(ctx)
+
+	// Only a QuorumError is worth another try: it reports a missing quorum, an expired lease or a crash pause.
 	if _, isTransient := asQuorum(err); !isTransient || isFinal(err) {
 		return nil, failure{err: err}
 	}
@@ -57,12 +61,14 @@ func (r *request) takesOverKeys() bool { return r.kind == kindRedeem || r.kind =
 // prepareSteps sets up the admission steps that the options ask for, and returns the limits that a job's schedule sets.
 // If the call is for a job that has already run, it returns an error at once.
 func (r *request) prepareSteps(ctx context.Context) (tickLimits, error) {
+	// A ticket brings its own crash marker, and a semaphore has one for each permit (tryPermit).
 	if r.opts.crashPause > 0 && r.kind != kindRedeem && r.kind != kindSemaphore {
 		r.crash = marker.NewCrash(r.l.nodes, r.name, r.opts.bucket)
 	}
 	if err := r.checkRecordsKept(ctx); err != nil {
 		return tickLimits{}, err
 	}
+
 	if !r.opts.isJob() {
 		return tickLimits{}, nil
 	}
@@ -83,6 +89,8 @@ func (r *request) prepareJob(ctx context.Context) (limit tickLimits, err error) 
 		if want.Tick.IsZero() {
 			return limit, &ConfigError{"schedule", "", "has no tick now, and had none in the last 366 days; check the schedule and this host's clock"}
 		}
+
+		// The wait ends at the next tick, so that a missed tick is not run late.
 		if next := opts.schedule.Next(want.Tick); next.After(now) {
 			limit.wait = next.Sub(now)
 		}
@@ -90,6 +98,7 @@ func (r *request) prepareJob(ctx context.Context) (limit tickLimits, err error) 
 	}
 	limit.lastTryAt = r.lastTryFor(want.Tick)
 
+	// Read the records before the lock is asked for, so that a job that has run need not wait for its holder.
 	r.job = marker.NewJob(r.l.nodes, r.name, opts.bucket, want)
 	refusal, err := r.job.Check(ctx)
 	if refusal != nil {
@@ -108,6 +117,8 @@ func (r *request) lastTryFor(tick time.Time) time.Time {
 		return time.Time{}
 	}
 
+	// The schedule follows the Locker's Clock, but waits follow the system's. The last try gets a node timeout to
+	// finish.
 	left := clock.Bound(next.Sub(r.l.settings.clock.Now()))
 	return time.Now().Add(left - r.l.settings.nodeTimeout)
 }
@@ -136,11 +147,13 @@ func (r *request) waitWithWatchers(ctx context.Context) (lease *Lease, err error
 	waits, stop := context.WithCancelCause(ctx)
 	var watchers sync.WaitGroup
 	var asked map[string]string // by lock name: the token of the last holder that was asked to release
+
 	if r.opts.asking {
 		r.joined = make(chan struct{}, 1)
 		names := r.namesToAsk(ctx)
 		watchers.Go(func() { asked = r.askHolders(waits, names) })
 	}
+
 	if r.job != nil {
 		watchers.Go(func() {
 			if refusal := r.job.Await(waits); refusal != nil {
@@ -148,14 +161,17 @@ func (r *request) waitWithWatchers(ctx context.Context) (lease *Lease, err error
 			}
 		})
 	}
-	defer func() { // also when the caller's Backoff panics
+
+	// The cleanup is deferred, since the caller's Backoff may panic.
+	defer func() {
 		stop(nil)
 		watchers.Wait()
 		r.withdrawRequests(ctx, lease, asked)
 	}()
+
 	lease, err = r.waitForLock(waits)
 	if _, ended := errtype.As[*diag.Ended](err); ended && ctx.Err() == nil {
-		err = context.Cause(waits)
+		err = context.Cause(waits) // the job's watcher has ended the wait, with a DoneError
 	}
 	return lease, err
 }
@@ -168,6 +184,8 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 	h := &lease.hold
 	l.admissions.enter()
 	defer l.admissions.leave()
+
+	// The hooks must not hear of the loss or the release of a lease that no caller has received.
 	hasCrashMarker := h.setReported(false)
 	if !l.isStopping() {
 		err = r.runSteps(ctx, lease.Token(), hasCrashMarker)
@@ -175,6 +193,8 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 			err = h.lengthen(ctx)
 		}
 	}
+
+	// The steps take round trips, and the process may have been paused, so the lease may have expired meanwhile.
 	lost := lease.Err()
 	stillValid := lost == nil //mutant:LateAdmission true
 	switch {
@@ -191,10 +211,14 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 	case err == nil:
 		err = l.lateError(r.name, "record")
 	}
+
+	// No work was done, so neither a crash pause nor a used-up period may follow. A crash marker that came with a
+	// hand-over is left to the release.
 	if r.crash != nil && !hasCrashMarker {
 		h.forbidHandOver() //mutant:UndoneHandOver skip
 		r.crash.Withdraw(lease.Token())
 	}
+
 	if r.job == nil {
 		return false, err
 	}
@@ -202,12 +226,15 @@ func (r *request) admit(ctx context.Context, lease *Lease) (unfinished bool, err
 	return wasRecorded && lost != nil, err
 }
 
-// runSteps runs the steps that may refuse, and returns an error if the caller must not keep the lock. hasCrashMarker reports that the
-// lease was handed over together with its crash marker.
+// runSteps runs the steps that may refuse, and returns an error if the caller must not keep the lock. hasCrashMarker
+// reports that the lease was handed over together with its crash marker.
 func (r *request) runSteps(ctx context.Context, token string, hasCrashMarker bool) error {
-	if err := r.checkRecordsKept(ctx); err != nil { // the nodes may have been down when the call began
+	// prepareSteps has checked this too, but the nodes may have been down then.
+	if err := r.checkRecordsKept(ctx); err != nil {
 		return err
 	}
+
+	// The crash pause comes first, so that a caller that it refuses records no run.
 	if r.crash != nil && !hasCrashMarker {
 		left, err := r.crash.Enter(ctx, token, r.opts.crashPause)
 		if err != nil {
@@ -219,6 +246,7 @@ func (r *request) runSteps(ctx context.Context, token string, hasCrashMarker boo
 			return paused
 		}
 	}
+
 	if r.job == nil {
 		return nil
 	}
@@ -234,6 +262,7 @@ func (r *request) runSteps(ctx context.Context, token string, hasCrashMarker boo
 func (r *request) pauseUntil(ctx context.Context, verdict error, retryAt time.Time) error {
 	timer := time.NewTimer(time.Until(retryAt))
 	defer timer.Stop()
+
 	select {
 	case <-timer.C:
 	case <-ctx.Done():
@@ -243,7 +272,7 @@ func (r *request) pauseUntil(ctx context.Context, verdict error, retryAt time.Ti
 	}
 
 	r.verdict = verdict
-	r.split = nil
+	r.split = nil // the next split vote gets a deadline of its own
 	return nil
 }
 

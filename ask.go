@@ -29,7 +29,9 @@ func (l *Locker) AskFor(ctx context.Context, name string) error {
 	if token == "" {
 		return err
 	}
-	l.lines.RecordReleaseRequest(name, l.settings.maxTTL) // first, since the holder may release at once
+
+	// The line learns of the request before the holder does, since the holder may release at once.
+	l.lines.RecordReleaseRequest(name, l.settings.maxTTL)
 	return marker.NewReleaseRequest(l.nodes, name, bucket).Write(ctx, token)
 }
 
@@ -62,6 +64,7 @@ func (r *request) namesToAsk(ctx context.Context) []string {
 	if r.kind != kindSemaphore {
 		return r.lockNames()
 	}
+
 	others := slices.DeleteFunc(slices.Clone(r.names), func(name string) bool { return r.l.leaseIn(ctx, name) != nil })
 	return []string{others[rand.IntN(len(others))]} // #nosec G404 -- any will do
 }
@@ -75,6 +78,7 @@ func (r *request) askHolders(ctx context.Context, names []string) (asked map[str
 	case <-ctx.Done():
 		return nil
 	}
+
 	asked = make(map[string]string)
 	for more := true; more; more = r.l.nodes.Pause(ctx, time.Second) {
 		for _, name := range names {
@@ -87,7 +91,9 @@ func (r *request) askHolders(ctx context.Context, names []string) (asked map[str
 	return asked
 }
 
-// withdrawRequests withdraws any request in asked that is addressed to the caller's own lease. lease may be nil.
+// withdrawRequests withdraws any request in asked that is addressed to the caller's own lease, which would ask the
+// caller to release what it has just acquired. A hand-over keeps the token, and askHolders may also have read the
+// caller's own key. lease may be nil.
 func (r *request) withdrawRequests(ctx context.Context, lease *Lease, asked map[string]string) {
 	for name, token := range asked {
 		if lease != nil && token == lease.Token() {

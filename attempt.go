@@ -18,8 +18,8 @@ import (
 
 // This file has the steps of runRound (redlock.go), and turns an attempt that has won into a lease.
 
-// attempt is a token that has not won yet. It contains the leaseDriver of the lease that it may become, so that both take one
-// allocation. A leaseDriver cannot reach its attempt.
+// attempt is a token that has not won yet. It contains the driver of the lease that it may become, so that both take
+// one allocation. The driver has no reference to the attempt.
 type attempt struct {
 	leaseDriver
 	noWait    bool       // the call does not wait for a holder
@@ -50,6 +50,7 @@ func (a *attempt) awaitVerdict(ctx context.Context) error {
 	if err := a.await(ctx); err != nil {
 		return err
 	}
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.state.ExpireAcquire()
@@ -62,17 +63,21 @@ func (a *attempt) decide(ctx context.Context, ctxErr error) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	defer a.recycleSignal()
+
 	s := &a.state
 	hasQuorum := s.Round.Verdict == vote.Won
 	if hasQuorum && ctxErr == nil {
 		ctxErr = ctx.Err() // a caller that did the I/O itself has not checked ctx yet
 	}
+
+	// Win checks the validity: a quorum that came too late gives no lease.
 	mayWin := hasQuorum && ctxErr == nil && s.IsFenced()
 	if mayWin {
 		if won := s.Win(clock.Read(a.l.settings.clock)); won {
 			return nil
 		}
 	}
+
 	s.Fail()
 	switch {
 	case ctxErr != nil && hasQuorum:
@@ -93,6 +98,9 @@ func (a *attempt) proposeFence() {
 	if s.Fence == nil {
 		return
 	}
+
+	// A node without a counter continues from its clock. A proposal just ahead of the clocks lets all nodes store the
+	// same token, which saves the write-back. ClockAhead is 0 if a node's clock is unknown.
 	clocks := make([]int64, 0, inlineNodes)
 	for _, v := range a.l.nodes.Voters {
 		if ahead := v.ForKey(s.RoutingKey).ClockAhead(); ahead != 0 {
@@ -109,6 +117,7 @@ func (a *attempt) commitFence(ctx context.Context) error {
 	if s.Fence == nil {
 		return nil
 	}
+
 	a.mu.Lock()
 	writeBack := false
 	if s.Round.Verdict == vote.Won {
@@ -120,6 +129,8 @@ func (a *attempt) commitFence(ctx context.Context) error {
 	if !writeBack {
 		return nil
 	}
+
+	// Unless a quorum stores the token, the next holder could get a lower one from another quorum.
 	now := clock.Quick(a.l.settings.clock)
 	calls := make([]node.Call, len(a.l.nodes.Voters))
 	for i, v := range a.l.nodes.Voters {
@@ -149,6 +160,7 @@ func (a *attempt) roundError(late error) error {
 			Nodes: a.nodeErrors("acquire"),
 		}
 	}
+
 	e := &QuorumError{Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Nodes: a.nodeErrors("acquire"), late: late != nil}
 	e.Granted, e.Held, e.Failed, e.Pending = s.Round.Counts()
 	if late != nil {
@@ -167,7 +179,9 @@ func (l *Locker) newAttempt(p *attemptPlan, opts *lockSettings) *attempt {
 	a.state.Shared = p.shared
 	a.state.Turn = p.turn
 	a.hiddenFromHooks = p.hidden
+
 	if p.split != nil {
+		// The deadline and the dead tokens carry over, so that one deadline bounds all attempts of a split vote.
 		a.splitVote = &splitVote{dead: p.split.dead, until: p.split.until}
 	}
 	if p.several != nil {
@@ -179,16 +193,19 @@ func (l *Locker) newAttempt(p *attemptPlan, opts *lockSettings) *attempt {
 	return a
 }
 
-// asDriver returns the leaseDriver of the lease that the attempt has become.
+// asDriver returns the driver of the lease that the attempt has become.
 func (a *attempt) asDriver() *leaseDriver { return &a.leaseDriver }
 
 // start starts renewing a lease that was won. w is the place of its call in a line, or nil. If lengthens is set, start
 // also gives long keys their whole TTL. After an error the attempt has been undone.
 func (a *attempt) start(ctx context.Context, w *waiter, lengthens bool) error {
+	// Other callers of this Locker now wait for a release or a hand-over. They cannot do so behind a mutex of package
+	// redsync, which another process may unlock.
 	if a.opts.byValue == nil {
-		a.l.lines.AddHolder(&a.inLine, w) // other callers of this Locker now wait for a release or a hand-over
+		a.l.lines.AddHolder(&a.inLine, w)
 	}
 	a.startScheduling()
+
 	var err error
 	if lengthens {
 		err = a.lengthenUnreported(ctx)
@@ -198,7 +215,8 @@ func (a *attempt) start(ctx context.Context, w *waiter, lengthens bool) error {
 
 // startScheduling adds the lease to the scheduler, which renews it and ends it on time.
 func (a *attempt) startScheduling() {
-	a.l.lists.RecordVote()
+	a.l.lists.RecordVote() // starts the periodic check that all clients list the same servers
+
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.scheduled = true
@@ -207,7 +225,7 @@ func (a *attempt) startScheduling() {
 
 // lengthenUnreported is lengthen for an attempt that has no admission to hide it from the hooks.
 func (a *attempt) lengthenUnreported(ctx context.Context) error {
-	const gen = 0
+	const gen = 0 // no caller has had the lease, so there was no hand-over
 	a.setReported(gen, false)
 	err := a.lengthen(ctx, gen)
 	a.setReported(gen, err == nil)
@@ -224,6 +242,7 @@ func (a *attempt) confirmValid(err error) error {
 		a.mu.Unlock()
 		return nil
 	}
+
 	if err == nil {
 		err = a.roundError(errLate)
 	}
@@ -231,6 +250,8 @@ func (a *attempt) confirmValid(err error) error {
 	a.l.sched.Drop(&a.due)
 	//mutant:RaceLockedUndo a.undo()
 	a.mu.Unlock()
+
+	// undo takes the mutex itself.
 	a.undo()
 	a.l.lines.RemoveHolder(&a.inLine)
 	return err
@@ -252,12 +273,15 @@ func (a *attempt) adopt(ctx context.Context) error {
 		//mutant:AdoptionUndone a.undo()
 		return err
 	}
-	if err := l.nodes.Deployment.ForeignError(); err != nil { // a foreign seal may still allow renewals, but no new lease
+
+	// A node with a foreign seal may still answer extends, but no new lease may begin.
+	if err := l.nodes.Deployment.ForeignError(); err != nil {
 		return err
 	}
+
 	a.startScheduling()
 	if err := a.lengthenUnreported(ctx); err != nil {
-		a.abandon()
+		a.abandon() // stops the renewals, and leaves the keys
 		return err
 	}
 	return nil
@@ -266,7 +290,7 @@ func (a *attempt) adopt(ctx context.Context) error {
 // adoption counts the answers to the extends of adopt as the votes of an acquire.
 type adoption struct{ driver *leaseDriver }
 
-// Answered passes the answer of one node to the leaseDriver as a vote.
+// Answered passes the answer of one node to the driver as a vote.
 func (d adoption) Answered(c *node.Call, answer *node.Answer) {
 	d.driver.Answered(&node.Call{Op: backend.Acquire, Node: c.Node}, protocol.AdoptionVote(answer))
 }
@@ -277,6 +301,7 @@ func (a *attempt) awaitUndo(ctx context.Context) {
 	if a.opts.byValue == nil || !a.l.settings.isLong(a.opts.ttl) {
 		return
 	}
+
 	var set []int
 	a.mu.Lock()
 	for i := range a.state.Nodes {
@@ -285,7 +310,9 @@ func (a *attempt) awaitUndo(ctx context.Context) {
 		}
 	}
 	a.mu.Unlock()
-	if set != nil { // a node runs its calls in order, so the answer to this read follows the undo
+
+	// A node runs its calls in order, so the answer to this read shows that the undo has run.
+	if set != nil {
 		inspect.ReadHolders(ctx, a.l.nodes, &a.state.Token, set)
 	}
 }

@@ -38,7 +38,7 @@ func (r *request) expectsHolder() bool {
 	return r.isTry() || r.opts.standby || r.opts.rerun
 }
 
-// goal returns the key of the call's blockage.
+// goal returns the key under which the call's wait is measured.
 func (r *request) goal() waiters.Goal {
 	goal := waiters.Goal{Kind: r.want().Kind, Name: r.name}
 	if r.kind == kindMulti {

@@ -42,6 +42,9 @@ func (r *request) checkRecordsKept(ctx context.Context) error {
 	if !r.l.settings.cacheMode || !needsRecords {
 		return nil
 	}
+
+	// Under an allkeys-* policy the server may evict the ledger. A quarantine makes up for lost locks, but not for
+	// records, which have to last much longer.
 	name, policy := r.l.nodes.FindLedgerEviction(ctx, r.name, r.opts.bucket)
 	if policy == "" { //mutant:ForgottenJob true
 		return nil

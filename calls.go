@@ -141,6 +141,7 @@ func (l *Locker) fitOptions(kind callKind, opts, origin *lockSettings) error {
 		use := row.uses[kind]
 		given := opts.given&row.bit != 0
 		wouldSkipGiven := use == skipped && given
+
 		switch {
 		case use == applies || row.field.equal(opts, origin):
 			continue
@@ -151,6 +152,7 @@ func (l *Locker) fitOptions(kind callKind, opts, origin *lockSettings) error {
 		case given:
 			l.log.Warn(row.what+callNames[kind], "redlock: an option has no effect on this call; leave it out", "option", row.option, "call", callNames[kind])
 		}
+
 		row.field.set(opts, origin)
 	}
 	return nil

@@ -18,22 +18,27 @@ import (
 
 // explainLoss completes the error of a failed attempt for the caller, and records it in r.verdict.
 func (r *request) explainLoss(ctx context.Context, a *attempt, err error) error {
+	// If the context has ended before the round was decided, an earlier verdict tells the caller what it waited for.
 	if ended, ok := errtype.As[*diag.Ended](err); ok {
 		if ended.Verdict == nil {
 			ended.Verdict = r.latestVerdict()
 		}
 		return err
 	}
+
 	r.lostToHolder = false
 	r.blocker = a.firstBlocker()
 	if q, ok := asQuorum(err); ok {
-		if q.isHeld() && r.kind != kindRedeem && !r.limits.queues { // a waiter gets these details from its next poll
+		// The details may cost a read. A waiter gets them from its next poll, and a Redeem from the ticket's record.
+		if q.isHeld() && r.kind != kindRedeem && !r.limits.queues {
 			r.explainRefusal(ctx, a, q)
 		}
 		if errors.Is(q, ErrQuarantined) {
 			r.handleQuarantine(ctx, q)
 		}
 	}
+
+	// A round that Close has cut short says nothing about the lock or the nodes.
 	if r.l.isStopping() {
 		return ErrClosed
 	}
@@ -50,6 +55,7 @@ func (r *request) acquireNoWait(ctx context.Context) (*Lease, error) {
 		if !ok || !r.lostToRivals(q) {
 			return lease, err
 		}
+
 		gaveUp, taken := r.last.awaitRivals(ctx, r.limits.settleBy)
 		r.split = r.last.splitVote
 		if taken != nil {
@@ -72,11 +78,13 @@ func (r *request) explainRefusal(ctx context.Context, a *attempt, q *QuorumError
 	l := r.l
 	ctx, cancel := context.WithTimeout(ctx, l.settings.nodeTimeout+l.nodes.RoundTrip())
 	defer cancel()
+
 	s, notSplit := a.readRefusals(ctx)
 	r.lostToHolder = notSplit
 	if s == nil {
 		return
 	}
+
 	r.lostToHolder = r.lostToHolder || s.Held(q.Need) > 0
 	q.RetryAfter = s.UntilAllFree(q.Need - q.Granted)
 	if swept := r.describeAndSweep(ctx, s, q); swept {
@@ -93,6 +101,7 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 	if r.kind == kindMulti {
 		q.Name = strings.Join(r.names, ", ")
 	}
+
 	for i, v := range report.Views {
 		switch {
 		case v == nil:
@@ -104,6 +113,7 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 			q.Held++
 		}
 	}
+
 	keys := slices.Clone(r.lockNames())
 	for i := range keys {
 		keys[i] = l.settings.prefix + keys[i]
@@ -113,21 +123,24 @@ func (r *request) explainPoll(ctx context.Context, report *waiters.Report) (q *Q
 	if r.kind == kindSemaphore {
 		q.RetryAfter = s.UntilOneFree(q.Need)
 	}
+
+	// A waiter may never return its error, so only the log can report a key that will block it for ever.
 	if endless := s.NoTTLError(); endless != nil && r.limits.queues {
 		l.log.Warn(r.name, "redlock: the lock is blocked by a key that never expires", "name", r.name, "error", endless)
 	}
 	return q, r.describeAndSweep(ctx, s, q)
 }
 
-// describeAndSweep adds the holder's label and any foreign keys to q. It also deletes the keys of dead tickets, and reports
-// whether there were any.
+// describeAndSweep adds the holder's label and any foreign keys to q. It also deletes the keys of dead tickets, and
+// reports whether there were any.
 func (r *request) describeAndSweep(ctx context.Context, s *holders.Snapshot, q *QuorumError) (cleared bool) {
 	for _, k := range s.Foreign {
 		q.Nodes = appendNode(q.Nodes, r.l.nodes.Names[k.Node], "acquire", k.Err)
 	}
-	if r.kind != kindSemaphore {
+	if r.kind != kindSemaphore { // a semaphore has no single holder
 		q.Holder = s.Label(q.Need)
 	}
+
 	cleared = r.l.sweeper.Sweep(ctx, s, r.opts.bucket)
 	if cleared {
 		q.RetryAfter = 0
@@ -147,8 +160,10 @@ func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
 			return
 		}
 	}
+
+	// If a quorum has voted, the obstacle is the holder, and RetryAfter is not the length of a quarantine.
 	if q.isHeld() {
-		return // RetryAfter is then the rest of the holder's TTL
+		return
 	}
 	for _, err := range q.Nodes.WrappedErrors() {
 		if errors.Is(err, ErrQuarantined) { // one node stands for all, since they mostly have the same reason
@@ -159,16 +174,19 @@ func (r *request) handleQuarantine(ctx context.Context, q *QuorumError) {
 }
 
 // refreshQuarantines updates the quarantine errors in q to show whether each quarantine has started and, if not, why.
-// q.RetryAfter follows them. It reports whether an inquiry of an old master has ended one of the quarantines.
+// q.RetryAfter follows them. It reports whether one of the quarantines has ended early, as it does when a new master is
+// found to have every lock of the old one.
 func (l *Locker) refreshQuarantines(q *QuorumError, routingKey string) (ended bool) {
 	if q.Nodes == nil {
 		return false
 	}
+
 	for at, err := range q.Nodes.Errors {
 		e, ok := errtype.As[*NodeError](err)
 		if !ok || !errors.Is(e.Err, ErrQuarantined) {
 			continue
 		}
+
 		for i, name := range l.nodes.Names {
 			if name != e.Node {
 				continue
@@ -181,6 +199,7 @@ func (l *Locker) refreshQuarantines(q *QuorumError, routingKey string) (ended bo
 			}
 		}
 	}
+
 	if !q.isHeld() {
 		q.RetryAfter = q.quarantineLeft()
 	}

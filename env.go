@@ -43,22 +43,27 @@ func FromEnv(opts ...Option) (*Locker, error) {
 	vars := config.Of(os.Environ())
 	nodes, err := envNodes(vars)
 	envOpts, optionsErr := envOptions(vars, opts)
+
 	var l *Locker
 	err = errors.Join(err, optionsErr)
 	if err == nil {
-		l, err = New(nodes, append(envOpts, opts...)...)
+		l, err = New(nodes, append(envOpts, opts...)...) // the caller's options come last, and so override the variables
 	}
+
+	// The prefix is checked even after an error, so that all bad values are reported together.
 	if !setsPrefix(opts) {
 		if refusal := checkEnvPrefix(vars, nodes, l); refusal != nil {
 			err = errors.Join(err, refusal)
 		}
 	}
+
 	if err != nil {
 		if l != nil {
 			_ = l.Close()
 		}
 		return nil, err
 	}
+
 	for _, text := range vars.Misspelt(envSettings) {
 		l.settings.logger.Warn("redlock: " + text)
 	}
@@ -79,10 +84,13 @@ func checkEnvPrefix(vars config.Variables, nodes []Node, l *Locker) error {
 		set.Prefix = prefix
 		return nodeset.ReadPrefixUse(sites(nodes), set)
 	}
+
+	// A value that looks like a mistake is accepted only if a seal shows that the deployment really uses it.
 	name := config.Name(config.Prefix)
 	if odd := vars.OddPrefix(); odd != nil {
 		var use nodeset.PrefixUse
-		if !odd.IsQuoted() { // no release of FromEnv accepted that, so no program needs the I/O
+		// No release of FromEnv has accepted a value in quotes, so no program depends on one, and the I/O is saved.
+		if !odd.IsQuoted() {
 			use = useOf(odd.Value)
 		}
 		if use.Sealed {
@@ -90,6 +98,9 @@ func checkEnvPrefix(vars config.Variables, nodes []Node, l *Locker) error {
 		}
 		return errors.Join(&ConfigError{name, "", fmt.Sprintf("%v, or if all clients use exactly this prefix, give WithKeyPrefix(%q)", odd, odd.Value)}, use.Err)
 	}
+
+	// An empty variable means the default here, but may mean "" to the redlock command. The two would then not exclude
+	// each other.
 	if !vars.HasEmptyPrefix() || !useOf("").Alike {
 		return nil
 	}
@@ -110,6 +121,7 @@ func envNodes(vars config.Variables) ([]Node, error) {
 	if err != nil {
 		return nil, &ConfigError{name, "", err.Error()}
 	}
+
 	urls, err := vars.URLs(list)
 	if err != nil {
 		return nil, &ConfigError{"variables", "", err.Error()}
@@ -121,6 +133,7 @@ func envNodes(vars config.Variables) ([]Node, error) {
 		}
 		return nil, &ConfigError{name, "", rule + vars.NoNodesHint()}
 	}
+
 	nodes, err := ParseNodes(urls...)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", name, err)
@@ -147,6 +160,7 @@ func envOptions(vars config.Variables, given []Option) (opts []Option, err error
 		if setting == config.Prefix && setsPrefix(given) {
 			continue
 		}
+
 		text, err := vars.Value(setting)
 		if setting == config.Prefix && vars.OddPrefix() != nil {
 			err = nil // checkEnvPrefix decides
@@ -158,6 +172,7 @@ func envOptions(vars config.Variables, given []Option) (opts []Option, err error
 				opts = append(opts, option)
 			}
 		}
+
 		if err != nil {
 			errs = append(errs, &ConfigError{config.Name(setting), "", err.Error()})
 		}
@@ -183,6 +198,8 @@ func envOption(setting, text string) (Option, error) {
 	case config.TestMode:
 		return ifTrue(text, WithUnsafeTestMode())
 	}
+
+	// All other variables are durations.
 	d, err := config.Duration(text)
 	switch {
 	case err != nil:

@@ -151,6 +151,7 @@ func (e *LostError) Error() string {
 	if e.Reason == LostTaken {
 		why += ": the nodes no longer have its key: they restarted, or the key was deleted or evicted"
 	}
+
 	fmt.Fprintf(&b, "redlock: lease of %q lost (%s); it was valid until %s", shownNames(strings.Join(e.Names, ", ")), why, e.Until.Format(time.RFC3339Nano))
 	writeNodes(&b, e.Nodes)
 	return b.String()
@@ -182,12 +183,14 @@ func listErrors(errs []error) string {
 	var advice, ofClusters []string
 	for i, err := range errs {
 		lines[i] = err.Error()
+
 		if q, ok := errtype.As[*diag.Quarantined](err); ok && q.Do != "" {
 			if slices.Contains(advice, q.Do) {
 				lines[i] = strings.TrimSuffix(lines[i], "; "+q.Do)
 			}
 			advice = append(advice, q.Do)
 		}
+
 		if e, ok := errtype.As[*NodeError](err); ok {
 			cluster, _, isVote := strings.Cut(e.Node, "#") // the votes of a Cluster are numbered
 			cause := cluster + " " + e.Err.Error()

@@ -61,6 +61,7 @@ func recordOf(r *marker.Run) RunRecord {
 		}
 		return time.UnixMilli(ms)
 	}
+
 	return RunRecord{
 		Label: r.Label, Host: r.Host, Tick: at(r.Tick), Period: clock.Of(r.Period, time.Millisecond), Start: token.Since(r.ID), End: at(r.End),
 		Rerun: r.Rerun, Outcome: Outcome(r.Outcome), Reason: r.Reason, Previous: at(r.Previous), Missed: r.Missed, AfterLoss: r.AfterLoss, Reset: r.Reset || r.Misdated,
@@ -87,10 +88,13 @@ func (le *Lease) MarkDone(ctx context.Context) error {
 	if le.job == nil {
 		return nil
 	}
+
 	le.job.Conclude(marker.Succeeded, "")
 	if !le.rerun {
 		return nil
 	}
+
+	// A success that is not recorded makes another host repeat the job, so the write is retried.
 	opts := le.hold.options()
 	ctx = context.WithoutCancel(ctx)
 	until := time.Now().Add(min(opts.ttl, le.l.settings.maxTTL))
@@ -115,6 +119,8 @@ func (le *Lease) MarkFailed(reason string) {
 	if le.job == nil {
 		return
 	}
+
+	// The cut may split a character. Control characters go, since other hosts print the reason.
 	reason = strings.ToValidUTF8(reason[:min(len(reason), maxReason)], "")
 	le.job.Conclude(marker.Failed, strings.Join(strings.FieldsFunc(reason, unicode.IsControl), " "))
 }
@@ -143,13 +149,13 @@ func (le *Lease) markOutcome(ctx context.Context, fnErr, lost error) {
 	case lost != nil: // endRun sets the outcome
 	case fnErr != nil:
 		le.MarkFailed("")
-	case le.job.Record().Outcome != marker.Failed:
+	case le.job.Record().Outcome != marker.Failed: // the function may have called MarkFailed itself
 		_ = le.MarkDone(ctx) // endRun tries again, and logs a failure
 	}
 }
 
-// reportLateEnd logs how Do's function has ended after the loss of its lease, when nothing can be recorded any more. nil is
-// not called a success, since the function may have stopped early for its context.
+// reportLateEnd logs how Do's function has ended after the loss of its lease, when nothing can be recorded any more. A
+// nil result is not called a success, since the function may have stopped early because its context was done.
 func (le *Lease) reportLateEnd(fnErr, lost error) {
 	if le.job.Record().Outcome != marker.Running {
 		return // the function has set one, which endRun reports
@@ -176,7 +182,7 @@ func (le *Lease) endRun(ctx context.Context, deadline time.Time) {
 
 	le.hold.retryBeforeRelease(context.WithoutCancel(ctx), deadline, le.saveRun)
 	if unsaved, cause := le.job.Unsaved(); unsaved {
-		le.reportUnsaved(cmp.Or(cause, le.Err())) // a lease that has ended makes no try
+		le.reportUnsaved(cmp.Or(cause, le.Err())) // there is no cause if the lease had ended before the first write
 	}
 }
 
@@ -206,9 +212,10 @@ func (le *Lease) saveRun(ctx context.Context) error {
 	if lost != nil && !isMaxHold(lost) {
 		return lost
 	}
+
 	err := le.job.Save(ctx, le.Token())
 	if err != nil && lost != nil {
-		return lost
+		return lost // the keys may have expired after the max hold, which would explain err
 	}
 	return err
 }
@@ -232,6 +239,7 @@ func (l *Locker) LastRun(ctx context.Context, name string) (*Run, error) {
 	if err := l.checkNativeName(name); err != nil {
 		return nil, err
 	}
+
 	var s marker.Status
 	err := l.nodes.WhileInForce(ctx, name, l.settings.lock.bucket, func() (err error) {
 		s, err = marker.ReadStatus(ctx, l.nodes, name, l.settings.lock.bucket)
@@ -264,6 +272,7 @@ func (l *Locker) Job(ctx context.Context, name string) (JobStatus, error) {
 	if err := l.checkName(name); err != nil {
 		return JobStatus{}, err
 	}
+
 	var job JobStatus
 	err := l.nodes.WhileInForce(ctx, name, l.settings.lock.bucket, func() (err error) {
 		job, err = l.readJob(ctx, name)
@@ -281,10 +290,12 @@ func (l *Locker) readJob(ctx context.Context, name string) (JobStatus, error) {
 	if err != nil {
 		return JobStatus{}, err
 	}
+
 	job := JobStatus{Name: name, PeriodLeft: s.Left}
 	for i := range s.Runs {
 		job.Runs = append(job.Runs, recordOf(&s.Runs[i]))
 	}
+
 	job.PauseLeft, job.Crashed, err = marker.NewCrash(l.nodes, name, l.settings.lock.bucket).Status(ctx)
 	return job, err
 }
@@ -295,13 +306,15 @@ func (l *Locker) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) 
 	if err := checkPattern(pattern); err != nil {
 		return nil, err
 	}
+
 	names, err := inspect.Jobs(ctx, l.nodes, pattern)
 	if err == nil {
-		err = l.nodes.RequireInForce(ctx, pattern, "")
+		err = l.nodes.RequireInForce(ctx, pattern, "") // after the scan, which may outlast a change of the nodes
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	names = slices.DeleteFunc(names, func(name string) bool { return l.checkName(name) != nil })
 	var all []JobStatus
 	for some := range slices.Chunk(names, inspect.NamesAtOnce) {
@@ -312,6 +325,7 @@ func (l *Locker) Jobs(ctx context.Context, pattern string) ([]JobStatus, error) 
 			reads.Go(func() { jobs[i], errs[i] = l.readJob(ctx, name) })
 		}
 		reads.Wait()
+
 		for i, job := range jobs {
 			if errs[i] != nil {
 				return nil, errs[i]
@@ -341,6 +355,9 @@ func (l *Locker) Reset(ctx context.Context, name string, opts ...LockOption) (en
 	if err := l.nodes.RequireInForce(ctx, name, l.settings.lock.bucket); err != nil && !errors.Is(err, ErrNoQuorum) {
 		return ended, err
 	}
+
+	// The period and the pause that are to be ended must not refuse this acquire, nor may a min hold delay the next
+	// run.
 	plain := lockOption(func(s *lockSettings) {
 		s.jobOptions = jobOptions{}
 		s.crashPause = 0
@@ -351,11 +368,13 @@ func (l *Locker) Reset(ctx context.Context, name string, opts ...LockOption) (en
 		return ended, err
 	}
 	defer func() { _ = lease.Release(ctx) }()
+
 	bucket := lease.hold.options().bucket
 	ended.Period, ended.Tick, err = marker.NewJob(l.nodes, name, bucket, marker.Want{}).Reset(ctx, lease.Token())
 	if err != nil {
 		return ended, err
 	}
+
 	ended.CrashPause, err = marker.NewCrash(l.nodes, name, bucket).Reset(ctx, lease.Token())
 	return ended, err
 }

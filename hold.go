@@ -14,18 +14,22 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file has all that a Lease may do to its leaseDriver, apart from nesting (reentry.go). The methods take the leaseDriver's mutex
-// themselves, unless their comment says that it must be held.
+// This file connects a Lease to its leaseDriver, apart from nesting (reentry.go). A driver may serve several Leases:
+// one after another through hand-overs, and nested ones at once. So the methods check that their Lease is still the
+// current holder. They take the driver's mutex themselves, unless their comment says that it must be held.
+//
+// The calls of runtime.KeepAlive keep the garbage collector from abandoning a lease in the middle of a method; see
+// open.
 
-// hold is one Lease's share of a token. It is a part of the Lease, so the leaseDriver must never refer to it.
+// hold is one Lease's share of a token. It is a part of the Lease, so the driver must never refer to it.
 type hold struct {
 	driver     *leaseDriver
 	fence      Fence
-	gen        uint32          // differs from leaseDriver.state.Generation after a hand-over or a Ticket
+	gen        uint32          // differs from driver.state.Generation after a hand-over or a Ticket
 	givenAway  atomic.Bool     // Ticket has given the lease away
 	handle     *handle         // nil unless the lease is nested
-	end        time.Time       // the final value of Until, once this Lease no longer holds the token; guarded by leaseDriver.mu
-	quorumWait time.Duration   // of this holder's call; 0 until the Lease is admitted
+	end        time.Time       // the final value of Until, once this Lease no longer holds the token; guarded by driver.mu
+	quorumWait time.Duration   // the WithQuorumWait of this holder's call; 0 until the Lease is admitted
 	cleanup    runtime.Cleanup // abandons the lease if the Lease becomes unreachable
 }
 
@@ -45,8 +49,9 @@ func (h *hold) open(ld *leaseDriver) {
 	h.gen = ld.state.Generation
 	h.fence = Fence(ld.state.FencingToken())
 	ld.mu.Unlock()
+
 	// An unreachable Lease can never be released, so it must not be renewed forever (promise P4). The cleanup can run
-	// because the leaseDriver has no reference to the Lease.
+	// because the driver has no reference to the Lease.
 	h.cleanup = runtime.AddCleanup(h, (*leaseDriver).abandon, ld)
 }
 
@@ -54,6 +59,7 @@ func (h *hold) open(ld *leaseDriver) {
 func (h *hold) until() time.Time {
 	h.driver.mu.Lock()
 	defer h.driver.mu.Unlock()
+
 	if h.gen != h.driver.state.Generation || h.isHandleClosedLocked() {
 		return h.end
 	}
@@ -65,6 +71,7 @@ func (h *hold) err() error {
 	if h.isHandleClosed() {
 		return ErrReleased
 	}
+
 	err := h.driver.check(h.gen)
 	runtime.KeepAlive(h)
 	return h.explainReleased(err)
@@ -75,6 +82,7 @@ func (h *hold) extend(ctx context.Context, ttl time.Duration) error {
 	if h.isHandleClosed() {
 		return ErrReleased
 	}
+
 	deadline := h.quorumDeadline()
 	err := h.retryWhileValid(ctx, deadline, func() error { return h.driver.extend(ctx, clock.CeilMillis(ttl), h.gen) })
 	runtime.KeepAlive(h)
@@ -95,6 +103,7 @@ func (h *hold) retryWhileValid(ctx context.Context, deadline time.Time, try func
 	if deadline.IsZero() {
 		return try()
 	}
+
 	ld := h.driver
 	until := func() time.Time { return earlier(deadline, time.Now().Add(ld.aliveFor(h.gen))) }
 	err := ld.l.retryForQuorum(ctx, until, try)
@@ -111,10 +120,13 @@ func (h *hold) retryBeforeRelease(ctx context.Context, deadline time.Time, try f
 		_ = try(ctx)
 		return
 	}
+
 	deadline = earlier(deadline, time.Now().Add(h.driver.aliveFor(h.gen)/2))
 	bounded, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
-	tryCtx := ctx // the first try gets its whole node timeout, as without the option
+
+	// The first try gets its whole node timeout, as it does without WithQuorumWait.
+	tryCtx := ctx
 	_ = h.retryWhileValid(ctx, deadline, func() error {
 		defer func() { tryCtx = bounded }()
 		return try(tryCtx)
@@ -173,6 +185,7 @@ func (h *hold) watch(base context.Context, cancel context.CancelCauseFunc) {
 		ld.cancel = cancel
 	}
 	ld.mu.Unlock()
+
 	if h.isNestedDuringShutdown() {
 		forwardShutdown(base, cancel)
 	}
@@ -186,9 +199,11 @@ func (h *hold) wanted() <-chan struct{} {
 	ld := h.driver
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
+
 	if h.gen != ld.state.Generation {
 		return nil // the lease has ended, so it is never wanted; a nil channel blocks forever
 	}
+
 	if ld.wanted == nil {
 		ld.wanted = make(chan struct{})
 		gen := h.gen // the goroutine must not keep h reachable, or a leaked Lease would be renewed forever
@@ -204,24 +219,26 @@ func (ld *leaseDriver) pollWanted(gen uint32) {
 	if ld.check(gen) != nil || l.nodes.IsClosed() {
 		return
 	}
+
 	for _, name := range ld.state.Names() {
 		if marker.NewReleaseRequest(l.nodes, name, ld.opts.bucket).IsFor(context.Background(), ld.state.ID) {
 			ld.mu.Lock()
 			defer ld.mu.Unlock()
-			if ld.state.Generation == gen {
+			if ld.state.Generation == gen { // after a hand-over, ld.wanted is the next holder's
 				ld.asked = true
 				close(ld.wanted)
 			}
 			return
 		}
 	}
+
 	l.settings.clock.AfterFunc(ld.state.TTL/3, func() { ld.pollWanted(gen) })
 }
 
 // isNestedDuringShutdown reports whether h is a nested lease that was acquired during a Shutdown.
 func (h *hold) isNestedDuringShutdown() bool { return h.handle != nil && h.handle.duringShutdown }
 
-// isHandleClosedLocked reports whether h was closed while other Leases of its leaseDriver remained open. h.driver.mu must be
+// isHandleClosedLocked reports whether h was closed while other Leases of its driver remained open. h.driver.mu must be
 // held.
 func (h *hold) isHandleClosedLocked() bool {
 	if h.handle != nil {
@@ -273,9 +290,11 @@ func (h *hold) lengthen(ctx context.Context) error { return h.driver.lengthen(ct
 
 // ticket implements Lease.Ticket. run is the run of the Lease.
 func (h *hold) ticket(ctx context.Context, validFor time.Duration, run jobRun) (string, error) {
+	// Refuse before anything is written. endForTicket checks again, since the lease may change during the offer.
 	if err := h.ifTransferable(run, func() {}); err != nil {
 		return "", err
 	}
+
 	ld := h.driver
 	ld.l.releases.enter()
 	defer ld.l.releases.leave()
@@ -283,6 +302,7 @@ func (h *hold) ticket(ctx context.Context, validFor time.Duration, run jobRun) (
 	if err != nil {
 		return "", err
 	}
+
 	h.cleanup.Stop()
 	ld.l.lines.RemoveHolder(&ld.inLine)
 	ld.l.notifyReleased(ctx, event)
@@ -295,24 +315,32 @@ func (h *hold) giveAway(ctx context.Context, validFor time.Duration, run jobRun)
 	ld := h.driver
 	ld.l.admissions.enter()
 	defer ld.l.admissions.leave()
+
 	record := marker.NewTicket(ld.l.nodes, ld.state.Name, ld.state.RoutingKey, ld.state.ID)
 	offer := ld.l.token()
 	record.LeaseTTL = ld.keyTTL()
+
 	began := clock.Read(ld.l.settings.clock)
 	lacking, err := record.Offer(ctx, &ld.state.Token, offer, validFor)
+	// Nothing repairs a ticket later. So if a node lacks the key, an extend sets it there, and the offer is repeated.
 	if lacking {
-		if extendErr := ld.extend(ctx, ld.opts.ttl, h.gen); extendErr == nil { // the extend sets the key on nodes that lack it
+		if extendErr := ld.extend(ctx, ld.opts.ttl, h.gen); extendErr == nil {
 			_, err = record.Offer(ctx, &ld.state.Token, offer, validFor)
 		}
 	}
+
 	if err == nil {
 		t, event, err = h.endForTicket(run)
 	}
 	if err != nil {
+		// Some nodes may have taken the offer. Their keys would block the lock for all of validFor if this process
+		// died.
 		record.Revoke(offer) //mutant:LongTicket skip
 		ld.cutToMaxTTL(began)
 		return t, event, cmp.Or(h.err(), err)
 	}
+
+	// The lease has ended, so there is no way back: the remaining writes must not depend on ctx.
 	ctx = context.WithoutCancel(ctx)
 	record.Confirm(ctx, offer)
 	run.handOn(ctx, &t)
@@ -326,16 +354,19 @@ func (h *hold) endForTicket(run jobRun) (t token.Ticket, event ReleaseEvent, err
 		s := &ld.state
 		now := clock.Read(ld.l.settings.clock)
 		event = ReleaseEvent{Names: s.Names(), Held: now.Mono - s.HeldSince.Mono, Left: s.Validity.Left(now.Instant)}
+
 		t = token.Ticket{Name: s.Name, Token: s.ID, Namespace: ld.l.namespace(), Group: ld.l.groupDigest(), Bucket: ld.opts.bucket, Recorded: true}
 		t.MinHold = max(0, clock.CeilMillis(s.MinHold-event.Held).Milliseconds())
 		if s.Fence != nil {
 			t.Fence = s.Fence.Value
 		}
+		// A crash marker has the token of the holder that wrote it, however many tickets have followed.
 		if s.Redeems != nil {
 			t.CrashMarker = s.Redeems.CrashMarker
 		} else if ld.hasCrashMarker {
 			t.CrashMarker = s.ID
 		}
+
 		h.end = s.Validity.Until()
 		h.givenAway.Store(true)
 		ld.cancelAll(ErrGivenAway)
@@ -364,6 +395,7 @@ func (h *hold) ifTransferable(run jobRun, do func()) error {
 		do()
 	}
 	ld.mu.Unlock()
+
 	ld.apply(&fx)
 	return h.explainReleased(err)
 }

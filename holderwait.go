@@ -7,7 +7,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// This file measures for how long a call has waited for a holder. limits.go decides what follows from that.
+// This file measures for how long a call has waited for a holder, from its findings: the attempts and polls that showed
+// either a holder or an outage. limits.go decides what follows from that.
 
 // WithHolderWait limits how long Acquire waits for a holder. Unlike with [WithWait], an outage does not count, so callers
 // that have queued up in a quarantine still have time to wait for each other. The call returns [ErrHeld] once it has found
@@ -65,7 +66,7 @@ type holderTimer struct {
 	leftAt time.Time     // when the call began, or last found a holder
 
 	obstacle  obstacle  // the last finding
-	foundAt   time.Time // its time; that of a line may be from before the call
+	foundAt   time.Time // the time of that finding; a line's finding may be from before the call
 	metOutage bool      // some finding has been an outage
 }
 
@@ -79,6 +80,7 @@ func (t *holderTimer) note(found obstacle, at time.Time) {
 		t.left = t.leftBy(at)
 		t.leftAt = at
 	}
+
 	t.obstacle = found
 	t.foundAt = at
 	t.metOutage = t.metOutage || found == anOutage
@@ -93,6 +95,8 @@ func (t *holderTimer) noteVerdict(verdict error, at time.Time) {
 
 // noteFindings records the findings of the call's line, in their order.
 func (t *holderTimer) noteFindings(f waiters.Findings) {
+	// note ignores a finding that is older than the last. So an outage that is over comes before the holder, and one
+	// that lasts comes after it.
 	if f.Outage == nil {
 		t.note(anOutage, f.FailedAt)
 	}

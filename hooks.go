@@ -129,6 +129,7 @@ func (l *Locker) notifyLost(e LostEvent) {
 	if !hasHook(l.settings.hooks, lostHook) {
 		return
 	}
+
 	l.events.PostWithDrops(func(dropped int) func() {
 		e.Dropped = dropped
 		return callEach(l, lostHook, e)
@@ -177,12 +178,14 @@ func (l *Locker) notifyNode(v *node.Voter, up bool, e NodeEvent) {
 	if l.settings.hooks == nil {
 		return
 	}
+
 	post := l.events.PostNodeDown
 	pick := nodeDownHook
 	if up {
 		post = l.events.PostNodeUp
 		pick = nodeUpHook
 	}
+
 	if !hasHook(l.settings.hooks, pick) {
 		post(v, nil) // record the change anyway: the opposite hook depends on it
 		return

@@ -89,6 +89,7 @@ func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, er
 	if err := l.checkName(name); err != nil {
 		return s, err
 	}
+
 	key := l.settings.prefix + name
 	routingKey := l.nodes.RoutingKey(name, bucket)
 	var answers []node.Answer
@@ -96,9 +97,11 @@ func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, er
 		answers, err = l.nodes.Ask(ctx, nil, func(int) backend.Call { return inspect.Call(key, routingKey) })
 		return err
 	})
+	// Without a quorum the Status still shows what each node has answered.
 	if err != nil && !errors.Is(err, ErrNoQuorum) {
 		return s, err
 	}
+
 	at := make([]*node.Voter, len(l.nodes.Voters))
 	for i, v := range l.nodes.Voters {
 		at[i] = v.ForKey(routingKey)
@@ -111,7 +114,7 @@ func (l *Locker) inspectIn(ctx context.Context, name, bucket string) (Status, er
 // nthLongest sorts ttls and returns the n-th longest. A negative TTL means no expiry, and counts as the longest.
 func nthLongest(ttls []time.Duration, n int) time.Duration {
 	slices.Sort(ttls)
-	endless, _ := slices.BinarySearch(ttls, 0)
+	endless, _ := slices.BinarySearch(ttls, 0) // the negative TTLs sort first
 	if endless >= n {
 		return ttls[0]
 	}
@@ -139,12 +142,15 @@ const maxQueueListed = 1000
 func (s *Status) setWaiters(states []*inspect.State, need int) {
 	var all []inspect.Waiter
 	all, s.Unlisted = inspect.Waiters(states, need)
+
 	for _, w := range all {
 		s.Waiting = append(s.Waiting, Waiting(w))
 		if w.Fair {
 			s.Queue = append(s.Queue, w.String())
 		}
 	}
+
+	// The nodes know only the first caller of each process, and how many follow. Those are listed as bare IDs.
 	for _, w := range all {
 		if w.Fair {
 			room := maxQueueListed - len(s.Queue)
@@ -160,12 +166,16 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 	s := Status{Name: name}
 	need := l.nodes.Majority
 	known := 0
+
+	// Collect one TTL for each node that shows a holder: by token for writers and readers, and together for foreign
+	// keys.
 	ttls := make(map[string][]time.Duration)
 	shared := make(map[string][]time.Duration)
 	labels := make(map[string]string)
 	var foreign []time.Duration
 	var foreignType string
 	var states []*inspect.State
+
 	for i := range answers {
 		a := &answers[i]
 		ns := NodeStatus{Node: l.nodes.Names[i], Err: a.Err}
@@ -176,14 +186,16 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 			if !quarantined || state.Type != "none" {
 				known++ // a node in quarantine may have lost the key, so a missing key proves nothing there
 			}
+
 			ns.Token = state.Value
 			ns.Label = state.Label
 			ns.TTL = state.TTL
 			ns.Type = state.Type
 			if w, reserved := inspect.ReservedFor(state); reserved {
-				ns.Token = ""
+				ns.Token = "" // a reservation is stored in the lock's key, but is no holder
 				ns.Reserved = w.String()
 			}
+
 			ns.Shared = state.Readers
 			for _, id := range ns.Shared {
 				shared[id] = append(shared[id], ns.TTL)
@@ -197,11 +209,15 @@ func (l *Locker) statusOf(name string, answers []node.Answer, at []*node.Voter) 
 				foreignType = ns.Type
 			}
 		}
+
 		ns.Quarantined = quarantined
 		s.Nodes = append(s.Nodes, ns)
 	}
+
 	s.Known = known >= need
 	s.setWaiters(states, need)
+
+	// A holder needs a quorum. Its lock lasts until fewer than that have the key, which is the need-th longest TTL.
 	if len(foreign) >= need {
 		s.Held = true
 		s.Foreign = foreignType
@@ -257,6 +273,7 @@ func (l *Locker) list(ctx context.Context, pattern string, find func(context.Con
 	if err := checkPattern(pattern); err != nil {
 		return nil, err
 	}
+
 	var all []Status
 	err := find(ctx, l.nodes, pattern, func(name string, answers []node.Answer, at []*node.Voter) {
 		if s := l.statusOf(name, answers, at); wanted(s) && l.checkName(name) == nil {
@@ -264,7 +281,7 @@ func (l *Locker) list(ctx context.Context, pattern string, find func(context.Con
 		}
 	})
 	if err == nil {
-		err = l.nodes.RequireInForce(ctx, pattern, "") // afterwards, since a scan may outlast a change of the nodes
+		err = l.nodes.RequireInForce(ctx, pattern, "") // after the scan, which may outlast a change of the nodes
 	}
 	if err != nil {
 		return nil, err
@@ -300,9 +317,12 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 	if token == "" || len(token) > maxToken {
 		return &ConfigError{"token", "", "must be the holder's token, which Inspect shows"}
 	}
+
 	if err := l.nodes.RequireInForce(ctx, name, l.settings.lock.bucket); err != nil {
 		return err
 	}
+
+	// If this Locker has the lease, it must stop handing it over before the keys go.
 	key := l.settings.prefix + name
 	l.lines.MarkBroken(name, token)
 	answers, err := l.nodes.Ask(ctx, nil, func(int) backend.Call {
@@ -312,6 +332,8 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 		return err
 	}
 	l.lines.NotifyBroken(key, l.settings.lock.bucket)
+
+	// A key that was absent counts as deleted, so Break can be repeated.
 	e := &QuorumError{Name: name, N: len(l.nodes.Voters), Need: l.nodes.Majority}
 	var all *multierror.Error
 	for i := range answers {
@@ -325,6 +347,7 @@ func (l *Locker) Break(ctx context.Context, name, token string) error {
 			all = appendNode(all, l.nodes.Names[i], "break", a.Err)
 		}
 	}
+
 	if e.Granted >= e.Need {
 		return nil
 	}

@@ -92,6 +92,7 @@ func (le *Lease) Err() error { return le.hold.err() }
 // answers after the node timeout still extends the lease, although Extend has failed. With [WithQuorumWait], Extend tries
 // again while the lease is valid.
 func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
+	// ttl has to pass the checks of WithTTL, except that it may be below the min hold: Extend never shortens a lease.
 	opts := *le.hold.options()
 	opts.ttl = ttl
 	if opts.minHold > ttl {
@@ -100,6 +101,7 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	if err := opts.check(&le.l.settings); err != nil {
 		return err
 	}
+
 	return le.hold.extend(ctx, ttl)
 }
 
@@ -113,6 +115,7 @@ func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 func (le *Lease) Context() context.Context {
 	le.mu.Lock()
 	defer le.mu.Unlock()
+
 	if le.ctx == nil {
 		inner, cancel := context.WithCancelCause(context.WithoutCancel(le.base))
 		le.hold.watch(le.base, cancel)
@@ -134,6 +137,7 @@ func (c *leaseContext) Err() error {
 	if err := c.Context.Err(); err != nil {
 		return err
 	}
+
 	if err := c.lease.Err(); err != nil {
 		c.cancel(err)
 	} else if c.lease.hold.isAskedToStop() {
@@ -160,8 +164,10 @@ func (c *leaseContext) Value(key any) any {
 	return c.Context.Value(key)
 }
 
+// leaseKey is the context key of the innermost lease.
 type leaseKey struct{}
 
+// heldKey is the context key of the innermost valid lease on one lock of one Locker.
 type heldKey struct {
 	l    *Locker
 	name string
@@ -208,23 +214,29 @@ func (le *Lease) do(ctx context.Context, fn func(ctx context.Context) error) err
 			_ = le.Release(ctx)
 		}
 	}()
+
 	fnErr := le.run(ctx, fn)
 	finished = true
+
+	// Read the lease's error before the release, after which it would be ErrReleased.
 	lost := le.Err()
 	if le.ownsRun() {
 		le.markOutcome(ctx, fnErr, lost)
 	}
+
+	// The release may be the first to find the keys gone. Its other errors do not affect the work, which is done.
 	releaseErr := le.Release(ctx)
 	if gone, ok := errtype.As[*LostError](releaseErr); ok && lost == nil {
 		lost = gone
 	}
+
 	switch {
 	case lost == nil:
 		return fnErr
 	case fnErr == nil:
 		return lost
 	case errors.Is(fnErr, lost):
-		return fnErr
+		return fnErr // fn has returned the cause of its context, which is not to appear twice
 	}
 	return errors.Join(fnErr, lost)
 }
@@ -238,6 +250,7 @@ func (le *Lease) run(ctx context.Context, fn func(ctx context.Context) error) er
 		stop()
 		cancel(nil)
 	}()
+
 	return fn(&leaseContext{Context: inner, lease: le, cancel: cancel})
 }
 

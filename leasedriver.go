@@ -20,17 +20,22 @@ import (
 	"github.com/redlock-go/redlock/internal/core/waiters"
 )
 
-// This file has the leaseDriver, which drives the protocol.State of one token.
+// This file has the leaseDriver, which connects the state machine of one token (protocol.State) to the nodes, the
+// scheduler and the callers. An arrow means "refers to or contains":
 //
-//	request ──► attempt ──► leaseDriver ◄── hold ◄── Lease
+//	request ───► attempt ───► leaseDriver ◄─── hold ◄─── Lease
+//	└─ while acquiring ┘                       └ while held ─┘
 //
-// A call (request) waits, and makes attempts. An attempt runs one vote (redlock.go, attempt.go, split.go). The leaseDriver of an
-// attempt that has won renews the lease and ends it (renewal.go, long.go, sweep.go, loss.go, release.go). A hold is the share of
-// one Lease in it (hold.go, reentry.go). Only these files take leaseDriver.mu or read leaseDriver.state, which test/repo checks.
+//   - A request is one call of Acquire or a variant. It waits, and makes attempts.
+//   - An attempt asks the nodes for the lock, with a new token (redlock.go, attempt.go, split.go).
+//   - The driver of an attempt that has won renews the lease and ends it (renewal.go, long.go, sweep.go, loss.go,
+//     release.go).
+//   - A hold is one Lease's share of the driver, which hand-overs and reentry give to several (hold.go, reentry.go).
+//
+// Only these files take the driver's mutex or read its state, which test/repo checks.
 
-// leaseDriver drives the state of one token. It guards the state with a mutex, submits calls to the nodes, receives their
-// answers, and wakes the goroutine that waits for a verdict. One allocation serves both an attempt and the lease that
-// it becomes.
+// leaseDriver guards the state of one token with a mutex, submits calls to the nodes, receives their answers, and wakes
+// the goroutine that waits for a verdict. One allocation serves both an attempt and the lease that it becomes.
 type leaseDriver struct {
 	mu    sync.Mutex
 	state protocol.State
@@ -61,8 +66,8 @@ type leaseDriver struct {
 
 	sweeping atomic.Bool // sweepAt is inspecting another token's key that blocks the renewals on a node
 
-	due    schedule.Entry[*leaseDriver]
-	inLine waiters.Holder[*leaseDriver]
+	due    schedule.Entry[*leaseDriver] // the lease's place in the scheduler
+	inLine waiters.Holder[*leaseDriver] // the lease as this Locker's waiters see it
 
 	inline inlineBuffers
 }
@@ -70,7 +75,7 @@ type leaseDriver struct {
 // waiter is a call's place in its line.
 type waiter = waiters.Waiter[*leaseDriver, *lockSettings]
 
-// inlineNodes is the largest number of nodes for which an attempt needs no allocation besides its leaseDriver.
+// inlineNodes is the largest number of nodes for which an attempt needs no allocation besides its own.
 const inlineNodes = 5
 
 type inlineBuffers struct {
@@ -79,7 +84,7 @@ type inlineBuffers struct {
 	sent  [inlineNodes]bool
 }
 
-// init prepares the leaseDriver of a new attempt. opts must not be modified afterwards.
+// init prepares the driver of a new attempt. opts must not be modified afterwards.
 func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 	n := len(l.nodes.Voters)
 	ld.l = l
@@ -87,34 +92,42 @@ func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 	ld.maxHold = opts.maxHold
 	ld.renew = opts.renew
 	ld.decided = l.newSignal()
+
 	s := &ld.state
 	ld.due.Lease = ld
 	ld.inLine.Lease = ld
 	ld.inLine.Token = &s.Token
+
 	s.SetKeys(l.settings.prefix, name)
 	s.ID = l.token()
 	s.RoutingKey = cmp.Or(opts.bucket, s.Key)
 	s.TTL = opts.ttl
 	s.Rules = l.rules
 	s.MinHold = opts.minHold
+
 	if opts.byValue != nil {
 		s.TakeValue(opts.byValue)
 	} else if l.settings.isLong(opts.ttl) {
-		s.ID = token.MarkLong(s.ID)
+		s.ID = token.MarkLong(s.ID) // lets others tell its key from a ticket's, and delete it if it is left over
 	}
 	if opts.label != "" {
 		s.Label = opts.label
 		s.LabelKey = backend.LabelKey(s.Key)
 	}
+
+	// The fencing counter must outlast the keys and a quarantine, since a node without it falls back on its clock.
 	if opts.fencing {
 		s.AskForFence(n, l.nodes.Deployment.Quarantine)
 		if opts.fair {
-			s.Fence.Block = 1 // it is never handed over
+			s.Fence.Block = 1 // a fair lease is never handed over, so it reserves no tokens for further holders
 		}
 		//mutant:ShortCounter s.Fence.Keep = max(10*opts.ttl, time.Hour)
 	}
-	s.TTL = min(opts.ttl, l.settings.maxTTL) // after AskForFence, whose counter must outlast the keys
+
+	// The attempt asks for at most the max TTL (long.go). The TTL is cut only now, since AskForFence needs all of it.
+	s.TTL = min(opts.ttl, l.settings.maxTTL)
 	ld.prepareFor(opts.ttl)
+
 	if n <= inlineNodes {
 		s.Nodes = ld.inline.nodes[:n]
 		s.Sent = ld.inline.sent[:n]
@@ -131,6 +144,7 @@ func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 func (ld *leaseDriver) Answered(c *node.Call, a *node.Answer) {
 	i := int(c.Node)
 	var fx effects
+
 	ld.mu.Lock()
 	switch c.Op {
 	case backend.Acquire:
@@ -139,25 +153,28 @@ func (ld *leaseDriver) Answered(c *node.Call, a *node.Answer) {
 			ld.signal()
 		}
 		if ld.state.RepairAt != 0 {
-			ld.schedule() // the refusal may have come after the win
+			ld.schedule() // a refusal that comes after the win brings the first renewal forward
 		}
+
 	case backend.Extend:
 		fx = ld.handleExtendOutcome(ld.state.RecordExtend(i, c.Seq, a, clock.Read(ld.l.settings.clock)))
 		if ld.state.AwaitsRefill() || ld.state.RepairAt != 0 {
-			ld.schedule() // the answer may have come after the verdict
+			ld.schedule() // even an answer after the verdict may bring the next round forward
 		}
 		if ld.decided != nil && ld.isDoneExtending() {
 			ld.signal() // only awaitAllNodes waits in these phases
 		}
-	case backend.Raise:
+
+	case backend.Raise: // the write-back of a fencing token
 		if ld.state.Phase != protocol.Acquiring || ld.state.Fence.WriteBack.Verdict != vote.Undecided {
 			break
 		}
 		if verdict := ld.state.RecordWriteBack(i, a); verdict != vote.Undecided {
 			ld.signal()
 		}
+
 	case backend.Release, node.OpRecheck:
-		if a.Reply != nil && a.Reply.Woken {
+		if a.Reply != nil && a.Reply.Woken { // the release has woken a waiter of an older version of this library
 			ld.l.lines.RecordLegacyWakeUp(&ld.inLine)
 		}
 		if outcome := ld.state.RecordRelease(i, c.Seq, a); outcome != protocol.ReleaseOpen && ld.result == protocol.ReleaseOpen {
@@ -165,18 +182,23 @@ func (ld *leaseDriver) Answered(c *node.Call, a *node.Answer) {
 			ld.signal()
 		}
 		if ld.state.Phase == protocol.Releasing && ld.result != protocol.ReleaseOpen && ld.awaitsAllDeletes() {
-			ld.signal()
+			ld.signal() // awaitOtherDeletes checks after each answer that follows the verdict
 		}
 	}
 	ld.mu.Unlock()
+
 	ld.apply(&fx)
+
+	// The other token may be a leftover that costs the lease this node's vote. Answered must not block, so the node is
+	// read in the background.
 	metOtherToken := c.Op == backend.Extend && a.Code == backend.Other
 	if metOtherToken && !ld.state.Ended.Load() {
 		ld.startSweep(i)
 	}
 }
 
-// isDoneExtending reports whether the lease was left, or is held and awaits no more answers. ld.mu must be held.
+// isDoneExtending reports whether the lease has ended without deleting its keys, or is held and awaits no more answers.
+// ld.mu must be held.
 func (ld *leaseDriver) isDoneExtending() bool {
 	if ld.state.Phase == protocol.Held {
 		return !ld.state.AwaitsAny()
@@ -193,7 +215,7 @@ func (l *Locker) newSignal() chan struct{} {
 }
 
 // recycleSignal returns ld.decided to the pool. ld.mu must be held, so that a concurrent signal cannot send on the
-// channel once another leaseDriver has it.
+// channel once another driver has it.
 func (ld *leaseDriver) recycleSignal() {
 	ld.drainSignal()
 	ld.l.signals.Put(ld.decided)
@@ -220,11 +242,13 @@ func (ld *leaseDriver) await(ctx context.Context) error {
 // awaitNodes waits for signal, which the nodes' answers trigger, for one node timeout. The wait is prolonged by
 // extraTime while a node that has not answered is still making progress. It returns ctx.Err() if ctx ends first.
 func (ld *leaseDriver) awaitNodes(ctx context.Context, signal <-chan struct{}) (signalled bool, err error) {
+	// A caller that did the I/O itself has its answer already, and needs no timer.
 	select {
 	case <-signal:
 		return true, nil
 	default:
 	}
+
 	t := ld.l.getTimer(ld.l.settings.nodeTimeout)
 	defer ld.l.putTimer(t)
 	for {
@@ -288,6 +312,7 @@ type effects struct {
 
 // apply carries out effects. ld.mu must not be held.
 func (ld *leaseDriver) apply(fx *effects) {
+	// The deletes are submitted before the next waiter is woken, so that they precede its acquire on each node.
 	if fx.free {
 		ld.undo()
 	}
@@ -307,6 +332,7 @@ func (ld *leaseDriver) apply(fx *effects) {
 func (ld *leaseDriver) setReported(gen uint32, reported bool) (hasCrashMarker bool) {
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
+
 	if gen == ld.state.Generation {
 		ld.hiddenFromHooks = !reported
 	}
@@ -331,6 +357,7 @@ func (ld *leaseDriver) undo() {
 		if !undoes {
 			continue
 		}
+
 		v.Submit(&node.Call{Op: backend.Release, Node: int32(i), Token: &ld.state.Token, Undo: true}, clock.Quick(ld.l.settings.clock), false)
 	}
 }

@@ -7,7 +7,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file decides for how long an acquire goes on. It does no I/O and reads no clock.
+// This file decides for how long an acquire goes on; its caller is the retry loop in redlock.go. A call has two waits:
+// for a holder (WithWait or WithHolderWait), and for a quorum in an outage (WithQuorumWait). A job's next tick ends
+// both. The file does no I/O and reads no clock.
 
 // limits has all time limits of one call, apart from its context. The retry loop calls beginTry before each try, and
 // planRetry after one that has failed. A try that waits in a line also calls reviewWait whenever checkAt is reached.
@@ -18,7 +20,7 @@ type limits struct {
 	lastTryAt     time.Time     // ends the wait for a quorum just before the job's next tick; zero if there is none
 	hasHolderWait bool          // the call has WithHolderWait, so an outage does not count as a wait for a holder
 
-	// What the call has heard.
+	// These record the nodes' answers so far.
 	polledAt time.Time   // when the call began, or a quorum last answered a poll of its line
 	holder   holderTimer // applies only with hasHolderWait
 
@@ -61,7 +63,7 @@ func (lim *limits) beginTry(now time.Time) {
 	lim.checkAt = time.Time{}
 	if lim.queues {
 		lim.checkAt = lim.nextCheck(now)
-		lim.settleBy = lim.waitEnd // it stays for a last try, which is late already
+		lim.settleBy = lim.waitEnd // a last try after the wait keeps this deadline, since it is late already
 	}
 }
 
@@ -76,7 +78,8 @@ func (lim *limits) nextCheck(now time.Time) time.Time {
 
 	pause := min(holderCheck, lim.waitLeft(now))
 	if lim.holder.obstacle != aHolder {
-		pause = max(pause, holderCheck/10) // the timer stands still, so a tiny rest would make this a busy loop
+		// The time left is not counting down, so a tiny remainder would make this a busy loop.
+		pause = max(pause, holderCheck/10)
 	}
 	return now.Add(pause)
 }
@@ -146,6 +149,7 @@ const pausePoll = 5 * time.Second
 func (lim *limits) planRetry(f failure, now time.Time) (retryKind, time.Time) {
 	lim.holder.noteVerdict(f.err, now)
 
+	// A caller that was not admitted tries again only if its wait outlasts the obstacle, such as a crash pause.
 	blockedFor := retryAfter(f.err)
 	mayBeAdmitted := f.backoff > 0 && lim.waitLeft(now) >= max(f.backoff, blockedFor)
 
@@ -169,6 +173,7 @@ func (lim *limits) resumesHolderWait(f failure, now time.Time) bool {
 	if !lim.hasHolderWait || isFinal(f.err) || lim.waitLeft(now) <= 0 {
 		return false
 	}
+
 	lastTryMetHolder := !lim.queues && errors.Is(f.err, ErrHeld)
 	return lastTryMetHolder || lacksQuorum(f.err)
 }

@@ -40,9 +40,9 @@ type Locker struct {
 	log            *events.Log
 	nodeLogs       []*events.NodeLog // by node
 	events         *events.Dispatcher
-	token          func() string
-	timers         sync.Pool // of *time.Timer
-	signals        sync.Pool // of chan struct{}
+	token          func() string // returns a new token; with a reused one, a late delete could free a later lease
+	timers         sync.Pool     // of *time.Timer
+	signals        sync.Pool     // of chan struct{}
 
 	admissions activity      // calls that may have to undo their writes; Close waits for them, so that the undo is sent
 	releases   activity      // Release and Ticket calls whose nodes or hooks have not finished
@@ -71,6 +71,7 @@ func New(nodes []Node, opts ...Option) (*Locker, error) {
 	if err := errors.Join(checkNodes(nodes), set.complete()); err != nil {
 		return nil, err
 	}
+
 	l := &Locker{settings: set, rules: rules{set.drift}, token: token.Dated(set.clock), outage: newOutage(), stopping: make(chan struct{})}
 	l.sched = schedule.New[*leaseDriver](set.clock)
 	l.log = events.NewLog(set.logger, set.clock)
@@ -78,6 +79,7 @@ func New(nodes []Node, opts ...Option) (*Locker, error) {
 	for _, n := range nodes {
 		l.nodeLogs = append(l.nodeLogs, l.log.ForNode(n.dialer.Node()))
 	}
+
 	l.nodes = nodeset.New(sites(nodes), set.nodeSettings(len(nodes), l.sched.HasLeases), l.handleNodeEvent)
 	l.carrier = nodeset.Carry(l.nodes, commandAPI{l})
 	l.subscriptions = waiters.NewSubscriptions(l.nodes)
@@ -100,6 +102,7 @@ func (s *settings) nodeSettings(n int, holds func() bool) nodeset.Settings {
 	case s.bestEffort:
 		mode = seal.BestEffort
 	}
+
 	return nodeset.Settings{
 		Mode: mode, Prefix: s.prefix, Bucket: s.lock.bucket, MaxTTL: s.maxTTL, List: s.list, Timeout: s.nodeTimeout, Clock: s.clock, Failed: appendNode,
 		Majority: need, Holds: holds, Reader: diag.Reader{Redsync: s.lock.byValue != nil},

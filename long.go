@@ -21,6 +21,7 @@ func (ld *leaseDriver) prepareFor(ttl time.Duration) {
 	if !ld.l.settings.isLong(ttl) {
 		return
 	}
+
 	if ld.state.Long == nil {
 		ld.state.Long = &protocol.Long{MaxTTL: ld.l.settings.maxTTL, TrustsExpiry: ld.opts.byValue != nil}
 	}
@@ -33,20 +34,25 @@ func (ld *leaseDriver) lengthen(ctx context.Context, gen uint32) error {
 	if !ld.l.settings.isLong(ld.opts.ttl) { //mutant:NeverLengthened true
 		return nil
 	}
+
+	// A lease that renews itself gets the whole TTL with a later round if this one fails. A lease without renewal has
+	// no later round, and a min hold or a redeemed ticket relies on the keys from the start.
 	ld.mu.Lock()
 	done := ld.state.IsLengthened()
 	reliesOnTTL := !ld.renew || ld.state.MinHold > 0 || ld.state.Redeems != nil //mutant:UnconfirmedTTL false
 	ld.mu.Unlock()
 	if done {
-		return nil
+		return nil // the lease was handed over with keys that had just been lengthened
 	}
+
 	if !reliesOnTTL {
 		ld.sendLengthening(ctx, gen)
 		return nil
 	}
+
 	err := ld.extend(ctx, ld.opts.ttl, gen)
 	if errors.Is(err, ErrLost) {
-		return ld.l.lateError(ld.state.Name, "extend")
+		return ld.l.lateError(ld.state.Name, "extend") // the caller has had no lease that it could lose
 	}
 	if err == nil && ld.opts.byValue != nil {
 		ld.awaitAllNodes(ctx)
@@ -63,6 +69,7 @@ func (ld *leaseDriver) sendLengthening(ctx context.Context, gen uint32) {
 	if !sent { // the lease has ended, or was handed over with a renewal in flight
 		return
 	}
+
 	timeout := l.getTimer(l.settings.nodeTimeout)
 	defer l.putTimer(timeout)
 	for range l.nodes.Majority {
@@ -79,6 +86,7 @@ func (ld *leaseDriver) sendLengthening(ctx context.Context, gen uint32) {
 
 // isKeptAlive reports whether the scheduler renews or refreshes the lease. ld.mu must be held.
 func (ld *leaseDriver) isKeptAlive() bool {
+	// Even without renewal long keys are refreshed, since a node that loses them is quarantined only for a max TTL.
 	refreshes := ld.state.NeedsRefresh() && !ld.abandoned //mutant:NoRefresh false
 	return ld.renew || refreshes
 }
@@ -108,8 +116,9 @@ func (ld *leaseDriver) keyTTL() time.Duration {
 	return ld.state.KeyTTL(ld.opts.ttl, now.Instant)
 }
 
-// cutToMaxTTL limits the lease's validity to the max TTL after a failed offer, since any caller may have shortened the
-// keys of an unconfirmed offer. Only a lease of package redsync can be longer than that.
+// cutToMaxTTL limits the lease's validity to the max TTL after a failed Ticket call, since any caller may have
+// shortened the keys of a ticket that was offered and never confirmed. Only a lease of package redsync can be longer
+// than that.
 func (ld *leaseDriver) cutToMaxTTL(offered clock.Moment) {
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
@@ -124,15 +133,18 @@ func (ld *leaseDriver) awaitAllNodes(ctx context.Context) {
 	if ld.opts.byValue.FailsFast {
 		return
 	}
+
 	ld.mu.Lock()
 	ld.decided = ld.l.newSignal()
 	done := ld.isDoneExtending()
 	ld.mu.Unlock()
+
 	if !done {
 		ctx, cancel := context.WithTimeout(ctx, ld.opts.ttl/20)
 		defer cancel()
 		_ = ld.await(ctx) // the lease is valid without these answers
 	}
+
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
 	ld.recycleSignal()
@@ -152,6 +164,7 @@ func (ld *leaseDriver) awaitsAllDeletes() bool {
 func (ld *leaseDriver) awaitOtherDeletes() {
 	grace := ld.l.getTimer(unlockGrace)
 	defer ld.l.putTimer(grace)
+
 	for ld.awaitsConnectedNode() {
 		select {
 		case <-ld.decided:
@@ -165,9 +178,11 @@ func (ld *leaseDriver) awaitOtherDeletes() {
 func (ld *leaseDriver) awaitsConnectedNode() bool {
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
+
 	if ld.result == protocol.ReleaseOpen || ld.result == protocol.ReleaseNoQuorum {
 		return false
 	}
+
 	for i, v := range ld.l.nodes.Voters {
 		if ld.state.Awaits(i) && v.ForKey(ld.state.RoutingKey).Serves() {
 			return true

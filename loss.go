@@ -11,25 +11,31 @@ import (
 // leaseDriver.end. release.go has the orderly end.
 
 // end ends a held lease and cancels its Contexts; for any other phase it does nothing. The state machine decides what
-// becomes of the keys (protocol.Ending). If they are to be deleted later, the lease stays in the scheduler. After
-// RanOut the scheduler deletes them. Otherwise it only lets Shutdown wait for the holder's release. ld.mu must be held.
+// becomes of the keys (protocol.Ending). ld.mu must be held.
 func (ld *leaseDriver) end(reason LostReason) (fx effects) {
 	s := &ld.state
 	if s.Phase != protocol.Held {
 		return fx
 	}
+
 	now := clock.Quick(ld.l.settings.clock)
 	ld.lost = ld.lostError(reason, "extend")
 	if reason == LostNoQuorum {
 		ld.lost.Nodes = ld.whyUnrenewed()
 	}
+
 	s.End(endingOf(reason))
 	fx.lost = ld.lost
 	fx.held = now.Mono - s.HeldSince.Mono
 	fx.hiddenFromHooks = ld.hiddenFromHooks
 	ld.cancelAll(fx.lost)
 	ld.wakeExtenders()
+
+	// If the keys are left on the nodes, no delete follows that would wake this Locker's next waiter.
 	fx.wakeNext = s.Phase == protocol.Left
+
+	// A lease whose keys are to be deleted later stays in the scheduler. After RanOut the scheduler deletes them.
+	// Otherwise the entry only lets Shutdown wait for the holder's release.
 	if s.AwaitsDelete() {
 		ld.scheduleEnded(now)
 		return fx
@@ -65,6 +71,7 @@ func (ld *leaseDriver) expiryReason() LostReason {
 
 // lostError returns the error of a lease that was lost in a round of op. ld.mu must be held.
 func (ld *leaseDriver) lostError(reason LostReason, op string) *LostError {
+	// A lease that is kept alive expires without a failed or pending round only if this process did not run in time.
 	stalled := reason == LostExpired && ld.isKeptAlive() && !ld.state.TrustsExpiry()
 	return &LostError{Names: ld.state.Names(), Reason: reason, Until: ld.state.Validity.Until(), Nodes: ld.nodeErrors(op), Stalled: stalled}
 }
@@ -76,12 +83,13 @@ func (ld *leaseDriver) Expire(now clock.Moment) bool {
 	ld.mu.Lock()
 	switch s := &ld.state; {
 	case s.Phase != protocol.Held:
-	case s.Validity.Left(now.Instant) <= s.Margin():
+	case s.Validity.Left(now.Instant) <= s.Margin(): // the margin allows for a timer that fires late
 		fx = ld.end(ld.expiryReason())
 	case ld.maxHold > 0 && now.Since(s.HeldSince) >= ld.maxHold:
 		fx = ld.end(LostMaxHold)
 	}
 	ld.mu.Unlock()
+
 	ld.apply(&fx)
 	return fx.lost != nil
 }
@@ -101,6 +109,7 @@ func (ld *leaseDriver) aliveFor(gen uint32) time.Duration {
 	now := clock.Read(ld.l.settings.clock)
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
+
 	if gen != ld.state.Generation || ld.state.Phase != protocol.Held {
 		return 0
 	}
@@ -113,12 +122,14 @@ func (ld *leaseDriver) checkLocked(gen uint32) (fx effects, err error) {
 	if gen != s.Generation {
 		return fx, ErrReleased
 	}
+
 	if s.Phase == protocol.Held {
 		if s.IsAlive(clock.Read(ld.l.settings.clock).Instant) {
 			return fx, nil
 		}
 		fx = ld.end(ld.expiryReason())
 	}
+
 	if ld.lost != nil {
 		return fx, ld.lost
 	}
@@ -132,6 +143,7 @@ func (ld *leaseDriver) endForClose() []string {
 	unreleased := fx.lost != nil || ld.state.AwaitsRelease()
 	ld.mu.Unlock()
 	ld.apply(&fx)
+
 	if unreleased {
 		return ld.state.Names()
 	}
@@ -146,11 +158,13 @@ func (ld *leaseDriver) abandon() {
 		ld.mu.Unlock()
 		return
 	}
+
 	held := ld.state.Phase == protocol.Held
 	ld.renew = false
 	ld.abandoned = true
 	hasKeys := held || ld.state.AwaitsRelease()
-	if hasKeys && ld.opts.byValue != nil { // a redsync lock is meant to stay until it expires, so just forget it
+	// A mutex of package redsync is meant to stay until it expires, so it is forgotten without a warning.
+	if hasKeys && ld.opts.byValue != nil {
 		if held {
 			ld.state.End(protocol.LeftToExpire)
 		}
@@ -158,6 +172,7 @@ func (ld *leaseDriver) abandon() {
 		held = false
 	}
 	ld.mu.Unlock()
+
 	if held {
 		ld.l.log.Warn("abandoned", "redlock: a lease became unreachable without Release; it is no longer renewed, and expires with its TTL",
 			"name", ld.state.Name)
@@ -190,6 +205,7 @@ func (ld *leaseDriver) takeExpiredKeys(now clock.Moment) (free bool) {
 		ld.scheduleEnded(now)
 		return false
 	}
+
 	ld.l.sched.Drop(&ld.due)
 	return s.KeepUntilExpiry.Swap(false)
 }

@@ -41,6 +41,8 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 	if len(r.names) == 0 {
 		return nil, &ConfigError{"names", "none", "give at least one"}
 	}
+
+	// applyOptions also checks r.name and finds its outer lease, so it runs for each name.
 	for i, name := range r.names {
 		r.name = name
 		if i > 0 {
@@ -56,6 +58,8 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 			return nil, err
 		}
 	}
+
+	// A single name is an ordinary lock, to which all options apply.
 	r.name = r.names[0]
 	if len(r.names) == 1 {
 		r.kind = kindExclusive
@@ -63,6 +67,7 @@ func (l *Locker) AcquireAll(ctx context.Context, names []string, opts ...LockOpt
 	} else if err := l.fitOptions(callAll, &r.opts, &noOptions); err != nil {
 		return nil, err
 	}
+
 	return r.dispatch(ctx)
 }
 
@@ -71,7 +76,9 @@ func (r *request) checkSameBucket(name string) error {
 	if r.opts.bucket != "" {
 		return nil
 	}
+
 	for _, v := range r.l.nodes.Voters {
+		// On a Cluster each bucket has its own voter. Any other node has one for all keys.
 		first := v.ForKey(r.l.settings.prefix + r.names[0])
 		other := v.ForKey(r.l.settings.prefix + name)
 		if first != other {

@@ -76,6 +76,7 @@ func ParseNodes(urls ...string) ([]Node, error) {
 	if len(urls) == 0 {
 		return nil, &ConfigError{"nodes", "none", "give the address of at least one Redis master"}
 	}
+
 	nodes := make([]Node, 0, len(urls))
 	var errs []error
 	for i, s := range urls {
@@ -87,6 +88,7 @@ func ParseNodes(urls ...string) ([]Node, error) {
 		}
 		nodes = append(nodes, voters...)
 	}
+
 	if len(errs) > 0 {
 		return nil, errors.Join(errs...)
 	}
@@ -100,6 +102,7 @@ func parseNode(url string) ([]Node, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	var nodes []Node
 	switch {
 	case a.Cluster != nil:
@@ -116,6 +119,8 @@ func parseNode(url string) ([]Node, error) {
 	default:
 		nodes = []Node{Master(a.Server)}
 	}
+
+	// ParseNodes makes its own ConfigError, with the index and the address, so only the text is passed on.
 	if e, ok := errtype.As[*ConfigError](nodes[0].err); ok {
 		return nil, errors.New(strings.TrimSpace(e.What + " " + e.Rule))
 	}
@@ -135,8 +140,9 @@ func Master(opt *redis.Options) Node {
 	if opt == nil {
 		return Node{err: &ConfigError{"node", "nil options", "give the address of a Redis master"}}
 	}
+
 	d := redisconn.New(opt)
-	n := Node{dialer: d, where: d.Where()} // like the name, as it was written
+	n := Node{dialer: d, where: d.Where()} // the address as it was written, like the node's name
 	if opt.Dialer == nil && d.Options.Network == "tcp" {
 		switch addr, err := config.HostPort(d.Options.Addr, config.ServerPort); {
 		case err == nil:
@@ -168,6 +174,8 @@ func Client(c *redis.Client) Node {
 	if sentinel.IsFailoverClient(c) {
 		return NodeOver(sentinel.OfClient(c))
 	}
+
+	// The default dialer of go-redis is bound to the client's DialTimeout, but the Locker has its own timeouts.
 	own := *c.Options()
 	if redisconn.IsDefaultDialer(own.Dialer) {
 		own.Dialer = nil
@@ -224,6 +232,7 @@ func UniversalOptions(opt *redis.UniversalOptions) []Node {
 	if opt == nil {
 		return []Node{Master(nil)}
 	}
+
 	own := *opt // Failover and Cluster write a default into Addrs
 	switch {
 	case own.MasterName != "":

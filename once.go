@@ -152,6 +152,7 @@ func (e *DoneError) Error() string {
 	if e.Label != "" {
 		fmt.Fprintf(&b, " by %s", e.Label)
 	}
+
 	switch {
 	case e.Outcome == RunLost:
 		b.WriteString("; that run was lost: it may have finished, but no outcome was recorded; see its host's log")
@@ -160,6 +161,7 @@ func (e *DoneError) Error() string {
 	case e.Outcome == RunFailed:
 		b.WriteString("; that run failed")
 	}
+
 	if e.Tick.IsZero() {
 		fmt.Fprintf(&b, "; the next run may begin in %v", e.RetryAfter.Round(time.Second))
 	}
@@ -209,6 +211,7 @@ func (e *OverdueError) Error() string {
 	if e.Label != "" {
 		holder += " by " + e.Label
 	}
+
 	return fmt.Sprintf("redlock: %q is held %s, and no run began in this period or for this tick; see whether the holder hangs, and limit the runs with %s",
 		e.Name, holder, diag.ForReader("WithMaxHold", "--max-hold"))
 }
@@ -222,6 +225,7 @@ func (r *request) explainOverdue(ctx context.Context, err error) error {
 	if r.job == nil || !errors.Is(err, ErrHeld) || errors.Is(err, context.Canceled) {
 		return err
 	}
+
 	if holder := r.job.FindOverdue(ctx); holder != nil {
 		return &OverdueError{Name: r.name, Since: holder.Since, Label: holder.Label, verdict: err}
 	}

@@ -362,6 +362,7 @@ func defaults() settings {
 func (s *settings) complete() error {
 	errs := []error{s.lock.err}
 	bad := func(what, value, rule string) { errs = append(errs, &ConfigError{what, value, rule}) }
+
 	if s.maxTTL == 0 {
 		s.maxTTL = defaultTTL
 	}
@@ -369,10 +370,14 @@ func (s *settings) complete() error {
 	if s.maxTTL < seal.MinTTL || s.maxTTL > clock.Longest {
 		bad("max TTL", s.maxTTL.String(), "must be from "+seal.MinTTL.String()+" to "+clock.Longest.String())
 	}
+
+	// Only the default TTL follows a short max TTL; one that was given makes long leases. From here on, given is to
+	// show only the options of a call, so it is cleared.
 	if s.lock.given&optTTL == 0 {
 		s.lock.ttl = min(s.lock.ttl, s.maxTTL)
 	}
 	s.lock.given = 0
+
 	if s.list < 0 || s.list > 1_000_000 {
 		bad("list version", strconv.Itoa(s.list), "must be from 0 to 1000000; each move to another list of nodes needs a higher version")
 	}
@@ -389,6 +394,7 @@ func (s *settings) complete() error {
 		bad("cache mode", "", "cannot be combined with best effort, which has no quarantine for a lost ledger; leave out "+
 			diag.ForReader("WithCacheMode or WithBestEffort", "--cache-mode or --best-effort"))
 	}
+
 	if s.clock == nil {
 		s.clock = clock.System()
 	}
@@ -398,6 +404,7 @@ func (s *settings) complete() error {
 	if !config.IsValidPrefix(s.prefix) {
 		bad("key prefix", "", config.PrefixRule)
 	}
+
 	errs = append(errs, s.lock.check(s))
 	return errors.Join(errs...)
 }
@@ -411,8 +418,9 @@ func (d Drift) isValid() bool {
 // apply applies the options of a call, and checks the result.
 func (opts *lockSettings) apply(given []LockOption, s *settings) error {
 	if len(given) == 0 {
-		return nil
+		return nil // New has checked the defaults
 	}
+
 	for _, opt := range given {
 		if opt == nil {
 			return &ConfigError{"option", "nil", "leave it out"}
@@ -425,6 +433,7 @@ func (opts *lockSettings) apply(given []LockOption, s *settings) error {
 // check validates the settings of a call. It first rounds the TTL up, so that none is truncated to zero (hazard H26).
 func (opts *lockSettings) check(s *settings) error {
 	opts.ttl = clock.CeilMillis(opts.ttl)
+
 	switch {
 	case opts.err != nil:
 		return opts.err
@@ -434,7 +443,7 @@ func (opts *lockSettings) check(s *settings) error {
 		return &ConfigError{"TTL", opts.ttl.String(), "must be at most ten years, " + clock.Longest.String() + "; a lease is renewed for as long as it is held"}
 	case s.drift.of(opts.ttl) >= opts.ttl:
 		return &ConfigError{"TTL", opts.ttl.String(), "must be longer than the allowance for clock drift, " + s.drift.of(opts.ttl).String()}
-	case s.drift.of(s.maxTTL) >= s.maxTTL && s.maxTTL >= seal.MinTTL:
+	case s.drift.of(s.maxTTL) >= s.maxTTL && s.maxTTL >= seal.MinTTL: // complete reports a max TTL below the minimum
 		return &ConfigError{"max TTL", s.maxTTL.String(), "must be longer than the allowance for clock drift, " + s.drift.of(s.maxTTL).String()}
 	case opts.wait < 0:
 		return &ConfigError{"wait", opts.wait.String(), "must not be negative; 0 does not wait, and " + diag.ForReader("Forever", "a run without --wait") + " waits without a limit"}
@@ -476,9 +485,11 @@ func FullJitter(first, most time.Duration) Backoff {
 	if first <= 0 || most <= 0 {
 		return nil
 	}
+
 	most = clock.Bound(most)
 	return func(attempt int) time.Duration {
 		ceiling := most
+		// The comparison uses most>>shift, since first<<shift could overflow.
 		if shift := attempt - 1; shift < 32 && first <= most>>shift {
 			ceiling = first << shift
 		}

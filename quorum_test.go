@@ -26,8 +26,8 @@ func forEachSequence(n int, votes []vote.Vote, f func([]vote.Vote)) {
 	fill(0)
 }
 
-// expectedVerdict is what a round should say when all votes are in, written down from the
-// promise (P1, P2) and not from the code.
+// expectedVerdict returns the verdict of a round that has all its votes. It is derived from promises P1 and P2 of
+// docs/design/safety.md, and not from the code.
 func expectedVerdict(seq []vote.Vote) vote.Verdict {
 	n := len(seq)
 	var granted, held, misconfigured int
@@ -43,6 +43,7 @@ func expectedVerdict(seq []vote.Vote) vote.Verdict {
 			misconfigured++
 		}
 	}
+
 	quorum := n/2 + 1
 	switch {
 	case granted >= quorum:
@@ -55,8 +56,7 @@ func expectedVerdict(seq []vote.Vote) vote.Verdict {
 	return vote.NoQuorum
 }
 
-// Every outcome in every order for N ≤ 7: the verdict, once given, stands, and
-// is given no later than it could be.
+// For all votes of up to 7 nodes, in every order, the verdict comes as early as possible and never changes.
 func TestRoundAllOutcomesAndOrders(t *testing.T) {
 	votes := []vote.Vote{vote.Granted, vote.Held, vote.Failed, vote.Misconfigured}
 	for n := 1; n <= 7; n++ {
@@ -74,12 +74,14 @@ func TestRoundAllOutcomesAndOrders(t *testing.T) {
 						t.Fatalf("%v: undecided after %d votes, although only %v is possible", seq, i+1, want)
 					}
 				}
+
 				want := expectedVerdict(seq)
-				// Failures are told from configuration as soon as a majority is
-				// out of reach, so which of the two it is may depend on the order.
+				// The round chooses between NoQuorum and BadConfig as soon as a quorum is out of reach, so that choice
+				// may depend on the order of the votes.
 				if decided != want && (want != vote.BadConfig || decided != vote.NoQuorum) && (want != vote.NoQuorum || decided != vote.BadConfig) {
 					t.Fatalf("%v: %v, want %v", seq, decided, want)
 				}
+
 				g, h, f, p := r.Counts()
 				if g+h+f+p != n || p != 0 {
 					t.Fatalf("%v: the tally %d %d %d %d does not add up to %d", seq, g, h, f, p, n)
@@ -89,8 +91,7 @@ func TestRoundAllOutcomesAndOrders(t *testing.T) {
 	}
 }
 
-// certainVerdict is the verdict that every completion of a prefix leads to, for the
-// two that the caller waits for: granted, and not granted.
+// certainVerdict returns the verdict that the first votes of n nodes make certain, or Undecided.
 func certainVerdict(prefix []vote.Vote, n int) vote.Verdict {
 	var granted, held, bad int
 	for _, v := range prefix {
@@ -103,6 +104,7 @@ func certainVerdict(prefix []vote.Vote, n int) vote.Verdict {
 			bad++
 		}
 	}
+
 	quorum := n/2 + 1
 	open := n - len(prefix)
 	switch {
@@ -154,8 +156,7 @@ func TestRoundExpire(t *testing.T) {
 	}
 }
 
-// Votes that replace each other come to what the same votes come to one by one, and
-// after the verdict nothing changes.
+// Recast gives the same verdict as casting the same votes one by one, and changes no verdict that has been given.
 func TestRoundRecast(t *testing.T) {
 	votes := []vote.Vote{vote.Pending, vote.Granted, vote.Held, vote.Failed, vote.Misconfigured, vote.Foreign}
 	for n := 1; n <= 5; n++ {

@@ -12,8 +12,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
-// This file lets a call go on while no quorum votes. The tries of a Locker that do so take turns, and the first that
-// reaches a quorum wakes the others. So the nodes see one of them, however many wait. A call in a line takes no turns.
+// This file lets a call go on while no quorum votes. The calls of a Locker that do so take turns, and the first that
+// reaches a quorum wakes the others. So the nodes see one of them, however many wait. A call that waits for a holder,
+// in a line, takes no turns.
 
 // WithQuorumWait sets for how long a call goes on while no quorum of the nodes votes: in a quarantine, while a server is
 // down, loading, stalled or being replaced, or while this process is too busy to read the answers in time. The default is
@@ -111,10 +112,15 @@ func (l *Locker) newQuorumWait(stop <-chan struct{}) quorumWait {
 // an error if ctx ends or the Locker stops.
 func (w *quorumWait) pause(ctx context.Context, verdict error, deadline time.Time) error {
 	w.end(verdict)
+
+	// Try when the quarantine ends, even without the turn: on a Cluster, the call that has it may wait for another
+	// bucket.
 	limit := time.Until(deadline)
 	if left := retryAfter(verdict); left > 0 {
-		limit = min(limit, left+time.Millisecond) // on a Cluster, the call that has the turn may wait for another bucket
+		limit = min(limit, left+time.Millisecond)
 	}
+
+	// Wait for the turn, and then for the pause that goes with it. An announcement or the limit ends either wait.
 	turn := w.outage.turn
 	for limit > 0 {
 		began := time.Now()
@@ -122,7 +128,7 @@ func (w *quorumWait) pause(ctx context.Context, verdict error, deadline time.Tim
 		select {
 		case turn <- struct{}{}:
 			w.hasTurn = true
-			turn = nil
+			turn = nil // disables this case
 			limit = min(limit-time.Since(began), w.outage.nextPause())
 		case <-timer.C:
 			limit = 0
@@ -135,6 +141,7 @@ func (w *quorumWait) pause(ctx context.Context, verdict error, deadline time.Tim
 		}
 		timer.Stop()
 	}
+
 	w.announced = *w.outage.announced.Load()
 	return nil
 }
@@ -145,9 +152,11 @@ func (w *quorumWait) end(result error) {
 	if !w.hasTurn {
 		return
 	}
+
 	if !lacksQuorum(result) && !isFinal(result) {
 		w.outage.announce()
 	}
+
 	w.hasTurn = false
 	<-w.outage.turn
 }
@@ -220,8 +229,9 @@ func (r *request) reliesOnMinHold() bool {
 	return r.isTry() && hasOnlyMinHold && !r.takesOverKeys()
 }
 
-// warnOfRepeat warns if the call that has just won may have outwaited a min hold. Nothing on the nodes can tell, since
-// that key is gone. The remedy is a change of the program, so a Locker says it once.
+// warnOfRepeat warns if another caller's min hold may have ended while the call that has just won waited for a quorum.
+// Nothing on the nodes can tell, since that key is gone. The remedy is a change of the program, so a Locker says it
+// once.
 func (r *request) warnOfRepeat() {
 	if !r.waitedForQuorum || !r.reliesOnMinHold() {
 		return
@@ -266,11 +276,14 @@ func (r *request) noteOutage() {
 func (l *Locker) retryForQuorum(ctx context.Context, until func() time.Time, try func() error) (err error) {
 	w := l.newQuorumWait(l.nodes.Closed)
 	defer func() { w.end(err) }()
+
 	for {
 		err = try()
 		if !lacksQuorum(err) {
 			return err
 		}
+
+		// The caller sees no error while the call goes on, so the outage is logged.
 		if time.Now().Before(until()) {
 			l.logOutage(err)
 		}

@@ -49,7 +49,7 @@ func newMemLocker(t *testing.T, mems []*memnode.Node, opts ...Option) *Locker {
 	return l
 }
 
-// findingsText are the findings of a severity, as text.
+// findingsText returns the findings of one severity, as text.
 func findingsText(r NodeReport, s Severity) string {
 	var b strings.Builder
 	for _, f := range r.Findings {
@@ -60,7 +60,7 @@ func findingsText(r NodeReport, s Severity) string {
 	return b.String()
 }
 
-// A default breaks no rule that the user did not touch.
+// The default TTL follows a shorter max TTL, so that setting only the max TTL gives no long leases.
 func TestAShortMaxTTLShortensTheDefaultTTL(t *testing.T) {
 	for _, d := range []time.Duration{seal.MinTTL, 2 * time.Second, time.Minute} {
 		l, err := New([]Node{Master(&redis.Options{Addr: "a:1"})}, WithMaxTTL(d))
@@ -77,7 +77,7 @@ func TestAShortMaxTTLShortensTheDefaultTTL(t *testing.T) {
 	require.ErrorContains(t, err, "max TTL 10s: must be longer than the allowance for clock drift")
 }
 
-// What a server is decides whether it may vote, and what Check says of it.
+// A server's version and mode decide whether it votes, and what Check reports.
 func TestServerVersionAndModeDecideTheVote(t *testing.T) {
 	for name, c := range map[string]struct{ version, kind, mode, warns string }{
 		"5.0":             {"5.0.14", "", "standalone", "older than 6.2"},
@@ -127,8 +127,7 @@ func TestServerVersionAndModeDecideTheVote(t *testing.T) {
 	}
 }
 
-// TestShardWeightNeverChanges has values: two versions of this library that differ
-// here would grant one name in two groups.
+// The weights are fixed, since two versions of this library that differ here would grant one lock in two groups.
 func TestShardWeightNeverChanges(t *testing.T) {
 	seed := fnv64(groupNameOf([]string{"tcp 10.0.0.2:6379", "tcp 10.0.0.1:6379", "tcp 10.0.0.3:6379"}))
 	require.Equal(t, seed, fnv64(groupNameOf([]string{"tcp 10.0.0.3:6379", "tcp 10.0.0.2:6379", "tcp 10.0.0.1:6379"})))
@@ -144,11 +143,12 @@ func (c *jumpClock) Now() time.Time { return time.Now().Add(time.Duration(c.ahea
 
 func (*jumpClock) AfterFunc(d time.Duration, f func()) func() bool { return time.AfterFunc(d, f).Stop }
 
-// At no moment may the next one have the lease while the old Context is open. And who is
-// woken may only just have taken its place in the line.
+// The next holder must never have the lease while the old holder's Context is live. The waiter that is woken may only
+// just have entered the line.
 func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 	l := newMemLocker(t, memNodes(3))
 	require.NoError(t, l.Init(t.Context()))
+
 	for range 20 {
 		lease, err := l.Acquire(t.Context(), "x")
 		require.NoError(t, err)
@@ -168,6 +168,7 @@ func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 		}
 		driver.mu.Unlock()
 		require.Same(t, second, next)
+
 		var wg sync.WaitGroup
 		wg.Go(func() { driver.wakeNextWaiter(next) })
 		got := l.lines.NextMove(second).HandedLease
@@ -178,12 +179,13 @@ func TestHandOverEndsTheOldContextFirst(t *testing.T) {
 	}
 }
 
-// Where many leases end at once the scheduler ends all of them before it frees any: their
-// Contexts must not wait for deletes to nodes that do not answer.
+// If many leases expire at once, the scheduler ends all of them before it deletes any keys: their Contexts must not
+// wait for deletes to nodes that do not answer.
 func TestLeasesEndBeforeAnyIsFreed(t *testing.T) {
 	c := &jumpClock{}
 	l := newMemLocker(t, memNodes(3), WithClock(c), WithLogger(slog.New(slog.DiscardHandler)))
 	require.NoError(t, l.Init(t.Context()))
+
 	var held []*Lease
 	for i := range 2 * schedule.TicksAtOnce {
 		lease, err := l.Acquire(t.Context(), fmt.Sprint("x", i))
@@ -191,10 +193,12 @@ func TestLeasesEndBeforeAnyIsFreed(t *testing.T) {
 		lease.Context()
 		held = append(held, lease)
 	}
+
 	c.ahead.Store(int64(time.Minute))
 	voter := (*sync.Mutex)(reflect.ValueOf(l.nodes.Voters[0]).Elem().FieldByName("mu").Addr().UnsafePointer())
-	voter.Lock() // whoever sends a delete waits here
+	voter.Lock() // blocks every goroutine that sends a delete
 	go l.sched.Fire()
+
 	late := time.After(10 * time.Second)
 	ended := 0
 	for _, lease := range held {

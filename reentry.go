@@ -8,21 +8,22 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
-// This file implements reentry: nested leases share a leaseDriver, each through a handle of its own.
+// This file implements reentry (WithReentry). Nested leases share the driver of the outer lease, each through a handle
+// of its own, and the last one to be released frees the lock. The nodes know nothing of the nesting.
 
-// handle links a nested Lease to the leaseDriver of its token. The leaseDriver refers to the handle and never to the Lease;
+// handle links a nested Lease to the driver of its token. The driver refers to the handle and never to the Lease;
 // otherwise the Lease could not become unreachable, and its cleanup would never run.
 type handle struct {
 	driver *leaseDriver
-	closed bool // the Lease was released or became unreachable; guarded by leaseDriver.mu
+	closed bool // the Lease was released or became unreachable; guarded by driver.mu
 	cancel context.CancelCauseFunc
 
-	// duringShutdown is set if the Lease was acquired during a Shutdown, which does not cancel its Context: the holder has been
-	// asked to stop, and needs a live context to finish its step.
+	// duringShutdown is set if the Lease was acquired during a Shutdown, which does not cancel its Context: the holder
+	// has been asked to stop, and needs a live context to finish its step.
 	duringShutdown bool
 }
 
-// handles tracks the Leases that share a leaseDriver: the first one, which was acquired, and the nested ones.
+// handles tracks the Leases that share a driver: the first one, which was acquired, and the nested ones.
 type handles struct {
 	firstClosed bool      // the first Lease was closed while nested ones remained
 	nested      []*handle // the handles of the nested Leases that are still open
@@ -46,12 +47,13 @@ func (g *handles) drop(one *handle) {
 	}
 }
 
-// closeHandle closes h if its leaseDriver has other open Leases, and reports whether it did. The last Lease is not closed
+// closeHandle closes h if its driver has other open Leases, and reports whether it did. The last Lease is not closed
 // here, since it has to release the lock. ld.mu must be held.
 func (ld *leaseDriver) closeHandle(h *hold) bool {
 	if ld.handles.openCount() <= 1 { //mutant:InnerFrees true
 		return false
 	}
+
 	h.end = ld.state.Validity.Until()
 	cancel := ld.cancel
 	if g := h.handle; g != nil {
@@ -62,6 +64,7 @@ func (ld *leaseDriver) closeHandle(h *hold) bool {
 		ld.handles.firstClosed = true
 		ld.cancel = nil
 	}
+
 	if cancel != nil {
 		cancel(ErrReleased)
 	}
@@ -74,6 +77,7 @@ func (ld *leaseDriver) cancelAll(cause error) {
 	if ld.cancel != nil {
 		ld.cancel(cause)
 	}
+
 	for _, g := range ld.handles.nested {
 		mayFinish := g.duringShutdown && cause == ErrShutdown //nolint:errorlint // it is never wrapped here
 		if g.cancel != nil && !mayFinish {
@@ -93,6 +97,7 @@ func (g *handle) abandon() {
 		ld.handles.drop(g)
 	}
 	ld.mu.Unlock()
+
 	if last {
 		ld.abandon()
 	}
@@ -111,13 +116,18 @@ func (h *hold) nestIn(outer *hold, optionErr error) (nested bool, err error) {
 	ld := outer.driver
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
+
 	now := clock.Read(ld.l.settings.clock).Instant
 	if outer.gen != ld.state.Generation || outer.isHandleClosedLocked() || !ld.state.IsAlive(now) {
 		return false, nil
 	}
+
+	// A call must not get less than it has asked for, such as a lease without a fencing token. If outer has ended, the
+	// call becomes an ordinary acquire, which can provide that.
 	if optionErr != nil { //mutant:NestedUnfenced false
 		return false, optionErr
 	}
+
 	g := &handle{driver: ld, duringShutdown: ld.l.shutDown.Load()}
 	ld.handles.nested = append(ld.handles.nested, g)
 	h.driver = ld

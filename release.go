@@ -44,10 +44,12 @@ func (ld *leaseDriver) release(ctx context.Context, h *hold, deadline time.Time)
 	for {
 		now := clock.Read(ld.l.settings.clock)
 		ld.mu.Lock()
-		hiddenFromHooks := ld.hiddenFromHooks
+		hiddenFromHooks := ld.hiddenFromHooks // read first, since a hand-over resets it for the next holder
 		p := ld.beginRelease(h, now)
 		p.hiddenFromHooks = hiddenFromHooks
 		ld.mu.Unlock()
+
+		// After stepExpired and stepWait the lease is in another phase, so the loop makes a new plan.
 		switch p.step {
 		case stepExpired:
 			ld.apply(&p.effects)
@@ -78,11 +80,14 @@ func (ld *leaseDriver) reportRelease(ctx context.Context, p *releasePlan, err er
 // beginRelease decides what a Release has to do, and makes the state changes for it. ld.mu must be held.
 func (ld *leaseDriver) beginRelease(h *hold, now clock.Moment) (p releasePlan) {
 	s := &ld.state
+
+	// A Lease that was handed over, given away or closed must not free the lock, which others may hold with its token.
 	handedOver := h.gen != s.Generation                 //mutant:OldHandle false
 	released := !handedOver && h.isHandleClosedLocked() //mutant:ReleasedTwice false
 	if handedOver || released {
-		return releasePlan{err: ErrReleased} // already handed over, given away or closed
+		return releasePlan{err: ErrReleased}
 	}
+
 	p.held = now.Mono - s.HeldSince.Mono
 	p.left = s.Validity.Left(now.Instant)
 	switch {
@@ -101,6 +106,7 @@ func (ld *leaseDriver) beginRelease(h *hold, now clock.Moment) (p releasePlan) {
 		}
 		return releasePlan{step: stepWait, otherDone: ld.releaseDone}
 	case s.Phase != protocol.ReleaseOwed:
+		// With reentry, only the last open Lease frees the lock. A Release that retries its deletes was the last.
 		if othersRemain := ld.closeHandle(h); othersRemain {
 			if s.Ending == protocol.Outlived {
 				p.err = ld.lost
@@ -108,6 +114,7 @@ func (ld *leaseDriver) beginRelease(h *hold, now clock.Moment) (p releasePlan) {
 			return p
 		}
 	}
+
 	if s.Phase == protocol.Held {
 		p.nextWaiter = ld.handOver(now)
 		if p.nextWaiter != nil {
@@ -116,6 +123,9 @@ func (ld *leaseDriver) beginRelease(h *hold, now clock.Moment) (p releasePlan) {
 			return p
 		}
 	}
+
+	// If a long mutex has gone unconfirmed for a max TTL, another holder may have won, so every absent key has to
+	// count.
 	s.ExpectKeysAfterGap(now.Instant)
 	ld.beginDelete(&p)
 	return p
@@ -125,46 +135,59 @@ func (ld *leaseDriver) beginRelease(h *hold, now clock.Moment) (p releasePlan) {
 // ld.mu must be held.
 func (ld *leaseDriver) beginDelete(p *releasePlan) {
 	s := &ld.state
+	// A Release that retries its deletes keeps what the first one has found: the holder stopped working then.
 	if s.Phase != protocol.ReleaseOwed {
 		ld.left = p.left
 		ld.clearMarkerOnRelease()
 		if s.MinHold > 0 {
-			s.KeepUntil = s.HeldSince.Mono + s.MinHold
+			s.KeepUntil = s.HeldSince.Mono + s.MinHold // the nodes then shorten the key to this time, and do not delete it
 		}
 	}
+
 	p.step = stepDelete
 	p.left = ld.left
 	ld.releaseReported = true
 	p.seq = s.BeginRelease()
 	ld.result = protocol.ReleaseOpen
 	ld.decided = ld.l.newSignal()
+
 	ld.wakeExtenders()
 	ld.cancelAll(ErrReleased)
-	ld.l.releases.enter() // before the scheduler drops the lease, so that Shutdown cannot miss it
+
+	// The release is counted before the scheduler drops the lease, so that Shutdown cannot miss it.
+	ld.l.releases.enter()
 	ld.l.sched.Drop(&ld.due)
 }
 
 // deleteKeys sends the deletes and waits for the verdict.
 func (ld *leaseDriver) deleteKeys(ctx context.Context, p *releasePlan, now clock.Moment, deadline time.Time) error {
-	defer ld.l.releases.leave()         // after the hooks, since the process may exit once Shutdown returns
+	defer ld.l.releases.leave() // after the hooks, since the process may exit once Shutdown returns
+
+	// A deferred Release often has a context that is done. It must still free the lock, and report the result.
 	uncancelled := context.Background() //mutant:ReleaseOnCtx ctx // hazard H32
-	// A token that recurs may be that of a later lease by the time a repeated delete arrives.
+
+	// A mutex of package redsync may reuse its token, so a repeated delete could free a later lease.
 	mayRepeat := !ld.state.Recurs //mutant:RecurringRetry true
 	if deadline.IsZero() || !mayRepeat {
 		ld.sendDeletes(p.seq, now, len(ld.l.nodes.Voters) == 1)
-		_ = ld.await(uncancelled)
+		_ = ld.await(uncancelled) // fails only with its context
 	} else {
 		ld.deleteThroughOutage(uncancelled, p.seq, now, deadline)
 	}
 	ld.l.lines.AfterReleaseReplies(&ld.inLine, ld.opts.bucket)
+
 	if ld.awaitsAllDeletes() {
 		ld.l.lines.RemoveHolder(&ld.inLine) // the next caller need not wait for the others
 		ld.awaitOtherDeletes()
 	}
+
 	err := ld.finishRelease(p.left)
+
+	// The holder has finished, so a failed release is to cause no crash pause, unless the work was interrupted.
 	if mayRepeat && lacksQuorum(err) && !marker.IsInterrupted(ctx) {
 		ld.withdrawCrashMarker()
 	}
+
 	ld.l.lines.RemoveHolder(&ld.inLine)
 	ld.reportRelease(ctx, p, err)
 	return err
@@ -176,11 +199,13 @@ func (ld *leaseDriver) deleteThroughOutage(ctx context.Context, seq uint32, now 
 	ld.mu.Lock()
 	deadline = earlier(deadline, time.Now().Add(ld.state.KeysLeft(now.Instant)))
 	ld.mu.Unlock()
+
 	bounded, cancel := context.WithDeadline(ctx, deadline)
 	defer cancel()
+
 	isFirst := true
 	_ = ld.l.retryForQuorum(ctx, func() time.Time { return deadline }, func() error { // finishRelease builds the error
-		if isFirst { // it gets its whole node timeout, as without the option
+		if isFirst { // the first round gets its whole node timeout, as without WithQuorumWait
 			isFirst = false
 			ld.sendDeletes(seq, now, len(ld.l.nodes.Voters) == 1)
 			_ = ld.await(ctx)
@@ -226,6 +251,7 @@ func (ld *leaseDriver) settleRelease() protocol.ReleaseOutcome {
 func (ld *leaseDriver) finishRelease(left time.Duration) error {
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
+
 	s := &ld.state
 	outcome := ld.settleRelease()
 	ld.recycleSignal()
@@ -233,9 +259,10 @@ func (ld *leaseDriver) finishRelease(left time.Duration) error {
 		close(ld.releaseDone)
 		ld.releaseDone = nil
 	}
+
 	switch s.EndRelease(outcome, left) {
 	case protocol.ReleaseLost:
-		if ld.lost == nil {
+		if ld.lost == nil { // the release is the first to notice the loss
 			reason := LostTaken
 			if left <= 0 {
 				reason = LostExpired
@@ -263,9 +290,10 @@ func (ld *leaseDriver) releaseError() error {
 // node. It returns that waiter, which the caller must wake with wakeNextWaiter, or nil if there is no hand-over.
 // ld.mu must be held.
 //
-// The token keeps its leaseDriver, so the pipelines and the owed deletes are not affected. Only the Lease that the leaseDriver
-// serves changes, atomically under ld.mu.
+// The token keeps its driver, so the calls in flight and the owed deletes are not affected. Only the Lease that the
+// driver serves changes, atomically under ld.mu.
 func (ld *leaseDriver) handOver(now clock.Moment) *waiter {
+	// A process that has asked for the lock, or the next caller in a fair queue, must not be overtaken.
 	owedToQueue := ld.asked || ld.opts.fair
 	if owedToQueue || !ld.state.CanHandOver(now) || ld.l.isStopping() {
 		return nil
@@ -276,14 +304,18 @@ func (ld *leaseDriver) handOver(now clock.Moment) *waiter {
 	if ld.undoesMarker {
 		return nil // a late undo would delete the next holder's crash marker, which has the same token
 	}
+
 	next := ld.l.lines.NextWaiter(&ld.inLine, func(wants *lockSettings) bool { return wants.leaseOptions == ld.opts.leaseOptions })
 	if next == nil {
 		return nil
 	}
-	ld.cancelAll(ErrReleased) // before the next holder has the lease
+
+	// The old holder's contexts end before the next holder has the lease, so that the two never overlap.
+	ld.cancelAll(ErrReleased)
 	ld.cancel = nil
 	ld.handles = handles{}
 	ld.hiddenFromHooks = false
+
 	ld.state.HandOver(now, next.Data.Options.minHold)
 	ld.wanted = nil // the next holder gets its own channel
 	ld.maxHold = next.Data.Options.maxHold
@@ -312,6 +344,7 @@ func (ld *leaseDriver) acceptHandOver(ctx context.Context, w *waiter, bound dead
 	held := ld.state.Phase == protocol.Held
 	alive, mustExtend := ld.state.CheckHandOver(now)
 	ld.mu.Unlock()
+
 	if !held {
 		ld.declineHandOver() // lost in the meantime
 		return false
@@ -320,10 +353,13 @@ func (ld *leaseDriver) acceptHandOver(ctx context.Context, w *waiter, bound dead
 		ld.declineHandOver()
 		return false
 	}
+
 	if confirmed := ld.confirmHandOver(ctx, w, bound, gen, mustExtend); !confirmed {
 		ld.declineHandOver()
 		return false
 	}
+
+	// Check the validity last: the confirmation takes time, and this goroutine may have been paused.
 	if ld.check(gen) != nil { //mutant:StaleGift false
 		ld.declineHandOver()
 		return false
@@ -331,13 +367,15 @@ func (ld *leaseDriver) acceptHandOver(ctx context.Context, w *waiter, bound dead
 	return true
 }
 
-// confirmHandOver reports whether the call may keep a lease that was handed to it. It takes one round trip if the lease
-// is short, or if this process has had its turn: then it renews the lease, and gives way to any other waiter.
+// confirmHandOver reports whether the call may keep a lease that was handed to it. It takes one round trip to renew the
+// lease if mustExtend is set, or if this process has had the lock for its share of time. In the second case it also
+// reads the queue, and gives way to any other waiter.
 func (ld *leaseDriver) confirmHandOver(ctx context.Context, w *waiter, bound deadliner, gen uint32, mustExtend bool) bool {
 	search := ld.l.lines.BeginRivalSearch(w, &ld.inLine)
 	if search == nil && !mustExtend {
 		return true
 	}
+
 	until, cancel := bound(ctx)
 	defer cancel()
 
@@ -348,6 +386,8 @@ func (ld *leaseDriver) confirmHandOver(ctx context.Context, w *waiter, bound dea
 	if err != nil || ctx.Err() != nil {
 		return false
 	}
+
+	// A node answers in order, so the quorum of the renewal has answered the search, too.
 	return search == nil || ld.l.lines.EndRivalSearch(&ld.inLine, search)
 }
 
@@ -356,6 +396,8 @@ func (ld *leaseDriver) confirmHandOver(ctx context.Context, w *waiter, bound dea
 func (ld *leaseDriver) declineHandOver() {
 	l := ld.l
 	now := clock.Read(l.settings.clock)
+
+	// A lease that has ended needs no release, unless it has left long keys, which would block the lock for their TTL.
 	ld.mu.Lock()
 	s := &ld.state
 	leftLongKeys := s.Phase == protocol.Left && s.Long != nil
@@ -363,11 +405,13 @@ func (ld *leaseDriver) declineHandOver() {
 		ld.mu.Unlock()
 		return
 	}
+
 	var nextWaiter *waiter
 	s.MinHold = 0 // the lease was never used, so no min hold applies
 	if s.Validity.Left(now.Instant) > 0 {
 		nextWaiter = ld.handOver(now)
 	}
+
 	var seq uint32
 	if nextWaiter == nil {
 		ld.clearMarkerOnRelease()
@@ -376,6 +420,7 @@ func (ld *leaseDriver) declineHandOver() {
 		l.sched.Drop(&ld.due)
 	}
 	ld.mu.Unlock()
+
 	if nextWaiter != nil {
 		ld.wakeNextWaiter(nextWaiter)
 		return
@@ -393,8 +438,9 @@ func (ld *leaseDriver) clearMarkerOnRelease() {
 	}
 }
 
-// withdrawCrashMarker owes the nodes the delete of the crash marker that a failed release has left, if any. The owed
-// release is not enough: it deletes the marker only while the lock lasts, and no exit waits for it.
+// withdrawCrashMarker deletes the crash marker that a failed release has left, if any, as soon as the nodes answer. The
+// release's pending deletes are not enough: they delete the marker only while the lock lasts, and Close does not wait
+// for them.
 func (ld *leaseDriver) withdrawCrashMarker() {
 	ld.mu.Lock()
 	isLeft := ld.state.CrashKey != ""

@@ -16,7 +16,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
-// This file renews leases: it decides when to send an extend round, and handles the outcome.
+// This file renews leases: it decides when to send an extend round, and handles the outcome. The Locker's scheduler
+// calls Tick for automatic renewals, and Lease.Extend calls extend. A lease has at most one round in flight, whose
+// answers arrive in leaseDriver.Answered. Its period is the time within which one successful round must follow another:
+// the TTL, or the max TTL if the keys are long.
 
 // endAt returns the monotonic time at which the scheduler must end the lease: a margin before the end of its validity,
 // or at the end of its max hold if that is earlier. ld.mu must be held.
@@ -65,6 +68,7 @@ func (l *Locker) retryFailedRenewals() {
 	if anyFailed := l.renewalFailed.Swap(false); !anyFailed {
 		return
 	}
+
 	for _, e := range l.sched.All() {
 		e.Lease.mu.Lock()
 		e.Lease.schedule()
@@ -98,13 +102,17 @@ func (ld *leaseDriver) Tick(now clock.Moment) {
 	var fx effects
 	var extend node.Call
 	var again []int
+
 	ld.mu.Lock()
 	switch s := &ld.state; {
 	case s.Phase != protocol.Held:
 		fx.free = ld.takeExpiredKeys(now)
+
 	case s.InFlight && now.Mono-s.RoundStart.Mono >= ld.extendTimeout():
 		fx = ld.expireExtend()
+
 	case s.InFlight && now.Mono >= ld.askAgainAt():
+		// The round goes on waiting for slow nodes, and asks those again that have failed, since they may be back.
 		if now.Mono-s.RoundStart.Mono >= ld.overdueAfter() && ld.reportsRenewals() {
 			fx.renewed = ld.renewEvent(ld.unansweredError())
 		}
@@ -113,13 +121,19 @@ func (ld *leaseDriver) Tick(now clock.Moment) {
 			ld.l.renewalFailed.Store(true)
 			extend = ld.extendCall()
 		}
+
 	case !s.InFlight && ld.isKeptAlive() && now.Mono >= ld.renewAt():
 		s.BeginExtend(ld.scheduledTTL(), now)
 		extend = ld.extendCall()
-		extend.Patient = s.FailedExtends == 0 && s.IsLastChance(now.Instant) // dial a node that is down at once
+
+		// A restarted node counts in its quarantine only while its last vote is valid. If that is about to end, dial
+		// the node at once.
+		extend.Patient = s.FailedExtends == 0 && s.IsLastChance(now.Instant)
 	}
 	ld.schedule()
 	ld.mu.Unlock()
+
+	// Rounds are numbered from 1, so Seq shows whether there is anything to send.
 	if extend.Seq > 0 {
 		ld.sendExtends(extend, again, now)
 	}
@@ -134,13 +148,17 @@ func (ld *leaseDriver) extendCall() node.Call {
 
 // sendExtends sends c to the given nodes, or to all if only is nil. ld.mu must not be held.
 func (ld *leaseDriver) sendExtends(c node.Call, only []int, now clock.Moment) {
-	ld.l.lists.RecordVote()
+	ld.l.lists.RecordVote() // keeps up the periodic check that all clients list the same servers
+
 	calls := ld.l.nodes.CallSet()
 	for i, v := range ld.l.nodes.Voters {
 		if only != nil && !slices.Contains(only, i) {
-			calls.Done(1)
+			calls.Done(1) // the set returns to its pool only when every call is accounted for
 			continue
 		}
+
+		// Another process may have unlocked a mutex of package redsync, and an extend must not bring it back. So an
+		// absent key is set only where the state machine allows it, and never by a round that has been replaced.
 		if ld.opts.byValue != nil {
 			ld.mu.Lock()
 			c.OnlyMine = true
@@ -167,6 +185,7 @@ func (ld *leaseDriver) handleExtendOutcome(outcome protocol.ExtendOutcome) (fx e
 		}
 		return ld.end(LostTaken)
 	}
+
 	var err error
 	if outcome == protocol.ExtendFailed {
 		ld.l.renewalFailed.Store(true)
@@ -175,6 +194,8 @@ func (ld *leaseDriver) handleExtendOutcome(outcome protocol.ExtendOutcome) (fx e
 	s.ExtendErr = err
 	ld.wakeExtenders()
 	ld.schedule()
+
+	// The round that lengthens a new lease belongs to its acquire, so the hooks hear of it only if it fails.
 	completesAcquire := err == nil && s.Seq == ld.lengthenedIn
 	if ld.reportsRenewals() && !completesAcquire {
 		fx.renewed = ld.renewEvent(err)
@@ -230,6 +251,7 @@ func (ld *leaseDriver) whyUnrenewed() (all *multierror.Error) {
 	if failed, ok := asQuorum(s.ExtendErr); s.InFlight && ok && failed.Nodes != nil {
 		return failed.Nodes
 	}
+
 	_, held, failed, pending := s.ExtendCounts()
 	granted := len(s.Nodes) - held - failed - pending
 	for i := range s.Nodes {
@@ -265,20 +287,26 @@ func (ld *leaseDriver) extend(ctx context.Context, ttl time.Duration, gen uint32
 		if err := ld.check(gen); err != nil {
 			return err
 		}
+
 		sent, round := ld.beginExtend(ttl, gen)
 		if round == nil {
 			continue // the lease has ended since the check, which now says why
 		}
+
 		decided, err := ld.awaitExtend(ctx, round.decided)
 		if err != nil {
 			return &diag.Ended{Ctx: err, Cause: context.Cause(ctx)}
 		}
-		waitsAgain := first && !sent // another's round gets a second wait, in which a dropped connection is replaced
+
+		// A round that this call did not send gets a second wait, in which a dropped connection is replaced.
+		waitsAgain := first && !sent
 		if !decided && !waitsAgain {
 			if err := ld.leaveExtend(round); err != nil {
 				return cmp.Or(ld.check(gen), err)
 			}
 		}
+
+		// Only the call's own round has asked for its TTL. After any other, the loop sends that round.
 		if sent {
 			return cmp.Or(ld.check(gen), round.err)
 		}
@@ -295,6 +323,7 @@ func (ld *leaseDriver) beginExtend(ttl time.Duration, gen uint32) (sent bool, ro
 func (ld *leaseDriver) beginRound(ttl time.Duration, gen uint32, written chan<- struct{}) (sent bool, round *extendResult) {
 	now := clock.Read(ld.l.settings.clock)
 	var extend node.Call
+
 	ld.mu.Lock()
 	if ld.state.Phase == protocol.Held && ld.state.Generation == gen {
 		if ld.extending == nil {
@@ -303,6 +332,7 @@ func (ld *leaseDriver) beginRound(ttl time.Duration, gen uint32, written chan<- 
 		sent = !ld.state.InFlight || ld.state.IsRefresh()
 		round = ld.extending
 	}
+
 	if sent {
 		ld.prepareFor(ttl)
 		ld.state.BeginExtend(ttl, now)
@@ -315,6 +345,7 @@ func (ld *leaseDriver) beginRound(ttl time.Duration, gen uint32, written chan<- 
 		ld.schedule()
 	}
 	ld.mu.Unlock()
+
 	if sent {
 		extend.Patient = ld.shouldRedial()
 		ld.sendExtends(extend, nil, now)
@@ -330,22 +361,24 @@ func (ld *leaseDriver) awaitExtend(ctx context.Context, done <-chan struct{}) (d
 			up++
 		}
 	}
+
 	if up < ld.l.nodes.Majority && !ld.shouldRedial() {
 		return false, nil
 	}
 	return ld.awaitNodes(ctx, done)
 }
 
-// leaveExtend ends a caller's wait for a round. For a lease that renews itself the round goes on, and
-// leaveExtend returns the caller's error. Otherwise the round is decided afterwards.
+// leaveExtend ends a caller's wait for a round. For a lease that renews itself the round goes on, and leaveExtend
+// returns the caller's error. Otherwise it fails the round if that is still open, and round.err has the result.
 func (ld *leaseDriver) leaveExtend(round *extendResult) error {
 	var fx effects
-	defer ld.apply(&fx)
+	defer ld.apply(&fx) // deferred first, so that it runs after the unlock
+
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
 	switch {
 	case ld.extending != round:
-		return nil
+		return nil // the round was decided just as the wait ended
 	case !ld.renew:
 		fx = ld.expireExtend()
 		return nil
@@ -358,6 +391,7 @@ func (ld *leaseDriver) unansweredError() *QuorumError {
 	err := ld.extendError()
 	err.Failed += err.Pending
 	err.Pending = 0
+
 	for i, name := range ld.l.nodes.Names {
 		if ld.state.Awaits(i) {
 			err.Nodes = appendNode(err.Nodes, name, "extend", ld.whySilent(i))

@@ -98,9 +98,11 @@ func (r *request) applyOptions(ctx context.Context, opts []LockOption) error {
 		return err
 	}
 
+	// For a TryAcquire this also sets the wait to 0.
 	if r.noWait || r.opts.wait == 0 {
 		_ = r.l.fitOptions(callTry, &r.opts, &noOptions) // callTry rejects no option
 	}
+
 	r.outer = r.l.leaseIn(ctx, r.name)
 	if err := r.checkSharedNesting(); err != nil {
 		return err
@@ -122,6 +124,7 @@ func (r *request) lockNames() []string {
 
 // leaseIn returns the lease on name that ctx carries, or nil. Acquiring name again would wait for that lease.
 func (l *Locker) leaseIn(ctx context.Context, name string) *Lease {
+	// Most contexts carry no lease. This check spares them the allocation of a heldKey.
 	if _, under := FromContext(ctx); !under {
 		return nil
 	}
@@ -134,15 +137,20 @@ func (l *Locker) leaseIn(ctx context.Context, name string) *Lease {
 func (r *request) nest(ctx context.Context) (*Lease, error) {
 	outer := r.outer
 	opts := r.opts
+
+	// The call's options are checked against those of the outer lease, which stay in force.
 	maxHold, minHold, hasCrashMarker := outer.hold.limits()
 	origin := lockSettings{leaseOptions: outer.hold.options().leaseOptions, holdOptions: holdOptions{maxHold, minHold}}
 	if hasCrashMarker && origin.crashPause == 0 { // the crash marker came with a ticket
 		origin.crashPause = opts.crashPause
 	}
-	if opts.given&optQuorumWait == 0 { // the last Release frees the lock, whichever lease that is
+
+	// The last Release frees the lock, and may be that of the nested lease, so it inherits the wait for a quorum.
+	if opts.given&optQuorumWait == 0 {
 		opts.quorumWait = outer.hold.quorumWait
 	}
 	optionErr := r.l.fitOptions(callNested, &opts, &origin)
+
 	le := &Lease{l: r.l, base: ctx, jobRun: outer.jobRun}
 	le.hold.quorumWait = opts.quorumWait
 	nested, err := le.hold.nestIn(&outer.hold, optionErr)

@@ -36,15 +36,16 @@ func NewSemaphore(l *Locker, name string, n int) *Semaphore {
 		s.err = &ConfigError{"semaphore", fmt.Sprintf("%.40q of %d", name, n), fmt.Sprintf("must have from 1 to %d permits", maxPermits)}
 		return s
 	case name == "":
-		s.err = l.checkNativeName(name)
+		s.err = l.checkNativeName(name) // the permits' names would pass, since they have a suffix
 		return s
 	}
+
 	permits := make([]string, n)
 	for i := range permits {
 		permits[i] = name + "#" + strconv.Itoa(i)
 	}
 	s.permits = &permits
-	s.err = l.checkNativeName(permits[n-1])
+	s.err = l.checkNativeName(permits[n-1]) // the last name is the longest
 	return s
 }
 
@@ -79,17 +80,21 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 	if s.err != nil {
 		return nil, s.err
 	}
+
 	r := s.l.newRequest(kindSemaphore, s.name)
 	r.names = *s.permits
 	if err := r.opts.apply(opts, &s.l.settings); err != nil {
 		return nil, err
 	}
+
 	if noWait || r.opts.wait == 0 {
-		_ = s.l.fitOptions(callTry, &r.opts, &noOptions) // callTry refuses no option
+		_ = s.l.fitOptions(callTry, &r.opts, &noOptions) // sets the wait to 0; callTry refuses no option
 	}
 	if err := s.l.fitOptions(callPermit, &r.opts, &noOptions); err != nil {
 		return nil, err
 	}
+
+	// If ctx carries a permit, a reentrant call nests in it. Any other call needs a permit that ctx does not carry.
 	carried := 0
 	for _, name := range *s.permits {
 		if outer := s.l.leaseIn(ctx, name); outer != nil {
@@ -102,6 +107,7 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 			}
 		}
 	}
+
 	if carried == len(*s.permits) {
 		return nil, &ConfigError{
 			What: "semaphore", Value: fmt.Sprintf("%q of %d", s.name, carried),
@@ -109,6 +115,7 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 				"allow it (WithReentry), raise n, or use a context without them",
 		}
 	}
+
 	return r.dispatch(ctx)
 }
 

@@ -53,6 +53,7 @@ func Sentinel(opt *redis.FailoverOptions, s ...SentinelOption) Node {
 	if err != nil {
 		return Node{err: (*ConfigError)(err)}
 	}
+
 	g := &sentinel.Group{Name: opt.MasterName, Addrs: addrs, Database: opt.DB}
 	set := sentinelSettings{tls: opt.TLSConfig}
 	for _, o := range s {
@@ -60,6 +61,7 @@ func Sentinel(opt *redis.FailoverOptions, s ...SentinelOption) Node {
 			o(&set)
 		}
 	}
+
 	g.Wire = &sentinel.Redis{
 		Master: redis.Options{
 			ClientName: opt.ClientName, Dialer: opt.Dialer, OnConnect: opt.OnConnect,
@@ -75,6 +77,9 @@ func Sentinel(opt *redis.FailoverOptions, s ...SentinelOption) Node {
 			ReadBufferSize: sentinelBuffer, WriteBufferSize: sentinelBuffer,
 		},
 	}
+
+	// The order of the addresses must not change the node's identity, by which New finds duplicates and Shard names
+	// groups.
 	slices.Sort(g.Addrs)
 	return Node{dialer: g, where: "sentinel " + g.Name + " " + strings.Join(g.Addrs, ",")}
 }
@@ -126,6 +131,8 @@ func Endpoint(opt *redis.Options) Node {
 	if n.err != nil {
 		return n
 	}
+
+	// An endpoint is a group without sentinels: the address itself says which server is the master.
 	d := n.dialer
 	n.dialer = &sentinel.Group{Name: d.Node(), Addrs: []string{d.Node()}, Database: d.DB(), Endpoint: d}
 	return n

@@ -47,13 +47,15 @@ func Shard(groups ...*Locker) *Sharded {
 	if len(groups) == 0 {
 		s.err = &ConfigError{"groups", "none", "give at least one Locker"}
 	}
+
 	in := make(map[string]int) // maps a server's address to the index of its group
 	for i, l := range groups {
 		if l == nil {
 			s.err = errors.Join(s.err, &ConfigError{fmt.Sprintf("group %d", i), "nil", "make it with New"})
-			s.seeds = append(s.seeds, 0)
+			s.seeds = append(s.seeds, 0) // keeps the indexes of later groups right
 			continue
 		}
+
 		for _, where := range l.nodes.Where {
 			if j, ok := in[where]; ok {
 				s.err = errors.Join(s.err, &ConfigError{fmt.Sprintf("group %d", i), where,
@@ -61,10 +63,13 @@ func Shard(groups ...*Locker) *Sharded {
 			}
 			in[where] = i
 		}
+
 		if l.settings.group == "" && slices.ContainsFunc(l.nodes.Where, sentinel.IsClientName) {
 			s.err = errors.Join(s.err, &ConfigError{fmt.Sprintf("group %d", i), "",
 				"has a failover client, which shows no address by which all processes would know the group; name it with WithGroupName"})
 		}
+
+		// Groups without names have equal seeds only if they share their servers, which has been reported above.
 		seed := fnv64(l.GroupName())
 		if j := slices.Index(s.seeds, seed); j >= 0 && l.settings.group != "" {
 			s.err = errors.Join(s.err, &ConfigError{fmt.Sprintf("group %d", i), l.settings.group,
@@ -169,6 +174,8 @@ func (s *Sharded) groupOf(names []string) (*Locker, error) {
 	if s.err != nil || len(names) == 0 {
 		return s.Group("")
 	}
+
+	// A lock that is acquired in another group than its own would not exclude the callers that acquire it alone.
 	home := s.groupIndex(names[0])
 	for _, name := range names[1:] {
 		if other := s.groupIndex(name); other != home { //mutant:AnyGroup false
@@ -283,10 +290,13 @@ func (s *Sharded) initAll(ctx context.Context, seal func(*Locker, context.Contex
 	if !slices.Contains(added, true) {
 		return err
 	}
+
+	// Locks move only from the groups that were in use to those that were added.
 	s.each(func(i int, l *Locker) {
 		if added[i] {
 			return
 		}
+
 		const warning = "redlock: locks move to a new group, and leave their records behind"
 		switch left, err := carry.Count(ctx, l.nodes, func(name string) bool { return added[s.groupIndex(name)] }); {
 		case err != nil:
@@ -301,6 +311,7 @@ func (s *Sharded) initAll(ctx context.Context, seal func(*Locker, context.Contex
 // Reseal adds nodes to all groups at once, or changes their max TTL, as [Locker.Reseal] does. If any group refuses the
 // change ([ErrConfig]), for example because of a ticket, no group is changed. Other failures are handled as in Init.
 func (s *Sharded) Reseal(ctx context.Context) error {
+	// All groups are asked first, so that the refusal of one leaves the others unchanged.
 	if err := s.all(func(_ int, l *Locker) error { return change.JudgeReseal(ctx, l.nodes) }); errors.Is(err, ErrConfig) {
 		return err
 	}
@@ -312,6 +323,7 @@ func (s *Sharded) all(f func(i int, l *Locker) error) error {
 	if s.err != nil {
 		return s.err
 	}
+
 	errs := make([]error, len(s.groups))
 	s.each(func(i int, l *Locker) { errs[i] = s.wrapGroupError(i, f(i, l)) })
 	return errors.Join(errs...)
@@ -345,8 +357,10 @@ func (s *Sharded) Health(ctx context.Context) Health {
 	if s.err != nil {
 		return Health{configErr: s.err}
 	}
+
 	each := make([]Health, len(s.groups))
 	s.each(func(i int, l *Locker) { each[i] = l.Health(ctx) })
+
 	var all Health
 	for i, h := range each {
 		all.Nodes = append(all.Nodes, h.Nodes...)
@@ -385,6 +399,7 @@ func listAll[T Status | JobStatus](s *Sharded, list func(*Locker) ([]T, error), 
 	if err != nil {
 		return nil, err
 	}
+
 	all := slices.Concat(each...)
 	slices.SortStableFunc(all, func(a, b T) int { return strings.Compare(name(a), name(b)) })
 	return all, nil
@@ -401,6 +416,7 @@ func (s *Sharded) Check(ctx context.Context) []NodeReport {
 		r.add(Problem, s.err.Error(), "fix the arguments of Shard")
 		return []NodeReport{r}
 	}
+
 	each := make([][]NodeReport, len(s.groups))
 	s.each(func(i int, l *Locker) {
 		each[i] = l.Check(ctx)
@@ -458,6 +474,9 @@ func (s *Sharded) Redeem(ctx context.Context, ticket string, opts ...LockOption)
 	if s.err != nil {
 		return nil, s.err
 	}
+
+	// Every group but the issuer finds the ticket invalid. So the error of a group that could not tell takes
+	// precedence, above all if that group may have used the ticket up.
 	var invalid, undecided error
 	for _, l := range s.groupsOf(t) {
 		lease, err := l.Redeem(ctx, ticket, opts...)
@@ -480,6 +499,8 @@ func (s *Sharded) Redeem(ctx context.Context, ticket string, opts ...LockOption)
 func (s *Sharded) groupsOf(t *token.Ticket) []*Locker {
 	home := s.groupIndex(t.Name)
 	all := slices.Concat(s.groups[home:], s.groups[:home])
+
+	// The digest names the issuer. If no group has it, any group with the ticket's settings may be the issuer.
 	for _, mayHaveGiven := range []func(*Locker) bool{
 		func(l *Locker) bool { return l.groupDigest() == t.Group },
 		func(l *Locker) bool { return l.namespace() == t.Namespace },

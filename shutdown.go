@@ -52,19 +52,23 @@ func (l *Locker) drainAndClose(ctx context.Context, reportBlocked func(names []s
 	for _, e := range l.sched.All() {
 		e.Lease.askToStop()
 	}
+
 	// The order matters: an acquire in progress may still win a lease that it then has to release, and a lease leaves
 	// the scheduler before its release has finished.
 	if awaitClosed(ctx, l.waiting.idle()) && awaitClosed(ctx, l.sched.Emptied()) {
 		awaitClosed(ctx, l.releases.idle()) //mutant:RaceUnawaitedRelease skip
 	}
-	why := cmp.Or(ctx.Err(), ErrClosed)
+	why := cmp.Or(ctx.Err(), ErrClosed) // read now, since ctx gets a further timeout below
 
 	// One limit holds for all that is owed to the nodes, also in a Close that has already begun.
 	ctx, cancel := context.WithTimeout(ctx, l.settings.maxTTL)
 	defer cancel()
 	context.AfterFunc(ctx, func() { l.outOfTime.Store(true) })
+
+	// Close would drop the pending deletes of long keys, which would then block their locks for the whole TTL.
 	l.finishLongDeletes(ctx, reportBlocked) //mutant:ExitOwing skip
 	_ = l.Close()                           // always nil
+
 	if len(l.unreleased) == 0 {
 		return nil
 	}
@@ -76,6 +80,7 @@ func (l *Locker) finishLongDeletes(ctx context.Context, reportBlocked func(names
 	if l.nodes.IsClosed() {
 		return
 	}
+
 	names := l.namesOfKeys(l.nodes.AwaitLongDeletes(ctx))
 	if len(names) > 0 {
 		reportBlocked(names)
@@ -136,6 +141,7 @@ func (e *ShutdownError) Unwrap() error { return e.Err }
 // Close may be called more than once.
 func (l *Locker) Close() error {
 	l.closing.Do(func() {
+		// Refuse new calls, and end the leases and the waits.
 		l.stop()
 		l.lists.Finish()
 		close(l.nodes.Closed)
@@ -143,14 +149,20 @@ func (l *Locker) Close() error {
 			l.unreleased = append(l.unreleased, e.Lease.endForClose()...)
 		}
 		l.lines.Close()
+
+		// Finish the writes that other clients depend on, while the nodes are still connected. The admissions come
+		// first, since those that fail add undos.
 		usercode.Await(l.admissions.idle(), max(admissionSteps*l.settings.nodeTimeout, minAdmissionTime))
 		l.nodes.AwaitUndos(l.outOfTime.Load)
 		l.nodes.AwaitSeals(context.Background())
+
 		l.nodes.Unfollow()
 		l.subscriptions.Close()
 		l.lists.Worker.Wait()
 		l.nodes.Disconnect()
-		l.reportOpenUndos() // only now, since the nodes that answer have got what was pending
+
+		// Only now is it known which undos stay open, since Disconnect sends what is pending to the nodes that answer.
+		l.reportOpenUndos()
 		l.events.Close()
 	})
 	return nil
@@ -211,11 +223,13 @@ func (a *activity) leave() {
 func (a *activity) idle() <-chan struct{} {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
+	// awaited is set before the count is read. So either the last leave sees it, or wakeIfIdle below sees no call.
 	a.awaited.Store(true)
 	if a.none == nil {
 		a.none = make(chan struct{})
 	}
-	none := a.none
+	none := a.none // wakeIfIdle may clear a.none
 	a.wakeIfIdle()
 	return none
 }

@@ -21,7 +21,7 @@ import (
 
 // splitVote is the state of a call's effort to resolve a split vote.
 type splitVote struct {
-	dead  []string          // tokens that are still on nodes, although their leaseDrivers have given up
+	dead  []string          // tokens that are still on nodes, although their callers have given up
 	seen  *holders.Snapshot // the result of the attempt's latest read of the nodes
 	reads int               // the number of times the attempt has read the nodes
 	until time.Duration     // the deadline, on the monotonic clock; 0 before the first read
@@ -39,6 +39,7 @@ func (v *splitVote) begin(l *Locker, settleBy time.Time) {
 	if v.until != 0 {
 		return
 	}
+
 	left := 2 * l.settleTime()
 	if !settleBy.IsZero() {
 		left = min(left, max(time.Until(settleBy), l.settleTime()))
@@ -69,30 +70,37 @@ func (a *attempt) retrySplitVote(ctx context.Context, settleBy time.Time) bool {
 	if refused == nil {
 		return false
 	}
+
 	if a.splitVote == nil {
 		a.splitVote = &splitVote{}
 	}
 	split := a.splitVote
 	split.begin(a.l, settleBy)
+
+	// A refused SET does not say who has the key, so the rivals' tokens have to be read.
 	split.reads++
 	split.seen = inspect.ReadHolders(ctx, a.l.nodes, &a.state.Token, refused)
 	if split.seen == nil {
 		return false
 	}
+
 	a.mu.Lock() // votes may have arrived during the read
 	goesOn := a.state.ShouldGoOn(split.seen, split.dead)
 	a.mu.Unlock()
 	if !goesOn || split.isOver(a.l) {
 		return false
 	}
+
+	// The first retry needs no pause, since the read has given the rivals a round trip to back off.
 	if split.reads > 1 && !a.l.nodes.Pause(ctx, splitVotePause(split.reads)) {
 		return false
 	}
+
 	a.mu.Lock()
 	refused = a.state.Reopen()
 	a.drainSignal() // the refusal may have been signaled just as the wait for it timed out
 	a.mu.Unlock()
-	split.seen = nil
+	split.seen = nil // the new votes make that read outdated
 	for _, i := range refused {
 		a.l.nodes.Voters[i].Submit(&node.Call{Op: backend.Acquire, Node: int32(i), Token: &a.state.Token, TTL: a.state.TTL, Sink: a}, clock.Quick(a.l.settings.clock), false)
 	}
@@ -109,6 +117,7 @@ func splitVotePause(n int) time.Duration {
 func (a *attempt) firstBlocker() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	s := &a.state
 	if s.Refusals == nil {
 		return ""
@@ -128,6 +137,7 @@ func (a *attempt) awaitRivals(ctx context.Context, settleBy time.Time) (gaveUp b
 		a.splitVote = &splitVote{}
 	}
 	a.splitVote.begin(l, settleBy)
+
 	begun := clock.Quick(l.settings.clock).Mono
 	var lingering []string // rivals that every read found
 	for reads := 1; !a.splitVote.isOver(l) && l.nodes.Pause(ctx, splitVotePause(reads)); reads++ {
@@ -136,22 +146,26 @@ func (a *attempt) awaitRivals(ctx context.Context, settleBy time.Time) (gaveUp b
 		a.mu.Unlock()
 		s := inspect.ReadHolders(ctx, l.nodes, &a.state.Token, voters)
 		if s == nil || len(s.Foreign) > 0 {
-			return false, nil
+			return false, nil // another library's key is no rival that would back off
 		}
+
 		a.mu.Lock()
 		shutOut := a.state.IsShutOut(s)
 		a.mu.Unlock()
 		if shutOut {
 			return false, s
 		}
+
 		rivals := s.Attempts(a.splitVote.dead)
 		if len(rivals) == 0 {
 			return true, nil
 		}
+
 		if reads == 1 {
 			lingering = rivals
 		}
 		lingering = slices.DeleteFunc(lingering, func(token string) bool { return !slices.Contains(rivals, token) })
+
 		// Rivals count as dead only after the settle time. Otherwise two live callers could each take the other for dead.
 		if clock.Quick(l.settings.clock).Mono-begun > l.settleTime() { //mutant:HastyBurial true
 			a.splitVote.dead = append(a.splitVote.dead, lingering...)
@@ -160,14 +174,16 @@ func (a *attempt) awaitRivals(ctx context.Context, settleBy time.Time) (gaveUp b
 	return false, nil
 }
 
-// readRefusals returns what refused the attempt, or nil if the nodes cannot be read. notSplit reports that the votes alone
-// rule out a split vote.
+// readRefusals returns what refused the attempt, or nil if the nodes cannot be read. notSplit reports that the votes
+// alone rule out a split vote.
 func (a *attempt) readRefusals(ctx context.Context) (s *holders.Snapshot, notSplit bool) {
 	a.mu.Lock()
 	s = a.state.Refusals
 	refusers := a.state.Round.Refusers()
 	notSplit = a.state.IsBeaten()
 	a.mu.Unlock()
+
+	// The nodes are read only if neither the refusals nor a split vote has shown the holders.
 	if a.splitVote != nil && a.splitVote.seen != nil {
 		s = a.splitVote.seen
 	}

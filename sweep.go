@@ -26,6 +26,7 @@ func (ld *leaseDriver) sweepAt(i int) {
 	defer ld.sweeping.Store(false)
 	ctx := context.Background()
 	l := ld.l
+
 	seen := inspect.ReadHolders(ctx, l.nodes, &ld.state.Token, []int{i})
 	if seen == nil {
 		return
@@ -33,12 +34,18 @@ func (ld *leaseDriver) sweepAt(i int) {
 	if swept := l.sweeper.Sweep(ctx, seen, ld.opts.bucket); swept {
 		return
 	}
-	longKeys := seen.Outlasting(l.settings.maxTTL) // an attempt has no long key, and may yet win
+
+	// Only a key that outlasts the max TTL is surely a winner's. A shorter one may belong to an attempt that can yet
+	// win.
+	longKeys := seen.Outlasting(l.settings.maxTTL)
 	//mutant:SweepsAttempts longKeys = seen.Outlasting(0)
 	for _, leftover := range longKeys {
+		// Only the token of a long WithTTL qualifies, since other programs may reuse a value.
 		if leftover.Token == ld.state.ID || !token.IsLong(leftover.Token) {
 			continue
 		}
+
+		// If this lease was broken, the key may be that of its successor.
 		if ld.confirmHold(ctx, leftover.Key) { //mutant:SweepsBlindly true
 			call := inspect.BreakCall(leftover.Key, ld.state.RoutingKey, leftover.Token, l.settings.maxTTL)
 			_, _ = l.nodes.Ask(ctx, []int{i}, func(int) backend.Call { return call }) // the next renewal tries again
@@ -55,10 +62,14 @@ func (ld *leaseDriver) confirmHold(ctx context.Context, key string) bool {
 	for i := range all {
 		all[i] = i
 	}
+
 	seen := inspect.ReadHolders(ctx, l.nodes, &s.Token, all)
 	if seen == nil || seen.Token(slices.Index(s.LockKeys(), key), l.nodes.Majority) != s.ID {
 		return false
 	}
+
+	// The validity of a long mutex of package redsync outlasts a quarantine, so it does not prove that others have
+	// ended.
 	now := clock.Read(l.settings.clock)
 	ld.mu.Lock()
 	defer ld.mu.Unlock()

@@ -22,7 +22,7 @@ import (
 // stores the ticket's state (package marker). Each step has a call that undoes it, which is retried on a node that
 // misses it, and any caller may delete the keys of a ticket that the records prove dead.
 //
-// Package redsync passes a lock on by its bare value instead (token.ByValue). That code is at the end of this file.
+// Package redsync passes a lock on by its bare value instead (byvalue.go). The giver's steps are in hold.giveAway.
 
 var (
 	// ErrGivenAway means that [Lease.Ticket] gave the lease away. It matches [ErrReleased].
@@ -96,6 +96,7 @@ func (le *Lease) Ticket(ctx context.Context, validFor time.Duration) (string, er
 		return "", err
 	}
 	defer done()
+
 	return le.hold.ticket(ctx, validFor, le.jobRun)
 }
 
@@ -106,6 +107,7 @@ func (j jobRun) handOn(ctx context.Context, t *token.Ticket) {
 		t.Run = run.ID
 		t.Tick = run.Tick
 		t.Period = run.Period
+
 		j.job.Conclude(marker.HandedOn, "")
 		_ = j.job.Save(ctx, t.Token) // after an error the run is reported as lost until the redeemer records its end
 	}
@@ -120,6 +122,8 @@ func (le *Lease) takeTicketSlot(ctx context.Context) (done func(), err error) {
 	}
 	slot := le.ticketSlot
 	le.mu.Unlock()
+
+	// ctx is checked first, since select would choose at random between a free slot and a context that is done.
 	if ctx.Err() == nil {
 		select {
 		case slot <- struct{}{}:
@@ -148,6 +152,7 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 	if err := l.checkTicketsKept(); err != nil {
 		return nil, err
 	}
+
 	t, err := token.ReadTicket(ticket)
 	if err != nil {
 		return nil, err
@@ -155,11 +160,15 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 	if here := l.namespace(); t.Namespace != here {
 		return nil, &ConfigError{"ticket", "", fmt.Sprintf("was issued by a Locker with %s, and this one has %s; redeem it with a Locker that has the same settings", t.Namespace, here)}
 	}
+
 	r := l.newRequest(kindRedeem, t.Name)
 	r.ticket = t
 	if err := r.applyOptions(ctx, opts); err != nil {
 		return nil, err
 	}
+
+	// The caller may repeat the options that the ticket brings along, but cannot add a crash pause or a job.
+	// fitOptions also sets the wait to 0, so a Redeem never enters a line.
 	origin := lockSettings{leaseOptions: leaseOptions{bucket: t.Bucket}}
 	if t.CrashMarker != "" {
 		origin.crashPause = r.opts.crashPause
@@ -172,6 +181,9 @@ func (l *Locker) Redeem(ctx context.Context, ticket string, opts ...LockOption) 
 	if err := l.fitOptions(callRedeem, &r.opts, &origin); err != nil {
 		return nil, err
 	}
+
+	// A Redeem never nests, and continues the giver's run instead of beginning one. It keeps the giver's fencing and
+	// the rest of its min hold.
 	r.outer = nil
 	r.opts.jobOptions = jobOptions{}
 	r.opts.fencing = r.opts.fencing || t.Fence > 0
@@ -188,12 +200,15 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 	l := r.l
 	t := r.ticket
 	record := marker.NewTicket(l.nodes, t.Name, l.nodes.RoutingKey(t.Name, t.Bucket), t.Token)
+
 	for tries := 1; ; tries++ {
 		lease, err := r.takeTicket(ctx, record)
-		if err == nil || r.last == nil {
+		if err == nil || r.last == nil { // without an attempt, nothing was sent
 			return lease, err
 		}
-		state := record.Read(context.WithoutCancel(ctx), t.Recorded) // each node runs this after the undo of the attempt
+
+		// Each node runs this read after the undo of the attempt, so it shows whether the ticket was restored.
+		state := record.Read(context.WithoutCancel(ctx), t.Recorded)
 		if state.Dead {
 			if err := l.nodes.RequireInForce(context.WithoutCancel(ctx), t.Name, t.Bucket); err != nil && !errors.Is(err, ErrNoQuorum) {
 				return nil, err // the ticket may still be valid on the list of nodes that is in force
@@ -201,17 +216,25 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 			record.DeleteRemains(ctx, state)
 			return nil, &TicketError{Name: t.Name, Used: state.Used}
 		}
+
+		// The ticket is not dead, so a refusal must not match ErrHeld. late makes it ErrNoQuorum, which asks for a
+		// retry.
 		q, refused := asQuorum(err)
 		refused = refused && q.isHeld()
 		if refused {
 			q.late = true
 			q.Nodes = appendNode(q.Nodes, "all nodes", "redeem", errTicketOnTooFew)
 		}
+
+		// A node that got the attempt and is now silent may have used the ticket. The doubt lasts until a quorum shows
+		// that the ticket can be redeemed.
 		lostAnswers := r.maybeRedeemed || slices.ContainsFunc(state.Unanswered, r.last.wasSent)
 		r.maybeRedeemed = lostAnswers && !state.Redeemable
 		if r.maybeRedeemed {
 			return nil, fmt.Errorf("%w; %w", err, ErrRedeemUnknown)
 		}
+
+		// Only a split vote with another redeemer is retried here.
 		unspent := state.Redeemable || state.BeingRedeemed
 		metAnother := refused && unspent
 		if !metAnother || isFinal(err) || tries == redeemTries {
@@ -232,11 +255,13 @@ func (r *request) takeTicket(ctx context.Context, record *marker.Ticket) (*Lease
 	t := r.ticket
 	l.admissions.enter()
 	defer l.admissions.leave()
+
 	lease, err := r.attempt(ctx, nil)
 	if err != nil {
 		return nil, err
 	}
 	record.Spend()
+
 	if t.CrashMarker != "" {
 		lease.hold.markCrash()
 	}

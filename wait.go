@@ -41,16 +41,19 @@ func (r *request) expiresAfter() time.Duration {
 
 // waitForLock makes attempts until one wins or the wait ends.
 func (r *request) waitForLock(ctx context.Context) (*Lease, error) {
-	if r.kind == kindShared || r.kind == kindMulti { // these join a line only after a refusal
+	// Readers and multi-locks join a line only after a refusal. A multi-lock learns from it which lock to wait for.
+	if r.kind == kindShared || r.kind == kindMulti {
 		lease, err := r.attempt(ctx, r.firstTurn())
 		if err == nil || isFinal(err) {
 			return lease, err
 		}
+
 		r.limits.holder.noteVerdict(err, time.Now())
 		if err := r.checkWaitOver(ctx); err != nil {
 			return nil, err
 		}
 	}
+
 	return r.waitInLine(ctx)
 }
 
@@ -62,15 +65,18 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 		Options: &r.opts, Label: r.opts.label, Blocker: r.blocker, Joined: r.joined,
 		ExpiresEarly: !r.opts.renew && r.opts.ttl < waiters.PollEvery, ExpiresAfter: r.expiresAfter(),
 	})
-	defer func() { // also when the caller's Backoff panics
+
+	// The exit is deferred, since the caller's Backoff may panic.
+	defer func() {
 		if lease == nil && r.limits.quorumWait > 0 {
-			r.limits.notePoll(lines.LastAnswered(r.waiter))
+			r.limits.notePoll(lines.LastAnswered(r.waiter)) // the wait for a quorum counts from the last quorum
 		}
 		if handed := lines.Exit(r.waiter, lease != nil); handed != nil {
-			handed.Lease.declineHandOver()
+			handed.Lease.declineHandOver() // the lease arrived just as the call gave up
 		}
 		r.waiter = nil
 	}()
+
 	for {
 		m := lines.NextMove(r.waiter)
 		r.readFindings() // before the move, since after a win they would show the call's own lease as a holder
@@ -99,8 +105,9 @@ func (r *request) waitInLine(ctx context.Context) (lease *Lease, err error) {
 			if err := r.awaitWakeUp(ctx); err != nil {
 				return nil, err
 			}
-			continue
+			continue // a move that is ready, such as a hand-over, comes before the limits
 		}
+
 		if err := r.checkWaitOver(ctx); err != nil {
 			return nil, err
 		}
@@ -148,13 +155,17 @@ func (r *request) readReport(ctx context.Context, report *waiters.Report) error 
 	defer cancel()
 	verdict, cleared := r.explainPoll(bounded, report)
 	r.verdict = verdict
+
 	newlyCleared := cleared && !r.obstacleGone
 	if !r.limits.queues && !newlyCleared {
 		return verdict
 	}
 	r.obstacleGone = r.obstacleGone || cleared
+
+	// A line that can expect a wake-up needs only its slow poll. The first report asks the Backoff in any case, since
+	// the subscription may still fail.
 	pause := waiters.PollEvery
-	if report.NeedsBackoff || r.pauses == 0 { // also the first time, since the subscription may still fail
+	if report.NeedsBackoff || r.pauses == 0 {
 		pause = r.backoff()
 	}
 	r.l.lines.AckReport(r.waiter, verdict, pause, cleared)
@@ -178,6 +189,7 @@ func (r *request) awaitWakeUp(ctx context.Context) error {
 		defer r.l.putTimer(t)
 		limit = t.C
 	}
+
 	select {
 	case <-r.waiter.Data.Signal:
 		return nil
@@ -196,7 +208,7 @@ func (r *request) awaitWakeUp(ctx context.Context) error {
 // withWaitDeadline returns a child of ctx with the deadline of WithWait, if there is one.
 func (r *request) withWaitDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	end := r.limits.lineEnd()
-	if end.IsZero() || r.countsTries() {
+	if end.IsZero() || r.countsTries() { // a call that counts tries may wait beyond that deadline (byvalue.go)
 		return context.WithCancel(ctx)
 	}
 	return context.WithDeadline(ctx, end)
@@ -219,6 +231,7 @@ func (r *request) checkWaitOver(ctx context.Context) error {
 func (r *request) handleDeadline() error {
 	r.readFindings()
 	verdict := r.latestVerdict()
+
 	if r.countsTries() {
 		if goesOn := r.prolongWait(verdict); goesOn {
 			return nil
@@ -267,6 +280,7 @@ func (r *request) withOwnNames(verdict error) error {
 	if !ok || r.kind != kindMulti {
 		return verdict
 	}
+
 	own := *shared
 	own.Name = strings.Join(r.names, ", ")
 	return &own
