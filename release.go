@@ -326,7 +326,7 @@ func (ld *leaseDriver) handOver(now clock.Moment) *waiter {
 
 // wakeNextWaiter wakes the waiter that handOver returned. ld.mu must not be held.
 func (ld *leaseDriver) wakeNextWaiter(w *waiter) {
-	//mutant:Ownerless ld.undo() // as is done to a token whose leaseDriver is gone
+	//mutant:Ownerless ld.undo() // deletes the keys between two holders, as if nobody held the token
 	ld.l.lines.SignalCaller(w)
 }
 
