@@ -14,7 +14,8 @@ import (
 // What must end in time trusts the clock that went furthest; what must not end
 // too early trusts the one that went least (hazard H23).
 func TestInstantElapsed(t *testing.T) {
-	h, s := time.Hour, time.Second
+	h := time.Hour
+	s := time.Second
 	for _, c := range []struct {
 		name          string
 		then, now     Instant
@@ -67,7 +68,8 @@ func TestReadClocks(t *testing.T) {
 func TestSystemClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := System()
-		a, qa := Read(c), Quick(c)
+		a := Read(c)
+		qa := Quick(c)
 		fired := false
 		c.AfterFunc(time.Minute, func() { fired = true })
 		stop := c.AfterFunc(time.Minute, func() { t.Error("was stopped") })

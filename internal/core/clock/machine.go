@@ -34,7 +34,8 @@ func (*Machine) AfterFunc(d time.Duration, f func()) func() bool { return AfterF
 // read returns the readings of all three clocks.
 func (c *Machine) read() Moment {
 	now := time.Now()
-	mono, wall := now.Sub(c.origin), time.Duration(now.UnixNano())
+	mono := now.Sub(c.origin)
+	wall := time.Duration(now.UnixNano())
 	return Moment{Instant{mono, c.boot.at(mono, wall, c.readBoot), wall}, now}
 }
 

@@ -31,8 +31,10 @@ type bucketConn struct {
 // Attach makes c the bucket's connection: it confirms the owner to the voter, and reports the previous owner if it was
 // replaced. It returns the connection check and the Watchdog of the shared connection.
 func (c *bucketConn) Attach() (*node.Greeting, *hedge.Watchdog) {
-	d, hello := c.dialer, c.link.hello
-	v, before := d.owners.buckets[c.bucket], d.lastConnected
+	d := c.dialer
+	hello := c.link.hello
+	v := d.owners.buckets[c.bucket]
+	before := d.lastConnected
 	d.lastConnected = c.owner
 	v.RecordReplicas(d.owners.lastView().countReplicas(c.owner.ID))
 	v.ConfirmOwner(c.owner.Epoch, before.ID == c.owner.ID, c.asked)

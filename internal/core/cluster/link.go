@@ -98,7 +98,11 @@ func (l *link) awaitRequest(ctx context.Context, b *batch, timeout time.Duration
 			silent = l.watchdog.Silent()
 			continue
 		case <-silent:
-			if !isClosed(b.done) && !hedge.ReportLate(ctx, os.ErrDeadlineExceeded) {
+			if isClosed(b.done) {
+				break
+			}
+			goOn := hedge.ReportLate(ctx, os.ErrDeadlineExceeded)
+			if !goOn {
 				return nil, os.ErrDeadlineExceeded
 			}
 		case <-b.done:
@@ -128,7 +132,10 @@ func (l *link) readLoop() {
 	for l.readErr == nil {
 		select {
 		case <-look.C:
-			l.whileIdle(func() { watched, usedSinceWatch = conn.Watch(), false })
+			l.whileIdle(func() {
+				watched = conn.Watch()
+				usedSinceWatch = false
+			})
 			if watched == nil {
 				look.Reset(watchEvery)
 			}
@@ -188,7 +195,10 @@ func (l *link) shouldRedial() bool {
 // a slot that the server does not serve is no such refusal.
 func (l *link) recordRefusals(b *batch) {
 	for i := range b.replies {
-		if op, r := b.calls[i].Op, &b.replies[i]; r.Code == backend.Error && (op == backend.Hello || op == backend.Members) {
+		op := b.calls[i].Op
+		r := &b.replies[i]
+		isAboutServer := op == backend.Hello || op == backend.Members
+		if r.Code == backend.Error && isAboutServer {
 			if _, slot := errtype.As[*diag.Slot](diag.ClusterRefusal(r.Err)); !slot {
 				l.refused.Store(true)
 			}

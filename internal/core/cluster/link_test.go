@@ -66,7 +66,8 @@ type masterConn struct {
 func (c *masterConn) Send(calls []backend.Call) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.out = append(c.out, &calls[0]); len(c.out) > backend.MaxBatches {
+	c.out = append(c.out, &calls[0])
+	if len(c.out) > backend.MaxBatches {
 		panic("too many batches are in flight")
 	}
 }
@@ -87,7 +88,8 @@ func (c *masterConn) Receive(calls []backend.Call, replies []backend.Reply) (err
 	case c.stale.Load() || c.m.breaks.Load():
 		return io.EOF
 	case c.m.hangs.Load():
-		takes, err = c.timeout, os.ErrDeadlineExceeded
+		takes = c.timeout
+		err = os.ErrDeadlineExceeded
 	case calls[0].Op == backend.Members:
 		takes = slowAnswer
 	}

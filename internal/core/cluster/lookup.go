@@ -45,7 +45,8 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 		return m.clusterNodes(ctx)
 	})
 	var failed []diag.Server
-	for poll.Ask(addrs); ; {
+	poll.Ask(addrs)
+	for {
 		a, ok := poll.Next(nil)
 		if !ok {
 			return view, diag.ErrClosed
@@ -102,9 +103,11 @@ func (v *mergedView) noMajorityError(nodes []diag.Server) error {
 	case len(v.answered) == 0 && len(refusals) > 0: // a wrong password is not an outage
 		return diag.Wrong("Cluster", "", "has no node that accepts this client"+what+"; "+do)
 	case len(v.answered) == 0:
-		text, do = "no node of the Cluster answered", cmp.Or(do, "start them, or correct the addresses")
+		text = "no node of the Cluster answered"
+		do = cmp.Or(do, "start them, or correct the addresses")
 	case masters == 0:
-		text, do = "the Cluster has no slots yet", "join its nodes with redis-cli --cluster create, or give those of another Cluster"
+		text = "the Cluster has no slots yet"
+		do = "join its nodes with redis-cli --cluster create, or give those of another Cluster"
 	default:
 		text = fmt.Sprintf("%d of the Cluster's %d masters answered, and a majority is needed to confirm the owner of a slot", answered, masters)
 		_, do = diag.Causes(refusals) // such as a certificate that lacks the announced IP address

@@ -204,7 +204,11 @@ func (m *member) fetchView() *mergedView {
 	}
 	m.viewQueries.Add(1)
 	m.view = new(mergedView)
-	if text, err := m.clusterNodes(hedge.Patient(m.owners.ctx)); err != nil || m.view.learn(m.addr, text) != nil {
+	text, err := m.clusterNodes(hedge.Patient(m.owners.ctx))
+	if err == nil {
+		err = m.view.learn(m.addr, text)
+	}
+	if err != nil {
 		m.view = nil
 	}
 	return m.view

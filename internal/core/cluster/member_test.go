@@ -15,7 +15,8 @@ func TestBucketsShareADial(t *testing.T) {
 	for _, outcome := range []error{nil, syscall.ECONNREFUSED} {
 		synctest.Test(t, func(t *testing.T) {
 			f, w := slowOwners(t)
-			w.dialTakes, w.dialErr = slowAnswer, outcome
+			w.dialTakes = slowAnswer
+			w.dialErr = outcome
 			m := f.retain(masterAddr)
 			var buckets sync.WaitGroup
 			for range Buckets {
@@ -61,7 +62,8 @@ func TestNobodyWaitsForAMemberAfterClose(t *testing.T) {
 func TestBucketsShareTheNextQuestionToAnOldMaster(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := slowOwners(t)
-		m, began := f.retain(masterAddr), time.Now()
+		m := f.retain(masterAddr)
+		began := time.Now()
 		var buckets sync.WaitGroup
 		answeredBy := func(question int64) {
 			buckets.Go(func() { assert.Equal(t, question, m.fetchView().Owners[0].Epoch) })

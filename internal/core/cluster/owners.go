@@ -127,7 +127,8 @@ func (o *Owners) findOwner(ctx context.Context, k int, suspect BucketOwner) (own
 	if err != nil {
 		return BucketOwner{}, asked, err
 	}
-	owner, asked = view.Owners[k], view.asked
+	owner = view.Owners[k]
+	asked = view.asked
 	if owner.ID == "" {
 		err = fmt.Errorf("no master serves slot %d; see redis-cli --cluster check", BucketSlot(k))
 	}
@@ -152,12 +153,25 @@ func (o *Owners) confirm(ctx context.Context, k int) error {
 	return err
 }
 
-// refresh looks up the owners, and confirms or drops every connected bucket. It skips the lookup if one has just ended
-// that either failed, or began at most node.LookupTTL before calledAt. It needs a turn of o.lookups.
+// canReuseLookup reports whether the last lookup serves a caller that arrived at calledAt: it has just ended, and either
+// failed, or began at most node.LookupTTL before calledAt. It needs a turn of o.lookups.
+func (o *Owners) canReuseLookup(calledAt time.Time) bool {
+	if time.Since(o.lookupEnded) > node.LookupTTL {
+		return false
+	}
+	if o.lookupErr != nil {
+		return true
+	}
+
+	// Package time misses a suspend, so hasRecentView checks the age again, by a clock that does not.
+	return calledAt.Sub(o.lookupBegan) <= node.LookupTTL && o.hasRecentView(node.ConfirmationTTL)
+}
+
+// refresh looks up the owners, and confirms or drops every connected bucket. It needs a turn of o.lookups.
 func (o *Owners) refresh(ctx context.Context, calledAt time.Time) error {
 	// A slow lookup serves all callers that waited for it. Otherwise each bucket would run its own, one after the
 	// other.
-	if time.Since(o.lookupEnded) <= node.LookupTTL && (o.lookupErr != nil || calledAt.Sub(o.lookupBegan) <= node.LookupTTL && o.hasRecentView(node.ConfirmationTTL)) { // time.Since ignores a suspend
+	if o.canReuseLookup(calledAt) {
 		return o.lookupErr
 	}
 	o.lookupBegan = time.Now()

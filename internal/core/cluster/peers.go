@@ -23,13 +23,20 @@ type nodeEntry struct {
 
 // addEntry records a line of CLUSTER NODES, unless the node is still in its handshake.
 func (v *mergedView) addEntry(fields []string, addr string, epoch int64) {
-	if strings.Contains(fields[2], "handshake") {
+	if strings.Contains(fields[flagsField], "handshake") {
 		return
 	}
 	if v.entries == nil {
 		v.entries = make(map[nodeEntry]bool)
 	}
-	v.entries[nodeEntry{fields[0], addr, strings.Trim(fields[3], "-"), epoch, strings.Join(fields[8:], " ")}] = true
+	entry := nodeEntry{
+		id:     fields[idField],
+		addr:   addr,
+		master: strings.Trim(fields[masterField], "-"),
+		epoch:  epoch,
+		slots:  strings.Join(fields[firstSlotField:], " "),
+	}
+	v.entries[entry] = true
 }
 
 // countReplicas returns how many nodes are listed as replicas of the master id, and as nothing else in any reply.
@@ -79,7 +86,8 @@ func (d *bucketDialer) Peers(ctx context.Context, q node.Question, _ time.Durati
 	if err != nil {
 		return node.Peers{}
 	}
-	master, others := view.Owners[d.bucket].Addr, view.possibleMasters(d.bucket, q.Epoch)
+	master := view.Owners[d.bucket].Addr
+	others := view.possibleMasters(d.bucket, q.Epoch)
 	if master == "" || len(others) > MaxAddrs || slices.Contains(others, "") {
 		return node.Peers{}
 	}

@@ -104,7 +104,8 @@ func (l *layout) assignHomes(masters []BucketOwner) map[int]BucketOwner {
 			owned[l.owners[k].ID]++
 		}
 		home := slices.MaxFunc(masters, func(a, b BucketOwner) int { return cmp.Compare(owned[a.ID], owned[b.ID]) })
-		homes[vote], masters = home, slices.DeleteFunc(masters, func(o BucketOwner) bool { return o == home })
+		homes[vote] = home
+		masters = slices.DeleteFunc(masters, func(o BucketOwner) bool { return o == home })
 	}
 	return homes
 }
@@ -117,7 +118,8 @@ func (l *layout) spread(homes map[int]BucketOwner) {
 		for _, vote := range l.listed {
 			for share := range Buckets {
 				if o := l.owner(share, vote); o.ID != homes[vote].ID && l.countColocated(share, vote) > 1 {
-					*o, moved = homes[vote], true
+					*o = homes[vote]
+					moved = true
 				}
 			}
 		}

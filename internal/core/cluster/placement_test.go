@@ -31,15 +31,19 @@ d d:1@2 master - 0 0 4 connected 0-1364 5461-6826 10923-12287`))
 func TestTheMovesGiveEveryVoteItsOwnMaster(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 500 {
-		votes, masters, v := 1+rnd.IntN(7), 1+rnd.IntN(9), &mergedView{}
+		votes := 1 + rnd.IntN(7)
+		masters := 1 + rnd.IntN(9)
+		v := &mergedView{}
 		listed := rnd.Perm(votes)[:1+rnd.IntN(votes)]
 		for k := range v.Owners {
-			if v.Owners[k] = masterNamed(rnd.IntN(masters)); k > 0 && rnd.IntN(8) > 0 {
+			v.Owners[k] = masterNamed(rnd.IntN(masters))
+			if k > 0 && rnd.IntN(8) > 0 {
 				v.Owners[k] = v.Owners[k-1]
 			}
 		}
 		v.bucketless = []BucketOwner{masterNamed(masters)}
-		all, p := v.mastersWithSlots(), v.placement(listed, votes)
+		all := v.mastersWithSlots()
+		p := v.placement(listed, votes)
 		if len(all) < len(listed) || slices.Max(p.Together[:]) == 1 {
 			require.Empty(t, p.Moves)
 			continue

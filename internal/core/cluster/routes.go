@@ -119,11 +119,15 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 	})
 	var failure error
 	wait := o.timeout / 4
-	for poll.Ask(addrs[:1]); ; wait = 2 * o.timeout {
+	poll.Ask(addrs[:1])
+	for {
 		a, answered := poll.Next(time.After(wait))
-		if a.Value.conn != nil && a.Value.take() {
-			o.routes.recordReached(m.addr, a.Addr)
-			return a.Value.conn, nil
+		if a.Value.conn != nil {
+			isTaken := a.Value.take()
+			if isTaken {
+				o.routes.recordReached(m.addr, a.Addr)
+				return a.Value.conn, nil
+			}
 		}
 		if ctx.Err() != nil {
 			return nil, diag.ErrClosed
@@ -132,6 +136,7 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 			failure = a.Err
 		}
 		poll.Ask(addrs)
+		wait = 2 * o.timeout
 		if poll.IsOver() {
 			return nil, failure
 		}
@@ -156,7 +161,8 @@ func (o *Owners) dialNode(ctx context.Context, id, addr string) (backend.Conn, e
 		return nil, err
 	}
 	var v mergedView
-	if v.learn(addr, r[0].Value) != nil || !slices.Contains(v.answered, id) { //mutant:AnyMember v.answered == nil
+	err = v.learn(addr, r[0].Value)
+	if err != nil || !slices.Contains(v.answered, id) { //mutant:AnyMember v.answered == nil
 		conn.Close()
 		return nil, errOtherServer
 	}

@@ -28,32 +28,43 @@ type BucketOwner struct {
 	Epoch    int64
 }
 
+// The positions of the fields in a line of CLUSTER NODES.
+const (
+	idField        = 0
+	addrField      = 1
+	flagsField     = 2
+	masterField    = 3 // the ID of a replica's master; "-" for a master
+	epochField     = 6
+	firstSlotField = 8 // the rest of the line lists slots, if the node has any
+)
+
 // learn records the reply to CLUSTER NODES from the node at addr. The text is untrusted input.
 func (v *mergedView) learn(addr, text string) error {
 	known := 0
 	for line := range strings.Lines(text) {
 		fields := strings.Fields(line)
-		if len(fields) < 8 {
+		if len(fields) < firstSlotField {
 			continue
 		}
-		epoch, err := strconv.ParseInt(fields[6], 10, 64)
-		at, ok := nodeAddr(fields[1], addr, v.useHostnames)
-		flags := "," + fields[2] + ","
+		epoch, err := strconv.ParseInt(fields[epochField], 10, 64)
+		at, ok := nodeAddr(fields[addrField], addr, v.useHostnames)
+		flags := "," + fields[flagsField] + ","
 		v.addEntry(fields, at, epoch)
-		if err != nil || !ok || strings.Contains(flags, ",noaddr,") || strings.Contains(flags, ",handshake,") {
+		isUnusable := strings.Contains(flags, ",noaddr,") || strings.Contains(flags, ",handshake,")
+		if err != nil || !ok || isUnusable {
 			continue
 		}
 		known++
 		myself := strings.Contains(flags, ",myself,")
 		if myself {
-			v.answered = append(v.answered, fields[0])
+			v.answered = append(v.answered, fields[idField])
 			v.addAlias(addr, at)
 		}
 		v.addAddr(at)
 		v.addRoute(at, addr, fields)
 		isMaster := strings.Contains(flags, ",master,")
 		if isMaster { //mutant:FirstView isMaster && len(v.answered) <= 1
-			v.addClaim(BucketOwner{fields[0], at, epoch}, fields[8:])
+			v.addClaim(BucketOwner{fields[idField], at, epoch}, fields[firstSlotField:])
 		}
 	}
 	if known == 0 {
@@ -76,15 +87,15 @@ func (v *mergedView) addAlias(addr, announced string) {
 // addRoute records both addresses of the node at addr, from its line in the reply of the node at asked. A node that has
 // failed yields to one that has taken over its address.
 func (v *mergedView) addRoute(addr, asked string, fields []string) {
-	if _, taken := v.routes[addr]; taken && strings.Contains(fields[2], "fail") {
+	if _, taken := v.routes[addr]; taken && strings.Contains(fields[flagsField], "fail") {
 		return
 	}
 	if v.routes == nil {
 		v.routes = make(map[string]route)
 	}
-	byIP, _ := nodeAddr(fields[1], asked, false)
-	byName, _ := nodeAddr(fields[1], asked, true)
-	v.routes[addr] = route{fields[0], [2]string{byIP, byName}}
+	byIP, _ := nodeAddr(fields[addrField], asked, false)
+	byName, _ := nodeAddr(fields[addrField], asked, true)
+	v.routes[addr] = route{fields[idField], [2]string{byIP, byName}}
 }
 
 func (v *mergedView) addAddr(addr string) {

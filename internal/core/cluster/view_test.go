@@ -94,7 +94,8 @@ func TestAMemberWithoutAPortHasThatOfTheNodeAsked(t *testing.T) {
 }
 
 func TestAFailedMemberYieldsItsAddress(t *testing.T) {
-	failed, heir := "aaa 10.0.0.1:1@2,a master,fail - 0 0 3 disconnected\n", "bbb 10.0.0.1:1@2,b master - 0 0 4 connected 0-16383\n"
+	failed := "aaa 10.0.0.1:1@2,a master,fail - 0 0 3 disconnected\n"
+	heir := "bbb 10.0.0.1:1@2,b master - 0 0 4 connected 0-16383\n"
 	for _, text := range []string{failed + heir, heir + failed} {
 		var v mergedView
 		require.NoError(t, v.learn("h:1", text))

@@ -61,7 +61,8 @@ func Do[T any](ctx context.Context, a Attempts[T]) (value T, err error) {
 		for stalled := false; !stalled || pause != nil; {
 			select {
 			case o := <-outcomes:
-				if o.err == nil || o.attempt == 0 && !o.late {
+				firstHasEnded := o.attempt == 0 && !o.late
+				if o.err == nil || firstHasEnded {
 					return o.value, o.err
 				}
 				if o.attempt == newest {
@@ -95,7 +96,10 @@ func (a Attempts[T]) start(ctx context.Context, number int, outcomes chan<- outc
 	}
 	a.Group.Go(func() {
 		value, err := a.Try(WithOvertime(ctx, func(err error) { send(outcome[T]{attempt: number, err: err, late: true}) }))
-		taken := ctx.Err() == nil && send(outcome[T]{attempt: number, value: value, err: err})
+		taken := false
+		if ctx.Err() == nil {
+			taken = send(outcome[T]{attempt: number, value: value, err: err})
+		}
 		if !taken && err == nil && a.Discard != nil {
 			a.Discard(value)
 		}

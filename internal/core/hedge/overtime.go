@@ -83,7 +83,12 @@ func (t *Timer) ExpectLong(d, overtime time.Duration, err error) {
 	}
 	step := t.step
 	t.timer = time.AfterFunc(d, func() {
-		if t.beginOvertime(step, overtime, err) && !ReportLate(t.ctx, err) {
+		isCurrent := t.beginOvertime(step, overtime, err)
+		if !isCurrent {
+			return
+		}
+		goOn := ReportLate(t.ctx, err)
+		if !goOn {
 			t.cancel(err)
 		}
 	})

@@ -41,7 +41,9 @@ func (p *Poll[T]) Ask(addrs []string) {
 		if p.asked[addr] || len(p.asked) == p.limit {
 			continue
 		}
-		p.asked[addr], p.pending[addr], p.onTime[addr] = true, true, true
+		p.asked[addr] = true
+		p.pending[addr] = true
+		p.onTime[addr] = true
 		p.group.Go(func() {
 			value, err := p.ask(WithOvertime(p.ctx, func(err error) { p.send(Answer[T]{Addr: addr, Err: err, late: true}) }), addr)
 			p.send(Answer[T]{Addr: addr, Value: value, Err: err})

@@ -41,7 +41,9 @@ func InTurn[T any](ctx context.Context, t *Turns, work func(context.Context) (T,
 	if ctx.Err() != nil || t.ctx.Err() != nil {
 		return value, diag.ErrClosed
 	}
-	done, left, late := make(chan outcome[T], 1), make(chan struct{}), t.next.Load()
+	done := make(chan outcome[T], 1)
+	left := make(chan struct{})
+	late := t.next.Load()
 	defer close(left)
 	t.group.Go(func() { // it keeps the place in the line while the caller reports delays
 		select {
@@ -57,7 +59,8 @@ func InTurn[T any](ctx context.Context, t *Turns, work func(context.Context) (T,
 		case o := <-done:
 			return o.value, o.err
 		case <-late.happened:
-			err, late = late.err, t.next.Load()
+			err = late.err
+			late = t.next.Load()
 			if !ReportLate(ctx, err) {
 				return value, err
 			}

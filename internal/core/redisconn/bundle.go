@@ -47,17 +47,25 @@ func kindOf(c *backend.Call) bundleKind {
 
 // isUsualRelease reports whether c deletes one exclusive lock and no other key but its label, and wakes the next waiter.
 func isUsualRelease(c *backend.Call) bool {
-	return c.Op == backend.Release && c.QueueKey != "" && c.WakeKey != "" && c.MarkerKey == "" && c.KeepFor == 0 && len(c.Also) == 0 && !c.Shared
+	freesOneLock := c.Op == backend.Release && len(c.Also) == 0 && !c.Shared
+	wakesQueue := c.QueueKey != "" && c.WakeKey != ""
+	hasExtras := c.MarkerKey != "" || c.KeepFor != 0
+	return freesOneLock && wakesQueue && !hasExtras
 }
 
 // isLabelledAcquire reports whether c sets one exclusive lock and its label, and accesses no other key.
 func isLabelledAcquire(c *backend.Call) bool {
-	return c.Op == backend.Acquire && c.LabelKey != "" && c.FenceKey == "" && len(c.Also) == 0 && c.From == "" && !heedsQueue(c)
+	if c.Op != backend.Acquire || c.LabelKey == "" {
+		return false
+	}
+	hasOtherKeys := c.FenceKey != "" || len(c.Also) > 0 || c.From != ""
+	return !hasOtherKeys && !heedsQueue(c)
 }
 
 // touchesOneLock reports whether c accesses only the keys of the lock at c.Key.
 func touchesOneLock(c *backend.Call) bool {
-	return (c.Op == backend.Acquire || c.Op == backend.Extend || c.Op == backend.Release) && len(c.Also) == 0
+	isAboutLocks := c.Op == backend.Acquire || c.Op == backend.Extend || c.Op == backend.Release
+	return isAboutLocks && len(c.Also) == 0
 }
 
 // bundling records which calls of a batch are sent together. A call moves up to the position of its bundle's first
@@ -81,7 +89,8 @@ func (g *bundling) plan(calls []backend.Call) {
 			clear(open[:])
 		case kind == unbundled:
 		case first >= 0 && g.canJoin(calls, first, i):
-			g.leads[i], g.sizes[i] = first, 0
+			g.leads[i] = first
+			g.sizes[i] = 0
 			g.sizes[first]++
 		default:
 			open[kind] = i + 1
@@ -92,7 +101,9 @@ func (g *bundling) plan(calls []backend.Call) {
 // canJoin reports whether calls[i] may join the bundle that begins at first. No call on its lock may be in between, or
 // in the bundle itself.
 func (g *bundling) canJoin(calls []backend.Call, first, i int) bool {
-	if size := g.sizes[first]; size == maxBundle || i-first-size > maxGap {
+	size := g.sizes[first]
+	gap := i - first - size
+	if size == maxBundle || gap > maxGap {
 		return false
 	}
 	for j := first; j < i; j++ {
@@ -157,7 +168,8 @@ func (c *Conn) readBundle(calls []backend.Call, replies []backend.Reply, g *bund
 	if v.kind != '-' && len(v.list) != g.sizes[first] {
 		return errProtocol
 	}
-	op, rest := calls[first].Op, v.list
+	op := calls[first].Op
+	rest := v.list
 	for i := range g.members(first) {
 		r := &replies[i]
 		if readRefusal(&v, r) {

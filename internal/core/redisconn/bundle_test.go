@@ -45,11 +45,16 @@ func TestReleasesGoOutTogether(t *testing.T) {
 	for range maxGap + 1 {
 		far = append(far, redistest.Acquire("x", "t"))
 	}
-	kept, labelled, plain := freeCall("k", "t"), freeCall("k", "t"), freeCall("k", "t")
-	kept.KeepFor, labelled.LabelKey, plain.Queue = time.Second, "l", backend.Queue{}
+	kept := freeCall("k", "t")
+	labelled := freeCall("k", "t")
+	plain := freeCall("k", "t")
+	kept.KeepFor = time.Second
+	labelled.LabelKey = "l"
+	plain.Queue = backend.Queue{}
 	several := freeCall("k", "t")
 	several.Also = []backend.Names{{Key: "b"}}
-	first, second := bundles(many)[0], bundles(many)[1]
+	first := bundles(many)[0]
+	second := bundles(many)[1]
 	require.Len(t, first, maxBundle)
 	require.Len(t, second, 8)
 	for name, c := range map[string]struct {
@@ -76,7 +81,8 @@ func TestCallsWithLabelsGoOutTogether(t *testing.T) {
 		c.LabelKey = "l:" + key
 		return c
 	}
-	a, b := labelledOf("a", "t"), labelledOf("b", "u")
+	a := labelledOf("a", "t")
+	b := labelledOf("b", "u")
 	require.Equal(t, [][]int{{0, 4}, {1, 5}, {2, 6}},
 		bundles([]backend.Call{a, free("c"), freeCall("d", "t"), redistest.Acquire("x", "t"), b, free("e"), freeCall("f", "t"), redistest.Acquire("y", "t")}))
 	require.Empty(t, bundles([]backend.Call{a, free("b"), b}), "no acquire passes the release of its lock")
@@ -100,7 +106,8 @@ func TestCallsWithLabelsGoOutTogether(t *testing.T) {
 // NOSCRIPT leaves every release of a bundle unfinished. They are resumed one by one, and the first brings the source.
 func TestAResumedBundleBringsTheSource(t *testing.T) {
 	c, nc := scripted("*2\r\n:0\r\n:0\r\n", noScript, ":1\r\n", ":3\r\n")
-	calls, r := []backend.Call{freeCall("a", "t"), freeCall("b", "t")}, make([]backend.Reply, 2)
+	calls := []backend.Call{freeCall("a", "t"), freeCall("b", "t")}
+	r := make([]backend.Reply, 2)
 	redistest.Do(t, c, calls...)
 	require.NoError(t, backend.Do(c, calls, r))
 	require.True(t, r[0].NoScript)

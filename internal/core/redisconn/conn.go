@@ -146,7 +146,15 @@ func (c *Conn) CanAwait() bool {
 func (c *Conn) Await(d time.Duration) bool {
 	p := c.last
 	d = c.awaitWatch(d)
-	p.buffered = p.err == nil && d > 0 && c.expect(d) == nil && c.buffer(c.net, c.commands) == nil
+	p.buffered = false
+	if p.err != nil || d <= 0 {
+		return false
+	}
+	if err := c.expect(d); err != nil {
+		return false
+	}
+	err := c.buffer(c.net, c.commands)
+	p.buffered = err == nil
 	return p.buffered
 }
 
@@ -169,7 +177,8 @@ func (c *Conn) awaitWatch(d time.Duration) time.Duration {
 	if c.watch == nil {
 		return d
 	}
-	deadline, timer := time.Now().Add(d), time.NewTimer(d)
+	deadline := time.Now().Add(d)
+	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
 	case <-c.watch:

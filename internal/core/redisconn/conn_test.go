@@ -34,7 +34,8 @@ func connTo(tb testing.TB, opt *redis.Options, timeout time.Duration) *Conn {
 
 func labelledOf(key, token string) backend.Call {
 	c := redistest.Acquire(key, token)
-	c.Label, c.LabelKey = "me", "l:"+key
+	c.Label = "me"
+	c.LabelKey = "l:" + key
 	return c
 }
 
@@ -217,7 +218,8 @@ func TestConnOutOfMemory(t *testing.T) {
 // A server checks its memory only until a script has written, so no delete may precede the first SET.
 func TestAFullServerGrantsNoLocksOverExpiredReaders(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
-	admin, c := redistest.Admin(t, s), connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
+	admin := redistest.Admin(t, s)
+	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
 	require.NoError(t, admin.ZAdd(t.Context(), "a", redis.Z{Score: 1, Member: "shared:r"}).Err())
 	both := redistest.Acquire("a", "t")
 	both.Also = []backend.Names{{Key: "b"}}
@@ -271,7 +273,8 @@ func TestConnRights(t *testing.T) {
 
 func TestConnKill(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
-	a, b := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second), connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
+	a := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
+	b := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
 	facts := redistest.Do(t, b, backend.Call{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "s", QuarantineKey: "q"}})[0].Facts
 	require.Equal(t, "standalone", facts.Mode)
 	require.NotZero(t, facts.Time)
@@ -333,7 +336,8 @@ func TestConnAllocations(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
 	replies := make([]backend.Reply, 2)
-	acquire, release := []backend.Call{redistest.Acquire("a", "t"), checkOf()}, []backend.Call{releaseOf("a", "t")}
+	acquire := []backend.Call{redistest.Acquire("a", "t"), checkOf()}
+	release := []backend.Call{releaseOf("a", "t")}
 	var failed error
 	got := testing.AllocsPerRun(50, func() {
 		clear(replies)
@@ -354,13 +358,15 @@ func TestBatchesInFlightKeepTheirOrderAndPlans(t *testing.T) {
 		want  []backend.Code
 	}
 	const rounds, ahead = 200, 20
-	sent, far := make(chan batch, 2*rounds), make(chan struct{})
+	sent := make(chan batch, 2*rounds)
+	far := make(chan struct{})
 	go func() {
 		defer close(sent)
 		for i := range rounds {
 			var take, free batch
 			for k := range 1 + i%4 {
-				key, token := fmt.Sprint(k), fmt.Sprint(i)
+				key := fmt.Sprint(k)
+				token := fmt.Sprint(i)
 				take = batch{append(take.calls, redistest.Acquire(key, token), labelledOf(key, "other")), append(take.want, backend.OK, backend.Held)}
 				free = batch{append(free.calls, freeCall(key, token)), append(free.want, backend.Deleted)}
 			}
@@ -385,7 +391,9 @@ func TestSendReturnsWhenTheServerStopsReading(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
 		defer there.Close()
-		c, calls, began := newConn(here, here, time.Second), []backend.Call{checkOf()}, time.Now()
+		c := newConn(here, here, time.Second)
+		calls := []backend.Call{checkOf()}
+		began := time.Now()
 		c.Send(calls)
 		c.Send(calls) // behind half a batch nothing may be written
 		for range 2 {
@@ -399,7 +407,8 @@ func TestSendReturnsWhenTheServerStopsReading(t *testing.T) {
 func TestEachBatchInFlightHasTheTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
-		c, calls := newConn(here, here, time.Second), []backend.Call{redistest.Acquire("a", "t")}
+		c := newConn(here, here, time.Second)
+		calls := []backend.Call{redistest.Acquire("a", "t")}
 		defer c.Close()
 		go io.Copy(io.Discard, there)
 		for range 4 {
@@ -419,7 +428,8 @@ func TestAwaitLeavesAHalfAnsweredBatchToReceive(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		here, there := net.Pipe()
 		go keepSilent(there)
-		c, calls := newConn(here, here, time.Minute), []backend.Call{redistest.Acquire("a", "t"), redistest.Acquire("b", "t")}
+		c := newConn(here, here, time.Minute)
+		calls := []backend.Call{redistest.Acquire("a", "t"), redistest.Acquire("b", "t")}
 		defer c.Close()
 		for _, rest := range []time.Duration{2 * time.Second, 0} {
 			c.Send(calls)

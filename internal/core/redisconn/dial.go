@@ -60,7 +60,8 @@ func dial(ctx context.Context, opt *redis.Options, timeout time.Duration) (net.C
 	// Some addresses may be unreachable, for example if IPv6 packets are dropped. Package net's fallback delay can exceed
 	// a node timeout, so all attempts start within half of timeout.
 	count := time.Duration(len(addrs))
-	pause, direct := timeout/2/count, &net.Dialer{KeepAliveConfig: keepAlive}
+	pause := timeout / 2 / count
+	direct := &net.Dialer{KeepAliveConfig: keepAlive}
 	timer.Expect(timeout+timeout/2-pause, lateError("dial", opt))
 	conn, err := race(ctx, pause, addrs, func(ctx context.Context, addr string) (net.Conn, error) {
 		return direct.DialContext(ctx, opt.Network, addr)
@@ -79,8 +80,10 @@ func lateError(op string, opt *redis.Options) error {
 // resolve returns the addresses of the host name in addr, or addr itself if it contains no host name.
 func resolve(ctx context.Context, network, addr string) (addrs []string, err error) {
 	host, port, err := net.SplitHostPort(addr)
-	if _, notIP := netip.ParseAddr(host); err != nil || notIP == nil || network != "tcp" || host == "" {
-		return []string{addr}, nil //nolint:nilerr // the dial says what is wrong with it
+	_, notIP := netip.ParseAddr(host)
+	hasHostName := err == nil && host != "" && notIP != nil
+	if !hasHostName || network != "tcp" {
+		return []string{addr}, nil // the dial reports what is wrong with a malformed address
 	}
 	found, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	if err != nil || len(found) == 0 {

@@ -154,7 +154,8 @@ func TestAUsersDialerHasATimeOfItsOwn(t *testing.T) {
 // A resolver asks the next name server after 5 s. This one answers sooner, but later than a Dialer would have to.
 func TestAResolverGetsMoreTimeThanADialer(t *testing.T) {
 	testmain.Long(t)
-	s, own := redistest.Start(t, 1, redisproc.Options{})[0], net.DefaultResolver
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	own := net.DefaultResolver
 	net.DefaultResolver = slowResolver(minLookupTime + 200*time.Millisecond)
 	defer func() { net.DefaultResolver = own }()
 	_, port, _ := net.SplitHostPort(s.Addr())

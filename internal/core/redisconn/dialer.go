@@ -134,7 +134,8 @@ func (d *Dialer) Connect(ctx context.Context, timeout time.Duration) (*Client, e
 // Run sends commands in one batch, and stores each result in its command. It returns the first error of a command, or
 // the connection's error. Cancelling ctx closes the connection.
 func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
-	s, first := c.socket, c.socket.name != ""
+	s := c.socket
+	first := c.socket.name != ""
 	pipe := s.login.commands.Pipeline()
 	_ = pipe.BatchProcess(ctx, commands...)
 	name := redis.NewStatusCmd(ctx, "client", "setname", s.name)

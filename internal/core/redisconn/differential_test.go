@@ -184,7 +184,8 @@ func sameResult(a, b *backend.Reply, slack time.Duration) bool {
 	sameTTL := func(x, y time.Duration) bool { return x == y || min(x, y) >= 0 && (x-y).Abs() <= slack }
 	if x, y := marker.RecordedIn(a), marker.RecordedIn(b); x != nil && y != nil {
 		near := sameTTL(x.MarkerLeft, y.MarkerLeft) && max(x.Time-y.Time, y.Time-x.Time) <= slack.Microseconds()
-		x.MarkerLeft, x.Time = y.MarkerLeft, y.Time
+		x.MarkerLeft = y.MarkerLeft
+		x.Time = y.Time
 		return near && *x == *y
 	}
 	if outcome := inspect.KeyCall("").Eval.Outcome; outcome(a.Result) != backend.OK || outcome(b.Result) != backend.OK {
@@ -192,10 +193,13 @@ func sameResult(a, b *backend.Reply, slack time.Duration) bool {
 	}
 	x, y := inspect.StateIn(a), inspect.StateIn(b)
 	if sameCounter(x.Value, y.Value, slack) || sameBound(x.Value, y.Value, slack) {
-		x.Value, x.Label = y.Value, y.Label
+		x.Value = y.Value
+		x.Label = y.Label
 	}
 	near := sameTTL(x.TTL, y.TTL) && len(x.EntryInfos) == len(y.EntryInfos) && len(x.Waiting) == len(y.Waiting)
-	x.TTL, x.EntryInfos, x.Waiting = y.TTL, y.EntryInfos, y.Waiting
+	x.TTL = y.TTL
+	x.EntryInfos = y.EntryInfos
+	x.Waiting = y.Waiting
 	return near && reflect.DeepEqual(x, y)
 }
 
@@ -224,7 +228,8 @@ func (w *twins) one() backend.Call {
 	}
 	c.MarkKey = backend.MarkKey(key, c.Token)
 	if w.rnd.IntN(3) == 0 {
-		c.LabelKey, c.Label = "redlock:l:"+key, pick("label", 2)
+		c.LabelKey = "redlock:l:" + key
+		c.Label = pick("label", 2)
 	}
 	if w.rnd.IntN(2) == 0 {
 		c.TermKey = backend.TermPrefix
@@ -238,15 +243,19 @@ func (w *twins) one() backend.Call {
 	case 17, 18, 19:
 		w.reader(&c, key)
 	case 20:
-		c.Op, c.ClaimKey, c.TTL = backend.Claim, backend.ClaimPrefix+key, time.Duration(w.rnd.IntN(2))*c.TTL
+		c.Op = backend.Claim
+		c.ClaimKey = backend.ClaimPrefix + key
+		c.TTL = time.Duration(w.rnd.IntN(2)) * c.TTL
 	case 0, 1, 2:
-		c.Op, c.Repeated = backend.Acquire, w.rnd.IntN(4) == 0
+		c.Op = backend.Acquire
+		c.Repeated = w.rnd.IntN(4) == 0
 		w.fence(&c, key)
 		w.also(&c)
 		w.queue(&c, key)
 		w.takes(&c, key)
 	case 15:
-		c.Op, c.LabelKey = backend.Raise, ""
+		c.Op = backend.Raise
+		c.LabelKey = ""
 		w.fence(&c, key)
 		w.also(&c)
 	case 3, 4:
@@ -254,7 +263,8 @@ func (w *twins) one() backend.Call {
 		if w.rnd.IntN(4) == 0 {
 			c.NotAfter = 1
 		}
-		if w.also(&c); len(c.Also) == 0 && w.rnd.IntN(4) == 0 {
+		w.also(&c)
+		if len(c.Also) == 0 && w.rnd.IntN(4) == 0 {
 			c.MarkKey = key
 		}
 	case 5, 6:
@@ -268,7 +278,8 @@ func (w *twins) one() backend.Call {
 		w.also(&c)
 		w.queue(&c, key)
 	case 7:
-		if c.Op = backend.ReadType; w.rnd.IntN(2) == 0 {
+		c.Op = backend.ReadType
+		if w.rnd.IntN(2) == 0 {
 			most := backend.Millis(time.Duration(w.rnd.IntN(2)) * 1000 * time.Hour)
 			return backend.Evaluation{Script: scripts.Load("peek"), Keys: []string{key}, Args: []string{"0", most}, Outcome: backend.Text.Outcome}.Call("")
 		}
@@ -289,17 +300,25 @@ func (w *twins) one() backend.Call {
 // seal makes a call one that writes a seal, a record of a change, both or neither.
 func (w *twins) seal(c *backend.Call) {
 	orNone := func(what string) string { return [...]string{"", what + "0", what + "1"}[w.rnd.IntN(3)] }
-	c.Op, c.Value, c.Expect, c.Term = backend.Seal, orNone("seal"), orNone("seal"), orNone("term")
+	c.Op = backend.Seal
+	c.Value = orNone("seal")
+	c.Expect = orNone("seal")
+	c.Term = orNone("term")
 	if w.rnd.IntN(2) == 0 {
 		c.TTL = 0
 	}
 	if w.rnd.IntN(2) == 0 {
 		dated := func() string { return orNone("v1|") + [...]string{"|0|a", "|+17|b/3", "|x|a"}[w.rnd.IntN(3)] }
-		c.Value, c.Expect, c.AnyResealing = dated(), dated(), true
+		c.Value = dated()
+		c.Expect = dated()
+		c.AnyResealing = true
 	}
-	c.Origin, c.Shortens = orNone("origin"), w.rnd.IntN(3) == 0
+	c.Origin = orNone("origin")
+	c.Shortens = w.rnd.IntN(3) == 0
 	if w.rnd.IntN(2) == 0 {
-		c.ChangeKey, c.ExpectChange, c.Change = backend.ChangePrefix, orNone("change"), orNone("change")
+		c.ChangeKey = backend.ChangePrefix
+		c.ExpectChange = orNone("change")
+		c.Change = orNone("change")
 	}
 }
 
@@ -350,7 +369,8 @@ func (w *twins) forgetScripts(ctx context.Context) {
 			if c.LabelKey == "" {
 				continue
 			}
-			c.LabelKey, c.Label = "redlock:l:"+c.Key, "label"
+			c.LabelKey = "redlock:l:" + c.Key
+			c.Label = "label"
 		default:
 			continue
 		}

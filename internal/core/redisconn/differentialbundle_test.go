@@ -23,14 +23,19 @@ func TestDifferentialBundles(t *testing.T) {
 	for turn := range 400 {
 		var calls []backend.Call
 		for range 1 + rnd.IntN(30) {
-			key, token := fmt.Sprint("lock:", rnd.IntN(6)), fmt.Sprint("token", rnd.IntN(2))
+			key := fmt.Sprint("lock:", rnd.IntN(6))
+			token := fmt.Sprint("token", rnd.IntN(2))
 			c := redisconn.FreeCall(key, token)
 			switch rnd.IntN(5) {
 			case 0, 1:
 				c = redistest.Acquire(key, token)
 			case 2:
-				c.Op, c.InTurn = [...]backend.Op{backend.Acquire, backend.Register}[rnd.IntN(2)], true
-				c.TTL, c.Who, c.Number, c.Lease = time.Minute, fmt.Sprint("channel.", rnd.IntN(3), "w"), int64(rnd.IntN(3)), time.Minute
+				c.Op = [...]backend.Op{backend.Acquire, backend.Register}[rnd.IntN(2)]
+				c.InTurn = true
+				c.TTL = time.Minute
+				c.Who = fmt.Sprint("channel.", rnd.IntN(3), "w")
+				c.Number = int64(rnd.IntN(3))
+				c.Lease = time.Minute
 			}
 			calls = append(calls, c)
 		}
@@ -60,14 +65,16 @@ func TestBundlesDoWhatTheirCallsDoAlone(t *testing.T) {
 	for range 200 {
 		var calls []backend.Call
 		for range 1 + rnd.IntN(30) {
-			key, n := fmt.Sprint("lock:", rnd.IntN(12)), rnd.IntN(3)
+			key := fmt.Sprint("lock:", rnd.IntN(12))
+			n := rnd.IntN(3)
 			c := redisconn.FreeCall(key, fmt.Sprint("token", n))
 			if rnd.IntN(2) == 0 {
 				c = redistest.Acquire(key, c.Token)
 				c.TTL = time.Duration(1+rnd.IntN(5)) * time.Hour
 			}
 			if n > 0 {
-				c.LabelKey, c.Label = backend.LabelKey(key), fmt.Sprint("label", rnd.IntN(100))
+				c.LabelKey = backend.LabelKey(key)
+				c.Label = fmt.Sprint("label", rnd.IntN(100))
 			}
 			calls = append(calls, c)
 		}
@@ -92,7 +99,8 @@ func TestABundleMeetsAServerThatForgotTheScripts(t *testing.T) {
 	var take, free []backend.Call
 	for i := range 50 {
 		key := fmt.Sprint("lock:", i)
-		take, free = append(take, redistest.Acquire(key, "t")), append(free, redisconn.FreeCall(key, "t"))
+		take = append(take, redistest.Acquire(key, "t"))
+		free = append(free, redisconn.FreeCall(key, "t"))
 	}
 	w.compare(take)
 	w.compare(free)

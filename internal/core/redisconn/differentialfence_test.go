@@ -19,7 +19,9 @@ func (w *twins) fence(c *backend.Call, key string) {
 		return
 	}
 	now := time.Now().UnixMicro()
-	c.FenceKey, c.Block, c.FenceTTL = backend.FencePrefix+key, int64(1+w.rnd.IntN(9)), w.ttl()
+	c.FenceKey = backend.FencePrefix + key
+	c.Block = int64(1 + w.rnd.IntN(9))
+	c.FenceTTL = w.ttl()
 	c.Limit = time.Minute.Microseconds()
 	switch w.rnd.IntN(5) {
 	case 0:
@@ -30,7 +32,8 @@ func (w *twins) fence(c *backend.Call, key string) {
 	case 3:
 		c.Fence = now + 10_000_000
 	case 4:
-		c.Fence, c.Limit = now+1_000_000_000, 2_000_000_000
+		c.Fence = now + 1_000_000_000
+		c.Limit = 2_000_000_000
 	}
 	if c.Op == backend.Raise && c.Fence < now+10_000_000 {
 		c.Fence = now - 600_000_000 // not so near a counter that two clocks disagree about it
@@ -58,7 +61,11 @@ func TestDifferentialFence(t *testing.T) {
 			require.NoError(t, w.admin.Set(ctx, "f", put, 0).Err())
 			w.mem.Put("f", put, 0)
 		}
-		c.Key, c.Token, c.FenceKey, c.FenceTTL, c.TTL = "k", "t", "f", time.Hour, time.Minute
+		c.Key = "k"
+		c.Token = "t"
+		c.FenceKey = "f"
+		c.FenceTTL = time.Hour
+		c.TTL = time.Minute
 		if c.Block == 0 {
 			c.Block = 9
 		}
@@ -103,6 +110,7 @@ func TestDifferentialFence(t *testing.T) {
 	both("garbage", raise, backend.Mine, 0)
 	raise.Fence = far
 	both("", raise, backend.Ahead, 0)
-	raise.Fence, raise.Limit = far, far
+	raise.Fence = far
+	raise.Limit = far
 	both("7", raise, backend.Mine, 0)
 }

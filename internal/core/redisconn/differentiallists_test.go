@@ -12,7 +12,9 @@ import (
 
 // list makes a call about the lists that are in use.
 func (w *twins) list(c *backend.Call) {
-	c.Op, c.Key, c.Value = backend.Lists, backend.ListsPrefix, "list"+strconv.Itoa(w.rnd.IntN(3))
+	c.Op = backend.Lists
+	c.Key = backend.ListsPrefix
+	c.Value = "list" + strconv.Itoa(w.rnd.IntN(3))
 	if w.rnd.IntN(3) == 0 {
 		c.Value = ""
 	}

@@ -20,7 +20,8 @@ func (w *twins) entry(key string) backend.Queue {
 		Highest: [...]int64{0, 0, 3, 1<<52 + 7}[w.rnd.IntN(4)],
 	}
 	notes := [...]string{"", q.Who + "\n1 1 a", q.Who + "\n1 2 a"}
-	q.EntryInfo, q.LastEntryInfo = notes[w.rnd.IntN(3)], notes[w.rnd.IntN(3)]
+	q.EntryInfo = notes[w.rnd.IntN(3)]
+	q.LastEntryInfo = notes[w.rnd.IntN(3)]
 	return q
 }
 
@@ -36,7 +37,8 @@ func (w *twins) waiter(c *backend.Call, key string) {
 	c.Op = [...]backend.Op{backend.Register, backend.Register, backend.Leave, backend.Leave, backend.Leave, backend.Yield, backend.Notify, backend.Read}[w.rnd.IntN(8)]
 	c.Queue = w.entry(key)
 	if w.rnd.IntN(4) > 0 {
-		c.WakeKey, c.ClaimKey = backend.WakePrefix+key, backend.ClaimPrefix+key
+		c.WakeKey = backend.WakePrefix + key
+		c.ClaimKey = backend.ClaimPrefix + key
 	}
 	switch {
 	case c.Op == backend.Read:
@@ -98,19 +100,25 @@ func (w *twins) contender() backend.Call {
 	case 5, 6, 7, 8, 9, 10:
 		c.Op = backend.Release
 	case 11:
-		c.Op, c.Token, c.TTL = backend.Claim, "writer", time.Duration(w.rnd.IntN(4)/3)*c.TTL
+		c.Op = backend.Claim
+		c.Token = "writer"
+		c.TTL = time.Duration(w.rnd.IntN(4)/3) * c.TTL
 		return c
 	default:
-		if w.waiter(&c, key); c.Op == backend.Register && w.rnd.IntN(3) == 0 {
+		w.waiter(&c, key)
+		if c.Op == backend.Register && w.rnd.IntN(3) == 0 {
 			w.lead(&c)
 		}
 		return c
 	}
-	if c.Shared = w.rnd.IntN(3) == 0; c.Shared {
+	c.Shared = w.rnd.IntN(3) == 0
+	if c.Shared {
 		return c
 	}
-	if w.also(&c); w.rnd.IntN(2) == 0 {
-		c.LabelKey, c.Label = backend.LabelKey(key), w.pick("label", 2)
+	w.also(&c)
+	if w.rnd.IntN(2) == 0 {
+		c.LabelKey = backend.LabelKey(key)
+		c.Label = w.pick("label", 2)
 	}
 	if c.Op == backend.Acquire {
 		w.fence(&c, key)

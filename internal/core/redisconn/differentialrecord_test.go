@@ -23,9 +23,13 @@ func (w *twins) takes(c *backend.Call, key string) {
 
 func (w *twins) ticketCall(step backend.TicketStep, key, from, id string) backend.Call {
 	c := backend.TicketCall(step, key, from, "redlock:seal:")
-	c.Token, c.TTL, c.KeepFor = id, w.ttl(), 20*time.Second
+	c.Token = id
+	c.TTL = w.ttl()
+	c.KeepFor = 20 * time.Second
 	if step == backend.TicketTake {
-		c.Op, c.NeedsRecord, c.Label = backend.Acquire, w.rnd.IntN(2) == 0, []string{"", "a worker"}[w.rnd.IntN(2)]
+		c.Op = backend.Acquire
+		c.NeedsRecord = w.rnd.IntN(2) == 0
+		c.Label = []string{"", "a worker"}[w.rnd.IntN(2)]
 		w.fence(&c, key)
 	}
 	return c
@@ -78,14 +82,20 @@ func TestDifferentialRecords(t *testing.T) {
 		if w.rnd.IntN(4) > 0 {
 			write = &marker.RecordWrite{Marker: maybe(w.pick("run by host ", 3)), MarkerTTL: w.ttl(), Seen: []string{w.pick("run by host ", 3), w.pick("stamp", 3), w.pick("stamp", 3)}}
 			if keys.History != "" {
-				write.History, write.HistoryTTL = maybe(w.pick("stamp", 3)+" []"), w.ttl()
+				write.History = maybe(w.pick("stamp", 3) + " []")
+				write.HistoryTTL = w.ttl()
 			}
 		}
 		lock := backend.Call{Op: backend.Acquire, Key: keys.Lock, Token: w.pick("token", 2), TTL: w.ttl()}
 		if w.rnd.IntN(3) == 0 {
-			lock.Op, lock.MarkerKey, lock.LabelKey, lock.WakeKey = backend.Release, maybe(keys.Marker), maybe("redlock:l:lock:x"), maybe("redlock:w:lock:x")
+			lock.Op = backend.Release
+			lock.MarkerKey = maybe(keys.Marker)
+			lock.LabelKey = maybe("redlock:l:lock:x")
+			lock.WakeKey = maybe("redlock:w:lock:x")
 		}
-		lock.Shared, lock.ClaimKey, lock.QueueKey = lock.MarkerKey == "" && w.rnd.IntN(4) == 0, "redlock:c:lock:x", ""
+		lock.Shared = lock.MarkerKey == "" && w.rnd.IntN(4) == 0
+		lock.ClaimKey = "redlock:c:lock:x"
+		lock.QueueKey = ""
 		if lock.Shared && lock.Op == backend.Acquire {
 			lock.QueueKey = "redlock:q:lock:x"
 		}

@@ -23,9 +23,19 @@ func TestDifferentialRepeatedAcquire(t *testing.T) {
 		"all":     {LabelKey: "l4", Label: "me", Also: []backend.Names{{Key: "other", LabelKey: "l5", MarkKey: "m"}}},
 		"shared":  {Shared: true, ClaimKey: "c", Queue: queue},
 	} {
-		call.Op, call.Key, call.MarkKey, call.Token, call.TTL, call.Repeated = backend.Acquire, key, "m", "mine", time.Minute, true
-		extend, late, stranger := call, call, call
-		extend.Op, late.TTL, stranger.Token, stranger.Shared = backend.Extend, short, "another", false
+		call.Op = backend.Acquire
+		call.Key = key
+		call.MarkKey = "m"
+		call.Token = "mine"
+		call.TTL = time.Minute
+		call.Repeated = true
+		extend := call
+		late := call
+		stranger := call
+		extend.Op = backend.Extend
+		late.TTL = short
+		stranger.Token = "another"
+		stranger.Shared = false
 		if call.Shared {
 			stranger.Queue = backend.Queue{}
 		}

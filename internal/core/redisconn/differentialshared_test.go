@@ -14,10 +14,13 @@ import (
 // reader makes a call one of a reader.
 func (w *twins) reader(c *backend.Call, key string) {
 	c.Op = [...]backend.Op{backend.Acquire, backend.Extend, backend.Release}[w.rnd.IntN(3)]
-	c.Shared, c.LabelKey, c.Label = true, "", ""
+	c.Shared = true
+	c.LabelKey = ""
+	c.Label = ""
 	switch c.Op {
 	case backend.Acquire:
-		c.ClaimKey, c.Queue = backend.ClaimPrefix+key, w.entry(key)
+		c.ClaimKey = backend.ClaimPrefix + key
+		c.Queue = w.entry(key)
 	case backend.Extend:
 		if w.rnd.IntN(4) == 0 {
 			c.NotAfter = 1
@@ -29,7 +32,8 @@ func (w *twins) reader(c *backend.Call, key string) {
 		if w.rnd.IntN(2) == 0 {
 			c.WakeKey = backend.WakePrefix + key
 			if w.rnd.IntN(2) == 0 {
-				c.QueueKey, c.EndsKey = backend.QueuePrefix+key, backend.EndsPrefix+key
+				c.QueueKey = backend.QueuePrefix + key
+				c.EndsKey = backend.EndsPrefix + key
 			}
 		}
 	}
@@ -44,12 +48,16 @@ type shareCalls struct {
 func (s *shareCalls) do(c backend.Call) backend.Code {
 	t := s.w.t
 	t.Helper()
-	c.Key, c.MarkKey, c.ClaimKey = "k", backend.MarkKey("k", c.Token), "c"
+	c.Key = "k"
+	c.MarkKey = backend.MarkKey("k", c.Token)
+	c.ClaimKey = "c"
 	if c.TTL == 0 && c.Op != backend.Claim {
 		c.TTL = time.Minute
 	}
 	if c.Shared && c.Op == backend.Acquire {
-		c.QueueKey, c.EndsKey, c.InTurn = "q", "e", true
+		c.QueueKey = "q"
+		c.EndsKey = "e"
+		c.InTurn = true
 	}
 	replies := s.w.ask([]backend.Call{c})
 	a, b := replies[0][0], replies[1][0]
@@ -87,7 +95,9 @@ func partCall(token string) backend.Call {
 func TestDifferentialShared(t *testing.T) {
 	w := newTwins(t, 1)
 	s := &shareCalls{w: w}
-	do, readers, write := s.do, s.readers, backend.Call{Op: backend.Acquire, Token: "w"}
+	do := s.do
+	readers := s.readers
+	write := backend.Call{Op: backend.Acquire, Token: "w"}
 	require.Equal(t, backend.OK, do(readCall("b")))
 	require.Equal(t, backend.OK, do(readCall("a")))
 	require.Equal(t, []string{"a", "b"}, readers())
@@ -134,7 +144,8 @@ func TestDifferentialShared(t *testing.T) {
 func TestDifferentialSharedEnds(t *testing.T) {
 	w := newTwins(t, 1)
 	s := &shareCalls{w: w}
-	do, write := s.do, backend.Call{Op: backend.Acquire, Token: "w"}
+	do := s.do
+	write := backend.Call{Op: backend.Acquire, Token: "w"}
 	// One whose time is up goes with the next call, and the key with the last.
 	short := readCall("short")
 	short.TTL = 50 * time.Millisecond

@@ -18,8 +18,11 @@ func (c *Conn) writeEval(e *backend.Evaluation) {
 
 func (c *Conn) readEval(e *backend.Evaluation, r *backend.Reply) error {
 	v, err := c.next(c.net)
-	if err != nil || readRefusal(&v, r) {
+	if err != nil {
 		return err
+	}
+	if readRefusal(&v, r) {
+		return nil
 	}
 	result := v.export()
 	code := e.Outcome(result)

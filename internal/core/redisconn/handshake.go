@@ -103,7 +103,8 @@ func (d *Dialer) connect(ctx context.Context, timeout time.Duration, then func(*
 		return then(s)
 	}
 	s, err := d.open(ctx, timeout, setUp)
-	if isWrongPassword(err) && (d.Options.CredentialsProvider != nil || d.Options.CredentialsProviderContext != nil) {
+	hasProvider := d.Options.CredentialsProvider != nil || d.Options.CredentialsProviderContext != nil
+	if isWrongPassword(err) && hasProvider {
 		s, err = d.open(ctx, timeout, setUp)
 	}
 	if loggingIn.Load() {

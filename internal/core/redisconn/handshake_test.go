@@ -45,7 +45,8 @@ func agree(conn net.Conn) {
 		if v.words()[0] == "hello" {
 			answer = "*0\r\n"
 		}
-		if p.out = append(p.out, answer...); p.from == len(p.in) {
+		p.out = append(p.out, answer...)
+		if p.from == len(p.in) {
 			conn.Write(p.out)
 			p.out = nil
 		}

@@ -67,8 +67,21 @@ func (c *Conn) readAll(replies []value, infoFrom, infoTo int, r *backend.Reply) 
 	return nil
 }
 
-// helloReplies is the number of replies in every connection check, not counting the first, to INFO clients.
-const helloReplies = 10
+// The positions of the replies in every connection check, not counting the first, to INFO clients.
+const (
+	atClientID = iota
+	atClientInfo
+	atTime
+	atServer // the first of five sections of INFO
+	atMemory
+	atPersistence
+	atReplication
+	atStats
+	atEval
+	atEvalSHA
+
+	helloReplies // their number
+)
 
 // noSection is a section of INFO that no server has. A brief check asks for it in place of each section that it leaves
 // out, so that its replies have the same order.
@@ -76,9 +89,11 @@ const noSection = "none"
 
 // writeHello appends the connection check. It uses both EVAL and EVALSHA, since an ACL may allow only one of them.
 func (c *Conn) writeHello(k *backend.Call) {
-	clients, stats := "clients", "stats"
+	clients := "clients"
+	stats := "stats"
 	if k.Brief {
-		clients, stats = noSection, noSection
+		clients = noSection
+		stats = noSection
 	}
 	c.command("info", clients)
 	c.command("client", "id")
@@ -93,7 +108,8 @@ func (c *Conn) writeHello(k *backend.Call) {
 		return
 	}
 	none := k.QuarantineKey
-	term, origin := cmp.Or(k.TermKey, none), cmp.Or(k.OriginKey, none)
+	term := cmp.Or(k.TermKey, none)
+	origin := cmp.Or(k.OriginKey, none)
 	switch {
 	case k.ChangeKey != "":
 		c.writeSeal(k) // without a Value and a Change it writes no seal
@@ -113,7 +129,7 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 	}
 	clients := infoText(load.clone().text)
 	var replies [helloReplies]value
-	if err := c.readAll(replies[:], 3, 8, r); err != nil {
+	if err := c.readAll(replies[:], atServer, atEval, r); err != nil {
 		return err
 	}
 	readGreeting(replies, k.SealKey != "", r)
@@ -126,10 +142,13 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 
 // readGreeting combines the answers to the connection check into r. sealed says that the check read the seal.
 func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
-	id := &replies[0]
-	client := &replies[1]
-	now := &replies[2]
-	server, memory, persistence, replication := infoText(replies[3].text), infoText(replies[4].text), infoText(replies[5].text), infoText(replies[6].text)
+	id := &replies[atClientID]
+	client := &replies[atClientInfo]
+	now := &replies[atTime]
+	server := infoText(replies[atServer].text)
+	memory := infoText(replies[atMemory].text)
+	persistence := infoText(replies[atPersistence].text)
+	replication := infoText(replies[atReplication].text)
 	f := &backend.Facts{MinReplicas: goodReplicas(replication), ClientID: id.num}
 	// CLIENT ID may be refused even if everything else works.
 	f.KillRefused = errors.Join(id.refusal(), client.refusal())
@@ -138,33 +157,38 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	}
 	readServer(server, f)
 	if f.Mode == "sentinel" || isLockedSentinel(&replies) {
-		r.Code, r.Err = backend.Error, diag.ErrSentinel // a sentinel lacks most of the commands
+		r.Code = backend.Error
+		r.Err = diag.ErrSentinel // a sentinel lacks most of the commands
 		return
 	}
-	for i := 2; i < 8; i++ {
+	for i := atTime; i < atEval; i++ {
 		if readRefusal(&replies[i], r) {
 			return
 		}
 	}
-	for i := 8; i < helloReplies; i++ {
-		if !isNoScript(&replies[i]) && readRefusal(&replies[i], r) { // NOSCRIPT also proves that EVALSHA is allowed
+	for i := atEval; i <= atEvalSHA; i++ {
+		if isNoScript(&replies[i]) { // NOSCRIPT also proves that EVALSHA is allowed
+			continue
+		}
+		if readRefusal(&replies[i], r) {
 			r.Err = scriptsNeeded(r.Err)
 			return
 		}
 	}
-	seal := &replies[8]
+	seal := &replies[atEval]
 	if sealed && len(seal.list) != 5 && len(seal.list) != 6 {
 		setUnexpected(backend.Hello, r)
 		return
 	}
 	f.Time = timeOf(now)
-	f.MaxMemory, f.Policy = -1, memory.text("maxmemory_policy")
+	f.MaxMemory = -1
+	f.Policy = memory.text("maxmemory_policy")
 	if memory.text("maxmemory") != "" {
 		f.MaxMemory = memory.number("maxmemory")
 	}
 	f.AOF = persistence.text("aof_enabled") == "1"
 	f.Replicas = int(replication.number("connected_slaves"))
-	stats := infoText(replies[7].text)
+	stats := infoText(replies[atStats].text)
 	f.HadReplicas = replication.text("repl_backlog_active") == "1" || stats.number("sync_full") > 0
 	f.LostReplica = hasLostReplica(replication, stats)
 	// A master that restarted from its snapshot also has a master_replid2, but has received no replication traffic.
@@ -176,7 +200,7 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 		readSealed(seal.list, r)
 	}
 	readRole(replication, r)
-	r.Evicted = evicted(replies[7].text)
+	r.Evicted = evicted(stats)
 }
 
 // isLockedSentinel reports whether the answers to the connection check are those of a sentinel that wants a password. It
@@ -185,7 +209,7 @@ func isLockedSentinel(replies *[helloReplies]value) bool {
 	says := func(i int, word string) bool {
 		return replies[i].kind == '-' && bytes.HasPrefix(replies[i].text, []byte(word))
 	}
-	return says(3, "NOAUTH") && says(2, "ERR unknown command") && says(8, "ERR unknown command")
+	return says(atServer, "NOAUTH") && says(atTime, "ERR unknown command") && says(atEval, "ERR unknown command")
 }
 
 // replicaGoneAfter is the silence after which a replica, which reports every second, may have left unnoticed.
@@ -229,10 +253,13 @@ func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 		}
 	}
 	if k.Evictions {
-		r.Evicted, r.Time = evicted(replies[2].text), timeOf(&replies[3])
+		r.Evicted = evicted(replies[2].text)
+		r.Time = timeOf(&replies[3])
 	}
-	server, replication := infoText(replies[0].text), infoText(replies[1].text)
-	r.Code, r.Facts = backend.OK, &backend.Facts{Silence: longestSilence(replication), Silences: silences(replication), ForkOffset: replication.number("second_repl_offset")}
+	server := infoText(replies[0].text)
+	replication := infoText(replies[1].text)
+	r.Code = backend.OK
+	r.Facts = &backend.Facts{Silence: longestSilence(replication), Silences: silences(replication), ForkOffset: replication.number("second_repl_offset")}
 	r.Facts.MinReplicas = goodReplicas(replication)
 	for _, replica := range replicas(replication) {
 		r.Values = append(r.Values, net.JoinHostPort(replica["ip"], replica["port"]))
@@ -253,7 +280,10 @@ func goodReplicas(replication infoText) int {
 // readRole sets the role and the replication IDs in r from INFO replication.
 func readRole(replication infoText, r *backend.Reply) {
 	role := replication.text("role")
-	r.Master, r.Roleless, r.Replid, r.Former = role == "master", role == "", replication.text("master_replid"), formerID(replication)
+	r.Master = role == "master"
+	r.Roleless = role == ""
+	r.Replid = replication.text("master_replid")
+	r.Former = formerID(replication)
 }
 
 // formerID returns the server's previous replication ID, or "" if it has none, which INFO shows as zeros.
@@ -282,7 +312,8 @@ func scriptsNeeded(err error) error {
 func readSealed(v []value, r *backend.Reply) {
 	r.Seal = v[1].word()
 	addQuarantine(r, v[2].num)
-	r.Term, r.Origin = v[3].word(), v[4].word()
+	r.Term = v[3].word()
+	r.Origin = v[4].word()
 	if len(v) > 5 {
 		r.Change = v[5].word()
 	}
@@ -306,7 +337,8 @@ func addQuarantine(r *backend.Reply, millis int64) {
 // readServer fills f from INFO server. Valkey reports its mode as server_mode unless extended-redis-compat is on, and
 // reports its own version in addition to a Redis version.
 func readServer(info infoText, f *backend.Facts) {
-	f.RunID, f.UptimeSecond = info.text("run_id"), info.number("uptime_in_seconds")
+	f.RunID = info.text("run_id")
+	f.UptimeSecond = info.number("uptime_in_seconds")
 	f.Version = cmp.Or(info.text("redis_version"), info.text("valkey_version"))
 	f.Mode = cmp.Or(info.text("redis_mode"), info.text("server_mode"))
 	if kind := info.text("server_name"); kind != "" && kind != "redis" {
@@ -341,7 +373,8 @@ func silences(replication infoText) map[string]time.Duration {
 	first := replication.text("repl_backlog_first_byte_offset") == "1"
 	for _, fields := range replicas(replication) {
 		lag, err := strconv.ParseUint(fields["lag"], 10, 31)
-		if err == nil && fields["state"] == "online" && (first || fields["offset"] != "0") {
+		wasInSync := first || fields["offset"] != "0"
+		if err == nil && fields["state"] == "online" && wasInSync {
 			addr := net.JoinHostPort(fields["ip"], fields["port"])
 			all[addr] = max(all[addr], clock.Of(int64(lag), time.Second))
 		}

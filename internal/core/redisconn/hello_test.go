@@ -80,7 +80,8 @@ func TestAHelloWithoutASealKeyTouchesNoKey(t *testing.T) {
 func TestARestartIsNoPromotion(t *testing.T) {
 	for bytesRead, promoted := range map[string]bool{"total_net_repl_input_bytes:0\r\n": false, "total_net_repl_input_bytes:204\r\n": true, "": true} {
 		var said [helloReplies]value
-		said[6].text, said[7].text = []byte("role:master\r\nmaster_replid2:4ed6032a\r\n"), []byte(bytesRead)
+		said[6].text = []byte("role:master\r\nmaster_replid2:4ed6032a\r\n")
+		said[7].text = []byte(bytesRead)
 		var r backend.Reply
 		readGreeting(said, false, &r)
 		require.Equal(t, promoted, r.Facts.Promoted, bytesRead)

@@ -90,10 +90,17 @@ func (c *Conn) readLedgerCheck(r *backend.Reply) error {
 	if err != nil {
 		return err
 	}
-	now, failed := timeOf(&v)/1000, r.Code != backend.OK || readRefusal(&v, r)
+	now := timeOf(&v) / 1000
+	failed := r.Code != backend.OK
+	if !failed {
+		failed = readRefusal(&v, r)
+	}
 	v, err = c.next(c.net)
-	if err != nil || failed || readRefusal(&v, r) {
+	if err != nil || failed {
 		return err
+	}
+	if readRefusal(&v, r) {
+		return nil
 	}
 	if v.kind == null {
 		r.LedgerLost = true //mutant:LedgerUnchecked false

@@ -65,7 +65,8 @@ func TestACallbackThatHangsIsLeftBehind(t *testing.T) {
 					var mended atomic.Bool
 					opt := &redis.Options{Dialer: piped(agree)}
 					install(opt, func() {
-						if calls.Add(1); !mended.Load() {
+						calls.Add(1)
+						if !mended.Load() {
 							<-t.Context().Done()
 						}
 					})
@@ -135,7 +136,8 @@ func TestAStaleTokenGetsOneMoreTry(t *testing.T) {
 		for _, second := range []string{"fresh", "stale"} {
 			tokens := []string{"stale", second}
 			end, err := connect(t.Context(), New(&redis.Options{Addr: s.Addr(), CredentialsProvider: func() (_, token string) {
-				token, tokens = tokens[0], tokens[1:]
+				token = tokens[0]
+				tokens = tokens[1:]
 				return "", token
 			}}), 5*time.Second)
 			end()

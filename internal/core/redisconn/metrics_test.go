@@ -64,7 +64,8 @@ func (*appMetrics) RecordPipelineOperationDuration(context.Context, time.Duratio
 }
 
 func TestConnectingLeavesNoFurtherSeriesAndNoErrorInTheApplicationsMetrics(t *testing.T) {
-	s, metrics := redistest.Start(t, 1, redisproc.Options{})[0], new(appMetrics)
+	s := redistest.Start(t, 1, redisproc.Options{})[0]
+	metrics := new(appMetrics)
 	redis.SetOTelRecorder(metrics)
 	defer redis.SetOTelRecorder(nil)
 	loginClient()

@@ -14,13 +14,18 @@ func (c *Conn) writeKeys(k *backend.Call) {
 // readKeys reads one page of keys.
 func (c *Conn) readKeys(r *backend.Reply) error {
 	v, err := c.next(c.net)
-	if err != nil || readRefusal(&v, r) {
+	if err != nil {
 		return err
+	}
+	if readRefusal(&v, r) {
+		return nil
 	}
 	if len(v.list) != 2 {
 		return errProtocol
 	}
-	r.Code, r.Value, r.Values = backend.OK, v.list[0].word(), v.list[1].words()
+	r.Code = backend.OK
+	r.Value = v.list[0].word()
+	r.Values = v.list[1].words()
 	if r.Value == "0" {
 		r.Value = ""
 	}

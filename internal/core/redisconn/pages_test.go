@@ -19,9 +19,11 @@ func allPages(t *testing.T, c *Conn, call backend.Call) (keys []string, pages in
 	for {
 		r := redistest.Do(t, c, call)[0]
 		require.Equal(t, backend.OK, r.Code, "%v", r.Err)
-		keys, pages = append(keys, r.Values...), pages+1
+		keys = append(keys, r.Values...)
+		pages = pages + 1
 		require.Less(t, pages, 100)
-		if call.Value = r.Value; r.Value == "" {
+		call.Value = r.Value
+		if r.Value == "" {
 			return slices.Compact(slices.Sorted(slices.Values(keys))), pages
 		}
 	}

@@ -19,7 +19,8 @@ import (
 // A poll, a release, a grant and a Leave run as many commands in a long queue as in a short one.
 func TestTheCostOfAGrantDoesNotGrowWithTheQueue(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
-	admin, conn := redistest.Admin(t, s), redisconn.ConnTo(t, &redis.Options{Addr: s.Addr()}, time.Minute)
+	admin := redistest.Admin(t, s)
+	conn := redisconn.ConnTo(t, &redis.Options{Addr: s.Addr()}, time.Minute)
 	calls := regexp.MustCompile(`cmdstat_(z\w+|publish):calls=(\d+)`)
 	cost := func(length int, role backend.Role, round func(last string) []backend.Call) (commands int) {
 		require.NoError(t, admin.FlushAll(t.Context()).Err())
@@ -86,7 +87,8 @@ func TestStrangeAnswersOfTheQueueAreErrors(t *testing.T) {
 // The server counts the commands inside a script, too. At 1.5 polls a second, 20 commands are 30 a second.
 func TestThePollOfAFullSemaphoreTakesFewCommands(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
-	admin, conn := redistest.Admin(t, s), redisconn.ConnTo(t, &redis.Options{Addr: s.Addr()}, time.Minute)
+	admin := redistest.Admin(t, s)
+	conn := redisconn.ConnTo(t, &redis.Options{Addr: s.Addr()}, time.Minute)
 	read := backend.Call{Op: backend.Read, Key: "s#0", TokensOnly: true}
 	for i := range 100 {
 		key := fmt.Sprint("s#", i)
@@ -96,7 +98,8 @@ func TestThePollOfAFullSemaphoreTakesFewCommands(t *testing.T) {
 		}
 	}
 	refresh := onQueue(entering("c.1w", 1))
-	refresh.Lease, refresh.WakeKey = time.Hour, ""
+	refresh.Lease = time.Hour
+	refresh.WakeKey = ""
 	redistest.Do(t, conn, refresh)
 	refresh.Lease *= 2
 	require.NoError(t, admin.ConfigResetStat(t.Context()).Err())

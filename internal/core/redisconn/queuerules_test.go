@@ -54,7 +54,11 @@ func onQueue(c backend.Call) backend.Call {
 		c.TTL = time.Minute
 	}
 	k := namesOf(c.Key)
-	c.WakeKey, c.QueueKey, c.EndsKey, c.CounterKey, c.ClaimKey = k.WakeKey, k.QueueKey, k.EndsKey, "t"+c.Key, "c"+c.Key
+	c.WakeKey = k.WakeKey
+	c.QueueKey = k.QueueKey
+	c.EndsKey = k.EndsKey
+	c.CounterKey = "t" + c.Key
+	c.ClaimKey = "c" + c.Key
 	return c
 }
 
@@ -177,7 +181,8 @@ func (q *rules) outlive(ttl time.Duration) {
 
 // briefly runs a call that writes something for some milliseconds, and waits until those are over.
 func (q *rules) briefly(c backend.Call) {
-	c.Lease, c.TTL = 5*time.Millisecond, 5*time.Millisecond
+	c.Lease = 5 * time.Millisecond
+	c.TTL = 5 * time.Millisecond
 	q.ask([]backend.Call{onQueue(c)}) // the replies depend on how fast the machine is
 	q.outlive(c.Lease)
 }
@@ -235,7 +240,8 @@ func TestANoteLivesWithItsEntry(t *testing.T) {
 	c.EntryInfo = "c.1w\n1 2 a"
 	q.do(c)
 	require.ElementsMatch(t, []string{"c.1w", "c.1w\n1 2 a"}, q.members("ek"))
-	c.Op, c.LastEntryInfo = backend.Leave, c.EntryInfo
+	c.Op = backend.Leave
+	c.LastEntryInfo = c.EntryInfo
 	q.do(c)
 	require.Empty(t, q.mem.Keys())
 	q.state(t.Context())
@@ -272,14 +278,18 @@ func TestSights(t *testing.T) {
 		{Index: 4, Type: backend.Readers, TTL: time.Second},
 		{Index: 5, Type: "zset", TTL: time.Second},
 	}, seen)
-	read.Op, read.Token = backend.Acquire, "all"
+	read.Op = backend.Acquire
+	read.Token = "all"
 	require.Len(t, q.do(read).Seen, 4)
 	require.Equal(t, backend.Held, q.last.Code)
 	require.Equal(t, []string{"shared:r2"}, q.members("k"), "neither call writes")
-	read.Op, read.LabelKey = backend.Read, ""
+	read.Op = backend.Read
+	read.LabelKey = ""
 	require.Empty(t, q.do(read).Seen[0].Label)
 	read.TokensOnly = true
-	seen[0].Label, seen[1].TTL, seen[1].Untimed = "", 0, true // "holder" counts as the older token
+	seen[0].Label = ""
+	seen[1].TTL = 0
+	seen[1].Untimed = true // "holder" counts as the older token
 	tokens := slices.Clone(q.do(read).Seen)
 	for i := range tokens {
 		tokens[i].TTL = min(tokens[i].TTL, time.Second)
@@ -311,7 +321,11 @@ func TestAReleaseReservesForTheFirstEntry(t *testing.T) {
 	q.do(entering("c.0w", 1))
 	q.queued(trying("t", "c.1w", 1), "a reservation is no turn")
 	fenced := trying("t", "c.0w", 1)
-	fenced.FenceKey, fenced.Block, fenced.FenceTTL, fenced.LabelKey, fenced.Label = "fk", 1, time.Minute, "lk", "me"
+	fenced.FenceKey = "fk"
+	fenced.Block = 1
+	fenced.FenceTTL = time.Minute
+	fenced.LabelKey = "lk"
+	fenced.Label = "me"
 	q.granted(fenced, "the first entry takes what was reserved for another")
 	require.Positive(t, q.last.Fence)
 	require.Equal(t, "me", q.holder("lk"))
@@ -382,7 +396,8 @@ func TestReadersHaveTheTurnTogether(t *testing.T) {
 	q.granted(trying("writer", "", 0))
 	var crowd, calls []string
 	for i := range 40 { // more than a page of queue.lua
-		crowd, calls = append(crowd, fmt.Sprint("c.", i, "r")), append(calls, fmt.Sprint("2c.", i, "r"))
+		crowd = append(crowd, fmt.Sprint("c.", i, "r"))
+		calls = append(calls, fmt.Sprint("2c.", i, "r"))
 	}
 	q.stand(append(crowd, "c.1 older writer", "c.99r")...)
 	q.do(freeing("writer"))
@@ -433,8 +448,12 @@ func TestSeveralLocksNeedAllTurns(t *testing.T) {
 		return c
 	}
 	all := trying("t", "c.2w", 2)
-	all.Also, all.LabelKey, all.Label = []backend.Names{namesOf("j")}, "lk", "me"
-	all.FenceKey, all.Block, all.FenceTTL = "fk", 1, time.Minute
+	all.Also = []backend.Names{namesOf("j")}
+	all.LabelKey = "lk"
+	all.Label = "me"
+	all.FenceKey = "fk"
+	all.Block = 1
+	all.FenceTTL = time.Minute
 	q.do(entering("c.2w", 2))
 	q.do(freeing("other"))
 	q.do(on("j", entering("c.1w", 1)))
@@ -537,8 +556,12 @@ func TestALongReaderThatLeavesShortensTheKey(t *testing.T) {
 	const maxTTL, year = 10 * time.Minute, 365 * 24 * time.Hour
 	for remaining, want := range map[time.Duration]time.Duration{time.Minute: maxTTL, time.Hour: time.Hour, 9 * year: 9 * year} {
 		q := newRules(t)
-		long, other, release := trying("r1", "", 0), trying("r2", "", 0), freeing("r1")
-		long.TTL, other.TTL, release.MaxTTL = 10*year, remaining, maxTTL
+		long := trying("r1", "", 0)
+		other := trying("r2", "", 0)
+		release := freeing("r1")
+		long.TTL = 10 * year
+		other.TTL = remaining
+		release.MaxTTL = maxTTL
 		q.granted(long)
 		q.granted(other)
 		require.Equal(t, backend.Deleted, q.do(release).Code)

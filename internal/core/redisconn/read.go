@@ -30,8 +30,11 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 		return c.readKeys(r)
 	}
 	v, err := c.next(c.net)
-	if err != nil || readRefusal(&v, r) {
+	if err != nil {
 		return err
+	}
+	if readRefusal(&v, r) {
+		return nil
 	}
 	switch shape := shapeOf(k, &v); {
 	case k.Op == backend.Try && v.kind == null:
@@ -46,7 +49,8 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	case shape == ':':
 		readCode(k.Op, v.num, r)
 	case shape == '$':
-		r.Code, r.Value = backend.OK, v.word()
+		r.Code = backend.OK
+		r.Value = v.word()
 	default:
 		c.readList(k, &v, r)
 	}
@@ -94,12 +98,22 @@ func readRefusal(v *value, r *backend.Reply) bool {
 	return err != nil
 }
 
+// readFirstRefusal is readRefusal for a call with several answers, and reports whether any of them so far was an error.
+// If an earlier one was, as wasRefused says, r keeps that error.
+func readFirstRefusal(wasRefused bool, v *value, r *backend.Reply) bool {
+	if wasRefused {
+		return true
+	}
+	return readRefusal(v, r)
+}
+
 // isNoScript reports whether v is a NOSCRIPT error.
 func isNoScript(v *value) bool { return v.kind == '-' && bytes.HasPrefix(v.text, []byte("NOSCRIPT")) }
 
 // setUnexpected records in r that the answer is one that no version of the script returns.
 func setUnexpected(op backend.Op, r *backend.Reply) {
-	r.Code, r.Err = backend.Error, fmt.Errorf("unexpected reply to %v", op)
+	r.Code = backend.Error
+	r.Err = fmt.Errorf("unexpected reply to %v", op)
 }
 
 // readSet reads the answer to SET NX. Only +OK counts as success, and only this command may report Held by a null.
@@ -110,7 +124,8 @@ func readSet(v *value, r *backend.Reply) {
 	case string(v.text) == "OK":
 		r.Code = backend.OK
 	default:
-		r.Code, r.Err = backend.Error, fmt.Errorf("SET answered %.40q instead of OK", v.text)
+		r.Code = backend.Error
+		r.Err = fmt.Errorf("SET answered %.40q instead of OK", v.text)
 	}
 }
 
@@ -195,26 +210,33 @@ func (c *Conn) readTypeAndTTL(r *backend.Reply) error {
 	if err != nil {
 		return err
 	}
-	kind, bad := v.word(), readRefusal(&v, r)
+	kind := v.word()
+	bad := readRefusal(&v, r)
 	v, err = c.next(c.net)
-	if err != nil || bad || readRefusal(&v, r) {
+	if err != nil || bad {
 		return err
+	}
+	if readRefusal(&v, r) {
+		return nil
 	}
 	if kind == "" || v.kind != ':' {
 		return errProtocol
 	}
-	r.Code, r.Type, r.TTL = backend.OK, kind, backend.PTTL(v.num)
+	r.Code = backend.OK
+	r.Type = kind
+	r.TTL = backend.PTTL(v.num)
 	return nil
 }
 
 // readCheck reads MGET and INFO replication.
 func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
-	keys, bad := 2, false
+	keys := 2
 	if k.OriginKey != "" {
 		keys = 4
 	} else if k.TermKey != "" {
 		keys = 3
 	}
+	bad := false
 	if k.TryKey != "" {
 		v, err := c.next(c.net)
 		if err != nil {
@@ -226,14 +248,15 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	if err != nil {
 		return err
 	}
-	bad = bad || readRefusal(&v, r)
+	bad = readFirstRefusal(bad, &v, r)
 	if !bad && len(v.list) != keys {
 		return errProtocol
 	}
 	var seal, term, origin string
 	quarantined := false
 	if !bad {
-		seal, quarantined = c.seal.of(v.list[0].text), len(v.list[1].text) > 0
+		seal = c.seal.of(v.list[0].text)
+		quarantined = len(v.list[1].text) > 0
 	}
 	if !bad && k.TermKey != "" {
 		term = c.term.of(v.list[2].text)
@@ -245,7 +268,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	if err != nil {
 		return err
 	}
-	bad = bad || readRefusal(&v, r)
+	bad = readFirstRefusal(bad, &v, r)
 	if !bad {
 		if v.kind != '$' {
 			return errProtocol
@@ -260,13 +283,17 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 		r.Roleless = role == ""
 		r.Replid = c.replid.of(field(v.text, "master_replid"))
 	}
-	if k.Evictions {
-		v, err = c.nextOfInfo(r)
-		if err == nil && !bad && !readRefusal(&v, r) {
-			r.Evicted = evicted(v.text)
-		}
+	if !k.Evictions {
+		return nil
 	}
-	return err
+	v, err = c.nextOfInfo(r)
+	if err != nil || bad {
+		return err
+	}
+	if !readRefusal(&v, r) {
+		r.Evicted = evicted(v.text)
+	}
+	return nil
 }
 
 // evicted returns evicted_keys from INFO stats, or -1 if it is not shown.
@@ -289,8 +316,11 @@ func (c *Conn) readLists(r *backend.Reply) error {
 		readRole(info, r)
 	}
 	v, err = c.next(c.net)
-	if err != nil || bad || readRefusal(&v, r) {
+	if err != nil || bad {
 		return err
+	}
+	if readRefusal(&v, r) {
+		return nil
 	}
 	words := v.words()
 	if len(words)%2 == 0 {

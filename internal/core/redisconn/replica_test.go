@@ -10,7 +10,8 @@ import (
 
 // Nothing is dialled here.
 func TestNoPasswordGoesToAnUncheckedReplica(t *testing.T) {
-	checked, unchecked := &tls.Config{MinVersion: tls.VersionTLS12}, &tls.Config{InsecureSkipVerify: true} // #nosec G402 -- the case
+	checked := &tls.Config{MinVersion: tls.VersionTLS12}
+	unchecked := &tls.Config{InsecureSkipVerify: true} // #nosec G402 -- the case
 	provider := func() (string, string) { return "", "hunter2" }
 	for name, c := range map[string]struct {
 		opt     redis.Options

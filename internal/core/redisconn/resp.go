@@ -120,7 +120,8 @@ func (p *resp) buffer(from io.Reader, n int) error {
 	for complete := 0; n > 0; {
 		size, err := span(p.in[p.from+complete:], 0)
 		if size > 0 {
-			complete, n = complete+size, n-1
+			complete += size
+			n--
 		} else if err == nil {
 			err = p.fill(from)
 		}
@@ -172,7 +173,9 @@ func span(b []byte, depth int) (int, error) {
 		return 0, errProtocol
 	case b[0] == ':':
 		return line, nil
-	case n < -1 || n > maxReply || depth == maxDepth || b[0] != '$' && b[0] != '*':
+	case b[0] != '$' && b[0] != '*':
+		return 0, errProtocol
+	case n < -1 || n > maxReply || depth == maxDepth:
 		return 0, errProtocol
 	case n < 0:
 		return line, nil
@@ -216,7 +219,9 @@ func (p *resp) parse(b []byte) (v value, rest []byte) {
 		rest = rest[v.num+2:]
 		v.num = 0
 	default:
-		v.text, v.list, v.num = nil, p.allocItems(int(v.num)), 0
+		v.text = nil
+		v.list = p.allocItems(int(v.num))
+		v.num = 0
 		for i := range v.list {
 			v.list[i], rest = p.parse(rest)
 		}
@@ -228,7 +233,8 @@ func (p *resp) parse(b []byte) (v value, rest []byte) {
 func (p *resp) allocItems(n int) []value {
 	at := len(p.items)
 	if at+n > cap(p.items) {
-		p.items, at = make([]value, 0, max(2*cap(p.items), n, 16)), 0 // slices returned earlier keep the old array
+		p.items = make([]value, 0, max(2*cap(p.items), n, 16)) // slices returned earlier keep the old array
+		at = 0
 	}
 	p.items = p.items[:at+n]
 	return p.items[at : at+n : at+n]

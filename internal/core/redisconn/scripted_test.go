@@ -96,7 +96,8 @@ func TestAnErrorIsSticky(t *testing.T) {
 // Bytes behind a batch's replies are those of the next batch, if one is in flight.
 func TestAReplyThatNobodyAskedForEndsTheConnection(t *testing.T) {
 	c, _ := scripted("+OK\r\n", "$-1\r\n+OK\r\n")
-	calls, r := []backend.Call{redistest.Acquire("a", "t")}, make([]backend.Reply, 2)
+	calls := []backend.Call{redistest.Acquire("a", "t")}
+	r := make([]backend.Reply, 2)
 	c.Send(calls)
 	c.Send(calls)
 	require.NoError(t, c.Receive(calls, r[:1]))

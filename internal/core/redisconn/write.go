@@ -99,7 +99,8 @@ func (c *Conn) writeSeal(k *backend.Call) {
 		sc = sealCacheScript
 	}
 	delete(c.known, sc.SHA) // Seal is rare and never resumed, so it always sends the source
-	shortens, anyResealing := "", ""
+	shortens := ""
+	anyResealing := ""
 	if k.Shortens {
 		shortens = "1"
 	}

@@ -31,7 +31,8 @@ func FollowAddress(ctx context.Context, v *node.Voter, source clock.Source) *Add
 // Probe opens a new connection, and makes the voter leave its server if that reaches another master. It first passes the
 // run_id that it has found to inspect, which may still use the voter's connection.
 func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
-	e, asked := a.endpoint, clock.Quick(a.clock)
+	e := a.endpoint
+	asked := clock.Quick(a.clock)
 	s, err := e.probe(ctx, e.voter.Config().Timeout)
 	if err != nil {
 		return err
@@ -40,7 +41,7 @@ func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
 	if isReplica(s.reply) {
 		s.RefusesWrites = true
 		s.conn.Close()
-	} else if err = e.accept(ctx, s); err != nil && !errors.Is(err, errBystander) {
+	} else if err := e.accept(ctx, s); err != nil && !errors.Is(err, errBystander) {
 		return err
 	}
 	if !e.voter.WantsSpare() {
@@ -62,8 +63,11 @@ func (a *Address) Confirm(ctx context.Context, _ time.Duration) error {
 func (a *Address) Retired(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
 	conn, ok := a.endpoint.lend(old.ID)
 	defer conn.Close()
+	if !ok {
+		return false
+	}
 	var r [1]backend.Reply
-	if !ok || hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:]) != nil {
+	if err := hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:]); err != nil {
 		return false
 	}
 	return isRetiredMaster(&r[0], old, "")

@@ -38,12 +38,14 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 	poll := hedge.NewPoll(ctx, &queries, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) {
 		return w.askMember(ctx, r, addr)
 	})
-	for poll.Ask(known); poll.IsOnTime(); poll.Ask(view.discovered) {
+	poll.Ask(known)
+	for poll.IsOnTime() {
 		a, ok := poll.Next(nil)
 		if !ok {
 			break
 		}
 		view.addAnswer(a, slices.Contains(r.addrs, a.Addr))
+		poll.Ask(view.discovered)
 	}
 	c := view.census()
 	c.Listed = len(w.group.Addrs)

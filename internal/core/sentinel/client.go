@@ -72,7 +72,8 @@ var errHiddenTLS = errors.New("it has TLS settings that the client does not show
 // OfClient returns the Group of a failover client. The client's Dialer ignores the address that it is given, and hides
 // any Dialer of the user, so sentinels and masters are dialled directly.
 func OfClient(c *redis.Client) *Group {
-	opt, dial := *c.Options(), c.Options().Dialer
+	opt := *c.Options()
+	dial := c.Options().Dialer
 	opt.Dialer = nil
 	return groupOf(register(c), &opt, func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, network, addr)

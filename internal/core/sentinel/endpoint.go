@@ -214,7 +214,8 @@ func (e *endpoint) keep(id string, conn backend.Conn) {
 			delete(e.kept, other)
 		}
 	}
-	e.currentID, e.kept[id] = id, newKeptConn(conn, time.Now())
+	e.currentID = id
+	e.kept[id] = newKeptConn(conn, time.Now())
 }
 
 // Dial returns a connection to the server with the given ID. For the current server, that is the connection that Ask
@@ -288,7 +289,9 @@ func (l borrowedConn) Receive(calls []backend.Call, replies []backend.Reply) err
 	case <-l.ended:
 		return net.ErrClosed
 	}
-	calls, got, done := slices.Clone(calls), make([]backend.Reply, len(calls)), make(chan error, 1)
+	calls = slices.Clone(calls)
+	got := make([]backend.Reply, len(calls))
+	done := make(chan error, 1)
 	l.wg.Go(func() { // the replies must be read even if the borrower leaves
 		defer func() { <-l.kept.sem }()
 		done <- backend.Do(l.kept.Conn, calls, got)

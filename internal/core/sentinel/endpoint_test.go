@@ -80,7 +80,8 @@ func TestBorrowersGetTheirOwnReplies(t *testing.T) {
 			a.old.Put(key, key, 0)
 			conn, err := w.wire.Dial(t.Context(), a.old.RunID(), time.Second)
 			require.NoError(t, err)
-			calls, r := []backend.Call{{Op: backend.Seal, SealKeys: backend.SealKeys{SealKey: key, QuarantineKey: "q"}}}, make([]backend.Reply, 1)
+			calls := []backend.Call{{Op: backend.Seal, SealKeys: backend.SealKeys{SealKey: key, QuarantineKey: "q"}}}
+			r := make([]backend.Reply, 1)
 			conn.Send(calls)
 			all.Go(func() {
 				defer conn.Close()

@@ -88,7 +88,7 @@ func (all rosters) add(hello string) {
 	if r := all[name]; !r.ids[id] && r.size < MaxSentinels {
 		r.ids[id] = true
 		r.addrs = append(r.addrs, addr)
-		r.size = r.size + 1
+		r.size++
 	}
 }
 

@@ -29,7 +29,8 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	if err != nil {
 		return majority{}, err
 	}
-	asked, began := clock.Quick(w.clock), time.Now()
+	asked := clock.Quick(w.clock)
+	began := time.Now()
 	if r.doubleMaster != "" {
 		return majority{master: node.MasterInfo{Addr: r.doubleMaster, Age: clock.Longest}, asked: asked}, nil
 	}

@@ -54,7 +54,9 @@ func (e *endpoint) makeSealStale(id string) {
 		if !ok || got.Spec != spec || got.Replid == replacedID {
 			return
 		}
-		write.Expect, write.Value, write.Term = r[0].Seal, strings.TrimSuffix(r[0].Seal, got.Replid)+replacedID, ""
+		write.Expect = r[0].Seal
+		write.Value = strings.TrimSuffix(r[0].Seal, got.Replid) + replacedID
+		write.Term = ""
 		if term, ok := strings.CutSuffix(r[0].Term, write.Expect); ok {
 			write.Term = term + write.Value // so that the next client to seal continues from this term
 		}

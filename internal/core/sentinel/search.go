@@ -171,7 +171,8 @@ func newSearch(ctx context.Context, wire Wire) *search {
 // named a master were heard a moment ago, so if none answers, they are not down but out of reach.
 func (w *Watch) clientError(view *mergedView, isOver bool) error {
 	err := view.noMajorityError()
-	isRefused, isNew := errors.Is(err, diag.ErrConfig), w.group.client.confirmed.Load() == nil
+	isRefused := errors.Is(err, diag.ErrConfig)
+	isNew := w.group.client.confirmed.Load() == nil
 	what, _ := diag.Causes(view.failed)
 	lookup := diag.LookUp{Late: true, Do: ClientAdvice,
 		Text: fmt.Sprintf("the sentinels of %q cannot be asked with what the client shows, which is neither their addresses, their own password nor a Dialer (%s)", view.name, what)}

@@ -27,7 +27,8 @@ func TestASilentReplicaIsRemembered(t *testing.T) {
 		"a healthy one leaves":     {{5, 5, "a", "x y", false}, {7, 0, "a", "x", false}},
 		"a second one is dropped":  {{5, 5, "a", "x y", false}, {50, 5, "a", "y", false}, {104, 0, "a", "", true}},
 	} {
-		all, start := silenceTracker{}, time.Now()
+		all := silenceTracker{}
+		start := time.Now()
 		for _, a := range answers {
 			r := backend.Reply{Values: strings.Fields(a.replicas), Facts: &backend.Facts{RunID: a.server, Silence: time.Duration(a.silent) * time.Second}}
 			for _, addr := range r.Values[:min(1, len(r.Values))] {

@@ -54,7 +54,9 @@ type mergedView struct {
 	discovered []string          // addresses listed by sentinels, at most MaxSentinels
 	timedOut   bool              // a sentinel timed out, and might have replied with more time
 	failed     []diag.Server
-	configErrs [2]int // configuration errors: [1] refusals of discovered sentinels, [0] all others
+
+	configErrs           int // seeds that refuse this client, and sentinels that do not know the group's name
+	discoveredConfigErrs int // discovered sentinels that refuse this client
 }
 
 // newMergedView returns an empty view of the named group, which has numSeeds configured sentinels.
@@ -88,7 +90,7 @@ func (v *mergedView) learn(addr string, s Report) {
 	case s.Forgot:
 		v.failed = append(v.failed, diag.Server{Addr: addr, Err: errForgot})
 	default:
-		v.configErrs[0]++
+		v.configErrs++
 		v.failed = append(v.failed, diag.Server{Addr: addr, Err: diag.Wrong("master name", v.name, "is not monitored by this sentinel; give a name that SENTINEL MASTERS lists there")})
 	}
 }
@@ -108,9 +110,9 @@ func (v *mergedView) addAnswer(a hedge.Answer[Report], isSeed bool) {
 func (v *mergedView) addFailure(addr string, err error, isSeed bool) {
 	if _, ok := errtype.As[*diag.Config](err); ok {
 		if isSeed {
-			v.configErrs[0]++
+			v.configErrs++
 		} else {
-			v.configErrs[1]++
+			v.discoveredConfigErrs++
 		}
 	}
 	if !isSeed {
@@ -158,7 +160,8 @@ func (v *mergedView) namedMaster() (node.MasterInfo, bool) {
 	best := node.MasterInfo{}
 	for _, s := range v.reports {
 		if s.Known && s.Master != "" && !v.isStray(s) {
-			if count[s.Master]++; 2*count[s.Master] > v.size() { //mutant:FirstSentinel true
+			count[s.Master]++
+			if 2*count[s.Master] > v.size() { //mutant:FirstSentinel true
 				best.Addr = s.Master
 			}
 		}
@@ -187,9 +190,9 @@ func (v *mergedView) noMajorityError() error {
 
 	size := v.size()
 	need := size/2 + 1
-	refused := v.configErrs[0]
+	refused := v.configErrs
 	if v.numSeeds < size {
-		refused += v.configErrs[1]
+		refused += v.discoveredConfigErrs
 	}
 	what, do := diag.Causes(v.failed)
 	if strings.Contains(do, "TLS") {

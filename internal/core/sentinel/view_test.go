@@ -80,7 +80,8 @@ func TestASentinelInProtectedModeIsAnOutageWithAdvice(t *testing.T) {
 }
 
 func TestOnlyOtherGroupsSuggestAWrongName(t *testing.T) {
-	ours, other := []any{"name", "g"}, []any{"name", "h"}
+	ours := []any{"name", "g"}
+	other := []any{"name", "h"}
 	require.False(t, listsOnlyOthers(nil, "g"))
 	require.False(t, listsOnlyOthers([]any{other, ours}, "g"))
 	require.True(t, listsOnlyOthers([]any{other}, "g"))

@@ -111,9 +111,22 @@ func (w *Watch) master(ctx context.Context, maxAge time.Duration) (node.MasterIn
 	return hedge.InTurn(ctx, w.lookups, func(ctx context.Context) (node.MasterInfo, error) { return w.refresh(ctx, maxAge) })
 }
 
+// canReuseLookup reports whether the last lookup serves a call of Master. It needs a turn of w.lookups.
+func (w *Watch) canReuseLookup(maxAge time.Duration) bool {
+	if w.lookupEnded.IsZero() || time.Since(w.lookupEnded) >= maxAge {
+		return false
+	}
+	if w.lookupErr != nil {
+		return true
+	}
+
+	// time.Since misses a suspend. The voter's clock does not, and then shows that the confirmation has expired.
+	return w.group.Endpoint == nil && !w.voter.IsUnconfirmed()
+}
+
 // refresh does the work of Master, in a turn of w.lookups.
 func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterInfo, error) {
-	if !w.lookupEnded.IsZero() && time.Since(w.lookupEnded) < maxAge && (w.lookupErr != nil || w.group.Endpoint == nil && !w.voter.IsUnconfirmed()) { // time.Since ignores a suspend
+	if w.canReuseLookup(maxAge) {
 		return w.follower.Now, w.lookupErr
 	}
 	discovered := w.discovered
@@ -136,7 +149,8 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 	w.current = m.Addr
 	w.mu.Unlock()
 	if moved {
-		old, newID := node.OldMaster{Addr: was.Addr}, ""
+		old := node.OldMaster{Addr: was.Addr}
+		newID := ""
 		if w.group.Endpoint != nil {
 			old.ID = was.Addr
 			newID = m.Addr
@@ -211,7 +225,8 @@ func (w *Watch) receiveSwitches(addr string) {
 	}
 	defer subscription.Close()
 	defer w.recordDisconnect()
-	for open := w.setSubscription(addr, subscription); open; {
+	open := w.setSubscription(addr, subscription)
+	for open {
 		text, err := subscription.Next()
 		open = err == nil
 		if open && strings.HasPrefix(text, w.roster.Load().name+" ") {
@@ -313,7 +328,10 @@ func (w *Watch) Wait() { w.wg.Wait() }
 // the current master again. current is the address of the current master. The run_id must match: a restarted server, or
 // another machine at that address, is not the process that granted locks, and proves nothing about it.
 func isRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool {
-	if r.Code != backend.OK || r.Facts == nil || r.Master && old.Addr != current {
+	if r.Code != backend.OK || r.Facts == nil {
+		return false
+	}
+	if r.Master && old.Addr != current {
 		return false
 	}
 	return old.ID != "" && r.Facts.RunID == old.ID //mutant:AnyRetired true

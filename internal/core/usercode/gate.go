@@ -47,7 +47,8 @@ const (
 func (g *Gate) Limit(ctx context.Context, subject string, usual time.Duration) (limited context.Context, done func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	limit, began := max(usual, g.limits[subject]), time.Now()
+	limit := max(usual, g.limits[subject])
+	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, limit)
 	return limited, func() {
 		cancel()
@@ -119,7 +120,8 @@ func (g *Gate) admit(subject string) bool {
 	}
 	g.stuck[subject] = calls
 	newest := &calls[len(calls)-1]
-	if time.Since(newest.leftAt) < min(newest.leftAt.Sub(calls[0].leftAt)/2, maxWait) {
+	hangingFor := newest.leftAt.Sub(calls[0].leftAt)
+	if time.Since(newest.leftAt) < min(hangingFor/2, maxWait) {
 		return false
 	}
 	newest.leftAt = time.Now() // so that no other call passes together with this one
