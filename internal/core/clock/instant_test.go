@@ -142,7 +142,7 @@ func TestBootClock(t *testing.T) {
 
 // A sleep that nobody can see, because the wall clock was set back by just as much, is
 // seen when the reading is old.
-func TestBootClockUnseen(t *testing.T) {
+func TestBootClockDetectsASuspendThatTheWallClockHides(t *testing.T) {
 	var m machine
 	var b bootClock
 	m.read(&b)
@@ -155,7 +155,7 @@ func TestBootClockUnseen(t *testing.T) {
 
 // A reading of the boot clock that came a little late, because the goroutine had to
 // wait, moves nothing.
-func TestBootClockLate(t *testing.T) {
+func TestBootClockIgnoresADelayedReading(t *testing.T) {
 	m := machine{boot: time.Hour}
 	var b bootClock
 	m.read(&b)

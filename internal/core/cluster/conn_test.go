@@ -24,11 +24,11 @@ func TestABucketsCloseLeavesTheConnectionToTheOthers(t *testing.T) {
 		conns[0].Close()
 		conns[0].Close()
 		f.closeUnused(nil)
-		calls := probeOf("a")
+		calls := readTypeOf("a")
 		replies := make([]backend.Reply, 1)
 		require.NoError(t, backend.Do(conns[1], calls, replies))
 		require.Equal(t, BucketTags()[1]+"a", replies[0].Value)
-		require.Equal(t, probeOf("a"), calls, "a call that is sent again gets its tag once")
+		require.Equal(t, readTypeOf("a"), calls, "a call that is sent again gets its tag once")
 
 		conns[1].Close()
 		f.closeUnused(nil)
@@ -45,7 +45,7 @@ func TestABucketsCloseEndsItsReceive(t *testing.T) {
 		w.hangs.Store(true)
 		time.AfterFunc(time.Millisecond, conn.Close)
 		began := time.Now()
-		require.Error(t, backend.Do(conn, probeOf("a"), make([]backend.Reply, 1)))
+		require.Error(t, backend.Do(conn, readTypeOf("a"), make([]backend.Reply, 1)))
 		require.Equal(t, time.Millisecond, time.Since(began))
 	})
 }

@@ -121,30 +121,30 @@ func (l *link) readLoop() {
 	defer close(l.readerDone)
 	defer l.conn.Close()
 	defer l.watchdog.Stop()
-	look := time.NewTimer(watchEvery)
-	defer look.Stop()
+	idleCheck := time.NewTimer(watchEvery)
+	defer idleCheck.Stop()
 	conn, canWatch := l.conn.(backend.WatchedConn)
 	if !canWatch {
-		look.Stop()
+		idleCheck.Stop()
 	}
 	var watched <-chan struct{}
 	usedSinceWatch := false // a reply, and not a hang-up, may have ended the watch
 	for l.readErr == nil {
 		select {
-		case <-look.C:
+		case <-idleCheck.C:
 			l.whileIdle(func() {
 				watched = conn.Watch()
 				usedSinceWatch = false
 			})
 			if watched == nil {
-				look.Reset(watchEvery)
+				idleCheck.Reset(watchEvery)
 			}
 		case <-watched:
 			watched = nil
 			if !usedSinceWatch {
 				l.whileIdle(l.closeAfterHangUp)
 			}
-			look.Reset(watchEvery)
+			idleCheck.Reset(watchEvery)
 		case b := <-l.inFlight:
 			usedSinceWatch = true
 			b.err = l.conn.Receive(b.calls, b.replies)

@@ -136,7 +136,7 @@ func openLink(t *testing.T) (*link, *slowMaster) {
 	return l, w
 }
 
-func probeOf(key string) []backend.Call { return []backend.Call{{Op: backend.ReadType, Key: key}} }
+func readTypeOf(key string) []backend.Call { return []backend.Call{{Op: backend.ReadType, Key: key}} }
 
 // Together the senders have more batches than a connection takes, while the first one is slow.
 func TestEverySenderOnALinkGetsItsOwnReplies(t *testing.T) {
@@ -148,7 +148,7 @@ func TestEverySenderOnALinkGetsItsOwnReplies(t *testing.T) {
 			senders.Go(func() {
 				var flights []*batch
 				for i := range 2 * backend.MaxBatches / Buckets {
-					flights = append(flights, l.send(probeOf(fmt.Sprint(k, i))))
+					flights = append(flights, l.send(readTypeOf(fmt.Sprint(k, i))))
 				}
 				for i, f := range flights {
 					if assert.NoError(t, outcome(l, f)) {
@@ -167,12 +167,12 @@ func TestALinkThatHangsFailsAllItsBatchesInOneTimeout(t *testing.T) {
 		l, w := openLink(t)
 		w.hangs.Store(true)
 		began := time.Now()
-		for _, f := range []*batch{l.send(probeOf("a")), l.send(probeOf("b")), l.send(probeOf("c"))} {
+		for _, f := range []*batch{l.send(readTypeOf("a")), l.send(readTypeOf("b")), l.send(readTypeOf("c"))} {
 			require.ErrorIs(t, outcome(l, f), os.ErrDeadlineExceeded)
 		}
 		require.Equal(t, time.Second, time.Since(began))
 		synctest.Wait() // for a second connection to be given up
-		require.ErrorIs(t, outcome(l, l.send(probeOf("d"))), net.ErrClosed)
+		require.ErrorIs(t, outcome(l, l.send(readTypeOf("d"))), net.ErrClosed)
 		require.Zero(t, w.open.Load())
 	})
 }
@@ -196,7 +196,7 @@ func TestClosingALinkEndsSendersAndWaiters(t *testing.T) {
 		w.hangs.Store(true)
 		var senders sync.WaitGroup
 		for range backend.MaxBatches + 2 {
-			senders.Go(func() { assert.ErrorIs(t, outcome(l, l.send(probeOf("a"))), net.ErrClosed) })
+			senders.Go(func() { assert.ErrorIs(t, outcome(l, l.send(readTypeOf("a"))), net.ErrClosed) })
 		}
 		synctest.Wait()
 		began := time.Now()

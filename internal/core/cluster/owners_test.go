@@ -47,7 +47,7 @@ func TestBucketsShareASlowLookUp(t *testing.T) {
 	})
 }
 
-func TestARecentViewServes(t *testing.T) {
+func TestARecentViewIsReused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, w := slowOwners(t)
 		servedBy(t, f, 0, 1)
@@ -65,7 +65,7 @@ func TestARecentViewServes(t *testing.T) {
 	})
 }
 
-func TestADoubtedOwnerIsLookedUpAgain(t *testing.T) {
+func TestASuspectOwnerIsLookedUpAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := slowOwners(t)
 		servedBy(t, f, 0, 1)
@@ -74,7 +74,7 @@ func TestADoubtedOwnerIsLookedUpAgain(t *testing.T) {
 	})
 }
 
-func TestALookUpThatBeganLongBeforeEndsNoDoubt(t *testing.T) {
+func TestALookUpThatBeganLongBeforeIsRepeatedForASuspectOwner(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := slowOwners(t)
 		go f.Owner(1)
@@ -83,7 +83,7 @@ func TestALookUpThatBeganLongBeforeEndsNoDoubt(t *testing.T) {
 	})
 }
 
-func TestABucketThatWasHeldUpLooksAgain(t *testing.T) {
+func TestABucketRepeatsTheLookUpAfterAPause(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := slowOwners(t)
 		go hedge.InTurn(t.Context(), f.lookups, func(ctx context.Context) (bool, error) {
@@ -143,7 +143,7 @@ func TestBucketsShareOneConnectionAndReplaceItTogether(t *testing.T) {
 	})
 }
 
-func TestARecentViewServesWhileTheNextLookUpIsOut(t *testing.T) {
+func TestARecentViewIsReusedDuringTheNextLookUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, _ := slowOwners(t)
 		servedBy(t, f, 0, 1)

@@ -65,7 +65,7 @@ func TestOfManyMastersThoseWithBucketsCount(t *testing.T) {
 }
 
 // Who was the owner of a slot speaks for itself, and nobody else does.
-func TestOwnerYields(t *testing.T) {
+func TestOnlyTheOldOwnersReplyShowsThatItGaveUpABucket(t *testing.T) {
 	text := func(me, owner string) string {
 		line := func(id, slots string) string {
 			flags := "master"
@@ -95,8 +95,8 @@ func TestAMemberWithoutAPortHasThatOfTheNodeAsked(t *testing.T) {
 
 func TestAFailedMemberYieldsItsAddress(t *testing.T) {
 	failed := "aaa 10.0.0.1:1@2,a master,fail - 0 0 3 disconnected\n"
-	heir := "bbb 10.0.0.1:1@2,b master - 0 0 4 connected 0-16383\n"
-	for _, text := range []string{failed + heir, heir + failed} {
+	successor := "bbb 10.0.0.1:1@2,b master - 0 0 4 connected 0-16383\n"
+	for _, text := range []string{failed + successor, successor + failed} {
 		var v mergedView
 		require.NoError(t, v.learn("h:1", text))
 		require.Equal(t, route{"bbb", [2]string{"10.0.0.1:1", "b:1"}}, v.routes["10.0.0.1:1"])

@@ -136,10 +136,10 @@ func (c *Conn) writeBundle(calls []backend.Call, g *bundling, first int) {
 			c.addKeys(kind(calls[i].Lock(0)))
 		}
 	}
-	own := 1
+	keysPerLock := 1
 	addEach(lockKey)
 	if calls[first].LabelKey != "" {
-		own++
+		keysPerLock++
 		addEach(labelKey)
 	}
 	if calls[first].Op == backend.Acquire {
@@ -153,7 +153,7 @@ func (c *Conn) writeBundle(calls []backend.Call, g *bundling, first int) {
 	addEach(queueKey)
 	addEach(endsKey)
 	c.scriptHead(releaseScript, 2+g.sizes[first])
-	c.words(0, own)
+	c.words(0, keysPerLock)
 	for i := range g.members(first) {
 		c.words(calls[i].Token)
 	}

@@ -36,7 +36,7 @@ func bundles(calls []backend.Call) (all [][]int) {
 	return all
 }
 
-func TestReleasesGoOutTogether(t *testing.T) {
+func TestABatchBundlesItsReleases(t *testing.T) {
 	many := make([]backend.Call, 0, 100)
 	for i := range 40 {
 		many = append(many, freeCall(fmt.Sprint(i), "t"))
@@ -75,7 +75,7 @@ func TestReleasesGoOutTogether(t *testing.T) {
 	}
 }
 
-func TestCallsWithLabelsGoOutTogether(t *testing.T) {
+func TestABatchBundlesCallsWithLabels(t *testing.T) {
 	free := func(key string) backend.Call {
 		c := freeCall(key, "t")
 		c.LabelKey = "l:" + key

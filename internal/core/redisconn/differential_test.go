@@ -153,9 +153,9 @@ func difference(a, b *backend.Reply, slack time.Duration) string {
 		return "time"
 	case a.Fence != b.Fence && (a.Fence == 0 || b.Fence == 0 || (time.Duration(a.Fence-b.Fence)*time.Microsecond).Abs() > slack):
 		return "fence"
-	case !samePlace(a.QueuePosition, b.QueuePosition, slack):
+	case !sameQueuePosition(a.QueuePosition, b.QueuePosition, slack):
 		return "place"
-	case !slices.EqualFunc(a.Seen, b.Seen, func(x, y backend.KeyState) bool { return sameSight(x, y, slack) }):
+	case !slices.EqualFunc(a.Seen, b.Seen, func(x, y backend.KeyState) bool { return sameKeyState(x, y, slack) }):
 		return "seen"
 	case a.Queued != b.Queued:
 		return "queue"

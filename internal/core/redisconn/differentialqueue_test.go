@@ -70,8 +70,8 @@ func (w *twins) strayQueue(key string) {
 	}
 }
 
-// samePlace says whether two places differ in nothing but their clocks.
-func samePlace(a, b *backend.QueuePosition, slack time.Duration) bool {
+// sameQueuePosition says whether two places differ in nothing but their clocks.
+func sameQueuePosition(a, b *backend.QueuePosition, slack time.Duration) bool {
 	if a == nil || b == nil {
 		return a == b
 	}
@@ -79,8 +79,8 @@ func samePlace(a, b *backend.QueuePosition, slack time.Duration) bool {
 	return a.Counter == b.Counter && a.Length == b.Length && a.Ahead == b.Ahead && near(a.Offer, b.Offer) && near(a.LegacySince, b.LegacySince) && (a.Wait-b.Wait).Abs() <= slack
 }
 
-// sameSight says whether two sights differ in nothing but their clocks.
-func sameSight(a, b backend.KeyState, slack time.Duration) bool {
+// sameKeyState says whether two sights differ in nothing but their clocks.
+func sameKeyState(a, b backend.KeyState, slack time.Duration) bool {
 	if a.TTL >= 0 && b.TTL >= 0 && (a.TTL-b.TTL).Abs() <= slack {
 		a.TTL = b.TTL
 	}

@@ -88,7 +88,7 @@ type socket struct {
 
 // connect returns a connection that is authenticated and has its database selected. The last step is then. A provider's
 // token may expire on its way to the server, so a refused one gets a second try.
-func (d *Dialer) connect(ctx context.Context, timeout time.Duration, then func(*socket) error) (*socket, error) {
+func (d *Dialer) connect(ctx context.Context, timeout time.Duration, lastStep func(*socket) error) (*socket, error) {
 	var loggingIn atomic.Bool
 	setUp := func(ctx context.Context, s *socket) error {
 		if d.speaksTLS() {
@@ -100,7 +100,7 @@ func (d *Dialer) connect(ctx context.Context, timeout time.Duration, then func(*
 		if err := s.logIn(ctx); err != nil {
 			return explainWrongPassword(backend.WithoutArgs(err), s.login.username, s.login.password)
 		}
-		return then(s)
+		return lastStep(s)
 	}
 	s, err := d.open(ctx, timeout, setUp)
 	hasProvider := d.Options.CredentialsProvider != nil || d.Options.CredentialsProviderContext != nil

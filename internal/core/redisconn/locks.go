@@ -107,14 +107,14 @@ func (c *Conn) writeRelease(k *backend.Call) {
 	if k.Locks() == 1 { // a multi-lock has no crash marker
 		c.addUsedKeys(k.MarkerKey)
 	}
-	own := len(c.keys) / k.Locks()
+	keysPerLock := len(c.keys) / k.Locks()
 	c.addWaiterKeys(k)
 	if k.LedgerKey != "" && k.LabelKey == "" && isUsualRelease(k) {
 		c.writeReleaseInCacheMode(k)
 		return
 	}
 	c.scriptHead(releaseScript, 2+k.Locks())
-	c.words(ms(k.KeepFor), own)
+	c.words(ms(k.KeepFor), keysPerLock)
 	for range k.Locks() {
 		c.words(k.Token)
 	}

@@ -62,11 +62,11 @@ func TestACallbackThatHangsIsLeftBehind(t *testing.T) {
 			t.Run(callback+"/"+name, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
 					var calls atomic.Int32
-					var mended atomic.Bool
+					var fixed atomic.Bool
 					opt := &redis.Options{Dialer: piped(agree)}
 					install(opt, func() {
 						calls.Add(1)
-						if !mended.Load() {
+						if !fixed.Load() {
 							<-t.Context().Done()
 						}
 					})
@@ -77,7 +77,7 @@ func TestACallbackThatHangsIsLeftBehind(t *testing.T) {
 						require.ErrorContains(t, err, "has not returned")
 					}
 					require.LessOrEqual(t, calls.Load(), int32(25))
-					mended.Store(true)
+					fixed.Store(true)
 					end, err := connectors["Dial"](hedge.Patient(t.Context()), d, stepTimeout)
 					end()
 					require.NoError(t, err, "a connection for renewals does not wait for the others")
@@ -150,7 +150,7 @@ func TestAStaleTokenGetsOneMoreTry(t *testing.T) {
 	}
 }
 
-func TestTheWordsOfACallbackAreNoRefusal(t *testing.T) {
+func TestACallbacksErrorIsNotTakenForTheServers(t *testing.T) {
 	own := errors.New("vault: this operation is not supported during an election")
 	for _, opt := range []*redis.Options{
 		{Dialer: func(context.Context, string, string) (net.Conn, error) { return nil, own }},

@@ -187,7 +187,7 @@ func (q *rules) briefly(c backend.Call) {
 	q.outlive(c.Lease)
 }
 
-func TestRegisterTellsThePlace(t *testing.T) {
+func TestRegisterReturnsTheQueuePosition(t *testing.T) {
 	q := newRules(t)
 	before := time.Now().UnixMicro()
 	p := *q.do(entering("c.1w", 0)).QueuePosition
@@ -229,7 +229,7 @@ func TestRegisterTellsThePlace(t *testing.T) {
 	q.woken()
 }
 
-func TestANoteLivesWithItsEntry(t *testing.T) {
+func TestEntryInfoIsReplacedAndRemovedWithItsEntry(t *testing.T) {
 	q := newRules(t)
 	c := entering("c.1w", 1)
 	c.EntryInfo = "c.1w\n1 1 a"
@@ -253,7 +253,7 @@ func TestANoteLivesWithItsEntry(t *testing.T) {
 	require.Equal(t, []string{"c.2w"}, q.members("ek"))
 }
 
-func TestSights(t *testing.T) {
+func TestRepliesShowTheStateOfEachLock(t *testing.T) {
 	q := newRules(t)
 	long := strings.Repeat("x", 300)
 	q.granted(backend.Call{Op: backend.Acquire, Key: "a", Token: "holder", LabelKey: "la", Label: "me"})

@@ -211,9 +211,9 @@ func (c *Conn) readTypeAndTTL(r *backend.Reply) error {
 		return err
 	}
 	kind := v.word()
-	bad := readRefusal(&v, r)
+	refused := readRefusal(&v, r)
 	v, err = c.next(c.net)
-	if err != nil || bad {
+	if err != nil || refused {
 		return err
 	}
 	if readRefusal(&v, r) {
@@ -236,40 +236,40 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	} else if k.TermKey != "" {
 		keys = 3
 	}
-	bad := false
+	refused := false
 	if k.TryKey != "" {
 		v, err := c.next(c.net)
 		if err != nil {
 			return err
 		}
-		bad = readRefusal(&v, r)
+		refused = readRefusal(&v, r)
 	}
 	v, err := c.next(c.net)
 	if err != nil {
 		return err
 	}
-	bad = readFirstRefusal(bad, &v, r)
-	if !bad && len(v.list) != keys {
+	refused = readFirstRefusal(refused, &v, r)
+	if !refused && len(v.list) != keys {
 		return errProtocol
 	}
 	var seal, term, origin string
 	quarantined := false
-	if !bad {
+	if !refused {
 		seal = c.seal.of(v.list[0].text)
 		quarantined = len(v.list[1].text) > 0
 	}
-	if !bad && k.TermKey != "" {
+	if !refused && k.TermKey != "" {
 		term = c.term.of(v.list[2].text)
 	}
-	if !bad && k.OriginKey != "" {
+	if !refused && k.OriginKey != "" {
 		origin = c.origin.of(v.list[3].text)
 	}
 	v, err = c.nextOfInfo(r)
 	if err != nil {
 		return err
 	}
-	bad = readFirstRefusal(bad, &v, r)
-	if !bad {
+	refused = readFirstRefusal(refused, &v, r)
+	if !refused {
 		if v.kind != '$' {
 			return errProtocol
 		}
@@ -287,7 +287,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 		return nil
 	}
 	v, err = c.nextOfInfo(r)
-	if err != nil || bad {
+	if err != nil || refused {
 		return err
 	}
 	if !readRefusal(&v, r) {
@@ -311,12 +311,12 @@ func (c *Conn) readLists(r *backend.Reply) error {
 	if err != nil {
 		return err
 	}
-	bad := readRefusal(&v, r)
-	if info := infoText(v.text); !bad {
+	refused := readRefusal(&v, r)
+	if info := infoText(v.text); !refused {
 		readRole(info, r)
 	}
 	v, err = c.next(c.net)
-	if err != nil || bad {
+	if err != nil || refused {
 		return err
 	}
 	if readRefusal(&v, r) {

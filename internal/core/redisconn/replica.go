@@ -17,9 +17,9 @@ func (d *Dialer) ReplicaAt(addr string) backend.Dialer {
 		return nil
 	}
 	theirs, _, _ := net.SplitHostPort(addr)
-	secret := o.Password != "" || o.CredentialsProvider != nil || o.CredentialsProviderContext != nil || o.OnConnect != nil
-	checked := o.Dialer == nil && o.TLSConfig != nil && !o.TLSConfig.InsecureSkipVerify
-	if secret && !checked && theirs != ours {
+	sendsCredentials := o.Password != "" || o.CredentialsProvider != nil || o.CredentialsProviderContext != nil || o.OnConnect != nil
+	verifiesHost := o.Dialer == nil && o.TLSConfig != nil && !o.TLSConfig.InsecureSkipVerify
+	if sendsCredentials && !verifiesHost && theirs != ours {
 		return nil
 	}
 	o.Addr = addr

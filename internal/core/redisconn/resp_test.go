@@ -55,7 +55,7 @@ func TestRepliesOnTheWire(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoReply(t *testing.T) {
+func TestMalformedRepliesAreProtocolErrors(t *testing.T) {
 	for _, said := range []string{
 		"HTTP/1.1 400 Bad Request\r\n", "\r\n", "+OK\n", ":x\r\n", ":\r\n", "$-2\r\n", "$x\r\n", "$99999999999\r\n", "*99999999999999999999\r\n",
 		"$1\r\nxyz", "%1\r\n", strings.Repeat("*1\r\n", 10),

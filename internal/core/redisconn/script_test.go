@@ -55,7 +55,7 @@ func TestAForgottenScriptLeavesItsCallUnfinished(t *testing.T) {
 }
 
 // Nobody resumes a Seal or a Hello, so they bring their source every time.
-func TestASealIsNeverUnfinished(t *testing.T) {
+func TestSealAndHelloSucceedAfterAScriptFlush(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, s)
 	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)

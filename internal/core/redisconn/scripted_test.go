@@ -117,7 +117,7 @@ func TestAWrongKindEndsTheConnection(t *testing.T) {
 }
 
 // The length of a text is no number.
-func TestALengthIsNoNumber(t *testing.T) {
+func TestAStringsLengthIsNotReadAsAnInteger(t *testing.T) {
 	c, _ := scripted("*6\r\n" + bulk("0") + bulk("other") + ":0\r\n" + strings.Repeat(bulk(""), 3))
 	require.Equal(t, backend.Other, redistest.Do(t, c, backend.Call{Op: backend.Seal})[0].Code, "nothing was written")
 }

@@ -41,7 +41,7 @@ func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
 	if isReplica(s.reply) {
 		s.RefusesWrites = true
 		s.conn.Close()
-	} else if err := e.accept(ctx, s); err != nil && !errors.Is(err, errBystander) {
+	} else if err := e.accept(ctx, s); err != nil && !errors.Is(err, errUnwritableMaster) {
 		return err
 	}
 	if !e.voter.WantsSpare() {

@@ -122,13 +122,13 @@ func HeardOn(server backend.Listener, wire Wire) *Group {
 	return g
 }
 
-// groupOf returns the Group whose masters take the options opt. lead connects to the server that the client would use.
-func groupOf(c *knownClient, opt *redis.Options, lead func(context.Context, string, string) (net.Conn, error)) *Group {
+// groupOf returns the Group whose masters take the options opt. dialViaClient connects to the server that the client would use.
+func groupOf(c *knownClient, opt *redis.Options, dialViaClient func(context.Context, string, string) (net.Conn, error)) *Group {
 	master := redisconn.New(opt).Options
-	led := master
-	led.Addr = c.name
-	led.Dialer = lead
-	hellos := redisconn.New(&led)
+	viaClient := master
+	viaClient.Addr = c.name
+	viaClient.Dialer = dialViaClient
+	hellos := redisconn.New(&viaClient)
 	// On its first use the client waits for every sentinel. One that hangs takes a TLS handshake's time, or a reply's.
 	hellos.LookupTime = clock.Bound(max(opt.DialTimeout, opt.ReadTimeout, 0))
 	return &Group{

@@ -45,12 +45,12 @@ func (w *Watch) findDouble(ctx context.Context) (bool, error) {
 	}
 	conn, err := server.Dial(ctx, w.timeout)
 	if err != nil {
-		return false, explainDeaf(err)
+		return false, explainHelloError(err)
 	}
 	defer conn.Close()
 	var r [1]backend.Reply
 	if err := hedge.Call(ctx, conn, w.timeout, []backend.Call{{Op: backend.Identify}}, r[:]); err != nil {
-		return false, explainDeaf(err)
+		return false, explainHelloError(err)
 	}
 	if !r[0].Miniredis {
 		return false, nil

@@ -56,8 +56,8 @@ type keptConn struct {
 	lastCurrent  time.Time     // when the connection was kept, or the address was seen to have moved on
 }
 
-func newKeptConn(conn backend.Conn, shown time.Time) *keptConn {
-	return &keptConn{Conn: conn, sem: make(chan struct{}, 1), identifiedAt: shown, lastCurrent: time.Now()}
+func newKeptConn(conn backend.Conn, identifiedAt time.Time) *keptConn {
+	return &keptConn{Conn: conn, sem: make(chan struct{}, 1), identifiedAt: identifiedAt, lastCurrent: time.Now()}
 }
 
 // Ask opens a new connection, and reports the server that answers as the master.
@@ -81,8 +81,8 @@ func (e *endpoint) observeSilence(r *backend.Reply) error {
 	return e.silentReplicas.observe(r, time.Now())
 }
 
-// sighting is the server that a new connection has reached.
-type sighting struct {
+// probeResult is the server that a new connection has reached.
+type probeResult struct {
 	node.Destination
 	conn  backend.Conn
 	reply *backend.Reply
@@ -94,43 +94,43 @@ type sighting struct {
 const maxProbes = 4
 
 // probe opens a new connection to see where the address leads. The caller must close it, or pass it to accept.
-func (e *endpoint) probe(ctx context.Context, timeout time.Duration) (sighting, error) {
+func (e *endpoint) probe(ctx context.Context, timeout time.Duration) (probeResult, error) {
 	for tries := 1; ; tries++ {
 		began := time.Now()
 		conn, r, err := e.identify(ctx, timeout)
 		if err != nil {
-			return sighting{}, err
+			return probeResult{}, err
 		}
-		s := sighting{node.DestinationOf(r), conn, r, began}
-		if tries == maxProbes || !e.isBystander(s) {
+		s := probeResult{node.DestinationOf(r), conn, r, began}
+		if tries == maxProbes || !e.isOtherAndUnwritable(s) {
 			return s, nil
 		}
 		conn.Close()
 	}
 }
 
-// isBystander reports whether s refuses writes, and is not the server that the address led to before.
-func (e *endpoint) isBystander(s sighting) bool {
+// isOtherAndUnwritable reports whether s refuses writes, and is not the server that the address led to before.
+func (e *endpoint) isOtherAndUnwritable(s probeResult) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	return s.RefusesWrites && s.ID != e.currentID
 }
 
 var (
-	errBystander = errors.New("the address leads to another master, which refuses writes for lack of replicas (NOREPLICAS); make that server a replica, or give it one")
-	errOvertaken = errors.New("a later connection has shown where the address leads")
+	errUnwritableMaster = errors.New("the address leads to another master, which refuses writes for lack of replicas (NOREPLICAS); make that server a replica, or give it one")
+	errOutdatedProbe    = errors.New("a later connection has shown where the address leads")
 )
 
 // accept makes the master s the current server, and takes over its connection. A master that cannot grant a lock
 // replaces nobody: it is used only while there is no connection to another, and makes no seal stale.
-func (e *endpoint) accept(ctx context.Context, s sighting) (err error) {
+func (e *endpoint) accept(ctx context.Context, s probeResult) (err error) {
 	defer func() {
 		if err != nil {
 			s.conn.Close()
 		}
 	}()
-	if e.isBystander(s) && e.voter.Serves() { //mutant:BystanderFollowed false
-		return errBystander
+	if e.isOtherAndUnwritable(s) && e.voter.Serves() { //mutant:BystanderFollowed false
+		return errUnwritableMaster
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -138,7 +138,7 @@ func (e *endpoint) accept(ctx context.Context, s sighting) (err error) {
 	case e.closed || ctx.Err() != nil: // a later answer may have been recorded
 		return diag.ErrClosed
 	case s.ID != e.currentID && s.began.Before(e.currentAt):
-		return errOvertaken
+		return errOutdatedProbe
 	}
 	e.currentAt = s.began
 	e.keep(s.ID, s.conn)

@@ -22,14 +22,14 @@ import (
 // address leads to one of two masters. before, if not nil, runs before each batch, and returns where that goes.
 type address struct {
 	backend.Dialer
-	old, heir *memnode.Node
-	moved     atomic.Bool
-	before    func(calls []backend.Call, conn backend.Conn) backend.Conn
+	old, successor *memnode.Node
+	moved          atomic.Bool
+	before         func(calls []backend.Call, conn backend.Conn) backend.Conn
 }
 
 func (a *address) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
 	if a.moved.Load() {
-		return a.heir.Dialer().Dial(ctx, timeout)
+		return a.successor.Dialer().Dial(ctx, timeout)
 	}
 	conn, err := a.old.Dialer().Dial(ctx, timeout)
 	return &watched{conn, a}, err
@@ -50,7 +50,7 @@ func (c *watched) Send(calls []backend.Call) {
 // watchOf returns a Watch that has met the old master of a new address.
 func watchOf(t *testing.T, mode string) (*Watch, *address) {
 	t.Helper()
-	a := &address{old: memnode.New("old", nil), heir: memnode.New("heir", nil)}
+	a := &address{old: memnode.New("old", nil), successor: memnode.New("successor", nil)}
 	a.Dialer = a.old.Dialer()
 	c := node.Config{Timeout: time.Second, Lag: node.DeposedFor, Deployment: node.NewDeployment([]string{"a"}, mode, "p:", time.Second)}
 	w := NewWatch(&Group{Name: "a", Addrs: []string{"a"}, Endpoint: a}, c, clock.System(), node.Watcher{}, nil)
@@ -95,31 +95,31 @@ func TestBorrowersGetTheirOwnReplies(t *testing.T) {
 	})
 }
 
-func TestWhoseSealIsMadeStale(t *testing.T) {
+func TestOnlyOurSealOnAReplacedMasterIsMadeStale(t *testing.T) {
 	const key, termKey = backend.SealPrefix + "p:", backend.TermPrefix + "p:"
 	const ours, stale = "v1|strict|1|1000|0|+7|id/e3", "v1|strict|1|1000|0|+7|replaced"
 	for name, c := range map[string]struct {
-		stands, want string
+		stored, want string
 		reader       bool
 		then         func(a *address)
 	}{
-		"our own":               {stands: ours, want: stale},
+		"our own":               {stored: ours, want: stale},
 		"none":                  {},
-		"of another setting":    {stands: "v1|strict|3|1000|0|+7|id"},
-		"of best effort":        {stands: "v1|best-effort|1|1000|0|+7|id"},
-		"the client only reads": {stands: ours, reader: true},
-		"of a replica": {stands: ours, then: func(a *address) {
+		"of another setting":    {stored: "v1|strict|3|1000|0|+7|id"},
+		"of best effort":        {stored: "v1|best-effort|1|1000|0|+7|id"},
+		"the client only reads": {stored: ours, reader: true},
+		"of a replica": {stored: ours, then: func(a *address) {
 			a.old.Demote()
 			a.before = func(calls []backend.Call, conn backend.Conn) backend.Conn {
 				assert.Empty(t, calls[0].Value, "which may be writable")
 				return conn
 			}
 		}},
-		"a proxy has moved the connection": {stands: ours, then: func(a *address) {
-			conn, _ := a.heir.Dialer().Dial(context.Background(), time.Second)
+		"a proxy has moved the connection": {stored: ours, then: func(a *address) {
+			conn, _ := a.successor.Dialer().Dial(context.Background(), time.Second)
 			a.before = func([]backend.Call, backend.Conn) backend.Conn { return conn }
 		}},
-		"it is renewed in between": {stands: "v1|strict|1|1000|0|+9|id", want: stale, then: func(a *address) {
+		"it is renewed in between": {stored: "v1|strict|1|1000|0|+9|id", want: stale, then: func(a *address) {
 			a.before = func(calls []backend.Call, conn backend.Conn) backend.Conn {
 				if calls[0].Value != "" && calls[0].Expect != ours {
 					a.old.Put(key, ours, 0)
@@ -132,26 +132,26 @@ func TestWhoseSealIsMadeStale(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				mode := seal.Strict
-				if strings.Contains(c.stands, seal.BestEffort) {
+				if strings.Contains(c.stored, seal.BestEffort) {
 					mode = seal.BestEffort
 				}
 				w, a := watchOf(t, mode)
 				if !c.reader {
 					w.voter.Config().Deployment.EnableSealing()
 				}
-				if c.stands != "" {
-					a.heir.Put(key, c.stands, 0)
-					a.old.Put(key, c.stands, 0)
-					a.old.Put(termKey, "t1|5|6|"+c.stands, 0)
+				if c.stored != "" {
+					a.successor.Put(key, c.stored, 0)
+					a.old.Put(key, c.stored, 0)
+					a.old.Put(termKey, "t1|5|6|"+c.stored, 0)
 				}
 				if c.then != nil {
 					c.then(a)
 				}
 				a.move(t, w)
-				got, _, _ := a.heir.Get(key)
-				require.Equal(t, c.stands, got, "the successor's")
+				got, _, _ := a.successor.Get(key)
+				require.Equal(t, c.stored, got, "the successor's")
 				if got, _, _ = a.old.Get(key); c.want == "" {
-					require.Equal(t, c.stands, got)
+					require.Equal(t, c.stored, got)
 					return
 				}
 				require.Equal(t, c.want, got)

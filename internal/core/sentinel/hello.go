@@ -38,7 +38,7 @@ type roster struct {
 func hear(ctx context.Context, server backend.Listener, name string, timeout time.Duration) (*roster, error) {
 	subscription, err := server.Listen(ctx, helloChannel, timeout)
 	if err != nil {
-		return nil, explainDeaf(err)
+		return nil, explainHelloError(err)
 	}
 	defer subscription.Close()
 	window, cancel := context.WithTimeout(ctx, helloTime)
@@ -52,15 +52,15 @@ func hear(ctx context.Context, server backend.Listener, name string, timeout tim
 		case window.Err() != nil:
 			return heard.choose(name)
 		case err != nil:
-			return nil, explainDeaf(err)
+			return nil, explainHelloError(err)
 		default:
 			heard.add(text)
 		}
 	}
 }
 
-// explainDeaf adds advice to the error of a subscription to the hellos.
-func explainDeaf(err error) error {
+// explainHelloError adds advice to the error of a subscription to the hellos.
+func explainHelloError(err error) error {
 	if errors.Is(err, errHiddenTLS) {
 		return diag.Wrong("the failover client's Dialer", "", errHiddenTLS.Error()+"; "+ClientAdvice)
 	}

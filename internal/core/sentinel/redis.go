@@ -196,10 +196,10 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string, takes
 	for _, cmd := range commands {
 		cmd.SetErr(errUnread)
 	}
-	all := conn.Run(ctx, commands...)
+	batchErr := conn.Run(ctx, commands...)
 	report.isDouble = takesDouble && isDoubleRefusal(id.Err())
 	if err := id.Err(); err != nil && !report.isDouble {
-		return report, Refusal(cmp.Or(all, err))
+		return report, Refusal(cmp.Or(batchErr, err))
 	}
 	report.ID = id.Val()
 	switch err := addr.Err(); {

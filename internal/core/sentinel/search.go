@@ -21,11 +21,11 @@ import (
 
 // search is the state of a Watch that has to find its sentinels.
 type search struct {
-	first     sync.Once
-	preparing context.Context // ends when the first lookup has ended or is late
-	prepared  context.CancelFunc
-	again     chan struct{} // closed when the latest hearAgain has ended; guarded by Watch.mu
-	logsIn    atomic.Bool   // a sentinel has asked for a password
+	first         sync.Once
+	preparing     context.Context // ends when the first lookup has ended or is late
+	prepared      context.CancelFunc
+	again         chan struct{} // closed when the latest hearAgain has ended; guarded by Watch.mu
+	needsPassword atomic.Bool   // a sentinel has asked for a password
 }
 
 // Prepare waits until the Watches of failover clients have looked for their sentinels once, or ctx ends. That takes
@@ -126,7 +126,7 @@ func (w *Watch) keepRoster(r roster, view *mergedView) {
 	w.group.client.confirmed.Store(&r)
 }
 
-var errStranger = errors.New("another group's sentinel answers at this address")
+var errOtherGroup = errors.New("another group's sentinel answers at this address")
 
 // askMember queries the sentinel at addr. For a failover client it must belong to r.
 func (w *Watch) askMember(ctx context.Context, r *roster, addr string) (Report, error) {
@@ -135,11 +135,11 @@ func (w *Watch) askMember(ctx context.Context, r *roster, addr string) (Report, 
 		return report, err
 	}
 	if e, ok := errtype.As[*diag.Config](err); ok && strings.Contains(e.Value, "NOAUTH") {
-		w.search.logsIn.Store(true)
+		w.search.needsPassword.Store(true)
 		report, err = w.wire.Ask(ctx, addr, r.name, w.timeout)
 	}
 	if err == nil && !r.includes(report) { //mutant:OtherSentinels false
-		return Report{}, errStranger
+		return Report{}, errOtherGroup
 	}
 	return report, err
 }
@@ -153,7 +153,7 @@ func newSearch(ctx context.Context, wire Wire) *search {
 	if r, ok := wire.(*Redis); ok {
 		r.Sentinel.CredentialsProviderContext = func(ctx context.Context) (username, password string, err error) {
 			switch m := &r.Master; {
-			case !s.logsIn.Load():
+			case !s.needsPassword.Load():
 			case m.CredentialsProviderContext != nil:
 				return m.CredentialsProviderContext(ctx)
 			case m.CredentialsProvider != nil:
