@@ -41,7 +41,8 @@ func (c *scriptedConn) Write(p []byte) (int, error) {
 			}
 			after = after[size+2:]
 		}
-		if rest = after; len(c.says) > 0 {
+		rest = after
+		if len(c.says) > 0 {
 			c.in.WriteString(c.says[0])
 			c.says = c.says[1:]
 		}

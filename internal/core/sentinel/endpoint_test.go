@@ -150,7 +150,8 @@ func TestOnlyOurSealOnAReplacedMasterIsMadeStale(t *testing.T) {
 				a.move(t, w)
 				got, _, _ := a.successor.Get(key)
 				require.Equal(t, c.stored, got, "the successor's")
-				if got, _, _ = a.old.Get(key); c.want == "" {
+				got, _, _ = a.old.Get(key)
+				if c.want == "" {
 					require.Equal(t, c.stored, got)
 					return
 				}
