@@ -12,8 +12,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// Address is the [node.Follower] of a plain node. It probes the address as that of an endpoint, but reports only the
-// servers that it reaches. The voter dials by itself, so that no lock depends on a probe.
+// Address is the [node.Follower] of a plain node. DNS or a proxy may move such an address while the voter stays
+// connected to the old server, and two clients would then lock on different servers. So an Address opens new
+// connections, and tells the voter which server they reach. The voter dials by itself, so a probe that fails costs no
+// vote.
 type Address struct {
 	endpoint *endpoint
 	clock    clock.Source
@@ -38,21 +40,27 @@ func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
 		return err
 	}
 	inspect(s.reply.Facts.RunID)
+
+	// Keep the connection to a master, since nothing else reaches that server once the address has moved. A server that
+	// refuses writes is no error here: the voter decides whether it has replaced ours.
 	if isReplica(s.reply) {
 		s.RefusesWrites = true
 		s.conn.Close()
 	} else if err := e.accept(ctx, s); err != nil && !errors.Is(err, errUnwritableMaster) {
 		return err
 	}
+
+	// A second connection for each client must not bring the server near its maxclients.
 	if !e.voter.WantsSpare() {
 		e.forget(s.ID)
 	}
+
 	e.voter.RecordProbe(s.Destination, asked)
 	return nil
 }
 
-// Confirm is Probe for the pipeline, which limits by itself how long calls wait. It opens no further connection beside a
-// late one, since TLS handshakes may be what makes the server slow.
+// Confirm is the Probe that the voter runs regularly. It ignores the timeout, because the voter limits how long calls
+// wait. It opens no further connection beside a late one, since TLS handshakes may be what makes the server slow.
 func (a *Address) Confirm(ctx context.Context, _ time.Duration) error {
 	ctx, cancel := context.WithTimeout(hedge.Patient(ctx), node.ProbeLimit)
 	defer cancel()
@@ -66,6 +74,7 @@ func (a *Address) Retired(ctx context.Context, old node.OldMaster, timeout time.
 	if !ok {
 		return false
 	}
+
 	var r [1]backend.Reply
 	if err := hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:]); err != nil {
 		return false
@@ -73,7 +82,8 @@ func (a *Address) Retired(ctx context.Context, old node.OldMaster, timeout time.
 	return isRetiredMaster(&r[0], old, "")
 }
 
-// Peers queries no server. An inquiry needs terms, so a plain node only rereads the seal for what other clients have found.
+// Peers queries no server. A plain address has no failover counter, so other servers cannot prove that its quarantine
+// may end early. The voter only rereads the seal, in case another client has shortened the quarantine.
 func (*Address) Peers(context.Context, node.Question, time.Duration) node.Peers { return node.Peers{} }
 
 // CloseSpares closes the kept connections, which a Locker without leases does not need.
@@ -81,6 +91,7 @@ func (a *Address) CloseSpares() {
 	e := a.endpoint
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	for _, k := range e.kept {
 		k.Close()
 	}

@@ -8,6 +8,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
+// This file asks all sentinels of a group for Locker.Check, which warns about those that are down or disagree.
+
 // Census is the state of all sentinels of a group, for operators. A lookup does not learn it, since it ends at a majority.
 type Census struct {
 	Name     string   // the group's name
@@ -26,10 +28,14 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 	if err != nil {
 		return Census{}, err
 	}
+
+	// Only the holder of the lookups' turn may read w.discovered.
 	known, err := hedge.InTurn(ctx, w.lookups, func(context.Context) ([]string, error) { return slices.Concat(r.addrs, w.discovered), nil })
 	if err != nil {
 		return Census{}, err
 	}
+
+	// The deferred calls first cancel the late queries and then wait for them, so that none outlives the census.
 	var queries sync.WaitGroup
 	defer queries.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -38,6 +44,7 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 	poll := hedge.NewPoll(ctx, &queries, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) {
 		return w.askMember(ctx, r, addr)
 	})
+
 	poll.Ask(known)
 	for poll.IsOnTime() {
 		a, ok := poll.Next(nil)
@@ -47,25 +54,30 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 		view.addAnswer(a, slices.Contains(r.addrs, a.Addr))
 		poll.Ask(view.discovered)
 	}
+
 	c := view.census()
 	c.Listed = len(w.group.Addrs)
 	if w.search != nil {
-		c.Listed = 2 // see rosters.choose
+		// A failover client has no configured list, but never trusts a single sentinel (rosters.choose).
+		c.Listed = 2
 	}
 	return c, ctx.Err()
 }
 
 func (v *mergedView) census() Census {
 	c := Census{Name: v.name, Size: v.size(), Masters: v.reportedMasters(), RunIDs: v.shownRunIDs()}
+
 	for _, s := range v.reports {
 		if !s.Known {
 			continue
 		}
 		c.Answered++
+		// The first answer starts the minimum. 0 cannot stand for "unset", since a sentinel may show no quorum.
 		if c.Answered == 1 || s.Quorum < c.Quorum {
 			c.Quorum = s.Quorum
 		}
 	}
+
 	for _, s := range v.failed {
 		c.Silent = append(c.Silent, s.Addr)
 	}

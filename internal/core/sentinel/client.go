@@ -21,8 +21,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
-// This file makes a Group of a go-redis failover client, which shows neither its sentinels nor its master's name.
-// hello.go hears both on the server that the client leads to, and search.go uses them for lookups.
+// This file makes a Group of a go-redis failover client, which shows neither its sentinels nor its master's name. The
+// lock needs both, because it asks a majority where go-redis trusts one sentinel. Sentinels publish both in their hello
+// messages. hello.go reads those on the server that the client leads to, and search.go uses them for lookups.
 
 // ClientAdvice names what works in place of a failover client.
 const ClientAdvice = "in place of the client give the options that it was made from: redlock.Sentinel(failoverOptions), without read routing, " +
@@ -75,14 +76,18 @@ func OfClient(c *redis.Client) *Group {
 	opt := *c.Options()
 	dial := c.Options().Dialer
 	opt.Dialer = nil
+
 	return groupOf(register(c), &opt, func(ctx context.Context, network, addr string) (net.Conn, error) {
 		conn, err := dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
+
+		// The direct connections use only TLSConfig. If the TLS comes from a hidden Dialer, they would send the
+		// password in the clear.
 		if _, secure := conn.(interface{ ConnectionState() tls.ConnectionState }); secure && opt.TLSConfig == nil {
 			_ = conn.Close()
-			return nil, errHiddenTLS // a direct connection would send the password in the clear
+			return nil, errHiddenTLS
 		}
 		return conn, nil
 	})
@@ -91,9 +96,11 @@ func OfClient(c *redis.Client) *Group {
 // OfCluster returns the Group of a client for which IsFailoverCluster is true.
 func OfCluster(c *redis.ClusterClient) (*Group, *diag.Config) {
 	o := c.Options()
+	// go-redis selects the database of such a client in an OnConnect function.
 	if o.OnConnect != nil {
 		return nil, diag.Wrong("node", "failover client", "has read routing and a DB or OnConnect, and so hides which database it uses; "+ClientAdvice)
 	}
+
 	opt := redis.Options{
 		DialTimeout: o.DialTimeout, ReadTimeout: o.ReadTimeout, ClientName: o.ClientName, Dialer: o.Dialer, TLSConfig: o.TLSConfig, Username: o.Username, Password: o.Password,
 		CredentialsProvider: o.CredentialsProvider, CredentialsProviderContext: o.CredentialsProviderContext,
@@ -103,11 +110,14 @@ func OfCluster(c *redis.ClusterClient) (*Group, *diag.Config) {
 	if dial == nil {
 		dial = redis.NewDialer(&redis.Options{TLSConfig: o.TLSConfig, DialTimeout: o.DialTimeout})
 	}
+
 	return groupOf(register(c), &opt, func(ctx context.Context, network, _ string) (net.Conn, error) {
 		slots, err := o.ClusterSlots(ctx)
 		if err != nil {
 			return nil, err
 		}
+
+		// This kind of client has a single range of slots, whose first node is the master.
 		if len(slots) == 0 || len(slots[0].Nodes) == 0 {
 			return nil, errors.New("the client names no master")
 		}
@@ -125,12 +135,14 @@ func HeardOn(server backend.Listener, wire Wire) *Group {
 // groupOf returns the Group whose masters take the options opt. dialViaClient connects to the server that the client would use.
 func groupOf(c *knownClient, opt *redis.Options, dialViaClient func(context.Context, string, string) (net.Conn, error)) *Group {
 	master := redisconn.New(opt).Options
+
 	viaClient := master
 	viaClient.Addr = c.name
 	viaClient.Dialer = dialViaClient
 	hellos := redisconn.New(&viaClient)
 	// On its first use the client waits for every sentinel. One that hangs takes a TLS handshake's time, or a reply's.
 	hellos.LookupTime = clock.Bound(max(opt.DialTimeout, opt.ReadTimeout, 0))
+
 	return &Group{
 		Database: opt.DB, client: c, hellos: hellos,
 		Wire: &Redis{Master: master, Sentinel: redis.Options{ClientName: opt.ClientName, Dialer: opt.Dialer, TLSConfig: opt.TLSConfig}},

@@ -4,6 +4,20 @@
 // A [Group] holds the configuration. Each Locker has its own [Watch] of the group, which is the dialer of the group's
 // [node.Voter].
 //
+// # Words
+//
+//   - The voter has the connection to the master, and decides whether the master's answers count as votes.
+//   - A lookup asks the sentinels for the master. Each success confirms that master to the voter for some seconds.
+//   - The roster lists the sentinels that a lookup asks first, the seeds. It discovers others in their replies.
+//   - A stray is a sentinel that may have started apart from its group, with a master of its own.
+//   - A probe is a new connection that shows where an address leads. A plain node is an address that the user has not
+//     declared to fail over.
+//   - A request is late after the node timeout. With overtime it then goes on, although its caller fails (package hedge).
+//   - The seal is the key by which clients know that a server has lost no locks. A stale seal starts a quarantine, in
+//     which the server does not vote. The term is the count of failovers that is stored with the seal.
+//
+// Hazards (H12) are listed in docs/design/guards.md.
+//
 // # How a failover is noticed
 //
 // Start at [Watch.Master] in watch.go. It queries all sentinels concurrently, over connections that last some seconds, and accepts

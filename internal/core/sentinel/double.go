@@ -9,8 +9,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
-// This file lets minisentinel and miniredis play a group in test mode. A Watch learns the master's address once, and
-// keeps it: minisentinel panics if it is asked for that address after its miniredis was closed.
+// This file lets the test doubles minisentinel and miniredis stand in for a group in test mode. A Watch learns the
+// master's address once, and keeps it: minisentinel panics if it is asked for that address after its miniredis was
+// closed.
 
 // doubleRefusal is how minisentinel refuses SENTINEL MYID. A real sentinel that lacks it uses other words, and so does a
 // server that is no sentinel.
@@ -43,11 +44,13 @@ func (w *Watch) findDouble(ctx context.Context) (bool, error) {
 	if !isRedis || !canDial || !wire.testMode {
 		return false, nil
 	}
+
 	conn, err := server.Dial(ctx, w.timeout)
 	if err != nil {
 		return false, explainHelloError(err)
 	}
 	defer conn.Close()
+
 	var r [1]backend.Reply
 	if err := hedge.Call(ctx, conn, w.timeout, []backend.Call{{Op: backend.Identify}}, r[:]); err != nil {
 		return false, explainHelloError(err)
@@ -55,6 +58,8 @@ func (w *Watch) findDouble(ctx context.Context) (bool, error) {
 	if !r[0].Miniredis {
 		return false, nil
 	}
+
+	// The client's Dialer hides the address, so only the connection shows it.
 	w.keepDouble(conn.(*redisconn.Conn).RemoteAddr().String())
 	return true, nil
 }

@@ -17,6 +17,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
+// This file follows an address that fails over. New connections show which server is the master now. One connection to
+// each server is kept, to ask it after a failover whether it has stepped down, and to make its seal stale if not.
+
 // maxReplicaSilence is how long an in-sync replica may be silent before its master is no longer confirmed. The last
 // confirmation then lasts another node.ConfirmationTTL, and the sum must not exceed node.DeposedFor. The server
 // measures the silence, so our round-trip time does not matter.
@@ -66,12 +69,15 @@ func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) 
 	if err != nil {
 		return report, err
 	}
+
+	// observeSilence runs even after an error, since it must remember a silent replica before the server drops that.
 	report, err = readIdentity(s.reply)
 	err = cmp.Or(err, e.observeSilence(s.reply))
 	if err != nil {
 		s.conn.Close()
 		return Report{}, err
 	}
+
 	return report, e.accept(ctx, s)
 }
 
@@ -101,6 +107,7 @@ func (e *endpoint) probe(ctx context.Context, timeout time.Duration) (probeResul
 		if err != nil {
 			return probeResult{}, err
 		}
+
 		s := probeResult{node.DestinationOf(r), conn, r, began}
 		if tries == maxProbes || !e.isOtherAndUnwritable(s) {
 			return s, nil
@@ -121,27 +128,33 @@ var (
 	errOutdatedProbe    = errors.New("a later connection has shown where the address leads")
 )
 
-// accept makes the master s the current server, and takes over its connection. A master that cannot grant a lock
-// replaces nobody: it is used only while there is no connection to another, and makes no seal stale.
+// accept makes the master s the current server, and takes over its connection.
 func (e *endpoint) accept(ctx context.Context, s probeResult) (err error) {
 	defer func() {
 		if err != nil {
 			s.conn.Close()
 		}
 	}()
+
+	// A master that refuses writes grants no lock, so it is no reason to leave a server that is still connected.
 	if e.isOtherAndUnwritable(s) && e.voter.Serves() { //mutant:BystanderFollowed false
 		return errUnwritableMaster
 	}
+
+	// Probes may overlap. One that was cancelled, or began before the last accepted one, may show an earlier server.
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	switch {
-	case e.closed || ctx.Err() != nil: // a later answer may have been recorded
+	case e.closed || ctx.Err() != nil:
 		return diag.ErrClosed
 	case s.ID != e.currentID && s.began.Before(e.currentAt):
 		return errOutdatedProbe
 	}
+
 	e.currentAt = s.began
 	e.keep(s.ID, s.conn)
+
+	// Only a successor that can grant locks makes the old master's seal stale, which costs all clients a quarantine.
 	if s.RefusesWrites { //mutant:BystanderReplaces false
 		return nil
 	}
@@ -158,6 +171,7 @@ func (e *endpoint) identify(ctx context.Context, timeout time.Duration) (backend
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var r [1]backend.Reply
 	err = hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:])
 	if err == nil && r[0].Code != backend.OK {
@@ -186,6 +200,8 @@ func readIdentity(r *backend.Reply) (report Report, err error) {
 		return report, fmt.Errorf("a replica has been silent for %v, and may have been promoted in this server's place; "+
 			"the node votes again when the replica is back, or when the server has dropped it (repl-timeout)", r.Facts.Silence)
 	}
+
+	// Age matters only because sentinels can forget a failover. The servers of an endpoint store that count themselves.
 	return Report{Known: true, Master: serverID(r), Age: clock.Longest}, nil
 }
 
@@ -208,12 +224,14 @@ func (e *endpoint) keep(id string, conn backend.Conn) {
 	if k := e.kept[e.currentID]; k != nil {
 		k.lastCurrent = time.Now() // an idle client notices a failover late, and needs the old master from then on
 	}
+
 	for other, k := range e.kept {
 		if other == id || time.Since(k.lastCurrent) > e.keepFor {
 			k.Close()
 			delete(e.kept, other)
 		}
 	}
+
 	e.currentID = id
 	e.kept[id] = newKeptConn(conn, time.Now())
 }
@@ -224,11 +242,14 @@ func (e *endpoint) Dial(ctx context.Context, id string, timeout time.Duration) (
 	conn, isCurrent := e.takeFresh(id)
 	switch {
 	case conn != nil:
+		// The caller takes the kept connection. Without another, a failover before the next Ask would leave no way to
+		// ask this server whether it has stepped down.
 		e.wg.Go(func() { e.addSpare(id, timeout) }) //mutant:NoSpare skip
 		return conn, nil
 	case isCurrent:
 		return e.Dialer.Dial(ctx, timeout)
 	}
+
 	if conn, ok := e.lend(id); ok {
 		return conn, nil
 	}
@@ -247,15 +268,18 @@ func (e *endpoint) takeFresh(id string) (conn backend.Conn, isCurrent bool) {
 	return conn, id == e.currentID
 }
 
-// addSpare replaces a kept connection that was given away, since the server may be replaced before the next Ask. It
-// runs in the background, so that the first lock is not delayed.
+// addSpare replaces a kept connection that was given away. It runs in the background, so that the first lock is not
+// delayed.
 func (e *endpoint) addSpare(id string, timeout time.Duration) {
 	conn, r, err := e.identify(hedge.Patient(e.ctx), timeout)
 	if err != nil {
-		return
+		return // the next Ask keeps a connection again
 	}
+
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
+	// During the dial, Ask may have kept a connection, or the address may have moved.
 	if e.closed || e.kept[id] != nil || serverID(r) != id {
 		conn.Close()
 		return
@@ -289,13 +313,17 @@ func (l borrowedConn) Receive(calls []backend.Call, replies []backend.Reply) err
 	case <-l.ended:
 		return net.ErrClosed
 	}
+
+	// The replies must be read even if the borrower leaves, or the next borrower would get them. So a goroutine runs
+	// the batch, on slices of its own.
 	calls = slices.Clone(calls)
 	got := make([]backend.Reply, len(calls))
 	done := make(chan error, 1)
-	l.wg.Go(func() { // the replies must be read even if the borrower leaves
+	l.wg.Go(func() {
 		defer func() { <-l.kept.sem }()
 		done <- backend.Do(l.kept.Conn, calls, got)
 	})
+
 	select {
 	case err := <-done:
 		copy(replies, got)
@@ -323,6 +351,7 @@ func (e *endpoint) ListenMaster(ctx context.Context, _, channel string, timeout 
 func (e *endpoint) close() {
 	e.mu.Lock()
 	defer e.mu.Unlock()
+
 	e.closed = true
 	for _, k := range e.kept {
 		k.Close()

@@ -139,6 +139,7 @@ func TestOnlyOurSealOnAReplacedMasterIsMadeStale(t *testing.T) {
 				if !c.reader {
 					w.voter.Config().Deployment.EnableSealing()
 				}
+
 				if c.stored != "" {
 					a.successor.Put(key, c.stored, 0)
 					a.old.Put(key, c.stored, 0)
@@ -147,6 +148,7 @@ func TestOnlyOurSealOnAReplacedMasterIsMadeStale(t *testing.T) {
 				if c.then != nil {
 					c.then(a)
 				}
+
 				a.move(t, w)
 				got, _, _ := a.successor.Get(key)
 				require.Equal(t, c.stored, got, "the successor's")

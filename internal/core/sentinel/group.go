@@ -48,6 +48,7 @@ func (g *Group) Node() string {
 	if g.Endpoint != nil {
 		return "redis+endpoint://" + g.Name
 	}
+
 	s := fmt.Sprintf("redis+sentinel://%s/%s", strings.Join(g.Addrs, ","), g.Name)
 	if g.Database != 0 {
 		s += fmt.Sprintf("?db=%d", g.Database)

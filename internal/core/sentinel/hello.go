@@ -14,7 +14,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// This file hears which sentinels monitor a server.
+// This file finds the sentinels of a go-redis failover client, which hides them. Each sentinel publishes a hello
+// message on the servers that it monitors, so a short subscription shows them all. search.go decides when to listen.
 
 const (
 	// helloChannel is where each sentinel announces itself, on the master and on every replica.
@@ -41,9 +42,12 @@ func hear(ctx context.Context, server backend.Listener, name string, timeout tim
 		return nil, explainHelloError(err)
 	}
 	defer subscription.Close()
+
+	// Next takes no context, so closing the subscription is what ends the wait.
 	window, cancel := context.WithTimeout(ctx, helloTime)
 	defer cancel()
 	defer context.AfterFunc(window, subscription.Close)()
+
 	heard := make(rosters)
 	for {
 		switch text, err := subscription.Next(); {
@@ -76,15 +80,19 @@ type rosters map[string]*roster
 // add records a hello: the sentinel's host, port, ID and epoch, and the master's name, host, port and epoch.
 func (all rosters) add(hello string) {
 	f := strings.Split(hello, ",")
+	// The limit bounds the memory, since any client of the server can publish on the channel.
 	if len(f) < 8 || len(all) == MaxSentinels {
 		return
 	}
+
 	addr := net.JoinHostPort(f[0], f[1])
 	id := f[2]
 	name := f[4]
 	if all[name] == nil {
 		all[name] = &roster{name: name, ids: make(map[string]bool)}
 	}
+
+	// A sentinel repeats its hello, and counts once.
 	if r := all[name]; !r.ids[id] && r.size < MaxSentinels {
 		r.ids[id] = true
 		r.addrs = append(r.addrs, addr)
@@ -92,21 +100,25 @@ func (all rosters) add(hello string) {
 	}
 }
 
-// choose returns the roster of the given master name, or the only one if name is "". Two names fail over independently,
-// perhaps to different replicas, so a guess could part this client from others.
+// choose returns the roster of the given master name, or the only one if name is "".
 func (all rosters) choose(name string) (*roster, error) {
 	if names := slices.Sorted(maps.Keys(all)); name == "" && len(names) > 0 {
+		// Two names fail over independently, perhaps to different replicas. With a guess, this client could follow
+		// another master than the other clients.
 		if len(names) > 1 { //mutant:AnyMasterName false
 			return nil, diag.Wrong("failover client", "", fmt.Sprintf("does not show which of its master's names %q it uses; %s", names, ClientAdvice))
 		}
 		name = names[0]
 	}
+
 	r := all[name]
 	if r == nil {
 		return nil, diag.LookUp{Text: "no sentinel announces itself on the server that the failover client leads to",
 			Do: "let the sentinels reach that server, or " + ClientAdvice}
 	}
-	// The client follows one sentinel of a list that it hides. If that is a stray, so is its master, where no other is heard.
+
+	// One sentinel must never be a majority. go-redis follows a single sentinel, and if that is a stray, it leads to a
+	// master on which no other sentinel is heard.
 	r.size = max(r.size, 2) //mutant:OneHello skip
 	return r, nil
 }

@@ -13,7 +13,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file asks the sentinels which server is the master.
+// This file asks the sentinels which server is the master, for Watch.Master. For Shutdown it also asks whether a
+// failover is under way, which could undo the last releases (FindFailover).
 
 // majority is the result of a successful lookup.
 type majority struct {
@@ -29,18 +30,26 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	if err != nil {
 		return majority{}, err
 	}
+
+	// A confirmation is dated before the first query, so that slow answers cannot prolong it.
 	asked := clock.Quick(w.clock)
 	began := time.Now()
 	if r.doubleMaster != "" {
 		return majority{master: node.MasterInfo{Addr: r.doubleMaster, Age: clock.Longest}, asked: asked}, nil
 	}
+
+	// A mode without a quarantine goes on at once after a restart, so it does not wait until the sentinels see the new
+	// process.
 	view := newMergedView(r.name, r.size)
-	view.ignoresRunIDs = !w.voter.Config().Deployment.HasQuarantine() // such a mode goes on at once after a restart
+	view.ignoresRunIDs = !w.voter.Config().Deployment.HasQuarantine()
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	needed, giveUp := context.WithCancel(w.ctx)
+	// The limit has room for the roster, and for the sentinels that the last lookup and this one have discovered.
 	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, needed, r, addr) })
 	poll.Ask(slices.Concat(r.addrs, discovered))
+
 	m, err := w.awaitMajority(ctx, poll, view, r.addrs)
 	if err == nil {
 		m, err = w.probeForBlind(ctx, view, m)
@@ -49,7 +58,11 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 		giveUp()
 		return majority{}, err
 	}
-	clock.AfterFunc(time.Since(began), giveUp) // where all sentinels are slow, the last one keeps its connection too
+
+	// Late queries get as much time again as the lookup took. Where all sentinels are slow, the last one would
+	// otherwise lose its connection in every lookup.
+	clock.AfterFunc(time.Since(began), giveUp)
+
 	switch {
 	case view.hasDouble():
 		w.keepDouble(m.Addr)
@@ -67,7 +80,9 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 		if answered {
 			view.addAnswer(a, slices.Contains(seeds, a.Addr))
 		}
+
 		m, ok := view.master()
+		// Further answers help only if the master's age is below a quarantine, or too few sentinels show its run_id.
 		isSettled := m.Age >= w.quarantine && !m.Unseen
 		switch {
 		case ctx.Err() != nil:
@@ -77,14 +92,17 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 		case ok && grace == nil: // the master is new to some sentinel; wait briefly for one that has known it longer
 			grace = time.After(w.timeout / 4)
 		}
+
 		poll.Ask(view.discovered)
 		switch {
-		case poll.IsOnTime():
+		case poll.IsOnTime(): // more answers are due
 		case ok:
 			return m, nil
 		case poll.IsOver():
 			return m, w.handleNoMaster(view, true)
 		default:
+			// Only late sentinels are left. The callers get an error now, but a late answer may still complete the
+			// majority.
 			hedge.ReportLate(ctx, w.handleNoMaster(view, false))
 		}
 	}
@@ -93,9 +111,12 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 // ask queries one sentinel for a lookup. It first waits until any earlier query has ended or is late. A query that has
 // started outlasts its lookup, so that a distant sentinel gets a connection too. Once it is late, it ends with needed.
 func (w *Watch) ask(lookup, needed context.Context, r *roster, addr string) (Report, error) {
-	if w.group.Endpoint != nil { // its answer must not change the current server after the lookup
+	// An endpoint's query changes the current server, so it must end with its lookup.
+	if w.group.Endpoint != nil {
 		return w.wire.Ask(lookup, addr, w.group.Name, w.timeout)
 	}
+
+	// Lookups end at a majority, so the last one may still be using the connection to this sentinel.
 	sem := w.askSem(addr)
 	select {
 	case sem <- struct{}{}:
@@ -104,9 +125,11 @@ func (w *Watch) ask(lookup, needed context.Context, r *roster, addr string) (Rep
 	}
 	admitNext := sync.OnceFunc(func() { <-sem })
 	defer admitNext()
+
 	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
 	return w.askMember(hedge.WithOvertime(ctx, func(err error) {
+		// The late query's connection may have been dropped, so the next lookup must be free to try another.
 		admitNext()
 		context.AfterFunc(needed, cancel)
 		hedge.ReportLate(lookup, err)
@@ -161,6 +184,7 @@ func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 		return known // a sentinel that was not asked is not silent
 	}
 
+	// Only the holder of the lookups' turn may read these fields.
 	last, err := hedge.InTurn(ctx, w.lookups, func(context.Context) (majority, error) {
 		return majority{master: w.follower.Now, discovered: w.discovered}, nil
 	})
@@ -176,8 +200,10 @@ func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 	defer cancel()
 	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, ctx, r, addr) })
 	poll.Ask(slices.Concat(r.addrs, last.discovered))
+
 	patience := time.After(failoverPatience)
 	for !poll.IsOver() {
+		// Late sentinels are awaited only while a majority is missing.
 		var until <-chan time.Time
 		if !poll.IsOnTime() {
 			if view.hasHeardMajority() {
@@ -201,6 +227,7 @@ func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 		view.learn(a.Addr, a.Value)
 	}
 
+	// A leader needs the votes of a majority. If no majority has answered, the silent sentinels may have elected one.
 	isPossible := !view.hasHeardMajority() //mutant:SilentIsCalm false
 	return cmp.Or(known, Failover{isPossible: isPossible})
 }

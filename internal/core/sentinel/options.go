@@ -9,6 +9,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
+// This file checks the go-redis options from which the root package makes a Group.
+
 // Seeds returns the addresses of the sentinels in opt, or the reason why opt does not describe a usable group.
 func Seeds(opt *redis.FailoverOptions) ([]string, *diag.Config) {
 	if err := checkOptions(opt); err != nil {
@@ -18,6 +20,8 @@ func Seeds(opt *redis.FailoverOptions) ([]string, *diag.Config) {
 	if err != nil {
 		return nil, diag.Wrong("Sentinel", "", err.Error())
 	}
+
+	// The number of seeds is the least size of the group, so a duplicate could raise the majority that is needed.
 	seen := make(map[string]bool)
 	for _, a := range addrs {
 		if seen[config.WithHost(a)] {

@@ -10,8 +10,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file finds the old master among the replicas of the new one, so that even a client that was never connected to
-// the old master can query it.
+// This file collects the evidence with which the voter may shorten the quarantine after a failover: that the old master
+// has stepped down, and that the new one has all its locks. The old master is found among the replicas of the new one,
+// so that even a client that was never connected to it can query it.
 
 // replicaDialer is implemented by an endpoint's Dialer if it can connect to the replicas that the server lists.
 type replicaDialer interface {
@@ -26,6 +27,8 @@ func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duratio
 	if !ok {
 		return node.Peers{}
 	}
+
+	// The connections stay open until the end, since AskPeers may ask a server several times to compare clocks.
 	var all []*peerConn
 	defer func() {
 		for _, s := range all {
@@ -37,6 +40,8 @@ func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duratio
 		all = append(all, s)
 		return s.ask
 	}
+
+	// The master's reply lists the addresses of its replicas in Values.
 	master := at(func() (backend.Conn, error) { return w.wire.Dial(ctx, addr, timeout) })
 	first := master()
 	var others []node.Asker
@@ -46,6 +51,7 @@ func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duratio
 	for _, replica := range first.Values[:min(len(first.Values), MaxSentinels)] {
 		others = append(others, at(func() (backend.Conn, error) { return w.dialReplica(ctx, replica, timeout) }))
 	}
+
 	return node.AskPeers(master, first, others)
 }
 
@@ -60,6 +66,7 @@ func (w *Watch) dialReplica(ctx context.Context, addr string, timeout time.Durat
 	if w.group.Endpoint == nil {
 		return w.wire.Dial(ctx, addr, timeout)
 	}
+
 	if d, ok := w.group.Endpoint.(replicaDialer); ok {
 		if replica := d.ReplicaAt(addr); replica != nil {
 			return replica.Dial(ctx, timeout)
@@ -77,14 +84,17 @@ type peerConn struct {
 	err     error
 }
 
+// ask is the [node.Asker] of the server. After any failure it returns the zero Reply, which proves nothing.
 func (s *peerConn) ask() backend.Reply {
 	if s.conn == nil && s.err == nil {
 		s.conn, s.err = s.dial()
 	}
+
 	var r [1]backend.Reply
 	if s.err != nil || s.ctx.Err() != nil {
 		return r[0]
 	}
+
 	s.err = hedge.Call(s.ctx, s.conn, s.timeout, node.IdentifyCalls(), r[:])
 	if s.err != nil {
 		return backend.Reply{}

@@ -62,11 +62,14 @@ func (v *mergedView) master() (node.MasterInfo, bool) {
 	count := v.countRunIDs(m.Addr)
 	for runID, sentinels := range count {
 		m.RunID = runID
+		// The process needs a majority too. Otherwise two clients could each follow a sentinel that watches another
+		// one.
 		if 2*sentinels > v.size() { //mutant:FirstSentinel,OneRunID len(count) == 1 || 2*sentinels > v.size()
 			return m, true
 		}
 	}
 
+	// Sentinels show no run_id for up to 10 s after a failover. The voter then judges the server by its seal.
 	m.Unseen = true
 	return m, len(count) <= 1
 }

@@ -118,6 +118,7 @@ func (w *Redis) dialAndAsk(ctx context.Context, addr, name string, timeout time.
 func (w *Redis) takeIdle(addr string) *sentinelConn {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	conn := w.idle[addr]
 	delete(w.idle, addr)
 	return conn
@@ -134,6 +135,8 @@ func (w *Redis) askAndKeep(ctx context.Context, conn *sentinelConn, addr, name s
 		conn.Close()
 		return report, err
 	}
+
+	// A query that overlapped with this one may have stored its connection first.
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed || w.idle[addr] != nil || len(w.idle) >= 2*MaxSentinels {
@@ -155,7 +158,7 @@ func (w *Redis) hasForgotten(ctx context.Context, conn *redisconn.Client, name s
 	masters.SetErr(errUnread)
 	err := cmp.Or(conn.Run(ctx, masters), masters.Err())
 	if _, isRefused := errtype.As[redis.Error](err); isRefused {
-		return false, nil // a user from before redlock acl had this right
+		return false, nil // the ACL that an older redlock acl printed does not allow SENTINEL MASTERS
 	}
 	if err != nil {
 		return false, Refusal(err)
@@ -197,11 +200,13 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string, takes
 		cmd.SetErr(errUnread)
 	}
 	batchErr := conn.Run(ctx, commands...)
+
 	report.isDouble = takesDouble && isDoubleRefusal(id.Err())
 	if err := id.Err(); err != nil && !report.isDouble {
 		return report, Refusal(cmp.Or(batchErr, err))
 	}
 	report.ID = id.Val()
+
 	switch err := addr.Err(); {
 	case errors.Is(err, redis.Nil):
 		return report, nil // the sentinel does not monitor this name
@@ -212,6 +217,7 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string, takes
 	}
 	report.Known = true
 	report.Master = net.JoinHostPort(addr.Val()[0], addr.Val()[1])
+
 	if report.isDouble {
 		report.Age = clock.Longest
 		return report, nil
@@ -219,11 +225,14 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string, takes
 	if err := errors.Join(master.Err(), others.Err()); err != nil {
 		return Report{}, Refusal(err)
 	}
+
 	report.Epoch, err = strconv.ParseInt(master.Val()["config-epoch"], 10, 64)
 	if err != nil {
 		return report, errors.New("SENTINEL MASTER shows no config-epoch")
 	}
-	// The time for which the sentinel has seen this server as a master. Every failover resets it, and so does its own restart.
+
+	// role-reported-time is how long the sentinel has seen this server as a master. Every failover resets it, and so
+	// does the sentinel's own restart.
 	age, err := strconv.ParseInt(master.Val()["role-reported-time"], 10, 64)
 	if err != nil {
 		return report, errors.New("SENTINEL MASTER shows no role-reported-time")
@@ -231,7 +240,9 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string, takes
 	if age < 0 { // a sentinel times its own checks by that clock, so its view may be stale
 		return report, errors.New("its clock was set back to before it first saw the master, so restart this sentinel")
 	}
-	// The leader of a failover names the new master while SENTINEL MASTER still describes the old one.
+
+	// The leader of a failover names the new master while SENTINEL MASTER still describes the old one. The age and the
+	// run_id of the old master must not pass for those of the new one.
 	described := net.JoinHostPort(master.Val()["ip"], master.Val()["port"])
 	report.Sight = Blank
 	if described == report.Master {
@@ -243,6 +254,7 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string, takes
 		report.Replaces = described
 	}
 	report.Quorum, _ = strconv.Atoi(master.Val()["quorum"]) // 0 without one
+
 	for _, v := range others.Val() {
 		f := parsePairs(v)
 		if f["runid"] != "" {
@@ -276,6 +288,8 @@ func Refusal(err error) error {
 		return nil
 	}
 	where := " as " + diag.ForReader("SentinelPassword, or in an address as sentinel_password, or for FromEnv in ", "sentinel_password in the address, or in ") + config.SentinelPassword
+
+	// The first match wins, so the specific texts come before "unknown command".
 	for _, rule := range [...]struct{ word, do string }{
 		{"WRONGPASS", "give the sentinels' own user and password" + where},
 		{"NOAUTH", "the sentinel requires a password of its own; give it" + where},
@@ -292,10 +306,13 @@ func Refusal(err error) error {
 			return diag.Wrong("refused", err.Error(), rule.do)
 		}
 	}
+
+	// Callers wait out any other refusal of a sentinel, such as protected mode, like an outage. It keeps its advice,
+	// but only a fault in the TLS settings becomes a configuration error.
 	explained := diag.Explain(err)
 	_, isTLS := diag.TLSAdvice(err.Error())
 	if e, ok := errtype.As[*diag.Config](explained); ok && !isTLS && !errors.Is(err, diag.ErrConfig) {
-		return &diag.Hinted{Err: err, Do: e.Rule} // callers wait out any other refusal of a sentinel, as an outage
+		return &diag.Hinted{Err: err, Do: e.Rule}
 	}
 	return explained
 }

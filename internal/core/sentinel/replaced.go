@@ -19,9 +19,9 @@ const replacedID = "replaced"
 // between.
 const maxStaleWrites = 3
 
-// isReplaced reports whether all clients must stop trusting old, now that the address leads to current. Behind an
-// undeclared address only a promotion shows that, or one client's stale name server would stop all the others.
+// isReplaced reports whether all clients must stop trusting old, now that the address leads to current.
 func (e *endpoint) isReplaced(old, current node.Destination) bool {
+	// For a plain node only a promotion shows that. Otherwise one client's stale name server would stop all the others.
 	if e.voter.Config().Kind == node.Plain && !current.Succeeds(old) {
 		return false
 	}
@@ -35,25 +35,34 @@ func (e *endpoint) makeSealStale(id string) {
 	if !e.voter.Config().Deployment.IsSealingEnabled() || !seal.HasQuarantine(spec.Mode) { //mutant:SealLeft true
 		return
 	}
+
 	conn, ok := e.lend(id)
 	if !ok {
 		return
 	}
-	write := e.voter.SealCall(backend.Seal) // only reads while Value is empty
+
+	// The first pass only reads the seal, since Value is empty. Each further pass is a compare-and-set against the seal
+	// that the last one returned.
+	write := e.voter.SealCall(backend.Seal)
 	for range 1 + maxStaleWrites {
 		var r [2]backend.Reply
 		if backend.Do(conn, []backend.Call{write, {Op: backend.Identify}}, r[:]) != nil {
 			return
 		}
+
 		// A proxy may have moved the connection to the successor. A replica needs no stale seal, since a promotion
 		// changes its replication ID.
 		if server := &r[1]; server.Code != backend.OK || !server.Master || serverID(server) != id {
 			return
 		}
+
+		// Stop at a seal that is missing, has other settings than ours, or is already stale.
 		got, ok := seal.Parse(r[0].Seal)
 		if !ok || got.Spec != spec || got.Replid == replacedID {
 			return
 		}
+
+		// The replication ID is the end of a seal, and the seal is the end of its term.
 		write.Expect = r[0].Seal
 		write.Value = strings.TrimSuffix(r[0].Seal, got.Replid) + replacedID
 		write.Term = ""

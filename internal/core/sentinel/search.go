@@ -16,8 +16,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
-// This file keeps the roster of a failover client's Watch. The hellos only say whom to ask: as in any group, a majority
-// of the sentinels names the master.
+// This file keeps the roster of a failover client's Watch. The sentinels' hello messages (hello.go) only say whom to
+// ask: as in any group, a majority of the sentinels names the master.
 
 // search is the state of a Watch that has to find its sentinels.
 type search struct {
@@ -42,6 +42,7 @@ func Prepare(ctx context.Context, watches []*Watch, spare int) {
 	if len(pending) <= spare {
 		return
 	}
+
 	ready := make(chan struct{}, len(pending))
 	for _, preparing := range pending {
 		context.AfterFunc(preparing, func() { ready <- struct{}{} })
@@ -60,10 +61,13 @@ func (w *Watch) startFirstLookup() {
 	if w.closed {
 		return
 	}
+
 	w.wg.Go(func() {
 		defer w.search.prepared()
 		inherited := w.group.client.confirmed.Load() != nil
-		if _, err := w.Master(node.LookupTTL); err != nil && inherited { // an earlier Locker's sentinels may be gone
+
+		// The roster of an earlier Locker may name sentinels that are gone. Errors are left to the caller's own lookup.
+		if _, err := w.Master(node.LookupTTL); err != nil && inherited {
 			usercode.Await(w.hearAgain(), 2*helloTime)
 			_, _ = w.Master(0)
 		}
@@ -75,10 +79,13 @@ func (w *Watch) findSentinels(ctx context.Context) (*roster, error) {
 	if r := w.roster.Load(); r != nil {
 		return r, nil
 	}
+
+	// Listening takes seconds, so prefer the roster that another Locker has found for the same client.
 	if r := w.group.client.confirmed.Load(); r != nil {
 		w.roster.Store(r)
 		return r, nil
 	}
+
 	if found, err := w.findDouble(ctx); found || err != nil {
 		return w.roster.Load(), err
 	}
@@ -91,6 +98,7 @@ func (w *Watch) hearRoster(ctx context.Context) (*roster, error) {
 	if r := w.group.client.confirmed.Load(); r != nil {
 		last = *r
 	}
+
 	r, err := hear(ctx, w.group.hellos, last.name, w.timeout)
 	if err != nil {
 		return nil, err
@@ -134,10 +142,14 @@ func (w *Watch) askMember(ctx context.Context, r *roster, addr string) (Report, 
 	if w.search == nil {
 		return report, err
 	}
+
+	// The second query logs in with the master's credentials; see newSearch.
 	if e, ok := errtype.As[*diag.Config](err); ok && strings.Contains(e.Value, "NOAUTH") {
 		w.search.needsPassword.Store(true)
 		report, err = w.wire.Ask(ctx, addr, r.name, w.timeout)
 	}
+
+	// An announced address may lead to a sentinel of another group, which would name another master.
 	if err == nil && !r.includes(report) { //mutant:OtherSentinels false
 		return Report{}, errOtherGroup
 	}
@@ -150,10 +162,11 @@ func newSearch(ctx context.Context, wire Wire) *search {
 	s := &search{again: make(chan struct{})}
 	s.preparing, s.prepared = context.WithCancel(ctx)
 	close(s.again)
+
 	if r, ok := wire.(*Redis); ok {
 		r.Sentinel.CredentialsProviderContext = func(ctx context.Context) (username, password string, err error) {
 			switch m := &r.Master; {
-			case !s.needsPassword.Load():
+			case !s.needsPassword.Load(): // a sentinel without a password would refuse a login
 			case m.CredentialsProviderContext != nil:
 				return m.CredentialsProviderContext(ctx)
 			case m.CredentialsProvider != nil:
@@ -176,6 +189,8 @@ func (w *Watch) clientError(view *mergedView, isOver bool) error {
 	what, _ := diag.Causes(view.failed)
 	lookup := diag.LookUp{Late: true, Do: ClientAdvice,
 		Text: fmt.Sprintf("the sentinels of %q cannot be asked with what the client shows, which is neither their addresses, their own password nor a Dialer (%s)", view.name, what)}
+
+	// The cases that do not return are faults that waiting does not fix. They become a configuration error below.
 	switch {
 	case isRefused && what != "":
 	case !isNew:

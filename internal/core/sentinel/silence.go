@@ -9,6 +9,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
+// This file keeps an endpoint from confirming a master that may have been replaced behind a partition. The only sign of
+// that is a replica that has stopped answering the master.
+
 // defaultReplTimeout is Redis's default repl-timeout. A master lists a silent replica for this long, unless the
 // replica's output buffer fills first.
 const defaultReplTimeout = time.Minute
@@ -30,6 +33,8 @@ func (t silenceTracker) observe(r *backend.Reply, now time.Time) error {
 	maps.DeleteFunc(t, func(_ string, s silence) bool { return !now.Before(s.until) })
 	id := serverID(r)
 	s := t[id]
+
+	// Remember the silent replicas for as long as the server would list them by default.
 	if r.Facts.Silence >= maxReplicaSilence { //mutant:DroppedReplica false
 		for addr, d := range r.Facts.Silences {
 			if d >= maxReplicaSilence && !slices.Contains(s.replicas, addr) {
@@ -42,10 +47,13 @@ func (t silenceTracker) observe(r *backend.Reply, now time.Time) error {
 		t[id] = s
 		return nil
 	}
+
+	// No listed replica is silent now. r.Values has their addresses, so one that is missing there was dropped.
 	if slices.ContainsFunc(s.replicas, func(addr string) bool { return !slices.Contains(r.Values, addr) }) {
 		return fmt.Errorf("a replica fell silent and was dropped, and may have been promoted in this server's place; "+
 			"the node votes again when the replica is back, or in %v", s.until.Sub(now).Round(time.Second))
 	}
+
 	delete(t, id)
 	return nil
 }

@@ -16,6 +16,7 @@ func TestASilentReplicaIsRemembered(t *testing.T) {
 		server, replicas string // the first of them is the silent one
 		refused          bool
 	}
+
 	for name, answers := range map[string][]answer{
 		"it is dropped":            {{5, 5, "a", "x", false}, {7, 0, "a", "", true}, {59, 0, "a", "", true}, {60, 0, "a", "", false}},
 		"it answers, then leaves":  {{5, 5, "a", "x", false}, {7, 0, "a", "x", false}, {9, 0, "a", "", false}},
@@ -34,6 +35,7 @@ func TestASilentReplicaIsRemembered(t *testing.T) {
 			for _, addr := range r.Values[:min(1, len(r.Values))] {
 				r.Facts.Silences = map[string]time.Duration{addr: r.Facts.Silence}
 			}
+
 			err := all.observe(&r, start.Add(time.Duration(a.at)*time.Second))
 			require.Equal(t, a.refused, err != nil, "%s, after %d s: %v", name, a.at, err)
 		}

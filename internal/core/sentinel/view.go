@@ -14,6 +14,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
+// This file counts the replies that lookup.go collects, and explains to the user why no master has a majority.
+
 // Report is one sentinel's reply about a group.
 type Report struct {
 	ID        string        // the sentinel's own ID
@@ -72,11 +74,14 @@ var errForgot = &diag.Hinted{
 
 // learn records the report of the sentinel at addr. A sentinel that is reached under two addresses counts once.
 func (v *mergedView) learn(addr string, s Report) {
+	// An endpoint and minisentinel have no ID.
 	if s.ID == "" {
 		s.ID = addr
 	}
 	v.ids[s.ID] = true
 	v.reports[s.ID] = s
+
+	// The sentinels that this one knows enlarge the group, so that a short list of seeds does not lower the majority.
 	for _, id := range s.peerIDs {
 		v.ids[id] = true
 	}
@@ -85,6 +90,7 @@ func (v *mergedView) learn(addr string, s Report) {
 			v.discovered = append(v.discovered, a)
 		}
 	}
+
 	switch {
 	case s.Known:
 	case s.Forgot:
@@ -97,6 +103,7 @@ func (v *mergedView) learn(addr string, s Report) {
 
 // addAnswer records a sentinel's report or error. isSeed says that the user configured its address.
 func (v *mergedView) addAnswer(a hedge.Answer[Report], isSeed bool) {
+	// A late sentinel was first recorded with a timeout, which this answer replaces.
 	v.failed = slices.DeleteFunc(v.failed, func(late diag.Server) bool { return late.Addr == a.Addr })
 	if a.Err != nil {
 		v.addFailure(a.Addr, a.Err, isSeed)
@@ -115,6 +122,7 @@ func (v *mergedView) addFailure(addr string, err error, isSeed bool) {
 			v.discoveredConfigErrs++
 		}
 	}
+
 	if !isSeed {
 		err = diag.Announced(err, "start the sentinels that are down, list all at addresses that this client reaches, or let them announce such addresses (sentinel announce-ip)")
 	}
@@ -166,6 +174,7 @@ func (v *mergedView) namedMaster() (node.MasterInfo, bool) {
 			}
 		}
 	}
+
 	var ages []time.Duration
 	for _, s := range v.reports {
 		if s.Known && s.Master == best.Addr {
@@ -173,6 +182,8 @@ func (v *mergedView) namedMaster() (node.MasterInfo, bool) {
 			ages = append(ages, s.Age)
 		}
 	}
+
+	// Take the highest age that a majority of the group has reached.
 	need := v.size()/2 + 1 //mutant:FirstSentinel 1
 	if len(ages) >= need {
 		slices.Sort(ages)
@@ -191,9 +202,11 @@ func (v *mergedView) noMajorityError() error {
 	size := v.size()
 	need := size/2 + 1
 	refused := v.configErrs
+	// If the seeds are the whole group, a discovered address is a seed's second one, and would count twice.
 	if v.numSeeds < size {
 		refused += v.discoveredConfigErrs
 	}
+
 	what, do := diag.Causes(v.failed)
 	if strings.Contains(do, "TLS") {
 		do += " (" + diag.Setting("redlock.SentinelTLS", "sentinel_tls=true or false") + " sets TLS for the sentinels alone)"
@@ -202,11 +215,14 @@ func (v *mergedView) noMajorityError() error {
 		return diag.Wrong("Sentinel group", v.name, fmt.Sprintf("%d of its %d sentinels refuse, and %d must agree on the master: %s; %s",
 			refused, size, need, what, do))
 	}
-	if s, ok := v.onlyStrays(); ok && len(v.reports) >= need { // not a configuration error: the next lookup may reach others
+
+	// Strays are no configuration error, since the next lookup may reach other sentinels.
+	if s, ok := v.onlyStrays(); ok && len(v.reports) >= need {
 		return diag.LookUp{Late: v.timedOut, Text: fmt.Sprintf("no master of %q: a sentinel that names %s has a quorum of %d but knows %d other sentinels, so it may have started apart from its group",
 			v.name, s.Master, s.Quorum, len(s.peerIDs)),
 			Do: fmt.Sprintf("list all sentinels, and let each reach and log in to the same master, where they announce themselves to each other, or, if the group has no more, lower the quorum on each (SENTINEL SET %s quorum %d)", v.name, need)}
 	}
+
 	text := fmt.Sprintf("no master of %q: %d of its %d sentinels answered, and %d must agree on the master", v.name, len(v.reports), size, need)
 	if what != "" {
 		text += " (" + what + ")"
@@ -215,6 +231,7 @@ func (v *mergedView) noMajorityError() error {
 		return diag.LookUp{Late: v.timedOut, Text: text + ", and they name different masters: " + strings.Join(names, ", "),
 			Do: "wait, since they agree soon after a failover, or make all of them monitor the master under the same address"}
 	}
+
 	do = cmp.Or(do, "start the others, or correct the addresses that they are given or announce")
 	if len(v.reports) > 0 && len(v.reports) < size { // those that answered still count the others
 		do += "; if some are gone for good, run SENTINEL RESET " + v.name + " on the others, one sentinel at a time, 30 s apart"
@@ -242,6 +259,7 @@ func (v *mergedView) reportedMasters() (names []string) {
 			names = append(names, s.Master)
 		}
 	}
+
 	slices.Sort(names)
 	return names
 }
@@ -258,11 +276,13 @@ type followedMaster struct {
 func (f *followedMaster) learn(m node.MasterInfo) (moved bool) {
 	was := f.Now
 	isSameNaming := m.Addr == was.Addr && m.Epoch <= was.Epoch
-	if m.RunID == "" && isSameNaming { // a reset must not hide a change of the process
+	// SENTINEL RESET clears the run_id. The last one is kept, so that a later change of the process still shows.
+	if m.RunID == "" && isSameNaming {
 		m.RunID = was.RunID
 	}
 	f.Now = m
 
+	// A replaced master may run on, and would keep granting locks over a connection that stayed open.
 	hasNewAddr := was.Addr != "" && was.Addr != m.Addr
 	return hasNewAddr || m.TakesAddressOf(was) //mutant:KeptPipelines false
 }

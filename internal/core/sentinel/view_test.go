@@ -37,6 +37,7 @@ func TestStraySentinelsAreNoMajority(t *testing.T) {
 	say := func(id string, quorum int, others ...string) Report {
 		return Report{ID: id, Known: true, Master: "m:1", Quorum: quorum, peerIDs: others}
 	}
+
 	for name, c := range map[string]struct {
 		listed  int
 		reports []Report
@@ -56,6 +57,7 @@ func TestStraySentinelsAreNoMajority(t *testing.T) {
 		for _, r := range c.reports {
 			v.learn(r.ID, r)
 		}
+
 		_, ok := v.master()
 		require.Equal(t, c.counts, ok, name)
 		if !ok {

@@ -68,6 +68,7 @@ func (w *Watch) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, 
 	if err != nil {
 		return nil, err
 	}
+
 	explain := func(err error) error { return explainMaster(m.Addr, err) }
 	conn, err := w.wire.Dial(hedge.Explained(ctx, explain), m.Addr, timeout)
 	if err != nil {
@@ -129,6 +130,8 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 	if w.canReuseLookup(maxAge) {
 		return w.follower.Now, w.lookupErr
 	}
+
+	// The attempts get a copy, because they may outlast the turn that guards w.discovered.
 	discovered := w.discovered
 	found, err := hedge.Do(ctx, hedge.Attempts[majority]{
 		Try:     func(ctx context.Context) (majority, error) { return w.lookUp(ctx, discovered) },
@@ -139,15 +142,20 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 	if err != nil {
 		return node.MasterInfo{}, err
 	}
+
+	// Keep the known sentinels if none was listed, as just after SENTINEL RESET.
 	if len(found.discovered) > 0 {
 		w.discovered = found.discovered
 	}
+
 	was := w.follower.Now
 	moved := w.follower.learn(found.master)
 	m := w.follower.Now
 	w.mu.Lock()
 	w.current = m.Addr
 	w.mu.Unlock()
+
+	// For an endpoint, Addr is the server's ID. For a group, the voter fills in the run_id of its own server.
 	if moved {
 		old := node.OldMaster{Addr: was.Addr}
 		newID := ""
@@ -158,6 +166,8 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 		w.voter.RecordReplaced(old, newID)
 	}
 	w.voter.ConfirmMaster(m, moved, found.asked)
+
+	// An endpoint announces no failovers, and has no sentinels that could forget the master's age.
 	if w.group.Endpoint == nil {
 		w.subscribe(slices.Concat(w.roster.Load().addrs, w.discovered))
 		w.startPolling()
@@ -187,10 +197,11 @@ func (w *Watch) poll() {
 		case <-w.ctx.Done():
 			return
 		}
+
 		if w.stopPollingIfIdle() {
 			return
 		}
-		_, _ = w.Master(node.LookupTTL)
+		_, _ = w.Master(node.LookupTTL) // a success reaches the voter, and a failure lets its confirmation expire
 	}
 }
 
@@ -207,9 +218,10 @@ func (w *Watch) stopPollingIfIdle() bool {
 func (w *Watch) subscribe(addrs []string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	for _, addr := range addrs {
 		if _, ok := w.subscriptions[addr]; !ok && !w.closed {
-			w.subscriptions[addr] = nil
+			w.subscriptions[addr] = nil // the entry keeps the next lookup from subscribing again
 			w.wg.Go(func() { w.receiveSwitches(addr) })
 		}
 	}
@@ -225,12 +237,14 @@ func (w *Watch) receiveSwitches(addr string) {
 	}
 	defer subscription.Close()
 	defer w.recordDisconnect()
+
+	// An announcement begins with the name of its group.
 	open := w.setSubscription(addr, subscription)
 	for open {
 		text, err := subscription.Next()
 		open = err == nil
 		if open && strings.HasPrefix(text, w.roster.Load().name+" ") {
-			_, _ = w.Master(0)
+			_, _ = w.Master(0) // after a failure, the next regular lookup tries again
 		}
 	}
 }
@@ -259,6 +273,7 @@ func (w *Watch) setSubscription(addr string, subscription backend.Subscription) 
 func (w *Watch) SubscriptionCount() (n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	for _, subscription := range w.subscriptions {
 		if subscription != nil {
 			n++
@@ -274,6 +289,7 @@ func (w *Watch) CheckSubscribe() (denied bool, err error) {
 	if w.group.Endpoint != nil || r == nil {
 		return false, nil
 	}
+
 	failures := make(chan error, len(r.addrs))
 	for _, addr := range r.addrs {
 		go func() {
@@ -284,6 +300,7 @@ func (w *Watch) CheckSubscribe() (denied bool, err error) {
 			failures <- err
 		}()
 	}
+
 	for range r.addrs {
 		why := <-failures
 		if e, ok := errtype.As[*diag.Config](Refusal(why)); ok && strings.HasPrefix(e.Rule, RightsAdvice) {
@@ -301,6 +318,7 @@ func (w *Watch) MasterDialer() (backend.Dialer, error) {
 	if !ok {
 		return w.group.Endpoint, nil // nil for the fake sentinels of tests
 	}
+
 	m, err := w.Master(node.LookupTTL)
 	return r.dialer(r.Master, m.Addr), err
 }
@@ -311,6 +329,7 @@ func (w *Watch) Close() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.closed = true
+
 	for _, subscription := range w.subscriptions {
 		if subscription != nil {
 			subscription.Close()
@@ -325,15 +344,18 @@ func (w *Watch) Close() {
 func (w *Watch) Wait() { w.wg.Wait() }
 
 // isRetiredMaster reports whether r, the reply to Identify at the address of old, shows that old has stepped down or is
-// the current master again. current is the address of the current master. The run_id must match: a restarted server, or
-// another machine at that address, is not the process that granted locks, and proves nothing about it.
+// the current master again. current is the address of the current master.
 func isRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool {
 	if r.Code != backend.OK || r.Facts == nil {
 		return false
 	}
+
 	if r.Master && old.Addr != current {
 		return false
 	}
+
+	// A restarted server, or another machine at that address, is not the process that granted locks, and proves nothing
+	// about it.
 	return old.ID != "" && r.Facts.RunID == old.ID //mutant:AnyRetired true
 }
 
@@ -341,6 +363,8 @@ func isRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool 
 func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
 	identify := func(ctx context.Context) (*backend.Reply, error) { return w.identify(ctx, old.Addr, timeout) }
 	r, err := hedge.Do(ctx, hedge.Attempts[*backend.Reply]{Try: identify, Timeout: timeout, Group: &w.wg})
+
+	// Read the current master only now, since it may have changed during the query.
 	current, open := w.currentMaster()
 	return err == nil && open && isRetiredMaster(r, old, current)
 }
@@ -352,6 +376,7 @@ func (w *Watch) identify(ctx context.Context, addr string, timeout time.Duration
 		return nil, err
 	}
 	defer conn.Close()
+
 	var r [1]backend.Reply
 	return &r[0], hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:])
 }
@@ -371,18 +396,23 @@ func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.lookups = hedge.NewTurns(w.ctx, &w.wg)
+
 	c.Kind = node.Sentinel
+	// Lockers share a Group, but each closes its own connections to the sentinels.
 	if r, ok := g.Wire.(*Redis); ok {
 		w.wire = &Redis{Master: r.Master, Sentinel: r.Sentinel, testMode: c.Deployment.IsTestMode(), isNameProven: w.hasFoundMaster, idle: make(map[string]*sentinelConn)}
 	}
 	if g.Endpoint != nil {
 		c.Kind = node.Endpoint
 	}
+
 	if g.client != nil {
 		w.search = newSearch(w.ctx, w.wire)
 	} else {
 		w.roster.Store(&roster{name: g.Name, addrs: g.Addrs, size: len(g.Addrs)})
 	}
+
+	// The endpoint needs the voter, so it comes last.
 	w.voter = node.NewVoter(c, w, source, watcher)
 	if g.Endpoint != nil {
 		w.wire = newEndpoint(w.ctx, g.Endpoint, w.voter, &w.wg)
