@@ -13,6 +13,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
+// This file gives the voter of each bucket what looks like a connection of its own.
+
 // bucketConn is one bucket's handle on the shared connection to its master. It prefixes every key with the bucket's
 // hash tag, and translates the errors that are specific to a Cluster.
 type bucketConn struct {
@@ -36,21 +38,26 @@ func (c *bucketConn) Attach() (*node.Greeting, *hedge.Watchdog) {
 	v := d.owners.buckets[c.bucket]
 	before := d.lastConnected
 	d.lastConnected = c.owner
+
+	// The voter needs the count of replicas and the previous owner to judge whether it has missed a failover.
 	v.RecordReplicas(d.owners.lastView().countReplicas(c.owner.ID))
 	v.ConfirmOwner(c.owner.Epoch, before.ID == c.owner.ID, c.asked)
 	if before.ID != "" && before.ID != c.owner.ID {
 		v.RecordReplaced(node.OldMaster{Addr: before.Addr, ID: before.ID}, c.owner.ID)
 	}
+
 	d.owners.attach(c)
 	return &node.Greeting{Reply: hello.replies[0], Sent: hello.sent, Answered: hello.answered}, c.link.watchdog
 }
 
 // Send sends the calls, with the bucket's hash tag added to their keys.
 func (c *bucketConn) Send(calls []backend.Call) {
+	// The caller may send the same calls again, which would then get the tag twice.
 	tagged := slices.Clone(calls)
 	for i := range tagged {
 		tagCall(&tagged[i], BucketTags()[c.bucket])
 	}
+
 	b := c.link.send(tagged)
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -58,10 +65,12 @@ func (c *bucketConn) Send(calls []backend.Call) {
 }
 
 // Receive waits for the replies to the bucket's oldest batch. A redirection is returned like any other error reply.
-// Following it would run the call on a server that neither the closing check nor the owed deletes cover.
+// Following it would run the call on a server whose seal this batch does not check, and where the voter would not
+// delete the keys that it leaves.
 func (c *bucketConn) Receive(_ []backend.Call, replies []backend.Reply) error {
 	got, err := c.link.await(c.popOldest(), c.closed)
 	copy(replies, got)
+
 	for i := range replies {
 		if r := &replies[i]; r.Code == backend.Error {
 			r.Err = diag.ClusterRefusal(r.Err)
@@ -83,6 +92,8 @@ func (c *bucketConn) popOldest() *batch {
 func (c *bucketConn) Close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+
+	// Close may be called again, but must give up the reference to the master only once.
 	if !isClosed(c.closed) {
 		close(c.closed)
 		c.master.owners.detach(c)
@@ -97,6 +108,7 @@ func tagCall(c *backend.Call, tag string) {
 			*key = tag + *key
 		}
 	}
+
 	if c.Eval != nil {
 		e := *c.Eval // do not modify the caller's
 		e.Keys = nil
@@ -105,6 +117,7 @@ func tagCall(c *backend.Call, tag string) {
 		}
 		c.Eval = &e
 	}
+
 	also := c.Also
 	c.Also = nil // do not modify the caller's slice
 	for _, n := range also {

@@ -12,7 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// bucketDialer is the dialer and [node.Follower] of one bucket's voter.
+// bucketDialer connects one bucket's voter to the bucket's owner. As the voter's [node.Follower] it also tells whether
+// that master is still the owner, and whether an earlier one has given up the bucket.
 type bucketDialer struct {
 	owners *Owners
 	bucket int
@@ -36,15 +37,18 @@ func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn,
 		return nil, err
 	}
 	d.lastDialed.Store(&owner)
+
 	explain := func(err error) error {
 		return diag.ExplainAnnounced(owner.Addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach (cluster-announce-ip)", diag.ClusterRefusal(err))
 	}
+	// After a success, bucketConn.Close gives up this reference.
 	master := o.retain(owner.Addr)
 	l, err := d.connect(hedge.Explained(ctx, explain), master)
 	if err != nil {
 		o.release(master)
 		return nil, explain(err)
 	}
+
 	return &bucketConn{dialer: d, bucket: d.bucket, owner: owner, asked: asked, master: master, link: l, closed: make(chan struct{})}, nil
 }
 
@@ -60,6 +64,8 @@ func (d *bucketDialer) connect(ctx context.Context, master *member) (*link, erro
 			_, err = l.awaitRequest(ctx, l.hello, d.owners.timeout)
 			return l, err
 		}
+
+		// The bucket already uses l, and master.connect returns no other link until l is silent or closed.
 		select {
 		case <-l.watchdog.Silent():
 		case <-l.closing:
@@ -78,6 +84,7 @@ func (d *bucketDialer) Confirm(ctx context.Context, _ time.Duration) error {
 func (d *bucketDialer) Retired(_ context.Context, old node.OldMaster, _ time.Duration) bool {
 	m := d.owners.retain(old.Addr)
 	defer d.owners.release(m)
+
 	view := m.fetchView()
 	return view != nil && view.hasYielded(d.bucket, old.ID)
 }

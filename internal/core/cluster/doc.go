@@ -10,6 +10,18 @@
 // connection (link.go). Redirections are not followed, since the server that they lead to has not been checked.
 // routes.go chooses among the addresses that may lead to a master.
 //
+// # Words
+//
+//   - The owner of a bucket is the master that serves its slot. A member is any server of the Cluster.
+//   - A lookup asks the members for the owners, and its result is a view.
+//   - A link is the shared connection to a member. It begins with the connection check, which asks the server what it is.
+//   - A request is late after the node timeout, and its link is then silent. With overtime the request goes on, although
+//     its caller fails (package hedge).
+//   - The seal is the key by which clients know that a bucket has lost no locks. A stale seal starts a quarantine, in
+//     which the bucket does not vote.
+//
+// Hazards (H12) are listed in docs/design/guards.md.
+//
 // # How a failover is noticed
 //
 // Start at Owners.refresh in owners.go. It sends CLUSTER NODES to the masters and waits for a majority of them

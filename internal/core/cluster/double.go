@@ -5,8 +5,9 @@ import (
 	"net"
 )
 
-// This file lets miniredis play a Cluster in test mode, as the only master. It is not asked for CLUSTER NODES: it panics
-// if that arrives while it closes, and its older versions answer with an address that is not theirs.
+// This file lets the test double miniredis stand in for a Cluster in test mode, as the only master. It is not asked for
+// CLUSTER NODES: it panics if that arrives while it closes, and its older versions answer with an address that is not
+// theirs.
 
 // isDouble reports whether test mode takes the server of l for a whole Cluster. In test mode it waits for the
 // connection check.

@@ -56,6 +56,8 @@ func newLink(conn backend.Conn, hello backend.Call, source clock.Source, watchdo
 // send sends calls after the batches in flight. The link takes ownership of the slice.
 func (l *link) send(calls []backend.Call) *batch {
 	b := &batch{calls: calls, replies: make([]backend.Reply, len(calls)), done: make(chan struct{})}
+
+	// Replies come in the order of the writes, so one sender must both write and join inFlight before the next begins.
 	l.sendSem <- struct{}{}
 	defer func() { <-l.sendSem }()
 	if l.isClosing() {
@@ -63,12 +65,13 @@ func (l *link) send(calls []backend.Call) *batch {
 		close(b.done)
 		return b
 	}
+
 	b.sent = clock.Quick(l.clock).Instant
 	l.watchdog.RecordSend()
 	l.conn.Send(calls)
 	select {
 	case l.inFlight <- b:
-	case <-l.readerDone:
+	case <-l.readerDone: // await then returns readErr
 	}
 	return b
 }
@@ -81,6 +84,7 @@ func (l *link) await(b *batch, stop <-chan struct{}) ([]backend.Reply, error) {
 	case <-stop:
 		return nil, diag.ErrClosed
 	case <-l.readerDone:
+		// select picks at random if both are ready, and replies that have arrived must not be lost.
 		if !isClosed(b.done) {
 			return nil, l.readErr
 		}
@@ -90,6 +94,7 @@ func (l *link) await(b *batch, stop <-chan struct{}) ([]backend.Reply, error) {
 
 // awaitRequest is await for a request of ctx, which is late once it is older than the timeout and the link is silent.
 func (l *link) awaitRequest(ctx context.Context, b *batch, timeout time.Duration) ([]backend.Reply, error) {
+	// A batch that waits behind others on a link that still answers is not late.
 	var silent <-chan struct{}
 	old := time.After(timeout)
 	for {
@@ -113,7 +118,7 @@ func (l *link) awaitRequest(ctx context.Context, b *batch, timeout time.Duration
 	}
 }
 
-// watchEvery is how often a link looks whether it is idle, and then begins to watch for a hang-up.
+// watchEvery is how often a link checks whether it is idle, and then begins to watch for a hang-up.
 const watchEvery = time.Second
 
 // readLoop reads replies until the connection fails or is closed, or the server hangs up.
@@ -121,12 +126,15 @@ func (l *link) readLoop() {
 	defer close(l.readerDone)
 	defer l.conn.Close()
 	defer l.watchdog.Stop()
+
+	// Nothing reads an idle connection, so without a watch the server's restart would show only at the next call.
 	idleCheck := time.NewTimer(watchEvery)
 	defer idleCheck.Stop()
 	conn, canWatch := l.conn.(backend.WatchedConn)
 	if !canWatch {
 		idleCheck.Stop()
 	}
+
 	var watched <-chan struct{}
 	usedSinceWatch := false // a reply, and not a hang-up, may have ended the watch
 	for l.readErr == nil {
@@ -149,11 +157,13 @@ func (l *link) readLoop() {
 			usedSinceWatch = true
 			b.err = l.conn.Receive(b.calls, b.replies)
 			b.answered = clock.Quick(l.clock).Instant
+
 			l.readErr = b.err
 			l.recordRefusals(b)
 			if b.err != nil {
 				l.close() // first, so that a caller who sees the error and reconnects gets a new link
 			}
+
 			l.watchdog.RecordReply(b.answered.Mono - b.sent.Mono)
 			close(b.done)
 		case <-l.closing:
@@ -177,7 +187,7 @@ func (l *link) whileIdle(f func()) {
 		if len(l.inFlight) == 0 {
 			f()
 		}
-	default:
+	default: // a sender may be blocked until readLoop reads, so readLoop must not wait for it
 	}
 }
 

@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
-// This file asks the Cluster's masters which of them owns each bucket.
+// This file asks the Cluster's masters which of them owns each bucket. Owners.refresh acts on the result.
 
 // masterAddrs returns the addresses of the masters in the last successful lookup.
 func (o *Owners) masterAddrs() []string {
@@ -38,12 +38,14 @@ func (o *Owners) lookupAddrs() []string {
 // replied. A single one may be an old master that does not know yet that it was replaced (hazard H12). The remaining
 // nodes are queried only if these yield no majority. Several lookups run at once if one is late.
 func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, error) {
+	// The view is dated before the first query, so that slow answers cannot prolong a confirmation.
 	view := publishedView{&mergedView{useHostnames: o.Cluster.NeedsHostnames()}, clock.Quick(o.clock)}
 	poll := hedge.NewPoll(ctx, &o.wg, 2*MaxAddrs, func(ctx context.Context, addr string) (string, error) {
 		m := o.retain(addr)
 		defer o.release(m)
 		return m.clusterNodes(ctx)
 	})
+
 	var failed []diag.Server
 	poll.Ask(addrs)
 	for {
@@ -51,6 +53,8 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 		if !ok {
 			return view, diag.ErrClosed
 		}
+
+		// A late node was first recorded with a timeout, which this answer replaces.
 		failed = slices.DeleteFunc(failed, func(late diag.Server) bool { return late.Addr == a.Addr })
 		if a.Err == nil {
 			a.Err = view.learn(a.Addr, a.Value)
@@ -63,6 +67,8 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 		if view.hasMajority() {
 			return view, nil
 		}
+
+		// If every master has answered or is late, ask the replicas too: one of them may have been promoted.
 		poll.Ask(view.masterAddrs())
 		if !poll.IsOnTime() {
 			poll.Ask(slices.Concat(o.Cluster.Addrs, view.addrs))
@@ -73,10 +79,14 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 		if poll.IsOnTime() {
 			continue
 		}
-		o.closeUnused(o.masterAddrs()) // a new connection to a configured address may reach a better node
+
+		// No majority has answered in time. A new connection to a configured address may reach a better node.
+		o.closeUnused(o.masterAddrs())
 		if poll.IsOver() {
 			return view, view.noMajorityError(failed)
 		}
+
+		// The callers get an error now, but a late answer may still complete the majority.
 		hedge.ReportLate(ctx, view.noMajorityError(failed))
 	}
 }
@@ -98,6 +108,7 @@ func (v *mergedView) noMajorityError(nodes []diag.Server) error {
 		what = " (" + what + ")"
 	}
 	refusals := slices.DeleteFunc(slices.Clone(nodes), func(s diag.Server) bool { return !errors.Is(s.Err, diag.ErrConfig) })
+
 	var text string
 	switch {
 	case len(v.answered) == 0 && len(refusals) > 0: // a wrong password is not an outage

@@ -52,18 +52,21 @@ func (m *member) connect(ctx context.Context) (l *link, isNew bool, err error) {
 	if l != nil && l.isReady() && m.ctx.Err() == nil {
 		return l, false, nil
 	}
+
 	before := m.dials.Load()
 	l, err = hedge.InTurn(ctx, m.dialing, func(ctx context.Context) (*link, error) {
 		l := m.link.Load()
 		if l != nil && l.shouldRedial() {
 			l.close()
 		}
+
 		switch {
 		case l != nil && !l.isClosing():
 			return m.replaceIfSilent(ctx, l), nil
-		case m.dials.Load() > before && m.dialErr != nil:
+		case m.dials.Load() > before && m.dialErr != nil: // a dial has failed while this caller waited for its turn
 			return nil, m.dialErr
 		}
+
 		defer m.dials.Add(1)
 		l, m.dialErr = hedge.Do(ctx, m.attempts(m.open))
 		if m.dialErr == nil {
@@ -85,6 +88,7 @@ func (m *member) open(ctx context.Context) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	alarms := hedge.Alarms{OnSilent: m.handleSilence, OnSlow: m.tryQuicker}
 	l := newLink(conn, backend.Call{Op: backend.Hello, Brief: o.testMode}, o.clock, hedge.NewWatchdog(o.timeout, nil, &o.wg, alarms))
 	o.wg.Go(func() {
@@ -100,6 +104,7 @@ func (m *member) openAndGreet(ctx context.Context) (*link, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if _, err := l.awaitRequest(ctx, l.hello, m.owners.timeout); err != nil {
 		l.close()
 		return nil, err
@@ -125,14 +130,18 @@ func (m *member) replaceIfSilent(ctx context.Context, l *link) *link {
 	if silence == nil {
 		return l
 	}
+
 	whileSilent, cancel := context.WithCancel(ctx)
 	defer cancel()
 	defer context.AfterFunc(silence, cancel)()
+
+	// A server that is known to be slow gets more time, or each of its replies would cost a second connection.
 	l.watchdog.AwaitUnusual(whileSilent)
 	second, ok := hedge.Retry(whileSilent, m.attempts(m.openAndGreet))
 	if !ok {
 		return l
 	}
+
 	m.use(second)
 	return second
 }
@@ -169,9 +178,12 @@ func (m *member) clusterNodes(ctx context.Context) (string, error) {
 		if err != nil {
 			return "", err
 		}
+
 		if m.isDouble(ctx, l) {
 			return doubleNodes(m.addr), nil
 		}
+
+		// Only a link that was open before gets another try, so the loop ends at the first new one.
 		switch replies, err := l.awaitRequest(ctx, l.send([]backend.Call{{Op: backend.Members}}), m.owners.timeout); {
 		case err == nil:
 			return replies[0].Value, explainClusterNodes(replies[0].Err)
@@ -192,16 +204,19 @@ func explainClusterNodes(err error) error {
 }
 
 // fetchView returns the owners according to this server alone, or nil if the query fails. Callers that wait share the
-// next query. The reply to a query that started before the call is not good enough: the server may have regained its
-// buckets since, and been replaced again without knowing it (hazard H12).
+// next query.
 func (m *member) fetchView() *mergedView {
 	before := m.viewQueries.Load()
 	m.viewSem <- struct{}{}
 	defer func() { <-m.viewSem }()
+
+	// The reply to a query that started before this call is not good enough: the server may have regained its buckets
+	// since, and been replaced again without knowing it (hazard H12).
 	isNewer := m.viewQueries.Load() > before
 	if isNewer { //mutant:EarlyWord isNewer || m.view != nil
 		return m.view
 	}
+
 	m.viewQueries.Add(1)
 	m.view = new(mergedView)
 	text, err := m.clusterNodes(hedge.Patient(m.owners.ctx))

@@ -71,7 +71,7 @@ func TestBucketsShareTheNextQuestionToAnOldMaster(t *testing.T) {
 		}
 		answeredBy(1)
 		for range Buckets - 1 {
-			answeredBy(2) // the first was out before they came
+			answeredBy(2) // the first query was sent before these callers arrived
 		}
 		buckets.Wait()
 		require.Equal(t, 2*slowAnswer, time.Since(began))

@@ -10,6 +10,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
+// This file checks the go-redis options that the user gives for a Cluster, and keeps those that say how to reach a
+// server.
+
 // New returns the Cluster that opt describes, with the given number of votes, or the reason why the arguments are
 // invalid.
 func New(opt *redis.ClusterOptions, votes int) (*Cluster, *diag.Config) {
@@ -20,6 +23,7 @@ func New(opt *redis.ClusterOptions, votes int) (*Cluster, *diag.Config) {
 	if err != nil {
 		return nil, diag.Wrong("Cluster", "", err.Error())
 	}
+
 	w := &Redis{Options: redis.Options{
 		ClientName: opt.ClientName, Dialer: opt.Dialer, OnConnect: opt.OnConnect,
 		Username: opt.Username, Password: opt.Password,
@@ -31,7 +35,9 @@ func New(opt *redis.ClusterOptions, votes int) (*Cluster, *diag.Config) {
 		DialTimeout: opt.DialTimeout, ReadTimeout: opt.ReadTimeout, WriteTimeout: opt.WriteTimeout,
 		Protocol: opt.Protocol, MaintNotificationsConfig: opt.MaintNotificationsConfig,
 	}}
-	if reflect.ValueOf(opt.NewClient).Pointer() != reflect.ValueOf(redis.NewClient).Pointer() { // the default changes nothing
+
+	// go-redis fills in redis.NewClient if the user gave none. That default changes no option, and need not be called.
+	if reflect.ValueOf(opt.NewClient).Pointer() != reflect.ValueOf(redis.NewClient).Pointer() {
 		w.newClient = opt.NewClient
 	}
 	return &Cluster{Addrs: addrs, Votes: votes, Wire: w}, nil

@@ -62,6 +62,7 @@ func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Vote
 	c.Kind = node.Bucket
 	c.Votes = vote.Cluster.Votes
 	o.testMode = c.Deployment.IsTestMode()
+
 	from, to := bucketsOf(vote.Index, c.Votes)
 	for k := from; k < to; k++ {
 		part := c
@@ -69,6 +70,7 @@ func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Vote
 		part.SealIndex = c.SealIndex + k - from
 		o.buckets[k] = node.NewVoter(part, &bucketDialer{owners: o, bucket: k, name: part.Name}, o.clock, w)
 	}
+
 	parts = o.buckets[from:to]
 	at := func(key string) int { return BucketFor(key, vote.Index, c.Votes) - from }
 	return node.NewBuckets(c, &PlacedVote{vote, o}, o.clock, parts, at), parts
@@ -96,6 +98,8 @@ func (o *Owners) Close() {
 		m.disconnect()
 	}
 	o.mu.Unlock()
+
+	// The readers take o.mu as they end, so wait without it.
 	o.wg.Wait()
 }
 
@@ -117,12 +121,14 @@ func (o *Owners) Owner(k int) (BucketOwner, error) {
 // findOwner returns the master of bucket k, and the start time of the lookup that reported it. The published view is
 // used, even during another lookup, if it is recent enough for a bucket to vote and shows an owner other than suspect.
 func (o *Owners) findOwner(ctx context.Context, k int, suspect BucketOwner) (owner BucketOwner, asked clock.Moment, err error) {
+	// The margin leaves the bucket time for its next confirmation before this one expires.
 	if s := o.published.Load(); s != nil && clock.Quick(o.clock).Since(s.asked.Instant) < node.ConfirmationTTL-node.ConfirmEvery {
 		owner = s.Owners[k]
 		if owner != suspect && owner.ID != "" {
 			return owner, s.asked, nil
 		}
 	}
+
 	view, err := o.freshView(ctx)
 	if err != nil {
 		return BucketOwner{}, asked, err
@@ -174,27 +180,33 @@ func (o *Owners) refresh(ctx context.Context, calledAt time.Time) error {
 	if o.canReuseLookup(calledAt) {
 		return o.lookupErr
 	}
+
 	o.lookupBegan = time.Now()
 	addrs := o.lookupAddrs()
 	found, err := hedge.Do(ctx, hedge.Attempts[publishedView]{
 		Try:     func(ctx context.Context) (publishedView, error) { return o.lookUp(ctx, addrs) },
 		Timeout: o.timeout, Group: &o.wg,
 	})
+
+	// Even a lookup without a majority may have shown which addresses lead to the same server.
 	if found.mergedView != nil {
 		o.learnAliases(found.mergedView)
 	}
+
 	o.lookupEnded = time.Now()
 	o.lookupErr = err
 	if err != nil {
 		o.published.Store(nil)
 		return err
 	}
+
 	o.mu.Lock()
 	o.view = found.mergedView
 	o.viewAsked = found.asked
 	o.mu.Unlock()
 	o.published.Store(&found)
 	o.routes.keepOnly(found.mergedView)
+
 	for k := range Buckets {
 		o.confirmOrDrop(k)
 	}
@@ -209,6 +221,7 @@ func (o *Owners) confirmOrDrop(k int) {
 	o.mu.Lock()
 	c := o.conns[k]
 	o.mu.Unlock()
+
 	switch owner := o.view.Owners[k]; {
 	case c == nil:
 	case owner.ID == c.owner.ID && owner.Addr == c.owner.Addr:
@@ -240,6 +253,7 @@ func (o *Owners) lastView() *mergedView {
 func (o *Owners) retain(addr string) *member {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	m := o.members[addr]
 	if m == nil {
 		m = newMember(o, addr)
@@ -259,6 +273,7 @@ func (o *Owners) release(m *member) {
 func (o *Owners) closeUnused(keep []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
 	for addr, m := range o.members {
 		if m.refs == 0 && !slices.Contains(keep, addr) {
 			m.forget()
@@ -277,6 +292,8 @@ func (o *Owners) attach(c *bucketConn) {
 func (o *Owners) detach(c *bucketConn) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+
+	// The bucket may have attached a newer connection, or never have attached c.
 	if o.conns[c.bucket] == c {
 		o.conns[c.bucket] = nil
 	}
@@ -296,6 +313,7 @@ func (o *Owners) dropBuckets(l *link) {
 	o.mu.Lock()
 	conns := o.conns
 	o.mu.Unlock()
+
 	for k, c := range conns {
 		switch {
 		case c == nil || c.link != l:

@@ -70,7 +70,7 @@ func TestASuspectOwnerIsLookedUpAgain(t *testing.T) {
 		f, _ := slowOwners(t)
 		servedBy(t, f, 0, 1)
 		doubting(t, f, 2)
-		doubting(t, f, 2) // that view has news
+		doubting(t, f, 2) // that view already shows another owner
 	})
 }
 

@@ -10,8 +10,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file queries the servers of a shard after a failover. The epochs do not show whether there was more than one
-// failover, so every server that may have owned the bucket in between must be queried directly.
+// This file collects the evidence with which a bucket's voter may shorten the quarantine after a failover: that no
+// earlier master still grants locks. The epochs do not show whether there was more than one failover, so every server
+// that may have owned the bucket in between must be queried directly.
 
 // nodeEntry is one line of a reply to CLUSTER NODES.
 type nodeEntry struct {
@@ -26,6 +27,7 @@ func (v *mergedView) addEntry(fields []string, addr string, epoch int64) {
 	if strings.Contains(fields[flagsField], "handshake") {
 		return
 	}
+
 	if v.entries == nil {
 		v.entries = make(map[nodeEntry]bool)
 	}
@@ -47,6 +49,8 @@ func (v *mergedView) countReplicas(id string) int {
 			replicas[e.id] = true
 		}
 	}
+
+	// The entries come from several replies. A node that one of them shows in another role may have been promoted.
 	for e := range v.entries {
 		if e.master != id {
 			delete(replicas, e.id)
@@ -62,12 +66,15 @@ func (v *mergedView) possibleMasters(k int, epoch int64) (addrs []string) {
 	owner := v.Owners[k].ID
 	masters := map[string]bool{owner: true}
 	for e := range v.entries {
+		// A master that was replaced is listed without slots, but may not know that yet.
 		slotless := e.slots == "" //mutant:SlotlessUnasked false
 		mayOwn := slotless || hasSlot(strings.Fields(e.slots), BucketSlot(k))
 		if e.master == "" && e.epoch >= epoch && mayOwn {
 			masters[e.id] = true
 		}
 	}
+
+	// A replica that still follows a replaced master may have been the master in between, too.
 	for e := range v.entries {
 		followsOne := masters[e.master] //mutant:StrayUnasked e.master == owner
 		inShard := masters[e.id] || followsOne
@@ -75,6 +82,7 @@ func (v *mergedView) possibleMasters(k int, epoch int64) (addrs []string) {
 			addrs = append(addrs, e.addr)
 		}
 	}
+
 	slices.Sort(addrs)
 	return slices.Compact(addrs)
 }
@@ -86,11 +94,14 @@ func (d *bucketDialer) Peers(ctx context.Context, q node.Question, _ time.Durati
 	if err != nil {
 		return node.Peers{}
 	}
+
+	// A server that cannot be asked may still grant locks, so the answers of the others would prove nothing.
 	master := view.Owners[d.bucket].Addr
 	others := view.possibleMasters(d.bucket, q.Epoch)
 	if master == "" || len(others) > MaxAddrs || slices.Contains(others, "") {
 		return node.Peers{}
 	}
+
 	m := o.retain(master)
 	defer o.release(m)
 	return m.askPeers(others)
@@ -102,9 +113,12 @@ func (m *member) askPeers(addrs []string) node.Peers {
 	before := m.peersQueries.Load()
 	m.peersSem <- struct{}{}
 	defer func() { <-m.peersSem }()
+
+	// Only a round that started after this call is shared, since an earlier one may predate the failover.
 	if m.peersQueries.Load() > before && slices.Equal(m.peerAddrs, addrs) {
 		return m.peers
 	}
+
 	m.peersQueries.Add(1)
 	others := make([]node.Asker, len(addrs))
 	for i, addr := range addrs {
@@ -112,6 +126,7 @@ func (m *member) askPeers(addrs []string) node.Peers {
 		defer m.owners.release(other)
 		others[i] = other.identify
 	}
+
 	m.peers = node.AskPeers(m.identify, m.identify(), others)
 	m.peerAddrs = addrs
 	return m.peers
@@ -123,6 +138,7 @@ func (m *member) identify() backend.Reply {
 	if err != nil {
 		return backend.Reply{}
 	}
+
 	replies, err := l.awaitRequest(m.owners.ctx, l.send(node.IdentifyCalls()), m.owners.timeout)
 	if err != nil {
 		return backend.Reply{}

@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// This file computes which masters hold the votes of each lock name. Mutual exclusion does not depend on that, since
-// two majorities always share a bucket, which has its own seal and quarantine. But votes on the same master fail
-// together (hazard H19).
+// This file computes for Locker.Check which masters hold the votes of each lock name. Mutual exclusion does not depend
+// on that, since two majorities always share a bucket, which has its own seal and quarantine. But votes on the same
+// master fail together (hazard H19).
 
 // Placement describes how the votes of lock names are spread over the masters. A name has one of 64 placements,
 // determined by its [Share].
@@ -34,6 +34,8 @@ func (o *Owners) Placement() Placement {
 	if view == nil || slices.Contains(view.Owners[:], BucketOwner{}) {
 		return Placement{}
 	}
+
+	// The user's node list may have only some of the Cluster's votes, and only those have voters.
 	var listed []int
 	for vote := range o.Cluster.Votes {
 		if first, _ := bucketsOf(vote, o.Cluster.Votes); o.buckets[first] != nil {
@@ -48,20 +50,26 @@ func (v *mergedView) placement(listed []int, votes int) Placement {
 	masters := v.mastersWithSlots()
 	l := layout{owners: v.Owners, listed: listed, votes: votes}
 	p := Placement{Masters: len(masters), Votes: len(listed)}
+
 	for share := range Buckets {
 		for _, vote := range listed {
 			p.Together[share] = max(p.Together[share], l.countColocated(share, vote))
 		}
 	}
+
+	// With too few masters, no move can separate all votes.
 	if len(masters) < len(listed) {
 		return p
 	}
+
+	// l has a copy of the owners. Each difference from the view is a slot to move, grouped by the pair of masters.
 	l.spread(l.assignHomes(masters))
 	for k, to := range l.owners {
 		from := v.Owners[k]
 		if from.ID == to.ID {
 			continue
 		}
+
 		i := slices.IndexFunc(p.Moves, func(m Move) bool { return m.From == from.Addr && m.To == to.Addr })
 		if i < 0 {
 			i = len(p.Moves)
@@ -103,6 +111,7 @@ func (l *layout) assignHomes(masters []BucketOwner) map[int]BucketOwner {
 		for k, to := bucketsOf(vote, l.votes); k < to; k++ {
 			owned[l.owners[k].ID]++
 		}
+
 		home := slices.MaxFunc(masters, func(a, b BucketOwner) int { return cmp.Compare(owned[a.ID], owned[b.ID]) })
 		homes[vote] = home
 		masters = slices.DeleteFunc(masters, func(o BucketOwner) bool { return o == home })

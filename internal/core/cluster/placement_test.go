@@ -42,12 +42,14 @@ func TestTheMovesGiveEveryVoteItsOwnMaster(t *testing.T) {
 			}
 		}
 		v.bucketless = []BucketOwner{masterNamed(masters)}
+
 		all := v.mastersWithSlots()
 		p := v.placement(listed, votes)
 		if len(all) < len(listed) || slices.Max(p.Together[:]) == 1 {
 			require.Empty(t, p.Moves)
 			continue
 		}
+
 		for _, m := range p.Moves {
 			for _, slot := range m.Slots {
 				o := &v.Owners[slot*Buckets/slotCount]
@@ -55,6 +57,7 @@ func TestTheMovesGiveEveryVoteItsOwnMaster(t *testing.T) {
 				*o = all[slices.IndexFunc(all, func(o BucketOwner) bool { return o.Addr == m.To })]
 			}
 		}
+
 		for share := range Buckets {
 			seen := make(map[string]bool)
 			for _, vote := range listed {

@@ -15,6 +15,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
+// This file makes the Dialer for each member. The user's ClusterOptions.NewClient may give each member its own address,
+// credentials or TLS settings, so the options are taken from the client that it returns.
+
 // Redis connects to the nodes of a real Cluster.
 type Redis struct {
 	Options   redis.Options
@@ -60,10 +63,14 @@ func (w *Redis) dialer(ctx context.Context, addr string, timeout time.Duration) 
 	if w.newClient == nil {
 		return redisconn.New(&opt).Sharing(&w.shared), nil
 	}
+
 	d := w.keptDialer(addr)
 	if d != nil {
 		return d, nil
 	}
+
+	// NewClient is the user's code and may hang. The function stores its own result, so that a late one serves the next
+	// dial.
 	ctx, timer := hedge.NewTimer(ctx)
 	defer timer.Stop()
 	timer.Expect(max(timeout, newClientTime), errNewClientLate)
@@ -86,23 +93,31 @@ func (w *Redis) callNewClient(opt *redis.Options) (*redisconn.Dialer, error) {
 	if field := reflect.ValueOf(opt).Elem().FieldByName("NodeAddress"); field.IsValid() {
 		field.SetString(opt.Addr) // as go-redis does, in the versions that have the field
 	}
-	opt.TLSConfig = opt.TLSConfig.Clone() // NewClient may set a ServerName for this member
+
+	// All members share these settings, and NewClient may change them for this one, as by setting a ServerName.
+	opt.TLSConfig = opt.TLSConfig.Clone()
 	if shared := opt.MaintNotificationsConfig; shared != nil {
 		config := *shared
 		opt.MaintNotificationsConfig = &config
 	}
+
 	first := *opt
 	client := w.newClient(&first)
 	if client == nil {
 		return nil, diag.Wrong("Cluster", "NewClient", "returned nil; return redis.NewClient(opt)")
 	}
 	own := *client.Options()
-	if second := w.newClient(opt); second != client { // a client that NewClient hands out again is the application's too
+
+	// A second call shows whose client this is. One that NewClient returns again is the application's too, and must
+	// stay open.
+	if second := w.newClient(opt); second != client {
 		_ = client.Close()
 		if second != nil {
 			_ = second.Close()
 		}
 	}
+
+	// go-redis has installed its default dialer, which would not obey the node timeout.
 	if w.Options.Dialer == nil && redisconn.IsDefaultDialer(own.Dialer) {
 		own.Dialer = nil
 	}
@@ -118,6 +133,8 @@ func (w *Redis) keptDialer(addr string) *redisconn.Dialer {
 func (w *Redis) keepDialer(addr string, d *redisconn.Dialer) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
+	// Forgetting all dialers only makes NewClient run again.
 	if w.dialers == nil || len(w.dialers) == maxDialers {
 		w.dialers = make(map[string]*redisconn.Dialer)
 	}

@@ -37,6 +37,7 @@ type routes struct {
 func (r *routes) learn(v *mergedView) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	if r.announced == nil {
 		r.announced = make(map[string]route)
 		r.reached = make(map[string]string)
@@ -63,11 +64,14 @@ func (r *routes) recordReached(member, addr string) {
 func (r *routes) candidates(member string, given []string) (id string, addrs []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	known, ok := r.announced[member]
 	if !ok || slices.Contains(given, member) {
 		return "", []string{member}
 	}
+
 	all := []string{cmp.Or(r.reached[member], member), known.addrs[0], known.addrs[1]}
+	// A member that announces a loopback address may run on one of the configured hosts.
 	if ip, port, _ := net.SplitHostPort(known.addrs[0]); isLoopback(ip) {
 		for _, addr := range given {
 			if host, _, _ := net.SplitHostPort(addr); !isLoopback(host) {
@@ -75,6 +79,8 @@ func (r *routes) candidates(member string, given []string) (id string, addrs []s
 			}
 		}
 	}
+
+	// Remove duplicates, and keep the order.
 	for _, addr := range all {
 		if !slices.Contains(addrs, addr) {
 			addrs = append(addrs, addr)
@@ -95,7 +101,8 @@ func (m *member) dial(ctx context.Context) (backend.Conn, error) {
 		if addrs[0] != m.addr || !errors.Is(err, errOtherServer) {
 			return conn, err
 		}
-		// No address is better than the member's own, where a proxy may answer, or a server that will say why it refuses.
+		// Fall back to the member's own address, unchecked. A proxy may answer there, or a server that will say why it
+		// refuses CLUSTER NODES.
 	}
 	return o.Cluster.Wire.Dial(ctx, m.addr, o.timeout)
 }
@@ -106,6 +113,7 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 	o := m.owners
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	type offer struct {
 		conn backend.Conn
 		take func() bool // a connection that is not taken is closed
@@ -117,6 +125,7 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 		}
 		return offer{conn, context.AfterFunc(ctx, conn.Close)}, nil
 	})
+
 	var failure error
 	wait := o.timeout / 4
 	poll.Ask(addrs[:1])
@@ -132,6 +141,7 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 		if ctx.Err() != nil {
 			return nil, diag.ErrClosed
 		}
+
 		if a.Addr == addrs[0] {
 			failure = a.Err
 		}
@@ -140,26 +150,32 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 		if poll.IsOver() {
 			return nil, failure
 		}
-		othersLate := !answered || !poll.IsOnTime() // a silent name server is on time for longer than callers wait
+
+		// A dial that waits for a silent name server counts as on time for longer than callers wait. So the other
+		// addresses also count as late once wait has passed.
+		othersLate := !answered || !poll.IsOnTime()
 		if failure != nil && othersLate {
 			hedge.ReportLate(ctx, failure)
 		}
 	}
 }
 
-// dialNode connects to addr, and returns errOtherServer unless the node id answers there. Members may share a host
-// name, which may then lead to an old master while a majority confirms its successor (hazard H12).
+// dialNode connects to addr, and returns errOtherServer unless the node id answers there.
 func (o *Owners) dialNode(ctx context.Context, id, addr string) (backend.Conn, error) {
 	conn, err := o.Cluster.Wire.Dial(ctx, addr, o.timeout)
 	if err != nil {
 		return nil, err
 	}
+
 	var r [1]backend.Reply
 	err = hedge.Call(ctx, conn, o.timeout, []backend.Call{{Op: backend.Members}}, r[:])
 	if err != nil {
 		conn.Close()
 		return nil, err
 	}
+
+	// Members may share a host name, which may then lead to an old master while a majority confirms its successor
+	// (hazard H12).
 	var v mergedView
 	err = v.learn(addr, r[0].Value)
 	if err != nil || !slices.Contains(v.answered, id) { //mutant:AnyMember v.answered == nil
@@ -183,9 +199,11 @@ func (o *Owners) reachableAddr(ctx context.Context, member string) (string, erro
 	if _, addrs := o.routes.candidates(member, o.Cluster.Addrs); len(addrs) == 1 {
 		return member, nil
 	}
+
 	m := o.retain(member)
 	defer o.release(m)
 	_, _, err := m.connect(ctx)
+	// A successful dial has put its address first.
 	_, addrs := o.routes.candidates(member, o.Cluster.Addrs)
 	return addrs[0], err
 }

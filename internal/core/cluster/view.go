@@ -46,14 +46,18 @@ func (v *mergedView) learn(addr, text string) error {
 		if len(fields) < firstSlotField {
 			continue
 		}
+
 		epoch, err := strconv.ParseInt(fields[epochField], 10, 64)
 		at, ok := nodeAddr(fields[addrField], addr, v.useHostnames)
 		flags := "," + fields[flagsField] + ","
+
+		// Even a node without an address gets an entry, since possibleMasters must know that it cannot be asked.
 		v.addEntry(fields, at, epoch)
 		isUnusable := strings.Contains(flags, ",noaddr,") || strings.Contains(flags, ",handshake,")
 		if err != nil || !ok || isUnusable {
 			continue
 		}
+
 		known++
 		myself := strings.Contains(flags, ",myself,")
 		if myself {
@@ -62,11 +66,14 @@ func (v *mergedView) learn(addr, text string) error {
 		}
 		v.addAddr(at)
 		v.addRoute(at, addr, fields)
+
+		// The claims in every reply count, since the first reply may be that of a replaced master.
 		isMaster := strings.Contains(flags, ",master,")
 		if isMaster { //mutant:FirstView isMaster && len(v.answered) <= 1
 			v.addClaim(BucketOwner{fields[idField], at, epoch}, fields[firstSlotField:])
 		}
 	}
+
 	if known == 0 {
 		return fmt.Errorf("%s answered CLUSTER NODES in an unknown format", addr)
 	}
@@ -78,6 +85,7 @@ func (v *mergedView) addAlias(addr, announced string) {
 	if addr == announced {
 		return
 	}
+
 	if v.aliases == nil {
 		v.aliases = make(map[string]string)
 	}
@@ -90,6 +98,7 @@ func (v *mergedView) addRoute(addr, asked string, fields []string) {
 	if _, taken := v.routes[addr]; taken && strings.Contains(fields[flagsField], "fail") {
 		return
 	}
+
 	if v.routes == nil {
 		v.routes = make(map[string]route)
 	}
@@ -107,6 +116,7 @@ func (v *mergedView) addAddr(addr string) {
 // addClaim makes o the owner of the buckets in its slot ranges, except those whose owner has the same or a higher
 // epoch. A master whose slots contain no bucket is added to v.bucketless.
 func (v *mergedView) addClaim(o BucketOwner, ranges []string) {
+	// A range in brackets is a slot in migration. Those come last, so a master that lists one first has no slots.
 	bucketless := len(ranges) > 0 && ranges[0][0] != '['
 	for k := range v.Owners {
 		current := &v.Owners[k]
@@ -118,6 +128,8 @@ func (v *mergedView) addClaim(o BucketOwner, ranges []string) {
 			}
 		}
 	}
+
+	// A master without buckets votes in a failover too, so the majority must count it.
 	if bucketless && len(v.bucketless) < Buckets && !hasID(v.bucketless, o.ID) { //mutant:OwnersAlone false
 		v.bucketless = append(v.bucketless, o)
 	}
@@ -178,7 +190,7 @@ func (v *mergedView) hasMajority() bool {
 }
 
 // nodeAddr parses ip:port@cport[,hostname] into host:port. If the node does not know its own IP address, the host comes
-// from asked, the address at which it was queried. So does the port, as in go-redis, if a node with only TLS shows 0.
+// from asked, the address at which it was queried.
 func nodeAddr(field, asked string, hostnames bool) (string, bool) {
 	field, rest, _ := strings.Cut(field, ",")
 	hostname, _, _ := strings.Cut(rest, ",")
@@ -188,12 +200,16 @@ func nodeAddr(field, asked string, hostnames bool) (string, bool) {
 		return "", false
 	}
 	host, port := field[:i], field[i+1:]
+
+	// A node with only TLS shows port 0. Like go-redis, use the port of the node that was asked.
 	if host != "" && port == "0" {
 		_, port, _ = net.SplitHostPort(asked)
 	}
 	if n, err := strconv.Atoi(port); err != nil || n < 1 || n > 65535 {
 		return "", false
 	}
+
+	// A word with "=" is an auxiliary field, such as shard-id, and no host name.
 	if hostnames && hostname != "" && !strings.Contains(hostname, "=") {
 		host = hostname
 	}

@@ -64,7 +64,6 @@ func TestOfManyMastersThoseWithBucketsCount(t *testing.T) {
 	require.Equal(t, v.Owners[:], v.mastersWithSlots())
 }
 
-// Who was the owner of a slot speaks for itself, and nobody else does.
 func TestOnlyTheOldOwnersReplyShowsThatItGaveUpABucket(t *testing.T) {
 	text := func(me, owner string) string {
 		line := func(id, slots string) string {
