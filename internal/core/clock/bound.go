@@ -19,6 +19,7 @@ func Bound(d time.Duration) time.Duration { return Of(int64(d), time.Nanosecond)
 
 // Of returns n times unit, within the limits of [Bound]. unit must be above zero.
 func Of(n int64, unit time.Duration) time.Duration {
+	// n is limited before the multiplication, which could overflow.
 	most := int64(Horizon / unit)
 	return time.Duration(max(-most, min(n, most)) * int64(unit))
 }
@@ -34,8 +35,9 @@ func Scale(d time.Duration, factor float64) time.Duration {
 
 // CeilMillis rounds d up to whole milliseconds, the unit of Redis TTLs.
 func CeilMillis(d time.Duration) time.Duration {
+	// Such a TTL is rejected later, by an error that should show it unchanged. Rounding it might also overflow.
 	if d <= 0 || d > Longest {
-		return d // will be rejected, and the error should show it unchanged; the sum below might overflow
+		return d
 	}
 	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
 }

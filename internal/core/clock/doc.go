@@ -7,5 +7,5 @@
 //
 // [Bound] keeps the durations that come from outside far from overflow.
 //
-// This package knows nothing of leases or nodes.
+// This package knows nothing of leases or nodes. Hazards (H23) are listed in docs/design/guards.md.
 package clock

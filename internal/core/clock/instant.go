@@ -41,11 +41,14 @@ func Read(c Source) Moment {
 	if s, ok := c.(*Machine); ok {
 		return s.read()
 	}
+
 	now := c.Now()
 	if i, ok := c.(instanter); ok {
 		mono, boot, wall := i.Instant()
 		return Moment{Instant{mono, boot, wall}, now}
 	}
+
+	// A Source that has only Now, such as the user's fake clock, stands for all three.
 	wall := time.Duration(now.UnixNano())
 	return Moment{Instant{wall, wall, wall}, now}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What must end in time trusts the clock that went furthest; what must not end
-// too early trusts the one that went least (hazard H23).
+// A period that must end in time uses the clock that advanced most. One that must not end early uses the clock that
+// advanced least (hazard H23).
 func TestInstantElapsed(t *testing.T) {
 	h := time.Hour
 	s := time.Second
@@ -110,8 +110,8 @@ func (m *machine) pass(awake, asleep, step time.Duration) {
 	m.wall += awake + asleep + step
 }
 
-// Whatever a machine goes through, the boot clock that is worked out is from the
-// real one by more than twice the slack, and mostly it is not asked.
+// Through suspends and steps of the wall clock, the cached boot clock stays within twice the slack of the real one,
+// which is seldom read.
 func TestBootClock(t *testing.T) {
 	for seed := range uint64(200) {
 		rnd := rand.New(rand.NewPCG(seed, 1))
@@ -133,6 +133,7 @@ func TestBootClock(t *testing.T) {
 					step++
 				}
 			}
+
 			m.pass(time.Duration(rnd.Int64N(int64(time.Millisecond))), asleep, step)
 			require.InDelta(t, m.boot, m.read(&b), float64(2*bootSlack), "seed %d", seed)
 		}
@@ -140,8 +141,7 @@ func TestBootClock(t *testing.T) {
 	}
 }
 
-// A sleep that nobody can see, because the wall clock was set back by just as much, is
-// seen when the reading is old.
+// A suspend is hidden if the wall clock is set back by just as much. It shows once the cached reading has expired.
 func TestBootClockDetectsASuspendThatTheWallClockHides(t *testing.T) {
 	var m machine
 	var b bootClock

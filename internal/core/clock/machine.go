@@ -66,8 +66,10 @@ func (b *bootClock) at(mono, wall time.Duration, readBoot func(mono time.Duratio
 	if was != nil && mono-was.mono < bootAge && (wall-mono-was.wall).Abs() <= bootSlack {
 		return mono + was.ahead
 	}
+
 	boot := readBoot(mono)
 	now := &bootReading{mono: mono, wall: wall - mono, ahead: boot - mono}
+
 	// The boot clock is read after the monotonic one, so the smallest offset is the most accurate. Only a suspend makes
 	// the offset much larger.
 	if was != nil && now.ahead > was.ahead && now.ahead <= was.ahead+bootSlack {

@@ -9,8 +9,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// The late attempts that go on. Of the oldest, one may use a connection that was dropped, and the next may be slow. The
-// newest are for a network that has swallowed those, and is slow now. An attempt in between is cancelled.
+// These limit how many late attempts go on. The two oldest do, because the first may be on a dropped connection while
+// the second is only slow. The newest do, because the network may have lost both and be slow now. An attempt in between
+// is cancelled.
 const (
 	keptOldest = 2
 	keptNewest = 4
@@ -53,14 +54,19 @@ type outcome[T any] struct {
 func Do[T any](ctx context.Context, a Attempts[T]) (value T, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+
 	outcomes := make(chan outcome[T])
 	var stops []context.CancelFunc
 	for newest := 0; ctx.Err() == nil; newest++ {
 		stops = append(stops, a.start(ctx, newest, outcomes))
+
+		// The next attempt begins once the newest is late or has failed, and the pause is over.
 		pause := time.After(a.pause(newest))
 		for stalled := false; !stalled || pause != nil; {
 			select {
 			case o := <-outcomes:
+				// The failure of a later attempt ends nothing: a server that refuses new connections may still answer
+				// the first.
 				firstHasEnded := o.attempt == 0 && !o.late
 				if o.err == nil || firstHasEnded {
 					return o.value, o.err
@@ -75,6 +81,8 @@ func Do[T any](ctx context.Context, a Attempts[T]) (value T, err error) {
 				return value, diag.ErrClosed
 			}
 		}
+
+		// Make room for the next attempt.
 		if len(stops) == keptOldest+keptNewest {
 			stops[keptOldest]()
 			stops = slices.Delete(stops, keptOldest, keptOldest+1)
@@ -94,8 +102,11 @@ func (a Attempts[T]) start(ctx context.Context, number int, outcomes chan<- outc
 			return false
 		}
 	}
+
 	a.Group.Go(func() {
 		value, err := a.Try(WithOvertime(ctx, func(err error) { send(outcome[T]{attempt: number, err: err, late: true}) }))
+
+		// Once ctx has ended, nobody takes the result, and a connection in it would leak.
 		taken := false
 		if ctx.Err() == nil {
 			taken = send(outcome[T]{attempt: number, value: value, err: err})
@@ -115,6 +126,7 @@ func Retry[T any](ctx context.Context, a Attempts[T]) (value T, ok bool) {
 		if err == nil || ctx.Err() != nil {
 			return value, err == nil
 		}
+
 		ReportLate(ctx, err)
 		select {
 		case <-time.After(a.pause(1)):

@@ -9,6 +9,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
+// This file decides what happens to a late request: it fails, or it goes on if its context has overtime.
+
 // Overtime is how long a late request may still be answered. A dropped connection does not wait for it, since a second
 // one replaces that. It is less than node.DeposedFor, so no master is replaced and succeeded within one reply.
 const Overtime = 10 * time.Second
@@ -77,16 +79,19 @@ func (t *Timer) Expect(d time.Duration, err error) { t.ExpectLong(d, Overtime, e
 func (t *Timer) ExpectLong(d, overtime time.Duration, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	t.endStep()
 	if t.ctx.Err() != nil {
 		return
 	}
+
 	step := t.step
 	t.timer = time.AfterFunc(d, func() {
 		isCurrent := t.beginOvertime(step, overtime, err)
 		if !isCurrent {
 			return
 		}
+
 		goOn := ReportLate(t.ctx, err)
 		if !goOn {
 			t.cancel(err)
@@ -98,6 +103,7 @@ func (t *Timer) ExpectLong(d, overtime time.Duration, err error) {
 func (t *Timer) beginOvertime(step int, overtime time.Duration, err error) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+
 	if step != t.step {
 		return false
 	}
@@ -126,6 +132,8 @@ func Call(ctx context.Context, conn backend.Conn, timeout time.Duration, calls [
 	ctx, timer := NewTimer(ctx)
 	defer timer.Stop()
 	timer.Expect(timeout, os.ErrDeadlineExceeded)
+
+	// A Conn takes no context, so only closing it ends the wait. The error is then the reason for closing.
 	keepOpen := context.AfterFunc(ctx, conn.Close)
 	err := backend.Do(conn, calls, replies)
 	if !keepOpen() {

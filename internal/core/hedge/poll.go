@@ -6,6 +6,9 @@ import (
 	"time"
 )
 
+// This file serves the lookups of a master, which ask many servers and stop at a majority. They must tell a server that
+// is late, and may still answer, from one that has failed.
+
 // Poll asks several servers at once. Only one goroutine may use it.
 type Poll[T any] struct {
 	ctx     context.Context
@@ -41,6 +44,7 @@ func (p *Poll[T]) Ask(addrs []string) {
 		if p.asked[addr] || len(p.asked) == p.limit {
 			continue
 		}
+
 		p.asked[addr] = true
 		p.pending[addr] = true
 		p.onTime[addr] = true
@@ -63,9 +67,11 @@ func (p *Poll[T]) Next(until <-chan time.Time) (Answer[T], bool) {
 	for {
 		select {
 		case a := <-p.answers:
+			// A server counts as late only once, and not after its final answer.
 			if a.late && !p.onTime[a.Addr] {
 				continue
 			}
+
 			delete(p.onTime, a.Addr)
 			if !a.late {
 				delete(p.pending, a.Addr)

@@ -28,6 +28,7 @@ func NewTurns(ctx context.Context, group *sync.WaitGroup) *Turns {
 	t := &Turns{group: group, turn: make(chan struct{}, 1)}
 	t.next.Store(&delay{happened: make(chan struct{})})
 	t.ctx = WithOvertime(ctx, func(err error) {
+		// Closing the channel tells all waiting callers. The next delay is in place first, for them to wait on.
 		d := t.next.Swap(&delay{happened: make(chan struct{})})
 		d.err = err
 		close(d.happened)
@@ -41,11 +42,15 @@ func InTurn[T any](ctx context.Context, t *Turns, work func(context.Context) (T,
 	if ctx.Err() != nil || t.ctx.Err() != nil {
 		return value, diag.ErrClosed
 	}
-	done := make(chan outcome[T], 1)
+
+	done := make(chan outcome[T], 1) // buffered, since the caller may have left
 	left := make(chan struct{})
 	late := t.next.Load()
 	defer close(left)
-	t.group.Go(func() { // it keeps the place in the line while the caller reports delays
+
+	// A goroutine waits for the turn. The caller would lose its place in the channel's queue each time it reports a
+	// delay.
+	t.group.Go(func() {
 		select {
 		case t.turn <- struct{}{}:
 			defer func() { <-t.turn }()
@@ -54,6 +59,7 @@ func InTurn[T any](ctx context.Context, t *Turns, work func(context.Context) (T,
 		case <-left:
 		}
 	})
+
 	for {
 		select {
 		case o := <-done:

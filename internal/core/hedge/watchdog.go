@@ -46,7 +46,9 @@ func NewWatchdog(timeout time.Duration, shared *Watchdog, group *sync.WaitGroup,
 func (w *Watchdog) RecordSend() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	w.inFlight++
+	// Further batches do not restart the wait, or a busy connection would never be silent.
 	if w.inFlight == 1 {
 		w.beginWait()
 	}
@@ -56,6 +58,7 @@ func (w *Watchdog) RecordSend() {
 func (w *Watchdog) RecordReply(trip time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	w.endSilence()
 	w.inFlight--
 	if w.inFlight > 0 {
@@ -63,6 +66,8 @@ func (w *Watchdog) RecordReply(trip time.Duration) {
 	} else {
 		w.expected = time.Time{}
 	}
+
+	// If all replies are late, another connection may be quicker. OnSlow tries one, at most once in slowFor.
 	w.lastTrip = trip
 	switch {
 	case trip <= w.timeout || w.shared != nil:
@@ -79,6 +84,7 @@ func (w *Watchdog) RecordReply(trip time.Duration) {
 func (w *Watchdog) Stop() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	w.endSilence()
 	w.stopped = true
 	if w.timer != nil {
@@ -100,7 +106,7 @@ func (w *Watchdog) Silence() context.Context {
 	return w.silence
 }
 
-// maxUsual limits how much of a silence is put down to a slow server.
+// maxUsual limits for how long a silence is blamed on a slow server, before a second connection is tried.
 const maxUsual = time.Second
 
 // ExpectLate lets the batch that is about to be written be late by maxUsual, before a silence is unusual.
@@ -108,6 +114,7 @@ func (w *Watchdog) ExpectLate() {
 	if w.shared != nil {
 		w.shared.ExpectLate()
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.expected = time.Now().Add(w.timeout + maxUsual)
@@ -125,6 +132,7 @@ func (w *Watchdog) AwaitUnusual(ctx context.Context) {
 	if usual <= 0 {
 		return
 	}
+
 	ReportLate(ctx, os.ErrDeadlineExceeded)
 	select {
 	case <-time.After(min(usual, maxUsual)):
@@ -153,10 +161,13 @@ func (w *Watchdog) endSilence() {
 func (w *Watchdog) check() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	w.timer = nil
 	if w.inFlight == 0 || w.stopped {
 		return
 	}
+
+	// A batch that waits behind others on a shared connection is not late while those are answered.
 	waited := time.Since(w.since)
 	if w.shared != nil {
 		waited = min(waited, w.shared.waited())
@@ -165,6 +176,7 @@ func (w *Watchdog) check() {
 		w.timer = time.AfterFunc(w.timeout-waited, w.check)
 		return
 	}
+
 	silence, end := context.WithCancel(context.Background())
 	w.silence = silence
 	w.end = end

@@ -47,9 +47,11 @@ const (
 func (g *Gate) Limit(ctx context.Context, subject string, usual time.Duration) (limited context.Context, done func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	limit := max(usual, g.limits[subject])
 	began := time.Now()
 	limited, cancel := context.WithTimeout(ctx, limit)
+
 	return limited, func() {
 		cancel()
 		g.mu.Lock()
@@ -60,12 +62,13 @@ func (g *Gate) Limit(ctx context.Context, subject string, usual time.Duration) (
 				g.limits = make(map[string]time.Duration)
 			}
 			g.limits[subject] = min(2*limit, maxLimit)
-		case took < usual && ctx.Err() == nil:
+		case took < usual && ctx.Err() == nil: // a call that was cancelled does not show that the function is quick
 			delete(g.limits, subject)
 		}
 	}
 }
 
+// stuckCall is a call that Run has stopped waiting for.
 type stuckCall struct {
 	leftAt time.Time
 	done   <-chan struct{}
@@ -89,12 +92,15 @@ func (g *Gate) Run(ctx context.Context, subject string, f func() error) error {
 	if !g.admit(subject) {
 		return ErrStuck
 	}
+
 	var err error
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		err = f()
 	}()
+
+	// A function that watches its context returns a moment after that ends, and must not count as hanging.
 	select {
 	case <-done:
 	case <-ctx.Done():
@@ -102,9 +108,13 @@ func (g *Gate) Run(ctx context.Context, subject string, f func() error) error {
 			g.leave(subject, done)
 		}
 	}
+
+	// f may still be running, so err must not be read.
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
+
+	// A call has returned in time, so the earlier ones no longer delay the next.
 	g.forget(subject)
 	return err
 }
@@ -113,12 +123,14 @@ func (g *Gate) Run(ctx context.Context, subject string, f func() error) error {
 func (g *Gate) admit(subject string) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	calls := slices.DeleteFunc(g.stuck[subject], stuckCall.hasReturned)
 	if len(calls) == 0 {
 		delete(g.stuck, subject)
 		return true
 	}
 	g.stuck[subject] = calls
+
 	newest := &calls[len(calls)-1]
 	hangingFor := newest.leftAt.Sub(calls[0].leftAt)
 	if time.Since(newest.leftAt) < min(hangingFor/2, maxWait) {
@@ -128,9 +140,11 @@ func (g *Gate) admit(subject string) bool {
 	return true
 }
 
+// leave records that Run has left a call behind.
 func (g *Gate) leave(subject string, done <-chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	if g.stuck == nil {
 		g.stuck = make(map[string][]stuckCall)
 	}
