@@ -79,14 +79,16 @@ type bundling struct {
 func (g *bundling) plan(calls []backend.Call) {
 	g.leads = g.leads[:0]
 	g.sizes = g.sizes[:0]
+
 	var open [bundleKinds]int // for each kind, the index of the newest bundle's first call, plus one; 0 if none is open
 	for i := range calls {
 		g.leads = append(g.leads, i)
 		g.sizes = append(g.sizes, 1)
+
 		kind := kindOf(&calls[i])
 		switch first := open[kind] - 1; {
 		case !touchesOneLock(&calls[i]):
-			clear(open[:])
+			clear(open[:]) // this call may read or write any lock, so no later call may move past it
 		case kind == unbundled:
 		case first >= 0 && g.canJoin(calls, first, i):
 			g.leads[i] = first
@@ -106,6 +108,7 @@ func (g *bundling) canJoin(calls []backend.Call, first, i int) bool {
 	if size == maxBundle || gap > maxGap {
 		return false
 	}
+
 	for j := first; j < i; j++ {
 		if calls[j].Key == calls[i].Key {
 			return false
@@ -136,12 +139,15 @@ func (c *Conn) writeBundle(calls []backend.Call, g *bundling, first int) {
 			c.addKeys(kind(calls[i].Lock(0)))
 		}
 	}
+
+	// Both scripts take their keys by kind: all locks, then all labels, and so on.
 	keysPerLock := 1
 	addEach(lockKey)
 	if calls[first].LabelKey != "" {
 		keysPerLock++
 		addEach(labelKey)
 	}
+
 	if calls[first].Op == backend.Acquire {
 		c.scriptHead(acquireBundleScript, 3*g.sizes[first])
 		for i := range g.members(first) {
@@ -149,11 +155,12 @@ func (c *Conn) writeBundle(calls []backend.Call, g *bundling, first int) {
 		}
 		return
 	}
+
 	addEach(wakeKey)
 	addEach(queueKey)
 	addEach(endsKey)
 	c.scriptHead(releaseScript, 2+g.sizes[first])
-	c.words(0, keysPerLock)
+	c.words(0, keysPerLock) // 0 deletes the keys, instead of keeping them for a time
 	for i := range g.members(first) {
 		c.words(calls[i].Token)
 	}
@@ -168,14 +175,18 @@ func (c *Conn) readBundle(calls []backend.Call, replies []backend.Reply, g *bund
 	if v.kind != '-' && len(v.list) != g.sizes[first] {
 		return errProtocol
 	}
+
 	op := calls[first].Op
 	rest := v.list
 	for i := range g.members(first) {
 		r := &replies[i]
+		// An error is the answer to every call of the bundle. An ACL may have denied just one call's key, so after
+		// NOPERM each call is sent again by itself.
 		if readRefusal(&v, r) {
 			r.BundleDenied = bytes.HasPrefix(v.text, []byte("NOPERM"))
 			continue
 		}
+
 		if rest[0].kind == ':' {
 			readCode(op, rest[0].num, r)
 		} else {

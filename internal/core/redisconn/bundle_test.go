@@ -18,7 +18,7 @@ func freeCall(key, token string) backend.Call {
 	}
 }
 
-// bundles are the calls that go out as one, by their place in the batch.
+// bundles returns the indexes of the calls in each bundle of a batch.
 func bundles(calls []backend.Call) (all [][]int) {
 	g := bundling{}
 	g.plan(calls)
@@ -45,6 +45,7 @@ func TestABatchBundlesItsReleases(t *testing.T) {
 	for range maxGap + 1 {
 		far = append(far, redistest.Acquire("x", "t"))
 	}
+
 	kept := freeCall("k", "t")
 	labelled := freeCall("k", "t")
 	plain := freeCall("k", "t")
@@ -53,10 +54,12 @@ func TestABatchBundlesItsReleases(t *testing.T) {
 	plain.Queue = backend.Queue{}
 	several := freeCall("k", "t")
 	several.Also = []backend.Names{{Key: "b"}}
+
 	first := bundles(many)[0]
 	second := bundles(many)[1]
 	require.Len(t, first, maxBundle)
 	require.Len(t, second, 8)
+
 	for name, c := range map[string]struct {
 		calls []backend.Call
 		want  [][]int
@@ -81,12 +84,14 @@ func TestABatchBundlesCallsWithLabels(t *testing.T) {
 		c.LabelKey = "l:" + key
 		return c
 	}
+
 	a := labelledOf("a", "t")
 	b := labelledOf("b", "u")
 	require.Equal(t, [][]int{{0, 4}, {1, 5}, {2, 6}},
 		bundles([]backend.Call{a, free("c"), freeCall("d", "t"), redistest.Acquire("x", "t"), b, free("e"), freeCall("f", "t"), redistest.Acquire("y", "t")}))
 	require.Empty(t, bundles([]backend.Call{a, free("b"), b}), "no acquire passes the release of its lock")
 	require.Empty(t, bundles([]backend.Call{free("c"), a, free("a")}), "no release passes the acquire of its lock")
+
 	for name, change := range map[string]func(*backend.Call){
 		"fenced":     func(c *backend.Call) { c.FenceKey = "f" },
 		"in turn":    func(c *backend.Call) { c.InTurn = true },

@@ -8,6 +8,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/scripts"
 )
 
+// This file serves the in-memory node of the tests (package memnode), which thus gets the very commands that Redis
+// gets.
+
 // Codec runs calls on a server in this process, through the encoder and the decoder of a [Conn]. Each batch is written as
 // on a connection that has sent its scripts before, so no batch depends on an earlier one.
 type Codec struct {
@@ -37,21 +40,26 @@ func NewCodec(loaded []*scripts.Script) *Codec {
 
 // Do runs a batch, whose replies must be zeroed. serve executes one command, and appends its answer to out in RESP2.
 func (c *Codec) Do(calls []backend.Call, replies []backend.Reply, serve func(out []byte, command []string) []byte) error {
+	// A resumed call or a Seal in an earlier batch may have made the client forget scripts.
 	if len(c.client.known) < len(c.scripts) {
 		for _, sc := range c.scripts {
 			c.client.known[sc.SHA] = true
 		}
 	}
+
 	c.client.out = c.client.out[:0]
 	c.client.in = c.client.in[:0]
 	c.client.from = 0
 	c.answers.unread.Reset()
+
 	c.plan.plan(calls)
 	c.client.writeBatch(calls, &c.plan)
 	for rest := c.client.out; len(rest) > 0; {
 		rest = c.parseCommand(rest)
 		c.answers.unread.Write(serve(c.answers.unread.AvailableBuffer(), c.words))
 	}
+
+	// All answers have arrived. readBatch then sets no deadline, which c.answers would not support.
 	c.plan.buffered = true
 	return c.client.readBatch(calls, replies, &c.plan)
 }

@@ -76,6 +76,8 @@ func (c *Conn) Send(calls []backend.Call) {
 	c.last = p
 	c.commands = 0
 	c.inFlight <- p // before the write, so that Receive cannot mistake this batch's replies for unsolicited ones
+
+	// After a failed write the server may have half a command, so nothing more may be written.
 	if c.writeErr == nil {
 		c.writeBatch(calls, p)
 		c.writeErr = c.flush()
@@ -90,6 +92,7 @@ func (c *Conn) planBatch(calls []backend.Call) (p *plan) {
 	default:
 		p = new(plan)
 	}
+
 	p.setsName = c.name != ""
 	p.buffered = false
 	p.plan(calls)
@@ -102,14 +105,18 @@ func (c *Conn) writeBatch(calls []backend.Call, p *plan) {
 		c.command("client", "setname", c.name)
 		c.name = ""
 	}
+
+	// A server forgets all its scripts at once, so after one NOSCRIPT each script is sent with its source again.
 	for i := range calls {
 		if calls[i].Resumed {
-			clear(c.known) // a server forgets all scripts at once
+			clear(c.known)
 			break
 		}
 	}
+
 	for i := range calls {
 		c.call = &calls[i]
+		// The other members of a bundle are written with its first call.
 		switch {
 		case p.sizes[i] > 1:
 			c.writeBundle(calls, &p.bundling, i)
@@ -150,6 +157,8 @@ func (c *Conn) Await(d time.Duration) bool {
 	if p.err != nil || d <= 0 {
 		return false
 	}
+
+	// Nothing is parsed yet, so after a missed deadline Receive can go on with the same bytes.
 	if err := c.expect(d); err != nil {
 		return false
 	}
@@ -177,6 +186,7 @@ func (c *Conn) awaitWatch(d time.Duration) time.Duration {
 	if c.watch == nil {
 		return d
 	}
+
 	deadline := time.Now().Add(d)
 	timer := time.NewTimer(d)
 	defer timer.Stop()
@@ -203,6 +213,7 @@ func (c *Conn) Receive(calls []backend.Call, replies []backend.Reply) error {
 		}
 		c.explainHangUp = nil
 	}
+
 	select {
 	case c.spare <- p:
 	default:
@@ -214,6 +225,7 @@ func (c *Conn) Receive(calls []backend.Call, replies []backend.Reply) error {
 func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan) error {
 	err := p.err
 	if err == nil && !p.buffered {
+		// The read that Watch has begun uses the same buffer, and must return first.
 		err = os.ErrDeadlineExceeded
 		if left := c.awaitWatch(c.timeout); left > 0 {
 			err = c.expect(left)
@@ -222,6 +234,7 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 	if err == nil && p.setsName {
 		_, err = c.next(c.net) // locks work without the client name, so a refusal is ignored
 	}
+
 	for i := 0; err == nil && i < len(calls); i++ {
 		switch {
 		case p.sizes[i] > 1:
@@ -236,8 +249,11 @@ func (c *Conn) readBatch(calls []backend.Call, replies []backend.Reply, p *plan)
 			}
 		}
 	}
+
+	// Bytes that remain belong to the next batch. If there is none, the server has sent more replies than were
+	// requested.
 	if err == nil && c.from < len(c.in) && len(c.inFlight) == 0 {
-		return errProtocol // the server sent more replies than were requested
+		return errProtocol
 	}
 	return err
 }

@@ -70,6 +70,7 @@ func TestConnOps(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
 	require.NoError(t, redistest.Admin(t, s).LPush(t.Context(), "list", "x").Err())
+
 	stale := extendOf("a", "t1")
 	stale.NotAfter = 1
 	keep := releaseOf("a", "t1")
@@ -104,6 +105,7 @@ func TestConnOps(t *testing.T) {
 		r := redistest.Do(t, c, step.call)[0]
 		require.Equal(t, step.want, r.Code, "%v of %q by %q: %v", step.call.Op, step.call.Key, step.call.Token, r.Err)
 	}
+
 	r := redistest.Do(t, c, checkOf(), backend.Call{Op: backend.ReadType, Key: "a"}, backend.Call{Op: backend.ReadType, Key: "none"},
 		backend.Call{Op: backend.ReadType, Key: "list"}, labelledOf("d", "t4"), backend.Call{Op: backend.Read, Key: "d", LabelKey: "l:d"})
 	require.Equal(t, "two", r[0].Seal)
@@ -122,6 +124,7 @@ func TestConnScriptFlush(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, s)
 	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
+
 	for _, row := range []struct {
 		name   string
 		loaded []*scripts.Script // what the server knows again by the time of the batch
@@ -154,6 +157,7 @@ func TestConnScriptFlush(t *testing.T) {
 			if row.held != "" {
 				require.NoError(t, admin.Set(t.Context(), "k", row.held, time.Minute).Err())
 			}
+
 			for range 2 { // the second time it has the scripts again
 				require.Equal(t, row.want, redistest.Codes(redistest.Do(t, c, row.calls...)))
 				require.Equal(t, row.left, admin.Get(t.Context(), "k").Val())
@@ -232,6 +236,7 @@ func TestAFullServerGrantsNoLocksOverExpiredReaders(t *testing.T) {
 func TestConnRights(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, s)
+
 	for _, row := range []struct {
 		minus string
 		want  []string // in the error of the connection check; nil: it passes
@@ -251,6 +256,7 @@ func TestConnRights(t *testing.T) {
 			conn, err := New(&redis.Options{Addr: s.Addr(), Username: "app", Password: "hunter2"}).Dial(t.Context(), 5*time.Second)
 			require.NoError(t, err)
 			defer conn.Close()
+
 			r := redistest.Do(t, conn, backend.Call{Op: backend.Hello, SealKeys: backend.SealKeys{SealKey: "s", QuarantineKey: "q"}})[0]
 			if row.want != nil {
 				require.Equal(t, backend.Error, r.Code)
@@ -259,6 +265,7 @@ func TestConnRights(t *testing.T) {
 				}
 				return
 			}
+
 			require.Equal(t, backend.OK, r.Code, "%v", r.Err)
 			require.Equal(t, row.minus == "-info", r.InfoRefused != nil)
 			if row.kill == "" {
@@ -331,7 +338,7 @@ func TestConnCloseInFlight(t *testing.T) {
 	require.Error(t, backend.Do(c, []backend.Call{checkOf()}, make([]backend.Reply, 1)))
 }
 
-// The bar of the hot path, per pair on one node.
+// This test limits the allocations of an acquire and its release on one node.
 func TestConnAllocations(t *testing.T) {
 	s := redistest.Start(t, 1, redisproc.Options{})[0]
 	c := connTo(t, &redis.Options{Addr: s.Addr()}, 5*time.Second)
@@ -360,6 +367,7 @@ func TestBatchesInFlightKeepTheirOrderAndPlans(t *testing.T) {
 	const rounds, ahead = 200, 20
 	sent := make(chan batch, 2*rounds)
 	far := make(chan struct{})
+
 	go func() {
 		defer close(sent)
 		for i := range rounds {
@@ -379,6 +387,7 @@ func TestBatchesInFlightKeepTheirOrderAndPlans(t *testing.T) {
 			}
 		}
 	}()
+
 	<-far
 	for b := range sent {
 		r := make([]backend.Reply, len(b.calls))

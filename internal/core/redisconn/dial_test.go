@@ -55,6 +55,7 @@ func TestAnAddressThatIsSilentHoldsUpNobody(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), timeout)
 				defer cancel()
+
 				start := time.Now()
 				conn, err := race(ctx, timeout/2/time.Duration(len(c.addrs)), c.addrs, dropping("silent", "silent2", "silent3"))
 				require.LessOrEqual(t, time.Since(start), c.within)

@@ -40,6 +40,7 @@ func New(opt *redis.Options) *Dialer {
 	if opt.StreamingCredentialsProvider != nil {
 		o.CredentialsProviderContext = currentCredentials(opt.StreamingCredentialsProvider)
 	}
+
 	if o.Addr == "" {
 		o.Addr = "localhost:6379"
 	}
@@ -52,7 +53,8 @@ func New(opt *redis.Options) *Dialer {
 	if o.ClientName == "" {
 		o.ClientName = "redlock"
 	}
-	setForOneConnection(o) // for those who make a client from these options
+	setForOneConnection(o) // for callers that make a go-redis client from d.Options
+
 	d.name = o.Addr
 	if o.Network == "unix" {
 		d.name = "unix:" + o.Addr
@@ -79,6 +81,7 @@ func currentCredentials(p auth.StreamingCredentialsProvider) func(context.Contex
 		if unsubscribe != nil {
 			defer func() { err = errors.Join(err, unsubscribe()) }()
 		}
+
 		username, password = credentials.BasicAuth()
 		return username, password, nil
 	}
@@ -107,6 +110,8 @@ func (d *Dialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn,
 	if err != nil {
 		return nil, err
 	}
+
+	// go-redis has done its part, and the Conn speaks the protocol itself from here on.
 	s.login.end()
 	c := newConn(s.bare(), s.paced, hedge.Limit(ctx, timeout))
 	c.name = s.name
@@ -137,12 +142,16 @@ func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
 	s := c.socket
 	first := c.socket.name != ""
 	pipe := s.login.commands.Pipeline()
-	_ = pipe.BatchProcess(ctx, commands...)
+	_ = pipe.BatchProcess(ctx, commands...) // only queues the commands; Exec returns their errors
+
+	// The client name is sent with the first batch, which saves a round trip.
 	name := redis.NewStatusCmd(ctx, "client", "setname", s.name)
 	s.name = ""
 	if first {
 		_ = pipe.Process(ctx, name)
 	}
+
+	// go-redis sets no deadlines on this connection, so only closing it ends the wait.
 	request, timer := hedge.NewTimer(ctx)
 	timer.Expect(s.paced.timeout, s.paced.late)
 	keepOpen := context.AfterFunc(request, s.hangUp)
@@ -151,6 +160,7 @@ func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
 		err = context.Cause(request)
 	}
 	timer.Stop()
+
 	err = backend.WithoutArgs(err)
 	switch {
 	case name.Err() != nil && !slices.ContainsFunc(commands, func(c redis.Cmder) bool { return c.Err() != nil }):
@@ -172,6 +182,7 @@ func (d *Dialer) SealedElsewhere(ctx context.Context, key string, timeout time.D
 		return nil, err
 	}
 	defer c.Close()
+
 	info := redis.NewStringCmd(ctx, "info", "keyspace")
 	err = c.Run(ctx, info)
 	for line := range strings.Lines(info.Val()) {
@@ -179,6 +190,7 @@ func (d *Dialer) SealedElsewhere(ctx context.Context, key string, timeout time.D
 		if _, err := fmt.Sscanf(line, "db%d:", &db); err != nil || db == d.Options.DB {
 			continue
 		}
+
 		exists := redis.NewIntCmd(ctx, "exists", key)
 		if why := c.Run(ctx, redis.NewStatusCmd(ctx, "select", db), exists); why != nil {
 			err = cmp.Or(err, why)

@@ -101,8 +101,8 @@ func (w *twins) ask(calls []backend.Call) (replies [2][]backend.Reply) {
 	return replies
 }
 
-// slack is how far apart the two may be in what counts time: a key was set on the one so much
-// earlier, and is read there so much earlier.
+// slack returns how far the times in the two replies may differ, since each key is set and read on one before the
+// other.
 func (w *twins) slack() time.Duration { return slack + 2*w.slow }
 
 // compare runs a batch on both and demands the same replies.
@@ -132,6 +132,7 @@ func difference(a, b *backend.Reply, slack time.Duration) string {
 		}
 		return strings.Fields(err.Error())[0]
 	}
+
 	switch {
 	case a.Code != b.Code:
 		return "code"
@@ -218,7 +219,7 @@ func (w *twins) ttl() time.Duration {
 	return time.Duration(10+w.rnd.IntN(50)) * time.Second
 }
 
-// one makes a random call over few keys and tokens, so that they meet.
+// one makes a random call. It uses few keys and tokens, so that the calls conflict.
 func (w *twins) one() backend.Call {
 	pick := func(prefix string, n int) string { return prefix + strconv.Itoa(w.rnd.IntN(n)) }
 	key := pick("lock:", 4)
@@ -227,6 +228,7 @@ func (w *twins) one() backend.Call {
 		SealKeys: backend.SealKeys{SealKey: "redlock:seal:", QuarantineKey: "redlock:quarantine:"},
 	}
 	c.MarkKey = backend.MarkKey(key, c.Token)
+
 	if w.rnd.IntN(3) == 0 {
 		c.LabelKey = "redlock:l:" + key
 		c.Label = pick("label", 2)
@@ -237,6 +239,7 @@ func (w *twins) one() backend.Call {
 	if w.rnd.IntN(2) == 0 {
 		c.OriginKey = backend.OriginPrefix
 	}
+
 	switch w.rnd.IntN(22) {
 	case 21:
 		w.list(&c)
@@ -424,7 +427,7 @@ func (w *twins) replica(ctx context.Context) {
 	w.mem.Promote()
 }
 
-// state compares all that stands on both.
+// state compares all keys of both.
 func (w *twins) state(ctx context.Context) {
 	keys, err := w.admin.Keys(ctx, "*").Result()
 	require.NoError(w.t, err)

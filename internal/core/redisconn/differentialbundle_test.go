@@ -20,6 +20,7 @@ func TestDifferentialBundles(t *testing.T) {
 	w := newTwins(t, 1)
 	rnd := rand.New(rand.NewPCG(7, 7))
 	bundled := 0
+
 	for turn := range 400 {
 		var calls []backend.Call
 		for range 1 + rnd.IntN(30) {
@@ -39,7 +40,8 @@ func TestDifferentialBundles(t *testing.T) {
 			}
 			calls = append(calls, c)
 		}
-		if turn%50 == 25 { // what stands at some keys is no lock
+
+		if turn%50 == 25 { // some keys get a value of another type
 			w.admin.Del(t.Context(), "lock:1", backend.WakePrefix+"lock:2")
 			w.admin.RPush(t.Context(), "lock:1", "x")
 			w.admin.RPush(t.Context(), backend.WakePrefix+"lock:2", "x")
@@ -48,9 +50,11 @@ func TestDifferentialBundles(t *testing.T) {
 			w.mem.PutList("lock:1")
 			w.mem.PutList(backend.WakePrefix + "lock:2")
 		}
+
 		bundled += len(redisconn.Bundles(calls))
 		w.compare(calls)
 	}
+
 	require.Greater(t, bundled, 300)
 	w.state(t.Context())
 }
@@ -61,6 +65,7 @@ func TestBundlesDoWhatTheirCallsDoAlone(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(8, 8))
 	w.admin.RPush(t.Context(), "lock:0", "x")
 	w.mem.PutList("lock:0")
+
 	bundled := 0
 	for range 200 {
 		var calls []backend.Call
@@ -79,17 +84,20 @@ func TestBundlesDoWhatTheirCallsDoAlone(t *testing.T) {
 			calls = append(calls, c)
 		}
 		bundled += len(redisconn.Bundles(calls))
+
 		var together, alone []backend.Reply
 		w.step(func() { together = redistest.Do(t, w.conns[0], calls...) }, func() {
 			for _, c := range calls {
 				alone = append(alone, redistest.Do(t, w.conns[1], c)...)
 			}
 		})
+
 		for i := range calls {
 			require.Equal(t, alone[i], together[i], "call %d of %+v", i, calls)
 		}
 		w.state(t.Context())
 	}
+
 	require.Greater(t, bundled, 300)
 }
 

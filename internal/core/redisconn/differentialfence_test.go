@@ -52,6 +52,7 @@ func sameCounter(a, b string, slack time.Duration) bool {
 func TestDifferentialFence(t *testing.T) {
 	w := newTwins(t, 1)
 	now := time.Now().UnixMicro()
+
 	try := func(put string, c backend.Call) (real7, mem backend.Reply) {
 		t.Helper()
 		ctx := t.Context()
@@ -61,6 +62,7 @@ func TestDifferentialFence(t *testing.T) {
 			require.NoError(t, w.admin.Set(ctx, "f", put, 0).Err())
 			w.mem.Put("f", put, 0)
 		}
+
 		c.Key = "k"
 		c.Token = "t"
 		c.FenceKey = "f"
@@ -73,12 +75,14 @@ func TestDifferentialFence(t *testing.T) {
 		if c.Op == backend.Raise {
 			calls = []backend.Call{{Op: backend.Acquire, Key: "k", Token: "t", TTL: time.Minute}, c}
 		}
+
 		replies := w.ask(calls)
 		last := len(calls) - 1
 		require.Empty(t, difference(&replies[0][last], &replies[1][last], w.slack()))
 		w.state(ctx)
 		return replies[0][last], replies[1][last]
 	}
+
 	both := func(put string, c backend.Call, code backend.Code, fence int64) {
 		t.Helper()
 		for _, r := range func() []backend.Reply { a, b := try(put, c); return []backend.Reply{a, b} }() {
@@ -86,6 +90,7 @@ func TestDifferentialFence(t *testing.T) {
 			require.Equal(t, fence, r.Fence)
 		}
 	}
+
 	const far, most = 1 << 52, 1<<53 - 1<<40
 	acquire := backend.Call{Op: backend.Acquire}
 	both(fmt.Sprint(far), acquire, backend.OK, far+9)
@@ -99,6 +104,7 @@ func TestDifferentialFence(t *testing.T) {
 	if r, _ := try("", acquire); r.Fence >= acquire.Fence || r.Fence < now {
 		t.Fatalf("a proposal far ahead was taken: %d at %d", r.Fence, now)
 	}
+
 	raise := backend.Call{Op: backend.Raise, Fencing: backend.Fencing{Fence: now + 100_000_000, Limit: 50_000_000}}
 	both("", raise, backend.Ahead, 0)
 	both(fmt.Sprint(raise.Fence), raise, backend.Mine, 0)

@@ -23,7 +23,7 @@ func (w *twins) list(c *backend.Call) {
 	}
 }
 
-// byName leaves of the replies about lists, which say when each was in use last, the lists.
+// byName reduces the replies about lists to the lists, without the times of their last use.
 func (w *twins) byName(op backend.Op, replies ...*backend.Reply) {
 	if op != backend.Lists {
 		return

@@ -11,7 +11,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// entry returns one of few waiters for a lock, some of them deaf, with numbers in another order than the calls.
+// entry returns one of few waiters for a lock, some without a subscription, with numbers in another order than the
+// calls.
 func (w *twins) entry(key string) backend.Queue {
 	q := backend.Queue{
 		QueueKey: backend.QueuePrefix + key, EndsKey: backend.EndsPrefix + key, CounterKey: backend.QueueCounterPrefix + key, InTurn: true,
@@ -70,7 +71,7 @@ func (w *twins) strayQueue(key string) {
 	}
 }
 
-// sameQueuePosition says whether two places differ in nothing but their clocks.
+// sameQueuePosition reports whether two positions differ only in their times.
 func sameQueuePosition(a, b *backend.QueuePosition, slack time.Duration) bool {
 	if a == nil || b == nil {
 		return a == b
@@ -79,7 +80,7 @@ func sameQueuePosition(a, b *backend.QueuePosition, slack time.Duration) bool {
 	return a.Counter == b.Counter && a.Length == b.Length && a.Ahead == b.Ahead && near(a.Offer, b.Offer) && near(a.LegacySince, b.LegacySince) && (a.Wait-b.Wait).Abs() <= slack
 }
 
-// sameKeyState says whether two sights differ in nothing but their clocks.
+// sameKeyState reports whether two states differ only in their times.
 func sameKeyState(a, b backend.KeyState, slack time.Duration) bool {
 	if a.TTL >= 0 && b.TTL >= 0 && (a.TTL-b.TTL).Abs() <= slack {
 		a.TTL = b.TTL
@@ -111,10 +112,12 @@ func (w *twins) contender() backend.Call {
 		}
 		return c
 	}
+
 	c.Shared = w.rnd.IntN(3) == 0
 	if c.Shared {
 		return c
 	}
+
 	w.also(&c)
 	if w.rnd.IntN(2) == 0 {
 		c.LabelKey = backend.LabelKey(key)

@@ -42,12 +42,14 @@ func TestDifferentialTickets(t *testing.T) {
 		backend.TicketOffer, backend.TicketOffer, backend.TicketConfirm, backend.TicketRevoke, backend.TicketCut,
 		backend.TicketTake, backend.TicketTake, backend.TicketRestore, backend.TicketRestore,
 	}
+
 	codes := make(map[backend.Code]bool)
 	for i := range 150 {
 		key := "lock:" + strconv.Itoa(i)
 		read := backend.TicketCall(backend.TicketRead, key, "giver", "redlock:seal:")
 		w.compare([]backend.Call{{Op: backend.Acquire, Key: key, Token: "giver", TTL: w.ttl(), LabelKey: read.LabelKey, Label: "the web"}})
 		w.compare([]backend.Call{{Op: backend.Claim, ClaimKey: read.MarkerKey, Token: "giver", TTL: w.ttl()}})
+
 		for range 8 {
 			c := w.ticketCall(steps[w.rnd.IntN(len(steps))], key, "giver", w.pick("id", 2))
 			switch w.rnd.IntN(20) {
@@ -60,6 +62,7 @@ func TestDifferentialTickets(t *testing.T) {
 			case 4:
 				c = w.ticketCall(backend.TicketSpend, key, "giver", []string{backend.TicketUsed, backend.TicketVoid}[w.rnd.IntN(2)])
 			}
+
 			batch := []backend.Call{c, read}
 			for _, shown := range []string{key, read.RecordKey, read.MarkKey, read.LabelKey, read.MarkerKey} {
 				batch = append(batch, inspect.KeyCall(shown))
@@ -68,6 +71,7 @@ func TestDifferentialTickets(t *testing.T) {
 			codes[w.ask([]backend.Call{read})[0][0].Code] = true
 		}
 	}
+
 	require.Len(t, codes, 5, "every state was met")
 }
 
@@ -76,6 +80,7 @@ func TestDifferentialRecords(t *testing.T) {
 	w := newTwins(t, 1)
 	maybe := func(text string) string { return []string{"", text, text}[w.rnd.IntN(3)] }
 	codes := make(map[backend.Code]bool)
+
 	for range 600 {
 		keys := marker.KeysOf("lock:x", backend.RunPrefix, maybe(backend.HistoryPrefix))
 		var write *marker.RecordWrite
@@ -86,6 +91,7 @@ func TestDifferentialRecords(t *testing.T) {
 				write.HistoryTTL = w.ttl()
 			}
 		}
+
 		lock := backend.Call{Op: backend.Acquire, Key: keys.Lock, Token: w.pick("token", 2), TTL: w.ttl()}
 		if w.rnd.IntN(3) == 0 {
 			lock.Op = backend.Release
@@ -100,10 +106,12 @@ func TestDifferentialRecords(t *testing.T) {
 			lock.QueueKey = "redlock:q:lock:x"
 		}
 		w.compare([]backend.Call{lock})
+
 		replies := w.ask([]backend.Call{keys.Call("", maybe(w.pick("token", 2)), write)})
 		server, mem := replies[0][0], replies[1][0]
 		require.Empty(t, difference(&server, &mem, w.slack()))
 		codes[server.Code] = true
 	}
+
 	require.Len(t, codes, 3, "written, refused and read")
 }

@@ -29,6 +29,7 @@ func TestDifferentialRepeatedAcquire(t *testing.T) {
 		call.Token = "mine"
 		call.TTL = time.Minute
 		call.Repeated = true
+
 		extend := call
 		late := call
 		stranger := call
@@ -39,8 +40,10 @@ func TestDifferentialRepeatedAcquire(t *testing.T) {
 		if call.Shared {
 			stranger.Queue = backend.Queue{}
 		}
+
 		for _, conn := range w.conns {
 			require.Equal(t, []backend.Code{backend.OK, backend.Mine, backend.OK, backend.Held}, redistest.Codes(redistest.Do(t, conn, call, extend, late, stranger)), key)
+
 			timer := backend.Call{Op: backend.Acquire, Key: key + ":timer", Token: "timer", TTL: 2 * short}
 			redistest.Do(t, conn, timer)
 			require.Eventually(t, func() bool { return redistest.Do(t, conn, timer)[0].Code == backend.OK }, 5*time.Second, short)

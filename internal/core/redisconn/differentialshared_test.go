@@ -140,13 +140,13 @@ func TestDifferentialShared(t *testing.T) {
 	w.state(t.Context())
 }
 
-// One whose time is up is absent, and somebody else's set is left alone.
+// An expired reader counts as absent, and a foreign set is left alone.
 func TestDifferentialSharedEnds(t *testing.T) {
 	w := newTwins(t, 1)
 	s := &shareCalls{w: w}
 	do := s.do
 	write := backend.Call{Op: backend.Acquire, Token: "w"}
-	// One whose time is up goes with the next call, and the key with the last.
+	// The next call removes an expired reader, and the key goes with the last reader.
 	short := readCall("short")
 	short.TTL = 50 * time.Millisecond
 	require.Equal(t, backend.OK, do(readCall("a")))
@@ -159,7 +159,7 @@ func TestDifferentialSharedEnds(t *testing.T) {
 	s.until(backend.Call{Op: backend.ReadType, Key: "k"}, func(r backend.Reply) bool { return r.Type == "none" })
 	require.Equal(t, backend.OK, do(write))
 
-	// One with a long time that left, and one whose time is up, keep nobody out.
+	// Neither a reader with a long TTL that has left nor an expired one blocks the lock.
 	for _, gone := range []func(){
 		func() {
 			s.until(inspect.KeyCall("k"), func(r backend.Reply) bool { return inspect.StateIn(&r).Type == "none" })

@@ -99,8 +99,7 @@ func (h *twinHeard) String() string {
 	return fmt.Sprintf("in memory %v, real %v", h.mem.heard, h.real7.heard)
 }
 
-// Who is woken of those who wait for a lock in a Cluster's bucket: nobody is skipped,
-// since who hears it through another member is not counted.
+// In a Cluster's bucket no waiter is skipped, since PUBLISH does not count subscribers on other members.
 func TestDifferentialWakeInABucket(t *testing.T) {
 	w := newTwins(t, 1)
 	w.listen()

@@ -15,5 +15,18 @@
 //
 // Package memnode runs the same commands in memory, through a [Codec]. The differential tests here compare it with Redis.
 //
+// # Words
+//
+//   - A call is one operation, and may take several commands. A batch is the calls that are sent in one write. The
+//     server's answers to a call's commands make one reply, and a refusal is an answer that is an error.
+//   - A call is resumed when package node sends it again, because the server had forgotten its script or denied its bundle.
+//   - The connection check (Hello) asks a server what it is. The closing check (Check) ends a batch, and reads the
+//     server's role and seal. Package node decides by these whether the batch's replies count.
+//   - The seal is the key by which clients know that a server has lost no locks. While the quarantine key exists, the
+//     server does not vote. The term, the origin and the change record are stored beside the seal, and are opaque here.
+//   - A label is text that a holder shows to others, and a ticket hands a lock to another process.
+//   - The ledger is the sorted set from which cache mode restores evicted keys.
+//   - A request is late after the node timeout. If its context has overtime, it then goes on (package hedge).
+//
 // This package knows nothing of leases, votes or quorums.
 package redisconn

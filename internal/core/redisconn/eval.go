@@ -6,7 +6,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file writes and reads the calls whose script the caller has chosen.
+// This file writes and reads the calls whose script the caller has chosen (backend.Evaluation). Rare operations, such
+// as Break, thus need no code in this package.
 
 func (c *Conn) writeEval(e *backend.Evaluation) {
 	c.addKeys(e.Keys...)
@@ -24,11 +25,15 @@ func (c *Conn) readEval(e *backend.Evaluation, r *backend.Reply) error {
 	if readRefusal(&v, r) {
 		return nil
 	}
+
+	// The script never returns a result for which Outcome has no code. That answer may belong to another call, so the
+	// error ends the connection.
 	result := v.export()
 	code := e.Outcome(result)
-	if code == backend.None { // the answer may belong to another call
+	if code == backend.None {
 		return fmt.Errorf("unexpected reply to %s: %w", e.Script.Name, errProtocol)
 	}
+
 	r.Code = code
 	r.Result = result
 	return nil

@@ -53,6 +53,7 @@ func (p *paced) Write(b []byte) (int, error) {
 		if p.due.IsZero() {
 			limit *= firstAnswer
 		}
+
 		p.due = time.Now().Add(limit)
 		p.timer.Expect(limit, cmp.Or(p.silent, p.late))
 		defer p.expectCallback()
@@ -64,6 +65,7 @@ func (p *paced) Read(b []byte) (int, error) {
 	if p.timer == nil {
 		return p.Conn.Read(b)
 	}
+
 	p.timer.Expect(time.Until(p.due), cmp.Or(p.silent, p.late))
 	defer p.expectCallback()
 	n, err := p.Conn.Read(b)
@@ -86,8 +88,8 @@ type socket struct {
 	login    *login // nil before the login
 }
 
-// connect returns a connection that is authenticated and has its database selected. The last step is then. A provider's
-// token may expire on its way to the server, so a refused one gets a second try.
+// connect returns a connection that is authenticated and has its database selected. It runs lastStep on that
+// connection, under the time limits of the other steps.
 func (d *Dialer) connect(ctx context.Context, timeout time.Duration, lastStep func(*socket) error) (*socket, error) {
 	var loggingIn atomic.Bool
 	setUp := func(ctx context.Context, s *socket) error {
@@ -96,17 +98,22 @@ func (d *Dialer) connect(ctx context.Context, timeout time.Duration, lastStep fu
 				return d.explainHandshake(err)
 			}
 		}
+
 		loggingIn.Store(true)
 		if err := s.logIn(ctx); err != nil {
 			return explainWrongPassword(backend.WithoutArgs(err), s.login.username, s.login.password)
 		}
 		return lastStep(s)
 	}
+
+	// A provider's token may expire on its way to the server, so a refused one gets a second try.
 	s, err := d.open(ctx, timeout, setUp)
 	hasProvider := d.Options.CredentialsProvider != nil || d.Options.CredentialsProviderContext != nil
 	if isWrongPassword(err) && hasProvider {
 		s, err = d.open(ctx, timeout, setUp)
 	}
+
+	// A hang-up during the dial or the TLS handshake has its advice already.
 	if loggingIn.Load() {
 		err = d.explainHangUp(ctx, timeout, err)
 	}
@@ -118,29 +125,37 @@ func (d *Dialer) connect(ctx context.Context, timeout time.Duration, lastStep fu
 func (d *Dialer) open(ctx context.Context, timeout time.Duration, setUp func(context.Context, *socket) error) (*socket, error) {
 	ctx, timer := hedge.NewTimer(ctx)
 	defer timer.Stop()
+
 	var s *socket
 	var keepOpen func() bool
 	subject := d.Options.Addr
 	if hedge.HasOvertime(ctx) { // calls that hung for a subscription must not delay these
 		subject += " for renewals"
 	}
+
 	err := d.shared.Gate.Run(ctx, subject, func() error {
 		nc, err := d.dial(ctx, timer, timeout)
 		if err != nil {
 			return d.explainOpen(err)
 		}
+
 		late := lateError("read", &d.Options)
 		p := &paced{Conn: nc, timer: timer, timeout: timeout, late: late, silent: d.explainSilence(late)}
 		s = &socket{Conn: p, paced: p, dialer: d, name: d.Options.ClientName}
+
+		// Only closing the connection ends a read that blocks. During the login that must be hangUp, and not close.
 		defer context.AfterFunc(ctx, s.hangUp)()
 		p.expectCallback()
 		if err := setUp(ctx, s); err != nil {
 			s.close()
 			return err
 		}
+
+		// open may have returned already. Unless it calls keepOpen, the end of ctx closes the connection.
 		keepOpen = context.AfterFunc(ctx, s.close)
 		return nil
 	})
+
 	switch {
 	case errors.Is(err, usercode.ErrStuck):
 		return nil, &diag.Hinted{Err: diag.FromCallback("a callback", err), Do: callbackAdvice}
@@ -149,6 +164,8 @@ func (d *Dialer) open(ctx context.Context, timeout time.Duration, setUp func(con
 	case !keepOpen():
 		return nil, context.Cause(ctx)
 	}
+
+	// From here on, the user of the connection limits each request.
 	s.paced.timer = nil
 	return s, nil
 }
@@ -157,12 +174,15 @@ func (d *Dialer) open(ctx context.Context, timeout time.Duration, setUp func(con
 func (s *socket) encrypt(ctx context.Context) error {
 	opt := &s.dialer.Options
 	config := opt.TLSConfig.Clone()
-	if files, ok := config.ClientSessionCache.(interface{ Renew(*tls.Config) }); ok { // see config.tlsFiles
+	// Certificates from files are read again for each connection. Package config keeps their reader in this field,
+	// which survives every copy of the options.
+	if files, ok := config.ClientSessionCache.(interface{ Renew(*tls.Config) }); ok {
 		files.Renew(config)
 	}
 	if config.ServerName == "" {
 		config.ServerName, _, _ = net.SplitHostPort(opt.Addr)
 	}
+
 	secure := tls.Client(s.paced, config)
 	s.Conn = secure
 	return secure.HandshakeContext(ctx)

@@ -17,7 +17,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// This file implements the connection check and parses INFO.
+// This file implements the connection check (Hello), from which package node learns what a server is and whether it may
+// vote, and the shorter Identify, which is used to follow failovers. Both mostly parse INFO.
 
 // infoText is the text of an INFO reply. Its methods allocate, so the hot path uses field instead.
 type infoText []byte
@@ -62,7 +63,7 @@ func (c *Conn) readAll(replies []value, infoFrom, infoTo int, r *backend.Reply) 
 		if err != nil {
 			return err
 		}
-		replies[i] = v.clone()
+		replies[i] = v.clone() // the next read reuses the buffer
 	}
 	return nil
 }
@@ -95,6 +96,7 @@ func (c *Conn) writeHello(k *backend.Call) {
 		clients = noSection
 		stats = noSection
 	}
+
 	c.command("info", clients)
 	c.command("client", "id")
 	c.command("client", "info")
@@ -102,11 +104,15 @@ func (c *Conn) writeHello(k *backend.Call) {
 	for _, section := range [...]string{"server", "memory", "persistence", "replication", stats} {
 		c.command("info", section)
 	}
+
+	// The connection that a Cluster's buckets share has no seal, and its user may have no right to other keys.
 	if k.SealKey == "" {
 		c.command("eval", idleScript.Source, 0)
 		c.command("evalsha", idleScript.SHA, 0)
 		return
 	}
+
+	// The scripts take the quarantine key in place of a key that is not needed.
 	none := k.QuarantineKey
 	term := cmp.Or(k.TermKey, none)
 	origin := cmp.Or(k.OriginKey, none)
@@ -128,11 +134,13 @@ func (c *Conn) readHello(k *backend.Call, r *backend.Reply) error {
 		return err
 	}
 	clients := infoText(load.clone().text)
+
 	var replies [helloReplies]value
 	if err := c.readAll(replies[:], atServer, atEval, r); err != nil {
 		return err
 	}
 	readGreeting(replies, k.SealKey != "", r)
+
 	if r.Facts != nil {
 		r.Facts.Clients = int(clients.number("connected_clients") + clients.number("cluster_connections"))
 		r.Facts.MaxClients = int(clients.number("maxclients"))
@@ -149,18 +157,22 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	memory := infoText(replies[atMemory].text)
 	persistence := infoText(replies[atPersistence].text)
 	replication := infoText(replies[atReplication].text)
+
 	f := &backend.Facts{MinReplicas: goodReplicas(replication), ClientID: id.num}
 	// CLIENT ID may be refused even if everything else works.
 	f.KillRefused = errors.Join(id.refusal(), client.refusal())
 	if client.kind == '$' {
 		f.Addr = clientAddr(string(client.text))
 	}
+
+	// A sentinel refuses most of the commands, so recognize it before those errors hide the cause.
 	readServer(server, f)
 	if f.Mode == "sentinel" || isLockedSentinel(&replies) {
 		r.Code = backend.Error
-		r.Err = diag.ErrSentinel // a sentinel lacks most of the commands
+		r.Err = diag.ErrSentinel
 		return
 	}
+
 	for i := atTime; i < atEval; i++ {
 		if readRefusal(&replies[i], r) {
 			return
@@ -175,11 +187,14 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 			return
 		}
 	}
+
+	// look.lua returns five values, and seal.lua six.
 	seal := &replies[atEval]
 	if sealed && len(seal.list) != 5 && len(seal.list) != 6 {
 		setUnexpected(backend.Hello, r)
 		return
 	}
+
 	f.Time = timeOf(now)
 	f.MaxMemory = -1
 	f.Policy = memory.text("maxmemory_policy")
@@ -193,10 +208,13 @@ func readGreeting(replies [helloReplies]value, sealed bool, r *backend.Reply) {
 	f.LostReplica = hasLostReplica(replication, stats)
 	// A master that restarted from its snapshot also has a master_replid2, but has received no replication traffic.
 	f.Promoted = formerID(replication) != "" && stats.text("total_net_repl_input_bytes") != "0"
+
 	r.Code = backend.OK
 	r.Facts = f
 	if sealed {
-		r.QuarantineBound = clock.Of(seal.list[0].num, time.Millisecond) // 0 from seal.lua, which has made the cut
+		// look.lua returns the most that can be left of the quarantine. seal.lua has already cut the quarantine to that
+		// bound, and returns 0 here.
+		r.QuarantineBound = clock.Of(seal.list[0].num, time.Millisecond)
 		readSealed(seal.list, r)
 	}
 	readRole(replication, r)
@@ -218,9 +236,11 @@ const replicaGoneAfter = 5 * time.Second
 // hasLostReplica reports whether a replica may ever have left the server. Each link to a replica begins with one
 // synchronization, so none has ended if there are as many links as synchronizations.
 func hasLostReplica(replication, stats infoText) bool {
+	// A server that hides its statistics cannot show that no replica has left.
 	if stats.text("sync_full") == "" || longestSilence(replication) >= replicaGoneAfter {
 		return true
 	}
+
 	links := replication.number("connected_slaves")
 	if links == 0 && replication.text("repl_backlog_active") == "1" { // CONFIG RESETSTAT leaves the backlog
 		return true
@@ -240,6 +260,7 @@ func (c *Conn) writeIdentify(k *backend.Call) {
 
 // readIdentify reads the answers to an Identify call.
 func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
+	// The answers are to INFO server and replication, and with Evictions to INFO stats and TIME.
 	replies := make([]value, 4)
 	if !k.Evictions {
 		replies = replies[:2]
@@ -247,6 +268,7 @@ func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 	if err := c.readAll(replies, 0, 3, r); err != nil {
 		return err
 	}
+
 	for i := range replies {
 		if readRefusal(&replies[i], r) {
 			return nil
@@ -256,6 +278,7 @@ func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 		r.Evicted = evicted(replies[2].text)
 		r.Time = timeOf(&replies[3])
 	}
+
 	server := infoText(replies[0].text)
 	replication := infoText(replies[1].text)
 	r.Code = backend.OK
@@ -310,6 +333,8 @@ func scriptsNeeded(err error) error {
 
 // readSealed reads the seal and the quarantine from the answer of seal.lua or look.lua.
 func readSealed(v []value, r *backend.Reply) {
+	// After the first value come the seal, the quarantine's ms, the term, the origin and, from seal.lua, the change
+	// record.
 	r.Seal = v[1].word()
 	addQuarantine(r, v[2].num)
 	r.Term = v[3].word()
@@ -326,6 +351,7 @@ func addQuarantine(r *backend.Reply, millis int64) {
 	}
 
 	left := clock.Of(millis, time.Millisecond)
+	// A clock that was set back has prolonged the key beyond what the quarantine needs.
 	if bound := r.QuarantineBound; bound > 0 && left > bound {
 		r.QuarantineExcess = left - bound
 		left = bound
@@ -389,6 +415,7 @@ func replicas(replication infoText) (all []map[string]string) {
 		if text == "" {
 			break
 		}
+
 		fields := make(map[string]string)
 		for word := range strings.SplitSeq(text, ",") {
 			name, value, _ := strings.Cut(word, "=")

@@ -16,6 +16,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
+// This file adds advice to the errors of connecting. A wrong port, a wrong choice of TLS and a stopped server all show
+// as EOF or as a timeout, which alone does not tell the user what to change.
+
 // isHangUp reports whether err says that the other side has closed the connection.
 func isHangUp(err error) bool {
 	return !diag.IsFromCallback(err) && (errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE))
@@ -43,6 +46,7 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 		return err
 	}
 	err = fmt.Errorf("the server hung up: %w", err)
+
 	if d.speaksTLS() && d.hasAnswered() {
 		return &diag.Hinted{Err: err, Do: stoppedAdvice + ", or no longer trusts the client's certificate"}
 	}
@@ -50,9 +54,13 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 		return &diag.Hinted{Err: err, Do: "over TLS a server hangs up like this on a client without a certificate that it trusts, and a proxy when its server is down: " +
 			"start that server, or give " + diag.ClientCertificate()}
 	}
+
+	// The server's own reason is better than a guess.
 	if message := d.readCloseReason(ctx, timeout); message != "" {
 		return errors.New(message)
 	}
+
+	// The advice on ports and TLS does not apply to a Unix socket.
 	if d.Options.Network == "unix" {
 		return err
 	}
@@ -68,7 +76,7 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 func (d *Dialer) explainSilence(late error) error {
 	do := "see whether the server hangs or is cut off, or " + diag.MoreTime()
 	switch {
-	case d.hasAnswered():
+	case d.hasAnswered(): // the port and the choice of TLS were right before
 	case d.speaksTLS():
 		do = "if the server speaks no TLS on its port, give its TLS port, or " + diag.WithoutTLS() + ", and otherwise " + do
 	case d.Options.Network != "unix":
@@ -81,7 +89,7 @@ func (d *Dialer) explainSilence(late error) error {
 func (d *Dialer) checkFirstByte(b byte) error {
 	const tlsAlert = 0x15
 	switch {
-	case strings.IndexByte("+-:$*%", b) >= 0:
+	case strings.IndexByte("+-:$*%", b) >= 0: // the type markers of RESP
 		return nil
 	case b == tlsAlert:
 		return &diag.Hinted{Err: errors.New("the port requires TLS"), Do: d.withTLS()}
@@ -100,6 +108,7 @@ func explainWrongPassword(err error, username, password string) error {
 	if !isWrongPassword(err) {
 		return err
 	}
+
 	var has string
 	switch {
 	case strings.ContainsAny(password, "\r\n"):
@@ -129,10 +138,11 @@ func (d *Dialer) readCloseReason(ctx context.Context, timeout time.Duration) str
 		return ""
 	}
 	defer nc.close()
+
 	if err := nc.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return ""
 	}
-	line, _ := bufio.NewReader(io.LimitReader(nc, 4<<10)).ReadString('\n')
+	line, _ := bufio.NewReader(io.LimitReader(nc, 4<<10)).ReadString('\n') // whatever has arrived before an error will do
 	message, refused := strings.CutPrefix(line, "-")
 	if !refused {
 		return ""

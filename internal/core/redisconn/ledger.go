@@ -8,7 +8,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/scripts"
 )
 
-// This file writes and reads what a LedgerKey adds to a call: the wrapper of its script, and the ledger's part of a check.
+// This file implements the client's side of cache mode, in which the server may evict locks. A wrapper around each
+// script (lib/ledger.lua) copies the keys to the ledger, and puts evicted ones back. Each check also reads whether the
+// ledger itself was lost. backend/ledger.go has the format.
 
 // keptKey is one of a script's keys that the ledger keeps.
 type keptKey struct {
@@ -52,7 +54,10 @@ func (c *Conn) writeReleaseInCacheMode(k *backend.Call) {
 // wrappedHead is scriptHead for a script inside lib/ledger.lua, whose arguments come first.
 func (c *Conn) wrappedHead(k *backend.Call, sc *scripts.Script, args int) {
 	c.addKeys(k.LedgerKey)
+	// The wrapper takes three arguments, and three more for each kept key.
 	c.plainHead(sc.Wrapped(), 3+3*len(c.kept)+args)
+
+	// The first two are the caller's token, and "1" if the script ends that token's hold.
 	switch k.Op {
 	case backend.Acquire, backend.Extend:
 		c.words(k.Token, "")
@@ -63,6 +68,7 @@ func (c *Conn) wrappedHead(k *backend.Call, sc *scripts.Script, args int) {
 	default:
 		c.words("", "")
 	}
+
 	c.words(3 * len(c.kept))
 	for _, key := range c.kept {
 		c.words(key.place, string(key.how), key.score)
@@ -95,6 +101,8 @@ func (c *Conn) readLedgerCheck(r *backend.Reply) error {
 	if !failed {
 		failed = readRefusal(&v, r)
 	}
+
+	// The second answer must be read even after a refusal, or the next call would take it for its own.
 	v, err = c.next(c.net)
 	if err != nil || failed {
 		return err
@@ -102,10 +110,14 @@ func (c *Conn) readLedgerCheck(r *backend.Reply) error {
 	if readRefusal(&v, r) {
 		return nil
 	}
+
+	// Without the member "" the ledger was evicted. Locks may be lost with it, so the node must not vote.
 	if v.kind == null {
 		r.LedgerLost = true //mutant:LedgerUnchecked false
 		return nil
 	}
+
+	// The score is minus the end of the quarantine, in ms. This copy counts even if the quarantine key was evicted.
 	score, err := strconv.ParseFloat(string(v.text), 64)
 	if err != nil {
 		return errProtocol

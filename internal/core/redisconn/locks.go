@@ -6,9 +6,12 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file writes the calls that take one lock or several alike.
+// This file writes the commands that acquire, renew, read and release locks. A call may have several locks, and the
+// scripts take their keys by kind: all locks, then all labels, and so on. The header of each script has the order.
 
-// The kinds of key that a lock has.
+// The kinds of key that a lock has. Break leaves a mark, so that no renewal sets the lock again. The fence key is the
+// counter of the fencing tokens. The wake key lists the waiters of older clients. The queue has the waiters by number,
+// and the ends key has them by expiry.
 func lockKey(n backend.Names) string  { return n.Key }
 func labelKey(n backend.Names) string { return n.LabelKey }
 func markKey(n backend.Names) string  { return n.MarkKey }
@@ -34,31 +37,38 @@ func (c *Conn) addEachIfUsed(k *backend.Call, kind func(backend.Names) string) {
 // isPlainAcquire reports whether SET NX PX does all that the Acquire k asks for.
 func isPlainAcquire(k *backend.Call) bool {
 	hasOtherKeys := k.LabelKey != "" || k.FenceKey != "" || k.Locks() > 1
+	// A repeated acquire may find its own token, which SET NX would report as another holder's.
 	readsFirst := k.Repeated || k.From != "" || heedsQueue(k)
 	return !hasOtherKeys && !readsFirst
 }
 
 func (c *Conn) writeAcquire(k *backend.Call) {
+	// In cache mode a plain SET would grant a lock whose key was evicted, and which only the ledger still has.
 	if isPlainAcquire(k) && k.LedgerKey != "" { //mutant:PlainSet false
 		c.writeSetInCacheMode(k)
 		return
 	}
+
+	// This is the acquire of the Redlock algorithm.
 	if isPlainAcquire(k) {
 		c.command("set", k.Key, k.Token, "nx", "px", ms(k.TTL))
 		return
 	}
+
 	if k.Shared {
 		c.addKeys(k.Key, k.ClaimKey)
 		c.scriptInTurn(k, acquireSharedScript, k.Token, ms(k.TTL))
 		return
 	}
+
 	c.addEach(k, lockKey)
 	c.addEachIfUsed(k, fenceKey)
 	c.addEachIfUsed(k, labelKey)
 	args := []any{k.Token, ms(k.TTL), k.Label, k.Locks(), k.Fence, k.Block, ms(k.FenceTTL)}
 	if k.FenceKey == "" {
-		args = args[:4]
+		args = args[:4] // the rest concerns the fencing token
 	}
+
 	if k.InTurn {
 		c.scriptInTurn(k, acquireInTurnScript, args...)
 		return
@@ -69,6 +79,7 @@ func (c *Conn) writeAcquire(k *backend.Call) {
 func (c *Conn) writeExtend(k *backend.Call) {
 	c.addEach(k, lockKey)
 	c.addEach(k, markKey)
+
 	switch {
 	case k.Shared:
 		c.script(extendSharedScript, k.Token, ms(k.TTL), k.NotAfter)
@@ -80,6 +91,7 @@ func (c *Conn) writeExtend(k *backend.Call) {
 	}
 }
 
+// writeRaise writes a fencing token back to the locks' counters, so that the next holder gets a higher one.
 func (c *Conn) writeRaise(k *backend.Call) {
 	c.addEach(k, lockKey)
 	c.addEach(k, fenceKey)
@@ -92,6 +104,7 @@ func (c *Conn) writeRead(k *backend.Call) {
 		c.script(permitsScript)
 		return
 	}
+
 	c.addEachIfUsed(k, labelKey)
 	c.script(readScript, k.Locks())
 }
@@ -103,16 +116,21 @@ func (c *Conn) writeRelease(k *backend.Call) {
 		c.script(releaseSharedScript, k.Token, ms(k.KeepFor), ms(k.MaxTTL))
 		return
 	}
+
 	c.addEachIfUsed(k, labelKey)
 	if k.Locks() == 1 { // a multi-lock has no crash marker
 		c.addUsedKeys(k.MarkerKey)
 	}
 	keysPerLock := len(c.keys) / k.Locks()
 	c.addWaiterKeys(k)
+
+	// This script does the same as release.lua inside the ledger's wrapper, in half the time.
 	if k.LedgerKey != "" && k.LabelKey == "" && isUsualRelease(k) {
 		c.writeReleaseInCacheMode(k)
 		return
 	}
+
+	// release.lua also serves bundles of several holders, so it takes a token for each lock.
 	c.scriptHead(releaseScript, 2+k.Locks())
 	c.words(ms(k.KeepFor), keysPerLock)
 	for range k.Locks() {
@@ -137,6 +155,8 @@ func readFreed(locks []value, r *backend.Reply) {
 	if slices.ContainsFunc(locks, func(v value) bool { return v.kind != ':' || v.num < 0 || v.num > 3 }) {
 		return
 	}
+
+	// Each number is a sum: 1 if the lock was released, and 2 if an older client's waiter was woken.
 	r.Code = backend.Deleted
 	for i := range locks {
 		if locks[i].num&1 == 0 {

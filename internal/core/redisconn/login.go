@@ -14,7 +14,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
-// This file lets go-redis authenticate a connection, without an error or a new series in the application's metrics.
+// This file lets go-redis authenticate a connection that handshake.go has opened, since the user's OnConnect needs a
+// go-redis connection. The application may collect go-redis' metrics, and the login adds no error and no new series to
+// those.
 
 // loginClient returns the go-redis client for all logins of the process, since every client has series of its own. It
 // finds each login in the context. Only its Pub/Sub side is used: that dials with the caller's context, pools nothing,
@@ -64,12 +66,14 @@ func loginOf(ctx context.Context) *login { return ctx.Value(loginKey{}).(*login)
 
 // logIn authenticates, selects the database and runs the user's OnConnect.
 func (s *socket) logIn(ctx context.Context) (err error) {
+	// Without channels, Subscribe does not connect yet.
 	l := &login{socket: s, pubsub: loginClient().Subscribe(ctx)}
 	s.login = l
 	l.username, l.password, err = s.credentials(ctx)
 	if err != nil {
 		return diag.FromCallback("the credentials provider", err)
 	}
+
 	// go-redis connects only in order to send a command. finish mutes that, which saves a round trip.
 	err = l.pubsub.Ping(context.WithValue(ctx, loginKey{}, l))
 	l.muted = false
@@ -97,9 +101,11 @@ func (s *socket) credentials(ctx context.Context) (username, password string, er
 // finish runs the steps after the authentication.
 func (l *login) finish(ctx context.Context, cn *redis.Conn) error {
 	l.accepted = true
+	// Read and Write have hidden this error from go-redis.
 	if l.broken != nil {
 		return l.broken
 	}
+
 	if db := l.dialer.Options.DB; db > 0 {
 		if err := l.do("select", db); err != nil {
 			return err
@@ -108,6 +114,8 @@ func (l *login) finish(ctx context.Context, cn *redis.Conn) error {
 	if err := l.runOnConnect(ctx, cn); err != nil {
 		return err
 	}
+
+	// go-redis sends its PING next, whose answer nobody would read.
 	l.commands = cn
 	l.muted = true
 	return nil
@@ -120,9 +128,11 @@ func (s *socket) runOnConnect(ctx context.Context, cn *redis.Conn) error {
 	if own == nil {
 		return nil
 	}
+
 	if err := s.setName(); err != nil {
 		return err
 	}
+
 	ctx, done := s.dialer.shared.Gate.Limit(ctx, "OnConnect "+s.dialer.Options.Addr, s.paced.callbackTime())
 	defer done()
 	if err := own(ctx, cn); err != nil {
@@ -152,6 +162,7 @@ func (l *login) Write(b []byte) (int, error) {
 	if l.muted {
 		return len(b), nil
 	}
+
 	n, err := l.socket.Write(b)
 	if err != nil && !l.answered {
 		l.broken = err
@@ -167,6 +178,7 @@ func (l *login) Read(b []byte) (n int, err error) {
 	if l.answered {
 		return l.socket.Read(b)
 	}
+
 	if l.broken == nil {
 		n, l.broken = l.socket.Read(b)
 	}
@@ -178,6 +190,7 @@ func (l *login) Read(b []byte) (n int, err error) {
 			l.dialer.noteAnswer()
 		}
 	}
+
 	l.answered = n > 0
 	if l.answered || l.broken == nil {
 		return n, nil

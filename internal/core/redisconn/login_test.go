@@ -70,6 +70,7 @@ func TestACallbackThatHangsIsLeftBehind(t *testing.T) {
 							<-t.Context().Done()
 						}
 					})
+
 					d := New(opt)
 					for began := time.Now(); time.Since(began) < time.Hour; time.Sleep(10 * time.Second) {
 						_, err := connect(t.Context(), d, 250*time.Millisecond)
@@ -77,10 +78,12 @@ func TestACallbackThatHangsIsLeftBehind(t *testing.T) {
 						require.ErrorContains(t, err, "has not returned")
 					}
 					require.LessOrEqual(t, calls.Load(), int32(25))
+
 					fixed.Store(true)
 					end, err := connectors["Dial"](hedge.Patient(t.Context()), d, stepTimeout)
 					end()
 					require.NoError(t, err, "a connection for renewals does not wait for the others")
+
 					time.Sleep(5 * time.Minute)
 					end, err = connectors["Dial"](t.Context(), d, stepTimeout)
 					end()

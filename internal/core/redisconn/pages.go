@@ -6,6 +6,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
+// This file lists keys with SCAN, one page for each call. Redis begins and ends a scan with the cursor "0", and package
+// backend with "".
+
 // writeKeys appends the SCAN for one page of keys.
 func (c *Conn) writeKeys(k *backend.Call) {
 	c.command("scan", cmp.Or(k.Value, "0"), "match", k.Match, "count", backend.PageKeys)
@@ -20,6 +23,8 @@ func (c *Conn) readKeys(r *backend.Reply) error {
 	if readRefusal(&v, r) {
 		return nil
 	}
+
+	// The answer is the next cursor and the keys.
 	if len(v.list) != 2 {
 		return errProtocol
 	}

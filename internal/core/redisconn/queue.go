@@ -10,7 +10,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/scripts"
 )
 
-// This file writes and reads the calls about a lock's queue.
+// This file writes and reads the calls about the queue in which a lock's waiters take turns (backend/queue.go). It also
+// decodes the states of locks, from which a waiter learns who holds them and for how long.
 
 // heedsQueue reports whether k is an Acquire whose script is prefixed with turn.lua.
 func heedsQueue(k *backend.Call) bool {
@@ -21,6 +22,7 @@ func heedsQueue(k *backend.Call) bool {
 func (c *Conn) writeQueue(k *backend.Call) {
 	switch none := k.QueueKey; k.Op {
 	case backend.Register:
+		// register.lua takes the queue key in place of a key that is not needed.
 		c.addKeys(k.Key, k.QueueKey, k.EndsKey, cmp.Or(k.CounterKey, none), cmp.Or(k.WakeKey, none), cmp.Or(k.ClaimKey, none), cmp.Or(k.LabelKey, none))
 		c.script(registerScript, k.Who, k.Number, ms(k.Lease), k.EntryInfo, k.LastEntryInfo, k.Highest, max(k.Count, 1))
 	case backend.Leave:
@@ -41,10 +43,12 @@ func (c *Conn) scriptInTurn(k *backend.Call, sc *scripts.Script, args ...any) {
 		lock := k.Lock(i)
 		c.addKeys(lock.QueueKey, lock.EndsKey)
 	}
+
 	reader := 0
 	if k.Shared {
 		reader = 1
 	}
+
 	c.scriptHead(sc, len(args)+4)
 	c.words(args...)
 	c.words(k.Who, k.Number, k.Locks(), reader)
@@ -52,6 +56,7 @@ func (c *Conn) scriptInTurn(k *backend.Call, sc *scripts.Script, args ...any) {
 
 // readQueuePosition reads register.lua.
 func readQueuePosition(v []value, r *backend.Reply) {
+	// The answer is six numbers and the lock's state. Lua's numbers are exact only below 2^53.
 	if len(v) != 7 {
 		return
 	}
@@ -60,6 +65,7 @@ func readQueuePosition(v []value, r *backend.Reply) {
 			return
 		}
 	}
+
 	position := &backend.QueuePosition{
 		Offer: v[0].num, Counter: v[1].num, Length: int(min(v[2].num, math.MaxInt32)), Ahead: int(min(v[3].num, math.MaxInt32)),
 		Wait: clock.Of(v[4].num, time.Millisecond), LegacySince: v[5].num,
@@ -69,6 +75,7 @@ func readQueuePosition(v []value, r *backend.Reply) {
 
 // readBlocked reads how acquire.lua refuses several locks.
 func readBlocked(v []value, locks int, r *backend.Reply) {
+	// The answer is 0, the server's time, and the states of the locks that are not free.
 	if len(v) == 3 && v[0].kind == ':' && v[0].num == 0 && v[1].kind == ':' {
 		readSeen(&v[2], locks, backend.Reply{Code: backend.Held, Time: v[1].num}, r)
 	}
@@ -86,6 +93,8 @@ func readSeen(v *value, locks int, reply backend.Reply, r *backend.Reply) {
 		last = state.Index
 		reply.Seen = append(reply.Seen, state)
 	}
+
+	// An answer that is no array has no elements either, but must not pass for locks that are all free.
 	if v.kind == '*' {
 		*r = reply
 	}
@@ -105,11 +114,12 @@ func readTokens(values []value, locks int, r *backend.Reply) {
 	if len(values) != locks {
 		return
 	}
+
 	seen := make([]backend.KeyState, 0, locks)
 	for i := range values {
 		switch v := &values[i]; v.kind {
-		case null:
-		case '$':
+		case null: // the lock is free
+		case '$': // only the token; the script reads the TTL of just the oldest one
 			seen = append(seen, backend.KeyState{Index: i, Type: "string", Token: v.word(), Untimed: true})
 		default:
 			state, ok := keyStateOf(v.list, locks)

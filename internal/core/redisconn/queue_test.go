@@ -30,11 +30,13 @@ func TestTheCostOfAGrantDoesNotGrowWithTheQueue(t *testing.T) {
 			c.Lease = time.Hour
 			batch = append(batch, onQueue(c))
 		}
+
 		redistest.Do(t, conn, batch...)
 		require.NoError(t, admin.ConfigResetStat(t.Context()).Err())
 		for _, c := range round(batch[length].Who) {
 			require.NoError(t, redistest.Do(t, conn, onQueue(c))[0].Err)
 		}
+
 		for _, found := range calls.FindAllStringSubmatch(admin.Info(t.Context(), "commandstats").Val(), -1) {
 			n, err := strconv.Atoi(found[2])
 			require.NoError(t, err)
@@ -43,6 +45,7 @@ func TestTheCostOfAGrantDoesNotGrowWithTheQueue(t *testing.T) {
 		require.Positive(t, commands)
 		return commands
 	}
+
 	grant := func(last string) []backend.Call {
 		return []backend.Call{entering(last, 1<<40), freeing("holder"), trying("t", last, 1<<40), trying("t", "c.1w", 1), leaving("c.1w")}
 	}
@@ -51,11 +54,12 @@ func TestTheCostOfAGrantDoesNotGrowWithTheQueue(t *testing.T) {
 	require.Equal(t, cost(20, backend.RoleReader, poll), cost(500, backend.RoleReader, poll))
 }
 
-// The caller indexes its locks by a Sight, so no other shape than the scripts' may pass.
+// The caller indexes its locks by KeyState.Index, so no other shape than the scripts' may pass.
 func TestStrangeAnswersOfTheQueueAreErrors(t *testing.T) {
 	keyState := func(index int) string {
 		return fmt.Sprintf("*5\r\n:%d\r\n%s:5\r\n%s%s", index, redisconn.Bulk("string"), redisconn.Bulk("t"), redisconn.Bulk(""))
 	}
+
 	read := backend.Call{Op: backend.Read, Also: []backend.Names{namesOf("j")}}
 	all := read
 	all.Op = backend.Acquire
@@ -80,6 +84,7 @@ func TestStrangeAnswersOfTheQueueAreErrors(t *testing.T) {
 		conn, _ := redisconn.Scripted(c.says)
 		require.Equal(t, c.want, redistest.Do(t, conn, onQueue(c.call))[0].Code, name)
 	}
+
 	conn, _ := redisconn.Scripted("+OK\r\n")
 	require.ErrorIs(t, backend.Do(conn, []backend.Call{onQueue(trying("t", "", 0))}, make([]backend.Reply, 1)), redisconn.ErrProtocol)
 }

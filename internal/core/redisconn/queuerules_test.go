@@ -533,7 +533,7 @@ func TestNotifyWakesTheFirstEntries(t *testing.T) {
 	require.Empty(t, q.holder("k"))
 }
 
-// Waking is a courtesy.
+// A release must succeed even if its wake-up is refused.
 func TestAUserThatCannotWakeReleases(t *testing.T) {
 	q := newRules(t)
 	q.stand("c.1w")

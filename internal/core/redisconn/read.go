@@ -9,7 +9,10 @@ import (
 )
 
 // This file turns the server's answers into replies. The server is not trusted: an answer of an unexpected shape is an
-// error, never a vote.
+// error, never a vote. The header of each script says what its numbers mean.
+//
+// A refusal is recorded in the reply, and the call's other answers are still read, or the next call would take them for
+// its own. An error that is returned ends the connection.
 
 // read reads the answers to the call k into r. After an error the connection is unusable.
 func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
@@ -29,6 +32,8 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	case backend.Keys:
 		return c.readKeys(r)
 	}
+
+	// Every other call has a single answer.
 	v, err := c.next(c.net)
 	if err != nil {
 		return err
@@ -36,10 +41,11 @@ func (c *Conn) read(k *backend.Call, r *backend.Reply) error {
 	if readRefusal(&v, r) {
 		return nil
 	}
+
 	switch shape := shapeOf(k, &v); {
-	case k.Op == backend.Try && v.kind == null:
+	case k.Op == backend.Try && v.kind == null: // SET XX was accepted, and found no key
 		r.Code = backend.OK
-	case heedsQueue(k) && v.kind == '+' && string(v.text) == "QUEUED":
+	case heedsQueue(k) && v.kind == '+' && string(v.text) == "QUEUED": // another waiter has the turn
 		r.Code = backend.Held
 		r.Queued = true
 	case shape == '+' && (v.kind == '+' || v.kind == null):
@@ -148,7 +154,8 @@ func readCode(op backend.Op, v int64, r *backend.Reply) {
 // readList reads an answer that is an array.
 func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 	nums, ok := v.ints(c.nums[:0])
-	c.nums = nums[:0]
+	c.nums = nums[:0] // keeps the buffer for the next call
+
 	switch {
 	case k.Op == backend.Register:
 		readQueuePosition(v.list, r)
@@ -173,6 +180,8 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 	case k.Op == backend.Ticket:
 		readTicket(v.list, r)
 	}
+
+	// The readers above leave r unchanged if the answer has another shape.
 	if r.Code == backend.None {
 		setUnexpected(k.Op, r)
 	}
@@ -184,11 +193,12 @@ func readFenced(v []int64, r *backend.Reply) {
 	switch {
 	case len(v) == 2 && v[0] == 0:
 		*r = backend.Reply{Code: backend.Held, Time: v[1]}
-	case len(v) == 3 && v[0] == 1 && v[2] >= 0 && v[2] < 1<<53:
+	case len(v) == 3 && v[0] == 1 && v[2] >= 0 && v[2] < 1<<53: // Lua's numbers are exact only below 2^53
 		*r = backend.Reply{Code: backend.OK, Time: v[1], Fence: v[2]}
 	}
 }
 
+// readExtended reads extend.lua. Only the code 3, a missed deadline, comes with the server's time.
 func readExtended(v []int64, r *backend.Reply) {
 	switch {
 	case len(v) == 2 && v[0] == 3:
@@ -212,6 +222,7 @@ func (c *Conn) readTypeAndTTL(r *backend.Reply) error {
 	}
 	kind := v.word()
 	refused := readRefusal(&v, r)
+
 	v, err = c.next(c.net)
 	if err != nil || refused {
 		return err
@@ -219,6 +230,7 @@ func (c *Conn) readTypeAndTTL(r *backend.Reply) error {
 	if readRefusal(&v, r) {
 		return nil
 	}
+
 	if kind == "" || v.kind != ':' {
 		return errProtocol
 	}
@@ -228,7 +240,7 @@ func (c *Conn) readTypeAndTTL(r *backend.Reply) error {
 	return nil
 }
 
-// readCheck reads MGET and INFO replication.
+// readCheck reads the closing check: DEL if there is a TryKey, MGET, INFO replication, and with Evictions INFO stats.
 func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	keys := 2
 	if k.OriginKey != "" {
@@ -236,6 +248,8 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	} else if k.TermKey != "" {
 		keys = 3
 	}
+
+	// The DEL only shows whether the server accepts writes.
 	refused := false
 	if k.TryKey != "" {
 		v, err := c.next(c.net)
@@ -244,6 +258,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 		}
 		refused = readRefusal(&v, r)
 	}
+
 	v, err := c.next(c.net)
 	if err != nil {
 		return err
@@ -252,6 +267,8 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	if !refused && len(v.list) != keys {
 		return errProtocol
 	}
+
+	// The next read overwrites these texts. They reach r only once INFO has arrived too.
 	var seal, term, origin string
 	quarantined := false
 	if !refused {
@@ -264,6 +281,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 	if !refused && k.OriginKey != "" {
 		origin = c.origin.of(v.list[3].text)
 	}
+
 	v, err = c.nextOfInfo(r)
 	if err != nil {
 		return err
@@ -283,6 +301,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 		r.Roleless = role == ""
 		r.Replid = c.replid.of(field(v.text, "master_replid"))
 	}
+
 	if !k.Evictions {
 		return nil
 	}
@@ -315,6 +334,7 @@ func (c *Conn) readLists(r *backend.Reply) error {
 	if info := infoText(v.text); !refused {
 		readRole(info, r)
 	}
+
 	v, err = c.next(c.net)
 	if err != nil || refused {
 		return err
@@ -322,6 +342,8 @@ func (c *Conn) readLists(r *backend.Reply) error {
 	if readRefusal(&v, r) {
 		return nil
 	}
+
+	// The answer is the server's time, followed by pairs of a list and its last use.
 	words := v.words()
 	if len(words)%2 == 0 {
 		setUnexpected(backend.Lists, r)

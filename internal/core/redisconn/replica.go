@@ -7,6 +7,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
+// This file serves package sentinel, which looks for an endpoint's old master among the replicas of the new one.
+
 // ReplicaAt returns a Dialer with d's settings for a replica that the server lists at addr. That address is as the
 // server sees it, and may belong to an unrelated host in the client's network. So ReplicaAt returns nil if credentials
 // would be sent to another host without first verifying its certificate. It also returns nil for a Unix socket.
@@ -16,12 +18,16 @@ func (d *Dialer) ReplicaAt(addr string) backend.Dialer {
 	if err != nil || o.Network == "unix" {
 		return nil
 	}
+
+	// OnConnect may log in by itself. A user's Dialer does its own TLS, so TLSConfig proves nothing about it.
 	theirs, _, _ := net.SplitHostPort(addr)
 	sendsCredentials := o.Password != "" || o.CredentialsProvider != nil || o.CredentialsProviderContext != nil || o.OnConnect != nil
 	verifiesHost := o.Dialer == nil && o.TLSConfig != nil && !o.TLSConfig.InsecureSkipVerify
 	if sendsCredentials && !verifiesHost && theirs != ours {
 		return nil
 	}
+
+	// The replica must show a certificate for the configured name, since the listed address is not trusted.
 	o.Addr = addr
 	if o.TLSConfig != nil {
 		o.TLSConfig = o.TLSConfig.Clone()

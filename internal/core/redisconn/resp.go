@@ -76,6 +76,7 @@ func (p *resp) number(n int64) {
 }
 
 func (p *resp) head(kind byte, n int64) {
+	// Only a command is written as an array.
 	if kind == '*' {
 		p.commands++
 	}
@@ -90,6 +91,7 @@ func (p *resp) next(from io.Reader) (value, error) {
 		case err != nil:
 			return value{}, err
 		case size > 0:
+			// One large reply must not hold its memory for the life of the connection.
 			p.items = p.items[:0]
 			if cap(p.items) > maxItems {
 				p.items = nil
@@ -98,6 +100,7 @@ func (p *resp) next(from io.Reader) (value, error) {
 			p.from += size
 			return v, nil
 		}
+
 		if err := p.fill(from); err != nil {
 			return value{}, err
 		}
@@ -111,6 +114,7 @@ func (p *resp) exchange(conn io.ReadWriter, words ...any) (value, error) {
 	if _, err := conn.Write(p.out); err != nil {
 		return value{}, err
 	}
+
 	v, err := p.next(conn)
 	return v, cmp.Or(err, v.refusal())
 }
@@ -141,11 +145,13 @@ func (p *resp) fill(from io.Reader) error {
 	if len(p.in) > maxReply {
 		return errProtocol
 	}
+
 	if len(p.in) == cap(p.in) {
 		more := make([]byte, len(p.in), max(2*cap(p.in), firstRead))
 		copy(more, p.in)
 		p.in = more
 	}
+
 	n, err := from.Read(p.in[len(p.in):cap(p.in)])
 	p.in = p.in[:len(p.in)+n]
 	if n > 0 {
@@ -157,6 +163,7 @@ func (p *resp) fill(from io.Reader) error {
 // span returns the length of the first reply in b, or 0 if it is incomplete. The sizes that a reply declares are not
 // trusted: nothing is allocated for them until the data has arrived.
 func span(b []byte, depth int) (int, error) {
+	// Every reply begins with a line: a type byte, a text or a number, and CRLF.
 	line := bytes.IndexByte(b, '\n') + 1
 	if line == 0 {
 		return 0, nil
@@ -167,6 +174,7 @@ func span(b []byte, depth int) (int, error) {
 	if b[0] == '+' || b[0] == '-' {
 		return line, nil
 	}
+
 	n, err := strconv.ParseInt(string(b[1:line-2]), 10, 64)
 	switch {
 	case err != nil:
@@ -177,7 +185,7 @@ func span(b []byte, depth int) (int, error) {
 		return 0, errProtocol
 	case n < -1 || n > maxReply || depth == maxDepth:
 		return 0, errProtocol
-	case n < 0:
+	case n < 0: // a null string or array
 		return line, nil
 	case b[0] == '*':
 		for range n {
@@ -189,6 +197,8 @@ func span(b []byte, depth int) (int, error) {
 		}
 		return line, nil
 	}
+
+	// A bulk string has n bytes and CRLF after that line.
 	all := line + int(n) + 2
 	if all > len(b) {
 		return 0, nil
@@ -208,7 +218,8 @@ func (p *resp) parse(b []byte) (v value, rest []byte) {
 	if v.kind == '+' || v.kind == '-' {
 		return v, rest
 	}
-	v.num, _ = strconv.ParseInt(string(v.text), 10, 64)
+
+	v.num, _ = strconv.ParseInt(string(v.text), 10, 64) // span has checked the number
 	switch {
 	case v.kind == ':':
 	case v.num < 0:
@@ -217,7 +228,7 @@ func (p *resp) parse(b []byte) (v value, rest []byte) {
 	case v.kind == '$':
 		v.text = rest[:v.num]
 		rest = rest[v.num+2:]
-		v.num = 0
+		v.num = 0 // a length must not pass for an integer reply
 	default:
 		v.text = nil
 		v.list = p.allocItems(int(v.num))
@@ -236,6 +247,7 @@ func (p *resp) allocItems(n int) []value {
 		p.items = make([]value, 0, max(2*cap(p.items), n, 16)) // slices returned earlier keep the old array
 		at = 0
 	}
+
 	p.items = p.items[:at+n]
 	return p.items[at : at+n : at+n]
 }

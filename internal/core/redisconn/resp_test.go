@@ -64,14 +64,14 @@ func TestMalformedRepliesAreProtocolErrors(t *testing.T) {
 		_, err := p.next(strings.NewReader(said))
 		require.ErrorIs(t, err, errProtocol, "%q", said)
 	}
-	// What is announced takes no room before it is there.
+	// Nothing is allocated for a declared size until the data has arrived.
 	var p resp
 	_, err := p.next(strings.NewReader("*6000000\r\n"))
 	require.ErrorIs(t, err, io.EOF)
 	require.Less(t, cap(p.in)+cap(p.items), 1<<13)
 }
 
-// What a server says never makes a client fail, and reads the same in whatever pieces it comes.
+// No input makes the parser panic, and the result does not depend on how the input is split.
 func FuzzReplies(f *testing.F) {
 	for _, seed := range []string{"+OK\r\n", "*2\r\n:1\r\n$1\r\nx\r\n", "$-1\r\n", "-ERR\r\n:1\r\n", "*1\r\n*1\r\n*0\r\n"} {
 		f.Add([]byte(seed))

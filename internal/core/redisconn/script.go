@@ -2,6 +2,9 @@ package redisconn
 
 import "github.com/redlock-go/redlock/internal/core/scripts"
 
+// This file writes the call of a Lua script. A writer first adds the keys, and then names the script and its arguments,
+// since the command begins with the number of both.
+
 // The scripts of the operations of package backend.
 var (
 	acquireScript       = scripts.Load("acquire")
@@ -50,6 +53,7 @@ func (c *Conn) script(sc *scripts.Script, args ...any) {
 
 // scriptHead is script without the arguments, which the caller must append.
 func (c *Conn) scriptHead(sc *scripts.Script, args int) {
+	// In cache mode, a script runs inside the ledger's wrapper if the ledger keeps one of its keys.
 	if k := c.call; k != nil && k.LedgerKey != "" && c.findKept(k.LedgerKey) {
 		c.wrappedHead(k, sc, args)
 		return
@@ -60,13 +64,14 @@ func (c *Conn) scriptHead(sc *scripts.Script, args int) {
 // plainHead is scriptHead without a wrapper. The first call on a connection uses EVAL, which caches the script on the
 // server.
 func (c *Conn) plainHead(sc *scripts.Script, args int) {
-	c.head('*', int64(3+len(c.keys)+args))
+	c.head('*', int64(3+len(c.keys)+args)) // 3 for the command, the script and the number of keys
 	if c.known[sc.SHA] {
 		c.words("evalsha", sc.SHA, len(c.keys))
 	} else {
 		c.known[sc.SHA] = true
 		c.words("eval", sc.Source, len(c.keys))
 	}
+
 	for _, key := range c.keys {
 		c.words(key)
 	}

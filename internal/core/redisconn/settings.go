@@ -8,6 +8,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// This file serves Locker.Check, which warns about settings of a server's replication.
+
 // Settings reads numeric settings of the server on a new connection. It leaves out those that the server does not show.
 func (d *Dialer) Settings(ctx context.Context, timeout time.Duration, names ...string) (map[string]int64, error) {
 	c, err := d.Connect(ctx, timeout)
@@ -15,6 +17,7 @@ func (d *Dialer) Settings(ctx context.Context, timeout time.Duration, names ...s
 		return nil, err
 	}
 	defer c.Close()
+
 	settings := make(map[string]int64)
 	for _, name := range names { // before Redis 7, CONFIG GET takes one name
 		get := redis.NewMapStringStringCmd(ctx, "config", "get", name)

@@ -19,11 +19,13 @@ type subscriber struct {
 // Listen connects and subscribes to a channel.
 func (d *Dialer) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
 	e := new(subscriber)
+	// Subscribing is the last step of connecting, so that it has a time limit. It needs no go-redis.
 	s, err := d.connect(ctx, timeout, func(s *socket) error {
 		s.login.end()
 		if err := s.setName(); err != nil {
 			return err
 		}
+
 		first, err := e.exchange(s, "subscribe", channel)
 		if err == nil && !first.isPush("subscribe") {
 			return errors.New("unexpected reply to SUBSCRIBE")
@@ -33,6 +35,7 @@ func (d *Dialer) Listen(ctx context.Context, channel string, timeout time.Durati
 	if err != nil {
 		return nil, err
 	}
+
 	e.socket = s
 	return e, nil
 }

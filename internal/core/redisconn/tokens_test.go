@@ -25,6 +25,7 @@ func TestTokensAreComparedByteByByte_OnEachVersion(t *testing.T) {
 	conn, err := redisconn.New(&redis.Options{Addr: s.Addr()}).Dial(t.Context(), 5*time.Second)
 	require.NoError(t, err)
 	defer conn.Close()
+
 	const key = "lock:x"
 	for _, c := range []struct{ token, other string }{
 		{"a\x00b", "a\x00c"}, {"a\x00b", "a"}, {"%s%d%", "%s%d"}, {"é", "e\u0301"}, {"\xff\xfe", "\ufffd\ufffd"}, {"1", "1.0"}, {"0x10", "16"}, {"nil", ""}, {" a", "a "},
@@ -34,6 +35,7 @@ func TestTokensAreComparedByteByByte_OnEachVersion(t *testing.T) {
 			return backend.Call{Op: backend.Extend, Key: key, Token: token, TTL: time.Minute, MarkKey: backend.MarkKey(key, token)}
 		}
 		release := func(token string) backend.Call { return backend.Call{Op: backend.Release, Key: key, Token: token} }
+
 		r := redistest.Do(t, conn, redistest.Acquire(key, c.token), redistest.Acquire(key, c.other),
 			inspect.Call(key, ""),
 			extend(c.other), extend(c.token), release(c.other), extend(c.token),

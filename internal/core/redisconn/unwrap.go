@@ -6,6 +6,9 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
+// Applications often embed a go-redis client in a type of their own, as for tracing. The lock opens its own
+// connections, and needs the options that only the inner client shows.
+
 // maxWrappers bounds how deep Unwrap looks, since a struct may embed itself.
 const maxWrappers = 8
 
@@ -17,6 +20,7 @@ func Unwrap(c redis.UniversalClient) redis.UniversalClient {
 		if !v.IsValid() {
 			return nil
 		}
+
 		inner := embeddedClients(v)
 		if len(inner) != 1 {
 			break
@@ -31,10 +35,12 @@ func embeddedClients(v reflect.Value) (clients []redis.UniversalClient) {
 	if v.Kind() != reflect.Struct {
 		return nil
 	}
+
 	for _, f := range reflect.VisibleFields(v.Type()) {
 		if !f.Anonymous || !f.IsExported() || !isClientType(f.Type) {
 			continue
 		}
+
 		var c redis.UniversalClient // stays nil where the field, or a pointer on the way to it, is nil
 		if field, err := v.FieldByIndexErr(f.Index); err == nil {
 			c, _ = reflect.TypeAssert[redis.UniversalClient](field)

@@ -19,7 +19,7 @@ type userConn struct {
 
 // guardConn returns c without deadlines, as a userConn unless it is a socket of package net.
 func guardConn(c net.Conn) net.Conn {
-	_ = c.SetDeadline(time.Time{})
+	_ = c.SetDeadline(time.Time{}) // the Dialer may have left a deadline; a type without deadlines returns an error
 	switch c.(type) {
 	case *net.TCPConn, *net.UnixConn:
 		return c
@@ -47,8 +47,10 @@ func (c *userConn) transfer(do func([]byte) (int, error), b []byte, deadline tim
 	if deadline.IsZero() {
 		return do(b)
 	}
+
 	timer := time.AfterFunc(time.Until(deadline), func() { _ = c.Close() })
 	n, err := do(b)
+	// If the timer has fired, the connection is closed, even if the transfer has just succeeded.
 	if !timer.Stop() {
 		err = os.ErrDeadlineExceeded
 	}
@@ -63,6 +65,7 @@ func (c *userConn) Close() error {
 			defer close(done)
 			_ = c.Conn.Close()
 		}()
+
 		if !usercode.Await(done, usercode.Grace) {
 			_ = c.SetDeadline(time.Now()) // so that a Read or Write ends all the same
 		}

@@ -15,10 +15,12 @@ func ms(d time.Duration) int64 { return d.Milliseconds() }
 
 // write appends the commands of a call.
 func (c *Conn) write(k *backend.Call) {
+	// One script has all steps of a ticket, including the Acquire that takes it.
 	if k.From != "" {
 		c.writeTicket(k)
 		return
 	}
+
 	switch k.Op {
 	case backend.Acquire:
 		c.writeAcquire(k)
@@ -38,6 +40,7 @@ func (c *Conn) write(k *backend.Call) {
 	default:
 		c.writeQuery(k)
 	}
+
 	if checksLedger(k) {
 		c.writeLedgerCheck(k)
 	}
@@ -47,9 +50,13 @@ func (c *Conn) write(k *backend.Call) {
 func (c *Conn) writeQuery(k *backend.Call) {
 	switch k.Op {
 	case backend.Check:
+		// Some servers let scripts write in spite of min-replicas-to-write. They refuse this DEL, of a key that never
+		// exists.
 		if k.TryKey != "" {
 			c.command("del", k.TryKey)
 		}
+
+		// readCheck expects each value at a fixed position, so the quarantine key stands in for a missing TermKey.
 		switch {
 		case k.OriginKey != "":
 			c.command("mget", k.SealKey, k.QuarantineKey, cmp.Or(k.TermKey, k.QuarantineKey), k.OriginKey)
@@ -58,11 +65,13 @@ func (c *Conn) writeQuery(k *backend.Call) {
 		default:
 			c.command("mget", k.SealKey, k.QuarantineKey)
 		}
+
 		c.command("info", "replication")
 		if k.Evictions {
 			c.command("info", "stats")
 		}
 	case backend.Try:
+		// This SET changes nothing, but the server refuses it whenever it would refuse an acquire.
 		c.command("set", k.Key, "", "xx", "px", 1)
 	case backend.ReadType:
 		c.command("type", k.Key)
@@ -76,6 +85,8 @@ func (c *Conn) writeQuery(k *backend.Call) {
 			c.command("client", "kill", "id", k.ClientID)
 			return
 		}
+
+		// After a restart another client may have the same ID, so the address must match too.
 		c.command("client", "kill", "id", k.ClientID, "addr", k.Addr)
 	case backend.Identify:
 		c.writeIdentify(k)
@@ -99,6 +110,7 @@ func (c *Conn) writeSeal(k *backend.Call) {
 		sc = sealCacheScript
 	}
 	delete(c.known, sc.SHA) // Seal is rare and never resumed, so it always sends the source
+
 	shortens := ""
 	anyResealing := ""
 	if k.Shortens {
@@ -107,6 +119,8 @@ func (c *Conn) writeSeal(k *backend.Call) {
 	if k.AnyResealing {
 		anyResealing = "1"
 	}
+
+	// seal.lua takes the quarantine key in place of a key that is not needed.
 	none := k.QuarantineKey
 	c.addKeys(k.SealKey, none, cmp.Or(k.TermKey, none), cmp.Or(k.OriginKey, none), cmp.Or(k.ChangeKey, none))
 	c.addUsedKeys(k.LedgerKey)
