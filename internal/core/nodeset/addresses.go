@@ -19,7 +19,8 @@ import (
 // FindMultiServerNodes returns the nodes whose address leads to several servers. errs[i] is the reason if node i could
 // not be checked.
 func (s *Set) FindMultiServerNodes(ctx context.Context) (nodes []int, errs []error) {
-	many, errs := make([]bool, len(s.Voters)), make([]error, len(s.Voters))
+	many := make([]bool, len(s.Voters))
+	errs = make([]error, len(s.Voters))
 	var wg sync.WaitGroup
 	for i, v := range s.Voters {
 		switch {
@@ -51,7 +52,8 @@ func (s *Set) probeAddress(ctx context.Context, i int) (several bool, err error)
 			err = errNoRunID
 		case ownID != "" && otherID != ownID:
 			answers, _ := s.Ask(ctx, []int{i}, func(int) backend.Call { return backend.Call{Op: backend.Identify} })
-			several, err = runID(answers[i].Reply) == ownID, answers[i].Err
+			several = runID(answers[i].Reply) == ownID
+			err = answers[i].Err
 		}
 	})
 	if failure != nil {
@@ -75,7 +77,10 @@ func (w *Lists) compareAddresses() {
 	for _, i := range many {
 		names = append(names, w.Names[i])
 	}
-	if len(names) > 0 && allowWarning(&w.lastWarning[1], clock.Quick(w.Clock).Mono) {
+	if len(names) == 0 {
+		return
+	}
+	if allowWarning(&w.lastAddressWarning, clock.Quick(w.Clock).Mono) {
 		w.Warn("addresses", "redlock: several servers answer at the address of one node, so several callers may hold the same lock",
 			"node", strings.Join(names, ", "), "do", OneServerAdvice)
 		w.OnMismatch(names, nil)

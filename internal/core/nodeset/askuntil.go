@@ -18,7 +18,8 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 	g := newCollector(len(s.Voters), len(s.Voters))
 	g.enough = enough
 	g.satisfied = make(chan struct{})
-	call.Sink, call.Patient = g, s.Serving() < s.Majority
+	call.Sink = g
+	call.Patient = s.Serving() < s.Majority
 	all := make([]int, len(s.Voters))
 	for i := range all {
 		all[i] = i
@@ -43,7 +44,8 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 
 // Send sends call.Own to node i without waiting for the answer.
 func (s *Set) Send(i int, call node.Call) {
-	call.Op, call.Node = call.Own.Op, int32(i) // #nosec G115 -- a few nodes
+	call.Op = call.Own.Op
+	call.Node = int32(i) // #nosec G115 -- a few nodes
 	s.Voters[i].Submit(&call, clock.Quick(s.Clock), false)
 }
 

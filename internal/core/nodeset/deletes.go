@@ -22,36 +22,36 @@ const deletePoll = 50 * time.Millisecond
 // closed. It returns the keys that still could.
 func (s *Set) AwaitLongDeletes(ctx context.Context) (left []string) {
 	since := clock.Quick(s.Clock).Mono - node.DeposedFor // an earlier release has reached the replicas, or the old master took no more
-	var doubted []*doubtedGroup
+	var atRisk []*groupAtRisk
 	for _, w := range s.Groups {
 		if len(w.Voter().UndeletedKeys(true, since)) > 0 {
-			doubted = append(doubted, &doubtedGroup{watch: w})
+			atRisk = append(atRisk, &groupAtRisk{watch: w})
 		}
 	}
-	if len(s.blockingKeys(doubted, since)) == 0 {
+	if len(s.blockingKeys(atRisk, since)) == 0 {
 		return nil // whatever the sentinels say
 	}
 
 	// Each group is asked at its own pace, so that late sentinels hold up no other group.
 	ctx, stop := context.WithCancel(ctx)
 	var asking sync.WaitGroup
-	for _, g := range doubted {
+	for _, g := range atRisk {
 		asking.Go(func() {
 			s.followFailover(ctx, g)
-			if len(s.blockingKeys(doubted, since)) == 0 {
+			if len(s.blockingKeys(atRisk, since)) == 0 {
 				stop()
 			}
 		})
 	}
 	for s.Pause(ctx, deletePoll) {
-		if len(s.blockingKeys(doubted, since)) == 0 {
+		if len(s.blockingKeys(atRisk, since)) == 0 {
 			break
 		}
 	}
 
 	stop()
 	asking.Wait()
-	return s.blockingKeys(doubted, since)
+	return s.blockingKeys(atRisk, since)
 }
 
 // undoSteps is the number of node timeouts for which an exit waits for undos. It allows for a new connection.
@@ -79,20 +79,20 @@ func (s *Set) OpenUndos() []string {
 	return slices.Sorted(maps.Keys(lacking))
 }
 
-// doubtedGroup is a Sentinel group whose next master may lack recent releases.
-type doubtedGroup struct {
-	watch  *sentinel.Watch
-	isCalm atomic.Bool // its sentinels have ruled a failover out
+// groupAtRisk is a Sentinel group whose next master may lack recent releases.
+type groupAtRisk struct {
+	watch      *sentinel.Watch
+	noFailover atomic.Bool // its sentinels have ruled a failover out
 }
 
 // followFailover asks the sentinels of g until g is calm or ctx ends, and makes g follow its new master once a majority
 // names it.
-func (s *Set) followFailover(ctx context.Context, g *doubtedGroup) {
+func (s *Set) followFailover(ctx context.Context, g *groupAtRisk) {
 	var failover sentinel.Failover
 	for {
 		failover = g.watch.FindFailover(ctx, failover) //mutant:ExitInFailover skip
 		if failover == (sentinel.Failover{}) {
-			g.isCalm.Store(true)
+			g.noFailover.Store(true)
 			return
 		}
 
@@ -106,10 +106,11 @@ func (s *Set) followFailover(ctx context.Context, g *doubtedGroup) {
 }
 
 // blockingKeys returns, sorted, the released keys that some node may still have, unless a quorum is up and free of them.
-func (s *Set) blockingKeys(doubted []*doubtedGroup, since time.Duration) []string {
-	undeleted, all := make([]map[string]bool, len(s.Voters)), make(map[string]bool)
+func (s *Set) blockingKeys(atRisk []*groupAtRisk, since time.Duration) []string {
+	undeleted := make([]map[string]bool, len(s.Voters))
+	all := make(map[string]bool)
 	for i, v := range s.Voters {
-		failsOver := slices.ContainsFunc(doubted, func(g *doubtedGroup) bool { return g.watch.Voter() == v && !g.isCalm.Load() })
+		failsOver := slices.ContainsFunc(atRisk, func(g *groupAtRisk) bool { return g.watch.Voter() == v && !g.noFailover.Load() })
 		undeleted[i] = v.UndeletedKeys(failsOver, since)
 		maps.Copy(all, undeleted[i])
 	}

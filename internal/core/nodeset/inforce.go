@@ -36,11 +36,11 @@ func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 		own := s.VoterFor(i, name, bucket).Spec()
 		want := own
 		got, _ := seal.Parse(a.Reply.Seal)
-		alike := func(b *node.Answer) bool {
+		hasSameVersion := func(b *node.Answer) bool {
 			other, _ := seal.Parse(shownSeal(b))
 			return other.IsInForce() && other.List == got.List
 		}
-		if got.List > want.List && Count(answers, alike) >= s.Majority {
+		if got.List > want.List && Count(answers, hasSameVersion) >= s.Majority {
 			want.List = got.List // these nodes are the list in force, and a caller that does not vote need not know its version
 		}
 		inCacheMode := func(b *node.Answer) bool {

@@ -19,18 +19,19 @@ var keptScript = scripts.Load("kept")
 // ReadLedgers passes the keys that the ledgers of sites keep to found, a page at a time, whatever the Set's mode is. It
 // reads all sites at once. The keys have no hash tag, and one may be reported twice.
 func (s *Set) ReadLedgers(ctx context.Context, sites []*node.Voter, found func(at *node.Voter, keys []string) error) error {
-	cursors, open := slices.Repeat([]string{"0"}, len(sites)), make([]int, len(sites))
-	for i := range open {
-		open[i] = i
+	cursors := slices.Repeat([]string{"0"}, len(sites))
+	unfinished := make([]int, len(sites))
+	for i := range unfinished {
+		unfinished[i] = i
 	}
-	for len(open) > 0 {
-		answers, err := s.AskWithRetries(ctx, sites, open, func(a *node.Answer) bool { return a.Code == backend.None }, func(i int) backend.Call {
+	for len(unfinished) > 0 {
+		answers, err := s.AskWithRetries(ctx, sites, unfinished, func(a *node.Answer) bool { return a.Code == backend.None }, func(i int) backend.Call {
 			return backend.Evaluation{Script: keptScript, Keys: []string{backend.LedgerPrefix + s.Prefix}, Args: []string{cursors[i]}, Outcome: pageOutcome}.Call("")
 		})
 		if err != nil {
 			return err
 		}
-		for _, i := range open {
+		for _, i := range unfinished {
 			if answers[i].Code != backend.OK {
 				return cmp.Or(answers[i].Err, diag.ErrSilent)
 			}
@@ -40,7 +41,7 @@ func (s *Set) ReadLedgers(ctx context.Context, sites []*node.Voter, found func(a
 			}
 			cursors[i] = page[0]
 		}
-		open = slices.DeleteFunc(open, func(i int) bool { return cursors[i] == "0" })
+		unfinished = slices.DeleteFunc(unfinished, func(i int) bool { return cursors[i] == "0" })
 	}
 	return nil
 }
@@ -58,8 +59,8 @@ func (w *walk) readLedgers(ctx context.Context) error {
 	return w.ReadLedgers(ctx, w.sealSites, func(at *node.Voter, keys []string) error {
 		var hits []hit
 		for _, key := range keys {
-			isOwn := strings.HasPrefix(key, backend.OwnKeys)
-			if backend.GlobMatches(w.Glob, key) && (!w.Locks || !isOwn) {
+			excluded := w.Locks && strings.HasPrefix(key, backend.OwnKeys)
+			if backend.GlobMatches(w.Glob, key) && !excluded {
 				hits = append(hits, hit{at, key})
 			}
 		}
@@ -99,7 +100,8 @@ func (s *Set) knownLedgerEviction(name, bucket string) (nodeName, policy string,
 			reached++
 		}
 		if shown != "" {
-			nodeName, policy = s.Names[i], shown
+			nodeName = s.Names[i]
+			policy = shown
 		}
 	}
 	return nodeName, policy, reached

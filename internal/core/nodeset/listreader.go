@@ -49,16 +49,19 @@ func (lr *ListReader) Compare(ctx context.Context) ListComparison {
 	}
 	result := ListComparison{Identified: own.voters}
 	for _, i := range own.voters {
-		at, all := own.replies[i].Time/1000, parseListUses(&own.replies[i])
+		at := own.replies[i].Time / 1000
+		all := parseListUses(&own.replies[i])
 		lr.ownUses[i] = append(lr.ownUses[i], listUse{nodeList: own.nodeList, since: at})
-		if other, lacks := own.findConflict(all, own.inUseSince(slices.Concat(lr.ownUses[i], all), at), at, ListsRecent); len(lacks) > 0 {
+		since := own.inUseSince(slices.Concat(lr.ownUses[i], all), at)
+		if other, lacks := own.findConflict(all, since, at, ListsRecent); len(lacks) > 0 {
 			result.Conflict = &ListConflict{Instead: own.extraNames(&other.nodeList), Ago: clock.Of(at-other.last, time.Millisecond)}
 			for _, k := range lacks {
 				result.Conflict.Lacks = append(result.Conflict.Lacks, own.voters[k])
 			}
 			return result
 		}
-		_, lacks := own.findConflict(all, upSince(at, own.voters, lr.hellos), at, max(ListsEvery, lr.set.MaxTTL/3)+listsWindow)
+		republishedWithin := max(ListsEvery, lr.set.MaxTTL/3) + listsWindow
+		_, lacks := own.findConflict(all, upSince(at, own.voters, lr.hellos), at, republishedWithin)
 		result.Undecided = result.Undecided || len(lacks) > 0
 	}
 	return result

@@ -67,7 +67,10 @@ func parseListUses(r *backend.Reply) (all []listUse) {
 		var err1, err2 error
 		s.since, err1 = strconv.ParseInt(since, 10, 64)
 		s.last, err2 = strconv.ParseInt(r.Values[i+1], 10, 64)
-		if err1 == nil && err2 == nil && json.Unmarshal([]byte(text), &s.nodeList) == nil && len(s.Nodes) <= s.N {
+		if err1 != nil || err2 != nil {
+			continue
+		}
+		if err := json.Unmarshal([]byte(text), &s.nodeList); err == nil && len(s.Nodes) <= s.N {
 			all = append(all, s)
 		}
 	}
@@ -97,7 +100,9 @@ func (a *nodeList) inUseSince(all []listUse, now int64) []int64 {
 // is no conflict.
 func (a *nodeList) findConflict(all []listUse, since []int64, now int64, recent time.Duration) (other listUse, lacks []int) {
 	for _, s := range all {
-		if s.N != a.N || s.Version != a.Version || s.last > now || now-s.last > recent.Milliseconds() {
+		sameSeal := s.N == a.N && s.Version == a.Version
+		isRecent := s.last <= now && now-s.last <= recent.Milliseconds()
+		if !sameSeal || !isRecent {
 			continue
 		}
 		var without []int
@@ -107,7 +112,8 @@ func (a *nodeList) findConflict(all []listUse, since []int64, now int64, recent 
 			}
 		}
 		if len(s.Nodes)+len(without) > a.N && s.last > other.last {
-			other, lacks = s, without
+			other = s
+			lacks = without
 		}
 	}
 	return other, lacks

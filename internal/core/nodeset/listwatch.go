@@ -47,8 +47,9 @@ type Lists struct {
 	Worker  sync.WaitGroup
 
 	// Owned by the worker goroutine, of which at most one runs at a time.
-	compared    bool
-	lastWarning [2]time.Duration // monotonic time of the last warning about lists [0] and addresses [1]
+	compared           bool
+	lastListWarning    time.Duration // monotonic time
+	lastAddressWarning time.Duration // monotonic time
 }
 
 // firstComparison has a channel for each part of the first comparison, which is closed when that part ends.
@@ -168,15 +169,17 @@ func (w *Lists) compareLists() {
 		}
 	})
 	for i := range replies {
-		at, all := replies[i].Time/1000, parseListUses(&replies[i])
+		at := replies[i].Time / 1000
+		all := parseListUses(&replies[i])
 		since := own.inUseSince(all, at)
 		//mutant:ListsUndated clear(since)
 		other, lacks := own.findConflict(all, since, at, 2*ListsEvery)
 		if len(lacks) == 0 {
 			continue
 		}
-		if allowWarning(&w.lastWarning[0], clock.Quick(w.Clock).Mono) {
-			nodes, instead := own.names(lacks), own.extraNames(&other.nodeList)
+		if allowWarning(&w.lastListWarning, clock.Quick(w.Clock).Mono) {
+			nodes := own.names(lacks)
+			instead := own.extraNames(&other.nodeList)
 			w.Warn("lists", "redlock: another client votes on other servers, so both may hold the same lock",
 				"node", strings.Join(nodes, ", "), "instead", strings.Join(instead, ", "), "do", OneListAdvice)
 			w.OnMismatch(nodes, instead)
@@ -191,7 +194,9 @@ const OneListAdvice = "give every client the same list of nodes, or a different 
 // CanListsDiffer reports whether a client could share some of our nodes but not all. That is impossible with a single
 // node, or if all votes are in one Cluster.
 func (s *Set) CanListsDiffer() bool {
-	return len(s.Voters) > 1 && (len(s.Owners) != 1 || slices.ContainsFunc(s.Voters, func(v *node.Voter) bool { return v.Config().Kind != node.Bucket }))
+	isOutsideCluster := func(v *node.Voter) bool { return v.Config().Kind != node.Bucket }
+	allInOneCluster := len(s.Owners) == 1 && !slices.ContainsFunc(s.Voters, isOutsideCluster)
+	return len(s.Voters) > 1 && !allInOneCluster
 }
 
 // liveList is the part of our list that currently answers.
@@ -208,7 +213,7 @@ func (s *Set) identifyNodes(ctx context.Context) *liveList {
 	m := &liveList{nodeList: nodeList{N: len(s.Voters), Version: s.List}, replies: make([]backend.Reply, len(s.Voters))}
 	began := clock.Read(s.Clock)
 	answers, _ := s.Ask(ctx, nil, func(int) backend.Call { return backend.Call{Op: backend.Lists, Key: s.Deployment.ListsKey} })
-	late := clock.Read(s.Clock).Since(began.Instant) > listsWindow || s.Deployment.ForeignError() != nil // or our list is no longer in force
+	unusable := clock.Read(s.Clock).Since(began.Instant) > listsWindow || s.Deployment.ForeignError() != nil
 	for i := range answers {
 		r := answers[i].Reply
 		if r == nil {
@@ -217,8 +222,10 @@ func (s *Set) identifyNodes(ctx context.Context) *liveList {
 		if diag.LacksRight(answers[i].Err) {
 			m.refused = r.Err
 		}
-		if n, ok := s.identifyNode(i, r); ok && !late && !m.has(n) { // a server that is listed twice counts once
-			m.Nodes, m.voters, m.replies[i] = append(m.Nodes, n), append(m.voters, i), *r
+		if n, ok := s.identifyNode(i, r); ok && !unusable && !m.has(n) { // a server that is listed twice counts once
+			m.Nodes = append(m.Nodes, n)
+			m.voters = append(m.voters, i)
+			m.replies[i] = *r
 		}
 	}
 	return m

@@ -45,7 +45,8 @@ func (s *Set) ReadPrefixUse(ctx context.Context) (use PrefixUse) {
 			failed = s.Failed(failed, s.Names[i], backend.Check.String(), a.Err)
 		} else if text := shownSeal(a); text != "" {
 			got, _ := seal.Parse(text)
-			use.Sealed, use.Alike = true, use.Alike || got.Spec == s.VoterFor(i, name, "").Spec()
+			use.Sealed = true
+			use.Alike = use.Alike || got.Spec == s.VoterFor(i, name, "").Spec()
 		}
 	}
 	if !use.Sealed && !hasQuorum(answers) {

@@ -29,7 +29,8 @@ func (s *Set) AskWithRetries(ctx context.Context, voters []*node.Voter, nodes []
 		}
 	}
 	for lastProgress := clock.Quick(s.Clock).Mono; ; {
-		before, now := len(pending), clock.Quick(s.Clock).Mono
+		before := len(pending)
+		now := clock.Quick(s.Clock).Mono
 		pending = slices.DeleteFunc(pending, func(i int) bool { return !retry(&answers[i]) })
 		if len(pending) < before {
 			lastProgress = now

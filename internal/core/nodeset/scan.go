@@ -123,7 +123,7 @@ func (sc *scan) walks() (all []*walk) {
 		}
 	}
 	for _, owners := range sc.Owners {
-		of := make(map[string]*walk)
+		byMaster := make(map[string]*walk)
 		for k := range cluster.Buckets {
 			v := owners.Bucket(k)
 			if v == nil {
@@ -134,10 +134,10 @@ func (sc *scan) walks() (all []*walk) {
 				sc.fail([]*node.Voter{v}, err)
 				continue
 			}
-			w := of[owner.ID]
+			w := byMaster[owner.ID]
 			if w == nil {
 				w = &walk{scan: sc, owners: owners}
-				of[owner.ID] = w
+				byMaster[owner.ID] = w
 				all = append(all, w)
 			}
 			w.sealSites = append(w.sealSites, v)
@@ -176,8 +176,12 @@ func (w *walk) run(ctx context.Context) error {
 		if w.failingSince.IsZero() {
 			w.failingSince = time.Now()
 		}
-		answers := w.servers > 0 || served && errors.Is(diag.Timeout(err), diag.ErrSilent)
-		if !answers || w.servers > maxServers || time.Since(w.failingSince) >= RetryFor || !w.Pause(ctx, RetryFor/100) {
+		turnedSilent := served && errors.Is(diag.Timeout(err), diag.ErrSilent)
+		hasAnswered := w.servers > 0 || turnedSilent
+		if !hasAnswered || w.servers > maxServers || time.Since(w.failingSince) >= RetryFor {
+			return err
+		}
+		if !w.Pause(ctx, RetryFor/100) {
 			return err
 		}
 	}
@@ -210,11 +214,11 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 		return nil, node.ErrReplica
 	}
 	trip := time.Since(began)
-	if server := serverOf(&r[0]); server != w.server || server == " " { // a cursor is only valid on its own server
+	if server := serverOf(&r[0]); server != w.server || server == unknownServer {
 		w.server = server
 		w.cursor = ""
 		w.done = false
-		w.servers = w.servers + 1
+		w.servers++
 	}
 	for !w.done {
 		began = time.Now()
@@ -223,18 +227,25 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 			return refusal, err
 		}
 		// Leave the server idle for as long as it worked on the page. It has already been idle for the round trip.
-		if !w.done && !w.Pause(ctx, time.Since(began)-2*trip) {
+		if w.done {
+			break
+		}
+		if !w.Pause(ctx, time.Since(began)-2*trip) {
 			return nil, diag.ErrClosed
 		}
 	}
 	r, err = exchange(conn, identify)
 	if err == nil && serverOf(&r[0]) != w.server {
-		w.server, err = "", errOtherServer // a demoted master keeps its connections, but drops its keys
+		w.server = ""
+		err = errOtherServer
 	}
 	return nil, err
 }
 
-// serverOf returns a string that identifies a server and the history of its data. It is " " if both IDs are unknown.
+// unknownServer is the result of serverOf for a server that shows neither ID.
+const unknownServer = " "
+
+// serverOf returns a string that identifies a server and the history of its data.
 func serverOf(r *backend.Reply) string { return runID(r) + " " + r.Replid }
 
 // exchange runs calls on conn, which must not be shared, and returns the replies.
@@ -294,12 +305,14 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	var peeked []hit
 	for _, key := range page[0].Values {
 		h := w.locate(key)
-		if h.at == nil || w.Locks && strings.HasPrefix(h.key, backend.OwnKeys) {
+		excluded := w.Locks && strings.HasPrefix(h.key, backend.OwnKeys)
+		if h.at == nil || excluded {
 			continue
 		}
 		if peek := w.peekAt(h); peek != nil {
 			peek.Keys = []string{key}
-			peeked, peeks = append(peeked, h), append(peeks, peek.Call(""))
+			peeked = append(peeked, h)
+			peeks = append(peeks, peek.Call(""))
 			continue
 		}
 		hits = append(hits, h)
@@ -369,7 +382,8 @@ func (sc *scan) deliver(hits []hit, types []backend.Reply, examined int) {
 	sc.mu.Lock()
 	defer sc.mu.Unlock()
 	for i, h := range hits {
-		if sc.err == nil && (types == nil || slices.Contains([]string{"string", "zset", ""}, types[i].Type)) {
+		wanted := types == nil || slices.Contains([]string{"string", "zset", ""}, types[i].Type)
+		if sc.err == nil && wanted {
 			sc.err = sc.Found(h.at, h.key)
 		}
 	}

@@ -32,9 +32,13 @@ func (s *Set) AwaitSeals(ctx context.Context) {
 // isSealPending reports whether a seal may be written soon. It tests the stages of sealing in the order in which they
 // occur, so it does not miss a node that advances meanwhile.
 func (s *Set) isSealPending() bool {
-	return slices.ContainsFunc(s.SealSites, (*node.Voter).IsConnecting) ||
-		slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsSeal) && s.Deployment.SealsSoon() ||
-		slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsCut) ||
+	if slices.ContainsFunc(s.SealSites, (*node.Voter).IsConnecting) {
+		return true
+	}
+	if slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsSeal) && s.Deployment.SealsSoon() {
+		return true
+	}
+	return slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsCut) ||
 		slices.ContainsFunc(s.SealSites, (*node.Voter).IsInquiring)
 }
 

@@ -90,7 +90,8 @@ func (s *Set) newVoter(d backend.Dialer, c node.Config, w node.Watcher) (v *node
 		return s.ownersOf(d.Cluster).Join(d, c, w)
 	case *sentinel.Group:
 		watch := sentinel.NewWatch(d, c, s.Clock, w, s.Holds)
-		s.Groups, v = append(s.Groups, watch), watch.Voter()
+		s.Groups = append(s.Groups, watch)
+		v = watch.Voter()
 	default:
 		v = node.NewVoter(c, d, s.Clock, w)
 		s.addresses[c.Index] = sentinel.FollowAddress(s.following, v, s.Clock)
@@ -130,14 +131,14 @@ func deploymentOf(nodes []Site, set *Settings) *node.Deployment {
 }
 
 func (s *Set) ownersOf(c *cluster.Cluster) *cluster.Owners {
-	for _, f := range s.Owners {
-		if f.Cluster == c {
-			return f
+	for _, owners := range s.Owners {
+		if owners.Cluster == c {
+			return owners
 		}
 	}
-	f := cluster.NewOwners(c, s.Clock, s.Timeout)
-	s.Owners = append(s.Owners, f)
-	return f
+	owners := cluster.NewOwners(c, s.Clock, s.Timeout)
+	s.Owners = append(s.Owners, owners)
+	return owners
 }
 
 // StartAll connects every bucket and wakes every pipeline, so that all seals are read. It is called when any node needs
@@ -147,8 +148,8 @@ func (s *Set) StartAll() {
 	if !s.Deployment.IsSealingEnabled() || s.allStarted.Swap(true) {
 		return
 	}
-	for _, f := range s.Owners {
-		f.Start()
+	for _, owners := range s.Owners {
+		owners.Start()
 	}
 	s.NotifyAll() // the need may have been found before sealing was enabled
 }
@@ -159,8 +160,8 @@ func (s *Set) Following() context.Context { return s.following }
 // Unfollow stops looking up the nodes' masters, and cancels all dials other than the voters' own.
 func (s *Set) Unfollow() {
 	s.unfollow()
-	for _, f := range s.Owners {
-		f.Unfollow()
+	for _, owners := range s.Owners {
+		owners.Unfollow()
 	}
 	for _, w := range s.Groups {
 		w.Close()
@@ -182,8 +183,8 @@ func (s *Set) Disconnect() {
 	}
 	wg.Wait()
 	// The voters have stopped, so they can start no more work in Owners or Groups.
-	for _, f := range s.Owners {
-		f.Close()
+	for _, owners := range s.Owners {
+		owners.Close()
 	}
 	for _, w := range s.Groups {
 		w.Wait()

@@ -67,8 +67,11 @@ func ParseChange(text, seal string) *Change {
 	if !ok || json.Unmarshal([]byte(data), c) != nil {
 		return nil
 	}
-	beside, _ := Parse(c.Seal)
-	if current, ok := Parse(seal); !ok || c.Seal != seal && (!current.IsInForce() || current.Spec != beside.Spec) {
+	writtenWith, _ := Parse(c.Seal)
+	current, ok := Parse(seal)
+	sameSettings := current.IsInForce() && current.Spec == writtenWith.Spec
+	belongs := c.Seal == seal || sameSettings
+	if !ok || !belongs {
 		return nil
 	}
 	return c

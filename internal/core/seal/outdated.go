@@ -8,7 +8,8 @@ func (s Seal) Outdates(want Spec) bool {
 	case Void, Moving, Retired:
 		return true
 	case Strict, Cache, BestEffort:
-		return s.List > want.List || s.List == want.List && s.N != want.N
+		otherSize := s.List == want.List && s.N != want.N
+		return s.List > want.List || otherSize
 	}
 	return false
 }

@@ -100,11 +100,13 @@ func Parse(text string) (Seal, bool) {
 		}
 		num[i] = n
 	}
+	nodes := int(num[0])
+	maxTTL := clock.Of(num[1], time.Millisecond)
+	db := int(num[2])
+	at := time.Duration(num[3]) * time.Millisecond
 	return Seal{
-		Spec: Spec{
-			Mode: f[1], N: int(num[0]), List: list, MaxTTL: clock.Of(num[1], time.Millisecond), DB: int(num[2]), Votes: votes,
-		},
-		At: time.Duration(num[3]) * time.Millisecond, Replid: f[6], Termed: termed,
+		Spec: Spec{Mode: f[1], N: nodes, List: list, MaxTTL: maxTTL, DB: db, Votes: votes},
+		At:   at, Replid: f[6], Termed: termed,
 	}, true
 }
 
@@ -147,8 +149,11 @@ func (s Seal) Corrects(text string) bool {
 // only the node's own vote, since clients that accept the seal cannot get a quorum from the same nodes. This does not
 // hold for the same version with another N.
 func (s Seal) IsLeftOver(want Spec) bool {
-	return s.IsInForce() && s.Votes == want.Votes && s.DB == want.DB &&
-		(s.List < want.List || s.List == want.List && s.N == want.N)
+	if !s.IsInForce() || s.Votes != want.Votes || s.DB != want.DB {
+		return false
+	}
+	sameList := s.List == want.List && s.N == want.N
+	return s.List < want.List || sameList
 }
 
 // QuarantineAfter returns the quarantine for a node that does not know the leases granted under s. left is the
