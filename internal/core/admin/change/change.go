@@ -110,10 +110,11 @@ func runChange(ctx context.Context, s *nodeset.Set, op string, other, gone []nod
 		err = diag.ErrClosed
 	}
 	refused := errors.Is(err, errSealedMeanwhile) || errors.Is(err, errSealLost)
+	stopped := ended || refused
 	switch {
 	case err != nil && c.inProgress && c.status != "":
 		err = fmt.Errorf("redlock: %s is not complete, and must be repeated: %w; for now, %s", op, err, c.status)
-	case (ended || refused) && !c.inProgress:
+	case stopped && !c.inProgress:
 		err = fmt.Errorf("redlock: %s has written nothing: %w", op, err)
 	}
 	return c.outcome, err
@@ -155,7 +156,8 @@ func (c *change) advance(ctx context.Context) error {
 
 // closeLists makes the first pass, and then copies the state that outlives a lease.
 func (c *change) closeLists(ctx context.Context) error {
-	c.status, c.inProgress = statusClosed+replaceDeadAdvice+c.rollbackAdvice(), c.count((*participant).isClosed) > 0
+	c.status = statusClosed + replaceDeadAdvice + c.rollbackAdvice()
+	c.inProgress = c.count((*participant).isClosed) > 0
 	if c.op == opUndo { // the old list has lost nothing
 		//mutant:UndoAtOnce return nil
 		return c.writeFirst(ctx, c.closeNode, c.judgeAgain)
@@ -188,7 +190,8 @@ func (c *change) move(from *nodeset.Set) carry.Move {
 	m := carry.Move{From: from, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets(), Unused: c.isUnused()}
 	m.StartsLedgers = c.entersCacheMode()
 	if c.was.Mode == "" { // an older release closed all nodes, and wrote no record
-		m.N, m.MaxTTL = c.oldList().N, maxTTLOf(c.quarantine)
+		m.N = c.oldList().N
+		m.MaxTTL = maxTTLOf(c.quarantine)
 	}
 	return m
 }
@@ -221,9 +224,13 @@ func (c *change) closeNode(p *participant) step {
 		return step{}
 	}
 	spec := p.voter().Spec()
-	spec.Mode, spec.N, spec.List, spec.MaxTTL = seal.Moving, c.set.Deployment.N, c.set.List, maxTTLOf(c.quarantine)
+	spec.Mode = seal.Moving
+	spec.N = c.set.Deployment.N
+	spec.List = c.set.List
+	spec.MaxTTL = maxTTLOf(c.quarantine)
 	if c.op == opReseal {
-		spec.Mode, spec.MaxTTL = seal.Void, maxTTLOf(c.quarantine-p.lag())
+		spec.Mode = seal.Void
+		spec.MaxTTL = maxTTLOf(c.quarantine - p.lag())
 	}
 	return step{phase: seal.Closed, seal: p.formatSeal(spec, 0)}
 }
@@ -244,7 +251,8 @@ func (c *change) openNew(p *participant) step {
 	if !p.stays {
 		return step{}
 	}
-	return step{seal.Committed, p.formatSeal(p.voter().Spec(), c.quarantine-p.voter().Quarantine()), clock.CeilMillis(c.quarantine)}
+	excess := c.quarantine - p.voter().Quarantine()
+	return step{phase: seal.Committed, seal: p.formatSeal(p.voter().Spec(), excess), quarantine: clock.CeilMillis(c.quarantine)}
 }
 
 // finish returns p's step in the last pass, which marks the change as done and retires the nodes that leave.
@@ -309,7 +317,9 @@ func (c *change) attempt(ctx context.Context, pass func(*participant) step) (all
 	var calls []backend.Call
 	for _, p := range c.participants {
 		if s := pass(p); !p.excluded && s.phase != "" {
-			participants, voters, calls = append(participants, p), append(voters, p.voter()), append(calls, c.callFor(p, s))
+			participants = append(participants, p)
+			voters = append(voters, p.voter())
+			calls = append(calls, c.callFor(p, s))
 		}
 	}
 	answers, err := c.set.AskOf(ctx, voters, nil, func(i int) backend.Call { return calls[i] })
@@ -352,7 +362,8 @@ func (c *change) callFor(p *participant, s step) backend.Call {
 	call.Expect = p.sealText
 	call.Value = s.seal
 	call.TTL = s.quarantine
-	call.ExpectChange, call.Change = p.recordText, record.Text()
+	call.ExpectChange = p.recordText
+	call.Change = record.Text()
 	call.AnyResealing = p.seal.IsInForce() // a record is bound to the exact text of any other seal
 	return call
 }

@@ -37,20 +37,22 @@ func initAll(ctx context.Context, s *nodeset.Set, force bool, outcome *Outcome) 
 		return initInTestMode(ctx, s)
 	}
 	defer beginManualSeal(s)()
-	for begin, first := clock.Quick(s.Clock).Mono, true; ; first = false {
-		seen, fresh, err := findUnsealed(ctx, s)
+	begin := clock.Quick(s.Clock).Mono
+	for first := true; ; first = false {
+		hellos, unsealed, err := findUnsealed(ctx, s)
 		if err != nil {
 			return err
 		}
-		outcome.Evicting = evictionWarnings(s, seen)
+		outcome.Evicting = evictionWarnings(s, hellos)
 		waited := clock.Quick(s.Clock).Mono - begin
 		switch {
-		case len(fresh) == 0:
+		case len(unsealed) == 0:
 			outcome.Idle = first // otherwise a concurrent Init has just sealed them
-			outcome.Waiting = needsWait(s, seen)
+			outcome.Waiting = needsWait(s, hellos)
 			return nil
-		case len(fresh) == len(seen): //mutant:InitTrusts true
-			if err = initNew(ctx, s, fresh, seen, force, outcome); err == nil || !errors.Is(err, errSealedMeanwhile) || waited > nodeset.RetryFor+initSteps*s.RoundTrip() {
+		case len(unsealed) == len(hellos): //mutant:InitTrusts true
+			err = initNew(ctx, s, unsealed, hellos, force, outcome)
+			if !errors.Is(err, errSealedMeanwhile) || waited > nodeset.RetryFor+initSteps*s.RoundTrip() {
 				return err
 			}
 		case waited < ConcurrentInitWait+initSteps*s.RoundTrip():
@@ -59,14 +61,14 @@ func initAll(ctx context.Context, s *nodeset.Set, force bool, outcome *Outcome) 
 			case <-ctx.Done(): // reported by the next findUnsealed
 			}
 		default:
-			return initWithQuarantine(ctx, s, fresh, seen)
+			return initWithQuarantine(ctx, s, unsealed, hellos)
 		}
 	}
 }
 
 // needsWait reports whether a sealed site is in quarantine, or has a stale seal and so is due for one.
-func needsWait(s *nodeset.Set, seen []node.Answer) bool {
-	for i, a := range seen {
+func needsWait(s *nodeset.Set, hellos []node.Answer) bool {
+	for i, a := range hellos {
 		if kind, _ := s.SealSites[i].Spec().Kind(a.Reply.Seal, a.Reply.Replid); kind == seal.Stale || a.Reply.Quarantined {
 			return s.Deployment.HasQuarantine()
 		}
@@ -83,44 +85,45 @@ func initInTestMode(ctx context.Context, s *nodeset.Set) error {
 }
 
 // findUnsealed reads all seals, and returns the answers and the sites that have no seal. A foreign seal is an error.
-func findUnsealed(ctx context.Context, s *nodeset.Set) (seen []node.Answer, fresh []int, err error) {
-	seen, err = survey(ctx, s, "init", nil)
+func findUnsealed(ctx context.Context, s *nodeset.Set) (hellos []node.Answer, unsealed []int, err error) {
+	hellos, err = survey(ctx, s, "init", nil)
 	if err != nil {
 		return nil, nil, err
 	}
-	for i, a := range seen {
+	for i, a := range hellos {
 		spec := s.SealSites[i].Spec()
 		switch kind, got := spec.Kind(a.Reply.Seal, a.Reply.Replid); kind {
 		case seal.Foreign:
 			return nil, nil, s.Deployment.RecordForeign(i, spec, got, a.Reply.Seal)
 		case seal.Missing:
-			fresh = append(fresh, i)
+			unsealed = append(unsealed, i)
 		case seal.Stale, seal.Ours:
 		}
 	}
-	return seen, fresh, nil
+	return hellos, unsealed, nil
 }
 
 // initNew seals a list in which no node has a seal. It begins a quarantine only on a server that may have evicted one.
-func initNew(ctx context.Context, s *nodeset.Set, fresh []int, seen []node.Answer, force bool, outcome *Outcome) error {
+func initNew(ctx context.Context, s *nodeset.Set, unsealed []int, hellos []node.Answer, force bool, outcome *Outcome) error {
 	if !force {
 		if err := requireNoKeys(ctx, s); err != nil {
-			if _, still, askErr := findUnsealed(ctx, s); askErr == nil && len(still) < len(fresh) {
+			if _, still, askErr := findUnsealed(ctx, s); askErr == nil && len(still) < len(unsealed) {
 				return errSealedMeanwhile // the keys are locks of a client that has just sealed the nodes
 			}
 			return err
 		}
 	}
-	err := writeSeals(ctx, s, "init", fresh, func(i int) backend.Call {
-		site, r := s.SealSites[i], seen[i].Reply
+	err := writeSeals(ctx, s, "init", unsealed, func(i int) backend.Call {
+		site := s.SealSites[i]
+		r := hellos[i].Reply
 		if !force && mayHaveEvictedSeal(s, r) { //mutant:InitTrustsCache false
 			return backend.Call{Value: site.FormatSeal(site.Spec(), clock.Read(s.Clock).Wall, r.Replid), TTL: clock.CeilMillis(site.Quarantine())}
 		}
 		return backend.Call{Value: site.FormatSeal(site.Spec(), 0, r.Replid)}
 	})
 	if err == nil || errors.Is(err, errSealedMeanwhile) { // concurrent calls may each have written some seals
-		outcome.Young = youngNodes(s, seen, force)
-		outcome.Waiting = !force && slices.ContainsFunc(seen, func(a node.Answer) bool { return mayHaveEvictedSeal(s, a.Reply) })
+		outcome.Young = youngNodes(s, hellos, force)
+		outcome.Waiting = !force && slices.ContainsFunc(hellos, func(a node.Answer) bool { return mayHaveEvictedSeal(s, a.Reply) })
 	}
 	return err
 }
@@ -130,7 +133,7 @@ const YoungAdvice = "ignore this for a new server; after a restart never run ini
 
 // youngNodes returns the nodes whose servers started less than a quarantine ago. If that was a restart, a lock that they
 // have forgotten may still be held. It leaves out those whose quarantine initNew does not skip.
-func youngNodes(s *nodeset.Set, seen []node.Answer, force bool) (names []string) {
+func youngNodes(s *nodeset.Set, hellos []node.Answer, force bool) (names []string) {
 	if !s.Deployment.HasQuarantine() {
 		return nil // there is no quarantine to skip
 	}
@@ -138,10 +141,10 @@ func youngNodes(s *nodeset.Set, seen []node.Answer, force bool) (names []string)
 		if mem, ok := site.Dialer().(interface{ HasRestarted() bool }); ok && !mem.HasRestarted() {
 			continue // unlike a server, an in-memory node knows that it is new
 		}
-		if !force && mayHaveEvictedSeal(s, seen[i].Reply) {
+		if !force && mayHaveEvictedSeal(s, hellos[i].Reply) {
 			continue
 		}
-		if f := seen[i].Reply.Facts; f != nil && clock.Of(f.UptimeSecond, time.Second) < site.Quarantine() {
+		if f := hellos[i].Reply.Facts; f != nil && clock.Of(f.UptimeSecond, time.Second) < site.Quarantine() {
 			names = append(names, s.Names[site.Config().Index])
 		}
 	}
@@ -150,13 +153,12 @@ func youngNodes(s *nodeset.Set, seen []node.Answer, force bool) (names []string)
 
 // initWithQuarantine seals nodes that have lost their data, with a quarantine. It always returns an error, which names
 // these nodes if the seals were written.
-func initWithQuarantine(ctx context.Context, s *nodeset.Set, nodes []int, seen []node.Answer) error {
-	q := quarantineAfter(s, seen)
+func initWithQuarantine(ctx context.Context, s *nodeset.Set, nodes []int, hellos []node.Answer) error {
+	q := quarantineAfter(s, hellos)
 	err := writeSeals(ctx, s, "init", nodes, func(i int) backend.Call {
-		return backend.Call{
-			Value: s.SealSites[i].FormatSeal(s.SealSites[i].Spec(), clock.Read(s.Clock).Wall+q-s.SealSites[i].Quarantine(), seen[i].Reply.Replid),
-			TTL:   clock.CeilMillis(q),
-		}
+		site := s.SealSites[i]
+		at := clock.Read(s.Clock).Wall + q - site.Quarantine()
+		return backend.Call{Value: site.FormatSeal(site.Spec(), at, hellos[i].Reply.Replid), TTL: clock.CeilMillis(q)}
 	})
 	if err != nil && !errors.Is(err, errSealedMeanwhile) {
 		return err // errSealedMeanwhile is fine: the pipelines seal with the same quarantine

@@ -43,7 +43,8 @@ func (c *change) judge() (opened bool, err error) {
 	}
 	if c.op == opUndo {
 		for _, p := range c.participants {
-			p.excluded = p.excluded || p.stays && p.isRetired() // an undo does not bring back a node that the operator retired
+			retiredFromOld := p.stays && p.isRetired()
+			p.excluded = p.excluded || retiredFromOld
 		}
 		if c.count(func(p *participant) bool { return p.isClosed() && p.record == nil }) > 0 && !c.isMajority(c.otherList(), anyParticipant) {
 			return false, c.tooManyGoneError(c.otherList()) // without a record, that list may have been opened
@@ -83,7 +84,8 @@ func (c *change) oldSeal() (old seal.Seal) {
 			continue
 		}
 		counts[s.Spec]++
-		if old.Mode == "" || s.List > old.List || s.List == old.List && counts[s.Spec] > counts[old.Spec] {
+		moreCommon := s.List == old.List && counts[s.Spec] > counts[old.Spec]
+		if old.Mode == "" || s.List > old.List || moreCommon {
 			old = s
 		}
 	}
@@ -93,7 +95,8 @@ func (c *change) oldSeal() (old seal.Seal) {
 // recordedOldList returns the old list as recorded by the run that began the change, or else as this command gives it.
 func (c *change) recordedOldList() seal.List {
 	for _, p := range c.participants {
-		if (p.isClosed() || p.hasPhase(seal.Committed)) && p.record != nil && p.record.Was == c.was.Text(0, "") {
+		unfinished := p.isClosed() || p.hasPhase(seal.Committed)
+		if unfinished && p.record != nil && p.record.Was == c.was.Text(0, "") {
 			return p.record.From
 		}
 	}
@@ -105,21 +108,30 @@ func (c *change) recordedOldList() seal.List {
 
 // endsTickets reports whether the change invalidates the old list's tickets, and can still be abandoned to save them.
 func (c *change) endsTickets() bool {
-	if c.count((*participant).isOpened) > 0 && c.count(func(p *participant) bool { return p.seal.IsInForce() && !p.isOpened() }) == 0 {
+	stillOld := func(p *participant) bool { return p.seal.IsInForce() && !p.isOpened() }
+	if c.count((*participant).isOpened) > 0 && c.count(stillOld) == 0 {
 		return false
 	}
-	if c.entersCacheMode() { // that mode redeems none
+	if c.entersCacheMode() || c.op == opMove {
 		return true
 	}
-	return c.op == opMove || c.was.Mode != "" && (c.was.N != c.set.Deployment.N || c.was.MaxTTL != c.set.Deployment.Spec(0).MaxTTL)
+	differs := c.was.N != c.set.Deployment.N || c.was.MaxTTL != c.set.Deployment.Spec(0).MaxTTL
+	return c.was.Mode != "" && differs
 }
 
 // isUnused reports whether no run can have opened the new list: only the old list may grant locks, and no node shows a
 // commit.
 func (c *change) isUnused() bool {
-	return len(c.open) == 1 && c.count(func(p *participant) bool {
-		return p.isOpened() || c.wasMovedHere(p) || p.isClosed() && (p.record == nil || slices.ContainsFunc(p.record.Open, p.record.To.Equals))
-	}) == 0
+	mayHaveCommitted := func(p *participant) bool {
+		if p.isOpened() || c.wasMovedHere(p) {
+			return true
+		}
+		if !p.isClosed() {
+			return false
+		}
+		return p.record == nil || slices.ContainsFunc(p.record.Open, p.record.To.Equals)
+	}
+	return len(c.open) == 1 && c.count(mayHaveCommitted) == 0
 }
 
 // refuse returns a configuration error about p.
@@ -143,8 +155,9 @@ func (p *participant) movedTo() string {
 
 // judgeVersion refuses a command that a later change has superseded, and any seal of an unknown format or mode.
 func (c *change) judgeVersion(p *participant) error {
+	knownMode := p.seal.IsInForce() || p.isClosed() || p.isRetired()
 	switch {
-	case p.seal.Mode == "" || !p.seal.IsInForce() && !p.isClosed() && !p.isRetired():
+	case !knownMode:
 		return p.refuse("has %s; %s", p.seal.Describe(p.sealText), seal.Seal{}.Advice(p.voter().Spec(), c.set.Reader))
 	case p.seal.List <= c.set.List, p.isRetired() && !p.isMovedOut():
 		return nil
@@ -170,14 +183,17 @@ func (c *change) versionNotAboveError(old int) error {
 // judgeDone refuses to give the seal of a finished change to a different set of nodes. Both lists would have the same
 // seal, but their majorities need not intersect.
 func (c *change) judgeDone(p *participant) error {
-	same := p.isOpened() || c.op == opMove && p.inOther && p.seal.List == c.set.List
-	if !same || c.op == opUndo || !p.hasPhase(seal.Done) {
+	oldWithNewVersion := c.op == opMove && p.inOther && p.seal.List == c.set.List
+	sameVersion := p.isOpened() || oldWithNewVersion
+	if !sameVersion || c.op == opUndo || !p.hasPhase(seal.Done) {
 		return nil
 	}
 	// A node that clients have sealed since then is a replacement for another. It has the seal but no record, or did
 	// until it was closed.
 	hasReplaced := func(q *participant) bool {
-		return q.isOpened() && q.record == nil || q.isClosed() && q.lastInForce().Spec == q.voter().Spec()
+		sealedByClient := q.isOpened() && q.record == nil
+		closedSince := q.isClosed() && q.lastInForce().Spec == q.voter().Spec()
+		return sealedByClient || closedSince
 	}
 	outsiders := c.count(func(q *participant) bool { return q.stays && !q.isIn(p.record.To) && !hasReplaced(q) })
 	if outsiders == 0 && p.record.To.N == c.set.Deployment.N { //mutant:DoneTwice true
@@ -240,6 +256,14 @@ func votesOf(participants []*participant) (names []string) {
 // judgeMove returns an error if Reconfigure must not replace p's seal.
 func (c *change) judgeMove(p *participant) error {
 	want := p.voter().Spec()
+	showsMove := func(q *participant) bool {
+		closedAgain := q.stays && q.isClosed() && p.record != nil
+		return q.isOpened() || closedAgain
+	}
+	hasOldSeal := func(q *participant) bool {
+		sealed := q.seal.IsInForce() || q.isClosed()
+		return q.inOther && sealed
+	}
 	switch s := p.seal; {
 	case s.Mode == seal.Void && p.record == nil:
 		return p.unfinishedResealError()
@@ -249,11 +273,11 @@ func (c *change) judgeMove(p *participant) error {
 		return c.versionNotAboveError(p.lastInForce().List)
 	case p.stays && p.hasPhase(seal.ByHand) && c.count((*participant).isOpened) > 0:
 		return p.refuse("was retired by hand, and list version %d is in force on other nodes, so this command is out of date. %s", c.set.List, c.replaceOrMoveAdvice(false))
-	case c.wasMovedHere(p) && c.count(func(q *participant) bool { return q.isOpened() || q.stays && q.isClosed() && p.record != nil }) == 0:
+	case c.wasMovedHere(p) && c.count(showsMove) == 0:
 		return p.refuse("was retired by a finished move to %s, and no node of this command's new list shows it. If they are that list and have all restarted empty, "+
 			"there is nothing to do: clients seal them. Otherwise this command is out of date; move from the list in force with a higher version", p.movedTo())
 	case !s.IsInForce(), p.isOpened():
-	case !p.inOther && c.count(func(q *participant) bool { return q.inOther && (q.seal.IsInForce() || q.isClosed()) }) == 0:
+	case !p.inOther && c.count(hasOldSeal) == 0:
 		return c.nothingToMoveError()
 	case !p.inOther:
 		return p.refuse("is new to the list, but has a seal of its own (%s); if no client uses it for locks, retire it (%s), and repeat this command", s.Spec, retireName())
@@ -279,7 +303,9 @@ func (c *change) wasMovedHere(p *participant) bool {
 func (c *change) judgeUnrecorded(p *participant) error {
 	moving := p.seal.N == c.set.Deployment.N && p.seal.List == c.set.List
 	undoing := p.seal.N == len(c.other) && p.seal.List < c.set.List
-	if moving && c.count(func(q *participant) bool { return q.stays && q.sealText != "" && !q.isRetired() }) > 0 || undoing {
+	showsMove := func(q *participant) bool { return q.stays && q.sealText != "" && !q.isRetired() }
+	resumesMove := moving && c.count(showsMove) > 0
+	if resumesMove || undoing {
 		return nil
 	}
 	advice := "give the list and the version of that move, to finish it or to undo it (" + diag.ForReader("Locker.UndoReconfigure", "--undo") + ")"
@@ -294,15 +320,18 @@ func (c *change) judgeUnrecorded(p *participant) error {
 // judgeUndo returns an error if UndoReconfigure must not replace p's seal.
 func (c *change) judgeUndo(p *participant) error {
 	want := c.set.SealSites[0].Spec()
+	isOutsider := func(q *participant) bool { return q.stays && !q.isIn(c.from) }
+	otherNodes := c.from.N != c.set.Deployment.N || c.count(isOutsider) > 0
+	otherSettings := c.was.N != want.N || c.was.MaxTTL != want.MaxTTL || c.was.Mode != want.Mode
 	switch s := p.seal; {
 	case s.Mode == seal.Void && p.record == nil:
 		return p.unfinishedResealError()
 	case c.was.Mode != "" && c.was.List != c.set.List:
 		return c.versionError("is not the old list's, which is %d; an undo needs that", c.was.List)
-	case len(c.from.Nodes) > 0 && (c.from.N != c.set.Deployment.N || slices.ContainsFunc(c.participants, func(q *participant) bool { return q.stays && !q.excluded && !q.isIn(c.from) })):
+	case len(c.from.Nodes) > 0 && otherNodes:
 		return diag.Wrong("old list", "", fmt.Sprintf("is not the one that the move began with, which is %.300q; an undo needs %s", c.from,
 			diag.ForReader("a Locker with that list", "the same --from and --to as its move")))
-	case c.was.Mode != "" && (c.was.N != want.N || c.was.MaxTTL != want.MaxTTL || c.was.Mode != want.Mode):
+	case c.was.Mode != "" && otherSettings:
 		return p.refuse("belongs to a list that was sealed for %s, and this command has %s; an undo needs the old list, and its settings", c.was.Unlike(want), want.Unlike(c.was.Spec))
 	case !s.IsInForce(), p.stays:
 	case c.count((*participant).isClosed) > 0:
@@ -319,6 +348,7 @@ func (p *participant) unfinishedResealError() error {
 // It returns an error unless this run can close a majority of each.
 func (c *change) judgeLists() error {
 	for _, p := range c.participants {
+		inScope := p.stays || c.op == opMove
 		switch {
 		case p.excluded:
 		case p.isClosed() && p.record != nil:
@@ -329,7 +359,7 @@ func (c *change) judgeLists() error {
 				}
 				c.open = withList(c.open, l)
 			}
-		case p.seal.IsInForce() && p.seal.List >= c.was.List && (p.stays || c.op == opMove):
+		case p.seal.IsInForce() && p.seal.List >= c.was.List && inScope:
 			lists := c.listsOf(p)
 			i := slices.IndexFunc(lists, c.hasMajority)
 			if i < 0 {
@@ -337,7 +367,9 @@ func (c *change) judgeLists() error {
 					"Move from the whole list in force (%s). If nodes of that list have restarted empty, wait until a client of it has sealed them%s%s. %s",
 					p.seal.N, len(lists[0].Nodes), seal.MoveName(), c.oldSnapshotAdvice(p), c.unretireAdvice(), c.startOverAdvice())
 			}
-			if old := c.oldList(); i == 0 && c.isOld(p) && old.N == p.seal.N && p.seal.Votes == p.voter().Config().Votes {
+			old := c.oldList()
+			fitsOld := c.isOld(p) && old.N == p.seal.N && p.seal.Votes == p.voter().Config().Votes
+			if i == 0 && fitsOld {
 				lists[0] = old // its empty nodes are closed too, and count for a later run
 			}
 			c.open = withList(c.open, lists[i])
@@ -351,7 +383,8 @@ func (c *change) judgeLists() error {
 // old one, or whether the empty nodes belong to its list.
 func (c *change) oldSnapshotAdvice(p *participant) string {
 	i := slices.IndexFunc(c.participants, func(q *participant) bool {
-		return q.seal.IsInForce() && (q.seal.MaxTTL != p.seal.MaxTTL || q.seal.Mode != p.seal.Mode)
+		differs := q.seal.MaxTTL != p.seal.MaxTTL || q.seal.Mode != p.seal.Mode
+		return q.seal.IsInForce() && differs
 	})
 	if i < 0 {
 		return ""
@@ -386,15 +419,22 @@ func (c *change) listsOf(p *participant) []seal.List {
 	var members []*participant
 	var lists []seal.List
 	for _, q := range c.participants {
-		same, unrecorded := isSame(q.lastInForce()), q.isClosed() && q.record == nil
-		if same && !q.isClosed() || (same || unrecorded) && c.isOld(q) || unrecorded && p.isOpened() && q.stays || c.wasMovedHere(q) && !p.isOpened() {
+		same := isSame(q.lastInForce())
+		unrecorded := q.isClosed() && q.record == nil
+		switch {
+		case same && !q.isClosed(),
+			same && c.isOld(q),
+			unrecorded && c.isOld(q),
+			unrecorded && p.isOpened() && q.stays,
+			c.wasMovedHere(q) && !p.isOpened():
 			members = append(members, q)
 		}
 		switch {
 		case same && q.isClosed():
 			lists = append(lists, q.record.Open...)
 		case q.isClosed() && q.record != nil: // a run that found p's list has closed q again
-			lists = append(lists, slices.DeleteFunc(slices.Clone(q.record.Open), func(l seal.List) bool { return !p.hasPhase(seal.Done) || !p.record.To.Has(l) })...)
+			isOtherList := func(l seal.List) bool { return !p.hasPhase(seal.Done) || !p.record.To.Has(l) }
+			lists = append(lists, slices.DeleteFunc(slices.Clone(q.record.Open), isOtherList)...)
 		case same && q.hasPhase(seal.Committed):
 			lists = append(lists, q.record.To)
 		}
@@ -409,7 +449,13 @@ func (c *change) hasMajority(l seal.List) bool {
 	//mutant:AnyMinority return true
 	isServing := func(p *participant) bool { return !p.isRetired() }
 	return c.isMajority(l, func(p *participant) bool {
-		return isServing(p) || p.record == nil && c.wasMovedHere(p) || p.hasPhase(seal.Done) && c.isMajority(p.record.To, isServing)
+		switch {
+		case isServing(p):
+			return true
+		case p.record == nil:
+			return c.wasMovedHere(p)
+		}
+		return p.hasPhase(seal.Done) && c.isMajority(p.record.To, isServing)
 	})
 }
 
@@ -427,9 +473,11 @@ func (c *change) blocksFinish(p *participant) bool {
 	switch {
 	case p.stays:
 		return p.sealText != "" && !p.isOpened()
+	case p.isClosed() && p.record == nil:
+		return false
 	case p.isClosed():
 		wasOpened := func(q *participant) bool { return q.isOpened() && q.record != nil && q.record.To.Equals(p.record.To) }
-		return p.record != nil && (!p.hasPhase(seal.Committed) || c.count(wasOpened) == 0)
+		return !p.hasPhase(seal.Committed) || c.count(wasOpened) == 0
 	}
 	return p.seal.IsInForce() && c.op == opMove
 }
@@ -438,7 +486,8 @@ func (c *change) blocksFinish(p *participant) bool {
 // again. It returns an error if there is nothing to move or undo, or if an empty node would join a list that is in
 // force.
 func (c *change) judgeProgress() (opened bool, err error) {
-	closed, recorded := c.count((*participant).isClosed), c.count(func(p *participant) bool { return p.isOpened() && p.record != nil })
+	closed := c.count((*participant).isClosed)
+	recorded := c.count(func(p *participant) bool { return p.isOpened() && p.record != nil })
 	switch {
 	case len(c.open) == 0 && closed == 0 && c.op == opMove:
 		return false, c.nothingToMoveError()
@@ -453,8 +502,9 @@ func (c *change) judgeProgress() (opened bool, err error) {
 	}
 	for _, p := range c.participants {
 		named := c.count(func(q *participant) bool { return q.isOpened() && q.record != nil && p.isIn(q.record.To) }) > 0
+		joinsEmpty := !p.excluded && p.stays && p.sealText == ""
 		switch {
-		case p.excluded || !p.stays || p.sealText != "" || named:
+		case !joinsEmpty || named:
 		case closed+c.count(func(q *participant) bool { return q.hasPhase(seal.Committed) }) > 0:
 			return false, nil // p replaces a node that died during the change
 		case c.op != opUndo:

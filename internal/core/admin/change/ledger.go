@@ -52,7 +52,7 @@ func (c *change) switchLedgers(ctx context.Context) error {
 
 // askAll sends callFor(i) to sites[i], and returns an error unless all succeed.
 func (c *change) askAll(ctx context.Context, sites []*node.Voter, callFor func(i int) backend.Call) error {
-	answers, err := c.set.AskWithRetries(ctx, sites, nil, isSlow, callFor)
+	answers, err := c.set.AskWithRetries(ctx, sites, nil, timedOut, callFor)
 	if i := slices.IndexFunc(answers, func(a node.Answer) bool { return a.Err != nil }); err == nil && i >= 0 {
 		return c.set.Failed(nil, sites[i].Config().Name, c.op, answers[i].Err)
 	}
@@ -65,20 +65,23 @@ func mayHaveEvictedSeal(s *nodeset.Set, r *backend.Reply) bool {
 	return s.Deployment.HasQuarantine() && node.EvictsAnyKey(r.Facts) && r.Evicted != 0
 }
 
-// evictionWarnings returns a warning for each node whose evictions would cause quarantines. seen has the sites' answers
+// evictionWarnings returns a warning for each node whose evictions would cause quarantines. hellos has the sites' answers
 // to a Hello.
-func evictionWarnings(s *nodeset.Set, seen []node.Answer) (warnings []string) {
+func evictionWarnings(s *nodeset.Set, hellos []node.Answer) (warnings []string) {
 	warned := make([]bool, len(s.Voters)) // a Cluster's vote has many sites
 	for i, site := range s.SealSites {
-		vote, f := site.Config().Index, seen[i].Reply.Facts
+		vote := site.Config().Index
+		f := hellos[i].Reply.Facts
 		var what, advice string
 		switch {
 		case warned[vote]:
 			continue
 		case s.Mode == seal.Strict && node.Evicts(f):
-			what, advice = "keys, and grants no locks once it is full", s.Deployment.CacheAdvice()
+			what = "keys, and grants no locks once it is full"
+			advice = s.Deployment.CacheAdvice()
 		case s.Mode == seal.Cache && node.EvictsAnyKey(f):
-			what, advice = "the ledger or the seal, which begins a quarantine", node.VolatileAdvice
+			what = "the ledger or the seal, which begins a quarantine"
+			advice = node.VolatileAdvice
 		default:
 			continue
 		}
@@ -88,11 +91,11 @@ func evictionWarnings(s *nodeset.Set, seen []node.Answer) (warnings []string) {
 	return warnings
 }
 
-// sealEvictionWarnings returns a warning for each node that may evict what a change writes. seen has each site's answer
+// sealEvictionWarnings returns a warning for each node that may evict what a change writes. hellos has each site's answer
 // to a Hello, or the zero Answer.
-func sealEvictionWarnings(s *nodeset.Set, seen []node.Answer) (warnings []string) {
+func sealEvictionWarnings(s *nodeset.Set, hellos []node.Answer) (warnings []string) {
 	for i, site := range s.SealSites {
-		if r := seen[i].Reply; r != nil && node.EvictsAnyKey(r.Facts) {
+		if r := hellos[i].Reply; r != nil && node.EvictsAnyKey(r.Facts) {
 			warnings = append(warnings, fmt.Sprintf("%s (maxmemory-policy %.40s) may evict its seal. A client with the old nodes or max TTL could then seal it again, "+
 				"and two processes could hold the same lock; stop such clients, or set maxmemory-policy volatile-lru", s.Names[site.Config().Index], cmp.Or(r.Facts.Policy, "not shown")))
 		}

@@ -75,13 +75,16 @@ func (p *participant) formatSeal(spec seal.Spec, ahead time.Duration) string {
 
 // update stores the seal and the change record in r.
 func (p *participant) update(r *backend.Reply) {
-	p.sealText, p.recordText, p.record = r.Seal, r.Change, seal.ParseChange(r.Change, r.Seal)
+	p.sealText = r.Seal
+	p.recordText = r.Change
+	p.record = seal.ParseChange(r.Change, r.Seal)
 	p.seal, _ = seal.Parse(r.Seal)
 }
 
 // hasLost reports whether r lacks a seal or a record that p had.
 func (p *participant) hasLost(r *backend.Reply) bool {
-	lostSeal, lostRecord := p.sealText != "" && r.Seal == "", p.recordText != "" && r.Change == ""
+	lostSeal := p.sealText != "" && r.Seal == ""
+	lostRecord := p.recordText != "" && r.Change == ""
 	return lostSeal || lostRecord
 }
 
@@ -98,7 +101,8 @@ func (p *participant) learn(r *backend.Reply) {
 // votes returns the names of the votes that p's seal represents. Changing a Cluster's number of votes only divides the
 // same buckets differently, and a change reaches all buckets, so in that case p represents all of the old votes.
 func (p *participant) votes() []string {
-	was, now := p.lastInForce().Votes, p.voter().Config().Votes
+	was := p.lastInForce().Votes
+	now := p.voter().Config().Votes
 	if was == 0 || now == 0 || was == now {
 		return []string{p.addr}
 	}
@@ -120,7 +124,10 @@ func newChange(s *nodeset.Set, op string, other, gone []nodeset.Site) *change {
 	for _, set := range c.sets() {
 		for i, v := range set.SealSites {
 			where := set.Where[v.Config().Index]
-			c.participants = append(c.participants, &participant{set: set, index: i, addr: where, names: []string{where}, stays: set == s, inOther: slices.Contains(c.otherList().Nodes, where), excluded: c.gone[where]})
+			c.participants = append(c.participants, &participant{
+				set: set, index: i, addr: where, names: []string{where},
+				stays: set == s, inOther: slices.Contains(c.otherList().Nodes, where), excluded: c.gone[where],
+			})
 		}
 	}
 	return c
@@ -199,11 +206,16 @@ func (c *change) read(ctx context.Context) error {
 			return c.explainUnanswered(s, err)
 		}
 		for _, i := range slices.DeleteFunc(allSealSites(s), isExcluded) {
-			p, id := participants[i], hellos[i].Reply.Facts.RunID
-			if q := servers[id]; q != nil && (q.set != s || p.voter().Config().Votes == 0) {
-				return duplicateServerError(p, q)
+			p := participants[i]
+			id := hellos[i].Reply.Facts.RunID
+			if q := servers[id]; q != nil {
+				mayShareServer := q.set == s && p.voter().Config().Votes != 0
+				if !mayShareServer {
+					return duplicateServerError(p, q)
+				}
 			}
-			servers[id], p.replid = p, hellos[i].Reply.Replid
+			servers[id] = p
+			p.replid = hellos[i].Reply.Replid
 			p.learn(hellos[i].Reply)
 		}
 		c.quarantine = max(c.quarantine, quarantineAfter(s, hellos))
@@ -259,7 +271,8 @@ func (c *change) explainUnanswered(s *nodeset.Set, err error) error {
 // would have two participants, one that stays and one that leaves. A Cluster is treated as a whole, since buckets may
 // move between the two surveys: any master that appears in both lists is a duplicate.
 func duplicateServerError(p, q *participant) error {
-	what, other := "node "+p.name(), q.name()
+	what := "node " + p.name()
+	other := q.name()
 	if p.voter().RunID() == "" {
 		return diag.Wrong(what, "", "cannot be told from "+other+", since INFO shows no run_id; make this change as a user who may run INFO")
 	}

@@ -77,7 +77,8 @@ func (c *change) isKnownSetting(s seal.Spec, p *participant) bool {
 	}
 	return s == p.voter().Spec() || c.count(func(q *participant) bool {
 		known := q.lastInForce().Spec
-		known.DB, known.Votes = s.DB, s.Votes // these differ between the nodes of a list
+		known.DB = s.DB
+		known.Votes = s.Votes
 		return known == s
 	}) > 0
 }

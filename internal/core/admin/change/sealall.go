@@ -115,7 +115,8 @@ func sealReports(s *nodeset.Set, before, after []node.Answer, began time.Duratio
 	reports := make([]SealReport, len(s.Voters))
 	for i, v := range s.SealSites {
 		vote := v.Config().Index
-		r, a := &reports[vote], &after[i]
+		r := &reports[vote]
+		a := &after[i]
 		r.Node = s.Names[vote]
 		err := whyUnsealed(s, i, a)
 		if errors.Is(err, errNotSealedYet) && isOutdatedByEviction(&before[i], a.Reply, began) {
@@ -125,7 +126,9 @@ func sealReports(s *nodeset.Set, before, after []node.Answer, began time.Duratio
 			r.Err = cmp.Or(r.Err, err)
 			continue
 		}
-		r.Sealed = r.Sealed || s.Deployment.Mode != seal.Test && isNewSeal(&before[i], a.Reply.Seal, began)
+		if !r.Sealed && s.Deployment.Mode != seal.Test {
+			r.Sealed = isNewSeal(&before[i], a.Reply.Seal, began)
+		}
 		if s.Deployment.HasQuarantine() {
 			r.Quarantine = max(r.Quarantine, a.Reply.QuarantineTTL, v.UnprovenFor(a.Reply))
 		}

@@ -46,11 +46,11 @@ func writeSeals(ctx context.Context, s *nodeset.Set, op string, nodes []int, cal
 }
 
 // quarantineAfter returns a quarantine that outlasts every lease that the sites' seals and quarantines allow for, and
-// is no shorter than any site's own. seen has each site's answer to a Hello, or the zero Answer.
-func quarantineAfter(s *nodeset.Set, seen []node.Answer) (q time.Duration) {
+// is no shorter than any site's own. hellos has each site's answer to a Hello, or the zero Answer.
+func quarantineAfter(s *nodeset.Set, hellos []node.Answer) (q time.Duration) {
 	for i, v := range s.SealSites {
 		q = max(q, v.Quarantine())
-		if r := seen[i].Reply; r != nil {
+		if r := hellos[i].Reply; r != nil {
 			got, _ := seal.Parse(r.Seal)
 			q = max(q, got.QuarantineAfter(r.QuarantineTTL, v.Quarantine()-s.Deployment.Quarantine))
 		}

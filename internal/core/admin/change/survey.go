@@ -33,11 +33,11 @@ func survey(ctx context.Context, s *nodeset.Set, op string, excused func(site in
 	if excused != nil {
 		nodes = slices.DeleteFunc(nodes, excused)
 	}
-	answers, err := s.AskWithRetries(ctx, s.SealSites, nodes, isSlow, func(int) backend.Call { return aboutChange(s, backend.Hello) })
+	answers, err := s.AskWithRetries(ctx, s.SealSites, nodes, timedOut, func(int) backend.Call { return aboutChange(s, backend.Hello) })
 	if err != nil {
 		return nil, err
 	}
-	granted, failed := 0, 0
+	var granted, failed int
 	var all *multierror.Error
 	var conf error
 	reported := make([]bool, len(s.Voters)) // report one error per vote, which may have many buckets
@@ -80,8 +80,8 @@ func (e *unansweredError) Error() string {
 
 func (e *unansweredError) Unwrap() error { return e.err }
 
-// isSlow reports whether a call timed out. A refused connection is not a timeout.
-func isSlow(a *node.Answer) bool { return diag.IsTimeout(a.Err) || errors.Is(a.Err, diag.ErrSilent) }
+// timedOut reports whether a call timed out. A refused connection is not a timeout.
+func timedOut(a *node.Answer) bool { return diag.IsTimeout(a.Err) || errors.Is(a.Err, diag.ErrSilent) }
 
 // requireNoKeys returns an error if any node has a key with the prefix that could be a lock, or cannot be scanned.
 func requireNoKeys(ctx context.Context, s *nodeset.Set) error {
@@ -90,7 +90,8 @@ func requireNoKeys(ctx context.Context, s *nodeset.Set) error {
 			"let them expire, or if they are not locks of this library, use %s", s.Prefix, key, diag.ForReader("Locker.InitForce", "redlock init --force")))
 	}})
 	if i := slices.IndexFunc(failed, func(why error) bool { return why != nil }); err == nil && i >= 0 {
-		nodes, n := s.Failed(nil, s.Names[i], backend.Keys.String(), failed[i]), len(s.Voters)
+		nodes := s.Failed(nil, s.Names[i], backend.Keys.String(), failed[i])
+		n := len(s.Voters)
 		if errors.Is(failed[i], diag.ErrSilent) {
 			return &unansweredError{"init", s.Missing("init", n, n-1, 1, nodes)}
 		}

@@ -54,7 +54,8 @@ const moreTimeAdvice = "check again, and give the check more time"
 func (r *Report) addUnchecked(ctx context.Context, what string, why error) {
 	text, do := diag.Advice(diag.Timeout(why), "check again")
 	if ctx.Err() != nil {
-		text, do = ctx.Err().Error(), moreTimeAdvice
+		text = ctx.Err().Error()
+		do = moreTimeAdvice
 	}
 	r.add(Warning, "not checked: "+what+": "+text, do)
 }
@@ -82,7 +83,8 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) []Repor
 		if a.Code != backend.OK || a.Reply == nil || a.Reply.Facts == nil {
 			what, do := diag.Advice(cmp.Or(a.Err, diag.ErrSilent), advice)
 			if ctx.Err() != nil && errors.Is(a.Err, ctx.Err()) {
-				what, do = "not checked: it had not answered yet: "+ctx.Err().Error(), moreTimeAdvice
+				what = "not checked: it had not answered yet: " + ctx.Err().Error()
+				do = moreTimeAdvice
 			}
 			r.add(Problem, what, do)
 			continue

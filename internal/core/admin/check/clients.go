@@ -61,14 +61,18 @@ func allOK(reports []Report) bool {
 func checkAddresses(ctx context.Context, s *nodeset.Set, reports []Report, answered []int) {
 	var many []int
 	var errs []error
-	for tries := 0; tries == 0 || tries < 3 && len(many) == 0 && allOK(reports); tries++ {
+	unchecked := answered
+	for range 3 {
 		many, errs = s.FindMultiServerNodes(ctx)
-		answered = slices.DeleteFunc(slices.Clone(answered), func(i int) bool { return errs[i] == nil })
+		unchecked = slices.DeleteFunc(slices.Clone(unchecked), func(i int) bool { return errs[i] == nil })
+		if len(many) > 0 || !allOK(reports) {
+			break
+		}
 	}
 	for _, i := range many {
 		reports[i].add(Problem, "several servers answer at its address, so several callers may hold the same lock", nodeset.OneServerAdvice)
 	}
-	for _, i := range answered { // by now, only the nodes for which every try failed
+	for _, i := range unchecked {
 		reports[i].addUnchecked(ctx, "whether several servers answer at its address", errs[i])
 	}
 }

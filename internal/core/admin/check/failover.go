@@ -45,7 +45,8 @@ func checkReplicas(r *Report, f *backend.Facts, c node.Config) {
 
 // checkUndeclared warns of what remains open for a master that can fail over but is listed as a plain server.
 func checkUndeclared(r *Report, f *backend.Facts) {
-	what, do := "it is a promoted replica", declareAdvice
+	what := "it is a promoted replica"
+	do := declareAdvice
 	if f.Replicas > 0 {
 		what = fmt.Sprintf("it has replicas (%d)", f.Replicas)
 	}

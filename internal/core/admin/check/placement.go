@@ -22,7 +22,9 @@ func checkPlacements(s *nodeset.Set, reports []Report, answers []node.Answer) {
 			vote, ok := v.Dialer().(*cluster.PlacedVote)
 			return ok && vote.Owners == owners
 		})
-		if r := answers[first].Reply; p.Masters == 1 && r != nil && r.Facts != nil && replicates(r.Facts) && r.Facts.MinReplicas < 0 {
+		r := answers[first].Reply
+		canFailOver := r != nil && r.Facts != nil && replicates(r.Facts)
+		if p.Masters == 1 && canFailOver && r.Facts.MinReplicas < 0 {
 			reports[first].add(Warning, "the Cluster has one master, so no majority tells clients that its replica was promoted: if the old master keeps running, two clients may hold the same lock", node.MinReplicasAdvice)
 		}
 		shared := percentAbove(&p, 1)

@@ -57,12 +57,12 @@ func judgePrefixes(s *nodeset.Set, r *Report, lacksOurs bool) {
 	if len(r.OtherPrefixes) == 0 {
 		return
 	}
-	const apart = ": clients with different prefixes do not exclude each other"
-	alike := "give all clients that share locks the same prefix with " + prefixSetting()
+	const noExclusion = ": clients with different prefixes do not exclude each other"
+	samePrefixAdvice := "give all clients that share locks the same prefix with " + prefixSetting()
 	if lacksOurs {
-		r.add(Warning, fmt.Sprintf("it is sealed for %s, and not for %q", listPrefixes(r.OtherPrefixes), s.Prefix)+apart, alike)
+		r.add(Warning, fmt.Sprintf("it is sealed for %s, and not for %q", listPrefixes(r.OtherPrefixes), s.Prefix)+noExclusion, samePrefixAdvice)
 	} else {
-		r.add(Info, "it is also sealed for "+listPrefixes(r.OtherPrefixes)+apart, "nothing, for other applications or environments; otherwise "+alike)
+		r.add(Info, "it is also sealed for "+listPrefixes(r.OtherPrefixes)+noExclusion, "nothing, for other applications or environments; otherwise "+samePrefixAdvice)
 	}
 	nested := slices.DeleteFunc(slices.Clone(r.OtherPrefixes), func(other string) bool {
 		return !strings.HasPrefix(other, s.Prefix) && !strings.HasPrefix(s.Prefix, other)

@@ -38,21 +38,23 @@ func checkQuarantine(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 	}
 }
 
-// cutBoth moves the end of the quarantine in its key and in the ledger. It creates neither.
-const cutBoth = `redis.call('PEXPIRE',KEYS[1],ARGV[1]) return redis.call('ZADD',KEYS[2],'XX','CH',-(redis.call('TIME')[1]+1)*1000-ARGV[1],'')`
+// cutInKeyAndLedger moves the end of the quarantine in its key and in the ledger. It creates neither.
+const cutInKeyAndLedger = `redis.call('PEXPIRE',KEYS[1],ARGV[1]) return redis.call('ZADD',KEYS[2],'XX','CH',-(redis.call('TIME')[1]+1)*1000-ARGV[1],'')`
 
 // cutAdvice returns how an operator lets the quarantine of node i last for length. The command counts from when it
 // is run, so it stays safe if another quarantine has begun by then.
 func cutAdvice(s *nodeset.Set, i int, length time.Duration) string {
 	spec := s.Voters[i].Spec()
-	where, tag := fmt.Sprintf("in database %d of its master", spec.DB), ""
+	where := fmt.Sprintf("in database %d of its master", spec.DB)
+	tag := ""
 	if spec.Votes > 0 {
-		where, tag = "for each bucket, on its master and with its hash tag in place of {TAG} (docs/quarantine.md has a loop)", "{TAG}"
+		where = "for each bucket, on its master and with its hash tag in place of {TAG} (docs/quarantine.md has a loop)"
+		tag = "{TAG}"
 	}
 
 	key := tag + s.Deployment.QuarantineKey
 	if s.Deployment.LedgerKey == "" {
 		return where + diag.CommandLead + fmt.Sprintf("PEXPIRE %s %d", diag.QuoteWord(key), length.Milliseconds())
 	}
-	return where + diag.CommandLead + fmt.Sprintf("EVAL %q 2 %s %s %d", cutBoth, diag.QuoteWord(key), diag.QuoteWord(tag+s.Deployment.LedgerKey), length.Milliseconds())
+	return where + diag.CommandLead + fmt.Sprintf("EVAL %q 2 %s %s %d", cutInKeyAndLedger, diag.QuoteWord(key), diag.QuoteWord(tag+s.Deployment.LedgerKey), length.Milliseconds())
 }

@@ -59,28 +59,31 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 				r.add(Problem, "the user may not "+strings.ReplaceAll(what, name, "…"), do)
 			}
 		}
-		unexplained := [...]error{tried[i].Err, unwritten[i].Err, killed[i].Err, checkSubscriptions(ctx, s, r, i, backend.ChannelPrefix+name)}
-		if diag.LacksRight(tried[i].Err) {
-			what, do := diag.Advice(tried[i].Err, diag.RightsAdvice)
+		subscribeErr := checkSubscriptions(ctx, s, r, i, backend.ChannelPrefix+name)
+		scriptErr := tried[i].Err
+		if diag.LacksRight(scriptErr) {
+			what, do := diag.Advice(scriptErr, diag.RightsAdvice)
 			r.add(Problem, what, do)
-			unexplained[0] = nil
+			scriptErr = nil
 		}
-		if e, ok := errtype.As[*diag.Hinted](unwritten[i].Err); ok && unwritten[i].Code == backend.Error {
+		writeErr := unwritten[i].Err
+		if e, ok := errtype.As[*diag.Hinted](writeErr); ok && unwritten[i].Code == backend.Error {
 			r.addWritesRefused(e.Err.Error())
-			unexplained[1] = nil
-		} else if diag.LacksRight(unwritten[i].Err) && !r.OK {
-			unexplained[1] = nil // the script has already reported the missing right
+			writeErr = nil
+		} else if diag.LacksRight(writeErr) && !r.OK {
+			writeErr = nil // the script has already reported the missing right
 		}
+		killErr := killed[i].Err
 		refusal := s.Voters[i].KillRefused()
-		if diag.LacksRight(killed[i].Err) {
-			refusal = killed[i].Err
-			unexplained[2] = nil
+		if diag.LacksRight(killErr) {
+			refusal = killErr
+			killErr = nil
 		}
 		if refusal != nil {
 			_, do := diag.Advice(diag.Explain(refusal), diag.RightsAdvice)
 			r.add(Warning, "CLIENT KILL, CLIENT ID or CLIENT INFO is refused, so keys that this client left on a hung node are cleaned up by repeated deletes instead", do)
 		}
-		if why := cmp.Or(unexplained[:]...); why != nil {
+		if why := cmp.Or(scriptErr, writeErr, killErr, subscribeErr); why != nil {
 			r.addUnchecked(ctx, "the user's rights", why)
 		}
 	}
@@ -145,7 +148,8 @@ const noReplica = "it has no replica in sync, so it refuses to grant locks"
 func (r *Report) addWritesRefused(why string) {
 	const begins = "it grants no locks now: "
 	if slices.ContainsFunc(r.Findings, func(f Finding) bool {
-		return strings.HasPrefix(f.What, begins) || f.What == noReplica && strings.HasPrefix(why, "NOREPLICAS")
+		sameCause := f.What == noReplica && strings.HasPrefix(why, "NOREPLICAS")
+		return strings.HasPrefix(f.What, begins) || sameCause
 	}) {
 		return
 	}
@@ -171,7 +175,9 @@ func checkHosts(s *nodeset.Set, reports []Report) {
 			continue
 		}
 		severity := Warning
-		if ip := net.ParseIP(host); host == "localhost" || ip != nil && ip.IsLoopback() {
+		ip := net.ParseIP(host)
+		isLoopback := ip != nil && ip.IsLoopback()
+		if host == "localhost" || isLoopback {
 			severity = Info // probably a local experiment
 		}
 		reports[i].add(severity, "it is on the same machine as "+s.Names[j]+": one failure takes both votes", "run each node on a machine of its own")

@@ -47,7 +47,7 @@ func checkCensus(r *Report, c *sentinel.Census) {
 			"check again, since they agree soon after a failover; or make all of them monitor the master under the same address")
 	}
 	// So many strays would pass for the group: they reach their quorum, and are a majority of the listed addresses.
-	if strays := max(c.Quorum, c.Listed/2+1); 2*strays <= c.Answered {
+	if fewest := max(c.Quorum, c.Listed/2+1); 2*fewest <= c.Answered {
 		r.add(Warning, fmt.Sprintf("a quorum of %d is no majority of its %d sentinels, and not all are listed: if a minority starts apart from the others, with a master of its own, %s",
 			c.Quorum, c.Answered, twoHolders),
 			fmt.Sprintf("list all sentinels, or send SENTINEL SET %s quorum %d to each", c.Name, c.Answered/2+1))

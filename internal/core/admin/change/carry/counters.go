@@ -46,7 +46,8 @@ func (mv *move) checkClocks(ctx context.Context, old map[site]*backend.Reply) er
 	if err != nil {
 		return err
 	}
-	from, to := make([]int64, len(mv.From.Voters)), make([]int64, len(mv.To.Voters))
+	from := make([]int64, len(mv.From.Voters))
+	to := make([]int64, len(mv.To.Voters))
 	for at, r := range old {
 		vote := at.Config().Index
 		from[vote] = max(from[vote], r.Facts.Time)
@@ -57,11 +58,12 @@ func (mv *move) checkClocks(ctx context.Context, old map[site]*backend.Reply) er
 		}
 	}
 	slices.Sort(from)
+	oldTime := from[len(from)-mv.oldQuorum()]
 	most := maxAhead
 	if mv.From.Mode == seal.Cache { //mutant:EvictedCounterMoved false
 		most = min(most, mv.To.Deployment.Quarantine/2) // evicted counters are not copied, so the quarantine must pass them
 	}
-	if ahead := micros(from[len(from)-mv.oldQuorum()] - lowerMedian(to)); ahead > most { //mutant:SlowClocks false
+	if ahead := micros(oldTime - lowerMedian(to)); ahead > most { //mutant:SlowClocks false
 		return diag.Wrong("clocks of the old nodes", "", fmt.Sprintf("are %v ahead of the new nodes' clocks, and above %v fencing tokens could fall; "+
 			"set the clocks that are wrong (NTP), and repeat", ahead.Round(time.Second), most))
 	}
@@ -93,11 +95,14 @@ func (mv *move) planCounter(r *record) ([]write, error) {
 	var life time.Duration
 	far := 0
 	for i, reply := range r.replies {
+		isOldSite := i < len(r.from)
 		switch n := counterOf(marker.RecordedIn(reply).Marker); {
 		case !isFar(reply): //mutant:FarCopy true
-			highest, life = max(highest, n), max(life, marker.RecordedIn(reply).MarkerLeft)
-		case i < len(r.from):
-			far, farthest = far+1, max(farthest, n)
+			highest = max(highest, n)
+			life = max(life, marker.RecordedIn(reply).MarkerLeft)
+		case isOldSite:
+			far++
+			farthest = max(farthest, n)
 		}
 	}
 	if far >= mv.oldQuorum() && slices.ContainsFunc(r.repliesOf(r.to), func(reply *backend.Reply) bool { return !isFar(reply) }) {

@@ -65,16 +65,18 @@ func (mv *move) sharesOf(name string, found []site) []int {
 		votes += mv.oldVotes(owners)
 	}
 	explained := func(share int) int {
-		others := slices.DeleteFunc(sitesOf(mv.From, share, mv.oldVotes), func(at site) bool {
+		withKeys := slices.DeleteFunc(sitesOf(mv.From, share, mv.oldVotes), func(at site) bool {
 			return at.Config().Kind != node.Bucket || !slices.Contains(found, at)
 		})
-		return len(others)
+		return len(withKeys)
 	}
-	best, most := []int{own}, max(explained(own), votes/2)
+	best := []int{own}
+	most := max(explained(own), votes/2)
 	for share := 0; share < cluster.Buckets && explained(own) < votes; share++ {
 		switch n := explained(share); {
 		case n > most:
-			best, most = []int{share}, n
+			best = []int{share}
+			most = n
 		case n == most && best[0] != own:
 			best = append(best, share)
 		}

@@ -77,7 +77,8 @@ func (mv *move) readBatch(ctx context.Context, k *kind, names []string) ([]*reco
 	var sites []site
 	var keys []string
 	for i, name := range names {
-		r, s := &record{name: name}, k.names[name]
+		r := &record{name: name}
+		s := k.names[name]
 		r.from, r.to = mv.locate(name, s.found)
 		r.to = appendNew(r.to, s.stale...)
 		r.asked = appendNew(appendNew(slices.Clone(r.from), r.to...), s.found...)
@@ -106,11 +107,15 @@ func (mv *move) plan(k *kind, r *record) (writes []write, isOpen bool, err error
 	case mv.jobs:
 		w, isOpen = marker.MergeJob(mv.From, old, r.replies[len(old):])
 		writes = r.writesOf(w, func(s *marker.Recorded) bool {
-			return s.Marker != w.Marker || w.History != "" && s.History != w.History
+			lacksHistory := w.History != "" && s.History != w.History
+			return s.Marker != w.Marker || lacksHistory
 		})
 	default:
 		w, isOpen = marker.MergeCrash(old)
-		writes = r.writesOf(w, func(s *marker.Recorded) bool { return s.Marker != w.Marker && (s.Marker == "" || mv.Unused) })
+		writes = r.writesOf(w, func(s *marker.Recorded) bool {
+			mayReplace := s.Marker == "" || mv.Unused
+			return s.Marker != w.Marker && mayReplace
+		})
 	}
 	return writes, isOpen, err
 }
@@ -138,8 +143,11 @@ func (mv *move) copyAll(ctx context.Context, k *kind) error {
 			if err := mv.To.Sleep(ctx, mv.MaxTTL/50, nil); err != nil {
 				return err
 			}
-		} else if conflicts++; conflicts > maxConflicts && len(changed) > 0 {
-			return fmt.Errorf("redlock: the key %q %w", k.markerPrefix+mv.To.Prefix+changed[0], errChanging)
+		} else {
+			conflicts++
+			if conflicts > maxConflicts && len(changed) > 0 {
+				return fmt.Errorf("redlock: the key %q %w", k.markerPrefix+mv.To.Prefix+changed[0], errChanging)
+			}
 		}
 		names = slices.Concat(changed, open)
 	}
@@ -175,7 +183,11 @@ func (mv *move) copyBatch(ctx context.Context, k *kind, names []string) (changed
 	}
 	replies, err := ask(ctx, mv.To, sites, func(i int) backend.Call { return k.call(mv.To.Prefix+writes[i].name, writes[i].RecordWrite) })
 	for i, r := range replies {
-		if r.Code != backend.OK && (k != mv.counters || counterOf(marker.RecordedIn(r).Marker) < counterOf(writes[i].Marker)) {
+		if r.Code == backend.OK {
+			continue
+		}
+		highEnough := k == mv.counters && counterOf(marker.RecordedIn(r).Marker) >= counterOf(writes[i].Marker)
+		if !highEnough {
 			changed = append(changed, writes[i].name)
 		}
 	}

@@ -73,7 +73,8 @@ func (inv *inventory) validTickets(ctx context.Context, majority int) (map[strin
 		for _, t := range batch {
 			key := inv.set.Prefix + t.name
 			for _, at := range inv.tickets[t] {
-				sites, keys = append(sites, at, at), append(keys, key, backend.TicketRecordKey(key, t.token))
+				sites = append(sites, at, at)
+				keys = append(keys, key, backend.TicketRecordKey(key, t.token))
 			}
 		}
 		replies, err := ask(ctx, inv.set, sites, func(i int) backend.Call { return inspect.KeyCall(keys[i]) })
