@@ -28,7 +28,10 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 	err := s.await(ctx, g, s.Voters, all)
 	mayAnswer := func(i int) bool {
 		v := s.Voters[i].ForKey(call.Own.RoutingKey)
-		return g.isPending(i) && (v.Serves() || v.IsConnecting())
+		if !g.isPending(i) {
+			return false
+		}
+		return v.Serves() || v.IsConnecting()
 	}
 	if err == nil && enough != nil && slices.ContainsFunc(all, mayAnswer) {
 		t := time.NewTimer(s.Timeout / 8)

@@ -145,7 +145,10 @@ func (s *Set) ownersOf(c *cluster.Cluster) *cluster.Owners {
 // a seal, since none is sealed before all have been asked (hazard H21). If a master was replaced, this starts the
 // quarantines of all its buckets.
 func (s *Set) StartAll() {
-	if !s.Deployment.IsSealingEnabled() || s.allStarted.Swap(true) {
+	if !s.Deployment.IsSealingEnabled() {
+		return
+	}
+	if wasStarted := s.allStarted.Swap(true); wasStarted {
 		return
 	}
 	for _, owners := range s.Owners {
