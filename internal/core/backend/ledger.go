@@ -34,8 +34,8 @@ func FitsLedger(name string) bool { return !strings.Contains(name, "\n") }
 
 // HowKept returns how the ledger keeps a key, which has no hash tag.
 func HowKept(key string) Kept {
-	// Cache mode refuses such a lock, but a move to that mode reads the records that it has left. In a mark's key the
-	// line feed is the token's.
+	// Cache mode refuses a name with a line feed, but a move to that mode reads the records that such a lock has left.
+	// In a mark's key, a line feed belongs to the token and not to the name.
 	if !FitsLedger(key) && !strings.HasPrefix(key, markPrefix) {
 		return NotKept
 	}
@@ -43,6 +43,8 @@ func HowKept(key string) Kept {
 	if !strings.HasPrefix(key, OwnKeys) {
 		return KeptLock
 	}
+
+	// All these prefixes have the same length.
 	switch key[:min(len(key), len(FencePrefix))] {
 	case FencePrefix:
 		return KeptCounter

@@ -135,7 +135,7 @@ func (o Op) String() string {
 	case Release:
 		return "release"
 	case ReadType, Read:
-		return "probe"
+		return "probe" // users see this name in NodeError, so it stays
 	case Check:
 		return "check"
 	case Hello:

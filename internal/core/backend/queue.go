@@ -6,7 +6,9 @@ import (
 	"time"
 )
 
-// This file specifies the queue of a lock, which all kinds of waiters share.
+// This file specifies the queue of a lock, which all kinds of waiters share. An entry stands for a line: callers in one
+// process that wait for the same lock. A fair waiter (WithFair) is served in order, and an asking one (AskFor) has
+// asked the holder to release.
 //
 // The sorted set at QueueKey has the entries scored by number. The one at EndsKey has them scored by expiry, in ms of
 // TIME. An entry is live only if it is in both sets and has not expired. EndsKey has further members that expire in the
@@ -134,6 +136,7 @@ func ParseEntryInfo(member string) (n EntryInfo, ok bool) {
 	if len(fields) < 3 {
 		return EntryInfo{}, false
 	}
+
 	since, badTime := strconv.ParseInt(fields[0], 10, 64)
 	callers, badCount := strconv.ParseUint(fields[1], 10, 31)
 	return EntryInfo{Who: who, Since: time.UnixMilli(since), Callers: int(callers), Label: fields[2]}, badTime == nil && badCount == nil

@@ -15,11 +15,14 @@ func WithoutArgs(err error) error {
 	if err == nil {
 		return nil
 	}
+
 	text, _, found := strings.Cut(err.Error(), "with args beginning with")
 	if !found {
 		return err
 	}
 	text = strings.TrimRight(text, ", ")
+
+	// An error reply must stay one, or it would be taken for a broken connection.
 	var refusal interface{ RedisError() }
 	if errors.As(err, &refusal) {
 		return RefusalError(text)

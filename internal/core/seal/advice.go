@@ -9,7 +9,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
-// This file puts seals into words, and advises a client that finds one with other settings.
+// This file puts seals into words, and advises a client that finds one with other settings. The reader of a message is
+// either a Go programmer, who needs the name of an option, or a user of the command, who needs a flag.
 
 // phrases returns a phrase for each setting, always in the same order.
 func (s Spec) phrases() []string {
@@ -22,14 +23,17 @@ func (s Spec) phrases() []string {
 	case BestEffort:
 		mode = "best effort"
 	}
+
 	nodes := fmt.Sprintf("%d nodes", s.N)
 	if s.N == 1 {
 		nodes = "1 node"
 	}
+
 	place := fmt.Sprintf("database %d", s.DB)
 	if s.Votes > 0 {
 		place = fmt.Sprintf("%d votes of one Cluster", s.Votes)
 	}
+
 	return []string{mode, nodes, fmt.Sprintf("list version %d", s.List), fmt.Sprintf("max TTL %v", s.MaxTTL), place}
 }
 
@@ -40,6 +44,8 @@ func (s Spec) String() string { return s.Unlike(Spec{N: -1}) }
 func (s Spec) Unlike(other Spec) string {
 	theirs := other.phrases()
 	own := slices.DeleteFunc(s.phrases(), func(phrase string) bool { return slices.Contains(theirs, phrase) })
+
+	// Join them as "a, b and c".
 	if last := len(own) - 1; last > 0 {
 		return strings.Join(own[:last], ", ") + " and " + own[last]
 	}
@@ -79,11 +85,14 @@ func MoveName() string { return diag.ForReader("Locker.Reconfigure", "redlock re
 // Advice returns the remedy for a client with the settings want that finds the foreign seal s. It recommends Reseal
 // only for settings that Reseal can change. The text has no semicolon, since diag.Advice splits there.
 func (s Seal) Advice(want Spec, r diag.Reader) string {
-	goal := s.Spec // the settings that the client should have in the end
+	// goal has the settings that the client should have in the end. Nobody turns cache mode on by accident, so such a
+	// client is told how to switch the deployment, and not to drop the option.
+	goal := s.Spec
 	switchesToCache := s.Mode == Strict && want.Mode == Cache
-	if switchesToCache { // nobody turns cache mode on by accident
+	if switchesToCache {
 		goal.Mode = Cache
 	}
+
 	switch {
 	case s.Mode == Moving:
 		return "repeat " + MoveName() + " until it succeeds, or revert it with " +
@@ -92,8 +101,10 @@ func (s Seal) Advice(want Spec, r diag.Reader) string {
 		return "repeat " + ResealName() + " until it succeeds, or run it with the old nodes and settings"
 	case s.Mode == Retired:
 		return "take the node off the list, or give this client the current list"
-	case s.Mode == "":
+	case s.Mode == "": // the seal did not parse
 		return "a newer version wrote it: upgrade this client to the version that the other clients run"
+
+	// The list comes before the other settings, since only a move changes its version or shrinks it.
 	case s.List > want.List:
 		return "this client's list of nodes is out of date: give it the current list and " + goal.settingsFor(want, r)
 	case s.List < want.List:
@@ -119,12 +130,15 @@ func (s Spec) settingsFor(have Spec, r diag.Reader) string {
 	if s.List != have.List {
 		all = append(all, listSetting(s.List))
 	}
+
+	// Strict is the default, so it has no option to add or to remove.
 	if s.Mode != have.Mode && s.Mode != Strict {
 		all = append(all, modeSetting(s.Mode))
 	}
 	if s.Mode != have.Mode && have.Mode != Strict {
 		all = append(all, "no "+modeSetting(have.Mode))
 	}
+
 	text := strings.Join(all, " and ")
 	return r.Setting(text, text)
 }
@@ -155,6 +169,7 @@ func (s Spec) ResealStep() string {
 	if s.List > 0 {
 		flags += " " + listSetting(s.List)
 	}
+
 	return diag.ForReader("call Reseal once on a Locker with the new settings",
 		fmt.Sprintf("run redlock init --replace --max-ttl %v%s with this client's nodes and prefix", s.MaxTTL, flags)) +
 		", which ends all leases and begins a quarantine"

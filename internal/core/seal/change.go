@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// This file defines the record of a change of the nodes. It has a key of its own, because older clients parse the seal
-// and so the seal's format cannot be extended.
+// This file defines the record of a change of the nodes, by which package change resumes an interrupted command and
+// detects a concurrent one. The record has a key of its own, because older clients parse the seal and so the seal's
+// format cannot be extended.
 
 const changeFormat = "x1|"
 
@@ -67,6 +68,7 @@ func ParseChange(text, seal string) *Change {
 	if !ok || json.Unmarshal([]byte(data), c) != nil {
 		return nil
 	}
+
 	writtenWith, _ := Parse(c.Seal)
 	current, ok := Parse(seal)
 	sameSettings := current.IsInForce() && current.Spec == writtenWith.Spec

@@ -12,12 +12,14 @@
 //
 //	v1|mode|N|max TTL ms|db|at ms|replid
 //
-// where "at" is the wall time of the client that wrote the seal, or 0 if Init wrote it. N is written as N@version once
-// the deployment has moved to a new list. In a Cluster the database is always 0, so that field is c64/votes instead:
-// the numbers of buckets and of votes over which locks are spread. A plus sign before the time means that a term was
-// written with the seal.
+// where N is the number of nodes, and "at" is the wall time of the client that wrote the seal, or 0 if clients need not
+// wait, as after Init. N is written as N@version once the deployment has moved to a new list. In a Cluster the database
+// is always 0, so that field is c64/votes instead: the numbers of buckets and of votes over which locks are spread. A
+// plus sign before the time means that a term, the failover epoch of the master, was written with the seal.
 //
-// A separate key holds the record of the last change of the nodes: see [Change].
+// An operator changes the settings with Reseal, and moves to another list of nodes with Reconfigure. Both first close
+// the nodes, with a seal under which they grant no locks, and then open the new list with seals that are in force.
+// Nodes that leave the list are retired. A separate key holds the record of the last such change: see [Change].
 //
 // This package only formats and parses text. It does no I/O, and does not decide when a node may be sealed.
 package seal

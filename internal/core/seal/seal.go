@@ -50,10 +50,12 @@ func (s Spec) Text(at time.Duration, replid string) string {
 	if s.Votes > 0 {
 		db = bucketPrefix + strconv.Itoa(s.Votes)
 	}
+
 	list := strconv.Itoa(s.N)
 	if s.List > 0 {
 		list += "@" + strconv.Itoa(s.List)
 	}
+
 	return fmt.Sprintf("%s|%s|%s|%d|%s|%d|%s",
 		format, s.Mode, list, s.MaxTTL.Milliseconds(), db, at.Milliseconds(), replid)
 }
@@ -73,7 +75,9 @@ func Parse(text string) (Seal, bool) {
 	if len(text) > 256 || len(f) != 7 || f[0] != format {
 		return Seal{}, false
 	}
-	termed := strings.HasPrefix(f[5], "+")
+	termed := strings.HasPrefix(f[5], "+") // ParseInt reads the plus as a sign
+
+	// The database field of a Cluster is c64/votes. This step and the next leave a plain number in their field.
 	votes := 0
 	if text, ok := strings.CutPrefix(f[4], bucketPrefix); ok {
 		n, err := strconv.ParseUint(text, 10, 16)
@@ -83,6 +87,8 @@ func Parse(text string) (Seal, bool) {
 		votes = int(n)
 		f[4] = "0"
 	}
+
+	// After a move, the number of nodes is followed by @version.
 	list := 0
 	if n, version, ok := strings.Cut(f[2], "@"); ok {
 		v, err := strconv.ParseUint(version, 10, 31)
@@ -92,6 +98,8 @@ func Parse(text string) (Seal, bool) {
 		f[2] = n
 		list = int(v)
 	}
+
+	// The upper bound keeps milliseconds from overflowing a Duration.
 	var num [4]int64
 	for i := range num {
 		n, err := strconv.ParseInt(f[2+i], 10, 64)
@@ -100,6 +108,7 @@ func Parse(text string) (Seal, bool) {
 		}
 		num[i] = n
 	}
+
 	nodes := int(num[0])
 	maxTTL := clock.Of(num[1], time.Millisecond)
 	db := int(num[2])
@@ -127,6 +136,7 @@ func (s Spec) Kind(text, replid string) (Kind, Seal) {
 	if text == "" {
 		return Missing, Seal{}
 	}
+
 	got, ok := Parse(text)
 	switch {
 	case !ok || got.Spec != s:
@@ -152,6 +162,7 @@ func (s Seal) IsLeftOver(want Spec) bool {
 	if !s.IsInForce() || s.Votes != want.Votes || s.DB != want.DB {
 		return false
 	}
+
 	sameList := s.List == want.List && s.N == want.N
 	return s.List < want.List || sameList
 }
@@ -161,14 +172,18 @@ func (s Seal) IsLeftOver(want Spec) bool {
 // replaced master may keep granting locks. Every quarantine that is derived from another node's seal is computed here.
 func (s Seal) QuarantineAfter(left, lag time.Duration) time.Duration {
 	//mutant:QuarantineForgotten left = 0
-	if s.Mode == Moving { // its max TTL covers the lag of both lists
+
+	// A move has already added the lag of both lists to the max TTL of its closed seals.
+	if s.Mode == Moving {
 		lag = 0
 	}
+
+	// After the max TTL was lowered, only the running quarantine still shows that longer leases may exist.
 	return max(Quarantine(s.MaxTTL)+lag, left)
 }
 
-// Quarantine returns Q, the time for which a node must not vote after it may have lost leases of up to maxTTL. By then
-// every lost key would have expired. Q includes margins for clock drift and for rounding to whole seconds.
+// Quarantine returns the time for which a node must not vote after it may have lost leases of up to maxTTL. By then
+// every lost key would have expired. It includes margins for clock drift and for rounding to whole seconds.
 func Quarantine(maxTTL time.Duration) time.Duration {
 	return maxTTL + maxTTL/100 + 2*time.Second
 }
