@@ -13,8 +13,8 @@ import (
 )
 
 // This file detects addresses that lead to several servers, such as a load balancer, a Kubernetes service or a DNS name
-// with several addresses. Each caller may then acquire the same lock on a different server. The same probe makes a
-// node leave a server from which its address has moved away.
+// with several addresses. Each caller may then acquire the same lock on a different server. Locker.Check and the worker
+// in listwatch.go probe for that. The same probe makes a voter leave a server from which its address has moved away.
 
 // FindMultiServerNodes returns the nodes whose address leads to several servers. errs[i] is the reason if node i could
 // not be checked.
@@ -24,14 +24,15 @@ func (s *Set) FindMultiServerNodes(ctx context.Context) (nodes []int, errs []err
 	var wg sync.WaitGroup
 	for i, v := range s.Voters {
 		switch {
-		case v.Config().Kind != node.Plain: // these kinds follow their current master
+		case v.Config().Kind != node.Plain: // the other kinds look up their current master
 		case v.Serves():
 			wg.Go(func() { many[i], errs[i] = s.probeAddress(ctx, i) })
 		default:
-			errs[i] = diag.ErrSilent
+			errs[i] = diag.ErrSilent // there is no connection to compare a new one with
 		}
 	}
 	wg.Wait()
+
 	for i := range many {
 		if many[i] {
 			nodes = append(nodes, i)
@@ -42,8 +43,7 @@ func (s *Set) FindMultiServerNodes(ctx context.Context) (nodes []int, errs []err
 
 var errNoRunID = errors.New("INFO shows no run_id; make sure yourself that the address leads to a single server")
 
-// probeAddress reports whether a new connection to node i reaches a different server than the node's own
-// connection does, both before and after the dial. Checking twice rules out a server that restarted or was replaced.
+// probeAddress reports whether a new connection to node i reaches a different server than the node's own connection.
 func (s *Set) probeAddress(ctx context.Context, i int) (several bool, err error) {
 	ownID := s.Voters[i].RunID()
 	failure := s.addresses[i].Probe(ctx, func(otherID string) {
@@ -51,6 +51,7 @@ func (s *Set) probeAddress(ctx context.Context, i int) (several bool, err error)
 		case otherID == "":
 			err = errNoRunID
 		case ownID != "" && otherID != ownID:
+			// The server may only have restarted or been replaced. There are two only if the first still answers.
 			answers, _ := s.Ask(ctx, []int{i}, func(int) backend.Call { return backend.Call{Op: backend.Identify} })
 			several = runID(answers[i].Reply) == ownID
 			err = answers[i].Err
@@ -70,7 +71,7 @@ func runID(r *backend.Reply) string {
 	return r.Facts.RunID
 }
 
-// compareAddresses is the slow probe of all plain nodes. It warns about those whose address leads to several servers.
+// compareAddresses probes all plain nodes, and warns about those whose address leads to several servers.
 func (w *Lists) compareAddresses() {
 	var names []string
 	many, _ := w.FindMultiServerNodes(w.following) // locking does not need the extra connection, so ignore its errors
@@ -80,6 +81,7 @@ func (w *Lists) compareAddresses() {
 	if len(names) == 0 {
 		return
 	}
+
 	if allowWarning(&w.lastAddressWarning, clock.Quick(w.Clock).Mono) {
 		w.Warn("addresses", "redlock: several servers answer at the address of one node, so several callers may hold the same lock",
 			"node", strings.Join(names, ", "), "do", OneServerAdvice)

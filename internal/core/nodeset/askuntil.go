@@ -9,7 +9,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file has the requests that do not wait for every node.
+// This file has the requests that do not wait for every node, so that a minority that is down does not hold up the
+// reading of seals, or the work on run records and tickets.
 
 // AskUntil sends call to every node, like [Set.Ask], but stops waiting once enough reports true. Remaining nodes that
 // are not known to be failing then get another eighth of the node timeout, because they may have data that the others
@@ -19,6 +20,8 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 	g.enough = enough
 	g.satisfied = make(chan struct{})
 	call.Sink = g
+
+	// A node that is down fails the call at once, unless a quorum needs it. Then the call waits for its next dial.
 	call.Patient = s.Serving() < s.Majority
 	all := make([]int, len(s.Voters))
 	for i := range all {
@@ -26,6 +29,8 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 		s.Send(i, call)
 	}
 	err := s.await(ctx, g, s.Voters, all)
+
+	// enough may have ended the wait before the only node that still has a record could answer.
 	mayAnswer := func(i int) bool {
 		v := s.Voters[i].ForKey(call.Own.RoutingKey)
 		if !g.isPending(i) {
@@ -42,6 +47,7 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 		case <-s.Closed:
 		}
 	}
+
 	return g.finish(s.Voters, all, err)
 }
 

@@ -13,7 +13,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
-// This file lets an orderly exit finish the deletes of long keys and the undos of records, which nobody else would send.
+// This file lets Shutdown and Close wait for two kinds of clean-up, which nobody else would send after the exit. One is
+// the delete of a long key, whose TTL exceeds the max TTL. The other is an undo: the withdrawal of a run record or a
+// crash marker, as by a call that got no lease.
 
 // deletePoll is how often AwaitLongDeletes looks at the pipelines, and asks a group that is failing over.
 const deletePoll = 50 * time.Millisecond
@@ -21,15 +23,19 @@ const deletePoll = 50 * time.Millisecond
 // AwaitLongDeletes waits while long keys that this client has released could block their lock, until ctx ends or the Set is
 // closed. It returns the keys that still could.
 func (s *Set) AwaitLongDeletes(ctx context.Context) (left []string) {
-	since := clock.Quick(s.Clock).Mono - node.DeposedFor // an earlier release has reached the replicas, or the old master took no more
+	// A failover can bring back a key that only the old master has deleted. That concerns only recent releases: an
+	// earlier one has reached the replicas, or the old master had stopped taking writes.
+	since := clock.Quick(s.Clock).Mono - node.DeposedFor
 	var atRisk []*groupAtRisk
 	for _, w := range s.Groups {
 		if len(w.Voter().UndeletedKeys(true, since)) > 0 {
 			atRisk = append(atRisk, &groupAtRisk{watch: w})
 		}
 	}
+
+	// So far every such group counts as failing over. If no key blocks even then, the sentinels need not be asked.
 	if len(s.blockingKeys(atRisk, since)) == 0 {
-		return nil // whatever the sentinels say
+		return nil
 	}
 
 	// Each group is asked at its own pace, so that late sentinels hold up no other group.
@@ -38,11 +44,13 @@ func (s *Set) AwaitLongDeletes(ctx context.Context) (left []string) {
 	for _, g := range atRisk {
 		asking.Go(func() {
 			s.followFailover(ctx, g)
-			if len(s.blockingKeys(atRisk, since)) == 0 {
+			if len(s.blockingKeys(atRisk, since)) == 0 { // do not wait for the next poll
 				stop()
 			}
 		})
 	}
+
+	// The pipelines send the deletes by themselves.
 	for s.Pause(ctx, deletePoll) {
 		if len(s.blockingKeys(atRisk, since)) == 0 {
 			break
@@ -85,18 +93,21 @@ type groupAtRisk struct {
 	noFailover atomic.Bool // its sentinels have ruled a failover out
 }
 
-// followFailover asks the sentinels of g until g is calm or ctx ends, and makes g follow its new master once a majority
-// names it.
+// followFailover asks the sentinels of g until they rule a failover out or ctx ends. It makes g follow its new master
+// once a majority names it.
 func (s *Set) followFailover(ctx context.Context, g *groupAtRisk) {
 	var failover sentinel.Failover
 	for {
+		// At first only one sentinel knows of a failover, while the old master still answers the releases.
 		failover = g.watch.FindFailover(ctx, failover) //mutant:ExitInFailover skip
 		if failover == (sentinel.Failover{}) {
 			g.noFailover.Store(true)
 			return
 		}
 
-		if failover.IsShown() { // a lookup among silent sentinels would only hold up the next round
+		// The deletes are sent again once the voter has the new master. If no sentinel has shown the failover, too
+		// many are silent to rule it out, and a lookup would only hold up the next round.
+		if failover.IsShown() {
 			_ = g.watch.Confirm(ctx, 0) // the next round tries again
 		}
 		if !s.Pause(ctx, deletePoll) {
@@ -114,6 +125,8 @@ func (s *Set) blockingKeys(atRisk []*groupAtRisk, since time.Duration) []string 
 		undeleted[i] = v.UndeletedKeys(failsOver, since)
 		maps.Copy(all, undeleted[i])
 	}
+
+	// A node that is down cannot vote for the next holder, so it does not help that it lacks the key.
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(all)), func(key string) bool {
 		free := 0
 		for i, v := range s.Voters {

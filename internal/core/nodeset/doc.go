@@ -10,6 +10,15 @@
 // A seal site (see Set.SealSites) is anything that has a seal of its own: a node, or a bucket of a Cluster. Comments
 // call it a site for short, but the type [Site] is only the address of a node.
 //
+// The comments also use these words:
+//
+//   - A voter is the client's connection to a node, and its pipeline queues the calls (package node). A Cluster counts
+//     as one or more nodes, its votes. Each vote has buckets: hash tags over which the locks are spread.
+//   - A plain node is listed by its address, and not as a Sentinel group, a Cluster or a managed endpoint. A probe is a
+//     new connection that shows where an address leads.
+//   - A list of nodes is in force until an operator closes its seals to change the deployment (package seal).
+//   - In cache mode each site has a ledger, a key from which evicted keys are put back.
+//
 // This package knows nothing of leases, and counts no votes. The errors that users inspect are built by functions in
 // [Settings]. The operators' commands are in admin/check and admin/change.
 package nodeset

@@ -12,8 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file keeps operations that need no vote from answering "free" or "done" for a list that is not in force. They
-// read the seals every time, since a connection outlives a change of the nodes.
+// This file keeps operations that need no vote, such as Inspect, Break and History, from answering "free" or "done" for
+// a list that is not in force. They read the seals every time, since a connection outlives a change of the nodes.
 
 // RequireInForce returns a *diag.Config if a node's seal shows that this list is not in force, and the error of
 // NoMajority if too few nodes answer. One such seal is enough, so it waits for every node that is not known to be down.
@@ -24,6 +24,7 @@ func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 	if refusal := s.Deployment.ForeignError(); refusal != nil && s.Mode == seal.Test {
 		return refusal
 	}
+
 	shown := 0
 	var failed *multierror.Error
 	for i := range answers {
@@ -33,6 +34,9 @@ func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 			continue
 		}
 		shown++
+
+		// If a quorum of these nodes has a later list version, they are the list in force. A caller that does not vote
+		// need not know its version.
 		own := s.VoterFor(i, name, bucket).Spec()
 		want := own
 		got, _ := seal.Parse(a.Reply.Seal)
@@ -41,22 +45,25 @@ func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 			return other.IsInForce() && other.List == got.List
 		}
 		if got.List > want.List && Count(answers, hasSameVersion) >= s.Majority {
-			want.List = got.List // these nodes are the list in force, and a caller that does not vote need not know its version
+			want.List = got.List
 		}
+
+		// A client without the ledger would take an evicted lock for free, and the ledger would undo its Break.
 		inCacheMode := func(b *node.Answer) bool {
 			other, _ := seal.Parse(shownSeal(b))
 			return other.Mode == seal.Cache
 		}
-		// A client without the ledger would take an evicted lock for free, and the ledger would undo its Break.
 		lacksLedger := s.Mode != seal.Cache && inCacheMode(a) && Count(answers, inCacheMode) >= s.Majority //mutant:LedgerUnread false
 		if lacksLedger {
 			return diag.Wrong("node "+s.Names[i], "", "is sealed for cache mode, without which its locks cannot be read; give this client "+seal.CacheSetting(s.Reader))
 		}
+
 		if got.Outdates(want) {
 			return diag.Wrong("node "+s.Names[i], "", fmt.Sprintf("shows that this list of nodes is not in force: %s; %s",
 				got.Contrast(a.Reply.Seal, "this client has", own), got.Advice(own, s.Reader)))
 		}
 	}
+
 	if err == nil && shown < s.Majority {
 		return s.NoMajority(name, shown, failed)
 	}
@@ -77,6 +84,7 @@ func (s *Set) WhileInForce(ctx context.Context, name, bucket string, read func()
 	sealed := make(chan error, 1)
 	go func() { sealed <- s.RequireInForce(ctx, name, bucket) }()
 	err := read()
+
 	sealErr := <-sealed
 	if _, outdated := sealErr.(*diag.Config); outdated || err == nil { //nolint:errorlint // must not match a Config wrapped by NoMajority
 		return sealErr
@@ -86,7 +94,7 @@ func (s *Set) WhileInForce(ctx context.Context, name, bucket string, read func()
 
 // IsUnsealed reports whether every node answers, and none has a seal.
 func (s *Set) IsUnsealed(ctx context.Context) bool {
-	answers, _ := s.askSeals(ctx, "any", "")
+	answers, _ := s.askSeals(ctx, "any", "") // the name only selects a bucket of a Cluster
 	return Count(answers, func(a *node.Answer) bool { return a.Code == backend.OK && a.Reply.Seal == "" }) == len(answers)
 }
 

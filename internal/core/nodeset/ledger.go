@@ -12,18 +12,21 @@ import (
 	"github.com/redlock-go/redlock/internal/core/scripts"
 )
 
-// This file asks the nodes about their ledgers, which backend/ledger.go specifies.
+// This file asks the nodes about their ledgers, which backend/ledger.go specifies. Scans and changes of the mode need
+// the keys that only a ledger still has. Jobs and crash pauses are refused if the ledger itself may be evicted.
 
 var keptScript = scripts.Load("kept")
 
 // ReadLedgers passes the keys that the ledgers of sites keep to found, a page at a time, whatever the Set's mode is. It
 // reads all sites at once. The keys have no hash tag, and one may be reported twice.
 func (s *Set) ReadLedgers(ctx context.Context, sites []*node.Voter, found func(at *node.Voter, keys []string) error) error {
+	// As with SCAN, the cursor "0" asks for the first page, and is returned with the last.
 	cursors := slices.Repeat([]string{"0"}, len(sites))
 	unfinished := make([]int, len(sites))
 	for i := range unfinished {
 		unfinished[i] = i
 	}
+
 	for len(unfinished) > 0 {
 		answers, err := s.AskWithRetries(ctx, sites, unfinished, func(a *node.Answer) bool { return a.Code == backend.None }, func(i int) backend.Call {
 			return backend.Evaluation{Script: keptScript, Keys: []string{backend.LedgerPrefix + s.Prefix}, Args: []string{cursors[i]}, Outcome: pageOutcome}.Call("")
@@ -31,6 +34,7 @@ func (s *Set) ReadLedgers(ctx context.Context, sites []*node.Voter, found func(a
 		if err != nil {
 			return err
 		}
+
 		for _, i := range unfinished {
 			if answers[i].Code != backend.OK {
 				return cmp.Or(answers[i].Err, diag.ErrSilent)
@@ -41,6 +45,7 @@ func (s *Set) ReadLedgers(ctx context.Context, sites []*node.Voter, found func(a
 			}
 			cursors[i] = page[0]
 		}
+
 		unfinished = slices.DeleteFunc(unfinished, func(i int) bool { return cursors[i] == "0" })
 	}
 	return nil
@@ -64,6 +69,7 @@ func (w *walk) readLedgers(ctx context.Context) error {
 				hits = append(hits, hit{at, key})
 			}
 		}
+
 		w.deliver(hits, nil, len(keys))
 		return nil
 	})
@@ -77,6 +83,8 @@ func (w *walk) readLedgers(ctx context.Context) error {
 func (s *Set) FindLedgerEviction(ctx context.Context, name, bucket string) (nodeName, policy string) {
 	hello := s.About(backend.Hello)
 	hello.RoutingKey = s.RoutingKey(name, bucket)
+
+	// The answers are not needed here, since each voter remembers the policy that a Hello shows.
 	_, policy, reached := s.knownLedgerEviction(name, bucket)
 	switch {
 	case policy != "":
@@ -88,6 +96,7 @@ func (s *Set) FindLedgerEviction(ctx context.Context, name, bucket string) (node
 	default:
 		return "", ""
 	}
+
 	nodeName, policy, _ = s.knownLedgerEviction(name, bucket)
 	return nodeName, policy
 }

@@ -9,6 +9,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
+// This file lets Locker.Check find clients that vote on other servers, and so could hold the same lock as this one.
+// Active clients publish their lists of nodes (listwatch.go), and lists.go decides whether two lists conflict.
+
 // ListsRecent is how recently another list must have been in use for a ListReader to report it. It is measured on the node's
 // own clock, so the round trip does not matter.
 const ListsRecent = 90 * time.Second
@@ -47,10 +50,14 @@ func (lr *ListReader) Compare(ctx context.Context) ListComparison {
 	if own.refused != nil {
 		return ListComparison{Refused: true}
 	}
+
 	result := ListComparison{Identified: own.voters}
 	for _, i := range own.voters {
-		at := own.replies[i].Time / 1000
+		at := own.replies[i].Time / 1000 // µs to ms
 		all := parseListUses(&own.replies[i])
+
+		// A conflict is proved if the other list was used while a server that it lacks is known to have been ours. Our
+		// list may never have been published, so the reader's own reads count as uses.
 		lr.ownUses[i] = append(lr.ownUses[i], listUse{nodeList: own.nodeList, since: at})
 		since := own.inUseSince(slices.Concat(lr.ownUses[i], all), at)
 		if other, lacks := own.findConflict(all, since, at, ListsRecent); len(lacks) > 0 {
@@ -60,6 +67,9 @@ func (lr *ListReader) Compare(ctx context.Context) ListComparison {
 			}
 			return result
 		}
+
+		// Without that proof, a list stays in doubt until its client would have published it again. A client publishes
+		// only after an acquire or a renewal, and renewals may be a third of the max TTL apart.
 		republishedWithin := max(ListsEvery, lr.set.MaxTTL/3) + listsWindow
 		_, lacks := own.findConflict(all, upSince(at, own.voters, lr.hellos), at, republishedWithin)
 		result.Undecided = result.Undecided || len(lacks) > 0

@@ -62,6 +62,7 @@ type listUse struct {
 // parseListUses parses the reply to a Lists call. It skips entries that are malformed or in another version's format.
 func parseListUses(r *backend.Reply) (all []listUse) {
 	for i := 0; i+1 < len(r.Values); i += 2 {
+		// A member is the time of the first use, a space and the list. Its score, which follows, is the last use.
 		since, text, _ := strings.Cut(r.Values[i], " ")
 		s := listUse{text: text}
 		var err1, err2 error
@@ -70,6 +71,7 @@ func parseListUses(r *backend.Reply) (all []listUse) {
 		if err1 != nil || err2 != nil {
 			continue
 		}
+
 		if err := json.Unmarshal([]byte(text), &s.nodeList); err == nil && len(s.Nodes) <= s.N {
 			all = append(all, s)
 		}
@@ -100,17 +102,24 @@ func (a *nodeList) inUseSince(all []listUse, now int64) []int64 {
 // is no conflict.
 func (a *nodeList) findConflict(all []listUse, since []int64, now int64, recent time.Duration) (other listUse, lacks []int) {
 	for _, s := range all {
+		// The seal already refuses a client with another size or version. A use in the future was recorded before the
+		// node's clock was set back.
 		sameSeal := s.N == a.N && s.Version == a.Version
 		isRecent := s.last <= now && now-s.last <= recent.Milliseconds()
 		if !sameSeal || !isRecent {
 			continue
 		}
+
+		// A server is missing from s only if it was ours before the last use of s. Otherwise s may be our own list from
+		// before a restart.
 		var without []int
 		for i, n := range a.Nodes {
 			if !s.has(n) && since[i]+listsMinGap.Milliseconds() <= s.last {
 				without = append(without, i)
 			}
 		}
+
+		// A list omits the nodes that did not answer, so a missing server alone proves nothing.
 		if len(s.Nodes)+len(without) > a.N && s.last > other.last {
 			other = s
 			lacks = without

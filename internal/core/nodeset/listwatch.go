@@ -71,11 +71,14 @@ func (w *Lists) RecordVote() {
 		return
 	}
 	w.active.Store(true)
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.running || w.Stopped { //mutant:ListsUnsaid true
 		return
 	}
+
+	// Without the worker this client's list would stay unpublished, and no other client could notice a mismatch.
 	w.running = true
 	if w.first == nil {
 		w.first = &firstComparison{make(chan struct{}), make(chan struct{})}
@@ -89,18 +92,24 @@ func (w *Lists) work() {
 		w.active.Store(false)
 		next := ListsEvery
 		w.compare()
+
+		// Only a second comparison shows whether two lists were in use at once, so it comes early.
 		if !w.compared {
 			w.compared = true
-			next /= 3 // only a second comparison shows whether two lists were in use at once
+			next /= 3
 		}
 		if !w.Pause(context.Background(), next) {
 			return
 		}
+
+		// RecordVote sets active before it takes the mutex. So either this worker sees the vote and goes on, or
+		// RecordVote sees that it has stopped and starts another.
 		w.mu.Lock()
 		w.running = w.active.Load()
 		idle = !w.running
 		w.mu.Unlock()
 	}
+
 	w.closeSparesIfIdle()
 }
 
@@ -112,6 +121,7 @@ func (w *Lists) compare() {
 			close(first)
 		}
 	}
+
 	var addresses sync.WaitGroup
 	addresses.Go(func() { run(w.compareAddresses, w.first.addresses) })
 	run(w.compareLists, w.first.lists)
@@ -132,6 +142,7 @@ func (w *Lists) Finish() {
 	if first == nil {
 		return
 	}
+
 	wait := func(done <-chan struct{}, until time.Time) {
 		left := time.Until(until)
 		if left <= 0 { // see clock.AfterFunc on timers that are already due
@@ -144,6 +155,7 @@ func (w *Lists) Finish() {
 		case <-t.C:
 		}
 	}
+
 	now := time.Now()
 	wait(first.lists, now.Add(w.Timeout+w.RoundTrip())) // compareLists takes two round trips
 	wait(first.addresses, now.Add(addressWait))
@@ -154,29 +166,37 @@ func (w *Lists) compareLists() {
 	if !w.CanListsDiffer() {
 		return
 	}
+
 	own := w.identifyNodes(w.following)
 	text := own.text()
 	replies := w.askLive(own, func(r *backend.Reply) backend.Call {
+		// The time of the first use is part of the member. Keeping it refreshes the entry, and adds no second one.
 		since := r.Time / 1000
 		for _, s := range parseListUses(r) {
 			if s.text == text {
 				since = min(since, s.since)
 			}
 		}
+
+		// A write that arrived late would claim that these servers were in use later than they were seen.
 		return backend.Call{
 			Op: backend.Lists, Key: w.Deployment.ListsKey, Value: strconv.FormatInt(since, 10) + " " + text, TTL: ListsKept,
 			NotAfter: r.Time + listsWindow.Microseconds(),
 		}
 	})
+
 	for i := range replies {
 		at := replies[i].Time / 1000
 		all := parseListUses(&replies[i])
+
+		// Without these times, a list from before a restart or a change would pass for one that is in use.
 		since := own.inUseSince(all, at)
 		//mutant:ListsUndated clear(since)
 		other, lacks := own.findConflict(all, since, at, 2*ListsEvery)
 		if len(lacks) == 0 {
 			continue
 		}
+
 		if allowWarning(&w.lastListWarning, clock.Quick(w.Clock).Mono) {
 			nodes := own.names(lacks)
 			instead := own.extraNames(&other.nodeList)
@@ -213,7 +233,10 @@ func (s *Set) identifyNodes(ctx context.Context) *liveList {
 	m := &liveList{nodeList: nodeList{N: len(s.Voters), Version: s.List}, replies: make([]backend.Reply, len(s.Voters))}
 	began := clock.Read(s.Clock)
 	answers, _ := s.Ask(ctx, nil, func(int) backend.Call { return backend.Call{Op: backend.Lists, Key: s.Deployment.ListsKey} })
+
+	// A foreign seal means that our list is no longer in force, so there is nothing to compare.
 	unusable := clock.Read(s.Clock).Since(began.Instant) > listsWindow || s.Deployment.ForeignError() != nil
+
 	for i := range answers {
 		r := answers[i].Reply
 		if r == nil {
@@ -234,8 +257,9 @@ func (s *Set) identifyNodes(ctx context.Context) *liveList {
 // askLive sends a call to each node of m, and returns the successful replies. callFor gets the node's previous reply.
 func (s *Set) askLive(m *liveList, callFor func(*backend.Reply) backend.Call) (replies []backend.Reply) {
 	if len(m.voters) == 0 {
-		return nil
+		return nil // Ask would take nil for all nodes
 	}
+
 	answers, _ := s.Ask(s.following, m.voters, func(i int) backend.Call { return callFor(&m.replies[i]) })
 	for _, i := range m.voters {
 		if answers[i].Code == backend.OK {
@@ -252,12 +276,17 @@ func (s *Set) identifyNode(i int, r *backend.Reply) (listedNode, bool) {
 	if r.Replid == "" || !r.Master {
 		return n, false
 	}
+
+	// A Cluster's vote has no single server. Its IDs combine its index with each master, so two clients agree on the
+	// vote as long as they know one master in common.
 	if v, ok := s.Voters[i].Dialer().(*cluster.PlacedVote); ok {
 		for _, id := range v.Owners.Masters() {
 			n.IDs = append(n.IDs, fmt.Sprintf("%d.%.12s", v.Index, id))
 		}
 		return n, len(n.IDs) > 0
 	}
+
+	// Where failovers are expected, the former ID links a promoted replica to the lists that name its old master.
 	n.IDs = []string{shortID(r.Replid)}
 	if r.Former != "" && s.Voters[i].Config().Lag > 0 {
 		n.IDs = append(n.IDs, shortID(r.Former))

@@ -30,15 +30,17 @@ func ReadPrefixUse(nodes []Site, set Settings) PrefixUse {
 // ReadPrefixUse reads the seals, and writes nothing. It does not wait for a minority that hangs. A prefix that the
 // user's ACL forbids counts as unused: no client with these credentials can lock under it.
 func (s *Set) ReadPrefixUse(ctx context.Context) (use PrefixUse) {
-	const name = "any"
+	const name = "any" // only selects a bucket of a Cluster
 	check := s.About(backend.Check)
 	check.RoutingKey = s.RoutingKey(name, "")
+
 	isAnswer := func(a *node.Answer) bool { return a.Code == backend.OK || diag.LacksRight(a.Err) }
 	hasQuorum := func(answers []node.Answer) bool { return Count(answers, isAnswer) >= s.Majority }
 	answers, err := s.AskUntil(ctx, node.Call{Own: &check}, hasQuorum)
 	if err != nil {
 		return PrefixUse{Err: err}
 	}
+
 	var failed *multierror.Error
 	for i := range answers {
 		if a := &answers[i]; !isAnswer(a) {
@@ -49,6 +51,7 @@ func (s *Set) ReadPrefixUse(ctx context.Context) (use PrefixUse) {
 			use.Alike = use.Alike || got.Spec == s.VoterFor(i, name, "").Spec()
 		}
 	}
+
 	if !use.Sealed && !hasQuorum(answers) {
 		use.Err = s.NoMajority(s.Deployment.SealKey, Count(answers, isAnswer), failed)
 	}

@@ -22,12 +22,14 @@ func (s *Set) AskWithRetries(ctx context.Context, voters []*node.Voter, nodes []
 	if err != nil {
 		return nil, err
 	}
+
 	pending := slices.Clone(nodes)
 	if nodes == nil {
 		for i := range voters {
 			pending = append(pending, i)
 		}
 	}
+
 	for lastProgress := clock.Quick(s.Clock).Mono; ; {
 		before := len(pending)
 		now := clock.Quick(s.Clock).Mono
@@ -38,6 +40,7 @@ func (s *Set) AskWithRetries(ctx context.Context, voters []*node.Voter, nodes []
 		if len(pending) == 0 || now-lastProgress >= RetryFor {
 			return answers, nil
 		}
+
 		if err := s.Sleep(ctx, RetryFor/20, nil); err != nil {
 			return nil, err
 		}

@@ -17,7 +17,7 @@ import (
 )
 
 // This file has the only code that reads a server's whole keyspace, which other applications may make arbitrarily
-// large.
+// large. It serves the listing of locks and jobs, Init, Check and the changes of the nodes.
 
 // Search selects the keys of a [Set.Scan], and receives them.
 type Search struct {
@@ -45,17 +45,24 @@ func (s *Set) Scan(ctx context.Context, q Search) (failed []error, err error) {
 	if f, ok := ctx.Value(progressKey{}).(func(Progress)); ok {
 		sc.progress = f
 	}
+
+	// The walks also stop if Found fails, or if the Set is closed, which does not close their connections.
 	running, stop := context.WithCancel(ctx)
 	defer stop()
 	defer context.AfterFunc(s.following, stop)()
 	sc.stop = stop
+
 	var wg sync.WaitGroup
 	for _, w := range sc.walks() {
 		wg.Go(func() {
 			err := w.run(running)
+
+			// SCAN misses the keys that were evicted, although their locks and records still count.
 			if err == nil && s.Mode == seal.Cache { //mutant:EvictedUnlisted false
 				err = w.readLedgers(running)
 			}
+
+			// A bucket that has moved meanwhile may have taken keys along that were not read yet.
 			err = cmp.Or(err, w.movedError())
 			if err != nil {
 				sc.fail(w.sealSites, err)
@@ -64,6 +71,7 @@ func (s *Set) Scan(ctx context.Context, q Search) (failed []error, err error) {
 	}
 	wg.Wait()
 	sc.progress(Progress{Keys: sc.keys, Done: true})
+
 	switch {
 	case ctx.Err() != nil:
 		return sc.failed, &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
@@ -122,18 +130,21 @@ func (sc *scan) walks() (all []*walk) {
 			all = append(all, &walk{scan: sc, sealSites: []*node.Voter{v}})
 		}
 	}
+
+	// SCAN covers a whole server, so all buckets of one master share a walk.
 	for _, owners := range sc.Owners {
 		byMaster := make(map[string]*walk)
 		for k := range cluster.Buckets {
 			v := owners.Bucket(k)
 			if v == nil {
-				continue
+				continue // the bucket's vote is not in the list
 			}
 			owner, err := owners.Owner(k)
 			if err != nil {
 				sc.fail([]*node.Voter{v}, err)
 				continue
 			}
+
 			w := byMaster[owner.ID]
 			if w == nil {
 				w = &walk{scan: sc, owners: owners}
@@ -173,9 +184,11 @@ func (w *walk) run(ctx context.Context) error {
 		if err == nil {
 			return refusal
 		}
+
 		if w.failingSince.IsZero() {
 			w.failingSince = time.Now()
 		}
+
 		turnedSilent := served && errors.Is(diag.Timeout(err), diag.ErrSilent)
 		hasAnswered := w.servers > 0 || turnedSilent
 		if !hasAnswered || w.servers > maxServers || time.Since(w.failingSince) >= RetryFor {
@@ -191,18 +204,21 @@ func (w *walk) run(ctx context.Context) error {
 // that a retry may avoid.
 func (w *walk) resume(ctx context.Context) (refusal, err error) {
 	identify := backend.Call{Op: backend.Identify}
-	if w.servers == 0 { // ask through the voter first, which rejects unfit servers with a reason
+	// The first attempt asks through the voter, which rejects an unfit server with a reason.
+	if w.servers == 0 {
 		answers, _ := w.AskOf(ctx, w.sealSites[:1], nil, func(int) backend.Call { return identify })
 		if answers[0].Err != nil {
 			return nil, answers[0].Err
 		}
 	}
+
 	conn, err := w.dial(ctx)
 	if err != nil {
 		return nil, diag.Explain(err)
 	}
 	defer conn.Close()
-	defer context.AfterFunc(ctx, conn.Close)()
+	defer context.AfterFunc(ctx, conn.Close)() // a Conn takes no context
+
 	began := time.Now()
 	r, err := exchange(conn, identify)
 	switch {
@@ -214,26 +230,33 @@ func (w *walk) resume(ctx context.Context) (refusal, err error) {
 		return nil, node.ErrReplica
 	}
 	trip := time.Since(began)
+
+	// A cursor is valid only on the server that issued it, so start over unless this is known to be the same one.
 	if server := serverOf(&r[0]); server != w.server || server == unknownServer {
 		w.server = server
 		w.cursor = ""
 		w.done = false
 		w.servers++
 	}
+
 	for !w.done {
 		began = time.Now()
 		refusal, err = w.readPage(conn)
 		if refusal != nil || err != nil {
 			return refusal, err
 		}
-		// Leave the server idle for as long as it worked on the page. It has already been idle for the round trip.
 		if w.done {
 			break
 		}
+
+		// Leave the server idle for as long as it worked on the page. One round trip is subtracted because it was no
+		// work, and another because the server has already been idle for it.
 		if !w.Pause(ctx, time.Since(began)-2*trip) {
 			return nil, diag.ErrClosed
 		}
 	}
+
+	// A demoted master keeps its connections but drops its keys, so the pages count only if the server is unchanged.
 	r, err = exchange(conn, identify)
 	if err == nil && serverOf(&r[0]) != w.server {
 		w.server = ""
@@ -262,6 +285,7 @@ func (w *walk) dial(ctx context.Context) (backend.Conn, error) {
 	if w.owners == nil {
 		return w.sealSites[0].Dialer().Dial(ctx, w.Timeout)
 	}
+
 	owner, err := w.owners.Owner(w.buckets[0])
 	if err != nil {
 		return nil, err
@@ -291,7 +315,7 @@ type hit struct {
 func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	glob := w.Glob
 	if w.owners != nil {
-		glob = "{b*}" + glob
+		glob = "{b*}" + glob // any bucket's hash tag
 	}
 	page, err := exchange(conn, backend.Call{Op: backend.Keys, Match: glob, Value: w.cursor})
 	if err != nil {
@@ -300,6 +324,7 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	if page[0].Err != nil {
 		return diag.Explain(page[0].Err), nil
 	}
+
 	var hits []hit
 	var typeReads, peeks []backend.Call
 	var peeked []hit
@@ -309,17 +334,20 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 		if h.at == nil || excluded {
 			continue
 		}
+
 		if peek := w.peekAt(h); peek != nil {
 			peek.Keys = []string{key}
 			peeked = append(peeked, h)
 			peeks = append(peeks, peek.Call(""))
 			continue
 		}
+
 		hits = append(hits, h)
 		if w.Locks {
 			typeReads = append(typeReads, backend.Call{Op: backend.ReadType, Key: key})
 		}
 	}
+
 	types, err := exchange(conn, typeReads...)
 	if err != nil {
 		return nil, err
@@ -328,6 +356,8 @@ func (w *walk) readPage(conn backend.Conn) (refusal, err error) {
 	if refusal != nil || err != nil {
 		return refusal, err
 	}
+
+	// The cursor advances only after all reads of the page have succeeded, so that a retry misses no key.
 	w.cursor = page[0].Value
 	w.done = page[0].Value == ""
 	w.failingSince = time.Time{}
@@ -348,6 +378,7 @@ func (w *walk) peek(conn backend.Conn, hits []hit, calls []backend.Call) (refusa
 	if err != nil {
 		return nil, err
 	}
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for i := range values {
@@ -367,6 +398,7 @@ func (w *walk) locate(key string) hit {
 	if w.owners == nil {
 		return hit{at: w.sealSites[0], key: key}
 	}
+
 	tag, rest, _ := strings.Cut(key, "}")
 	tags := cluster.BucketTags()
 	k := slices.Index(tags[:], tag+"}")
@@ -390,6 +422,7 @@ func (sc *scan) deliver(hits []hit, types []backend.Reply, examined int) {
 	if sc.err != nil {
 		sc.stop()
 	}
+
 	sc.keys += examined
 	sc.progress(Progress{Keys: sc.keys})
 }

@@ -18,8 +18,9 @@ import (
 // times out.
 func (s *Set) AwaitSeals(ctx context.Context) {
 	if !s.Deployment.IsSealingEnabled() {
-		return
+		return // a client that only reads writes no seal
 	}
+
 	for start := time.Now(); time.Since(start) < sealSteps*s.Timeout && s.isSealPending(); {
 		select {
 		case <-time.After(time.Millisecond): // polls local state only
@@ -38,6 +39,9 @@ func (s *Set) isSealPending() bool {
 	if slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsSeal) && s.Deployment.SealsSoon() {
 		return true
 	}
+
+	// After the seal, its quarantine may still be shortened: if the server's clock was set back, or if the other
+	// servers of its group prove that less was lost.
 	return slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsCut) ||
 		slices.ContainsFunc(s.SealSites, (*node.Voter).IsInquiring)
 }
@@ -49,6 +53,7 @@ const sealSteps = 12
 // Recheck reads the seals of the given sites again, so that a foreign seal that has since been replaced no longer
 // counts.
 func (s *Set) Recheck(ctx context.Context, nodes []int) {
+	// The voters take note of the seals in the replies, so the answers are not needed here.
 	_, _ = s.AskOf(ctx, s.SealSites, nodes, func(int) backend.Call {
 		return s.About(backend.Check)
 	})

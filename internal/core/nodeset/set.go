@@ -19,6 +19,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
+// This file builds and closes a Set, and has the request on which the other files rest: send a call to several nodes,
+// and collect their answers (AskOf).
+
 // Site describes how to reach one node of a list.
 type Site struct {
 	Dialer backend.Dialer
@@ -69,11 +72,13 @@ type Set struct {
 func New(nodes []Site, set Settings, onEvent func(*node.Voter, node.Event)) *Set {
 	s := &Set{Settings: set, Closed: make(chan struct{}), addresses: make([]*sentinel.Address, len(nodes)), Deployment: deploymentOf(nodes, &set)}
 	s.following, s.unfollow = context.WithCancel(context.Background())
+
 	for i, n := range nodes {
 		c := node.Config{Index: i, SealIndex: len(s.SealSites), Name: n.Dialer.Node(), DB: n.Dialer.DB(), Deployment: s.Deployment, Timeout: set.Timeout}
 		if lagging, ok := n.Dialer.(backend.Lagging); ok {
 			c.Lag = lagging.Lag()
 		}
+
 		v, sealSites := s.newVoter(n.Dialer, c, node.Watcher{OnEvent: onEvent, OnObserved: s.NotifyAll, OnNeedsSeal: s.StartAll})
 		s.Names = append(s.Names, c.Name)
 		s.Where = append(s.Where, n.Where)
@@ -112,6 +117,9 @@ func deploymentOf(nodes []Site, set *Settings) *node.Deployment {
 			groups = append(groups, i)
 			continue
 		}
+
+		// The buckets of one Cluster may share a server, which other nodes must not. So they form one group, numbered
+		// by the Cluster's first vote.
 		if _, ok := clusters[v.Cluster]; !ok {
 			clusters[v.Cluster] = i
 		}
@@ -120,6 +128,7 @@ func deploymentOf(nodes []Site, set *Settings) *node.Deployment {
 			groups = append(groups, clusters[v.Cluster])
 		}
 	}
+
 	d := node.NewDeployment(names, set.Mode, set.Prefix, set.MaxTTL)
 	d.N = len(nodes)
 	d.List = set.List
@@ -130,12 +139,14 @@ func deploymentOf(nodes []Site, set *Settings) *node.Deployment {
 	return d
 }
 
+// ownersOf returns the tracker of the masters of c, which all its votes share. It creates one if necessary.
 func (s *Set) ownersOf(c *cluster.Cluster) *cluster.Owners {
 	for _, owners := range s.Owners {
 		if owners.Cluster == c {
 			return owners
 		}
 	}
+
 	owners := cluster.NewOwners(c, s.Clock, s.Timeout)
 	s.Owners = append(s.Owners, owners)
 	return owners
@@ -151,6 +162,7 @@ func (s *Set) StartAll() {
 	if wasStarted := s.allStarted.Swap(true); wasStarted {
 		return
 	}
+
 	for _, owners := range s.Owners {
 		owners.Start()
 	}
@@ -185,6 +197,7 @@ func (s *Set) Disconnect() {
 		wg.Go(v.Close)
 	}
 	wg.Wait()
+
 	// The voters have stopped, so they can start no more work in Owners or Groups.
 	for _, owners := range s.Owners {
 		owners.Close()
@@ -241,10 +254,14 @@ func (s *Set) AskOf(ctx context.Context, voters []*node.Voter, nodes []int, call
 			nodes = append(nodes, i)
 		}
 	}
+
 	g := newCollector(len(voters), len(nodes))
 	if len(nodes) == 0 {
-		close(g.done)
+		close(g.done) // no answer will close it
 	}
+
+	// A call waits for the next dial of a node that is down. Only a Try does not, since it shows what an acquire would
+	// get.
 	for _, i := range nodes {
 		own := callFor(i)
 		voters[i].Submit(&node.Call{Op: own.Op, Node: int32(i), Own: &own, Sink: g, Patient: own.Op != backend.Try}, clock.Quick(s.Clock), false)
@@ -264,6 +281,7 @@ func (g *collector) stop() {
 func (g *collector) finish(voters []*node.Voter, nodes []int, ended error) ([]node.Answer, error) {
 	err := ended
 	g.stop()
+
 	for _, i := range nodes {
 		a := &g.answers[i]
 		if a.Code == backend.None && a.Err == nil {
@@ -281,6 +299,7 @@ func (g *collector) finish(voters []*node.Voter, nodes []int, ended error) ([]no
 func (s *Set) await(ctx context.Context, g *collector, voters []*node.Voter, nodes []int) error {
 	t := time.NewTimer(2 * s.Timeout)
 	defer t.Stop()
+
 	for {
 		select {
 		case <-g.done:
@@ -288,6 +307,7 @@ func (s *Set) await(ctx context.Context, g *collector, voters []*node.Voter, nod
 		case <-g.satisfied:
 			return nil
 		case <-t.C:
+			// A node that hangs gets no more time, so it cannot prolong the wait.
 			var more time.Duration
 			for _, i := range nodes {
 				if g.isPending(i) {
@@ -337,18 +357,22 @@ func (g *collector) isPending(i int) bool {
 	return g.answers[i].Reply == nil
 }
 
+// Answered stores a node's answer. Several voters may call it at once.
 func (g *collector) Answered(c *node.Call, a *node.Answer) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.finished {
-		return
+		return // the caller is using g.answers without the mutex
 	}
+
+	// The reply belongs to the pipeline, so it is copied. Reply is set even for a failure, since isPending tests it.
 	i := c.Node
 	g.answers[i] = *a
 	if a.Reply != nil {
 		g.replies[i] = *a.Reply
 	}
 	g.answers[i].Reply = &g.replies[i]
+
 	if g.enough != nil && g.enough(g.answers) {
 		g.enough = nil
 		close(g.satisfied)
@@ -376,6 +400,7 @@ func (s *Set) Pause(ctx context.Context, d time.Duration) bool {
 	if d <= 0 {
 		return ctx.Err() == nil && !s.IsClosed()
 	}
+
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {
@@ -422,6 +447,7 @@ func (s *Set) QuorumRoundTrip() time.Duration {
 	if len(trips) < s.Majority {
 		return 0
 	}
+
 	slices.Sort(trips)
 	return trips[s.Majority-1]
 }
