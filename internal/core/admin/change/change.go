@@ -47,6 +47,7 @@ func Reseal(ctx context.Context, s *nodeset.Set) (Outcome, error) {
 func JudgeReseal(ctx context.Context, s *nodeset.Set) error {
 	c := newChange(s, opReseal, nil, nil)
 	defer c.end()
+
 	if err := c.read(ctx); err != nil {
 		return err
 	}
@@ -101,14 +102,19 @@ const (
 func runChange(ctx context.Context, s *nodeset.Set, op string, other, gone []nodeset.Site) (Outcome, error) {
 	c := newChange(s, op, other, gone)
 	defer c.end()
+
+	// Closing the Set does not close the connections to the other list, so it has to cancel the run.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(s.Following(), cancel)() // Close does not close the other list's connections
+	defer context.AfterFunc(s.Following(), cancel)()
+
 	err := c.advance(ctx)
 	_, ended := errtype.As[*diag.Ended](err)
 	if ended && s.Following().Err() != nil {
 		err = diag.ErrClosed
 	}
+
+	// The operator must learn whether clients are refused until the command is repeated.
 	refused := errors.Is(err, errSealedMeanwhile) || errors.Is(err, errSealLost)
 	stopped := ended || refused
 	switch {
@@ -125,30 +131,38 @@ func (c *change) advance(ctx context.Context) error {
 	if err := c.read(ctx); err != nil {
 		return err
 	}
+
 	if c.op == opRetire {
 		c.outcome.Unsealed = c.count(func(p *participant) bool { return p.sealText == "" }) > 0
 		c.outcome.Idle = c.skipsAll(c.retireByHand)
 		return c.writeFirst(ctx, c.retireByHand, func() error { return nil }) // any node may be retired
 	}
+
 	opened, err := c.judge()
 	if err != nil {
 		return err
 	}
+
+	// A repeated command must not close a list again that it has opened, since clients may be using it.
 	if !opened {
 		if err := c.closeLists(ctx); err != nil {
 			return err
 		}
-		if c.op == opReseal { // a rollback would now need a majority of the new list
+
+		// Drop the advice on how to go back, which after a commit would need a majority of the new list.
+		if c.op == opReseal {
 			c.status = statusClosed + replaceDeadAdvice
 		}
 		if err := c.write(ctx, c.commit); err != nil {
 			return err
 		}
+
 		c.status = statusOpened + replaceDeadAdvice
 		if err := c.write(ctx, c.openNew); err != nil {
 			return err
 		}
 	}
+
 	c.status = statusOpened
 	c.outcome.Idle = c.skipsAll(c.finish)
 	return c.write(ctx, c.finish)
@@ -157,28 +171,36 @@ func (c *change) advance(ctx context.Context) error {
 // closeLists makes the first pass, and then copies the state that outlives a lease.
 func (c *change) closeLists(ctx context.Context) error {
 	c.status = statusClosed + replaceDeadAdvice + c.rollbackAdvice()
-	c.inProgress = c.count((*participant).isClosed) > 0
-	if c.op == opUndo { // the old list has lost nothing
+	c.inProgress = c.count((*participant).isClosed) > 0 // by an earlier run
+
+	// An undo copies nothing, since the old list has lost nothing. But it closes the nodes like any change: writes of
+	// the move may still be on their way, and would open the new list beside the old one.
+	if c.op == opUndo {
 		//mutant:UndoAtOnce return nil
 		return c.writeFirst(ctx, c.closeNode, c.judgeAgain)
 	}
+
 	from := c.set
 	if c.op == opMove {
 		from = c.newSetOf(func(nodeset.Site) bool { return true })
 		defer from.Close()
 	}
+
+	// Check first, while a refusal costs the clients nothing.
 	move := c.move(from)
 	if err := carry.Check(ctx, move); err != nil {
 		return err
 	}
+
 	err := c.writeFirst(ctx, c.closeNode, func() error {
 		err := c.judgeAgain()
-		move = c.move(from) // Copy repeats the tests of Check
+		move = c.move(from) // no second Check is needed, since Copy repeats its tests
 		return err
 	})
 	if err != nil {
 		return err
 	}
+
 	if err := c.switchLedgers(ctx); err != nil {
 		return err
 	}
@@ -189,7 +211,9 @@ func (c *change) closeLists(ctx context.Context) error {
 func (c *change) move(from *nodeset.Set) carry.Move {
 	m := carry.Move{From: from, To: c.set, N: c.was.N, MaxTTL: c.was.MaxTTL, EndsTickets: c.endsTickets(), Unused: c.isUnused()}
 	m.StartsLedgers = c.entersCacheMode()
-	if c.was.Mode == "" { // an older release closed all nodes, and wrote no record
+
+	// The old seal is unknown if an older release has closed all nodes, since it wrote no record.
+	if c.was.Mode == "" {
 		m.N = c.oldList().N
 		m.MaxTTL = maxTTLOf(c.quarantine)
 	}
@@ -223,6 +247,7 @@ func (c *change) closeNode(p *participant) step {
 	if p.isRetired() && !p.stays {
 		return step{}
 	}
+
 	spec := p.voter().Spec()
 	spec.Mode = seal.Moving
 	spec.N = c.set.Deployment.N
@@ -230,13 +255,13 @@ func (c *change) closeNode(p *participant) step {
 	spec.MaxTTL = maxTTLOf(c.quarantine)
 	if c.op == opReseal {
 		spec.Mode = seal.Void
-		spec.MaxTTL = maxTTLOf(c.quarantine - p.lag())
+		spec.MaxTTL = maxTTLOf(c.quarantine - p.lag()) // QuarantineAfter adds the lag to a Void seal again
 	}
 	return step{phase: seal.Closed, seal: p.formatSeal(spec, 0)}
 }
 
-// commit returns p's step in the second pass. After that pass, only a run that closes the new list can reopen the old
-// one.
+// commit returns p's step in the second pass, which tells the old nodes of the new list before it is opened. After that
+// pass, only a run that closes the new list can reopen the old one, or move it elsewhere.
 func (c *change) commit(p *participant) step {
 	//mutant:NoCommit return step{}
 	//mutant:UndoAtOnce if c.op == opUndo { return step{} }
@@ -251,6 +276,9 @@ func (c *change) openNew(p *participant) step {
 	if !p.stays {
 		return step{}
 	}
+
+	// Clients also measure the quarantine by their own clocks, as the usual length from the seal's time. So the seal
+	// is dated ahead if the change needs a longer one.
 	excess := c.quarantine - p.voter().Quarantine()
 	return step{phase: seal.Committed, seal: p.formatSeal(p.voter().Spec(), excess), quarantine: clock.CeilMillis(c.quarantine)}
 }
@@ -261,8 +289,10 @@ func (c *change) finish(p *participant) step {
 	case p.stays && p.hasPhase(seal.Committed):
 		return step{phase: seal.Done}
 	case p.stays, p.isRetired(), c.op == opUndo && !p.isClosed():
+		// p has no commit to finish, or is retired already. Or, in an undo, the move has never closed it.
 		return step{}
 	}
+
 	spec := p.voter().Spec()
 	spec.Mode = seal.Retired
 	spec.N = c.set.Deployment.N
@@ -276,6 +306,7 @@ func (c *change) retireByHand(p *participant) step {
 	if p.isRetired() {
 		return step{}
 	}
+
 	spec := p.voter().Spec()
 	spec.Mode = seal.Retired
 	if p.seal.IsInForce() {
@@ -286,8 +317,9 @@ func (c *change) retireByHand(p *participant) step {
 
 // maxTTLOf returns a max TTL whose quarantine is at least q.
 func maxTTLOf(q time.Duration) time.Duration {
+	// This inverts seal.Quarantine, and rounds up. q-q/101 stands for q*100/101, which would overflow at three years.
 	q -= 2 * time.Second
-	return clock.CeilMillis(max(seal.MinTTL, q-q/101)) + time.Millisecond // q*100 would overflow at three years
+	return clock.CeilMillis(max(seal.MinTTL, q-q/101)) + time.Millisecond
 }
 
 // skipsAll reports whether a pass has nothing to write.
@@ -309,9 +341,11 @@ type written struct {
 
 // attempt is write, but also returns the answers. There are none if ctx has ended.
 func (c *change) attempt(ctx context.Context, pass func(*participant) step) (all []written, err error) {
-	if ctx.Err() != nil { // AskOf would send before it checks ctx
+	// AskOf sends before it checks ctx, so a cancelled command would still close nodes.
+	if ctx.Err() != nil {
 		return nil, &diag.Ended{Ctx: ctx.Err(), Cause: context.Cause(ctx)}
 	}
+
 	var participants []*participant
 	var voters []*node.Voter
 	var calls []backend.Call
@@ -322,15 +356,21 @@ func (c *change) attempt(ctx context.Context, pass func(*participant) step) (all
 			calls = append(calls, c.callFor(p, s))
 		}
 	}
+
+	// Only the code Other proves that a write was not applied. One without an answer may have been.
 	answers, err := c.set.AskOf(ctx, voters, nil, func(i int) backend.Call { return calls[i] })
 	c.inProgress = c.inProgress || slices.ContainsFunc(answers, func(a node.Answer) bool { return a.Code != backend.Other })
 	if err != nil {
 		return nil, err
 	}
+
 	var failed failures
 	for i, p := range participants {
 		//mutant:BlindWrite if a := answers[i]; a.Code == backend.Other { calls[i].Expect, calls[i].ExpectChange = a.Reply.Seal, a.Reply.Change; again, _ := c.set.AskOf(ctx, voters[i:i+1], nil, func(int) backend.Call { return calls[i] }); answers[i] = again[0] }
 		all = append(all, written{p, answers[i]})
+
+		// A refused write is not repeated with the values that it found: they may be those of another command, which
+		// this run has not judged.
 		if err := recordSealAnswer(p.set, p.index, &answers[i]); err != nil {
 			if errors.Is(err, errSealedMeanwhile) && p.hasLost(answers[i].Reply) {
 				err = errSealLost
@@ -352,19 +392,26 @@ func (c *change) callFor(p *participant, s step) backend.Call {
 	if c.was.Mode != "" {
 		record.Was = c.was.Text(0, "")
 	}
+
+	// A later run must close every list that this one has found, including one that an earlier run may yet open. The
+	// commit adds the new list, but keeps the others, since not all nodes may have committed yet.
 	if s.phase == seal.Closed {
 		record.Open = c.open //mutant:OpenForgotten []seal.List{c.oldList()}
 	}
-	if s.phase == seal.Committed && s.seal == "" { // other nodes may not have committed yet, so keep the old lists
+	if s.phase == seal.Committed && s.seal == "" {
 		record.Open = withList(c.open, record.To)
 	}
+
 	call := aboutChange(p.set, backend.Seal)
 	call.Expect = p.sealText
 	call.Value = s.seal
 	call.TTL = s.quarantine
 	call.ExpectChange = p.recordText
 	call.Change = record.Text()
-	call.AnyResealing = p.seal.IsInForce() // a record is bound to the exact text of any other seal
+
+	// Clients rewrite the time and the replication ID of a seal in force, which must not fail the write. Any other seal
+	// has to match exactly, since the record is bound to its text.
+	call.AnyResealing = p.seal.IsInForce()
 	return call
 }
 

@@ -14,6 +14,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
+// This file implements Locker.Init, which lets new nodes vote without a quarantine. A node that has lost its data looks
+// just like a new one, so Init skips the quarantine only if nothing shows an earlier use.
+
 // ConcurrentInitWait is how long Init waits when only some nodes have a seal, in case another Init is sealing the rest.
 // The time for that Init's round trips is added. After that, a node without a seal is taken to have lost its data.
 const ConcurrentInitWait = time.Second
@@ -31,12 +34,16 @@ func Init(ctx context.Context, s *nodeset.Set, force bool) (Outcome, error) {
 	return outcome, err
 }
 
+// initAll implements Init. It reads the seals until they settle, since several hosts may run Init at once.
 func initAll(ctx context.Context, s *nodeset.Set, force bool, outcome *Outcome) error {
 	if s.Deployment.Mode == seal.Test {
 		outcome.Idle = true
 		return initInTestMode(ctx, s)
 	}
+
+	// The pipelines would seal the new nodes first, with a quarantine.
 	defer beginManualSeal(s)()
+
 	begin := clock.Quick(s.Clock).Mono
 	for first := true; ; first = false {
 		hellos, unsealed, err := findUnsealed(ctx, s)
@@ -44,6 +51,7 @@ func initAll(ctx context.Context, s *nodeset.Set, force bool, outcome *Outcome) 
 			return err
 		}
 		outcome.Evicting = evictionWarnings(s, hellos)
+
 		waited := clock.Quick(s.Clock).Mono - begin
 		switch {
 		case len(unsealed) == 0:
@@ -51,6 +59,8 @@ func initAll(ctx context.Context, s *nodeset.Set, force bool, outcome *Outcome) 
 			outcome.Waiting = needsWait(s, hellos)
 			return nil
 		case len(unsealed) == len(hellos): //mutant:InitTrusts true
+			// A single seal would show that the list was in use, and that the other nodes may have lost locks. If
+			// another client wins the race to a seal, read the nodes again.
 			err = initNew(ctx, s, unsealed, hellos, force, outcome)
 			if !errors.Is(err, errSealedMeanwhile) || waited > nodeset.RetryFor+initSteps*s.RoundTrip() {
 				return err
@@ -90,6 +100,7 @@ func findUnsealed(ctx context.Context, s *nodeset.Set) (hellos []node.Answer, un
 	if err != nil {
 		return nil, nil, err
 	}
+
 	for i, a := range hellos {
 		spec := s.SealSites[i].Spec()
 		switch kind, got := spec.Kind(a.Reply.Seal, a.Reply.Replid); kind {
@@ -97,7 +108,7 @@ func findUnsealed(ctx context.Context, s *nodeset.Set) (hellos []node.Answer, un
 			return nil, nil, s.Deployment.RecordForeign(i, spec, got, a.Reply.Seal)
 		case seal.Missing:
 			unsealed = append(unsealed, i)
-		case seal.Stale, seal.Ours:
+		case seal.Stale, seal.Ours: // a pipeline replaces a stale seal, with a quarantine
 		}
 	}
 	return hellos, unsealed, nil
@@ -107,21 +118,29 @@ func findUnsealed(ctx context.Context, s *nodeset.Set) (hellos []node.Answer, un
 func initNew(ctx context.Context, s *nodeset.Set, unsealed []int, hellos []node.Answer, force bool, outcome *Outcome) error {
 	if !force {
 		if err := requireNoKeys(ctx, s); err != nil {
+			// The keys may be locks of a client that has sealed the nodes during the scan.
 			if _, still, askErr := findUnsealed(ctx, s); askErr == nil && len(still) < len(unsealed) {
-				return errSealedMeanwhile // the keys are locks of a client that has just sealed the nodes
+				return errSealedMeanwhile
 			}
 			return err
 		}
 	}
+
 	err := writeSeals(ctx, s, "init", unsealed, func(i int) backend.Call {
 		site := s.SealSites[i]
 		r := hellos[i].Reply
+
+		// A server that has evicted its seal looks new, although its locks may still be held.
 		if !force && mayHaveEvictedSeal(s, r) { //mutant:InitTrustsCache false
 			return backend.Call{Value: site.FormatSeal(site.Spec(), clock.Read(s.Clock).Wall, r.Replid), TTL: clock.CeilMillis(site.Quarantine())}
 		}
+
+		// The time 0 tells clients not to wait.
 		return backend.Call{Value: site.FormatSeal(site.Spec(), 0, r.Replid)}
 	})
-	if err == nil || errors.Is(err, errSealedMeanwhile) { // concurrent calls may each have written some seals
+
+	// After a lost race this call may still have written some of the seals, so the warnings apply.
+	if err == nil || errors.Is(err, errSealedMeanwhile) {
 		outcome.Young = youngNodes(s, hellos, force)
 		outcome.Waiting = !force && slices.ContainsFunc(hellos, func(a node.Answer) bool { return mayHaveEvictedSeal(s, a.Reply) })
 	}
@@ -137,6 +156,7 @@ func youngNodes(s *nodeset.Set, hellos []node.Answer, force bool) (names []strin
 	if !s.Deployment.HasQuarantine() {
 		return nil // there is no quarantine to skip
 	}
+
 	for i, site := range s.SealSites {
 		if mem, ok := site.Dialer().(interface{ HasRestarted() bool }); ok && !mem.HasRestarted() {
 			continue // unlike a server, an in-memory node knows that it is new
@@ -157,12 +177,15 @@ func initWithQuarantine(ctx context.Context, s *nodeset.Set, nodes []int, hellos
 	q := quarantineAfter(s, hellos)
 	err := writeSeals(ctx, s, "init", nodes, func(i int) backend.Call {
 		site := s.SealSites[i]
+		// Clients wait for the site's usual quarantine from the seal's time, so a longer one needs a later time.
 		at := clock.Read(s.Clock).Wall + q - site.Quarantine()
 		return backend.Call{Value: site.FormatSeal(site.Spec(), at, hellos[i].Reply.Replid), TTL: clock.CeilMillis(q)}
 	})
+	// A lost race is no failure, since the pipelines seal with the same quarantine.
 	if err != nil && !errors.Is(err, errSealedMeanwhile) {
-		return err // errSealedMeanwhile is fine: the pipelines seal with the same quarantine
+		return err
 	}
+
 	var failed failures
 	for _, i := range nodes {
 		failed.add(s, i, "init", &diag.Quarantined{

@@ -13,7 +13,8 @@ import (
 // list only after closing a majority of every list that some node's seal or record names (judgeLists). The other checks
 // distinguish a command that resumes a change from one that is out of date or meant for other nodes.
 
-// retireName, oldListName and newListName return the reader's names for Retire, and for the two lists of a move.
+// retireName, oldListName and newListName return the names of Retire and of the two lists of a move, as a Go program or
+// the command line spells them.
 func retireName() string  { return diag.ForReader("Locker.Retire", "redlock init --retire") }
 func oldListName() string { return diag.ForReader("the argument from", "--from") }
 func newListName() string { return diag.ForReader("the Locker's nodes", "--to") }
@@ -30,6 +31,9 @@ func (c *change) startOverAdvice() string {
 func (c *change) judge() (opened bool, err error) {
 	c.was = c.oldSeal()
 	c.from = c.recordedOldList()
+
+	// Each check sees all nodes before the next begins, so a command that is out of date is reported as such, whichever
+	// node shows it.
 	judgeNode := map[string]func(*participant) error{opReseal: c.judgeReseal, opMove: c.judgeMove, opUndo: c.judgeUndo}[c.op]
 	for _, check := range []func(*participant) error{c.judgeVersion, c.judgeDone, judgeNode} {
 		for _, p := range c.participants {
@@ -41,24 +45,35 @@ func (c *change) judge() (opened bool, err error) {
 			}
 		}
 	}
+
 	if c.op == opUndo {
+		// An undo does not bring back a node that the operator retired, since another server may have replaced it.
 		for _, p := range c.participants {
 			retiredFromOld := p.stays && p.isRetired()
 			p.excluded = p.excluded || retiredFromOld
 		}
+
+		// Without a record nothing shows how far the move came. Its list may have been opened, so the undo must be able
+		// to close a majority of that list.
 		if c.count(func(p *participant) bool { return p.isClosed() && p.record == nil }) > 0 && !c.isMajority(c.otherList(), anyParticipant) {
-			return false, c.tooManyGoneError(c.otherList()) // without a record, that list may have been opened
+			return false, c.tooManyGoneError(c.otherList())
 		}
+
 		if !c.isMajority(c.target(), anyParticipant) {
 			return false, diag.Wrong("old list", "", "is retired on most of its nodes, so the move cannot be undone; finish the move, or leave the list in force as it is")
 		}
 	}
+
 	if err := c.judgeLists(); err != nil {
 		return false, err
 	}
-	if c.op == opMove && c.isUnused() && !c.isMajority(c.open[0], func(p *participant) bool { return p.inOther }) { // no state would be copied
+
+	// Counters and run records are copied from the old list that the command gives. With a wrong list they would be
+	// lost.
+	if c.op == opMove && c.isUnused() && !c.isMajority(c.open[0], func(p *participant) bool { return p.inOther }) {
 		return false, diag.Wrong("old list", "", fmt.Sprintf("is not the list recorded on the nodes, which is %.300q; give that list as %s", c.open[0], oldListName()))
 	}
+
 	return c.judgeProgress()
 }
 
@@ -77,12 +92,14 @@ func (c *change) oldSeal() (old seal.Seal) {
 	done := c.count(func(p *participant) bool { return p.seal.IsInForce() && p.hasPhase(seal.Done) }) > 0
 	for _, p := range c.participants {
 		s := p.lastInForce()
-		if p.hasPhase(seal.Committed) && !done { // its list is not in force yet
+		// Clients get a new list only once its change is done. Until then the seal before it is the old one.
+		if p.hasPhase(seal.Committed) && !done {
 			s, _ = seal.Parse(p.record.Was)
 		}
 		if !c.isOld(p) || !s.IsInForce() {
 			continue
 		}
+
 		counts[s.Spec]++
 		moreCommon := s.List == old.List && counts[s.Spec] > counts[old.Spec]
 		if old.Mode == "" || s.List > old.List || moreCommon {
@@ -100,6 +117,8 @@ func (c *change) recordedOldList() seal.List {
 			return p.record.From
 		}
 	}
+
+	// A Reseal is given only the new list. If the size changes, the old addresses are unknown.
 	if old := c.oldList(); old.N == c.was.N || c.op != opReseal {
 		return old
 	}
@@ -108,10 +127,13 @@ func (c *change) recordedOldList() seal.List {
 
 // endsTickets reports whether the change invalidates the old list's tickets, and can still be abandoned to save them.
 func (c *change) endsTickets() bool {
+	// Once the new seal has replaced the old one everywhere, a refusal would save no ticket.
 	stillOld := func(p *participant) bool { return p.seal.IsInForce() && !p.isOpened() }
 	if c.count((*participant).isOpened) > 0 && c.count(stillOld) == 0 {
 		return false
 	}
+
+	// Cache mode redeems no tickets. In any mode a ticket is bound to its servers, their number and the max TTL.
 	if c.entersCacheMode() || c.op == opMove {
 		return true
 	}
@@ -129,8 +151,11 @@ func (c *change) isUnused() bool {
 		if !p.isClosed() {
 			return false
 		}
+
+		// The commit adds the target to the record's open lists. Without a record a commit cannot be ruled out.
 		return p.record == nil || slices.ContainsFunc(p.record.Open, p.record.To.Equals)
 	}
+
 	return len(c.open) == 1 && c.count(mayHaveCommitted) == 0
 }
 
@@ -160,9 +185,11 @@ func (c *change) judgeVersion(p *participant) error {
 	case !knownMode:
 		return p.refuse("has %s; %s", p.seal.Describe(p.sealText), seal.Seal{}.Advice(p.voter().Spec(), c.set.Reader))
 	case p.seal.List <= c.set.List, p.isRetired() && !p.isMovedOut():
-		return nil
+		return nil // no move has gone beyond this command
 	case p.seal.Mode == seal.Moving && c.op == opUndo:
-		return nil
+		return nil // the move that is being undone has the higher version
+
+	// p shows a later move. The remaining cases only choose the advice.
 	case p.seal.Mode == seal.Moving:
 		return p.refuse("is closed by a move to %s, which was begun and not finished; %s. %s", p.movedTo(), p.seal.Advice(p.voter().Spec(), c.set.Reader), c.startOverAdvice())
 	case c.op == opUndo:
@@ -188,13 +215,15 @@ func (c *change) judgeDone(p *participant) error {
 	if !sameVersion || c.op == opUndo || !p.hasPhase(seal.Done) {
 		return nil
 	}
-	// A node that clients have sealed since then is a replacement for another. It has the seal but no record, or did
-	// until it was closed.
+
+	// A node that clients have sealed since then has replaced a dead one, which needs no command. It has the seal but
+	// no record, or did until it was closed.
 	hasReplaced := func(q *participant) bool {
 		sealedByClient := q.isOpened() && q.record == nil
 		closedSince := q.isClosed() && q.lastInForce().Spec == q.voter().Spec()
 		return sealedByClient || closedSince
 	}
+
 	outsiders := c.count(func(q *participant) bool { return q.stays && !q.isIn(p.record.To) && !hasReplaced(q) })
 	if outsiders == 0 && p.record.To.N == c.set.Deployment.N { //mutant:DoneTwice true
 		return nil
@@ -219,7 +248,10 @@ func (p *participant) isIn(l seal.List) bool {
 
 // judgeReseal returns an error if Reseal must not replace p's seal.
 func (c *change) judgeReseal(p *participant) error {
-	resumes := p.isClosed() && p.record != nil && p.record.To.N == c.set.Deployment.N // opened buckets do not show their old number of votes
+	// A Reseal that lowers a Cluster's number of votes would seem to leave nodes out when it is resumed, since the
+	// buckets that it has opened no longer show the old number.
+	resumes := p.isClosed() && p.record != nil && p.record.To.N == c.set.Deployment.N
+
 	switch was := p.lastInForce(); {
 	case p.seal.Mode == seal.Moving:
 		return p.refuse("has %s; %s. %s", p.seal.Describe(p.sealText), p.seal.Advice(p.voter().Spec(), c.set.Reader), c.startOverAdvice())
@@ -229,6 +261,7 @@ func (c *change) judgeReseal(p *participant) error {
 		return c.versionError("differs from the version in the seals, which is %d, and only a move raises it, since that closes the old list (%s); to change these nodes alone, give %[1]d",
 			max(c.was.List, p.seal.List), seal.MoveName())
 	case was.List == c.set.List && was.N > len(votesOf(c.participants)) && !resumes: //mutant:ResealShrinks false
+		// Even one node that is left out would let old clients seal another that restarts empty, and regain a quorum.
 		return p.refuse("is sealed for a list of %d nodes, and this command reaches %d, so the others would keep that seal and could go on granting locks; "+
 			"to use fewer nodes, move the deployment (%s)", was.N, len(votesOf(c.participants)),
 			fmt.Sprintf(diag.ForReader("Reconfigure on a Locker with the fewer nodes and WithListVersion(%d)", "redlock --list-version %d reconfigure --from ALL --to FEWER"), c.set.List+1))
@@ -264,6 +297,7 @@ func (c *change) judgeMove(p *participant) error {
 		sealed := q.seal.IsInForce() || q.isClosed()
 		return q.inOther && sealed
 	}
+
 	switch s := p.seal; {
 	case s.Mode == seal.Void && p.record == nil:
 		return p.unfinishedResealError()
@@ -277,6 +311,9 @@ func (c *change) judgeMove(p *participant) error {
 		return p.refuse("was retired by a finished move to %s, and no node of this command's new list shows it. If they are that list and have all restarted empty, "+
 			"there is nothing to do: clients seal them. Otherwise this command is out of date; move from the list in force with a higher version", p.movedTo())
 	case !s.IsInForce(), p.isOpened():
+		// p is closed, retired or already opened, as a repeated move expects.
+
+		// In the remaining cases p has a seal in force, which must be that of the old list.
 	case !p.inOther && c.count(hasOldSeal) == 0:
 		return c.nothingToMoveError()
 	case !p.inOther:
@@ -301,6 +338,7 @@ func (c *change) wasMovedHere(p *participant) bool {
 // and shows only the size and the version of its list. If this command's new list shows no trace of the move, either
 // all writes to it failed, or the move went to other nodes, which may grant locks by now. Only the operator knows which.
 func (c *change) judgeUnrecorded(p *participant) error {
+	// A closed seal has the size and the version of the list that its command was going to open.
 	moving := p.seal.N == c.set.Deployment.N && p.seal.List == c.set.List
 	undoing := p.seal.N == len(c.other) && p.seal.List < c.set.List
 	showsMove := func(q *participant) bool { return q.stays && q.sealText != "" && !q.isRetired() }
@@ -308,6 +346,7 @@ func (c *change) judgeUnrecorded(p *participant) error {
 	if resumesMove || undoing {
 		return nil
 	}
+
 	advice := "give the list and the version of that move, to finish it or to undo it (" + diag.ForReader("Locker.UndoReconfigure", "--undo") + ")"
 	if moving {
 		advice = "if that move went to other nodes, give those as " + newListName() + ", since they may grant locks already. " +
@@ -323,6 +362,7 @@ func (c *change) judgeUndo(p *participant) error {
 	isOutsider := func(q *participant) bool { return q.stays && !q.isIn(c.from) }
 	otherNodes := c.from.N != c.set.Deployment.N || c.count(isOutsider) > 0
 	otherSettings := c.was.N != want.N || c.was.MaxTTL != want.MaxTTL || c.was.Mode != want.Mode
+
 	switch s := p.seal; {
 	case s.Mode == seal.Void && p.record == nil:
 		return p.unfinishedResealError()
@@ -334,6 +374,7 @@ func (c *change) judgeUndo(p *participant) error {
 	case c.was.Mode != "" && otherSettings:
 		return p.refuse("belongs to a list that was sealed for %s, and this command has %s; an undo needs the old list, and its settings", c.was.Unlike(want), want.Unlike(c.was.Spec))
 	case !s.IsInForce(), p.stays:
+		// Only a seal in force outside the old list can show that the command names the wrong nodes.
 	case c.count((*participant).isClosed) > 0:
 		return p.refuse("has a seal of its own (%s), so the move did not go there; give the list that it went to as %s", s.Spec, diag.ForReader("the argument to", "--to"))
 	}
@@ -348,10 +389,12 @@ func (p *participant) unfinishedResealError() error {
 // It returns an error unless this run can close a majority of each.
 func (c *change) judgeLists() error {
 	for _, p := range c.participants {
+		// In an undo, a seal in force outside the old list was not written by the move, so its list does not matter.
 		inScope := p.stays || c.op == opMove
 		switch {
 		case p.excluded:
 		case p.isClosed() && p.record != nil:
+			// The run that closed p may have stopped, or may still be running, so any of these lists may grant locks.
 			for _, l := range p.record.Open {
 				if !c.hasMajority(l) {
 					return p.refuse("is closed by an unfinished change to %s, and this command does not reach a majority of %.300q; finish that change, or undo it. "+
@@ -359,7 +402,10 @@ func (c *change) judgeLists() error {
 				}
 				c.open = withList(c.open, l)
 			}
+
 		case p.seal.IsInForce() && p.seal.List >= c.was.List && inScope:
+			// A seal names no nodes, so its list has to be inferred. A seal of an earlier version than the old list's
+			// is a leftover, as from an old snapshot, and does not get here.
 			lists := c.listsOf(p)
 			i := slices.IndexFunc(lists, c.hasMajority)
 			if i < 0 {
@@ -367,10 +413,13 @@ func (c *change) judgeLists() error {
 					"Move from the whole list in force (%s). If nodes of that list have restarted empty, wait until a client of it has sealed them%s%s. %s",
 					p.seal.N, len(lists[0].Nodes), seal.MoveName(), c.oldSnapshotAdvice(p), c.unretireAdvice(), c.startOverAdvice())
 			}
+
+			// Record the whole old list in place of only the nodes that have its seal. Its empty nodes are closed too,
+			// and must count for a later run.
 			old := c.oldList()
 			fitsOld := c.isOld(p) && old.N == p.seal.N && p.seal.Votes == p.voter().Config().Votes
 			if i == 0 && fitsOld {
-				lists[0] = old // its empty nodes are closed too, and count for a later run
+				lists[0] = old
 			}
 			c.open = withList(c.open, lists[i])
 		}
@@ -389,6 +438,7 @@ func (c *change) oldSnapshotAdvice(p *participant) string {
 	if i < 0 {
 		return ""
 	}
+
 	other := c.participants[i]
 	return fmt.Sprintf(". It has %s, and %s has %s: if one was restored from an old snapshot, first restart that one empty", p.seal.Unlike(other.seal.Spec), other.name(), other.seal.Unlike(p.seal.Spec))
 }
@@ -407,7 +457,7 @@ func withList(lists []seal.List, l seal.List) []seal.List {
 	if slices.ContainsFunc(lists, l.Equals) {
 		return lists
 	}
-	return append(slices.Clip(lists), l)
+	return append(slices.Clip(lists), l) // Clip keeps append from writing to the caller's array
 }
 
 // listsOf returns the candidates for the list to which p's seal belongs. That seal must be in force. The first
@@ -421,6 +471,9 @@ func (c *change) listsOf(p *participant) []seal.List {
 	for _, q := range c.participants {
 		same := isSame(q.lastInForce())
 		unrecorded := q.isClosed() && q.record == nil
+
+		// A node that an older release has closed shows no earlier seal, and is trusted to belong to the list in which
+		// the command names it. A node that this move has retired belonged to the old list.
 		switch {
 		case same && !q.isClosed(),
 			same && c.isOld(q),
@@ -429,16 +482,20 @@ func (c *change) listsOf(p *participant) []seal.List {
 			c.wasMovedHere(q) && !p.isOpened():
 			members = append(members, q)
 		}
+
 		switch {
 		case same && q.isClosed():
 			lists = append(lists, q.record.Open...)
-		case q.isClosed() && q.record != nil: // a run that found p's list has closed q again
+		case q.isClosed() && q.record != nil:
+			// q recorded another old seal. But a run that found p's finished change may have closed q again, and then q
+			// names p's list.
 			isOtherList := func(l seal.List) bool { return !p.hasPhase(seal.Done) || !p.record.To.Has(l) }
 			lists = append(lists, slices.DeleteFunc(slices.Clone(q.record.Open), isOtherList)...)
 		case same && q.hasPhase(seal.Committed):
 			lists = append(lists, q.record.To)
 		}
 	}
+
 	lists = slices.Insert(lists, 0, seal.List{N: p.seal.N, Nodes: votesOf(members)})
 	return slices.DeleteFunc(lists, func(l seal.List) bool { return l.N != p.seal.N || !p.isIn(l) })
 }
@@ -453,7 +510,7 @@ func (c *change) hasMajority(l seal.List) bool {
 		case isServing(p):
 			return true
 		case p.record == nil:
-			return c.wasMovedHere(p)
+			return c.wasMovedHere(p) // an older release recorded no successor
 		}
 		return p.hasPhase(seal.Done) && c.isMajority(p.record.To, isServing)
 	})
@@ -463,6 +520,7 @@ func (c *change) hasMajority(l seal.List) bool {
 func (c *change) isMajority(l seal.List, match func(*participant) bool) bool {
 	n := 0
 	for _, name := range l.Nodes {
+		// All buckets of a Cluster's vote have its name, and count once.
 		n += min(1, c.count(func(p *participant) bool { return slices.Contains(p.names, name) && match(p) }))
 	}
 	return 2*n > l.N
@@ -472,12 +530,12 @@ func (c *change) isMajority(l seal.List, match func(*participant) bool) bool {
 func (c *change) blocksFinish(p *participant) bool {
 	switch {
 	case p.stays:
-		return p.sealText != "" && !p.isOpened()
+		return p.sealText != "" && !p.isOpened() // judgeProgress decides about empty nodes
 	case p.isClosed() && p.record == nil:
 		return false
 	case p.isClosed():
 		wasOpened := func(q *participant) bool { return q.isOpened() && q.record != nil && q.record.To.Equals(p.record.To) }
-		return !p.hasPhase(seal.Committed) || c.count(wasOpened) == 0
+		return !p.hasPhase(seal.Committed) || c.count(wasOpened) == 0 // the opened nodes may be another change's
 	}
 	return p.seal.IsInForce() && c.op == opMove
 }
@@ -495,11 +553,14 @@ func (c *change) judgeProgress() (opened bool, err error) {
 		return false, diag.Wrong("old list", "", "has no node with a seal in force, and no node shows a move, so there is nothing to undo; "+
 			diag.ForReader("Locker.Check", "redlock check")+" says what the nodes need")
 	case c.op == opUndo && closed == 0 && recorded == 0:
-		return true, nil
+		return true, nil // no move has closed a node, so there is nothing to reopen
 	case c.count((*participant).isOpened) == 0, c.count(c.blocksFinish) > 0,
 		closed > 0 && recorded == 0 && c.count(c.wasMovedHere) == 0: // an older release opened the list, and copied no state
 		return false, nil
 	}
+
+	// The list was opened. An empty node that its records name has only lost its data, and clients seal it. Any other
+	// empty node would make a second list with the same seal.
 	for _, p := range c.participants {
 		named := c.count(func(q *participant) bool { return q.isOpened() && q.record != nil && p.isIn(q.record.To) }) > 0
 		joinsEmpty := !p.excluded && p.stays && p.sealText == ""
@@ -511,6 +572,7 @@ func (c *change) judgeProgress() (opened bool, err error) {
 			return false, p.refuse("is empty, and list version %d is in force on other nodes already, which may have another list. %s", c.set.List, c.replaceOrMoveAdvice(c.isMajority(c.target(), (*participant).isOpened)))
 		}
 	}
+
 	return c.op != opReseal, nil // a Reseal always starts a new quarantine
 }
 

@@ -14,15 +14,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file has what Init and Reseal do about evictions and the ledger of cache mode.
+// This file has what Init and Reseal do about servers that evict keys. In cache mode such a server has a ledger: one
+// key with a copy of the locks and records, from which scripts put evicted keys back (backend/ledger.go).
 
 var discardScript = scripts.Load("discard")
 
 // entersCacheMode reports whether the change moves a deployment to cache mode.
 func (c *change) entersCacheMode() bool { return c.set.Mode == seal.Cache && c.was.Mode != seal.Cache }
 
-// switchLedgers deletes the ledgers of the closed nodes that enter or leave cache mode. Outside that mode nobody updates a
-// ledger, so it would later bring back records that have ended. Nodes that leave get their evicted keys back first.
+// switchLedgers deletes the ledgers of the closed nodes that enter or leave cache mode. Outside that mode nobody
+// updates a ledger, so it would later bring back records that have ended.
 func (c *change) switchLedgers(ctx context.Context) error {
 	enters := c.set.Mode == seal.Cache
 	var sites []*node.Voter
@@ -32,6 +33,9 @@ func (c *change) switchLedgers(ctx context.Context) error {
 			sites = append(sites, p.voter())
 		}
 	}
+
+	// On the way out, the ledger has the only copy of an evicted record. Any read that names the ledger puts the key
+	// back.
 	ledgerKey := backend.LedgerPrefix + c.set.Prefix
 	if !enters { //mutant:LeftEvicted false
 		err := c.set.ReadLedgers(ctx, sites, func(at *node.Voter, keys []string) error {
@@ -45,6 +49,7 @@ func (c *change) switchLedgers(ctx context.Context) error {
 			return err
 		}
 	}
+
 	return c.askAll(ctx, sites, func(int) backend.Call {
 		return backend.Evaluation{Script: discardScript, Keys: []string{ledgerKey}, Outcome: backend.Integer.Outcome}.Call("")
 	})
@@ -62,7 +67,7 @@ func (c *change) askAll(ctx context.Context, sites []*node.Voter, callFor func(i
 // mayHaveEvictedSeal reports whether a server that lacks a seal may have had one, of whichever mode, and so may not be
 // new. r is its reply to a Hello.
 func mayHaveEvictedSeal(s *nodeset.Set, r *backend.Reply) bool {
-	return s.Deployment.HasQuarantine() && node.EvictsAnyKey(r.Facts) && r.Evicted != 0
+	return s.Deployment.HasQuarantine() && node.EvictsAnyKey(r.Facts) && r.Evicted != 0 // -1 means unknown
 }
 
 // evictionWarnings returns a warning for each node whose evictions would cause quarantines. hellos has the sites' answers
@@ -72,6 +77,7 @@ func evictionWarnings(s *nodeset.Set, hellos []node.Answer) (warnings []string) 
 	for i, site := range s.SealSites {
 		vote := site.Config().Index
 		f := hellos[i].Reply.Facts
+
 		var what, advice string
 		switch {
 		case warned[vote]:
@@ -85,6 +91,7 @@ func evictionWarnings(s *nodeset.Set, hellos []node.Answer) (warnings []string) 
 		default:
 			continue
 		}
+
 		warned[vote] = true
 		warnings = append(warnings, fmt.Sprintf("%s (maxmemory-policy %.40s) may evict %s; %s", s.Names[vote], cmp.Or(f.Policy, "not shown"), what, advice))
 	}

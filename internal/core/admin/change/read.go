@@ -16,7 +16,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
-// This file reads the nodes of both lists at the start of a change.
+// This file reads the nodes of both lists at the start of a change (change.go). It keeps what each site has shown in a
+// participant, on which judge.go decides.
 
 // participant is a seal site (a node, or a bucket of a Cluster) in either list of a change.
 type participant struct {
@@ -91,6 +92,8 @@ func (p *participant) hasLost(r *backend.Reply) bool {
 // learn is update for a seal that this run has not written, which may give p other names.
 func (p *participant) learn(r *backend.Reply) {
 	p.update(r)
+
+	// Records name nodes by address, and an earlier run may have reached this node under another.
 	p.names = append(p.votes(), p.addr)
 	if p.record != nil {
 		p.names = append(p.names, p.record.Names...)
@@ -106,6 +109,8 @@ func (p *participant) votes() []string {
 	if was == 0 || now == 0 || was == now {
 		return []string{p.addr}
 	}
+
+	// The number of old votes comes from a server, so it is bounded. The names derive from the Cluster's first vote.
 	names := make([]string, min(was, len(p.set.SealSites)))
 	for k := range names {
 		names[k] = fmt.Sprintf("%s/%d", p.set.Where[p.set.Deployment.Groups[p.index]], k)
@@ -119,7 +124,10 @@ func newChange(s *nodeset.Set, op string, other, gone []nodeset.Site) *change {
 	for _, n := range gone {
 		c.gone[n.Where] = true
 	}
+
 	s.Deployment.BeginManualSeal()
+
+	// A node of both lists takes part once, through s.
 	c.otherOnly = c.newSetOf(func(n nodeset.Site) bool { return !slices.Contains(s.Where, n.Where) })
 	for _, set := range c.sets() {
 		for i, v := range set.SealSites {
@@ -140,6 +148,8 @@ func (c *change) newSetOf(match func(nodeset.Site) bool) *nodeset.Set {
 	if len(sites) == 0 {
 		return nil
 	}
+
+	// The Set may lack nodes, but its quorum and its size are those of the whole list.
 	settings := c.set.Settings
 	settings.Majority = len(c.other)/2 + 1
 	s := nodeset.New(sites, settings, func(*node.Voter, node.Event) {})
@@ -181,7 +191,7 @@ func (c *change) count(match func(*participant) bool) (n int) {
 	return n
 }
 
-// aboutChange is like About, but the call also has the key of the change record.
+// aboutChange is like [nodeset.Set.About], but the call also has the key of the change record.
 func aboutChange(s *nodeset.Set, op backend.Op) backend.Call {
 	call := s.About(op)
 	call.ChangeKey = backend.ChangePrefix + s.Prefix
@@ -196,28 +206,34 @@ func (c *change) read(ctx context.Context) error {
 	if err := c.checkArguments(); err != nil {
 		return err
 	}
+
 	servers := make(map[string]*participant)
 	for _, s := range c.sets() {
 		participants := slices.DeleteFunc(slices.Clone(c.participants), func(p *participant) bool { return p.set != s })
 		isExcluded := func(i int) bool { return participants[i].excluded }
+
+		// The nodes that leave must answer too. Unless they are closed, old clients could go on locking there.
 		hellos, err := survey(ctx, s, c.op, isExcluded)
 		//mutant:OldStaysOpen if err != nil && s == c.otherOnly { c.participants = slices.DeleteFunc(c.participants, func(p *participant) bool { return !p.stays }); c.op, c.other = opReseal, nil; continue }
 		if err != nil {
 			return c.explainUnanswered(s, err)
 		}
+
 		for _, i := range slices.DeleteFunc(allSealSites(s), isExcluded) {
 			p := participants[i]
 			id := hellos[i].Reply.Facts.RunID
 			if q := servers[id]; q != nil {
-				mayShareServer := q.set == s && p.voter().Config().Votes != 0
+				mayShareServer := q.set == s && p.voter().Config().Votes != 0 // buckets of one Cluster
 				if !mayShareServer {
 					return duplicateServerError(p, q)
 				}
 			}
+
 			servers[id] = p
 			p.replid = hellos[i].Reply.Replid
 			p.learn(hellos[i].Reply)
 		}
+
 		c.quarantine = max(c.quarantine, quarantineAfter(s, hellos))
 		c.outcome.Evicting = append(c.outcome.Evicting, sealEvictionWarnings(s, hellos)...)
 	}
@@ -233,11 +249,13 @@ func (c *change) checkArguments() error {
 	if c.op == opMove && len(c.other) == 0 {
 		return diag.Wrong("old list", "", "is empty, so there is nothing to move; give all nodes of the list in force")
 	}
+
 	for _, n := range c.other {
 		if i := slices.Index(c.set.Where, n.Where); i >= 0 && c.set.Voters[i].Config().DB != n.Dialer.DB() {
 			return diag.Wrong("node "+c.set.Names[i], "", "is in both lists with different databases, and a change cannot close one and open the other; keep its database")
 		}
 	}
+
 	if old := c.oldList(); c.op != opRetire && !c.isMajority(old, anyParticipant) {
 		return c.tooManyGoneError(old)
 	}
@@ -273,6 +291,7 @@ func (c *change) explainUnanswered(s *nodeset.Set, err error) error {
 func duplicateServerError(p, q *participant) error {
 	what := "node " + p.name()
 	other := q.name()
+
 	if p.voter().RunID() == "" {
 		return diag.Wrong(what, "", "cannot be told from "+other+", since INFO shows no run_id; make this change as a user who may run INFO")
 	}

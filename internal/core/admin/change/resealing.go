@@ -9,7 +9,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file tells the clients' routine writes of a seal from those of a rival operator.
+// This file tells the clients' routine writes of a seal from those of another operator's command.
 //
 // On a server that evicts keys, clients write the seal again all the time, so a write that expects the text that it has
 // read could lose every race. But they change only the time and the replication ID, and judge reads neither. So the
@@ -32,13 +32,19 @@ func (c *change) writeFirst(ctx context.Context, pass func(*participant) step, j
 		if err == nil && !lengthened {
 			return nil
 		}
+
+		// The closed seals tell a run that resumes the change how long the quarantine is, so write them again.
 		if err == nil {
-			return c.write(ctx, pass) // the closed seals tell a run that resumes the change how long the quarantine is
+			return c.write(ctx, pass)
 		}
+
+		// Try again only if clients or evictions explain every failure. A cancelled run has no answers at all.
 		refused := slices.DeleteFunc(answers, func(w written) bool { return w.Code == backend.OK })
 		if len(refused) == 0 || attempts == maxFirstPasses || slices.ContainsFunc(refused, c.needsOperator) {
 			return err
 		}
+
+		// A node that was empty may now belong to another deployment, so no new seal is replaced before it is judged.
 		for _, w := range refused {
 			w.to.learn(w.Reply)
 		}
@@ -63,9 +69,11 @@ func (c *change) outlastQuarantines(answers []written) (lengthened bool) {
 
 // needsOperator reports whether a write failed for another reason than an eviction of the seal or a client's new seal.
 func (c *change) needsOperator(w written) bool {
+	// Clients never write the change record.
 	if w.Code != backend.Other || w.Reply.Change != w.to.recordText {
 		return true
 	}
+
 	found, _ := seal.Parse(w.Reply.Seal)
 	return w.Reply.Seal != "" && !c.isKnownSetting(found.Spec, w.to)
 }
@@ -75,9 +83,10 @@ func (c *change) isKnownSetting(s seal.Spec, p *participant) bool {
 	if !s.IsInForce() {
 		return false
 	}
+
 	return s == p.voter().Spec() || c.count(func(q *participant) bool {
 		known := q.lastInForce().Spec
-		known.DB = s.DB
+		known.DB = s.DB // the database and the votes differ between the nodes of a list
 		known.Votes = s.Votes
 		return known == s
 	}) > 0
@@ -85,7 +94,7 @@ func (c *change) isKnownSetting(s seal.Spec, p *participant) bool {
 
 // judgeAgain judges the nodes as the first pass has left or found them, just as a repeated command would.
 func (c *change) judgeAgain() error {
-	c.open = nil
+	c.open = nil // judge appends to it
 	opened, err := c.judge()
 	if err == nil && opened {
 		return errSealedMeanwhile

@@ -15,8 +15,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file makes the pipelines seal every site that needs it, as they would for an acquire, and reports the result. It
-// writes nothing itself, so all rules about when a node may be sealed apply here too.
+// This file makes the pipelines seal every site that needs it, as they would for an acquire, and reports the result. An
+// operator uses that (redlock check --seal) to begin a quarantine before a caller needs the node. The file writes
+// nothing itself, so all rules about when a node may be sealed apply here too.
 
 // SealReport is the result of [SealAll] for one node. For a Cluster's vote it covers all buckets.
 type SealReport struct {
@@ -42,11 +43,14 @@ var errNotCutYet = errors.New("its clock was set back, and its quarantine is not
 func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration, permitEmpty func() error) ([]SealReport, error) {
 	wait = clock.Bound(wait)
 	began := clock.Read(s.Clock)
+
+	// Read the seals before sealing is enabled, so that the report can tell which are new.
 	hello := func(int) backend.Call { return s.About(backend.Hello) }
 	before, err := s.AskOf(ctx, s.SealSites, nil, hello)
 	if err != nil {
 		return nil, err
 	}
+
 	enabled, refusal := enableSealing(s, before, permitEmpty)
 	for refusal == nil {
 		s.AwaitSeals(ctx)
@@ -54,12 +58,16 @@ func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration, permitEmpt
 		if err != nil {
 			return nil, err
 		}
+
+		// A node that was silent may have answered by now. If that enables sealing, wait for the seals before the
+		// report.
 		if !enabled {
 			enabled, refusal = enableSealing(s, after, permitEmpty)
 			if enabled || refusal != nil {
 				continue
 			}
 		}
+
 		reports := sealReports(s, before, after, began.Wall)
 		left := wait - (clock.Quick(s.Clock).Mono - began.Mono)
 		if left <= 0 || !slices.ContainsFunc(reports, isTransient) {
@@ -69,6 +77,7 @@ func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration, permitEmpt
 			return nil, err
 		}
 	}
+
 	reports := make([]SealReport, len(s.Voters))
 	for i := range reports {
 		reports[i] = SealReport{Node: s.Names[i], Err: refusal}
@@ -79,13 +88,16 @@ func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration, permitEmpt
 // enableSealing lets the pipelines seal, unless SealAll's permitEmpty forbids that for these answers to a Hello.
 func enableSealing(s *nodeset.Set, answers []node.Answer, permitEmpty func() error) (enabled bool, refusal error) {
 	if permitEmpty != nil && !showsOwnSettings(s, answers) {
+		// A node that is silent or has another seal may yet return empty. The pipelines would then seal the whole list
+		// with settings that permitEmpty has not approved.
 		if slices.ContainsFunc(answers, mayHaveSeal) {
-			return false, nil // that node may yet return empty
+			return false, nil
 		}
 		if err := permitEmpty(); err != nil {
 			return false, err
 		}
 	}
+
 	s.Deployment.EnableSealing()
 	s.NotifyAll()
 	return true, nil
@@ -118,6 +130,7 @@ func sealReports(s *nodeset.Set, before, after []node.Answer, began time.Duratio
 		r := &reports[vote]
 		a := &after[i]
 		r.Node = s.Names[vote]
+
 		err := whyUnsealed(s, i, a)
 		if errors.Is(err, errNotSealedYet) && isOutdatedByEviction(&before[i], a.Reply, began) {
 			err = nil
@@ -126,6 +139,7 @@ func sealReports(s *nodeset.Set, before, after []node.Answer, began time.Duratio
 			r.Err = cmp.Or(r.Err, err)
 			continue
 		}
+
 		if !r.Sealed && s.Deployment.Mode != seal.Test {
 			r.Sealed = isNewSeal(&before[i], a.Reply.Seal, began)
 		}
@@ -142,7 +156,7 @@ func sealReports(s *nodeset.Set, before, after []node.Answer, began time.Duratio
 func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
 	got, _ := seal.Parse(text)
 	if before.Code != backend.OK {
-		return got.At >= began.Truncate(time.Millisecond)
+		return got.At >= began.Truncate(time.Millisecond) // a seal's time has whole milliseconds
 	}
 	return !got.Corrects(before.Reply.Seal) || before.Reply.QuarantineExcess > node.NoticeableStep
 }
@@ -154,6 +168,7 @@ func isOutdatedByEviction(before *node.Answer, after *backend.Reply, began time.
 	if !node.EvictedSince(got.Replid, after.Replid) {
 		return false
 	}
+
 	wasValid := before.Code == backend.OK && before.Reply.Replid == got.Replid
 	return wasValid || isNewSeal(before, after.Seal, began)
 }
@@ -170,6 +185,7 @@ func whyUnsealed(s *nodeset.Set, site int, a *node.Answer) error {
 	if s.Deployment.Mode == seal.Test {
 		return v.TestModeError()
 	}
+
 	kind, got := v.Spec().Kind(a.Reply.Seal, a.Reply.Replid)
 	switch {
 	case kind == seal.Foreign:
@@ -179,6 +195,9 @@ func whyUnsealed(s *nodeset.Set, site int, a *node.Answer) error {
 	case kind == seal.Ours && a.Reply.Quarantined:
 		return nil
 	}
+
+	// The voter may know of a need that the seal's text does not show, as when another master has served since
+	// the seal was written.
 	if needs, refused := v.NeedsSeal(); needs || kind != seal.Ours {
 		return cmp.Or(refused, s.Deployment.SealMismatch(), s.Deployment.MembershipError(), errNotSealedYet)
 	}

@@ -24,7 +24,7 @@ func sealUnlessEmpty(t *testing.T, l *redlock.Locker, wait time.Duration) error 
 	return err
 }
 
-// A hook often starts before its server answers.
+// A hook that runs check --seal at a server's start often begins before that server answers.
 func TestALateNodeDecidesWhetherTheListIsEmpty(t *testing.T) {
 	for _, want := range []error{nil, errEmpty} {
 		synctest.Test(t, func(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file writes seals directly, instead of leaving that to the pipelines.
+// This file lets Init and the changes of the nodes write seals directly, instead of leaving that to the pipelines.
 
 // errSealedMeanwhile reports that another client wrote a seal first.
 var errSealedMeanwhile = errors.New("another client or command wrote the seal at the same time; try again")
@@ -24,6 +24,7 @@ var errSealLost = errors.New("it has lost its seal or the record of the change, 
 // writeSeals writes a seal to each of the given sites. callFor supplies the seal's Value and the quarantine's TTL.
 func writeSeals(ctx context.Context, s *nodeset.Set, op string, nodes []int, callFor func(i int) backend.Call) error {
 	answers, err := s.AskOf(ctx, s.SealSites, nodes, func(i int) backend.Call {
+		// The call has no Expect, so it writes only where there is no seal.
 		c := callFor(i)
 		c.Op = backend.Seal
 		c.SealKey = s.Deployment.SealKey
@@ -33,6 +34,7 @@ func writeSeals(ctx context.Context, s *nodeset.Set, op string, nodes []int, cal
 	if err != nil {
 		return err
 	}
+
 	var failed failures
 	for _, i := range nodes {
 		if err := recordSealAnswer(s, i, &answers[i]); err != nil {
@@ -52,6 +54,8 @@ func quarantineAfter(s *nodeset.Set, hellos []node.Answer) (q time.Duration) {
 		q = max(q, v.Quarantine())
 		if r := hellos[i].Reply; r != nil {
 			got, _ := seal.Parse(r.Seal)
+			// A site's quarantine exceeds the deployment's by the time for which a replaced master may still grant
+			// locks.
 			q = max(q, got.QuarantineAfter(r.QuarantineTTL, v.Quarantine()-s.Deployment.Quarantine))
 		}
 	}
@@ -66,6 +70,7 @@ func recordSealAnswer(s *nodeset.Set, site int, a *node.Answer) error {
 	case a.Code != backend.OK:
 		return errSealedMeanwhile
 	}
+
 	s.SealSites[site].RecordSeal(a.Reply)
 	return nil
 }

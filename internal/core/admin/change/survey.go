@@ -37,6 +37,7 @@ func survey(ctx context.Context, s *nodeset.Set, op string, excused func(site in
 	if err != nil {
 		return nil, err
 	}
+
 	var granted, failed int
 	var all *multierror.Error
 	var conf error
@@ -50,6 +51,7 @@ func survey(ctx context.Context, s *nodeset.Set, op string, excused func(site in
 			granted++
 			continue
 		}
+
 		failed++
 		if vote := s.SealSites[i].Config().Index; !reported[vote] {
 			all = s.Failed(all, s.Deployment.Names[i], op, a.Err)
@@ -59,6 +61,8 @@ func survey(ctx context.Context, s *nodeset.Set, op string, excused func(site in
 			conf = a.Err
 		}
 	}
+
+	// A wrong configuration takes precedence over silence, since trying again would not help.
 	switch {
 	case failed == 0:
 		return answers, nil
@@ -89,6 +93,7 @@ func requireNoKeys(ctx context.Context, s *nodeset.Set) error {
 		return diag.Wrong("node "+at.Config().Name, "", fmt.Sprintf("has no seal but holds keys of the prefix %q (%.64q), so somebody may hold a lock there; "+
 			"let them expire, or if they are not locks of this library, use %s", s.Prefix, key, diag.ForReader("Locker.InitForce", "redlock init --force")))
 	}})
+
 	if i := slices.IndexFunc(failed, func(why error) bool { return why != nil }); err == nil && i >= 0 {
 		nodes := s.Failed(nil, s.Names[i], backend.Keys.String(), failed[i])
 		n := len(s.Voters)

@@ -36,6 +36,8 @@ func Check(ctx context.Context, m Move) error {
 	if err != nil {
 		return err
 	}
+
+	// The writes are dropped. Planning them shows whether a counter is too far ahead of the new clocks.
 	return mv.read(ctx, mv.counters, func(r *record) error {
 		_, err := mv.planCounter(r)
 		return err
@@ -57,6 +59,7 @@ func Copy(ctx context.Context, m Move) error {
 	if err := mv.findStaleCrashes(ctx); err != nil {
 		return err
 	}
+
 	for _, k := range []*kind{mv.counters, mv.jobs, mv.crashes} {
 		if err := mv.copyAll(ctx, k); err != nil {
 			return err
@@ -83,10 +86,13 @@ func prepare(ctx context.Context, m Move) (*move, error) {
 	if err := mv.checkClocks(ctx, old); err != nil {
 		return nil, err
 	}
+
 	mv.inventory = newInventory(m.From, old, m.MaxTTL)
 	if err := mv.walk(ctx, m.EndsTickets, func(string) bool { return true }); err != nil {
 		return nil, err
 	}
+
+	// Nobody could redeem a ticket after the change. If the change keeps tickets valid, walk has collected none.
 	valid, err := mv.validTickets(ctx, m.N/2+1)
 	if err != nil {
 		return nil, err
@@ -98,24 +104,28 @@ func prepare(ctx context.Context, m Move) (*move, error) {
 }
 
 // findStaleCrashes adds to the inventory the crash markers that new servers still have from earlier use. A Reset leaves
-// no trace, so only the marker's absence on the old list shows that such a pause has ended. It removes the names that
-// belong to another deployment on the new servers whose prefix begins with ours, since the old list knows nothing about
-// those.
+// no trace, so only the marker's absence on the old list shows that such a pause has ended.
 func (mv *move) findStaleCrashes(ctx context.Context) error {
 	if !slices.ContainsFunc(mv.To.Where, func(where string) bool { return !slices.Contains(mv.From.Where, where) }) { //mutant:StalePause true
-		return nil
+		return nil // no server is new
 	}
+
 	var longer []string
 	err := scan(ctx, mv.To, nodeset.Search{Glob: backend.OwnKeys + "*" + backend.GlobEscape(mv.To.Prefix) + "*", Found: func(at site, key string) error {
 		if rest, ok := strings.CutPrefix(key, backend.SealPrefix+mv.To.Prefix); ok && rest != "" {
 			longer = append(longer, rest)
 		}
+
+		// If the new list may have granted locks, its markers may be current.
 		if name, ok := strings.CutPrefix(key, backend.CrashPrefix+mv.To.Prefix); ok && mv.Unused {
 			s := mv.crashes.locationsOf(name)
 			s.stale = append(s.stale, at)
 		}
 		return nil
 	}})
+
+	// Another deployment on the new servers may have a prefix that begins with ours. Its markers look like ours, but
+	// the old list knows nothing about them, so they must not be deleted.
 	maps.DeleteFunc(mv.crashes.names, func(name string, _ *locations) bool {
 		return slices.ContainsFunc(longer, func(rest string) bool { return strings.HasPrefix(name, rest) })
 	})
@@ -136,6 +146,7 @@ func Count(ctx context.Context, set *nodeset.Set, match func(name string) bool) 
 	if err != nil {
 		return Counts{}, err
 	}
+
 	mv := &move{Move: Move{From: set, To: set, N: len(set.Voters)}, inventory: newInventory(set, hellos, set.MaxTTL)}
 	if err := mv.walk(ctx, true, match); err != nil {
 		return Counts{}, err
@@ -144,8 +155,10 @@ func Count(ctx context.Context, set *nodeset.Set, match func(name string) bool) 
 	if err != nil {
 		return Counts{}, err
 	}
+
 	counts := Counts{Jobs: len(mv.jobs.names), Tickets: len(valid), Counters: len(mv.counters.names)}
 	err = mv.read(ctx, mv.crashes, func(r *record) error {
+		// The marker of a holder that still holds its lock is no crash.
 		if w, isOpen := marker.MergeCrash(r.repliesOf(r.from)); w.Marker != "" && !isOpen {
 			counts.Pauses++
 		}

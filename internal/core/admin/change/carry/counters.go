@@ -46,6 +46,8 @@ func (mv *move) checkClocks(ctx context.Context, old map[site]*backend.Reply) er
 	if err != nil {
 		return err
 	}
+
+	// A Cluster's vote has several clocks. Assume the worst: the latest of the old ones, and the earliest of the new.
 	from := make([]int64, len(mv.From.Voters))
 	to := make([]int64, len(mv.To.Voters))
 	for at, r := range old {
@@ -57,12 +59,17 @@ func (mv *move) checkClocks(ctx context.Context, old map[site]*backend.Reply) er
 			to[vote] = r.Facts.Time
 		}
 	}
+
+	// A token is issued only once a quorum stores it, so fewer clocks than that do not matter, however far ahead.
 	slices.Sort(from)
 	oldTime := from[len(from)-mv.oldQuorum()]
+
+	// An evicted counter is not copied, so the new clocks must pass it during the quarantine.
 	most := maxAhead
 	if mv.From.Mode == seal.Cache { //mutant:EvictedCounterMoved false
-		most = min(most, mv.To.Deployment.Quarantine/2) // evicted counters are not copied, so the quarantine must pass them
+		most = min(most, mv.To.Deployment.Quarantine/2)
 	}
+
 	if ahead := micros(oldTime - lowerMedian(to)); ahead > most { //mutant:SlowClocks false
 		return diag.Wrong("clocks of the old nodes", "", fmt.Sprintf("are %v ahead of the new nodes' clocks, and above %v fencing tokens could fall; "+
 			"set the clocks that are wrong (NTP), and repeat", ahead.Round(time.Second), most))
@@ -91,6 +98,9 @@ func (mv *move) planCounter(r *record) ([]write, error) {
 	isFar := func(reply *backend.Reply) bool {
 		return counterOf(marker.RecordedIn(reply).Marker) > now+maxAhead.Microseconds()
 	}
+
+	// Copying a counter that is far ahead would make it a token. The next grant would then let the counter expire
+	// before the clocks reach it, and the tokens would fall.
 	var highest, farthest int64
 	var life time.Duration
 	far := 0
@@ -105,12 +115,16 @@ func (mv *move) planCounter(r *record) ([]write, error) {
 			farthest = max(farthest, n)
 		}
 	}
+
+	// If all new sites are that far ahead already, as they may be in a Reseal, the change makes nothing worse.
 	if far >= mv.oldQuorum() && slices.ContainsFunc(r.repliesOf(r.to), func(reply *backend.Reply) bool { return !isFar(reply) }) {
 		ahead := micros(farthest - now)
 		return nil, diag.Wrong("fencing token of the lock", strconv.Quote(r.name), fmt.Sprintf("is %v ahead of the new nodes' clocks, and above %v it could fall; "+
 			"set those clocks if they are wrong (NTP), or repeat in %v. Or delete %q on the old nodes, and reset the last token that the resource has seen",
 			ahead.Round(time.Second), maxAhead, (ahead-maxAhead).Truncate(time.Second)+time.Second, backend.FencePrefix+mv.From.Prefix+r.name))
 	}
+
+	// The old counter may be about to expire, but its copy must last until the new clocks have passed it.
 	life = max(life, clock.CeilMillis(micros(max(0, highest-now)))+maxAhead) //mutant:ShortCopy skip
 	w := marker.RecordWrite{Marker: strconv.FormatInt(highest, 10), MarkerTTL: life}
 	return r.writesOf(w, func(s *marker.Recorded) bool {

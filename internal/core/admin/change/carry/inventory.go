@@ -12,6 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
+// This file scans a list of nodes for the locks that have state to copy, and has the requests that need every site.
+
 // A site is where keys are stored: a node, or a bucket of a Cluster.
 type site = *node.Voter
 
@@ -67,28 +69,35 @@ func (inv *inventory) walk(ctx context.Context, tickets bool, match func(name st
 	kinds := map[string]*kind{
 		backend.FencePrefix: inv.counters, backend.RunPrefix: inv.jobs, backend.HistoryPrefix: inv.jobs, backend.CrashPrefix: inv.crashes,
 	}
+
+	// An older client's ticket has no record, and shows only in the lock's own key.
 	q := nodeset.Search{Glob: backend.OwnKeys + "*" + backend.GlobEscape(prefix) + "*"}
 	if tickets && guessesTickets(prefix) {
 		q = inv.searchWithLocks(match)
 	}
+
 	q.Found = func(at site, key string) error {
+		// A record's key is its kind's prefix, the clients' prefix and the name. All kinds' prefixes are equally long.
 		head := ""
 		if strings.HasPrefix(key, backend.OwnKeys) {
 			head = key[:min(len(key), len(backend.FencePrefix))]
 		}
 		name, ok := strings.CutPrefix(key[len(head):], prefix)
+
 		switch k := kinds[head]; {
-		case !ok:
+		case !ok: // the glob also matches keys of other prefixes
 		case k != nil && match(name):
 			s := k.locationsOf(name)
 			s.found = appendNew(s.found, at)
 		case tickets && head == backend.TicketRecordPrefix:
+			// The key ends with name:token, and the name may contain colons.
 			if i := strings.LastIndexByte(name, ':'); i > 0 && match(name[:i]) {
 				inv.addTicket(ticket{name[:i], name[i+1:]}, at)
 			}
 		}
 		return nil
 	}
+
 	return scan(ctx, inv.set, q)
 }
 
@@ -131,10 +140,13 @@ func ask(ctx context.Context, set *nodeset.Set, sites []site, callFor func(i int
 	if err != nil {
 		return nil, err
 	}
-	if i := slices.IndexFunc(answers, func(a node.Answer) bool { return a.Code == backend.Error }); i >= 0 { // an error reply is more informative than a timeout
+
+	// An error reply says more than a timeout, so it is reported first.
+	if i := slices.IndexFunc(answers, func(a node.Answer) bool { return a.Code == backend.Error }); i >= 0 {
 		c := callFor(i)
 		return nil, nodeError(set, sites[i].Config().Name, c.Name(), fmt.Errorf("at the key %.200q: %w", subjectOf(&c), answers[i].Err))
 	}
+
 	replies := make([]*backend.Reply, len(sites))
 	for i, a := range answers {
 		if a.Code == backend.None {
@@ -149,7 +161,7 @@ func ask(ctx context.Context, set *nodeset.Set, sites []site, callFor func(i int
 // subjectOf returns the key that a call of this package is about.
 func subjectOf(c *backend.Call) string {
 	if c.Op == backend.Eval {
-		return c.Eval.Keys[min(1, len(c.Eval.Keys)-1)] // a marker follows its lock
+		return c.Eval.Keys[min(1, len(c.Eval.Keys)-1)] // record.lua takes the lock first, and then the record
 	}
 	return c.SealKey
 }

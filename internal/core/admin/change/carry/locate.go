@@ -19,6 +19,7 @@ func sitesOf(set *nodeset.Set, share int, votesOf func(*cluster.Owners) int) (si
 			sites = append(sites, v)
 		}
 	}
+
 	for _, owners := range set.Owners {
 		sites = append(sites, bucketsOf(owners, share, votesOf(owners))...)
 	}
@@ -64,12 +65,15 @@ func (mv *move) sharesOf(name string, found []site) []int {
 	for _, owners := range mv.From.Owners {
 		votes += mv.oldVotes(owners)
 	}
+
 	explained := func(share int) int {
 		withKeys := slices.DeleteFunc(sitesOf(mv.From, share, mv.oldVotes), func(at site) bool {
 			return at.Config().Kind != node.Bucket || !slices.Contains(found, at)
 		})
 		return len(withKeys)
 	}
+
+	// Another share must exceed half of the votes to win. The search is skipped if our own explains all of them.
 	best := []int{own}
 	most := max(explained(own), votes/2)
 	for share := 0; share < cluster.Buckets && explained(own) < votes; share++ {

@@ -12,7 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
-// This file reads records from both lists and writes them to the new one. Counters use the same calls as markers.
+// This file reads records from both lists and writes them to the new one. Every kind of record has a main key, which
+// record.lua calls the marker: a counter, a job's period, or a crash marker. Only a job also has a history.
 
 // record holds the sites' replies for one lock and one kind of record.
 type record struct {
@@ -43,6 +44,7 @@ func (r *record) writesOf(w marker.RecordWrite, needs func(*marker.Recorded) boo
 	for i, reply := range r.repliesOf(r.to) {
 		if shown := marker.RecordedIn(reply); needs(shown) {
 			own := w
+			// The new history is accepted too, so that a write whose reply was lost succeeds when it is repeated.
 			own.Seen = []string{shown.Marker, marker.HistoryStamp(shown.History), marker.HistoryStamp(w.History)}
 			all = append(all, write{r.name, r.to[i], &own})
 		}
@@ -52,7 +54,7 @@ func (r *record) writesOf(w marker.RecordWrite, needs func(*marker.Recorded) boo
 
 // call returns the call that reads the record of a lock, and also writes w if w is not nil.
 func (k *kind) call(key string, w *marker.RecordWrite) backend.Call {
-	return marker.KeysOf(key, k.markerPrefix, k.historyPrefix).Call("", "", w)
+	return marker.KeysOf(key, k.markerPrefix, k.historyPrefix).Call("", "", w) // a copy needs no token
 }
 
 // read calls each for every record of kind k, and stops at the first error.
@@ -81,15 +83,18 @@ func (mv *move) readBatch(ctx context.Context, k *kind, names []string) ([]*reco
 		s := k.names[name]
 		r.from, r.to = mv.locate(name, s.found)
 		r.to = appendNew(r.to, s.stale...)
-		r.asked = appendNew(appendNew(slices.Clone(r.from), r.to...), s.found...)
+		r.asked = appendNew(appendNew(slices.Clone(r.from), r.to...), s.found...) // plan relies on r.from coming first
+
 		records[i] = r
 		sites = append(sites, r.asked...)
 		keys = append(keys, slices.Repeat([]string{mv.To.Prefix + name}, len(r.asked))...)
 	}
+
 	replies, err := ask(ctx, mv.To, sites, func(i int) backend.Call { return k.call(keys[i], nil) })
 	if err != nil {
 		return nil, err
 	}
+
 	for _, r := range records {
 		r.replies = replies[:len(r.asked)]
 		replies = replies[len(r.asked):]
@@ -113,6 +118,7 @@ func (mv *move) plan(k *kind, r *record) (writes []write, isOpen bool, err error
 	default:
 		w, isOpen = marker.MergeCrash(old)
 		writes = r.writesOf(w, func(s *marker.Recorded) bool {
+			// If the new list may have granted locks, its own marker may be newer than the old list's.
 			mayReplace := s.Marker == "" || mv.Unused
 			return s.Marker != w.Marker && mayReplace
 		})
@@ -139,6 +145,8 @@ func (mv *move) copyAll(ctx context.Context, k *kind) error {
 			changed = append(changed, c...)
 			open = append(open, o...)
 		}
+
+		// Waiting for holders has its own time limit in copyBatch, so those rounds do not count as conflicts.
 		if len(open) > 0 {
 			if err := mv.To.Sleep(ctx, mv.MaxTTL/50, nil); err != nil {
 				return err
@@ -160,14 +168,19 @@ func (mv *move) copyBatch(ctx context.Context, k *kind, names []string) (changed
 	// A lease ends within one max TTL after the list is closed. Its last renewal, which did not count, keeps the key
 	// for another max TTL.
 	waits := clock.Read(mv.To.Clock).Mono-mv.began.Mono < 2*mv.MaxTTL
+
 	records, err := mv.readBatch(ctx, k, names)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	var writes []write
 	var sites []site
 	for _, r := range records {
 		more, isOpen, err := mv.plan(k, r)
+
+		// On the way into cache mode the read itself copies the record, to the ledger. A holder of the old mode does
+		// not update that copy, so the record must be read again after its release.
 		copies := len(more) > 0 || mv.StartsLedgers //mutant:OpenRecordKept len(more) > 0
 		switch {
 		case err != nil:
@@ -178,6 +191,7 @@ func (mv *move) copyBatch(ctx context.Context, k *kind, names []string) (changed
 			writes = append(writes, more...)
 		}
 	}
+
 	for _, w := range writes {
 		sites = append(sites, w.at)
 	}
@@ -186,6 +200,8 @@ func (mv *move) copyBatch(ctx context.Context, k *kind, names []string) (changed
 		if r.Code == backend.OK {
 			continue
 		}
+
+		// A counter only has to reach the value, whoever raised it.
 		highEnough := k == mv.counters && counterOf(marker.RecordedIn(r).Marker) >= counterOf(writes[i].Marker)
 		if !highEnough {
 			changed = append(changed, writes[i].name)

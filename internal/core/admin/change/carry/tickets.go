@@ -18,10 +18,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
-// This file finds the tickets that are still valid.
+// This file finds the tickets that are still valid, so that a change which would end one can be refused.
 
-// ticket is a possible ticket: a token that has a ticket record or, under a prefix, whose key outlasts the max TTL. Only
-// the mark in its token tells a long lease from an older client's ticket.
+// ticket is a possible ticket: a token that has a ticket record or, under a prefix, whose key outlasts the max TTL.
+// Only a digit of the token tells a long lease from an older client's ticket (see token.MayBeTicket).
 type ticket struct{ name, token string }
 
 // maxTicketLife exceeds the lifetime of any ticket, even on a clock that was set back a little.
@@ -68,6 +68,7 @@ func (inv *inventory) peek(at site) *backend.Evaluation {
 func (inv *inventory) validTickets(ctx context.Context, majority int) (map[string]time.Duration, error) {
 	valid := make(map[string]time.Duration)
 	for batch := range slices.Chunk(slices.Collect(maps.Keys(inv.tickets)), keyBatchSize/2) {
+		// A ticket takes two reads on each site: the lock, and then the ticket's record.
 		var sites []site
 		var keys []string
 		for _, t := range batch {
@@ -77,10 +78,12 @@ func (inv *inventory) validTickets(ctx context.Context, majority int) (map[strin
 				keys = append(keys, key, backend.TicketRecordKey(key, t.token))
 			}
 		}
+
 		replies, err := ask(ctx, inv.set, sites, func(i int) backend.Call { return inspect.KeyCall(keys[i]) })
 		if err != nil {
 			return nil, err
 		}
+
 		for _, t := range batch {
 			var shown []marker.TicketKeys
 			for _, at := range inv.tickets[t] {
@@ -109,12 +112,15 @@ func ticketsError(valid map[string]time.Duration, prefix string, now time.Time) 
 	if len(names) > maxNamesShown {
 		list += fmt.Sprintf(" and %d more", len(names)-maxNamesShown)
 	}
+
+	// Round up, so that the tickets have expired at the time that the message names.
 	left := slices.Max(slices.Collect(maps.Values(valid))).Truncate(time.Second) + time.Second
 	until := fmt.Sprintf("until %s (%v from now)", now.Add(left).UTC().Format(time.RFC3339), left)
 	ways := "with the old settings, or end %s there with " + diag.ForReader("Locker.Break", "redlock break") + ", or wait until then; then repeat"
 	if guessesTickets(prefix) {
 		ways += ". A lock that package redsync or Extend has made longer than the max TTL counts as a ticket: release it first"
 	}
+
 	if len(names) == 1 {
 		return diag.Wrong("a ticket for the lock", list, "is valid "+until+", and nobody could redeem it after the change; redeem it "+fmt.Sprintf(ways, "it"))
 	}
