@@ -71,6 +71,7 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) []Repor
 	if errors.Is(err, diag.ErrClosed) {
 		advice = "make another Locker: this one was closed"
 	}
+
 	now := clock.Read(s.Clock)
 	reports := make([]Report, len(s.Voters))
 	mayBeNew := !s.Deployment.WasInUse() && !slices.ContainsFunc(answers, showsOutage)
@@ -79,6 +80,7 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) []Repor
 		r := &reports[i]
 		r.Node = s.Names[i]
 		r.OK = true
+
 		a := &answers[i]
 		if a.Code != backend.OK || a.Reply == nil || a.Reply.Facts == nil {
 			what, do := diag.Advice(cmp.Or(a.Err, diag.ErrSilent), advice)
@@ -89,11 +91,14 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) []Repor
 			r.add(Problem, what, do)
 			continue
 		}
+
 		answered = append(answered, i)
 		Server(s, r, i, a.Reply)
 		checkSeal(s, r, i, a.Reply, now, mayBeNew)
 		checkRoundTrip(s, r, i)
 	}
+
+	// Further requests go only to the nodes that have answered. Ask would take a nil list for all nodes.
 	if len(answered) > 0 {
 		checkClocks(ctx, s, reports, answered)
 		checkRights(ctx, s, reports, answered)
@@ -105,11 +110,17 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) []Repor
 	}
 	checkHosts(s, reports)
 	checkPlacements(s, reports, answers)
+
+	// These two repeat or wait only while no Problem is known, so they follow the checks that find one.
 	checkAddresses(ctx, s, reports, answered)
 	checkLists(ctx, s, reports, answers)
+
+	// The scan comes last, since it may use up ctx.
 	if len(answered) > 0 {
-		checkPrefixes(ctx, s, reports, answered, scanLimit) // last, since its scan may use up ctx
+		checkPrefixes(ctx, s, reports, answered, scanLimit)
 	}
+
+	// A finding about the whole list goes to the first report.
 	if n := len(reports); n > 0 && n%2 == 0 {
 		reports[0].add(Warning, fmt.Sprintf("N = %d is even: it tolerates no more node failures than %d would", n, n-1),
 			"use an odd number of nodes, three or five")
@@ -132,6 +143,7 @@ func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 		what, do := diag.Advice(err, "see the message; the node does not vote until that is fixed")
 		r.add(Problem, what, do)
 	}
+
 	f := reply.Facts
 	switch {
 	case reply.InfoRefused != nil:
@@ -141,8 +153,11 @@ func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 	case !node.AtLeast(f.Version, 6, 2):
 		r.add(Warning, strings.TrimSpace(f.Kind+" version "+f.Version)+" is older than 6.2", "use Redis 6.2 or newer, or Valkey; older versions get no fixes, and redlock is tested little with them")
 	}
+
 	checkConnections(r, f, s.Voters[i].Config().Kind)
 	checkReplicas(r, f, s.Voters[i].Config())
+
+	// These two modes have no quarantine, so the findings about it below do not apply.
 	if s.Deployment.Mode == seal.Test {
 		r.add(Warning, "unsafe test mode: two clients may hold the same lock after the server restarts, fails over or is flushed", "nothing on a throw-away server; anywhere else "+diag.TestModeOff)
 		return
@@ -154,6 +169,7 @@ func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 		}
 		return
 	}
+
 	if !f.AOF {
 		r.add(Info, "it keeps no append-only file: after a crash it loses its locks and does not vote for "+s.Voters[i].Quarantine().String(),
 			"nothing; or appendonly yes, to lose less when several restart")
@@ -183,6 +199,7 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 		}
 		return
 	}
+
 	spec := s.Voters[i].Spec()
 	switch kind, got := spec.Kind(reply.Seal, reply.Replid); kind {
 	case seal.Foreign:
@@ -192,19 +209,26 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 			return
 		}
 		r.add(Problem, "it is sealed for another setting: "+got.Contrast(reply.Seal, "this client has", spec), got.Advice(spec, s.Reader))
+
 	case seal.Missing:
 		do := sealAdvice(s, i, reply)
+		// Init skips the quarantine, so it must not be suggested for a node that may have lost locks.
 		if mayBeNew {
 			do = "if no node of the list was ever used, " + diag.ForReader("call Locker.Init once", "run redlock init") + "; otherwise " + do + ". In tests only, use " + s.Reader.TestMode()
 		}
 		r.add(Problem, "it has no seal: it is new, or it lost its data", do)
+
 	case seal.Stale:
 		do := sealAdvice(s, i, reply)
+		// On a full cache the next eviction would make a new seal stale again.
 		if s.Mode == seal.Strict && node.Evicts(reply.Facts) && reply.Evicted > 0 {
 			do = "if the cache is full, follow the warning about evictions; otherwise " + do
 		}
 		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", do)
+
 	case seal.Ours:
+		// A node with a valid seal may still lack its vote. The last case arises because clients also measure the
+		// quarantine from the seal's time.
 		if left := s.Voters[i].UnprovenFor(reply); left > 0 && !reply.Quarantined {
 			what := "its sentinels have known it as the master for only a short time, as after their restart or reset, and it may have been replaced before that"
 			if listed := s.Voters[i].Config().Kind; listed == node.Endpoint || listed == node.Plain {
@@ -222,6 +246,7 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 
 // sealAdvice returns advice on how node i gets the seal that it needs.
 func sealAdvice(s *nodeset.Set, i int, reply *backend.Reply) string {
+	// No client writes a seal while another node has a foreign one, or while the list is not known to be in force.
 	if s.Deployment.ForeignError() != nil {
 		return "first fix the nodes that are sealed for another setting"
 	}
@@ -229,6 +254,7 @@ func sealAdvice(s *nodeset.Set, i int, reply *backend.Reply) string {
 		_, do := diag.Advice(err, "")
 		return do
 	}
+
 	left := max(s.Voters[i].DueQuarantine(), reply.QuarantineTTL) // a new seal does not shorten a running quarantine
 	if left <= time.Millisecond {
 		return "its quarantine has passed already, so it votes once " + s.Deployment.Sealers() + " has sealed it"

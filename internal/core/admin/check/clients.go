@@ -28,6 +28,7 @@ func checkLists(ctx context.Context, s *nodeset.Set, reports []Report, hellos []
 			reports[0].add(Info, "whether other clients vote on the same servers is not known: the user may not use "+s.Deployment.ListsKey, s.Voters[0].Config().Keys().Advice())
 			return
 		}
+
 		if c := found.Conflict; c != nil {
 			instead := strings.Trim(fmt.Sprintf("%q", c.Instead), "[]")
 			what := fmt.Sprintf("another client, %v ago, did not vote on it but on %s: both clients may hold the same lock", c.Ago.Round(time.Second), instead)
@@ -36,6 +37,8 @@ func checkLists(ctx context.Context, s *nodeset.Set, reports []Report, hellos []
 			}
 			return
 		}
+
+		// A node that could not be compared gets a warning, unless a Problem or a foreign seal already explains that.
 		if !found.Undecided || !allOK(reports) {
 			for i := range reports {
 				if reports[i].OK && !slices.Contains(found.Identified, i) && s.Deployment.ForeignError() == nil {
@@ -44,6 +47,7 @@ func checkLists(ctx context.Context, s *nodeset.Set, reports []Report, hellos []
 			}
 			return
 		}
+
 		reader.Pause(ctx) // once ctx ends, no node is identified and the loop ends
 	}
 }
@@ -61,7 +65,7 @@ func allOK(reports []Report) bool {
 func checkAddresses(ctx context.Context, s *nodeset.Set, reports []Report, answered []int) {
 	var many []int
 	var errs []error
-	unchecked := answered
+	unchecked := answered // the nodes for which every try has failed
 	for range 3 {
 		many, errs = s.FindMultiServerNodes(ctx)
 		unchecked = slices.DeleteFunc(slices.Clone(unchecked), func(i int) bool { return errs[i] == nil })
@@ -69,6 +73,7 @@ func checkAddresses(ctx context.Context, s *nodeset.Set, reports []Report, answe
 			break
 		}
 	}
+
 	for _, i := range many {
 		reports[i].add(Problem, "several servers answer at its address, so several callers may hold the same lock", nodeset.OneServerAdvice)
 	}
@@ -86,6 +91,7 @@ func checkDatabases(ctx context.Context, s *nodeset.Set, reports []Report, nodes
 			r.add(Warning, fmt.Sprintf("database %d has a seal, too: clients of that database and clients of database %d do not exclude each other", db, s.Voters[i].Config().DB),
 				"give every client the same database number; to keep applications apart, use different prefixes ("+prefixSetting()+")")
 		}
+
 		switch {
 		case err == nil:
 		case diag.LacksRight(diag.Explain(err)): // expected, since locking does not need this right
@@ -101,6 +107,7 @@ func sealedElsewhere(ctx context.Context, s *nodeset.Set, i int) (dbs []int, err
 	if s.Voters[i].Config().Kind == node.Bucket {
 		return nil, nil
 	}
+
 	server, err := serverOf(s.Voters[i])
 	if server != nil {
 		return server.SealedElsewhere(ctx, s.Deployment.SealKey, s.Timeout)

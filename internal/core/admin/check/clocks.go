@@ -18,6 +18,7 @@ func checkClocks(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 	sent := clock.Read(s.Clock)
 	answers, _ := s.Ask(ctx, nodes, func(int) backend.Call { return s.About(backend.Hello) }) // errors are also in the answers
 	took := clock.Read(s.Clock).Mono - sent.Mono
+
 	var offsets []time.Duration
 	for _, i := range nodes {
 		a := &answers[i]
@@ -25,6 +26,8 @@ func checkClocks(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 			reports[i].addUnchecked(ctx, "its clock", a.Err)
 			continue
 		}
+
+		// Assume that the node read its clock halfway, which is wrong by at most took/2.
 		offset := time.Duration(a.Reply.Facts.Time)*time.Microsecond - sent.Wall - took/2
 		offsets = append(offsets, offset)
 		if offset.Abs()-took/2 > 10*time.Second {
@@ -34,6 +37,8 @@ func checkClocks(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 	if len(offsets) == 0 {
 		return
 	}
+
+	// Two offsets may be wrong in opposite directions, so their difference is uncertain by all of took.
 	if spread := slices.Max(offsets) - slices.Min(offsets); spread-took > time.Second {
 		what := fmt.Sprintf("the nodes' clocks are %v apart", spread.Round(time.Millisecond))
 		if most := s.Deployment.Quarantine / 4; spread > most {

@@ -12,6 +12,7 @@ func checkConnections(r *Report, f *backend.Facts, kind node.Kind) {
 	if f.MaxClients == 0 || 10*f.Clients < 9*f.MaxClients {
 		return
 	}
+
 	then := "no client can connect or reconnect"
 	if kind == node.Endpoint {
 		then = fmt.Sprintf("it stops voting within %v, also for leases that are held, since only a new connection shows where its address leads", node.ConfirmationTTL)

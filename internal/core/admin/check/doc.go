@@ -3,5 +3,10 @@
 // [Nodes] runs all checks, and returns a [Report] for each node. Every [Finding] says what is wrong and what to do. A
 // check that could not be made is a finding too, since silence would look like a pass.
 //
+// Most checks start from a node's reply to a Hello, the call that reads the server's INFO and its seal. A node votes
+// only with a valid seal, and not in the quarantine that follows a loss of data (package seal). A node is listed as a
+// plain server, a Sentinel group, an endpoint (an address that follows failovers) or a vote of a Cluster, which spreads
+// its locks over buckets. In cache mode a ledger, one key on each node, puts evicted keys back.
+//
 // No vote depends on this package: package node decides for itself which answers count.
 package check

@@ -14,7 +14,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/redisconn"
 )
 
-// This file has the checks of what stops an old master after a failover.
+// This file checks the settings that stop an old master from granting locks after a failover. The main one is
+// min-replicas-to-write. Facts.MinReplicas is negative without it, and otherwise counts the replicas that are in sync.
 
 const twoHolders = "two clients may hold the same lock"
 
@@ -43,7 +44,7 @@ func checkReplicas(r *Report, f *backend.Facts, c node.Config) {
 	}
 }
 
-// checkUndeclared warns of what remains open for a master that can fail over but is listed as a plain server.
+// checkUndeclared warns of the remaining risks of a master that can fail over but is listed as a plain server.
 func checkUndeclared(r *Report, f *backend.Facts) {
 	what := "it is a promoted replica"
 	do := declareAdvice
@@ -52,6 +53,7 @@ func checkUndeclared(r *Report, f *backend.Facts) {
 	}
 	what += ", but is listed as a plain server: clients follow its address after a failover, yet " + twoHolders +
 		" if one is cut off together with the old master or cannot open a new connection, or if the address moves to an empty server"
+
 	if f.Replicas > 0 && f.MinReplicas < 0 {
 		what += ". Without min-replicas-to-write, that also happens if the address leads back to the old master"
 		do += "; and " + node.MinReplicasAdvice
@@ -66,11 +68,13 @@ func checkReplicationSettings(ctx context.Context, s *nodeset.Set, r *Report, i 
 	if !replicates(f) {
 		return
 	}
+
 	var settings map[string]int64
 	server, err := serverOf(s.Voters[i])
 	if server != nil {
 		settings, err = server.Settings(ctx, s.Timeout, backlogTTL, maxLag)
 	}
+
 	quarantine := s.Deployment.Quarantine + node.DeposedFor
 	backlogAdvice := fmt.Sprintf("%s to 0 or above %d", backlogTTL, quarantine/time.Second)
 	lagAdvice := fmt.Sprintf("%s to at most %d", maxLag, maxLagSeconds)
@@ -82,12 +86,18 @@ func checkReplicationSettings(ctx context.Context, s *nodeset.Set, r *Report, i 
 	default: // expected, since ACLs and managed services refuse CONFIG
 		r.add(Info, "not checked: "+backlogTTL+" and "+maxLag+": CONFIG GET failed", "nothing, if they have their defaults; otherwise set "+backlogAdvice+", and "+lagAdvice)
 	}
+
+	// A setting that was not read is 0, and causes no warning. A server forgets its former replication ID when it frees
+	// its backlog, and only that ID shows a promotion.
 	if ttl := settings[backlogTTL]; ttl > 0 && clock.Of(ttl, time.Second) <= quarantine {
 		r.add(Warning, fmt.Sprintf("its %s is %d s: a promoted server may forget too soon that it was a replica, and then %s", backlogTTL, ttl, twoHolders), "set "+backlogAdvice+everywhere)
 	}
+
 	if vote, ok := s.Voters[i].Dialer().(*cluster.PlacedVote); ok && vote.Owners.Placement().Masters > 1 {
 		return // the other masters tell clients of a failover
 	}
+
+	// min-replicas-max-lag has no effect without min-replicas-to-write.
 	if lag := settings[maxLag]; lag > maxLagSeconds && f.MinReplicas >= 0 {
 		r.add(Warning, fmt.Sprintf("its %s is %d s: an old master may grant locks for longer than its successor waits, and if a client still uses it, %s", maxLag, lag, twoHolders), "set "+lagAdvice+everywhere)
 	}
@@ -102,6 +112,7 @@ func serverOf(v *node.Voter) (server *redisconn.Dialer, err error) {
 			return nil, err
 		}
 	}
+
 	server, _ = d.(*redisconn.Dialer)
 	return server, nil
 }

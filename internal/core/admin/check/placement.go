@@ -15,18 +15,20 @@ import (
 // replicas but no min-replicas-to-write. The findings go to the report of the Cluster's first vote. answers are the
 // answers to a Hello.
 func checkPlacements(s *nodeset.Set, reports []Report, answers []node.Answer) {
-	spare := len(s.Voters) - s.Majority
+	spare := len(s.Voters) - s.Majority // the votes that may fail
 	for _, owners := range s.Owners {
 		p := owners.Placement()
 		first := slices.IndexFunc(s.Voters, func(v *node.Voter) bool {
 			vote, ok := v.Dialer().(*cluster.PlacedVote)
 			return ok && vote.Owners == owners
 		})
+
 		r := answers[first].Reply
 		canFailOver := r != nil && r.Facts != nil && replicates(r.Facts)
 		if p.Masters == 1 && canFailOver && r.Facts.MinReplicas < 0 {
 			reports[first].add(Warning, "the Cluster has one master, so no majority tells clients that its replica was promoted: if the old master keeps running, two clients may hold the same lock", node.MinReplicasAdvice)
 		}
+
 		shared := percentAbove(&p, 1)
 		if shared == 0 || spare == 0 {
 			continue
@@ -57,6 +59,7 @@ func spreadAdvice(p *cluster.Placement) string {
 	if len(p.Moves) == 0 {
 		return fmt.Sprintf("nothing, if that is acceptable; or give slots to %d masters or more (now: %d), and check again", p.Votes, p.Masters)
 	}
+
 	var moves []string
 	for _, m := range p.Moves {
 		moves = append(moves, fmt.Sprintf("%s from %s to %s", strings.Trim(fmt.Sprint(m.Slots), "[]"), m.From, m.To))

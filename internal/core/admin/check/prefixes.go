@@ -13,7 +13,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// This file finds the other prefixes for which the nodes are sealed. No key lists them, so this needs a scan.
+// This file finds the other prefixes for which the nodes are sealed, since clients that differ in their prefix by
+// mistake do not exclude each other. No key lists the prefixes, so this needs a scan.
 
 // checkPrefixes scans each node for seal keys, and reports on their prefixes. If a scan ends early, it reports that as
 // well as the prefixes found so far.
@@ -24,6 +25,8 @@ func checkPrefixes(ctx context.Context, s *nodeset.Set, reports []Report, nodes 
 		limited, cancel = context.WithTimeout(ctx, limit)
 		defer cancel()
 	}
+
+	// The error of Scan is not needed: if the scan ends early, failed says which nodes it has not finished.
 	ours := make([]bool, len(s.Voters))
 	others := make([][]string, len(s.Voters))
 	failed, _ := s.Scan(limited, nodeset.Search{Glob: backend.SealPrefix + "*", Found: func(at *node.Voter, key string) error {
@@ -34,6 +37,7 @@ func checkPrefixes(ctx context.Context, s *nodeset.Set, reports []Report, nodes 
 		}
 		return nil
 	}})
+
 	for _, i := range nodes {
 		r := &reports[i]
 		switch {
@@ -46,6 +50,8 @@ func checkPrefixes(ctx context.Context, s *nodeset.Set, reports []Report, nodes 
 		default:
 			r.addUnchecked(ctx, "the seals of other prefixes", failed[i])
 		}
+
+		// Only a complete scan shows that our own seal is absent.
 		r.OtherPrefixes = slices.Compact(slices.Sorted(slices.Values(others[i])))
 		judgePrefixes(s, r, !ours[i] && failed[i] == nil)
 	}
@@ -57,6 +63,7 @@ func judgePrefixes(s *nodeset.Set, r *Report, lacksOurs bool) {
 	if len(r.OtherPrefixes) == 0 {
 		return
 	}
+
 	const noExclusion = ": clients with different prefixes do not exclude each other"
 	samePrefixAdvice := "give all clients that share locks the same prefix with " + prefixSetting()
 	if lacksOurs {
@@ -64,6 +71,7 @@ func judgePrefixes(s *nodeset.Set, r *Report, lacksOurs bool) {
 	} else {
 		r.add(Info, "it is also sealed for "+listPrefixes(r.OtherPrefixes)+noExclusion, "nothing, for other applications or environments; otherwise "+samePrefixAdvice)
 	}
+
 	nested := slices.DeleteFunc(slices.Clone(r.OtherPrefixes), func(other string) bool {
 		return !strings.HasPrefix(other, s.Prefix) && !strings.HasPrefix(s.Prefix, other)
 	})
@@ -84,10 +92,12 @@ func listPrefixes(prefixes []string) string {
 	if len(prefixes) == 1 {
 		return fmt.Sprintf("the prefix %.128q", prefixes[0])
 	}
+
 	var named []string
 	for _, prefix := range prefixes[:min(len(prefixes), maxPrefixesShown)] {
 		named = append(named, fmt.Sprintf("%.128q", prefix))
 	}
+
 	text := "the prefixes " + strings.Join(named, ", ")
 	if more := len(prefixes) - len(named); more > 0 {
 		text += fmt.Sprintf(" and %d more", more)

@@ -11,14 +11,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// This file explains a running quarantine.
+// This file explains a running quarantine. A server whose clock is set back keeps the quarantine's key for too long.
+// Clients cut that excess if the key says how long it should last, and otherwise only the operator can.
 
 // checkQuarantine reports the quarantine of node i, whose seal is valid, and why it lasts longer than usual if it does.
 func checkQuarantine(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 	left := reply.QuarantineTTL.Round(time.Millisecond)
 	what := "it is quarantined for another " + (left + reply.QuarantineExcess).String()
 
-	// Another client may know of a failover that this one cannot see, so only the long quarantine is enough for all.
+	// Another client may know of a failover that this one cannot see. So only the quarantine after a failover, which
+	// also waits for the old master, is enough for all.
 	long := clock.CeilMillis(max(s.Voters[i].Quarantine(), s.Deployment.Quarantine+node.DeposedFor))
 
 	switch {

@@ -42,11 +42,13 @@ func rightsCall(key, name string) backend.Call {
 func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int) {
 	name := node.NewID()
 	key := s.Prefix + name
+	// The errors of Ask are also in the answers.
 	tried, _ := s.Ask(ctx, nodes, func(int) backend.Call { return rightsCall(key, name) })
 	unwritten := testWrites(ctx, s, nodes)
 	killed, _ := s.Ask(ctx, nodes, func(int) backend.Call {
 		return backend.Call{Op: backend.Kill, Key: key, Client: backend.Client{ClientID: 1 << 62}}
 	})
+
 	for _, i := range nodes {
 		r := &reports[i]
 		if a := &tried[i]; a.Reply != nil {
@@ -56,9 +58,11 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 					continue
 				}
 				_, do := diag.Advice(s.Voters[i].Config().Keys().Explain(errors.New(what)), diag.RightsAdvice)
-				r.add(Problem, "the user may not "+strings.ReplaceAll(what, name, "…"), do)
+				r.add(Problem, "the user may not "+strings.ReplaceAll(what, name, "…"), do) // name is random
 			}
 		}
+
+		// An error is cleared once a finding explains it. Any that remains means that the rights were not checked.
 		subscribeErr := checkSubscriptions(ctx, s, r, i, backend.ChannelPrefix+name)
 		scriptErr := tried[i].Err
 		if diag.LacksRight(scriptErr) {
@@ -66,6 +70,7 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 			r.add(Problem, what, do)
 			scriptErr = nil
 		}
+
 		writeErr := unwritten[i].Err
 		if e, ok := errtype.As[*diag.Hinted](writeErr); ok && unwritten[i].Code == backend.Error {
 			r.addWritesRefused(e.Err.Error())
@@ -73,6 +78,7 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 		} else if diag.LacksRight(writeErr) && !r.OK {
 			writeErr = nil // the script has already reported the missing right
 		}
+
 		killErr := killed[i].Err
 		refusal := s.Voters[i].KillRefused()
 		if diag.LacksRight(killErr) {
@@ -83,6 +89,7 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 			_, do := diag.Advice(diag.Explain(refusal), diag.RightsAdvice)
 			r.add(Warning, "CLIENT KILL, CLIENT ID or CLIENT INFO is refused, so keys that this client left on a hung node are cleaned up by repeated deletes instead", do)
 		}
+
 		if why := cmp.Or(scriptErr, writeErr, killErr, subscribeErr); why != nil {
 			r.addUnchecked(ctx, "the user's rights", why)
 		}
@@ -124,6 +131,7 @@ func checkSubscriptions(ctx context.Context, s *nodeset.Set, r *Report, i int, c
 			r.addUnchecked(ctx, "the user's rights on a sentinel", err)
 		}
 	}
+
 	subscriptions, ok := s.Voters[i].Dialer().(backend.Listener)
 	if !ok || ctx.Err() != nil {
 		return ctx.Err()
@@ -133,6 +141,7 @@ func checkSubscriptions(ctx context.Context, s *nodeset.Set, r *Report, i int, c
 		subscription.Close()
 		return nil
 	}
+
 	err = diag.Explain(err)
 	if !diag.LacksRight(err) {
 		return err
@@ -147,12 +156,14 @@ const noReplica = "it has no replica in sync, so it refuses to grant locks"
 // addWritesRefused adds a Problem for a server that currently refuses writes from all users, unless r already has one.
 func (r *Report) addWritesRefused(why string) {
 	const begins = "it grants no locks now: "
+	// The script, the test write and checkReplicas may all find the same cause.
 	if slices.ContainsFunc(r.Findings, func(f Finding) bool {
 		sameCause := f.What == noReplica && strings.HasPrefix(why, "NOREPLICAS")
 		return strings.HasPrefix(f.What, begins) || sameCause
 	}) {
 		return
 	}
+
 	_, do := diag.Advice(diag.Explain(errors.New(why)), "see the server's log")
 	r.add(Problem, begins+why, do)
 }
@@ -162,18 +173,21 @@ func checkHosts(s *nodeset.Set, reports []Report) {
 	first := make(map[string]int)
 	for i, v := range s.Voters {
 		d, ok := v.Dialer().(*redisconn.Dialer)
-		if !ok {
+		if !ok { // only a plain server has a fixed host
 			continue
 		}
+
 		host, _, err := net.SplitHostPort(d.Options.Addr)
 		if d.Options.Network == "unix" || err != nil {
 			host = "localhost"
 		}
+
 		j, seen := first[host]
 		if !seen {
 			first[host] = i
 			continue
 		}
+
 		severity := Warning
 		ip := net.ParseIP(host)
 		isLoopback := ip != nil && ip.IsLoopback()
@@ -189,6 +203,7 @@ func checkEviction(r *Report, f *backend.Facts, evicted int64, d *node.Deploymen
 	set := d.CacheAdvice() + "; or give the lock a server of its own and set maxmemory-policy noeviction there (a full server then refuses new locks); " +
 		"a managed service has that setting in the parameter group (ElastiCache), the configuration (Memorystore), the advanced settings (Azure) or the database's page (Redis Cloud)"
 	policy := cmp.Or(f.Policy, "not shown")
+
 	switch {
 	case node.Evicts(f):
 		r.add(Warning, fmt.Sprintf("it may evict locks (maxmemory-policy %s), and does not vote for %v after each eviction of any key; %d keys so far",

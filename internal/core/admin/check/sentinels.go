@@ -12,12 +12,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
+// This file checks that the sentinels of a group agree on one master. The main risk is stray sentinels: ones that start
+// apart from the others and watch a master of their own, on which their clients would lock.
+
 // checkSentinels adds the findings about the sentinels of node i, if it has any. f describes their master.
 func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *backend.Facts) {
 	w, ok := s.Voters[i].Dialer().(*sentinel.Watch)
 	if !ok || s.Voters[i].Config().Kind != node.Sentinel {
-		return
+		return // an endpoint has a Watch too, but no sentinels
 	}
+
 	c, err := w.TakeCensus(ctx)
 	if err != nil {
 		r.addUnchecked(ctx, "its sentinels", err)
@@ -25,6 +29,8 @@ func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *ba
 		checkCensus(r, &c)
 		checkProcesses(r, &c, f.RunID)
 	}
+
+	// Either of two settings stops a single stray sentinel: a quorum above 1, or min-replicas-to-write on its master.
 	const lacks = "it is a Sentinel group's master without min-replicas-to-write"
 	switch {
 	case f.MinReplicas >= 0, f.Version == "": // without INFO the setting is unknown
@@ -36,17 +42,21 @@ func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *ba
 	}
 }
 
-// checkCensus warns about sentinels that do not answer or disagree, and about a quorum that cannot expose strays.
+// checkCensus warns about sentinels that do not answer or disagree, and about a quorum that stray sentinels could
+// reach.
 func checkCensus(r *Report, c *sentinel.Census) {
-	if c.Answered < c.Size && len(c.Silent) > 0 { // otherwise they have answered at other addresses
+	// A silent address does not matter if all sentinels have answered at other addresses.
+	if c.Answered < c.Size && len(c.Silent) > 0 {
 		r.add(Warning, fmt.Sprintf("only %d of its %d sentinels answer, and with fewer than %d it grants no locks: no answer from %s", c.Answered, c.Size, c.Size/2+1, strings.Join(c.Silent, ", ")),
 			"start them, or make them reachable; if they are permanently gone, send SENTINEL RESET "+c.Name+" to the others, one at a time and 30 s apart, and list only those")
 	}
+
 	if len(c.Masters) > 1 {
 		r.add(Warning, "its sentinels name different masters: "+strings.Join(c.Masters, ", "),
 			"check again, since they agree soon after a failover; or make all of them monitor the master under the same address")
 	}
-	// So many strays would pass for the group: they reach their quorum, and are a majority of the listed addresses.
+
+	// Stray sentinels pass for the group if they reach their quorum, and are a majority of the listed addresses.
 	if fewest := max(c.Quorum, c.Listed/2+1); 2*fewest <= c.Answered {
 		r.add(Warning, fmt.Sprintf("a quorum of %d is no majority of its %d sentinels, and not all are listed: if a minority starts apart from the others, with a master of its own, %s",
 			c.Quorum, c.Answered, twoHolders),
