@@ -96,7 +96,8 @@ func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) 
 	case did.Removed > 0:
 		text = fmt.Sprintf("%s, too few to hold %q", removed, c.Name)
 	default:
-		code, text = exitFailed, fmt.Sprintf("%s: %q is not held; redlock ls lists the held locks", removed, c.Name)
+		code = exitFailed
+		text = fmt.Sprintf("%s: %q is not held; redlock ls lists the held locks", removed, c.Name)
 	}
 	if len(unsure) > 0 && code == exitOK {
 		text += "; the key may stay until it expires on " + strings.Join(unsure, ", ")

@@ -117,8 +117,10 @@ func (a *app) applyLockSettings(cfg *chaos.Config) error {
 	if err := cfg.CheckCacheMode(); err != nil {
 		return &usageError{err.Error()}
 	}
-	ttl, maxTTL := time.Duration(a.flags.TTL), time.Duration(a.flags.MaxTTL)
-	isGiven, isInherited := a.given["ttl"] || a.given["max-ttl"], a.isSet("ttl") || a.isSet("max-ttl")
+	ttl := time.Duration(a.flags.TTL)
+	maxTTL := time.Duration(a.flags.MaxTTL)
+	isGiven := a.given["ttl"] || a.given["max-ttl"]
+	isInherited := a.isSet("ttl") || a.isSet("max-ttl")
 	isWithin := func(most time.Duration) bool {
 		return min(ttl, maxTTL) >= 100*time.Millisecond && max(ttl, maxTTL) <= most
 	}

@@ -90,7 +90,8 @@ func withoutSecretArgs(args []string, secrets chaos.Secrets) (shown []string) {
 		case strings.HasSuffix(name, "="):
 			arg = name + omitted
 		}
-		shown, isValue = append(shown, arg), name != "" && !strings.HasSuffix(name, "=")
+		shown = append(shown, arg)
+		isValue = name != "" && !strings.HasSuffix(name, "=")
 	}
 	return shown
 }

@@ -141,15 +141,17 @@ func storyLines(s *chaosStory, width int) []string {
 
 	lines := wrap("", s.Title, width)
 	for _, e := range s.Events {
-		lead, text := fmt.Sprintf("  %-*s  ", timeWidth, e.When), e.Text
+		lead := fmt.Sprintf("  %-*s  ", timeWidth, e.When)
 		if e.Exchange == nil {
-			lines = append(lines, wrap(lead, text, width)...)
+			lines = append(lines, wrap(lead, e.Text, width)...)
 			continue
 		}
 
 		lead += "  " + e.Client + " "
-		lines = append(lines, wrap(lead, text, width)...)
-		switch remark, last := "("+e.Exchange.Remark+")", &lines[len(lines)-1]; {
+		lines = append(lines, wrap(lead, e.Text, width)...)
+		remark := "(" + e.Exchange.Remark + ")"
+		last := &lines[len(lines)-1]
+		switch {
 		case e.Exchange.Remark == "":
 		case textWidth(*last+" "+remark) <= width:
 			*last += " " + remark

@@ -89,10 +89,11 @@ func checkLines(reports []redlock.NodeReport, width int) []string {
 	var findings []redlock.Finding
 	nodesOf := make(map[redlock.Finding][]string)
 	for _, r := range reports {
-		state, trip := "healthy", "-"
+		state := "healthy"
 		if !r.OK {
 			state = redlock.Problem.String()
 		}
+		trip := "-"
 		if r.RoundTrip > 0 {
 			trip = shortDuration(r.RoundTrip)
 		}
@@ -145,7 +146,8 @@ func (a *app) proseWidth() int {
 func wrap(lead, text string, width int) (lines []string) {
 	indent := textWidth(lead)
 	for text = shorten(escape(text), longestLine); text != ""; lead = strings.Repeat(" ", indent) {
-		end, room := len(text), width-indent
+		end := len(text)
+		room := width - indent
 		for i, r := range text {
 			room -= runeWidth(r)
 			if room < 0 {

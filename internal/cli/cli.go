@@ -102,7 +102,9 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	}
 	if i := beforeCommand(args); i >= 0 {
 		// The arguments after "--" belong to the child, and are not parsed.
-		args, a.command, a.dashes = args[:i], args[i+1:], true
+		a.command = args[i+1:]
+		a.dashes = true
+		args = args[:i]
 	}
 	if a.dashes && runsJob(args) {
 		a.asyncStderr = supervise.NewAsyncWriter(stderr)
@@ -156,7 +158,10 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 }
 
 // setStderr sends errors, notices and the log to w.
-func (a *app) setStderr(w io.Writer) { a.stderr, a.errs = lineWriter{w}, w }
+func (a *app) setStderr(w io.Writer) {
+	a.stderr = lineWriter{w}
+	a.errs = w
+}
 
 // adjustDefaults lowers the default TTL to the max TTL, so that a short --max-ttl alone also frees a crashed holder's
 // lock sooner.

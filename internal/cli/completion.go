@@ -39,7 +39,7 @@ func (a *app) complete(args []string) error {
 	root.SetArgs(args)
 	root.SetOut(a.out)
 	root.SetErr(a.stderr)
-	if root.Execute() != nil {
+	if err := root.Execute(); err != nil {
 		return exitError(exitUsage) // cobra has printed the error
 	}
 	return nil
@@ -72,7 +72,9 @@ func completerOf(node *kong.Node, dashes bool) *cobra.Command {
 }
 
 func addFlag(command *cobra.Command, flag *kong.Flag) {
-	flags, short, text := command.PersistentFlags(), "", firstSentence(flag.Help)
+	flags := command.PersistentFlags()
+	text := firstSentence(flag.Help)
+	short := ""
 	if flag.Short != 0 {
 		short = string(flag.Short)
 	}

@@ -125,7 +125,9 @@ func (c *demoCmd) runSales(a *app, f *testbed) (*demoJSON, error) {
 	shop.sellLocked(a.ctx, lockers)
 	out.Faults = <-faults
 	p.stop()
-	out.Sold, out.Overlaps, out.Errors = shop.sold(), int(shop.overlaps.Load()), int(shop.errors.Load())
+	out.Sold = shop.sold()
+	out.Overlaps = int(shop.overlaps.Load())
+	out.Errors = int(shop.errors.Load())
 	out.Oversold = max(0, out.Sold-c.Stock)
 	return out, errors.Join(a.ctx.Err(), shop.firstError())
 }

@@ -110,7 +110,8 @@ func (p *candidate) campaign(e *election.Election) error {
 	defer func() { p.stop() }()
 	for {
 		p.again = false
-		if err := e.Run(p.s.Context(), p.lead); !p.again || p.s.Context().Err() != nil {
+		err := e.Run(p.s.Context(), p.lead)
+		if !p.again || p.s.Context().Err() != nil {
 			return err
 		}
 	}

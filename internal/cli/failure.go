@@ -76,7 +76,9 @@ func failureOf(err error) failure {
 		f.Kind = "usage"
 		f.Status = exitUsage
 	case errors.Is(err, redlock.ErrLost):
-		f.Kind, f.Status, f.Nodes = "lost", exitLost, lostNodes(err)
+		f.Kind = "lost"
+		f.Status = exitLost
+		f.Nodes = lostNodes(err)
 	case errors.Is(err, redlock.ErrDone):
 		f.Kind = "done"
 		f.Status = exitHeld

@@ -44,7 +44,8 @@ type helpRow struct{ term, text string }
 
 // printHelp replaces kong's help printer, which puts the global flags first and cannot show examples.
 func printHelp(_ kong.HelpOptions, ctx *kong.Context) error {
-	w, root := ctx.Stdout, ctx.Model.Node
+	w := ctx.Stdout
+	root := ctx.Model.Node
 	node := ctx.Selected()
 	if node == nil {
 		node = root

@@ -20,7 +20,9 @@ func given(parsed *kong.Context) map[string]bool {
 // chooseServers decides between *n self-hosted servers and the user's nodes, and clears the choice that does not apply.
 // The user's nodes get load or faults only with an explicit --nodes, since REDLOCK_NODES may be set for other commands.
 func (a *app) chooseServers(n *int) error {
-	switch hosted, nodes := a.given["self-hosted"], a.given["nodes"]; {
+	hosted := a.given["self-hosted"]
+	nodes := a.given["nodes"]
+	switch {
 	case hosted && nodes:
 		return &usageError{"--self-hosted and --nodes cannot be used together"}
 	case nodes:

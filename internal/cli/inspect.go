@@ -127,7 +127,7 @@ func foreignAdvice(endless bool) string {
 // describe converts s for printing, and determines the verdict.
 func describe(s redlock.Status) statusJSON {
 	out := statusJSON{Name: s.Name, Quoted: quotedName(s.Name), Token: s.Token, Label: s.Label, Foreign: s.Foreign, Verdict: "free", waitersJSON: waitersOf(s)}
-	stuck, taken := 0, 0
+	var stuck, taken int
 	for _, n := range s.Nodes {
 		j := nodeJSON{Node: n.Node, Token: n.Token, Label: n.Label, Quarantined: n.Quarantined}
 		j.Reserved, _, _ = strings.Cut(n.Reserved, " ")
@@ -135,7 +135,9 @@ func describe(s redlock.Status) statusJSON {
 		case n.Err != nil:
 			j.Error = n.Err.Error()
 		case len(n.Shared) > 0:
-			j.readers, j.Token, j.Left = n.Shared, strings.Join(n.Shared, " "), n.TTL.Round(time.Millisecond).String()
+			j.readers = n.Shared
+			j.Token = strings.Join(n.Shared, " ")
+			j.Left = n.TTL.Round(time.Millisecond).String()
 		case n.Type == "none" || n.Reserved != "":
 		case n.TTL < 0:
 			j.Left = noEnd
@@ -155,12 +157,15 @@ func describe(s redlock.Status) statusJSON {
 	most := (len(s.Nodes) - 1) / 2 // this many nodes may be taken while a quorum is still free
 	switch {
 	case s.Held:
-		out.Verdict, out.Left, out.LeftMS = "held", s.TTL.Round(time.Millisecond).String(), millis(s.TTL)
+		out.Verdict = "held"
+		out.Left = s.TTL.Round(time.Millisecond).String()
+		out.LeftMS = millis(s.TTL)
 		if s.TTL < 0 {
 			out.Left = noEnd
 		}
 		if len(s.Shared) > 0 {
-			out.Verdict, out.Token = "shared", strings.Join(s.Shared, " ")
+			out.Verdict = "shared"
+			out.Token = strings.Join(s.Shared, " ")
 		}
 	case !s.Known:
 		out.Verdict = "unknown"
@@ -229,7 +234,8 @@ func nodeLines(rows [][]string, room int) []string {
 	}
 	var notes []string
 	for _, row := range rows[1:] {
-		if node, note := row[0], row[len(row)-1]; note != "" {
+		node := row[0]
+		if note := row[len(row)-1]; note != "" {
 			notes = append(notes, node+": "+note)
 		}
 	}
@@ -240,10 +246,11 @@ func nodeLines(rows [][]string, room int) []string {
 func nodeRows(s statusJSON) [][]string {
 	rows := [][]string{{"NODE", "HOLDER", "LEFT", "NOTE"}}
 	for _, n := range s.Nodes {
-		holder, note := n.Token, n.Error
+		holder := n.Token
 		if holder == "" && n.Error == "" {
 			holder = "-"
 		}
+		note := n.Error
 		if n.Type != "" {
 			note = foreignHolder(n.Type)
 		}
@@ -258,7 +265,8 @@ func nodeRows(s statusJSON) [][]string {
 		}
 		var more []string
 		if len(n.readers) > 0 {
-			holder, more = n.readers[0], n.readers[1:]
+			holder = n.readers[0]
+			more = n.readers[1:]
 		}
 		rows = append(rows, []string{n.Node, holder, n.Left, note})
 		for _, reader := range more {

@@ -198,7 +198,6 @@ const tickTolerance = time.Minute
 
 // overstay returns why a holder that began at since should have finished by now, or "".
 func (c *runCmd) overstay(since, now time.Time, ttl time.Duration) string {
-	held, maxHold := now.Sub(since), time.Duration(c.MaxHold)
 	if since.IsZero() {
 		return ""
 	}
@@ -211,6 +210,8 @@ func (c *runCmd) overstay(since, now time.Time, ttl time.Duration) string {
 			return c.noRun()
 		}
 	}
+	held := now.Sub(since)
+	maxHold := time.Duration(c.MaxHold)
 	switch {
 	case c.OncePer > 0 && held > time.Duration(c.OncePer):
 		return c.noRun()

@@ -133,7 +133,9 @@ func heldAt(s redlock.Status, now time.Time) heldJSON {
 	}
 	if !s.Since.IsZero() {
 		since := s.Since.UTC()
-		j.Since, j.For, j.ForMS = &since, heldFor(s, now), millis(max(now.Sub(since), 0))
+		j.Since = &since
+		j.For = heldFor(s, now)
+		j.ForMS = millis(max(now.Sub(since), 0))
 	}
 	return j
 }
@@ -174,9 +176,11 @@ func heldRow(s redlock.Status, now time.Time) []string {
 	}
 	switch {
 	case isSemaphore(s):
-		ttl, holder = "-", "semaphore: see its permits"
+		ttl = "-"
+		holder = "semaphore: see its permits"
 	case !s.Held:
-		ttl, holder = "-", "-"
+		ttl = "-"
+		holder = "-"
 	case s.Foreign != "":
 		holder = foreignHolder(s.Foreign)
 	case len(s.Shared) == 1:

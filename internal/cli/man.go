@@ -37,7 +37,8 @@ type manCmd struct{}
 
 // Run is called by kong to execute the command.
 func (manCmd) Run(a *app, ctx *kong.Context) error {
-	root, page := ctx.Model.Node, manPage{roff.NewDocument()}
+	root := ctx.Model.Node
+	page := manPage{roff.NewDocument()}
 	page.section("Name", root.Name+" - a distributed lock on Redis")
 	page.section("Synopsis", usageOf(root))
 	page.section("Description", descriptionOf(root)+"\n"+durationsNote)

@@ -67,7 +67,10 @@ func row(all []samples, d time.Duration) (r benchRow) {
 	at := func(share float64) float64 {
 		return float64(times[min(int(share*float64(r.Count)), r.Count-1)].Nanoseconds()) / 1000
 	}
-	r.P50, r.P90, r.P99, r.Max = at(0.5), at(0.9), at(0.99), at(1)
+	r.P50 = at(0.5)
+	r.P90 = at(0.9)
+	r.P99 = at(0.99)
+	r.Max = at(1)
 	return r
 }
 
@@ -137,7 +140,8 @@ func (m *meter) handOver(clients []*redlock.Locker) benchRow {
 			if was := time.Duration(freed.Load()); was > asked { // this caller was already waiting at the release
 				s.times = append(s.times, time.Since(base)-was)
 			}
-			if other := holder.Swap(lease); other != nil && other.Err() == nil && lease.Err() == nil {
+			other := holder.Swap(lease)
+			if other != nil && other.Err() == nil && lease.Err() == nil {
 				m.overlaps.Add(1)
 			}
 			select {

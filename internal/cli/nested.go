@@ -80,6 +80,7 @@ func (c *runCmd) dropInheritedSilence(a *app) {
 	if a.countWaitFlags() == 0 {
 		restore("exit-held", &c.ExitHeld, exitHeld)
 	}
-	ownQuiet, ownSuccess := c.Quiet && !a.inherits("quiet"), c.ExitHeld == exitOK && !a.inherits("exit-held")
+	ownQuiet := c.Quiet && !a.inherits("quiet")
+	ownSuccess := c.ExitHeld == exitOK && !a.inherits("exit-held")
 	c.mustReportSkip = !ownQuiet && !ownSuccess
 }

@@ -28,14 +28,17 @@ func (a *app) observer(more ...redlock.Option) (*redlock.Locker, error) {
 	if err := a.choosePrefix(a.ctx, nodes); err != nil {
 		return nil, err
 	}
-	switch sealed, own := a.sealedMaxTTL(nodes), clock.CeilMillis(time.Duration(a.flags.MaxTTL)); {
+	sealed := a.sealedMaxTTL(nodes)
+	own := clock.CeilMillis(time.Duration(a.flags.MaxTTL))
+	switch {
 	case sealed == 0, sealed == own:
 	case a.isSet("max-ttl"):
 		fmt.Fprintf(a.stderr, "redlock: warning: the nodes are sealed for a max TTL of %v, not %v; correct --max-ttl or REDLOCK_MAX_TTL\n", sealed, own)
 	case a.isSet("ttl") && a.flags.TTL <= duration(sealed): // the user's TTL still decides the node timeout
 		a.flags.MaxTTL = duration(sealed)
 	default:
-		a.flags.MaxTTL, a.flags.TTL = duration(sealed), duration(sealed)
+		a.flags.MaxTTL = duration(sealed)
+		a.flags.TTL = duration(sealed)
 		a.flags.NodeTimeout = cmp.Or(a.flags.NodeTimeout, defaultNodeTimeout)
 	}
 	return redlock.New(nodes, append(a.options(), more...)...)

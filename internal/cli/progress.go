@@ -33,12 +33,14 @@ func withProgress(ctx context.Context, show func(text string)) context.Context {
 			if shown {
 				show("")
 			}
-			next, shown = time.Time{}, false
+			next = time.Time{}
+			shown = false
 		case next.IsZero():
 			next = now.Add(progressAfter)
 		case !now.Before(next):
 			show(fmt.Sprintf("scanning: %dk keys so far", p.Keys/1000))
-			next, shown = now.Add(progressEvery), true
+			next = now.Add(progressEvery)
+			shown = true
 		}
 	})
 }

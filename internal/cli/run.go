@@ -216,7 +216,8 @@ func (c *runCmd) exitWith(a *app, err error) error {
 
 // acquire waits for the lock. A signal ends the wait.
 func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*redlock.Lease, error) {
-	acquire, opts := l.Acquire, []redlock.LockOption{redlock.WithMinHold(time.Duration(c.HoldAtLeast))}
+	acquire := l.Acquire
+	opts := []redlock.LockOption{redlock.WithMinHold(time.Duration(c.HoldAtLeast))}
 	label := "" // a reader has none
 	if c.Shared {
 		acquire = l.AcquireShared

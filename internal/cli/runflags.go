@@ -113,7 +113,8 @@ func (c *runCmd) logRelease(a *app, lease *redlock.Lease, end *supervise.End) {
 	if !c.Verbose {
 		return
 	}
-	held, kept := time.Since(c.granted), ""
+	held := time.Since(c.granted)
+	kept := ""
 	if held < time.Duration(c.HoldAtLeast) {
 		kept = " (the lock stays held for --hold-at-least)"
 	}

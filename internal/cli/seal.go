@@ -59,7 +59,8 @@ func (c *checkCmd) seal(a *app) error {
 	for _, r := range reports {
 		n := sealNodeJSON{Node: r.Node, Sealed: r.Sealed}
 		if r.Quarantine > 0 {
-			n.Quarantine, n.QuarantineMS = r.Quarantine.Round(time.Millisecond).String(), millis(r.Quarantine)
+			n.Quarantine = r.Quarantine.Round(time.Millisecond).String()
+			n.QuarantineMS = millis(r.Quarantine)
 		}
 		if r.Err != nil {
 			out.Complete = false

@@ -56,7 +56,8 @@ const think = time.Millisecond
 
 // sell is the critical section: check, then act.
 func (s *shop) sell(product int) {
-	if s.inside[product].Add(1) > 1 {
+	inside := s.inside[product].Add(1)
+	if inside > 1 {
 		s.overlaps.Add(1)
 	}
 	defer s.inside[product].Add(-1)

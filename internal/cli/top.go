@@ -189,11 +189,13 @@ func (k snapshot) totals() (held, waiting, callers int) {
 		if s.Held {
 			held++
 		}
-		waiting, callers = waiting+s.Unlisted, callers+s.Unlisted
+		waiting += s.Unlisted
+		callers += s.Unlisted
 		for _, w := range s.Waiting {
 			if w.ID == "" || !seen[w.ID] {
 				seen[w.ID] = true
-				waiting, callers = waiting+1, callers+w.Callers
+				waiting++
+				callers += w.Callers
 			}
 		}
 	}

@@ -54,12 +54,13 @@ func waits(s redlock.Status, now time.Time) string {
 	if len(s.Waiting) == 0 {
 		return "-"
 	}
-	since, more := now, ""
+	since := now
 	for _, w := range s.Waiting {
 		if w.Since.Before(since) {
 			since = w.Since
 		}
 	}
+	more := ""
 	if s.Unlisted > 0 {
 		more = "+"
 	}
@@ -107,7 +108,9 @@ func (a *app) printWaiters(s redlock.Status, now time.Time) {
 func waiterRows(s redlock.Status, now time.Time, b brevity) [][]string {
 	rows := [][]string{{"PLACE", "CALLERS", "KIND", "FOR", "WAITER"}}
 	for i, w := range s.Waiting {
-		place, count, kind := strconv.Itoa(i+1), strconv.Itoa(w.Callers), "plain"
+		place := strconv.Itoa(i + 1)
+		count := strconv.Itoa(w.Callers)
+		kind := "plain"
 		switch {
 		case w.ID == "":
 			place = "-"

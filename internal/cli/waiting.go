@@ -21,7 +21,8 @@ const (
 // that of [withVotes].
 func (a *app) explainWait(l *redlock.Locker, name, label string, tell func(redlock.Status)) (stop func()) {
 	ctx, cancel := context.WithCancel(a.ctx)
-	done, begin := make(chan struct{}), time.Now()
+	done := make(chan struct{})
+	begin := time.Now()
 	go func() {
 		defer close(done)
 		for _, at := range []time.Duration{nestedAfter, explainAfter - nestedAfter} {

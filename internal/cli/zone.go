@@ -25,7 +25,8 @@ type guess struct {
 
 // zone returns the time zone for the schedule, or nil if the schedule names its own. It sets c.guess if it has to guess.
 func (c *runCmd) zone(a *app) (*time.Location, error) {
-	source, name := a.source("time-zone"), c.TimeZone
+	source := a.source("time-zone")
+	name := c.TimeZone
 	switch tz := strings.TrimPrefix(a.env["TZ"], ":"); {
 	case name != "" || a.given["time-zone"]:
 	case strings.Contains(c.Schedule, "TZ="):
