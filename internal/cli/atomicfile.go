@@ -58,7 +58,9 @@ func (d *atomicFile) discard() {
 	if d.committed {
 		return
 	}
-	if err := d.file.Close(); d.part != "" && (err == nil || errors.Is(err, os.ErrClosed)) {
+	err := d.file.Close()
+	isClosed := err == nil || errors.Is(err, os.ErrClosed)
+	if d.part != "" && isClosed {
 		_ = os.Remove(d.part)
 	}
 }

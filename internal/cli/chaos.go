@@ -133,11 +133,12 @@ func (a *app) applyLockSettings(cfg *chaos.Config) error {
 	case isInherited: // set for other commands, and a run takes several TTLs
 		fmt.Fprintln(a.stderr, "redlock: notice: chaos uses REDLOCK_TTL and REDLOCK_MAX_TTL only from 100ms to 1m; for longer ones, pass --ttl and --max-ttl")
 	}
+	usesPrefix := len(a.command) > 0 && cfg.Nodes != 0
 	for _, unused := range []struct {
 		is        bool
 		flag, why string
 	}{
-		{a.given["prefix"] && (len(a.command) == 0 || cfg.Nodes == 0), "prefix", "the run has keys of its own"},
+		{a.given["prefix"] && !usesPrefix, "prefix", "the run has keys of its own"},
 		{a.given["list-version"], "list-version", "the run has seals of its own"},
 		{a.given["node-faults"] && cfg.NodeCommand == "", "node-faults", "it selects the actions of --allow-node-faults"},
 		{a.flags.TestMode, "unsafe-test-mode", "to test without the quarantine, pass --best-effort"},
@@ -167,7 +168,8 @@ func (c *chaosCmd) chooseParts(a *app, cfg *chaos.Config) error {
 		cfg.Scenarios = []string{chaos.AllScenarios}
 	}
 	wantsRandom := isSpecial || slices.ContainsFunc([]string{"for", "seed", "clients", "upgrade-to"}, a.isSet)
-	cfg.ScenariosOnly = !wantsRandom && (a.dashes || len(c.Scenario) > 0)
+	hasProgramOrScenario := a.dashes || len(c.Scenario) > 0
+	cfg.ScenariosOnly = hasProgramOrScenario && !wantsRandom
 	if cfg.Profile != chaos.Assume && len(cfg.Scenarios) > 0 {
 		return &usageError{fmt.Sprintf("--profile %s expects two holders, so it cannot be used with --scenario", cfg.Profile)}
 	}

@@ -151,7 +151,9 @@ func wrap(lead, text string, width int) (lines []string) {
 		for i, r := range text {
 			room -= runeWidth(r)
 			if room < 0 {
-				end = cmp.Or(strings.LastIndexByte(text[:i+1], ' ')+1, strings.LastIndexByte(text[:i], ',')+1, i)
+				afterSpace := strings.LastIndexByte(text[:i+1], ' ') + 1
+				afterComma := strings.LastIndexByte(text[:i], ',') + 1
+				end = cmp.Or(afterSpace, afterComma, i)
 				break
 			}
 		}

@@ -206,10 +206,15 @@ func runsJob(args []string) bool {
 // protect a lock name that begins with a dash, as in: run -- -x -- CMD.
 func beforeCommand(args []string) int {
 	i := slices.Index(args, "--")
-	if i < 0 || !runsJob(args[:i]) && !slices.Contains(args[:i], "chaos") {
+	if i < 0 {
 		return -1
 	}
-	if rest := args[i+1:]; len(rest) > 1 && strings.HasPrefix(rest[0], "-") && rest[0] != "--" && rest[1] == "--" {
+	if !runsJob(args[:i]) && !slices.Contains(args[:i], "chaos") {
+		return -1
+	}
+	rest := args[i+1:]
+	hasSecondDashes := len(rest) > 1 && rest[1] == "--"
+	if hasSecondDashes && strings.HasPrefix(rest[0], "-") && rest[0] != "--" {
 		return i + 2
 	}
 	return i

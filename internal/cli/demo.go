@@ -92,7 +92,8 @@ func (c *demoCmd) Run(a *app) (err error) {
 	} else {
 		c.print(a, out)
 	}
-	if err == nil && (out.Sold != out.Stock || out.Overlaps > 0 || out.Errors > 0) {
+	hasFailed := out.Sold != out.Stock || out.Overlaps > 0 || out.Errors > 0
+	if err == nil && hasFailed {
 		return exitError(exitFailed)
 	}
 	return err

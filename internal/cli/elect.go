@@ -168,8 +168,10 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 func (p *candidate) result(err error) error {
 	lost, _ := errtype.As[*redlock.LostError](err)
 	by, signaled := errtype.As[supervise.SignalError](context.Cause(p.s.Context()))
+	reachedMaxTerm := lost != nil && lost.Reason == redlock.LostMaxHold
+	endedWithoutLoss := errors.Is(err, context.Canceled) || reachedMaxTerm
 	switch {
-	case signaled && (errors.Is(err, context.Canceled) || lost != nil && lost.Reason == redlock.LostMaxHold):
+	case signaled && endedWithoutLoss:
 		return p.a.exitBySignal(by) // reaching --max-term is not a loss
 	case lost != nil && lost.Reason != redlock.LostClosed: // only a signal after the command's end closes the Locker
 		return p.run.exitWith(p.a, lost)

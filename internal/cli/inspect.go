@@ -76,7 +76,9 @@ func (c *inspectCmd) Run(a *app) error {
 			out.Run.Since = run.Since.UTC().Format(time.RFC3339)
 		}
 	}
-	if job, err := l.Job(a.ctx, c.Name); err == nil && (len(job.Runs) > 0 || job.PauseLeft > 0 || job.Crashed) {
+	job, err := l.Job(a.ctx, c.Name)
+	hasRecords := len(job.Runs) > 0 || job.PauseLeft > 0 || job.Crashed
+	if err == nil && hasRecords {
 		out.Job = pointerTo(jobOf(job, 1))
 	}
 

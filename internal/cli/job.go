@@ -22,8 +22,10 @@ import (
 // checkJob rejects conflicting job flags, and parses the schedule.
 func (c *runCmd) checkJob(a *app) (err error) {
 	scheduled := c.Schedule != "" || a.given["schedule"] // an empty one, as from an unset shell variable, must not run the job on every host
+	mayInheritRerun := a.isNested() && !a.given["rerun"]
+	hasOwnRerun := c.Rerun && !mayInheritRerun
 	switch {
-	case c.Rerun && c.OncePer == 0 && !scheduled && (a.given["rerun"] || !a.isNested()): // an enclosing job passes on REDLOCK_RERUN without its period
+	case hasOwnRerun && c.OncePer == 0 && !scheduled: // an enclosing job passes on REDLOCK_RERUN without its period
 		return &usageError{a.source("rerun") + " needs --schedule or --once-per"}
 	case c.Shared && c.OncePer != 0:
 		return &usageError{"--shared and --once-per cannot be used together: a shared lock has several holders at once"}
@@ -203,7 +205,9 @@ func (c *runCmd) overstay(since, now time.Time, ttl time.Duration) string {
 	}
 	if c.schedule != nil {
 		next := c.schedule.Next(since)
-		if after := c.schedule.Next(next); next.Sub(since) <= min(tickTolerance, after.Sub(next)/2) { // the holder's run is for next, and began early
+		after := c.schedule.Next(next)
+		beganEarly := next.Sub(since) <= min(tickTolerance, after.Sub(next)/2)
+		if beganEarly {
 			next = after
 		}
 		if !now.Before(next) {
@@ -224,7 +228,8 @@ func (c *runCmd) overstay(since, now time.Time, ttl time.Duration) string {
 // overdue describes the holder if it should have finished by now, and otherwise returns "".
 func (c *runCmd) overdue(ctx context.Context, a *app, l *redlock.Locker) string {
 	s, err := l.Inspect(ctx, c.Name)
-	if err != nil || !s.Held || c.Shared && len(s.Shared) > 0 {
+	bothRead := c.Shared && len(s.Shared) > 0
+	if err != nil || !s.Held || bothRead {
 		return ""
 	}
 	why := c.overstay(s.Since, time.Now(), time.Duration(a.flags.TTL))
@@ -266,7 +271,8 @@ func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 		}
 	}
 	// The reply to a single attempt lacks the label. Fetch it, unless the error will not be printed.
-	if q, ok := errtype.As[*redlock.QuorumError](err); ok && q.Holder == "" && (!c.isSilent() || c.mustReportSkip || a.flags.JSON) {
+	isPrinted := !c.isSilent() || c.mustReportSkip || a.flags.JSON
+	if q, ok := errtype.As[*redlock.QuorumError](err); ok && q.Holder == "" && isPrinted {
 		s, _ := l.Inspect(a.ctx, c.Name)
 		q.Holder = s.Label
 	}

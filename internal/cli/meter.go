@@ -130,7 +130,8 @@ func (m *meter) handOver(clients []*redlock.Locker) benchRow {
 			}
 			asked := time.Since(base)
 			lease, err := clients[caller].Acquire(m.ctx, m.prefix+"one", append(m.opts, redlock.WithWait(left))...)
-			if errors.Is(err, redlock.ErrHeld) || m.ctx.Err() != nil && err != nil {
+			isInterrupted := err != nil && m.ctx.Err() != nil
+			if errors.Is(err, redlock.ErrHeld) || isInterrupted {
 				continue // the time is up
 			}
 			if err != nil {

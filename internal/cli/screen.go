@@ -31,7 +31,9 @@ const (
 // that can position the cursor. The returned context is cancelled when the user presses q or Ctrl-C.
 func (a *app) openScreen(ctx context.Context) (*screen, context.Context) {
 	out, ok := a.out.w.(*os.File)
-	if kind := a.env["TERM"]; !ok || a.flags.JSON || kind == "" || kind == "dumb" || !term.IsTerminal(int(out.Fd())) {
+	canMoveCursor := a.env["TERM"] != "" && a.env["TERM"] != "dumb"
+	wantsScreen := canMoveCursor && !a.flags.JSON
+	if !ok || !wantsScreen || !term.IsTerminal(int(out.Fd())) {
 		return nil, ctx
 	}
 	s := &screen{out: out, keys: -1}
@@ -50,9 +52,11 @@ func (a *app) openScreen(ctx context.Context) (*screen, context.Context) {
 
 // untilQuit reads keys until q, Ctrl-C or an error, and returns errQuit.
 func untilQuit(keys io.Reader) error {
+	const ctrlC = 3
 	for key := make([]byte, 1); ; {
 		_, err := keys.Read(key)
-		if err != nil || key[0] == 'q' || key[0] == 'Q' || key[0] == 3 { // the last is Ctrl-C
+		isQuitKey := key[0] == 'q' || key[0] == 'Q' || key[0] == ctrlC
+		if err != nil || isQuitKey {
 			return errQuit
 		}
 	}

@@ -54,7 +54,8 @@ func (a *app) passwordHint(text string) string {
 			}
 		}
 	}
-	if a.env[config.Kept] == "" || !strings.Contains(text, noNodes) && !strings.Contains(text, "NOAUTH") && !strings.Contains(text, "WRONGPASS") {
+	lacksCredentials := strings.Contains(text, noNodes) || strings.Contains(text, "NOAUTH") || strings.Contains(text, "WRONGPASS")
+	if a.env[config.Kept] == "" || !lacksCredentials {
 		return ""
 	}
 	return "; " + config.WhyKept

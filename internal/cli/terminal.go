@@ -47,8 +47,9 @@ func escape(text string) string {
 	var b strings.Builder
 	for text != "" {
 		r, size := utf8.DecodeRuneInString(text)
+		isInvalid := r == utf8.RuneError && size == 1
 		switch {
-		case r < ' ' || r == utf8.RuneError && size == 1:
+		case r < ' ' || isInvalid:
 			b.WriteString(strings.Trim(strconv.Quote(text[:size]), `"`))
 		case isControl(r):
 			fmt.Fprintf(&b, `\u%04x`, r)

@@ -97,7 +97,8 @@ func (c *topCmd) Run(a *app) error {
 			return endOfTop(ctx)
 		}
 
-		if i == 1 && now.err == nil && now.isReadable && len(now.locks) == 0 {
+		foundNothing := now.err == nil && now.isReadable && len(now.locks) == 0
+		if i == 1 && foundNothing {
 			if err := c.refuseStray("pattern", c.Pattern); err != nil {
 				return err
 			}

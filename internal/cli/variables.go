@@ -50,10 +50,16 @@ var atFlag = regexp.MustCompile(`^--([a-z-]+)`)
 // nameVariable rewrites an error about a flag's value to name the variable, if the value came from there.
 func (e environment) nameVariable(text string, args []string) string {
 	m := atFlag.FindStringSubmatch(text)
-	if m == nil || e[config.Name(m[1])] == "" || slices.ContainsFunc(args, func(arg string) bool { return arg == m[0] || strings.HasPrefix(arg, m[0]+"=") }) {
+	if m == nil {
 		return text
 	}
-	return config.Name(m[1]) + text[len(m[0]):]
+	flag := m[0]
+	variable := config.Name(m[1])
+	isGiven := slices.ContainsFunc(args, func(arg string) bool { return arg == flag || strings.HasPrefix(arg, flag+"=") })
+	if e[variable] == "" || isGiven {
+		return text
+	}
+	return variable + text[len(flag):]
 }
 
 // misspelt returns a warning for each variable whose name is close to one of ours.
