@@ -60,20 +60,20 @@ func (c *benchCmd) Run(a *app) (err error) {
 	defer func() { err = orInterrupted(ctx, err) }()
 	defer stop() // after an interrupt, held locks are still released and started servers stopped
 	a.ctx = ctx
-	f, err := c.testbed(a)
+	bed, err := c.testbed(a)
 	if err != nil {
 		return err
 	}
-	defer f.close()
+	defer bed.close()
 	if c.SelfHosted == 0 {
-		if err := a.choosePrefix(a.ctx, f.nodes); err != nil {
+		if err := a.choosePrefix(a.ctx, bed.nodes); err != nil {
 			return err
 		}
 	}
 	var clients []*redlock.Locker
 	defer func() { closeAll(clients) }()
 	for range 2 {
-		l, err := redlock.New(f.nodes, a.options()...)
+		l, err := redlock.New(bed.nodes, a.options()...)
 		if err != nil {
 			return err
 		}
@@ -85,7 +85,7 @@ func (c *benchCmd) Run(a *app) (err error) {
 		}
 	}
 	ttl := time.Duration(a.flags.TTL)
-	out := &benchJSON{Nodes: len(f.nodes), Kind: f.kind, TTL: ttl.String(), TTLMS: millis(ttl), Fencing: c.Fencing}
+	out := &benchJSON{Nodes: len(bed.nodes), Kind: bed.kind, TTL: ttl.String(), TTLMS: millis(ttl), Fencing: c.Fencing}
 	if err := c.measure(a, clients, out); err != nil {
 		return err
 	}

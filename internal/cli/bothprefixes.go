@@ -87,7 +87,7 @@ func (c *runCmd) addOtherPrefix(ctx context.Context, a *app, lease *redlock.Leas
 func (c *runCmd) releaseUnprefixed(a *app, l *redlock.Locker, second *redlock.Lease) {
 	shutDown := c.prepareShutDown(a, l)
 	released := make(chan struct{})
-	a.leaving.Go(func() {
+	a.shutdowns.Go(func() {
 		_ = second.Release(a.ctx) // otherwise it expires
 		close(released)
 		shutDown()
@@ -95,7 +95,7 @@ func (c *runCmd) releaseUnprefixed(a *app, l *redlock.Locker, second *redlock.Le
 
 	select {
 	case <-released: // so the next holder of the first lock finds this one free
-	case <-time.After(c.departure.releaseTime / 2):
+	case <-time.After(c.exitWaits.releaseTime / 2):
 	}
 }
 

@@ -50,38 +50,38 @@ func (c *breakCmd) Run(a *app) error {
 	}
 
 	if isUnused(before) {
-		if err := c.refuseStray("name", c.Name); err != nil {
+		if err := c.refuseControlCharacters("name", c.Name); err != nil {
 			return err
 		}
 		c.hintAtQuoting(a, c.Name)
 	}
 
-	broke := l.Break(a.ctx, c.Name, c.Token)
-	if errors.Is(broke, redlock.ErrNoQuorum) {
-		return &rewordedError{fmt.Sprintf("%q may still be held, so try again when more nodes answer: %s", c.Name, failureOf(broke).Text), broke}
-	} else if broke != nil && !errors.Is(broke, redlock.ErrHeld) {
-		return broke
+	breakErr := l.Break(a.ctx, c.Name, c.Token)
+	if errors.Is(breakErr, redlock.ErrNoQuorum) {
+		return &rewordedError{fmt.Sprintf("%q may still be held, so try again when more nodes answer: %s", c.Name, failureOf(breakErr).Text), breakErr}
+	} else if breakErr != nil && !errors.Is(breakErr, redlock.ErrHeld) {
+		return breakErr
 	}
 	after, err := l.Inspect(a.ctx, c.Name)
 	if err != nil {
 		return err
 	}
-	return c.report(a, before, after, broke == nil)
+	return c.report(a, before, after, breakErr == nil)
 }
 
 // report prints what has changed between two states of the lock, and returns the exit code. confirmed is whether Break
 // returned nil.
 func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) error {
-	did, unsure := c.compare(before, after)
-	did.Released = did.Released && confirmed
-	removed := fmt.Sprintf("removed that token from %d of %d nodes", did.Removed, len(after.Nodes))
-	if did.Removed == 0 {
+	result, unconfirmed := c.compare(before, after)
+	result.Released = result.Released && confirmed
+	removed := fmt.Sprintf("removed that token from %d of %d nodes", result.Removed, len(after.Nodes))
+	if result.Removed == 0 {
 		removed = "nothing was released"
 	}
 	var text string
 	code := exitOK
 	switch obstacle := obstacleOf(after); {
-	case did.Released:
+	case result.Released:
 		text = fmt.Sprintf("released %q, held by %s", c.Name, holderName(before))
 		if others := len(before.Shared) - 1; others > 0 {
 			text += fmt.Sprintf("; readers that still hold it: %d", others)
@@ -93,38 +93,38 @@ func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) 
 		return a.refuse(after, fmt.Sprintf("%s: %q is %s; redlock inspect shows the tokens", removed, c.Name, cmp.Or(obstacle, "taken by other tokens")))
 	case !before.Known:
 		return &rewordedError{fmt.Sprintf("%s: too few nodes vote to tell whether %q is held; redlock check says why", removed, c.Name), redlock.ErrNoQuorum}
-	case did.Removed > 0:
+	case result.Removed > 0:
 		text = fmt.Sprintf("%s, too few to hold %q", removed, c.Name)
 	default:
 		code = exitFailed
 		text = fmt.Sprintf("%s: %q is not held; redlock ls lists the held locks", removed, c.Name)
 	}
-	if len(unsure) > 0 && code == exitOK {
-		text += "; the key may stay until it expires on " + strings.Join(unsure, ", ")
+	if len(unconfirmed) > 0 && code == exitOK {
+		text += "; the key may stay until it expires on " + strings.Join(unconfirmed, ", ")
 	}
 	if !a.flags.JSON {
 		fmt.Fprintln(a.stdout, text)
-	} else if err := a.printJSON(did); err != nil {
+	} else if err := a.printJSON(result); err != nil {
 		return err
 	}
 	return exitError(code)
 }
 
 // compare returns what happened to the token, and the nodes that do not confirm its removal.
-func (c *breakCmd) compare(before, after redlock.Status) (did breakJSON, unsure []string) {
-	did = breakJSON{Name: c.Name, Quoted: quotedName(c.Name), Shared: slices.Contains(before.Shared, c.Token)}
-	did.Released = did.Shared || before.Token == c.Token
-	if did.Released {
-		did.Label = before.Label
+func (c *breakCmd) compare(before, after redlock.Status) (result breakJSON, unconfirmed []string) {
+	result = breakJSON{Name: c.Name, Quoted: quotedName(c.Name), Shared: slices.Contains(before.Shared, c.Token)}
+	result.Released = result.Shared || before.Token == c.Token
+	if result.Released {
+		result.Label = before.Label
 	}
 	for i, n := range after.Nodes {
 		if n.Err != nil || c.isOn(n) {
-			unsure = append(unsure, n.Node)
+			unconfirmed = append(unconfirmed, n.Node)
 		} else if c.isOn(before.Nodes[i]) {
-			did.Removed++
+			result.Removed++
 		}
 	}
-	return did, unsure
+	return result, unconfirmed
 }
 
 // isOn reports whether a node has the token.

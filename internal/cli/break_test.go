@@ -13,8 +13,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
-// lay gives each server a key of the lock "job": a token, "r:" and the tokens of readers, "hash", or "" for none.
-func (f *fleet) lay(t *testing.T, keys ...string) {
+// setLockKeys gives each server a key of the lock "job": a token, "r:" and the tokens of readers, "hash", or "" for none.
+func (f *fleet) setLockKeys(t *testing.T, keys ...string) {
 	t.Helper()
 	for i, key := range keys {
 		admin, ctx := redistest.Admin(t, f.servers[i]), t.Context()
@@ -56,13 +56,13 @@ func TestBreakSaysWhatItDid(t *testing.T) {
 		"one other type":    {[]string{"a", "hash", "a"}, 0, `released "job", held by host a` + "\n", `{"name":"job","released":true,"label":"host a","removed":2}`},
 	} {
 		t.Run(what, func(t *testing.T) {
-			f.lay(t, c.keys...)
+			f.setLockKeys(t, c.keys...)
 			r := call(t, f.env, "break", "job", "--token=a", "--yes")
 			require.Equal(t, c.code, r.code, r.err)
 			require.Contains(t, r.out+r.err, c.text)
 			require.NotZero(t, call(t, f.env, "break", "job", "--token=a", "--yes").code, "a second time there is nothing to do")
 
-			f.lay(t, c.keys...)
+			f.setLockKeys(t, c.keys...)
 			r = call(t, f.env, "break", "job", "--token=a", "--yes", "--json")
 			require.Equal(t, c.code, r.code, r.err)
 			if c.json != "" {
@@ -85,7 +85,7 @@ func TestBreakInAnOutage(t *testing.T) {
 		require.Equal(t, code, r.code, r.err)
 		require.Contains(t, r.out+r.err, text)
 	}
-	f.lay(t, "a", "a", "a")
+	f.setLockKeys(t, "a", "a", "a")
 	f.servers[2].Kill()
 	breaks(0, "held by host a; the key may stay until it expires on "+f.servers[2].Addr()+"\n")
 	f.servers[1].Kill()
@@ -95,7 +95,7 @@ func TestBreakInAnOutage(t *testing.T) {
 	}
 	breaks(69, `nothing was released: too few nodes vote to tell whether "job" is held`)
 
-	f.lay(t, "a", "a", "a")
+	f.setLockKeys(t, "a", "a", "a")
 	for _, s := range f.servers[1:] { // they answer, and take no writes
 		require.NoError(t, redistest.Admin(t, s).ConfigSet(t.Context(), "min-replicas-to-write", "1").Err())
 	}

@@ -162,12 +162,12 @@ func (c *chaosCmd) chooseParts(a *app, cfg *chaos.Config) error {
 		}
 		cfg.Program = a.command
 	}
-	isSpecial := len(c.Faults) > 0 || cfg.Profile != chaos.Assume || cfg.For < time.Minute
+	skipsScenarios := len(c.Faults) > 0 || cfg.Profile != chaos.Assume || cfg.For < time.Minute
 	cfg.Scenarios = c.Scenario
-	if len(c.Scenario) == 0 && !isSpecial {
+	if len(c.Scenario) == 0 && !skipsScenarios {
 		cfg.Scenarios = []string{chaos.AllScenarios}
 	}
-	wantsRandom := isSpecial || slices.ContainsFunc([]string{"for", "seed", "clients", "upgrade-to"}, a.isSet)
+	wantsRandom := skipsScenarios || slices.ContainsFunc([]string{"for", "seed", "clients", "upgrade-to"}, a.isSet)
 	hasProgramOrScenario := a.dashes || len(c.Scenario) > 0
 	cfg.ScenariosOnly = hasProgramOrScenario && !wantsRandom
 	if cfg.Profile != chaos.Assume && len(cfg.Scenarios) > 0 {

@@ -14,8 +14,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// shown demands that a run showed what its profile is to show.
-func shown(t *testing.T, r said) chaos.Result {
+// requireExpectedResult demands that a run showed what its profile is to show.
+func requireExpectedResult(t *testing.T, r said) chaos.Result {
 	t.Helper()
 	require.Equal(t, 0, r.code, "%s\n%s", r.err, r.out)
 	var out chaos.Result
@@ -30,7 +30,7 @@ func TestChaosOnServersOfItsOwn(t *testing.T) {
 	newFleet(t) // only to fail or skip where there is no redis-server
 	page := filepath.Join(t.TempDir(), "chaos.html")
 	r := run(t, nil, "--json", "chaos", "--for", "4s", "--seed", "5", "--clients", "2", "--html", page, "--keep", filepath.Dir(page))
-	out := shown(t, r)
+	out := requireExpectedResult(t, r)
 	require.FileExists(t, filepath.Join(out.Kept, "history.jsonl"))
 	require.Equal(t, chaos.Clean, out.Verdict)
 	require.Equal(t, uint64(5), out.Seed)
@@ -67,7 +67,7 @@ func TestChaosBeyondIsSeen(t *testing.T) {
 	testmain.NeedRedis(t)
 	r := run(t, nil, "--json", "chaos", "--self-hosted", "3", "--for", "8s", "--profile", "beyond", "--seed", "1", "--clients", "2",
 		"--node-timeout", "2s", "--keep", t.TempDir(), "--", "sh", "-c", holdsForever, os.Args[0])
-	out := shown(t, r)
+	out := requireExpectedResult(t, r)
 	require.Equal(t, chaos.Violated, out.Verdict)
 	require.NotEmpty(t, out.Violations)
 }

@@ -174,7 +174,7 @@ func TestChaosOnTheirServerPrintsNoPassword(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, server)
 	rights := strings.Replace(call(t, nil, "acl", "--server-version", "7.0").out, "PASSWORD", "S3cr3t/pw", 1)
-	require.NoError(t, admin.Do(t.Context(), anys(rights)...).Err())
+	require.NoError(t, admin.Do(t.Context(), commandArgs(rights)...).Err())
 	dir := t.TempDir()
 	chaosOf := func(script string) said {
 		return run(t, []string{"REDLOCK_PASSWORD=S3cr3t/pw"}, "--nodes", "redis://redlock@"+server.Addr(), "chaos", "--scenario", "long-work", "--ttl", "1s",
@@ -182,7 +182,7 @@ func TestChaosOnTheirServerPrintsNoPassword(t *testing.T) {
 	}
 	_, advice, found := strings.Cut(chaosOf("true").err, "ACL SETUSER NAME")
 	require.True(t, found)
-	require.NoError(t, admin.Do(t.Context(), anys("ACL SETUSER redlock"+advice)...).Err())
+	require.NoError(t, admin.Do(t.Context(), commandArgs("ACL SETUSER redlock"+advice)...).Err())
 
 	for script, says := range map[string]string{
 		`echo $REDLOCK_NODES a b c >>$CHAOS_LOG; sleep 60`:             "(a password)",
@@ -204,8 +204,8 @@ func TestChaosOnTheirServerPrintsNoPassword(t *testing.T) {
 	require.Zero(t, admin.DBSize(t.Context()).Val())
 }
 
-// anys returns the words of a Redis command.
-func anys(command string) (args []any) {
+// commandArgs returns the words of a Redis command.
+func commandArgs(command string) (args []any) {
 	for word := range strings.FieldsSeq(command) {
 		args = append(args, word)
 	}

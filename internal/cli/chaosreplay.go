@@ -81,17 +81,17 @@ var secretName = regexp.MustCompile(`(?i)^(-[\w-]*(pass|secret|token|auth|key)[\
 
 // withoutSecretArgs replaces the arguments that look like secrets.
 func withoutSecretArgs(args []string, secrets chaos.Secrets) (shown []string) {
-	isValue := false
+	isSecretValue := false
 	for _, arg := range args {
 		name := secretName.FindString(arg)
 		switch {
-		case isValue || config.HasPassword(arg) || secrets.Hide(arg) != arg:
+		case isSecretValue || config.HasPassword(arg) || secrets.Hide(arg) != arg:
 			arg = omitted
 		case strings.HasSuffix(name, "="):
 			arg = name + omitted
 		}
 		shown = append(shown, arg)
-		isValue = name != "" && !strings.HasSuffix(name, "=")
+		isSecretValue = name != "" && !strings.HasSuffix(name, "=")
 	}
 	return shown
 }

@@ -21,10 +21,10 @@ func (a *app) chaosProgress() (show func(chaos.Snapshot), erase func()) {
 	if a.flags.JSON {
 		return nil, func() {}
 	}
-	told := 0
+	reported := 0
 	return func(s chaos.Snapshot) {
-		for ; told < len(s.Played); told++ {
-			fmt.Fprintf(a.stderr, "redlock: %3.0f s: played %s (%d of %d)\n", s.Elapsed.Seconds(), s.Played[told].Name, told+1, s.Scenarios)
+		for ; reported < len(s.Played); reported++ {
+			fmt.Fprintf(a.stderr, "redlock: %3.0f s: played %s (%d of %d)\n", s.Elapsed.Seconds(), s.Played[reported].Name, reported+1, s.Scenarios)
 		}
 	}, func() {}
 }

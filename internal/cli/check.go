@@ -55,7 +55,7 @@ func (c *checkCmd) Run(a *app) error {
 		r := &out.Nodes[i]
 		if out.MaxTTLFromSeal {
 			r.OK = false
-			r.Findings = slices.Insert(r.Findings, 0, borrowedMaxTTL(time.Duration(own), time.Duration(a.flags.MaxTTL)))
+			r.Findings = slices.Insert(r.Findings, 0, maxTTLFromSealFinding(time.Duration(own), time.Duration(a.flags.MaxTTL)))
 		}
 		out.Sound = out.Sound && r.OK
 	}
@@ -72,9 +72,9 @@ func (c *checkCmd) Run(a *app) error {
 	return err
 }
 
-// borrowedMaxTTL is the finding for a check that took the max TTL from the seals. It is a problem, since no node
+// maxTTLFromSealFinding is the finding for a check that took the max TTL from the seals. It is a problem, since no node
 // votes for this host.
-func borrowedMaxTTL(own, sealed time.Duration) redlock.Finding {
+func maxTTLFromSealFinding(own, sealed time.Duration) redlock.Finding {
 	return redlock.Finding{
 		Severity: redlock.Problem,
 		What:     fmt.Sprintf("this host cannot lock with its default max TTL of %v: the check took the max TTL of %v from the seals", own, sealed),

@@ -52,7 +52,7 @@ type app struct {
 	asyncStderr    *supervise.AsyncWriter // the stream under stderr in run and elect, which must never block on output
 	interrupt      int                    // groupInterrupted or commandInterrupted if SIGINT ended the work, else 0
 
-	leaving sync.WaitGroup // the Lockers of a second prefix that are being shut down
+	shutdowns sync.WaitGroup // the Lockers of a second prefix that are being shut down
 }
 
 // lockedWriter serializes writes, so that the log and the child can share a stream.
@@ -113,11 +113,11 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	}
 	defer func() {
 		if p := recover(); p != nil {
-			helped, ok := p.(exitError) // kong's exit hook, after --help or --version
+			exit, ok := p.(exitError) // kong's exit hook, after --help or --version
 			if !ok {
 				panic(p)
 			}
-			code = a.checkOutput(int(helped))
+			code = a.checkOutput(int(exit))
 		}
 	}()
 	parser, err := a.parser()

@@ -20,11 +20,11 @@ var gapWarnings = []string{"ticks of a job were missed", "the last run of a job 
 // deferredLog is a log writer that holds back outageWarnings until it is known whether this host runs the job.
 // Otherwise a single node that is down would make cron send mail from every host.
 type deferredLog struct {
-	mu    sync.Mutex
-	w     io.Writer
-	kept  bytes.Buffer
-	open  bool
-	quiet bool // drop gapWarnings
+	mu          sync.Mutex
+	w           io.Writer
+	deferred    bytes.Buffer
+	passThrough bool
+	quiet       bool // drop gapWarnings
 }
 
 // Write writes, defers or drops one log line.
@@ -39,8 +39,8 @@ func (h *deferredLog) Write(line []byte) (int, error) {
 	if h.quiet && slices.ContainsFunc(gapWarnings, says) {
 		return len(line), nil
 	}
-	if !h.open && slices.ContainsFunc(outageWarnings, says) {
-		return h.kept.Write(line)
+	if !h.passThrough && slices.ContainsFunc(outageWarnings, says) {
+		return h.deferred.Write(line)
 	}
 	return h.w.Write(line)
 }
@@ -49,9 +49,9 @@ func (h *deferredLog) Write(line []byte) (int, error) {
 func (h *deferredLog) flush() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.open = true
-	for line := range bytes.Lines(h.kept.Bytes()) {
+	h.passThrough = true
+	for line := range bytes.Lines(h.deferred.Bytes()) {
 		_, _ = h.w.Write(line) // a failed write to the log cannot be reported
 	}
-	h.kept.Reset()
+	h.deferred.Reset()
 }

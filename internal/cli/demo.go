@@ -100,10 +100,10 @@ func (c *demoCmd) Run(a *app) (err error) {
 }
 
 // runSales runs the sale twice: with local mutexes, and then with the lock while nodes fail.
-func (c *demoCmd) runSales(a *app, f *testbed) (*demoJSON, error) {
+func (c *demoCmd) runSales(a *app, bed *testbed) (*demoJSON, error) {
 	out := &demoJSON{
 		Stock: c.Stock, Buyers: c.Buyers, Products: c.Products,
-		Nodes: len(f.nodes), Kind: f.kind, Faults: []faultJSON{},
+		Nodes: len(bed.nodes), Kind: bed.kind, Faults: []faultJSON{},
 	}
 	p := newProgress(a)
 	defer p.end()
@@ -116,13 +116,13 @@ func (c *demoCmd) runSales(a *app, f *testbed) (*demoJSON, error) {
 	out.OversoldWithoutLock = out.SoldWithoutLock - c.Stock
 
 	shop := newShop(c)
-	lockers, err := c.servers(a, f)
+	lockers, err := c.servers(a, bed)
 	if err != nil {
 		return nil, err
 	}
 	defer closeAll(lockers)
 	p.show("with the lock, while nodes fail", shop)
-	faults := c.breakNodes(a.ctx, f, shop)
+	faults := c.breakNodes(a.ctx, bed, shop)
 	shop.sellLocked(a.ctx, lockers)
 	out.Faults = <-faults
 	p.stop()
@@ -134,14 +134,14 @@ func (c *demoCmd) runSales(a *app, f *testbed) (*demoJSON, error) {
 }
 
 // servers returns a Locker for each of the shop's app servers, as separate processes would have.
-func (c *demoCmd) servers(a *app, f *testbed) ([]*redlock.Locker, error) {
+func (c *demoCmd) servers(a *app, bed *testbed) ([]*redlock.Locker, error) {
 	quiet := slog.New(slog.DiscardHandler) // the demo prints the faults itself
 	timeout := cmp.Or(time.Duration(a.flags.NodeTimeout), demoTimeout)
 	ttl := 4 * max(timeout, demoTimeout)
 	var lockers []*redlock.Locker
 	for range demoServers {
-		l, err := redlock.New(f.nodes, redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl),
-			redlock.WithNodeTimeout(timeout), redlock.WithKeyPrefix(f.prefix), redlock.WithLogger(quiet),
+		l, err := redlock.New(bed.nodes, redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl),
+			redlock.WithNodeTimeout(timeout), redlock.WithKeyPrefix(bed.prefix), redlock.WithLogger(quiet),
 			redlock.WithBackoff(redlock.FullJitter(2*time.Millisecond, 40*time.Millisecond))) // retry delays, not timeouts
 		if err != nil {
 			closeAll(lockers)
@@ -164,17 +164,17 @@ func closeAll(lockers []*redlock.Locker) {
 
 // breakNodes kills one node when a third of the stock is sold, and erases another at two thirds. It sends the injected
 // faults on the returned channel when it is done.
-func (c *demoCmd) breakNodes(ctx context.Context, f *testbed, s *shop) <-chan []faultJSON {
+func (c *demoCmd) breakNodes(ctx context.Context, bed *testbed, s *shop) <-chan []faultJSON {
 	rnd := rand.New(rand.NewPCG(c.Seed, 2))
-	order := rnd.Perm(len(f.nodes))
+	order := rnd.Perm(len(bed.nodes))
 	plan := []struct {
 		at   int
 		node int
 		what string
 		do   func(context.Context, int) error
 	}{
-		{max(1, c.Stock/3), order[0], f.killed, f.kill},
-		{max(1, 2*c.Stock/3), order[1], f.forgot, f.forget},
+		{max(1, c.Stock/3), order[0], bed.killed, bed.kill},
+		{max(1, 2*c.Stock/3), order[1], bed.forgot, bed.forget},
 	}
 	start := time.Now()
 	out := make(chan []faultJSON, 1)
@@ -187,11 +187,11 @@ func (c *demoCmd) breakNodes(ctx context.Context, f *testbed, s *shop) <-chan []
 			}
 			sold := s.sold()
 			if err := step.do(ctx, step.node); err != nil {
-				s.fail(fmt.Errorf("breaking node %s: %w", f.nodes[step.node], err))
+				s.fail(fmt.Errorf("breaking node %s: %w", bed.nodes[step.node], err))
 				return
 			}
 			faults = append(faults, faultJSON{
-				AtMillis: time.Since(start).Milliseconds(), Sold: sold, Node: f.nodes[step.node].String(), What: step.what,
+				AtMillis: time.Since(start).Milliseconds(), Sold: sold, Node: bed.nodes[step.node].String(), What: step.what,
 			})
 		}
 	}()

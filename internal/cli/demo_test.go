@@ -17,8 +17,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// exact demands the story that the demo tells.
-func exact(t *testing.T, r said) demoJSON {
+// requireExactSale demands the story that the demo tells.
+func requireExactSale(t *testing.T, r said) demoJSON {
 	t.Helper()
 	require.Equal(t, 0, r.code, r.err)
 	var out demoJSON
@@ -33,9 +33,9 @@ func exact(t *testing.T, r said) demoJSON {
 
 func TestDemoInMemory(t *testing.T) {
 	for seed := range 5 {
-		exact(t, call(t, nil, "--json", "demo", "--seed", strconv.Itoa(seed)))
+		requireExactSale(t, call(t, nil, "--json", "demo", "--seed", strconv.Itoa(seed)))
 	}
-	out := exact(t, call(t, nil, "--json", "demo", "--buyers", "40", "--stock", "10", "--products", "1"))
+	out := requireExactSale(t, call(t, nil, "--json", "demo", "--buyers", "40", "--stock", "10", "--products", "1"))
 	require.Equal(t, 10, out.Sold)
 	r := call(t, nil, "demo")
 	require.Contains(t, r.out, "OVERSOLD")
@@ -45,13 +45,13 @@ func TestDemoInMemory(t *testing.T) {
 func TestDemoSelfHosted(t *testing.T) {
 	testmain.Long(t)
 	newFleet(t) // only to fail or skip where there is no redis-server
-	exact(t, call(t, nil, "--json", "demo", "--self-hosted", "5"))
+	requireExactSale(t, call(t, nil, "--json", "demo", "--self-hosted", "5"))
 }
 
 func TestDemoOnTheirNodesLeavesNothing(t *testing.T) {
 	testmain.Long(t)
 	f := newFleet(t)
-	exact(t, call(t, f.env, "--json", "--nodes", strings.Join(f.addrs(), ","), "demo"))
+	requireExactSale(t, call(t, f.env, "--json", "--nodes", strings.Join(f.addrs(), ","), "demo"))
 	for _, s := range f.servers {
 		c := redis.NewClient(&redis.Options{Addr: s.Addr()})
 		keys, err := c.Keys(t.Context(), "*").Result()

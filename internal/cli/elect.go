@@ -50,7 +50,7 @@ func (c *electCmd) Run(a *app) error {
 	s := supervise.Start(a.ctx, a.asyncStderr, a.stderr)
 	defer s.Close()
 	r.renewals = newRenewals(time.Duration(r.Grace))
-	r.departure = newDeparture(a)
+	r.exitWaits = newExitWaits(a)
 	nodes, err := r.supervisedNodes(a, s)
 	if err != nil {
 		return r.exitWith(a, err)
@@ -64,8 +64,8 @@ func (c *electCmd) campaignOn(a *app, r *runCmd, s *supervise.Supervisor, nodes 
 	if err != nil {
 		return r.exitWith(a, err)
 	}
-	leave := r.prepareLeave(a, l)
-	defer leave()
+	shutDown := r.prepareExit(a, l)
+	defer shutDown()
 	if err := supervise.Startable(a.command[0]); err != nil {
 		return a.startFailure(err)
 	}
@@ -79,7 +79,7 @@ func (c *electCmd) campaignOn(a *app, r *runCmd, s *supervise.Supervisor, nodes 
 
 	// The signal that has ended the campaign also ends the waits that are left from a lost term.
 	if p.endedUnsignalled && s.Context().Err() != nil {
-		r.departure.hurry()
+		r.exitWaits.abort()
 	}
 	return p.result(err)
 }
@@ -119,7 +119,7 @@ func (p *candidate) campaign(e *election.Election) error {
 
 // beginWait schedules a notice that explains the wait for a term, if the wait is long.
 func (p *candidate) beginWait() {
-	p.run.departure.stopListening() // a signal now ends the campaign
+	p.run.exitWaits.stopListening() // a signal now ends the campaign
 	p.stop = p.a.explainWait(p.l, p.run.Name, p.label, func(s redlock.Status) {
 		p.printEvent(electEvent{Event: "waiting", Name: p.run.Name, Reason: p.run.waitingFor(s)})
 	})
@@ -129,7 +129,7 @@ func (p *candidate) beginWait() {
 // succeeded before the grace period, even though the lease has not expired.
 func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	p.stop()
-	p.run.departure.stopListening()
+	p.run.exitWaits.stopListening()
 	p.refused = false
 	p.again = false
 	lease, _ := redlock.FromContext(ctx)
@@ -141,7 +141,7 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	cmd := p.run.commandFor(p.a, lease, held)
 	cmd.Started = func() { p.printEvent(electEvent{Event: "elected", Name: term.Name, Fence: term.Fence}) }
 	end, err := p.s.Run(cmd)
-	p.run.departure.listen()
+	p.run.exitWaits.listen()
 	p.endedUnsignalled = p.s.Context().Err() == nil
 	if errors.Is(err, redlock.ErrLost) {
 		p.again = true

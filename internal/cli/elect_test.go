@@ -16,17 +16,17 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// standing is a process of redlock elect, and the lines that its command prints.
-type standing struct {
+// electProcess is a process of redlock elect, and the lines that its command prints.
+type electProcess struct {
 	cmd    *exec.Cmd
 	out    *bufio.Reader
 	events *json.Decoder
 }
 
-func elect(t *testing.T, f *fleet, text string, flags ...string) *standing {
+func elect(t *testing.T, f *fleet, text string, flags ...string) *electProcess {
 	t.Helper()
 	args := append(append([]string{"--json", "elect"}, flags...), "boss", "--", script(t, text))
-	s := &standing{cmd: process(t, f.env, args...)}
+	s := &electProcess{cmd: process(t, f.env, args...)}
 	out, err := s.cmd.StdoutPipe()
 	require.NoError(t, err)
 	errs, err := s.cmd.StderrPipe()
@@ -41,7 +41,7 @@ func elect(t *testing.T, f *fleet, text string, flags ...string) *standing {
 }
 
 // number is the line that the command prints first: its term's.
-func (s *standing) number(t *testing.T) uint64 {
+func (s *electProcess) number(t *testing.T) uint64 {
 	t.Helper()
 	line, err := s.out.ReadString('\n')
 	require.NoError(t, err)
@@ -50,7 +50,7 @@ func (s *standing) number(t *testing.T) uint64 {
 	return n
 }
 
-func (s *standing) event(t *testing.T) electEvent {
+func (s *electProcess) event(t *testing.T) electEvent {
 	t.Helper()
 	var e electEvent
 	require.NoError(t, s.events.Decode(&e))
@@ -58,7 +58,7 @@ func (s *standing) event(t *testing.T) electEvent {
 }
 
 // code waits for the end.
-func (s *standing) code() int {
+func (s *electProcess) code() int {
 	_, _ = io.Copy(io.Discard, s.out)
 	_, _ = io.Copy(io.Discard, s.events.Buffered())
 	_ = s.cmd.Wait()

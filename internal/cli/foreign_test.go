@@ -48,12 +48,12 @@ func TestCommandsShowAForeignHolder(t *testing.T) {
 
 func TestInspectOfForeignKeysWithoutAQuorum(t *testing.T) {
 	f := longFleet(t)
-	f.lay(t, "hash", "", "")
+	f.setLockKeys(t, "hash", "", "")
 	r := call(t, f.env, "inspect", "job")
 	require.Regexp(t, `(?s)^job: free.*a foreign client \(a hash\)`, r.out)
 	require.Contains(t, call(t, f.env, "ls").out, "no lock is held")
 
-	f.lay(t, "hash", "a", "")
+	f.setLockKeys(t, "hash", "a", "")
 	require.Contains(t, call(t, f.env, "inspect", "job").out, "job: split")
 	require.NoError(t, redistest.Admin(t, f.servers[1]).Persist(t.Context(), "lock:job").Err())
 	r = call(t, f.env, "inspect", "job")

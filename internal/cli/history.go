@@ -234,7 +234,7 @@ func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
 	}
 
 	if len(all) == 0 && unknown == nil {
-		if err := c.refuseStray("pattern", c.Pattern); err != nil {
+		if err := c.refuseControlCharacters("pattern", c.Pattern); err != nil {
 			return err
 		}
 	}

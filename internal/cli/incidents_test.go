@@ -23,14 +23,14 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// patient is a server that an incident strikes, with a connection from before.
-type patient struct {
+// faultyServer is a server that an incident strikes, with a connection from before.
+type faultyServer struct {
 	*redisproc.Server
 	t     *testing.T
 	admin *redis.Client
 }
 
-func (p patient) do(command string) {
+func (p faultyServer) do(command string) {
 	p.t.Helper()
 	var words []any
 	for word := range strings.FieldsSeq(command) {
@@ -40,7 +40,7 @@ func (p patient) do(command string) {
 }
 
 // block sends a command that lasts until the end of the test.
-func (p patient) block(words ...any) {
+func (p faultyServer) block(words ...any) {
 	own := redis.NewClient(&redis.Options{Addr: p.Addr(), Password: "old", ReadTimeout: -1, MaxRetries: -1})
 	var sent sync.WaitGroup
 	sent.Go(func() { _ = own.Do(context.Background(), words...).Err() })
@@ -51,7 +51,7 @@ func (p patient) block(words ...any) {
 	})
 }
 
-func (p patient) awaitError(code string) {
+func (p faultyServer) awaitError(code string) {
 	p.t.Helper()
 	require.Eventually(p.t, func() bool { return redis.HasErrorPrefix(p.admin.Del(p.t.Context(), "none").Err(), code) }, waitFor, tick)
 }
@@ -59,19 +59,19 @@ func (p patient) awaitError(code string) {
 // incident is a state in which a server gives no votes. cause matches the words for it, and for no other incident.
 type incident struct {
 	name, cause string
-	strike      func(patient)
+	strike      func(faultyServer)
 }
 
 var incidents = []incident{
-	{"full memory", "OOM", func(p patient) { p.do("config set maxmemory 1") }},
-	{"failing snapshot", "MISCONF", func(p patient) {
+	{"full memory", "OOM", func(p faultyServer) { p.do("config set maxmemory 1") }},
+	{"failing snapshot", "MISCONF", func(p faultyServer) {
 		require.NoError(p.t, os.RemoveAll(p.admin.ConfigGet(p.t.Context(), "dir").Val()["dir"]))
 		p.do("bgsave")
 		p.awaitError("MISCONF")
 	}},
-	{"too few replicas", "NOREPLICAS|no replica in sync", func(p patient) { p.do("config set min-replicas-to-write 1") }},
-	{"read-only", "READONLY|it is a replica", func(p patient) { p.do("replicaof 127.0.0.1 1") }},
-	{"loading", "LOADING", func(p patient) {
+	{"too few replicas", "NOREPLICAS|no replica in sync", func(p faultyServer) { p.do("config set min-replicas-to-write 1") }},
+	{"read-only", "READONLY|it is a replica", func(p faultyServer) { p.do("replicaof 127.0.0.1 1") }},
+	{"loading", "LOADING", func(p faultyServer) {
 		p.do("config set rdbcompression no") // the server answers after each 1 024 bytes of the file
 		p.do("config set loading-process-events-interval-bytes 1024")
 		p.do("config set key-load-delay 10000")
@@ -79,20 +79,20 @@ var incidents = []incident{
 		p.block("debug", "reload")
 		p.awaitError("LOADING")
 	}},
-	{"busy script", "BUSY", func(p patient) {
+	{"busy script", "BUSY", func(p faultyServer) {
 		p.do("config set lua-time-limit 1")
 		p.block("eval", "while true do end", 0)
 		p.awaitError("BUSY")
 	}},
-	{"too many clients", "max number of clients", func(p patient) {
+	{"too many clients", "max number of clients", func(p faultyServer) {
 		p.do("config set maxclients 1")
 		p.do("client kill type normal")
 	}},
-	{"changed password", "WRONGPASS", func(p patient) {
+	{"changed password", "WRONGPASS", func(p faultyServer) {
 		p.do("config set requirepass new")
 		p.do("client kill type normal")
 	}},
-	{"hung", "no answer within the node timeout", func(p patient) { p.Stop() }},
+	{"hung", "no answer within the node timeout", func(p faultyServer) { p.Stop() }},
 }
 
 // requireNamed checks that a tool has named the incident and its server, and no other cause.
@@ -110,22 +110,22 @@ func (c incident) requireNamed(t *testing.T, tool, text, addr string) {
 	}
 }
 
-// startPatients returns a sealed deployment of n servers with a password.
-func startPatients(t *testing.T, n int) (*fleet, []patient) {
+// startFaultyServers returns a sealed deployment of n servers with a password.
+func startFaultyServers(t *testing.T, n int) (*fleet, []faultyServer) {
 	t.Helper()
 	f := &fleet{servers: redistest.Start(t, n, redisproc.Options{Args: []string{"--save", "3600 1"}})}
-	var patients []patient
+	var servers []faultyServer
 	var urls []string
 	for _, s := range f.servers {
-		p := patient{s, t, redistest.Admin(t, s)}
+		p := faultyServer{s, t, redistest.Admin(t, s)}
 		p.do("config set requirepass old")
-		patients = append(patients, p)
+		servers = append(servers, p)
 		urls = append(urls, "redis://:old@"+s.Addr())
 	}
 
 	f.env = []string{"REDLOCK_NODES=" + strings.Join(urls, ","), "REDLOCK_NODE_TIMEOUT=2s"}
 	require.Zero(t, call(t, f.env, "init").code)
-	return f, patients
+	return f, servers
 }
 
 // startWaiter starts a command that waits for a lock, and returns its standard error.
@@ -167,7 +167,7 @@ func TestEveryToolNamesTheIncident(t *testing.T) {
 // play strikes some of n servers under a running service, and then asks each tool.
 func (c incident) play(t *testing.T, struck, n int) {
 	t.Helper()
-	f, patients := startPatients(t, n)
+	f, servers := startFaultyServers(t, n)
 	log, hook := &locktest.ListHost{}, &locktest.ListHost{}
 	l, err := redlock.New(mustNodes(t, f), redlock.WithNodeTimeout(2*time.Second), redlock.WithLogger(logTo(log)),
 		redlock.WithHooks(redlock.Hooks{NodeDown: func(e redlock.NodeEvent) { fmt.Fprintln(hook, e.Node, e.Err) }}))
@@ -175,10 +175,10 @@ func (c incident) play(t *testing.T, struck, n int) {
 	defer l.Close()
 	require.Equal(t, n, l.Health(t.Context()).Voting())
 
-	for _, p := range patients[:struck] {
+	for _, p := range servers[:struck] {
 		c.strike(p)
 	}
-	addr := patients[0].Addr()
+	addr := servers[0].Addr()
 
 	// All tools start at once, since each has to wait for a hung server.
 	var tools, service sync.WaitGroup
@@ -234,8 +234,8 @@ func (c incident) play(t *testing.T, struck, n int) {
 }
 
 func TestTopSaysThatItMayNotTestWrites(t *testing.T) {
-	_, patients := startPatients(t, 1)
-	p := patients[0]
+	_, servers := startFaultyServers(t, 1)
+	p := servers[0]
 	p.do("acl setuser viewer on >secret allkeys +@all -@write")
 	env := []string{"REDLOCK_NODES=redis://viewer:secret@" + p.Addr(), "REDLOCK_NODE_TIMEOUT=2s"}
 

@@ -19,14 +19,14 @@ type initCmd struct {
 	Retire  []string `help:"Take a server out of use for good, although it keeps running. Clients that still list this server acquire no locks until they get a new list." placeholder:"URL" xor:"how" sep:"none"`
 }
 
-// notAtStart warns against running init routinely.
-const notAtStart = "Do not put init in a startup script: servers that have all restarted empty look new, so init would skip their quarantine, and two processes could hold the same lock."
+// startupScriptWarning warns against running init routinely.
+const startupScriptWarning = "Do not put init in a startup script: servers that have all restarted empty look new, so init would skip their quarantine, and two processes could hold the same lock."
 
 // noSealsInTestMode is what init and check --seal print in test mode.
 const noSealsInTestMode = "nothing to do: the test mode needs no seal, and none was written"
 
 // Help returns the text that kong adds to the command's description.
-func (c *initCmd) Help() string { return "Run it once, by hand. " + notAtStart }
+func (c *initCmd) Help() string { return "Run it once, by hand. " + startupScriptWarning }
 
 // Run is called by kong to execute the command.
 func (c *initCmd) Run(a *app) error {
@@ -38,16 +38,16 @@ func (c *initCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
-	did, err := a.change(func(ctx context.Context) (change.Outcome, error) {
+	outcome, err := a.change(func(ctx context.Context) (change.Outcome, error) {
 		if c.Replace {
 			return change.Reseal(ctx, nodeset.Of(l))
 		}
 		return change.Init(ctx, nodeset.Of(l), c.Force)
 	})
-	a.warnOfYoung(did.Young)
+	a.warnOfSkippedQuarantine(outcome.Young)
 	if errors.Is(err, redlock.ErrQuarantined) {
 		fmt.Fprintln(a.stderr, "redlock: notice:", err) // not a failure: the node votes again after its quarantine
-		fmt.Fprintln(a.stderr, "redlock: notice:", notAtStart)
+		fmt.Fprintln(a.stderr, "redlock: notice:", startupScriptWarning)
 		return nil
 	}
 	if err != nil {
@@ -58,21 +58,21 @@ func (c *initCmd) Run(a *app) error {
 		return nil
 	}
 	text := "initialized: the nodes are sealed"
-	if did.Idle {
+	if outcome.Idle {
 		text = "nothing to do: the nodes are already initialized"
 	}
 	if hasQuarantine(a.ctx, l) { // a caller that locks next should know that it may have to wait
 		text += ", but some are in quarantine and do not vote yet. Only waiting ends a quarantine, and redlock check says for how long"
 	}
-	if did.Idle {
-		text += ". " + notAtStart
+	if outcome.Idle {
+		text += ". " + startupScriptWarning
 	}
 	fmt.Fprintln(a.stdout, text)
 	return nil
 }
 
-// warnOfYoung warns that init has skipped the quarantine of these nodes, whose servers have just started.
-func (a *app) warnOfYoung(nodes []string) {
+// warnOfSkippedQuarantine warns that init has skipped the quarantine of these nodes, whose servers have just started.
+func (a *app) warnOfSkippedQuarantine(nodes []string) {
 	if len(nodes) > 0 {
 		fmt.Fprintf(a.stderr, "redlock: warning: %s started less than a quarantine ago: if locks were held there before, two processes may now hold the same lock; %s\n",
 			strings.Join(nodes, ", "), change.YoungAdvice)
@@ -99,13 +99,13 @@ func (c *initCmd) retire(a *app) error {
 		return err
 	}
 	defer l.Close()
-	did, err := a.change(func(ctx context.Context) (change.Outcome, error) { return change.Retire(ctx, nodeset.Of(l)) })
+	outcome, err := a.change(func(ctx context.Context) (change.Outcome, error) { return change.Retire(ctx, nodeset.Of(l)) })
 	switch {
 	case err != nil:
 		return err
-	case did.Idle:
+	case outcome.Idle:
 		fmt.Fprintln(a.stdout, "nothing to do: the server is already retired")
-	case did.Unsealed:
+	case outcome.Unsealed:
 		fmt.Fprintf(a.stdout, "retired for the prefix %q, but the server had no seal for it in this database: clients that use this server still count its vote, "+
 			"so repeat this with their --prefix and database\n", a.flags.Prefix)
 	default:

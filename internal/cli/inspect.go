@@ -83,7 +83,7 @@ func (c *inspectCmd) Run(a *app) error {
 	}
 
 	if isUnused(s) && out.Run == nil && out.Job == nil {
-		if err := c.refuseStray("name", c.Name); err != nil {
+		if err := c.refuseControlCharacters("name", c.Name); err != nil {
 			return err
 		}
 		c.hintAtQuoting(a, c.Name)
@@ -109,8 +109,8 @@ func (c *inspectCmd) Run(a *app) error {
 	return exitError(exitNoQuorum)
 }
 
-// noEnd is shown as the time left of a key without a TTL, which no redlock client writes.
-const noEnd = "for ever: no TTL, so no lease"
+// noExpiry is shown as the time left of a key without a TTL, which no redlock client writes.
+const noExpiry = "for ever: no TTL, so no lease"
 
 // noLocks is the verdict for a lock that nobody holds, and that nobody can acquire because of keys without a TTL.
 const noLocks = "taken by keys that are no locks"
@@ -129,7 +129,7 @@ func foreignAdvice(endless bool) string {
 // describe converts s for printing, and determines the verdict.
 func describe(s redlock.Status) statusJSON {
 	out := statusJSON{Name: s.Name, Quoted: quotedName(s.Name), Token: s.Token, Label: s.Label, Foreign: s.Foreign, Verdict: "free", waitersJSON: waitersOf(s)}
-	var stuck, taken int
+	var keysWithoutTTL, keysWithTTL int
 	for _, n := range s.Nodes {
 		j := nodeJSON{Node: n.Node, Token: n.Token, Label: n.Label, Quarantined: n.Quarantined}
 		j.Reserved, _, _ = strings.Cut(n.Reserved, " ")
@@ -142,11 +142,11 @@ func describe(s redlock.Status) statusJSON {
 			j.Left = n.TTL.Round(time.Millisecond).String()
 		case n.Type == "none" || n.Reserved != "":
 		case n.TTL < 0:
-			j.Left = noEnd
-			stuck++
+			j.Left = noExpiry
+			keysWithoutTTL++
 		default:
 			j.Left = n.TTL.Round(time.Millisecond).String()
-			taken++
+			keysWithTTL++
 		}
 		if j.Left != "" && j.Token == "" {
 			j.Type = n.Type
@@ -156,14 +156,14 @@ func describe(s redlock.Status) statusJSON {
 		}
 		out.Nodes = append(out.Nodes, j)
 	}
-	most := (len(s.Nodes) - 1) / 2 // this many nodes may be taken while a quorum is still free
+	minority := (len(s.Nodes) - 1) / 2 // this many nodes may be taken while a quorum is still free
 	switch {
 	case s.Held:
 		out.Verdict = "held"
 		out.Left = s.TTL.Round(time.Millisecond).String()
 		out.LeftMS = millis(s.TTL)
 		if s.TTL < 0 {
-			out.Left = noEnd
+			out.Left = noExpiry
 		}
 		if len(s.Shared) > 0 {
 			out.Verdict = "shared"
@@ -171,9 +171,9 @@ func describe(s redlock.Status) statusJSON {
 		}
 	case !s.Known:
 		out.Verdict = "unknown"
-	case stuck > most:
+	case keysWithoutTTL > minority:
 		out.Verdict = noLocks
-	case stuck+taken > most:
+	case keysWithoutTTL+keysWithTTL > minority:
 		out.Verdict = "split"
 	}
 	return out
@@ -190,14 +190,14 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 		line = name + ": the queue of a semaphore; redlock ls shows the holders of its permits"
 	case s.Verdict == "free" && len(s.Waiting) > 0:
 		line += ", but its waiters come first"
-	case s.Foreign != "" && s.Left == noEnd:
+	case s.Foreign != "" && s.Left == noExpiry:
 		line += fmt.Sprintf(" by %s; %s", foreignHolder(s.Foreign), foreignAdvice(true))
 	case s.Foreign != "":
 		line += fmt.Sprintf(" by %s, %s left", foreignHolder(s.Foreign), s.Left)
 	case s.Token == "":
 	case s.Verdict == "shared" && strings.Contains(s.Token, " "):
 		line += fmt.Sprintf(" by %d readers, %s left", len(strings.Fields(s.Token)), s.Left)
-	case s.Left == noEnd:
+	case s.Left == noExpiry:
 		line += fmt.Sprintf(" by %s %s; release it with redlock break if that foreign client has stopped", printed(s.Token), s.Left)
 	default:
 		line += fmt.Sprintf(" by %s, %s left", printed(s.Token), s.Left)

@@ -17,7 +17,7 @@ import (
 )
 
 // This file is the part of run that handles jobs: --schedule and --once-per, a run's outcome, and the messages for a
-// skipped run.
+// classifySkip run.
 
 // checkJob rejects conflicting job flags, and parses the schedule.
 func (c *runCmd) checkJob(a *app) (err error) {
@@ -86,11 +86,11 @@ func atMaxHold(err error) bool {
 	return ok && lost.Reason == redlock.LostMaxHold
 }
 
-// skipped sets f's exit code and text for a command that was not run because of another host. It reports whether the
+// classifySkip sets f's exit code and text for a command that was not run because of another host. It reports whether the
 // skip is alarming, and so must be printed even if the exit code is 0.
-func (c *runCmd) skipped(f *failure, err error) (alarming bool) {
+func (c *runCmd) classifySkip(f *failure, err error) (alarming bool) {
 	f.Status = c.ExitHeld
-	if _, ok := errtype.As[*overstayError](err); ok {
+	if _, ok := errtype.As[*missedRunError](err); ok {
 		return true
 	}
 	done, ok := errtype.As[*redlock.DoneError](err)
@@ -104,21 +104,21 @@ func (c *runCmd) skipped(f *failure, err error) (alarming bool) {
 		f.Status = *c.ExitFailed
 	}
 	if failed || done.OffSchedule {
-		f.Text = c.explain(done)
+		f.Text = c.explainDone(done)
 	}
 	return failed || done.OffSchedule
 }
 
-// noRun returns the clause that says which run an overdue holder has prevented.
-func (c *runCmd) noRun() string {
+// missedRunClause returns the clause that says which run an overdue holder has prevented.
+func (c *runCmd) missedRunClause() string {
 	if c.schedule != nil {
 		return "and no run began for this tick"
 	}
 	return "and no run began in this period"
 }
 
-// explain formats a DoneError with advice that names flags, where the library's text names Go options.
-func (c *runCmd) explain(done *redlock.DoneError) string {
+// explainDone formats a DoneError with advice that names flags, where the library's text names Go options.
+func (c *runCmd) explainDone(done *redlock.DoneError) string {
 	period := done.Tick.IsZero()
 	failed := done.Outcome == redlock.RunFailed
 	lost := done.Outcome == redlock.RunLost // its work may be done, so nothing advises to repeat it
@@ -192,14 +192,14 @@ func (c *runCmd) describeHung(since time.Time, label, why string) string {
 		c.Name, stamp(since), sinceBy("", time.Time{}, label), why)
 }
 
-// overstayError is an [redlock.ErrHeld] that causes a missed run: the holder is overdue, or a crash pause is running.
-type overstayError struct{ rewordedError }
+// missedRunError is an [redlock.ErrHeld] that causes a missed run: the holder is overdue, or a crash pause is running.
+type missedRunError struct{ rewordedError }
 
 // tickTolerance is how long before its tick a run may begin, as in [redlock.WithSchedule].
 const tickTolerance = time.Minute
 
-// overstay returns why a holder that began at since should have finished by now, or "".
-func (c *runCmd) overstay(since, now time.Time, ttl time.Duration) string {
+// whyOverdue returns why a holder that began at since should have finished by now, or "".
+func (c *runCmd) whyOverdue(since, now time.Time, ttl time.Duration) string {
 	if since.IsZero() {
 		return ""
 	}
@@ -211,28 +211,28 @@ func (c *runCmd) overstay(since, now time.Time, ttl time.Duration) string {
 			next = after
 		}
 		if !now.Before(next) {
-			return c.noRun()
+			return c.missedRunClause()
 		}
 	}
 	held := now.Sub(since)
 	maxHold := time.Duration(c.MaxHold)
 	switch {
 	case c.OncePer > 0 && held > time.Duration(c.OncePer):
-		return c.noRun()
+		return c.missedRunClause()
 	case maxHold > 0 && held-maxHold > max(maxHold, ttl): // a holder at its limit keeps the key for up to a TTL
 		return fmt.Sprintf("far longer than --max-hold %v", maxHold)
 	}
 	return ""
 }
 
-// overdue describes the holder if it should have finished by now, and otherwise returns "".
-func (c *runCmd) overdue(ctx context.Context, a *app, l *redlock.Locker) string {
+// describeOverdue describes the holder if it should have finished by now, and otherwise returns "".
+func (c *runCmd) describeOverdue(ctx context.Context, a *app, l *redlock.Locker) string {
 	s, err := l.Inspect(ctx, c.Name)
 	bothRead := c.Shared && len(s.Shared) > 0
 	if err != nil || !s.Held || bothRead {
 		return ""
 	}
-	why := c.overstay(s.Since, time.Now(), time.Duration(a.flags.TTL))
+	why := c.whyOverdue(s.Since, time.Now(), time.Duration(a.flags.TTL))
 	if why == "" {
 		return ""
 	}
@@ -254,18 +254,18 @@ func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 			s, _ := l.Inspect(a.ctx, c.Name)
 			label = s.Label
 		}
-		return &overstayError{rewordedError{c.describeHung(overdue.Since, label, c.noRun()), err}}
+		return &missedRunError{rewordedError{c.describeHung(overdue.Since, label, c.missedRunClause()), err}}
 	}
 	if c.MaxHold > 0 {
-		if text := c.overdue(a.ctx, a, l); text != "" {
-			return &overstayError{rewordedError{text, err}}
+		if text := c.describeOverdue(a.ctx, a, l); text != "" {
+			return &missedRunError{rewordedError{text, err}}
 		}
 	}
 	if c.CrashPause > 0 {
 		if job, jobErr := l.Job(a.ctx, c.Name); jobErr == nil && job.PauseLeft > 0 {
 			text := fmt.Sprintf("%q is paused after a crash for another %s, or until %s", c.Name, rounded(job.PauseLeft), resetLine(c.Name))
 			if c.isJob() {
-				return &overstayError{rewordedError{text + ", " + c.noRun(), err}}
+				return &missedRunError{rewordedError{text + ", " + c.missedRunClause(), err}}
 			}
 			return &rewordedError{text, err}
 		}
@@ -290,13 +290,13 @@ func (c *runCmd) watchHolder(a *app, l *redlock.Locker) (stop func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		for rest := nestedAfter; ; rest = min(2*rest, time.Minute) {
+		for pause := nestedAfter; ; pause = min(2*pause, time.Minute) {
 			select {
 			case <-ctx.Done():
 				return
-			case <-time.After(rest):
+			case <-time.After(pause):
 			}
-			if text := c.overdue(ctx, a, l); text != "" && ctx.Err() == nil {
+			if text := c.describeOverdue(ctx, a, l); text != "" && ctx.Err() == nil {
 				fmt.Fprintln(a.stderr, "redlock: warning: still waiting:", text)
 				return
 			}

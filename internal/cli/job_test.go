@@ -315,8 +315,8 @@ func TestOverstay(t *testing.T) {
 		{runCmd{MaxHold: duration(time.Hour)}, 0, 121 * time.Minute, true},
 		{runCmd{MaxHold: duration(time.Second)}, 0, 10 * time.Second, false},
 	} {
-		require.Equal(t, c.overdue, c.cmd.overstay(noon.Add(c.since), noon.Add(c.now), 10*time.Second) != "", "row %d", i)
-		require.Empty(t, c.cmd.overstay(time.Time{}, noon, 0), "a token without a time")
+		require.Equal(t, c.overdue, c.cmd.whyOverdue(noon.Add(c.since), noon.Add(c.now), 10*time.Second) != "", "row %d", i)
+		require.Empty(t, c.cmd.whyOverdue(time.Time{}, noon, 0), "a token without a time")
 	}
 }
 

@@ -304,7 +304,7 @@ func TestTheCommandOfAStoppedWrapperCanCleanUp(t *testing.T) {
 	_, err = fmt.Fscanln(out, &pid)
 	require.NoError(t, err)
 	require.NoError(t, cmd.Process.Signal(syscall.SIGSTOP))
-	require.Eventually(t, func() bool { return zombie(pid) }, waitFor, tick)
+	require.Eventually(t, func() bool { return hasExited(pid) }, waitFor, tick)
 	require.NoError(t, cmd.Process.Signal(syscall.SIGCONT))
 	told, err := io.ReadAll(out)
 	require.NoError(t, err)

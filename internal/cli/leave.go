@@ -17,10 +17,10 @@ import (
 // This file ends run and elect. In an outage they wait for the nodes after their command has exited: to record its
 // outcome, to release the lock, to withdraw records and to delete long keys. One signal ends all these waits.
 
-// departure lets a signal end the waits that follow a command. Only one goroutine calls its methods.
-type departure struct {
-	hurried context.Context //nolint:containedctx // done once a signal has ended the waits
-	hurry   context.CancelFunc
+// exitWaits lets a signal end the waits that follow a command. Only one goroutine calls its methods.
+type exitWaits struct {
+	aborted context.Context //nolint:containedctx // done once a signal has ended the waits
+	abort   context.CancelFunc
 
 	// releaseTime is enough for a release on nodes that answer. No signal cuts it short, since that would leave the lock to
 	// its TTL without need.
@@ -29,40 +29,40 @@ type departure struct {
 	stop func() // ends listen; nil while it is not listening
 }
 
-func newDeparture(a *app) departure {
-	hurried, hurry := context.WithCancel(context.WithoutCancel(a.ctx))
-	return departure{hurried: hurried, hurry: hurry, releaseTime: max(time.Second, 4*time.Duration(a.flags.NodeTimeout))}
+func newExitWaits(a *app) exitWaits {
+	aborted, abort := context.WithCancel(context.WithoutCancel(a.ctx))
+	return exitWaits{aborted: aborted, abort: abort, releaseTime: max(time.Second, 4*time.Duration(a.flags.NodeTimeout))}
 }
 
 // listen makes the next signal end the waits. An earlier signal was meant for the command, or for the wait for the lock.
-func (d *departure) listen() {
+func (d *exitWaits) listen() {
 	if d.stop != nil {
 		return
 	}
 
-	heard := make(chan os.Signal, 1)
-	signal.Notify(heard, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT)
+	signals := make(chan os.Signal, 1)
+	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT)
 	if !signal.Ignored(syscall.SIGHUP) { // as it is under nohup
-		signal.Notify(heard, syscall.SIGHUP)
+		signal.Notify(signals, syscall.SIGHUP)
 	}
 
 	stopped := make(chan struct{})
 	timer := time.AfterFunc(d.releaseTime, func() {
 		select {
-		case <-heard:
-			d.hurry()
+		case <-signals:
+			d.abort()
 		case <-stopped:
 		}
 	})
 	d.stop = func() {
 		timer.Stop()
-		signal.Stop(heard)
+		signal.Stop(signals)
 		close(stopped)
 	}
 }
 
 // stopListening undoes listen. It has to be called before a further command starts, whose lease a signal must not end.
-func (d *departure) stopListening() {
+func (d *exitWaits) stopListening() {
 	if d.stop != nil {
 		d.stop()
 		d.stop = nil
@@ -72,21 +72,21 @@ func (d *departure) stopListening() {
 // prepareShutDown returns a function that calls shutDown for l once. A signal that ends the waits calls it too.
 func (c *runCmd) prepareShutDown(a *app, l *redlock.Locker) func() (isFreed bool) {
 	shutDown := sync.OnceValue(func() bool { return c.shutDown(a, l) })
-	detach := context.AfterFunc(c.departure.hurried, func() { shutDown() })
+	detach := context.AfterFunc(c.exitWaits.aborted, func() { shutDown() })
 	return func() bool {
 		detach()
 		return shutDown()
 	}
 }
 
-// prepareLeave is prepareShutDown for the last Locker of run or elect. Its function also waits for the Lockers that are
+// prepareExit is prepareShutDown for the last Locker of run or elect. Its function also waits for the Lockers that are
 // being shut down in the background.
-func (c *runCmd) prepareLeave(a *app, l *redlock.Locker) func() (isFreed bool) {
+func (c *runCmd) prepareExit(a *app, l *redlock.Locker) func() (isFreed bool) {
 	shutDown := c.prepareShutDown(a, l)
 	return func() bool {
-		c.departure.listen()
-		defer c.departure.stopListening()
-		defer a.leaving.Wait()
+		c.exitWaits.listen()
+		defer c.exitWaits.stopListening()
+		defer a.shutdowns.Wait()
 		return shutDown()
 	}
 }
@@ -96,14 +96,14 @@ func (c *runCmd) prepareLeave(a *app, l *redlock.Locker) func() (isFreed bool) {
 // even if its Release has failed.
 func (c *runCmd) shutDown(a *app, l *redlock.Locker) (isFreed bool) {
 	if a.flags.TTL <= a.flags.MaxTTL {
-		hurried := c.departure.hurried
-		detach := context.AfterFunc(hurried, func() { _ = l.Shutdown(hurried) }) // ends the wait of Close for withdrawals
+		aborted := c.exitWaits.aborted
+		detach := context.AfterFunc(aborted, func() { _ = l.Shutdown(aborted) }) // ends the wait of Close for withdrawals
 		defer detach()
 		_ = l.Close() // always nil
 		return false
 	}
 
-	ctx, cancel := context.WithTimeout(c.departure.hurried, time.Duration(a.flags.MaxTTL))
+	ctx, cancel := context.WithTimeout(c.exitWaits.aborted, time.Duration(a.flags.MaxTTL))
 	defer cancel()
 	left, err := nodeset.CommandAPIOf(l).Shutdown(ctx)
 	if len(left) > 0 && !c.Quiet && !a.flags.JSON {
@@ -115,9 +115,9 @@ func (c *runCmd) shutDown(a *app, l *redlock.Locker) (isFreed bool) {
 
 // hasCutShort reports whether a signal has ended the waits, and err only says that the lease ended during them. That is
 // no loss for a command that the lease has outlasted.
-func (d *departure) hasCutShort(err error) bool {
+func (d *exitWaits) hasCutShort(err error) bool {
 	lost, ok := errtype.As[*redlock.LostError](err)
-	if !ok || d.hurried.Err() == nil {
+	if !ok || d.aborted.Err() == nil {
 		return false
 	}
 	return lost.Reason == redlock.LostClosed || lost.Reason == redlock.LostNoQuorum

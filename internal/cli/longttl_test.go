@@ -52,7 +52,7 @@ func TestALostLongLeaseIsReleasedOnceItsCommandHasEnded(t *testing.T) {
 	wait, pid, child := started(t, f, "exec sleep 100", "--ttl", "30m")
 	require.NoError(t, posix.Kill(pid, posix.SIGSTOP))
 	t.Cleanup(func() { _ = posix.Kill(pid, posix.SIGCONT) })
-	require.Eventually(t, func() bool { return zombie(child) }, waitFor, tick, "the watchdog goes by the max TTL")
+	require.Eventually(t, func() bool { return hasExited(child) }, waitFor, tick, "the watchdog goes by the max TTL")
 	require.Equal(t, exitHeld, run(t, f.env, "run", "--wait", "1s", "job", "--", "true").code) // outlasts the grace
 	require.NoError(t, posix.Kill(pid, posix.SIGCONT))
 	require.Equal(t, exitLost, wait())

@@ -74,7 +74,7 @@ func (c *lsCmd) Run(a *app) error {
 	}
 
 	if len(all) == 0 && unknown == nil {
-		if err := c.refuseStray("pattern", c.Pattern); err != nil {
+		if err := c.refuseControlCharacters("pattern", c.Pattern); err != nil {
 			return err
 		}
 	}

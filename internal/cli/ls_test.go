@@ -51,7 +51,7 @@ func TestLsDoesNotTakeAQuarantineForNoLocks(t *testing.T) {
 	require.Equal(t, said{69, "", r.err}, r)
 	require.Contains(t, call(t, f.env, "ls", "--jobs", "--json").out, "which jobs have run")
 
-	f.lay(t, "a", "a", "a")
+	f.setLockKeys(t, "a", "a", "a")
 	r = call(t, f.env, "ls")
 	require.Equal(t, 69, r.code)
 	require.Contains(t, r.out, "host a", "what is known is listed")

@@ -91,12 +91,12 @@ const fencedNames = 64
 
 // pairs measures acquire plus release of uncontended locks. Each caller makes at least one pair.
 func (m *meter) pairs(l *redlock.Locker, callers int) benchRow {
-	each := max(1, fencedNames/callers)
+	namesPerCaller := max(1, fencedNames/callers)
 	return m.during(callers, func(caller int, until time.Time, s *samples) {
 		for i := 0; m.ctx.Err() == nil && (i == 0 || time.Now().Before(until)); i++ {
 			n := i
 			if len(m.opts) > 0 {
-				n %= each
+				n %= namesPerCaller
 			}
 			start := time.Now()
 			lease, err := l.TryAcquire(m.ctx, fmt.Sprint(m.prefix, caller, "/", n), m.opts...)
@@ -138,8 +138,8 @@ func (m *meter) handOver(clients []*redlock.Locker) benchRow {
 				s.fail(err)
 				continue
 			}
-			if was := time.Duration(freed.Load()); was > asked { // this caller was already waiting at the release
-				s.times = append(s.times, time.Since(base)-was)
+			if releasedAt := time.Duration(freed.Load()); releasedAt > asked { // this caller was already waiting at the release
+				s.times = append(s.times, time.Since(base)-releasedAt)
 			}
 			other := holder.Swap(lease)
 			if other != nil && other.Err() == nil && lease.Err() == nil {

@@ -38,9 +38,9 @@ func (q quoting) unquote(arg *string) error {
 	return nil
 }
 
-// refuseStray is for an argument under which nothing was found. It returns an error if arg has a raw control character,
+// refuseControlCharacters is for an argument under which nothing was found. It returns an error if arg has a raw control character,
 // since "free" would mislead a script that has read the name of a held lock together with its line end.
-func (q quoting) refuseStray(what, arg string) error {
+func (q quoting) refuseControlCharacters(what, arg string) error {
 	if q.Quoted {
 		return nil
 	}

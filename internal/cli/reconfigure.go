@@ -52,17 +52,17 @@ func (c *reconfigureCmd) Run(a *app) error {
 	if c.Undo {
 		move = nodeset.CommandAPIOf(l).UndoReconfigure
 	}
-	did, err := a.change(func(ctx context.Context) (change.Outcome, error) { return move(ctx, from, gone) })
+	outcome, err := a.change(func(ctx context.Context) (change.Outcome, error) { return move(ctx, from, gone) })
 	if err != nil {
 		return err
 	}
 	text := "the new list is active: give it to every client, with list version %d; redlock check says how long its nodes stay in quarantine\n"
 	switch {
-	case c.Undo && did.Idle:
+	case c.Undo && outcome.Idle:
 		text = "nothing to undo: these nodes show no unfinished move from list version %d\n"
 	case c.Undo:
 		text = "the old list is active again, with list version %d, which all its clients must use; redlock check says how long its nodes stay in quarantine\n"
-	case did.Idle:
+	case outcome.Idle:
 		text = "nothing to do: the new list is already active, with list version %d\n"
 	}
 	fmt.Fprintf(a.stdout, text, a.flags.ListVersion)
@@ -74,8 +74,8 @@ func (c *reconfigureCmd) Run(a *app) error {
 func (a *app) change(command func(context.Context) (change.Outcome, error)) (change.Outcome, error) {
 	ctx, stop := untilSignal(a.ctx)
 	defer stop()
-	did, err := command(ctx)
-	for _, warning := range did.Evicting {
+	outcome, err := command(ctx)
+	for _, warning := range outcome.Evicting {
 		fmt.Fprintln(a.stderr, "redlock: warning:", warning)
 	}
 	if by, ok := errtype.As[*interrupted](err); ok {
@@ -84,5 +84,5 @@ func (a *app) change(command func(context.Context) (change.Outcome, error)) (cha
 		}
 		err = &rewordedError{strings.Replace(err.Error(), "redlock: "+context.Canceled.Error(), "ended by a signal ("+by.signal.String()+")", 1), err}
 	}
-	return did, err
+	return outcome, err
 }

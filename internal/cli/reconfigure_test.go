@@ -18,8 +18,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// newcomers starts servers beside a fleet, and says where they listen.
-func newcomers(t *testing.T, n int) (servers []*redisproc.Server, addrs []string) {
+// startNewServers starts servers beside a fleet, and says where they listen.
+func startNewServers(t *testing.T, n int) (servers []*redisproc.Server, addrs []string) {
 	t.Helper()
 	servers, err := redisproc.StartN(context.Background(), n, redisproc.Options{})
 	require.NoError(t, err)
@@ -34,8 +34,8 @@ func newcomers(t *testing.T, n int) (servers []*redisproc.Server, addrs []string
 	return servers, addrs
 }
 
-// under is a fleet's environment with another list and version, and patience for a busy machine.
-func (f *fleet) under(version string, addrs []string) []string {
+// envWithList is a fleet's environment with another list and version, and patience for a busy machine.
+func (f *fleet) envWithList(version string, addrs []string) []string {
 	return append(slices.Clone(f.env), "REDLOCK_NODES="+strings.Join(addrs, ","), "REDLOCK_LIST_VERSION="+version, "REDLOCK_NODE_TIMEOUT=2s")
 }
 
@@ -78,8 +78,8 @@ func (s *sides) work(ctx context.Context, me int, l *redlock.Locker) {
 	}
 }
 
-// see waits until what the sides saw is as wanted.
-func (s *sides) see(t *testing.T, what string, want func() bool) {
+// await waits until what the sides saw is as wanted.
+func (s *sides) await(t *testing.T, what string, want func() bool) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		s.mu.Lock()
@@ -94,11 +94,11 @@ func TestReconfigureWithClientsOnBothSides(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := midFleet(t)
-	_, more := newcomers(t, 2)
+	_, more := startNewServers(t, 2)
 	was := f.addrs()
 	now := []string{was[2], more[0], more[1]}
 	from, to := strings.Join(was, ","), strings.Join(now, ",")
-	after := f.under("1", now)
+	after := f.envWithList("1", now)
 
 	s := &sides{}
 	ctx, stop := context.WithCancel(t.Context())
@@ -112,12 +112,12 @@ func TestReconfigureWithClientsOnBothSides(t *testing.T) {
 		wg.Go(func() { s.work(ctx, me, l) })
 	}
 	t.Cleanup(func() { stop(); wg.Wait() })
-	s.see(t, "the old list is in force", func() bool { return s.grants[0] >= 2 && s.grants[1] == 0 })
+	s.await(t, "the old list is in force", func() bool { return s.grants[0] >= 2 && s.grants[1] == 0 })
 
 	require.Equal(t, said{
 		0, "the new list is active: give it to every client, with list version 1; redlock check says how long its nodes stay in quarantine\n", "",
 	}, call(t, after, "reconfigure", "--from", from, "--to", to))
-	s.see(t, "the new list is in force", func() bool { return s.grants[1] >= 2 && s.last[0] != nil })
+	s.await(t, "the new list is in force", func() bool { return s.grants[1] >= 2 && s.last[0] != nil })
 	stop()
 	wg.Wait()
 	require.Zero(t, s.overlap)
@@ -135,11 +135,11 @@ func TestReconfigureGoesOnAndBack(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := midFleet(t)
-	servers, more := newcomers(t, 2)
+	servers, more := startNewServers(t, 2)
 	was := f.addrs()
 	now := []string{was[2], more[0], more[1]}
 	from, to := strings.Join(was, ","), strings.Join(now, ",")
-	after := f.under("1", now)
+	after := f.envWithList("1", now)
 
 	servers[1].Kill()
 	r := call(t, after, "reconfigure", "--from", from, "--to", to)
@@ -156,7 +156,7 @@ func TestReconfigureGoesOnAndBack(t *testing.T) {
 
 	// and back, as the next version, to a list of which one node was retired
 	require.NoError(t, f.servers[0].Restart(t.Context(), true))
-	back := f.under("2", was)
+	back := f.envWithList("2", was)
 	require.Equal(t, 0, call(t, back, "reconfigure", "--from", to, "--to", from).code)
 	require.Contains(t, f.seal(t, 0), "v1|strict|3@2|")
 	require.Equal(t, 0, call(t, back, "run", "job", "--wait", "15s", "--", "true").code)
@@ -166,10 +166,10 @@ func TestReconfigureGoesOnAndBack(t *testing.T) {
 func TestChangesWithNothingToDo(t *testing.T) {
 	f := longFleet(t)
 	list := strings.Join(f.addrs(), ",")
-	require.Equal(t, said{0, "nothing to do: the nodes are already initialized. " + notAtStart + "\n", ""}, call(t, f.env, "init"))
+	require.Equal(t, said{0, "nothing to do: the nodes are already initialized. " + startupScriptWarning + "\n", ""}, call(t, f.env, "init"))
 	require.Contains(t, call(t, f.env, "reconfigure", "--undo", "--from", list, "--to", list).out, "nothing to undo")
 	for _, begins := range []string{"the new list is active", "nothing to do"} {
-		require.Regexp(t, "^"+begins, call(t, f.under("1", f.addrs()), "reconfigure", "--from", list, "--to", list).out)
+		require.Regexp(t, "^"+begins, call(t, f.envWithList("1", f.addrs()), "reconfigure", "--from", list, "--to", list).out)
 	}
 	require.Contains(t, call(t, f.env, "--prefix", "other:", "init", "--retire", f.addrs()[1]).out, "still count its vote")
 	for _, begins := range []string{"retired:", "nothing to do"} {
@@ -183,7 +183,7 @@ func TestReconfigureEndsByASignal(t *testing.T) {
 	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer silent.Close()
-	cmd := process(t, f.under("1", f.addrs()), "--node-timeout", "20s", "--ttl", "2m", "--max-ttl", "2m", "reconfigure", "--from", strings.Join(f.addrs(), ","), "--to", silent.Addr().String())
+	cmd := process(t, f.envWithList("1", f.addrs()), "--node-timeout", "20s", "--ttl", "2m", "--max-ttl", "2m", "reconfigure", "--from", strings.Join(f.addrs(), ","), "--to", silent.Addr().String())
 	var said bytes.Buffer
 	cmd.Stderr = &said
 	require.NoError(t, cmd.Start())
@@ -203,7 +203,7 @@ func TestInitRetires(t *testing.T) {
 	r := call(t, f.env, "check")
 	require.Equal(t, 1, r.code)
 	require.Contains(t, r.out, "retired")
-	_, more := newcomers(t, 1)
+	_, more := startNewServers(t, 1)
 	list := []string{f.addrs()[0], f.addrs()[2], more[0]}
-	require.Equal(t, 0, call(t, f.under("0", list), "run", "job", "--wait", "0s", "--", "true").code, "two of the new list vote at once")
+	require.Equal(t, 0, call(t, f.envWithList("0", list), "run", "job", "--wait", "0s", "--", "true").code, "two of the new list vote at once")
 }

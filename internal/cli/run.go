@@ -52,13 +52,13 @@ type runCmd struct {
 	schedule  redlock.Schedule // Schedule, parsed; nil without one
 	guess     *guess           // the schedule's time zone; nil if the user has named it
 	renewals  *renewals
-	departure departure
+	exitWaits exitWaits
 	rest      supervise.Rest // what happens to leftover processes without --all
 	granted   time.Time
 
 	hasQuorumWait  bool   // --quorum-wait is above 0
 	mustReportSkip bool   // a skip is printed in spite of --quiet and an exit code of 0
-	zoneTrouble    string // why the guessed zone has dropped this start; likewise printed
+	wrongZoneNote  string // why the guessed zone has dropped this start; likewise printed
 }
 
 // check validates the flags and fills in defaults, before anything is locked.
@@ -119,7 +119,7 @@ func (c *runCmd) Run(a *app) error {
 	s := supervise.Start(a.ctx, a.asyncStderr, a.stderr)
 	defer s.Close()
 	c.renewals = newRenewals(time.Duration(c.Grace))
-	c.departure = newDeparture(a)
+	c.exitWaits = newExitWaits(a)
 	nodes, err := c.supervisedNodes(a, s)
 	if err != nil {
 		return c.exitWith(a, err)
@@ -129,23 +129,23 @@ func (c *runCmd) Run(a *app) error {
 
 // runOn acquires the lock on nodes, and runs the command.
 func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) error {
-	log := &deferredLog{w: a.logOutput(), open: !c.shouldDeferLog(), quiet: c.Quiet}
+	log := &deferredLog{w: a.logOutput(), passThrough: !c.shouldDeferLog(), quiet: c.Quiet}
 	l, err := redlock.New(nodes, append(a.options(), c.renewals.hook(), redlock.WithLogger(logTo(log)))...)
 	if err != nil {
 		return c.exitWith(a, err)
 	}
-	leave := c.prepareLeave(a, l)
-	defer leave()
+	shutDown := c.prepareExit(a, l)
+	defer shutDown()
 	if err := supervise.Startable(a.command[0]); err != nil {
 		return a.startFailure(err)
 	}
 	begin := time.Now()
 	lease, err := c.acquire(a, l, s)
 	if err != nil && a.flags.TTL <= a.flags.MaxTTL {
-		context.AfterFunc(s.Context(), c.departure.hurry) // no release needs time, so any signal ends the waits at once
+		context.AfterFunc(s.Context(), c.exitWaits.abort) // no release needs time, so any signal ends the waits at once
 	}
 	if err != nil && failureOf(err).Status == exitHeld {
-		c.zoneTrouble = c.explainZone(a, l, begin, err)
+		c.wrongZoneNote = c.explainZone(a, l, begin, err)
 	} else {
 		log.flush()
 	}
@@ -161,13 +161,13 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 	}
 	c.logGrant(a, lease, begin)
 	end, err := s.Run(c.commandFor(a, lease, held))
-	c.departure.listen()
+	c.exitWaits.listen()
 	release()
 	if err != nil {
 		c.withdraw(a, l, lease)
 		return c.exitWith(a, a.startFailure(err))
 	}
-	return c.finish(a, lease, end, leave)
+	return c.finish(a, lease, end, shutDown)
 }
 
 // supervisedNodes returns the nodes of run and elect, and chooses the prefix. A signal ends the wait for a file or for
@@ -195,10 +195,10 @@ func (c *runCmd) exitWith(a *app, err error) error {
 	f := failureOf(err)
 	switch f.Status {
 	case exitHeld:
-		alarming := c.skipped(&f, err)
+		alarming := c.classifySkip(&f, err)
 		switch {
-		case c.zoneTrouble != "":
-			f.Text += "; " + c.zoneTrouble
+		case c.wrongZoneNote != "":
+			f.Text += "; " + c.wrongZoneNote
 		case c.mustReportSkip || a.flags.JSON:
 		case c.Quiet, f.Status == exitOK && !alarming:
 			return exitError(f.Status) // silent, like flock -n
@@ -333,8 +333,8 @@ func (c *runCmd) rules() supervise.Rules {
 // withdraw removes the run record of a command that was not started, and releases the lock immediately, even with
 // --hold-at-least, since another host may be able to run the command. Unmark comes first because it needs the lock.
 func (c *runCmd) withdraw(a *app, l *redlock.Locker, lease *redlock.Lease) {
-	c.departure.listen()
-	defer c.departure.stopListening()
+	c.exitWaits.listen()
+	defer c.exitWaits.stopListening()
 
 	if err := lease.Unmark(a.ctx); err != nil {
 		fmt.Fprintln(a.stderr, "redlock: notice: the command was not started, but its run may stay recorded, so other hosts may skip it:", err)
@@ -359,7 +359,7 @@ func (a *app) startFailure(err error) error {
 }
 
 // finish records the outcome, releases the lock, and returns the command's exit code or the loss of the lease.
-func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End, leave func() (isFreed bool)) error {
+func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End, shutDown func() (isFreed bool)) error {
 	lost := c.renewals.lossOf(lease, end)
 	if end.Finished { // the loss stopped nothing, so Release decides whether the lock was held throughout
 		lost = nil
@@ -376,12 +376,12 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End, leave 
 		c.logRelease(a, lease, end)
 	}
 	outlastedMaxHold := atMaxHold(err) && time.Now().Before(lease.Until()) // the key lasts until then, so nobody else held the lock
-	isFreed := leave()
+	isFreed := shutDown()
 	switch {
 	case lost != nil:
 		return c.exitWith(a, lost)
 	case outlastedMaxHold:
-	case wasHeld && c.departure.hasCutShort(err):
+	case wasHeld && c.exitWaits.hasCutShort(err):
 		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the lock could not be released and expires with its TTL: a signal has ended the wait for the servers")
 	case wasHeld && c.isJob() && hasExpired(err):
 		text := fmt.Sprintf("the command ended with %v while it held %q; the lease expired only afterwards, during the wait to record that", end, c.Name)

@@ -85,8 +85,8 @@ func TestRun_SignalsAreForwarded(t *testing.T) {
 	require.Equal(t, 143, wait())
 }
 
-// zombie says whether a process has ended and only its parent has not noticed.
-func zombie(pid int) bool {
+// hasExited says whether a process has ended and only its parent has not noticed.
+func hasExited(pid int) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	return err != nil || strings.Contains(string(stat), ") Z ")
 }
@@ -215,7 +215,7 @@ func TestRun_AKilledRunnerIsFreedByItsTTL(t *testing.T) {
 	require.NoError(t, cmd.Process.Kill())
 	_ = cmd.Wait()
 	for i, pid := range pids {
-		require.Eventually(t, func() bool { return zombie(pid) }, waitFor, tick, "process %d", i)
+		require.Eventually(t, func() bool { return hasExited(pid) }, waitFor, tick, "process %d", i)
 	}
 	if !testmain.Short(t) {
 		f.free(t) // by the TTL
@@ -231,7 +231,7 @@ func TestRunStopsTheCommandWhenTheLeaseIsLost(t *testing.T) {
 		s.Stop()
 	}
 	require.Equal(t, 70, wait())
-	require.True(t, zombie(child))
+	require.True(t, hasExited(child))
 	for _, s := range f.servers[:2] {
 		s.Cont()
 	}

@@ -12,19 +12,19 @@ import (
 
 // screen is a terminal in full-screen mode.
 type screen struct {
-	out  *os.File
-	keys int // the descriptor of the terminal's input, which is in raw mode; -1 for none
-	was  *term.State
+	out        *os.File
+	keys       int // the descriptor of the terminal's input, which is in raw mode; -1 for none
+	savedState *term.State
 }
 
 const (
-	enterScreen = "\x1b[?1049h\x1b[?25l\x1b[?7l" // alternate buffer, no cursor, no wrapping
-	leaveScreen = "\x1b[?7h\x1b[?25h\x1b[?1049l"
-	top         = "\x1b[H"
-	restOfLine  = "\x1b[K"
-	restBelow   = "\x1b[J"
-	bold        = "\x1b[1m"
-	plain       = "\x1b[m"
+	enterScreen     = "\x1b[?1049h\x1b[?25l\x1b[?7l" // alternate buffer, no cursor, no wrapping
+	leaveScreen     = "\x1b[?7h\x1b[?25h\x1b[?1049l"
+	cursorHome      = "\x1b[H"
+	eraseRestOfLine = "\x1b[K"
+	eraseBelow      = "\x1b[J"
+	bold            = "\x1b[1m"
+	plain           = "\x1b[m"
 )
 
 // openScreen switches the standard output to full-screen mode. It returns a nil screen if the output is not a terminal
@@ -38,9 +38,9 @@ func (a *app) openScreen(ctx context.Context) (*screen, context.Context) {
 	}
 	s := &screen{out: out, keys: -1}
 	if in, ok := a.stdin.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
-		if was, err := term.MakeRaw(int(in.Fd())); err == nil {
+		if savedState, err := term.MakeRaw(int(in.Fd())); err == nil {
 			s.keys = int(in.Fd())
-			s.was = was
+			s.savedState = savedState
 			keyed, quit := context.WithCancelCause(ctx)
 			ctx = keyed
 			go func() { quit(untilQuit(in)) }()
@@ -69,7 +69,7 @@ func (s *screen) close() {
 	}
 	fmt.Fprint(s.out, leaveScreen)
 	if s.keys >= 0 {
-		_ = term.Restore(s.keys, s.was)
+		_ = term.Restore(s.keys, s.savedState)
 	}
 }
 
@@ -89,7 +89,7 @@ func frame(lines []string, width, height int) string {
 		lines = append(lines[:height-1:height-1], fmt.Sprintf("… and %d more", more))
 	}
 	var b strings.Builder
-	b.WriteString(top)
+	b.WriteString(cursorHome)
 	for i, line := range lines {
 		line = shorten(escape(line), width)
 		full := textWidth(line) == width
@@ -100,11 +100,11 @@ func frame(lines []string, width, height int) string {
 		}
 		b.WriteString(line)
 		if !full { // in a full line the cursor stays on the last character, which would be erased
-			b.WriteString(restOfLine)
+			b.WriteString(eraseRestOfLine)
 		}
 	}
 	if len(lines) < height {
-		b.WriteString("\r\n" + restBelow)
+		b.WriteString("\r\n" + eraseBelow)
 	}
 	return b.String()
 }

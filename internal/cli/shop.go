@@ -51,8 +51,8 @@ func newShop(c *demoCmd) *shop {
 
 func (s *shop) sold() int { return int(s.total.Load()) }
 
-// think is the time between reading the stock and writing it.
-const think = time.Millisecond
+// saleDuration is the time between reading the stock and writing it.
+const saleDuration = time.Millisecond
 
 // sell is the critical section: check, then act.
 func (s *shop) sell(product int) {
@@ -65,7 +65,7 @@ func (s *shop) sell(product int) {
 	if left <= 0 {
 		return
 	}
-	t := time.NewTimer(think)
+	t := time.NewTimer(saleDuration)
 	<-t.C
 	s.stock[product].Store(left - 1)
 	s.total.Add(1)
@@ -78,13 +78,13 @@ func (s *shop) sell(product int) {
 // sellUnlocked runs the sale with only a local mutex in each server. The servers start together, so their first buyers
 // overlap between the two steps, and the sale always oversells.
 func (s *shop) sellUnlocked() {
-	var meet, all sync.WaitGroup
-	meet.Add(demoServers)
+	var ready, all sync.WaitGroup
+	ready.Add(demoServers)
 	for server := range demoServers {
 		all.Go(func() {
 			var mu sync.Mutex // one per server, so it does not exclude the other servers
-			meet.Done()
-			meet.Wait()
+			ready.Done()
+			ready.Wait()
 			for i, product := range s.buyers {
 				if i%demoServers == server {
 					mu.Lock()

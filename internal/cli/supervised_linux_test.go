@@ -71,9 +71,9 @@ func TestAScriptWithoutAnInterpreterInTheWorkingDirectory(t *testing.T) {
 	require.Equal(t, "ran a b\n", string(out))
 }
 
-// lose starts a command that prints a line when it is ready, and takes its lease away then. It
+// runAndBreakLease starts a command that prints a line when it is ready, and takes its lease away then. It
 // returns the number in that line, what came after it, and the errors.
-func lose(t *testing.T, f *fleet, cmd *exec.Cmd) (number int, out, errs string) {
+func runAndBreakLease(t *testing.T, f *fleet, cmd *exec.Cmd) (number int, out, errs string) {
 	t.Helper()
 	var printed, said func() string
 	cmd.Stdout, printed = streamFile(t)
@@ -114,15 +114,15 @@ func TestTheEndReachesAllOfTheCommand(t *testing.T) {
 	require.NoError(t, err)
 	ssh := filepath.Join(t.TempDir(), "ssh")
 	require.NoError(t, os.Symlink(sleep, ssh))
-	pid, out, errs := lose(t, f, process(t, f.env, "run", "--grace", "1s", "job", "--", script(t, "trap 'echo cleaned; exit' TERM\n"+ssh+" 100 &\n"+
+	pid, out, errs := runAndBreakLease(t, f, process(t, f.env, "run", "--grace", "1s", "job", "--", script(t, "trap 'echo cleaned; exit' TERM\n"+ssh+" 100 &\n"+
 		"setsid sh -c 'trap \"\" TERM; echo $$; while :; do sleep 0.01; done' &\nkill -STOP $$; while :; do sleep 0.01; done")))
 	require.Equal(t, "cleaned\n", out, errs)
-	require.True(t, zombie(pid), "it goes on without the lock")
+	require.True(t, hasExited(pid), "it goes on without the lock")
 	require.Contains(t, errs, "ssh was stopped with the lease, but work that it started elsewhere may continue")
 }
 
-// programsForAll copies redlock and some other programs into a directory that the user nobody may enter.
-func programsForAll(t *testing.T, programs ...string) (dir string) {
+// copyProgramsForAllUsers copies redlock and some other programs into a directory that the user nobody may enter.
+func copyProgramsForAllUsers(t *testing.T, programs ...string) (dir string) {
 	t.Helper()
 	if os.Geteuid() != 0 {
 		testmain.Need(t, errors.New("needs root"))
@@ -147,13 +147,13 @@ func programsForAll(t *testing.T, programs ...string) (dir string) {
 func TestWhatCannotBeKilledIsTold(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
-	dir := programsForAll(t, "setpriv")
+	dir := copyProgramsForAllUsers(t, "setpriv")
 	f := midFleet(t)
 	require.NoError(t, os.Chmod(filepath.Join(dir, "setpriv"), 0o755|os.ModeSetuid)) // in place of sudo
 	cmd := process(t, f.env, "run", "job", "--", filepath.Join(dir, "setpriv"), "--reuid=0", "sh", "-c", "echo $$; exec sleep 100")
 	cmd.Path, cmd.Dir = filepath.Join(dir, "redlock"), "/"
 	cmd.SysProcAttr.Credential = &syscall.Credential{Uid: 65534, Gid: 65534}
-	pid, _, errs := lose(t, f, cmd)
+	pid, _, errs := runAndBreakLease(t, f, cmd)
 	require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
 	require.Contains(t, errs, fmt.Sprintf("STILL RUNNING WITHOUT THE LOCK: sleep (pid %d, owned by root)", pid))
 }

@@ -41,15 +41,15 @@ func (a *app) demoTestbed(c *demoCmd) (*testbed, error) {
 // memTestbed returns n in-memory nodes.
 func memTestbed(n int) *testbed {
 	var mems []*memnode.Node
-	f := &testbed{kind: "nodes in memory", prefix: "demo:", killed: "was killed", forgot: "forgot everything", close: func() {}}
+	bed := &testbed{kind: "nodes in memory", prefix: "demo:", killed: "was killed", forgot: "forgot everything", close: func() {}}
 	for i := range n {
 		m := memnode.New(fmt.Sprint("node", i+1), nil)
 		mems = append(mems, m)
-		f.nodes = append(f.nodes, redlock.NodeOver(m.Dialer()))
+		bed.nodes = append(bed.nodes, redlock.NodeOver(m.Dialer()))
 	}
-	f.kill = func(_ context.Context, i int) error { mems[i].Kill(); return nil }
-	f.forget = func(_ context.Context, i int) error { mems[i].Forget(); return nil }
-	return f
+	bed.kill = func(_ context.Context, i int) error { mems[i].Kill(); return nil }
+	bed.forget = func(_ context.Context, i int) error { mems[i].Forget(); return nil }
+	return bed
 }
 
 // redisTestbed starts n redis-servers.
@@ -58,37 +58,37 @@ func redisTestbed(ctx context.Context, n int) (*testbed, error) {
 	if err != nil {
 		return nil, err
 	}
-	f := &testbed{kind: "redis-servers", prefix: "demo:", killed: "was killed (SIGKILL)", forgot: "was restarted empty"}
+	bed := &testbed{kind: "redis-servers", prefix: "demo:", killed: "was killed (SIGKILL)", forgot: "was restarted empty"}
 	for _, s := range servers {
-		f.nodes = append(f.nodes, redlock.Master(&redis.Options{Addr: s.Addr()}))
+		bed.nodes = append(bed.nodes, redlock.Master(&redis.Options{Addr: s.Addr()}))
 	}
-	f.kill = func(_ context.Context, i int) error { servers[i].Kill(); return nil }
-	f.forget = func(ctx context.Context, i int) error { return servers[i].Restart(ctx, true) }
-	f.close = func() {
+	bed.kill = func(_ context.Context, i int) error { servers[i].Kill(); return nil }
+	bed.forget = func(ctx context.Context, i int) error { return servers[i].Restart(ctx, true) }
+	bed.close = func() {
 		for _, s := range servers {
 			_ = s.Close()
 		}
 	}
-	return f, nil
+	return bed, nil
 }
 
 // userTestbed uses the user's nodes without stopping, flushing or reconfiguring any of them. Its kill cuts only the
 // demo's own connections, and its forget deletes only the demo's own keys and seal.
 func (a *app) userTestbed() (*testbed, error) {
-	theirs, err := config.AwaitFiles(a.ctx, a.nodes)
+	userNodes, err := config.AwaitFiles(a.ctx, a.nodes)
 	if err != nil {
 		return nil, err
 	}
-	if len(theirs) < 3 {
-		return nil, &usageError{fmt.Sprintf("the demo disconnects one node and erases another, so it needs at least 3 nodes, not %d", len(theirs))}
+	if len(userNodes) < 3 {
+		return nil, &usageError{fmt.Sprintf("the demo disconnects one node and erases another, so it needs at least 3 nodes, not %d", len(userNodes))}
 	}
-	f := &testbed{
+	bed := &testbed{
 		kind: "nodes of yours", prefix: "demo-" + uuid.NewString()[:8] + ":",
 		killed: "was cut off (by a gate of the demo's own)", forgot: "forgot the demo's keys and seal",
 	}
 	var gates []*gate
 	var clients []*redis.Client
-	for _, n := range theirs {
+	for _, n := range userNodes {
 		opt, ok := n.Options()
 		if !ok {
 			return nil, &usageError{"the demo needs independent Redis masters, not Sentinel groups or a Cluster; without --nodes and REDLOCK_NODES it needs no server"}
@@ -98,12 +98,12 @@ func (a *app) userTestbed() (*testbed, error) {
 		clients = append(clients, redis.NewClient(opt))
 		through := *opt
 		through.Dialer = g.dial
-		f.nodes = append(f.nodes, redlock.Master(&through))
+		bed.nodes = append(bed.nodes, redlock.Master(&through))
 	}
-	f.kill = func(_ context.Context, i int) error { gates[i].shut(); return nil }
-	f.forget = func(ctx context.Context, i int) error { return removeKeys(ctx, clients[i], f.prefix) }
-	f.close = func() { a.cleanUp(clients, f.prefix) }
-	return f, nil
+	bed.kill = func(_ context.Context, i int) error { gates[i].shut(); return nil }
+	bed.forget = func(ctx context.Context, i int) error { return removeKeys(ctx, clients[i], bed.prefix) }
+	bed.close = func() { a.cleanUp(clients, bed.prefix) }
+	return bed, nil
 }
 
 // cleanUp removes the demo's keys, and closes the clients. Each node gets its own deadline, since the nodes are cleaned
@@ -138,10 +138,10 @@ func removeKeys(ctx context.Context, c *redis.Client, prefix string) error {
 // gate is a dialer that simulates the failure of a node. Once shut, it closes its open connections and refuses new
 // ones. The server is not otherwise affected.
 type gate struct {
-	open func(context.Context, string, string) (net.Conn, error)
-	mu   sync.Mutex
-	out  bool
-	live []net.Conn
+	open   func(context.Context, string, string) (net.Conn, error)
+	mu     sync.Mutex
+	isShut bool
+	live   []net.Conn
 }
 
 func newGate(opt *redis.Options) *gate {
@@ -156,9 +156,9 @@ var errShut = errors.New("connection refused by the demo's gate")
 
 func (g *gate) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	g.mu.Lock()
-	out := g.out
+	isShut := g.isShut
 	g.mu.Unlock()
-	if out {
+	if isShut {
 		return nil, errShut
 	}
 	c, err := g.open(ctx, network, addr)
@@ -167,7 +167,7 @@ func (g *gate) dial(ctx context.Context, network, addr string) (net.Conn, error)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if g.out {
+	if g.isShut {
 		_ = c.Close()
 		return nil, errShut
 	}
@@ -178,7 +178,7 @@ func (g *gate) dial(ctx context.Context, network, addr string) (net.Conn, error)
 func (g *gate) shut() {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.out = true
+	g.isShut = true
 	for _, c := range g.live {
 		_ = c.Close()
 	}

@@ -31,8 +31,8 @@ type snapshot struct {
 	nodes      votes
 	isReadable bool     // a quorum shows which locks are held, as nodes do that refuse only writes
 	untested   []string // the nodes on which this user may not write
-	fresh      int      // the number of holders that the previous poll did not show
-	grants     float64  // fresh per second since the previous poll; -1 for the first poll, or if err is set
+	newHolders int      // the number of holders that the previous poll did not show
+	grants     float64  // newHolders per second since the previous poll; -1 for the first poll, or if err is set
 	err        error
 }
 
@@ -99,7 +99,7 @@ func (c *topCmd) Run(a *app) error {
 
 		foundNothing := now.err == nil && now.isReadable && len(now.locks) == 0
 		if i == 1 && foundNothing {
-			if err := c.refuseStray("pattern", c.Pattern); err != nil {
+			if err := c.refuseControlCharacters("pattern", c.Pattern); err != nil {
 				return err
 			}
 		}
@@ -145,7 +145,7 @@ func (c *topCmd) poll(ctx context.Context, l *redlock.Locker, seen *grantCounter
 	}
 	now.err = err
 	if err == nil {
-		now.fresh, now.grants = seen.next(now.locks, now.at)
+		now.newHolders, now.grants = seen.next(now.locks, now.at)
 	}
 	slices.SortStableFunc(now.locks, func(a, b redlock.Status) int { return cmp.Compare(callers(b), callers(a)) })
 	return now
@@ -159,7 +159,7 @@ type grantCounter struct {
 
 // next returns the number of tokens that are new since the previous poll, and their rate, which is -1 at the first
 // poll. The rate is a lower bound on grants, since a poll misses holders that have come and gone.
-func (g *grantCounter) next(held []redlock.Status, at time.Time) (fresh int, perSecond float64) {
+func (g *grantCounter) next(held []redlock.Status, at time.Time) (newHolders int, perSecond float64) {
 	last := *g
 	*g = grantCounter{at, make(map[string]bool)}
 	for _, s := range held {
@@ -167,7 +167,7 @@ func (g *grantCounter) next(held []redlock.Status, at time.Time) (fresh int, per
 			if token != "" && !g.seen[token] {
 				g.seen[token] = true
 				if !last.seen[token] {
-					fresh++
+					newHolders++
 				}
 			}
 		}
@@ -175,18 +175,18 @@ func (g *grantCounter) next(held []redlock.Status, at time.Time) (fresh int, per
 	if last.seen == nil || !at.After(last.at) {
 		return 0, -1
 	}
-	return fresh, float64(fresh) / at.Sub(last.at).Seconds()
+	return newHolders, float64(newHolders) / at.Sub(last.at).Seconds()
 }
 
-// untestedNote returns the words for k.untested.
-func (k snapshot) untestedNote() string {
-	return "writes were not tested, since this user may not write on " + strings.Join(k.untested, ", ")
+// untestedNote returns the words for snap.untested.
+func (snap snapshot) untestedNote() string {
+	return "writes were not tested, since this user may not write on " + strings.Join(snap.untested, ", ")
 }
 
 // totals counts the held locks, the waiters and their callers. A waiter for several locks counts once.
-func (k snapshot) totals() (held, waiting, callers int) {
+func (snap snapshot) totals() (held, waiting, callers int) {
 	seen := make(map[string]bool)
-	for _, s := range k.locks {
+	for _, s := range snap.locks {
 		if s.Held {
 			held++
 		}
@@ -204,67 +204,67 @@ func (k snapshot) totals() (held, waiting, callers int) {
 }
 
 // printSnapshot prints a snapshot as one line.
-func (a *app) printSnapshot(k snapshot) error {
-	held, waiting, callers := k.totals()
+func (a *app) printSnapshot(snap snapshot) error {
+	held, waiting, callers := snap.totals()
 	if a.flags.JSON {
-		j := snapshotJSON{Time: k.at.UTC(), Voting: k.nodes.count(), Nodes: len(k.nodes), Waiting: waiting, Callers: callers, locksJSON: locksAt(k.locks, k.at)}
-		if k.grants >= 0 {
-			j.Grants = &k.grants
+		j := snapshotJSON{Time: snap.at.UTC(), Voting: snap.nodes.count(), Nodes: len(snap.nodes), Waiting: waiting, Callers: callers, locksJSON: locksAt(snap.locks, snap.at)}
+		if snap.grants >= 0 {
+			j.Grants = &snap.grants
 		}
-		if k.err != nil {
-			j.Error = k.err.Error()
+		if snap.err != nil {
+			j.Error = snap.err.Error()
 		}
-		for _, n := range k.nodes {
+		for _, n := range snap.nodes {
 			if why := whyNoVote(n); why != "" {
 				j.NotVoting = append(j.NotVoting, noVoteJSON{n.Node, why})
 			}
 		}
-		j.WritesNotTested = k.untested
+		j.WritesNotTested = snap.untested
 		return encodeJSON(a.out, j, "")
 	}
-	line := fmt.Sprintf("%s voting=%d/%d", k.at.Format(time.RFC3339), k.nodes.count(), len(k.nodes))
+	line := fmt.Sprintf("%s voting=%d/%d", snap.at.Format(time.RFC3339), snap.nodes.count(), len(snap.nodes))
 	switch {
-	case k.err != nil:
-		line += fmt.Sprintf(" error=%q", k.err)
-	case k.grants < 0:
+	case snap.err != nil:
+		line += fmt.Sprintf(" error=%q", snap.err)
+	case snap.grants < 0:
 		line += fmt.Sprintf(" held=%d waiting=%d callers=%d", held, waiting, callers)
 	default:
-		line += fmt.Sprintf(" held=%d waiting=%d grants/s=%.1f callers=%d", held, waiting, k.grants, callers)
+		line += fmt.Sprintf(" held=%d waiting=%d grants/s=%.1f callers=%d", held, waiting, snap.grants, callers)
 	}
-	if causes := k.nodes.String(); causes != "" {
+	if causes := snap.nodes.String(); causes != "" {
 		line += fmt.Sprintf(" not_voting=%q", causes)
 	}
-	if len(k.untested) > 0 {
-		line += fmt.Sprintf(" note=%q", k.untestedNote())
+	if len(snap.untested) > 0 {
+		line += fmt.Sprintf(" note=%q", snap.untestedNote())
 	}
 	_, err := fmt.Fprintln(a.stdout, line)
 	return err
 }
 
 // lines formats a snapshot for the screen, with the title first.
-func (k snapshot) lines(pattern string, room int) []string {
-	title := fmt.Sprintf("redlock top  %s  %d of %d nodes vote", k.at.Format(time.TimeOnly), k.nodes.count(), len(k.nodes))
+func (snap snapshot) lines(pattern string, room int) []string {
+	title := fmt.Sprintf("redlock top  %s  %d of %d nodes vote", snap.at.Format(time.TimeOnly), snap.nodes.count(), len(snap.nodes))
 	if pattern != "*" {
 		title += "  " + diag.AsText(pattern)
 	}
 	lines := []string{title + "  (q quits)"}
-	if k.err == nil {
-		held, _, callers := k.totals()
+	if snap.err == nil {
+		held, _, callers := snap.totals()
 		figures := fmt.Sprintf("%d held  %d waiting", held, callers)
-		if k.grants >= 0 { // show a count: a rate would be mistaken for the throughput, which may be far higher
-			figures += fmt.Sprintf("  new holders since the last poll: %d", k.fresh)
+		if snap.grants >= 0 { // show a count: a rate would be mistaken for the throughput, which may be far higher
+			figures += fmt.Sprintf("  new holders since the last poll: %d", snap.newHolders)
 		}
 		lines = append(lines, figures)
-		if !k.isReadable && !k.nodes.hasQuorum() {
+		if !snap.isReadable && !snap.nodes.hasQuorum() {
 			lines[1] = tooFewVote
 		}
 	}
-	lines = append(lines, k.nodes.causes()...)
-	if len(k.untested) > 0 {
-		lines = append(lines, k.untestedNote())
+	lines = append(lines, snap.nodes.causes()...)
+	if len(snap.untested) > 0 {
+		lines = append(lines, snap.untestedNote())
 	}
-	if k.err != nil {
-		return append(lines, "", k.err.Error())
+	if snap.err != nil {
+		return append(lines, "", snap.err.Error())
 	}
-	return append(append(lines, ""), lockLines(k.locks, k.at, room)...)
+	return append(append(lines, ""), lockLines(snap.locks, snap.at, room)...)
 }

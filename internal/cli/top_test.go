@@ -102,12 +102,12 @@ func TestTopCountsGrants(t *testing.T) {
 }
 
 func TestTopNamesTheNodesThatDoNotVote(t *testing.T) {
-	k := snapshot{nodes: []redlock.NodeStatus{{Node: "a"}, {Node: "b", Err: errors.New("no\nway")}, {Node: "c", Quarantined: true}}, fresh: 3, grants: 1.5}
+	k := snapshot{nodes: []redlock.NodeStatus{{Node: "a"}, {Node: "b", Err: errors.New("no\nway")}, {Node: "c", Quarantined: true}}, newHolders: 3, grants: 1.5}
 	lines := k.lines("x*", 80)
 	require.Contains(t, lines[0], "1 of 3 nodes vote  x*  (q quits)")
 	require.Less(t, len(lines[0]), 80, "the way out shows on a usual terminal")
 	require.Equal(t, tooFewVote, lines[1])
-	require.Equal(t, "0 held  0 waiting  new holders since the last poll: 3", snapshot{nodes: k.nodes[:1], fresh: 3}.lines("*", 80)[1])
+	require.Equal(t, "0 held  0 waiting  new holders since the last poll: 3", snapshot{nodes: k.nodes[:1], newHolders: 3}.lines("*", 80)[1])
 	require.Equal(t, "b: no\nway", lines[2])
 	require.Contains(t, lines[3], "c: in quarantine")
 	k.err = errors.New("none left")
@@ -118,9 +118,9 @@ func TestTopNamesTheNodesThatDoNotVote(t *testing.T) {
 
 func TestScreenHasRoomForSoMuch(t *testing.T) {
 	text := frame([]string{"title", "äöüäöü", "x", "y", "z"}, 5, 4)
-	require.Equal(t, top+bold+"title"+plain+"\r\näö…öü\r\nx"+restOfLine+"\r\n… …re", text)
-	require.Equal(t, top+bold+`\x1b[J`+plain+"\r\n日本語", frame([]string{"\x1b[J", "日本語"}, 6, 2))
-	require.Equal(t, top+bold+"title"+plain+"\r\n"+restBelow, frame([]string{"title"}, 5, 4))
+	require.Equal(t, cursorHome+bold+"title"+plain+"\r\näö…öü\r\nx"+eraseRestOfLine+"\r\n… …re", text)
+	require.Equal(t, cursorHome+bold+`\x1b[J`+plain+"\r\n日本語", frame([]string{"\x1b[J", "日本語"}, 6, 2))
+	require.Equal(t, cursorHome+bold+"title"+plain+"\r\n"+eraseBelow, frame([]string{"title"}, 5, 4))
 }
 
 func TestTopSealsNothing(t *testing.T) {

@@ -30,8 +30,8 @@ func watchdogOf(t *testing.T, redlock int) (watchdog int) {
 	return watchdog
 }
 
-// launched starts an invocation whose command prints a process number first, and returns that.
-func launched(t *testing.T, cmd *exec.Cmd) (pid int, errs func() string) {
+// startAndReadPID starts an invocation whose command prints a process number first, and returns that.
+func startAndReadPID(t *testing.T, cmd *exec.Cmd) (pid int, errs func() string) {
 	t.Helper()
 	var out func() string
 	cmd.Stdout, out = streamFile(t)
@@ -47,37 +47,37 @@ func launched(t *testing.T, cmd *exec.Cmd) (pid int, errs func() string) {
 	return pid, errs
 }
 
-// hermit is a process with a session of its own and no environment, as su - makes one.
-const hermit = "env -i setsid /bin/sh -c 'echo $$; exec sleep 100' &\n"
+// detachedSleep is a process with a session of its own and no environment, as su - makes one.
+const detachedSleep = "env -i setsid /bin/sh -c 'echo $$; exec sleep 100' &\n"
 
 func TestWhicheverOfOurProcessesDiesTheOtherKillsTheJob(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
-	cmd := process(t, f.env, "run", "a", "--", script(t, hermit+"wait"))
-	pid, _ := launched(t, cmd)
+	cmd := process(t, f.env, "run", "a", "--", script(t, detachedSleep+"wait"))
+	pid, _ := startAndReadPID(t, cmd)
 	require.NoError(t, cmd.Process.Kill())
-	require.Eventually(t, func() bool { return zombie(pid) }, waitFor, tick)
+	require.Eventually(t, func() bool { return hasExited(pid) }, waitFor, tick)
 
 	// redlock inherits a child through exec, which is not the job's.
 	file := filepath.Join(t.TempDir(), "pid")
-	cmd = process(t, f.env, "run", "b", "--", script(t, hermit+"wait"))
+	cmd = process(t, f.env, "run", "b", "--", script(t, detachedSleep+"wait"))
 	cmd.Path = script(t, "sleep 100 & echo $! >"+file+"\nexec "+os.Args[0]+` "$@"`)
-	pid, errs := launched(t, cmd)
+	pid, errs := startAndReadPID(t, cmd)
 	text, err := os.ReadFile(file)
 	require.NoError(t, err)
-	var stranger int
-	_, err = fmt.Sscan(string(text), &stranger)
+	var inheritedChild int
+	_, err = fmt.Sscan(string(text), &inheritedChild)
 	require.NoError(t, err)
 	for child := range childrenOf(t, cmd.Process.Pid) {
-		if child != stranger {
+		if child != inheritedChild {
 			require.NoError(t, syscall.Kill(child, syscall.SIGKILL))
 		}
 	}
 	_ = cmd.Wait()
-	require.False(t, zombie(stranger))
-	require.NoError(t, syscall.Kill(stranger, syscall.SIGKILL))
+	require.False(t, hasExited(inheritedChild))
+	require.NoError(t, syscall.Kill(inheritedChild, syscall.SIGKILL))
 	require.Equal(t, 137, cmd.ProcessState.ExitCode())
-	require.True(t, zombie(pid))
+	require.True(t, hasExited(pid))
 	require.Contains(t, errs(), "watchdog was killed")
 }
 
@@ -93,10 +93,10 @@ func TestTheLockOutlastsAServiceThatIsToldToStop(t *testing.T) {
 	f := longFleet(t)
 	for _, verb := range []string{"run", "elect"} {
 		cmd := process(t, f.env, verb, "--stop-timeout", "200ms", "job", "--", script(t, "(trap '' TERM; echo $BASHPID; exec sleep 100); :"))
-		pid, errs := launched(t, cmd)
+		pid, errs := startAndReadPID(t, cmd)
 		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 		_ = cmd.Wait()
-		require.True(t, zombie(pid), verb)
+		require.True(t, hasExited(pid), verb)
 		require.Contains(t, errs(), "--stop-timeout 200ms, so they are killed")
 	}
 }
@@ -107,10 +107,10 @@ func TestTermSparesADaemonOfRunButNotOfElect(t *testing.T) {
 	f := longFleet(t)
 	for verb, spared := range map[string]bool{"run": true, "elect": false} {
 		cmd := process(t, f.env, verb, "job", "--", script(t, "echo $(setsid sh -c 'echo $$; exec sleep 100 >&-' &); exec sleep 100"))
-		pid, _ := launched(t, cmd)
+		pid, _ := startAndReadPID(t, cmd)
 		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 		_ = cmd.Wait()
-		require.Equal(t, spared, !zombie(pid), verb)
+		require.Equal(t, spared, !hasExited(pid), verb)
 		if spared {
 			require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
 		}
@@ -143,9 +143,9 @@ func TestAStoppedWatchdogIsWoken(t *testing.T) {
 			}
 			cmd := process(t, f.env, "run", name, "--", script(t, "kill -STOP $PPID; echo $$; exec sleep 100"))
 			cmd.Path = script(t, "exec "+wrapper+" "+os.Args[0]+` "$@"`)
-			pid, _ := launched(t, cmd)
+			pid, _ := startAndReadPID(t, cmd)
 			require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
-			require.Eventually(t, func() bool { return zombie(pid) }, waitFor, tick)
+			require.Eventually(t, func() bool { return hasExited(pid) }, waitFor, tick)
 		})
 	}
 }
@@ -171,9 +171,9 @@ func TestCtrlZAfterTheCommandStopsNothing(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	cmd := process(t, longFleet(t).env, "run", "--all", "job", "--", script(t, "(while [ -e /proc/$$ ]; do sleep 0.01; done; echo 1; sleep 1) &"))
-	launched(t, cmd)
+	startAndReadPID(t, cmd)
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTSTP))
-	require.Eventually(t, func() bool { return zombie(cmd.Process.Pid) }, waitFor, tick)
+	require.Eventually(t, func() bool { return hasExited(cmd.Process.Pid) }, waitFor, tick)
 }
 
 // holdByDebugger stops every thread of a process as a debugger does, so that no CONT wakes it, until release is called.
@@ -223,8 +223,8 @@ func TestTheJobEndsWithTheLeaseThoughADebuggerHoldsTheWatchdog(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := midFleet(t)
-	cmd := process(t, f.env, "run", "job", "--", script(t, hermit+"wait"))
-	pid, errs := launched(t, cmd)
+	cmd := process(t, f.env, "run", "job", "--", script(t, detachedSleep+"wait"))
+	pid, errs := startAndReadPID(t, cmd)
 	watchdog := watchdogOf(t, cmd.Process.Pid)
 	require.Eventually(t, func() bool {
 		group, _ := syscall.Getpgid(watchdog)
@@ -234,7 +234,7 @@ func TestTheJobEndsWithTheLeaseThoughADebuggerHoldsTheWatchdog(t *testing.T) {
 	for _, s := range f.servers {
 		require.NoError(t, s.Close())
 	}
-	require.Eventually(t, func() bool { return zombie(pid) }, waitFor, tick)
+	require.Eventually(t, func() bool { return hasExited(pid) }, waitFor, tick)
 	release()
 	_ = cmd.Wait()
 	require.Equal(t, exitLost, cmd.ProcessState.ExitCode(), errs())
@@ -272,14 +272,14 @@ func TestAHiddenProcessEndsWithTheLease(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	needNamespaces(t)
-	dir := programsForAll(t, "setpriv", "bash")
+	dir := copyProgramsForAllUsers(t, "setpriv", "bash")
 	require.NoError(t, os.Chmod(dir+"/bash", 0o711))
 	f := midFleet(t)
 	cmd := process(t, f.env, "run", "job", "--", "sh", "-c", "setsid "+dir+"/bash -c 'echo $$; while sleep 0.1; do :; done' & wait")
 	cmd.Dir = "/"
 	cmd.Path = script(t, `exec unshare -m sh -c 'mount -t proc -o hidepid=2 proc /proc && exec setpriv --reuid=65534 --regid=65534 --clear-groups "$0" "$@"' `+dir+`/redlock "$@"`)
-	pid, _, errs := lose(t, f, cmd)
-	if !zombie(pid) {
+	pid, _, errs := runAndBreakLease(t, f, cmd)
+	if !hasExited(pid) {
 		require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
 		t.Fatal("the hidden process outlived the lease: ", errs)
 	}
@@ -288,7 +288,7 @@ func TestAHiddenProcessEndsWithTheLease(t *testing.T) {
 func TestAStoppedRestIsNoSuccess(t *testing.T) {
 	t.Parallel()
 	cmd := process(t, longFleet(t).env, "run", "--all", "job", "--", script(t, "(while [ -e /proc/$$ ]; do sleep 0.01; done; echo 1; exec sleep 100) &"))
-	launched(t, cmd)
+	startAndReadPID(t, cmd)
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 	_ = cmd.Wait()
 	require.Equal(t, 143, cmd.ProcessState.ExitCode())

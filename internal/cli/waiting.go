@@ -36,7 +36,7 @@ func (a *app) explainWait(l *redlock.Locker, name, label string, tell func(redlo
 			}
 		}
 
-		status, ok := inspectRival(ctx, l, name, label, begin)
+		status, ok := inspectOtherHolder(ctx, l, name, label, begin)
 		if !ok {
 			return
 		}
@@ -51,10 +51,10 @@ func (a *app) explainWait(l *redlock.Locker, name, label string, tell func(redlo
 	}
 }
 
-// inspectRival returns the lock's status, unless ctx ends or the read fails. Slow nodes may show this process's own
+// inspectOtherHolder returns the lock's status, unless ctx ends or the read fails. Slow nodes may show this process's own
 // attempt as the holder. Other processes may have the same label, so such a holder counts only if a later read still
 // finds it.
-func inspectRival(ctx context.Context, l *redlock.Locker, name, label string, begin time.Time) (redlock.Status, bool) {
+func inspectOtherHolder(ctx context.Context, l *redlock.Locker, name, label string, begin time.Time) (redlock.Status, bool) {
 	var earlier redlock.Status
 	for {
 		s, err := l.Inspect(ctx, name)

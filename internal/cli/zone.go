@@ -68,8 +68,8 @@ func (g *guess) describe() string {
 	return fmt.Sprintf("the schedule counts in the time zone %s, because of $%s", name, g.variable)
 }
 
-// rivals returns the other zones in which a scheduler on this host is likely to count.
-func (g *guess) rivals(a *app) (zones []*time.Location) {
+// otherLikelyZones returns the other zones in which a scheduler on this host is likely to count.
+func (g *guess) otherLikelyZones(a *app) (zones []*time.Location) {
 	if g.variable == "" {
 		return nil
 	}
@@ -112,7 +112,7 @@ func (c *runCmd) explainZone(a *app, l *redlock.Locker, start time.Time, skip er
 	for _, r := range job.Runs {
 		runs = append(runs, crontab.Run{Start: r.Start, Missed: r.Missed > 0})
 	}
-	other := crontab.OtherZone(c.Schedule, c.guess.zone, c.guess.rivals(a), start, runs)
+	other := crontab.OtherZone(c.Schedule, c.guess.zone, c.guess.otherLikelyZones(a), start, runs)
 	switch {
 	case other == nil:
 		return ""
