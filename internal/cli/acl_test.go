@@ -57,7 +57,7 @@ func TestCommands_NeedOnlyThePrintedPermissions(t *testing.T) {
 	}
 }
 
-func TestACLPrintsNoLineThatCannotWork(t *testing.T) {
+func TestACL_RefusesAnInvalidUserOrPrefix(t *testing.T) {
 	for _, c := range []struct{ flags, says string }{
 		{"--user=", "--user"},
 		{"--user=a b", "--user"},
@@ -85,7 +85,7 @@ func TestACLOfASentinelIsTheSameForEveryVersion(t *testing.T) {
 	require.Contains(t, r.err, "6.2 or newer")
 }
 
-func TestTheAdviceForTheEmptyPrefixServesTheCommand(t *testing.T) {
+func TestCheck_AdvisesSufficientACLsForTheEmptyPrefix(t *testing.T) {
 	f := longFleet(t)
 	require.Zero(t, call(t, f.env, "--prefix=", "init").code)
 	allow := func(rules string) {

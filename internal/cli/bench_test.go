@@ -19,7 +19,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-func TestBenchOnTheirNodes(t *testing.T) {
+func TestBench_OnTheUsersNodes(t *testing.T) {
 	testmain.Long(t)
 	f := newFleet(t)
 	r := call(t, f.env, "--json", "--nodes", strings.Join(f.addrs(), ","), "--node-timeout", "500ms", "bench", "--for", "1s", "--callers", "8", "--fencing")
@@ -48,7 +48,7 @@ func TestBenchOnTheirNodes(t *testing.T) {
 	}
 }
 
-func TestBenchOnServersOfItsOwn(t *testing.T) {
+func TestBench_SelfHosted(t *testing.T) {
 	testmain.Long(t)
 	newFleet(t) // only to fail or skip where there is no redis-server
 	r := call(t, nil, "bench", "--self-hosted", "3", "--for", "100ms", "--callers", "2")
@@ -57,7 +57,7 @@ func TestBenchOnServersOfItsOwn(t *testing.T) {
 	require.Contains(t, r.out, "hand-over")
 }
 
-func TestBenchRefuses(t *testing.T) {
+func TestBench_RefusesBadFlagsAndDeadNodes(t *testing.T) {
 	testmain.Long(t)
 	for _, args := range [][]string{{}, {"--for", "1ms"}, {"--callers", "0"}, {"--self-hosted", "16"}} {
 		r := call(t, nil, append([]string{"bench"}, args...)...)
@@ -77,7 +77,7 @@ func TestBenchRow(t *testing.T) {
 	require.Equal(t, benchRow{}, row(make([]samples, 2), time.Second))
 }
 
-func TestACallerThatBeginsAfterTheEndIsMeasuredOnce(t *testing.T) {
+func TestBench_MeasuresEachCallerAtLeastOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3))
 		m := &meter{ctx: t.Context()} // a row of no time
@@ -101,7 +101,7 @@ func (d slowDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Co
 	return d.FarDialer.Dial(ctx, timeout)
 }
 
-func TestBenchAtADistance(t *testing.T) {
+func TestBench_WorksWithHighLatency(t *testing.T) {
 	const roundTrip, nodeTimeout = time.Second, 2500 * time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		var nodes []redlock.Node

@@ -37,7 +37,7 @@ func TestAnEmptyPrefixIgnoresADeploymentWithOtherSettings(t *testing.T) {
 	f.exits(t, exitOK, "run", "-n", "job", "--", "true")
 }
 
-func TestAnEmptyPrefixIsNamedWhereItsSealRefuses(t *testing.T) {
+func TestAnEmptyPrefixWarnsOfASealWithOtherSettings(t *testing.T) {
 	t.Parallel()
 	f := prefixedFleet(t, "")
 	f.exits(t, exitOK, "--prefix=", "--max-ttl=1m", "init")

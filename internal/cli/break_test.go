@@ -103,7 +103,7 @@ func TestBreakInAnOutage(t *testing.T) {
 }
 
 // The holder may release its lock, and another acquire it, after break has read it.
-func TestBreakDoesNotClaimWhatItWasRefused(t *testing.T) {
+func TestBreak_ReportsNoReleaseIfTheHolderChanged(t *testing.T) {
 	var errs strings.Builder
 	held := func(token string) redlock.Status {
 		return redlock.Status{Known: true, Held: true, Token: token, Label: "host " + token, Nodes: []redlock.NodeStatus{{Token: token}}}

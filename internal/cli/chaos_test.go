@@ -25,7 +25,7 @@ func requireExpectedResult(t *testing.T, r said) chaos.Result {
 	return out
 }
 
-func TestChaosOnServersOfItsOwn(t *testing.T) {
+func TestChaos_SelfHosted(t *testing.T) {
 	testmain.Long(t)
 	newFleet(t) // only to fail or skip where there is no redis-server
 	page := filepath.Join(t.TempDir(), "chaos.html")
@@ -42,7 +42,7 @@ func TestChaosOnServersOfItsOwn(t *testing.T) {
 	require.Contains(t, string(html), "--self-hosted 5 --for 4s --profile assume --seed 5 --clients 2")
 }
 
-func TestChaosOnTheirNodes(t *testing.T) {
+func TestChaos_OnTheUsersNodes(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	f := newFleet(t)
 	r := run(t, f.env, "--nodes", strings.Join(f.addrs(), ","), "chaos", "--for", "4s", "--clients", "2")
@@ -62,7 +62,7 @@ const holdsForever = `while sleep 0.05; do
 done`
 
 //gotest:campaign
-func TestChaosBeyondIsSeen(t *testing.T) {
+func TestChaos_DetectsViolationsUnderTheBeyondProfile(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	r := run(t, nil, "--json", "chaos", "--self-hosted", "3", "--for", "8s", "--profile", "beyond", "--seed", "1", "--clients", "2",
@@ -72,7 +72,7 @@ func TestChaosBeyondIsSeen(t *testing.T) {
 	require.NotEmpty(t, out.Violations)
 }
 
-func TestChaosHandsTheirCommandOn(t *testing.T) {
+func TestChaos_UsesTheNodeFaultCommandButOmitsItFromTheReplay(t *testing.T) {
 	a, cmd := parse(t, nil, "--nodes", "a:1,b:1,c:1", "chaos", "--allow-node-faults", "docker $REDLOCK_ACTION n$REDLOCK_INDEX")
 	cfg, err := cmd.config(a)
 	require.NoError(t, err)
@@ -87,7 +87,7 @@ func TestChaosHandsTheirCommandOn(t *testing.T) {
 	require.Equal(t, []string{"stop"}, cfg.NodeActions)
 }
 
-func TestChaosStartsThreeOfWhatIsLarge(t *testing.T) {
+func TestChaos_DefaultsToThreeNodesForSentinelAndCluster(t *testing.T) {
 	for args, nodes := range map[string]int{"": 5, "--as sentinel": 3, "--as cluster": 3, "--as cluster --self-hosted 5": 5} {
 		a, cmd := parse(t, nil, append([]string{"chaos"}, strings.Fields(args)...)...)
 		cfg, err := cmd.config(a)
@@ -114,8 +114,8 @@ func TestChaosProgressIsALine(t *testing.T) {
 	require.Contains(t, bar(chaos.Snapshot{Elapsed: time.Hour, For: time.Minute}), strings.Repeat("█", 24), "it may take longer than it was to")
 }
 
-// TestChaosSaysWhatItDidNotMeet: a fault that a run never made shows nothing of it.
-func TestChaosSaysWhatItDidNotMeet(t *testing.T) {
+// TestChaos_ListsFaultsThatFailedOrWereNotInjected: a fault that a run never made shows nothing of it.
+func TestChaos_ListsFaultsThatFailedOrWereNotInjected(t *testing.T) {
 	out := &chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1, chaos.FlushAll: 0, chaos.Delay: 0}}
 	require.Equal(t, "; not injected: delay, flushall", faultNotes(out))
 	require.Empty(t, faultNotes(&chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1}}))
@@ -124,7 +124,7 @@ func TestChaosSaysWhatItDidNotMeet(t *testing.T) {
 	require.Contains(t, faultNotes(&chaos.Result{NoClocks: "no compiler"}), "no compiler")
 }
 
-func TestChaosRefuses(t *testing.T) {
+func TestChaos_RefusesBadFlags(t *testing.T) {
 	for _, args := range [][]string{
 		{"chaos", "--self-hosted=-1"},
 		{"chaos", "--self-hosted", "16"},

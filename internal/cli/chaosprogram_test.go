@@ -32,7 +32,7 @@ func underChaos(t *testing.T, script string, flags ...string) said {
 	return run(t, []string{"TMPDIR=" + t.TempDir()}, append(args, "--", "sh", "-c", script)...)
 }
 
-func TestChaosTellsTheStoryOfAProgramWithoutALock(t *testing.T) {
+func TestChaos_ReportsTwoHoldersForAProgramWithoutALock(t *testing.T) {
 	dir := t.TempDir()
 	page := filepath.Join(dir, "report.html")
 	r := underChaos(t, `echo hello; while `+step+`; do sleep 0.02; done`, "--scenario", "long-work", "--html", page, "--keep", dir)
@@ -107,7 +107,7 @@ func TestChaosPassesNoProgramWithoutEvidence(t *testing.T) {
 	}
 }
 
-func TestChaosKeepsTheTableIfOneScenarioHasTrouble(t *testing.T) {
+func TestChaos_KeepsItsResultsIfTheProgramExitsInOneScenario(t *testing.T) {
 	dir := t.TempDir()
 	page := filepath.Join(dir, "report.html")
 	script := `redis-cli -u redis://$REDLOCK_NODES config get maxmemory-policy | grep lru && exit 3; while ` + step + `; do sleep 0.02; done`
@@ -120,7 +120,7 @@ func TestChaosKeepsTheTableIfOneScenarioHasTrouble(t *testing.T) {
 	require.FileExists(t, filepath.Join(dir, "eviction", "log.txt"))
 }
 
-func TestChaosKeepsTheTableIfTheRandomFaultsHaveTrouble(t *testing.T) {
+func TestChaos_KeepsItsResultsIfTheProgramExitsUnderRandomFaults(t *testing.T) {
 	testmain.Long(t)
 	job := `"` + os.Args[0] + `" run job -- timeout 4 sh -c 'while echo "job $CHAOS_CLIENT.$$" >>"$CHAOS_LOG"; do sleep 0.05; done'; sleep 600`
 	r := underChaos(t, `[ $CHAOS_CLIENT != client3 ] || exit 3; `+job, "--scenario", "crash", "--for", "5s", "--ttl", "4s", "--max-ttl", "4s", "--node-timeout", "1s")
@@ -128,7 +128,7 @@ func TestChaosKeepsTheTableIfTheRandomFaultsHaveTrouble(t *testing.T) {
 	require.Regexp(t, `(?s)crash +no overlap seen.*NOTHING SHOWN: under the random faults, client3 ended`, r.out)
 }
 
-func TestChaosTellsOfOneServerIfAProgramNeverLocks(t *testing.T) {
+func TestChaos_AdvisesASingleServerIfAProgramNeverLocks(t *testing.T) {
 	const advice = "pass --self-hosted 1"
 	require.Contains(t, underChaos(t, "exit 3", "--scenario", "pause", "--self-hosted", "2").err, advice)
 	require.Contains(t, underChaos(t, "exit 3", "--for", "2s", "--self-hosted", "2").err, advice)
@@ -162,7 +162,7 @@ func TestChaosAimsAtALongHold(t *testing.T) {
 }
 
 // A service may exit when it has lost its lock.
-func TestChaosLetsTheHolderGiveUp(t *testing.T) {
+func TestChaos_LetsTheHolderExitAfterAFault(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	job := `timeout 8 sh -c 'while echo "job $CHAOS_CLIENT.$$" >>"$CHAOS_LOG"; do sleep 0.05; done'`
 	r := underChaos(t, `while :; do "`+os.Args[0]+`" run job -- `+job+`; test $? = 124 || exit 9; done`, "--scenario", "cut-off", "--ttl", "4s", "--max-ttl", "4s", "--node-timeout", "1s")
@@ -170,7 +170,7 @@ func TestChaosLetsTheHolderGiveUp(t *testing.T) {
 	require.Contains(t, r.out, "the holder ended after the fault (exit status 9)")
 }
 
-func TestChaosOnTheirServerPrintsNoPassword(t *testing.T) {
+func TestChaos_PrintsNoPasswordOfTheUsersServer(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, server)
 	rights := strings.Replace(call(t, nil, "acl", "--server-version", "7.0").out, "PASSWORD", "S3cr3t/pw", 1)
@@ -212,7 +212,7 @@ func commandArgs(command string) (args []any) {
 	return args
 }
 
-func TestChaosCleansUpAfterItsTerminalOrItsReader(t *testing.T) {
+func TestChaos_CleansUpAfterAHangupOrABrokenPipe(t *testing.T) {
 	testmain.Long(t)
 	for _, isHangup := range []bool{true, false} {
 		server := redistest.Start(t, 1, redisproc.Options{})[0]
@@ -355,7 +355,7 @@ func TestChaosNamesTheRedisThatAFailoverNeeds(t *testing.T) {
 	}
 }
 
-func TestChaosTakesTheKeysOfTheirServerFromTheRequests(t *testing.T) {
+func TestChaos_FindsKeysOnTheUsersServerWithoutScan(t *testing.T) {
 	testmain.Long(t)
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	const script = `redis-cli -u redis://$REDLOCK_NODES acl setuser default -scan

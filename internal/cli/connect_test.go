@@ -11,7 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
-func TestAFirstConnectionIsAdvisedInTheCommandsTerms(t *testing.T) {
+func TestCheck_NamesFlagsAndVariablesInConnectionAdvice(t *testing.T) {
 	t.Parallel()
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	require.NoError(t, redistest.Admin(t, server).ConfigSet(t.Context(), "requirepass", "S3CRET").Err())

@@ -14,7 +14,7 @@ import (
 )
 
 // While nodes give no votes, cron mails from a host that ran the job or failed, and from no other.
-func TestWhoComesTooLateIsSilentInAnOutage(t *testing.T) {
+func TestRun_PrintsNoOutageWarningIfTheJobIsSkipped(t *testing.T) {
 	f := longFleet(t)
 	f.env = append(f.env, "REDLOCK_NODE_TIMEOUT=2s")
 	job := func(name, wait string) said {
@@ -51,7 +51,7 @@ func TestDeferredLogDefersOnlyOutages(t *testing.T) {
 	require.Equal(t, 4, strings.Count(out.String(), "\n"), "each warning has its own line")
 }
 
-func TestDeferredLogDefersTheWholeStoryOfANode(t *testing.T) {
+func TestDeferredLogDefersANodesOutageDataLossAndRecovery(t *testing.T) {
 	var out strings.Builder
 	log := events.NewLog(logTo(&deferredLog{w: &out}), clock.System())
 	c := node.Config{Deployment: &node.Deployment{}}

@@ -48,7 +48,7 @@ func TestDemoSelfHosted(t *testing.T) {
 	requireExactSale(t, call(t, nil, "--json", "demo", "--self-hosted", "5"))
 }
 
-func TestDemoOnTheirNodesLeavesNothing(t *testing.T) {
+func TestDemo_LeavesNoKeysOnTheUsersNodes(t *testing.T) {
 	testmain.Long(t)
 	f := newFleet(t)
 	requireExactSale(t, call(t, f.env, "--json", "--nodes", strings.Join(f.addrs(), ","), "demo"))
@@ -83,7 +83,7 @@ func TestDemoRemovesItsOwnKeysOnly(t *testing.T) {
 }
 
 // The Lockers of the demo reach nodes that answer within --node-timeout, or within its default.
-func TestDemoAtADistance(t *testing.T) {
+func TestDemo_WorksWithHighLatency(t *testing.T) {
 	for timeout, roundTrip := range map[time.Duration]time.Duration{0: 110 * time.Millisecond, 4 * time.Second: time.Second} {
 		synctest.Test(t, func(t *testing.T) {
 			f := &testbed{prefix: "demo:"}
@@ -115,7 +115,7 @@ func (s farServer) ProcessHook(redis.ProcessHook) redis.ProcessHook {
 	}
 }
 
-func TestDemoCleansUpAtADistance(t *testing.T) {
+func TestDemo_CleansUpWithHighLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var clients []*redis.Client
 		for range 5 {

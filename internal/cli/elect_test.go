@@ -67,7 +67,7 @@ func (s *electProcess) code() int {
 
 const leads = "echo $REDLOCK_FENCE\nexec sleep 100"
 
-func TestElectFollowsALeaderThatEnds(t *testing.T) {
+func TestElect_TakesOverWhenTheLeaderExits(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	a := elect(t, f, leads)
@@ -81,7 +81,7 @@ func TestElectFollowsALeaderThatEnds(t *testing.T) {
 	f.free(t)
 }
 
-func TestElectStandsAgainAfterALoss(t *testing.T) {
+func TestElect_CampaignsAgainAfterALoss(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
@@ -131,7 +131,7 @@ func TestElectAWaitEndsWithASignal(t *testing.T) {
 	f.free(t)
 }
 
-func TestElectRefusesBeforeItStands(t *testing.T) {
+func TestElect_RefusesBadInputBeforeItCampaigns(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	for _, args := range [][]string{
@@ -148,7 +148,7 @@ func TestElectRefusesBeforeItStands(t *testing.T) {
 }
 
 // A candidate whose list was retired waits, and says why: it may be the host that was forgotten.
-func TestElectTellsOfARetiredList(t *testing.T) {
+func TestElect_ReportsRetiredNodes(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := midFleet(t)

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAFailureIsAnObjectWhereJSONWasAskedFor(t *testing.T) {
+func TestJSONFlag_PrintsFailuresAsObjects(t *testing.T) {
 	dead := "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3"
 	for _, c := range []struct {
 		args   []string
@@ -34,7 +34,7 @@ func TestAFailureIsAnObjectWhereJSONWasAskedFor(t *testing.T) {
 	}
 }
 
-func TestRunKeepsItsCommandsOutputFreeOfFailures(t *testing.T) {
+func TestRun_PrintsJSONFailuresOnStderr(t *testing.T) {
 	r := call(t, nil, "--json", "--nodes", "127.0.0.1:1", "run", "x", "--wait", "0s", "--exit-no-quorum", "9", "--", "true")
 	require.Equal(t, 9, r.code, r.err)
 	require.Empty(t, r.out)
@@ -44,7 +44,7 @@ func TestRunKeepsItsCommandsOutputFreeOfFailures(t *testing.T) {
 	require.Equal(t, 9, out.Error.Status, "as the process, moved by the flag")
 }
 
-func TestAFlagBeatsAVariable(t *testing.T) {
+func TestChaos_PrefersFlagsToVariablesWhenChoosingServers(t *testing.T) {
 	nodes := "a:1,b:1,c:1"
 	for _, c := range []struct {
 		what   string

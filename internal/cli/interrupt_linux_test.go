@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-func TestChaosEndsWhileNobodyReadsItsPage(t *testing.T) {
+func TestChaos_ASignalEndsABlockedWriteOfTheReport(t *testing.T) {
 	testmain.Long(t)
 	newFleet(t) // only to fail or skip where there is no redis-server
 	pipe := namedPipe(t)

@@ -33,7 +33,7 @@ func TestAResultThatCannotBeWrittenIsAFailure(t *testing.T) {
 }
 
 // Nobody may take a full disk for a free name.
-func TestInspectThatCannotBeWrittenIsUnknown(t *testing.T) {
+func TestInspect_ExitsAsUnknownIfItsOutputFails(t *testing.T) {
 	f := longFleet(t)
 	for _, args := range [][]string{{"inspect", "job"}, {"--json", "inspect", "job"}} {
 		var said bytes.Buffer
@@ -118,7 +118,7 @@ func TestASignalEndsTheWaitForAFile(t *testing.T) {
 }
 
 // Nothing shows that a process waits for the reader of a pipe, so a cancelled context stands in for the signal.
-func TestChaosEndsWhileNobodyOpensItsPage(t *testing.T) {
+func TestChaos_ASignalEndsABlockedOpenOfTheReport(t *testing.T) {
 	pipe := namedPipe(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(&interrupted{syscall.SIGTERM})
@@ -130,7 +130,7 @@ func TestChaosEndsWhileNobodyOpensItsPage(t *testing.T) {
 	require.NoError(t, awaitOutput(ctx, pipe+".html", func() error { return nil }), "a regular file is waited for")
 }
 
-func TestWhyACommandEnded(t *testing.T) {
+func TestOrInterrupted_ReplacesOnlyFailuresAfterASignal(t *testing.T) {
 	ctx, stop := untilSignal(t.Context())
 	defer stop()
 	broken := errors.New("a server ended")

@@ -134,7 +134,7 @@ func (f *fleet) onEachServer(command string) string {
 	return strings.Join(line, "; ")
 }
 
-func TestAnUnrecordedOutcomeIsToldWithItsCause(t *testing.T) {
+func TestRun_ReportsWhyAnOutcomeWasNotRecorded(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	fill := func(f *fleet) string { return f.onEachServer("config set maxmemory 1") }
@@ -186,7 +186,7 @@ func TestNothingAdvisesToRepeatALostRun(t *testing.T) {
 }
 
 // With --rerun a tick is repeated until a run succeeds, and every try is recorded with its cause.
-func TestOutcomes(t *testing.T) {
+func TestRunRerun_RecordsEachOutcomeUntilASuccess(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	schedule, _ := daily()
@@ -232,7 +232,7 @@ func TestOutcomesAtMaxHold(t *testing.T) {
 }
 
 // A command that ended well while redlock stood still is no failure, although the watchdog has sent TERM meanwhile.
-func TestSuccessAtTheEdgeOfTheLease(t *testing.T) {
+func TestRun_SucceedsIfTheCommandEndedWhileRedlockWasSuspended(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f, end := fleetOf(t, "6s", "1s"), filepath.Join(t.TempDir(), "end")
@@ -246,7 +246,7 @@ func TestSuccessAtTheEdgeOfTheLease(t *testing.T) {
 }
 
 // A signal that comes with the grant leaves the period to the next host, and frees the lock also from --hold-at-least.
-func TestGiveBack(t *testing.T) {
+func TestRun_WithdrawsAGrantThatCoincidesWithASignal(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	l := f.locker(t)
@@ -295,7 +295,7 @@ func TestOverdueHolder(t *testing.T) {
 	require.Equal(t, said{}, f.job(t, "true", append(cron, "--max-hold", "1h")...))
 }
 
-func TestOverstay(t *testing.T) {
+func TestWhyOverdue(t *testing.T) {
 	hourly, err := crontab.Parse("@hourly", time.UTC)
 	require.NoError(t, err)
 	noon := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
@@ -321,7 +321,7 @@ func TestOverstay(t *testing.T) {
 }
 
 // Skips that drop a run are printed with exit code 0, and ordinary ones are not.
-func TestAlarmingSkips(t *testing.T) {
+func TestRun_PrintsASkipThatDropsARun(t *testing.T) {
 	for _, c := range []struct {
 		err  error
 		want string

@@ -125,7 +125,7 @@ const (
 	ctrlZ = "\x1a"
 )
 
-func TestTerminalStopAndGoOn(t *testing.T) {
+func TestTerminal_SuspendsAndResumesTheCommand(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	c := newShell(t, f)
@@ -216,7 +216,7 @@ func TestTerminalInterruptEndsTheLoop(t *testing.T) {
 
 // A shell ends its script with a command that died of an interrupt, not with one that had the
 // status of its own (fzf has, on Escape). One whose wrapper was killed leaves it the terminal.
-func TestTerminalTheScriptGoesOn(t *testing.T) {
+func TestTerminal_AScriptContinuesAfterExit130OrAKilledRedlock(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	c := newShell(t, f)
@@ -264,7 +264,7 @@ func TestTerminalInAPipe(t *testing.T) {
 }
 
 // A wrapper that stands still keeps no lease, so nothing of its command may go on either.
-func TestAStoppedWrapperStopsItsCommand(t *testing.T) {
+func TestRun_CommandDoesNotOutliveTheLeaseOfASuspendedRedlock(t *testing.T) {
 	t.Parallel()
 	testmain.Long(t)
 	f := midFleet(t)
@@ -286,7 +286,7 @@ func TestAStoppedWrapperStopsItsCommand(t *testing.T) {
 }
 
 // Nobody renews for a wrapper that stands still, and its command has its time to clean up all the same.
-func TestTheCommandOfAStoppedWrapperCanCleanUp(t *testing.T) {
+func TestRun_CommandOfASuspendedRedlockGetsOneTERM(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := midFleet(t)

@@ -180,7 +180,7 @@ func TestALateSignalEndsTheWaitOfARelease(t *testing.T) {
 	}
 }
 
-func TestALeaseThatExpiresAfterItsCommandIsToldAsSuch(t *testing.T) {
+func TestRun_ReportsThatTheLeaseExpiredOnlyAfterTheCommand(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := midFleet(t)

@@ -72,7 +72,7 @@ func (f *fleet) listing(servers ...*redisproc.Server) []string {
 }
 
 // A host that missed a roll-out runs the job beside the others. All of them are told.
-func TestHostsWithOtherListsAreTold(t *testing.T) {
+func TestHostsWithDifferentNodeListsAreWarned(t *testing.T) {
 	testmain.Long(t)
 	for name, others := range map[string][]int{"one node differs": {0, 1, 3}, "all but one differ": {4, 3, 0}} {
 		t.Run(name, func(t *testing.T) {
@@ -92,7 +92,7 @@ func TestHostsWithOtherListsAreTold(t *testing.T) {
 }
 
 // A client that replaces a node as docs/operations.md says is not mistaken for one with another list.
-func TestReplacingANodeByTheBookIsNoOtherList(t *testing.T) {
+func TestReplacingANodeAsDocumentedCausesNoListWarning(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	t.Parallel()
 	f := midFleet(t)

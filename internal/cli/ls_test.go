@@ -39,7 +39,7 @@ func TestLsShowsWhatIsHeld(t *testing.T) {
 }
 
 // Nodes that restarted empty do not show the locks that are still held.
-func TestLsDoesNotTakeAQuarantineForNoLocks(t *testing.T) {
+func TestLs_FailsWhileAMajorityIsInQuarantine(t *testing.T) {
 	f := longFleet(t)
 	require.NoError(t, f.servers[0].Restart(t.Context(), true))
 	require.Equal(t, "no lock is held\n", call(t, f.env, "ls").out, "a quorum votes")
@@ -66,7 +66,7 @@ func TestLsDoesNotTakeAQuarantineForNoLocks(t *testing.T) {
 	require.Equal(t, "no_quorum", list.Error.Kind)
 }
 
-func TestLsShowsWhoeverHolds(t *testing.T) {
+func TestLs_ShowsEveryKindOfHolder(t *testing.T) {
 	now := time.Date(2026, 12, 23, 4, 5, 6, 0, time.Local)
 	since := now.Add(-90 * time.Second)
 	waiting := []redlock.Waiting{{Label: "web\x1b[2J\u202e1", Since: now, Callers: 200}, {Process: "0123456789", Since: since, Callers: 1, Fair: true}}

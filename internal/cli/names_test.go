@@ -14,7 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
-func TestInspectAndBreakReachWhatLsShows(t *testing.T) {
+func TestInspectAndBreakAcceptEveryNameThatLsPrints(t *testing.T) {
 	f := longFleet(t)
 	succeed := func(args ...string) string {
 		t.Helper()

@@ -51,7 +51,7 @@ func TestNestedJobsKeepTheirVariables(t *testing.T) {
 	require.NotContains(t, r.err, "warning")
 }
 
-func TestNestedRunHidesNoSkipByAnInheritedVariable(t *testing.T) {
+func TestNestedRunReportsASkipDespiteInheritedVariables(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)

@@ -57,7 +57,7 @@ func (f *fleet) matching(t *testing.T, pattern string) (keys []string) {
 	return slices.Compact(slices.Sorted(slices.Values(keys)))
 }
 
-func TestADoubtfulPrefixIsTheOneInUse(t *testing.T) {
+func TestAnEmptyOrOddPrefixResolvesToTheSealedOne(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	for _, c := range []struct{ variable, sealed string }{{"", ""}, {"", "lock:"}, {"__LOCK__:", "__LOCK__:"}, {"shop$lock:", "shop$lock:"}, {"'a:'", "'a:'"}} {
@@ -74,7 +74,7 @@ func TestADoubtfulPrefixIsTheOneInUse(t *testing.T) {
 	}
 }
 
-func TestADoubtfulPrefixNeedsOnlyOneSeal(t *testing.T) {
+func TestAnEmptyOrOddPrefixNeedsOnlyOneSeal(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	for _, prefix := range []string{"", "__LOCK__:"} {
@@ -86,7 +86,7 @@ func TestADoubtfulPrefixNeedsOnlyOneSeal(t *testing.T) {
 	}
 }
 
-func TestADoubtfulPrefixIsMovedAndRetired(t *testing.T) {
+func TestReconfigureAndRetireUseASealedEmptyPrefix(t *testing.T) {
 	t.Parallel()
 	f, to := prefixedFleet(t, "", ""), prefixedFleet(t, "")
 	f.exits(t, exitOK, "--list-version=1", "reconfigure", "--from", strings.Join(f.addrs(), ","), "--to", strings.Join(to.addrs(), ","))
@@ -95,7 +95,7 @@ func TestADoubtfulPrefixIsMovedAndRetired(t *testing.T) {
 	require.Equal(t, []string{"redlock:seal:"}, to.matching(t, "redlock:seal:*"))
 }
 
-func TestADoubtfulPrefixBeginsNoDeployment(t *testing.T) {
+func TestAnEmptyOrOddPrefixIsNotSealedOnNewServers(t *testing.T) {
 	t.Parallel()
 	f := prefixedFleet(t, "${APP}:")
 	for _, args := range [][]string{{"init"}, {"check", "--seal"}, {"ls"}, {"run", "job", "--", "true"}, {"elect", "job", "--", "true"}, {"bench", "--nodes", f.addrs()[0]}} {
@@ -139,7 +139,7 @@ func TestAPrefixThatTheACLForbidsIsNotInUse(t *testing.T) {
 	f.exits(t, exitUsage, "run", "-n", "job", "--", "true")
 }
 
-func TestFromEnvAsksTheSealsAboutADoubtfulPrefix(t *testing.T) {
+func TestFromEnvChecksAnEmptyOrOddPrefixAgainstTheSeals(t *testing.T) {
 	testmain.Long(t)
 	for name, c := range map[string]struct {
 		variable     string

@@ -60,7 +60,7 @@ func usedServer(t *testing.T, keys int, trip time.Duration) (admin *redis.Client
 }
 
 // The commands work on a server that is in use, read its keys at most once, and show no progress in a pipe.
-func TestCommandsOnAUsedServer(t *testing.T) {
+func TestCommands_ScanALargeServerAtMostOnce(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	const keys = 400_000
 	admin, addr := usedServer(t, keys, 2*time.Millisecond)

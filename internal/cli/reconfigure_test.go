@@ -131,7 +131,7 @@ func TestReconfigureWithClientsOnBothSides(t *testing.T) {
 	require.Contains(t, r.err, "finish the change")
 }
 
-func TestReconfigureGoesOnAndBack(t *testing.T) {
+func TestReconfigure_HandlesDeadNodesAndMovesBack(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := midFleet(t)

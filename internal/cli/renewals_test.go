@@ -15,7 +15,7 @@ import (
 
 // A command that is stopped for want of a renewal is told what the nodes answered, but nothing of an outage that its
 // lease has survived.
-func TestAStoppedCommandIsToldWhatTheNodesAnswered(t *testing.T) {
+func TestLossOf_IncludesTheErrorsOfTheFailedRenewal(t *testing.T) {
 	const refusal = "NOREPLICAS Not enough good replicas to write."
 	for name, c := range map[string]struct {
 		outage time.Duration // the stop is due after 8 s

@@ -140,7 +140,7 @@ func TestRun_AFailedReleaseIsANotice(t *testing.T) {
 	require.Contains(t, r.err, "notice: the command is done, but the lock could not be released and expires with its TTL")
 }
 
-func TestRun_OwnCodesCanBeMoved(t *testing.T) {
+func TestRun_ExitFlagsChangeTheExitCodes(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
@@ -202,7 +202,7 @@ func TestRun_WaitLimits(t *testing.T) {
 }
 
 // Killed, the wrapper takes the command with it, all of its group, and who has left that.
-func TestRun_AKilledRunnerIsFreedByItsTTL(t *testing.T) {
+func TestRun_KillingRedlockEndsTheJobAndLetsTheLockExpire(t *testing.T) {
 	t.Parallel()
 	f := midFleet(t)
 	cmd := process(t, f.env, "run", "job", "--", script(t, "sleep 100 & echo $$ $!\nsetsid sh -c 'echo $$; exec sleep 100'"))
@@ -312,7 +312,7 @@ func TestANameMayBeginWithADash(t *testing.T) {
 	}
 }
 
-func TestRunInItselfIsTold(t *testing.T) {
+func TestNestedRunOnTheSameLockReportsADeadlock(t *testing.T) {
 	t.Parallel()
 	testmain.Long(t)
 	f := longFleet(t)
@@ -347,7 +347,7 @@ func TestACommandThatCannotStartIsRefusedBeforeTheWait(t *testing.T) {
 }
 
 // The lease of a command that was stopped for want of a renewal may be valid yet, or again.
-func TestAStoppedCommandIsNotToldOfAFutureLoss(t *testing.T) {
+func TestLossOf_OmitsAnExpiryThatIsStillAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lease, err := locktest.OverMem(t, locktest.InitialisedNodes(t, 3)).Acquire(t.Context(), "job")
 		require.NoError(t, err)

@@ -36,14 +36,14 @@ func TestAWaitForAPermitNamesItsCause(t *testing.T) {
 	require.Contains(t, c.waitingFor(redlock.Status{}), "too few nodes vote")
 }
 
-func TestAPeriodOfZeroIsTold(t *testing.T) {
+func TestRun_WarnsOfAPeriodOfZero(t *testing.T) {
 	t.Parallel()
 	r := run(t, longFleet(t).env, "run", "--once-per", "0", "job", "--", "true")
 	require.Zero(t, r.code, r.err)
 	require.Contains(t, r.err, "--once-per is 0, so there is no period")
 }
 
-func TestAScheduleOfAWSIsTold(t *testing.T) {
+func TestRun_WarnsOfAnAWSStyleSchedule(t *testing.T) {
 	t.Parallel()
 	r := run(t, longFleet(t).env, "run", "--schedule", "0 3 * * ? *", "job", "--", "true")
 	require.Zero(t, r.code, r.err)

@@ -43,7 +43,7 @@ func TestSealGivesTheQuarantineAsANumber(t *testing.T) {
 }
 
 // Each start of the command is a new client, which cannot tell this outage from new servers.
-func TestAJobAfterAnEmptyRestartIsToldOnlyToWait(t *testing.T) {
+func TestRun_DoesNotAdviseInitAfterAnEmptyRestart(t *testing.T) {
 	f := longFleet(t)
 	for _, server := range f.servers {
 		require.NoError(t, server.Restart(t.Context(), true))
@@ -75,7 +75,7 @@ func TestUnsafeTestMode(t *testing.T) {
 	require.NotContains(t, f.keys(t, 0), "redlock:seal:lock:")
 }
 
-func TestSealingAnEmptyListNeedsTheSettings(t *testing.T) {
+func TestCheckSeal_NeedsTheSettingsIfNoNodeHasASeal(t *testing.T) {
 	f := longFleet(t)
 	for _, c := range []struct {
 		emptied              int

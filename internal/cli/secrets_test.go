@@ -24,7 +24,7 @@ func TestAPasswordFileThatIsNotThereIsNamed(t *testing.T) {
 }
 
 // A script that locks by itself works by hand; under another redlock it lacks the password, and is told why.
-func TestACommandIsToldWhatWasKeptFromIt(t *testing.T) {
+func TestANestedRedlockReportsThatPasswordsWereWithheld(t *testing.T) {
 	require.Equal(t, []string{"A=b"}, environment{"A": "b"}.forChild())
 	inner := environment{"REDLOCK_PASSWORD": "x"}.forChild()
 	require.Equal(t, []string{"REDLOCK_KEPT=credentials"}, inner)

@@ -41,7 +41,7 @@ func fullPipe(t *testing.T) (r, w *os.File) {
 }
 
 // What says that it is elected must neither wait for a reader nor die without one.
-func TestNoReaderHoldsUpTheCommand(t *testing.T) {
+func TestElect_SurvivesAFullOrClosedStderrPipe(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
@@ -106,7 +106,7 @@ func streamFile(t *testing.T) (file *os.File, text func() string) {
 }
 
 // The end of the lease reaches who has left the group, and one that stands still can clean up.
-func TestTheEndReachesAllOfTheCommand(t *testing.T) {
+func TestRun_ALostLeaseEndsDetachedAndSuspendedProcesses(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := midFleet(t)
@@ -144,7 +144,7 @@ func copyProgramsForAllUsers(t *testing.T, programs ...string) (dir string) {
 }
 
 // What runs as another user cannot be killed, and that is said.
-func TestWhatCannotBeKilledIsTold(t *testing.T) {
+func TestRun_ReportsProcessesThatItCannotKill(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	dir := copyProgramsForAllUsers(t, "setpriv")
@@ -158,7 +158,7 @@ func TestWhatCannotBeKilledIsTold(t *testing.T) {
 	require.Contains(t, errs, fmt.Sprintf("STILL RUNNING WITHOUT THE LOCK: sleep (pid %d, owned by root)", pid))
 }
 
-func TestWhatGoesOnInTheBackground(t *testing.T) {
+func TestRun_ReportsOrAwaitsBackgroundProcesses(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
@@ -176,7 +176,7 @@ func TestWhatGoesOnInTheBackground(t *testing.T) {
 }
 
 // systemd tells every process of a unit to end. The second time many take for: at once.
-func TestWhatAllAreToldIsNotToldTwice(t *testing.T) {
+func TestRun_DoesNotForwardATERMThatAllProcessesGot(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	cmd := process(t, f.env, "run", "job", "--", script(t, "n=0; trap 'n=$((n+1)); echo' TERM; trap 'echo $n; exit 0' WINCH\necho $$; while :; do sleep 0.01; done"))
@@ -246,7 +246,7 @@ func TestNoZombiesPileUp(t *testing.T) {
 	_ = cmd.Wait()
 }
 
-func TestWhoWaitsIsToldWhy(t *testing.T) {
+func TestExplainWait_NamesTheHolderOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, _ := redlocktest.NewLocker(t, 3)
 		lease, err := l.Acquire(t.Context(), "web", redlock.WithLabel("deploy@host1 pid 42"))

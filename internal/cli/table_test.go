@@ -53,7 +53,7 @@ func TestRunsFitTheTerminal(t *testing.T) {
 	require.Equal(t, "2001-01-01 00:00:00", terse.cell(time.Date(2001, 1, 1, 0, 0, 0, 0, time.Local), tick))
 }
 
-func TestNotesWithoutRoomStandBelowTheNodes(t *testing.T) {
+func TestInspect_MovesNotesBelowATableThatIsTooWide(t *testing.T) {
 	s := statusJSON{Nodes: []nodeJSON{{Node: "n1", Token: "token", Left: "1s"}, {Node: "n2", Error: "connection refused"}}}
 	require.Equal(t, []string{"NODE  HOLDER  LEFT", "n1    token   1s", "n2", "n2: connection refused"}, nodeLines(nodeRows(s), 20))
 }

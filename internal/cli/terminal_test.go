@@ -104,7 +104,7 @@ func TestNoCommandPrintsHostileText(t *testing.T) {
 }
 
 // Each field with a duration's text has a number beside it.
-func TestDurationsHaveNumbers(t *testing.T) {
+func TestJSONDurationsAreAlsoGivenInMilliseconds(t *testing.T) {
 	f := longFleet(t)
 	l, err := redlock.New(mustNodes(t, f), redlock.WithNodeTimeout(time.Second))
 	require.NoError(t, err)

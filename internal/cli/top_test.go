@@ -72,7 +72,7 @@ func TestTopCountsAWaiterForSeveralLocksOnce(t *testing.T) {
 }
 
 // An outage is what somebody wants to see, so it ends nothing.
-func TestTopGoesOnWithoutNodes(t *testing.T) {
+func TestTop_KeepsPollingInAnOutage(t *testing.T) {
 	r := call(t, []string{"REDLOCK_NODES=127.0.0.1:1"}, "top", "--every", "100ms", "--count", "2")
 	require.Equal(t, 0, r.code)
 	require.Equal(t, 2, strings.Count(r.out, " voting=0/1 error="), r.out)
@@ -116,7 +116,7 @@ func TestTopNamesTheNodesThatDoNotVote(t *testing.T) {
 	require.NotContains(t, strings.Join(lines, "\n"), "held")
 }
 
-func TestScreenHasRoomForSoMuch(t *testing.T) {
+func TestFrame_FitsLinesToTheScreen(t *testing.T) {
 	text := frame([]string{"title", "äöüäöü", "x", "y", "z"}, 5, 4)
 	require.Equal(t, cursorHome+bold+"title"+plain+"\r\näö…öü\r\nx"+eraseRestOfLine+"\r\n… …re", text)
 	require.Equal(t, cursorHome+bold+`\x1b[J`+plain+"\r\n日本語", frame([]string{"\x1b[J", "日本語"}, 6, 2))
@@ -131,7 +131,7 @@ func TestTopSealsNothing(t *testing.T) {
 	require.Empty(t, redistest.Admin(t, f.servers[0]).Keys(t.Context(), "*").Val())
 }
 
-func TestTopNeedsNotTheSettingsOfTheClients(t *testing.T) {
+func TestTop_WorksWithoutTheClientsSettings(t *testing.T) {
 	f := longFleet(t)
 	require.NoError(t, redistest.Admin(t, f.servers[0]).ConfigSet(t.Context(), "maxmemory", "1").Err())
 	require.Regexp(t, "voting=2/3 .*OOM", call(t, f.env, "top", "--count", "1", "--best-effort").out)

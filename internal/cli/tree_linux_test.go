@@ -50,7 +50,7 @@ func startAndReadPID(t *testing.T, cmd *exec.Cmd) (pid int, errs func() string) 
 // detachedSleep is a process with a session of its own and no environment, as su - makes one.
 const detachedSleep = "env -i setsid /bin/sh -c 'echo $$; exec sleep 100' &\n"
 
-func TestWhicheverOfOurProcessesDiesTheOtherKillsTheJob(t *testing.T) {
+func TestRun_KillsTheJobIfRedlockOrTheWatchdogDies(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	cmd := process(t, f.env, "run", "a", "--", script(t, detachedSleep+"wait"))
@@ -81,13 +81,13 @@ func TestWhicheverOfOurProcessesDiesTheOtherKillsTheJob(t *testing.T) {
 	require.Contains(t, errs(), "watchdog was killed")
 }
 
-func TestTheCommandLeadsNoGroup(t *testing.T) {
+func TestRun_CommandIsNotAProcessGroupLeader(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, said{code: 3}, run(t, longFleet(t).env, "run", "job", "--", "setsid", "sh", "-c", "exit 3"))
 }
 
 // A start script without exec dies of TERM at once, and its service does not.
-func TestTheLockOutlastsAServiceThatIsToldToStop(t *testing.T) {
+func TestStopTimeout_KillsALeftoverProcessThatIgnoresTERM(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
@@ -117,12 +117,12 @@ func TestTermSparesADaemonOfRunButNotOfElect(t *testing.T) {
 	}
 }
 
-func TestTheWatchdogByHandIsAMistake(t *testing.T) {
+func TestWatchdog_StartedByHandIsAUsageError(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, exitUsage, run(t, nil, "--watchdog", "99").code)
 }
 
-func TestRunWithoutPathOrFiles(t *testing.T) {
+func TestRun_NeedsNeitherPATHNorWritableFiles(t *testing.T) {
 	t.Parallel()
 	cmd := process(t, longFleet(t).env, "run", "job", "--", "echo", "ran")
 	cmd.Path = script(t, "unset PATH; ulimit -f 0; exec "+os.Args[0]+` "$@"`)
@@ -132,7 +132,7 @@ func TestRunWithoutPathOrFiles(t *testing.T) {
 }
 
 // A watchdog that somebody has stopped would pass no signal on, and end nothing.
-func TestAStoppedWatchdogIsWoken(t *testing.T) {
+func TestRun_ResumesASuspendedWatchdog(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	f := longFleet(t)
@@ -151,7 +151,7 @@ func TestAStoppedWatchdogIsWoken(t *testing.T) {
 }
 
 // A signal to all processes may reach a new watchdog first, and before that catches signals.
-func TestAStopThatEndsANewWatchdogIsNoFailureToStart(t *testing.T) {
+func TestRun_ExitsWith143IfTERMKillsAStartingWatchdog(t *testing.T) {
 	t.Parallel()
 	cmd := process(t, append(longFleet(t).env, slowWatchdog+"=1h"), "run", "job", "--", "true")
 	require.NoError(t, cmd.Start())
@@ -167,7 +167,7 @@ func TestAStopThatEndsANewWatchdogIsNoFailureToStart(t *testing.T) {
 	require.Equal(t, 143, cmd.ProcessState.ExitCode())
 }
 
-func TestCtrlZAfterTheCommandStopsNothing(t *testing.T) {
+func TestRunAll_IgnoresCtrlZAfterTheCommandHasExited(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	cmd := process(t, longFleet(t).env, "run", "--all", "job", "--", script(t, "(while [ -e /proc/$$ ]; do sleep 0.01; done; echo 1; sleep 1) &"))
@@ -252,7 +252,7 @@ func needNamespaces(t *testing.T) {
 }
 
 // The numbers in the /proc of another PID namespace are those of strangers.
-func TestRunWithoutAProcOfItsOwn(t *testing.T) {
+func TestRun_WarnsIfProcIsMissingOrOfAnotherNamespace(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	needNamespaces(t)
@@ -268,7 +268,7 @@ func TestRunWithoutAProcOfItsOwn(t *testing.T) {
 }
 
 // With hidepid, as under systemd's ProtectProc, a user does not see even a process of its own if it may not read the program.
-func TestAHiddenProcessEndsWithTheLease(t *testing.T) {
+func TestRun_ALostLeaseEndsAProcessHiddenByHidepid(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	needNamespaces(t)
@@ -285,7 +285,7 @@ func TestAHiddenProcessEndsWithTheLease(t *testing.T) {
 	}
 }
 
-func TestAStoppedRestIsNoSuccess(t *testing.T) {
+func TestRunAll_FailsIfLeftoverProcessesAreStopped(t *testing.T) {
 	t.Parallel()
 	cmd := process(t, longFleet(t).env, "run", "--all", "job", "--", script(t, "(while [ -e /proc/$$ ]; do sleep 0.01; done; echo 1; exec sleep 100) &"))
 	startAndReadPID(t, cmd)

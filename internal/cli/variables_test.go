@@ -34,7 +34,7 @@ func TestAnEmptyVariableIsNotSet(t *testing.T) {
 }
 
 // What docker run --env-file and Windows leave around a value is none of it.
-func TestAVariableIsReadAsAFileSavesIt(t *testing.T) {
+func TestQuotesAndLineEndsAreTrimmedFromVariablesExceptThePrefix(t *testing.T) {
 	for _, wrapped := range []string{"%", `"%"`, "'%'", "%\r", "\"%\"\r"} {
 		in := func(value string) string { return strings.ReplaceAll(wrapped, "%", value) }
 		a, err := read(t, "REDLOCK_NODES="+in("a:1,b:1,c:1"), "REDLOCK_TTL="+in("2s"))
@@ -59,7 +59,7 @@ func TestAWrongVariableIsNamed(t *testing.T) {
 	require.Contains(t, r.err, `--ttl: "10" is not a duration`)
 }
 
-func TestAMisspeltVariableIsTold(t *testing.T) {
+func TestAMisspeltVariableGetsAWarning(t *testing.T) {
 	for name, ours := range map[string]string{
 		"REDLOCK_NODE": "REDLOCK_NODES", "REDLOCK_MAXTTL": "REDLOCK_MAX_TTL", "redlock_nodes": "REDLOCK_NODES",
 		"REDLOCK_TLL": "REDLOCK_TTL", "REDLOCK_PASSWRD": "REDLOCK_PASSWORD", "REDLOCK_PASSWORDFILE": "REDLOCK_PASSWORD_FILE",
@@ -77,7 +77,7 @@ func TestAMisspeltVariableIsTold(t *testing.T) {
 	}
 }
 
-func TestWhatIsNoUTF8IsRefused(t *testing.T) {
+func TestInvalidUTF8IsRefused(t *testing.T) {
 	for _, args := range [][]string{{"inspect", "a\xff"}, {"run", "a\xfe", "--", "true"}, {"--prefix", "\xff", "check"}} {
 		r := call(t, nil, args...)
 		require.Equal(t, exitUsage, r.code, "%q", args)
@@ -87,7 +87,7 @@ func TestWhatIsNoUTF8IsRefused(t *testing.T) {
 }
 
 // What a variable may say to the command it may say to a service, and nothing else.
-func TestAServiceReadsWhatTheCommandReads(t *testing.T) {
+func TestFromEnvAcceptsTheSameValuesAsTheCommand(t *testing.T) {
 	node := redistest.Start(t, 1, redisproc.Options{})[0].Addr() // a doubtful prefix is looked up there
 	for name, values := range map[string][]string{
 		"REDLOCK_TTL": {"", "5s", "5", "1m", "-1s", "0s", `"5s"`}, "REDLOCK_MAX_TTL": {"", "1m", "x", "5s"}, "REDLOCK_NODE_TIMEOUT": {"", "0s", "20ms", "20"},

@@ -14,7 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-func TestAFullMasterOfAClusterIsNamedWhereItMatters(t *testing.T) {
+func TestAFullClusterMasterIsReportedByTopAndByAffectedWaiters(t *testing.T) {
 	for full := range 3 {
 		synctest.Test(t, func(t *testing.T) {
 			f := locktest.NewFakeCluster(3, 3)
@@ -34,7 +34,7 @@ func TestAFullMasterOfAClusterIsNamedWhereItMatters(t *testing.T) {
 	}
 }
 
-func TestAMissingRightCostsAWaiterTheVote(t *testing.T) {
+func TestWithVotes_CountsAMissingPermissionAsNoVote(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 1)
 		l := locktest.OverMem(t, mems, locktest.NoLog)

@@ -35,7 +35,7 @@ func everySecondOfTwoHours() (schedule string, env []string) {
 // nextSecond waits until a schedule that ticks every second has a new tick.
 func nextSecond() { time.Sleep(time.Second) }
 
-func TestAStartThatAGuessedZoneDropsSaysSo(t *testing.T) {
+func TestRun_ReportsAStartDroppedByAGuessedZone(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	schedule, zones := everySecondOfTwoHours()
@@ -53,7 +53,7 @@ func TestAStartThatAGuessedZoneDropsSaysSo(t *testing.T) {
 }
 
 // With --rerun, a run that has not ended refuses nobody, so the dropped start only finds the lock held.
-func TestAGuessedZoneIsBlamedOnlyForItsOwnTick(t *testing.T) {
+func TestRun_BlamesAGuessedZoneOnlyIfTheTickHadARun(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	schedule, zones := everySecondOfTwoHours()
