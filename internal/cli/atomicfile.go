@@ -9,7 +9,7 @@ import (
 )
 
 // atomicFile is written under a temporary name and renamed when it is complete, so an interrupted run leaves the
-// previous file intact.
+// previous file intact. chaos uses it for its HTML report.
 type atomicFile struct {
 	file       *os.File
 	path, part string // part is the temporary name, or "" if path is not a regular file, such as /dev/stdout
@@ -18,10 +18,13 @@ type atomicFile struct {
 
 func createAtomicFile(path string) (d *atomicFile, err error) {
 	d = &atomicFile{path: path}
+
+	// A rename would replace a device or a pipe, so write to it directly.
 	if isSpecialFile(path) {
 		d.file, err = os.OpenFile(path, os.O_WRONLY, 0)
 		return d, err
 	}
+
 	d.part = path + ".part"
 	d.file, err = os.Create(d.part)
 	return d, err
@@ -58,6 +61,8 @@ func (d *atomicFile) discard() {
 	if d.committed {
 		return
 	}
+
+	// A commit that failed has closed the file already.
 	err := d.file.Close()
 	isClosed := err == nil || errors.Is(err, os.ErrClosed)
 	if d.part != "" && isClosed {

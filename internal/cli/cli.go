@@ -21,6 +21,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
+// This file is the entry point. It sets up the streams, parses the command line, and calls the subcommand.
+
 // Exit codes, following sysexits.h where it has one. run has flags to change exitNoQuorum, exitLost, exitHeld and
 // exitConfig, so that they need not collide with the exit codes of its command.
 const (
@@ -41,8 +43,8 @@ type app struct {
 	passwords      *config.Passwords // those of env; nil until they have been read
 	command        []string          // the arguments after "--"
 	dashes         bool              // the command line has a "--"
-	given          map[string]bool
-	eitherPrefixOn []redlock.Node // the nodes, if an empty REDLOCK_PREFIX may mean either "" or the default
+	given          map[string]bool   // the flags that are on the command line
+	eitherPrefixOn []redlock.Node    // the nodes, if an empty REDLOCK_PREFIX may mean either "" or the default
 	stdin          io.Reader
 	stdout, stderr io.Writer // lineWriters, for all text
 	out            *output   // the stream under stdout, for JSON and the child
@@ -85,11 +87,15 @@ var silenceRedis = sync.OnceFunc(func() { redis.SetLogger(noLog{}) })
 func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, stderr io.Writer) (code int) {
 	silenceRedis()
 	diag.AdviseCommand()
+
+	// chaos, run and elect start this binary again, as a client or as the watchdog.
 	if chaos.ChildMain() || supervise.Watchdog(args) {
 		return exitOK
 	}
+
+	// The child inherits a file directly. Any other writer is fed by a goroutine, which would race with our notices.
 	if _, ok := stderr.(*os.File); !ok {
-		stderr = &lockedWriter{w: stderr} // shared by the child and our notices
+		stderr = &lockedWriter{w: stderr}
 	}
 	out := &output{w: stdout}
 	a := &app{
@@ -97,9 +103,11 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		rawStderr: stderr, flags: &grammar{},
 	}
 	a.setStderr(&lockedWriter{w: stderr})
+
 	if asksToComplete(args) {
 		return a.exit(a.complete(args))
 	}
+
 	if i := beforeCommand(args); i >= 0 {
 		// The arguments after "--" belong to the child, and are not parsed.
 		a.command = args[i+1:]
@@ -107,19 +115,24 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 		args = args[:i]
 	}
 	if a.dashes && runsJob(args) {
+		// A stalled reader of the standard error must not delay the code that stops the command in time.
 		a.asyncStderr = supervise.NewAsyncWriter(stderr)
 		a.setStderr(a.asyncStderr)
 		defer a.asyncStderr.Flush(flushTimeout) // unless dieOfInterrupt has flushed everything already
 	}
+
+	// After --help or --version kong expects the process to exit. Its exit hook panics with the code, so that Run can
+	// return instead.
 	defer func() {
 		if p := recover(); p != nil {
-			exit, ok := p.(exitError) // kong's exit hook, after --help or --version
+			exit, ok := p.(exitError)
 			if !ok {
 				panic(p)
 			}
 			code = a.checkOutput(int(exit))
 		}
 	}()
+
 	parser, err := a.parser()
 	if err != nil {
 		fmt.Fprintln(a.stderr, "redlock:", err)
@@ -128,10 +141,13 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	if len(args) == 0 && !a.dashes {
 		args = []string{"--help"}
 	}
+
+	// kong would replace invalid bytes, so two different names could become the same lock.
 	if i := slices.IndexFunc(args, func(arg string) bool { return !utf8.ValidString(arg) }); i >= 0 {
 		return a.exit(&usageError{fmt.Sprintf("%q is not valid UTF-8, so it could not be told apart from other invalid text; retype it. "+
 			"To give inspect, break, ls or top such a name, write --quoted %s", args[i], shellWord(strconv.Quote(args[i])))})
 	}
+
 	parsed, err := parser.Parse(args)
 	if err != nil {
 		// Parsing failed, so look for --json by hand: the error has to be printed as JSON, too.
@@ -140,11 +156,13 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	}
 	a.given = given(parsed)
 	a.adjustDefaults()
+
 	if a.isInteractive() {
 		line := &statusLine{w: a.errs}
 		a.setStderr(line)
 		a.ctx = withProgress(a.ctx, line.show)
 	}
+
 	a.warnOfPasswords(args)
 	for _, text := range a.env.misspelt(parsed.Model) {
 		fmt.Fprintln(a.stderr, "redlock: warning:", text)
@@ -152,6 +170,7 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	if a.flags.TestMode {
 		fmt.Fprintln(a.stderr, "redlock: warning:", config.TestModeWarning)
 	}
+
 	code = a.checkOutput(a.exit(parsed.Run()))
 	a.dieOfInterrupt()
 	return code
@@ -212,6 +231,7 @@ func beforeCommand(args []string) int {
 	if !runsJob(args[:i]) && !slices.Contains(args[:i], "chaos") {
 		return -1
 	}
+
 	rest := args[i+1:]
 	hasSecondDashes := len(rest) > 1 && rest[1] == "--"
 	if hasSecondDashes && strings.HasPrefix(rest[0], "-") && rest[0] != "--" {

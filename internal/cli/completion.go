@@ -7,6 +7,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
+// This file implements shell completion. kong has none, so its model of the command line is copied into cobra.
+
 // completionCmd prints cobra's script for a shell. The script knows no flags: at each Tab it runs
 // "redlock __complete WORD…", so it never goes out of date.
 type completionCmd struct {
@@ -35,10 +37,12 @@ func (a *app) complete(args []string) error {
 	if err != nil {
 		return err
 	}
+
 	root := completerOf(parser.Model.Node, beforeCommand(args) >= 0)
 	root.SetArgs(args)
 	root.SetOut(a.out)
 	root.SetErr(a.stderr)
+
 	if err := root.Execute(); err != nil {
 		return exitError(exitUsage) // cobra has printed the error
 	}
@@ -54,12 +58,13 @@ func completerOf(node *kong.Node, dashes bool) *cobra.Command {
 		case len(args) < len(node.Positional):
 			return choicesOf(node.Positional[len(args)]), cobra.ShellCompDirectiveNoFileComp
 		case dashes:
-			return nil, cobra.ShellCompDirectiveDefault // files
+			return nil, cobra.ShellCompDirectiveDefault // the shell completes file names
 		case takesCommand(node):
 			return []string{"--"}, cobra.ShellCompDirectiveNoFileComp
 		}
 		return nil, cobra.ShellCompDirectiveNoFileComp
 	}
+
 	for _, flag := range shownFlags(node) {
 		addFlag(command, flag)
 	}
@@ -78,6 +83,7 @@ func addFlag(command *cobra.Command, flag *kong.Flag) {
 	if flag.Short != 0 {
 		short = string(flag.Short)
 	}
+
 	switch {
 	case flag.IsBool():
 		flags.BoolP(flag.Name, short, false, text)
@@ -86,10 +92,12 @@ func addFlag(command *cobra.Command, flag *kong.Flag) {
 	default:
 		flags.StringP(flag.Name, short, "", text)
 	}
+
 	files := cobra.ShellCompDirectiveNoFileComp
 	if flag.PlaceHolder == "FILE" || flag.PlaceHolder == "DIR" {
 		files = cobra.ShellCompDirectiveDefault
 	}
+
 	// This fails only for a flag that is unknown or already registered.
 	_ = command.RegisterFlagCompletionFunc(flag.Name, cobra.FixedCompletions(choicesOf(flag.Value), files))
 }

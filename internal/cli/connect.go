@@ -10,18 +10,23 @@ import (
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
+// This file turns the global flags and the password variables into nodes and a Locker, for all subcommands.
+
 // urls splits a flag's lists of nodes into URLs, and adds the passwords from the environment.
 func (a *app) urls(lists []string) ([]string, error) {
-	if a.passwords == nil { // only once, since a password may come from a pipe
+	// Read the passwords only once. They may come from a pipe, where a second read would wait for ever.
+	if a.passwords == nil {
 		passwords, err := config.Variables(a.env).Passwords()
 		if err != nil {
 			return nil, &usageError{err.Error()}
 		}
 		a.passwords = &passwords
 	}
+
 	return a.passwords.URLs(lists...), nil
 }
 
+// noNodes begins the error for an empty list. passwordHint recognizes that error by it.
 const noNodes = "no nodes"
 
 // nodes returns the nodes in --nodes. It reads their passwords and certificates, so a command that already catches
@@ -38,6 +43,7 @@ func (a *app) nodesIn(lists []string) ([]redlock.Node, error) {
 		return nil, &usageError{noNodes + "; set --nodes or REDLOCK_NODES to one Redis server, as in localhost:6379, or to three, so that one may fail: redis1:6379,redis2:6379,redis3:6379" +
 			config.Variables(a.env).NoNodesHint()}
 	}
+
 	return redlock.ParseNodes(urls...)
 }
 
@@ -50,6 +56,7 @@ func (a *app) locker(more ...redlock.Option) (*redlock.Locker, error) {
 	if err := a.choosePrefix(a.ctx, nodes); err != nil {
 		return nil, err
 	}
+
 	return redlock.New(nodes, append(a.options(), more...)...)
 }
 
@@ -61,6 +68,7 @@ func (a *app) options() []redlock.Option {
 		redlock.WithKeyPrefix(f.Prefix), redlock.WithListVersion(f.ListVersion),
 		redlock.WithQuorumWait(time.Duration(f.QuorumWait)), redlock.WithLogger(logTo(a.logOutput())),
 	}
+
 	if f.NodeTimeout != 0 {
 		opts = append(opts, redlock.WithNodeTimeout(time.Duration(f.NodeTimeout)))
 	}
@@ -73,6 +81,7 @@ func (a *app) options() []redlock.Option {
 	if f.TestMode {
 		opts = append(opts, redlock.WithUnsafeTestMode())
 	}
+
 	return opts
 }
 

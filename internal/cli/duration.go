@@ -27,6 +27,7 @@ func (d *duration) Decode(ctx *kong.DecodeContext) error {
 
 func (d *duration) set(text string) error {
 	v, err := config.Duration(text)
+	// The value is bounded, so that sums of durations cannot overflow.
 	*d = duration(clock.Bound(v))
 	return err
 }
@@ -40,6 +41,8 @@ func (s *seconds) Decode(ctx *kong.DecodeContext) error {
 	if err != nil {
 		return err
 	}
+
+	// A bare number gets its unit. It is formatted anew, since a duration cannot have an exponent, as 1e3 has.
 	if n, err := strconv.ParseFloat(text, 64); err == nil && !math.IsInf(n, 0) && !math.IsNaN(n) {
 		text = strconv.FormatFloat(n, 'f', -1, 64) + "s"
 	}
@@ -54,6 +57,7 @@ func popDuration(scan *kong.Scanner) (text string, err error) {
 	if next := scan.Peek(); !next.IsValue() && negative.MatchString(next.String()) {
 		return "", fmt.Errorf("%q is negative; durations must be 0s or more", next)
 	}
+
 	err = scan.PopValueInto("duration", &text)
 	return text, err
 }

@@ -9,6 +9,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
+// This file turns the error of a subcommand into a message and an exit code.
+
 // failureJSON is what --json prints instead of a result. It has the same shape for every command.
 type failureJSON struct {
 	Error failure `json:"error"`
@@ -41,6 +43,7 @@ func (a *app) exit(err error) int {
 	if done, ok := errtype.As[exitError](err); ok {
 		return int(done)
 	}
+
 	f := failureOf(err)
 	a.fail(f)
 	return f.Status
@@ -51,10 +54,11 @@ func (a *app) exit(err error) int {
 func (a *app) fail(f failure) {
 	f.Text += a.passwordHint(f.Text)
 	line := strings.ReplaceAll(f.Text, "\n", "; ") // errors.Join puts each error on its own line
+
 	switch {
 	case !a.flags.JSON:
 		fmt.Fprintln(a.stderr, "redlock:", line)
-	case a.asyncStderr != nil:
+	case a.asyncStderr != nil: // only run and elect have this stream
 		_ = encodeJSON(a.errs, failureJSON{f}, "  ")
 	default:
 		if err := a.printJSON(failureJSON{f}); err != nil { // stdout is broken, but stderr may work
@@ -68,6 +72,7 @@ func failureOf(err error) failure {
 	f := failure{Kind: "failed", Text: strings.TrimPrefix(err.Error(), "redlock: "), Status: exitFailed}
 	_, usage := errtype.As[*usageError](err)
 	by, signaled := errtype.As[*interrupted](err)
+
 	switch {
 	case signaled:
 		f.Kind = "interrupted"
@@ -95,6 +100,7 @@ func failureOf(err error) failure {
 		f.Kind = "config"
 		f.Status = exitConfig
 	}
+
 	return f
 }
 
@@ -104,6 +110,7 @@ func lostNodes(err error) (nodes []nodeJSON) {
 	if !ok {
 		return nil
 	}
+
 	for _, one := range lost.Nodes.WrappedErrors() {
 		if e, ok := errtype.As[*redlock.NodeError](one); ok {
 			nodes = append(nodes, nodeJSON{Node: e.Node, Error: e.Err.Error()})

@@ -49,6 +49,7 @@ func (a *app) parser() (*kong.Kong, error) {
 		kong.Description("A distributed lock on Redis. One process at a time holds a lock, across all hosts. "+
 			"The algorithm is Redlock, which works while a quorum (a majority) of the servers is up."),
 		kong.Writers(a.out, a.stderr), // help is our own text, and needs no escaping
+		// Run recovers this panic, and returns its exit code.
 		kong.Help(printHelp), kong.Exit(func(c int) { panic(exitError(c)) }),
 		kong.Resolvers(kong.ResolverFunc(a.resolve)), kong.Bind(a),
 	)

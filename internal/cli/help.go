@@ -10,6 +10,8 @@ import (
 	"github.com/alecthomas/kong"
 )
 
+// This file lays out the help from kong's model of the command line. man.go uses the same rows.
+
 // helpWidth is the maximum line length of a help text, in a terminal and in a pipe.
 const helpWidth = 79
 
@@ -36,6 +38,7 @@ func (c *helpCmd) Run(ctx *kong.Context) error {
 	if asked.Error != nil { // kong's error suggests a similar command
 		return &usageError{asked.Error.Error() + "; see redlock help"}
 	}
+
 	return printHelp(kong.HelpOptions{}, asked)
 }
 
@@ -50,12 +53,14 @@ func printHelp(_ kong.HelpOptions, ctx *kong.Context) error {
 	if node == nil {
 		node = root
 	}
+
 	fmt.Fprintf(w, "Usage: %s\n\n", usageOf(node))
 	printWrapped(w, "", descriptionOf(node))
 	fmt.Fprint(w, "\nExamples:")
 	for _, example := range examples[node.Name] {
 		fmt.Fprintf(w, "\n  # %s\n  %s\n", example.text, example.term)
 	}
+
 	if node == root {
 		printRows(w, "Commands", commandRows(root))
 	} else {
@@ -63,6 +68,7 @@ func printHelp(_ kong.HelpOptions, ctx *kong.Context) error {
 		printRows(w, "Flags", flagRows(node))
 	}
 	printRows(w, "Global flags", flagRows(root))
+
 	if node == root {
 		for _, note := range []string{durationsNote, variablesNote, `Run "redlock help COMMAND" for a command's examples and flags.`} {
 			fmt.Fprintln(w)
@@ -77,15 +83,18 @@ func usageOf(node *kong.Node) string {
 	if node.Parent == nil {
 		return node.Name + " COMMAND [flags]"
 	}
+
 	words := []string{node.FullPath(), "[flags]"}
 	for _, flag := range node.Flags {
 		if flag.Required {
 			words = append(words, flag.Summary())
 		}
 	}
+
 	for _, argument := range argumentRows(node) {
 		words = append(words, argument.term)
 	}
+
 	return strings.Join(words, " ")
 }
 
@@ -115,6 +124,8 @@ func argumentRows(command *kong.Node) (rows []helpRow) {
 		}
 		rows = append(rows, helpRow{term, argument.Help})
 	}
+
+	// The arguments after "--" are not in kong's model.
 	if takesCommand(command) {
 		rows = append(rows, helpRow{"-- CMD [ARG…]", "The command to run, and its arguments. They are not passed through a shell."})
 	}
@@ -146,10 +157,12 @@ func printRows(w io.Writer, title string, rows []helpRow) {
 	if len(rows) > 0 {
 		fmt.Fprintf(w, "\n%s:\n", title)
 	}
+
 	width := 0
 	for _, row := range rows {
 		width = max(width, utf8.RuneCountInString(row.term))
 	}
+
 	for _, row := range rows {
 		printWrapped(w, fmt.Sprintf("  %-*s  ", width, row.term), row.text)
 	}
@@ -159,6 +172,7 @@ func printRows(w io.Writer, title string, rows []helpRow) {
 func printWrapped(w io.Writer, head, text string) {
 	line := head
 	for i, word := range strings.Fields(text) {
+		// The first word stays beside head, however long it is.
 		if i > 0 && utf8.RuneCountInString(line+word) > helpWidth {
 			fmt.Fprintln(w, strings.TrimRight(line, " "))
 			line = strings.Repeat(" ", utf8.RuneCountInString(head))

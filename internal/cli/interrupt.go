@@ -10,6 +10,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
+// This file handles two ways in which a subcommand ends without a result: a signal, and a failed write to the standard
+// output. The signals of run and elect are handled by package supervise.
+
 // interrupted is the error of a command that a signal ended before it had a result.
 type interrupted struct{ signal syscall.Signal }
 
@@ -23,6 +26,7 @@ func untilSignal(parent context.Context, more ...os.Signal) (ctx context.Context
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, append(more, os.Interrupt, syscall.SIGTERM)...)
+
 	go func() {
 		select {
 		case s := <-signals:
@@ -30,6 +34,7 @@ func untilSignal(parent context.Context, more ...os.Signal) (ctx context.Context
 		case <-ctx.Done():
 		}
 	}()
+
 	return ctx, func() {
 		signal.Stop(signals)
 		cancel(nil)
@@ -67,6 +72,7 @@ func (a *app) checkOutput(code int) int {
 	if code != exitOK || a.out.err == nil {
 		return code
 	}
+
 	a.flags.JSON = false // JSON would go to the same broken stream
 	return a.exit(&outputError{a.out.err})
 }

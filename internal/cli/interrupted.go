@@ -6,6 +6,9 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 )
 
+// This file makes redlock die of SIGINT after an interrupt, once it has cleaned up. A shell aborts a script or a loop
+// only then; after exit code 130 it would continue.
+
 // The values of app.interrupt, which say who received the SIGINT that ended the work.
 const (
 	groupInterrupted   = iota + 1 // this process, and so its whole process group if the terminal sent it
@@ -35,6 +38,7 @@ func (a *app) exitAs(end *supervise.End) error {
 // dieOfInterrupt kills this process with SIGINT if an interrupt ended its work.
 func (a *app) dieOfInterrupt() {
 	if a.interrupt != 0 {
+		// The signal ends the process before the deferred Flush in Run.
 		if a.asyncStderr != nil {
 			a.asyncStderr.Flush(flushTimeout)
 		}

@@ -11,7 +11,9 @@ func sanitizeLabel(text string, most int) string {
 		}
 		return r
 	}, strings.ToValidUTF8(text, "?"))
+
 	if len(text) > most {
+		// The cut may split a character, whose first bytes are then dropped.
 		text = strings.ToValidUTF8(text[:most], "")
 	}
 	return text

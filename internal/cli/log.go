@@ -25,6 +25,7 @@ type warningWriter struct{ w io.Writer }
 func (w warningWriter) Write(line []byte) (int, error) {
 	_, text, _ := strings.Cut(string(line), " msg=") // drops the time and the level
 
+	// slog quotes a message that has spaces. Print it bare, with a colon before the fields, if there are any.
 	if quoted, err := strconv.QuotedPrefix(text); err == nil {
 		message, _ := strconv.Unquote(quoted)
 		fields := text[len(quoted):]

@@ -32,7 +32,7 @@ var commandVariables = []helpRow{
 // would break up flags and examples.
 const manHeading = ".TH REDLOCK 1 \"\" redlock \"User Commands\"\n.nh\n.ad l"
 
-// manCmd prints the man page.
+// manCmd prints the man page. It builds the page from the same rows as the help, so the two cannot differ.
 type manCmd struct{}
 
 // Run is called by kong to execute the command.
@@ -43,10 +43,11 @@ func (manCmd) Run(a *app, ctx *kong.Context) error {
 	page.section("Synopsis", usageOf(root))
 	page.section("Description", descriptionOf(root)+"\n"+durationsNote)
 	page.section("Examples", "", examples[root.Name]...)
+
 	page.Section("Commands")
 	for _, command := range root.Leaves(true) {
 		page.rows([]helpRow{{usageOf(command), descriptionOf(command)}})
-		page.Indent(-1)
+		page.Indent(-1) // -1 is roff's default indentation
 		page.rows(argumentRows(command))
 		page.rows(flagRows(command))
 		page.Paragraph()
@@ -54,10 +55,12 @@ func (manCmd) Run(a *app, ctx *kong.Context) error {
 		page.rows(examples[command.Name])
 		page.IndentEnd()
 	}
+
 	page.section("Global flags", "", flagRows(root)...)
 	page.section("Environment", variablesNote+"\nrun and elect set these variables for their command:", commandVariables...)
 	page.section("Exit status", "", exitCodes...)
 	page.section("See also", "flock(1), timeout(1), crontab(5)\nhttps://github.com/redlock-go/redlock")
+
 	// groff may print a bare hyphen or quote as a typographic one, which no shell understands.
 	literal := strings.NewReplacer("-", `\-`, "'", `\(aq`, "…", `\&...`)
 	_, err := io.WriteString(a.out, manHeading+literal.Replace(page.String())+"\n")

@@ -18,8 +18,8 @@ import (
 // widestName is the maximum width of a printed name, in columns: an escape for each byte, and the quotes.
 const widestName = backend.MaxName*len(`\xff`) + len(`""`)
 
-// quoting is the flag of the commands that reach every name. It takes a flag, since quotes and backslashes are
-// ordinary characters of a name.
+// quoting adds --quoted to inspect, break, ls and top, which must accept every name. Unquoting needs a flag, since
+// quotes and backslashes are ordinary characters of a name.
 type quoting struct {
 	Quoted bool `help:"An argument in double quotes has escapes, as ls shows a name with control characters or invalid UTF-8. Put single quotes around it for the shell."`
 }
@@ -38,13 +38,15 @@ func (q quoting) unquote(arg *string) error {
 	return nil
 }
 
-// refuseControlCharacters is for an argument under which nothing was found. It returns an error if arg has a raw control character,
-// since "free" would mislead a script that has read the name of a held lock together with its line end.
+// refuseControlCharacters is called for an argument under which nothing was found. It returns an error if arg has a raw
+// control character, since "free" would mislead a script that has read the name of a held lock together with its line
+// end.
 func (q quoting) refuseControlCharacters(what, arg string) error {
 	if q.Quoted {
 		return nil
 	}
 
+	// Search from the end, where a stray line end would be.
 	for _, r := range slices.Backward([]rune(arg)) {
 		if unicode.IsControl(r) {
 			literal := strconv.Quote(arg)

@@ -12,7 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// This file lets read-only commands take the max TTL from the seals.
+// This file lets read-only commands take the max TTL from the seals. The nodes do not vote for a client with another
+// max TTL, so an operator would otherwise need the clients' value just to list the locks.
 
 // defaultNodeTimeout is the node timeout that goes with the default TTL. A short max TTL in the seals must not shorten
 // it, or a distant host could no longer read.
@@ -28,6 +29,8 @@ func (a *app) observer(more ...redlock.Option) (*redlock.Locker, error) {
 	if err := a.choosePrefix(a.ctx, nodes); err != nil {
 		return nil, err
 	}
+
+	// A seal holds whole milliseconds, so round this host's value alike.
 	sealed := a.sealedMaxTTL(nodes)
 	own := clock.CeilMillis(time.Duration(a.flags.MaxTTL))
 	switch {
@@ -41,6 +44,7 @@ func (a *app) observer(more ...redlock.Option) (*redlock.Locker, error) {
 		a.flags.TTL = duration(sealed)
 		a.flags.NodeTimeout = cmp.Or(a.flags.NodeTimeout, defaultNodeTimeout)
 	}
+
 	return redlock.New(nodes, append(a.options(), more...)...)
 }
 
@@ -58,5 +62,6 @@ func (a *app) sealedMaxTTL(nodes []redlock.Node) time.Duration {
 		return 0
 	}
 	defer l.Close()
+
 	return nodeset.Of(l).ReadSealedTTL(a.ctx)
 }

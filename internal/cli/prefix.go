@@ -12,29 +12,39 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// This file lets the seals decide about a REDLOCK_PREFIX that is empty or looks like an accident, since releases have
-// read these in different ways.
+// This file lets the seals decide about a REDLOCK_PREFIX that is empty or odd. An odd prefix looks like an accident,
+// such as an unexpanded ${APP}. Releases have read such values in different ways, and clients with different prefixes
+// do not exclude each other, so the command has to join the prefix that is in use.
 
 // choosePrefix settles a.flags.Prefix for a deployment on nodes, which may be none.
 func (a *app) choosePrefix(ctx context.Context, nodes []redlock.Node) error {
 	if a.given[config.Prefix] {
 		return nil
 	}
+
 	vars := config.Variables(a.env)
 	if odd := vars.OddPrefix(); odd != nil {
 		return a.requireSealed(ctx, nodes, odd)
 	}
-	if !vars.HasEmptyPrefix() || a.flags.TestMode { // the test mode has no seals, and came after 0.1
+
+	// Release 0.1 took an empty variable for the prefix "", and later ones take it for the default. The test mode has
+	// no seals to ask, and came after 0.1.
+	if !vars.HasEmptyPrefix() || a.flags.TestMode {
 		return nil
 	}
+
+	// The default stays unless "" is the only prefix with a seal. run and elect check again once they hold the lock;
+	// see bothprefixes.go.
 	a.eitherPrefixOn = nodes
 	unprefixed := a.prefixUse(ctx, nodes, "")
 	if !unprefixed.Sealed {
 		return nil
 	}
+
 	if !a.prefixUse(ctx, nodes, config.DefaultPrefix).Sealed {
 		a.flags.Prefix = ""
-		if !unprefixed.Alike { // the refusal that follows advises a new seal, which would harm another service
+		// The nodes will refuse this client, with the advice to seal them anew. That would harm another service.
+		if !unprefixed.Alike {
 			fmt.Fprintln(a.stderr, `redlock: warning: REDLOCK_PREFIX is empty, so this command uses the prefix "", which is sealed `+
 				"with other settings; if that is another service's, unset the variable")
 		}
@@ -61,6 +71,7 @@ func (a *app) prefixUse(ctx context.Context, nodes []redlock.Node, prefix string
 		return nodeset.PrefixUse{}
 	}
 	defer l.Close()
+
 	return nodeset.Of(l).ReadPrefixUse(ctx)
 }
 
@@ -73,14 +84,18 @@ func (c *runCmd) awaitQuorum(ctx context.Context, a *app, read func() error) err
 	for first := true; ; first = false {
 		begin := time.Now()
 		err := read()
+
+		// Waiting helps only in an outage, and not if wrong settings are why the quorum is missing.
 		hasWaitLeft := c.Wait != nil && *c.Wait > 0
 		mayWait := c.outlastsAnyOutage() || hasWaitLeft || time.Since(firstBegin) < time.Duration(a.flags.QuorumWait)
 		if !errors.Is(err, redlock.ErrNoQuorum) || errors.Is(err, redlock.ErrConfig) || !mayWait {
 			return err
 		}
+
 		if first && !c.Quiet && !c.shouldDeferLog() {
 			fmt.Fprintln(a.stderr, "redlock: notice: waiting for the nodes:", failureOf(err).Text)
 		}
+
 		select {
 		case <-ctx.Done():
 			return context.Cause(ctx)

@@ -25,9 +25,11 @@ func withProgress(ctx context.Context, show func(text string)) context.Context {
 	var mu sync.Mutex
 	var next time.Time // zero between scans
 	shown := false
+
 	return nodeset.WithProgress(ctx, func(p nodeset.Progress) {
 		mu.Lock()
 		defer mu.Unlock()
+
 		switch now := time.Now(); {
 		case p.Done:
 			if shown {
@@ -35,7 +37,7 @@ func withProgress(ctx context.Context, show func(text string)) context.Context {
 			}
 			next = time.Time{}
 			shown = false
-		case next.IsZero():
+		case next.IsZero(): // the first report of a scan
 			next = now.Add(progressAfter)
 		case !now.Before(next):
 			show(fmt.Sprintf("scanning: %dk keys so far", p.Keys/1000))
@@ -57,6 +59,7 @@ type statusLine struct {
 func (s *statusLine) show(text string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	s.erase()
 	if text != "" {
 		s.width, _ = io.WriteString(s.w, "redlock: "+text)

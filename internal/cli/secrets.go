@@ -35,6 +35,8 @@ func (e environment) forChild(more ...string) []string {
 			child = append(child, name+"="+e[name])
 		}
 	}
+
+	// This variable lets a nested redlock explain why it has no password; see passwordHint.
 	if hidden {
 		child = append(child, config.Kept+"=credentials")
 	}
@@ -54,6 +56,7 @@ func (a *app) passwordHint(text string) string {
 			}
 		}
 	}
+
 	lacksCredentials := strings.Contains(text, noNodes) || strings.Contains(text, "NOAUTH") || strings.Contains(text, "WRONGPASS")
 	if a.env[config.Kept] == "" || !lacksCredentials {
 		return ""
@@ -64,6 +67,7 @@ func (a *app) passwordHint(text string) string {
 // warnOfPasswords warns about a password on the command line, which every user of the machine can read.
 func (a *app) warnOfPasswords(args []string) {
 	for _, list := range a.flags.Nodes {
+		// The list may come from REDLOCK_NODES instead. A suffix matches both "--nodes LIST" and "--nodes=LIST".
 		given := slices.ContainsFunc(args, func(arg string) bool { return strings.HasSuffix(arg, list) })
 		if given && config.HasPassword(list) {
 			fmt.Fprintln(a.stderr, "redlock: warning: a password on the command line can be read by every user of this machine; "+
@@ -76,10 +80,12 @@ func (a *app) warnOfPasswords(args []string) {
 // hidePasswords removes from text every argument that contains a password.
 func hidePasswords(text string, args []string) string {
 	for _, arg := range args {
-		hasLoneSecret := strings.Contains(arg, "://") && strings.Contains(arg, "@") // for redis-cli, redis://secret@host has a password
+		// redis-cli reads redis://secret@host as a password, so users may write one that way.
+		hasLoneSecret := strings.Contains(arg, "://") && strings.Contains(arg, "@")
 		if hasLoneSecret || config.HasPassword(arg) {
 			const hidden = "(an address with a password)"
-			text = strings.NewReplacer(strconv.Quote(arg), hidden, arg, hidden).Replace(text) // the quoted form differs if arg has a newline
+			// kong's errors may quote the argument, and that form differs if it has a newline.
+			text = strings.NewReplacer(strconv.Quote(arg), hidden, arg, hidden).Replace(text)
 		}
 	}
 	return text

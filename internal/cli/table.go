@@ -11,6 +11,8 @@ import (
 	"golang.org/x/term"
 )
 
+// This file lays out tables and fits them to the terminal. Widths count terminal columns of the escaped text.
+
 // widestCell is the maximum width of a cell, in columns. Every token and label that redlock writes fits. Only a lock's
 // name may be wider, since inspect and break need all of it.
 const widestCell = 1024
@@ -72,8 +74,11 @@ func wrapLastColumn(rows [][]string, room int) (lines []string) {
 	widths := widthsOf(rows)
 	for _, row := range rows {
 		last := len(row) - 1
+		// align trims trailing spaces, so pad the lead up to the last column again.
 		lead := align([][]string{row[:last]}, widths)[0]
 		lead += strings.Repeat(" ", lineWidth(widths[:last])+gap-textWidth(lead))
+
+		// The last column keeps a width of ten, even if the line then exceeds room.
 		lines = append(lines, wrap(lead, row[last], max(room, textWidth(lead)+10))...)
 	}
 	return lines
@@ -90,6 +95,7 @@ func fit(room int, form func(brevity) [][]string) []string {
 			break
 		}
 	}
+
 	for lineWidth(widths) > room && slices.Max(widths) > 1 {
 		widths[slices.Index(widths, slices.Max(widths))]--
 	}
@@ -100,7 +106,7 @@ func fit(room int, form func(brevity) [][]string) []string {
 const gap = 2
 
 func lineWidth(widths []int) int {
-	sum := -gap
+	sum := -gap // the last column has no gap after it
 	for _, width := range widths {
 		sum += width + gap
 	}

@@ -30,10 +30,11 @@ func (l lineWriter) Write(p []byte) (int, error) {
 	if ended {
 		text += "\n"
 	}
+
 	if _, err := io.WriteString(l.w, text); err != nil {
 		return 0, err
 	}
-	return len(p), nil
+	return len(p), nil // the caller expects the count of its own bytes, not of the escaped ones
 }
 
 // isControl reports whether r controls a terminal, ends a line, or changes the direction of text.
@@ -72,7 +73,9 @@ func encodeJSON(w io.Writer, v any, indent string) error {
 	if err := enc.Encode(v); err != nil {
 		return err
 	}
-	for line := range strings.Lines(plain.String()) { // package json does not escape C1 and bidi controls
+
+	// Package json does not escape C1 and bidi controls. Going line by line keeps the newlines of the indentation.
+	for line := range strings.Lines(plain.String()) {
 		escaped.WriteString(escape(strings.TrimSuffix(line, "\n")) + "\n")
 	}
 	_, err := escaped.WriteTo(w)
@@ -103,7 +106,7 @@ var wide = &unicode.RangeTable{
 // runeWidth returns the number of terminal columns that r takes.
 func runeWidth(r rune) int {
 	switch {
-	case r < 0x300:
+	case r < 0x300: // the combining marks begin here, and no earlier character is wide
 		return 1
 	case unicode.In(r, unicode.Mn, unicode.Me, unicode.Cf):
 		return 0
@@ -128,6 +131,8 @@ func shorten(text string, width int) string {
 	if textWidth(text) <= width && utf8.RuneCountInString(text) <= most {
 		return text
 	}
+
+	// One column is for the ellipsis. The head gets up to half of the others, and the tail gets what is left.
 	runes := []rune(text)
 	head := 0
 	tail := len(runes)
@@ -138,6 +143,7 @@ func shorten(text string, width int) string {
 	for ; len(runes)-tail < most/2-1 && left >= runeWidth(runes[tail-1]); tail-- {
 		left -= runeWidth(runes[tail-1])
 	}
+
 	return string(runes[:head]) + "…" + string(runes[tail:])
 }
 

@@ -22,13 +22,17 @@ func (environment) Validate(*kong.Application) error { return nil }
 
 // Resolve returns the value of a flag's variable to kong.
 func (e environment) Resolve(_ *kong.Context, _ *kong.Path, flag *kong.Flag) (any, error) {
+	// An image may set REDLOCK_VERSION for its own use, which must not be read as --version.
 	if flag.Name == "help" || flag.Name == "version" {
 		return nil, nil //nolint:nilnil // to kong, this means no value
 	}
+
 	value, err := config.Variables(e).Value(flag.Name)
 	if odd, ok := errtype.As[*config.PrefixError](err); ok && odd.IsUsable() {
-		return value, nil // choosePrefix asks the nodes
+		// A prefix that looks like an accident may be in use all the same. choosePrefix asks the nodes.
+		return value, nil
 	}
+
 	if value == "" || err != nil {
 		return nil, err
 	}
@@ -53,6 +57,7 @@ func (e environment) nameVariable(text string, args []string) string {
 	if m == nil {
 		return text
 	}
+
 	flag := m[0]
 	variable := config.Name(m[1])
 	isGiven := slices.ContainsFunc(args, func(arg string) bool { return arg == flag || strings.HasPrefix(arg, flag+"=") })

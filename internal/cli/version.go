@@ -42,6 +42,7 @@ func buildOf(info *debug.BuildInfo, release, revision string) build {
 			}
 		}
 	}
+
 	b.Version = cmp.Or(b.Version, "devel")
 	return b
 }
@@ -83,10 +84,12 @@ type versionFlag bool
 
 // BeforeReset is the hook that kong calls for the flag, before it requires a command.
 func (versionFlag) BeforeReset(ctx *kong.Context, a *app) error {
+	// kong has not filled in the flags yet.
 	a.flags.JSON = given(ctx)["json"]
 	if err := (versionCmd{}).Run(a); err != nil {
 		return err
 	}
+
 	ctx.Exit(exitOK)
 	return nil
 }
