@@ -37,9 +37,11 @@ func (c *runCmd) holdBoth(a *app, s *supervise.Supervisor, lease *redlock.Lease)
 	if a.eitherPrefixOn == nil {
 		return lease, func() {}, nil
 	}
+
 	ctx, stop := untilEither(s.Context(), lease.Context())
 	defer stop()
 	held, release, err = c.addOtherPrefix(ctx, a, lease)
+
 	if by, ok := errtype.As[supervise.SignalError](context.Cause(ctx)); ok && err != nil {
 		return nil, nil, a.exitBySignal(by)
 	}
@@ -49,32 +51,40 @@ func (c *runCmd) holdBoth(a *app, s *supervise.Supervisor, lease *redlock.Lease)
 	return held, release, nil
 }
 
+// addOtherPrefix also acquires the lock under the prefix that lease does not have, if clients use that prefix. If that
+// is the default prefix, it returns errDefaultFirst, and the caller releases lease and begins again.
 func (c *runCmd) addOtherPrefix(ctx context.Context, a *app, lease *redlock.Lease) (held supervise.Lease, release func(), err error) {
 	other := ""
 	if a.flags.Prefix == "" {
 		other = config.DefaultPrefix
 	}
+
 	var use nodeset.PrefixUse
 	err = c.awaitQuorum(ctx, a, func() error {
 		use = a.prefixUse(ctx, a.eitherPrefixOn, other)
 		return use.Err
 	})
 	switch {
-	case !use.Alike: // a seal with other settings refuses every client that has this environment
+	// Without a seal, no client locks under that prefix. A seal with other settings refuses every client that has this
+	// environment, so it belongs to another service.
+	case !use.Alike:
 		return lease, func() {}, err
 	case other == config.DefaultPrefix:
 		return nil, nil, errDefaultFirst
 	}
+
 	// The first Locker already logs the nodes' faults.
 	l, err := redlock.New(a.eitherPrefixOn, append(a.options(), redlock.WithKeyPrefix(""), redlock.WithLogger(logTo(io.Discard)), c.renewals.signalHook())...)
 	if err != nil {
 		return nil, nil, err
 	}
+
 	second, err := c.acquireUnprefixed(ctx, a, l, lease.Names()[0])
 	if err != nil {
 		_ = l.Close()
 		return nil, nil, fmt.Errorf("%w; %s", err, whyUnprefixed)
 	}
+
 	both, stop := untilEither(lease.Context(), second.Context())
 	return &leasePair{lease, second, both}, func() {
 		stop()
@@ -88,25 +98,30 @@ func (c *runCmd) releaseUnprefixed(a *app, l *redlock.Locker, second *redlock.Le
 	shutDown := c.prepareShutDown(a, l)
 	released := make(chan struct{})
 	a.shutdowns.Go(func() {
-		_ = second.Release(a.ctx) // otherwise it expires
+		_ = second.Release(a.ctx) // if this fails, the key expires
 		close(released)
 		shutDown()
 	})
 
+	// Wait briefly, so that the next holder of the first lock finds the second one free. Half of releaseTime remains
+	// for the release of the first.
 	select {
-	case <-released: // so the next holder of the first lock finds this one free
+	case <-released:
 	case <-time.After(c.exitWaits.releaseTime / 2):
 	}
 }
 
 const whyUnprefixed = "this is the lock without a prefix, which is needed too while REDLOCK_PREFIX is set and empty"
 
+// acquireUnprefixed acquires the second lock. It only excludes other holders: the fencing token and the run record
+// belong to the first.
 func (c *runCmd) acquireUnprefixed(ctx context.Context, a *app, l *redlock.Locker, name string) (*redlock.Lease, error) {
 	defer a.explainWait(l, name, "", func(s redlock.Status) {
 		if !c.isSilent() {
 			fmt.Fprintf(a.stderr, "redlock: notice: waiting for %q%s; %s\n", name, holderOf(s), whyUnprefixed)
 		}
 	})()
+
 	opts := []redlock.LockOption{redlock.WithMinHold(time.Duration(c.HoldAtLeast)), c.waitOption()}
 	if c.Shared {
 		return l.AcquireShared(ctx, name, opts...)

@@ -17,13 +17,14 @@ var outageWarnings = []string{
 // so they are never deferred.
 var gapWarnings = []string{"ticks of a job were missed", "the last run of a job was lost"}
 
-// deferredLog is a log writer that holds back outageWarnings until it is known whether this host runs the job.
-// Otherwise a single node that is down would make cron send mail from every host.
+// deferredLog is the log writer of run. It holds back outageWarnings until it is known whether this host runs the job.
+// Otherwise a single node that is down would make cron send mail from every host. A host that skips the job never calls
+// flush.
 type deferredLog struct {
 	mu          sync.Mutex
 	w           io.Writer
 	deferred    bytes.Buffer
-	passThrough bool
+	passThrough bool // defer nothing
 	quiet       bool // drop gapWarnings
 }
 
@@ -49,7 +50,9 @@ func (h *deferredLog) Write(line []byte) (int, error) {
 func (h *deferredLog) flush() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+
 	h.passThrough = true
+	// The writers below take one line per Write.
 	for line := range bytes.Lines(h.deferred.Bytes()) {
 		_, _ = h.w.Write(line) // a failed write to the log cannot be reported
 	}

@@ -12,7 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
-// electCmd runs a command while this process is the elected leader.
+// electCmd runs a command while this process is the elected leader. The leader is the holder of a lock, and a term is
+// one lease of that lock. After a lost term the process campaigns again.
 type electCmd struct {
 	Name        string    `arg:"" help:"The election's name, which is an ordinary lock name."`
 	Grace       duration  `help:"How long the command has to exit if the lease is being lost: the time from SIGTERM to the lease's expiry. The command is killed just before the expiry. By default 2s: a fifth of the TTL, or of the max TTL if that is shorter." default:"0s" placeholder:"D"`
@@ -40,6 +41,8 @@ func (c *electCmd) Run(a *app) error {
 	if c.MaxTerm < 0 {
 		return &usageError{"--max-term must be above zero"}
 	}
+
+	// A term is supervised like a run. Leftover processes are stopped, or they would work beside the next leader.
 	r := &runCmd{
 		Name: c.Name, Grace: c.Grace, Label: c.Label, StopTimeout: c.StopTimeout, rest: supervise.StopRest,
 		ExitHeld: exitHeld, ExitNoQuorum: exitNoQuorum, ExitLost: c.ExitLost, ExitConfig: c.ExitConfig,
@@ -47,10 +50,12 @@ func (c *electCmd) Run(a *app) error {
 	if err := r.check(a); err != nil {
 		return err
 	}
+
 	s := supervise.Start(a.ctx, a.asyncStderr, a.stderr)
 	defer s.Close()
 	r.renewals = newRenewals(time.Duration(r.Grace))
 	r.exitWaits = newExitWaits(a)
+
 	nodes, err := r.supervisedNodes(a, s)
 	if err != nil {
 		return r.exitWith(a, err)
@@ -66,14 +71,18 @@ func (c *electCmd) campaignOn(a *app, r *runCmd, s *supervise.Supervisor, nodes 
 	}
 	shutDown := r.prepareExit(a, l)
 	defer shutDown()
+
+	// Report a mistyped command now, and not when this host has to take over.
 	if err := supervise.Startable(a.command[0]); err != nil {
 		return a.startFailure(err)
 	}
+
 	label := r.label(a)
 	opts := []redlock.LockOption{redlock.WithLabel(label)}
 	if c.MaxTerm > 0 {
 		opts = append(opts, redlock.WithMaxHold(time.Duration(c.MaxTerm)))
 	}
+
 	p := &candidate{a: a, run: r, s: s, l: l, label: label}
 	err = p.campaign(election.New(l, c.Name, opts...))
 
@@ -100,14 +109,17 @@ type candidate struct {
 
 // campaign runs the election, and runs it again after each lost term.
 func (p *candidate) campaign(e *election.Election) error {
-	e.Notify(func(err error) { // the election keeps retrying, so nothing else would reveal an outdated node list
+	// The election keeps retrying after a configuration error, so nothing else would reveal an outdated node list.
+	e.Notify(func(err error) {
 		if errors.Is(err, redlock.ErrConfig) && !errors.Is(err, redlock.ErrLost) && !p.refused {
 			p.refused = true
 			p.printEvent(electEvent{Event: "waiting", Name: p.run.Name, Reason: failureOf(err).Text})
 		}
 	})
+
 	p.beginWait()
-	defer func() { p.stop() }()
+	defer func() { p.stop() }() // a closure, since each beginWait replaces p.stop
+
 	for {
 		p.again = false
 		err := e.Run(p.s.Context(), p.lead)
@@ -129,20 +141,24 @@ func (p *candidate) beginWait() {
 // succeeded before the grace period, even though the lease has not expired.
 func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	p.stop()
-	p.run.exitWaits.stopListening()
+	p.run.exitWaits.stopListening() // a signal is now meant for the command
 	p.refused = false
 	p.again = false
+
 	lease, _ := redlock.FromContext(ctx)
 	held, release, err := p.run.holdBoth(p.a, p.s, lease)
 	if err != nil {
 		return err
 	}
 	defer release()
+
 	cmd := p.run.commandFor(p.a, lease, held)
 	cmd.Started = func() { p.printEvent(electEvent{Event: "elected", Name: term.Name, Fence: term.Fence}) }
 	end, err := p.s.Run(cmd)
 	p.run.exitWaits.listen()
 	p.endedUnsignalled = p.s.Context().Err() == nil
+
+	// After an error the command has not started. If the lease was lost before it could, campaign again.
 	if errors.Is(err, redlock.ErrLost) {
 		p.again = true
 		p.beginWait()
@@ -151,11 +167,13 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 	if err != nil {
 		return p.a.startFailure(err)
 	}
+
 	lost := p.run.renewals.lossOf(lease, end)
 	if lost == nil {
 		p.printEvent(electEvent{Event: "resigned", Name: term.Name, Fence: term.Fence})
 		return p.a.exitAs(end)
 	}
+
 	p.again = true
 	p.printEvent(electEvent{Event: "lost", Name: term.Name, Fence: term.Fence, Reason: lost.Error()})
 	end.AwaitUnkillable(p.s.Context()) // otherwise this host could run the command twice at once
@@ -168,12 +186,14 @@ func (p *candidate) lead(ctx context.Context, term election.Term) error {
 func (p *candidate) result(err error) error {
 	lost, _ := errtype.As[*redlock.LostError](err)
 	by, signaled := errtype.As[supervise.SignalError](context.Cause(p.s.Context()))
+
 	reachedMaxTerm := lost != nil && lost.Reason == redlock.LostMaxHold
 	endedWithoutLoss := errors.Is(err, context.Canceled) || reachedMaxTerm
 	switch {
 	case signaled && endedWithoutLoss:
-		return p.a.exitBySignal(by) // reaching --max-term is not a loss
-	case lost != nil && lost.Reason != redlock.LostClosed: // only a signal after the command's end closes the Locker
+		return p.a.exitBySignal(by)
+	// Only a signal after the command's end closes the Locker, so LostClosed is no loss for the command.
+	case lost != nil && lost.Reason != redlock.LostClosed:
 		return p.run.exitWith(p.a, lost)
 	}
 	return p.run.exitWith(p.a, err)

@@ -21,11 +21,16 @@ import (
 
 // checkJob rejects conflicting job flags, and parses the schedule.
 func (c *runCmd) checkJob(a *app) (err error) {
-	scheduled := c.Schedule != "" || a.given["schedule"] // an empty one, as from an unset shell variable, must not run the job on every host
+	// An empty --schedule, as from an unset shell variable, must fail to parse. If it counted as no schedule, the job
+	// would run on every host.
+	scheduled := c.Schedule != "" || a.given["schedule"]
+
+	// An enclosing job passes on REDLOCK_RERUN without its period, which is no mistake of the nested run.
 	mayInheritRerun := a.isNested() && !a.given["rerun"]
 	hasOwnRerun := c.Rerun && !mayInheritRerun
+
 	switch {
-	case hasOwnRerun && c.OncePer == 0 && !scheduled: // an enclosing job passes on REDLOCK_RERUN without its period
+	case hasOwnRerun && c.OncePer == 0 && !scheduled:
 		return &usageError{a.source("rerun") + " needs --schedule or --once-per"}
 	case c.Shared && c.OncePer != 0:
 		return &usageError{"--shared and --once-per cannot be used together: a shared lock has several holders at once"}
@@ -36,6 +41,7 @@ func (c *runCmd) checkJob(a *app) (err error) {
 	case !scheduled:
 		return nil
 	}
+
 	zone, err := c.zone(a)
 	if err != nil {
 		return err
@@ -86,13 +92,14 @@ func atMaxHold(err error) bool {
 	return ok && lost.Reason == redlock.LostMaxHold
 }
 
-// classifySkip sets f's exit code and text for a command that was not run because of another host. It reports whether the
-// skip is alarming, and so must be printed even if the exit code is 0.
+// classifySkip sets f's exit code and text for a command that was not run because of another host. It reports whether
+// the skip is alarming: the job's work may not get done, so the skip must be printed even if the exit code is 0.
 func (c *runCmd) classifySkip(f *failure, err error) (alarming bool) {
 	f.Status = c.ExitHeld
 	if _, ok := errtype.As[*missedRunError](err); ok {
 		return true
 	}
+
 	done, ok := errtype.As[*redlock.DoneError](err)
 	if !ok {
 		return false
@@ -103,6 +110,7 @@ func (c *runCmd) classifySkip(f *failure, err error) (alarming bool) {
 	if failed {
 		f.Status = *c.ExitFailed
 	}
+
 	if failed || done.OffSchedule {
 		f.Text = c.explainDone(done)
 	}
@@ -121,7 +129,7 @@ func (c *runCmd) missedRunClause() string {
 func (c *runCmd) explainDone(done *redlock.DoneError) string {
 	period := done.Tick.IsZero()
 	failed := done.Outcome == redlock.RunFailed
-	lost := done.Outcome == redlock.RunLost // its work may be done, so nothing advises to repeat it
+	lost := done.Outcome == redlock.RunLost // a lost run may have done its work, so no advice below repeats it
 
 	var b strings.Builder
 	if period {
@@ -165,6 +173,9 @@ func resetLine(name string) string {
 	if plainWord.MatchString(name) {
 		return "redlock reset " + name + " --yes"
 	}
+
+	// The output escapes control characters, and a shell reads such escapes only inside $'…'. The "--" protects a name
+	// that begins with a dash.
 	if escape(name) != name {
 		return "redlock reset --yes -- $'" + escape(strings.NewReplacer(`\`, `\\`, "'", `\'`).Replace(name)) + "'"
 	}
@@ -200,10 +211,13 @@ const tickTolerance = time.Minute
 
 // whyOverdue returns why a holder that began at since should have finished by now, or "".
 func (c *runCmd) whyOverdue(since, now time.Time, ttl time.Duration) string {
+	// Readers and foreign clients have no start time.
 	if since.IsZero() {
 		return ""
 	}
+
 	if c.schedule != nil {
+		// The holder is overdue at the tick after its own. A run that began just before a tick belongs to that tick.
 		next := c.schedule.Next(since)
 		after := c.schedule.Next(next)
 		beganEarly := next.Sub(since) <= min(tickTolerance, after.Sub(next)/2)
@@ -214,12 +228,14 @@ func (c *runCmd) whyOverdue(since, now time.Time, ttl time.Duration) string {
 			return c.missedRunClause()
 		}
 	}
+
 	held := now.Sub(since)
 	maxHold := time.Duration(c.MaxHold)
 	switch {
 	case c.OncePer > 0 && held > time.Duration(c.OncePer):
 		return c.missedRunClause()
-	case maxHold > 0 && held-maxHold > max(maxHold, ttl): // a holder at its limit keeps the key for up to a TTL
+	// A holder that has reached its limit keeps the key for up to a TTL, which is no sign that it hangs.
+	case maxHold > 0 && held-maxHold > max(maxHold, ttl):
 		return fmt.Sprintf("far longer than --max-hold %v", maxHold)
 	}
 	return ""
@@ -228,10 +244,11 @@ func (c *runCmd) whyOverdue(since, now time.Time, ttl time.Duration) string {
 // describeOverdue describes the holder if it should have finished by now, and otherwise returns "".
 func (c *runCmd) describeOverdue(ctx context.Context, a *app, l *redlock.Locker) string {
 	s, err := l.Inspect(ctx, c.Name)
-	bothRead := c.Shared && len(s.Shared) > 0
+	bothRead := c.Shared && len(s.Shared) > 0 // readers do not keep a reader out
 	if err != nil || !s.Held || bothRead {
 		return ""
 	}
+
 	why := c.whyOverdue(s.Since, time.Now(), time.Duration(a.flags.TTL))
 	if why == "" {
 		return ""
@@ -245,9 +262,11 @@ func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 	if !errors.Is(err, redlock.ErrHeld) {
 		return err
 	}
+
 	if c.Permits != nil {
 		return &rewordedError{fmt.Sprintf("no permit of %q is free (--permits %d); redlock ls shows the holders", c.Name, *c.Permits), err}
 	}
+
 	if overdue, ok := errtype.As[*redlock.OverdueError](err); ok {
 		label := overdue.Label
 		if label == "" { // the holder has no run record, but may still have a label
@@ -256,11 +275,13 @@ func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 		}
 		return &missedRunError{rewordedError{c.describeHung(overdue.Since, label, c.missedRunClause()), err}}
 	}
+
 	if c.MaxHold > 0 {
 		if text := c.describeOverdue(a.ctx, a, l); text != "" {
 			return &missedRunError{rewordedError{text, err}}
 		}
 	}
+
 	if c.CrashPause > 0 {
 		if job, jobErr := l.Job(a.ctx, c.Name); jobErr == nil && job.PauseLeft > 0 {
 			text := fmt.Sprintf("%q is paused after a crash for another %s, or until %s", c.Name, rounded(job.PauseLeft), resetLine(c.Name))
@@ -270,6 +291,7 @@ func (c *runCmd) explainHeld(a *app, l *redlock.Locker, err error) error {
 			return &rewordedError{text, err}
 		}
 	}
+
 	// The reply to a single attempt lacks the label. Fetch it, unless the error will not be printed.
 	isPrinted := !c.isSilent() || c.mustReportSkip || a.flags.JSON
 	if q, ok := errtype.As[*redlock.QuorumError](err); ok && q.Holder == "" && isPrinted {
@@ -286,6 +308,7 @@ func (c *runCmd) watchHolder(a *app, l *redlock.Locker) (stop func()) {
 	if hasLimit || c.Quiet || !canBeOverdue {
 		return func() {}
 	}
+
 	ctx, cancel := context.WithCancel(a.ctx)
 	done := make(chan struct{})
 	go func() {
@@ -296,12 +319,14 @@ func (c *runCmd) watchHolder(a *app, l *redlock.Locker) (stop func()) {
 				return
 			case <-time.After(pause):
 			}
+
 			if text := c.describeOverdue(ctx, a, l); text != "" && ctx.Err() == nil {
 				fmt.Fprintln(a.stderr, "redlock: warning: still waiting:", text)
 				return
 			}
 		}
 	}()
+
 	return func() {
 		cancel()
 		<-done

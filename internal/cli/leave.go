@@ -15,7 +15,8 @@ import (
 )
 
 // This file ends run and elect. In an outage they wait for the nodes after their command has exited: to record its
-// outcome, to release the lock, to withdraw records and to delete long keys. One signal ends all these waits.
+// outcome, to release the lock, to withdraw records, and to delete keys whose TTL exceeds the max TTL. One signal ends
+// all these waits, by shutting the Lockers down.
 
 // exitWaits lets a signal end the waits that follow a command. Only one goroutine calls its methods.
 type exitWaits struct {
@@ -42,10 +43,12 @@ func (d *exitWaits) listen() {
 
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGQUIT)
-	if !signal.Ignored(syscall.SIGHUP) { // as it is under nohup
+	// Under nohup SIGHUP is ignored, and Notify would undo that.
+	if !signal.Ignored(syscall.SIGHUP) {
 		signal.Notify(signals, syscall.SIGHUP)
 	}
 
+	// A signal stays in the channel's buffer until releaseTime has passed.
 	stopped := make(chan struct{})
 	timer := time.AfterFunc(d.releaseTime, func() {
 		select {
@@ -54,6 +57,7 @@ func (d *exitWaits) listen() {
 		case <-stopped:
 		}
 	})
+
 	d.stop = func() {
 		timer.Stop()
 		signal.Stop(signals)
@@ -73,6 +77,7 @@ func (d *exitWaits) stopListening() {
 func (c *runCmd) prepareShutDown(a *app, l *redlock.Locker) func() (isFreed bool) {
 	shutDown := sync.OnceValue(func() bool { return c.shutDown(a, l) })
 	detach := context.AfterFunc(c.exitWaits.aborted, func() { shutDown() })
+
 	return func() bool {
 		detach()
 		return shutDown()
@@ -87,6 +92,7 @@ func (c *runCmd) prepareExit(a *app, l *redlock.Locker) func() (isFreed bool) {
 		c.exitWaits.listen()
 		defer c.exitWaits.stopListening()
 		defer a.shutdowns.Wait()
+
 		return shutDown()
 	}
 }
@@ -95,6 +101,7 @@ func (c *runCmd) prepareExit(a *app, l *redlock.Locker) func() (isFreed bool) {
 // outage or a failover has held up, unless a signal ends the waits. It reports whether the lock is then known to be free,
 // even if its Release has failed.
 func (c *runCmd) shutDown(a *app, l *redlock.Locker) (isFreed bool) {
+	// A key with such a TTL expires soon by itself, so its deletion is not worth waiting for.
 	if a.flags.TTL <= a.flags.MaxTTL {
 		aborted := c.exitWaits.aborted
 		detach := context.AfterFunc(aborted, func() { _ = l.Shutdown(aborted) }) // ends the wait of Close for withdrawals
@@ -106,6 +113,7 @@ func (c *runCmd) shutDown(a *app, l *redlock.Locker) (isFreed bool) {
 	ctx, cancel := context.WithTimeout(c.exitWaits.aborted, time.Duration(a.flags.MaxTTL))
 	defer cancel()
 	left, err := nodeset.CommandAPIOf(l).Shutdown(ctx)
+
 	if len(left) > 0 && !c.Quiet && !a.flags.JSON {
 		fmt.Fprintf(a.stderr, "redlock: notice: if the nodes missed the release, %q stays locked for up to %v; redlock break frees it sooner\n",
 			left[0], time.Duration(a.flags.TTL))

@@ -30,8 +30,10 @@ func (c *runCmd) childEnv(a *app, lease *redlock.Lease) []string {
 	if !c.isJob() {
 		return env.forChild()
 	}
+
 	delete(env, config.Name("schedule"))
 	delete(env, config.Name("once-per"))
+
 	var set []string
 	for _, flag := range silencingFlags {
 		if env[config.Name(flag)] != "" {
@@ -41,11 +43,13 @@ func (c *runCmd) childEnv(a *app, lease *redlock.Lease) []string {
 	if len(set) > 0 {
 		env[inheritedVariable] = strings.Join(set, ",")
 	}
+
 	if c.schedule == nil {
 		return env.forChild() // REDLOCK_RERUN stays, for nested jobs with a period of their own
 	}
+
 	delete(env, config.Name("rerun"))
-	delete(env, "REDLOCK_TICK") // that of an enclosing job
+	delete(env, "REDLOCK_TICK") // the tick of an enclosing job
 	run, _ := lease.Record()
 	return env.forChild("REDLOCK_TICK=" + stamp(run.Tick))
 }
@@ -68,6 +72,7 @@ func (c *runCmd) dropInheritedSilence(a *app) {
 	if c.isJob() {
 		return
 	}
+
 	restore := func(flag string, code *int, usual int) {
 		if *code == exitOK && a.inherits(flag) {
 			*code = usual
@@ -76,10 +81,13 @@ func (c *runCmd) dropInheritedSilence(a *app) {
 	restore("exit-no-quorum", &c.ExitNoQuorum, exitNoQuorum)
 	restore("exit-lost", &c.ExitLost, exitLost)
 	restore("exit-config", &c.ExitConfig, exitConfig)
+
 	// A script that limits the wait by itself expects skips, and may depend on the exit code.
 	if a.countWaitFlags() == 0 {
 		restore("exit-held", &c.ExitHeld, exitHeld)
 	}
+
+	// A skip stays silent only if that was asked for this run itself.
 	ownQuiet := c.Quiet && !a.inherits("quiet")
 	ownSuccess := c.ExitHeld == exitOK && !a.inherits("exit-held")
 	c.mustReportSkip = !ownQuiet && !ownSuccess

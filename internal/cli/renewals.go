@@ -33,6 +33,7 @@ func (r *renewals) hook() redlock.Option {
 		} else if time.Until(r.until) > r.grace { // a success within the grace period is too late: the command is being stopped
 			r.failure.Store(nil)
 		}
+
 		r.signal()
 	}})
 }
@@ -57,13 +58,18 @@ func (r *renewals) begin() chan struct{} {
 
 // lossOf returns why a command was stopped, or nil if it exited by itself.
 func (r *renewals) lossOf(lease *redlock.Lease, end *supervise.End) error {
+	// Cut without Why means that the watchdog stopped the command because no renewal came in time. Only that case needs
+	// an error to be built here.
 	if !end.Cut || end.Why != nil {
 		return end.Why
 	}
+
 	lost := &redlock.LostError{Names: lease.Names(), Reason: redlock.LostNoQuorum, Until: lease.Until()}
 	if failure := r.failure.Load(); failure != nil {
 		lost.Nodes = failure.Nodes
 	}
+
+	// If a late renewal has moved the expiry, that time no longer explains the kill.
 	return unrenewedError{lost: lost, killed: end.Killed && time.Until(lost.Until) < r.grace}
 }
 

@@ -18,6 +18,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/marker"
 )
 
+// This file is the main path of run: acquire the lock, run the command under a supervisor, record the outcome, and
+// release. Begin at runOn. elect reuses the steps through a runCmd of its own.
+
 // runCmd runs a command under a lock, like flock(1) across hosts.
 type runCmd struct {
 	Name        string    `arg:"" help:"The lock's name."`
@@ -54,11 +57,11 @@ type runCmd struct {
 	renewals  *renewals
 	exitWaits exitWaits
 	rest      supervise.Rest // what happens to leftover processes without --all
-	granted   time.Time
+	granted   time.Time      // when the lock was acquired, for --verbose
 
 	hasQuorumWait  bool   // --quorum-wait is above 0
 	mustReportSkip bool   // a skip is printed in spite of --quiet and an exit code of 0
-	wrongZoneNote  string // why the guessed zone has dropped this start; likewise printed
+	wrongZoneNote  string // why the guessed zone has dropped this start; always printed
 }
 
 // check validates the flags and fills in defaults, before anything is locked.
@@ -67,6 +70,7 @@ func (c *runCmd) check(a *app) error {
 	switch {
 	case !a.dashes || len(a.command) == 0 || a.command[0] == "":
 		return &usageError{"no command; put it after --, as in redlock run NAME -- CMD ARG…"}
+	// The default grace is a fifth of the validity, and must not fall below LeastGrace.
 	case validity > 0 && validity < 5*supervise.LeastGrace:
 		return &usageError{fmt.Sprintf("%s %v is too short to stop a command before its lease expires; use %v or more", limit, validity, 5*supervise.LeastGrace)}
 	case !isValidGrace(time.Duration(c.Grace), validity):
@@ -81,6 +85,7 @@ func (c *runCmd) check(a *app) error {
 	case c.Shared && c.CrashPause != 0:
 		return &usageError{"--shared and --crash-pause cannot be used together"}
 	}
+
 	if c.Grace == 0 {
 		c.Grace = duration(validity / 5)
 	}
@@ -88,8 +93,10 @@ func (c *runCmd) check(a *app) error {
 		c.ExitDone = &c.ExitHeld
 	}
 	if c.ExitFailed == nil {
+		// Unless the user asks for it, a skip after a failed run must not exit with 0.
 		c.ExitFailed = pointerTo(cmp.Or(*c.ExitDone, exitHeld))
 	}
+
 	for flag, code := range map[string]int{
 		"--exit-held": c.ExitHeld, "--exit-done": *c.ExitDone, "--exit-no-quorum": c.ExitNoQuorum, "--exit-lost": c.ExitLost, "--exit-config": c.ExitConfig,
 	} {
@@ -97,15 +104,19 @@ func (c *runCmd) check(a *app) error {
 			return &usageError{fmt.Sprintf("%s %d must be from 0 to 255", flag, code)}
 		}
 	}
-	if code := *c.ExitFailed; code < 0 || code > 255 { // last, since its default is another flag's value
+	// --exit-failed comes last. Its default is another flag's value, and the error should name that flag.
+	if code := *c.ExitFailed; code < 0 || code > 255 {
 		return &usageError{fmt.Sprintf("--exit-failed %d must be from 0 to 255", code)}
 	}
+
 	if err := cmp.Or(c.checkWait(a), c.checkPermits()); err != nil {
 		return err
 	}
 	if err := c.checkJob(a); err != nil {
 		return err
 	}
+
+	// This needs the schedule that checkJob has parsed.
 	c.dropInheritedSilence(a)
 	return nil
 }
@@ -116,10 +127,12 @@ func (c *runCmd) Run(a *app) error {
 	if err := c.check(a); err != nil {
 		return err
 	}
+
 	s := supervise.Start(a.ctx, a.asyncStderr, a.stderr)
 	defer s.Close()
 	c.renewals = newRenewals(time.Duration(c.Grace))
 	c.exitWaits = newExitWaits(a)
+
 	nodes, err := c.supervisedNodes(a, s)
 	if err != nil {
 		return c.exitWith(a, err)
@@ -136,14 +149,20 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 	}
 	shutDown := c.prepareExit(a, l)
 	defer shutDown()
+
+	// Report a mistyped command now, and not after a long wait for the lock.
 	if err := supervise.Startable(a.command[0]); err != nil {
 		return a.startFailure(err)
 	}
+
 	begin := time.Now()
 	lease, err := c.acquire(a, l, s)
 	if err != nil && a.flags.TTL <= a.flags.MaxTTL {
-		context.AfterFunc(s.Context(), c.exitWaits.abort) // no release needs time, so any signal ends the waits at once
+		// No release needs time, so any signal ends the remaining waits at once, even the one that ended the acquire.
+		context.AfterFunc(s.Context(), c.exitWaits.abort)
 	}
+
+	// A host that skips the command drops its deferred outage warnings, or cron would send mail from every host.
 	if err != nil && failureOf(err).Status == exitHeld {
 		c.wrongZoneNote = c.explainZone(a, l, begin, err)
 	} else {
@@ -153,14 +172,19 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 		return c.exitWith(a, err)
 	}
 	c.noteZone(a, lease)
+
+	// An empty REDLOCK_PREFIX may require a second lock, which gets the rest of --wait.
 	c.shortenWait(begin)
 	held, release, err := c.holdBoth(a, s, lease)
 	if err != nil {
 		c.withdraw(a, l, lease)
 		return c.exitWith(a, err)
 	}
+
 	c.logGrant(a, lease, begin)
 	end, err := s.Run(c.commandFor(a, lease, held))
+
+	// The command has ended, so a signal now ends the waits for the nodes.
 	c.exitWaits.listen()
 	release()
 	if err != nil {
@@ -178,6 +202,8 @@ func (c *runCmd) supervisedNodes(a *app, s *supervise.Supervisor) ([]redlock.Nod
 	if err == nil {
 		err = c.awaitQuorum(ctx, a, func() error { return a.choosePrefix(ctx, nodes) })
 	}
+
+	// A signal takes precedence, since err may be only its consequence.
 	if by, ok := errtype.As[supervise.SignalError](context.Cause(ctx)); ok {
 		return nil, a.exitBySignal(by)
 	}
@@ -192,11 +218,13 @@ func (c *runCmd) exitWith(a *app, err error) error {
 	if errors.Is(err, errDefaultFirst) { // no failure: inPrefixOrder tries again
 		return err
 	}
+
 	f := failureOf(err)
 	switch f.Status {
 	case exitHeld:
 		alarming := c.classifySkip(&f, err)
 		switch {
+		// A dropped start, a skip inside another job and JSON are printed even with --quiet.
 		case c.wrongZoneNote != "":
 			f.Text += "; " + c.wrongZoneNote
 		case c.mustReportSkip || a.flags.JSON:
@@ -210,6 +238,7 @@ func (c *runCmd) exitWith(a *app, err error) error {
 	case exitConfig:
 		f.Status = c.ExitConfig
 	}
+
 	a.fail(f)
 	return exitError(f.Status)
 }
@@ -230,6 +259,7 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 			return redlock.NewSemaphore(l, name, *c.Permits).Acquire(ctx, opts...)
 		}
 	}
+
 	if c.Fair {
 		opts = append(opts, redlock.WithFair())
 	}
@@ -243,12 +273,14 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	if c.CrashPause != 0 {
 		opts = append(opts, redlock.WithCrashPause(time.Duration(c.CrashPause)))
 	}
+	// A nested run may have inherited REDLOCK_RERUN without being a job.
 	if c.Rerun && c.isJob() {
 		opts = append(opts, redlock.WithRerun())
 	}
 	if c.MaxHold > 0 {
 		opts = append(opts, redlock.WithMaxHold(time.Duration(c.MaxHold)))
 	}
+
 	stop := a.explainWait(l, c.Name, label, func(status redlock.Status) {
 		if !c.isSilent() {
 			fmt.Fprintf(a.stderr, "redlock: notice: %s\n", c.describeWait(a.ctx, l, status))
@@ -258,6 +290,8 @@ func (c *runCmd) acquire(a *app, l *redlock.Locker, s *supervise.Supervisor) (*r
 	lease, err := acquire(s.Context(), c.Name, opts...)
 	stop()
 	stopWatch()
+
+	// After a signal the command must not start, even if the lock was granted.
 	if by, ok := errtype.As[supervise.SignalError](context.Cause(s.Context())); ok {
 		return nil, c.abortWait(a, l, lease, by)
 	}
@@ -288,6 +322,7 @@ func (c *runCmd) label(a *app) string {
 	if c.Label != "" {
 		return c.Label
 	}
+
 	name := "?"
 	if u, err := user.Current(); err == nil {
 		name = u.Username
@@ -296,16 +331,19 @@ func (c *runCmd) label(a *app) string {
 	if err != nil {
 		host = "?"
 	}
+
 	text := fmt.Sprintf("%s@%s pid %d since %s: %s", name, host, os.Getpid(), time.Now().UTC().Format(time.RFC3339), filepath.Base(a.command[0]))
 	return sanitizeLabel(text, 200)
 }
 
 // commandFor describes the command to run under lease. held is the result of [runCmd.holdBoth].
 func (c *runCmd) commandFor(a *app, lease *redlock.Lease, held supervise.Lease) supervise.Command {
+	// A reader has no fencing token. The variable is still set, to hide the token of an enclosing run.
 	fence := ""
 	if !c.Shared {
 		fence = fmt.Sprint(lease.Fence())
 	}
+
 	until := "REDLOCK_UNTIL=" + held.Until().Format(time.RFC3339Nano)
 	return supervise.Command{
 		Argv: a.command, Env: append(c.childEnv(a, lease), "REDLOCK_NAME="+lease.Names()[0], "REDLOCK_FENCE="+fence, until),
@@ -320,25 +358,31 @@ const stopTimeout = 30 * time.Second
 // rules returns the flags' rules for ending the job.
 func (c *runCmd) rules() supervise.Rules {
 	r := supervise.Rules{Grace: time.Duration(c.Grace), Rest: c.rest, StopTimeout: stopTimeout}
-	if c.All { // the remaining processes are then the job itself, so their stop has no time limit either
+	// With --all the remaining processes are part of the work. Like the command, they may take any time to stop.
+	if c.All {
 		r.Rest = supervise.AwaitRest
 		r.StopTimeout = 0
 	}
+
 	if c.StopTimeout != nil {
 		r.StopTimeout = time.Duration(*c.StopTimeout)
 	}
 	return r
 }
 
-// withdraw removes the run record of a command that was not started, and releases the lock immediately, even with
-// --hold-at-least, since another host may be able to run the command. Unmark comes first because it needs the lock.
+// withdraw removes the run record of a command that was not started, and releases the lock immediately, since another
+// host may be able to run the command.
 func (c *runCmd) withdraw(a *app, l *redlock.Locker, lease *redlock.Lease) {
 	c.exitWaits.listen()
 	defer c.exitWaits.stopListening()
 
+	// Unmark comes first, because it needs the lock.
 	if err := lease.Unmark(a.ctx); err != nil {
 		fmt.Fprintln(a.stderr, "redlock: notice: the command was not started, but its run may stay recorded, so other hosts may skip it:", err)
 	}
+
+	// Release leaves the key until --hold-at-least is over, so Break has to delete it. If either fails, the key
+	// expires.
 	_ = lease.Release(a.ctx)
 	if c.HoldAtLeast > 0 {
 		_ = l.Break(a.ctx, lease.Names()[0], lease.Token())
@@ -354,6 +398,7 @@ func (a *app) startFailure(err error) error {
 	if errors.Is(err, redlock.ErrLost) {
 		return err
 	}
+
 	fmt.Fprintf(a.stderr, "redlock: cannot run %s: %v\n", a.command[0], err)
 	return exitError(startCode(err))
 }
@@ -361,22 +406,33 @@ func (a *app) startFailure(err error) error {
 // finish records the outcome, releases the lock, and returns the command's exit code or the loss of the lease.
 func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End, shutDown func() (isFreed bool)) error {
 	lost := c.renewals.lossOf(lease, end)
-	if end.Finished { // the loss stopped nothing, so Release decides whether the lock was held throughout
+	// If the command ended by itself, the loss stopped nothing. Release then tells whether the lock was held
+	// throughout.
+	if end.Finished {
 		lost = nil
 	}
+
+	// Recording may wait for the nodes until the lease expires, so note first whether the lease outlasted the command.
 	wasHeld := lease.Err() == nil
 	c.record(a, lease, end, lost)
 
+	// --grace stops the command while the lease is still valid. Release must count that as a loss all the same, and not
+	// withdraw the crash marker if it fails.
 	ctx := a.ctx
 	if lost != nil {
-		ctx = marker.WithInterrupted(ctx) // --grace stops the command while the lease is still valid
+		ctx = marker.WithInterrupted(ctx)
 	}
 	err := lease.Release(ctx)
 	if err == nil {
 		c.logRelease(a, lease, end)
 	}
-	outlastedMaxHold := atMaxHold(err) && time.Now().Before(lease.Until()) // the key lasts until then, so nobody else held the lock
+
+	// A lease that reached --max-hold keeps its key until it expires, so nobody else has held the lock before then.
+	// Read the clock before shutDown, which may wait.
+	outlastedMaxHold := atMaxHold(err) && time.Now().Before(lease.Until())
 	isFreed := shutDown()
+
+	// A loss replaces the command's exit code. A release that merely failed gets only a notice.
 	switch {
 	case lost != nil:
 		return c.exitWith(a, lost)
@@ -391,7 +447,9 @@ func (c *runCmd) finish(a *app, lease *redlock.Lease, end *supervise.End, shutDo
 	case err != nil && !isFreed:
 		fmt.Fprintln(a.stderr, "redlock: notice: the command is done, but the lock could not be released and expires with its TTL:", err)
 	}
-	if end.Background != "" && !c.Quiet { // flock(1) would keep the lock for them
+
+	// flock(1) would keep the lock for background processes, so users may expect that here.
+	if end.Background != "" && !c.Quiet {
 		fmt.Fprintf(a.stderr, "redlock: notice: the command has exited, but left processes running in the background without the lock: %s; "+
 			"--all keeps the lock until they exit, and --quiet omits this notice\n", end.Background)
 	}

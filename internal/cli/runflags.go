@@ -30,7 +30,7 @@ func (c *runCmd) checkWait(a *app) error {
 		return &usageError{"--wait, -n and -w cannot be used together"}
 	case a.given["holder-wait"]:
 		c.Wait = nil
-	case a.given["wait"]:
+	case a.given["wait"]: // c.Wait stays, whatever the variables of -n and -w say
 	case c.Nonblock && !a.given["wait-seconds"]:
 		c.Wait = new(duration)
 	case c.WaitSeconds != nil:
@@ -101,6 +101,7 @@ func (c *runCmd) logGrant(a *app, lease *redlock.Lease, begin time.Time) {
 	if !c.Verbose {
 		return
 	}
+
 	fence := ""
 	if !c.Shared {
 		fence = fmt.Sprint(", fencing token ", lease.Fence())
@@ -113,6 +114,7 @@ func (c *runCmd) logRelease(a *app, lease *redlock.Lease, end *supervise.End) {
 	if !c.Verbose {
 		return
 	}
+
 	held := time.Since(c.granted)
 	kept := ""
 	if held < time.Duration(c.HoldAtLeast) {

@@ -13,15 +13,19 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// This file says which nodes vote, for top and for the notices of run and elect. Inspect cannot tell, since it only reads.
+// This file says which nodes vote, for top and for the notices of run and elect. Inspect cannot tell, since it only
+// reads, and a server with a full memory or disk still answers reads.
 
 // votes is the status of a lock on each node, in which Err says why the node gives no vote.
 type votes []redlock.NodeStatus
 
-// askVotes adds to nodes the answers of sites to Health's write, without sealing any. A Cluster's vote gets the first error
-// of its buckets. untested names the nodes on which a command that only reads may not send that write.
+// askVotes sends sites a write that changes and seals nothing, as Health does, and returns nodes with the errors added.
+// A site is a node, or one bucket of a Cluster's vote. untested names the nodes on which a command that only reads
+// lacks the permission for that write.
 func askVotes(ctx context.Context, set *nodeset.Set, sites []*node.Voter, nodes votes) (all votes, untested []string) {
 	answers, _ := set.AskVotesOf(ctx, sites)
+
+	// An acquire enables sealing, so this tells top from run and elect.
 	onlyReads := !set.Deployment.IsSealingEnabled()
 
 	all = slices.Clone(nodes)
@@ -31,7 +35,7 @@ func askVotes(ctx context.Context, set *nodeset.Set, sites []*node.Voter, nodes 
 		hasOtherSettings := isWritten && errors.Is(a.Err, redlock.ErrConfig)
 
 		switch {
-		case n.Err != nil:
+		case n.Err != nil: // keep the first error of a node or its buckets
 		case onlyReads && diag.LacksRight(a.Err):
 			untested = append(untested, n.Node)
 		case onlyReads && hasOtherSettings && !set.Deployment.IsInForce():
@@ -40,6 +44,8 @@ func askVotes(ctx context.Context, set *nodeset.Set, sites []*node.Voter, nodes 
 			n.Err = a.Err
 		}
 	}
+
+	// A node is listed once for each of its buckets.
 	return all, slices.Compact(untested)
 }
 
@@ -48,6 +54,7 @@ func withVotes(ctx context.Context, l *redlock.Locker, s redlock.Status, names .
 	set := nodeset.Of(l)
 	var nodes votes
 	var sites []*node.Voter
+
 	for i := range set.Voters {
 		nodes = append(nodes, redlock.NodeStatus{Node: set.Names[i]})
 		for _, name := range names {

@@ -9,6 +9,9 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
+// This file tells the user of run or elect why a wait for the lock is taking long: who holds it, or which nodes do not
+// vote.
+
 // A wait that lasts longer than these times gets one notice each. nestedAfter applies if an enclosing redlock holds the
 // same lock. Both are chosen for a human reader, and end no wait.
 const (
@@ -23,8 +26,11 @@ func (a *app) explainWait(l *redlock.Locker, name, label string, tell func(redlo
 	ctx, cancel := context.WithCancel(a.ctx)
 	done := make(chan struct{})
 	begin := time.Now()
+
 	go func() {
 		defer close(done)
+
+		// Wait for explainAfter in two steps, since a likely deadlock is reported sooner.
 		for _, at := range []time.Duration{nestedAfter, explainAfter - nestedAfter} {
 			select {
 			case <-ctx.Done():
@@ -40,11 +46,13 @@ func (a *app) explainWait(l *redlock.Locker, name, label string, tell func(redlo
 		if !ok {
 			return
 		}
+
 		status = withVotes(ctx, l, status, name)
 		if ctx.Err() == nil {
 			tell(status)
 		}
 	}()
+
 	return func() {
 		cancel()
 		<-done
@@ -61,11 +69,14 @@ func inspectOtherHolder(ctx context.Context, l *redlock.Locker, name, label stri
 		if err != nil || ctx.Err() != nil {
 			return s, false
 		}
+
+		// An attempt of this process has its label, and did not begin before the wait.
 		mayBeOwn := s.Held && s.Label == label && !s.Since.Before(begin.Truncate(time.Second))
 		isUnchanged := s.Token == earlier.Token && slices.Equal(s.Shared, earlier.Shared)
 		if !mayBeOwn || isUnchanged {
 			return s, true
 		}
+
 		earlier = s
 		select {
 		case <-ctx.Done():

@@ -28,24 +28,27 @@ func (c *runCmd) zone(a *app) (*time.Location, error) {
 	source := a.source("time-zone")
 	name := c.TimeZone
 	switch tz := strings.TrimPrefix(a.env["TZ"], ":"); {
-	case name != "" || a.given["time-zone"]:
+	case name != "" || a.given["time-zone"]: // the user has named the zone
 	case strings.Contains(c.Schedule, "TZ="):
-		return nil, nil //nolint:nilnil // the schedule's own
+		return nil, nil //nolint:nilnil // the schedule names its zone
 	case a.env["CRON_TZ"] != "":
 		source = "CRON_TZ"
 		name = a.env["CRON_TZ"]
 		c.guess = &guess{variable: "CRON_TZ"}
-	case tz != "" && !strings.HasPrefix(tz, "/"): // Go silently uses UTC for a TZ that it cannot load
+	// Load a named TZ here, since Go silently uses UTC for one that it cannot load.
+	case tz != "" && !strings.HasPrefix(tz, "/"):
 		source = "TZ"
 		name = tz
 		c.guess = &guess{variable: "TZ"}
 	default:
 		c.guess = &guess{zone: time.Local}
-		if _, ok := a.env["TZ"]; ok { // Go has loaded the file that it names, or UTC if it is empty
+		// Go has loaded the file that TZ names, or UTC if TZ is empty.
+		if _, ok := a.env["TZ"]; ok {
 			c.guess.variable = "TZ"
 		}
 		return time.Local, nil
 	}
+
 	zone, err := crontab.Zone(name)
 	if err != nil {
 		return nil, &usageError{source + " " + err.Error()}
@@ -59,9 +62,10 @@ func (c *runCmd) zone(a *app) (*time.Location, error) {
 // describe says in which zone the schedule counts, and why.
 func (g *guess) describe() string {
 	name := g.zone.String()
-	if g.zone == time.Local { // it has no name but "Local"
+	if g.zone == time.Local { // its name is only "Local", so show its abbreviation
 		name, _ = time.Now().Zone()
 	}
+
 	if g.variable == "" {
 		return "the schedule counts in this host's time zone, " + name
 	}
@@ -70,9 +74,11 @@ func (g *guess) describe() string {
 
 // otherLikelyZones returns the other zones in which a scheduler on this host is likely to count.
 func (g *guess) otherLikelyZones(a *app) (zones []*time.Location) {
+	// Without CRON_TZ and TZ, nothing on this host suggests another zone.
 	if g.variable == "" {
 		return nil
 	}
+
 	zones = append(zones, hostZone("/etc/localtime"))
 	if tz, err := crontab.Zone(strings.TrimPrefix(a.env["TZ"], ":")); err == nil && g.variable != "TZ" {
 		zones = append(zones, tz)
@@ -85,7 +91,7 @@ func (g *guess) otherLikelyZones(a *app) (zones []*time.Location) {
 func hostZone(path string) *time.Location {
 	target, _ := os.Readlink(path)
 	_, name, _ := strings.Cut(target, "zoneinfo/")
-	data, _ := os.ReadFile(path) // no data is invalid data
+	data, _ := os.ReadFile(path) // after an error, the next call rejects the empty data
 	zone, err := time.LoadLocationFromTZData(name, data)
 	if err != nil {
 		return time.UTC
@@ -101,13 +107,19 @@ func (c *runCmd) explainZone(a *app, l *redlock.Locker, start time.Time, skip er
 	if c.guess == nil {
 		return ""
 	}
+
 	job, _ := l.Job(a.ctx, c.Name)
-	if done, ok := errtype.As[*redlock.DoneError](skip); ok && len(job.Runs) == 0 { // the history could not be read
+	// If the history could not be read, the error still describes the last run.
+	if done, ok := errtype.As[*redlock.DoneError](skip); ok && len(job.Runs) == 0 {
 		job.Runs = []redlock.RunRecord{{Tick: done.Tick, Start: done.Since}}
 	}
-	if len(job.Runs) == 0 || job.Runs[0].Tick.Before(marker.TickAt(c.schedule, start)) { // the start had a tick of its own
+
+	// A wrong zone drops a start by giving it a tick that has had its run. If the tick had none, the zone is not to
+	// blame.
+	if len(job.Runs) == 0 || job.Runs[0].Tick.Before(marker.TickAt(c.schedule, start)) {
 		return ""
 	}
+
 	var runs []crontab.Run
 	for _, r := range job.Runs {
 		runs = append(runs, crontab.Run{Start: r.Start, Missed: r.Missed > 0})
@@ -116,7 +128,7 @@ func (c *runCmd) explainZone(a *app, l *redlock.Locker, start time.Time, skip er
 	switch {
 	case other == nil:
 		return ""
-	case other.String() == "":
+	case other.String() == "": // the zone has no name that could be advised
 		return fmt.Sprintf("this start is dropped: %s, but the job's starts fit another zone; %s", c.guess.describe(), giveZone)
 	}
 	return fmt.Sprintf("this start is dropped: %s, but the start fits %v; %s, probably --time-zone %v", c.guess.describe(), other, giveZone, other)
