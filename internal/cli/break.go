@@ -37,11 +37,13 @@ func (c *breakCmd) Run(a *app) error {
 	if !c.Yes {
 		return &usageError{fmt.Sprintf("would take %q from the holder with token %s, which may still be running; add --yes to confirm", c.Name, c.Token)}
 	}
+
 	l, err := a.locker()
 	if err != nil {
 		return err
 	}
 	defer l.Close()
+
 	// Break also returns nil for a token that no node has, so compare the states before and after to see what it did.
 	// Call Break even for such a token: a holder whose keys were lost must not write them again.
 	before, err := l.Inspect(a.ctx, c.Name)
@@ -62,6 +64,7 @@ func (c *breakCmd) Run(a *app) error {
 	} else if breakErr != nil && !errors.Is(breakErr, redlock.ErrHeld) {
 		return breakErr
 	}
+
 	after, err := l.Inspect(a.ctx, c.Name)
 	if err != nil {
 		return err
@@ -73,11 +76,13 @@ func (c *breakCmd) Run(a *app) error {
 // returned nil.
 func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) error {
 	result, unconfirmed := c.compare(before, after)
+	// If Break was refused, another holder has taken over since the first read, and this command has released nothing.
 	result.Released = result.Released && confirmed
 	removed := fmt.Sprintf("removed that token from %d of %d nodes", result.Removed, len(after.Nodes))
 	if result.Removed == 0 {
 		removed = "nothing was released"
 	}
+
 	var text string
 	code := exitOK
 	switch obstacle := obstacleOf(after); {
@@ -99,9 +104,11 @@ func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) 
 		code = exitFailed
 		text = fmt.Sprintf("%s: %q is not held; redlock ls lists the held locks", removed, c.Name)
 	}
+
 	if len(unconfirmed) > 0 && code == exitOK {
 		text += "; the key may stay until it expires on " + strings.Join(unconfirmed, ", ")
 	}
+
 	if !a.flags.JSON {
 		fmt.Fprintln(a.stdout, text)
 	} else if err := a.printJSON(result); err != nil {
@@ -117,6 +124,7 @@ func (c *breakCmd) compare(before, after redlock.Status) (result breakJSON, unco
 	if result.Released {
 		result.Label = before.Label
 	}
+
 	for i, n := range after.Nodes {
 		if n.Err != nil || c.isOn(n) {
 			unconfirmed = append(unconfirmed, n.Node)

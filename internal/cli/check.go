@@ -14,7 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// checkCmd reports on the nodes.
+// checkCmd reports whether each node can vote, and how to fix its problems. With --seal it runs seal.go instead.
 type checkCmd struct {
 	Seal bool     `help:"Instead of checking, seal each server that restarted or was promoted, so that its quarantine begins now and not with the next lock request. It acquires no lock, and is safe to repeat. Exit code: 0 if all servers are sealed, even if some are in quarantine, otherwise 1."`
 	Wait duration `help:"With --seal: how long to retry while a server is down, is loading its data or refuses its seal." default:"0s" placeholder:"D"`
@@ -43,12 +43,15 @@ func (c *checkCmd) Run(a *app) error {
 	case c.ScanFor < 0:
 		return &usageError{"--scan-for must be above 0s, or 0s for no limit"}
 	}
+
+	// observer may replace the max TTL with that of the seals, so remember this host's value.
 	own := a.flags.MaxTTL
 	l, err := a.observer(redlock.WithLogger(logTo(io.Discard))) // the log would repeat the findings
 	if err != nil {
 		return err
 	}
 	defer l.Close()
+
 	reports := nodeset.CommandAPIOf(l).Check(a.ctx, time.Duration(c.ScanFor))
 	out := checkJSON{Sound: true, MaxTTLFromSeal: a.flags.MaxTTL != own, Nodes: reports}
 	for i := range out.Nodes {
@@ -59,6 +62,7 @@ func (c *checkCmd) Run(a *app) error {
 		}
 		out.Sound = out.Sound && r.OK
 	}
+
 	if a.flags.JSON {
 		err = a.printJSON(out)
 	} else {
@@ -66,6 +70,7 @@ func (c *checkCmd) Run(a *app) error {
 			fmt.Fprintln(a.stdout, line)
 		}
 	}
+
 	if err == nil && !out.Sound {
 		return exitError(exitFailed)
 	}
@@ -98,6 +103,7 @@ func checkLines(reports []redlock.NodeReport, width int) []string {
 			trip = shortDuration(r.RoundTrip)
 		}
 		rows = append(rows, []string{state, trip, r.Node})
+
 		for _, f := range r.Findings {
 			if nodesOf[f] == nil {
 				findings = append(findings, f)
@@ -105,12 +111,15 @@ func checkLines(reports []redlock.NodeReport, width int) []string {
 			nodesOf[f] = append(nodesOf[f], r.Node)
 		}
 	}
+
+	// Take the first two columns from the aligned table, and wrap a long node name within the third.
 	var lines []string
 	table := columns(rows)
 	nodeColumn := strings.Index(table[0], "NODE")
 	for i, row := range rows {
 		lines = append(lines, wrap(string([]rune(table[i])[:nodeColumn]), row[2], width)...)
 	}
+
 	slices.SortStableFunc(findings, func(a, b redlock.Finding) int { return cmp.Compare(b.Severity, a.Severity) })
 	for _, f := range findings {
 		nodes := strings.Join(nodesOf[f], ", ")
@@ -122,7 +131,7 @@ func checkLines(reports []redlock.NodeReport, width int) []string {
 	return lines
 }
 
-// adviceLines wraps an advice, except for a Redis command at its end.
+// adviceLines wraps an advice. A Redis command at its end stays on one line, so that it can be pasted.
 func adviceLines(advice string, width int) []string {
 	const lead = "  do: "
 	prose, command, hasCommand := strings.Cut(advice, diag.CommandLead)
@@ -151,12 +160,14 @@ func wrap(lead, text string, width int) (lines []string) {
 		for i, r := range text {
 			room -= runeWidth(r)
 			if room < 0 {
+				// The character that does not fit may itself be the space. An index is 0 if nothing was found.
 				afterSpace := strings.LastIndexByte(text[:i+1], ' ') + 1
 				afterComma := strings.LastIndexByte(text[:i], ',') + 1
 				end = cmp.Or(afterSpace, afterComma, i)
 				break
 			}
 		}
+
 		lines = append(lines, strings.TrimRight(lead+text[:end], " "))
 		text = text[end:]
 	}

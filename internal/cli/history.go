@@ -51,6 +51,7 @@ func jobOf(s redlock.JobStatus, most int) jobJSON {
 	job := jobJSON{Name: s.Name, Quoted: quotedName(s.Name), Crashed: s.Crashed, Runs: []recordJSON{}}
 	job.PeriodLeft, job.PeriodLeftMS = optional(s.PeriodLeft)
 	job.PauseLeft, job.PauseLeftMS = optional(s.PauseLeft)
+
 	for _, r := range s.Runs[:min(most, len(s.Runs))] {
 		period, ms := optional(r.Period)
 		job.Runs = append(job.Runs, recordJSON{
@@ -125,7 +126,8 @@ func ticks(n int) string {
 
 // Run is called by kong to execute the command.
 func (c *historyCmd) Run(a *app) error {
-	if !diag.IsText(c.Name) { // Job takes any name, for inspect
+	// Locker.Job accepts any name, since inspect needs that. A job's name is always text, so this one is a mistake.
+	if !diag.IsText(c.Name) {
 		return diag.Wrong("name", diag.AsText(c.Name), diag.TextRule)
 	}
 
@@ -134,10 +136,12 @@ func (c *historyCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
+
 	s, err := l.Job(a.ctx, c.Name)
 	if err != nil {
 		return err
 	}
+
 	job := jobOf(s, len(s.Runs))
 	switch {
 	case a.flags.JSON:
@@ -152,6 +156,7 @@ func (c *historyCmd) Run(a *app) error {
 		a.explainLost(job.Runs)
 		a.printObstacles(&job)
 	}
+
 	if len(job.Runs) == 0 {
 		return exitError(exitFailed)
 	}
@@ -163,7 +168,9 @@ func historyRows(runs []recordJSON, b brevity) [][]string {
 	rows := [][]string{{"TICK", "START", "END", "OUTCOME", "WHO"}}
 	for _, r := range runs {
 		rows = append(rows, []string{b.cell(r.Tick, time.Time{}), b.cell(r.Start, r.Tick), b.cell(r.End, r.Start), r.result(), b.label(r.who())})
-		if r.Missed > 0 && r.Outcome != redlock.RunWithdrawn { // the ticks missed before a withdrawn run are counted again by the next run
+
+		// The ticks missed before a withdrawn run are counted again by the next run, and must not show twice.
+		if r.Missed > 0 && r.Outcome != redlock.RunWithdrawn {
 			rows = append(rows, []string{"-", "-", "-", "missed " + ticks(r.Missed), "-"})
 		}
 	}
@@ -176,6 +183,7 @@ func (a *app) printJob(job *jobJSON, named []string) {
 		if slices.Contains(named, r.Label) {
 			r.Label = ""
 		}
+
 		parts := []string{"outcome: " + r.result()}
 		if !r.Tick.IsZero() {
 			parts = append(parts, "tick "+stamp(r.Tick))
@@ -189,8 +197,10 @@ func (a *app) printJob(job *jobJSON, named []string) {
 		if by := sinceBy(" since ", r.Start, r.Label); by != "" {
 			parts = append(parts, "run"+by)
 		}
+
 		fmt.Fprintln(a.stdout, strings.Join(parts, "; "))
 	}
+
 	a.explainLost(job.Runs)
 	a.printObstacles(job)
 }
@@ -210,13 +220,16 @@ func (a *app) printObstacles(job *jobJSON) {
 	if job.PeriodLeft != "" {
 		advice := "; " + resetLine(job.Name) + " ends it"
 		if len(job.Runs) > 0 && job.Runs[0].Outcome == redlock.RunLost {
-			advice = "" // the next run might repeat work that is done
+			// A lost run may have done its work, which a run after a reset would repeat.
+			advice = ""
 		}
 		fmt.Fprintf(a.stdout, "period: %s left%s\n", job.PeriodLeft, advice)
 	}
+
 	if job.PauseLeft != "" {
 		fmt.Fprintf(a.stdout, "crash pause: %s left; %s ends it\n", job.PauseLeft, resetLine(job.Name))
 	}
+
 	if job.Crashed {
 		fmt.Fprintf(a.stdout, "crash marker: the last holder did not release the lock, so the next caller with --crash-pause begins a pause; %s removes it\n", resetLine(job.Name))
 	}
@@ -233,6 +246,7 @@ func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
 		return err
 	}
 
+	// A stray control character in the pattern may be why nothing matches.
 	if len(all) == 0 && unknown == nil {
 		if err := c.refuseControlCharacters("pattern", c.Pattern); err != nil {
 			return err
@@ -243,6 +257,7 @@ func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
 	for _, s := range all {
 		jobs = append(jobs, jobOf(s, 1))
 	}
+
 	switch {
 	case a.flags.JSON:
 		err = a.printJSON(struct {
@@ -251,7 +266,7 @@ func (c *lsCmd) listJobs(a *app, l *redlock.Locker) error {
 		}{jobs, unknown})
 	case len(jobs) > 0:
 		a.printLines(fit(a.outputWidth(), func(b brevity) [][]string { return jobRows(jobs, b) }))
-	case unknown == nil:
+	case unknown == nil: // without a quorum, an empty list proves nothing
 		fmt.Fprintf(a.stdout, "no job%s has a recorded run\n", c.like())
 	}
 	return a.endList(unknown, err)
@@ -269,6 +284,7 @@ func jobRows(jobs []jobJSON, b brevity) [][]string {
 			diag.AsText(job.Name), b.cell(last.Tick, time.Time{}), b.cell(last.Start, time.Time{}), last.result(), cmp.Or(job.PeriodLeft, "-"), b.label(last.who()),
 		})
 	}
+
 	if b == terse {
 		return without("TICK", rows)
 	}

@@ -33,35 +33,43 @@ func (c *initCmd) Run(a *app) error {
 	if len(c.Retire) > 0 {
 		return c.retire(a)
 	}
+
 	l, err := a.locker()
 	if err != nil {
 		return err
 	}
 	defer l.Close()
+
 	outcome, err := a.change(func(ctx context.Context) (change.Outcome, error) {
 		if c.Replace {
 			return change.Reseal(ctx, nodeset.Of(l))
 		}
 		return change.Init(ctx, nodeset.Of(l), c.Force)
 	})
+	// Some nodes may have been sealed even if init has failed, so warn first.
 	a.warnOfSkippedQuarantine(outcome.Young)
+
+	// A node that has lost its data is no failure, since it votes again after its quarantine.
 	if errors.Is(err, redlock.ErrQuarantined) {
-		fmt.Fprintln(a.stderr, "redlock: notice:", err) // not a failure: the node votes again after its quarantine
+		fmt.Fprintln(a.stderr, "redlock: notice:", err)
 		fmt.Fprintln(a.stderr, "redlock: notice:", startupScriptWarning)
 		return nil
 	}
 	if err != nil {
 		return err
 	}
+
 	if a.flags.TestMode {
 		fmt.Fprintln(a.stdout, noSealsInTestMode)
 		return nil
 	}
+
 	text := "initialized: the nodes are sealed"
 	if outcome.Idle {
 		text = "nothing to do: the nodes are already initialized"
 	}
-	if hasQuarantine(a.ctx, l) { // a caller that locks next should know that it may have to wait
+	// A user who locks next should know that the lock may have to wait.
+	if hasQuarantine(a.ctx, l) {
 		text += ", but some are in quarantine and do not vote yet. Only waiting ends a quarantine, and redlock check says for how long"
 	}
 	if outcome.Idle {
@@ -81,7 +89,7 @@ func (a *app) warnOfSkippedQuarantine(nodes []string) {
 
 // hasQuarantine reports whether a node is known to be in quarantine.
 func hasQuarantine(ctx context.Context, l *redlock.Locker) bool {
-	s, err := l.Inspect(ctx, "redlock init")
+	s, err := l.Inspect(ctx, "redlock init") // any name shows the state of the nodes
 	return err == nil && slices.ContainsFunc(s.Nodes, func(n redlock.NodeStatus) bool { return n.Quarantined })
 }
 
@@ -94,11 +102,13 @@ func (c *initCmd) retire(a *app) error {
 	if err := a.choosePrefix(a.ctx, nodes); err != nil {
 		return err
 	}
+
 	l, err := redlock.New(nodes, a.options()...)
 	if err != nil {
 		return err
 	}
 	defer l.Close()
+
 	outcome, err := a.change(func(ctx context.Context) (change.Outcome, error) { return change.Retire(ctx, nodeset.Of(l)) })
 	switch {
 	case err != nil:

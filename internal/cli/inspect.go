@@ -65,12 +65,15 @@ func (c *inspectCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
+
 	s, err := l.Inspect(a.ctx, c.Name)
 	if err != nil {
 		return err
 	}
 	out := describe(s)
-	if run, err := l.LastRun(a.ctx, c.Name); err == nil && run != nil { // the holder is worth showing even if this fails
+
+	// The holder is worth showing even if the job's records cannot be read.
+	if run, err := l.LastRun(a.ctx, c.Name); err == nil && run != nil {
 		out.Run = &runJSON{Label: run.Label, Left: run.Left.Round(time.Second).String(), LeftMS: millis(run.Left)}
 		if !run.Since.IsZero() {
 			out.Run.Since = run.Since.UTC().Format(time.RFC3339)
@@ -82,6 +85,7 @@ func (c *inspectCmd) Run(a *app) error {
 		out.Job = pointerTo(jobOf(job, 1))
 	}
 
+	// If nothing at all was found, the name may have been pasted wrongly.
 	if isUnused(s) && out.Run == nil && out.Job == nil {
 		if err := c.refuseControlCharacters("name", c.Name); err != nil {
 			return err
@@ -96,10 +100,12 @@ func (c *inspectCmd) Run(a *app) error {
 		a.printWaiters(s, time.Now())
 		err = a.out.err
 	}
-	if err != nil { // exit code 1 would mean that the lock is free
+	// A failed write must not get the usual exit code 1, which here means that the lock is free.
+	if err != nil {
 		fmt.Fprintln(a.stderr, "redlock:", &outputError{err})
 		return exitError(exitNoQuorum)
 	}
+
 	switch out.Verdict {
 	case "held", "shared":
 		return nil
@@ -129,10 +135,11 @@ func foreignAdvice(endless bool) string {
 // describe converts s for printing, and determines the verdict.
 func describe(s redlock.Status) statusJSON {
 	out := statusJSON{Name: s.Name, Quoted: quotedName(s.Name), Token: s.Token, Label: s.Label, Foreign: s.Foreign, Verdict: "free", waitersJSON: waitersOf(s)}
+
 	var keysWithoutTTL, keysWithTTL int
 	for _, n := range s.Nodes {
 		j := nodeJSON{Node: n.Node, Token: n.Token, Label: n.Label, Quarantined: n.Quarantined}
-		j.Reserved, _, _ = strings.Cut(n.Reserved, " ")
+		j.Reserved, _, _ = strings.Cut(n.Reserved, " ") // the waiter's label follows its id
 		switch {
 		case n.Err != nil:
 			j.Error = n.Err.Error()
@@ -140,7 +147,7 @@ func describe(s redlock.Status) statusJSON {
 			j.readers = n.Shared
 			j.Token = strings.Join(n.Shared, " ")
 			j.Left = n.TTL.Round(time.Millisecond).String()
-		case n.Type == "none" || n.Reserved != "":
+		case n.Type == "none" || n.Reserved != "": // no holder, so no time is left to show
 		case n.TTL < 0:
 			j.Left = noExpiry
 			keysWithoutTTL++
@@ -148,6 +155,7 @@ func describe(s redlock.Status) statusJSON {
 			j.Left = n.TTL.Round(time.Millisecond).String()
 			keysWithTTL++
 		}
+
 		if j.Left != "" && j.Token == "" {
 			j.Type = n.Type
 		}
@@ -156,7 +164,10 @@ func describe(s redlock.Status) statusJSON {
 		}
 		out.Nodes = append(out.Nodes, j)
 	}
-	minority := (len(s.Nodes) - 1) / 2 // this many nodes may be taken while a quorum is still free
+
+	// Without a holder, a quorum is free only if at most a minority of the nodes has a key. More keys block the lock:
+	// for good if they have no TTL, and otherwise until they expire.
+	minority := (len(s.Nodes) - 1) / 2
 	switch {
 	case s.Held:
 		out.Verdict = "held"
@@ -194,7 +205,7 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 		line += fmt.Sprintf(" by %s; %s", foreignHolder(s.Foreign), foreignAdvice(true))
 	case s.Foreign != "":
 		line += fmt.Sprintf(" by %s, %s left", foreignHolder(s.Foreign), s.Left)
-	case s.Token == "":
+	case s.Token == "": // there is no holder to name
 	case s.Verdict == "shared" && strings.Contains(s.Token, " "):
 		line += fmt.Sprintf(" by %d readers, %s left", len(strings.Fields(s.Token)), s.Left)
 	case s.Left == noExpiry:
@@ -202,6 +213,7 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 	default:
 		line += fmt.Sprintf(" by %s, %s left", printed(s.Token), s.Left)
 	}
+
 	switch label := "(" + printed(s.Label) + ")"; {
 	case s.Label == "":
 		fmt.Fprintln(a.stdout, line)
@@ -210,18 +222,21 @@ func (a *app) printStatus(s statusJSON, semaphore bool) {
 	default:
 		a.printLines([]string{line, label})
 	}
+
 	named := []string{s.Label}
 	if s.Run != nil {
 		by := cmp.Or(s.Run.Label, "somebody")
 		if s.Label != "" && s.Run.Label == s.Label {
 			by = "the holder"
 		}
+		// The default label has the start time already.
 		if s.Run.Since != "" && !strings.Contains(by, " since ") {
 			by += " since " + s.Run.Since
 		}
 		fmt.Fprintf(a.stdout, "last run: by %s; the next may begin in %s\n", by, s.Run.Left)
 		named = append(named, s.Run.Label)
 	}
+
 	if s.Job != nil {
 		a.printJob(s.Job, named)
 	}
@@ -234,6 +249,7 @@ func nodeLines(rows [][]string, room int) []string {
 	if lineWidth(widthsOf(rows)) <= room {
 		return columns(rows)
 	}
+
 	var notes []string
 	for _, row := range rows[1:] {
 		node := row[0]
@@ -252,6 +268,7 @@ func nodeRows(s statusJSON) [][]string {
 		if holder == "" && n.Error == "" {
 			holder = "-"
 		}
+
 		note := n.Error
 		if n.Type != "" {
 			note = foreignHolder(n.Type)
@@ -265,6 +282,7 @@ func nodeRows(s statusJSON) [][]string {
 		if n.Quarantined {
 			note = "quarantined " + note
 		}
+
 		var more []string
 		if len(n.readers) > 0 {
 			holder = n.readers[0]

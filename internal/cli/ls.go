@@ -39,7 +39,7 @@ type locksJSON struct {
 }
 
 func locksAt(all []redlock.Status, now time.Time) locksJSON {
-	j := locksJSON{[]heldJSON{}, []heldJSON{}}
+	j := locksJSON{[]heldJSON{}, []heldJSON{}} // JSON shows [] for an empty list, not null
 	for _, s := range all {
 		if s.Held {
 			j.Held = append(j.Held, heldAt(s, now))
@@ -61,9 +61,11 @@ func (c *lsCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
+
 	if c.Jobs {
 		return c.listJobs(a, l)
 	}
+
 	all, err := l.Busy(a.ctx, c.Pattern)
 	if err != nil {
 		return err
@@ -73,6 +75,7 @@ func (c *lsCmd) Run(a *app) error {
 		return err
 	}
 
+	// A stray control character in the pattern may be why nothing matches.
 	if len(all) == 0 && unknown == nil {
 		if err := c.refuseControlCharacters("pattern", c.Pattern); err != nil {
 			return err
@@ -87,7 +90,7 @@ func (c *lsCmd) Run(a *app) error {
 		}{locksAt(all, now), unknown})
 	case len(all) > 0:
 		a.printLines(lockLines(all, now, a.outputWidth()))
-	case unknown == nil:
+	case unknown == nil: // without a quorum, an empty list proves nothing
 		fmt.Fprintf(a.stdout, "no lock%s is held\n", c.like())
 	}
 	return a.endList(unknown, err)
@@ -96,7 +99,7 @@ func (c *lsCmd) Run(a *app) error {
 // unlessQuorumVotes returns a failure with the given text if fewer than a quorum of the nodes vote. It needs its own
 // request, since Busy and Jobs do not say whether the nodes that answered vote.
 func (a *app) unlessQuorumVotes(l *redlock.Locker, text string) (unknown *failure, err error) {
-	nodes, err := l.Inspect(a.ctx, "redlock ls")
+	nodes, err := l.Inspect(a.ctx, "redlock ls") // any name shows the state of the nodes
 	if err == nil && !nodes.Known {
 		unknown = pointerTo(failureOf(&rewordedError{text + "; redlock check says why", redlock.ErrNoQuorum}))
 	}
@@ -109,6 +112,8 @@ func (a *app) endList(unknown *failure, err error) error {
 	if err != nil || unknown == nil {
 		return err
 	}
+
+	// With --json, the printed object has the failure already.
 	if !a.flags.JSON {
 		a.fail(*unknown)
 	}
@@ -152,6 +157,7 @@ func lockRows(all []redlock.Status, now time.Time, b brevity) [][]string {
 	if contended {
 		rows[0] = append(rows[0], "NEXT")
 	}
+
 	for _, s := range all {
 		s.Label = b.label(s.Label)
 		row := heldRow(s, now)
@@ -160,6 +166,8 @@ func lockRows(all []redlock.Status, now time.Time, b brevity) [][]string {
 		}
 		rows = append(rows, row)
 	}
+
+	// SINCE is the first column to go, since FOR says the same.
 	if b > whole {
 		return without("SINCE", rows)
 	}
@@ -174,6 +182,7 @@ func heldRow(s redlock.Status, now time.Time) []string {
 	if !s.Since.IsZero() {
 		since = s.Since.Local().Format(time.DateTime)
 	}
+
 	switch {
 	case isSemaphore(s):
 		ttl = "-"
@@ -190,6 +199,7 @@ func heldRow(s redlock.Status, now time.Time) []string {
 	case holder == "":
 		holder = "no label, token " + s.Token
 	}
+
 	return []string{diag.AsText(s.Name), since, heldFor(s, now), ttl, waits(s, now), holder}
 }
 

@@ -37,9 +37,13 @@ func (c *reconfigureCmd) Run(a *app) error {
 			return err
 		}
 	}
+
+	// The seals that show which prefix is in use are on the old list.
 	if err := a.choosePrefix(a.ctx, from); err != nil {
 		return err
 	}
+
+	// The Locker is for the list that shall be active afterwards, which the global flags describe.
 	if c.Undo {
 		from, to = to, from
 	}
@@ -48,6 +52,7 @@ func (c *reconfigureCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
+
 	move := nodeset.CommandAPIOf(l).Reconfigure
 	if c.Undo {
 		move = nodeset.CommandAPIOf(l).UndoReconfigure
@@ -56,6 +61,7 @@ func (c *reconfigureCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
+
 	text := "the new list is active: give it to every client, with list version %d; redlock check says how long its nodes stay in quarantine\n"
 	switch {
 	case c.Undo && outcome.Idle:
@@ -69,15 +75,18 @@ func (c *reconfigureCmd) Run(a *app) error {
 	return nil
 }
 
-// change runs a command that writes seals, prints its warnings of evictions, and returns its outcome. After a signal it returns the command's own error,
-// which says how far the change got.
+// change runs a command that writes seals, prints its warnings of evictions, and returns its outcome.
 func (a *app) change(command func(context.Context) (change.Outcome, error)) (change.Outcome, error) {
 	ctx, stop := untilSignal(a.ctx)
 	defer stop()
+
 	outcome, err := command(ctx)
 	for _, warning := range outcome.Evicting {
 		fmt.Fprintln(a.stderr, "redlock: warning:", warning)
 	}
+
+	// After a signal, keep the command's own error, which says how far the change got. Only "context canceled" is
+	// replaced.
 	if by, ok := errtype.As[*interrupted](err); ok {
 		if by.signal == syscall.SIGINT {
 			a.interrupt = groupInterrupted

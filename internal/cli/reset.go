@@ -9,7 +9,7 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// resetCmd ends a period or a crash pause.
+// resetCmd ends a job's period or a crash pause early, so that the next run may begin.
 type resetCmd struct {
 	Name string   `arg:"" help:"The name of the job or lock."`
 	Wait duration `help:"How long to wait for the lock, which reset holds briefly." default:"1s" placeholder:"1s"`
@@ -29,11 +29,13 @@ func (c *resetCmd) Run(a *app) error {
 	if !c.Yes {
 		return &usageError{fmt.Sprintf("would end the period and the crash pause of %q, so that its job may run again at once; add --yes to confirm", c.Name)}
 	}
+
 	l, err := a.locker()
 	if err != nil {
 		return err
 	}
 	defer l.Close()
+
 	ended, err := l.Reset(a.ctx, c.Name, redlock.WithWait(time.Duration(c.Wait)), redlock.WithLabel("redlock reset"))
 	if errors.Is(err, redlock.ErrHeld) {
 		return c.held(a, l, err)
@@ -41,6 +43,7 @@ func (c *resetCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
+
 	if a.flags.JSON {
 		if err := a.printJSON(resetJSON{c.Name, ended.Period, ended.CrashPause, ended.Tick}); err != nil {
 			return err
@@ -48,6 +51,7 @@ func (c *resetCmd) Run(a *app) error {
 	} else {
 		fmt.Fprintf(a.stdout, "%s: %s\n", c.Name, resetText(ended))
 	}
+
 	if ended == (redlock.ResetResult{}) {
 		return exitError(exitFailed)
 	}
@@ -74,6 +78,7 @@ func resetText(ended redlock.ResetResult) string {
 	if ended.Tick {
 		what = append(what, "dropped a recorded tick that was in the future")
 	}
+
 	if what == nil {
 		return "nothing to end: it has no period and no crash pause. A tick that has already run is not reset; if you know that its work was not done, start the job by hand, and leave --schedule out"
 	}

@@ -10,7 +10,7 @@ import (
 	"golang.org/x/term"
 )
 
-// screen is a terminal in full-screen mode.
+// screen is a terminal in full-screen mode, on which top draws.
 type screen struct {
 	out        *os.File
 	keys       int // the descriptor of the terminal's input, which is in raw mode; -1 for none
@@ -36,7 +36,10 @@ func (a *app) openScreen(ctx context.Context) (*screen, context.Context) {
 	if !ok || !wantsScreen || !term.IsTerminal(int(out.Fd())) {
 		return nil, ctx
 	}
+
 	s := &screen{out: out, keys: -1}
+
+	// Raw mode delivers a key without Enter. It also turns Ctrl-C from a signal into a key.
 	if in, ok := a.stdin.(*os.File); ok && term.IsTerminal(int(in.Fd())) {
 		if savedState, err := term.MakeRaw(int(in.Fd())); err == nil {
 			s.keys = int(in.Fd())
@@ -46,6 +49,7 @@ func (a *app) openScreen(ctx context.Context) (*screen, context.Context) {
 			go func() { quit(untilQuit(in)) }()
 		}
 	}
+
 	fmt.Fprint(out, enterScreen)
 	return s, ctx
 }
@@ -67,6 +71,7 @@ func (s *screen) close() {
 	if s == nil {
 		return
 	}
+
 	fmt.Fprint(s.out, leaveScreen)
 	if s.keys >= 0 {
 		_ = term.Restore(s.keys, s.savedState)
@@ -85,9 +90,11 @@ func (s *screen) draw(lines []string) {
 // frame returns the output that redraws the screen with as many lines as fit, the first one in bold.
 func frame(lines []string, width, height int) string {
 	if len(lines) > height {
+		// The count takes the last row. The limited capacity keeps append from overwriting the caller's lines.
 		more := len(lines) - height + 1
 		lines = append(lines[:height-1:height-1], fmt.Sprintf("… and %d more", more))
 	}
+
 	var b strings.Builder
 	b.WriteString(cursorHome)
 	for i, line := range lines {
@@ -96,13 +103,16 @@ func frame(lines []string, width, height int) string {
 		if i == 0 {
 			line = bold + line + plain
 		} else {
-			b.WriteString("\r\n")
+			b.WriteString("\r\n") // in raw mode, \n alone does not return to the first column
 		}
+
 		b.WriteString(line)
 		if !full { // in a full line the cursor stays on the last character, which would be erased
 			b.WriteString(eraseRestOfLine)
 		}
 	}
+
+	// Erase what remains of a longer frame. On a full screen the line break would scroll.
 	if len(lines) < height {
 		b.WriteString("\r\n" + eraseBelow)
 	}

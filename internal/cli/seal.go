@@ -13,6 +13,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
+// This file implements check --seal. A node that has lost its data begins its quarantine only when it is sealed again,
+// which otherwise happens at the next lock request.
+
 // sealJSON is what check --seal --json prints.
 type sealJSON struct {
 	Complete bool           `json:"complete"` // no node needs a seal any more
@@ -38,6 +41,7 @@ func (n sealNodeJSON) String() string {
 	case n.Sealed:
 		text = "sealed now"
 	}
+
 	if n.Quarantine != "" {
 		text += "; its quarantine ends in " + n.Quarantine
 	}
@@ -51,10 +55,12 @@ func (c *checkCmd) seal(a *app) error {
 		return err
 	}
 	defer l.Close()
+
 	reports, err := change.SealAll(a.ctx, nodeset.Of(l), time.Duration(c.Wait), c.guardSettings(a))
 	if err != nil {
 		return err
 	}
+
 	out := sealJSON{Complete: true}
 	for _, r := range reports {
 		n := sealNodeJSON{Node: r.Node, Sealed: r.Sealed}
@@ -67,8 +73,9 @@ func (c *checkCmd) seal(a *app) error {
 			n.Error = strings.TrimPrefix(r.Err.Error(), "redlock: ")
 		}
 		out.Nodes = append(out.Nodes, n)
+
 		switch {
-		case a.flags.JSON:
+		case a.flags.JSON: // all nodes are printed together below
 		case r.Err != nil:
 			fmt.Fprintf(a.stderr, "redlock: %s: %v\n", n.Node, n)
 		case a.flags.TestMode:
@@ -77,6 +84,7 @@ func (c *checkCmd) seal(a *app) error {
 			fmt.Fprintf(a.stdout, "%s: %v\n", n.Node, n)
 		}
 	}
+
 	if a.flags.JSON {
 		if err := a.printJSON(out); err != nil {
 			return err
@@ -88,19 +96,21 @@ func (c *checkCmd) seal(a *app) error {
 	return nil
 }
 
-// guardSettings returns the function that decides whether to seal a list without any seal, or nil if that is safe.
-// The seals are the only record of a deployment's settings, so once all are
-// lost, this command's defaults could lock the clients out, and make the quarantine too short for their leases.
+// guardSettings returns the function that decides whether to write seals when no node has one, or nil if that is safe.
+// The seals are the only record of a deployment's settings. Once all are lost, this command's defaults could lock the
+// clients out, and make the quarantine too short for their leases.
 func (c *checkCmd) guardSettings(a *app) func() error {
 	missing := slices.DeleteFunc([]string{"max-ttl", "list-version"}, a.isSet)
 	if len(missing) == 0 || a.flags.TestMode {
 		return nil
 	}
+
 	for i, flag := range missing {
 		missing[i] = fmt.Sprintf("--%s (%s)", flag, config.Name(flag))
 	}
 	give := "give the clients' " + strings.Join(missing, " and ")
 	own := fmt.Sprintf("--max-ttl %v --list-version %d", time.Duration(a.flags.MaxTTL), a.flags.ListVersion)
+
 	return func() error {
 		if c.NoDefaults {
 			return fmt.Errorf("no node has a seal that shows the deployment's settings; %s, and --cache-mode or --best-effort if they use it. "+

@@ -29,7 +29,7 @@ type snapshot struct {
 	at         time.Time
 	locks      []redlock.Status // most callers first
 	nodes      votes
-	isReadable bool     // a quorum shows which locks are held, as nodes do that refuse only writes
+	isReadable bool     // a quorum answers reads, even if it refuses writes
 	untested   []string // the nodes on which this user may not write
 	newHolders int      // the number of holders that the previous poll did not show
 	grants     float64  // newHolders per second since the previous poll; -1 for the first poll, or if err is set
@@ -69,16 +69,20 @@ func (c *topCmd) Run(a *app) error {
 	if c.Count < 0 {
 		return &usageError{fmt.Sprintf("--count %d must be 1 or more, or 0 for no limit", c.Count)}
 	}
+
 	ctx, stop := untilSignal(a.ctx)
 	defer stop()
 	screen, ctx := a.openScreen(ctx)
 	defer screen.close()
+
 	var opts []redlock.Option
 	drawn := []string{"redlock top  (q quits)"}
-	if screen != nil { // a log or progress line would corrupt the screen
+	// A log or progress line would corrupt the screen. So the log is dropped, and the progress joins the title.
+	if screen != nil {
 		opts = append(opts, redlock.WithLogger(slog.New(slog.DiscardHandler)))
 		ctx = withProgress(ctx, func(text string) { screen.draw(slices.Concat([]string{drawn[0] + "  " + text}, drawn[1:])) })
 	}
+
 	l, err := config.AwaitFiles(ctx, func() (*redlock.Locker, error) { return a.observer(opts...) })
 	if errors.Is(err, errQuit) {
 		return nil
@@ -87,9 +91,12 @@ func (c *topCmd) Run(a *app) error {
 		return err
 	}
 	defer l.Close()
+
 	var seen grantCounter
 	for i := 1; ; i++ {
 		now := c.poll(ctx, l, &seen)
+
+		// Wrong settings end top. An outage does not, since the user wants to watch it.
 		if errors.Is(now.err, redlock.ErrConfig) && !errors.Is(now.err, redlock.ErrNoQuorum) {
 			return now.err
 		}
@@ -110,9 +117,13 @@ func (c *topCmd) Run(a *app) error {
 		} else if err := a.printSnapshot(now); err != nil {
 			return err
 		}
+
 		if i == c.Count {
 			return nil
 		}
+
+		// A poll may scan all keys. Pause for at least as long as it took, so that top loads the servers at most half
+		// of the time.
 		took := time.Since(now.at)
 		select {
 		case <-time.After(max(time.Duration(c.Every)-took, took)):
@@ -143,10 +154,12 @@ func (c *topCmd) poll(ctx context.Context, l *redlock.Locker, seen *grantCounter
 		now.nodes, now.untested = askVotes(ctx, set, set.SealSites, s.Nodes)
 		now.locks, err = l.Busy(ctx, c.Pattern)
 	}
+
 	now.err = err
 	if err == nil {
 		now.newHolders, now.grants = seen.next(now.locks, now.at)
 	}
+
 	slices.SortStableFunc(now.locks, func(a, b redlock.Status) int { return cmp.Compare(callers(b), callers(a)) })
 	return now
 }
@@ -162,8 +175,10 @@ type grantCounter struct {
 func (g *grantCounter) next(held []redlock.Status, at time.Time) (newHolders int, perSecond float64) {
 	last := *g
 	*g = grantCounter{at, make(map[string]bool)}
+
 	for _, s := range held {
 		for _, token := range slices.Concat(s.Shared, []string{s.Token}) {
+			// A lease of several locks has one token, and counts once.
 			if token != "" && !g.seen[token] {
 				g.seen[token] = true
 				if !last.seen[token] {
@@ -172,6 +187,7 @@ func (g *grantCounter) next(held []redlock.Status, at time.Time) (newHolders int
 			}
 		}
 	}
+
 	if last.seen == nil || !at.After(last.at) {
 		return 0, -1
 	}
@@ -190,9 +206,11 @@ func (snap snapshot) totals() (held, waiting, callers int) {
 		if s.Held {
 			held++
 		}
+
 		waiting += s.Unlisted
 		callers += s.Unlisted
 		for _, w := range s.Waiting {
+			// Older clients have no ID, so their entries cannot be matched.
 			if w.ID == "" || !seen[w.ID] {
 				seen[w.ID] = true
 				waiting++
@@ -206,6 +224,7 @@ func (snap snapshot) totals() (held, waiting, callers int) {
 // printSnapshot prints a snapshot as one line.
 func (a *app) printSnapshot(snap snapshot) error {
 	held, waiting, callers := snap.totals()
+
 	if a.flags.JSON {
 		j := snapshotJSON{Time: snap.at.UTC(), Voting: snap.nodes.count(), Nodes: len(snap.nodes), Waiting: waiting, Callers: callers, locksJSON: locksAt(snap.locks, snap.at)}
 		if snap.grants >= 0 {
@@ -222,6 +241,7 @@ func (a *app) printSnapshot(snap snapshot) error {
 		j.WritesNotTested = snap.untested
 		return encodeJSON(a.out, j, "")
 	}
+
 	line := fmt.Sprintf("%s voting=%d/%d", snap.at.Format(time.RFC3339), snap.nodes.count(), len(snap.nodes))
 	switch {
 	case snap.err != nil:
@@ -231,12 +251,14 @@ func (a *app) printSnapshot(snap snapshot) error {
 	default:
 		line += fmt.Sprintf(" held=%d waiting=%d grants/s=%.1f callers=%d", held, waiting, snap.grants, callers)
 	}
+
 	if causes := snap.nodes.String(); causes != "" {
 		line += fmt.Sprintf(" not_voting=%q", causes)
 	}
 	if len(snap.untested) > 0 {
 		line += fmt.Sprintf(" note=%q", snap.untestedNote())
 	}
+
 	_, err := fmt.Fprintln(a.stdout, line)
 	return err
 }
@@ -248,21 +270,27 @@ func (snap snapshot) lines(pattern string, room int) []string {
 		title += "  " + diag.AsText(pattern)
 	}
 	lines := []string{title + "  (q quits)"}
+
 	if snap.err == nil {
 		held, _, callers := snap.totals()
 		figures := fmt.Sprintf("%d held  %d waiting", held, callers)
-		if snap.grants >= 0 { // show a count: a rate would be mistaken for the throughput, which may be far higher
+		// Show a count. A rate would be mistaken for the throughput, which may be far higher.
+		if snap.grants >= 0 {
 			figures += fmt.Sprintf("  new holders since the last poll: %d", snap.newHolders)
 		}
 		lines = append(lines, figures)
+
+		// Nodes that refuse only writes do not vote, but still show their locks, so the figures are right then.
 		if !snap.isReadable && !snap.nodes.hasQuorum() {
 			lines[1] = tooFewVote
 		}
 	}
+
 	lines = append(lines, snap.nodes.causes()...)
 	if len(snap.untested) > 0 {
 		lines = append(lines, snap.untestedNote())
 	}
+
 	if snap.err != nil {
 		return append(lines, "", snap.err.Error())
 	}

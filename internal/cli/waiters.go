@@ -9,7 +9,9 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// This file formats the waiters of a lock, for ls, top and inspect.
+// This file formats the waiters of a lock, for ls, top and inspect. A waiter is one entry of the lock's queue, and
+// stands for the callers of one process that wait in the same way. Of a very long queue only the start is read; the
+// other waiters are "unlisted".
 
 // waitersJSON holds the waiters of a lock, in queue order.
 type waitersJSON struct {
@@ -54,12 +56,14 @@ func waits(s redlock.Status, now time.Time) string {
 	if len(s.Waiting) == 0 {
 		return "-"
 	}
+
 	since := now
 	for _, w := range s.Waiting {
 		if w.Since.Before(since) {
 			since = w.Since
 		}
 	}
+
 	more := ""
 	if s.Unlisted > 0 {
 		more = "+"
@@ -72,10 +76,12 @@ func nextWaiter(s redlock.Status, b brevity) string {
 	if len(s.Waiting) == 0 {
 		return "-"
 	}
+
 	text := b.label(waiterName(s.Waiting[0]))
 	if b == terse {
 		return text
 	}
+
 	if n := s.Waiting[0].Callers; n > 1 {
 		text += fmt.Sprintf(" (%d callers)", n)
 	}
@@ -98,6 +104,7 @@ func (a *app) printWaiters(s redlock.Status, now time.Time) {
 	if len(s.Waiting) == 0 {
 		return
 	}
+
 	fmt.Fprintln(a.stdout)
 	a.printLines(fit(a.outputWidth(), func(b brevity) [][]string { return waiterRows(s, now, b) }))
 	if s.Unlisted > 0 {
@@ -112,6 +119,7 @@ func waiterRows(s redlock.Status, now time.Time, b brevity) [][]string {
 		count := strconv.Itoa(w.Callers)
 		kind := "plain"
 		switch {
+		// An older client reports neither its place nor its number of callers.
 		case w.ID == "":
 			place = "-"
 			count = "1+"
@@ -121,6 +129,7 @@ func waiterRows(s redlock.Status, now time.Time, b brevity) [][]string {
 		case w.Fair:
 			kind = "fair"
 		}
+
 		rows = append(rows, []string{place, count, kind, age(w.Since, now), b.label(waiterName(w))})
 	}
 	return rows
