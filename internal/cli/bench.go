@@ -14,7 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
-// benchCmd measures the lock on a deployment.
+// benchCmd measures the lock's latency and throughput on a deployment. meter.go has the measurements.
 type benchCmd struct {
 	SelfHosted int      `help:"Start N redis-servers on this machine, and measure those." default:"0" placeholder:"N" name:"self-hosted"`
 	For        duration `help:"How long to run each measurement." default:"3s" placeholder:"3s"`
@@ -38,6 +38,7 @@ func (c *benchCmd) check(a *app) error {
 	if err := a.chooseServers(&c.SelfHosted); err != nil {
 		return err
 	}
+
 	switch {
 	case c.SelfHosted < 0 || c.SelfHosted > 15:
 		return &usageError{fmt.Sprintf("--self-hosted %d must be from 1 to 15", c.SelfHosted)}
@@ -56,20 +57,26 @@ func (c *benchCmd) Run(a *app) (err error) {
 	if err := c.check(a); err != nil {
 		return err
 	}
+
+	// Catch signals, so that held locks are still released and started servers stopped after an interrupt.
 	ctx, stop := untilSignal(a.ctx)
 	defer func() { err = orInterrupted(ctx, err) }()
-	defer stop() // after an interrupt, held locks are still released and started servers stopped
+	defer stop()
 	a.ctx = ctx
+
 	bed, err := c.testbed(a)
 	if err != nil {
 		return err
 	}
 	defer bed.close()
+
 	if c.SelfHosted == 0 {
 		if err := a.choosePrefix(a.ctx, bed.nodes); err != nil {
 			return err
 		}
 	}
+
+	// The hand-over needs two Lockers. Callers of one Locker could pass the lock on without asking the servers.
 	var clients []*redlock.Locker
 	defer func() { closeAll(clients) }()
 	for range 2 {
@@ -79,21 +86,26 @@ func (c *benchCmd) Run(a *app) (err error) {
 		}
 		clients = append(clients, l)
 	}
+
+	// Init's warning about servers that have just started does not apply, since these never held a lock.
 	if c.SelfHosted > 0 {
-		if _, err := change.Init(ctx, nodeset.Of(clients[0]), false); err != nil { // no warning: the servers are new
+		if _, err := change.Init(ctx, nodeset.Of(clients[0]), false); err != nil {
 			return err
 		}
 	}
+
 	ttl := time.Duration(a.flags.TTL)
 	out := &benchJSON{Nodes: len(bed.nodes), Kind: bed.kind, TTL: ttl.String(), TTLMS: millis(ttl), Fencing: c.Fencing}
 	if err := c.measure(a, clients, out); err != nil {
 		return err
 	}
+
 	if a.flags.JSON {
 		err = a.printJSON(out)
 	} else {
 		c.print(a, out)
 	}
+
 	if err == nil && out.Overlaps > 0 {
 		return exitError(exitFailed)
 	}
@@ -109,14 +121,16 @@ func (c *benchCmd) testbed(a *app) (*testbed, error) {
 	return &testbed{nodes: nodes, kind: "nodes of yours", close: func() {}}, err
 }
 
-// measure runs all measurements and fills in out. It begins with one acquire and release per client, to fail early if
-// the nodes grant no locks.
+// measure runs all measurements and fills in out.
 func (c *benchCmd) measure(a *app, clients []*redlock.Locker, out *benchJSON) error {
+	// Random names keep the benchmark apart from the user's locks and from other benchmarks.
 	m := &meter{ctx: a.ctx, d: time.Duration(c.For), prefix: "redlock-bench-" + uuid.NewString()[:8] + "/"}
 	if c.Fencing {
 		m.opts = append(m.opts, redlock.WithFencing())
 	}
-	for _, l := range clients { // this also opens the connections
+
+	// One acquire and release per client opens the connections, and fails early if the nodes grant no locks.
+	for _, l := range clients {
 		lease, err := l.Acquire(a.ctx, m.prefix+"first", append(m.opts, redlock.WithWait(a.connectTimeout(3*time.Second)))...)
 		if err != nil {
 			return err
@@ -125,6 +139,7 @@ func (c *benchCmd) measure(a *app, clients []*redlock.Locker, out *benchJSON) er
 			return err
 		}
 	}
+
 	live := a.isInteractive()
 	for _, step := range []struct {
 		what string
@@ -144,6 +159,7 @@ func (c *benchCmd) measure(a *app, clients []*redlock.Locker, out *benchJSON) er
 	if live {
 		fmt.Fprint(a.errs, "\r\x1b[K")
 	}
+
 	out.Overlaps = int(m.overlaps.Load())
 	return context.Cause(a.ctx)
 }
@@ -156,6 +172,7 @@ func (c *benchCmd) print(a *app, out *benchJSON) {
 	}
 	fmt.Fprintf(a.stdout, "%d %s, TTL %s%s, %v per row.\n", out.Nodes, out.Kind, out.TTL, fencing, time.Duration(c.For))
 	fmt.Fprintln(a.stdout)
+
 	rows := [][]string{{"", "OPS/S", "P50", "P90", "P99", "MAX", "FAILED"}}
 	ms := func(us float64) string { return fmt.Sprintf("%.2f ms", us/1000) }
 	for _, r := range out.Rows {
@@ -164,9 +181,11 @@ func (c *benchCmd) print(a *app, out *benchJSON) {
 		})
 	}
 	a.table(rows)
+
 	fmt.Fprintln(a.stdout)
 	fmt.Fprintln(a.stdout, "Each caller acquires and releases its own locks. A hand-over is the time from a release until a waiter in")
 	fmt.Fprintln(a.stdout, "another client holds the lock.")
+
 	for _, r := range out.Rows {
 		if r.Error != "" {
 			fmt.Fprintf(a.stdout, "%s: %d failed, the first with: %s\n", r.What, r.Failed, r.Error)

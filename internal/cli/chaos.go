@@ -20,7 +20,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
-// chaosCmd injects faults while clients use the lock, and checks the history that the clients record.
+// chaosCmd injects faults while clients use the lock, and checks the history that the clients record. A run has two
+// parts, each optional: scenarios, which aim one fault at one holder, and random faults. This file turns the flags into
+// a configuration for package chaos, which does the work.
 type chaosCmd struct {
 	SelfHosted int      `help:"Start N redis-servers, 5 by default, and inject faults into them. With --nodes, faults only affect the connections from here to your servers." default:"0" placeholder:"N" name:"self-hosted"`
 	Deployment string   `help:"The topology that --self-hosted N starts. masters: N servers. sentinel: N groups, each with a master, two replicas and three sentinels. cluster: a Cluster of N masters, each with a replica. endpoint: N managed primaries, each behind an address that follows a failover. For the last three, N is 3 by default." enum:"masters,sentinel,cluster,endpoint" default:"masters" placeholder:"masters" name:"as"`
@@ -39,7 +41,7 @@ type chaosCmd struct {
 	AllowNodeFaults string   `help:"With --nodes: also kill or pause your servers, one at a time, with this shell command. Other users of the servers are affected. The command gets the action in REDLOCK_ACTION (kill, start, stop, cont), and the server in REDLOCK_NODE, REDLOCK_HOST, REDLOCK_PORT and REDLOCK_INDEX (from 1). An action must be done within 10 s after the command has ended. For Docker: --node-faults kill --allow-node-faults 'docker $REDLOCK_ACTION redis$REDLOCK_INDEX'." placeholder:"COMMAND" name:"allow-node-faults"`
 	NodeFaults      []string `help:"The actions that --allow-node-faults may take: kill (then start), stop (then cont)." enum:"kill,stop" default:"kill,stop" placeholder:"kill,stop" name:"node-faults"`
 
-	chosen chaos.Config // what the flags came to
+	chosen chaos.Config // the configuration that results from the flags
 }
 
 // programHelp is the contract of a user's program.
@@ -54,6 +56,7 @@ func (c *chaosCmd) config(a *app) (chaos.Config, error) {
 	if err := a.chooseServers(&c.SelfHosted); err != nil {
 		return chaos.Config{}, err
 	}
+
 	cfg := chaos.Config{
 		Clients: c.Clients, For: time.Duration(c.For), Profile: chaos.Profile(c.Profile),
 		Dir: c.Keep, Nodes: c.SelfHosted,
@@ -64,21 +67,26 @@ func (c *chaosCmd) config(a *app) (chaos.Config, error) {
 	if err != nil {
 		return cfg, err
 	}
+
 	cfg.Deployment = chaos.Deployment(c.Deployment)
 	if cfg.Nodes == 0 && len(cfg.URLs) == 0 {
 		cfg.Nodes = 5
 		if cfg.Deployment != chaos.Masters {
-			cfg.Nodes = 3
+			cfg.Nodes = 3 // each of these nodes takes several servers
 		}
 	}
+
 	if c.Seed != nil {
 		cfg.Seed = *c.Seed
 	} else {
 		cfg.Seed = uint64(rand.Uint32()) // 32 bits are short enough to retype
 	}
+
 	if err := c.checkRanges(&cfg); err != nil {
 		return cfg, err
 	}
+
+	// The order matters: chooseParts checks the faults and settings that the other two have put into cfg.
 	return cfg, cmp.Or(a.applyLockSettings(&cfg), c.chooseFaults(&cfg), c.chooseParts(a, &cfg))
 }
 
@@ -98,6 +106,7 @@ func (c *chaosCmd) checkRanges(cfg *chaos.Config) error {
 		return &usageError{fmt.Sprintf("--profile %s needs --as masters; with --as %s, use assume or beyond-forget", cfg.Profile, cfg.Deployment)}
 	case cfg.NodeCommand != "" && len(cfg.URLs) == 0:
 		return &usageError{"--allow-node-faults needs --nodes; servers that chaos starts get all faults without it"}
+	// Of fewer than three nodes none may fail. One Cluster URL may stand for several votes.
 	case cfg.NodeCommand != "" && n < 3 && !slices.ContainsFunc(cfg.URLs, isCluster):
 		return &usageError{chaos.ErrNoMinority.Error()}
 	case cfg.For < 2*time.Second || cfg.For > 24*time.Hour:
@@ -117,6 +126,8 @@ func (a *app) applyLockSettings(cfg *chaos.Config) error {
 	if err := cfg.CheckCacheMode(); err != nil {
 		return &usageError{err.Error()}
 	}
+
+	// A run takes several TTLs. Variables may be set for other commands, so they count only if their TTLs are short.
 	ttl := time.Duration(a.flags.TTL)
 	maxTTL := time.Duration(a.flags.MaxTTL)
 	isGiven := a.given["ttl"] || a.given["max-ttl"]
@@ -130,9 +141,11 @@ func (a *app) applyLockSettings(cfg *chaos.Config) error {
 	case isGiven, isInherited && isWithin(time.Minute):
 		cfg.TTL = ttl
 		cfg.MaxTTL = maxTTL
-	case isInherited: // set for other commands, and a run takes several TTLs
+	case isInherited:
 		fmt.Fprintln(a.stderr, "redlock: notice: chaos uses REDLOCK_TTL and REDLOCK_MAX_TTL only from 100ms to 1m; for longer ones, pass --ttl and --max-ttl")
 	}
+
+	// Only a user's program on self-hosted servers gets --prefix. Every other run has a random prefix.
 	usesPrefix := len(a.command) > 0 && cfg.Nodes != 0
 	for _, unused := range []struct {
 		is        bool
@@ -162,14 +175,18 @@ func (c *chaosCmd) chooseParts(a *app, cfg *chaos.Config) error {
 		}
 		cfg.Program = a.command
 	}
+
 	skipsScenarios := len(c.Faults) > 0 || cfg.Profile != chaos.Assume || cfg.For < time.Minute
 	cfg.Scenarios = c.Scenario
 	if len(c.Scenario) == 0 && !skipsScenarios {
 		cfg.Scenarios = []string{chaos.AllScenarios}
 	}
+
+	// With a program or named scenarios, random faults are added only if a flag asks for them.
 	wantsRandom := skipsScenarios || slices.ContainsFunc([]string{"for", "seed", "clients", "upgrade-to"}, a.isSet)
 	hasProgramOrScenario := a.dashes || len(c.Scenario) > 0
 	cfg.ScenariosOnly = hasProgramOrScenario && !wantsRandom
+
 	if cfg.Profile != chaos.Assume && len(cfg.Scenarios) > 0 {
 		return &usageError{fmt.Sprintf("--profile %s expects two holders, so it cannot be used with --scenario", cfg.Profile)}
 	}
@@ -184,6 +201,7 @@ func (c *chaosCmd) chooseFaults(cfg *chaos.Config) (err error) {
 	for _, name := range c.Faults {
 		cfg.Faults = append(cfg.Faults, chaos.Kind(name))
 	}
+
 	if c.UpgradeTo != "" {
 		cfg.UpgradeTo, err = exec.LookPath(c.UpgradeTo)
 		if err != nil {
@@ -199,39 +217,47 @@ func (c *chaosCmd) Run(a *app) error {
 	if err != nil {
 		return err
 	}
+
 	// After an interrupt, started processes are still stopped and written keys removed.
 	var hangup []os.Signal
-	if !signal.Ignored(syscall.SIGHUP) { // as it is under nohup
+	if !signal.Ignored(syscall.SIGHUP) { // under nohup it must stay ignored
 		hangup = append(hangup, syscall.SIGHUP)
 	}
 	ctx, stop := untilSignal(a.ctx, hangup...)
 	defer stop()
+
+	// Create the report now, so that an unwritable path is reported before the run and not after it.
 	var page *atomicFile
-	if c.HTML != "" { // report an unwritable path before the run, not after it
+	if c.HTML != "" {
 		create := func() (err error) { page, err = createAtomicFile(c.HTML); return err }
 		if err := awaitOutput(ctx, c.HTML, create); err != nil {
 			return err
 		}
 		defer page.discard()
 	}
+
 	out, err := test(ctx)
 	if _, undoFailed := errtype.As[*chaos.UndoError](err); undoFailed {
-		return err // after an interrupt too, since a server may be down
+		// A fault could not be undone, so a server may still be down. An interrupt must not hide that.
+		return err
 	}
 	if err != nil {
 		return orInterrupted(ctx, a.withOutput(err))
 	}
+
 	if page != nil {
 		write := func() error { return c.write(page.file, &out) }
 		if err := errors.Join(awaitOutput(ctx, c.HTML, write), page.commit()); err != nil {
 			return err
 		}
 	}
+
 	if a.flags.JSON {
 		err = a.printJSON(&out)
 	} else {
 		c.print(a, &out)
 	}
+
 	if err == nil && !out.AsExpected() {
 		return exitError(exitFailed)
 	}
@@ -245,12 +271,16 @@ func (c *chaosCmd) prepare(a *app) (func(context.Context) (chaos.Result, error),
 			return config.AwaitFiles(ctx, func() (chaos.Result, error) { return c.judgeFile(a) })
 		}, checkJudgeAlone(a)
 	}
+
 	cfg, err := c.config(a)
 	c.chosen = cfg
 	return func(ctx context.Context) (chaos.Result, error) {
-		brokenPipe := make(chan os.Signal, 1) // a reader of the progress that has left must not end the run before its clean-up
+		// If the reader of the progress exits, SIGPIPE must not kill the run before its clean-up.
+		brokenPipe := make(chan os.Signal, 1)
 		signal.Notify(brokenPipe, syscall.SIGPIPE)
 		defer signal.Stop(brokenPipe)
+
+		// The deferred calls run in reverse, so the progress line is erased before the notices are printed.
 		var printNotices, erase func()
 		cfg.Notice, printNotices = a.chaosNotices()
 		defer printNotices()
@@ -265,6 +295,7 @@ func checkJudgeAlone(a *app) error {
 	if a.dashes {
 		return &usageError{"--judge reads a finished log, so it takes no program"}
 	}
+
 	for _, flag := range slices.Sorted(maps.Keys(a.given)) {
 		if !slices.Contains([]string{"judge", "html", "json"}, flag) {
 			return &usageError{fmt.Sprintf("--judge reads a finished log, so it cannot be used with --%s", flag)}
@@ -284,6 +315,7 @@ func (c *chaosCmd) judgeFile(a *app) (chaos.Result, error) {
 		defer file.Close()
 		in = file
 	}
+
 	out, err := chaos.Judge(in)
 	if err != nil {
 		return out, fmt.Errorf("%s cannot be judged: %w", c.Judge, err)
@@ -297,6 +329,7 @@ func (a *app) withOutput(err error) error {
 	if _, is := errtype.As[*chaos.ProgramError](err); !is || a.flags.JSON {
 		return err
 	}
+
 	indent := "redlock: "
 	for line := range strings.Lines(err.Error()) {
 		fmt.Fprintln(a.stderr, indent+strings.ReplaceAll(strings.TrimRight(line, "\r\n"), "\t", "    "))

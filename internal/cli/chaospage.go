@@ -14,6 +14,9 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/report"
 )
 
+// This file converts the result of chaos for the report of --html. It also selects the stories, which the text output
+// shares. A story is the sequence of holds, faults and requests that led to a violation.
+
 // write writes the HTML report of a run.
 func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 	ms := func(n float64) time.Duration { return time.Duration(n * float64(time.Millisecond)) }
@@ -24,6 +27,8 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 		Scenarios: scenarioRows(out), Limits: causedBy(chaos.PlainLock, failedRows(out)), Command: c.replayCommand(out),
 		Facts: []report.Fact{{Name: "Grants with a fencing token", Value: strconv.Itoa(out.Fenced)}, {Name: "Rules checked", Value: c.judgedRules(out)}},
 	}
+
+	// The timeline shows one history: that of a judged file, of one scenario, or of the random faults.
 	switch {
 	case c.Judge != "":
 		r.Title = "redlock chaos on " + filepath.Base(c.Judge)
@@ -37,21 +42,26 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 			r.Drawn = "the random faults"
 		}
 	}
+
 	for _, s := range c.stories(out) {
 		r.Stories = append(r.Stories, s.Story)
 		r.Traffic = append(r.Traffic, s.Traffic)
 	}
+
 	for _, k := range slices.Sorted(maps.Keys(out.FaultCounts)) {
 		if out.FaultCounts[k] > 0 {
 			r.Kinds = append(r.Kinds, report.Fact{Name: string(k), Value: k.Says()})
 		}
 	}
+
 	for _, l := range []struct {
 		name string
 		chaos.Latency
 	}{{"hand-over: from a release to the next grant", out.Handover}, {"loss: from the end of a lease that was not released to the next grant", out.Loss}} {
 		r.Latency = append(r.Latency, report.Latency{Name: l.name, Count: l.Count, P50: ms(l.P50), P99: ms(l.P99), Max: ms(l.Max)})
 	}
+
+	// A fault is drawn once for each node that it hit. A fault of a client has the node -1.
 	for _, f := range out.Faults {
 		from := time.Duration(f.AtMillis) * time.Millisecond
 		one := report.Fault{Node: -1, Target: f.Client, Kind: string(f.Kind), Error: f.Error, From: from, To: from + time.Duration(f.Millis)*time.Millisecond}
@@ -64,6 +74,7 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 			r.Faults = append(r.Faults, one)
 		}
 	}
+
 	return report.Write(w, r)
 }
 
@@ -73,6 +84,7 @@ func scenarioRows(out *chaos.Result) (rows []report.Scenario) {
 	for _, row := range out.Scenarios {
 		s := report.Scenario{Name: row.Name, Breaks: row.Breaks}
 		s.Verdict, s.WithoutHolder, s.Note = scenarioWords(row)
+		// A row gets a colour only if it decides the verdict, and does not repeat the bug of another scenario.
 		if row.Counts && row.SameAs == "" {
 			s.Class = classes[row.Verdict]
 		}
@@ -86,18 +98,25 @@ func (c *chaosCmd) stories(out *chaos.Result) (stories []chaosStory) {
 	tell := func(title string, v chaos.Violation, command string) {
 		stories = append(stories, newStory(title+headlineOf(v), v, command))
 	}
+
 	for _, row := range failedRows(out) {
 		tell(row.Name+": ", row.Violations[0], c.commandLine(out, "--scenario", row.Name))
 	}
+
+	// Without random faults, out.Violations are those of a scenario, and need no second story.
 	if out.Scenario != "" {
 		return stories
 	}
+
 	for _, v := range out.Violations[:min(len(out.Violations), chaos.MaxStories)] {
+		// Two holders also fail the linearizability check (Porcupine), whose story would add nothing.
 		isExplained := slices.ContainsFunc(out.Violations, func(o chaos.Violation) bool { return o.Rule == judge.RuleOverlap && o.Name == v.Name })
 		if v.Rule != judge.RulePorcupine || !isExplained {
 			tell("", v, "")
 		}
 	}
+
+	// One command repeats all random faults, so it is shown once, at the end.
 	if len(stories) > 0 {
 		stories[len(stories)-1].Command = c.replayCommand(out)
 	}
@@ -133,6 +152,7 @@ func (c *chaosCmd) judgedRules(out *chaos.Result) string {
 	case c.Judge != "":
 		return "overlap, early trust, order of fencing tokens, linearizability"
 	}
+
 	rules := "overlap, early trust, order of fencing tokens, leftover keys, linearizability"
 	if !out.ProgressJudged {
 		return rules + "; not progress, since the fault-free end was too short"

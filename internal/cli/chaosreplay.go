@@ -22,6 +22,7 @@ func (c *chaosCmd) replayCommand(out *chaos.Result) string {
 	if c.Judge != "" {
 		return ""
 	}
+
 	var what []string
 	if len(c.Scenario) > 0 {
 		what = append(what, "--scenario", strings.Join(c.Scenario, ","))
@@ -29,6 +30,7 @@ func (c *chaosCmd) replayCommand(out *chaos.Result) string {
 	if c.chosen.ScenariosOnly {
 		return c.commandLine(out, what...)
 	}
+
 	if len(c.Faults) > 0 {
 		what = append(what, "--faults", strings.Join(c.Faults, ","))
 	}
@@ -51,6 +53,7 @@ func (c *chaosCmd) commandLine(out *chaos.Result, what ...string) string {
 		words = append(words, "--as", string(out.Deployment))
 	}
 	words = append(words, what...)
+
 	cfg := &c.chosen
 	if cfg.TTL != 0 {
 		words = append(words, "--ttl", cfg.TTL.String(), "--max-ttl", cfg.MaxTTL.String())
@@ -64,12 +67,15 @@ func (c *chaosCmd) commandLine(out *chaos.Result, what ...string) string {
 	if cfg.CacheMode {
 		words = append(words, "--cache-mode")
 	}
+
 	if cfg.Program != nil {
+		// On the user's servers a run has a random prefix, and ignores the flag.
 		if cfg.Prefix != "lock:" && !out.Theirs {
 			words = append(words, "--prefix="+cfg.Prefix)
 		}
 		words = append(append(words, "--"), withoutSecretArgs(cfg.Program, out.Secrets)...)
 	}
+
 	for i, word := range words {
 		words[i] = shellWord(word)
 	}
@@ -91,6 +97,8 @@ func withoutSecretArgs(args []string, secrets chaos.Secrets) (shown []string) {
 			arg = name + omitted
 		}
 		shown = append(shown, arg)
+
+		// After a flag such as --password without "=", the secret is the next argument.
 		isSecretValue = name != "" && !strings.HasSuffix(name, "=")
 	}
 	return shown

@@ -12,7 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/wire"
 )
 
-// This file words the story of a violation, for the terminal and for the report.
+// This file words the story of a violation that chaos has found, for the terminal and for the HTML report. A story
+// lists the holds, the faults and the clients' requests to Redis in the order of time.
 
 type chaosStory struct {
 	report.Story
@@ -27,11 +28,13 @@ func newStory(title string, v chaos.Violation, command string) chaosStory {
 			When: step.When, Text: step.Text, Fault: step.Fault, From: step.From, To: step.To, Client: step.Client, Servers: step.Nodes,
 		})
 	}
+
 	for i := range v.Requests {
 		s.Events = append(s.Events, requestEvent(&v.Requests[i], v.Nodes))
 	}
 	slices.SortStableFunc(s.Events, func(a, b report.Event) int { return cmp.Compare(a.From, b.From) })
 
+	// Requests name their servers by number, so add a legend.
 	if len(v.Requests) > 0 && len(v.Nodes) > 1 {
 		var numbered []string
 		for i, name := range v.Nodes {
@@ -48,11 +51,14 @@ func newStory(title string, v chaos.Violation, command string) chaosStory {
 // storyTime formats a time of a run.
 func storyTime(millis int64) string { return fmt.Sprintf("%.2f s", float64(millis)/1000) }
 
+// requestEvent describes a request and its reply. q may stand for several alike, at different times or to several
+// servers.
 func requestEvent(q *chaos.Request, nodes []string) report.Event {
 	e := report.Event{When: fmt.Sprintf("%.2f s", q.At.Seconds()), From: q.At, Client: q.Client}
 	if q.Count > 1 && q.LastMillis > q.AtMillis {
 		e.When = strings.TrimSuffix(e.When, "s") + "to " + storyTime(q.LastMillis)
 	}
+
 	var numbers []string
 	for _, name := range q.Nodes {
 		server := slices.Index(nodes, name)
@@ -62,7 +68,7 @@ func requestEvent(q *chaos.Request, nodes []string) report.Event {
 
 	remarks := remarksOn(q)
 	switch {
-	case len(nodes) == 1:
+	case len(nodes) == 1: // the only server needs no mention
 	case len(numbers) == len(nodes):
 		remarks = append(remarks, "all servers")
 	case len(numbers) == 1:
@@ -74,7 +80,7 @@ func requestEvent(q *chaos.Request, nodes []string) report.Event {
 	e.Exchange = &report.Exchange{Remark: strings.Join(remarks, "; ")}
 	e.Exchange.Request, e.Exchange.Reply = passagesOf(q)
 	switch {
-	case q.Command == "":
+	case q.Command == "": // a push from the server, which has no request
 		e.Text = "is sent " + q.Reply
 	case q.Reply == "":
 		e.Text = q.Command
@@ -84,6 +90,7 @@ func requestEvent(q *chaos.Request, nodes []string) report.Event {
 	return e
 }
 
+// remarksOn says how often a request was repeated, and how faults delayed or dropped it.
 func remarksOn(q *chaos.Request) (remarks []string) {
 	switch {
 	case q.Varies:
@@ -110,9 +117,10 @@ var fateWords = map[wire.Fate]string{
 	wire.NotArrived: "did not reach the server", wire.Unanswered: "no reply", wire.NotReceived: "the reply did not reach the client",
 }
 
+// passagesOf says whether the request and its reply were delivered, late or lost. One that never existed is zero.
 func passagesOf(q *chaos.Request) (request, reply report.Passage) {
 	switch {
-	case q.Command == "":
+	case q.Command == "": // a push has no request
 	case q.Fate == wire.NotArrived:
 		request = report.Lost
 	case q.SentMillis != 0:
@@ -149,6 +157,8 @@ func storyLines(s *chaosStory, width int) []string {
 
 		lead += "  " + e.Client + " "
 		lines = append(lines, wrap(lead, e.Text, width)...)
+
+		// The remark joins the last line if it fits there whole.
 		remark := "(" + e.Exchange.Remark + ")"
 		last := &lines[len(lines)-1]
 		switch {

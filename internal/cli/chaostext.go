@@ -12,8 +12,8 @@ import (
 
 // This file prints the progress and the result of chaos as text.
 
-// chaosProgress returns what shows the progress, and what erases it at the end. A terminal gets one line that changes,
-// and a log a line for each scenario that has ended.
+// chaosProgress returns functions that show the progress, and erase it at the end. A terminal gets one line that
+// changes, and a log gets a line for each scenario that has ended.
 func (a *app) chaosProgress() (show func(chaos.Snapshot), erase func()) {
 	if a.isInteractive() {
 		return func(s chaos.Snapshot) { fmt.Fprint(a.errs, "\r\x1b[K", bar(s)) }, func() { fmt.Fprint(a.errs, "\r\x1b[K") }
@@ -21,6 +21,7 @@ func (a *app) chaosProgress() (show func(chaos.Snapshot), erase func()) {
 	if a.flags.JSON {
 		return nil, func() {}
 	}
+
 	reported := 0
 	return func(s chaos.Snapshot) {
 		for ; reported < len(s.Played); reported++ {
@@ -29,7 +30,7 @@ func (a *app) chaosProgress() (show func(chaos.Snapshot), erase func()) {
 	}, func() {}
 }
 
-// chaosNotices returns what collects the notices of a run, and what prints them once the progress is erased.
+// chaosNotices returns functions that collect the notices of a run, and print them once the progress is erased.
 func (a *app) chaosNotices() (collect func(string), flush func()) {
 	var mu sync.Mutex
 	var notices []string
@@ -38,6 +39,7 @@ func (a *app) chaosNotices() (collect func(string), flush func()) {
 		defer mu.Unlock()
 		notices = append(notices, text)
 	}
+
 	return collect, func() {
 		for _, text := range notices {
 			fmt.Fprintln(a.stderr, "redlock: notice:", text)
@@ -49,10 +51,14 @@ func (a *app) chaosNotices() (collect func(string), flush func()) {
 func bar(s chaos.Snapshot) string {
 	const width = 24
 	blocks := func(full int) string { return strings.Repeat("█", full) + strings.Repeat("░", width-full) }
+
 	if s.Scenarios > 0 {
+		// The line must not wrap on 80 columns, since only its last row would be erased.
 		return shorten(fmt.Sprintf("%s %3.0f s, %d of %d scenarios; now %s", blocks(width*len(s.Played)/s.Scenarios),
 			s.Elapsed.Seconds(), len(s.Played), s.Scenarios, strings.Join(s.Playing, ", ")), 79)
 	}
+
+	// A run may take longer than planned, so the bar is capped.
 	line := fmt.Sprintf("%s %3.0f of %.0f s, %s: %d grants, %d faults", blocks(min(width, int(width*s.Elapsed/max(s.For, 1)))),
 		s.Elapsed.Seconds(), s.For.Seconds(), s.Phase, s.Grants, s.Faults)
 	if s.Active > 0 {
@@ -72,11 +78,12 @@ func verdict(out *chaos.Result) string {
 		return "NOTHING SHOWN: " + out.Reason
 	case out.AsExpected():
 		return "no violation"
-	case out.Scenario == "" && len(out.Violations) == 1:
+	case out.Scenario == "" && len(out.Violations) == 1: // the violations are from random faults or a judged file
 		return "VIOLATED: 1 violation"
 	case out.Scenario == "":
 		return fmt.Sprintf("VIOLATED: %d violations", len(out.Violations))
 	}
+
 	var failed []string
 	for _, row := range failedRows(out) {
 		failed = append(failed, row.Name)
@@ -99,17 +106,20 @@ func scenarioWords(row chaos.Row) (verdict, without, note string) {
 	verdict = string(row.Verdict)
 	without = "-"
 	note = row.Note
+
 	switch row.Verdict {
 	case chaos.Violated:
 		verdict = violationWords[row.Violations[0].Rule]
 	case chaos.Clean:
 		verdict = "no overlap seen"
 	}
+
 	if row.WithoutHolder != nil {
 		without = fmt.Sprintf("%.1f s", *row.WithoutHolder)
 	}
+
 	switch {
-	case note != "":
+	case note != "": // the scenario's own note takes precedence
 	case !row.Counts:
 		note = "does not count, since redlock assumes this too"
 	case row.Verdict == chaos.Clean && row.Attempts > 1:
@@ -125,9 +135,11 @@ func (c *chaosCmd) print(a *app, out *chaos.Result) {
 		a.printLines(scenarioTable(out.Scenarios, width))
 		fmt.Fprintln(a.stdout)
 	}
-	// In a file the verdict stays on one line, for those who search it.
+
+	// In a file the verdict stays on one line, so that grep finds all of it.
 	a.printLines(wrapLastColumn(append(c.facts(out), []string{"verdict", verdict(out)}), max(a.outputWidth(), 70)))
 	a.printLines(causes(failedRows(out), width))
+
 	for _, s := range c.stories(out) {
 		fmt.Fprintln(a.stdout)
 		a.printLines(storyLines(&s, width))
@@ -135,6 +147,7 @@ func (c *chaosCmd) print(a *app, out *chaos.Result) {
 	if more := len(out.Violations) - chaos.MaxStories; more > 0 {
 		fmt.Fprintf(a.stdout, "and %d more\n", more)
 	}
+
 	if out.Kept != "" {
 		fmt.Fprintln(a.stdout, "the history is in", out.Kept)
 	}
@@ -150,6 +163,7 @@ func scenarioTable(scenarios []chaos.Row, width int) []string {
 	for _, row := range scenarios {
 		verdict, without, note := scenarioWords(row)
 		if note != "" {
+			// Scenarios with the same note share a footnote.
 			if !slices.Contains(notes, note) {
 				notes = append(notes, note)
 			}
@@ -157,6 +171,7 @@ func scenarioTable(scenarios []chaos.Row, width int) []string {
 		}
 		rows = append(rows, []string{row.Name, verdict, without, row.Breaks})
 	}
+
 	lines := wrapLastColumn(rows, width)
 	for i, note := range notes {
 		lines = append(lines, wrap(fmt.Sprintf("(%d) ", i+1), note, width)...)
@@ -174,28 +189,32 @@ func causedBy(cause chaos.Cause, failed []chaos.Row) (names []string) {
 	return names
 }
 
-// causes separates the failed scenarios that show a bug from those that every plain lock fails.
+// causes separates the failed scenarios that show a bug from those that every plain Redis lock fails, because the
+// servers lose its key.
 func causes(failed []chaos.Row, width int) []string {
 	if len(failed) == 0 {
 		return nil
 	}
+
 	bugs := "none found"
 	if found := causedBy(chaos.Bug, failed); len(found) > 0 {
 		bugs = strings.Join(found, ", ") + ": a correct lock would pass"
 	}
 	lines := wrap("bugs     ", bugs, width)
+
 	if limits := causedBy(chaos.PlainLock, failed); len(limits) > 0 {
 		lines = append(lines, wrap("limits   ", strings.Join(limits, ", ")+": every plain Redis lock fails here, since the servers lose its key", width)...)
 	}
 	return lines
 }
 
-// facts returns what the run was, as rows of a table.
+// facts returns the settings and figures of a run, as rows of a table.
 func (c *chaosCmd) facts(out *chaos.Result) [][]string {
 	holds := []string{"holds", fmt.Sprintf("%d, %d with a fencing token; locks: %d, clients: %d", out.Grants, out.Fenced, out.Names, out.Judged.Clients)}
 	if c.Judge != "" {
 		return [][]string{holds}
 	}
+
 	clients := fmt.Sprintf("%d processes of %d workers, %d locks", out.Clients, out.Workers, out.Names)
 	switch {
 	case c.chosen.Program != nil:
@@ -213,16 +232,22 @@ func (c *chaosCmd) facts(out *chaos.Result) [][]string {
 	if c.chosen.CacheMode {
 		clients += ", cache mode"
 	}
+
+	// The other rows describe the random faults. If out.Scenario is set, there were none.
 	rows := [][]string{{"nodes", nodesOf(out)}, {"clients", clients}}
 	if out.Scenario != "" {
 		return rows
 	}
+
 	rows = append(rows,
 		[]string{"profile", fmt.Sprintf("%s, seed %d, %.1f s", out.Profile, out.Seed, out.Seconds)},
 		[]string{"faults", fmt.Sprint(len(out.Faults), kinds(out.Faults), faultNotes(out))})
+
+	// A program's log shows only its holds, and not its operations.
 	if out.FromLog {
 		return append(rows, holds)
 	}
+
 	progress := "locks were granted in time after the faults ended"
 	if !out.ProgressJudged {
 		progress = "too short to check progress"
@@ -255,6 +280,7 @@ func notInjected(out *chaos.Result) (never []string) {
 			never = append(never, string(k))
 		}
 	}
+
 	slices.Sort(never)
 	return never
 }
@@ -269,6 +295,7 @@ func kinds(faults []chaos.FaultRecord) string {
 			order = append(order, f.Kind)
 		}
 	}
+
 	var parts []string
 	for _, k := range order {
 		parts = append(parts, fmt.Sprintf("%d %s", count[k], k))
@@ -283,11 +310,13 @@ func faultNotes(out *chaos.Result) string {
 	if never := notInjected(out); len(never) > 0 {
 		text = "; not injected: " + strings.Join(never, ", ")
 	}
+
 	for _, f := range out.Faults {
 		if f.Error != "" {
 			text += "; " + f.Failure()
 		}
 	}
+
 	if out.FaultsSkipped > 0 {
 		text += fmt.Sprintf("; %d left out, since earlier ones took longer than planned", out.FaultsSkipped)
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// demoCmd simulates a sale of limited stock, without and with the lock.
+// demoCmd simulates a sale of limited stock, without and with the lock. shop.go has the sale, and testbed.go the nodes.
 type demoCmd struct {
 	Buyers     int    `help:"The number of buyers." default:"200" placeholder:"200"`
 	Stock      int    `help:"The total number of items." default:"50" placeholder:"50"`
@@ -54,6 +54,7 @@ func (c *demoCmd) check(a *app) error {
 	if err := a.chooseServers(&c.SelfHosted); err != nil {
 		return err
 	}
+
 	switch {
 	case c.Products < 1 || c.Products > 100:
 		return &usageError{fmt.Sprintf("--products %d must be from 1 to 100", c.Products)}
@@ -72,26 +73,32 @@ func (c *demoCmd) Run(a *app) (err error) {
 	if err := c.check(a); err != nil {
 		return err
 	}
+
+	// Catch signals, so that the demo still removes its keys and stops its servers after an interrupt.
 	ctx, stop := untilSignal(a.ctx)
 	defer func() { err = orInterrupted(ctx, err) }()
-	defer stop() // after an interrupt, the demo still removes its keys and stops its servers
+	defer stop()
 	a.ctx = ctx
+
 	start := time.Now()
 	bed, err := a.demoTestbed(c)
 	if err != nil {
 		return err
 	}
 	defer bed.close()
+
 	out, err := c.runSales(a, bed)
 	if err != nil {
 		return err
 	}
 	out.Seconds = time.Since(start).Seconds()
+
 	if a.flags.JSON {
 		err = a.printJSON(out)
 	} else {
 		c.print(a, out)
 	}
+
 	hasFailed := out.Sold != out.Stock || out.Overlaps > 0 || out.Errors > 0
 	if err == nil && hasFailed {
 		return exitError(exitFailed)
@@ -121,11 +128,13 @@ func (c *demoCmd) runSales(a *app, bed *testbed) (*demoJSON, error) {
 		return nil, err
 	}
 	defer closeAll(lockers)
+
 	p.show("with the lock, while nodes fail", shop)
 	faults := c.breakNodes(a.ctx, bed, shop)
 	shop.sellLocked(a.ctx, lockers)
 	out.Faults = <-faults
 	p.stop()
+
 	out.Sold = shop.sold()
 	out.Overlaps = int(shop.overlaps.Load())
 	out.Errors = int(shop.errors.Load())
@@ -138,6 +147,7 @@ func (c *demoCmd) servers(a *app, bed *testbed) ([]*redlock.Locker, error) {
 	quiet := slog.New(slog.DiscardHandler) // the demo prints the faults itself
 	timeout := cmp.Or(time.Duration(a.flags.NodeTimeout), demoTimeout)
 	ttl := 4 * max(timeout, demoTimeout)
+
 	var lockers []*redlock.Locker
 	for range demoServers {
 		l, err := redlock.New(bed.nodes, redlock.WithTTL(ttl), redlock.WithMaxTTL(ttl),
@@ -149,6 +159,8 @@ func (c *demoCmd) servers(a *app, bed *testbed) ([]*redlock.Locker, error) {
 		}
 		lockers = append(lockers, l)
 	}
+
+	// The demo's prefix is new, so Init may let the nodes vote without a quarantine.
 	if err := lockers[0].Init(a.ctx); err != nil {
 		closeAll(lockers)
 		return nil, err
@@ -165,7 +177,7 @@ func closeAll(lockers []*redlock.Locker) {
 // breakNodes kills one node when a third of the stock is sold, and erases another at two thirds. It sends the injected
 // faults on the returned channel when it is done.
 func (c *demoCmd) breakNodes(ctx context.Context, bed *testbed, s *shop) <-chan []faultJSON {
-	rnd := rand.New(rand.NewPCG(c.Seed, 2))
+	rnd := rand.New(rand.NewPCG(c.Seed, 2)) // newShop uses stream 1 of the same seed
 	order := rnd.Perm(len(bed.nodes))
 	plan := []struct {
 		at   int
@@ -176,6 +188,7 @@ func (c *demoCmd) breakNodes(ctx context.Context, bed *testbed, s *shop) <-chan 
 		{max(1, c.Stock/3), order[0], bed.killed, bed.kill},
 		{max(1, 2*c.Stock/3), order[1], bed.forgot, bed.forget},
 	}
+
 	start := time.Now()
 	out := make(chan []faultJSON, 1)
 	go func() {
@@ -185,6 +198,7 @@ func (c *demoCmd) breakNodes(ctx context.Context, bed *testbed, s *shop) <-chan 
 			if !s.await(ctx, step.at) {
 				return
 			}
+
 			sold := s.sold()
 			if err := step.do(ctx, step.node); err != nil {
 				s.fail(fmt.Errorf("breaking node %s: %w", bed.nodes[step.node], err))
@@ -202,6 +216,7 @@ func (c *demoCmd) breakNodes(ctx context.Context, bed *testbed, s *shop) <-chan 
 func (c *demoCmd) print(a *app, out *demoJSON) {
 	fmt.Fprintf(a.stdout, "%d buyers want the last %d items of %d products, through %d app servers.\n", out.Buyers, out.Stock, out.Products, demoServers)
 	fmt.Fprintln(a.stdout)
+
 	verdict := func(sold int) string {
 		switch {
 		case sold > out.Stock:
@@ -217,6 +232,7 @@ func (c *demoCmd) print(a *app, out *demoJSON) {
 		{"redlock on " + fmt.Sprint(out.Nodes) + " " + out.Kind, fmt.Sprint(out.Stock), fmt.Sprint(out.Sold), verdict(out.Sold), fmt.Sprint(out.Overlaps)},
 	})
 	fmt.Fprintln(a.stdout)
+
 	for _, f := range out.Faults {
 		fmt.Fprintf(a.stdout, "after %d of %d sold: %s %s\n", f.Sold, out.Stock, f.Node, f.What)
 	}
@@ -239,12 +255,14 @@ func (p *progress) show(what string, s *shop) {
 	if !p.on {
 		return
 	}
+
 	p.quit = make(chan struct{})
 	p.done = make(chan struct{})
 	go func() {
 		defer close(p.done)
 		tick := time.NewTicker(50 * time.Millisecond)
 		defer tick.Stop()
+
 		for {
 			fmt.Fprintf(p.a.errs, "\r\x1b[K%s: %d sold", what, s.sold())
 			select {
@@ -260,7 +278,7 @@ func (p *progress) show(what string, s *shop) {
 func (p *progress) stop() {
 	if p.quit != nil {
 		close(p.quit)
-		<-p.done
+		<-p.done // the line must be erased before anything else is printed
 		p.quit = nil
 	}
 }

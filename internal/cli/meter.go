@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// meter runs callers for a fixed time, and measures their latency.
+// meter takes the measurements of bench. It runs callers for a fixed time, and records their latency.
 type meter struct {
 	ctx      context.Context //nolint:containedctx // a measurement is a call
 	d        time.Duration
@@ -58,11 +58,13 @@ func row(all []samples, d time.Duration) (r benchRow) {
 			r.Error = s.err.Error()
 		}
 	}
+
 	r.Count = len(times)
 	r.PerSecond = float64(r.Count) / d.Seconds()
 	if r.Count == 0 {
 		return r
 	}
+
 	slices.Sort(times)
 	at := func(share float64) float64 {
 		return float64(times[min(int(share*float64(r.Count)), r.Count-1)].Nanoseconds()) / 1000
@@ -78,11 +80,13 @@ func row(all []samples, d time.Duration) (r benchRow) {
 func (m *meter) during(callers int, do func(caller int, until time.Time, s *samples)) benchRow {
 	all := make([]samples, callers)
 	start := time.Now()
+
 	var wg sync.WaitGroup
 	for i := range all {
 		wg.Go(func() { do(i, start.Add(m.d), &all[i]) })
 	}
 	wg.Wait()
+
 	return row(all, time.Since(start))
 }
 
@@ -95,18 +99,20 @@ func (m *meter) pairs(l *redlock.Locker, callers int) benchRow {
 	return m.during(callers, func(caller int, until time.Time, s *samples) {
 		for i := 0; m.ctx.Err() == nil && (i == 0 || time.Now().Before(until)); i++ {
 			n := i
-			if len(m.opts) > 0 {
+			if len(m.opts) > 0 { // the only option is fencing
 				n %= namesPerCaller
 			}
+
 			start := time.Now()
 			lease, err := l.TryAcquire(m.ctx, fmt.Sprint(m.prefix, caller, "/", n), m.opts...)
 			if err == nil {
 				err = lease.Release(m.ctx)
 			}
+
 			switch {
 			case err == nil:
 				s.times = append(s.times, time.Since(start))
-			case m.ctx.Err() == nil:
+			case m.ctx.Err() == nil: // an interrupt is no failure of the lock
 				s.fail(err)
 			}
 		}
@@ -122,33 +128,42 @@ func (m *meter) handOver(clients []*redlock.Locker) benchRow {
 	var holder atomic.Pointer[redlock.Lease]
 	var freed atomic.Int64 // when the last release began, since base
 	base := time.Now()
+
 	return m.during(len(clients), func(caller int, until time.Time, s *samples) {
 		for m.ctx.Err() == nil {
 			left := time.Until(until)
 			if left <= 0 {
 				return
 			}
+
 			asked := time.Since(base)
 			lease, err := clients[caller].Acquire(m.ctx, m.prefix+"one", append(m.opts, redlock.WithWait(left))...)
 			isInterrupted := err != nil && m.ctx.Err() != nil
 			if errors.Is(err, redlock.ErrHeld) || isInterrupted {
-				continue // the time is up
+				continue // the time is up, so the checks above end the loop
 			}
 			if err != nil {
 				s.fail(err)
 				continue
 			}
-			if releasedAt := time.Duration(freed.Load()); releasedAt > asked { // this caller was already waiting at the release
+
+			// It is a hand-over only if this caller was already waiting at the release.
+			if releasedAt := time.Duration(freed.Load()); releasedAt > asked {
 				s.times = append(s.times, time.Since(base)-releasedAt)
 			}
+
+			// Two holders are a violation only while both leases are valid.
 			other := holder.Swap(lease)
 			if other != nil && other.Err() == nil && lease.Err() == nil {
 				m.overlaps.Add(1)
 			}
+
 			select {
 			case <-lease.Context().Done():
 			case <-time.After(benchHold):
 			}
+
+			// Both are stored before the release, since the next holder may read them before Release returns.
 			holder.CompareAndSwap(lease, nil)
 			freed.Store(int64(time.Since(base)))
 			if err := lease.Release(m.ctx); err != nil {

@@ -15,8 +15,8 @@ import (
 // demoServers is the number of app servers on which the shop runs.
 const demoServers = 4
 
-// shop simulates a sale from a database. Reading the stock and writing it back are separate steps, so without mutual
-// exclusion an item can be sold twice.
+// shop simulates the demo's sale from a database. Reading the stock and writing it back are separate steps, so without
+// mutual exclusion an item can be sold twice.
 type shop struct {
 	stock  []atomic.Int64 // per product
 	inside []atomic.Int64 // per product, the buyers between the two steps; detects overlaps independently of the lock
@@ -40,6 +40,7 @@ func newShop(c *demoCmd) *shop {
 	for i := range c.Stock {
 		s.stock[i%c.Products].Add(1)
 	}
+
 	// Every product has more buyers than items, and the buyers come in random order.
 	for i := range c.Buyers {
 		s.buyers = append(s.buyers, i%c.Products)
@@ -61,14 +62,18 @@ func (s *shop) sell(product int) {
 		s.overlaps.Add(1)
 	}
 	defer s.inside[product].Add(-1)
+
 	left := s.stock[product].Load()
 	if left <= 0 {
 		return
 	}
+
 	t := time.NewTimer(saleDuration)
 	<-t.C
 	s.stock[product].Store(left - 1)
 	s.total.Add(1)
+
+	// One pending signal is enough, since await reads the total itself.
 	select {
 	case s.sale <- struct{}{}:
 	default:
@@ -80,11 +85,13 @@ func (s *shop) sell(product int) {
 func (s *shop) sellUnlocked() {
 	var ready, all sync.WaitGroup
 	ready.Add(demoServers)
+
 	for server := range demoServers {
 		all.Go(func() {
 			var mu sync.Mutex // one per server, so it does not exclude the other servers
 			ready.Done()
 			ready.Wait()
+
 			for i, product := range s.buyers {
 				if i%demoServers == server {
 					mu.Lock()
@@ -100,6 +107,7 @@ func (s *shop) sellUnlocked() {
 // sellLocked runs the sale with each buyer holding the product's lock.
 func (s *shop) sellLocked(ctx context.Context, lockers []*redlock.Locker) {
 	defer close(s.over)
+
 	buy := make([]func(context.Context, int) (struct{}, error), len(lockers))
 	for i, l := range lockers {
 		buy[i] = redlock.Guard(l, func(product int) string { return fmt.Sprint("product:", product) },
@@ -108,6 +116,7 @@ func (s *shop) sellLocked(ctx context.Context, lockers []*redlock.Locker) {
 				return struct{}{}, nil
 			})
 	}
+
 	var all sync.WaitGroup
 	for i, product := range s.buyers {
 		all.Go(func() {
@@ -125,6 +134,7 @@ func (s *shop) sellLocked(ctx context.Context, lockers []*redlock.Locker) {
 // fail counts an error, and keeps the first one.
 func (s *shop) fail(err error) {
 	s.errors.Add(1)
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.first == nil {
@@ -135,6 +145,7 @@ func (s *shop) fail(err error) {
 func (s *shop) firstError() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	if errors.Is(s.first, redlock.ErrLost) {
 		return nil // a lost lease is counted, and the number sold shows whether it did harm
 	}
@@ -147,7 +158,7 @@ func (s *shop) await(ctx context.Context, sold int) bool {
 		select {
 		case <-s.sale:
 		case <-s.over:
-			return s.sold() >= sold
+			return s.sold() >= sold // the last sale may have come together with the end
 		case <-ctx.Done():
 			return false
 		}

@@ -47,6 +47,7 @@ func memTestbed(n int) *testbed {
 		mems = append(mems, m)
 		bed.nodes = append(bed.nodes, redlock.NodeOver(m.Dialer()))
 	}
+
 	bed.kill = func(_ context.Context, i int) error { mems[i].Kill(); return nil }
 	bed.forget = func(_ context.Context, i int) error { mems[i].Forget(); return nil }
 	return bed
@@ -58,10 +59,12 @@ func redisTestbed(ctx context.Context, n int) (*testbed, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	bed := &testbed{kind: "redis-servers", prefix: "demo:", killed: "was killed (SIGKILL)", forgot: "was restarted empty"}
 	for _, s := range servers {
 		bed.nodes = append(bed.nodes, redlock.Master(&redis.Options{Addr: s.Addr()}))
 	}
+
 	bed.kill = func(_ context.Context, i int) error { servers[i].Kill(); return nil }
 	bed.forget = func(ctx context.Context, i int) error { return servers[i].Restart(ctx, true) }
 	bed.close = func() {
@@ -82,10 +85,13 @@ func (a *app) userTestbed() (*testbed, error) {
 	if len(userNodes) < 3 {
 		return nil, &usageError{fmt.Sprintf("the demo disconnects one node and erases another, so it needs at least 3 nodes, not %d", len(userNodes))}
 	}
+
 	bed := &testbed{
 		kind: "nodes of yours", prefix: "demo-" + uuid.NewString()[:8] + ":",
 		killed: "was cut off (by a gate of the demo's own)", forgot: "forgot the demo's keys and seal",
 	}
+
+	// The Lockers connect through the gates. The clients bypass them, so that they can clean a node that was cut off.
 	var gates []*gate
 	var clients []*redis.Client
 	for _, n := range userNodes {
@@ -100,6 +106,7 @@ func (a *app) userTestbed() (*testbed, error) {
 		through.Dialer = g.dial
 		bed.nodes = append(bed.nodes, redlock.Master(&through))
 	}
+
 	bed.kill = func(_ context.Context, i int) error { gates[i].shut(); return nil }
 	bed.forget = func(ctx context.Context, i int) error { return removeKeys(ctx, clients[i], bed.prefix) }
 	bed.close = func() { a.cleanUp(clients, bed.prefix) }
@@ -110,6 +117,7 @@ func (a *app) userTestbed() (*testbed, error) {
 // one after the other.
 func (a *app) cleanUp(clients []*redis.Client, prefix string) {
 	for _, c := range clients {
+		// a.ctx may have been cancelled by the interrupt that has ended the demo.
 		ctx, cancel := context.WithTimeout(context.Background(), a.connectTimeout(5*time.Second))
 		if err := removeKeys(ctx, c, prefix); err != nil {
 			fmt.Fprintf(a.stderr, "redlock: notice: keys that contain %q may be left on %s: %v\n", prefix, c.Options().Addr, err)
@@ -129,9 +137,10 @@ func removeKeys(ctx context.Context, c *redis.Client, prefix string) error {
 			keys = append(keys, scan.Val())
 		}
 		if err := scan.Err(); err != nil {
-			return backend.WithoutArgs(err)
+			return backend.WithoutArgs(err) // a server's error may echo a password
 		}
 	}
+
 	return backend.WithoutArgs(c.Del(ctx, keys...).Err())
 }
 
@@ -161,10 +170,14 @@ func (g *gate) dial(ctx context.Context, network, addr string) (net.Conn, error)
 	if isShut {
 		return nil, errShut
 	}
+
+	// Dial without the mutex, so that a slow server does not hold up shut.
 	c, err := g.open(ctx, network, addr)
 	if err != nil {
 		return nil, err
 	}
+
+	// The gate may have been shut during the dial.
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.isShut {
