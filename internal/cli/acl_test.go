@@ -11,8 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
-// The commands need no more than the rights that redlock acl prints: with them all
-// work, and the servers have refused nothing.
+// With only the permissions that redlock acl prints, all commands work, and the servers' ACL logs stay empty.
 func TestCommands_NeedOnlyThePrintedPermissions(t *testing.T) {
 	f := longFleet(t)
 	rules := call(t, nil, "acl")

@@ -80,7 +80,7 @@ func TestBenchRow(t *testing.T) {
 func TestBench_MeasuresEachCallerAtLeastOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l := locktest.OverMem(t, locktest.InitialisedNodes(t, 3))
-		m := &meter{ctx: t.Context()} // a row of no time
+		m := &meter{ctx: t.Context()} // a measurement of zero length
 		require.Equal(t, 4, m.pairs(l, 4).Count)
 	})
 }

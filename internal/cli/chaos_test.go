@@ -14,7 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// requireExpectedResult demands that a run showed what its profile is to show.
+// requireExpectedResult requires a run with grants and faults, and with the result that its profile expects.
 func requireExpectedResult(t *testing.T, r said) chaos.Result {
 	t.Helper()
 	require.Equal(t, 0, r.code, "%s\n%s", r.err, r.out)
@@ -114,7 +114,7 @@ func TestChaosProgressIsALine(t *testing.T) {
 	require.Contains(t, bar(chaos.Snapshot{Elapsed: time.Hour, For: time.Minute}), strings.Repeat("█", 24), "it may take longer than it was to")
 }
 
-// TestChaos_ListsFaultsThatFailedOrWereNotInjected: a fault that a run never made shows nothing of it.
+// A run proves nothing about a fault that it never injected, so the result has to name that fault.
 func TestChaos_ListsFaultsThatFailedOrWereNotInjected(t *testing.T) {
 	out := &chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1, chaos.FlushAll: 0, chaos.Delay: 0}}
 	require.Equal(t, "; not injected: delay, flushall", faultNotes(out))

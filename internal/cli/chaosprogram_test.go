@@ -21,7 +21,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// step is the shell's line of a hold.
+// step is the shell command that logs one step of a hold.
 const step = `echo "job $CHAOS_CLIENT.1" >>"$CHAOS_LOG"`
 
 // underChaos runs a shell script as the program, on one server.

@@ -103,7 +103,7 @@ func TestInspectAndBreak(t *testing.T) {
 	require.Equal(t, 69, call(t, []string{"REDLOCK_NODES=127.0.0.1:1"}, "inspect", "job").code)
 }
 
-// Whatever stands on the nodes, inspect says who holds the name, if anybody does.
+// For every mix of keys on the nodes, inspect says whether the lock is held, and by whom.
 func TestInspect_ShowsEveryMixOfAnswers(t *testing.T) {
 	f := longFleet(t)
 	for what, c := range map[string]struct {
@@ -145,7 +145,7 @@ func TestInspect_ShowsEveryMixOfAnswers(t *testing.T) {
 	}
 }
 
-// A key without an end is freed as inspect says.
+// A key without a TTL can be removed as inspect advises.
 func TestInspect_ShowsAStuckKey(t *testing.T) {
 	f := newFleet(t)
 	for _, s := range f.servers {
@@ -160,7 +160,7 @@ func TestInspect_ShowsAStuckKey(t *testing.T) {
 	require.Equal(t, 1, call(t, f.env, "inspect", "job").code)
 }
 
-// Who runs a command is told without anybody's doing.
+// Without --label, the holder is named by its host, process and command.
 func TestInspect_NamesTheHolder(t *testing.T) {
 	f := longFleet(t)
 	wait, pid, _ := started(t, f, "exec sleep 100")

@@ -13,7 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// While nodes give no votes, cron mails from a host that ran the job or failed, and from no other.
+// While nodes do not vote, only a host that ran the job or failed prints anything for cron to mail.
 func TestRun_PrintsNoOutageWarningIfTheJobIsSkipped(t *testing.T) {
 	f := longFleet(t)
 	f.env = append(f.env, "REDLOCK_NODE_TIMEOUT=2s")

@@ -17,7 +17,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// requireExactSale demands the story that the demo tells.
+// requireExactSale requires that the demo oversold without the lock, and sold exactly the stock with it.
 func requireExactSale(t *testing.T, r said) demoJSON {
 	t.Helper()
 	require.Equal(t, 0, r.code, r.err)
@@ -61,8 +61,7 @@ func TestDemo_LeavesNoKeysOnTheUsersNodes(t *testing.T) {
 	}
 }
 
-// Whatever kind of key the demo leaves where it was cut off: it takes those away, and
-// no other's.
+// A node that was cut off may keep any kind of the demo's keys. The demo removes them all, and no other key.
 func TestDemoRemovesItsOwnKeysOnly(t *testing.T) {
 	testmain.Long(t)
 	f := newFleet(t)

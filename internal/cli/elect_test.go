@@ -34,13 +34,13 @@ func elect(t *testing.T, f *fleet, text string, flags ...string) *electProcess {
 	s.out, s.events = bufio.NewReader(out), json.NewDecoder(errs)
 	require.NoError(t, s.cmd.Start())
 	t.Cleanup(func() {
-		_ = s.cmd.Process.Kill() // nothing, if it has ended
+		_ = s.cmd.Process.Kill() // it may have exited already
 		_ = s.cmd.Wait()
 	})
 	return s
 }
 
-// number is the line that the command prints first: its term's.
+// number reads the next line of the command, which is the fencing token of its term.
 func (s *electProcess) number(t *testing.T) uint64 {
 	t.Helper()
 	line, err := s.out.ReadString('\n')
@@ -57,7 +57,7 @@ func (s *electProcess) event(t *testing.T) electEvent {
 	return e
 }
 
-// code waits for the end.
+// code waits for the process to exit, and returns its exit code.
 func (s *electProcess) code() int {
 	_, _ = io.Copy(io.Discard, s.out)
 	_, _ = io.Copy(io.Discard, s.events.Buffered())
@@ -155,13 +155,13 @@ func TestElect_ReportsRetiredNodes(t *testing.T) {
 	s := elect(t, f, "exec sleep 100")
 	require.Equal(t, "elected", s.event(t).Event)
 	require.Zero(t, call(t, f.env, "init", "--retire", strings.Join(f.addrs(), ",")).code)
-	defer time.AfterFunc(3*waitFor, func() { _ = s.cmd.Process.Kill() }).Stop() // which ends the events
+	defer time.AfterFunc(3*waitFor, func() { _ = s.cmd.Process.Kill() }).Stop() // ends a read that would block for ever
 	for e := s.event(t); e.Event != "waiting" || !strings.Contains(e.Reason, "is sealed for another setting"); {
 		e = s.event(t)
 	}
 }
 
-// A command that takes HUP for "reload" has not asked for the end of its candidate.
+// A HUP that the command handles as "reload" does not end the campaign.
 func TestElectCampaignsAgainAfterAReload(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

@@ -23,7 +23,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// faultyServer is a server that an incident strikes, with a connection from before.
+// faultyServer is a server that gets a fault. admin has connected before the fault.
 type faultyServer struct {
 	*redisproc.Server
 	t     *testing.T

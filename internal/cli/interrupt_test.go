@@ -18,7 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/posix"
 )
 
-// full is a device without room.
+// full is a writer that fails like a full disk.
 type full struct{}
 
 func (full) Write([]byte) (int, error) { return 0, syscall.ENOSPC }
@@ -32,7 +32,7 @@ func TestAResultThatCannotBeWrittenIsAFailure(t *testing.T) {
 	}
 }
 
-// Nobody may take a full disk for a free name.
+// Exit code 1 means that the lock is free, so a full disk must not cause it.
 func TestInspect_ExitsAsUnknownIfItsOutputFails(t *testing.T) {
 	f := longFleet(t)
 	for _, args := range [][]string{{"inspect", "job"}, {"--json", "inspect", "job"}} {
@@ -42,7 +42,7 @@ func TestInspect_ExitsAsUnknownIfItsOutputFails(t *testing.T) {
 	}
 }
 
-// TestChaosEndsByASignal: an interrupt is no verdict.
+// An interrupted run has no verdict, and leaves no report.
 func TestChaosEndsByASignal(t *testing.T) {
 	newFleet(t) // only to fail or skip where there is no redis-server
 	for _, s := range []syscall.Signal{syscall.SIGINT, syscall.SIGTERM} {

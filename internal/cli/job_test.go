@@ -231,7 +231,7 @@ func TestOutcomesAtMaxHold(t *testing.T) {
 	}
 }
 
-// A command that ended well while redlock stood still is no failure, although the watchdog has sent TERM meanwhile.
+// A command that succeeded while redlock was suspended is no failure, although the watchdog has sent TERM meanwhile.
 func TestRun_SucceedsIfTheCommandEndedWhileRedlockWasSuspended(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -260,7 +260,7 @@ func TestRun_WithdrawsAGrantThatCoincidesWithASignal(t *testing.T) {
 	require.Equal(t, said{out: "ran\n"}, f.job(t, "echo ran", "--once-per", "1h", "--wait", "2s"))
 }
 
-// A hung run does not silence the hosts that it keeps out.
+// Hosts that a hung run keeps out report it, even with --exit-held 0.
 func TestOverdueHolder(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()

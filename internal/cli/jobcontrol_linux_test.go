@@ -18,13 +18,13 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// console is somebody at a terminal.
+// console is a pseudo-terminal, on which a test types and reads as a user would.
 type console struct {
 	t    *testing.T
-	cmd  *exec.Cmd // which the terminal runs
+	cmd  *exec.Cmd // the program that runs in the terminal
 	keys *os.File
 	mu   sync.Mutex
-	seen string // what is on the screen and was not looked for yet
+	seen string // the output that sees has not consumed yet
 }
 
 // newShell opens a terminal with a shell that has job control. $redlock is the command
@@ -142,11 +142,11 @@ func TestTerminal_SuspendsAndResumesTheCommand(t *testing.T) {
 	c.sees("got-it")
 	c.sees("> ")
 
-	// One that begins in the background stops when it wants to read.
-	c.types("stty tostop\n") // which the notice must not meet
+	// A run that starts in the background is suspended when its command reads the terminal.
+	c.types("stty tostop\n") // the notice must appear although background writes now suspend a process
 	c.types("$redlock run job -- sh -c 'read x; echo got-$x' &\n")
 	c.sees("notice: stopped")
-	c.types("until jobs | grep -q Stop; do sleep 0.01; done; echo has''-stopped\n") // it says so just before
+	c.types("until jobs | grep -q Stop; do sleep 0.01; done; echo has''-stopped\n") // the notice comes just before the stop
 	c.sees("has-stopped")
 	c.types("fg\n")
 	c.sees("redlock run")
@@ -192,7 +192,7 @@ func TestTerminalInterruptEndsTheLoop(t *testing.T) {
 		c.types("echo end-$?\n")
 		require.NotContains(t, c.sees("end-130"), "turn-2", line)
 	}
-	// Also where it still waits for the name.
+	// Ctrl-Z and Ctrl-C also work during the wait for the lock.
 	release := f.hold(t, "job")
 	c.types("$redlock run job -- true\n")
 	require.Eventually(t, func() bool { return f.waitedFor(t) }, waitFor, tick)
@@ -214,8 +214,8 @@ func TestTerminalInterruptEndsTheLoop(t *testing.T) {
 	release()
 }
 
-// A shell ends its script with a command that died of an interrupt, not with one that had the
-// status of its own (fzf has, on Escape). One whose wrapper was killed leaves it the terminal.
+// A shell aborts its script if a command dies of SIGINT, but not if it exits with 130 by itself, as fzf does on Escape.
+// If redlock is killed, the script gets the terminal back.
 func TestTerminal_AScriptContinuesAfterExit130OrAKilledRedlock(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
@@ -231,13 +231,13 @@ read -p again a; echo "answer-$a"`) + "\n")
 	c.sees("answer-sure")
 }
 
-// Where no shell is around it there is no loop to end, and the status is what it is elsewhere.
+// Without a shell there is no loop to abort, so an interrupt gives the usual exit code 130.
 func TestTerminalWithoutAShell(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
 	c := newConsole(t, process(t, f.env, "run", "job", "--", "sh", "-c", "echo ready; read x; echo got-$x; exec sleep 100"))
 	c.sees("ready")
-	c.types(ctrlZ) // which nobody could take back
+	c.types(ctrlZ) // ignored, since no shell could resume the job
 	c.types("it\n")
 	c.sees("got-it")
 	c.types(ctrlC)
@@ -263,7 +263,7 @@ func TestTerminalInAPipe(t *testing.T) {
 	c.sees("> ")
 }
 
-// A wrapper that stands still keeps no lease, so nothing of its command may go on either.
+// A suspended redlock does not renew its lease, so no process of its command may keep running.
 func TestRun_CommandDoesNotOutliveTheLeaseOfASuspendedRedlock(t *testing.T) {
 	t.Parallel()
 	testmain.Long(t)
@@ -285,7 +285,7 @@ func TestRun_CommandDoesNotOutliveTheLeaseOfASuspendedRedlock(t *testing.T) {
 	}
 }
 
-// Nobody renews for a wrapper that stands still, and its command has its time to clean up all the same.
+// The lease of a suspended redlock expires, but its command still gets the grace period to clean up.
 func TestRun_CommandOfASuspendedRedlockGetsOneTERM(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -313,8 +313,8 @@ func TestRun_CommandOfASuspendedRedlockGetsOneTERM(t *testing.T) {
 	require.Equal(t, 70, cmd.ProcessState.ExitCode())
 }
 
-// A shell with job control ignores in its substitutions that the terminal stops who reads it from
-// the background. The command could not ask for it, and would read nothing.
+// In a command substitution, a shell with job control ignores SIGTTIN. A read from the background then fails instead of
+// suspending the command, so redlock could not notice that the command needs the terminal.
 func TestTerminalInASubstitution(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
@@ -323,7 +323,7 @@ func TestTerminalInASubstitution(t *testing.T) {
 	c.types("it\n")
 	c.sees("got-val-it")
 	c.sees("> ")
-	c.types("read b; echo then-$b\n") // the shell has it back
+	c.types("read b; echo then-$b\n") // the shell has the terminal again
 	c.types("more\n")
 	c.sees("then-more")
 	c.sees("> ")
@@ -345,7 +345,7 @@ func TestAWatchdogThatStartsSlowlyEndsNoCommand(t *testing.T) {
 	require.Equal(t, "done\n", r.out)
 }
 
-// timeout(1) and an interactive shell found a process group, and the shell gives the terminal back before an exec.
+// timeout(1) and an interactive shell create a process group, and the shell gives the terminal back before an exec.
 func TestTerminalFollowsTheCommandsGroup(t *testing.T) {
 	t.Parallel()
 	c := newShell(t, longFleet(t))

@@ -38,7 +38,7 @@ func (j *job) warned() bool {
 	return strings.Contains(j.String(), "another client votes on other servers")
 }
 
-// startJob runs one until the test ends, or it is ended.
+// startJob runs a command under a lock until the test ends, or until end is called.
 func startJob(t *testing.T, env []string, name string) *job {
 	t.Helper()
 	j := new(job)
@@ -53,7 +53,7 @@ func startJob(t *testing.T, env []string, name string) *job {
 	return j
 }
 
-// moreServers are some that the fleet does not know.
+// moreServers starts n servers that are not part of the fleet.
 func moreServers(t *testing.T, n int) []*redisproc.Server {
 	t.Helper()
 	servers, err := redisproc.StartN(t.Context(), n, redisproc.Options{})
@@ -71,13 +71,13 @@ func (f *fleet) listing(servers ...*redisproc.Server) []string {
 	return append([]string{"REDLOCK_NODES=" + strings.Join((&fleet{servers: servers}).addrs(), ",")}, f.env[1:]...)
 }
 
-// A host that missed a roll-out runs the job beside the others. All of them are told.
+// A host that missed a roll-out has another list of nodes. The hosts of both lists get a warning.
 func TestHostsWithDifferentNodeListsAreWarned(t *testing.T) {
 	testmain.Long(t)
 	for name, others := range map[string][]int{"one node differs": {0, 1, 3}, "all but one differ": {4, 3, 0}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			f := longFleet(t) // a job that loses its lease ends, and is told nothing
+			f := longFleet(t) // a job that lost its lease would exit before the warning
 			all := slices.Concat(f.servers, moreServers(t, 2))
 			late := f.listing(all[others[0]], all[others[1]], all[others[2]])
 			a, b := startJob(t, f.env, "a"), startJob(t, late, "b")

@@ -92,7 +92,7 @@ func TestLs_ShowsEveryKindOfHolder(t *testing.T) {
 	}
 }
 
-// Scripts take what is under "held" for held.
+// Scripts assume that every lock in the JSON field "held" is held.
 func TestLsKeepsLocksWithoutAHolderApart(t *testing.T) {
 	w := redlock.Waiting{Process: "p", ID: "p.1", Label: "me", Since: time.Unix(0, 0), Callers: 3, Fair: true}
 	text, err := json.Marshal(locksAt([]redlock.Status{{Name: "a", Held: true, Token: "t"}, {Name: "b", Waiting: []redlock.Waiting{w}, Queue: []string{"p.1 me"}}}, time.Now()))

@@ -37,8 +37,8 @@ func TestMain(m *testing.M) {
 	if os.Getenv("REDLOCK_TEST_MAIN") != "" { // the test binary as the command itself
 		os.Exit(Run(context.Background(), os.Args[1:], os.Environ(), os.Stdin, os.Stdout, os.Stderr))
 	}
-	// Under nohup, or in a script's background, the commands would inherit signals as ignored that
-	// the tests send them. One that we catch is back to its default there.
+	// Under nohup, or in a script's background, these signals are ignored, and the commands that the tests signal would
+	// inherit that. A signal that this process catches has its default action in a child.
 	for _, s := range []os.Signal{syscall.SIGHUP, syscall.SIGINT} {
 		if signal.Ignored(s) {
 			signal.Notify(make(chan os.Signal, 1), s)
@@ -55,8 +55,8 @@ type said struct {
 	out, err string
 }
 
-// call runs the command line in this process, unless it has a command to run: whoever supervises
-// one reaps all children of its process, and would take those of other tests.
+// call runs the command line in this process, unless it has a command to run. A supervisor reaps all children of its
+// process, and would take those of other tests.
 func call(t *testing.T, env []string, args ...string) said {
 	t.Helper()
 	if slices.Contains(args, "--") {
@@ -71,8 +71,7 @@ func call(t *testing.T, env []string, args ...string) said {
 // sleep for a second whenever it ends.
 var asCommand = []string{"REDLOCK_TEST_MAIN=1", "GORACE=atexit_sleep_ms=0"}
 
-// process prepares an invocation as a process of its own, in a group of its own, so that
-// no terminal that the tests may have has anything to do with it.
+// process prepares an invocation as a process in its own group, so that the terminal of the tests does not affect it.
 func process(t *testing.T, env []string, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.Command(os.Args[0], args...)
@@ -100,7 +99,7 @@ type fleet struct {
 	env     []string
 }
 
-// newFleet has leases of a second: what a test waits for ends with them.
+// newFleet has a TTL of one second, for tests that wait for a lease or a quarantine to end.
 func newFleet(t *testing.T) *fleet {
 	t.Helper()
 	return fleetOf(t, "1s", "250ms")
@@ -112,7 +111,7 @@ func midFleet(t *testing.T) *fleet {
 	return fleetOf(t, "3s", "750ms")
 }
 
-// longFleet has leases that outlive the patience of free: what is free was released.
+// longFleet has a TTL above the timeout of free, so a lock that becomes free was released and has not expired.
 func longFleet(t *testing.T) *fleet {
 	t.Helper()
 	return fleetOf(t, "10s", "1s")
@@ -135,7 +134,7 @@ func fleetOf(t *testing.T, ttl, nodeTimeout string) *fleet {
 	return f
 }
 
-// hold takes a name in this process.
+// hold acquires a lock in this process.
 func (f *fleet) hold(t *testing.T, name string) (release func()) {
 	t.Helper()
 	nodes, err := redlock.ParseNodes(f.addrs()...)
@@ -170,7 +169,7 @@ func (f *fleet) keys(t *testing.T, i int) []string {
 	return keys
 }
 
-// seal is what stands at a server's seal.
+// seal returns the value of a server's seal.
 func (f *fleet) seal(t *testing.T, i int) string {
 	t.Helper()
 	c := redis.NewClient(&redis.Options{Addr: f.servers[i].Addr()})
@@ -178,7 +177,7 @@ func (f *fleet) seal(t *testing.T, i int) string {
 	return c.Get(t.Context(), "redlock:seal:lock:").Val()
 }
 
-// waitedFor says whether a process waits for a name on any server.
+// waitedFor reports whether any server has a queue of waiters.
 func (f *fleet) waitedFor(t *testing.T) bool {
 	t.Helper()
 	for _, s := range f.servers {
@@ -206,8 +205,8 @@ func (f *fleet) free(t *testing.T) {
 	}, waitFor, tick)
 }
 
-// script writes a shell script that the tests run under the lock. It is not for sh, which may be
-// dash: that one loses a signal that comes just as it starts a program.
+// script writes a bash script that the tests run under the lock. sh may be dash, which loses a signal that arrives just
+// as it starts a program.
 func script(t *testing.T, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "script.sh")

@@ -14,7 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// Who comes after the run says so, or nothing at all in cron.
+// A host that starts after the run reports the skip, unless --quiet or an exit code of 0 silences it.
 func TestRunOncePer(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -51,7 +51,7 @@ func TestRunOncePer(t *testing.T) {
 	}
 }
 
-// With --rerun a command that failed, or whose host crashed, is run by the next who comes.
+// With --rerun, the next host repeats a command that failed or whose host crashed.
 func TestRunRerun(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -81,7 +81,7 @@ func TestRunOnceAfterACrash(t *testing.T) {
 	require.Contains(t, r.err, "was run already")
 }
 
-// What a killed redlock had begun elsewhere has time to end.
+// The pause gives work that a killed run has started elsewhere time to end.
 func TestRunCrashPause(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -98,8 +98,8 @@ func TestRunCrashPause(t *testing.T) {
 	require.Equal(t, 64, call(t, f.env, "run", "--shared", "--crash-pause", pause.String(), "job", "--", "true").code)
 }
 
-// Twenty hosts start a job one after the other, while two of three servers come back without their memory, and the next
-// day again: it runs once a day.
+// Twenty hosts start a job one after the other, on two simulated days, while two of three servers restart empty. The
+// job runs once a day.
 func TestTwentyHostsRunAJobOnceADay(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	t.Parallel()
@@ -124,7 +124,7 @@ func TestTwentyHostsRunAJobOnceADay(t *testing.T) {
 				_ = host.Wait()
 				return host.ProcessState.ExitCode()
 			})
-			switch i { // the first is out of its quarantine, of 6 s, when the second one forgets
+			switch i { // the first server's quarantine of 6 s is over when the second restarts empty
 			case 5:
 				require.NoError(t, f.servers[0].Restart(t.Context(), true))
 			case 18:

@@ -45,7 +45,7 @@ func TestProgressOfAScan(t *testing.T) {
 	})
 }
 
-// usedServer returns a server with so many keys of other people, and its address behind a link with that round trip.
+// usedServer returns a server with that many unrelated keys, and the address of a proxy that adds the round trip.
 func usedServer(t *testing.T, keys int, trip time.Duration) (admin *redis.Client, addr string) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin = redistest.Admin(t, server)

@@ -18,7 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// startNewServers starts servers beside a fleet, and says where they listen.
+// startNewServers starts n servers beside a fleet, and returns their addresses too.
 func startNewServers(t *testing.T, n int) (servers []*redisproc.Server, addrs []string) {
 	t.Helper()
 	servers, err := redisproc.StartN(context.Background(), n, redisproc.Options{})
@@ -34,13 +34,13 @@ func startNewServers(t *testing.T, n int) (servers []*redisproc.Server, addrs []
 	return servers, addrs
 }
 
-// envWithList is a fleet's environment with another list and version, and patience for a busy machine.
+// envWithList returns the fleet's environment with another list and version, and a node timeout for a busy machine.
 func (f *fleet) envWithList(version string, addrs []string) []string {
 	return append(slices.Clone(f.env), "REDLOCK_NODES="+strings.Join(addrs, ","), "REDLOCK_LIST_VERSION="+version, "REDLOCK_NODE_TIMEOUT=2s")
 }
 
-// sides are clients of two lists that take one name again and again, and look
-// whether the other side holds it too.
+// sides are the clients of two lists. Each acquires the same lock again and again, and checks whether the other holds
+// it too.
 type sides struct {
 	mu      sync.Mutex
 	holds   [2]*redlock.Lease
@@ -49,7 +49,7 @@ type sides struct {
 	overlap int
 }
 
-// work is one side, until ctx ends.
+// work runs one client until ctx ends.
 func (s *sides) work(ctx context.Context, me int, l *redlock.Locker) {
 	for ctx.Err() == nil {
 		lease, err := l.Acquire(ctx, "x", redlock.WithWait(20*time.Millisecond))
@@ -78,7 +78,7 @@ func (s *sides) work(ctx context.Context, me int, l *redlock.Locker) {
 	}
 }
 
-// await waits until what the sides saw is as wanted.
+// await waits until want, which is called under the mutex, returns true.
 func (s *sides) await(t *testing.T, what string, want func() bool) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -88,8 +88,8 @@ func (s *sides) await(t *testing.T, what string, want func() bool) {
 	}, 3*waitFor, tick, what)
 }
 
-// Clients of both lists are at work while a deployment moves: they never hold one
-// name together, and those of the old one are told.
+// Clients of both lists keep locking while a deployment moves. They never hold the lock together, and those of the old
+// list are refused afterwards.
 func TestReconfigureWithClientsOnBothSides(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -154,7 +154,7 @@ func TestReconfigure_HandlesDeadNodesAndMovesBack(t *testing.T) {
 	require.Contains(t, f.seal(t, 1), "v1|retired|3@1|")
 	require.Contains(t, f.seal(t, 2), "v1|strict|3@1|")
 
-	// and back, as the next version, to a list of which one node was retired
+	// Move back, with the next version, to the first list, of which one node was retired.
 	require.NoError(t, f.servers[0].Restart(t.Context(), true))
 	back := f.envWithList("2", was)
 	require.Equal(t, 0, call(t, back, "reconfigure", "--from", to, "--to", from).code)
@@ -177,7 +177,7 @@ func TestChangesWithNothingToDo(t *testing.T) {
 	}
 }
 
-// A signal ends a change with a word on where things stand.
+// After a signal, the error says how far the change got.
 func TestReconfigureEndsByASignal(t *testing.T) {
 	f := longFleet(t)
 	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -187,7 +187,7 @@ func TestReconfigureEndsByASignal(t *testing.T) {
 	var said bytes.Buffer
 	cmd.Stderr = &said
 	require.NoError(t, cmd.Start())
-	conn, err := silent.Accept() // so signals are heard
+	conn, err := silent.Accept() // once the command connects, it catches signals
 	require.NoError(t, err)
 	defer conn.Close()
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))

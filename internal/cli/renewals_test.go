@@ -13,7 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
-// A command that is stopped for want of a renewal is told what the nodes answered, but nothing of an outage that its
+// If a command is stopped for lack of a renewal, the error has the nodes' answers. It omits an earlier outage that the
 // lease has survived.
 func TestLossOf_IncludesTheErrorsOfTheFailedRenewal(t *testing.T) {
 	const refusal = "NOREPLICAS Not enough good replicas to write."

@@ -29,11 +29,10 @@ const (
 	tick    = 5 * time.Millisecond
 )
 
-// started runs a script under the lock as a process and returns once the script
-// says that it is there.
+// started runs a script under the lock in a new process, and returns once the script has printed its PID.
 func started(t *testing.T, f *fleet, text string, flags ...string) (wait func() int, pid, child int) {
 	t.Helper()
-	first := "" // traps stand before the script says that it is there
+	first := "" // traps must be set before the PID is printed
 	if trap, rest, ok := strings.Cut(text, "; while"); ok && strings.HasPrefix(trap, "trap ") {
 		first, text = trap+"\n", "while"+rest
 	}
@@ -53,7 +52,7 @@ func started(t *testing.T, f *fleet, text string, flags ...string) (wait func() 
 	}, cmd.Process.Pid, child
 }
 
-// The command hears what its wrapper is sent, and decides.
+// The command gets the signals that are sent to redlock, and decides whether to exit.
 func TestRun_SignalsAreForwarded(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
@@ -85,7 +84,7 @@ func TestRun_SignalsAreForwarded(t *testing.T) {
 	require.Equal(t, 143, wait())
 }
 
-// hasExited says whether a process has ended and only its parent has not noticed.
+// hasExited reports whether a process is gone or is a zombie.
 func hasExited(pid int) bool {
 	stat, err := os.ReadFile("/proc/" + strconv.Itoa(pid) + "/stat")
 	return err != nil || strings.Contains(string(stat), ") Z ")
@@ -124,8 +123,7 @@ func TestRun_ExitCodesPassThrough(t *testing.T) {
 	f.free(t)
 }
 
-// The command is done, and then no majority answers the release: its exit status
-// stands, and the user is told that the name is not free yet.
+// If no quorum answers the release, redlock keeps the command's exit code, and says that the lock is not free yet.
 func TestRun_AFailedReleaseIsANotice(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -152,7 +150,7 @@ func TestRun_ExitFlagsChangeTheExitCodes(t *testing.T) {
 	require.Contains(t, call(t, f.env, "--json", "run", "--wait", "0s", "job", "--", "true").err, `"holder": "somebody"`)
 	require.Equal(t, 3, call(t, f.env, "run", "--wait", "0s", "--exit-held", "3", "job", "--", "true").code)
 	require.Equal(t, 64, call(t, f.env, "run", "--exit-held", "256", "job", "--", "true").code)
-	// cron would send a mail for a word, from every host but one.
+	// Any output would make cron send mail from every host but one.
 	require.Equal(t, said{}, call(t, f.env, "run", "--wait", "0s", "--exit-held", "0", "job", "--", "true"))
 	require.Equal(t, said{code: 75}, call(t, f.env, "run", "--wait", "0s", "--quiet", "job", "--", "true"))
 	require.Contains(t, call(t, f.env, "--json", "run", "--wait", "0s", "--exit-held", "0", "job", "--", "true").err, `"kind": "held"`)
@@ -164,7 +162,7 @@ func TestRun_ExitFlagsChangeTheExitCodes(t *testing.T) {
 
 func TestRun_ArgumentsAndStreams(t *testing.T) {
 	t.Parallel()
-	f := longFleet(t) // whose nodes have more time, too: a slow one is told on the standard error
+	f := longFleet(t) // its long node timeout keeps warnings about slow nodes off the standard error
 	args := []string{"a b", "-v", "--help", "", "*", "$HOME", "--"}
 	r := run(t, f.env, append([]string{"run", "job", "--", "printf", "%s|"}, args...)...)
 	require.Equal(t, said{0, strings.Join(args, "|") + "|", ""}, r)
@@ -201,7 +199,7 @@ func TestRun_WaitLimits(t *testing.T) {
 	require.NoError(t, patient.Wait(), "until it has the name")
 }
 
-// Killed, the wrapper takes the command with it, all of its group, and who has left that.
+// Killing redlock ends the command, its process group, and descendants that have left the group.
 func TestRun_KillingRedlockEndsTheJobAndLetsTheLockExpire(t *testing.T) {
 	t.Parallel()
 	f := midFleet(t)
@@ -324,7 +322,7 @@ func TestNestedRunOnTheSameLockReportsADeadlock(t *testing.T) {
 	require.NotContains(t, r.err, "this is a deadlock")
 }
 
-// Who waits for the name must not learn of a missing command only then.
+// A missing command must be reported at once, and not only when the lock is acquired.
 func TestACommandThatCannotStartIsRefusedBeforeTheWait(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -346,7 +344,7 @@ func TestACommandThatCannotStartIsRefusedBeforeTheWait(t *testing.T) {
 	}
 }
 
-// The lease of a command that was stopped for want of a renewal may be valid yet, or again.
+// When a command is stopped for lack of a renewal, its lease may still be valid, or may have been renewed since.
 func TestLossOf_OmitsAnExpiryThatIsStillAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lease, err := locktest.OverMem(t, locktest.InitialisedNodes(t, 3)).Acquire(t.Context(), "job")

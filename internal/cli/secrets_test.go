@@ -69,8 +69,7 @@ func TestAPasswordPipeIsReadOnce(t *testing.T) {
 	require.Equal(t, exitUsage, wait().code, "a command that needs no password reads none")
 }
 
-// Whatever way a password comes, nobody is told of it: not by errors, the log or the
-// child's environment.
+// However a password is given, it appears in no error, no log and not in the child's environment.
 func TestNoSecretLeavesTheProcess(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -108,7 +107,7 @@ func TestNoSecretLeavesTheProcess(t *testing.T) {
 			require.NotContains(t, r.out+r.err, secret, args)
 		}
 	}
-	// What a command sees that does run.
+	// A command that does run finds no password in its environment.
 	r := run(t, append(f.env, "REDLOCK_SENTINEL_PASSWORD="+secret, "REDLOCK_SENTINEL_PASSWORD_FILE="+file), "run", "x", "--", "env")
 	require.Equal(t, 0, r.code, r.err)
 	require.Contains(t, r.out, "REDLOCK_FENCE=")

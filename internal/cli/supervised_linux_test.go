@@ -24,7 +24,7 @@ import (
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
-// fullPipe is one whose reader stands still, as a pager does.
+// fullPipe returns a pipe whose buffer is full, as behind a pager that has stopped reading.
 func fullPipe(t *testing.T) (r, w *os.File) {
 	t.Helper()
 	fds := make([]int, 2)
@@ -40,7 +40,7 @@ func fullPipe(t *testing.T) (r, w *os.File) {
 	return r, w
 }
 
-// What says that it is elected must neither wait for a reader nor die without one.
+// The notice "elected" must neither block on a full pipe nor kill redlock on a closed one.
 func TestElect_SurvivesAFullOrClosedStderrPipe(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -58,7 +58,7 @@ func TestElect_SurvivesAFullOrClosedStderrPipe(t *testing.T) {
 	f.free(t)
 }
 
-// flock(1) and a shell start them as well.
+// flock(1) and a shell also start a script that has no #! line.
 func TestAScriptWithoutAnInterpreterInTheWorkingDirectory(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
@@ -71,8 +71,8 @@ func TestAScriptWithoutAnInterpreterInTheWorkingDirectory(t *testing.T) {
 	require.Equal(t, "ran a b\n", string(out))
 }
 
-// runAndBreakLease starts a command that prints a line when it is ready, and takes its lease away then. It
-// returns the number in that line, what came after it, and the errors.
+// runAndBreakLease starts a command that prints a number when it is ready, and then breaks its lock. It returns that
+// number, the later output, and the standard error.
 func runAndBreakLease(t *testing.T, f *fleet, cmd *exec.Cmd) (number int, out, errs string) {
 	t.Helper()
 	var printed, said func() string
@@ -93,7 +93,7 @@ func runAndBreakLease(t *testing.T, f *fleet, cmd *exec.Cmd) (number int, out, e
 	return number, out, said()
 }
 
-// streamFile takes what a command prints. A pipe would have no end while somebody lives who cannot be killed.
+// streamFile returns a file for a command's output. A pipe would stay open as long as an unkillable process lives.
 func streamFile(t *testing.T) (file *os.File, text func() string) {
 	t.Helper()
 	file, err := os.CreateTemp(t.TempDir(), "stream")
@@ -105,7 +105,7 @@ func streamFile(t *testing.T) (file *os.File, text func() string) {
 	}
 }
 
-// The end of the lease reaches who has left the group, and one that stands still can clean up.
+// A lost lease also ends processes that left the process group. A suspended command is resumed, so it can clean up.
 func TestRun_ALostLeaseEndsDetachedAndSuspendedProcesses(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -127,7 +127,7 @@ func copyProgramsForAllUsers(t *testing.T, programs ...string) (dir string) {
 	if os.Geteuid() != 0 {
 		testmain.Need(t, errors.New("needs root"))
 	}
-	dir, err := os.MkdirTemp("", "redlock") //nolint:usetesting // nobody may not go into the test's own
+	dir, err := os.MkdirTemp("", "redlock") //nolint:usetesting // the user nobody cannot enter t.TempDir
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
 	require.NoError(t, os.Chmod(dir, 0o755))
@@ -143,7 +143,7 @@ func copyProgramsForAllUsers(t *testing.T, programs ...string) (dir string) {
 	return dir
 }
 
-// What runs as another user cannot be killed, and that is said.
+// redlock cannot kill a process of another user, and has to say so.
 func TestRun_ReportsProcessesThatItCannotKill(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -175,7 +175,7 @@ func TestRun_ReportsOrAwaitsBackgroundProcesses(t *testing.T) {
 	require.FileExists(t, mark, "the lock was kept for it")
 }
 
-// systemd tells every process of a unit to end. The second time many take for: at once.
+// systemd sends TERM to every process of a unit. Many programs take a second TERM as an order to exit at once.
 func TestRun_DoesNotForwardATERMThatAllProcessesGot(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
@@ -190,31 +190,31 @@ func TestRun_DoesNotForwardATERMThatAllProcessesGot(t *testing.T) {
 	children := childrenOf(t, cmd.Process.Pid)
 	require.Len(t, children, 1, "the watchdog")
 	require.NoError(t, syscall.Kill(command, syscall.SIGTERM))
-	_, err = lines.ReadString('\n') // it has heard that one, so a second cannot merge with it
+	_, err = lines.ReadString('\n') // the command has handled this TERM, so a second cannot merge with it
 	require.NoError(t, err)
 	for watchdog := range children {
-		// The wrapper is stopped meanwhile, so that a slow test cannot make two signals of one.
+		// redlock is suspended meanwhile, so that it sees both signals as one stop even if the test is slow.
 		require.NoError(t, cmd.Process.Signal(syscall.SIGSTOP))
 		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 		require.NoError(t, syscall.Kill(watchdog, syscall.SIGTERM))
 		require.NoError(t, syscall.Kill(watchdog, syscall.SIGCONT))
 		require.NoError(t, cmd.Process.Signal(syscall.SIGCONT))
 	}
-	require.NoError(t, cmd.Process.Signal(syscall.SIGWINCH)) // of several that wait bash hears the lower number first
+	require.NoError(t, cmd.Process.Signal(syscall.SIGWINCH)) // bash would handle a pending TERM first, since its number is lower
 	times, err := io.ReadAll(lines)
 	require.NoError(t, err)
 	require.NoError(t, cmd.Wait())
 	require.Equal(t, "1\n", string(times))
 }
 
-// childrenOf are a process's children; true for those that ended and were not waited for.
+// childrenOf returns the PIDs of a process's children. The value is true for a zombie.
 func childrenOf(t *testing.T, parent int) map[int]bool {
 	t.Helper()
 	stats, err := filepath.Glob("/proc/[0-9]*/stat")
 	require.NoError(t, err)
 	children := map[int]bool{}
 	for _, file := range stats {
-		text, _ := os.ReadFile(file) // one may have ended
+		text, _ := os.ReadFile(file) // the process may have exited
 		var state string
 		var pid, of int
 		if _, rest, ok := strings.Cut(string(text), ") "); ok {
@@ -228,7 +228,7 @@ func childrenOf(t *testing.T, parent int) map[int]bool {
 	return children
 }
 
-// What the command leaves is handed to its watchdog, as everything is to process 1 of a container.
+// The watchdog adopts the command's orphans, so it has to reap them, like process 1 of a container.
 func TestNoZombiesPileUp(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)

@@ -71,7 +71,7 @@ func TestTopCountsAWaiterForSeveralLocksOnce(t *testing.T) {
 	require.Equal(t, []int{1, 13, 17}, []int{held, waiting, callers})
 }
 
-// An outage is what somebody wants to see, so it ends nothing.
+// The user wants to watch an outage, so it does not end top.
 func TestTop_KeepsPollingInAnOutage(t *testing.T) {
 	r := call(t, []string{"REDLOCK_NODES=127.0.0.1:1"}, "top", "--every", "100ms", "--count", "2")
 	require.Equal(t, 0, r.code)

@@ -19,7 +19,11 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// watchdogOf returns the only child of a redlock.
+// These tests check how run and elect treat the process tree of their command. redlock's child is the watchdog, a second
+// redlock process. The watchdog starts the command, and all processes below it are the job. docs/design/supervision.md
+// has the rules.
+
+// watchdogOf returns the PID of the watchdog, which is the only child of a redlock process.
 func watchdogOf(t *testing.T, redlock int) (watchdog int) {
 	t.Helper()
 	children := childrenOf(t, redlock)
@@ -30,7 +34,8 @@ func watchdogOf(t *testing.T, redlock int) (watchdog int) {
 	return watchdog
 }
 
-// startAndReadPID starts an invocation whose command prints a process number first, and returns that.
+// startAndReadPID starts redlock with a command whose first line of output is a PID. It returns that PID, and a
+// function that reads the standard error.
 func startAndReadPID(t *testing.T, cmd *exec.Cmd) (pid int, errs func() string) {
 	t.Helper()
 	var out func() string
@@ -41,39 +46,45 @@ func startAndReadPID(t *testing.T, cmd *exec.Cmd) (pid int, errs func() string) 
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
+
 	require.Eventually(t, func() bool { return strings.Contains(out(), "\n") }, waitFor, tick)
 	_, err := fmt.Sscan(out(), &pid)
 	require.NoError(t, err)
 	return pid, errs
 }
 
-// detachedSleep is a process with a session of its own and no environment, as su - makes one.
+// detachedSleep starts a process with its own session and no environment, as su - does. It prints its PID.
 const detachedSleep = "env -i setsid /bin/sh -c 'echo $$; exec sleep 100' &\n"
 
 func TestRun_KillsTheJobIfRedlockOrTheWatchdogDies(t *testing.T) {
 	t.Parallel()
 	f := longFleet(t)
+
+	// If redlock is killed, the watchdog kills the job.
 	cmd := process(t, f.env, "run", "a", "--", script(t, detachedSleep+"wait"))
 	pid, _ := startAndReadPID(t, cmd)
 	require.NoError(t, cmd.Process.Kill())
 	require.Eventually(t, func() bool { return hasExited(pid) }, waitFor, tick)
 
-	// redlock inherits a child through exec, which is not the job's.
+	// If the watchdog is killed, redlock kills the job. It spares a child that it has inherited through exec.
 	file := filepath.Join(t.TempDir(), "pid")
 	cmd = process(t, f.env, "run", "b", "--", script(t, detachedSleep+"wait"))
 	cmd.Path = script(t, "sleep 100 & echo $! >"+file+"\nexec "+os.Args[0]+` "$@"`)
 	pid, errs := startAndReadPID(t, cmd)
+
 	text, err := os.ReadFile(file)
 	require.NoError(t, err)
 	var inheritedChild int
 	_, err = fmt.Sscan(string(text), &inheritedChild)
 	require.NoError(t, err)
+
 	for child := range childrenOf(t, cmd.Process.Pid) {
 		if child != inheritedChild {
 			require.NoError(t, syscall.Kill(child, syscall.SIGKILL))
 		}
 	}
 	_ = cmd.Wait()
+
 	require.False(t, hasExited(inheritedChild))
 	require.NoError(t, syscall.Kill(inheritedChild, syscall.SIGKILL))
 	require.Equal(t, 137, cmd.ProcessState.ExitCode())
@@ -81,12 +92,14 @@ func TestRun_KillsTheJobIfRedlockOrTheWatchdogDies(t *testing.T) {
 	require.Contains(t, errs(), "watchdog was killed")
 }
 
+// In a group leader, setsid(1) would fork and exit with 0, and the command's exit code would be lost.
 func TestRun_CommandIsNotAProcessGroupLeader(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, said{code: 3}, run(t, longFleet(t).env, "run", "job", "--", "setsid", "sh", "-c", "exit 3"))
 }
 
-// A start script without exec dies of TERM at once, and its service does not.
+// A start script without exec dies of TERM at once, while its service keeps running. redlock must not exit before the
+// service has ended.
 func TestStopTimeout_KillsALeftoverProcessThatIgnoresTERM(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -131,7 +144,7 @@ func TestRun_NeedsNeitherPATHNorWritableFiles(t *testing.T) {
 	require.Equal(t, "ran\n", string(out))
 }
 
-// A watchdog that somebody has stopped would pass no signal on, and end nothing.
+// A watchdog that stayed suspended would neither forward signals nor end the job.
 func TestRun_ResumesASuspendedWatchdog(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -150,11 +163,13 @@ func TestRun_ResumesASuspendedWatchdog(t *testing.T) {
 	}
 }
 
-// A signal to all processes may reach a new watchdog first, and before that catches signals.
+// A signal to all processes may kill a new watchdog before it has set up its handlers. That is an ordinary stop, and no
+// failure to start the command.
 func TestRun_ExitsWith143IfTERMKillsAStartingWatchdog(t *testing.T) {
 	t.Parallel()
 	cmd := process(t, append(longFleet(t).env, slowWatchdog+"=1h"), "run", "job", "--", "true")
 	require.NoError(t, cmd.Start())
+
 	require.Eventually(t, func() bool {
 		for pid := range childrenOf(t, cmd.Process.Pid) {
 			if args, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid)); strings.HasPrefix(string(args), "watchdog") {
@@ -163,6 +178,7 @@ func TestRun_ExitsWith143IfTERMKillsAStartingWatchdog(t *testing.T) {
 		}
 		return false
 	}, waitFor, tick)
+
 	_ = cmd.Wait()
 	require.Equal(t, 143, cmd.ProcessState.ExitCode())
 }
@@ -182,8 +198,9 @@ func holdByDebugger(t *testing.T, pid int) (release func()) {
 	held, released, gone := make(chan error), make(chan struct{}), make(chan struct{})
 	go func() {
 		defer close(gone)
-		runtime.LockOSThread() // the tracer is a thread
+		runtime.LockOSThread() // ptrace accepts requests only from the thread that has attached
 		defer runtime.UnlockOSThread()
+
 		threads, err := os.ReadDir(fmt.Sprintf("/proc/%d/task", pid))
 		var seized []int
 		for _, thread := range threads {
@@ -195,8 +212,10 @@ func holdByDebugger(t *testing.T, pid int) (release func()) {
 			_ = unix.PtraceInterrupt(id)
 			_, _ = unix.Wait4(id, nil, unix.WALL, nil)
 		}
+
 		held <- err
 		<-released
+
 		// The process may exit as soon as one thread runs. The tracer then has to reap those that it still holds, and could
 		// not reap the main thread before the others.
 		if i := slices.Index(seized, pid); i > 0 {
@@ -208,6 +227,7 @@ func holdByDebugger(t *testing.T, pid int) (release func()) {
 			}
 		}
 	}()
+
 	release = sync.OnceFunc(func() {
 		close(released)
 		<-gone
@@ -225,16 +245,20 @@ func TestTheJobEndsWithTheLeaseThoughADebuggerHoldsTheWatchdog(t *testing.T) {
 	f := midFleet(t)
 	cmd := process(t, f.env, "run", "job", "--", script(t, detachedSleep+"wait"))
 	pid, errs := startAndReadPID(t, cmd)
+
 	watchdog := watchdogOf(t, cmd.Process.Pid)
 	require.Eventually(t, func() bool {
 		group, _ := syscall.Getpgid(watchdog)
 		return group != watchdog
 	}, waitFor, tick, "it never left the job's group")
+
+	// The watchdog cannot act when the outage ends the lease, so redlock has to kill the job itself.
 	release := holdByDebugger(t, watchdog)
 	for _, s := range f.servers {
 		require.NoError(t, s.Close())
 	}
 	require.Eventually(t, func() bool { return hasExited(pid) }, waitFor, tick)
+
 	release()
 	_ = cmd.Wait()
 	require.Equal(t, exitLost, cmd.ProcessState.ExitCode(), errs())
@@ -243,7 +267,7 @@ func TestTheJobEndsWithTheLeaseThoughADebuggerHoldsTheWatchdog(t *testing.T) {
 // withoutProc is the start of a command line that runs the rest of it without a /proc.
 const withoutProc = `unshare -m sh -c 'mount -t tmpfs none /proc; exec "$0" "$@"'`
 
-// needNamespaces skips a test that may not have a /proc of its own.
+// needNamespaces skips the test if it lacks the permission to create a PID namespace and mount /proc.
 func needNamespaces(t *testing.T) {
 	t.Helper()
 	if err := exec.Command("unshare", "--pid", "--fork", "--mount-proc", "true").Run(); err != nil {
@@ -251,7 +275,7 @@ func needNamespaces(t *testing.T) {
 	}
 }
 
-// The numbers in the /proc of another PID namespace are those of strangers.
+// The PIDs in the /proc of another PID namespace belong to unrelated processes, so redlock must not use them.
 func TestRun_WarnsIfProcIsMissingOrOfAnotherNamespace(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
@@ -267,17 +291,20 @@ func TestRun_WarnsIfProcIsMissingOrOfAnotherNamespace(t *testing.T) {
 	}
 }
 
-// With hidepid, as under systemd's ProtectProc, a user does not see even a process of its own if it may not read the program.
+// With hidepid, as under systemd's ProtectProc, /proc hides even a user's own process if the user may not read its
+// executable.
 func TestRun_ALostLeaseEndsAProcessHiddenByHidepid(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	needNamespaces(t)
 	dir := copyProgramsForAllUsers(t, "setpriv", "bash")
 	require.NoError(t, os.Chmod(dir+"/bash", 0o711))
+
 	f := midFleet(t)
 	cmd := process(t, f.env, "run", "job", "--", "sh", "-c", "setsid "+dir+"/bash -c 'echo $$; while sleep 0.1; do :; done' & wait")
 	cmd.Dir = "/"
 	cmd.Path = script(t, `exec unshare -m sh -c 'mount -t proc -o hidepid=2 proc /proc && exec setpriv --reuid=65534 --regid=65534 --clear-groups "$0" "$@"' `+dir+`/redlock "$@"`)
+
 	pid, _, errs := runAndBreakLease(t, f, cmd)
 	if !hasExited(pid) {
 		require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
@@ -285,6 +312,8 @@ func TestRun_ALostLeaseEndsAProcessHiddenByHidepid(t *testing.T) {
 	}
 }
 
+// The command exits with 0 and leaves a background process. With --all that process is part of the work, so the run
+// fails if TERM stops it.
 func TestRunAll_FailsIfLeftoverProcessesAreStopped(t *testing.T) {
 	t.Parallel()
 	cmd := process(t, longFleet(t).env, "run", "--all", "job", "--", script(t, "(while [ -e /proc/$$ ]; do sleep 0.01; done; echo 1; exec sleep 100) &"))

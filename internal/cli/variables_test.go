@@ -33,7 +33,7 @@ func TestAnEmptyVariableIsNotSet(t *testing.T) {
 	require.Empty(t, a.flags.Nodes)
 }
 
-// What docker run --env-file and Windows leave around a value is none of it.
+// docker run --env-file leaves quotes around a value, and Windows a carriage return. Neither is part of the value.
 func TestQuotesAndLineEndsAreTrimmedFromVariablesExceptThePrefix(t *testing.T) {
 	for _, wrapped := range []string{"%", `"%"`, "'%'", "%\r", "\"%\"\r"} {
 		in := func(value string) string { return strings.ReplaceAll(wrapped, "%", value) }
@@ -86,9 +86,9 @@ func TestInvalidUTF8IsRefused(t *testing.T) {
 	require.Equal(t, exitUsage, call(t, []string{"REDLOCK_PREFIX=\xff"}, "check").code)
 }
 
-// What a variable may say to the command it may say to a service, and nothing else.
+// The command and FromEnv accept and refuse the same values of each variable.
 func TestFromEnvAcceptsTheSameValuesAsTheCommand(t *testing.T) {
-	node := redistest.Start(t, 1, redisproc.Options{})[0].Addr() // a doubtful prefix is looked up there
+	node := redistest.Start(t, 1, redisproc.Options{})[0].Addr() // an empty or odd prefix is looked up there
 	for name, values := range map[string][]string{
 		"REDLOCK_TTL": {"", "5s", "5", "1m", "-1s", "0s", `"5s"`}, "REDLOCK_MAX_TTL": {"", "1m", "x", "5s"}, "REDLOCK_NODE_TIMEOUT": {"", "0s", "20ms", "20"},
 		"REDLOCK_PREFIX": {"", "a:", "'a:'", "a:\r", "\xff", "redlock:", "a: # why", "${X}", "{a}:"}, "REDLOCK_LIST_VERSION": {"", "0", "7", "-1", "x", "1.5", "9999999"},
