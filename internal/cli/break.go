@@ -76,7 +76,7 @@ func (c *breakCmd) Run(a *app) error {
 // returned nil.
 func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) error {
 	result, unconfirmed := c.compare(before, after)
-	// If Break was refused, another holder has taken over since the first read, and this command has released nothing.
+	// Another holder may have taken over since the first read. Break is then refused, and has released nothing.
 	result.Released = result.Released && confirmed
 	removed := fmt.Sprintf("removed that token from %d of %d nodes", result.Removed, len(after.Nodes))
 	if result.Removed == 0 {

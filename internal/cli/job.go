@@ -129,7 +129,7 @@ func (c *runCmd) missedRunClause() string {
 func (c *runCmd) explainDone(done *redlock.DoneError) string {
 	period := done.Tick.IsZero()
 	failed := done.Outcome == redlock.RunFailed
-	lost := done.Outcome == redlock.RunLost // a lost run may have done its work, so no advice below repeats it
+	lost := done.Outcome == redlock.RunLost // a lost run may have done its work, so nothing advises running it again
 
 	var b strings.Builder
 	if period {

@@ -101,7 +101,7 @@ func (c *runCmd) prepareExit(a *app, l *redlock.Locker) func() (isFreed bool) {
 // outage or a failover has held up, unless a signal ends the waits. It reports whether the lock is then known to be free,
 // even if its Release has failed.
 func (c *runCmd) shutDown(a *app, l *redlock.Locker) (isFreed bool) {
-	// A key with such a TTL expires soon by itself, so its deletion is not worth waiting for.
+	// A key whose TTL is at most the max TTL expires soon, so its deletion is not worth waiting for.
 	if a.flags.TTL <= a.flags.MaxTTL {
 		aborted := c.exitWaits.aborted
 		detach := context.AfterFunc(aborted, func() { _ = l.Shutdown(aborted) }) // ends the wait of Close for withdrawals

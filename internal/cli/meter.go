@@ -163,7 +163,7 @@ func (m *meter) handOver(clients []*redlock.Locker) benchRow {
 			case <-time.After(benchHold):
 			}
 
-			// Both are stored before the release, since the next holder may read them before Release returns.
+			// Update holder and freed first, since the next holder may read them before Release returns.
 			holder.CompareAndSwap(lease, nil)
 			freed.Store(int64(time.Since(base)))
 			if err := lease.Release(m.ctx); err != nil {

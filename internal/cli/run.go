@@ -116,7 +116,7 @@ func (c *runCmd) check(a *app) error {
 		return err
 	}
 
-	// This needs the schedule that checkJob has parsed.
+	// This comes last, since it needs the schedule that checkJob has parsed.
 	c.dropInheritedSilence(a)
 	return nil
 }
