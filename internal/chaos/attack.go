@@ -90,7 +90,8 @@ func attack(ctx context.Context, c Config, storm func(context.Context, *run)) (R
 		if c.Profile == BeyondClock && r.c.noClocks {
 			return Result{}, fmt.Errorf("chaos: profile %s: %w", c.Profile, r.field.noClocks)
 		}
-		r.table, r.schedule = played, Schedule(c.Seed, r.c)
+		r.table = played
+		r.schedule = Schedule(c.Seed, r.c)
 		stop := r.report()
 		defer stop()
 		return r.play(ctx, storm)
@@ -152,7 +153,8 @@ func (r *run) salvage(failure *ProgramError) (Result, error) {
 	}
 	out := r.judgeLines(judge.Window{}, nil)
 	if out.Verdict != Violated {
-		out.Verdict, out.Reason = Nothing, "under the random faults, "+failure.summary()
+		out.Verdict = Nothing
+		out.Reason = "under the random faults, " + failure.summary()
 	}
 	return r.c.conclude(out, r.table)
 }

@@ -34,8 +34,14 @@ func TestAttackBeyond(t *testing.T) {
 		{Profile: BeyondForget, Nodes: 3, Deployment: Cluster},
 	} {
 		t.Run(strings.TrimPrefix(string(c.Deployment)+" "+string(c.Profile), " "), func(t *testing.T) {
-			c.Clients, c.Workers, c.Names, c.Seed, c.Dir = 1, 1, 1, 1, t.TempDir()
-			c.TTL, c.For, c.NodeTimeout = 5*time.Minute, time.Hour, 2*time.Second
+			c.Clients = 1
+			c.Workers = 1
+			c.Names = 1
+			c.Seed = 1
+			c.Dir = t.TempDir()
+			c.TTL = 5 * time.Minute
+			c.For = time.Hour
+			c.NodeTimeout = 2 * time.Second
 			out, err := withRun(t.Context(), c.withDefaults(), func(ctx context.Context, r *run) (Result, error) {
 				return strikeAHolder(ctx, t, r)
 			})

@@ -20,7 +20,11 @@ var errLeft = errors.New("a candidate has left its election")
 func (w *worker) stand(ctx context.Context) error {
 	o := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(rand.IntN(w.o.Names))}
 	ask := func() {
-		o.Outcome, o.Token, o.Until, o.Fence, o.Start = "", "", 0, 0, w.clock.now()
+		o.Outcome = ""
+		o.Token = ""
+		o.Until = 0
+		o.Fence = 0
+		o.Start = w.clock.now()
 		w.rec.begin(o)
 	}
 	var unsaid error // a term that ended without saying why

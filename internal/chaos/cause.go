@@ -88,7 +88,8 @@ func (t table) rehome(row *Row) {
 
 	if home.Verdict != Violated { // a race that its own play has not met
 		home.run = row.run
-		home.run.Scenario, home.run.Reason = home.Name, fmt.Sprintf("seen in a play of %s, before its fault", row.Name)
+		home.run.Scenario = home.Name
+		home.run.Reason = fmt.Sprintf("seen in a play of %s, before its fault", row.Name)
 		home.copyResult()
 		home.Counts = true
 		home.SameAs = ""

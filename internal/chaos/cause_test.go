@@ -26,7 +26,8 @@ func failedIn(failures string) table {
 			row.run.isUnprovoked = true
 			row.run.Faults = []FaultRecord{{Kind: KillClient}}
 		case "by a race":
-			row.run.isRace, row.run.isUnprovoked = true, true
+			row.run.isRace = true
+			row.run.isUnprovoked = true
 		case "in a gap":
 			row.needsGap = true
 		case "by a lost key":

@@ -199,7 +199,9 @@ func (c *client) renewed(e redlock.RenewEvent) {
 // what the event says of its time depends on when it is called.
 func (c *client) extended(h *holding, until time.Time) {
 	o := h.op
-	o.Kind, o.Outcome, o.Until = judge.Extend, judge.OK, c.clock.of(until)
+	o.Kind = judge.Extend
+	o.Outcome = judge.OK
+	o.Until = c.clock.of(until)
 	h.mu.Lock()
 	needless := h.released || h.noted[o.Until] || o.Until <= h.acquired
 	h.noted[o.Until] = true
@@ -208,7 +210,8 @@ func (c *client) extended(h *holding, until time.Time) {
 		return
 	}
 	drift := time.Duration(math.Ceil(float64(c.o.validity())*0.01)) + 2*time.Millisecond
-	o.Start, o.End = max(0, o.Until-c.o.validity()+drift-anchorSlack), c.clock.now()
+	o.Start = max(0, o.Until-c.o.validity()+drift-anchorSlack)
+	o.End = c.clock.now()
 	c.rec.done(o)
 }
 
@@ -248,7 +251,9 @@ func (w *worker) once(ctx context.Context) error {
 
 // got writes down what an acquisition got.
 func (w *worker) got(o *judge.Op, lease *redlock.Lease) *holding {
-	o.Outcome, o.Token, o.Until = judge.OK, w.granted(o.Name, lease.Token()), w.clock.of(lease.Until())
+	o.Outcome = judge.OK
+	o.Token = w.granted(o.Name, lease.Token())
+	o.Until = w.clock.of(lease.Until())
 	o.Fence = uint64(lease.Fence())
 	w.rec.done(*o)
 	w.grants.Add(1)
@@ -297,7 +302,9 @@ func (w *worker) hold(ctx context.Context, h *holding) {
 			continue
 		case <-h.lease.Context().Done():
 			o := h.op
-			o.Kind, o.Outcome, o.Start = judge.Lost, judge.OK, w.clock.now()
+			o.Kind = judge.Lost
+			o.Outcome = judge.OK
+			o.Start = w.clock.now()
 			o.End = o.Start
 			w.rec.done(o)
 		case <-end.C:
@@ -312,7 +319,9 @@ func (w *worker) hold(ctx context.Context, h *holding) {
 // look asks the lease whether it is alive, and writes that down.
 func (w *worker) look(h *holding) bool {
 	o := h.op
-	o.Kind, o.Outcome, o.Start = judge.Check, judge.OK, w.clock.now()
+	o.Kind = judge.Check
+	o.Outcome = judge.OK
+	o.Start = w.clock.now()
 	if h.lease.Err() != nil {
 		o.Outcome = judge.Failed
 	}
@@ -330,7 +339,8 @@ func (w *worker) letGo(h *holding) judge.Op {
 	h.released = true
 	h.mu.Unlock()
 	o := h.op
-	o.Kind, o.Start = judge.Release, w.clock.now()
+	o.Kind = judge.Release
+	o.Start = w.clock.now()
 	return o
 }
 

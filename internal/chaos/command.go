@@ -30,7 +30,9 @@ func (r *run) command(ctx context.Context, i int, action string) error {
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", r.c.NodeCommand)
 	cmd.Env = append(withoutSecrets(), "REDLOCK_ACTION="+action, "REDLOCK_NODE="+m.name, "REDLOCK_HOST="+cmp.Or(host, m.opt.Addr), "REDLOCK_PORT="+port,
 		fmt.Sprint("REDLOCK_INDEX=", i+1))
-	cmd.Stdout, cmd.Stderr, cmd.WaitDelay = last, last, 100*time.Millisecond // a server that it starts may keep the output open
+	cmd.Stdout = last
+	cmd.Stderr = last
+	cmd.WaitDelay = 100 * time.Millisecond // a server that it starts may keep the output open
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return fmt.Errorf("the command for node faults, REDLOCK_ACTION=%s REDLOCK_NODE=%s: %w: %s", action, m.name, err, last.end(r.field.secrets))
 	}
@@ -53,7 +55,10 @@ func (r *run) harm(ctx context.Context, i int, action string) error {
 	// An interrupt lets the command finish, or its harm could arrive after the undoing.
 	finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { _ = sleep(finishing, undoing); cancel() })()
+	defer context.AfterFunc(ctx, func() {
+		_ = sleep(finishing, undoing)
+		cancel()
+	})()
 	if err := r.command(finishing, i, action); err != nil {
 		return err
 	}
@@ -82,7 +87,8 @@ func (r *run) restore(ctx context.Context, i int, action string) error {
 	if harmed == nil {
 		return nil // its master was not found, so it was not harmed
 	}
-	trying, cancel := ctx, func() {}
+	trying := ctx
+	cancel := func() {}
 	if action == "cont" && r.c.commanded("kill") {
 		trying, cancel = context.WithTimeout(ctx, takingEffect) // leaves time for "start"
 	}
@@ -96,8 +102,10 @@ func (r *run) restore(ctx context.Context, i int, action string) error {
 			return nil
 		}
 		err = fmt.Errorf("the command for node faults succeeded for REDLOCK_ACTION=%s, but %s does not answer: %w", action, harmed.Addr, err)
-	case action == "cont" && r.c.commanded("kill") && r.command(ctx, i, "start") == nil:
-		return fmt.Errorf("%w; the node was started with REDLOCK_ACTION=start instead; if the command knows only kill and start, add --node-faults kill", err)
+	case action == "cont" && r.c.commanded("kill"):
+		if startErr := r.command(ctx, i, "start"); startErr == nil {
+			return fmt.Errorf("%w; the node was started with REDLOCK_ACTION=start instead; if the command knows only kill and start, add --node-faults kill", err)
+		}
 	}
 	return fmt.Errorf("%w; the node may still be down, so look after it", err)
 }
@@ -120,7 +128,10 @@ func (f *testbed) checkMinority() error {
 // awaitRecovery returns when all nodes vote again. Of one that had a problem before the run, an answer is enough.
 func (f *testbed) awaitRecovery(ctx context.Context) {
 	isBehind := func(now redlock.NodeReport) bool {
-		return !now.OK && (now.RoundTrip == 0 || !slices.Contains(f.unwell, now.Node))
+		if now.OK {
+			return false
+		}
+		return now.RoundTrip == 0 || !slices.Contains(f.unwell, now.Node)
 	}
 	for sleep(ctx, settle) == nil && slices.ContainsFunc(f.locker.Check(ctx), isBehind) {
 		continue

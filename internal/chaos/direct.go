@@ -91,7 +91,9 @@ func (s *stage) weigh(out *Result, ending error) {
 	case out.Verdict == Violated:
 		s.explain(out, &out.Judged.Violations[0])
 	case failed >= 0:
-		out.Verdict, out.Reason, out.mayRepeat = Nothing, out.Faults[failed].Failure(), !out.Theirs
+		out.Verdict = Nothing
+		out.Reason = out.Faults[failed].Failure()
+		out.mayRepeat = !out.Theirs
 	case s.r.isAstray && out.trouble == nil: // describe has said so
 	case isInDoubt:
 		out.Verdict = Nothing
@@ -111,7 +113,8 @@ const raceWindow = 100 * time.Millisecond
 
 // explain says what has led to a violation.
 func (s *stage) explain(out *Result, v *judge.Violation) {
-	out.Reason, out.cause = s.note, s.causeOf(v.At)
+	out.Reason = s.note
+	out.cause = s.causeOf(v.At)
 	if v.Rule == judge.RuleNeverFree { // no lost key excuses one that stays
 		out.cause = Bug
 	}

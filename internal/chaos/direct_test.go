@@ -70,7 +70,8 @@ func TestAScenarioWhoseFaultFailedShowsNothing(t *testing.T) {
 func TestAPauseCountsAsTimeWithoutAHolderIfTheHolderThenGivesUp(t *testing.T) {
 	for lastLine, want := range map[float64]float64{0.4: 12.6, 7.6: 12.5, 12: 1} {
 		a := attemptOf(KillEmpty, 1, holdOf("a.1", 0, lastLine), holdOf("b.1", 13, 20))
-		a.paused, a.resumed = inSeconds(0.5), inSeconds(7.5)
+		a.paused = inSeconds(0.5)
+		a.resumed = inSeconds(7.5)
 		without, _ := a.withoutHolder()
 		require.InDelta(t, want, without.Seconds(), 0.001)
 	}
@@ -107,7 +108,8 @@ func TestAScenarioThatDoesNotApplyCountsOnlyByName(t *testing.T) {
 }
 
 func TestAnAttemptIsWatchedUntilBothCouldWrite(t *testing.T) {
-	first, rival := holdOf("a.1", 0, 0.1), holdOf("b.1", 10, 19)
+	first := holdOf("a.1", 0, 0.1)
+	rival := holdOf("b.1", 10, 19)
 	require.False(t, attemptOf(PauseClient, 0, first, rival).isComplete(inSeconds(16)), "the holder is still paused")
 	require.False(t, attemptOf(PauseClient, 15, first, rival).isComplete(inSeconds(16)))
 	require.True(t, attemptOf(PauseClient, 15, first, rival).isComplete(inSeconds(19)))
@@ -133,7 +135,8 @@ func TestOnlyRowsThatCountDecide(t *testing.T) {
 	row := func(name string, v Verdict, counts bool) Row {
 		return Row{Name: name, Verdict: v, Counts: counts, Note: "why", run: Result{Scenario: name, Verdict: v, Profile: Assume}}
 	}
-	clean, beyond := row("pause", Clean, true), row("delete-key", Violated, false)
+	clean := row("pause", Clean, true)
+	beyond := row("delete-key", Violated, false)
 	require.Equal(t, "pause", table{beyond, clean}.deciding().Scenario)
 	require.Equal(t, "restart", table{clean, row("crash", Nothing, true), row("restart", Violated, true)}.deciding().Scenario)
 

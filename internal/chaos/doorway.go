@@ -95,7 +95,8 @@ func (d doorway) forProgram() (string, error) {
 		params := given.Query()
 		params.Del("password_file")
 		params.Set("server_name", a.Server.TLSConfig.ServerName)
-		u.Scheme, u.RawQuery = "rediss", params.Encode()
+		u.Scheme = "rediss"
+		u.RawQuery = params.Encode()
 	}
 	if a.Moves {
 		u.Scheme += "+endpoint"

@@ -50,7 +50,8 @@ func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
 		policy = "allkeys-lru"
 	}
 	if r.c.scenario != nil {
-		usualPolicy, usualMemory = cachePolicy, cacheMemory
+		usualPolicy = cachePolicy
+		usualMemory = cacheMemory
 	}
 	return m.withMaster(ctx, func(c *redis.Client) error {
 		_ = c.ConfigSet(ctx, "maxmemory-eviction-tenacity", "100").Err() // evict in one go, as servers without the setting do
@@ -58,7 +59,8 @@ func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
 		before := pipe.Keys(ctx, "*")
 		pipe.ConfigSet(ctx, "maxmemory-policy", policy)
 		pipe.ConfigSet(ctx, "maxmemory", "1")
-		after, stats := pipe.Keys(ctx, "*"), pipe.Info(ctx, "stats") // a server evicts before it runs a command
+		after := pipe.Keys(ctx, "*") // a server evicts before it runs a command
+		stats := pipe.Info(ctx, "stats")
 		pipe.ConfigSet(ctx, "maxmemory", usualMemory)
 		pipe.ConfigSet(ctx, "maxmemory-policy", usualPolicy)
 		if _, err := pipe.Exec(ctx); err != nil || r.c.scenario == nil {
@@ -74,7 +76,8 @@ func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
 func (r *run) noteEviction(before, after []string, stats string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	e, hasEvicted := &r.eviction, !strings.Contains(stats, "\nevicted_keys:0\r")
+	e := &r.eviction
+	hasEvicted := !strings.Contains(stats, "\nevicted_keys:0\r")
 	for _, key := range before {
 		bare := voteTag.ReplaceAllString(key, "")
 		e.before = append(e.before, bare)

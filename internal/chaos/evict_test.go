@@ -39,7 +39,8 @@ func TestOnlyTheEvictionOfTheLocksKeyIsEvidence(t *testing.T) {
 
 func TestAnEvictionIsRealAndLeavesTheSettings(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
-	admin, m := redistest.Admin(t, server), &member{opt: &redis.Options{Addr: server.Addr()}}
+	admin := redistest.Admin(t, server)
+	m := &member{opt: &redis.Options{Addr: server.Addr()}}
 	require.NoError(t, admin.Set(t.Context(), "lock", 1, time.Hour).Err())
 	require.NoError(t, admin.Set(t.Context(), "ledger", 1, 0).Err())
 	settings := admin.ConfigGet(t.Context(), "maxmemory").Val()
@@ -92,7 +93,12 @@ func TestAnEvictionCostsAQuarantineExceptInCacheMode(t *testing.T) {
 	for name, c := range map[string]Config{"default": {}, "cache mode": {CacheMode: true}, "best effort": {BestEffort: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel() // they mostly wait
-			c.Nodes, c.Scenarios, c.ScenariosOnly, c.TTL, c.NodeTimeout, c.Dir = 1, []string{"eviction"}, true, ttl, time.Second, t.TempDir()
+			c.Nodes = 1
+			c.Scenarios = []string{"eviction"}
+			c.ScenariosOnly = true
+			c.TTL = ttl
+			c.NodeTimeout = time.Second
+			c.Dir = t.TempDir()
 			out, err := Run(t.Context(), c)
 			require.NoError(t, err)
 			if c.BestEffort {

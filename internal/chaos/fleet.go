@@ -153,7 +153,8 @@ func (f *fleet) order(i, life int) order {
 	}
 	o.File = filepath.Join(f.dir, o.Client+".jsonl")
 	if c.logs() {
-		o.File, o.Hold = f.r.witness.file.Name(), c.hold()
+		o.File = f.r.witness.file.Name()
+		o.Hold = c.hold()
 	}
 	return o
 }
@@ -161,7 +162,9 @@ func (f *fleet) order(i, life int) order {
 // builtIn prepares a process of this binary, which ends when its input does.
 func (f *fleet) builtIn(p *process, o order) (input []byte, err error) {
 	p.cmd = exec.Command(f.exe) //nolint:noctx // it ends when its input does, or by close
-	p.cmd.Env, p.cmd.Stdout, p.cmd.Stderr = append(withoutSecrets(), childEnv+"=1"), p.said, p.wrote
+	p.cmd.Env = append(withoutSecrets(), childEnv+"=1")
+	p.cmd.Stdout = p.said
+	p.cmd.Stderr = p.wrote
 	input, err = json.Marshal(o)
 	return append(input, '\n'), err
 }
@@ -226,7 +229,8 @@ func (f *fleet) start(i int) (*process, error) {
 func (f *fleet) mourn(p *process, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if p.asked || err == nil && f.closing {
+	hasStoppedOnRequest := err == nil && f.closing
+	if p.asked || hasStoppedOnRequest {
 		return
 	}
 	p.err = f.programError(p, fmt.Sprintf("%s ended (%v); it must lock again and again until it is killed", p.name, p.cmd.ProcessState))

@@ -26,7 +26,8 @@ type group struct {
 
 // startGroups starts groups as they should be run, all at once.
 func (f *testbed) startGroups(ctx context.Context, c Config) error {
-	groups, errs := make([]*group, c.Nodes), make([]error, c.Nodes)
+	groups := make([]*group, c.Nodes)
+	errs := make([]error, c.Nodes)
 	var wg sync.WaitGroup
 	for i := range groups {
 		wg.Go(func() { groups[i], errs[i] = startGroup(ctx, fmt.Sprint("group", i+1), c) })

@@ -34,12 +34,18 @@ func Holds(h judge.History) []Hold {
 		case o.Kind == judge.Extend && o.Outcome == judge.OK && by[k] != nil:
 			by[k].To = max(by[k].To, o.Until)
 		}
-		at, ends := o.End, o.Kind == judge.Lost || o.Kind == judge.Check && o.Outcome == judge.Failed
+		at := o.End
+		isFailedCheck := o.Kind == judge.Check && o.Outcome == judge.Failed
+		ends := o.Kind == judge.Lost || isFailedCheck
 		if o.Kind == judge.Release {
-			at, ends = o.Start, true
+			at = o.Start
+			ends = true
 		}
-		if was, ok := end[k]; ends && (!ok || at < was) {
-			end[k], released[k] = at, o.Kind == judge.Release
+		was, hasEnded := end[k]
+		isEarliest := !hasEnded || at < was
+		if ends && isEarliest {
+			end[k] = at
+			released[k] = o.Kind == judge.Release
 		}
 	}
 	holds := make([]Hold, 0, len(order))
@@ -90,7 +96,8 @@ func (r *Result) measure(h judge.History) {
 		}
 		last[b.Name] = b
 	}
-	r.Handover, r.Loss = distribution(handover), distribution(loss)
+	r.Handover = distribution(handover)
+	r.Loss = distribution(loss)
 }
 
 // countFenced counts the grants with a fencing token.
@@ -113,6 +120,8 @@ func distribution(all []time.Duration) Latency {
 		d := all[min(len(all)-1, int(q*float64(len(all))))]
 		return math.Round(d.Seconds()*1e5) / 100
 	}
-	l.P50, l.P99, l.Max = at(0.5), at(0.99), at(1)
+	l.P50 = at(0.5)
+	l.P99 = at(0.99)
+	l.Max = at(1)
 	return l
 }

@@ -143,7 +143,8 @@ func (s *stage) awaitTrap(ctx context.Context, trap *sweep.Trap, place sweep.Pla
 	}
 	s.isOnMinority = !trap.HasStopped()
 
-	s.first.First, s.first.Proven = s.now(), s.now()
+	s.first.First = s.now()
+	s.first.Proven = s.now()
 	for _, h := range s.holds {
 		if isVictims(h) {
 			s.aim(h)

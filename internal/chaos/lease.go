@@ -96,7 +96,8 @@ func (s *stage) strikeWithinLease(ctx context.Context, strike func(lockKeys)) er
 	s.noteStrike()
 	s.began = s.now()
 	strike(keys)
-	l.struck, s.ended = s.now(), s.now()
+	l.struck = s.now()
+	s.ended = s.now()
 
 	waiters := s.r.listen(ctx, keys, s.r.c.scenario.restarts)
 	defer waiters.close()
@@ -104,7 +105,8 @@ func (s *stage) strikeWithinLease(ctx context.Context, strike func(lockKeys)) er
 	if err := s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasNext() || s.now() > l.watchedUntil() }); err != nil {
 		return err
 	}
-	l.asked, l.isIntact = waiters.heardAt(), l.isIntact && s.stoodStill(lines)
+	l.asked = waiters.heardAt()
+	l.isIntact = l.isIntact && s.stoodStill(lines)
 	if !s.hasNext() {
 		l.isOrphaned = s.hasOrphan(ctx, keys)
 		l.isUnharmed = s.r.c.scenario.part != nil && len(keys) > 0 && s.r.areUnchanged(ctx, keys)

@@ -54,7 +54,8 @@ func TestAKeyThatIsNotTheLocksAccusesNobody(t *testing.T) {
 	l := lease{from: time.Second, validity: 10 * time.Second, expires: 11 * time.Second, soonest: 11 * time.Second, isIntact: true}
 	require.True(t, l.isBrokenAt(5*time.Second))
 	hidden, tooLong := l, l
-	hidden.soonest, tooLong.expires = 4*time.Second, 0
+	hidden.soonest = 4 * time.Second
+	tooLong.expires = 0
 	require.False(t, hidden.isBrokenAt(5*time.Second), "the lock may be the key that has expired")
 	require.False(t, tooLong.isBrokenAt(5*time.Second), "no key has the TTL of a lease")
 }
@@ -156,7 +157,9 @@ func TestOnlyAReplyAboutTheLockIsLost(t *testing.T) {
 
 func TestAUsersServerIsScannedOnce(t *testing.T) {
 	r, admin := runOn(t)
-	r.fleet, r.field.theirs, r.field.prefix = &fleet{r: r}, true, "p:"
+	r.fleet = &fleet{r: r}
+	r.field.theirs = true
+	r.field.prefix = "p:"
 	require.NoError(t, admin.MSet(t.Context(), "p:job", 1, "theirs", 1).Err())
 	for range 3 {
 		require.Len(t, r.scanKeys(t.Context(), "job"), 1)

@@ -48,7 +48,8 @@ func (f *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, e
 				if err != nil {
 					return err
 				}
-				l.Node, l.At = m.name, now.now()
+				l.Node = m.name
+				l.At = now.now()
 				if !stays {
 					left = append(left, l)
 				}

@@ -30,7 +30,8 @@ type listener struct {
 // traffic is not ours to read, it uses the proxies. A master that does not answer is not heard.
 // After a restart INFO counts too, since a careful lock reads the uptime, and then does not ask for its key.
 func (r *run) listen(ctx context.Context, keys lockKeys, isAfterRestart bool) *listener {
-	l, words := &listener{clock: r.clock}, []string{quarantineKey}
+	l := &listener{clock: r.clock}
+	words := []string{quarantineKey}
 	for _, k := range keys {
 		words = append(words, quoteAsMonitor(k.name))
 	}

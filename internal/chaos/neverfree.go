@@ -125,7 +125,8 @@ func (left remains) stuck(rehearsed lockKeys) lockKeys {
 // watchRemains watches keys for a TTL. It returns none if anybody has worked meanwhile, or nobody has asked for them.
 func (s *stage) watchRemains(ctx context.Context, keys lockKeys) (left remains, err error) {
 	length := s.watchLength()
-	logged, end := s.r.witness.size(), s.now()+length
+	logged := s.r.witness.size()
+	end := s.now() + length
 
 	waiters := s.r.listen(ctx, keys, false)
 	defer waiters.close()

@@ -9,7 +9,9 @@ import (
 )
 
 func TestNoKeyThatMayExpireIsStuck(t *testing.T) {
-	bare, soon, late := lockKeys{{name: "job"}}, lockKeys{{name: "job", expires: time.Second}}, lockKeys{{name: "job", expires: time.Hour}}
+	bare := lockKeys{{name: "job"}}
+	soon := lockKeys{{name: "job", expires: time.Second}}
+	late := lockKeys{{name: "job", expires: time.Hour}}
 	for name, c := range map[string]struct {
 		left      remains
 		rehearsed lockKeys

@@ -39,7 +39,8 @@ func (r *run) operate(ctx context.Context, kind Kind, m *member) (err error) {
 
 // backup makes a Backup of the node's master, or has it free its backlog.
 func (m *member) backup(ctx context.Context, kind Kind) (err error) {
-	master, replicas := m.server, []*redisproc.Server(nil)
+	master := m.server
+	var replicas []*redisproc.Server
 	if m.crew != nil {
 		master, replicas, err = m.crew.servers(ctx)
 		if err != nil {

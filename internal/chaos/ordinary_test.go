@@ -27,7 +27,11 @@ func ordinaryDay(t *testing.T, c Config, work func(day)) {
 	t.Helper()
 	testmain.Long(t)
 	testmain.NeedRedis(t)
-	c.Nodes, c.Clients, c.For, c.Quiet, c.NodeTimeout = 3, 2, 2*time.Second, time.Second, nodeTimeout
+	c.Nodes = 3
+	c.Clients = 2
+	c.For = 2 * time.Second
+	c.Quiet = time.Second
+	c.NodeTimeout = nodeTimeout
 	out, err := attack(t.Context(), c, func(ctx context.Context, r *run) {
 		require.Eventually(t, func() bool { return r.fleet.grants() > 0 }, time.Minute, 10*time.Millisecond)
 		work(day{t, r})
@@ -74,7 +78,8 @@ func (d day) show(k Kind, shown func(old *redisproc.Server, before, after map[st
 	for range 5 {
 		old := d.master()
 		before := d.info(old)
-		if failed = d.strike(k); failed == "" && shown(old, before, d.info(d.master())) {
+		failed = d.strike(k)
+		if failed == "" && shown(old, before, d.info(d.master())) {
 			return
 		}
 	}

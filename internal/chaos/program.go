@@ -102,7 +102,9 @@ func (f *fleet) copyOfProgram(p *process, o order) (input []byte, err error) {
 	if s.NodeTimeout > 0 {
 		p.cmd.Env = append(p.cmd.Env, fmt.Sprint("REDLOCK_NODE_TIMEOUT=", s.NodeTimeout))
 	}
-	p.cmd.Stdout, p.cmd.Stderr, p.cmd.WaitDelay = p.wrote, p.wrote, 100*time.Millisecond // its children may keep the output open
+	p.cmd.Stdout = p.wrote
+	p.cmd.Stderr = p.wrote
+	p.cmd.WaitDelay = 100 * time.Millisecond // its children may keep the output open
 	return nil, nil
 }
 
@@ -114,11 +116,14 @@ const startUp = 10 * time.Second
 func (r *run) awaitHolder(ctx context.Context) (worklog.Hold, error) {
 	patience := startUp + r.c.TTL + r.c.quarantine() // for a program that has its own prefix, which is not sealed
 	least := max(r.c.TTL/40, 100*time.Millisecond)
-	for end, seen := r.clock.now()+patience, time.Duration(0); r.clock.now() < end; {
+	end := r.clock.now() + patience
+	var seen time.Duration
+	for r.clock.now() < end {
 		if sleep(ctx, lookEvery) != nil {
 			return worklog.Hold{}, r.stopped(ctx)
 		}
-		since, holds := seen, r.witness.holds()
+		since := seen
+		holds := r.witness.holds()
 		for _, h := range holds {
 			isLong := h.Last-h.First >= least || h.Last > holds[0].First+r.c.TTL/2
 			seen = max(seen, h.Last)
@@ -144,7 +149,9 @@ const sparseLog = "holds of two lines cannot show two holders, since the last li
 // judgeLog is judgeLines for random faults. A violation stands even if the program has failed afterwards.
 func (r *run) judgeLog(ctx context.Context, quiet judge.Window) (Result, error) {
 	out := r.judgeLines(quiet, nil)
-	if err := r.stopped(ctx); err != nil && (out.Verdict != Violated || !isProgramError(err)) {
+	err := r.stopped(ctx)
+	violationStands := out.Verdict == Violated && isProgramError(err)
+	if err != nil && !violationStands {
 		return Result{}, err
 	}
 	return out, nil

@@ -19,7 +19,8 @@ type restless struct {
 }
 
 func (v *restless) master(ctx context.Context) (string, error) {
-	if v.looks++; v.looks > v.promotions {
+	v.looks++
+	if v.looks > v.promotions {
 		return v.addr, nil
 	}
 	return v.addr, tell(ctx, v.addr, "debug", "change-repl-id")

@@ -65,7 +65,8 @@ func (r *run) withDatabase(ctx context.Context, member, db int, use func(*redis.
 
 // readAll calls read for all members at once. It returns no keys if one fails, since the others prove nothing.
 func (r *run) readAll(read func(member int) (lockKeys, error)) lockKeys {
-	keys, errs := make([]lockKeys, len(r.field.members)), make([]error, len(r.field.members))
+	keys := make([]lockKeys, len(r.field.members))
+	errs := make([]error, len(r.field.members))
 	r.field.eachMember(func(i int, _ *member) { keys[i], errs[i] = read(i) })
 	if errors.Join(errs...) != nil {
 		return nil
@@ -192,18 +193,21 @@ func (r *run) readKeys(ctx context.Context, member int, wanted lockKeys) (keys l
 	}
 	for db := range names {
 		found, readErr := r.readDatabase(ctx, member, db, names[db])
-		keys, err = append(keys, found...), errors.Join(err, readErr)
+		keys = append(keys, found...)
+		err = errors.Join(err, readErr)
 	}
 	return keys, err
 }
 
 func (r *run) readDatabase(ctx context.Context, member, db int, names []string) (keys lockKeys, err error) {
 	asked := r.clock.now()
-	ttls, values := make([]*redis.DurationCmd, len(names)), make([]*redis.StringCmd, len(names))
+	ttls := make([]*redis.DurationCmd, len(names))
+	values := make([]*redis.StringCmd, len(names))
 	if err := r.withDatabase(ctx, member, db, func(c *redis.Client) error {
 		pipe := c.Pipeline()
 		for i, name := range names {
-			ttls[i], values[i] = pipe.PTTL(ctx, name), pipe.Dump(ctx, name)
+			ttls[i] = pipe.PTTL(ctx, name)
+			values[i] = pipe.Dump(ctx, name)
 		}
 		_, err := pipe.Exec(ctx)
 		return err
@@ -218,7 +222,8 @@ func (r *run) readDatabase(ctx context.Context, member, db int, names []string) 
 		if left := ttls[i].Val(); left >= 0 {
 			k.expires = asked + left
 		}
-		keys, err = append(keys, k), errors.Join(err, values[i].Err(), ttls[i].Err())
+		keys = append(keys, k)
+		err = errors.Join(err, values[i].Err(), ttls[i].Err())
 	}
 	return keys, err
 }

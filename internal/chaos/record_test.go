@@ -39,7 +39,10 @@ func recorded(t *testing.T, tell func(*recorder)) []byte {
 func TestAnOperationUnderWayAtADeathIsUnknown(t *testing.T) {
 	acquire := judge.Op{Client: "c/w1", Kind: judge.Acquire, Name: "n", Start: 10}
 	got := acquire
-	got.Token, got.End, got.Until, got.Outcome = "t", 20, 100, judge.OK
+	got.Token = "t"
+	got.End = 20
+	got.Until = 100
+	got.Outcome = judge.OK
 	release := judge.Op{Client: "c/w1", Kind: judge.Release, Name: "n", Token: "t", Start: 30}
 	other := judge.Op{Client: "c/w2", Kind: judge.Acquire, Name: "n", Start: 10}
 	text := recorded(t, func(r *recorder) {
@@ -50,8 +53,10 @@ func TestAnOperationUnderWayAtADeathIsUnknown(t *testing.T) {
 	})
 	h, err := readHistory(text, 50)
 	require.NoError(t, err)
-	release.Outcome, release.End = judge.Unknown, 50
-	other.Outcome, other.End = judge.Unknown, 50
+	release.Outcome = judge.Unknown
+	release.End = 50
+	other.Outcome = judge.Unknown
+	other.End = 50
 	require.Equal(t, judge.History{got, other, release}, h)
 	require.True(t, judge.Judge(h, judge.Options{TTL: time.Second}).OK())
 

@@ -22,20 +22,26 @@ func Judge(recorded io.Reader) (Result, error) {
 
 	out := Result{Verdict: Clean, Profile: Assume, NodeNames: []string{}, Faults: []FaultRecord{}, FaultCounts: map[Kind]int{}}
 	in := bufio.NewReader(lineFeedReader{text})
-	span, isSparse := worklog.Seconds, false
+	span := worklog.Seconds
+	isSparse := false
 	if start, _ := in.Peek(2); bytes.Equal(start, []byte(`{"`)) {
 		h, err := judge.Read(in)
 		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) { // a process that is killed leaves a torn line
 			return Result{}, err
 		}
-		out.History, out.Judged = h, judge.Judge(h, judge.Options{})
+		out.History = h
+		out.Judged = judge.Judge(h, judge.Options{})
 	} else {
 		log, err := worklog.Read(in)
 		if err != nil {
 			return Result{}, err
 		}
-		span, isSparse = worklog.Lines, !log.CouldShowOverlap()
-		out.History, out.Judged, out.FromLog, out.Untimed = log.History(), log.Judge(span), true, true
+		span = worklog.Lines
+		isSparse = !log.CouldShowOverlap()
+		out.History = log.History()
+		out.Judged = log.Judge(span)
+		out.FromLog = true
+		out.Untimed = true
 	}
 	v := out.Judged
 	out.Ops = v.Ops

@@ -221,7 +221,8 @@ func (c Config) conclude(out Result, played table) (Result, error) {
 		out.Reason = ""
 	}
 	if row := played.first(Nothing); row != nil && out.Verdict != Violated {
-		out.Verdict, out.Reason = Nothing, fmt.Sprintf("scenario %s: %s", row.Name, row.Note)
+		out.Verdict = Nothing
+		out.Reason = fmt.Sprintf("scenario %s: %s", row.Name, row.Note)
 	}
 	if out.AsExpected() && c.Dir == "" {
 		return out, nil

@@ -203,7 +203,8 @@ func ScenarioNames() (names []string) {
 // nothing would use NodeCommand.
 func (c Config) CheckScenarios() error {
 	restart := scenarios[slices.Index(ScenarioNames(), "restart")]
-	restarts := restart.lacking(c) == "" && (slices.Contains(c.Scenarios, restart.name) || slices.Contains(c.Scenarios, AllScenarios))
+	isChosen := slices.Contains(c.Scenarios, restart.name) || slices.Contains(c.Scenarios, AllScenarios)
+	restarts := restart.lacking(c) == "" && isChosen
 	if c.NodeCommand != "" && c.ScenariosOnly && !restarts {
 		return errors.New("only random faults and the scenario restart, on plain servers, use --allow-node-faults; add --for 60s for random faults")
 	}

@@ -90,7 +90,8 @@ func (p *plan) chance(percent int) bool { return p.rnd.IntN(100) < percent }
 
 // assume plans faults of nodes and of clients.
 func (p *plan) assume() {
-	wipes, pause := p.c.wipes(), p.c.quarantine()
+	wipes := p.c.wipes()
+	pause := p.c.quarantine()
 	nextWipe := p.between(pause/2, pause*3/2)
 	start := firstFault
 	if p.c.Elections {
@@ -98,11 +99,17 @@ func (p *plan) assume() {
 		p.pauseAll(start)
 	}
 	for t := start; t < p.end; t += p.between(100*time.Millisecond, 900*time.Millisecond) {
-		switch {
-		case p.chance(20) && p.hitClient(t):
-		case len(wipes) == 0 || t < nextWipe:
+		if p.chance(20) {
+			if isPlanned := p.hitClient(t); isPlanned {
+				continue
+			}
+		}
+		if len(wipes) == 0 || t < nextWipe {
 			p.hitSomeNode(t)
-		case p.wipeMajority(t, wipes[p.rnd.IntN(len(wipes))]):
+			continue
+		}
+		kind := wipes[p.rnd.IntN(len(wipes))]
+		if isPlanned := p.wipeMajority(t, kind); isPlanned {
 			nextWipe = t + p.between(10*pause, 14*pause)
 		}
 	}
@@ -166,7 +173,7 @@ func (p *plan) hitSomeNode(t time.Duration) {
 		if !possible {
 			continue
 		}
-		if p.hitNode(t, k) {
+		if isPlanned := p.hitNode(t, k); isPlanned {
 			p.deck = slices.Delete(p.deck, i, i+1)
 			p.grown = grown
 			return
@@ -183,7 +190,8 @@ func (p *plan) beyond() {
 	if len(kinds) == 0 {
 		return
 	}
-	for t, i := firstFault+p.c.validity()/2, 0; t < p.end; t, i = t+p.between(1200*time.Millisecond, 2200*time.Millisecond), i+1 {
+	t := firstFault + p.c.validity()/2
+	for i := 0; t < p.end; i++ {
 		f := Fault{At: t, Kind: kinds[i%len(kinds)], Nodes: p.majority(), Client: -1, Peer: -1}
 		switch f.Kind {
 		case ClockForward:
@@ -196,6 +204,7 @@ func (p *plan) beyond() {
 		if p.chance(30) {
 			p.hitClient(t + 100*time.Millisecond)
 		}
+		t += p.between(1200*time.Millisecond, 2200*time.Millisecond)
 	}
 	slices.SortStableFunc(p.faults, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
 }
@@ -209,13 +218,16 @@ func (p *plan) length(t time.Duration, least, most int) time.Duration {
 // hitClient pauses or kills a client, if one is free.
 func (p *plan) hitClient(t time.Duration) bool {
 	i := p.rnd.IntN(len(p.clients))
-	kill := p.c.own() && p.chance(25)
-	if p.clients[i] > t || t >= p.end || kill && !p.c.makes(KillClient) || !kill && !p.c.makes(PauseClient) {
+	kind := PauseClient
+	if p.c.own() && p.chance(25) {
+		kind = KillClient
+	}
+	if p.clients[i] > t || t >= p.end || !p.c.makes(kind) {
 		return false
 	}
-	f := Fault{At: t, Kind: KillClient, Client: i, Peer: -1}
-	if !kill {
-		f.Kind, f.For = PauseClient, p.length(t, 100, 2500)
+	f := Fault{At: t, Kind: kind, Client: i, Peer: -1}
+	if kind == PauseClient {
+		f.For = p.length(t, 100, 2500)
 	}
 	p.clients[i] = t + f.For + settle
 	p.faults = append(p.faults, f)
@@ -282,13 +294,15 @@ func (p *plan) hitNode(t time.Duration, k trait) bool {
 func (p *plan) detail(f *Fault, i int) {
 	other := func() int { return (i + 1 + p.rnd.IntN(p.n-1)) % p.n }
 	if f.Kind.isOfTheNetwork() && p.chance(50) {
-		f.OneSide, f.Client = true, p.rnd.IntN(len(p.clients))
+		f.OneSide = true
+		f.Client = p.rnd.IntN(len(p.clients))
 	}
 	switch f.Kind {
 	case ReplicaNowhere:
 		p.heirs[i] = true
 	case ReplicaPeer:
-		p.heirs[i], f.Peer = true, other()
+		p.heirs[i] = true
+		f.Peer = other()
 	case MoveSlots:
 		f.Peer = other()
 	case Delay:

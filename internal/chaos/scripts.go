@@ -137,7 +137,13 @@ func loseOneReply(keys lockKeys) faultproxy.Gate {
 				isAsked.Store(true)
 			}
 		},
-		Reply: func(context.Context, []byte) bool { return !isAsked.Load() || isLost.Swap(true) },
+		Reply: func(context.Context, []byte) (passes bool) {
+			if !isAsked.Load() {
+				return true
+			}
+			hasLostOne := isLost.Swap(true)
+			return hasLostOne
+		},
 	}
 }
 

@@ -126,7 +126,9 @@ func (s *stage) addGates(client int, gate func(server int) faultproxy.Gate) {
 // strike makes the fault of the scenario, at the holder.
 func (s *stage) strike(ctx context.Context, f Fault) (end func()) {
 	s.noteStrike()
-	f.Client, s.fault, s.began = s.holder(), f.Kind, s.now()
+	f.Client = s.holder()
+	s.fault = f.Kind
+	s.began = s.now()
 	undo := s.inject(ctx, f)
 	return func() {
 		undo()
@@ -176,13 +178,15 @@ func (s *stage) awaitHolder(ctx context.Context) error {
 
 // awaitRival returns when another client has acquired the lock. unblock is called once if the holder leaves it no turn.
 func (s *stage) awaitRival(ctx context.Context, unblock func()) error {
-	since, isUnblocked := s.now(), false
+	since := s.now()
+	isUnblocked := false
 	err := s.await(ctx, func() bool {
 		if !isUnblocked {
 			since = max(since, s.first.Last)
 			if s.keepsTheLock() {
 				unblock()
-				since, isUnblocked = s.now(), true
+				since = s.now()
+				isUnblocked = true
 			}
 		}
 		return s.hasRival() || s.now() > since+s.patience()
@@ -290,7 +294,8 @@ func (s *stage) findKeys(ctx context.Context) (all, ofHold lockKeys, err error) 
 	all = s.r.scanKeys(ctx, s.first.Lock)
 	ofHold = all.ofLock(s.first.Lock, s.latestExpiry())
 	s.look()
-	lines, end := s.first.Lines, s.now()+s.ttl/3
+	lines := s.first.Lines
+	end := s.now() + s.ttl/3
 	isProven := func() bool { return s.first.Lines >= lines+2 }
 	if err := s.await(ctx, func() bool { return isProven() || s.now() > end }); err != nil || isProven() {
 		return all, ofHold, err

@@ -34,7 +34,8 @@ const (
 // lock's history not linearizable, too, which needs no story of its own.
 func (r *Result) accuse(v judge.Verdict, span worklog.Span) {
 	r.Violations = []Violation{}
-	holds, stories := Holds(r.History), 0
+	holds := Holds(r.History)
+	stories := 0
 	for i := range v.Violations {
 		w := &v.Violations[i]
 		out := Violation{Rule: w.Rule, Name: w.Name, AtMillis: w.At.Milliseconds(), Text: w.Text}
@@ -111,7 +112,8 @@ func holdSteps(v *judge.Violation, holds []Hold, span worklog.Span) (steps []Ste
 // faultSteps returns the faults that were on between since and until.
 func (r *Result) faultSteps(since, until time.Duration, span worklog.Span) (steps []Step) {
 	for _, f := range r.Faults {
-		from, to := time.Duration(f.AtMillis)*time.Millisecond, time.Duration(f.AtMillis+f.Millis+1)*time.Millisecond
+		from := time.Duration(f.AtMillis) * time.Millisecond
+		to := time.Duration(f.AtMillis+f.Millis+1) * time.Millisecond
 		if from > until || to < since {
 			continue
 		}

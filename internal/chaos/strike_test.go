@@ -24,10 +24,15 @@ func stormOf(t *testing.T, c Config, faults ...Fault) (Result, error) {
 	t.Helper()
 	testmain.Long(t)
 	testmain.NeedRedis(t)
-	c.For, c.Quiet, c.Clients, c.NodeTimeout, c.Dir = 2*time.Second, time.Second, 2, nodeTimeout, t.TempDir()
+	c.For = 2 * time.Second
+	c.Quiet = time.Second
+	c.Clients = 2
+	c.NodeTimeout = nodeTimeout
+	c.Dir = t.TempDir()
 	return attack(t.Context(), c, func(ctx context.Context, r *run) {
 		require.Eventually(t, func() bool { return r.fleet.grants() > 0 }, time.Minute, 10*time.Millisecond)
-		r.schedule, r.c.For = faults, time.Minute
+		r.schedule = faults
+		r.c.For = time.Minute
 		r.storm(ctx)
 		r.c.For = c.For
 	})
@@ -35,7 +40,8 @@ func stormOf(t *testing.T, c Config, faults ...Fault) (Result, error) {
 
 // Two successors of one client would leave one that nobody stops, whose keys look like leftovers.
 func TestFaultsOfOneTargetTakeTurns(t *testing.T) {
-	kill, hang := Fault{Kind: KillClient}, Fault{Kind: StopServer, Nodes: []int{0}, For: 100 * time.Millisecond}
+	kill := Fault{Kind: KillClient}
+	hang := Fault{Kind: StopServer, Nodes: []int{0}, For: 100 * time.Millisecond}
 	out, err := stormOf(t, Config{Nodes: 3}, kill, kill, kill, kill, hang, hang, hang)
 	require.NoError(t, err)
 	require.Equal(t, Clean, out.Verdict, "%+v", out.Violations)
@@ -155,7 +161,8 @@ func TestAServerThatDoesNotComeBackVoidsTheRun(t *testing.T) {
 
 // A kill that arrives after its start would leave the server down.
 func TestAnInterruptLetsTheirCommandFinish(t *testing.T) {
-	server, dir := redistest.Start(t, 1, redisproc.Options{})[0], t.TempDir()
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	dir := t.TempDir()
 	script := `cd ` + dir + `; touch begun; until test -e interrupted; do sleep 0.01; done; kill -STOP ` + strconv.Itoa(server.PID()) + `; touch finished`
 	r := &run{c: Config{NodeCommand: script}, field: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -170,13 +177,15 @@ func TestAnInterruptLetsTheirCommandFinish(t *testing.T) {
 
 func TestAKillLeavesOtherUsersTheirQuorum(t *testing.T) {
 	c := Config{URLs: []string{"a", "b", "c", "d", "e"}, NodeCommand: "true", For: 10 * time.Minute}
-	votes, kills := time.Duration(0), 0
+	votes := time.Duration(0)
+	kills := 0
 	for _, f := range Schedule(1, c) {
 		if f.Kind.isByCommand() {
 			require.GreaterOrEqual(t, f.At, votes)
 		}
 		if f.Kind == CommandKill {
-			votes, kills = f.At+f.For+12*time.Second, kills+1 // the quarantine of the default max TTL
+			votes = f.At + f.For + 12*time.Second // the quarantine of the default max TTL
+			kills = kills + 1
 		}
 	}
 	require.Greater(t, kills, 5)

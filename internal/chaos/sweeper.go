@@ -140,10 +140,12 @@ func (w *sweeper) playControl(ctx context.Context, sc *scenario) {
 // rehearse finds the places.
 func (w *sweeper) rehearse(ctx context.Context, sc *scenario) {
 	solo := *sc
-	solo.startsClients, solo.hold = true, holdIn(sweep.Release)
+	solo.startsClients = true
+	solo.hold = holdIn(sweep.Release)
 
 	var takeover sweep.Plan
-	alone, afterCrash := solo, solo
+	alone := solo
+	afterCrash := solo
 	alone.script = func(s *stage, ctx context.Context, _ Fault) (err error) {
 		w.rehearsal, err = s.rehearse(ctx)
 		return err
@@ -162,7 +164,8 @@ func (w *sweeper) rehearse(ctx context.Context, sc *scenario) {
 
 // playPlaces plays all places of a row side by side, and returns the play that stands for them.
 func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
-	part, most := row.scenario.part, sweptRequests
+	part := row.scenario.part
+	most := sweptRequests
 	if w.c.names(row.Name) {
 		most = sweptRequestsByName
 	}
@@ -184,7 +187,8 @@ func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
 		plays[i] = make([]outcome, len(fates))
 		for j, fate := range fates {
 			sc := *row.scenario
-			sc.startsClients, sc.hold = true, holdIn(part.operation)
+			sc.startsClients = true
+			sc.hold = holdIn(part.operation)
 			sc.hasThird = fate == wakesWithin // it finds out whether the victim has freed the rival's lock
 			sc.faults = only(part.faultAt(place.Moment))
 			sc.script = interruption{&w.rehearsal, place, fate}.script()

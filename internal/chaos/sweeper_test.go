@@ -11,8 +11,10 @@ import (
 )
 
 func TestARowCountsOnlyThePlacesThatShowedSomething(t *testing.T) {
-	passed, violated := outcome{run: Result{Verdict: Clean}}, outcome{run: Result{Verdict: Violated}}
-	unshown, blocked := outcome{run: Result{Verdict: Nothing}}, outcome{run: Result{Verdict: Nothing, isBlocked: true}}
+	passed := outcome{run: Result{Verdict: Clean}}
+	violated := outcome{run: Result{Verdict: Violated}}
+	unshown := outcome{run: Result{Verdict: Nothing}}
+	blocked := outcome{run: Result{Verdict: Nothing, isBlocked: true}}
 	for name, c := range map[string]struct {
 		plays    [][]outcome
 		want     Verdict

@@ -148,7 +148,8 @@ func (c Config) planTable() (rows table, due []*Row) {
 		if need := s.lacking(c); need != "" {
 			row.Note = "needs " + need
 		} else {
-			row.Counts, due = named || !s.beyond, append(due, row)
+			row.Counts = named || !s.beyond
+			due = append(due, row)
 		}
 	}
 	return rows, due

@@ -118,15 +118,20 @@ func newField(ctx context.Context, c Config) (_ *testbed, err error) {
 	}()
 	switch {
 	case !c.own():
-		f.kind, err = "nodes of yours", f.connect(ctx, c.URLs)
+		f.kind = "nodes of yours"
+		err = f.connect(ctx, c.URLs)
 	case c.Deployment == Sentinel:
-		f.kind, err = "Sentinel groups", f.startGroups(ctx, c)
+		f.kind = "Sentinel groups"
+		err = f.startGroups(ctx, c)
 	case c.Deployment == Endpoint:
-		f.kind, err = "managed primaries", f.startGroups(ctx, c)
+		f.kind = "managed primaries"
+		err = f.startGroups(ctx, c)
 	case c.Deployment == Cluster:
-		f.kind, err = "votes on a Cluster", f.startCluster(ctx, c)
+		f.kind = "votes on a Cluster"
+		err = f.startCluster(ctx, c)
 	default:
-		f.kind, err = "redis-servers", f.start(ctx, c)
+		f.kind = "redis-servers"
+		err = f.start(ctx, c)
 	}
 	if err == nil && c.scenario != nil && c.scenario.evicts {
 		err = f.makeCaches(ctx)
@@ -180,7 +185,8 @@ func (f *testbed) survey(ctx context.Context, c Config) error {
 	if f.theirs {
 		return nil
 	}
-	f.seals, f.changes = make(map[string]bool), f.countChanges(ctx)
+	f.seals = make(map[string]bool)
+	f.changes = f.countChanges(ctx)
 	for _, m := range f.members {
 		if err := m.withMaster(ctx, func(c *redis.Client) error {
 			keys, err := scan(ctx, c, "*")
@@ -236,7 +242,8 @@ func (f *testbed) start(ctx context.Context, c Config) (err error) {
 		clocks, f.noClocks = redisproc.NewClocks(ctx, f.dir)
 	}
 	for i := range c.Nodes {
-		m, o := &member{votes: 1}, serverOptions(persistence(i))
+		m := &member{votes: 1}
+		o := serverOptions(persistence(i))
 		if c.scenario != nil {
 			o = serverOptions(c.scenario.file)
 		}
@@ -251,7 +258,8 @@ func (f *testbed) start(ctx context.Context, c Config) (err error) {
 		if err != nil {
 			return err
 		}
-		m.name, m.opt = m.server.Addr(), &redis.Options{Addr: m.server.Addr()}
+		m.name = m.server.Addr()
+		m.opt = &redis.Options{Addr: m.server.Addr()}
 		if err := f.addServer(m.server.Addr(), m); err != nil {
 			return err
 		}

@@ -97,7 +97,8 @@ func (f *testbed) connectGroup(ctx context.Context, url, name string, a config.A
 		opt := &redis.Options{Username: g.Username, Password: g.Password, TLSConfig: g.TLSConfig, DB: g.DB}
 		return opt, ask(func(c *redis.Client) error {
 			named, err := c.Do(ctx, "sentinel", "get-master-addr-by-name", g.MasterName).StringSlice()
-			if errors.Is(err, redis.Nil) || err == nil && len(named) != 2 {
+			isMalformed := err == nil && len(named) != 2
+			if errors.Is(err, redis.Nil) || isMalformed {
 				return fmt.Errorf("knows no master %q", g.MasterName)
 			}
 			if err == nil {
@@ -110,9 +111,11 @@ func (f *testbed) connectGroup(ctx context.Context, url, name string, a config.A
 	if err != nil {
 		return fmt.Errorf("chaos: no sentinel of %s names its master; try redlock check: %w", name, err)
 	}
-	sentinels, servers := slices.Clone(g.SentinelAddrs), []string{master.Addr}
+	sentinels := slices.Clone(g.SentinelAddrs)
+	servers := []string{master.Addr}
 	_ = ask(func(c *redis.Client) error { // an ACL may forbid these, and clients then dial such servers directly
-		sentinels, servers = append(sentinels, listed(ctx, c, "sentinels", g.MasterName)...), append(servers, listed(ctx, c, "replicas", g.MasterName)...)
+		sentinels = append(sentinels, listed(ctx, c, "sentinels", g.MasterName)...)
+		servers = append(servers, listed(ctx, c, "replicas", g.MasterName)...)
 		return c.Ping(ctx).Err()
 	})
 	f.members = append(f.members, m)
