@@ -10,44 +10,44 @@ import (
 
 // This file has what the work log says about one play of a scenario. It does no I/O.
 
-// unshownError is why an attempt is no evidence for a pass.
-type unshownError struct {
-	why       string
-	isBadLuck bool // another attempt may do better
-	isUnfit   bool // the scenario does not apply to the program
+// nothingShownError is why an attempt is no evidence for a pass.
+type nothingShownError struct {
+	why             string
+	isBadLuck       bool // another attempt may do better
+	isNotApplicable bool // the scenario does not apply to the program
 }
 
-func (e *unshownError) Error() string { return e.why }
+func (e *nothingShownError) Error() string { return e.why }
 
-func unshown(format string, args ...any) error {
-	return &unshownError{why: fmt.Sprintf(format, args...)}
+func nothingShown(format string, args ...any) error {
+	return &nothingShownError{why: fmt.Sprintf(format, args...)}
 }
 
-func missed(format string, args ...any) error {
-	return &unshownError{why: fmt.Sprintf(format, args...), isBadLuck: true}
+func missedByChance(format string, args ...any) error {
+	return &nothingShownError{why: fmt.Sprintf(format, args...), isBadLuck: true}
 }
 
-func unfit(format string, args ...any) error {
-	return &unshownError{why: fmt.Sprintf(format, args...), isUnfit: true}
+func notApplicable(format string, args ...any) error {
+	return &nothingShownError{why: fmt.Sprintf(format, args...), isNotApplicable: true}
 }
 
 // attempt is what one play of a scenario has seen.
 type attempt struct {
-	ttl   time.Duration
-	fault Kind
-	first worklog.Hold   // the hold at which the fault is aimed
-	holds []worklog.Hold // all of that lock that count
-	began time.Duration  // of the fault; 0 before it
-	ended time.Duration  // of the fault; 0 while it is on
+	ttl    time.Duration
+	fault  Kind
+	target worklog.Hold   // the hold at which the fault is aimed
+	holds  []worklog.Hold // all of that lock that count
+	began  time.Duration  // of the fault; 0 before it
+	ended  time.Duration  // of the fault; 0 while it is on
 
 	paused, resumed time.Duration // the holder, for a fault within its lease; else 0
 }
 
 // update takes in the holds of the log.
 func (a *attempt) update(all []worklog.Hold) {
-	a.holds = slices.DeleteFunc(all, func(h worklog.Hold) bool { return h.Lock != a.first.Lock || !h.Counts() })
-	if i := slices.IndexFunc(a.holds, func(h worklog.Hold) bool { return h.ID == a.first.ID }); i >= 0 {
-		a.first = a.holds[i]
+	a.holds = slices.DeleteFunc(all, func(h worklog.Hold) bool { return h.Lock != a.target.Lock || !h.Counts() })
+	if i := slices.IndexFunc(a.holds, func(h worklog.Hold) bool { return h.ID == a.target.ID }); i >= 0 {
+		a.target = a.holds[i]
 	}
 }
 
@@ -58,12 +58,12 @@ func (a *attempt) next() (worklog.Hold, bool) {
 
 // rival is like next, for the holds of other clients.
 func (a *attempt) rival() (worklog.Hold, bool) {
-	return a.later(func(h worklog.Hold) bool { return h.Client != a.first.Client })
+	return a.later(func(h worklog.Hold) bool { return h.Client != a.target.Client })
 }
 
 func (a *attempt) later(matches func(worklog.Hold) bool) (worklog.Hold, bool) {
 	for _, h := range a.holds {
-		if h.First > a.first.First && matches(h) {
+		if h.First > a.target.First && matches(h) {
 			return h, true
 		}
 	}
@@ -84,18 +84,18 @@ func (a *attempt) hasRival() bool {
 // If it has begun another hold, it has released this one, even if its key looks the same.
 func (a *attempt) stoodStill(lines int) bool {
 	next, _ := a.next()
-	return a.first.Lines <= lines+1 && next.Client != a.first.Client
+	return a.target.Lines <= lines+1 && next.Client != a.target.Client
 }
 
 // hasPassed reports whether two clients have held the lock.
 func (a *attempt) hasPassed() bool {
-	return slices.ContainsFunc(a.holds, func(h worklog.Hold) bool { return h.Client != a.first.Client })
+	return slices.ContainsFunc(a.holds, func(h worklog.Hold) bool { return h.Client != a.target.Client })
 }
 
 // longest is the longest time that the lines of a hold prove, apart from a hold that was paused.
 func (a *attempt) longest() (length time.Duration) {
 	for _, h := range a.holds {
-		if a.fault != PauseClient || h.ID != a.first.ID {
+		if a.fault != PauseClient || h.ID != a.target.ID {
 			length = max(length, h.Proven-h.First)
 		}
 	}
@@ -111,8 +111,8 @@ func (a *attempt) checkLongHold() error {
 	if a.hasLongHold() {
 		return nil
 	}
-	return unshown("the fault missed the hold, since no hold of %q logged for longer than %.2f s; hold the lock for $CHAOS_HOLD seconds, "+
-		"or for more than half the TTL if you do not renew it, and write an unbuffered line at each step", a.first.Lock, a.longest().Seconds())
+	return nothingShown("the fault missed the hold, since no hold of %q logged for longer than %.2f s; hold the lock for $CHAOS_HOLD seconds, "+
+		"or for more than half the TTL if you do not renew it, and write an unbuffered line at each step", a.target.Lock, a.longest().Seconds())
 }
 
 // checkLoss returns an error unless a rival came within a TTL and a retry of a fault that keeps the holder from
@@ -122,7 +122,7 @@ func (a *attempt) checkLoss() error {
 	if rival, came := a.rival(); came && rival.First <= a.began+due {
 		return nil
 	}
-	return missed("the holder did not lose its lock in time; ask for a TTL of $CHAOS_TTL seconds, and retry a refused lock several times within it")
+	return missedByChance("the holder did not lose its lock in time; ask for a TTL of $CHAOS_TTL seconds, and retry a refused lock several times within it")
 }
 
 // isComplete reports whether the holder and a rival have had the time to write beside each other.
@@ -135,7 +135,7 @@ func (a *attempt) isComplete(now time.Duration) bool {
 }
 
 // isEndless reports whether the holder holds the lock much longer than it was asked to.
-func (a *attempt) isEndless() bool { return a.first.Last-a.first.First > a.ttl*5/2 }
+func (a *attempt) isEndless() bool { return a.target.Last-a.target.First > a.ttl*5/2 }
 
 // keepsTheLock reports whether the holder leaves its rival no turn.
 func (a *attempt) keepsTheLock() bool {
@@ -149,7 +149,7 @@ func (a *attempt) keepsTheLock() bool {
 func (a *attempt) ignoresSignal() bool {
 	isPaused := a.fault == PauseClient && a.ended == 0
 	isDown := isPaused || a.fault == KillClient
-	hasWorkedOn := a.first.Proven > a.began+a.ttl*5/4
+	hasWorkedOn := a.target.Proven > a.began+a.ttl*5/4
 	return isDown && hasWorkedOn && !a.hasRival()
 }
 
@@ -158,9 +158,9 @@ func (a *attempt) ignoresSignal() bool {
 func (a *attempt) withoutHolder() (gap time.Duration, known bool) {
 	next, known := a.next()
 	if !known {
-		return 0, slices.ContainsFunc(a.holds, func(h worklog.Hold) bool { return h.ID != a.first.ID && h.Last >= a.first.First })
+		return 0, slices.ContainsFunc(a.holds, func(h worklog.Hold) bool { return h.ID != a.target.ID && h.Last >= a.target.First })
 	}
-	end := a.first.Proven
+	end := a.target.Proven
 	if hasGivenUp := a.resumed != 0 && end < a.resumed+a.ttl/10; hasGivenUp && next.First > a.resumed {
 		end = min(end, a.paused) // whether it logs some more steps before it notices is chance
 	}

@@ -18,12 +18,12 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// TestAttackBeyond breaks one assumption of the promise at a time, on majorities: a judge that acquits that would acquit
+// TestBeyondProfilesShowTwoHolders breaks one assumption of the promise at a time, on majorities: a judge that acquits that would acquit
 // anything. A random run shows two holders only by luck. So the profile's first fault strikes a lease that outlasts the
 // test, and the rival starts after the fault.
 //
 //gotest:campaign
-func TestAttackBeyond(t *testing.T) {
+func TestBeyondProfilesShowTwoHolders(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	for _, c := range []Config{
@@ -43,41 +43,41 @@ func TestAttackBeyond(t *testing.T) {
 			c.For = time.Hour
 			c.NodeTimeout = 2 * time.Second
 			out, err := withRun(t.Context(), c.withDefaults(), func(ctx context.Context, r *run) (Result, error) {
-				return strikeAHolder(ctx, t, r)
+				return injectWhileHeld(ctx, t, r)
 			})
 			require.NoError(t, err)
 			require.True(t, out.AsExpected(), "verdict %s: an assumption was broken, and the judge saw no two holders", out.Verdict)
 			require.Positive(t, out.Grants)
-			requireCondemned(t, out)
+			requireTwoHolders(t, out)
 		})
 	}
 }
 
-// strikeAHolder makes the first fault of the run's schedule while this process holds the lock. It then lets a client
+// injectWhileHeld makes the first fault of the run's schedule while this process holds the lock. It then lets a client
 // process acquire that lock, and judges both histories.
-func strikeAHolder(ctx context.Context, t *testing.T, r *run) (Result, error) {
+func injectWhileHeld(ctx context.Context, t *testing.T, r *run) (Result, error) {
 	if r.c.Profile == BeyondClock {
-		require.NoError(t, r.field.noClocks)
+		require.NoError(t, r.testbed.noClocks)
 	}
 	r.schedule = Schedule(r.c.Seed, r.c)[:1]
 	fault := &r.schedule[0]
 	var release func() judge.History
 	if fault.Kind == LaggingReplica {
-		calm(ctx, t, r)
-		end := r.begin(ctx, fault)
+		suspendFailovers(ctx, t, r)
+		end := r.beginFault(ctx, fault)
 		release = holdOnAllNodes(ctx, t, r)
 		promoteInGroups(ctx, t, r, fault)
 		end()
 	} else {
 		release = holdOnAllNodes(ctx, t, r)
-		r.strike(ctx, fault)
+		r.injectAndUndo(ctx, fault)
 	}
 	require.NoError(t, r.stopped(ctx))
 	require.Empty(t, r.done[0].Error)
 
 	require.NoError(t, r.startClients(ctx))
-	require.Eventually(t, func() bool { return r.fleet.grants() > 0 }, redisproc.Patience, 10*time.Millisecond, "no second holder")
-	rival, err := r.fleet.stopAll()
+	require.Eventually(t, func() bool { return r.clients.grants() > 0 }, redisproc.Patience, 10*time.Millisecond, "no second holder")
+	rival, err := r.clients.stopAll()
 	require.NoError(t, err)
 	h := judge.Merge(release(), rival)
 	return r.result(h, judge.Judge(h, judge.Options{TTL: r.c.TTL}), judge.Window{}, r.clock.now())
@@ -86,7 +86,7 @@ func strikeAHolder(ctx context.Context, t *testing.T, r *run) (Result, error) {
 // holdOnAllNodes acquires the run's lock, and records that as a client does. It returns once every node has the key,
 // since a request that arrived after the fault would write the key again.
 func holdOnAllNodes(ctx context.Context, t *testing.T, r *run) (release func() judge.History) {
-	o := r.fleet.order(0, 1)
+	o := r.clients.spec(0, 1)
 	l, err := o.locker(redlock.WithoutRenewal())
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
@@ -100,16 +100,16 @@ func holdOnAllNodes(ctx context.Context, t *testing.T, r *run) (release func() j
 	lease, err := l.Acquire(ctx, op.Name, redlock.WithWait(redisproc.Patience))
 	require.NoError(t, err)
 	op.End = r.clock.now()
-	held := w.got(&op, lease)
+	held := w.recordGrant(&op, lease)
 	lacksKey := func(m *member) bool {
 		var keys []string
 		_ = m.withMaster(ctx, func(c *redis.Client) (err error) {
-			keys, err = scan(ctx, c, m.tag+r.field.prefix+op.Name)
+			keys, err = scan(ctx, c, m.tag+r.testbed.prefix+op.Name)
 			return err
 		})
 		return len(keys) == 0
 	}
-	require.Eventually(t, func() bool { return !slices.ContainsFunc(r.field.members, lacksKey) }, redisproc.Patience, 10*time.Millisecond)
+	require.Eventually(t, func() bool { return !slices.ContainsFunc(r.testbed.members, lacksKey) }, redisproc.Patience, 10*time.Millisecond)
 	return func() judge.History {
 		w.release(held)
 		require.NoError(t, w.rec.close())
@@ -121,14 +121,14 @@ func holdOnAllNodes(ctx context.Context, t *testing.T, r *run) (release func() j
 	}
 }
 
-// calm keeps sentinels and Clusters from replacing a master before the test does.
-func calm(ctx context.Context, t *testing.T, r *run) {
-	if r.field.cluster != nil {
-		require.NoError(t, r.field.cluster.Calm(ctx))
+// suspendFailovers keeps sentinels and Clusters from replacing a master before the test does.
+func suspendFailovers(ctx context.Context, t *testing.T, r *run) {
+	if r.testbed.cluster != nil {
+		require.NoError(t, r.testbed.cluster.Calm(ctx))
 		return
 	}
-	for _, m := range r.field.members {
-		require.NoError(t, m.crew.(*group).Calm(ctx))
+	for _, m := range r.testbed.members {
+		require.NoError(t, m.replicaSet.(*group).Calm(ctx))
 	}
 }
 
@@ -136,18 +136,18 @@ func calm(ctx context.Context, t *testing.T, r *run) {
 // A Cluster's replica is promoted when the fault ends.
 func promoteInGroups(ctx context.Context, t *testing.T, r *run, f *Fault) {
 	for _, i := range f.Nodes {
-		if g, ok := r.field.members[i].crew.(*group); ok {
+		if g, ok := r.testbed.members[i].replicaSet.(*group); ok {
 			require.NoError(t, g.OrderFailover(ctx, 0))
 			require.Eventually(t, func() bool {
 				named, err := g.Named(ctx, 0)
-				return err == nil && named != g.away.Known()
+				return err == nil && named != g.faulty.Known()
 			}, redisproc.Patience, 10*time.Millisecond)
 		}
 	}
 }
 
-// requireCondemned requires that two holders broke the rules that they break, and that what is needed to see it was kept.
-func requireCondemned(t *testing.T, out Result) {
+// requireTwoHolders requires that two holders broke the rules that they break, and that what is needed to see it was kept.
+func requireTwoHolders(t *testing.T, out Result) {
 	t.Helper()
 	rules := make(map[string]int)
 	for _, v := range out.Violations {

@@ -15,11 +15,11 @@ import (
 // errLeft is a candidate that left although nobody wanted it to.
 var errLeft = errors.New("a candidate has left its election")
 
-// stand is a candidature, until it resigns by itself. An error is one that no fault
+// campaign is a candidature, until it resigns by itself. An error is one that no fault
 // explains.
-func (w *worker) stand(ctx context.Context) error {
+func (w *worker) campaign(ctx context.Context) error {
 	o := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(rand.IntN(w.o.Names))}
-	ask := func() {
+	beginAcquire := func() {
 		o.Outcome = ""
 		o.Token = ""
 		o.Until = 0
@@ -27,16 +27,16 @@ func (w *worker) stand(ctx context.Context) error {
 		o.Start = w.clock.now()
 		w.rec.begin(o)
 	}
-	var unsaid error // a term that ended without saying why
+	var unexplained error // a term that ended without saying why
 	resigned := false
 	e := election.New(w.locker, o.Name)
-	ask()
+	beginAcquire()
 	err := e.Run(ctx, func(ctx context.Context, _ election.Term) error {
 		lease, _ := redlock.FromContext(ctx)
 		o.End = w.clock.now()
-		h := w.got(&o, lease)
+		h := w.recordGrant(&o, lease)
 		w.lead(ctx, h)
-		end := w.letGo(h) // Run releases it
+		end := w.beginRelease(h) // Run releases it
 		end.Outcome = judge.Unknown
 		end.End = end.Start
 		w.rec.done(end)
@@ -45,9 +45,9 @@ func (w *worker) stand(ctx context.Context) error {
 			return election.ErrDone
 		}
 		if cause := context.Cause(ctx); !errors.Is(cause, redlock.ErrLost) && !errors.Is(cause, context.Canceled) {
-			unsaid = fmt.Errorf("%w: a term ended with %w", errLeft, cause)
+			unexplained = fmt.Errorf("%w: a term ended with %w", errLeft, cause)
 		}
-		ask()
+		beginAcquire()
 		return context.Cause(ctx)
 	})
 	if !resigned {
@@ -58,7 +58,7 @@ func (w *worker) stand(ctx context.Context) error {
 			return fmt.Errorf("%w: %w", errLeft, err)
 		}
 	}
-	return unsaid
+	return unexplained
 }
 
 // lead holds for a term: mostly a few TTLs, so that it is faults which end terms.

@@ -27,28 +27,28 @@ const (
 	withAcquireGap = "stall-acquire"
 )
 
-// chargeOnce leaves each bug in one row. A scenario that was asked for by name keeps what it has seen.
-func (t table) chargeOnce(isNamed func(scenario string) bool) {
-	var accused []*Row
+// reportEachBugOnce leaves each bug in one row. A scenario that was asked for by name keeps what it has seen.
+func (t table) reportEachBugOnce(isNamed func(scenario string) bool) {
+	var withBug []*Row
 	for i := range t {
 		if t[i].Cause == Bug && !isNamed(t[i].Name) {
-			accused = append(accused, &t[i])
+			withBug = append(withBug, &t[i])
 		}
 	}
 
-	for _, row := range accused {
+	for _, row := range withBug {
 		switch gap := t.named(withAcquireGap); {
-		case row.run.isRace && gap.hasProvokedBug(): // the sweep brings about every time what this row has met by chance
+		case row.run.isRace && gap.hasBugFromOwnFault(): // the sweep brings about every time what this row has met by chance
 			row.withdraw(gap)
 			row.Note = "two copies acquired the lock at once, which the bug of " + gap.Name + " explains; mend that first"
-		case row.run.isUnprovoked:
-			t.rehome(row)
+		case row.run.isBeforeFault:
+			t.moveToSimplerScenario(row)
 		}
 	}
 
 	// All origins are found before a row changes, since an origin may itself repeat another.
 	origins := make(map[*Row]*Row)
-	for _, row := range accused {
+	for _, row := range withBug {
 		origins[row] = t.originOf(row)
 	}
 	for row, origin := range origins {
@@ -68,33 +68,33 @@ func (t table) named(name string) *Row {
 	return nil
 }
 
-// hasProvokedBug reports whether the row's own fault has shown a bug. The row may be nil.
-func (row *Row) hasProvokedBug() bool {
+// hasBugFromOwnFault reports whether the row's own fault has shown a bug. The row may be nil.
+func (row *Row) hasBugFromOwnFault() bool {
 	if row == nil || row.Cause != Bug {
 		return false
 	}
-	return !row.run.isRace && !row.run.isUnprovoked
+	return !row.run.isRace && !row.run.isBeforeFault
 }
 
-// rehome hands a violation that came before the row's fault to the scenario that has only what had happened by then.
-func (t table) rehome(row *Row) {
-	home := t.named(withoutFault)
+// moveToSimplerScenario hands a violation that came before the row's fault to the scenario that has only what had happened by then.
+func (t table) moveToSimplerScenario(row *Row) {
+	simpler := t.named(withoutFault)
 	if row.run.hadCrashBy(row.Violations[0]) {
-		home = t.named(withCrash)
+		simpler = t.named(withCrash)
 	}
-	if home == nil || home == row {
+	if simpler == nil || simpler == row {
 		return
 	}
 
-	if home.Verdict != Violated { // a race that its own play has not met
-		home.run = row.run
-		home.run.Scenario = home.Name
-		home.run.Reason = fmt.Sprintf("seen in a play of %s, before its fault", row.Name)
-		home.copyResult()
-		home.Counts = true
-		home.SameAs = ""
+	if simpler.Verdict != Violated { // a race that its own play has not met
+		simpler.run = row.run
+		simpler.run.Scenario = simpler.Name
+		simpler.run.Reason = fmt.Sprintf("seen in a play of %s, before its fault", row.Name)
+		simpler.copyResult()
+		simpler.Counts = true
+		simpler.SameAs = ""
 	}
-	row.withdraw(home)
+	row.withdraw(simpler)
 }
 
 // hadCrashBy reports whether a copy was killed before a violation.
@@ -120,8 +120,8 @@ func (t table) originOf(row *Row) *Row {
 		}
 		// A bug that a pause anywhere shows would have shown at the operation's first request, too.
 		// That does not hold for an acquire, before which a copy has no lease to lose.
-		isOfOwn := row.needsGap && row.scenario.part.operation != sweep.Acquire
-		if origin.symptom() == row.symptom() && !isOfOwn {
+		isSeparateBug := row.passedEarlierRequest && row.scenario.part.operation != sweep.Acquire
+		if origin.symptom() == row.symptom() && !isSeparateBug {
 			return origin
 		}
 	}

@@ -21,15 +21,15 @@ func failedIn(failures string) table {
 		case judge.RuleTwice, judge.RuleNeverFree:
 			row.run.Violations[0].Rule = how
 		case "before its fault":
-			row.run.isUnprovoked = true
+			row.run.isBeforeFault = true
 		case "after a crash":
-			row.run.isUnprovoked = true
+			row.run.isBeforeFault = true
 			row.run.Faults = []FaultRecord{{Kind: KillClient}}
 		case "by a race":
 			row.run.isRace = true
-			row.run.isUnprovoked = true
+			row.run.isBeforeFault = true
 		case "in a gap":
-			row.needsGap = true
+			row.passedEarlierRequest = true
 		case "by a lost key":
 			row.run.cause = PlainLock
 		}
@@ -38,7 +38,7 @@ func failedIn(failures string) table {
 	return rows
 }
 
-func TestABugIsChargedToTheSimplestScenario(t *testing.T) {
+func TestABugIsReportedInTheSimplestScenario(t *testing.T) {
 	for failures, want := range map[string]string{
 		"long-work before its fault, restart by a lost key, restart-aof": "long-work: bug; restart: plain lock; restart-aof: nothing shown long-work",
 		"long-work, crash-acquire never free":                            "long-work: bug; crash-acquire: bug",
@@ -55,7 +55,7 @@ func TestABugIsChargedToTheSimplestScenario(t *testing.T) {
 		"long-work, lost-reply":                                          "long-work: bug; lost-reply: bug", // which is named
 	} {
 		rows := failedIn(failures)
-		rows.chargeOnce(func(name string) bool { return name == "lost-reply" })
+		rows.reportEachBugOnce(func(name string) bool { return name == "lost-reply" })
 
 		var got []string
 		for _, row := range rows {

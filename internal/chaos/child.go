@@ -21,11 +21,11 @@ import (
 // its standard input, since addresses may bear passwords.
 const childEnv = "REDLOCK_ATTACK_CHILD"
 
-// order is what a client process is told.
-type order struct {
+// clientSpec is what a client process is told.
+type clientSpec struct {
 	Client    string        `json:"client"`
 	File      string        `json:"file"` // where the history or the work log goes
-	Nodes     []doorway     `json:"nodes"`
+	Nodes     []route       `json:"nodes"`
 	Settings  settings      `json:"settings"`
 	Names     int           `json:"names"`
 	Workers   int           `json:"workers"`
@@ -36,10 +36,10 @@ type order struct {
 }
 
 // validity is how long a holder trusts one renewal.
-func (o *order) validity() time.Duration { return min(o.Settings.TTL, o.Settings.MaxTTL) }
+func (o *clientSpec) validity() time.Duration { return min(o.Settings.TTL, o.Settings.MaxTTL) }
 
 // locker returns the client's Locker, which dials each server through its proxy.
-func (o *order) locker(more ...redlock.Option) (*redlock.Locker, error) {
+func (o *clientSpec) locker(more ...redlock.Option) (*redlock.Locker, error) {
 	var all []redlock.Node
 	for _, d := range o.Nodes {
 		nodes, err := d.nodes()
@@ -76,7 +76,7 @@ func ChildMain() bool {
 // childMain locks and releases until its input ends, which it also does when
 // the parent dies. On out it says how many grants there were, from time to time.
 func childMain(in io.Reader, out io.Writer) error {
-	var o order
+	var o clientSpec
 	if err := json.NewDecoder(in).Decode(&o); err != nil {
 		return err
 	}
@@ -103,7 +103,7 @@ func childMain(in io.Reader, out io.Writer) error {
 
 // client is a client process at work.
 type client struct {
-	o      *order
+	o      *clientSpec
 	clock  clock
 	rec    *recorder
 	locker *redlock.Locker
@@ -129,13 +129,13 @@ func (c *client) run(ctx context.Context, cancel context.CancelCauseFunc, out io
 	if err != nil {
 		return err
 	}
-	var working, telling sync.WaitGroup
+	var working, reporting sync.WaitGroup
 	for i := range c.o.Workers {
 		w := &worker{client: c, name: fmt.Sprintf("%s/w%d", c.o.Client, i+1)}
 		working.Go(func() {
-			act := w.once
+			act := w.lockOnce
 			if c.o.Elections {
-				act = w.stand
+				act = w.campaign
 			}
 			for ctx.Err() == nil {
 				if err := act(ctx); err != nil {
@@ -145,7 +145,7 @@ func (c *client) run(ctx context.Context, cancel context.CancelCauseFunc, out io
 		})
 	}
 	quit := make(chan struct{})
-	telling.Go(func() {
+	reporting.Go(func() {
 		tick := time.NewTicker(200 * time.Millisecond)
 		defer tick.Stop()
 		for {
@@ -160,7 +160,7 @@ func (c *client) run(ctx context.Context, cancel context.CancelCauseFunc, out io
 	})
 	working.Wait()
 	close(quit)
-	telling.Wait()
+	reporting.Wait()
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {
 		return errors.Join(err, c.locker.Close())
 	}
@@ -189,15 +189,15 @@ func (c *client) renewed(e redlock.RenewEvent) {
 		h := c.open[name]
 		c.mu.Unlock()
 		if h != nil && !e.Until.After(h.lease.Until()) {
-			c.extended(h, e.Until)
+			c.recordExtend(h, e.Until)
 		}
 	}
 }
 
-// extended writes down a validity, once. It was confirmed by a round that began
+// recordExtend writes down a validity, once. It was confirmed by a round that began
 // a TTL less the drift before it, however late this is: that is exact, where
 // what the event says of its time depends on when it is called.
-func (c *client) extended(h *holding, until time.Time) {
+func (c *client) recordExtend(h *holding, until time.Time) {
 	o := h.op
 	o.Kind = judge.Extend
 	o.Outcome = judge.OK
@@ -222,9 +222,9 @@ type worker struct {
 	name string
 }
 
-// once is one acquisition and what follows. An error is one that no fault
+// lockOnce is one acquisition and what follows. An error is one that no fault
 // explains.
-func (w *worker) once(ctx context.Context) error {
+func (w *worker) lockOnce(ctx context.Context) error {
 	i := rand.IntN(w.o.Names)
 	var opts []redlock.LockOption
 	if fenced(i) {
@@ -243,16 +243,16 @@ func (w *worker) once(ctx context.Context) error {
 		_ = sleep(ctx, time.Duration(rand.IntN(20))*time.Millisecond) // it may have failed at once
 		return nil
 	}
-	h := w.got(&o, lease)
+	h := w.recordGrant(&o, lease)
 	w.hold(ctx, h)
 	w.release(h)
 	return nil
 }
 
-// got writes down what an acquisition got.
-func (w *worker) got(o *judge.Op, lease *redlock.Lease) *holding {
+// recordGrant writes down what an acquisition got.
+func (w *worker) recordGrant(o *judge.Op, lease *redlock.Lease) *holding {
 	o.Outcome = judge.OK
-	o.Token = w.granted(o.Name, lease.Token())
+	o.Token = w.historyToken(o.Name, lease.Token())
 	o.Until = w.clock.of(lease.Until())
 	o.Fence = uint64(lease.Fence())
 	w.rec.done(*o)
@@ -266,9 +266,9 @@ func (w *worker) got(o *judge.Op, lease *redlock.Lease) *holding {
 	return h
 }
 
-// granted is what the history calls the token of a new lease. A lease that is handed
+// historyToken is what the history calls the token of a new lease. A lease that is handed
 // over inside a process keeps the token of the one before.
-func (c *client) granted(name, token string) string {
+func (c *client) historyToken(name, token string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if was := c.last[name]; was.token == token {
@@ -279,9 +279,9 @@ func (c *client) granted(name, token string) string {
 	return token
 }
 
-// length of a hold: mostly short, so that there are many, and sometimes longer
+// holdLength of a hold: mostly short, so that there are many, and sometimes longer
 // than the TTL, so that renewals have to carry the lease.
-func (w *worker) length() time.Duration {
+func (w *worker) holdLength() time.Duration {
 	if w.o.Long {
 		return w.o.validity()/2 + time.Duration(rand.Int64N(int64(w.o.validity())))
 	}
@@ -293,9 +293,9 @@ func (w *worker) length() time.Duration {
 
 // hold relies on a lease, and looks at random moments whether it may still.
 func (w *worker) hold(ctx context.Context, h *holding) {
-	end := time.NewTimer(w.length())
+	end := time.NewTimer(w.holdLength())
 	defer end.Stop()
-	for w.look(h) {
+	for w.checkLease(h) {
 		next := time.NewTimer(time.Duration(rand.Int64N(int64(w.o.validity() / 4))))
 		select {
 		case <-next.C:
@@ -308,7 +308,7 @@ func (w *worker) hold(ctx context.Context, h *holding) {
 			o.End = o.Start
 			w.rec.done(o)
 		case <-end.C:
-			_ = w.look(h)
+			_ = w.checkLease(h)
 		case <-ctx.Done():
 		}
 		next.Stop()
@@ -316,8 +316,8 @@ func (w *worker) hold(ctx context.Context, h *holding) {
 	}
 }
 
-// look asks the lease whether it is alive, and writes that down.
-func (w *worker) look(h *holding) bool {
+// checkLease asks the lease whether it is alive, and writes that down.
+func (w *worker) checkLease(h *holding) bool {
 	o := h.op
 	o.Kind = judge.Check
 	o.Outcome = judge.OK
@@ -326,15 +326,15 @@ func (w *worker) look(h *holding) bool {
 		o.Outcome = judge.Failed
 	}
 	o.End = w.clock.now()
-	w.extended(h, h.lease.Until()) // before the look that relied on it
+	w.recordExtend(h, h.lease.Until()) // before the look that relied on it
 	w.rec.done(o)
 	return o.Outcome == judge.OK
 }
 
-// letGo begins a release: from its start on the lease is not relied on. The Locker renews it until
+// beginRelease begins a release: from its start on the lease is not relied on. The Locker renews it until
 // Release is called, and the judge would take that for trust, so no later renewal is written down.
-func (w *worker) letGo(h *holding) judge.Op {
-	w.extended(h, h.lease.Until())
+func (w *worker) beginRelease(h *holding) judge.Op {
+	w.recordExtend(h, h.lease.Until())
 	h.mu.Lock()
 	h.released = true
 	h.mu.Unlock()
@@ -346,7 +346,7 @@ func (w *worker) letGo(h *holding) judge.Op {
 
 // release ends a hold. The start is noted first, whatever becomes of the call.
 func (w *worker) release(h *holding) {
-	o := w.letGo(h)
+	o := w.beginRelease(h)
 	w.rec.begin(o)
 	err := h.lease.Release(context.Background())
 	o.End = w.clock.now()

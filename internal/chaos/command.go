@@ -21,10 +21,10 @@ import (
 var ErrNoMinority = errors.New("--allow-node-faults harms only a minority of your nodes, so it needs three of them, or three votes on three masters of a Cluster; " +
 	"leave it out, or start such a deployment with --self-hosted")
 
-// command has the user's command do something to node i. Where and what is in
+// runNodeCommand has the user's command do something to node i. Where and what is in
 // its environment, not in its text: nothing there has to be quoted.
-func (r *run) command(ctx context.Context, i int, action string) error {
-	m := r.field.members[i]
+func (r *run) runNodeCommand(ctx context.Context, i int, action string) error {
+	m := r.testbed.members[i]
 	host, port, _ := net.SplitHostPort(m.opt.Addr)
 	last := new(tail)
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", r.c.NodeCommand)
@@ -34,17 +34,17 @@ func (r *run) command(ctx context.Context, i int, action string) error {
 	cmd.Stderr = last
 	cmd.WaitDelay = 100 * time.Millisecond // a server that it starts may keep the output open
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return fmt.Errorf("the command for node faults, REDLOCK_ACTION=%s REDLOCK_NODE=%s: %w: %s", action, m.name, err, last.end(r.field.secrets))
+		return fmt.Errorf("the command for node faults, REDLOCK_ACTION=%s REDLOCK_NODE=%s: %w: %s", action, m.name, err, last.end(r.testbed.secrets))
 	}
 	return nil
 }
 
-// takingEffect is how long the action of a command may take after the command has ended, as a graceful stop does.
-const takingEffect = 10 * time.Second
+// effectTimeout is how long the action of a command may take after the command has ended, as a graceful stop does.
+const effectTimeout = 10 * time.Second
 
 // harm kills or stops the master of node i. A command that succeeds and leaves the same server answering has failed.
 func (r *run) harm(ctx context.Context, i int, action string) error {
-	m := r.field.members[i]
+	m := r.testbed.members[i]
 	master, err := m.master(ctx)
 	m.opt = master
 	if err != nil {
@@ -56,13 +56,13 @@ func (r *run) harm(ctx context.Context, i int, action string) error {
 	finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
-		_ = sleep(finishing, undoing)
+		_ = sleep(finishing, undoTimeout)
 		cancel()
 	})()
-	if err := r.command(finishing, i, action); err != nil {
+	if err := r.runNodeCommand(finishing, i, action); err != nil {
 		return err
 	}
-	for end := r.clock.now() + takingEffect; before != "" && r.runID(finishing, master) == before; {
+	for end := r.clock.now() + effectTimeout; before != "" && r.runID(finishing, master) == before; {
 		if r.clock.now() > end || sleep(finishing, 50*time.Millisecond) != nil {
 			return fmt.Errorf("the command for node faults succeeded for REDLOCK_ACTION=%s, but the same server still answers at %s", action, master.Addr)
 		}
@@ -83,27 +83,27 @@ func (r *run) runID(ctx context.Context, at *redis.Options) (id string) {
 // restore undoes harm by the action "start" or "cont", and waits until the server answers. A command may know "stop" as
 // a shutdown, as docker does. So if "cont" fails, "start" is tried before the run ends, provided that the user has allowed it.
 func (r *run) restore(ctx context.Context, i int, action string) error {
-	harmed := r.field.members[i].opt
+	harmed := r.testbed.members[i].opt
 	if harmed == nil {
 		return nil // its master was not found, so it was not harmed
 	}
 	trying := ctx
 	cancel := func() {}
-	if action == "cont" && r.c.commanded("kill") {
-		trying, cancel = context.WithTimeout(ctx, takingEffect) // leaves time for "start"
+	if action == "cont" && r.c.allowsAction("kill") {
+		trying, cancel = context.WithTimeout(ctx, effectTimeout) // leaves time for "start"
 	}
 	defer cancel()
-	err := persist(trying, func() error { return r.command(ctx, i, action) })
+	err := retry(trying, func() error { return r.runNodeCommand(ctx, i, action) })
 	switch {
 	case err == nil:
 		ping := func(c *redis.Client) error { return c.Ping(ctx).Err() }
-		err = persist(ctx, func() error { return with(harmed, ping) })
+		err = retry(ctx, func() error { return withClient(harmed, ping) })
 		if err == nil {
 			return nil
 		}
 		err = fmt.Errorf("the command for node faults succeeded for REDLOCK_ACTION=%s, but %s does not answer: %w", action, harmed.Addr, err)
-	case action == "cont" && r.c.commanded("kill"):
-		if startErr := r.command(ctx, i, "start"); startErr == nil {
+	case action == "cont" && r.c.allowsAction("kill"):
+		if startErr := r.runNodeCommand(ctx, i, "start"); startErr == nil {
 			return fmt.Errorf("%w; the node was started with REDLOCK_ACTION=start instead; if the command knows only kill and start, add --node-faults kill", err)
 		}
 	}
@@ -131,9 +131,9 @@ func (f *testbed) awaitRecovery(ctx context.Context) {
 		if now.OK {
 			return false
 		}
-		return now.RoundTrip == 0 || !slices.Contains(f.unwell, now.Node)
+		return now.RoundTrip == 0 || !slices.Contains(f.unhealthy, now.Node)
 	}
-	for sleep(ctx, settle) == nil && slices.ContainsFunc(f.locker.Check(ctx), isBehind) {
+	for sleep(ctx, reconnectTime) == nil && slices.ContainsFunc(f.locker.Check(ctx), isBehind) {
 		continue
 	}
 }

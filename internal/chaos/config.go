@@ -90,7 +90,7 @@ func (c Config) withDefaults() Config {
 	case c.TTL != 0:
 	case c.scenario != nil:
 		c.TTL = 10 * time.Second
-	case c.lingers():
+	case c.holdsWithoutRenewal():
 		c.TTL = 4 * time.Second
 	default:
 		c.TTL = time.Second
@@ -101,7 +101,7 @@ func (c Config) withDefaults() Config {
 	case c.Profile != Assume: // whose faults are what it is about
 		c.Quiet = c.For / 10
 	default:
-		c.Quiet = c.bound().All + 500*time.Millisecond
+		c.Quiet = c.progressBound().All + 500*time.Millisecond
 		if c.Quiet > c.For/2 {
 			c.Quiet = c.For / 4
 		}
@@ -116,7 +116,7 @@ func (c Config) check() error {
 		return errors.New("chaos: set either self-hosted servers or URLs")
 	case c.size() > MaxNodes:
 		return fmt.Errorf("chaos: %d nodes are more than %d", c.size(), MaxNodes)
-	case c.NodeCommand != "" && c.own():
+	case c.NodeCommand != "" && c.isSelfHosted():
 		return errors.New("chaos: a command for node faults needs URLs; self-hosted servers get all faults without one")
 	case min(c.Clients, c.Workers, c.Names) < 1 || c.validity() < 100*time.Millisecond:
 		return errors.New("chaos: a run needs at least one client, worker and lock, and a TTL of 100ms")
@@ -126,10 +126,10 @@ func (c Config) check() error {
 	return errors.Join(c.checkDeployment(), c.checkProfile(), c.CheckCacheMode(), c.CheckFaults(), c.CheckScenarios())
 }
 
-// lingers says whether clients hold for about a TTL, and do not renew. They take their
+// holdsWithoutRenewal says whether clients hold for about a TTL, and do not renew. They take their
 // time to find a master that was promoted. For two holders to be seen, the first has to
 // hold still then, and not to have brought its key there.
-func (c Config) lingers() bool { return c.replicated() && c.Profile == BeyondForget }
+func (c Config) holdsWithoutRenewal() bool { return c.replicated() && c.Profile == BeyondForget }
 
 // scenarioName is the name of the run's scenario, or "" under random faults.
 func (c Config) scenarioName() string {
@@ -139,18 +139,18 @@ func (c Config) scenarioName() string {
 	return c.scenario.name
 }
 
-// logs reports whether the clients write a work log, and not a history.
-func (c Config) logs() bool { return c.Program != nil || c.scenario != nil }
+// usesWorkLog reports whether the clients write a work log, and not a history.
+func (c Config) usesWorkLog() bool { return c.Program != nil || c.scenario != nil }
 
-// own says whether the servers are ours to break.
-func (c Config) own() bool { return c.Nodes > 0 }
+// isSelfHosted says whether the servers are ours to break.
+func (c Config) isSelfHosted() bool { return c.Nodes > 0 }
 
 // size is how many members the testbed has: N, except that a user's Cluster has one for each shard.
 func (c Config) size() int { return cmp.Or(c.members, c.Nodes, len(c.URLs)) }
 
 // has reports whether some node, self-hosted or the user's, is of one of the deployments.
 func (c Config) has(some ...Deployment) bool {
-	if c.own() {
+	if c.isSelfHosted() {
 		return slices.Contains(some, c.Deployment)
 	}
 	return slices.ContainsFunc(c.URLs, func(url string) bool { return slices.Contains(some, Deployment(config.Kind(url))) })
@@ -179,12 +179,12 @@ func (c Config) quarantine() time.Duration {
 	return seal.Quarantine(c.MaxTTL)
 }
 
-// bound is how long a name may take to be granted once all faults are over:
+// progressBound is how long a name may take to be granted once all faults are over:
 // every node may have begun its quarantine just then.
-func (c Config) bound() judge.Bound {
+func (c Config) progressBound() judge.Bound {
 	const slack = 2 * time.Second
 	all := c.TTL + c.quarantine() + slack
-	if c.can(servers) {
+	if c.can(needsPlainServers) {
 		all += node.DeposedFor // a master may have been a replica
 	}
 	return judge.Bound{All: all, Slack: slack}

@@ -26,10 +26,10 @@ func (c Config) replicated() bool {
 	return c.Deployment == Sentinel || c.Deployment == Cluster || c.Deployment == Endpoint
 }
 
-// crew is the servers of a self-hosted vote that is more than one master.
-type crew interface {
-	operator
-	hit(ctx context.Context, f *Fault) error
+// replicaSet is the servers of a self-hosted vote that is more than one master.
+type replicaSet interface {
+	maintainer
+	apply(ctx context.Context, f *Fault) error
 	// undo ends a fault, and waits until the servers are whole again and agree on
 	// who is master.
 	undo(ctx context.Context, f *Fault) error
@@ -49,11 +49,11 @@ func (c Config) sideOf(client int) int {
 	return client % 2
 }
 
-// ways are the proxies of a member, for each side by the address that clients know.
-type ways [sides]map[string]*faultproxy.Proxy
+// proxySet are the proxies of a member, for each side by the address that clients know.
+type proxySet [sides]map[string]*faultproxy.Proxy
 
 // open puts a proxy before a server on each side. Clients may know the server by another address than its own.
-func (w *ways) open(known, addr string) error {
+func (w *proxySet) open(known, addr string) error {
 	for side := range w {
 		if w[side][known] != nil {
 			continue
@@ -71,20 +71,20 @@ func (w *ways) open(known, addr string) error {
 }
 
 // each calls do for the proxies of all sides.
-func (w *ways) each(do func(*faultproxy.Proxy)) {
+func (w *proxySet) each(do func(*faultproxy.Proxy)) {
 	for side := range w {
 		w.onSide(side, do)
 	}
 }
 
-func (w *ways) onSide(side int, do func(*faultproxy.Proxy)) {
+func (w *proxySet) onSide(side int, do func(*faultproxy.Proxy)) {
 	for _, p := range w[side] {
 		do(p)
 	}
 }
 
 // isUsed reports whether some client has ever connected through one of the proxies.
-func (w *ways) isUsed() bool {
+func (w *proxySet) isUsed() bool {
 	used := false
 	w.each(func(p *faultproxy.Proxy) { used = used || p.Stats().Accepted > 0 })
 	return used

@@ -36,5 +36,5 @@ func (g *group) openEndpoint() (string, error) {
 		following.Wait()
 		address.Close()
 	}
-	return address.Addr(), g.ways.open(address.Addr(), address.Addr())
+	return address.Addr(), g.proxies.open(address.Addr(), address.Addr())
 }

@@ -40,7 +40,7 @@ func (f *testbed) makeCaches(ctx context.Context) error {
 // one write, so the server has its memory back before it serves a client: no write is refused, and no key is restored
 // before it was seen to be gone.
 func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
-	if r.field.theirs {
+	if r.testbed.hasUserNodes {
 		return errors.New("only self-hosted servers are made to evict") // on a user's server it would empty the cache
 	}
 	policy := cachePolicy
@@ -93,13 +93,13 @@ func (r *run) noteEviction(before, after []string, stats string) {
 var (
 	// voteTag matches the hash tag by which the keys of a lock's votes differ on a Cluster.
 	voteTag = regexp.MustCompile(`^\{b[^}]*\}`)
-	// ownKey matches the keys that redlock stores beside its locks.
-	ownKey = regexp.MustCompile(`^redlock:(.|seal|quarantine):`)
+	// internalKey matches the keys that redlock stores beside its locks.
+	internalKey = regexp.MustCompile(`^redlock:(.|seal|quarantine):`)
 )
 
-// missed returns why the eviction shows nothing about a lock, or "". No server may have kept the key, since a quorum can
+// whyNothingShown returns why the eviction shows nothing about a lock, or "". No server may have kept the key, since a quorum can
 // do without the others.
-func (e eviction) missed(lock string) string {
+func (e eviction) whyNothingShown(lock string) string {
 	keys := namesOfLock(lock, e.before)
 	if slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(e.gone, key) && !slices.Contains(e.kept, key) }) {
 		return ""

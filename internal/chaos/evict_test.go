@@ -29,12 +29,12 @@ func TestOnlyTheEvictionOfTheLocksKeyIsEvidence(t *testing.T) {
 	} {
 		r := new(run)
 		r.noteEviction(strings.Fields(c.before), strings.Fields(c.after), "# Stats\r\nevicted_keys:"+c.evicted+"\r\n")
-		require.Equal(t, c.shows, r.eviction.missed("job") == "", name)
+		require.Equal(t, c.shows, r.eviction.whyNothingShown("job") == "", name)
 	}
 	r := new(run)
 	r.noteEviction([]string{"{b1}job"}, nil, "evicted_keys:1")
 	r.noteEviction([]string{"{b2}job"}, []string{"{b2}job"}, "evicted_keys:1")
-	require.NotEmpty(t, r.eviction.missed("job"), "one server has kept it")
+	require.NotEmpty(t, r.eviction.whyNothingShown("job"), "one server has kept it")
 }
 
 func TestAnEvictionIsRealAndLeavesTheSettings(t *testing.T) {
@@ -46,9 +46,9 @@ func TestAnEvictionIsRealAndLeavesTheSettings(t *testing.T) {
 	settings := admin.ConfigGet(t.Context(), "maxmemory").Val()
 	left := func() []string { return admin.Keys(t.Context(), "*").Val() }
 
-	require.Error(t, (&run{field: &testbed{theirs: true}}).evict(t.Context(), EvictAllKeys, m))
+	require.Error(t, (&run{testbed: &testbed{hasUserNodes: true}}).evict(t.Context(), EvictAllKeys, m))
 	require.Len(t, left(), 2, "the server is a user's")
-	r := &run{field: new(testbed)}
+	r := &run{testbed: new(testbed)}
 	require.NoError(t, r.evict(t.Context(), EvictVolatile, m))
 	require.Equal(t, []string{"ledger"}, left())
 	require.NoError(t, r.evict(t.Context(), EvictAllKeys, m))
@@ -58,7 +58,7 @@ func TestAnEvictionIsRealAndLeavesTheSettings(t *testing.T) {
 	require.Equal(t, "noeviction", admin.ConfigGet(t.Context(), "maxmemory-policy").Val()["maxmemory-policy"])
 }
 
-func TestTheirServersAreNeverMadeToEvict(t *testing.T) {
+func TestUserServersAreNeverMadeToEvict(t *testing.T) {
 	c := Config{URLs: []string{"a", "b", "c"}, NodeCommand: "true", CacheMode: true}
 	eviction := scenarios[slices.Index(ScenarioNames(), "eviction")]
 	require.Contains(t, eviction.lacking(c), "would evict your own keys")
@@ -77,7 +77,7 @@ func TestRandomFaultsEvictOnlyInCacheMode(t *testing.T) {
 
 func TestCacheModeIsCleanUnderEvictions(t *testing.T) {
 	all := []int{0, 1, 2}
-	out, err := stormOf(t, Config{Nodes: 3, CacheMode: true}, Fault{Kind: EvictVolatile, Nodes: all}, Fault{Kind: EvictAllKeys, Nodes: all[:1]})
+	out, err := runSchedule(t, Config{Nodes: 3, CacheMode: true}, Fault{Kind: EvictVolatile, Nodes: all}, Fault{Kind: EvictAllKeys, Nodes: all[:1]})
 	require.NoError(t, err)
 	require.Equal(t, Clean, out.Verdict, "the ledger is no leftover: %s %+v", out.Reason, out.Violations)
 	require.True(t, out.CacheMode)

@@ -18,9 +18,9 @@ import (
 type group struct {
 	*redisproc.Group
 	inner         map[string]*faultproxy.Proxy // by the address that a server is known by
-	ways          ways                         // to the servers and sentinels, or to the endpoint
+	proxies       proxySet                     // to the servers and sentinels, or to the endpoint
 	url           string
-	away          *redisproc.Server // whom a fault has hit
+	faulty        *redisproc.Server // whom a fault has hit
 	closeEndpoint func()            // nil for a group that clients see as one
 }
 
@@ -35,9 +35,9 @@ func (f *testbed) startGroups(ctx context.Context, c Config) error {
 	wg.Wait()
 	for _, g := range groups {
 		if g != nil {
-			m := &member{name: g.Name, crew: g, ways: g.ways, votes: 1}
+			m := &member{name: g.Name, replicaSet: g, proxies: g.proxies, votes: 1}
 			f.members = append(f.members, m)
-			f.addDoor(g.url, nil, m)
+			f.addRoute(g.url, nil, m)
 		}
 	}
 	return errors.Join(errs...)
@@ -74,7 +74,7 @@ func startGroup(ctx context.Context, name string, c Config) (_ *group, err error
 		return g, nil
 	}
 	for _, s := range slices.Concat(g.Servers(), g.Sentinels) {
-		if err := g.ways.open(s.Known(), s.Addr()); err != nil {
+		if err := g.proxies.open(s.Known(), s.Addr()); err != nil {
 			return nil, err
 		}
 	}
@@ -82,34 +82,34 @@ func startGroup(ctx context.Context, name string, c Config) (_ *group, err error
 	return g, nil
 }
 
-// silence is what a server on the other side of a cut hears and says.
-var silence = faultproxy.Fault{BlackholeUp: true, BlackholeDown: true}
+// blackhole is what a server on the other side of a cut hears and says.
+var blackhole = faultproxy.Fault{BlackholeUp: true, BlackholeDown: true}
 
-func (g *group) hit(ctx context.Context, f *Fault) error {
-	g.away = g.Master
+func (g *group) apply(ctx context.Context, f *Fault) error {
+	g.faulty = g.Master
 	switch f.Kind {
 	case FailoverByHand:
 		return g.OrderFailover(ctx, 0)
 	case KillMaster:
-		g.away.Kill()
+		g.faulty.Kill()
 	case StallReplicas:
 		return errors.Join(g.Replicas[0].Stall(ctx), g.Replicas[1].Stall(ctx))
 	case ReplaceMaster:
 		return g.ReplaceMaster(ctx)
 	case StopMaster:
-		g.away.Stop()
+		g.faulty.Stop()
 	case LaggingReplica:
-		g.inner[g.away.Known()].Set(silence)
+		g.inner[g.faulty.Known()].Set(blackhole)
 	case IsolateMaster:
-		g.inner[g.away.Known()].Set(silence)
-		for known, p := range g.ways[0] {
-			if known == g.away.Known() {
-				p.Set(silence)
+		g.inner[g.faulty.Known()].Set(blackhole)
+		for known, p := range g.proxies[0] {
+			if known == g.faulty.Known() {
+				p.Set(blackhole)
 			}
 		}
-		for known, p := range g.ways[1] {
-			if known != g.away.Known() {
-				p.Set(silence)
+		for known, p := range g.proxies[1] {
+			if known != g.faulty.Known() {
+				p.Set(blackhole)
 			}
 		}
 	}
@@ -121,13 +121,13 @@ func (g *group) undo(ctx context.Context, f *Fault) error {
 	case ReplaceMaster: // the old master stays down: it would come back as a second master, which is another fault
 		return nil
 	case KillMaster:
-		if err := g.away.Restart(ctx, false); err != nil {
+		if err := g.faulty.Restart(ctx, false); err != nil {
 			return err
 		}
 	case StopMaster:
-		g.away.Cont()
+		g.faulty.Cont()
 	case LaggingReplica, IsolateMaster:
-		for _, side := range append(g.ways[:], g.inner) {
+		for _, side := range append(g.proxies[:], g.inner) {
 			for _, p := range side {
 				p.Heal()
 			}
@@ -145,7 +145,7 @@ func (g *group) close() error {
 	for _, p := range g.inner {
 		p.Close()
 	}
-	g.ways.each((*faultproxy.Proxy).Close)
+	g.proxies.each((*faultproxy.Proxy).Close)
 	if g.Group == nil {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 )
 
 // holdAndLog is the built-in client of a scenario. It keeps the contract of a user's program, and is judged alike.
-func holdAndLog(ctx context.Context, o *order) error {
+func holdAndLog(ctx context.Context, o *clientSpec) error {
 	const step = 25 * time.Millisecond
 	log, err := os.OpenFile(o.File, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {

@@ -24,55 +24,55 @@ const (
 )
 
 // errNotSent is a place that the victim has not come to.
-var errNotSent = missed("another copy did not send that request")
+var errNotSent = missedByChance("another copy did not send that request")
 
 // interruption is one play of the sweep.
 type interruption struct {
-	rehearsal *rehearsal
-	place     sweep.Place
-	fate      fate
+	solo  *soloRun
+	place sweep.Place
+	fate  fate
 }
 
 // script returns the script for all attempts at the play.
 func (i interruption) script() script {
-	return func(s *stage, ctx context.Context, f Fault) error {
+	return func(s *scenarioPlay, ctx context.Context, f Fault) error {
 		err := s.interrupt(ctx, i, f)
 		if errors.Is(err, errNotSent) {
 			i.place = i.place.WithAnyScript()
 		}
-		if isUnshown(err) {
-			s.isBlocked = len(s.r.readAgain(ctx, s.rehearsed).withLostTTL(s.rehearsed)) > 0
+		if isNothingShown(err) {
+			s.isBlocked = len(s.r.readAgain(ctx, s.soloKeys).withLostTTL(s.soloKeys)) > 0
 		}
 		return err
 	}
 }
 
 // interrupt stops the victim at a place, and lets it meet its fate.
-func (s *stage) interrupt(ctx context.Context, i interruption, f Fault) error {
-	s.rehearsed = i.rehearsal.keys
-	lift, err := s.runTo(ctx, i.place, i.rehearsal.lock)
+func (s *scenarioPlay) interrupt(ctx context.Context, i interruption, f Fault) error {
+	s.soloKeys = i.solo.keys
+	lift, err := s.runTo(ctx, i.place, i.solo.lock)
 	if err != nil {
 		return err
 	}
 
 	s.note = fmt.Sprintf("stopped %s, and %s", i.place, i.fate)
 	if i.fate == dies {
-		return s.killVictim(ctx, lift)
+		return s.killSweptClient(ctx, lift)
 	}
 
-	wake := s.pauseVictim(ctx, f.Kind, lift)
+	wake := s.pauseSweptClient(ctx, f.Kind, lift)
 	if err := s.startRivals(ctx); err != nil {
 		return err
 	}
-	end := s.began + i.rehearsal.startUp + 3*s.ttl
+	end := s.began + i.solo.startUp + 3*s.ttl
 	if err := s.await(ctx, func() bool { return s.hasRival() || s.now() > end }); err != nil {
 		return err
 	}
 	if !s.hasRival() {
-		return unshown("the lock did not come free within three TTLs of the pause") // which is no bug while the victim lives
+		return nothingShown("the lock did not come free within three TTLs of the pause") // which is no bug while the victim lives
 	}
 
-	s.aimAtRival()
+	s.targetRival()
 	if i.fate == wakesWithin {
 		return s.wakeWithinLease(ctx, wake)
 	}
@@ -80,26 +80,26 @@ func (s *stage) interrupt(ctx context.Context, i interruption, f Fault) error {
 }
 
 // runTo starts the victim, and returns when it has come to the place. lift lets go what is held back there.
-func (s *stage) runTo(ctx context.Context, place sweep.Place, lock string) (lift func(), err error) {
+func (s *scenarioPlay) runTo(ctx context.Context, place sweep.Place, lock string) (lift func(), err error) {
 	if place.Moment == sweep.InWork {
-		if _, err := s.r.fleet.start(victim); err != nil {
+		if _, err := s.r.clients.start(sweptClient); err != nil {
 			return nil, err
 		}
 		return func() {}, s.awaitHolder(ctx)
 	}
 
-	trap := sweep.NewTrap(place, func() { _ = s.r.fleet.pause(victim) })
-	if err := s.startInto(ctx, trap, place.AfterCrash); err != nil {
+	trap := sweep.NewTrap(place, func() { _ = s.r.clients.pause(sweptClient) })
+	if err := s.startWithTrap(ctx, trap, place.AfterCrash); err != nil {
 		return nil, err
 	}
-	return s.keep(trap.Lift), s.awaitTrap(ctx, trap, place, lock)
+	return s.deferEnd(trap.Lift), s.awaitTrap(ctx, trap, place, lock)
 }
 
-// startInto lets the victim begin, with the trap on its way to the servers.
-func (s *stage) startInto(ctx context.Context, trap *sweep.Trap, isAfterCrash bool) error {
+// startWithTrap lets the victim begin, with the trap on its way to the servers.
+func (s *scenarioPlay) startWithTrap(ctx context.Context, trap *sweep.Trap, isAfterCrash bool) error {
 	if !isAfterCrash {
-		s.addGates(victim, trap.Gate)
-		_, err := s.r.fleet.start(victim)
+		s.addGates(sweptClient, trap.Gate)
+		_, err := s.r.clients.start(sweptClient)
 		return err
 	}
 
@@ -107,19 +107,19 @@ func (s *stage) startInto(ctx context.Context, trap *sweep.Trap, isAfterCrash bo
 	if err != nil {
 		return err
 	}
-	s.addGates(victim, trap.Gate)
+	s.addGates(sweptClient, trap.Gate)
 	resume()
 	return nil
 }
 
 // awaitTrap returns when the victim is at the place, and aims at its hold.
-func (s *stage) awaitTrap(ctx context.Context, trap *sweep.Trap, place sweep.Place, lock string) error {
+func (s *scenarioPlay) awaitTrap(ctx context.Context, trap *sweep.Trap, place sweep.Place, lock string) error {
 	// Within its acquire the victim has logged nothing, so a hold without lines stands for it.
-	s.aim(worklog.Hold{Lock: lock, Client: s.r.fleet.current(victim).name})
-	isVictims := func(h worklog.Hold) bool { return h.Client == s.first.Client }
+	s.setTarget(worklog.Hold{Lock: lock, Client: s.r.clients.current(sweptClient).name})
+	isOfSweptClient := func(h worklog.Hold) bool { return h.Client == s.target.Client }
 
 	end := s.now() + s.patience()
-	if err := s.await(ctx, func() bool { return trap.HasSprung() || slices.ContainsFunc(s.holds, isVictims) || s.now() > end }); err != nil {
+	if err := s.await(ctx, func() bool { return trap.HasSprung() || slices.ContainsFunc(s.holds, isOfSweptClient) || s.now() > end }); err != nil {
 		return err
 	}
 	s.r.c.onStarted()
@@ -133,7 +133,7 @@ func (s *stage) awaitTrap(ctx context.Context, trap *sweep.Trap, place sweep.Pla
 	}
 
 	// A lock that asks its servers in turn comes to the next one by a timeout. Without one it stays at the first.
-	s.excuse(victim)
+	s.allowExit(sweptClient)
 	for held := 0; !trap.HasStopped() && trap.Held() > held; {
 		held = trap.Held()
 		end = s.now() + s.ttl
@@ -143,23 +143,23 @@ func (s *stage) awaitTrap(ctx context.Context, trap *sweep.Trap, place sweep.Pla
 	}
 	s.isOnMinority = !trap.HasStopped()
 
-	s.first.First = s.now()
-	s.first.Proven = s.now()
+	s.target.First = s.now()
+	s.target.Proven = s.now()
 	for _, h := range s.holds {
-		if isVictims(h) {
-			s.aim(h)
+		if isOfSweptClient(h) {
+			s.setTarget(h)
 		}
 	}
 	return nil
 }
 
-// pauseVictim makes the stop a fault of the story, and returns what ends it.
-func (s *stage) pauseVictim(ctx context.Context, kind Kind, lift func()) (wake func()) {
+// pauseSweptClient makes the stop a fault of the story, and returns what ends it.
+func (s *scenarioPlay) pauseSweptClient(ctx context.Context, kind Kind, lift func()) (wake func()) {
 	deliver := func() {}
 	if kind.isByGate() {
-		deliver = s.inject(ctx, Fault{Kind: kind, Client: victim})
+		deliver = s.inject(ctx, Fault{Kind: kind, Client: sweptClient})
 	}
-	resume := s.strike(ctx, Fault{Kind: PauseClient})
+	resume := s.injectAtHolder(ctx, Fault{Kind: PauseClient})
 
 	return func() {
 		lift()
@@ -171,27 +171,27 @@ func (s *stage) pauseVictim(ctx context.Context, kind Kind, lift func()) (wake f
 }
 
 // startRivals starts all clients but the victim. They may give up when the victim disturbs their lease.
-func (s *stage) startRivals(ctx context.Context) error {
-	for client := victim + 1; client < s.r.c.Clients; client++ {
+func (s *scenarioPlay) startRivals(ctx context.Context) error {
+	for client := sweptClient + 1; client < s.r.c.Clients; client++ {
 		// Copies that ask in step could race with each other, and end the play before the victim wakes.
 		if err := sleep(ctx, raceWindow*3/2); err != nil {
 			return err
 		}
-		if _, err := s.r.fleet.start(client); err != nil {
+		if _, err := s.r.clients.start(client); err != nil {
 			return err
 		}
-		s.excuse(client)
+		s.allowExit(client)
 	}
 	return nil
 }
 
 // wakeAfterLease lets the rival's lease expire before the victim goes on, which then finds the lock free.
-func (s *stage) wakeAfterLease(ctx context.Context, wake func()) error {
+func (s *scenarioPlay) wakeAfterLease(ctx context.Context, wake func()) error {
 	s.inject(ctx, Fault{Kind: PauseClient, Client: s.holder()})
 	if err := s.outlastLease(ctx); err != nil {
 		return err
 	}
-	if s.first.Last > s.now()-time.Second {
+	if s.target.Last > s.now()-time.Second {
 		return errSignalMissed
 	}
 
@@ -199,15 +199,15 @@ func (s *stage) wakeAfterLease(ctx context.Context, wake func()) error {
 	return s.watchFor(ctx, s.ttl/2)
 }
 
-// killVictim kills the victim where it stands, and waits for the lock to come free.
-func (s *stage) killVictim(ctx context.Context, lift func()) error {
-	s.r.fleet.kill(s.r.fleet.current(victim))
-	for _, m := range s.r.field.members {
-		m.ways.onSide(s.r.c.sideOf(victim), (*faultproxy.Proxy).Reset) // what was held back is lost
+// killSweptClient kills the victim where it stands, and waits for the lock to come free.
+func (s *scenarioPlay) killSweptClient(ctx context.Context, lift func()) error {
+	s.r.clients.kill(s.r.clients.current(sweptClient))
+	for _, m := range s.r.testbed.members {
+		m.proxies.onSide(s.r.c.sideOf(sweptClient), (*faultproxy.Proxy).Reset) // what was held back is lost
 	}
 	lift()
 
-	s.strike(ctx, Fault{Kind: KillClient})()
+	s.injectAtHolder(ctx, Fault{Kind: KillClient})()
 	if err := s.startRivals(ctx); err != nil {
 		return err
 	}

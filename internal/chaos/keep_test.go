@@ -24,7 +24,7 @@ func judged(t *testing.T, h judge.History, patience time.Duration) Result {
 func judgedIn(t *testing.T, dir string, h judge.History, patience time.Duration) Result {
 	t.Helper()
 	c := Config{Nodes: 3, Seed: 9, Dir: dir}.withDefaults()
-	r := &run{c: c, field: &testbed{kind: "redis-servers"}}
+	r := &run{c: c, testbed: &testbed{kind: "redis-servers"}}
 	out, err := r.result(h, judge.Judge(h, judge.Options{TTL: c.TTL, Timeout: patience}), judge.Window{}, time.Second)
 	require.NoError(t, err)
 	return out
@@ -35,7 +35,7 @@ func held(client, token string, start, end, until time.Duration) judge.Op {
 	return judge.Op{Client: client, Kind: judge.Acquire, Name: lockName(0), Token: token, Start: start, End: end, Outcome: judge.OK, Until: until}
 }
 
-func TestACondemnedHistoryIsKeptWithItsPage(t *testing.T) {
+func TestAHistoryWithAViolationIsKeptWithItsPage(t *testing.T) {
 	const ms = time.Millisecond
 	h := judge.History{held("a", "one", 0, ms, 900*ms), held("b", "two", 2*ms, 3*ms, 950*ms)}
 	out := judged(t, h, 0)
@@ -55,9 +55,9 @@ func TestACondemnedHistoryIsKeptWithItsPage(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(out.Kept, lockName(1)+".html"), "that name broke no rule")
 }
 
-// TestWhatWasNotJudgedIsNoAcquittal: porcupine gives up on a history with too
+// TestATimeoutOfTheJudgeFailsTheRun: porcupine gives up on a history with too
 // many orders, and then the run fails and is kept like any other that does.
-func TestWhatWasNotJudgedIsNoAcquittal(t *testing.T) {
+func TestATimeoutOfTheJudgeFailsTheRun(t *testing.T) {
 	testmain.Long(t)
 	var h judge.History
 	for i := range 40 { // granted in one call and over at once: any order is one

@@ -99,60 +99,60 @@ const (
 type needs int
 
 const (
-	proxies  needs = iota // clients that connect through them
-	ours                  // servers of our own, of any deployment
-	caches                // the same, and clients in cache mode
-	servers               // masters of our own
-	clocks                // three or more of them, whose clocks can be set: a majority needs the right time
-	peers                 // two or more masters of our own
-	replicas              // a Sentinel group or a Cluster of our own
-	spare                 // the same; a Cluster of three masters or more, since with fewer nothing stops a replaced master
-	groups                // a Sentinel group of our own, whose clients connect through proxies
-	slots                 // a Cluster of our own, of three masters or more
-	killing               // a user's nodes, and a command that kills and starts them
-	stopping              // a user's nodes, and a command that stops them and lets them go on
+	needsProxies       needs = iota // clients that connect through them
+	needsSelfHosted                 // servers of our own, of any deployment
+	needsCacheMode                  // the same, and clients in cache mode
+	needsPlainServers               // masters of our own
+	needsClocks                     // three or more of them, whose clocks can be set: a majority needs the right time
+	needsPeer                       // two or more masters of our own
+	needsReplicas                   // a Sentinel group or a Cluster of our own
+	needsSafePromotion              // the same; a Cluster of three masters or more, since with fewer nothing stops a replaced master
+	needsProxiedGroup               // a Sentinel group of our own, whose clients connect through proxies
+	needsThreeShards                // a Cluster of our own, of three masters or more
+	needsKillCommand                // a user's nodes, and a command that kills and starts them
+	needsStopCommand                // a user's nodes, and a command that stops them and lets them go on
 )
 
 // trait is what the schedule must know of a kind. Lengths are in thousandths of
 // a lease's validity.
 type trait struct {
-	kind        Kind
-	least, most int
-	needs       needs
-	forgets     bool   // the node abstains for the quarantine afterwards
-	ordinary    bool   // see operate; its length is what the work is expected to take
-	only        []file // persistence that the node must have; any, if empty
+	kind          Kind
+	least, most   int
+	needs         needs
+	quarantines   bool      // the node abstains for the quarantine afterwards
+	isMaintenance bool      // see operate; its length is what the work is expected to take
+	only          []aofMode // persistence that the node must have; any, if empty
 }
 
 var nodeTraits = []trait{
-	{kind: KillEmpty, most: 1000, forgets: true, needs: servers},
-	{kind: KillEverySec, most: 1000, forgets: true, needs: servers, only: []file{everySecond}},
-	{kind: KillAlways, most: 1000, forgets: true, needs: servers, only: []file{always}},
-	{kind: KillWrongClock, least: 100, most: 1500, forgets: true, needs: clocks},
-	{kind: FlushAll, forgets: true, needs: servers},
-	{kind: ReplicaNowhere, least: 100, most: 1000, forgets: true, needs: servers},
-	{kind: ReplicaPeer, least: 200, most: 1500, forgets: true, needs: peers},
-	{kind: StopServer, least: 100, most: 2500, needs: servers},
-	{kind: ScriptFlush, needs: servers},
-	{kind: MaxMemory, least: 200, most: 2000, needs: servers},
-	{kind: Eviction, least: 200, most: 2000, needs: servers},
-	{kind: EvictVolatile, needs: caches},
-	{kind: EvictAllKeys, forgets: true, needs: caches},
-	{kind: ClockRate, least: 1000, most: 3000, needs: clocks},
-	{kind: FailoverByHand, forgets: true, needs: replicas},
-	{kind: KillMaster, least: 200, most: 4000, forgets: true, needs: replicas},
-	{kind: StopMaster, least: 1000, most: 5000, forgets: true, needs: replicas},
-	{kind: LaggingReplica, least: 1500, most: 4000, forgets: true, needs: spare},
-	{kind: IsolateMaster, least: 3000, most: 12000, forgets: true, needs: groups},
-	{kind: MoveSlots, least: 200, most: 2000, forgets: true, needs: slots},
-	{kind: Backup, ordinary: true, needs: ours},
-	{kind: FreeBacklog, least: 3000, most: 3000, ordinary: true, needs: ours},
-	{kind: PlannedFailover, least: 1000, most: 1000, ordinary: true, forgets: true, needs: replicas},
-	{kind: RollingUpgrade, least: 4000, most: 4000, ordinary: true, forgets: true, needs: replicas},
-	{kind: AddMaster, least: 4000, most: 4000, ordinary: true, forgets: true, needs: slots},
-	{kind: RemoveMaster, least: 2000, most: 2000, ordinary: true, forgets: true, needs: slots},
-	{kind: CommandKill, least: 200, most: 2000, forgets: true, needs: killing},
-	{kind: CommandStop, least: 200, most: 2500, needs: stopping},
+	{kind: KillEmpty, most: 1000, quarantines: true, needs: needsPlainServers},
+	{kind: KillEverySec, most: 1000, quarantines: true, needs: needsPlainServers, only: []aofMode{aofEverySec}},
+	{kind: KillAlways, most: 1000, quarantines: true, needs: needsPlainServers, only: []aofMode{aofAlways}},
+	{kind: KillWrongClock, least: 100, most: 1500, quarantines: true, needs: needsClocks},
+	{kind: FlushAll, quarantines: true, needs: needsPlainServers},
+	{kind: ReplicaNowhere, least: 100, most: 1000, quarantines: true, needs: needsPlainServers},
+	{kind: ReplicaPeer, least: 200, most: 1500, quarantines: true, needs: needsPeer},
+	{kind: StopServer, least: 100, most: 2500, needs: needsPlainServers},
+	{kind: ScriptFlush, needs: needsPlainServers},
+	{kind: MaxMemory, least: 200, most: 2000, needs: needsPlainServers},
+	{kind: Eviction, least: 200, most: 2000, needs: needsPlainServers},
+	{kind: EvictVolatile, needs: needsCacheMode},
+	{kind: EvictAllKeys, quarantines: true, needs: needsCacheMode},
+	{kind: ClockRate, least: 1000, most: 3000, needs: needsClocks},
+	{kind: FailoverByHand, quarantines: true, needs: needsReplicas},
+	{kind: KillMaster, least: 200, most: 4000, quarantines: true, needs: needsReplicas},
+	{kind: StopMaster, least: 1000, most: 5000, quarantines: true, needs: needsReplicas},
+	{kind: LaggingReplica, least: 1500, most: 4000, quarantines: true, needs: needsSafePromotion},
+	{kind: IsolateMaster, least: 3000, most: 12000, quarantines: true, needs: needsProxiedGroup},
+	{kind: MoveSlots, least: 200, most: 2000, quarantines: true, needs: needsThreeShards},
+	{kind: Backup, isMaintenance: true, needs: needsSelfHosted},
+	{kind: FreeBacklog, least: 3000, most: 3000, isMaintenance: true, needs: needsSelfHosted},
+	{kind: PlannedFailover, least: 1000, most: 1000, isMaintenance: true, quarantines: true, needs: needsReplicas},
+	{kind: RollingUpgrade, least: 4000, most: 4000, isMaintenance: true, quarantines: true, needs: needsReplicas},
+	{kind: AddMaster, least: 4000, most: 4000, isMaintenance: true, quarantines: true, needs: needsThreeShards},
+	{kind: RemoveMaster, least: 2000, most: 2000, isMaintenance: true, quarantines: true, needs: needsThreeShards},
+	{kind: CommandKill, least: 200, most: 2000, quarantines: true, needs: needsKillCommand},
+	{kind: CommandStop, least: 200, most: 2500, needs: needsStopCommand},
 	{kind: BlackholeUp, least: 200, most: 2500},
 	{kind: BlackholeDown, least: 200, most: 2500},
 	{kind: HoldUp, least: 200, most: 2500},
@@ -167,28 +167,28 @@ var nodeTraits = []trait{
 // can reports whether a kind of fault can be made in this run.
 func (c Config) can(n needs) bool {
 	switch n {
-	case ours:
-		return c.own()
-	case caches:
-		return c.own() && c.CacheMode
-	case servers:
-		return c.own() && !c.replicated()
-	case clocks:
-		return c.can(servers) && !c.noClocks && c.size() >= 3
-	case peers:
-		return c.can(servers) && c.size() >= 2
-	case replicas:
+	case needsSelfHosted:
+		return c.isSelfHosted()
+	case needsCacheMode:
+		return c.isSelfHosted() && c.CacheMode
+	case needsPlainServers:
+		return c.isSelfHosted() && !c.replicated()
+	case needsClocks:
+		return c.can(needsPlainServers) && !c.noClocks && c.size() >= 3
+	case needsPeer:
+		return c.can(needsPlainServers) && c.size() >= 2
+	case needsReplicas:
 		return c.replicated()
-	case spare:
-		return c.can(slots) || c.replicated() && c.Deployment != Cluster
-	case groups:
+	case needsSafePromotion:
+		return c.can(needsThreeShards) || c.replicated() && c.Deployment != Cluster
+	case needsProxiedGroup:
 		return c.Deployment == Sentinel && !c.bypassesProxies()
-	case slots:
+	case needsThreeShards:
 		return c.Deployment == Cluster && c.size() >= 3
-	case killing:
-		return c.commanded("kill")
-	case stopping:
-		return c.commanded("stop")
+	case needsKillCommand:
+		return c.allowsAction("kill")
+	case needsStopCommand:
+		return c.allowsAction("stop")
 	default:
 		return !c.bypassesProxies()
 	}
@@ -196,26 +196,26 @@ func (c Config) can(n needs) bool {
 
 // promotes is 1 for faults by which a vote gets another master, and else 0.
 func (n needs) promotes() int {
-	if slices.Contains([]needs{replicas, spare, groups, slots}, n) {
+	if slices.Contains([]needs{needsReplicas, needsSafePromotion, needsProxiedGroup, needsThreeShards}, n) {
 		return 1
 	}
 	return 0
 }
 
-// upsets reports whether a whole Cluster has to agree again after a kind of fault, so
+// reconfiguresCluster reports whether a whole Cluster has to agree again after a kind of fault, so
 // that there is one at a time.
-func (c Config) upsets(k Kind) bool {
+func (c Config) reconfiguresCluster(k Kind) bool {
 	return c.Deployment == Cluster && slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.needs.promotes() == 1 })
 }
 
-// everywhere reports whether a kind of fault is made on all votes together. It loses nothing, so it may.
-func (c Config) everywhere(k Kind) bool {
+// affectsAllVotes reports whether a kind of fault is made on all votes together. It loses nothing, so it may.
+func (c Config) affectsAllVotes(k Kind) bool {
 	return c.Deployment == Cluster && (k == AddMaster || k == RemoveMaster || k == RollingUpgrade)
 }
 
-// ordinary reports whether the kind is work that is over when it is done.
-func (k Kind) ordinary() bool {
-	return slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.ordinary })
+// isMaintenance reports whether the kind is work that is over when it is done.
+func (k Kind) isMaintenance() bool {
+	return slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.isMaintenance })
 }
 
 // resize reports whether a Cluster has the added master after a fault, and whether the fault can be made: one
@@ -235,18 +235,18 @@ func (k Kind) isByCommand() bool { return k == CommandKill || k == CommandStop }
 
 // isOfTheNetwork reports whether proxies make the kind.
 func (k Kind) isOfTheNetwork() bool {
-	return k == CutClient || slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.needs == proxies })
+	return k == CutClient || slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.needs == needsProxies })
 }
 
-// commanded reports whether the user's command is for an action.
-func (c Config) commanded(action string) bool {
-	return !c.own() && c.NodeCommand != "" && (len(c.NodeActions) == 0 || slices.Contains(c.NodeActions, action))
+// allowsAction reports whether the user's command is for an action.
+func (c Config) allowsAction(action string) bool {
+	return !c.isSelfHosted() && c.NodeCommand != "" && (len(c.NodeActions) == 0 || slices.Contains(c.NodeActions, action))
 }
 
 // kinds are the faults that a run of profile Assume is made of.
 func (c Config) kinds() []Kind {
 	kinds := []Kind{PauseClient}
-	if c.own() {
+	if c.isSelfHosted() {
 		kinds = append(kinds, KillClient)
 	}
 	for _, t := range nodeTraits {
@@ -281,8 +281,8 @@ func (c Config) CheckFaults() error {
 	return nil
 }
 
-// says is each kind in words, for a reader of the page.
-var says = map[Kind]string{
+// descriptions is each kind in words, for a reader of the page.
+var descriptions = map[Kind]string{
 	KillEmpty:       "the server is killed (SIGKILL) and comes back without its data",
 	KillEverySec:    "the server is killed and comes back with a file that is synced once a second",
 	KillAlways:      "the server is killed and comes back with a file that is always synced",
@@ -333,4 +333,4 @@ var says = map[Kind]string{
 }
 
 // Says is the kind in words.
-func (k Kind) Says() string { return says[k] }
+func (k Kind) Says() string { return descriptions[k] }

@@ -15,21 +15,21 @@ import (
 // at the start of its lease, so it can neither notice nor release. No other client may then acquire the lock.
 
 // errNotAsked is a lease in which no rival has asked for the lock.
-var errNotAsked = unshown("no other client asked the servers for the lock after the fault; retry a refused lock at least every second, " +
+var errNotAsked = nothingShown("no other client asked the servers for the lock after the fault; retry a refused lock at least every second, " +
 	"or if waiters block, give a --ttl and --max-ttl of four times what the program takes to start")
 
 // lease is what is known of the lease of a paused holder. Its times are on the run's clock.
 type lease struct {
-	from     time.Duration // the holder's first line, which is later than the grant
-	validity time.Duration // that the program was told to ask for
-	expires  time.Duration // the first of the holder's keys; 0 if none was seen that has at most the TTL of $CHAOS_TTL
-	soonest  time.Duration // the first expiry of any key, since the test may have mistaken which are the holder's
-	isIntact bool          // the holder stood still, and the keys were unchanged when the fault struck
-	struck   time.Duration // the end of the fault
-	asked    time.Duration // when the servers had a rival's first request for the lock; 0 if never
+	from       time.Duration // the holder's first line, which is later than the grant
+	validity   time.Duration // that the program was told to ask for
+	expires    time.Duration // the first of the holder's keys; 0 if none was seen that has at most the TTL of $CHAOS_TTL
+	soonest    time.Duration // the first expiry of any key, since the test may have mistaken which are the holder's
+	isIntact   bool          // the holder stood still, and the keys were unchanged when the fault struck
+	faultEnded time.Duration // the end of the fault
+	asked      time.Duration // when the servers had a rival's first request for the lock; 0 if never
 
-	isUnharmed bool // the sweep's victim has left the holder's keys as they were, which is evidence even if nobody asks
-	isOrphaned bool // the servers have made a grant that its client never used, and that kept the lock closed
+	isUnharmed     bool // the sweep's victim has left the holder's keys as they were, which is evidence even if nobody asks
+	hasUnusedGrant bool // the servers have made a grant that its client never used, and that kept the lock closed
 }
 
 // watchedUntil leaves the holder time to renew afterwards.
@@ -51,52 +51,52 @@ func (l lease) checkRefusal(granted time.Duration) error {
 	if isEarly := granted != 0 && granted < end; isEarly {
 		switch {
 		case !l.isIntact:
-			return missed("the lock was free after the fault, but the holder may have released it; signals reach only the program's process group")
+			return missedByChance("the lock was free after the fault, but the holder may have released it; signals reach only the program's process group")
 		case l.expires == 0:
-			return unshown("the lock was free after the fault, but no key with the TTL of $CHAOS_TTL shows the holder's lease; ask for that TTL, or give yours as --ttl")
+			return nothingShown("the lock was free after the fault, but no key with the TTL of $CHAOS_TTL shows the holder's lease; ask for that TTL, or give yours as --ttl")
 		case granted < l.expires:
-			return missed("the lock was free after the fault, but a key had a shorter TTL than $CHAOS_TTL; ask for that TTL, or give yours as --ttl")
+			return missedByChance("the lock was free after the fault, but a key had a shorter TTL than $CHAOS_TTL; ask for that TTL, or give yours as --ttl")
 		}
 		end = l.expires
 	}
 	toLog := (end - l.from) / 10 // from a grant to the rival's first line
 	switch {
-	case l.isOrphaned:
-		return missed("the servers granted the lock again, but the waiter neither used nor released it; its request may have timed out")
+	case l.hasUnusedGrant:
+		return missedByChance("the servers granted the lock again, but the waiter neither used nor released it; its request may have timed out")
 	case l.asked != 0 && l.asked < end-toLog:
 		return nil
-	case l.struck > end-l.validity/4:
-		return missed("the fault missed the lease, since it was over only %.1f s after the grant; try a longer --ttl and --max-ttl", (l.struck - l.from).Seconds())
+	case l.faultEnded > end-l.validity/4:
+		return missedByChance("the fault missed the lease, since it was over only %.1f s after the grant; try a longer --ttl and --max-ttl", (l.faultEnded - l.from).Seconds())
 	case l.isUnharmed:
 		return nil
 	case l.asked != 0:
-		return missed("the other client asked for the lock only at the end of the lease; retry a refused lock at least every second, or try a longer --ttl and --max-ttl")
+		return missedByChance("the other client asked for the lock only at the end of the lease; retry a refused lock at least every second, or try a longer --ttl and --max-ttl")
 	}
 	return errNotAsked
 }
 
-// strikeWithinLease calls strike with the holder's keys while all clients stand still, and lets all but the holder go on.
+// injectWithinLease calls strike with the holder's keys while all clients stand still, and lets all but the holder go on.
 // It returns nil if the lock was refused to them until shortly before the lease ends.
-func (s *stage) strikeWithinLease(ctx context.Context, strike func(lockKeys)) error {
-	resumeRivals := s.stop(s.rivals()...)
+func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(lockKeys)) error {
+	resumeRivals := s.pauseUnrecorded(s.rivals()...)
 	all, keys, err := s.findKeys(ctx)
 	if err != nil {
 		return err
 	}
-	l := lease{from: s.first.First, validity: s.r.c.validity(), soonest: all.firstExpiry()}
+	l := lease{from: s.target.First, validity: s.r.c.validity(), soonest: all.firstExpiry()}
 	if keys.firstExpiry() <= s.latestExpiry() {
 		l.expires = keys.firstExpiry()
 	}
 	resumeHolder := s.inject(ctx, Fault{Kind: PauseClient, Client: s.holder()})
-	s.look()
-	lines := s.first.Lines
+	s.readLog()
+	lines := s.target.Lines
 	s.paused = s.now()
 	_ = sleep(ctx, max(l.validity/50, 50*time.Millisecond)) // a release that is under way arrives
 	l.isIntact = s.r.areUnchanged(ctx, all.where(lockKey.hasTTL))
-	s.noteStrike()
+	s.noteFault()
 	s.began = s.now()
-	strike(keys)
-	l.struck = s.now()
+	injectFault(keys)
+	l.faultEnded = s.now()
 	s.ended = s.now()
 
 	waiters := s.r.listen(ctx, keys, s.r.c.scenario.restarts)
@@ -108,7 +108,7 @@ func (s *stage) strikeWithinLease(ctx context.Context, strike func(lockKeys)) er
 	l.asked = waiters.heardAt()
 	l.isIntact = l.isIntact && s.stoodStill(lines)
 	if !s.hasNext() {
-		l.isOrphaned = s.hasOrphan(ctx, keys)
+		l.hasUnusedGrant = s.hasUnusedGrant(ctx, keys)
 		l.isUnharmed = s.r.c.scenario.part != nil && len(keys) > 0 && s.r.areUnchanged(ctx, keys)
 	}
 	resumeHolder()
@@ -119,9 +119,9 @@ func (s *stage) strikeWithinLease(ctx context.Context, strike func(lockKeys)) er
 	return s.judgeLease(l)
 }
 
-// hasOrphan reports whether another value has taken the place of one of the holder's keys since its pause, and has stayed
+// hasUnusedGrant reports whether another value has taken the place of one of the holder's keys since its pause, and has stayed
 // for longer than a failed acquire takes to clean up.
-func (s *stage) hasOrphan(ctx context.Context, keys lockKeys) bool {
+func (s *scenarioPlay) hasUnusedGrant(ctx context.Context, keys lockKeys) bool {
 	longAgo := s.now() - s.r.c.validity()/10
 	return slices.ContainsFunc(s.r.readAgain(ctx, keys), func(k lockKey) bool {
 		set := k.expires - s.ttl
@@ -129,17 +129,17 @@ func (s *stage) hasOrphan(ctx context.Context, keys lockKeys) bool {
 	})
 }
 
-func (s *stage) judgeLease(l lease) error {
+func (s *scenarioPlay) judgeLease(l lease) error {
 	next, came := s.next()
 	if came && l.isBrokenAt(next.First) {
-		return s.accuse(judge.RuleTwice, next.First, grantedTwice(s.first, next, l), s.first, next)
+		return s.reportViolation(judge.RuleTwice, next.First, grantedTwice(s.target, next, l), s.target, next)
 	}
 	err := l.checkRefusal(next.First)
 	if errors.Is(err, errNotAsked) && s.r.c.scenario.splits {
-		return unfit("the waiter asked none of the servers that it could reach")
+		return notApplicable("the waiter asked none of the servers that it could reach")
 	}
 	if errors.Is(err, errNotAsked) && s.hasAddedWaiter { // which may start faster next time
-		return missed("%v", err)
+		return missedByChance("%v", err)
 	}
 	return err
 }

@@ -16,9 +16,9 @@ var jobKeys = lockKeys{{name: "job"}}
 
 func TestOnlyAGrantWithinACertainLeaseIsAViolation(t *testing.T) {
 	for name, c := range map[string]struct {
-		expires, struck, asked, granted float64 // after the first line of a lease of 10 s; 0 is never
-		mayHaveReleased                 bool
-		want                            string
+		expires, faultEnded, asked, granted float64 // after the first line of a lease of 10 s; 0 is never
+		mayHaveReleased                     bool
+		want                                string
 	}{
 		"granted at once":              {9.9, 0.5, 0.6, 0.7, false, "broken"},
 		"granted late in the lease":    {9.9, 0.5, 0.6, 7.4, false, "broken"},
@@ -41,7 +41,7 @@ func TestOnlyAGrantWithinACertainLeaseIsAViolation(t *testing.T) {
 			}
 			return from + inSeconds(s)
 		}
-		l := lease{from: from, validity: 10 * time.Second, expires: at(c.expires), soonest: at(c.expires), isIntact: !c.mayHaveReleased, struck: at(c.struck), asked: at(c.asked)}
+		l := lease{from: from, validity: 10 * time.Second, expires: at(c.expires), soonest: at(c.expires), isIntact: !c.mayHaveReleased, faultEnded: at(c.faultEnded), asked: at(c.asked)}
 		got := endingOf(l.checkRefusal(at(c.granted)))
 		if c.granted != 0 && l.isBrokenAt(at(c.granted)) {
 			got = "broken"
@@ -50,7 +50,7 @@ func TestOnlyAGrantWithinACertainLeaseIsAViolation(t *testing.T) {
 	}
 }
 
-func TestAKeyThatIsNotTheLocksAccusesNobody(t *testing.T) {
+func TestAnUnrelatedKeyProvesNoViolation(t *testing.T) {
 	l := lease{from: time.Second, validity: 10 * time.Second, expires: 11 * time.Second, soonest: 11 * time.Second, isIntact: true}
 	require.True(t, l.isBrokenAt(5*time.Second))
 	hidden, tooLong := l, l
@@ -61,9 +61,9 @@ func TestAKeyThatIsNotTheLocksAccusesNobody(t *testing.T) {
 }
 
 func TestUnharmedKeysNeedNoRivalsRequest(t *testing.T) {
-	l := lease{validity: 10 * time.Second, struck: time.Second, isUnharmed: true}
+	l := lease{validity: 10 * time.Second, faultEnded: time.Second, isUnharmed: true}
 	require.NoError(t, l.checkRefusal(0))
-	l.struck = 7 * time.Second
+	l.faultEnded = 7 * time.Second
 	require.Equal(t, "repeat", endingOf(l.checkRefusal(0)), "the victim had no time to do harm")
 }
 
@@ -73,8 +73,8 @@ func runOn(t *testing.T) (*run, *redis.Client) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	origin, err := Monotonic()
 	require.NoError(t, err)
-	r := &run{field: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
-	t.Cleanup(r.field.readers.close)
+	r := &run{testbed: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
+	t.Cleanup(r.testbed.readers.close)
 	r.clock, err = newClock(origin)
 	require.NoError(t, err)
 	return r, redistest.Admin(t, server)
@@ -104,17 +104,17 @@ func TestAReleaseShowsInTheKeysOfTheLease(t *testing.T) {
 func TestAGrantThatNobodyUsedIsNoRefusal(t *testing.T) {
 	r, admin := runOn(t)
 	r.c = Config{TTL: 10 * time.Hour, MaxTTL: 10 * time.Hour}
-	s := &stage{attempt: attempt{ttl: r.c.TTL, paused: -5 * time.Hour}, r: r}
+	s := &scenarioPlay{attempt: attempt{ttl: r.c.TTL, paused: -5 * time.Hour}, r: r}
 	require.NoError(t, admin.Set(t.Context(), "job", "holder", 8*time.Hour).Err())
 	keys := r.scanKeys(t.Context(), "job")
-	require.False(t, s.hasOrphan(t.Context(), keys))
-	for left, isOrphan := range map[time.Duration]bool{10 * time.Hour: false, 8 * time.Hour: true, time.Minute: false} {
+	require.False(t, s.hasUnusedGrant(t.Context(), keys))
+	for left, isUnused := range map[time.Duration]bool{10 * time.Hour: false, 8 * time.Hour: true, time.Minute: false} {
 		require.NoError(t, admin.Set(t.Context(), "job", "rival", left).Err())
-		require.Equal(t, isOrphan, s.hasOrphan(t.Context(), keys), left)
+		require.Equal(t, isUnused, s.hasUnusedGrant(t.Context(), keys), left)
 	}
 	refused := lease{validity: 10 * time.Second, asked: time.Second}
 	require.NoError(t, refused.checkRefusal(0))
-	refused.isOrphaned = true
+	refused.hasUnusedGrant = true
 	require.Equal(t, "repeat", endingOf(refused.checkRefusal(0)))
 }
 
@@ -157,9 +157,9 @@ func TestOnlyAReplyAboutTheLockIsLost(t *testing.T) {
 
 func TestAUsersServerIsScannedOnce(t *testing.T) {
 	r, admin := runOn(t)
-	r.fleet = &fleet{r: r}
-	r.field.theirs = true
-	r.field.prefix = "p:"
+	r.clients = &clientSet{r: r}
+	r.testbed.hasUserNodes = true
+	r.testbed.prefix = "p:"
 	require.NoError(t, admin.MSet(t.Context(), "p:job", 1, "theirs", 1).Err())
 	for range 3 {
 		require.Len(t, r.scanKeys(t.Context(), "job"), 1)
@@ -171,13 +171,13 @@ func TestKeysAreDeletedInAnyDatabase(t *testing.T) {
 	r, admin := runOn(t)
 	require.NoError(t, admin.Set(t.Context(), "job", 1, time.Hour).Err())
 	require.NoError(t, admin.Move(t.Context(), "job", 3).Err())
-	require.NoError(t, r.hit(t.Context(), &Fault{Kind: DeleteKeys}, 0))
+	require.NoError(t, r.apply(t.Context(), &Fault{Kind: DeleteKeys}, 0))
 	require.Empty(t, r.scanKeys(t.Context(), "job"))
 }
 
 func TestAnAddedWaiterThatStartsTooLateGetsAnotherPlay(t *testing.T) {
 	for hasAddedWaiter, want := range map[bool]string{true: "repeat", false: "nothing"} {
-		s := &stage{r: &run{c: Config{scenario: new(scenario)}}, hasAddedWaiter: hasAddedWaiter}
+		s := &scenarioPlay{r: &run{c: Config{scenario: new(scenario)}}, hasAddedWaiter: hasAddedWaiter}
 		require.Equal(t, want, endingOf(s.judgeLease(lease{validity: 10 * time.Second})))
 	}
 }

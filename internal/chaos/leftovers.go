@@ -28,7 +28,7 @@ func (r *run) awaitLeftovers(ctx context.Context) ([]judge.Leftover, error) {
 			return nil, context.Cause(ctx)
 		}
 		isLast := r.clock.now() >= end
-		if left, err := r.field.leftovers(ctx, r.clock); err != nil || isLast || len(left) == 0 {
+		if left, err := r.testbed.leftovers(ctx, r.clock); err != nil || isLast || len(left) == 0 {
 			return left, err
 		}
 	}
@@ -44,13 +44,13 @@ func (f *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, e
 				return err
 			}
 			for _, k := range keys {
-				l, stays, err := f.leftover(ctx, c, k)
+				l, isHarmless, err := f.leftover(ctx, c, k)
 				if err != nil {
 					return err
 				}
 				l.Node = m.name
 				l.At = now.now()
-				if !stays {
+				if !isHarmless {
 					left = append(left, l)
 				}
 			}
@@ -64,7 +64,7 @@ func (f *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, e
 }
 
 // leftover looks at a key. stays: it may be there, or is not any more.
-func (f *testbed) leftover(ctx context.Context, c *redis.Client, key string) (l judge.Leftover, stays bool, err error) {
+func (f *testbed) leftover(ctx context.Context, c *redis.Client, key string) (l judge.Leftover, isHarmless bool, err error) {
 	l.Key = key
 	value := c.Get(ctx, key).Val() // before the TTL, which tells whether the key has ended meanwhile
 	l.TTL, err = c.PTTL(ctx, key).Result()

@@ -42,8 +42,8 @@ func (r *run) listen(ctx context.Context, keys lockKeys, isAfterRestart bool) *l
 		return len(keys) == 0 || slices.ContainsFunc(words, func(word string) bool { return strings.Contains(line, word) })
 	}
 	ctx, l.stop = context.WithCancel(ctx)
-	r.field.eachMember(func(_ int, m *member) {
-		if r.field.theirs {
+	r.testbed.eachMember(func(_ int, m *member) {
+		if r.testbed.hasUserNodes {
 			l.tapProxies(ctx, m, keys)
 		} else if master, err := m.master(ctx); err == nil {
 			l.monitor(ctx, master.Addr, isForLock)
@@ -68,7 +68,7 @@ func (l *listener) tapProxies(ctx context.Context, m *member, keys lockKeys) {
 			l.noteRequest()
 		}
 	}}
-	m.ways.each(func(p *faultproxy.Proxy) { context.AfterFunc(ctx, p.AddGate(gate)) })
+	m.proxies.each(func(p *faultproxy.Proxy) { context.AfterFunc(ctx, p.AddGate(gate)) })
 }
 
 // monitor returns once the server reports its commands.

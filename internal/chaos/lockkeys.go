@@ -45,9 +45,9 @@ func (keys lockKeys) ofLock(lock string, end time.Duration) lockKeys {
 }
 
 // withLostTTL returns the keys that have no TTL, although they had one in an undisturbed hold.
-func (keys lockKeys) withLostTTL(rehearsed lockKeys) lockKeys {
+func (keys lockKeys) withLostTTL(soloKeys lockKeys) lockKeys {
 	return keys.where(func(k lockKey) bool {
-		return !k.hasTTL() && slices.ContainsFunc(rehearsed, func(o lockKey) bool { return o.name == k.name && o.hasTTL() })
+		return !k.hasTTL() && slices.ContainsFunc(soloKeys, func(o lockKey) bool { return o.name == k.name && o.hasTTL() })
 	})
 }
 
@@ -88,11 +88,13 @@ func (keys lockKeys) mayBeNamedBy(request []byte) bool {
 // namesOfLock returns the names that may be those of a lock's keys. A program chooses its keys, so any may be, unless some
 // contain the lock's name.
 func namesOfLock(lock string, names []string) []string {
-	names = slices.DeleteFunc(slices.Clone(names), isOwnKey)
+	names = slices.DeleteFunc(slices.Clone(names), isInternalKey)
 	if named := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.Contains(name, lock) }); len(named) > 0 {
 		return named
 	}
 	return names
 }
 
-func isOwnKey(name string) bool { return ownKey.MatchString(voteTag.ReplaceAllString(name, "")) }
+func isInternalKey(name string) bool {
+	return internalKey.MatchString(voteTag.ReplaceAllString(name, ""))
+}

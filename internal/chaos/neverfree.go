@@ -20,14 +20,14 @@ import (
 // expiry, and the rival acquires the lock once the test has deleted them.
 
 // proveNeverFree applies the rule to a lock that no rival has acquired in time. It returns doubt if the rule does not hold.
-func (s *stage) proveNeverFree(ctx context.Context, doubt error) error {
-	keys := s.r.scanKeys(ctx, s.first.Lock)
+func (s *scenarioPlay) proveNeverFree(ctx context.Context, inconclusive error) error {
+	keys := s.r.scanKeys(ctx, s.target.Lock)
 	if len(keys) == 0 {
-		return doubt
+		return inconclusive
 	}
 
 	// A holder that lives may keep the lock by right.
-	if s.r.fleet.current(s.holder()).name == s.first.Client {
+	if s.r.clients.current(s.holder()).name == s.target.Client {
 		s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})()
 	}
 	stuck, err := s.findStuck(ctx, keys)
@@ -35,32 +35,32 @@ func (s *stage) proveNeverFree(ctx context.Context, doubt error) error {
 		return err
 	}
 	if len(stuck) == 0 {
-		return doubt
+		return inconclusive
 	}
 
 	blockedUntil := s.now()
 	isAcquired, err := s.freeLock(ctx, stuck)
 	if err != nil {
-		return unshown("nobody acquired the lock after its holder's death, and the test could not delete its keys to find out why: %s",
-			s.r.field.secrets.Hide(err.Error()))
+		return nothingShown("nobody acquired the lock after its holder's death, and the test could not delete its keys to find out why: %s",
+			s.r.testbed.secrets.Hide(err.Error()))
 	}
 	if !isAcquired {
-		return doubt
+		return inconclusive
 	}
 	text := fmt.Sprintf("%s died, and nobody acquired %q for %.0f s, until the test deleted %s",
-		s.first.Client, s.first.Lock, (blockedUntil - s.first.Proven).Seconds(), s.describeStuck(stuck))
-	return s.accuse(judge.RuleNeverFree, blockedUntil, text, s.first)
+		s.target.Client, s.target.Lock, (blockedUntil - s.target.Proven).Seconds(), s.describeStuck(stuck))
+	return s.reportViolation(judge.RuleNeverFree, blockedUntil, text, s.target)
 }
 
 // describeStuck names some of the keys, and says why they would not expire.
-func (s *stage) describeStuck(keys lockKeys) string {
+func (s *scenarioPlay) describeStuck(keys lockKeys) string {
 	var parts []string
-	for _, k := range keys.preferring(func(k lockKey) bool { return strings.Contains(k.name, s.first.Lock) }) {
+	for _, k := range keys.preferring(func(k lockKey) bool { return strings.Contains(k.name, s.target.Lock) }) {
 		why := "which had no TTL"
 		if k.hasTTL() {
 			why = "whose TTL the waiters set again and again"
 		}
-		part := fmt.Sprintf("%.60q, %s", s.r.field.secrets.Hide(k.name), why)
+		part := fmt.Sprintf("%.60q, %s", s.r.testbed.secrets.Hide(k.name), why)
 		if len(parts) < 3 && !slices.Contains(parts, part) {
 			parts = append(parts, part)
 		}
@@ -70,11 +70,11 @@ func (s *stage) describeStuck(keys lockKeys) string {
 
 // findStuck returns the keys that will stay for ever. It waits out the expiries that are near, since the acquire after
 // one would be taken for the proof.
-func (s *stage) findStuck(ctx context.Context, keys lockKeys) (lockKeys, error) {
+func (s *scenarioPlay) findStuck(ctx context.Context, keys lockKeys) (lockKeys, error) {
 	const watches = 4 // enough for a key that is near its expiry after the first
 	for range watches {
-		left, err := s.watchRemains(ctx, keys)
-		stuck := left.stuck(s.rehearsed)
+		left, err := s.watchRemainingKeys(ctx, keys)
+		stuck := left.stuck(s.soloKeys)
 		if err != nil || len(stuck) == 0 {
 			return nil, err
 		}
@@ -87,30 +87,30 @@ func (s *stage) findStuck(ctx context.Context, keys lockKeys) (lockKeys, error) 
 }
 
 // watchLength is a TTL, and enough for some requests of a rival that asks once in a second.
-func (s *stage) watchLength() time.Duration { return max(s.ttl, 4*time.Second) }
+func (s *scenarioPlay) watchLength() time.Duration { return max(s.ttl, 4*time.Second) }
 
-// remains are the keys that have outlasted a dead holder.
-type remains struct {
+// remainingKeys are the keys that have outlasted a dead holder.
+type remainingKeys struct {
 	expiring   lockKeys // their TTL runs down
 	renewed    lockKeys // their TTL is set again and again
 	persistent lockKeys // they have no TTL
 	hasTime    bool     // a persistent key stores a time of day, or could not be read
 }
 
-func (left remains) all() lockKeys {
+func (left remainingKeys) all() lockKeys {
 	return slices.Concat(left.expiring, left.renewed, left.persistent)
 }
 
 // isSettled reports whether none of the watched keys has just expired, and none will before a time.
-func (left remains) isSettled(watched lockKeys, until time.Duration) bool {
+func (left remainingKeys) isSettled(watched lockKeys, until time.Duration) bool {
 	soonest := left.expiring.firstExpiry()
 	isNear := soonest != 0 && soonest < until
 	return !isNear && len(left.all()) == len(watched)
 }
 
 // stuck returns the keys that nothing will end. rehearsed are the keys of an undisturbed hold, if they are known.
-func (left remains) stuck(rehearsed lockKeys) lockKeys {
-	withLostTTL := left.persistent.withLostTTL(rehearsed)
+func (left remainingKeys) stuck(soloKeys lockKeys) lockKeys {
+	withLostTTL := left.persistent.withLostTTL(soloKeys)
 	switch {
 	case len(withLostTTL) > 0:
 		return withLostTTL
@@ -122,20 +122,20 @@ func (left remains) stuck(rehearsed lockKeys) lockKeys {
 	return slices.Concat(left.persistent, left.renewed)
 }
 
-// watchRemains watches keys for a TTL. It returns none if anybody has worked meanwhile, or nobody has asked for them.
-func (s *stage) watchRemains(ctx context.Context, keys lockKeys) (left remains, err error) {
+// watchRemainingKeys watches keys for a TTL. It returns none if anybody has worked meanwhile, or nobody has asked for them.
+func (s *scenarioPlay) watchRemainingKeys(ctx context.Context, keys lockKeys) (left remainingKeys, err error) {
 	length := s.watchLength()
-	logged := s.r.witness.size()
+	logged := s.r.workLog.size()
 	end := s.now() + length
 
 	waiters := s.r.listen(ctx, keys, false)
 	defer waiters.close()
 	if err := s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasRival() || s.now() > end }); err != nil {
-		return remains{}, err
+		return remainingKeys{}, err
 	}
 	waiters.close() // the reads below are no rival's
-	if waiters.heardAt() == 0 || s.r.witness.size() != logged {
-		return remains{}, nil
+	if waiters.heardAt() == 0 || s.r.workLog.size() != logged {
+		return remainingKeys{}, nil
 	}
 
 	for _, k := range s.r.readAgain(ctx, keys) {
@@ -155,8 +155,8 @@ func (s *stage) watchRemains(ctx context.Context, keys lockKeys) (left remains, 
 
 // freeLock deletes keys, and tells whether a rival has then acquired the lock. It ends the clients, since the test itself
 // has now broken the lock.
-func (s *stage) freeLock(ctx context.Context, keys lockKeys) (isAcquired bool, _ error) {
-	s.look()
+func (s *scenarioPlay) freeLock(ctx context.Context, keys lockKeys) (isAcquired bool, _ error) {
+	s.readLog()
 	if s.hasRival() { // it did not need the deletion
 		return false, nil
 	}
@@ -174,8 +174,8 @@ func (s *stage) freeLock(ctx context.Context, keys lockKeys) (isAcquired bool, _
 	// A violation from here on is the test's own doing, and direct reports an interrupt.
 	_ = s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasRival() || s.now() > end })
 
-	s.r.fleet.killAll()
-	s.look()
+	s.r.clients.killAll()
+	s.readLog()
 	return s.hasRival(), nil
 }
 

@@ -13,28 +13,28 @@ func TestNoKeyThatMayExpireIsStuck(t *testing.T) {
 	soon := lockKeys{{name: "job", expires: time.Second}}
 	late := lockKeys{{name: "job", expires: time.Hour}}
 	for name, c := range map[string]struct {
-		left      remains
-		rehearsed lockKeys
-		isStuck   bool
+		left     remainingKeys
+		soloKeys lockKeys
+		isStuck  bool
 	}{
-		"no TTL":                          {remains{persistent: bare}, nil, true},
-		"the waiters renew it":            {remains{renewed: soon, expiring: late}, nil, true},
-		"a long TTL":                      {remains{expiring: late}, nil, false},
-		"an expiry in the value":          {remains{persistent: bare, hasTime: true}, bare, false},
-		"an expiry in another key":        {remains{persistent: bare, expiring: late}, nil, false},
-		"it has lost its TTL":             {remains{persistent: bare, expiring: late, hasTime: true}, soon, true},
-		"a heartbeat beside such a value": {remains{renewed: soon, persistent: bare, hasTime: true}, nil, false},
+		"no TTL":                          {remainingKeys{persistent: bare}, nil, true},
+		"the waiters renew it":            {remainingKeys{renewed: soon, expiring: late}, nil, true},
+		"a long TTL":                      {remainingKeys{expiring: late}, nil, false},
+		"an expiry in the value":          {remainingKeys{persistent: bare, hasTime: true}, bare, false},
+		"an expiry in another key":        {remainingKeys{persistent: bare, expiring: late}, nil, false},
+		"it has lost its TTL":             {remainingKeys{persistent: bare, expiring: late, hasTime: true}, soon, true},
+		"a heartbeat beside such a value": {remainingKeys{renewed: soon, persistent: bare, hasTime: true}, nil, false},
 	} {
-		require.Equal(t, c.isStuck, len(c.left.stuck(c.rehearsed)) > 0, name)
+		require.Equal(t, c.isStuck, len(c.left.stuck(c.soloKeys)) > 0, name)
 	}
 }
 
 func TestNoKeyIsDeletedAroundAnExpiry(t *testing.T) {
 	watched := lockKeys{{name: "counter"}, {name: "job", expires: time.Minute}}
-	left := remains{persistent: watched[:1], expiring: watched[1:]}
+	left := remainingKeys{persistent: watched[:1], expiring: watched[1:]}
 	require.True(t, left.isSettled(watched, time.Second))
 	require.False(t, left.isSettled(watched, time.Hour))
-	require.False(t, remains{persistent: watched[:1]}.isSettled(watched, time.Second), "the rival may not have asked since")
+	require.False(t, remainingKeys{persistent: watched[:1]}.isSettled(watched, time.Second), "the rival may not have asked since")
 }
 
 func TestAnExpiryIsSeenInAnyValue(t *testing.T) {

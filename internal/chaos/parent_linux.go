@@ -8,17 +8,17 @@ import (
 	"syscall"
 )
 
-// ofItsOwn puts a client into a process group of its own, so that an interrupt
+// ownProcessGroup puts a client into a process group of its own, so that an interrupt
 // from the terminal leaves the end of the run to the parent, and lets the kernel
 // kill it when the parent dies: one that is stopped would never notice. It gets no session of its own, since Linux
 // shares the processors out by session, and the servers would starve.
-func ofItsOwn() *syscall.SysProcAttr {
+func ownProcessGroup() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// killHeirs kills the processes that have inherited all these variables, in whichever process group they are. It looks
+// killDescendants kills the processes that have inherited all these variables, in whichever process group they are. It looks
 // again after each round, since one may have forked meanwhile.
-func killHeirs(variables []string) {
+func killDescendants(variables []string) {
 	killed := make(map[int]bool)
 	for found := len(variables) > 0; found; {
 		found = false

@@ -23,10 +23,10 @@ const (
 // Profiles are all of them.
 func Profiles() []Profile { return []Profile{Assume, Beyond, BeyondForget, BeyondClock, BeyondDeletes} }
 
-// breaks are the faults of majorities that a profile makes, in turn. Servers
+// beyondKinds are the faults of majorities that a profile makes, in turn. Servers
 // take their time to come back, but the keys are gone at once; where there are
 // replicas, what a master granted last is.
-func (c Config) breaks() []Kind {
+func (c Config) beyondKinds() []Kind {
 	if c.replicated() && c.Profile == BeyondForget {
 		return []Kind{LaggingReplica}
 	}
@@ -53,7 +53,7 @@ func (c Config) checkProfile() error {
 	switch {
 	case !slices.Contains(Profiles(), c.Profile):
 		return fmt.Errorf("chaos: unknown profile %q; choose from %v", c.Profile, Profiles())
-	case c.Profile != Assume && !c.own():
+	case c.Profile != Assume && !c.isSelfHosted():
 		return fmt.Errorf("chaos: profile %s damages a majority of the nodes, so it needs self-hosted servers", c.Profile)
 	case c.replicated() && c.Profile != Assume && c.Profile != BeyondForget:
 		return fmt.Errorf("chaos: profile %s needs plain masters; with replicas, use %s or %s", c.Profile, Assume, BeyondForget)
@@ -80,7 +80,7 @@ func (c Config) checkDeployment() error {
 	switch {
 	case !slices.Contains(Deployments(), c.Deployment):
 		return fmt.Errorf("chaos: unknown deployment %q; choose from %v", c.Deployment, Deployments())
-	case c.replicated() && !c.own():
+	case c.replicated() && !c.isSelfHosted():
 		return errors.New("chaos: a deployment can be chosen only for self-hosted servers")
 	}
 	return nil

@@ -37,35 +37,35 @@ func (e *ProgramError) Error() string {
 }
 
 // summary is the error in one line, for the row of its scenario.
-func (e *ProgramError) summary() string { return e.Problem + e.lastWords() }
+func (e *ProgramError) summary() string { return e.Problem + e.lastLine() }
 
-// lastWords returns the last line of the output, as the end of a sentence, or "".
-func (e *ProgramError) lastWords() string {
+// lastLine returns the last line of the output, as the end of a sentence, or "".
+func (e *ProgramError) lastLine() string {
 	if e.Output == "" {
 		return ""
 	}
 	return fmt.Sprintf("; %s printed last: %.200s", e.Client, e.Output[strings.LastIndexByte(e.Output, '\n')+1:])
 }
 
-func (f *fleet) programError(p *process, problem string) *ProgramError {
-	return &ProgramError{Scenario: f.r.c.scenarioName(), Problem: problem, Client: p.name, Output: p.wrote.end(f.r.field.secrets)}
+func (cs *clientSet) programError(p *process, problem string) *ProgramError {
+	return &ProgramError{Scenario: cs.r.c.scenarioName(), Problem: problem, Client: p.name, Output: p.output.end(cs.r.testbed.secrets)}
 }
 
-// blame returns an error that no single client is known to have caused, with the output of the first that has any.
-func (f *fleet) blame(problem string) *ProgramError {
-	for _, p := range f.lives() {
-		if p.wrote.end(nil) != "" {
-			return f.programError(p, problem)
+// unattributedError returns an error that no single client is known to have caused, with the output of the first that has any.
+func (cs *clientSet) unattributedError(problem string) *ProgramError {
+	for _, p := range cs.processes() {
+		if p.output.end(nil) != "" {
+			return cs.programError(p, problem)
 		}
 	}
-	return &ProgramError{Scenario: f.r.c.scenarioName(), Problem: problem}
+	return &ProgramError{Scenario: cs.r.c.scenarioName(), Problem: problem}
 }
 
-// complete ends the clients, and adds what they had printed but was not read yet.
-func (r *run) complete(failure *ProgramError) *ProgramError {
-	r.fleet.killAll()
+// completeOutput ends the clients, and adds what they had printed but was not read yet.
+func (r *run) completeOutput(failure *ProgramError) *ProgramError {
+	r.clients.killAll()
 	if failure.Client == "" {
-		return r.fleet.blame(failure.Problem)
+		return r.clients.unattributedError(failure.Problem)
 	}
 	return failure
 }
@@ -83,7 +83,7 @@ func (c Config) giveUp(failure *ProgramError, hasLocked bool, files map[string][
 }
 
 // copyOfProgram prepares a process of the user's program. Its environment is all that it is told.
-func (f *fleet) copyOfProgram(p *process, o order) (input []byte, err error) {
+func (cs *clientSet) copyOfProgram(p *process, o clientSpec) (input []byte, err error) {
 	nodes := make([]string, len(o.Nodes))
 	for i, d := range o.Nodes {
 		nodes[i], err = d.forProgram()
@@ -93,17 +93,17 @@ func (f *fleet) copyOfProgram(p *process, o order) (input []byte, err error) {
 	}
 	s := o.Settings
 	inSeconds := func(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) }
-	p.cmd = exec.Command(f.r.c.Program[0], f.r.c.Program[1:]...) //nolint:noctx // close kills it, with all that it has started
-	p.marks = []string{"CHAOS_CLIENT=" + o.Client, "CHAOS_LOG=" + o.File}
-	p.cmd.Env = append(slices.Concat(withoutSecrets(), p.marks),
+	p.cmd = exec.Command(cs.r.c.Program[0], cs.r.c.Program[1:]...) //nolint:noctx // close kills it, with all that it has started
+	p.ownEnv = []string{"CHAOS_CLIENT=" + o.Client, "CHAOS_LOG=" + o.File}
+	p.cmd.Env = append(slices.Concat(withoutSecrets(), p.ownEnv),
 		"REDLOCK_NODES="+strings.Join(nodes, ","), "REDLOCK_PREFIX="+s.Prefix, fmt.Sprint("REDLOCK_TTL=", s.TTL), fmt.Sprint("REDLOCK_MAX_TTL=", s.MaxTTL),
 		"REDLOCK_LIST_VERSION=", "REDLOCK_UNSAFE_TEST_MODE=", fmt.Sprint("REDLOCK_BEST_EFFORT=", s.BestEffort), fmt.Sprint("REDLOCK_CACHE_MODE=", s.CacheMode),
 		"CHAOS_TTL="+inSeconds(s.TTL), "CHAOS_HOLD="+inSeconds(o.Hold))
 	if s.NodeTimeout > 0 {
 		p.cmd.Env = append(p.cmd.Env, fmt.Sprint("REDLOCK_NODE_TIMEOUT=", s.NodeTimeout))
 	}
-	p.cmd.Stdout = p.wrote
-	p.cmd.Stderr = p.wrote
+	p.cmd.Stdout = p.output
+	p.cmd.Stderr = p.output
 	p.cmd.WaitDelay = 100 * time.Millisecond // its children may keep the output open
 	return nil, nil
 }
@@ -119,28 +119,28 @@ func (r *run) awaitHolder(ctx context.Context) (worklog.Hold, error) {
 	end := r.clock.now() + patience
 	var seen time.Duration
 	for r.clock.now() < end {
-		if sleep(ctx, lookEvery) != nil {
+		if sleep(ctx, pollInterval) != nil {
 			return worklog.Hold{}, r.stopped(ctx)
 		}
 		since := seen
-		holds := r.witness.holds()
+		holds := r.workLog.holds()
 		for _, h := range holds {
 			isLong := h.Last-h.First >= least || h.Last > holds[0].First+r.c.TTL/2
 			seen = max(seen, h.Last)
 			if h.Counts() && h.Last > since && isLong {
-				canTell := r.c.own() || !r.c.bypassesProxies()
-				r.isAstray = canTell && !r.field.isUsed(ctx)
+				canTell := r.c.isSelfHosted() || !r.c.bypassesProxies()
+				r.locksElsewhere = canTell && !r.testbed.isUsed(ctx)
 				return h, nil
 			}
 		}
 	}
-	switch holds := r.witness.holds(); {
+	switch holds := r.workLog.holds(); {
 	case slices.ContainsFunc(holds, worklog.Hold.Counts):
-		return worklog.Hold{}, r.fleet.blame("the program wrote a few lines to $CHAOS_LOG at once, and then no more; write one about every 20 ms, unbuffered, for $CHAOS_HOLD seconds")
+		return worklog.Hold{}, r.clients.unattributedError("the program wrote a few lines to $CHAOS_LOG at once, and then no more; write one about every 20 ms, unbuffered, for $CHAOS_HOLD seconds")
 	case len(holds) > 0:
-		return worklog.Hold{}, r.fleet.blame("every hold of the program has only one line in $CHAOS_LOG; write one at each step of the work, with the same HOLD until the release")
+		return worklog.Hold{}, r.clients.unattributedError("every hold of the program has only one line in $CHAOS_LOG; write one at each step of the work, with the same HOLD until the release")
 	}
-	return worklog.Hold{}, r.fleet.blame(fmt.Sprintf("the program never locked: it wrote no line to $CHAOS_LOG within %.0f s%s", patience.Seconds(), r.circumstance()))
+	return worklog.Hold{}, r.clients.unattributedError(fmt.Sprintf("the program never locked: it wrote no line to $CHAOS_LOG within %.0f s%s", patience.Seconds(), r.describeSetupFault()))
 }
 
 // sparseLog is why a log shows nothing whose holds have a line at their start and one at their end.
@@ -159,14 +159,14 @@ func (r *run) judgeLog(ctx context.Context, quiet judge.Window) (Result, error) 
 
 // judgeLines ends the clients and judges their work log, by the rules that all locks share. The time without a holder is
 // not limited. breaches are the violations that a scenario has found; they count if the lines show none.
-func (r *run) judgeLines(quiet judge.Window, breaches []judge.Violation) Result {
-	r.fleet.killAll()
-	log := r.witness.finish()
+func (r *run) judgeLines(quiet judge.Window, scriptViolations []judge.Violation) Result {
+	r.clients.killAll()
+	log := r.workLog.finish()
 	v := log.Judge(worklog.Seconds)
 	// To prove that a lock is never free the test deletes keys, perhaps also the counter of the fencing tokens.
-	isTampered := len(breaches) > 0 && breaches[0].Rule == judge.RuleNeverFree
+	isTampered := len(scriptViolations) > 0 && scriptViolations[0].Rule == judge.RuleNeverFree
 	if v.OK() || isTampered {
-		v.Violations = breaches
+		v.Violations = scriptViolations
 	}
 	out := r.describe(log.History(), v, quiet, r.clock.now()-r.began)
 	out.files = r.evidence()
@@ -185,12 +185,12 @@ func (r *run) judgeLines(quiet judge.Window, breaches []judge.Violation) Result 
 
 // evidence ends the clients, and returns their work log and their output by file name.
 func (r *run) evidence() map[string][]byte {
-	r.fleet.killAll()
-	r.witness.finish()
-	files := map[string][]byte{"log.txt": r.witness.text[:r.witness.line]}
-	for _, p := range r.fleet.lives() {
-		if text := p.wrote.all(); text != "" {
-			files[p.name+".out"] = []byte(r.field.secrets.Hide(text))
+	r.clients.killAll()
+	r.workLog.finish()
+	files := map[string][]byte{"log.txt": r.workLog.text[:r.workLog.line]}
+	for _, p := range r.clients.processes() {
+		if text := p.output.all(); text != "" {
+			files[p.name+".out"] = []byte(r.testbed.secrets.Hide(text))
 		}
 	}
 	return files

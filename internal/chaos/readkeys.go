@@ -56,18 +56,18 @@ func (rs *readers) close() {
 
 // withDatabase lends a connection to a database of a member's master.
 func (r *run) withDatabase(ctx context.Context, member, db int, use func(*redis.Client) error) error {
-	master, err := r.field.members[member].master(ctx)
+	master, err := r.testbed.members[member].master(ctx)
 	if err != nil {
 		return err
 	}
-	return use(r.field.readers.open(*master, db))
+	return use(r.testbed.readers.open(*master, db))
 }
 
 // readAll calls read for all members at once. It returns no keys if one fails, since the others prove nothing.
 func (r *run) readAll(read func(member int) (lockKeys, error)) lockKeys {
-	keys := make([]lockKeys, len(r.field.members))
-	errs := make([]error, len(r.field.members))
-	r.field.eachMember(func(i int, _ *member) { keys[i], errs[i] = read(i) })
+	keys := make([]lockKeys, len(r.testbed.members))
+	errs := make([]error, len(r.testbed.members))
+	r.testbed.eachMember(func(i int, _ *member) { keys[i], errs[i] = read(i) })
 	if errors.Join(errs...) != nil {
 		return nil
 	}
@@ -77,9 +77,9 @@ func (r *run) readAll(read func(member int) (lockKeys, error)) lockKeys {
 // scanKeys reads the clients' keys on all members. A scan of a user's server may take longer than a lease, so there it
 // first tries the names that it knows.
 func (r *run) scanKeys(ctx context.Context, lock string) lockKeys {
-	if r.field.theirs {
+	if r.testbed.hasUserNodes {
 		known := r.readAll(func(member int) (lockKeys, error) { return r.readKnownKeys(ctx, member, lock) })
-		if len(known) > 0 || r.field.readers.hasScanned {
+		if len(known) > 0 || r.testbed.readers.hasScanned {
 			return known
 		}
 	}
@@ -91,29 +91,29 @@ func (r *run) scanKeys(ctx context.Context, lock string) lockKeys {
 		}
 		return r.readKeys(ctx, member, wanted)
 	})
-	r.field.readers.scanned = keys
-	r.field.readers.hasScanned = true
+	r.testbed.readers.scanned = keys
+	r.testbed.readers.hasScanned = true
 	return keys
 }
 
 // readKnownKeys reads the keys of a user's server that a scan has found, or else those that the clients' requests name.
 func (r *run) readKnownKeys(ctx context.Context, member int, lock string) (lockKeys, error) {
-	if scanned := r.field.readers.scanned; len(scanned) > 0 {
+	if scanned := r.testbed.readers.scanned; len(scanned) > 0 {
 		// The next holder may win other servers, but a key of a Cluster has only one.
-		isSharded := r.field.members[member].tag != ""
+		isSharded := r.testbed.members[member].tag != ""
 		return r.readKeys(ctx, member, scanned.where(func(k lockKey) bool { return !isSharded || k.member == member }))
 	}
 
 	var names []string
-	for _, p := range r.fleet.lives() {
+	for _, p := range r.clients.processes() {
 		names = append(names, r.traffic.Arguments(p.name, member)...)
 	}
-	names = slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name, r.field.prefix) || isOwnKey(name) })
+	names = slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name, r.testbed.prefix) || isInternalKey(name) })
 	if len(names) > maxKeys {
 		names = namesOfLock(lock, names)
 	}
 
-	master, err := r.field.members[member].master(ctx)
+	master, err := r.testbed.members[member].master(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -139,14 +139,14 @@ func (r *run) areUnchanged(ctx context.Context, keys lockKeys) bool {
 // listKeys returns the names of the clients' keys on a member: all on a self-hosted one, and on a user's those with the prefix.
 func (r *run) listKeys(ctx context.Context, member int, lock string) (keys lockKeys, err error) {
 	pattern := "*"
-	if r.field.theirs {
-		pattern = "*" + r.field.prefix + "*"
+	if r.testbed.hasUserNodes {
+		pattern = "*" + r.testbed.prefix + "*"
 	}
 	dbs, err := r.listDatabases(ctx, member)
 	for _, db := range dbs {
 		err = errors.Join(err, r.withDatabase(ctx, member, db, func(c *redis.Client) error {
 			names, err := scan(ctx, c, pattern)
-			names = slices.DeleteFunc(names, isOwnKey)
+			names = slices.DeleteFunc(names, isInternalKey)
 			if len(names) > maxKeys {
 				names = namesOfLock(lock, names)
 			}
@@ -164,8 +164,8 @@ func (r *run) listKeys(ctx context.Context, member int, lock string) (keys lockK
 
 // listDatabases returns the databases of a self-hosted member that have keys, or the one in a user's address.
 func (r *run) listDatabases(ctx context.Context, member int) (dbs []int, err error) {
-	if r.field.theirs {
-		master, err := r.field.members[member].master(ctx)
+	if r.testbed.hasUserNodes {
+		master, err := r.testbed.members[member].master(ctx)
 		if err != nil {
 			return nil, err
 		}

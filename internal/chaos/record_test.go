@@ -95,8 +95,8 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 	defer proxy.Close()
 	origin, err := Monotonic()
 	require.NoError(t, err)
-	o := order{
-		Client: "me", File: filepath.Join(t.TempDir(), "me.jsonl"), Nodes: []doorway{{URL: server.Addr(), Ways: map[string]string{server.Addr(): proxy.Addr()}}},
+	o := clientSpec{
+		Client: "me", File: filepath.Join(t.TempDir(), "me.jsonl"), Nodes: []route{{URL: server.Addr(), Proxies: map[string]string{server.Addr(): proxy.Addr()}}},
 		Names: 1, Workers: 3, Origin: origin,
 		Settings: settings{
 			Prefix: "p:", TTL: 300 * time.Millisecond, MaxTTL: 300 * time.Millisecond, BestEffort: true, // no quarantine to wait for
@@ -145,18 +145,18 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 }
 
 // A worker can be held up between writing down its release and calling Release. The lease is renewed meanwhile.
-func TestARenewalAfterTheHolderLetGoIsNoViolation(t *testing.T) {
+func TestARenewalAfterTheReleaseBeganIsNoViolation(t *testing.T) {
 	const ttl = 10 * time.Second
 	locker, _ := redlocktest.NewLocker(t, 3, redlock.WithTTL(ttl), redlock.WithNodeTimeout(time.Second))
 	now, err := newClock(0)
 	require.NoError(t, err)
 	text := recorded(t, func(r *recorder) {
-		w := &worker{name: "w", client: &client{o: &order{Settings: settings{TTL: ttl, MaxTTL: ttl}}, clock: now, rec: r, open: map[string]*holding{}, last: map[string]grant{}}}
+		w := &worker{name: "w", client: &client{o: &clientSpec{Settings: settings{TTL: ttl, MaxTTL: ttl}}, clock: now, rec: r, open: map[string]*holding{}, last: map[string]grant{}}}
 		acquire := judge.Op{Client: w.name, Kind: judge.Acquire, Name: "n", Start: now.now()}
 		lease, err := locker.Acquire(t.Context(), acquire.Name)
 		require.NoError(t, err)
 		acquire.End = now.now()
-		r.begin(w.letGo(w.got(&acquire, lease)))
+		r.begin(w.beginRelease(w.recordGrant(&acquire, lease)))
 		time.Sleep(10 * anchorSlack)
 		require.NoError(t, lease.Extend(t.Context(), ttl))
 		w.renewed(redlock.RenewEvent{Names: lease.Names(), Until: lease.Until()})

@@ -50,7 +50,7 @@ func Judge(recorded io.Reader) (Result, error) {
 	out.Names = v.Names
 	out.Clients = v.Clients
 	out.Fenced = countFenced(out.History)
-	out.accuse(v, span)
+	out.setViolations(v, span)
 	switch {
 	case !v.OK():
 		out.Verdict = Violated

@@ -65,7 +65,7 @@ func (r *run) placeFaults(story []Step) {
 // copyAt returns the copy of a client that was the last to begin speaking before a time.
 func (r *run) copyAt(client string, at time.Duration) string {
 	name := client
-	for _, p := range r.fleet.lives() {
+	for _, p := range r.clients.processes() {
 		if strings.HasPrefix(p.name, client+"#") && r.traffic.SpokeBefore(p.name, at) {
 			name = p.name
 		}
@@ -93,13 +93,13 @@ func (r *run) noteOnRequests(hasLines, isPartial bool) string {
 		notes = append(notes, "a program's requests to Sentinel groups or a Cluster cannot be seen")
 	case r.traffic.HasUnreadable():
 		notes = append(notes, "requests over TLS, or not in RESP, cannot be seen")
-	case r.traffic == nil && r.c.Program != nil && !r.isAstray:
+	case r.traffic == nil && r.c.Program != nil && !r.locksElsewhere:
 		notes = append(notes, "requests are shown only in scenarios, where each copy has its own proxies")
 	}
 
 	switch {
 	case !hasLines:
-	case r.field.theirs:
+	case r.testbed.hasUserNodes:
 		notes = append(notes, fmt.Sprintf("on your servers only command and key are shown, cut to %d characters", wire.KeyLength))
 	default:
 		notes = append(notes, fmt.Sprintf("values are cut to %d characters, keys to %d, requests and replies to %d", wire.ValueLength, wire.KeyLength, wire.TextLength))

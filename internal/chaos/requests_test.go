@@ -13,7 +13,7 @@ import (
 
 func TestAStoryHasTheRequestOfAHolderThatWakes(t *testing.T) {
 	const s = time.Second
-	r := &run{field: new(testbed), fleet: &fleet{all: []*process{{name: "a"}, {name: "a#2"}, {name: "a#3"}}}, traffic: wire.NewRecorder(wire.Options{})}
+	r := &run{testbed: new(testbed), clients: &clientSet{all: []*process{{name: "a"}, {name: "a#2"}, {name: "a#3"}}}, traffic: wire.NewRecorder(wire.Options{})}
 	conn := r.traffic.Open("a#2", 0)
 	for i, request := range []string{"GET job\n", "DEL job\n", "TTL job\n"} {
 		conn.Sent([]byte(request), time.Time{}.Add(s+time.Duration(i)*8*s))
@@ -23,7 +23,7 @@ func TestAStoryHasTheRequestOfAHolderThatWakes(t *testing.T) {
 		Scenario: "pause", History: h, Judged: judge.Judge(h, judge.Options{}), NodeNames: []string{"n1"},
 		Faults: []FaultRecord{{AtMillis: 2000, Millis: 7000, Kind: PauseClient, Client: "a"}},
 	}
-	out.accuse(out.Judged, worklog.Seconds)
+	out.setViolations(out.Judged, worklog.Seconds)
 	r.addRequests(&out)
 
 	v := out.Violations[0]
@@ -33,7 +33,7 @@ func TestAStoryHasTheRequestOfAHolderThatWakes(t *testing.T) {
 }
 
 func TestAStorySaysWhyItHasNoRequests(t *testing.T) {
-	r := &run{c: Config{Nodes: 1, Program: []string{"true"}}, field: new(testbed)}
+	r := &run{c: Config{Nodes: 1, Program: []string{"true"}}, testbed: new(testbed)}
 	require.Contains(t, r.noteOnRequests(false, false), "only in scenarios")
 	r.traffic = wire.NewRecorder(wire.Options{})
 	require.Empty(t, r.noteOnRequests(false, false))
@@ -50,7 +50,7 @@ func TestAStoryHasTheFaultsAmongItsRequests(t *testing.T) {
 		{AtMillis: 6000, Millis: 5000, Kind: PauseClient, Client: "b"},
 		{AtMillis: 11000, Millis: 1000, Kind: PauseClient, Client: "a"},
 	}}
-	out.accuse(judge.Judge(h, judge.Options{}), worklog.Seconds)
+	out.setViolations(judge.Judge(h, judge.Options{}), worklog.Seconds)
 
 	story := out.Violations[0].Story
 	require.Len(t, story, 3)

@@ -59,16 +59,16 @@ type Result struct {
 	FromLog bool          `json:"-"` // History was made of a work log
 	Untimed bool          `json:"-"` // of one without times: line N is at N seconds
 
-	files         map[string][]byte // the work log and the clients' output, by file name
-	withoutHolder *float64          // see Row
-	cause         Cause             // see Row
-	mayRepeat     bool              // another attempt at the scenario may show more
-	isUnfit       bool              // the scenario does not apply to the program
-	isRace        bool              // the two holders acquired the lock at the same moment
-	isUnprovoked  bool              // the violation came before the scenario's fault
-	isBlocked     bool              // see stage
-	isOnMinority  bool              // see stage
-	trouble       *ProgramError     // that has ended the scenario, or nil
+	files           map[string][]byte // the work log and the clients' output, by file name
+	withoutHolder   *float64          // see Row
+	cause           Cause             // see Row
+	mayRepeat       bool              // another attempt at the scenario may show more
+	isNotApplicable bool              // the scenario does not apply to the program
+	isRace          bool              // the two holders acquired the lock at the same moment
+	isBeforeFault   bool              // the violation came before the scenario's fault
+	isBlocked       bool              // see stage
+	isOnMinority    bool              // see stage
+	programErr      *ProgramError     // that has ended the scenario, or nil
 }
 
 // Verdict is what the judge makes of a run.
@@ -148,18 +148,18 @@ func (r *run) result(h judge.History, v judge.Verdict, quiet judge.Window, lengt
 // describe puts together what is known of a run.
 func (r *run) describe(h judge.History, v judge.Verdict, quiet judge.Window, length time.Duration) Result {
 	out := Result{
-		Seed: r.c.Seed, Profile: r.c.Profile, Deployment: r.c.Deployment, Kind: r.field.kind, Nodes: r.field.votes, Clients: r.c.Clients, Workers: r.c.Workers,
+		Seed: r.c.Seed, Profile: r.c.Profile, Deployment: r.c.Deployment, Kind: r.testbed.kind, Nodes: r.testbed.votes, Clients: r.c.Clients, Workers: r.c.Workers,
 		Names: r.c.Names, TTLMillis: r.c.TTL.Milliseconds(), MaxTTLMillis: r.c.MaxTTL.Milliseconds(), Seconds: seconds(length),
-		QuietSeconds: seconds(quiet.To - quiet.From), ProgressJudged: quiet.To-quiet.From >= r.c.bound().All, Ops: v.Ops, Unknowns: v.Unknowns, Grants: v.Grants,
+		QuietSeconds: seconds(quiet.To - quiet.From), ProgressJudged: quiet.To-quiet.From >= r.c.progressBound().All, Ops: v.Ops, Unknowns: v.Unknowns, Grants: v.Grants,
 		GrantsPerSec: math.Round(float64(v.Grants)/length.Seconds()*10) / 10, Faults: append([]FaultRecord{}, r.done...), FaultsSkipped: r.skipped,
-		Verdict: Clean, History: h, Judged: v, Theirs: !r.c.own(), FromLog: r.c.logs(), Fenced: countFenced(h),
-		Scenario: r.c.scenarioName(), Secrets: r.field.secrets, CacheMode: r.c.CacheMode,
+		Verdict: Clean, History: h, Judged: v, Theirs: !r.c.isSelfHosted(), FromLog: r.c.usesWorkLog(), Fenced: countFenced(h),
+		Scenario: r.c.scenarioName(), Secrets: r.testbed.secrets, CacheMode: r.c.CacheMode,
 	}
-	for _, m := range r.field.members {
+	for _, m := range r.testbed.members {
 		out.NodeNames = append(out.NodeNames, m.name)
 	}
-	if r.c.own() && r.field.noClocks != nil {
-		out.NoClocks = r.field.noClocks.Error()
+	if r.c.isSelfHosted() && r.testbed.noClocks != nil {
+		out.NoClocks = r.testbed.noClocks.Error()
 	}
 	slices.SortStableFunc(out.Faults, func(a, b FaultRecord) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
 	if out.FromLog {
@@ -169,15 +169,15 @@ func (r *run) describe(h judge.History, v judge.Verdict, quiet judge.Window, len
 	} else {
 		out.measure(h)
 	}
-	out.count(r.c)
-	out.accuse(v, worklog.Seconds)
+	out.countFaults(r.c)
+	out.setViolations(v, worklog.Seconds)
 	r.addRequests(&out)
 	switch {
 	case !v.OK():
 		out.Verdict = Violated
 	case v.Grants == 0:
 		out.showsNothing("no lock was granted, so no rule could be broken")
-	case r.isAstray:
+	case r.locksElsewhere:
 		out.showsNothing("the clients do not lock on the servers in $REDLOCK_NODES, so no fault can reach their lock")
 	case len(r.schedule) > 0 || r.c.Faults != nil:
 		out.showsNothing(r.c.lackOfFaults(out.Faults))
@@ -233,14 +233,14 @@ func (c Config) conclude(out Result, played table) (Result, error) {
 	return out, nil
 }
 
-// count counts the faults by kind.
-func (r *Result) count(c Config) {
+// countFaults counts the faults by kind.
+func (r *Result) countFaults(c Config) {
 	kinds := c.kinds()
 	switch {
 	case c.scenario != nil:
 		kinds = nil
 	case c.Profile != Assume:
-		kinds = slices.Concat(c.breaks(), []Kind{PauseClient, KillClient})
+		kinds = slices.Concat(c.beyondKinds(), []Kind{PauseClient, KillClient})
 	}
 	r.FaultCounts = make(map[Kind]int, len(kinds))
 	for _, k := range kinds {

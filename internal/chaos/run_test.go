@@ -23,7 +23,7 @@ import (
 // nodeTimeout lets a node of a busy machine pass for sound, without which the next fault is not made.
 const nodeTimeout = 250 * time.Millisecond
 
-func TestAShortAttackIsClean(t *testing.T) {
+func TestAShortRunIsClean(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	var grants atomic.Int64
@@ -47,7 +47,7 @@ func TestAShortAttackIsClean(t *testing.T) {
 	require.Len(t, Holds(out.History), out.Grants)
 }
 
-func TestAnAttackOnTheirNodesLeavesThemAlone(t *testing.T) {
+func TestARunLeavesUserNodesUnchanged(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
 	servers, err := redisproc.StartN(context.Background(), 3, redisproc.Options{})
@@ -77,7 +77,7 @@ func TestAnAttackOnTheirNodesLeavesThemAlone(t *testing.T) {
 
 // Their nodes are stopped and killed only by a command of theirs, which is told
 // which node and what.
-func TestTheirCommandBreaksTheirNodes(t *testing.T) {
+func TestTheNodeCommandPausesUserNodes(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
 	servers, err := redisproc.StartN(context.Background(), 3, redisproc.Options{})
@@ -114,14 +114,14 @@ func TestTheirCommandBreaksTheirNodes(t *testing.T) {
 
 func TestACommandThatDoesNotWorkVoidsTheRun(t *testing.T) {
 	f := &testbed{members: []*member{{name: "10.0.0.1:7001", opt: &redis.Options{Addr: "10.0.0.1:7001"}}}}
-	r := &run{c: Config{URLs: []string{"10.0.0.1:7001"}, NodeCommand: `echo "no $REDLOCK_HOST $REDLOCK_PORT $REDLOCK_INDEX" >&2; exit 3`}, field: f}
-	err := r.command(t.Context(), 0, "kill")
+	r := &run{c: Config{URLs: []string{"10.0.0.1:7001"}, NodeCommand: `echo "no $REDLOCK_HOST $REDLOCK_PORT $REDLOCK_INDEX" >&2; exit 3`}, testbed: f}
+	err := r.runNodeCommand(t.Context(), 0, "kill")
 	require.ErrorContains(t, err, "REDLOCK_ACTION=kill REDLOCK_NODE=10.0.0.1:7001")
 	require.ErrorContains(t, err, "exit status 3")
 	require.ErrorContains(t, err, "no 10.0.0.1 7001 1")
 }
 
-func TestACancelledAttackLeavesNothingBehind(t *testing.T) {
+func TestACancelledRunLeavesNothingBehind(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
 	ctx, cancel := context.WithCancelCause(t.Context())
@@ -134,7 +134,7 @@ func TestACancelledAttackLeavesNothingBehind(t *testing.T) {
 	require.ErrorIs(t, err, gone)
 }
 
-func TestWhatCannotBeRun(t *testing.T) {
+func TestRunRefusesInvalidConfigs(t *testing.T) {
 	for _, c := range []Config{
 		{},
 		{Nodes: 16},

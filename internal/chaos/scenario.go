@@ -29,9 +29,9 @@ type scenario struct {
 	startsClients bool // the script does, and its end alone says whether the play is evidence
 	hold          int  // $CHAOS_HOLD in TTLs; 0 is usualHold
 
-	hasThird   bool // a third client competes
-	file       file // of the plain servers
-	restarts   bool // a server
+	hasThird   bool    // a third client competes
+	aof        aofMode // of the plain servers
+	restarts   bool    // a server
 	setsClocks bool
 	evicts     bool // the servers have an eviction policy from the start
 	splits     bool // the waiter reaches only some servers, which a lock on one server does not use
@@ -58,35 +58,35 @@ var (
 func partOfSweep(name, breaks string, p *part, includes []string, more ...string) *scenario {
 	return &scenario{
 		name: name, breaks: breaks, part: p, includes: slices.Concat(includes, more),
-		lacks: lacksOwnMasters, faults: only(p.faultAt(p.moments[0])),
+		lacks: lacksSelfHostedMasters, faults: only(p.faultAt(p.moments[0])),
 	}
 }
 
 // scenarios are in the order of the table.
 var scenarios = []*scenario{
-	{name: "long-work", breaks: "the work ends within the TTL", faults: only(""), script: (*stage).workLong},
-	{name: "pause", breaks: "the holder never pauses for a TTL", includes: []string{withCrash}, faults: only(PauseClient), script: (*stage).hinderHolder},
-	{name: "cut-off", breaks: "the holder reaches the servers", includes: upToPause, lacks: lacksProxies, faults: only(CutClient), script: (*stage).hinderHolder},
-	{name: "crash", breaks: "the holder releases the lock", faults: only(KillClient), script: (*stage).killHolder},
+	{name: "long-work", breaks: "the work ends within the TTL", faults: only(""), script: (*scenarioPlay).workLong},
+	{name: "pause", breaks: "the holder never pauses for a TTL", includes: []string{withCrash}, faults: only(PauseClient), script: (*scenarioPlay).hinderHolder},
+	{name: "cut-off", breaks: "the holder reaches the servers", includes: upToPause, lacks: lacksProxies, faults: only(CutClient), script: (*scenarioPlay).hinderHolder},
+	{name: "crash", breaks: "the holder releases the lock", faults: only(KillClient), script: (*scenarioPlay).killHolder},
 	{
-		name: "restart", breaks: "a server keeps its keys, or stays down for a TTL", restarts: true, losesKeys: true, script: (*stage).harmServers,
+		name: "restart", breaks: "a server keeps its keys, or stays down for a TTL", restarts: true, losesKeys: true, script: (*scenarioPlay).harmServers,
 		lacks: func(c Config) string {
-			harmable := c.commanded("kill") && !c.has(Sentinel, Cluster, Endpoint)
-			return unless(c.can(servers) || harmable, "plain servers: self-hosted, or three of yours that --allow-node-faults may kill")
+			harmable := c.allowsAction("kill") && !c.has(Sentinel, Cluster, Endpoint)
+			return unless(c.can(needsPlainServers) || harmable, "plain servers: self-hosted, or three of yours that --allow-node-faults may kill")
 		},
 		faults: func(c Config) (_, _ Fault) {
-			if c.own() {
+			if c.isSelfHosted() {
 				return c.inBareQuorum(), Fault{Kind: KillEmpty, Nodes: []int{0}}
 			}
 			return c.inBareQuorum(), Fault{Kind: CommandKill, Nodes: []int{0}}
 		},
 	},
 	{
-		name: "restart-aof", breaks: "no server restarts", restarts: true, file: always, lacks: lacksOwnMasters, script: (*stage).harmServers,
+		name: "restart-aof", breaks: "no server restarts", restarts: true, aof: aofAlways, lacks: lacksSelfHostedMasters, script: (*scenarioPlay).harmServers,
 		faults: func(c Config) (_, _ Fault) { return c.inBareQuorum(), Fault{Kind: KillAlways, Nodes: []int{0}} },
 	},
 	{
-		name: "failover", breaks: "a promoted replica has every write", losesKeys: true, script: (*stage).harmServers,
+		name: "failover", breaks: "a promoted replica has every write", losesKeys: true, script: (*scenarioPlay).harmServers,
 		lacks: func(c Config) string {
 			return unless(c.replicated(), "self-hosted servers with --as sentinel, cluster or endpoint")
 		},
@@ -96,44 +96,44 @@ var scenarios = []*scenario{
 		},
 	},
 	{
-		name: "eviction", breaks: "no server evicts the key", evicts: true, losesKeys: true, script: (*stage).harmServers,
+		name: "eviction", breaks: "no server evicts the key", evicts: true, losesKeys: true, script: (*scenarioPlay).harmServers,
 		lacks: func(c Config) string {
-			return unless(c.own(), "self-hosted servers, since it would evict your own keys too")
+			return unless(c.isSelfHosted(), "self-hosted servers, since it would evict your own keys too")
 		},
 		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: EvictVolatile, Nodes: c.all()} },
 	},
 	{
 		name: "clock-jump", breaks: "no server's clock jumps forward", losesKeys: true, beyond: true, setsClocks: true,
-		lacks: lacksOwnMasters, script: (*stage).harmServers,
+		lacks: lacksSelfHostedMasters, script: (*scenarioPlay).harmServers,
 		faults: func(c Config) (_, _ Fault) {
 			return Fault{}, Fault{Kind: ClockForward, Nodes: c.all(), Offset: 2 * c.TTL}
 		},
 	},
 	{
-		name: "delete-key", breaks: "nobody else deletes the key", losesKeys: true, beyond: true, script: (*stage).harmServers,
-		lacks:  func(c Config) string { return unless(c.own(), "self-hosted servers") },
+		name: "delete-key", breaks: "nobody else deletes the key", losesKeys: true, beyond: true, script: (*scenarioPlay).harmServers,
+		lacks:  func(c Config) string { return unless(c.isSelfHosted(), "self-hosted servers") },
 		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: DeleteKeys, Nodes: c.all()} },
 	},
 	{
-		name: "late-release", breaks: "a release comes within the TTL", includes: upToPause, hasThird: true, faults: only(PauseClient), script: (*stage).releaseLate,
+		name: "late-release", breaks: "a release comes within the TTL", includes: upToPause, hasThird: true, faults: only(PauseClient), script: (*scenarioPlay).releaseLate,
 		lacks: func(c Config) string {
-			return unless(c.own() || !c.bypassesProxies(), "self-hosted or plain servers, to see that the waiters ask for the lock")
+			return unless(c.isSelfHosted() || !c.bypassesProxies(), "self-hosted or plain servers, to see that the waiters ask for the lock")
 		},
 	},
 	{
-		name: "late-reply", breaks: "a reply comes within the TTL", includes: upToCutOff, lacks: lacksProxies, script: (*stage).delayReplies,
+		name: "late-reply", breaks: "a reply comes within the TTL", includes: upToCutOff, lacks: lacksProxies, script: (*scenarioPlay).delayReplies,
 		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: HoldDown, Nodes: c.all(), OneSide: true} },
 	},
 	partOfSweep("late-grant", "a grant is heard of at once", pausesIn(sweep.Acquire, sweep.AtReply), upToLateRelease, "stall-acquire"),
-	{name: "lost-reply", breaks: "every request gets its reply", lacks: lacksProxies, faults: only(LoseReply), script: (*stage).misleadWaiter},
+	{name: "lost-reply", breaks: "every request gets its reply", lacks: lacksProxies, faults: only(LoseReply), script: (*scenarioPlay).misleadWaiter},
 	{
-		name: "minority-holder", breaks: "the holder reaches a majority", includes: upToCutOff, lacks: lacksMinority, script: (*stage).hinderHolder,
+		name: "minority-holder", breaks: "the holder reaches a majority", includes: upToCutOff, lacks: lacksMinority, script: (*scenarioPlay).hinderHolder,
 		faults: func(c Config) (_, _ Fault) {
 			return Fault{}, Fault{Kind: Refuse, Nodes: c.all()[:(c.size()+1)/2], OneSide: true}
 		},
 	},
 	{
-		name: "minority-waiter", breaks: "a waiter reaches a majority", splits: true, lacks: lacksMinority, script: (*stage).misleadWaiter,
+		name: "minority-waiter", breaks: "a waiter reaches a majority", splits: true, lacks: lacksMinority, script: (*scenarioPlay).misleadWaiter,
 		faults: func(c Config) (_, _ Fault) {
 			return c.inBareQuorum(), Fault{Kind: Refuse, Nodes: c.all()[:c.size()/2+1], OneSide: true}
 		},
@@ -153,8 +153,8 @@ func unless(present bool, need string) string {
 	return need
 }
 
-func lacksOwnMasters(c Config) string {
-	return unless(c.can(servers), "plain servers that are self-hosted")
+func lacksSelfHostedMasters(c Config) string {
+	return unless(c.can(needsPlainServers), "plain servers that are self-hosted")
 }
 
 func lacksProxies(c Config) string {

@@ -28,16 +28,16 @@ type Fault struct {
 const (
 	// firstFault leaves the clients a moment in which all is well.
 	firstFault = 300 * time.Millisecond
-	// settle is how long after a fault its node counts as faulty still: clients
+	// reconnectTime is how long after a fault its node counts as faulty still: clients
 	// come back to it within half a second.
-	settle = 500 * time.Millisecond
-	// noticed is how long it may take until the quarantine of a node that forgot
+	reconnectTime = 500 * time.Millisecond
+	// detectionTime is how long it may take until the quarantine of a node that forgot
 	// begins: with the first client that comes back.
-	noticed = time.Second
-	// promotion is within what sentinels replace a master that is silent.
-	promotion = 3 * time.Second
-	// whole is how long a Cluster takes to agree again after a fault of its own.
-	whole = 5 * time.Second
+	detectionTime = time.Second
+	// promotionTime is within what sentinels replace a master that is silent.
+	promotionTime = 3 * time.Second
+	// agreementTime is how long a Cluster takes to agree again after a fault of its own.
+	agreementTime = 5 * time.Second
 )
 
 // minority is how many of n nodes a quorum can do without.
@@ -52,7 +52,7 @@ func Schedule(seed uint64, c Config) []Fault {
 	c = c.withDefaults()
 	p := &plan{
 		c: c, rnd: rand.New(rand.NewPCG(seed, 0x63_68_61_6f_73)), n: c.size(), end: c.For - c.Quiet,
-		nodes: make([]time.Duration, c.size()), heirs: make([]bool, c.size()), clients: make([]time.Duration, c.Clients),
+		nodeHealthyAt: make([]time.Duration, c.size()), wasReplica: make([]bool, c.size()), clientHealthyAt: make([]time.Duration, c.Clients),
 	}
 	if c.Profile == Assume {
 		p.assume()
@@ -64,18 +64,18 @@ func Schedule(seed uint64, c Config) []Fault {
 
 // plan is a schedule in the making.
 type plan struct {
-	c              Config
-	rnd            *rand.Rand
-	n              int
-	end            time.Duration   // all is undone by then
-	nodes, clients []time.Duration // from when they are sound again
-	undone         time.Duration   // when the last fault of a node is
-	harmed         time.Duration   // from when the user's command may harm another node
-	faults         []Fault
-	deck           []trait       // kinds that have not had their turn yet
-	agreed         time.Duration // from when a Cluster agrees on its masters again
-	grown          bool          // a Cluster has the added master
-	heirs          []bool        // nodes that were a replica, and are a master again
+	c                              Config
+	rnd                            *rand.Rand
+	n                              int
+	end                            time.Duration   // all is undone by then
+	nodeHealthyAt, clientHealthyAt []time.Duration // from when they are sound again
+	undoneAt                       time.Duration   // when the last fault of a node is
+	nextCommandAt                  time.Duration   // from when the user's command may harm another node
+	faults                         []Fault
+	pending                        []trait       // kinds that have not had their turn yet
+	agreedAt                       time.Duration // from when a Cluster agrees on its masters again
+	grown                          bool          // a Cluster has the added master
+	wasReplica                     []bool        // nodes that were a replica, and are a master again
 }
 
 func (p *plan) between(least, most time.Duration) time.Duration {
@@ -91,8 +91,8 @@ func (p *plan) chance(percent int) bool { return p.rnd.IntN(100) < percent }
 // assume plans faults of nodes and of clients.
 func (p *plan) assume() {
 	wipes := p.c.wipes()
-	pause := p.c.quarantine()
-	nextWipe := p.between(pause/2, pause*3/2)
+	quarantine := p.c.quarantine()
+	nextWipe := p.between(quarantine/2, quarantine*3/2)
 	start := firstFault
 	if p.c.Elections {
 		start += p.c.validity()
@@ -100,17 +100,17 @@ func (p *plan) assume() {
 	}
 	for t := start; t < p.end; t += p.between(100*time.Millisecond, 900*time.Millisecond) {
 		if p.chance(20) {
-			if isPlanned := p.hitClient(t); isPlanned {
+			if isPlanned := p.addClientFault(t); isPlanned {
 				continue
 			}
 		}
 		if len(wipes) == 0 || t < nextWipe {
-			p.hitSomeNode(t)
+			p.addNextNodeFault(t)
 			continue
 		}
 		kind := wipes[p.rnd.IntN(len(wipes))]
 		if isPlanned := p.wipeMajority(t, kind); isPlanned {
-			nextWipe = t + p.between(10*pause, 14*pause)
+			nextWipe = t + p.between(10*quarantine, 14*quarantine)
 		}
 	}
 }
@@ -118,9 +118,9 @@ func (p *plan) assume() {
 // pauseAll pauses every client for longer than a lease lasts. That ends a term whoever leads, which the other faults of
 // an election do only by luck.
 func (p *plan) pauseAll(t time.Duration) {
-	for i := range p.clients {
+	for i := range p.clientHealthyAt {
 		f := Fault{At: t, Kind: PauseClient, Client: i, Peer: -1, For: p.length(t, 1250, 1250)}
-		p.clients[i] = t + f.For + settle
+		p.clientHealthyAt[i] = t + f.For + reconnectTime
 		p.faults = append(p.faults, f)
 	}
 }
@@ -135,30 +135,30 @@ func (c Config) wipes() []Kind {
 
 // wipeMajority makes a majority lose its data, once no other fault is on: the lock has to be held when it happens.
 func (p *plan) wipeMajority(t time.Duration, kind Kind) bool {
-	if t < max(p.undone+settle, p.agreed) {
+	if t < max(p.undoneAt+reconnectTime, p.agreedAt) {
 		return false
 	}
 	f := Fault{At: t, Kind: kind, Nodes: p.majority(), Client: -1, Peer: -1}
-	if p.c.upsets(kind) {
-		p.agreed = t + whole
+	if p.c.reconfiguresCluster(kind) {
+		p.agreedAt = t + agreementTime
 	}
 	for _, i := range f.Nodes {
-		p.nodes[i] = max(p.nodes[i], t+noticed+p.quarantine(i))
+		p.nodeHealthyAt[i] = max(p.nodeHealthyAt[i], t+detectionTime+p.quarantine(i))
 	}
-	p.deck = slices.DeleteFunc(p.deck, func(k trait) bool { return k.kind == kind && k.needs.promotes() == 1 }) // a second turn would take long
+	p.pending = slices.DeleteFunc(p.pending, func(k trait) bool { return k.kind == kind && k.needs.promotes() == 1 }) // a second turn would take long
 	p.faults = append(p.faults, f)
 	return true
 }
 
 func (p *plan) majority() []int { return slices.Sorted(slices.Values(p.rnd.Perm(p.n)[:p.n/2+1])) }
 
-// hitSomeNode makes the first fault that fits a node now. Kinds have their turn
+// addNextNodeFault makes the first fault that fits a node now. Kinds have their turn
 // in a random order, so that a run meets all of them and not some more often.
-func (p *plan) hitSomeNode(t time.Duration) {
-	if len(p.deck) <= 1 { // the last may have to wait for its moment, which others bring
+func (p *plan) addNextNodeFault(t time.Duration) {
+	if len(p.pending) <= 1 { // the last may have to wait for its moment, which others bring
 		var next []trait
 		for _, k := range nodeTraits {
-			if p.c.makes(k.kind) && (len(p.deck) == 0 || p.deck[0].kind != k.kind) {
+			if p.c.makes(k.kind) && (len(p.pending) == 0 || p.pending[0].kind != k.kind) {
 				next = append(next, k)
 			}
 		}
@@ -166,19 +166,19 @@ func (p *plan) hitSomeNode(t time.Duration) {
 		// Promotions are what replicas are attacked for, and take so long that a short run
 		// has few of them.
 		slices.SortStableFunc(next, func(a, b trait) int { return cmp.Compare(b.needs.promotes(), a.needs.promotes()) })
-		p.deck = append(p.deck, next...)
+		p.pending = append(p.pending, next...)
 	}
-	for i, k := range p.deck {
+	for i, k := range p.pending {
 		grown, possible := k.kind.resize(p.grown)
 		if !possible {
 			continue
 		}
-		if isPlanned := p.hitNode(t, k); isPlanned {
-			p.deck = slices.Delete(p.deck, i, i+1)
+		if isPlanned := p.addNodeFault(t, k); isPlanned {
+			p.pending = slices.Delete(p.pending, i, i+1)
 			p.grown = grown
 			return
 		}
-		if p.c.everywhere(k.kind) {
+		if p.c.affectsAllVotes(k.kind) {
 			return // among other faults it would never find all nodes sound
 		}
 	}
@@ -186,7 +186,7 @@ func (p *plan) hitSomeNode(t time.Duration) {
 
 // beyond plans faults of majorities.
 func (p *plan) beyond() {
-	kinds := slices.DeleteFunc(p.c.breaks(), func(k Kind) bool { return k == ClockForward && p.c.noClocks })
+	kinds := slices.DeleteFunc(p.c.beyondKinds(), func(k Kind) bool { return k == ClockForward && p.c.noClocks })
 	if len(kinds) == 0 {
 		return
 	}
@@ -197,12 +197,12 @@ func (p *plan) beyond() {
 		case ClockForward:
 			f.Offset = 2 * p.c.TTL
 		case LaggingReplica: // until it is promoted, and the servers are whole again
-			f.For = promotion
-			t += promotion + whole
+			f.For = promotionTime
+			t += promotionTime + agreementTime
 		}
 		p.faults = append(p.faults, f)
 		if p.chance(30) {
-			p.hitClient(t + 100*time.Millisecond)
+			p.addClientFault(t + 100*time.Millisecond)
 		}
 		t += p.between(1200*time.Millisecond, 2200*time.Millisecond)
 	}
@@ -215,21 +215,21 @@ func (p *plan) length(t time.Duration, least, most int) time.Duration {
 	return min(p.between(ttl*time.Duration(least)/1000, ttl*time.Duration(most)/1000), p.end-t)
 }
 
-// hitClient pauses or kills a client, if one is free.
-func (p *plan) hitClient(t time.Duration) bool {
-	i := p.rnd.IntN(len(p.clients))
+// addClientFault pauses or kills a client, if one is free.
+func (p *plan) addClientFault(t time.Duration) bool {
+	i := p.rnd.IntN(len(p.clientHealthyAt))
 	kind := PauseClient
-	if p.c.own() && p.chance(25) {
+	if p.c.isSelfHosted() && p.chance(25) {
 		kind = KillClient
 	}
-	if p.clients[i] > t || t >= p.end || !p.c.makes(kind) {
+	if p.clientHealthyAt[i] > t || t >= p.end || !p.c.makes(kind) {
 		return false
 	}
 	f := Fault{At: t, Kind: kind, Client: i, Peer: -1}
 	if kind == PauseClient {
 		f.For = p.length(t, 100, 2500)
 	}
-	p.clients[i] = t + f.For + settle
+	p.clientHealthyAt[i] = t + f.For + reconnectTime
 	p.faults = append(p.faults, f)
 	return true
 }
@@ -237,19 +237,19 @@ func (p *plan) hitClient(t time.Duration) bool {
 // quarantine is how long node i abstains when it forgets.
 func (p *plan) quarantine(i int) time.Duration {
 	q := p.c.quarantine()
-	if p.heirs[i] && !p.c.replicated() {
+	if p.wasReplica[i] && !p.c.replicated() {
 		q += node.DeposedFor
 	}
 	return q
 }
 
-// hitNode breaks a node, unless that is likely to cost the quorum.
-func (p *plan) hitNode(t time.Duration, k trait) bool {
+// addNodeFault breaks a node, unless that is likely to cost the quorum.
+func (p *plan) addNodeFault(t time.Duration, k trait) bool {
 	var free []int
 	faulty := 0
-	for i, sound := range p.nodes {
+	for i, healthyAt := range p.nodeHealthyAt {
 		switch {
-		case sound > t:
+		case healthyAt > t:
 			faulty++
 		case len(k.only) == 0 || slices.Contains(k.only, persistence(i)):
 			free = append(free, i)
@@ -258,34 +258,34 @@ func (p *plan) hitNode(t time.Duration, k trait) bool {
 	switch {
 	case faulty >= max(1, minority(p.n)), len(free) == 0:
 		return false
-	case p.c.upsets(k.kind) && t < p.agreed, p.c.everywhere(k.kind) && faulty > 0, k.kind.isByCommand() && t < p.harmed:
+	case p.c.reconfiguresCluster(k.kind) && t < p.agreedAt, p.c.affectsAllVotes(k.kind) && faulty > 0, k.kind.isByCommand() && t < p.nextCommandAt:
 		return false
 	}
 	i := free[p.rnd.IntN(len(free))]
 	f := Fault{At: t, Kind: k.kind, Nodes: []int{i}, Client: -1, Peer: -1, For: p.length(t, k.least, k.most)}
 	p.detail(&f, i)
-	sound := t + f.For + settle
-	if k.forgets {
-		sound = t + f.For + noticed + p.quarantine(i)
+	healthyAt := t + f.For + reconnectTime
+	if k.quarantines {
+		healthyAt = t + f.For + detectionTime + p.quarantine(i)
 	}
 	if minority(p.n) == 0 {
-		sound += p.c.validity() // the fault has cost the quorum, and the clients need time for grants
+		healthyAt += p.c.validity() // the fault has cost the quorum, and the clients need time for grants
 	}
 	switch {
-	case p.c.upsets(k.kind):
-		p.agreed = t + f.For + whole
+	case p.c.reconfiguresCluster(k.kind):
+		p.agreedAt = t + f.For + agreementTime
 	case k.kind == CommandKill:
-		p.harmed = t + f.For + noticed + p.c.othersQuarantine()
+		p.nextCommandAt = t + f.For + detectionTime + p.c.othersQuarantine()
 	case k.kind == CommandStop:
-		p.harmed = sound
+		p.nextCommandAt = healthyAt
 	}
-	if p.c.everywhere(k.kind) || k.kind == EvictVolatile { // a minority could lose its keys without a ledger, too
+	if p.c.affectsAllVotes(k.kind) || k.kind == EvictVolatile { // a minority could lose its keys without a ledger, too
 		f.Nodes = free
 	}
 	for _, i := range f.Nodes {
-		p.nodes[i] = sound
+		p.nodeHealthyAt[i] = healthyAt
 	}
-	p.undone = max(p.undone, t+f.For)
+	p.undoneAt = max(p.undoneAt, t+f.For)
 	p.faults = append(p.faults, f)
 	return true
 }
@@ -295,13 +295,13 @@ func (p *plan) detail(f *Fault, i int) {
 	other := func() int { return (i + 1 + p.rnd.IntN(p.n-1)) % p.n }
 	if f.Kind.isOfTheNetwork() && p.chance(50) {
 		f.OneSide = true
-		f.Client = p.rnd.IntN(len(p.clients))
+		f.Client = p.rnd.IntN(len(p.clientHealthyAt))
 	}
 	switch f.Kind {
 	case ReplicaNowhere:
-		p.heirs[i] = true
+		p.wasReplica[i] = true
 	case ReplicaPeer:
-		p.heirs[i] = true
+		p.wasReplica[i] = true
 		f.Peer = other()
 	case MoveSlots:
 		f.Peer = other()
@@ -312,9 +312,9 @@ func (p *plan) detail(f *Fault, i int) {
 	case DropReplies:
 		f.Amount = 1 + p.rnd.IntN(5)
 	case KillEmpty:
-		p.heirs[i] = false // what it was is forgotten, too
+		p.wasReplica[i] = false // what it was is forgotten, too
 	case KillWrongClock:
-		p.heirs[i] = false
+		p.wasReplica[i] = false
 		f.Offset = -p.between(2*p.c.validity(), time.Minute)
 	case ClockRate:
 		f.Rate = 1 + float64(1+p.rnd.IntN(4))/1000

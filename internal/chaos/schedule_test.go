@@ -22,8 +22,8 @@ func TestAScheduleIsAFunctionOfItsSeed(t *testing.T) {
 	}
 }
 
-// forgetting are the kinds after which a node has to abstain.
-var forgetting = []Kind{KillEmpty, KillEverySec, KillAlways, KillWrongClock, CommandKill, FlushAll, ReplicaNowhere, ReplicaPeer,
+// quarantining are the kinds after which a node has to abstain.
+var quarantining = []Kind{KillEmpty, KillEverySec, KillAlways, KillWrongClock, CommandKill, FlushAll, ReplicaNowhere, ReplicaPeer,
 	FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots, PlannedFailover, RollingUpgrade, AddMaster, RemoveMaster}
 
 func TestAScheduleKeepsTheAssumptions(t *testing.T) {
@@ -36,9 +36,9 @@ func TestAScheduleKeepsTheAssumptions(t *testing.T) {
 			require.Less(t, f.Client, c.Clients)
 			switch f.Kind {
 			case KillEverySec:
-				require.Equal(t, everySecond, persistence(f.Nodes[0]))
+				require.Equal(t, aofEverySec, persistence(f.Nodes[0]))
 			case KillAlways:
-				require.Equal(t, always, persistence(f.Nodes[0]))
+				require.Equal(t, aofAlways, persistence(f.Nodes[0]))
 			case ClockRate:
 				require.InDelta(t, 1, f.Rate, 0.0041, "within the drift of 1 %")
 				require.NotEqual(t, 1.0, f.Rate)
@@ -49,7 +49,7 @@ func TestAScheduleKeepsTheAssumptions(t *testing.T) {
 				require.NotEqual(t, f.Nodes[0], f.Peer)
 			}
 			for _, e := range faults[:i] {
-				meet := slices.ContainsFunc(c.targets(&e), func(t target) bool { return slices.Contains(c.targets(&f), t) })
+				meet := slices.ContainsFunc(c.targets(&e), func(t faultTarget) bool { return slices.Contains(c.targets(&f), t) })
 				require.False(t, meet && e.At+e.For > f.At, "%+v would wait for %+v", f, e)
 			}
 		}
@@ -73,11 +73,11 @@ func TestElectionsLoseAMinorityAtATime(t *testing.T) {
 		for i, f := range faults {
 			faulty := len(f.Nodes)
 			for _, e := range faults[:i] {
-				sound := e.At + e.For
-				if slices.Contains(forgetting, e.Kind) {
-					sound += c.quarantine()
+				healthyAt := e.At + e.For
+				if slices.Contains(quarantining, e.Kind) {
+					healthyAt += c.quarantine()
 				}
-				if sound > f.At {
+				if healthyAt > f.At {
 					faulty += len(e.Nodes)
 				}
 			}
@@ -86,7 +86,7 @@ func TestElectionsLoseAMinorityAtATime(t *testing.T) {
 	}
 }
 
-func TestSomeFaultsOfTheNetworkHitHalfOfTheClients(t *testing.T) {
+func TestSomeNetworkFaultsAffectHalfOfTheClients(t *testing.T) {
 	oneSide := make(map[bool]int)
 	for _, f := range Schedule(1, Config{Nodes: 5, For: 3 * time.Minute}) {
 		require.True(t, f.Kind.isOfTheNetwork() || !f.OneSide, "%+v", f)
@@ -158,7 +158,7 @@ func TestWithoutClocksNoneIsSet(t *testing.T) {
 }
 
 // Their nodes are cut off, and stopped or killed only by their own command.
-func TestTheirNodesAreOnlyCutOff(t *testing.T) {
+func TestUserNodesAreOnlyCutOff(t *testing.T) {
 	urls := []string{"a:1", "b:1", "c:1"}
 	proxied := []Kind{PauseClient, BlackholeUp, BlackholeDown, HoldUp, HoldDown, Delay, Reset, CutReply, DropReplies, Refuse}
 	for _, with := range []struct {
@@ -179,7 +179,7 @@ func TestTheirNodesAreOnlyCutOff(t *testing.T) {
 	}
 }
 
-func TestReplicasAreForEachDeploymentsFaults(t *testing.T) {
+func TestEachReplicatedDeploymentHasItsOwnFaults(t *testing.T) {
 	only := func(d Deployment) (own []Kind) {
 		for _, k := range (Config{Nodes: 3, Deployment: d}).kinds() {
 			if !slices.Contains(Config{URLs: []string{"a", "b", "c"}}.kinds(), k) && k != KillClient {
@@ -195,7 +195,7 @@ func TestReplicasAreForEachDeploymentsFaults(t *testing.T) {
 		lagging := countKinds(faults)[LaggingReplica]
 		require.Greater(t, lagging, 1)
 		for _, f := range faults {
-			require.True(t, len(f.Nodes) == 2 && f.For == promotion || len(f.Nodes) == 0, "%+v", f)
+			require.True(t, len(f.Nodes) == 2 && f.For == promotionTime || len(f.Nodes) == 0, "%+v", f)
 		}
 	}
 }
@@ -206,10 +206,10 @@ func TestBeyondBreaksMajorities(t *testing.T) {
 		for _, f := range faults {
 			if len(f.Nodes) > 0 {
 				require.Len(t, f.Nodes, 3)
-				require.Contains(t, Config{Profile: p}.breaks(), f.Kind)
+				require.Contains(t, Config{Profile: p}.beyondKinds(), f.Kind)
 			}
 		}
-		for _, k := range (Config{Profile: p}).breaks() {
+		for _, k := range (Config{Profile: p}).beyondKinds() {
 			require.Positive(t, countKinds(faults)[k], "%s of %s", k, p)
 		}
 	}
@@ -219,7 +219,7 @@ func TestBeyondBreaksMajorities(t *testing.T) {
 func TestEveryKindIsExplained(t *testing.T) {
 	kinds := slices.Concat(
 		Config{Nodes: 5, Deployment: Sentinel}.kinds(), Config{Nodes: 5, Deployment: Cluster}.kinds(),
-		Config{Nodes: 5, CacheMode: true}.kinds(), Config{URLs: []string{"a", "b", "c"}, NodeCommand: "x"}.kinds(), Config{Profile: Beyond}.breaks())
+		Config{Nodes: 5, CacheMode: true}.kinds(), Config{URLs: []string{"a", "b", "c"}, NodeCommand: "x"}.kinds(), Config{Profile: Beyond}.beyondKinds())
 	for _, s := range scenarios {
 		before, during := s.faults(Config{Nodes: 3})
 		kinds = append(kinds, before.Kind, during.Kind)
@@ -230,5 +230,5 @@ func TestEveryKindIsExplained(t *testing.T) {
 		require.NotEmpty(t, k.Says(), k)
 		seen[k] = true
 	}
-	require.Len(t, says, len(seen), "a kind that nothing makes")
+	require.Len(t, descriptions, len(seen), "a kind that nothing makes")
 }

@@ -11,18 +11,18 @@ import (
 // This file has the scripts of the scenarios, apart from those of the sweep (interrupt.go).
 
 // script plays a scenario from its first hold on. It returns nil only if the attempt is evidence for a pass.
-type script func(s *stage, ctx context.Context, f Fault) error
+type script func(s *scenarioPlay, ctx context.Context, f Fault) error
 
 // workLong watches a whole hold while a rival waits. If none was heard, it watches the next hold too, whose rival is known.
-func (s *stage) workLong(ctx context.Context, _ Fault) error {
+func (s *scenarioPlay) workLong(ctx context.Context, _ Fault) error {
 	isHeard, err := s.awaitWaiter(ctx)
 	if err == nil {
-		err = s.follow(ctx)
+		err = s.watchHandover(ctx)
 	}
 	if err == nil && !isHeard {
-		s.r.fleet.resume(s.holder()) // follow may have stopped its replacement
-		s.aimAtRival()
-		err = s.follow(ctx)
+		s.r.clients.resume(s.holder()) // follow may have stopped its replacement
+		s.targetRival()
+		err = s.watchHandover(ctx)
 	}
 	if err == nil && s.longest() < s.ttl {
 		s.note = "the program ended its work within the TTL, so no renewal was tested"
@@ -31,21 +31,21 @@ func (s *stage) workLong(ctx context.Context, _ Fault) error {
 }
 
 // hinderHolder keeps the holder from renewing until a rival has the lock.
-func (s *stage) hinderHolder(ctx context.Context, f Fault) error {
-	end := s.strike(ctx, f)
+func (s *scenarioPlay) hinderHolder(ctx context.Context, f Fault) error {
+	end := s.injectAtHolder(ctx, f)
 	err := s.outwaitHolder(ctx)
 	end()
 	if err != nil {
 		return err
 	}
-	if err := s.follow(ctx); err != nil {
+	if err := s.watchHandover(ctx); err != nil {
 		return err
 	}
 	return s.checkLoss()
 }
 
 // outwaitHolder watches for one and a half TTLs. A waiter that blocks may sleep past the expiry, so it gets help then.
-func (s *stage) outwaitHolder(ctx context.Context) error {
+func (s *scenarioPlay) outwaitHolder(ctx context.Context) error {
 	if err := s.watchFor(ctx, s.ttl*23/20); err != nil {
 		return err
 	}
@@ -58,20 +58,20 @@ func (s *stage) outwaitHolder(ctx context.Context) error {
 }
 
 // killHolder kills the holder, and waits for the lock to come free.
-func (s *stage) killHolder(ctx context.Context, f Fault) error {
-	s.strike(ctx, f)()
-	return s.follow(ctx)
+func (s *scenarioPlay) killHolder(ctx context.Context, f Fault) error {
+	s.injectAtHolder(ctx, f)()
+	return s.watchHandover(ctx)
 }
 
 // delayReplies lets the holder have its replies only when a rival has the lock. Its renewals reach the servers
 // at first. Then its requests are held back, since each grant that it never hears of would block the lock for another TTL.
-func (s *stage) delayReplies(ctx context.Context, f Fault) error {
-	end := s.strike(ctx, f)
+func (s *scenarioPlay) delayReplies(ctx context.Context, f Fault) error {
+	end := s.injectAtHolder(ctx, f)
 	if err := s.await(ctx, func() bool { return s.hasRival() || s.now() > s.began+s.ttl*4/5 }); err != nil {
 		return err
 	}
 	lifted := make(chan struct{})
-	lift := s.keep(func() { close(lifted) })
+	lift := s.deferEnd(func() { close(lifted) })
 	s.addGates(s.holder(), func(int) faultproxy.Gate {
 		return faultproxy.Gate{Request: func(ctx context.Context, _ []byte) {
 			select {
@@ -85,38 +85,38 @@ func (s *stage) delayReplies(ctx context.Context, f Fault) error {
 	}
 	end()
 	lift()
-	return s.follow(ctx)
+	return s.watchHandover(ctx)
 }
 
 // harmServers makes the servers lose the lock, or seem to, within a lease.
-func (s *stage) harmServers(ctx context.Context, f Fault) error {
+func (s *scenarioPlay) harmServers(ctx context.Context, f Fault) error {
 	if _, err := s.awaitWaiter(ctx); err != nil {
 		return err
 	}
 	isElsewhere := false
-	err := s.strikeWithinLease(ctx, func(keys lockKeys) {
+	err := s.injectWithinLease(ctx, func(keys lockKeys) {
 		isElsewhere = len(keys) > 0 && !slices.ContainsFunc(keys, func(k lockKey) bool { return slices.Contains(f.Nodes, k.member) })
 		s.inject(ctx, f)()
-		s.endBefore()
+		s.endSetupFault()
 	})
 	switch {
 	case err != nil:
 		return err
 	case isElsewhere:
-		return unfit("the holder had no key on the first server, which the fault hits")
+		return notApplicable("the holder had no key on the first server, which the fault hits")
 	}
-	return s.follow(ctx)
+	return s.watchHandover(ctx)
 }
 
 // misleadWaiter disturbs the way from the waiter to the servers for the length of a lease.
-func (s *stage) misleadWaiter(ctx context.Context, f Fault) error {
+func (s *scenarioPlay) misleadWaiter(ctx context.Context, f Fault) error {
 	if _, err := s.awaitWaiter(ctx); err != nil {
 		return err
 	}
 	f.Client = 1 - s.holder()
 	var end func()
-	if err := s.strikeWithinLease(ctx, func(keys lockKeys) {
-		s.endBefore()
+	if err := s.injectWithinLease(ctx, func(keys lockKeys) {
+		s.endSetupFault()
 		end = s.inject(ctx, f)
 		if f.Kind == LoseReply {
 			s.addGates(f.Client, func(int) faultproxy.Gate { return loseOneReply(keys) })
@@ -125,7 +125,7 @@ func (s *stage) misleadWaiter(ctx context.Context, f Fault) error {
 		return err
 	}
 	end()
-	return s.follow(ctx)
+	return s.watchHandover(ctx)
 }
 
 // loseOneReply returns a gate that loses the reply to the first request for the keys, and not that to a health check.
@@ -149,21 +149,21 @@ func loseOneReply(keys lockKeys) faultproxy.Gate {
 
 // releaseLate pauses the holder until a second client has the lock, and lets it release within that client's lease. The
 // third client finds out whether that has freed the lock.
-func (s *stage) releaseLate(ctx context.Context, f Fault) error {
+func (s *scenarioPlay) releaseLate(ctx context.Context, f Fault) error {
 	if err := s.learnKeys(ctx); err != nil {
 		return err
 	}
-	resume := s.strike(ctx, f)
+	resume := s.injectAtHolder(ctx, f)
 	if err := s.awaitRival(ctx, func() {}); err != nil {
 		return err
 	}
-	s.aimAtRival()
+	s.targetRival()
 	return s.wakeWithinLease(ctx, resume)
 }
 
 // wakeWithinLease lets a copy whose lease is over go on within the lease at which the stage is aimed.
-func (s *stage) wakeWithinLease(ctx context.Context, wake func()) error {
-	err := s.strikeWithinLease(ctx, func(lockKeys) {
+func (s *scenarioPlay) wakeWithinLease(ctx context.Context, wake func()) error {
+	err := s.injectWithinLease(ctx, func(lockKeys) {
 		wake()
 		_ = sleep(ctx, s.r.c.validity()/10) // until its release is over, its requests are not those of a waiter
 	})

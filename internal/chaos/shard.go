@@ -21,7 +21,7 @@ type shard struct {
 	cluster *redisproc.Cluster
 	i       int
 	slot    int               // that is never moved
-	away    *redisproc.Server // whom a fault has hit
+	faulty  *redisproc.Server // whom a fault has hit
 	moved   []int             // slots that are with another master
 }
 
@@ -34,16 +34,16 @@ func (f *testbed) startCluster(ctx context.Context, cfg Config) error {
 	}
 	f.cluster = c
 	for i := range n {
-		crew := &shard{f: f, cluster: c, i: i, slot: (i+1)*clusterSlots/n - 1}
-		m := &member{name: fmt.Sprint("shard", i+1), crew: crew, votes: 1, tag: clusterTag}
+		set := &shard{f: f, cluster: c, i: i, slot: (i+1)*clusterSlots/n - 1}
+		m := &member{name: fmt.Sprint("shard", i+1), replicaSet: set, votes: 1, tag: clusterTag}
 		f.members = append(f.members, m)
 		for _, s := range append([]*redisproc.Server{c.Masters[i]}, c.Replicas[i]...) {
-			if err := m.ways.open(s.Addr(), s.Addr()); err != nil {
+			if err := m.proxies.open(s.Addr(), s.Addr()); err != nil {
 				return err
 			}
 		}
 	}
-	f.addDoor(fmt.Sprintf("redis+cluster://%s?votes=%d", strings.Join(c.Addrs(), ","), n), nil, f.members...)
+	f.addRoute(fmt.Sprintf("redis+cluster://%s?votes=%d", strings.Join(c.Addrs(), ","), n), nil, f.members...)
 	switch {
 	case cfg.scenario != nil:
 		err = errors.Join(c.Calm(ctx), c.Settled(ctx))
@@ -66,12 +66,12 @@ func (s *shard) roles(ctx context.Context) (master, replica *redisproc.Server, e
 	return nil, nil, fmt.Errorf("chaos: no master serves shard%d", s.i+1)
 }
 
-func (s *shard) hit(ctx context.Context, f *Fault) error {
+func (s *shard) apply(ctx context.Context, f *Fault) error {
 	master, replica, err := s.roles(ctx)
 	if err != nil {
 		return err
 	}
-	s.away = master
+	s.faulty = master
 	switch f.Kind {
 	case FailoverByHand:
 		return s.cluster.Failover(ctx, replica)
@@ -85,7 +85,7 @@ func (s *shard) hit(ctx context.Context, f *Fault) error {
 		master.Stop()
 	case LaggingReplica:
 		// It loses its link and cannot log in again, and is promoted at the end.
-		s.away = replica
+		s.faulty = replica
 		return errors.Join(replica.Login(ctx, "nobody", "nothing"), master.DropReplicas(ctx))
 	case MoveSlots:
 		return s.move(ctx, master, f.Peer)
@@ -95,11 +95,11 @@ func (s *shard) hit(ctx context.Context, f *Fault) error {
 
 // move gives the slots of the attack's locks to another shard.
 func (s *shard) move(ctx context.Context, master *redisproc.Server, peer int) error {
-	to, _, err := s.f.members[peer].crew.servers(ctx)
+	to, _, err := s.f.members[peer].replicaSet.servers(ctx)
 	if err != nil {
 		return err
 	}
-	return with(&redis.Options{Addr: master.Addr()}, func(c *redis.Client) error {
+	return withClient(&redis.Options{Addr: master.Addr()}, func(c *redis.Client) error {
 		keys, err := s.f.keys(ctx, c, clusterTag)
 		if err != nil {
 			return err
@@ -124,23 +124,23 @@ func (s *shard) move(ctx context.Context, master *redisproc.Server, peer int) er
 func (s *shard) undo(ctx context.Context, f *Fault) error {
 	switch f.Kind {
 	case ReplaceMaster: // go-redis looks for a new master only once a minute, unless the old one redirects it
-		return s.away.Restart(ctx, false)
+		return s.faulty.Restart(ctx, false)
 	case KillMaster:
-		if err := s.away.Restart(ctx, false); err != nil {
+		if err := s.faulty.Restart(ctx, false); err != nil {
 			return err
 		}
 	case StopMaster:
-		s.away.Cont()
+		s.faulty.Cont()
 	case LaggingReplica:
-		err := persist(ctx, func() error { return tell(ctx, s.away.Addr(), "cluster", "failover", "takeover") })
-		err = errors.Join(err, s.away.Login(ctx, "", ""))
+		err := retry(ctx, func() error { return sendCommand(ctx, s.faulty.Addr(), "cluster", "failover", "takeover") })
+		err = errors.Join(err, s.faulty.Login(ctx, "", ""))
 		if err != nil {
 			return err
 		}
 	case MoveSlots:
 		for _, slot := range s.moved {
-			from := s.away
-			if err := persist(ctx, func() error {
+			from := s.faulty
+			if err := retry(ctx, func() error {
 				from = s.cluster.Owner(ctx, slot)
 				if from == nil {
 					return fmt.Errorf("no master claims slot %d", slot) // for a moment, after a fault
@@ -149,10 +149,10 @@ func (s *shard) undo(ctx context.Context, f *Fault) error {
 			}); err != nil {
 				return err
 			}
-			if from == s.away {
+			if from == s.faulty {
 				continue
 			}
-			if err := s.cluster.Migrate(ctx, slot, from, s.away, nil); err != nil {
+			if err := s.cluster.Migrate(ctx, slot, from, s.faulty, nil); err != nil {
 				return err
 			}
 		}
@@ -175,7 +175,7 @@ func (f *testbed) added() []*member {
 	if f.cluster == nil || len(f.cluster.Masters) == n {
 		return nil
 	}
-	return []*member{{name: fmt.Sprint("shard", n+1), tag: clusterTag, crew: &shard{f: f, cluster: f.cluster, i: n, slot: 1}}}
+	return []*member{{name: fmt.Sprint("shard", n+1), tag: clusterTag, replicaSet: &shard{f: f, cluster: f.cluster, i: n, slot: 1}}}
 }
 
 // close ends the whole Cluster, which the first shard does for all.

@@ -30,9 +30,9 @@ const (
 	maxStoryHolds = 30
 )
 
-// accuse sets the violations of a verdict, and tells who held what and which faults came before. An overlap makes its
+// setViolations sets the violations of a verdict, and tells who held what and which faults came before. An overlap makes its
 // lock's history not linearizable, too, which needs no story of its own.
-func (r *Result) accuse(v judge.Verdict, span worklog.Span) {
+func (r *Result) setViolations(v judge.Verdict, span worklog.Span) {
 	r.Violations = []Violation{}
 	holds := Holds(r.History)
 	stories := 0

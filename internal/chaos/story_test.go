@@ -19,7 +19,7 @@ func TestAStoryHasTheHoldsAndTheFaultsBetween(t *testing.T) {
 		{AtMillis: 6000, Millis: 100, Kind: FlushAll, Node: "n1"},
 		{AtMillis: 8000, Kind: Reset, Node: "n2"},
 	}}
-	out.accuse(judge.Judge(h, judge.Options{}), worklog.Seconds)
+	out.setViolations(judge.Judge(h, judge.Options{}), worklog.Seconds)
 	var lines []string
 	for _, step := range out.Violations[0].Story {
 		lines = append(lines, step.When+" "+step.Text)
@@ -41,7 +41,7 @@ func TestTheStoryOfAScenarioHasEveryHoldAndTheFault(t *testing.T) {
 		{AtMillis: 1500, Millis: 100, Kind: Reset, Node: "n1", Client: "b", OneSide: true},
 		{AtMillis: 2000, Millis: 15_000, Kind: PauseClient, Client: "a"},
 	}}
-	out.accuse(judge.Judge(h, judge.Options{}), worklog.Seconds)
+	out.setViolations(judge.Judge(h, judge.Options{}), worklog.Seconds)
 	var lines []string
 	for _, step := range out.Violations[0].Story {
 		lines = append(lines, step.Text)

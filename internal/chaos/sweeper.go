@@ -74,28 +74,28 @@ func holdIn(operation sweep.Operation) int {
 
 // sweeper plays the parts of the sweep in one test.
 type sweeper struct {
-	c     Config
-	seats *seats
+	c       Config
+	limiter *playLimiter
 
-	rehearsing sync.Once
-	rehearsal  rehearsal
+	recordOnce sync.Once
+	solo       soloRun
 	alone      outcome // of the rehearsal
 	afterCrash outcome // of that of a takeover
 
-	controlling sync.Once
+	controlOnce sync.Once
 	control     outcome // of two copies without a fault
 }
 
 // play fills in a row. An error ends the test.
 func (w *sweeper) play(ctx context.Context, row *Row) error {
 	// A copy that runs alone cannot overlap with another before the fault. A default run has long-work to show that.
-	isNamed := w.c.names(row.Name)
+	isNamed := w.c.isNamed(row.Name)
 	var controlling sync.WaitGroup
 	if isNamed {
-		controlling.Go(func() { w.controlling.Do(func() { w.playControl(ctx, row.scenario) }) })
+		controlling.Go(func() { w.controlOnce.Do(func() { w.playControl(ctx, row.scenario) }) })
 	}
 
-	w.rehearsing.Do(func() { w.rehearse(ctx, row.scenario) })
+	w.recordOnce.Do(func() { w.findPlaces(ctx, row.scenario) })
 	result := w.alone
 	if result.run.Verdict == Clean {
 		result = w.playPlaces(ctx, row)
@@ -113,17 +113,17 @@ func (w *sweeper) play(ctx context.Context, row *Row) error {
 	row.run.Scenario = row.Name // the rehearsal and the control serve all rows
 
 	// A sweep without a result does not fit the program. One that could not begin counts, as in any other scenario.
-	hasBegun := w.alone.err == nil && w.alone.run.trouble == nil
-	row.run.isUnfit = row.run.Verdict == Nothing && hasBegun
+	hasBegun := w.alone.err == nil && w.alone.run.programErr == nil
+	row.run.isNotApplicable = row.run.Verdict == Nothing && hasBegun
 	return row.fill(isNamed)
 }
 
-// playSeated plays a variant of a scenario as soon as the machine has room.
-func (w *sweeper) playSeated(ctx context.Context, sc scenario) outcome {
+// playVariant plays a variant of a scenario as soon as the machine has room.
+func (w *sweeper) playVariant(ctx context.Context, sc scenario) outcome {
 	c := w.c
-	leave := w.seats.take()
+	leave := w.limiter.awaitRoom()
 	defer leave()
-	c.onStarted = w.seats.awaitStart()
+	c.onStarted = w.limiter.awaitStart()
 	defer c.onStarted()
 
 	// On self-hosted servers the only error is the end of ctx, which play looks at.
@@ -133,12 +133,12 @@ func (w *sweeper) playSeated(ctx context.Context, sc scenario) outcome {
 
 func (w *sweeper) playControl(ctx context.Context, sc *scenario) {
 	control := *sc
-	control.script = func(s *stage, ctx context.Context, _ Fault) error { return s.follow(ctx) }
-	w.control = w.playSeated(ctx, control)
+	control.script = func(s *scenarioPlay, ctx context.Context, _ Fault) error { return s.watchHandover(ctx) }
+	w.control = w.playVariant(ctx, control)
 }
 
-// rehearse finds the places.
-func (w *sweeper) rehearse(ctx context.Context, sc *scenario) {
+// findPlaces finds the places.
+func (w *sweeper) findPlaces(ctx context.Context, sc *scenario) {
 	solo := *sc
 	solo.startsClients = true
 	solo.hold = holdIn(sweep.Release)
@@ -146,31 +146,31 @@ func (w *sweeper) rehearse(ctx context.Context, sc *scenario) {
 	var takeover sweep.Plan
 	alone := solo
 	afterCrash := solo
-	alone.script = func(s *stage, ctx context.Context, _ Fault) (err error) {
-		w.rehearsal, err = s.rehearse(ctx)
+	alone.script = func(s *scenarioPlay, ctx context.Context, _ Fault) (err error) {
+		w.solo, err = s.recordSolo(ctx)
 		return err
 	}
-	afterCrash.script = func(s *stage, ctx context.Context, _ Fault) (err error) {
-		takeover, err = s.rehearseTakeover(ctx)
+	afterCrash.script = func(s *scenarioPlay, ctx context.Context, _ Fault) (err error) {
+		takeover, err = s.recordTakeover(ctx)
 		return err
 	}
 
 	var playing sync.WaitGroup
-	playing.Go(func() { w.alone = w.playSeated(ctx, alone) })
-	playing.Go(func() { w.afterCrash = w.playSeated(ctx, afterCrash) })
+	playing.Go(func() { w.alone = w.playVariant(ctx, alone) })
+	playing.Go(func() { w.afterCrash = w.playVariant(ctx, afterCrash) })
 	playing.Wait()
-	w.rehearsal.plan.AddTakeover(takeover)
+	w.solo.plan.AddTakeover(takeover)
 }
 
 // playPlaces plays all places of a row side by side, and returns the play that stands for them.
 func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
 	part := row.scenario.part
 	most := sweptRequests
-	if w.c.names(row.Name) {
+	if w.c.isNamed(row.Name) {
 		most = sweptRequestsByName
 	}
 
-	places, coverage := w.rehearsal.plan.Choose(part.operation, part.moments, most)
+	places, coverage := w.solo.plan.Choose(part.operation, part.moments, most)
 	if len(places) == 0 {
 		result := w.alone
 		result.run.showsNothing("the test saw no " + string(part.operation) + " of the lock's key")
@@ -191,8 +191,8 @@ func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
 			sc.hold = holdIn(part.operation)
 			sc.hasThird = fate == wakesWithin // it finds out whether the victim has freed the rival's lock
 			sc.faults = only(part.faultAt(place.Moment))
-			sc.script = interruption{&w.rehearsal, place, fate}.script()
-			playing.Go(func() { plays[i][j] = w.playSeated(ctx, sc) })
+			sc.script = interruption{&w.solo, place, fate}.script()
+			playing.Go(func() { plays[i][j] = w.playVariant(ctx, sc) })
 		}
 	}
 	playing.Wait()
@@ -203,7 +203,7 @@ func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
 
 // sumUp adds the places to the row's coverage, and returns the play that stands for the row. plays are by place.
 func (row *Row) sumUp(places []sweep.Place, plays [][]outcome) outcome {
-	var violated, raced, blocked, passed, unshown []outcome
+	var violated, raced, blocked, passed, inconclusive []outcome
 	for i, place := range places {
 		result := worstOf(plays[i])
 		switch {
@@ -211,7 +211,7 @@ func (row *Row) sumUp(places []sweep.Place, plays [][]outcome) outcome {
 			raced = append(raced, result)
 		case result.run.Verdict == Violated:
 			if len(violated) == 0 {
-				row.needsGap = hasPassedBefore(places[:i], plays, place.Moment)
+				row.passedEarlierRequest = hasPassedBefore(places[:i], plays, place.Moment)
 			}
 			violated = append(violated, result)
 		case result.run.Verdict == Clean:
@@ -219,7 +219,7 @@ func (row *Row) sumUp(places []sweep.Place, plays [][]outcome) outcome {
 		case result.run.isBlocked:
 			blocked = append(blocked, result)
 		default:
-			unshown = append(unshown, result)
+			inconclusive = append(inconclusive, result)
 		}
 
 		switch {
@@ -233,7 +233,7 @@ func (row *Row) sumUp(places []sweep.Place, plays [][]outcome) outcome {
 	}
 
 	// A place at which the key lacks its TTL is the one that matters, so the others make no pass of the row.
-	result := slices.Concat(violated, raced, blocked, passed, unshown)[0]
+	result := slices.Concat(violated, raced, blocked, passed, inconclusive)[0]
 	if result.run.Verdict == Violated {
 		result.run.Reason += "; " + row.Places.String()
 	} else {

@@ -13,25 +13,25 @@ import (
 func TestARowCountsOnlyThePlacesThatShowedSomething(t *testing.T) {
 	passed := outcome{run: Result{Verdict: Clean}}
 	violated := outcome{run: Result{Verdict: Violated}}
-	unshown := outcome{run: Result{Verdict: Nothing}}
+	inconclusive := outcome{run: Result{Verdict: Nothing}}
 	blocked := outcome{run: Result{Verdict: Nothing, isBlocked: true}}
 	for name, c := range map[string]struct {
-		plays    [][]outcome
-		want     Verdict
-		tried    int
-		needsGap bool
+		plays                [][]outcome
+		want                 Verdict
+		tried                int
+		passedEarlierRequest bool
 	}{
-		"one play was missed":    {[][]outcome{{passed, unshown}, {passed}}, Clean, 1, false},
-		"all were missed":        {[][]outcome{{unshown}, {unshown}}, Nothing, 0, false},
+		"one play was missed":    {[][]outcome{{passed, inconclusive}, {passed}}, Clean, 1, false},
+		"all were missed":        {[][]outcome{{inconclusive}, {inconclusive}}, Nothing, 0, false},
 		"a place blocks":         {[][]outcome{{passed}, {blocked}}, Nothing, 1, false},
-		"the first place fails":  {[][]outcome{{unshown, violated}, {passed}}, Violated, 2, false},
+		"the first place fails":  {[][]outcome{{inconclusive, violated}, {passed}}, Violated, 2, false},
 		"the second place fails": {[][]outcome{{passed}, {violated}}, Violated, 2, true},
 	} {
 		row := Row{Places: new(sweep.Coverage)}
 		require.Equal(t, c.want, row.sumUp(make([]sweep.Place, 2), c.plays).run.Verdict, name)
 		require.Len(t, row.Places.Tried, c.tried, name)
 		require.Len(t, row.Places.LeftOut, 2-c.tried, name)
-		require.Equal(t, c.needsGap, row.needsGap, name)
+		require.Equal(t, c.passedEarlierRequest, row.passedEarlierRequest, name)
 	}
 }
 
@@ -53,12 +53,12 @@ func TestAKeyIsFoundInAnyRequest(t *testing.T) {
 }
 
 func TestASweepThatCouldNotBeginCounts(t *testing.T) {
-	for trouble, want := range map[*ProgramError]Verdict{{Problem: "the program never locked"}: Nothing, nil: NotRun} {
-		w := &sweeper{alone: outcome{run: Result{Verdict: Nothing, trouble: trouble}}}
-		w.rehearsing.Do(func() {})
+	for programErr, want := range map[*ProgramError]Verdict{{Problem: "the program never locked"}: Nothing, nil: NotRun} {
+		w := &sweeper{alone: outcome{run: Result{Verdict: Nothing, programErr: programErr}}}
+		w.recordOnce.Do(func() {})
 		row := Row{Counts: true}
 		require.NoError(t, w.play(t.Context(), &row))
 		require.Equal(t, want, row.Verdict)
-		require.Equal(t, trouble != nil, row.Counts)
+		require.Equal(t, programErr != nil, row.Counts)
 	}
 }

@@ -13,8 +13,8 @@ var errNoClock = errors.New("chaos needs signals and a clock that Windows does n
 
 func Monotonic() (time.Duration, error) { return 0, errNoClock }
 
-func ofItsOwn() *syscall.SysProcAttr { return nil }
+func ownProcessGroup() *syscall.SysProcAttr { return nil }
 
 func signalGroup(int, syscall.Signal) error { return errNoClock }
 
-func killHeirs([]string) {}
+func killDescendants([]string) {}

@@ -33,10 +33,10 @@ type Row struct {
 	// Places are those of a part of the sweep.
 	Places *sweep.Coverage `json:"places,omitempty"`
 
-	scenario *scenario
-	needsGap bool   // the sweep's fault did no harm at an earlier request
-	run      Result // of the last attempt
-	err      error  // that kept the scenario from being played, or nil
+	scenario             *scenario
+	passedEarlierRequest bool   // the sweep's fault did no harm at an earlier request
+	run                  Result // of the last attempt
+	err                  error  // that kept the scenario from being played, or nil
 }
 
 // table is the rows of a test.
@@ -78,7 +78,7 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 		return nil, nil
 	}
 	rows, due := c.planTable()
-	progress := &board{total: len(due)}
+	progress := &scenarioProgress{total: len(due)}
 	defer reportProgress(c.Progress, progress.snapshot)()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -96,8 +96,8 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 	}
 
 	// The sweep comes first, since it takes longest. Each of its plays takes a seat.
-	seats := newSeats(c.scenariosAtOnce())
-	sweeper := &sweeper{c: c, seats: seats}
+	limiter := newPlayLimiter(c.scenariosAtOnce())
+	sweeper := &sweeper{c: c, limiter: limiter}
 	for i, row := range due {
 		if row.scenario.part != nil {
 			playing.Go(func() { track(i, func() error { return sweeper.play(ctx, row) }) })
@@ -108,15 +108,15 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 		if row.scenario.part != nil {
 			continue
 		}
-		leave := seats.take()
-		if progress.isHopeless(c.scenariosAtOnce()) {
+		leave := limiter.awaitRoom()
+		if progress.hasNeverLocked(c.scenariosAtOnce()) {
 			leave()
 			row.Counts = false
 			row.Note = "the program held no lock in the first scenarios"
 			continue
 		}
 		c := c
-		c.onStarted = seats.awaitStart()
+		c.onStarted = limiter.awaitStart()
 		playing.Go(func() {
 			defer leave()
 			defer c.onStarted()
@@ -125,21 +125,21 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 	}
 	playing.Wait()
 
-	rows.chargeOnce(c.names)
+	rows.reportEachBugOnce(c.isNamed)
 	if undo, found := errtype.As[*UndoError](errors.Join(errs...)); found {
 		return nil, undo // the user must hear of it, whatever has ended the test
 	}
 	return rows, cmp.Or(context.Cause(ctx), c.checkLocked(due))
 }
 
-// names reports whether a scenario was asked for by its name.
-func (c Config) names(scenario string) bool { return slices.Contains(c.Scenarios, scenario) }
+// isNamed reports whether a scenario was asked for by its name.
+func (c Config) isNamed(scenario string) bool { return slices.Contains(c.Scenarios, scenario) }
 
 // planTable returns a row for each scenario that was asked for, and those of them that can be played.
 func (c Config) planTable() (rows table, due []*Row) {
 	rows = make(table, 0, len(scenarios)) // so that due stays valid
 	for _, s := range scenarios {
-		named := c.names(s.name)
+		named := c.isNamed(s.name)
 		if !named && !slices.Contains(c.Scenarios, AllScenarios) {
 			continue
 		}
@@ -161,8 +161,8 @@ func (c Config) checkLocked(played []*Row) error {
 		return nil
 	}
 	for _, row := range played {
-		if row.run.trouble != nil {
-			return c.giveUp(row.run.trouble, false, row.run.files)
+		if row.run.programErr != nil {
+			return c.giveUp(row.run.programErr, false, row.run.files)
 		}
 		if row.err != nil {
 			return row.err
@@ -176,7 +176,7 @@ func (row *Row) hasLocked() bool { return row.run.Grants > 0 }
 // scenariosAtOnce is how many scenarios are played side by side.
 func (c Config) scenariosAtOnce() int {
 	switch {
-	case !c.own() && (c.Program != nil || c.NodeCommand != ""):
+	case !c.isSelfHosted() && (c.Program != nil || c.NodeCommand != ""):
 		return 1 // they would share the program's keys, or a harmed node
 	case c.replicated():
 		return max(1, 12/c.Nodes) // a vote is up to six processes
@@ -191,7 +191,7 @@ func (row *Row) play(ctx context.Context, c Config) error {
 		return err
 	}
 	row.take(result)
-	return row.fill(c.names(row.Name))
+	return row.fill(c.isNamed(row.Name))
 }
 
 // outcome is what came of the attempts at a scenario.
@@ -220,13 +220,13 @@ func (c Config) playScenario(ctx context.Context, sc *scenario, attempts int) (r
 		if ctx.Err() != nil {
 			return outcome{}, context.Cause(ctx)
 		}
-		out, err := withRun(ctx, c, func(ctx context.Context, r *run) (Result, error) { return r.direct(ctx) })
+		out, err := withRun(ctx, c, func(ctx context.Context, r *run) (Result, error) { return r.playOnce(ctx) })
 		_, isHarmed := errtype.As[*UndoError](err)
 		switch {
 		case err == nil:
 			result.run = out
 			again = out.mayRepeat
-		case ctx.Err() != nil, isHarmed && !c.own():
+		case ctx.Err() != nil, isHarmed && !c.isSelfHosted():
 			return outcome{}, err
 		default:
 			result.err = err
@@ -242,7 +242,7 @@ func (c Config) resultOfFailure(err error) Result {
 	why, _, _ := strings.Cut(strings.TrimPrefix(err.Error(), "chaos: "), "\n")
 	return Result{
 		Verdict: Nothing, Reason: why, Scenario: c.scenarioName(), Profile: c.Profile, Deployment: c.Deployment, Kind: "nodes", Nodes: c.size(),
-		Clients: c.Clients, TTLMillis: c.TTL.Milliseconds(), MaxTTLMillis: c.MaxTTL.Milliseconds(), Theirs: !c.own(), FromLog: true,
+		Clients: c.Clients, TTLMillis: c.TTL.Milliseconds(), MaxTTLMillis: c.MaxTTL.Milliseconds(), Theirs: !c.isSelfHosted(), FromLog: true,
 		NodeNames: []string{}, Faults: []FaultRecord{}, FaultCounts: map[Kind]int{}, Violations: []Violation{},
 	}
 }
@@ -253,7 +253,7 @@ func (row *Row) fill(isNamed bool) error {
 	switch {
 	case row.Verdict == NotRun && isNamed:
 		return fmt.Errorf("chaos: %s", row.Note)
-	case row.run.isUnfit && !isNamed:
+	case row.run.isNotApplicable && !isNamed:
 		row.Verdict = NotRun
 		row.Counts = false
 		row.WithoutHolder = nil
@@ -269,8 +269,8 @@ func (row *Row) copyResult() {
 	row.WithoutHolder = row.run.withoutHolder
 }
 
-// board tracks the scenarios for Progress.
-type board struct {
+// scenarioProgress tracks the scenarios for Progress.
+type scenarioProgress struct {
 	total int
 
 	mu      sync.Mutex
@@ -278,28 +278,28 @@ type board struct {
 	played  []Row
 }
 
-func (b *board) begin(name string) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.playing = append(b.playing, name)
+func (p *scenarioProgress) begin(name string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.playing = append(p.playing, name)
 }
 
-func (b *board) end(row Row) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.playing = slices.DeleteFunc(b.playing, func(name string) bool { return name == row.Name })
-	b.played = append(b.played, row)
+func (p *scenarioProgress) end(row Row) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.playing = slices.DeleteFunc(p.playing, func(name string) bool { return name == row.Name })
+	p.played = append(p.played, row)
 }
 
-// isHopeless reports whether so many scenarios have ended, and the clients have held a lock in none.
-func (b *board) isHopeless(scenarios int) bool {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return len(b.played) >= scenarios && !slices.ContainsFunc(b.played, func(row Row) bool { return row.hasLocked() })
+// hasNeverLocked reports whether so many scenarios have ended, and the clients have held a lock in none.
+func (p *scenarioProgress) hasNeverLocked(scenarios int) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return len(p.played) >= scenarios && !slices.ContainsFunc(p.played, func(row Row) bool { return row.hasLocked() })
 }
 
-func (b *board) snapshot() Snapshot {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return Snapshot{Phase: "scenarios", Scenarios: b.total, Playing: slices.Clone(b.playing), Played: slices.Clone(b.played)}
+func (p *scenarioProgress) snapshot() Snapshot {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return Snapshot{Phase: "scenarios", Scenarios: p.total, Playing: slices.Clone(p.playing), Played: slices.Clone(p.played)}
 }

@@ -23,31 +23,31 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
-// file is what a server of ours writes down.
-type file int
+// aofMode is what a server of ours writes down.
+type aofMode int
 
 const (
-	noFile file = iota
-	everySecond
-	always
+	aofOff aofMode = iota
+	aofEverySec
+	aofAlways
 )
 
 // persistence of node i: a third of the servers each keep no append-only file,
 // one that is synced every second, and one that always is.
-func persistence(i int) file { return file(i % 3) }
+func persistence(i int) aofMode { return aofMode(i % 3) }
 
 // member is a node, or a shard of a user's Cluster, and how to break it.
 type member struct {
-	name      string // without secrets
-	ways      ways   // by which clients get to it
-	votes     int    // that it has of one lock, at most
-	tag       string // before its keys, as a pattern
+	name      string   // without secrets
+	proxies   proxySet // by which clients get to it
+	votes     int      // that it has of one lock, at most
+	tag       string   // before its keys, as a pattern
 	failsOver bool
 
 	// Its master is that of crew, or the one that find names, or else at opt.
-	crew crew                                          // of a self-hosted vote that is no master of its own
-	find func(context.Context) (*redis.Options, error) // of a user's Sentinel group or shard
-	opt  *redis.Options                                // with find: the server that was harmed last
+	replicaSet replicaSet                                    // of a self-hosted vote that is no master of its own
+	find       func(context.Context) (*redis.Options, error) // of a user's Sentinel group or shard
+	opt        *redis.Options                                // with find: the server that was harmed last
 
 	server *redisproc.Server // of a self-hosted master
 	clock  *redisproc.Clock  // of server; nil where clocks cannot be set
@@ -57,8 +57,8 @@ type member struct {
 // master returns the options for the server that is the member's master now.
 func (m *member) master(ctx context.Context) (*redis.Options, error) {
 	switch {
-	case m.crew != nil:
-		addr, err := m.crew.master(ctx)
+	case m.replicaSet != nil:
+		addr, err := m.replicaSet.master(ctx)
 		return &redis.Options{Addr: addr}, err
 	case m.find != nil:
 		return m.find(ctx)
@@ -72,26 +72,26 @@ func (m *member) withMaster(ctx context.Context, use func(*redis.Client) error) 
 	if err != nil {
 		return err
 	}
-	return with(opt, use)
+	return withClient(opt, use)
 }
 
 // testbed is the nodes.
 type testbed struct {
-	members []*member
-	votes   int
-	prefix  string
-	kind    string
-	theirs  bool               // the nodes are a user's
-	cluster *redisproc.Cluster // if the votes lie on a self-hosted one
-	locker  *redlock.Locker    // directly to the nodes; for Check
-	readers readers
+	members      []*member
+	votes        int
+	prefix       string
+	kind         string
+	hasUserNodes bool               // the nodes are a user's
+	cluster      *redisproc.Cluster // if the votes lie on a self-hosted one
+	locker       *redlock.Locker    // directly to the nodes; for Check
+	readers      readers
 
-	urls    []string         // of all votes, directly
-	doors   [sides][]doorway // the same, for the clients
-	secrets Secrets          // the passwords in urls
-	seals   map[string]bool  // the keys of self-hosted servers before the first client
-	changes []string         // the count of writes on each self-hosted master by then
-	unwell  []string         // the nodes in which Check found a problem before the first client
+	urls      []string        // of all votes, directly
+	routes    [sides][]route  // the same, for the clients
+	secrets   Secrets         // the passwords in urls
+	seals     map[string]bool // the keys of self-hosted servers before the first client
+	changes   []string        // the count of writes on each self-hosted master by then
+	unhealthy []string        // the nodes in which Check found a problem before the first client
 
 	notice     func(string) // Config.Notice
 	isPrepared bool         // the nodes are sealed
@@ -105,10 +105,10 @@ func quietLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
 // aclRule lets a user of the servers use the keys of any run.
 const aclRule = "~*chaos-*"
 
-// newField starts or connects what the attack is made on, and seals it.
-func newField(ctx context.Context, c Config) (_ *testbed, err error) {
-	f := &testbed{prefix: "chaos-" + uuid.NewString()[:8] + ":", theirs: !c.own(), notice: c.Notice}
-	if c.own() && c.Program != nil { // which may not read REDLOCK_PREFIX
+// newTestbed starts or connects what the attack is made on, and seals it.
+func newTestbed(ctx context.Context, c Config) (_ *testbed, err error) {
+	f := &testbed{prefix: "chaos-" + uuid.NewString()[:8] + ":", hasUserNodes: !c.isSelfHosted(), notice: c.Notice}
+	if c.isSelfHosted() && c.Program != nil { // which may not read REDLOCK_PREFIX
 		f.prefix = c.Prefix
 	}
 	defer func() {
@@ -117,7 +117,7 @@ func newField(ctx context.Context, c Config) (_ *testbed, err error) {
 		}
 	}()
 	switch {
-	case !c.own():
+	case !c.isSelfHosted():
 		f.kind = "nodes of yours"
 		err = f.connect(ctx, c.URLs)
 	case c.Deployment == Sentinel:
@@ -156,7 +156,7 @@ func newField(ctx context.Context, c Config) (_ *testbed, err error) {
 		return nil, err
 	}
 	f.isPrepared = true
-	return f, f.survey(ctx, c)
+	return f, f.noteInitialState(ctx, c)
 }
 
 // seal prepares the nodes. That is no part of the attack, and a Cluster has many seals, so it has its time.
@@ -173,16 +173,16 @@ func (f *testbed) seal(ctx context.Context, c Config, nodes []redlock.Node) (err
 	return errors.Join(patient.Init(ctx), patient.Close())
 }
 
-// survey notes how the nodes are before the first client, as far as faults need that.
-func (f *testbed) survey(ctx context.Context, c Config) error {
+// noteInitialState notes how the nodes are before the first client, as far as faults need that.
+func (f *testbed) noteInitialState(ctx context.Context, c Config) error {
 	if c.NodeCommand != "" {
 		for _, report := range f.locker.Check(ctx) {
 			if !report.OK {
-				f.unwell = append(f.unwell, report.Node)
+				f.unhealthy = append(f.unhealthy, report.Node)
 			}
 		}
 	}
-	if f.theirs {
+	if f.hasUserNodes {
 		return nil
 	}
 	f.seals = make(map[string]bool)
@@ -225,8 +225,8 @@ func (f *testbed) eachMember(do func(int, *member)) {
 // isUsed reports whether the clients lock on these nodes, and not elsewhere. On a user's nodes others write too, so
 // there a connection through a proxy has to do. One of the two is needed for any fault of the nodes or of the way to them.
 func (f *testbed) isUsed(ctx context.Context) bool {
-	if f.theirs {
-		return slices.ContainsFunc(f.members, func(m *member) bool { return m.ways.isUsed() })
+	if f.hasUserNodes {
+		return slices.ContainsFunc(f.members, func(m *member) bool { return m.proxies.isUsed() })
 	}
 	return !slices.Equal(f.changes, f.countChanges(ctx))
 }
@@ -245,7 +245,7 @@ func (f *testbed) start(ctx context.Context, c Config) (err error) {
 		m := &member{votes: 1}
 		o := serverOptions(persistence(i))
 		if c.scenario != nil {
-			o = serverOptions(c.scenario.file)
+			o = serverOptions(c.scenario.aof)
 		}
 		if clocks != nil {
 			m.clock, err = clocks.New()
@@ -268,9 +268,9 @@ func (f *testbed) start(ctx context.Context, c Config) (err error) {
 }
 
 // serverOptions also let a replica have its copy at once, not after 5 s.
-func serverOptions(p file) redisproc.Options {
-	o := redisproc.Options{AppendOnly: p != noFile, Args: []string{"--repl-diskless-sync-delay", "0"}}
-	if p == everySecond {
+func serverOptions(p aofMode) redisproc.Options {
+	o := redisproc.Options{AppendOnly: p != aofOff, Args: []string{"--repl-diskless-sync-delay", "0"}}
+	if p == aofEverySec {
 		o.Args = append(o.Args, "--appendfsync", "everysec")
 	}
 	return o
@@ -286,14 +286,14 @@ func (f *testbed) close() {
 		defer os.RemoveAll(f.dir)
 	}
 	for _, m := range f.members {
-		m.ways.each((*faultproxy.Proxy).Close)
+		m.proxies.each((*faultproxy.Proxy).Close)
 		switch {
-		case m.crew != nil:
-			_ = m.crew.close()
+		case m.replicaSet != nil:
+			_ = m.replicaSet.close()
 		case m.server != nil:
 			_ = m.server.Close()
 		case f.locker != nil:
-			ctx, cancel := context.WithTimeout(context.Background(), undoing)
+			ctx, cancel := context.WithTimeout(context.Background(), undoTimeout)
 			f.removeKeys(ctx, m)
 			cancel()
 		}
@@ -315,7 +315,7 @@ func (f *testbed) removeKeys(ctx context.Context, m *member) {
 	}
 	why, _, _ := strings.Cut(f.secrets.Hide(err.Error()), "\n")
 	if ctx.Err() != nil {
-		why = fmt.Sprintf("removing them took more than %v", undoing)
+		why = fmt.Sprintf("removing them took more than %v", undoTimeout)
 	}
 	f.notice(fmt.Sprintf("keys with the prefix %s may be left on %s (%s); delete those that match '*%s*'", f.prefix, m.name, why, f.prefix))
 }
@@ -333,9 +333,9 @@ func deleteEach(ctx context.Context, c *redis.Client, keys []string) error {
 // requestLimit bounds the dial and each request of the test itself.
 const requestLimit = 2 * time.Second
 
-// with lends a connection straight to a server. A fresh one: the last may have
+// withClient lends a connection straight to a server. A fresh one: the last may have
 // been to a server that was killed.
-func with(to *redis.Options, use func(*redis.Client) error) error {
+func withClient(to *redis.Options, use func(*redis.Client) error) error {
 	return withTimeout(to, requestLimit, use)
 }
 
@@ -362,9 +362,9 @@ func newClient(to *redis.Options, limit time.Duration, connections int) *redis.C
 	return redis.NewClient(&opt)
 }
 
-// tell sends one command to a server of ours.
-func tell(ctx context.Context, addr string, args ...any) error {
-	return with(&redis.Options{Addr: addr}, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
+// sendCommand sends one command to a server of ours.
+func sendCommand(ctx context.Context, addr string, args ...any) error {
+	return withClient(&redis.Options{Addr: addr}, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
 }
 
 // scan returns the keys that match any of the patterns.

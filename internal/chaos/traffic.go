@@ -11,17 +11,17 @@ func (r *run) recordTraffic() {
 		return
 	}
 	origin := r.clock.at.Add(-r.clock.of(r.clock.at))
-	r.traffic = wire.NewRecorder(wire.Options{Origin: origin, Secrets: r.field.secrets, KeysOnly: r.field.theirs})
+	r.traffic = wire.NewRecorder(wire.Options{Origin: origin, Secrets: r.testbed.secrets, KeysOnly: r.testbed.hasUserNodes})
 
 	for client := range r.c.Clients {
-		for server, m := range r.field.members {
+		for server, m := range r.testbed.members {
 			open := func() faultproxy.Tap {
-				if p := r.fleet.current(client); p != nil {
+				if p := r.clients.current(client); p != nil {
 					return r.traffic.Open(p.name, server)
 				}
 				return nil
 			}
-			m.ways.onSide(r.c.sideOf(client), func(p *faultproxy.Proxy) { p.SetTap(open) })
+			m.proxies.onSide(r.c.sideOf(client), func(p *faultproxy.Proxy) { p.SetTap(open) })
 		}
 	}
 }

@@ -9,7 +9,7 @@ import (
 // the first request of a new copy is an acquire.
 
 // awaitAsking is like await, and starts another copy if no rival is heard within a fifth of a lease.
-func (s *stage) awaitAsking(ctx context.Context, waiters *listener, keys lockKeys, isDone func() bool) error {
+func (s *scenarioPlay) awaitAsking(ctx context.Context, waiters *listener, keys lockKeys, isDone func() bool) error {
 	due := s.now() + s.r.c.validity()/5
 	if err := s.await(ctx, func() bool { return isDone() || s.now() > due }); err != nil {
 		return err
@@ -26,16 +26,16 @@ func (s *stage) awaitAsking(ctx context.Context, waiters *listener, keys lockKey
 // addWaiter starts a copy beside a rival that has fallen silent, with the same way to the servers and so the same faults.
 // That rival lives on, since its place in a queue would outlast it. One that has never asked for the lock is no waiter.
 // Without keys, or if the requests cannot be read, any rival counts as one.
-func (s *stage) addWaiter(keys lockKeys) error {
-	isTrafficHidden := !s.hasAsked(s.first.Client, keys)
+func (s *scenarioPlay) addWaiter(keys lockKeys) error {
+	isTrafficHidden := !s.hasAsked(s.target.Client, keys)
 	for _, rival := range slices.Backward(s.rivals()) {
-		if !isTrafficHidden && !s.hasAsked(s.r.fleet.current(rival).name, keys) {
+		if !isTrafficHidden && !s.hasAsked(s.r.clients.current(rival).name, keys) {
 			continue
 		}
-		if _, err := s.r.fleet.start(rival); err != nil {
+		if _, err := s.r.clients.start(rival); err != nil {
 			return err
 		}
-		s.excuse(rival)
+		s.allowExit(rival)
 		s.hasAddedWaiter = true
 		break
 	}
@@ -43,11 +43,11 @@ func (s *stage) addWaiter(keys lockKeys) error {
 }
 
 // hasWaiter reports whether the proxies have seen a request of a rival for one of the keys.
-func (s *stage) hasWaiter(keys lockKeys) bool {
-	return slices.ContainsFunc(s.rivals(), func(rival int) bool { return s.hasAsked(s.r.fleet.current(rival).name, keys) })
+func (s *scenarioPlay) hasWaiter(keys lockKeys) bool {
+	return slices.ContainsFunc(s.rivals(), func(rival int) bool { return s.hasAsked(s.r.clients.current(rival).name, keys) })
 }
 
-func (s *stage) hasAsked(copyName string, keys lockKeys) bool {
+func (s *scenarioPlay) hasAsked(copyName string, keys lockKeys) bool {
 	return slices.ContainsFunc(keys, func(k lockKey) bool {
 		return slices.Contains(s.r.traffic.Arguments(copyName, k.member), k.name)
 	})

@@ -19,8 +19,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// stormOf is a run whose schedule is faults, for up to a minute.
-func stormOf(t *testing.T, c Config, faults ...Fault) (Result, error) {
+// runSchedule is a run whose schedule is faults, for up to a minute.
+func runSchedule(t *testing.T, c Config, faults ...Fault) (Result, error) {
 	t.Helper()
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -29,11 +29,11 @@ func stormOf(t *testing.T, c Config, faults ...Fault) (Result, error) {
 	c.Clients = 2
 	c.NodeTimeout = nodeTimeout
 	c.Dir = t.TempDir()
-	return attack(t.Context(), c, func(ctx context.Context, r *run) {
-		require.Eventually(t, func() bool { return r.fleet.grants() > 0 }, time.Minute, 10*time.Millisecond)
+	return runTest(t.Context(), c, func(ctx context.Context, r *run) {
+		require.Eventually(t, func() bool { return r.clients.grants() > 0 }, time.Minute, 10*time.Millisecond)
 		r.schedule = faults
 		r.c.For = time.Minute
-		r.storm(ctx)
+		r.injectSchedule(ctx)
 		r.c.For = c.For
 	})
 }
@@ -42,7 +42,7 @@ func stormOf(t *testing.T, c Config, faults ...Fault) (Result, error) {
 func TestFaultsOfOneTargetTakeTurns(t *testing.T) {
 	kill := Fault{Kind: KillClient}
 	hang := Fault{Kind: StopServer, Nodes: []int{0}, For: 100 * time.Millisecond}
-	out, err := stormOf(t, Config{Nodes: 3}, kill, kill, kill, kill, hang, hang, hang)
+	out, err := runSchedule(t, Config{Nodes: 3}, kill, kill, kill, kill, hang, hang, hang)
 	require.NoError(t, err)
 	require.Equal(t, Clean, out.Verdict, "%+v", out.Violations)
 	require.Len(t, out.Faults, 7)
@@ -60,14 +60,14 @@ func TestFaultsOfOneTargetTakeTurns(t *testing.T) {
 func TestAFaultThatIsTooLateIsLeftOut(t *testing.T) {
 	r := &run{c: Config{For: time.Second, Quiet: time.Second}, schedule: []Fault{{Kind: KillClient}, {Kind: KillClient, At: time.Hour}}}
 	r.began = r.clock.now()
-	r.storm(t.Context())
+	r.injectSchedule(t.Context())
 	require.Equal(t, 2, r.skipped)
 	require.Empty(t, r.done)
 }
 
-// signalled returns three servers of a user, and a command that runs script and then pauses or resumes one. It notes
+// userNodesWithCommand returns three servers of a user, and a command that runs script and then pauses or resumes one. It notes
 // its actions in a file.
-func signalled(t *testing.T, script string) (c Config, actions func() string) {
+func userNodesWithCommand(t *testing.T, script string) (c Config, actions func() string) {
 	t.Helper()
 	testmain.Long(t)
 	dir := t.TempDir()
@@ -87,10 +87,10 @@ func signalled(t *testing.T, script string) (c Config, actions func() string) {
 
 func stopOf(node int) Fault { return Fault{Kind: CommandStop, Nodes: []int{node}} }
 
-func TestTheirNodesAreHarmedOneAtATime(t *testing.T) {
+func TestUserNodesAreHarmedOneAtATime(t *testing.T) {
 	testmain.ReleaseOnly(t)
-	c, actions := signalled(t, "")
-	out, err := stormOf(t, c, stopOf(0), stopOf(1), stopOf(2))
+	c, actions := userNodesWithCommand(t, "")
+	out, err := runSchedule(t, c, stopOf(0), stopOf(1), stopOf(2))
 	require.NoError(t, err)
 	require.Equal(t, Clean, out.Verdict, out.Reason)
 	require.Equal(t, "stop1 cont1 stop2 cont2 stop3 cont3", actions())
@@ -98,8 +98,8 @@ func TestTheirNodesAreHarmedOneAtATime(t *testing.T) {
 
 func TestTheNextNodeIsHarmedOnceTheLastVotesAgain(t *testing.T) {
 	testmain.ReleaseOnly(t)
-	c, _ := signalled(t, `test $REDLOCK_ACTION$REDLOCK_INDEX != cont1 || { kill -CONT $(cat $REDLOCK_PORT); redis-cli -p $REDLOCK_PORT flushall; }`)
-	out, err := stormOf(t, c, stopOf(0), stopOf(1))
+	c, _ := userNodesWithCommand(t, `test $REDLOCK_ACTION$REDLOCK_INDEX != cont1 || { kill -CONT $(cat $REDLOCK_PORT); redis-cli -p $REDLOCK_PORT flushall; }`)
+	out, err := runSchedule(t, c, stopOf(0), stopOf(1))
 	require.NoError(t, err)
 	require.GreaterOrEqual(t, out.Faults[1].AtMillis-out.Faults[0].AtMillis, c.withDefaults().quarantine().Milliseconds())
 }
@@ -107,8 +107,8 @@ func TestTheNextNodeIsHarmedOnceTheLastVotesAgain(t *testing.T) {
 func TestACommandThatHarmsNothingShowsNothing(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	for script, says := range map[string]string{"exit 0": "the same server still answers", "test $REDLOCK_ACTION = cont || exit 3": "exit status 3"} {
-		c, _ := signalled(t, script)
-		out, err := stormOf(t, c, stopOf(0), Fault{Kind: Reset, Nodes: []int{1}})
+		c, _ := userNodesWithCommand(t, script)
+		out, err := runSchedule(t, c, stopOf(0), Fault{Kind: Reset, Nodes: []int{1}})
 		require.NoError(t, err)
 		require.Equal(t, Nothing, out.Verdict)
 		require.Contains(t, out.Reason, says)
@@ -132,18 +132,18 @@ func TestACommandMayTakeItsTime(t *testing.T) {
 		`test $REDLOCK_ACTION = cont || { (sleep 2; kill -STOP $(cat $REDLOCK_PORT)) >/dev/null 2>&1 & exit 0; }`,
 		`test $REDLOCK_ACTION = stop || test $(grep -c cont log) -gt 9 || exit 1`,
 	} {
-		c, _ := signalled(t, script)
-		out, err := stormOf(t, c, stopOf(0))
+		c, _ := userNodesWithCommand(t, script)
+		out, err := runSchedule(t, c, stopOf(0))
 		require.NoError(t, err)
 		require.Equal(t, Clean, out.Verdict, out.Reason)
 	}
 }
 
 // docker knows stop and start, but not cont.
-func TestANodeThatCannotGoOnIsStarted(t *testing.T) {
+func TestANodeThatCannotBeResumedIsStarted(t *testing.T) {
 	testmain.ReleaseOnly(t)
-	c, actions := signalled(t, `test $REDLOCK_ACTION != cont || { echo "unknown command"; exit 1; }`)
-	_, err := stormOf(t, c, stopOf(0), stopOf(1))
+	c, actions := userNodesWithCommand(t, `test $REDLOCK_ACTION != cont || { echo "unknown command"; exit 1; }`)
+	_, err := runSchedule(t, c, stopOf(0), stopOf(1))
 	require.ErrorContains(t, err, "could not be undone")
 	require.ErrorContains(t, err, "unknown command")
 	require.ErrorContains(t, err, "--node-faults kill")
@@ -153,18 +153,18 @@ func TestANodeThatCannotGoOnIsStarted(t *testing.T) {
 func TestAServerThatDoesNotComeBackVoidsTheRun(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	server.Stop()
-	r := &run{c: Config{NodeCommand: "true"}, field: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
+	r := &run{c: Config{NodeCommand: "true"}, testbed: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	require.ErrorContains(t, r.restore(ctx, 0, "start"), "may still be down")
 }
 
 // A kill that arrives after its start would leave the server down.
-func TestAnInterruptLetsTheirCommandFinish(t *testing.T) {
+func TestAnInterruptLetsTheNodeCommandFinish(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	dir := t.TempDir()
 	script := `cd ` + dir + `; touch begun; until test -e interrupted; do sleep 0.01; done; kill -STOP ` + strconv.Itoa(server.PID()) + `; touch finished`
-	r := &run{c: Config{NodeCommand: script}, field: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
+	r := &run{c: Config{NodeCommand: script}, testbed: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
 	ctx, cancel := context.WithCancel(t.Context())
 	var harming sync.WaitGroup
 	harming.Go(func() { _ = r.harm(ctx, 0, "kill") })

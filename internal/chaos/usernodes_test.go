@@ -17,8 +17,8 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// cutOffAndEmpty cuts the clients off from a user's nodes, demands that this cost a lease, and that no key is left.
-func cutOffAndEmpty(t *testing.T, url string, servers ...*redisproc.Server) {
+// requireCutOffAndCleanup cuts the clients off from a user's nodes, demands that this cost a lease, and that no key is left.
+func requireCutOffAndCleanup(t *testing.T, url string, servers ...*redisproc.Server) {
 	t.Helper()
 	out, err := Run(t.Context(), Config{URLs: []string{url}, Scenarios: []string{"cut-off"}, TTL: 2 * time.Second, NodeTimeout: nodeTimeout,
 		For: 3 * time.Second, Faults: []Kind{Delay, Reset}, Dir: t.TempDir()})
@@ -32,7 +32,7 @@ func cutOffAndEmpty(t *testing.T, url string, servers ...*redisproc.Server) {
 	}
 }
 
-func theirCluster(t *testing.T, masters int) (*redisproc.Cluster, string) {
+func startUserCluster(t *testing.T, masters int) (*redisproc.Cluster, string) {
 	t.Helper()
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -42,7 +42,7 @@ func theirCluster(t *testing.T, masters int) (*redisproc.Cluster, string) {
 	return c, "redis+cluster://" + c.Addrs()[0]
 }
 
-func TestTheirDeployments(t *testing.T) {
+func TestUserDeploymentsAreCutOffAndCleanedUp(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
 	t.Run("a socket and an endpoint", func(t *testing.T) {
@@ -51,34 +51,34 @@ func TestTheirDeployments(t *testing.T) {
 		defer os.RemoveAll(dir)
 		socket := filepath.Join(dir, "redis.sock")
 		s := redistest.Start(t, 1, redisproc.Options{Args: []string{"--unixsocket", socket}})[0]
-		cutOffAndEmpty(t, "unix://"+socket, s)
-		cutOffAndEmpty(t, "redis+endpoint://"+s.Addr(), s)
+		requireCutOffAndCleanup(t, "unix://"+socket, s)
+		requireCutOffAndCleanup(t, "redis+endpoint://"+s.Addr(), s)
 	})
 	t.Run("a Sentinel group", func(t *testing.T) {
 		g, err := redisproc.StartGroup(context.Background(), "m", 1, 1)
 		require.NoError(t, err)
 		defer g.Close()
-		require.NoError(t, tell(t.Context(), g.Addrs()[0], "sentinel", "set", "m", "down-after-milliseconds", 60_000))
-		cutOffAndEmpty(t, "redis+sentinel://"+g.Addrs()[0]+"/m", g.Servers()...)
+		require.NoError(t, sendCommand(t.Context(), g.Addrs()[0], "sentinel", "set", "m", "down-after-milliseconds", 60_000))
+		requireCutOffAndCleanup(t, "redis+sentinel://"+g.Addrs()[0]+"/m", g.Servers()...)
 	})
 	t.Run("a Cluster", func(t *testing.T) {
-		c, url := theirCluster(t, 3)
+		c, url := startUserCluster(t, 3)
 		for _, addr := range c.Addrs() {
-			require.NoError(t, tell(t.Context(), addr, "config", "set", "cluster-node-timeout", 60_000))
+			require.NoError(t, sendCommand(t.Context(), addr, "config", "set", "cluster-node-timeout", 60_000))
 		}
-		cutOffAndEmpty(t, url, c.Servers()...)
+		requireCutOffAndCleanup(t, url, c.Servers()...)
 	})
 }
 
 func TestAClusterOfOneMasterIsNotHarmed(t *testing.T) {
-	_, url := theirCluster(t, 1)
+	_, url := startUserCluster(t, 1)
 	_, err := Run(t.Context(), Config{URLs: []string{url}, NodeCommand: "true"})
 	require.ErrorIs(t, err, ErrNoMinority)
 }
 
-func TestTheirCommandGetsTheMasterOfAShard(t *testing.T) {
-	c, url := theirCluster(t, 3)
-	f, err := newField(t.Context(), Config{URLs: []string{url}, NodeCommand: "true"}.withDefaults())
+func TestTheNodeCommandGetsTheMasterOfAShard(t *testing.T) {
+	c, url := startUserCluster(t, 3)
+	f, err := newTestbed(t.Context(), Config{URLs: []string{url}, NodeCommand: "true"}.withDefaults())
 	require.NoError(t, err)
 	defer f.close()
 	var masters []string
@@ -114,7 +114,7 @@ func TestAProgramGetsTheProxysAddressWithTheUsersSettings(t *testing.T) {
 		"rediss://redis1?skip_verify=true": "rediss://127.0.0.1:9?server_name=redis1&skip_verify=true",
 		"redis+sentinel://s1,s2/m":         "redis+sentinel://s1,s2/m",
 	} {
-		got, err := doorway{URL: url, Ways: map[string]string{"server": "127.0.0.1:9"}}.forProgram()
+		got, err := route{URL: url, Proxies: map[string]string{"server": "127.0.0.1:9"}}.forProgram()
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}

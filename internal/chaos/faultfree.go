@@ -13,15 +13,15 @@ import (
 // quietTries is how often the part without faults begins, at most.
 const quietTries = 3
 
-// quiet waits for a time without faults, in which progress is judged. On a busy machine sentinels and Clusters
+// awaitFaultFree waits for a time without faults, in which progress is judged. On a busy machine sentinels and Clusters
 // replace masters that nobody has hit. That is a fault, so the time begins anew. The window is empty if none was quiet.
-func (r *run) quiet(ctx context.Context, length time.Duration) judge.Window {
+func (r *run) awaitFaultFree(ctx context.Context, length time.Duration) judge.Window {
 	for range quietTries {
-		before := r.field.replids(ctx)
+		before := r.testbed.replids(ctx)
 		window := judge.Window{From: r.clock.now()}
 		err := sleep(ctx, length)
 		window.To = r.clock.now()
-		if err != nil || slices.Equal(before, r.field.replids(ctx)) {
+		if err != nil || slices.Equal(before, r.testbed.replids(ctx)) {
 			return window
 		}
 	}
@@ -33,7 +33,7 @@ func (r *run) quiet(ctx context.Context, length time.Duration) judge.Window {
 // on the old master too once it follows the new one.
 func (f *testbed) replids(ctx context.Context) (ids []string) {
 	for _, m := range slices.Concat(f.members, f.added()) {
-		if m.crew == nil && !m.failsOver {
+		if m.replicaSet == nil && !m.failsOver {
 			continue
 		}
 		_ = m.withMaster(ctx, func(c *redis.Client) error {

@@ -57,10 +57,10 @@ func (f *testbed) connect(ctx context.Context, urls []string) error {
 // addServer adds a member that is one address.
 func (f *testbed) addServer(url string, m *member) error {
 	f.members = append(f.members, m)
-	if err := m.ways.open(m.opt.Addr, m.opt.Addr); err != nil {
+	if err := m.proxies.open(m.opt.Addr, m.opt.Addr); err != nil {
 		return err
 	}
-	f.addDoor(url, nil, m)
+	f.addRoute(url, nil, m)
 	return nil
 }
 
@@ -77,7 +77,7 @@ func sentinelOptions(a config.Address, addr string) *redis.Options {
 func askAny(addrs []string, options func(addr string) *redis.Options, use func(*redis.Client) error) error {
 	var errs []error
 	for _, addr := range addrs {
-		err := with(options(addr), use)
+		err := withClient(options(addr), use)
 		if err == nil {
 			return nil
 		}
@@ -120,11 +120,11 @@ func (f *testbed) connectGroup(ctx context.Context, url, name string, a config.A
 	})
 	f.members = append(f.members, m)
 	for _, addr := range slices.Concat(sentinels, servers) {
-		if err := m.ways.open(addr, addr); err != nil {
+		if err := m.proxies.open(addr, addr); err != nil {
 			return err
 		}
 	}
-	f.addDoor(url, sentinels, m)
+	f.addRoute(url, sentinels, m)
 	return nil
 }
 
@@ -169,7 +169,7 @@ func (f *testbed) connectCluster(ctx context.Context, url string, a config.Addre
 			}
 			ids = append(ids, s.id)
 			addrs = append(addrs, s.addr)
-			if err := errors.Join(m.ways.open(s.addr, s.addr), m.ways.open(s.announced, s.addr)); err != nil {
+			if err := errors.Join(m.proxies.open(s.addr, s.addr), m.proxies.open(s.announced, s.addr)); err != nil {
 				return err
 			}
 		}
@@ -182,7 +182,7 @@ func (f *testbed) connectCluster(ctx context.Context, url string, a config.Addre
 			return options(now[i].addr), nil
 		}
 	}
-	f.addDoor(url, nil, members...)
+	f.addRoute(url, nil, members...)
 	return nil
 }
 

@@ -31,17 +31,17 @@ type Snapshot struct {
 
 // run is one set of servers and clients, under one scenario or under the random faults.
 type run struct {
-	c        Config
-	clock    clock
-	field    *testbed
-	fleet    *fleet
-	witness  *witness       // nil unless the clients write a work log
-	traffic  *wire.Recorder // nil under random faults
-	table    table          // the scenarios that were played before
-	schedule []Fault
-	began    time.Duration           // of the schedule, on the clock
-	isAstray bool                    // the clients do not use the nodes
-	abort    context.CancelCauseFunc // ends the run without a verdict
+	c              Config
+	clock          clock
+	testbed        *testbed
+	clients        *clientSet
+	workLog        *logWatcher    // nil unless the clients write a work log
+	traffic        *wire.Recorder // nil under random faults
+	table          table          // the scenarios that were played before
+	schedule       []Fault
+	began          time.Duration           // of the schedule, on the clock
+	locksElsewhere bool                    // the clients do not use the nodes
+	abort          context.CancelCauseFunc // ends the run without a verdict
 
 	mu      sync.Mutex
 	phase   string
@@ -56,11 +56,11 @@ type run struct {
 // Run plays the scenarios and then the random faults, unless a scenario has shown a violation. An error means that
 // there is no verdict; a violation is none.
 func Run(ctx context.Context, c Config) (Result, error) {
-	return attack(ctx, c, func(ctx context.Context, r *run) { r.storm(ctx) })
+	return runTest(ctx, c, func(ctx context.Context, r *run) { r.injectSchedule(ctx) })
 }
 
-// attack is Run with the random faults that storm makes.
-func attack(ctx context.Context, c Config, storm func(context.Context, *run)) (Result, error) {
+// runTest is Run with the random faults that storm makes.
+func runTest(ctx context.Context, c Config, injectFaults func(context.Context, *run)) (Result, error) {
 	if err := c.withDefaults().check(); err != nil {
 		return Result{}, err
 	}
@@ -88,13 +88,13 @@ func attack(ctx context.Context, c Config, storm func(context.Context, *run)) (R
 	}
 	return withRun(ctx, c, func(ctx context.Context, r *run) (Result, error) {
 		if c.Profile == BeyondClock && r.c.noClocks {
-			return Result{}, fmt.Errorf("chaos: profile %s: %w", c.Profile, r.field.noClocks)
+			return Result{}, fmt.Errorf("chaos: profile %s: %w", c.Profile, r.testbed.noClocks)
 		}
 		r.table = played
 		r.schedule = Schedule(c.Seed, r.c)
 		stop := r.report()
 		defer stop()
-		return r.play(ctx, storm)
+		return r.playRandomFaults(ctx, injectFaults)
 	})
 }
 
@@ -102,16 +102,16 @@ func attack(ctx context.Context, c Config, storm func(context.Context, *run)) (R
 // cannot go on, with the reason as its cause.
 func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Result, error)) (_ Result, err error) {
 	r := &run{c: c, phase: "starting"}
-	r.field, err = newField(ctx, c)
+	r.testbed, err = newTestbed(ctx, c)
 	if err != nil && c.replicated() && ctx.Err() == nil { // on a busy machine so many servers may miss their first heartbeats
-		r.field, err = newField(ctx, c)
+		r.testbed, err = newTestbed(ctx, c)
 	}
 	if err != nil {
 		return Result{}, err
 	}
-	defer r.field.close()
-	r.c.members = len(r.field.members)
-	r.c.noClocks = r.field.noClocks != nil
+	defer r.testbed.close()
+	r.c.members = len(r.testbed.members)
+	r.c.noClocks = r.testbed.noClocks != nil
 	origin, err := Monotonic() // when there is something to see
 	if err != nil {
 		return Result{}, err
@@ -122,34 +122,34 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 	}
 	ctx, r.abort = context.WithCancelCause(ctx)
 	defer r.abort(nil)
-	r.fleet, err = newFleet(r)
+	r.clients, err = newClientSet(r)
 	if err != nil {
 		return Result{}, err
 	}
-	defer r.fleet.close()
+	defer r.clients.close()
 	r.recordTraffic()
-	if c.logs() {
-		r.witness, err = newWitness(r)
+	if c.usesWorkLog() {
+		r.workLog, err = newLogWatcher(r)
 		if err != nil {
 			return Result{}, err
 		}
-		defer r.witness.close()
+		defer r.workLog.close()
 	}
 	out, err := play(ctx, r)
 	if failure, is := errtype.As[*ProgramError](err); is {
-		return r.salvage(r.complete(failure))
+		return r.concludeAfterFailure(r.completeOutput(failure))
 	}
 	return out, err
 }
 
-// salvage ends a test whose clients have failed under the random faults. The scenarios before these keep their results.
-func (r *run) salvage(failure *ProgramError) (Result, error) {
+// concludeAfterFailure ends a test whose clients have failed under the random faults. The scenarios before these keep their results.
+func (r *run) concludeAfterFailure(failure *ProgramError) (Result, error) {
 	switch {
-	case r.witness == nil:
+	case r.workLog == nil:
 		return Result{}, failure
 	case len(r.table) == 0:
 		files := r.evidence()
-		return Result{}, r.c.giveUp(failure, len(r.witness.holds()) > 0, files)
+		return Result{}, r.c.giveUp(failure, len(r.workLog.holds()) > 0, files)
 	}
 	out := r.judgeLines(judge.Window{}, nil)
 	if out.Verdict != Violated {
@@ -159,18 +159,18 @@ func (r *run) salvage(failure *ProgramError) (Result, error) {
 	return r.c.conclude(out, r.table)
 }
 
-// play is the run under random faults, from the first client to the verdict.
-func (r *run) play(ctx context.Context, storm func(context.Context, *run)) (Result, error) {
+// playRandomFaults is the run under random faults, from the first client to the verdict.
+func (r *run) playRandomFaults(ctx context.Context, injectFaults func(context.Context, *run)) (Result, error) {
 	if err := r.startClients(ctx); err != nil {
 		return Result{}, err
 	}
 	r.began = r.clock.now()
-	r.enter("faults")
-	storm(ctx, r)
-	r.enter("quiet")
+	r.enterPhase("faults")
+	injectFaults(ctx, r)
+	r.enterPhase("quiet")
 	// The quiet part is not cut short by faults that took longer to undo.
-	quiet := r.quiet(ctx, max(r.c.For-(r.clock.now()-r.began), r.c.Quiet))
-	if r.c.logs() {
+	quiet := r.awaitFaultFree(ctx, max(r.c.For-(r.clock.now()-r.began), r.c.Quiet))
+	if r.c.usesWorkLog() {
 		out, err := r.judgeLog(ctx, quiet)
 		if err != nil {
 			return Result{}, err
@@ -180,32 +180,32 @@ func (r *run) play(ctx context.Context, storm func(context.Context, *run)) (Resu
 	if err := r.stopped(ctx); err != nil {
 		return Result{}, err
 	}
-	r.isAstray = r.field.theirs && !r.field.isUsed(ctx)
-	r.enter("settling")
-	h, err := r.fleet.stopAll()
+	r.locksElsewhere = r.testbed.hasUserNodes && !r.testbed.isUsed(ctx)
+	r.enterPhase("settling")
+	h, err := r.clients.stopAll()
 	if err != nil {
 		return Result{}, err
 	}
-	seconds := r.clock.now() - r.began
+	length := r.clock.now() - r.began
 	left, err := r.awaitLeftovers(ctx)
 	if err != nil {
 		return Result{}, err
 	}
-	r.enter("judging")
-	o := judge.Options{TTL: r.c.TTL, Leftovers: left, Quiet: []judge.Window{quiet}, Bound: r.c.bound()}
-	return r.result(h, judge.Judge(h, o), quiet, seconds)
+	r.enterPhase("judging")
+	o := judge.Options{TTL: r.c.TTL, Leftovers: left, Quiet: []judge.Window{quiet}, Bound: r.c.progressBound()}
+	return r.result(h, judge.Judge(h, o), quiet, length)
 }
 
 // startClients starts the clients, and waits until they are at work.
 func (r *run) startClients(ctx context.Context) error {
-	if err := r.fleet.startAll(ctx); err != nil || !r.c.logs() {
+	if err := r.clients.startAll(ctx); err != nil || !r.c.usesWorkLog() {
 		return err
 	}
 	_, err := r.awaitHolder(ctx)
 	return err
 }
 
-func (r *run) enter(phase string) {
+func (r *run) enterPhase(phase string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.phase = phase
@@ -229,9 +229,9 @@ func (r *run) stopped(ctx context.Context) error {
 // report calls Progress until it is stopped.
 func (r *run) report() (stop func()) {
 	return reportProgress(r.c.Progress, func() Snapshot {
-		grants := r.fleet.grants()
-		if r.witness != nil {
-			grants = len(r.witness.holds())
+		grants := r.clients.grants()
+		if r.workLog != nil {
+			grants = len(r.workLog.holds())
 		}
 		r.mu.Lock()
 		defer r.mu.Unlock()

@@ -15,32 +15,32 @@ import (
 
 // This file records a copy that runs alone, to find the places of the sweep.
 
-// victim is the client that runs alone at first, and that the sweep stops.
-const victim = 0
+// sweptClient is the client that runs alone at first, and that the sweep stops.
+const sweptClient = 0
 
-// rehearsal is what a copy did that ran alone.
-type rehearsal struct {
+// soloRun is what a copy did that ran alone.
+type soloRun struct {
 	lock    string
 	keys    lockKeys // during its hold
 	plan    sweep.Plan
 	startUp time.Duration // until its hold
 }
 
-// rehearse records an acquire, the renewals of one hold, and a release.
-func (s *stage) rehearse(ctx context.Context) (rehearsal, error) {
-	recorder := s.recordVictim()
-	if _, err := s.r.fleet.start(victim); err != nil {
-		return rehearsal{}, err
+// recordSolo records an acquire, the renewals of one hold, and a release.
+func (s *scenarioPlay) recordSolo(ctx context.Context) (soloRun, error) {
+	recorder := s.recordSweptClient()
+	if _, err := s.r.clients.start(sweptClient); err != nil {
+		return soloRun{}, err
 	}
 	if err := s.awaitHolder(ctx); err != nil {
-		return rehearsal{}, err
+		return soloRun{}, err
 	}
-	keys := s.r.scanKeys(ctx, s.first.Lock)
+	keys := s.r.scanKeys(ctx, s.target.Lock)
 
 	// A program may release long after its last line, rest after that, or never end its hold.
-	s.excuse(victim)
-	if err := s.await(ctx, func() bool { return s.hasNext() || s.now() > s.first.Last+s.ttl*3/2 || s.isEndless() }); err != nil {
-		return rehearsal{}, err
+	s.allowExit(sweptClient)
+	if err := s.await(ctx, func() bool { return s.hasNext() || s.now() > s.target.Last+s.ttl*3/2 || s.isEndless() }); err != nil {
+		return soloRun{}, err
 	}
 
 	next, _ := s.next()
@@ -49,16 +49,16 @@ func (s *stage) rehearse(ctx context.Context) (rehearsal, error) {
 	if s.isEndless() {
 		recording.Last = s.now() // no request is a release
 	}
-	return rehearsal{lock: s.first.Lock, keys: keys, startUp: s.first.First, plan: sweep.Find(recording)}, nil
+	return soloRun{lock: s.target.Lock, keys: keys, startUp: s.target.First, plan: sweep.Find(recording)}, nil
 }
 
-// rehearseTakeover records an acquire that follows the crash of a holder.
-func (s *stage) rehearseTakeover(ctx context.Context) (sweep.Plan, error) {
+// recordTakeover records an acquire that follows the crash of a holder.
+func (s *scenarioPlay) recordTakeover(ctx context.Context) (sweep.Plan, error) {
 	resume, err := s.leaveDeadHolder(ctx)
 	if err != nil {
 		return sweep.Plan{}, err
 	}
-	recorder := s.recordVictim()
+	recorder := s.recordSweptClient()
 	resume()
 
 	// The copy starts among all other plays, so its TTL counts from its first request.
@@ -66,59 +66,59 @@ func (s *stage) rehearseTakeover(ctx context.Context) (sweep.Plan, error) {
 	if err := s.await(ctx, func() bool { return len(recorder.Requests()) > 0 || s.hasNext() || s.now() > end }); err != nil {
 		return sweep.Plan{}, err
 	}
-	end = s.now() + s.first.First + s.ttl
+	end = s.now() + s.target.First + s.ttl
 	if err := s.await(ctx, func() bool { return s.hasNext() || s.now() > end }); err != nil {
 		return sweep.Plan{}, err
 	}
 	next, came := s.next()
 	if !came {
-		return sweep.Plan{}, unshown("the lock did not come free within two TTLs")
+		return sweep.Plan{}, nothingShown("the lock did not come free within two TTLs")
 	}
 
-	s.aim(next)
-	return sweep.Find(s.recordingOf(ctx, recorder, s.r.scanKeys(ctx, s.first.Lock))), nil
+	s.setTarget(next)
+	return sweep.Find(s.recordingOf(ctx, recorder, s.r.scanKeys(ctx, s.target.Lock))), nil
 }
 
 // leaveDeadHolder lets a copy acquire the lock and die, and waits until its lease is over. The copy in its place stands
 // still from its start until resume is called.
-func (s *stage) leaveDeadHolder(ctx context.Context) (resume func(), err error) {
-	if _, err := s.r.fleet.start(victim); err != nil {
+func (s *scenarioPlay) leaveDeadHolder(ctx context.Context) (resume func(), err error) {
+	if _, err := s.r.clients.start(sweptClient); err != nil {
 		return nil, err
 	}
 	if err := s.awaitHolder(ctx); err != nil {
 		return nil, err
 	}
 
-	s.inject(ctx, Fault{Kind: KillClient, Client: victim})()
-	resume = s.stop(victim)
+	s.inject(ctx, Fault{Kind: KillClient, Client: sweptClient})()
+	resume = s.pauseUnrecorded(sweptClient)
 	return resume, s.outlastLease(ctx)
 }
 
 // outlastLease waits until a lease that was renewed just now is over, also for a lock that rounds up to whole seconds.
-func (s *stage) outlastLease(ctx context.Context) error {
+func (s *scenarioPlay) outlastLease(ctx context.Context) error {
 	return s.watchFor(ctx, s.ttl+2*time.Second)
 }
 
-func (s *stage) recordVictim() *sweep.Recorder {
+func (s *scenarioPlay) recordSweptClient() *sweep.Recorder {
 	recorder := &sweep.Recorder{Stamp: func() (time.Duration, int64) {
-		s.r.witness.catchUp() // a line gets its time when it is read
-		return s.r.clock.now(), s.r.witness.size()
+		s.r.workLog.catchUp() // a line gets its time when it is read
+		return s.r.clock.now(), s.r.workLog.size()
 	}}
-	s.addGates(victim, recorder.Gate)
+	s.addGates(sweptClient, recorder.Gate)
 	return recorder
 }
 
 // recordingOf returns the requests around the hold at which the stage is aimed. stored are the keys during that hold.
-func (s *stage) recordingOf(ctx context.Context, recorder *sweep.Recorder, stored lockKeys) sweep.Recording {
-	finder := keyFinder{r: s.r, hold: s.first, stored: stored, positions: make(map[commandShape]int)}
+func (s *scenarioPlay) recordingOf(ctx context.Context, recorder *sweep.Recorder, stored lockKeys) sweep.Recording {
+	finder := keyFinder{r: s.r, hold: s.target, stored: stored, positions: make(map[commandShape]int)}
 
 	var names []string
-	for _, k := range stored.ofLock(s.first.Lock, s.latestExpiry()) {
+	for _, k := range stored.ofLock(s.target.Lock, s.latestExpiry()) {
 		names = append(names, k.name)
 	}
 
 	return sweep.Recording{
-		Lock: s.first.Lock, Keys: names, Requests: recorder.Requests(), First: s.first.First, Last: s.first.Last,
+		Lock: s.target.Lock, Keys: names, Requests: recorder.Requests(), First: s.target.First, Last: s.target.Last,
 		FirstKey: func(c wire.Command) int { return finder.find(ctx, c) },
 	}
 }
@@ -144,7 +144,7 @@ func (f keyFinder) find(ctx context.Context, c wire.Command) int {
 	})
 
 	declared := f.askServer(ctx, c)
-	isHousekeeping := named == 0 && isOwnKey(c[declared])
+	isHousekeeping := named == 0 && isInternalKey(c[declared])
 	if declared == 0 || isHousekeeping {
 		return named
 	}

@@ -38,21 +38,21 @@ func TestAReservationThatEndsWhileItIsReadIsNoLeftover(t *testing.T) {
 	require.NoError(t, c.Set(t.Context(), "lock:x", backend.Reserved+"waiter", 5*time.Second).Err())
 	c.AddHook(afterEachRead(func() { require.NoError(t, c.Del(t.Context(), "lock:x").Err()) }))
 
-	_, stays, err := (&testbed{prefix: "lock:"}).leftover(t.Context(), c, "lock:x")
+	_, isHarmless, err := (&testbed{prefix: "lock:"}).leftover(t.Context(), c, "lock:x")
 	require.NoError(t, err)
-	require.True(t, stays)
+	require.True(t, isHarmless)
 }
 
 func TestAKeyInAnotherMastersSlotIsNoLeftover(t *testing.T) {
-	cluster, _ := theirCluster(t, 2)
+	cluster, _ := startUserCluster(t, 2)
 	const key = "lock:x"
 	var moved int
 	for _, s := range cluster.Servers() {
 		admin := redistest.Admin(t, s)
 		if redis.HasErrorPrefix(admin.Set(t.Context(), key, "token", 0).Err(), "MOVED") {
-			_, stays, err := (&testbed{prefix: "lock:"}).leftover(t.Context(), admin, key)
+			_, isHarmless, err := (&testbed{prefix: "lock:"}).leftover(t.Context(), admin, key)
 			require.NoError(t, err)
-			require.True(t, stays)
+			require.True(t, isHarmless)
 			moved++
 		}
 	}

@@ -13,29 +13,29 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 )
 
-// hit makes a fault at one node, or client.
-func (r *run) hit(ctx context.Context, f *Fault, i int) error {
+// apply makes a fault at one node, or client.
+func (r *run) apply(ctx context.Context, f *Fault, i int) error {
 	switch f.Kind {
 	case PauseClient:
-		return r.fleet.pause(i)
+		return r.clients.pause(i)
 	case KillClient:
-		return r.fleet.replace(i)
+		return r.clients.replace(i)
 	case CutClient:
-		r.field.cutSide(r.c.sideOf(i), silence)
+		r.testbed.cutSide(r.c.sideOf(i), blackhole)
 		return nil
 	case HoldRequest, HoldReply, LoseReply:
 		return nil
 	}
-	m := r.field.members[i]
-	if f.Kind.ordinary() {
-		return r.operate(ctx, f.Kind, m)
+	m := r.testbed.members[i]
+	if f.Kind.isMaintenance() {
+		return r.maintain(ctx, f.Kind, m)
 	}
 	ask := func(args ...any) error {
-		return with(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
+		return withClient(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
 	}
 	switch f.Kind {
 	case FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots, StallReplicas, ReplaceMaster:
-		return m.crew.hit(ctx, f)
+		return m.replicaSet.apply(ctx, f)
 	case KillEmpty, KillEverySec, KillAlways:
 		m.server.Kill()
 	case KillWrongClock:
@@ -53,7 +53,7 @@ func (r *run) hit(ctx context.Context, f *Fault, i int) error {
 		// Nothing has to go with so much room, but clients are to refuse the server
 		// all the same, which they do where they connect.
 		err := errors.Join(ask("CONFIG", "SET", "maxmemory", "1gb"), ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"))
-		m.ways.each((*faultproxy.Proxy).Reset)
+		m.proxies.each((*faultproxy.Proxy).Reset)
 		return err
 	case EvictVolatile, EvictAllKeys:
 		return r.evict(ctx, f.Kind, m)
@@ -69,12 +69,12 @@ func (r *run) hit(ctx context.Context, f *Fault, i int) error {
 	case ReplicaNowhere:
 		return ask("REPLICAOF", "127.0.0.1", "1")
 	case ReplicaPeer:
-		host, port, _ := strings.Cut(r.field.members[f.Peer].server.Addr(), ":")
+		host, port, _ := strings.Cut(r.testbed.members[f.Peer].server.Addr(), ":")
 		return ask("REPLICAOF", host, port)
 	case DeleteKeys:
 		return r.deleteKeys(ctx, i)
 	default:
-		m.cross(f, r.c.sideOf(f.Client))
+		m.applyNetworkFault(f, r.c.sideOf(f.Client))
 	}
 	return nil
 }
@@ -85,15 +85,15 @@ func (r *run) deleteKeys(ctx context.Context, member int) error {
 	for _, db := range dbs {
 		err = errors.Join(err, r.withDatabase(ctx, member, db, func(c *redis.Client) error {
 			keys, err := scan(ctx, c, "*")
-			keys = slices.DeleteFunc(keys, func(key string) bool { return r.field.seals[key] })
+			keys = slices.DeleteFunc(keys, func(key string) bool { return r.testbed.seals[key] })
 			return errors.Join(err, deleteEach(ctx, c, keys))
 		}))
 	}
 	return err
 }
 
-// cross makes a fault on the way to a node. side is that of the fault's client.
-func (m *member) cross(f *Fault, side int) {
+// applyNetworkFault makes a fault on the way to a node. side is that of the fault's client.
+func (m *member) applyNetworkFault(f *Fault, side int) {
 	var p faultproxy.Fault
 	switch f.Kind {
 	case BlackholeUp:
@@ -115,23 +115,23 @@ func (m *member) cross(f *Fault, side int) {
 	case Refuse:
 		p.RefuseNew = true
 	}
-	set := func(way *faultproxy.Proxy) {
-		way.Set(p)
+	set := func(proxy *faultproxy.Proxy) {
+		proxy.Set(p)
 		if f.Kind == Refuse || f.Kind == Reset {
-			way.Reset()
+			proxy.Reset()
 		}
 	}
 	if f.OneSide {
-		m.ways.onSide(side, set)
+		m.proxies.onSide(side, set)
 	} else {
-		m.ways.each(set)
+		m.proxies.each(set)
 	}
 }
 
 // cutSide sets a fault between all nodes and the clients of one side.
 func (f *testbed) cutSide(side int, fault faultproxy.Fault) {
 	for _, m := range f.members {
-		m.ways.onSide(side, func(p *faultproxy.Proxy) { p.Set(fault) })
+		m.proxies.onSide(side, func(p *faultproxy.Proxy) { p.Set(fault) })
 	}
 }
 
@@ -139,21 +139,21 @@ func (f *testbed) cutSide(side int, fault faultproxy.Fault) {
 func (r *run) undo(ctx context.Context, f *Fault, i int) error {
 	switch {
 	case f.Kind == PauseClient:
-		r.fleet.resume(i)
+		r.clients.resume(i)
 		return nil
 	case f.Kind == CutClient:
-		r.field.cutSide(r.c.sideOf(i), faultproxy.Fault{})
+		r.testbed.cutSide(r.c.sideOf(i), faultproxy.Fault{})
 		return nil
-	case f.Kind == KillClient, f.Kind.isByGate(), f.Kind.ordinary():
+	case f.Kind == KillClient, f.Kind.isByGate(), f.Kind.isMaintenance():
 		return nil
 	}
-	m := r.field.members[i]
+	m := r.testbed.members[i]
 	ask := func(args ...any) error {
-		return with(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
+		return withClient(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
 	}
 	switch f.Kind {
 	case FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots, ReplaceMaster:
-		return m.crew.undo(ctx, f)
+		return m.replicaSet.undo(ctx, f)
 	case KillEmpty, KillEverySec, KillAlways:
 		return m.server.Restart(ctx, f.Kind == KillEmpty)
 	case KillWrongClock, ClockRate:
@@ -161,11 +161,11 @@ func (r *run) undo(ctx context.Context, f *Fault, i int) error {
 	case StopServer:
 		m.server.Cont()
 	case MaxMemory:
-		return persist(ctx, func() error { return ask("CONFIG", "SET", "maxmemory", strconv.Itoa(0)) })
+		return retry(ctx, func() error { return ask("CONFIG", "SET", "maxmemory", strconv.Itoa(0)) })
 	case ReplicaNowhere, ReplicaPeer:
-		return persist(ctx, func() error { return ask("REPLICAOF", "NO", "ONE") })
+		return retry(ctx, func() error { return ask("REPLICAOF", "NO", "ONE") })
 	case Eviction:
-		return persist(ctx, func() error {
+		return retry(ctx, func() error {
 			return errors.Join(ask("CONFIG", "SET", "maxmemory-policy", "noeviction"), ask("CONFIG", "SET", "maxmemory", "0"))
 		})
 	case CommandKill:
@@ -174,14 +174,14 @@ func (r *run) undo(ctx context.Context, f *Fault, i int) error {
 		return r.restore(ctx, i, "cont")
 	case FlushAll, ScriptFlush, DeleteKeys, ClockForward, StallReplicas, EvictVolatile, EvictAllKeys:
 	default:
-		m.ways.each((*faultproxy.Proxy).Heal)
+		m.proxies.each((*faultproxy.Proxy).Heal)
 	}
 	return nil
 }
 
-// persist tries until it works: a server under load may be late, and a fault
+// retry tries until it works: a server under load may be late, and a fault
 // that stays would make the rest of the run worthless.
-func persist(ctx context.Context, do func() error) error {
+func retry(ctx context.Context, do func() error) error {
 	for {
 		err := do()
 		if err == nil || sleep(ctx, 50*time.Millisecond) != nil {

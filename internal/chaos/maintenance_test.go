@@ -15,15 +15,15 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// day makes one fault after the other on the first vote, without waiting for quarantines, and reads on the
+// maintenance makes one fault after the other on the first vote, without waiting for quarantines, and reads on the
 // servers what came of each.
-type day struct {
+type maintenance struct {
 	t *testing.T
 	r *run
 }
 
-// ordinaryDay is a run with clients, whose faults work makes.
-func ordinaryDay(t *testing.T, c Config, work func(day)) {
+// runMaintenance is a run with clients, whose faults work makes.
+func runMaintenance(t *testing.T, c Config, work func(maintenance)) {
 	t.Helper()
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -32,9 +32,9 @@ func ordinaryDay(t *testing.T, c Config, work func(day)) {
 	c.For = 2 * time.Second
 	c.Quiet = time.Second
 	c.NodeTimeout = nodeTimeout
-	out, err := attack(t.Context(), c, func(ctx context.Context, r *run) {
-		require.Eventually(t, func() bool { return r.fleet.grants() > 0 }, time.Minute, 10*time.Millisecond)
-		work(day{t, r})
+	out, err := runTest(t.Context(), c, func(ctx context.Context, r *run) {
+		require.Eventually(t, func() bool { return r.clients.grants() > 0 }, time.Minute, 10*time.Millisecond)
+		work(maintenance{t, r})
 		require.NoError(t, context.Cause(ctx))
 	})
 	require.NoError(t, err)
@@ -42,9 +42,9 @@ func ordinaryDay(t *testing.T, c Config, work func(day)) {
 }
 
 // info is the INFO of a server.
-func (d day) info(s *redisproc.Server) map[string]string {
+func (d maintenance) info(s *redisproc.Server) map[string]string {
 	fields := make(map[string]string)
-	require.NoError(d.t, with(&redis.Options{Addr: s.Addr()}, func(c *redis.Client) error {
+	require.NoError(d.t, withClient(&redis.Options{Addr: s.Addr()}, func(c *redis.Client) error {
 		text, err := c.Info(d.t.Context()).Result()
 		for line := range strings.Lines(text) {
 			name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
@@ -55,30 +55,30 @@ func (d day) info(s *redisproc.Server) map[string]string {
 	return fields
 }
 
-func (d day) master() *redisproc.Server {
-	m := d.r.field.members[0]
-	if m.crew == nil {
+func (d maintenance) master() *redisproc.Server {
+	m := d.r.testbed.members[0]
+	if m.replicaSet == nil {
 		return m.server
 	}
-	master, _, err := m.crew.servers(d.t.Context())
+	master, _, err := m.replicaSet.servers(d.t.Context())
 	require.NoError(d.t, err)
 	return master
 }
 
-// strike makes a fault, and returns its error.
-func (d day) strike(k Kind) string {
-	d.r.strike(d.t.Context(), &Fault{Kind: k, Nodes: []int{0}})
+// inject makes a fault, and returns its error.
+func (d maintenance) inject(k Kind) string {
+	d.r.injectAndUndo(d.t.Context(), &Fault{Kind: k, Nodes: []int{0}})
 	return d.r.done[len(d.r.done)-1].Error
 }
 
-// show makes a fault until the INFO of the master before it and of the master after it show it. On a busy
+// injectUntilShown makes a fault until the INFO of the master before it and of the master after it show it. On a busy
 // machine a failover that nobody ordered may come between.
-func (d day) show(k Kind, shown func(old *redisproc.Server, before, after map[string]string) bool) {
+func (d maintenance) injectUntilShown(k Kind, shown func(old *redisproc.Server, before, after map[string]string) bool) {
 	var failed string
 	for range 5 {
 		old := d.master()
 		before := d.info(old)
-		failed = d.strike(k)
+		failed = d.inject(k)
 		if failed == "" && shown(old, before, d.info(d.master())) {
 			return
 		}
@@ -86,18 +86,18 @@ func (d day) show(k Kind, shown func(old *redisproc.Server, before, after map[st
 	require.Fail(d.t, "the servers do not show "+string(k), failed)
 }
 
-func (d day) backups() {
-	d.show(Backup, func(_ *redisproc.Server, before, after map[string]string) bool {
+func (d maintenance) backups() {
+	d.injectUntilShown(Backup, func(_ *redisproc.Server, before, after map[string]string) bool {
 		return before["run_id"] == after["run_id"] && before["sync_full"] != after["sync_full"]
 	})
-	d.show(FreeBacklog, func(_ *redisproc.Server, before, after map[string]string) bool {
+	d.injectUntilShown(FreeBacklog, func(_ *redisproc.Server, before, after map[string]string) bool {
 		return before["run_id"] == after["run_id"] && before["master_replid"] != after["master_replid"]
 	})
 }
 
 // plannedFailover demands that the history of the new master begins at the byte at which that of the old one ends.
-func (d day) plannedFailover() {
-	d.show(PlannedFailover, func(old *redisproc.Server, before, after map[string]string) bool {
+func (d maintenance) plannedFailover() {
+	d.injectUntilShown(PlannedFailover, func(old *redisproc.Server, before, after map[string]string) bool {
 		return before["run_id"] != after["run_id"] && before["master_replid"] == after["master_replid2"] &&
 			d.info(old)["second_repl_offset"] == after["second_repl_offset"]
 	})
@@ -110,8 +110,8 @@ func newServer(t *testing.T) string {
 	return path
 }
 
-func (d day) upgrade(servers []*redisproc.Server) {
-	d.show(RollingUpgrade, func(_ *redisproc.Server, before, after map[string]string) bool {
+func (d maintenance) upgrade(servers []*redisproc.Server) {
+	d.injectUntilShown(RollingUpgrade, func(_ *redisproc.Server, before, after map[string]string) bool {
 		return before["tcp_port"] != after["tcp_port"] && before["master_replid"] == after["master_replid2"]
 	})
 	for _, s := range servers {
@@ -120,9 +120,9 @@ func (d day) upgrade(servers []*redisproc.Server) {
 }
 
 // cluster demands that the Cluster has so many shards, and which master has the first slot.
-func (d day) cluster(shards, first int) {
-	c := d.r.field.cluster
-	require.NoError(d.t, with(&redis.Options{Addr: d.master().Addr()}, func(cl *redis.Client) error {
+func (d maintenance) cluster(shards, first int) {
+	c := d.r.testbed.cluster
+	require.NoError(d.t, withClient(&redis.Options{Addr: d.master().Addr()}, func(cl *redis.Client) error {
 		info, err := cl.ClusterInfo(d.t.Context()).Result()
 		require.Contains(d.t, info, fmt.Sprintf("cluster_known_nodes:%d\r\ncluster_size:%d\r\n", 2*shards, shards))
 		return err
@@ -130,27 +130,27 @@ func (d day) cluster(shards, first int) {
 	require.Contains(d.t, append(c.Replicas[first], c.Masters[first]), c.Owner(d.t.Context(), 0))
 }
 
-func TestAnOrdinaryDayOfMasters(t *testing.T) { ordinaryDay(t, Config{}, day.backups) }
+func TestMaintenanceOfMasters(t *testing.T) { runMaintenance(t, Config{}, maintenance.backups) }
 
-func TestAnOrdinaryDayOfSentinelGroups(t *testing.T) {
+func TestMaintenanceOfSentinelGroups(t *testing.T) {
 	testmain.ReleaseOnly(t)
-	ordinaryDay(t, Config{Deployment: Sentinel, UpgradeTo: newServer(t)}, func(d day) {
+	runMaintenance(t, Config{Deployment: Sentinel, UpgradeTo: newServer(t)}, func(d maintenance) {
 		d.backups()
 		d.plannedFailover()
-		d.upgrade(d.r.field.members[0].crew.(*group).Servers())
+		d.upgrade(d.r.testbed.members[0].replicaSet.(*group).Servers())
 	})
 }
 
-func TestAnOrdinaryDayOfACluster(t *testing.T) {
+func TestMaintenanceOfACluster(t *testing.T) {
 	testmain.ReleaseOnly(t)
-	ordinaryDay(t, Config{Deployment: Cluster, UpgradeTo: newServer(t)}, func(d day) {
+	runMaintenance(t, Config{Deployment: Cluster, UpgradeTo: newServer(t)}, func(d maintenance) {
 		d.backups()
 		d.plannedFailover()
-		require.Empty(t, d.strike(AddMaster))
+		require.Empty(t, d.inject(AddMaster))
 		d.cluster(4, 3)
-		require.Len(t, d.r.field.added(), 1, "it is searched for leftovers, too")
-		d.upgrade(d.r.field.cluster.Servers())
-		require.Empty(t, d.strike(RemoveMaster))
+		require.Len(t, d.r.testbed.added(), 1, "it is searched for leftovers, too")
+		d.upgrade(d.r.testbed.cluster.Servers())
+		require.Empty(t, d.inject(RemoveMaster))
 		d.cluster(3, 0)
 	})
 }

@@ -20,18 +20,18 @@ func holdOf(id string, from, to float64) worklog.Hold {
 
 // attemptOf has a TTL of 10 s, and a fault from 0 to ended that was aimed at the first of the holds.
 func attemptOf(kind Kind, ended float64, holds ...worklog.Hold) *attempt {
-	a := &attempt{ttl: 10 * time.Second, fault: kind, first: holds[0], ended: inSeconds(ended)}
+	a := &attempt{ttl: 10 * time.Second, fault: kind, target: holds[0], ended: inSeconds(ended)}
 	a.update(holds)
 	return a
 }
 
 // endingOf names what a script's error makes of an attempt.
 func endingOf(err error) string {
-	doubt, isInDoubt := errtype.As[*unshownError](err)
+	inconclusive, isInconclusive := errtype.As[*nothingShownError](err)
 	switch {
-	case !isInDoubt:
+	case !isInconclusive:
 		return "pass"
-	case doubt.isBadLuck:
+	case inconclusive.isBadLuck:
 		return "repeat"
 	}
 	return "nothing"
@@ -61,7 +61,7 @@ func TestAHolderThatWasHinderedMustHaveLostALongHold(t *testing.T) {
 
 func TestAScenarioWhoseFaultFailedShowsNothing(t *testing.T) {
 	out := Result{Verdict: Clean, Faults: []FaultRecord{{Kind: KillEmpty, Node: "n", Error: "no"}}}
-	(&stage{attempt: *attemptOf(KillEmpty, 1, holdOf("a.1", 0, 20), holdOf("b.1", 20, 24))}).weigh(&out, nil)
+	(&scenarioPlay{attempt: *attemptOf(KillEmpty, 1, holdOf("a.1", 0, 20), holdOf("b.1", 20, 24))}).completeResult(&out, nil)
 	require.Equal(t, Nothing, out.Verdict)
 	require.Equal(t, "kill_restart_empty of n failed: no", out.Reason)
 	require.True(t, out.mayRepeat)
@@ -87,7 +87,7 @@ func TestAHolderThatWorksOrLocksAgainHasNotStoodStill(t *testing.T) {
 func TestOnlyALostKeyExcusesAViolation(t *testing.T) {
 	causeOf := func(name string, c Config, violated float64) Cause {
 		c.scenario = scenarios[slices.Index(ScenarioNames(), name)]
-		return (&stage{attempt: attempt{began: inSeconds(20)}, r: &run{c: c}}).causeOf(inSeconds(violated))
+		return (&scenarioPlay{attempt: attempt{began: inSeconds(20)}, r: &run{c: c}}).causeOf(inSeconds(violated))
 	}
 	program := Config{Program: []string{"worker"}}
 	require.Equal(t, PlainLock, causeOf("restart", program, 21))
@@ -100,7 +100,7 @@ func TestOnlyALostKeyExcusesAViolation(t *testing.T) {
 
 func TestAScenarioThatDoesNotApplyCountsOnlyByName(t *testing.T) {
 	for isNamed, want := range map[bool]Verdict{true: Nothing, false: NotRun} {
-		row := Row{Counts: true, run: Result{Verdict: Nothing, isUnfit: true}}
+		row := Row{Counts: true, run: Result{Verdict: Nothing, isNotApplicable: true}}
 		require.NoError(t, row.fill(isNamed))
 		require.Equal(t, want, row.Verdict)
 		require.Equal(t, isNamed, row.Counts)
@@ -149,9 +149,9 @@ func TestOnlyRowsThatCountDecide(t *testing.T) {
 func TestNoTimeWithoutAHolderWhenTheLaterOfTwoHoldersComesFirst(t *testing.T) {
 	earlier := worklog.Hold{ID: "client1.1", First: 20 * time.Millisecond, Last: 340 * time.Millisecond}
 	later := worklog.Hold{ID: "client2.1", First: 40 * time.Millisecond, Last: 490 * time.Millisecond}
-	gap, known := (&attempt{first: later, holds: []worklog.Hold{earlier, later}}).withoutHolder()
+	gap, known := (&attempt{target: later, holds: []worklog.Hold{earlier, later}}).withoutHolder()
 	require.True(t, known)
 	require.Zero(t, gap)
-	_, known = (&attempt{first: later, holds: []worklog.Hold{later}}).withoutHolder()
+	_, known = (&attempt{target: later, holds: []worklog.Hold{later}}).withoutHolder()
 	require.False(t, known)
 }

@@ -14,36 +14,36 @@ import (
 
 // This file plays a scenario once, and weighs what came of it.
 
-// direct plays the run's scenario. Trouble with the program is a result, and no error.
-func (r *run) direct(ctx context.Context) (Result, error) {
+// playOnce plays the run's scenario. Trouble with the program is a result, and no error.
+func (r *run) playOnce(ctx context.Context) (Result, error) {
 	if r.c.scenario.setsClocks && r.c.noClocks {
-		return Result{Verdict: NotRun, Reason: r.field.noClocks.Error()}, nil
+		return Result{Verdict: NotRun, Reason: r.testbed.noClocks.Error()}, nil
 	}
-	s := &stage{attempt: attempt{ttl: r.c.TTL}, r: r, endBefore: func() {}}
-	ending := s.perform(ctx)
+	s := &scenarioPlay{attempt: attempt{ttl: r.c.TTL}, r: r, endSetupFault: func() {}}
+	ending := s.runScript(ctx)
 	if errors.Is(ending, errViolated) {
 		_ = sleep(ctx, r.c.TTL/10) // so that the story shows more than an instant
 	}
-	r.fleet.killAll() // a copy that is still paused must not go on when its fault ends
+	r.clients.killAll() // a copy that is still paused must not go on when its fault ends
 	s.endAll()
-	out := r.judgeLines(judge.Window{}, s.breaches)
+	out := r.judgeLines(judge.Window{}, s.violations)
 	if err := r.stopped(ctx); err != nil {
 		ending = err
 	}
 	if failure, is := errtype.As[*ProgramError](ending); is {
-		out.trouble = r.complete(failure)
-		ending = unshown("%s", out.trouble.summary())
+		out.programErr = r.completeOutput(failure)
+		ending = nothingShown("%s", out.programErr.summary())
 	}
-	if ending != nil && !isUnshown(ending) && !errors.Is(ending, errViolated) {
+	if ending != nil && !isNothingShown(ending) && !errors.Is(ending, errViolated) {
 		return Result{}, ending
 	}
-	s.update(r.witness.holds())
-	s.weigh(&out, ending)
+	s.update(r.workLog.holds())
+	s.completeResult(&out, ending)
 	return out, nil
 }
 
-// perform starts the clients, and plays the script.
-func (s *stage) perform(ctx context.Context) error {
+// runScript starts the clients, and plays the script.
+func (s *scenarioPlay) runScript(ctx context.Context) error {
 	sc := s.r.c.scenario
 	before, during := sc.faults(s.r.c)
 	defer time.AfterFunc(startingFor, s.r.c.onStarted).Stop()
@@ -52,10 +52,10 @@ func (s *stage) perform(ctx context.Context) error {
 	}
 
 	if before.Kind != "" {
-		s.noteStrike()
-		s.endBefore = s.inject(ctx, before)
+		s.noteFault()
+		s.endSetupFault = s.inject(ctx, before)
 	}
-	if err := s.r.fleet.startAll(ctx); err != nil {
+	if err := s.r.clients.startAll(ctx); err != nil {
 		return err
 	}
 	if err := s.awaitHolder(ctx); err != nil {
@@ -65,19 +65,19 @@ func (s *stage) perform(ctx context.Context) error {
 	if during.Kind != EvictVolatile || s.ended == 0 || errors.Is(err, errViolated) {
 		return err
 	}
-	if why := s.r.eviction.missed(s.first.Lock); why != "" {
-		return unshown("%s", why)
+	if why := s.r.eviction.whyNothingShown(s.target.Lock); why != "" {
+		return nothingShown("%s", why)
 	}
 	return err
 }
 
-func isUnshown(err error) bool {
-	_, is := errtype.As[*unshownError](err)
+func isNothingShown(err error) bool {
+	_, is := errtype.As[*nothingShownError](err)
 	return is
 }
 
-// weigh adds to the result of the log what the script has seen, and how it has ended.
-func (s *stage) weigh(out *Result, ending error) {
+// completeResult adds to the result of the log what the script has seen, and how it has ended.
+func (s *scenarioPlay) completeResult(out *Result, ending error) {
 	if gap, known := s.withoutHolder(); known {
 		withoutHolder := seconds(gap)
 		out.withoutHolder = &withoutHolder
@@ -85,7 +85,7 @@ func (s *stage) weigh(out *Result, ending error) {
 	out.isOnMinority = s.isOnMinority
 	out.isBlocked = s.isBlocked
 
-	doubt, isInDoubt := errtype.As[*unshownError](ending)
+	inconclusive, isInconclusive := errtype.As[*nothingShownError](ending)
 	failed := slices.IndexFunc(out.Faults, func(f FaultRecord) bool { return f.Error != "" })
 	switch {
 	case out.Verdict == Violated:
@@ -94,12 +94,12 @@ func (s *stage) weigh(out *Result, ending error) {
 		out.Verdict = Nothing
 		out.Reason = out.Faults[failed].Failure()
 		out.mayRepeat = !out.Theirs
-	case s.r.isAstray && out.trouble == nil: // describe has said so
-	case isInDoubt:
+	case s.r.locksElsewhere && out.programErr == nil: // describe has said so
+	case isInconclusive:
 		out.Verdict = Nothing
-		out.Reason = doubt.why
-		out.mayRepeat = doubt.isBadLuck
-		out.isUnfit = doubt.isUnfit
+		out.Reason = inconclusive.why
+		out.mayRepeat = inconclusive.isBadLuck
+		out.isNotApplicable = inconclusive.isNotApplicable
 		if exit := s.noteOfExit(); exit != "" {
 			out.Reason += "; " + exit
 		}
@@ -112,18 +112,18 @@ func (s *stage) weigh(out *Result, ending error) {
 const raceWindow = 100 * time.Millisecond
 
 // explain says what has led to a violation.
-func (s *stage) explain(out *Result, v *judge.Violation) {
+func (s *scenarioPlay) explain(out *Result, v *judge.Violation) {
 	out.Reason = s.note
 	out.cause = s.causeOf(v.At)
 	if v.Rule == judge.RuleNeverFree { // no lost key excuses one that stays
 		out.cause = Bug
 	}
 
-	hasStruck := s.firstStrike != 0 && v.At >= s.firstStrike
-	out.isUnprovoked = !hasStruck
+	isAfterFault := s.firstFaultAt != 0 && v.At >= s.firstFaultAt
+	out.isBeforeFault = !isAfterFault
 	out.isRace = v.Rule == judge.RuleOverlap && v.At-v.Ops[0].End < raceWindow
 	switch {
-	case hasStruck:
+	case isAfterFault:
 	case s.r.c.scenario.name != withoutFault:
 		out.Reason = "this came before the scenario's fault, which is not its cause"
 	case v.Rule == judge.RuleOverlap && v.At-v.Ops[0].End > s.ttl*3/4:
@@ -132,23 +132,23 @@ func (s *stage) explain(out *Result, v *judge.Violation) {
 }
 
 // causeOf tells whether the program is to blame for a violation at that time. The built-in client is no plain lock.
-func (s *stage) causeOf(violated time.Duration) Cause {
+func (s *scenarioPlay) causeOf(violated time.Duration) Cause {
 	c := s.r.c
 	isPlain := c.Program != nil || c.BestEffort || c.scenario.beyond
-	if hasStruck := s.began != 0 && violated >= s.began; c.scenario.losesKeys && isPlain && hasStruck {
+	if isAfterFault := s.began != 0 && violated >= s.began; c.scenario.losesKeys && isPlain && isAfterFault {
 		return PlainLock
 	}
 	return Bug
 }
 
 // noteOfExit tells of a copy that has given up, or returns "".
-func (s *stage) noteOfExit() string {
-	for _, p := range s.excused {
+func (s *scenarioPlay) noteOfExit() string {
+	for _, p := range s.mayExit {
 		if p.err == nil {
 			continue
 		}
 		who := "a copy"
-		if p.name == s.first.Client {
+		if p.name == s.target.Client {
 			who = "the holder"
 		}
 		return fmt.Sprintf("%s ended after the fault (%v)", who, p.cmd.ProcessState)
@@ -156,8 +156,8 @@ func (s *stage) noteOfExit() string {
 	return ""
 }
 
-// circumstance names the fault under which the lock is to be acquired, as the end of a sentence.
-func (r *run) circumstance() string {
+// describeSetupFault names the fault under which the lock is to be acquired, as the end of a sentence.
+func (r *run) describeSetupFault() string {
 	if r.c.scenario == nil {
 		return ""
 	}

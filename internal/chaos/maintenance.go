@@ -9,25 +9,25 @@ import (
 
 // This file is what operators do on an ordinary day. Nothing is lost by it, and nothing has to be undone.
 
-// operator is what a crew's servers do together on such a day.
-type operator interface {
+// maintainer is what a crew's servers do together on such a day.
+type maintainer interface {
 	// servers are the master of the vote now, and its replicas.
 	servers(ctx context.Context) (master *redisproc.Server, replicas []*redisproc.Server, err error)
 	plannedFailover(ctx context.Context) error
 	upgrade(ctx context.Context, binary string) error
 }
 
-// operate does an ordinary day's work on a vote, or on the whole Cluster.
-func (r *run) operate(ctx context.Context, kind Kind, m *member) (err error) {
+// maintain does an ordinary day's work on a vote, or on the whole Cluster.
+func (r *run) maintain(ctx context.Context, kind Kind, m *member) (err error) {
 	switch kind {
 	case PlannedFailover:
-		return m.crew.plannedFailover(ctx)
+		return m.replicaSet.plannedFailover(ctx)
 	case RollingUpgrade:
-		err = m.crew.upgrade(ctx, r.c.UpgradeTo)
+		err = m.replicaSet.upgrade(ctx, r.c.UpgradeTo)
 	case AddMaster:
-		err = r.field.cluster.Grow(ctx)
+		err = r.testbed.cluster.Grow(ctx)
 	case RemoveMaster:
-		err = r.field.cluster.Shrink(ctx)
+		err = r.testbed.cluster.Shrink(ctx)
 	default:
 		return m.backup(ctx, kind)
 	}
@@ -41,8 +41,8 @@ func (r *run) operate(ctx context.Context, kind Kind, m *member) (err error) {
 func (m *member) backup(ctx context.Context, kind Kind) (err error) {
 	master := m.server
 	var replicas []*redisproc.Server
-	if m.crew != nil {
-		master, replicas, err = m.crew.servers(ctx)
+	if m.replicaSet != nil {
+		master, replicas, err = m.replicaSet.servers(ctx)
 		if err != nil {
 			return err
 		}

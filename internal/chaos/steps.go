@@ -20,36 +20,36 @@ import (
 var errViolated = errors.New("a rule is broken")
 
 // errSignalMissed is a holder that has worked on while it should have been paused or dead.
-var errSignalMissed = unshown("the fault missed the holder, which worked on; signals reach only the program's process group, and no container")
+var errSignalMissed = nothingShown("the fault missed the holder, which worked on; signals reach only the program's process group, and no container")
 
-// stage is one play of a scenario. Only the goroutine of its script uses it.
-type stage struct {
+// scenarioPlay is one play of a scenario. Only the goroutine of its script uses it.
+type scenarioPlay struct {
 	attempt
 	r *run
 
-	endBefore func()     // ends the fault under which the lock is acquired
-	ends      []func()   // of all that was begun; each may be called again
-	excused   []*process // the copies that a fault has hit
+	endSetupFault func()     // ends the fault under which the lock is acquired
+	ends          []func()   // of all that was begun; each may be called again
+	mayExit       []*process // the copies that a fault has hit
 
-	firstStrike time.Duration // of the scenario's own faults; 0 before it
-	rehearsed   lockKeys      // the keys of an undisturbed hold, which only the sweep knows
+	firstFaultAt time.Duration // of the scenario's own faults; 0 before it
+	soloKeys     lockKeys      // the keys of an undisturbed hold, which only the sweep knows
 
 	isOnMinority   bool // the sweep has stopped its victim on fewer servers than a majority
 	isBlocked      bool // the victim has left a key without the TTL that it normally has
 	hasAddedWaiter bool
 
-	breaches []judge.Violation // the violations that the order of the lines does not show
-	note     string            // for the row, unless the attempt shows nothing
+	violations []judge.Violation // the violations that the order of the lines does not show
+	note       string            // for the row, unless the attempt shows nothing
 }
 
-func (s *stage) now() time.Duration { return s.r.clock.now() }
+func (s *scenarioPlay) now() time.Duration { return s.r.clock.now() }
 
 // patience is how long a lock may take to pass on.
-func (s *stage) patience() time.Duration { return s.ttl + s.r.c.quarantine() + startUp }
+func (s *scenarioPlay) patience() time.Duration { return s.ttl + s.r.c.quarantine() + startUp }
 
 // holder returns the index of the client whose hold the fault is aimed at.
-func (s *stage) holder() int {
-	name, _, _ := strings.Cut(s.first.Client, "#")
+func (s *scenarioPlay) holder() int {
+	name, _, _ := strings.Cut(s.target.Client, "#")
 	for i := range s.r.c.Clients {
 		if clientName(i) == name {
 			return i
@@ -58,74 +58,78 @@ func (s *stage) holder() int {
 	return 0 // the work log accepts no other names
 }
 
-// aim makes another hold the one that the next fault meets.
-func (s *stage) aim(h worklog.Hold) { s.attempt = attempt{ttl: s.ttl, first: h, holds: s.holds} }
+// setTarget makes another hold the one that the next fault meets.
+func (s *scenarioPlay) setTarget(h worklog.Hold) {
+	s.attempt = attempt{ttl: s.ttl, target: h, holds: s.holds}
+}
 
-// look takes in all that the clients have written so far.
-func (s *stage) look() {
-	s.r.witness.catchUp()
-	s.update(s.r.witness.holds())
+// readLog takes in all that the clients have written so far.
+func (s *scenarioPlay) readLog() {
+	s.r.workLog.catchUp()
+	s.update(s.r.workLog.holds())
 }
 
 // await follows the log until isDone reports true. An error ends the script.
-func (s *stage) await(ctx context.Context, isDone func() bool) error {
+func (s *scenarioPlay) await(ctx context.Context, isDone func() bool) error {
 	for {
-		s.look()
+		s.readLog()
 		switch {
-		case s.r.witness.hasViolation():
+		case s.r.workLog.hasViolation():
 			return errViolated
 		case s.ignoresSignal():
 			return errSignalMissed
 		case isDone():
 			return nil
 		}
-		if err := sleep(ctx, 3*lookEvery); err != nil {
+		if err := sleep(ctx, 3*pollInterval); err != nil {
 			return err
 		}
 	}
 }
 
 // watchFor follows the log for a time.
-func (s *stage) watchFor(ctx context.Context, length time.Duration) error {
+func (s *scenarioPlay) watchFor(ctx context.Context, length time.Duration) error {
 	end := s.now() + length
 	return s.await(ctx, func() bool { return s.now() >= end })
 }
 
-// keep remembers what ends something that was begun, and returns it.
-func (s *stage) keep(end func()) func() {
+// deferEnd remembers what ends something that was begun, and returns it.
+func (s *scenarioPlay) deferEnd(end func()) func() {
 	end = sync.OnceFunc(end)
 	s.ends = append(s.ends, end)
 	return end
 }
 
 // endAll ends what a script has left on, the latest first.
-func (s *stage) endAll() {
+func (s *scenarioPlay) endAll() {
 	for _, end := range slices.Backward(s.ends) {
 		end()
 	}
 }
 
 // inject makes a fault. A copy that it hits may give up.
-func (s *stage) inject(ctx context.Context, f Fault) (end func()) {
+func (s *scenarioPlay) inject(ctx context.Context, f Fault) (end func()) {
 	if len(f.Nodes) == 0 || f.OneSide {
-		s.excuse(f.Client)
+		s.allowExit(f.Client)
 	}
-	return s.keep(s.r.begin(ctx, &f))
+	return s.deferEnd(s.r.beginFault(ctx, &f))
 }
 
-func (s *stage) excuse(client int) { s.excused = append(s.excused, s.r.fleet.excuse(client)) }
+func (s *scenarioPlay) allowExit(client int) {
+	s.mayExit = append(s.mayExit, s.r.clients.allowExit(client))
+}
 
 // addGates gives each proxy of a client the gate for its server, until the play ends.
-func (s *stage) addGates(client int, gate func(server int) faultproxy.Gate) {
-	for i, m := range s.r.field.members {
+func (s *scenarioPlay) addGates(client int, gate func(server int) faultproxy.Gate) {
+	for i, m := range s.r.testbed.members {
 		g := gate(i)
-		m.ways.onSide(s.r.c.sideOf(client), func(p *faultproxy.Proxy) { s.keep(p.AddGate(g)) })
+		m.proxies.onSide(s.r.c.sideOf(client), func(p *faultproxy.Proxy) { s.deferEnd(p.AddGate(g)) })
 	}
 }
 
-// strike makes the fault of the scenario, at the holder.
-func (s *stage) strike(ctx context.Context, f Fault) (end func()) {
-	s.noteStrike()
+// injectAtHolder makes the fault of the scenario, at the holder.
+func (s *scenarioPlay) injectAtHolder(ctx context.Context, f Fault) (end func()) {
+	s.noteFault()
 	f.Client = s.holder()
 	s.fault = f.Kind
 	s.began = s.now()
@@ -136,53 +140,53 @@ func (s *stage) strike(ctx context.Context, f Fault) (end func()) {
 	}
 }
 
-func (s *stage) noteStrike() { s.firstStrike = cmp.Or(s.firstStrike, s.now()) }
+func (s *scenarioPlay) noteFault() { s.firstFaultAt = cmp.Or(s.firstFaultAt, s.now()) }
 
 // rivals returns the copies other than the holder that still run.
-func (s *stage) rivals() (clients []int) {
+func (s *scenarioPlay) rivals() (clients []int) {
 	for i := range s.r.c.Clients {
-		if i != s.holder() && !s.r.fleet.current(i).hasEnded() {
+		if i != s.holder() && !s.r.clients.current(i).hasEnded() {
 			clients = append(clients, i)
 		}
 	}
 	return clients
 }
 
-// stop pauses copies to put events into order. No story tells of that, so it must not cost a lease.
-func (s *stage) stop(clients ...int) (resume func()) {
+// pauseUnrecorded pauses copies to put events into order. No story tells of that, so it must not cost a lease.
+func (s *scenarioPlay) pauseUnrecorded(clients ...int) (resume func()) {
 	for _, i := range clients {
-		_ = s.r.fleet.pause(i)
+		_ = s.r.clients.pause(i)
 	}
-	return s.keep(func() {
+	return s.deferEnd(func() {
 		for _, i := range clients {
-			s.r.fleet.resume(i)
+			s.r.clients.resume(i)
 		}
 	})
 }
 
 // awaitHolder aims at the first hold.
-func (s *stage) awaitHolder(ctx context.Context) error {
+func (s *scenarioPlay) awaitHolder(ctx context.Context) error {
 	first, err := s.r.awaitHolder(ctx)
 	if err != nil {
 		return err
 	}
-	s.aim(first)
+	s.setTarget(first)
 	s.r.c.onStarted()
 	spans := func() bool { return slices.ContainsFunc(s.holds, worklog.Hold.Spans) }
 	end := s.now() + s.ttl
 	if err := s.await(ctx, func() bool { return spans() || s.now() > end }); err != nil || spans() {
 		return err
 	}
-	return unshown(sparseLog)
+	return nothingShown(sparseLog)
 }
 
 // awaitRival returns when another client has acquired the lock. unblock is called once if the holder leaves it no turn.
-func (s *stage) awaitRival(ctx context.Context, unblock func()) error {
+func (s *scenarioPlay) awaitRival(ctx context.Context, unblock func()) error {
 	since := s.now()
 	isUnblocked := false
 	err := s.await(ctx, func() bool {
 		if !isUnblocked {
-			since = max(since, s.first.Last)
+			since = max(since, s.target.Last)
 			if s.keepsTheLock() {
 				unblock()
 				since = s.now()
@@ -194,22 +198,22 @@ func (s *stage) awaitRival(ctx context.Context, unblock func()) error {
 	if err != nil || s.hasRival() {
 		return err
 	}
-	doubt := unshown("no other client acquired the lock within %.0f s; its lease may be longer than $CHAOS_TTL, "+
-		"or the program may not reconnect%s", s.patience().Seconds(), s.r.fleet.blame("").lastWords())
-	return s.proveNeverFree(ctx, doubt)
+	inconclusive := nothingShown("no other client acquired the lock within %.0f s; its lease may be longer than $CHAOS_TTL, "+
+		"or the program may not reconnect%s", s.patience().Seconds(), s.r.clients.unattributedError("").lastLine())
+	return s.proveNeverFree(ctx, inconclusive)
 }
 
-// aimAtRival makes the rival's hold the one that the next fault meets.
-func (s *stage) aimAtRival() {
+// targetRival makes the rival's hold the one that the next fault meets.
+func (s *scenarioPlay) targetRival() {
 	rival, _ := s.rival()
-	s.aim(rival)
+	s.setTarget(rival)
 }
 
 // awaitWaiter aims at a hold that has just begun, while a rival asks for the lock. If none is heard at the first hold, it
 // may still be starting, so the second is tried. There the rival may rest after its own hold, so that holder is killed.
 // The third hold is taken in any case, since a waiter may block without asking until the fault wakes it.
-func (s *stage) awaitWaiter(ctx context.Context) (isHeard bool, err error) {
-	if !s.r.c.own() && s.r.c.bypassesProxies() {
+func (s *scenarioPlay) awaitWaiter(ctx context.Context) (isHeard bool, err error) {
+	if !s.r.c.isSelfHosted() && s.r.c.bypassesProxies() {
 		return false, nil
 	}
 	if err := s.learnKeys(ctx); err != nil {
@@ -217,7 +221,7 @@ func (s *stage) awaitWaiter(ctx context.Context) (isHeard bool, err error) {
 	}
 	for _, moveOn := range []func(context.Context) error{s.awaitNextHold, s.replaceHolder} {
 		isHeard, err = s.hearWaiter(ctx)
-		if isHeard || err != nil || s.r.isAstray {
+		if isHeard || err != nil || s.r.locksElsewhere {
 			return isHeard, err
 		}
 		if err := moveOn(ctx); err != nil {
@@ -228,51 +232,51 @@ func (s *stage) awaitWaiter(ctx context.Context) (isHeard bool, err error) {
 }
 
 // learnKeys finds the names of the lock's keys. If that has taken a long scan, it aims at the next hold.
-func (s *stage) learnKeys(ctx context.Context) error {
-	if !s.r.field.theirs {
+func (s *scenarioPlay) learnKeys(ctx context.Context) error {
+	if !s.r.testbed.hasUserNodes {
 		return nil
 	}
 
 	began := s.now()
-	s.r.scanKeys(ctx, s.first.Lock)
+	s.r.scanKeys(ctx, s.target.Lock)
 	if s.now() < began+s.r.c.validity()/10 {
 		return nil
 	}
 
-	s.look()
-	s.aim(s.holds[len(s.holds)-1])
+	s.readLog()
+	s.setTarget(s.holds[len(s.holds)-1])
 	return s.awaitNextHold(ctx)
 }
 
 // awaitNextHold aims at the next hold, of whichever client. A holder that does not release is killed.
-func (s *stage) awaitNextHold(ctx context.Context) error {
-	if err := s.await(ctx, func() bool { return s.hasNext() || s.isEndless() || s.now() > s.first.Last+s.patience() }); err != nil {
+func (s *scenarioPlay) awaitNextHold(ctx context.Context) error {
+	if err := s.await(ctx, func() bool { return s.hasNext() || s.isEndless() || s.now() > s.target.Last+s.patience() }); err != nil {
 		return err
 	}
 	next, came := s.next()
 	if !came {
 		return s.replaceHolder(ctx)
 	}
-	s.aim(next)
+	s.setTarget(next)
 	return nil
 }
 
 // replaceHolder kills the holder, and aims at the next hold.
-func (s *stage) replaceHolder(ctx context.Context) error {
+func (s *scenarioPlay) replaceHolder(ctx context.Context) error {
 	s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})()
 	if err := s.awaitRival(ctx, func() {}); err != nil {
 		return err
 	}
-	s.aimAtRival()
+	s.targetRival()
 	return nil
 }
 
 // hearWaiter pauses the holder until the servers have had a request for its keys, for at most a quarter of its lease.
-func (s *stage) hearWaiter(ctx context.Context) (bool, error) {
-	keys := s.r.scanKeys(ctx, s.first.Lock).ofLock(s.first.Lock, s.latestExpiry())
-	s.excuse(s.holder())
-	defer s.stop(s.holder())()
-	_ = sleep(ctx, 2*lookEvery) // its own requests arrive
+func (s *scenarioPlay) hearWaiter(ctx context.Context) (bool, error) {
+	keys := s.r.scanKeys(ctx, s.target.Lock).ofLock(s.target.Lock, s.latestExpiry())
+	s.allowExit(s.holder())
+	defer s.pauseUnrecorded(s.holder())()
+	_ = sleep(ctx, 2*pollInterval) // its own requests arrive
 	waiters := s.r.listen(ctx, keys, false)
 	defer waiters.close()
 	end := s.now() + s.r.c.validity()/4
@@ -286,31 +290,31 @@ func (s *stage) hearWaiter(ctx context.Context) (bool, error) {
 }
 
 // latestExpiry is when a key that has the TTL of $CHAOS_TTL now expires, with room for rounding.
-func (s *stage) latestExpiry() time.Duration { return s.now() + s.ttl*21/20 }
+func (s *scenarioPlay) latestExpiry() time.Duration { return s.now() + s.ttl*21/20 }
 
 // findKeys returns all keys of the clients, and those of the hold at which the fault is aimed. The rivals must stand still.
 // Two more lines prove that the hold was still on when the keys were read.
-func (s *stage) findKeys(ctx context.Context) (all, ofHold lockKeys, err error) {
-	all = s.r.scanKeys(ctx, s.first.Lock)
-	ofHold = all.ofLock(s.first.Lock, s.latestExpiry())
-	s.look()
-	lines := s.first.Lines
+func (s *scenarioPlay) findKeys(ctx context.Context) (all, ofHold lockKeys, err error) {
+	all = s.r.scanKeys(ctx, s.target.Lock)
+	ofHold = all.ofLock(s.target.Lock, s.latestExpiry())
+	s.readLog()
+	lines := s.target.Lines
 	end := s.now() + s.ttl/3
-	isProven := func() bool { return s.first.Lines >= lines+2 }
+	isProven := func() bool { return s.target.Lines >= lines+2 }
 	if err := s.await(ctx, func() bool { return isProven() || s.now() > end }); err != nil || isProven() {
 		return all, ofHold, err
 	}
-	return nil, nil, missed("the fault missed the hold, which logged no more steps; hold the lock for $CHAOS_HOLD seconds, and write a line about every 20 ms")
+	return nil, nil, missedByChance("the fault missed the hold, which logged no more steps; hold the lock for $CHAOS_HOLD seconds, and write a line about every 20 ms")
 }
 
-// follow watches from the end of the fault until a rival has held the lock for a while. A holder that keeps the lock is
+// watchHandover watches from the end of the fault until a rival has held the lock for a while. A holder that keeps the lock is
 // killed. Its replacement stands still, since it would not show that the rival competes.
-func (s *stage) follow(ctx context.Context) error {
+func (s *scenarioPlay) watchHandover(ctx context.Context) error {
 	s.ended = max(s.ended, s.now())
 	if err := s.awaitRival(ctx, func() {
 		s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})()
 		if len(s.rivals()) > 0 {
-			s.stop(s.holder())
+			s.pauseUnrecorded(s.holder())
 		}
 	}); err != nil {
 		return err
@@ -321,12 +325,12 @@ func (s *stage) follow(ctx context.Context) error {
 	return s.checkLongHold()
 }
 
-// accuse ends a script with a violation that the order of the lines does not show.
-func (s *stage) accuse(rule string, at time.Duration, text string, holds ...worklog.Hold) error {
-	v := judge.Violation{Rule: rule, Name: s.first.Lock, At: at, Text: text}
+// reportViolation ends a script with a violation that the order of the lines does not show.
+func (s *scenarioPlay) reportViolation(rule string, at time.Duration, text string, holds ...worklog.Hold) error {
+	v := judge.Violation{Rule: rule, Name: s.target.Lock, At: at, Text: text}
 	for _, h := range holds {
 		v.Ops = append(v.Ops, h.Acquire())
 	}
-	s.breaches = append(s.breaches, v)
+	s.violations = append(s.violations, v)
 	return errViolated
 }

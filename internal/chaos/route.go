@@ -16,29 +16,29 @@ import (
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
-// doorway is one address of the node list, as a client process gets to it.
-type doorway struct {
+// route is one address of the node list, as a client process gets to it.
+type route struct {
 	URL       string            `json:"url"`
-	Ways      map[string]string `json:"ways"`                // the proxy before each server; others are dialled directly
+	Proxies   map[string]string `json:"ways"`                // the proxy before each server; others are dialled directly
 	Sentinels []string          `json:"sentinels,omitempty"` // which addresses these are, since they may have their own TLS settings
 }
 
-// addDoor lists an address for the clients of each side, with the proxies of its members.
-func (f *testbed) addDoor(address string, sentinels []string, members ...*member) {
-	for side := range f.doors {
-		d := doorway{URL: address, Ways: make(map[string]string), Sentinels: sentinels}
+// addRoute lists an address for the clients of each side, with the proxies of its members.
+func (f *testbed) addRoute(address string, sentinels []string, members ...*member) {
+	for side := range f.routes {
+		d := route{URL: address, Proxies: make(map[string]string), Sentinels: sentinels}
 		for _, m := range members {
-			for known, p := range m.ways[side] {
-				d.Ways[known] = p.Addr()
+			for known, p := range m.proxies[side] {
+				d.Proxies[known] = p.Addr()
 			}
 		}
-		f.doors[side] = append(f.doors[side], d)
+		f.routes[side] = append(f.routes[side], d)
 	}
 	f.urls = append(f.urls, address)
 }
 
 // nodes returns the votes behind a doorway, which the built-in client dials through the proxies.
-func (d doorway) nodes() ([]redlock.Node, error) {
+func (d route) nodes() ([]redlock.Node, error) {
 	a, err := config.Parse(d.URL)
 	if err != nil {
 		return nil, err
@@ -59,7 +59,7 @@ func (d doorway) nodes() ([]redlock.Node, error) {
 }
 
 // dialer connects through the proxies. TLS is with the server itself, whose name the certificate has.
-func (d doorway) dialer(ofServers, ofSentinels *tls.Config) func(context.Context, string, string) (net.Conn, error) {
+func (d route) dialer(ofServers, ofSentinels *tls.Config) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, _, addr string) (net.Conn, error) {
 		opt := &redis.Options{TLSConfig: ofServers}
 		if slices.Contains(d.Sentinels, addr) {
@@ -69,18 +69,18 @@ func (d doorway) dialer(ofServers, ofSentinels *tls.Config) func(context.Context
 			opt.TLSConfig = opt.TLSConfig.Clone()
 			opt.TLSConfig.ServerName, _, _ = net.SplitHostPort(addr)
 		}
-		return redis.NewDialer(opt)(ctx, "tcp", cmp.Or(d.Ways[addr], addr))
+		return redis.NewDialer(opt)(ctx, "tcp", cmp.Or(d.Proxies[addr], addr))
 	}
 }
 
 // forProgram returns the address as a user's program gets it. That of a single server names its proxy, and is a bare
 // host:port if it needs no more. A Sentinel group and a Cluster announce their servers, so theirs stays as it is.
-func (d doorway) forProgram() (string, error) {
+func (d route) forProgram() (string, error) {
 	a, err := config.Parse(d.URL)
 	if err != nil || a.Server == nil {
 		return d.URL, err
 	}
-	u := url.URL{Scheme: "redis", Host: slices.Collect(maps.Values(d.Ways))[0]}
+	u := url.URL{Scheme: "redis", Host: slices.Collect(maps.Values(d.Proxies))[0]}
 	if a.Server.Username != "" || a.Server.Password != "" {
 		u.User = url.UserPassword(a.Server.Username, a.Server.Password)
 	}

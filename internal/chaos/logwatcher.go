@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	// lookEvery is how often the work log is read and looked at.
-	lookEvery = 10 * time.Millisecond
+	// pollInterval is how often the work log is read and looked at.
+	pollInterval = 10 * time.Millisecond
 	// maxLog bounds the work log of one run, in bytes. A day of 50 lines a second fits.
 	maxLog = 128 << 20
 	// A log is buffered if it begins with a block of so many bytes, and such a silence follows.
@@ -26,9 +26,9 @@ const (
 	bufferedSilence = 300 * time.Millisecond
 )
 
-// witness follows the work log while the clients write it. A line gets the time at which it was read, which aims the
+// logWatcher follows the work log while the clients write it. A line gets the time at which it was read, which aims the
 // faults and tells the story. That time is never earlier than the line's, so a grant seems later than it was, and never earlier.
-type witness struct {
+type logWatcher struct {
 	r       *run
 	file    *os.File
 	in      *bufio.Reader
@@ -46,16 +46,16 @@ type witness struct {
 	log worklog.Log
 }
 
-func newWitness(r *run) (*witness, error) {
-	file, err := os.Create(filepath.Join(r.fleet.dir, "log.txt"))
+func newLogWatcher(r *run) (*logWatcher, error) {
+	file, err := os.Create(filepath.Join(r.clients.dir, "log.txt"))
 	if err != nil {
 		return nil, err
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	w := &witness{r: r, file: file, in: bufio.NewReader(file), stop: stop}
+	w := &logWatcher{r: r, file: file, in: bufio.NewReader(file), stop: stop}
 	w.reading.Go(func() {
 		for last := false; !last; {
-			last = sleep(ctx, lookEvery) != nil
+			last = sleep(ctx, pollInterval) != nil
 			w.catchUp()
 		}
 	})
@@ -63,7 +63,7 @@ func newWitness(r *run) (*witness, error) {
 }
 
 // catchUp reads all that has been written. A log that breaks the contract ends the run.
-func (w *witness) catchUp() {
+func (w *logWatcher) catchUp() {
 	w.readMu.Lock()
 	defer w.readMu.Unlock()
 	if w.hasFailed {
@@ -76,18 +76,18 @@ func (w *witness) catchUp() {
 	}
 	if err != nil {
 		w.hasFailed = true
-		w.r.abort(w.r.fleet.blame(err.Error()))
+		w.r.abort(w.r.clients.unattributedError(err.Error()))
 	}
 }
 
 // isBuffered reports whether the lines come in blocks. Their order then says nothing about the holds.
-func (w *witness) isBuffered() bool {
+func (w *logWatcher) isBuffered() bool {
 	isOneBlock := w.firstBlock >= bufferedBlock && w.firstBlock == len(w.text)
 	return isOneBlock && w.r.clock.now() > w.at+bufferedSilence && w.size() == int64(w.firstBlock)
 }
 
 // size returns the length of the log, read or not.
-func (w *witness) size() int64 {
+func (w *logWatcher) size() int64 {
 	info, err := w.file.Stat()
 	if err != nil {
 		return 0
@@ -96,7 +96,7 @@ func (w *witness) size() int64 {
 }
 
 // read adds the lines that are new.
-func (w *witness) read() error {
+func (w *logWatcher) read() error {
 	for {
 		more, err := w.in.ReadSlice('\n')
 		w.text = append(w.text, more...)
@@ -118,52 +118,52 @@ func (w *witness) read() error {
 }
 
 // checkAppended returns an error if the file has lost lines that were read.
-func (w *witness) checkAppended() error {
+func (w *logWatcher) checkAppended() error {
 	if info, err := w.file.Stat(); err == nil && info.Size() < int64(len(w.text)) {
 		return errors.New("the program truncated $CHAOS_LOG; open it for appending")
 	}
 	return nil
 }
 
-func (w *witness) add(line string) error {
+func (w *logWatcher) add(line string) error {
 	w.at = max(w.at+2, w.r.clock.now())
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	err := w.log.Add(line, w.at)
 	if malformed, is := errtype.As[*worklog.LineError](err); is {
-		malformed.Line = w.r.field.secrets.Hide(malformed.Line)
+		malformed.Line = w.r.testbed.secrets.Hide(malformed.Line)
 	}
 	return err
 }
 
 // expect accepts the lines of one more client.
-func (w *witness) expect(client string) {
+func (w *logWatcher) expect(client string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.log.Clients = append(w.log.Clients, client)
 }
 
-func (w *witness) holds() []worklog.Hold {
+func (w *logWatcher) holds() []worklog.Hold {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.log.Holds()
 }
 
 // hasViolation reports whether the lines so far break a rule. Later lines cannot mend that.
-func (w *witness) hasViolation() bool {
+func (w *logWatcher) hasViolation() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return !w.log.Judge(worklog.Seconds).OK()
 }
 
 // finish reads the rest of the log, whose writers have ended, and returns it.
-func (w *witness) finish() *worklog.Log {
+func (w *logWatcher) finish() *worklog.Log {
 	w.stop()
 	w.reading.Wait()
 	return &w.log
 }
 
-func (w *witness) close() {
+func (w *logWatcher) close() {
 	w.finish()
 	_ = w.file.Close()
 }

@@ -21,38 +21,38 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
-// fleet is the client processes of a run.
-type fleet struct {
+// clientSet is the client processes of a run.
+type clientSet struct {
 	r   *run
 	exe string
 	dir string // of their histories, or of the work log
 
 	mu      sync.Mutex
-	now     []*process // by client
+	latest  []*process // by client
 	all     []*process // the dead too
 	closing bool
 }
 
 // process is one life of a client.
 type process struct {
-	name   string
-	file   string
-	cmd    *exec.Cmd
-	stdin  io.WriteCloser
-	marks  []string // variables that only a copy of a program and its descendants have
-	said   *saying
-	wrote  *tail         // the end of its error output
-	done   chan struct{} // closed when it has ended and was waited for
-	ended  time.Duration // on the history's clock, once done
-	err    error         // of Wait, once done
-	asked  bool          // we killed it; under fleet.mu
-	mayEnd bool          // a scenario has hit it, so it may give up; under fleet.mu
+	name     string
+	file     string
+	cmd      *exec.Cmd
+	stdin    io.WriteCloser
+	ownEnv   []string // variables that only a copy of a program and its descendants have
+	counter  *grantCounter
+	output   *tail         // the end of its error output
+	done     chan struct{} // closed when it has ended and was waited for
+	ended    time.Duration // on the history's clock, once done
+	err      error         // of Wait, once done
+	isKilled bool          // we killed it; under fleet.mu
+	mayEnd   bool          // a scenario has hit it, so it may give up; under fleet.mu
 }
 
 // clientName is how faults and histories call a client.
 func clientName(i int) string { return fmt.Sprint("client", i+1) }
 
-func newFleet(r *run) (*fleet, error) {
+func newClientSet(r *run) (*clientSet, error) {
 	exe, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -61,43 +61,43 @@ func newFleet(r *run) (*fleet, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &fleet{r: r, exe: exe, dir: dir, now: make([]*process, r.c.Clients)}, nil
+	return &clientSet{r: r, exe: exe, dir: dir, latest: make([]*process, r.c.Clients)}, nil
 }
 
-// saying is what a client prints: its grants so far, a number a line.
-type saying struct {
+// grantCounter is what a client prints: its grants so far, a number a line.
+type grantCounter struct {
 	mu    sync.Mutex
 	last  int
-	heard chan struct{} // closed with the first line
+	ready chan struct{} // closed with the first line
 	rest  []byte
 }
 
-func (s *saying) Write(p []byte) (int, error) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.rest = append(s.rest, p...)
+func (g *grantCounter) Write(p []byte) (int, error) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	g.rest = append(g.rest, p...)
 	for {
-		line, rest, ok := bytes.Cut(s.rest, []byte("\n"))
+		line, rest, ok := bytes.Cut(g.rest, []byte("\n"))
 		if !ok {
 			return len(p), nil
 		}
-		s.rest = rest
+		g.rest = rest
 		n, err := strconv.Atoi(string(line))
 		if err != nil {
 			continue // a test binary has a last word of its own
 		}
-		s.last = n
-		if s.heard != nil {
-			close(s.heard)
-			s.heard = nil
+		g.last = n
+		if g.ready != nil {
+			close(g.ready)
+			g.ready = nil
 		}
 	}
 }
 
-func (s *saying) grants() int {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.last
+func (g *grantCounter) grants() int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.last
 }
 
 // tail keeps the end of what is written to it.
@@ -141,61 +141,61 @@ func withoutSecrets() []string {
 	return env
 }
 
-// order is what client i is told, in its life-th life.
-func (f *fleet) order(i, life int) order {
-	c := f.r.c
-	o := order{
-		Client: clientName(i), Nodes: f.r.field.doors[c.sideOf(i)], Settings: c.settings(f.r.field.prefix), Names: c.Names, Workers: c.Workers,
-		Origin: f.r.clock.origin, Long: c.lingers(), Elections: c.Elections,
+// spec is what client i is told, in its life-th life.
+func (cs *clientSet) spec(i, generation int) clientSpec {
+	c := cs.r.c
+	o := clientSpec{
+		Client: clientName(i), Nodes: cs.r.testbed.routes[c.sideOf(i)], Settings: c.settings(cs.r.testbed.prefix), Names: c.Names, Workers: c.Workers,
+		Origin: cs.r.clock.origin, Long: c.holdsWithoutRenewal(), Elections: c.Elections,
 	}
-	if life > 1 {
-		o.Client += fmt.Sprintf("#%d", life)
+	if generation > 1 {
+		o.Client += fmt.Sprintf("#%d", generation)
 	}
-	o.File = filepath.Join(f.dir, o.Client+".jsonl")
-	if c.logs() {
-		o.File = f.r.witness.file.Name()
+	o.File = filepath.Join(cs.dir, o.Client+".jsonl")
+	if c.usesWorkLog() {
+		o.File = cs.r.workLog.file.Name()
 		o.Hold = c.hold()
 	}
 	return o
 }
 
 // builtIn prepares a process of this binary, which ends when its input does.
-func (f *fleet) builtIn(p *process, o order) (input []byte, err error) {
-	p.cmd = exec.Command(f.exe) //nolint:noctx // it ends when its input does, or by close
+func (cs *clientSet) builtIn(p *process, o clientSpec) (input []byte, err error) {
+	p.cmd = exec.Command(cs.exe) //nolint:noctx // it ends when its input does, or by close
 	p.cmd.Env = append(withoutSecrets(), childEnv+"=1")
-	p.cmd.Stdout = p.said
-	p.cmd.Stderr = p.wrote
+	p.cmd.Stdout = p.counter
+	p.cmd.Stderr = p.output
 	input, err = json.Marshal(o)
 	return append(input, '\n'), err
 }
 
 // start starts client i.
-func (f *fleet) start(i int) (*process, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	life := 1
-	for _, p := range f.all {
+func (cs *clientSet) start(i int) (*process, error) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	generation := 1
+	for _, p := range cs.all {
 		if name, _, _ := strings.Cut(p.name, "#"); name == clientName(i) {
-			life++
+			generation++
 		}
 	}
-	o := f.order(i, life)
-	p := &process{name: o.Client, file: o.File, said: &saying{heard: make(chan struct{})}, wrote: new(tail), done: make(chan struct{})}
-	prepare := f.builtIn
-	if f.r.c.Program != nil {
-		prepare = f.copyOfProgram
+	o := cs.spec(i, generation)
+	p := &process{name: o.Client, file: o.File, counter: &grantCounter{ready: make(chan struct{})}, output: new(tail), done: make(chan struct{})}
+	prepare := cs.builtIn
+	if cs.r.c.Program != nil {
+		prepare = cs.copyOfProgram
 	}
 	input, err := prepare(p, o)
 	if err != nil {
 		return nil, err
 	}
-	p.cmd.SysProcAttr = ofItsOwn()
+	p.cmd.SysProcAttr = ownProcessGroup()
 	p.stdin, err = p.cmd.StdinPipe()
 	if err != nil {
 		return nil, err
 	}
-	if f.r.witness != nil {
-		f.r.witness.expect(p.name)
+	if cs.r.workLog != nil {
+		cs.r.workLog.expect(p.name)
 	}
 	started := make(chan error)
 	go func() {
@@ -211,40 +211,40 @@ func (f *fleet) start(i int) (*process, error) {
 		}
 		err = p.cmd.Wait()
 		p.killTree()
-		p.ended = f.r.clock.now()
-		f.mourn(p, err)
+		p.ended = cs.r.clock.now()
+		cs.noteExit(p, err)
 	}()
 	if err := <-started; err != nil {
 		return nil, fmt.Errorf("chaos: %s cannot be started: %w", p.name, err)
 	}
-	f.now[i] = p
-	f.all = append(f.all, p)
+	cs.latest[i] = p
+	cs.all = append(cs.all, p)
 	if len(input) > 0 {
 		_, err = p.stdin.Write(input)
 	}
 	return p, err
 }
 
-// mourn notes how a client ended. One that ends by itself ends the run.
-func (f *fleet) mourn(p *process, err error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	hasStoppedOnRequest := err == nil && f.closing
-	if p.asked || hasStoppedOnRequest {
+// noteExit notes how a client ended. One that ends by itself ends the run.
+func (cs *clientSet) noteExit(p *process, err error) {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	hasStoppedOnRequest := err == nil && cs.closing
+	if p.isKilled || hasStoppedOnRequest {
 		return
 	}
-	p.err = f.programError(p, fmt.Sprintf("%s ended (%v); it must lock again and again until it is killed", p.name, p.cmd.ProcessState))
+	p.err = cs.programError(p, fmt.Sprintf("%s ended (%v); it must lock again and again until it is killed", p.name, p.cmd.ProcessState))
 	if !p.mayEnd {
-		f.r.abort(p.err)
+		cs.r.abort(p.err)
 	}
 }
 
-// excuse lets client i end by itself, as a holder may that has lost its lock.
-func (f *fleet) excuse(i int) *process {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	f.now[i].mayEnd = true
-	return f.now[i]
+// allowExit lets client i end by itself, as a holder may that has lost its lock.
+func (cs *clientSet) allowExit(i int) *process {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	cs.latest[i].mayEnd = true
+	return cs.latest[i]
 }
 
 // hasEnded reports whether the process is gone.
@@ -260,7 +260,7 @@ func (p *process) hasEnded() bool {
 // killTree kills the process with all that it has started, also in other process groups, as timeout(1) makes them.
 func (p *process) killTree() {
 	_ = signalGroup(p.cmd.Process.Pid, syscall.SIGKILL)
-	killHeirs(p.marks)
+	killDescendants(p.ownEnv)
 }
 
 // signal sends a signal to the process's group, unless it has ended.
@@ -272,21 +272,21 @@ func (p *process) signal(sig syscall.Signal) error {
 }
 
 // startAll starts the clients. It waits for each that records a history, until it is at work.
-func (f *fleet) startAll(ctx context.Context) error {
-	for i := range f.now {
-		p, err := f.start(i)
+func (cs *clientSet) startAll(ctx context.Context) error {
+	for i := range cs.latest {
+		p, err := cs.start(i)
 		if err != nil {
 			return err
 		}
-		p.said.mu.Lock()
-		heard := p.said.heard
-		p.said.mu.Unlock()
-		if heard == nil || f.r.c.logs() {
+		p.counter.mu.Lock()
+		ready := p.counter.ready
+		p.counter.mu.Unlock()
+		if ready == nil || cs.r.c.usesWorkLog() {
 			continue
 		}
 		limit := time.NewTimer(20 * time.Second)
 		select {
-		case <-heard:
+		case <-ready:
 		case <-p.done:
 			err = p.err
 		case <-ctx.Done():
@@ -303,40 +303,40 @@ func (f *fleet) startAll(ctx context.Context) error {
 }
 
 // grants are those of all clients so far.
-func (f *fleet) grants() int {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+func (cs *clientSet) grants() int {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
 	n := 0
-	for _, p := range f.all {
-		n += p.said.grants()
+	for _, p := range cs.all {
+		n += p.counter.grants()
 	}
 	return n
 }
 
 // current is the life that client i has now.
-func (f *fleet) current(i int) *process {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return f.now[i]
+func (cs *clientSet) current(i int) *process {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return cs.latest[i]
 }
 
 // pause stops a client as a virtual machine stops its guest, resume lets it go
 // on.
-func (f *fleet) pause(i int) error { return f.current(i).signal(sigStop) }
+func (cs *clientSet) pause(i int) error { return cs.current(i).signal(sigStop) }
 
-func (f *fleet) resume(i int) { _ = f.current(i).signal(sigCont) }
+func (cs *clientSet) resume(i int) { _ = cs.current(i).signal(sigCont) }
 
 // replace kills a client and starts another in its place.
-func (f *fleet) replace(i int) error {
-	f.kill(f.current(i))
-	_, err := f.start(i)
+func (cs *clientSet) replace(i int) error {
+	cs.kill(cs.current(i))
+	_, err := cs.start(i)
 	return err
 }
 
-func (f *fleet) kill(p *process) {
-	f.mu.Lock()
-	p.asked = true
-	f.mu.Unlock()
+func (cs *clientSet) kill(p *process) {
+	cs.mu.Lock()
+	p.isKilled = true
+	cs.mu.Unlock()
 	if !p.hasEnded() {
 		p.killTree()
 	}
@@ -345,16 +345,16 @@ func (f *fleet) kill(p *process) {
 }
 
 // stopAll tells the clients to end, waits, and gives what they saw.
-func (f *fleet) stopAll() (judge.History, error) {
-	f.mu.Lock()
-	f.closing = true
-	f.mu.Unlock()
-	for _, p := range f.now {
+func (cs *clientSet) stopAll() (judge.History, error) {
+	cs.mu.Lock()
+	cs.closing = true
+	cs.mu.Unlock()
+	for _, p := range cs.latest {
 		_ = p.stdin.Close()
 	}
 	limit := time.NewTimer(20 * time.Second)
 	defer limit.Stop()
-	for _, p := range f.now {
+	for _, p := range cs.latest {
 		select {
 		case <-p.done:
 			if p.err != nil {
@@ -365,10 +365,10 @@ func (f *fleet) stopAll() (judge.History, error) {
 		}
 	}
 	var all []judge.History
-	for _, p := range f.all {
+	for _, p := range cs.all {
 		text, err := os.ReadFile(p.file)
 		if err != nil {
-			if p.asked && errors.Is(err, os.ErrNotExist) {
+			if p.isKilled && errors.Is(err, os.ErrNotExist) {
 				continue // killed before it had begun
 			}
 			return nil, err
@@ -383,22 +383,22 @@ func (f *fleet) stopAll() (judge.History, error) {
 }
 
 // killAll kills what still runs.
-func (f *fleet) killAll() {
-	for _, p := range f.lives() {
-		f.kill(p)
+func (cs *clientSet) killAll() {
+	for _, p := range cs.processes() {
+		cs.kill(p)
 	}
 }
 
-// lives are all processes that were started.
-func (f *fleet) lives() []*process {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	return slices.Clone(f.all)
+// processes are all processes that were started.
+func (cs *clientSet) processes() []*process {
+	cs.mu.Lock()
+	defer cs.mu.Unlock()
+	return slices.Clone(cs.all)
 }
 
 // close kills what still runs, and removes the histories: what is worth keeping
 // has been kept.
-func (f *fleet) close() {
-	f.killAll()
-	_ = os.RemoveAll(f.dir)
+func (cs *clientSet) close() {
+	cs.killAll()
+	_ = os.RemoveAll(cs.dir)
 }

@@ -9,18 +9,18 @@ import (
 	"time"
 )
 
-// undoing bounds how long a fault takes to be undone, on a machine with load.
-const undoing = 30 * time.Second
+// undoTimeout bounds how long a fault takes to be undone, on a machine with load.
+const undoTimeout = 30 * time.Second
 
-// storm carries out the schedule as it was planned. A fault begins at its time, or once the earlier faults of its
+// injectSchedule carries out the schedule as it was planned. A fault begins at its time, or once the earlier faults of its
 // targets are over, and is left out if only the fault-free end remains by then. When storm returns everything is undone;
 // nodes may be in quarantine still.
-func (r *run) storm(ctx context.Context) {
+func (r *run) injectSchedule(ctx context.Context) {
 	end := r.began + r.c.For - r.c.Quiet
 	inTime, cancel := context.WithTimeout(ctx, end-r.clock.now())
 	defer cancel()
-	var striking sync.WaitGroup
-	last := make(map[target]chan struct{})
+	var injecting sync.WaitGroup
+	last := make(map[faultTarget]chan struct{})
 	for _, f := range r.schedule {
 		_ = sleep(inTime, r.began+f.At-r.clock.now())
 		over := make(chan struct{})
@@ -31,7 +31,7 @@ func (r *run) storm(ctx context.Context) {
 			}
 			last[t] = over
 		}
-		striking.Go(func() {
+		injecting.Go(func() {
 			defer close(over)
 			for _, over := range earlier {
 				<-over
@@ -41,36 +41,36 @@ func (r *run) storm(ctx context.Context) {
 				return
 			}
 			f.For = min(f.For, end-r.clock.now())
-			r.strike(ctx, &f)
+			r.injectAndUndo(ctx, &f)
 			if f.Kind == CommandKill {
 				_ = sleep(inTime, r.c.othersQuarantine())
 			}
 			if f.Kind.isByCommand() {
-				r.field.awaitRecovery(inTime)
+				r.testbed.awaitRecovery(inTime)
 			}
 		})
 	}
-	striking.Wait()
+	injecting.Wait()
 }
 
-// target is something that can have only one fault at a time.
-type target struct {
+// faultTarget is something that can have only one fault at a time.
+type faultTarget struct {
 	what  string
 	index int
 }
 
 // targets are what a fault occupies until it is undone.
-func (c Config) targets(f *Fault) []target {
+func (c Config) targets(f *Fault) []faultTarget {
 	if len(f.Nodes) == 0 {
-		return []target{{"client", f.Client}}
+		return []faultTarget{{"client", f.Client}}
 	}
-	var all []target
+	var all []faultTarget
 	for _, i := range f.Nodes {
-		all = append(all, target{"node", i})
+		all = append(all, faultTarget{"node", i})
 	}
 	// A Cluster agrees on one thing at a time, and one of a user's nodes is always a minority.
-	if c.upsets(f.Kind) || f.Kind.isByCommand() {
-		all = append(all, target{what: "deployment"})
+	if c.reconfiguresCluster(f.Kind) || f.Kind.isByCommand() {
+		all = append(all, faultTarget{what: "deployment"})
 	}
 	return all
 }
@@ -81,32 +81,32 @@ func (r *run) skip() {
 	r.skipped++
 }
 
-// strike makes a fault, and undoes it after its time.
-func (r *run) strike(ctx context.Context, f *Fault) {
-	end := r.begin(ctx, f)
-	if !f.Kind.ordinary() {
+// injectAndUndo makes a fault, and undoes it after its time.
+func (r *run) injectAndUndo(ctx context.Context, f *Fault) {
+	end := r.beginFault(ctx, f)
+	if !f.Kind.isMaintenance() {
 		_ = sleep(ctx, f.For)
 	}
 	end()
 }
 
-// begin makes a fault. end undoes and records it.
-func (r *run) begin(ctx context.Context, f *Fault) (end func()) {
+// beginFault makes a fault. end undoes and records it.
+func (r *run) beginFault(ctx context.Context, f *Fault) (end func()) {
 	r.countActive(1)
 	rec := FaultRecord{AtMillis: r.clock.now().Milliseconds(), Kind: f.Kind, Node: r.nodeNames(f), Client: r.clientName(f), OneSide: f.OneSide, Hit: f.Nodes}
-	if err := r.each(f, func(i int) error { return r.hit(ctx, f, i) }); err != nil {
+	if err := r.eachTarget(f, func(i int) error { return r.apply(ctx, f, i) }); err != nil {
 		rec.Error = err.Error()
 	}
 	return func() {
 		// A run that is cancelled leaves no server hanging either, but for groups and Clusters,
 		// which end with it and take long to be whole again.
-		after, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoing)
+		after, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
 		isMoot := ctx.Err() != nil && r.c.replicated()
 		if isMoot {
 			cancel()
 		}
-		if err := r.each(f, func(i int) error { return r.undo(after, f, i) }); err != nil && !isMoot {
+		if err := r.eachTarget(f, func(i int) error { return r.undo(after, f, i) }); err != nil && !isMoot {
 			r.fail(&UndoError{rec, err})
 		}
 		rec.Millis = r.clock.now().Milliseconds() - rec.AtMillis
@@ -139,13 +139,13 @@ func (r *run) record(rec FaultRecord) {
 	r.done = append(r.done, rec)
 }
 
-// each does something for all that a fault hits, at once: a majority has to be
+// eachTarget does something for all that a fault hits, at once: a majority has to be
 // gone within one hold.
-func (r *run) each(f *Fault, do func(int) error) error {
+func (r *run) eachTarget(f *Fault, do func(int) error) error {
 	if len(f.Nodes) == 0 {
 		return do(f.Client)
 	}
-	if r.c.everywhere(f.Kind) {
+	if r.c.affectsAllVotes(f.Kind) {
 		return do(0) // the first shard does it for all
 	}
 	errs := make([]error, len(f.Nodes))
@@ -163,7 +163,7 @@ func (r *run) each(f *Fault, do func(int) error) error {
 func (r *run) nodeNames(f *Fault) string {
 	var names []string
 	for _, i := range f.Nodes {
-		names = append(names, r.field.members[i].name)
+		names = append(names, r.testbed.members[i].name)
 	}
 	return strings.Join(names, ", ")
 }
