@@ -10,7 +10,7 @@ import (
 
 // This file has what the work log says about one play of a scenario. It does no I/O.
 
-// nothingShownError is why an attempt is no evidence for a pass.
+// nothingShownError says why a play is no evidence for a pass.
 type nothingShownError struct {
 	why             string
 	isBadLuck       bool // another attempt may do better
@@ -19,14 +19,17 @@ type nothingShownError struct {
 
 func (e *nothingShownError) Error() string { return e.why }
 
+// nothingShown ends a play with the verdict "nothing shown".
 func nothingShown(format string, args ...any) error {
 	return &nothingShownError{why: fmt.Sprintf(format, args...)}
 }
 
+// missedByChance is like nothingShown, and lets the scenario be played again.
 func missedByChance(format string, args ...any) error {
 	return &nothingShownError{why: fmt.Sprintf(format, args...), isBadLuck: true}
 }
 
+// notApplicable is like nothingShown, for a scenario that cannot test this program.
 func notApplicable(format string, args ...any) error {
 	return &nothingShownError{why: fmt.Sprintf(format, args...), isNotApplicable: true}
 }
@@ -36,11 +39,11 @@ type attempt struct {
 	ttl    time.Duration
 	fault  Kind
 	target worklog.Hold   // the hold at which the fault is aimed
-	holds  []worklog.Hold // all of that lock that count
-	began  time.Duration  // of the fault; 0 before it
-	ended  time.Duration  // of the fault; 0 while it is on
+	holds  []worklog.Hold // the holds of that lock with two lines or more
+	began  time.Duration  // when the fault began; 0 before that
+	ended  time.Duration  // when the fault ended; 0 while it is on
 
-	paused, resumed time.Duration // the holder, for a fault within its lease; else 0
+	paused, resumed time.Duration // when the holder stood still for a fault within its lease; else 0
 }
 
 // update takes in the holds of the log.
@@ -51,7 +54,7 @@ func (a *attempt) update(all []worklog.Hold) {
 	}
 }
 
-// next returns the first hold that began after the one at which the fault is aimed.
+// next returns the first hold that began after the target.
 func (a *attempt) next() (worklog.Hold, bool) {
 	return a.later(func(worklog.Hold) bool { return true })
 }
@@ -80,8 +83,8 @@ func (a *attempt) hasRival() bool {
 	return has
 }
 
-// stoodStill reports whether the holder has done nothing since its hold had so many lines, but for one that was under way.
-// If it has begun another hold, it has released this one, even if its key looks the same.
+// stoodStill reports whether the holder has done nothing since its hold had so many lines. One more line may have been
+// under way. A holder that has begun another hold has released this one, even if its key looks the same.
 func (a *attempt) stoodStill(lines int) bool {
 	next, _ := a.next()
 	return a.target.Lines <= lines+1 && next.Client != a.target.Client
@@ -115,9 +118,11 @@ func (a *attempt) checkLongHold() error {
 		"or for more than half the TTL if you do not renew it, and write an unbuffered line at each step", a.target.Lock, a.longest().Seconds())
 }
 
-// checkLoss returns an error unless a rival came within a TTL and a retry of a fault that keeps the holder from
-// renewing. If it came later, the holder did not lose its lock while it was at work.
+// checkLoss returns an error unless a rival acquired the lock soon after a fault that keeps the holder from renewing.
+// If the rival came later, the holder did not lose its lock while it was at work.
 func (a *attempt) checkLoss() error {
+	// The fault lasts 1.5 TTLs, and the rival is due just before. A short TTL gets a second for the rival's retry, but
+	// less than the two TTLs after which the holder releases anyway.
 	due := min(max(a.ttl*29/20, a.ttl+time.Second), a.ttl*19/10)
 	if rival, came := a.rival(); came && rival.First <= a.began+due {
 		return nil
@@ -131,10 +136,12 @@ func (a *attempt) isComplete(now time.Duration) bool {
 	if !came || a.ended == 0 || now < max(a.ended, rival.First)+a.ttl/3 {
 		return false
 	}
+
+	// If no hold has been long yet, the rival's gets a TTL to become so.
 	return a.hasLongHold() || now > rival.First+a.ttl
 }
 
-// isEndless reports whether the holder holds the lock much longer than it was asked to.
+// isEndless reports whether the holder holds the lock much longer than the usual two TTLs.
 func (a *attempt) isEndless() bool { return a.target.Last-a.target.First > a.ttl*5/2 }
 
 // keepsTheLock reports whether the holder leaves its rival no turn.
@@ -153,16 +160,19 @@ func (a *attempt) ignoresSignal() bool {
 	return isDown && hasWorkedOn && !a.hasRival()
 }
 
-// withoutHolder is the time from the first hold to the next. There is none if an earlier hold outlasts its beginning: the
-// fault may be aimed at the later of two holders.
+// withoutHolder returns the time from the end of the target to the next hold.
 func (a *attempt) withoutHolder() (gap time.Duration, known bool) {
 	next, known := a.next()
 	if !known {
+		// The target may be the later of two overlapping holds. The lock then had a holder all the time.
 		return 0, slices.ContainsFunc(a.holds, func(h worklog.Hold) bool { return h.ID != a.target.ID && h.Last >= a.target.First })
 	}
+
+	// If a holder gives up right after its pause, the pause counts as time without a holder. Whether it logs some more
+	// steps before it notices the loss is chance.
 	end := a.target.Proven
 	if hasGivenUp := a.resumed != 0 && end < a.resumed+a.ttl/10; hasGivenUp && next.First > a.resumed {
-		end = min(end, a.paused) // whether it logs some more steps before it notices is chance
+		end = min(end, a.paused)
 	}
 	return max(0, next.First-end), known
 }

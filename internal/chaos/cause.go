@@ -8,7 +8,8 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
 )
 
-// This file charges each bug to one scenario: the one with the simplest fault that shows it.
+// Most bugs show in several scenarios. When all have been played, this file leaves each bug in the row of the scenario
+// with the simplest fault, and lets the other rows refer to that one.
 
 // Cause is who is to blame for the violation in a scenario.
 type Cause string
@@ -36,9 +37,11 @@ func (t table) reportEachBugOnce(isNamed func(scenario string) bool) {
 		}
 	}
 
+	// First take the violations out of the rows whose fault did not cause them.
 	for _, row := range withBug {
 		switch gap := t.named(withAcquireGap); {
-		case row.run.isRace && gap.hasBugFromOwnFault(): // the sweep brings about every time what this row has met by chance
+		case row.run.isRace && gap.hasBugFromOwnFault():
+			// This row has met by chance the race that the sweep brings about every time.
 			row.withdraw(gap)
 			row.Note = "two copies acquired the lock at once, which the bug of " + gap.Name + " explains; mend that first"
 		case row.run.isBeforeFault:
@@ -76,7 +79,8 @@ func (row *Row) hasBugFromOwnFault() bool {
 	return !row.run.isRace && !row.run.isBeforeFault
 }
 
-// moveToSimplerScenario hands a violation that came before the row's fault to the scenario that has only what had happened by then.
+// moveToSimplerScenario handles a violation that came before the row's fault. It belongs to "crash" if a copy had been
+// killed by then, and else to "long-work".
 func (t table) moveToSimplerScenario(row *Row) {
 	simpler := t.named(withoutFault)
 	if row.run.hadCrashBy(row.Violations[0]) {
@@ -86,7 +90,8 @@ func (t table) moveToSimplerScenario(row *Row) {
 		return
 	}
 
-	if simpler.Verdict != Violated { // a race that its own play has not met
+	// The simpler scenario may have passed by luck, as with a race. It then gets this row's run as its evidence.
+	if simpler.Verdict != Violated {
 		simpler.run = row.run
 		simpler.run.Scenario = simpler.Name
 		simpler.run.Reason = fmt.Sprintf("seen in a play of %s, before its fault", row.Name)
@@ -118,8 +123,9 @@ func (t table) originOf(row *Row) *Row {
 		if origin == nil || origin == row || origin.Cause != Bug {
 			continue
 		}
-		// A bug that a pause anywhere shows would have shown at the operation's first request, too.
-		// That does not hold for an acquire, before which a copy has no lease to lose.
+
+		// If the sweep passed an earlier request, the bug is a separate one: a bug that any pause shows would have
+		// shown there too. That does not hold for an acquire, before which a copy has no lease to lose.
 		isSeparateBug := row.passedEarlierRequest && row.scenario.part.operation != sweep.Acquire
 		if origin.symptom() == row.symptom() && !isSeparateBug {
 			return origin
@@ -128,7 +134,8 @@ func (t table) originOf(row *Row) *Row {
 	return nil
 }
 
-// symptom is the rule that a row has found broken. Whether a second grant leads to an overlap is chance.
+// symptom returns the rule that a row has found broken. "Granted twice" counts as an overlap, since only chance decides
+// whether a second grant leads to one.
 func (row *Row) symptom() string {
 	if rule := row.Violations[0].Rule; rule != judge.RuleTwice {
 		return rule
@@ -142,6 +149,7 @@ func (row *Row) referTo(origin *Row) {
 		row.withdraw(origin)
 		return
 	}
+
 	row.Cause = Repeat
 	row.SameAs = origin.Name
 	row.Note = fmt.Sprintf("the bug of %s explains this too; mend that first, or name this scenario to get its own story", origin.Name)

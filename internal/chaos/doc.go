@@ -1,13 +1,38 @@
 // Package chaos is the engine of redlock chaos. It starts servers and client processes, injects faults, and has what
-// the clients recorded judged. The clients are this binary (child.go), or copies of a user's program (program.go).
+// the clients recorded judged. docs/chaos-testing.md is its manual. Start at [Run].
 //
-// A test has two parts, and each run of either has servers and clients of its own:
+// A test has two parts. Scenarios aim one fault at one hold of a lock. Random faults then follow a schedule that
+// depends only on a seed, and end with a fault-free ("quiet") time. If a run could not have shown a violation, its
+// verdict is "nothing shown", and not a pass.
 //
-//   - Directed scenarios aim one fault at one hold. scenario.go lists them, direct.go plays one, and table.go all. Their
-//     scripts are in scripts.go, and consist of the steps in stage.go and lease.go. Some scenarios are parts of the sweep,
-//     which stops a copy at each request: rehearsal.go finds the places, interrupt.go plays one, and sweeper.go all.
-//     cause.go then leaves each bug in one row.
-//   - Random faults follow a schedule that depends only on a seed. schedule.go plans it, and strike.go carries it out.
+// # Terms
 //
-// Start at [Run]. testbed.go has the servers, hit.go what each fault does to them, and result.go the verdict.
+//   - A run is one set of servers and clients. A play, or attempt, is one run of a scenario, and a row is the result of
+//     all its plays. The scenario's script is the Go function that times its faults. Some scenarios have a setup fault,
+//     which is on before the lock is acquired.
+//   - A client is this binary (the built-in client), or a copy of a user's program.
+//   - A hold lasts from one acquire to the end of the work under it. The target is the hold at which a script aims its
+//     fault. Its client is the holder, and the other clients are rivals.
+//   - The work log is one file to which all clients append a line at each step of a hold; see package worklog. Under
+//     random faults the built-in client writes a history of its operations instead; see package judge.
+//   - The testbed is the servers of a run: self-hosted ones, which the test starts and may break, or a user's.
+//     A member is the part of it that a fault can break: a node, which has one vote, or a shard of a user's Cluster.
+//   - Clients reach the servers through proxies, which make the network faults. A side is the set of proxies that some
+//     clients share. A gate is a hook in a proxy that sees each message, and can hold it back.
+//   - The sweep records the requests of a copy that runs alone (the solo run). Each request or reply is a place, at
+//     which another play pauses or kills a copy (the swept client); see package sweep.
+//   - A story is the holds, faults and requests that led to a violation.
+//
+// # Files
+//
+//   - The test: run.go has its course, and config.go and profile.go its settings.
+//   - Servers: testbed.go, with group.go, shard.go, endpoint.go and usernodes.go for the deployments.
+//   - Clients: clients.go runs the processes. child.go and holder.go are the built-in client, and program.go runs a
+//     user's. route.go leads them through the proxies, and logwatcher.go reads their work log.
+//   - Faults: kinds.go lists them, schedule.go plans the random ones, inject.go times them, and apply.go makes them.
+//   - Scenarios: scenario.go lists them, play.go plays one, and table.go all. Their scripts are in scripts.go, and
+//     consist of the steps in steps.go, lease.go and neverfree.go.
+//   - The sweep: solo.go finds the places, interrupt.go plays one, and sweeper.go all.
+//   - Results: result.go has the verdict, cause.go leaves each bug in one row, story.go explains it, and keep.go saves
+//     the evidence.
 package chaos

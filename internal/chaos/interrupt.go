@@ -12,7 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
-// This file plays one place of the sweep: a copy runs alone until it is stopped there, and then gets rivals.
+// This file plays one place of the sweep. The swept client runs alone until a trap in its proxies holds back the
+// request or reply of that place. It is paused or killed there, and only then do its rivals start.
 
 // fate is what becomes of the copy that was stopped.
 type fate string
@@ -23,7 +24,7 @@ const (
 	dies        fate = "killed"
 )
 
-// errNotSent is a place that the victim has not come to.
+// errNotSent says that the swept client never came to the place.
 var errNotSent = missedByChance("another copy did not send that request")
 
 // interruption is one play of the sweep.
@@ -38,6 +39,7 @@ func (i interruption) script() script {
 	return func(s *scenarioPlay, ctx context.Context, f Fault) error {
 		err := s.interrupt(ctx, i, f)
 		if errors.Is(err, errNotSent) {
+			// The lock may write its token into the text of a Lua script, so the next attempt matches any such script.
 			i.place = i.place.WithAnyScript()
 		}
 		if isNothingShown(err) {
@@ -47,7 +49,7 @@ func (i interruption) script() script {
 	}
 }
 
-// interrupt stops the victim at a place, and lets it meet its fate.
+// interrupt stops the swept client at a place, and then kills it, or resumes it once a rival has had the lock.
 func (s *scenarioPlay) interrupt(ctx context.Context, i interruption, f Fault) error {
 	s.soloKeys = i.solo.keys
 	lift, err := s.runTo(ctx, i.place, i.solo.lock)
@@ -64,12 +66,14 @@ func (s *scenarioPlay) interrupt(ctx context.Context, i interruption, f Fault) e
 	if err := s.startRivals(ctx); err != nil {
 		return err
 	}
+
 	end := s.began + i.solo.startUp + 3*s.ttl
 	if err := s.await(ctx, func() bool { return s.hasRival() || s.now() > end }); err != nil {
 		return err
 	}
 	if !s.hasRival() {
-		return nothingShown("the lock did not come free within three TTLs of the pause") // which is no bug while the victim lives
+		// That is no bug, since the swept client lives and may keep the lock by right.
+		return nothingShown("the lock did not come free within three TTLs of the pause")
 	}
 
 	s.targetRival()
@@ -79,7 +83,7 @@ func (s *scenarioPlay) interrupt(ctx context.Context, i interruption, f Fault) e
 	return s.wakeAfterLease(ctx, wake)
 }
 
-// runTo starts the victim, and returns when it has come to the place. lift lets go what is held back there.
+// runTo starts the swept client, and returns when it has come to the place. lift delivers what is held back there.
 func (s *scenarioPlay) runTo(ctx context.Context, place sweep.Place, lock string) (lift func(), err error) {
 	if place.Moment == sweep.InWork {
 		if _, err := s.r.clients.start(sweptClient); err != nil {
@@ -95,7 +99,7 @@ func (s *scenarioPlay) runTo(ctx context.Context, place sweep.Place, lock string
 	return s.deferEnd(trap.Lift), s.awaitTrap(ctx, trap, place, lock)
 }
 
-// startWithTrap lets the victim begin, with the trap on its way to the servers.
+// startWithTrap lets the swept client begin, with the trap in its proxies.
 func (s *scenarioPlay) startWithTrap(ctx context.Context, trap *sweep.Trap, isAfterCrash bool) error {
 	if !isAfterCrash {
 		s.addGates(sweptClient, trap.Gate)
@@ -103,6 +107,7 @@ func (s *scenarioPlay) startWithTrap(ctx context.Context, trap *sweep.Trap, isAf
 		return err
 	}
 
+	// The trap is set only after the first holder has died, since that copy uses the same proxies.
 	resume, err := s.leaveDeadHolder(ctx)
 	if err != nil {
 		return err
@@ -112,12 +117,13 @@ func (s *scenarioPlay) startWithTrap(ctx context.Context, trap *sweep.Trap, isAf
 	return nil
 }
 
-// awaitTrap returns when the victim is at the place, and aims at its hold.
+// awaitTrap returns when the swept client is at the place, and makes its hold the target.
 func (s *scenarioPlay) awaitTrap(ctx context.Context, trap *sweep.Trap, place sweep.Place, lock string) error {
-	// Within its acquire the victim has logged nothing, so a hold without lines stands for it.
+	// Within its acquire the client has logged nothing, so a hold without lines stands for it.
 	s.setTarget(worklog.Hold{Lock: lock, Client: s.r.clients.current(sweptClient).name})
 	isOfSweptClient := func(h worklog.Hold) bool { return h.Client == s.target.Client }
 
+	// place.Due counts from the first line of the hold, so the client's start gets a wait of its own.
 	end := s.now() + s.patience()
 	if err := s.await(ctx, func() bool { return trap.HasSprung() || slices.ContainsFunc(s.holds, isOfSweptClient) || s.now() > end }); err != nil {
 		return err
@@ -143,6 +149,7 @@ func (s *scenarioPlay) awaitTrap(ctx context.Context, trap *sweep.Trap, place sw
 	}
 	s.isOnMinority = !trap.HasStopped()
 
+	// Only holds that begin from now on are a rival's. If the client has logged a hold, that replaces the empty one.
 	s.target.First = s.now()
 	s.target.Proven = s.now()
 	for _, h := range s.holds {
@@ -153,7 +160,7 @@ func (s *scenarioPlay) awaitTrap(ctx context.Context, trap *sweep.Trap, place sw
 	return nil
 }
 
-// pauseSweptClient makes the stop a fault of the story, and returns what ends it.
+// pauseSweptClient pauses the client, and records that and the held-back message as faults for the story.
 func (s *scenarioPlay) pauseSweptClient(ctx context.Context, kind Kind, lift func()) (wake func()) {
 	deliver := func() {}
 	if kind.isByGate() {
@@ -170,10 +177,10 @@ func (s *scenarioPlay) pauseSweptClient(ctx context.Context, kind Kind, lift fun
 	}
 }
 
-// startRivals starts all clients but the victim. They may give up when the victim disturbs their lease.
+// startRivals starts all clients but the swept one. They may give up when that one disturbs their lease.
 func (s *scenarioPlay) startRivals(ctx context.Context) error {
 	for client := sweptClient + 1; client < s.r.c.Clients; client++ {
-		// Copies that ask in step could race with each other, and end the play before the victim wakes.
+		// Copies that ask in step could race with each other, and end the play before the swept client wakes.
 		if err := sleep(ctx, raceWindow*3/2); err != nil {
 			return err
 		}
@@ -185,12 +192,14 @@ func (s *scenarioPlay) startRivals(ctx context.Context) error {
 	return nil
 }
 
-// wakeAfterLease lets the rival's lease expire before the victim goes on, which then finds the lock free.
+// wakeAfterLease lets the rival's lease expire before the swept client goes on, which then finds the lock free.
 func (s *scenarioPlay) wakeAfterLease(ctx context.Context, wake func()) error {
 	s.inject(ctx, Fault{Kind: PauseClient, Client: s.holder()})
 	if err := s.outlastLease(ctx); err != nil {
 		return err
 	}
+
+	// A recent line shows that the pause has not reached the rival, whose lease is then still on.
 	if s.target.Last > s.now()-time.Second {
 		return errSignalMissed
 	}
@@ -199,14 +208,17 @@ func (s *scenarioPlay) wakeAfterLease(ctx context.Context, wake func()) error {
 	return s.watchFor(ctx, s.ttl/2)
 }
 
-// killSweptClient kills the victim where it stands, and waits for the lock to come free.
+// killSweptClient kills the client where it stands, and waits for the lock to come free.
 func (s *scenarioPlay) killSweptClient(ctx context.Context, lift func()) error {
 	s.r.clients.kill(s.r.clients.current(sweptClient))
+
+	// The connections are reset before the trap is lifted, so that the held-back request never reaches a server.
 	for _, m := range s.r.testbed.members {
-		m.proxies.onSide(s.r.c.sideOf(sweptClient), (*faultproxy.Proxy).Reset) // what was held back is lost
+		m.proxies.onSide(s.r.c.sideOf(sweptClient), (*faultproxy.Proxy).Reset)
 	}
 	lift()
 
+	// The process is dead already. This records the fault, and starts its replacement.
 	s.injectAtHolder(ctx, Fault{Kind: KillClient})()
 	if err := s.startRivals(ctx); err != nil {
 		return err

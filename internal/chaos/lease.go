@@ -22,20 +22,20 @@ var errNotAsked = nothingShown("no other client asked the servers for the lock a
 type lease struct {
 	from       time.Duration // the holder's first line, which is later than the grant
 	validity   time.Duration // that the program was told to ask for
-	expires    time.Duration // the first of the holder's keys; 0 if none was seen that has at most the TTL of $CHAOS_TTL
+	expires    time.Duration // when the first of the holder's keys expires; 0 if none was seen with at most the TTL of $CHAOS_TTL
 	soonest    time.Duration // the first expiry of any key, since the test may have mistaken which are the holder's
-	isIntact   bool          // the holder stood still, and the keys were unchanged when the fault struck
-	faultEnded time.Duration // the end of the fault
+	isIntact   bool          // the holder stood still, and the keys were unchanged when the fault began
+	faultEnded time.Duration // when the injection of the fault was complete
 	asked      time.Duration // when the servers had a rival's first request for the lock; 0 if never
 
-	isUnharmed     bool // the sweep's victim has left the holder's keys as they were, which is evidence even if nobody asks
+	isUnharmed     bool // the swept client has left the holder's keys as they were, which is evidence even if nobody asks
 	hasUnusedGrant bool // the servers have made a grant that its client never used, and that kept the lock closed
 }
 
-// watchedUntil leaves the holder time to renew afterwards.
+// watchedUntil is when the holder is resumed. The last quarter of the lease leaves it time to renew.
 func (l lease) watchedUntil() time.Duration { return l.from + l.validity*3/4 }
 
-// isCertain reports whether the holder's keys would have outlived the watch, had the fault not struck.
+// isCertain reports whether, without the fault, the holder's keys would have outlived its pause.
 func (l lease) isCertain() bool {
 	return l.isIntact && l.expires != 0 && l.soonest >= l.from+l.validity*4/5
 }
@@ -57,9 +57,13 @@ func (l lease) checkRefusal(granted time.Duration) error {
 		case granted < l.expires:
 			return missedByChance("the lock was free after the fault, but a key had a shorter TTL than $CHAOS_TTL; ask for that TTL, or give yours as --ttl")
 		}
+
+		// The key had a shorter TTL and has really expired, so only a refusal before that expiry counts.
 		end = l.expires
 	}
-	toLog := (end - l.from) / 10 // from a grant to the rival's first line
+
+	// A request at the very end proves nothing: had it been granted, the rival's first line would have come too late.
+	toLog := (end - l.from) / 10
 	switch {
 	case l.hasUnusedGrant:
 		return missedByChance("the servers granted the lock again, but the waiter neither used nor released it; its request may have timed out")
@@ -75,9 +79,10 @@ func (l lease) checkRefusal(granted time.Duration) error {
 	return errNotAsked
 }
 
-// injectWithinLease calls strike with the holder's keys while all clients stand still, and lets all but the holder go on.
-// It returns nil if the lock was refused to them until shortly before the lease ends.
+// injectWithinLease calls injectFault with the holder's keys while all clients stand still, and then resumes all but
+// the holder. It returns nil if the lock was refused to them until shortly before the lease ends.
 func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(lockKeys)) error {
+	// The rivals stand still while the keys are read, so that none of their keys is taken for the holder's.
 	resumeRivals := s.pauseUnrecorded(s.rivals()...)
 	all, keys, err := s.findKeys(ctx)
 	if err != nil {
@@ -87,58 +92,69 @@ func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(l
 	if keys.firstExpiry() <= s.latestExpiry() {
 		l.expires = keys.firstExpiry()
 	}
+
 	resumeHolder := s.inject(ctx, Fault{Kind: PauseClient, Client: s.holder()})
 	s.readLog()
 	lines := s.target.Lines
 	s.paused = s.now()
-	_ = sleep(ctx, max(l.validity/50, 50*time.Millisecond)) // a release that is under way arrives
+
+	// The holder may have sent a release just before its pause, and a later grant would then be correct. Such a release
+	// gets the time to arrive, and shows as a change of the keys.
+	_ = sleep(ctx, max(l.validity/50, 50*time.Millisecond))
 	l.isIntact = s.r.areUnchanged(ctx, all.where(lockKey.hasTTL))
+
 	s.noteFault()
 	s.began = s.now()
 	injectFault(keys)
 	l.faultEnded = s.now()
 	s.ended = s.now()
 
+	// The listener starts before the rivals go on, so that it cannot miss their first request.
 	waiters := s.r.listen(ctx, keys, s.r.c.scenario.restarts)
 	defer waiters.close()
 	resumeRivals()
 	if err := s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasNext() || s.now() > l.watchedUntil() }); err != nil {
 		return err
 	}
+
 	l.asked = waiters.heardAt()
 	l.isIntact = l.isIntact && s.stoodStill(lines)
 	if !s.hasNext() {
 		l.hasUnusedGrant = s.hasUnusedGrant(ctx, keys)
 		l.isUnharmed = s.r.c.scenario.part != nil && len(keys) > 0 && s.r.areUnchanged(ctx, keys)
 	}
+
+	// The holder gets a moment to work on beside its rival, since interleaved lines are plainer evidence than times.
 	resumeHolder()
 	s.resumed = s.now()
-	if err := s.watchFor(ctx, l.validity/10); err != nil { // a holder that works on beside its rival tells the plainer story
+	if err := s.watchFor(ctx, l.validity/10); err != nil {
 		return err
 	}
 	return s.judgeLease(l)
 }
 
-// hasUnusedGrant reports whether another value has taken the place of one of the holder's keys since its pause, and has stayed
-// for longer than a failed acquire takes to clean up.
+// hasUnusedGrant reports whether another value has taken the place of one of the holder's keys since its pause, and has
+// stayed for longer than a failed acquire takes to clean up.
 func (s *scenarioPlay) hasUnusedGrant(ctx context.Context, keys lockKeys) bool {
 	longAgo := s.now() - s.r.c.validity()/10
 	return slices.ContainsFunc(s.r.readAgain(ctx, keys), func(k lockKey) bool {
-		set := k.expires - s.ttl
+		set := k.expires - s.ttl // when the key was written, if it got the usual TTL
 		return !keys.has(k) && set > s.paused && set < longAgo
 	})
 }
 
+// judgeLease reports "granted twice" for a grant within the lease, and otherwise checks that a rival was refused.
 func (s *scenarioPlay) judgeLease(l lease) error {
 	next, came := s.next()
 	if came && l.isBrokenAt(next.First) {
 		return s.reportViolation(judge.RuleTwice, next.First, grantedTwice(s.target, next, l), s.target, next)
 	}
+
 	err := l.checkRefusal(next.First)
 	if errors.Is(err, errNotAsked) && s.r.c.scenario.splits {
 		return notApplicable("the waiter asked none of the servers that it could reach")
 	}
-	if errors.Is(err, errNotAsked) && s.hasAddedWaiter { // which may start faster next time
+	if errors.Is(err, errNotAsked) && s.hasAddedWaiter { // the added copy may start faster next time
 		return missedByChance("%v", err)
 	}
 	return err

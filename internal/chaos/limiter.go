@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// playLimiter bounds the plays that share the machine.
+// playLimiter bounds how many plays of scenarios run at once, and how many of them are starting their clients.
 type playLimiter struct {
 	playing  chan struct{}
 	starting chan struct{} // programs that all start at once would starve each other

@@ -14,7 +14,11 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 )
 
-// quarantineKey is part of the key that refuses a client of redlock, which then sends no request for the lock itself.
+// A lock that nobody asks for is never granted twice, so a pass needs proof that a rival has asked. This file gives the
+// scripts that proof.
+
+// quarantineKey is part of the name of a node's quarantine key. A client of redlock that finds the node quarantined
+// sends no request for the lock itself, so a request for this key counts as one.
 const quarantineKey = "redlock:quarantine:"
 
 // listener notices a request for a lock's keys. While the holder is paused, that shows that a rival competes.
@@ -26,9 +30,7 @@ type listener struct {
 	reading sync.WaitGroup
 }
 
-// listen uses MONITOR on self-hosted masters, since a program may reach them without a proxy. On a user's nodes, whose
-// traffic is not ours to read, it uses the proxies. A master that does not answer is not heard.
-// After a restart INFO counts too, since a careful lock reads the uptime, and then does not ask for its key.
+// listen starts a listener on all members. A master that does not answer is not heard.
 func (r *run) listen(ctx context.Context, keys lockKeys, isAfterRestart bool) *listener {
 	l := &listener{clock: r.clock}
 	words := []string{quarantineKey}
@@ -36,11 +38,15 @@ func (r *run) listen(ctx context.Context, keys lockKeys, isAfterRestart bool) *l
 		words = append(words, quoteAsMonitor(k.name))
 	}
 	if isAfterRestart {
+		// A careful lock reads the uptime, and then does not ask a restarted server for its key.
 		words = append(words, `"INFO"`, `"info"`)
 	}
 	isForLock := func(line string) bool {
 		return len(keys) == 0 || slices.ContainsFunc(words, func(word string) bool { return strings.Contains(line, word) })
 	}
+
+	// A program may reach self-hosted masters without a proxy, so these are watched with MONITOR. On a user's nodes
+	// that would expose the traffic of others, so the proxies are used there.
 	ctx, l.stop = context.WithCancel(ctx)
 	r.testbed.eachMember(func(_ int, m *member) {
 		if r.testbed.hasUserNodes {
@@ -71,13 +77,15 @@ func (l *listener) tapProxies(ctx context.Context, m *member, keys lockKeys) {
 	m.proxies.each(func(p *faultproxy.Proxy) { context.AfterFunc(ctx, p.AddGate(gate)) })
 }
 
-// monitor returns once the server reports its commands.
+// monitor watches a server's commands in the background. It returns once the server has confirmed MONITOR, so that no
+// later request is missed.
 func (l *listener) monitor(ctx context.Context, addr string, isForLock func(line string) bool) {
 	conn, err := (&net.Dialer{Timeout: requestLimit}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
+
 	in := bufio.NewReader(conn)
 	_ = conn.SetDeadline(time.Now().Add(requestLimit))
 	fmt.Fprint(conn, "MONITOR\r\n")
@@ -85,6 +93,7 @@ func (l *listener) monitor(ctx context.Context, addr string, isForLock func(line
 		return
 	}
 	_ = conn.SetDeadline(time.Time{})
+
 	l.reading.Go(func() {
 		defer conn.Close()
 		for l.heardAt() == 0 {

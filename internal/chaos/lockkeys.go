@@ -13,7 +13,7 @@ import (
 type lockKey struct {
 	member, db int
 	name       string
-	value      string        // of DUMP
+	value      string        // as DUMP returns it, which works for any type
 	expires    time.Duration // on the run's clock, at the earliest; 0 if it has no TTL
 }
 
@@ -44,7 +44,7 @@ func (keys lockKeys) ofLock(lock string, end time.Duration) lockKeys {
 		preferring(lockKey.hasTTL)
 }
 
-// withLostTTL returns the keys that have no TTL, although they had one in an undisturbed hold.
+// withLostTTL returns the keys that have no TTL, although they had one while a copy ran alone and undisturbed.
 func (keys lockKeys) withLostTTL(soloKeys lockKeys) lockKeys {
 	return keys.where(func(k lockKey) bool {
 		return !k.hasTTL() && slices.ContainsFunc(soloKeys, func(o lockKey) bool { return o.name == k.name && o.hasTTL() })
@@ -64,7 +64,7 @@ func (keys lockKeys) firstExpiry() (first time.Duration) {
 // has reports whether one of the keys is k, with the same value.
 func (keys lockKeys) has(k lockKey) bool {
 	return slices.ContainsFunc(keys, func(o lockKey) bool {
-		o.expires = k.expires
+		o.expires = k.expires // a renewal does not make it another key
 		return o == k
 	})
 }
@@ -81,7 +81,7 @@ func (keys lockKeys) indexIn(request []byte) int {
 
 // mayBeNamedBy reports whether a request names one of the keys, or whether that cannot be seen.
 func (keys lockKeys) mayBeNamedBy(request []byte) bool {
-	const tlsData = 0x17 // the first byte of such a record
+	const tlsData = 0x17 // the first byte of an encrypted TLS record
 	return len(keys) == 0 || request[0] == tlsData || keys.indexIn(request) >= 0
 }
 

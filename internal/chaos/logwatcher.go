@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	// pollInterval is how often the work log is read and looked at.
+	// pollInterval is how often the work log is read.
 	pollInterval = 10 * time.Millisecond
 	// maxLog bounds the work log of one run, in bytes. A day of 50 lines a second fits.
 	maxLog = 128 << 20
@@ -26,8 +26,8 @@ const (
 	bufferedSilence = 300 * time.Millisecond
 )
 
-// logWatcher follows the work log while the clients write it. A line gets the time at which it was read, which aims the
-// faults and tells the story. That time is never earlier than the line's, so a grant seems later than it was, and never earlier.
+// logWatcher reads the work log while the clients write it, so that scripts can aim their faults at a hold. A line gets
+// the time at which it was read. So a grant may seem later than it was, but never earlier.
 type logWatcher struct {
 	r       *run
 	file    *os.File
@@ -35,10 +35,10 @@ type logWatcher struct {
 	stop    context.CancelFunc
 	reading sync.WaitGroup
 
-	readMu     sync.Mutex    // before mu
+	readMu     sync.Mutex    // locked before mu
 	text       []byte        // all that was read
-	line       int           // where its unfinished line begins
-	at         time.Duration // of the last line
+	line       int           // the offset in text of the unfinished line
+	at         time.Duration // the time of the last line
 	firstBlock int           // the bytes of the first read that found any
 	hasFailed  bool
 
@@ -51,9 +51,11 @@ func newLogWatcher(r *run) (*logWatcher, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	w := &logWatcher{r: r, file: file, in: bufio.NewReader(file), stop: stop}
 	w.reading.Go(func() {
+		// One more read follows the stop, so that finish returns the whole log.
 		for last := false; !last; {
 			last = sleep(ctx, pollInterval) != nil
 			w.catchUp()
@@ -69,11 +71,13 @@ func (w *logWatcher) catchUp() {
 	if w.hasFailed {
 		return
 	}
+
 	err := w.read()
 	w.firstBlock = cmp.Or(w.firstBlock, len(w.text))
 	if err == nil && w.isBuffered() {
 		err = fmt.Errorf("the log is buffered: %d bytes came at once, and then none; flush $CHAOS_LOG after each line", w.firstBlock)
 	}
+
 	if err != nil {
 		w.hasFailed = true
 		w.r.abort(w.r.clients.unattributedError(err.Error()))
@@ -105,6 +109,7 @@ func (w *logWatcher) read() error {
 		case len(w.text) > maxLog:
 			return fmt.Errorf("the program wrote more than %d MB to $CHAOS_LOG; pause between its steps, for about 20 ms", maxLog>>20)
 		case err == nil, len(line) > worklog.MaxLine:
+			// An overlong line is passed on before its end, so that the log refuses it.
 			if err := w.add(string(line)); err != nil {
 				return err
 			}
@@ -126,7 +131,9 @@ func (w *logWatcher) checkAppended() error {
 }
 
 func (w *logWatcher) add(line string) error {
+	// The log needs times that rise by at least two nanoseconds, also for lines that are read at once.
 	w.at = max(w.at+2, w.r.clock.now())
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	err := w.log.Add(line, w.at)
@@ -149,7 +156,7 @@ func (w *logWatcher) holds() []worklog.Hold {
 	return w.log.Holds()
 }
 
-// hasViolation reports whether the lines so far break a rule. Later lines cannot mend that.
+// hasViolation reports whether the lines so far break a rule. Later lines cannot undo that.
 func (w *logWatcher) hasViolation() bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -19,7 +19,8 @@ import (
 // This file has the rule "never free": the holder is dead, a rival keeps asking, the keys do not come nearer to their
 // expiry, and the rival acquires the lock once the test has deleted them.
 
-// proveNeverFree applies the rule to a lock that no rival has acquired in time. It returns doubt if the rule does not hold.
+// proveNeverFree applies the rule to a lock that no rival has acquired in time. If the rule does not hold, it returns
+// the error inconclusive.
 func (s *scenarioPlay) proveNeverFree(ctx context.Context, inconclusive error) error {
 	keys := s.r.scanKeys(ctx, s.target.Lock)
 	if len(keys) == 0 {
@@ -47,6 +48,7 @@ func (s *scenarioPlay) proveNeverFree(ctx context.Context, inconclusive error) e
 	if !isAcquired {
 		return inconclusive
 	}
+
 	text := fmt.Sprintf("%s died, and nobody acquired %q for %.0f s, until the test deleted %s",
 		s.target.Client, s.target.Lock, (blockedUntil - s.target.Proven).Seconds(), s.describeStuck(stuck))
 	return s.reportViolation(judge.RuleNeverFree, blockedUntil, text, s.target)
@@ -78,6 +80,7 @@ func (s *scenarioPlay) findStuck(ctx context.Context, keys lockKeys) (lockKeys, 
 		if err != nil || len(stuck) == 0 {
 			return nil, err
 		}
+
 		if left.isSettled(keys, s.now()+s.watchLength()*5/4) {
 			return stuck, nil
 		}
@@ -108,7 +111,7 @@ func (left remainingKeys) isSettled(watched lockKeys, until time.Duration) bool 
 	return !isNear && len(left.all()) == len(watched)
 }
 
-// stuck returns the keys that nothing will end. rehearsed are the keys of an undisturbed hold, if they are known.
+// stuck returns the keys that will never expire. soloKeys are the keys of an undisturbed hold, if they are known.
 func (left remainingKeys) stuck(soloKeys lockKeys) lockKeys {
 	withLostTTL := left.persistent.withLostTTL(soloKeys)
 	switch {
@@ -122,7 +125,8 @@ func (left remainingKeys) stuck(soloKeys lockKeys) lockKeys {
 	return slices.Concat(left.persistent, left.renewed)
 }
 
-// watchRemainingKeys watches keys for a TTL. It returns none if anybody has worked meanwhile, or nobody has asked for them.
+// watchRemainingKeys watches keys for a TTL. It returns none if anybody has worked meanwhile, or nobody has asked for
+// them.
 func (s *scenarioPlay) watchRemainingKeys(ctx context.Context, keys lockKeys) (left remainingKeys, err error) {
 	length := s.watchLength()
 	logged := s.r.workLog.size()
@@ -133,7 +137,9 @@ func (s *scenarioPlay) watchRemainingKeys(ctx context.Context, keys lockKeys) (l
 	if err := s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasRival() || s.now() > end }); err != nil {
 		return remainingKeys{}, err
 	}
-	waiters.close() // the reads below are no rival's
+
+	// The listener is closed now, or it would take the reads below for a rival's.
+	waiters.close()
 	if waiters.heardAt() == 0 || s.r.workLog.size() != logged {
 		return remainingKeys{}, nil
 	}
@@ -171,7 +177,7 @@ func (s *scenarioPlay) freeLock(ctx context.Context, keys lockKeys) (isAcquired 
 	waiters := s.r.listen(ctx, keys, false)
 	defer waiters.close()
 	end := s.now() + s.watchLength()
-	// A violation from here on is the test's own doing, and direct reports an interrupt.
+	// The error is ignored: a violation from here on is the test's own doing, and playOnce reports an interrupt.
 	_ = s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasRival() || s.now() > end })
 
 	s.r.clients.killAll()

@@ -12,21 +12,27 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
-// This file plays a scenario once, and weighs what came of it.
+// This file plays a scenario once: it runs the script, has the work log judged, and combines both into a result.
 
-// playOnce plays the run's scenario. Trouble with the program is a result, and no error.
+// playOnce plays the run's scenario. A failure of the program is a result, and no error.
 func (r *run) playOnce(ctx context.Context) (Result, error) {
 	if r.c.scenario.setsClocks && r.c.noClocks {
 		return Result{Verdict: NotRun, Reason: r.testbed.noClocks.Error()}, nil
 	}
+
 	s := &scenarioPlay{attempt: attempt{ttl: r.c.TTL}, r: r, endSetupFault: func() {}}
 	ending := s.runScript(ctx)
 	if errors.Is(ending, errViolated) {
-		_ = sleep(ctx, r.c.TTL/10) // so that the story shows more than an instant
+		// The copies work on for a moment, so that the story shows more than an instant of the violation.
+		_ = sleep(ctx, r.c.TTL/10)
 	}
-	r.clients.killAll() // a copy that is still paused must not go on when its fault ends
+
+	// The copies are killed first, since a paused one must not go on when its fault ends.
+	r.clients.killAll()
 	s.endAll()
 	out := r.judgeLines(judge.Window{}, s.violations)
+
+	// If the run was aborted, the script may have seen only a cancelled context. The cause says more.
 	if err := r.stopped(ctx); err != nil {
 		ending = err
 	}
@@ -37,6 +43,7 @@ func (r *run) playOnce(ctx context.Context) (Result, error) {
 	if ending != nil && !isNothingShown(ending) && !errors.Is(ending, errViolated) {
 		return Result{}, ending
 	}
+
 	s.update(r.workLog.holds())
 	s.completeResult(&out, ending)
 	return out, nil
@@ -46,6 +53,8 @@ func (r *run) playOnce(ctx context.Context) (Result, error) {
 func (s *scenarioPlay) runScript(ctx context.Context) error {
 	sc := s.r.c.scenario
 	before, during := sc.faults(s.r.c)
+
+	// A program that is slow to lock must not keep the other plays from starting.
 	defer time.AfterFunc(startingFor, s.r.c.onStarted).Stop()
 	if sc.startsClients {
 		return sc.script(s, ctx, during)
@@ -55,16 +64,20 @@ func (s *scenarioPlay) runScript(ctx context.Context) error {
 		s.noteFault()
 		s.endSetupFault = s.inject(ctx, before)
 	}
+
 	if err := s.r.clients.startAll(ctx); err != nil {
 		return err
 	}
 	if err := s.awaitHolder(ctx); err != nil {
 		return err
 	}
+
 	err := sc.script(s, ctx, during)
 	if during.Kind != EvictVolatile || s.ended == 0 || errors.Is(err, errViolated) {
 		return err
 	}
+
+	// An eviction has tested the lock only if it took the lock's key.
 	if why := s.r.eviction.whyNothingShown(s.target.Lock); why != "" {
 		return nothingShown("%s", why)
 	}
@@ -76,7 +89,7 @@ func isNothingShown(err error) bool {
 	return is
 }
 
-// completeResult adds to the result of the log what the script has seen, and how it has ended.
+// completeResult adds to the verdict on the log what the script has seen. ending is the script's error.
 func (s *scenarioPlay) completeResult(out *Result, ending error) {
 	if gap, known := s.withoutHolder(); known {
 		withoutHolder := seconds(gap)
@@ -93,8 +106,8 @@ func (s *scenarioPlay) completeResult(out *Result, ending error) {
 	case failed >= 0:
 		out.Verdict = Nothing
 		out.Reason = out.Faults[failed].Failure()
-		out.mayRepeat = !out.Theirs
-	case s.r.locksElsewhere && out.programErr == nil: // describe has said so
+		out.mayRepeat = !out.Theirs // a failed fault is not tried again on a user's nodes
+	case s.r.locksElsewhere && out.programErr == nil: // run.describe has given that as the reason
 	case isInconclusive:
 		out.Verdict = Nothing
 		out.Reason = inconclusive.why
@@ -115,7 +128,7 @@ const raceWindow = 100 * time.Millisecond
 func (s *scenarioPlay) explain(out *Result, v *judge.Violation) {
 	out.Reason = s.note
 	out.cause = s.causeOf(v.At)
-	if v.Rule == judge.RuleNeverFree { // no lost key excuses one that stays
+	if v.Rule == judge.RuleNeverFree { // a lost key cannot explain a key that never expires
 		out.cause = Bug
 	}
 
@@ -131,7 +144,8 @@ func (s *scenarioPlay) explain(out *Result, v *judge.Violation) {
 	}
 }
 
-// causeOf tells whether the program is to blame for a violation at that time. The built-in client is no plain lock.
+// causeOf tells whether the program is to blame for a violation at that time. A lost key excuses a plain Redis lock,
+// but not the built-in client where redlock promises to survive the loss.
 func (s *scenarioPlay) causeOf(violated time.Duration) Cause {
 	c := s.r.c
 	isPlain := c.Program != nil || c.BestEffort || c.scenario.beyond

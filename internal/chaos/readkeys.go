@@ -14,7 +14,7 @@ import (
 // This file reads the clients' keys within a lease. On a busy machine each round trip is slow, so it keeps its connections,
 // and asks all members at once.
 
-// maxKeys is how many keys of a database are read. Of more, only those with the lock's name are.
+// maxKeys is how many keys of a database are read. If it has more, only those with the lock's name are read.
 const maxKeys = 200
 
 // readers are the connections to the databases of a run's masters.
@@ -35,6 +35,7 @@ type database struct {
 func (rs *readers) open(master redis.Options, db int) *redis.Client {
 	rs.mu.Lock()
 	defer rs.mu.Unlock()
+
 	at := database{master.Addr, db}
 	if rs.clients[at] == nil {
 		if rs.clients == nil {
@@ -74,9 +75,10 @@ func (r *run) readAll(read func(member int) (lockKeys, error)) lockKeys {
 	return slices.Concat(keys...)
 }
 
-// scanKeys reads the clients' keys on all members. A scan of a user's server may take longer than a lease, so there it
-// first tries the names that it knows.
+// scanKeys reads the clients' keys on all members.
 func (r *run) scanKeys(ctx context.Context, lock string) lockKeys {
+	// A scan of a user's server may take longer than a lease. So known names are tried first, and a run scans once at
+	// most.
 	if r.testbed.hasUserNodes {
 		known := r.readAll(func(member int) (lockKeys, error) { return r.readKnownKeys(ctx, member, lock) })
 		if len(known) > 0 || r.testbed.readers.hasScanned {
@@ -142,6 +144,7 @@ func (r *run) listKeys(ctx context.Context, member int, lock string) (keys lockK
 	if r.testbed.hasUserNodes {
 		pattern = "*" + r.testbed.prefix + "*"
 	}
+
 	dbs, err := r.listDatabases(ctx, member)
 	for _, db := range dbs {
 		err = errors.Join(err, r.withDatabase(ctx, member, db, func(c *redis.Client) error {
@@ -153,6 +156,7 @@ func (r *run) listKeys(ctx context.Context, member int, lock string) (keys lockK
 			if len(names) > maxKeys {
 				return errors.New("too many keys")
 			}
+
 			for _, name := range names {
 				keys = append(keys, lockKey{db: db, name: name})
 			}
@@ -171,6 +175,7 @@ func (r *run) listDatabases(ctx context.Context, member int) (dbs []int, err err
 		}
 		return []int{master.DB}, nil
 	}
+
 	err = r.withDatabase(ctx, member, 0, func(c *redis.Client) error {
 		info, err := c.InfoMap(ctx, "keyspace").Result()
 		for field := range info["Keyspace"] {
@@ -191,6 +196,7 @@ func (r *run) readKeys(ctx context.Context, member int, wanted lockKeys) (keys l
 			names[k.db] = append(names[k.db], k.name)
 		}
 	}
+
 	for db := range names {
 		found, readErr := r.readDatabase(ctx, member, db, names[db])
 		keys = append(keys, found...)
@@ -200,6 +206,7 @@ func (r *run) readKeys(ctx context.Context, member int, wanted lockKeys) (keys l
 }
 
 func (r *run) readDatabase(ctx context.Context, member, db int, names []string) (keys lockKeys, err error) {
+	// The time is taken before the request, so that a key never seems to expire later than it does.
 	asked := r.clock.now()
 	ttls := make([]*redis.DurationCmd, len(names))
 	values := make([]*redis.StringCmd, len(names))
@@ -214,6 +221,8 @@ func (r *run) readDatabase(ctx context.Context, member, db int, names []string) 
 	}); err != nil && !errors.Is(err, redis.Nil) {
 		return nil, err
 	}
+
+	// DUMP returns nil for a key that does not exist, and PTTL a negative number for one without a TTL.
 	for i, name := range names {
 		if errors.Is(values[i].Err(), redis.Nil) {
 			continue

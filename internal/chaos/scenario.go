@@ -8,6 +8,8 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
 )
 
+// This file lists the scenarios, which docs/chaos-testing.md describes. table.go plays them.
+
 // AllScenarios in [Config.Scenarios] stands for all of them. Those that cannot be played get a row that says why.
 const AllScenarios = "all"
 
@@ -26,12 +28,12 @@ type scenario struct {
 	// includes are the scenarios whose faults are contained in this one's, so that their bugs show here too.
 	includes []string
 
-	startsClients bool // the script does, and its end alone says whether the play is evidence
+	startsClients bool // the script starts the clients, and its error alone says whether the play is evidence
 	hold          int  // $CHAOS_HOLD in TTLs; 0 is usualHold
 
 	hasThird   bool    // a third client competes
-	aof        aofMode // of the plain servers
-	restarts   bool    // a server
+	aof        aofMode // the persistence of the plain servers
+	restarts   bool    // the fault restarts a server
 	setsClocks bool
 	evicts     bool // the servers have an eviction policy from the start
 	splits     bool // the waiter reaches only some servers, which a lock on one server does not use
@@ -129,12 +131,14 @@ var scenarios = []*scenario{
 	{
 		name: "minority-holder", breaks: "the holder reaches a majority", includes: upToCutOff, lacks: lacksMinority, script: (*scenarioPlay).hinderHolder,
 		faults: func(c Config) (_, _ Fault) {
+			// The holder loses half of the servers, rounded up, which leaves it one short of a quorum.
 			return Fault{}, Fault{Kind: Refuse, Nodes: c.all()[:(c.size()+1)/2], OneSide: true}
 		},
 	},
 	{
 		name: "minority-waiter", breaks: "a waiter reaches a majority", splits: true, lacks: lacksMinority, script: (*scenarioPlay).misleadWaiter,
 		faults: func(c Config) (_, _ Fault) {
+			// The waiter loses exactly the quorum that has the holder's key.
 			return c.inBareQuorum(), Fault{Kind: Refuse, Nodes: c.all()[:c.size()/2+1], OneSide: true}
 		},
 	},
@@ -146,6 +150,7 @@ var scenarios = []*scenario{
 		upToLateRelease, "cut-off", "late-reply"),
 }
 
+// unless returns need, or "" if what it names is present.
 func unless(present bool, need string) string {
 	if present {
 		return ""
@@ -208,6 +213,7 @@ func (c Config) CheckScenarios() error {
 	if c.NodeCommand != "" && c.ScenariosOnly && !restarts {
 		return errors.New("only random faults and the scenario restart, on plain servers, use --allow-node-faults; add --for 60s for random faults")
 	}
+
 	for _, name := range c.Scenarios {
 		if name == AllScenarios {
 			continue

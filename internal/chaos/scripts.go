@@ -19,11 +19,13 @@ func (s *scenarioPlay) workLong(ctx context.Context, _ Fault) error {
 	if err == nil {
 		err = s.watchHandover(ctx)
 	}
+
 	if err == nil && !isHeard {
-		s.r.clients.resume(s.holder()) // follow may have stopped its replacement
+		s.r.clients.resume(s.holder()) // watchHandover may have paused the holder's replacement
 		s.targetRival()
 		err = s.watchHandover(ctx)
 	}
+
 	if err == nil && s.longest() < s.ttl {
 		s.note = "the program ended its work within the TTL, so no renewal was tested"
 	}
@@ -38,17 +40,20 @@ func (s *scenarioPlay) hinderHolder(ctx context.Context, f Fault) error {
 	if err != nil {
 		return err
 	}
+
 	if err := s.watchHandover(ctx); err != nil {
 		return err
 	}
 	return s.checkLoss()
 }
 
-// outwaitHolder watches for one and a half TTLs. A waiter that blocks may sleep past the expiry, so it gets help then.
+// outwaitHolder watches for one and a half TTLs.
 func (s *scenarioPlay) outwaitHolder(ctx context.Context) error {
 	if err := s.watchFor(ctx, s.ttl*23/20); err != nil {
 		return err
 	}
+
+	// The holder's key has expired by now. A waiter that blocks may sleep past that, so another copy is started.
 	if !s.hasRival() {
 		if err := s.addWaiter(nil); err != nil {
 			return err
@@ -63,13 +68,16 @@ func (s *scenarioPlay) killHolder(ctx context.Context, f Fault) error {
 	return s.watchHandover(ctx)
 }
 
-// delayReplies lets the holder have its replies only when a rival has the lock. Its renewals reach the servers
-// at first. Then its requests are held back, since each grant that it never hears of would block the lock for another TTL.
+// delayReplies lets the holder have its replies only when a rival has the lock.
 func (s *scenarioPlay) delayReplies(ctx context.Context, f Fault) error {
+	// At first the holder's renewals reach the servers, so that there is a successful reply to deliver late.
 	end := s.injectAtHolder(ctx, f)
 	if err := s.await(ctx, func() bool { return s.hasRival() || s.now() > s.began+s.ttl*4/5 }); err != nil {
 		return err
 	}
+
+	// Then its requests are held back too, since each grant that it never hears of would block the lock for another
+	// TTL.
 	lifted := make(chan struct{})
 	lift := s.deferEnd(func() { close(lifted) })
 	s.addGates(s.holder(), func(int) faultproxy.Gate {
@@ -83,6 +91,7 @@ func (s *scenarioPlay) delayReplies(ctx context.Context, f Fault) error {
 	if err := s.awaitRival(ctx, func() {}); err != nil {
 		return err
 	}
+
 	end()
 	lift()
 	return s.watchHandover(ctx)
@@ -93,6 +102,7 @@ func (s *scenarioPlay) harmServers(ctx context.Context, f Fault) error {
 	if _, err := s.awaitWaiter(ctx); err != nil {
 		return err
 	}
+
 	isElsewhere := false
 	err := s.injectWithinLease(ctx, func(keys lockKeys) {
 		isElsewhere = len(keys) > 0 && !slices.ContainsFunc(keys, func(k lockKey) bool { return slices.Contains(f.Nodes, k.member) })
@@ -108,11 +118,13 @@ func (s *scenarioPlay) harmServers(ctx context.Context, f Fault) error {
 	return s.watchHandover(ctx)
 }
 
-// misleadWaiter disturbs the way from the waiter to the servers for the length of a lease.
+// misleadWaiter disturbs the waiter's connections to the servers for the length of a lease.
 func (s *scenarioPlay) misleadWaiter(ctx context.Context, f Fault) error {
 	if _, err := s.awaitWaiter(ctx); err != nil {
 		return err
 	}
+
+	// These scenarios have two clients, so the waiter is the one that does not hold the lock.
 	f.Client = 1 - s.holder()
 	var end func()
 	if err := s.injectWithinLease(ctx, func(keys lockKeys) {
@@ -124,6 +136,7 @@ func (s *scenarioPlay) misleadWaiter(ctx context.Context, f Fault) error {
 	}); err != nil {
 		return err
 	}
+
 	end()
 	return s.watchHandover(ctx)
 }
@@ -153,19 +166,22 @@ func (s *scenarioPlay) releaseLate(ctx context.Context, f Fault) error {
 	if err := s.learnKeys(ctx); err != nil {
 		return err
 	}
+
 	resume := s.injectAtHolder(ctx, f)
 	if err := s.awaitRival(ctx, func() {}); err != nil {
 		return err
 	}
+
 	s.targetRival()
 	return s.wakeWithinLease(ctx, resume)
 }
 
-// wakeWithinLease lets a copy whose lease is over go on within the lease at which the stage is aimed.
+// wakeWithinLease resumes a copy whose lease is over, within the lease of the target hold.
 func (s *scenarioPlay) wakeWithinLease(ctx context.Context, wake func()) error {
 	err := s.injectWithinLease(ctx, func(lockKeys) {
 		wake()
-		_ = sleep(ctx, s.r.c.validity()/10) // until its release is over, its requests are not those of a waiter
+		// The copy gets time to release before the listener starts, which would take that request for a waiter's.
+		_ = sleep(ctx, s.r.c.validity()/10)
 	})
 	if err != nil {
 		return err

@@ -13,17 +13,17 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
-// This file records a copy that runs alone, to find the places of the sweep.
+// This file records the requests of a copy that runs alone. sweeper.go takes the places of the sweep from them.
 
 // sweptClient is the client that runs alone at first, and that the sweep stops.
 const sweptClient = 0
 
-// soloRun is what a copy did that ran alone.
+// soloRun is what a copy did that ran alone and undisturbed.
 type soloRun struct {
 	lock    string
-	keys    lockKeys // during its hold
+	keys    lockKeys // the keys on the servers during its hold
 	plan    sweep.Plan
-	startUp time.Duration // until its hold
+	startUp time.Duration // how long it took until that hold
 }
 
 // recordSolo records an acquire, the renewals of one hold, and a release.
@@ -66,6 +66,8 @@ func (s *scenarioPlay) recordTakeover(ctx context.Context) (sweep.Plan, error) {
 	if err := s.await(ctx, func() bool { return len(recorder.Requests()) > 0 || s.hasNext() || s.now() > end }); err != nil {
 		return sweep.Plan{}, err
 	}
+
+	// The dead holder's first line tells how long a copy takes to get to its hold.
 	end = s.now() + s.target.First + s.ttl
 	if err := s.await(ctx, func() bool { return s.hasNext() || s.now() > end }); err != nil {
 		return sweep.Plan{}, err
@@ -108,7 +110,7 @@ func (s *scenarioPlay) recordSweptClient() *sweep.Recorder {
 	return recorder
 }
 
-// recordingOf returns the requests around the hold at which the stage is aimed. stored are the keys during that hold.
+// recordingOf returns the requests around the target hold. stored are the keys during that hold.
 func (s *scenarioPlay) recordingOf(ctx context.Context, recorder *sweep.Recorder, stored lockKeys) sweep.Recording {
 	finder := keyFinder{r: s.r, hold: s.target, stored: stored, positions: make(map[commandShape]int)}
 
@@ -128,7 +130,7 @@ type keyFinder struct {
 	r         *run
 	hold      worklog.Hold
 	stored    lockKeys
-	positions map[commandShape]int // what the server has said
+	positions map[commandShape]int // the server's answers to COMMAND GETKEYS
 }
 
 type commandShape struct {

@@ -28,14 +28,14 @@ type scenarioPlay struct {
 	r *run
 
 	endSetupFault func()     // ends the fault under which the lock is acquired
-	ends          []func()   // of all that was begun; each may be called again
-	mayExit       []*process // the copies that a fault has hit
+	ends          []func()   // undo all that was begun; each may be called again
+	mayExit       []*process // the copies that a fault has affected, and that may give up
 
-	firstFaultAt time.Duration // of the scenario's own faults; 0 before it
+	firstFaultAt time.Duration // when the first of the scenario's own faults began; 0 before that
 	soloKeys     lockKeys      // the keys of an undisturbed hold, which only the sweep knows
 
-	isOnMinority   bool // the sweep has stopped its victim on fewer servers than a majority
-	isBlocked      bool // the victim has left a key without the TTL that it normally has
+	isOnMinority   bool // the swept client was stopped on fewer servers than a majority
+	isBlocked      bool // the swept client has left a key without the TTL that it normally has
 	hasAddedWaiter bool
 
 	violations []judge.Violation // the violations that the order of the lines does not show
@@ -58,7 +58,7 @@ func (s *scenarioPlay) holder() int {
 	return 0 // the work log accepts no other names
 }
 
-// setTarget makes another hold the one that the next fault meets.
+// setTarget makes h the hold that the next fault meets, and forgets the times of the last fault.
 func (s *scenarioPlay) setTarget(h worklog.Hold) {
 	s.attempt = attempt{ttl: s.ttl, target: h, holds: s.holds}
 }
@@ -81,6 +81,7 @@ func (s *scenarioPlay) await(ctx context.Context, isDone func() bool) error {
 		case isDone():
 			return nil
 		}
+
 		if err := sleep(ctx, 3*pollInterval); err != nil {
 			return err
 		}
@@ -93,7 +94,7 @@ func (s *scenarioPlay) watchFor(ctx context.Context, length time.Duration) error
 	return s.await(ctx, func() bool { return s.now() >= end })
 }
 
-// deferEnd remembers what ends something that was begun, and returns it.
+// deferEnd has end called when the play ends, unless the script calls the returned function before.
 func (s *scenarioPlay) deferEnd(end func()) func() {
 	end = sync.OnceFunc(end)
 	s.ends = append(s.ends, end)
@@ -107,7 +108,7 @@ func (s *scenarioPlay) endAll() {
 	}
 }
 
-// inject makes a fault. A copy that it hits may give up.
+// inject begins a fault. A copy that the fault is aimed at may exit from then on.
 func (s *scenarioPlay) inject(ctx context.Context, f Fault) (end func()) {
 	if len(f.Nodes) == 0 || f.OneSide {
 		s.allowExit(f.Client)
@@ -133,6 +134,7 @@ func (s *scenarioPlay) injectAtHolder(ctx context.Context, f Fault) (end func())
 	f.Client = s.holder()
 	s.fault = f.Kind
 	s.began = s.now()
+
 	undo := s.inject(ctx, f)
 	return func() {
 		undo()
@@ -152,7 +154,7 @@ func (s *scenarioPlay) rivals() (clients []int) {
 	return clients
 }
 
-// pauseUnrecorded pauses copies to put events into order. No story tells of that, so it must not cost a lease.
+// pauseUnrecorded pauses copies to put events into order. No story tells of that pause, so it must not cost a lease.
 func (s *scenarioPlay) pauseUnrecorded(clients ...int) (resume func()) {
 	for _, i := range clients {
 		_ = s.r.clients.pause(i)
@@ -172,6 +174,8 @@ func (s *scenarioPlay) awaitHolder(ctx context.Context) error {
 	}
 	s.setTarget(first)
 	s.r.c.onStarted()
+
+	// Only a hold of three lines or more can show an overlap.
 	spans := func() bool { return slices.ContainsFunc(s.holds, worklog.Hold.Spans) }
 	end := s.now() + s.ttl
 	if err := s.await(ctx, func() bool { return spans() || s.now() > end }); err != nil || spans() {
@@ -186,6 +190,7 @@ func (s *scenarioPlay) awaitRival(ctx context.Context, unblock func()) error {
 	isUnblocked := false
 	err := s.await(ctx, func() bool {
 		if !isUnblocked {
+			// The patience counts from the holder's last line, since no rival can acquire the lock before.
 			since = max(since, s.target.Last)
 			if s.keepsTheLock() {
 				unblock()
@@ -198,6 +203,7 @@ func (s *scenarioPlay) awaitRival(ctx context.Context, unblock func()) error {
 	if err != nil || s.hasRival() {
 		return err
 	}
+
 	inconclusive := nothingShown("no other client acquired the lock within %.0f s; its lease may be longer than $CHAOS_TTL, "+
 		"or the program may not reconnect%s", s.patience().Seconds(), s.r.clients.unattributedError("").lastLine())
 	return s.proveNeverFree(ctx, inconclusive)
@@ -214,11 +220,13 @@ func (s *scenarioPlay) targetRival() {
 // The third hold is taken in any case, since a waiter may block without asking until the fault wakes it.
 func (s *scenarioPlay) awaitWaiter(ctx context.Context) (isHeard bool, err error) {
 	if !s.r.c.isSelfHosted() && s.r.c.bypassesProxies() {
+		// Requests cannot be heard here: a user's nodes are watched only at the proxies.
 		return false, nil
 	}
 	if err := s.learnKeys(ctx); err != nil {
 		return false, err
 	}
+
 	for _, moveOn := range []func(context.Context) error{s.awaitNextHold, s.replaceHolder} {
 		isHeard, err = s.hearWaiter(ctx)
 		if isHeard || err != nil || s.r.locksElsewhere {
@@ -243,6 +251,7 @@ func (s *scenarioPlay) learnKeys(ctx context.Context) error {
 		return nil
 	}
 
+	// Too much of this lease is over for a fault within it.
 	s.readLog()
 	s.setTarget(s.holds[len(s.holds)-1])
 	return s.awaitNextHold(ctx)
@@ -253,6 +262,7 @@ func (s *scenarioPlay) awaitNextHold(ctx context.Context) error {
 	if err := s.await(ctx, func() bool { return s.hasNext() || s.isEndless() || s.now() > s.target.Last+s.patience() }); err != nil {
 		return err
 	}
+
 	next, came := s.next()
 	if !came {
 		return s.replaceHolder(ctx)
@@ -274,14 +284,18 @@ func (s *scenarioPlay) replaceHolder(ctx context.Context) error {
 // hearWaiter pauses the holder until the servers have had a request for its keys, for at most a quarter of its lease.
 func (s *scenarioPlay) hearWaiter(ctx context.Context) (bool, error) {
 	keys := s.r.scanKeys(ctx, s.target.Lock).ofLock(s.target.Lock, s.latestExpiry())
+
+	// With the holder paused and its last requests delivered, any request for the keys is a rival's.
 	s.allowExit(s.holder())
 	defer s.pauseUnrecorded(s.holder())()
-	_ = sleep(ctx, 2*pollInterval) // its own requests arrive
+	_ = sleep(ctx, 2*pollInterval)
 	waiters := s.r.listen(ctx, keys, false)
 	defer waiters.close()
+
 	end := s.now() + s.r.c.validity()/4
 	isHeard := func() bool {
-		// A waiter that blocks has asked before. So has a rival that rests after a hold of its own.
+		// A waiter that blocks has asked before, and is silent now. So is a rival that rests after a hold of its own,
+		// which is why earlier requests count only until the lock has changed hands.
 		isBlocking := s.hasWaiter(keys) && !s.hasPassed()
 		return waiters.heardAt() != 0 || isBlocking
 	}
@@ -292,11 +306,12 @@ func (s *scenarioPlay) hearWaiter(ctx context.Context) (bool, error) {
 // latestExpiry is when a key that has the TTL of $CHAOS_TTL now expires, with room for rounding.
 func (s *scenarioPlay) latestExpiry() time.Duration { return s.now() + s.ttl*21/20 }
 
-// findKeys returns all keys of the clients, and those of the hold at which the fault is aimed. The rivals must stand still.
-// Two more lines prove that the hold was still on when the keys were read.
+// findKeys returns all keys of the clients, and those of the target hold. The rivals must stand still.
 func (s *scenarioPlay) findKeys(ctx context.Context) (all, ofHold lockKeys, err error) {
 	all = s.r.scanKeys(ctx, s.target.Lock)
 	ofHold = all.ofLock(s.target.Lock, s.latestExpiry())
+
+	// Two more lines prove that the hold was still on when the keys were read. One might have been under way.
 	s.readLog()
 	lines := s.target.Lines
 	end := s.now() + s.ttl/3
@@ -307,11 +322,12 @@ func (s *scenarioPlay) findKeys(ctx context.Context) (all, ofHold lockKeys, err 
 	return nil, nil, missedByChance("the fault missed the hold, which logged no more steps; hold the lock for $CHAOS_HOLD seconds, and write a line about every 20 ms")
 }
 
-// watchHandover watches from the end of the fault until a rival has held the lock for a while. A holder that keeps the lock is
-// killed. Its replacement stands still, since it would not show that the rival competes.
+// watchHandover watches from the end of the fault until a rival has held the lock for a while.
 func (s *scenarioPlay) watchHandover(ctx context.Context) error {
 	s.ended = max(s.ended, s.now())
 	if err := s.awaitRival(ctx, func() {
+		// A holder that keeps the lock is killed. Its replacement stands still, since a hold of that copy would not
+		// show that the rival competes.
 		s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})()
 		if len(s.rivals()) > 0 {
 			s.pauseUnrecorded(s.holder())
@@ -319,6 +335,7 @@ func (s *scenarioPlay) watchHandover(ctx context.Context) error {
 	}); err != nil {
 		return err
 	}
+
 	if err := s.await(ctx, func() bool { return s.isComplete(s.now()) }); err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ const (
 	placeAttempts = 2
 )
 
-// part is the share of the sweep that has a scenario's name.
+// part is the share of the sweep that one scenario plays: at which moments of which operation a copy is stopped.
 type part struct {
 	operation sweep.Operation
 	moments   []sweep.Moment
@@ -53,9 +53,9 @@ func (p *part) fatesAt(place sweep.Place) []fate {
 	case p.kills:
 		return []fate{dies}
 	case place.Moment == sweep.InWork:
-		return []fate{wakesAfter} // late-release is the other
+		return []fate{wakesAfter} // the scenario late-release plays wakesWithin
 	case place.Moment == sweep.AtReply:
-		return []fate{wakesWithin} // a reply is no less stale then
+		return []fate{wakesWithin} // the reply is stale by then, so a longer pause would add nothing
 	}
 	return []fate{wakesWithin, wakesAfter}
 }
@@ -64,9 +64,9 @@ func (p *part) fatesAt(place sweep.Place) []fate {
 func holdIn(operation sweep.Operation) int {
 	switch operation {
 	case sweep.Renewal:
-		return 6 // the victim has work left when it wakes
+		return 6 // so that the swept client has work left when it wakes
 	case sweep.Release:
-		return 1 // as in the rehearsal, so that the same requests lead to the release
+		return 1 // as in the solo run, so that the same requests lead to the release
 	default:
 		return usualHold
 	}
@@ -79,16 +79,17 @@ type sweeper struct {
 
 	recordOnce sync.Once
 	solo       soloRun
-	alone      outcome // of the rehearsal
-	afterCrash outcome // of that of a takeover
+	alone      outcome // the play that recorded the solo run
+	afterCrash outcome // the play that recorded an acquire after a holder's crash
 
 	controlOnce sync.Once
-	control     outcome // of two copies without a fault
+	control     outcome // a play of two copies without a fault
 }
 
 // play fills in a row. An error ends the test.
 func (w *sweeper) play(ctx context.Context, row *Row) error {
-	// A copy that runs alone cannot overlap with another before the fault. A default run has long-work to show that.
+	// A lock that fails without any fault would go unnoticed while a copy runs alone. A default run has long-work to
+	// show that, and a scenario that was asked for by name gets a control play.
 	isNamed := w.c.isNamed(row.Name)
 	var controlling sync.WaitGroup
 	if isNamed {
@@ -110,7 +111,7 @@ func (w *sweeper) play(ctx context.Context, row *Row) error {
 	}
 
 	row.take(result)
-	row.run.Scenario = row.Name // the rehearsal and the control serve all rows
+	row.run.Scenario = row.Name // the solo run and the control serve all rows
 
 	// A sweep without a result does not fit the program. One that could not begin counts, as in any other scenario.
 	hasBegun := w.alone.err == nil && w.alone.run.programErr == nil
@@ -137,7 +138,7 @@ func (w *sweeper) playControl(ctx context.Context, sc *scenario) {
 	w.control = w.playVariant(ctx, control)
 }
 
-// findPlaces finds the places.
+// findPlaces records a copy that runs alone, and one that follows a dead holder.
 func (w *sweeper) findPlaces(ctx context.Context, sc *scenario) {
 	solo := *sc
 	solo.startsClients = true
@@ -189,7 +190,7 @@ func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
 			sc := *row.scenario
 			sc.startsClients = true
 			sc.hold = holdIn(part.operation)
-			sc.hasThird = fate == wakesWithin // it finds out whether the victim has freed the rival's lock
+			sc.hasThird = fate == wakesWithin // the third finds out whether the swept client has freed the rival's lock
 			sc.faults = only(part.faultAt(place.Moment))
 			sc.script = interruption{&w.solo, place, fate}.script()
 			playing.Go(func() { plays[i][j] = w.playVariant(ctx, sc) })
@@ -207,7 +208,7 @@ func (row *Row) sumUp(places []sweep.Place, plays [][]outcome) outcome {
 	for i, place := range places {
 		result := worstOf(plays[i])
 		switch {
-		case result.run.isRace: // of the rivals, which says nothing about the place
+		case result.run.isRace: // a race between the rivals says nothing about the place
 			raced = append(raced, result)
 		case result.run.Verdict == Violated:
 			if len(violated) == 0 {
@@ -232,7 +233,8 @@ func (row *Row) sumUp(places []sweep.Place, plays [][]outcome) outcome {
 		}
 	}
 
-	// A place at which the key lacks its TTL is the one that matters, so the others make no pass of the row.
+	// The order is that of importance. A place that left a key without its TTL comes before those that passed, so that
+	// they do not make the row pass.
 	result := slices.Concat(violated, raced, blocked, passed, inconclusive)[0]
 	if result.run.Verdict == Violated {
 		result.run.Reason += "; " + row.Places.String()

@@ -14,6 +14,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
+// This file plays all scenarios of a test side by side, repeats those that missed by chance, and gives each a row in
+// the table of results.
+
 // Row is the result of one scenario.
 type Row struct {
 	Name    string  `json:"name"`
@@ -36,7 +39,7 @@ type Row struct {
 	scenario             *scenario
 	passedEarlierRequest bool   // the sweep's fault did no harm at an earlier request
 	run                  Result // of the last attempt
-	err                  error  // that kept the scenario from being played, or nil
+	err                  error  // why the scenario could not be played, or nil
 }
 
 // table is the rows of a test.
@@ -71,12 +74,13 @@ const (
 	startingFor = 3 * time.Second
 )
 
-// playScenarios plays the scenarios of c, several at a time. One scenario's trouble is its row. There is an error only if
-// the test was interrupted, a user's server may be down, or no scenario got as far as a hold.
+// playScenarios plays the scenarios of c, several at a time. The failure of one scenario goes into its row. There is an
+// error only if the test was interrupted, a user's server may be down, or no scenario got as far as a hold.
 func playScenarios(ctx context.Context, c Config) (table, error) {
 	if len(c.Scenarios) == 0 {
 		return nil, nil
 	}
+
 	rows, due := c.planTable()
 	progress := &scenarioProgress{total: len(due)}
 	defer reportProgress(c.Progress, progress.snapshot)()
@@ -95,7 +99,7 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 		progress.end(*due[i])
 	}
 
-	// The sweep comes first, since it takes longest. Each of its plays takes a seat.
+	// The sweep comes first, since it takes longest. Each of its plays waits at the limiter by itself.
 	limiter := newPlayLimiter(c.scenariosAtOnce())
 	sweeper := &sweeper{c: c, limiter: limiter}
 	for i, row := range due {
@@ -108,13 +112,16 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 		if row.scenario.part != nil {
 			continue
 		}
+
 		leave := limiter.awaitRoom()
 		if progress.hasNeverLocked(c.scenariosAtOnce()) {
+			// Each further scenario would only wait for a first hold until its time is up.
 			leave()
 			row.Counts = false
 			row.Note = "the program held no lock in the first scenarios"
 			continue
 		}
+
 		c := c
 		c.onStarted = limiter.awaitStart()
 		playing.Go(func() {
@@ -137,12 +144,13 @@ func (c Config) isNamed(scenario string) bool { return slices.Contains(c.Scenari
 
 // planTable returns a row for each scenario that was asked for, and those of them that can be played.
 func (c Config) planTable() (rows table, due []*Row) {
-	rows = make(table, 0, len(scenarios)) // so that due stays valid
+	rows = make(table, 0, len(scenarios)) // due points into rows, so append must not move them
 	for _, s := range scenarios {
 		named := c.isNamed(s.name)
 		if !named && !slices.Contains(c.Scenarios, AllScenarios) {
 			continue
 		}
+
 		rows = append(rows, Row{Name: s.name, Breaks: s.breaks, Verdict: NotRun, scenario: s})
 		row := &rows[len(rows)-1]
 		if need := s.lacking(c); need != "" {
@@ -155,11 +163,12 @@ func (c Config) planTable() (rows table, due []*Row) {
 	return rows, due
 }
 
-// checkLocked returns the first scenario's trouble if the clients have held a lock in none.
+// checkLocked returns the first scenario's error if the clients have held a lock in none.
 func (c Config) checkLocked(played []*Row) error {
 	if slices.ContainsFunc(played, (*Row).hasLocked) {
 		return nil
 	}
+
 	for _, row := range played {
 		if row.run.programErr != nil {
 			return c.giveUp(row.run.programErr, false, row.run.files)
@@ -198,7 +207,7 @@ func (row *Row) play(ctx context.Context, c Config) error {
 type outcome struct {
 	run      Result // of the last attempt
 	attempts int
-	err      error // that kept it from being played, or nil
+	err      error // why the scenario could not be played, or nil
 }
 
 func (row *Row) take(result outcome) {
@@ -220,6 +229,7 @@ func (c Config) playScenario(ctx context.Context, sc *scenario, attempts int) (r
 		if ctx.Err() != nil {
 			return outcome{}, context.Cause(ctx)
 		}
+
 		out, err := withRun(ctx, c, func(ctx context.Context, r *run) (Result, error) { return r.playOnce(ctx) })
 		_, isHarmed := errtype.As[*UndoError](err)
 		switch {
@@ -227,6 +237,7 @@ func (c Config) playScenario(ctx context.Context, sc *scenario, attempts int) (r
 			result.run = out
 			again = out.mayRepeat
 		case ctx.Err() != nil, isHarmed && !c.isSelfHosted():
+			// A user's server that may be down ends the test. Self-hosted servers are new in each play.
 			return outcome{}, err
 		default:
 			result.err = err

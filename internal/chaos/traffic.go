@@ -5,17 +5,21 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/wire"
 )
 
-// recordTraffic taps the proxies of a scenario. Under random faults clients share proxies, so a request has no known sender.
+// recordTraffic records the requests and replies at the proxies of a scenario, for the story of a violation and to
+// learn which keys the clients ask for. Under random faults clients share proxies, so a request has no known sender.
 func (r *run) recordTraffic() {
 	if r.c.scenario == nil {
 		return
 	}
+
+	// The recorder uses Go's clock, so it needs the moment at which the run's clock was zero.
 	origin := r.clock.at.Add(-r.clock.of(r.clock.at))
 	r.traffic = wire.NewRecorder(wire.Options{Origin: origin, Secrets: r.testbed.secrets, KeysOnly: r.testbed.hasUserNodes})
 
 	for client := range r.c.Clients {
 		for server, m := range r.testbed.members {
 			open := func() faultproxy.Tap {
+				// The name is looked up for each connection, since a client's process may have been replaced.
 				if p := r.clients.current(client); p != nil {
 					return r.traffic.Open(p.name, server)
 				}

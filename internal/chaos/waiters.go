@@ -23,15 +23,17 @@ func (s *scenarioPlay) awaitAsking(ctx context.Context, waiters *listener, keys 
 	return s.await(ctx, isDone)
 }
 
-// addWaiter starts a copy beside a rival that has fallen silent, with the same way to the servers and so the same faults.
-// That rival lives on, since its place in a queue would outlast it. One that has never asked for the lock is no waiter.
-// Without keys, or if the requests cannot be read, any rival counts as one.
+// addWaiter starts a copy beside a rival that has fallen silent. The copy uses that rival's proxies, and so has the
+// same faults. The rival is not killed, since its place in a queue would outlast it.
 func (s *scenarioPlay) addWaiter(keys lockKeys) error {
+	// A rival that has never asked for the lock is no waiter. But the holder has certainly asked: if even that was not
+	// seen, the keys are unknown or the requests unreadable, and any rival counts.
 	isTrafficHidden := !s.hasAsked(s.target.Client, keys)
 	for _, rival := range slices.Backward(s.rivals()) {
 		if !isTrafficHidden && !s.hasAsked(s.r.clients.current(rival).name, keys) {
 			continue
 		}
+
 		if _, err := s.r.clients.start(rival); err != nil {
 			return err
 		}
