@@ -13,7 +13,9 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 )
 
-// apply makes a fault at one node, or client.
+// This file says what each kind of fault does to one node or client, and how that is undone. inject.go decides when.
+
+// apply begins a fault at node i, or at client i if the fault has no nodes.
 func (r *run) apply(ctx context.Context, f *Fault, i int) error {
 	switch f.Kind {
 	case PauseClient:
@@ -24,12 +26,15 @@ func (r *run) apply(ctx context.Context, f *Fault, i int) error {
 		r.testbed.cutSide(r.c.sideOf(i), blackhole)
 		return nil
 	case HoldRequest, HoldReply, LoseReply:
+		// The script makes these faults itself, with a gate in the proxies.
 		return nil
 	}
+
 	m := r.testbed.members[i]
 	if f.Kind.isMaintenance() {
 		return r.maintain(ctx, f.Kind, m)
 	}
+
 	ask := func(args ...any) error {
 		return withClient(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
 	}
@@ -50,8 +55,8 @@ func (r *run) apply(ctx context.Context, f *Fault, i int) error {
 	case MaxMemory:
 		return ask("CONFIG", "SET", "maxmemory", "1")
 	case Eviction:
-		// Nothing has to go with so much room, but clients are to refuse the server
-		// all the same, which they do where they connect.
+		// With so much room nothing is evicted, but clients must notice the policy all the same. They read it when they
+		// connect, so their connections are reset.
 		err := errors.Join(ask("CONFIG", "SET", "maxmemory", "1gb"), ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"))
 		m.proxies.each((*faultproxy.Proxy).Reset)
 		return err
@@ -60,7 +65,7 @@ func (r *run) apply(ctx context.Context, f *Fault, i int) error {
 	case ClockRate:
 		return m.clock.Set(0, f.Rate)
 	case ClockForward:
-		m.ahead += f.Offset // and there it stays
+		m.ahead += f.Offset // the jump is never undone, so jumps add up
 		return m.clock.Set(m.ahead, 1)
 	case CommandKill:
 		return r.harm(ctx, i, "kill")
@@ -92,7 +97,7 @@ func (r *run) deleteKeys(ctx context.Context, member int) error {
 	return err
 }
 
-// applyNetworkFault makes a fault on the way to a node. side is that of the fault's client.
+// applyNetworkFault sets a fault in the member's proxies. side is that of the fault's client.
 func (m *member) applyNetworkFault(f *Fault, side int) {
 	var p faultproxy.Fault
 	switch f.Kind {
@@ -115,6 +120,7 @@ func (m *member) applyNetworkFault(f *Fault, side int) {
 	case Refuse:
 		p.RefuseNew = true
 	}
+
 	set := func(proxy *faultproxy.Proxy) {
 		proxy.Set(p)
 		if f.Kind == Refuse || f.Kind == Reset {
@@ -147,6 +153,7 @@ func (r *run) undo(ctx context.Context, f *Fault, i int) error {
 	case f.Kind == KillClient, f.Kind.isByGate(), f.Kind.isMaintenance():
 		return nil
 	}
+
 	m := r.testbed.members[i]
 	ask := func(args ...any) error {
 		return withClient(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
@@ -172,15 +179,15 @@ func (r *run) undo(ctx context.Context, f *Fault, i int) error {
 		return r.restore(ctx, i, "start")
 	case CommandStop:
 		return r.restore(ctx, i, "cont")
-	case FlushAll, ScriptFlush, DeleteKeys, ClockForward, StallReplicas, EvictVolatile, EvictAllKeys:
+	case FlushAll, ScriptFlush, DeleteKeys, ClockForward, StallReplicas, EvictVolatile, EvictAllKeys: // these are not undone
 	default:
 		m.proxies.each((*faultproxy.Proxy).Heal)
 	}
 	return nil
 }
 
-// retry tries until it works: a server under load may be late, and a fault
-// that stays would make the rest of the run worthless.
+// retry calls do until it succeeds or ctx ends. A server under load may be late, and a fault that stays would make the
+// rest of the run worthless.
 func retry(ctx context.Context, do func() error) error {
 	for {
 		err := do()

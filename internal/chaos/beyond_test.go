@@ -18,9 +18,9 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// TestBeyondProfilesShowTwoHolders breaks one assumption of the promise at a time, on majorities: a judge that acquits that would acquit
-// anything. A random run shows two holders only by luck. So the profile's first fault strikes a lease that outlasts the
-// test, and the rival starts after the fault.
+// TestBeyondProfilesShowTwoHolders breaks one assumption of the lock at a time, on a majority: a judge that passes that
+// would pass anything. A random run shows two holders only by luck. So the profile's first fault meets a lease that
+// outlasts the test, and the rival starts after the fault.
 //
 //gotest:campaign
 func TestBeyondProfilesShowTwoHolders(t *testing.T) {
@@ -42,6 +42,7 @@ func TestBeyondProfilesShowTwoHolders(t *testing.T) {
 			c.TTL = 5 * time.Minute
 			c.For = time.Hour
 			c.NodeTimeout = 2 * time.Second
+
 			out, err := withRun(t.Context(), c.withDefaults(), func(ctx context.Context, r *run) (Result, error) {
 				return injectWhileHeld(ctx, t, r)
 			})
@@ -59,6 +60,7 @@ func injectWhileHeld(ctx context.Context, t *testing.T, r *run) (Result, error) 
 	if r.c.Profile == BeyondClock {
 		require.NoError(t, r.testbed.noClocks)
 	}
+
 	r.schedule = Schedule(r.c.Seed, r.c)[:1]
 	fault := &r.schedule[0]
 	var release func() judge.History
@@ -90,17 +92,20 @@ func holdOnAllNodes(ctx context.Context, t *testing.T, r *run) (release func() j
 	l, err := o.locker(redlock.WithoutRenewal())
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
+
 	file, err := os.Create(filepath.Join(t.TempDir(), "holder.jsonl"))
 	require.NoError(t, err)
 	w := &worker{name: "holder", client: &client{
 		o: &o, clock: r.clock, rec: &recorder{file: file}, open: make(map[string]*holding), last: make(map[string]grant),
 	}}
+
 	l.Check(ctx) // connects, since an acquire that a majority has decided skips a node that is still connecting
 	op := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(0), Start: r.clock.now()}
 	lease, err := l.Acquire(ctx, op.Name, redlock.WithWait(redisproc.Patience))
 	require.NoError(t, err)
 	op.End = r.clock.now()
 	held := w.recordGrant(&op, lease)
+
 	lacksKey := func(m *member) bool {
 		var keys []string
 		_ = m.withMaster(ctx, func(c *redis.Client) (err error) {
@@ -110,6 +115,7 @@ func holdOnAllNodes(ctx context.Context, t *testing.T, r *run) (release func() j
 		return len(keys) == 0
 	}
 	require.Eventually(t, func() bool { return !slices.ContainsFunc(r.testbed.members, lacksKey) }, redisproc.Patience, 10*time.Millisecond)
+
 	return func() judge.History {
 		w.release(held)
 		require.NoError(t, w.rec.close())
@@ -146,7 +152,7 @@ func promoteInGroups(ctx context.Context, t *testing.T, r *run, f *Fault) {
 	}
 }
 
-// requireTwoHolders requires that two holders broke the rules that they break, and that what is needed to see it was kept.
+// requireTwoHolders requires that the judge has found two holders, and that the evidence was saved.
 func requireTwoHolders(t *testing.T, out Result) {
 	t.Helper()
 	rules := make(map[string]int)
@@ -156,6 +162,7 @@ func requireTwoHolders(t *testing.T, out Result) {
 	require.Contains(t, rules, "overlap")
 	require.Contains(t, rules, "porcupine")
 	require.NotContains(t, rules, "malformed", "the recorder is at fault")
+
 	for _, name := range []string{"history.jsonl", "result.json"} {
 		info, err := os.Stat(filepath.Join(out.Kept, name))
 		require.NoError(t, err)

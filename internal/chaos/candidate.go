@@ -12,11 +12,13 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
-// errLeft is a candidate that left although nobody wanted it to.
+// This file is the built-in client with [Config.Elections]. Each term of a leader is recorded as a hold, so that the
+// judge finds two leaders as it finds two holders.
+
+// errLeft is the error of a candidate whose election ended although it neither resigned nor was stopped.
 var errLeft = errors.New("a candidate has left its election")
 
-// campaign is a candidature, until it resigns by itself. An error is one that no fault
-// explains.
+// campaign takes part in one election until the worker resigns. It returns only errors that no fault explains.
 func (w *worker) campaign(ctx context.Context) error {
 	o := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(rand.IntN(w.o.Names))}
 	beginAcquire := func() {
@@ -27,7 +29,8 @@ func (w *worker) campaign(ctx context.Context) error {
 		o.Start = w.clock.now()
 		w.rec.begin(o)
 	}
-	var unexplained error // a term that ended without saying why
+
+	var unexplained error // the error of a term that ended without a known cause
 	resigned := false
 	e := election.New(w.locker, o.Name)
 	beginAcquire()
@@ -36,10 +39,13 @@ func (w *worker) campaign(ctx context.Context) error {
 		o.End = w.clock.now()
 		h := w.recordGrant(&o, lease)
 		w.lead(ctx, h)
-		end := w.beginRelease(h) // Run releases it
+
+		// Run releases the lease after this function has returned, so the outcome of the release is not seen here.
+		end := w.beginRelease(h)
 		end.Outcome = judge.Unknown
 		end.End = end.Start
 		w.rec.done(end)
+
 		if ctx.Err() == nil {
 			resigned = true
 			return election.ErrDone
@@ -47,9 +53,13 @@ func (w *worker) campaign(ctx context.Context) error {
 		if cause := context.Cause(ctx); !errors.Is(cause, redlock.ErrLost) && !errors.Is(cause, context.Canceled) {
 			unexplained = fmt.Errorf("%w: a term ended with %w", errLeft, cause)
 		}
+
+		// Run campaigns again after a lost term.
 		beginAcquire()
 		return context.Cause(ctx)
 	})
+
+	// Without a resignation, the last acquire is still open in the history.
 	if !resigned {
 		o.End = w.clock.now()
 		o.Outcome = judge.Failed
@@ -61,7 +71,7 @@ func (w *worker) campaign(ctx context.Context) error {
 	return unexplained
 }
 
-// lead holds for a term: mostly a few TTLs, so that it is faults which end terms.
+// lead holds the lease for a term. That mostly lasts a few TTLs, so that faults have the time to end it.
 func (w *worker) lead(ctx context.Context, h *holding) {
 	ctx, cancel := context.WithTimeout(ctx, w.o.validity()/4+time.Duration(rand.Int64N(int64(4*w.o.validity()))))
 	defer cancel()

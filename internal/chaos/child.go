@@ -17,11 +17,14 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
-// childEnv makes this process a client of an attack. What it is to do comes on
-// its standard input, since addresses may bear passwords.
+// This file is the built-in client, which runs in a child process. Under random faults its workers acquire, hold and
+// release locks, and record each operation in a history for the judge.
+
+// childEnv makes this process a built-in client. Its clientSpec comes on standard input, since addresses may contain
+// passwords.
 const childEnv = "REDLOCK_ATTACK_CHILD"
 
-// clientSpec is what a client process is told.
+// clientSpec tells a client process what to do.
 type clientSpec struct {
 	Client    string        `json:"client"`
 	File      string        `json:"file"` // where the history or the work log goes
@@ -51,17 +54,16 @@ func (o *clientSpec) locker(more ...redlock.Option) (*redlock.Locker, error) {
 	return redlock.New(all, append(o.Settings.options(), more...)...)
 }
 
-// lockName is the i-th lock of an attack.
+// lockName returns the name of the i-th lock under random faults.
 func lockName(i int) string { return fmt.Sprintf("chaos-%d", i) }
 
-// fenced are the locks that every client asks a number for: each second one. A
-// plain lease has none, so a name is one or the other.
+// fenced reports whether the i-th lock is acquired with a fencing token. Every second lock is, by all clients alike, so
+// that a run tests both kinds of lease.
 func fenced(i int) bool { return i%2 == 1 }
 
-// ChildMain is the main of a client process, which is this binary, started
-// again. It reports whether the process was one; then its work is done, and the
-// caller ends. A failure ends the process with status 1. Call it first thing in
-// main, and in TestMain of tests that attack.
+// ChildMain is the main of a client process, which is this binary, started again. It reports whether the process was
+// one; then its work is done, and the caller ends. A failure ends the process with exit code 1. Call it first thing in
+// main, and in TestMain of tests that call [Run].
 func ChildMain() bool {
 	if os.Getenv(childEnv) == "" {
 		return false
@@ -73,22 +75,25 @@ func ChildMain() bool {
 	return true
 }
 
-// childMain locks and releases until its input ends, which it also does when
-// the parent dies. On out it says how many grants there were, from time to time.
+// childMain acquires and releases locks until its input ends, as it also does when the parent dies. From time to time
+// it prints the number of grants to out.
 func childMain(in io.Reader, out io.Writer) error {
 	var o clientSpec
 	if err := json.NewDecoder(in).Decode(&o); err != nil {
 		return err
 	}
+
 	ctx, cancel := context.WithCancelCause(context.Background())
 	defer cancel(nil)
 	go func() {
 		_, _ = io.Copy(io.Discard, in)
 		cancel(nil)
 	}()
+
 	if o.Hold > 0 {
 		return holdAndLog(ctx, &o)
 	}
+
 	now, err := newClock(o.Origin)
 	if err != nil {
 		return err
@@ -129,6 +134,7 @@ func (c *client) run(ctx context.Context, cancel context.CancelCauseFunc, out io
 	if err != nil {
 		return err
 	}
+
 	var working, reporting sync.WaitGroup
 	for i := range c.o.Workers {
 		w := &worker{client: c, name: fmt.Sprintf("%s/w%d", c.o.Client, i+1)}
@@ -144,6 +150,8 @@ func (c *client) run(ctx context.Context, cancel context.CancelCauseFunc, out io
 			}
 		})
 	}
+
+	// The first count tells the parent that this client has started.
 	quit := make(chan struct{})
 	reporting.Go(func() {
 		tick := time.NewTicker(200 * time.Millisecond)
@@ -158,32 +166,34 @@ func (c *client) run(ctx context.Context, cancel context.CancelCauseFunc, out io
 			}
 		}
 	})
+
 	working.Wait()
 	close(quit)
 	reporting.Wait()
+
 	if err := context.Cause(ctx); !errors.Is(err, context.Canceled) {
 		return errors.Join(err, c.locker.Close())
 	}
 	return c.locker.Close()
 }
 
-// holding is a lease and which of its validities are written down.
+// holding is a held lease, with those of its expiries that are recorded already.
 type holding struct {
 	lease    *redlock.Lease
-	op       judge.Op // of the client, name and token
-	acquired time.Duration
+	op       judge.Op      // the template for its operations: client, name and token
+	acquired time.Duration // the expiry that the acquire returned
 	mu       sync.Mutex
 	noted    map[time.Duration]bool
 	released bool
 }
 
-// renewed writes down a renewal. The event does not say whose it is, only the
-// name; it counts for the newest lease of that name if that is valid as long, and
-// then it is true of it, whoever renewed.
+// renewed records a renewal. The event names the lock, but not the lease. It counts for the newest lease of that lock
+// if that lease is valid at least as long, since the record is then true whichever lease was renewed.
 func (c *client) renewed(e redlock.RenewEvent) {
 	if e.Err != nil {
 		return
 	}
+
 	for _, name := range e.Names {
 		c.mu.Lock()
 		h := c.open[name]
@@ -194,14 +204,13 @@ func (c *client) renewed(e redlock.RenewEvent) {
 	}
 }
 
-// recordExtend writes down a validity, once. It was confirmed by a round that began
-// a TTL less the drift before it, however late this is: that is exact, where
-// what the event says of its time depends on when it is called.
+// recordExtend records a later expiry of a lease, once.
 func (c *client) recordExtend(h *holding, until time.Time) {
 	o := h.op
 	o.Kind = judge.Extend
 	o.Outcome = judge.OK
 	o.Until = c.clock.of(until)
+
 	h.mu.Lock()
 	needless := h.released || h.noted[o.Until] || o.Until <= h.acquired
 	h.noted[o.Until] = true
@@ -209,6 +218,9 @@ func (c *client) recordExtend(h *holding, until time.Time) {
 	if needless {
 		return
 	}
+
+	// The renewal began one validity, less the drift margin, before its expiry. That start is exact, whereas the time
+	// of this call depends on how late the hook runs.
 	drift := time.Duration(math.Ceil(float64(c.o.validity())*0.01)) + 2*time.Millisecond
 	o.Start = max(0, o.Until-c.o.validity()+drift-anchorSlack)
 	o.End = c.clock.now()
@@ -222,14 +234,14 @@ type worker struct {
 	name string
 }
 
-// lockOnce is one acquisition and what follows. An error is one that no fault
-// explains.
+// lockOnce acquires a random lock, holds it and releases it. It returns only errors that no fault explains.
 func (w *worker) lockOnce(ctx context.Context) error {
 	i := rand.IntN(w.o.Names)
 	var opts []redlock.LockOption
 	if fenced(i) {
 		opts = append(opts, redlock.WithFencing())
 	}
+
 	o := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(i), Start: w.clock.now()}
 	w.rec.begin(o)
 	lease, err := w.locker.Acquire(ctx, o.Name, opts...)
@@ -240,16 +252,19 @@ func (w *worker) lockOnce(ctx context.Context) error {
 		if errors.Is(err, redlock.ErrConfig) {
 			return err
 		}
-		_ = sleep(ctx, time.Duration(rand.IntN(20))*time.Millisecond) // it may have failed at once
+
+		// An acquire may fail at once, and the worker would then spin.
+		_ = sleep(ctx, time.Duration(rand.IntN(20))*time.Millisecond)
 		return nil
 	}
+
 	h := w.recordGrant(&o, lease)
 	w.hold(ctx, h)
 	w.release(h)
 	return nil
 }
 
-// recordGrant writes down what an acquisition got.
+// recordGrant completes and records a successful acquire, and makes its lease the newest of that lock.
 func (w *worker) recordGrant(o *judge.Op, lease *redlock.Lease) *holding {
 	o.Outcome = judge.OK
 	o.Token = w.historyToken(o.Name, lease.Token())
@@ -257,17 +272,19 @@ func (w *worker) recordGrant(o *judge.Op, lease *redlock.Lease) *holding {
 	o.Fence = uint64(lease.Fence())
 	w.rec.done(*o)
 	w.grants.Add(1)
+
 	h := &holding{lease: lease, op: *o, acquired: o.Until, noted: make(map[time.Duration]bool)}
 	h.op.Until = 0
 	h.op.Fence = 0
+
 	w.mu.Lock()
 	w.open[o.Name] = h
 	w.mu.Unlock()
 	return h
 }
 
-// historyToken is what the history calls the token of a new lease. A lease that is handed
-// over inside a process keeps the token of the one before.
+// historyToken returns the token by which the history knows a new lease. A lease that is handed over inside a process
+// keeps the token of the one before, so it gets a number that tells the two apart.
 func (c *client) historyToken(name, token string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -275,12 +292,13 @@ func (c *client) historyToken(name, token string) string {
 		c.last[name] = grant{token, was.n + 1}
 		return judge.HandedOver(token, was.n+1)
 	}
+
 	c.last[name] = grant{token: token}
 	return token
 }
 
-// holdLength of a hold: mostly short, so that there are many, and sometimes longer
-// than the TTL, so that renewals have to carry the lease.
+// holdLength is mostly short, so that there are many holds, and sometimes longer than the TTL, so that the lease has to
+// be renewed.
 func (w *worker) holdLength() time.Duration {
 	if w.o.Long {
 		return w.o.validity()/2 + time.Duration(rand.Int64N(int64(w.o.validity())))
@@ -288,10 +306,12 @@ func (w *worker) holdLength() time.Duration {
 	if rand.IntN(25) == 0 {
 		return w.o.validity() * 3 / 2
 	}
+
+	// The length is between 1 and 300 ms, evenly on a logarithmic scale.
 	return time.Duration(math.Exp(rand.Float64()*math.Log(300)) * float64(time.Millisecond))
 }
 
-// hold relies on a lease, and looks at random moments whether it may still.
+// hold relies on a lease, and checks at random moments whether it is still valid.
 func (w *worker) hold(ctx context.Context, h *holding) {
 	end := time.NewTimer(w.holdLength())
 	defer end.Stop()
@@ -316,7 +336,7 @@ func (w *worker) hold(ctx context.Context, h *holding) {
 	}
 }
 
-// checkLease asks the lease whether it is alive, and writes that down.
+// checkLease reports whether the lease is valid, and records that check.
 func (w *worker) checkLease(h *holding) bool {
 	o := h.op
 	o.Kind = judge.Check
@@ -326,18 +346,23 @@ func (w *worker) checkLease(h *holding) bool {
 		o.Outcome = judge.Failed
 	}
 	o.End = w.clock.now()
-	w.recordExtend(h, h.lease.Until()) // before the look that relied on it
+
+	// The renewal is recorded before the check that relied on it, since the client may be killed between the two.
+	w.recordExtend(h, h.lease.Until())
 	w.rec.done(o)
 	return o.Outcome == judge.OK
 }
 
-// beginRelease begins a release: from its start on the lease is not relied on. The Locker renews it until
-// Release is called, and the judge would take that for trust, so no later renewal is written down.
+// beginRelease returns the operation of a release, from whose start the worker no longer relies on the lease.
 func (w *worker) beginRelease(h *holding) judge.Op {
 	w.recordExtend(h, h.lease.Until())
+
+	// The Locker renews the lease until Release is called. The judge would take such a renewal for reliance on the
+	// lease, so no later one is recorded.
 	h.mu.Lock()
 	h.released = true
 	h.mu.Unlock()
+
 	o := h.op
 	o.Kind = judge.Release
 	o.Start = w.clock.now()
@@ -350,6 +375,7 @@ func (w *worker) release(h *holding) {
 	w.rec.begin(o)
 	err := h.lease.Release(context.Background())
 	o.End = w.clock.now()
+
 	switch {
 	case err == nil:
 		o.Outcome = judge.OK

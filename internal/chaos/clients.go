@@ -21,6 +21,8 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
+// This file starts, pauses and kills the client processes of a run, and collects their output and their histories.
+
 // clientSet is the client processes of a run.
 type clientSet struct {
 	r   *run
@@ -28,12 +30,12 @@ type clientSet struct {
 	dir string // of their histories, or of the work log
 
 	mu      sync.Mutex
-	latest  []*process // by client
-	all     []*process // the dead too
+	latest  []*process // the newest process of each client
+	all     []*process // also those that have ended
 	closing bool
 }
 
-// process is one life of a client.
+// process is one process of a client. Later ones of the same client are named client1#2, client1#3 and so on.
 type process struct {
 	name     string
 	file     string
@@ -45,8 +47,8 @@ type process struct {
 	done     chan struct{} // closed when it has ended and was waited for
 	ended    time.Duration // on the history's clock, once done
 	err      error         // of Wait, once done
-	isKilled bool          // we killed it; under fleet.mu
-	mayEnd   bool          // a scenario has hit it, so it may give up; under fleet.mu
+	isKilled bool          // the test has killed it; under clientSet.mu
+	mayEnd   bool          // a scenario's fault has affected it, so it may give up; under clientSet.mu
 }
 
 // clientName is how faults and histories call a client.
@@ -64,7 +66,7 @@ func newClientSet(r *run) (*clientSet, error) {
 	return &clientSet{r: r, exe: exe, dir: dir, latest: make([]*process, r.c.Clients)}, nil
 }
 
-// grantCounter is what a client prints: its grants so far, a number a line.
+// grantCounter reads what a built-in client prints: its number of grants so far, one on each line.
 type grantCounter struct {
 	mu    sync.Mutex
 	last  int
@@ -75,6 +77,7 @@ type grantCounter struct {
 func (g *grantCounter) Write(p []byte) (int, error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+
 	g.rest = append(g.rest, p...)
 	for {
 		line, rest, ok := bytes.Cut(g.rest, []byte("\n"))
@@ -82,9 +85,10 @@ func (g *grantCounter) Write(p []byte) (int, error) {
 			return len(p), nil
 		}
 		g.rest = rest
+
 		n, err := strconv.Atoi(string(line))
 		if err != nil {
-			continue // a test binary has a last word of its own
+			continue // a test binary also prints lines of its own
 		}
 		g.last = n
 		if g.ready != nil {
@@ -100,7 +104,7 @@ func (g *grantCounter) grants() int {
 	return g.last
 }
 
-// tail keeps the end of what is written to it.
+// tail keeps the last 64 KiB of what is written to it.
 type tail struct {
 	mu   sync.Mutex
 	text []byte
@@ -123,12 +127,13 @@ func (t *tail) all() string {
 
 // end returns as much as a message has room for.
 func (t *tail) end(secrets Secrets) string {
+	// Passwords are hidden before the text is cut, since a part of one would not be recognised.
 	text := secrets.Hide(t.all())
 	return strings.TrimSpace(text[max(0, len(text)-2000):])
 }
 
-// withoutSecrets is our environment without what bears passwords. Clients get
-// those with their order.
+// withoutSecrets returns this process's environment without the variables that may contain passwords. Clients get those
+// with their addresses.
 func withoutSecrets() []string {
 	var env []string
 	for _, line := range os.Environ() {
@@ -141,13 +146,14 @@ func withoutSecrets() []string {
 	return env
 }
 
-// spec is what client i is told, in its life-th life.
+// spec returns the instructions for a process of client i. generation counts that client's processes, from 1.
 func (cs *clientSet) spec(i, generation int) clientSpec {
 	c := cs.r.c
 	o := clientSpec{
 		Client: clientName(i), Nodes: cs.r.testbed.routes[c.sideOf(i)], Settings: c.settings(cs.r.testbed.prefix), Names: c.Names, Workers: c.Workers,
 		Origin: cs.r.clock.origin, Long: c.holdsWithoutRenewal(), Elections: c.Elections,
 	}
+
 	if generation > 1 {
 		o.Client += fmt.Sprintf("#%d", generation)
 	}
@@ -169,10 +175,11 @@ func (cs *clientSet) builtIn(p *process, o clientSpec) (input []byte, err error)
 	return append(input, '\n'), err
 }
 
-// start starts client i.
+// start starts a new process as client i.
 func (cs *clientSet) start(i int) (*process, error) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
+
 	generation := 1
 	for _, p := range cs.all {
 		if name, _, _ := strings.Cut(p.name, "#"); name == clientName(i) {
@@ -181,6 +188,7 @@ func (cs *clientSet) start(i int) (*process, error) {
 	}
 	o := cs.spec(i, generation)
 	p := &process{name: o.Client, file: o.File, counter: &grantCounter{ready: make(chan struct{})}, output: new(tail), done: make(chan struct{})}
+
 	prepare := cs.builtIn
 	if cs.r.c.Program != nil {
 		prepare = cs.copyOfProgram
@@ -194,9 +202,12 @@ func (cs *clientSet) start(i int) (*process, error) {
 	if err != nil {
 		return nil, err
 	}
+
+	// The work log refuses unknown clients, so it has to know the name before the first line.
 	if cs.r.workLog != nil {
 		cs.r.workLog.expect(p.name)
 	}
+
 	started := make(chan error)
 	go func() {
 		defer close(p.done)
@@ -204,11 +215,14 @@ func (cs *clientSet) start(i int) (*process, error) {
 		// ends, so this one is kept for as long as the child lives.
 		runtime.LockOSThread()
 		defer runtime.UnlockOSThread()
+
 		err := p.cmd.Start()
 		started <- err
 		if err != nil {
 			return
 		}
+
+		// Children that outlived the process could go on working under its lock.
 		err = p.cmd.Wait()
 		p.killTree()
 		p.ended = cs.r.clock.now()
@@ -217,6 +231,7 @@ func (cs *clientSet) start(i int) (*process, error) {
 	if err := <-started; err != nil {
 		return nil, fmt.Errorf("chaos: %s cannot be started: %w", p.name, err)
 	}
+
 	cs.latest[i] = p
 	cs.all = append(cs.all, p)
 	if len(input) > 0 {
@@ -225,7 +240,7 @@ func (cs *clientSet) start(i int) (*process, error) {
 	return p, err
 }
 
-// noteExit notes how a client ended. One that ends by itself ends the run.
+// noteExit notes how a process has ended. An exit that the test has neither asked for nor allowed ends the run.
 func (cs *clientSet) noteExit(p *process, err error) {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
@@ -233,6 +248,7 @@ func (cs *clientSet) noteExit(p *process, err error) {
 	if p.isKilled || hasStoppedOnRequest {
 		return
 	}
+
 	p.err = cs.programError(p, fmt.Sprintf("%s ended (%v); it must lock again and again until it is killed", p.name, p.cmd.ProcessState))
 	if !p.mayEnd {
 		cs.r.abort(p.err)
@@ -265,6 +281,7 @@ func (p *process) killTree() {
 
 // signal sends a signal to the process's group, unless it has ended.
 func (p *process) signal(sig syscall.Signal) error {
+	// The id of a process that has ended may belong to another by now.
 	if p.hasEnded() {
 		return os.ErrProcessDone
 	}
@@ -278,12 +295,14 @@ func (cs *clientSet) startAll(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
+
 		p.counter.mu.Lock()
 		ready := p.counter.ready
 		p.counter.mu.Unlock()
 		if ready == nil || cs.r.c.usesWorkLog() {
 			continue
 		}
+
 		limit := time.NewTimer(20 * time.Second)
 		select {
 		case <-ready:
@@ -313,15 +332,14 @@ func (cs *clientSet) grants() int {
 	return n
 }
 
-// current is the life that client i has now.
+// current returns the newest process of client i.
 func (cs *clientSet) current(i int) *process {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	return cs.latest[i]
 }
 
-// pause stops a client as a virtual machine stops its guest, resume lets it go
-// on.
+// pause stops a client with SIGSTOP, until resume.
 func (cs *clientSet) pause(i int) error { return cs.current(i).signal(sigStop) }
 
 func (cs *clientSet) resume(i int) { _ = cs.current(i).signal(sigCont) }
@@ -334,9 +352,11 @@ func (cs *clientSet) replace(i int) error {
 }
 
 func (cs *clientSet) kill(p *process) {
+	// The flag is set first, or noteExit would take the exit for a failure of the program.
 	cs.mu.Lock()
 	p.isKilled = true
 	cs.mu.Unlock()
+
 	if !p.hasEnded() {
 		p.killTree()
 	}
@@ -344,7 +364,7 @@ func (cs *clientSet) kill(p *process) {
 	_ = p.stdin.Close()
 }
 
-// stopAll tells the clients to end, waits, and gives what they saw.
+// stopAll tells the built-in clients to end by closing their input, waits for them, and returns the merged histories.
 func (cs *clientSet) stopAll() (judge.History, error) {
 	cs.mu.Lock()
 	cs.closing = true
@@ -352,6 +372,7 @@ func (cs *clientSet) stopAll() (judge.History, error) {
 	for _, p := range cs.latest {
 		_ = p.stdin.Close()
 	}
+
 	limit := time.NewTimer(20 * time.Second)
 	defer limit.Stop()
 	for _, p := range cs.latest {
@@ -364,6 +385,7 @@ func (cs *clientSet) stopAll() (judge.History, error) {
 			return nil, fmt.Errorf("chaos: %s did not exit within 20 s", p.name)
 		}
 	}
+
 	var all []judge.History
 	for _, p := range cs.all {
 		text, err := os.ReadFile(p.file)
@@ -389,15 +411,14 @@ func (cs *clientSet) killAll() {
 	}
 }
 
-// processes are all processes that were started.
+// processes returns all processes that were started.
 func (cs *clientSet) processes() []*process {
 	cs.mu.Lock()
 	defer cs.mu.Unlock()
 	return slices.Clone(cs.all)
 }
 
-// close kills what still runs, and removes the histories: what is worth keeping
-// has been kept.
+// close kills what still runs, and removes the clients' files. The result has their content by then.
 func (cs *clientSet) close() {
 	cs.killAll()
 	_ = os.RemoveAll(cs.dir)

@@ -15,17 +15,18 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// This file harms a user's nodes, by the user's command and one node at a time.
+// This file kills or pauses a user's nodes, one at a time, through the command of --allow-node-faults.
 
 // ErrNoMinority is the refusal to harm nodes of which one is no minority.
 var ErrNoMinority = errors.New("--allow-node-faults harms only a minority of your nodes, so it needs three of them, or three votes on three masters of a Cluster; " +
 	"leave it out, or start such a deployment with --self-hosted")
 
-// runNodeCommand has the user's command do something to node i. Where and what is in
-// its environment, not in its text: nothing there has to be quoted.
+// runNodeCommand has the user's command carry out an action on node i. Both are passed in the environment and not in
+// the command's text, so that nothing has to be quoted.
 func (r *run) runNodeCommand(ctx context.Context, i int, action string) error {
 	m := r.testbed.members[i]
 	host, port, _ := net.SplitHostPort(m.opt.Addr)
+
 	last := new(tail)
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", r.c.NodeCommand)
 	cmd.Env = append(withoutSecrets(), "REDLOCK_ACTION="+action, "REDLOCK_NODE="+m.name, "REDLOCK_HOST="+cmp.Or(host, m.opt.Addr), "REDLOCK_PORT="+port,
@@ -33,6 +34,7 @@ func (r *run) runNodeCommand(ctx context.Context, i int, action string) error {
 	cmd.Stdout = last
 	cmd.Stderr = last
 	cmd.WaitDelay = 100 * time.Millisecond // a server that it starts may keep the output open
+
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
 		return fmt.Errorf("the command for node faults, REDLOCK_ACTION=%s REDLOCK_NODE=%s: %w: %s", action, m.name, err, last.end(r.testbed.secrets))
 	}
@@ -44,6 +46,7 @@ const effectTimeout = 10 * time.Second
 
 // harm kills or stops the master of node i. A command that succeeds and leaves the same server answering has failed.
 func (r *run) harm(ctx context.Context, i int, action string) error {
+	// m.opt tells restore which server was harmed, since another may be the master by then.
 	m := r.testbed.members[i]
 	master, err := m.master(ctx)
 	m.opt = master
@@ -52,6 +55,7 @@ func (r *run) harm(ctx context.Context, i int, action string) error {
 		return err
 	}
 	before := r.runID(ctx, master)
+
 	// An interrupt lets the command finish, or its harm could arrive after the undoing.
 	finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
@@ -62,6 +66,8 @@ func (r *run) harm(ctx context.Context, i int, action string) error {
 	if err := r.runNodeCommand(finishing, i, action); err != nil {
 		return err
 	}
+
+	// Wait until the old process no longer answers. If it did not answer before, there is nothing to compare.
 	for end := r.clock.now() + effectTimeout; before != "" && r.runID(finishing, master) == before; {
 		if r.clock.now() > end || sleep(finishing, 50*time.Millisecond) != nil {
 			return fmt.Errorf("the command for node faults succeeded for REDLOCK_ACTION=%s, but the same server still answers at %s", action, master.Addr)
@@ -87,12 +93,14 @@ func (r *run) restore(ctx context.Context, i int, action string) error {
 	if harmed == nil {
 		return nil // its master was not found, so it was not harmed
 	}
+
 	trying := ctx
 	cancel := func() {}
 	if action == "cont" && r.c.allowsAction("kill") {
 		trying, cancel = context.WithTimeout(ctx, effectTimeout) // leaves time for "start"
 	}
 	defer cancel()
+
 	err := retry(trying, func() error { return r.runNodeCommand(ctx, i, action) })
 	switch {
 	case err == nil:
@@ -117,7 +125,7 @@ func (c Config) othersQuarantine() time.Duration {
 	return c.quarantine()
 }
 
-// checkMinority refuses a command for node faults if one member may have the votes of more than a minority.
+// checkMinority refuses a command for node faults if the loss of one member could cost the quorum.
 func (f *testbed) checkMinority() error {
 	if slices.ContainsFunc(f.members, func(m *member) bool { return m.votes > minority(f.votes) }) {
 		return fmt.Errorf("chaos: %w", ErrNoMinority)
@@ -125,7 +133,7 @@ func (f *testbed) checkMinority() error {
 	return nil
 }
 
-// awaitRecovery returns when all nodes vote again. Of one that had a problem before the run, an answer is enough.
+// awaitRecovery returns when all nodes vote again. A node that had a problem before the run only has to answer.
 func (f *testbed) awaitRecovery(ctx context.Context) {
 	isBehind := func(now redlock.NodeReport) bool {
 		if now.OK {
@@ -133,6 +141,7 @@ func (f *testbed) awaitRecovery(ctx context.Context) {
 		}
 		return now.RoundTrip == 0 || !slices.Contains(f.unhealthy, now.Node)
 	}
+
 	for sleep(ctx, reconnectTime) == nil && slices.ContainsFunc(f.locker.Check(ctx), isBehind) {
 		continue
 	}

@@ -14,15 +14,16 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
+// This file has the settings of a test, their defaults, and the times and properties that follow from them.
+
 // Config describes a test. The zero values are the defaults.
 type Config struct {
 	// Nodes is how many votes servers are started for. Zero: URLs.
 	Nodes int
 	// Deployment is what these are started as; Masters.
 	Deployment Deployment
-	// URLs are a user's own nodes. They are never stopped, flushed or
-	// reconfigured, but by NodeCommand: what fails is the way to them. All keys of
-	// the attack have a prefix of its own, and are removed at the end.
+	// URLs are a user's own nodes. They are never stopped, flushed or reconfigured, except by NodeCommand: only the
+	// connections to them fail. All keys of a run have a prefix of its own, and are removed at the end.
 	URLs []string
 	// NodeCommand breaks a user's nodes, one at a time: a line for the
 	// shell, run with REDLOCK_ACTION (kill, start, stop or cont), REDLOCK_NODE,
@@ -45,7 +46,7 @@ type Config struct {
 	Clients     int           // processes under random faults; 4
 	Workers     int           // per client; 4
 	Names       int           // of locks; 4
-	TTL         time.Duration // 10 s in scenarios; under random faults 1 s, or 4 s where holders linger
+	TTL         time.Duration // 10 s in scenarios; under random faults 1 s, or 4 s for BeyondForget with replicas
 	MaxTTL      time.Duration // TTL
 	NodeTimeout time.Duration // 0: the Locker's own
 	BestEffort  bool          // the clients skip the quarantine
@@ -53,7 +54,7 @@ type Config struct {
 	For         time.Duration // of the random faults; 60 s, with Quiet
 	Quiet       time.Duration // without faults at the end; what progress needs, or a quarter of For if that is too short; a tenth for Beyond
 	Profile     Profile       // Assume
-	Elections   bool          // workers are candidates for the names, and a hold is a term; a majority of the nodes stays sound
+	Elections   bool          // workers are candidates for the names, and a hold is a term; a majority of the nodes stays healthy
 	Seed        uint64        // of the schedule
 
 	// Faults are the kinds that a run of profile Assume is made of; all that fit, if it is empty.
@@ -69,10 +70,10 @@ type Config struct {
 	// Notice is told what the user has to know whatever the result, if it is set. Calls may overlap.
 	Notice func(text string)
 
-	scenario  *scenario // that this run plays; nil for random faults
+	scenario  *scenario // the scenario that this run plays; nil for random faults
 	onStarted func()    // lets another scenario start; may be called again
-	members   int       // of a user's nodes, once their Clusters have been looked up
-	noClocks  bool      // of servers cannot be set here
+	members   int       // the number of members, once a user's Clusters have been looked up
+	noClocks  bool      // the servers' clocks cannot be set on this machine
 }
 
 // MaxNodes is the most nodes that a test can have.
@@ -86,6 +87,7 @@ func (c Config) withDefaults() Config {
 	c.For = cmp.Or(c.For, time.Minute)
 	c.Profile = cmp.Or(c.Profile, Assume)
 	c.Deployment = cmp.Or(c.Deployment, Masters)
+
 	switch {
 	case c.TTL != 0:
 	case c.scenario != nil:
@@ -96,11 +98,14 @@ func (c Config) withDefaults() Config {
 		c.TTL = time.Second
 	}
 	c.MaxTTL = cmp.Or(c.MaxTTL, c.TTL)
+
 	switch {
 	case c.Quiet != 0:
-	case c.Profile != Assume: // whose faults are what it is about
+	case c.Profile != Assume:
+		// These profiles look only for two holders, so the time is better spent on faults.
 		c.Quiet = c.For / 10
 	default:
+		// The judge needs this long to demand progress. A short run does without that rule, to leave time for faults.
 		c.Quiet = c.progressBound().All + 500*time.Millisecond
 		if c.Quiet > c.For/2 {
 			c.Quiet = c.For / 4
@@ -123,12 +128,13 @@ func (c Config) check() error {
 	case c.For < 2*time.Second || c.Quiet < 0 || c.Quiet >= c.For:
 		return errors.New("chaos: a run needs a length of 2s that exceeds its fault-free end")
 	}
+
 	return errors.Join(c.checkDeployment(), c.checkProfile(), c.CheckCacheMode(), c.CheckFaults(), c.CheckScenarios())
 }
 
-// holdsWithoutRenewal says whether clients hold for about a TTL, and do not renew. They take their
-// time to find a master that was promoted. For two holders to be seen, the first has to
-// hold still then, and not to have brought its key there.
+// holdsWithoutRenewal reports whether clients hold for about a TTL, and do not renew. Clients need time to find a
+// promoted master. Two holders show only if the first still holds the lock by then, and no renewal has brought its key
+// to the new master.
 func (c Config) holdsWithoutRenewal() bool { return c.replicated() && c.Profile == BeyondForget }
 
 // scenarioName is the name of the run's scenario, or "" under random faults.
@@ -142,10 +148,10 @@ func (c Config) scenarioName() string {
 // usesWorkLog reports whether the clients write a work log, and not a history.
 func (c Config) usesWorkLog() bool { return c.Program != nil || c.scenario != nil }
 
-// isSelfHosted says whether the servers are ours to break.
+// isSelfHosted reports whether the test starts the servers itself, and so may break them.
 func (c Config) isSelfHosted() bool { return c.Nodes > 0 }
 
-// size is how many members the testbed has: N, except that a user's Cluster has one for each shard.
+// size is how many members the testbed has: one for each node, or for each shard of a user's Cluster.
 func (c Config) size() int { return cmp.Or(c.members, c.Nodes, len(c.URLs)) }
 
 // has reports whether some node, self-hosted or the user's, is of one of the deployments.
@@ -171,7 +177,8 @@ func (c Config) hold() time.Duration {
 	return time.Duration(cmp.Or(c.scenario.hold, usualHold)) * c.TTL
 }
 
-// quarantine is how long a vote abstains that may have forgotten leases.
+// quarantine is how long a node does not vote after it may have lost keys. It is longer for nodes that can fail over,
+// since a replaced master may go on granting locks for a while.
 func (c Config) quarantine() time.Duration {
 	if c.has(Sentinel, Cluster, Endpoint) {
 		return seal.Quarantine(c.MaxTTL) + node.DeposedFor
@@ -179,8 +186,8 @@ func (c Config) quarantine() time.Duration {
 	return seal.Quarantine(c.MaxTTL)
 }
 
-// progressBound is how long a name may take to be granted once all faults are over:
-// every node may have begun its quarantine just then.
+// progressBound is how long a lock may take to be granted once all faults are over. Every node may have begun its
+// quarantine just then.
 func (c Config) progressBound() judge.Bound {
 	const slack = 2 * time.Second
 	all := c.TTL + c.quarantine() + slack

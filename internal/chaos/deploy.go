@@ -6,7 +6,10 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 )
 
-// Deployment is what servers of our own are started as.
+// This file has what the deployments share: the interface of a node with replicas, and the proxies through which
+// clients reach a member.
+
+// Deployment is what self-hosted servers are started as.
 type Deployment string
 
 // The deployments. Nodes is the number of votes in each.
@@ -26,14 +29,14 @@ func (c Config) replicated() bool {
 	return c.Deployment == Sentinel || c.Deployment == Cluster || c.Deployment == Endpoint
 }
 
-// replicaSet is the servers of a self-hosted vote that is more than one master.
+// replicaSet is the servers of a self-hosted node that has replicas: a Sentinel group, or a shard of a Cluster.
 type replicaSet interface {
 	maintainer
+	// apply begins a fault.
 	apply(ctx context.Context, f *Fault) error
-	// undo ends a fault, and waits until the servers are whole again and agree on
-	// who is master.
+	// undo ends a fault. Except after ReplaceMaster, it waits until all servers run again and agree on the master.
 	undo(ctx context.Context, f *Fault) error
-	// master is the address of the one that is master now.
+	// master returns the address of the current master.
 	master(ctx context.Context) (string, error)
 	close() error
 }
@@ -41,7 +44,8 @@ type replicaSet interface {
 // sides is how many sets of proxies lead to a server, so that a fault can cut off some clients while the others go on.
 const sides = 3
 
-// sideOf returns the set of proxies that a client uses. In a scenario each has its own, and random faults hit half of them.
+// sideOf returns the side, or set of proxies, that a client uses. In a scenario each client has its own. Under random
+// faults half of the clients share one.
 func (c Config) sideOf(client int) int {
 	if c.scenario != nil {
 		return client
@@ -49,7 +53,7 @@ func (c Config) sideOf(client int) int {
 	return client % 2
 }
 
-// proxySet are the proxies of a member, for each side by the address that clients know.
+// proxySet has the proxies of a member: for each side, by the address under which clients know the server.
 type proxySet [sides]map[string]*faultproxy.Proxy
 
 // open puts a proxy before a server on each side. Clients may know the server by another address than its own.
@@ -58,6 +62,7 @@ func (w *proxySet) open(known, addr string) error {
 		if w[side][known] != nil {
 			continue
 		}
+
 		p, err := faultproxy.New(addr)
 		if err != nil {
 			return err

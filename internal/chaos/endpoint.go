@@ -18,10 +18,14 @@ func (g *group) openEndpoint() (string, error) {
 	if err != nil {
 		return "", err
 	}
+
+	// The sentinels know each server by its proxy inside the group. The endpoint leads to the server itself, so that
+	// clients still reach a master that is cut off from its group.
 	servers := make(map[string]string)
 	for _, s := range g.Servers() {
 		servers[s.Known()] = s.Addr()
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
 	following.Go(func() {
@@ -36,5 +40,6 @@ func (g *group) openEndpoint() (string, error) {
 		following.Wait()
 		address.Close()
 	}
+
 	return address.Addr(), g.proxies.open(address.Addr(), address.Addr())
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// This file makes self-hosted servers evict keys.
+// This file makes self-hosted servers evict keys, for the scenario "eviction" and for random faults in cache mode. It
+// also tells whether an eviction took the lock's key.
 
 // The settings of a server that is a cache with room left. A server may evict every key that has a TTL.
 const (
@@ -43,6 +44,7 @@ func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
 	if r.testbed.hasUserNodes {
 		return errors.New("only self-hosted servers are made to evict") // on a user's server it would empty the cache
 	}
+
 	policy := cachePolicy
 	usualPolicy := "noeviction"
 	usualMemory := "0"
@@ -53,8 +55,11 @@ func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
 		usualPolicy = cachePolicy
 		usualMemory = cacheMemory
 	}
+
 	return m.withMaster(ctx, func(c *redis.Client) error {
-		_ = c.ConfigSet(ctx, "maxmemory-eviction-tenacity", "100").Err() // evict in one go, as servers without the setting do
+		// The server is to evict all at once. An older one refuses this setting, and does so anyway.
+		_ = c.ConfigSet(ctx, "maxmemory-eviction-tenacity", "100").Err()
+
 		pipe := c.Pipeline()
 		before := pipe.Keys(ctx, "*")
 		pipe.ConfigSet(ctx, "maxmemory-policy", policy)
@@ -66,6 +71,7 @@ func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
 		if _, err := pipe.Exec(ctx); err != nil || r.c.scenario == nil {
 			return err
 		}
+
 		r.noteEviction(before.Val(), after.Val(), stats.Val())
 		return nil
 	})
@@ -76,6 +82,7 @@ func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
 func (r *run) noteEviction(before, after []string, stats string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+
 	e := &r.eviction
 	hasEvicted := !strings.Contains(stats, "\nevicted_keys:0\r")
 	for _, key := range before {
@@ -97,8 +104,8 @@ var (
 	internalKey = regexp.MustCompile(`^redlock:(.|seal|quarantine):`)
 )
 
-// whyNothingShown returns why the eviction shows nothing about a lock, or "". No server may have kept the key, since a quorum can
-// do without the others.
+// whyNothingShown returns why the eviction shows nothing about a lock, or "". The key must be gone from every server,
+// since those that kept it might still be a quorum.
 func (e eviction) whyNothingShown(lock string) string {
 	keys := namesOfLock(lock, e.before)
 	if slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(e.gone, key) && !slices.Contains(e.kept, key) }) {

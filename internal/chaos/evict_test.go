@@ -31,6 +31,7 @@ func TestOnlyTheEvictionOfTheLocksKeyIsEvidence(t *testing.T) {
 		r.noteEviction(strings.Fields(c.before), strings.Fields(c.after), "# Stats\r\nevicted_keys:"+c.evicted+"\r\n")
 		require.Equal(t, c.shows, r.eviction.whyNothingShown("job") == "", name)
 	}
+
 	r := new(run)
 	r.noteEviction([]string{"{b1}job"}, nil, "evicted_keys:1")
 	r.noteEviction([]string{"{b2}job"}, []string{"{b2}job"}, "evicted_keys:1")
@@ -99,6 +100,7 @@ func TestAnEvictionCostsAQuarantineExceptInCacheMode(t *testing.T) {
 			c.TTL = ttl
 			c.NodeTimeout = time.Second
 			c.Dir = t.TempDir()
+
 			out, err := Run(t.Context(), c)
 			require.NoError(t, err)
 			if c.BestEffort {
@@ -106,6 +108,7 @@ func TestAnEvictionCostsAQuarantineExceptInCacheMode(t *testing.T) {
 				return
 			}
 			require.Equal(t, Clean, out.Verdict, "%s %+v", out.Reason, out.Violations)
+
 			var said string
 			for _, text := range out.files {
 				said += string(text)

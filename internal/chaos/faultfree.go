@@ -10,21 +10,25 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
-// quietTries is how often the part without faults begins, at most.
+// quietTries is how often the fault-free end of a run begins, at most.
 const quietTries = 3
 
-// awaitFaultFree waits for a time without faults, in which progress is judged. On a busy machine sentinels and Clusters
-// replace masters that nobody has hit. That is a fault, so the time begins anew. The window is empty if none was quiet.
+// awaitFaultFree waits out the end of a run under random faults, in which the judge demands that locks are granted
+// again. It returns that time, or an empty window if no try was free of faults.
 func (r *run) awaitFaultFree(ctx context.Context, length time.Duration) judge.Window {
 	for range quietTries {
 		before := r.testbed.replids(ctx)
 		window := judge.Window{From: r.clock.now()}
 		err := sleep(ctx, length)
 		window.To = r.clock.now()
+
+		// On a busy machine, sentinels and Clusters replace healthy masters. That is a fault too, so the time then
+		// begins anew.
 		if err != nil || slices.Equal(before, r.testbed.replids(ctx)) {
 			return window
 		}
 	}
+
 	end := r.clock.now()
 	return judge.Window{From: end, To: end}
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
-// flappingSet is a vote whose master is promoted anew before each of the first looks at it.
+// flappingSet is a node whose master seems newly promoted at each of the first lookups.
 type flappingSet struct {
 	replicaSet
 	addr                string

@@ -12,19 +12,19 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 )
 
-// group is a Sentinel group as one vote. Its servers know each other through proxies,
-// so that one can be cut off from the rest, and clients get to it on one of two sides,
-// so that some can be cut off together with it.
+// group is a self-hosted Sentinel group, which is one node, and makes the faults of its servers. They reach each other
+// through proxies, so that one can be cut off from the rest. Clients have proxies of their own, so that some can be cut
+// off together with it.
 type group struct {
 	*redisproc.Group
-	inner         map[string]*faultproxy.Proxy // by the address that a server is known by
-	proxies       proxySet                     // to the servers and sentinels, or to the endpoint
+	inner         map[string]*faultproxy.Proxy // between the servers, by the address that a server is known by
+	proxies       proxySet                     // from the clients to the servers and sentinels, or to the endpoint
 	url           string
-	faulty        *redisproc.Server // whom a fault has hit
-	closeEndpoint func()            // nil for a group that clients see as one
+	faulty        *redisproc.Server // the master at the start of the last fault
+	closeEndpoint func()            // nil unless the group acts as a managed primary
 }
 
-// startGroups starts groups as they should be run, all at once.
+// startGroups starts a group for each node, all at once.
 func (f *testbed) startGroups(ctx context.Context, c Config) error {
 	groups := make([]*group, c.Nodes)
 	errs := make([]error, c.Nodes)
@@ -33,6 +33,8 @@ func (f *testbed) startGroups(ctx context.Context, c Config) error {
 		wg.Go(func() { groups[i], errs[i] = startGroup(ctx, fmt.Sprint("group", i+1), c) })
 	}
 	wg.Wait()
+
+	// The groups that have started become members even if another has failed, so that close stops them.
 	for _, g := range groups {
 		if g != nil {
 			m := &member{name: g.Name, replicaSet: g, proxies: g.proxies, votes: 1}
@@ -43,6 +45,7 @@ func (f *testbed) startGroups(ctx context.Context, c Config) error {
 	return errors.Join(errs...)
 }
 
+// startGroup starts a master, two replicas and three sentinels, with their proxies.
 func startGroup(ctx context.Context, name string, c Config) (_ *group, err error) {
 	g := &group{inner: make(map[string]*faultproxy.Proxy)}
 	defer func() {
@@ -50,6 +53,7 @@ func startGroup(ctx context.Context, name string, c Config) (_ *group, err error
 			_ = g.close()
 		}
 	}()
+
 	front := func(server string) (string, error) {
 		p, err := faultproxy.New(server)
 		if err != nil {
@@ -58,13 +62,17 @@ func startGroup(ctx context.Context, name string, c Config) (_ *group, err error
 		g.inner[p.Addr()] = p
 		return p.Addr(), nil
 	}
+
+	// The settings make a master that is cut off from its replicas stop granting locks, as the quarantine assumes.
 	g.Group, err = redisproc.StartGroupBehind(ctx, name, 2, 3, front, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "10")
 	if err == nil && c.scenario != nil {
+		// A scenario orders its failover itself, and a busy machine must not cause another.
 		err = g.Calm(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
+
 	if c.Deployment == Endpoint {
 		addr, err := g.openEndpoint()
 		if err != nil {
@@ -73,6 +81,7 @@ func startGroup(ctx context.Context, name string, c Config) (_ *group, err error
 		g.url = "redis+endpoint://" + addr
 		return g, nil
 	}
+
 	for _, s := range slices.Concat(g.Servers(), g.Sentinels) {
 		if err := g.proxies.open(s.Known(), s.Addr()); err != nil {
 			return nil, err
@@ -82,7 +91,7 @@ func startGroup(ctx context.Context, name string, c Config) (_ *group, err error
 	return g, nil
 }
 
-// blackhole is what a server on the other side of a cut hears and says.
+// blackhole loses all traffic in both directions.
 var blackhole = faultproxy.Fault{BlackholeUp: true, BlackholeDown: true}
 
 func (g *group) apply(ctx context.Context, f *Fault) error {
@@ -99,9 +108,12 @@ func (g *group) apply(ctx context.Context, f *Fault) error {
 	case StopMaster:
 		g.faulty.Stop()
 	case LaggingReplica:
+		// Clients still reach the master, but its replicas and sentinels do not.
 		g.inner[g.faulty.Known()].Set(blackhole)
 	case IsolateMaster:
 		g.inner[g.faulty.Known()].Set(blackhole)
+
+		// The clients of side 0 reach all but the master, and those of side 1 only the master.
 		for known, p := range g.proxies[0] {
 			if known == g.faulty.Known() {
 				p.Set(blackhole)
@@ -118,7 +130,8 @@ func (g *group) apply(ctx context.Context, f *Fault) error {
 
 func (g *group) undo(ctx context.Context, f *Fault) error {
 	switch f.Kind {
-	case ReplaceMaster: // the old master stays down: it would come back as a second master, which is another fault
+	case ReplaceMaster:
+		// The old master stays down. It would come back as a second master, which is another fault.
 		return nil
 	case KillMaster:
 		if err := g.faulty.Restart(ctx, false); err != nil {
@@ -133,6 +146,7 @@ func (g *group) undo(ctx context.Context, f *Fault) error {
 			}
 		}
 	}
+
 	return g.Settled(ctx)
 }
 
@@ -146,6 +160,7 @@ func (g *group) close() error {
 		p.Close()
 	}
 	g.proxies.each((*faultproxy.Proxy).Close)
+
 	if g.Group == nil {
 		return nil
 	}

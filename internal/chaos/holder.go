@@ -10,37 +10,45 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// holdAndLog is the built-in client of a scenario. It keeps the contract of a user's program, and is judged alike.
+// holdAndLog is the built-in client of a scenario. Like a user's program, it locks again and again and appends a line
+// to the work log at each step, so both are judged alike.
 func holdAndLog(ctx context.Context, o *clientSpec) error {
 	const step = 25 * time.Millisecond
+
 	log, err := os.OpenFile(o.File, os.O_WRONLY|os.O_APPEND, 0)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
+
 	locker, err := o.locker()
 	if err != nil {
 		return err
 	}
 	defer locker.Close()
+
 	for n := 1; sleep(ctx, 2*step) == nil; n++ {
 		lease, err := locker.TryAcquire(ctx, "job", redlock.WithFencing())
 		if errors.Is(err, redlock.ErrConfig) {
 			return err
 		}
 		if err != nil {
-			if !errors.Is(err, redlock.ErrHeld) { // what a scenario that shows nothing has to explain
+			// If the scenario shows nothing, its note quotes the client's last output as the likely reason.
+			if !errors.Is(err, redlock.ErrHeld) {
 				fmt.Fprintln(os.Stderr, err)
 			}
 			continue
 		}
+
+		// The lease is checked before every write, since the judge ignores only one late line of a hold.
 		for end := time.Now().Add(o.Hold); time.Now().Before(end) && sleep(ctx, step) == nil && lease.Err() == nil; {
 			if _, err := fmt.Fprintf(log, "job %s.%d %d\n", o.Client, n, lease.Fence()); err != nil {
 				return err
 			}
 		}
+
 		_ = lease.Release(ctx)
-		_ = sleep(ctx, 8*step) // the other client's turn
+		_ = sleep(ctx, 8*step) // longer than a rival's retry, so that the rival gets its turn
 	}
 	return nil
 }

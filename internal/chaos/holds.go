@@ -9,21 +9,23 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
+// This file turns a history into holds, for stories and reports, and measures the times between them.
+
 // Hold is one grant of a name: from when its client knew of it to when it no
 // longer relied on it.
 type Hold struct {
 	Client, Name, Token string
 	Asked, From, To     time.Duration
-	Released            bool // else its context ended, its promise did, or its client died
+	Released            bool // else its context ended, its lease expired, or its client died
 }
 
-// Holds are the grants of a history, in order of their beginnings. They are for
-// showing and measuring; who judges reads the history.
+// Holds are the grants of a history, in order of their beginnings. They are for showing and measuring; the judge reads
+// the history itself.
 func Holds(h judge.History) []Hold {
 	type key struct{ name, token string }
 	by := make(map[key]*Hold)
 	var order []key
-	end := make(map[key]time.Duration) // the first Release, or sight of the end
+	end := make(map[key]time.Duration) // when the holder first released the lease, or saw that it was lost
 	released := make(map[key]bool)
 	for _, o := range judge.Merge(h) {
 		k := key{o.Name, o.Token}
@@ -34,6 +36,8 @@ func Holds(h judge.History) []Hold {
 		case o.Kind == judge.Extend && o.Outcome == judge.OK && by[k] != nil:
 			by[k].To = max(by[k].To, o.Until)
 		}
+
+		// A holder stops relying on its lease when a release starts, but learns of a loss only when the check ends.
 		at := o.End
 		isFailedCheck := o.Kind == judge.Check && o.Outcome == judge.Failed
 		ends := o.Kind == judge.Lost || isFailedCheck
@@ -48,6 +52,8 @@ func Holds(h judge.History) []Hold {
 			released[k] = o.Kind == judge.Release
 		}
 	}
+
+	// A hold lasts until its latest expiry, unless its holder has ended it before.
 	holds := make([]Hold, 0, len(order))
 	for _, t := range order {
 		b := by[t]
@@ -73,8 +79,8 @@ func hasPassed(h judge.History) bool {
 	return false
 }
 
-// measure takes the times between holds: only where the next holder was waiting
-// already, for else it is a time in which nobody wanted the name.
+// measure sets the latencies from one hold to the next. A gap counts only if the next holder was waiting already, since
+// otherwise nobody wanted the lock.
 func (r *Result) measure(h judge.History) {
 	last := make(map[string]*Hold)
 	var handover, loss []time.Duration
@@ -87,6 +93,7 @@ func (r *Result) measure(h judge.History) {
 		if !b.Released {
 			r.Losses++
 		}
+
 		if a := last[b.Name]; a != nil && b.Asked <= a.To && b.From >= a.To {
 			if a.Released {
 				handover = append(handover, b.From-a.To)
@@ -96,6 +103,7 @@ func (r *Result) measure(h judge.History) {
 		}
 		last[b.Name] = b
 	}
+
 	r.Handover = distribution(handover)
 	r.Loss = distribution(loss)
 }
@@ -115,10 +123,11 @@ func distribution(all []time.Duration) Latency {
 	if len(all) == 0 {
 		return l
 	}
+
 	slices.Sort(all)
 	at := func(q float64) float64 {
 		d := all[min(len(all)-1, int(q*float64(len(all))))]
-		return math.Round(d.Seconds()*1e5) / 100
+		return math.Round(d.Seconds()*1e5) / 100 // in ms, with two decimals
 	}
 	l.P50 = at(0.5)
 	l.P99 = at(0.99)

@@ -9,20 +9,27 @@ import (
 	"time"
 )
 
+// This file carries out the schedule of random faults. It also begins, undoes and records each single fault, for the
+// scenarios too. apply.go has what each kind of fault does.
+
 // undoTimeout bounds how long a fault takes to be undone, on a machine with load.
 const undoTimeout = 30 * time.Second
 
-// injectSchedule carries out the schedule as it was planned. A fault begins at its time, or once the earlier faults of its
-// targets are over, and is left out if only the fault-free end remains by then. When storm returns everything is undone;
-// nodes may be in quarantine still.
+// injectSchedule carries out the schedule. A fault begins at its time, or once the earlier faults of its targets are
+// over, and is left out if only the fault-free end remains by then. On return everything is undone, but nodes may still
+// be in quarantine.
 func (r *run) injectSchedule(ctx context.Context) {
 	end := r.began + r.c.For - r.c.Quiet
 	inTime, cancel := context.WithTimeout(ctx, end-r.clock.now())
 	defer cancel()
+
 	var injecting sync.WaitGroup
 	last := make(map[faultTarget]chan struct{})
 	for _, f := range r.schedule {
 		_ = sleep(inTime, r.began+f.At-r.clock.now())
+
+		// The fault queues behind the last one of each of its targets. That is done here and not in its goroutine, so
+		// that the order is the schedule's.
 		over := make(chan struct{})
 		var earlier []chan struct{}
 		for _, t := range r.c.targets(&f) {
@@ -31,6 +38,7 @@ func (r *run) injectSchedule(ctx context.Context) {
 			}
 			last[t] = over
 		}
+
 		injecting.Go(func() {
 			defer close(over)
 			for _, over := range earlier {
@@ -40,8 +48,12 @@ func (r *run) injectSchedule(ctx context.Context) {
 				r.skip()
 				return
 			}
+
 			f.For = min(f.For, end-r.clock.now())
 			r.injectAndUndo(ctx, &f)
+
+			// The fault of a user's node occupies its targets until the node votes again, so that two are never out at
+			// once.
 			if f.Kind == CommandKill {
 				_ = sleep(inTime, r.c.othersQuarantine())
 			}
@@ -64,11 +76,13 @@ func (c Config) targets(f *Fault) []faultTarget {
 	if len(f.Nodes) == 0 {
 		return []faultTarget{{"client", f.Client}}
 	}
+
 	var all []faultTarget
 	for _, i := range f.Nodes {
 		all = append(all, faultTarget{"node", i})
 	}
-	// A Cluster agrees on one thing at a time, and one of a user's nodes is always a minority.
+
+	// A Cluster agrees on one change at a time. A user's nodes are harmed one at a time, which always leaves a quorum.
 	if c.reconfiguresCluster(f.Kind) || f.Kind.isByCommand() {
 		all = append(all, faultTarget{what: "deployment"})
 	}
@@ -97,15 +111,17 @@ func (r *run) beginFault(ctx context.Context, f *Fault) (end func()) {
 	if err := r.eachTarget(f, func(i int) error { return r.apply(ctx, f, i) }); err != nil {
 		rec.Error = err.Error()
 	}
+
 	return func() {
-		// A run that is cancelled leaves no server hanging either, but for groups and Clusters,
-		// which end with it and take long to be whole again.
+		// A fault is undone even after an interrupt, so that no server is left hanging. Self-hosted groups and Clusters
+		// are not waited for then: they end with the run, and take long to recover.
 		after, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
 		defer cancel()
 		isMoot := ctx.Err() != nil && r.c.replicated()
 		if isMoot {
 			cancel()
 		}
+
 		if err := r.eachTarget(f, func(i int) error { return r.undo(after, f, i) }); err != nil && !isMoot {
 			r.fail(&UndoError{rec, err})
 		}
@@ -139,8 +155,7 @@ func (r *run) record(rec FaultRecord) {
 	r.done = append(r.done, rec)
 }
 
-// eachTarget does something for all that a fault hits, at once: a majority has to be
-// gone within one hold.
+// eachTarget calls do for the fault's client, or for all its nodes at once: a majority has to fail within one hold.
 func (r *run) eachTarget(f *Fault, do func(int) error) error {
 	if len(f.Nodes) == 0 {
 		return do(f.Client)
@@ -148,6 +163,7 @@ func (r *run) eachTarget(f *Fault, do func(int) error) error {
 	if r.c.affectsAllVotes(f.Kind) {
 		return do(0) // the first shard does it for all
 	}
+
 	errs := make([]error, len(f.Nodes))
 	var wg sync.WaitGroup
 	for i, node := range f.Nodes {
@@ -169,7 +185,7 @@ func (r *run) nodeNames(f *Fault) string {
 }
 
 func (r *run) clientName(f *Fault) string {
-	isAimed := f.OneSide && r.c.scenario != nil // a side has one client there
+	isAimed := f.OneSide && r.c.scenario != nil // in a scenario, a side has only one client
 	if len(f.Nodes) > 0 && !isAimed {
 		return ""
 	}

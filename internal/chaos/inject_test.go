@@ -24,11 +24,13 @@ func runSchedule(t *testing.T, c Config, faults ...Fault) (Result, error) {
 	t.Helper()
 	testmain.Long(t)
 	testmain.NeedRedis(t)
+
 	c.For = 2 * time.Second
 	c.Quiet = time.Second
 	c.Clients = 2
 	c.NodeTimeout = nodeTimeout
 	c.Dir = t.TempDir()
+
 	return runTest(t.Context(), c, func(ctx context.Context, r *run) {
 		require.Eventually(t, func() bool { return r.clients.grants() > 0 }, time.Minute, 10*time.Millisecond)
 		r.schedule = faults
@@ -46,6 +48,7 @@ func TestFaultsOfOneTargetTakeTurns(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, Clean, out.Verdict, "%+v", out.Violations)
 	require.Len(t, out.Faults, 7)
+
 	free := make(map[string]int64)
 	for _, f := range out.Faults {
 		require.Empty(t, f.Error)
@@ -65,8 +68,8 @@ func TestAFaultThatIsTooLateIsLeftOut(t *testing.T) {
 	require.Empty(t, r.done)
 }
 
-// userNodesWithCommand returns three servers of a user, and a command that runs script and then pauses or resumes one. It notes
-// its actions in a file.
+// userNodesWithCommand returns three servers of a user, and a command that runs script and then pauses or resumes one.
+// The command notes its actions in a file.
 func userNodesWithCommand(t *testing.T, script string) (c Config, actions func() string) {
 	t.Helper()
 	testmain.Long(t)
@@ -74,6 +77,7 @@ func userNodesWithCommand(t *testing.T, script string) (c Config, actions func()
 	for _, s := range redistest.Start(t, 3, redisproc.Options{}) {
 		c.URLs = append(c.URLs, s.Addr())
 	}
+
 	c.NodeCommand = `cd ` + dir + `; echo "$REDLOCK_ACTION$REDLOCK_INDEX" >>log
 		test -e $REDLOCK_PORT || redis-cli -p $REDLOCK_PORT info server | sed -n 's/process_id:\([0-9]*\).*/\1/p' >$REDLOCK_PORT
 		` + script + `
@@ -165,10 +169,12 @@ func TestAnInterruptLetsTheNodeCommandFinish(t *testing.T) {
 	dir := t.TempDir()
 	script := `cd ` + dir + `; touch begun; until test -e interrupted; do sleep 0.01; done; kill -STOP ` + strconv.Itoa(server.PID()) + `; touch finished`
 	r := &run{c: Config{NodeCommand: script}, testbed: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
+
 	ctx, cancel := context.WithCancel(t.Context())
 	var harming sync.WaitGroup
 	harming.Go(func() { _ = r.harm(ctx, 0, "kill") })
 	require.Eventually(t, func() bool { _, err := os.Stat(filepath.Join(dir, "begun")); return err == nil }, time.Minute, time.Millisecond)
+
 	cancel()
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "interrupted"), nil, 0o600))
 	harming.Wait()

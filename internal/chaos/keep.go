@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
-// This file writes the evidence of a run. docs/chaos-testing.md has its format.
+// This file saves the evidence of a run, for --keep or after a failure. docs/chaos-testing.md has its format.
 
 // prepareDir makes the folder for the history, so that a wrong path is refused before the run and not
 // after it. "" is no folder.
@@ -23,6 +23,8 @@ func prepareDir(dir string) error {
 	if err := os.MkdirAll(dir, 0o750); err != nil {
 		return err
 	}
+
+	// A folder that exists may still not be writable.
 	f, err := os.CreateTemp(dir, ".try-")
 	if err != nil {
 		return err
@@ -39,6 +41,7 @@ func (c Config) keep(out *Result) (err error) {
 			return err
 		}
 	}
+
 	err = out.writeTo(out.Kept)
 	for _, row := range out.Scenarios {
 		if row.Verdict != NotRun {
@@ -54,6 +57,7 @@ func (r *Result) writeTo(dir string) error {
 	if err := writeFiles(dir, r.files); err != nil {
 		return err
 	}
+
 	write := func(name string, do func(*os.File) error) error {
 		f, err := os.Create(filepath.Join(dir, name))
 		if err != nil {
@@ -68,6 +72,7 @@ func (r *Result) writeTo(dir string) error {
 			enc.SetIndent("", "  ")
 			return enc.Encode(r)
 		}))
+
 	for i := range r.Names {
 		name := lockName(i)
 		if !r.FromLog && slices.ContainsFunc(r.Violations, func(v Violation) bool { return v.Name == name }) {
@@ -76,7 +81,7 @@ func (r *Result) writeTo(dir string) error {
 				return err
 			}))
 		} else if stale := os.Remove(filepath.Join(dir, name+".html")); !errors.Is(stale, os.ErrNotExist) {
-			err = errors.Join(err, stale) // the page of an earlier run would accuse this one
+			err = errors.Join(err, stale) // a page of an earlier run would be taken for a violation in this one
 		}
 	}
 	return err
@@ -91,6 +96,6 @@ func writeFiles(dir string, files map[string][]byte) error {
 	return err
 }
 
-// pagePatience is how long a page may look for the longest order that a lock allows. The
-// verdict stands by then.
+// pagePatience is how long porcupine may search for the longest valid order of operations that its page shows. The
+// verdict does not depend on that.
 const pagePatience = time.Second

@@ -14,8 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// judged puts a history before the judge as a run does, in a profile that wants
-// none condemned.
+// judged judges a history as a run of the profile Assume does.
 func judged(t *testing.T, h judge.History, patience time.Duration) Result {
 	t.Helper()
 	return judgedIn(t, filepath.Join(t.TempDir(), "kept"), h, patience)
@@ -41,22 +40,24 @@ func TestAHistoryWithAViolationIsKeptWithItsPage(t *testing.T) {
 	out := judged(t, h, 0)
 	require.Equal(t, Violated, out.Verdict)
 	require.False(t, out.AsExpected())
+
 	text, err := os.ReadFile(filepath.Join(out.Kept, "history.jsonl"))
 	require.NoError(t, err)
 	again, err := judge.Read(bytes.NewReader(text))
 	require.NoError(t, err)
 	require.Equal(t, h, again, "it can be judged again")
+
 	result, err := os.ReadFile(filepath.Join(out.Kept, "result.json"))
 	require.NoError(t, err)
 	require.Contains(t, string(result), `"seed": 9`)
+
 	page, err := os.ReadFile(filepath.Join(out.Kept, lockName(0)+".html"))
 	require.NoError(t, err)
 	require.Contains(t, string(page), "acquire (token two)")
 	require.NoFileExists(t, filepath.Join(out.Kept, lockName(1)+".html"), "that name broke no rule")
 }
 
-// TestATimeoutOfTheJudgeFailsTheRun: porcupine gives up on a history with too
-// many orders, and then the run fails and is kept like any other that does.
+// Porcupine gives up on a history with too many possible orders. The run then fails, and is saved like any failed run.
 func TestATimeoutOfTheJudgeFailsTheRun(t *testing.T) {
 	testmain.Long(t)
 	var h judge.History
@@ -64,6 +65,7 @@ func TestATimeoutOfTheJudgeFailsTheRun(t *testing.T) {
 		h = append(h, held("c", fmt.Sprint("t", i), 0, 100, 1))
 	}
 	h = append(h, held("c", "last", 0, 100, 200), held("d", "other", 100, 101, 200)) // and these two in none
+
 	out := judged(t, h, 20*time.Millisecond)
 	require.Equal(t, Violated, out.Verdict)
 	require.False(t, out.AsExpected())

@@ -5,15 +5,17 @@ import (
 	"slices"
 )
 
+// This file lists the kinds of faults, and says which of them a run can make. apply.go makes them.
+
 // Kind is what goes wrong.
 type Kind string
 
-// What is done to servers of our own.
+// Faults of plain self-hosted servers.
 const (
 	KillEmpty      Kind = "kill_restart_empty"        // SIGKILL, back without its data
 	KillEverySec   Kind = "kill_restart_aof_everysec" // SIGKILL, back with a file that is synced every second
 	KillAlways     Kind = "kill_restart_aof_always"   // SIGKILL, back with a file that is always synced
-	KillWrongClock Kind = "kill_restart_wrong_clock"  // SIGKILL, back empty with a clock that is behind, and is put right while it abstains
+	KillWrongClock Kind = "kill_restart_wrong_clock"  // SIGKILL, back empty with a clock that is behind, and is corrected during the quarantine
 	StopServer     Kind = "sigstop"                   // SIGSTOP, SIGCONT
 	FlushAll       Kind = "flushall"                  // FLUSHALL
 	ScriptFlush    Kind = "script_flush"              // SCRIPT FLUSH
@@ -24,13 +26,13 @@ const (
 	ClockRate      Kind = "clock_rate"                // its clock runs up to 0.4 % fast or slow, and then right
 )
 
-// What is done to masters of our own in cache mode, and the first also in a scenario.
+// Faults of self-hosted masters in cache mode. The first is also that of a scenario.
 const (
 	EvictVolatile Kind = "evict_volatile" // maxmemory 1 for an instant, under volatile-lru
 	EvictAllKeys  Kind = "evict_allkeys"  // the same under allkeys-lru, which takes the ledger and the seal
 )
 
-// What is done to the servers of Sentinel groups and Clusters.
+// Faults of the servers of Sentinel groups and Clusters.
 const (
 	FailoverByHand Kind = "failover_by_hand"         // SENTINEL FAILOVER, CLUSTER FAILOVER
 	KillMaster     Kind = "master_kill"              // SIGKILL of a vote's master, back later
@@ -40,7 +42,7 @@ const (
 	MoveSlots      Kind = "slots_moved"              // the locks' slots go to another master of the Cluster, and back
 )
 
-// What operators do on an ordinary day.
+// Routine maintenance.
 const (
 	Backup          Kind = "backup"           // a snapshot is fetched as by redis-cli --rdb
 	FreeBacklog     Kind = "backlog_freed"    // a master is without replicas until it frees its backlog
@@ -50,13 +52,13 @@ const (
 	RemoveMaster    Kind = "master_removed"   // that shard gives its slots back and leaves
 )
 
-// What is done to a user's nodes, by a command that the user names.
+// Faults of a user's nodes, made by the user's command.
 const (
 	CommandKill Kind = "kill_start_by_command" // kill, then start
 	CommandStop Kind = "stop_cont_by_command"  // stop, then cont
 )
 
-// What the proxy before a node does.
+// Network faults, made by the proxies before a node.
 const (
 	BlackholeUp   Kind = "blackhole_up"   // what clients send is lost
 	BlackholeDown Kind = "blackhole_down" // the replies are lost
@@ -69,46 +71,46 @@ const (
 	Refuse        Kind = "refuse"         // connections are reset and new ones refused
 )
 
-// What is done to clients.
+// Faults of clients.
 const (
 	PauseClient Kind = "client_sigstop" // SIGSTOP, SIGCONT of a client process
 	KillClient  Kind = "client_kill"    // SIGKILL of a client process, and a new one
 )
 
-// What only scenarios do.
+// Faults that only scenarios make.
 const (
 	CutClient     Kind = "client_cut_off"   // nothing passes between a client and any node
 	StallReplicas Kind = "replicas_stalled" // CLIENT PAUSE WRITE of a vote's replicas, until ReplaceMaster
 	ReplaceMaster Kind = "master_replaced"  // SIGKILL of a vote's master, and a promotion at once
 )
 
-// What the script of a scenario does to one message, by a gate in the client's proxies.
+// Faults of one message, which the script of a scenario makes with a gate in the client's proxies.
 const (
 	HoldRequest Kind = "request_held_back" // a request arrives late
 	HoldReply   Kind = "reply_held_back"   // a reply arrives late
 	LoseReply   Kind = "reply_lost"        // the reply to a request for the lock is lost, with its connection
 )
 
-// What no lock is made for: only of the profiles beyond, and of two scenarios.
+// Faults that break redlock's assumptions. Only the profiles "beyond" and two scenarios make them.
 const (
 	DeleteKeys   Kind = "delete_keys_by_hand" // DEL of the locks on a majority
 	ClockForward Kind = "clock_step_forward"  // the clocks of a majority jump forward by two TTLs
 )
 
-// needs is what there must be for a kind of fault.
+// needs is what a run must have for a kind of fault.
 type needs int
 
 const (
-	needsProxies       needs = iota // clients that connect through them
-	needsSelfHosted                 // servers of our own, of any deployment
+	needsProxies       needs = iota // clients that connect through the proxies
+	needsSelfHosted                 // self-hosted servers of any deployment
 	needsCacheMode                  // the same, and clients in cache mode
-	needsPlainServers               // masters of our own
+	needsPlainServers               // self-hosted masters without replicas
 	needsClocks                     // three or more of them, whose clocks can be set: a majority needs the right time
-	needsPeer                       // two or more masters of our own
-	needsReplicas                   // a Sentinel group or a Cluster of our own
+	needsPeer                       // two or more such masters
+	needsReplicas                   // self-hosted nodes with replicas
 	needsSafePromotion              // the same; a Cluster of three masters or more, since with fewer nothing stops a replaced master
-	needsProxiedGroup               // a Sentinel group of our own, whose clients connect through proxies
-	needsThreeShards                // a Cluster of our own, of three masters or more
+	needsProxiedGroup               // a self-hosted Sentinel group whose clients connect through proxies
+	needsThreeShards                // a self-hosted Cluster of three masters or more
 	needsKillCommand                // a user's nodes, and a command that kills and starts them
 	needsStopCommand                // a user's nodes, and a command that stops them and lets them go on
 )
@@ -119,8 +121,8 @@ type trait struct {
 	kind          Kind
 	least, most   int
 	needs         needs
-	quarantines   bool      // the node abstains for the quarantine afterwards
-	isMaintenance bool      // see operate; its length is what the work is expected to take
+	quarantines   bool      // the node is quarantined afterwards
+	isMaintenance bool      // see maintenance.go; the length is what the work is expected to take
 	only          []aofMode // persistence that the node must have; any, if empty
 }
 
@@ -189,12 +191,12 @@ func (c Config) can(n needs) bool {
 		return c.allowsAction("kill")
 	case needsStopCommand:
 		return c.allowsAction("stop")
-	default:
+	default: // needsProxies
 		return !c.bypassesProxies()
 	}
 }
 
-// promotes is 1 for faults by which a vote gets another master, and else 0.
+// promotes is 1 for faults by which a node gets another master, and else 0. It is a number for sorting.
 func (n needs) promotes() int {
 	if slices.Contains([]needs{needsReplicas, needsSafePromotion, needsProxiedGroup, needsThreeShards}, n) {
 		return 1
@@ -202,18 +204,18 @@ func (n needs) promotes() int {
 	return 0
 }
 
-// reconfiguresCluster reports whether a whole Cluster has to agree again after a kind of fault, so
-// that there is one at a time.
+// reconfiguresCluster reports whether the whole Cluster has to agree on its masters again after a kind of fault. Only
+// one such fault is on at a time.
 func (c Config) reconfiguresCluster(k Kind) bool {
 	return c.Deployment == Cluster && slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.needs.promotes() == 1 })
 }
 
-// affectsAllVotes reports whether a kind of fault is made on all votes together. It loses nothing, so it may.
+// affectsAllVotes reports whether a kind of fault is made on all votes together. These kinds lose no data.
 func (c Config) affectsAllVotes(k Kind) bool {
 	return c.Deployment == Cluster && (k == AddMaster || k == RemoveMaster || k == RollingUpgrade)
 }
 
-// isMaintenance reports whether the kind is work that is over when it is done.
+// isMaintenance reports whether the kind is routine work, which ends by itself and is not undone.
 func (k Kind) isMaintenance() bool {
 	return slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.isMaintenance })
 }
@@ -254,6 +256,7 @@ func (c Config) kinds() []Kind {
 			kinds = append(kinds, t.kind)
 		}
 	}
+
 	return slices.DeleteFunc(kinds, func(k Kind) bool { return len(c.Faults) > 0 && !slices.Contains(c.Faults, k) })
 }
 
@@ -268,10 +271,11 @@ func (c Config) CheckFaults() error {
 			return fmt.Errorf("profile %s has a fixed set of faults; faults can be chosen only in profile %s", c.Profile, Assume)
 		}
 		if !c.makes(k) {
-			c.Faults = nil
+			c.Faults = nil // so that kinds lists all that could be chosen
 			return fmt.Errorf("%q is not a fault of this run; choose from %v", k, c.kinds())
 		}
 	}
+
 	switch {
 	case c.makes(RemoveMaster) && !c.makes(AddMaster):
 		return fmt.Errorf("%s removes the master of %s; choose both", RemoveMaster, AddMaster)
@@ -281,7 +285,7 @@ func (c Config) CheckFaults() error {
 	return nil
 }
 
-// descriptions is each kind in words, for a reader of the page.
+// descriptions has each kind in words, for stories and the HTML report.
 var descriptions = map[Kind]string{
 	KillEmpty:       "the server is killed (SIGKILL) and comes back without its data",
 	KillEverySec:    "the server is killed and comes back with a file that is synced once a second",

@@ -41,6 +41,7 @@ func TestOnlyAGrantWithinACertainLeaseIsAViolation(t *testing.T) {
 			}
 			return from + inSeconds(s)
 		}
+
 		l := lease{from: from, validity: 10 * time.Second, expires: at(c.expires), soonest: at(c.expires), isIntact: !c.mayHaveReleased, faultEnded: at(c.faultEnded), asked: at(c.asked)}
 		got := endingOf(l.checkRefusal(at(c.granted)))
 		if c.granted != 0 && l.isBrokenAt(at(c.granted)) {
@@ -86,6 +87,7 @@ func TestAReleaseShowsInTheKeysOfTheLease(t *testing.T) {
 	for key, ttl := range map[string]time.Duration{"p:job": time.Hour, "p:job:counter": 0, "p:job:result": 9 * time.Hour, "session": time.Minute, "redlock:q:p:job": time.Second * 30} {
 		require.NoError(t, admin.Set(ctx, key, "a", ttl).Err())
 	}
+
 	all := r.scanKeys(ctx, "job")
 	keys := all.ofLock("job", 2*time.Hour)
 	require.Len(t, all, 4, "redlock's own keys are left out")
@@ -108,10 +110,12 @@ func TestAGrantThatNobodyUsedIsNoRefusal(t *testing.T) {
 	require.NoError(t, admin.Set(t.Context(), "job", "holder", 8*time.Hour).Err())
 	keys := r.scanKeys(t.Context(), "job")
 	require.False(t, s.hasUnusedGrant(t.Context(), keys))
+
 	for left, isUnused := range map[time.Duration]bool{10 * time.Hour: false, 8 * time.Hour: true, time.Minute: false} {
 		require.NoError(t, admin.Set(t.Context(), "job", "rival", left).Err())
 		require.Equal(t, isUnused, s.hasUnusedGrant(t.Context(), keys), left)
 	}
+
 	refused := lease{validity: 10 * time.Second, asked: time.Second}
 	require.NoError(t, refused.checkRefusal(0))
 	refused.hasUnusedGrant = true
@@ -136,11 +140,14 @@ func TestOnlyARequestForTheLockIsHeard(t *testing.T) {
 	defer waiters.close()
 	afterRestart := r.listen(t.Context(), jobKeys, true)
 	defer afterRestart.close()
+
 	require.NoError(t, admin.Info(t.Context(), "server").Err())
 	require.Eventually(t, func() bool { return afterRestart.heardAt() != 0 }, time.Minute, time.Millisecond)
+
 	require.NoError(t, admin.Ping(t.Context()).Err())
 	require.NoError(t, admin.Exists(t.Context(), "config", name+":signal").Err())
 	require.Never(t, func() bool { return waiters.heardAt() != 0 }, 100*time.Millisecond, 10*time.Millisecond)
+
 	require.NoError(t, admin.Eval(t.Context(), "return redis.call('exists', ARGV[1] .. ARGV[2])", nil, name[:1], name[1:]).Err())
 	require.Eventually(t, func() bool { return waiters.heardAt() != 0 }, time.Minute, time.Millisecond)
 }

@@ -13,8 +13,11 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// keys are what stands on a node of the attack's locks: all but the seal and the
-// quarantine, which are the node's own.
+// This file finds the leftovers after random faults: keys that the built-in clients have left on the servers, although
+// they should have been deleted or have expired. The judge gets them with the history.
+
+// keys returns the keys of the run's locks on one server, with those that redlock stores beside them. The seal and the
+// quarantine belong to the node, and are left out.
 func (f *testbed) keys(ctx context.Context, c *redis.Client, tag string) ([]string, error) {
 	return scan(ctx, c, tag+f.prefix+"*", tag+"redlock:?:"+f.prefix+"*")
 }
@@ -27,6 +30,8 @@ func (r *run) awaitLeftovers(ctx context.Context) ([]judge.Leftover, error) {
 		if sleep(ctx, min(2*r.c.validity()+200*time.Millisecond, end-r.clock.now())) != nil {
 			return nil, context.Cause(ctx)
 		}
+
+		// The time is taken before the scan, so that keys count only if they were read after the end.
 		isLast := r.clock.now() >= end
 		if left, err := r.testbed.leftovers(ctx, r.clock); err != nil || isLast || len(left) == 0 {
 			return left, err
@@ -43,6 +48,7 @@ func (f *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, e
 			if err != nil {
 				return err
 			}
+
 			for _, k := range keys {
 				l, isHarmless, err := f.leftover(ctx, c, k)
 				if err != nil {
@@ -63,10 +69,13 @@ func (f *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, e
 	return left, nil
 }
 
-// leftover looks at a key. stays: it may be there, or is not any more.
+// leftover reads a key. isHarmless says that the key is gone, or is one that may outlast the clients.
 func (f *testbed) leftover(ctx context.Context, c *redis.Client, key string) (l judge.Leftover, isHarmless bool, err error) {
 	l.Key = key
-	value := c.Get(ctx, key).Val() // before the TTL, which tells whether the key has ended meanwhile
+
+	// The value is read before the TTL, which tells whether the key has expired meanwhile. In the other order, a
+	// reservation that expires in between would look like a lock with an empty token.
+	value := c.Get(ctx, key).Val()
 	l.TTL, err = c.PTTL(ctx, key).Result()
 	if redis.HasErrorPrefix(err, "MOVED") {
 		return l, true, nil // from an old snapshot, in a slot that this master no longer serves
@@ -74,18 +83,19 @@ func (f *testbed) leftover(ctx context.Context, c *redis.Client, key string) (l 
 	if err != nil {
 		return l, false, err
 	}
+
 	bare := strings.TrimPrefix(key, key[:strings.Index(key, "}")+1]) // without a Cluster's tag
 	switch {
 	case l.TTL == -2:
-		return l, true, nil // it ended between the two commands
+		return l, true, nil // the key has expired since the scan
 	case strings.HasPrefix(bare, "redlock:v:") && l.TTL > 0 && l.TTL <= 3*time.Minute:
-		return l, true, nil // by which list of nodes clients voted, which is remembered for a while
+		return l, true, nil // the clients' node lists, which a node remembers for a while
 	case isOfQueue(bare, value) && l.TTL > 0 && l.TTL <= 5*time.Second:
-		return l, true, nil // of a waiter that was killed
+		return l, true, nil // the queue entry or reservation of a waiter that was killed
 	case strings.HasPrefix(bare, "redlock:m:"), strings.HasPrefix(bare, backend.OriginPrefix), strings.HasPrefix(bare, backend.LedgerPrefix):
 		return l, true, nil // it belongs to the seal, which stays as long as the node
 	case strings.HasPrefix(bare, "redlock:f:") && l.TTL > 0 && l.TTL <= time.Hour:
-		return l, true, nil // a fence's counter outlives its leases, so that it does not go back
+		return l, true, nil // the counter of fencing tokens outlives the leases, so that it never goes back
 	case strings.HasPrefix(bare, f.prefix):
 		l.Token = value
 	}

@@ -7,17 +7,18 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 )
 
-// This file is what operators do on an ordinary day. Nothing is lost by it, and nothing has to be undone.
+// This file makes the random faults that are routine maintenance: backups, planned failovers, upgrades, and resizing a
+// Cluster. They lose no data, and are not undone.
 
-// maintainer is what a crew's servers do together on such a day.
+// maintainer is the maintenance that involves all servers of a replicaSet.
 type maintainer interface {
-	// servers are the master of the vote now, and its replicas.
+	// servers returns the node's current master and its replicas.
 	servers(ctx context.Context) (master *redisproc.Server, replicas []*redisproc.Server, err error)
 	plannedFailover(ctx context.Context) error
 	upgrade(ctx context.Context, binary string) error
 }
 
-// maintain does an ordinary day's work on a vote, or on the whole Cluster.
+// maintain does one kind of maintenance on a member, or on the whole Cluster.
 func (r *run) maintain(ctx context.Context, kind Kind, m *member) (err error) {
 	switch kind {
 	case PlannedFailover:
@@ -31,7 +32,9 @@ func (r *run) maintain(ctx context.Context, kind Kind, m *member) (err error) {
 	default:
 		return m.backup(ctx, kind)
 	}
-	if err != nil { // servers that are left half way are not what the run claims to attack
+
+	// Servers that are left half upgraded or half resized are not the deployment that the run claims to test.
+	if err != nil {
 		r.abort(fmt.Errorf("chaos: %s could not be finished: %w", kind, err))
 	}
 	return err
@@ -47,6 +50,7 @@ func (m *member) backup(ctx context.Context, kind Kind) (err error) {
 			return err
 		}
 	}
+
 	if kind == FreeBacklog {
 		return master.FreeBacklog(ctx, replicas...)
 	}

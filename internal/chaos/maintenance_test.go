@@ -22,16 +22,18 @@ type maintenance struct {
 	r *run
 }
 
-// runMaintenance is a run with clients, whose faults work makes.
+// runMaintenance is a run with clients, whose faults are made by work.
 func runMaintenance(t *testing.T, c Config, work func(maintenance)) {
 	t.Helper()
 	testmain.Long(t)
 	testmain.NeedRedis(t)
+
 	c.Nodes = 3
 	c.Clients = 2
 	c.For = 2 * time.Second
 	c.Quiet = time.Second
 	c.NodeTimeout = nodeTimeout
+
 	out, err := runTest(t.Context(), c, func(ctx context.Context, r *run) {
 		require.Eventually(t, func() bool { return r.clients.grants() > 0 }, time.Minute, 10*time.Millisecond)
 		work(maintenance{t, r})

@@ -8,17 +8,18 @@ import (
 	"syscall"
 )
 
-// ownProcessGroup puts a client into a process group of its own, so that an interrupt
-// from the terminal leaves the end of the run to the parent, and lets the kernel
-// kill it when the parent dies: one that is stopped would never notice. It gets no session of its own, since Linux
-// shares the processors out by session, and the servers would starve.
+// ownProcessGroup puts a client into a process group of its own, so that an interrupt from the terminal leaves the end
+// of the run to the parent. The kernel kills the client when the parent dies, which a paused client would never notice.
+// The client gets no session of its own, since Linux shares the processors out by session, and the servers would
+// starve.
 func ownProcessGroup() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// killDescendants kills the processes that have inherited all these variables, in whichever process group they are. It looks
-// again after each round, since one may have forked meanwhile.
+// killDescendants kills the processes that have inherited all these variables, in whichever process group they are.
 func killDescendants(variables []string) {
+	// The search is repeated, since a process may have forked meanwhile. Without variables every process would match,
+	// so none is killed.
 	killed := make(map[int]bool)
 	for found := len(variables) > 0; found; {
 		found = false

@@ -6,6 +6,9 @@ import (
 	"slices"
 )
 
+// This file has the profiles of the random faults, and refuses settings that do not go together. A2 to A4 are the
+// assumptions of docs/assumptions.md.
+
 // Profile says what the run is to show.
 type Profile string
 
@@ -15,7 +18,7 @@ type Profile string
 const (
 	Assume        Profile = "assume"
 	Beyond        Profile = "beyond"        // all of the following in turn, without quarantine
-	BeyondForget  Profile = "beyond-forget" // nodes forget, and clients know no quarantine (A3)
+	BeyondForget  Profile = "beyond-forget" // nodes lose their data, and clients skip the quarantine (A3)
 	BeyondClock   Profile = "beyond-clock"  // clocks are put forward while leases stand (A2)
 	BeyondDeletes Profile = "beyond-delete" // somebody else deletes the keys (A4)
 )
@@ -23,13 +26,13 @@ const (
 // Profiles are all of them.
 func Profiles() []Profile { return []Profile{Assume, Beyond, BeyondForget, BeyondClock, BeyondDeletes} }
 
-// beyondKinds are the faults of majorities that a profile makes, in turn. Servers
-// take their time to come back, but the keys are gone at once; where there are
-// replicas, what a master granted last is.
+// beyondKinds returns the faults that a profile other than Assume makes on a majority, in turn. Each takes away the
+// keys of a held lock. Where there are replicas, that needs the promotion of one that lags.
 func (c Config) beyondKinds() []Kind {
 	if c.replicated() && c.Profile == BeyondForget {
 		return []Kind{LaggingReplica}
 	}
+
 	switch c.Profile {
 	case Beyond:
 		return []Kind{DeleteKeys, KillEmpty, ClockForward, FlushAll}
@@ -44,8 +47,8 @@ func (c Config) beyondKinds() []Kind {
 	}
 }
 
-// bestEffort says whether the clients do without quarantine. Where it is not
-// what is broken they keep it: it does not help against the rest.
+// bestEffort reports whether the clients skip the quarantine. The other "beyond" profiles keep it, since it does not
+// help against their faults.
 func (p Profile) bestEffort() bool { return p == Beyond || p == BeyondForget }
 
 // checkProfile refuses a profile that cannot be run.
@@ -75,7 +78,7 @@ func (c Config) CheckCacheMode() error {
 	return nil
 }
 
-// checkDeployment refuses a deployment that is none.
+// checkDeployment refuses a deployment that is unknown, or chosen for a user's nodes.
 func (c Config) checkDeployment() error {
 	switch {
 	case !slices.Contains(Deployments(), c.Deployment):

@@ -15,7 +15,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
-// This file runs a user's program as the clients.
+// This file runs a user's program as the clients: it prepares each copy, waits for the first hold, has the work log
+// judged, and explains what went wrong if the program fails.
 
 // ProgramError is a client that ended, never locked, or broke the format of the work log.
 type ProgramError struct {
@@ -51,7 +52,8 @@ func (cs *clientSet) programError(p *process, problem string) *ProgramError {
 	return &ProgramError{Scenario: cs.r.c.scenarioName(), Problem: problem, Client: p.name, Output: p.output.end(cs.r.testbed.secrets)}
 }
 
-// unattributedError returns an error that no single client is known to have caused, with the output of the first that has any.
+// unattributedError returns an error that no single client is known to have caused, with the output of the first that
+// has any.
 func (cs *clientSet) unattributedError(problem string) *ProgramError {
 	for _, p := range cs.processes() {
 		if p.output.end(nil) != "" {
@@ -76,6 +78,7 @@ func (c Config) giveUp(failure *ProgramError, hasLocked bool, files map[string][
 	if c.Program != nil && hasList && !hasLocked {
 		failure.Problem += fmt.Sprintf("; $REDLOCK_NODES has %d addresses, so pass --self-hosted 1 if the program takes only one", c.Nodes)
 	}
+
 	if c.Dir == "" {
 		return failure
 	}
@@ -91,10 +94,13 @@ func (cs *clientSet) copyOfProgram(p *process, o clientSpec) (input []byte, err 
 			return nil, err
 		}
 	}
+
 	s := o.Settings
 	inSeconds := func(d time.Duration) string { return strconv.FormatFloat(d.Seconds(), 'f', -1, 64) }
 	p.cmd = exec.Command(cs.r.c.Program[0], cs.r.c.Program[1:]...) //nolint:noctx // close kills it, with all that it has started
 	p.ownEnv = []string{"CHAOS_CLIENT=" + o.Client, "CHAOS_LOG=" + o.File}
+
+	// The empty values override what the user's environment may have set for other servers.
 	p.cmd.Env = append(slices.Concat(withoutSecrets(), p.ownEnv),
 		"REDLOCK_NODES="+strings.Join(nodes, ","), "REDLOCK_PREFIX="+s.Prefix, fmt.Sprint("REDLOCK_TTL=", s.TTL), fmt.Sprint("REDLOCK_MAX_TTL=", s.MaxTTL),
 		"REDLOCK_LIST_VERSION=", "REDLOCK_UNSAFE_TEST_MODE=", fmt.Sprint("REDLOCK_BEST_EFFORT=", s.BestEffort), fmt.Sprint("REDLOCK_CACHE_MODE=", s.CacheMode),
@@ -102,6 +108,7 @@ func (cs *clientSet) copyOfProgram(p *process, o clientSpec) (input []byte, err 
 	if s.NodeTimeout > 0 {
 		p.cmd.Env = append(p.cmd.Env, fmt.Sprint("REDLOCK_NODE_TIMEOUT=", s.NodeTimeout))
 	}
+
 	p.cmd.Stdout = p.output
 	p.cmd.Stderr = p.output
 	p.cmd.WaitDelay = 100 * time.Millisecond // its children may keep the output open
@@ -114,26 +121,32 @@ const startUp = 10 * time.Second
 // awaitHolder returns a hold that counts, right after one of its lines. A fault that follows at once meets that hold.
 // A program may take other locks briefly, so short holds are passed over unless there are no others.
 func (r *run) awaitHolder(ctx context.Context) (worklog.Hold, error) {
-	patience := startUp + r.c.TTL + r.c.quarantine() // for a program that has its own prefix, which is not sealed
+	// A program may use a prefix of its own. That is not sealed, so redlock begins with a quarantine there.
+	patience := startUp + r.c.TTL + r.c.quarantine()
 	least := max(r.c.TTL/40, 100*time.Millisecond)
+
 	end := r.clock.now() + patience
 	var seen time.Duration
 	for r.clock.now() < end {
 		if sleep(ctx, pollInterval) != nil {
 			return worklog.Hold{}, r.stopped(ctx)
 		}
+
 		since := seen
 		holds := r.workLog.holds()
 		for _, h := range holds {
 			isLong := h.Last-h.First >= least || h.Last > holds[0].First+r.c.TTL/2
 			seen = max(seen, h.Last)
 			if h.Counts() && h.Last > since && isLong {
+				// On a user's nodes only the proxies show whether the program uses them.
 				canTell := r.c.isSelfHosted() || !r.c.bypassesProxies()
 				r.locksElsewhere = canTell && !r.testbed.isUsed(ctx)
 				return h, nil
 			}
 		}
 	}
+
+	// No usable hold came in time. The log tells which mistake is likely.
 	switch holds := r.workLog.holds(); {
 	case slices.ContainsFunc(holds, worklog.Hold.Counts):
 		return worklog.Hold{}, r.clients.unattributedError("the program wrote a few lines to $CHAOS_LOG at once, and then no more; write one about every 20 ms, unbuffered, for $CHAOS_HOLD seconds")
@@ -157,20 +170,24 @@ func (r *run) judgeLog(ctx context.Context, quiet judge.Window) (Result, error) 
 	return out, nil
 }
 
-// judgeLines ends the clients and judges their work log, by the rules that all locks share. The time without a holder is
-// not limited. breaches are the violations that a scenario has found; they count if the lines show none.
+// judgeLines ends the clients and judges their work log, by the rules that all locks share. The time without a holder
+// is not limited. scriptViolations are those that a scenario's script has found; they count if the lines show none.
 func (r *run) judgeLines(quiet judge.Window, scriptViolations []judge.Violation) Result {
 	r.clients.killAll()
 	log := r.workLog.finish()
 	v := log.Judge(worklog.Seconds)
+
 	// To prove that a lock is never free the test deletes keys, perhaps also the counter of the fencing tokens.
 	isTampered := len(scriptViolations) > 0 && scriptViolations[0].Rule == judge.RuleNeverFree
 	if v.OK() || isTampered {
 		v.Violations = scriptViolations
 	}
+
 	out := r.describe(log.History(), v, quiet, r.clock.now()-r.began)
 	out.files = r.evidence()
-	if r.c.scenario != nil && r.c.scenario.startsClients { // a copy that was stopped in its acquire need not log at all
+
+	// In the sweep, a copy that was stopped in its acquire need not log at all, so the checks below do not apply.
+	if r.c.scenario != nil && r.c.scenario.startsClients {
 		return out
 	}
 
@@ -187,6 +204,7 @@ func (r *run) judgeLines(quiet judge.Window, scriptViolations []judge.Violation)
 func (r *run) evidence() map[string][]byte {
 	r.clients.killAll()
 	r.workLog.finish()
+
 	files := map[string][]byte{"log.txt": r.workLog.text[:r.workLog.line]}
 	for _, p := range r.clients.processes() {
 		if text := p.output.all(); text != "" {

@@ -13,6 +13,9 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
+// This file writes and reads the history of a built-in client, which may be killed at any moment. It also has the clock
+// on which the histories of all processes can be compared.
+
 // clock is CLOCK_MONOTONIC since the origin of a run. It is one clock for all
 // processes of a machine, so no step of the wall clock makes or hides an overlap.
 type clock struct {
@@ -21,13 +24,12 @@ type clock struct {
 	mono   time.Duration // …and as this one does
 }
 
-// anchorSlack bounds how far the two readings of the anchor are apart.
+// anchorSlack bounds how far apart clock.at and clock.mono were read.
 const anchorSlack = 100 * time.Microsecond
 
-// newClock ties Go's clock, in which a lease says until when it is valid, to
-// CLOCK_MONOTONIC. Readings between which the process was interrupted are taken
-// again. What is left of the error makes a validity look longer, never shorter:
-// it can be blamed on no client, and the drift margin is a hundred times as long.
+// newClock ties Go's clock, in which a lease states its expiry, to CLOCK_MONOTONIC. The remaining error makes a
+// validity look longer, never shorter, so no client seems to rely on an expired lease. It is far below the drift
+// margin, so it makes no overlap either.
 func newClock(origin time.Duration) (clock, error) {
 	c := clock{origin: origin}
 	for range 10_000 {
@@ -40,6 +42,8 @@ func newClock(origin time.Duration) (clock, error) {
 		if err != nil {
 			return c, err
 		}
+
+		// If the process was interrupted between the readings, they are taken again.
 		if c.mono-before < anchorSlack {
 			return c, nil
 		}
@@ -47,14 +51,13 @@ func newClock(origin time.Duration) (clock, error) {
 	return c, errors.New("the machine is too busy to read two clocks at once")
 }
 
-// now is the time on the history's clock. That the clock can be read was seen
-// when it was made.
+// now returns the time since the origin. It ignores the error, since newClock has shown that the clock can be read.
 func (c clock) now() time.Duration {
 	now, _ := Monotonic()
 	return now - c.origin
 }
 
-// of is a moment of Go's clock on the history's.
+// of converts a time of Go's clock to this one.
 func (c clock) of(t time.Time) time.Duration { return c.mono - c.origin + t.Sub(c.at) }
 
 // beginMark stands before an operation that begins. The judge's reader takes
@@ -69,8 +72,7 @@ type recorder struct {
 	err  error // the first one; what comes after is lost, and the run is void
 }
 
-// begin notes an operation that is about to be done, so that one under way when
-// the client is killed is known to be.
+// begin notes an operation before it starts, so that the history has it even if the client is killed meanwhile.
 func (r *recorder) begin(o judge.Op) {
 	o.Outcome = judge.Unknown
 	o.End = o.Start
@@ -82,6 +84,7 @@ func (r *recorder) done(o judge.Op) { r.line("", o) }
 
 func (r *recorder) line(mark string, o judge.Op) {
 	text, err := json.Marshal(o)
+
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err == nil {
@@ -92,7 +95,7 @@ func (r *recorder) line(mark string, o judge.Op) {
 	}
 }
 
-// close ends the record and says whether it is whole.
+// close closes the file, and returns an error if any line was lost.
 func (r *recorder) close() error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -108,15 +111,15 @@ type opKey struct {
 
 func keyOf(o *judge.Op) opKey { return opKey{o.Client, o.Name, o.Kind, o.Start} }
 
-// readHistory reads what a client wrote that was gone at ended. An operation
-// that began and did not end is Unknown. A torn last line is one that was being
-// written when the client was killed.
+// readHistory parses the history of a client whose process was gone at the time ended.
 func readHistory(text []byte, ended time.Duration) (judge.History, error) {
+	// A last line without its end was being written when the client was killed.
 	text = text[:bytes.LastIndexByte(text, '\n')+1]
 	h, err := judge.Read(bytes.NewReader(text))
 	if err != nil {
 		return nil, err
 	}
+
 	open := make(map[opKey]judge.Op)
 	for line := range bytes.Lines(text) {
 		rest, ok := bytes.CutPrefix(line, []byte(beginMark))
@@ -132,6 +135,8 @@ func readHistory(text []byte, ended time.Duration) (judge.History, error) {
 	for i := range h {
 		delete(open, keyOf(&h[i]))
 	}
+
+	// The operations that began and never ended keep the outcome Unknown, and last until the client's death.
 	left := make(judge.History, 0, len(open))
 	for _, o := range open {
 		o.End = max(o.Start, ended)

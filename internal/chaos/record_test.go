@@ -51,6 +51,7 @@ func TestAnOperationUnderWayAtADeathIsUnknown(t *testing.T) {
 		r.done(got)
 		r.begin(release)
 	})
+
 	h, err := readHistory(text, 50)
 	require.NoError(t, err)
 	release.Outcome = judge.Unknown
@@ -64,6 +65,7 @@ func TestAnOperationUnderWayAtADeathIsUnknown(t *testing.T) {
 	h, err = readHistory(text[:len(text)-5], 50)
 	require.NoError(t, err)
 	require.Equal(t, judge.History{got, other}, h)
+
 	// What is broken elsewhere is no death.
 	_, err = readHistory(bytes.Replace(text, []byte(`{"c":"c/w1","k":"acquire","n":"n","t"`), []byte(`{"c":`), 1), 50)
 	require.Error(t, err)
@@ -93,6 +95,7 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 	proxy, err := faultproxy.New(server.Addr())
 	require.NoError(t, err)
 	defer proxy.Close()
+
 	origin, err := Monotonic()
 	require.NoError(t, err)
 	o := clientSpec{
@@ -105,6 +108,7 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 	}
 	text, err := json.Marshal(o)
 	require.NoError(t, err)
+
 	in, parent := io.Pipe()
 	heard, out := io.Pipe()
 	done := make(chan error, 1)
@@ -114,6 +118,7 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 	}()
 	_, err = parent.Write(append(text, '\n'))
 	require.NoError(t, err)
+
 	// Of so many holds some are long enough to be renewed, but once in 30 000 runs.
 	told := bufio.NewReader(heard)
 	for grants := 0; grants < 40; {
@@ -122,6 +127,7 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 		grants, err = strconv.Atoi(strings.TrimSpace(line))
 		require.NoError(t, err)
 	}
+
 	require.NoError(t, parent.Close())
 	_, _ = io.Copy(io.Discard, told)
 	require.NoError(t, <-done)
@@ -134,6 +140,7 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 	v := judge.Judge(h, judge.Options{TTL: o.Settings.TTL})
 	require.True(t, v.OK(), v)
 	require.Zero(t, v.Unknowns)
+
 	kinds := make(map[judge.Kind]int)
 	for _, op := range h {
 		kinds[op.Kind]++
@@ -150,6 +157,7 @@ func TestARenewalAfterTheReleaseBeganIsNoViolation(t *testing.T) {
 	locker, _ := redlocktest.NewLocker(t, 3, redlock.WithTTL(ttl), redlock.WithNodeTimeout(time.Second))
 	now, err := newClock(0)
 	require.NoError(t, err)
+
 	text := recorded(t, func(r *recorder) {
 		w := &worker{name: "w", client: &client{o: &clientSpec{Settings: settings{TTL: ttl, MaxTTL: ttl}}, clock: now, rec: r, open: map[string]*holding{}, last: map[string]grant{}}}
 		acquire := judge.Op{Client: w.name, Kind: judge.Acquire, Name: "n", Start: now.now()}
@@ -162,6 +170,7 @@ func TestARenewalAfterTheReleaseBeganIsNoViolation(t *testing.T) {
 		w.renewed(redlock.RenewEvent{Names: lease.Names(), Until: lease.Until()})
 		require.NoError(t, lease.Release(t.Context()))
 	})
+
 	history, err := readHistory(text, now.now())
 	require.NoError(t, err)
 	require.Empty(t, judge.Judge(history, judge.Options{TTL: ttl}).Violations)

@@ -13,6 +13,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
+// This file is redlock chaos --judge. The user's file may come from any system, so its encoding and its line ends are
+// normalised first.
+
 // Judge judges what a user has recorded elsewhere: a work log, or a history as [Config.Dir] gets it.
 func Judge(recorded io.Reader) (Result, error) {
 	text, err := decodeRecorded(recorded)
@@ -24,6 +27,8 @@ func Judge(recorded io.Reader) (Result, error) {
 	in := bufio.NewReader(lineFeedReader{text})
 	span := worklog.Seconds
 	isSparse := false
+
+	// A history has a JSON object on each line. Anything else is a work log, which has line numbers in place of times.
 	if start, _ := in.Peek(2); bytes.Equal(start, []byte(`{"`)) {
 		h, err := judge.Read(in)
 		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) { // a process that is killed leaves a torn line
@@ -43,6 +48,7 @@ func Judge(recorded io.Reader) (Result, error) {
 		out.FromLog = true
 		out.Untimed = true
 	}
+
 	v := out.Judged
 	out.Ops = v.Ops
 	out.Unknowns = v.Unknowns
@@ -51,6 +57,7 @@ func Judge(recorded io.Reader) (Result, error) {
 	out.Clients = v.Clients
 	out.Fenced = countFenced(out.History)
 	out.setViolations(v, span)
+
 	switch {
 	case !v.OK():
 		out.Verdict = Violated

@@ -48,12 +48,14 @@ func (r *run) addRequests(out *Result) {
 	}
 }
 
-// placeFaults prepares the faults of a scenario for being merged with requests. A record names a client, but not which
-// of its copies was hit. Its time is rounded down, which would put the fault before the request that set it off.
+// placeFaults prepares the faults of a scenario for being merged with requests.
 func (r *run) placeFaults(story []Step) {
 	if r.traffic == nil {
 		return
 	}
+
+	// A fault's record names a client, but not which of its copies. Its time is rounded down to a millisecond, which
+	// would put the fault before the request that set it off.
 	for i := range story {
 		if step := &story[i]; step.Fault {
 			step.Client = r.copyAt(step.Client, step.From)
@@ -62,7 +64,7 @@ func (r *run) placeFaults(story []Step) {
 	}
 }
 
-// copyAt returns the copy of a client that was the last to begin speaking before a time.
+// copyAt returns the newest copy of a client that had sent a request by a time.
 func (r *run) copyAt(client string, at time.Duration) string {
 	name := client
 	for _, p := range r.clients.processes() {
@@ -114,6 +116,7 @@ func (r *run) noteOnRequests(hasLines, isPartial bool) string {
 func (r *Result) windowOf(v *judge.Violation, story []Step) wire.Window {
 	w := wire.Window{Lock: v.Name, End: endOfStory(v, Holds(r.History))}
 
+	// The marks are in order of importance: faults before holds, and later ones first.
 	var ofHolds []wire.Mark
 	for _, step := range slices.Backward(story) {
 		start := wire.Mark{At: step.From, Client: step.Client}

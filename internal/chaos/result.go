@@ -12,6 +12,9 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
+// This file has the result of a test, and makes it of the judge's verdict. A run without a violation passes only if it
+// could have shown one.
+
 // Result is what came of a test. Its verdict and Scenarios are of the whole test. The rest is of one run: that under
 // random faults, or if there was none, the first scenario with the worst verdict.
 type Result struct {
@@ -66,9 +69,9 @@ type Result struct {
 	isNotApplicable bool              // the scenario does not apply to the program
 	isRace          bool              // the two holders acquired the lock at the same moment
 	isBeforeFault   bool              // the violation came before the scenario's fault
-	isBlocked       bool              // see stage
-	isOnMinority    bool              // see stage
-	programErr      *ProgramError     // that has ended the scenario, or nil
+	isBlocked       bool              // see scenarioPlay
+	isOnMinority    bool              // see scenarioPlay
+	programErr      *ProgramError     // the failure that has ended the scenario, or nil
 }
 
 // Verdict is what the judge makes of a run.
@@ -96,7 +99,7 @@ type FaultRecord struct {
 	Hit []int `json:"-"` // the nodes, by their place in the list
 }
 
-// Target names what the fault hit.
+// Target names the nodes or the client of the fault.
 func (f FaultRecord) Target() string {
 	if f.OneSide {
 		return f.Node + ", for " + cmp.Or(f.Client, "half of the clients")
@@ -162,6 +165,8 @@ func (r *run) describe(h judge.History, v judge.Verdict, quiet judge.Window, len
 		out.NoClocks = r.testbed.noClocks.Error()
 	}
 	slices.SortStableFunc(out.Faults, func(a, b FaultRecord) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
+
+	// A work log has no workers, and does not say when a client began to wait, so it yields no latencies.
 	if out.FromLog {
 		out.Workers = 1
 		out.Names = v.Names
@@ -169,9 +174,11 @@ func (r *run) describe(h judge.History, v judge.Verdict, quiet judge.Window, len
 	} else {
 		out.measure(h)
 	}
+
 	out.countFaults(r.c)
 	out.setViolations(v, worklog.Seconds)
 	r.addRequests(&out)
+
 	switch {
 	case !v.OK():
 		out.Verdict = Violated
@@ -194,12 +201,14 @@ func (c Config) lackOfFaults(faults []FaultRecord) string {
 			worked[f.Kind] = true
 		}
 	}
+
 	for _, f := range faults {
 		isWanted := len(worked) == 0 || f.Kind.isByCommand() || slices.Contains(c.Faults, f.Kind)
 		if isWanted && !worked[f.Kind] {
 			return fmt.Sprintf("no %s worked; %s", f.Kind, f.Failure())
 		}
 	}
+
 	if len(faults) == 0 {
 		return "no fault was injected; run for longer"
 	}
@@ -220,10 +229,13 @@ func (c Config) conclude(out Result, played table) (Result, error) {
 	if out.Verdict != Nothing {
 		out.Reason = ""
 	}
+
+	// A scenario that shows nothing keeps the whole test from passing, but does not hide a violation.
 	if row := played.first(Nothing); row != nil && out.Verdict != Violated {
 		out.Verdict = Nothing
 		out.Reason = fmt.Sprintf("scenario %s: %s", row.Name, row.Note)
 	}
+
 	if out.AsExpected() && c.Dir == "" {
 		return out, nil
 	}
@@ -242,6 +254,8 @@ func (r *Result) countFaults(c Config) {
 	case c.Profile != Assume:
 		kinds = slices.Concat(c.beyondKinds(), []Kind{PauseClient, KillClient})
 	}
+
+	// Kinds that could have occurred are listed with 0, so that the reader sees what was not tested.
 	r.FaultCounts = make(map[Kind]int, len(kinds))
 	for _, k := range kinds {
 		r.FaultCounts[k] = 0

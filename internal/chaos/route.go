@@ -16,7 +16,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
-// route is one address of the node list, as a client process gets to it.
+// This file leads the clients through the proxies, where network faults are made. The built-in client gets a dialer,
+// and a user's program gets the proxy's address in place of the server's.
+
+// route is one address of the node list, with the proxies through which a client reaches its servers.
 type route struct {
 	URL       string            `json:"url"`
 	Proxies   map[string]string `json:"ways"`                // the proxy before each server; others are dialled directly
@@ -37,12 +40,13 @@ func (f *testbed) addRoute(address string, sentinels []string, members ...*membe
 	f.urls = append(f.urls, address)
 }
 
-// nodes returns the votes behind a doorway, which the built-in client dials through the proxies.
+// nodes returns the nodes of the address, which the built-in client dials through the proxies.
 func (d route) nodes() ([]redlock.Node, error) {
 	a, err := config.Parse(d.URL)
 	if err != nil {
 		return nil, err
 	}
+
 	switch {
 	case a.Cluster != nil:
 		a.Cluster.Dialer = d.dialer(a.Cluster.TLSConfig, nil)
@@ -51,6 +55,7 @@ func (d route) nodes() ([]redlock.Node, error) {
 		a.Group.Dialer = d.dialer(a.Group.TLSConfig, sentinelOptions(a, "").TLSConfig)
 		return []redlock.Node{redlock.Sentinel(a.Group)}, nil
 	}
+
 	a.Server.Dialer = d.dialer(a.Server.TLSConfig, nil)
 	if a.Moves {
 		return []redlock.Node{redlock.Endpoint(a.Server)}, nil
@@ -74,12 +79,14 @@ func (d route) dialer(ofServers, ofSentinels *tls.Config) func(context.Context, 
 }
 
 // forProgram returns the address as a user's program gets it. That of a single server names its proxy, and is a bare
-// host:port if it needs no more. A Sentinel group and a Cluster announce their servers, so theirs stays as it is.
+// host:port if it needs no more. A Sentinel group and a Cluster announce their servers, so their addresses stay as they
+// are.
 func (d route) forProgram() (string, error) {
 	a, err := config.Parse(d.URL)
 	if err != nil || a.Server == nil {
 		return d.URL, err
 	}
+
 	u := url.URL{Scheme: "redis", Host: slices.Collect(maps.Values(d.Proxies))[0]}
 	if a.Server.Username != "" || a.Server.Password != "" {
 		u.User = url.UserPassword(a.Server.Username, a.Server.Password)
@@ -87,11 +94,14 @@ func (d route) forProgram() (string, error) {
 	if a.Server.DB != 0 {
 		u.Path = "/" + strconv.Itoa(a.Server.DB)
 	}
+
 	if a.Server.TLSConfig != nil {
 		given, err := url.Parse(d.URL)
 		if err != nil {
 			return d.URL, nil //nolint:nilerr // the error would quote the password; the program then bypasses the proxy, which is noticed
 		}
+
+		// The password is in the URL now. The certificate has the server's name, and not the proxy's.
 		params := given.Query()
 		params.Del("password_file")
 		params.Set("server_name", a.Server.TLSConfig.ServerName)
@@ -101,6 +111,7 @@ func (d route) forProgram() (string, error) {
 	if a.Moves {
 		u.Scheme += "+endpoint"
 	}
+
 	if u == (url.URL{Scheme: "redis", Host: u.Host}) {
 		return u.Host, nil
 	}

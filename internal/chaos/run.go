@@ -14,6 +14,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
+// This file has the course of a whole test, and the setup and teardown that all its runs share.
+
 // Snapshot is how far a test is.
 type Snapshot struct {
 	Phase   string // "scenarios"; then "starting", "faults", "quiet", "settling" or "judging"
@@ -39,7 +41,7 @@ type run struct {
 	traffic        *wire.Recorder // nil under random faults
 	table          table          // the scenarios that were played before
 	schedule       []Fault
-	began          time.Duration           // of the schedule, on the clock
+	began          time.Duration           // the start of the schedule, on clock
 	locksElsewhere bool                    // the clients do not use the nodes
 	abort          context.CancelCauseFunc // ends the run without a verdict
 
@@ -48,7 +50,7 @@ type run struct {
 	active  int
 	done    []FaultRecord
 	skipped int
-	err     error // the first that voids the run
+	err     error // the first error that voids the run
 
 	eviction eviction // of a scenario; written under mu until its fault has ended
 }
@@ -59,7 +61,7 @@ func Run(ctx context.Context, c Config) (Result, error) {
 	return runTest(ctx, c, func(ctx context.Context, r *run) { r.injectSchedule(ctx) })
 }
 
-// runTest is Run with the random faults that storm makes.
+// runTest is Run, with injectFaults in place of the schedule of random faults. Tests pass their own.
 func runTest(ctx context.Context, c Config, injectFaults func(context.Context, *run)) (Result, error) {
 	if err := c.withDefaults().check(); err != nil {
 		return Result{}, err
@@ -72,6 +74,7 @@ func runTest(ctx context.Context, c Config, injectFaults func(context.Context, *
 	if err := prepareDir(c.Dir); err != nil {
 		return Result{}, fmt.Errorf("chaos: the history cannot be saved in %s: %w", c.Dir, err)
 	}
+
 	played, err := playScenarios(ctx, c)
 	if err != nil {
 		return Result{}, err
@@ -79,13 +82,20 @@ func runTest(ctx context.Context, c Config, injectFaults func(context.Context, *
 	if c.ScenariosOnly || played.has(Violated) {
 		return c.conclude(played.deciding(), played)
 	}
+
+	// The defaults are filled in only now, because the scenarios have another default TTL.
 	c = c.withDefaults()
-	if c.Progress != nil { // groups take some seconds
+	if c.Progress != nil {
+		// Sentinel groups take some seconds to start, and the run reports nothing until then.
 		c.Progress(Snapshot{Phase: "starting", For: c.For})
 	}
+
+	// If a scenario has killed one of the user's nodes, harming another before that one votes again could cost the
+	// nodes' other users their quorum.
 	if slices.ContainsFunc(played, func(row Row) bool { return row.run.FaultCounts[CommandKill] > 0 }) {
 		_ = sleep(ctx, c.othersQuarantine())
 	}
+
 	return withRun(ctx, c, func(ctx context.Context, r *run) (Result, error) {
 		if c.Profile == BeyondClock && r.c.noClocks {
 			return Result{}, fmt.Errorf("chaos: profile %s: %w", c.Profile, r.testbed.noClocks)
@@ -103,16 +113,20 @@ func runTest(ctx context.Context, c Config, injectFaults func(context.Context, *
 func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Result, error)) (_ Result, err error) {
 	r := &run{c: c, phase: "starting"}
 	r.testbed, err = newTestbed(ctx, c)
-	if err != nil && c.replicated() && ctx.Err() == nil { // on a busy machine so many servers may miss their first heartbeats
+	if err != nil && c.replicated() && ctx.Err() == nil {
+		// On a busy machine so many servers may miss their first heartbeats, so they get a second try.
 		r.testbed, err = newTestbed(ctx, c)
 	}
 	if err != nil {
 		return Result{}, err
 	}
 	defer r.testbed.close()
+
 	r.c.members = len(r.testbed.members)
 	r.c.noClocks = r.testbed.noClocks != nil
-	origin, err := Monotonic() // when there is something to see
+
+	// The run's clock starts only now, so that its times do not include the start of the servers.
+	origin, err := Monotonic()
 	if err != nil {
 		return Result{}, err
 	}
@@ -120,6 +134,7 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 	if err != nil {
 		return Result{}, err
 	}
+
 	ctx, r.abort = context.WithCancelCause(ctx)
 	defer r.abort(nil)
 	r.clients, err = newClientSet(r)
@@ -127,6 +142,7 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 		return Result{}, err
 	}
 	defer r.clients.close()
+
 	r.recordTraffic()
 	if c.usesWorkLog() {
 		r.workLog, err = newLogWatcher(r)
@@ -135,6 +151,7 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 		}
 		defer r.workLog.close()
 	}
+
 	out, err := play(ctx, r)
 	if failure, is := errtype.As[*ProgramError](err); is {
 		return r.concludeAfterFailure(r.completeOutput(failure))
@@ -142,7 +159,8 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 	return out, err
 }
 
-// concludeAfterFailure ends a test whose clients have failed under the random faults. The scenarios before these keep their results.
+// concludeAfterFailure ends a test whose clients have failed under the random faults. The scenarios that were played
+// before keep their results.
 func (r *run) concludeAfterFailure(failure *ProgramError) (Result, error) {
 	switch {
 	case r.workLog == nil:
@@ -151,6 +169,7 @@ func (r *run) concludeAfterFailure(failure *ProgramError) (Result, error) {
 		files := r.evidence()
 		return Result{}, r.c.giveUp(failure, len(r.workLog.holds()) > 0, files)
 	}
+
 	out := r.judgeLines(judge.Window{}, nil)
 	if out.Verdict != Violated {
 		out.Verdict = Nothing
@@ -164,12 +183,15 @@ func (r *run) playRandomFaults(ctx context.Context, injectFaults func(context.Co
 	if err := r.startClients(ctx); err != nil {
 		return Result{}, err
 	}
+
 	r.began = r.clock.now()
 	r.enterPhase("faults")
 	injectFaults(ctx, r)
+
 	r.enterPhase("quiet")
-	// The quiet part is not cut short by faults that took longer to undo.
+	// The fault-free end keeps its full length, even if faults took longer to undo than planned.
 	quiet := r.awaitFaultFree(ctx, max(r.c.For-(r.clock.now()-r.began), r.c.Quiet))
+
 	if r.c.usesWorkLog() {
 		out, err := r.judgeLog(ctx, quiet)
 		if err != nil {
@@ -177,20 +199,24 @@ func (r *run) playRandomFaults(ctx context.Context, injectFaults func(context.Co
 		}
 		return r.c.conclude(out, r.table)
 	}
+
 	if err := r.stopped(ctx); err != nil {
 		return Result{}, err
 	}
 	r.locksElsewhere = r.testbed.hasUserNodes && !r.testbed.isUsed(ctx)
+
 	r.enterPhase("settling")
 	h, err := r.clients.stopAll()
 	if err != nil {
 		return Result{}, err
 	}
 	length := r.clock.now() - r.began
+
 	left, err := r.awaitLeftovers(ctx)
 	if err != nil {
 		return Result{}, err
 	}
+
 	r.enterPhase("judging")
 	o := judge.Options{TTL: r.c.TTL, Leftovers: left, Quiet: []judge.Window{quiet}, Bound: r.c.progressBound()}
 	return r.result(h, judge.Judge(h, o), quiet, length)
@@ -233,6 +259,7 @@ func (r *run) report() (stop func()) {
 		if r.workLog != nil {
 			grants = len(r.workLog.holds())
 		}
+
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		return Snapshot{Phase: r.phase, For: r.c.For, Grants: grants, Faults: len(r.done) + r.active, Active: r.active}
@@ -244,12 +271,14 @@ func reportProgress(progress func(Snapshot), snapshot func() Snapshot) (stop fun
 	if progress == nil {
 		return func() {}
 	}
+
 	start := time.Now()
 	report := func() {
 		s := snapshot()
 		s.Elapsed = time.Since(start)
 		progress(s)
 	}
+
 	ctx, cancel := context.WithCancel(context.Background())
 	var reporting sync.WaitGroup
 	reporting.Go(func() {
@@ -257,6 +286,7 @@ func reportProgress(progress func(Snapshot), snapshot func() Snapshot) (stop fun
 			_ = sleep(ctx, 100*time.Millisecond)
 		}
 	})
+
 	return func() {
 		cancel()
 		reporting.Wait()
@@ -269,6 +299,7 @@ func sleep(ctx context.Context, d time.Duration) error {
 	if d <= 0 {
 		return ctx.Err()
 	}
+
 	t := time.NewTimer(d)
 	defer t.Stop()
 	select {

@@ -20,12 +20,13 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// nodeTimeout lets a node of a busy machine pass for sound, without which the next fault is not made.
+// nodeTimeout lets a node of a busy machine pass for healthy, without which the next fault is not made.
 const nodeTimeout = 250 * time.Millisecond
 
 func TestAShortRunIsClean(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
+
 	var grants atomic.Int64
 	out, err := Run(t.Context(), Config{
 		Nodes: 5, For: 5 * time.Second, Quiet: time.Second, Seed: 7, NodeTimeout: nodeTimeout,
@@ -36,11 +37,13 @@ func TestAShortRunIsClean(t *testing.T) {
 	require.True(t, out.AsExpected())
 	require.Positive(t, out.Grants)
 	require.Positive(t, grants.Load(), "the progress tells of them")
+
 	require.NotEmpty(t, out.Faults)
 	require.Equal(t, len(Schedule(7, Config{Nodes: 5, For: 5 * time.Second, Quiet: time.Second})), len(out.Faults)+out.FaultsSkipped)
 	for _, f := range out.Faults {
 		require.Empty(t, f.Error, "%+v", f)
 	}
+
 	require.Positive(t, out.Handover.Count)
 	require.Positive(t, out.LocalHandovers, "four workers share a process, and four names")
 	require.Positive(t, out.Fenced, "each second name has fences, and the judge their order")
@@ -50,6 +53,7 @@ func TestAShortRunIsClean(t *testing.T) {
 func TestARunLeavesUserNodesUnchanged(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
+
 	servers, err := redisproc.StartN(context.Background(), 3, redisproc.Options{})
 	require.NoError(t, err)
 	c := Config{For: 4 * time.Second, Quiet: time.Second, Seed: 3, Clients: 2, NodeTimeout: nodeTimeout}
@@ -62,11 +66,13 @@ func TestARunLeavesUserNodesUnchanged(t *testing.T) {
 		require.NoError(t, own.Set(t.Context(), "theirs", "kept", 0).Err())
 		require.NoError(t, own.Close())
 	}
+
 	out, err := Run(t.Context(), c)
 	require.NoError(t, err)
 	require.Equal(t, Clean, out.Verdict, "kept in %s: %+v", out.Kept, out.Violations)
 	require.Positive(t, out.Grants)
 	require.NotEmpty(t, out.Faults)
+
 	for i, s := range servers {
 		require.Equal(t, pids[i], s.PID())
 		own := redis.NewClient(&redis.Options{Addr: s.Addr()})
@@ -75,13 +81,13 @@ func TestARunLeavesUserNodesUnchanged(t *testing.T) {
 	}
 }
 
-// Their nodes are stopped and killed only by a command of theirs, which is told
-// which node and what.
+// A user's nodes are stopped and killed only by the user's command, which is told the node and the action.
 func TestTheNodeCommandPausesUserNodes(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
 	servers, err := redisproc.StartN(context.Background(), 3, redisproc.Options{})
 	require.NoError(t, err)
+
 	dir := t.TempDir()
 	// The test is the operator: it answers the command through a folder.
 	t.Setenv("OPERATOR", dir)
@@ -98,6 +104,7 @@ func TestTheNodeCommandPausesUserNodes(t *testing.T) {
 	for Schedule(c.Seed, c)[0].Kind != CommandStop { // only the first fault waits for no other
 		c.Seed++
 	}
+
 	out, err := Run(t.Context(), c)
 	require.NoError(t, err)
 	require.Equal(t, Clean, out.Verdict, "kept in %s: %+v", out.Kept, out.Violations)
@@ -106,6 +113,7 @@ func TestTheNodeCommandPausesUserNodes(t *testing.T) {
 	for _, f := range out.Faults {
 		require.Empty(t, f.Error, "%+v", f)
 	}
+
 	log, err := os.ReadFile(filepath.Join(dir, "log"))
 	require.NoError(t, err)
 	require.Equal(t, strings.Count(string(log), "stop "), strings.Count(string(log), "cont "), "%s", log)
@@ -172,11 +180,13 @@ func TestHoldsAndTheTimesBetween(t *testing.T) {
 		op(judge.Lost, "d", 990*ms, 990*ms, 0),
 	}
 	slices.Reverse(h)
+
 	var r Result
 	r.measure(h)
 	require.Equal(t, Latency{1, 20, 20, 20}, r.Handover)
 	require.Equal(t, Latency{1, 100, 100, 100}, r.Loss)
 	require.Equal(t, 2, r.Losses)
+
 	holds := Holds(h)
 	require.Equal(t, Hold{"c-b", "n", "b", 40 * ms, 70 * ms, 800 * ms, false}, holds[1])
 	require.Equal(t, 990*ms, holds[3].To)

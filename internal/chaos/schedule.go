@@ -9,12 +9,15 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
+// This file plans the random faults, and inject.go carries them out. All choices come from one seeded generator, so a
+// change in the order of its calls changes the schedule of every seed.
+
 // Fault is one entry of a schedule.
 type Fault struct {
 	At     time.Duration // from the start
 	For    time.Duration // until it is undone
 	Kind   Kind
-	Nodes  []int // whom it hits; none for a fault of a client
+	Nodes  []int // the affected nodes; none for a fault of a client
 	Client int   // which client, where there are no Nodes
 	// OneSide limits a fault of the network to the clients on the side of Client.
 	OneSide bool
@@ -28,15 +31,14 @@ type Fault struct {
 const (
 	// firstFault leaves the clients a moment in which all is well.
 	firstFault = 300 * time.Millisecond
-	// reconnectTime is how long after a fault its node counts as faulty still: clients
-	// come back to it within half a second.
+	// reconnectTime is how long a node still counts as faulty after its fault, until the clients are back.
 	reconnectTime = 500 * time.Millisecond
-	// detectionTime is how long it may take until the quarantine of a node that forgot
-	// begins: with the first client that comes back.
+	// detectionTime is how long it may take until the quarantine of a node that lost data begins. The first client that
+	// comes back starts it.
 	detectionTime = time.Second
-	// promotionTime is within what sentinels replace a master that is silent.
+	// promotionTime is how long sentinels may take to replace a silent master.
 	promotionTime = 3 * time.Second
-	// agreementTime is how long a Cluster takes to agree again after a fault of its own.
+	// agreementTime is how long a Cluster takes to agree on its masters again.
 	agreementTime = 5 * time.Second
 )
 
@@ -51,9 +53,10 @@ func minority(n int) int { return (n - 1) / 2 }
 func Schedule(seed uint64, c Config) []Fault {
 	c = c.withDefaults()
 	p := &plan{
-		c: c, rnd: rand.New(rand.NewPCG(seed, 0x63_68_61_6f_73)), n: c.size(), end: c.For - c.Quiet,
+		c: c, rnd: rand.New(rand.NewPCG(seed, 0x63_68_61_6f_73)), n: c.size(), end: c.For - c.Quiet, // the constant spells "chaos"
 		nodeHealthyAt: make([]time.Duration, c.size()), wasReplica: make([]bool, c.size()), clientHealthyAt: make([]time.Duration, c.Clients),
 	}
+
 	if c.Profile == Assume {
 		p.assume()
 	} else {
@@ -66,10 +69,10 @@ func Schedule(seed uint64, c Config) []Fault {
 type plan struct {
 	c                              Config
 	rnd                            *rand.Rand
-	n                              int
+	n                              int             // the number of members
 	end                            time.Duration   // all is undone by then
-	nodeHealthyAt, clientHealthyAt []time.Duration // from when they are sound again
-	undoneAt                       time.Duration   // when the last fault of a node is
+	nodeHealthyAt, clientHealthyAt []time.Duration // when each has recovered from its faults so far
+	undoneAt                       time.Duration   // when the last fault of a node is undone
 	nextCommandAt                  time.Duration   // from when the user's command may harm another node
 	faults                         []Fault
 	pending                        []trait       // kinds that have not had their turn yet
@@ -88,26 +91,32 @@ func (p *plan) between(least, most time.Duration) time.Duration {
 
 func (p *plan) chance(percent int) bool { return p.rnd.IntN(100) < percent }
 
-// assume plans faults of nodes and of clients.
+// assume plans the faults of the profile Assume.
 func (p *plan) assume() {
+	// The first wipe of a majority comes early, so that a short run has one too. The others are far apart, since no
+	// lock is granted during the quarantine after each.
 	wipes := p.c.wipes()
 	quarantine := p.c.quarantine()
 	nextWipe := p.between(quarantine/2, quarantine*3/2)
+
 	start := firstFault
 	if p.c.Elections {
 		start += p.c.validity()
 		p.pauseAll(start)
 	}
+
 	for t := start; t < p.end; t += p.between(100*time.Millisecond, 900*time.Millisecond) {
 		if p.chance(20) {
 			if isPlanned := p.addClientFault(t); isPlanned {
 				continue
 			}
 		}
+
 		if len(wipes) == 0 || t < nextWipe {
 			p.addNextNodeFault(t)
 			continue
 		}
+
 		kind := wipes[p.rnd.IntN(len(wipes))]
 		if isPlanned := p.wipeMajority(t, kind); isPlanned {
 			nextWipe = t + p.between(10*quarantine, 14*quarantine)
@@ -125,7 +134,8 @@ func (p *plan) pauseAll(t time.Duration) {
 	}
 }
 
-// wipes are the kinds by which a majority may lose its data. With one or two nodes every fault hits a needed vote.
+// wipes returns the kinds by which a majority may lose its data. One or two nodes need none, since every fault costs
+// them the quorum.
 func (c Config) wipes() []Kind {
 	if c.Elections || minority(c.size()) == 0 {
 		return nil
@@ -138,6 +148,7 @@ func (p *plan) wipeMajority(t time.Duration, kind Kind) bool {
 	if t < max(p.undoneAt+reconnectTime, p.agreedAt) {
 		return false
 	}
+
 	f := Fault{At: t, Kind: kind, Nodes: p.majority(), Client: -1, Peer: -1}
 	if p.c.reconfiguresCluster(kind) {
 		p.agreedAt = t + agreementTime
@@ -145,17 +156,20 @@ func (p *plan) wipeMajority(t time.Duration, kind Kind) bool {
 	for _, i := range f.Nodes {
 		p.nodeHealthyAt[i] = max(p.nodeHealthyAt[i], t+detectionTime+p.quarantine(i))
 	}
-	p.pending = slices.DeleteFunc(p.pending, func(k trait) bool { return k.kind == kind && k.needs.promotes() == 1 }) // a second turn would take long
+
+	// A promotion takes long, so this one counts as the turn of its kind.
+	p.pending = slices.DeleteFunc(p.pending, func(k trait) bool { return k.kind == kind && k.needs.promotes() == 1 })
 	p.faults = append(p.faults, f)
 	return true
 }
 
 func (p *plan) majority() []int { return slices.Sorted(slices.Values(p.rnd.Perm(p.n)[:p.n/2+1])) }
 
-// addNextNodeFault makes the first fault that fits a node now. Kinds have their turn
-// in a random order, so that a run meets all of them and not some more often.
+// addNextNodeFault plans the first pending kind that fits a node now. The kinds take turns in a random order, so that a
+// run meets all of them about equally often.
 func (p *plan) addNextNodeFault(t time.Duration) {
-	if len(p.pending) <= 1 { // the last may have to wait for its moment, which others bring
+	// The next round begins while one kind is left, since that one may have to wait for others, as RemoveMaster does.
+	if len(p.pending) <= 1 {
 		var next []trait
 		for _, k := range nodeTraits {
 			if p.c.makes(k.kind) && (len(p.pending) == 0 || p.pending[0].kind != k.kind) {
@@ -163,11 +177,13 @@ func (p *plan) addNextNodeFault(t time.Duration) {
 			}
 		}
 		p.rnd.Shuffle(len(next), func(i, j int) { next[i], next[j] = next[j], next[i] })
-		// Promotions are what replicas are attacked for, and take so long that a short run
-		// has few of them.
+
+		// Promotions come first. They are the reason to test replicas, and take so long that a short run has few of
+		// them.
 		slices.SortStableFunc(next, func(a, b trait) int { return cmp.Compare(b.needs.promotes(), a.needs.promotes()) })
 		p.pending = append(p.pending, next...)
 	}
+
 	for i, k := range p.pending {
 		grown, possible := k.kind.resize(p.grown)
 		if !possible {
@@ -179,43 +195,49 @@ func (p *plan) addNextNodeFault(t time.Duration) {
 			return
 		}
 		if p.c.affectsAllVotes(k.kind) {
-			return // among other faults it would never find all nodes sound
+			// This kind needs all nodes healthy, which they would never be if other faults went ahead of it.
+			return
 		}
 	}
 }
 
-// beyond plans faults of majorities.
+// beyond plans the faults of the other profiles, each on a majority of the nodes.
 func (p *plan) beyond() {
 	kinds := slices.DeleteFunc(p.c.beyondKinds(), func(k Kind) bool { return k == ClockForward && p.c.noClocks })
 	if len(kinds) == 0 {
 		return
 	}
+
 	t := firstFault + p.c.validity()/2
 	for i := 0; t < p.end; i++ {
 		f := Fault{At: t, Kind: kinds[i%len(kinds)], Nodes: p.majority(), Client: -1, Peer: -1}
 		switch f.Kind {
 		case ClockForward:
 			f.Offset = 2 * p.c.TTL
-		case LaggingReplica: // until it is promoted, and the servers are whole again
+		case LaggingReplica:
+			// The fault lasts until the replica is promoted, and the next one waits until the servers agree again.
 			f.For = promotionTime
 			t += promotionTime + agreementTime
 		}
 		p.faults = append(p.faults, f)
+
 		if p.chance(30) {
 			p.addClientFault(t + 100*time.Millisecond)
 		}
 		t += p.between(1200*time.Millisecond, 2200*time.Millisecond)
 	}
+
 	slices.SortStableFunc(p.faults, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
 }
 
-// length is how long a fault lasts that begins at t, cut short by the end.
+// length draws the length of a fault that begins at t, between least and most thousandths of a lease's validity. The
+// fault-free end cuts it short.
 func (p *plan) length(t time.Duration, least, most int) time.Duration {
 	ttl := p.c.validity()
 	return min(p.between(ttl*time.Duration(least)/1000, ttl*time.Duration(most)/1000), p.end-t)
 }
 
-// addClientFault pauses or kills a client, if one is free.
+// addClientFault plans a pause or a kill of a random client, and reports whether that was possible.
 func (p *plan) addClientFault(t time.Duration) bool {
 	i := p.rnd.IntN(len(p.clientHealthyAt))
 	kind := PauseClient
@@ -225,6 +247,7 @@ func (p *plan) addClientFault(t time.Duration) bool {
 	if p.clientHealthyAt[i] > t || t >= p.end || !p.c.makes(kind) {
 		return false
 	}
+
 	f := Fault{At: t, Kind: kind, Client: i, Peer: -1}
 	if kind == PauseClient {
 		f.For = p.length(t, 100, 2500)
@@ -234,7 +257,8 @@ func (p *plan) addClientFault(t time.Duration) bool {
 	return true
 }
 
-// quarantine is how long node i abstains when it forgets.
+// quarantine is how long node i does not vote after it has lost data. A plain server that has been a replica looks
+// promoted, and so gets the longer quarantine of a failover.
 func (p *plan) quarantine(i int) time.Duration {
 	q := p.c.quarantine()
 	if p.wasReplica[i] && !p.c.replicated() {
@@ -243,7 +267,7 @@ func (p *plan) quarantine(i int) time.Duration {
 	return q
 }
 
-// addNodeFault breaks a node, unless that is likely to cost the quorum.
+// addNodeFault plans a fault of a healthy node, unless that is likely to cost the quorum. It reports whether it has.
 func (p *plan) addNodeFault(t time.Duration, k trait) bool {
 	var free []int
 	faulty := 0
@@ -255,15 +279,19 @@ func (p *plan) addNodeFault(t time.Duration, k trait) bool {
 			free = append(free, i)
 		}
 	}
+
+	// One or two nodes have no minority to spare, but still get one fault at a time.
 	switch {
 	case faulty >= max(1, minority(p.n)), len(free) == 0:
 		return false
 	case p.c.reconfiguresCluster(k.kind) && t < p.agreedAt, p.c.affectsAllVotes(k.kind) && faulty > 0, k.kind.isByCommand() && t < p.nextCommandAt:
 		return false
 	}
+
 	i := free[p.rnd.IntN(len(free))]
 	f := Fault{At: t, Kind: k.kind, Nodes: []int{i}, Client: -1, Peer: -1, For: p.length(t, k.least, k.most)}
 	p.detail(&f, i)
+
 	healthyAt := t + f.For + reconnectTime
 	if k.quarantines {
 		healthyAt = t + f.For + detectionTime + p.quarantine(i)
@@ -271,6 +299,7 @@ func (p *plan) addNodeFault(t time.Duration, k trait) bool {
 	if minority(p.n) == 0 {
 		healthyAt += p.c.validity() // the fault has cost the quorum, and the clients need time for grants
 	}
+
 	switch {
 	case p.c.reconfiguresCluster(k.kind):
 		p.agreedAt = t + f.For + agreementTime
@@ -279,7 +308,10 @@ func (p *plan) addNodeFault(t time.Duration, k trait) bool {
 	case k.kind == CommandStop:
 		p.nextCommandAt = healthyAt
 	}
-	if p.c.affectsAllVotes(k.kind) || k.kind == EvictVolatile { // a minority could lose its keys without a ledger, too
+
+	// EvictVolatile goes to all healthy nodes. On a minority it would not test cache mode, since the lock survives that
+	// without a ledger.
+	if p.c.affectsAllVotes(k.kind) || k.kind == EvictVolatile {
 		f.Nodes = free
 	}
 	for _, i := range f.Nodes {
@@ -297,6 +329,7 @@ func (p *plan) detail(f *Fault, i int) {
 		f.OneSide = true
 		f.Client = p.rnd.IntN(len(p.clientHealthyAt))
 	}
+
 	switch f.Kind {
 	case ReplicaNowhere:
 		p.wasReplica[i] = true
@@ -312,11 +345,12 @@ func (p *plan) detail(f *Fault, i int) {
 	case DropReplies:
 		f.Amount = 1 + p.rnd.IntN(5)
 	case KillEmpty:
-		p.wasReplica[i] = false // what it was is forgotten, too
+		p.wasReplica[i] = false // an empty server no longer shows that it was a replica
 	case KillWrongClock:
 		p.wasReplica[i] = false
 		f.Offset = -p.between(2*p.c.validity(), time.Minute)
 	case ClockRate:
+		// The rate is off by at most 0.4 %, so that any two clocks stay within the 1 % that the lock assumes.
 		f.Rate = 1 + float64(1+p.rnd.IntN(4))/1000
 		if p.chance(50) {
 			f.Rate = 2 - f.Rate

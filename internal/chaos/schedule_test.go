@@ -22,7 +22,7 @@ func TestAScheduleIsAFunctionOfItsSeed(t *testing.T) {
 	}
 }
 
-// quarantining are the kinds after which a node has to abstain.
+// quarantining are the kinds after which a node is quarantined.
 var quarantining = []Kind{KillEmpty, KillEverySec, KillAlways, KillWrongClock, CommandKill, FlushAll, ReplicaNowhere, ReplicaPeer,
 	FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots, PlannedFailover, RollingUpgrade, AddMaster, RemoveMaster}
 
@@ -31,6 +31,7 @@ func TestAScheduleKeepsTheAssumptions(t *testing.T) {
 		c := Config{Nodes: 1 + int(seed%7), For: 90 * time.Second, Deployment: Deployments()[seed%4]}.withDefaults()
 		faults := Schedule(seed, c)
 		require.True(t, slices.IsSortedFunc(faults, func(a, b Fault) int { return int(a.At - b.At) }))
+
 		for i, f := range faults {
 			require.LessOrEqual(t, f.At+f.For, c.For-c.Quiet, "%+v is undone before the quiet part", f)
 			require.Less(t, f.Client, c.Clients)
@@ -48,6 +49,7 @@ func TestAScheduleKeepsTheAssumptions(t *testing.T) {
 			case ReplicaPeer, MoveSlots:
 				require.NotEqual(t, f.Nodes[0], f.Peer)
 			}
+
 			for _, e := range faults[:i] {
 				meet := slices.ContainsFunc(c.targets(&e), func(t faultTarget) bool { return slices.Contains(c.targets(&f), t) })
 				require.False(t, meet && e.At+e.For > f.At, "%+v would wait for %+v", f, e)
@@ -157,7 +159,7 @@ func TestWithoutClocksNoneIsSet(t *testing.T) {
 	require.Empty(t, Schedule(1, Config{Nodes: 5, Profile: BeyondClock, noClocks: true}))
 }
 
-// Their nodes are cut off, and stopped or killed only by their own command.
+// A user's nodes are cut off, and stopped or killed only by the user's command.
 func TestUserNodesAreOnlyCutOff(t *testing.T) {
 	urls := []string{"a:1", "b:1", "c:1"}
 	proxied := []Kind{PauseClient, BlackholeUp, BlackholeDown, HoldUp, HoldDown, Delay, Reset, CutReply, DropReplies, Refuse}
@@ -190,6 +192,7 @@ func TestEachReplicatedDeploymentHasItsOwnFaults(t *testing.T) {
 	}
 	require.Equal(t, []Kind{FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, Backup, FreeBacklog, PlannedFailover, RollingUpgrade}, only(Sentinel))
 	require.Equal(t, []Kind{FailoverByHand, KillMaster, StopMaster, LaggingReplica, MoveSlots, Backup, FreeBacklog, PlannedFailover, RollingUpgrade, AddMaster, RemoveMaster}, only(Cluster))
+
 	for _, d := range Deployments()[1:] {
 		faults := Schedule(1, Config{Nodes: 3, Deployment: d, Profile: BeyondForget, For: 30 * time.Second})
 		lagging := countKinds(faults)[LaggingReplica]
@@ -215,7 +218,7 @@ func TestBeyondBreaksMajorities(t *testing.T) {
 	}
 }
 
-// Who reads the page of a run has no source at hand.
+// The reader of a run's report has no source code at hand.
 func TestEveryKindIsExplained(t *testing.T) {
 	kinds := slices.Concat(
 		Config{Nodes: 5, Deployment: Sentinel}.kinds(), Config{Nodes: 5, Deployment: Cluster}.kinds(),
@@ -225,6 +228,7 @@ func TestEveryKindIsExplained(t *testing.T) {
 		kinds = append(kinds, before.Kind, during.Kind)
 	}
 	kinds = slices.DeleteFunc(kinds, func(k Kind) bool { return k == "" })
+
 	seen := make(map[Kind]bool)
 	for _, k := range kinds {
 		require.NotEmpty(t, k.Says(), k)

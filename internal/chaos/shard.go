@@ -12,6 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 )
 
+// This file starts a self-hosted Cluster, and makes the faults of its shards.
+
 // clusterSlots is how many slots a Cluster has.
 const clusterSlots = 16384
 
@@ -19,21 +21,24 @@ const clusterSlots = 16384
 type shard struct {
 	f       *testbed
 	cluster *redisproc.Cluster
-	i       int
-	slot    int               // that is never moved
-	faulty  *redisproc.Server // whom a fault has hit
+	i       int               // the index in cluster.Masters
+	slot    int               // a slot that is never moved, so that its owner is the shard's master
+	faulty  *redisproc.Server // the server that the last fault was applied to
 	moved   []int             // slots that are with another master
 }
 
 // startCluster starts a Cluster whose masters have a replica each, and spares if it is to grow.
 func (f *testbed) startCluster(ctx context.Context, cfg Config) error {
+	// If the Cluster required full coverage, the failure of one shard would take all votes down.
 	n := cfg.Nodes
 	c, err := redisproc.StartCluster(ctx, n, 1, "--cluster-require-full-coverage", "no")
 	if err != nil {
 		return err
 	}
 	f.cluster = c
+
 	for i := range n {
+		// A shard keeps its last slot: redlock stores no key there, and a rebalance takes the first ones.
 		set := &shard{f: f, cluster: c, i: i, slot: (i+1)*clusterSlots/n - 1}
 		m := &member{name: fmt.Sprint("shard", i+1), replicaSet: set, votes: 1, tag: clusterTag}
 		f.members = append(f.members, m)
@@ -44,17 +49,19 @@ func (f *testbed) startCluster(ctx context.Context, cfg Config) error {
 		}
 	}
 	f.addRoute(fmt.Sprintf("redis+cluster://%s?votes=%d", strings.Join(c.Addrs(), ","), n), nil, f.members...)
+
 	switch {
 	case cfg.scenario != nil:
+		// A scenario orders its failover itself, and a busy machine must not cause another.
 		err = errors.Join(c.Calm(ctx), c.Settled(ctx))
-	case cfg.Profile == Assume && cfg.makes(AddMaster): // the spares get no proxies, and no faults: some locks have all their votes there
+	case cfg.Profile == Assume && cfg.makes(AddMaster):
+		// The spares get no proxies and no faults, since some locks will have all their votes there.
 		_, err = c.StartSpares(ctx)
 	}
 	return err
 }
 
-// roles are who is master of a shard now, and who is not. Its last slot tells: no bucket
-// lies in it, and a rebalance takes the first ones.
+// roles returns the shard's current master and replica, which each failover swaps.
 func (s *shard) roles(ctx context.Context) (master, replica *redisproc.Server, err error) {
 	master, replica = s.cluster.Masters[s.i], s.cluster.Replicas[s.i][0]
 	switch s.cluster.Owner(ctx, s.slot) {
@@ -71,6 +78,7 @@ func (s *shard) apply(ctx context.Context, f *Fault) error {
 	if err != nil {
 		return err
 	}
+
 	s.faulty = master
 	switch f.Kind {
 	case FailoverByHand:
@@ -84,7 +92,7 @@ func (s *shard) apply(ctx context.Context, f *Fault) error {
 	case StopMaster:
 		master.Stop()
 	case LaggingReplica:
-		// It loses its link and cannot log in again, and is promoted at the end.
+		// The replica loses its link and cannot log in again. undo promotes it.
 		s.faulty = replica
 		return errors.Join(replica.Login(ctx, "nobody", "nothing"), master.DropReplicas(ctx))
 	case MoveSlots:
@@ -93,17 +101,19 @@ func (s *shard) apply(ctx context.Context, f *Fault) error {
 	return nil
 }
 
-// move gives the slots of the attack's locks to another shard.
+// move gives the slots of the run's locks to another shard.
 func (s *shard) move(ctx context.Context, master *redisproc.Server, peer int) error {
 	to, _, err := s.f.members[peer].replicaSet.servers(ctx)
 	if err != nil {
 		return err
 	}
+
 	return withClient(&redis.Options{Addr: master.Addr()}, func(c *redis.Client) error {
 		keys, err := s.f.keys(ctx, c, clusterTag)
 		if err != nil {
 			return err
 		}
+
 		for _, k := range keys {
 			slot, err := c.ClusterKeySlot(ctx, k).Result()
 			if err != nil {
@@ -112,7 +122,9 @@ func (s *shard) move(ctx context.Context, master *redisproc.Server, peer int) er
 			if slices.Contains(s.moved, int(slot)) {
 				continue
 			}
-			s.moved = append(s.moved, int(slot)) // also one that is moved in part
+
+			// The slot is noted first, so that undo also looks at one whose migration has failed halfway.
+			s.moved = append(s.moved, int(slot))
 			if err := s.cluster.Migrate(ctx, int(slot), master, to, nil); err != nil {
 				return err
 			}
@@ -123,7 +135,8 @@ func (s *shard) move(ctx context.Context, master *redisproc.Server, peer int) er
 
 func (s *shard) undo(ctx context.Context, f *Fault) error {
 	switch f.Kind {
-	case ReplaceMaster: // go-redis looks for a new master only once a minute, unless the old one redirects it
+	case ReplaceMaster:
+		// The old master comes back, since go-redis looks for a new one only once a minute unless it is redirected.
 		return s.faulty.Restart(ctx, false)
 	case KillMaster:
 		if err := s.faulty.Restart(ctx, false); err != nil {
@@ -132,6 +145,7 @@ func (s *shard) undo(ctx context.Context, f *Fault) error {
 	case StopMaster:
 		s.faulty.Cont()
 	case LaggingReplica:
+		// TAKEOVER promotes the replica without letting it catch up.
 		err := retry(ctx, func() error { return sendCommand(ctx, s.faulty.Addr(), "cluster", "failover", "takeover") })
 		err = errors.Join(err, s.faulty.Login(ctx, "", ""))
 		if err != nil {
@@ -149,6 +163,7 @@ func (s *shard) undo(ctx context.Context, f *Fault) error {
 			}); err != nil {
 				return err
 			}
+
 			if from == s.faulty {
 				continue
 			}
@@ -158,6 +173,7 @@ func (s *shard) undo(ctx context.Context, f *Fault) error {
 		}
 		s.moved = nil
 	}
+
 	return s.cluster.Settled(ctx)
 }
 

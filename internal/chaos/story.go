@@ -10,6 +10,9 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
+// This file tells the story of a violation: the holds and the faults that led to it, in order of time. requests.go adds
+// the clients' requests.
+
 // Step is a hold or a fault in the story of a violation.
 type Step struct {
 	When  string `json:"when"`
@@ -17,8 +20,8 @@ type Step struct {
 	Fault bool   `json:"fault"`
 
 	From, To time.Duration `json:"-"`
-	Client   string        `json:"-"` // the copy that holds or is hit; may be ""
-	Nodes    []int         `json:"-"` // that a fault hits
+	Client   string        `json:"-"` // the copy that holds, or that the fault affects; may be ""
+	Nodes    []int         `json:"-"` // the nodes that the fault affects
 }
 
 const (
@@ -30,8 +33,7 @@ const (
 	maxStoryHolds = 30
 )
 
-// setViolations sets the violations of a verdict, and tells who held what and which faults came before. An overlap makes its
-// lock's history not linearizable, too, which needs no story of its own.
+// setViolations copies the violations of a verdict into the result, and gives the first ones their stories.
 func (r *Result) setViolations(v judge.Verdict, span worklog.Span) {
 	r.Violations = []Violation{}
 	holds := Holds(r.History)
@@ -39,6 +41,8 @@ func (r *Result) setViolations(v judge.Verdict, span worklog.Span) {
 	for i := range v.Violations {
 		w := &v.Violations[i]
 		out := Violation{Rule: w.Rule, Name: w.Name, AtMillis: w.At.Milliseconds(), Text: w.Text}
+
+		// An overlap also fails porcupine's check for linearizability, which needs no story of its own.
 		if stories < MaxStories && w.Rule != judge.RulePorcupine {
 			out.Story = r.story(w, holds, span)
 			stories++
@@ -55,6 +59,7 @@ func (r *Result) story(v *judge.Violation, holds []Hold, span worklog.Span) []St
 		isEarlier := isScenario && h.Name == v.Name && h.From <= v.At
 		return !isEarlier && operationOf(v, h) == nil
 	})
+
 	faults := r.faultSteps(0, endOfStory(v, holds), span)
 	if !isScenario {
 		since := v.At - time.Duration(r.TTLMillis)*time.Millisecond
@@ -63,6 +68,7 @@ func (r *Result) story(v *judge.Violation, holds []Hold, span worklog.Span) []St
 		}
 		faults = lastOf(r.faultSteps(since, v.At, span), maxStoryFaults)
 	}
+
 	steps := slices.Concat(lastOf(holdSteps(v, holds, span), maxStoryHolds), faults)
 	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.From, b.From) })
 	return steps
@@ -96,6 +102,7 @@ func holdSteps(v *judge.Violation, holds []Hold, span worklog.Span) (steps []Ste
 	for _, h := range holds {
 		clients[h.Client] = true
 	}
+
 	for i, h := range holds {
 		text := fmt.Sprintf("%s holds %q", h.Client, h.Name)
 		if op := operationOf(v, h); op != nil && v.Rule == judge.RuleFence {
@@ -112,11 +119,13 @@ func holdSteps(v *judge.Violation, holds []Hold, span worklog.Span) (steps []Ste
 // faultSteps returns the faults that were on between since and until.
 func (r *Result) faultSteps(since, until time.Duration, span worklog.Span) (steps []Step) {
 	for _, f := range r.Faults {
+		// The record's times are rounded down, so the end gets one more millisecond.
 		from := time.Duration(f.AtMillis) * time.Millisecond
 		to := time.Duration(f.AtMillis+f.Millis+1) * time.Millisecond
 		if from > until || to < since {
 			continue
 		}
+
 		text := f.Target() + ": " + f.Kind.Says()
 		if f.Error != "" {
 			text += " (this failed)"

@@ -20,6 +20,7 @@ func TestAStoryHasTheHoldsAndTheFaultsBetween(t *testing.T) {
 		{AtMillis: 8000, Kind: Reset, Node: "n2"},
 	}}
 	out.setViolations(judge.Judge(h, judge.Options{}), worklog.Seconds)
+
 	var lines []string
 	for _, step := range out.Violations[0].Story {
 		lines = append(lines, step.When+" "+step.Text)
@@ -42,6 +43,7 @@ func TestTheStoryOfAScenarioHasEveryHoldAndTheFault(t *testing.T) {
 		{AtMillis: 2000, Millis: 15_000, Kind: PauseClient, Client: "a"},
 	}}
 	out.setViolations(judge.Judge(h, judge.Options{}), worklog.Seconds)
+
 	var lines []string
 	for _, step := range out.Violations[0].Story {
 		lines = append(lines, step.Text)

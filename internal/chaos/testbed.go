@@ -23,7 +23,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
-// aofMode is what a server of ours writes down.
+// This file sets up the servers of a run and takes them down. It also has the connections by which the test itself
+// reaches them, without a proxy.
+
+// aofMode says whether a self-hosted server has an append-only file, and how often that is synced.
 type aofMode int
 
 const (
@@ -32,20 +35,19 @@ const (
 	aofAlways
 )
 
-// persistence of node i: a third of the servers each keep no append-only file,
-// one that is synced every second, and one that always is.
+// persistence returns the mode of node i under random faults. A third of the servers has each.
 func persistence(i int) aofMode { return aofMode(i % 3) }
 
 // member is a node, or a shard of a user's Cluster, and how to break it.
 type member struct {
 	name      string   // without secrets
-	proxies   proxySet // by which clients get to it
-	votes     int      // that it has of one lock, at most
-	tag       string   // before its keys, as a pattern
+	proxies   proxySet // between the clients and its servers
+	votes     int      // how many votes of one lock it has at most
+	tag       string   // the pattern of the hash tag before its keys on a Cluster; else ""
 	failsOver bool
 
-	// Its master is that of crew, or the one that find names, or else at opt.
-	replicaSet replicaSet                                    // of a self-hosted vote that is no master of its own
+	// Its master is that of replicaSet, or the one that find returns, or else the server at opt.
+	replicaSet replicaSet                                    // of a self-hosted node with replicas
 	find       func(context.Context) (*redis.Options, error) // of a user's Sentinel group or shard
 	opt        *redis.Options                                // with find: the server that was harmed last
 
@@ -75,7 +77,7 @@ func (m *member) withMaster(ctx context.Context, use func(*redis.Client) error) 
 	return withClient(opt, use)
 }
 
-// testbed is the nodes.
+// testbed is the nodes of one run, with their proxies.
 type testbed struct {
 	members      []*member
 	votes        int
@@ -86,7 +88,7 @@ type testbed struct {
 	locker       *redlock.Locker    // directly to the nodes; for Check
 	readers      readers
 
-	urls      []string        // of all votes, directly
+	urls      []string        // the addresses of all nodes, without proxies
 	routes    [sides][]route  // the same, for the clients
 	secrets   Secrets         // the passwords in urls
 	seals     map[string]bool // the keys of self-hosted servers before the first client
@@ -96,8 +98,8 @@ type testbed struct {
 	notice     func(string) // Config.Notice
 	isPrepared bool         // the nodes are sealed
 
-	dir      string // of the clocks
-	noClocks error  // why they cannot be set
+	dir      string // the folder for the files of the servers' clocks
+	noClocks error  // why those clocks cannot be set, or nil
 }
 
 func quietLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
@@ -105,10 +107,11 @@ func quietLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
 // aclRule lets a user of the servers use the keys of any run.
 const aclRule = "~*chaos-*"
 
-// newTestbed starts or connects what the attack is made on, and seals it.
+// newTestbed starts the servers or connects to the user's, and seals the nodes.
 func newTestbed(ctx context.Context, c Config) (_ *testbed, err error) {
 	f := &testbed{prefix: "chaos-" + uuid.NewString()[:8] + ":", hasUserNodes: !c.isSelfHosted(), notice: c.Notice}
-	if c.isSelfHosted() && c.Program != nil { // which may not read REDLOCK_PREFIX
+	if c.isSelfHosted() && c.Program != nil {
+		// A program may not read REDLOCK_PREFIX, so the nodes are sealed for the prefix that it is said to use.
 		f.prefix = c.Prefix
 	}
 	defer func() {
@@ -116,6 +119,7 @@ func newTestbed(ctx context.Context, c Config) (_ *testbed, err error) {
 			f.close()
 		}
 	}()
+
 	switch {
 	case !c.isSelfHosted():
 		f.kind = "nodes of yours"
@@ -139,6 +143,7 @@ func newTestbed(ctx context.Context, c Config) (_ *testbed, err error) {
 	if err != nil {
 		return nil, err
 	}
+
 	nodes, err := redlock.ParseNodes(f.urls...)
 	if err != nil {
 		return nil, err
@@ -149,6 +154,7 @@ func newTestbed(ctx context.Context, c Config) (_ *testbed, err error) {
 			return nil, err
 		}
 	}
+
 	if err := f.seal(ctx, c, nodes); err != nil {
 		if strings.Contains(err.Error(), diag.RightsAdvice) {
 			return nil, fmt.Errorf("%w; chaos has a random prefix, so also run: ACL SETUSER NAME %s", err, aclRule)
@@ -159,13 +165,15 @@ func newTestbed(ctx context.Context, c Config) (_ *testbed, err error) {
 	return f, f.noteInitialState(ctx, c)
 }
 
-// seal prepares the nodes. That is no part of the attack, and a Cluster has many seals, so it has its time.
+// seal prepares the nodes as redlock init does, and sets f.locker.
 func (f *testbed) seal(ctx context.Context, c Config, nodes []redlock.Node) (err error) {
 	opts := c.settings(f.prefix).options()
 	f.locker, err = redlock.New(nodes, opts...)
 	if err != nil {
 		return err
 	}
+
+	// Sealing is not under test, and a Cluster has many seals, so it gets a Locker with a long timeout.
 	patient, err := redlock.New(nodes, append(opts, redlock.WithNodeTimeout(5*time.Second))...)
 	if err != nil {
 		return err
@@ -185,6 +193,8 @@ func (f *testbed) noteInitialState(ctx context.Context, c Config) error {
 	if f.hasUserNodes {
 		return nil
 	}
+
+	// DeleteKeys spares the keys that exist now, and isUsed compares the number of writes.
 	f.seals = make(map[string]bool)
 	f.changes = f.countChanges(ctx)
 	for _, m := range f.members {
@@ -222,16 +232,16 @@ func (f *testbed) eachMember(do func(int, *member)) {
 	doing.Wait()
 }
 
-// isUsed reports whether the clients lock on these nodes, and not elsewhere. On a user's nodes others write too, so
-// there a connection through a proxy has to do. One of the two is needed for any fault of the nodes or of the way to them.
+// isUsed reports whether the clients lock on these nodes. If they lock elsewhere, no fault of the nodes tests them.
 func (f *testbed) isUsed(ctx context.Context) bool {
 	if f.hasUserNodes {
+		// Others write to a user's nodes too, so a connection through a proxy has to do as evidence.
 		return slices.ContainsFunc(f.members, func(m *member) bool { return m.proxies.isUsed() })
 	}
 	return !slices.Equal(f.changes, f.countChanges(ctx))
 }
 
-// start starts plain servers, with clocks that can be set if the run may need them and there is what that takes.
+// start starts plain servers. Their clocks can be set if the run may need that, and the machine allows it.
 func (f *testbed) start(ctx context.Context, c Config) (err error) {
 	var clocks *redisproc.Clocks
 	if c.scenario == nil || c.scenario.setsClocks {
@@ -241,6 +251,7 @@ func (f *testbed) start(ctx context.Context, c Config) (err error) {
 		}
 		clocks, f.noClocks = redisproc.NewClocks(ctx, f.dir)
 	}
+
 	for i := range c.Nodes {
 		m := &member{votes: 1}
 		o := serverOptions(persistence(i))
@@ -254,6 +265,7 @@ func (f *testbed) start(ctx context.Context, c Config) (err error) {
 			}
 			o.Clock = m.clock
 		}
+
 		m.server, err = redisproc.Start(ctx, o)
 		if err != nil {
 			return err
@@ -267,7 +279,7 @@ func (f *testbed) start(ctx context.Context, c Config) (err error) {
 	return nil
 }
 
-// serverOptions also let a replica have its copy at once, not after 5 s.
+// serverOptions returns the options of a plain server. It sends its data to a new replica at once, not after 5 s.
 func serverOptions(p aofMode) redisproc.Options {
 	o := redisproc.Options{AppendOnly: p != aofOff, Args: []string{"--repl-diskless-sync-delay", "0"}}
 	if p == aofEverySec {
@@ -276,15 +288,16 @@ func serverOptions(p aofMode) redisproc.Options {
 	return o
 }
 
-// close takes everything down. A user's nodes lose what the attack wrote there.
+// close takes everything down, and removes the run's keys from a user's nodes.
 func (f *testbed) close() {
 	f.readers.close()
 	if f.locker != nil {
 		_ = f.locker.Close()
 	}
 	if f.dir != "" {
-		defer os.RemoveAll(f.dir)
+		defer os.RemoveAll(f.dir) // only after the servers, which read their clocks from there
 	}
+
 	for _, m := range f.members {
 		m.proxies.each((*faultproxy.Proxy).Close)
 		switch {
@@ -292,7 +305,7 @@ func (f *testbed) close() {
 			_ = m.replicaSet.close()
 		case m.server != nil:
 			_ = m.server.Close()
-		case f.locker != nil:
+		case f.locker != nil: // a user's node; without a Locker, nothing was written to it
 			ctx, cancel := context.WithTimeout(context.Background(), undoTimeout)
 			f.removeKeys(ctx, m)
 			cancel()
@@ -309,10 +322,12 @@ func (f *testbed) removeKeys(ctx context.Context, m *member) {
 	if err == nil || f.notice == nil {
 		return
 	}
+
 	netErr, isOfNetwork := errtype.As[net.Error](err)
 	if isLate := isOfNetwork && netErr.Timeout(); !f.isPrepared && !isLate {
 		return // a wrong address or password, which the run's own error explains
 	}
+
 	why, _, _ := strings.Cut(f.secrets.Hide(err.Error()), "\n")
 	if ctx.Err() != nil {
 		why = fmt.Sprintf("removing them took more than %v", undoTimeout)
@@ -333,27 +348,29 @@ func deleteEach(ctx context.Context, c *redis.Client, keys []string) error {
 // requestLimit bounds the dial and each request of the test itself.
 const requestLimit = 2 * time.Second
 
-// withClient lends a connection straight to a server. A fresh one: the last may have
-// been to a server that was killed.
+// withClient lends a direct connection to a server. It is a new one each time, since the server may have been killed.
 func withClient(to *redis.Options, use func(*redis.Client) error) error {
 	return withTimeout(to, requestLimit, use)
 }
 
-// withTimeout is with, and has a limit for the dial and for each request.
+// withTimeout is withClient with another limit for the dial and for each request.
 func withTimeout(to *redis.Options, limit time.Duration, use func(*redis.Client) error) error {
 	c := newClient(to, limit, 1)
+	// A server's error may quote the arguments of a command, among them a password.
 	return errors.Join(backend.WithoutArgs(use(c)), c.Close())
 }
 
 // newClient returns a client that repeats nothing.
 func newClient(to *redis.Options, limit time.Duration, connections int) *redis.Client {
 	opt := *to
-	// A pool as large as its failed dials leaves a goroutine behind that tries again. Each place
-	// costs time when the client is made.
 	opt.MaxRetries = -1
 	opt.DialerRetries = 1
+
+	// Once as many dials have failed as the pool has places, go-redis leaves a goroutine behind that dials again. So
+	// the pool is large, though not huge, since each place costs time when the client is made.
 	opt.PoolSize = 1000
 	opt.MaxActiveConns = connections
+
 	opt.DisableIdentity = true
 	opt.DialTimeout = limit
 	opt.ReadTimeout = limit
@@ -362,7 +379,7 @@ func newClient(to *redis.Options, limit time.Duration, connections int) *redis.C
 	return redis.NewClient(&opt)
 }
 
-// sendCommand sends one command to a server of ours.
+// sendCommand sends one command to a self-hosted server.
 func sendCommand(ctx context.Context, addr string, args ...any) error {
 	return withClient(&redis.Options{Addr: addr}, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
 }
@@ -379,6 +396,7 @@ func scan(ctx context.Context, c *redis.Client, patterns ...string) ([]string, e
 			return nil, err
 		}
 	}
+
 	slices.Sort(keys)
 	return slices.Compact(keys), nil // SCAN may give a key twice
 }

@@ -26,6 +26,7 @@ func (f *testbed) connect(ctx context.Context, urls []string) error {
 	if _, err := config.AwaitFiles(ctx, func() ([]redlock.Node, error) { return redlock.ParseNodes(urls...) }); err != nil {
 		return err
 	}
+
 	for _, url := range urls {
 		url = strings.TrimSpace(url)
 		nodes, err := redlock.ParseNodes(url)
@@ -36,6 +37,7 @@ func (f *testbed) connect(ctx context.Context, urls []string) error {
 		if err != nil {
 			return err
 		}
+
 		switch name := nodes[0].String(); {
 		case a.Cluster != nil:
 			f.secrets = append(f.secrets, a.Cluster.Password)
@@ -92,6 +94,7 @@ func (f *testbed) connectGroup(ctx context.Context, url, name string, a config.A
 	ask := func(use func(*redis.Client) error) error {
 		return askAny(g.SentinelAddrs, func(addr string) *redis.Options { return sentinelOptions(a, addr) }, use)
 	}
+
 	m := &member{name: name, votes: 1, failsOver: true}
 	m.find = func(ctx context.Context) (*redis.Options, error) {
 		opt := &redis.Options{Username: g.Username, Password: g.Password, TLSConfig: g.TLSConfig, DB: g.DB}
@@ -107,17 +110,22 @@ func (f *testbed) connectGroup(ctx context.Context, url, name string, a config.A
 			return err
 		})
 	}
+
 	master, err := m.find(ctx)
 	if err != nil {
 		return fmt.Errorf("chaos: no sentinel of %s names its master; try redlock check: %w", name, err)
 	}
+
+	// The other sentinels and the replicas get proxies too. An ACL may forbid listing them, and clients then dial them
+	// directly.
 	sentinels := slices.Clone(g.SentinelAddrs)
 	servers := []string{master.Addr}
-	_ = ask(func(c *redis.Client) error { // an ACL may forbid these, and clients then dial such servers directly
+	_ = ask(func(c *redis.Client) error {
 		sentinels = append(sentinels, listed(ctx, c, "sentinels", g.MasterName)...)
 		servers = append(servers, listed(ctx, c, "replicas", g.MasterName)...)
-		return c.Ping(ctx).Err()
+		return c.Ping(ctx).Err() // listed hides errors, so this decides whether to ask the next sentinel
 	})
+
 	f.members = append(f.members, m)
 	for _, addr := range slices.Concat(sentinels, servers) {
 		if err := m.proxies.open(addr, addr); err != nil {
@@ -151,17 +159,21 @@ func (f *testbed) connectCluster(ctx context.Context, url string, a config.Addre
 		})
 		return all, err
 	}
+
 	all, err := lookUp(ctx, a.Cluster.Addrs)
 	masters := slices.DeleteFunc(slices.Clone(all), func(s clusterServer) bool { return !s.hasSlots })
 	if len(masters) == 0 {
 		return fmt.Errorf("chaos: the masters of the Cluster cannot be listed; try redlock check: %w", cmp.Or(err, errors.New("no server has a slot")))
 	}
 	slices.SortFunc(masters, func(a, b clusterServer) int { return cmp.Compare(a.addr, b.addr) })
+
 	var members []*member
 	for _, master := range masters {
+		// The votes of a lock are spread over the masters, so one master is taken to have its share, rounded up.
 		m := &member{name: "the shard of " + master.addr, tag: clusterTag, votes: (a.Votes + len(masters) - 1) / len(masters), failsOver: true}
 		f.members = append(f.members, m)
 		members = append(members, m)
+
 		var ids, addrs []string
 		for _, s := range all {
 			if s.id != master.id && s.follows != master.id {
@@ -169,10 +181,14 @@ func (f *testbed) connectCluster(ctx context.Context, url string, a config.Addre
 			}
 			ids = append(ids, s.id)
 			addrs = append(addrs, s.addr)
+
+			// A client may dial either address of the server.
 			if err := errors.Join(m.proxies.open(s.addr, s.addr), m.proxies.open(s.announced, s.addr)); err != nil {
 				return err
 			}
 		}
+
+		// After a failover, the master is whichever of the shard's servers has slots.
 		m.find = func(ctx context.Context) (*redis.Options, error) {
 			now, err := lookUp(ctx, slices.Concat(addrs, a.Cluster.Addrs))
 			i := slices.IndexFunc(now, func(s clusterServer) bool { return s.hasSlots && slices.Contains(ids, s.id) })
@@ -182,6 +198,7 @@ func (f *testbed) connectCluster(ctx context.Context, url string, a config.Addre
 			return options(now[i].addr), nil
 		}
 	}
+
 	f.addRoute(url, nil, members...)
 	return nil
 }
@@ -198,16 +215,19 @@ type clusterServer struct {
 // the host of asked if it announces a loopback address or none.
 func parseClusterNodes(text, asked string) (all []clusterServer) {
 	for line := range strings.Lines(text) {
+		// The fields are: id, ip:port@bus[,hostname], flags, master, ping, pong, epoch, link state, and then the slots.
 		words := strings.Fields(line)
 		if len(words) < 8 || strings.Contains(words[2], "noaddr") {
 			continue
 		}
+
 		addr, rest, _ := strings.Cut(words[1], "@")
 		colon := strings.LastIndexByte(addr, ':')
 		if colon < 0 {
 			continue
 		}
 		ip, port := addr[:colon], addr[colon+1:]
+
 		host := ip
 		if ip == "" || net.ParseIP(ip).IsLoopback() {
 			host, _, _ = net.SplitHostPort(asked)
@@ -215,6 +235,7 @@ func parseClusterNodes(text, asked string) (all []clusterServer) {
 		if more := strings.Split(rest, ","); len(more) > 1 && more[1] != "" {
 			host = more[1]
 		}
+
 		all = append(all, clusterServer{
 			id: words[0], follows: words[3], addr: net.JoinHostPort(host, port), announced: net.JoinHostPort(cmp.Or(ip, host), port), hasSlots: len(words) > 8,
 		})

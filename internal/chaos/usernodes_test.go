@@ -17,15 +17,17 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// requireCutOffAndCleanup cuts the clients off from a user's nodes, demands that this cost a lease, and that no key is left.
+// requireCutOffAndCleanup cuts the clients off from a user's nodes. That must cost a lease, and leave no key behind.
 func requireCutOffAndCleanup(t *testing.T, url string, servers ...*redisproc.Server) {
 	t.Helper()
 	out, err := Run(t.Context(), Config{URLs: []string{url}, Scenarios: []string{"cut-off"}, TTL: 2 * time.Second, NodeTimeout: nodeTimeout,
 		For: 3 * time.Second, Faults: []Kind{Delay, Reset}, Dir: t.TempDir()})
 	require.NoError(t, err)
 	require.Equal(t, Clean, out.Verdict, "%s %+v", out.Reason, out.Violations)
+
 	holds := Holds(out.Scenarios[0].run.History)
 	require.Less(t, holds[0].To-holds[0].From, 3*time.Second, "the holder reached its nodes by some other way")
+
 	for _, s := range servers {
 		admin := redistest.Admin(t, s)
 		require.Eventually(t, func() bool { return admin.DBSize(t.Context()).Val() == 0 }, time.Minute, 10*time.Millisecond, s.Addr())
@@ -45,6 +47,7 @@ func startUserCluster(t *testing.T, masters int) (*redisproc.Cluster, string) {
 func TestUserDeploymentsAreCutOffAndCleanedUp(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	testmain.NeedRedis(t)
+
 	t.Run("a socket and an endpoint", func(t *testing.T) {
 		dir, err := os.MkdirTemp("", "s") //nolint:usetesting // the path of a socket must be short
 		require.NoError(t, err)
@@ -54,6 +57,7 @@ func TestUserDeploymentsAreCutOffAndCleanedUp(t *testing.T) {
 		requireCutOffAndCleanup(t, "unix://"+socket, s)
 		requireCutOffAndCleanup(t, "redis+endpoint://"+s.Addr(), s)
 	})
+
 	t.Run("a Sentinel group", func(t *testing.T) {
 		g, err := redisproc.StartGroup(context.Background(), "m", 1, 1)
 		require.NoError(t, err)
@@ -61,6 +65,7 @@ func TestUserDeploymentsAreCutOffAndCleanedUp(t *testing.T) {
 		require.NoError(t, sendCommand(t.Context(), g.Addrs()[0], "sentinel", "set", "m", "down-after-milliseconds", 60_000))
 		requireCutOffAndCleanup(t, "redis+sentinel://"+g.Addrs()[0]+"/m", g.Servers()...)
 	})
+
 	t.Run("a Cluster", func(t *testing.T) {
 		c, url := startUserCluster(t, 3)
 		for _, addr := range c.Addrs() {
@@ -81,6 +86,7 @@ func TestTheNodeCommandGetsTheMasterOfAShard(t *testing.T) {
 	f, err := newTestbed(t.Context(), Config{URLs: []string{url}, NodeCommand: "true"}.withDefaults())
 	require.NoError(t, err)
 	defer f.close()
+
 	var masters []string
 	for _, m := range f.members {
 		require.NoError(t, m.withMaster(t.Context(), func(c *redis.Client) error { masters = append(masters, c.Options().Addr); return nil }))
