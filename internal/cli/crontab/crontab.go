@@ -146,7 +146,9 @@ func dropLongSteps(fields []string) {
 				first, _ = strconv.Atoi(m[1]) // too many digits give the largest int
 				last, _ = strconv.Atoi(m[2])
 			}
-			if step, _ := strconv.Atoi(m[3]); first <= last && last <= limits[i][1] && step > last-first {
+			step, _ := strconv.Atoi(m[3])
+			isValidRange := first <= last && last <= limits[i][1]
+			if isValidRange && step > last-first {
 				parts[j] = strconv.Itoa(first)
 			}
 		}

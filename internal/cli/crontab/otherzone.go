@@ -33,7 +33,8 @@ func OtherZone(text string, used *time.Location, likely []*time.Location, start 
 	if err != nil || len(runs) == 0 {
 		return nil
 	}
-	ours, last := marker.InZone(utc, text, used), runs[0].Start
+	ours := marker.InZone(utc, text, used)
+	last := runs[0].Start
 	runs = slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return last.Sub(r.Start) > recent })
 	for i, zone := range slices.Concat(likely, allOffsets()) {
 		other := marker.InZone(utc, text, zone)
@@ -62,7 +63,8 @@ type evidence struct {
 
 func weigh(ours, other marker.Schedule, runs []Run) (e evidence) {
 	for _, r := range runs {
-		toOurs, toOther := distance(ours, r.Start), distance(other, r.Start)
+		toOurs := distance(ours, r.Start)
+		toOther := distance(other, r.Start)
 		e.forOurs = e.forOurs || toOurs < toOther
 		e.forOther = e.forOther || toOther < toOurs || r.Missed
 		if toOurs < toOther && toOurs <= onTime {

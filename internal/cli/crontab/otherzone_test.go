@@ -45,7 +45,8 @@ func (s setup) play(t *testing.T, from, to time.Time) (n tally) {
 	if s.cron == "" {
 		s.cron = s.schedule
 	}
-	used, likely := zone(s.used), []*time.Location{zone(s.host)}
+	used := zone(s.used)
+	likely := []*time.Location{zone(s.host)}
 	cron, err := Parse(s.cron, zone(s.counts))
 	require.NoError(t, err)
 	ours, err := Parse(s.schedule, used)
@@ -59,12 +60,14 @@ func (s setup) play(t *testing.T, from, to time.Time) (n tally) {
 			starts[i] = due.Add(time.Duration(rnd.Int64N(int64(max(s.late, 2*time.Second)))))
 		}
 		slices.SortFunc(starts, time.Time.Compare)
-		ran, said := false, false
+		ran := false
+		said := false
 		for _, start := range starts {
 			if tick := marker.TickAt(ours, start); tick.After(lastTick) {
 				run := Run{Start: start, Missed: len(runs) > 0 && ours.Next(lastTick).Before(tick)}
 				runs = slices.Insert(runs[:min(len(runs), historyLength-1)], 0, run)
-				lastTick, ran = tick, true
+				lastTick = tick
+				ran = true
 			} else if !said {
 				said = OtherZone(s.schedule, used, likely, start, runs) != nil
 			}

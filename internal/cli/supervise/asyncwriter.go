@@ -54,7 +54,8 @@ func (a *AsyncWriter) write(done chan struct{}) {
 	withoutSIGTTOU(nil, func() {
 		for {
 			a.mu.Lock()
-			lines, lost := a.lines, a.lost
+			lines := a.lines
+			lost := a.lost
 			a.lines = nil
 			a.lost = 0
 			if len(lines) == 0 {

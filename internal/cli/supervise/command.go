@@ -179,7 +179,8 @@ func (c *command) start() error {
 // follow forwards signals and lease changes to the watchdog until it reports the outcome. The outcome is nil if the
 // watchdog has died.
 func (c *command) follow() (*Outcome, error) {
-	lost, done := c.Lease.Context().Done(), c.s.parent.Done()
+	lost := c.Lease.Context().Done()
+	done := c.s.parent.Done()
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
 	for {
@@ -199,7 +200,8 @@ func (c *command) follow() (*Outcome, error) {
 				c.passJobControl(sig)
 			}
 		case by := <-c.stopped:
-			if !c.pause(by) {
+			isLeaseValid := c.pause(by)
+			if !isLeaseValid {
 				c.expired = true
 				c.cut(c.Lease.Err())
 			}

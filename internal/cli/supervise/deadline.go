@@ -37,7 +37,8 @@ type deadline struct {
 // due returns the action for the time now, and how long the caller may wait before asking again.
 func (l *deadline) due(now time.Duration) (action, time.Duration) {
 	kill := l.end - KillBefore - l.lead
-	if !l.termSent && (l.cut || now >= l.end-l.grace) && now < kill {
+	graceHasBegun := l.cut || now >= l.end-l.grace
+	if !l.termSent && graceHasBegun && now < kill {
 		l.termSent = true
 		l.killAt = now + l.grace
 		return sendTerm, 0
@@ -48,8 +49,9 @@ func (l *deadline) due(now time.Duration) (action, time.Duration) {
 	if now >= kill {
 		return sendKill, 0
 	}
+	next := kill
 	if !l.termSent {
-		kill = min(kill, l.end-l.grace)
+		next = min(kill, l.end-l.grace)
 	}
-	return keepRunning, min(kill-now, pollInterval)
+	return keepRunning, min(next-now, pollInterval)
 }

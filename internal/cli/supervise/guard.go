@@ -61,7 +61,8 @@ func (g *guard) receive(sig syscall.Signal, by receivers) {
 	g.relay.receive(sig, by, g.now())
 	switch {
 	case sig == syscall.SIGHUP: // the job may have received it already
-		g.askedBy, g.hangup = sig, g.now()+holdBack
+		g.askedBy = sig
+		g.hangup = g.now() + holdBack
 	case IsTermination(sig):
 		g.askedBy = sig
 		g.stopping = true
@@ -70,11 +71,13 @@ func (g *guard) receive(sig syscall.Signal, by receivers) {
 
 // commandEnded records the command's exit.
 func (g *guard) commandEnded(status syscall.WaitStatus) {
-	g.over, g.overAt = true, g.now()
+	g.over = true
+	g.overAt = g.now()
 	if status.Signaled() {
 		g.fatal = status.Signal()
 	}
-	g.stopping = g.stopping || g.Rest == StopRest || IsTermination(g.fatal) || g.overAt < g.hangup
+	endedBySignal := IsTermination(g.fatal) || g.overAt < g.hangup
+	g.stopping = g.stopping || g.Rest == StopRest || endedBySignal
 }
 
 // step takes the actions that are due. It reports whether the job is over, and otherwise how long the next step may wait
@@ -86,7 +89,8 @@ func (g *guard) step() (wait time.Duration, over bool) {
 		if g.tree.running(withDaemons) {
 			g.outcome.Background = g.tree.names(withDaemons)
 		}
-		if g.Rest == AwaitRest && (g.stopping || g.now() < g.hangup) { // the command's success says nothing about the other processes
+		wasAskedToEnd := g.stopping || g.now() < g.hangup
+		if g.Rest == AwaitRest && wasAskedToEnd {
 			g.outcome.Status = syscall.WaitStatus(g.askedBy)
 		}
 		return 0, true
@@ -102,14 +106,18 @@ func (g *guard) step() (wait time.Duration, over bool) {
 		g.tree.terminate(syscall.SIGTERM, withDaemons)
 		g.deadline.lead = min(2*(g.now()-begin), g.Grace/2)
 	case sendKill:
-		g.outcome.Killed, g.outcome.Unkillable = true, g.tree.kill(withDaemons)
+		g.outcome.Unkillable = g.tree.kill(withDaemons)
+		g.outcome.Killed = true
 		return 0, true
 	case keepRunning:
-		if before := g.rest; g.stopRest() != before {
+		before := g.rest
+		after := g.stopRest()
+		if after != before {
 			wait = 0
 		}
 	}
-	if len(g.relay.waiting) > 0 || g.over && g.now() < g.overAt+linger {
+	hasJustExited := g.over && g.now() < g.overAt+linger
+	if len(g.relay.waiting) > 0 || hasJustExited {
 		wait = min(wait, signalSkew/5)
 	}
 	return wait, false
@@ -138,7 +146,8 @@ func (g *guard) keepsLock() bool {
 	if g.outcome.Cut || g.now() < g.overAt+linger {
 		return g.tree.running(withDaemons)
 	}
-	return (g.stopping || g.Rest == AwaitRest) && g.tree.running(g.reach())
+	awaitsRest := g.stopping || g.Rest == AwaitRest
+	return awaitsRest && g.tree.running(g.reach())
 }
 
 // reach returns whether daemons count among the processes that keep the lock.
@@ -148,11 +157,12 @@ func (g *guard) reach() reach { return g.Rest != LeaveRest }
 // the phase reached.
 func (g *guard) stopRest() phase {
 	now := g.now()
-	held := slices.ContainsFunc(g.relay.waiting, func(h pendingSignal) bool { return IsTermination(h.sig) })
+	isTerminationPending := slices.ContainsFunc(g.relay.waiting, func(h pendingSignal) bool { return IsTermination(h.sig) })
+	mustStopRest := g.over && g.stopping && now >= g.overAt+linger
 	switch {
-	case !g.over || !g.stopping || g.outcome.Cut || now < g.overAt+linger:
+	case !mustStopRest || g.outcome.Cut:
 	case g.rest == notAsked:
-		if !held {
+		if !isTerminationPending {
 			g.rest = asked
 			g.restAt = now
 			g.tree.terminateRest(g.reach())

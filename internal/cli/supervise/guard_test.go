@@ -40,7 +40,8 @@ func (s *stage) terminate(sig syscall.Signal, r reach) {
 
 func (s *stage) kill(r reach) string {
 	s.note("killed", r)
-	s.workers, s.daemon = false, s.daemon && r == butDaemons
+	s.workers = false
+	s.daemon = s.daemon && r == butDaemons
 	return ""
 }
 
@@ -82,14 +83,19 @@ func hears(by receivers, signals ...syscall.Signal) func(*stage) {
 
 func ends(fatal syscall.Signal, workers, daemon bool) func(*stage) {
 	return func(s *stage) {
-		s.workers, s.daemon = workers, daemon
+		s.workers = workers
+		s.daemon = daemon
 		s.commandEnded(syscall.WaitStatus(fatal))
 	}
 }
 
 func TestHowAJobEnds(t *testing.T) {
 	const term, hup, cont = syscall.SIGTERM, syscall.SIGHUP, syscall.SIGCONT
-	exits, gone := ends(0, false, false), func(s *stage) { s.workers, s.daemon = false, false }
+	exits := ends(0, false, false)
+	gone := func(s *stage) {
+		s.workers = false
+		s.daemon = false
+	}
 	startsLate := func(s *stage) { s.relay.began = time.Second }
 	for name, c := range map[string]struct {
 		rest Rest
@@ -133,8 +139,10 @@ func TestHowAJobEnds(t *testing.T) {
 
 // The command exits with 0 in each case.
 func TestStoppedWorkIsNoSuccess(t *testing.T) {
-	term, hup := hears(bySupervisor, syscall.SIGTERM), hears(bySupervisor, syscall.SIGHUP)
-	leaves, gone := ends(0, true, false), func(s *stage) { s.workers = false }
+	term := hears(bySupervisor, syscall.SIGTERM)
+	hup := hears(bySupervisor, syscall.SIGHUP)
+	leaves := ends(0, true, false)
+	gone := func(s *stage) { s.workers = false }
 	for name, c := range map[string]struct {
 		rest Rest
 		at   events

@@ -121,7 +121,8 @@ func (j *job) children(r reach) []int {
 	return slices.DeleteFunc(childrenOf(os.Getpid()), func(pid int) bool {
 		session, _ := unix.Getsid(pid)
 		group, _ := syscall.Getpgid(pid)
-		return r == butDaemons && pid != j.command && session != ours && j.told[group] == 0
+		isDaemon := pid != j.command && session != ours && j.told[group] == 0
+		return r == butDaemons && isDaemon
 	})
 }
 
@@ -210,6 +211,7 @@ func (j *job) kill(r reach) (unkillable string) {
 
 // outcome completes the guard's outcome with the command's status and j.away.
 func (j *job) outcome(o Outcome) *Outcome {
-	o.Status, o.Elsewhere = cmp.Or(j.status, o.Status), strings.Join(j.away, ", ")
+	o.Status = cmp.Or(j.status, o.Status)
+	o.Elsewhere = strings.Join(j.away, ", ")
 	return &o
 }

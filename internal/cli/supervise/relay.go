@@ -60,7 +60,8 @@ func (r *relay) receive(sig syscall.Signal, by receivers, now time.Duration) {
 		r.waiting[i] = pendingSignal{sig, now, byBoth, min(r.waiting[i].due, now+signalSkew)}
 		r.continued = 0
 	case r.waiting[i].by != by:
-		r.waiting[i].by, r.waiting[i].due = byBoth, now+holdBack
+		r.waiting[i].by = byBoth
+		r.waiting[i].due = now + holdBack
 	}
 }
 
@@ -70,9 +71,12 @@ func (r *relay) receive(sig syscall.Signal, by receivers, now time.Duration) {
 // processes before the command existed.
 func (r *relay) take(now time.Duration, fatal syscall.Signal) (pass, had []syscall.Signal) {
 	r.waiting = slices.DeleteFunc(r.waiting, func(h pendingSignal) bool {
-		continued := r.continued != 0 && (r.continued-h.at).Abs() <= 5*signalSkew && h.at > r.began+5*signalSkew
+		cameWithCont := r.continued != 0 && (r.continued-h.at).Abs() <= 5*signalSkew
+		commandExisted := h.at > r.began+5*signalSkew
+		wentToAll := cameWithCont && commandExisted && IsTermination(h.sig)
+		reachedJob := h.sig == fatal || wentToAll
 		switch {
-		case h.by == byBoth && (h.sig == fatal || continued && IsTermination(h.sig)):
+		case h.by == byBoth && reachedJob:
 			had = append(had, h.sig)
 		case now >= h.due:
 			pass = append(pass, h.sig)

@@ -100,8 +100,9 @@ func (s *Supervisor) take(sig syscall.Signal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stop := isStop(sig)
+	isJobControl := stop || sig == syscall.SIGCONT
 	switch c := s.cmd; {
-	case c != nil && (stop || sig == syscall.SIGCONT):
+	case c != nil && isJobControl:
 		trySend(c.told, sig)
 	case c != nil:
 		trySend(c.signals, sig)
@@ -109,7 +110,8 @@ func (s *Supervisor) take(sig syscall.Signal) {
 		_ = syscall.Kill(syscall.Getpid(), syscall.SIGSTOP) // once caught, the other stop signals no longer stop a Go program
 	}
 	// A running command may treat SIGHUP as "reload". If it exits instead, that is an ordinary exit.
-	if IsTermination(sig) && (sig != syscall.SIGHUP || s.cmd == nil) {
+	mayMeanReload := sig == syscall.SIGHUP && s.cmd != nil
+	if IsTermination(sig) && !mayMeanReload {
 		s.cancel(SignalError(sig))
 	}
 }
@@ -128,9 +130,12 @@ func (s *Supervisor) reap() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.watchdogPID == 0 {
-		for c, _ := wait(-1, syscall.WNOHANG); c.pid != 0; c, _ = wait(-1, syscall.WNOHANG) { // the condition reaps
+		for {
+			c, _ := wait(-1, syscall.WNOHANG)
+			if c.pid == 0 {
+				return
+			}
 		}
-		return
 	}
 	if hasStopped(s.watchdogPID) {
 		_ = syscall.Kill(s.watchdogPID, syscall.SIGCONT)
@@ -160,13 +165,14 @@ func (s *Supervisor) killOrphans(command int) (status syscall.WaitStatus, unkill
 	unkillable = killAll(func() ([]process, bool) {
 		orphans := slices.DeleteFunc(childrenOf(os.Getpid()), func(pid int) bool { return pid == s.watchdogPID || slices.Contains(s.foreignChildren, pid) })
 		running := len(orphans) > 0 // includes one that is reaped below, which may have left another orphan
-		return descendants(os.Getpid(), slices.DeleteFunc(orphans, func(pid int) bool {
+		unreaped := slices.DeleteFunc(orphans, func(pid int) bool {
 			c, _ := wait(pid, syscall.WNOHANG)
 			if c.pid != 0 && pid == command {
 				status = c.status
 			}
 			return c.pid != 0
-		})), running
+		})
+		return descendants(os.Getpid(), unreaped), running
 	})
 	return status, unkillable
 }

@@ -39,11 +39,12 @@ func platformSignals() []os.Signal {
 func withoutSIGTTOU(_ chan<- os.Signal, f func()) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	set, old := &unix.Sigset_t{}, &unix.Sigset_t{}
+	set := &unix.Sigset_t{}
+	old := &unix.Sigset_t{}
 	bits := 1024 / len(set.Val)
 	n := int(syscall.SIGTTOU) - 1
 	set.Val[n/bits] |= 1 << (n % bits)
-	if unix.PthreadSigmask(unix.SIG_BLOCK, set, old) == nil {
+	if err := unix.PthreadSigmask(unix.SIG_BLOCK, set, old); err == nil {
 		defer func() { _ = unix.PthreadSigmask(unix.SIG_SETMASK, old, nil) }()
 	}
 	f()

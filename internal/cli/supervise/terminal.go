@@ -19,7 +19,10 @@ import (
 func stops() []os.Signal {
 	ignores := ignored()
 	return slices.DeleteFunc([]os.Signal{syscall.SIGTSTP, syscall.SIGTTIN, syscall.SIGTTOU}, func(s os.Signal) bool {
-		return ignores(s) && (s != syscall.SIGTTIN || !isInForeground())
+		if !ignores(s) {
+			return false
+		}
+		return s != syscall.SIGTTIN || !isInForeground()
 	})
 }
 
@@ -86,7 +89,11 @@ func setForegroundGroup(tty, group int, heard chan<- os.Signal) (err error) {
 // setForeground gives the terminal to the command if front is set, and otherwise to this process. A command in its own
 // session cannot have the terminal; this process then keeps it, and forwards Ctrl-C.
 func (c *command) setForeground(front bool) {
-	c.front = front && setForegroundGroup(c.tty, c.group, c.s.heard) == nil
+	c.front = false
+	if front {
+		err := setForegroundGroup(c.tty, c.group, c.s.heard)
+		c.front = err == nil
+	}
 	if !c.front {
 		_ = setForegroundGroup(c.tty, syscall.Getpgrp(), c.s.heard)
 	}
@@ -118,7 +125,8 @@ func (c *command) leaveTerminal() {
 
 // passJobControl handles a job control signal that this process received from a shell or the terminal.
 func (c *command) passJobControl(s syscall.Signal) {
-	if c.front && (s == syscall.SIGTTIN || s == syscall.SIGTTOU) {
+	wantsTerminal := s == syscall.SIGTTIN || s == syscall.SIGTTOU
+	if c.front && wantsTerminal {
 		// Another process of the pipeline is asking for the terminal.
 		c.setForeground(false)
 		_ = syscall.Kill(0, syscall.SIGCONT)
@@ -151,7 +159,7 @@ func (c *command) pause(by syscall.Signal) bool {
 	asks := by == syscall.SIGTTIN || by == syscall.SIGTTOU
 	had := c.front
 	switch {
-	case asks && (c.hasTerminal() || !had && foreground(c.tty)): // hasTerminal: the command asked just before moveTerminal
+	case asks && c.hasTerminal(), asks && !had && foreground(c.tty):
 		c.setForeground(true)
 		c.control(syscall.SIGCONT)
 		return true
@@ -169,13 +177,16 @@ func (c *command) pause(by syscall.Signal) bool {
 		c.s.notice("stopped, so the lease is not renewed: unless resumed, the command gets TERM at %s, and is killed before the lease expires",
 			c.Lease.Until().Add(-c.Grace).Format("15:04:05"))
 		// Without redlock the terminal would have signalled our whole process group, so pass the stop on to it.
-		c.suspend(had || asks && c.tty >= 0, by)
+		stoppedByTerminal := asks && c.tty >= 0
+		c.suspend(had || stoppedByTerminal, by)
 	}
-	if !c.extendAfterPause() {
+	isLeaseValid := c.extendAfterPause()
+	if !isLeaseValid {
 		return false
 	}
+	needsTerminal := had || asks
 	switch front := c.tty >= 0 && foreground(c.tty); {
-	case front && (had || asks):
+	case front && needsTerminal:
 		c.setForeground(true)
 	case asks && !stands:
 		// No shell can bring the command to the foreground. Send SIGHUP, as the kernel does to a stopped, orphaned group.

@@ -92,7 +92,8 @@ func killAll(scan func() (found []process, running bool)) (unkillable string) {
 				refused++
 			}
 		}
-		if refused > 0 && refused == len(found) || time.Now().After(end) {
+		allRefused := refused > 0 && refused == len(found)
+		if allRefused || time.Now().After(end) {
 			return list(found)
 		}
 	}

@@ -67,10 +67,12 @@ func parseStat(pid int, stat []byte) (p process, ok bool) {
 		return '?'
 	}, string(stat[open+1:closed]))
 	const exiting = 0x4 // PF_EXITING
+	isFirstThreadDead := fields[0] == "Z" || fields[0] == "X"
+	threads := field(20)
 	return process{
 		pid: pid, name: name, parent: int(field(4)), group: int(field(5)), began: field(22), ignored: field(33),
 		exiting: field(9)&exiting != 0, stopped: fields[0] == "T",
-		ended: (fields[0] == "Z" || fields[0] == "X") && field(20) <= 1, // other threads may outlive the first
+		ended: isFirstThreadDead && threads <= 1, // other threads may outlive the first
 	}, true
 }
 

@@ -19,8 +19,9 @@ func TestAStrangerWithTheNumberOfAProcessGetsNoSignal(t *testing.T) {
 	require.True(t, ok)
 	p.parent = 0 // as for a grandchild, whose number is free as soon as another has reaped it
 
-	earlier, hidden := p, p
+	earlier := p
 	earlier.began--
+	hidden := p
 	hidden.began = 0
 	require.ErrorIs(t, earlier.signal(syscall.SIGKILL), syscall.ESRCH)
 	require.ErrorIs(t, hidden.signal(syscall.SIGKILL), syscall.EPERM)

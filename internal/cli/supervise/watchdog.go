@@ -58,7 +58,8 @@ func Watchdog(args []string) bool {
 	catch(w.signals)
 	signal.Notify(w.died, syscall.SIGCHLD)
 	w.link.send(report{})
-	if w.start() {
+	started := w.start()
+	if started {
 		w.serve()
 	}
 	return true
@@ -107,7 +108,8 @@ func (w *watchdog) serve() {
 			w.link.send(r)
 		}
 	}()
-	if !w.watch() {
+	isSupervisorAlive := w.watch()
+	if !isSupervisorAlive {
 		w.abandon()
 		return
 	}
@@ -125,7 +127,8 @@ func (w *watchdog) serve() {
 
 // watch returns true when the job is over, and false when the supervisor has died.
 func (w *watchdog) watch() bool {
-	begin, timer := now(), time.NewTimer(0)
+	begin := now()
+	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
 		select {
@@ -160,14 +163,15 @@ func (w *watchdog) obey(o order) {
 		w.guard.receive(o.Heard, bySupervisor)
 	}
 	// Only a stop of the command is noticed. Processes that were stopped after its exit would keep the lock forever.
-	if o.Control == syscall.SIGCONT || o.Control != 0 && !w.guard.over {
+	isForLiveCommand := o.Control != 0 && !w.guard.over
+	if o.Control == syscall.SIGCONT || isForLiveCommand {
 		w.job.signal(o.Control)
 	}
 }
 
 // poll reports changes in the command's state to the guard and the supervisor.
 func (w *watchdog) poll() {
-	if w.job.follow() {
+	if moved := w.job.follow(); moved {
 		trySend(w.reports, report{Group: w.job.group})
 	}
 	if by := w.job.reap(); by != 0 {
@@ -177,7 +181,9 @@ func (w *watchdog) poll() {
 		return
 	}
 	w.guard.commandEnded(w.job.status)
-	if sig := w.guard.fatal; (sig == syscall.SIGINT || sig == syscall.SIGQUIT) && w.jobInFront() {
+	sig := w.guard.fatal
+	isKeyboardSignal := sig == syscall.SIGINT || sig == syscall.SIGQUIT
+	if isKeyboardSignal && w.jobInFront() {
 		w.job.told[w.job.group] = sig // the terminal sent it to the whole group
 	}
 	trySend(w.reports, report{Ended: true})

@@ -87,11 +87,13 @@ func FuzzListLayout(f *testing.F) {
 		var want []string
 		list := ""
 		for ; len(choices) > 1; choices = choices[2:] {
-			address, separator := addresses[int(choices[0])%len(addresses)], int(choices[1])%len(separators)
+			address := addresses[int(choices[0])%len(addresses)]
+			separator := int(choices[1]) % len(separators)
 			if !strings.Contains(address, "://") {
 				separator %= lineEnds // behind a comma it may be one more host, or a piece of a password
 			}
-			want, list = append(want, address), list+separators[separator]+address
+			want = append(want, address)
+			list += separators[separator] + address
 		}
 		for _, end := range separators {
 			require.Equal(t, want, config.Split(list+end), "%q", list+end)

@@ -30,7 +30,8 @@ var ErrNoHost = errors.New("has no host; write host:port")
 func HostPort(addr, defaultPort string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
-		if host, _, err = net.SplitHostPort(addr + ":"); err != nil { // the brackets of an IPv6 address are optional
+		host, _, err = net.SplitHostPort(addr + ":")
+		if err != nil { // the brackets of an IPv6 address are optional
 			host = addr
 		}
 	}

@@ -29,7 +29,8 @@ func kindOf(s string) (kind string, secure bool) {
 	scheme, _ := splitScheme(s)
 	transport, kind, ok := strings.Cut(scheme, "+")
 	if !ok {
-		transport, kind = "redis", scheme // also accept plain sentinel:// and cluster://
+		transport = "redis"
+		kind = scheme // also accept plain sentinel:// and cluster://
 	}
 	if kind != kindSentinel && kind != kindCluster && kind != kindEndpoint {
 		return "", false
@@ -54,13 +55,17 @@ type hostList struct {
 // address.
 func parseHosts(s, port string) (hostList, error) {
 	_, rest := splitScheme(s)
-	authority, tail := rest, ""
+	authority := rest
+	tail := ""
 	if i := strings.IndexAny(rest, "/?#"); i >= 0 {
-		authority, tail = rest[:i], rest[i:]
+		authority = rest[:i]
+		tail = rest[i:]
 	}
-	user, hosts := "", authority
+	user := ""
+	hosts := authority
 	if i := strings.LastIndexByte(authority, '@'); i >= 0 {
-		user, hosts = authority[:i+1], authority[i+1:]
+		user = authority[:i+1]
+		hosts = authority[i+1:]
 	}
 	if strings.Count(user, "@") > 1 {
 		return hostList{}, errNotURL // credentials may appear only once, before the first host

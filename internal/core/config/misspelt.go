@@ -24,7 +24,9 @@ func (v Variables) Misspelt(settings []string) (found []string) {
 		if !strings.HasPrefix(upper, envPrefix) || known[name] || slices.Contains(childVariables, name) {
 			continue
 		}
-		if ours := closestName(upper, slices.Sorted(maps.Keys(known))); editDistance(upper, ours) <= (len(ours)-len(envPrefix))/3 {
+		ours := closestName(upper, slices.Sorted(maps.Keys(known)))
+		maxTypos := (len(ours) - len(envPrefix)) / 3
+		if editDistance(upper, ours) <= maxTypos {
 			found = append(found, fmt.Sprintf("%s is not read; is it meant for %s?", name, ours))
 		}
 	}

@@ -42,7 +42,10 @@ var fromSocket = regexp.MustCompile(`(?is)(^|[,\r\n])\s*unix:/.*`)
 func foreignAdvice(text string) string {
 	text = fromSocket.ReplaceAllString(text, "")
 	for _, form := range foreignForms {
-		if form.pattern.MatchString(text) && (form.except == nil || !form.except.MatchString(text)) {
+		if !form.pattern.MatchString(text) {
+			continue
+		}
+		if form.except == nil || !form.except.MatchString(text) {
 			return form.advice
 		}
 	}

@@ -28,9 +28,10 @@ func Split(list string) (nodes []string) {
 	if foreignAdvice(list) != "" {
 		return []string{list}
 	}
-	begin, plain := 0, !strings.Contains(list, "://") && !strings.Contains(list, "@")
+	begin := 0
+	onlyHosts := !strings.Contains(list, "://") && !strings.Contains(list, "@")
 	for _, at := range separatorPattern.FindAllStringIndex(list, -1) {
-		if plain || isAddressEnd(strings.ToLower(list[begin:at[0]]), list[at[0]:at[1]], list[at[1]:]) {
+		if onlyHosts || isAddressEnd(strings.ToLower(list[begin:at[0]]), list[at[0]:at[1]], list[at[1]:]) {
 			add(list[begin:at[0]])
 			begin = at[1]
 		}
@@ -45,8 +46,9 @@ func isAddressEnd(node, separator, rest string) bool {
 		return true
 	}
 	kind, hosts, ok := strings.Cut(node, "://")
-	if ok && (strings.HasSuffix(kind, "sentinel") || strings.HasSuffix(kind, "cluster")) && !strings.ContainsAny(hosts, "/?") &&
-		strings.Contains(separator, ",") {
+	takesSeveralHosts := strings.HasSuffix(kind, "sentinel") || strings.HasSuffix(kind, "cluster")
+	endsAmongHosts := ok && takesSeveralHosts && !strings.ContainsAny(hosts, "/?")
+	if endsAmongHosts && strings.Contains(separator, ",") {
 		return false // another host of the same URL follows
 	}
 	if strings.ContainsAny(separator, "\r\n") {
@@ -58,9 +60,10 @@ func isAddressEnd(node, separator, rest string) bool {
 		return true
 	}
 	// A host or a port alone is hard to tell from part of a password, a parameter or a path.
-	near, _, _ := strings.Cut(rest, "://")
-	isHalf := bareHost.MatchString(rest) || barePort.MatchString(rest)
-	return isHalf && !strings.Contains(near, "@") && !strings.Contains(node, "?") && !strings.HasPrefix(node, "unix:")
+	beforeNextURL, _, _ := strings.Cut(rest, "://")
+	isHostOrPort := bareHost.MatchString(rest) || barePort.MatchString(rest)
+	mayContinueNode := strings.Contains(beforeNextURL, "@") || strings.Contains(node, "?") || strings.HasPrefix(node, "unix:")
+	return isHostOrPort && !mayContinueNode
 }
 
 // URLs splits the lists into addresses, and adds the passwords from the environment to those that have none.

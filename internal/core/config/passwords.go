@@ -38,7 +38,8 @@ func (v Variables) Passwords() (p Passwords, err error) {
 		return p, err
 	}
 	p.Sentinel, err = v.Password(SentinelPassword)
-	p.NodeFile, p.SentinelFile = rereadablePath(v.passwordPath(NodePassword)), rereadablePath(v.passwordPath(SentinelPassword))
+	p.NodeFile = rereadablePath(v.passwordPath(NodePassword))
+	p.SentinelFile = rereadablePath(v.passwordPath(SentinelPassword))
 	return p, err
 }
 
@@ -115,8 +116,9 @@ func HasPassword(text string) bool {
 
 func hasPassword(text string) bool {
 	_, rest := cutScheme(text)
-	user := strings.LastIndexByte(rest, '@')
-	return user >= 0 && strings.Contains(rest[:user], ":") || passwordParam.MatchString(text) || foreignPassword.MatchString(text)
+	at := strings.LastIndexByte(rest, '@')
+	isBeforeHost := at >= 0 && strings.Contains(rest[:at], ":")
+	return isBeforeHost || passwordParam.MatchString(text) || foreignPassword.MatchString(text)
 }
 
 // cutScheme splits an address after its "://". scheme is "" if there is none.
@@ -150,19 +152,24 @@ func (p Passwords) Apply(node string) string {
 	if end < 0 {
 		end = len(rest)
 	}
-	user, host := "", rest[:end]
+	user := ""
+	host := rest[:end]
 	if i := strings.LastIndexByte(host, '@'); i >= 0 {
-		user, host = host[:i], host[i+1:]
+		user = host[:i]
+		host = host[i+1:]
 	}
-	if p.Node+p.NodeFile == "" || strings.Contains(user, ":") || passwordFileParam.MatchString(rest) {
+	hasOwnPassword := strings.Contains(user, ":") || passwordFileParam.MatchString(rest)
+	if p.Node+p.NodeFile == "" || hasOwnPassword {
 		return scheme + rest
 	}
 	switch at, err := netip.ParseAddr(host); {
 	case scheme != "":
 	case strings.EqualFold(host, "unix:"): // unix:/path, the form in node names
-		scheme, host = "unix://", ""
+		scheme = "unix://"
+		host = ""
 	default:
-		if scheme = "redis://"; err == nil && at.Is6() {
+		scheme = "redis://"
+		if err == nil && at.Is6() {
 			host = "[" + host + "]"
 		}
 	}
@@ -176,7 +183,8 @@ func (p Passwords) Apply(node string) string {
 func withParameter(rest, name, value string) string {
 	fragment := ""
 	if i := strings.IndexByte(rest, '#'); i >= 0 {
-		rest, fragment = rest[:i], rest[i:]
+		fragment = rest[i:]
+		rest = rest[:i]
 	}
 	with := "?"
 	if strings.Contains(rest, "?") {

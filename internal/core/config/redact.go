@@ -33,7 +33,8 @@ func Redact(s string) string {
 		if strings.Contains(rest[:i], "?") { // the @ may be inside a parameter's password
 			return scheme + "…"
 		}
-		hidden, rest = "…@", rest[i+1:]
+		hidden = "…@"
+		rest = rest[i+1:]
 	}
 	if i := strings.IndexAny(rest, "?#"); i >= 0 {
 		rest = rest[:i]

@@ -70,9 +70,14 @@ func (s *secret[T]) reload() error {
 	texts, err := readAll(s.paths)
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err != nil || s.paths == nil || slices.EqualFunc(texts, s.texts, bytes.Equal) ||
-		slices.ContainsFunc(texts, func(text []byte) bool { return !s.isComplete(text) }) {
+	if err != nil {
 		return err
+	}
+	if s.paths == nil || slices.EqualFunc(texts, s.texts, bytes.Equal) {
+		return nil
+	}
+	if slices.ContainsFunc(texts, func(text []byte) bool { return !s.isComplete(text) }) {
+		return nil
 	}
 	value, err := s.parse(texts)
 	if err == nil {

@@ -16,7 +16,8 @@ import (
 
 func TestAFileThatHangsLeavesItsLastValue(t *testing.T) {
 	dir := t.TempDir()
-	path, pipe := filepath.Join(dir, "password"), filepath.Join(dir, "pipe")
+	path := filepath.Join(dir, "password")
+	pipe := filepath.Join(dir, "pipe")
 	require.NoError(t, os.WriteFile(path, []byte("old"), 0o600))
 	credentials := parseWith(t, config.NodePassword, path, "h:1").Server.CredentialsProvider
 	current := func() string {

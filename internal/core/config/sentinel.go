@@ -58,7 +58,8 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 
 // splitSentinelParams separates the sentinel_ parameters from the rest. They are returned in own, without that prefix.
 func splitSentinelParams(params map[string]string) (rest, own map[string]string) {
-	rest, own = make(map[string]string), make(map[string]string)
+	rest = make(map[string]string)
+	own = make(map[string]string)
 	for name, value := range params {
 		if name, ok := strings.CutPrefix(name, "sentinel_"); ok {
 			own[name] = value
@@ -74,10 +75,12 @@ func splitSentinelParams(params map[string]string) (rest, own map[string]string)
 func parseSentinelTLS(own map[string]string, secure bool) (c *tls.Config, differs bool, err error) {
 	wanted, given := own["tls"]
 	delete(own, "tls")
+	bothUseTLS := wanted == "true" && secure
+	followsMasters := !given || bothUseTLS
 	switch {
 	case given && wanted != "true" && wanted != "false":
 		return nil, false, errors.New("sentinel_tls is true or false")
-	case len(own) == 0 && (!given || wanted == "true" && secure):
+	case len(own) == 0 && followsMasters:
 		return nil, false, nil // the same as for the masters
 	}
 	if wanted != "false" {

@@ -49,7 +49,8 @@ func (e *Config) Is(target error) bool { return target == ErrConfig }
 // As lets errors.As convert e to the root package's ConfigError, which has the same fields. Users look for that type in
 // errors that were created here, but this package cannot import it.
 func (e *Config) As(target any) bool {
-	want, own := reflect.ValueOf(target).Elem(), reflect.ValueOf(e)
+	want := reflect.ValueOf(target).Elem()
+	own := reflect.ValueOf(e)
 	if want.Kind() != reflect.Pointer || !own.CanConvert(want.Type()) {
 		return false
 	}

@@ -41,7 +41,8 @@ func (d *Dispatcher) Post(hook func()) {
 func (d *Dispatcher) PostWithDrops(event func(dropped int) func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.add(event(d.dropped)) {
+	queued := d.add(event(d.dropped))
+	if queued {
 		d.dropped = 0
 	}
 }
@@ -106,9 +107,9 @@ func (d *Dispatcher) PostNodeUp(v *node.Voter, hook func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	down := d.down[v.Config().Index]
-	back := len(down) == 1 && down[v]
+	wasLastDown := len(down) == 1 && down[v]
 	delete(down, v)
-	if back && hook != nil {
+	if wasLastDown && hook != nil {
 		d.add(hook)
 	}
 }

@@ -50,7 +50,8 @@ func (h *stuckHandler) Handle(context.Context, slog.Record) error {
 func TestALogHandlerThatHangsHoldsUpNobody(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resume := make(chan struct{})
-		h, began := &stuckHandler{until: resume}, time.Now()
+		h := &stuckHandler{until: resume}
+		began := time.Now()
 		log := NewLog(slog.New(h), &clock.Machine{})
 		for subject := range 1000 {
 			log.Warn(strconv.Itoa(subject), "text")

@@ -17,7 +17,8 @@ var luaText = regexp.MustCompile(`'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*"|(?:--)?\[=
 // misread returns the first piece of Lua that code would damage, "" if there is none.
 func misread(source string) string {
 	for _, text := range luaText.FindAllString(source, -1) {
-		isString, isLong := text[0] == '\'' || text[0] == '"', strings.Trim(text, "-=") != "" && strings.Trim(text, "-[=") == ""
+		isString := text[0] == '\'' || text[0] == '"'
+		isLong := strings.Trim(text, "-=") != "" && strings.Trim(text, "-[=") == ""
 		if isLong || isString && strings.Contains(text, "--") {
 			return text
 		}
