@@ -36,7 +36,7 @@ func Rules(n Need) (string, error) {
 		b.WriteString(" resetchannels " + diag.ChannelRule)
 	}
 	b.WriteString(" -@all " + diag.CommandRules)
-	b.WriteString(deletes(valkey, major, minor))
+	b.WriteString(compareAndDeleteRule(valkey, major, minor))
 	if n.DB != 0 {
 		b.WriteString(" +select")
 	}
@@ -49,9 +49,9 @@ func Rules(n Need) (string, error) {
 	return b.String(), nil
 }
 
-// deletes returns the rule for the server's compare-and-delete command, if it has one. Older clients, which may share
+// compareAndDeleteRule returns the rule for the server's compare-and-delete command, if it has one. Older clients, which may share
 // the user, release with it.
-func deletes(valkey bool, major, minor int) string {
+func compareAndDeleteRule(valkey bool, major, minor int) string {
 	switch {
 	case valkey && major >= 9:
 		return " +delifeq"

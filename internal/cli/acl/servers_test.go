@@ -318,7 +318,7 @@ func (s server) follow(t *testing.T, user string, try func() error) {
 	require.NotEmpty(t, added, "nothing was refused")
 }
 
-func TestACLAdviceMendsAnExistingUser_OnRedis(t *testing.T) {
+func TestACLAdviceFixesAnExistingUser_OnRedis(t *testing.T) {
 	t.Parallel()
 	onEachTopology(t, func(t *testing.T, top topology) {
 		cases := []struct{ rights, prefix, mode string }{
@@ -345,7 +345,7 @@ func TestACLAdviceMendsAnExistingUser_OnRedis(t *testing.T) {
 }
 
 // The connection check has passed, so the refusal meets a later request.
-func TestACLAdviceMendsAUserThatHasLostKeys_OnRedis(t *testing.T) {
+func TestACLAdviceFixesAUserThatHasLostKeys_OnRedis(t *testing.T) {
 	top := start(t, topology{kind: "server"})
 	top.enter(t, "ACL SETUSER app on >PASSWORD ~* +@all")
 	top.renew(t, "app", "", "strict")
@@ -368,7 +368,7 @@ func TestACLAdviceMendsAUserThatHasLostKeys_OnRedis(t *testing.T) {
 	require.NoError(t, try(), "the last pattern need only match the names")
 }
 
-func TestACLAdviceOfCheckMendsAnExistingUser_OnRedis(t *testing.T) {
+func TestACLAdviceOfCheckFixesAnExistingUser_OnRedis(t *testing.T) {
 	t.Parallel()
 	onEachTopology(t, func(t *testing.T, top topology) {
 		check := func() error {

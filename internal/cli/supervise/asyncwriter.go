@@ -14,11 +14,11 @@ import (
 // AsyncWriter is a stream for notices and the log whose Write never blocks, even on a pipe with a stalled reader or a
 // terminal that is paused with Ctrl-S.
 type AsyncWriter struct {
-	w     io.Writer
-	mu    sync.Mutex
-	lines [][]byte
-	lost  int           // the number of lines dropped because the buffer was full
-	work  chan struct{} // closed when the writing goroutine exits; nil if none is running
+	w          io.Writer
+	mu         sync.Mutex
+	lines      [][]byte
+	lost       int           // the number of lines dropped because the buffer was full
+	writerDone chan struct{} // closed when the writing goroutine exits; nil if none is running
 }
 
 // maxLines is how many lines are buffered for a stalled reader. Further lines are dropped.
@@ -40,9 +40,9 @@ func (a *AsyncWriter) Write(line []byte) (int, error) {
 		return len(line), nil
 	}
 	a.lines = append(a.lines, slices.Clone(line))
-	if a.work == nil {
-		a.work = make(chan struct{})
-		go a.write(a.work)
+	if a.writerDone == nil {
+		a.writerDone = make(chan struct{})
+		go a.write(a.writerDone)
 	}
 	return len(line), nil
 }
@@ -59,7 +59,7 @@ func (a *AsyncWriter) write(done chan struct{}) {
 			a.lines = nil
 			a.lost = 0
 			if len(lines) == 0 {
-				a.work = nil
+				a.writerDone = nil
 				a.mu.Unlock()
 				return
 			}
@@ -78,7 +78,7 @@ func (a *AsyncWriter) write(done chan struct{}) {
 // process is merely slow.
 func (a *AsyncWriter) Flush(most time.Duration) {
 	a.mu.Lock()
-	done := a.work
+	done := a.writerDone
 	a.mu.Unlock()
 	if done == nil {
 		return

@@ -45,9 +45,9 @@ func TestFlushOutlastsAWriterThatIsMerelySlow(t *testing.T) {
 	require.NoError(t, err)
 	defer file.Close()
 	synctest.Test(t, func(t *testing.T) {
-		a := &AsyncWriter{w: file, lines: [][]byte{[]byte("last\n")}, work: make(chan struct{})}
-		work := a.work
-		late := time.AfterFunc(time.Minute, func() { a.write(work) })
+		a := &AsyncWriter{w: file, lines: [][]byte{[]byte("last\n")}, writerDone: make(chan struct{})}
+		writerDone := a.writerDone
+		late := time.AfterFunc(time.Minute, func() { a.write(writerDone) })
 		defer late.Stop()
 		a.Flush(time.Second)
 		text, err := os.ReadFile(file.Name())

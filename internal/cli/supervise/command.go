@@ -25,9 +25,9 @@ type command struct {
 	watchdog *exec.Cmd
 	link     *link[report, order]
 
-	signals chan syscall.Signal // signals to forward to the job
-	told    chan syscall.Signal // job control signals that this process received
-	stopped chan syscall.Signal // the signal that stopped the command
+	signals    chan syscall.Signal // signals to forward to the job
+	jobControl chan syscall.Signal // job control signals that this process received
+	stopped    chan syscall.Signal // the signal that stopped the command
 
 	pid      int       // 0 until the command runs
 	group    int       // the command's process group
@@ -47,7 +47,7 @@ const groupOnly = "on this system only the command's process group was stopped: 
 func (s *Supervisor) Run(cmd Command) (*End, error) {
 	c := &command{
 		Command: cmd, s: s, tty: controllingTerminal(),
-		signals: make(chan syscall.Signal, 64), told: make(chan syscall.Signal, 16), stopped: make(chan syscall.Signal, 1),
+		signals: make(chan syscall.Signal, 64), jobControl: make(chan syscall.Signal, 16), stopped: make(chan syscall.Signal, 1),
 	}
 	defer closeTerminal(c.tty)
 	var err error
@@ -133,7 +133,7 @@ func (c *command) awaitWatchdog(gone chan<- struct{}) {
 // run has the watchdog start the command, and returns when the job is over.
 func (c *command) run() (Outcome, error) {
 	if _, ready := <-c.link.in; !ready {
-		return c.orphaned()
+		return c.handleDeadWatchdog()
 	}
 	if err := c.start(); err != nil {
 		return Outcome{}, err
@@ -145,7 +145,7 @@ func (c *command) run() (Outcome, error) {
 	case err != nil:
 		return Outcome{}, err
 	case outcome == nil:
-		return c.orphaned()
+		return c.handleDeadWatchdog()
 	case killed && outcome.By(syscall.SIGKILL):
 		outcome.Cut = true
 		outcome.Killed = true
@@ -192,10 +192,10 @@ func (c *command) follow() (*Outcome, error) {
 			if !ok || r.Outcome != nil {
 				return r.Outcome, nil
 			}
-			c.take(r)
+			c.handleReport(r)
 		case sig := <-c.signals:
 			c.send(order{Heard: sig})
-		case sig := <-c.told:
+		case sig := <-c.jobControl:
 			if c.Lease.Err() == nil {
 				c.passJobControl(sig)
 			}
@@ -222,8 +222,8 @@ func (c *command) follow() (*Outcome, error) {
 	}
 }
 
-// take handles a report other than the final one.
-func (c *command) take(r report) {
+// handleReport handles a report other than the final one.
+func (c *command) handleReport(r report) {
 	switch {
 	case r.Started != 0:
 		c.pid = r.Started
@@ -266,7 +266,7 @@ func (c *command) control(sig syscall.Signal) { c.send(order{Control: sig}) }
 // startBackupKiller starts a goroutine that kills the job just before the lease expires, in case the watchdog cannot,
 // for example because a debugger has stopped it. stop ends the goroutine, and reports whether it killed the job.
 func (c *command) startBackupKiller() (stop func() (killed bool)) {
-	dog := c.watchdog.Process.Pid
+	watchdogPID := c.watchdog.Process.Pid
 	stopped := make(chan struct{})
 	killed := false
 	var wg sync.WaitGroup
@@ -279,11 +279,11 @@ func (c *command) startBackupKiller() (stop func() (killed bool)) {
 			}
 		}
 		killed = true
-		_ = syscall.Kill(-dog, syscall.SIGKILL)
+		_ = syscall.Kill(-watchdogPID, syscall.SIGKILL)
 		killAll(func() ([]process, bool) {
-			children := childrenOf(dog)
-			all := descendants(dog, children)
-			return all, len(all) > 0 || !slices.Equal(children, childrenOf(dog)) // a child that died meanwhile may have left orphans
+			children := childrenOf(watchdogPID)
+			all := descendants(watchdogPID, children)
+			return all, len(all) > 0 || !slices.Equal(children, childrenOf(watchdogPID)) // a child that died meanwhile may have left orphans
 		})
 	})
 	return func() bool {
@@ -293,9 +293,9 @@ func (c *command) startBackupKiller() (stop func() (killed bool)) {
 	}
 }
 
-// orphaned kills the job of a watchdog that exited without an outcome. The job must not continue: nothing would end it
+// handleDeadWatchdog kills the job of a watchdog that exited without an outcome. The job must not continue: nothing would end it
 // if this process were stopped, and its orphans could not be told from foreignChildren.
-func (c *command) orphaned() (Outcome, error) {
+func (c *command) handleDeadWatchdog() (Outcome, error) {
 	status, unkillable := c.s.killOrphans(c.pid)
 	if by, ok := errtype.As[SignalError](context.Cause(c.s.ctx)); ok && c.s.cmd == nil {
 		return Outcome{}, by // the signal went to all processes, before the watchdog could catch it

@@ -34,12 +34,12 @@ type guard struct {
 	deadline deadline
 	relay    relay
 
-	stopping bool           // the job was asked to terminate, so the lock is kept until all of it has exited
-	askedBy  syscall.Signal // the last signal that may have asked the job to terminate
-	hangup   time.Duration  // an exit before this time is attributed to a SIGHUP
-	over     bool           // the command has exited
-	overAt   time.Duration  // when the command exited
-	fatal    syscall.Signal // the signal that killed the command, if any
+	stopping    bool           // the job was asked to terminate, so the lock is kept until all of it has exited
+	askedBy     syscall.Signal // the last signal that may have asked the job to terminate
+	hangupUntil time.Duration  // an exit before this time is attributed to a SIGHUP
+	exited      bool           // the command has exited
+	exitedAt    time.Duration  // when the command exited
+	fatal       syscall.Signal // the signal that killed the command, if any
 
 	rest    phase         // the progress of stopping the command's remaining processes
 	restAt  time.Duration // when the remaining processes got SIGTERM
@@ -62,7 +62,7 @@ func (g *guard) receive(sig syscall.Signal, by receivers) {
 	switch {
 	case sig == syscall.SIGHUP: // the job may have received it already
 		g.askedBy = sig
-		g.hangup = g.now() + holdBack
+		g.hangupUntil = g.now() + holdBack
 	case IsTermination(sig):
 		g.askedBy = sig
 		g.stopping = true
@@ -71,12 +71,12 @@ func (g *guard) receive(sig syscall.Signal, by receivers) {
 
 // commandEnded records the command's exit.
 func (g *guard) commandEnded(status syscall.WaitStatus) {
-	g.over = true
-	g.overAt = g.now()
+	g.exited = true
+	g.exitedAt = g.now()
 	if status.Signaled() {
 		g.fatal = status.Signal()
 	}
-	endedBySignal := IsTermination(g.fatal) || g.overAt < g.hangup
+	endedBySignal := IsTermination(g.fatal) || g.exitedAt < g.hangupUntil
 	g.stopping = g.stopping || g.Rest == StopRest || endedBySignal
 }
 
@@ -84,12 +84,12 @@ func (g *guard) commandEnded(status syscall.WaitStatus) {
 // if nothing happens.
 func (g *guard) step() (wait time.Duration, over bool) {
 	g.passSignals()
-	if g.over && !g.keepsLock() {
+	if g.exited && !g.keepsLock() {
 		g.outcome.Finished = g.outcome.Finished || !g.outcome.Cut
 		if g.tree.running(withDaemons) {
 			g.outcome.Background = g.tree.names(withDaemons)
 		}
-		wasAskedToEnd := g.stopping || g.now() < g.hangup
+		wasAskedToEnd := g.stopping || g.now() < g.hangupUntil
 		if g.Rest == AwaitRest && wasAskedToEnd {
 			g.outcome.Status = syscall.WaitStatus(g.askedBy)
 		}
@@ -98,7 +98,7 @@ func (g *guard) step() (wait time.Duration, over bool) {
 	what, wait := g.deadline.due(g.now())
 	if what != keepRunning && !g.outcome.Cut {
 		g.outcome.Cut = true
-		g.outcome.Finished = g.over && g.Rest == LeaveRest && !g.stopping
+		g.outcome.Finished = g.exited && g.Rest == LeaveRest && !g.stopping
 	}
 	switch what {
 	case sendTerm:
@@ -116,7 +116,7 @@ func (g *guard) step() (wait time.Duration, over bool) {
 			wait = 0
 		}
 	}
-	hasJustExited := g.over && g.now() < g.overAt+linger
+	hasJustExited := g.exited && g.now() < g.exitedAt+linger
 	if len(g.relay.waiting) > 0 || hasJustExited {
 		wait = min(wait, signalSkew/5)
 	}
@@ -125,8 +125,8 @@ func (g *guard) step() (wait time.Duration, over bool) {
 
 // passSignals forwards the signals that are due to the job.
 func (g *guard) passSignals() {
-	pass, had := g.relay.take(g.now(), g.fatal)
-	for _, sig := range had {
+	pass, alreadyReceived := g.relay.take(g.now(), g.fatal)
+	for _, sig := range alreadyReceived {
 		g.tree.assume(sig)
 	}
 	for _, sig := range pass {
@@ -136,14 +136,14 @@ func (g *guard) passSignals() {
 		}
 		g.tree.terminate(sig, g.Rest == AwaitRest)
 		if sig == syscall.SIGHUP {
-			g.hangup = g.now() + holdBack
+			g.hangupUntil = g.now() + holdBack
 		}
 	}
 }
 
 // keepsLock reports whether the command has left processes for which the lock must be kept.
 func (g *guard) keepsLock() bool {
-	if g.outcome.Cut || g.now() < g.overAt+linger {
+	if g.outcome.Cut || g.now() < g.exitedAt+linger {
 		return g.tree.running(withDaemons)
 	}
 	awaitsRest := g.stopping || g.Rest == AwaitRest
@@ -158,7 +158,7 @@ func (g *guard) reach() reach { return g.Rest != LeaveRest }
 func (g *guard) stopRest() phase {
 	now := g.now()
 	isTerminationPending := slices.ContainsFunc(g.relay.waiting, func(h pendingSignal) bool { return IsTermination(h.sig) })
-	mustStopRest := g.over && g.stopping && now >= g.overAt+linger
+	mustStopRest := g.exited && g.stopping && now >= g.exitedAt+linger
 	switch {
 	case !mustStopRest || g.outcome.Cut:
 	case g.rest == notAsked:

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// stage is a job on a clock of its own.
-type stage struct {
+// fakeJob is a job on a clock of its own.
+type fakeJob struct {
 	*guard
 	clock           time.Duration
 	log             []string // what the job got, and when
@@ -20,25 +20,27 @@ type stage struct {
 	slow            time.Duration
 }
 
-func (s *stage) note(what string, r reach) {
+func (s *fakeJob) note(what string, r reach) {
 	if r == withDaemons {
 		what += " all"
 	}
 	s.log = append(s.log, fmt.Sprint(what, " ", s.clock))
 }
 
-func (s *stage) signal(sig syscall.Signal) { s.note(sig.String(), butDaemons) }
-func (s *stage) assume(syscall.Signal)     {}
-func (s *stage) terminateRest(r reach)     { s.note("rest", r) }
-func (s *stage) names(reach) string        { return "some" }
-func (s *stage) running(r reach) bool      { return !s.over || s.workers || s.daemon && r == withDaemons }
+func (s *fakeJob) signal(sig syscall.Signal) { s.note(sig.String(), butDaemons) }
+func (s *fakeJob) assume(syscall.Signal)     {}
+func (s *fakeJob) terminateRest(r reach)     { s.note("rest", r) }
+func (s *fakeJob) names(reach) string        { return "some" }
+func (s *fakeJob) running(r reach) bool {
+	return !s.exited || s.workers || s.daemon && r == withDaemons
+}
 
-func (s *stage) terminate(sig syscall.Signal, r reach) {
+func (s *fakeJob) terminate(sig syscall.Signal, r reach) {
 	s.note(sig.String(), r)
 	s.clock += s.slow
 }
 
-func (s *stage) kill(r reach) string {
+func (s *fakeJob) kill(r reach) string {
 	s.note("killed", r)
 	s.workers = false
 	s.daemon = s.daemon && r == butDaemons
@@ -46,11 +48,11 @@ func (s *stage) kill(r reach) string {
 }
 
 // events happen at so many seconds.
-type events map[int]func(*stage)
+type events map[int]func(*fakeJob)
 
 // play steps the guard of a job with a lease of a minute until the job is over.
-func play(rest Rest, at events) *stage {
-	s := &stage{}
+func play(rest Rest, at events) *fakeJob {
+	s := &fakeJob{}
 	s.guard = &guard{
 		Rules: Rules{Grace: 2 * time.Second, Rest: rest, StopTimeout: 30 * time.Second}, tree: s,
 		now: func() time.Duration { return s.clock }, say: func(report) {}, deadline: deadline{end: time.Minute, grace: 2 * time.Second},
@@ -69,8 +71,8 @@ func play(rest Rest, at events) *stage {
 	}
 }
 
-func hears(by receivers, signals ...syscall.Signal) func(*stage) {
-	return func(s *stage) {
+func receives(by receivers, signals ...syscall.Signal) func(*fakeJob) {
+	return func(s *fakeJob) {
 		for _, sig := range signals {
 			for _, one := range []receivers{bySupervisor, byWatchdog} {
 				if by&one != 0 {
@@ -81,8 +83,8 @@ func hears(by receivers, signals ...syscall.Signal) func(*stage) {
 	}
 }
 
-func ends(fatal syscall.Signal, workers, daemon bool) func(*stage) {
-	return func(s *stage) {
+func ends(fatal syscall.Signal, workers, daemon bool) func(*fakeJob) {
+	return func(s *fakeJob) {
 		s.workers = workers
 		s.daemon = daemon
 		s.commandEnded(syscall.WaitStatus(fatal))
@@ -92,11 +94,11 @@ func ends(fatal syscall.Signal, workers, daemon bool) func(*stage) {
 func TestHowAJobEnds(t *testing.T) {
 	const term, hup, cont = syscall.SIGTERM, syscall.SIGHUP, syscall.SIGCONT
 	exits := ends(0, false, false)
-	gone := func(s *stage) {
+	gone := func(s *fakeJob) {
 		s.workers = false
 		s.daemon = false
 	}
-	startsLate := func(s *stage) { s.relay.began = time.Second }
+	startsLate := func(s *fakeJob) { s.relay.began = time.Second }
 	for name, c := range map[string]struct {
 		rest Rest
 		at   events
@@ -104,29 +106,29 @@ func TestHowAJobEnds(t *testing.T) {
 		cut  bool
 	}{
 		"no renewal":     {at: events{59: exits}, want: "[terminated all 58s over 59s]", cut: true},
-		"deaf":           {want: "[terminated all 58s killed all 59.98s over 59.98s]", cut: true},
-		"many processes": {at: events{1: func(s *stage) { s.slow = 100 * time.Millisecond }}, want: "[terminated all 58s killed all 59.78s over 59.78s]", cut: true},
-		"renewed":        {at: events{57: func(s *stage) { s.deadline.end = time.Hour }, 70: exits}, want: "[over 1m10s]"},
-		"renewed late":   {at: events{59: func(s *stage) { s.deadline.end = time.Hour }}, want: "[terminated all 58s killed all 1m0s over 1m0s]", cut: true},
-		"lost":           {at: events{1: func(s *stage) { s.deadline.cut = true }, 2: ends(term, false, true)}, want: "[terminated all 1s killed all 3s over 3s]", cut: true},
-		"expired unseen": {at: events{1: func(s *stage) { s.deadline.end = 0 }}, want: "[killed all 1s over 1s]", cut: true},
+		"ignores TERM":   {want: "[terminated all 58s killed all 59.98s over 59.98s]", cut: true},
+		"many processes": {at: events{1: func(s *fakeJob) { s.slow = 100 * time.Millisecond }}, want: "[terminated all 58s killed all 59.78s over 59.78s]", cut: true},
+		"renewed":        {at: events{57: func(s *fakeJob) { s.deadline.end = time.Hour }, 70: exits}, want: "[over 1m10s]"},
+		"renewed late":   {at: events{59: func(s *fakeJob) { s.deadline.end = time.Hour }}, want: "[terminated all 58s killed all 1m0s over 1m0s]", cut: true},
+		"lost":           {at: events{1: func(s *fakeJob) { s.deadline.cut = true }, 2: ends(term, false, true)}, want: "[terminated all 1s killed all 3s over 3s]", cut: true},
+		"expired unseen": {at: events{1: func(s *fakeJob) { s.deadline.end = 0 }}, want: "[killed all 1s over 1s]", cut: true},
 
 		"background is left":     {at: events{1: ends(0, true, true)}, want: "[over 1.1s]"},
 		"background is awaited":  {rest: AwaitRest, at: events{1: ends(0, false, true), 40: gone}, want: "[over 40s]"},
 		"background is stopped":  {rest: StopRest, at: events{1: ends(0, false, true)}, want: "[rest all 1.1s killed all 31.25s over 31.25s]"},
-		"a clean stop has time":  {at: events{1: hears(bySupervisor, term), 2: ends(0, true, false), 9: gone}, want: "[terminated 1.05s rest 2.1s over 9s]"},
-		"a stop spares a daemon": {at: events{1: hears(bySupervisor, term), 2: ends(term, true, true)}, want: "[terminated 1.05s rest 2.1s killed 32.25s over 32.25s]"},
-		"stopped behind us":      {at: events{1: ends(term, true, false), 5: gone}, want: "[rest 1.1s over 5s]"},
-		"HUP as a stop":          {at: events{1: hears(bySupervisor, hup), 2: ends(0, true, false), 5: gone}, want: "[hangup 1.05s rest 2.1s over 5s]"},
-		"HUP as a reload":        {at: events{1: hears(bySupervisor, hup), 9: ends(0, true, false)}, want: "[hangup 1.05s over 9.1s]"},
-		"HUP to all":             {at: events{1: hears(byBoth, hup, cont), 2: ends(0, true, false), 5: gone}, want: "[rest 2.1s over 5s]"},
+		"a clean stop has time":  {at: events{1: receives(bySupervisor, term), 2: ends(0, true, false), 9: gone}, want: "[terminated 1.05s rest 2.1s over 9s]"},
+		"a stop spares a daemon": {at: events{1: receives(bySupervisor, term), 2: ends(term, true, true)}, want: "[terminated 1.05s rest 2.1s killed 32.25s over 32.25s]"},
+		"TERM to the command":    {at: events{1: ends(term, true, false), 5: gone}, want: "[rest 1.1s over 5s]"},
+		"HUP as a stop":          {at: events{1: receives(bySupervisor, hup), 2: ends(0, true, false), 5: gone}, want: "[hangup 1.05s rest 2.1s over 5s]"},
+		"HUP as a reload":        {at: events{1: receives(bySupervisor, hup), 9: ends(0, true, false)}, want: "[hangup 1.05s over 9.1s]"},
+		"HUP to all":             {at: events{1: receives(byBoth, hup, cont), 2: ends(0, true, false), 5: gone}, want: "[rest 2.1s over 5s]"},
 
-		"TERM to all at the start": {at: events{0: startsLate, 1: hears(byBoth, term, cont), 9: exits}, want: "[terminated 3s over 9s]"},
-		"TERM to the watchdog":     {at: events{1: hears(byWatchdog, term), 9: exits}, want: "[terminated 1.25s over 9s]"},
-		"TERM by pidof":            {at: events{1: hears(byBoth, term), 9: exits}, want: "[terminated 3s over 9s]"},
-		"TERM by systemd":          {at: events{1: hears(byBoth, term, cont), 9: exits}, want: "[over 9s]"},
-		"TERM that killed it":      {at: events{1: hears(byBoth, term), 2: ends(term, true, false), 9: gone}, want: "[rest 2.1s over 9s]"},
-		"TERM again, in earnest":   {at: events{1: hears(byBoth, term, cont), 3: hears(bySupervisor, term), 9: exits}, want: "[terminated 3.05s over 9s]"},
+		"TERM to all at the start": {at: events{0: startsLate, 1: receives(byBoth, term, cont), 9: exits}, want: "[terminated 3s over 9s]"},
+		"TERM to the watchdog":     {at: events{1: receives(byWatchdog, term), 9: exits}, want: "[terminated 1.25s over 9s]"},
+		"TERM by pidof":            {at: events{1: receives(byBoth, term), 9: exits}, want: "[terminated 3s over 9s]"},
+		"TERM by systemd":          {at: events{1: receives(byBoth, term, cont), 9: exits}, want: "[over 9s]"},
+		"TERM that killed it":      {at: events{1: receives(byBoth, term), 2: ends(term, true, false), 9: gone}, want: "[rest 2.1s over 9s]"},
+		"a second TERM":            {at: events{1: receives(byBoth, term, cont), 3: receives(bySupervisor, term), 9: exits}, want: "[terminated 3.05s over 9s]"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := play(c.rest, c.at)
@@ -138,11 +140,11 @@ func TestHowAJobEnds(t *testing.T) {
 }
 
 // The command exits with 0 in each case.
-func TestStoppedWorkIsNoSuccess(t *testing.T) {
-	term := hears(bySupervisor, syscall.SIGTERM)
-	hup := hears(bySupervisor, syscall.SIGHUP)
+func TestAJobFailsIfItsRemainingProcessesAreStopped(t *testing.T) {
+	term := receives(bySupervisor, syscall.SIGTERM)
+	hup := receives(bySupervisor, syscall.SIGHUP)
 	leaves := ends(0, true, false)
-	gone := func(s *stage) { s.workers = false }
+	gone := func(s *fakeJob) { s.workers = false }
 	for name, c := range map[string]struct {
 		rest Rest
 		at   events

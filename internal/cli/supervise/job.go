@@ -27,11 +27,11 @@ var elsewhere = []string{"ssh", "docker", "podman", "nerdctl", "kubectl", "syste
 // job is the watchdog's view of the processes below it. Only one goroutine may use a job, so that a child stays pinned
 // until that goroutine reaps it.
 type job struct {
-	command int                    // the command's PID; 0 once it is reaped
-	status  syscall.WaitStatus     // the command's status, once it is reaped
-	group   int                    // the command's process group at the last poll
-	told    map[int]syscall.Signal // the process groups that were asked to terminate, each with the signal
-	away    []string               // the signalled programs that are listed in elsewhere
+	command        int                    // the command's PID; 0 once it is reaped
+	status         syscall.WaitStatus     // the command's status, once it is reaped
+	group          int                    // the command's process group at the last poll
+	signalled      map[int]syscall.Signal // the process groups that were asked to terminate, each with the signal
+	namesElsewhere []string               // the signalled programs that are listed in elsewhere
 
 	childless bool // the last reap found no children
 }
@@ -41,14 +41,14 @@ type job struct {
 // may call setsid(2). And signals to the group, even SIGSTOP and SIGKILL, do not hit the watchdog.
 func startJob(l *launch, tty int) (*job, error) {
 	// A process can only join an existing group, and the group with our own PID is taken. So create one with a dummy child.
-	founder, err := syscall.ForkExec(l.Self, []string{watchdogName, "--version"}, &syscall.ProcAttr{Env: os.Environ(), Sys: &syscall.SysProcAttr{Setpgid: true}})
+	dummy, err := syscall.ForkExec(l.Self, []string{watchdogName, "--version"}, &syscall.ProcAttr{Env: os.Environ(), Sys: &syscall.SysProcAttr{Setpgid: true}})
 	if err != nil {
 		return nil, err
 	}
-	_ = syscall.Kill(founder, syscall.SIGSTOP)
+	_ = syscall.Kill(dummy, syscall.SIGSTOP)
 	defer func() {
-		_ = syscall.Kill(founder, syscall.SIGKILL)
-		_, _ = wait(founder, 0)
+		_ = syscall.Kill(dummy, syscall.SIGKILL)
+		_, _ = wait(dummy, 0)
 	}()
 	sys := &syscall.SysProcAttr{Setpgid: true, Pgid: os.Getpid(), Foreground: l.Front && tty >= 0, Ctty: tty}
 	dieWithParent(sys)
@@ -56,8 +56,8 @@ func startJob(l *launch, tty int) (*job, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = syscall.Setpgid(0, founder) // cannot fail: the group is in this session, and has a member
-	return &job{command: pid, group: os.Getpid(), told: map[int]syscall.Signal{}}, nil
+	_ = syscall.Setpgid(0, dummy) // cannot fail: the group is in this session, and has a member
+	return &job{command: pid, group: os.Getpid(), signalled: map[int]syscall.Signal{}}, nil
 }
 
 // child is a child that has exited or stopped; pid is 0 if there is none.
@@ -93,8 +93,8 @@ func (j *job) reap() (stopped syscall.Signal) {
 	}
 }
 
-// follow updates j.group, and reports whether it changed. timeout(1) and shells create their own process groups.
-func (j *job) follow() (moved bool) {
+// updateGroup updates j.group, and reports whether it changed. timeout(1) and shells create their own process groups.
+func (j *job) updateGroup() (moved bool) {
 	if j.command == 0 {
 		return false
 	}
@@ -121,7 +121,7 @@ func (j *job) children(r reach) []int {
 	return slices.DeleteFunc(childrenOf(os.Getpid()), func(pid int) bool {
 		session, _ := unix.Getsid(pid)
 		group, _ := syscall.Getpgid(pid)
-		isDaemon := pid != j.command && session != ours && j.told[group] == 0
+		isDaemon := pid != j.command && session != ours && j.signalled[group] == 0
 		return r == butDaemons && isDaemon
 	})
 }
@@ -153,10 +153,10 @@ func (j *job) terminate(sig syscall.Signal, r reach) {
 	all := j.processes(r) // list first, since the signal changes the tree
 	j.signal(sig)
 	for _, group := range j.groups() {
-		j.told[group] = sig
+		j.signalled[group] = sig
 	}
 	for _, p := range all {
-		j.note(sig, p)
+		j.recordSignal(sig, p)
 		if !slices.Contains(j.groups(), p.group) {
 			_ = p.signal(sig, syscall.SIGCONT)
 		}
@@ -166,16 +166,16 @@ func (j *job) terminate(sig syscall.Signal, r reach) {
 
 // assume records that every process has already received sig from another sender.
 func (j *job) assume(sig syscall.Signal) {
-	j.told[os.Getpid()] = sig
+	j.signalled[os.Getpid()] = sig
 	for _, p := range j.processes(withDaemons) {
-		j.note(sig, p)
+		j.recordSignal(sig, p)
 	}
 }
 
-func (j *job) note(sig syscall.Signal, p process) {
-	j.told[p.group] = sig
-	if slices.Contains(elsewhere, p.name) && !slices.Contains(j.away, p.name) {
-		j.away = append(j.away, p.name)
+func (j *job) recordSignal(sig syscall.Signal, p process) {
+	j.signalled[p.group] = sig
+	if slices.Contains(elsewhere, p.name) && !slices.Contains(j.namesElsewhere, p.name) {
+		j.namesElsewhere = append(j.namesElsewhere, p.name)
 	}
 }
 
@@ -184,14 +184,14 @@ func (j *job) note(sig syscall.Signal, p process) {
 // does a signal that the process ignores, as a script's background job ignores SIGINT.
 func (j *job) terminateRest(r reach) {
 	asked := func(p process) bool {
-		sig := j.told[p.group]
+		sig := j.signalled[p.group]
 		return sig != 0 && sig != syscall.SIGHUP && !p.ignores(sig)
 	}
-	if !treeVisible() && j.told[os.Getpid()] != syscall.SIGTERM {
+	if !treeVisible() && j.signalled[os.Getpid()] != syscall.SIGTERM {
 		j.terminate(syscall.SIGTERM, r)
 	}
 	for _, p := range slices.DeleteFunc(j.processes(r), asked) {
-		j.note(syscall.SIGTERM, p)
+		j.recordSignal(syscall.SIGTERM, p)
 		_ = p.signal(syscall.SIGTERM, syscall.SIGCONT)
 	}
 }
@@ -203,15 +203,15 @@ func (j *job) kill(r reach) (unkillable string) {
 		j.reap()
 		all := j.processes(r)
 		for _, p := range all {
-			j.note(syscall.SIGKILL, p) // otherwise it would count as a daemon once its parent is dead
+			j.recordSignal(syscall.SIGKILL, p) // otherwise it would count as a daemon once its parent is dead
 		}
 		return all, j.running(r)
 	})
 }
 
-// outcome completes the guard's outcome with the command's status and j.away.
+// outcome completes the guard's outcome with the command's status and j.namesElsewhere.
 func (j *job) outcome(o Outcome) *Outcome {
 	o.Status = cmp.Or(j.status, o.Status)
-	o.Elsewhere = strings.Join(j.away, ", ")
+	o.Elsewhere = strings.Join(j.namesElsewhere, ", ")
 	return &o
 }

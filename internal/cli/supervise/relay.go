@@ -65,11 +65,11 @@ func (r *relay) receive(sig syscall.Signal, by receivers, now time.Duration) {
 	}
 }
 
-// take removes and returns the signals to forward now (pass), and those that reached the job directly (had). The evidence
+// take removes and returns the signals to forward now (pass), and those that reached the job directly (alreadyReceived). The evidence
 // for the latter is that the signal killed the command (fatal), or that a SIGCONT came with it, as systemd and
 // killall5(8) send to all processes. A SIGCONT just after the start is no evidence, since the sender may have listed the
 // processes before the command existed.
-func (r *relay) take(now time.Duration, fatal syscall.Signal) (pass, had []syscall.Signal) {
+func (r *relay) take(now time.Duration, fatal syscall.Signal) (pass, alreadyReceived []syscall.Signal) {
 	r.waiting = slices.DeleteFunc(r.waiting, func(h pendingSignal) bool {
 		cameWithCont := r.continued != 0 && (r.continued-h.at).Abs() <= 5*signalSkew
 		commandExisted := h.at > r.began+5*signalSkew
@@ -77,7 +77,7 @@ func (r *relay) take(now time.Duration, fatal syscall.Signal) (pass, had []sysca
 		reachedJob := h.sig == fatal || wentToAll
 		switch {
 		case h.by == byBoth && reachedJob:
-			had = append(had, h.sig)
+			alreadyReceived = append(alreadyReceived, h.sig)
 		case now >= h.due:
 			pass = append(pass, h.sig)
 		default:
@@ -85,5 +85,5 @@ func (r *relay) take(now time.Duration, fatal syscall.Signal) (pass, had []sysca
 		}
 		return true
 	})
-	return pass, had
+	return pass, alreadyReceived
 }

@@ -17,15 +17,15 @@ import (
 // Supervisor runs commands under a lease. From [Start] to Close it handles this process's signals and reaps all its
 // children, so a process may have only one. It runs one command at a time.
 type Supervisor struct {
-	stderr *AsyncWriter
-	say    io.Writer
-	parent context.Context //nolint:containedctx // the invocation's context
-	ctx    context.Context //nolint:containedctx // cancelled when this process should exit
-	cancel context.CancelCauseFunc
-	heard  chan os.Signal
-	died   chan os.Signal
-	closed chan struct{}
-	wg     sync.WaitGroup
+	stderr   *AsyncWriter
+	say      io.Writer
+	parent   context.Context //nolint:containedctx // the invocation's context
+	ctx      context.Context //nolint:containedctx // cancelled when this process should exit
+	cancel   context.CancelCauseFunc
+	received chan os.Signal
+	sigchld  chan os.Signal
+	closed   chan struct{}
+	wg       sync.WaitGroup
 
 	mu              sync.Mutex
 	cmd             *command // the running command, or nil
@@ -61,11 +61,11 @@ func IsTermination(s syscall.Signal) bool {
 // Start makes this process a supervisor. Notices go to say, which must write to the given AsyncWriter.
 func Start(ctx context.Context, stderr *AsyncWriter, say io.Writer) *Supervisor {
 	s := &Supervisor{
-		stderr: stderr, say: say, parent: ctx, heard: make(chan os.Signal, 64), died: make(chan os.Signal, 1), closed: make(chan struct{}),
+		stderr: stderr, say: say, parent: ctx, received: make(chan os.Signal, 64), sigchld: make(chan os.Signal, 1), closed: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
-	catch(s.heard)
-	signal.Notify(s.died, syscall.SIGCHLD)
+	catch(s.received)
+	signal.Notify(s.sigchld, syscall.SIGCHLD)
 	s.wg.Go(s.listen)
 	return s
 }
@@ -75,8 +75,8 @@ func (s *Supervisor) Context() context.Context { return s.ctx }
 
 // Close ends the supervision, and restores the default handling of signals.
 func (s *Supervisor) Close() {
-	signal.Stop(s.heard)
-	signal.Stop(s.died)
+	signal.Stop(s.received)
+	signal.Stop(s.sigchld)
 	close(s.closed)
 	s.wg.Wait()
 	s.cancel(nil)
@@ -85,9 +85,9 @@ func (s *Supervisor) Close() {
 func (s *Supervisor) listen() {
 	for {
 		select {
-		case sig := <-s.heard:
-			s.take(sig.(syscall.Signal))
-		case <-s.died:
+		case sig := <-s.received:
+			s.handleSignal(sig.(syscall.Signal))
+		case <-s.sigchld:
 			s.reap()
 		case <-s.closed:
 			return
@@ -95,15 +95,15 @@ func (s *Supervisor) listen() {
 	}
 }
 
-// take passes a signal to the running command, or acts on it if there is none.
-func (s *Supervisor) take(sig syscall.Signal) {
+// handleSignal passes a signal to the running command, or acts on it if there is none.
+func (s *Supervisor) handleSignal(sig syscall.Signal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	stop := isStop(sig)
 	isJobControl := stop || sig == syscall.SIGCONT
 	switch c := s.cmd; {
 	case c != nil && isJobControl:
-		trySend(c.told, sig)
+		trySend(c.jobControl, sig)
 	case c != nil:
 		trySend(c.signals, sig)
 	case stop && hasJobControl(syscall.Getppid()):
@@ -141,8 +141,8 @@ func (s *Supervisor) reap() {
 		_ = syscall.Kill(s.watchdogPID, syscall.SIGCONT)
 	}
 	children := childrenOf(os.Getpid())
-	dog, ok := processOf(s.watchdogPID) // after listing: if the watchdog is still alive, the list has none of its orphans
-	if !ok || dog.exiting {
+	snapshot, ok := processOf(s.watchdogPID) // after listing: if the watchdog is still alive, the list has none of its orphans
+	if !ok || snapshot.exiting {
 		return
 	}
 	s.foreignChildren = slices.DeleteFunc(children, func(pid int) bool {

@@ -77,8 +77,8 @@ func closeTerminal(tty int) {
 
 // setForegroundGroup makes a process group the terminal's foreground. It suppresses the SIGTTOU that a background process
 // gets for doing so.
-func setForegroundGroup(tty, group int, heard chan<- os.Signal) (err error) {
-	withoutSIGTTOU(heard, func() {
+func setForegroundGroup(tty, group int, received chan<- os.Signal) (err error) {
+	withoutSIGTTOU(received, func() {
 		for err = unix.EINTR; err == unix.EINTR; {
 			err = unix.IoctlSetPointerInt(tty, unix.TIOCSPGRP, group)
 		}
@@ -91,11 +91,11 @@ func setForegroundGroup(tty, group int, heard chan<- os.Signal) (err error) {
 func (c *command) setForeground(front bool) {
 	c.front = false
 	if front {
-		err := setForegroundGroup(c.tty, c.group, c.s.heard)
+		err := setForegroundGroup(c.tty, c.group, c.s.received)
 		c.front = err == nil
 	}
 	if !c.front {
-		_ = setForegroundGroup(c.tty, syscall.Getpgrp(), c.s.heard)
+		_ = setForegroundGroup(c.tty, syscall.Getpgrp(), c.s.received)
 	}
 }
 
@@ -156,39 +156,39 @@ func (c *command) isStuck() bool {
 // unless the lease has ended.
 func (c *command) pause(by syscall.Signal) bool {
 	c.moveTerminal()
-	asks := by == syscall.SIGTTIN || by == syscall.SIGTTOU
-	had := c.front
+	wantsTerminal := by == syscall.SIGTTIN || by == syscall.SIGTTOU
+	hadTerminal := c.front
 	switch {
-	case asks && c.hasTerminal(), asks && !had && foreground(c.tty):
+	case wantsTerminal && c.hasTerminal(), wantsTerminal && !hadTerminal && foreground(c.tty):
 		c.setForeground(true)
 		c.control(syscall.SIGCONT)
 		return true
-	case by == syscall.SIGSTOP && !had:
+	case by == syscall.SIGSTOP && !hadTerminal:
 		return true // no shell expects us to stop too, so keep renewing the lease
 	case by == syscall.SIGSTOP:
 		by = syscall.SIGTSTP
 	}
 	c.control(syscall.SIGSTOP) // stops the rest of its group, which may ignore by
-	if had {
+	if hadTerminal {
 		c.setForeground(false)
 	}
-	stands := hasJobControl(syscall.Getppid())
-	if stands {
+	shellCanResume := hasJobControl(syscall.Getppid())
+	if shellCanResume {
 		c.s.notice("stopped, so the lease is not renewed: unless resumed, the command gets TERM at %s, and is killed before the lease expires",
 			c.Lease.Until().Add(-c.Grace).Format("15:04:05"))
 		// Without redlock the terminal would have signalled our whole process group, so pass the stop on to it.
-		stoppedByTerminal := asks && c.tty >= 0
-		c.suspend(had || stoppedByTerminal, by)
+		stoppedByTerminal := wantsTerminal && c.tty >= 0
+		c.suspend(hadTerminal || stoppedByTerminal, by)
 	}
 	isLeaseValid := c.extendAfterPause()
 	if !isLeaseValid {
 		return false
 	}
-	needsTerminal := had || asks
+	needsTerminal := hadTerminal || wantsTerminal
 	switch front := c.tty >= 0 && foreground(c.tty); {
 	case front && needsTerminal:
 		c.setForeground(true)
-	case asks && !stands:
+	case wantsTerminal && !shellCanResume:
 		// No shell can bring the command to the foreground. Send SIGHUP, as the kernel does to a stopped, orphaned group.
 		c.control(syscall.SIGHUP)
 	}
@@ -199,17 +199,17 @@ func (c *command) pause(by syscall.Signal) bool {
 // suspend stops this process, or its whole process group if all is set, and returns when it is resumed.
 func (c *command) suspend(all bool, by syscall.Signal) {
 	c.s.flush()
-	for len(c.told) > 0 {
-		<-c.told
+	for len(c.jobControl) > 0 {
+		<-c.jobControl
 	}
 	if all {
 		signal.Ignore(by)
 		_ = syscall.Kill(0, by)
-		signal.Notify(c.s.heard, by)
+		signal.Notify(c.s.received, by)
 	}
 	// Once caught, the other stop signals no longer stop a Go program.
 	_ = syscall.Kill(syscall.Getpid(), syscall.SIGSTOP)
-	for s := range c.told {
+	for s := range c.jobControl {
 		if s == syscall.SIGCONT {
 			return
 		}
@@ -256,12 +256,12 @@ func DieOfInterrupt(all bool) {
 	if !foreground(tty) || !hasJobControl(syscall.Getppid()) {
 		return
 	}
-	who := syscall.Getpid()
+	target := syscall.Getpid()
 	if all {
-		who = 0
+		target = 0
 	}
 	signal.Reset(syscall.SIGINT)
-	_ = syscall.Kill(who, syscall.SIGINT)
+	_ = syscall.Kill(target, syscall.SIGINT)
 	<-time.After(time.Second) // the signal arrives immediately, but maybe on another thread
 }
 

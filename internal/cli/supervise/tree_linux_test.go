@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestAStrangerWithTheNumberOfAProcessGetsNoSignal(t *testing.T) {
+func TestAProcessThatReusesAPIDGetsNoSignal(t *testing.T) {
 	cmd := exec.Command("sleep", "100")
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill() })

@@ -26,14 +26,14 @@ const (
 
 // watchdog is the state of the watchdog process, which is the job's parent.
 type watchdog struct {
-	link    *link[order, report]
-	reports chan report // buffered, so that a stopped supervisor does not block the watchdog
-	signals chan os.Signal
-	died    chan os.Signal
-	tty     int // the controlling terminal; -1 for none
-	home    int // the supervisor's process group
-	job     *job
-	guard   *guard
+	link            *link[order, report]
+	reports         chan report // buffered, so that a stopped supervisor does not block the watchdog
+	signals         chan os.Signal
+	sigchld         chan os.Signal
+	tty             int // the controlling terminal; -1 for none
+	supervisorGroup int // the supervisor's process group
+	job             *job
+	guard           *guard
 }
 
 // Watchdog runs this process as a watchdog if args request that, and reports whether they did.
@@ -53,10 +53,10 @@ func Watchdog(args []string) bool {
 	becomeSubreaper()
 	w := &watchdog{
 		link: newLink[order, report](fd), reports: make(chan report, 64),
-		signals: make(chan os.Signal, 64), died: make(chan os.Signal, 1), tty: controllingTerminal(),
+		signals: make(chan os.Signal, 64), sigchld: make(chan os.Signal, 1), tty: controllingTerminal(),
 	}
 	catch(w.signals)
-	signal.Notify(w.died, syscall.SIGCHLD)
+	signal.Notify(w.sigchld, syscall.SIGCHLD)
 	w.link.send(report{})
 	started := w.start()
 	if started {
@@ -88,7 +88,7 @@ func (w *watchdog) start() bool {
 			w.link.send(report{Errno: errno})
 			return false
 		}
-		w.home = l.Home
+		w.supervisorGroup = l.Home
 		w.guard = &guard{
 			Rules: l.Rules, tree: w.job, now: now, say: func(r report) { trySend(w.reports, r) },
 			deadline: deadline{end: o.End, grace: l.Grace}, relay: relay{began: now()},
@@ -141,7 +141,7 @@ func (w *watchdog) watch() bool {
 			if sig := s.(syscall.Signal); !isStop(sig) {
 				w.guard.receive(sig, byWatchdog)
 			}
-		case <-w.died:
+		case <-w.sigchld:
 		case <-timer.C:
 		}
 		w.poll()
@@ -163,7 +163,7 @@ func (w *watchdog) obey(o order) {
 		w.guard.receive(o.Heard, bySupervisor)
 	}
 	// Only a stop of the command is noticed. Processes that were stopped after its exit would keep the lock forever.
-	isForLiveCommand := o.Control != 0 && !w.guard.over
+	isForLiveCommand := o.Control != 0 && !w.guard.exited
 	if o.Control == syscall.SIGCONT || isForLiveCommand {
 		w.job.signal(o.Control)
 	}
@@ -171,20 +171,20 @@ func (w *watchdog) obey(o order) {
 
 // poll reports changes in the command's state to the guard and the supervisor.
 func (w *watchdog) poll() {
-	if moved := w.job.follow(); moved {
+	if moved := w.job.updateGroup(); moved {
 		trySend(w.reports, report{Group: w.job.group})
 	}
 	if by := w.job.reap(); by != 0 {
 		trySend(w.reports, report{Stopped: by})
 	}
-	if w.job.command != 0 || w.guard.over {
+	if w.job.command != 0 || w.guard.exited {
 		return
 	}
 	w.guard.commandEnded(w.job.status)
 	sig := w.guard.fatal
 	isKeyboardSignal := sig == syscall.SIGINT || sig == syscall.SIGQUIT
 	if isKeyboardSignal && w.jobInFront() {
-		w.job.told[w.job.group] = sig // the terminal sent it to the whole group
+		w.job.signalled[w.job.group] = sig // the terminal sent it to the whole group
 	}
 	trySend(w.reports, report{Ended: true})
 }
@@ -202,7 +202,7 @@ func (w *watchdog) abandon() {
 
 func (w *watchdog) returnTerminal() {
 	if w.jobInFront() {
-		_ = setForegroundGroup(w.tty, w.home, nil)
+		_ = setForegroundGroup(w.tty, w.supervisorGroup, nil)
 	}
 }
 

@@ -130,7 +130,7 @@ func TestALineBreakInAnAddressIsNamed(t *testing.T) {
 	}
 }
 
-func TestValuesLoseWhatAFileAdds(t *testing.T) {
+func TestValuesLoseQuotesAndLineBreaks(t *testing.T) {
 	t.Chdir(t.TempDir())
 	save(t, "file", []byte("p"))
 	vars := config.Variables{"REDLOCK_NODES": "\ufeffa\r\nb\r\n", "REDLOCK_PASSWORD_FILE": "\"file\"\r", config.SentinelPassword: "\"s\"\n"}

@@ -109,7 +109,7 @@ func TestAValidAddressIsNoForeignForm(t *testing.T) {
 	}
 }
 
-func TestAPasswordInAForeignFormIsOne(t *testing.T) {
+func TestAPasswordInAForeignFormIsDetected(t *testing.T) {
 	for text, want := range map[string]bool{
 		"redis-cli -h h -a p": true, "redis-cli -u redis://p@h": true, "h:1,password=p,ssl=True": true, "redis://h -a p": true,
 		"redis-cli -h h": false, "ls -a x": false,

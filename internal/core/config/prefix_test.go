@@ -19,7 +19,7 @@ func prefixOf(value string) (string, error) {
 	return config.Variables{"REDLOCK_PREFIX": value}.Value(config.Prefix)
 }
 
-func TestHonestPrefixesAreTaken(t *testing.T) {
+func TestIntendedPrefixesAreAccepted(t *testing.T) {
 	for _, value := range honestPrefixes {
 		got, err := prefixOf(value)
 		require.NoError(t, err)

@@ -55,7 +55,7 @@ func ClosedOf(ctx context.Context) <-chan struct{} {
 
 // Warn writes a warning, unless one about the same subject was written in the last ten seconds.
 func (g *Log) Warn(subject, text string, args ...any) {
-	if g.takeTurn(subject) {
+	if g.tryBeginQuietTime(subject) {
 		g.write(func() { g.out.Warn(text, withNameAsText(args)...) })
 	}
 }
@@ -72,8 +72,8 @@ func withNameAsText(args []any) []any {
 	return args
 }
 
-// takeTurn reports whether a warning about subject may be written now, and if so begins the subject's quiet time.
-func (g *Log) takeTurn(subject string) bool {
+// tryBeginQuietTime reports whether a warning about subject may be written now, and if so begins the subject's quiet time.
+func (g *Log) tryBeginQuietTime(subject string) bool {
 	now := g.clock.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()

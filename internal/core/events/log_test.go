@@ -16,7 +16,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
-func TestLogForgetsOldSubjectsAlone(t *testing.T) {
+func TestLogForgetsOnlyOldSubjects(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var out strings.Builder
 		log := NewLog(slog.New(slog.NewTextHandler(&out, nil)), &clock.Machine{})
@@ -47,7 +47,7 @@ func (h *stuckHandler) Handle(context.Context, slog.Record) error {
 	return nil
 }
 
-func TestALogHandlerThatHangsHoldsUpNobody(t *testing.T) {
+func TestALogHandlerThatHangsBlocksNoCaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		resume := make(chan struct{})
 		h := &stuckHandler{until: resume}

@@ -9,9 +9,9 @@ import (
 // NodeLog writes the lines that say whether one node votes. The buckets of a Cluster's vote share one NodeLog, and with it
 // one rate, so each line takes the name of what it is about.
 type NodeLog struct {
-	log      *Log
-	subject  string
-	isMissed atomic.Bool // the last line has said that the node does not vote
+	log          *Log
+	subject      string
+	loggedNoVote atomic.Bool // the last line has said that the node does not vote
 }
 
 // ForNode returns a NodeLog for the named node.
@@ -19,16 +19,16 @@ func (g *Log) ForNode(name string) *NodeLog { return &NodeLog{log: g, subject: n
 
 // ReportNoVote logs why the node does not vote.
 func (n *NodeLog) ReportNoVote(name string, why error) {
-	if !n.log.takeTurn(n.subject) {
+	if !n.log.tryBeginQuietTime(n.subject) {
 		return
 	}
-	n.isMissed.Store(true)
+	n.loggedNoVote.Store(true)
 	n.log.write(func() { n.log.out.Warn("redlock: a node does not vote", "node", name, "error", why) })
 }
 
 // ReportLoss logs an event that has a Loss. It has a rate of its own, since it mostly follows ReportNoVote within seconds.
 func (n *NodeLog) ReportLoss(c node.Config, e node.Event) {
-	if !n.log.takeTurn(n.subject + " data") {
+	if !n.log.tryBeginQuietTime(n.subject + " data") {
 		return
 	}
 
@@ -40,7 +40,7 @@ func (n *NodeLog) ReportLoss(c node.Config, e node.Event) {
 	effect := "with best effort it goes on voting, so a lock may have two holders"
 	if c.Deployment.HasQuarantine() {
 		effect = "it gives no votes during its quarantine"
-		n.isMissed.Store(true)
+		n.loggedNoVote.Store(true)
 	}
 	n.log.write(func() { n.log.out.Warn(text, "node", c.Name, "cause", e.Loss, "effect", effect) })
 }
@@ -48,8 +48,8 @@ func (n *NodeLog) ReportLoss(c node.Config, e node.Event) {
 // ReportVote logs that the node votes again, if the log has said otherwise. That also limits its rate. It is a warning, so
 // that whoever sees an incident begin also sees it end.
 func (n *NodeLog) ReportVote(name string) {
-	wasMissed := n.isMissed.Swap(false)
-	if wasMissed {
+	hadLoggedNoVote := n.loggedNoVote.Swap(false)
+	if hadLoggedNoVote {
 		n.log.write(func() { n.log.out.Warn("redlock: a node votes again", "node", name) })
 	}
 }
