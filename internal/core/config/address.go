@@ -36,6 +36,7 @@ func Parse(s string) (a Address, err error) {
 	if advice := foreignAdvice(s); advice != "" {
 		return a, errors.New(advice)
 	}
+
 	switch kind, secure := kindOf(s); kind {
 	case kindCluster:
 		a.Cluster, a.Votes, err = parseCluster(s, secure)
@@ -52,6 +53,7 @@ func Parse(s string) (a Address, err error) {
 	default:
 		a.Server, err = parseServer(s)
 	}
+
 	if err != nil {
 		err = likelyCause(s, err)
 	}
@@ -103,10 +105,13 @@ func parseServer(s string) (*redis.Options, error) {
 	default:
 		return nil, errScheme
 	}
+
+	// A fragment is refused, not ignored: an unescaped # in a password would cut off the rest of the address.
 	u, err := url.Parse("redis://" + rest)
 	if err != nil || u.Fragment != "" || u.Opaque != "" {
 		return nil, errNotURL
 	}
+
 	opt := &redis.Options{Network: "tcp"}
 	opt.Addr, err = urlHostPort(u, ServerPort)
 	if err != nil {
@@ -116,6 +121,7 @@ func parseServer(s string) (*redis.Options, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	params, err := parseQuery(u)
 	if err != nil {
 		return nil, err
@@ -125,6 +131,7 @@ func parseServer(s string) (*redis.Options, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	if !secure {
 		if len(params) > 0 {
 			return nil, errors.New("has parameters, and only rediss:// (TLS) takes some besides password_file; the database is written as /1")
@@ -135,14 +142,17 @@ func parseServer(s string) (*redis.Options, error) {
 	return opt, err
 }
 
+// parseUnix parses the address of a Unix socket. rest is the text after "unix://".
 func parseUnix(rest string) (*redis.Options, error) {
 	u, err := url.Parse("unix://" + rest)
 	if err != nil || u.Fragment != "" {
 		return nil, errNotURL
 	}
+	// With only two slashes, the first directory of the path is taken for a host.
 	if u.Host != "" || len(u.Path) < 2 {
 		return nil, errSocketForm
 	}
+
 	opt := &redis.Options{Network: "unix", Addr: u.Path}
 	params, err := parseQuery(u)
 	if err != nil {
@@ -153,6 +163,7 @@ func parseUnix(rest string) (*redis.Options, error) {
 	if err != nil {
 		return nil, err
 	}
+
 	opt.DB, err = databaseNumber(params["db"])
 	delete(params, "db")
 	if len(params) > 0 {
@@ -175,6 +186,7 @@ func urlHostPort(u *url.URL, defaultPort string) (string, error) {
 	if n, err := strconv.Atoi(cmp.Or(port, defaultPort)); err != nil || n < 1 || n > 65535 {
 		return "", errors.New("has a port that is not in 1-65535")
 	}
+
 	addr, err := HostPort(net.JoinHostPort(host, port), defaultPort)
 	return WithHost(addr), err
 }
@@ -183,6 +195,8 @@ func databaseNumber(s string) (int, error) {
 	if s == "" {
 		return 0, nil
 	}
+
+	// 31 bits fit an int on every platform.
 	n, err := strconv.ParseUint(s, 10, 31)
 	if err != nil {
 		return 0, errors.New("has a database that is not a non-negative number; write it as /0, or leave it out")
@@ -196,7 +210,9 @@ func parseQuery(u *url.URL) (map[string]string, error) {
 	if err != nil {
 		return nil, errors.New("has parameters that cannot be read; percent-encode their special characters")
 	}
+
 	params := make(map[string]string, len(query))
+	// The names are sorted, so that an address with several mistakes always gets the same error.
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		if err := checkForeignParam(name, query[name][0]); err != nil {
 			return nil, err

@@ -7,16 +7,17 @@ import "context"
 // left running. AwaitFiles is therefore only for a command that exits when ctx ends.
 func AwaitFiles[T any](ctx context.Context, use func() (T, error)) (T, error) {
 	var result, none T
-	done := make(chan error, 1)
+	done := make(chan error, 1) // buffered, so that an abandoned goroutine can still exit
 	go func() {
 		var err error
 		result, err = use()
 		done <- err
 	}()
+
 	select {
 	case err := <-done:
 		return result, err
 	case <-ctx.Done():
-		return none, context.Cause(ctx)
+		return none, context.Cause(ctx) // the goroutine may still write result
 	}
 }

@@ -18,15 +18,19 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 	if db := pathOf(list.first); db != "" && db != "0" {
 		return nil, 0, errors.New("has a database, and a Cluster has only database 0; leave it out")
 	}
+
 	opt.Username, opt.Password = credentials(list.first)
 	opt.CredentialsProvider, err = takePasswordFile(list.params, opt.Username, &opt.Password)
 	if err != nil {
 		return nil, 0, err
 	}
+
 	votes, err := takeVotes(list.params)
 	if err != nil {
 		return nil, 0, err
 	}
+
+	// The steps above have removed their parameters, so any others must be those of TLS.
 	switch {
 	case secure:
 		opt.TLSConfig, err = parseTLS("", list.params)
@@ -39,8 +43,8 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 	return opt, votes, nil
 }
 
-// DefaultVotes is the default number of votes of a Cluster. The number is part of the seal, so it does not depend on
-// the number of masters.
+// DefaultVotes is the default number of votes of a Cluster. The number is part of the seal, the record of the settings
+// that all clients must share, so it does not depend on the number of masters.
 const DefaultVotes = 3
 
 // takeVotes removes the votes parameter from params and returns its value, or DefaultVotes if it is absent.
@@ -50,6 +54,7 @@ func takeVotes(params map[string]string) (int, error) {
 	if !ok {
 		return DefaultVotes, nil
 	}
+
 	n, err := strconv.ParseUint(text, 10, 16)
 	if err != nil {
 		return 0, errors.New("votes must be a number, from 1 to the number of the Cluster's masters")

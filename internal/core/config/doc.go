@@ -6,5 +6,7 @@
 // environment, both for the command and for programs that use the library. URLs and variables may contain passwords, so
 // errors never quote them; [Redact] shows only the parts of an address that cannot be secret.
 //
-// This package knows nothing of votes. ParseNodes in the root package creates them, and documents the URLs.
+// An address names one server, a Sentinel group, a Cluster, or an endpoint: a fixed address of a managed service, which
+// leads to the current master. ParseNodes in the root package makes voting nodes of them, and documents the URLs. It
+// puts a subject before the errors of this package, which is why they read like "has no host".
 package config

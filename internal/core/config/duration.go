@@ -8,6 +8,8 @@ import (
 	"time"
 )
 
+// This file parses the durations in flags and variables, where people also write days, weeks and systemd's units.
+
 // unit is a multiple of a unit that time.ParseDuration knows.
 type unit struct {
 	factor int64
@@ -42,22 +44,29 @@ func Duration(text string) (time.Duration, error) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return d, nil
 	}
+
+	// The whole text must match, since the search for terms below would skip anything between them.
 	const term = `(\d+\.?\d*|\.\d+) *(\pL+) *`
 	if !regexp.MustCompile(`^[-+]?(` + term + `)+$`).MatchString(text) {
 		return 0, fmt.Errorf("%q is not a duration: write a number and its unit, as in 300ms, 5s, 1m30s or 1d", text)
 	}
+
 	var sum time.Duration
 	for _, m := range regexp.MustCompile(term).FindAllStringSubmatch(text, -1) {
 		u, known := unitNamed(m[2])
 		if !known {
 			return 0, fmt.Errorf("%q is not a duration: %q is not a unit; use ms, s, m, h, d (24h) or w (7d)", text, m[2])
 		}
-		d, err := time.ParseDuration(m[1] + u.base) // number and unit are valid, so an error is an overflow
+
+		// The number and the unit are valid, so an error is an overflow. The limit is divided by the factor, since the
+		// product could wrap around.
+		d, err := time.ParseDuration(m[1] + u.base)
 		if err != nil || int64(d) > int64(math.MaxInt64-sum)/u.factor {
 			return 0, fmt.Errorf("%q is too long: a duration has at most 106751d, which is 292 years", text)
 		}
 		sum += time.Duration(int64(d) * u.factor)
 	}
+
 	if strings.HasPrefix(text, "-") {
 		return -sum, nil
 	}

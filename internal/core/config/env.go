@@ -44,11 +44,12 @@ func (v Variables) Value(setting string) (string, error) {
 	value := v[name]
 	switch {
 	case utf8.ValidString(value):
-	case HasPassword(value):
+	case HasPassword(value): // the error must not quote a password
 		return "", fmt.Errorf("%s is not valid UTF-8", name)
 	default:
 		return "", fmt.Errorf("%s is not valid UTF-8: %q", name, value)
 	}
+
 	if setting == Prefix {
 		return value, checkPrefix(value)
 	}
@@ -73,9 +74,12 @@ func isQuoted(value string) bool {
 // NoNodesHint returns advice to append to the error for an empty list of nodes, if another variable has a Redis URL.
 // Otherwise it returns "". That variable is never read in place of REDLOCK_NODES, since it may name a cache.
 func (v Variables) NoNodesHint() string {
-	if v[Kept] != "" { // the outer redlock has hidden the nodes
+	// This process runs under redlock run, which may have withheld REDLOCK_NODES. WhyKept is the advice for that.
+	if v[Kept] != "" {
 		return ""
 	}
+
+	// REDIS_URL is the usual name, so it is tried first.
 	for _, name := range slices.Concat([]string{"REDIS_URL"}, slices.Sorted(maps.Keys(v))) {
 		if scheme, _ := splitScheme(trimEnvValue(v[name])); slices.Contains(serverSchemes, scheme) && !strings.HasPrefix(name, envPrefix) {
 			return fmt.Sprintf(`; %s is not read: to lock on that server, set REDLOCK_NODES="$%[1]s"`, name)

@@ -77,12 +77,14 @@ func FuzzListLayout(f *testing.F) {
 	}
 	separators := []string{"\n", "\r\n", "\r", "\n\n  ", " \t\r\n\t", ",", ", ", ",\n", " ,\r\n\r\n  ", "\n, "}
 	const lineEnds = 5 // the separators without a comma come first
+
 	seeded := rand.NewChaCha8([32]byte{})
 	for i := range 300 {
 		choices := make([]byte, 2+i%12)
 		_, _ = seeded.Read(choices)
 		f.Add(choices)
 	}
+
 	f.Fuzz(func(t *testing.T, choices []byte) {
 		var want []string
 		list := ""
@@ -95,6 +97,7 @@ func FuzzListLayout(f *testing.F) {
 			want = append(want, address)
 			list += separators[separator] + address
 		}
+
 		for _, end := range separators {
 			require.Equal(t, want, config.Split(list+end), "%q", list+end)
 		}
@@ -108,12 +111,14 @@ func TestSchemesInCapitals(t *testing.T) {
 	vars := config.Variables{config.NodePassword: "p", config.SentinelPassword: "s"}
 	urls, err := vars.URLs("REDIS+SENTINEL://a,b/n,REDIS+CLUSTER://a,b\nUNIX:/a.sock")
 	require.NoError(t, err)
+
 	var got [3]config.Address
 	for i := range got {
 		got[i], err = config.Parse(urls[i])
 		require.NoError(t, err)
 	}
 	require.Equal(t, []string{"p", "s", "p", "p"}, []string{got[0].Group.Password, got[0].Group.SentinelPassword, got[1].Cluster.Password, got[2].Server.Password})
+
 	socket, err := config.Parse("UNIX:/a.sock")
 	require.NoError(t, err)
 	require.Equal(t, "/a.sock", socket.Server.Addr)
@@ -137,6 +142,7 @@ func TestValuesLoseQuotesAndLineBreaks(t *testing.T) {
 	list, err := vars.Value("nodes")
 	require.NoError(t, err)
 	require.Equal(t, "a\r\nb", list)
+
 	got, err := vars.Passwords()
 	require.NoError(t, err)
 	require.Equal(t, "p", got.Node)
@@ -171,6 +177,7 @@ func TestPasswordsReachAddresses(t *testing.T) {
 		}
 		require.Equal(t, node, config.Passwords{}.Apply(node))
 	}
+
 	nodes, err := redlock.ParseNodes(p.Apply("unix:/run/r.sock"), p.Apply("u@h:1"))
 	require.NoError(t, err)
 	for i, user := range []string{"", "u"} {

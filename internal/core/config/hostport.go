@@ -30,17 +30,22 @@ var ErrNoHost = errors.New("has no host; write host:port")
 func HostPort(addr, defaultPort string) (string, error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {
+		// addr has no port. A second try removes the brackets of an IPv6 address. If that fails too, addr may be an
+		// IPv6 address without brackets.
 		host, _, err = net.SplitHostPort(addr + ":")
-		if err != nil { // the brackets of an IPv6 address are optional
+		if err != nil {
 			host = addr
 		}
 	}
+
 	if host == "" && port == "" {
 		return "", ErrNoHost
 	}
-	if err := cmp.Or(checkHost(host), checkHost(port)); err != nil { // a port may be a service's name
+	// A port may be a service's name, so it may have the same characters as a host.
+	if err := cmp.Or(checkHost(host), checkHost(port)); err != nil {
 		return "", err
 	}
+
 	if port != "" {
 		return addr, nil
 	}
@@ -57,6 +62,7 @@ func Seeds(addrs []string, defaultPort string, hasDialer bool) ([]string, error)
 			seeds[i] = addr
 			continue
 		}
+
 		var err error
 		seeds[i], err = HostPort(addr, defaultPort)
 		if err != nil {
@@ -81,12 +87,14 @@ func checkHost(host string) error {
 		return errors.New("looks like a part of a connection string for another library; write rediss://:KEY@host:port, " +
 			"with characters like / ? # % @ percent-encoded in the key")
 	}
+
 	if strings.Contains(host, ":") { // an IPv6 address is the only host with colons
 		if net.ParseIP(withoutZone(host)) == nil {
 			return errNotURL
 		}
 		return nil
 	}
+
 	for _, r := range host {
 		if !unicode.IsLetter(r) && !unicode.IsDigit(r) && !strings.ContainsRune("._-", r) {
 			return fmt.Errorf("has %q in the host's name, where only letters, digits, dots and dashes are allowed", r)

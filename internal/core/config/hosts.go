@@ -35,6 +35,7 @@ func kindOf(s string) (kind string, secure bool) {
 	if kind != kindSentinel && kind != kindCluster && kind != kindEndpoint {
 		return "", false
 	}
+
 	switch transport {
 	case "redis", "valkey":
 		return kind, false
@@ -61,6 +62,7 @@ func parseHosts(s, port string) (hostList, error) {
 		authority = rest[:i]
 		tail = rest[i:]
 	}
+
 	user := ""
 	hosts := authority
 	if i := strings.LastIndexByte(authority, '@'); i >= 0 {
@@ -70,6 +72,8 @@ func parseHosts(s, port string) (hostList, error) {
 	if strings.Count(user, "@") > 1 {
 		return hostList{}, errNotURL // credentials may appear only once, before the first host
 	}
+
+	// Each host is parsed as a URL of its own, with the common credentials, path and parameters.
 	var list hostList
 	for host := range strings.SplitSeq(hosts, ",") {
 		u, err := url.Parse("redis://" + user + strings.TrimSpace(host) + tail)
@@ -80,6 +84,7 @@ func parseHosts(s, port string) (hostList, error) {
 		if err != nil {
 			return hostList{}, err
 		}
+
 		if slices.Contains(list.addrs, addr) {
 			return hostList{}, errors.New("names a host twice; name each once")
 		}
@@ -88,6 +93,7 @@ func parseHosts(s, port string) (hostList, error) {
 			list.first = u
 		}
 	}
+
 	var err error
 	list.params, err = parseQuery(list.first)
 	return list, err

@@ -8,6 +8,8 @@ import (
 	"strings"
 )
 
+// This file finds typos in the names of variables. A misspelt setting would otherwise be ignored without a warning.
+
 // childVariables are the variables that redlock run and redlock elect set for their child process.
 var childVariables = []string{"REDLOCK_NAME", "REDLOCK_FENCE", "REDLOCK_UNTIL", Kept}
 
@@ -19,11 +21,14 @@ func (v Variables) Misspelt(settings []string) (found []string) {
 	for _, setting := range settings {
 		known[Name(setting)] = true
 	}
+
 	for _, name := range slices.Sorted(maps.Keys(v)) {
 		upper := strings.ToUpper(name)
 		if !strings.HasPrefix(upper, envPrefix) || known[name] || slices.Contains(childVariables, name) {
 			continue
 		}
+
+		// One typo in three letters is allowed. The prefix does not count, since every name has it.
 		ours := closestName(upper, slices.Sorted(maps.Keys(known)))
 		maxTypos := (len(ours) - len(envPrefix)) / 3
 		if editDistance(upper, ours) <= maxTypos {
@@ -51,10 +56,12 @@ func commonPrefixLen(a, b string) (n int) {
 
 // editDistance returns the Levenshtein distance between a and b, in bytes.
 func editDistance(a, b string) int {
+	// row[j] is the distance between b[:j] and the part of a that has been read.
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
 	}
+
 	for i := range len(a) {
 		before := row[0] // the cell above and to the left
 		row[0] = i + 1

@@ -103,6 +103,7 @@ func checkForeignParam(name, value string) error {
 	if slices.Contains(tuningParams, name) && !tuningValue.MatchString(value) {
 		return errors.New("has more than a number or a word after " + name + "=; leave that parameter out, and separate nodes with commas and parameters with &")
 	}
+
 	for _, p := range foreignParams {
 		if slices.Contains(p.names, name) {
 			return errors.New("has the parameter " + name + " of another client; " + p.advice)

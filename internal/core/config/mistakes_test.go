@@ -60,6 +60,7 @@ func TestAddressesThatPlatformsShow(t *testing.T) {
 		db                   int
 		tls                  bool
 	}
+
 	for list, want := range map[string]server{
 		"h":                     {addr: "h:6379"},
 		" h:1 \n":               {addr: "h:1"},
@@ -85,6 +86,7 @@ func TestAddressesThatPlatformsShow(t *testing.T) {
 		o := a.Server
 		require.Equal(t, want, server{o.Addr, o.Username, o.Password, o.DB, o.TLSConfig != nil}, list)
 	}
+
 	a, err := config.Parse("sentinel://h/m/?protocol=3")
 	require.NoError(t, err)
 	require.Equal(t, "m", a.Group.MasterName)

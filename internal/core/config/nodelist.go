@@ -5,6 +5,10 @@ import (
 	"strings"
 )
 
+// This file splits a list of nodes, as in REDLOCK_NODES, into addresses. A comma or a line break may also be part of
+// an address, so the text on both sides of it decides.
+
+// The bare patterns match an address without a scheme or credentials, at the start of a text.
 var (
 	schemePrefix       = regexp.MustCompile(`(?i)^[a-z][a-z0-9+]*://`)
 	separatorPattern   = regexp.MustCompile(`\s*,\s*|\s*[\r\n]\s*`)
@@ -16,7 +20,7 @@ var (
 
 // Split splits a list of addresses at commas and line breaks, and omits empty entries. It keeps the commas inside
 // passwords and inside the URLs of Sentinel groups and Clusters. A list without any URL or credentials is split at
-// every separator. A text in a foreignForm stays whole.
+// every separator. Text in another program's format (a foreignForm) stays whole.
 func Split(list string) (nodes []string) {
 	add := func(node string) {
 		node = strings.TrimSpace(node)
@@ -24,10 +28,14 @@ func Split(list string) (nodes []string) {
 			nodes = append(nodes, node)
 		}
 	}
+
 	list = strings.TrimSpace(list)
+
+	// Any piece of a foreignForm may be a password, which an error would print as a host.
 	if foreignAdvice(list) != "" {
 		return []string{list}
 	}
+
 	begin := 0
 	onlyHosts := !strings.Contains(list, "://") && !strings.Contains(list, "@")
 	for _, at := range separatorPattern.FindAllStringIndex(list, -1) {
@@ -45,20 +53,24 @@ func isAddressEnd(node, separator, rest string) bool {
 	if node == "" || rest == "" || schemePrefix.MatchString(rest) {
 		return true
 	}
+
 	kind, hosts, ok := strings.Cut(node, "://")
 	takesSeveralHosts := strings.HasSuffix(kind, "sentinel") || strings.HasSuffix(kind, "cluster")
 	endsAmongHosts := ok && takesSeveralHosts && !strings.ContainsAny(hosts, "/?")
 	if endsAmongHosts && strings.Contains(separator, ",") {
 		return false // another host of the same URL follows
 	}
+
 	if strings.ContainsAny(separator, "\r\n") {
 		// A template may insert a password with its trailing newline, or wrapped as base64 output is. If the list were
 		// split there, part of the password would be printed as a host or a port.
 		return rest[0] != '@' && rest[0] != '&' && !unfinishedPassword.MatchString(node)
 	}
+
 	if bareHostPort.MatchString(rest) {
 		return true
 	}
+
 	// A host or a port alone is hard to tell from part of a password, a parameter or a path.
 	beforeNextURL, _, _ := strings.Cut(rest, "://")
 	isHostOrPort := bareHost.MatchString(rest) || barePort.MatchString(rest)

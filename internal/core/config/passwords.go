@@ -11,6 +11,9 @@ import (
 	"unicode"
 )
 
+// This file keeps passwords out of addresses that others can see: it reads them from variables and files, and adds
+// them just before parsing. It also detects passwords, so that redlock neither prints them nor passes them on.
+
 // Passwords holds the passwords from the environment, for addresses that have none of their own.
 type Passwords struct {
 	Node, Sentinel         string
@@ -38,6 +41,7 @@ func (v Variables) Passwords() (p Passwords, err error) {
 		return p, err
 	}
 	p.Sentinel, err = v.Password(SentinelPassword)
+
 	p.NodeFile = rereadablePath(v.passwordPath(NodePassword))
 	p.SentinelFile = rereadablePath(v.passwordPath(SentinelPassword))
 	return p, err
@@ -51,6 +55,7 @@ func (v Variables) Password(name string) (string, error) {
 	if file == "" {
 		return v[name], nil
 	}
+
 	data, err := readFile(file)
 	if err != nil {
 		return "", fmt.Errorf("%s %w", name+InFile, err)
@@ -65,6 +70,7 @@ func (v Variables) Password(name string) (string, error) {
 // passwordPath returns the path in the _FILE variant of a password variable.
 func (v Variables) passwordPath(name string) string { return trimEnvValue(v[name+InFile]) }
 
+// parsePassword returns the password in a file, without the line break that editors and echo append.
 func parsePassword(texts [][]byte) (string, error) {
 	text, ok := decodeText(texts[0])
 	if !ok {
@@ -93,6 +99,7 @@ func takePasswordFile(params map[string]string, username string, password *strin
 	case *password != "":
 		return nil, errors.New("has both a password and password_file; leave out one of them")
 	}
+
 	s, err := newSecret(parsePassword, isCompletePassword, path)
 	if err != nil {
 		return nil, fmt.Errorf("password_file %w", err)
@@ -137,9 +144,12 @@ var (
 
 // Apply returns the address node with each password that it lacks added, as a file name if there is one.
 func (p Passwords) Apply(node string) string {
-	if foreignAdvice(node) != "" || strings.HasPrefix(node, "/") { // so that Parse sees the mistake as it was made
+	// A mistaken address stays as it is, so that Parse recognizes the mistake and gives the right advice.
+	if foreignAdvice(node) != "" || strings.HasPrefix(node, "/") {
 		return node
 	}
+
+	// The sentinels' password is a parameter. A file is preferred, since each new connection reads it again.
 	scheme, rest := cutScheme(node)
 	switch {
 	case !strings.HasSuffix(strings.ToLower(scheme), "sentinel://"), sentinelPasswordParam.MatchString(rest):
@@ -148,6 +158,8 @@ func (p Passwords) Apply(node string) string {
 	case p.Sentinel != "":
 		rest = withParameter(rest, "sentinel_password", p.Sentinel)
 	}
+
+	// Package url cannot parse a list of hosts, so the credentials are found by hand.
 	end := strings.IndexAny(rest, "/?#")
 	if end < 0 {
 		end = len(rest)
@@ -162,6 +174,9 @@ func (p Passwords) Apply(node string) string {
 	if p.Node+p.NodeFile == "" || hasOwnPassword {
 		return scheme + rest
 	}
+
+	// Parse recognizes the short forms of a socket and of an IPv6 address only without credentials, so they become
+	// URLs.
 	switch at, err := netip.ParseAddr(host); {
 	case scheme != "":
 	case strings.EqualFold(host, "unix:"): // unix:/path, the form in node names
@@ -173,7 +188,9 @@ func (p Passwords) Apply(node string) string {
 			host = "[" + host + "]"
 		}
 	}
+
 	if p.NodeFile != "" {
+		// TrimPrefix drops the @ if there is no user.
 		return scheme + withParameter(strings.TrimPrefix(user+"@", "@")+host+rest[end:], "password_file", p.NodeFile)
 	}
 	return scheme + user + url.UserPassword("", p.Node).String() + "@" + host + rest[end:]
@@ -186,6 +203,7 @@ func withParameter(rest, name, value string) string {
 		fragment = rest[i:]
 		rest = rest[:i]
 	}
+
 	with := "?"
 	if strings.Contains(rest, "?") {
 		with = "&"

@@ -10,6 +10,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
+// This file checks the prefix of the locks' keys. A client with a slightly wrong prefix would work without any error,
+// but on other keys than the rest. The seal, a key that records a deployment's settings, shows that a prefix is in use.
+
 // Prefix is the name of the key prefix setting. Its variable is never trimmed: it is either used exactly or rejected.
 const Prefix = "prefix"
 

@@ -16,9 +16,12 @@ var (
 // Redact returns the parts of an address that cannot be secret, even if the address is malformed. It hides everything
 // between the scheme and the last @, and everything from ? or # on.
 func Redact(s string) string {
+	// In another program's format, such as a command line of redis-cli, the password may be anywhere.
 	if foreignAdvice(s) != "" {
 		return "…"
 	}
+
+	// An unknown scheme is hidden, since the text before a :// may be part of a password.
 	scheme, rest := splitScheme(s)
 	kind, _ := kindOf(s)
 	switch {
@@ -28,6 +31,7 @@ func Redact(s string) string {
 	default:
 		scheme = "…://"
 	}
+
 	hidden := ""
 	if i := strings.LastIndexByte(rest, '@'); i >= 0 {
 		if strings.Contains(rest[:i], "?") { // the @ may be inside a parameter's password
@@ -39,6 +43,8 @@ func Redact(s string) string {
 	if i := strings.IndexAny(rest, "?#"); i >= 0 {
 		rest = rest[:i]
 	}
+
+	// The rest is shown whole only if it looks like a host or a socket's path.
 	switch {
 	case plainHost.MatchString(rest), scheme == "unix://" && plainPath.MatchString(rest):
 	case strings.Contains(rest, "="): // "password=secret", or the end of a key

@@ -21,7 +21,7 @@ type secret[T any] struct {
 	parse      func(texts [][]byte) (T, error)
 	isComplete func(text []byte) bool // returns false for a partly written file
 
-	gate usercode.Gate
+	gate usercode.Gate // abandons a read that hangs, and keeps such reads few
 
 	mu    sync.Mutex
 	texts [][]byte // the file contents from which value was parsed
@@ -34,11 +34,14 @@ func newSecret[T any](parse func([][]byte) (T, error), isComplete func([]byte) b
 	if err != nil {
 		return nil, err
 	}
+
 	s := &secret[T]{parse: parse, isComplete: isComplete, texts: texts}
 	s.value, err = parse(texts)
 	if err != nil {
 		return nil, err
 	}
+
+	// The files belong together, like a certificate and its key. If one cannot be read again, none is.
 	for _, path := range paths {
 		path = rereadablePath(path)
 		if path == "" {
@@ -59,7 +62,8 @@ const rereadTime = 500 * time.Millisecond
 func (s *secret[T]) current() T {
 	ctx, cancel := context.WithTimeout(context.Background(), rereadTime)
 	defer cancel()
-	_ = s.gate.Run(ctx, "", s.reload)
+	_ = s.gate.Run(ctx, "", s.reload) // after an error, s.value is still the previous value
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.value
@@ -67,18 +71,21 @@ func (s *secret[T]) current() T {
 
 // reload reads the files, and stores their value if they have changed and are complete.
 func (s *secret[T]) reload() error {
+	// The files are read without the mutex, so that a read that hangs does not block current.
 	texts, err := readAll(s.paths)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if err != nil {
 		return err
 	}
+
 	if s.paths == nil || slices.EqualFunc(texts, s.texts, bytes.Equal) {
 		return nil
 	}
 	if slices.ContainsFunc(texts, func(text []byte) bool { return !s.isComplete(text) }) {
 		return nil
 	}
+
 	value, err := s.parse(texts)
 	if err == nil {
 		s.texts = texts
@@ -110,6 +117,7 @@ func rereadablePath(path string) string {
 		}
 		abs = dir + string(filepath.Separator) + path
 	}
+
 	if clean := filepath.Clean(abs); clean == "/dev/stdin" || strings.HasPrefix(clean, "/dev/fd/") {
 		return ""
 	}

@@ -39,6 +39,7 @@ func TestAPasswordFollowsItsFile(t *testing.T) {
 	file, err := filepath.Abs(name)
 	require.NoError(t, err)
 	save(t, file, []byte("old\n"))
+
 	of := func(node string) config.Address { return parseWith(t, config.NodePassword, name, node) }
 	providers := []func() (string, string){
 		of("u@h:1").Server.CredentialsProvider,
@@ -49,6 +50,7 @@ func TestAPasswordFollowsItsFile(t *testing.T) {
 		of("redis+sentinel://u@h,g/main").Group.CredentialsProvider,
 		parseWith(t, config.SentinelPassword, name, "redis+sentinel://h,g/main?sentinel_username=u").SentinelCredentials,
 	}
+
 	expect := func(want, when string) {
 		t.Helper()
 		for i, provider := range providers {
@@ -56,16 +58,21 @@ func TestAPasswordFollowsItsFile(t *testing.T) {
 			require.Equal(t, []string{"u", want}, []string{user, password}, "%s, address %d", when, i)
 		}
 	}
+
 	expect("old", "at first")
+
 	t.Chdir(t.TempDir())
 	save(t, file, []byte("new\n"))
 	expect("new", "in another working directory")
+
 	for _, text := range []string{"", "\n", "\xff\xfen"} {
 		save(t, file, []byte(text))
 		expect("new", "half written")
 	}
+
 	require.NoError(t, os.Remove(file))
 	expect("new", "missing")
+
 	save(t, file, []byte("newer"))
 	expect("newer", "back")
 }
@@ -145,6 +152,7 @@ func TestCertificatesFollowTheirFiles(t *testing.T) {
 	save(t, "key", oldKey)
 	a, err := config.Parse("rediss://h?ca_file=ca&cert_file=cert&key_file=key")
 	require.NoError(t, err)
+
 	expect := func(ca, cert []byte, when string) {
 		t.Helper()
 		c := a.Server.TLSConfig.Clone()
@@ -155,14 +163,18 @@ func TestCertificatesFollowTheirFiles(t *testing.T) {
 		block, _ := pem.Decode(cert)
 		require.Equal(t, block.Bytes, c.Certificates[0].Certificate[0], when)
 	}
+
 	expect(oldCert, oldCert, "at first")
+
 	both := slices.Concat(newCert, oldCert)
 	save(t, "ca", both[:len(both)-40])
 	save(t, "cert", newCert)
 	expect(oldCert, oldCert, "a bundle is cut off, and the key is still the old one")
+
 	require.NoError(t, os.Remove("ca"))
 	save(t, "key", nil)
 	expect(oldCert, oldCert, "missing, and empty")
+
 	save(t, "ca", both)
 	save(t, "key", newKey)
 	expect(both, newCert, "written")

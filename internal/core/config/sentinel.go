@@ -15,24 +15,29 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 	if err != nil {
 		return err
 	}
+
 	opt := &redis.FailoverOptions{SentinelAddrs: list.addrs, MasterName: pathOf(list.first)}
 	if opt.MasterName == "" || strings.Contains(opt.MasterName, "/") {
 		return errors.New("has no master name; write redis+sentinel://h1,h2,h3/name, and a database as ?db=1")
 	}
+	// A comma here usually means that further nodes were not split off.
 	if strings.Contains(opt.MasterName, ",") {
 		return errors.New("has a comma in the master's name; give every node as an address of its own")
 	}
+
 	opt.Username, opt.Password = credentials(list.first)
 	params, own := splitSentinelParams(list.params)
 	opt.CredentialsProvider, err = takePasswordFile(params, opt.Username, &opt.Password)
 	if err != nil {
 		return err
 	}
+
 	opt.DB, err = databaseNumber(params["db"])
 	if err != nil {
 		return err
 	}
 	delete(params, "db")
+
 	opt.SentinelUsername = own["username"]
 	opt.SentinelPassword = own["password"]
 	delete(own, "username")
@@ -41,6 +46,8 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 	if err != nil {
 		return fmt.Errorf("of the sentinels: %w", err)
 	}
+
+	// The steps above have removed their parameters, so any others must be those of TLS.
 	switch {
 	case secure:
 		opt.TLSConfig, err = parseTLS("", params)
@@ -51,6 +58,7 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 		return errors.New("has an unknown parameter; a group takes db, password_file, sentinel_username, sentinel_password, " +
 			"sentinel_password_file and sentinel_tls, and with rediss+sentinel:// those of TLS")
 	}
+
 	a.Group = opt
 	a.SentinelTLS, a.OwnTLS, err = parseSentinelTLS(own, secure)
 	return err
@@ -75,6 +83,7 @@ func splitSentinelParams(params map[string]string) (rest, own map[string]string)
 func parseSentinelTLS(own map[string]string, secure bool) (c *tls.Config, differs bool, err error) {
 	wanted, given := own["tls"]
 	delete(own, "tls")
+
 	bothUseTLS := wanted == "true" && secure
 	followsMasters := !given || bothUseTLS
 	switch {
@@ -83,6 +92,7 @@ func parseSentinelTLS(own map[string]string, secure bool) (c *tls.Config, differ
 	case len(own) == 0 && followsMasters:
 		return nil, false, nil // the same as for the masters
 	}
+
 	if wanted != "false" {
 		c, err = parseTLS("", own)
 		if err != nil {

@@ -26,7 +26,7 @@ func readFile(path string) ([]byte, error) {
 	}
 	defer file.Close()
 
-	// A pipe or a device has no size to ask for.
+	// A pipe or a device has no size to ask for. One byte beyond the limit shows that the file is too large.
 	data, err := io.ReadAll(io.LimitReader(file, maxFileSize+1))
 	if err != nil {
 		return nil, unreadableError(err)
@@ -73,7 +73,7 @@ func Decode(data []byte) string {
 	for i := range units {
 		units[i] = order.Uint16(data[2*i:])
 	}
-	return string(utf16.Decode(units[1:]))
+	return string(utf16.Decode(units[1:])) // the first unit is the byte order mark
 }
 
 // IsUTF16 reports whether a file starts with a byte order mark of UTF-16.

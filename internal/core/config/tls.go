@@ -20,6 +20,7 @@ func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 				"any address takes password_file, a Cluster also takes votes, and a Sentinel group db and the sentinel_ parameters")
 		}
 	}
+
 	c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host}
 	if name := params["server_name"]; name != "" {
 		c.ServerName = name
@@ -31,6 +32,7 @@ func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 	default:
 		return nil, errors.New("skip_verify is true or false")
 	}
+
 	if err := loadTLSFiles(c, params["ca_file"], params["cert_file"], params["key_file"]); err != nil {
 		return nil, err
 	}
@@ -46,6 +48,7 @@ func loadTLSFiles(c *tls.Config, ca, cert, key string) (err error) {
 			return fmt.Errorf("ca_file %w", err)
 		}
 	}
+
 	if (cert == "") != (key == "") {
 		return errors.New("cert_file and key_file go together")
 	}
@@ -55,8 +58,10 @@ func loadTLSFiles(c *tls.Config, ca, cert, key string) (err error) {
 			return fmt.Errorf("cert_file and key_file %w", err)
 		}
 	}
+
 	if files != (tlsFiles{}) {
 		files.Renew(c)
+		// These two lines only carry the files to package redisconn; tlsFiles says why.
 		c.ClientSessionCache = files
 		c.SessionTicketsDisabled = true
 	}

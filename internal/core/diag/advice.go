@@ -23,6 +23,8 @@ func Advice(err error, otherwise string) (what, do string) {
 	if e, ok := errtype.As[*Hinted](err); ok {
 		return strings.Replace(err.Error(), " ("+e.Do+")", "", 1), e.Do
 	}
+
+	// Other errors follow the convention "problem; advice".
 	text := strings.TrimPrefix(err.Error(), "redlock: ")
 	if i := strings.LastIndex(text, "; "); i > 0 {
 		return text[:i], text[i+2:]
@@ -42,22 +44,27 @@ func Causes(all []Server) (what, do string) {
 	var texts, rules []string
 	addrsOf := make(map[string][]string)
 	for _, s := range all {
+		// A timeout's own text names the connection, so it would differ for each server.
 		err := s.Err
 		if _, hinted := errtype.As[*Hinted](err); IsTimeout(err) && !hinted && !IsFromCallback(err) {
 			err = ErrSilent
 		}
+
 		text, rule := Advice(err, "")
 		text = strings.ReplaceAll(text, " "+s.Addr+":", ":") // so that servers with the same error share it
 		if addrsOf[text] == nil {
 			texts = append(texts, text)
 		}
 		addrsOf[text] = append(addrsOf[text], s.Addr)
+
 		rule = strings.ReplaceAll(rule, "; ", ": ")
 		if rule != "" && !slices.Contains(rules, rule) {
 			rules = append(rules, rule)
 		}
 	}
-	slices.Sort(texts) // replies arrive in any order, but the same problem should give the same text
+
+	// Replies arrive in any order, but the same problem should give the same text.
+	slices.Sort(texts)
 	slices.Sort(rules)
 	for i, text := range texts {
 		slices.Sort(addrsOf[text])

@@ -54,6 +54,7 @@ func (e *Config) As(target any) bool {
 	if want.Kind() != reflect.Pointer || !own.CanConvert(want.Type()) {
 		return false
 	}
+
 	want.Set(own.Convert(want.Type()))
 	return true
 }

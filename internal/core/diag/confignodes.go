@@ -16,6 +16,7 @@ func (e *ConfigOfNodes) Error() string {
 }
 
 func (e *ConfigOfNodes) Unwrap() []error {
+	// A nil pointer in the list would be an error that is not nil.
 	if e.Nodes == nil {
 		return []error{e.Conf}
 	}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 )
 
-// Ended is the error of a call whose context ended. It wraps both the context's error and the last verdict, so that
-// errors.Is matches either (promise P3).
+// Ended is the error of a call whose context ended. It wraps both the context's error and the verdict, which says why
+// the last attempt failed. So errors.Is matches either, such as a deadline and a held lock (promise P3).
 type Ended struct {
 	Ctx     error // ctx.Err()
 	Cause   error // context.Cause(ctx)
@@ -22,6 +22,7 @@ func (e *Ended) Error() string {
 
 func (e *Ended) Unwrap() []error {
 	errs := []error{e.Ctx}
+	// A context without a cause of its own returns its error as the cause.
 	if e.Cause != nil && !errors.Is(e.Ctx, e.Cause) {
 		errs = append(errs, e.Cause)
 	}

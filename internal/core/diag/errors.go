@@ -10,6 +10,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
+// This file has the errors that may pass by themselves, such as timeouts and moved slots. It also marks the errors of
+// the user's callbacks, so that they are not taken for a server's.
+
 // Hinted is an error that may go away by itself, with advice on how to fix it sooner.
 type Hinted struct {
 	Err error
@@ -65,7 +68,7 @@ func ExplainAnnounced(server, by, how string, err error) error {
 type Slot struct {
 	Err   error
 	What  string
-	Moves bool // the owner may have changed: drop the connection and look it up
+	Moves bool // the slot may have another master now: drop the connection and look that master up
 }
 
 func (e *Slot) Error() string { return e.Err.Error() + " (" + e.What + ")" }
@@ -77,6 +80,8 @@ func ClusterRefusal(err error) error {
 	if err == nil {
 		return nil
 	}
+
+	// These replies pass when the failover or the migration is over.
 	text := err.Error()
 	for _, rule := range [...]struct {
 		word, what string
@@ -91,6 +96,8 @@ func ClusterRefusal(err error) error {
 			return &Slot{Err: err, What: rule.what, Moves: rule.moves}
 		}
 	}
+
+	// These replies show that the server is no member of a Cluster, which waiting does not fix.
 	if strings.Contains(text, "cluster support disabled") {
 		return Wrong("refused", text, "the server is not a member of a Redis Cluster; "+AsServer())
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What a refusal tells to do, alone and as Check shows it.
+// Each refusal gets its advice, both in the error's text and as Check shows it.
 func TestAdviceForARefusal(t *testing.T) {
 	for said, do := range map[string]string{
 		"NOAUTH Authentication required.":                                                       "REDLOCK_PASSWORD",
@@ -35,7 +35,7 @@ func TestAdviceForARefusal(t *testing.T) {
 	}
 }
 
-// A timeout with advice of its own gets no second one, and is still a silence for the callers that retry.
+// A timeout with advice of its own gets no second one, and still matches ErrSilent for the callers that retry.
 func TestATimeoutKeepsItsAdvice(t *testing.T) {
 	dial := &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
 	for _, err := range []error{

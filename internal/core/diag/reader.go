@@ -5,6 +5,9 @@ import (
 	"testing"
 )
 
+// This file chooses the words of advice by who reads it: a Go programmer, who can set an option, or a user of the
+// command, who can set a flag.
+
 // inCommand is whether this process is the redlock command. A process has one kind of reader for all its life, so
 // the choice need not travel with every error.
 var inCommand atomic.Bool

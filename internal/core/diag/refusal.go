@@ -30,6 +30,9 @@ func Explain(err error) error {
 	if err == nil {
 		return errors.New("refused")
 	}
+
+	// These errors have their advice already. A Slot's MOVED or a sentinel's reply inside a LookUp would match the
+	// rules below, and be taken for a permanent error of this server.
 	if e, ok := errtype.As[*Slot](err); ok {
 		return e
 	}
@@ -40,12 +43,14 @@ func Explain(err error) error {
 		return err
 	}
 
+	// An error of the network or of the user's code may have the same words as a reply, so MayBeReply is checked too.
 	text := err.Error()
 	isDenied := strings.Contains(text, "NOPERM") || ScriptRefused(text)
 	if isDenied && MayBeReply(err) {
 		return Wrong("refused", text, serverRightsAdvice(text))
 	}
 
+	// Waiting fixes none of these. "nknown" matches both "Unknown" and "unknown".
 	for _, rule := range [...]struct{ word, do string }{
 		{"WRONGPASS", "give the node's user and password; the password goes " + wherePassword()},
 		{"NOAUTH", "the node requires a password; give it " + wherePassword()},
@@ -69,6 +74,8 @@ func Explain(err error) error {
 	if do, ok := TLSAdvice(text); ok {
 		return Wrong("refused", text, do)
 	}
+
+	// These may pass by themselves, so callers keep retrying.
 	for _, hint := range [...]struct{ word, do string }{
 		{"OOM ", "raise maxmemory, or free some memory"},
 		{"LOADING ", "wait: the server is loading its data"},

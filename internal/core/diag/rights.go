@@ -14,7 +14,7 @@ import (
 // The rules for a server. A script runs with its caller's permissions. PING and SCRIPT LOAD are for clients of earlier
 // versions, which may share the user.
 const (
-	CommandRules = "+ping +time +info +client|setname +client|id +client|info +client|kill" + // the connection check, owed deletes
+	CommandRules = "+ping +time +info +client|setname +client|id +client|info +client|kill" + // the connection check, lost connections
 		" +eval +evalsha +script|load " + dataRules +
 		" +subscribe" + // wake-ups
 		" +scan" // listing the prefix's keys and the seals
@@ -42,7 +42,7 @@ const SentinelRightsAdvice = "give the sentinel's user the rights that redlock a
 // Keys describes the keys that a client uses on a server.
 type Keys struct {
 	Prefix  string
-	Cluster bool // each key begins with the hash tag of its bucket
+	Cluster bool // each key begins with a hash tag, such as {b7}
 }
 
 // Rules returns the key patterns that allow k, as redis-cli reads them.
@@ -157,6 +157,7 @@ func QuoteWord(text string) string {
 			}
 		}
 	}
+
 	if b.String() != text || strings.ContainsAny(text, " '") {
 		return `"` + b.String() + `"`
 	}

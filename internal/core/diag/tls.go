@@ -8,6 +8,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
+// This file turns TLS errors into advice. It matches their text, since most of them have no exported type.
+
 const missingSAN = "it has no subjectAltName with a host name or an IP address"
 
 // ExplainMissingSAN adds a note to a TLS error if the server's certificate names no host at all. The error's own text
@@ -35,9 +37,12 @@ func TLSAdvice(text string) (do string, ok bool) {
 	if !strings.Contains(text, "tls: ") && !strings.Contains(text, "x509: ") {
 		return "", false
 	}
+
 	serverName := "give the name from the server's certificate as " + Setting("TLSConfig.ServerName", "server_name=NAME")
 	unknownCA := "give the authority that has signed the server's certificate as " + Setting("TLSConfig.RootCAs", "ca_file=FILE") +
 		"; if the host hands out none, " + skipVerify()
+
+	// The first match wins. missingSAN must precede the errors about names, since it is appended to one of them.
 	for _, hint := range [...]struct{ word, do string }{
 		{"first record does not look like a TLS handshake", "the server does not use TLS on this port; give its TLS port, or " + WithoutTLS()},
 		{"certificate required", "the server requires a client certificate; give " + ClientCertificate()},

@@ -6,8 +6,10 @@ import "errors"
 // As returns the first error of type E in the tree of err, as [errors.As] finds it.
 func As[E error](err error) (found E, ok bool) {
 	if err == nil { // the usual case, which must not allocate
+		// nil is the usual case. It returns before target is declared, because errors.As moves target to the heap.
 		return found, false
 	}
+
 	var target E
 	ok = errors.As(err, &target)
 	return target, ok

@@ -41,6 +41,8 @@ func (d *Dispatcher) Post(hook func()) {
 func (d *Dispatcher) PostWithDrops(event func(dropped int) func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
+	// If this event is dropped too, the next one must report the count.
 	queued := d.add(event(d.dropped))
 	if queued {
 		d.dropped = 0
@@ -49,13 +51,16 @@ func (d *Dispatcher) PostWithDrops(event func(dropped int) func()) {
 
 // add queues hook, and reports whether there was room for it. d.mu must be held.
 func (d *Dispatcher) add(hook func()) bool {
+	// Close has closed the queue, so a send would panic.
 	if d.closed {
 		return false
 	}
+
 	if d.queue == nil {
 		d.queue = make(chan func(), maxEvents)
 		d.wg.Go(d.work)
 	}
+
 	select {
 	case d.queue <- hook:
 		return true
@@ -84,13 +89,16 @@ func (d *Dispatcher) Guard(f func()) {
 // Close runs the queued events and stops the goroutine. It waits for at most a second, in case a hook blocks. That limit
 // applies to the user's code only, not to any node.
 func (d *Dispatcher) Close() {
-	defer d.log.flush()
+	defer d.log.flush() // deferred, so that it also covers the warning below
+
 	d.mu.Lock()
 	d.closed = true
 	if d.queue != nil {
 		close(d.queue)
 	}
 	d.mu.Unlock()
+
+	// The wait is without the mutex, since a hook that is still running may cause further events.
 	done := make(chan struct{})
 	go func() {
 		d.wg.Wait()
@@ -106,6 +114,7 @@ func (d *Dispatcher) Close() {
 func (d *Dispatcher) PostNodeUp(v *node.Voter, hook func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	down := d.down[v.Config().Index]
 	wasLastDown := len(down) == 1 && down[v]
 	delete(down, v)
@@ -119,6 +128,7 @@ func (d *Dispatcher) PostNodeUp(v *node.Voter, hook func()) {
 func (d *Dispatcher) PostNodeDown(v *node.Voter, hook func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+
 	if d.down == nil {
 		d.down = make(map[int]map[*node.Voter]bool)
 	}
@@ -127,6 +137,7 @@ func (d *Dispatcher) PostNodeDown(v *node.Voter, hook func()) {
 		down = make(map[*node.Voter]bool)
 		d.down[v.Config().Index] = down
 	}
+
 	first := len(down) == 0
 	down[v] = true
 	if first && hook != nil {

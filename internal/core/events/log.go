@@ -72,16 +72,19 @@ func withNameAsText(args []any) []any {
 	return args
 }
 
-// tryBeginQuietTime reports whether a warning about subject may be written now, and if so begins the subject's quiet time.
+// tryBeginQuietTime reports whether a warning about subject may be written now. If so, it begins the subject's quiet
+// time.
 func (g *Log) tryBeginQuietTime(subject string) bool {
 	now := g.clock.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
 
-	if now.Sub(g.swept) >= quietFor { // subjects include lock names, so the map would grow without limit
+	// Subjects include lock names, so the map would otherwise grow without limit.
+	if now.Sub(g.swept) >= quietFor {
 		g.swept = now
 		maps.DeleteFunc(g.last, func(_ string, last time.Time) bool { return now.Sub(last) >= quietFor })
 	}
+
 	last, ok := g.last[subject]
 	quiet := ok && now.Sub(last) < quietFor
 	if !quiet {
@@ -100,6 +103,8 @@ func (g *Log) write(f func()) {
 	if overdue >= maxOverdue {
 		return
 	}
+
+	// The handler runs in a goroutine of its own, so that it can be left behind if it hangs.
 	var panicked any
 	done := make(chan struct{})
 	go func() {
@@ -107,12 +112,15 @@ func (g *Log) write(f func()) {
 		defer func() { panicked = recover() }()
 		f()
 	}()
+
 	if overdue == 0 && usercode.Await(done, usercode.Grace) {
 		if panicked != nil {
 			panic(panicked)
 		}
 		return
 	}
+
+	// The write is remembered for the limit above, and so that flush can wait for it.
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.overdue = append(g.overdue, done)

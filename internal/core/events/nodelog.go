@@ -6,8 +6,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// NodeLog writes the lines that say whether one node votes. The buckets of a Cluster's vote share one NodeLog, and with it
-// one rate, so each line takes the name of what it is about.
+// NodeLog logs when one node stops voting, loses data, or votes again. In a Cluster all voters of the node share one
+// NodeLog, and so one rate limit. That is why each method takes the name to print.
 type NodeLog struct {
 	log          *Log
 	subject      string
@@ -22,6 +22,7 @@ func (n *NodeLog) ReportNoVote(name string, why error) {
 	if !n.log.tryBeginQuietTime(n.subject) {
 		return
 	}
+
 	n.loggedNoVote.Store(true)
 	n.log.write(func() { n.log.out.Warn("redlock: a node does not vote", "node", name, "error", why) })
 }
@@ -40,7 +41,7 @@ func (n *NodeLog) ReportLoss(c node.Config, e node.Event) {
 	effect := "with best effort it goes on voting, so a lock may have two holders"
 	if c.Deployment.HasQuarantine() {
 		effect = "it gives no votes during its quarantine"
-		n.loggedNoVote.Store(true)
+		n.loggedNoVote.Store(true) // so that ReportVote logs the end of the quarantine
 	}
 	n.log.write(func() { n.log.out.Warn(text, "node", c.Name, "cause", e.Loss, "effect", effect) })
 }
