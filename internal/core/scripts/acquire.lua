@@ -6,12 +6,16 @@
 --        A refusal of several locks is {0, TIME µs or 0, {the state of each lock that prevented it, see sight.lua}}.
 local KEYS, ARGV, call = KEYS, ARGV, redis.call
 local token, ttl, n, fenced = ARGV[1], ARGV[2], ARGV[4] + 0, ARGV[5]
+
+-- The label of lock i is KEYS[labels + i]. The fencing token is chosen before any write, since a bad counter ends the
+-- call with an error.
 local labels, now, fence, text = n, 0, 0, ''
 if fenced then
   local first, final, proposal, block = n + 1, 2 * n, ARGV[5], ARGV[6]
   labels = final
   -- include lib/fence.lua
 end
+
 local expired = n > 1 and {} -- by lock: its key exists, but all its readers have expired
 if n > 1 then -- none is set unless all are free
   local seen = {}
@@ -27,7 +31,9 @@ if n > 1 then -- none is set unless all are free
     return {0, now, seen}
   end
 end
+
 for i = 1, n do
+  -- NX would fail on a set of expired readers, so XX replaces it.
   if call('SET', KEYS[i], token, expired and expired[i] and 'XX' or 'NX', 'PX', ttl) then
     if KEYS[labels + i] then
       call('SET', KEYS[labels + i], ARGV[3], 'PX', ttl)

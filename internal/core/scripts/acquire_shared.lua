@@ -3,14 +3,18 @@
 -- ARGV: token, ttl ms; then those of turn.lua
 -- reply: 1 the caller is a reader, 0 refused
 -- include lib/turn.lua
+
 local now = clock()
 local what = kind(KEYS[1], now)
 if what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1]) then --mutant:LateReader false
   return 1 -- a late or repeated acquire must not shorten a lease that a renewal has extended
 end
+
 if what ~= 'none' and what ~= 'shared' or redis.call('EXISTS', KEYS[2]) > 0 then
   return 0
 end
+
+-- read, from lib/shared.lua, adds the reader.
 local ttl = tonumber(ARGV[2])
 read(KEYS[1], ARGV[1], now + ttl, ttl)
 return 1

@@ -4,7 +4,10 @@
 -- ARGV: token, max TTL ms, for which the mark stays
 -- reply: 1 deleted, 0 absent, 2 another holder or a key of another type
 -- include lib/shared.lua
+
+-- The mark is set even if the lock is absent here, since a renewal sets an absent lock again.
 redis.call('SET', KEYS[2], ARGV[1], 'PX', ARGV[2])
+
 local now = clock()
 local what = kind(KEYS[1], now)
 if what == 'none' then
@@ -20,5 +23,6 @@ elseif what == 'shared' then
 elseif what ~= 'string' or redis.call('GET', KEYS[1]) ~= ARGV[1] then
   return 2
 end
+
 redis.call('DEL', KEYS[1], KEYS[3])
 return 1

@@ -5,9 +5,27 @@
 // file. Defining the included functions slows a release by a tenth or more, so that line comes after the point where
 // the usual call returns.
 //
-// In cache mode lib/ledger.lua runs around every script that has a lock, a counter or a record among its KEYS, so no
-// script needs to know of evictions. A new kind of key needs a decision in backend.HowKept. A line
-// "-- wrap release.lua" stands for that file inside the wrapper.
+// In cache mode a server may evict keys, so a sorted set without a TTL, the ledger, has a copy of them. lib/ledger.lua
+// runs around every script that has a lock, a counter or a record among its KEYS, so no script needs to know of
+// evictions. A new kind of key needs a decision in backend.HowKept. A line "-- wrap release.lua" stands for that file
+// inside the wrapper.
+//
+// The headers name the keys as follows. docs/design/formats.md has their formats.
+//
+//	lock          the holder's token, a sorted set of readers, or a reservation for the first waiter
+//	label         the holder's description, for operators
+//	counter       the highest fencing token; beside a queue, the last number given to a fair waiter
+//	mark          says that a token was broken or handed over, so that no renewal sets it again
+//	queue, ends   an entry for each waiting process, by its number and by its expiry
+//	waiters       the waiters of older clients, which do not know the queue
+//	claim         a request that the holder release, or that no further reader join
+//	crash marker  the token of a holder that has not released; it outlives the lock
+//	seal          the deployment's settings and the server's replication ID, by which clients notice lost data
+//	quarantine    exists while the node must not vote, because locks that it has lost may still be held
+//	term, origin  the failover epoch in which the seal was written, and the run_id of its server
+//
+// A lock is read with redis.pcall('GET', …), since GET fails on a set of readers. The error is then a table, which
+// equals no token. Frequent scripts copy KEYS, ARGV and redis.call to locals, which Lua reads faster than globals.
 //
 // The in-memory node and miniredis run gopher-lua, which differs from the Lua of Redis. So test a script on a real server
 // too, and keep to these rules:

@@ -5,11 +5,13 @@
 --        {an older client's channel, its arrival in µs, …}, {entry info, …}, number of further entries}
 --        Each list has at most the first thousand items. token is empty if the type is not string.
 -- include lib/shared.lua
+
 local now = clock()
 local looked, what = pcall(kind, KEYS[1], now)
 if not looked or what == 'shared' then -- kind fails on a server that refuses writes, but TYPE works
   what = redis.call('TYPE', KEYS[1])['ok']
 end
+
 local token, label = '', ''
 if what == 'string' then
   token = redis.call('GET', KEYS[1])
@@ -18,6 +20,8 @@ if what == 'string' then
   end
 end
 local reply = {what, redis.call('PTTL', KEYS[1]), token, label, {}, {}, {}, {}, 0}
+
+-- An entry counts only until it expires in ends. A member of ends with a line feed is an entry's info.
 local entries = KEYS[3] and redis.pcall('ZRANGE', KEYS[3], 0, 999, 'WITHSCORES') or {}
 if #entries > 0 then
   local lives, noteOf = {}, {}
@@ -29,6 +33,7 @@ if #entries > 0 then
       lives[member] = true
     end
   end
+
   local queue, notes = reply[5], reply[8]
   for i = 1, #entries, 2 do
     if lives[entries[i]] then
@@ -39,6 +44,7 @@ if #entries > 0 then
   end
   reply[9] = redis.call('ZCARD', KEYS[3]) - #entries / 2
 end
+
 if what == 'zset' then
   local readers = {}
   for _, who in ipairs(redis.call('ZRANGEBYSCORE', KEYS[1], string.format('%.0f', now), '+inf', 'LIMIT', 0, 1000)) do
@@ -49,6 +55,7 @@ if what == 'zset' then
   table.sort(readers)
   reply[6] = readers
 end
+
 if KEYS[5] then
   local waiting = redis.pcall('ZRANGE', KEYS[5], 0, 999, 'WITHSCORES')
   for i = 2, #waiting, 2 do

@@ -7,6 +7,7 @@ local left = redis.call('PTTL', KEYS[1])
 if left <= tonumber(ARGV[1]) or left >= tonumber(ARGV[2]) then
   return ''
 end
+
 -- STRLEN avoids copying a large value, but the ACL is not required to allow it.
 if redis.acl_check_cmd and redis.acl_check_cmd('STRLEN', KEYS[1]) then
   local size = redis.pcall('STRLEN', KEYS[1])
@@ -14,5 +15,6 @@ if redis.acl_check_cmd and redis.acl_check_cmd('STRLEN', KEYS[1]) then
     return ''
   end
 end
+
 local value = redis.pcall('GET', KEYS[1])
 return type(value) == 'string' and #value <= 64 and value or ''

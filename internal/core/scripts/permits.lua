@@ -8,6 +8,7 @@ for i = 1, #KEYS do
   local token = locks[i]
   if token then
     held = held + 1
+    -- Another application's value may be large. sight.lua has the same limit.
     if #token > 256 then
       locks[i] = string.sub(token, 1, 256)
     end
@@ -16,12 +17,15 @@ for i = 1, #KEYS do
     end
   end
 end
+
 if oldest then
   locks[oldest] = {oldest - 1, 'string', redis.call('PTTL', KEYS[oldest]), locks[oldest], ''}
 end
+
 if held < #KEYS and redis.call('EXISTS', unpack(KEYS)) > held then -- MGET shows a key of another type as absent
   -- include lib/sight.lua
   for i = 1, #KEYS do
+    -- A free lock is false, since a nil would end the reply's list.
     locks[i] = locks[i] or sight(i - 1, KEYS[i]) or false
   end
 end

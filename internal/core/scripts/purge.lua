@@ -8,6 +8,7 @@ local ledger = KEYS[1]
 local now = clock()
 
 -- The end of a past quarantine expires like its key, or a clock that is set back later would bring that quarantine back.
+-- The empty member's score is minus that end.
 local quarantineEnd = -(redis.call('ZSCORE', ledger, '') or 0)
 if quarantineEnd > 0 and quarantineEnd < now then
   recordQuarantine(0)

@@ -6,11 +6,14 @@
 -- reply: 1 all counters are at least the fencing token, 0 the caller does not hold all locks, 2 too far ahead
 local KEYS, ARGV = KEYS, ARGV
 local n, fence, low = #KEYS / 2, tonumber(ARGV[2]), {}
+
 for i = 1, n do
   if redis.pcall('GET', KEYS[i]) ~= ARGV[1] then
     return 0
   end
 end
+
+-- All counters are checked before any is written, since a script's writes cannot be rolled back.
 for i = n + 1, 2 * n do
   local last = tonumber(redis.call('GET', KEYS[i]) or 0) or 0
   if last < fence then
@@ -22,6 +25,7 @@ for i = n + 1, 2 * n do
     low[#low + 1] = KEYS[i]
   end
 end
+
 for i = 1, #low do
   redis.call('SET', low[i], ARGV[2], 'PX', ARGV[4])
 end

@@ -1,5 +1,6 @@
--- Read the data that outlives a lease: a marker and, for a job, its history. With arguments, also replace both, but
--- only if the caller holds the lock and has seen the current values. So a late holder changes nothing.
+-- Read the data that outlives a lease: a marker (a crash marker, or the run that used up a period) and, for a job, its
+-- history. With arguments, also replace both, but only if the caller holds the lock and has seen the current values. So
+-- a late holder changes nothing.
 -- Only an undo, whose token follows 'undo ', may come after its lock has gone, if the values still name that token.
 -- KEYS: lock, marker [, history]
 -- ARGV: none to read; or token ('' = a copy, which needs no lock), new marker ('' = delete), its ttl ms, new history
@@ -14,12 +15,18 @@ local marker = redis.call('GET', KEYS[2]) or ''
 local history = KEYS[3] and redis.call('GET', KEYS[3]) or ''
 local t = redis.call('TIME')
 local reply = {0, t[1] * 1000000 + t[2], holder, marker, redis.call('PTTL', KEYS[2]), history}
+
+-- A holder that has lost its lock must not overwrite its successor's records. An undo takes back the record of a run
+-- that never began. It may arrive after the lock has expired, and the run would otherwise still count.
 local undone = string.match(ARGV[1] or '', '^undo (.+)')
 local left_behind = undone and string.find(marker .. history, undone, 1, true) --mutant:UndoNeedsLock false
 local may_write = ARGV[1] == '' or (undone or ARGV[1]) == holder or left_behind --mutant:LateRecord true
 if #ARGV == 0 or not may_write then
   return reply
 end
+
+-- A value that the caller has not read may record another run, so not even an undo replaces it. An absent value and the
+-- caller's own new marker are safe to replace.
 local seen = {[''] = true, [ARGV[2]] = true}
 for i = 6, #ARGV do
   seen[ARGV[i]] = true
@@ -29,12 +36,14 @@ if not seen[marker] or not seen[string.match(history, '^[^ ]*')] then --mutant:U
   reply[1] = 2
   return reply
 end
+
 if ARGV[4] ~= '' then
   redis.call('SET', KEYS[3], ARGV[4], 'PX', ARGV[5])
 end
 if ARGV[2] == '' then
   redis.call('DEL', KEYS[2])
 elseif marker ~= ARGV[2] then
+  -- An unchanged marker keeps its TTL, so a repeated write does not lengthen a period.
   redis.call('SET', KEYS[2], ARGV[2], 'PX', ARGV[3])
 end
 reply[1] = 1

@@ -14,9 +14,13 @@
 --        for one lock is no list.
 local KEYS, ARGV, call = KEYS, ARGV, redis.call
 local keep, n = ARGV[1] ~= '0' and ARGV[1], #ARGV - 2
+
+-- KEYS consists of groups of n keys, one for each lock. KEYS[1] to KEYS[own] end with the lease: the locks, labels and
+-- crash marker. So the keys of lock i are KEYS[i], KEYS[i + n] and so on, and its token is ARGV[2 + i].
 local own, ended, count = ARGV[2] * n, {}, 0
 local reply = call('MGET', unpack(KEYS, 1, n)) -- false for a key of another type, such as that of readers
 for i = 1, n do
+  -- This is the comparison. After an expiry the key may be another holder's, and must stay.
   if reply[i] == ARGV[2 + i] then
     reply[i] = 1
     for k = i, own, n do
@@ -27,6 +31,7 @@ for i = 1, n do
     reply[i] = 0
   end
 end
+
 if keep then
   for k = 1, count do
     call('PEXPIRE', ended[k], keep)
@@ -34,12 +39,15 @@ if keep then
 elseif count > 0 then
   call('DEL', unpack(ended))
 end
+
 -- If EXISTS is denied, the result is an error and not 0, so the script assumes that there are waiters.
 if not keep and own < #KEYS and redis.pcall('EXISTS', unpack(KEYS, own + 1)) ~= 0 then
   -- include lib/next.lua
   for i = 1, n do
+    -- The three groups after own have the lock's waiters, queue and ends. tell wakes the next waiter.
     local at = own + i
     reply[i] = reply[i] + tell(KEYS[i], KEYS[at], KEYS[at + n], KEYS[at + 2 * n], ARGV[2 + i])
   end
 end
+
 return n > 1 and reply or reply[1]

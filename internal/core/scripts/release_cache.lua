@@ -5,10 +5,14 @@
 -- reply: that of release.lua
 local try, key, token = redis.pcall, KEYS[1], ARGV[1]
 if try('GET', key) == token and try('EXISTS', KEYS[2], KEYS[3], KEYS[4]) == 0 then
+  -- The ledger has two members for a holder: its entry, and '\n' .. entry as the index by key.
   local entry = key .. '\nl' .. token
   redis.call('DEL', key)
   redis.call('ZREM', KEYS[5], entry, '\n' .. entry)
   return 1
 end
+
+-- The first six arguments are the wrapper's: the token, '1' for the end of its hold, and 3 values for one kept key,
+-- which is KEYS[1], a lock, with its score. The rest are those of release.lua: delete now, one key, the token.
 local ARGV = {token, '1', '3', '1', 'l', ARGV[2], '0', '1', token}
 -- wrap release.lua

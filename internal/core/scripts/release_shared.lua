@@ -3,6 +3,7 @@
 -- ARGV: token, ms to keep the reader (0 = remove), max TTL ms
 -- reply: 1 the reader was present, 0 it was not; plus 2 if an older client's waiter was woken
 -- include lib/shared.lua
+
 local now, keep, trusted, freed = clock(), tonumber(ARGV[2]), tonumber(ARGV[3]), 0
 local what = kind(KEYS[1], now)
 local till = what == 'shared' and redis.call('ZSCORE', KEYS[1], SHARED .. ARGV[1])
@@ -13,13 +14,17 @@ if till then
   else
     read(KEYS[1], ARGV[1], now + keep, keep)
   end
+
   -- include lib/trim.lua
+  -- read never shortens the key's TTL. Without other readers that is safe, and frees the lock when keep has passed.
   if keep > 0 and redis.call('ZCARD', KEYS[1]) == 1 then
     redis.call('PEXPIRE', KEYS[1], keep)
   end
 end
+
 if keep > 0 or #KEYS == 1 or redis.call('EXISTS', KEYS[1]) == 1 then
   return freed
 end
+
 -- include lib/next.lua
 return freed + tell(KEYS[1], KEYS[2], KEYS[3], KEYS[4], ARGV[1], true)

@@ -5,6 +5,7 @@
 -- reply: a line for each denial, with the command, the key or channel, and the server's error; and if the server
 --        accepts no writes at all, "!" followed by the reason
 local refused, unwilling = {}, false
+
 local function try(command, key, ...)
   local r = redis.pcall(command, key, ...)
   local why = type(r) == 'table' and r['err'] or ''
@@ -15,21 +16,25 @@ local function try(command, key, ...)
     refused[#refused + 1] = '!' .. (string.gsub(why, '^@user_script: ?%d+: %-?', '')) -- strip the prefix that Redis 6 adds
   end
 end
+
 for i = 1, 5 do
   try('SET', KEYS[i], '', 'XX', 'PX', 1)
   try('GET', KEYS[i])
 end
+
 try('MGET', KEYS[1])
 for _, command in ipairs({'DEL', 'EXISTS', 'TYPE', 'PTTL'}) do
   try(command, KEYS[1])
 end
 try('PEXPIRE', KEYS[1], 1)
+
 for _, key in ipairs({KEYS[4], KEYS[6], KEYS[7]}) do
   try('ZADD', key, 'XX', 0, 'nobody')
 end
 for i = 8, 9 do
   try('SET', KEYS[i], '', 'XX', 'PX', 1)
 end
+
 try('ZREM', KEYS[4], 'nobody')
 try('ZSCORE', KEYS[4], 'nobody')
 try('ZCARD', KEYS[4])

@@ -62,6 +62,7 @@ func code(file, script string) string {
 	if err != nil {
 		panic("redlock: internal/core/scripts has no file " + file)
 	}
+
 	var text strings.Builder
 	for line := range strings.Lines(string(source)) {
 		if included, ok := strings.CutPrefix(strings.TrimSpace(line), "-- include "); ok {
@@ -71,6 +72,8 @@ func code(file, script string) string {
 		} else if strings.TrimSpace(line) == "-- script" {
 			text.WriteString(script)
 		}
+
+		// The directives above are comments too, so they are removed here.
 		line, _, _ = strings.Cut(line, "--")
 		line = strings.TrimSpace(line)
 		if line != "" {

@@ -7,10 +7,12 @@
 --       one's settings will do
 -- reply: {1 written or 0, the current seal, ms of quarantine left, the term, the origin, the record}
 -- include lib/bound.lua
+
 local function get(i)
   return KEYS[i] ~= KEYS[2] and redis.call('GET', KEYS[i]) or ''
 end
 local seal, term, origin, record, written = get(1), get(3), get(4), get(5), 0
+
 local function set(i, text, was)
   if KEYS[i] == KEYS[2] or text == '' then
     return was
@@ -19,6 +21,7 @@ local function set(i, text, was)
   written = 1
   return text
 end
+
 -- A seal ends with its time and its replication ID. Clients change nothing else when they write it again.
 local function settings(text)
   return string.match(text, '^(.*|)%+?%d+|[^|]*$') or text
@@ -31,10 +34,13 @@ if bound and left > bound then
   redis.pcall('PEXPIRE', KEYS[2], string.format('%.0f', left))
 end
 
+-- Clients may write the seal again while a command changes it, as after each eviction. So the command may ask to ignore
+-- that. Other settings mean a rival change, which must not be overwritten.
 local expected = seal == ARGV[1]
 if not expected and ARGV[9] == '1' then
   expected = settings(seal) == settings(ARGV[1]) --mutant:AnySettings true
 end
+
 if expected and record == ARGV[4] then
   seal, record = set(1, ARGV[5], seal), set(5, ARGV[8], record)
   if ARGV[5] ~= '' then
@@ -43,6 +49,7 @@ if expected and record == ARGV[4] then
     local shortens = ARGV[3] == '1'
     left = (shortens and math.min or math.max)(left, tonumber(ARGV[2]))
     if left > 0 then
+      -- The value is the quarantine's bound: see lib/bound.lua.
       local ms = string.format('%.0f', left)
       redis.call('SET', KEYS[2], ms .. '|' .. seal, 'PX', ms)
     elseif shortens then

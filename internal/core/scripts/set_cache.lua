@@ -5,12 +5,17 @@
 -- reply: that of SET
 local call, key, ledger, score = redis.call, KEYS[1], KEYS[2], ARGV[3]
 local granted = call('SET', key, ARGV[1], 'NX', 'PX', ARGV[2])
+
+-- If the ledger has an entry with this key's score, SET may have succeeded only because a holder's key was evicted. So
+-- undo it, put that holder back, and try again.
 if granted and call('ZRANGEBYSCORE', ledger, score, score)[1] then --mutant:SetOverEvicted false
   call('DEL', key) -- it may have been evicted
   local try, kind, writes = redis.pcall, 'l', true
   -- include lib/restore.lua
   granted = call('SET', key, ARGV[1], 'NX', 'PX', ARGV[2])
 end
+
+-- The holder gets two members in the ledger: its entry, scored by its expiry in ms, and an index by the key's score.
 if granted then
   local t, entry = call('TIME'), key .. '\nl' .. ARGV[1]
   local micros = t[2] + 0

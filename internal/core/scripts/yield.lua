@@ -3,13 +3,17 @@
 -- ARGV: the holder's token, ms, channel ('' = whichever entry is first)
 -- reply: 1
 -- include lib/queue.lua
+
 local now, ms = clock(), tonumber(ARGV[2])
 local head = first(KEYS[1], KEYS[2], now)
+
 -- Only fair and asking waiters raise the counter to their number, so a higher number belongs to a plain waiter.
 local function plain()
   return KEYS[3] and tonumber(redis.call('ZSCORE', KEYS[1], head)) > (tonumber(redis.call('GET', KEYS[3]) or 0) or 0)
 end
+
 if ARGV[3] == '' or not head or string.match(head, '^[^.]*') == ARGV[3] or plain() then
+  -- The second member names the holder, so that its own release does not end the pause (lib/next.lua).
   local till = string.format('%.0f', now + ms)
   redis.call('ZADD', KEYS[2], till, 'yield', till, 'yield:' .. ARGV[1])
   if redis.call('PTTL', KEYS[2]) < ms then

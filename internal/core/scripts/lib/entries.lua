@@ -1,4 +1,6 @@
--- Shared by the scripts that read or remove entries of the ledger. Requires a variable ledger with its key.
+-- Shared by the scripts that read or remove entries of the ledger. Requires a variable ledger with its key. An entry is
+-- a key, '\n', a kind ('l' holder, 'r' reader, 'v' record, 'f' fencing counter) and a value, scored by its expiry. A
+-- second member, '\n' .. entry, has a hash of the key as its score, and serves as the index.
 
 -- Return TIME in ms.
 local function clock()
@@ -33,7 +35,8 @@ local function mark()
   return tonumber(redis.call('ZSCORE', ledger, 'fence') or 0)
 end
 
--- Raise the high-water mark to a counter that the clock has passed.
+-- Raise the high-water mark to a counter that the clock has passed. Without the mark, fencing tokens would decrease if
+-- that counter were evicted and the clock set back.
 local function raise(counter)
   if counter > mark() then --mutant:NoHighWater false
     redis.call('ZADD', ledger, string.format('%.0f', counter), 'fence')

@@ -9,8 +9,12 @@ local function reserve(lock, queue, ends, token, reader)
   if not queue or redis.call('EXISTS', queue, ends) == 0 then
     return true
   end
+
   local now = clock()
   local who, till = first(queue, ends, now)
+
+  -- The holder that asked for the pause (yield.lua) does not end it, since callers outside the queue have had no chance
+  -- yet.
   local paused = redis.call('ZSCORE', ends, 'yield')
   if paused and not redis.call('ZSCORE', ends, 'yield:' .. token) then
     paused = false
@@ -19,6 +23,9 @@ local function reserve(lock, queue, ends, token, reader)
   if not who then
     return true
   end
+
+  -- The reservation keeps a newcomer from overtaking the woken waiter (hazard H39). It expires with the entry, in case
+  -- that waiter is dead, and never replaces a holder's token.
   local open = paused or reader and reads(who)
   local holder = open or redis.pcall('GET', lock)
   if not holder or reserved(holder) then

@@ -15,6 +15,8 @@ local function first(queue, ends, now)
     redis.call('ZREM', queue, who)
     redis.call('ZREM', ends, who)
   end
+
+  -- An entry that is missing from ends, as after an eviction, would never expire. So it is removed too.
   while true do
     local who = redis.call('ZRANGE', queue, 0, 0)[1]
     local till = who and redis.call('ZSCORE', ends, who)
@@ -38,6 +40,7 @@ end
 -- Visit the readers at the front of the queue until visit returns true. Returns false if a live entry of another kind
 -- is reached first.
 local function front(queue, ends, visit)
+  -- The queue is read in pages, since it may be long and the search may end early.
   for from = 0, math.huge, 16 do
     local page = redis.call('ZRANGE', queue, from, from + 15)
     for _, who in ipairs(page) do

@@ -15,6 +15,8 @@ local function kind(lock, now)
   if what ~= 'zset' or string.sub(redis.call('ZRANGE', lock, 0, 0)[1], 1, #SHARED) ~= SHARED then
     return what
   end
+
+  -- Redis deletes the key with its last member.
   for _, who in ipairs(redis.call('ZRANGEBYSCORE', lock, '-inf', string.format('(%.0f', now))) do
     redis.call('ZREM', lock, who)
   end

@@ -7,6 +7,8 @@ local function wake(waiters, lock)
     if who.err or not who[1] then
       return 0
     end
+
+    -- An error, such as a denied PUBLISH, ends the loop, which would otherwise remove every waiter and wake none.
     local heard = redis.pcall('PUBLISH', who[1], '0' .. lock)
     if type(heard) ~= 'number' then
       return 0
