@@ -32,9 +32,10 @@ func Rules(n Need) (string, error) {
 
 	var b strings.Builder
 	b.WriteString("resetkeys " + diag.Keys{Prefix: n.Prefix, Cluster: n.Cluster}.Rules())
-	if major > 6 || minor >= 2 {
+	if major > 6 || minor >= 2 { // rules for channels came with 6.2
 		b.WriteString(" resetchannels " + diag.ChannelRule)
 	}
+
 	b.WriteString(" -@all " + diag.CommandRules)
 	b.WriteString(compareAndDeleteRule(valkey, major, minor))
 	if n.DB != 0 {
@@ -72,9 +73,11 @@ func IsBefore62(version string) bool {
 
 // parse returns the first two numbers of a version, and ignores the rest.
 func parse(version string) (major, minor int, err error) {
+	// The rules for 8.0 have nothing that only some versions know, so they work from 6.2 on.
 	if version == "" {
 		return 8, 0, nil
 	}
+
 	part := strings.SplitN(version, ".", 3)
 	major, err = strconv.Atoi(part[0])
 	if err == nil && len(part) > 1 {

@@ -24,6 +24,7 @@ func TestRules(t *testing.T) {
 		require.NotContains(t, rules, "+@")
 		require.NotContains(t, rules, "+select")
 	}
+
 	for version, want := range map[string]string{
 		"": "", "8.2.1": "", "8.4": " +delex", "9.1": "", "valkey 8.1.1": "", "valkey 9.0": " +delifeq", "valkey-9.1.2": " +delifeq",
 	} {
@@ -32,11 +33,13 @@ func TestRules(t *testing.T) {
 		_, last, _ := strings.Cut(rules, " +scan")
 		require.Equal(t, want, last, version)
 	}
+
 	rules, err := Rules(Need{Prefix: `a*"b `, DB: 2, Cluster: true})
 	require.NoError(t, err)
 	require.Contains(t, rules, `"~{b*}a\\*\"b[^!-~]*"`, "quoted, and the star is no pattern")
 	require.Contains(t, rules, "+select")
 	require.Contains(t, rules, "+cluster|nodes")
+
 	for _, version := range []string{"5.0.7", "seven", "7.x", "valkey x", "-1", "0.9"} {
 		_, err := Rules(Need{Version: version})
 		require.Error(t, err, version)

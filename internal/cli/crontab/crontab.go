@@ -1,4 +1,6 @@
-// Package crontab parses the schedules that people copy from a crontab or a Kubernetes CronJob.
+// Package crontab parses the schedules that people copy from a crontab or a Kubernetes CronJob, for redlock run
+// --schedule. A tick is a time at which a schedule fires. Each host's own scheduler starts the job; the start is
+// assigned to a tick, and only the first start of a tick runs. So all hosts must agree on the ticks.
 package crontab
 
 import (
@@ -29,7 +31,7 @@ var onCalendar = regexp.MustCompile(`(?i)^OnCalendar=|[\d*]:[\d*]|[\d*]-[\d*]+[-
 // Zone loads a time zone by its IANA name.
 func Zone(name string) (*time.Location, error) {
 	zone, err := time.LoadLocation(name)
-	if err != nil || name == "" {
+	if err != nil || name == "" { // LoadLocation takes "" for UTC
 		return nil, fmt.Errorf("%.80q is not a known time zone; use a name such as Europe/Berlin or UTC", name)
 	}
 	return zone, nil
@@ -45,11 +47,15 @@ func Parse(text string, zone *time.Location) (marker.Schedule, error) {
 	if err := checkForm(fields); err != nil {
 		return nil, err
 	}
+
 	if len(fields) == 1 {
-		fields[0] = strings.ToLower(fields[0])
+		fields[0] = strings.ToLower(fields[0]) // a descriptor, such as @DAILY
 	} else {
 		dropLongSteps(fields)
 	}
+
+	// The parser counts in UTC, and marker.InZone applies the zone with its daylight saving. DowOrDom is the rule of
+	// cron that either day field is enough.
 	parser := cron.MustNewParser(cron.SecondOptional | cron.Minute | cron.Hour | cron.Dom | cron.Month | cron.Dow | cron.Descriptor | cron.Extended | cron.DowOrDom)
 	utc, err := parser.WithMaxSearchYears(searchYears).Parse("TZ=UTC " + strings.Join(fields, " "))
 	switch {
@@ -99,6 +105,7 @@ func cutZone(fields []string, zone *time.Location) ([]string, *time.Location, er
 			return fields[1:], named, err
 		}
 	}
+
 	if zone == nil {
 		zone = time.Local
 	}
@@ -133,6 +140,7 @@ var stepped = regexp.MustCompile(`^(?:\*|(\d+)-(\d+))/(\d+)$`)
 // dropLongSteps replaces a range whose step exceeds its length, such as */60, by its first value. Cron reads it that
 // way, but the parser rejects it.
 func dropLongSteps(fields []string) {
+	// These are the ranges of second, minute, hour, day of month, month and day of week. Five fields have no second.
 	limits := [][2]int{{0, 59}, {0, 59}, {0, 23}, {1, 31}, {1, 12}, {0, 7}}[6-len(fields):]
 	for i, field := range fields {
 		parts := strings.Split(field, ",")
@@ -141,11 +149,14 @@ func dropLongSteps(fields []string) {
 			if m == nil {
 				continue
 			}
+
 			first, last := limits[i][0], limits[i][1]
 			if m[1] != "" {
 				first, _ = strconv.Atoi(m[1]) // too many digits give the largest int
 				last, _ = strconv.Atoi(m[2])
 			}
+
+			// An invalid range stays, so that the parser reports it.
 			step, _ := strconv.Atoi(m[3])
 			isValidRange := first <= last && last <= limits[i][1]
 			if isValidRange && step > last-first {

@@ -8,7 +8,8 @@ import (
 )
 
 // This file judges from the times at which a job was started whether its scheduler counts in another time zone than its
-// schedule does. The times are all the evidence that there is: no scheduler tells a job which zone it uses.
+// schedule does. Two starts may then be assigned to one tick, and the second is wrongly skipped. The times are all the
+// evidence that there is: no scheduler tells a job which zone it uses.
 
 // Run is a recorded run of a job.
 type Run struct {
@@ -33,19 +34,25 @@ func OtherZone(text string, used *time.Location, likely []*time.Location, start 
 	if err != nil || len(runs) == 0 {
 		return nil
 	}
+
 	ours := marker.InZone(utc, text, used)
 	last := runs[0].Start
 	runs = slices.DeleteFunc(slices.Clone(runs), func(r Run) bool { return last.Sub(r.Start) > recent })
+
+	// The likely zones come first, so that a named zone is preferred to an offset with the same ticks.
 	for i, zone := range slices.Concat(likely, allOffsets()) {
 		other := marker.InZone(utc, text, zone)
+		// A zone in which this start would be skipped too explains nothing.
 		if !haveDifferentTicks(other, last, start) {
 			continue
 		}
+
 		e := weigh(ours, other, runs)
 		onScheduleInLikelyZone := i < len(likely) && distance(other, start) <= onTime
 		if onScheduleInLikelyZone && !e.onTimeOnlyInOurs {
 			return zone
 		}
+
 		// Some offset fits any start, so the runs must speak for it, and none against it.
 		if e.forOther && !e.forOurs {
 			return zone
@@ -61,6 +68,7 @@ type evidence struct {
 	forOther         bool // a run began closer to a tick of the other schedule, or one of our ticks had no run
 }
 
+// weigh compares how well the runs fit the schedule in the zone in use (ours) and in another zone.
 func weigh(ours, other marker.Schedule, runs []Run) (e evidence) {
 	for _, r := range runs {
 		toOurs := distance(ours, r.Start)

@@ -42,6 +42,7 @@ func (s setup) play(t *testing.T, from, to time.Time) (n tally) {
 		require.NoError(t, err)
 		return zone
 	}
+
 	if s.cron == "" {
 		s.cron = s.schedule
 	}
@@ -51,6 +52,7 @@ func (s setup) play(t *testing.T, from, to time.Time) (n tally) {
 	require.NoError(t, err)
 	ours, err := Parse(s.schedule, used)
 	require.NoError(t, err)
+
 	var runs []Run
 	var lastTick time.Time
 	rnd := rand.New(rand.NewPCG(1, 1))
@@ -60,6 +62,7 @@ func (s setup) play(t *testing.T, from, to time.Time) (n tally) {
 			starts[i] = due.Add(time.Duration(rnd.Int64N(int64(max(s.late, 2*time.Second)))))
 		}
 		slices.SortFunc(starts, time.Time.Compare)
+
 		ran := false
 		said := false
 		for _, start := range starts {

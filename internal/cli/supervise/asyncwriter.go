@@ -35,10 +35,13 @@ func NewAsyncWriter(w io.Writer) *AsyncWriter {
 func (a *AsyncWriter) Write(line []byte) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
+
 	if len(a.lines) >= maxLines {
 		a.lost++
 		return len(line), nil
 	}
+
+	// The line is copied, since the caller may reuse its buffer.
 	a.lines = append(a.lines, slices.Clone(line))
 	if a.writerDone == nil {
 		a.writerDone = make(chan struct{})
@@ -59,11 +62,16 @@ func (a *AsyncWriter) write(done chan struct{}) {
 			a.lines = nil
 			a.lost = 0
 			if len(lines) == 0 {
+				// This happens under the mutex, so that the next Write starts a new goroutine and no line is left
+				// behind.
 				a.writerDone = nil
 				a.mu.Unlock()
 				return
 			}
 			a.mu.Unlock()
+
+			// These writes may block, so the mutex is not held. There is no other stream on which to report their
+			// errors.
 			for _, line := range lines {
 				_, _ = a.w.Write(line)
 			}
@@ -83,6 +91,7 @@ func (a *AsyncWriter) Flush(most time.Duration) {
 	if done == nil {
 		return
 	}
+
 	for {
 		select {
 		case <-done:

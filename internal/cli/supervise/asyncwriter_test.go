@@ -15,7 +15,7 @@ import (
 
 func TestMain(m *testing.M) { testmain.Run(m) }
 
-// A reader that stands still holds up nobody.
+// Write returns although the reader is stalled.
 func TestAsyncWriterNeverBlocks(t *testing.T) {
 	r, w, err := os.Pipe()
 	require.NoError(t, err)

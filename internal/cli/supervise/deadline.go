@@ -37,18 +37,23 @@ type deadline struct {
 // due returns the action for the time now, and how long the caller may wait before asking again.
 func (l *deadline) due(now time.Duration) (action, time.Duration) {
 	kill := l.end - KillBefore - l.lead
+
+	// If SIGKILL is due already, as after a suspension, SIGTERM is skipped: a clean-up would run without the lock.
 	graceHasBegun := l.cut || now >= l.end-l.grace
 	if !l.termSent && graceHasBegun && now < kill {
 		l.termSent = true
 		l.killAt = now + l.grace
 		return sendTerm, 0
 	}
+
+	// A late renewal moves the expiry, but does not lengthen a grace period that has begun.
 	if l.termSent {
 		kill = min(kill, l.killAt)
 	}
 	if now >= kill {
 		return sendKill, 0
 	}
+
 	next := kill
 	if !l.termSent {
 		next = min(kill, l.end-l.grace)

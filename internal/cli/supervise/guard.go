@@ -60,7 +60,9 @@ const (
 func (g *guard) receive(sig syscall.Signal, by receivers) {
 	g.relay.receive(sig, by, g.now())
 	switch {
-	case sig == syscall.SIGHUP: // the job may have received it already
+	case sig == syscall.SIGHUP:
+		// SIGHUP may mean "reload", so it counts as a request to stop only if the command exits soon. That time begins
+		// now, since the job may have received the signal directly.
 		g.askedBy = sig
 		g.hangupUntil = g.now() + holdBack
 	case IsTermination(sig):
@@ -84,24 +86,32 @@ func (g *guard) commandEnded(status syscall.WaitStatus) {
 // if nothing happens.
 func (g *guard) step() (wait time.Duration, over bool) {
 	g.passSignals()
+
 	if g.exited && !g.keepsLock() {
 		g.outcome.Finished = g.outcome.Finished || !g.outcome.Cut
 		if g.tree.running(withDaemons) {
 			g.outcome.Background = g.tree.names(withDaemons)
 		}
+
+		// The awaited processes were asked to end, so their work may be incomplete even if the command has succeeded.
 		wasAskedToEnd := g.stopping || g.now() < g.hangupUntil
 		if g.Rest == AwaitRest && wasAskedToEnd {
 			g.outcome.Status = syscall.WaitStatus(g.askedBy)
 		}
 		return 0, true
 	}
+
 	what, wait := g.deadline.due(g.now())
 	if what != keepRunning && !g.outcome.Cut {
 		g.outcome.Cut = true
+		// A command that has exited by itself has finished, if the lock was not to be kept for its remaining processes.
 		g.outcome.Finished = g.exited && g.Rest == LeaveRest && !g.stopping
 	}
+
 	switch what {
 	case sendTerm:
+		// Killing many processes takes time, and must be over when the lease expires. The time that SIGTERM takes is
+		// the estimate. The cap preserves about half of the grace period.
 		begin := g.now()
 		g.tree.terminate(syscall.SIGTERM, withDaemons)
 		g.deadline.lead = min(2*(g.now()-begin), g.Grace/2)
@@ -113,9 +123,11 @@ func (g *guard) step() (wait time.Duration, over bool) {
 		before := g.rest
 		after := g.stopRest()
 		if after != before {
-			wait = 0
+			wait = 0 // the signals may have ended the job
 		}
 	}
+
+	// No event marks the end of a signal's delay or of linger, so those are polled.
 	hasJustExited := g.exited && g.now() < g.exitedAt+linger
 	if len(g.relay.waiting) > 0 || hasJustExited {
 		wait = min(wait, signalSkew/5)
@@ -129,20 +141,24 @@ func (g *guard) passSignals() {
 	for _, sig := range alreadyReceived {
 		g.tree.assume(sig)
 	}
+
 	for _, sig := range pass {
 		if !IsTermination(sig) {
 			g.tree.signal(sig)
 			continue
 		}
+
+		// Daemons get the signal only with AwaitRest, where they are part of the work.
 		g.tree.terminate(sig, g.Rest == AwaitRest)
 		if sig == syscall.SIGHUP {
-			g.hangupUntil = g.now() + holdBack
+			g.hangupUntil = g.now() + holdBack // the command's time to exit begins anew
 		}
 	}
 }
 
 // keepsLock reports whether the command has left processes for which the lock must be kept.
 func (g *guard) keepsLock() bool {
+	// In a job that is cut, even daemons must end before the lease does.
 	if g.outcome.Cut || g.now() < g.exitedAt+linger {
 		return g.tree.running(withDaemons)
 	}
@@ -159,9 +175,11 @@ func (g *guard) stopRest() phase {
 	now := g.now()
 	isTerminationPending := slices.ContainsFunc(g.relay.waiting, func(h pendingSignal) bool { return IsTermination(h.sig) })
 	mustStopRest := g.exited && g.stopping && now >= g.exitedAt+linger
+
 	switch {
-	case !mustStopRest || g.outcome.Cut:
+	case !mustStopRest || g.outcome.Cut: // the deadline ends a job that is cut
 	case g.rest == notAsked:
+		// A delayed signal goes first. Otherwise the processes would get two, and might exit without cleanup.
 		if !isTerminationPending {
 			g.rest = asked
 			g.restAt = now
@@ -169,9 +187,13 @@ func (g *guard) stopRest() phase {
 		}
 	case g.rest != killed && g.StopTimeout > 0 && now >= g.restAt+g.StopTimeout:
 		g.rest = killed
+
+		// Killing work that was still going on is a failure. With AwaitRest, step sets the status; with StopRest it is
+		// the expected end.
 		if g.Rest == LeaveRest {
 			g.outcome.Status = syscall.WaitStatus(syscall.SIGKILL)
 		}
+
 		text := fmt.Sprintf("the command has exited, and its remaining processes did not exit within --stop-timeout %v, so they are killed: %s", g.StopTimeout, g.tree.names(g.reach()))
 		if left := g.tree.kill(g.reach()); left != "" {
 			text = "the command has exited, and its remaining processes cannot be killed, so the lock is kept until they exit: " + left

@@ -45,17 +45,20 @@ func startJob(l *launch, tty int) (*job, error) {
 	if err != nil {
 		return nil, err
 	}
+	// The dummy is stopped so that it stays in its group until the watchdog has joined.
 	_ = syscall.Kill(dummy, syscall.SIGSTOP)
 	defer func() {
 		_ = syscall.Kill(dummy, syscall.SIGKILL)
 		_, _ = wait(dummy, 0)
 	}()
+
 	sys := &syscall.SysProcAttr{Setpgid: true, Pgid: os.Getpid(), Foreground: l.Front && tty >= 0, Ctty: tty}
 	dieWithParent(sys)
 	pid, err := execute(l.Path, l.Argv, l.Env, sys)
 	if err != nil {
 		return nil, err
 	}
+
 	_ = syscall.Setpgid(0, dummy) // cannot fail: the group is in this session, and has a member
 	return &job{command: pid, group: os.Getpid(), signalled: map[int]syscall.Signal{}}, nil
 }
@@ -71,7 +74,7 @@ func wait(pid, options int) (c child, err error) {
 	for err = syscall.EINTR; err == syscall.EINTR; {
 		c.pid, err = syscall.Wait4(pid, &c.status, options, nil)
 	}
-	c.pid = max(c.pid, 0)
+	c.pid = max(c.pid, 0) // wait4 returns -1 with an error
 	return c, err
 }
 
@@ -81,9 +84,9 @@ func (j *job) reap() (stopped syscall.Signal) {
 		c, err := wait(-1, syscall.WNOHANG|syscall.WUNTRACED)
 		switch {
 		case c.pid == 0:
-			j.childless = err != nil
+			j.childless = err != nil // the error is ECHILD
 			return stopped
-		case c.pid != j.command:
+		case c.pid != j.command: // an adopted orphan, whose status does not matter
 		case c.status.Stopped():
 			stopped = c.status.StopSignal()
 		default:
@@ -98,6 +101,7 @@ func (j *job) updateGroup() (moved bool) {
 	if j.command == 0 {
 		return false
 	}
+
 	group, err := syscall.Getpgid(j.command)
 	moved = err == nil && group != j.group
 	if moved {
@@ -106,7 +110,8 @@ func (j *job) updateGroup() (moved bool) {
 	return moved
 }
 
-// groups returns the job's process groups whose IDs are pinned.
+// groups returns the job's process groups whose IDs are pinned: the one in which the command started, and the one that
+// it may have created. The latter has the command's PID, which may be reused once the command is reaped.
 func (j *job) groups() []int {
 	if j.command == 0 {
 		return []int{os.Getpid()}
@@ -138,6 +143,8 @@ func (j *job) running(r reach) bool {
 	case treeVisible():
 		return len(j.children(r)) > 0
 	}
+
+	// Without /proc, only the group in which the command started can be checked.
 	return hasMembers(os.Getpid())
 }
 
@@ -151,16 +158,20 @@ func (j *job) signal(sig syscall.Signal) {
 // terminate sends a termination signal to every process, followed by SIGCONT so that stopped ones can clean up.
 func (j *job) terminate(sig syscall.Signal, r reach) {
 	all := j.processes(r) // list first, since the signal changes the tree
+
 	j.signal(sig)
 	for _, group := range j.groups() {
 		j.signalled[group] = sig
 	}
+
 	for _, p := range all {
 		j.recordSignal(sig, p)
+		// Members of these groups have just had the signal, and a second one might make them exit without cleanup.
 		if !slices.Contains(j.groups(), p.group) {
 			_ = p.signal(sig, syscall.SIGCONT)
 		}
 	}
+
 	j.signal(syscall.SIGCONT)
 }
 
@@ -172,6 +183,7 @@ func (j *job) assume(sig syscall.Signal) {
 	}
 }
 
+// recordSignal records that p's process group has had sig, and whether p's work may continue elsewhere.
 func (j *job) recordSignal(sig syscall.Signal, p process) {
 	j.signalled[p.group] = sig
 	if slices.Contains(elsewhere, p.name) && !slices.Contains(j.namesElsewhere, p.name) {
@@ -187,9 +199,12 @@ func (j *job) terminateRest(r reach) {
 		sig := j.signalled[p.group]
 		return sig != 0 && sig != syscall.SIGHUP && !p.ignores(sig)
 	}
+
+	// Without /proc no processes can be listed, so the signal goes to the whole group.
 	if !treeVisible() && j.signalled[os.Getpid()] != syscall.SIGTERM {
 		j.terminate(syscall.SIGTERM, r)
 	}
+
 	for _, p := range slices.DeleteFunc(j.processes(r), asked) {
 		j.recordSignal(syscall.SIGTERM, p)
 		_ = p.signal(syscall.SIGTERM, syscall.SIGCONT)
@@ -211,6 +226,7 @@ func (j *job) kill(r reach) (unkillable string) {
 
 // outcome completes the guard's outcome with the command's status and j.namesElsewhere.
 func (j *job) outcome(o Outcome) *Outcome {
+	// The command's own failure comes first. The guard's status replaces only a success.
 	o.Status = cmp.Or(j.status, o.Status)
 	o.Elsewhere = strings.Join(j.namesElsewhere, ", ")
 	return &o

@@ -50,13 +50,16 @@ type link[In, Out order | report] struct {
 }
 
 func newLink[In, Out order | report](fd int) *link[In, Out] {
+	// If a child inherited this end, the other process would see no EOF when this one dies.
 	syscall.CloseOnExec(fd)
 	_ = syscall.SetNonblock(fd, true) // so that Close interrupts a Read
 	l := &link[In, Out]{socket: os.NewFile(uintptr(fd), "link"), in: make(chan In)}
 	l.out = gob.NewEncoder(l.socket)
+
 	go func() {
 		defer close(l.in)
 		for in := gob.NewDecoder(l.socket); ; {
+			// Each message needs a new variable, since gob omits zero fields and would leave their old values.
 			var message In
 			if in.Decode(&message) != nil {
 				return

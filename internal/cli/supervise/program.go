@@ -13,6 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file finds and starts a program as a shell would, so that a command behaves the same under redlock run.
+
 // Startable returns the error that starting program would give now, or nil. With it, a typo is reported before the wait
 // for the lock.
 func Startable(program string) error {
@@ -20,6 +22,8 @@ func Startable(program string) error {
 	if err != nil {
 		return err
 	}
+
+	// A directory passes the check for X_OK, but cannot be executed.
 	err = unix.Faccessat(unix.AT_FDCWD, path, unix.X_OK, unix.AT_EACCESS)
 	if info, _ := os.Stat(path); err == nil && info != nil && info.IsDir() {
 		err = syscall.EACCES
@@ -30,6 +34,7 @@ func Startable(program string) error {
 	return nil
 }
 
+// startError returns the error that package exec gives for a program that cannot be started.
 func startError(path string, err error) error {
 	return &os.PathError{Op: "fork/exec", Path: path, Err: err}
 }
@@ -39,6 +44,8 @@ func find(program string) (string, error) {
 	if strings.Contains(program, "/") {
 		return program, nil
 	}
+
+	// Without a PATH, execvp searches these directories, whereas exec.LookPath searches none.
 	if _, set := os.LookupEnv("PATH"); !set {
 		for _, dir := range []string{"/bin", "/usr/bin"} {
 			if path, err := exec.LookPath(filepath.Join(dir, program)); err == nil {
@@ -46,6 +53,7 @@ func find(program string) (string, error) {
 			}
 		}
 	}
+
 	path, err := exec.LookPath(program)
 	if errors.Is(err, exec.ErrDot) { // the user has put the working directory in PATH
 		return path, nil

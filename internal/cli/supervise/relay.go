@@ -51,30 +51,38 @@ func (r *relay) receive(sig syscall.Signal, by receivers, now time.Duration) {
 	i := slices.IndexFunc(r.waiting, func(h pendingSignal) bool { return h.sig == sig })
 	switch {
 	case sig == syscall.SIGCONT:
+		// SIGCONT is not forwarded here. It is only evidence for take.
 		r.continued = now
 	case i < 0 && by == bySupervisor:
+		// The delay shows whether the watchdog gets the signal too.
 		r.waiting = append(r.waiting, pendingSignal{sig, now, by, now + signalSkew})
 	case i < 0:
-		r.waiting = append(r.waiting, pendingSignal{sig, now, by, now + 5*signalSkew}) // the supervisor's copy takes longer, since it comes through the link
+		// The supervisor's copy takes longer, since it comes through the link.
+		r.waiting = append(r.waiting, pendingSignal{sig, now, by, now + 5*signalSkew})
 	case r.waiting[i].by == byBoth:
+		// The sender has repeated a signal that is being held back, so the job probably did not get the first one.
 		r.waiting[i] = pendingSignal{sig, now, byBoth, min(r.waiting[i].due, now+signalSkew)}
 		r.continued = 0
 	case r.waiting[i].by != by:
+		// This is the other process's copy, so the job may have one too.
 		r.waiting[i].by = byBoth
 		r.waiting[i].due = now + holdBack
 	}
 }
 
-// take removes and returns the signals to forward now (pass), and those that reached the job directly (alreadyReceived). The evidence
-// for the latter is that the signal killed the command (fatal), or that a SIGCONT came with it, as systemd and
-// killall5(8) send to all processes. A SIGCONT just after the start is no evidence, since the sender may have listed the
-// processes before the command existed.
+// take removes and returns the signals to forward now, and those that reached the job directly. fatal is the signal
+// that killed the command, if any.
 func (r *relay) take(now time.Duration, fatal syscall.Signal) (pass, alreadyReceived []syscall.Signal) {
 	r.waiting = slices.DeleteFunc(r.waiting, func(h pendingSignal) bool {
+		// A signal has reached the job if it killed the command, or if a SIGCONT came with it, as systemd and
+		// killall5(8) send to all processes. A SIGCONT just after the start is no evidence, since the sender may have
+		// listed the processes before the command existed.
 		cameWithCont := r.continued != 0 && (r.continued-h.at).Abs() <= 5*signalSkew
 		commandExisted := h.at > r.began+5*signalSkew
 		wentToAll := cameWithCont && commandExisted && IsTermination(h.sig)
 		reachedJob := h.sig == fatal || wentToAll
+
+		// A signal that only one of our processes received was not sent to all.
 		switch {
 		case h.by == byBoth && reachedJob:
 			alreadyReceived = append(alreadyReceived, h.sig)

@@ -64,6 +64,7 @@ func Start(ctx context.Context, stderr *AsyncWriter, say io.Writer) *Supervisor 
 		stderr: stderr, say: say, parent: ctx, received: make(chan os.Signal, 64), sigchld: make(chan os.Signal, 1), closed: make(chan struct{}),
 	}
 	s.ctx, s.cancel = context.WithCancelCause(ctx)
+
 	catch(s.received)
 	signal.Notify(s.sigchld, syscall.SIGCHLD)
 	s.wg.Go(s.listen)
@@ -99,6 +100,7 @@ func (s *Supervisor) listen() {
 func (s *Supervisor) handleSignal(sig syscall.Signal) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	stop := isStop(sig)
 	isJobControl := stop || sig == syscall.SIGCONT
 	switch c := s.cmd; {
@@ -109,6 +111,7 @@ func (s *Supervisor) handleSignal(sig syscall.Signal) {
 	case stop && hasJobControl(syscall.Getppid()):
 		_ = syscall.Kill(syscall.Getpid(), syscall.SIGSTOP) // once caught, the other stop signals no longer stop a Go program
 	}
+
 	// A running command may treat SIGHUP as "reload". If it exits instead, that is an ordinary exit.
 	mayMeanReload := sig == syscall.SIGHUP && s.cmd != nil
 	if IsTermination(sig) && !mayMeanReload {
@@ -129,6 +132,8 @@ func trySend[T any](c chan T, v T) {
 func (s *Supervisor) reap() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
+	// Waiting for any child is safe only without a watchdog, whose PID must stay pinned until awaitWatchdog reaps it.
 	if s.watchdogPID == 0 {
 		for {
 			c, _ := wait(-1, syscall.WNOHANG)
@@ -137,14 +142,20 @@ func (s *Supervisor) reap() {
 			}
 		}
 	}
+
+	// A stopped watchdog could not end the job in time.
 	if hasStopped(s.watchdogPID) {
 		_ = syscall.Kill(s.watchdogPID, syscall.SIGCONT)
 	}
+
+	// The watchdog is checked after the listing. If it is still alive then, the list has none of its orphans, which
+	// must not be taken for foreign children.
 	children := childrenOf(os.Getpid())
-	snapshot, ok := processOf(s.watchdogPID) // after listing: if the watchdog is still alive, the list has none of its orphans
+	snapshot, ok := processOf(s.watchdogPID)
 	if !ok || snapshot.exiting {
 		return
 	}
+
 	s.foreignChildren = slices.DeleteFunc(children, func(pid int) bool {
 		if pid == s.watchdogPID {
 			return true
@@ -159,12 +170,17 @@ func (s *Supervisor) reap() {
 func (s *Supervisor) killOrphans(command int) (status syscall.WaitStatus, unkillable string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
+	// The group with the watchdog's PID is the command's. The watchdog is not reaped yet, so that ID is still pinned.
 	status = syscall.WaitStatus(syscall.SIGKILL)
 	_ = syscall.Kill(-s.watchdogPID, syscall.SIGKILL)
 	awaitExit(s.watchdogPID) // only then have all its children been reparented to this process
+
 	unkillable = killAll(func() ([]process, bool) {
 		orphans := slices.DeleteFunc(childrenOf(os.Getpid()), func(pid int) bool { return pid == s.watchdogPID || slices.Contains(s.foreignChildren, pid) })
 		running := len(orphans) > 0 // includes one that is reaped below, which may have left another orphan
+
+		// A reaped orphan must get no signal, since its PID may be reused.
 		unreaped := slices.DeleteFunc(orphans, func(pid int) bool {
 			c, _ := wait(pid, syscall.WNOHANG)
 			if c.pid != 0 && pid == command {

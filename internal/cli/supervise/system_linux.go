@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file has the system calls that only Linux offers. system_other.go has the substitutes for other Unix systems.
+
 // now reads a clock that keeps running while the machine is suspended, and is the same for every process.
 func now() time.Duration {
 	var ts unix.Timespec
@@ -39,11 +41,14 @@ func platformSignals() []os.Signal {
 func withoutSIGTTOU(_ chan<- os.Signal, f func()) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+
+	// A Sigset_t has 1024 bits, in words whose size depends on the architecture. Signal 1 is bit 0.
 	set := &unix.Sigset_t{}
 	old := &unix.Sigset_t{}
 	bits := 1024 / len(set.Val)
 	n := int(syscall.SIGTTOU) - 1
 	set.Val[n/bits] |= 1 << (n % bits)
+
 	if err := unix.PthreadSigmask(unix.SIG_BLOCK, set, old); err == nil {
 		defer func() { _ = unix.PthreadSigmask(unix.SIG_SETMASK, old, nil) }()
 	}
@@ -58,12 +63,12 @@ func ignoredByKernel() (has func(syscall.Signal) bool) {
 		line, _, _ := strings.Cut(rest, "\n")
 		bits, _ = strconv.ParseUint(strings.TrimSpace(line), 16, 64)
 	}
-	return func(s syscall.Signal) bool { return bits>>(uint(s)-1)&1 == 1 }
+	return func(s syscall.Signal) bool { return bits>>(uint(s)-1)&1 == 1 } // signal 1 is bit 0
 }
 
 // awaitExit waits until a child has exited, without reaping it.
 func awaitExit(pid int) {
-	for unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR { // the condition waits
+	for unix.Waitid(unix.P_PID, pid, new(unix.Siginfo), unix.WEXITED|unix.WNOWAIT, nil) == unix.EINTR { // retry after a signal
 	}
 }
 

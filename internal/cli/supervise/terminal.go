@@ -14,6 +14,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file makes terminal input, Ctrl-C, Ctrl-Z and fg work as they would without redlock. The command has a process
+// group of its own, but the shell knows only the supervisor's. So the supervisor lends the terminal to the command, and
+// stops when the command stops.
+
 // stops returns the stop signals to catch. They are caught so that the command is stopped first: if it kept running
 // while this process was stopped, it would outlive its lease.
 func stops() []os.Signal {
@@ -103,6 +107,7 @@ func (c *command) setForeground(front bool) {
 // if a shell returns the terminal to the first group before an exec. It also resumes the command, which may have been
 // stopped meanwhile for reading.
 func (c *command) moveTerminal() {
+	// The command started in the group that has the watchdog's PID.
 	if front, _ := foregroundOf(c.tty); c.front && front == c.watchdog.Process.Pid && front != c.group {
 		c.setForeground(true)
 		c.control(syscall.SIGCONT)
@@ -127,12 +132,14 @@ func (c *command) leaveTerminal() {
 func (c *command) passJobControl(s syscall.Signal) {
 	wantsTerminal := s == syscall.SIGTTIN || s == syscall.SIGTTOU
 	if c.front && wantsTerminal {
-		// Another process of the pipeline is asking for the terminal.
+		// Another process of the pipeline is asking for the terminal. The terminal has stopped it, so it is resumed.
 		c.setForeground(false)
 		_ = syscall.Kill(0, syscall.SIGCONT)
 		return
 	}
+
 	c.control(s)
+	// The watchdog usually reports the stop. isStuck describes the case in which it cannot.
 	if s != syscall.SIGCONT {
 		time.AfterFunc(4*signalSkew, func() {
 			if c.isStuck() {
@@ -156,22 +163,28 @@ func (c *command) isStuck() bool {
 // unless the lease has ended.
 func (c *command) pause(by syscall.Signal) bool {
 	c.moveTerminal()
+
 	wantsTerminal := by == syscall.SIGTTIN || by == syscall.SIGTTOU
 	hadTerminal := c.front
 	switch {
 	case wantsTerminal && c.hasTerminal(), wantsTerminal && !hadTerminal && foreground(c.tty):
+		// The command has the terminal already if it asked just before moveTerminal.
 		c.setForeground(true)
 		c.control(syscall.SIGCONT)
 		return true
 	case by == syscall.SIGSTOP && !hadTerminal:
 		return true // no shell expects us to stop too, so keep renewing the lease
 	case by == syscall.SIGSTOP:
+		// suspend passes the signal on to this process group, and must ignore it meanwhile. SIGSTOP cannot be ignored.
 		by = syscall.SIGTSTP
 	}
-	c.control(syscall.SIGSTOP) // stops the rest of its group, which may ignore by
+
+	// The rest of the command's group may ignore that signal, and must not run while the lease is not renewed.
+	c.control(syscall.SIGSTOP)
 	if hadTerminal {
 		c.setForeground(false)
 	}
+
 	shellCanResume := hasJobControl(syscall.Getppid())
 	if shellCanResume {
 		c.s.notice("stopped, so the lease is not renewed: unless resumed, the command gets TERM at %s, and is killed before the lease expires",
@@ -180,10 +193,13 @@ func (c *command) pause(by syscall.Signal) bool {
 		stoppedByTerminal := wantsTerminal && c.tty >= 0
 		c.suspend(hadTerminal || stoppedByTerminal, by)
 	}
+
+	// If the lease has ended meanwhile, the command is not resumed: another process may hold the lock.
 	isLeaseValid := c.extendAfterPause()
 	if !isLeaseValid {
 		return false
 	}
+
 	needsTerminal := hadTerminal || wantsTerminal
 	switch front := c.tty >= 0 && foreground(c.tty); {
 	case front && needsTerminal:
@@ -199,14 +215,19 @@ func (c *command) pause(by syscall.Signal) bool {
 // suspend stops this process, or its whole process group if all is set, and returns when it is resumed.
 func (c *command) suspend(all bool, by syscall.Signal) {
 	c.s.flush()
+
+	// A SIGCONT from before the stop must not end the wait below.
 	for len(c.jobControl) > 0 {
 		<-c.jobControl
 	}
+
+	// This process ignores its own copy of the signal, which it would otherwise pass to the command again.
 	if all {
 		signal.Ignore(by)
 		_ = syscall.Kill(0, by)
 		signal.Notify(c.s.received, by)
 	}
+
 	// Once caught, the other stop signals no longer stop a Go program.
 	_ = syscall.Kill(syscall.Getpid(), syscall.SIGSTOP)
 	for s := range c.jobControl {
@@ -222,6 +243,7 @@ func (c *command) extendAfterPause() bool {
 	if c.Lease.Err() != nil {
 		return false
 	}
+
 	ctx, cancel := context.WithDeadline(context.Background(), c.Lease.Until())
 	defer cancel()
 	_ = c.Lease.Extend(ctx, c.TTL) // Lease.Err shows a failure that matters
@@ -235,12 +257,15 @@ func hasJobControl(parent int) bool {
 	if parent == 0 || err != nil {
 		return false
 	}
+
 	if group != syscall.Getpgrp() {
 		theirs, err := unix.Getsid(parent)
 		ours, _ := unix.Getsid(0)
 		return err == nil && theirs == ours
 	}
-	p, ok := processOf(parent) // the parent is in our group, like a script, so check its parent
+
+	// The parent is in our group, like a script, so its own parent decides. Without /proc a shell is assumed.
+	p, ok := processOf(parent)
 	return !ok || hasJobControl(p.parent)
 }
 
@@ -256,6 +281,7 @@ func DieOfInterrupt(all bool) {
 	if !foreground(tty) || !hasJobControl(syscall.Getppid()) {
 		return
 	}
+
 	target := syscall.Getpid()
 	if all {
 		target = 0
@@ -281,6 +307,8 @@ func writable(w io.Writer) bool {
 	if !ok {
 		return false
 	}
+
+	// An interrupted poll says nothing about the reader, so it counts as writable, and Flush asks again.
 	fds := []unix.PollFd{{Fd: int32(f.Fd()), Events: unix.POLLOUT}}
 	_, err := unix.Poll(fds, 0)
 	return err == unix.EINTR || fds[0].Revents == unix.POLLOUT

@@ -11,6 +11,9 @@ import (
 	"time"
 )
 
+// This file lists and kills the processes of a job, for the watchdog and the supervisor alike. Processes may fork, exit
+// and be reparented meanwhile, so every list may be out of date.
+
 // process is a snapshot of a process.
 type process struct {
 	pid, parent, group int
@@ -35,6 +38,7 @@ func (p process) ignores(sig syscall.Signal) bool { return p.ignored>>(sig-1)&1 
 // signal sends signals to p, and never to a later process with the same PID. The caller must be the goroutine that reaps
 // this process's children.
 func (p process) signal(signals ...syscall.Signal) error {
+	// A child keeps its PID until this process reaps it. Any other process needs a pidfd.
 	send := func(sig syscall.Signal) error { return syscall.Kill(p.pid, sig) }
 	if p.parent != os.Getpid() {
 		pinned, err := pin(p)
@@ -44,6 +48,7 @@ func (p process) signal(signals ...syscall.Signal) error {
 		defer pinned.close()
 		send = pinned.signal
 	}
+
 	for _, sig := range signals {
 		if err := send(sig); err != nil {
 			return err
@@ -58,19 +63,26 @@ func descendants(root int, children []int) (all []process) {
 	var walk func(parent int, children []int)
 	walk = func(parent int, children []int) {
 		for _, pid := range children {
+			// The children are listed first. If pid then still has the expected parent, the list was not that of a
+			// process that has reused the PID.
 			next := childrenOf(pid)
 			p, ok := processOf(pid)
 			switch {
 			case !ok && syscall.Kill(pid, 0) != syscall.ESRCH:
+				// The process exists, but /proc hides it from this user.
 				p = process{pid: pid, parent: parent}
 				p.group, _ = syscall.Getpgid(pid)
 			case !ok, p.ended, p.parent != parent && p.parent != root:
+				// The process has exited, or its PID was reused. One that root has adopted meanwhile is still part of
+				// the job.
 				continue
 			}
+
 			all = append(all, p)
 			walk(pid, next)
 		}
 	}
+
 	walk(root, children)
 	return all
 }
@@ -81,17 +93,21 @@ const killTimeout = time.Second
 // killAll kills the processes that scan returns, until scan reports that none is running. It returns the names of those
 // that cannot be killed.
 func killAll(scan func() (found []process, running bool)) (unkillable string) {
+	// One pass is not enough, since a process may fork between the scan and its death.
 	for end := time.Now().Add(killTimeout); ; <-time.After(time.Millisecond) {
 		found, running := scan()
 		if !running {
 			return ""
 		}
+
 		refused := 0
 		for _, p := range found {
 			if err := p.signal(syscall.SIGKILL); err != nil && err != syscall.ESRCH { //nolint:errorlint // an Errno
 				refused++
 			}
 		}
+
+		// Waiting is useless if only processes are left that this user may not kill.
 		allRefused := refused > 0 && refused == len(found)
 		if allRefused || time.Now().After(end) {
 			return list(found)

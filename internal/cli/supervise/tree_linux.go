@@ -14,6 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// This file reads the processes of a job from /proc, and signals them through pidfds.
+
 // treeVisible reports whether /proc lists children, and uses the PIDs of this process's PID namespace.
 var treeVisible = sync.OnceValue(func() bool {
 	pid := strconv.Itoa(os.Getpid())
@@ -27,6 +29,8 @@ func childrenOf(pid int) (children []int) {
 	if !treeVisible() {
 		return nil
 	}
+
+	// Errors are ignored, since the process or one of its threads may exit at any moment.
 	dir := fmt.Sprintf("/proc/%d/task/", pid)
 	threads, _ := os.ReadDir(dir)
 	for _, thread := range threads {
@@ -56,16 +60,21 @@ func parseStat(pid int, stat []byte) (p process, ok bool) {
 	if open < 0 || closed < open || len(fields) < 31 {
 		return p, false
 	}
+
+	// n is a field's number in the manual. fields begins with number 3, and its 31st is number 33, the last one needed.
 	field := func(n int) uint64 {
 		v, _ := strconv.ParseUint(fields[n-3], 10, 64)
 		return v
 	}
-	name := strings.Map(func(r rune) rune { // the name is untrusted, and is printed in notices
+
+	// The process chooses its name, and notices print it, so control characters are replaced.
+	name := strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {
 			return r
 		}
 		return '?'
 	}, string(stat[open+1:closed]))
+
 	const exiting = 0x4 // PF_EXITING
 	isFirstThreadDead := fields[0] == "Z" || fields[0] == "X"
 	threads := field(20)
@@ -84,10 +93,13 @@ func pin(p process) (pidfd, error) {
 	if p.began == 0 {
 		return 0, syscall.EPERM // /proc hides the process, so its identity cannot be checked
 	}
+
 	fd, err := unix.PidfdOpen(p.pid, 0)
 	if err != nil {
 		return 0, err
 	}
+
+	// The start time is compared after the pidfd is open. In the other order, the PID could be reused in between.
 	if again, _ := processOf(p.pid); again.began != p.began {
 		pidfd(fd).close()
 		return 0, syscall.ESRCH
@@ -99,7 +111,7 @@ func (fd pidfd) signal(sig syscall.Signal) error { return unix.PidfdSendSignal(i
 
 func (fd pidfd) close() { _ = unix.Close(int(fd)) }
 
-// userOf returns the name of a process's owner, or "" if that is the current user or unknown.
+// userOf returns the name of the user who runs a process, or "" if that is the current user or unknown.
 func userOf(pid int) string {
 	info, err := os.Stat(fmt.Sprintf("/proc/%d", pid))
 	if err != nil {
@@ -109,6 +121,7 @@ func userOf(pid int) string {
 	if !ok || int(stat.Uid) == os.Geteuid() {
 		return ""
 	}
+
 	id := strconv.Itoa(int(stat.Uid))
 	if u, err := user.LookupId(id); err == nil {
 		return u.Username

@@ -48,16 +48,21 @@ func Watchdog(args []string) bool {
 	if _, err := unix.Getsockname(fd); err != nil { // not a socket: a user has copied the command line from ps
 		return false
 	}
+
 	_ = os.WriteFile("/proc/self/comm", []byte(watchdogName), 0)
-	runtime.LockOSThread() // for dieWithParent
+	runtime.LockOSThread() // dieWithParent kills the command when the thread that started it exits
 	becomeSubreaper()
+
 	w := &watchdog{
 		link: newLink[order, report](fd), reports: make(chan report, 64),
 		signals: make(chan os.Signal, 64), sigchld: make(chan os.Signal, 1), tty: controllingTerminal(),
 	}
+
+	// The first report lets the supervisor start the command, so the signals must be caught before it.
 	catch(w.signals)
 	signal.Notify(w.sigchld, syscall.SIGCHLD)
 	w.link.send(report{})
+
 	started := w.start()
 	if started {
 		w.serve()
@@ -75,9 +80,13 @@ func (w *watchdog) start() bool {
 		if o.Cut || l == nil {
 			return false
 		}
-		if now() >= o.End-KillBefore { // one of the two processes was paused: wait for a renewal or the loss
+
+		// The lease is about to expire, because one of the two processes was paused. The next order brings a renewal or
+		// the loss.
+		if now() >= o.End-KillBefore {
 			continue
 		}
+
 		var err error
 		w.job, err = startJob(l, w.tty)
 		if err != nil {
@@ -88,6 +97,7 @@ func (w *watchdog) start() bool {
 			w.link.send(report{Errno: errno})
 			return false
 		}
+
 		w.supervisorGroup = l.Home
 		w.guard = &guard{
 			Rules: l.Rules, tree: w.job, now: now, say: func(r report) { trySend(w.reports, r) },
@@ -101,6 +111,7 @@ func (w *watchdog) start() bool {
 
 // serve guards the job until it ends, and reports the outcome to the supervisor.
 func (w *watchdog) serve() {
+	// A send blocks if the supervisor is stopped and the socket is full. That must not delay the guard.
 	sent := make(chan struct{})
 	go func() {
 		defer close(sent)
@@ -108,14 +119,17 @@ func (w *watchdog) serve() {
 			w.link.send(r)
 		}
 	}()
+
 	isSupervisorAlive := w.watch()
 	if !isSupervisorAlive {
 		w.abandon()
 		return
 	}
+
 	w.reports <- report{Outcome: w.job.outcome(w.guard.outcome)}
 	close(w.reports)
 	<-sent
+
 	// The exit of this process tells the supervisor that no unkillable process is left.
 	for open := true; open && w.guard.outcome.Unkillable != "" && w.job.running(withDaemons); w.job.reap() {
 		select {
@@ -130,6 +144,7 @@ func (w *watchdog) watch() bool {
 	begin := now()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
+
 	for {
 		select {
 		case o, ok := <-w.link.in:
@@ -138,30 +153,37 @@ func (w *watchdog) watch() bool {
 			}
 			w.obey(o)
 		case s := <-w.signals:
+			// Stop signals are caught only so that they do not stop the watchdog.
 			if sig := s.(syscall.Signal); !isStop(sig) {
 				w.guard.receive(sig, byWatchdog)
 			}
-		case <-w.sigchld:
+		case <-w.sigchld: // poll reaps the child
 		case <-timer.C:
 		}
+
 		w.poll()
 		wait, over := w.guard.step()
 		if over {
 			return true
 		}
-		if w.tty >= 0 { // poll often at first: a command creates its group early, and no event reports that
+
+		// A command that creates a process group needs the terminal moved there, and no event reports that. It usually
+		// happens early, so the polls begin at a millisecond, and their interval doubles.
+		if w.tty >= 0 {
 			wait = min(wait, now()-begin+time.Millisecond)
 		}
 		timer.Reset(wait)
 	}
 }
 
+// obey applies an order for a job that is running.
 func (w *watchdog) obey(o order) {
 	w.guard.deadline.end = o.End
 	w.guard.deadline.cut = w.guard.deadline.cut || o.Cut
 	if o.Heard != 0 {
 		w.guard.receive(o.Heard, bySupervisor)
 	}
+
 	// Only a stop of the command is noticed. Processes that were stopped after its exit would keep the lock forever.
 	isForLiveCommand := o.Control != 0 && !w.guard.exited
 	if o.Control == syscall.SIGCONT || isForLiveCommand {
@@ -177,14 +199,17 @@ func (w *watchdog) poll() {
 	if by := w.job.reap(); by != 0 {
 		trySend(w.reports, report{Stopped: by})
 	}
+
 	if w.job.command != 0 || w.guard.exited {
 		return
 	}
+
 	w.guard.commandEnded(w.job.status)
 	sig := w.guard.fatal
 	isKeyboardSignal := sig == syscall.SIGINT || sig == syscall.SIGQUIT
 	if isKeyboardSignal && w.jobInFront() {
-		w.job.signalled[w.job.group] = sig // the terminal sent it to the whole group
+		// The terminal sent the signal to the whole group, so terminateRest must not send a second one.
+		w.job.signalled[w.job.group] = sig
 	}
 	trySend(w.reports, report{Ended: true})
 }
