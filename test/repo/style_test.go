@@ -180,12 +180,9 @@ func (s *source) checkPhase() {
 
 func isPhase(e ast.Expr) bool { return strings.HasSuffix(types.ExprString(e), ".Phase") }
 
-// checkHeaders keeps changes out of the if and switch headers of the state machines of node and waiters, where a reader
-// looks only for what is tested. It cannot see what a call in a declaration or a condition changes.
+// checkHeaders keeps changes out of if and switch headers, where a reader looks only for what is tested. It cannot see
+// what a call in a declaration or a condition changes.
 func (s *source) checkHeaders() {
-	if !strings.HasPrefix(s.path, "internal/core/node/") && !strings.HasPrefix(s.path, "internal/core/waiters/") {
-		return
-	}
 	ast.Inspect(s.file, func(n ast.Node) bool {
 		var header ast.Stmt
 		switch n := n.(type) {
@@ -273,7 +270,7 @@ func TestStyleRulesRejectBadInput(t *testing.T) {
 
 		"a header declares":     {"internal/core/node/a.go", "package p\nfunc f() { if n := p.n; n > 0 {} }\n", ""},
 		"a header assigns":      {"internal/core/node/a.go", "package p\nfunc f() { if p.n = 1; ok {} }\n", "header changes"},
-		"a header makes a call": {"internal/core/waiters/a.go", "package p\nfunc f() { switch l.remove(); {} }\n", "header changes"},
+		"a header makes a call": {"a.go", "package p\nfunc f() { switch l.remove(); {} }\n", "header changes"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			bad, err := breaches(c.path, []byte(c.text))
