@@ -41,15 +41,15 @@ func TestContainersKilledAndStartedAgain(t *testing.T) {
 
 	// The checking Locker gets a long timeout, because the containers load the machine.
 	l := newLocker(t, addrs, append(settings(ttl), redlock.WithNodeTimeout(2*time.Second))...)
-	eventually(t, 4*quarantine, "all five nodes are sound", func() bool {
+	eventually(t, 4*quarantine, "all five nodes are healthy", func() bool {
 		time.Sleep(50 * time.Millisecond) // each check loads the nodes
 		return allHealthy(t.Context(), l)
 	})
 
 	withoutVote := time.Since(back)
-	t.Logf("started them again; they vote %v later, Q is %v", withoutVote.Round(time.Millisecond), quarantine)
+	t.Logf("started them again; they vote %v later, the quarantine is %v", withoutVote.Round(time.Millisecond), quarantine)
 	if withoutVote < quarantine {
-		t.Errorf("the nodes that came back abstained for %v only", withoutVote)
+		t.Errorf("the nodes that came back voted again after only %v", withoutVote)
 	}
 
 	time.Sleep(phase)

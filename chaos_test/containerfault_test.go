@@ -78,7 +78,7 @@ func TestContainersUnderFaults(t *testing.T) {
 
 		back := time.Now()
 		quarantined := false
-		eventually(t, 4*quarantine, "all five nodes are sound", func() bool {
+		eventually(t, 4*quarantine, "all five nodes are healthy", func() bool {
 			time.Sleep(50 * time.Millisecond) // each check loads the nodes
 			for _, i := range f.nodes {
 				quarantined = quarantined || get(t, admin(t, addrs[i]), quarantineKey) != ""
@@ -87,10 +87,10 @@ func TestContainersUnderFaults(t *testing.T) {
 		})
 
 		withoutVote := time.Since(back)
-		t.Logf("%s: nodes %v are sound %v after they are back", f.name, f.nodes, withoutVote.Round(time.Millisecond))
+		t.Logf("%s: nodes %v are healthy %v after they are back", f.name, f.nodes, withoutVote.Round(time.Millisecond))
 		switch {
 		case f.needsQuarantine && withoutVote < quarantine-time.Second: // a client may have begun the quarantine before undo returned
-			t.Errorf("%s: the nodes abstained for %v only, Q is %v", f.name, withoutVote, quarantine)
+			t.Errorf("%s: the nodes voted again after only %v, the quarantine is %v", f.name, withoutVote, quarantine)
 		case quarantined != f.needsQuarantine:
 			t.Errorf("%s: a quarantine was seen: %v, want %v", f.name, quarantined, f.needsQuarantine)
 		}

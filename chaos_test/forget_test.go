@@ -69,10 +69,10 @@ func TestEmptyRestartOfOneNodeMakesNoSecondHolder(t *testing.T) {
 		time.Sleep(5 * time.Millisecond)
 	}
 
-	t.Logf("rival refused %d times by quarantine, %d times as held (first %v after the restart, Q is %v)", quarantined, held, firstVote, quarantine)
+	t.Logf("rival refused %d times by quarantine, %d times as held (first %v after the restart, the quarantine is %v)", quarantined, held, firstVote, quarantine)
 	votedEarly := held > 0 && firstVote < quarantine
 	if quarantined == 0 || votedEarly {
-		t.Errorf("the node abstained for %v only, Q is %v", firstVote, quarantine)
+		t.Errorf("the node voted again after only %v, the quarantine is %v", firstVote, quarantine)
 	}
 	if held == 0 {
 		t.Error("the node did not vote again after its quarantine")

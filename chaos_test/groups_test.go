@@ -226,7 +226,7 @@ func checkGrantTimes(t *testing.T, history judge.History, single []failover, fir
 
 	end := first.latest + groupsQuarantine
 	d := next(end)
-	t.Logf("two within Q: nothing for %v; the next grant %v after the end of the first quarantine",
+	t.Logf("two within one quarantine: nothing for %v; the next grant %v after the end of the first quarantine",
 		(until - from).Round(time.Millisecond), d.Round(time.Millisecond))
 	if until-from < groupsQuarantine/4 {
 		t.Errorf("the second failover took so long that only %v of the quarantine were left to look at", until-from)
