@@ -21,7 +21,7 @@ func (l *Locker) TryAcquire(ctx context.Context, name string, opts ...LockOption
 		return nil, err
 	}
 
-	// Package redsync extends a mutex that it knows only by its value through this method (byvalue.go).
+	// Package redsync also calls TryAcquire to extend a mutex of which it knows only the value (byvalue.go).
 	if terms := r.opts.byValue; terms != nil && terms.Adopts {
 		r.kind = kindAdopt
 	}
@@ -97,10 +97,12 @@ func (l *Locker) prepareNodes(ctx context.Context) {
 		l.nodes.Recheck(ctx, foreign)
 	}
 
-	// An idle Locker seals no empty server. From now on this one does.
+	// A Locker that only inspects writes no seals, and an idle one leaves an empty server alone. An acquire ends both
+	// restrictions, since a node needs a seal to vote.
 	l.nodes.Deployment.EnableSealing()
 	if l.settings.cacheMode {
-		// A server evicts unused keys first, so even a Cluster's idle buckets have to use their ledgers (cache.go).
+		// A server evicts unused keys first, so even a Cluster's idle buckets have to keep their ledgers in use.
+		// WithCacheMode explains the ledger.
 		l.nodes.StartAll()
 	}
 }

@@ -99,8 +99,9 @@ func (a *attempt) proposeFence() {
 		return
 	}
 
-	// A node without a counter continues from its clock. A proposal just ahead of the clocks lets all nodes store the
-	// same token, which saves the write-back. ClockAhead is 0 if a node's clock is unknown.
+	// Each node raises its counter to at least its own clock, so the nodes would store different fencing tokens. A
+	// proposal just ahead of all clocks lets them store the same one, which saves the write-back. ClockAhead is 0 if a
+	// node's clock is unknown.
 	clocks := make([]int64, 0, inlineNodes)
 	for _, v := range a.l.nodes.Voters {
 		if ahead := v.ForKey(s.RoutingKey).ClockAhead(); ahead != 0 {
@@ -130,7 +131,7 @@ func (a *attempt) commitFence(ctx context.Context) error {
 		return nil
 	}
 
-	// Unless a quorum stores the token, the next holder could get a lower one from another quorum.
+	// Unless a quorum stores the fencing token, the next holder could get a lower one from another quorum.
 	now := clock.Quick(a.l.settings.clock)
 	calls := make([]node.Call, len(a.l.nodes.Voters))
 	for i, v := range a.l.nodes.Voters {

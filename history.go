@@ -120,7 +120,7 @@ func (le *Lease) MarkFailed(reason string) {
 		return
 	}
 
-	// The cut may split a character. Control characters go, since other hosts print the reason.
+	// The cut may split a character. Control characters become spaces, since other hosts print the reason.
 	reason = strings.ToValidUTF8(reason[:min(len(reason), maxReason)], "")
 	le.job.Conclude(marker.Failed, strings.Join(strings.FieldsFunc(reason, unicode.IsControl), " "))
 }

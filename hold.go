@@ -232,6 +232,7 @@ func (ld *leaseDriver) pollWanted(gen uint32) {
 		}
 	}
 
+	// The checks are as frequent as renewals. More would notice a request sooner, but each reads the nodes.
 	l.settings.clock.AfterFunc(ld.state.TTL/3, func() { ld.pollWanted(gen) })
 }
 

@@ -119,7 +119,7 @@ func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 	if opts.fencing {
 		s.AskForFence(n, l.nodes.Deployment.Quarantine)
 		if opts.fair {
-			s.Fence.Block = 1 // a fair lease is never handed over, so it reserves no tokens for further holders
+			s.Fence.Block = 1 // a fair lease is never handed over, so it needs only one fencing token
 		}
 		//mutant:ShortCounter s.Fence.Keep = max(10*opts.ttl, time.Hour)
 	}

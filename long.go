@@ -35,8 +35,11 @@ func (ld *leaseDriver) lengthen(ctx context.Context, gen uint32) error {
 		return nil
 	}
 
-	// A lease that renews itself gets the whole TTL with a later round if this one fails. A lease without renewal has
-	// no later round, and a min hold or a redeemed ticket relies on the keys from the start.
+	// If this round fails, the next renewal gives the keys their whole TTL. That does not help a lease without renewal,
+	// nor one with a min hold, which may be released before then.
+	//
+	// A Redeem has just cut the ticket's keys to the max TTL. It waits so that a failure can still restore the ticket,
+	// with the time that the ticket had left.
 	ld.mu.Lock()
 	done := ld.state.IsLengthened()
 	reliesOnTTL := !ld.renew || ld.state.MinHold > 0 || ld.state.Redeems != nil //mutant:UnconfirmedTTL false

@@ -26,9 +26,11 @@ func (l *Locker) handleNodeEvent(v *node.Voter, e node.Event) {
 			"redlock: this Sentinel group lacks min-replicas-to-write; that is safe with three sentinels and a quorum of 2, but not with a quorum of 1",
 			"node", c.Name, "do", node.MinReplicasAdvice)
 	case e.SealRefused:
+		// The server cannot vote without a seal, so its subscription is dropped like that of a server that is down.
 		l.subscriptions.Disconnect(c.Index)
 		l.log.Warn(vote+" seal", "redlock: a node refuses its seal, and does not vote without one", "node", c.Name, "error", e.Err)
 	case e.Moved:
+		// The connection to the old server could stay open, and never deliver a wake-up.
 		l.subscriptions.Disconnect(c.Index)
 
 	case e.Loss != "":

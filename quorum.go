@@ -34,7 +34,8 @@ func (rules) Majority(n int) int {
 func (rules) Judge(t vote.Tally) vote.Verdict {
 	switch {
 	case t.Foreign > 0:
-		// A node is sealed for other settings. Their clients may count another quorum, which need not overlap ours.
+		// A node is sealed for other settings. Clients with those may count a quorum that does not overlap ours, or
+		// hold leases that outlast our quarantine.
 		return vote.BadConfig
 	case t.Granted >= t.Need:
 		return vote.Won
@@ -80,7 +81,7 @@ func checkNodes(nodes []Node) error {
 		case n.dialer == nil:
 			errs = append(errs, &ConfigError{fmt.Sprintf("node %d", i), "", "is the zero Node; make it with Master, Client or ParseNodes"})
 		default:
-			// A server that is listed twice would make the list look safer than it is: it has only one vote.
+			// A quorum is safe only if its nodes fail independently, which two entries for one server do not.
 			if j, ok := seen[n.where]; ok {
 				errs = append(errs, &ConfigError{fmt.Sprintf("node %d", i), n.String(), fmt.Sprintf("is listed twice (node %d is the same); list every server once", j)})
 			}

@@ -76,8 +76,8 @@ func (r *request) acquire(ctx context.Context) (lease *Lease, err error) {
 		r.limits.beginTry(now)
 		won, failed := r.try(ctx)
 		if won != nil {
-			// The wait is set only now, so that the release of a lease that was not admitted does not wait for a
-			// quorum.
+			// The lease gets its quorum wait only now, so that the release of a lease that was not admitted does not
+			// wait through an outage.
 			won.hold.quorumWait = r.opts.quorumWait
 			r.warnOfRepeat()
 			return won, nil

@@ -124,8 +124,8 @@ func (ld *leaseDriver) beginRelease(h *hold, now clock.Moment) (p releasePlan) {
 		}
 	}
 
-	// If a long mutex has gone unconfirmed for a max TTL, another holder may have won, so every absent key has to
-	// count.
+	// If a long mutex of package redsync has gone unconfirmed for a max TTL, another holder may have won. Every node
+	// that lacks the key then counts towards a loss.
 	s.ExpectKeysAfterGap(now.Instant)
 	ld.beginDelete(&p)
 	return p
@@ -177,7 +177,7 @@ func (ld *leaseDriver) deleteKeys(ctx context.Context, p *releasePlan, now clock
 	ld.l.lines.AfterReleaseReplies(&ld.inLine, ld.opts.bucket)
 
 	if ld.awaitsAllDeletes() {
-		ld.l.lines.RemoveHolder(&ld.inLine) // the next caller need not wait for the others
+		ld.l.lines.RemoveHolder(&ld.inLine) // the next caller need not wait for the remaining nodes
 		ld.awaitOtherDeletes()
 	}
 

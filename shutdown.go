@@ -44,8 +44,8 @@ var ErrShutdown = fmt.Errorf("%w: the holder is asked to stop and release, for a
 // the Locker closed. A holder or a hook must call Shutdown in a new goroutine, or it would wait for itself.
 func (l *Locker) Shutdown(ctx context.Context) error { return l.drainAndClose(ctx, l.logBlockedLocks) }
 
-// drainAndClose implements Shutdown. If long locks stay blocked, it passes their names to reportBlocked before it closes
-// the Locker, and with it the log.
+// drainAndClose implements Shutdown. If long locks stay blocked, it passes their names to reportBlocked before Close,
+// which flushes the log.
 func (l *Locker) drainAndClose(ctx context.Context, reportBlocked func(names []string)) error {
 	l.shutDown.Store(true)
 	l.stop()

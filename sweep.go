@@ -68,8 +68,8 @@ func (ld *leaseDriver) confirmHold(ctx context.Context, key string) bool {
 		return false
 	}
 
-	// The validity of a long mutex of package redsync outlasts a quarantine, so it does not prove that others have
-	// ended.
+	// The validity of a long mutex of package redsync outlasts a quarantine, so it does not prove that the other leases
+	// of the lock have ended.
 	now := clock.Read(l.settings.clock)
 	ld.mu.Lock()
 	defer ld.mu.Unlock()

@@ -217,8 +217,8 @@ func (r *request) redeem(ctx context.Context) (*Lease, error) {
 			return nil, &TicketError{Name: t.Name, Used: state.Used}
 		}
 
-		// The ticket is not dead, so a refusal must not match ErrHeld. late makes it ErrNoQuorum, which asks for a
-		// retry.
+		// The ticket is not dead, so a refusal must not match ErrHeld. With q.late the error matches ErrNoQuorum, which
+		// tells the caller to try again.
 		q, refused := asQuorum(err)
 		refused = refused && q.isHeld()
 		if refused {
