@@ -184,20 +184,23 @@ func (n *State) recordDial(asked clock.Instant) {
 // maxProbeWait is the longest that calls wait for a probe, apart from its round trips.
 const maxProbeWait = time.Second
 
-// probePatience returns how long the queued calls wait for a probe. An acquire must keep most of its validity, and an
-// extend may come shortly before its key expires. The round trips are those of DNS, TCP, TLS, login and INFO.
+// probePatience returns how long the queued calls wait for a probe. A longer wait notices a move even behind a slow
+// name lookup, but uses up the time of the calls' leases.
 func (p *Pipeline) probePatience() time.Duration {
 	n := p.n
 	wait := maxProbeWait
 	for _, c := range p.queue {
 		switch c.Op {
 		case backend.Acquire:
-			wait = min(wait, c.TTL/4)
+			wait = min(wait, c.TTL/4) // the lease must keep most of its validity
 		case backend.Extend:
+			// An extend may come shortly before its lease ends, so it can spare far less: 250 ms of a TTL of 10 s. A
+			// holder trusts even a long key only for the max TTL.
 			wait = min(wait, c.TTL/40, n.Deployment.MaxTTL/40)
 		}
 	}
 
+	// The round trips are those of DNS, TCP, TLS, login and INFO.
 	return wait + 6*min(n.pace.rtt.least(), n.Timeout)
 }
 

@@ -6,7 +6,7 @@ import "sync/atomic"
 // releases. Each bucket has a pipeline, so a pipeline's own bounds would otherwise be multiplied by the number of
 // buckets. One bucket may fill a bound, and gives way when others need room.
 //
-// The buckets share only counters. A lock with a short key on a healthy node writes none of them, so buckets do not
+// The buckets share only counters. On a healthy node, a lock within the max TTL writes none of them, so buckets do not
 // contend.
 
 // freeCalls is how many calls a bucket may have queued, and how many in flight, before they count towards the vote's bounds.

@@ -308,7 +308,7 @@ func (n *State) wantSeal(shown seal.Kind, got seal.Seal, r *backend.Reply, befor
 	}
 	n.newSeal.cause.spared = n.sparedOf(got, r, now)
 
-	// Nothing but its clients counts the failovers of an endpoint (learnEndpointTerm).
+	// An endpoint has no epochs of its own, so the client that seals it begins the new term (learnEndpointTerm).
 	if n.Kind == Endpoint && !n.newSeal.cause.oldMasterStopped {
 		n.term.epoch = max(n.term.from+1, n.Deployment.sealTime(now).Milliseconds())
 	}

@@ -88,7 +88,7 @@ func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 		return false
 	}
 
-	// confirmedAt moves only on success, so confirmAt spaces out the lookups that fail.
+	// A failed lookup of the master leaves confirmedAt as it is, so confirmAt spaces out the retries.
 	intervalOver := now.Since(n.confirmedAt) >= n.confirmEvery() && now.Mono >= p.confirmAt
 	return intervalOver || p.mustAwaitConfirmation(now)
 }
@@ -149,7 +149,7 @@ func (p *Pipeline) confirmMaster(m MasterInfo, moved bool, asked, now clock.Mome
 	n.watched.learn(m, n.confirmedAt, now.Instant)
 	m.Age = n.watched.limitAge(m.Age, now.Instant)
 
-	// A lower age means that the sentinels have restarted or were reset, and may have forgotten a failover.
+	// If the age has fallen, the sentinels may have restarted or been reset, and so have forgotten a failover.
 	if m.Epoch != n.term.epoch || m.Age < n.term.reportedAge {
 		n.seal.recheckTerm = true
 	}

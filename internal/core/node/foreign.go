@@ -9,8 +9,8 @@ import (
 
 // This file tracks the nodes whose seal has other settings than this client's. Clients with different settings may not
 // exclude each other (hazard H21), so one such seal blocks the votes of all nodes. The exception is a left-over seal:
-// an earlier one of this deployment, as an old snapshot brings it back. readSeal records the seals, and judgeCheck
-// asks.
+// an earlier seal of this deployment, which an old snapshot may bring back. readSeal records the seals, and judgeCheck
+// refuses the votes.
 
 // RecordForeign records a foreign seal on node i, and returns the error that describes it. A left-over seal (see
 // seal.Seal.IsLeftOver) invalidates only that node's vote.

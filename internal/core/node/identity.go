@@ -13,8 +13,7 @@ import (
 
 // This file derives a server's identity from the reply to any check, and records whether a replica may take its place.
 // The identity is the replication ID, adjusted so that it changes whenever locks may have been lost, and seldom
-// otherwise. Pipeline.Replied has it put into the replies first, so all other code only compares Reply.Replid with the
-// seal.
+// otherwise. Pipeline.Replied first calls readIdentities, so all other code only compares Reply.Replid with the seal.
 
 // readIdentities records the origins in a batch's replies. It rewrites Replid in the reply to each check into the
 // identity that a valid seal must contain.

@@ -53,8 +53,8 @@ func (p *Pipeline) MarkSilent(now clock.Moment) (results []Result) {
 	for _, b := range p.out {
 		for i, c := range b.out {
 			if c.Op != backend.Extend && !c.abandoned {
-				// The release that follows an undo may become owed before this batch fails, and must not get ahead of
-				// it.
+				// An undo is owed at once, since the release behind it may become owed before this batch fails, and
+				// must not overtake the undo.
 				p.oweUndo(c, now)
 				b.out[i] = c.abandonedCopy()
 				results = append(results, Result{c, Answer{Vote: vote.Failed, Err: errLate}})
@@ -112,7 +112,7 @@ func (p *Pipeline) holdsBack(c *Call, behind bool) bool {
 		return true
 	}
 
-	// A server that answers, though late, can still free a lock. Any other call would miss its caller.
+	// A server that answers, though late, can still free a lock. Other callers could not wait for the answer.
 	freesLock := c.cleansUp() && p.slow
 	return !freesLock
 }
@@ -187,6 +187,8 @@ func (p *Pipeline) failQueued(err error, now clock.Moment, results []Result) []R
 		results = append(results, Result{c, Answer{Vote: failVote(p.failure), Err: p.failure}})
 		return true
 	})
+
+	// requeue inserts at this index, which may now lie beyond the queue's end. The calls that stay count as new ones.
 	p.requeued = 0
 
 	// If only an idle Locker's own dial has failed, no caller has missed the node.

@@ -129,10 +129,10 @@ type Pipeline struct {
 	confirming bool
 	confirmAt  time.Duration // monotonic: the earliest start of the next one, unless calls are waiting for it
 
-	// Whether the node is down for callers, which it is exactly while backoff is above 0. Submit then answers most calls
-	// at once, with failure. markDown sets backoff when there is no usable connection, and MarkStalled when a dial or a
-	// connection is late and goes on. So the node can be down for callers in any phase. Only markUp clears backoff and
-	// failure.
+	// Whether the node is down for callers, which it is exactly while backoff is above 0. Submit then answers most
+	// calls at once, with failure. markDown sets backoff when there is no usable connection, and MarkStalled when a
+	// dial or a connection is late and goes on. So the node can be down for callers in any phase. Only markUp and
+	// endIdleDials clear backoff and failure.
 	backoff   time.Duration // the pause between dials, which doubles with each that fails
 	failure   error         // why the node is down; also set after a break or a silence that has not taken it down yet
 	breaks    int           // how many connections have broken since the last complete batch
@@ -333,6 +333,9 @@ func (p *Pipeline) markDown(err error, now clock.Moment, results []Result) []Res
 	}
 
 	p.phase = phaseDown
+
+	// Calls fail until the next dial, so the limit is for how long a server that is back may go unused. A lower limit
+	// costs more dials to a dead server, which 5*firstWait bounds if the node timeout is very short.
 	doubled := max(2*p.backoff, firstWait)
 	limit := min(max(2*n.Timeout, 5*firstWait), maxWait)
 	p.backoff = min(doubled, limit)

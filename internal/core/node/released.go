@@ -20,8 +20,9 @@ const MaxReleased = 1 << 13
 
 // releasedKeys are the releases of long keys that a server has answered, and whose keys would not have expired yet.
 type releasedKeys struct {
-	// Each release is in one list, oldest first. remember appends to answered. learnServer moves all of them to due when
-	// the server has changed. From there take passes them to the owed deletes, which remember them again once answered.
+	// Each release is in one list, oldest first. remember appends to answered. learnServer moves all of them to due
+	// when the server has changed. From there takeDelete passes them to the owed deletes, which remember them again
+	// once answered.
 	answered []*owedDelete
 	due      []*owedDelete
 
@@ -50,7 +51,8 @@ func (p *Pipeline) rememberRelease(c *Call, now clock.Moment) {
 func (p *Pipeline) remember(d *owedDelete, now clock.Moment) {
 	r := &p.released
 	n := p.n
-	// Only long keys that have not expired can come back and block their lock.
+	// Only the releases of long keys that have not expired are kept. A short key that comes back expires within the
+	// quarantine.
 	if d.call != nil || d.longUntil <= now.Mono { //mutant:ForgetsReleases true
 		return
 	}

@@ -107,8 +107,12 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 // was not late.
 func (p *Pipeline) recordRoundTrip(b *Batch, heldUp bool, now clock.Moment) {
 	trip := now.Mono - b.sentAt.Mono
+
+	// On a near link a call waits for the batch ahead, and so takes up to two round trips. If the link has become slow,
+	// the old samples would hide that for a while, so they are dropped once two trips take half of the node timeout. A
+	// lower threshold would take more delays under load for a slow link.
 	if p.isNear() && trip > p.n.Timeout/4 {
-		p.n.pace.rtt = roundTrip{} // the link may have become slow, and then calls must not wait for each other
+		p.n.pace.rtt = roundTrip{}
 	}
 	p.n.pace.rtt.measure(trip, now.Mono)
 	p.n.pace.lastTrip = trip
@@ -301,8 +305,7 @@ func (p *Pipeline) readRelease(c *Call, code backend.Code, checked bool, now clo
 		p.beginExpiry(p.owed.of[c.Token.ID], now)
 	}
 
-	// A holder needs to know why its key is gone, unless the batch's own closing check has told. A failed attempt does
-	// not.
+	// Only a holder needs to know why its key is gone. If the batch had a closing check, that has shown the reason.
 	if code != backend.Gone || c.Undo || checked {
 		return false
 	}
@@ -364,8 +367,8 @@ func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 		return false
 	}
 
-	// Of the nodes that do not vote, only one in quarantine may count for an extend: it gives no other client a vote
-	// meanwhile. But a master that it has replaced may still do so (predecessor.go).
+	// A node that does not vote may count for an extend only if it is in quarantine, since it then gives no other
+	// client a vote. But a master that it has replaced may still do so (predecessor.go).
 	stopped := st.oldMasterStopped && !p.n.address.hasReturned() // the origin does not show that an address has led back
 	switch {
 	case !st.quarantined: //mutant:ExtendBound true

@@ -40,8 +40,7 @@ func (s *newSeal) isPlannedFor(r *backend.Reply) bool {
 // it, or rewrite a valid seal for the benefit of other clients.
 type sealing struct {
 	// The reasons for a call other than a new seal. Checks and inquiries set them. A call that succeeds clears all,
-	// though its reply may show a wrong date again. A rewrite that fails waits for the next connection, since no vote of
-	// ours depends on it.
+	// though its reply may show a wrong date again. A rewrite that fails clears the last three.
 	wantRead bool // a quarantine was seen, and its remaining time must be read
 	wantTerm bool // the seal is valid, but its term or origin must be rewritten
 	wantTime bool // the seal is valid, but was dated in the future by a clock that was ahead
@@ -129,7 +128,8 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 		return
 	}
 
-	// Only a rewrite for other clients has failed. No vote of ours depends on it, so it waits for the next connection.
+	// Only the rewrite of a valid seal has failed. It needs no backoff, since it is dropped until a check asks for it
+	// again.
 	if !n.newSeal.needed && !n.sealing.wantRead {
 		n.sealing.endRewrites()
 		n.seal.hasTime = false

@@ -82,7 +82,7 @@ func (n *State) sparedOf(got seal.Seal, r *backend.Reply, now clock.Moment) time
 		return 0
 	}
 
-	// Before the server's start another process had the address, so no more than the uptime is spared.
+	// Before the server's start another process may have had the address, so no more than the uptime is spared.
 	up := clock.Of(n.server.facts.UptimeSecond-1, time.Second) //mutant:SparesYoung clock.Longest // it counts whole seconds
 
 	// A server that may have voted needs the short quarantine for its own locks, so only the lag can be spared.
@@ -91,7 +91,7 @@ func (n *State) sparedOf(got seal.Seal, r *backend.Reply, now clock.Moment) time
 		most = n.Quarantine()
 	}
 
-	// Unless the sentinels have promoted this process, it may have taken the address long after they named that.
+	// Unless the sentinels have promoted this process, they may have named its address long before it got there.
 	if n.watched.hasProcess() && !n.wasPromotedBySentinels(r) { //mutant:SparesUnwatched false
 		most = min(most, lessDrift(n.watched.seenFor(now.Instant)))
 	}

@@ -124,7 +124,7 @@ func (v *Voter) IsConnecting() bool {
 			return true
 		}
 
-		// An adopted connection is open, but the check that came with it had no seal.
+		// An adopted connection is open, but the check that came with it did not read the seal.
 		return p.adopted && !p.isStalled()
 	})
 }
