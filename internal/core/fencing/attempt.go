@@ -33,6 +33,9 @@ type answer struct {
 
 // NewAttempt begins an attempt that asks n nodes for a block of numbers. q is the quarantine.
 func NewAttempt(n int, key string, block int64, ttl, q time.Duration) Attempt {
+	// Renewals do not extend the counter. Its factor of ten is a choice: a longer life costs memory for each name, and
+	// a shorter one leaves the order of the tokens to the clocks sooner. Two clocks within Limit of the median are at
+	// most half a quarantine apart.
 	return Attempt{
 		Proposal: token.Proposal{Key: key, Keep: max(10*ttl, CounterLife, q), Block: block, Limit: q.Microseconds() / 4},
 		nodes:    make([]answer, n), votes: make([]vote.Vote, n),
@@ -40,19 +43,23 @@ func NewAttempt(n int, key string, block int64, ttl, q time.Duration) Attempt {
 }
 
 // Propose returns the number that an attempt at now proposes to the nodes, or 0 if no node's clock is known. The number
-// is slightly ahead of the fastest clock, ignoring clocks so fast that a node with the median clock would reject it.
+// is slightly ahead of the fastest clock, so that all nodes grant the same block and no write-back is needed.
 func Propose(clocks []int64, now time.Duration) int64 {
 	if len(clocks) == 0 {
 		return 0
 	}
 
-	// A clock is an offset from our monotonic clock, so adding now gives the node's time.
+	// A node ignores a proposal that is more than FenceReach ahead of its clock. So the search goes up from the median,
+	// through the clocks that median has sorted, and does not cross a gap of about that size. Several smaller gaps may
+	// still add up to more, which can cost a write-back.
 	fastest := median(clocks)
 	for _, c := range clocks {
 		if c > fastest && c-fastest <= (backend.FenceReach-token.FenceLead).Microseconds() {
 			fastest = c
 		}
 	}
+
+	// A clock is an offset from our monotonic clock, so adding now gives the node's time.
 	return fastest + (now + token.FenceLead).Microseconds()
 }
 

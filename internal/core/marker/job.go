@@ -41,7 +41,10 @@ func (w *Want) tick() int64 {
 type Job struct {
 	view
 	want Want
-	busy chan struct{} // a mutex for those methods; it is held while they wait for nodes
+
+	// busy is the mutex of the lease's methods. Save holds it while it waits for the nodes. Unlike a sync.Mutex, a
+	// channel lets the virtual time of testing/synctest pass while another goroutine is blocked on it.
+	busy chan struct{}
 
 	calledAt      clock.Instant // when the call began
 	calledAtNodes int64         // calledAt by the nodes' clocks; 0 if they did not answer the first read
@@ -357,7 +360,7 @@ func (j *Job) Unsaved() (unsaved bool, cause error) {
 
 // saveOutcome is one try of Save.
 func (j *Job) saveOutcome(ctx context.Context, token string) error {
-	// A run that came with a ticket has not read the history yet, and has only a part of its own record.
+	// A Job from Resume has not read the history yet, and knows only the part of its run that the ticket carried.
 	if !j.isKnown() {
 		if err := j.refresh(ctx); err != nil {
 			return err

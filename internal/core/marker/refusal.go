@@ -133,7 +133,7 @@ func (j *Job) checkTick() error {
 
 // ahead returns how far a time in Unix milliseconds is ahead of the nodes' clocks.
 func (v *view) ahead(ms int64) time.Duration {
-	// now uses the earlier of the two middle clocks. The later one applies here, so that one slow clock refuses no
+	// v.now uses the earlier of the two middle clocks. The later one applies here, so that one slow clock refuses no
 	// tick.
 	return time.UnixMilli(ms).Sub(time.UnixMilli(v.now() + v.late - v.early))
 }

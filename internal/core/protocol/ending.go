@@ -36,8 +36,7 @@ func (s *State) End(how Ending) {
 		s.Phase = Lost
 	}
 
-	// The holder of a lease that ran out may rely on its keys until Lease.Until. The flag is set before Ended, or a
-	// pipeline could find the token deletable in between.
+	// The holder of a lease that ran out may rely on its keys until Lease.Until.
 	s.KeepUntilExpiry.Store(s.Ending == RanOut) //mutant:FreedEarly skip
 	s.Ended.Store(true)
 	s.InFlight = false

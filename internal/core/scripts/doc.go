@@ -14,8 +14,8 @@
 //
 //	lock          the holder's token, a sorted set of readers, or a reservation for the first waiter
 //	label         the holder's description, for operators
-//	counter       the highest fencing token; beside a queue, the last number given to a fair waiter
-//	mark          says that a token was broken or handed over, so that no renewal sets it again
+//	counter       the highest fencing token; beside a queue, the highest number of a fair or asking waiter
+//	mark          says that a token was broken or its ticket redeemed, so that no renewal sets it again
 //	queue, ends   an entry for each waiting process, by its number and by its expiry
 //	waiters       the waiters of older clients, which do not know the queue
 //	claim         a request that the holder release, or that no further reader join

@@ -1,7 +1,9 @@
--- Wake the first entries of a queue. A release wakes only one, but a semaphore may have free permits for several.
+-- Wake the first entries of a queue where release.lua does not: for a semaphore, after a break, or to make a waiter
+-- read when the lock expires.
 -- KEYS: queue, ends
 -- ARGV: how many
 -- reply: 1
+
 -- A count of 0 would become the range 0 to -1 below, which is the whole queue.
 if ARGV[1] == '0' or redis.call('EXISTS', KEYS[1]) == 0 then
   return 1

@@ -16,8 +16,8 @@ local history = KEYS[3] and redis.call('GET', KEYS[3]) or ''
 local t = redis.call('TIME')
 local reply = {0, t[1] * 1000000 + t[2], holder, marker, redis.call('PTTL', KEYS[2]), history}
 
--- A holder that has lost its lock must not overwrite its successor's records. An undo takes back the record of a run
--- that never began. It may arrive after the lock has expired, and the run would otherwise still count.
+-- A holder that has lost its lock must not overwrite its successor's records. An undo takes back a run or a crash
+-- marker. It may arrive after the lock has expired, and a record that stayed would skip a run or start a pause.
 local undone = string.match(ARGV[1] or '', '^undo (.+)')
 local left_behind = undone and string.find(marker .. history, undone, 1, true) --mutant:UndoNeedsLock false
 local may_write = ARGV[1] == '' or (undone or ARGV[1]) == holder or left_behind --mutant:LateRecord true

@@ -13,7 +13,8 @@ import (
 
 // This file builds the calls that keep a line's entry in the queues, and turns their replies into a nodeView.
 
-// PermitsQueue is the suffix of the name under which the waiters of a semaphore queue. No lock has that name.
+// PermitsQueue is the suffix of the name under which the waiters of a semaphore queue. The name is not reserved: a lock
+// that has it shares that queue.
 const PermitsQueue = "#*"
 
 // queueEntry represents a line in the queues on the nodes.

@@ -7,9 +7,10 @@ import (
 	"github.com/hashicorp/go-multierror"
 )
 
-// This file records when a line has waited for a holder, and when for a quorum, because WithHolderWait limits only the
-// first kind of wait. Most callers of a line send nothing, so they learn here what the others have found. A finding is
-// the result of one attempt or poll: a holder, or an outage, in which no quorum can grant the lock.
+// This file records when a line has waited for a holder, and when for a quorum, because WithHolderWait and
+// WithQuorumWait limit these waits separately. Most callers of a line send nothing, so they learn here what the others
+// have found. A finding is the result of one attempt or poll: a holder, or an outage, in which no quorum can grant the
+// lock.
 
 // Findings say since when a line has found its lock held, and when it last found no quorum. A time is zero if there was
 // no such finding.

@@ -408,8 +408,8 @@ func (l *lineState[T]) beginTry(c *Caller[T]) {
 		c.Turn = &token.Turn{Who: l.Who, Number: l.number()}
 		//mutant:DepartedTurn c.Turn.Number = l.sentNumber
 	case l.offer != 0 || l.Fair || l.Kind == Shared:
-		// The empty Turn does not overtake queued waiters. Only a plain caller whose line has not read the queue goes
-		// without a Turn, so that a free lock costs a single SET.
+		// The empty Turn does not overtake queued waiters. Before its line has read the queue, a writer that is not
+		// fair goes without a Turn, so that a free lock costs a single SET.
 		c.Turn = &token.Turn{}
 	}
 }

@@ -116,6 +116,9 @@ type ceded struct {
 func (l *lineState[T]) takeUnclaimed(free []int, ahead int, s *situation) (permits []int) {
 	// The nodes count at most MaxLocks entries ahead. At that limit, an equal count does not show that none has left.
 	if last := l.ceded; len(last.permits) > 0 && last.ahead == ahead && ahead < MaxLocks {
+		// The processes ahead need some round trips to be woken, poll and try. Half of PollEvery outlasts a burst of
+		// early polls, yet on a fast link lets the next regular one take the permits. A shorter wait would overtake
+		// slow processes, and a longer one would leave the permits idle.
 		if l.answeredAt-last.at < PollEvery/2+8*s.RoundTrip {
 			return nil
 		}

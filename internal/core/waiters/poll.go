@@ -172,6 +172,9 @@ func (l *lineState[T]) beginPoll(s *situation) *plannedPoll {
 	l.goodViews = 0
 	l.polling = true
 	l.reported = false
+
+	// The poll is given up at pollAt. On a slow link that has to be well over a round trip away, or every poll would
+	// fail. It also has to leave time for another poll before the entry expires (entryTTLFor).
 	l.pollAt = s.Now + max(PollEvery, 3*s.RoundTrip)
 	l.earlyPollAt = unscheduled
 

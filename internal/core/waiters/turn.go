@@ -107,6 +107,10 @@ func (l *lineState[T]) gatherFor(s *situation) time.Duration {
 	// never be free together.
 	//mutant:EndlessGather return time.Hour
 	//mutant:NoGather return 0
+
+	// The first wait is a 32nd of the longest. A longer one would keep the free locks idle for longer, and a shorter
+	// one would need more tries. The round trips are never halved, since the line has to poll all its queues in that
+	// time.
 	longest := time.Second + turnLength(s.RoundTrip)
 	halvings := max(0, 5-l.gathers)
 	return longest>>halvings + 4*s.RoundTrip

@@ -24,9 +24,12 @@ local function reserve(lock, queue, ends, token, reader)
     return true
   end
 
+  -- The last reader reserves nothing for another reader. An older client's writer may be waiting outside the queue: its
+  -- claim would keep that reader out, and the reservation would keep the writer out.
+  local open = paused or reader and reads(who)
+
   -- The reservation keeps a newcomer from overtaking the woken waiter (hazard H39). It expires with the entry, in case
   -- that waiter is dead, and never replaces a holder's token.
-  local open = paused or reader and reads(who)
   local holder = open or redis.pcall('GET', lock)
   if not holder or reserved(holder) then
     redis.call('SET', lock, RESERVED .. who, 'PX', math.max(till - now, 1))

@@ -20,7 +20,8 @@ if not reader or redis.call('EXISTS', keys[3], keys[4]) > 0 or redis.call('TYPE'
     end
 
     -- Nobody has the turn at a free lock while the queue is paused (yield.lua). Nor has an entry that this node still
-    -- stores with a lower number than the caller's, since its place here is out of date.
+    -- stores with a lower number than the caller's. That place belonged to an earlier caller of the same process, and
+    -- this one would overtake the waiters in between.
     local head = first(queue, ends, now)
     local stands = redis.call('ZSCORE', queue, who)
     if free and redis.call('ZSCORE', ends, 'yield') or stands and tonumber(stands) < tonumber(number) then
