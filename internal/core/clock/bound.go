@@ -35,7 +35,7 @@ func Scale(d time.Duration, factor float64) time.Duration {
 
 // CeilMillis rounds d up to whole milliseconds, the unit of Redis TTLs.
 func CeilMillis(d time.Duration) time.Duration {
-	// Such a TTL is rejected later, by an error that should show it unchanged. Rounding it might also overflow.
+	// A TTL out of range is rejected later, by an error that should show it unchanged. Rounding it might also overflow.
 	if d <= 0 || d > Longest {
 		return d
 	}

@@ -169,7 +169,7 @@ func (o *Owners) canReuseLookup(calledAt time.Time) bool {
 		return true
 	}
 
-	// Package time misses a suspend, so hasRecentView checks the age again, by a clock that does not.
+	// The monotonic clock misses a suspend, so hasRecentView checks the age again, by a clock that does not.
 	return calledAt.Sub(o.lookupBegan) <= node.LookupTTL && o.hasRecentView(node.ConfirmationTTL)
 }
 
@@ -310,6 +310,8 @@ func (o *Owners) isAttached(k int, l *link) bool {
 // dropBuckets makes all buckets that used the closed link l reconnect, including idle ones. If the server has hung up on
 // an idle link, each bucket decides when.
 func (o *Owners) dropBuckets(l *link) {
+	// Each call below waits for a voter's mutex. The loop uses a copy of the array, so that o.mu stays free meanwhile
+	// for the buckets that are already reconnecting.
 	o.mu.Lock()
 	conns := o.conns
 	o.mu.Unlock()

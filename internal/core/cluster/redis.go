@@ -69,8 +69,8 @@ func (w *Redis) dialer(ctx context.Context, addr string, timeout time.Duration) 
 		return d, nil
 	}
 
-	// NewClient is the user's code and may hang. The function stores its own result, so that a late one serves the next
-	// dial.
+	// NewClient is the user's code and may hang. The Dialer is stored inside Run, so that one that comes too late for
+	// this dial serves the next.
 	ctx, timer := hedge.NewTimer(ctx)
 	defer timer.Stop()
 	timer.Expect(max(timeout, newClientTime), errNewClientLate)

@@ -126,6 +126,8 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 		return offer{conn, context.AfterFunc(ctx, conn.Close)}, nil
 	})
 
+	// The head start usually saves the connections to the other addresses. It is short, so that those can still answer
+	// within the node timeout if the first address is silent.
 	var failure error
 	wait := o.timeout / 4
 	poll.Ask(addrs[:1])
@@ -145,6 +147,9 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 		if a.Addr == addrs[0] {
 			failure = a.Err
 		}
+
+		// From here on, wait only limits how long callers are kept from the error of addrs[0]; the dials go on. It
+		// exceeds the timeout of one request, since dialNode makes several.
 		poll.Ask(addrs)
 		wait = 2 * o.timeout
 		if poll.IsOver() {

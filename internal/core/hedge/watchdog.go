@@ -34,6 +34,8 @@ type Alarms struct {
 	OnSlow   func()                        // all replies have been late for slowFor; a busy connection may be that, and never silent
 }
 
+// slowFor is for how long all replies must be late before OnSlow is called. A shorter time would leave a bad connection
+// sooner, but cost a slow server more new connections.
 const slowFor = 2 * time.Second
 
 // NewWatchdog returns a Watchdog that raises alarms in goroutines of group. If the connection is a part of another,

@@ -40,7 +40,7 @@ func NewCodec(loaded []*scripts.Script) *Codec {
 
 // Do runs a batch, whose replies must be zeroed. serve executes one command, and appends its answer to out in RESP2.
 func (c *Codec) Do(calls []backend.Call, replies []backend.Reply, serve func(out []byte, command []string) []byte) error {
-	// A resumed call or a Seal in an earlier batch may have made the client forget scripts.
+	// A resumed call in an earlier batch makes the client forget which scripts the server has.
 	if len(c.client.known) < len(c.scripts) {
 		for _, sc := range c.scripts {
 			c.client.known[sc.SHA] = true

@@ -105,7 +105,8 @@ func (c *Conn) writeHello(k *backend.Call) {
 		c.command("info", section)
 	}
 
-	// The connection that a Cluster's buckets share has no seal, and its user may have no right to other keys.
+	// No seal is read on the connection that a Cluster's buckets share, nor on a second one that is only being tried. A
+	// script without keys still shows whether scripts are allowed.
 	if k.SealKey == "" {
 		c.command("eval", idleScript.Source, 0)
 		c.command("evalsha", idleScript.SHA, 0)

@@ -37,9 +37,9 @@ const null = '_'
 
 const (
 	maxReply  = 8 << 20 // bytes; no valid reply to our commands is longer
-	maxDepth  = 8
+	maxDepth  = 8       // of nested arrays; it bounds the recursion of span and parse
 	maxItems  = 4 << 10 // the largest resp.items that is kept for the next reply
-	firstRead = 4 << 10
+	firstRead = 4 << 10 // the initial size of the input buffer
 )
 
 // errProtocol reports an answer that no Redis server would send.

@@ -50,8 +50,8 @@ func (c *Conn) write(k *backend.Call) {
 func (c *Conn) writeQuery(k *backend.Call) {
 	switch k.Op {
 	case backend.Check:
-		// Some servers let scripts write in spite of min-replicas-to-write. They refuse this DEL, of a key that never
-		// exists.
+		// Some servers let scripts write in spite of min-replicas-to-write. Only a plain write then shows that replicas
+		// are missing. This one changes nothing, since the key never exists.
 		if k.TryKey != "" {
 			c.command("del", k.TryKey)
 		}

@@ -70,7 +70,7 @@ func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) 
 		return report, err
 	}
 
-	// observeSilence runs even after an error, since it must remember a silent replica before the server drops that.
+	// observeSilence runs even after an error, since it must record a silent replica while the server still lists it.
 	report, err = readIdentity(s.reply)
 	err = cmp.Or(err, e.observeSilence(s.reply))
 	if err != nil {
@@ -201,7 +201,8 @@ func readIdentity(r *backend.Reply) (report Report, err error) {
 			"the node votes again when the replica is back, or when the server has dropped it (repl-timeout)", r.Facts.Silence)
 	}
 
-	// Age matters only because sentinels can forget a failover. The servers of an endpoint store that count themselves.
+	// Age matters only because sentinels can forget a failover. An endpoint's failovers are counted in the term, which
+	// its servers store.
 	return Report{Known: true, Master: serverID(r), Age: clock.Longest}, nil
 }
 

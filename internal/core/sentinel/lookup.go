@@ -89,7 +89,10 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 			return m, diag.ErrClosed
 		case ok && (!answered || isSettled):
 			return m, nil
-		case ok && grace == nil: // the master is new to some sentinel; wait briefly for one that has known it longer
+		case ok && grace == nil:
+			// Another sentinel may have known the master for longer, or show its run_id, and the master may then vote
+			// sooner. But a sentinel that hangs delays the lookup by this whole wait, so it is only a part of the
+			// timeout.
 			grace = time.After(w.timeout / 4)
 		}
 

@@ -62,8 +62,8 @@ func (v *mergedView) master() (node.MasterInfo, bool) {
 	count := v.countRunIDs(m.Addr)
 	for runID, sentinels := range count {
 		m.RunID = runID
-		// The process needs a majority too. Otherwise two clients could each follow a sentinel that watches another
-		// one.
+		// The run_id needs a majority too. Otherwise two clients could follow different processes, each shown by one
+		// sentinel.
 		if 2*sentinels > v.size() { //mutant:FirstSentinel,OneRunID len(count) == 1 || 2*sentinels > v.size()
 			return m, true
 		}

@@ -21,7 +21,8 @@ const maxStaleWrites = 3
 
 // isReplaced reports whether all clients must stop trusting old, now that the address leads to current.
 func (e *endpoint) isReplaced(old, current node.Destination) bool {
-	// For a plain node only a promotion shows that. Otherwise one client's stale name server would stop all the others.
+	// A plain node counts as replaced only after a promotion. Otherwise one client's stale name server would stop all
+	// the other clients.
 	if e.voter.Config().Kind == node.Plain && !current.Succeeds(old) {
 		return false
 	}

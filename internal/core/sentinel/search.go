@@ -68,7 +68,7 @@ func (w *Watch) startFirstLookup() {
 
 		// The roster of an earlier Locker may name sentinels that are gone. Errors are left to the caller's own lookup.
 		if _, err := w.Master(node.LookupTTL); err != nil && inherited {
-			usercode.Await(w.hearAgain(), 2*helloTime)
+			usercode.Await(w.hearAgain(), 2*helloTime) // hear has to connect before it listens for helloTime
 			_, _ = w.Master(0)
 		}
 	})
@@ -166,7 +166,7 @@ func newSearch(ctx context.Context, wire Wire) *search {
 	if r, ok := wire.(*Redis); ok {
 		r.Sentinel.CredentialsProviderContext = func(ctx context.Context) (username, password string, err error) {
 			switch m := &r.Master; {
-			case !s.needsPassword.Load(): // a sentinel without a password would refuse a login
+			case !s.needsPassword.Load(): // a sentinel without a password may refuse a login
 			case m.CredentialsProviderContext != nil:
 				return m.CredentialsProviderContext(ctx)
 			case m.CredentialsProvider != nil:

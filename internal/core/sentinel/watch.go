@@ -238,11 +238,11 @@ func (w *Watch) receiveSwitches(addr string) {
 	defer subscription.Close()
 	defer w.recordDisconnect()
 
-	// An announcement begins with the name of its group.
 	open := w.setSubscription(addr, subscription)
 	for open {
 		text, err := subscription.Next()
 		open = err == nil
+		// A sentinel may monitor several groups. An announcement begins with the name of its group.
 		if open && strings.HasPrefix(text, w.roster.Load().name+" ") {
 			_, _ = w.Master(0) // after a failure, the next regular lookup tries again
 		}

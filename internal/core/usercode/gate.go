@@ -37,8 +37,8 @@ type Gate struct {
 }
 
 const (
-	maxWait  = 5 * time.Minute
-	maxLimit = 32 * time.Second
+	maxWait  = 5 * time.Minute  // the longest that calls which hang delay the next
+	maxLimit = 32 * time.Second // the most to which Limit raises a function's time
 )
 
 // Limit returns the context for a function that may watch it, and a function to call afterwards. The context ends after
