@@ -159,7 +159,7 @@ func (p Passwords) Apply(node string) string {
 		rest = withParameter(rest, "sentinel_password", p.Sentinel)
 	}
 
-	// Package url cannot parse a list of hosts, so the credentials are found by hand.
+	// Package url rejects some lists of hosts, such as "a:1,b", so the credentials are found by hand.
 	end := strings.IndexAny(rest, "/?#")
 	if end < 0 {
 		end = len(rest)

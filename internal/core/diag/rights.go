@@ -14,7 +14,7 @@ import (
 // The rules for a server. A script runs with its caller's permissions. PING and SCRIPT LOAD are for clients of earlier
 // versions, which may share the user.
 const (
-	CommandRules = "+ping +time +info +client|setname +client|id +client|info +client|kill" + // the connection check, lost connections
+	CommandRules = "+ping +time +info +client|setname +client|id +client|info +client|kill" + // checking and killing connections
 		" +eval +evalsha +script|load " + dataRules +
 		" +subscribe" + // wake-ups
 		" +scan" // listing the prefix's keys and the seals

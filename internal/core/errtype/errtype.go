@@ -5,8 +5,8 @@ import "errors"
 
 // As returns the first error of type E in the tree of err, as [errors.As] finds it.
 func As[E error](err error) (found E, ok bool) {
-	if err == nil { // the usual case, which must not allocate
-		// nil is the usual case. It returns before target is declared, because errors.As moves target to the heap.
+	// The usual case must not allocate, so it returns before the declaration of target, which escapes to the heap.
+	if err == nil {
 		return found, false
 	}
 

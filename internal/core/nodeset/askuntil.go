@@ -21,7 +21,7 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 	g.satisfied = make(chan struct{})
 	call.Sink = g
 
-	// A node that is down fails the call at once, unless a quorum needs it. Then the call waits for its next dial.
+	// A node that is down fails the call at once, unless a quorum needs it. Then it is dialed despite its backoff.
 	call.Patient = s.Serving() < s.Majority
 	all := make([]int, len(s.Voters))
 	for i := range all {
@@ -30,7 +30,8 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 	}
 	err := s.await(ctx, g, s.Voters, all)
 
-	// enough may have ended the wait before the only node that still has a record could answer.
+	// The wait may have ended before the only node that still has a record could answer. More extra time would hear
+	// slower nodes, but each request pays all of it while a node has just begun to hang.
 	mayAnswer := func(i int) bool {
 		v := s.Voters[i].ForKey(call.Own.RoutingKey)
 		if !g.isPending(i) {

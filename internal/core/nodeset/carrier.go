@@ -3,7 +3,7 @@ package nodeset
 // This file lets the module's own packages reach into a Locker, without an exported name that would have to stay forever.
 
 // Carrier gives the Locker that embeds it two private methods, which only [Of] and [CommandAPIOf] can call. Users'
-// programs cannot import either. API is a private type of the root package, which this package cannot name.
+// programs cannot import this package. API is a private type of the root package, which cannot be named here.
 type Carrier[API any] struct {
 	set *Set
 	api API

@@ -41,6 +41,7 @@ func (s *Set) AskWithRetries(ctx context.Context, voters []*node.Voter, nodes []
 			return answers, nil
 		}
 
+		// A call may fail at once, so pause. A shorter pause would notice a recovery sooner, but cost more dials.
 		if err := s.Sleep(ctx, RetryFor/20, nil); err != nil {
 			return nil, err
 		}

@@ -260,8 +260,8 @@ func (s *Set) AskOf(ctx context.Context, voters []*node.Voter, nodes []int, call
 		close(g.done) // no answer will close it
 	}
 
-	// A call waits for the next dial of a node that is down. Only a Try does not, since it shows what an acquire would
-	// get.
+	// A node that is down is dialed despite its backoff, and the call waits for that. Only a Try, the test write of
+	// Health and Check, fails at once during the backoff, as an acquire does while the other nodes are a quorum.
 	for _, i := range nodes {
 		own := callFor(i)
 		voters[i].Submit(&node.Call{Op: own.Op, Node: int32(i), Own: &own, Sink: g, Patient: own.Op != backend.Try}, clock.Quick(s.Clock), false)

@@ -59,8 +59,8 @@ func initAll(ctx context.Context, s *nodeset.Set, force bool, outcome *Outcome) 
 			outcome.Waiting = needsWait(s, hellos)
 			return nil
 		case len(unsealed) == len(hellos): //mutant:InitTrusts true
-			// A single seal would show that the list was in use, and that the other nodes may have lost locks. If
-			// another client wins the race to a seal, read the nodes again.
+			// Only a list without any seal counts as new. Even one seal shows an earlier use, so the other nodes may
+			// have lost locks. If another client writes a seal first, the loop reads the nodes again.
 			err = initNew(ctx, s, unsealed, hellos, force, outcome)
 			if !errors.Is(err, errSealedMeanwhile) || waited > nodeset.RetryFor+initSteps*s.RoundTrip() {
 				return err

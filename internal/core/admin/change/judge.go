@@ -313,7 +313,7 @@ func (c *change) judgeMove(p *participant) error {
 	case !s.IsInForce(), p.isOpened():
 		// p is closed, retired or already opened, as a repeated move expects.
 
-		// In the remaining cases p has a seal in force, which must be that of the old list.
+	// In the remaining cases p has a seal in force, which must be that of the old list.
 	case !p.inOther && c.count(hasOldSeal) == 0:
 		return c.nothingToMoveError()
 	case !p.inOther:
@@ -487,8 +487,8 @@ func (c *change) listsOf(p *participant) []seal.List {
 		case same && q.isClosed():
 			lists = append(lists, q.record.Open...)
 		case q.isClosed() && q.record != nil:
-			// q recorded another old seal. But a run that found p's finished change may have closed q again, and then q
-			// names p's list.
+			// q had another seal than p's. It may have been closed by a rival move, whose nodes must not pass for a
+			// majority of p's list. So a list in q's record counts only if p's own finished change confirms it.
 			isOtherList := func(l seal.List) bool { return !p.hasPhase(seal.Done) || !p.record.To.Has(l) }
 			lists = append(lists, slices.DeleteFunc(slices.Clone(q.record.Open), isOtherList)...)
 		case same && q.hasPhase(seal.Committed):

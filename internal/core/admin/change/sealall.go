@@ -37,9 +37,9 @@ var errNotCutYet = errors.New("its clock was set back, and its quarantine is not
 // SealAll seals every site that needs a seal. It retries for up to wait, unless all remaining failures are
 // configuration errors. It returns an error only if ctx ends or the Set is closed.
 //
-// permitEmpty is nil, unless the caller's settings may not be the deployment's. SealAll then writes nothing until a node
-// shows a seal with these settings, or until all nodes show none and permitEmpty returns nil. An error of permitEmpty is
-// reported for every node.
+// A caller whose settings may not be the deployment's passes permitEmpty; others pass nil. With it, SealAll writes
+// nothing until a node shows a seal with these settings, or until all nodes show none and permitEmpty returns nil. An
+// error of permitEmpty is reported for every node.
 func SealAll(ctx context.Context, s *nodeset.Set, wait time.Duration, permitEmpty func() error) ([]SealReport, error) {
 	wait = clock.Bound(wait)
 	began := clock.Read(s.Clock)

@@ -111,7 +111,7 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) []Repor
 	checkHosts(s, reports)
 	checkPlacements(s, reports, answers)
 
-	// These two repeat or wait only while no Problem is known, so they follow the checks that find one.
+	// The next two checks repeat or wait only while no Problem is known, so they follow those that may find one.
 	checkAddresses(ctx, s, reports, answered)
 	checkLists(ctx, s, reports, answers)
 

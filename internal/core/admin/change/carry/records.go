@@ -146,7 +146,8 @@ func (mv *move) copyAll(ctx context.Context, k *kind) error {
 			open = append(open, o...)
 		}
 
-		// Waiting for holders has its own time limit in copyBatch, so those rounds do not count as conflicts.
+		// Waiting for holders has its own time limit in copyBatch, so those rounds do not count as conflicts. A
+		// shorter pause would notice a release sooner, but cost more reads.
 		if len(open) > 0 {
 			if err := mv.To.Sleep(ctx, mv.MaxTTL/50, nil); err != nil {
 				return err
