@@ -17,7 +17,7 @@ import (
 )
 
 // This file is the part of run that handles jobs: --schedule and --once-per, a run's outcome, and the messages for a
-// classifySkip run.
+// skipped run.
 
 // checkJob rejects conflicting job flags, and parses the schedule.
 func (c *runCmd) checkJob(a *app) (err error) {
@@ -211,7 +211,7 @@ const tickTolerance = time.Minute
 
 // whyOverdue returns why a holder that began at since should have finished by now, or "".
 func (c *runCmd) whyOverdue(since, now time.Time, ttl time.Duration) string {
-	// Readers and foreign clients have no start time.
+	// The tokens of foreign clients and of earlier releases have no start time.
 	if since.IsZero() {
 		return ""
 	}

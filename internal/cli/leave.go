@@ -32,6 +32,8 @@ type exitWaits struct {
 
 func newExitWaits(a *app) exitWaits {
 	aborted, abort := context.WithCancel(context.WithoutCancel(a.ctx))
+	// Recording the outcome and releasing take several round trips, each of up to a node timeout. A larger factor would
+	// give slow nodes more time, but delay the exit after a signal in an outage.
 	return exitWaits{aborted: aborted, abort: abort, releaseTime: max(time.Second, 4*time.Duration(a.flags.NodeTimeout))}
 }
 

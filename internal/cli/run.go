@@ -158,7 +158,9 @@ func (c *runCmd) runOn(a *app, s *supervise.Supervisor, nodes []redlock.Node) er
 	begin := time.Now()
 	lease, err := c.acquire(a, l, s)
 	if err != nil && a.flags.TTL <= a.flags.MaxTTL {
-		// No release needs time, so any signal ends the remaining waits at once, even the one that ended the acquire.
+		// No release needs time, so any signal ends the remaining waits at once, even the one that ended the acquire. A
+		// TTL above the max TTL is the exception: keys of the failed attempt could block the lock for that long, so
+		// shutDown gets time to delete them.
 		context.AfterFunc(s.Context(), c.exitWaits.abort)
 	}
 

@@ -67,7 +67,7 @@ func (a *app) passwordHint(text string) string {
 // warnOfPasswords warns about a password on the command line, which every user of the machine can read.
 func (a *app) warnOfPasswords(args []string) {
 	for _, list := range a.flags.Nodes {
-		// The list may come from REDLOCK_NODES instead. A suffix matches both "--nodes LIST" and "--nodes=LIST".
+		// A list from REDLOCK_NODES needs no warning. The suffix matches both "--nodes LIST" and "--nodes=LIST".
 		given := slices.ContainsFunc(args, func(arg string) bool { return strings.HasSuffix(arg, list) })
 		if given && config.HasPassword(list) {
 			fmt.Fprintln(a.stderr, "redlock: warning: a password on the command line can be read by every user of this machine; "+

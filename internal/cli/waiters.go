@@ -119,7 +119,7 @@ func waiterRows(s redlock.Status, now time.Time, b brevity) [][]string {
 		count := strconv.Itoa(w.Callers)
 		kind := "plain"
 		switch {
-		// An older client reports neither its place nor its number of callers.
+		// An older client's plain waiter has no place in the queue, and does not report its number of callers.
 		case w.ID == "":
 			place = "-"
 			count = "1+"

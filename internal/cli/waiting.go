@@ -59,9 +59,9 @@ func (a *app) explainWait(l *redlock.Locker, name, label string, tell func(redlo
 	}
 }
 
-// inspectOtherHolder returns the lock's status, unless ctx ends or the read fails. Slow nodes may show this process's own
-// attempt as the holder. Other processes may have the same label, so such a holder counts only if a later read still
-// finds it.
+// inspectOtherHolder returns the lock's status, unless ctx ends or the read fails. Slow nodes may show this process's
+// own attempt as the holder. Other processes may have the same label, so such a holder counts only if a later read
+// still finds it.
 func inspectOtherHolder(ctx context.Context, l *redlock.Locker, name, label string, begin time.Time) (redlock.Status, bool) {
 	var earlier redlock.Status
 	for {
@@ -70,7 +70,8 @@ func inspectOtherHolder(ctx context.Context, l *redlock.Locker, name, label stri
 			return s, false
 		}
 
-		// An attempt of this process has its label, and did not begin before the wait.
+		// An attempt of this process has its label, and did not begin before the wait. Since is rounded down to a
+		// millisecond, so begin must be rounded down too. Rounding further costs at most a later notice.
 		mayBeOwn := s.Held && s.Label == label && !s.Since.Before(begin.Truncate(time.Second))
 		isUnchanged := s.Token == earlier.Token && slices.Equal(s.Shared, earlier.Shared)
 		if !mayBeOwn || isUnchanged {

@@ -41,6 +41,8 @@ func Rules(n Need) (string, error) {
 	if n.DB != 0 {
 		b.WriteString(" +select")
 	}
+	// go-redis begins each connection with HELLO. Early releases of Redis 6 check that command against the ACL; later
+	// servers always allow it.
 	if major < 7 {
 		b.WriteString(" +hello")
 	}
@@ -50,8 +52,8 @@ func Rules(n Need) (string, error) {
 	return b.String(), nil
 }
 
-// compareAndDeleteRule returns the rule for the server's compare-and-delete command, if it has one. Older clients, which may share
-// the user, release with it.
+// compareAndDeleteRule returns the rule for the server's compare-and-delete command, if it has one. Older clients,
+// which may share the user, release with it.
 func compareAndDeleteRule(valkey bool, major, minor int) string {
 	switch {
 	case valkey && major >= 9:

@@ -350,6 +350,7 @@ func (c *command) handleDeadWatchdog() (Outcome, error) {
 	}
 
 	c.s.warn("the command's watchdog was killed, so the job was killed")
+	// For a job that is cut, Run gives this warning.
 	if c.why == nil && !treeVisible() {
 		c.s.warn(groupOnly)
 	}

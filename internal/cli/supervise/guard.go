@@ -110,8 +110,8 @@ func (g *guard) step() (wait time.Duration, over bool) {
 
 	switch what {
 	case sendTerm:
-		// Killing many processes takes time, and must be over when the lease expires. The time that SIGTERM takes is
-		// the estimate. The cap preserves about half of the grace period.
+		// Killing many processes takes time, and must be over when the lease expires. The estimate is twice the time
+		// that it takes to send them SIGTERM. The cap preserves about half of the grace period.
 		begin := g.now()
 		g.tree.terminate(syscall.SIGTERM, withDaemons)
 		g.deadline.lead = min(2*(g.now()-begin), g.Grace/2)

@@ -45,7 +45,7 @@ func startJob(l *launch, tty int) (*job, error) {
 	if err != nil {
 		return nil, err
 	}
-	// The dummy is stopped so that it stays in its group until the watchdog has joined.
+	// The dummy has no work to do. It only has to exist until the watchdog has joined its group.
 	_ = syscall.Kill(dummy, syscall.SIGSTOP)
 	defer func() {
 		_ = syscall.Kill(dummy, syscall.SIGKILL)

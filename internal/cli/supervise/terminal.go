@@ -26,6 +26,7 @@ func stops() []os.Signal {
 		if !ignores(s) {
 			return false
 		}
+		// An ignored signal stays ignored, except for SIGTTIN in the foreground; isInForeground says why.
 		return s != syscall.SIGTTIN || !isInForeground()
 	})
 }
@@ -139,7 +140,8 @@ func (c *command) passJobControl(s syscall.Signal) {
 	}
 
 	c.control(s)
-	// The watchdog usually reports the stop. isStuck describes the case in which it cannot.
+	// The watchdog usually reports the stop. isStuck describes the case in which it cannot. The delay gives an ordinary
+	// command time to stop first.
 	if s != syscall.SIGCONT {
 		time.AfterFunc(4*signalSkew, func() {
 			if c.isStuck() {

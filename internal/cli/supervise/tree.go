@@ -107,7 +107,7 @@ func killAll(scan func() (found []process, running bool)) (unkillable string) {
 			}
 		}
 
-		// Waiting is useless if only processes are left that this user may not kill.
+		// Waiting is useless if none of the remaining processes can be signalled, for example those of another user.
 		allRefused := refused > 0 && refused == len(found)
 		if allRefused || time.Now().After(end) {
 			return list(found)
