@@ -32,8 +32,8 @@ func runRandomFaults(t *testing.T, c chaos.Config) chaos.Result {
 
 var attackSeed = flag.Uint64("attack.seed", 1, "the schedule of TestAttackWithinAssumptions and TestAttackReplicas")
 
-// attackLength is long enough to inject every kind of fault, and to try again one that missed its turn. Only two of the
-// five nodes may be faulty at a time, and most faults occupy a node for a whole quarantine, so with seed 1 the last
+// attackLength is long enough to inject every kind of fault, and to try again one that missed its turn. A kind waits
+// while two of the five nodes are faulty, and many faults occupy a node for a whole quarantine, so with seed 1 the last
 // kind comes after about 100 s. An overloaded machine injects a quarter fewer faults in that time.
 const attackLength = 180 * time.Second
 

@@ -121,8 +121,8 @@ func (a *attempt) checkLongHold() error {
 // checkLoss returns an error unless a rival acquired the lock soon after a fault that keeps the holder from renewing.
 // If the rival came later, the holder did not lose its lock while it was at work.
 func (a *attempt) checkLoss() error {
-	// The fault lasts 1.5 TTLs, and the rival is due just before. A short TTL gets a second for the rival's retry, but
-	// less than the two TTLs after which the holder releases anyway.
+	// The holder's key expires within a TTL, and the rival is due just before the fault ends at 1.5 TTLs. With a short
+	// TTL the rival gets a second for its retry, but must still come before the holder would release, at two TTLs.
 	due := min(max(a.ttl*29/20, a.ttl+time.Second), a.ttl*19/10)
 	if rival, came := a.rival(); came && rival.First <= a.began+due {
 		return nil

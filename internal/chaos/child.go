@@ -57,8 +57,8 @@ func (o *clientSpec) locker(more ...redlock.Option) (*redlock.Locker, error) {
 // lockName returns the name of the i-th lock under random faults.
 func lockName(i int) string { return fmt.Sprintf("chaos-%d", i) }
 
-// fenced reports whether the i-th lock is acquired with a fencing token. Every second lock is, by all clients alike, so
-// that a run tests both kinds of lease.
+// fenced reports whether the i-th lock is acquired with a fencing token. Every second lock is, so that a run tests both
+// kinds of lease. All clients choose alike, since a plain lease has no token whose order could be judged.
 func fenced(i int) bool { return i%2 == 1 }
 
 // ChildMain is the main of a client process, which is this binary, started again. It reports whether the process was

@@ -51,13 +51,16 @@ func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
 	if kind == EvictAllKeys {
 		policy = "allkeys-lru"
 	}
+
+	// In a scenario the server goes back to the settings of makeCaches.
 	if r.c.scenario != nil {
 		usualPolicy = cachePolicy
 		usualMemory = cacheMemory
 	}
 
 	return m.withMaster(ctx, func(c *redis.Client) error {
-		// The server is to evict all at once. An older one refuses this setting, and does so anyway.
+		// This makes the server evict all keys in one go. The error is ignored, since servers that lack the setting
+		// always evict that way.
 		_ = c.ConfigSet(ctx, "maxmemory-eviction-tenacity", "100").Err()
 
 		pipe := c.Pipeline()

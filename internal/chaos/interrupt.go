@@ -42,6 +42,8 @@ func (i interruption) script() script {
 			// The lock may write its token into the text of a Lua script, so the next attempt matches any such script.
 			i.place = i.place.WithAnyScript()
 		}
+
+		// A key that has lost its TTL may be why the play showed nothing. sumUp then keeps the row from passing.
 		if isNothingShown(err) {
 			s.isBlocked = len(s.r.readAgain(ctx, s.soloKeys).withLostTTL(s.soloKeys)) > 0
 		}

@@ -151,6 +151,7 @@ func (s *scenarioPlay) watchRemainingKeys(ctx context.Context, keys lockKeys) (l
 			left.persistent = append(left.persistent, k)
 			left.hasTime = left.hasTime || s.r.mayStoreTime(ctx, k)
 		case earlier.hasTTL() && k.expires > earlier.expires+length/2:
+			// The expiry is only an estimate from PTTL, so a small shift of it does not count as a renewal.
 			left.renewed = append(left.renewed, k)
 		default:
 			left.expiring = append(left.expiring, k)

@@ -135,6 +135,7 @@ func (r *run) awaitHolder(ctx context.Context) (worklog.Hold, error) {
 		since := seen
 		holds := r.workLog.holds()
 		for _, h := range holds {
+			// Half a TTL after the first hold began, a short hold is taken too, since the program may have no others.
 			isLong := h.Last-h.First >= least || h.Last > holds[0].First+r.c.TTL/2
 			seen = max(seen, h.Last)
 			if h.Counts() && h.Last > since && isLong {

@@ -134,8 +134,8 @@ func (p *plan) pauseAll(t time.Duration) {
 	}
 }
 
-// wipes returns the kinds by which a majority may lose its data. One or two nodes need none, since every fault costs
-// them the quorum.
+// wipes returns the kinds by which a majority may lose its data. One or two nodes need none, since there every fault
+// hits a vote that the quorum needs. Elections get none, since they keep a majority healthy.
 func (c Config) wipes() []Kind {
 	if c.Elections || minority(c.size()) == 0 {
 		return nil
@@ -157,7 +157,7 @@ func (p *plan) wipeMajority(t time.Duration, kind Kind) bool {
 		p.nodeHealthyAt[i] = max(p.nodeHealthyAt[i], t+detectionTime+p.quarantine(i))
 	}
 
-	// A promotion takes long, so this one counts as the turn of its kind.
+	// Promotions take long, so a wipe by KillMaster also uses up that kind's turn in addNextNodeFault.
 	p.pending = slices.DeleteFunc(p.pending, func(k trait) bool { return k.kind == kind && k.needs.promotes() == 1 })
 	p.faults = append(p.faults, f)
 	return true

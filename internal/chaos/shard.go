@@ -29,8 +29,9 @@ type shard struct {
 
 // startCluster starts a Cluster whose masters have a replica each, and spares if it is to grow.
 func (f *testbed) startCluster(ctx context.Context, cfg Config) error {
-	// If the Cluster required full coverage, the failure of one shard would take all votes down.
 	n := cfg.Nodes
+
+	// If the Cluster required full coverage, the failure of one shard would take all votes down.
 	c, err := redisproc.StartCluster(ctx, n, 1, "--cluster-require-full-coverage", "no")
 	if err != nil {
 		return err
@@ -191,6 +192,8 @@ func (f *testbed) added() []*member {
 	if f.cluster == nil || len(f.cluster.Masters) == n {
 		return nil
 	}
+
+	// The added shard has taken the lowest slots of the first one, so the owner of slot 1 is its master.
 	return []*member{{name: fmt.Sprint("shard", n+1), tag: clusterTag, replicaSet: &shard{f: f, cluster: f.cluster, i: n, slot: 1}}}
 }
 

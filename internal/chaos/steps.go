@@ -175,7 +175,7 @@ func (s *scenarioPlay) awaitHolder(ctx context.Context) error {
 	s.setTarget(first)
 	s.r.c.onStarted()
 
-	// Only a hold of three lines or more can show an overlap.
+	// An overlap shows only if one of its two holds has three lines or more, since a hold's last line is ignored.
 	spans := func() bool { return slices.ContainsFunc(s.holds, worklog.Hold.Spans) }
 	end := s.now() + s.ttl
 	if err := s.await(ctx, func() bool { return spans() || s.now() > end }); err != nil || spans() {
@@ -294,8 +294,8 @@ func (s *scenarioPlay) hearWaiter(ctx context.Context) (bool, error) {
 
 	end := s.now() + s.r.c.validity()/4
 	isHeard := func() bool {
-		// A waiter that blocks has asked before, and is silent now. So is a rival that rests after a hold of its own,
-		// which is why earlier requests count only until the lock has changed hands.
+		// A waiter that blocks has asked earlier, and is silent now. A rival that rests after a hold of its own looks
+		// the same, so earlier requests count only until the lock has changed hands.
 		isBlocking := s.hasWaiter(keys) && !s.hasPassed()
 		return waiters.heardAt() != 0 || isBlocking
 	}
@@ -311,7 +311,8 @@ func (s *scenarioPlay) findKeys(ctx context.Context) (all, ofHold lockKeys, err 
 	all = s.r.scanKeys(ctx, s.target.Lock)
 	ofHold = all.ofLock(s.target.Lock, s.latestExpiry())
 
-	// Two more lines prove that the hold was still on when the keys were read. One might have been under way.
+	// Two more lines prove that the hold was still on when the keys were read. A single line would not, since the
+	// holder may have checked its lease for that line before.
 	s.readLog()
 	lines := s.target.Lines
 	end := s.now() + s.ttl/3

@@ -111,7 +111,7 @@ const aclRule = "~*chaos-*"
 func newTestbed(ctx context.Context, c Config) (_ *testbed, err error) {
 	f := &testbed{prefix: "chaos-" + uuid.NewString()[:8] + ":", hasUserNodes: !c.isSelfHosted(), notice: c.Notice}
 	if c.isSelfHosted() && c.Program != nil {
-		// A program may not read REDLOCK_PREFIX, so the nodes are sealed for the prefix that it is said to use.
+		// A program might ignore REDLOCK_PREFIX, so the nodes are sealed for the prefix that the user has given.
 		f.prefix = c.Prefix
 	}
 	defer func() {

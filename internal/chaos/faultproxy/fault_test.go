@@ -210,7 +210,7 @@ func TestCutReplyAfter(t *testing.T) {
 	p.Set(Fault{CutReplyAfter: 5})
 	send(t, server, "+OK")
 	wants(t, client, "+OK")
-	both(t, other, server2) // the shot is the first connection's
+	both(t, other, server2) // the fault applies only to the first connection
 	require.Equal(t, 5, p.Fault().CutReplyAfter)
 	send(t, server, "\r\n$1\r\nx\r\n")
 	wantsReset(t, client, "\r\n")
@@ -227,7 +227,7 @@ func TestCutReplyAfter(t *testing.T) {
 	require.NoError(t, server.Close())
 	until(t, p, func(s Stats) bool { return s.Open == 1 })
 	send(t, server2, "abcdef")
-	wantsReset(t, other, "abc") // who ended before it was hit leaves the shot to the next
+	wantsReset(t, other, "abc") // a connection that ends before its cut leaves the fault to the next one
 }
 
 func TestDropReplies(t *testing.T) {

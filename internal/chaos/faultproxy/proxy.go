@@ -26,7 +26,7 @@ type Proxy struct {
 	gates      []*Gate    // replaced, and never changed
 	epoch      int        // counts the Sets
 	cut        *pair      // the connection that CutReplyAfter hits, once there is one
-	cutIn      int        // how many more bytes of reply cut may get
+	cutIn      int        // how many more bytes of reply that connection gets before it is cut
 	pairs      map[*pair]struct{}
 	stats      Stats
 	closed     bool
