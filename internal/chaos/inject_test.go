@@ -191,7 +191,7 @@ func TestAKillLeavesOtherUsersTheirQuorum(t *testing.T) {
 		}
 		if f.Kind == CommandKill {
 			votes = f.At + f.For + 12*time.Second // the quarantine of the default max TTL
-			kills = kills + 1
+			kills++
 		}
 	}
 	require.Greater(t, kills, 5)

@@ -65,7 +65,7 @@ func TestUnharmedKeysNeedNoRivalsRequest(t *testing.T) {
 	l := lease{validity: 10 * time.Second, faultEnded: time.Second, isUnharmed: true}
 	require.NoError(t, l.checkRefusal(0))
 	l.faultEnded = 7 * time.Second
-	require.Equal(t, "repeat", endingOf(l.checkRefusal(0)), "the victim had no time to do harm")
+	require.Equal(t, "repeat", endingOf(l.checkRefusal(0)), "the first holder had no time to do harm")
 }
 
 // runOn returns a run on one real server, and a client of that.

@@ -20,7 +20,7 @@ func allPages(t *testing.T, c *Conn, call backend.Call) (keys []string, pages in
 		r := redistest.Do(t, c, call)[0]
 		require.Equal(t, backend.OK, r.Code, "%v", r.Err)
 		keys = append(keys, r.Values...)
-		pages = pages + 1
+		pages++
 		require.Less(t, pages, 100)
 		call.Value = r.Value
 		if r.Value == "" {
