@@ -57,6 +57,10 @@ func (a *app) isSet(flag string) bool {
 // sealedMaxTTL returns the max TTL that the nodes are sealed for, or 0 if no node shows one. It ignores errors, since
 // the command itself will get the same ones.
 func (a *app) sealedMaxTTL(nodes []redlock.Node) time.Duration {
+	if isReservedPrefix(a.flags.Prefix) {
+		return 0
+	}
+
 	l, err := redlock.New(nodes, append(a.options(), redlock.WithLogger(slog.New(slog.DiscardHandler)))...)
 	if err != nil {
 		return 0

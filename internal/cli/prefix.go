@@ -5,9 +5,11 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
@@ -66,6 +68,10 @@ func (a *app) requireSealed(ctx context.Context, nodes []redlock.Node, odd *conf
 
 // prefixUse reads the seals of a prefix. With invalid settings it finds none, and the command itself reports them.
 func (a *app) prefixUse(ctx context.Context, nodes []redlock.Node, prefix string) nodeset.PrefixUse {
+	if isReservedPrefix(prefix) {
+		return nodeset.PrefixUse{}
+	}
+
 	l, err := redlock.New(nodes, append(a.options(), redlock.WithKeyPrefix(prefix), redlock.WithLogger(logTo(io.Discard)))...)
 	if err != nil {
 		return nodeset.PrefixUse{}
@@ -74,6 +80,9 @@ func (a *app) prefixUse(ctx context.Context, nodes []redlock.Node, prefix string
 
 	return nodeset.Of(l).ReadPrefixUse(ctx)
 }
+
+// isReservedPrefix reports whether every lock under prefix is refused, which New does not check. Its seals mean nothing.
+func isReservedPrefix(prefix string) bool { return strings.HasPrefix(prefix, backend.OwnKeys) }
 
 // rereadAfter is the pause between two attempts to read the seals.
 const rereadAfter = 250 * time.Millisecond
