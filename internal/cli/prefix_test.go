@@ -188,3 +188,13 @@ func TestFromEnvWithAnEmptyPrefixStartsWhileTheNodesAreDown(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, l.Close())
 }
+
+func TestSealsUnderTheReservedPrefixAreIgnored(t *testing.T) {
+	t.Parallel()
+	const prefix = "redlock: "
+	f := prefixedFleet(t, prefix)
+	f.exits(t, exitOK, "--prefix="+prefix, "--max-ttl=20s", "init")
+
+	require.Contains(t, f.exits(t, exitUsage, "inspect", "job").err, "white space")
+	require.NotContains(t, f.exits(t, exitFailed, "--prefix="+prefix, "--json", "check").out, "max_ttl_from_seal")
+}
