@@ -186,8 +186,9 @@ func (a *attempt) askNodes(ctx context.Context) {
 	nodes := a.l.nodes
 	a.proposeFence()
 
-	// If too few nodes are up for a quorum, the call waits for their next dial (Patient), since it could only fail
-	// otherwise. It asks for at most the max TTL, so that an attempt that fails leaves no long key.
+	// If too few nodes are up for a quorum, the call could only fail. So it has the others dialed at once, despite
+	// their backoff, and waits for that (Patient). It asks for at most the max TTL, so that an attempt that fails
+	// leaves no long key.
 	calls := nodes.CallSet()
 	ask := node.Call{Op: backend.Acquire, Token: &a.state.Token, TTL: a.state.TTL, Sink: a, Patient: nodes.Serving() < nodes.Majority}
 	//mutant:LongAttempt ask.TTL = a.opts.ttl

@@ -13,7 +13,8 @@ import (
 
 // This file follows the address of a Plain node, which may move although nobody has declared that (hazard H12). Each new
 // connection shows where the address leads, be it the pipeline's own or a probe. A server that takes part in replication
-// is confirmed on an Endpoint's schedule (failover.go), but only a move that is seen costs it a vote.
+// is confirmed on an Endpoint's schedule (failover.go), but only a move that is seen costs it a vote. Other servers are
+// probed too, by package nodeset: every 15 s while the Locker is in use, and no call waits for that.
 
 // ProbeLimit is how long a probe may take. It allows for a name server that does not answer.
 const ProbeLimit = hedge.Overtime
@@ -38,6 +39,8 @@ func DestinationOf(r *backend.Reply) Destination {
 }
 
 func newDestination(f *backend.Facts, replid, former string) Destination {
+	// MinReplicas is not the value of min-replicas-to-write. It counts the replicas that are in sync, and is negative
+	// without that setting.
 	return Destination{ID: cmp.Or(f.RunID, replid, HiddenReplid), RefusesWrites: f.MinReplicas == 0, replid: replid, former: former}
 }
 
@@ -63,7 +66,8 @@ type address struct {
 	waitEnd  time.Duration // monotonic: when a batch stops waiting for the probe; 0 if none waits
 }
 
-// isProbed reports whether the pipeline confirms a Plain node.
+// isProbed reports whether the pipeline itself probes a Plain node, and makes batches wait for that. The probes of
+// package nodeset do not depend on it.
 func (n *State) isProbed() bool {
 	return n.Kind == Plain && n.address.mayFailOver //mutant:Unprobed false
 }
@@ -74,9 +78,9 @@ func (n *State) learnAddress(f *backend.Facts, now clock.Instant) {
 		return
 	}
 
-	// MinReplicas is negative unless min-replicas-to-write is set. A replica that is gone counts too, since it may have
-	// left by being promoted.
+	// A server with min-replicas-to-write (MinReplicas >= 0) is meant to have replicas, even if none is connected.
 	hasReplicas := f.Replicas > 0 || f.MinReplicas >= 0
+	// A replica that is gone counts too, since it may have left by being promoted.
 	hadReplicas := f.HadReplicas //mutant:ReplicasForgotten false
 	n.address.mayFailOver = hasReplicas || hadReplicas || f.Promoted
 
@@ -163,8 +167,8 @@ func (v *Voter) RecordProbe(d Destination, asked clock.Moment) {
 	})
 }
 
-// WantsSpare reports whether a Plain node should keep a second connection, by which to ask its server after a failover.
-// That only saves leases, so it must not bring the server near its maxclients.
+// WantsSpare reports whether a Plain node should keep a probe's connection, by which to ask its server after a failover
+// whether it has stepped down. That only saves leases, so it must not bring the server near its maxclients.
 func (v *Voter) WantsSpare() bool {
 	return guarded(v, func(n *Machine, _ clock.Moment) bool {
 		f := &n.server.facts
@@ -200,7 +204,7 @@ func (p *Pipeline) probePatience() time.Duration {
 		}
 	}
 
-	// The round trips are those of DNS, TCP, TLS, login and INFO.
+	// The round trips are those of DNS, TCP, TLS (two with TLS 1.2), login and INFO.
 	return wait + 6*min(n.pace.rtt.least(), n.Timeout)
 }
 

@@ -31,7 +31,7 @@ type Call struct {
 
 	// How the caller wants it handled.
 	Renews   bool // this Extend keeps a lease alive, so the node timeout does not end it
-	Patient  bool // if the node is down, wait for the next dial instead of failing fast
+	Patient  bool // if the node is down, stay queued instead of failing fast; a redial then skips the backoff
 	Owed     bool // resend Own, like an owed delete, until the node has run it
 	OnlyMine bool // this Extend does not set an absent key
 	Undo     bool // this Release undoes a failed attempt, and is skipped if nothing was sent to the node
@@ -42,8 +42,8 @@ type Call struct {
 	Written chan<- struct{}
 
 	// What has happened to it. The pipeline sets these (replies.go, late.go), and never clears them.
-	resumed   bool // an earlier run found that the server lacked its script (NOSCRIPT)
-	retried   bool // the single retry is used up: by a broken connection, a connection check or a Stale extend
+	resumed   bool // an earlier run found that the server lacked its script (NOSCRIPT), or denied one shared with other calls
+	retried   bool // the single retry is used up: by a broken connection, a connection check or an extend's missed deadline
 	abandoned bool // the caller has been told that the node is silent; the reply only updates the pipeline
 }
 

@@ -20,13 +20,13 @@ type Deployment struct {
 	List       int // the version of the list of nodes
 	MaxTTL     time.Duration
 	Reader     diag.Reader   // whom the errors advise
-	Quarantine time.Duration // seal.Quarantine(MaxTTL)
+	Quarantine time.Duration // the short quarantine: seal.Quarantine(MaxTTL)
 	Groups     []int         // nodes with equal values may share a server, as the buckets of one Cluster do; may be nil
 	Names      []string
 	// The keys of the seal, the quarantine and the term. Only servers that can fail over have a term.
 	SealKey, QuarantineKey, termKey string
 	originKey                       string // "" with best effort, which has no quarantine; in test mode, the key of the seal's copy
-	TryKey                          string // a key that never exists
+	TryKey                          string // a key that never exists, so that a write can be tried without changing anything
 	LedgerKey                       string // "" except in cache mode
 	ListsKey                        string // where clients record which list of nodes they use
 

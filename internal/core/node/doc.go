@@ -18,7 +18,7 @@
 //     over. A key is long if its TTL exceeds the max TTL. A round sends one call of a token to each node.
 //   - An extend prolongs a key, and a renewal is an extend that keeps a lease alive. An undo takes back the keys of a
 //     failed attempt, or a record such as that of a job's run.
-//   - The connection check (Hello) asks a server what it is: on each new connection, and once a minute. The closing check
+//   - The connection check (Hello) asks a server for its Facts: on each new connection, and once a minute. The closing check
 //     ends a batch; see below.
 //   - A reply is late if it takes longer than the node timeout. The connection is silent until it comes, and slow after it.
 //     A late connection is stalled once calls fail without waiting; late.go has a table. A link is near if its round
@@ -26,10 +26,12 @@
 //   - A confirmation is a lookup that shows that the server is still the master. A probe is the confirmation of a plain
 //     address: a new connection, which shows where the address leads.
 //   - A Cluster divides the locks among buckets. Each bucket lives in one slot, and is a node with its own seal. Its
-//     owner is the master that serves the slot.
-//   - An epoch is the number by which sentinels or a Cluster order their masters. The term is the epoch that is stored
-//     with a seal. The lag is for how long a replaced master may still grant locks. The long quarantine includes the
-//     lag, and the short one does not.
+//     owner is the master that serves the slot. A Cluster's vote is a set of buckets that a quorum counts as one node.
+//   - An epoch is the number that orders a node's masters. Sentinels and Clusters count their own. An Endpoint's is set
+//     from the wall clock by the client that seals it, and a Plain node has none. The term is the epoch that is stored
+//     with a seal.
+//   - The lag is for how long a replaced master may still grant locks. The long quarantine ([State.Quarantine]) includes
+//     the lag, and the short one (Deployment.Quarantine) does not.
 //   - An inquiry asks the other servers of a group for proof that a quarantine may be shorter.
 //   - A delete is owed until the server has answered it. A kill closes one of our broken connections on the server.
 //   - The ledger is the key with which cache mode restores evicted keys. A purge removes its expired entries.

@@ -23,7 +23,7 @@ type eligibility struct {
 	err              error         // the reason if !ok
 	left             time.Duration // remaining quarantine
 	quarantined      bool
-	renews           bool // extends count although !ok
+	renews           bool // extends count although !ok: only the seals of retired nodes block the votes
 	oldMasterStopped bool // no replaced master grants locks during this quarantine
 	needsHello       bool // a connection check (Hello) is needed to tell whether the server has lost data
 	drop             bool // close the connection: it does not lead to the current master
@@ -172,8 +172,8 @@ func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 		return eligibility{vote: vote.Failed, err: errNoCheck}
 	}
 
-	// A new replication ID may come from a mere backup, which needs no seal. Only the run_id in a connection check
-	// tells.
+	// A new replication ID may come from a first replica or a backup tool, which loses no data and needs no new seal.
+	// Only the run_id in a connection check tells.
 	bestEffort := n.Deployment.Mode == seal.BestEffort
 	if shown == seal.Stale && !bestEffort && n.isFromUnknownProcess(r) {
 		s := n.quarantined(n.Quarantine(), WhyStale(got.Replid, r.Replid))
@@ -259,12 +259,13 @@ func (n *State) readOwnSeal(got seal.Seal, r *backend.Reply, before clock.Instan
 		return s
 	}
 
-	// Another master may have granted locks in between without a trace on this server: if the address has led back to
-	// it, or if its sentinels have forgotten a failover.
+	// If the address has led back to this server, another master may have granted locks without a trace here.
 	if left := n.returnedFor(now.Instant); left > 0 {
 		n.seal.passed = false
 		return n.quarantined(left, whyReturned)
 	}
+
+	// The same holds if its sentinels may have forgotten a failover.
 	if left := n.unprovenFor(r, now.Instant); left > 0 {
 		n.seal.passed = false //mutant:DoubtedOnce skip // so that the next check does not take the fast path
 		return n.quarantined(left, "its sentinels have known it as the master only for a short time, as after their restart or reset, and it may have been replaced before that")

@@ -11,9 +11,9 @@ import (
 )
 
 // This file notices failovers, by confirming regularly that a node's server is still the master. The confirmation comes
-// from a majority of the sentinels, a majority of a Cluster's masters, or a new connection to an endpoint (see
-// Follower). The pipeline asks for it in the background while calls are being sent, and never while it is idle. Calls
-// wait for it only if the last confirmation is about to expire, as after an idle period.
+// from a majority of the sentinels, a majority of a Cluster's masters, or a new connection to an endpoint or to a Plain
+// node that replicates (see Follower). The pipeline asks for it in the background while calls are being sent, and never
+// while it is idle. Calls wait for it only if the last confirmation is about to expire, as after an idle period.
 
 // The minimum intervals between confirmations. A lookup starts only after the previous one has finished, and calls wait
 // only if two are ConfirmationTTL apart, so these intervals do not depend on the round-trip time.

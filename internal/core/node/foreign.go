@@ -87,7 +87,8 @@ func (d *Deployment) allowsRenewals() bool {
 }
 
 // ForeignNodes returns the nodes whose foreign seal blocks all votes. Unless most nodes have this client's settings, it
-// also includes the nodes with a left-over seal.
+// also includes the nodes with a left-over seal. They are checked again before each attempt, since an operator may have
+// replaced their seals.
 func (d *Deployment) ForeignNodes() []int {
 	if !d.needsAttention.Load() {
 		return nil

@@ -67,7 +67,7 @@ func (n *State) HelloError(r *backend.Reply) error {
 		return err
 	}
 
-	// A server that may evict keys votes only if it shows when it has done so.
+	// In strict mode, a server that may evict keys votes only if it shows when it has done so.
 	if n.Deployment.Mode == seal.Strict && Evicts(f) && r.Evicted < 0 {
 		return n.hiddenFieldError("evicted_keys", "the eviction of locks cannot be detected")
 	}

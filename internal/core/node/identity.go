@@ -37,7 +37,7 @@ func (n *State) readIdentities(calls []backend.Call, replies []backend.Reply) {
 // field is treated as unknown, and never as harmless.
 
 // HiddenReplid replaces the replication ID of a server that reports none. It cannot reveal a restart, so it is never
-// used in strict mode.
+// used in a mode with quarantines.
 const HiddenReplid = "hidden"
 
 // assumeHidden fills in the role and replication ID that a server omits. In a mode with quarantines it assumes nothing,
@@ -186,6 +186,8 @@ type replication struct {
 // Sentinel group's master lacks min-replicas-to-write.
 func (n *State) learnReplicas(f *backend.Facts) {
 	n.replication.wasReplica = f.Promoted && n.Votes == 0
+
+	// MinReplicas is negative unless min-replicas-to-write is set.
 	n.replication.scriptsBypass = f.MinReplicas >= 0 && LetsScriptsWrite(f.Version) //mutant:LaxScripts false
 
 	lacksSetting := f.MinReplicas < 0 && f.Version != "" // without INFO the setting is unknown

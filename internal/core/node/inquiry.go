@@ -10,7 +10,7 @@ import (
 )
 
 // This file shortens the quarantine after a failover, using evidence from the old master. A promoted master is always
-// sealed with the full quarantine first. Every client that acquires locks then queries the other servers of the group
+// sealed with the long quarantine first. Every client that acquires locks then queries the other servers of the group
 // repeatedly; this is the inquiry. The first client to obtain a proof shortens the quarantine for all.
 // test/model/failover.pml models the conditions.
 
@@ -127,23 +127,26 @@ func (n *State) judgePeers(o origin, peers Peers) proof {
 	newMaster := &peers.Master
 	got, _ := seal.Parse(o.seal)
 
-	// The old master has stepped down. Each empty case is a way in which the new one may still lack a lock. In order:
-	//
-	//   - The new master has not answered, or has another history than when it was sealed.
-	//   - The old master may have accepted writes that were not replicated.
-	//   - Another server of the shard was promoted in between, or a restart may have hidden that (two cases).
-	//   - The old master or the new one has evicted keys, or may have evicted the ledger (three cases).
-	//   - The new master's clock is ahead, so replicated keys expire early.
+	// The old master has stepped down. Each empty case is a way in which the new one may still lack a lock.
 	switch {
 	case newMaster.Code != backend.OK:
+		// The new master has not answered.
 	case newMaster.Replid != o.replid: //mutant:NoFork false
+		// The new master has another history than when it was sealed.
 	case !old.sharesForkWith(newMaster):
+		// The old master may have accepted writes that were not replicated.
 	case inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return !r.hasFollowed(newMaster) }): //mutant:ReplicaBetween false
+		// Another server of the shard was promoted in between.
 	case inCluster && slices.ContainsFunc(peers.Others, func(r Peer) bool { return r.Facts.RunID != o.former.run && r.isYounger(n.Quarantine()) }): //mutant:RestartedBetween false
+		// A restart may have hidden such a promotion.
 	case old.Evicted != o.former.evicted: //mutant:OldEvicted false
+		// The old master has evicted keys since it was sealed.
 	case evictions(got.Replid) > 0: //mutant:HeirEvicted false
+		// The new master has evicted keys.
 	case got.Mode == seal.Cache && newMaster.Evicted != 0: //mutant:HeirLostLedger false // its seal has no count
+		// The new master may have evicted the ledger.
 	case old.Behind > MaxClockAhead: //mutant:HeirAhead false
+		// The new master's clock is ahead, so replicated keys expire early.
 	default:
 		return fullyReplicated
 	}

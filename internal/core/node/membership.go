@@ -10,8 +10,9 @@ import (
 )
 
 // This file decides when a node that lost its seal may be sealed again. The deployment may have moved to another list of
-// nodes in the meantime. Reconfigure closes every node of the old list, but a node that restarts empty has lost that
-// too. So before a client seals a node, it checks on the other nodes that its list is still the current one.
+// nodes in the meantime. Reconfigure closes every node of the old list, with a seal that this list's clients find
+// foreign. But a node that restarts empty has lost that too. So before a client seals a node, it checks on the other
+// nodes that its list is still the current one.
 // Calls cannot be relied on to bring these checks: most buckets of a Cluster are idle, and no acquire is sent to a node
 // that needs a seal. So the pipelines send them by themselves (wantsCheck).
 

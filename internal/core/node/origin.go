@@ -12,9 +12,9 @@ import (
 )
 
 // This file determines why a seal is stale, so that a node is quarantined only for what it may have lost. A new
-// replication ID can mean a restart, a promotion, or merely a backup that lost nothing. The origin, a key stored with
-// the seal, has the facts that distinguish these cases. Without an origin (older clients write none), the worst is
-// assumed.
+// replication ID can mean a restart, a promotion, or merely a first replica, which loses nothing. A backup tool that
+// connects as a replica has the same effect. The origin, a key stored with the seal, has the facts that distinguish
+// these cases. Without an origin (older clients write none), the worst is assumed.
 
 // originFormat is the version tag at the start of an origin's text.
 const originFormat = "o1"
@@ -26,7 +26,7 @@ type origin struct {
 	seal   string
 
 	// The remaining fields apply only to that exact seal text, because an older client may have begun another quarantine.
-	oldMasterStopped bool          // no replaced master still grants locks
+	oldMasterStopped bool          // no replaced master still grants locks, so the short quarantine is enough
 	former           former        // the replaced master, if its evidence may shorten the quarantine (inquiry.go)
 	spared           time.Duration // the part of the long quarantine that had passed before the seal was written (spared.go)
 }
@@ -39,7 +39,8 @@ type former struct {
 }
 
 // text returns o1|run_id|replid|oldMasterStopped|former run_id|former evictions|former epoch|seal. In place of false
-// there may be the spared milliseconds, which older clients read as false.
+// there may be the spared milliseconds, which older clients read as false. In docs/design/formats.md and the names of
+// mutants, oldMasterStopped is called "calm".
 func (o origin) text() string {
 	stopped := strconv.FormatBool(o.oldMasterStopped)
 	if !o.oldMasterStopped && o.spared > 0 {
@@ -76,8 +77,8 @@ func sealedID(text string) string { return bareID(text[strings.LastIndexByte(tex
 // readOrigin replaces it.
 type process struct {
 	run, replid string
-	former      string // master_replid2
-	promoted    bool
+	former      string // master_replid2: the ID before a promotion, or before a restart from a snapshot
+	promoted    bool   // its own INFO shows a former ID, and does not rule out that it has received data as a replica
 }
 
 // readOrigin records the origin in r, and the process too if r is the reply to a connection check.
@@ -96,6 +97,8 @@ func (n *State) readOrigin(r *backend.Reply) {
 		n.originRead = r.Origin
 	}
 
+	// Only a connection check has Facts. If the process or its IDs have changed, the next check must not accept the
+	// seal merely because its text is the same. recheckTerm makes it compare the term and the origin again.
 	if r.Facts != nil {
 		p := process{r.Facts.RunID, r.Replid, r.Former, r.Facts.Promoted}
 		n.seal.recheckTerm = n.seal.recheckTerm || p != n.process
@@ -104,8 +107,11 @@ func (n *State) readOrigin(r *backend.Reply) {
 }
 
 // continuousID returns the replication ID under which the process was sealed, if it has been the master ever since, and
-// "" otherwise. The same run_id rules out a restart, and a server that was a replica in between would show a former ID
-// for repl-backlog-ttl. Any new ID was therefore generated for a first replica or a freed backlog, and lost no data.
+// "" otherwise. The same run_id rules out a restart, and a server that was a replica in between would show a former ID.
+// Any new ID was therefore generated for a first replica or a freed backlog, and lost no data.
+//
+// A server forgets its former ID after repl-backlog-ttl without replicas. That setting is assumed to be 0 (never) or
+// longer than a quarantine, so that any lost lease has expired by then (docs/assumptions.md).
 func (n *State) continuousID() string {
 	restarted := n.origin.run != n.process.run //mutant:AnyProcess false
 	wasReplica := n.process.former != ""       //mutant:OnceReplica false
@@ -175,7 +181,8 @@ func (n *State) quarantineOf(o origin) time.Duration {
 	return max(time.Millisecond, n.Quarantine()-o.spared)
 }
 
-// dueQuarantine returns the length of the quarantine that a new seal would begin now.
+// dueQuarantine returns the length of the quarantine that a new seal would begin now. If none is planned, its cause is
+// unknown, so that is the long quarantine.
 func (n *State) dueQuarantine(now clock.Moment) time.Duration {
 	if !n.newSeal.needed {
 		return n.Quarantine()
@@ -192,33 +199,37 @@ func (n *State) dueQuarantine(now clock.Moment) time.Duration {
 func (n *State) sealQuarantine() time.Duration { return n.quarantineOf(n.originOf(n.seal.text)) }
 
 // explainStaleSeal returns the cause of the quarantine that follows the stale seal got. The zero origin means that
-// nothing is known, and the full quarantine applies.
+// nothing is known, and the long quarantine applies.
 func (n *State) explainStaleSeal(got seal.Seal, r *backend.Reply, now clock.Moment) origin {
-	// An eviction replaces no master, so the short quarantine is enough. But it must not hide that this server may have
-	// been replaced in between, nor end a wait for an old master that is still running.
+	// If only evictions have made the seal stale, they have replaced no master, so the short quarantine may be enough.
 	if EvictedSince(got.Replid, r.Replid) {
-		replaced := n.wasReplacedSince(got, r)         //mutant:CalmOldTerm false
+		// The seal's term shows that another server has been the master in between.
+		replaced := n.wasReplacedSince(got, r) //mutant:CalmOldTerm false
+		// Or the sentinels have known this master too briefly to rule that out, as after their restart.
 		unproven := n.unprovenFor(r, now.Instant) != 0 //mutant:CalmUnproven false
 		if replaced || unproven {
 			return origin{}
 		}
+
+		// An eviction during a long quarantine must not end its wait for the old master.
 		stopped := n.originOf(r.Seal).oldMasterStopped || n.isQuarantineOver(got, r, now) //mutant:CalmEarly true
 		return origin{oldMasterStopped: stopped}
 	}
 
-	// After a failover, the old master's evidence counts only for its own replica. A restart from a snapshot shows the
-	// same former ID as a promotion does, so both are tested.
+	// After a failover, the old master's evidence counts only for its own replica.
 	o := n.origin
 	p := n.process
 	t, hasTerm := parseTerm(r.Term, r.Seal)
 	continuesHistory := p.former == o.replid //mutant:OtherHistory true
-	promoted := p.promoted                   //mutant:RestartedHeir true
+	// A restart from a snapshot shows the same former ID as a promotion does.
+	promoted := p.promoted //mutant:RestartedHeir true
 	if sealedID(o.seal) != bareID(got.Replid) || !continuesHistory || !promoted {
 		return origin{} // the server is not the direct successor of the process that was sealed
 	}
 
-	// The old master knows nothing of the locks that it had lost itself, nor of those of a master in between.
+	// The old master cannot vouch for locks that it had lost itself, so its own quarantine must be over.
 	quarantined := !n.isQuarantineOver(got, r, now) //mutant:CopiedQuarantine false
+	// Nor does it know the locks of a master in between, which the terms must not show.
 	if !hasTerm || !n.followsTerm(t) || quarantined {
 		return origin{}
 	}
@@ -242,7 +253,8 @@ func (n *State) isQuarantineOver(got seal.Seal, r *backend.Reply, now clock.Mome
 }
 
 // followsTerm reports whether the terms show no other master between t and the current term. Sentinels count every
-// failover. The shards of a Cluster share one epoch counter, so there the inquiry has to decide.
+// failover. An endpoint's epochs are timestamps, so t must only be the latest that this client has seen (term.from).
+// The shards of a Cluster share one epoch counter, so there the inquiry has to decide. A Plain node has no terms.
 func (n *State) followsTerm(t sealedTerm) bool {
 	switch n.Kind {
 	case Sentinel:

@@ -159,7 +159,7 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 	p.endIdleDials()
 
 	switch {
-	case p.backoff > 0 && !c.Patient && !p.staysQueued(c):
+	case p.backoff > 0 && !c.Patient && !p.staysQueued(c): // Patient: the caller would rather wait than fail fast
 		// A single break sets no backoff, so calls wait for the dial after it, and fail only once that has failed.
 		p.oweIfNeeded(c, now)
 		return &Answer{Vote: failVote(p.failure), Err: p.failure}

@@ -42,8 +42,9 @@ func (n *State) hasWaitedOut(now clock.Instant) bool {
 	return n.quarantine.left(now) <= 0 //mutant:EndedUnwaited true
 }
 
-// Quarantine returns how long the node does not vote after it may have lost locks: the deployment's quarantine, plus
-// the time for which a replaced master of this vote may continue to grant locks (hazard H12).
+// Quarantine returns the long quarantine, for which the node does not vote after it may have lost locks: the
+// deployment's short one, plus the time for which a replaced master of this vote may continue to grant locks (hazard
+// H12).
 func (n *State) Quarantine() time.Duration {
 	//mutant:NoLag return n.Deployment.Quarantine
 	return n.Deployment.Quarantine + n.PredecessorLag()

@@ -141,7 +141,8 @@ func (p *Pipeline) beginLastCheck() {
 
 // UndeletedKeys returns the long keys that the node may still have although their locks were released. If the master is
 // being replaced, those include the keys whose release it has answered after the monotonic time since. failsOver says
-// that the caller knows of such a failover.
+// that the caller knows of such a failover. A Locker that is closing waits for these keys, since nothing repeats their
+// deletes afterwards.
 func (p *Pipeline) UndeletedKeys(failsOver bool, since time.Duration, now clock.Moment) map[string]bool {
 	keys := make(map[string]bool)
 	note := func(d *owedDelete) {

@@ -55,8 +55,9 @@ type State struct {
 	replication replication
 
 	// Its seal and quarantine. Every check brings the seal to readSeal (eligible.go), which either accepts it into seal
-	// or plans a newSeal. sealing sends the Seal call, whose reply starts quarantine, and inquiry may shorten that. Outside
-	// best effort and test mode, an acquire counts only if no newSeal is needed and seal.passed is set.
+	// or plans a newSeal. The field sealing tracks the Seal call, whose reply starts the quarantine, and an inquiry may
+	// shorten that. Outside best effort and test mode, an acquire counts only if no newSeal is needed and seal.passed
+	// is set.
 	seal       lastSeal
 	origin     origin // the origin that was read last; it may belong to another seal (originOf)
 	originRead string // the text from which origin was parsed

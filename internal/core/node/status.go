@@ -136,7 +136,9 @@ func (v *Voter) IsInquiring() bool {
 	})
 }
 
-// MayHaveCutQuarantine reports whether the quarantine of the node's seal was spared, or an inquiry round about it has completed.
+// MayHaveCutQuarantine reports whether all the quarantine of the node's seal had passed before it was written
+// (spared.go), or an inquiry round about it has completed. A quarantine that has just failed an attempt may then be
+// over already.
 func (v *Voter) MayHaveCutQuarantine() bool {
 	return guarded(v, func(n *Machine, _ clock.Moment) bool {
 		return n.inquiry.wait > 0 || n.isSparedWhole(n.originOf(n.seal.text))

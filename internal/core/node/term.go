@@ -15,7 +15,8 @@ import (
 // H11). A Sentinel group counts its failovers in a config epoch. The epoch under which a seal was written is stored
 // with the seal, and is called its term. A sentinel forgets the epoch when it loses its data or is told to monitor the
 // master afresh, so it also matters for how long a majority of the sentinels has known this master. A Cluster's epochs
-// say less, since they belong to masters and not to slots; see owner.go.
+// say less, since they belong to masters and not to slots; see owner.go. An endpoint gets its epochs from the clients
+// (learnEndpointTerm).
 
 // TermFormat is the version tag at the start of a term's text.
 const TermFormat = "t1"
@@ -145,7 +146,8 @@ func (n *State) shouldRewriteTerm(r *backend.Reply, now clock.Instant) bool {
 
 // rewrittenEpoch returns the epoch to write when rewriting a valid seal with the given stored term. A Cluster's epochs
 // only rise, so a higher stored epoch comes from a better informed client. Overwriting it would make that client start
-// a quarantine again and again. Sentinels may restart their count, so for a group our own epoch is written.
+// a quarantine again and again. Sentinels may restart their count, so for them our own epoch is written, as it is for
+// an endpoint (IsGroup covers both).
 func (n *State) rewrittenEpoch(term, seal string) int64 {
 	if t, ok := parseTerm(term, seal); ok && !n.IsGroup() {
 		return max(t.epoch, n.term.epoch)

@@ -58,7 +58,8 @@ func (p *Pipeline) openUndos() map[string]bool {
 	return keys
 }
 
-// OpenUndos returns the keys of the locks for which the node, or on a Cluster any of its buckets, has yet to run an undo.
+// OpenUndos returns the keys of the locks for which the node, or on a Cluster any of its buckets, has yet to run an
+// undo. A Locker that is closing waits for them, and logs those that no quorum has run.
 func (v *Voter) OpenUndos() map[string]bool {
 	if v.buckets != nil {
 		keys := make(map[string]bool)

@@ -605,7 +605,7 @@ func (v *Voter) finish() bool {
 	return true
 }
 
-// Serves reports whether the node, or on a Cluster any of its buckets, has an open connection.
+// Serves reports whether the node, or on a Cluster any of its buckets, has an open connection and no current failure.
 func (v *Voter) Serves() bool {
 	if v.buckets == nil {
 		return v.serves.Load()
