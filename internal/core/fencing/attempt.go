@@ -75,7 +75,7 @@ func (f *Attempt) RecordAnswer(i int, v vote.Vote, a *vote.Answer) {
 	}
 }
 
-// Reopen lets node i answer again.
+// Reopen lets node i answer again. After a split vote, the nodes that refused are asked once more.
 func (f *Attempt) Reopen(i int) { f.nodes[i].vote = vote.Pending }
 
 // Votes returns the votes after checking clocks and counters. A grant that is too far from the median counts as failed,

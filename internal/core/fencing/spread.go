@@ -17,7 +17,8 @@ import (
 // ErrClockSpread means that the nodes' clocks or counters are too far apart for fencing.
 var ErrClockSpread = errors.New("redlock: clocks of the nodes too far apart")
 
-// TooFarAheadError returns the error for a node that refused the write-back because it is too far ahead of its clock.
+// TooFarAheadError returns the error for a node that refused the write-back because the fencing token is too far ahead
+// of the node's clock.
 func (f *Attempt) TooFarAheadError() error {
 	return &spreadError{what: "fence", limit: micros(f.Limit), key: f.Key}
 }

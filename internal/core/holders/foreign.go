@@ -32,7 +32,8 @@ func (e *ForeignKeyError) Error() string {
 	return text
 }
 
-// NoTTLError returns the error of the first foreign key without a TTL, or nil if every key expires.
+// NoTTLError returns the error of the first foreign key without a TTL, or nil if every key expires. A waiter logs it,
+// since it may wait for that key for ever.
 func (s *Snapshot) NoTTLError() error {
 	for _, k := range s.Foreign {
 		if k.Err.seen.TTL < 0 {

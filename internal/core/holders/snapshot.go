@@ -82,7 +82,8 @@ func (s *Snapshot) Token(lock, votes int) string {
 	return ""
 }
 
-// FirstHeld returns the index of the first lock that is not free on at least votes nodes, or -1.
+// FirstHeld returns the index of the first lock that is not free on at least votes nodes, or -1. Unlike for Held, the
+// keys may be those of different holders. It tells a refused multi-lock which lock was in its way.
 func (s *Snapshot) FirstHeld(votes int) int {
 	return slices.IndexFunc(s.occupants, func(occupants []occupant) bool { return len(occupants) >= votes })
 }
@@ -155,7 +156,8 @@ func (s *Snapshot) Holds(h Holder, votes int) bool {
 	return s.Token(slices.Index(s.keys, h.Key), votes) == h.Token
 }
 
-// Outlasting returns the holders whose key has more than ttl left on some node.
+// Outlasting returns the holders whose key has more than ttl left on some node. With the max TTL, which no attempt
+// exceeds, it finds the keys that a long lease or a ticket may have left behind.
 func (s *Snapshot) Outlasting(ttl time.Duration) (all []Holder) {
 	for lock, occupants := range s.occupants {
 		for _, x := range occupants {
@@ -167,7 +169,8 @@ func (s *Snapshot) Outlasting(ttl time.Duration) (all []Holder) {
 	return all
 }
 
-// Attempts returns the tokens in s, once for each key, except those in dead, whose callers are known to have given up.
+// Attempts returns the tokens in s, once for each key. After a split vote they are those of the competing attempts. It
+// leaves out those in dead, whose keys have lingered for so long that their callers are presumed dead.
 func (s *Snapshot) Attempts(dead []string) (tokens []string) {
 	for _, x := range slices.Concat(s.occupants...) {
 		if x.isAttempt() && !slices.Contains(dead, x.Token) {

@@ -28,6 +28,9 @@ func (s *State) RecordVote(i int, a *vote.Answer) vote.Verdict {
 	// A refusal stays a refusal even if the attempt has the turn in the queue: a wake-up or a reservation is no vote.
 	v := a.Vote
 	//mutant:ReservedVote if v == vote.Held && s.Turn != nil && s.Turn.Who != "" { v = vote.Granted }
+
+	// A refusal that arrives after the win leaves the lease without this node, so an early extend tries to set the key
+	// there.
 	if v == vote.Held && s.Phase == Held {
 		s.planRepair()
 	}
@@ -77,8 +80,9 @@ func (s *State) IsBeaten() bool {
 	return s.Refusals != nil && s.Refusals.Held(s.Round.Need) > 0
 }
 
-// IsShutOut reports whether snapshot shows that the vote was not split: either the lock is held, or the attempt has no
-// turn and so many nodes are reserved for waiters that the rest cannot form a quorum.
+// IsShutOut reports whether snapshot, a read of the nodes after a refusal, shows that the vote was not split: either
+// the lock is held, or the attempt ignores the queue (it has no Turn) and so many nodes are reserved for waiters that
+// the rest cannot form a quorum.
 func (s *State) IsShutOut(snapshot *holders.Snapshot) bool {
 	if snapshot.Held(s.Round.Need) > 0 {
 		return true
@@ -112,7 +116,8 @@ func (s *State) ExpireAcquire() {
 		}
 	}
 
-	// A grant whose clock is far from the median has stayed pending so far, and has to fail now.
+	// With fencing, a grant whose node's clock or counter is far from the median has stayed pending, and has to fail
+	// now.
 	if s.Fence != nil {
 		s.recount(true)
 	}
@@ -156,8 +161,9 @@ func (s *State) Fail() {
 }
 
 // SplitVote returns the nodes that refused the attempt if the vote may be split: the attempt has some votes but no
-// quorum. Otherwise it returns nil. With noWait, pending votes count as ours: a rival may already have seen our key on
-// those nodes and backed off. A reader or a Redeem always backs off, so the result for them is nil.
+// quorum. Otherwise it returns nil. With noWait, for a call that does not wait for a holder, pending votes count as
+// ours: a rival may already have seen our key on those nodes and backed off. A reader or a Redeem always backs off, so
+// the result for them is nil.
 func (s *State) SplitVote(noWait bool) (refused []int) {
 	votes := s.Round.Granted
 	if noWait {
@@ -174,7 +180,8 @@ func (s *State) SplitVote(noWait bool) (refused []int) {
 }
 
 // ShouldGoOn reports whether this attempt is the one to continue after a split vote: it has a vote, it is not shut out,
-// and no rival has a smaller token. dead lists the tokens whose callers are known to have given up.
+// and no rival's token takes precedence (token.ComesFirst). dead lists the tokens whose keys have lingered for so long
+// that their callers are presumed dead.
 func (s *State) ShouldGoOn(snapshot *holders.Snapshot, dead []string) bool {
 	if s.Round.Granted == 0 || s.IsShutOut(snapshot) {
 		return false
@@ -184,7 +191,8 @@ func (s *State) ShouldGoOn(snapshot *holders.Snapshot, dead []string) bool {
 	return len(snapshot.Rivals(s.ID, dead)) == 0 //mutant:AllGoOn true
 }
 
-// Reopen makes a refused round undecided again, and returns the nodes to ask again.
+// Reopen makes a refused round undecided again, for the attempt that goes on after a split vote. It returns the nodes
+// to ask again.
 func (s *State) Reopen() (refused []int) {
 	refused = s.Round.Reopen()
 	s.Refusals = nil

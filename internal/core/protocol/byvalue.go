@@ -43,6 +43,7 @@ func AdoptionVote(a *vote.Answer) *vote.Answer {
 func (s *State) TrustsExpiry() bool { return s.Long != nil && s.Long.TrustsExpiry }
 
 // CutToMaxTTL limits a lease that trusts its expiry to the max TTL after from. Any other lease is no longer than that.
+// It is called after a failed Lease.Ticket, since any caller may shorten the keys of a ticket that was never confirmed.
 func (s *State) CutToMaxTTL(from clock.Moment) {
 	if !s.TrustsExpiry() {
 		return
@@ -73,8 +74,9 @@ func (s *State) limitsRefills() bool { return s.OnlyMine || s.onlyChecksValue() 
 // planRefills chooses the nodes that the next round may refill, from the answers to the previous one. Refilled keys never
 // form a quorum between two successful rounds.
 func (s *State) planRefills(now clock.Instant) {
-	// The nodes that missed the last successful round are a minority, so their keys cannot revive the lock. Without
-	// those keys, the lock could stay on a bare quorum, and be lost with one restart.
+	// The keys of this lock last for at most the max TTL. The nodes that missed the last successful round are a
+	// minority, so their keys cannot revive the lock. Without those keys, the lock could stay on a bare quorum, and be
+	// lost with one restart.
 	if !s.NeedsRefresh() {
 		for i := range s.Nodes {
 			n := &s.Nodes[i]
@@ -124,7 +126,7 @@ func (s *State) hasGap(now clock.Instant) bool {
 }
 
 // ExpectKeysAfterGap makes every node that lacks the key count towards a loss, if the rounds have a gap. Another holder may
-// have won in the gap, with the votes of nodes that the last refresh had missed.
+// have won in the gap, with the votes of nodes that the last refresh had missed. It precedes an extend or a release.
 func (s *State) ExpectKeysAfterGap(now clock.Instant) {
 	if !s.TrustsExpiry() || !s.hasGap(now) { //mutant:GapExcused true
 		return

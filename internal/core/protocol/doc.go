@@ -29,6 +29,9 @@
 //
 //   - A round is one call to all nodes, and their answers. The max TTL is the longest time for which a holder trusts a
 //     round. A long lease has keys with a higher TTL, and a refresh confirms them without making them last longer.
+//   - A node that may have lost keys, as in a restart, is in quarantine: it votes for no new holder until the leases
+//     that it may have forgotten are over.
+//   - The vote Held is a node's refusal, whereas the phase Held means that this token has the lock.
 //   - A node backs a token for as long as the validity of a round in which its answer counted ([Backing]).
 //   - A node answers an extend with Mine if it had the key, Readded if it has set the absent key again, Other if
 //     another holder has the lock, and Broken if the key is absent and may not be set. It answers a release with

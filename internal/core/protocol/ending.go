@@ -18,7 +18,8 @@ const (
 	// Outlived is RanOut with long keys, whose TTL keeps others out also while the holder is slow to stop. Shutdown waits
 	// for the release, which still reports the loss.
 	Outlived
-	// Overheld means that the holder has reached its max hold. Shutdown waits for the release, which may succeed.
+	// Overheld means that the holder has reached the limit of WithMaxHold. Shutdown waits for the release, which may
+	// succeed.
 	Overheld
 	// Closed means that the Locker was closed. A release can send nothing any more, and reports the loss.
 	Closed
@@ -54,6 +55,7 @@ func (s *State) endingFor(how Ending) Ending {
 	}
 
 	// The holder has asked for a long TTL, which has to keep others out while it is slow to stop.
+	// NeedsRefresh means that a quorum has confirmed that TTL, and isBeingLengthened that none has yet.
 	if how == RanOut && (s.NeedsRefresh() || s.isBeingLengthened()) { //mutant:LongFreedEarly false
 		return Outlived
 	}
@@ -70,5 +72,5 @@ func (s *State) AwaitsRelease() bool {
 }
 
 // AwaitsDelete reports whether the lease has ended, and its keys are to be deleted later: at the end of the validity, or
-// by the holder's release.
+// by the holder's release. Such a lease stays in the scheduler, so that Shutdown waits for it.
 func (s *State) AwaitsDelete() bool { return s.KeepUntilExpiry.Load() || s.AwaitsRelease() }

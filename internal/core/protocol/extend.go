@@ -95,7 +95,8 @@ func (s *State) beforeBackingEnds(at time.Duration) time.Duration {
 	return at
 }
 
-// IsLastChance reports whether a renewal that is sent now is the last one before some node's backing ends.
+// IsLastChance reports whether a renewal that is sent now is the last one before some node's backing ends. Such a
+// renewal has a disconnected node dialled at once.
 func (s *State) IsLastChance(now clock.Instant) bool {
 	for i := range s.Nodes {
 		if b := s.Nodes[i].Backing; b.Lasts(now) && b.End() <= now.Mono+2*s.backingLead() {

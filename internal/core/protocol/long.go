@@ -42,7 +42,8 @@ func (s *State) LeaveLengthening() {
 	s.Long.unawaited = Validity{From: s.RoundStart, Length: s.SentTTL}
 }
 
-// KeysLeft returns for how much longer the keys stay on a quorum, as far as the lease knows.
+// KeysLeft returns for how much longer the keys stay on a quorum, as far as the lease knows. A release that finds no
+// quorum stops retrying after that time.
 func (s *State) KeysLeft(now clock.Instant) time.Duration {
 	if s.Long == nil || s.Long.Expiry().Length == 0 {
 		return s.Validity.Left(now)
@@ -50,13 +51,14 @@ func (s *State) KeysLeft(now clock.Instant) time.Duration {
 	return max(s.Validity.Left(now), s.Long.Expiry().Left(now))
 }
 
-// NeedsRefresh reports whether the keys outlast the last successful round by more than the max TTL.
+// NeedsRefresh reports whether the keys outlast the last successful round by more than the max TTL. It says that the
+// lease depends on refreshes, not that one is due.
 func (s *State) NeedsRefresh() bool {
 	return s.Long != nil && s.Long.expiry.Left(s.Long.refreshedAt).Truncate(time.Millisecond) > s.Long.MaxTTL
 }
 
 // IsLengthened reports whether the keys got their whole TTL at about the time when the current holder got the lease.
-// s.Long must be set.
+// That holder then needs no round to lengthen them. s.Long must be set.
 func (s *State) IsLengthened() bool {
 	return s.Long.expiry.Length > 0 && s.HeldSince.Mono-s.Long.expiry.From.Mono < s.maxUnchecked()
 }

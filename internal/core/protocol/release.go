@@ -118,7 +118,7 @@ func (s *State) ExpireRelease() ReleaseOutcome {
 
 // EndRelease ends a release round that had the given outcome, and returns the result of the release. left is the validity
 // that remained when the holder first released. Whatever the nodes have answered, the result is ReleaseLost if the
-// lease was over by then.
+// lease was over by then: its validity had passed, it had run out with long keys (Outlived), or its Locker was closed.
 func (s *State) EndRelease(outcome ReleaseOutcome, left time.Duration) ReleaseOutcome {
 	wasOver := left <= 0 || s.Ending == Outlived || s.Ending == Closed
 	switch {
@@ -134,14 +134,15 @@ func (s *State) EndRelease(outcome ReleaseOutcome, left time.Duration) ReleaseOu
 	return ReleaseDone
 }
 
-// ReleaseUnused is BeginRelease for a lease that no caller has used. Nobody waits for the answers, so the round ends at once.
+// ReleaseUnused is BeginRelease for a lease whose hand-over the receiver has declined, and that no other caller takes.
+// Nobody waits for the answers, so the round ends at once.
 func (s *State) ReleaseUnused() uint32 {
 	seq := s.BeginRelease()
 	s.Phase = Released
 	return seq
 }
 
-// DeletedCount returns how many nodes no longer have the key after a release round.
+// DeletedCount returns how many nodes count towards the quorum of a release round, for the error of one that has none.
 func (s *State) DeletedCount() (n int) {
 	for i := range s.Nodes {
 		if s.Nodes[i].Code == backend.Deleted {

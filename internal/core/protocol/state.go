@@ -62,13 +62,13 @@ type State struct {
 	AskedAt       time.Duration // monotonic: when the latest extend round began, or last asked nodes again
 	RepairAt      time.Duration // monotonic: when an early round is due, to win a vote that the lease lacks; 0 if none is
 	CalmUntil     time.Duration // monotonic: a key that is set again before then brings no round forward
-	ExtendErr     error         // why the latest extend round failed; nil if it succeeded
+	ExtendErr     error         // why the last decided extend round failed, or nil; the driver sets it
 }
 
 // Node is a token's state for one node.
 type Node struct {
 	Backing     Backing
-	Confirmed   bool         // the node's answer counted in the last successful round
+	Confirmed   bool         // the key is expected there: the node counted in the last successful round, or see ExpectKeysAfterGap
 	owed        bool         // an earlier delete of ours may have run there, so the answer Gone proves nothing
 	Queued      bool         // the node refused the acquire because another waiter has the turn
 	Code        backend.Code // the node's answer in the latest round
@@ -91,7 +91,8 @@ func (s *State) Names() []string {
 // IsAlive reports whether the holder may continue working. It becomes false a margin before the end of the validity
 // (promise P6).
 func (s *State) IsAlive(now clock.Instant) bool {
-	// Left uses whichever local clock has advanced furthest, since the monotonic clock stops while a host is suspended.
+	// Validity.Left uses whichever local clock has advanced furthest, since the monotonic clock stops while a host is
+	// suspended.
 	//mutant:OneClock now.Boot, now.Wall = s.Validity.From.Boot, s.Validity.From.Wall
 	return s.Phase == Held && s.Validity.Left(now) > s.Margin()
 }
@@ -104,6 +105,7 @@ func (s *State) Margin() time.Duration {
 }
 
 // IsPromised reports whether the holder has been promised, through Lease.Until, that nobody else holds the lock at now.
+// Only the exhaustive search uses it, to check that a quorum backs every such promise.
 func (s *State) IsPromised(now clock.Instant) bool {
 	return (s.Phase == Held || s.KeepUntilExpiry.Load()) && s.Validity.Left(now) > 0
 }
@@ -119,7 +121,8 @@ func (s *State) ShouldUndo(i int) bool {
 }
 
 // HasSeenBreak reports whether any node's latest answer says that the token was ended by Break or by the redemption of
-// a ticket. It is always false for a round that limits refills, which gets that answer for every absent key.
+// a ticket. That decides which reason a lost lease reports. It is always false for a round that limits refills
+// (byvalue.go), which gets that answer for every absent key.
 func (s *State) HasSeenBreak() bool {
 	return !s.limitsRefills() && slices.ContainsFunc(s.Nodes, func(n Node) bool { return n.Code == backend.Broken })
 }

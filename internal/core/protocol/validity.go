@@ -59,8 +59,9 @@ func (b Backing) outlasts(old vote.OldMaster, now clock.Instant) bool {
 // End returns the end on the monotonic clock.
 func (b Backing) End() time.Duration { return b.From.Mono + b.Length }
 
-// recordBacking records that the answer of node i counted in the round that began at s.RoundStart. A shorter ttl never
-// shortens the backing, just as it never shortens the key's TTL on the node.
+// recordBacking records that node i backs the token from s.RoundStart on: its answer counted, or it has set the key
+// again while its earlier backing lasted. A shorter ttl never shortens the backing, just as it never shortens the key's
+// TTL on the node.
 func (s *State) recordBacking(i int, ttl time.Duration) {
 	v := s.validFrom(s.RoundStart, ttl)
 	if n := &s.Nodes[i]; n.Backing.Length == 0 || v.End() > n.Backing.End() {

@@ -43,9 +43,9 @@ type Scheduler[L Lease] struct {
 	empty  chan struct{} // closed once no lease is left; nil while nobody waits for that
 }
 
-// clockCheckEvery is how often the clocks are compared while there are leases. Timers stop while a machine is
-// suspended, so this bounds how long after a resume its expired leases are ended (hazard H23). The check contacts no
-// node.
+// clockCheckEvery is how often this machine's monotonic clock is compared with its boot and wall clocks while there are
+// leases. Timers stop while a machine is suspended, so this bounds how long after a resume its expired leases are ended
+// (hazard H23). The check contacts no node.
 const clockCheckEvery = 500 * time.Millisecond
 
 // slack is how far the local clocks may diverge between two comparisons before the machine is assumed to have been
@@ -132,7 +132,7 @@ func (s *Scheduler[L]) Drop(e *Entry[L]) {
 	}
 }
 
-// Emptied returns a channel that is closed once the Scheduler has no leases.
+// Emptied returns a channel that is closed once the Scheduler has no leases. Locker.Shutdown waits for that.
 func (s *Scheduler[L]) Emptied() <-chan struct{} {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -297,7 +297,7 @@ func (s *Scheduler[L]) All() []*Entry[L] {
 	return slices.Clone(s.queue)
 }
 
-// HasLeases reports whether the Scheduler has any leases.
+// HasLeases reports whether the Scheduler has any leases, including ended ones whose keys are yet to be deleted.
 func (s *Scheduler[L]) HasLeases() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

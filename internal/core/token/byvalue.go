@@ -18,8 +18,9 @@ type ByValue struct {
 	// report it as the reason for the wait.
 	Unanswered error
 
-	// SkipTry, if not nil, is called when the wait for a holder reaches its deadline. It returns the next deadline, or
-	// the same if the wait is to end.
+	// SkipTry, if not nil, is called when the wait for a holder reaches its deadline. redsync limits a call by its
+	// number of tries, so the time in the queue has to use them up. SkipTry returns the next deadline, or the same if
+	// the wait is to end.
 	SkipTry func() time.Time
 }
 

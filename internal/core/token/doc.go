@@ -8,5 +8,7 @@
 // A [Token] has the value, the keys and the flags that an attempt shares with the nodes' pipelines, which send the
 // calls to each server in batches.
 //
+// The max TTL is the longest time for which a holder trusts the nodes' answers. A long key has a higher TTL than that.
+//
 // This package contacts no node, and does not know whether a token holds a lock.
 package token

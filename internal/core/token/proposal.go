@@ -9,12 +9,14 @@ import (
 const FenceLead = 20 * time.Millisecond
 
 // Proposal describes the fencing token that an attempt requests from the nodes. Package fencing fills it in. Each node
-// grants a block of numbers from its counter, and a Raise writes the chosen block back if the nodes differ.
+// grants a block of numbers from its counter. Unless a quorum grants the same block, a Raise call writes the chosen one
+// back. A fencing token is a number that follows the nodes' time, and has nothing to do with the token at the lock's
+// key.
 type Proposal struct {
 	Key     string        // key of the fencing counter
 	Keep    time.Duration // TTL of the counter
 	Block   int64         // how many tokens the grant reserves; 1 unless the lease can be handed over
 	Propose int64         // the proposed token, in µs; 0 for none
-	Limit   int64         // how far a node's clock may be from the median, in µs: a quarter of the quarantine
+	Limit   int64         // how far a node's clock or counter may be from the median, in µs: a quarter of the quarantine
 	Value   int64         // the end of the block that was won; set before any Raise is sent
 }

@@ -12,9 +12,9 @@ import (
 // token, so a late release of an earlier attempt can never free a later one (hazard H2).
 type Token struct {
 	Name       string
-	Key        string // prefix + name
-	RoutingKey string // selects the bucket on a Cluster: Key, or the key from WithBucket
-	ID         string
+	Key        string      // prefix + name
+	RoutingKey string      // selects the bucket on a Cluster: Key, or the key from WithBucket
+	ID         string      // the value at the lock's key
 	Redeems    *Redemption // nil unless the acquire redeems a ticket
 	Label      string
 	LabelKey   string // backend.LabelKey; "" without a label
@@ -23,7 +23,7 @@ type Token struct {
 	EndsKey    string // key of the expiry times of the queue's entries
 	CrashKey   string // key of the crash marker that the Release deletes; set before the Release is submitted
 	MinHold    time.Duration
-	KeepUntil  time.Duration // monotonic: the lock stays taken until then despite the Release; set before that is submitted
+	KeepUntil  time.Duration // monotonic: the end of MinHold, until which the Release keeps the lock taken; set before that is submitted
 	Several    *Several      // for AcquireAll; nil for a single lock
 	Shared     bool          // for AcquireShared
 	Recurs     bool          // a later lease may have the same ID, so an unconfirmed delete is not repeated later
@@ -93,7 +93,8 @@ func (t *Token) KeepFor(now time.Duration) time.Duration {
 	return max(0, clock.CeilMillis(t.KeepUntil-now))
 }
 
-// Turn identifies the queue entry on whose behalf an attempt acquires. The zero Turn succeeds only if the queue is empty.
+// Turn identifies the queue entry on whose behalf an attempt acquires. The zero Turn succeeds only if the queue is
+// empty or, for a reader, has only readers.
 type Turn struct {
 	Who    string
 	Number int64

@@ -20,8 +20,8 @@ type Ticket struct {
 	Fence       int64  `json:"f,omitempty"` // the highest fencing token that may have been used
 	CrashMarker string `json:"h,omitempty"` // the crash marker of WithCrashPause
 	Run         string `json:"r,omitempty"` // the ID of the job's run
-	Tick        int64  `json:"k,omitempty"` // the tick of that run, in Unix milliseconds
-	Period      int64  `json:"d,omitempty"`
+	Tick        int64  `json:"k,omitempty"` // the time for which that run was scheduled, in Unix milliseconds
+	Period      int64  `json:"d,omitempty"` // the period of that run, in ms
 
 	MinHold  int64 `json:"m,omitempty"` // the remainder of the giver's min hold, in ms
 	Recorded bool  `json:"g,omitempty"` // the nodes have a record of the ticket; older versions wrote none

@@ -57,7 +57,8 @@ func MarkLong(token string) string {
 	return string(marked)
 }
 
-// IsLong reports whether MarkLong has made the token.
+// IsLong reports whether MarkLong has made the token. A later holder deletes leftover long keys only if they have such
+// a token, since other programs may reuse a value.
 func IsLong(token string) bool {
 	return !Since(token).IsZero() && strings.IndexByte(longVariant, token[variantDigit]) >= 0
 }

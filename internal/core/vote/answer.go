@@ -21,7 +21,7 @@ type Answer struct {
 
 // OldMaster says for how long other clients may still count the votes of the masters that a node's master has replaced.
 type OldMaster struct {
-	IsBounded bool
+	IsBounded bool          // CountsFor is a limit that can be relied on, which takes sentinels
 	CountsFor time.Duration // from the answer on
 }
 

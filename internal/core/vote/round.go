@@ -93,8 +93,8 @@ func (r *Round) Cast(i int, v Vote) Verdict {
 	return r.Verdict
 }
 
-// Recast replaces all votes, for a round in which one answer may change whether the others count. It does nothing once
-// the round is decided.
+// Recast replaces all votes. A round with fencing needs that: each answer moves the medians of the nodes' clocks and
+// counters, and so may change whether the others count. Recast does nothing once the round is decided.
 func (r *Round) Recast(votes []Vote) Verdict {
 	if r.Verdict != Undecided {
 		return r.Verdict
@@ -128,6 +128,7 @@ func (r *Round) Voters() (nodes []int) {
 }
 
 // Reopen resets the Held votes to Pending and the verdict to Undecided, and returns the nodes that may vote again.
+// It is for the attempt that goes on after a split vote, when its rivals give their votes back.
 func (r *Round) Reopen() (nodes []int) {
 	nodes = r.Refusers()
 	for _, i := range nodes {

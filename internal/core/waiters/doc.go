@@ -52,14 +52,17 @@
 //   - A number is a place in the queue. It is roughly the nodes' time, in µs, at which the waiter arrived. Each answer to a
 //     poll has an offer: the number that this node would give to a new waiter. A line computes the numbers of plain callers
 //     from that, while a fair or asking caller needs a poll of its own.
-//   - A multi-lock wants all of several locks, and a semaphore any one of them, which are its permits. The anchor is the
-//     one of them in whose queue such a line waits. A NoWait line is a semaphore's TryAcquire: it polls to find a free
-//     permit, and never joins the queue.
+//   - A multi-lock wants all of several locks. Its anchor is the one of them in whose queue it waits.
+//   - A semaphore wants any one of several locks, its permits, and has a queue of its own. It mostly has no anchor. It
+//     takes a permit as one, and queues there too, only to compete with older clients, which know no other queues.
+//   - A NoWait line is that of a semaphore's call that does not wait: it polls to find a free permit, and joins no queue.
 //   - The backoff is the pause that the caller's own Backoff function asks for. It applies after an attempt that got no
 //     quorum or won too late, and where the queue or the wake-ups do not work.
 //   - The driver, [Lines], carries out a line's steps. Nodes wake a line, and the driver signals a caller. To notify is
 //     to ask the nodes to wake other entries.
-//   - To yield is to pause the queue at a release, so that a caller outside the queue can acquire the lock.
+//   - To yield is to pause the queue at a release, so that a caller outside the queue can acquire the lock. A crash pause
+//     is something else: WithCrashPause keeps a lock from all callers after its holder has failed to release it.
+//   - A min hold keeps a lock taken for a minimum time, even if its holder releases it sooner.
 //   - A verdict is the error that tells a caller why it has to wait.
 //   - A voter is the client's handle on one node. On a Cluster, a node's keys are spread over buckets, which are hash
 //     tags, and one call can use only the keys of one bucket.

@@ -76,8 +76,8 @@ func (e *queueEntry) pollCalls(p *plannedPoll, info backend.EntryInfo, entryTTL 
 		a.Who = e.Who
 		a.Number = p.Number
 		a.Highest = p.Highest
-		a.Lease = entryTTL
-		a.Count = 1
+		a.Lease = entryTTL // the TTL of the entry, not of a lock
+		a.Count = 1        // the most entries ahead that the node counts
 
 		switch e.Kind {
 		case Shared:
@@ -113,7 +113,8 @@ func (e *queueEntry) belongsIn(queue, anchor int) bool {
 	return queue == anchor || anchor == NoAnchor
 }
 
-// nextQueues returns the keys of the queues that hold the waiters behind this entry.
+// nextQueues returns the keys of the queues that hold the waiters behind this entry. After a win with a short lease,
+// the first of those waiters is woken to learn when it expires.
 func (e *queueEntry) nextQueues() []string {
 	if e.Kind == Multi {
 		return e.Queues

@@ -44,7 +44,8 @@ func (l *lineState[T]) copyAnchor(anchor int, leader *lineState[T]) {
 	l.answeredAt = leader.answeredAt
 }
 
-// follow stops the polls of the line. Its driver has to remove its entry from the queues.
+// follow stops the polls of the line, since its group's leader polls for it. Its driver has to remove its entry from
+// the queues.
 func (l *lineState[T]) follow() {
 	l.follows = true
 	l.polling = false
@@ -161,7 +162,7 @@ func (li *line[L, W]) countArrivals(n int) {
 	}
 }
 
-// entryCallers returns for how many callers the entry of li stands.
+// entryCallers returns for how many callers the entry of li stands. That is only shown to operators.
 func (li *line[L, W]) entryCallers() int {
 	if li.group != nil {
 		return li.group.callers

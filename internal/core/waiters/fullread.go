@@ -9,7 +9,8 @@ import (
 
 // This file decides when the poll of a semaphore is a full read, which takes three commands for each permit. Any other
 // poll reads all tokens with one command, and only the TTL of the oldest. Such a poll cannot tell when a newer permit
-// expires. Nor does it notice a permit that is stuck: by a key without a TTL, or by a ticket that nobody can redeem.
+// expires. Nor does it notice a permit that is stuck: by a key without a TTL, or by the long key of a ticket
+// (Lease.Ticket) that nobody can redeem.
 
 const (
 	// fewPermits is how many permits every poll may read in full, which costs less than the rest of the poll.

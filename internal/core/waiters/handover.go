@@ -35,7 +35,7 @@ func (ls *Lines[L, W]) isTurnOver(h *Holder[L]) bool {
 	return lasted > turnLength(0) && lasted > turnLength(ls.set.QuorumRoundTrip())
 }
 
-// showsRival reports whether the queue has a waiter besides the line's own entry, if it has one.
+// showsRival reports whether a legacy waiter waits, or the queue has an entry besides any of the line's own.
 func showsRival(p *backend.QueuePosition, hasEntry bool) bool {
 	if p.LegacySince != 0 {
 		return true
@@ -64,7 +64,7 @@ func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W]
 
 		w := li.Callers[0]
 		takesHandOvers := li.Kind == Exclusive && !li.Fair
-		idle := w.Data.blocked && !w.Trying && w.Data.handedLease == nil
+		idle := w.Data.blocked && !w.Trying && w.Data.handedLease == nil // blocked: it waits for a signal
 		if takesHandOvers && idle && fits(w.Data.Options) {
 			w.Data.handedLease = h
 			h.served = li.Want
@@ -122,7 +122,8 @@ func (ls *Lines[L, W]) BeginRivalSearch(w *Waiter[L, W], h *Holder[L]) *RivalSea
 	return search
 }
 
-// EndRivalSearch reports whether the receiver may keep the lease of h. If so, a new turn of this process begins.
+// EndRivalSearch reports whether the caller that was handed the lease of h may keep it, because no rival waits. If so,
+// a new turn of this process begins.
 func (ls *Lines[L, W]) EndRivalSearch(h *Holder[L], search *RivalSearch) (keeps bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

@@ -28,12 +28,12 @@ type Holder[L any] struct {
 	inUse bool // a caller has the lease; false while it is being handed over or released
 
 	// What has been found out since the lock was won. Neither is ever cleared.
-	broken bool // the lease is known to be gone from the nodes: it is not handed over, and no line waits for it
+	broken bool // a poll found the lease gone, or Break is deleting it: it is not handed over, and no line waits for it
 	yields bool // a legacy waiter is next, so the release has to leave the lock to it
 }
 
 // AddHolder registers h as a holder in this process. w is the caller that acquired the lock, or nil if that caller is
-// in no line.
+// in no line. It is not called for a lock of package redsync, which another process may unlock.
 func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -125,7 +125,7 @@ func (ls *Lines[L, W]) yieldTime() time.Duration {
 // AfterRelease wakes the waiters that the release script of h does not wake: those of a lock that is kept for its min
 // hold, and those of a semaphore.
 func (ls *Lines[L, W]) AfterRelease(h *Holder[L], bucket string) {
-	kept := h.Token.KeepUntil != 0 && h.Token.KeepUntil > clock.Quick(ls.set.Clock).Mono
+	kept := h.Token.KeepUntil != 0 && h.Token.KeepUntil > clock.Quick(ls.set.Clock).Mono // KeepUntil ends the min hold
 	h.forEachKey(func(key string) {
 		if kept {
 			ls.notify(key, bucket, 1) // the first waiter has to poll, to learn when the min hold ends
@@ -263,7 +263,8 @@ func (ls *Lines[L, W]) hasAsked(li *line[L, W], now time.Duration) bool {
 	return li.Kind == Multi && slices.ContainsFunc(li.names, isAsked)
 }
 
-// HasYielded reports whether this process has just left the lock to other processes.
+// HasYielded reports whether this process has just left the lock to other processes. A multi-lock asks before its first
+// attempt, which is made outside any line, so as not to take the lock back.
 func (ls *Lines[L, W]) HasYielded(name string) bool {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

@@ -77,9 +77,10 @@ type lineState[T any] struct {
 	trying int  // the number of callers with Trying set
 	tried  bool // some caller has made an attempt; never cleared
 
-	// tryAt is when the first caller tries even without the turn, or unscheduled if the line waits for its turn. It is set for a
-	// line without an entry whose lock may be free, and after an attempt or a poll that got no quorum. Until then only a
-	// wake-up by a quorum starts an attempt. Every attempt resets it to unscheduled.
+	// tryAt is when the first caller tries even without the turn, or unscheduled if the line waits for its turn. It is
+	// set for a line without an entry whose lock may be free, after an attempt or a poll that got no quorum, after a
+	// win that came too late, and after a refusal while the polls fail. Until then only a wake-up by a quorum starts an
+	// attempt. Every attempt resets it to unscheduled.
 	tryAt   time.Duration
 	backoff time.Duration // the latest pause that a caller's Backoff returned
 
@@ -108,7 +109,7 @@ func newLineState[T any](w Want, nodes, quorum, capacity int, buf []*Caller[T]) 
 // situation is the outside state that a line needs for a decision.
 type situation struct {
 	Now          time.Duration
-	HeldLocally  bool          // this process holds the lock, so a hand-over, a release or a loss will follow
+	HeldLocally  bool          // Exclusive only: this process holds the lock, so a hand-over, a release or a loss will follow
 	Unsubscribed bool          // no node can wake this process
 	RoundTrip    time.Duration // to the farthest node
 	Random       uint32
@@ -300,8 +301,8 @@ func (l *lineState[T]) shortenBackoff(now time.Duration) {
 	}
 }
 
-// ackReport records the caller's response to a Report: its backoff, and in again whether it has removed the obstacle,
-// in which case the line polls at once.
+// ackReport records the caller's response to a Report: its backoff, and in again whether it has deleted the keys of a
+// dead ticket (Lease.Ticket) that blocked the lock, in which case the line polls at once.
 func (l *lineState[T]) ackReport(backoff time.Duration, again bool, now time.Duration) {
 	l.backoff = backoff
 	if again {

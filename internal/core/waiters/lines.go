@@ -210,7 +210,8 @@ func (ls *Lines[L, W]) Exit(w *Waiter[L, W], won bool) (handedLease *Holder[L]) 
 	case len(li.Callers) == 0:
 		ls.removeLine(li, now)
 	case won && li.Kind == Exclusive && ls.holderOf(li) == nil:
-		// The lease is not registered as a holder here, so no RemoveHolder will follow to resume the other callers.
+		// The lease is not registered as a holder here, as with a lock of package redsync, so no RemoveHolder will
+		// follow to resume the other callers.
 		li.handleLeaseEnd(ls.situation(li, now))
 		ls.advance(li, now)
 	case changesNextStep:
@@ -446,8 +447,9 @@ func (ls *Lines[L, W]) HandleLoss(w *Waiter[L, W], verdict error, loss Loss) {
 	ls.advance(li, now)
 }
 
-// AckReport records the response of w to a Report: the error that explains the wait, the longest pause that w wants
-// before the next poll, and in again whether to poll at once.
+// AckReport records the response of w to a Report: the error that explains the wait, the longest pause before the next
+// poll if no wake-up can be expected, and in again whether to poll at once, since w has deleted keys that were in the
+// way.
 func (ls *Lines[L, W]) AckReport(w *Waiter[L, W], verdict error, backoff time.Duration, again bool) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -475,8 +477,8 @@ func (ls *Lines[L, W]) Verdict(w *Waiter[L, W]) (own *node.Token, verdict error)
 	return own, li.latestVerdict()
 }
 
-// LastAnswered returns when a quorum has last answered a poll for w, or the zero time. The polls of a call that does not
-// wait are a part of its attempt, and do not count.
+// LastAnswered returns when a quorum has last answered a poll for w, or the zero time. The limit of WithQuorumWait
+// counts from then. The polls of a call that does not wait are a part of its attempt, and do not count.
 func (ls *Lines[L, W]) LastAnswered(w *Waiter[L, W]) time.Time {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -494,6 +496,7 @@ func (ls *Lines[L, W]) LastAnswered(w *Waiter[L, W]) time.Time {
 }
 
 // Entries returns the queue entries of the lines that wait for the named lock, and the number of their callers.
+// Only tests use it.
 func (ls *Lines[L, W]) Entries(name string) (joined []string, callers int) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

@@ -110,13 +110,15 @@ func (l *lineState[T]) assignNumber(i int, counter int64) {
 		return
 	}
 
+	// A fair caller is turned away if the nodes whose queue has room are too few for a quorum.
 	if full := l.countFull(i); l.Fair && full > l.nodes-l.quorum {
 		c.Full = full
 		return
 	}
 
 	// Only fair and asking callers raise the counter, so the number after it goes ahead of the plain waiters. Otherwise
-	// the lock that this caller has asked for would go to one of them.
+	// the lock that this caller has asked for would go to one of them. A reader has nobody to ask unless a writer
+	// holds the lock.
 	c.number = l.offer
 	meetsHolder := l.Kind != Shared || l.showsWriter()
 	if c.asking && meetsHolder { //mutant:AskerBehind false

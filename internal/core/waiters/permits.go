@@ -129,10 +129,10 @@ func (l *lineState[T]) takeUnclaimed(free []int, ahead int, s *situation) (permi
 	return permits
 }
 
-// pickAnyPermit assigns a random permit to the first caller when no quorum could be read. It returns that caller, or
-// nobody if no permit is left to try.
+// pickAnyPermit assigns a random permit to the first caller, for the attempt that is planned after a poll or attempt
+// without a quorum, or after a late win. It returns that caller, or nobody if no permit is left to try.
 func (l *lineState[T]) pickAnyPermit(s *situation) (try []*Caller[T]) {
-	permits := l.freePermits(0, s.Now)
+	permits := l.freePermits(0, s.Now) // with 0 votes, even a permit that is held counts as free
 	if len(permits) == 0 {
 		l.tryAt = unscheduled
 		return nil

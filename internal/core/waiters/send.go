@@ -49,7 +49,8 @@ func (ls *Lines[L, W]) sendPoll(li *line[L, W], p *plannedPoll) {
 		full = ls.planRead(li, ls.now())
 	}
 
-	// The reads of permits are built for each node, since their buckets depend on the node.
+	// The reads of permits are built for each node, since their buckets depend on the node. SealIndex serves only to
+	// tell the buckets apart.
 	for i, v := range ls.set.Voters {
 		reads := li.entry.readPermits(full, func(routingKey string) int { return v.ForKey(routingKey).Config().SealIndex })
 		g := &viewBuilder{kind: li.Kind, calls: slices.Concat(common, reads), voter: v}

@@ -43,7 +43,7 @@ type subscription struct {
 	// The goroutine of listen, of which there is at most one. Open sets busy and starts it, and unregister clears busy.
 	busy    bool
 	dialled time.Time // when its dial began
-	stale   bool      // the server has lost its vote since then (Disconnect), so the connection is not to be used
+	stale   bool      // Disconnect was called since then, so the connection is not to be used
 
 	// The connection, from register until unregister.
 	conn  backend.Subscription
@@ -58,7 +58,7 @@ const (
 	redialPause = time.Second     // the pause before a node whose subscription failed is dialled again
 )
 
-// IsSubscribed reports whether the subscription at node i is open.
+// IsSubscribed reports whether the subscription at node i is open. Only tests use it.
 func (s *Subscriptions) IsSubscribed(i int) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -92,6 +92,8 @@ func (s *Subscriptions) shouldSubscribe(i int) bool {
 	if s.at[i].busy || s.closed {
 		return false
 	}
+
+	// Serves means that the voter has an open connection, so a node that is down is not dialled.
 	return s.set.Voters[i].Serves() && !time.Now().Before(s.at[i].retryAt)
 }
 
@@ -184,8 +186,8 @@ func (s *Subscriptions) closeIfIdle(i int, conn backend.Subscription, wasIdle bo
 	}
 }
 
-// Disconnect closes the subscription at node i, whose server no longer votes. The connection could otherwise stay open
-// and never deliver a wake-up.
+// Disconnect closes the subscription at node i, whose server is down, has been replaced, or refuses its seal and so
+// cannot vote. The connection could otherwise stay open and never deliver a wake-up.
 func (s *Subscriptions) Disconnect(i int) {
 	s.mu.Lock()
 	conn := s.at[i].conn

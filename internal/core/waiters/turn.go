@@ -20,7 +20,7 @@ type nodeView struct {
 
 	Err     error              // why the answer does not count
 	Seen    []backend.KeyState // the locks that are not free
-	Blocked [MaxLocks]bool     // by lock: the line could not acquire it on this node
+	Blocked [MaxLocks]bool     // by lock: a key or a waiter ahead keeps the line from it on this node
 
 	Unwritable error // why the node takes no writes for now, or nil
 }
@@ -47,13 +47,14 @@ func (l *lineState[T]) takeReport(s *situation) *Report {
 	switch {
 	case l.goodViews < l.quorum || l.reported: // there is nothing new to report
 		return nil
-	case s.HeldLocally || l.tryAt != unscheduled: // the line already knows what it waits for
+	case s.HeldLocally || l.tryAt != unscheduled: // the line waits for a holder in this process, or for a planned attempt
 		return nil
 	case l.NoWait && s.Now < l.pollAt && l.mayFindPermit(s.Now):
 		// A report ends a call that does not wait, and the missing answers may still show a free permit.
 		return nil
 	}
 
+	// A quorum has answered, so l.failed means here that the queue is unusable, and no wake-up will come.
 	// The caller reads the report without the mutex, while late answers are still added to l.views.
 	l.reported = true
 	return &Report{Views: slices.Clone(l.views), NeedsBackoff: s.Unsubscribed || l.failed}
@@ -84,8 +85,9 @@ func (l *lineState[T]) isOpenIn(v *nodeView) bool {
 
 // anchoring records in which queues a multi-lock or a semaphore waits.
 type anchoring struct {
-	// anchor is the one lock of a multi-lock in whose queue the entry waits, or a permit in whose queue a semaphore waits
-	// besides its own. moveAnchor, copyAnchor and watchPermits choose it. A win resets it to NoAnchor, and so does a
+	// anchor is the one lock of a multi-lock in whose queue the entry waits (moveAnchor, copyAnchor). For a semaphore
+	// it is a permit in whose queue the entry waits besides the semaphore's own, since older clients would otherwise
+	// pass that permit among themselves (watchPermits). A win resets it to NoAnchor. For a multi-lock, so does a
 	// refusal while the polls fail.
 	anchor int
 
@@ -153,7 +155,8 @@ func (l *lineState[T]) showsWriter() bool {
 	return l.count(func(v *nodeView) bool { return len(v.Seen) > 0 && v.Seen[0].Token != "" && !v.Seen[0].IsReservation() }) > 0
 }
 
-// showsGone reports whether the last poll shows that the holder of token can no longer have a quorum.
+// showsGone reports whether the last poll shows that the holder of token can no longer have a quorum. It is asked about
+// a lease of this process: if that is lost, the line stops waiting for it, even before its holder notices.
 func (l *lineState[T]) showsGone(token string) bool {
 	lacks := func(v *nodeView) bool {
 		hasToken := len(v.Seen) > 0 && v.Seen[0].Token == token
@@ -172,7 +175,8 @@ func (l *lineState[T]) snapshot() *holders.Snapshot {
 	return (&Report{Views: l.views}).Snapshot(make([]string, l.Locks))
 }
 
-// isBlocked reports whether the line is behind other waiters, or waits for holders whose release will wake it.
+// isBlocked reports whether the line is behind other waiters or a yield, or waits for holders whose release will wake
+// it. A reservation counts as a holder.
 func (l *lineState[T]) isBlocked() bool {
 	if !l.isNext() {
 		return true
@@ -191,7 +195,8 @@ func (l *lineState[T]) pauseAfterAnswers(s *situation) time.Duration {
 		return unscheduled
 	}
 
-	// If no wake-up can be expected, the caller's backoff sets the pace.
+	// The caller's backoff sets the pace if no wake-up can be expected: the process has no subscription, or the nodes
+	// answer but the queue is unusable (l.failed), as when an ACL denies its keys.
 	d := unscheduled
 	if s.Unsubscribed || l.failed {
 		d = max(l.backoff, time.Millisecond)
@@ -205,7 +210,8 @@ func (l *lineState[T]) pauseAfterAnswers(s *situation) time.Duration {
 	var expires time.Duration
 	switch {
 	case !l.isNext():
-		// The process of the first entry may have died, and the expiry of its entry wakes nobody.
+		// v.Wait is the time until a yield's pause of the queue ends or, without a pause, until the first entry
+		// expires, whose process may have died. Neither event wakes anybody.
 		for _, v := range l.views {
 			if v == nil || v.Wait <= 0 {
 				continue
