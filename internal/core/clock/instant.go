@@ -53,9 +53,9 @@ func Read(c Source) Moment {
 	return Moment{Instant{wall, wall, wall}, now}
 }
 
-// Quick is like Read, but for a Machine it skips the boot clock and sets Boot to Mono. That is enough for a pipeline:
-// its safety waits use the clock that advanced least, which is never the boot clock.
-// [Instant.Since] between two such readings can detect a suspend only by the wall clock.
+// Quick is like Read, but for a Machine it skips the boot clock and sets Boot to Mono. That is enough for
+// [Instant.Waited], which uses the clock that advanced least, and that is never the boot clock. [Instant.Since] between
+// two such readings can detect a suspend only by the wall clock.
 func Quick(c Source) Moment {
 	if s, ok := c.(*Machine); ok {
 		now := time.Now()

@@ -30,8 +30,9 @@ type bucketConn struct {
 	inFlight []*batch // oldest first
 }
 
-// Attach makes c the bucket's connection: it confirms the owner to the voter, and reports the previous owner if it was
-// replaced. It returns the connection check and the Watchdog of the shared connection.
+// Attach makes c the bucket's connection. The voter may have dialed several at once, and calls it on the one that it
+// keeps. Attach confirms the owner to the voter, and reports the previous owner if it was replaced. It returns the
+// connection check and the Watchdog of the shared connection.
 func (c *bucketConn) Attach() (*node.Greeting, *hedge.Watchdog) {
 	d := c.dialer
 	hello := c.link.hello
@@ -118,6 +119,7 @@ func tagCall(c *backend.Call, tag string) {
 		c.Eval = &e
 	}
 
+	// Also has the keys of the further locks, in a call for several locks.
 	also := c.Also
 	c.Also = nil // do not modify the caller's slice
 	for _, n := range also {
@@ -130,7 +132,8 @@ func tagCall(c *backend.Call, tag string) {
 	}
 }
 
-// PlacedVote is a Vote together with one Locker's Owners, through which it can subscribe to wake-ups.
+// PlacedVote is a Vote together with one Locker's Owners, through which it finds a master. Callers that wait for a lock
+// subscribe there, to be woken when it is released.
 type PlacedVote struct {
 	*Vote
 	Owners *Owners
@@ -146,7 +149,8 @@ func (v *PlacedVote) Listen(ctx context.Context, channel string, timeout time.Du
 	return v.Cluster.Wire.Listen(ctx, addr, channel, timeout)
 }
 
-// NeedsHostnames reports whether TLS certificates are verified against each node's own host name.
+// NeedsHostnames reports whether TLS certificates are verified against each node's own host name. Lookups then prefer
+// the announced host names to IP addresses.
 func (c *Cluster) NeedsHostnames() bool {
 	w, ok := c.Wire.(*Redis)
 	return ok && w.Options.TLSConfig != nil && w.Options.TLSConfig.ServerName == ""

@@ -52,8 +52,8 @@ func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn,
 	return &bucketConn{dialer: d, bucket: d.bucket, owner: owner, asked: asked, master: master, link: l, closed: make(chan struct{})}, nil
 }
 
-// connect returns a link to master whose connection check is answered. A bucket that is still connected wants a second
-// connection, so connect then waits for a link other than its present one.
+// connect returns a link to master whose connection check is answered. A bucket that is still connected dials only
+// because its link was silent, so connect then waits for a link other than its present one.
 func (d *bucketDialer) connect(ctx context.Context, master *member) (*link, error) {
 	for {
 		l, _, err := master.connect(ctx)
@@ -80,7 +80,8 @@ func (d *bucketDialer) Confirm(ctx context.Context, _ time.Duration) error {
 	return d.owners.confirm(ctx, d.bucket)
 }
 
-// Retired queries an old owner of the bucket directly, and reports whether it has given up the bucket.
+// Retired queries an old owner of the bucket directly, and reports whether it has given up the bucket. The voter asks
+// after a change of owner: during the quarantine, a renewal counts only if no old owner can still grant the lock.
 func (d *bucketDialer) Retired(_ context.Context, old node.OldMaster, _ time.Duration) bool {
 	m := d.owners.retain(old.Addr)
 	defer d.owners.release(m)

@@ -12,7 +12,8 @@
 //
 // # Words
 //
-//   - The owner of a bucket is the master that serves its slot. A member is any server of the Cluster.
+//   - The owner of a bucket is the master that serves its slot. A member is any server of the Cluster. Redis calls
+//     that a node, but in "the node list", which the user gives to a Locker, a node is a vote.
 //   - A lookup asks the members for the owners, and its result is a view.
 //   - A link is the shared connection to a member. It begins with the connection check, which asks the server what it is.
 //   - A request is late after the node timeout, and its link is then silent. With overtime the request goes on, although

@@ -195,8 +195,8 @@ func (l *link) whileIdle(f func()) {
 // server's error, and do not redial in a loop. It limits the rate of dials, and is not a timeout.
 const redialAfterRefusal = 500 * time.Millisecond
 
-// shouldRedial reports whether the link was refused and should now be replaced. A new connection may have other
-// credentials, or reach another server at the same address.
+// shouldRedial reports whether the server has refused this client, as for a wrong password, and the link should now be
+// replaced. A new connection may have other credentials, or reach another server at the same address.
 func (l *link) shouldRedial() bool {
 	return l.refused.Load() && clock.Quick(l.clock).Since(l.hello.sent) >= redialAfterRefusal && len(l.inFlight) == 0
 }
@@ -207,6 +207,7 @@ func (l *link) recordRefusals(b *batch) {
 	for i := range b.replies {
 		op := b.calls[i].Op
 		r := &b.replies[i]
+		// Hello is the connection check, and Members is CLUSTER NODES.
 		isAboutServer := op == backend.Hello || op == backend.Members
 		if r.Code == backend.Error && isAboutServer {
 			if _, slot := errtype.As[*diag.Slot](diag.ClusterRefusal(r.Err)); !slot {

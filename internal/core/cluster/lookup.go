@@ -68,8 +68,9 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 			return view, nil
 		}
 
-		// If every master has answered or is late, ask the replicas too: one of them may have been promoted.
 		poll.Ask(view.masterAddrs())
+
+		// If every master has answered or is late, ask the replicas too: one of them may have been promoted.
 		if !poll.IsOnTime() {
 			poll.Ask(slices.Concat(o.Cluster.Addrs, view.addrs))
 			if last := o.lastView(); last != nil {

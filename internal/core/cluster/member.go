@@ -98,7 +98,8 @@ func (m *member) open(ctx context.Context) (*link, error) {
 	return l, nil
 }
 
-// openAndGreet is like open, but also waits for the connection check.
+// openAndGreet is like open, but also waits for the connection check. It is for a second link, which must show that the
+// server answers on it before it replaces the first.
 func (m *member) openAndGreet(ctx context.Context) (*link, error) {
 	l, err := m.open(ctx)
 	if err != nil {
@@ -112,8 +113,9 @@ func (m *member) openAndGreet(ctx context.Context) (*link, error) {
 	return l, nil
 }
 
-// handleSilence replaces a silent link even if only a lookup has noticed, so that no caller has to. A link that has been
-// closed meanwhile is left to the next caller of connect, since nobody may need it again.
+// handleSilence is the Watchdog's alarm for a silent link. It tries to replace the link even if only a lookup was using
+// it, so that no caller has to. A link that has been closed meanwhile is left to the next caller of connect, since
+// nobody may need it again.
 func (m *member) handleSilence(silence context.Context) {
 	_, _ = hedge.InTurn(silence, m.dialing, func(ctx context.Context) (*link, error) {
 		l := m.link.Load()
@@ -179,6 +181,7 @@ func (m *member) clusterNodes(ctx context.Context) (string, error) {
 			return "", err
 		}
 
+		// In test mode miniredis may play the Cluster, and is not asked (double.go).
 		if m.isDouble(ctx, l) {
 			return doubleNodes(m.addr), nil
 		}
@@ -203,8 +206,8 @@ func explainClusterNodes(err error) error {
 	return err
 }
 
-// fetchView returns the owners according to this server alone, or nil if the query fails. Callers that wait share the
-// next query.
+// fetchView returns the owners according to this server alone, or nil if the query fails. It is for a replaced owner,
+// to learn whether that knows that it has lost its buckets. Callers that wait share the next query.
 func (m *member) fetchView() *mergedView {
 	before := m.viewQueries.Load()
 	m.viewSem <- struct{}{}

@@ -32,7 +32,7 @@ type Owners struct {
 	viewAsked                clock.Moment      // when that lookup began
 	lookupBegan, lookupEnded time.Time         // when the last lookup began and ended
 	lookupErr                error             // the error of the last lookup
-	aliases                  map[string]string // see mergedView.aliases
+	aliases                  map[string]string // by configured address, the different one that its server announces
 
 	published atomic.Pointer[publishedView] // nil unless the last lookup succeeded
 	routes    routes
@@ -79,7 +79,8 @@ func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Vote
 // Bucket returns the voter of bucket k, or nil if its vote is not in the node list.
 func (o *Owners) Bucket(k int) *node.Voter { return o.buckets[k] }
 
-// Start connects every bucket.
+// Start connects every bucket; otherwise each connects at its first call. That is needed when a seal is to be written,
+// since all buckets are read before any is sealed, and in cache mode, where a server would evict an idle bucket's keys.
 func (o *Owners) Start() {
 	for _, v := range o.buckets {
 		if v != nil {
@@ -88,7 +89,8 @@ func (o *Owners) Start() {
 	}
 }
 
-// Unfollow cancels dials and lookups. The connections stay open, so that the buckets can send their remaining calls.
+// Unfollow cancels dials and lookups for good, when the Locker closes. The connections stay open until Close, so that
+// the buckets can send their remaining calls.
 func (o *Owners) Unfollow() { o.cancel() }
 
 // Close closes the connections and waits for their goroutines. The buckets' voters must be closed first.
@@ -120,6 +122,7 @@ func (o *Owners) Owner(k int) (BucketOwner, error) {
 
 // findOwner returns the master of bucket k, and the start time of the lookup that reported it. The published view is
 // used, even during another lookup, if it is recent enough for a bucket to vote and shows an owner other than suspect.
+// A bucket that redials passes the owner that it dialed last as suspect, since that one may have been replaced.
 func (o *Owners) findOwner(ctx context.Context, k int, suspect BucketOwner) (owner BucketOwner, asked clock.Moment, err error) {
 	// The margin leaves the bucket time for its next confirmation before this one expires.
 	if s := o.published.Load(); s != nil && clock.Quick(o.clock).Since(s.asked.Instant) < node.ConfirmationTTL-node.ConfirmEvery {
@@ -231,7 +234,8 @@ func (o *Owners) confirmOrDrop(k int) {
 	}
 }
 
-// Masters returns the IDs of the masters that own buckets, according to the last successful lookup.
+// Masters returns the IDs of the masters that own buckets, according to the last successful lookup. They identify the
+// Cluster when clients compare their node lists.
 func (o *Owners) Masters() (ids []string) {
 	view := o.lastView()
 	for k := 0; view != nil && k < Buckets; k++ {

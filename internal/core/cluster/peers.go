@@ -87,7 +87,8 @@ func (v *mergedView) possibleMasters(k int, epoch int64) (addrs []string) {
 	return slices.Compact(addrs)
 }
 
-// Peers queries the bucket's master, and the servers that mergedView.possibleMasters returns.
+// Peers queries the bucket's master, and the servers that mergedView.possibleMasters returns. q.Epoch is the config
+// epoch under which the old master was sealed. The zero result proves nothing.
 func (d *bucketDialer) Peers(ctx context.Context, q node.Question, _ time.Duration) node.Peers {
 	o := d.owners
 	view, err := o.freshView(ctx)
@@ -107,8 +108,9 @@ func (d *bucketDialer) Peers(ctx context.Context, q node.Question, _ time.Durati
 	return m.askPeers(others)
 }
 
-// askPeers queries this server and those at addrs. Buckets that wait share the next round. With one round for each
-// bucket, the servers would be so busy that their clocks would appear to be far apart.
+// askPeers queries this server and those at addrs. Buckets that wait share the next round. A round also compares the
+// servers' clocks, and with one round for each bucket, the replies would be so slow that the clocks would appear to be
+// far apart.
 func (m *member) askPeers(addrs []string) node.Peers {
 	before := m.peersQueries.Load()
 	m.peersSem <- struct{}{}

@@ -18,7 +18,7 @@ import (
 // This file finds an address at which this client reaches a member. go-redis dials the IP address or the host name,
 // whichever CLUSTER SLOTS shows, and replaces a loopback address with the host that it has asked. A user's ACL need not
 // allow CLUSTER SLOTS, and a client need not reach what that prefers. So all these addresses are tried, and the node ID
-// shows which of them leads to the member. Outside this file a member has one address, that of its mergedView.
+// shows which of them leads to the member. Outside this file a member has one address, the one that the view shows.
 
 // route is what a member announces of itself.
 type route struct {
@@ -26,7 +26,7 @@ type route struct {
 	addrs [2]string // with its IP address and with its host name; the same twice if it has no name
 }
 
-// routes remembers how to reach the members, by their addresses in a mergedView. The zero value is ready for use.
+// routes remembers how to reach the members, by their addresses in a view. The zero value is ready for use.
 type routes struct {
 	mu        sync.Mutex
 	announced map[string]route
@@ -190,7 +190,8 @@ func (o *Owners) dialNode(ctx context.Context, id, addr string) (backend.Conn, e
 	return conn, nil
 }
 
-// Dial opens a separate connection to the member that has the given address in a mergedView.
+// Dial opens a connection, apart from the shared link, to the member that has the given address in a view. It is for
+// scanning a master's keys.
 func (o *Owners) Dial(ctx context.Context, member string, timeout time.Duration) (backend.Conn, error) {
 	addr, err := o.reachableAddr(ctx, member)
 	if err != nil {

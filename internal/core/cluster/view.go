@@ -92,8 +92,8 @@ func (v *mergedView) addAlias(addr, announced string) {
 	v.aliases[addr] = announced
 }
 
-// addRoute records both addresses of the node at addr, from its line in the reply of the node at asked. A node that has
-// failed yields to one that has taken over its address.
+// addRoute records both addresses of the node at addr, with its IP address and with its host name, from its line in the
+// reply of the node at asked. A node that the Cluster flags as failing yields to one that has taken over its address.
 func (v *mergedView) addRoute(addr, asked string, fields []string) {
 	if _, taken := v.routes[addr]; taken && strings.Contains(fields[flagsField], "fail") {
 		return

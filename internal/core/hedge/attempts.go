@@ -23,7 +23,7 @@ const (
 	maxPause = 500 * time.Millisecond
 )
 
-// Attempts describes work that may be tried several times at once.
+// Attempts describes work that may be tried several times at once, such as a dial or a lookup of the master.
 type Attempts[T any] struct {
 	Try     func(context.Context) (T, error) // must return soon after its context has ended
 	Discard func(T)                          // disposes of a success that came second; may be nil
@@ -135,7 +135,8 @@ func Retry[T any](ctx context.Context, a Attempts[T]) (value T, ok bool) {
 	}
 }
 
-// InTime calls try, and cancels it once it is late. A connection that try opens has overtime from then on.
+// InTime calls try, and cancels it once it is late. It is for a new connection beside one that still works, where a
+// late one would be no gain. Later requests on a connection that try has opened do have overtime.
 func InTime[T any](ctx context.Context, try func(context.Context) (T, error)) (T, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

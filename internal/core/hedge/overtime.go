@@ -38,7 +38,8 @@ func ReportLate(ctx context.Context, err error) (goOn bool) {
 	return ok
 }
 
-// Explained returns a context that passes the errors of late requests through explain.
+// Explained returns a context that passes the errors of late requests through explain. Those errors reach the callers
+// through [ReportLate], and would otherwise lack the advice that is added to a returned error.
 func Explained(ctx context.Context, explain func(error) error) context.Context {
 	if !HasOvertime(ctx) {
 		return ctx
@@ -54,7 +55,7 @@ func Limit(ctx context.Context, timeout time.Duration) time.Duration {
 	return timeout
 }
 
-// Timer times the steps of one piece of work. It is safe for concurrent use.
+// Timer times the steps of one piece of work, such as a dial and its handshake. It is safe for concurrent use.
 type Timer struct {
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -75,7 +76,8 @@ func NewTimer(ctx context.Context) (context.Context, *Timer) {
 // Expect ends the previous step, and begins one that is late after d, with the error err.
 func (t *Timer) Expect(d time.Duration, err error) { t.ExpectLong(d, Overtime, err) }
 
-// ExpectLong is like Expect, for a step that needs another overtime.
+// ExpectLong is like Expect, with overtime in place of [Overtime]. It is for steps that may resolve a host name, since
+// a resolver can take longer than that to get past a silent name server.
 func (t *Timer) ExpectLong(d, overtime time.Duration, err error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

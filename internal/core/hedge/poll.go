@@ -84,7 +84,7 @@ func (p *Poll[T]) Next(until <-chan time.Time) (Answer[T], bool) {
 	}
 }
 
-// IsOnTime reports whether an answer is missing that is not late yet.
+// IsOnTime reports whether at least one server has neither answered nor become late. Others may be late already.
 func (p *Poll[T]) IsOnTime() bool { return len(p.onTime) > 0 }
 
 // IsOver reports whether no answer is missing.

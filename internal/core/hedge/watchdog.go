@@ -7,13 +7,14 @@ import (
 	"time"
 )
 
-// Watchdog notices that a connection is silent: it has batches in flight, and has answered none for the node timeout.
-// It is safe for concurrent use. Its timer is set at most once per timeout, so a batch costs only a clock reading.
+// Watchdog notices that a connection is silent: it has batches of commands in flight, and has answered none for the
+// node timeout. It is safe for concurrent use. Its timer is set at most once per timeout, so a batch costs only a clock
+// reading.
 type Watchdog struct {
 	timeout time.Duration
 	group   *sync.WaitGroup
 	alarms  Alarms
-	shared  *Watchdog
+	shared  *Watchdog // nil except for a Cluster's bucket; see NewWatchdog
 
 	mu        sync.Mutex
 	inFlight  int
@@ -28,7 +29,7 @@ type Watchdog struct {
 	end       context.CancelFunc
 }
 
-// Alarms are the functions that a Watchdog calls.
+// Alarms are the functions that a Watchdog calls. They try a second connection; the Watchdog itself closes nothing.
 type Alarms struct {
 	OnSilent func(silence context.Context) // the context ends with the silence
 	OnSlow   func()                        // all replies have been late for slowFor; a busy connection may be that, and never silent
@@ -38,8 +39,11 @@ type Alarms struct {
 // sooner, but cost a slow server more new connections.
 const slowFor = 2 * time.Second
 
-// NewWatchdog returns a Watchdog that raises alarms in goroutines of group. If the connection is a part of another,
-// shared is the Watchdog of that. Its answers count too, and it alone calls OnSlow.
+// NewWatchdog returns a Watchdog that raises alarms in goroutines of group.
+//
+// shared is nil except in a Redis Cluster, where the buckets (groups of lock names) on one master use one connection.
+// Each bucket has a Watchdog for its own batches, and shared is that of the whole connection. A bucket is not silent
+// while other buckets get answers, and only shared calls OnSlow.
 func NewWatchdog(timeout time.Duration, shared *Watchdog, group *sync.WaitGroup, alarms Alarms) *Watchdog {
 	return &Watchdog{timeout: timeout, shared: shared, group: group, alarms: alarms, silent: make(chan struct{})}
 }
@@ -111,7 +115,11 @@ func (w *Watchdog) Silence() context.Context {
 // maxUsual limits for how long a silence is blamed on a slow server, before a second connection is tried.
 const maxUsual = time.Second
 
-// ExpectLate lets the batch that is about to be written be late by maxUsual, before a silence is unusual.
+// ExpectLate makes [Watchdog.AwaitUnusual] hold back a second connection until the batch that is about to be written is
+// late by maxUsual. The silence itself still begins at the timeout.
+//
+// It is for a lease renewal, when the connection of the previous renewal ended before the reply. If only the server's
+// writes are slow, a second connection always answers first, and would cut off every renewal.
 func (w *Watchdog) ExpectLate() {
 	if w.shared != nil {
 		w.shared.ExpectLate()
@@ -122,8 +130,9 @@ func (w *Watchdog) ExpectLate() {
 	w.expected = time.Now().Add(w.timeout + maxUsual)
 }
 
-// AwaitUnusual waits while a silence is expected, and for as long as the last reply took if that was late. A slow server
-// would otherwise get a second connection for every reply. The wait counts as a late request of ctx, and ends with ctx.
+// AwaitUnusual is called in a silence, before a second connection is tried. It waits while the silence is expected, or
+// for as long as the last reply took if that was late, but at most maxUsual. A slow server would otherwise get a second
+// connection for every reply. The wait counts as a late request of ctx, and ends with ctx.
 func (w *Watchdog) AwaitUnusual(ctx context.Context) {
 	w.mu.Lock()
 	usual := time.Until(w.expected)

@@ -30,8 +30,9 @@ func FollowAddress(ctx context.Context, v *node.Voter, source clock.Source) *Add
 	return a
 }
 
-// Probe opens a new connection, and makes the voter leave its server if that reaches another master. It first passes the
-// run_id that it has found to inspect, which may still use the voter's connection.
+// Probe opens a new connection, and makes the voter leave its server if that reaches another master. It first passes
+// the run_id that it has found to inspect, which may still use the voter's connection. That serves the check for an
+// address that leads to several servers at once, as a load balancer does.
 func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
 	e := a.endpoint
 	asked := clock.Quick(a.clock)
@@ -50,7 +51,8 @@ func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
 		return err
 	}
 
-	// A second connection for each client must not bring the server near its maxclients.
+	// The kept connection, the spare, is wanted only if the server takes part in replication, and is far from its
+	// maxclients.
 	if !e.voter.WantsSpare() {
 		e.forget(s.ID)
 	}
@@ -59,15 +61,17 @@ func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
 	return nil
 }
 
-// Confirm is the Probe that the voter runs regularly. It ignores the timeout, because the voter limits how long calls
-// wait. It opens no further connection beside a late one, since TLS handshakes may be what makes the server slow.
+// Confirm is the Probe that the voter runs regularly if its server takes part in replication. It ignores the timeout,
+// because the voter limits how long calls wait. It opens no further connection beside a late one, since TLS handshakes
+// may be what makes the server slow.
 func (a *Address) Confirm(ctx context.Context, _ time.Duration) error {
 	ctx, cancel := context.WithTimeout(hedge.Patient(ctx), node.ProbeLimit)
 	defer cancel()
 	return a.Probe(ctx, func(string) {})
 }
 
-// Retired asks an old master over the kept connection, and reports whether it has stepped down.
+// Retired asks a master from which the address has moved away, over the kept connection, and reports whether it has
+// stepped down.
 func (a *Address) Retired(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
 	conn, ok := a.endpoint.lend(old.ID)
 	defer conn.Close()

@@ -125,7 +125,7 @@ func OfCluster(c *redis.ClusterClient) (*Group, *diag.Config) {
 	}), nil
 }
 
-// HeardOn returns the Group of a failover client over any transport. The client leads to server.
+// HeardOn returns the Group of a fake failover client, for tests. The hellos are read on server.
 func HeardOn(server backend.Listener, wire Wire) *Group {
 	g := &Group{Wire: wire, hellos: server}
 	g.client = register(g)

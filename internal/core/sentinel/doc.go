@@ -20,10 +20,11 @@
 //
 // # How a failover is noticed
 //
-// Start at [Watch.Master] in watch.go. It queries all sentinels concurrently, over connections that last some seconds, and accepts
-// the master that a majority of them reports, since a single sentinel may be on the wrong side of a partition. A mergedView
-// counts the replies. Master is called before each connection, when a sentinel publishes +switch-master, and once a
-// second while calls are sent to the group or leases are held.
+// Start at [Watch.Master] in watch.go. It queries all sentinels concurrently, over connections that last some seconds,
+// and accepts the master that a majority of them reports, since a single sentinel may be on the wrong side of a
+// partition. A mergedView counts the replies. Master is called before each connection, and when a sentinel publishes
+// +switch-master. It is also called once a second while calls are sent to the group or leases are held, and for about
+// one quarantine after a sentinel has disconnected.
 //
 // The majority must also agree on the process at that address, since a host name can move (process.go).
 //
@@ -38,7 +39,7 @@
 // to each server is kept, because the address no longer leads to a server once it has been replaced. A server with a
 // silent replica is not confirmed, since that replica may have been promoted.
 //
-// The address of a plain node gets the same probe from an [Address], without that rule.
+// The address of a plain node gets the same probe from an [Address], without the rule about silent replicas.
 //
 // # Failover clients
 //

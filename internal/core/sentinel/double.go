@@ -36,8 +36,8 @@ func (w *Watch) keepDouble(addr string) {
 	w.roster.Store(&roster{name: w.group.Name, doubleMaster: addr})
 }
 
-// findDouble calls keepDouble if, in test mode, the failover client leads to miniredis, on which no sentinel announces
-// itself. It reports whether it did so.
+// findDouble is called before a failover client's Watch listens for its sentinels. It calls keepDouble if, in test
+// mode, the client leads to miniredis, on which no sentinel announces itself. It reports whether it did so.
 func (w *Watch) findDouble(ctx context.Context) (bool, error) {
 	wire, isRedis := w.wire.(*Redis)
 	server, canDial := w.group.hellos.(*redisconn.Dialer)

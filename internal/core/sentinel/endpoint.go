@@ -18,7 +18,9 @@ import (
 )
 
 // This file follows an address that fails over. New connections show which server is the master now. One connection to
-// each server is kept, to ask it after a failover whether it has stepped down, and to make its seal stale if not.
+// each server is kept, to ask it after a failover whether it has stepped down, and to make its seal stale if not. A
+// spare is a connection that is opened only to be kept. The Address of a plain node uses probe and accept too, but not
+// Ask.
 
 // maxReplicaSilence is how long an in-sync replica may be silent before its master is no longer confirmed. The last
 // confirmation then lasts another node.ConfirmationTTL, and the sum must not exceed node.DeposedFor. The server
@@ -38,7 +40,7 @@ type endpoint struct {
 	silentReplicas silenceTracker
 	currentID      string               // the server that the address last led to
 	currentAt      time.Time            // when the probe began that showed this
-	granting       node.Destination     // the last of those servers that accepted writes
+	granting       node.Destination     // the last server that the address led to and that accepted writes
 	kept           map[string]*keptConn // by server ID
 	closed         bool
 }
@@ -206,7 +208,8 @@ func readIdentity(r *backend.Reply) (report Report, err error) {
 	return Report{Known: true, Master: serverID(r), Age: clock.Longest}, nil
 }
 
-// isReplica reports whether a server says that it is a replica. A hidden role is reported by the connection check.
+// isReplica reports whether a server says that it is a replica. A server whose INFO shows no role passes here, and is
+// reported when the voter checks its own connection.
 func isReplica(r *backend.Reply) bool { return !r.Master && !r.Roleless }
 
 // forget closes the kept connection to a server.

@@ -19,7 +19,7 @@ type Group struct {
 	Name     string
 	Addrs    []string // the configured sentinels (seeds)
 	Database int
-	Wire     Wire
+	Wire     Wire // unused for an endpoint, whose Watch makes its own
 
 	Endpoint backend.Dialer // set for an address that fails over, which has no sentinels
 

@@ -38,8 +38,8 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 		return majority{master: node.MasterInfo{Addr: r.doubleMaster, Age: clock.Longest}, asked: asked}, nil
 	}
 
-	// A mode without a quarantine goes on at once after a restart, so it does not wait until the sentinels see the new
-	// process.
+	// A mode without a quarantine goes on at once after the master's restart, so it does not wait until the sentinels
+	// see the new process.
 	view := newMergedView(r.name, r.size)
 	view.ignoresRunIDs = !w.voter.Config().Deployment.HasQuarantine()
 
@@ -52,6 +52,7 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 
 	m, err := w.awaitMajority(ctx, poll, view, r.addrs)
 	if err == nil {
+		// Sentinels that get no INFO from the master cannot show its run_id, so a probe may have to.
 		m, err = w.probeForBlind(ctx, view, m)
 	}
 	if err != nil {
@@ -64,9 +65,9 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	clock.AfterFunc(time.Since(began), giveUp)
 
 	switch {
-	case view.hasDouble():
+	case view.hasDouble(): // minisentinel has answered, in test mode
 		w.keepDouble(m.Addr)
-	case w.search != nil:
+	case w.search != nil: // a failover client
 		w.keepRoster(*r, view)
 	}
 	return majority{m, asked, view.discovered}, nil
@@ -82,7 +83,8 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 		}
 
 		m, ok := view.master()
-		// Further answers help only if the master's age is below a quarantine, or too few sentinels show its run_id.
+		// Further answers help only if a majority has known the master for less than a quarantine (Age), or too few
+		// sentinels show its run_id (Unseen).
 		isSettled := m.Age >= w.quarantine && !m.Unseen
 		switch {
 		case ctx.Err() != nil:
@@ -112,7 +114,8 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 }
 
 // ask queries one sentinel for a lookup. It first waits until any earlier query has ended or is late. A query that has
-// started outlasts its lookup, so that a distant sentinel gets a connection too. Once it is late, it ends with needed.
+// started outlasts its lookup, so that a distant sentinel gets a connection too. Once it is late, it is cancelled when
+// the context needed ends.
 func (w *Watch) ask(lookup, needed context.Context, r *roster, addr string) (Report, error) {
 	// An endpoint's query changes the current server, so it must end with its lookup.
 	if w.group.Endpoint != nil {

@@ -21,7 +21,7 @@ type replicaDialer interface {
 }
 
 // Peers queries the master and the replicas that it lists. Behind an endpoint the replicas may be unreachable, so Peers
-// also tries the kept connection to the old master.
+// also tries the kept connection to the old master. An endpoint's Wire finds that by the server's run_id, q.Former.
 func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duration) node.Peers {
 	addr, ok := w.currentMaster()
 	if !ok {
@@ -41,7 +41,8 @@ func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duratio
 		return s.ask
 	}
 
-	// The master's reply lists the addresses of its replicas in Values.
+	// The master's reply lists the addresses of its replicas in Values. MaxSentinels serves only as a bound on their
+	// number; no sentinel is asked here.
 	master := at(func() (backend.Conn, error) { return w.wire.Dial(ctx, addr, timeout) })
 	first := master()
 	var others []node.Asker

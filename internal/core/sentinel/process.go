@@ -51,8 +51,9 @@ func (v *mergedView) countRunIDs(addr string) map[string]int {
 	return count
 }
 
-// master returns the master on whose address and process the sentinels agree, and whether there is one. If too few of them
-// show a run_id, but none contradicts another, the master is Unseen.
+// master returns the master on whose address and process the sentinels agree, and whether there is one. If too few of
+// them show a run_id, but none contradicts another, the master is accepted with Unseen set. In a mode without a
+// quarantine (ignoresRunIDs), the address alone decides.
 func (v *mergedView) master() (node.MasterInfo, bool) {
 	m, isNamed := v.namedMaster()
 	if !isNamed || v.ignoresRunIDs {

@@ -136,7 +136,8 @@ func (w *Redis) askAndKeep(ctx context.Context, conn *sentinelConn, addr, name s
 		return report, err
 	}
 
-	// A query that overlapped with this one may have stored its connection first.
+	// A query that overlapped with this one may have stored its connection first. The limit has room for the seeds and
+	// the discovered sentinels.
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.closed || w.idle[addr] != nil || len(w.idle) >= 2*MaxSentinels {
@@ -147,8 +148,9 @@ func (w *Redis) askAndKeep(ctx context.Context, conn *sentinelConn, addr, name s
 	return report, nil
 }
 
-// hasForgotten reports whether a sentinel that does not monitor the group has a passing fault. If not, the name is taken
-// for a mistake. It asks over conn, since a new connection may reach another sentinel.
+// hasForgotten reports whether a sentinel that does not monitor the group has a passing fault, as while an operator
+// removes the group and adds it again. If not, the name is taken for the user's mistake. It asks over conn, since a new
+// connection may reach another sentinel.
 func (w *Redis) hasForgotten(ctx context.Context, conn *redisconn.Client, name string) (bool, error) {
 	if w.isNameProven() {
 		return true, nil

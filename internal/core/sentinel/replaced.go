@@ -19,10 +19,11 @@ const replacedID = "replaced"
 // between.
 const maxStaleWrites = 3
 
-// isReplaced reports whether all clients must stop trusting old, now that the address leads to current.
+// isReplaced reports whether all clients must stop trusting old, now that a probe has reached current, a master that
+// accepts writes. If so, makeSealStale runs in the background.
 func (e *endpoint) isReplaced(old, current node.Destination) bool {
-	// A plain node counts as replaced only after a promotion. Otherwise one client's stale name server would stop all
-	// the other clients.
+	// A plain node counts as replaced only if current was promoted from a copy of old. Otherwise one client's stale
+	// name server would stop all the other clients.
 	if e.voter.Config().Kind == node.Plain && !current.Succeeds(old) {
 		return false
 	}
@@ -30,7 +31,7 @@ func (e *endpoint) isReplaced(old, current node.Destination) bool {
 }
 
 // makeSealStale marks the seal of the replaced server id as stale, over the kept connection. It does nothing in a
-// read-only client, or in a mode that has no quarantine to trigger.
+// client that writes no seals, as before its first request for a lock, or in a mode that has no quarantine to trigger.
 func (e *endpoint) makeSealStale(id string) {
 	spec := e.voter.Spec()
 	if !e.voter.Config().Deployment.IsSealingEnabled() || !seal.HasQuarantine(spec.Mode) { //mutant:SealLeft true
@@ -63,7 +64,7 @@ func (e *endpoint) makeSealStale(id string) {
 			return
 		}
 
-		// The replication ID is the end of a seal, and the seal is the end of its term.
+		// The text of a seal ends with the replication ID, and the stored text of the term ends with the seal.
 		write.Expect = r[0].Seal
 		write.Value = strings.TrimSuffix(r[0].Seal, got.Replid) + replacedID
 		write.Term = ""

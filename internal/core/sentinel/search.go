@@ -28,9 +28,9 @@ type search struct {
 	needsPassword atomic.Bool   // a sentinel has asked for a password
 }
 
-// Prepare waits until the Watches of failover clients have looked for their sentinels once, or ctx ends. That takes
-// seconds, which would otherwise count against the validity of the first lease. spare is how many nodes a quorum can do
-// without.
+// Prepare is called before an attempt to acquire. It waits until the Watches of failover clients have looked for their
+// sentinels once, or ctx ends. That takes seconds, which would otherwise count against the validity of the first lease.
+// spare is how many of the Locker's nodes a majority can do without; that many Watches are not waited for.
 func Prepare(ctx context.Context, watches []*Watch, spare int) {
 	var pending []context.Context
 	for _, w := range watches {
@@ -74,7 +74,8 @@ func (w *Watch) startFirstLookup() {
 	})
 }
 
-// findSentinels gives the Watch a roster, if it has none.
+// findSentinels returns the roster, and first finds one if there is none. Only a failover client's Watch starts
+// without.
 func (w *Watch) findSentinels(ctx context.Context) (*roster, error) {
 	if r := w.roster.Load(); r != nil {
 		return r, nil
@@ -92,7 +93,8 @@ func (w *Watch) findSentinels(ctx context.Context) (*roster, error) {
 	return w.hearRoster(ctx)
 }
 
-// hearRoster replaces the roster by the sentinels that announce themselves now. Those of the last majority still count.
+// hearRoster replaces the roster by the sentinels that announce themselves now. The IDs from the last successful lookup
+// are kept, so that askMember still takes those sentinels for members of the group.
 func (w *Watch) hearRoster(ctx context.Context) (*roster, error) {
 	var last roster
 	if r := w.group.client.confirmed.Load(); r != nil {
@@ -108,8 +110,9 @@ func (w *Watch) hearRoster(ctx context.Context) (*roster, error) {
 	return r, nil
 }
 
-// hearAgain starts hearRoster, unless that is running, and returns a channel that is closed at its end. Lookups do not
-// wait for it, since sentinels also disagree for a moment in every failover.
+// hearAgain starts hearRoster, unless that is running, and returns a channel that is closed at its end. It is called
+// when a lookup finds no master, since the sentinels may have been replaced. Lookups do not wait for it, since
+// sentinels also disagree for a moment in every failover.
 func (w *Watch) hearAgain() <-chan struct{} {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -124,7 +127,8 @@ func (w *Watch) hearAgain() <-chan struct{} {
 	return w.search.again
 }
 
-// keepRoster records the sentinels that a majority has listed in view, which replace those of r over time.
+// keepRoster records, after a successful lookup, the sentinels that a majority has listed in view. They replace those
+// of r over time, and later Lockers of the same client start from them.
 func (w *Watch) keepRoster(r roster, view *mergedView) {
 	if len(view.discovered) >= r.size { // there are fewer just after SENTINEL RESET
 		r.addrs = view.discovered
@@ -180,8 +184,9 @@ func newSearch(ctx context.Context, wire Wire) *search {
 	return s
 }
 
-// clientError returns the error of a failover client's lookup that has no majority in view. Sentinels that have never
-// named a master were heard a moment ago, so if none answers, they are not down but out of reach.
+// clientError returns the error of a failover client's lookup that has no majority in view. isOver is false while late
+// sentinels may still answer. If no lookup has ever succeeded, the sentinels were heard a moment ago. So if none
+// answers, they are not down but out of reach.
 func (w *Watch) clientError(view *mergedView, isOver bool) error {
 	err := view.noMajorityError()
 	isRefused := errors.Is(err, diag.ErrConfig)
@@ -192,15 +197,15 @@ func (w *Watch) clientError(view *mergedView, isOver bool) error {
 
 	// The cases that do not return are faults that waiting does not fix. They become a configuration error below.
 	switch {
-	case isRefused && what != "":
-	case !isNew:
+	case isRefused && what != "": // too many sentinels refuse this client
+	case !isNew: // lookups have worked before, so this is an outage
 		return err
 	case len(view.ids) == 1 && what == "":
 		lookup = diag.LookUp{Text: fmt.Sprintf("only one sentinel monitors the client's master as %q, and it may be a stray", view.name), Do: "make all sentinels monitor one master, or " + ClientAdvice}
 		if _, expectsOthers := view.onlyStrays(); expectsOthers { // they may be starting
 			return lookup
 		}
-	case len(view.reports) > 0:
+	case len(view.reports) > 0: // some sentinels can be reached
 		text, do := diag.Advice(err, "")
 		return diag.LookUp{Late: view.timedOut, Text: text, Do: do + ", or " + ClientAdvice}
 	case !isOver:

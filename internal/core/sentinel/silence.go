@@ -27,14 +27,15 @@ type silence struct {
 	until    time.Time // when the record expires
 }
 
-// observe records a server's reply to Identify. It returns an error if the server must not vote because it has dropped
-// a silent replica. readIdentity handles silent replicas that are still listed.
+// observe records a server's reply to Identify, at each lookup of an endpoint. It returns an error if the server must
+// not vote because it has dropped a silent replica. readIdentity handles silent replicas that are still listed.
 func (t silenceTracker) observe(r *backend.Reply, now time.Time) error {
 	maps.DeleteFunc(t, func(_ string, s silence) bool { return !now.Before(s.until) })
 	id := serverID(r)
 	s := t[id]
 
-	// Remember the silent replicas for as long as the server would list them by default.
+	// Remember the silent replicas for as long as the server would list them by default. Facts.Silence is the longest
+	// of their silences, as the server measures it; now is on our clock.
 	if r.Facts.Silence >= maxReplicaSilence { //mutant:DroppedReplica false
 		for addr, d := range r.Facts.Silences {
 			if d >= maxReplicaSilence && !slices.Contains(s.replicas, addr) {

@@ -21,8 +21,8 @@ type Report struct {
 	ID        string        // the sentinel's own ID
 	Known     bool          // the sentinel monitors a master with the group's name
 	Forgot    bool          // Known is false, but nothing suggests that the name is wrong
-	Master    string        // the master's address
-	RunID     string        // of the process that the sentinel watches there; "" unless it Sees, and for an endpoint or a double
+	Master    string        // the master's address; for an endpoint, the server's ID
+	RunID     string        // of the process watched there; "" unless Sight is Sees, and for an endpoint or minisentinel
 	Sight     Sight         // whether the sentinel knows that process
 	Epoch     int64         // the group's config epoch
 	Age       time.Duration // how long the sentinel has seen this server as the master
@@ -47,9 +47,9 @@ func (r Report) showsFailoverFrom(m node.MasterInfo) bool {
 // and reads no clock.
 type mergedView struct {
 	name     string
-	numSeeds int // number of configured sentinel addresses
+	numSeeds int // the least size of the group: the sentinels configured, or heard for a failover client
 
-	ignoresRunIDs bool // a majority for the address is enough
+	ignoresRunIDs bool // a majority for the address is enough, in a mode without a quarantine
 
 	ids        map[string]bool   // sentinels that replied, or were listed by another
 	reports    map[string]Report // by sentinel ID
@@ -61,7 +61,7 @@ type mergedView struct {
 	discoveredConfigErrs int // discovered sentinels that refuse this client
 }
 
-// newMergedView returns an empty view of the named group, which has numSeeds configured sentinels.
+// newMergedView returns an empty view of the named group, which has at least numSeeds sentinels.
 func newMergedView(name string, numSeeds int) *mergedView {
 	return &mergedView{name: name, numSeeds: numSeeds, ids: make(map[string]bool), reports: make(map[string]Report)}
 }
@@ -101,7 +101,7 @@ func (v *mergedView) learn(addr string, s Report) {
 	}
 }
 
-// addAnswer records a sentinel's report or error. isSeed says that the user configured its address.
+// addAnswer records a sentinel's report or error. isSeed says that its address is in the roster.
 func (v *mergedView) addAnswer(a hedge.Answer[Report], isSeed bool) {
 	// A late sentinel was first recorded with a timeout, which this answer replaces.
 	v.failed = slices.DeleteFunc(v.failed, func(late diag.Server) bool { return late.Addr == a.Addr })
@@ -195,6 +195,7 @@ func (v *mergedView) namedMaster() (node.MasterInfo, bool) {
 // noMajorityError returns an error that says why no master has a majority, and what to do. It is a configuration error
 // if no majority is possible without the sentinels that refused.
 func (v *mergedView) noMajorityError() error {
+	// With a majority for the address, the sentinels can only have disagreed on the process there.
 	if m, isNamed := v.namedMaster(); isNamed {
 		return v.splitError(m.Addr)
 	}

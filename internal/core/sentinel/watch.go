@@ -25,7 +25,7 @@ type Watch struct {
 	voter       *node.Voter
 	clock       clock.Source
 	timeout     time.Duration
-	quarantine  time.Duration // the length of the group's quarantine
+	quarantine  time.Duration // the group's full quarantine, including the time in which an old master may grant locks
 	holdsLeases func() bool   // reports whether the Locker holds leases
 
 	roster atomic.Pointer[roster] // nil until a failover client's sentinels are found
@@ -167,7 +167,8 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 	}
 	w.voter.ConfirmMaster(m, moved, found.asked)
 
-	// An endpoint announces no failovers, and has no sentinels that could forget the master's age.
+	// An endpoint needs no subscription, since it announces no failovers. It needs no polling, since it has no
+	// sentinels that could forget how long they have known the master.
 	if w.group.Endpoint == nil {
 		w.subscribe(slices.Concat(w.roster.Load().addrs, w.discovered))
 		w.startPolling()
@@ -269,7 +270,8 @@ func (w *Watch) setSubscription(addr string, subscription backend.Subscription) 
 	return !w.closed
 }
 
-// SubscriptionCount returns the number of sentinels whose failover announcements the Watch is subscribed to.
+// SubscriptionCount returns, for tests, the number of sentinels whose failover announcements the Watch is subscribed
+// to.
 func (w *Watch) SubscriptionCount() (n int) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -282,8 +284,8 @@ func (w *Watch) SubscriptionCount() (n int) {
 	return n
 }
 
-// CheckSubscribe reports whether a configured sentinel denies the right to subscribe to failover announcements. err is
-// the error of a sentinel that failed for another reason.
+// CheckSubscribe reports, for Locker.Check, whether a sentinel of the roster denies the right to subscribe to failover
+// announcements. err is the error of a sentinel that failed for another reason.
 func (w *Watch) CheckSubscribe() (denied bool, err error) {
 	r := w.roster.Load()
 	if w.group.Endpoint != nil || r == nil {
@@ -312,7 +314,7 @@ func (w *Watch) CheckSubscribe() (denied bool, err error) {
 	return denied, err
 }
 
-// MasterDialer returns a dialer for the current master.
+// MasterDialer returns a dialer for the current master, with which Locker.Check reads that server's settings.
 func (w *Watch) MasterDialer() (backend.Dialer, error) {
 	r, ok := w.wire.(*Redis)
 	if !ok {
@@ -359,7 +361,8 @@ func isRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool 
 	return old.ID != "" && r.Facts.RunID == old.ID //mutant:AnyRetired true
 }
 
-// Retired queries an old master directly, and reports whether it has stepped down or is the current master again.
+// Retired queries an old master directly, and reports whether it has stepped down or is the current master again. The
+// voter asks after a failover: during the quarantine, a renewal counts only if no old master can still grant the lock.
 func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
 	identify := func(ctx context.Context) (*backend.Reply, error) { return w.identify(ctx, old.Addr, timeout) }
 	r, err := hedge.Do(ctx, hedge.Attempts[*backend.Reply]{Try: identify, Timeout: timeout, Group: &w.wg})
@@ -369,7 +372,8 @@ func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Du
 	return err == nil && open && isRetiredMaster(r, old, current)
 }
 
-// identify asks the server at addr what it is, over a new connection. That works even while the server loads its data.
+// identify asks the server at addr what it is, over a new connection, or the kept one to an endpoint's old master. That
+// works even while the server loads its data.
 func (w *Watch) identify(ctx context.Context, addr string, timeout time.Duration) (*backend.Reply, error) {
 	conn, err := w.wire.Dial(ctx, addr, timeout)
 	if err != nil {

@@ -27,9 +27,12 @@ func Await(done <-chan struct{}, d time.Duration) bool {
 // ErrStuck is the error of a call that a Gate did not make.
 var ErrStuck = fmt.Errorf("earlier calls have not returned, so the next one waits: %w", os.ErrDeadlineExceeded)
 
-// Gate leaves calls behind that hang, and keeps their goroutines few. A fixed limit would end all calls for good. So the
-// next call waits half as long as calls have been hanging, and at most maxWait. The zero Gate is ready for use, and
-// is safe for concurrent use.
+// Gate stops waiting for calls that hang, and keeps their goroutines few. A fixed limit on their number would end all
+// calls for good. So after a call has hung, further ones fail at once with [ErrStuck], for half as long as calls have
+// been hanging, and at most for maxWait.
+//
+// Calls are tracked by subject: a string that says what is called, such as a callback's name and a server's address.
+// The zero Gate is ready for use, and is safe for concurrent use.
 type Gate struct {
 	mu     sync.Mutex
 	stuck  map[string][]stuckCall   // by subject, oldest first; those since the last call that returned in time
@@ -41,9 +44,10 @@ const (
 	maxLimit = 32 * time.Second // the most to which Limit raises a function's time
 )
 
-// Limit returns the context for a function that may watch it, and a function to call afterwards. The context ends after
-// usual, since other calls may be waiting for this one inside the user's code. A function that needs longer, as behind
-// a silent name server, gets twice the time at each try, up to maxLimit, and keeps that until it is quick again.
+// Limit returns the context to pass to a user's callback, such as a Dialer, and a function to call afterwards. The
+// context ends after the duration usual, since other calls may be waiting for this one inside the user's code. A
+// callback that needs longer, as behind a silent name server, gets twice the time at each try, up to maxLimit, and
+// keeps that until it is quick again.
 func (g *Gate) Limit(ctx context.Context, subject string, usual time.Duration) (limited context.Context, done func()) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
