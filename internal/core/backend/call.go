@@ -10,8 +10,8 @@ type Call struct {
 	RoutingKey string
 	// Repeated marks an Acquire that may already have run on a connection that broke. It always runs as a script.
 	Repeated bool
-	// Resumed marks a call that runs again after [Reply.NoScript] or [Reply.BundleDenied]. It is sent by itself, and
-	// its script with the source.
+	// Resumed marks a call that runs again after [Reply.NoScript] or [Reply.BundleDenied]. It may share a batch with
+	// other calls, but not a run of a script. The connection sends the script's source again.
 	Resumed bool
 	// LedgerKey is set in cache mode, for every operation: see ledger.go.
 	LedgerKey string
@@ -21,7 +21,7 @@ type Call struct {
 	MarkKey   string // Extend, tickets: the mark of a token that must not come back
 	MarkerKey string // Release, tickets: the crash marker, "" = none
 	WakeKey   string // Release ("" = wake nobody), Leave, Register
-	ClaimKey  string // Acquire that is Shared, Register of a reader, Claim
+	ClaimKey  string // a reader's Acquire or Register: see ClaimPrefix; Claim: see AskPrefix
 	// Also has the further locks of an Acquire, Extend, Release, Raise or Read of several locks. Acquire sets all or
 	// none. Extend and Raise need all of them. Release deletes those that are Token, and returns Deleted if all were. A
 	// kind of key that is empty in the Call itself is unused for all its locks.
@@ -39,7 +39,7 @@ type Call struct {
 	Match      string // Keys
 	Channel    string // Yield
 	Evictions  bool   // Check, Identify: also read Reply.Evicted
-	Brief      bool   // Hello: leave out INFO clients and INFO stats, on which a closing miniredis panics
+	Brief      bool   // Hello in the test mode: leave out INFO clients and stats, on which a closing miniredis panics
 	TokensOnly bool   // Read: read any number of locks with a few commands, and only one TTL
 
 	Fencing               // Acquire, Raise; unused without a FenceKey
@@ -65,7 +65,7 @@ type SealKeys struct {
 	SealKey, QuarantineKey string
 	TermKey, OriginKey     string
 	ChangeKey              string // Hello, Seal
-	TryKey                 string // Check: a key that never exists; see TryPrefix
+	TryKey                 string // Check: a key that never exists, deleted to test that writes are accepted
 }
 
 // SealWrite is what a Seal expects, and what it writes beside Call.Value.

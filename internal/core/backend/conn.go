@@ -58,8 +58,8 @@ type Subscription interface {
 	Close()
 }
 
-// Lagging is implemented by a [Dialer] whose server can be replaced by a failover, as in a Sentinel group or a Cluster.
-// Any other Dialer always leads to the same server.
+// Lagging is implemented by a [Dialer] whose server can be replaced by a failover: that of a Sentinel group, a Cluster
+// or a managed service's endpoint. Any other Dialer is expected to lead to the same server always.
 type Lagging interface {
 	// Lag returns how long a replaced master may keep granting locks after its successor was chosen. The node's
 	// quarantine is longer by this time (hazard H12).
@@ -67,6 +67,7 @@ type Lagging interface {
 }
 
 // AwaitingConn is implemented by a [Conn] on which a caller can wait for replies, and leave them to another goroutine.
+// A caller that sends its own batch must return at the node timeout, whereas Receive would wait on for a late reply.
 type AwaitingConn interface {
 	// CanAwait reports whether Await may be called.
 	CanAwait() bool

@@ -13,11 +13,13 @@
 //     a mark so that no renewal sets the key again.
 //   - A ticket passes a held lock from one process, the giver, to another, which redeems it.
 //   - The seal is the key that shows whether a node may have lost locks. If so, the node does not vote for a quarantine
-//     (package seal). The closing check reads both at the end of a batch.
+//     (package seal). The closing check reads both at the end of a batch. The term, the origin and the change record
+//     are stored beside the seal (keys.go).
 //   - A record is state that outlives a lease, such as the last run of a job, or the crash marker of a holder.
 //   - A bucket is a part of a Cluster's locks, whose keys share a hash tag.
 //   - Cache mode is for servers that evict keys. Its ledger puts them back (ledger.go).
 //   - An older client runs an earlier release of this library on the same servers.
+//   - TIME is the server's clock. The pipeline is the code in package node that sends one node's calls.
 //
 // This package does no I/O, and knows nothing of leases or votes.
 package backend

@@ -11,12 +11,13 @@ import (
 // Reply.Result. The script may run twice if a connection breaks.
 type Evaluation struct {
 	Script *scripts.Script
-	Keys   []string // at least one; a Cluster tags them
+	Keys   []string // at least one; on a Cluster each gets the bucket's hash tag
 	Args   []string
 	// Ends is a token whose hold on the lock the script ends, so that cache mode removes its entry from the ledger.
 	Ends string
-	// Undoes identifies the write that the script takes back, if it does. Such a script must be safe to run at any later time,
-	// and its first key must be that of the lock.
+	// Undoes identifies the write that the script takes back, if it does. The pipeline repeats such a script after a
+	// failure, as it does a release. So it must be safe to run at any later time, and its first key must be that of the
+	// lock.
 	Undoes string
 	// Checked sends the closing check with the call. The answer of a node that may not vote then has an error, beside
 	// its Result.

@@ -13,7 +13,7 @@ const OwnKeys = "redlock:"
 const (
 	SealPrefix       = OwnKeys + "seal:"       // the seal: the deployment's settings and the node's replication ID
 	QuarantinePrefix = OwnKeys + "quarantine:" // exists while the node is in quarantine
-	TermPrefix       = OwnKeys + "m:"          // the epoch in which a server that can fail over was sealed
+	TermPrefix       = OwnKeys + "m:"          // the term: the failover epoch in which the server was sealed
 	OriginPrefix     = OwnKeys + "o:"          // the server process that was sealed, and the master that it replaced
 	ChangePrefix     = OwnKeys + "x:"          // the record of the last change of the nodes
 	ListsPrefix      = OwnKeys + "v:"          // the node lists that clients are using
@@ -31,7 +31,7 @@ const (
 	ClaimPrefix        = OwnKeys + "c:" // an older client's writer that waits for readers
 	QueuePrefix        = OwnKeys + "q:" // the queue's entries, scored by number
 	EndsPrefix         = OwnKeys + "e:" // the queue's entries, scored by expiry
-	QueueCounterPrefix = OwnKeys + "t:" // the highest queue number of a fair or asking waiter
+	QueueCounterPrefix = OwnKeys + "t:" // the highest queue number of a waiter that uses WithFair or AskFor
 	CrashPrefix        = OwnKeys + "h:" // the crash marker: a holder that has not released, or the pause after its crash
 	AskPrefix          = OwnKeys + "a:" // the holder that is asked to release
 	RunPrefix          = OwnKeys + "r:" // the run that has used up the job's current period

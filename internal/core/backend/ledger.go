@@ -11,12 +11,13 @@ import "strings"
 //	member           score
 //	entry            the entry's last ms, by the server's clock
 //	"\n" + entry     LedgerScore of its key, by which a key's entries are found
-//	"fence"          the high-water mark: the highest fencing counter that the clock has passed
+//	"fence"          the high-water mark: the highest fencing counter that the server's clock has passed
 //	""               minus the end of the quarantine in ms, or 0; a ledger without this member was lost
-//	ms + "|" + seal  -1: the bound of that quarantine (lib/bound.lua)
+//	ms + "|" + seal  -1; ms is the most that can be left of that seal's quarantine (lib/bound.lua)
 //
 // An entry is a key, "\n", a letter and a value. With "l" the value is the holder's token, and with "r" that of one
-// reader. With "v" it is a record's text. With "f" it is a fencing counter, until the clock has passed that.
+// reader. With "v" it is a record's text. With "f" it is a fencing counter, until the server's clock in µs has passed
+// that number.
 
 // Kept says how the ledger keeps a key. The values are those that lib/ledger.lua takes.
 type Kept string

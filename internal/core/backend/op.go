@@ -3,7 +3,8 @@ package backend
 import "time"
 
 // FenceReach is how far a proposed fencing token may be ahead of a node's clock and still be accepted. The scripts of
-// all versions hard-code this value. A proposal beyond it costs a write-back, but no vote.
+// all versions hard-code this value. A proposal beyond it is ignored: the node still grants the lock, but a [Raise] may
+// have to follow.
 const FenceReach = time.Second
 
 // Op is the operation of a [Call].
@@ -75,14 +76,17 @@ const (
 	Kill
 	// Register writes or refreshes an entry of the queue: see queue.go.
 	Register
-	// Yield pauses the queue, which leaves the lock to callers that are not in the queue: see queue.go.
+	// Yield pauses the queue, which leaves the lock to callers that are not in the queue: see queue.go. A holder sends
+	// it to make way for a caller that has asked for the lock, or for an older client's waiter.
 	Yield
-	// Notify wakes the first entries of the queue: see queue.go.
+	// Notify wakes the first entries of the queue: see queue.go. It is sent when no Release would wake them, as after
+	// Break, or so that they learn when the lock expires.
 	Notify
 	// Raise raises the counter at FenceKey to at least Fence, for FenceTTL, if the lock is Token (raise.lua). It
 	// returns Mine if the counter is then at least Fence, and Other if the lock is not Token. It returns Ahead and
 	// writes nothing if Fence is above the counter and more than Limit ahead of TIME. If the counter itself is that far
-	// ahead, Limit is measured from the counter.
+	// ahead, Limit is measured from the counter. Raise follows a successful acquire whose fencing token no quorum
+	// stores yet.
 	Raise
 	// Leave removes the entry Who from the queue (leave.lua), and returns OK: see queue.go.
 	Leave

@@ -5,11 +5,12 @@ import "time"
 // Code is the outcome of a call.
 type Code uint8
 
-// The codes. None, the zero value, means that no reply arrived, so it is unknown whether the call was executed.
+// The codes. None, the zero value, means that no reply arrived, so it is unknown whether the call was executed. A
+// Ticket call (ticket.go) and an [Evaluation] give the others meanings of their own.
 const (
 	None Code = iota
 	OK
-	Held    // Acquire: the key exists
+	Held    // Acquire: the lock is not free, or another waiter has the turn
 	Mine    // Extend: the lock was ours, and is extended; Raise: done
 	Readded // Extend: the lock was absent, and is set again
 	Other   // Extend, Raise: the lock is not Token; Seal: not written
@@ -38,7 +39,7 @@ type Reply struct {
 	Value  string        // Members, Ticket; Keys: the next cursor
 	Values []string      // Keys, Lists, Identify
 	Time   int64         // stale Extend, Acquire with a FenceKey, Lists, Identify: the node's TIME in µs
-	Fence  int64         // Acquire with a FenceKey: the last fencing token of the block
+	Fence  int64         // Acquire with a FenceKey: the last of the Call.Block fencing tokens that it reserves
 
 	Queued        bool           // Acquire that was Held: another waiter has the turn
 	Seen          []KeyState     // Read, Register, Acquire of several names: the locks that are not free
@@ -60,7 +61,7 @@ type Reply struct {
 
 	// Hello only. QuarantineTTL is never above a known bound, although the server keeps the excess until the next Seal.
 	QuarantineBound  time.Duration // the most that can be left of the quarantine; 0 if unknown
-	QuarantineExcess time.Duration // what a clock that was set back has added beyond that
+	QuarantineExcess time.Duration // what setting the server's clock back has added beyond that
 
 	// InfoRefused is why the server refuses INFO to this user, in a Check or a Hello. The reply is then that of a server
 	// whose INFO shows nothing.
@@ -91,10 +92,10 @@ type Facts struct {
 	Silence      time.Duration            // Identify: the largest value in Silences; 0 for none
 	Silences     map[string]time.Duration // Identify: by address, how long each once-synced replica has been silent
 	Promoted     bool                     // this process was a replica, and master_replid2 still shows it
-	HadReplicas  bool                     // Hello: a replica or a backup has synchronized with this process
+	HadReplicas  bool                     // Hello: a replica, or a backup tool acting as one, has synchronized
 	LostReplica  bool                     // Hello: a replica of this process may have left, even if it is back
 	ForkOffset   int64                    // Identify: the offset at which Reply.Former was replaced (second_repl_offset)
-	MinReplicas  int                      // min_slaves_good_slaves; -1 if INFO does not show it
+	MinReplicas  int                      // replicas that now count for min-replicas-to-write; -1 if not set or shown
 	KillRefused  error                    // why CLIENT KILL will not work, if known
 	UptimeSecond int64
 	Clients      int // connections that count against MaxClients

@@ -33,12 +33,14 @@ const (
 	TicketConfirm TicketStep = "confirm"
 	// TicketRevoke undoes the offer Token, and caps the lock's TTL at KeepFor.
 	TicketRevoke TicketStep = "revoke"
-	// TicketCut caps the lock's TTL at KeepFor if the ticket is still in the phase TicketOffered.
+	// TicketCut caps the lock's TTL at KeepFor if the ticket is still in the phase TicketOffered. It cleans up after an
+	// offer that was never confirmed, whose lock must not be deleted because the giver may still hold it.
 	TicketCut TicketStep = "cut"
 	// TicketTake is the step of an Acquire with a From. It sets the lock to Token and marks From for KeepFor, provided
 	// that the Code would be Mine and, with NeedsRecord, that a record exists. A FenceKey acts as in any Acquire.
 	TicketTake TicketStep = "take"
-	// TicketRestore undoes the take by Token, if the lock is still Token.
+	// TicketRestore undoes the take by Token, if the lock is still Token. A failed attempt to redeem sends it in place
+	// of a Release, which would free the lock and void the ticket.
 	TicketRestore TicketStep = "restore"
 	// TicketSpend records the phase Token for at least KeepFor, and deletes the lock if it is From. If the phase is
 	// TicketUsed, the crash marker is deleted with the lock.

@@ -43,8 +43,8 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 	return opt, votes, nil
 }
 
-// DefaultVotes is the default number of votes of a Cluster. The number is part of the seal, the record of the settings
-// that all clients must share, so it does not depend on the number of masters.
+// DefaultVotes is the default number of votes of a Cluster: the number of nodes that it counts as. The number is part
+// of the seal, the record of the settings that all clients must share, so it does not depend on the number of masters.
 const DefaultVotes = 3
 
 // takeVotes removes the votes parameter from params and returns its value, or DefaultVotes if it is absent.

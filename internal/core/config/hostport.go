@@ -72,7 +72,7 @@ func Seeds(addrs []string, defaultPort string, hasDialer bool) ([]string, error)
 	return seeds, nil
 }
 
-// WithHost returns a result of HostPort with the name of this machine in place of a missing host.
+// WithHost returns a result of HostPort with "localhost" in place of a missing host.
 func WithHost(addr string) string {
 	if strings.HasPrefix(addr, ":") {
 		return thisMachine + addr

@@ -56,8 +56,8 @@ func foreignAdvice(text string) string {
 // parameter does not count.
 var unescapedPassword = regexp.MustCompile(`^[^?]*([/# "<>^{|}\\\x60]|%(.?[^0-9A-Fa-f]))[^?]*@|^[^?]*\?[^=]*@|^[^?]*%.?@`)
 
-// likelyCause returns the mistake that probably made the address s fail with err. The parser's own error would blame
-// the host, port or database that a part of the password was taken for.
+// likelyCause returns the mistake that probably made the address s fail with err, or else err. It only rewords a
+// failure of Parse, whose own error would blame the host, port or database that a part of the password was taken for.
 func likelyCause(s string, err error) error {
 	switch scheme, rest := splitScheme(s); {
 	case errors.Is(err, errNotURL) && strings.ContainsAny(s, "\r\n"):
@@ -98,7 +98,8 @@ var foreignParams = []struct {
 	{[]string{"password", "username"}, "write the credentials before the host, as in redis://USER:PASSWORD@HOST or redis://:PASSWORD@HOST"},
 }
 
-// checkForeignParam returns an error if name is among the foreignParams, or among the tuningParams with more than a value.
+// checkForeignParam returns an error if name is among the foreignParams, or among the tuningParams with a value that is
+// more than a number or a word.
 func checkForeignParam(name, value string) error {
 	if slices.Contains(tuningParams, name) && !tuningValue.MatchString(value) {
 		return errors.New("has more than a number or a word after " + name + "=; leave that parameter out, and separate nodes with commas and parameters with &")

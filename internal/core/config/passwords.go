@@ -70,7 +70,8 @@ func (v Variables) Password(name string) (string, error) {
 // passwordPath returns the path in the _FILE variant of a password variable.
 func (v Variables) passwordPath(name string) string { return trimEnvValue(v[name+InFile]) }
 
-// parsePassword returns the password in a file, without the line break that editors and echo append.
+// parsePassword returns the password in a file, without trailing white space, such as the line break that editors and
+// echo append.
 func parsePassword(texts [][]byte) (string, error) {
 	text, ok := decodeText(texts[0])
 	if !ok {
@@ -79,8 +80,9 @@ func parsePassword(texts [][]byte) (string, error) {
 	return strings.TrimRightFunc(text, unicode.IsSpace), nil
 }
 
-// isCompletePassword reports whether a password file is not empty. A file that is being rewritten is empty at first. If
-// the password was really removed, keeping the old one is harmless, since the server then accepts that too.
+// isCompletePassword reports whether a password file is not empty. It is checked only at a reload, since a file that is
+// being rewritten is empty at first. If the password was really removed, keeping the old one is harmless, since the
+// server then accepts that too.
 func isCompletePassword(text []byte) bool {
 	password, _ := parsePassword([][]byte{text})
 	return password != ""

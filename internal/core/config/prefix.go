@@ -34,8 +34,8 @@ func (v Variables) HasEmptyPrefix() bool {
 	return set && value == ""
 }
 
-// OddPrefix returns the error of a prefix that is valid but looks like an accident, and otherwise nil. Such a prefix is
-// accepted where the nodes are sealed for it.
+// OddPrefix returns the error of a prefix that is valid but looks like an accident, and otherwise nil. The caller then
+// asks the nodes, and accepts the prefix only if they are sealed for it.
 func (v Variables) OddPrefix() *PrefixError {
 	_, err := v.Value(Prefix)
 	if odd, ok := errtype.As[*PrefixError](err); ok && odd.IsUsable() {
@@ -56,10 +56,11 @@ func (e *PrefixError) Error() string {
 	return fmt.Sprintf("%q has %s, so this client might hold a lock at the same time as clients with the intended prefix; correct the variable", e.Value, e.Has)
 }
 
-// IsUsable reports whether the flag and the option accept the prefix.
+// IsUsable reports whether the prefix has no control characters, which --prefix and WithKeyPrefix refuse too. Only then
+// can a deployment be using it.
 func (e *PrefixError) IsUsable() bool { return !strings.ContainsFunc(e.Value, unicode.IsControl) }
 
-// IsQuoted reports whether quotes enclose the prefix.
+// IsQuoted reports whether quotes enclose the prefix. FromEnv refuses such a prefix without asking the nodes.
 func (e *PrefixError) IsQuoted() bool { return isQuoted(e.Value) }
 
 // prefixAccidents are the traces that env files and templates leave in a value. The first match is reported.

@@ -13,8 +13,8 @@ var (
 	plainPath = regexp.MustCompile(`^/[0-9A-Za-z._/-]+$`)
 )
 
-// Redact returns the parts of an address that cannot be secret, even if the address is malformed. It hides everything
-// between the scheme and the last @, and everything from ? or # on.
+// Redact returns the parts of an address that cannot be secret, even if it is malformed, for the errors of ParseNodes.
+// It hides everything between the scheme and the last @, and everything from ? or # on.
 func Redact(s string) string {
 	// In another program's format, such as a command line of redis-cli, the password may be anywhere.
 	if foreignAdvice(s) != "" {

@@ -13,13 +13,14 @@ import (
 	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
-// This file reloads passwords and certificates whose files are replaced while the process runs.
+// This file reloads passwords and certificates whose files are replaced while the process runs. Nothing watches the
+// files: each new connection reads them.
 
 // secret is a value that is parsed from files, and reloaded when they change. It is safe for concurrent use.
 type secret[T any] struct {
 	paths      []string // nil if the files can be read only once
 	parse      func(texts [][]byte) (T, error)
-	isComplete func(text []byte) bool // returns false for a partly written file
+	isComplete func(text []byte) bool // false for a partly written file; not checked at the first read
 
 	gate usercode.Gate // abandons a read that hangs, and keeps such reads few
 

@@ -78,8 +78,9 @@ func splitSentinelParams(params map[string]string) (rest, own map[string]string)
 	return rest, own
 }
 
-// parseSentinelTLS returns the sentinels' TLS configuration, and whether it differs from the masters'. sentinel_tls
-// turns TLS on or off, and sentinel_ca_file and the like configure it.
+// parseSentinelTLS returns the sentinels' TLS configuration, and whether it differs from the masters'. secure says that
+// the masters use TLS. sentinel_tls turns TLS on or off. sentinel_ca_file and the like turn it on too, and the
+// sentinels then inherit none of the masters' TLS parameters.
 func parseSentinelTLS(own map[string]string, secure bool) (c *tls.Config, differs bool, err error) {
 	wanted, given := own["tls"]
 	delete(own, "tls")

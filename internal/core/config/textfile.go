@@ -62,7 +62,8 @@ const (
 )
 
 // Decode returns the text of a file as UTF-8, without the byte order mark at its start. The file has UTF-8, or UTF-16
-// with a mark, as Windows saves it. An odd last byte of UTF-16, which a killed writer may leave, is dropped.
+// with a mark, as Windows saves it. An odd last byte of UTF-16 is dropped, since package chaos also decodes logs
+// whose writer may have been killed.
 func Decode(data []byte) string {
 	order := utf16Order(data)
 	if order == nil {

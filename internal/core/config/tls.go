@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// parseTLS parses the TLS parameters of a rediss:// URL. If host is empty, each server's certificate is verified
-// against the name or IP address that was dialed.
+// parseTLS parses the TLS parameters of a URL. host is empty for a Sentinel group or a Cluster. Unless server_name is
+// given, each server's certificate is then verified against the name or IP address that was dialed.
 func parseTLS(host string, params map[string]string) (*tls.Config, error) {
 	for name := range params {
 		if !slices.Contains([]string{"ca_file", "cert_file", "key_file", "server_name", "skip_verify"}, name) {
@@ -91,8 +91,9 @@ func parsePair(texts [][]byte) (tls.Certificate, error) {
 	return pair, nil
 }
 
-// isCompletePEM reports whether the last PEM block of text is complete. The parsers would silently accept the first
-// certificates of a truncated bundle.
+// isCompletePEM reports whether the last PEM block of text is complete. It is checked only at a reload, where a file
+// that is still being written must not replace the previous certificates: the parsers would silently accept the first
+// certificates of a truncated bundle. The first load takes whatever parses.
 func isCompletePEM(text []byte) bool {
 	text = decodePEM(text)
 	block, _ := pem.Decode(text[max(0, bytes.LastIndex(text, []byte("-----BEGIN"))):])
@@ -109,7 +110,8 @@ type tlsFiles struct {
 	pair  *secret[tls.Certificate]
 }
 
-// Renew sets the certificates in c to the current contents of the files.
+// Renew sets the certificates in c to the current contents of the files. If those cannot be read or used, it sets the
+// last good ones.
 func (f tlsFiles) Renew(c *tls.Config) {
 	if f.roots != nil {
 		c.RootCAs = f.roots.current()

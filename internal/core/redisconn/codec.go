@@ -40,7 +40,9 @@ func NewCodec(loaded []*scripts.Script) *Codec {
 
 // Do runs a batch, whose replies must be zeroed. serve executes one command, and appends its answer to out in RESP2.
 func (c *Codec) Do(calls []backend.Call, replies []backend.Reply, serve func(out []byte, command []string) []byte) error {
-	// A resumed call in an earlier batch makes the client forget which scripts the server has.
+	// writeBatch clears known only for a batch with a resumed call, which then sends the sources. The next batch must
+	// not depend on that, so known is filled again here, as it is for the first batch. This says nothing about the
+	// server: one that has lost a script answers NOSCRIPT.
 	if len(c.client.known) < len(c.scripts) {
 		for _, sc := range c.scripts {
 			c.client.known[sc.SHA] = true

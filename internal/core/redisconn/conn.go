@@ -106,7 +106,8 @@ func (c *Conn) writeBatch(calls []backend.Call, p *plan) {
 		c.name = ""
 	}
 
-	// A server forgets all its scripts at once, so after one NOSCRIPT each script is sent with its source again.
+	// A resumed call has usually met NOSCRIPT. A server forgets all its scripts at once, so each script is sent with
+	// its source again on its next use.
 	for i := range calls {
 		if calls[i].Resumed {
 			clear(c.known)
@@ -143,13 +144,15 @@ func (c *Conn) flush() error {
 // expect gives the server d for the replies to a batch.
 func (c *Conn) expect(d time.Duration) error { return c.net.SetReadDeadline(time.Now().Add(d)) }
 
-// CanAwait implements [backend.AwaitingConn]. A userConn does not survive a missed deadline.
+// CanAwait implements [backend.AwaitingConn]. Await must be able to miss its deadline, and a userConn, which wraps a
+// connection from the user's Dialer, would then close itself.
 func (c *Conn) CanAwait() bool {
 	_, fragile := c.net.(*userConn)
 	return !fragile
 }
 
-// Await implements [backend.AwaitingConn]. It leaves every error to Receive.
+// Await implements [backend.AwaitingConn]. A caller that has sent its own batch uses it to stop waiting at the node
+// timeout without ending the connection. It leaves every error to Receive.
 func (c *Conn) Await(d time.Duration) bool {
 	p := c.last
 	d = c.awaitWatch(d)
@@ -167,8 +170,9 @@ func (c *Conn) Await(d time.Duration) bool {
 	return p.buffered
 }
 
-// Watch implements [backend.WatchedConn]. A read cannot be interrupted on every kind of connection, so it goes on until
-// the server sends something, and then leaves those bytes to Receive.
+// Watch implements [backend.WatchedConn]. It is called on an idle connection, to notice a hang-up before the next
+// batch. A read cannot be interrupted on every kind of connection, so it goes on until the server sends something, and
+// then leaves those bytes to Receive.
 func (c *Conn) Watch() <-chan struct{} {
 	done := make(chan struct{})
 	c.watch = done

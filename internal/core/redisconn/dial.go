@@ -24,8 +24,9 @@ const (
 )
 
 // A resolver waits 5 s for a silent name server before it asks the next of up to three, and does so again for each
-// search domain. A lookup that we gave up would begin with the silent one again. So callers wait for resolverTime, and
-// the lookup goes on for resolverOvertime more, by which the resolver has given up itself.
+// search domain. If we gave a lookup up, the next would begin with the silent one again. So a lookup is late only after
+// resolverTime. If its context has overtime, it goes on for resolverOvertime more, by which the resolver has given up
+// itself.
 const (
 	resolverTime     = 12 * time.Second
 	resolverOvertime = 2 * time.Minute

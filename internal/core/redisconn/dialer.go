@@ -19,7 +19,8 @@ import (
 // Dialer connects to one server. It is safe for concurrent use.
 type Dialer struct {
 	Options redis.Options
-	// LookupTime is how long Options.Dialer is known to wait for other servers, in addition to the time that any Dialer gets.
+	// LookupTime is added to the time limit of Options.Dialer. It is set if that function belongs to a go-redis
+	// failover client, which waits for its sentinels first.
 	LookupTime time.Duration
 
 	name   string
@@ -65,7 +66,8 @@ func New(opt *redis.Options) *Dialer {
 	return d
 }
 
-// Sharing returns a copy of d that uses shared, for those who make a Dialer for each connection.
+// Sharing returns a copy of d that uses shared. Sentinel groups and Clusters make a Dialer for each connection, and
+// would otherwise forget which addresses have answered and which callbacks hang.
 func (d *Dialer) Sharing(shared *Shared) *Dialer {
 	return &Dialer{Options: d.Options, LookupTime: d.LookupTime, name: d.name, shared: shared}
 }
@@ -94,8 +96,8 @@ func (*noopListener) OnNext(auth.Credentials) {}
 
 func (*noopListener) OnError(error) {}
 
-// Where returns the server's network and address. It omits the database, since two databases on one server are not
-// independent nodes.
+// Where returns the server's network and address, by which a server that is listed twice is recognized. It omits the
+// database, since two databases on one server are not independent nodes.
 func (d *Dialer) Where() string { return d.Options.Network + " " + d.Options.Addr }
 
 // Node returns the server's name for messages.
@@ -121,8 +123,8 @@ func (d *Dialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn,
 
 func nothingMore(*socket) error { return nil }
 
-// Client is a connection that runs commands through go-redis, for work outside the hot path. Only one goroutine at a
-// time may use it, and it never reconnects.
+// Client is a connection that runs commands through go-redis, for sentinels and Locker.Check. It carries no locks. Only
+// one goroutine at a time may use it, and it never reconnects.
 type Client struct {
 	socket *socket
 }
@@ -174,8 +176,9 @@ func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
 // Close closes the connection, even during a Run.
 func (c *Client) Close() { c.socket.close() }
 
-// SealedElsewhere returns the server's other databases in which the seal's key exists. If it could not check all
-// databases, it also returns the first error.
+// SealedElsewhere returns the server's other databases in which the seal's key exists. Locker.Check warns about them,
+// since clients of different databases do not exclude each other. If it could not check all databases, it also returns
+// the first error.
 func (d *Dialer) SealedElsewhere(ctx context.Context, key string, timeout time.Duration) (dbs []int, err error) {
 	c, err := d.Connect(ctx, timeout)
 	if err != nil {

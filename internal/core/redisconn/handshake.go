@@ -129,7 +129,9 @@ func (d *Dialer) open(ctx context.Context, timeout time.Duration, setUp func(con
 	var s *socket
 	var keepOpen func() bool
 	subject := d.Options.Addr
-	if hedge.HasOvertime(ctx) { // calls that hung for a subscription must not delay these
+	// The Gate delays a connection while earlier ones with the same subject hang. Those with overtime, on which
+	// renewals depend, must not wait because of a subscription.
+	if hedge.HasOvertime(ctx) {
 		subject += " for renewals"
 	}
 

@@ -84,8 +84,8 @@ const (
 	helloReplies // their number
 )
 
-// noSection is a section of INFO that no server has. A brief check asks for it in place of each section that it leaves
-// out, so that its replies have the same order.
+// noSection is a section of INFO that no server has. The test mode's check (Brief) asks for it in place of the sections
+// on which a closing miniredis panics, so that its replies have the same order.
 const noSection = "none"
 
 // writeHello appends the connection check. It uses both EVAL and EVALSHA, since an ACL may allow only one of them.
@@ -119,7 +119,7 @@ func (c *Conn) writeHello(k *backend.Call) {
 	origin := cmp.Or(k.OriginKey, none)
 	switch {
 	case k.ChangeKey != "":
-		c.writeSeal(k) // without a Value and a Change it writes no seal
+		c.writeSeal(k) // only seal.lua reads the change record; without a Value and a Change it writes no seal
 	case k.LedgerKey != "":
 		c.command("eval", lookScript.Source, 5, k.SealKey, none, term, origin, k.LedgerKey)
 	default:
@@ -237,7 +237,8 @@ const replicaGoneAfter = 5 * time.Second
 // hasLostReplica reports whether a replica may ever have left the server. Each link to a replica begins with one
 // synchronization, so none has ended if there are as many links as synchronizations.
 func hasLostReplica(replication, stats infoText) bool {
-	// A server that hides its statistics cannot show that no replica has left.
+	// Without sync_full the server hides its statistics, and cannot show that no replica has left. A silent replica may
+	// have left although it is still listed.
 	if stats.text("sync_full") == "" || longestSilence(replication) >= replicaGoneAfter {
 		return true
 	}
@@ -293,7 +294,8 @@ func (c *Conn) readIdentify(k *backend.Call, r *backend.Reply) error {
 	return nil
 }
 
-// goodReplicas returns how many replicas count for min-replicas-to-write, or -1 if that is not set.
+// goodReplicas returns how many replicas now count for min-replicas-to-write, or -1 if that is not set.
+// Facts.MinReplicas is this count, and not the setting.
 func goodReplicas(replication infoText) int {
 	if replication.text("min_slaves_good_slaves") == "" {
 		return -1
@@ -352,7 +354,7 @@ func addQuarantine(r *backend.Reply, millis int64) {
 	}
 
 	left := clock.Of(millis, time.Millisecond)
-	// A clock that was set back has prolonged the key beyond what the quarantine needs.
+	// The server's clock was set back, which has prolonged the key beyond what the quarantine needs.
 	if bound := r.QuarantineBound; bound > 0 && left > bound {
 		r.QuarantineExcess = left - bound
 		left = bound

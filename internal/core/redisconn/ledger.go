@@ -9,8 +9,8 @@ import (
 )
 
 // This file implements the client's side of cache mode, in which the server may evict locks. A wrapper around each
-// script (lib/ledger.lua) copies the keys to the ledger, and puts evicted ones back. Each check also reads whether the
-// ledger itself was lost. backend/ledger.go has the format.
+// script (lib/ledger.lua) copies the keys to the ledger, and puts evicted ones back. The connection check and the
+// closing check also read whether the ledger itself was lost. backend/ledger.go has the format.
 
 // keptKey is one of a script's keys that the ledger keeps.
 type keptKey struct {
@@ -37,14 +37,15 @@ func untagged(key, ledgerKey string) string {
 	return strings.TrimPrefix(key, tag)
 }
 
-// writeSetInCacheMode calls set_cache.lua.
+// writeSetInCacheMode calls set_cache.lua, for an acquire that would be a plain SET NX PX outside cache mode.
 func (c *Conn) writeSetInCacheMode(k *backend.Call) {
 	c.addKeys(k.Key, k.LedgerKey)
 	c.plainHead(setCacheScript, 3)
 	c.words(k.Token, ms(k.TTL), backend.LedgerScore(untagged(k.Key, k.LedgerKey)))
 }
 
-// writeReleaseInCacheMode calls release_cache.lua. The keys of the lock have been added.
+// writeReleaseInCacheMode calls release_cache.lua, a faster script for the usual release of one exclusive lock without
+// a label. Other releases use the wrapper. The keys of the lock have been added.
 func (c *Conn) writeReleaseInCacheMode(k *backend.Call) {
 	c.addKeys(k.LedgerKey)
 	c.plainHead(releaseCacheScript, 2)
@@ -117,7 +118,8 @@ func (c *Conn) readLedgerCheck(r *backend.Reply) error {
 		return nil
 	}
 
-	// The score is minus the end of the quarantine, in ms. This copy counts even if the quarantine key was evicted.
+	// The score is minus the end of the quarantine, in ms of the server's clock. This copy counts even if the
+	// quarantine key was evicted.
 	score, err := strconv.ParseFloat(string(v.text), 64)
 	if err != nil {
 		return errProtocol

@@ -37,7 +37,8 @@ func (c *Conn) addEachIfUsed(k *backend.Call, kind func(backend.Names) string) {
 // isPlainAcquire reports whether SET NX PX does all that the Acquire k asks for.
 func isPlainAcquire(k *backend.Call) bool {
 	hasOtherKeys := k.LabelKey != "" || k.FenceKey != "" || k.Locks() > 1
-	// A repeated acquire may find its own token, which SET NX would report as another holder's.
+	// Repeated: the acquire may have run on a connection that broke, and SET NX would take its token for another
+	// holder's. From: it takes a ticket, and so replaces the giver's token.
 	readsFirst := k.Repeated || k.From != "" || heedsQueue(k)
 	return !hasOtherKeys && !readsFirst
 }
@@ -91,7 +92,8 @@ func (c *Conn) writeExtend(k *backend.Call) {
 	}
 }
 
-// writeRaise writes a fencing token back to the locks' counters, so that the next holder gets a higher one.
+// writeRaise writes a fencing token back to the locks' counters, so that the next holder gets a higher one. It follows
+// a successful acquire only if no quorum stores that token yet.
 func (c *Conn) writeRaise(k *backend.Call) {
 	c.addEach(k, lockKey)
 	c.addEach(k, fenceKey)
@@ -124,7 +126,7 @@ func (c *Conn) writeRelease(k *backend.Call) {
 	keysPerLock := len(c.keys) / k.Locks()
 	c.addWaiterKeys(k)
 
-	// This script does the same as release.lua inside the ledger's wrapper, in half the time.
+	// release_cache.lua does the same as release.lua inside the ledger's wrapper, in half the time.
 	if k.LedgerKey != "" && k.LabelKey == "" && isUsualRelease(k) {
 		c.writeReleaseInCacheMode(k)
 		return

@@ -54,10 +54,10 @@ type login struct {
 	username, password string
 	pubsub             *redis.PubSub
 	commands           *redis.Conn // nil until the login is complete
-	accepted           bool        // go-redis has done its part
+	accepted           bool        // go-redis has finished the authentication, and called finish
 	muted              bool        // writes are discarded
 	answered           bool        // the server has sent something
-	broken             error       // why the connection ended before that
+	broken             error       // why the connection failed before the server's first answer
 }
 
 type loginKey struct{}

@@ -13,7 +13,8 @@ import (
 // This file writes and reads the calls about the queue in which a lock's waiters take turns (backend/queue.go). It also
 // decodes the states of locks, from which a waiter learns who holds them and for how long.
 
-// heedsQueue reports whether k is an Acquire whose script is prefixed with turn.lua.
+// heedsQueue reports whether k is an Acquire that succeeds only if the caller has the turn, which turn.lua checks
+// first. A reader (Shared) always needs the turn, and the taker of a ticket (From) never does.
 func heedsQueue(k *backend.Call) bool {
 	return k.Op == backend.Acquire && (k.InTurn || k.Shared) && k.From == ""
 }
@@ -37,7 +38,7 @@ func (c *Conn) writeQueue(k *backend.Call) {
 	}
 }
 
-// scriptInTurn is script for an acquire that begins with turn.lua, whose keys and arguments come last.
+// scriptInTurn is like [Conn.script], for an acquire that begins with turn.lua, whose keys and arguments come last.
 func (c *Conn) scriptInTurn(k *backend.Call, sc *scripts.Script, args ...any) {
 	for i := range k.Locks() {
 		lock := k.Lock(i)
@@ -73,7 +74,7 @@ func readQueuePosition(v []value, r *backend.Reply) {
 	readSeen(&v[6], 1, backend.Reply{Code: backend.OK, QueuePosition: position}, r)
 }
 
-// readBlocked reads how acquire.lua refuses several locks.
+// readBlocked reads the answer of acquire.lua to an Acquire of several locks, of which some are not free.
 func readBlocked(v []value, locks int, r *backend.Reply) {
 	// The answer is 0, the server's time, and the states of the locks that are not free.
 	if len(v) == 3 && v[0].kind == ':' && v[0].num == 0 && v[1].kind == ':' {
@@ -109,7 +110,8 @@ func keyStateOf(s []value, locks int) (state backend.KeyState, ok bool) {
 	return state, s[0].num >= 0 && s[0].num < int64(locks) && state.Type != ""
 }
 
-// readTokens reads permits.lua. It leaves r unchanged if the answer is malformed.
+// readTokens reads permits.lua, with which a semaphore's waiter polls all its locks. It leaves r unchanged if the
+// answer is malformed.
 func readTokens(values []value, locks int, r *backend.Reply) {
 	if len(values) != locks {
 		return

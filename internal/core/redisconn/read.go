@@ -75,7 +75,7 @@ func shapeOf(k *backend.Call, v *value) byte {
 		case k.FenceKey != "" || k.From != "":
 			return '*'
 		case k.Locks() > 1 && v.kind == '*':
-			return '*' // a refusal
+			return '*' // some of the locks are not free
 		}
 	case backend.Release:
 		if k.Locks() > 1 {
@@ -343,7 +343,7 @@ func (c *Conn) readLists(r *backend.Reply) error {
 		return nil
 	}
 
-	// The answer is the server's time, followed by pairs of a list and its last use.
+	// The answer is the server's time, followed by each list of nodes that clients use, with the time of its last use.
 	words := v.words()
 	if len(words)%2 == 0 {
 		setUnexpected(backend.Lists, r)

@@ -19,9 +19,10 @@ func (d *Dialer) ReplicaAt(addr string) backend.Dialer {
 		return nil
 	}
 
-	// OnConnect may log in by itself. A user's Dialer does its own TLS, so TLSConfig proves nothing about it.
 	theirs, _, _ := net.SplitHostPort(addr)
+	// OnConnect may log in by itself.
 	sendsCredentials := o.Password != "" || o.CredentialsProvider != nil || o.CredentialsProviderContext != nil || o.OnConnect != nil
+	// A user's Dialer does its own TLS, so TLSConfig proves nothing about it.
 	verifiesHost := o.Dialer == nil && o.TLSConfig != nil && !o.TLSConfig.InsecureSkipVerify
 	if sendsCredentials && !verifiesHost && theirs != ours {
 		return nil

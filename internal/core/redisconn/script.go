@@ -51,7 +51,7 @@ func (c *Conn) script(sc *scripts.Script, args ...any) {
 	c.words(args...)
 }
 
-// scriptHead is script without the arguments, which the caller must append.
+// scriptHead is like [Conn.script], but leaves it to the caller to append the args arguments.
 func (c *Conn) scriptHead(sc *scripts.Script, args int) {
 	// In cache mode, a script runs inside the ledger's wrapper if the ledger keeps one of its keys.
 	if k := c.call; k != nil && k.LedgerKey != "" && c.findKept(k.LedgerKey) {
@@ -61,8 +61,8 @@ func (c *Conn) scriptHead(sc *scripts.Script, args int) {
 	c.plainHead(sc, args)
 }
 
-// plainHead is scriptHead without a wrapper. The first call on a connection uses EVAL, which caches the script on the
-// server.
+// plainHead is scriptHead without a wrapper. A script's first use on a connection is an EVAL, which caches it on the
+// server. So is its first use after a resumed call, which clears c.known.
 func (c *Conn) plainHead(sc *scripts.Script, args int) {
 	c.head('*', int64(3+len(c.keys)+args)) // 3 for the command, the script and the number of keys
 	if c.known[sc.SHA] {

@@ -33,8 +33,8 @@ func (d *Dialer) noteAnswer() {
 	s.answered = append(s.answered, d.Options.Addr)
 }
 
-// hasAnswered reports whether a Redis has ever answered at d's address. The port and the choice of TLS were right then,
-// so advice on them would lead away from an incident.
+// hasAnswered reports whether a Redis has ever answered at d's address. It only selects the advice in the error of a
+// failed connection: the port and the choice of TLS were right before, so advice on them would mislead.
 func (d *Dialer) hasAnswered() bool {
 	s := d.shared
 	s.mu.Lock()

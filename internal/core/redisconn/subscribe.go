@@ -19,9 +19,9 @@ type subscriber struct {
 // Listen connects and subscribes to a channel.
 func (d *Dialer) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
 	e := new(subscriber)
-	// Subscribing is the last step of connecting, so that it has a time limit. It needs no go-redis.
+	// Subscribing is the last step of connecting, so that it has a time limit.
 	s, err := d.connect(ctx, timeout, func(s *socket) error {
-		s.login.end()
+		s.login.end() // go-redis is no longer needed; the connection stays open
 		if err := s.setName(); err != nil {
 			return err
 		}

@@ -15,7 +15,8 @@ func ms(d time.Duration) int64 { return d.Milliseconds() }
 
 // write appends the commands of a call.
 func (c *Conn) write(k *backend.Call) {
-	// One script has all steps of a ticket, including the Acquire that takes it.
+	// From, the token of a ticket's giver, is set in every step of a ticket, including the Acquire that takes it. One
+	// script has them all.
 	if k.From != "" {
 		c.writeTicket(k)
 		return
@@ -50,8 +51,8 @@ func (c *Conn) write(k *backend.Call) {
 func (c *Conn) writeQuery(k *backend.Call) {
 	switch k.Op {
 	case backend.Check:
-		// Some servers let scripts write in spite of min-replicas-to-write. Only a plain write then shows that replicas
-		// are missing. This one changes nothing, since the key never exists.
+		// TryKey is set only for a server that lets scripts write in spite of min-replicas-to-write. Only a plain write
+		// then shows that replicas are missing. This one changes nothing, since the key never exists.
 		if k.TryKey != "" {
 			c.command("del", k.TryKey)
 		}
@@ -71,7 +72,8 @@ func (c *Conn) writeQuery(k *backend.Call) {
 			c.command("info", "stats")
 		}
 	case backend.Try:
-		// This SET changes nothing, but the server refuses it whenever it would refuse an acquire.
+		// Try tests whether the server accepts writes, and takes no lock. The key does not exist, so this SET changes
+		// nothing, but the server refuses it whenever it would refuse an acquire.
 		c.command("set", k.Key, "", "xx", "px", 1)
 	case backend.ReadType:
 		c.command("type", k.Key)
