@@ -94,6 +94,7 @@ const OneServerAdvice = "list each server's own address, not that of a load bala
 	"if the address has moved, stop the old server"
 
 // closeSparesIfIdle closes the connections that the probes have left open, unless the client holds leases.
+// It runs when the worker of listwatch.go stops because no lease was acquired or renewed.
 func (s *Set) closeSparesIfIdle() {
 	for _, a := range s.addresses {
 		if a != nil && !s.Holds() {

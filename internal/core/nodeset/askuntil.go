@@ -52,7 +52,7 @@ func (s *Set) AskUntil(ctx context.Context, call node.Call, enough func([]node.A
 	return g.finish(s.Voters, all, err)
 }
 
-// Send sends call.Own to node i without waiting for the answer.
+// Send sends call.Own to node i without waiting. The answer goes to call.Sink, if there is one.
 func (s *Set) Send(i int, call node.Call) {
 	call.Op = call.Own.Op
 	call.Node = int32(i) // #nosec G115 -- a few nodes

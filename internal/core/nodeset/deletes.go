@@ -66,7 +66,8 @@ func (s *Set) AwaitLongDeletes(ctx context.Context) (left []string) {
 const undoSteps = 12
 
 // AwaitUndos waits until a quorum has run the undos of records: at most for undoSteps node timeouts or the max TTL, and
-// until isHurried. A record that stays would refuse other hosts for far longer than a lock's key does.
+// until isHurried reports that a Shutdown has run out of time. A record that stays would refuse other hosts for far
+// longer than a lock's key does.
 func (s *Set) AwaitUndos(isHurried func() bool) {
 	end := time.Now().Add(min(undoSteps*s.Timeout, s.MaxTTL))
 	for time.Now().Before(end) && !isHurried() && len(s.OpenUndos()) > 0 {
@@ -87,7 +88,7 @@ func (s *Set) OpenUndos() []string {
 	return slices.Sorted(maps.Keys(lacking))
 }
 
-// groupAtRisk is a Sentinel group whose next master may lack recent releases.
+// groupAtRisk is a Sentinel group or a managed endpoint whose next master may lack recent releases.
 type groupAtRisk struct {
 	watch      *sentinel.Watch
 	noFailover atomic.Bool // its sentinels have ruled a failover out

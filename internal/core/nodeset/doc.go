@@ -16,7 +16,9 @@
 //     as one or more nodes, its votes. Each vote has buckets: hash tags over which the locks are spread.
 //   - A plain node is listed by its address, and not as a Sentinel group, a Cluster or a managed endpoint. A probe is a
 //     new connection that shows where an address leads.
-//   - A list of nodes is in force until an operator closes its seals to change the deployment (package seal).
+//   - A seal is a key with the deployment's settings, without which a site does not vote (package seal). A foreign seal
+//     has other settings than this client. A list of nodes is in force until an operator closes or retires its seals.
+//   - The call backend.Check reads a seal, and is not Locker.Check. A Hello also reads the server's configuration.
 //   - In cache mode each site has a ledger, a key from which evicted keys are put back.
 //
 // This package knows nothing of leases, and counts no votes. The errors that users inspect are built by functions in

@@ -17,8 +17,10 @@ import (
 
 // RequireInForce returns a *diag.Config if a node's seal shows that this list is not in force, and the error of
 // NoMajority if too few nodes answer. One such seal is enough, so it waits for every node that is not known to be down.
-// It writes nothing. On a Cluster it reads the seals of the buckets that store name. In test mode it refuses the
-// servers of a real deployment.
+// It writes nothing. On a Cluster it reads the seals of the buckets that store name.
+//
+// It also refuses a client in test mode on the servers of a real deployment, and a client without cache mode if a
+// quorum is sealed for that mode.
 func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 	answers, err := s.askSeals(ctx, name, bucket)
 	if refusal := s.Deployment.ForeignError(); refusal != nil && s.Mode == seal.Test {
@@ -58,6 +60,8 @@ func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
 			return diag.Wrong("node "+s.Names[i], "", "is sealed for cache mode, without which its locks cannot be read; give this client "+seal.CacheSetting(s.Reader))
 		}
 
+		// The node may be closed or retired, or belong to a later list or to one of another size. Another max TTL does
+		// not matter here.
 		if got.Outdates(want) {
 			return diag.Wrong("node "+s.Names[i], "", fmt.Sprintf("shows that this list of nodes is not in force: %s; %s",
 				got.Contrast(a.Reply.Seal, "this client has", own), got.Advice(own, s.Reader)))
@@ -92,7 +96,8 @@ func (s *Set) WhileInForce(ctx context.Context, name, bucket string, read func()
 	return err
 }
 
-// IsUnsealed reports whether every node answers, and none has a seal.
+// IsUnsealed reports whether every node answers, and none has a seal. Sharded.Init asks before it seals, to learn which
+// of its groups are new.
 func (s *Set) IsUnsealed(ctx context.Context) bool {
 	answers, _ := s.askSeals(ctx, "any", "") // the name only selects a bucket of a Cluster
 	return Count(answers, func(a *node.Answer) bool { return a.Code == backend.OK && a.Reply.Seal == "" }) == len(answers)

@@ -75,8 +75,9 @@ func (w *walk) readLedgers(ctx context.Context) error {
 	})
 }
 
-// FindLedgerEviction returns a node that may evict its ledger, and its policy. That is "" if no such node is known. One is
-// enough, since it may be part of the quorum that stores a record.
+// FindLedgerEviction returns a node that may evict its ledger, and its maxmemory-policy. Both are "" if no such node is
+// known. In cache mode, an acquire for a job or with a crash pause asks first. One such node is enough to refuse it,
+// since the node may be part of the quorum that stores the record.
 //
 // It first asks the sites of the named lock if too few of them have been reached, and before it reports a node, whose
 // policy may have been changed. Whoever needs the nodes next reports a failure to reach them.

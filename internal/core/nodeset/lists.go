@@ -102,9 +102,9 @@ func (a *nodeList) inUseSince(all []listUse, now int64) []int64 {
 // is no conflict.
 func (a *nodeList) findConflict(all []listUse, since []int64, now int64, recent time.Duration) (other listUse, lacks []int) {
 	for _, s := range all {
-		// The seal already refuses a client with another size or version. A use in the future was recorded before the
-		// node's clock was set back.
+		// The seal already refuses a client with another size or version.
 		sameSeal := s.N == a.N && s.Version == a.Version
+		// A use in the future was recorded before the node's clock was set back.
 		isRecent := s.last <= now && now-s.last <= recent.Milliseconds()
 		if !sameSeal || !isRecent {
 			continue

@@ -41,13 +41,13 @@ type Lists struct {
 	active atomic.Bool // a lease was acquired or renewed since the last comparison began
 
 	mu      sync.Mutex
-	running bool // the worker goroutine is running
-	Stopped bool
+	running bool             // the worker goroutine is running
+	Stopped bool             // no new worker may start
 	first   *firstComparison // nil until the first comparison starts
 	Worker  sync.WaitGroup
 
 	// Owned by the worker goroutine, of which at most one runs at a time.
-	compared           bool
+	compared           bool          // the first comparison has ended
 	lastListWarning    time.Duration // monotonic time
 	lastAddressWarning time.Duration // monotonic time
 }
@@ -132,8 +132,9 @@ func (w *Lists) compare() {
 // so on a slow link it is left to longer-lived processes and to Check.
 const addressWait = 10 * time.Millisecond
 
-// Finish prevents new workers, and waits briefly for the first comparison if it is running, so that even a short-lived
-// process publishes its list. Later comparisons publish nothing new, so it does not wait for them.
+// Finish is called when the Locker closes. It prevents new workers, and waits briefly for the first comparison if it is
+// running, so that even a short-lived process publishes its list. Later comparisons publish nothing new, so it does not
+// wait for them.
 func (w *Lists) Finish() {
 	w.mu.Lock()
 	w.Stopped = true
@@ -170,7 +171,8 @@ func (w *Lists) compareLists() {
 	own := w.identifyNodes(w.following)
 	text := own.text()
 	replies := w.askLive(own, func(r *backend.Reply) backend.Call {
-		// The time of the first use is part of the member. Keeping it refreshes the entry, and adds no second one.
+		// The lists are members of a sorted set, and each begins with the time of its first use, in ms of the server's
+		// clock. Keeping that time refreshes the member, and adds no second one.
 		since := r.Time / 1000
 		for _, s := range parseListUses(r) {
 			if s.text == text {
@@ -269,8 +271,8 @@ func (s *Set) askLive(m *liveList, callFor func(*backend.Reply) backend.Call) (r
 	return replies
 }
 
-// identifyNode identifies the server that sent r for node i. It returns false if that server could not vote or has no
-// ID.
+// identifyNode identifies the server that sent r for node i. It returns false if that server is not known to be a
+// master, or has no ID.
 func (s *Set) identifyNode(i int, r *backend.Reply) (listedNode, bool) {
 	n := listedNode{Name: s.Names[i]}
 	if r.Replid == "" || !r.Master {
@@ -286,7 +288,8 @@ func (s *Set) identifyNode(i int, r *backend.Reply) (listedNode, bool) {
 		return n, len(n.IDs) > 0
 	}
 
-	// Where failovers are expected, the former ID links a promoted replica to the lists that name its old master.
+	// Where failovers are expected (a Sentinel group or an endpoint, which have a Lag), the former replication ID links
+	// a promoted replica to the lists that name its old master.
 	n.IDs = []string{shortID(r.Replid)}
 	if r.Former != "" && s.Voters[i].Config().Lag > 0 {
 		n.IDs = append(n.IDs, shortID(r.Former))

@@ -11,7 +11,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file finds out whether a prefix is in use, for a client whose environment leaves its prefix in doubt.
+// This file finds out whether a prefix is in use. FromEnv and the command ask if REDLOCK_PREFIX is empty or looks like
+// a mistake, such as an unexpanded ${APP}, since clients with different prefixes do not exclude each other.
 
 // PrefixUse is what the seals say about a Set's prefix. One seal is enough, since other nodes may have lost theirs.
 type PrefixUse struct {

@@ -36,8 +36,9 @@ type Search struct {
 }
 
 // Scan reads the keys of every server once, page by page, regardless of the seals. It finds every key that exists for
-// the whole duration of the scan, if only in the ledger of cache mode. failed[i] is the reason if the keys of node i were
-// not all read. err is the error of Found, or reports that ctx has ended or the Set is closed.
+// the whole duration of the scan, and in cache mode also the evicted keys that a ledger keeps. failed[i] is the reason
+// if the keys of node i were not all read. err is the error of Found, or reports that ctx has ended or the Set is
+// closed.
 //
 // Each server is read on a separate connection, so no renewal waits behind a page or fails with one.
 func (s *Set) Scan(ctx context.Context, q Search) (failed []error, err error) {

@@ -8,7 +8,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file lets a read-only caller learn the max TTL for which the nodes are sealed.
+// This file lets a read-only command adopt the max TTL for which the nodes are sealed, so that an operator need not
+// know the clients' value just to list the locks.
 
 // ReadSealedTTL returns the max TTL of the seals that are in force, or 0 if no node shows one. It takes the most common
 // value, since a node may have been restored from an old snapshot. In a tie, the value that reached that count first wins.

@@ -9,9 +9,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
-// This file lets an acquire that found unsealed nodes wait for their seals, which the pipelines write once all nodes
-// have been asked. A node's quarantine starts with its seal. If every client exited before the seal was written, as a
-// command that does not wait would, the quarantine would never start.
+// This file waits for the seals of unsealed nodes, which the pipelines write once all nodes have been asked. A node's
+// quarantine starts with its seal. If every client exited before the seal was written, the quarantine would never
+// start. So an acquire that does not wait for its lock still waits here, as do Locker.Close and Locker.Seal.
 
 // AwaitSeals waits until no seal is pending or ctx ends, but at most for sealSteps node timeouts. It also waits for
 // nodes that are still connecting, since they may need a seal. A hung node stops connecting when its first request
@@ -40,8 +40,8 @@ func (s *Set) isSealPending() bool {
 		return true
 	}
 
-	// After the seal, its quarantine may still be shortened: if the server's clock was set back, or if the other
-	// servers of its group prove that less was lost.
+	// After the seal, its quarantine may still be shortened: if the server's clock was set back (AwaitsCut), or if the
+	// other servers of its group prove that less was lost (IsInquiring).
 	return slices.ContainsFunc(s.SealSites, (*node.Voter).AwaitsCut) ||
 		slices.ContainsFunc(s.SealSites, (*node.Voter).IsInquiring)
 }
@@ -50,8 +50,8 @@ func (s *Set) isSealPending() bool {
 // other nodes, and one to write the seal.
 const sealSteps = 12
 
-// Recheck reads the seals of the given sites again, so that a foreign seal that has since been replaced no longer
-// counts.
+// Recheck reads the seals of the given sites again. An acquire first does that for the sites that have shown a foreign
+// seal, since an operator may have replaced it. nodes are indexes into s.SealSites.
 func (s *Set) Recheck(ctx context.Context, nodes []int) {
 	// The voters take note of the seals in the replies, so the answers are not needed here.
 	_, _ = s.AskOf(ctx, s.SealSites, nodes, func(int) backend.Call {

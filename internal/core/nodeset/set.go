@@ -34,10 +34,10 @@ type Settings struct {
 	Prefix   string
 	Bucket   string // the client's default for WithBucket
 	MaxTTL   time.Duration
-	List     int // the list version
-	Timeout  time.Duration
+	List     int           // the list version
+	Timeout  time.Duration // the node timeout
 	Clock    clock.Source
-	Reader   diag.Reader
+	Reader   diag.Reader // selects the wording of advice
 	Majority int         // the size of a quorum
 	Holds    func() bool // reports whether the client holds leases
 
@@ -51,13 +51,13 @@ type Settings struct {
 type Set struct {
 	Settings
 	Names      []string // node names for messages, without secrets
-	Where      []string
+	Where      []string // each node's Site.Where
 	Voters     []*node.Voter
 	SealSites  []*node.Voter // everything that has a seal: the voters, with each Cluster vote replaced by its buckets
 	Deployment *node.Deployment
 
 	Owners     []*cluster.Owners   // one per Cluster
-	Groups     []*sentinel.Watch   // one per Sentinel group
+	Groups     []*sentinel.Watch   // one per Sentinel group or managed endpoint
 	addresses  []*sentinel.Address // indexed like Voters; nil unless the node is plain
 	allStarted atomic.Bool         // StartAll has run
 	calls      sync.Pool           // of *node.CallSet
@@ -93,7 +93,7 @@ func (s *Set) newVoter(d backend.Dialer, c node.Config, w node.Watcher) (v *node
 	switch d := d.(type) {
 	case *cluster.Vote:
 		return s.ownersOf(d.Cluster).Join(d, c, w)
-	case *sentinel.Group:
+	case *sentinel.Group: // also a managed endpoint
 		watch := sentinel.NewWatch(d, c, s.Clock, w, s.Holds)
 		s.Groups = append(s.Groups, watch)
 		v = watch.Voter()
@@ -183,7 +183,8 @@ func (s *Set) Unfollow() {
 	}
 }
 
-// Close marks the Set as closed, and ends its look-ups and connections.
+// Close marks the Set as closed, and ends its look-ups and connections. It is for a temporary Set. A Locker takes the
+// three steps itself, since it has work to finish between them.
 func (s *Set) Close() {
 	close(s.Closed)
 	s.Unfollow()
@@ -326,8 +327,8 @@ func (s *Set) await(ctx context.Context, g *collector, voters []*node.Voter, nod
 	}
 }
 
-// About returns a call with the given op and the keys of the seal and the quarantine. The pipeline adds the term, if
-// the node has one.
+// About returns a call with the given op and the keys of the seal and the quarantine. If the node has a term, the epoch
+// in which a server that can fail over was sealed, the pipeline adds that.
 func (s *Set) About(op backend.Op) backend.Call {
 	return backend.Call{Op: op, SealKeys: backend.SealKeys{SealKey: s.Deployment.SealKey, QuarantineKey: s.Deployment.QuarantineKey}}
 }
@@ -437,6 +438,7 @@ func (s *Set) VoterFor(i int, name, bucket string) *node.Voter {
 }
 
 // QuorumRoundTrip returns the measured time in which a quorum of nodes answers, or 0 if too few have answered yet.
+// It scales the time for which a Locker may pass a lock among its own waiters.
 func (s *Set) QuorumRoundTrip() time.Duration {
 	trips := make([]time.Duration, 0, len(s.Voters))
 	for _, v := range s.Voters {

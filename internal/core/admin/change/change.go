@@ -38,12 +38,14 @@ const (
 	opRetire = "retire"
 )
 
-// Reseal seals the nodes again with the Set's settings.
+// Reseal seals the nodes again with the Set's settings, as is needed to add nodes, or to change the max TTL or the
+// mode.
 func Reseal(ctx context.Context, s *nodeset.Set) (Outcome, error) {
 	return runChange(ctx, s, opReseal, nil, nil)
 }
 
 // JudgeReseal returns the error with which Reseal would be refused now, or nil. It writes nothing.
+// Sharded.Reseal asks all its groups first, so that the refusal of one leaves the others unchanged.
 func JudgeReseal(ctx context.Context, s *nodeset.Set) error {
 	c := newChange(s, opReseal, nil, nil)
 	defer c.end()
@@ -68,7 +70,8 @@ func UndoReconfigure(ctx context.Context, s *nodeset.Set, to, gone []nodeset.Sit
 	return runChange(ctx, s, opUndo, to, gone)
 }
 
-// Retire removes all nodes of the Set from whichever list they belong to.
+// Retire removes all nodes of the Set from whichever list they belong to. It is for servers that leave a deployment but
+// stay up.
 func Retire(ctx context.Context, s *nodeset.Set) (Outcome, error) {
 	return runChange(ctx, s, opRetire, nil, nil)
 }
@@ -76,18 +79,18 @@ func Retire(ctx context.Context, s *nodeset.Set) (Outcome, error) {
 // change is the state of one run of a command.
 type change struct {
 	op, runID    string
-	set          *nodeset.Set   // the list that is in force after the command
+	set          *nodeset.Set   // the list that is in force after the command; for Retire, the nodes to retire
 	other        []nodeset.Site // the old list of a move, or the new list of an undo
 	otherOnly    *nodeset.Set   // the nodes that are only in other; nil if there are none
 	gone         map[string]bool
 	participants []*participant
 
-	quarantine time.Duration
-	was        seal.Seal   // the old list's seal; zero if no node shows it
-	from       seal.List   // the old list
-	open       []seal.List // the lists that may still grant locks, or be opened
-	status     string      // the state of the deployment if the run fails now, for the error
-	inProgress bool        // a node is closed, or may have applied a write of this run
+	quarantine time.Duration // the quarantine with which the list is opened
+	was        seal.Seal     // the old list's seal; zero if no node shows it
+	from       seal.List     // the old list
+	open       []seal.List   // the lists that may still grant locks, or be opened
+	status     string        // the state of the deployment if the run fails now, for the error
+	inProgress bool          // a node is closed, or may have applied a write of this run
 	outcome    Outcome
 }
 

@@ -16,6 +16,10 @@
 //   - A seal is in force if its node may vote. A node is closed while a change suspends its seal, opened once it has
 //     the new list's seal, retired once it has left its list, and empty if it has no seal. A gone node is one that the
 //     operator has declared permanently shut down.
+//   - A closed seal has the mode Void if a Reseal wrote it, and Moving if a Reconfigure or its undo did.
+//     The field List of a seal or a Set is the list version, whereas the type seal.List names nodes.
+//   - A participant is a site of either list. It stays if it is in the list that is in force after the command, which
+//     for an undo is the old list. The other list is the old one of a Reconfigure, or the new one of an undo.
 //   - A move is a Reconfigure. A run is one execution of a command, and a pass is one write to each of its sites. A
 //     later run can resume an interrupted one, by the record that each write leaves beside the seal (seal.Change).
 //     Older releases wrote no record.

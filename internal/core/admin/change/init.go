@@ -24,8 +24,9 @@ const ConcurrentInitWait = time.Second
 // initSteps is the number of round trips that one attempt of Init may take, including connecting.
 const initSteps = 12
 
-// Init seals the nodes that have no seal. If no node has one, they can vote at once, but Init refuses nodes that have
-// keys with the prefix unless force is set. If only some lack a seal, Init quarantines them and returns an error.
+// Init seals the nodes that have no seal. If no node has one, they can vote at once. But unless force is set, Init then
+// refuses nodes that have keys with the prefix, and quarantines those that may have evicted a seal. If only some lack a
+// seal, Init quarantines them and returns an error.
 //
 // Init returns the Outcome for the caller to log or print, also with an error.
 func Init(ctx context.Context, s *nodeset.Set, force bool) (Outcome, error) {

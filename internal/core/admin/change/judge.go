@@ -133,10 +133,12 @@ func (c *change) endsTickets() bool {
 		return false
 	}
 
-	// Cache mode redeems no tickets. In any mode a ticket is bound to its servers, their number and the max TTL.
+	// Cache mode redeems no tickets, and a move changes the servers to which a ticket is bound.
 	if c.entersCacheMode() || c.op == opMove {
 		return true
 	}
+
+	// A ticket is also bound to the number of nodes and the max TTL.
 	differs := c.was.N != c.set.Deployment.N || c.was.MaxTTL != c.set.Deployment.Spec(0).MaxTTL
 	return c.was.Mode != "" && differs
 }
@@ -472,13 +474,14 @@ func (c *change) listsOf(p *participant) []seal.List {
 		same := isSame(q.lastInForce())
 		unrecorded := q.isClosed() && q.record == nil
 
-		// A node that an older release has closed shows no earlier seal, and is trusted to belong to the list in which
-		// the command names it. A node that this move has retired belonged to the old list.
 		switch {
 		case same && !q.isClosed(),
 			same && c.isOld(q),
+			// A node that an older release has closed shows no earlier seal, and is trusted to belong to the list in
+			// which the command names it.
 			unrecorded && c.isOld(q),
 			unrecorded && p.isOpened() && q.stays,
+			// A node that this move has retired belonged to the old list.
 			c.wasMovedHere(q) && !p.isOpened():
 			members = append(members, q)
 		}

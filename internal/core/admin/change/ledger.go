@@ -14,8 +14,9 @@ import (
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
-// This file has what Init and Reseal do about servers that evict keys. In cache mode such a server has a ledger: one
-// key with a copy of the locks and records, from which scripts put evicted keys back (backend/ledger.go).
+// This file has what Init and the changes of the nodes do about servers that evict keys. In cache mode such a server
+// has a ledger: one key with a copy of the locks and records, from which scripts put evicted keys back
+// (backend/ledger.go).
 
 var discardScript = scripts.Load("discard")
 
@@ -24,6 +25,7 @@ func (c *change) entersCacheMode() bool { return c.set.Mode == seal.Cache && c.w
 
 // switchLedgers deletes the ledgers of the closed nodes that enter or leave cache mode. Outside that mode nobody
 // updates a ledger, so it would later bring back records that have ended.
+// It runs after the first pass, and before package carry copies the records.
 func (c *change) switchLedgers(ctx context.Context) error {
 	enters := c.set.Mode == seal.Cache
 	var sites []*node.Voter

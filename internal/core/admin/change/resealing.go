@@ -92,7 +92,8 @@ func (c *change) isKnownSetting(s seal.Spec, p *participant) bool {
 	}) > 0
 }
 
-// judgeAgain judges the nodes as the first pass has left or found them, just as a repeated command would.
+// judgeAgain judges the nodes as the first pass has left or found them, just as a repeated command would. It runs
+// before that pass is repeated because a node has lost its seal, or got one from a client.
 func (c *change) judgeAgain() error {
 	c.open = nil // judge appends to it
 	opened, err := c.judge()

@@ -32,6 +32,8 @@ const sealRetryDelay = 250 * time.Millisecond
 
 var errNotSealedYet = errors.New("it needs a seal, which is not written yet; try again")
 
+// errNotCutYet reports that a server's clock was set back, which has lengthened its quarantine, and that no pipeline
+// has cut that excess (Reply.QuarantineExcess) yet.
 var errNotCutYet = errors.New("its clock was set back, and its quarantine is not cut yet; see whether it accepts writes, and try again")
 
 // SealAll seals every site that needs a seal. It retries for up to wait, unless all remaining failures are
@@ -144,6 +146,7 @@ func sealReports(s *nodeset.Set, before, after []node.Answer, began time.Duratio
 			r.Sealed = isNewSeal(&before[i], a.Reply.Seal, began)
 		}
 		if s.Deployment.HasQuarantine() {
+			// UnprovenFor is the wait of a site whose seal is valid, but in whose place another master may have served.
 			r.Quarantine = max(r.Quarantine, a.Reply.QuarantineTTL, v.UnprovenFor(a.Reply))
 		}
 	}
@@ -165,6 +168,7 @@ func isNewSeal(before *node.Answer, text string, began time.Duration) bool {
 // all that sealing can achieve on a full cache, where no seal stays valid for a round trip.
 func isOutdatedByEviction(before *node.Answer, after *backend.Reply, began time.Duration) bool {
 	got, _ := seal.Parse(after.Seal)
+	// On a server that evicts keys, Replid includes the count of evictions.
 	if !node.EvictedSince(got.Replid, after.Replid) {
 		return false
 	}

@@ -21,7 +21,7 @@ var errSealedMeanwhile = errors.New("another client or command wrote the seal at
 var errSealLost = errors.New("it has lost its seal or the record of the change, by an eviction, a flush or a restart; " +
 	"if its maxmemory-policy begins with allkeys, set volatile-lru for the time of the change; then try again")
 
-// writeSeals writes a seal to each of the given sites. callFor supplies the seal's Value and the quarantine's TTL.
+// writeSeals writes Init's seal to each of the given sites. callFor supplies the seal's Value and the quarantine's TTL.
 func writeSeals(ctx context.Context, s *nodeset.Set, op string, nodes []int, callFor func(i int) backend.Call) error {
 	answers, err := s.AskOf(ctx, s.SealSites, nodes, func(i int) backend.Call {
 		// The call has no Expect, so it writes only where there is no seal.

@@ -88,6 +88,8 @@ func (e *unansweredError) Unwrap() error { return e.err }
 func timedOut(a *node.Answer) bool { return diag.IsTimeout(a.Err) || errors.Is(a.Err, diag.ErrSilent) }
 
 // requireNoKeys returns an error if any node has a key with the prefix that could be a lock, or cannot be scanned.
+// Init asks before it lets a list without any seal skip the quarantine, since such a key shows that the list may not be
+// new.
 func requireNoKeys(ctx context.Context, s *nodeset.Set) error {
 	failed, err := s.Scan(ctx, nodeset.Search{Glob: backend.GlobEscape(s.Prefix) + "*", Locks: true, Found: func(at *node.Voter, key string) error {
 		return diag.Wrong("node "+at.Config().Name, "", fmt.Sprintf("has no seal but holds keys of the prefix %q (%.64q), so somebody may hold a lock there; "+

@@ -227,8 +227,8 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 		r.add(Problem, node.WhyStale(got.Replid, reply.Replid)+"; it is not sealed again yet", do)
 
 	case seal.Ours:
-		// A node with a valid seal may still lack its vote. The last case arises because clients also measure the
-		// quarantine from the seal's time.
+		// A node with a valid seal may still lack its vote. UnprovenFor is how long it must wait because another master
+		// may have served since the seal was written.
 		if left := s.Voters[i].UnprovenFor(reply); left > 0 && !reply.Quarantined {
 			what := "its sentinels have known it as the master for only a short time, as after their restart or reset, and it may have been replaced before that"
 			if listed := s.Voters[i].Config().Kind; listed == node.Endpoint || listed == node.Plain {
@@ -238,6 +238,7 @@ func checkSeal(s *nodeset.Set, r *Report, i int, reply *backend.Reply, now clock
 		} else if reply.Quarantined && s.Deployment.HasQuarantine() {
 			checkQuarantine(s, r, i, reply)
 		} else if at := got.At - now.Wall; at > s.Deployment.Quarantine && s.Deployment.HasQuarantine() {
+			// Clients also measure the quarantine by their own clocks, from the seal's time.
 			r.add(Warning, fmt.Sprintf("its seal was written by a clock that is %v ahead of ours, so it does not vote for a client that waits less than %v",
 				at.Round(time.Second), s.Voters[i].Quarantine()), "let one process wait for longer than that ("+diag.ForReader("WithWait", "redlock run --wait")+"), which corrects the seal; and synchronize the clocks with NTP")
 		}

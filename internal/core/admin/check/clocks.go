@@ -41,6 +41,7 @@ func checkClocks(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 	// Two offsets may be wrong in opposite directions, so their difference is uncertain by all of took.
 	if spread := slices.Max(offsets) - slices.Min(offsets); spread-took > time.Second {
 		what := fmt.Sprintf("the nodes' clocks are %v apart", spread.Round(time.Millisecond))
+		// A lease with a fencing token applies the same limit (token/proposal.go).
 		if most := s.Deployment.Quarantine / 4; spread > most {
 			what += fmt.Sprintf(", and a node that is more than %v from the median does not vote on fencing tokens", most.Round(time.Millisecond))
 		}

@@ -8,5 +8,7 @@
 // plain server, a Sentinel group, an endpoint (an address that follows failovers) or a vote of a Cluster, which spreads
 // its locks over buckets. In cache mode a ledger, one key on each node, puts evicted keys back.
 //
+// A seal is stale if it has this client's settings but the node may have lost data since, and foreign if it has others.
+//
 // No vote depends on this package: package node decides for itself which answers count.
 package check

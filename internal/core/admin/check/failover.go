@@ -22,7 +22,8 @@ const twoHolders = "two clients may hold the same lock"
 // declareAdvice is the advice for a master that takes part in replication but is listed as a plain server.
 const declareAdvice = "list it as redis+endpoint://, in Go as redlock.Endpoint(rdb.Options()), or as redis+sentinel:// if sentinels watch it"
 
-// maxLagSeconds is the largest min-replicas-max-lag that [node.DeposedFor] allows for.
+// maxLagSeconds is the largest min-replicas-max-lag with which a replaced master stops granting locks within
+// [node.DeposedFor], the time that a failover adds to the quarantine.
 const maxLagSeconds = 10
 
 // replicates reports whether the server has replicas or was one.
@@ -32,7 +33,7 @@ func replicates(f *backend.Facts) bool { return f.Replicas > 0 || f.Promoted }
 // min-replicas-to-write, see also checkSentinels and checkPlacements.
 func checkReplicas(r *Report, f *backend.Facts, c node.Config) {
 	switch {
-	case c.IsGroup() && f.MinReplicas == 0:
+	case c.IsGroup() && f.MinReplicas == 0: // a Sentinel group or an endpoint
 		r.add(Problem, noReplica, "bring a replica back")
 	case c.Kind == node.Endpoint && f.MinReplicas < 0:
 		if replicates(f) || f.HadReplicas {

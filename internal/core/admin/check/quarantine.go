@@ -16,6 +16,8 @@ import (
 
 // checkQuarantine reports the quarantine of node i, whose seal is valid, and why it lasts longer than usual if it does.
 func checkQuarantine(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
+	// The server keeps the key for the sum of QuarantineTTL and QuarantineExcess, the part that is known to come from a
+	// clock that was set back.
 	left := reply.QuarantineTTL.Round(time.Millisecond)
 	what := "it is quarantined for another " + (left + reply.QuarantineExcess).String()
 
@@ -26,7 +28,7 @@ func checkQuarantine(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 	switch {
 	case reply.QuarantineExcess > node.NoticeableStep:
 		cutter := s.Deployment.Sealers()
-		if s.Voters[i].Spec().Votes > 0 {
+		if s.Voters[i].Spec().Votes > 0 { // a Cluster
 			cutter += " in each bucket"
 		}
 		r.add(Problem, what+", because its clock was set back, or is behind that of the master before it",
@@ -40,7 +42,8 @@ func checkQuarantine(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 	}
 }
 
-// cutInKeyAndLedger moves the end of the quarantine in its key and in the ledger. It creates neither.
+// cutInKeyAndLedger is the script that an operator is advised to run in cache mode. It moves the end of the quarantine
+// in its key and in the ledger, and creates neither.
 const cutInKeyAndLedger = `redis.call('PEXPIRE',KEYS[1],ARGV[1]) return redis.call('ZADD',KEYS[2],'XX','CH',-(redis.call('TIME')[1]+1)*1000-ARGV[1],'')`
 
 // cutAdvice returns how an operator lets the quarantine of node i last for length. The command counts from when it

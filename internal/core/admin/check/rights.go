@@ -96,8 +96,8 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 	}
 }
 
-// testWrites asks the given nodes whether they vote, on a Cluster with every bucket. It returns by node the first answer
-// with an error, except those that checkSeal explains.
+// testWrites sends the given nodes a write that changes nothing, on a Cluster to every bucket. It returns by node the
+// first answer with an error, except those that checkSeal explains.
 func testWrites(ctx context.Context, s *nodeset.Set, nodes []int) []node.Answer {
 	sites := slices.DeleteFunc(slices.Clone(s.SealSites), func(v *node.Voter) bool { return !slices.Contains(nodes, v.Config().Index) })
 	answers, _ := s.AskVotesOf(ctx, sites)
@@ -198,7 +198,7 @@ func checkHosts(s *nodeset.Set, reports []Report) {
 	}
 }
 
-// checkEviction warns about a server that may evict locks.
+// checkEviction warns about a server that may evict locks. It is for strict mode, which has no ledger to put them back.
 func checkEviction(r *Report, f *backend.Facts, evicted int64, d *node.Deployment) {
 	set := d.CacheAdvice() + "; or give the lock a server of its own and set maxmemory-policy noeviction there (a full server then refuses new locks); " +
 		"a managed service has that setting in the parameter group (ElastiCache), the configuration (Memorystore), the advanced settings (Azure) or the database's page (Redis Cloud)"

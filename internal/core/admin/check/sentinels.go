@@ -14,6 +14,8 @@ import (
 
 // This file checks that the sentinels of a group agree on one master. The main risk is stray sentinels: ones that start
 // apart from the others and watch a master of their own, on which their clients would lock.
+//
+// "Quorum" here is the sentinels' own setting of that name, not a majority of the lock's nodes.
 
 // checkSentinels adds the findings about the sentinels of node i, if it has any. f describes their master.
 func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *backend.Facts) {
@@ -33,7 +35,7 @@ func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *ba
 	// Either of two settings stops a single stray sentinel: a quorum above 1, or min-replicas-to-write on its master.
 	const lacks = "it is a Sentinel group's master without min-replicas-to-write"
 	switch {
-	case f.MinReplicas >= 0, f.Version == "": // without INFO the setting is unknown
+	case f.MinReplicas >= 0, f.Version == "": // min-replicas-to-write is set, or is unknown for lack of INFO
 	case c.Quorum > 1:
 		r.add(Warning, lacks+": clients leave it once it is replaced, but nothing else stops it from granting locks", node.MinReplicasAdvice)
 	default: // an unknown quorum may be 1

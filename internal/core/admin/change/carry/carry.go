@@ -112,6 +112,7 @@ func (mv *move) findStaleCrashes(ctx context.Context) error {
 
 	var longer []string
 	err := scan(ctx, mv.To, nodeset.Search{Glob: backend.OwnKeys + "*" + backend.GlobEscape(mv.To.Prefix) + "*", Found: func(at site, key string) error {
+		// The seal of a longer prefix shows another deployment; see below.
 		if rest, ok := strings.CutPrefix(key, backend.SealPrefix+mv.To.Prefix); ok && rest != "" {
 			longer = append(longer, rest)
 		}
@@ -140,7 +141,8 @@ type Counts struct {
 	Counters int // locks with a fence counter
 }
 
-// Count returns the Counts for the locks whose names match. It writes nothing, and every node must answer.
+// Count returns the Counts for the locks whose names match. It writes nothing, and every node must answer. It is no
+// part of a change: a Sharded uses it to warn of the state that locks leave behind when they move to another group.
 func Count(ctx context.Context, set *nodeset.Set, match func(name string) bool) (Counts, error) {
 	hellos, err := askHello(ctx, set)
 	if err != nil {

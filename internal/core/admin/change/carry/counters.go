@@ -18,6 +18,8 @@ import (
 // This file keeps fencing tokens from decreasing. A token is a time in µs, and a node without a counter continues from
 // its clock, so a counter must live until the new clocks have passed it. Each grant resets the counter's TTL, to at
 // least an hour, which limits how far ahead a counter may be.
+//
+// The old and the new clocks are those of the two lists' servers. This client's clock plays no part.
 
 // maxAhead is how far the old list's clocks and counters may be ahead of the new clocks. It is also how long a copied
 // counter lives after the new clocks have passed it.

@@ -7,7 +7,8 @@
 // lock to another process. A site is a node, or a bucket of a Cluster: one of the hash tags over which each of the
 // Cluster's votes spreads its locks.
 //
-// Package change calls [Check] before it closes the old list, and [Copy] before it opens the new one.
+// Package change calls [Check] before it closes the old list, and [Copy] before it opens the new one. A closed list
+// grants no locks. A gone node is one that the operator has declared permanently shut down; it is not asked.
 //
 // [Check] and [Copy] scan each old server once, and then read and write in batches. Every write is conditional
 // on what was read, so a copy may be interrupted and repeated. The seals are closed during the copy, so replies are

@@ -41,6 +41,7 @@ func newVotes(owners *cluster.Owners) int { return owners.Cluster.Votes }
 // oldVotes returns the number of votes that a Cluster had before the change. A Reseal knows only the size of the old
 // list. If the list also has nodes outside the Cluster, those are assumed to be the ones that were added.
 func (mv *move) oldVotes(owners *cluster.Owners) int {
+	// From and To are the same Set in a Reseal, and in Count.
 	if votes := owners.Cluster.Votes; mv.From != mv.To || votes < len(mv.From.Voters) {
 		return min(votes, max(mv.N, 1))
 	}

@@ -115,7 +115,7 @@ func (mv *move) plan(k *kind, r *record) (writes []write, isOpen bool, err error
 			lacksHistory := w.History != "" && s.History != w.History
 			return s.Marker != w.Marker || lacksHistory
 		})
-	default:
+	default: // crash markers
 		w, isOpen = marker.MergeCrash(old)
 		writes = r.writesOf(w, func(s *marker.Recorded) bool {
 			// If the new list may have granted locks, its own marker may be newer than the old list's.

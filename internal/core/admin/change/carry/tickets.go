@@ -20,7 +20,8 @@ import (
 
 // This file finds the tickets that are still valid, so that a change which would end one can be refused.
 
-// ticket is a possible ticket: a token that has a ticket record or, under a prefix, whose key outlasts the max TTL.
+// ticket is a possible ticket: a token that has a ticket record or, if the prefix is not empty, whose key outlasts the
+// max TTL.
 // Only a digit of the token tells a long lease from an older client's ticket (see token.MayBeTicket).
 type ticket struct{ name, token string }
 
@@ -56,8 +57,8 @@ func (inv *inventory) searchWithLocks(match func(name string) bool) nodeset.Sear
 var peekScript = scripts.Load("peek")
 
 // peek returns the script that reads a key if its TTL suggests a ticket of an older client, which writes no record.
-// During a long quarantine, leases with an earlier, longer max TTL may still exist, and their last renewal outlasts the
-// quarantine, so the threshold is raised.
+// After the max TTL was lowered, leases with the earlier one may exist while the site's quarantine runs. Their last
+// renewal outlasts that quarantine, so the threshold is raised.
 func (inv *inventory) peek(at site) *backend.Evaluation {
 	least := max(inv.maxTTL, 2*inv.hellos[at].QuarantineTTL)
 	return &backend.Evaluation{Script: peekScript, Args: []string{backend.Millis(least), backend.Millis(maxTicketLife)}, Outcome: backend.Text.Outcome}
