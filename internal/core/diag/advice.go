@@ -7,9 +7,10 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
-// Advice splits an error into a description of the problem and the advice on what to do. If the error has no advice, do
-// is otherwise.
+// Advice splits an error into a description of the problem and the advice on what to do. If the error has no advice,
+// the argument otherwise is returned as do.
 func Advice(err error, otherwise string) (what, do string) {
+	// A Config with the subject "refused" stands for a server's error, whose text is in Value.
 	if e, ok := errtype.As[*Config](err); ok && e.What == "refused" {
 		return "the server refused: " + e.Value, e.Rule
 	}

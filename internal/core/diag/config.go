@@ -18,7 +18,8 @@ var ErrSentinel = errors.New("it is a Sentinel")
 // ErrSilent means that a server did not answer within the node timeout.
 var ErrSilent error = silentError{}
 
-// silentError is a type so that its advice is chosen when it is read, and not before the command has started.
+// silentError builds its text when it is read. A package variable's text would be fixed before the redlock command has
+// called AdviseCommand, and would name the Go option instead of the flag.
 type silentError struct{}
 
 func (silentError) Error() string {

@@ -43,8 +43,8 @@ func (e LookUp) Timeout() bool { return e.Late }
 func (e LookUp) Is(target error) bool { return target == ErrSilent && e.Late }
 
 // Announced returns err with the advice do if a dial has failed, and unchanged otherwise. It is for a server whose
-// address was announced rather than configured. An address that works inside a container network, or on the server's
-// own machine, may be unreachable for this client.
+// address may come from a sentinel or a Cluster member, not from the user. An address that works inside a container
+// network, or on the server's own machine, may be unreachable for this client.
 func Announced(err error, do string) error {
 	if e, ok := errtype.As[*net.OpError](err); ok && e.Op == "dial" {
 		if e.Timeout() {
@@ -67,8 +67,8 @@ func ExplainAnnounced(server, by, how string, err error) error {
 // Slot is a Cluster's reply that the server does not currently serve the slot.
 type Slot struct {
 	Err   error
-	What  string
-	Moves bool // the slot may have another master now: drop the connection and look that master up
+	What  string // the problem and the advice, separated by "; "
+	Moves bool   // the slot may have another master now: drop the connection and look that master up
 }
 
 func (e *Slot) Error() string { return e.Err.Error() + " (" + e.What + ")" }
@@ -121,8 +121,8 @@ func Timeout(err error) error {
 	return &timeoutError{err}
 }
 
-// timeoutError is a timeout with the advice of ErrSilent. Its text is made when it is read, because a package's variable
-// may hold it from before the command has started.
+// timeoutError is a timeout with the advice of ErrSilent. Its text is made when it is read, because a package's
+// variable may hold it from before the redlock command has called AdviseCommand.
 type timeoutError struct{ cause error }
 
 func (e *timeoutError) Error() string   { return e.cause.Error() + ": " + ErrSilent.Error() }

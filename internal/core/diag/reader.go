@@ -27,8 +27,9 @@ func ForReader(library, command string) string {
 // inTestBinary is whether go test has built this program.
 var inTestBinary = testing.Testing()
 
-// IsReadInTest reports whether a Go test gets the messages. To a client that has just started, a server that has lost its
-// locks looks like a new one, so only this shows that the reader is not an operator in an outage.
+// IsReadInTest reports whether a Go test gets the messages. Only then may the error of a node without a seal suggest
+// the unsafe test mode. To a client that has just started, a server that has lost its locks looks like a new one, so
+// nothing else shows that the reader is not an operator in an outage.
 func IsReadInTest() bool { return inTestBinary && !inCommand.Load() }
 
 // Reader stands for whoever reads the messages of one Locker. The zero value is a program that made the Locker itself,

@@ -93,7 +93,8 @@ func Explain(err error) error {
 	return err
 }
 
-// LacksRight reports whether err is a Config for a missing ACL right or a missing command.
+// LacksRight reports whether err is a Config for a missing ACL right or a missing command. A server's raw error must
+// pass through Explain first.
 func LacksRight(err error) bool {
 	e, ok := errtype.As[*Config](err)
 	if !ok {
@@ -103,7 +104,7 @@ func LacksRight(err error) bool {
 }
 
 // RefusesLocks reports whether err is from a server that takes no locks from anybody for now, although it keeps its
-// connections and may answer reads.
+// connections and may answer reads. Such a node is reported as down. err must have passed through Explain.
 func RefusesLocks(err error) bool {
 	hinted, ok := errtype.As[*Hinted](err)
 	if !ok {

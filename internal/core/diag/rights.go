@@ -57,7 +57,8 @@ func (k Keys) Rules() string {
 	locks := rule(prefix + "*")
 	records := rule("redlock:?:"+prefix+"*") + " " + rule("redlock:seal:"+prefix) + " " + rule("redlock:quarantine:"+prefix)
 
-	// A server takes no pattern after ~*. The others stay, for a user who replaces it by the patterns of the lock names.
+	// Without a prefix, locks is ~* (outside a Cluster). It comes last, since a server takes no pattern after that one.
+	// The patterns of the records stay, for a user who replaces ~* by the patterns of the lock names.
 	if k.Prefix == "" {
 		return records + " " + locks
 	}
@@ -87,8 +88,8 @@ func (k Keys) Explain(err error) error {
 	return err
 }
 
-// OrAdd continues the advice on rights for a user that the lock shares with an application. The line of redlock acl would
-// take that user's other rights away.
+// OrAdd continues the advice on rights for a Redis user that the lock shares with an application. The ACL SETUSER line
+// that "redlock acl" prints would take that user's other rights away.
 func OrAdd(rules string) string {
 	return ", or add " + rules + " to an existing user with ACL SETUSER"
 }

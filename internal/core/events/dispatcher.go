@@ -36,8 +36,8 @@ func (d *Dispatcher) Post(hook func()) {
 	d.add(hook)
 }
 
-// PostWithDrops queues the hook that event returns. event receives the number of dropped events that no hook has
-// been told of yet.
+// PostWithDrops is Post for the hooks whose event has a Dropped field. It queues the hook that event returns. event
+// receives the number of dropped events, of any kind, that no hook has been told of yet.
 func (d *Dispatcher) PostWithDrops(event func(dropped int) func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -76,7 +76,8 @@ func (d *Dispatcher) work() {
 	}
 }
 
-// Guard calls f, and logs a panic in it instead of letting it end the process.
+// Guard calls f in the caller's goroutine, and logs a panic in it instead of letting it end the process. Hooks that are
+// not queued run through it too.
 func (d *Dispatcher) Guard(f func()) {
 	defer func() {
 		if p := recover(); p != nil {
@@ -86,8 +87,8 @@ func (d *Dispatcher) Guard(f func()) {
 	f()
 }
 
-// Close runs the queued events and stops the goroutine. It waits for at most a second, in case a hook blocks. That limit
-// applies to the user's code only, not to any node.
+// Close lets the queued hooks run and stops the goroutine. It waits for at most a second, in case a hook blocks, and
+// for at most another second for the log handler. These limits apply to the user's code only, not to any node.
 func (d *Dispatcher) Close() {
 	defer d.log.flush() // deferred, so that it also covers the warning below
 

@@ -23,7 +23,7 @@ type Log struct {
 	clock clock.Source
 	mu    sync.Mutex
 	last  map[string]time.Time // by subject
-	swept time.Time
+	swept time.Time            // when the expired subjects were last removed from last
 
 	overdue []<-chan struct{} // one for each write that was not waited for; closed when it has ended
 }
@@ -134,7 +134,8 @@ func (g *Log) collectOverdue() []<-chan struct{} {
 	return slices.Clone(g.overdue)
 }
 
-// flush waits for the overdue writes, for at most a second.
+// flush waits for the overdue writes, for at most a second. It runs as the Locker closes, since the process may exit
+// next.
 func (g *Log) flush() {
 	deadline := time.Now().Add(time.Second)
 	for _, done := range g.collectOverdue() {

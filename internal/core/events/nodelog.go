@@ -27,7 +27,8 @@ func (n *NodeLog) ReportNoVote(name string, why error) {
 	n.log.write(func() { n.log.out.Warn("redlock: a node does not vote", "node", name, "error", why) })
 }
 
-// ReportLoss logs an event that has a Loss. It has a rate of its own, since it mostly follows ReportNoVote within seconds.
+// ReportLoss logs that the node has or may have lost data, for the cause in e.Loss. It has a rate limit of its own,
+// since it mostly follows ReportNoVote within seconds.
 func (n *NodeLog) ReportLoss(c node.Config, e node.Event) {
 	if !n.log.tryBeginQuietTime(n.subject + " data") {
 		return

@@ -62,7 +62,7 @@ func (s search) inspectAll(ctx context.Context, found map[string]foundAt, each F
 
 // Jobs returns the sorted names of the locks that match pattern and have a run record on any node.
 func Jobs(ctx context.Context, set *nodeset.Set, pattern string) ([]string, error) {
-	// Search for period markers too, since older clients write no history.
+	// The glob covers histories (j) and period markers (r). Older clients write only the marker.
 	found, err := search{set}.findKeys(ctx, pattern, backend.OwnKeys+"[jr]:", backend.HistoryPrefix, backend.RunPrefix)
 	return slices.Sorted(maps.Keys(found)), err
 }
@@ -128,6 +128,7 @@ func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...str
 // may have chosen any of them.
 func (s search) findKeysOf(ctx context.Context, kinds []string, key string, found func(*node.Voter, string) error) ([]error, error) {
 	failed := make([]error, len(s.Voters))
+	// SealSites has every voter, with each vote of a Cluster replaced by its buckets.
 	for _, kind := range kinds {
 		answers, err := s.AskOf(ctx, s.SealSites, nil, func(int) backend.Call { return backend.Call{Op: backend.ReadType, Key: kind + key} })
 		for i, at := range s.SealSites {
@@ -155,7 +156,8 @@ func (p foundAt) count() (n int) {
 	return n
 }
 
-// inspectBatch inspects the named locks at the voters where their keys were found.
+// inspectBatch inspects the named locks on every node, even one on which the scan found no key. In a Cluster it asks
+// only the buckets in which a key was found.
 func (s search) inspectBatch(ctx context.Context, names []string, found map[string]foundAt, each Found) error {
 	type question struct {
 		name string

@@ -14,13 +14,13 @@ var inspectScript = scripts.Load("inspect")
 type State struct {
 	Type    string        // the result of TYPE
 	TTL     time.Duration // see backend.PTTL
-	Value   string        // a token or a reservation; "" if the key is no string
+	Value   string        // a token, or a reservation for the first waiter; "" if the key is no string
 	Label   string
 	Readers []string // their tokens, sorted
 
 	Queue      []backend.Waiter // the live entries, in order
 	EntryInfos []string         // for each entry that has some, the backend.EntryInfo that expires last
-	Unlisted   int              // further entries, including expired ones that no script has removed yet
+	Unlisted   int              // entries beyond the first thousand, including expired ones that no script has removed yet
 	Waiting    []backend.Waiter // older clients' waiters in order: a channel, and the arrival in µs of the node's TIME
 }
 
@@ -30,7 +30,8 @@ func Call(key, routingKey string) backend.Call {
 	return backend.Evaluation{Script: inspectScript, Keys: keys, Outcome: stateOutcome}.Call(routingKey)
 }
 
-// KeyCall is like Call, but reads no other key. So key need not be a lock, and the State's Label means nothing.
+// KeyCall is like Call, but reads no other key. So key need not be a lock, and the State's Label means nothing. A
+// change of the nodes or settings reads records with it, such as those of tickets.
 func KeyCall(key string) backend.Call {
 	return backend.Evaluation{Script: inspectScript, Keys: []string{key, key}, Outcome: stateOutcome}.Call("")
 }

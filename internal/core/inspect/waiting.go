@@ -15,7 +15,7 @@ import (
 type Waiter struct {
 	Process      string
 	Since        time.Time
-	ID           string // the entry without its role: "identity.number"; "" for an older client's plain waiter
+	ID           string // the entry without its role: "process.n"; "" for an older client's plain waiter
 	Label        string
 	Callers      int
 	Shared, Fair bool
@@ -29,11 +29,11 @@ func (w Waiter) String() string {
 	return w.ID + " " + w.Label
 }
 
-// waiterOf parses a queue entry. An entry without an EntryInfo counts as one caller, with the entry's number as its
-// approximate time of arrival.
+// waiterOf parses a queue entry. An entry without an EntryInfo (its details for operators) counts as one caller. Its
+// Number, by which the queue is sorted, then serves as its approximate time of arrival.
 func waiterOf(entry backend.Waiter, infos map[string]backend.EntryInfo) Waiter {
-	// An entry is "process.number", followed by a letter for its role. That of an older client has a space and a label
-	// instead, and is always fair.
+	// An entry is "process.n", followed by a letter for its role. n tells the entries of one process apart, and is not
+	// the entry's Number. An older client's entry has a space and a label instead of the letter, and is always fair.
 	w := Waiter{Since: time.UnixMicro(entry.Number), Callers: 1, Fair: true}
 	w.ID, w.Label, _ = strings.Cut(strings.TrimPrefix(entry.Who, backend.ChannelPrefix), " ")
 	process, line, _ := strings.Cut(w.ID, ".")

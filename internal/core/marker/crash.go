@@ -29,8 +29,9 @@ func NewCrash(set *nodeset.Set, name, bucket string) *Crash {
 	return &Crash{site: newSite(set, backend.CrashPrefix, "", name, bucket)}
 }
 
-// Enter writes the marker of the holder of token. If the previous holder never released the lock, Enter starts a pause
-// instead. It returns the remaining pause, or 0 if the holder may proceed. After an error the caller must call Withdraw.
+// Enter writes the marker of token, which has just won the lock, before the acquire returns its lease. If the previous
+// holder never released the lock, Enter starts a pause instead. It returns the remaining pause, or 0 if the holder may
+// proceed. After an error the caller must call Withdraw.
 func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (left time.Duration, err error) {
 	// The write replaces only the markers of this call. A node that has any other marker answers Other.
 	c.own = append(c.own, token)
@@ -74,23 +75,26 @@ func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (l
 	return w.MarkerTTL, nil
 }
 
-// deleteHandled deletes handled markers from all nodes, so that a node which did not grant the caller's lock does not
-// start a second pause later. This needs no lock, because a handled marker never matters again.
+// deleteHandled deletes from all nodes the markers that Enter or Reset has read and dealt with, so that a node which
+// did not grant the caller's lock does not start a second pause later. This needs no lock, because such a marker never
+// matters again.
 func (c *Crash) deleteHandled(markers []string) {
 	if len(markers) > 0 {
 		c.broadcast(c.call("", &RecordWrite{Seen: markers}))
 	}
 }
 
-// Withdraw deletes the markers of a call that returns no lease. It does not wait for the nodes. The lease of token
-// must not be handed over afterwards, since the next holder would write an equal marker.
+// Withdraw deletes the markers of a call that returns no lease. It does not wait for the nodes. The lease of token must
+// not be handed over to another caller of this process afterwards: that keeps the token, so the next holder would write
+// an equal marker, which a late withdrawal would delete.
 func (c *Crash) Withdraw(token string) {
 	if slices.Contains(c.own, token) {
 		c.undo(token, &RecordWrite{Seen: c.own})
 	}
 }
 
-// WithdrawReleased deletes the marker of token, whose holder has released the lock. It does not wait for the nodes.
+// WithdrawReleased deletes the marker of token after a release that found no quorum. The holder has finished its work,
+// so no pause should follow. It does not wait for the nodes.
 func (c *Crash) WithdrawReleased(token string) { c.undo(token, &RecordWrite{Seen: []string{token}}) }
 
 type interruptedKey struct{}
@@ -121,7 +125,7 @@ func (c *Crash) Status(ctx context.Context) (left time.Duration, crashed bool, e
 }
 
 // Reset ends a pause, or deletes the marker of a crash that would start one, and reports whether it found either.
-// token must hold the lock.
+// It is an operator's action, and token must hold the lock.
 func (c *Crash) Reset(ctx context.Context, token string) (bool, error) {
 	answers, err := c.ask(ctx, c.read, isEligible)
 	seen := markers(answers)

@@ -7,8 +7,9 @@
 //   - A [ReleaseRequest] asks a holder to release the lock.
 //
 // One script, record.lua, writes run records and crash markers. It checks that the writer holds the lock, so a holder
-// whose lease has expired changes nothing. Only copying a record to a node that lacks it, and deleting a crash marker
-// that has been handled, need no lock. A write succeeds once a majority has it, and no call waits for a failing node.
+// whose lease has expired changes nothing, except to undo its own write. Copying a record to a node that lacks it, and
+// deleting a crash marker that has been handled, need no lock. A write succeeds once a majority has it, and no call
+// waits for a failing node.
 //
 // A read accepts a record that only one node has, since the others may have lost it. But no node can block a job in a
 // way that only that node could undo. A run that was withdrawn or reset is recorded as such, and that record overrides
@@ -28,6 +29,7 @@
 //   - A ticket passes a lock from its holder, the giver, to another process, which redeems it. A dead ticket can no
 //     longer be redeemed, but its keys may still block the lock.
 //   - An owed call is sent again to the nodes that have not confirmed it.
+//   - An older client runs an earlier version of this library.
 //
 // docs/design/run-records.md explains the guarantees for jobs.
 package marker

@@ -23,13 +23,13 @@ type Outcome string
 const (
 	Running   Outcome = "running"
 	Lost      Outcome = "lost"
-	Unknown   Outcome = "unknown" // the run of an older client, which records no outcome
-	HandedOn  Outcome = "handed on"
-	Ended     Outcome = "ended"
+	Unknown   Outcome = "unknown"   // the run of an older client, which records no outcome
+	HandedOn  Outcome = "handed on" // passed to another process in a ticket
+	Ended     Outcome = "ended"     // released without MarkDone or MarkFailed
 	Failed    Outcome = "failed"
 	Succeeded Outcome = "succeeded"
-	Withdrawn Outcome = "withdrawn"
-	void      Outcome = "void" // the run was recorded, but its call returned no lease
+	Withdrawn Outcome = "withdrawn" // the holder has called Unmark
+	void      Outcome = "void"      // the run was recorded, but its call returned no lease
 )
 
 // outranks reports whether o takes precedence over other when two nodes disagree about a run.
@@ -40,8 +40,8 @@ func (o Outcome) outranks(other Outcome) bool {
 
 // Run is the record of one run. Times are in milliseconds.
 type Run struct {
-	ID        string  `json:"id"` // a token, whose timestamp is the start of the run by its host's clock
-	Holder    string  `json:"holder,omitempty"`
+	ID        string  `json:"id"`               // a token, whose timestamp is the start of the run by its host's clock
+	Holder    string  `json:"holder,omitempty"` // the token under which the run holds the lock
 	Label     string  `json:"label,omitempty"`
 	Host      string  `json:"host,omitempty"`
 	Order     int64   `json:"order"` // higher than that of all earlier runs; based on the nodes' clocks, so it rises even if runs were lost
@@ -50,7 +50,7 @@ type Run struct {
 	Tick      int64   `json:"tick,omitempty"`
 	Previous  int64   `json:"previous,omitempty"`   // the previously recorded tick
 	Missed    int     `json:"missed,omitempty"`     // the number of ticks between Previous and Tick
-	AfterLoss bool    `json:"after_loss,omitempty"` // the previous run was lost, and this run does not repeat it
+	AfterLoss bool    `json:"after_loss,omitempty"` // the previous run ended as Lost, and this run does not repeat it
 	Polled    bool    `json:"polled,omitempty"`     // callers arrive throughout the period, so a late one is not off schedule
 	Rerun     bool    `json:"rerun,omitempty"`
 	Outcome   Outcome `json:"outcome,omitempty"`
@@ -88,7 +88,7 @@ func (r *Run) marker() string { return r.ID + " " + r.Label }
 const (
 	keptRuns    = 20
 	keptVoid    = 8  // void runs, which a node that was unreachable may still show as real runs
-	keptPeriods = 40 // twenty runs, if the period is half the interval
+	keptPeriods = 40 // the history's TTL in periods: twenty runs, if the period is half the time between runs
 	keptAtLeast = 3 * 24 * time.Hour
 	keptAtMost  = 400 * 24 * time.Hour // for ticks: longer than the age of the oldest tick that is accepted
 )

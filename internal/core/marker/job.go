@@ -24,7 +24,7 @@ type Want struct {
 	Period   time.Duration // 0 for none
 	Tick     time.Time     // zero for none
 	Schedule Schedule      // used to count missed ticks; may be nil
-	Rerun    bool
+	Rerun    bool          // only a successful run uses up the tick or period
 	Label    string
 }
 
@@ -119,7 +119,8 @@ const (
 	lastCheck  = time.Minute
 )
 
-// Await checks the records until another run refuses the caller. It returns nil when ctx ends or the Set is closed.
+// Await checks the records until another run refuses the caller. It runs beside the caller's wait for the lock, which a
+// refusal ends. It returns nil when ctx ends or the Set is closed.
 func (j *Job) Await(ctx context.Context) *Refusal {
 	for d := firstCheck; j.set.Pause(ctx, d); d = min(2*d, lastCheck) {
 		// An error of Check is ignored here, since Begin returns it again.
@@ -130,8 +131,9 @@ func (j *Job) Await(ctx context.Context) *Refusal {
 	return nil
 }
 
-// FindOverdue returns the lock's holder if its run should have ended long ago, and nil otherwise. It reads the records
-// again, even if ctx has ended, which takes one round.
+// FindOverdue returns the lock's holder if its run should have ended long ago, and nil otherwise. It explains an
+// acquire that has failed because the lock is held, perhaps at its deadline. So it reads the records again even if ctx
+// has ended, which takes one round.
 func (j *Job) FindOverdue(ctx context.Context) *Overdue {
 	if err := j.refresh(context.WithoutCancel(ctx)); err != nil {
 		return nil
@@ -153,7 +155,8 @@ func (j *Job) Begin(ctx context.Context, token, id string) (*Refusal, error) {
 			return nil, err
 		}
 
-		// A write needs the nodes' time. A refusal is checked by a new read, since its run may have been withdrawn.
+		// A write needs the nodes' time, which isKnown reports. A refusal is checked by a new read, since its run may
+		// have been withdrawn.
 		if j.isKnown() && j.refusal(token) == nil {
 			j.addOwnRun(token, id)
 			j.noteEarlierPeriod()
@@ -219,7 +222,8 @@ func (j *Job) addOwnRun(token, id string) {
 	}
 }
 
-// noteEarlierPeriod remembers the period in force, which has not refused the caller, for a withdrawal to restore.
+// noteEarlierPeriod remembers another run's period that is still in force, for a withdrawal to restore. Such a period
+// does not refuse a caller whose own period is shorter, or who has none.
 func (j *Job) noteEarlierPeriod() {
 	for _, p := range j.periods() {
 		if p.run != j.run {
@@ -278,8 +282,8 @@ func (j *Job) prepareRunWrite() *RecordWrite {
 	return w
 }
 
-// Withdraw voids the run of an attempt that returns no lease, without waiting for the nodes. It reports whether there was
-// a run that nodes may have recorded. The next Begin of this Job voids it too.
+// Withdraw gives the outcome void (not Withdrawn) to the run of an attempt that returns no lease, without waiting for
+// the nodes. It reports whether there was a run that nodes may have recorded. The next Begin of this Job voids it too.
 func (j *Job) Withdraw(token string) (recorded bool) {
 	r := j.run
 	if r == nil {
@@ -327,8 +331,8 @@ func (j *Job) Conclude(outcome Outcome, reason string) {
 	}
 }
 
-// Save writes the run's outcome to a majority, unless it is already saved. token must hold the lock. A withdrawal that
-// fails stays owed to the nodes.
+// Save writes the run's outcome to a majority, unless it is already saved. token must hold the lock. If it fails to
+// write the outcome Withdrawn (Lease.Unmark), that write stays owed to the nodes.
 func (j *Job) Save(ctx context.Context, token string) error {
 	j.lock()
 	defer j.unlock()
@@ -386,8 +390,8 @@ func (j *Job) save(ctx context.Context, token string) error {
 	return j.noMajority(j.answers, hasWritten)
 }
 
-// Reset ends the current period, and cancels ticks that are far ahead of the nodes' clocks. It reports which of the two
-// it did. token must hold the lock.
+// Reset is an operator's way to let a job run again. It ends the current period, and cancels ticks that are far ahead
+// of the nodes' clocks. It reports which of the two it did. token must hold the lock.
 func (j *Job) Reset(ctx context.Context, token string) (period, tick bool, err error) {
 	if err := j.refresh(ctx); err != nil {
 		return false, false, err

@@ -14,7 +14,7 @@ import (
 )
 
 // This file merges the records of several nodes for a change of the node list, which copies them to the new nodes
-// (admin/change). The seals are closed during a change, so no answer counts as a vote, and these functions take raw
+// (admin/change). The nodes grant no locks during a change, so no answer counts as a vote, and these functions take raw
 // replies.
 
 // MergeJob returns the history and the period to write to the new nodes. old are the replies to record.lua from set,
@@ -36,13 +36,14 @@ func MergeJob(set *nodeset.Set, old, others []*backend.Reply) (w RecordWrite, is
 	}
 	isOpen = slices.ContainsFunc(v.runs, func(r *Run) bool { return v.resolve(r, "").Outcome == Running })
 
-	// A marker that an old node has too was judged above, and must not come back if it has expired there. An older
-	// client's run has no Order, so no run counts as newer than it.
 	for _, p := range v.periodsOf(others) {
+		// A marker that an old node has too was judged above, and must not come back if it has expired there.
 		onOldNode := slices.ContainsFunc(old, func(r *backend.Reply) bool { return RecordedIn(r).Marker == p.marker })
 		if onOldNode || v.isReplaced(p.run) {
 			continue
 		}
+
+		// An older client's run has no Order, so no run counts as newer than it.
 		isNewer := best.run != nil && best.run.Order > 0 && p.run.Order > best.run.Order
 		if best.run == nil || isNewer {
 			best = p
@@ -73,7 +74,7 @@ func (h *history) isReplaced(r *Run) bool {
 
 // MergeCrash returns the crash marker or pause to write to the new nodes, given the old nodes' replies to record.lua.
 // A marker on one node is enough, as in [Crash.Enter]. If nodes differ, the most common marker wins, and then the newest.
-// isOpen reports that a marked holder still holds the lock, so its release may yet delete the marker.
+// isOpen reports that a node has a crash marker while the lock is still held, so a release may yet delete the marker.
 func MergeCrash(old []*backend.Reply) (w RecordWrite, isOpen bool) {
 	nodes := make(map[string]int)
 	for _, r := range old {
@@ -107,8 +108,9 @@ type TicketKeys struct {
 	Replid       string
 }
 
-// TicketLeft returns for how long the ticket of token can still be redeemed on a majority, or 0 if it cannot. It reads
-// the keys as ticket.lua does, but trusts no seal. If no node has a record, an older client issued the ticket.
+// TicketLeft returns for how long the ticket of token can still be redeemed on a majority, or 0 if it cannot. A change
+// finds the outstanding tickets with it. It reads the keys as ticket.lua does, but takes the replication ID from the
+// server and not from its seal. If no node has a record, an older client issued the ticket.
 func TicketLeft(token string, nodes []TicketKeys, majority int) time.Duration {
 	recorded := slices.ContainsFunc(nodes, func(n TicketKeys) bool { return n.Record.Value != "" })
 	var lefts []time.Duration

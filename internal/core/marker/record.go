@@ -46,11 +46,13 @@ type Recorded struct {
 	History    string
 }
 
-// Call returns the call that reads the records. Unless w is nil it also replaces them, provided that the lock is token
-// and the caller has seen the node's values. An empty token needs no lock, and copies values from other nodes.
+// Call returns the call that reads the records. Unless w is nil it also replaces them, provided that token holds the
+// lock and w.Seen has the node's values. With an empty token the write needs no lock. That is for copying values from
+// other nodes, and for deleting crash markers that have been handled.
 //
 // The Code is OK if it wrote, Other if the node has a value that was not seen, and Gone in any other case.
 func (k RecordKeys) Call(routingKey, token string, w *RecordWrite) backend.Call {
+	// With Checked, the answer of a node that may not vote has an error beside its records.
 	e := backend.Evaluation{Script: recordScript, Keys: []string{k.Lock, k.Marker}, Checked: true, Outcome: recordOutcome}
 	if k.History != "" {
 		e.Keys = append(e.Keys, k.History)

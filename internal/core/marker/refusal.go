@@ -45,6 +45,8 @@ func (j *Job) refusal(own string) *Refusal {
 		if left := min(p.left, j.want.Period-age); p.run != j.run && left > 0 {
 			age -= j.since(j.calledAt) // the age when the call began
 			off := j.isOffSchedule(p.run, age)
+
+			// Within the first tenth of the period, the caller counts as one of the hosts that started with the run.
 			return &Refusal{Run: j.resolve(p.run, own), Left: left, OffSchedule: off && !p.run.Polled, midPeriod: !off && age >= j.want.Period/10}
 		}
 	}
@@ -86,8 +88,9 @@ func (j *Job) ageOf(p period) time.Duration {
 }
 
 // isOffSchedule reports whether r, which has the given age, seems to belong to an earlier scheduled time than the caller.
-// It assumes that the period is half the interval, and that the hosts start close together. So r is earlier if half its
-// period has passed, or if the caller comes one interval after the run before r, and r came clearly sooner.
+// It assumes that the period is half the interval between scheduled starts, and that the hosts start close together. So
+// r is earlier if half its period has passed, or if the caller comes one interval after the run before r, and r came
+// clearly sooner. The result only affects what is reported: the caller is refused either way.
 func (j *Job) isOffSchedule(r *Run, age time.Duration) bool {
 	period := j.want.Period
 	if age > period/2 {
@@ -133,8 +136,8 @@ func (j *Job) checkTick() error {
 
 // ahead returns how far a time in Unix milliseconds is ahead of the nodes' clocks.
 func (v *view) ahead(ms int64) time.Duration {
-	// v.now uses the earlier of the two middle clocks. The later one applies here, so that one slow clock refuses no
-	// tick.
+	// The nodes' time is the median of their clocks. Of an even number, v.now uses the earlier of the two middle ones.
+	// The later one applies here, so that one slow clock refuses no tick.
 	return time.UnixMilli(ms).Sub(time.UnixMilli(v.now() + v.late - v.early))
 }
 

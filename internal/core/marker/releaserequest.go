@@ -35,7 +35,8 @@ func (w *ReleaseRequest) Write(ctx context.Context, token string) error {
 	return err
 }
 
-// Withdraw deletes the request if it is for token.
+// Withdraw deletes the request if it is for token. An asking caller needs this when its own new lease has the token
+// that it has asked, as after a hand-over within the process. It would otherwise be asked to release at once.
 func (w *ReleaseRequest) Withdraw(ctx context.Context, token string) {
 	_, _ = w.ask(ctx, w.claimCall(token), hasWritten) // a marker that remains expires after the max TTL
 }

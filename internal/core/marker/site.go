@@ -33,7 +33,7 @@ func newSite(set *nodeset.Set, markerPrefix, historyPrefix, name, bucket string)
 	return site{set: set, name: name, keys: keys, read: keys.Call(set.RoutingKey(name, bucket), "", nil)}
 }
 
-// call returns the call that writes w if token holds the lock. With a nil w it only reads.
+// call returns the call that writes w if token holds the lock, or is "". With a nil w it only reads.
 func (s *site) call(token string, w *RecordWrite) backend.Call {
 	return s.keys.Call(s.read.RoutingKey, token, w)
 }

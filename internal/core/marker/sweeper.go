@@ -28,8 +28,9 @@ type Sweeper struct {
 	forgetAt time.Duration           // when alive is discarded, on the monotonic clock
 }
 
-// Sweep deletes the keys of dead tickets among the holders in seen, and reports whether it deleted any. It reads all
-// their records in one round trip. bucket is that of WithBucket, or "".
+// Sweep deletes the keys of dead tickets among the holders in seen, and reports whether it deleted any. It is called
+// when those holders have blocked an acquire, or a renewal on one node. It reads all their records in one round trip.
+// bucket is that of WithBucket, or "".
 func (s *Sweeper) Sweep(ctx context.Context, seen *holders.Snapshot, bucket string) bool {
 	var swept atomic.Bool
 	var reads sync.WaitGroup

@@ -46,8 +46,9 @@ func latestTick(s Schedule, now time.Time) (tick time.Time) {
 	return tick
 }
 
-// IntervalOf returns the interval of a schedule that counts from whatever time it is asked about, and 0 for a schedule
-// with fixed ticks. tick is one of its ticks.
+// IntervalOf returns the interval of a schedule that counts from whatever time it is asked about, such as "@every 1h",
+// and 0 for a schedule with fixed ticks. tick is one of its ticks. The first kind gives hosts no ticks in common, so
+// its job needs a period.
 func IntervalOf(s Schedule, tick time.Time) time.Duration {
 	next := s.Next(tick)
 	interval := next.Sub(tick)
@@ -59,7 +60,7 @@ func IntervalOf(s Schedule, tick time.Time) time.Duration {
 	return interval
 }
 
-// maxMissed caps the count of missed ticks.
+// maxMissed caps the count of missed ticks, since each costs a call of Next while the lock is held.
 const maxMissed = 10_000
 
 // ticksBetween counts the ticks after from and before to.

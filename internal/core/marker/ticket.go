@@ -38,8 +38,9 @@ func (t *Ticket) step(step backend.TicketStep, id string) backend.Call {
 }
 
 // Offer turns the keys of a lease into a ticket that lasts for ttl. It waits for every node that is not known to be
-// failing, since nothing repairs a ticket later. lacking reports that some node does not have the lease's key. After an
-// error, or if the lease has ended meanwhile, the caller must call Revoke with the same id.
+// failing, since nothing repairs a ticket later. lacking reports that some node does not have the lease's key; the
+// caller then extends the lease and offers again. id identifies the offer. After an error, or if the lease has ended
+// meanwhile, the caller must call Revoke with the same id.
 func (t *Ticket) Offer(ctx context.Context, lease *node.Token, id string, ttl time.Duration) (lacking bool, err error) {
 	c := t.step(backend.TicketOffer, id)
 	c.TTL = ttl
@@ -100,8 +101,9 @@ type TicketState struct {
 	remains  bool // the giver's key still exists on some node
 }
 
-// Read returns the state of the ticket. If needsRecord is set, a key without a record does not count as a ticket.
-// Otherwise it does: it may be an older client's ticket, or an offer that is still in flight.
+// Read returns the state of the ticket, after a failed attempt to redeem it or for a Sweeper. If needsRecord is set, a
+// key without a record does not count as a ticket. Otherwise it does: it may be an older client's ticket, or an offer
+// that is still in flight.
 func (t *Ticket) Read(ctx context.Context, needsRecord bool) TicketState {
 	// The error is not needed, since the state lists the nodes that have not answered.
 	answers, _ := t.set.AskUntil(ctx, node.Call{Own: &t.read}, func(answers []node.Answer) bool {
@@ -115,7 +117,7 @@ func (t *Ticket) Read(ctx context.Context, needsRecord bool) TicketState {
 
 // stateOf combines the nodes' answers to a read. A node answers Mine if the ticket can be taken there, Held if an
 // attempt has taken it, Other if the giver's key exists but the ticket is void, and Broken if the key is gone and its
-// token is marked as ended.
+// token has a mark: a separate key, written by Break or a redeemer, that keeps renewals from setting the lock again.
 func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState) {
 	redeemable := 0
 	taking := 0
@@ -155,7 +157,7 @@ func (t *Ticket) stateOf(answers []node.Answer, needsRecord bool) (s TicketState
 }
 
 // DeleteRemains deletes the remaining keys of a dead ticket, and reports whether there were any. The caller must know
-// that the giver's lease had ended before s was read.
+// that the giver's lease had ended before s was read. A redeemer does, since the ticket is issued only then.
 func (t *Ticket) DeleteRemains(ctx context.Context, s TicketState) bool {
 	if !s.Dead || !s.remains {
 		return false

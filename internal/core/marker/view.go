@@ -91,9 +91,11 @@ func (v *view) periods() (all []period) {
 			continue
 		}
 
-		// One node's marker is enough, unless the others know better. A run that only this node's history has was
-		// trimmed by the others while the node was away.
+		// One node's marker is enough, unless the merged history or a majority's clocks contradict it.
 		p := period{v.runOf(r.Marker), r.Marker, (r.MarkerLeft - v.since(v.readAt)).Truncate(time.Millisecond)}
+
+		// If this node's history has the run and the merged one does not, the others trimmed it while the node was
+		// away.
 		dropped := v.find(p.run.ID) == nil && strings.Contains(r.History, p.run.ID)
 		overridden := dropped || p.run.Reset || p.run.isCancelled()
 		if p.left > 0 && !overridden && !v.hasExpired(p) {
@@ -163,7 +165,8 @@ func (v *view) prepareWrite() *RecordWrite {
 }
 
 // repairNodes copies the records to the nodes that lack some, so that they survive nodes that lose their data one after
-// another. It needs no lock and does not wait: a copy replaces only what was read, and starts no run.
+// another. Callers that record no run do this, such as refused ones. It needs no lock and does not wait: a copy
+// replaces only what was read, and starts no run.
 func (v *view) repairNodes() {
 	w := v.prepareWrite()
 	c := v.call("", w)

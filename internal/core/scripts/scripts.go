@@ -45,7 +45,7 @@ func newScript(name, source string) *Script {
 	return s
 }
 
-// All loads every script, both as it is and wrapped.
+// All loads every script, both as it is and wrapped, for the in-memory node and for tests.
 func All() (all []*Script) {
 	names, _ := fs.Glob(files, "*.lua") // the pattern is valid
 	for _, name := range names {
@@ -56,7 +56,8 @@ func All() (all []*Script) {
 }
 
 // code returns a file with what it includes, and without comments and indentation, which are half of its bytes. It
-// relies on no script having "--" in a string. script replaces a line "-- script".
+// relies on no script having "--" in a string. script replaces the wrapper's line "-- script", and is "" for other
+// files.
 func code(file, script string) string {
 	source, err := files.ReadFile(file)
 	if err != nil {

@@ -82,8 +82,9 @@ func ResealName() string { return diag.ForReader("Locker.Reseal", "redlock init 
 // MoveName returns the reader's name for the operation that moves a deployment to another list of nodes.
 func MoveName() string { return diag.ForReader("Locker.Reconfigure", "redlock reconfigure") }
 
-// Advice returns the remedy for a client with the settings want that finds the foreign seal s. It recommends Reseal
-// only for settings that Reseal can change. The text has no semicolon, since diag.Advice splits there.
+// Advice returns the remedy for a client with the settings want that finds s, a seal that is closed, unreadable or has
+// other settings. It recommends Reseal only for settings that Reseal can change. The text has no semicolon, since
+// diag.Advice splits there.
 func (s Seal) Advice(want Spec, r diag.Reader) string {
 	// goal has the settings that the client should have in the end. Nobody turns cache mode on by accident, so such a
 	// client is told how to switch the deployment, and not to drop the option.

@@ -6,9 +6,9 @@ import (
 	"strings"
 )
 
-// This file defines the record of a change of the nodes, by which package change resumes an interrupted command and
-// detects a concurrent one. The record has a key of its own, because older clients parse the seal and so the seal's
-// format cannot be extended.
+// This file defines the record of a change (a Reseal, a Reconfigure or its undo, or a Retire), by which package change
+// resumes an interrupted command and detects a concurrent one. The record has a key of its own, because older clients
+// parse the seal and so the seal's format cannot be extended.
 
 const changeFormat = "x1|"
 

@@ -12,7 +12,7 @@ import (
 // The modes of a seal. A node that is Void, Moving or Retired votes for no client.
 const (
 	Strict     = "strict"
-	Cache      = "cache" // like Strict, but a ledger makes up for evictions
+	Cache      = "cache" // like Strict, but a copy of the keys (the ledger) makes up for evictions
 	BestEffort = "best-effort"
 	Void       = "void" // closed by Reseal
 	// Moving marks a node closed by Reconfigure or its undo. The seal has the N and version of the list to be opened.
@@ -31,7 +31,7 @@ const MinTTL = 10 * time.Millisecond
 // Spec is the part of a seal that every client of a deployment shares.
 type Spec struct {
 	Mode   string
-	N      int
+	N      int // the number of nodes
 	List   int // the list's version
 	MaxTTL time.Duration
 	DB     int
@@ -63,9 +63,9 @@ func (s Spec) Text(at time.Duration, replid string) string {
 // Seal is a parsed seal.
 type Seal struct {
 	Spec
-	At     time.Duration // when it was written, as wall time since the Unix epoch; 0 if Init wrote it
+	At     time.Duration // its writer's wall time since the Unix epoch; 0 if clients need not wait, as after Init
 	Replid string
-	Termed bool // a term was written with it
+	Termed bool // the master's failover epoch (its term) was written with it, in a separate key
 }
 
 // Parse parses a seal. It returns false if text is not in this version's format. The text comes from a server and is
@@ -127,7 +127,7 @@ const (
 	Missing Kind = iota
 	Stale        // our settings, but written before a restart or promotion
 	Ours
-	Foreign // another deployment's: never overwritten, whatever its replid
+	Foreign // other settings, closed or unreadable, whatever its replid; includes left-over seals (IsLeftOver)
 )
 
 // Kind parses and classifies the seal text for a client with the settings s. replid is the node's current replication
@@ -148,7 +148,7 @@ func (s Spec) Kind(text, replid string) (Kind, Seal) {
 }
 
 // Corrects reports whether s is the seal in text with the same or an earlier time. A client rewrites a seal in this way
-// if its time was wrong, or is already past for all clients.
+// if its time was wrong, or is already past for all clients. Such a seal does not count as a new one.
 func (s Seal) Corrects(text string) bool {
 	was, ok := Parse(text)
 	return ok && was.Spec == s.Spec && was.Replid == s.Replid && s.At <= was.At
@@ -167,9 +167,10 @@ func (s Seal) IsLeftOver(want Spec) bool {
 	return s.List < want.List || sameList
 }
 
-// QuarantineAfter returns the quarantine for a node that does not know the leases granted under s. left is the
-// remaining quarantine of the node that has s, which may cover longer leases of earlier settings. lag is how long a
-// replaced master may keep granting locks. Every quarantine that is derived from another node's seal is computed here.
+// QuarantineAfter returns the quarantine for a node that is sealed while another node has s, and that does not know the
+// leases granted under s. left is the remaining quarantine of the node that has s, which may cover longer leases of
+// earlier settings. lag is how long a replaced master may keep granting locks. Every quarantine that is derived from
+// another node's seal is computed here.
 func (s Seal) QuarantineAfter(left, lag time.Duration) time.Duration {
 	//mutant:QuarantineForgotten left = 0
 
