@@ -22,11 +22,11 @@ type Cluster struct {
 	Wire  clusterWire
 }
 
-// clusterWire connects to the nodes of a Cluster, through go-redis or a fake.
+// clusterWire connects to the members of a Cluster, through go-redis or a fake.
 type clusterWire interface {
-	// Dial connects to the node at addr.
+	// Dial connects to the member at addr.
 	Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error)
-	// Listen subscribes to a channel at the node at addr.
+	// Listen subscribes to a channel at the member at addr.
 	Listen(ctx context.Context, addr, channel string, timeout time.Duration) (backend.Subscription, error)
 }
 
@@ -52,7 +52,8 @@ func (v *Vote) Dial(context.Context, time.Duration) (backend.Conn, error) {
 	return nil, diag.Wrong("node "+v.Node(), "", "is many buckets, which are dialled one by one")
 }
 
-// BucketNames returns the names of the vote's buckets, in order.
+// BucketNames returns the names of the vote's buckets, in order. Package nodeset lists them in the node.Deployment in
+// place of the vote, since each bucket has its own seal.
 func (v *Vote) BucketNames() (names []string) {
 	for k, to := bucketsOf(v.Index, v.Cluster.Votes); k < to; k++ {
 		names = append(names, bucketName(v.Node(), k))

@@ -6,6 +6,7 @@ import (
 )
 
 // ForeignKey is a lock's key on one node that this library cannot have written, because it has no token or no TTL.
+// Any string value that is not empty counts as a token. The key of a shared lock needs none.
 type ForeignKey struct {
 	Node int
 	Err  *ForeignKeyError

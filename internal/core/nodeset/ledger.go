@@ -13,7 +13,9 @@ import (
 )
 
 // This file asks the nodes about their ledgers, which backend/ledger.go specifies. Scans and changes of the mode need
-// the keys that only a ledger still has. Jobs and crash pauses are refused if the ledger itself may be evicted.
+// the keys that only a ledger still has. Jobs and crash pauses are refused if the ledger itself may be evicted, as
+// under allkeys-lru. They rely on records: keys that say that a job has run, or that a lock must pause because its
+// holder has crashed. A quarantine makes up for lost locks, but records have to last much longer.
 
 var keptScript = scripts.Load("kept")
 
@@ -59,7 +61,7 @@ func pageOutcome(v backend.Value) backend.Code {
 	return backend.OK
 }
 
-// readLedgers completes a walk with the keys of its sites' ledgers, since SCAN misses those that were evicted.
+// readLedgers adds the keys in the ledgers of w's sites to a scan (scan.go), since SCAN misses those that were evicted.
 func (w *walk) readLedgers(ctx context.Context) error {
 	return w.ReadLedgers(ctx, w.sealSites, func(at *node.Voter, keys []string) error {
 		var hits []hit

@@ -11,6 +11,9 @@ import (
 
 // This file lets Locker.Check find clients that vote on other servers, and so could hold the same lock as this one.
 // Active clients publish their lists of nodes (listwatch.go), and lists.go decides whether two lists conflict.
+//
+// Each node stores the lists with the times of their first and last use. A client has listsWindow to identify its
+// servers, and as long again to publish its list. So two such times prove an order only if they are listsMinGap apart.
 
 // ListsRecent is how recently another list must have been in use for a ListReader to report it. It is measured on the node's
 // own clock, so the round trip does not matter.
@@ -26,8 +29,8 @@ type ListReader struct {
 
 // ListComparison is the result of [ListReader.Compare]. Nodes are indexes into Set.Voters.
 type ListComparison struct {
-	Refused    bool          // the user may not read the lists
-	Identified []int         // the nodes that were compared
+	Refused    bool          // a node's ACL denies reading the lists
+	Identified []int         // the nodes that were compared; none if reading took longer than listsWindow
 	Conflict   *ListConflict // nil if none is proved
 	Undecided  bool          // another list was found, which may be our own from before a node was replaced
 }

@@ -21,7 +21,8 @@ type Fence struct {
 	WriteBack vote.Round // the zero Round if none is needed
 }
 
-// AskForFence makes an attempt on n nodes request a fencing token.
+// AskForFence makes an attempt on n nodes request a fencing token. A quarter of quarantine is how far a node's clock or
+// counter may be from the median, and the counter lasts for at least one quarantine.
 func (s *State) AskForFence(n int, quarantine time.Duration) {
 	s.Fence = &Fence{Attempt: fencing.NewAttempt(n, backend.FencePrefix+s.Key, FenceBlock, s.TTL, quarantine)}
 	s.Proposal = &s.Fence.Proposal
@@ -95,7 +96,8 @@ func (s *State) RecordWriteBack(i int, a *vote.Answer) vote.Verdict {
 	return f.WriteBack.Cast(i, v)
 }
 
-// IsFenced reports whether the attempt asked for no fencing token, or a quorum stores its token.
+// IsFenced reports whether the attempt asked for no fencing token, or a quorum stores its token. It is valid only
+// after SettleFence: before that it returns true, since no write-back has begun.
 func (s *State) IsFenced() bool {
 	f := s.Fence
 	return f == nil || f.WriteBack.Votes == nil || f.WriteBack.Verdict == vote.Won

@@ -10,7 +10,8 @@ import (
 )
 
 // This file has the release round. Besides freeing the lock, a release tells the holder whether its keys were still
-// there, and so whether its work may have overlapped with another holder's.
+// there, and so whether its work may have overlapped with another holder's. A node has confirmed the lease if the
+// key is expected there, usually because the node counted in the last successful round.
 
 // ReleaseOutcome is the result of a release round, or ReleaseOpen while it is undecided.
 type ReleaseOutcome uint8
@@ -20,7 +21,7 @@ const (
 	ReleaseOpen     ReleaseOutcome = iota
 	ReleaseDone                    // a quorum no longer has the key, and there is no sign that the lease was lost
 	ReleaseLost                    // a majority of the nodes that had confirmed the lease had lost its key
-	ReleaseNoQuorum                // too few nodes answered
+	ReleaseNoQuorum                // too few nodes answered to show either of these
 )
 
 var errGone = errors.New("the key was gone before the release")
@@ -98,6 +99,7 @@ func (s *State) judgeRelease(final bool) ReleaseOutcome {
 		// Only nodes that had confirmed the lease count as gone, so the majority is taken of those.
 		return ReleaseLost
 	case deleted >= need:
+		// Nodes that had lost the key are not added, or the round could end before further answers show a lost lease.
 		return ReleaseDone
 	case deleted+gone+failed == len(s.Nodes), failed > len(s.Nodes)-need:
 		return ReleaseNoQuorum

@@ -7,7 +7,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
-// This file serves package sentinel, which looks for an endpoint's old master among the replicas of the new one.
+// This file serves package sentinel, which looks for an endpoint's old master among the replicas of the new one. Proof
+// that the old master has stepped down may shorten the quarantine after a failover.
 
 // ReplicaAt returns a Dialer with d's settings for a replica that the server lists at addr. That address is as the
 // server sees it, and may belong to an unrelated host in the client's network. So ReplicaAt returns nil if credentials
@@ -34,5 +35,7 @@ func (d *Dialer) ReplicaAt(addr string) backend.Dialer {
 		o.TLSConfig = o.TLSConfig.Clone()
 		o.TLSConfig.ServerName = cmp.Or(o.TLSConfig.ServerName, ours)
 	}
+
+	// The new Dialer is used for one connection, so d keeps the record of answering addresses and hanging callbacks.
 	return New(&o).Sharing(d.shared)
 }

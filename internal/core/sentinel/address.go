@@ -51,8 +51,7 @@ func (a *Address) Probe(ctx context.Context, inspect func(runID string)) error {
 		return err
 	}
 
-	// The kept connection, the spare, is wanted only if the server takes part in replication, and is far from its
-	// maxclients.
+	// The kept connection is wanted only if the server takes part in replication, and is far from its maxclients.
 	if !e.voter.WantsSpare() {
 		e.forget(s.ID)
 	}
@@ -83,10 +82,12 @@ func (a *Address) Retired(ctx context.Context, old node.OldMaster, timeout time.
 	if err := hedge.Call(ctx, conn, timeout, []backend.Call{{Op: backend.Identify}}, r[:]); err != nil {
 		return false
 	}
+
+	// With "" for the current master's address, a server that is still a master never counts as retired.
 	return isRetiredMaster(&r[0], old, "")
 }
 
-// Peers queries no server. A plain address has no failover counter, so other servers cannot prove that its quarantine
+// Peers queries no server. A plain address has no term, so other servers cannot prove that its quarantine
 // may end early. The voter only rereads the seal, in case another client has shortened the quarantine.
 func (*Address) Peers(context.Context, node.Question, time.Duration) node.Peers { return node.Peers{} }
 

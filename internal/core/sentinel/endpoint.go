@@ -19,8 +19,8 @@ import (
 
 // This file follows an address that fails over. New connections show which server is the master now. One connection to
 // each server is kept, to ask it after a failover whether it has stepped down, and to make its seal stale if not. A
-// spare is a connection that is opened only to be kept. The Address of a plain node uses probe and accept too, but not
-// Ask.
+// kept connection is also called a spare. It comes from a probe, or from addSpare. The Address of a plain node uses
+// probe and accept too, but not Ask.
 
 // maxReplicaSilence is how long an in-sync replica may be silent before its master is no longer confirmed. The last
 // confirmation then lasts another node.ConfirmationTTL, and the sum must not exceed node.DeposedFor. The server
@@ -57,7 +57,7 @@ func newEndpoint(ctx context.Context, d backend.Dialer, v *node.Voter, wg *sync.
 type keptConn struct {
 	backend.Conn
 	sem          chan struct{} // admits one borrower at a time
-	identifiedAt time.Time     // when Ask identified the server over this connection; zero for a spare
+	identifiedAt time.Time     // when a probe identified the server; zero from addSpare, so that takeFresh leaves it
 	lastCurrent  time.Time     // when the connection was kept, or the address was seen to have moved on
 }
 
@@ -83,6 +83,8 @@ func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) 
 	return report, e.accept(ctx, s)
 }
 
+// observeSilence returns an error if the server has dropped a silent replica, which may have been promoted. The error
+// lasts until the replica is back or has been silent for defaultReplTimeout, even if the server drops replicas sooner.
 func (e *endpoint) observeSilence(r *backend.Reply) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -160,6 +162,8 @@ func (e *endpoint) accept(ctx context.Context, s probeResult) (err error) {
 	if s.RefusesWrites { //mutant:BystanderReplaces false
 		return nil
 	}
+
+	// For an endpoint, any other server replaces the old one. For a plain node, only one promoted from its replica does.
 	if old := e.granting; e.kept[old.ID] != nil && e.isReplaced(old, s.Destination) {
 		e.wg.Go(func() { e.makeSealStale(old.ID) })
 	}
@@ -203,8 +207,8 @@ func readIdentity(r *backend.Reply) (report Report, err error) {
 			"the node votes again when the replica is back, or when the server has dropped it (repl-timeout)", r.Facts.Silence)
 	}
 
-	// Age matters only because sentinels can forget a failover. An endpoint's failovers are counted in the term, which
-	// its servers store.
+	// Age is how long a sentinel has known this master, and matters only because sentinels can forget a failover. An
+	// endpoint's failovers are counted in the term, which its servers store.
 	return Report{Known: true, Master: serverID(r), Age: clock.Longest}, nil
 }
 
