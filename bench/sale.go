@@ -105,8 +105,8 @@ func (n *network) saleCell(ctx context.Context, impl string, rtt time.Duration, 
 	var over atomic.Bool
 	var pings []time.Duration
 	var pingErr error
-	var probe sync.WaitGroup
-	probe.Go(func() {
+	var sampler sync.WaitGroup
+	sampler.Go(func() {
 		pings, pingErr = n.pings(ctx, rtt, 50*time.Millisecond, func(int) bool { return !over.Load() })
 	})
 	own, servers := cpuTime(), r.cpuTime()
@@ -115,7 +115,7 @@ func (n *network) saleCell(ctx context.Context, impl string, rtt time.Duration, 
 		own, servers = cpuTime()-own, r.cpuTime()-servers
 		over.Store(true)
 	})
-	probe.Wait()
+	sampler.Wait()
 	seconds := s.took.Seconds()
 	return []float64{
 		float64(s.sold.Load()) / seconds, s.longest.Seconds(), float64(s.sold.Load()), float64(s.oversold()),

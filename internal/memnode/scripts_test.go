@@ -116,7 +116,7 @@ func TestSealAndCheck(t *testing.T) {
 	require.Equal(t, backend.Reply{Code: backend.OK, Master: true, Replid: b.Replid()}, b.do(check))
 }
 
-func TestInspectAndProbe(t *testing.T) {
+func TestInspectAndReadType(t *testing.T) {
 	b := newBench(t)
 	state := func() inspect.State {
 		r := b.do(inspect.Call("k", ""))

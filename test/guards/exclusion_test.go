@@ -155,8 +155,8 @@ func scenarioLostAnswerWhileRenewing(t *testing.T) (overlap string) {
 			rival := r.forgetRivalsVote()
 			r.aLinks[2].setCut(false)
 			r.aLinks[2].plan(batchFault{op: backend.Extend, dropReply: true})
-			probe := &node.Call{Op: backend.Identify, Own: &backend.Call{Op: backend.Identify}, Patient: true}
-			locktest.NodesOf(r.a).Voters[2].Submit(probe, clock.Moment{}, false) // its pause between two dials ends now
+			identify := &node.Call{Op: backend.Identify, Own: &backend.Call{Op: backend.Identify}, Patient: true}
+			locktest.NodesOf(r.a).Voters[2].Submit(identify, clock.Moment{}, false) // its pause between two dials ends now
 			return first, <-rival
 		})
 	}

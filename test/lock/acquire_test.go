@@ -333,7 +333,7 @@ func TestAcquire_HoldsOnceAfterAnAttemptOfUnknownOutcome(t *testing.T) {
 				o.begin(w.mems[:nodes])
 				time.AfterFunc(400*time.Millisecond, func() { o.end(w.mems[:nodes]) })
 				require.NoError(t, acquire(t, a, "x").Release(t.Context()))
-				time.Sleep(2 * time.Second) // the last probe of a node that was silent
+				time.Sleep(2 * time.Second) // the last dial of a node that was silent
 				w.gone("lock:x")
 				require.NoError(t, acquire(t, w.locker(), "x", redlock.WithWait(0)).Release(t.Context()))
 			})

@@ -223,7 +223,7 @@ func TestTryAcquire_DialsSlowNodesSparingly(t *testing.T) {
 		t.Logf("%.1f dials a second and node", dials)
 		require.LessOrEqual(t, dials, 34.0, "one at a time, each for a node timeout")
 		w.mems.Delay(0)
-		require.LessOrEqual(t, took(func() { acquire(t, a, "x") }), 600*time.Millisecond, "one probe, at most 500 ms away")
+		require.LessOrEqual(t, took(func() { acquire(t, a, "x") }), 600*time.Millisecond, "one dial, at most 500 ms away")
 		w.callers.Wait()
 		time.Sleep(time.Second)
 		for i := range 2000 {

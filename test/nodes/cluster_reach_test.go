@@ -25,9 +25,9 @@ func TestTheLockReachesWhatAClusterClientReaches(t *testing.T) {
 	testmain.Long(t)
 	t.Parallel()
 	stranger := redistest.Start(t, 1, redisproc.Options{})[0].Addr()
-	probe := redis.NewClient(&redis.Options{Addr: stranger})
-	defer probe.Close()
-	if len(probe.ConfigGet(t.Context(), "cluster-announce-hostname").Val()) == 0 {
+	configReader := redis.NewClient(&redis.Options{Addr: stranger})
+	defer configReader.Close()
+	if len(configReader.ConfigGet(t.Context(), "cluster-announce-hostname").Val()) == 0 {
 		t.Skip("members have host names since Redis 7")
 	}
 	c := locktest.StartCluster(t, 3, 0, "--cluster-announce-hostname", "member.invalid")
