@@ -129,7 +129,8 @@ func (a *address) hasReturned() bool { return a.returnedAt != clock.Instant{} }
 
 const whyReturned = "its address has led to another master in between, whose locks it does not know (list an address that leads to one master at a time)"
 
-// returnedFor returns how much longer the server does not vote because the address has led back to it.
+// returnedFor returns how much longer the server does not vote because the address has led back to it. It is zero or
+// negative if there is no such wait.
 func (n *State) returnedFor(now clock.Instant) time.Duration {
 	if !n.address.hasReturned() {
 		return 0
@@ -177,8 +178,8 @@ func (v *Voter) WantsSpare() bool {
 	})
 }
 
-// recordDial records a dial that began at asked, whether it has succeeded or not. A probe that fails shows no move,
-// and so counts like one that has found the server.
+// recordDial counts a Plain node as confirmed at asked, after a new connection or a probe. A probe that fails shows no
+// move, and so counts like one that has found the server.
 func (n *State) recordDial(asked clock.Instant) {
 	if n.Kind == Plain && asked.Mono >= n.confirmedAt.Mono {
 		n.confirmedAt = asked

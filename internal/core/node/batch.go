@@ -129,7 +129,7 @@ func (p *Pipeline) dueUpkeep(now clock.Moment) upkeep {
 }
 
 // needsBatch reports whether there is a reason to send. A check that is due waits for the batches in flight, since one
-// of them may bring it.
+// of them may bring it. A purge always comes with a check.
 func (p *Pipeline) needsBatch(due upkeep) bool {
 	checksNow := due.check && len(p.out) == 0
 	if due.seal || checksNow {

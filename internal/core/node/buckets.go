@@ -51,6 +51,7 @@ func (f *buckets) all(c *Call, now clock.Moment) {
 	w := &worst{c: c, buckets: f, open: len(f.parts), rank: -1}
 	for i, v := range f.parts {
 		own := *c.Own
+		// Node is the bucket's index here. No call is run inline, so that the buckets work in parallel.
 		v.Submit(&Call{Op: c.Op, Node: int32(i), Own: &own, Sink: w, Patient: c.Patient}, now, false) // #nosec G115 -- at most 64
 	}
 }
@@ -90,7 +91,8 @@ func (w *worst) Answered(c *Call, a *Answer) {
 	}
 }
 
-// judge ranks the answer of bucket i. A higher rank is worse.
+// judge ranks the answer of bucket i; a higher rank is worse. b is a copy of a, which has become an error if its
+// connection check shows that the server cannot vote.
 func (f *buckets) judge(i int, a *Answer) (rank int, b Answer) {
 	v := f.parts[i]
 	b = *a

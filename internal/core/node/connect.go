@@ -154,8 +154,8 @@ func (v *Voter) replaceBy(second dialled, drops int, isWanted func(*Pipeline) bo
 	second.close()
 }
 
-// takeSecond removes and returns the connection that has replaced a silent one. It is not usable if there is none, or
-// if the master has changed since it was dialled.
+// takeSecond removes and returns the connection that has replaced a late one. It is not usable if there is none, or if
+// the master may have changed since it was dialled. The caller must then close it.
 func (v *Voter) takeSecond() (d dialled, usable bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()

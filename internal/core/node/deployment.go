@@ -16,7 +16,7 @@ import (
 type Deployment struct {
 	// The settings, which do not change once a call has been submitted.
 	Mode       string
-	N          int
+	N          int // the number of nodes in the seal, where a Cluster counts by its votes
 	List       int // the version of the list of nodes
 	MaxTTL     time.Duration
 	Reader     diag.Reader   // whom the errors advise
@@ -45,7 +45,7 @@ type Deployment struct {
 	nForeign       atomic.Int32 // number of foreign seals that block all votes
 	needsAttention atomic.Bool  // a node needs a seal, or has a foreign one
 	isIdle         atomic.Bool  // a server has hung up on the idle Locker, and the program has not used it since (idle.go)
-	manualSeals    atomic.Int32 // number of Init or Reseal calls in progress, during which pipelines write no seals
+	manualSeals    atomic.Int32 // Init and changes (Reseal, Reconfigure, Retire) in progress; pipelines then write no seals
 	wasInUse       atomic.Bool  // a node has voted, or has shown a seal that this client did not write
 	hasVoted       atomic.Bool  // a node has been found out of quarantine
 	sealingEnabled atomic.Bool  // a lock has been requested; a client that only inspects writes nothing
@@ -91,7 +91,8 @@ func (d *Deployment) EnableSealing() {
 // IsSealingEnabled reports whether EnableSealing has been called.
 func (d *Deployment) IsSealingEnabled() bool { return d.sealingEnabled.Load() }
 
-// BeginManualSeal stops the pipelines from sealing nodes until EndManualSeal is called.
+// BeginManualSeal stops the pipelines from sealing nodes until EndManualSeal is called. Code that writes seals itself
+// must call it, or a pipeline may be first and begin a quarantine.
 func (d *Deployment) BeginManualSeal() { d.manualSeals.Add(1) }
 
 // EndManualSeal undoes one call of BeginManualSeal.

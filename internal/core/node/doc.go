@@ -17,7 +17,7 @@
 //   - A token is the value of one attempt's or lease's keys. It has ended once the attempt has failed or the lease is
 //     over. A key is long if its TTL exceeds the max TTL. A round sends one call of a token to each node.
 //   - An extend prolongs a key, and a renewal is an extend that keeps a lease alive. An undo takes back the keys of a
-//     failed attempt, or a record such as that of a job's run.
+//     failed attempt, or a record such as that of a job's run. Call.Undo marks only the former.
 //   - The connection check (Hello) asks a server for its Facts: on each new connection, and once a minute. The closing check
 //     ends a batch; see below.
 //   - A reply is late if it takes longer than the node timeout. The connection is silent until it comes, and slow after it.
@@ -36,6 +36,14 @@
 //   - A delete is owed until the server has answered it. A kill closes one of our broken connections on the server.
 //   - The ledger is the key with which cache mode restores evicted keys. A purge removes its expired entries.
 //   - Leases are renewed, and seals are rewritten.
+//   - A retired node has left the list of nodes. A retired master is an old master that has stepped down.
+//
+// Some names say less than they mean:
+//
+//   - Config.Votes is above 0 exactly on a Cluster, and Pipeline.backoff exactly while the node is down for callers.
+//   - Pipeline.hangUp says that we are about to close the connection, and Pipeline.closing that the Voter is closing.
+//   - Instant.Since takes whichever of our clocks has advanced most, and Instant.Waited the one that has advanced least.
+//   - Seal.Corrects is also true of the same seal, and diag.Timeout only adds advice to an error that is a timeout.
 //
 // Promises (P8) and hazards (H12) are listed in docs/design/guards.md. A comment that begins with "mutant:" is a fault
 // that a test build switches on, to show that a test notices it.

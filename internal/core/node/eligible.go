@@ -114,7 +114,8 @@ var (
 )
 
 // readSeal evaluates the seal and the quarantine in the reply to a check. If the seal is missing, stale or of an
-// earlier term, it records that a new one is needed and reports the node as quarantined (except with best effort).
+// earlier term, it records that a new one is needed and reports the node as quarantined (except with best effort). It
+// plans no seal yet if an idle Locker finds none, or if a connection check must first explain a new replication ID.
 func (n *State) readSeal(r *backend.Reply, now clock.Moment) eligibility {
 	//mutant:NoInfo if got, ok := seal.Parse(r.Seal); ok { r.Replid = got.Replid }
 	if n.Deployment.IsTestMode() {
@@ -328,7 +329,7 @@ func (n *State) readForeignSeal(spec seal.Spec, got seal.Seal, text string) elig
 	return eligibility{vote: vote.Foreign, err: err}
 }
 
-// failVote returns Misconfigured for a configuration error, and Failed for any other error, which costs only this
+// failVote returns Misconfigured for a configuration error, and Failed for any other error. Either costs only this
 // node's vote (promise P2).
 func failVote(err error) vote.Vote {
 	if _, ok := errtype.As[*diag.Config](err); ok {

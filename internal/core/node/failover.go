@@ -49,7 +49,8 @@ func (n *State) whyUnconfirmed() error {
 	return [...]error{Sentinel: errUnconfirmedBySentinels, Endpoint: errUnconfirmedEndpoint, Bucket: errUnconfirmedByCluster}[n.Kind]
 }
 
-// isUnconfirmed reports whether the master's last confirmation has expired, so that its answers do not count.
+// isUnconfirmed reports whether the master's last confirmation has expired, so that its answers do not count. It is
+// always false for a Plain node.
 func (n *State) isUnconfirmed(now clock.Moment) bool {
 	//mutant:OldMaster if n.Kind == Bucket { return false }
 	//mutant:Unheard if n.IsGroup() { return false }
@@ -57,7 +58,7 @@ func (n *State) isUnconfirmed(now clock.Moment) bool {
 }
 
 // mustAwaitConfirmation reports whether a batch must wait for a confirmation, because the current one might expire
-// before the replies arrive.
+// before the replies arrive. A Plain node waits only if it replicates, and only until its probe is overdue.
 func (p *Pipeline) mustAwaitConfirmation(now clock.Moment) bool {
 	n := p.n
 	if n.Kind == Plain {
@@ -93,9 +94,9 @@ func (p *Pipeline) isConfirmDue(now clock.Moment) bool {
 	return intervalOver || p.mustAwaitConfirmation(now)
 }
 
-// confirmed completes a WantConfirm, after confirmMaster, confirmEpoch or drop has recorded the result. err is the
-// reason if there was no result. If the master is still unconfirmed, the node is marked down, and it returns the
-// calls that fail as a result.
+// confirmed completes a WantConfirm, after the Follower has recorded the result. err is the reason if there was no
+// result. If the master of an open connection is still unconfirmed, the node is marked down, and confirmed returns the
+// calls that fail. A failed probe never takes a Plain node down.
 func (p *Pipeline) confirmed(err error, now clock.Moment) []Result {
 	if p.n.Kind == Plain {
 		p.endProbe(err, now)
@@ -134,7 +135,7 @@ func (p *Pipeline) recordConfirmation(asked, now clock.Moment) {
 }
 
 // confirmMaster records that a lookup that started at asked has confirmed m as the master. moved says that m is a
-// different server than before.
+// different server than before; the caller must then drop the connection.
 func (p *Pipeline) confirmMaster(m MasterInfo, moved bool, asked, now clock.Moment) {
 	n := p.n
 	defer p.recordConfirmation(asked, now) // deferred, since the code below needs the previous confirmedAt

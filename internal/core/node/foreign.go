@@ -48,7 +48,8 @@ func (d *Deployment) forgetForeign(i int) {
 	d.mu.Unlock()
 }
 
-// clearForeign clears the foreign seal of node i, because the node no longer has it or is unreachable. d.mu must be held.
+// clearForeign clears the foreign seal of node i, unless it is permanent, because the node no longer has it or is
+// unreachable. d.mu must be held.
 func (d *Deployment) clearForeign(i int) {
 	// Test mode must not forget a real deployment, whose servers would look new after a restart.
 	if d.foreign[i].permanent { //mutant:RefusalForgotten false

@@ -22,8 +22,8 @@ type server struct {
 	killRefused error         // why the server refuses CLIENT KILL
 }
 
-// HelloError returns the reason why the server that sent the connection check r cannot vote, or nil if it can. It
-// records the server's run_id, to detect a server that is listed twice.
+// HelloError returns the reason why the server that sent the connection check r is unfit to vote, or nil. It does not
+// judge the seal or the quarantine. It records the server's run_id, to detect a server that is listed twice.
 func (n *State) HelloError(r *backend.Reply) error {
 	// A sentinel may fail the check, so it is recognized first, to give better advice than its own error.
 	inSentinelMode := r.Facts != nil && r.Facts.Mode == "sentinel"
@@ -157,8 +157,8 @@ type Greeting struct {
 	Sent, Answered clock.Instant
 }
 
-// adopt opens the pipeline on a connection that has already passed a connection check, which saves a round trip.
-// The pipeline sends its own check with its first batch, and no vote counts unless that check passes too.
+// adopt opens the pipeline if g, a check that the connection has already had, passes. That saves a round trip. The
+// pipeline sends its own check with its first batch, and no vote counts unless that check passes too.
 func (p *Pipeline) adopt(g *Greeting, now clock.Moment) {
 	n := p.n
 	replies := []backend.Reply{g.Reply} // a copy, since readIdentities changes it and buckets share g

@@ -114,7 +114,8 @@ func Evicts(f *backend.Facts) bool { return f.MaxMemory != 0 && f.Policy != "noe
 // needsCount reports whether the eviction count is a part of the server's identity.
 func (e *eviction) needsCount() bool { return e.possible || e.inSeal }
 
-// addEvictions appends the eviction count to r.Replid. It clears r.Replid if the count is needed and r lacks it.
+// addEvictions appends noLedger to r.Replid if the ledger is lost, and in strict mode the eviction count. It clears
+// r.Replid, which fails the check, if a closing check lacks a count that is needed.
 func (n *State) addEvictions(c *backend.Call, r *backend.Reply) {
 	if r.Replid != "" && r.LedgerLost {
 		r.Replid += noLedger

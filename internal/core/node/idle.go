@@ -46,7 +46,8 @@ type idleDials struct {
 	share   float64       // the part of each pause that this pipeline waits, from a half to one
 }
 
-// HandleHangUp records that the server has closed the connection while that was idle. random is from 0 to 1.
+// HandleHangUp records that the server has closed the connection while that was idle. It does nothing unless idle dials
+// could begin a quarantine sooner; the next batch then finds the connection broken. random is from 0 to 1.
 func (p *Pipeline) HandleHangUp(now clock.Moment, random float64) {
 	n := p.n
 	// In cache mode the purges keep the connection busy, and notice a restart by themselves.

@@ -65,7 +65,8 @@ type inquiry struct {
 	of    string // the seal that found applies to
 }
 
-// canShortenQuarantine reports whether the node is in a quarantine that another inquiry round may shorten.
+// canShortenQuarantine reports whether the node is in a quarantine that another inquiry round may shorten. The origin
+// names an old master (former) only if its evidence can do that.
 func (n *State) canShortenQuarantine() bool {
 	if n.origin.former.run == "" || n.origin.seal != n.seal.text || n.newSeal.needed {
 		return false

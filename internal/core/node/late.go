@@ -128,7 +128,8 @@ func (p *Pipeline) hasSendable() bool {
 	return false
 }
 
-// renews reports whether b extends a lock. It reads only b.Calls, and so needs no mutex while b is in flight.
+// renews reports whether b has any extend, be it a renewal (Call.Renews) or not. It reads only b.Calls, and so needs no
+// mutex while b is in flight.
 func (b *Batch) renews() bool {
 	for i := range b.Calls {
 		if b.Calls[i].Op == backend.Extend {
@@ -153,8 +154,8 @@ func (c *Call) abandonedCopy() *Call {
 	return &left
 }
 
-// MarkStalled records that a dial is late, or that no second connection answers beside a silent one. For callers the
-// node is down from now on. MarkStalled returns the queued calls that fail.
+// MarkStalled records that a dial or a needed lookup is late, or that a connection has stalled (see above). For callers
+// the node is down from now on. MarkStalled returns the queued calls that fail. During Close it does nothing.
 func (p *Pipeline) MarkStalled(err error, now clock.Moment) []Result {
 	if p.closing {
 		return nil

@@ -175,7 +175,7 @@ func (d *Deployment) mayRewriteSeal() bool {
 	return d.letsPipelinesSeal() && d.HasQuarantine()
 }
 
-// letsPipelinesSeal reports whether sealing is enabled, and no Init or Reseal is in progress.
+// letsPipelinesSeal reports whether sealing is enabled, and no Init or change of the nodes or settings is in progress.
 func (d *Deployment) letsPipelinesSeal() bool {
 	return d.sealingEnabled.Load() && d.manualSeals.Load() == 0
 }
@@ -184,7 +184,8 @@ var errListUnverified = errors.New("no reachable node has this list's seal, and 
 	"start the unreachable nodes, or replace a node that is gone for good with an empty server")
 
 // MembershipError returns an error if all nodes have been checked, some are unreachable, and none vouches for the list,
-// so that no node can be sealed. Otherwise it returns nil.
+// so that no node can be sealed. It returns nil otherwise, and also if a node has a foreign seal, which has its own
+// error.
 func (d *Deployment) MembershipError() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -247,7 +248,8 @@ func (d *Deployment) sealTime(now clock.Moment) time.Duration {
 	return max(now.Wall, clocks[len(clocks)/2])
 }
 
-// observeNoAnswer records that the node did not answer.
+// observeNoAnswer records that the node gave no usable answer, so that it counts as checked but vouches for nothing. A
+// foreign seal that it had is forgotten, unless that is permanent.
 func (n *State) observeNoAnswer(now clock.Instant) {
 	wake := n.Deployment.observe(n.SealIndex, observation{asked: now.Mono, unsealed: n.newSeal.needed}, false, 0)
 	if wake {
@@ -255,8 +257,8 @@ func (n *State) observeNoAnswer(now clock.Instant) {
 	}
 }
 
-// observeSeal records the kind of seal that the node has. wasReplaced says that the seal is valid, but another master
-// has replaced this one since it was written.
+// observeSeal records the kind of seal that the node has. newlyUnsealed makes the other nodes be checked again (see
+// observe). wasReplaced says that the seal is valid, but another master has replaced this one since it was written.
 func (n *State) observeSeal(kind seal.Kind, newlyUnsealed, wasReplaced bool) {
 	s := observation{asked: n.seal.asked, answered: true, seal: kind}
 	switch kind {

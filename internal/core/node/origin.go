@@ -162,7 +162,8 @@ func (n *State) originOf(text string) origin {
 	return n.origin
 }
 
-// shouldRewriteOrigin reports whether the origin of a valid seal is missing or no longer describes the server.
+// shouldRewriteOrigin reports whether the origin of a valid seal is missing or no longer describes the server. It is
+// false while the process that sent r is unknown.
 func (n *State) shouldRewriteOrigin(r *backend.Reply) bool {
 	o := n.origin
 	p := n.process

@@ -120,7 +120,8 @@ const (
 	owedRetryEvery = time.Second
 )
 
-// oweIfNeeded records a call that did not reach the node as an owed delete, if it is a release or is Owed.
+// oweIfNeeded records c as an owed delete, if it is a release or is Owed. It is for calls that may not have run, or
+// whose effect a lost connection may still reverse.
 func (p *Pipeline) oweIfNeeded(c *Call, now clock.Moment) {
 	switch c.Op {
 	case backend.Release, OpRecheck:

@@ -291,7 +291,7 @@ func (p *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Resu
 	return nil
 }
 
-// wasRefused reports whether the node is down for another reason than a timeout.
+// wasRefused reports whether the node is down for another reason than a timeout. It has nothing to do with p.refusal.
 func (p *Pipeline) wasRefused() bool {
 	return p.backoff > 0 && !diag.IsTimeout(p.failure)
 }
@@ -411,7 +411,8 @@ func (p *Pipeline) endConnection() {
 	}
 }
 
-// drop closes the connection, or the one being dialled, because another server is the master now.
+// drop gives up the connection, or the one being dialled: the master may have changed, a shared connection has ended,
+// or a second one is quicker. The driver closes it once its batches have returned, or at once if it is silent.
 func (p *Pipeline) drop() {
 	p.endIdleDials()
 	p.released.isLeft = true
@@ -440,7 +441,8 @@ func (p *Pipeline) IsSettled() bool {
 // Waiting returns the calls that have not been sent yet.
 func (p *Pipeline) Waiting() []*Call { return p.queue }
 
-// isConnecting reports whether the pipeline is establishing a connection, or is about to.
+// isConnecting reports whether the pipeline is establishing a connection, is about to, or has a late one, which a
+// second connection may replace.
 func (p *Pipeline) isConnecting() bool {
 	underWay := p.phase == phaseDialing || p.phase == phaseGreeting
 	return p.isLate() || underWay || p.isAboutToDial()
@@ -479,7 +481,8 @@ func DropsConn(err error) bool {
 	return false
 }
 
-// awaitsStep reports whether queued calls wait for a connection or a confirmation, and not for a reply.
+// awaitsStep reports whether queued calls wait for a connection, a confirmation or a late connection's recovery, and
+// not for their own reply.
 func (p *Pipeline) awaitsStep(now clock.Moment) bool {
 	unconfirmed := p.confirming && p.mustAwaitConfirmation(now)
 	aboutToRedial := p.hangUp && len(p.out) == 0

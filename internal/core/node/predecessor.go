@@ -56,7 +56,8 @@ func (p *Predecessors) Add(old OldMaster, newMaster string) {
 	}
 }
 
-// AllRetired reports whether a replacement was observed, and every old master has reported that it stepped down.
+// AllRetired reports whether a replacement was observed, and every old master has reported that it stepped down. It
+// stays false after an overflow.
 func (p *Predecessors) AllRetired() bool { return p.seen && !p.overflowed && len(p.Active) == 0 }
 
 // BeginQueries returns the old masters to query now, if any, and marks their queries as in progress.

@@ -60,9 +60,9 @@ func (n *State) PredecessorLag() time.Duration {
 	return n.Lag
 }
 
-// mayHaveReplaced reports whether the server may have replaced a master that still grants locks. If so, an extend does
-// not count here during the quarantine until the old master has reported that it stepped down (predecessor.go), and
-// the lease depends on the other nodes.
+// mayHaveReplaced reports whether the server may have replaced a master that still grants locks. If so, an extend
+// counts here during the quarantine only with proof that the old master cannot grant the lock (predecessor.go). Until
+// then the lease depends on the other nodes.
 func (n *State) mayHaveReplaced() bool {
 	return n.PredecessorLag() > 0 //mutant:CopyCounts false
 }

@@ -27,7 +27,7 @@ type releasedKeys struct {
 	due      []*owedDelete
 
 	runID, replid string // the server and its history, by the latest connection check
-	isLeft        bool   // that server has been replaced, and no other has been checked yet; set by drop
+	isLeft        bool   // the connection to that server was dropped, as after a failover, and no new one is checked yet
 
 	// checkAt is the monotonic time of a last check of the server, or 0. An old master may answer releases for a while, and
 	// an idle client would never learn of its successor. Sentinels announce a failover, so their groups need none.

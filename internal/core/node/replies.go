@@ -175,9 +175,10 @@ func (p *Pipeline) prepareRerun(b *Batch, i int, needsHello bool, err error) boo
 	return true
 }
 
-// mayResume reports whether call i of b is to run again because the server lacked its script or denied its bundle.
-// The call goes into a new batch, with its own closing check. It never runs after the call that undoes it: a
-// token ends before its release is sent, which isNeedless checks, and isOvertaken covers the remaining cases.
+// mayResume reports whether call i of b is to run again because the server lacked its script, or denied a run of it
+// that the call shared with others. The call goes into a new batch, with its own closing check. It never runs after the
+// call that undoes it: a token ends before its release is sent, which isNeedless checks, and isOvertaken covers the
+// remaining cases.
 func (p *Pipeline) mayResume(b *Batch, i int) bool {
 	c := b.out[i]
 	r := &b.Replies[b.outAt+i]
@@ -202,7 +203,8 @@ func (p *Pipeline) mayAskAgain(b *Batch, i int) bool {
 	return !c.retried && !c.hasEndedToken() && !p.isOvertaken(c, b.out[i+1:])
 }
 
-// isOvertaken reports whether a call that undoes c was sent after it, in the rest of its batch or in a later batch.
+// isOvertaken reports whether a call that undoes c was sent after it, in the rest of its batch or in a later batch. It
+// knows only queue entries and claims. For a token's calls it is false, and Token.Ended decides instead.
 func (p *Pipeline) isOvertaken(c *Call, rest []*Call) bool {
 	var undoes func(later *Call) bool
 	switch {
@@ -328,7 +330,7 @@ func (p *Pipeline) readAcquire(c *Call, a *Answer, st *eligibility) {
 		a.Vote = vote.Held
 
 		// A refusal writes nothing, so an undo that is already queued can be skipped. That does not hold if an earlier
-		// run of this call, or an extend in flight, may set the key.
+		// run of this call, or an extend in flight, may set the key. Newest is 0 until the token's first extend.
 		if c.Token != nil && !c.retried && c.Token.Newest.Load() == 0 {
 			c.Token.Sent[p.n.Index] = false
 		}
@@ -363,6 +365,7 @@ func (p *Pipeline) readExtend(c *Call, a *Answer, st *eligibility, sent clock.In
 		}
 	}
 
+	// st.renews says that only the seals of retired nodes block the votes, which does not stop extends.
 	if st.ok || st.renews || a.Err != nil {
 		return false
 	}

@@ -144,8 +144,9 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 	n.sealing.backOff(now.Instant)
 }
 
-// readQuarantine records a quarantine that is longer than ours because an earlier setting allowed longer leases. The
-// seal's timestamp bounds it too, so that a node whose clock was set back does not prolong other nodes' quarantines.
+// readQuarantine notes whether a wrong clock calls for a rewrite of the seal. It also records a quarantine that is
+// longer than ours because an earlier setting allowed longer leases. The seal's timestamp bounds that too, so that a
+// node whose clock was set back does not prolong other nodes' quarantines.
 func (n *State) readQuarantine(r *backend.Reply, now clock.Moment) {
 	got, ok := seal.Parse(r.Seal)
 	if !ok || r.QuarantineTTL <= 0 || got.Spec != n.spec() {

@@ -59,7 +59,8 @@ func (s *newSeal) endAgeLookup(err error) {
 	}
 }
 
-// confirmedSpared returns what the latest lookup leaves of the spared time that the new seal was planned with.
+// confirmedSpared returns what the latest lookup leaves of the spared time that the new seal was planned with. It is 0
+// unless the lookup for that seal has succeeded.
 func (n *State) confirmedSpared() time.Duration {
 	//mutant:SparesOnOldWord return n.newSeal.cause.spared
 	if n.newSeal.age != ageKnown {

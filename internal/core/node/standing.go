@@ -57,6 +57,7 @@ func (p *Pipeline) followAnswer(c *Call, a *Answer, st *eligibility, now clock.M
 		return
 	}
 
+	// The test only has to escape a refusal, so it also passes in quarantine.
 	hasPassed := c.isWriteTest && a.Code != backend.None && !p.hangUp // an error that ends the connection is no recovery
 	if hasPassed && p.refusal.isOn {
 		p.refusal = refusal{}

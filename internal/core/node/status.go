@@ -89,7 +89,7 @@ func (v *Voter) WasSent(t *Token) bool {
 // IsUnconfirmed is State.isUnconfirmed.
 func (v *Voter) IsUnconfirmed() bool { return guarded(v, (*Machine).isUnconfirmed) }
 
-// IsDown reports whether calls to the node fail at once.
+// IsDown reports whether the node is down for callers, so that most calls fail at once (see [Pipeline.Submit]).
 func (v *Voter) IsDown() bool {
 	return guarded(v, func(n *Machine, _ clock.Moment) bool { return n.Pipeline.backoff > 0 })
 }
@@ -115,8 +115,8 @@ func (v *Voter) RunID() string {
 	return guarded(v, func(n *Machine, _ clock.Moment) string { return n.runID() })
 }
 
-// IsConnecting reports whether the node is establishing a connection, and has not reported its seal on it yet. It is
-// false for a node that is down.
+// IsConnecting reports whether the node is establishing a connection and has not reported its seal on it yet, or has a
+// late connection. It is false for a node that is down.
 func (v *Voter) IsConnecting() bool {
 	return guarded(v, func(n *Machine, _ clock.Moment) bool {
 		p := &n.Pipeline
@@ -209,7 +209,8 @@ func (v *Voter) RecordSeal(r *backend.Reply) {
 // Notify wakes the pipeline, for example because another node's seal has been read.
 func (v *Voter) Notify() { v.change(func(*Pipeline) {}) }
 
-// Start connects the node if it has not been used yet.
+// Start connects the node if it has not been used yet. No node is sealed until all have been checked, so all must be
+// started when one needs a seal.
 func (v *Voter) Start() {
 	v.change(func(p *Pipeline) { p.mustDial = p.mustDial || !v.started })
 }
@@ -228,8 +229,9 @@ func (v *Voter) ConfirmMaster(m MasterInfo, moved bool, asked clock.Moment) {
 	})
 }
 
-// RecordReplaced records that the master old was replaced, and starts asking whether it has stepped down. newMaster is
-// the ID of its successor, or "" if that is not known yet.
+// RecordReplaced records that the master old was replaced, and starts asking whether it has stepped down. An empty
+// old.ID means the server that was connected last. newMaster is the ID of its successor, or "" if that is not known
+// yet.
 func (v *Voter) RecordReplaced(old OldMaster, newMaster string) {
 	v.change(func(p *Pipeline) {
 		if old.ID == "" {

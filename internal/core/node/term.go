@@ -63,7 +63,8 @@ type sealedTerm struct {
 	at    int64 // µs of the node's TIME
 }
 
-// termText returns the term to store with a seal that is written now: t1|epoch|TIME in µs|seal.
+// termText returns the term to store with a seal that is written now: t1|epoch|TIME in µs|seal. If no term is known, as
+// on a Plain node, it returns "", and none is written.
 func (n *State) termText(epoch int64, seal string, now clock.Instant) string {
 	if !n.term.known {
 		return ""
@@ -179,6 +180,6 @@ func (n *State) addTermAndOrigin(c *backend.Call, now clock.Instant) {
 	c.OriginKey = n.Deployment.originKey
 	if c.Op == backend.Seal && c.Value != "" { // a Seal call without a value writes no seal
 		c.Term = n.termText(n.term.epoch, c.Value, now)
-		c.Origin = n.originText(origin{}, c.Value)
+		c.Origin = n.originText(origin{}, c.Value) // no cause is known, so nothing shortens the quarantine
 	}
 }

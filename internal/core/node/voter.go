@@ -31,9 +31,9 @@ type Voter struct {
 
 	// These can be read without mu. The first two are copies of the state, made by update and at a hang-up.
 	// receive sets the third.
-	serves      atomic.Bool // the pipeline is open, and not late
+	serves      atomic.Bool // the pipeline is open and has no failure; not the same as Pipeline.serves
 	needsSeal   atomic.Bool
-	lostRenewal atomic.Bool // the connection of the last renewal ended before its reply
+	lostRenewal atomic.Bool // the connection of the last extend ended before its reply
 	usage       usage       // of a bucket; changes only under mu (bounds.go)
 
 	// The Voter's goroutines. Close cancels ctx, and waits for wg.
@@ -97,8 +97,9 @@ func NewVoter(c Config, d backend.Dialer, source clock.Source, w Watcher) *Voter
 // SetFollower gives a [Plain] node its Follower. It must be called before the first call is submitted.
 func (v *Voter) SetFollower(f Follower) { v.follower = f }
 
-// Submit queues a call, whose answer goes to its Sink. If inline is set and the node is near and idle, the calling
-// goroutine runs the batch itself. That saves two goroutine switches when there is no other node to wait for.
+// Submit queues a call, whose answer goes to its Sink, possibly before Submit returns. If inline is set and the node is
+// near and idle, the calling goroutine runs the batch itself. That saves two goroutine switches when there is no other
+// node to wait for.
 func (v *Voter) Submit(c *Call, now clock.Moment, inline bool) {
 	if v.buckets != nil {
 		v.buckets.submit(c, now, inline)
@@ -147,7 +148,7 @@ func (v *Voter) SubmitAll(calls []Call, now clock.Moment) {
 }
 
 // enqueue submits c to the pipeline. a is the answer if c was rejected immediately. drives reports whether the caller
-// has claimed the pipeline, and here whether it may drive the pipeline in its own goroutine.
+// has claimed the pipeline. It must then send on v.kick, or if here is set, may drive in its own goroutine instead.
 func (v *Voter) enqueue(c *Call, now clock.Moment, inline bool) (a *Answer, drives, here bool) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -198,7 +199,7 @@ func (v *Voter) claim() bool {
 	return true
 }
 
-// change calls f with v.mu held, and then wakes the pipeline.
+// change calls f with v.mu held, and then wakes the pipeline. Events that f adds wait for the next update.
 func (v *Voter) change(f func(p *Pipeline)) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
@@ -448,7 +449,8 @@ func (v *Voter) receive(conn backend.Conn, b *Batch) {
 	v.state.Pipeline.recycle(b)
 }
 
-// update calls f with v.mu held. It then delivers f's results and reports the pending events to the watcher.
+// update calls f with v.mu held. It then delivers f's results and reports the pending events to the watcher. Unlike
+// change, it does not wake the pipeline.
 func (v *Voter) update(f func(p *Pipeline, now clock.Moment) []Result) {
 	v.mu.Lock()
 	n := v.state

@@ -60,7 +60,8 @@ func (w *watched) learn(m MasterInfo, previous, now clock.Instant) {
 	}
 }
 
-// hasProcess reports whether the sentinels confirm a process, and not only an address.
+// hasProcess reports whether the group's vote is tied to a process, and not only to an address. That also holds while
+// the sentinels do not show its run_id yet.
 func (w *watched) hasProcess() bool { return w.master.RunID != "" || w.master.Unseen }
 
 // seenFor returns for how long a majority has surely shown the process.

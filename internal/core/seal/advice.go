@@ -37,7 +37,7 @@ func (s Spec) phrases() []string {
 	return []string{mode, nodes, fmt.Sprintf("list version %d", s.List), fmt.Sprintf("max TTL %v", s.MaxTTL), place}
 }
 
-// String lists the settings, except a list version or a database of 0.
+// String lists the settings, except a list version or a database of 0, which are all that s can share with Spec{N: -1}.
 func (s Spec) String() string { return s.Unlike(Spec{N: -1}) }
 
 // Unlike lists the settings in which s differs from other.
@@ -68,7 +68,7 @@ func (s Seal) Describe(text string) string {
 }
 
 // Contrast says how the foreign seal s, whose raw form is text, differs from the settings want. who has those settings,
-// as in "this client has".
+// as in "this client has". A closed or unreadable seal is only described.
 func (s Seal) Contrast(text, who string, want Spec) string {
 	if !s.IsInForce() {
 		return "it has " + s.Describe(text)
@@ -141,7 +141,7 @@ func (s Spec) settingsFor(have Spec, r diag.Reader) string {
 	}
 
 	text := strings.Join(all, " and ")
-	return r.Setting(text, text)
+	return r.Setting(text, text) // adds a hint for users of package redsync, who cannot pass options
 }
 
 // listSetting returns the option or the flag that chooses a list version.

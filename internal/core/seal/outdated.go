@@ -3,7 +3,8 @@ package seal
 // Outdates reports whether s shows that a client with the settings want does not have the current list of nodes: the
 // node is closed or retired, or belongs to a later list or to one of another size. A quorum of the client's list then
 // proves nothing, even for a read. Another max TTL or mode does not affect the quorum. Operations that need no vote,
-// such as Inspect and Break, check this so that they do not answer for the wrong nodes.
+// such as Inspect and Break, check this so that they do not answer for the wrong nodes. A missing or unreadable seal
+// outdates nothing.
 func (s Seal) Outdates(want Spec) bool {
 	switch s.Mode {
 	case Void, Moving, Retired:

@@ -125,13 +125,13 @@ type Kind uint8
 // The kinds of seals.
 const (
 	Missing Kind = iota
-	Stale        // our settings, but written before a restart or promotion
+	Stale        // our settings, but written before a restart, a promotion or an eviction
 	Ours
 	Foreign // other settings, closed or unreadable, whatever its replid; includes left-over seals (IsLeftOver)
 )
 
 // Kind parses and classifies the seal text for a client with the settings s. replid is the node's current replication
-// ID.
+// ID, to which package node appends the count of evictions.
 func (s Spec) Kind(text, replid string) (Kind, Seal) {
 	if text == "" {
 		return Missing, Seal{}
