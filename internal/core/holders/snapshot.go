@@ -74,7 +74,8 @@ func (s *Snapshot) Held(votes int) (locks int) {
 	return locks
 }
 
-// Token returns the token that has the lock on at least votes nodes, or "".
+// Token returns the token or reservation that has the lock on at least votes nodes, or "". The lock need not be free
+// then: readers and keys of a foreign type have no token.
 func (s *Snapshot) Token(lock, votes int) string {
 	if who := s.holder(lock, votes); who != nil {
 		return who.Token
@@ -109,12 +110,14 @@ func (s *Snapshot) Label(votes int) string {
 	return ""
 }
 
-// UntilAllFree returns the time until all locks have expired on the given number of nodes, or 0 if that is unknown.
+// UntilAllFree returns the time until all locks have expired on the given number of nodes. It returns 0 if that is
+// unknown, or if they are free there already.
 func (s *Snapshot) UntilAllFree(nodes int) time.Duration {
 	return untilFree(s.nodes, s.occupants, nodes)
 }
 
-// UntilOneFree is like UntilAllFree, for the lock that expires first.
+// UntilOneFree is like UntilAllFree, for the lock that expires first. It skips the locks that are free already, or
+// whose time is unknown.
 func (s *Snapshot) UntilOneFree(nodes int) (least time.Duration) {
 	for lock := range s.occupants {
 		d := untilFree(s.nodes, s.occupants[lock:lock+1], nodes)
@@ -126,7 +129,7 @@ func (s *Snapshot) UntilOneFree(nodes int) (least time.Duration) {
 	return least
 }
 
-// untilFree returns the time until all the locks have expired on need of the nodes, or 0 if that is unknown.
+// untilFree is UntilAllFree for the given locks, and need of the nodes.
 func untilFree(nodes []int, locks [][]occupant, need int) time.Duration {
 	// A node is free when its last key expires. A key without a known TTL may stay for ever.
 	left := make([]time.Duration, len(nodes))

@@ -11,7 +11,7 @@ import (
 
 // ReadHolders reads who holds the locks of t on the nodes with the indexes at, with one call for each node. It is
 // mainly used after nodes have refused an acquire or a renewal of t, to learn what is in the way. Nodes that fail are
-// left out. It returns nil if ctx ends before they have answered.
+// left out. It returns nil if ctx ends or set is closed before they have answered.
 func ReadHolders(ctx context.Context, set *nodeset.Set, t *node.Token, at []int) *holders.Snapshot {
 	read := ReadCall(t.LockKeys(), t.RoutingKey)
 	answers, err := set.Ask(ctx, at, func(int) backend.Call { return read })

@@ -17,7 +17,8 @@ import (
 // This file lists the locks and jobs that match a pattern, as for "redlock ls". It scans the servers' keys, because an
 // index of the locks would cost every acquire a write, and be wrong after a crash.
 
-// Found receives the nodes' answers about one lock. at holds, by node, the voter that has the lock's keys.
+// Found receives the nodes' answers about one lock. at holds, by node, the voter that has the lock's keys. A node of a
+// Cluster on which no key was found is not asked, and has the zero Answer.
 type Found func(name string, answers []node.Answer, at []*node.Voter)
 
 // search scans the keys of all nodes.
@@ -128,7 +129,7 @@ func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...str
 // may have chosen any of them.
 func (s search) findKeysOf(ctx context.Context, kinds []string, key string, found func(*node.Voter, string) error) ([]error, error) {
 	failed := make([]error, len(s.Voters))
-	// SealSites has every voter, with each vote of a Cluster replaced by its buckets.
+	// SealSites has every voter, with each node of a Cluster replaced by its buckets. AskOf with nil asks them all.
 	for _, kind := range kinds {
 		answers, err := s.AskOf(ctx, s.SealSites, nil, func(int) backend.Call { return backend.Call{Op: backend.ReadType, Key: kind + key} })
 		for i, at := range s.SealSites {

@@ -21,7 +21,7 @@ const (
 	anyCharacter = -2 // a byte that is not UTF-8 counts as a character
 )
 
-// readPattern parses a pattern for the names under a key prefix.
+// readPattern parses a pattern for the names under a key prefix. The empty pattern means *.
 func readPattern(prefix, pattern string) (namePattern, error) {
 	if pattern == "" {
 		pattern = "*"

@@ -24,7 +24,8 @@ type State struct {
 	Waiting    []backend.Waiter // older clients' waiters in order: a channel, and the arrival in µs of the node's TIME
 }
 
-// Call returns the call that reads the State of the lock at key.
+// Call returns the call that reads the State of the lock at key. routingKey selects the bucket on a Cluster; "" stands
+// for key.
 func Call(key, routingKey string) backend.Call {
 	keys := []string{key, backend.LabelKey(key), backend.QueuePrefix + key, backend.EndsPrefix + key, backend.WakePrefix + key}
 	return backend.Evaluation{Script: inspectScript, Keys: keys, Outcome: stateOutcome}.Call(routingKey)

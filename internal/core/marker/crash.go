@@ -13,7 +13,7 @@ import (
 
 // This file implements WithCrashPause, which keeps a lock unused for a while after a holder has vanished without a
 // release. Each holder writes a marker. If the next holder finds one, it replaces it with a marker that expires with
-// the pause.
+// the pause. A RecordWrite without a Marker deletes the node's marker, if that is among those in Seen.
 
 // pausePrefix begins the marker of a crash pause. Any other marker is the token of a holder that has not released the lock.
 const pausePrefix = "pause "
@@ -30,8 +30,8 @@ func NewCrash(set *nodeset.Set, name, bucket string) *Crash {
 }
 
 // Enter writes the marker of token, which has just won the lock, before the acquire returns its lease. If the previous
-// holder never released the lock, Enter starts a pause instead. It returns the remaining pause, or 0 if the holder may
-// proceed. After an error the caller must call Withdraw.
+// holder never released the lock, Enter starts a pause instead, and a pause that is in force goes on. It returns the
+// remaining pause, or 0 if the holder may proceed. After an error the caller must call Withdraw.
 func (c *Crash) Enter(ctx context.Context, token string, pause time.Duration) (left time.Duration, err error) {
 	// The write replaces only the markers of this call. A node that has any other marker answers Other.
 	c.own = append(c.own, token)

@@ -63,7 +63,7 @@ type Run struct {
 // isCancelled reports whether the run is treated as if it had never begun.
 func (r *Run) isCancelled() bool { return r.Misdated || r.Outcome == Withdrawn || r.Outcome == void }
 
-// isOpen reports whether the run has no recorded end.
+// isOpen reports whether the run may still go on: it has no outcome, or was passed on in a ticket.
 func (r *Run) isOpen() bool { return r.Outcome == "" || r.Outcome == HandedOn }
 
 // counts reports whether the run has used up its period or tick.

@@ -91,7 +91,7 @@ func (j *Job) Check(ctx context.Context) (*Refusal, error) {
 		return nil, err
 	}
 
-	refusal := j.refusal("")
+	refusal := j.refusal("") // the caller has no token yet
 	if refusal == nil {
 		return nil, nil //nolint:nilnil // no run is in the way
 	}
@@ -131,9 +131,10 @@ func (j *Job) Await(ctx context.Context) *Refusal {
 	return nil
 }
 
-// FindOverdue returns the lock's holder if its run should have ended long ago, and nil otherwise. It explains an
-// acquire that has failed because the lock is held, perhaps at its deadline. So it reads the records again even if ctx
-// has ended, which takes one round.
+// FindOverdue returns the lock's holder if it has held the lock since before the caller's period or tick, or cannot be
+// dated, as readers cannot. It returns nil otherwise, and if no majority answers. It explains an acquire that has
+// failed because the lock is held, perhaps at its deadline. So it reads the records again even if ctx has ended, which
+// takes one round.
 func (j *Job) FindOverdue(ctx context.Context) *Overdue {
 	if err := j.refresh(context.WithoutCancel(ctx)); err != nil {
 		return nil
@@ -284,6 +285,7 @@ func (j *Job) prepareRunWrite() *RecordWrite {
 
 // Withdraw gives the outcome void (not Withdrawn) to the run of an attempt that returns no lease, without waiting for
 // the nodes. It reports whether there was a run that nodes may have recorded. The next Begin of this Job voids it too.
+// Without such a run, Withdraw only copies the records to the nodes that lack some.
 func (j *Job) Withdraw(token string) (recorded bool) {
 	r := j.run
 	if r == nil {

@@ -73,8 +73,9 @@ func (h *history) isReplaced(r *Run) bool {
 }
 
 // MergeCrash returns the crash marker or pause to write to the new nodes, given the old nodes' replies to record.lua.
-// A marker on one node is enough, as in [Crash.Enter]. If nodes differ, the most common marker wins, and then the newest.
-// isOpen reports that a node has a crash marker while the lock is still held, so a release may yet delete the marker.
+// w.Marker is "" if they have none. A marker on one node is enough, as in [Crash.Enter]. If nodes differ, the most
+// common marker wins, and then the newest. isOpen reports that a node has a crash marker while the lock is still held,
+// so a release may yet delete the marker.
 func MergeCrash(old []*backend.Reply) (w RecordWrite, isOpen bool) {
 	nodes := make(map[string]int)
 	for _, r := range old {

@@ -16,8 +16,8 @@ import (
 // Refusal describes the run because of which a caller must not run the job.
 type Refusal struct {
 	Run         Run
-	ByTick      bool          // Run has the caller's tick or a later one; if false, Run's period is in force
-	Left        time.Duration // the remainder of the period
+	ByTick      bool          // Run has the caller's tick or a later one; if false, Run's period refuses the caller
+	Left        time.Duration // the remainder of the period; 0 with ByTick, or if it ended while the caller waited
 	OffSchedule bool          // Run seems to belong to an earlier scheduled time than the caller
 
 	midPeriod bool // the caller came too late for Run's scheduled time, and too early for the next
@@ -117,7 +117,7 @@ func (j *Job) isOffSchedule(r *Run, age time.Duration) bool {
 const MaxTickAhead = 5 * time.Minute
 
 // checkTick returns an error if the caller's tick is too far from the nodes' clocks. The record of a tick older than
-// MaxPeriod may have expired.
+// MaxPeriod may have expired. Any tick passes until a majority has shown its clocks (isKnown).
 func (j *Job) checkTick() error {
 	tick := j.want.Tick
 	if tick.IsZero() || !j.isKnown() {
@@ -147,8 +147,8 @@ type Overdue struct {
 	Label string
 }
 
-// overdue returns the lock's holder if it has held the lock since before the caller's period or tick, or if it is not a
-// run of this library at all. Otherwise it returns nil.
+// overdue returns the lock's holder if it has held the lock since before the caller's period or tick, or if it cannot
+// be dated and no run refuses the caller. Otherwise it returns nil.
 func (j *Job) overdue() *Overdue {
 	var holder string
 	for i := range j.answers {

@@ -28,17 +28,18 @@ type Sweeper struct {
 	forgetAt time.Duration           // when alive is discarded, on the monotonic clock
 }
 
-// Sweep deletes the keys of dead tickets among the holders in seen, and reports whether it deleted any. It is called
-// when those holders have blocked an acquire, or a renewal on one node. It reads all their records in one round trip.
-// bucket is that of WithBucket, or "".
+// Sweep deletes the keys of dead tickets among the holders in seen, and reports whether it deleted any. It also cuts a
+// ticket that its giver has not confirmed to the max TTL. It is called when those holders have blocked an acquire, or a
+// renewal on one node. It reads all their records in one round trip. bucket is that of WithBucket, or "".
 func (s *Sweeper) Sweep(ctx context.Context, seen *holders.Snapshot, bucket string) bool {
 	var swept atomic.Bool
 	var reads sync.WaitGroup
 	for _, long := range s.possiblyDead(seen) {
 		reads.Go(func() {
 			ticket := NewTicket(s.Set, strings.TrimPrefix(long.Key, s.Set.Prefix), cmp.Or(bucket, long.Key), long.Token)
+			// With false, a key needs no ticket record. So a long lease, whose key is on a quorum, is Redeemable too.
 			state := ticket.Read(ctx, false)
-			if state.Redeemable { // also true of a lease, whose key is on a quorum
+			if state.Redeemable {
 				s.rememberAlive(long)
 			}
 

@@ -56,8 +56,9 @@ func (t *Ticket) Offer(ctx context.Context, lease *node.Token, id string, ttl ti
 // Revoke undoes an offer without waiting for the nodes. The call is retried on the nodes that do not answer.
 func (t *Ticket) Revoke(id string) { t.sendUntilConfirmed(t.step(backend.TicketRevoke, id)) }
 
-// Confirm records that the giver's lease has ended and the ticket is issued. A [Sweeper] may cut an unconfirmed offer to the
-// max TTL, so Confirm waits for a majority, and the call is retried on the nodes that do not answer.
+// Confirm records that the giver's lease has ended and the ticket is issued. A [Sweeper] may cut an unconfirmed offer
+// to the max TTL, so Confirm waits for a majority, and the call is retried on the nodes that do not answer. It reports
+// no failure, since the lease cannot be resumed. For the same reason ctx must not be one that can be cancelled.
 func (t *Ticket) Confirm(ctx context.Context, id string) {
 	c := t.step(backend.TicketConfirm, id)
 	_, _ = t.set.AskUntil(ctx, node.Call{Own: &c, Owed: true}, func(answers []node.Answer) bool { return nodeset.Count(answers, isUsable) >= t.set.Majority })

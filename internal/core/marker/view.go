@@ -124,7 +124,7 @@ func (v *view) hasExpired(p period) bool {
 }
 
 // resolve returns a copy of r in which an open run has the outcome Running, HandedOn or Lost. own is the token of the
-// caller's lease, or "".
+// caller's lease, or "" if it has none. A lock that own holds is no sign that r still runs.
 func (v *view) resolve(r *Run, own string) Run {
 	resolved := *r
 	if r.isOpen() {

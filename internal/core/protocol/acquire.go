@@ -206,7 +206,8 @@ func (s *State) Reopen() (refused []int) {
 	return refused
 }
 
-// JoinNames turns the attempt into one for all the named locks. The token must already have the keys of all[0].
+// JoinNames turns the attempt into one for all the named locks. The token must already have its ID, its label and the
+// keys of all[0], and AskForFence must not follow.
 func (s *State) JoinNames(prefix string, all []string) {
 	s.Several = &token.Several{Names: all}
 	if s.Fence != nil {

@@ -68,7 +68,8 @@ func (s *State) needsBacking() bool {
 	return !s.onlyChecksValue() //mutant:RefreshNeedsBacking true
 }
 
-// limitsRefills reports whether the latest round sets an absent key only on the nodes that planRefills has chosen.
+// limitsRefills reports whether the latest round sets an absent key only on the nodes that planRefills has chosen. The
+// other nodes answer Broken for an absent key, which then is no sign of a Break.
 func (s *State) limitsRefills() bool { return s.OnlyMine || s.onlyChecksValue() }
 
 // planRefills chooses the nodes that the next round may refill, from the answers to the previous one. Refilled keys never
@@ -119,8 +120,8 @@ func (s *State) hasLostKey(i int) bool {
 	return restarted || foundQuorum
 }
 
-// hasGap reports whether the last successful round is a max TTL ago. The nodes may have forgotten an unlock since, so a
-// round must find the value on a quorum before any key is refilled.
+// hasGap reports whether the lease has long keys, and its last successful round is a max TTL ago. The nodes may have
+// forgotten an unlock since, so a round must find the value on a quorum before any key is refilled.
 func (s *State) hasGap(now clock.Instant) bool {
 	return s.NeedsRefresh() && now.Since(s.Long.refreshedAt) >= s.Long.MaxTTL //mutant:RefillsAfterGap false
 }

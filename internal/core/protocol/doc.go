@@ -39,6 +39,7 @@
 //   - A hand-over passes a lease to another caller of the same Locker. A ticket passes the lock to another process,
 //     which redeems it.
 //   - An owed delete is one that the client sends again because a node has not confirmed it.
+//   - [State.NeedsRefresh] says that a lease has long keys, and so depends on refreshes. It does not say that one is due.
 //
 // docs/design/guards.md lists the hazards (H1) and promises (P1) that comments cite. A comment that begins with
 // "mutant:" is a fault that a test build switches on, to show that a test notices it.

@@ -170,7 +170,8 @@ func (s *State) AskAgain(now clock.Moment) (nodes []int) {
 }
 
 // RecordExtend records the answer of node i to extend round seq. It returns ExtendOpen unless this answer decides the
-// round.
+// round. For a long lock of package redsync, an answer after the decision may still return ExtendLost. After
+// ExtendFailed the caller must set ExtendErr, or late answers would count as those of a successful round.
 func (s *State) RecordExtend(i int, seq uint32, a *vote.Answer, now clock.Moment) ExtendOutcome {
 	n := &s.Nodes[i]
 	if s.Phase != Held {

@@ -22,7 +22,8 @@ type Fence struct {
 }
 
 // AskForFence makes an attempt on n nodes request a fencing token. A quarter of quarantine is how far a node's clock or
-// counter may be from the median, and the counter lasts for at least one quarantine.
+// counter may be from the median, and the counter lasts for at least one quarantine. It has to outlast the keys too, so
+// s.TTL must not have been cut to the max TTL yet.
 func (s *State) AskForFence(n int, quarantine time.Duration) {
 	s.Fence = &Fence{Attempt: fencing.NewAttempt(n, backend.FencePrefix+s.Key, FenceBlock, s.TTL, quarantine)}
 	s.Proposal = &s.Fence.Proposal
@@ -47,9 +48,9 @@ func (s *State) recount(final bool) vote.Verdict {
 	return s.Round.Recast(s.Fence.Votes(final, func(i int, why error) { s.Nodes[i].Err = why }))
 }
 
-// SettleFence chooses the fencing token of an attempt that has a quorum. It returns true if a quorum already stores
-// that token. Otherwise it begins the write-back, which must succeed before the caller gets the lease, or the next
-// holder could get a lower token from a different quorum (hazard H35).
+// SettleFence chooses the fencing token of an attempt that has a quorum. It returns true if none was asked for, or a
+// quorum already stores that token. Otherwise it begins the write-back, which must succeed before the caller gets the
+// lease, or the next holder could get a lower token from a different quorum (hazard H35).
 func (s *State) SettleFence() bool {
 	f := s.Fence
 	if f == nil {

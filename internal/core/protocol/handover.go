@@ -19,7 +19,8 @@ const MaxHandOvers = 8
 // in order to break its lock, so the next holder needs a token of its own.
 const longestHandedHold = time.Second
 
-// CanHandOver reports whether the lease may pass to another caller of this process.
+// CanHandOver reports whether the state of the lease allows it to pass to another caller of this process. The driver
+// has further conditions, such as that the lease is not fair and nobody has asked for the lock.
 func (s *State) CanHandOver(now clock.Moment) bool {
 	switch {
 	case s.HandOvers >= s.handOverLimit():

@@ -33,7 +33,8 @@ func (v Validity) Later(other Validity, now clock.Instant) Validity {
 	return other
 }
 
-// validFrom returns the validity that a quorum gives by confirming ttl in a round that began at from.
+// validFrom returns the validity that a quorum gives by confirming ttl in a round that began at from. Of a long ttl
+// only the max TTL counts, except for a lock of package redsync.
 func (s *State) validFrom(from clock.Moment, ttl time.Duration) Validity {
 	return Validity{From: from, Length: s.Rules.ValidFor(s.trusted(ttl))}
 }

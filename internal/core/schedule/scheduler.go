@@ -14,7 +14,8 @@ import (
 type Lease interface {
 	// Expire ends the lease if it has expired, and reports whether it did.
 	Expire(now clock.Moment) bool
-	// Tick renews the lease, or deletes its keys if it has ended. It is called after Expire has returned false.
+	// Tick renews the lease, or deletes its keys if it has ended. It is called after Expire has returned false, and
+	// must call Set if the lease is to be due again. After a suspend it is called even if the lease is not due.
 	Tick(now clock.Moment)
 }
 

@@ -45,8 +45,9 @@ const (
 	longVariant  = "cdef"
 )
 
-// MarkLong returns a token of Dated in the form for a lease whose TTL exceeds the max TTL. Nothing else tells the key of
-// such a lease from a ticket of release 0.2, which prevents a change of the nodes.
+// MarkLong returns a token of Dated in the form for a lease whose TTL exceeds the max TTL, and any other token
+// unchanged. Nothing else tells the key of such a lease from a ticket of release 0.2, which prevents a change of the
+// nodes.
 func MarkLong(token string) string {
 	if !MayBeTicket(token) {
 		return token

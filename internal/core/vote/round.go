@@ -46,7 +46,8 @@ func (t Tally) Counts() (granted, held, failed, pending int) {
 }
 
 // RetryAfter returns how long it will be before a retry of a lost round can win. left lists how long the nodes that did
-// not grant the lock remain blocked, and is sorted in place. The result is zero if too few of these times are known.
+// not grant the lock remain blocked, and is sorted in place. The result is zero if too few of these times are known, or
+// if a quorum did grant the lock.
 func (t Tally) RetryAfter(left []time.Duration) time.Duration {
 	missing := t.Need - t.Granted
 	if missing <= 0 || len(left) < missing {

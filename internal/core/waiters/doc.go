@@ -60,6 +60,8 @@
 //     quorum or won too late, and where the queue or the wake-ups do not work.
 //   - The driver, [Lines], carries out a line's steps. Nodes wake a line, and the driver signals a caller. To notify is
 //     to ask the nodes to wake other entries.
+//   - A turn of hand-overs is the time for which a process passes a lock among its own callers while others wait. It
+//     differs from the turn in the queue, which a process has before it gets the lock.
 //   - To yield is to pause the queue at a release, so that a caller outside the queue can acquire the lock. A crash pause
 //     is something else: WithCrashPause keeps a lock from all callers after its holder has failed to release it.
 //   - A min hold keeps a lock taken for a minimum time, even if its holder releases it sooner.

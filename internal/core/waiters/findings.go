@@ -90,8 +90,9 @@ func (li *line[L, W]) subject() string {
 	return li.name
 }
 
-// isReportAFinding reports whether a poll that has started no attempt counts as the finding of a holder. A server may answer
-// polls and refuse locks, so an outage ends only with a poll that shows the lock as taken. A waiter ahead is not enough.
+// isReportAFinding reports whether a poll that has started no attempt counts as the finding of a holder. Outside an
+// outage it always does. But a server may answer polls and refuse locks, so an outage ends only with a poll that shows
+// the lock as taken. A waiter ahead is not enough.
 func (li *line[L, W]) isReportAFinding(now time.Duration) bool {
 	switch {
 	case li.findings.Outage == nil:

@@ -54,8 +54,8 @@ func (l *lineState[T]) follow() {
 	l.forgetNews()
 }
 
-// findGroup anchors a new multi-lock at the lock that refused its first caller, if other lines wait there. That saves it
-// any poll. ls.mu must be held.
+// findGroup anchors a new multi-lock, which has no offer yet, at the lock that refused its first caller, if other lines
+// wait there. That saves it any poll. ls.mu must be held.
 func (ls *Lines[L, W]) findGroup(li *line[L, W]) {
 	blocker := li.Callers[0].Data.Blocker
 	if g := ls.groups[anchorLock{blocker, li.Bucket}]; g != nil && li.offer == 0 {
@@ -155,7 +155,7 @@ func (ls *Lines[L, W]) lead(li *line[L, W], now time.Duration) {
 	}
 }
 
-// countArrivals records that n callers have joined li, or with a negative n have left it.
+// countArrivals updates the count of li's group when n callers have entered li, or with a negative n have left it.
 func (li *line[L, W]) countArrivals(n int) {
 	if li.group != nil {
 		li.group.callers += n

@@ -10,8 +10,8 @@ import (
 )
 
 // This file decides whether a lease is handed over to another caller of this process, and to which one. A rival is a
-// waiter outside that caller's line, which a hand-over makes wait longer. So that rivals do not starve, the turn of
-// this process ends some round trips after it got the lock.
+// waiter outside that caller's line, which a hand-over makes wait longer. So that rivals do not starve, this process's
+// turn of hand-overs ends some round trips after it got the lock. That is the only turn that this file means.
 
 const (
 	// turnRoundTrips is for how many round trips a process may go on handing over while a rival waits. Passing the lock
@@ -47,8 +47,9 @@ func showsRival(p *backend.QueuePosition, hasEntry bool) bool {
 }
 
 // NextWaiter picks the caller to which the lease of h is handed over, or returns nil. It considers the first caller of
-// each exclusive line that is not fair; the caller must be blocked, and fits must accept its options. From this moment
-// the lease is that caller's.
+// each exclusive line that is not fair; the caller must be blocked, and fits must accept its options. It picks nobody
+// if the lease is known to be gone, or if the turn is over and a poll has shown a rival. From this moment the lease is
+// the picked caller's, who must be signaled with SignalCaller once the old holder's contexts have ended.
 func (ls *Lines[L, W]) NextWaiter(h *Holder[L], fits func(W) bool) *Waiter[L, W] {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

@@ -20,8 +20,7 @@ type Holder[L any] struct {
 	Lease L
 	Token *node.Token
 
-	// The turn of this process. AddHolder sets both fields. NextWaiter changes served, and EndRivalSearch changes
-	// turnAt.
+	// The turn of hand-overs. AddHolder sets both fields. NextWaiter changes served, and EndRivalSearch changes turnAt.
 	served Want          // identifies the line whose caller holds the lease; zero if the caller was in no line
 	turnAt time.Duration // when the nodes granted the lock, or last showed that no other line waits for it
 
@@ -32,8 +31,8 @@ type Holder[L any] struct {
 	yields bool // a legacy waiter is next, so the release has to leave the lock to it
 }
 
-// AddHolder registers h as a holder in this process. w is the caller that acquired the lock, or nil if that caller is
-// in no line. It is not called for a lock of package redsync, which another process may unlock.
+// AddHolder records that this process has acquired the lease h. w is the caller that acquired it, or nil if that caller
+// is in no line. It is not called for a lock of package redsync, which another process may unlock.
 func (ls *Lines[L, W]) AddHolder(h *Holder[L], w *Waiter[L, W]) {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()
@@ -104,8 +103,8 @@ func (ls *Lines[L, W]) BeforeRelease(h *Holder[L], bucket string, wanted bool) {
 		c.Token = h.Token.ID
 		c.TTL = ls.yieldTime()
 		if wanted {
-			// An asking process that is first in the queue gets the lock at once. One outside may need two round
-			// trips to join.
+			// With a Channel, a node skips the pause if its first entry is a fair or asking one of another process,
+			// which then gets the lock at once. An asking process outside the queue may need two round trips to join.
 			c.Channel = ls.subs.channel
 			c.CounterKey = backend.QueueCounterPrefix + key
 			c.TTL += clock.CeilMillis(ls.set.Timeout)
@@ -288,7 +287,7 @@ const (
 // maxMemos limits the number of memos. Dropping one costs a waiter one turn.
 const maxMemos = 1024
 
-// addMemo keeps m for the duration d. ls.mu must be held.
+// addMemo keeps m for the duration d, unless maxMemos are still in force. ls.mu must be held.
 func (ls *Lines[L, W]) addMemo(m memo, d time.Duration) {
 	now := ls.now()
 	if len(ls.memos) >= maxMemos {

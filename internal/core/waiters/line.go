@@ -173,7 +173,8 @@ func deleteAt[E any](s []*E, i int) []*E {
 	return s[1:]
 }
 
-// promote moves the first caller ahead of the plain waiters, because its process has asked the holder for the lock.
+// promote moves the first caller ahead of the plain waiters, because its process has asked the holder for the lock. A
+// fair caller keeps its place.
 func (l *lineState[T]) promote() {
 	if c := l.Callers[0]; !c.asking && !l.Fair {
 		c.asking = true
@@ -380,7 +381,7 @@ func (l *lineState[T]) chooseByTurn(s *situation) (try []*Caller[T], notify int)
 		return l.pickPermits(s)
 	}
 
-	mayTry := l.isOpen()
+	mayTry := l.isOpen() // a quorum has woken the line, or shows its locks as available
 	if l.Kind == Multi {
 		mayTry = l.moveAnchor(mayTry, s)
 	}

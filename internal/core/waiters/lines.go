@@ -94,7 +94,7 @@ type CallerData[L, W any] struct {
 	Blocker      string        // the first lock of a multi-lock that refused the caller's attempt; "" if unknown
 	ExpiresEarly bool          // the caller's lease may expire before the next waiter polls
 	ExpiresAfter time.Duration // when the caller's lock may end without a release, by its TTL or min hold; 0 if it does not
-	Joined       chan struct{} // signaled once the caller is in the queue on the nodes; may be nil
+	Joined       chan struct{} // signaled once a fair or asking caller is in the queue, or the polls fail; may be nil
 
 	line         *line[L, W] // set by Enter
 	joinSignaled bool        // Joined has been signaled; never cleared
@@ -162,7 +162,7 @@ func (ls *Lines[L, W]) Enter(name string, names []string, want Want, data Caller
 	return w
 }
 
-// admits reports whether a caller with want may join li. A caller that does not wait gets a line of its own.
+// admits reports whether a caller with want may enter li. A caller that does not wait gets a line of its own.
 func (li *line[L, W]) admits(want Want) bool { return li.Want == want && !want.NoWait }
 
 // maxUnused limits how many lines are kept for reuse. Most lines have one caller, and last for one round trip.
@@ -353,7 +353,8 @@ func (ls *Lines[L, W]) advance(li *line[L, W], now time.Duration) {
 	ls.setTimer(li, step.At, now)
 }
 
-// signalJoined signals the newest callers once they are in the queue, or have been found not to fit in it.
+// signalJoined signals the newest callers once they are in the queue, or have been found not to fit in it. Failing
+// polls count as having joined, or an asking caller would never ask the holder.
 func (li *line[L, W]) signalJoined() {
 	joined := li.hasJoined()
 	for i := len(li.Callers) - 1; i >= 0 && !li.Callers[i].Data.joinSignaled; i-- {

@@ -100,8 +100,8 @@ func (l *lineState[T]) firstNewcomer() int {
 	return i
 }
 
-// assignNumber numbers the i-th caller, if it needs a number from the nodes and arrived before the last poll began.
-// counter is the highest counter that the nodes showed.
+// assignNumber numbers the i-th caller, if it needs a number from the nodes and arrived before the last poll began. If
+// the queue has no room for a fair caller, it sets Full instead. counter is the highest counter that the nodes showed.
 func (l *lineState[T]) assignNumber(i int, counter int64) {
 	// A poll that began before the caller arrived may have missed an earlier waiter, which the caller would overtake.
 	c := l.Callers[i]

@@ -195,8 +195,8 @@ func (l *lineState[T]) beginPoll(s *situation) *plannedPoll {
 	return &plannedPoll{Seq: l.seq, Number: l.sentNumber, Highest: l.highest, Anchor: l.anchor}
 }
 
-// countPollMiss counts the last poll as a miss, unless it has shown a holder or a waiter ahead. It does nothing without the
-// views of a quorum: the poll has then failed, or an attempt has used them up.
+// countPollMiss counts the last poll as a miss, or resets the count if it has shown a holder or a waiter ahead. It does
+// nothing without the views of a quorum: the poll has then failed, or an attempt has used them up.
 func (l *lineState[T]) countPollMiss() {
 	switch {
 	case l.goodViews < l.quorum: // there is nothing to judge

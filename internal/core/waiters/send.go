@@ -149,8 +149,8 @@ func (ls *Lines[L, W]) HandleWakeUp(who string, node int) {
 	}
 }
 
-// HandleSubscriptionChange is called when the first subscription has opened, or the last one has closed. The lines poll,
-// since they may have missed a wake-up.
+// HandleSubscriptionChange is called when the first subscription has opened, or when a subscription or its dial has
+// ended and none is open. The lines poll, since they may have missed a wake-up.
 func (ls *Lines[L, W]) HandleSubscriptionChange() {
 	ls.mu.Lock()
 	defer ls.mu.Unlock()

@@ -189,7 +189,8 @@ func (l *lineState[T]) isBlocked() bool {
 	return held > 0
 }
 
-// pauseAfterAnswers returns how long after the last answers the line polls again, unless it is woken first.
+// pauseAfterAnswers returns how long after the last answers the line polls again, unless it is woken first. It returns
+// unscheduled if the answers give no reason to poll before the regular time.
 func (l *lineState[T]) pauseAfterAnswers(s *situation) time.Duration {
 	if l.NoWait {
 		return unscheduled
