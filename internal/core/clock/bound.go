@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Longest is the longest TTL that a lease may have.
+// Longest is the longest TTL that a lease may have. As an age, it stands for "always".
 const Longest = 10 * 365 * 24 * time.Hour
 
 // Horizon is the limit of [Bound]. A Duration has room for 292 years, so it holds the sum of two bounded durations, or
@@ -33,7 +33,7 @@ func Scale(d time.Duration, factor float64) time.Duration {
 	return time.Duration(max(-float64(Horizon), min(product, float64(Horizon))))
 }
 
-// CeilMillis rounds d up to whole milliseconds, the unit of Redis TTLs.
+// CeilMillis rounds d up to whole milliseconds, the unit of Redis TTLs, if it is above 0 and at most [Longest].
 func CeilMillis(d time.Duration) time.Duration {
 	// A TTL out of range is rejected later, by an error that should show it unchanged. Rounding it might also overflow.
 	if d <= 0 || d > Longest {

@@ -55,7 +55,8 @@ func Read(c Source) Moment {
 
 // Quick is like Read, but for a Machine it skips the boot clock and sets Boot to Mono. That is enough for
 // [Instant.Waited], which uses the clock that advanced least, and that is never the boot clock. [Instant.Since] between
-// two such readings can detect a suspend only by the wall clock.
+// two such readings can detect a suspend only by the wall clock. The Boot of Quick cannot be compared with that of
+// Read.
 func Quick(c Source) Moment {
 	if s, ok := c.(*Machine); ok {
 		now := time.Now()

@@ -140,7 +140,7 @@ type PlacedVote struct {
 }
 
 // Listen subscribes to a channel on the master of the vote's first bucket. Other buckets may be on other masters, but a
-// Cluster forwards published messages to all its nodes.
+// Cluster forwards published messages to all its members.
 func (v *PlacedVote) Listen(ctx context.Context, channel string, timeout time.Duration) (backend.Subscription, error) {
 	addr, err := v.masterAddr(ctx)
 	if err != nil {
@@ -149,7 +149,7 @@ func (v *PlacedVote) Listen(ctx context.Context, channel string, timeout time.Du
 	return v.Cluster.Wire.Listen(ctx, addr, channel, timeout)
 }
 
-// NeedsHostnames reports whether TLS certificates are verified against each node's own host name. Lookups then prefer
+// NeedsHostnames reports whether TLS certificates are verified against each member's own host name. Lookups then prefer
 // the announced host names to IP addresses.
 func (c *Cluster) NeedsHostnames() bool {
 	w, ok := c.Wire.(*Redis)

@@ -90,7 +90,7 @@ func (d *bucketDialer) Retired(_ context.Context, old node.OldMaster, _ time.Dur
 	return view != nil && view.hasYielded(d.bucket, old.ID)
 }
 
-// hasYielded reports whether v holds only the reply of the node with the given ID, and that reply shows another owner
+// hasYielded reports whether v holds only the reply of the member with the given ID, and that reply shows another owner
 // of bucket k.
 func (v *mergedView) hasYielded(k int, id string) bool {
 	owner := v.Owners[k].ID

@@ -93,6 +93,7 @@ func (l *link) await(b *batch, stop <-chan struct{}) ([]backend.Reply, error) {
 }
 
 // awaitRequest is await for a request of ctx, which is late once it is older than the timeout and the link is silent.
+// It then fails, unless ctx has overtime.
 func (l *link) awaitRequest(ctx context.Context, b *batch, timeout time.Duration) ([]backend.Reply, error) {
 	// A batch that waits behind others on a link that still answers is not late.
 	var silent <-chan struct{}

@@ -22,7 +22,7 @@ func (o *Owners) masterAddrs() []string {
 	return nil
 }
 
-// lookupAddrs returns the addresses that every lookup queries: the known masters and the configured nodes. It omits a
+// lookupAddrs returns the addresses that every lookup queries: the known masters and the configured members. It omits a
 // configured address that is an alias of a known master, so that each server has only one connection.
 func (o *Owners) lookupAddrs() []string {
 	addrs := o.masterAddrs()
@@ -34,9 +34,9 @@ func (o *Owners) lookupAddrs() []string {
 	return addrs
 }
 
-// lookUp queries the nodes at addrs and any masters that they list, concurrently, until a majority of the masters has
+// lookUp queries the members at addrs and any masters that they list, concurrently, until a majority of the masters has
 // replied. A single one may be an old master that does not know yet that it was replaced (hazard H12). The remaining
-// nodes are queried only if these yield no majority. Several lookups run at once if one is late.
+// members are queried only if these yield no majority. Several lookups run at once if one is late.
 func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, error) {
 	// The view is dated before the first query, so that slow answers cannot prolong a confirmation.
 	view := publishedView{&mergedView{useHostnames: o.Cluster.NeedsHostnames()}, clock.Quick(o.clock)}
@@ -54,7 +54,7 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 			return view, diag.ErrClosed
 		}
 
-		// A late node was first recorded with a timeout, which this answer replaces.
+		// A late member was first recorded with a timeout, which this answer replaces.
 		failed = slices.DeleteFunc(failed, func(late diag.Server) bool { return late.Addr == a.Addr })
 		if a.Err == nil {
 			a.Err = view.learn(a.Addr, a.Value)
@@ -81,7 +81,7 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 			continue
 		}
 
-		// No majority has answered in time. A new connection to a configured address may reach a better node.
+		// No majority has answered in time. A new connection to a configured address may reach a better member.
 		o.closeUnused(o.masterAddrs())
 		if poll.IsOver() {
 			return view, view.noMajorityError(failed)
@@ -92,7 +92,7 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 	}
 }
 
-// learnAliases remembers the addresses that the configured nodes announce for themselves, where they differ.
+// learnAliases remembers the addresses that the configured members announce for themselves, where they differ.
 func (o *Owners) learnAliases(view *mergedView) {
 	for _, given := range o.Cluster.Addrs {
 		if announced, ok := view.aliases[given]; ok {
@@ -101,7 +101,7 @@ func (o *Owners) learnAliases(view *mergedView) {
 	}
 }
 
-// noMajorityError returns an error that says why a lookup failed, and what to do. nodes are the nodes that failed.
+// noMajorityError returns an error that says why a lookup failed, and what to do. nodes are the members that failed.
 func (v *mergedView) noMajorityError(nodes []diag.Server) error {
 	masters, answered := v.countMasters()
 	what, do := diag.Causes(nodes)

@@ -44,9 +44,10 @@ func newMember(o *Owners, addr string) *member {
 	return &member{owners: o, addr: addr, ctx: ctx, forget: forget, dialing: hedge.NewTurns(ctx, &o.wg), viewSem: make(chan struct{}, 1), peersSem: make(chan struct{}, 1)}
 }
 
-// connect returns a link to the server that is not silent, dialing if necessary, and reports whether the link is new.
-// Callers that wait for the same dial share its result. ctx ends only a wait, so a lookup that already has its majority
-// still queries every server that is connected.
+// connect returns a link to the server that is not silent, dialing if necessary. isNew reports that a dial has ended
+// during the call; the replacement of a silent link does not count as one. Callers that wait for the same dial share
+// its result. ctx ends only a wait, so a lookup that already has its majority still queries every server that is
+// connected.
 func (m *member) connect(ctx context.Context) (l *link, isNew bool, err error) {
 	l = m.link.Load()
 	if l != nil && l.isReady() && m.ctx.Err() == nil {
@@ -126,7 +127,8 @@ func (m *member) handleSilence(silence context.Context) {
 	})
 }
 
-// replaceIfSilent tries a second link while l is silent, and returns the one that answers first.
+// replaceIfSilent tries a second link while l is silent, and returns the one that answers first. It also returns l if
+// that closes or ctx ends.
 func (m *member) replaceIfSilent(ctx context.Context, l *link) *link {
 	silence := l.watchdog.Silence()
 	if silence == nil {

@@ -93,7 +93,8 @@ func (o *Owners) Start() {
 // the buckets can send their remaining calls.
 func (o *Owners) Unfollow() { o.cancel() }
 
-// Close closes the connections and waits for their goroutines. The buckets' voters must be closed first.
+// Close closes the connections and waits for their goroutines. Unfollow must be called, and the buckets' voters closed,
+// first.
 func (o *Owners) Close() {
 	o.mu.Lock()
 	for _, m := range o.members {
@@ -114,7 +115,7 @@ func (o *Owners) freshView(ctx context.Context) (publishedView, error) {
 	})
 }
 
-// Owner returns the master of bucket k.
+// Owner returns the master of bucket k. It runs a lookup unless a recent one shows that master.
 func (o *Owners) Owner(k int) (BucketOwner, error) {
 	owner, _, err := o.findOwner(o.ctx, k, BucketOwner{})
 	return owner, err

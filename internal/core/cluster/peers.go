@@ -17,12 +17,12 @@ import (
 // nodeEntry is one line of a reply to CLUSTER NODES.
 type nodeEntry struct {
 	id, addr string
-	master   string // the ID of the node's master; "" for a master
+	master   string // the ID of the member's master; "" for a master
 	epoch    int64
 	slots    string
 }
 
-// addEntry records a line of CLUSTER NODES, unless the node is still in its handshake.
+// addEntry records a line of CLUSTER NODES, unless the member is still in its handshake.
 func (v *mergedView) addEntry(fields []string, addr string, epoch int64) {
 	if strings.Contains(fields[flagsField], "handshake") {
 		return
@@ -41,7 +41,7 @@ func (v *mergedView) addEntry(fields []string, addr string, epoch int64) {
 	v.entries[entry] = true
 }
 
-// countReplicas returns how many nodes are listed as replicas of the master id, and as nothing else in any reply.
+// countReplicas returns how many members are listed as replicas of the master id, and as nothing else in any reply.
 func (v *mergedView) countReplicas(id string) int {
 	replicas := make(map[string]bool)
 	for e := range v.entries {
@@ -50,7 +50,7 @@ func (v *mergedView) countReplicas(id string) int {
 		}
 	}
 
-	// The entries come from several replies. A node that one of them shows in another role may have been promoted.
+	// The entries come from several replies. A member that one of them shows in another role may have been promoted.
 	for e := range v.entries {
 		if e.master != id {
 			delete(replicas, e.id)
@@ -134,7 +134,7 @@ func (m *member) askPeers(addrs []string) node.Peers {
 	return m.peers
 }
 
-// identify is the [node.Asker] for this server.
+// identify is the [node.Asker] for this server. Without an answer it returns the zero Reply, which proves nothing.
 func (m *member) identify() backend.Reply {
 	l, _, err := m.connect(m.owners.ctx)
 	if err != nil {

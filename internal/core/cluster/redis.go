@@ -18,7 +18,7 @@ import (
 // This file makes the Dialer for each member. The user's ClusterOptions.NewClient may give each member its own address,
 // credentials or TLS settings, so the options are taken from the client that it returns.
 
-// Redis connects to the nodes of a real Cluster.
+// Redis connects to the members of a real Cluster.
 type Redis struct {
 	Options   redis.Options
 	newClient func(*redis.Options) *redis.Client // the user's ClusterOptions.NewClient; nil for none

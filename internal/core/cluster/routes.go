@@ -59,8 +59,8 @@ func (r *routes) recordReached(member, addr string) {
 	r.reached[member] = addr
 }
 
-// candidates returns the member's node ID and the addresses that may lead to it, the most likely one first. The
-// configured addresses, given, are dialed as they are.
+// candidates returns the member's node ID and the addresses that may lead to it, the most likely one first. A
+// configured address (one of given), or one that no view has shown, is its own only candidate, and id is then "".
 func (r *routes) candidates(member string, given []string) (id string, addrs []string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -107,8 +107,8 @@ func (m *member) dial(ctx context.Context) (backend.Conn, error) {
 	return o.Cluster.Wire.Dial(ctx, m.addr, o.timeout)
 }
 
-// dialAny returns the first connection that reaches the node id, or else the error of addrs[0]. The other addresses are
-// tried when that one has failed, or has had a head start.
+// dialAny returns the first connection that reaches the member with the node ID id, or else the error of addrs[0]. The
+// other addresses are tried when that one has failed, or has had a head start.
 func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backend.Conn, error) {
 	o := m.owners
 	ctx, cancel := context.WithCancel(ctx)
@@ -165,7 +165,7 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 	}
 }
 
-// dialNode connects to addr, and returns errOtherServer unless the node id answers there.
+// dialNode connects to addr, and returns errOtherServer unless the member with the node ID id answers there.
 func (o *Owners) dialNode(ctx context.Context, id, addr string) (backend.Conn, error) {
 	conn, err := o.Cluster.Wire.Dial(ctx, addr, o.timeout)
 	if err != nil {

@@ -9,17 +9,17 @@ import (
 )
 
 // mergedView merges replies to CLUSTER NODES into the owner of each bucket. Where the replies differ, the higher config epoch
-// wins, as it does among the nodes themselves. A mergedView does no I/O and reads no clock.
+// wins, as it does among the members themselves. A mergedView does no I/O and reads no clock.
 type mergedView struct {
 	useHostnames bool // prefer host names to IP addresses, for TLS certificates
 	Owners       [Buckets]BucketOwner
-	addrs        []string           // addresses of all nodes, at most MaxAddrs
-	answered     []string           // IDs of the nodes that replied
+	addrs        []string           // addresses of all members, at most MaxAddrs
+	answered     []string           // IDs of the members that replied
 	bucketless   []BucketOwner      // masters whose slots contain no bucket, at most Buckets
-	aliases      map[string]string  // maps a queried address to the one that the node announces, if different
-	entries      map[nodeEntry]bool // every distinct node entry in the replies
-	routes       map[string]route   // by the address of each node
-	timedOut     bool               // a node timed out, and might have replied with more time
+	aliases      map[string]string  // maps a queried address to the one that the member announces, if different
+	entries      map[nodeEntry]bool // every distinct member entry in the replies
+	routes       map[string]route   // by the address of each member
+	timedOut     bool               // a member timed out, and might have replied with more time
 }
 
 // BucketOwner is the master that owns a bucket, with its config epoch.
@@ -35,10 +35,11 @@ const (
 	flagsField     = 2
 	masterField    = 3 // the ID of a replica's master; "-" for a master
 	epochField     = 6
-	firstSlotField = 8 // the rest of the line lists slots, if the node has any
+	firstSlotField = 8 // the rest of the line lists slots, if the member has any
 )
 
-// learn records the reply to CLUSTER NODES from the node at addr. The text is untrusted input.
+// learn records the reply to CLUSTER NODES from the member at addr. The text is untrusted input. Lines that cannot be
+// used are skipped, and learn fails only if none is left.
 func (v *mergedView) learn(addr, text string) error {
 	known := 0
 	for line := range strings.Lines(text) {
@@ -51,7 +52,7 @@ func (v *mergedView) learn(addr, text string) error {
 		at, ok := nodeAddr(fields[addrField], addr, v.useHostnames)
 		flags := "," + fields[flagsField] + ","
 
-		// Even a node without an address gets an entry, since possibleMasters must know that it cannot be asked.
+		// Even a member without an address gets an entry, since possibleMasters must know that it cannot be asked.
 		v.addEntry(fields, at, epoch)
 		isUnusable := strings.Contains(flags, ",noaddr,") || strings.Contains(flags, ",handshake,")
 		if err != nil || !ok || isUnusable {
@@ -80,7 +81,7 @@ func (v *mergedView) learn(addr, text string) error {
 	return nil
 }
 
-// addAlias records the address that the node at addr announces, if it differs from addr.
+// addAlias records the address that the member at addr announces, if it differs from addr.
 func (v *mergedView) addAlias(addr, announced string) {
 	if addr == announced {
 		return
@@ -92,8 +93,9 @@ func (v *mergedView) addAlias(addr, announced string) {
 	v.aliases[addr] = announced
 }
 
-// addRoute records both addresses of the node at addr, with its IP address and with its host name, from its line in the
-// reply of the node at asked. A node that the Cluster flags as failing yields to one that has taken over its address.
+// addRoute records both addresses of the member at addr, with its IP address and with its host name, from its line in
+// the reply of the member at asked. A member that the Cluster flags as failing yields to one that has taken over its
+// address.
 func (v *mergedView) addRoute(addr, asked string, fields []string) {
 	if _, taken := v.routes[addr]; taken && strings.Contains(fields[flagsField], "fail") {
 		return
@@ -189,8 +191,8 @@ func (v *mergedView) hasMajority() bool {
 	return all > 0 && 2*answered > all //mutant:FirstView len(v.answered) > 0
 }
 
-// nodeAddr parses ip:port@cport[,hostname] into host:port. If the node does not know its own IP address, the host comes
-// from asked, the address at which it was queried.
+// nodeAddr parses ip:port@cport[,hostname] into host:port. If the member does not know its own IP address, the host
+// comes from asked, the address at which it was queried.
 func nodeAddr(field, asked string, hostnames bool) (string, bool) {
 	field, rest, _ := strings.Cut(field, ",")
 	hostname, _, _ := strings.Cut(rest, ",")
@@ -201,7 +203,7 @@ func nodeAddr(field, asked string, hostnames bool) (string, bool) {
 	}
 	host, port := field[:i], field[i+1:]
 
-	// A node with only TLS shows port 0. Like go-redis, use the port of the node that was asked.
+	// A member with only TLS shows port 0. Like go-redis, use the port of the member that was asked.
 	if host != "" && port == "0" {
 		_, port, _ = net.SplitHostPort(asked)
 	}

@@ -50,7 +50,7 @@ type outcome[T any] struct {
 
 // Do makes an attempt, and further ones while that is late. It returns the first success, the failure of the first
 // attempt, or diag.ErrClosed when ctx ends. Whenever the newest attempt is late or fails, Do calls [ReportLate] in the
-// caller's goroutine.
+// caller's goroutine. The attempts have overtime, and Do waits for them, even if ctx has none.
 func Do[T any](ctx context.Context, a Attempts[T]) (value T, err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

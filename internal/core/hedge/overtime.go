@@ -23,7 +23,7 @@ func WithOvertime(ctx context.Context, late func(error)) context.Context {
 	return context.WithValue(ctx, lateKey{}, late)
 }
 
-// Patient is [WithOvertime] for work that no caller waits for.
+// Patient is [WithOvertime] for work whose delay no caller needs to be told of.
 func Patient(ctx context.Context) context.Context { return WithOvertime(ctx, func(error) {}) }
 
 // HasOvertime reports whether the requests of ctx go on when they are late.

@@ -30,7 +30,8 @@ type Answer[T any] struct {
 	late  bool
 }
 
-// NewPoll returns a Poll that calls ask for at most limit servers, in goroutines of group. The caller must end ctx.
+// NewPoll returns a Poll that calls ask for at most limit servers, in goroutines of group. The context of ask always
+// has overtime. The caller must end ctx.
 func NewPoll[T any](ctx context.Context, group *sync.WaitGroup, limit int, ask func(ctx context.Context, addr string) (T, error)) *Poll[T] {
 	return &Poll[T]{
 		ctx: ctx, group: group, ask: ask, limit: limit, answers: make(chan Answer[T]),
@@ -38,7 +39,7 @@ func NewPoll[T any](ctx context.Context, group *sync.WaitGroup, limit int, ask f
 	}
 }
 
-// Ask begins to ask those of addrs that were not asked yet.
+// Ask begins to ask those of addrs that were not asked yet. It ignores those beyond the Poll's limit.
 func (p *Poll[T]) Ask(addrs []string) {
 	for _, addr := range addrs {
 		if p.asked[addr] || len(p.asked) == p.limit {
@@ -62,7 +63,8 @@ func (p *Poll[T]) send(a Answer[T]) {
 	}
 }
 
-// Next waits for an answer. It returns false if until fires or the context of the Poll ends first.
+// Next waits for an answer, even if none is missing. It returns false if until, which may be nil, fires or the context
+// of the Poll ends first.
 func (p *Poll[T]) Next(until <-chan time.Time) (Answer[T], bool) {
 	for {
 		select {

@@ -37,7 +37,8 @@ func NewTurns(ctx context.Context, group *sync.WaitGroup) *Turns {
 }
 
 // InTurn waits for its turn, in the order of the calls, and returns the result of work. If work, or the work before it,
-// is late, that counts as a late request of ctx. InTurn returns diag.ErrClosed if ctx or the context of t ends.
+// is late, that counts as a late request of ctx: without overtime, InTurn returns that error at once. InTurn returns
+// diag.ErrClosed if ctx or the context of t ends.
 func InTurn[T any](ctx context.Context, t *Turns, work func(context.Context) (T, error)) (value T, err error) {
 	if ctx.Err() != nil || t.ctx.Err() != nil {
 		return value, diag.ErrClosed

@@ -58,6 +58,7 @@ func isLabelledAcquire(c *backend.Call) bool {
 	if c.Op != backend.Acquire || c.LabelKey == "" {
 		return false
 	}
+	// From is set if the acquire takes a ticket.
 	hasOtherKeys := c.FenceKey != "" || len(c.Also) > 0 || c.From != ""
 	return !hasOtherKeys && !heedsQueue(c)
 }

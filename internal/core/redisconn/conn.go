@@ -15,8 +15,8 @@ import (
 type Conn struct {
 	resp
 	net     net.Conn
-	socket  io.Closer // the connection below TLS, since closing TLS would wait for a server that does not read
-	timeout time.Duration
+	socket  io.Closer     // the connection below TLS, since closing TLS would wait for a server that does not read
+	timeout time.Duration // for each write and each Receive: the node timeout, plus any overtime
 
 	inFlight chan *plan // the plans of batches that are not received yet, oldest first
 	spare    chan *plan // plans for reuse
@@ -70,7 +70,7 @@ func (k *cachedString) of(text []byte) string {
 	return string(*k)
 }
 
-// Send writes a batch.
+// Send writes a batch. A failure is reported by the Receive of that batch.
 func (c *Conn) Send(calls []backend.Call) {
 	p := c.planBatch(calls)
 	c.last = p

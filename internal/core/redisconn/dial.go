@@ -112,7 +112,7 @@ func resolve(ctx context.Context, network, addr string) (addrs []string, err err
 var keepAlive = net.KeepAliveConfig{Enable: true, Idle: 30 * time.Second, Interval: 5 * time.Second, Count: 3}
 
 // race starts a dial to each address in turn, pause apart, without waiting for earlier dials to finish. It returns the
-// first connection that succeeds, and closes any others.
+// first connection that succeeds, and closes any others. addrs must not be empty.
 func race(ctx context.Context, pause time.Duration, addrs []string, dial func(context.Context, string) (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -106,7 +106,7 @@ func (d *Dialer) Node() string { return d.name }
 // DB returns the database number.
 func (d *Dialer) DB() int { return d.Options.DB }
 
-// Dial connects, authenticates and selects the database.
+// Dial connects, authenticates and selects the database. If ctx has overtime, so has every later batch on the Conn.
 func (d *Dialer) Dial(ctx context.Context, timeout time.Duration) (backend.Conn, error) {
 	s, err := d.connect(ctx, timeout, nothingMore)
 	if err != nil {
@@ -139,7 +139,7 @@ func (d *Dialer) Connect(ctx context.Context, timeout time.Duration) (*Client, e
 }
 
 // Run sends commands in one batch, and stores each result in its command. It returns the first error of a command, or
-// the connection's error. Cancelling ctx closes the connection.
+// the connection's error. A timeout, or the end of ctx, closes the connection.
 func (c *Client) Run(ctx context.Context, commands ...redis.Cmder) error {
 	s := c.socket
 	first := c.socket.name != ""

@@ -93,6 +93,7 @@ type socket struct {
 func (d *Dialer) connect(ctx context.Context, timeout time.Duration, lastStep func(*socket) error) (*socket, error) {
 	var loggingIn atomic.Bool
 	setUp := func(ctx context.Context, s *socket) error {
+		// speaksTLS is false with a user's Dialer, which must do its own TLS.
 		if d.speaksTLS() {
 			if err := s.encrypt(ctx); err != nil {
 				return d.explainHandshake(err)

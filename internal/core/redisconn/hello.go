@@ -20,7 +20,7 @@ import (
 // This file implements the connection check (Hello), from which package node learns what a server is and whether it may
 // vote, and the shorter Identify, which is used to follow failovers. Both mostly parse INFO.
 
-// infoText is the text of an INFO reply. Its methods allocate, so the hot path uses field instead.
+// infoText is the text of an INFO reply. Its methods allocate, so the hot path uses the function field instead.
 type infoText []byte
 
 func (i infoText) text(name string) string { return string(field(i, name)) }

@@ -77,6 +77,7 @@ func (c *Conn) writeAcquire(k *backend.Call) {
 	c.script(acquireScript, args...)
 }
 
+// writeExtend writes a renewal. The script writes nothing after k.NotAfter, a deadline by the server's clock, if set.
 func (c *Conn) writeExtend(k *backend.Call) {
 	c.addEach(k, lockKey)
 	c.addEach(k, markKey)

@@ -11,7 +11,8 @@ import (
 )
 
 // This file writes and reads the calls about the queue in which a lock's waiters take turns (backend/queue.go). It also
-// decodes the states of locks, from which a waiter learns who holds them and for how long.
+// decodes the states of locks, from which a waiter learns who holds them and for how long. A reply that a decoder
+// leaves unchanged becomes an error in readList.
 
 // heedsQueue reports whether k is an Acquire that succeeds only if the caller has the turn, which turn.lua checks
 // first. A reader (Shared) always needs the turn, and the taker of a ticket (From) never does.
@@ -55,7 +56,7 @@ func (c *Conn) scriptInTurn(k *backend.Call, sc *scripts.Script, args ...any) {
 	c.words(k.Who, k.Number, k.Locks(), reader)
 }
 
-// readQueuePosition reads register.lua.
+// readQueuePosition reads register.lua. It leaves r unchanged if the answer is malformed.
 func readQueuePosition(v []value, r *backend.Reply) {
 	// The answer is six numbers and the lock's state. Lua's numbers are exact only below 2^53.
 	if len(v) != 7 {

@@ -187,7 +187,7 @@ func (c *Conn) readList(k *backend.Call, v *value, r *backend.Reply) {
 	}
 }
 
-// readFenced reads the answer to an Acquire with a fencing token or a ticket. Like the functions below, it
+// readFenced reads the answer to an Acquire with a fencing token or a ticket. Like the next two functions, it
 // leaves r unchanged if the answer has an unexpected shape.
 func readFenced(v []int64, r *backend.Reply) {
 	switch {
@@ -282,6 +282,7 @@ func (c *Conn) readCheck(k *backend.Call, r *backend.Reply) error {
 		origin = c.origin.of(v.list[3].text)
 	}
 
+	// nextOfInfo reads a denied INFO as empty, so the check then succeeds with Roleless set.
 	v, err = c.nextOfInfo(r)
 	if err != nil {
 		return err

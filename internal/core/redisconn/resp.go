@@ -13,7 +13,8 @@ import (
 )
 
 // This file implements the part of RESP2, the Redis protocol, that the lock needs. go-redis only sets up the
-// connections; docs/design/decisions.md explains why its commands are not used.
+// connections; docs/design/decisions.md explains why its commands are not used. Here, as in RESP, a reply is the answer
+// to one command.
 
 // resp encodes commands and parses replies.
 type resp struct {
@@ -83,7 +84,7 @@ func (p *resp) head(kind byte, n int64) {
 	p.out = append(strconv.AppendInt(append(p.out, kind), n, 10), '\r', '\n')
 }
 
-// next reads one reply. After an error the connection is unusable.
+// next reads one reply. A refusal is returned as a value. After an error the connection is unusable.
 func (p *resp) next(from io.Reader) (value, error) {
 	for {
 		size, err := span(p.in[p.from:], 0)

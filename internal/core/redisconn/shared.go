@@ -7,7 +7,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
-// Shared is what the Dialers of one node keep between connections. Its zero value is ready.
+// Shared is what the Dialers of one server, Sentinel group or Cluster keep between connections. Its zero value is
+// ready.
 type Shared struct {
 	Gate usercode.Gate // for calls of the user's code
 

@@ -105,7 +105,7 @@ func (c *Conn) writeQuery(k *backend.Call) {
 	}
 }
 
-// writeSeal calls seal.lua.
+// writeSeal calls seal.lua, or its variant for cache mode.
 func (c *Conn) writeSeal(k *backend.Call) {
 	sc := sealScript
 	if k.LedgerKey != "" {

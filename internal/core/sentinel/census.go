@@ -46,6 +46,7 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 	})
 
 	poll.Ask(known)
+	// IsOnTime holds while any answer is still due, even if other sentinels are late.
 	for poll.IsOnTime() {
 		a, ok := poll.Next(nil)
 		if !ok {

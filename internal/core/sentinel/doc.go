@@ -16,6 +16,9 @@
 //   - The seal is the key by which clients know that a server has lost no locks. A stale seal starts a quarantine, in
 //     which the server does not vote. The term is the count of failovers that is stored with the seal.
 //
+// Watch.follower holds the master that a majority last reported. Its Age is how long they have known it as the master,
+// and is clock.Longest, for "always", where no real sentinel is asked.
+//
 // Hazards (H12) are listed in docs/design/guards.md.
 //
 // # How a failover is noticed

@@ -31,7 +31,8 @@ func (v *mergedView) hasDouble() bool {
 	return false
 }
 
-// keepDouble makes the server at addr the master for the life of the Watch. The new roster has no sentinels.
+// keepDouble makes the server at addr the master for the life of the Watch. The new roster has no sentinels, so later
+// lookups ask nobody.
 func (w *Watch) keepDouble(addr string) {
 	w.roster.Store(&roster{name: w.group.Name, doubleMaster: addr})
 }

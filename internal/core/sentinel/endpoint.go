@@ -65,7 +65,8 @@ func newKeptConn(conn backend.Conn, identifiedAt time.Time) *keptConn {
 	return &keptConn{Conn: conn, sem: make(chan struct{}, 1), identifiedAt: identifiedAt, lastCurrent: time.Now()}
 }
 
-// Ask opens a new connection, and reports the server that answers as the master.
+// Ask opens a new connection, and reports the server that answers as the master. It fails if that server is a replica
+// or has a silent one, or if accept rejects it.
 func (e *endpoint) Ask(ctx context.Context, _, _ string, timeout time.Duration) (report Report, err error) {
 	s, err := e.probe(ctx, timeout)
 	if err != nil {
@@ -120,7 +121,8 @@ func (e *endpoint) probe(ctx context.Context, timeout time.Duration) (probeResul
 	}
 }
 
-// isOtherAndUnwritable reports whether s refuses writes, and is not the server that the address led to before.
+// isOtherAndUnwritable reports whether s refuses writes for lack of replicas, and is not the server that the address
+// led to before.
 func (e *endpoint) isOtherAndUnwritable(s probeResult) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -132,7 +134,7 @@ var (
 	errOutdatedProbe    = errors.New("a later connection has shown where the address leads")
 )
 
-// accept makes the master s the current server, and takes over its connection.
+// accept makes the master s the current server, and keeps its connection. If it rejects s, it closes the connection.
 func (e *endpoint) accept(ctx context.Context, s probeResult) (err error) {
 	defer func() {
 		if err != nil {

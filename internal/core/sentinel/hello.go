@@ -35,7 +35,8 @@ type roster struct {
 	doubleMaster string // in test mode, the address of the miniredis that plays the master; nobody is asked then
 }
 
-// hear returns the sentinels that announce themselves on server. name is the master name, or "" if it is not known.
+// hear listens for the whole helloTime, and returns the sentinels that have announced themselves on server. name is the
+// master name, or "" if it is not known.
 func hear(ctx context.Context, server backend.Listener, name string, timeout time.Duration) (*roster, error) {
 	subscription, err := server.Listen(ctx, helloChannel, timeout)
 	if err != nil {
@@ -100,7 +101,8 @@ func (all rosters) add(hello string) {
 	}
 }
 
-// choose returns the roster of the given master name, or the only one if name is "".
+// choose returns the roster of the given master name, or the only one if name is "". It fails if there is none, or
+// several to choose from.
 func (all rosters) choose(name string) (*roster, error) {
 	if names := slices.Sorted(maps.Keys(all)); name == "" && len(names) > 0 {
 		// Two names fail over independently, perhaps to different replicas. With a guess, this client could follow

@@ -180,7 +180,8 @@ const failoverPatience = 3 * time.Second
 
 // FindFailover asks every sentinel once whether it is replacing the master that the Watch follows, or has replaced it. Only
 // the leader of a failover knows of it at first, so one sentinel can show it, but it takes a majority to rule it out. known is
-// the result of the last call, which stands while its sentinel does not answer and the master is the same.
+// the result of the last call, which stands while its sentinel does not answer and the master is the same. The result
+// is zero for an endpoint, and while no sentinels are known.
 func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 	r := w.roster.Load()
 	if w.group.Endpoint != nil || r == nil || r.doubleMaster != "" {

@@ -105,7 +105,7 @@ func (v *mergedView) blindTo(addr string) (blind []Report) {
 
 // probeForBlind returns m, the master of view, as if the blind sentinels showed the process to which its address leads now.
 // They would see that one on a new connection. Waiting for them would stop the locks for good, and accepting any process
-// would leave two clients with different ones.
+// would leave two clients with different ones. It fails if the probe does, or if the sentinels then disagree.
 func (w *Watch) probeForBlind(ctx context.Context, view *mergedView, m node.MasterInfo) (node.MasterInfo, error) {
 	blind := view.blindTo(m.Addr)
 	if !m.Unseen || len(blind) == 0 {

@@ -211,7 +211,7 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string, takes
 
 	switch err := addr.Err(); {
 	case errors.Is(err, redis.Nil):
-		return report, nil // the sentinel does not monitor this name
+		return report, nil // the sentinel does not monitor this name, so Known stays false
 	case err != nil:
 		return report, Refusal(err)
 	case len(addr.Val()) != 2:

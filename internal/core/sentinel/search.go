@@ -17,7 +17,8 @@ import (
 )
 
 // This file keeps the roster of a failover client's Watch. The sentinels' hello messages (hello.go) only say whom to
-// ask: as in any group, a majority of the sentinels names the master.
+// ask: as in any group, a majority of the sentinels names the master. The client's field confirmed has the roster of
+// the last successful lookup by any of its Lockers.
 
 // search is the state of a Watch that has to find its sentinels.
 type search struct {
@@ -69,7 +70,7 @@ func (w *Watch) startFirstLookup() {
 		// The roster of an earlier Locker may name sentinels that are gone. Errors are left to the caller's own lookup.
 		if _, err := w.Master(node.LookupTTL); err != nil && inherited {
 			usercode.Await(w.hearAgain(), 2*helloTime) // hear has to connect before it listens for helloTime
-			_, _ = w.Master(0)
+			_, _ = w.Master(0)                         // 0, so that the failed lookup is not reused
 		}
 	})
 }
@@ -87,6 +88,7 @@ func (w *Watch) findSentinels(ctx context.Context) (*roster, error) {
 		return r, nil
 	}
 
+	// In test mode the client may lead to a test double, on which no sentinel would be heard.
 	if found, err := w.findDouble(ctx); found || err != nil {
 		return w.roster.Load(), err
 	}

@@ -50,7 +50,7 @@ type Watch struct {
 	lastDisconnect time.Time // when a subscription last ended
 }
 
-// Node returns the group's URL.
+// Node returns the group's URL, or the name of a failover client.
 func (w *Watch) Node() string { return w.group.Node() }
 
 // DB returns the master's database number.
@@ -82,7 +82,7 @@ func explainMaster(addr string, err error) error {
 	return diag.ExplainAnnounced("master "+addr, "as the sentinels name it", "monitor it under an address that clients reach, which its replicas have to announce too (replica-announce-ip)", err)
 }
 
-// Confirm looks up the master, and reports the result to the voter.
+// Confirm runs a new lookup, and confirms the master to the voter if that succeeds.
 func (w *Watch) Confirm(ctx context.Context, _ time.Duration) error {
 	_, err := w.master(ctx, 0)
 	return err

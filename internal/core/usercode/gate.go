@@ -91,7 +91,7 @@ func IsDone(done <-chan struct{}) bool {
 }
 
 // Run calls f in a new goroutine, and returns its error. If ctx ends first, Run returns the cause of that, and f may
-// still be running. Calls that hang delay only later calls with the same subject.
+// still be running. While earlier calls with the same subject hang, Run may return [ErrStuck] without calling f.
 func (g *Gate) Run(ctx context.Context, subject string, f func() error) error {
 	if !g.admit(subject) {
 		return ErrStuck
