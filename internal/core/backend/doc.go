@@ -10,7 +10,7 @@
 // The comments use these words:
 //
 //   - A token is the random value of a lock's key, which identifies its holder. Break frees a lock by force, and leaves
-//     a mark so that no renewal sets the key again.
+//     a mark (MarkKey) so that no renewal sets the key again. MarkerKey is another key: the crash marker.
 //   - A ticket passes a held lock from one process, the giver, to another, which redeems it.
 //   - The seal is the key that shows whether a node may have lost locks. If so, the node does not vote for a quarantine
 //     (package seal). The closing check reads both at the end of a batch. The term, the origin and the change record

@@ -22,7 +22,8 @@ const (
 	Ahead   // Raise: too far ahead of the node's TIME, nothing written
 )
 
-// Reply is the answer to the call of the same index.
+// Reply is the answer to the call of the same index. Package node may rewrite Replid to the form that a seal has, as by
+// appending the count of evictions.
 type Reply struct {
 	Code Code
 	Err  error // for Code Error: the server's error

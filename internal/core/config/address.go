@@ -204,7 +204,8 @@ func databaseNumber(s string) (int, error) {
 	return int(n), nil
 }
 
-// parseQuery returns the query parameters of u, without the tuningParams. Each may appear only once.
+// parseQuery returns the query parameters of u. Each may appear only once. Of other clients' parameters it drops those
+// that only tune them, and refuses those that have another form here.
 func parseQuery(u *url.URL) (map[string]string, error) {
 	query, err := url.ParseQuery(u.RawQuery)
 	if err != nil {

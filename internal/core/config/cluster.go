@@ -33,7 +33,7 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 	// The steps above have removed their parameters, so any others must be those of TLS.
 	switch {
 	case secure:
-		opt.TLSConfig, err = parseTLS("", list.params)
+		opt.TLSConfig, err = parseTLS("", list.params) // "": verify each member by the host that is dialed
 		if err != nil {
 			return nil, 0, err
 		}
@@ -47,7 +47,8 @@ func parseCluster(s string, secure bool) (*redis.ClusterOptions, int, error) {
 // of the seal, the record of the settings that all clients must share, so it does not depend on the number of masters.
 const DefaultVotes = 3
 
-// takeVotes removes the votes parameter from params and returns its value, or DefaultVotes if it is absent.
+// takeVotes removes the votes parameter from params and returns its value, or DefaultVotes if it is absent. Package
+// cluster checks the range.
 func takeVotes(params map[string]string) (int, error) {
 	text, ok := params["votes"]
 	delete(params, "votes")

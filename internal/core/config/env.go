@@ -38,7 +38,7 @@ func Name(setting string) string {
 
 // Value returns the value of a setting's variable. An empty value means that the variable is not set, because a Compose
 // file passes on a variable that the host lacks as empty. Surrounding quotes and line breaks are removed, except from
-// the [Prefix].
+// the [Prefix]. A prefix that looks like an accident is returned together with a *PrefixError.
 func (v Variables) Value(setting string) (string, error) {
 	name := Name(setting)
 	value := v[name]

@@ -106,9 +106,9 @@ func readAll(paths []string) (texts [][]byte, err error) {
 	return texts, nil
 }
 
-// rereadablePath returns an absolute path under which the file can be read again. It returns "" for a pipe, which would
-// be empty or block on a second read, and for a file descriptor. Symbolic links are not resolved, because Kubernetes
-// updates secrets by swapping them.
+// rereadablePath returns an absolute path under which the file can be read again. It returns "" for a file descriptor,
+// and for anything but an existing regular file: a pipe would be empty or block on a second read. Symbolic links are
+// not resolved, because Kubernetes updates secrets by swapping them.
 func rereadablePath(path string) string {
 	abs := path
 	if !filepath.IsAbs(path) { // filepath.Abs would drop a symbolic link that precedes ".."

@@ -50,7 +50,7 @@ func (a *Address) parseSentinel(s string, secure bool) error {
 	// The steps above have removed their parameters, so any others must be those of TLS.
 	switch {
 	case secure:
-		opt.TLSConfig, err = parseTLS("", params)
+		opt.TLSConfig, err = parseTLS("", params) // "": verify each server by the host that is dialed
 		if err != nil {
 			return err
 		}

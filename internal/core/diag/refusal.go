@@ -24,8 +24,8 @@ func ScriptRefused(text string) bool {
 	return strings.Contains(text, "user executing the script") || strings.Contains(text, "ACL failure in script")
 }
 
-// Explain adds advice to an error from a server. An error that waiting does not fix becomes a Config, and a known
-// temporary one becomes a Hinted. Explain never returns nil.
+// Explain adds advice to an error from a server. A known error becomes a Config if waiting does not fix it, and
+// otherwise a Hinted. An unknown one is returned unchanged. Explain returns an error even for nil.
 func Explain(err error) error {
 	if err == nil {
 		return errors.New("refused")

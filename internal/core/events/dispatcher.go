@@ -29,7 +29,7 @@ func NewDispatcher(log *Log) *Dispatcher {
 	return &Dispatcher{log: log}
 }
 
-// Post queues hook.
+// Post queues hook, or drops it if the queue is full or closed.
 func (d *Dispatcher) Post(hook func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -37,7 +37,8 @@ func (d *Dispatcher) Post(hook func()) {
 }
 
 // PostWithDrops is Post for the hooks whose event has a Dropped field. It queues the hook that event returns. event
-// receives the number of dropped events, of any kind, that no hook has been told of yet.
+// receives the number of dropped events, of any kind, that no hook has been told of yet. It runs under d.mu, so only
+// the hook may call the user's code.
 func (d *Dispatcher) PostWithDrops(event func(dropped int) func()) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -49,7 +50,7 @@ func (d *Dispatcher) PostWithDrops(event func(dropped int) func()) {
 	}
 }
 
-// add queues hook, and reports whether there was room for it. d.mu must be held.
+// add queues hook, and returns false if the queue is full or closed. d.mu must be held.
 func (d *Dispatcher) add(hook func()) bool {
 	// Close has closed the queue, so a send would panic.
 	if d.closed {
@@ -88,7 +89,8 @@ func (d *Dispatcher) Guard(f func()) {
 }
 
 // Close lets the queued hooks run and stops the goroutine. It waits for at most a second, in case a hook blocks, and
-// for at most another second for the log handler. These limits apply to the user's code only, not to any node.
+// for at most another second for the log handler. These limits apply to the user's code only, not to any node. Close
+// must be called only once.
 func (d *Dispatcher) Close() {
 	defer d.log.flush() // deferred, so that it also covers the warning below
 

@@ -46,8 +46,8 @@ func LogOf(ctx context.Context) *Log {
 // ClosedKey is the context key under which a lease's context holds the channel that [ClosedOf] returns.
 type ClosedKey struct{}
 
-// ClosedOf returns a channel that is closed together with the Locker whose lease ctx derives from. Integrations use it
-// to stop work that outlasts the lease.
+// ClosedOf returns a channel that is closed together with the Locker whose lease ctx derives from, or nil if there is
+// no such lease. Integrations use it to stop work that outlasts the lease.
 func ClosedOf(ctx context.Context) <-chan struct{} {
 	closed, _ := ctx.Value(ClosedKey{}).(chan struct{})
 	return closed

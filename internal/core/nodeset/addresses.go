@@ -43,7 +43,8 @@ func (s *Set) FindMultiServerNodes(ctx context.Context) (nodes []int, errs []err
 
 var errNoRunID = errors.New("INFO shows no run_id; make sure yourself that the address leads to a single server")
 
-// probeAddress reports whether a new connection to node i reaches a different server than the node's own connection.
+// probeAddress reports whether a new connection to node i reaches another server, while the first still answers on the
+// node's own connection.
 func (s *Set) probeAddress(ctx context.Context, i int) (several bool, err error) {
 	ownID := s.Voters[i].RunID()
 	failure := s.addresses[i].Probe(ctx, func(otherID string) {
@@ -51,7 +52,7 @@ func (s *Set) probeAddress(ctx context.Context, i int) (several bool, err error)
 		case otherID == "":
 			err = errNoRunID
 		case ownID != "" && otherID != ownID:
-			// The server may only have restarted or been replaced. There are two only if the first still answers.
+			// The server may only have restarted or been replaced.
 			answers, _ := s.Ask(ctx, []int{i}, func(int) backend.Call { return backend.Call{Op: backend.Identify} })
 			several = runID(answers[i].Reply) == ownID
 			err = answers[i].Err

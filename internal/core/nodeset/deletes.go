@@ -28,6 +28,7 @@ func (s *Set) AwaitLongDeletes(ctx context.Context) (left []string) {
 	since := clock.Quick(s.Clock).Mono - node.DeposedFor
 	var atRisk []*groupAtRisk
 	for _, w := range s.Groups {
+		// With true, the keys that were released since then count as undeleted, as they do during a failover.
 		if len(w.Voter().UndeletedKeys(true, since)) > 0 {
 			atRisk = append(atRisk, &groupAtRisk{watch: w})
 		}
@@ -109,7 +110,7 @@ func (s *Set) followFailover(ctx context.Context, g *groupAtRisk) {
 		// The deletes are sent again once the voter has the new master. If no sentinel has shown the failover, too
 		// many are silent to rule it out, and a lookup would only hold up the next round.
 		if failover.IsShown() {
-			_ = g.watch.Confirm(ctx, 0) // the next round tries again
+			_ = g.watch.Confirm(ctx, 0) // the timeout is unused; after an error the next round tries again
 		}
 		if !s.Pause(ctx, deletePoll) {
 			return

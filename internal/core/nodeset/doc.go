@@ -20,6 +20,7 @@
 //     has other settings than this client. A list of nodes is in force until an operator closes or retires its seals.
 //   - The call backend.Check reads a seal, and is not Locker.Check. A Hello also reads the server's configuration.
 //   - In cache mode each site has a ledger, a key from which evicted keys are put back.
+//   - Set.following is the context of the background work and of extra connections. It ends as the Set closes.
 //
 // This package knows nothing of leases, and counts no votes. The errors that users inspect are built by functions in
 // [Settings]. The operators' commands are in admin/check and admin/change.

@@ -44,7 +44,7 @@ type Lists struct {
 	running bool             // the worker goroutine is running
 	Stopped bool             // no new worker may start
 	first   *firstComparison // nil until the first comparison starts
-	Worker  sync.WaitGroup
+	Worker  sync.WaitGroup   // to be awaited after Finish, once the Set is closed
 
 	// Owned by the worker goroutine, of which at most one runs at a time.
 	compared           bool          // the first comparison has ended
@@ -229,8 +229,8 @@ type liveList struct {
 	refused error           // set if the user lacks the right to read the lists
 }
 
-// identifyNodes asks every node for its identity and its published lists. If that takes longer than listsWindow, the
-// answers do not describe a single moment, and the result has no nodes.
+// identifyNodes asks every node for its identity and its published lists. The result has no nodes if a seal is foreign,
+// or if that takes longer than listsWindow, since the answers then do not describe a single moment.
 func (s *Set) identifyNodes(ctx context.Context) *liveList {
 	m := &liveList{nodeList: nodeList{N: len(s.Voters), Version: s.List}, replies: make([]backend.Reply, len(s.Voters))}
 	began := clock.Read(s.Clock)

@@ -16,7 +16,8 @@ const RetryFor = 2 * time.Second
 
 // AskWithRetries is [Set.AskOf] for a command that needs every answer, and should survive a brief failure of a node. It
 // repeats each call for whose answer retry reports true, until there has been no progress for [RetryFor]. A call may
-// therefore run more than once.
+// therefore run more than once. Giving up is no error, so the caller must check the answers. With an error there are
+// none.
 func (s *Set) AskWithRetries(ctx context.Context, voters []*node.Voter, nodes []int, retry func(*node.Answer) bool, callFor func(i int) backend.Call) ([]node.Answer, error) {
 	answers, err := s.AskOf(ctx, voters, nodes, callFor)
 	if err != nil {

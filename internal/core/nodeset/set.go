@@ -213,7 +213,7 @@ func (s *Set) Disconnect() {
 	}
 }
 
-// Serving returns the number of nodes that have an open connection.
+// Serving returns the number of nodes that have an open connection and no current failure.
 func (s *Set) Serving() int {
 	n := 0
 	for _, v := range s.Voters {
@@ -243,7 +243,8 @@ func (s *Set) IsClosed() bool {
 
 // Ask sends callFor(i) to each node i in nodes, or to all nodes if nodes is nil. The result is indexed like s.Voters. A
 // node that did not answer in time has the code backend.None and an error. Ask waits for all answers, but at most for
-// two node timeouts plus the time to connect. It returns an error only if ctx ends or the Set is closed.
+// two node timeouts plus the time to connect and to answer earlier calls. It returns an error only if ctx ends or the
+// Set is closed, and then also the answers so far.
 func (s *Set) Ask(ctx context.Context, nodes []int, callFor func(i int) backend.Call) ([]node.Answer, error) {
 	return s.AskOf(ctx, s.Voters, nodes, callFor)
 }
@@ -425,7 +426,8 @@ func (s *Set) Sleep(ctx context.Context, d time.Duration, verdict error) error {
 	return diag.ErrClosed
 }
 
-// RoutingKey returns the string that determines in which bucket of a Cluster the keys of a lock are stored.
+// RoutingKey returns the string that determines in which bucket of a Cluster the keys of a lock are stored. bucket is
+// the text given to WithBucket, or "" if there is none.
 func (s *Set) RoutingKey(name, bucket string) string { return cmp.Or(bucket, s.Prefix+name) }
 
 // VoterFor returns the voter of node i that handles the named lock. For a Cluster's vote that is the voter of the

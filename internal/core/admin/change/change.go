@@ -342,7 +342,7 @@ type written struct {
 	node.Answer
 }
 
-// attempt is write, but also returns the answers. There are none if ctx has ended.
+// attempt is write, but also returns the answers. There are none if ctx has ended or the Set is closed.
 func (c *change) attempt(ctx context.Context, pass func(*participant) step) (all []written, err error) {
 	// AskOf sends before it checks ctx, so a cancelled command would still close nodes.
 	if ctx.Err() != nil {

@@ -23,4 +23,5 @@
 //   - A move is a Reconfigure. A run is one execution of a command, and a pass is one write to each of its sites. A
 //     later run can resume an interrupted one, by the record that each write leaves beside the seal (seal.Change).
 //     Older releases wrote no record.
+//   - A seal is written only if the site still has the expected values. Otherwise the answer is backend.Other.
 package change

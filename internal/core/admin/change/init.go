@@ -115,7 +115,8 @@ func findUnsealed(ctx context.Context, s *nodeset.Set) (hellos []node.Answer, un
 	return hellos, unsealed, nil
 }
 
-// initNew seals a list in which no node has a seal. It begins a quarantine only on a server that may have evicted one.
+// initNew seals a list in which no node has a seal. Unless force is set, it refuses nodes that may have locks, and
+// begins a quarantine on a server that may have evicted its seal. It returns errSealedMeanwhile if it loses a race.
 func initNew(ctx context.Context, s *nodeset.Set, unsealed []int, hellos []node.Answer, force bool, outcome *Outcome) error {
 	if !force {
 		if err := requireNoKeys(ctx, s); err != nil {

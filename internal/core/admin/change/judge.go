@@ -12,6 +12,10 @@ import (
 // This file decides whether a change is safe, before anything is written. Safety rests on one rule: a run may open a
 // list only after closing a majority of every list that some node's seal or record names (judgeLists). The other checks
 // distinguish a command that resumes a change from one that is out of date or meant for other nodes.
+//
+// c.was is the old list's seal, whose Mode is "" if no node shows it. c.count, and so every majority, leaves out the
+// excluded participants, such as gone nodes. isOpened compares only the seal's settings, so it is also true for a node
+// that a client has sealed, and from the start in a Reseal that changes no setting.
 
 // retireName, oldListName and newListName return the names of Retire and of the two lists of a move, as a Go program or
 // the command line spells them.
@@ -86,7 +90,7 @@ func (c *change) isOld(p *participant) bool {
 }
 
 // oldSeal returns the seal that the old list's nodes have, or had before they were closed. If they differ, it returns
-// the most common seal of the highest list version.
+// the most common seal of the highest list version. If none shows one, it returns the zero Seal.
 func (c *change) oldSeal() (old seal.Seal) {
 	counts := make(map[seal.Spec]int)
 	done := c.count(func(p *participant) bool { return p.seal.IsInForce() && p.hasPhase(seal.Done) }) > 0
@@ -543,9 +547,9 @@ func (c *change) blocksFinish(p *participant) bool {
 	return p.seal.IsInForce() && c.op == opMove
 }
 
-// judgeProgress reports whether the new list has already been opened, so that a repeated command does not open it
-// again. It returns an error if there is nothing to move or undo, or if an empty node would join a list that is in
-// force.
+// judgeProgress reports whether only the last pass remains: the new list has been opened already, or an undo finds
+// nothing to reopen. That is never so for a Reseal. It returns an error if a move or an undo finds no seal in force or
+// closed, or if an empty node would join a list that is in force.
 func (c *change) judgeProgress() (opened bool, err error) {
 	closed := c.count((*participant).isClosed)
 	recorded := c.count(func(p *participant) bool { return p.isOpened() && p.record != nil })

@@ -16,7 +16,7 @@ import (
 
 // This file has what Init and the changes of the nodes do about servers that evict keys. In cache mode such a server
 // has a ledger: one key with a copy of the locks and records, from which scripts put evicted keys back
-// (backend/ledger.go).
+// (backend/ledger.go). The records here are those of jobs and crashes, not the change record.
 
 var discardScript = scripts.Load("discard")
 

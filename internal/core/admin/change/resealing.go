@@ -93,7 +93,8 @@ func (c *change) isKnownSetting(s seal.Spec, p *participant) bool {
 }
 
 // judgeAgain judges the nodes as the first pass has left or found them, just as a repeated command would. It runs
-// before that pass is repeated because a node has lost its seal, or got one from a client.
+// before that pass is repeated because a node has lost its seal, or got one from a client. If only the last pass would
+// remain, it returns errSealedMeanwhile, since a list that has been opened must not be closed again.
 func (c *change) judgeAgain() error {
 	c.open = nil // judge appends to it
 	opened, err := c.judge()

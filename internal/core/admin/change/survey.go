@@ -27,7 +27,7 @@ func allSealSites(s *nodeset.Set) []int {
 }
 
 // survey sends a Hello, which also reads the seal and the change record, to every site that is not excused. It returns
-// an error unless all of them answer and are usable. excused may be nil.
+// an error unless all of them answer and are usable. excused may be nil. An excused site has the zero Answer.
 func survey(ctx context.Context, s *nodeset.Set, op string, excused func(site int) bool) ([]node.Answer, error) {
 	nodes := allSealSites(s)
 	if excused != nil {

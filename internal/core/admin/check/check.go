@@ -181,7 +181,8 @@ func Server(s *nodeset.Set, r *Report, i int, reply *backend.Reply) {
 	checkEviction(r, f, reply.Evicted, s.Deployment)
 }
 
-// showsOutage reports whether a node's answer to a Hello suggests that a node without a seal has lost it.
+// showsOutage reports whether one node's answer to a Hello suggests that the list was used before, so that any node
+// without a seal may have lost it.
 func showsOutage(a node.Answer) bool {
 	if a.Code != backend.OK || a.Reply == nil || a.Reply.Facts == nil {
 		return false // the node may not have started yet

@@ -15,7 +15,8 @@ import (
 )
 
 // This file checks the settings that stop an old master from granting locks after a failover. The main one is
-// min-replicas-to-write. Facts.MinReplicas is negative without it, and otherwise counts the replicas that are in sync.
+// min-replicas-to-write. Facts.MinReplicas counts the replicas that are in sync, and is negative if that setting is off
+// or INFO does not show it.
 
 const twoHolders = "two clients may hold the same lock"
 

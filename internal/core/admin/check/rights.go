@@ -122,7 +122,7 @@ func isAboutSeal(a *node.Answer) bool {
 }
 
 // checkSubscriptions tries SUBSCRIBE on node i and on its sentinels, and adds a finding if it is refused. It returns an
-// error if the node could not be checked.
+// error if the node could not be checked. A sentinel that could not be checked is a finding instead.
 func checkSubscriptions(ctx context.Context, s *nodeset.Set, r *Report, i int, channel string) error {
 	if w, ok := s.Voters[i].Dialer().(*sentinel.Watch); ok {
 		if refused, err := w.CheckSubscribe(); refused {

@@ -44,9 +44,9 @@ func Check(ctx context.Context, m Move) error {
 	})
 }
 
-// Copy copies the fence counters, run records and crash markers of the old list to the new one. It waits until running
-// jobs and holders with a crash marker have released their locks or expired, because their records are not final
-// before.
+// Copy copies the fence counters, run records and crash markers of the old list to the new one. It waits for up to two
+// max TTLs until running jobs and holders with a crash marker have released their locks or expired, because their
+// records are not final before.
 //
 // Copy runs while both lists are closed, and repeats the tests of Check, since clients were active until then. It may be
 // repeated. It never lowers or deletes state on the new list, except for records that have ended or are left from
@@ -150,7 +150,7 @@ func Count(ctx context.Context, set *nodeset.Set, match func(name string) bool) 
 	}
 
 	mv := &move{Move: Move{From: set, To: set, N: len(set.Voters)}, inventory: newInventory(set, hellos, set.MaxTTL)}
-	if err := mv.walk(ctx, true, match); err != nil {
+	if err := mv.walk(ctx, true, match); err != nil { // true: also collect the tickets
 		return Counts{}, err
 	}
 	valid, err := mv.validTickets(ctx, set.Majority)

@@ -19,7 +19,8 @@ import (
 // its clock, so a counter must live until the new clocks have passed it. Each grant resets the counter's TTL, to at
 // least an hour, which limits how far ahead a counter may be.
 //
-// The old and the new clocks are those of the two lists' servers. This client's clock plays no part.
+// The old and the new clocks are those of the two lists' servers. This client's clock plays no part. A counter is read
+// and written like any record, so its value is in the field Marker.
 
 // maxAhead is how far the old list's clocks and counters may be ahead of the new clocks. It is also how long a copied
 // counter lives after the new clocks have passed it.
@@ -41,8 +42,9 @@ func micros(n int64) time.Duration {
 	return clock.Of(n, time.Microsecond)
 }
 
-// checkClocks returns an error if the old clocks are more than maxAhead ahead of the new ones. The tokens of a lock
-// whose counter has expired would continue from the new clocks, and so decrease.
+// checkClocks returns an error if the old clocks are more than maxAhead ahead of the new ones, or in cache mode more
+// than half a quarantine. The tokens of a lock whose counter is gone would continue from the new clocks, and so
+// decrease.
 func (mv *move) checkClocks(ctx context.Context, old map[site]*backend.Reply) error {
 	hellos, err := askHello(ctx, mv.To)
 	if err != nil {
@@ -89,8 +91,8 @@ func counterOf(text string) int64 {
 }
 
 // planCounter returns the writes that raise the new nodes' counters to the highest value on any node. A counter that is
-// more than maxAhead ahead is an error if an old quorum has it. On fewer nodes it comes from a wrong clock and was
-// never issued as a token, so it is not copied.
+// more than maxAhead ahead is never copied. It is an error if an old quorum has one and a new site does not. On fewer
+// old nodes it comes from a wrong clock, and was never issued as a token.
 func (mv *move) planCounter(r *record) ([]write, error) {
 	var times []int64
 	for _, reply := range r.repliesOf(r.to) {

@@ -134,7 +134,7 @@ func askHello(ctx context.Context, set *nodeset.Set) (map[site]*backend.Reply, e
 }
 
 // ask sends callFor(i) to sites[i], and returns the replies regardless of the seals. Unanswered calls are retried. It
-// returns an error if any call fails.
+// returns an error if any call stays unanswered or gets an error reply. A write whose condition fails is no error.
 func ask(ctx context.Context, set *nodeset.Set, sites []site, callFor func(i int) backend.Call) ([]*backend.Reply, error) {
 	answers, err := set.AskWithRetries(ctx, sites, nil, func(a *node.Answer) bool { return a.Code == backend.None }, callFor)
 	if err != nil {

@@ -54,7 +54,7 @@ func (r *record) writesOf(w marker.RecordWrite, needs func(*marker.Recorded) boo
 
 // call returns the call that reads the record of a lock, and also writes w if w is not nil.
 func (k *kind) call(key string, w *marker.RecordWrite) backend.Call {
-	return marker.KeysOf(key, k.markerPrefix, k.historyPrefix).Call("", "", w) // a copy needs no token
+	return marker.KeysOf(key, k.markerPrefix, k.historyPrefix).Call("", "", w) // routed by the lock's key; without a token the write needs no lock
 }
 
 // read calls each for every record of kind k, and stops at the first error.
