@@ -21,7 +21,7 @@ type Call struct {
 	MarkKey   string // Extend, tickets: the mark of a token that must not come back
 	MarkerKey string // Release, tickets: the crash marker, "" = none
 	WakeKey   string // Release ("" = wake nobody), Leave, Register
-	ClaimKey  string // a reader's Acquire or Register: see ClaimPrefix; Claim: see AskPrefix
+	ClaimKey  string // a reader's Acquire or Register: an older client's waiting writer; Claim: a request to release
 	// Also has the further locks of an Acquire, Extend, Release, Raise or Read of several locks. Acquire sets all or
 	// none. Extend and Raise need all of them. Release deletes those that are Token, and returns Deleted if all were. A
 	// kind of key that is empty in the Call itself is unused for all its locks.
@@ -31,7 +31,7 @@ type Call struct {
 	Label    string        // free text that the holder shows to others
 	Shared   bool          // Acquire, Extend, Release: the caller is a reader; see shared.go
 	TTL      time.Duration // whole milliseconds, > 0 wherever a key is written
-	KeepFor  time.Duration // Release: whole milliseconds, 0 = delete; tickets: see TicketStep
+	KeepFor  time.Duration // Release: the TTL to leave on the keys, in whole ms, 0 = delete; tickets: see TicketStep
 	MaxTTL   time.Duration // Release that is Shared: see shared.go
 	NotAfter int64         // Extend, Lists: deadline in µs of the node's TIME, 0 = none
 

@@ -17,7 +17,8 @@ import "strings"
 //
 // An entry is a key, "\n", a letter and a value. With "l" the value is the holder's token, and with "r" that of one
 // reader. With "v" it is a record's text. With "f" it is a fencing counter, until the server's clock in µs has passed
-// that number.
+// that number. The high-water mark then stands in for it, so that fencing tokens still rise if the counter is evicted
+// and the clock is set back.
 
 // Kept says how the ledger keeps a key. The values are those that lib/ledger.lua takes.
 type Kept string

@@ -19,6 +19,7 @@ import (
 // whichever CLUSTER SLOTS shows, and replaces a loopback address with the host that it has asked. A user's ACL need not
 // allow CLUSTER SLOTS, and a client need not reach what that prefers. So all these addresses are tried, and the node ID
 // shows which of them leads to the member. Outside this file a member has one address, the one that the view shows.
+// That has its IP address, or its host name if TLS certificates need that (Cluster.NeedsHostnames).
 
 // route is what a member announces of itself.
 type route struct {
@@ -150,7 +151,7 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 
 		// From here on, wait only limits how long callers are kept from the error of addrs[0]; the dials go on. It
 		// exceeds the timeout of one request, since dialNode makes several.
-		poll.Ask(addrs)
+		poll.Ask(addrs) // skips the addresses that were asked already
 		wait = 2 * o.timeout
 		if poll.IsOver() {
 			return nil, failure

@@ -12,7 +12,8 @@ import (
 
 // This file finds the nodes whose clock or counter is too far from the others', for Attempt.Votes. A node that has lost
 // its counter continues from its clock, so fencing tokens rise only while the clocks and the counters are close
-// together.
+// together. Both count in µs, and may differ from their medians by Attempt.Limit, a quarter of the quarantine. A node's
+// counter is the end of the block that it has granted, and end is 0 if it has granted none.
 
 // ErrClockSpread means that the nodes' clocks or counters are too far apart for fencing.
 var ErrClockSpread = errors.New("redlock: clocks of the nodes too far apart")

@@ -9,7 +9,8 @@ import (
 )
 
 // This file stores the requests of Locker.AskFor and WithAsking. A holder polls for them with IsFor, and decides itself
-// when to release.
+// when to release. The method ask is unrelated to such asking: it sends a call to all nodes, and waits until a majority
+// of the answers pass the given test.
 
 // ReleaseRequest asks the holder of a lock to release it. Its marker contains the holder's token, so it does not affect
 // later holders. Writing it does not require the lock.

@@ -54,7 +54,7 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 
 	// The connection check is read first, since the closing check is judged by its facts.
 	if b.hasHello && err == nil && p.unfit == nil {
-		p.adopted = false
+		p.adopted = false // the pipeline now has a check of its own, even if the connection came with one
 		why := p.readHello(&b.Replies[0], b.sentAt, now)
 		if why != nil {
 			b.results = p.reject(why, now, b.results)
@@ -130,6 +130,8 @@ func (p *Pipeline) recordRoundTrip(b *Batch, heldUp bool, now clock.Moment) {
 
 // readChecks processes the replies to the closing check and the Seal call of b, and returns whether b's answers count.
 func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
+	// A node is sealed only after recent checks of the others (membership.go). A check is dated by its request, so that
+	// a slow reply does not pass for a recent one.
 	p.n.seal.asked = b.sentAt.Mono
 	//mutant:ResumedUnchecked if slices.ContainsFunc(b.out, func(c *Call) bool { return c.resumed }) { return eligibility{ok: true} }
 	switch {
@@ -143,6 +145,7 @@ func (p *Pipeline) readChecks(b *Batch, now clock.Moment) (st eligibility) {
 		st = p.n.readClosingCheck(&b.Replies[b.checkAt], now)
 		p.hangUp = p.hangUp || st.drop
 		if st.needsHello {
+			// Make a connection check due, and send it even if no caller is waiting.
 			p.helloAt = clock.Instant{}
 			p.catchesUp = true
 			p.n.address.mayFailOver = true // a first replica changes the replication ID, and the connection check will tell
@@ -303,6 +306,9 @@ func (p *Pipeline) readRelease(c *Call, code backend.Code, checked bool, now clo
 		p.owed.cancel(c.Token.ID)
 		p.rememberRelease(c, now)
 	}
+
+	// An owed delete may expire only once the server has replied: a hung server may still run the acquire, however
+	// late.
 	if code != backend.None && c.Token != nil {
 		p.beginExpiry(p.owed.of[c.Token.ID], now)
 	}

@@ -20,6 +20,9 @@ import (
 // This file publishes a Locker's list on its nodes, and warns about clients that use a different list (see lists.go).
 // This happens in the background, and only while leases are acquired or renewed: a client that is idle or only reads
 // cannot hold a lock at the same time as another.
+//
+// The same worker runs the comparison of addresses. That probes each plain node, and warns if several servers answer at
+// its address, as behind a load balancer. Either mismatch lets two callers hold the same lock.
 
 // The intervals of the comparison. They are far above any round trip, and none is the timeout of a request.
 const (
@@ -110,7 +113,7 @@ func (w *Lists) work() {
 		w.mu.Unlock()
 	}
 
-	w.closeSparesIfIdle()
+	w.closeSparesIfIdle() // the connections that the probes have left open
 }
 
 // compare runs compareLists and compareAddresses concurrently.

@@ -10,7 +10,8 @@ import (
 )
 
 // userConn is a connection from the user's Dialer, of a type that may lack deadlines, as an SSH tunnel does, or whose
-// Close may block. It keeps the deadlines itself, and closes the connection at one that is missed.
+// Close may block. It keeps the read and write deadlines itself, and closes the connection at one that is missed. They
+// apply from the next Read or Write on. SetDeadline is not overridden, so Close reaches that of the user's connection.
 type userConn struct {
 	net.Conn
 	readBy, writeBy time.Time // zero for none; each is used by one goroutine at a time

@@ -42,6 +42,7 @@ func (c *Conn) write(k *backend.Call) {
 		c.writeQuery(k)
 	}
 
+	// In cache mode a check must also show whether the ledger was evicted.
 	if checksLedger(k) {
 		c.writeLedgerCheck(k)
 	}
@@ -131,6 +132,7 @@ func (c *Conn) writeSeal(k *backend.Call) {
 
 // writeTicket calls ticket.lua.
 func (c *Conn) writeTicket(k *backend.Call) {
+	// ticket.lua takes its keys by position, and addUsedKeys omits empty ones. So only the last, FenceKey, may be "".
 	c.addUsedKeys(k.Key, k.RecordKey, k.SealKey, k.MarkKey, k.LabelKey, k.MarkerKey, k.FenceKey)
 	needsRecord := 0
 	if k.NeedsRecord {

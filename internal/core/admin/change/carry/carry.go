@@ -126,7 +126,8 @@ func (mv *move) findStaleCrashes(ctx context.Context) error {
 	}})
 
 	// Another deployment on the new servers may have a prefix that begins with ours. Its markers look like ours, but
-	// the old list knows nothing about them, so they must not be deleted.
+	// the old list does not show their current state. So they are neither deleted nor copied: a copy could bring back a
+	// pause that has ended.
 	maps.DeleteFunc(mv.crashes.names, func(name string, _ *locations) bool {
 		return slices.ContainsFunc(longer, func(rest string) bool { return strings.HasPrefix(name, rest) })
 	})
