@@ -14,7 +14,7 @@ import (
 )
 
 // This file implements check --seal. A node that has lost its data begins its quarantine only when it is sealed again,
-// which otherwise happens at the next lock request.
+// which otherwise waits for a client to notice the loss. Between two cron jobs there may be no client.
 
 // sealJSON is what check --seal --json prints.
 type sealJSON struct {
