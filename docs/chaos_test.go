@@ -78,8 +78,9 @@ func TestChaosPageIsWhole(t *testing.T) {
 	text := page(t, "docs/chaos-testing.md")
 	python := regexp.MustCompile("(?s)```python\n(.*?)```").FindStringSubmatch(text)
 	require.Contains(t, page(t, "examples/chaostest/lock.py"), python[1])
+	reference := page(t, "docs/chaos-reference.md")
 	for _, name := range chaos.ScenarioNames() {
-		require.Contains(t, text, "\n| `"+name+"` |")
+		require.Contains(t, reference, "\n| `"+name+"` |")
 	}
 	modules := page(t, "test/interop/go.mod")
 	for _, m := range regexp.MustCompile(`(redsync|redislock|rueidis)(?:lock)? (v[\d.]*\d)`).FindAllStringSubmatch(text, -1) {
