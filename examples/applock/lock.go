@@ -1,0 +1,146 @@
+// Package applock is a distributed lock for software that others install beside their own Redis. Copy this file and
+// its test into your program, and put the names of your own settings into the messages.
+//
+// The installer prepares nothing, and the Redis may be a full cache. On a new Redis, and after a restart or a failover,
+// callers wait until every lock that Redis may have lost has expired. Mention this quarantine in your own manual;
+// redlock's docs/topologies.md#what-an-outage-costs has its lengths.
+package applock
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock"
+)
+
+// outageWait is how long a call waits for Redis. It covers a failover with Sentinel's defaults, and its quarantine.
+const outageWait = 90 * time.Second
+
+// Settings come from the installer, except KeyPrefix. All instances of the program must have the same.
+type Settings struct {
+	// Redis is the program's own Redis: one server, a Sentinel group or a Cluster.
+	Redis *redis.UniversalOptions
+
+	// ManagedPrimary says that the one address in Redis leads to another server after a failover, as the primary
+	// endpoint of a hosted service does.
+	ManagedPrimary bool
+
+	// Addresses gives the lock its own servers in place of Redis, such as three independent ones.
+	// [redlock.ParseNodes] lists the forms.
+	Addresses []string
+
+	// BestEffort is for a Redis that does not offer all of INFO. Its cost is that two instances can hold the same lock
+	// after a restart, a failover or an eviction. Only the installer turns it on: never use it as a fallback.
+	//
+	// Redis remembers the choice. To change it, stop all instances, and delete the keys whose names end in
+	// "redlock:seal:" and the KeyPrefix, on every server.
+	BestEffort bool
+
+	// KeyPrefix precedes a lock's name in its key. Choose one of your own, such as "myapp:lock:", and never change it.
+	// Programs that share a prefix and a database shut each other out unless their settings agree.
+	//
+	// If earlier releases locked with redsync or redislock, use the prefix that their keys already have: for
+	// "certs/locks/NAME", give "certs/locks/" and lock NAME. Old and new instances then exclude each other, except on
+	// a Cluster. Leave the prefix empty only if the old keys have nothing in common.
+	KeyPrefix string
+}
+
+// Locker acquires locks. Create one for the whole program; it is safe for concurrent use.
+type Locker struct {
+	locker   *redlock.Locker
+	prefix   string
+	starting sync.WaitGroup
+}
+
+// New returns a Locker without waiting for Redis. Tests pass [redlock.WithUnsafeTestMode], which skips the quarantine.
+func New(s Settings, opts ...redlock.Option) (*Locker, error) {
+	nodes, err := s.nodes()
+	if err != nil {
+		return nil, err
+	}
+
+	mode := redlock.WithCacheMode() // safe whether or not Redis evicts keys
+	if s.BestEffort {
+		mode = redlock.WithBestEffort()
+	}
+
+	own := []redlock.Option{mode, redlock.WithKeyPrefix(s.KeyPrefix), redlock.WithQuorumWait(outageWait)}
+	locker, err := redlock.New(nodes, append(own, opts...)...)
+	if err != nil {
+		return nil, err
+	}
+
+	// Health begins the quarantine of a new Redis now, and not with the first lock. Never skip it with Init: a Redis
+	// that looks new may just have restarted while another instance holds a lock.
+	l := &Locker{locker: locker, prefix: s.KeyPrefix}
+	l.starting.Go(func() { locker.Health(context.Background()) })
+	return l, nil
+}
+
+// Do runs fn under the lock, for which it waits as [Locker.Acquire] does. If the lock is lost, as it may be when Redis
+// restarts, the context of fn is cancelled, and the error matches [redlock.ErrLost].
+func (l *Locker) Do(ctx context.Context, name string, wait time.Duration, fn func(context.Context) error) error {
+	return l.advise(l.locker.Do(ctx, name, fn, redlock.WithHolderWait(wait)))
+}
+
+// Acquire returns the lock's lease, or [redlock.ErrHeld] once others have held the lock for wait, which may be 0 or
+// [redlock.Forever]. An outage does not count: even with 0 the call waits for Redis, so ctx should allow for outageWait.
+//
+// Keep the lease, which is renewed until you call its Release. If the lock is lost, the lease's Context is cancelled,
+// and Release returns [redlock.ErrLost]. Pass that error on, unless a second run of the work is harmless.
+func (l *Locker) Acquire(ctx context.Context, name string, wait time.Duration) (*redlock.Lease, error) {
+	lease, err := l.locker.Acquire(ctx, name, redlock.WithHolderWait(wait))
+	return lease, l.advise(err)
+}
+
+// Shutdown asks the holders to stop, waits for their releases until ctx is done, and closes the connections.
+func (l *Locker) Shutdown(ctx context.Context) error {
+	defer l.starting.Wait()
+	return l.locker.Shutdown(ctx)
+}
+
+// nodes returns the lock's servers, or an error if the settings contradict each other.
+func (s Settings) nodes() ([]redlock.Node, error) {
+	if len(s.Addresses) > 0 {
+		if s.Redis != nil || s.ManagedPrimary {
+			return nil, badSettings("give Addresses without Redis and ManagedPrimary; a managed primary is redis+endpoint://HOST:PORT there")
+		}
+		return redlock.ParseNodes(s.Addresses...)
+	}
+
+	switch {
+	case s.Redis == nil:
+		return nil, badSettings("give Redis or Addresses")
+	case !s.ManagedPrimary:
+		return redlock.UniversalOptions(s.Redis), nil
+	case len(s.Redis.Addrs) != 1 || s.Redis.MasterName != "" || s.Redis.IsClusterMode:
+		return nil, badSettings("ManagedPrimary needs exactly one address; turn it off for Sentinel or a Cluster")
+	}
+	return []redlock.Node{redlock.Endpoint(s.Redis.Simple())}, nil
+}
+
+func badSettings(rule string) error { return &redlock.ConfigError{What: "settings", Rule: rule} }
+
+// advise adds the steps that an installer can take, since redlock's own advice names Go options.
+func (l *Locker) advise(err error) error {
+	if !errors.Is(err, redlock.ErrConfig) {
+		return err
+	}
+
+	switch text := err.Error(); {
+	case strings.Contains(text, "INFO"):
+		return fmt.Errorf("the lock needs INFO: allow it with ACL SETUSER NAME +info, and do not rename the command. "+
+			"Only if your Redis cannot offer all of INFO, turn on BestEffort, with which two instances can hold the same lock "+
+			"after a restart, a failover or an eviction. Cause: %w", err)
+	case strings.Contains(text, "WithBestEffort"):
+		return fmt.Errorf("this Redis was used with another value of BestEffort: set it back, or stop all instances, "+
+			"delete the keys whose names end in %q on every server, and start them with the same value. Cause: %w", "redlock:seal:"+l.prefix, err)
+	}
+	return err
+}
