@@ -171,8 +171,12 @@ func WithClock(c Clock) Option {
 	return lockerOption(func(s *settings) { s.clock = c })
 }
 
-// WithKeyPrefix sets the text that precedes the name in a lock's key. The default is "lock:". With "" the key is
-// the bare name, as redsync and redislock write it.
+// WithKeyPrefix sets the text that precedes the name in a lock's key. The default is "lock:". All clients with
+// one prefix in a database must agree on the nodes, the mode and the max TTL, so give unrelated programs different prefixes.
+//
+// To share locks with redsync or redislock, pass the prefix that their keys already have: for "certs/locks/NAME", pass
+// "certs/locks/" and lock NAME. Keep "" for keys that have nothing in common, since package redsync uses that prefix too.
+// On a Cluster, no prefix gives the keys of those libraries. See docs/redsync.md#choose-the-prefix.
 func WithKeyPrefix(prefix string) Option {
 	return lockerOption(func(s *settings) { s.prefix = prefix })
 }

@@ -11,12 +11,13 @@
 // # Differences from redsync
 //
 //   - A server that is new, has restarted or has evicted keys grants no locks during a quarantine
-//     (docs/quarantine.md#quarantine-lengths). For a full cache, see [redlock.WithCacheMode] and [Over].
+//     (docs/topologies.md#what-an-outage-costs). For a full cache, see [redlock.WithCacheMode] and [Over].
 //   - A lock with an expiry above the max TTL ([redlock.WithMaxTTL]) is refreshed while the program keeps the mutex, so
 //     it survives if the servers restart one at a time. Once it has gone a max TTL without a refresh, a server that
 //     restarts empty can let a second holder in, as with redsync.
 //   - Lock waits out a quarantine if no server shows a holder. A release wakes it, and waiting processes take turns.
-//   - All programs that share a server's database must list the same servers, even if their lock names differ.
+//   - [New] uses the empty key prefix. All programs with that prefix in a server's database must have the same servers,
+//     mode and max TTL, even if their lock names differ. For a prefix of your own, use [Over].
 //   - All servers are asked at once, and a quorum decides, as with WithFailFast and WithShufflePools.
 //   - Extend never shortens a lock, and Unlock works even if its context is done.
 //   - The lock has its own connections, so the client's hooks do not see its commands. The first call sends one EVAL
@@ -80,8 +81,9 @@ func Address(address string) redis.Pool {
 	return &source.Pool{ID: address, Nodes: func(bool) ([]redlock.Node, error) { return redlock.ParseNodes(address) }}
 }
 
-// Over returns a Redsync that uses your own Locker. To exclude programs that still use the original library, the Locker
-// needs redlock.WithKeyPrefix("").
+// Over returns a Redsync that uses your own Locker. To exclude programs that still use the original library, the Locker's
+// prefix followed by a mutex's name must be their key. Pass the common beginning of those keys to [redlock.WithKeyPrefix],
+// and leave it out of the names. On a Cluster, the two libraries never exclude each other.
 func Over(l *redlock.Locker) *Redsync {
 	return &Redsync{given: &link{locker: l}, open: context.Background()}
 }
