@@ -18,9 +18,10 @@ import (
 
 // WithQuorumWait sets for how long a call goes on while no quorum of the nodes votes: in a quarantine, while a server is
 // down, loading, stalled or being replaced, or while this process is too busy to read the answers in time. The default is
-// 0, with which the call returns [ErrNoQuorum] as soon as its [WithWait] allows. 30 s covers the restart of a server
-// with default settings, and 45 s a failover or a restart under Sentinel; docs/quarantine.md#quarantine-lengths has the
-// figures. [Forever] waits until the context is done.
+// 0, with which the call returns [ErrNoQuorum] as soon as its [WithWait] allows. [Forever] waits until the context is done.
+//
+// To outlast an outage, d must cover the time until the server is back or replaced, and then the quarantine. With default
+// settings, 90 s covers a restart or a failover, also under Sentinel; docs/topologies.md#what-an-outage-costs has the figures.
 //
 // The option does not lengthen the wait for a holder. A TryAcquire that finds the lock held still returns [ErrHeld] at once.
 // An Acquire waits for a holder until its [WithWait] is over, which counts the outage too; [WithHolderWait] does not, and

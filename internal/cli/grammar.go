@@ -12,7 +12,7 @@ type grammar struct {
 	MaxTTL      duration `help:"The longest time for which a holder goes on without a renewal, whatever its TTL. A server that has lost its data is in quarantine, and does not vote, for a little longer than this. All clients need the same value." default:"10s" placeholder:"10s" name:"max-ttl"`
 	Prefix      string   `help:"The prefix of the locks' keys. All clients need the same value." default:"lock:" placeholder:"lock:"`
 	NodeTimeout duration `help:"How long one server may take to answer. By default 250ms, or a tenth of the TTL or the max TTL if that is less (at least 5ms)." default:"0s" placeholder:"D"`
-	QuorumWait  duration `help:"How long to go on while too few servers vote, as after a restart, even if --wait is over. A release also waits this long. 30s covers a restart, and 45s a failover or a restart under Sentinel." default:"0s" placeholder:"D"`
+	QuorumWait  duration `help:"How long to go on while too few servers vote, as after a restart, even if --wait is over. A release also waits this long. With default settings, 90s covers a restart or a failover, also under Sentinel." default:"0s" placeholder:"D"`
 	ListVersion int      `help:"The version of the server list. Raise it by one with each reconfigure. All clients need the same value." default:"0" placeholder:"0"`
 	CacheMode   bool     `help:"Keep locks safe from eviction, on servers that are also a cache. All clients need the same value."`
 	BestEffort  bool     `help:"Count the votes of servers that may have lost their locks. After a restart, two clients may then hold the same lock."`
