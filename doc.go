@@ -1,7 +1,7 @@
 // Package redlock provides distributed locks on Redis or Valkey, using the Redlock algorithm.
 //
 //	rdb := redis.NewClient(&redis.Options{Addr: "localhost:6379"}) // the client that you already have
-//	locker, err := redlock.New([]redlock.Node{redlock.Client(rdb)})
+//	locker, err := redlock.New(redlock.Universal(rdb))
 //	if err != nil {
 //		return err
 //	}
@@ -13,7 +13,7 @@
 //
 // [Locker.Do] releases the lock when the function returns. [Locker.Acquire] and [Locker.TryAcquire] return the held
 // lock as a [Lease], which you release yourself. Call [Locker.Shutdown] when a service stops, so that other processes
-// can acquire its locks at once.
+// can acquire its locks at once. docs/service.md is the guide for a service.
 //
 // # How it works
 //
@@ -34,7 +34,7 @@
 // Each node has a seal, a key that shows whether the server has kept its data. A node that is new, restarted, was
 // promoted or lost its data does not vote until every lease that it may have lost has expired. This wait is the
 // quarantine. It lasts somewhat longer than the max TTL ([WithMaxTTL]), and longer still on a node that can fail over;
-// docs/quarantine.md#quarantine-lengths has the figures.
+// docs/topologies.md#what-an-outage-costs has the figures.
 //
 // On new servers, Do and Acquire therefore wait at first, and TryAcquire fails unless it has [WithQuorumWait]. To skip that
 // wait, run "redlock init" or [Locker.Init] once, before the first lock. Never do so at every start. In tests use

@@ -7,8 +7,6 @@ import (
 	"log"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/redlock-go/redlock"
 )
 
@@ -59,21 +57,4 @@ func ExampleWithHolderWait() {
 	_, err = locker.Acquire(ctx, "invoice:42", redlock.WithHolderWait(50*time.Millisecond), redlock.WithQuorumWait(time.Minute))
 	fmt.Println(errors.Is(err, redlock.ErrHeld))
 	// Output: true
-}
-
-// Software that others install knows nothing about their Redis, and nobody runs Init for it.
-func ExampleWithQuorumWait_installedSoftware() { //nolint:testableexamples // needs servers
-	ctx := context.Background()
-	options := &redis.UniversalOptions{Addrs: []string{"redis:6379"}} // from the installer's configuration
-
-	locker, err := redlock.New(redlock.UniversalOptions(options),
-		redlock.WithKeyPrefix("myapp:lock:"),
-		redlock.WithCacheMode(),             // their Redis may be a full cache
-		redlock.WithQuorumWait(time.Minute), // a restart delays an acquire, and does not fail it
-	)
-	if err != nil {
-		log.Fatal(err)
-	}
-	defer locker.Close()
-	go locker.Health(ctx) // on a new Redis, the quarantine begins now and not with the first lock
 }

@@ -5,24 +5,40 @@ import (
 	"log"
 	"os"
 	"slices"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
 )
 
-// These examples are the snippets of docs/deploying.md. They need servers, so TestDeploymentSnippets in docs runs them.
+// These examples are the snippets of docs/topologies.md and docs/deploying.md. They need servers, so
+// TestDeploymentSnippets in docs runs them.
 
-// Three independent servers, of which the service already uses one. Locking goes on while any one of them is down.
-func Example_threeServers() { //nolint:testableexamples // needs servers
-	rdb := redis.NewClient(&redis.Options{Addr: "redis1:6379"}) // the client that you already have
+// One server grants no locks while it is down or in quarantine, so the calls wait for it.
+func Example_oneServer() { //nolint:testableexamples // needs servers
+	rdb := redis.NewClient(&redis.Options{Addr: "redis:6379"})
 	defer rdb.Close()
 
-	locker, err := redlock.New([]redlock.Node{
-		redlock.Client(rdb),
-		redlock.Master(&redis.Options{Addr: "redis2:6379"}),
-		redlock.Master(&redis.Options{Addr: "redis3:6379"}),
-	})
+	locker, err := redlock.New(redlock.Universal(rdb),
+		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
+	if err != nil {
+		log.Fatal(err)
+	}
+	defer locker.Close()
+}
+
+// Three independent servers. Locking goes on while any one of them is down.
+func Example_threeServers() { //nolint:testableexamples // needs servers
+	var nodes []redlock.Node
+	for _, addr := range []string{"redis1:6379", "redis2:6379", "redis3:6379"} {
+		rdb := redis.NewClient(&redis.Options{Addr: addr})
+		defer rdb.Close()
+		nodes = append(nodes, redlock.Universal(rdb)...)
+	}
+
+	locker, err := redlock.New(nodes,
+		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -30,14 +46,15 @@ func Example_threeServers() { //nolint:testableexamples // needs servers
 }
 
 // A failover client becomes one node, which follows the master that the sentinels name.
-func ExampleClient_sentinel() { //nolint:testableexamples // needs servers
-	rdb := redis.NewFailoverClient(&redis.FailoverOptions{ // the client that you already have
+func ExampleUniversal_sentinel() { //nolint:testableexamples // needs servers
+	rdb := redis.NewFailoverClient(&redis.FailoverOptions{
 		MasterName:    "mymaster",
 		SentinelAddrs: []string{"sentinel1:26379", "sentinel2:26379", "sentinel3:26379"},
 	})
 	defer rdb.Close()
 
-	locker, err := redlock.New([]redlock.Node{redlock.Client(rdb)})
+	locker, err := redlock.New(redlock.Universal(rdb),
+		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -53,7 +70,8 @@ func ExampleSentinel_ownPassword() { //nolint:testableexamples // needs servers
 		SentinelPassword: os.Getenv("SENTINEL_PASSWORD"),
 	}
 
-	locker, err := redlock.New([]redlock.Node{redlock.Sentinel(options)})
+	locker, err := redlock.New([]redlock.Node{redlock.Sentinel(options)},
+		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -62,12 +80,13 @@ func ExampleSentinel_ownPassword() { //nolint:testableexamples // needs servers
 
 // A Cluster client becomes three votes, which are on three different masters if the slots are evenly spread.
 func ExampleUniversal_cluster() { //nolint:testableexamples // needs servers
-	rdb := redis.NewClusterClient(&redis.ClusterOptions{ // the client that you already have
+	rdb := redis.NewClusterClient(&redis.ClusterOptions{
 		Addrs: []string{"cluster1:6379", "cluster2:6379", "cluster3:6379"},
 	})
 	defer rdb.Close()
 
-	locker, err := redlock.New(redlock.Universal(rdb))
+	locker, err := redlock.New(redlock.Universal(rdb),
+		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -76,10 +95,11 @@ func ExampleUniversal_cluster() { //nolint:testableexamples // needs servers
 
 // The address of a managed primary leads to another server after a failover. Endpoint declares that.
 func ExampleEndpoint_managedPrimary() { //nolint:testableexamples // needs servers
-	rdb := redis.NewClient(&redis.Options{Addr: "primary.example.com:6379"}) // the client that you already have
+	rdb := redis.NewClient(&redis.Options{Addr: "primary.example.com:6379"})
 	defer rdb.Close()
 
-	locker, err := redlock.New([]redlock.Node{redlock.Endpoint(rdb.Options())})
+	locker, err := redlock.New([]redlock.Node{redlock.Endpoint(rdb.Options())},
+		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -88,10 +108,11 @@ func ExampleEndpoint_managedPrimary() { //nolint:testableexamples // needs serve
 
 // A Redis that evicts keys needs cache mode, in every client.
 func ExampleWithCacheMode_sharedCache() { //nolint:testableexamples // needs servers
-	rdb := redis.NewClient(&redis.Options{Addr: "cache:6379"}) // the client that you already have
+	rdb := redis.NewClient(&redis.Options{Addr: "cache:6379"})
 	defer rdb.Close()
 
-	locker, err := redlock.New(redlock.Universal(rdb), redlock.WithCacheMode())
+	locker, err := redlock.New(redlock.Universal(rdb), redlock.WithCacheMode(),
+		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
 	if err != nil {
 		log.Fatal(err)
 	}

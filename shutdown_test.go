@@ -24,7 +24,8 @@ func ExampleLocker_Shutdown() {
 
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
-	fmt.Println(locker.Shutdown(ctx)) // the lock is free now
+	err := locker.Shutdown(ctx)
+	fmt.Println(err) // the lock is free now
 	fmt.Println(errors.Is(<-stopped, redlock.ErrShutdown))
 	// Output:
 	// saving the progress, still under the lock

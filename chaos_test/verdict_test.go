@@ -104,7 +104,7 @@ func TestVerdictsRestOnEvidence(t *testing.T) {
 	})
 }
 
-// TestClassicBugsAreFound checks the table of bugs in docs/chaos-testing.md.
+// TestClassicBugsAreFound checks the table of bugs in docs/design/chaos.md.
 //
 //gotest:campaign
 func TestClassicBugsAreFound(t *testing.T) {

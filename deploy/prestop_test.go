@@ -276,7 +276,7 @@ func TestHookWithPasswordsAndTLS(t *testing.T) {
 	require.Contains(t, read(t, filepath.Join(dir, "master.conf")), "replicaof 127.0.0.1 "+ports[1])
 }
 
-// A StatefulSet replaces its pods from the last to the first. With -v the test prints the figures of docs/operations.md.
+// A StatefulSet replaces its pods from the last to the first. With -v the test prints the figures of docs/design/planned-failovers.md.
 //
 //gotest:campaign
 func TestRollingUpdateOfPods(t *testing.T) {

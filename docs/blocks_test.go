@@ -49,7 +49,6 @@ var toolBlocks = []struct {
 	{"deploying", "Setting up a Sentinel group", runSentinel},
 	{"command-line", "Installing", inReleaseCheck(runRelease)},
 	{"command-line", "Containers and Kubernetes", inReleaseCheck(runContainer)},
-	{"getting-started", "Add the library to your module", importing(".", "github.com/redlock-go/redlock")},
 	{"integrations", "Integrations and other languages", importing("plugs/gocronlock", "github.com/redlock-go/redlock/plugs/gocronlock")},
 	{"redsync", "Change only the imports", importing(".", "github.com/go-redsync/redsync/v4", "github.com/go-redsync/redsync/v4/redis/goredis/v9")},
 	{"command-line", "systemd", runService},

@@ -46,7 +46,7 @@ func lockOnce(ctx context.Context, locker *redlock.Locker) error {
 	return locker.Do(ctx, "job", func(ctx context.Context) error {
 		fmt.Printf("locked on %%d nodes\n", len(locker.Health(ctx).Nodes))
 		return nil
-	}, redlock.WithWait(0))
+	}, redlock.WithWait(0), redlock.WithQuorumWait(0))
 }
 
 // overfill writes more than the cache can hold.
@@ -60,8 +60,8 @@ var snippets = []func(context.Context) error{
 %s}
 `
 
-// Each Go snippet of deploying.md, followed by the one that calls Init, acquires a lock on the servers that it is for.
-// They are one program, because linking takes longer than all the rest.
+// Each Go snippet of deploying.md and topologies.md, followed by the one that calls Init, acquires a lock on the servers
+// that it is for. They are one program, because linking takes longer than all the rest.
 func TestDeploymentSnippets(t *testing.T) {
 	testmain.Long(t)
 	cache := redistest.Start(t, 1, redisproc.Options{Args: []string{"--maxmemory", "4mb", "--maxmemory-policy", "volatile-lru"}})[0]
@@ -71,14 +71,15 @@ func TestDeploymentSnippets(t *testing.T) {
 		has, then string
 		nodes     int
 	}{
+		{"redlock.Sentinel(", "", 1},
+		{"redis:6379", "", 1},
 		{"redis3:6379", "", 3},
 		{"redis.NewFailoverClient(", "", 1},
-		{"redlock.Sentinel(", "", 1},
 		{"redis.NewClusterClient(", "", 3},
 		{"redlock.Endpoint(", "", 1},
 		{"redlock.WithCacheMode(", "overfill(ctx, rdb)\n", 1},
 	}
-	snippets := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page(t, "docs/deploying.md"), -1)
+	snippets := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(page(t, "docs/deploying.md")+page(t, "docs/topologies.md"), -1)
 	require.Len(t, snippets, 1+len(cases), "a new snippet needs a case")
 	initialize := snippets[0][1]
 	require.Contains(t, initialize, "locker.Init(")
@@ -91,7 +92,7 @@ func TestDeploymentSnippets(t *testing.T) {
 			require.Contains(t, addrs, name, "the test has no such server")
 			return strconv.Quote(addrs[name])
 		})
-		snippet = changed(t, snippet, "redlock.New(", "patiently(")
+		snippet = changed(t, snippet, "redlock.New(", "patiently(") + "if err != nil {\nreturn err\n}\ndefer locker.Close()\n"
 		fmt.Fprintf(&functions, "func(ctx context.Context) error {\n%s%s%sreturn lockOnce(ctx, locker)\n},\n", snippet, initialize, c.then)
 	}
 	const patiently = `
@@ -114,7 +115,7 @@ func patiently(nodes []redlock.Node, opts ...redlock.Option) (*redlock.Locker, e
 // snippets use.
 func startDeployments(t *testing.T) map[string]string {
 	t.Helper()
-	plain := redistest.Start(t, 4, redisproc.Options{})
+	plain := redistest.Start(t, 5, redisproc.Options{})
 	group, err := redisproc.StartGroup(t.Context(), "mymaster", 1, 3)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, group.Close()) })
@@ -124,7 +125,7 @@ func startDeployments(t *testing.T) map[string]string {
 	t.Cleanup(func() { require.NoError(t, cluster.Close()) })
 	require.NoError(t, cluster.Calm(t.Context()))
 
-	addrs := map[string]string{"primary.example.com:6379": plain[3].Addr()}
+	addrs := map[string]string{"primary.example.com:6379": plain[3].Addr(), "redis:6379": plain[4].Addr()}
 	for i := range 3 {
 		addrs[fmt.Sprintf("redis%d:6379", i+1)] = plain[i].Addr()
 		addrs[fmt.Sprintf("sentinel%d:26379", i+1)] = group.Addrs()[i]

@@ -38,7 +38,7 @@ func sources(t *testing.T, folders ...string) string {
 func operatorsPages(t *testing.T) string {
 	t.Helper()
 	var all strings.Builder
-	for _, name := range []string{"deploying", "command-line", "scheduled-jobs", "quarantine", "operations", "troubleshooting", "design/supervision", "design/run-records", "design/node-changes", "performance", "how-it-works", "design/formats", "design/failovers", "reference", "getting-started"} {
+	for _, name := range []string{"service", "topologies", "deploying", "command-line", "scheduled-jobs", "quarantine", "operations", "troubleshooting", "design/supervision", "design/run-records", "design/node-changes", "performance", "how-it-works", "design/formats", "design/failovers", "design/planned-failovers", "design/protocol", "design/prefix", "reference", "getting-started"} {
 		all.WriteString(page(t, "docs/"+name+".md"))
 	}
 	return all.String()
@@ -99,9 +99,9 @@ func TestOperationsNames(t *testing.T) {
 	}
 }
 
-// Every address that deploying.md recommends is one that the lock takes.
+// Every address that deploying.md or topologies.md recommends is one that the lock takes.
 func TestAddressesAreTaken(t *testing.T) {
-	spans := regexp.MustCompile("`([a-z+]+://[^`…]+)`").FindAllStringSubmatch(page(t, "docs/deploying.md"), -1)
+	spans := regexp.MustCompile("`([a-z+]+://[^`…]+)`").FindAllStringSubmatch(page(t, "docs/deploying.md")+page(t, "docs/topologies.md"), -1)
 	require.Greater(t, len(spans), 5)
 	for _, m := range spans {
 		if strings.HasSuffix(m[1], "://") {

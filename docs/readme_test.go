@@ -41,20 +41,26 @@ func TestReadmeShowsTheFirstExample(t *testing.T) {
 	require.Equal(t, program, readmeProgram(t))
 }
 
-// readmeCode returns the code in the row of the README's table "if you have" that begins with have.
-func readmeCode(t *testing.T, have string) string {
+// constructorOf returns the call of redlock.New under a heading of topologies.md.
+func constructorOf(t *testing.T, heading string) string {
 	t.Helper()
-	rows := table(page(t, "README.md"), "^"+have)
-	require.Len(t, rows, 1)
-	return strings.Split(rows[0][1], "`")[1]
+	call := regexp.MustCompile("(?s)\n## " + heading + "\n.*?(redlock\\.New\\(.*?)\n```").FindStringSubmatch(page(t, "docs/topologies.md"))
+	require.NotNil(t, call, heading)
+	return call[1]
 }
 
-// A reader pastes the program into a new module, gets the library as the README says, and adapts the program by the
-// README's table. It runs on servers that were never initialised, waits as long as the README says, and acquires the lock.
+// A reader pastes the program into a new module, gets the library as the README says, and adapts the program by the guide
+// and the topologies. It runs on servers that were never initialised, waits as long as they say, and acquires the lock.
 func TestReadmeProgram(t *testing.T) {
 	testmain.Long(t)
 	needs(t, "the library's dependencies", "go list -deps ./examples/first")
-	const plainClient, nodes = `redis.NewClient(&redis.Options{Addr: "localhost:6379"})`, "redlock.Universal(rdb)"
+	const (
+		plainClient = `redis.NewClient(&redis.Options{Addr: "localhost:6379"})`
+		constructor = "redlock.New(redlock.Universal(rdb))"
+		ownTTL      = "redlock.WithTTL(30*time.Second)"
+	)
+	require.Contains(t, page(t, "docs/service.md"), ownTTL)
+
 	servers := redistest.Start(t, 3, redisproc.Options{})
 	plain, cache, primary := servers[0], servers[1], servers[2]
 	group, err := redisproc.StartGroup(t.Context(), "mymaster", 1, 3)
@@ -70,17 +76,17 @@ func TestReadmeProgram(t *testing.T) {
 		wait    time.Duration
 	}{
 		{"plain", []string{"localhost:6379", plain.Addr()}, 12 * time.Second},
-		{"cache", []string{"localhost:6379", cache.Addr(), nodes, nodes + ", " + readmeCode(t, "a Redis that is also a cache")}, 12 * time.Second},
-		{"primary", []string{"localhost:6379", primary.Addr(), nodes, readmeCode(t, "a managed primary")}, 24 * time.Second},
+		{"cache", []string{"localhost:6379", cache.Addr(), constructor, constructorOf(t, "A cache"), `"log"`, `"log"; "time"`}, 12 * time.Second},
+		{"primary", []string{"localhost:6379", primary.Addr(), constructor, constructorOf(t, "Managed primary"), `"log"`, `"log"; "time"`}, 24 * time.Second},
 		{"cluster", []string{plainClient, fmt.Sprintf("redis.NewClusterClient(&redis.ClusterOptions{Addrs: %#v})", cluster.Addrs())}, 24 * time.Second},
 		{"sentinel", []string{
 			plainClient, fmt.Sprintf(`redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "mymaster", SentinelAddrs: %#v})`, group.Addrs()),
-			"\t})\n", "\t}, " + readmeCode(t, "a TTL of your own") + ")\n",
+			"\t})\n", "\t}, " + ownTTL + ")\n",
 			`"log"`, `"log"; "time"`,
 		}, 12 * time.Second}, // the rest of the long quarantine has passed since the group's start
 	}
 	dir := t.TempDir()
-	script := offline + "go mod init example.org/first\n" + changed(t, shellBlocks(page(t, "README.md"))[0].lines, "/path/to/checkout", "'"+checkout(t)+"'")
+	script := offline + "go mod init example.org/first\n" + changed(t, shellBlocks(page(t, "README.md"))[1].lines, "/path/to/checkout", "'"+checkout(t)+"'")
 	for _, r := range readers {
 		write(t, dir+"/"+r.name+".go", changed(t, readmeProgram(t), r.changes...))
 		script += "go build -ldflags=-w " + r.name + ".go\n"

@@ -1,5 +1,5 @@
 // Command worker is a service that has a Redis client, a Prometheus registry, tracing and a shutdown sequence, and
-// takes the lock into all of them. docs/service.md walks through it, and deploy/kubernetes runs it.
+// takes the lock into all of them. docs/service.md explains the calls, and deploy/kubernetes runs it.
 //
 // The first replica migrates the data, all replicas answer HTTP, and one does the work that only one may do.
 //

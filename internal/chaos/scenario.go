@@ -8,7 +8,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
 )
 
-// This file lists the scenarios, which docs/chaos-testing.md describes. table.go plays them.
+// This file lists the scenarios, which docs/chaos-reference.md describes. table.go plays them.
 
 // AllScenarios in [Config.Scenarios] stands for all of them. Those that cannot be played get a row that says why.
 const AllScenarios = "all"

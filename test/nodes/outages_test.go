@@ -22,7 +22,7 @@ import (
 )
 
 // This file plays the outages of a single Redis on real servers, under services that only try locks. With -v it prints
-// the tables of docs/design/outages.md.
+// the figures behind docs/design/outages.md.
 
 const (
 	outageWait  = 2 * time.Minute  // WithQuorumWait; more than any machine needs for a failover and its quarantine

@@ -21,7 +21,7 @@ import (
 )
 
 // This file plays failovers on real servers under processes of testdata/service. With -v it prints the tables of
-// docs/deploying.md. It requires only what no load can change: one holder at a time, and locks in the end.
+// docs/topologies.md. It requires only what no load can change: one holder at a time, and locks in the end.
 
 var (
 	wholeTable = flag.Bool("table", false, "play all rows of the failover tables beside all releases, as the release check does")

@@ -111,7 +111,7 @@ func (n *State) readOrigin(r *backend.Reply) {
 // Any new ID was therefore generated for a first replica or a freed backlog, and lost no data.
 //
 // A server forgets its former ID after repl-backlog-ttl without replicas. That setting is assumed to be 0 (never) or
-// longer than a quarantine, so that any lost lease has expired by then (docs/assumptions.md).
+// longer than a quarantine, so that any lost lease has expired by then (docs/design/rare-cases.md).
 func (n *State) continuousID() string {
 	restarted := n.origin.run != n.process.run //mutant:AnyProcess false
 	wasReplica := n.process.former != ""       //mutant:OnceReplica false

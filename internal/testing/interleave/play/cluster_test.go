@@ -70,7 +70,7 @@ func (c *stormCluster) depose(named naming) {
 }
 
 // moveSlots is a resharding. The bucket of the locks moves to another master, and then back or on to the third. In between,
-// a copy that lacks the lock may replace its master. The bucket then stays for a quarantine, as docs/assumptions.md requires.
+// a copy that lacks the lock may replace its master. The bucket then stays for a quarantine, as docs/design/rare-cases.md requires.
 func (s *storm) moveSlots() {
 	c := s.group.cluster
 	interleave.Sleep(s.upTo(stormTTL))
