@@ -1,0 +1,279 @@
+package docs
+
+import (
+	"errors"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// This file plays the rows of the table "What an outage costs" on in-memory servers, in virtual time.
+
+// Redis' defaults.
+const (
+	sentinelDownAfter  = 30 * time.Second // down-after-milliseconds
+	sentinelInfoPeriod = 10 * time.Second // how often a sentinel reads the master's run id
+)
+
+// outageTopologies has the deployment for each topology of the table.
+var outageTopologies = map[string]func() outageStage{
+	"one server":      func() outageStage { return stageServers(1) },
+	"three servers":   func() outageStage { return stageServers(3) },
+	"Sentinel":        stageSentinel,
+	"Cluster":         stageCluster,
+	"managed primary": stageEndpoint,
+}
+
+// outagePlays has, for each row of the table, the ways in which its event can happen.
+var outagePlays = map[string][]outagePlay{
+	"one server: first start":                 {firstStart},
+	"one server: restart or crash":            {restartWithData, restartEmpty},
+	"three servers: first start":              {firstStart},
+	"three servers: restart or crash of one":  {restartWithData, restartEmpty},
+	"Sentinel: first start":                   {firstStart},
+	"Sentinel: restart":                       {restartWithData, restartEmpty},
+	"Sentinel: crash":                         {crashAndFailOver},
+	"Sentinel: planned failover":              {handOver, handOverAndStop},
+	"Cluster: first start":                    {firstStart},
+	"Cluster: restart or crash of one master": {restartWithData, restartEmpty, crashAndFailOver},
+	"Cluster: planned failover":               {handOver, handOverAndStop},
+	"managed primary: first start":            {firstStart},
+	"managed primary: restart or crash":       {restartWithData, restartEmpty, crashAndFailOver},
+	"managed primary: planned failover":       {handOver, handOverAndStop},
+}
+
+func TestTheOutageTableHasTheQuarantinesOfTheCode(t *testing.T) {
+	rows, _ := outageTable(t)
+	require.ElementsMatch(t, slices.Collect(maps.Keys(outagePlays)), slices.Collect(maps.Keys(rows)),
+		"each row needs an entry in outagePlays, and each entry a row")
+
+	for name, row := range rows {
+		t.Run(name, func(t *testing.T) {
+			var lengths []time.Duration
+			for _, play := range outagePlays[name] {
+				lengths = append(lengths, measureQuarantine(t, row.topology, play))
+			}
+
+			figure, isBound := strings.CutPrefix(row.quarantine, "up to ")
+			stated := secondsIn(t, figure, `^(\d+) s$`)
+			require.Equal(t, stated, slices.Max(lengths), "the longest of the quarantines %v", lengths)
+			require.Equal(t, slices.Min(lengths) < stated, isBound, `"up to" is for quarantines that differ, and these are %v`, lengths)
+		})
+	}
+}
+
+func TestTheAdvisedQuorumWaitCoversTheOutageTable(t *testing.T) {
+	rows, section := outageTable(t)
+	advised := secondsIn(t, section, `WithQuorumWait\((\d+)\*time\.Second\)`)
+
+	crash := rows["Sentinel: crash"]
+	pause := secondsIn(t, crash.wait, `\*\*(\d+) s\*\*`)
+	require.GreaterOrEqual(t, pause, sentinelDownAfter+secondsIn(t, crash.quarantine, `(\d+) s`), "the pause after a crash under Sentinel")
+	require.Greater(t, advised, pause, "the advised wait")
+
+	// The advice allows for a server that is away. A restart under Sentinel adds the most to that time.
+	away := secondsIn(t, section, `replaced\s+within\s+(\d+) s`)
+	quarantine := secondsIn(t, rows["Sentinel: restart"].quarantine, `(\d+) s`)
+	require.Greater(t, advised, away+sentinelInfoPeriod+quarantine, "the advised wait, for a server that is away for %v", away)
+}
+
+type outageRow struct{ topology, quarantine, wait string }
+
+// outageTable returns the table's rows by "topology: event", and the text of its section.
+func outageTable(t *testing.T) (rows map[string]outageRow, section string) {
+	t.Helper()
+	_, section, _ = strings.Cut(page(t, "docs/topologies.md"), "\n## What an outage costs\n")
+	section, _, _ = strings.Cut(section, "\n#")
+
+	lines := table(section, "")
+	require.NotEmpty(t, lines, "the table is gone")
+	require.Equal(t, []string{"topology", "event", "quarantine"}, lines[0][:3])
+
+	rows = make(map[string]outageRow)
+	for _, cells := range lines[2:] {
+		name := cells[0] + ": " + cells[1]
+		require.NotContains(t, rows, name, "a second row would hide the first")
+		rows[name] = outageRow{topology: cells[0], quarantine: cells[2], wait: cells[3]}
+	}
+	return rows, section
+}
+
+// secondsIn returns the seconds that the pattern's group finds in text.
+func secondsIn(t *testing.T, text, pattern string) time.Duration {
+	t.Helper()
+	match := regexp.MustCompile(pattern).FindStringSubmatch(text)
+	require.NotNil(t, match, "no %s in %q", pattern, text)
+
+	d, err := time.ParseDuration(match[1] + "s")
+	require.NoError(t, err)
+	return d
+}
+
+// measureQuarantine plays an event, and returns for how long a Locker with default settings then finds a node in
+// quarantine. It rounds to seconds, as the table does.
+func measureQuarantine(t *testing.T, topology string, play outagePlay) (length time.Duration) {
+	t.Helper()
+	const step = 100 * time.Millisecond
+	isQuarantined := func(n redlock.NodeHealth) bool { return errors.Is(n.Err, redlock.ErrQuarantined) }
+
+	synctest.Test(t, func(t *testing.T) {
+		s := outageTopologies[topology]()
+		locker, err := redlock.New(s.nodes, locktest.NoLog) // locktest's constructors would lower the max TTL
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = locker.Close() })
+
+		play(t, s, locker)
+
+		// An acquire would not show the quarantine of one node of three. Health does.
+		for began := time.Now(); ; time.Sleep(step) {
+			health := locker.Health(t.Context())
+			if health.Voting() == len(s.nodes) {
+				return
+			}
+			require.Less(t, time.Since(began), 2*time.Minute, "a node does not vote again: %v", health.Nodes)
+
+			if slices.ContainsFunc(health.Nodes, isQuarantined) {
+				length += step
+			}
+		}
+	})
+	return length.Round(time.Second)
+}
+
+// outageStage is a deployment of new servers.
+type outageStage struct {
+	nodes         []redlock.Node
+	master        *memnode.Node // the server that the event hits
+	replica       *memnode.Node // nil for plain servers
+	leadToReplica func()        // lets clients find the replica after its promotion
+	noticeRestart func()        // nil unless sentinels must confirm the master's new process
+}
+
+func stageServers(n int) outageStage {
+	servers := locktest.MemNodes(n)
+
+	s := outageStage{master: servers[0]}
+	for _, server := range servers {
+		s.nodes = append(s.nodes, redlock.NodeOver(server.Dialer()))
+	}
+	return s
+}
+
+func stageSentinel() outageStage {
+	servers := locktest.MemNodes(2)
+	group := locktest.NewFakeGroup(servers).Names(0, 1).Watches(servers[0], 0, 1, 2)
+	sentinels := []string{locktest.FakeAddr(0), locktest.FakeAddr(1), locktest.FakeAddr(2)}
+
+	return outageStage{
+		nodes:         []redlock.Node{redlock.NodeOver(&sentinel.Group{Name: "mymaster", Addrs: sentinels, Wire: group})},
+		master:        servers[0],
+		replica:       servers[1],
+		leadToReplica: func() { group.Names(1, 2).Now().Watches(servers[1], 0, 1, 2) },
+		noticeRestart: func() { group.Watches(servers[0], 0, 1, 2) },
+	}
+}
+
+// stageCluster has three masters, and a fourth server that can replace the first.
+func stageCluster() outageStage {
+	cluster := locktest.NewFakeCluster(4, 3)
+	cluster.ListDeposed(0, 1) // a real master keeps its epoch when it loses its slots
+
+	return outageStage{
+		nodes:         cluster.Votes(3, 0, 1, 2),
+		master:        cluster.Mems[0],
+		replica:       cluster.Mems[3],
+		leadToReplica: func() { cluster.Give(cluster.Those(0), 3, 4) },
+	}
+}
+
+func stageEndpoint() outageStage {
+	servers := locktest.MemNodes(2)
+	address := locktest.AddressOf(servers[0])
+	endpoint := &sentinel.Group{Name: address.Node(), Addrs: []string{address.Node()}, Endpoint: address}
+
+	return outageStage{
+		nodes:         []redlock.Node{redlock.NodeOver(endpoint)},
+		master:        servers[0],
+		replica:       servers[1],
+		leadToReplica: func() { address.Lead(servers[1]) },
+	}
+}
+
+// outagePlay takes new servers to the moment after an event.
+type outagePlay func(t *testing.T, s outageStage, locker *redlock.Locker)
+
+func firstStart(*testing.T, outageStage, *redlock.Locker) {}
+
+func restartWithData(t *testing.T, s outageStage, locker *redlock.Locker) {
+	s.warmUp(t, locker)
+	s.restart(s.master.Start)
+}
+
+func restartEmpty(t *testing.T, s outageStage, locker *redlock.Locker) {
+	s.warmUp(t, locker)
+	s.restart(s.master.Forget)
+}
+
+func crashAndFailOver(t *testing.T, s outageStage, locker *redlock.Locker) {
+	s.warmUp(t, locker)
+
+	s.master.Kill()
+	time.Sleep(sentinelDownAfter)
+	synctest.Wait()
+
+	s.replica.TakeOver(s.master.Snapshot())
+	s.leadToReplica()
+}
+
+// handOver is the best planned failover: the old master can tell clients that its successor has all its locks.
+func handOver(t *testing.T, s outageStage, locker *redlock.Locker) {
+	s.warmUp(t, locker)
+
+	s.master.Demote()
+	s.replica.TakeOver(s.master.Snapshot())
+	s.master.Follow(s.replica, locktest.FakeAddr(0))
+	s.leadToReplica()
+}
+
+// handOverAndStop is the worst planned failover: the old master is gone before a client can ask it.
+func handOverAndStop(t *testing.T, s outageStage, locker *redlock.Locker) {
+	handOver(t, s, locker)
+	s.master.Kill()
+}
+
+// warmUp prepares the servers and uses them, so that a later quarantine is the event's and not that of the first start.
+func (s outageStage) warmUp(t *testing.T, locker *redlock.Locker) {
+	t.Helper()
+	require.NoError(t, locker.Init(t.Context()))
+
+	// Some quarantines are shorter for a client that has known the master for a while, as a running service has.
+	for range 20 {
+		require.Equal(t, len(s.nodes), locker.Health(t.Context()).Voting())
+		time.Sleep(time.Second)
+	}
+	synctest.Wait()
+}
+
+// restart stops the master for a second.
+func (s outageStage) restart(start func()) {
+	s.master.Kill()
+	time.Sleep(time.Second)
+	synctest.Wait()
+	start()
+
+	// The Locker keeps asking meanwhile, so a quarantine that began before the sentinels notice would seem too short.
+	if s.noticeRestart != nil {
+		time.AfterFunc(sentinelInfoPeriod, s.noticeRestart)
+	}
+}
