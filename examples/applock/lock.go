@@ -22,7 +22,9 @@ import (
 // outageWait is how long a call waits for Redis. It covers a failover with Sentinel's defaults, and its quarantine.
 const outageWait = 90 * time.Second
 
-// Settings come from the installer, except KeyPrefix. All instances of the program must have the same.
+// Settings come from the installer, except KeyPrefix. All instances of the program must have the same settings, and
+// Redis remembers some. To change BestEffort or Addresses, the installer stops all instances, and deletes the keys
+// whose names end in "redlock:seal:"+KeyPrefix on every server.
 type Settings struct {
 	// Redis is the program's own Redis: one server, a Sentinel group or a Cluster.
 	Redis *redis.UniversalOptions
@@ -37,9 +39,6 @@ type Settings struct {
 
 	// BestEffort is for a Redis that does not offer all of INFO. Its cost is that two instances can hold the same lock
 	// after a restart, a failover or an eviction. Only the installer turns it on: never use it as a fallback.
-	//
-	// Redis remembers the choice. To change it, stop all instances, and delete the keys whose names end in
-	// "redlock:seal:" and the KeyPrefix, on every server.
 	BestEffort bool
 
 	// KeyPrefix precedes a lock's name in its key. Choose one of your own, such as "myapp:lock:", and never change it.
@@ -127,20 +126,22 @@ func (s Settings) nodes() ([]redlock.Node, error) {
 
 func badSettings(rule string) error { return &redlock.ConfigError{What: "settings", Rule: rule} }
 
-// advise adds the steps that an installer can take, since redlock's own advice names Go options.
+// advise adds the steps that an installer can take, since redlock's own advice names Go options. It has only
+// the text to go by; the tests notice if that changes.
 func (l *Locker) advise(err error) error {
 	if !errors.Is(err, redlock.ErrConfig) {
 		return err
 	}
 
 	switch text := err.Error(); {
-	case strings.Contains(text, "INFO"):
+	case strings.Contains(text, "INFO is needed"), strings.Contains(text, " in INFO "):
 		return fmt.Errorf("the lock needs INFO: allow it with ACL SETUSER NAME +info, and do not rename the command. "+
 			"Only if your Redis cannot offer all of INFO, turn on BestEffort, with which two instances can hold the same lock "+
 			"after a restart, a failover or an eviction. Cause: %w", err)
-	case strings.Contains(text, "WithBestEffort"):
-		return fmt.Errorf("this Redis was used with another value of BestEffort: set it back, or stop all instances, "+
-			"delete the keys whose names end in %q on every server, and start them with the same value. Cause: %w", "redlock:seal:"+l.prefix, err)
+	case strings.Contains(text, "sealed for another setting"):
+		return fmt.Errorf("this Redis remembers other lock settings. If another program locks with the prefix %q, use another database. "+
+			"If you changed BestEffort or Addresses, stop all instances, delete the keys whose names end in %q on every server, "+
+			"and start all instances with the same settings. Cause: %w", l.prefix, "redlock:seal:"+l.prefix, err)
 	}
 	return err
 }
