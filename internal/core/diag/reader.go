@@ -41,7 +41,8 @@ type Reader struct {
 // Setting returns the words for a setting of a client: its options in Go, or its flags for the command.
 func (r Reader) Setting(options, flags string) string {
 	if r.Redsync {
-		return ForReader(options+` (use redsync.Over with a Locker that has it, and WithKeyPrefix(""))`, flags)
+		return ForReader(options+` (use redsync.Over with a Locker that has it, and WithKeyPrefix(""); `+
+			`if other programs lock in this database, read docs/redsync.md#choose-the-prefix first)`, flags)
 	}
 	return ForReader(options, flags)
 }

@@ -46,7 +46,8 @@ func (n *State) assumeHidden(r *backend.Reply) {
 	if n.Deployment.HasQuarantine() {
 		if r.InfoRefused != nil && r.Code == backend.OK {
 			r.Code = backend.Error
-			r.Err = fmt.Errorf("%w (INFO is needed to detect restarts, except with best effort)", r.InfoRefused)
+			r.Err = fmt.Errorf("%w (INFO is needed to detect restarts, and an ACL grants it with +info; "+
+				"best effort works without it, but allows two holders)", r.InfoRefused)
 			r.Facts = nil
 		}
 		return
