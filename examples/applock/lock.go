@@ -1,7 +1,7 @@
 // Package applock is a distributed lock for software that others install beside their own Redis. Copy this file and
 // its test into your program, and put the names of your own settings into the messages.
 //
-// The installer prepares nothing, and the Redis may be a full cache. On a new Redis, and after a restart or a failover,
+// The installer prepares nothing, and the Redis may be a cache that evicts. On a new Redis, and after a restart or a failover,
 // callers wait until every lock that Redis may have lost has expired. Mention this quarantine in your own manual;
 // redlock's docs/topologies.md#what-an-outage-costs has its lengths.
 package applock
@@ -22,11 +22,11 @@ import (
 // outageWait is how long a call waits for Redis. It covers a failover with Sentinel's defaults, and its quarantine.
 const outageWait = 90 * time.Second
 
-// Settings come from the installer, except KeyPrefix. All instances of the program must have the same settings, and
-// Redis remembers some. To change BestEffort or Addresses, the installer stops all instances, and deletes the keys
-// whose names end in "redlock:seal:"+KeyPrefix on every server.
+// Settings come from the installer, and must be the same in all instances of the program. Redis remembers some of them.
+// After a change of BestEffort or Addresses, the lock's error says how to make Redis forget the old ones.
 type Settings struct {
-	// Redis is the program's own Redis: one server, a Sentinel group or a Cluster.
+	// Redis is the program's own Redis: a Sentinel group if it has a MasterName, a Cluster if it has IsClusterMode or
+	// several Addrs, and otherwise one server.
 	Redis *redis.UniversalOptions
 
 	// ManagedPrimary says that the one address in Redis leads to another server after a failover, as the primary
@@ -40,14 +40,6 @@ type Settings struct {
 	// BestEffort is for a Redis that does not offer all of INFO. Its cost is that two instances can hold the same lock
 	// after a restart, a failover or an eviction. Only the installer turns it on: never use it as a fallback.
 	BestEffort bool
-
-	// KeyPrefix precedes a lock's name in its key. Choose one of your own, such as "myapp:lock:", and never change it.
-	// Programs that share a prefix and a database shut each other out unless their settings agree.
-	//
-	// If earlier releases locked with redsync or redislock, use the prefix that their keys already have: for
-	// "certs/locks/NAME", give "certs/locks/" and lock NAME. Old and new instances then exclude each other, except on
-	// a Cluster. Leave the prefix empty only if the old keys have nothing in common.
-	KeyPrefix string
 }
 
 // Locker acquires locks. Create one for the whole program; it is safe for concurrent use.
@@ -57,8 +49,14 @@ type Locker struct {
 	starting sync.WaitGroup
 }
 
-// New returns a Locker without waiting for Redis. Tests pass [redlock.WithUnsafeTestMode], which skips the quarantine.
-func New(s Settings, opts ...redlock.Option) (*Locker, error) {
+// New returns a Locker, which connects in the background. Every test that calls it passes
+// [redlock.WithUnsafeTestMode], which skips the quarantine.
+//
+// prefix precedes a lock's name in its key. Choose one of your own, such as "myapp:lock:", and never change it: programs
+// that share a prefix and a database shut each other out unless their settings agree. If earlier releases had another
+// lock library, use the prefix of their keys. For "certs/locks/NAME", give "certs/locks/" and lock NAME. Old and new
+// instances then exclude each other, except on a Cluster.
+func New(prefix string, s Settings, opts ...redlock.Option) (*Locker, error) {
 	nodes, err := s.nodes()
 	if err != nil {
 		return nil, err
@@ -69,7 +67,7 @@ func New(s Settings, opts ...redlock.Option) (*Locker, error) {
 		mode = redlock.WithBestEffort()
 	}
 
-	own := []redlock.Option{mode, redlock.WithKeyPrefix(s.KeyPrefix), redlock.WithQuorumWait(outageWait)}
+	own := []redlock.Option{mode, redlock.WithKeyPrefix(prefix), redlock.WithQuorumWait(outageWait)}
 	locker, err := redlock.New(nodes, append(own, opts...)...)
 	if err != nil {
 		return nil, err
@@ -77,7 +75,7 @@ func New(s Settings, opts ...redlock.Option) (*Locker, error) {
 
 	// Health begins the quarantine of a new Redis now, and not with the first lock. Never skip it with Init: a Redis
 	// that looks new may just have restarted while another instance holds a lock.
-	l := &Locker{locker: locker, prefix: s.KeyPrefix}
+	l := &Locker{locker: locker, prefix: prefix}
 	l.starting.Go(func() { locker.Health(context.Background()) })
 	return l, nil
 }
@@ -138,8 +136,12 @@ func (l *Locker) advise(err error) error {
 		return fmt.Errorf("the lock needs INFO: allow it with ACL SETUSER NAME +info, and do not rename the command. "+
 			"Only if your Redis cannot offer all of INFO, turn on BestEffort, with which two instances can hold the same lock "+
 			"after a restart, a failover or an eviction. Cause: %w", err)
+	case strings.Contains(text, "member of a Redis Cluster"), strings.Contains(text, "is a Sentinel"):
+		return fmt.Errorf("the settings describe another kind of Redis: a Sentinel group needs MasterName, a Cluster IsClusterMode, "+
+			"and independent servers belong in Addresses. Cause: %w", err)
 	case strings.Contains(text, "sealed for another setting"):
-		return fmt.Errorf("this Redis remembers other lock settings. If another program locks with the prefix %q, use another database. "+
+		return fmt.Errorf("this Redis remembers other lock settings. Give this instance the settings of the others. "+
+			"If another program locks with the prefix %q, use another database or Redis. "+
 			"If you changed BestEffort or Addresses, stop all instances, delete the keys whose names end in %q on every server, "+
 			"and start all instances with the same settings. Cause: %w", l.prefix, "redlock:seal:"+l.prefix, err)
 	}

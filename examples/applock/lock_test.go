@@ -1,13 +1,16 @@
 package applock
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
 	"log/slog"
+	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -16,6 +19,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
 
 	"github.com/redlock-go/redlock"
 )
@@ -27,6 +31,9 @@ const (
 	patience = time.Minute // only a failing test waits this long
 	poll     = 10 * time.Millisecond
 )
+
+// TestMain fails if a Locker leaves a goroutine behind.
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestFirstStart(t *testing.T) {
 	t.Parallel()
@@ -137,6 +144,31 @@ func TestServerWithoutINFONeedsBestEffort(t *testing.T) {
 	contend(t, newLocker(t, s), newLocker(t, s))
 }
 
+func TestServerThatHidesRestartsNeedsBestEffort(t *testing.T) {
+	t.Parallel()
+	s := startRedis(t).settings()
+	s.Redis.Dialer = func(ctx context.Context, _, socket string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
+		if err != nil {
+			return nil, err
+		}
+		return hidingConn{conn}, nil
+	}
+	requireRefusal(t, newLocker(t, s), infoAdvice)
+
+	s.BestEffort = true
+	contend(t, newLocker(t, s))
+}
+
+// hidingConn takes the replication id out of INFO, as some hosted services do.
+type hidingConn struct{ net.Conn }
+
+func (c hidingConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	copy(p, bytes.ReplaceAll(p[:n], []byte("master_replid"), []byte("hidden_field_")))
+	return n, err
+}
+
 func TestChangingBestEffort(t *testing.T) {
 	t.Parallel()
 	r := startRedis(t)
@@ -164,7 +196,7 @@ func TestManagedPrimary(t *testing.T) {
 	address := old.socket + ".link"
 	require.NoError(t, os.Symlink(old.socket, address))
 
-	s := Settings{Redis: &redis.UniversalOptions{Addrs: []string{address}}, ManagedPrimary: true, KeyPrefix: prefix}
+	s := Settings{Redis: &redis.UniversalOptions{Addrs: []string{address}}, ManagedPrimary: true}
 	l := newLocker(t, s, redlock.WithUnsafeTestMode())
 	contend(t, l)
 
@@ -189,7 +221,7 @@ func TestFromOneServerToThree(t *testing.T) {
 	require.NoError(t, l.Shutdown(bounded(t)))
 	require.NoError(t, a.Del(t.Context(), sealKey).Err())
 
-	s := Settings{Addresses: []string{"unix://" + a.socket, "unix://" + b.socket, "unix://" + c.socket}, KeyPrefix: prefix}
+	s := Settings{Addresses: []string{"unix://" + a.socket, "unix://" + b.socket, "unix://" + c.socket}}
 	l = newLocker(t, s)
 	contend(t, l)
 
@@ -210,6 +242,24 @@ func TestShutdownWaitsForTheRelease(t *testing.T) {
 	require.ErrorIs(t, l.Do(t.Context(), "job", 0, noWork), redlock.ErrClosed)
 }
 
+func TestWrongKindOfRedis(t *testing.T) {
+	t.Parallel()
+	plain := startRedis(t).settings()
+	socket := plain.Redis.Addrs[0]
+	plain.Redis = &redis.UniversalOptions{
+		Addrs: []string{"a:6379", "b:6379"},
+		Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", socket)
+		},
+	}
+	requireRefusal(t, newLocker(t, plain), "^[^.]*belong in Addresses")
+
+	conf := filepath.Join(t.TempDir(), "sentinel.conf")
+	require.NoError(t, os.WriteFile(conf, nil, 0o600))
+	sentinel := startRedis(t, conf, "--sentinel").settings()
+	requireRefusal(t, newLocker(t, sentinel), "^[^.]*needs MasterName")
+}
+
 func TestBadSettings(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(t.TempDir(), "unused")
@@ -224,7 +274,7 @@ func TestBadSettings(t *testing.T) {
 		"managed Cluster":        {ManagedPrimary: true, Redis: &redis.UniversalOptions{Addrs: addrs, IsClusterMode: true}},
 		"two managed addresses":  {ManagedPrimary: true, Redis: &redis.UniversalOptions{Addrs: []string{socket, socket + "2"}}},
 	} {
-		_, err := New(s)
+		_, err := New(prefix, s)
 		require.ErrorIs(t, err, redlock.ErrConfig, name)
 	}
 }
@@ -233,7 +283,7 @@ func TestBadSettings(t *testing.T) {
 func newLocker(t *testing.T, s Settings, opts ...redlock.Option) *Locker {
 	t.Helper()
 	own := []redlock.Option{redlock.WithMaxTTL(2 * time.Second), redlock.WithLogger(slog.New(slog.DiscardHandler))}
-	l, err := New(s, append(own, opts...)...)
+	l, err := New(prefix, s, append(own, opts...)...)
 	require.NoError(t, err)
 	t.Cleanup(func() { l.Shutdown(t.Context()) })
 	return l
@@ -314,7 +364,7 @@ func startRedis(t *testing.T, args ...string) *server {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 
 	r := &server{socket: filepath.Join(dir, "redis")}
-	r.args = append([]string{"--port", "0", "--unixsocket", r.socket, "--dir", dir, "--save", ""}, args...)
+	r.args = slices.Concat(args, []string{"--port", "0", "--unixsocket", r.socket, "--dir", dir, "--save", ""})
 	r.start(t)
 	return r
 }
@@ -340,7 +390,7 @@ func (r *server) stop() {
 }
 
 func (r *server) settings() Settings {
-	return Settings{Redis: &redis.UniversalOptions{Addrs: []string{r.socket}}, KeyPrefix: prefix}
+	return Settings{Redis: &redis.UniversalOptions{Addrs: []string{r.socket}}}
 }
 
 // awaitSeal waits for the key with which a Locker begins the quarantine.
