@@ -1,6 +1,7 @@
 #!/bin/sh
 # /usr/local/bin/redlock-seal.sh, on every sentinel's host. It starts a new master's quarantine at the failover, so
-# that the next lock need not wait for it. In each sentinel.conf:
+# that the next lock need not wait for it. Without the hook, that lock waits if the new master has evicted a key.
+# In each sentinel.conf:
 #
 #   sentinel client-reconfig-script mymaster /usr/local/bin/redlock-seal.sh
 #

@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
-// This file saves the evidence of a run, for --keep or after a failure. docs/design/chaos.md has its format.
+// This file saves the evidence of a run, for --keep or after a failure. docs/chaos-reference.md has its format.
 
 // prepareDir makes the folder for the history, so that a wrong path is refused before the run and not
 // after it. "" is no folder.

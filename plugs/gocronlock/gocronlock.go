@@ -15,7 +15,8 @@
 // A job with a tick or a period is not lost to a passing fault of Redis. While no quorum votes, as after a restart, it
 // waits for up to a minute, and not past its next tick if that is known. Pass the job [redlock.WithQuorumWait] for another
 // limit. If the servers have lost their run records meanwhile, a run that another host had already made is repeated. A job
-// with only a spread never waits, whatever its options and its Locker's, since it could run twice.
+// without a tick or a period never waits, whatever its options and its Locker's, because it cannot tell whether another
+// host has run it meanwhile.
 // The scheduler's Shutdown, or the end of the job's context, ends the wait.
 //
 // A job that waits holds its slot of [gocron.WithLimitConcurrentJobs], and [gocron.LimitModeReschedule] drops the other
