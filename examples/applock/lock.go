@@ -82,17 +82,20 @@ func New(prefix string, s Settings, opts ...redlock.Option) (*Locker, error) {
 
 // Do runs fn under the lock, for which it waits as [Locker.Acquire] does. If the lock is lost, as it may be when Redis
 // restarts, the context of fn is cancelled, and the error matches [redlock.ErrLost].
-func (l *Locker) Do(ctx context.Context, name string, wait time.Duration, fn func(context.Context) error) error {
-	return l.advise(l.locker.Do(ctx, name, fn, redlock.WithHolderWait(wait)))
+func (l *Locker) Do(ctx context.Context, name string, wait time.Duration, fn func(context.Context) error, opts ...redlock.LockOption) error {
+	opts = append([]redlock.LockOption{redlock.WithHolderWait(wait)}, opts...)
+	return l.advise(l.locker.Do(ctx, name, fn, opts...))
 }
 
 // Acquire returns the lock's lease, or [redlock.ErrHeld] once others have held the lock for wait, which may be 0 or
 // [redlock.Forever]. An outage does not count: even with 0 the call waits for Redis, so ctx should allow for outageWait.
+// After a longer outage it returns [redlock.ErrNoQuorum]. opts are for this lock alone, such as [redlock.WithTTL].
 //
 // Keep the lease, which is renewed until you call its Release. If the lock is lost, the lease's Context is cancelled,
 // and Release returns [redlock.ErrLost]. Pass that error on, unless a second run of the work is harmless.
-func (l *Locker) Acquire(ctx context.Context, name string, wait time.Duration) (*redlock.Lease, error) {
-	lease, err := l.locker.Acquire(ctx, name, redlock.WithHolderWait(wait))
+func (l *Locker) Acquire(ctx context.Context, name string, wait time.Duration, opts ...redlock.LockOption) (*redlock.Lease, error) {
+	opts = append([]redlock.LockOption{redlock.WithHolderWait(wait)}, opts...)
+	lease, err := l.locker.Acquire(ctx, name, opts...)
 	return lease, l.advise(err)
 }
 

@@ -92,6 +92,8 @@ func TestFullCache(t *testing.T) {
 	for _, policy := range []string{"volatile-lru", "allkeys-lru"} {
 		t.Run(policy, func(t *testing.T) {
 			t.Parallel()
+
+			// With the default of 5 samples, so small a cache evicts recent keys too, and further quarantines would slow the test.
 			r := startRedis(t, "--maxmemory", "8mb", "--maxmemory-policy", policy, "--maxmemory-samples", "64")
 			r.keepFull(t)
 			contend(t, newLocker(t, r.settings()), newLocker(t, r.settings()))
@@ -116,6 +118,24 @@ func TestHeldLock(t *testing.T) {
 		require.GreaterOrEqual(t, time.Since(began), 2*wait)
 	}
 	require.NoError(t, ctx.Err())
+}
+
+func TestOptionsOfOneLock(t *testing.T) {
+	t.Parallel()
+	r := startRedis(t)
+	l := newLocker(t, r.settings(), redlock.WithUnsafeTestMode())
+	opts := []redlock.LockOption{redlock.WithTTL(time.Hour), redlock.WithoutRenewal()}
+	requireLongTTL := func(ctx context.Context) error {
+		require.Greater(t, r.TTL(ctx, prefix+"job").Val(), time.Minute)
+		return nil
+	}
+
+	require.NoError(t, l.Do(bounded(t), "job", 0, requireLongTTL, opts...))
+
+	lease, err := l.Acquire(bounded(t), "job", patience, opts...)
+	require.NoError(t, err)
+	require.NoError(t, requireLongTTL(t.Context()))
+	require.NoError(t, lease.Release(t.Context()))
 }
 
 func TestUserWithoutINFO(t *testing.T) {
