@@ -26,6 +26,7 @@ const (
 	V03 Name = "fcbf479"
 	V04 Name = "9eedd6f3"
 	V05 Name = "1b2215ab"
+	V06 Name = "b2b8c718"
 )
 
 const (
