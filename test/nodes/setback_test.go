@@ -297,11 +297,17 @@ func (s steppedServer) setBack() {
 
 func TestAClockSetBackBesideReleases(t *testing.T) {
 	releases.Each(t, releases.V01, func(t *testing.T, r releases.Release) {
-		for name, play := range map[string]func(steppedServer){
+		plays := map[string]func(steppedServer){
 			"they exclude each other":          playExclusionThroughAStep,
 			"their longer quarantine is whole": playLongerQuarantineOfARelease,
-			"check has a way out":              playWayOutOfAQuarantine,
-		} {
+		}
+		if r.Since(releases.V06) {
+			plays["their bound cuts the quarantine"] = playBoundOfARelease
+		} else {
+			plays["check has a way out"] = playWayOutOfAQuarantine
+		}
+
+		for name, play := range plays {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				onSteppedServers(t, r, play)
@@ -338,6 +344,12 @@ func playLongerQuarantineOfARelease(s steppedServer) {
 
 	s.tryInQuarantine(10 * time.Minute)
 	require.Greater(s, redistest.Admin(s.T, s.Server).PTTL(s.Context(), defaultQuarantineKey).Val(), 10*time.Minute)
+}
+
+func playBoundOfARelease(s steppedServer) {
+	require.Error(s, s.released(steppedRun+"--wait 1s x -- true"))
+	s.setBack()
+	require.LessOrEqual(s, s.tryInQuarantine(steppedMaxTTL), seal.Quarantine(steppedMaxTTL))
 }
 
 func playWayOutOfAQuarantine(s steppedServer) {
