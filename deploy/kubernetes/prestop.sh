@@ -6,8 +6,8 @@
 #   prestop.sh SERVER-HOST SERVER-PORT SENTINEL-PORT GROUP
 #
 # SERVER-HOST and SERVER-PORT lead to this pod's server, and SENTINEL-PORT is that of the other pods' sentinels. The hook
-# needs redis-cli or valkey-cli, but no redlock command. It takes REDIS_CLI, REDIS_PASSWORD_FILE, SENTINEL_CLI and
-# SENTINEL_PASSWORD_FILE as planned-failover.sh does.
+# needs redis-cli or valkey-cli, but no redlock command. It takes the variables for passwords and TLS that the first lines
+# of planned-failover.sh list.
 #
 # The exit code is 0 if the server is a replica now, 1 if no failover was ordered, and 2 if the hook did not finish or writes
 # may be lost. Kubernetes stops the pod in any case, and shows the output only of a hook that fails.
@@ -45,7 +45,8 @@ fail_over() {
 # sentinel is of no use: it gets SIGTERM as the hook begins, and a failover ends with the sentinel that leads it.
 find_peers() {
 	reply=$(own_info replication) || case $reply in
-		*NOAUTH*) refuse "this pod's server needs a password; give it in the file that REDIS_PASSWORD_FILE names" ;;
+		*WRONGPASS*) refuse "this pod's server refuses the user or the password; check REDIS_CLI, then REDIS_PASSWORD_FILE, then REDISCLI_AUTH" ;;
+		*NOAUTH*) refuse "this pod's server needs a password; give it in REDISCLI_AUTH, or in the file that REDIS_PASSWORD_FILE names" ;;
 		*) refuse "cannot use this pod's server: ${reply:-no answer}" ;;
 	esac
 
@@ -91,6 +92,7 @@ if [ -n "${PRESTOP_PEER:-}" ]; then
 fi
 
 began=$(date +%s)
+drop_needless_password "$own_host" "$own_port"
 find_peers || exit 0
 
 # A refusal does not keep the pod, and its cause may pass: the pod before this one may still be syncing.

@@ -10,6 +10,7 @@
 #
 #   REDIS_CLI               how to reach a server; for example "redis-cli --user admin --tls --cacert /etc/ssl/ca.pem"
 #   REDIS_PASSWORD_FILE     a file with that user's password
+#   REDISCLI_AUTH           that password, if no file is given; or VALKEYCLI_AUTH, if the client reads it. No sentinel gets either.
 #   SENTINEL_CLI            how to reach a sentinel; "redis-cli" by default, like REDIS_CLI
 #   SENTINEL_PASSWORD_FILE  a file with the sentinels' password
 #   VOTE_WAIT               for how many seconds to wait until the group votes again; 120 by default
@@ -22,22 +23,47 @@ say() { printf 'planned-failover: %s\n' "$*" >&2; }
 refuse() { say "$*; the master is unchanged"; exit 1; }
 give_up() { say "$*"; exit 2; }
 
-# call CLI PASSWORD-FILE HOST PORT [COMMAND...] prints the reply, also if it is an error. The password is on no command line.
-call() (
+drop_inherited_password() { unset REDISCLI_AUTH VALKEYCLI_AUTH; }
+
+# exec_client CLI PASSWORD-FILE HOST PORT [COMMAND...] replaces its subshell, and prints the reply, also if it is an error.
+# It puts no password on a command line.
+exec_client() {
 	cli=$1 password_file=$2 host=$3 port=$4
 	shift 4
-	unset REDISCLI_AUTH VALKEYCLI_AUTH
+	case ${cli%% *} in *_AUTH=*) # timeout would print the password, as the name of a missing program
+		echo "REDIS_CLI and SENTINEL_CLI must begin with a program, not with a variable"
+		exit 1
+	esac
+
 	if [ -n "$password_file" ]; then
+		drop_inherited_password # valkey-cli prefers its own variable
 		REDISCLI_AUTH=$(tr -d '\r\n' <"$password_file") || exit
 		export REDISCLI_AUTH
 	fi
+
+	# The warning about -a would be read as the reply. Its flag comes last, since a wrapper may find the address by position.
 	# shellcheck disable=SC2086 # cli has options
-	exec timeout -s KILL "${patience:-5}" $cli -e --raw -h "$host" -p "$port" "$@" 2>&1
-)
-server() { call "${REDIS_CLI:-redis-cli}" "${REDIS_PASSWORD_FILE:-}" "$@"; }
+	exec timeout -s KILL "${patience:-5}" $cli -e --raw -h "$host" -p "$port" --no-auth-warning "$@" 2>&1
+}
+server() (exec_client "${REDIS_CLI:-redis-cli}" "${REDIS_PASSWORD_FILE:-}" "$@")
 master() { server "$master_host" "$master_port" "$@"; }
-sentinel_at() { call "${SENTINEL_CLI:-redis-cli}" "${SENTINEL_PASSWORD_FILE:-}" "$@"; }
+sentinel_at() (
+	drop_inherited_password # it is the servers'
+	exec_client "${SENTINEL_CLI:-redis-cli}" "${SENTINEL_PASSWORD_FILE:-}" "$@"
+)
 sentinel() { sentinel_at "$sentinel_host" "$sentinel_port" sentinel "$@"; }
+
+# drop_needless_password HOST PORT drops an inherited password if that server refuses it, and answers without it. The variable
+# may be empty or meant for other servers, and the client's complaint would be read as the reply.
+drop_needless_password() {
+	[ -z "${REDIS_PASSWORD_FILE:-}" ] || return 0
+	[ -n "${REDISCLI_AUTH+set}${VALKEYCLI_AUTH+set}" ] || return 0
+	case $(server "$1" "$2" role) in *"AUTH failed"*) ;; *) return 0 ;; esac
+
+	if (drop_inherited_password && server "$1" "$2" role >/dev/null); then
+		drop_inherited_password
+	fi
+}
 
 # These read a reply from the standard input: a field of INFO, or of a list of names and values.
 info_field() { tr -d '\r' | sed -n "s/^$1://p"; }
@@ -107,6 +133,7 @@ check_sentinels() {
 }
 
 check_master() {
+	drop_needless_password "$master_host" "$master_port"
 	reply=$(master role) || refuse "cannot use the master $master_host:$master_port: ${reply:-no answer}"
 	[ "$(echo "$reply" | head -n 1)" = master ] || refuse "$master_host:$master_port is no master"
 	# The server checks the commands as it queues them. None is executed, and none would do anything.
