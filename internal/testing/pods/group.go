@@ -3,7 +3,6 @@ package pods
 import (
 	"fmt"
 	"net"
-	"net/netip"
 	"slices"
 	"strings"
 	"testing"
@@ -20,39 +19,37 @@ const (
 	SentinelPort = "26379"
 )
 
-// Pod is a server and a sentinel at one address.
-type Pod struct {
-	Name, IP         string
-	Server, Sentinel *Process
-}
-
-// Stop ends both processes.
-func (p *Pod) Stop() {
-	p.Sentinel.Stop()
-	p.Server.Stop()
-}
-
 // Group is a Sentinel group of pods. Its methods are for the test's own goroutine.
 type Group struct {
 	Pods [3]*Pod // the pods to which the names lead now
 
 	t        *testing.T
-	names    *nameServer
-	lastIP   netip.Addr
+	network  *Network
+	app      string
 	settings []string
 }
 
-// Start starts a settled group, whose master is in the first pod. The settings are more lines for every server's configuration.
+// Start starts a settled group on loopback addresses, whose master is in the first pod. The settings are more lines for every
+// server's configuration.
 func Start(t *testing.T, settings ...string) *Group {
 	t.Helper()
-	require.True(t, isIsolated(), "call Start within Isolate")
-	g := &Group{t: t, names: startNameServer(t), lastIP: netip.MustParseAddr("127.0.1.0"), settings: settings}
+	return newNetwork(t, "127.0.1.0").startGroup("pod", settings...)
+}
+
+// StartGroup starts a Sentinel group, whose master is in the first pod.
+func (n *Network) StartGroup(app string) *Deployment {
+	g := n.startGroup(app, saveAtStop)
+	return &Deployment{Pods: g.Pods[:], Settle: g.Settle}
+}
+
+func (n *Network) startGroup(app string, settings ...string) *Group {
+	g := &Group{t: n.t, network: n, app: app, settings: settings}
 
 	for i := range g.Pods {
-		g.startServer(i, hostName(0))
+		g.startServer(i, HostName(app, 0))
 	}
 	for i := range g.Pods {
-		g.startSentinel(i, hostName(0))
+		g.startSentinel(i, HostName(app, 0))
 	}
 	g.Settle()
 	return g
@@ -68,22 +65,16 @@ func (g *Group) Replace(i int) *Pod {
 	return g.Pods[i]
 }
 
-func hostName(i int) string { return fmt.Sprintf("pod%d.test", i) }
-
 // sentinelID stays with a pod's name, so a replaced sentinel leaves no dead entry in the others.
-func sentinelID(i int) string { return fmt.Sprintf("%040d", i+1) }
+func sentinelID(p *Pod) string { return fmt.Sprintf("%040x", p.Name) }
 
 func (g *Group) startServer(i int, master string) {
-	g.lastIP = g.lastIP.Next()
-	pod := &Pod{Name: hostName(i), IP: g.lastIP.String()}
-	g.Pods[i] = pod
-	g.names.addresses.Store(pod.Name, g.lastIP)
-
-	lines := []string{`save ""`, "repl-diskless-sync-delay 0", "replica-announce-ip " + pod.Name}
-	if pod.Name != master {
+	name := HostName(g.app, i)
+	lines := []string{`save ""`, syncAtOnce, "replica-announce-ip " + name}
+	if name != master {
 		lines = append(lines, "replicaof "+master+" "+ServerPort)
 	}
-	pod.Server = startProcess(g.t, pod.IP, ServerPort, append(lines, g.settings...))
+	g.Pods[i] = g.network.startPod(name, append(lines, g.settings...)...)
 }
 
 func (g *Group) startSentinel(i int, master string) {
@@ -92,22 +83,21 @@ func (g *Group) startSentinel(i int, master string) {
 		"sentinel resolve-hostnames yes",
 		"sentinel announce-hostnames yes",
 		"sentinel announce-ip " + pod.Name,
-		"sentinel myid " + sentinelID(i),
+		"sentinel myid " + sentinelID(pod),
 		fmt.Sprintf("sentinel monitor %s %s %s 2", GroupName, master, ServerPort),
 		fmt.Sprintf("sentinel down-after-milliseconds %s 60000", GroupName),
 	}
-	for j, other := range g.Pods {
+	for _, other := range g.Pods {
 		if other != pod {
-			lines = append(lines, fmt.Sprintf("sentinel known-sentinel %s %s %s %s", GroupName, other.Name, SentinelPort, sentinelID(j)))
+			lines = append(lines, fmt.Sprintf("sentinel known-sentinel %s %s %s %s", GroupName, other.Name, SentinelPort, sentinelID(other)))
 		}
 		if other.Name != master {
 			lines = append(lines, fmt.Sprintf("sentinel known-replica %s %s %s", GroupName, other.Name, ServerPort))
 		}
 	}
-	pod.Sentinel = startProcess(g.t, pod.IP, SentinelPort, lines, "--sentinel")
 
-	// A sentinel that got no processor for 2 s would otherwise do nothing for 30 s.
-	require.NoError(g.t, pod.Sentinel.Do(g.t.Context(), "sentinel", "debug", "tilt-period", 2000).Err())
+	pod.sentinelLines = lines
+	pod.startSentinel()
 }
 
 // Master returns the pod that the first running sentinel names.

@@ -22,6 +22,7 @@ const namespaces = "--net --mount --propagation private --pid --fork --kill-chil
 
 // enter prepares the namespaces with the files in the folder $0, and runs its arguments there.
 const enter = `busybox ip link set lo up
+busybox ip address add ` + podNetwork + ` dev lo
 mount --bind "$0/resolv.conf" /etc/resolv.conf
 mount --bind "$0/nsswitch.conf" /etc/nsswitch.conf
 "$@"`

@@ -26,9 +26,9 @@ const (
 	addressRecord = "\xc0\x0c" + "\x00\x01\x00\x01" + "\x00\x00\x00\x00" + "\x00\x04" // the question's name, A IN, TTL 0, 4 bytes
 )
 
-func startNameServer(t *testing.T) *nameServer {
+func startNameServer(t *testing.T, addr string) *nameServer {
 	t.Helper()
-	conn, err := new(net.ListenConfig).ListenPacket(t.Context(), "udp", "127.0.0.1:53")
+	conn, err := new(net.ListenConfig).ListenPacket(t.Context(), "udp", addr)
 	require.NoError(t, err)
 
 	s := new(nameServer)

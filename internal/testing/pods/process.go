@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/posix"
 )
 
 // Process is a pod's server or sentinel. Its client dials the IP address, and so stays with this process when the name moves.
@@ -24,11 +25,11 @@ type Process struct {
 	cmd *exec.Cmd
 }
 
-// startProcess starts redis-server with these lines in its configuration file, and waits until it listens.
-func startProcess(t *testing.T, ip, port string, lines []string, args ...string) *Process {
+// startProcess starts redis-server in dir with these lines in its configuration file, and waits until it listens.
+func (n *Network) startProcess(dir, ip, port string, lines []string, args ...string) *Process {
+	t, addr := n.t, net.JoinHostPort(ip, port)
 	t.Helper()
-	dir, addr := t.TempDir(), net.JoinHostPort(ip, port)
-	conf := fmt.Sprintf("bind %[1]s\nbind-source-addr %[1]s\nport %s\nprotected-mode no\ndir %q\n", ip, port, dir)
+	conf := fmt.Sprintf("bind %[1]s\nbind-source-addr %[1]s\nprotected-mode no\ndir %q\n", ip, dir) + n.listenOn(port)
 	path := filepath.Join(dir, "redis.conf")
 	require.NoError(t, os.WriteFile(path, []byte(conf+strings.Join(lines, "\n")+"\n"), 0o600))
 
@@ -37,7 +38,7 @@ func startProcess(t *testing.T, ip, port string, lines []string, args ...string)
 	cmd.Stdout, cmd.Stderr = &log, &log
 	require.NoError(t, cmd.Start())
 
-	p := &Process{redis.NewClient(&redis.Options{Addr: addr, Protocol: 2, DisableIdentity: true}), cmd}
+	p := &Process{redis.NewClient(&redis.Options{Addr: addr, Protocol: 2, DisableIdentity: true, TLSConfig: n.clientTLS}), cmd}
 	t.Cleanup(func() {
 		_ = p.Close()
 		_ = cmd.Wait() // the end of the test has killed it
@@ -61,6 +62,12 @@ func (p *Process) PID() int { return p.cmd.Process.Pid }
 func (p *Process) Stop() {
 	_ = p.cmd.Process.Signal(syscall.SIGTERM)
 	_ = p.cmd.Wait()
+}
+
+// Hang suspends the process until resume is called. Its connections stay open.
+func (p *Process) Hang(t *testing.T) (resume func()) {
+	require.NoError(t, posix.Kill(p.PID(), posix.SIGSTOP))
+	return func() { require.NoError(t, posix.Kill(p.PID(), posix.SIGCONT)) }
 }
 
 func (p *Process) isStopped() bool { return p.cmd.ProcessState != nil }
