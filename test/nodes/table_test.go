@@ -128,13 +128,18 @@ var tablePlaces = make(chan struct{}, 12)
 func startRows(t *testing.T, prefix string, rows []tableRow, programs map[string]string) *sync.WaitGroup {
 	playing := new(sync.WaitGroup)
 	for _, row := range rows {
-		tablePlaces <- struct{}{}
-		playing.Go(func() {
-			defer func() { <-tablePlaces }()
-			t.Run(prefix+row.client+"/"+string(row.event), func(t *testing.T) { row.play(t, programs) })
-		})
+		startInPlace(t, playing, prefix+row.client+"/"+string(row.event), func(t *testing.T) { row.play(t, programs) })
 	}
 	return playing
+}
+
+// startInPlace waits for one of tablePlaces, and starts a subtest there.
+func startInPlace(t *testing.T, playing *sync.WaitGroup, name string, play func(*testing.T)) {
+	tablePlaces <- struct{}{}
+	playing.Go(func() {
+		defer func() { <-tablePlaces }()
+		t.Run(name, play)
+	})
 }
 
 // play gives each version a holder, and on either side of the event a rival for all locks and a caller of free ones.
@@ -235,11 +240,15 @@ func (s *tenures) add(process, line string) error {
 	if _, err := fmt.Sscan(line, &word, &lock, &from, &to); err != nil {
 		return err
 	}
+	s.put(tenure{tenureID{process, lock, time.Unix(0, from)}, time.Unix(0, to), word == "lost"})
+	return nil
+}
+
+// put records a tenure, or its new end.
+func (s *tenures) put(h tenure) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	id := tenureID{process, lock, time.Unix(0, from)}
-	s.all[id] = tenure{id, time.Unix(0, to), word == "lost"}
-	return nil
+	s.all[h.tenureID] = h
 }
 
 // of returns the tenures of a process, or all for "", in the order of their beginnings.
