@@ -79,6 +79,10 @@ func (s Seal) Contrast(text, who string, want Spec) string {
 // ResealName returns the reader's name for the operation that changes a deployment's settings.
 func ResealName() string { return diag.ForReader("Locker.Reseal", "redlock init --replace") }
 
+// ResealCaution follows every advice to reseal. A stale name may lead to another application's server, whose locks a
+// Reseal would end.
+const ResealCaution = "First check where the addresses lead: the server may be somebody else's"
+
 // MoveName returns the reader's name for the operation that moves a deployment to another list of nodes.
 func MoveName() string { return diag.ForReader("Locker.Reconfigure", "redlock reconfigure") }
 
@@ -99,7 +103,7 @@ func (s Seal) Advice(want Spec, r diag.Reader) string {
 		return "repeat " + MoveName() + " until it succeeds, or revert it with " +
 			diag.ForReader("UndoReconfigure on a Locker of the old list", "--undo and the old list's --list-version")
 	case s.Mode == Void:
-		return "repeat " + ResealName() + " until it succeeds, or run it with the old nodes and settings"
+		return "repeat " + ResealName() + " until it succeeds, or run it with the old nodes and settings. " + ResealCaution
 	case s.Mode == Retired:
 		return "take the node off the list, or give this client the current list"
 	case s.Mode == "": // the seal did not parse
@@ -173,7 +177,7 @@ func (s Spec) ResealStep() string {
 
 	return diag.ForReader("call Reseal once on a Locker with the new settings",
 		fmt.Sprintf("run redlock init --replace --max-ttl %v%s with this client's nodes and prefix", s.MaxTTL, flags)) +
-		", which ends all leases and begins a quarantine"
+		", which ends all leases and begins a quarantine. " + ResealCaution
 }
 
 // goDuration writes d as a Go expression.

@@ -39,3 +39,16 @@ func TestAnOutdatedClientIsNotToldToLeaveCacheMode(t *testing.T) {
 	want := Spec{Mode: Cache, N: 3, MaxTTL: time.Second}
 	require.Regexp(t, `the current list and WithListVersion\(1\)$`, sealed.Advice(want, diag.Reader{}))
 }
+
+func TestEveryAdviceToResealWarnsOfAStrangersServer(t *testing.T) {
+	want := Spec{Mode: Cache, N: 3, MaxTTL: time.Second}
+	for _, found := range []Spec{
+		{Mode: Void},
+		{Mode: Cache, N: 1, MaxTTL: time.Second},
+		{Mode: Cache, N: 3, MaxTTL: time.Minute},
+		{Mode: Strict, N: 3, MaxTTL: time.Second},
+		{Mode: Strict, N: 3, MaxTTL: time.Minute},
+	} {
+		require.Regexp(t, "Reseal.*may be somebody else's", Seal{Spec: found}.Advice(want, diag.Reader{}))
+	}
+}

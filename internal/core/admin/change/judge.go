@@ -26,8 +26,8 @@ func newListName() string { return diag.ForReader("the Locker's nodes", "--to") 
 // startOverAdvice returns the advice for a list that has permanently lost a majority of its nodes.
 func (c *change) startOverAdvice() string {
 	return fmt.Sprintf("If most nodes of a list are permanently lost, start over: shut the rest down or retire them (%s), and seal empty servers "+
-		"with a quarantine (%s, with the old max TTL). A server counts as empty without the key %q. Fence counters, run records and crash markers are not copied then",
-		retireName(), seal.ResealName(), c.set.Deployment.SealKey)
+		"with a quarantine (%s, with the old max TTL). A server counts as empty without the key %q. Fence counters, run records and crash markers are not copied then. %s",
+		retireName(), seal.ResealName(), c.set.Deployment.SealKey, seal.ResealCaution)
 }
 
 // judge sets c.was, c.from and c.open, and returns an error if the change is not safe. opened reports that only the

@@ -302,5 +302,5 @@ func duplicateServerError(p, q *participant) error {
 		return diag.Wrong(what, "", "is the same server as "+other+", under another address; write it the same way in both lists")
 	}
 	return diag.Wrong(what, "", "is in the same Cluster as "+other+", with other addresses or another number of votes; write it the same way in both lists: "+
-		"to change the votes of one Cluster, give all clients the new number and apply it with "+seal.ResealName()+", as a separate step")
+		"to change the votes of one Cluster, give all clients the new number and apply it with "+seal.ResealName()+", as a separate step. "+seal.ResealCaution)
 }
