@@ -43,7 +43,7 @@ func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn,
 	}
 	// After a success, bucketConn.Close gives up this reference.
 	master := o.retain(owner.Addr)
-	l, err := d.connect(hedge.Explained(ctx, explain), master)
+	l, err := d.connect(hedge.Explained(ctx, explain), master, owner.ID)
 	if err != nil {
 		o.release(master)
 		return nil, explain(err)
@@ -52,17 +52,21 @@ func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn,
 	return &bucketConn{dialer: d, bucket: d.bucket, owner: owner, asked: asked, master: master, link: l, closed: make(chan struct{})}, nil
 }
 
-// connect returns a link to master whose connection check is answered. A bucket that is still connected dials only
-// because its link was silent, so connect then waits for a link other than its present one.
-func (d *bucketDialer) connect(ctx context.Context, master *member) (*link, error) {
+// connect returns a link to master whose connection check is answered, and on which the member with the given node ID
+// answers. A bucket that is still connected dials only because its link was silent, so connect then waits for a link
+// other than its present one.
+func (d *bucketDialer) connect(ctx context.Context, master *member, id string) (*link, error) {
 	for {
 		l, _, err := master.connect(ctx)
 		if err != nil {
 			return nil, err
 		}
 		if !d.owners.isAttached(d.bucket, l) {
-			_, err = l.awaitRequest(ctx, l.hello, d.owners.timeout)
-			return l, err
+			if _, err := l.awaitRequest(ctx, l.hello, d.owners.timeout); err != nil {
+				return nil, err
+			}
+			//mutant:AnyOwner return l, nil
+			return l, master.verify(ctx, l, id)
 		}
 
 		// The bucket already uses l, and master.connect returns no other link until l is silent or closed.
@@ -94,5 +98,5 @@ func (d *bucketDialer) Retired(_ context.Context, old node.OldMaster, _ time.Dur
 // of bucket k.
 func (v *mergedView) hasYielded(k int, id string) bool {
 	owner := v.Owners[k].ID
-	return len(v.answered) == 1 && v.answered[0] == id && owner != "" && owner != id
+	return len(v.answered) == 1 && v.hasAnswered(id) && owner != "" && owner != id
 }

@@ -10,11 +10,15 @@
 // connection (link.go). Redirections are not followed, since the server that they lead to has not been checked.
 // routes.go chooses among the addresses that may lead to a master.
 //
+// An address proves nothing, since it may pass to another server. A lookup counts only the replies of the client's own
+// Cluster (replies.go), and a bucket uses only a link on which its owner's node ID has answered (sender.go).
+//
 // # Words
 //
 //   - The owner of a bucket is the master that serves its slot. A member is any server of the Cluster. Redis calls
 //     that a node, but in "the node list", which the user gives to a Locker, a node is a vote.
 //   - A lookup asks the members for the owners, and its result is a view.
+//   - A stranger is a server of another Cluster.
 //   - A link is the shared connection to a member. It begins with the connection check, which asks the server what it is.
 //   - A request is late after the node timeout, and its link is then silent. With overtime the request goes on, although
 //     its caller fails (package hedge).

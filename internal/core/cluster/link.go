@@ -25,6 +25,12 @@ type link struct {
 	hello    *batch      // the connection check, which is the first batch
 	refused  atomic.Bool // the server has refused a connection check or CLUSTER NODES
 
+	// What is known of the server's identity (sender.go).
+	nodesRequest atomic.Pointer[batch]      // the latest CLUSTER NODES that was sent; nil if none was
+	nodes        atomic.Pointer[nodesReply] // the latest reply that was no refusal; nil if there is none
+	redirected   atomic.Bool                // the server has refused a slot
+	serial       uint64                     // member.links, from before CLUSTER NODES was first sent
+
 	sendSem    chan struct{} // admits one sender at a time
 	inFlight   chan *batch   // oldest first
 	closing    chan struct{} // closed by close
@@ -73,6 +79,13 @@ func (l *link) send(calls []backend.Call) *batch {
 	case l.inFlight <- b:
 	case <-l.readerDone: // await then returns readErr
 	}
+	return b
+}
+
+// askNodes sends CLUSTER NODES.
+func (l *link) askNodes() *batch {
+	b := l.send(nodesCalls())
+	l.nodesRequest.Store(b)
 	return b
 }
 
@@ -160,7 +173,7 @@ func (l *link) readLoop() {
 			b.answered = clock.Quick(l.clock).Instant
 
 			l.readErr = b.err
-			l.recordRefusals(b)
+			l.recordReplies(b)
 			if b.err != nil {
 				l.close() // first, so that a caller who sees the error and reconnects gets a new link
 			}
@@ -192,35 +205,37 @@ func (l *link) whileIdle(f func()) {
 	}
 }
 
-// redialAfterRefusal is how long a link is kept when the server refuses the client. Meanwhile its buckets get the
-// server's error, and do not redial in a loop. It limits the rate of dials, and is not a timeout.
-const redialAfterRefusal = 500 * time.Millisecond
+// redialAfter is how long a link is kept when the server refuses the client, or is the wrong one. Meanwhile its buckets
+// get an error, and do not redial in a loop. It limits the rate of dials, and is not a timeout.
+const redialAfter = 500 * time.Millisecond
 
-// shouldRedial reports whether the server has refused this client, as for a wrong password, and the link should now be
-// replaced. A new connection may have other credentials, or reach another server at the same address.
-func (l *link) shouldRedial() bool {
-	return l.refused.Load() && clock.Quick(l.clock).Since(l.hello.sent) >= redialAfterRefusal && len(l.inFlight) == 0
+// mayRedial reports whether the link is old enough to be replaced, and no batch waits on it.
+func (l *link) mayRedial() bool {
+	return clock.Quick(l.clock).Since(l.hello.sent) >= redialAfter && len(l.inFlight) == 0
 }
 
-// recordRefusals sets l.refused if the replies in b show that the server refuses the connection itself. An error about
-// a slot that the server does not serve is no such refusal.
-func (l *link) recordRefusals(b *batch) {
+// recordReplies records what the replies in b show about the server: which member it is, and whether it refuses a slot
+// or the connection itself.
+func (l *link) recordReplies(b *batch) {
 	for i := range b.replies {
 		op := b.calls[i].Op
 		r := &b.replies[i]
-		// Hello is the connection check, and Members is CLUSTER NODES.
-		isAboutServer := op == backend.Hello || op == backend.Members
-		if r.Code == backend.Error && isAboutServer {
-			if _, slot := errtype.As[*diag.Slot](diag.ClusterRefusal(r.Err)); !slot {
-				l.refused.Store(true)
-			}
+
+		// Members is CLUSTER NODES. Each reply counts, since CLUSTER RESET changes a server's ID and keeps its connections.
+		if op == backend.Members && r.Code == backend.OK {
+			l.nodes.Store(newNodesReply(r.Value))
+		}
+		if r.Code != backend.Error {
+			continue
+		}
+
+		switch _, isAboutSlot := errtype.As[*diag.Slot](diag.ClusterRefusal(r.Err)); {
+		case isAboutSlot:
+			l.redirected.Store(true)
+		case op == backend.Hello, op == backend.Members: // Hello is the connection check
+			l.refused.Store(true)
 		}
 	}
-}
-
-// isReady reports whether the link is open, and there is no reason to replace it.
-func (l *link) isReady() bool {
-	return !l.isClosing() && !l.shouldRedial() && l.watchdog.Silence() == nil
 }
 
 // isClosing reports whether the link has stopped accepting batches.

@@ -31,5 +31,5 @@ func (v *PlacedVote) masterAddr(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return v.Owners.reachableAddr(ctx, owner.Addr)
+	return v.Owners.reachableAddr(ctx, owner)
 }

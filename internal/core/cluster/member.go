@@ -26,6 +26,7 @@ type member struct {
 
 	dialing *hedge.Turns         // admits one dial at a time, and guards dialErr
 	dials   atomic.Uint64        // number of finished dials
+	links   atomic.Uint64        // number of links that were opened, used or not
 	dialErr error                // the error of the last dial
 	link    atomic.Pointer[link] // nil until a dial has succeeded
 
@@ -33,10 +34,10 @@ type member struct {
 	viewQueries atomic.Uint64 // number of queries that fetchView has started
 	view        *mergedView   // the result of the last query; nil if it failed
 
-	peersSem     chan struct{} // admits one askPeers at a time, and guards peers and peerAddrs
+	peersSem     chan struct{} // admits one askPeers at a time, and guards peers and peersAsked
 	peersQueries atomic.Uint64 // number of rounds that askPeers has started
 	peers        node.Peers    // the result of the last round
-	peerAddrs    []string      // the addresses queried in the last round
+	peersAsked   []peer        // the members queried in the last round
 }
 
 func newMember(o *Owners, addr string) *member {
@@ -50,14 +51,14 @@ func newMember(o *Owners, addr string) *member {
 // connected.
 func (m *member) connect(ctx context.Context) (l *link, isNew bool, err error) {
 	l = m.link.Load()
-	if l != nil && l.isReady() && m.ctx.Err() == nil {
+	if l != nil && m.isReady(l) && m.ctx.Err() == nil {
 		return l, false, nil
 	}
 
 	before := m.dials.Load()
 	l, err = hedge.InTurn(ctx, m.dialing, func(ctx context.Context) (*link, error) {
 		l := m.link.Load()
-		if l != nil && l.shouldRedial() {
+		if l != nil && m.shouldRedial(l) {
 			l.close()
 		}
 
@@ -78,20 +79,41 @@ func (m *member) connect(ctx context.Context) (l *link, isNew bool, err error) {
 	return l, err == nil && m.dials.Load() > before, err
 }
 
+// isReady reports whether l is open, and there is no reason to replace it.
+func (m *member) isReady(l *link) bool {
+	return !l.isClosing() && !m.shouldRedial(l) && l.watchdog.Silence() == nil
+}
+
+// shouldRedial reports whether l should now be replaced, because the server is the wrong one, or has refused this client,
+// as for a wrong password. A new connection may have other credentials, or reach another server at the same address.
+func (m *member) shouldRedial(l *link) bool {
+	isMisled := m.isMisled(l) //mutant:MisledForGood false
+	isUseless := isMisled || l.refused.Load()
+	return isUseless && l.mayRedial()
+}
+
 func (m *member) attempts(try func(context.Context) (*link, error)) hedge.Attempts[*link] {
 	return hedge.Attempts[*link]{Try: try, Discard: (*link).close, Timeout: m.owners.timeout, Group: &m.owners.wg}
 }
 
-// open makes one attempt to connect.
-func (m *member) open(ctx context.Context) (*link, error) {
+// openAt connects to addr, one of the addresses that may lead to the member.
+func (m *member) openAt(ctx context.Context, addr string) (*link, error) {
 	o := m.owners
-	conn, err := m.dial(ctx)
+	conn, err := o.Cluster.Wire.Dial(ctx, addr, o.timeout)
 	if err != nil {
 		return nil, err
 	}
 
 	alarms := hedge.Alarms{OnSilent: m.handleSilence, OnSlow: m.tryQuicker}
 	l := newLink(conn, backend.Call{Op: backend.Hello, Brief: o.testMode}, o.clock, hedge.NewWatchdog(o.timeout, nil, &o.wg, alarms))
+	l.serial = m.links.Add(1)
+
+	// A bucket will need the node ID, and must not wait a round trip for it. An address that no reply has shown is dialed
+	// only by a lookup, which asks by itself.
+	if !o.testMode && o.routes.has(m.addr) {
+		l.askNodes()
+	}
+
 	o.wg.Go(func() {
 		l.readLoop()
 		o.dropBuckets(l)
@@ -178,6 +200,7 @@ func (m *member) disconnect() {
 // idle one.
 func (m *member) clusterNodes(ctx context.Context) (string, error) {
 	for {
+		linksBefore := m.links.Load()
 		l, isNew, err := m.connect(ctx)
 		if err != nil {
 			return "", err
@@ -188,8 +211,14 @@ func (m *member) clusterNodes(ctx context.Context) (string, error) {
 			return doubleNodes(m.addr), nil
 		}
 
+		// A link that was opened during this call may have asked already. An earlier reply could predate a failover.
+		request := l.nodesRequest.Load()
+		if request == nil || l.serial <= linksBefore {
+			request = l.askNodes()
+		}
+
 		// Only a link that was open before gets another try, so the loop ends at the first new one.
-		switch replies, err := l.awaitRequest(ctx, l.send([]backend.Call{{Op: backend.Members}}), m.owners.timeout); {
+		switch replies, err := l.awaitRequest(ctx, request, m.owners.timeout); {
 		case err == nil:
 			return replies[0].Value, explainClusterNodes(replies[0].Err)
 		case isNew && errors.Is(err, net.ErrClosed): // the connection check has failed before the request could be sent

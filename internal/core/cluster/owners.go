@@ -21,7 +21,8 @@ type Owners struct {
 	clock   clock.Source
 	timeout time.Duration
 
-	testMode bool // set by Join; miniredis may play the Cluster (double.go)
+	testMode     bool // set by Join; miniredis may play the Cluster (double.go)
+	takesProxies bool // set by Join for best effort; a link need not show its member's node ID (sender.go)
 
 	ctx    context.Context // for dials and lookups; canceled by Unfollow
 	cancel context.CancelFunc
@@ -36,6 +37,7 @@ type Owners struct {
 
 	published atomic.Pointer[publishedView] // nil unless the last lookup succeeded
 	routes    routes
+	home      node.Home
 
 	mu      sync.Mutex
 	conns   [Buckets]*bucketConn // nil while a bucket is not connected
@@ -62,6 +64,7 @@ func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Vote
 	c.Kind = node.Bucket
 	c.Votes = vote.Cluster.Votes
 	o.testMode = c.Deployment.IsTestMode()
+	o.takesProxies = !c.Deployment.HasQuarantine()
 
 	from, to := bucketsOf(vote.Index, c.Votes)
 	for k := from; k < to; k++ {
@@ -208,6 +211,7 @@ func (o *Owners) refresh(ctx context.Context, calledAt time.Time) error {
 	o.view = found.mergedView
 	o.viewAsked = found.asked
 	o.mu.Unlock()
+	o.home.Confirm(found.members())
 	o.published.Store(&found)
 	o.routes.keepOnly(found.mergedView)
 

@@ -16,15 +16,15 @@ import (
 
 // nodeEntry is one line of a reply to CLUSTER NODES.
 type nodeEntry struct {
-	id, addr string
-	master   string // the ID of the member's master; "" for a master
-	epoch    int64
-	slots    string
+	id     string
+	master string // the ID of the member's master; "" for a master
+	epoch  int64
+	slots  string
 }
 
 // addEntry records a line of CLUSTER NODES, unless the member is still in its handshake.
-func (v *mergedView) addEntry(fields []string, addr string, epoch int64) {
-	if strings.Contains(fields[flagsField], "handshake") {
+func (v *mergedView) addEntry(fields []string, epoch int64) {
+	if hasFlag(fields, "handshake") {
 		return
 	}
 
@@ -33,7 +33,6 @@ func (v *mergedView) addEntry(fields []string, addr string, epoch int64) {
 	}
 	entry := nodeEntry{
 		id:     fields[idField],
-		addr:   addr,
 		master: strings.Trim(fields[masterField], "-"),
 		epoch:  epoch,
 		slots:  strings.Join(fields[firstSlotField:], " "),
@@ -59,10 +58,16 @@ func (v *mergedView) countReplicas(id string) int {
 	return len(replicas)
 }
 
-// possibleMasters returns the addresses of the servers, other than the owner, that may have been the master of bucket k
+// peer is a member that is to be asked.
+type peer struct {
+	id   string
+	addr string // "" if no reply shows one
+}
+
+// possibleMasters returns the servers, other than the owner, that may have been the master of bucket k
 // in the given epoch or later. These are masters that have no slots or still claim the bucket, their replicas, and the
-// owner's replicas. A server without an address appears as "".
-func (v *mergedView) possibleMasters(k int, epoch int64) (addrs []string) {
+// owner's replicas.
+func (v *mergedView) possibleMasters(k int, epoch int64) (peers []peer) {
 	owner := v.Owners[k].ID
 	masters := map[string]bool{owner: true}
 	for e := range v.entries {
@@ -79,12 +84,12 @@ func (v *mergedView) possibleMasters(k int, epoch int64) (addrs []string) {
 		followsOne := masters[e.master] //mutant:StrayUnasked e.master == owner
 		inShard := masters[e.id] || followsOne
 		if e.id != owner && inShard {
-			addrs = append(addrs, e.addr)
+			peers = append(peers, peer{e.id, v.listings[e.id].addr})
 		}
 	}
 
-	slices.Sort(addrs)
-	return slices.Compact(addrs)
+	slices.SortFunc(peers, func(a, b peer) int { return strings.Compare(a.id, b.id) })
+	return slices.Compact(peers)
 }
 
 // Peers queries the bucket's master, and the servers that mergedView.possibleMasters returns. q.Epoch is the config
@@ -97,51 +102,61 @@ func (d *bucketDialer) Peers(ctx context.Context, q node.Question, _ time.Durati
 	}
 
 	// A server that cannot be asked may still grant locks, so the answers of the others would prove nothing.
-	master := view.Owners[d.bucket].Addr
+	master := view.Owners[d.bucket]
 	others := view.possibleMasters(d.bucket, q.Epoch)
-	if master == "" || len(others) > MaxAddrs || slices.Contains(others, "") {
+	lacksAddr := func(p peer) bool { return p.addr == "" }
+	if master.ID == "" || len(others) > MaxAddrs || slices.ContainsFunc(others, lacksAddr) {
 		return node.Peers{}
 	}
 
-	m := o.retain(master)
+	m := o.retain(master.Addr)
 	defer o.release(m)
-	return m.askPeers(others)
+	return m.askPeers(master.ID, others)
 }
 
-// askPeers queries this server and those at addrs. Buckets that wait share the next round. A round also compares the
+// askPeers queries this server, which must have the given node ID, and its peers.
+// Buckets that wait share the next round. A round also compares the
 // servers' clocks, and with one round for each bucket, the replies would be so slow that the clocks would appear to be
 // far apart.
-func (m *member) askPeers(addrs []string) node.Peers {
+func (m *member) askPeers(id string, peers []peer) node.Peers {
 	before := m.peersQueries.Load()
 	m.peersSem <- struct{}{}
 	defer func() { <-m.peersSem }()
 
 	// Only a round that started after this call is shared, since an earlier one may predate the failover.
-	if m.peersQueries.Load() > before && slices.Equal(m.peerAddrs, addrs) {
+	if m.peersQueries.Load() > before && slices.Equal(m.peersAsked, peers) {
 		return m.peers
 	}
 
 	m.peersQueries.Add(1)
-	others := make([]node.Asker, len(addrs))
-	for i, addr := range addrs {
-		other := m.owners.retain(addr)
+	others := make([]node.Asker, len(peers))
+	for i, p := range peers {
+		other := m.owners.retain(p.addr)
 		defer m.owners.release(other)
-		others[i] = other.identify
+		others[i] = func() backend.Reply { return other.identify(p.id) }
 	}
 
-	m.peers = node.AskPeers(m.identify, m.identify(), others)
-	m.peerAddrs = addrs
+	master := func() backend.Reply { return m.identify(id) }
+	m.peers = node.AskPeers(master, master(), others)
+	m.peersAsked = peers
 	return m.peers
 }
 
-// identify is the [node.Asker] for this server. Without an answer it returns the zero Reply, which proves nothing.
-func (m *member) identify() backend.Reply {
+// identify sends the calls of a [node.Asker]. Without an answer from the member with the given node ID it returns the
+// zero Reply, which proves nothing.
+func (m *member) identify(id string) backend.Reply {
 	l, _, err := m.connect(m.owners.ctx)
 	if err != nil {
 		return backend.Reply{}
 	}
 
 	replies, err := l.awaitRequest(m.owners.ctx, l.send(node.IdentifyCalls()), m.owners.timeout)
+	if err != nil {
+		return backend.Reply{}
+	}
+
+	// Any replica at the address of an old master would otherwise show that this master has stepped down.
+	err = m.verify(m.owners.ctx, l, id) //mutant:AnyPeer skip
 	if err != nil {
 		return backend.Reply{}
 	}

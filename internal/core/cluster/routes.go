@@ -32,6 +32,10 @@ type routes struct {
 	mu        sync.Mutex
 	announced map[string]route
 	reached   map[string]string // the address that last led to the member
+
+	// lastResorts has the address at which a member has answered, if the one that it announces may be out of date. The only
+	// master of a Cluster is a majority by itself, so no other member corrects that.
+	lastResorts map[string]string
 }
 
 // learn adds the routes that v shows.
@@ -42,8 +46,26 @@ func (r *routes) learn(v *mergedView) {
 	if r.announced == nil {
 		r.announced = make(map[string]route)
 		r.reached = make(map[string]string)
+		r.lastResorts = make(map[string]string)
 	}
 	maps.Copy(r.announced, v.routes)
+
+	for _, a := range v.answered {
+		switch member := v.listings[a.id].addr; {
+		case !v.isDisputed(a):
+			delete(r.lastResorts, member)
+		case a.askedAt != member:
+			r.lastResorts[member] = a.askedAt
+		}
+	}
+}
+
+// has reports whether a view has shown a member at addr.
+func (r *routes) has(addr string) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, ok := r.announced[addr]
+	return ok
 }
 
 // keepOnly forgets the members that v does not show.
@@ -52,6 +74,7 @@ func (r *routes) keepOnly(v *mergedView) {
 	defer r.mu.Unlock()
 	maps.DeleteFunc(r.announced, func(addr string, _ route) bool { return v.routes[addr] == route{} })
 	maps.DeleteFunc(r.reached, func(addr, _ string) bool { return v.routes[addr] == route{} })
+	maps.DeleteFunc(r.lastResorts, func(addr, _ string) bool { return v.routes[addr] == route{} })
 }
 
 func (r *routes) recordReached(member, addr string) {
@@ -60,15 +83,24 @@ func (r *routes) recordReached(member, addr string) {
 	r.reached[member] = addr
 }
 
-// candidates returns the member's node ID and the addresses that may lead to it, the most likely one first. A
-// configured address (one of given), or one that no view has shown, is its own only candidate, and id is then "".
-func (r *routes) candidates(member string, given []string) (id string, addrs []string) {
+// candidates are the addresses that may lead to a member.
+type candidates struct {
+	id         string   // the member's node ID
+	addrs      []string // the most likely one first
+	lastResort string   // for when addrs[0] has failed; may be ""
+}
+
+func (c candidates) hasChoice() bool { return len(c.addrs) > 1 || c.lastResort != "" }
+
+// candidates returns the candidates of a member. A configured address (one of given), or one that no view has shown, is
+// its own only candidate, and has no node ID.
+func (r *routes) candidates(member string, given []string) candidates {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 
 	known, ok := r.announced[member]
 	if !ok || slices.Contains(given, member) {
-		return "", []string{member}
+		return candidates{addrs: []string{member}}
 	}
 
 	all := []string{cmp.Or(r.reached[member], member), known.addrs[0], known.addrs[1]}
@@ -82,49 +114,50 @@ func (r *routes) candidates(member string, given []string) (id string, addrs []s
 	}
 
 	// Remove duplicates, and keep the order.
+	c := candidates{id: known.id, lastResort: r.lastResorts[member]}
 	for _, addr := range all {
-		if !slices.Contains(addrs, addr) {
-			addrs = append(addrs, addr)
+		if !slices.Contains(c.addrs, addr) {
+			c.addrs = append(c.addrs, addr)
 		}
 	}
-	return known.id, addrs
+	return c
 }
 
 func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(host).IsLoopback() }
 
-var errOtherServer = errors.New("the address does not lead to the member of the Cluster that announces it")
-
-// dial connects to the member. ctx must have overtime.
-func (m *member) dial(ctx context.Context) (backend.Conn, error) {
+// open makes one attempt to connect to the member. ctx must have overtime. The link may lead to another server, so a
+// caller that needs this member has to verify it.
+func (m *member) open(ctx context.Context) (*link, error) {
 	o := m.owners
-	if id, addrs := o.routes.candidates(m.addr, o.Cluster.Addrs); len(addrs) > 1 {
-		conn, err := m.dialAny(ctx, id, addrs)
-		if addrs[0] != m.addr || !errors.Is(err, errOtherServer) {
-			return conn, err
+	if c := o.routes.candidates(m.addr, o.Cluster.Addrs); c.hasChoice() {
+		l, err := m.openAny(ctx, c)
+		if c.addrs[0] != m.addr || !errors.Is(err, errOtherServer) {
+			return l, err
 		}
-		// Fall back to the member's own address, unchecked. A proxy may answer there, or a server that will say why it
-		// refuses CLUSTER NODES.
+		// Fall back to the member's own address. A proxy may answer there, which best effort accepts, or a server that
+		// will say why it refuses CLUSTER NODES.
 	}
-	return o.Cluster.Wire.Dial(ctx, m.addr, o.timeout)
+	return m.openAt(ctx, m.addr)
 }
 
-// dialAny returns the first connection that reaches the member with the node ID id, or else the error of addrs[0]. The
-// other addresses are tried when that one has failed, or has had a head start.
-func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backend.Conn, error) {
+// openAny returns the first link that reaches the member, or else the error of the first candidate. The others are
+// tried when that one has failed, or has had a head start.
+func (m *member) openAny(ctx context.Context, c candidates) (*link, error) {
 	o := m.owners
+	addrs := c.addrs
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 
 	type offer struct {
-		conn backend.Conn
-		take func() bool // a connection that is not taken is closed
+		link *link
+		take func() bool // a link that is not taken is closed
 	}
-	poll := hedge.NewPoll(ctx, &o.wg, len(addrs), func(request context.Context, addr string) (offer, error) {
-		conn, err := o.dialNode(request, id, addr)
+	poll := hedge.NewPoll(ctx, &o.wg, len(addrs)+1, func(request context.Context, addr string) (offer, error) {
+		l, err := m.openTo(request, c.id, addr)
 		if err != nil {
 			return offer{}, err
 		}
-		return offer{conn, context.AfterFunc(ctx, conn.Close)}, nil
+		return offer{l, context.AfterFunc(ctx, l.close)}, nil
 	})
 
 	// The head start usually saves the connections to the other addresses. It is short, so that those can still answer
@@ -134,11 +167,11 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 	poll.Ask(addrs[:1])
 	for {
 		a, answered := poll.Next(time.After(wait))
-		if a.Value.conn != nil {
+		if a.Value.link != nil {
 			isTaken := a.Value.take()
 			if isTaken {
 				o.routes.recordReached(m.addr, a.Addr)
-				return a.Value.conn, nil
+				return a.Value.link, nil
 			}
 		}
 		if ctx.Err() != nil {
@@ -148,9 +181,12 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 		if a.Addr == addrs[0] {
 			failure = a.Err
 		}
+		if failure != nil && c.lastResort != "" {
+			poll.Ask([]string{c.lastResort})
+		}
 
 		// From here on, wait only limits how long callers are kept from the error of addrs[0]; the dials go on. It
-		// exceeds the timeout of one request, since dialNode makes several.
+		// exceeds the timeout of one request, since openTo makes several.
 		poll.Ask(addrs) // skips the addresses that were asked already
 		wait = 2 * o.timeout
 		if poll.IsOver() {
@@ -166,51 +202,59 @@ func (m *member) dialAny(ctx context.Context, id string, addrs []string) (backen
 	}
 }
 
-// dialNode connects to addr, and returns errOtherServer unless the member with the node ID id answers there.
-func (o *Owners) dialNode(ctx context.Context, id, addr string) (backend.Conn, error) {
-	conn, err := o.Cluster.Wire.Dial(ctx, addr, o.timeout)
+// openTo connects to addr, and returns errOtherServer unless the member with the node ID id answers there.
+func (m *member) openTo(ctx context.Context, id, addr string) (*link, error) {
+	l, err := m.openAt(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
 
+	r, _, err := m.awaitSender(ctx, l)
+	if err == nil && !r.isFrom(id) {
+		err = errOtherServer
+	}
+	if err != nil {
+		l.close()
+		return nil, err
+	}
+	return l, nil
+}
+
+// Dial opens a connection to a master, apart from the shared link. It is for scanning the master's keys.
+func (o *Owners) Dial(ctx context.Context, master BucketOwner, timeout time.Duration) (backend.Conn, error) {
+	addr, err := o.reachableAddr(ctx, master)
+	if err != nil {
+		return nil, err
+	}
+	conn, err := o.Cluster.Wire.Dial(ctx, addr, timeout)
+	if err != nil || o.testMode {
+		return conn, err
+	}
+
+	// The name may have moved since the link was opened. SCAN is never redirected, so another server would just show
+	// none of the master's keys.
 	var r [1]backend.Reply
-	err = hedge.Call(ctx, conn, o.timeout, []backend.Call{{Op: backend.Members}}, r[:])
+	err = hedge.Call(ctx, conn, timeout, nodesCalls(), r[:])
+	if err == nil {
+		err = o.senderError(peer{master.ID, master.Addr}, newNodesReply(r[0].Value), r[0].Err)
+	}
 	if err != nil {
 		conn.Close()
 		return nil, err
-	}
-
-	// Members may share a host name, which may then lead to an old master while a majority confirms its successor
-	// (hazard H12).
-	var v mergedView
-	err = v.learn(addr, r[0].Value)
-	if err != nil || !slices.Contains(v.answered, id) { //mutant:AnyMember v.answered == nil
-		conn.Close()
-		return nil, errOtherServer
 	}
 	return conn, nil
 }
 
-// Dial opens a connection, apart from the shared link, to the member that has the given address in a view. It is for
-// scanning a master's keys.
-func (o *Owners) Dial(ctx context.Context, member string, timeout time.Duration) (backend.Conn, error) {
-	addr, err := o.reachableAddr(ctx, member)
-	if err != nil {
-		return nil, err
-	}
-	return o.Cluster.Wire.Dial(ctx, addr, timeout)
-}
-
-// reachableAddr returns the address that leads to a member. If there are several, it connects in order to find out.
-func (o *Owners) reachableAddr(ctx context.Context, member string) (string, error) {
-	if _, addrs := o.routes.candidates(member, o.Cluster.Addrs); len(addrs) == 1 {
-		return member, nil
-	}
-
-	m := o.retain(member)
+// reachableAddr returns the address over which the shared link has reached a master, and connects if necessary.
+func (o *Owners) reachableAddr(ctx context.Context, master BucketOwner) (string, error) {
+	m := o.retain(master.Addr)
 	defer o.release(m)
-	_, _, err := m.connect(ctx)
+
+	l, _, err := m.connect(ctx)
+	if err != nil {
+		return "", err
+	}
+
 	// A successful dial has put its address first.
-	_, addrs := o.routes.candidates(member, o.Cluster.Addrs)
-	return addrs[0], err
+	return o.routes.candidates(master.Addr, o.Cluster.Addrs).addrs[0], m.verify(ctx, l, master.ID)
 }

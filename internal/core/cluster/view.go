@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // mergedView merges replies to CLUSTER NODES into the owner of each bucket. Where the replies differ, the higher config epoch
@@ -14,12 +16,12 @@ type mergedView struct {
 	useHostnames bool // prefer host names to IP addresses, for TLS certificates
 	Owners       [Buckets]BucketOwner
 	addrs        []string           // addresses of all members, at most MaxAddrs
-	answered     []string           // IDs of the members that replied
+	answered     []answer           // of the members that replied
 	bucketless   []BucketOwner      // masters whose slots contain no bucket, at most Buckets
-	aliases      map[string]string  // maps a queried address to the one that the member announces, if different
+	listings     map[string]listing // by the ID of each member that has an address
+	listed       []string           // the keys of listings, in the order of the lines
 	entries      map[nodeEntry]bool // every distinct member entry in the replies
 	routes       map[string]route   // by the address of each member
-	timedOut     bool               // a member timed out, and might have replied with more time
 }
 
 // BucketOwner is the master that owns a bucket, with its config epoch.
@@ -35,6 +37,7 @@ const (
 	flagsField     = 2
 	masterField    = 3 // the ID of a replica's master; "-" for a master
 	epochField     = 6
+	linkField      = 7 // whether the sender is connected to the member
 	firstSlotField = 8 // the rest of the line lists slots, if the member has any
 )
 
@@ -50,26 +53,23 @@ func (v *mergedView) learn(addr, text string) error {
 
 		epoch, err := strconv.ParseInt(fields[epochField], 10, 64)
 		at, ok := nodeAddr(fields[addrField], addr, v.useHostnames)
-		flags := "," + fields[flagsField] + ","
 
 		// Even a member without an address gets an entry, since possibleMasters must know that it cannot be asked.
-		v.addEntry(fields, at, epoch)
-		isUnusable := strings.Contains(flags, ",noaddr,") || strings.Contains(flags, ",handshake,")
+		v.addEntry(fields, epoch)
+		isUnusable := hasFlag(fields, "noaddr") || hasFlag(fields, "handshake")
 		if err != nil || !ok || isUnusable {
 			continue
 		}
 
 		known++
-		myself := strings.Contains(flags, ",myself,")
-		if myself {
-			v.answered = append(v.answered, fields[idField])
-			v.addAlias(addr, at)
+		if hasFlag(fields, "myself") {
+			v.answered = append(v.answered, answer{id: fields[idField], askedAt: addr, shows: at})
 		}
 		v.addAddr(at)
-		v.addRoute(at, addr, fields)
+		v.addListing(newListing(fields, at, addr))
 
 		// The claims in every reply count, since the first reply may be that of a replaced master.
-		isMaster := strings.Contains(flags, ",master,")
+		isMaster := hasFlag(fields, "master")
 		if isMaster { //mutant:FirstView isMaster && len(v.answered) <= 1
 			v.addClaim(BucketOwner{fields[idField], at, epoch}, fields[firstSlotField:])
 		}
@@ -78,35 +78,23 @@ func (v *mergedView) learn(addr, text string) error {
 	if known == 0 {
 		return fmt.Errorf("%s answered CLUSTER NODES in an unknown format", addr)
 	}
+
+	v.applyListings()
 	return nil
 }
 
-// addAlias records the address that the member at addr announces, if it differs from addr.
-func (v *mergedView) addAlias(addr, announced string) {
-	if addr == announced {
-		return
-	}
-
-	if v.aliases == nil {
-		v.aliases = make(map[string]string)
-	}
-	v.aliases[addr] = announced
+// hasFlag reports whether a line of CLUSTER NODES has the flag.
+func hasFlag(fields []string, flag string) bool {
+	return strings.Contains(","+fields[flagsField]+",", ","+flag+",")
 }
 
-// addRoute records both addresses of the member at addr, with its IP address and with its host name, from its line in
-// the reply of the member at asked. A member that the Cluster flags as failing yields to one that has taken over its
-// address.
-func (v *mergedView) addRoute(addr, asked string, fields []string) {
-	if _, taken := v.routes[addr]; taken && strings.Contains(fields[flagsField], "fail") {
-		return
+// members returns the IDs of all members that the replies list.
+func (v *mergedView) members() node.Members {
+	members := make(node.Members)
+	for e := range v.entries {
+		members[e.id] = true
 	}
-
-	if v.routes == nil {
-		v.routes = make(map[string]route)
-	}
-	byIP, _ := nodeAddr(fields[addrField], asked, false)
-	byName, _ := nodeAddr(fields[addrField], asked, true)
-	v.routes[addr] = route{fields[idField], [2]string{byIP, byName}}
+	return members
 }
 
 func (v *mergedView) addAddr(addr string) {
@@ -169,11 +157,39 @@ func (v *mergedView) mastersWithSlots() (all []BucketOwner) {
 func (v *mergedView) countMasters() (all, answered int) {
 	for _, o := range v.mastersWithSlots() {
 		all++
-		if slices.Contains(v.answered, o.ID) {
+		if v.hasAnswered(o.ID) {
 			answered++
 		}
 	}
+	all += v.countUnaddressed() //mutant:UnaddressedUncounted skip
 	return all, answered
+}
+
+// countUnaddressed returns how many masters have a bucket, but no address. A member forgets the address of another when
+// a stranger answers there. An old master that has forgotten all others must not be a majority by itself.
+func (v *mergedView) countUnaddressed() int {
+	masters := make(map[string]bool)
+	for k, owner := range v.Owners {
+		if owner.ID != "" {
+			continue
+		}
+		for e := range v.entries {
+			if _, hasAddr := v.listings[e.id]; !hasAddr && hasSlot(strings.Fields(e.slots), BucketSlot(k)) {
+				masters[e.id] = true
+			}
+		}
+	}
+	return len(masters)
+}
+
+// mastersAt returns the IDs of the masters that have slots and the given address.
+func (v *mergedView) mastersAt(addr string) (ids []string) {
+	for _, o := range v.mastersWithSlots() {
+		if o.Addr == addr {
+			ids = append(ids, o.ID)
+		}
+	}
+	return ids
 }
 
 // masterAddrs returns the addresses of the masters that have slots.

@@ -85,7 +85,8 @@
 // old master is known to have stopped granting locks (predecessor.go). A Sentinel group is also watched
 // between calls (package sentinel), and only the process that its sentinels watch is used (watched.go).
 // A plain server that takes part in replication is probed like an endpoint, but loses
-// its vote only when a probe reaches another master (address.go).
+// its vote only when a probe reaches another master (address.go). [Home] keeps the lookups from following an address
+// into another Cluster or Sentinel group.
 //
 // # When a node is slow
 //

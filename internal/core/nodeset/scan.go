@@ -292,7 +292,7 @@ func (w *walk) dial(ctx context.Context) (backend.Conn, error) {
 		return nil, err
 	}
 	w.addr = owner.Addr
-	return w.owners.Dial(ctx, owner.Addr, w.Timeout)
+	return w.owners.Dial(ctx, owner, w.Timeout)
 }
 
 // movedError returns an error if one of the walk's buckets is no longer on the master that was read.

@@ -1,0 +1,93 @@
+package cluster
+
+import (
+	"slices"
+	"strings"
+)
+
+// This file picks one address for each member, where the replies to CLUSTER NODES differ. Without cluster-announce-ip, a
+// member that restarts at a new IP address keeps the old one on its own line, while the others show the new one.
+
+// witness says who has shown a member's address. A higher value is more likely to be right.
+type witness int
+
+const (
+	byItself witness = iota
+	byDisconnectedPeer
+	byConnectedPeer
+)
+
+// listing is the best line about one member in the replies of a view.
+type listing struct {
+	route
+	addr      string // one of route.addrs
+	witness   witness
+	isFailing bool
+}
+
+// newListing reads a line in the reply of the member at asked. addr is the address that the line shows.
+func newListing(fields []string, addr, asked string) listing {
+	byIP, _ := nodeAddr(fields[addrField], asked, false)
+	byName, _ := nodeAddr(fields[addrField], asked, true)
+	l := listing{route: route{fields[idField], [2]string{byIP, byName}}, addr: addr, isFailing: strings.Contains(fields[flagsField], "fail")}
+
+	switch {
+	case hasFlag(fields, "myself"):
+		l.witness = byItself
+	case fields[linkField] == "connected":
+		l.witness = byConnectedPeer
+	default:
+		l.witness = byDisconnectedPeer
+	}
+	return l
+}
+
+// addListing records l, unless the member has a line that is as good.
+func (v *mergedView) addListing(l listing) {
+	if v.listings == nil {
+		v.listings = make(map[string]listing)
+	}
+
+	before, isListed := v.listings[l.id]
+	if !isListed {
+		v.listed = append(v.listed, l.id)
+	}
+	if !isListed || l.witness > before.witness {
+		v.listings[l.id] = l
+	}
+}
+
+// applyListings gives the owners and the routes the addresses of the best lines.
+func (v *mergedView) applyListings() {
+	for _, masters := range [][]BucketOwner{v.Owners[:], v.bucketless} {
+		for i := range masters {
+			masters[i].Addr = v.listings[masters[i].ID].addr
+		}
+	}
+
+	// A member that the Cluster flags as failing yields to one that has taken over its address.
+	v.routes = make(map[string]route)
+	for _, id := range v.listed {
+		l := v.listings[id]
+		if _, isTaken := v.routes[l.addr]; !isTaken || !l.isFailing {
+			v.routes[l.addr] = l.route
+		}
+	}
+}
+
+// answer is a member's own line in its reply.
+type answer struct {
+	id      string
+	askedAt string
+	shows   string // the address on that line
+}
+
+func (v *mergedView) hasAnswered(id string) bool {
+	return slices.ContainsFunc(v.answered, func(a answer) bool { return a.id == id })
+}
+
+// isDisputed reports whether no other member shows the address that the sender of a has shown for itself.
+func (v *mergedView) isDisputed(a answer) bool {
+	l := v.listings[a.id]
+	return l.witness == byItself || l.addr != a.shows
+}

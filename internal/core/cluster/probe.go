@@ -1,0 +1,49 @@
+package cluster
+
+import (
+	"context"
+
+	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// This file finds out where the configured addresses lead now. Lookups do not show that, since they keep their links.
+
+// Probe opens a new connection to each configured address, and returns those that lead to another Cluster.
+func (o *Owners) Probe(ctx context.Context) []string {
+	if o.testMode {
+		return nil // miniredis must not be asked (double.go)
+	}
+
+	strangers := o.home.Probe(ctx, node.Prober{
+		Configured: o.Cluster.Addrs,
+		Ask:        o.probeAddress,
+		LookUp:     func(ctx context.Context) { _, _ = o.freshView(ctx) }, // the buckets report a failure
+	})
+
+	// Without a majority, an open link to what is left of the Cluster must not make its name seem to lead there still.
+	if o.published.Load() == nil {
+		for _, addr := range strangers {
+			m := o.retain(addr)
+			m.disconnect()
+			o.release(m)
+		}
+	}
+	return strangers
+}
+
+// probeAddress returns the members that the server at addr shows on a new connection.
+func (o *Owners) probeAddress(ctx context.Context, addr string) (node.Members, error) {
+	conn, err := o.Cluster.Wire.Dial(ctx, addr, o.timeout)
+	if err != nil {
+		return nil, err
+	}
+	defer conn.Close()
+
+	var r [1]backend.Reply
+	if err := hedge.Call(ctx, conn, o.timeout, nodesCalls(), r[:]); err != nil {
+		return nil, err
+	}
+	return membersIn(r[0].Value), r[0].Err
+}

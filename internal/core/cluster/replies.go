@@ -1,0 +1,129 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/node"
+)
+
+// This file decides which replies of a lookup count, and explains to the user why they are no majority. The replies of
+// two Clusters are never merged, since the epochs of one mean nothing in the other.
+
+// replies collects the answers of one lookup.
+type replies struct {
+	cluster *Cluster
+	search  *node.Search
+	views   []*mergedView // one for each Cluster; only a client that has none yet takes several
+
+	failed   []diag.Server
+	timedOut bool // a member timed out, and might have replied with more time
+}
+
+// add records a member's reply or error.
+func (r *replies) add(a hedge.Answer[string]) {
+	// A late member was first recorded with a timeout, which this answer replaces.
+	r.failed = slices.DeleteFunc(r.failed, func(late diag.Server) bool { return late.Addr == a.Addr })
+
+	err := a.Err
+	switch {
+	case err == nil:
+		err = r.learn(a.Addr, a.Value)
+	case errors.Is(err, errOtherServer):
+		r.search.Record(a.Addr, nil)
+	}
+
+	if err != nil {
+		r.timedOut = r.timedOut || diag.IsTimeout(err)
+		r.failed = append(r.failed, diag.Server{Addr: a.Addr, Err: diag.Explain(diag.ClusterRefusal(err))})
+	}
+}
+
+// learn adds the reply of the server at addr to the view of its Cluster, or returns why the reply does not count.
+func (r *replies) learn(addr, text string) error {
+	members := membersIn(text)
+	r.search.Record(addr, members)
+	switch {
+	case r.search.LeadsAway(addr):
+		return errOtherCluster
+	case len(members) == 0:
+		formatErr := new(mergedView).learn(addr, text)
+		return cmp.Or(formatErr, errNoSlots)
+	}
+
+	for _, v := range r.views {
+		if !r.search.IsFirst() || members.Overlaps(v.members()) { //mutant:ClustersMerged true
+			return v.learn(addr, text)
+		}
+	}
+
+	// Only the user's addresses may lead a client to its Cluster.
+	if r.search.IsFirst() && !slices.Contains(r.cluster.Addrs, addr) {
+		return errOtherCluster
+	}
+	v := &mergedView{useHostnames: r.cluster.NeedsHostnames()}
+	r.views = append(r.views, v)
+	return v.learn(addr, text)
+}
+
+// view returns the view of the Cluster to which most configured addresses have led so far, or an empty one.
+func (r *replies) view() *mergedView {
+	if len(r.views) == 0 {
+		return new(mergedView)
+	}
+	return slices.MaxFunc(r.views, func(a, b *mergedView) int { return r.countConfigured(a) - r.countConfigured(b) })
+}
+
+// countConfigured returns how many of the replies in v are from configured addresses.
+func (r *replies) countConfigured(v *mergedView) (n int) {
+	for _, addr := range r.cluster.Addrs {
+		if slices.ContainsFunc(v.answered, func(a answer) bool { return a.askedAt == addr }) {
+			n++
+		}
+	}
+	return n
+}
+
+// failuresOf returns the failures that match one of the targets.
+func (r *replies) failuresOf(targets ...error) (found []diag.Server) {
+	for _, s := range r.failed {
+		if slices.ContainsFunc(targets, func(target error) bool { return errors.Is(s.Err, target) }) {
+			found = append(found, s)
+		}
+	}
+	return found
+}
+
+// noMajorityError returns an error that says why the lookup has failed, and what to do.
+func (r *replies) noMajorityError() error {
+	v := r.view()
+	what, do := diag.Causes(r.failed)
+	if what != "" {
+		what = " (" + what + ")"
+	}
+
+	var text string
+	switch {
+	case len(v.answered) > 0:
+		masters, answered := v.countMasters()
+		text = fmt.Sprintf("%d of the Cluster's %d masters answered, and a majority is needed to confirm the owner of a slot", answered, masters)
+		_, do = diag.Causes(r.failuresOf(diag.ErrConfig, errOtherCluster)) // such as a certificate that lacks the announced IP address
+		do = cmp.Or(do, "start the others, or let them announce addresses that clients reach (cluster-announce-ip)")
+	case len(r.failuresOf(errNoSlots)) > 0:
+		text = "the Cluster has no slots yet"
+		if len(r.failuresOf(errNoSlots)) == len(r.failed) {
+			what = "" // it would only repeat the text
+		}
+		do = "join its nodes with redis-cli --cluster create, or give those of another Cluster"
+	case len(r.failuresOf(diag.ErrConfig)) > 0: // a wrong password is not an outage
+		return diag.Wrong("Cluster", "", "has no node that accepts this client"+what+"; "+do)
+	default:
+		text = "no node of the Cluster answered"
+		do = cmp.Or(do, "start them, or correct the addresses")
+	}
+	return diag.LookUp{Text: text + what, Do: do, Late: r.timedOut}
+}
