@@ -45,6 +45,7 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 		return w.askMember(ctx, r, addr)
 	})
 
+	search := w.home.NewSearch(r.addrs)
 	poll.Ask(known)
 	// IsOnTime holds while any answer is still due, even if other sentinels are late.
 	for poll.IsOnTime() {
@@ -52,7 +53,7 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 		if !ok {
 			break
 		}
-		view.addAnswer(a, slices.Contains(r.addrs, a.Addr))
+		view.addAnswer(screenAnswer(search, a), slices.Contains(r.addrs, a.Addr))
 		poll.Ask(view.discovered)
 	}
 

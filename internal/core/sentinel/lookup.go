@@ -3,6 +3,7 @@ package sentinel
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync"
 	"time"
@@ -21,6 +22,7 @@ type majority struct {
 	master     node.MasterInfo
 	asked      clock.Moment // when the lookup began
 	discovered []string     // the sentinels that others have listed
+	members    node.Members // for Watch.home
 }
 
 // lookUp queries the roster concurrently, and the sentinels that others have listed, until a majority reports the same
@@ -43,6 +45,12 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	view := newMergedView(r.name, r.size)
 	view.ignoresRunIDs = !w.voter.Config().Deployment.HasQuarantine()
 
+	// The addresses of a group that the client has left may lead anywhere.
+	search := w.home.NewSearch(r.addrs)
+	if search.IsFirst() && w.hasConfiguredSentinels() {
+		discovered = nil
+	}
+
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	needed, giveUp := context.WithCancel(w.ctx)
@@ -50,7 +58,11 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, needed, r, addr) })
 	poll.Ask(slices.Concat(r.addrs, discovered))
 
-	m, err := w.awaitMajority(ctx, poll, view, r.addrs)
+	m, err := w.awaitMajority(ctx, poll, view, r.addrs, search, node.Miss{Began: asked.Instant, Learned: discovered})
+	if errors.Is(err, errLeft) {
+		giveUp()
+		return w.lookUp(ctx, nil)
+	}
 	if err == nil {
 		// Sentinels that get no INFO from the master cannot show its run_id, so a probe may have to.
 		m, err = w.probeForBlind(ctx, view, m)
@@ -70,16 +82,17 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	case w.search != nil: // a failover client
 		w.keepRoster(*r, view)
 	}
-	return majority{m, asked, view.discovered}, nil
+	return majority{m, asked, view.discovered, view.membersOf(m.Addr)}, nil
 }
 
-// awaitMajority adds the answers of poll to view, until a majority reports the same master or none can.
-func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *mergedView, seeds []string) (node.MasterInfo, error) {
+// awaitMajority adds the answers of poll to view, until a majority reports the same master or none can. In the
+// latter case it reports miss to search, and returns errLeft if that makes the client leave its group.
+func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *mergedView, seeds []string, search *node.Search, miss node.Miss) (node.MasterInfo, error) {
 	var grace <-chan time.Time
 	for {
 		a, answered := poll.Next(grace)
 		if answered {
-			view.addAnswer(a, slices.Contains(seeds, a.Addr))
+			view.addAnswer(screenAnswer(search, a), slices.Contains(seeds, a.Addr))
 		}
 
 		m, ok := view.master()
@@ -99,10 +112,17 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 		}
 
 		poll.Ask(view.discovered)
-		switch {
-		case poll.IsOnTime(): // more answers are due
-		case ok:
+		if poll.IsOnTime() {
+			continue // more answers are due
+		}
+		if ok {
 			return m, nil
+		}
+
+		miss.IsLate = !poll.IsOver()
+		switch hasLeft := search.LeaveIfReplaced(miss); {
+		case hasLeft:
+			return m, errLeft
 		case poll.IsOver():
 			return m, w.handleNoMaster(view, true)
 		default:
@@ -208,6 +228,7 @@ func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, ctx, r, addr) })
 	poll.Ask(slices.Concat(r.addrs, last.discovered))
 
+	search := w.home.NewSearch(r.addrs)
 	patience := time.After(failoverPatience)
 	for !poll.IsOver() {
 		// Late sentinels are awaited only while a majority is missing.
@@ -223,6 +244,7 @@ func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 			break
 		}
 
+		a = screenAnswer(search, a)
 		switch {
 		case a.Err != nil:
 			continue

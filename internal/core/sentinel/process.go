@@ -105,24 +105,31 @@ func (v *mergedView) blindTo(addr string) (blind []Report) {
 
 // probeForBlind returns m, the master of view, as if the blind sentinels showed the process to which its address leads now.
 // They would see that one on a new connection. Waiting for them would stop the locks for good, and accepting any process
-// would leave two clients with different ones. It fails if the probe does, or if the sentinels then disagree.
+// would leave two clients with different ones. It fails if the sentinels then disagree. It also fails if the probe does:
+// the process that refuses this client may be a new one, which others have reached.
 func (w *Watch) probeForBlind(ctx context.Context, view *mergedView, m node.MasterInfo) (node.MasterInfo, error) {
 	blind := view.blindTo(m.Addr)
 	if !m.Unseen || len(blind) == 0 {
 		return m, nil
 	}
 
-	r, err := w.identify(ctx, m.Addr, w.timeout)
-	if err != nil {
-		return m, explainMaster(m.Addr, err)
-	}
-	if r.Facts == nil {
-		return m, nil // the server refuses INFO, which the connection check reports with its advice
+	// A server without a run_id cannot be told from another, so a probe could only fail.
+	runID := ""
+	if !w.lacksRunID(m.Addr) {
+		r, err := w.identify(ctx, m.Addr, w.timeout)
+		//mutant:BlindKeepsLast if err != nil { return m, nil }
+		if err != nil {
+			return m, explainBlindProbe(m.Addr, err)
+		}
+		if r.Facts == nil {
+			return m, nil // the server refuses INFO, which the connection check reports with its advice
+		}
+		runID = r.Facts.RunID
 	}
 
 	for _, s := range blind {
 		s.Sight = Sees
-		s.RunID = r.Facts.RunID //mutant:BlindSeesAll ""
+		s.RunID = runID //mutant:BlindSeesAll ""
 		view.reports[s.ID] = s
 	}
 	m, agree := view.master()
@@ -130,4 +137,15 @@ func (w *Watch) probeForBlind(ctx context.Context, view *mergedView, m node.Mast
 		return m, view.splitError(m.Addr)
 	}
 	return m, nil
+}
+
+// lacksRunID reports whether the voter is connected to the master at addr, and that server shows no run_id.
+func (w *Watch) lacksRunID(addr string) bool {
+	current, _ := w.currentMaster()
+	return addr == current && w.voter.Serves() && w.voter.RunID() == ""
+}
+
+// explainBlindProbe adds to the error of probeForBlind why a new connection was needed, and how to do without.
+func explainBlindProbe(addr string, err error) error {
+	return fmt.Errorf("the sentinels show no run id (let them log in and run INFO), so each lookup needs a new connection to the %w", explainMaster(addr, err))
 }

@@ -51,7 +51,7 @@ type mergedView struct {
 
 	ignoresRunIDs bool // a majority for the address is enough, in a mode without a quarantine
 
-	ids        map[string]bool   // sentinels that replied, or were listed by another
+	ids        map[string]bool   // sentinels that monitor the group, or were listed by another
 	reports    map[string]Report // by sentinel ID
 	discovered []string          // addresses listed by sentinels, at most MaxSentinels
 	timedOut   bool              // a sentinel timed out, and might have replied with more time
@@ -78,8 +78,12 @@ func (v *mergedView) learn(addr string, s Report) {
 	if s.ID == "" {
 		s.ID = addr
 	}
-	v.ids[s.ID] = true
 	v.reports[s.ID] = s
+
+	// A sentinel of other groups may have got the address of one of ours. It has no vote here, and must not raise the majority.
+	if s.Known {
+		v.ids[s.ID] = true
+	}
 
 	// The sentinels that this one knows enlarge the group, so that a short list of seeds does not lower the majority.
 	for _, id := range s.peerIDs {

@@ -88,3 +88,13 @@ func TestOnlyOtherGroupsSuggestAWrongName(t *testing.T) {
 	require.False(t, listsOnlyOthers([]any{other, ours}, "g"))
 	require.True(t, listsOnlyOthers([]any{other}, "g"))
 }
+
+func TestASentinelOfOtherGroupsDoesNotRaiseTheMajority(t *testing.T) {
+	v := newMergedView("g", 3)
+	v.learn("h3:1", Report{ID: "stranger", Forgot: true})
+	v.learn("h1:1", Report{ID: "a", Known: true, Master: "m:1", peerIDs: []string{"b", "c"}})
+	v.learn("h2:1", Report{ID: "b", Known: true, Master: "m:1", peerIDs: []string{"a", "c"}})
+
+	_, ok := v.master()
+	require.True(t, ok, "two of the group's three agree")
+}

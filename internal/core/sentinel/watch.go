@@ -30,6 +30,7 @@ type Watch struct {
 
 	roster atomic.Pointer[roster] // nil until a failover client's sentinels are found
 	search *search                // nil unless the group is that of a failover client
+	home   node.Home              // see strangers.go
 
 	ctx    context.Context // for all queries; canceled by Close
 	cancel context.CancelFunc
@@ -141,6 +142,10 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 	w.lookupErr = err
 	if err != nil {
 		return node.MasterInfo{}, err
+	}
+
+	if w.hasConfiguredSentinels() {
+		w.home.Confirm(found.members)
 	}
 
 	// Keep the known sentinels if none was listed, as just after SENTINEL RESET.
