@@ -45,6 +45,7 @@ func (r *request) dispatch(ctx context.Context) (*Lease, error) {
 	}
 	l.waiting.enter()
 	defer l.waiting.leave()
+	l.lists.RecordUse() // now, since a call that waits on the wrong server never returns
 
 	if l.settings.hooks == nil {
 		return r.acquire(ctx)

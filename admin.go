@@ -169,6 +169,9 @@ func (l *Locker) Health(ctx context.Context) Health {
 	answers, err := l.nodes.AskVotes(ctx, l.nodes.Deployment.TryKey)
 	for i := range answers {
 		h.Nodes = append(h.Nodes, NodeHealth{l.nodes.Names[i], answers[i].Err})
+		if answers[i].Err != nil {
+			l.lists.RecordUse() // a process that is not ready gets no other calls
+		}
 	}
 
 	h.closed = l.isStopping()

@@ -32,7 +32,8 @@ type Hooks struct {
 	// NodeUp is called when a node that was down is back.
 	NodeUp func(e NodeEvent)
 	// OtherServers is called when another client is found to use other servers, so that both clients may hold the
-	// same lock. It is called at most once a minute while the mismatch lasts.
+	// same lock. It is also called when an address of a Cluster or a Sentinel group leads to another deployment. It is
+	// called at most once a minute while the mismatch lasts.
 	OtherServers func(e OtherServersEvent)
 }
 
@@ -81,7 +82,7 @@ type NodeEvent struct {
 type OtherServersEvent struct {
 	Nodes []string // this Locker's nodes that the other client does not use
 	// Instead lists the servers that the other client uses instead, as it names them. It is empty if one of this
-	// Locker's addresses leads to several servers.
+	// Locker's addresses leads to several servers, or to another deployment.
 	Instead []string
 }
 

@@ -85,7 +85,8 @@ func New(nodes []Node, opts ...Option) (*Locker, error) {
 	l.subscriptions = waiters.NewSubscriptions(l.nodes)
 	l.lines = waiters.NewLines[*leaseDriver, *lockSettings](l.subscriptions, set.queueCapacity)
 	l.sweeper.Set = l.nodes
-	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, OnMismatch: l.notifyOtherServers}
+	l.lists = nodeset.Lists{Set: l.nodes, Warn: l.log.Warn, OnMismatch: l.notifyOtherServers, HasCallers: func() bool { return l.waiting.open.Load() > 0 }}
+	l.nodes.OnFailedRead = l.lists.RecordUse
 	//mutant:TokenReused only := l.token(); l.token = func() string { return only }
 	return l, nil
 }

@@ -3,11 +3,13 @@ package nodeset
 import (
 	"context"
 	"errors"
+	"slices"
 	"strings"
 	"sync"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
@@ -15,6 +17,8 @@ import (
 // This file detects addresses that lead to several servers, such as a load balancer, a Kubernetes service or a DNS name
 // with several addresses. Each caller may then acquire the same lock on a different server. Locker.Check and the worker
 // in listwatch.go probe for that. The same probe makes a voter leave a server from which its address has moved away.
+//
+// The addresses of a Cluster or a Sentinel group may lead to any of its members, but not to another deployment.
 
 // FindMultiServerNodes returns the nodes whose address leads to several servers. errs[i] is the reason if node i could
 // not be checked.
@@ -94,8 +98,56 @@ func (w *Lists) compareAddresses() {
 const OneServerAdvice = "list each server's own address, not that of a load balancer, service or DNS name that they share; " +
 	"if the address has moved, stop the old server"
 
+// FindStrangers probes the configured addresses of all Clusters and Sentinel groups. It returns, for each node, those that
+// lead to another deployment than the one that this client uses.
+func (s *Set) FindStrangers(ctx context.Context) [][]string {
+	strangers := make([][]string, len(s.Voters))
+	var wg sync.WaitGroup
+	for _, owners := range s.Owners {
+		wg.Go(func() {
+			found := owners.Probe(ctx)
+			for i, v := range s.Voters {
+				if vote, ok := v.Dialer().(*cluster.PlacedVote); ok && vote.Owners == owners {
+					strangers[i] = found
+				}
+			}
+		})
+	}
+	for _, group := range s.Groups {
+		wg.Go(func() { strangers[group.Voter().Config().Index] = group.Probe(ctx) })
+	}
+
+	wg.Wait()
+	return strangers
+}
+
+// compareDeployments warns about the configured addresses that lead to another deployment.
+func (w *Lists) compareDeployments() {
+	var names, addrs []string
+	for i, strangers := range w.FindStrangers(w.following) {
+		if len(strangers) > 0 {
+			names = append(names, w.Names[i])
+			addrs = append(addrs, strangers...)
+		}
+	}
+	if len(names) == 0 {
+		return
+	}
+
+	if allowWarning(&w.lastStrangerWarning, clock.Quick(w.Clock).Mono) {
+		slices.Sort(addrs)
+		w.Warn("deployments", "redlock: a configured address leads to another deployment, so a client that starts now may hold the same lock",
+			"node", strings.Join(names, ", "), "address", strings.Join(slices.Compact(addrs), ", "), "do", OneDeploymentAdvice)
+		w.OnMismatch(names, nil)
+	}
+}
+
+// OneDeploymentAdvice is the fix for a configured address that leads to another deployment.
+const OneDeploymentAdvice = "let all configured addresses lead to one deployment, and restart the clients that use the other; " +
+	"if the address has moved on purpose, stop the old deployment, and its clients follow"
+
 // closeSparesIfIdle closes the connections that the probes have left open, unless the client holds leases.
-// It runs when the worker of listwatch.go stops because no lease was acquired or renewed.
+// It runs when the worker of listwatch.go stops because the Locker is idle.
 func (s *Set) closeSparesIfIdle() {
 	for _, a := range s.addresses {
 		if a != nil && !s.Holds() {

@@ -5,7 +5,7 @@
 //
 //   - [Set.Ask] and [Set.AskUntil] send a call to the nodes, and collect their answers.
 //   - [Set.Scan] finds keys on all servers.
-//   - [Lists] detects, while leases are held, that another client votes on different servers.
+//   - [Lists] detects, while a Locker is in use, that an address has moved or another client votes on different servers.
 //
 // A seal site (see Set.SealSites) is anything that has a seal of its own: a node, or a bucket of a Cluster. Comments
 // call it a site for short, but the type [Site] is only the address of a node.

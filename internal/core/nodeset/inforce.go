@@ -22,6 +22,15 @@ import (
 // It also refuses a client in test mode on the servers of a real deployment, and a client without cache mode if a
 // quorum is sealed for that mode.
 func (s *Set) RequireInForce(ctx context.Context, name, bucket string) error {
+	err := s.readInForce(ctx, name, bucket)
+	if err != nil && s.OnFailedRead != nil {
+		s.OnFailedRead()
+	}
+	return err
+}
+
+// readInForce reads the seals, and returns the result of RequireInForce.
+func (s *Set) readInForce(ctx context.Context, name, bucket string) error {
 	answers, err := s.askSeals(ctx, name, bucket)
 	if refusal := s.Deployment.ForeignError(); refusal != nil && s.Mode == seal.Test {
 		return refusal

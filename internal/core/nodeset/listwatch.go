@@ -21,13 +21,15 @@ import (
 // This happens in the background, and only while leases are acquired or renewed: a client that is idle or only reads
 // cannot hold a lock at the same time as another.
 //
-// The same worker runs the comparison of addresses. That probes each plain node, and warns if several servers answer at
-// its address, as behind a load balancer. Either mismatch lets two callers hold the same lock.
+// The same worker probes the configured addresses (addresses.go). It does so also while calls fail or wait, since the
+// reason may be that the client is still connected to a server from which an address has moved away.
 
 // The intervals of the comparison. They are far above any round trip, and none is the timeout of a request.
 const (
 	// ListsEvery is how often an active client compares its list with the others.
 	ListsEvery = 15 * time.Second
+	// listsSoon is the time until the second comparison, and until the first probe of a client that gets no lease.
+	listsSoon = ListsEvery / 3
 	// ListsKept is how long the nodes keep a list that is no longer in use. It is long enough for other clients to see
 	// the list of a client that locks once a minute.
 	ListsKept = 3 * time.Minute
@@ -40,19 +42,23 @@ type Lists struct {
 	*Set
 	Warn       func(subject, text string, args ...any)
 	OnMismatch func(nodes, instead []string) // nodes are our affected nodes; the other client uses instead, if known
+	HasCallers func() bool                   // reports whether a call to acquire is in progress
 
 	active atomic.Bool // a lease was acquired or renewed since the last comparison began
+	used   atomic.Bool // RecordUse was called since then
 
 	mu      sync.Mutex
-	running bool             // the worker goroutine is running
-	Stopped bool             // no new worker may start
-	first   *firstComparison // nil until the first comparison starts
-	Worker  sync.WaitGroup   // to be awaited after Finish, once the Set is closed
+	running bool               // the worker goroutine is running
+	Stopped bool               // no new worker may start
+	wake    context.CancelFunc // ends the pause of a worker that has only probed; may be nil
+	first   *firstComparison   // nil until the first comparison starts
+	Worker  sync.WaitGroup     // to be awaited after Finish, once the Set is closed
 
 	// Owned by the worker goroutine, of which at most one runs at a time.
-	compared           bool          // the first comparison has ended
-	lastListWarning    time.Duration // monotonic time
-	lastAddressWarning time.Duration // monotonic time
+	compared            bool          // the first comparison has ended
+	lastListWarning     time.Duration // monotonic time
+	lastAddressWarning  time.Duration // monotonic time
+	lastStrangerWarning time.Duration // monotonic time
 }
 
 // firstComparison has a channel for each part of the first comparison, which is closed when that part ends.
@@ -73,50 +79,105 @@ func (w *Lists) RecordVote() {
 	if w.active.Load() {
 		return
 	}
-	w.active.Store(true)
 
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.running || w.Stopped { //mutant:ListsUnsaid true
+	if w.Stopped { //mutant:ListsUnsaid true
 		return
 	}
 
-	// Without the worker this client's list would stay unpublished, and no other client could notice a mismatch.
-	w.running = true
+	// Without a comparison this client's list would stay unpublished, and no other client could notice a mismatch.
+	w.active.Store(true)
 	if w.first == nil {
 		w.first = &firstComparison{make(chan struct{}), make(chan struct{})}
 	}
-	w.Worker.Go(w.work)
+	if w.wake != nil {
+		w.wake()
+	}
+	w.startWorker()
 }
 
-// work compares periodically, until no lease was acquired or renewed for a whole interval.
-func (w *Lists) work() {
-	for idle := false; !idle; {
-		w.active.Store(false)
-		next := ListsEvery
-		w.compare()
-
-		// Only a second comparison shows whether two lists were in use at once, so it comes early.
-		if !w.compared {
-			w.compared = true
-			next /= 3
-		}
-		if !w.Pause(context.Background(), next) {
-			return
-		}
-
-		// RecordVote sets active before it takes the mutex. So either this worker sees the vote and goes on, or
-		// RecordVote sees that it has stopped and starts another.
-		w.mu.Lock()
-		w.running = w.active.Load()
-		idle = !w.running
-		w.mu.Unlock()
+// RecordUse is called for a call that has failed, or may yet fail. It makes the worker probe the addresses even if no
+// lease follows, and usually costs one atomic load.
+func (w *Lists) RecordUse() {
+	if w.used.Load() { //mutant:FailsUnprobed true
+		return
 	}
 
-	w.closeSparesIfIdle() // the connections that the probes have left open
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.used.Store(true)
+	w.startWorker()
 }
 
-// compare runs compareLists and compareAddresses concurrently.
+// startWorker starts work, unless it is running or the Locker is closing. w.mu must be held.
+func (w *Lists) startWorker() {
+	if !w.running && !w.Stopped {
+		w.running = true
+		w.Worker.Go(w.work)
+	}
+}
+
+// work compares periodically, until the Locker was not used for a whole interval.
+func (w *Lists) work() {
+	// A process that fails once and exits needs no probe.
+	w.pauseUntilVote(listsSoon)
+
+	for !w.IsClosed() {
+		switch hasVoted, isUsed := w.beginInterval(); {
+		case hasVoted:
+			w.compareAndPause()
+		case isUsed:
+			w.compareAddresses()
+			w.compareDeployments()
+			w.pauseUntilVote(ListsEvery)
+		default:
+			w.closeSparesIfIdle() // the connections that the probes have left open
+			return
+		}
+	}
+}
+
+// beginInterval returns and clears what has happened since its last call. If that is nothing, it marks the worker as
+// stopped, so that the next call starts another.
+func (w *Lists) beginInterval() (hasVoted, isUsed bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	hasVoted = w.active.Swap(false)
+	isUsed = w.used.Swap(false) || w.HasCallers()
+	w.running = hasVoted || isUsed
+	return hasVoted, isUsed
+}
+
+// pauseUntilVote waits for d, or until a lease is acquired, whose list must be published at once.
+func (w *Lists) pauseUntilVote(d time.Duration) {
+	ctx, wake := context.WithCancel(context.Background())
+	defer wake()
+
+	w.mu.Lock()
+	w.wake = wake
+	w.mu.Unlock()
+
+	if !w.active.Load() {
+		w.Pause(ctx, d)
+	}
+}
+
+// compareAndPause is one interval of a client that gets leases.
+func (w *Lists) compareAndPause() {
+	w.compare()
+
+	// Only a second comparison shows whether two lists were in use at once, so it comes early.
+	next := ListsEvery
+	if !w.compared {
+		w.compared = true
+		next = listsSoon
+	}
+	w.Pause(context.Background(), next)
+}
+
+// compare runs compareLists and the probes concurrently.
 func (w *Lists) compare() {
 	run := func(compare func(), first chan struct{}) {
 		compare()
@@ -127,6 +188,12 @@ func (w *Lists) compare() {
 
 	var addresses sync.WaitGroup
 	addresses.Go(func() { run(w.compareAddresses, w.first.addresses) })
+
+	// At the first lease the client has usually just found its deployment, so a short job is spared these connections.
+	if w.compared {
+		addresses.Go(w.compareDeployments)
+	}
+
 	run(w.compareLists, w.first.lists)
 	addresses.Wait()
 }

@@ -56,12 +56,13 @@ type Set struct {
 	SealSites  []*node.Voter // everything that has a seal: the voters, with each Cluster vote replaced by its buckets
 	Deployment *node.Deployment
 
-	Owners     []*cluster.Owners   // one per Cluster
-	Groups     []*sentinel.Watch   // one per Sentinel group or managed endpoint
-	addresses  []*sentinel.Address // indexed like Voters; nil unless the node is plain
-	allStarted atomic.Bool         // StartAll has run
-	calls      sync.Pool           // of *node.CallSet
-	Closed     chan struct{}
+	Owners       []*cluster.Owners   // one per Cluster
+	Groups       []*sentinel.Watch   // one per Sentinel group or managed endpoint
+	addresses    []*sentinel.Address // indexed like Voters; nil unless the node is plain
+	allStarted   atomic.Bool         // StartAll has run
+	calls        sync.Pool           // of *node.CallSet
+	Closed       chan struct{}
+	OnFailedRead func() // called when RequireInForce fails; may be nil
 
 	following context.Context // see Following
 	unfollow  context.CancelFunc

@@ -113,6 +113,7 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) []Repor
 
 	// The next two checks repeat or wait only while no Problem is known, so they follow those that may find one.
 	checkAddresses(ctx, s, reports, answered)
+	checkDeployments(ctx, s, reports)
 	checkLists(ctx, s, reports, answers)
 
 	// The scan comes last, since it may use up ctx.

@@ -82,6 +82,15 @@ func checkAddresses(ctx context.Context, s *nodeset.Set, reports []Report, answe
 	}
 }
 
+// checkDeployments reports Clusters and Sentinel groups whose configured addresses lead to different deployments.
+func checkDeployments(ctx context.Context, s *nodeset.Set, reports []Report) {
+	for i, strangers := range s.FindStrangers(ctx) {
+		for _, addr := range strangers {
+			reports[i].add(Problem, "its address "+addr+" leads to another deployment than this client uses, so two clients may hold the same lock", nodeset.OneDeploymentAdvice)
+		}
+	}
+}
+
 // checkDatabases reports other databases on the same servers that are sealed for our prefix.
 func checkDatabases(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int) {
 	for _, i := range nodes {
