@@ -183,6 +183,22 @@ func scenarioMasterBetween(t *testing.T) string {
 	})
 }
 
+// scenarioStrangerAnswersInquiry is scenarioMasterBetween, where the address of that master leads to a replica.
+func scenarioStrangerAnswersInquiry(t *testing.T) string {
+	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
+		s.b.TakeOver(s.early)
+		s.goesOn(s.b, 2)
+		s.handsOver(s.early)
+		s.client(s.c, 3) // sets s.members
+		s.members.ListReplica(0, 2)
+		s.members.ListDeposed(1, 2)
+
+		network := locktest.NewClusterNet(s.members)
+		network.Lead(locktest.FakeAddr(1), s.members, 0)
+		return locktest.OverFake(s.t, network.Votes(1, locktest.FakeAddr(2)), locktest.NoLog)
+	})
+}
+
 func scenarioReplicaBetween(t *testing.T) string {
 	return playPause(t, node.Bucket, func(s *shard) *redlock.Locker {
 		rival := s.deposedBetween()

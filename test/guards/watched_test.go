@@ -131,6 +131,17 @@ func scenarioBlindSentinels(t *testing.T) string {
 	})
 }
 
+// scenarioBlindProbeFails: under such sentinels the name moves to a process that takes no connection of the holder.
+func scenarioBlindProbeFails(t *testing.T) string {
+	return onMovingName(t, func(g *movingName) *redlock.Locker {
+		full := memnode.New("twin at maxclients", nil)
+		full.RefuseNew(true)
+		g.own.ShowsNoRunID(sentinel.Blind, 0, 1, 2).MoveName(0, full)
+
+		return g.client(g.other.ShowsNoRunID(sentinel.Blind, 0, 1, 2).MoveName(0, g.twin))
+	})
+}
+
 // scenarioNameMovesAfterFailover: the holder has connected to the promoted replica, but the first run_id that the sentinels
 // show is the twin's.
 func scenarioNameMovesAfterFailover(t *testing.T) string {

@@ -146,6 +146,9 @@ var failovers = []storm{
 
 	{"cluster-slots", "expiring", []mutant.Mutant{"BucketSeal"}},
 	{"cluster-slots", "fair", nil},
+
+	{"cluster-stranger", "locks", []mutant.Mutant{"AnyDeployment", "AnyOwner"}},
+	{"cluster-name", "enduring", []mutant.Mutant{"AnyMember"}},
 }
 
 func (s storm) name() string { return s.faults + "-" + s.workload }

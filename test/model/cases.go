@@ -35,6 +35,11 @@ var gateChecks = []check{
 	{model: "setback", scope: "1 node, new and released clients, 2 lengths"},
 	{model: "setback", scope: "reached: a quarantine is cut", defines: []string{"REACH=CUT"}, breaks: true},
 	{model: "setback", scope: "reached: a quarantine cannot be cut", defines: []string{"REACH=UNCUT"}, breaks: true},
+	{model: "stranger", scope: "2 configured addresses, 1 learned"},
+	{model: "stranger", scope: "a client starts on a stale name", defines: []string{"BREAK=STARTS_AT_HOME"}, breaks: true},
+	{model: "stranger", scope: "no name leads home in a long outage", defines: []string{"BREAK=SHORT_DOUBT"}, breaks: true},
+	{model: "stranger", scope: "strangers have all addresses", defines: []string{"BREAK=ONE_ADDRESS_KEPT"}, breaks: true},
+	{model: "stranger", scope: "reached: a client follows to a new Cluster", defines: []string{"REACH=1"}, breaks: true},
 	{model: "alone", scope: "1 node, 2 mutexes, no loss after a Break"},
 	{model: "alone", scope: "the node forgets a Break", defines: []string{"FORGETS_BREAKS=true"}, breaks: true},
 	{model: "record", scope: "a node loses what only one other has", defines: []string{"LOSSES=1"}, breaks: true},
@@ -51,7 +56,7 @@ var longChecks = []check{
 	{model: "ticket", scope: "3 nodes, all restart, 2 calls of Ticket", defines: []string{"FORGETFUL=3"}},
 }
 
-var models = []string{"node", "lock", "long", "refill", "alone", "fence", "record", "ticket", "queue", "change", "failover", "confirm", "slot", "ledger", "setback"}
+var models = []string{"node", "lock", "long", "refill", "alone", "fence", "record", "ticket", "queue", "change", "failover", "confirm", "slot", "ledger", "setback", "stranger"}
 
 // guardScopes has the scope of each guard, for the models in which no one scope needs them all.
 var guardScopes = map[string]map[string][]string{

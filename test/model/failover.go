@@ -102,6 +102,7 @@ var failoverGuards = map[string][]string{
 	"blank_no_seal":   nameMoves,
 	"blank_no_return": nameMoves,
 	"blind_asks_name": nameMoves,
+	"blind_no_memory": nameMoves,
 	"since_watched":   nameMoves,
 	"watched_renewal": nameMoves,
 	"only_for_heir":   movesEarly,

@@ -37,6 +37,7 @@ mtype = {
 	blank_no_seal,   /* while they show no run id, only a process that is sealed or was promoted in this epoch is used */
 	blank_no_return, /* and not one that clients have left: a reset also restarts the age of the naming */
 	blind_asks_name, /* for a sentinel that goes on showing none, clients look where the name leads */
+	blind_no_memory, /* and a look that fails does not confirm the process that the last one found */
 	since_watched,   /* a quarantine counts from when they showed the process, unless it was promoted in this epoch */
 	watched_renewal, /* and so does the time that a backing has to outlast */
 	only_for_heir,   /* an old master that has stepped down vouches only for a promoted process */
@@ -262,7 +263,8 @@ inline restart(asReplica, withId) {
  * sentinel, and is trusted for as long as an epoch. Clients reach either process at any time, by old and new connections. */
 
 #define isTwin (MOVES && s == TWIN)
-#define showsRun(i, p) (shows[i] == p || shows[i] == BLIND && (p == (moved -> TWIN : NAMED) || !has(blind_asks_name)))
+#define probed(p) (p == (moved -> TWIN : NAMED) || p == NAMED && usable[NAMED] > 0 && !has(blind_no_memory))
+#define showsRun(i, p) (shows[i] == p || shows[i] == BLIND && (probed(p) || !has(blind_asks_name)))
 #define showing(p) (showsRun(0, p) + showsRun(1, p) + showsRun(2, p) + (ghost && p == NAMED))
 #define blanks ((shows[0] == BLANK) + (shows[1] == BLANK) + (shows[2] == BLANK))
 #define watched(p) (showing(p) >= (has(shown_by_most) -> 2 : 1))

@@ -14,6 +14,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/pods"
@@ -139,6 +140,55 @@ func TestLeasesWhileSentinelsShowAnotherRunIDOrNone(t *testing.T) {
 				time.Sleep(10 * time.Second)
 				g.Watches(g.heir, 0, 1, 2)
 			}))
+		},
+	})
+}
+
+// withoutRunID is a group whose servers show no run_id.
+type withoutRunID struct{ *locktest.FakeGroup }
+
+func (g withoutRunID) Dial(ctx context.Context, addr string, timeout time.Duration) (backend.Conn, error) {
+	conn, err := g.FakeGroup.Dial(ctx, addr, timeout)
+	if err != nil {
+		return nil, err
+	}
+
+	return locktest.Intercept(conn, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
+		err := next(calls, replies)
+		for i := range replies {
+			if facts := replies[i].Facts; facts != nil {
+				facts.RunID = ""
+			}
+		}
+		return err
+	}), nil
+}
+
+func TestBlindSentinelsAndAMasterAtMaxclients(t *testing.T) {
+	// holdThrough returns the error of a lease, and of a try, after a minute in which the master takes no new connection.
+	holdThrough := func(g agedGroup, wire sentinel.Wire) (lost, tried error) {
+		g.ShowsNoRunID(sentinel.Blind, 0, 1, 2)
+		group := &sentinel.Group{Name: "g", Addrs: []string{locktest.FakeAddr(0), locktest.FakeAddr(1), locktest.FakeAddr(2)}, Wire: wire}
+		l := locktest.OverAddress(g.T, group, locktest.NoLog)
+		lease, err := l.Acquire(g.Context(), "x")
+		require.NoError(g, err)
+
+		g.old.RefuseNew(true)
+		time.Sleep(time.Minute)
+		_, tried = l.TryAcquire(g.Context(), "y")
+		return lease.Err(), tried
+	}
+
+	onWatchedGroup(t, map[string]func(g agedGroup){
+		"a server without a run id needs no new connection": func(g agedGroup) {
+			lost, tried := holdThrough(g, withoutRunID{g.FakeGroup})
+			require.NoError(g, lost)
+			require.NoError(g, tried)
+		},
+		"any other does, and the error says why": func(g agedGroup) {
+			lost, tried := holdThrough(g, g.FakeGroup)
+			require.ErrorIs(g, lost, redlock.ErrLost)
+			require.ErrorContains(g, tried, "let them log in and run INFO")
 		},
 	})
 }

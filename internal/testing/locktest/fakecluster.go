@@ -30,8 +30,9 @@ func (f *FakeCluster) FailOver(from, to int, epoch int64, eyes ...int) {
 // FakeCluster is a Cluster of in-memory nodes, in which every node has a view of
 // its own on who owns what, as real ones do for a while.
 type FakeCluster struct {
-	Mems   []*memnode.Node
-	Before func(calls []backend.Call) // is called before a batch runs, and may delay it; to be set before the first one
+	Mems    []*memnode.Node
+	Before  func(calls []backend.Call) // is called before a batch runs, and may delay it; to be set before the first one
+	Rewrite func(text string) string   // changes each reply to CLUSTER NODES; to be set like Before
 
 	mu    sync.Mutex
 	views [][cluster.Buckets]fakeOwner // per node
@@ -183,6 +184,9 @@ func (f *FakeCluster) members(i int, timeout time.Duration) (string, error) {
 			slots += fmt.Sprint(" ", 1+j)
 		}
 		fmt.Fprintf(&b, "id%d %s@16379 %s %s 0 0 %d connected%s\n", j, FakeAddr(j), flags, cmp.Or(f.roles[j].master, "-"), epoch, slots)
+	}
+	if f.Rewrite != nil {
+		return f.Rewrite(b.String()), nil
 	}
 	return b.String(), nil
 }

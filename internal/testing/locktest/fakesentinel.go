@@ -107,6 +107,15 @@ func (f *FakeGroup) FailsOver(leader int) {
 	f.said[leader].Replaces = f.said[leader].Master
 }
 
+// LeadTo lets the addresses of the given sentinels lead to those of another deployment, which name a master of their own.
+func (f *FakeGroup) LeadTo(deployment string, mem int, sentinels ...int) {
+	f.Mu.Lock()
+	defer f.Mu.Unlock()
+	for _, i := range sentinels {
+		f.said[i] = sentinel.Report{ID: deployment + FakeAddr(i), Known: true, Master: FakeAddr(mem), Epoch: 1}
+	}
+}
+
 // Cut takes sentinels out of reach.
 func (f *FakeGroup) Cut(sentinels ...int) {
 	f.Mu.Lock()

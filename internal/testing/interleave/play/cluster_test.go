@@ -24,6 +24,9 @@ const (
 	replicaMember  = clusterMasters
 )
 
+// strangerNet is the network of the other Cluster.
+const strangerNet = 1
+
 // stormBucket is every Locker's WithBucket, so that all locks of a storm meet the failover.
 const stormBucket = "storm"
 
@@ -34,11 +37,14 @@ type stormCluster struct {
 	bucket  int    // of the storm's locks in the first vote
 	servers [2]int // the members that are the group's servers
 	peers   []int  // the other masters
+
+	stranger *locktest.FakeCluster // another Cluster, of one master
 }
 
 // addCluster replaces the storm's nodes with a Cluster. With one vote the group's master decides alone, and with three each master has one.
 func (s *storm) addCluster() {
 	c := &stormCluster{FakeCluster: locktest.NewFakeCluster(clusterMasters+1, clusterMasters), votes: []int{1, clusterMasters}[s.rand.IntN(2)]}
+	c.stranger = locktest.NewOtherCluster(1, strangerNet)
 	c.bucket = cluster.BucketFor(stormBucket, 0, c.votes)
 	home := c.bucket * clusterMasters / cluster.Buckets
 	c.servers, c.peers = [2]int{home, replicaMember}, []int{(home + 1) % clusterMasters, (home + 2) % clusterMasters}
@@ -52,6 +58,9 @@ func (s *storm) isOnCluster() bool { return s.group != nil && s.group.cluster !=
 
 // connect returns a connection to a member, which redirects the keys of the others.
 func (c *stormCluster) connect(ctx context.Context, member *memnode.Node, timeout time.Duration) (backend.Conn, error) {
+	if member == c.stranger.Mems[0] {
+		return c.stranger.Dial(ctx, locktest.FakeAddr(0), timeout)
+	}
 	return c.Dial(ctx, locktest.FakeAddr(slices.Index(c.Mems, member)), timeout)
 }
 
@@ -92,6 +101,57 @@ func (s *storm) moveBucket(to int) {
 	s.nodes[0] = c.Mems[to]
 }
 
+// loseAddress breaks the master's connections. For some processes its address then leads to another Cluster, for longer
+// than a quarantine there would last. The other masters may be out of their reach for a moment.
+func (s *storm) loseAddress() {
+	g := s.group
+	interleave.Sleep(s.upTo(stormTTL))
+	misled := s.misleadSome(locktest.FakeAddr(g.cluster.servers[0]), g.cluster.stranger.Mems[0])
+	g.servers[0].Reset()
+
+	for _, v := range misled {
+		isCut := s.rand.IntN(2) == 0
+		v.cutSentinels = [3]bool{false, isCut, isCut}
+	}
+	interleave.Sleep(s.upTo(stormTTL))
+	for _, v := range misled {
+		clear(v.cutSentinels[:])
+	}
+
+	interleave.Sleep(groupQuarantine + stormTTL)
+	if keys := g.cluster.stranger.Mems[0].Keys(); len(keys) > 0 {
+		s.violated("another Cluster has got %d keys", len(keys))
+	}
+	for _, v := range misled {
+		v.staleAddr = ""
+	}
+}
+
+// misleadToOldMaster replaces the master, which is not told. For some processes the successor's address leads to it.
+func (s *storm) misleadToOldMaster() {
+	g := s.group
+	interleave.Sleep(s.upTo(stormTTL))
+	misled := s.misleadSome(locktest.FakeAddr(replicaMember), g.servers[0])
+	g.servers[0].Cut(true)
+	g.promote(g.servers[0].Snapshot())
+
+	interleave.Sleep(groupQuarantine + 2*stormTTL)
+	g.depose()
+	for _, v := range misled {
+		v.staleAddr = ""
+	}
+}
+
+// misleadSome lets addr lead one or two of the three competing processes to a wrong server, and returns their views.
+func (s *storm) misleadSome(addr string, to *memnode.Node) []*view {
+	misled := s.group.views[:1+s.rand.IntN(2)]
+	for _, v := range misled {
+		v.staleAddr = addr
+		v.staleServer = to
+	}
+	return misled
+}
+
 // clusterView is the Cluster as one process reaches it.
 type clusterView struct{ *view }
 
@@ -107,6 +167,13 @@ func (v clusterView) nodes() []redlock.Node {
 // route leads to the member at addr.
 func (v clusterView) route(addr string) route {
 	c := v.g.cluster
+	switch addr {
+	case v.staleAddr:
+		return route{dialer{v.staleServer, new(bool)}, v.g.s}
+	case locktest.AddrIn(strangerNet, 0):
+		return route{dialer{c.stranger.Mems[0], new(bool)}, v.g.s}
+	}
+
 	for i, peer := range c.peers {
 		if addr == locktest.FakeAddr(peer) {
 			return route{dialer{c.Mems[peer], &v.cutSentinels[1+i]}, v.g.s}

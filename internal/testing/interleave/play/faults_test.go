@@ -71,6 +71,8 @@ var faultSets = map[string]faultSet{
 	"endpoint-back":    failOver((*storm).addEndpoint, (*storm).switchBack),
 	"cluster-cut":      failOver((*storm).addCluster, (*storm).isolateMaster),
 	"cluster-planned":  failOver((*storm).addCluster, (*storm).switchTwice),
+	"cluster-stranger": failOver((*storm).addCluster, (*storm).loseAddress),
+	"cluster-name":     failOver((*storm).addCluster, (*storm).misleadToOldMaster),
 	"cluster-slots":    failOver((*storm).addCluster, (*storm).moveSlots),
 
 	// These must fail: they test checkLemma, checkWokenInTime and awaitGrant.

@@ -128,6 +128,9 @@ type view struct {
 	cutServers   [2]bool
 	cutSentinels [3]bool
 	nameMoved    bool // the address of server 0 leads to server 1
+
+	staleAddr   string // in a Cluster, an address that leads to staleServer; "" for none
+	staleServer *memnode.Node
 }
 
 func (v *view) resolve(addr string) route {
