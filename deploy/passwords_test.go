@@ -138,13 +138,6 @@ func (g *tlsGroup) requireFailover(env ...string) {
 	require.Contains(g.t, read(g.t, g.masterConf), "replicaof 127.0.0.1 "+g.ports[1])
 }
 
-func TestHookWithPasswordsAndTLS(t *testing.T) {
-	testmain.ReleaseOnly(t)
-	t.Parallel()
-	g := startTLSGroup(t, rightPassword, otherPassword)
-	g.requireFailover("REDIS_PASSWORD_FILE="+tempFile(t, rightPassword), "SENTINEL_PASSWORD_FILE="+tempFile(t, otherPassword))
-}
-
 // A sentinel without a password refuses any, which would spoil its replies.
 func TestHookKeepsAnInheritedPasswordFromSentinels(t *testing.T) {
 	testmain.Long(t)

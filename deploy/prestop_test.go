@@ -247,6 +247,35 @@ func TestHookEndsInTimeIfTheSentinelsHangAfterItsOrder(t *testing.T) {
 	})
 }
 
+func TestHookWithPasswordsAndTLS(t *testing.T) {
+	testmain.ReleaseOnly(t)
+	t.Parallel()
+	testmain.NeedRedis(t)
+	c, dir := newContainer(t, "redis-cli"), t.TempDir()
+	write := func(name, text string) string {
+		path := filepath.Join(dir, name)
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		return path
+	}
+	certificate, ports := write("tls.pem", selfSigned(t)), freePorts(t, 3)
+	cli := fmt.Sprintf("redis-cli --tls --cacert %[1]s --cert %[1]s --key %[1]s", certificate)
+	tls := fmt.Sprintf("tls-cert-file %[1]s\ntls-key-file %[1]s\ntls-ca-cert-file %[1]s\ntls-replication yes\ntls-port ", certificate)
+
+	const server = "\nrequirepass secret\nmasterauth secret\nrepl-diskless-sync-delay 0\n"
+	startFromFile(t, write("master.conf", tls+ports[0]+server))
+	startFromFile(t, write("replica.conf", tls+ports[1]+server+"replicaof 127.0.0.1 "+ports[0]))
+	sentinel := "\nrequirepass another\nsentinel monitor main 127.0.0.1 " + ports[0] + " 1\nsentinel auth-pass main secret\n"
+	startFromFile(t, write("sentinel.conf", tls+ports[2]+sentinel), "--sentinel")
+	require.Eventually(t, func() bool {
+		isInSync := "REDISCLI_AUTH=another " + cli + " -p " + ports[2] + " sentinel replicas main | grep -qx ok"
+		return exec.CommandContext(t.Context(), "sh", "-c", isInSync).Run() == nil
+	}, redisproc.Patience, 100*time.Millisecond)
+
+	c.runHook(0, []string{"127.0.0.1", ports[0], ports[2], "main"}, "REDIS_CLI="+cli, "SENTINEL_CLI="+cli,
+		"REDIS_PASSWORD_FILE="+write("password", "secret"), "SENTINEL_PASSWORD_FILE="+write("sentinel-password", "another"))
+	require.Contains(t, read(t, filepath.Join(dir, "master.conf")), "replicaof 127.0.0.1 "+ports[1])
+}
+
 // A StatefulSet replaces its pods from the last to the first. With -v the test prints the figures of docs/design/planned-failovers.md.
 //
 //gotest:campaign
