@@ -16,13 +16,13 @@ mtype = {
 	kept_by_seed,    /* a client keeps its Cluster while a configured address leads there */
 	left_by_seed,    /* and leaves it only for one to which a configured address leads */
 	needs_slots,     /* and a server that knows no slots is no Cluster */
-	patient          /* and it waits before it leaves, unless another server has the owner's address */
+	patient          /* and it waits before it leaves, unless a stranger has the owner's address */
 };
 
 /* -DBREAK=name drops an assumption. */
 #define STARTS_AT_HOME 1   /* the rival's first lookup has found the holder's Cluster */
 #define SHORT_DOUBT 2      /* lookups do not fail for PATIENCE while the configured addresses lead only to strangers */
-#define ONE_ADDRESS_KEPT 3 /* and meanwhile other servers do not have all learned addresses, too */
+#define ONE_ADDRESS_KEPT 3 /* and meanwhile strangers do not have all learned addresses, too */
 #ifndef BREAK
 #define BREAK 0
 #endif
@@ -54,7 +54,7 @@ bool broken;
 #define seedAtHome (isMember(link[0]) || isMember(link[1]))
 #define hearsHome (seedAtHome || isMember(link[LEARNED]))
 #define hearsStranger (seedAt(STRANGER) || link[LEARNED] == STRANGER)
-#define looksCreatedAnew (!hearsHome && link[LEARNED] != NOBODY)
+#define looksCreatedAnew (!hearsHome && link[LEARNED] == STRANGER)
 
 #define isAstray (seedAt(STRANGER) && !seedAtHome)
 #define isAssumedAway (astray > PATIENCE && assumed(SHORT_DOUBT) || looksCreatedAnew && assumed(ONE_ADDRESS_KEPT))

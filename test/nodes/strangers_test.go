@@ -3,6 +3,7 @@ package nodes_test
 import (
 	"context"
 	"errors"
+	"fmt"
 	"regexp"
 	"strings"
 	"sync/atomic"
@@ -146,6 +147,75 @@ func TestClusterProxy_OnlyBestEffortTakesAnotherNodeID(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestClusterProxy_MayMakeUpIDsWithBestEffort(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var replies atomic.Int64
+		f := locktest.NewFakeCluster(1, 1)
+		f.Rewrite = func(text string) string { return fmt.Sprint(replies.Add(1), text) }
+
+		h := newAlertedHost(t, behindSeedName(f).Votes(1, seedName), redlock.WithBestEffort())
+		h.requireLocksFor(t, time.Minute)
+		requireStrangerReported(t, h, false)
+	})
+}
+
+func TestClusterWithBestEffort_RedialsAMemberThatRedirects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := locktest.NewFakeCluster(3, 3)
+		network := behindSeedName(f)
+		network.Lead(locktest.FakeAddr(2), f, 1)
+		h := newAlertedHost(t, network.Votes(3, seedName), redlock.WithBestEffort())
+		require.Error(t, h.Health(t.Context()).Nodes[2].Err)
+
+		network.Lead(locktest.FakeAddr(2), f, 2)
+		time.Sleep(node.ConfirmationTTL)
+		h.requireLocksFor(t, node.ConfirmationTTL)
+	})
+}
+
+func TestLoneClusterServer_ItsClientReturnsFromAStranger(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		addr := locktest.FakeAddr(0)
+		ours, other := locktest.NewFakeCluster(1, 1), locktest.NewOtherCluster(1, 0)
+		network := locktest.NewClusterNet(ours)
+		h := newAlertedHost(t, network.Votes(1, addr))
+		require.NoError(t, h.Init(t.Context()))
+
+		network.Lead(addr, other, 0)
+		ours.Mems[0].Reset()
+		require.Positive(t, h.timeToLock(t), "the stranger's quarantine")
+
+		network.Lead(addr, ours, 0)
+		for range nodeset.ListsEvery / time.Second {
+			time.Sleep(time.Second)
+			_ = h.tryOnce(t) // only a client in use probes
+		}
+
+		_, open := other.Mems[0].Connections()
+		require.Zero(t, open)
+		require.LessOrEqual(t, h.timeToLock(t), longQuarantine)
+	})
+}
+
+func TestClusterOfOneShard_IsKeptWhileItsReplicaRestarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ours, other := locktest.NewFakeCluster(2, 1), locktest.NewOtherCluster(1, 1)
+		ours.ListReplica(1, 0)
+		network := locktest.NewClusterNet(ours, other)
+		h := newAlertedHost(t, network.Votes(1, locktest.FakeAddr(0), locktest.FakeAddr(1)))
+		require.NoError(t, h.Init(t.Context()))
+
+		network.Lead(locktest.FakeAddr(0), other, 0)
+		ours.Mems[0].Kill()
+		ours.Mems[1].Kill()
+		for range 10 {
+			require.Error(t, h.tryOnce(t))
+			time.Sleep(time.Second)
+		}
+		require.Empty(t, other.Mems[0].Keys())
+	})
 }
 
 func TestClusterStranger_GetsNoWriteInAnyMode(t *testing.T) {
@@ -323,8 +393,7 @@ func TestSentinelName_LeadsToOtherSentinels(t *testing.T) {
 		"that have replaced all: they are followed": func(t *testing.T, g *locktest.FakeGroup, h *alertedHost) {
 			g.LeadTo("new", otherMaster, 0, 1, 2)
 			g.Mems[ourMaster].Kill()
-			require.LessOrEqual(t, h.timeToLock(t), longQuarantine+time.Second)
-			requireStrangerReported(t, h, false)
+			require.LessOrEqual(t, h.timeToLock(t), node.LeaveAfter+longQuarantine)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -75,6 +75,16 @@ func (v *mergedView) applyListings() {
 	}
 }
 
+// workingAddrs returns those of v.addrs that belong to a member that is not flagged as failing.
+func (v *mergedView) workingAddrs() (addrs []string) {
+	for _, addr := range v.addrs {
+		if r, ok := v.routes[addr]; ok && !v.listings[r.id].isFailing {
+			addrs = append(addrs, addr)
+		}
+	}
+	return addrs
+}
+
 // answer is a member's own line in its reply.
 type answer struct {
 	id      string

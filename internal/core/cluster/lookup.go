@@ -83,7 +83,7 @@ func (o *Owners) lookUp(ctx context.Context, addrs []string) (publishedView, err
 		}
 
 		// No majority has answered in time.
-		hasLeft := found.search.LeaveIfReplaced(node.Miss{Began: asked.Instant, Learned: last.masterAddrs(), IsLate: !poll.IsOver()})
+		hasLeft := found.search.LeaveIfReplaced(node.Miss{Began: asked.Instant, Learned: last.workingAddrs(), IsLate: !poll.IsOver()})
 		if hasLeft {
 			return o.lookUp(ctx, o.Cluster.Addrs)
 		}

@@ -20,21 +20,45 @@ func (o *Owners) Probe(ctx context.Context) []string {
 		Configured: o.Cluster.Addrs,
 		Ask:        o.probeAddress,
 		LookUp:     func(ctx context.Context) { _, _ = o.freshView(ctx) }, // the buckets report a failure
+		Disconnect: o.disconnect,
 	})
 
 	// Without a majority, an open link to what is left of the Cluster must not make its name seem to lead there still.
 	if o.published.Load() == nil {
-		for _, addr := range strangers {
-			m := o.retain(addr)
-			m.disconnect()
-			o.release(m)
-		}
+		o.disconnect(strangers)
 	}
 	return strangers
 }
 
-// probeAddress returns the members that the server at addr shows on a new connection.
+// disconnect closes the links to addrs.
+func (o *Owners) disconnect(addrs []string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	for _, addr := range addrs {
+		if m := o.members[addr]; m != nil {
+			m.disconnect()
+		}
+	}
+}
+
+// probeAddress returns the members of the Cluster to which addr leads.
 func (o *Owners) probeAddress(ctx context.Context, addr string) (node.Members, error) {
+	members, err := o.fetchMembers(ctx, addr)
+	if err != nil || !o.takesProxies || o.home.Includes(members) {
+		return members, err
+	}
+
+	// Best effort accepts a proxy that makes up the IDs. Unlike another Cluster, that shows different ones each time.
+	again, err := o.fetchMembers(ctx, addr)
+	if !again.Overlaps(members) {
+		return node.Members{}, err
+	}
+	return members, nil
+}
+
+// fetchMembers returns the members that the server at addr shows on a new connection.
+func (o *Owners) fetchMembers(ctx context.Context, addr string) (node.Members, error) {
 	conn, err := o.Cluster.Wire.Dial(ctx, addr, o.timeout)
 	if err != nil {
 		return nil, err

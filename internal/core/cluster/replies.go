@@ -30,13 +30,9 @@ func (r *replies) add(a hedge.Answer[string]) {
 	r.failed = slices.DeleteFunc(r.failed, func(late diag.Server) bool { return late.Addr == a.Addr })
 
 	err := a.Err
-	switch {
-	case err == nil:
+	if err == nil {
 		err = r.learn(a.Addr, a.Value)
-	case errors.Is(err, errOtherServer):
-		r.search.Record(a.Addr, nil)
 	}
-
 	if err != nil {
 		r.timedOut = r.timedOut || diag.IsTimeout(err)
 		r.failed = append(r.failed, diag.Server{Addr: a.Addr, Err: diag.Explain(diag.ClusterRefusal(err))})

@@ -129,15 +129,22 @@ func isLoopback(host string) bool { return host == "localhost" || net.ParseIP(ho
 // caller that needs this member has to verify it.
 func (m *member) open(ctx context.Context) (*link, error) {
 	o := m.owners
-	if c := o.routes.candidates(m.addr, o.Cluster.Addrs); c.hasChoice() {
-		l, err := m.openAny(ctx, c)
-		if c.addrs[0] != m.addr || !errors.Is(err, errOtherServer) {
-			return l, err
-		}
-		// Fall back to the member's own address. A proxy may answer there, which best effort accepts, or a server that
-		// will say why it refuses CLUSTER NODES.
+	c := o.routes.candidates(m.addr, o.Cluster.Addrs)
+	if !c.hasChoice() {
+		return m.openAt(ctx, m.addr)
 	}
-	return m.openAt(ctx, m.addr)
+
+	l, err := m.openAny(ctx, c)
+	if !errors.Is(err, errOtherServer) {
+		return l, err
+	}
+
+	// Fall back to whoever answers: a proxy, a Cluster that was created anew, or a server that will say why it refuses
+	// CLUSTER NODES. Best effort would also lock there, so it does that only at the member's own address.
+	if o.takesProxies && c.addrs[0] != m.addr {
+		return nil, err
+	}
+	return m.openAt(ctx, c.addrs[0])
 }
 
 // openAny returns the first link that reaches the member, or else the error of the first candidate. The others are

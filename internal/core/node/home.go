@@ -51,6 +51,13 @@ func (h *Home) Confirm(members Members) {
 	h.setMembers(members)
 }
 
+// Includes reports whether one of members is known to be of the client's deployment.
+func (h *Home) Includes(members Members) bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return members.Overlaps(h.members)
+}
+
 // setMembers needs h.mu.
 func (h *Home) setMembers(members Members) {
 	h.members = members
@@ -106,7 +113,7 @@ const (
 // Miss describes a lookup that has no majority, now that every server has answered, has failed or is late.
 type Miss struct {
 	Began   clock.Instant
-	Learned []string // the addresses at which the last successful lookup had the masters or the sentinels
+	Learned []string // the addresses at which the last successful lookup had the members
 	IsLate  bool     // some answers may still come
 }
 
@@ -144,16 +151,15 @@ func (s *Search) LeaveIfReplaced(m Miss) (hasLeft bool) {
 
 // patience returns how long the client waits for its deployment, given what this lookup has found.
 func (s *Search) patience(m Miss) time.Duration {
-	isUnanswered := func(addr string) bool {
-		_, hasAnswered := s.shown[addr]
-		return !hasAnswered
-	}
+	// A server that is not set up yet may be one of ours, and so proves as little as one that is down.
+	mayBeOurs := func(addr string) bool { return !s.LeadsAway(addr) }
+	areAllTaken := len(m.Learned) > 0 && !slices.ContainsFunc(m.Learned, mayBeOurs)
 
 	switch {
 	case slices.ContainsFunc(slices.Collect(maps.Keys(s.shown)), s.leadsHome):
 		return LeaveInDoubtAfter // a member still runs
-	case !m.IsLate && !slices.ContainsFunc(m.Learned, isUnanswered):
-		return 0 // other servers have all its addresses: it was created anew
+	case areAllTaken && !m.IsLate:
+		return 0 // strangers have all its addresses: it was created anew
 	case 2*len(s.strangers()) > len(s.configured):
 		return LeaveAfter
 	}
@@ -165,6 +171,7 @@ type Prober struct {
 	Configured []string
 	Ask        func(ctx context.Context, addr string) (Members, error) // over a connection that is new, or nearly so
 	LookUp     func(ctx context.Context)                               // runs a lookup, which may change the Home
+	Disconnect func(addrs []string)                                    // closes the lookups' connections to addrs; nil if Ask has replaced them
 }
 
 // Probe returns the configured addresses that lead to another deployment, on which new clients may lock. It skips those
@@ -181,8 +188,13 @@ func (h *Home) Probe(ctx context.Context, p Prober) (strangers []string) {
 		return nil
 	}
 
+	// Over its open connections, a client that returns would only find the strangers again.
+	hasReturned := s.returnIfLedBack()
+	if hasReturned && p.Disconnect != nil {
+		p.Disconnect(p.Configured)
+	}
+
 	// The client may be about to follow, as when its deployment has just been created anew. That needs no warning.
-	s.returnIfLedBack()
 	p.LookUp(ctx)
 
 	s = h.NewSearch(p.Configured)
@@ -211,13 +223,16 @@ func (p Prober) askAll(ctx context.Context) map[string]Members {
 
 // returnIfLedBack undoes LeaveIfReplaced. A client that a stale name has misled during an outage would otherwise stay
 // with the strangers for as long as they answer.
-func (s *Search) returnIfLedBack() {
+func (s *Search) returnIfLedBack() (hasReturned bool) {
 	h := s.home
 	h.mu.Lock()
 	defer h.mu.Unlock()
 
 	leadsBack := func(addr string) bool { return s.shown[addr].Overlaps(h.former) }
-	if slices.ContainsFunc(s.configured, leadsBack) && !slices.ContainsFunc(s.configured, s.leadsHome) {
-		h.setMembers(h.former) //mutant:StaysAway skip
+	if !slices.ContainsFunc(s.configured, leadsBack) || slices.ContainsFunc(s.configured, s.leadsHome) {
+		return false
 	}
+
+	h.setMembers(h.former) //mutant:StaysAway skip
+	return true
 }

@@ -53,7 +53,7 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 		if !ok {
 			break
 		}
-		view.addAnswer(screenAnswer(search, a), slices.Contains(r.addrs, a.Addr))
+		view.addAnswer(w.screenAnswer(search, a), slices.Contains(r.addrs, a.Addr))
 		poll.Ask(view.discovered)
 	}
 

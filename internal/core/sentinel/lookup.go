@@ -92,7 +92,7 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 	for {
 		a, answered := poll.Next(grace)
 		if answered {
-			view.addAnswer(screenAnswer(search, a), slices.Contains(seeds, a.Addr))
+			view.addAnswer(w.screenAnswer(search, a), slices.Contains(seeds, a.Addr))
 		}
 
 		m, ok := view.master()
@@ -244,7 +244,7 @@ func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 			break
 		}
 
-		a = screenAnswer(search, a)
+		a = w.screenAnswer(search, a)
 		switch {
 		case a.Err != nil:
 			continue
