@@ -63,7 +63,11 @@ func Packages(dirs []string, out, base string) (overlay string, err error) {
 			return "", err
 		}
 	}
-	maps := mapFields(parsed)
+	maps := make(map[string]map[string]bool)
+	for _, dir := range dirs {
+		dir = filepath.Clean(dir)
+		maps[dir] = mapFields(parsed, dir)
+	}
 	written := 0
 	put := func(path string, text []byte) error {
 		to := filepath.Join(out, fmt.Sprintf("%d_%s", written, filepath.Base(path)))
@@ -72,7 +76,7 @@ func Packages(dirs []string, out, base string) (overlay string, err error) {
 		return os.WriteFile(to, text, 0o600)
 	}
 	for path, f := range parsed {
-		w := &rewriter{base: f.FileStart, source: source[path], names: make(map[string]map[string]string), maps: maps}
+		w := &rewriter{base: f.FileStart, source: source[path], names: make(map[string]map[string]string), maps: maps[filepath.Dir(path)]}
 		text, err := w.file(f)
 		if err == nil {
 			err = put(path, []byte(text))
@@ -102,11 +106,11 @@ func readOverlay(path string) (map[string]string, error) {
 	return overlay.Replace, err
 }
 
-// mapFields are the names of struct fields that are maps wherever there is one of that
+// mapFields are the names of struct fields that are maps wherever the package in dir can see one of that
 // name: to go through a map in the order of its keys, one has to know that it is a map.
-func mapFields(files map[string]*ast.File) map[string]bool {
+func mapFields(files map[string]*ast.File, dir string) map[string]bool {
 	is := make(map[string]bool)
-	for _, f := range files {
+	for path, f := range files {
 		ast.Inspect(f, func(n ast.Node) bool {
 			s, ok := n.(*ast.StructType)
 			if !ok {
@@ -119,6 +123,9 @@ func mapFields(files map[string]*ast.File) map[string]bool {
 					isMap = ok && (key.Name == "string" || key.Name == "int")
 				}
 				for _, name := range field.Names {
+					if !name.IsExported() && filepath.Dir(path) != dir {
+						continue
+					}
 					was, seen := is[name.Name]
 					is[name.Name] = isMap && (was || !seen)
 				}

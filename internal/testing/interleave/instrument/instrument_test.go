@@ -88,3 +88,23 @@ func TestPackageRefuses(t *testing.T) {
 	_, err = instrument(t, "package a\n\nfunc f( {\n")
 	require.Error(t, err)
 }
+
+// A map that is left in its random order makes two runs of one seed differ.
+func TestPackages_SortAMapWhoseNameAnotherPackageUses(t *testing.T) {
+	const withMap = "package a\n\ntype s struct{ members map[string]int }\n\nfunc (s s) f() {\n\tfor range s.members {\n\t}\n}\n"
+	withSlice := strings.Replace(withMap, "map[string]int", "[]int", 1)
+	mapFile, sliceFile := filepath.Join(t.TempDir(), "a.go"), filepath.Join(t.TempDir(), "a.go")
+	require.NoError(t, os.WriteFile(mapFile, []byte(withMap), 0o600))
+	require.NoError(t, os.WriteFile(sliceFile, []byte(withSlice), 0o600))
+
+	overlay, err := Packages([]string{filepath.Dir(mapFile), filepath.Dir(sliceFile)}, t.TempDir(), "")
+	require.NoError(t, err)
+	rewritten, err := readOverlay(overlay)
+	require.NoError(t, err)
+
+	for file, loop := range map[string]string{mapFile: "range interleave.Sorted(s.members) {", sliceFile: "range s.members {"} {
+		text, err := os.ReadFile(rewritten[file])
+		require.NoError(t, err)
+		require.Contains(t, string(text), loop)
+	}
+}
