@@ -259,12 +259,11 @@ func askSentinel(ctx context.Context, conn *redisconn.Client, name string, takes
 
 	for _, v := range others.Val() {
 		f := parsePairs(v)
-		if f["runid"] != "" {
-			report.peerIDs = append(report.peerIDs, f["runid"])
-		}
+		peerAddr := ""
 		if f["ip"] != "" && f["port"] != "" {
-			report.peerAddrs = append(report.peerAddrs, net.JoinHostPort(f["ip"], f["port"]))
+			peerAddr = net.JoinHostPort(f["ip"], f["port"])
 		}
+		report.AddPeer(f["runid"], peerAddr)
 	}
 	return report, nil
 }

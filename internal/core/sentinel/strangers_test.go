@@ -134,3 +134,19 @@ func TestStranger_CountsForNoFailoverAndNoCensus(t *testing.T) {
 		require.Equal(t, []string{"c"}, census.Silent)
 	})
 }
+
+// A lookup ends at a majority, so the leader of a failover may be a sentinel that the client has never heard.
+func TestFindFailover_BelievesASentinelThatWasOnlyListed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w, wire := watchOurGroup(t, "a", "b", "c")
+		wire.start("ours", ourMaster, "a", "b", "unheard")
+		wire.reports.Delete("c")
+		wire.reports.Delete("unheard")
+		_, err := w.Master(0)
+		require.NoError(t, err)
+
+		wire.reports.Store("unheard", Report{ID: "oursunheard", Known: true, Master: otherMaster, Epoch: 1})
+
+		require.True(t, w.FindFailover(t.Context(), Failover{}).IsShown())
+	})
+}

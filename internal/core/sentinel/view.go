@@ -33,6 +33,16 @@ type Report struct {
 	peerAddrs []string      // addresses of those sentinels
 }
 
+// AddPeer records that the sentinel lists another one. Either id or addr may be empty.
+func (r *Report) AddPeer(id, addr string) {
+	if id != "" {
+		r.peerIDs = append(r.peerIDs, id)
+	}
+	if addr != "" {
+		r.peerAddrs = append(r.peerAddrs, addr)
+	}
+}
+
 // knowsTooFew reports whether the sentinel knows fewer sentinels, itself included, than its quorum. The group is then
 // larger than the sentinel says. Sentinels remember those that are down, so an outage does not cause this.
 func (r Report) knowsTooFew() bool { return 1+len(r.peerIDs) < r.Quorum }

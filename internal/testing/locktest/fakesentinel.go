@@ -36,7 +36,7 @@ type FakeGroup struct {
 	late [3]time.Duration // per sentinel: how long after the timeout it answers, or 0
 	Slow time.Duration    // to connect to a master
 
-	Quorum int // what the sentinels report as their quorum; they know no others
+	Quorum int // what the sentinels report as their quorum; in epoch 1 they know no others
 }
 
 // NewFakeGroup makes a group of the servers. Names says which is the master.
@@ -162,9 +162,22 @@ func (f *FakeGroup) Ask(ctx context.Context, addr, _ string, timeout time.Durati
 	f.asks++
 	if s := f.said[fakeIndex(addr)]; s.ID != "" {
 		s.Age, s.Quorum = time.Since(f.from[fakeIndex(addr)]), f.Quorum
+		if s.Epoch > 1 {
+			f.listPeers(&s)
+		}
 		return s, nil
 	}
 	return sentinel.Report{}, errors.New("connection refused")
+}
+
+// listPeers adds the other sentinels to the report of one that knows of a failover, which they have agreed on. Only
+// that list tells a client that a sentinel which it has never heard, and which names another master, is no stranger.
+func (f *FakeGroup) listPeers(report *sentinel.Report) {
+	for i := range f.said {
+		if peer := FakeAddr(i); peer != report.ID {
+			report.AddPeer(peer, peer)
+		}
+	}
 }
 
 // Asked returns how often the sentinels were asked.

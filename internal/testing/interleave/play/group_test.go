@@ -153,6 +153,12 @@ func (v *view) Ask(_ context.Context, addr, _ string, timeout time.Duration) (se
 	}
 	says := v.g.sentinels[i]
 	report := sentinel.Report{ID: addr, Known: true, Master: serverAddrs[says.master], Epoch: says.epoch, Age: time.Since(says.since)}
+	for _, peer := range sentinelAddrs {
+		if peer != addr {
+			report.AddPeer(peer, peer)
+		}
+	}
+
 	switch {
 	case report.Age < says.blankFor:
 		report.Sight = sentinel.Blank
