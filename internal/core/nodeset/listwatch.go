@@ -120,17 +120,12 @@ func (w *Lists) startWorker() {
 
 // work compares periodically, until the Locker was not used for a whole interval.
 func (w *Lists) work() {
-	// A process that fails once and exits needs no probe.
-	w.pauseUntilVote(listsSoon)
-
 	for !w.IsClosed() {
 		switch hasVoted, isUsed := w.beginInterval(); {
 		case hasVoted:
 			w.compareAndPause()
 		case isUsed:
-			w.compareAddresses()
-			w.compareDeployments()
-			w.pauseUntilVote(ListsEvery)
+			w.probeAndPause()
 		default:
 			w.closeSparesIfIdle() // the connections that the probes have left open
 			return
@@ -162,6 +157,20 @@ func (w *Lists) pauseUntilVote(d time.Duration) {
 	if !w.active.Load() {
 		w.Pause(ctx, d)
 	}
+}
+
+// probeAndPause is one interval of a client that has got no lease. A lease ends it early.
+func (w *Lists) probeAndPause() {
+	// A call that has just begun will probably get a lease, whose comparison probes anyway. And a process that fails once
+	// and exits needs no probe.
+	w.pauseUntilVote(listsSoon)
+	if w.active.Load() || w.IsClosed() {
+		return
+	}
+
+	w.compareAddresses()
+	w.compareDeployments()
+	w.pauseUntilVote(ListsEvery - listsSoon)
 }
 
 // compareAndPause is one interval of a client that gets leases.
