@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -36,7 +37,10 @@ type FakeGroup struct {
 	late [3]time.Duration // per sentinel: how long after the timeout it answers, or 0
 	Slow time.Duration    // to connect to a master
 
-	Quorum int // what the sentinels report as their quorum; in epoch 1 they know no others
+	Quorum int // what the sentinels report as their quorum
+
+	// isMember marks the sentinels that have answered a client. So a test that uses only one has a lone sentinel.
+	isMember [3]bool
 }
 
 // NewFakeGroup makes a group of the servers. Names says which is the master.
@@ -162,20 +166,20 @@ func (f *FakeGroup) Ask(ctx context.Context, addr, _ string, timeout time.Durati
 	f.asks++
 	if s := f.said[fakeIndex(addr)]; s.ID != "" {
 		s.Age, s.Quorum = time.Since(f.from[fakeIndex(addr)]), f.Quorum
-		if s.Epoch > 1 {
-			f.listPeers(&s)
-		}
+		f.isMember[fakeIndex(addr)] = true
+		f.listPeers(&s, addr)
 		return s, nil
 	}
 	return sentinel.Report{}, errors.New("connection refused")
 }
 
-// listPeers adds the other sentinels to the report of one that knows of a failover, which they have agreed on. Only
-// that list tells a client that a sentinel which it has never heard, and which names another master, is no stranger.
-func (f *FakeGroup) listPeers(report *sentinel.Report) {
-	for i := range f.said {
-		if peer := FakeAddr(i); peer != report.ID {
-			report.AddPeer(peer, peer)
+// listPeers adds the other members to the report of the sentinel at addr. A lookup ends at a majority, so only that list
+// tells a client that the slowest sentinel is no stranger.
+func (f *FakeGroup) listPeers(report *sentinel.Report, addr string) {
+	deployment := strings.TrimSuffix(report.ID, addr)
+	for i, isMember := range f.isMember {
+		if peer := FakeAddr(i); isMember && peer != addr {
+			report.AddPeer(deployment+peer, "")
 		}
 	}
 }
