@@ -93,17 +93,22 @@ func swapAddresses(s *addressStage) {
 
 func giveLearnedAddressAway(s *addressStage) {
 	ours := s.deploy("ours", threeMasters)
-	giveAddressAway(s, ours, s.fewestNames(ours, 1))
+	giveAddressAway(s, ours, s.deploy("theirs", higherEpochs), s.fewestNames(ours, 1))
 }
 
 func giveConfiguredAddressAway(s *addressStage) {
 	ours := s.deploy("ours", threeMasters)
-	giveAddressAway(s, ours, s.allNames(ours))
+	giveAddressAway(s, ours, s.deploy("theirs", higherEpochs), s.allNames(ours))
+}
+
+// Our sentinels greet the stranger at their peer's old IP address. It then lists them and they list it, for good.
+func giveAnnouncedIPAway(s *addressStage) {
+	ours := s.StartGroupOnIPs("ours")
+	giveAddressAway(s, ours, s.StartGroupOnIPs("theirs"), s.allNames(ours))
 }
 
 // giveAddressAway lets a deployment that has no locks stand behind a stale name, for longer than a quarantine.
-func giveAddressAway(s *addressStage, ours *pods.Deployment, hosts []string) {
-	theirs := s.deploy("theirs", higherEpochs)
+func giveAddressAway(s *addressStage, ours, theirs *pods.Deployment, hosts []string) {
 	s.startOldClient(hosts)
 	if s.kind.learnsAddresses() { // on the other kinds, the stranger looks like a server that has restarted empty
 		defer s.assertNoWrites(theirs)

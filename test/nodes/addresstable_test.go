@@ -73,6 +73,9 @@ var addressTable = []struct {
 	{"a stranger gets a configured address", giveConfiguredAddressAway, []addressCell{
 		{kind: plainKind}, {kind: endpointKind}, {kind: sentinelKind}, {kind: clusterKind},
 	}},
+	{"a stranger meets our sentinels", giveAnnouncedIPAway, []addressCell{
+		{kind: sentinelKind},
+	}},
 	{"a stranger with a seal gets an address", giveAddressToSealedStranger, []addressCell{
 		{kind: plainKind, sample: true}, {kind: endpointKind},
 	}},

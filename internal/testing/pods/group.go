@@ -27,32 +27,40 @@ type Group struct {
 	network  *Network
 	app      string
 	settings []string
+
+	announcesIPs bool // the sentinels know each other by IP address, as by default, and not by name
 }
 
 // Start starts a settled group on loopback addresses, whose master is in the first pod. The settings are more lines for every
 // server's configuration.
 func Start(t *testing.T, settings ...string) *Group {
 	t.Helper()
-	return newNetwork(t, "127.0.1.0").startGroup("pod", settings...)
+	g := &Group{t: t, network: newNetwork(t, "127.0.1.0"), app: "pod", settings: settings}
+	g.start()
+	return g
 }
 
 // StartGroup starts a Sentinel group, whose master is in the first pod.
 func (n *Network) StartGroup(app string) *Deployment {
-	g := n.startGroup(app, saveAtStop)
-	return &Deployment{Pods: g.Pods[:], Settle: g.Settle}
+	g := &Group{t: n.t, network: n, app: app, settings: []string{saveAtStop}}
+	return g.start()
 }
 
-func (n *Network) startGroup(app string, settings ...string) *Group {
-	g := &Group{t: n.t, network: n, app: app, settings: settings}
+// StartGroupOnIPs is [Network.StartGroup] with sentinels that announce their IP addresses. They go on greeting a peer at its
+// old address, and so introduce themselves to whoever gets it.
+func (n *Network) StartGroupOnIPs(app string) *Deployment {
+	g := &Group{t: n.t, network: n, app: app, settings: []string{saveAtStop}, announcesIPs: true}
+	return g.start()
+}
 
+func (g *Group) start() *Deployment {
 	for i := range g.Pods {
-		g.startServer(i, HostName(app, 0))
+		g.startServer(i, HostName(g.app, 0))
 	}
 	for i := range g.Pods {
-		g.startSentinel(i, HostName(app, 0))
+		g.startSentinel(i, HostName(g.app, 0))
 	}
-	g.Settle()
-	return g
+	return awaitSettled(g.Pods[:], g.Settle)
 }
 
 // Replace starts a new pod under the name of pod i, and leaves the old pod's processes as they are. As in a chart, the new
@@ -82,14 +90,17 @@ func (g *Group) startSentinel(i int, master string) {
 	lines := []string{
 		"sentinel resolve-hostnames yes",
 		"sentinel announce-hostnames yes",
-		"sentinel announce-ip " + pod.Name,
 		"sentinel myid " + sentinelID(pod),
 		fmt.Sprintf("sentinel monitor %s %s %s 2", GroupName, master, ServerPort),
 		fmt.Sprintf("sentinel down-after-milliseconds %s 60000", GroupName),
 	}
+	if !g.announcesIPs {
+		lines = append(lines, "sentinel announce-ip "+pod.Name)
+	}
+
 	for _, other := range g.Pods {
 		if other != pod {
-			lines = append(lines, fmt.Sprintf("sentinel known-sentinel %s %s %s %s", GroupName, other.Name, SentinelPort, sentinelID(other)))
+			lines = append(lines, fmt.Sprintf("sentinel known-sentinel %s %s %s %s", GroupName, g.sentinelHost(other), SentinelPort, sentinelID(other)))
 		}
 		if other.Name != master {
 			lines = append(lines, fmt.Sprintf("sentinel known-replica %s %s %s", GroupName, other.Name, ServerPort))
@@ -98,6 +109,13 @@ func (g *Group) startSentinel(i int, master string) {
 
 	pod.sentinelLines = lines
 	pod.startSentinel()
+}
+
+func (g *Group) sentinelHost(p *Pod) string {
+	if g.announcesIPs {
+		return p.IP
+	}
+	return p.Name
 }
 
 // Master returns the pod that the first running sentinel names.
