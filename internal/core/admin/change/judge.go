@@ -388,7 +388,7 @@ func (c *change) judgeUndo(p *participant) error {
 }
 
 func (p *participant) unfinishedResealError() error {
-	return p.refuse("has %s; repeat that command first, or run it with the old nodes and settings", p.seal.Describe(p.sealText))
+	return p.refuse("has %s; repeat that command first, or run it with the old nodes and settings. %s", p.seal.Describe(p.sealText), seal.ResealCaution)
 }
 
 // judgeLists collects in c.open the lists that may still grant locks or be opened, according to the seals and records.
