@@ -276,6 +276,7 @@ var mutantCases = []mutantCase{
 	{m: "BlindSeesAll", hazard: "H12", name: "sentinels that get no INFO confirm any process", scenario: scenarioBlindSentinels},
 	{m: "BlindKeepsLast", hazard: "H12", name: "a failed probe confirms the last process for blind sentinels", scenario: scenarioBlindProbeFails},
 	{m: "AnyDeployment", hazard: "H44", name: "the reply of another Cluster counts", scenario: scenarioStrangerAtLearnedAddress},
+	{m: "LinkedGroups", hazard: "H44", name: "a sentinel of another group counts because it lists ours", scenario: scenarioLinkedGroups},
 	{m: "ClustersMerged", hazard: "H44", name: "a new client compares the epochs of two Clusters", scenario: scenarioStartBesideStranger},
 	{m: "LeavesInOutage", hazard: "H44", name: "a client leaves a Cluster to which a configured address leads", scenario: scenarioOutageBesideStranger},
 	{m: "LeavesAtOnce", hazard: "H44", name: "one late lookup changes the Cluster", scenario: scenarioStallBesideStranger},

@@ -147,6 +147,7 @@ var failovers = []storm{
 	{"cluster-slots", "expiring", []mutant.Mutant{"BucketSeal"}},
 	{"cluster-slots", "fair", nil},
 
+	{"sentinel-other", "locks", []mutant.Mutant{"LinkedGroups"}},
 	{"cluster-stranger", "locks", []mutant.Mutant{"AnyDeployment", "AnyOwner"}},
 	{"cluster-name", "enduring", []mutant.Mutant{"AnyMember"}},
 }

@@ -5,13 +5,14 @@
  *
  * The rival has two configured addresses, and the owner's, which it has learned. Each may lead to any server at any time,
  * and an open link stays where it is. Whether a majority of the masters answers is left to chance: confirm.pml has why a
- * majority names the right owner. The rules about leaving are also those of a Sentinel group (internal/core/node/home.go). */
+ * majority names the right owner. The rules about replies and leaving are also those of a Sentinel group (internal/core/node/home.go). */
 
 #include "common.pml"
 
 mtype = {
 	none,
 	known_members,   /* a reply counts only if it shows a member of the client's Cluster */
+	one_master,      /* and not if it has another master in the same epoch: a sentinel lists ours once they have met */
 	owners_id,       /* a bucket uses a link only if the owner's node ID has answered on it */
 	kept_by_seed,    /* a client keeps its Cluster while a configured address leads there */
 	left_by_seed,    /* and leaves it only for one to which a configured address leads */
@@ -46,6 +47,7 @@ byte link[3];          /* and where the open one has */
 byte home = (assumed(STARTS_AT_HOME) -> OWNER : NOBODY); /* the owner in the rival's Cluster */
 byte doubted;          /* 1 + the ticks since the rival began to doubt its Cluster; 0 if it does not */
 byte astray;           /* the same, for the lookups that SHORT_DOUBT is about */
+bool met;              /* the stranger shows members of the holder's deployment, as only a sentinel can */
 bool gone;             /* the holder's Cluster has stopped for good */
 bool broken;
 #define SAFE !broken
@@ -54,6 +56,7 @@ bool broken;
 #define seedAtHome (isMember(link[0]) || isMember(link[1]))
 #define hearsHome (seedAtHome || isMember(link[LEARNED]))
 #define hearsStranger (seedAt(STRANGER) || link[LEARNED] == STRANGER)
+#define passesForMember (!has(known_members) || met && !has(one_master))
 #define looksCreatedAnew (!hearsHome && link[LEARNED] == STRANGER)
 
 #define isAstray (seedAt(STRANGER) && !seedAtHome)
@@ -104,10 +107,11 @@ active [3] proctype address() {
 active proctype rival() {
 	do
 	:: step(home == NOBODY && seedAtHome || home == OWNER && hearsHome, confirm(OWNER))
-	:: step(home == NOBODY && seedAt(STRANGER) || hearsStranger && !has(known_members), confirm(STRANGER))
+	:: step(home == NOBODY && seedAt(STRANGER) || hearsStranger && passesForMember, confirm(STRANGER))
 	:: step(mayMiss, miss())
 	:: step(mayWrite, write())
 	:: step(true, printf("a tick passes\n"); age(doubted); age(astray))
+	:: step(!met && !gone && leads[LEARNED] == STRANGER, printf("members greet the stranger at the old address\n"); met = 1)
 	:: step(!gone, stop())
 	od
 }

@@ -2,6 +2,7 @@ package sentinel
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync"
 
@@ -12,14 +13,15 @@ import (
 
 // Census is the state of all sentinels of a group, for operators. A lookup does not learn it, since it ends at a majority.
 type Census struct {
-	Name     string   // the group's name
-	Listed   int      // sentinels that a new client expects before it has asked any
-	Size     int      // sentinels of which a majority must agree, whether they run or not
-	Answered int      // sentinels that answered, and monitor the group
-	Quorum   int      // the lowest quorum among those; 0 if one shows none, or none answered
-	Silent   []string // addresses at which no sentinel of the group answered, sorted
-	Masters  []string // the masters that the sentinels name, sorted
-	RunIDs   []string // the processes that they watch at the address that a majority names, sorted
+	Name      string   // the group's name
+	Listed    int      // sentinels that a new client expects before it has asked any
+	Size      int      // sentinels of which a majority must agree, whether they run or not
+	Answered  int      // sentinels that answered, and monitor the group
+	Quorum    int      // the lowest quorum among those; 0 if one shows none, or none answered
+	Silent    []string // addresses at which no sentinel of the group answered, sorted
+	Strangers []string // those of them at which a sentinel of another group answered
+	Masters   []string // the masters that the sentinels name, sorted
+	RunIDs    []string // the processes that they watch at the address that a majority names, sorted
 }
 
 // TakeCensus asks the known sentinels, and all that they list, until each has answered or is late.
@@ -53,7 +55,7 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 		if !ok {
 			break
 		}
-		view.addAnswer(w.screenAnswer(search, a), slices.Contains(r.addrs, a.Addr))
+		view.addAnswer(w.screenAnswer(search, r, view, a), slices.Contains(r.addrs, a.Addr))
 		poll.Ask(view.discovered)
 	}
 
@@ -82,7 +84,11 @@ func (v *mergedView) census() Census {
 
 	for _, s := range v.failed {
 		c.Silent = append(c.Silent, s.Addr)
+		if errors.Is(s.Err, errOtherGroup) {
+			c.Strangers = append(c.Strangers, s.Addr)
+		}
 	}
 	slices.Sort(c.Silent)
+	slices.Sort(c.Strangers)
 	return c
 }

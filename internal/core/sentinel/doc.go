@@ -10,7 +10,8 @@
 //   - A lookup asks the sentinels for the master. Each success confirms that master to the voter for some seconds.
 //   - The roster lists the sentinels that a lookup asks first, the seeds. It discovers others in their replies.
 //   - A stray is a sentinel that may have started apart from its group, with a master of its own.
-//   - A stranger is a sentinel of another deployment. Its reports do not count (strangers.go).
+//   - A stranger is a sentinel of another deployment. Its reports do not count (strangers.go). A witness is the report of
+//     one that is known to be ours.
 //   - A probe is a new connection that shows where an address leads. A plain node is an address that the user has not
 //     declared to fail over.
 //   - A request is late after the node timeout. With overtime it then goes on, although its caller fails (package hedge).

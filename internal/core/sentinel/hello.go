@@ -32,6 +32,8 @@ type roster struct {
 	size  int             // the group has at least this many sentinels
 	ids   map[string]bool // of the sentinels of a failover client
 
+	witnesses witnesses // the sentinels that named the master in the last successful lookup; none in a roster just heard
+
 	doubleMaster string // in test mode, the address of the miniredis that plays the master; nobody is asked then
 }
 

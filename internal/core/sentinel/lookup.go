@@ -22,7 +22,7 @@ type majority struct {
 	master     node.MasterInfo
 	asked      clock.Moment // when the lookup began
 	discovered []string     // the sentinels that others have listed
-	members    node.Members // for Watch.home
+	witnesses  witnesses    // the sentinels that name the master
 }
 
 // lookUp queries the roster concurrently, and the sentinels that others have listed, until a majority reports the same
@@ -58,7 +58,7 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, needed, r, addr) })
 	poll.Ask(slices.Concat(r.addrs, discovered))
 
-	m, err := w.awaitMajority(ctx, poll, view, r.addrs, search, node.Miss{Began: asked.Instant, Learned: discovered})
+	m, err := w.awaitMajority(ctx, poll, view, r, search, node.Miss{Began: asked.Instant, Learned: discovered})
 	if errors.Is(err, errLeft) {
 		giveUp()
 		return w.lookUp(ctx, nil)
@@ -76,23 +76,24 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	// otherwise lose its connection in every lookup.
 	clock.AfterFunc(time.Since(began), giveUp)
 
+	found := majority{m, asked, view.discovered, view.witnesses().naming(m.Addr)}
 	switch {
 	case view.hasDouble(): // minisentinel has answered, in test mode
 		w.keepDouble(m.Addr)
 	case w.search != nil: // a failover client
-		w.keepRoster(*r, view)
+		w.keepRoster(*r, view, found.witnesses)
 	}
-	return majority{m, asked, view.discovered, view.membersOf(m.Addr)}, nil
+	return found, nil
 }
 
 // awaitMajority adds the answers of poll to view, until a majority reports the same master or none can. In the
 // latter case it reports miss to search, and returns errLeft if that makes the client leave its group.
-func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *mergedView, seeds []string, search *node.Search, miss node.Miss) (node.MasterInfo, error) {
+func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], view *mergedView, r *roster, search *node.Search, miss node.Miss) (node.MasterInfo, error) {
 	var grace <-chan time.Time
 	for {
 		a, answered := poll.Next(grace)
 		if answered {
-			view.addAnswer(w.screenAnswer(search, a), slices.Contains(seeds, a.Addr))
+			view.addAnswer(w.screenAnswer(search, r, view, a), slices.Contains(r.addrs, a.Addr))
 		}
 
 		m, ok := view.master()
@@ -244,7 +245,7 @@ func (w *Watch) FindFailover(ctx context.Context, known Failover) Failover {
 			break
 		}
 
-		a = w.screenAnswer(search, a)
+		a = w.screenAnswer(search, r, view, a)
 		switch {
 		case a.Err != nil:
 			continue

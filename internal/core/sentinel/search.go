@@ -131,7 +131,8 @@ func (w *Watch) hearAgain() <-chan struct{} {
 
 // keepRoster records, after a successful lookup, the sentinels that a majority has listed in view. They replace those
 // of r over time, and later Lockers of the same client start from them.
-func (w *Watch) keepRoster(r roster, view *mergedView) {
+func (w *Watch) keepRoster(r roster, view *mergedView, found witnesses) {
+	r.witnesses = found
 	if len(view.discovered) >= r.size { // there are fewer just after SENTINEL RESET
 		r.addrs = view.discovered
 		r.ids = view.ids

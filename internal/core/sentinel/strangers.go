@@ -5,6 +5,7 @@ import (
 	"errors"
 	"maps"
 	"net/netip"
+	"slices"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
@@ -13,6 +14,7 @@ import (
 
 // This file tells the group's sentinels from those of another deployment, whose group may well have the same name
 // (hazard H44). node.Home has the rules. A failover client has no configured addresses, and checks its roster instead.
+// witnesses.go has the rule for a stranger that has met our sentinels.
 
 var (
 	errStranger = &diag.Hinted{Err: errOtherGroup, Do: node.StrangerAdvice}
@@ -34,9 +36,9 @@ func (r Report) members() node.Members {
 	}
 
 	// A host name outlasts a restart. An IP address may have passed to another group's master, so it only stands in for a
-	// missing run_id.
+	// missing run_id, or for the peers that a lone sentinel lacks.
 	_, notIP := netip.ParseAddrPort(r.Master)
-	if notIP != nil || r.RunID == "" {
+	if notIP != nil || r.RunID == "" || len(r.peerIDs) == 0 {
 		members[masterID(r.Master)] = true
 	}
 	return members
@@ -44,36 +46,56 @@ func (r Report) members() node.Members {
 
 func masterID(addr string) string { return "master at " + addr }
 
-// membersShownBy returns the members of r, or none for an unknown sentinel that has not joined a group yet.
-func (w *Watch) membersShownBy(r Report) node.Members {
-	members := r.members()
-	hasJoined := r.Known && !r.knowsTooFew()
-	if hasJoined || w.home.Includes(members) {
+// hasJoined reports whether the sentinel monitors the group, and has found enough others to be a part of it.
+func (r Report) hasJoined() bool { return r.Known && !r.knowsTooFew() }
+
+// witnessesOf returns the witnesses of r, unless the client has since left their group.
+func (w *Watch) witnessesOf(r *roster) witnesses {
+	if len(r.witnesses) > 0 && w.hasConfiguredSentinels() && !w.home.Includes(node.Members{r.witnesses[0].ID: true}) {
+		return nil
+	}
+	return r.witnesses
+}
+
+// confirmGroup makes the sentinels of a successful lookup the group that the client stays with.
+func (w *Watch) confirmGroup(found witnesses) {
+	w.home.Confirm(found.members())
+
+	r := *w.roster.Load()
+	r.witnesses = found
+	w.roster.Store(&r)
+}
+
+// membersShownBy returns the members of the deployment that has sent report. It returns none for an unknown sentinel that
+// has not joined a group yet.
+func (w *Watch) membersShownBy(report Report, ours witnesses) node.Members {
+	members := report.members()
+	if ours.refute(report) {
+		known := ours.members()
+		maps.DeleteFunc(members, func(id string, _ bool) bool { return known[id] })
+	}
+
+	if report.hasJoined() || w.home.Includes(members) {
 		return members
 	}
 	return nil
 }
 
-// membersOf returns the members that the sentinels show which name the master at addr.
-func (v *mergedView) membersOf(addr string) node.Members {
-	members := node.Members{masterID(addr): true}
-	for _, s := range v.reports {
-		if s.Master == addr {
-			maps.Copy(members, s.members())
-		}
-	}
-	return members
-}
-
 // screenAnswer records a in search, and returns it. The report of a stranger becomes a failure, and so counts like a
-// sentinel that is down.
-func (w *Watch) screenAnswer(search *node.Search, a hedge.Answer[Report]) hedge.Answer[Report] {
+// sentinel that is down. view has the earlier answers of the poll.
+func (w *Watch) screenAnswer(search *node.Search, r *roster, view *mergedView, a hedge.Answer[Report]) hedge.Answer[Report] {
 	if a.Err != nil {
 		return a
 	}
 
-	search.Record(a.Addr, w.membersShownBy(a.Value))
-	if search.LeadsAway(a.Addr) {
+	// A new client believes its seeds, and judges by them the sentinels that they have listed.
+	ours := w.witnessesOf(r)
+	if len(ours) == 0 && !slices.Contains(r.addrs, a.Addr) {
+		ours = view.witnesses()
+	}
+
+	search.Record(a.Addr, w.membersShownBy(a.Value, ours))
+	if search.LeadsAway(a.Addr) || ours.refute(a.Value) {
 		a.Err = errStranger
 	}
 	return a
@@ -91,7 +113,7 @@ func (w *Watch) Probe(ctx context.Context) []string {
 		Configured: r.addrs,
 		Ask: func(ctx context.Context, addr string) (node.Members, error) {
 			report, err := w.ask(ctx, ctx, r, addr)
-			return w.membersShownBy(report), err
+			return w.membersShownBy(report, w.witnessesOf(r)), err
 		},
 		LookUp: func(ctx context.Context) { _, _ = w.master(ctx, 0) }, // the voter reports a failure
 	})

@@ -82,11 +82,14 @@ func TestProbe_TellsStrangersFromOurSentinels(t *testing.T) {
 		isStranger bool
 	}{
 		"another master": {Report{ID: "new", Known: true, Master: otherMaster, RunID: "other"}, true},
-		"another process at our master's IP address": {Report{ID: "new", Known: true, Master: ourMaster, RunID: "other"}, true},
-		"our master":                         {Report{ID: "new", Known: true, Master: ourMaster, RunID: "ours"}, false},
-		"our master, before its first INFO":  {Report{ID: "new", Known: true, Master: ourMaster}, false},
-		"a peer of ours, after a failover":   {Report{ID: "new", Known: true, Master: otherMaster, peerIDs: []string{"oursb"}}, false},
-		"a sentinel that has not joined yet": {Report{ID: "new", Known: true, Master: otherMaster, Quorum: 2}, false},
+		"another process at our master's IP address":         {Report{ID: "new", Known: true, Master: ourMaster, RunID: "other", peerIDs: []string{"x"}}, true},
+		"the same, at a lone sentinel":                       {Report{ID: "new", Known: true, Master: ourMaster, RunID: "other"}, false},
+		"our master":                                         {Report{ID: "new", Known: true, Master: ourMaster, RunID: "ours"}, false},
+		"our master, before its first INFO":                  {Report{ID: "new", Known: true, Master: ourMaster}, false},
+		"a peer of ours, after a failover":                   {Report{ID: "new", Known: true, Master: otherMaster, Epoch: 1, peerIDs: []string{"oursb"}}, false},
+		"a peer of ours, with another master in our epoch":   {Report{ID: "new", Known: true, Master: otherMaster, peerIDs: []string{"oursb"}}, true},
+		"a peer of ours, with another address of our master": {Report{ID: "new", Known: true, Master: otherMaster, RunID: "ours", peerIDs: []string{"oursb"}}, false},
+		"a sentinel that has not joined yet":                 {Report{ID: "new", Known: true, Master: otherMaster, Quorum: 2}, false},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			w, wire := watchOurGroup(t, "a")

@@ -145,7 +145,7 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 	}
 
 	if w.hasConfiguredSentinels() {
-		w.home.Confirm(found.members)
+		w.confirmGroup(found.witnesses)
 	}
 
 	// Keep the known sentinels if none was listed, as just after SENTINEL RESET.

@@ -53,6 +53,12 @@ func checkCensus(r *Report, c *sentinel.Census) {
 			"start them, or make them reachable; if they are permanently gone, send SENTINEL RESET "+c.Name+" to the others, one at a time and 30 s apart, and list only those")
 	}
 
+	// Resets one at a time would not help here: each side introduces itself to the other again.
+	if len(c.Strangers) > 0 {
+		r.add(Warning, "a sentinel of another group of the same name answers at "+strings.Join(c.Strangers, ", ")+": if it lists this group's sentinels, the next failover of either group gives both one master",
+			"if it does, send SENTINEL RESET "+c.Name+" to it and to all of this group at the same time; give each group its own name")
+	}
+
 	if len(c.Masters) > 1 {
 		r.add(Warning, "its sentinels name different masters: "+strings.Join(c.Masters, ", "),
 			"check again, since they agree soon after a failover; or make all of them monitor the master under the same address")

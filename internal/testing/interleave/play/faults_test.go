@@ -66,6 +66,7 @@ var faultSets = map[string]faultSet{
 	"sentinel-back":    failOver((*storm).addSentinels, (*storm).switchBack),
 	"sentinel-name":    failOver((*storm).addTwin, (*storm).moveName),
 	"sentinel-late":    failOver((*storm).addAgedSentinels, (*storm).sealLate),
+	"sentinel-other":   failOver((*storm).addSentinels, (*storm).meetStranger),
 	"endpoint-cut":     failOver((*storm).addEndpoint, (*storm).isolateMaster),
 	"endpoint-planned": failOver((*storm).addEndpoint, (*storm).switchTwice),
 	"endpoint-back":    failOver((*storm).addEndpoint, (*storm).switchBack),

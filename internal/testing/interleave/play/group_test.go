@@ -35,6 +35,8 @@ type group struct {
 	master     int       // the server that was promoted last
 	sentinels  [3]naming // sentinel 0 is the last to learn of a failover
 	views      []*view
+
+	otherMaster *memnode.Node // of a group that has met this one; nil before meetStranger
 }
 
 // naming is what one sentinel says about the master.
@@ -134,6 +136,9 @@ type view struct {
 }
 
 func (v *view) resolve(addr string) route {
+	if addr == otherMasterAddr {
+		return route{dialer{v.g.otherMaster, new(bool)}, v.g.s}
+	}
 	if v.nameMoved {
 		return v.routeTo(1)
 	}
@@ -146,6 +151,10 @@ func (v *view) routeTo(server int) route {
 
 func (v *view) Ask(_ context.Context, addr, _ string, timeout time.Duration) (sentinel.Report, error) {
 	interleave.Stop()
+	if slices.Contains(otherSentinelAddrs, addr) {
+		return v.g.askStranger(addr), nil
+	}
+
 	i := slices.Index(sentinelAddrs, addr)
 	if v.cutSentinels[i] {
 		interleave.Sleep(timeout)
@@ -153,10 +162,9 @@ func (v *view) Ask(_ context.Context, addr, _ string, timeout time.Duration) (se
 	}
 	says := v.g.sentinels[i]
 	report := sentinel.Report{ID: addr, Known: true, Master: serverAddrs[says.master], Epoch: says.epoch, Age: time.Since(says.since)}
-	for _, peer := range sentinelAddrs {
-		if peer != addr {
-			report.AddPeer(peer, peer)
-		}
+	addPeers(&report, sentinelAddrs)
+	if v.g.otherMaster != nil {
+		addPeers(&report, otherSentinelAddrs[:1])
 	}
 
 	switch {

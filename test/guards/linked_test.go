@@ -1,0 +1,124 @@
+package guards_test
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/core/node"
+	"github.com/redlock-go/redlock/internal/core/sentinel"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
+)
+
+// This file is a sentinel of another group that has got an old address of one of ours, and has met ours there (hazard H44).
+
+// linkedGroups is our three sentinels, which name server 0, beside five that name server 1 in the same epoch.
+type linkedGroups struct {
+	*locktest.FakeGroup
+	haveMet atomic.Bool // ours and the first of the others list each other
+}
+
+var (
+	ourSentinels   = []string{locktest.FakeAddr(0), locktest.FakeAddr(1), locktest.FakeAddr(2)}
+	otherSentinels = []string{"other0:26379", "other1:26379", "other2:26379", "other3:26379", "other4:26379"}
+)
+
+// Ask lets two of our sentinels answer last, so that the others could be a majority first.
+func (g *linkedGroups) Ask(_ context.Context, addr, _ string, _ time.Duration) (sentinel.Report, error) {
+	if slices.Contains(ourSentinels[1:], addr) {
+		time.Sleep(2 * time.Millisecond)
+	}
+
+	report := sentinel.Report{ID: addr, Known: true, Master: locktest.FakeAddr(0), Epoch: 1, Age: time.Hour}
+	if slices.Contains(otherSentinels, addr) {
+		report.Master = locktest.FakeAddr(1)
+	}
+	for _, peer := range g.listedBy(addr) {
+		if peer != addr {
+			report.AddPeer(peer, peer)
+		}
+	}
+	return report, nil
+}
+
+// listedBy returns the sentinel at addr, and all that it knows.
+func (g *linkedGroups) listedBy(addr string) []string {
+	isOurs := slices.Contains(ourSentinels, addr)
+	switch {
+	case isOurs && g.haveMet.Load():
+		return slices.Concat(ourSentinels, otherSentinels[:1])
+	case isOurs:
+		return ourSentinels
+	case addr == otherSentinels[0] && g.haveMet.Load():
+		return slices.Concat(otherSentinels, ourSentinels)
+	}
+	return otherSentinels
+}
+
+// besideLinkedGroup lets a rival try a lock that is held on our master. A rival that isRunning has used its group before
+// the two have met.
+func besideLinkedGroup(t *testing.T, groupOn func(sentinel.Wire) *sentinel.Group, isRunning bool) (violation string) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(2)
+		holder := locktest.OverGroup(t, locktest.NewFakeGroup(mems).Names(0, 1))
+		require.NoError(t, holder.Init(t.Context()))
+		held, err := holder.Acquire(t.Context(), "x")
+		require.NoError(t, err)
+
+		wire := &linkedGroups{FakeGroup: locktest.NewFakeGroup(mems)}
+		rival := overClient(t, groupOn(wire))
+		if isRunning {
+			_, err = rival.TryAcquire(t.Context(), "x")
+			require.ErrorIs(t, err, redlock.ErrHeld)
+		}
+
+		wire.haveMet.Store(true)
+		for range 2 * node.DeposedFor / time.Second {
+			time.Sleep(time.Second)
+			_, err = rival.TryAcquire(t.Context(), "x")
+			if err == nil && held.Err() == nil {
+				violation = "two hold the lock"
+				return
+			}
+		}
+		require.ErrorIs(t, err, redlock.ErrHeld, "the rival still reaches our master")
+		require.Empty(t, mems[1].Keys())
+	})
+	return violation
+}
+
+func groupOfOneSeed(wire sentinel.Wire) *sentinel.Group {
+	return &sentinel.Group{Name: "g", Addrs: ourSentinels[:1], Wire: wire}
+}
+
+func groupOfFailoverClient(wire sentinel.Wire) *sentinel.Group {
+	return sentinel.HeardOn(new(ledServer).announce(helloOf(0, 0, "g"), helloOf(1, 1, "g"), helloOf(2, 2, "g")), wire)
+}
+
+func scenarioLinkedGroups(t *testing.T) string { return besideLinkedGroup(t, groupOfOneSeed, false) }
+
+func TestLinkedGroup_IsReportedByCheck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		wire := &linkedGroups{FakeGroup: locktest.NewFakeGroup(locktest.MemNodes(2))}
+		wire.haveMet.Store(true)
+
+		reports := overClient(t, groupOfOneSeed(wire)).Check(t.Context())
+
+		require.Contains(t, fmt.Sprint(reports), "another group of the same name answers at "+otherSentinels[0]+":")
+	})
+}
+
+func TestLinkedGroup_MisleadsNoKindOfClient(t *testing.T) {
+	require.Empty(t, besideLinkedGroup(t, groupOfOneSeed, true), "a running client")
+	require.Empty(t, besideLinkedGroup(t, groupOfOneSeed, false), "a new client")
+	require.Empty(t, besideLinkedGroup(t, groupOfFailoverClient, true), "a running failover client")
+	require.Empty(t, besideLinkedGroup(t, groupOfFailoverClient, false), "a new failover client")
+}
