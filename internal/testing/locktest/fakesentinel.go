@@ -39,7 +39,8 @@ type FakeGroup struct {
 
 	Quorum int // what the sentinels report as their quorum
 
-	// isMember marks the sentinels that have answered a client. So a test that uses only one has a lone sentinel.
+	// isMember marks the sentinels that the others list: all after OverGroup, and otherwise those that have answered a
+	// client. So a test that uses only one has a lone sentinel.
 	isMember [3]bool
 }
 
@@ -216,6 +217,10 @@ func (f *FakeGroup) ListenMaster(ctx context.Context, addr, channel string, time
 // OverGroup makes a Locker over one fake group, with a max TTL of a second.
 func OverGroup(t *testing.T, f *FakeGroup, opts ...redlock.Option) *redlock.Locker {
 	t.Helper()
+	f.Mu.Lock()
+	f.isMember = [3]bool{true, true, true}
+	f.Mu.Unlock()
+
 	g := &sentinel.Group{Name: "g", Addrs: []string{FakeAddr(0), FakeAddr(1), FakeAddr(2)}, Wire: f}
 	l, err := redlock.New([]redlock.Node{redlock.NodeOver(g)}, append([]redlock.Option{redlock.WithMaxTTL(time.Second), redlock.WithTTL(time.Second)}, opts...)...)
 	require.NoError(t, err)
