@@ -2,6 +2,7 @@ package guards_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"sync/atomic"
@@ -23,6 +24,7 @@ import (
 type linkedGroups struct {
 	*locktest.FakeGroup
 	haveMet atomic.Bool // ours and the first of the others list each other
+	areDown atomic.Bool // ours refuse connections
 }
 
 var (
@@ -34,6 +36,9 @@ var (
 func (g *linkedGroups) Ask(_ context.Context, addr, _ string, _ time.Duration) (sentinel.Report, error) {
 	if slices.Contains(ourSentinels[1:], addr) {
 		time.Sleep(2 * time.Millisecond)
+	}
+	if slices.Contains(ourSentinels, addr) && g.areDown.Load() {
+		return sentinel.Report{}, errors.New("connection refused")
 	}
 
 	report := sentinel.Report{ID: addr, Known: true, Master: locktest.FakeAddr(0), Epoch: 1, Age: time.Hour}
@@ -121,4 +126,22 @@ func TestLinkedGroup_MisleadsNoKindOfClient(t *testing.T) {
 	require.Empty(t, besideLinkedGroup(t, groupOfOneSeed, false), "a new client")
 	require.Empty(t, besideLinkedGroup(t, groupOfFailoverClient, true), "a running failover client")
 	require.Empty(t, besideLinkedGroup(t, groupOfFailoverClient, false), "a new failover client")
+}
+
+// A failed lookup makes such a client listen for its sentinels again, and forget their last reports.
+func TestLinkedGroup_GetsNoFailoverClientInAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.MemNodes(2)
+		wire := &linkedGroups{FakeGroup: locktest.NewFakeGroup(mems)}
+		wire.haveMet.Store(true)
+		l := overClient(t, groupOfFailoverClient(wire))
+		require.NoError(t, l.Init(t.Context()))
+
+		wire.areDown.Store(true)
+		time.Sleep(node.DeposedFor)
+		_, err := l.TryAcquire(t.Context(), "x", redlock.WithQuorumWait(node.LeaveInDoubtAfter))
+
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.Empty(t, mems[1].Keys())
+	})
 }

@@ -45,9 +45,10 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	view := newMergedView(r.name, r.size)
 	view.ignoresRunIDs = !w.voter.Config().Deployment.HasQuarantine()
 
-	// The addresses of a group that the client has left may lead anywhere.
+	// Without witnesses nothing would refute a stranger at an address from earlier lookups, so the seeds must answer first.
+	// That is so when the client has left its group, or has listened for its sentinels again.
 	search := w.home.NewSearch(r.addrs)
-	if search.IsFirst() && w.hasConfiguredSentinels() {
+	if len(w.witnessesOf(r)) == 0 {
 		discovered = nil
 	}
 

@@ -66,6 +66,19 @@ func (w *Watch) confirmGroup(found witnesses) {
 	w.roster.Store(&r)
 }
 
+// learnFromWitness adds report to the witnesses of r, if one of their sentinels names another master in it. Later lookups
+// then believe all who name that master, even if this sentinel is always the last to answer.
+func (w *Watch) learnFromWitness(r *roster, report Report) {
+	ours := w.witnessesOf(r)
+	if !report.Known || !ours.include(report.ID) || slices.ContainsFunc(ours, report.hasSameMaster) {
+		return
+	}
+
+	next := *r
+	next.witnesses = append(slices.Clone(ours), report)
+	w.roster.CompareAndSwap(r, &next) // a newer roster has newer witnesses
+}
+
 // membersShownBy returns the members of the deployment that has sent report. It returns none for an unknown sentinel that
 // has not joined a group yet.
 func (w *Watch) membersShownBy(report Report, ours witnesses) node.Members {
@@ -87,6 +100,7 @@ func (w *Watch) screenAnswer(search *node.Search, r *roster, view *mergedView, a
 	if a.Err != nil {
 		return a
 	}
+	w.learnFromWitness(r, a.Value)
 
 	// A new client believes its seeds, and judges by them the sentinels that they have listed.
 	ours := w.witnessesOf(r)

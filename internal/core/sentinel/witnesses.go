@@ -41,6 +41,11 @@ func (ws witnesses) members() node.Members {
 	return members
 }
 
+// include reports whether one of the witnesses is from the sentinel with this ID. It is not enough that they list it.
+func (ws witnesses) include(id string) bool {
+	return slices.ContainsFunc(ws, func(s Report) bool { return s.ID == id })
+}
+
 // refute reports whether the witnesses show that r is of another group, whichever sentinels it has in common with them.
 func (ws witnesses) refute(r Report) bool {
 	hasSameEpoch := func(s Report) bool { return s.Epoch == r.Epoch }
@@ -48,7 +53,11 @@ func (ws witnesses) refute(r Report) bool {
 		return false
 	}
 
-	// Operators also give a group another master by hand, which raises no epoch. Its sentinels are then the same as before.
+	// Operators also give a group another master by hand, which raises no epoch. So the witnesses' own sentinels are believed,
+	// and so is one that brings no new sentinel along.
+	if ws.include(r.ID) {
+		return false
+	}
 	known := ws.members()
 	isUnknown := func(id string) bool { return !known[id] }
 	return isUnknown(r.ID) || slices.ContainsFunc(r.peerIDs, isUnknown) //mutant:LinkedGroups false

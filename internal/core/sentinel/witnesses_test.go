@@ -68,22 +68,20 @@ func TestStrangerThatOursList_IsNotFollowedWhileOursAreDown(t *testing.T) {
 
 func TestMasterGivenByHand_IsFollowed(t *testing.T) {
 	for name, c := range map[string]struct {
-		sentinels []string
-		within    time.Duration
+		sentinels []string // that name it; the others keep the old master
+		lookups   int
 	}{
-		"at once by the same sentinels":   {[]string{"a", "b", "c"}, 0},
-		"like a new group with a new one": {[]string{"a", "b", "new"}, node.LeaveAfter},
+		"with the same sentinels":               {[]string{"a", "b", "c"}, 1},
+		"with a new one, and without the first": {[]string{"b", "c", "new"}, 2},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				w, wire := watchOurGroup(t, "a", "b")
-				wire.reports.Clear()
+				w, wire := watchOurGroup(t, "a", "b", "c")
 				wire.start("ours", otherMaster, c.sentinels...)
-				wire.showRunID("next")
+				wire.showRunID("next", c.sentinels...)
 
-				m, _ := w.Master(0)
-				if c.within > 0 {
-					time.Sleep(c.within + time.Second)
+				var m node.MasterInfo
+				for range c.lookups {
 					m, _ = w.Master(0)
 				}
 				require.Equal(t, otherMaster, m.Addr)
@@ -92,9 +90,10 @@ func TestMasterGivenByHand_IsFollowed(t *testing.T) {
 	}
 }
 
-// showRunID lets all sentinels watch the process with this run_id.
-func (s *scriptedWire) showRunID(runID string) {
-	for addr, r := range s.reports.Range {
+// showRunID lets the sentinels at addrs watch the process with this run_id.
+func (s *scriptedWire) showRunID(runID string, addrs ...string) {
+	for _, addr := range addrs {
+		r, _ := s.reports.Load(addr)
 		report := r.(Report)
 		report.RunID = runID
 		s.reports.Store(addr, report)
