@@ -38,6 +38,8 @@ type Schedule struct {
 	timers  int // how many AfterFunc has made
 	digest  uint64
 
+	renumbered map[int]int // by the runtime's number of a goroutine, the one that orders it, if a timer has begun it
+
 	// Trace, when set, hears of each goroutine that goes on, and where.
 	Trace func(line string)
 	// Observer, when set, is called by [Observe].
@@ -60,7 +62,10 @@ var now *Schedule
 
 // New makes the schedule of a seed.
 func New(seed uint64, odds Odds) *Schedule {
-	return &Schedule{rand: rand.New(rand.NewPCG(seed, 2)), odds: odds, arrived: make(chan struct{}, 1), told: make(chan struct{})}
+	return &Schedule{
+		rand: rand.New(rand.NewPCG(seed, 2)), odds: odds, arrived: make(chan struct{}, 1), told: make(chan struct{}),
+		renumbered: make(map[int]int),
+	}
 }
 
 // Play runs body, and all that it starts, until it returns; false when it has not after
@@ -150,8 +155,25 @@ func (s *Schedule) line() {
 	for _, t := range fresh {
 		t.wake <- false
 		<-s.told
+		t.id = cmp.Or(s.renumbered[t.id], t.id)
 	}
 	slices.SortFunc(fresh, func(a, b *task) int { return cmp.Or(cmp.Compare(a.timer, b.timer), cmp.Compare(a.id, b.id)) })
+	s.renumberTimers(fresh)
+}
+
+// renumberTimers deals the numbers of the goroutines that timers have just begun out again, in the order of tasks. The
+// runtime has dealt them at random, and a later stop of these goroutines shows no timer.
+func (s *Schedule) renumberTimers(tasks []*task) {
+	var ids []int
+	for _, t := range tasks {
+		if t.timer != 0 {
+			ids = append(ids, t.id)
+		}
+	}
+
+	for i, id := range slices.Sorted(slices.Values(ids)) {
+		s.renumbered[ids[i]] = id
+	}
 }
 
 // stall draws how long a stop takes, once in so many times.

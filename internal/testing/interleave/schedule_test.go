@@ -47,3 +47,28 @@ func TestASeedIsOneOrder(t *testing.T) {
 	other, _ := order(t, 2)
 	require.NotEqual(t, first, other)
 }
+
+// The runtime numbers the goroutines of timers that fire together at random. That must not show when they meet again.
+func TestTimersThatFireTogetherKeepTheirOrderAtLaterStops(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	play := func() (who []int) {
+		synctest.Test(t, func(t *testing.T) {
+			require.True(t, New(1, Odds{}).Play(time.Minute, func() {
+				for i := range 5 {
+					AfterFunc(time.Second, func() {
+						Take(time.After(time.Second))
+						who = append(who, i)
+					})
+				}
+				Sleep(3 * time.Second)
+			}))
+		})
+		return who
+	}
+
+	first := play()
+	require.Len(t, first, 5)
+	for range 20 {
+		require.Equal(t, first, play())
+	}
+}
