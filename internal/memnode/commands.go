@@ -13,6 +13,7 @@ const (
 	errWrongType    = backend.RefusalError("WRONGTYPE Operation against a key holding the wrong kind of value")
 	errReadOnly     = backend.RefusalError("READONLY You can't write against a read only replica.")
 	errNoReplicas   = backend.RefusalError("NOREPLICAS Not enough good replicas to write.")
+	errOutOfMemory  = backend.RefusalError("OOM command not allowed when used memory > 'maxmemory'.")
 	errNoScript     = backend.RefusalError("NOSCRIPT No matching script. Please use EVAL.")
 	errExpire       = backend.RefusalError("ERR invalid expire time in 'set' command")
 	errNotInScripts = backend.RefusalError("ERR This Redis command is not allowed from script")
@@ -81,9 +82,18 @@ func (c client) do(words []string) (backend.Value, error) {
 		return null, errOption
 	case cmd.writes && c.replica:
 		return null, errReadOnly
+	case cmd.writes && c.lacksReplicas && c.refusesScripts:
+		return null, errNoReplicas
+	case c.outOfMemory && !c.hasWritten && needsMemory(words[0]): // Redis does not stop a script halfway
+		return null, errOutOfMemory
 	default:
+		c.hasWritten = c.hasWritten || cmd.writes
 		return cmd.run(c, args)
 	}
+}
+
+func needsMemory(name string) bool {
+	return strings.EqualFold(name, "set") || strings.EqualFold(name, "zadd")
 }
 
 var null backend.Value

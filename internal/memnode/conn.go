@@ -25,6 +25,16 @@ type Session struct {
 	gone         chan struct{} // closed when dead is set
 }
 
+// Gone returns a channel that is closed when the session has ended.
+func (s *Session) Gone() <-chan struct{} { return s.gone }
+
+// EndSession ends a session, as when its client hangs up.
+func (n *Node) EndSession(s *Session) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.closeSession(s)
+}
+
 // NewSession accepts a connection. If the node is killed, the session is already closed.
 func (n *Node) NewSession() *Session {
 	n.mu.Lock()

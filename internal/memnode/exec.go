@@ -17,6 +17,22 @@ func (n *Node) Exec(s *Session, calls []backend.Call, replies []backend.Reply) e
 	return n.exec(s, calls, replies)
 }
 
+// Serve executes one command as it came over the session's connection, and appends the answer to out in RESP2. It is for
+// tests that have a network of their own. The faults of operations and of time do not affect it.
+func (n *Node) Serve(s *Session, out []byte, words []string) []byte {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if s.dead {
+		return out
+	}
+
+	m := takeMachine(client{n, s})
+	defer m.putBack()
+	m.op = backend.Hello // FlushScripts spares it
+	m.tick()
+	return m.serve(out, words)
+}
+
 // exec runs neighbouring calls of one operation together, since faults apply to operations and some calls are bundled.
 func (n *Node) exec(s *Session, calls []backend.Call, replies []backend.Reply) error {
 	if s.dead {
@@ -61,6 +77,7 @@ func (m *machine) serve(out []byte, words []string) []byte {
 }
 
 func (m *machine) answer(words []string) (backend.Value, error) {
+	m.hasWritten = false
 	switch name := words[0]; {
 	case name == "eval":
 		m.flushed[m.op] = false

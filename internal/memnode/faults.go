@@ -214,6 +214,31 @@ func (n *Node) MinReplicas(good bool) {
 	n.hasMinReplicas, n.lacksReplicas = true, !good
 }
 
+// LackReplicas makes the node a Redis 7.0 server with fewer good replicas than min-replicas-to-write. It refuses all
+// writes, those of scripts too.
+func (n *Node) LackReplicas() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.hasMinReplicas = true
+	n.lacksReplicas = true
+	n.refusesScripts = true
+}
+
+// FillMemory makes the node refuse the commands that need memory, as above maxmemory with nothing to evict. Deletes and
+// new expiries still work.
+func (n *Node) FillMemory() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.outOfMemory = true
+}
+
+// JoinCluster makes INFO report the cluster mode.
+func (n *Node) JoinCluster() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.inCluster = true
+}
+
 // Cut sets whether the node is cut off from its replica, which then appears silent. Like Redis, the node stops
 // reporting that silence after a minute, when a server would drop the replica. A node without a replica gets one.
 func (n *Node) Cut(cut bool) {

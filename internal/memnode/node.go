@@ -32,6 +32,10 @@ type Node struct {
 	silentSince    time.Time // since when the replica has been silent, in true time; zero if it is not
 	hasMinReplicas bool      // min-replicas-to-write is set
 	lacksReplicas  bool      // there are fewer good replicas than min-replicas-to-write
+	refusesScripts bool      // lacksReplicas also stops the writes of scripts, as from Redis 7.0 on
+	outOfMemory    bool
+	hasWritten     bool // the running command or script has written
+	inCluster      bool
 	down           bool
 	hung           bool
 	sessions       map[*Session]struct{}

@@ -23,10 +23,14 @@ func (n *Node) info(section string) string {
 	switch section {
 	case "server":
 		version := "7.0.15"
-		if n.hasMinReplicas {
+		if n.hasMinReplicas && !n.refusesScripts {
 			version = "6.2.6"
 		}
-		return fmt.Sprintf("redis_version:%s\r\nredis_mode:standalone\r\nrun_id:%s\r\nuptime_in_seconds:%d\r\n", version, n.runID, n.now().Sub(n.startedAt)/time.Second)
+		mode := "standalone"
+		if n.inCluster {
+			mode = "cluster"
+		}
+		return fmt.Sprintf("redis_version:%s\r\nredis_mode:%s\r\nrun_id:%s\r\nuptime_in_seconds:%d\r\n", version, mode, n.runID, n.now().Sub(n.startedAt)/time.Second)
 	case "memory":
 		return fmt.Sprintf("maxmemory:%d\r\nmaxmemory_policy:%s\r\n", n.maxMemory, n.policy)
 	case "persistence":
