@@ -2,8 +2,7 @@ package main
 
 import (
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
+	"crypto"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -33,6 +32,7 @@ const (
 	kindSentinel kind = "Sentinel" // a master and three sentinels
 	kindFailover kind = "failover" // the same with a replica
 	kindCluster  kind = "Cluster"  // three masters
+	kindEndpoint kind = "endpoint" // a master and two replicas, behind an address that moves
 	kindEtcd     kind = "etcd"     // three members
 )
 
@@ -165,7 +165,11 @@ func (d *deployment) startTLS(ctx context.Context, n int) error {
 	}
 	defer os.RemoveAll(dir) // a server reads its certificate when it starts
 	file := filepath.Join(dir, "server.pem")
-	d.tls, err = writeCertificate(file)
+	key, err := newKey(ecdsaBits)
+	if err != nil {
+		return err
+	}
+	d.tls, err = writeCertificate(file, key)
 	if err != nil {
 		return err
 	}
@@ -200,12 +204,8 @@ func startTLSServer(ctx context.Context, pemFile string) (addr string, s *redisp
 }
 
 // writeCertificate writes a self-signed certificate with its key, and returns a configuration that trusts it.
-func writeCertificate(file string) (*tls.Config, error) {
+func writeCertificate(file string, key crypto.Signer) (*tls.Config, error) {
 	const name = "bench.test"
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		return nil, err
-	}
 	template := &x509.Certificate{DNSNames: []string{name}, NotAfter: time.Now().Add(24 * time.Hour)}
 	cert, certErr := x509.CreateCertificate(rand.Reader, template, template, key.Public(), key)
 	private, keyErr := x509.MarshalPKCS8PrivateKey(key)

@@ -37,6 +37,8 @@ type options struct {
 	json, cpu, mem       string
 	hung, sale, crash    bool
 	capacity, cache      bool
+	fleet, tls           bool
+	lockers, keyBits     int
 	buyers               int
 	limit                time.Duration
 	rtt                  time.Duration
@@ -63,6 +65,10 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	f.BoolVar(&o.crash, "crash", false, "the time without a grant after a crash, instead: a minute")
 	f.BoolVar(&o.capacity, "capacity", false, "what an acquisition, a renewal, a lease and a waiter cost a node, instead: a minute")
 	f.BoolVar(&o.cache, "cache", false, "locks on full caches, instead: three minutes; -run selects policies, or cost")
+	f.BoolVar(&o.fleet, "fleet", false, "hundreds of processes through a stall and a failover, instead: eight minutes; -run selects cells, as endpoint/stall/redlock")
+	f.IntVar(&o.lockers, "lockers", 0, "processes in each cell of the fleet; 0: 800 on the endpoint, 400 on Sentinel, 200 on the Cluster")
+	f.IntVar(&o.keyBits, "keybits", newFleetPlan().keyBits, "size of the RSA key of the fleet's servers; 256 selects ECDSA")
+	f.BoolVar(&o.tls, "tls", true, "the fleet's servers speak TLS")
 	err := f.Parse(args)
 	if err == nil && (min(o.rounds, o.pairs, o.buyers) < 1 || min(o.rtt, o.limit) < time.Millisecond || f.NArg() > 0) {
 		err = errors.New("bench: -rounds, -n and -buyers must be at least 1, -rtt and -limit at least 1ms, and there are no arguments")
@@ -71,9 +77,10 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	if err != nil {
 		return nil, err
 	}
-	var errs [2]error
+	var errs [3]error
 	o.only, errs[0] = regexp.Compile(o.scenarios)
 	o.implementation, errs[1] = regexp.Compile(o.impls)
+	errs[2] = o.checkFleet()
 	err = errors.Join(errs[:]...)
 	if err != nil {
 		_, _ = fmt.Fprintln(stderr, err)
@@ -81,11 +88,26 @@ func parse(args []string, stderr io.Writer) (*options, error) {
 	return &o, err
 }
 
+func (o *options) checkFleet() error {
+	if o.lockers < 0 {
+		return errors.New("bench: -lockers must not be negative")
+	}
+	if o.keyBits != ecdsaBits && o.keyBits < leastRSABits {
+		return fmt.Errorf("bench: -keybits must be %d for ECDSA, or at least %d for RSA; -tls=false turns TLS off", ecdsaBits, leastRSABits)
+	}
+	return nil
+}
+
 // plan returns the default plan, changed by the command line.
 func (o *options) plan(progress io.Writer) plan {
 	p := newPlan(o.rounds, o.pairs)
 	p.nodes, p.hung, p.progress = o.nodes, o.hung, progress
 	p.network.rtt, p.network.buyers, p.network.saleLimit = o.rtt, o.buyers, o.limit
+	p.fleet.processes = o.lockers
+	p.fleet.keyBits = o.keyBits
+	if !o.tls {
+		p.fleet.keyBits = 0
+	}
 	p.network.etcd, _ = exec.LookPath("etcd")
 	p.network.impls = slices.DeleteFunc(p.network.impls, func(name string) bool { return !o.implementation.MatchString(name) })
 	p.makers = slices.DeleteFunc(p.makers, func(m maker) bool { return !o.implementation.MatchString(m.name) })
@@ -120,10 +142,16 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 		return 1
 	}
 	section := p.runNetwork
-	if o.sale {
+	withLoopback := false
+	switch {
+	case o.sale:
 		section = p.runSale
-	} else if o.crash {
+	case o.crash:
 		section = p.runCrashes
+	case o.fleet:
+		section = p.runFleet
+	default:
+		withLoopback = true
 	}
 	network, err := section(ctx, o.only)
 	if network != nil {
@@ -131,7 +159,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	}
 	var records []*record
 	start := time.Now()
-	if err == nil && !o.sale && !o.crash {
+	if err == nil && withLoopback {
 		records, err = p.runAll(ctx, o.only)
 	}
 	err = errors.Join(err, stop())

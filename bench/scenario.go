@@ -18,6 +18,7 @@ type plan struct {
 	hoard      hoard         // S8
 	nodes      int           // only this number of them; 0 = all
 	network    networkPlan
+	fleet      fleetPlan
 	contention time.Duration // of each look for overlaps
 	hung       bool          // S4 with redsync's defaults too
 	makers     []maker
@@ -29,7 +30,7 @@ func newPlan(rounds, pairs int) plan {
 	return plan{
 		rounds: rounds, pairs: pairs, load: time.Duration(pairs) * 400 * time.Microsecond,
 		faulty: max(pairs*2/5, 1), handovers: max(pairs/25, 1), hoard: hoard{leases: 10_000, hold: 20 * time.Second},
-		contention: 200 * time.Millisecond, network: newNetworkPlan(),
+		contention: 200 * time.Millisecond, network: newNetworkPlan(), fleet: newFleetPlan(),
 		makers: makers(), progress: io.Discard,
 	}
 }
