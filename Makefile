@@ -53,7 +53,7 @@ race race-all race-compute campaigns flakes: export TEST_BUILDFLAGS = $(RACEFLAG
 
 # The compiler and the simulations are faster if the collector runs less often.
 export GOGC ?= 400
-bench bench-network bench-sale bench-crash demo release: GOGC = 100
+bench bench-network bench-sale bench-crash bench-fleet demo release: GOGC = 100
 
 # Runs the part of the tests that has this name in .ci/gotest/parts.go. A test that runs make must not inherit this one's arguments.
 part = env -u MAKEFLAGS -u ONLY go run ./.ci/gotest -part $(1) -only '$(value ONLY)' -- $(TESTFLAGS)
@@ -146,6 +146,10 @@ bench-sale: redis ## thousands of buyers of one product, beside the peers and et
 .PHONY: bench-crash
 bench-crash: redis ## the time without a grant after a server's crash: a minute
 	go -C bench run . -crash $(BENCHFLAGS)
+
+.PHONY: bench-fleet
+bench-fleet: redis ## hundreds of Lockers on TLS servers through a stall and a failover, beside redsync: eight minutes
+	go -C bench run . -fleet $(BENCHFLAGS)
 
 .PHONY: cover
 cover: redis ## how much of the root module the quick tests cover (PACKAGES selects the tests)
