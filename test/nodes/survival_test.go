@@ -34,12 +34,18 @@ const (
 	longestOutageAtHighTTL = 18 * time.Second // 19 s of refused connections cost some leases
 )
 
-// The longest times from the end of an outage to the next lock of a Locker that keeps trying.
+// The longest times from the end of an outage to the next lock of a Locker that keeps trying. The last two are the price of
+// pacing (docs/design/decisions.md).
 const (
 	// afterALookup applies if no request stays unanswered. A failed lookup of the master stands for 100 ms.
 	afterALookup = 300 * time.Millisecond
 	// afterALateRequest applies otherwise. The request is answered or repeated within 600 ms, and a lookup may follow.
 	afterALateRequest = time.Second
+	// afterARedial applies to a busy Locker whose connections are refused. It dials every 500 ms, and the bucket of a Cluster
+	// may be content with a failure that is 250 ms old, from a lookup of 100 ms before.
+	afterARedial = 900 * time.Millisecond
+	// afterABackoff applies to a black hole if no lease is at stake. The attempts are up to 2.5 s apart.
+	afterABackoff = 3 * time.Second
 )
 
 // blackout is an outage of all servers.
@@ -63,15 +69,15 @@ var blackouts = []blackout{
 	},
 	{
 		name: "black hole", begin: openBlackHole, end: closeBlackHole, drops: true,
-		withLease: afterALateRequest, withoutLease: afterALateRequest,
+		withLease: afterALateRequest, withoutLease: afterABackoff,
 	},
 	{
 		name: "slow answers and a black hole", slowBefore: 400 * time.Millisecond, begin: openBlackHole, end: closeBlackHole, drops: true,
-		withLease: afterALateRequest, withoutLease: afterALateRequest,
+		withLease: afterALateRequest, withoutLease: afterABackoff,
 	},
 	{
-		name: "refused connections", begin: func(m *memnode.Node) { m.RefuseNew(true); m.Reset() }, end: func(m *memnode.Node) { m.RefuseNew(false) },
-		withLease: afterALookup, withoutLease: afterALookup,
+		name: "refused connections", begin: refuseConnections, end: acceptConnections,
+		withLease: afterARedial, withoutLease: afterARedial,
 	},
 }
 
@@ -317,3 +323,10 @@ func TestARareCallSucceedsAfterAnOutage(t *testing.T) {
 		}
 	}
 }
+
+func refuseConnections(m *memnode.Node) {
+	m.RefuseNew(true)
+	m.Reset()
+}
+
+func acceptConnections(m *memnode.Node) { m.RefuseNew(false) }

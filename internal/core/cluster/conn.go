@@ -39,6 +39,7 @@ func (c *bucketConn) Attach() (*node.Greeting, *hedge.Watchdog) {
 	v := d.owners.buckets[c.bucket]
 	before := d.lastConnected
 	d.lastConnected = c.owner
+	d.lastAsked.Store(nil)
 
 	// The voter needs the count of replicas and the previous owner to judge whether it has missed a failover.
 	v.RecordReplicas(d.owners.lastView().countReplicas(c.owner.ID))
@@ -48,7 +49,7 @@ func (c *bucketConn) Attach() (*node.Greeting, *hedge.Watchdog) {
 	}
 
 	d.owners.attach(c)
-	return &node.Greeting{Reply: hello.replies[0], Sent: hello.sent, Answered: hello.answered}, c.link.watchdog
+	return &node.Greeting{Reply: hello.replies[0], Sent: hello.sent, Answered: hello.answered, Siblings: &c.link.siblings}, c.link.watchdog
 }
 
 // Send sends the calls, with the bucket's hash tag added to their keys.
@@ -68,9 +69,15 @@ func (c *bucketConn) Send(calls []backend.Call) {
 // Receive waits for the replies to the bucket's oldest batch. A redirection is returned like any other error reply.
 // Following it would run the call on a server whose seal this batch does not check, and where the voter would not
 // delete the keys that it leaves.
-func (c *bucketConn) Receive(_ []backend.Call, replies []backend.Reply) error {
+func (c *bucketConn) Receive(calls []backend.Call, replies []backend.Reply) error {
 	got, err := c.link.await(c.popOldest(), c.closed)
 	copy(replies, got)
+
+	if len(got) > 0 && calls[0].Op == backend.Hello {
+		if refusal := refusalOfAll(&replies[0]); refusal != nil {
+			c.master.owners.beginOutage(c.bucket, &c.owner, refusal)
+		}
+	}
 
 	for i := range replies {
 		if r := &replies[i]; r.Code == backend.Error {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
@@ -19,45 +20,86 @@ type bucketDialer struct {
 	bucket int
 	name   string
 
-	lastDialed    atomic.Pointer[BucketOwner] // the owner in the last attempt
-	lastConnected BucketOwner                 // the owner at the last Attach, whose calls never overlap
+	lastDialed    atomic.Pointer[BucketOwner]  // the owner in the last attempt
+	lastAsked     atomic.Pointer[clock.Moment] // when the lookup began that showed it; nil once the bucket has connected
+	lastFailure   atomic.Pointer[failure]      // the last that the bucket got in an outage
+	lastConnected BucketOwner                  // the owner at the last Attach, whose calls never overlap
 }
 
 func (d *bucketDialer) Node() string       { return d.name }
 func (d *bucketDialer) DB() int            { return 0 }
 func (d *bucketDialer) Lag() time.Duration { return node.DeposedFor }
 
-// Dial finds the bucket's master, and returns a handle on the shared connection to it. A recent lookup is reused if it
-// shows an owner other than the one dialed last. Otherwise the connection to that owner has failed or is silent, so the
-// masters are asked again.
+// Dial finds the bucket's master, and returns a handle on the shared connection to it. While that master fails, one
+// bucket tries it for all (outage.go).
 func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn, error) {
-	o := d.owners
-	owner, asked, err := o.findOwner(ctx, d.bucket, *cmp.Or(d.lastDialed.Load(), new(BucketOwner)))
+	var c *bucketConn
+	var err error
+	need := d.owners.buckets[d.bucket].QueuedNeed()
+	if u := d.owners.outageOf(d.bucket); u != nil {
+		c, err = d.dialInOutage(ctx, u, need)
+	} else {
+		c, err = d.dialOwner(ctx, need)
+	}
+
 	if err != nil {
 		return nil, err
 	}
+	return c, nil
+}
+
+// dialOwner does the work of Dial. need is that of the calls that wait for it.
+func (d *bucketDialer) dialOwner(ctx context.Context, need hedge.Need) (*bucketConn, error) {
+	o := d.owners
+	fail := func(tried *BucketOwner, err error) error {
+		if ctx.Err() == nil && !diag.IsTimeout(err) {
+			o.beginOutage(d.bucket, tried, err)
+		}
+		return err
+	}
+
+	// The lookup may dial the owner too, and its failure then stands.
+	dialsBefore := o.dials.Load()
+	owner, asked, err := o.findOwner(ctx, d.bucket, d.suspect(need))
+	if err != nil {
+		return nil, fail(nil, err)
+	}
 	d.lastDialed.Store(&owner)
+	d.lastAsked.Store(&asked)
 
 	explain := func(err error) error {
 		return diag.ExplainAnnounced(owner.Addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach (cluster-announce-ip)", diag.ClusterRefusal(err))
 	}
 	// After a success, bucketConn.Close gives up this reference.
 	master := o.retain(owner.Addr)
-	l, err := d.connect(hedge.Explained(ctx, explain), master, owner.ID)
+	l, err := d.connect(hedge.Explained(ctx, explain), master, owner.ID, dialsBefore)
 	if err != nil {
 		o.release(master)
-		return nil, explain(err)
+		return nil, fail(&owner, explain(err))
 	}
 
 	return &bucketConn{dialer: d, bucket: d.bucket, owner: owner, asked: asked, master: master, link: l, closed: make(chan struct{})}, nil
 }
 
+// suspect returns the owner for which the bucket wants a new lookup. That is the one that it has dialed last, whose
+// connection has failed or is silent. But a bucket that goes on trying by itself is content with any lookup since its
+// last try, so that not each bucket of a silent master asks the others.
+func (d *bucketDialer) suspect(need hedge.Need) BucketOwner {
+	view := d.owners.published.Load()
+	lastAsked := d.lastAsked.Load()
+	hasNewerView := view != nil && lastAsked != nil && view.asked.Mono > lastAsked.Mono
+	if hasNewerView && need == hedge.Resting {
+		return BucketOwner{}
+	}
+	return *cmp.Or(d.lastDialed.Load(), new(BucketOwner))
+}
+
 // connect returns a link to master whose connection check is answered, and on which the member with the given node ID
 // answers. A bucket that is still connected dials only because its link was silent, so connect then waits for a link
-// other than its present one.
-func (d *bucketDialer) connect(ctx context.Context, master *member, id string) (*link, error) {
+// other than its present one. dialsBefore is for member.connectSince.
+func (d *bucketDialer) connect(ctx context.Context, master *member, id string, dialsBefore uint64) (*link, error) {
 	for {
-		l, _, err := master.connect(ctx)
+		l, _, err := master.connectSince(ctx, dialsBefore)
 		if err != nil {
 			return nil, err
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // link is the single connection to one server of the Cluster, shared by its buckets and the lookups. Any goroutine may
@@ -22,7 +23,9 @@ type link struct {
 	conn     backend.Conn
 	clock    clock.Source
 	watchdog *hedge.Watchdog
-	hello    *batch      // the connection check, which is the first batch
+	hello    *batch // the connection check, which is the first batch
+	jitter   hedge.Jitter
+	siblings node.Siblings
 	refused  atomic.Bool // the server has refused a connection check or CLUSTER NODES
 
 	// What is known of the server's identity (sender.go).
@@ -52,7 +55,8 @@ type batch struct {
 // newLink returns a link over conn, and sends the connection check. The caller must run readLoop.
 func newLink(conn backend.Conn, hello backend.Call, source clock.Source, watchdog *hedge.Watchdog) *link {
 	l := &link{
-		conn: conn, clock: source, watchdog: watchdog, sendSem: make(chan struct{}, 1), closing: make(chan struct{}), readerDone: make(chan struct{}),
+		conn: conn, clock: source, watchdog: watchdog, jitter: hedge.NewJitter(),
+		sendSem: make(chan struct{}, 1), closing: make(chan struct{}), readerDone: make(chan struct{}),
 		inFlight: make(chan *batch, backend.MaxBatches-2), // one more is being sent, and one is being read
 	}
 	l.hello = l.send([]backend.Call{hello})
@@ -211,7 +215,7 @@ const redialAfter = 500 * time.Millisecond
 
 // mayRedial reports whether the link is old enough to be replaced, and no batch waits on it.
 func (l *link) mayRedial() bool {
-	return clock.Quick(l.clock).Since(l.hello.sent) >= redialAfter && len(l.inFlight) == 0
+	return clock.Quick(l.clock).Since(l.hello.sent) >= l.jitter.Shorten(redialAfter) && len(l.inFlight) == 0
 }
 
 // recordReplies records what the replies in b show about the server: which member it is, and whether it refuses a slot

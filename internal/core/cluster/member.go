@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"sync/atomic"
+	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -18,17 +20,20 @@ import (
 // member is one server of the Cluster, used by up to 64 buckets. After a failover they all need the same information
 // from it, so they share one dial and one query.
 type member struct {
-	owners *Owners
-	addr   string
-	refs   int                // number of buckets and queries that use the member; guarded by owners.mu
-	ctx    context.Context    // for dials
-	forget context.CancelFunc // ends ctx
+	owners     *Owners
+	addr       string
+	refs       int                // number of buckets and queries that use the member; guarded by owners.mu
+	inquiredAt time.Time          // when an inquiry last asked the member; guarded by owners.mu
+	ctx        context.Context    // for dials
+	forget     context.CancelFunc // ends ctx
 
-	dialing *hedge.Turns         // admits one dial at a time, and guards dialErr
-	dials   atomic.Uint64        // number of finished dials
-	links   atomic.Uint64        // number of links that were opened, used or not
-	dialErr error                // the error of the last dial
-	link    atomic.Pointer[link] // nil until a dial has succeeded
+	dialing    *hedge.Turns         // admits one dial at a time, and guards dialErr and spareUntil
+	pace       hedge.Pace           // of the attempts within the dials
+	dials      atomic.Uint64        // owners.dials, as of this member's last dial
+	links      atomic.Uint64        // number of links that were opened, used or not
+	dialErr    error                // the error of the last dial
+	spareUntil time.Time            // until when dialErr stands for a member that owns no bucket
+	link       atomic.Pointer[link] // nil until a dial has succeeded
 
 	viewSem     chan struct{} // admits one fetchView at a time, and guards view
 	viewQueries atomic.Uint64 // number of queries that fetchView has started
@@ -42,7 +47,10 @@ type member struct {
 
 func newMember(o *Owners, addr string) *member {
 	ctx, forget := context.WithCancel(o.ctx)
-	return &member{owners: o, addr: addr, ctx: ctx, forget: forget, dialing: hedge.NewTurns(ctx, &o.wg), viewSem: make(chan struct{}, 1), peersSem: make(chan struct{}, 1)}
+	return &member{
+		owners: o, addr: addr, ctx: ctx, forget: forget, dialing: hedge.NewTurns(ctx, &o.wg), pace: hedge.Pace{Demand: o.demand},
+		viewSem: make(chan struct{}, 1), peersSem: make(chan struct{}, 1),
+	}
 }
 
 // connect returns a link to the server that is not silent, dialing if necessary. isNew reports that a dial has ended
@@ -50,12 +58,16 @@ func newMember(o *Owners, addr string) *member {
 // its result. ctx ends only a wait, so a lookup that already has its majority still queries every server that is
 // connected.
 func (m *member) connect(ctx context.Context) (l *link, isNew bool, err error) {
+	return m.connectSince(ctx, m.owners.dials.Load())
+}
+
+// connectSince is connect for a caller that also shares the dials that have ended since Owners.dials was before.
+func (m *member) connectSince(ctx context.Context, before uint64) (l *link, isNew bool, err error) {
 	l = m.link.Load()
 	if l != nil && m.isReady(l) && m.ctx.Err() == nil {
 		return l, false, nil
 	}
 
-	before := m.dials.Load()
 	l, err = hedge.InTurn(ctx, m.dialing, func(ctx context.Context) (*link, error) {
 		l := m.link.Load()
 		if l != nil && m.shouldRedial(l) {
@@ -67,16 +79,26 @@ func (m *member) connect(ctx context.Context) (l *link, isNew bool, err error) {
 			return m.replaceIfSilent(ctx, l), nil
 		case m.dials.Load() > before && m.dialErr != nil: // a dial has failed while this caller waited for its turn
 			return nil, m.dialErr
+		case m.dialErr != nil && time.Now().Before(m.spareUntil) && m.ownsNothing():
+			// A dead old master would otherwise be dialled by each lookup, and by each bucket's inquiry.
+			return nil, m.dialErr
 		}
 
-		defer m.dials.Add(1)
+		defer func() { m.dials.Store(m.owners.dials.Add(1)) }()
 		l, m.dialErr = hedge.Do(ctx, m.attempts(m.open))
+		m.spareUntil = time.Now().Add(hedge.NewJitter().Shorten(redialAfter))
 		if m.dialErr == nil {
 			m.use(l)
 		}
 		return l, m.dialErr
 	})
 	return l, err == nil && m.dials.Load() > before, err
+}
+
+// ownsNothing reports whether the last view shows other members as the masters.
+func (m *member) ownsNothing() bool {
+	view := m.owners.lastView()
+	return view != nil && !slices.Contains(view.masterAddrs(), m.addr)
 }
 
 // isReady reports whether l is open, and there is no reason to replace it.
@@ -93,7 +115,7 @@ func (m *member) shouldRedial(l *link) bool {
 }
 
 func (m *member) attempts(try func(context.Context) (*link, error)) hedge.Attempts[*link] {
-	return hedge.Attempts[*link]{Try: try, Discard: (*link).close, Timeout: m.owners.timeout, Group: &m.owners.wg}
+	return hedge.Attempts[*link]{Try: try, Discard: (*link).close, Timeout: m.owners.timeout, Pace: &m.pace, Group: &m.owners.wg}
 }
 
 // openAt connects to addr, one of the addresses that may lead to the member.
@@ -162,7 +184,7 @@ func (m *member) replaceIfSilent(ctx context.Context, l *link) *link {
 	defer context.AfterFunc(silence, cancel)()
 
 	// A server that is known to be slow gets more time, or each of its replies would cost a second connection.
-	l.watchdog.AwaitUnusual(whileSilent)
+	l.watchdog.AwaitUnusual(whileSilent, m.owners.demand.Need())
 	second, ok := hedge.Retry(whileSilent, m.attempts(m.openAndGreet))
 	if !ok {
 		return l

@@ -21,14 +21,16 @@ type Owners struct {
 	clock   clock.Source
 	timeout time.Duration
 
-	testMode     bool // set by Join; miniredis may play the Cluster (double.go)
-	takesProxies bool // set by Join for best effort; a link need not show its member's node ID (sender.go)
+	testMode     bool          // set by Join; miniredis may play the Cluster (double.go)
+	takesProxies bool          // set by Join for best effort; a link need not show its member's node ID (sender.go)
+	demand       *hedge.Demand // set by Join
 
 	ctx    context.Context // for dials and lookups; canceled by Unfollow
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // counts queries in flight and the links' readers
 
 	lookups                  *hedge.Turns      // admits one lookup at a time, and guards the fields of this block
+	lookupPace               hedge.Pace        // of the attempts within the lookups
 	view                     *mergedView       // the result of the last successful lookup; written with mu held too
 	viewAsked                clock.Moment      // when that lookup began
 	lookupBegan, lookupEnded time.Time         // when the last lookup began and ended
@@ -38,10 +40,12 @@ type Owners struct {
 	published atomic.Pointer[publishedView] // nil unless the last lookup succeeded
 	routes    routes
 	home      node.Home
+	dials     atomic.Uint64 // number of finished dials of all members
 
 	mu      sync.Mutex
 	conns   [Buckets]*bucketConn // nil while a bucket is not connected
 	members map[string]*member   // by address
+	outages map[string]*outage   // by the address of the owner
 }
 
 // publishedView is the result of a lookup and its start time, which can be read without waiting for a lookup.
@@ -52,7 +56,10 @@ type publishedView struct {
 
 // NewOwners returns the Owners of c for one Locker. timeout is the node timeout.
 func NewOwners(c *Cluster, source clock.Source, timeout time.Duration) *Owners {
-	o := &Owners{Cluster: c, clock: source, timeout: timeout, members: make(map[string]*member), aliases: make(map[string]string)}
+	o := &Owners{
+		Cluster: c, clock: source, timeout: timeout,
+		members: make(map[string]*member), outages: make(map[string]*outage), aliases: make(map[string]string),
+	}
 	o.ctx, o.cancel = context.WithCancel(context.Background())
 	o.lookups = hedge.NewTurns(o.ctx, &o.wg)
 	return o
@@ -65,6 +72,8 @@ func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Vote
 	c.Votes = vote.Cluster.Votes
 	o.testMode = c.Deployment.IsTestMode()
 	o.takesProxies = !c.Deployment.HasQuarantine()
+	o.demand = c.Deployment.Demand
+	o.lookupPace.Demand = o.demand
 
 	from, to := bucketsOf(vote.Index, c.Votes)
 	for k := from; k < to; k++ {
@@ -173,7 +182,7 @@ func (o *Owners) canReuseLookup(calledAt time.Time) bool {
 		return false
 	}
 	if o.lookupErr != nil {
-		return true
+		return node.IsFailureCurrent(o.lookupErr, o.lookupEnded, calledAt)
 	}
 
 	// The monotonic clock misses a suspend, so hasRecentView checks the age again, by a clock that does not.
@@ -192,7 +201,7 @@ func (o *Owners) refresh(ctx context.Context, calledAt time.Time) error {
 	addrs := o.lookupAddrs()
 	found, err := hedge.Do(ctx, hedge.Attempts[publishedView]{
 		Try:     func(ctx context.Context) (publishedView, error) { return o.lookUp(ctx, addrs) },
-		Timeout: o.timeout, Group: &o.wg,
+		Timeout: o.timeout, Pace: &o.lookupPace, Group: &o.wg,
 	})
 
 	// Even a lookup without a majority may have shown which addresses lead to the same server.
@@ -207,6 +216,7 @@ func (o *Owners) refresh(ctx context.Context, calledAt time.Time) error {
 		return err
 	}
 
+	last := o.view
 	o.mu.Lock()
 	o.view = found.mergedView
 	o.viewAsked = found.asked
@@ -218,6 +228,11 @@ func (o *Owners) refresh(ctx context.Context, calledAt time.Time) error {
 	for k := range Buckets {
 		o.confirmOrDrop(k)
 	}
+
+	if last != nil && last.Owners != found.Owners {
+		o.handleNewOwners()
+	}
+
 	o.closeUnused(o.lookupAddrs())
 	return nil
 }
@@ -272,19 +287,31 @@ func (o *Owners) retain(addr string) *member {
 	return m
 }
 
+// keepForInquiry makes closeUnused leave m open until the next round of an inquiry.
+func (o *Owners) keepForInquiry(m *member) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	m.inquiredAt = time.Now()
+}
+
+// isInUse reports whether m is retained, or kept for an inquiry. Owners.mu must be held.
+func (m *member) isInUse() bool {
+	return m.refs > 0 || time.Since(m.inquiredAt) < node.InquiryLinger
+}
+
 func (o *Owners) release(m *member) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	m.refs--
 }
 
-// closeUnused disconnects and forgets the members that are not in use, except those at the addresses in keep.
+// closeUnused disconnects and forgets the members that neither a bucket, a query nor an inquiry uses, except those at the addresses in keep.
 func (o *Owners) closeUnused(keep []string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
 	for addr, m := range o.members {
-		if m.refs == 0 && !slices.Contains(keep, addr) {
+		if !m.isInUse() && !slices.Contains(keep, addr) {
 			m.forget()
 			m.disconnect()
 			delete(o.members, addr)

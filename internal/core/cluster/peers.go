@@ -133,6 +133,7 @@ func (m *member) askPeers(id string, peers []peer) node.Peers {
 	for i, p := range peers {
 		other := m.owners.retain(p.addr)
 		defer m.owners.release(other)
+		defer m.owners.keepForInquiry(other)
 		others[i] = func() backend.Reply { return other.identify(p.id) }
 	}
 

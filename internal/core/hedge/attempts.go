@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
@@ -17,27 +18,13 @@ const (
 	keptNewest = 4
 )
 
-// The bounds of the time from the start of an attempt to that of the next. They limit a rate, and are no timeouts.
-const (
-	minPause = 50 * time.Millisecond
-	maxPause = 500 * time.Millisecond
-)
-
 // Attempts describes work that may be tried several times at once, such as a dial or a lookup of the master.
 type Attempts[T any] struct {
 	Try     func(context.Context) (T, error) // must return soon after its context has ended
 	Discard func(T)                          // disposes of a success that came second; may be nil
 	Timeout time.Duration                    // the node timeout
+	Pace    *Pace                            // of the activity that this work is a part of
 	Group   *sync.WaitGroup                  // counts the attempts, which may outlast Do for a moment
-}
-
-// pause returns the least time from the start of an attempt to that of the next. The second is due when the first is late.
-func (a Attempts[T]) pause(attempt int) time.Duration {
-	d := a.Timeout
-	if attempt > 0 {
-		d *= 2
-	}
-	return min(max(d, minPause), maxPause)
 }
 
 // outcome is the result of an attempt, or the news that it is late.
@@ -46,6 +33,7 @@ type outcome[T any] struct {
 	value   T
 	err     error
 	late    bool
+	lateFor time.Duration // how long the attempt took, if it has ended and was late
 }
 
 // Do makes an attempt, and further ones while that is late. It returns the first success, the failure of the first
@@ -58,17 +46,22 @@ func Do[T any](ctx context.Context, a Attempts[T]) (value T, err error) {
 	outcomes := make(chan outcome[T])
 	var stops []context.CancelFunc
 	for newest := 0; ctx.Err() == nil; newest++ {
+		hurry := a.Pace.Demand.nextHurry() // from before the attempt, which may miss the news
+		pause := time.After(a.Pace.pause(newest, a.Timeout))
 		stops = append(stops, a.start(ctx, newest, outcomes))
 
 		// The next attempt begins once the newest is late or has failed, and the pause is over.
-		pause := time.After(a.pause(newest))
 		for stalled := false; !stalled || pause != nil; {
 			select {
 			case o := <-outcomes:
+				if o.err == nil {
+					a.Pace.recordSuccess(o.lateFor)
+					return o.value, nil
+				}
+
 				// The failure of a later attempt ends nothing: a server that refuses new connections may still answer
 				// the first.
-				firstHasEnded := o.attempt == 0 && !o.late
-				if o.err == nil || firstHasEnded {
+				if firstHasEnded := o.attempt == 0 && !o.late; firstHasEnded {
 					return o.value, o.err
 				}
 				if o.attempt == newest {
@@ -77,10 +70,15 @@ func Do[T any](ctx context.Context, a Attempts[T]) (value T, err error) {
 				}
 			case <-pause:
 				pause = nil
+			case <-hurry:
+				pause = nil
+				hurry = nil
 			case <-ctx.Done():
 				return value, diag.ErrClosed
 			}
 		}
+
+		a.Pace.recordMiss()
 
 		// Make room for the next attempt.
 		if len(stops) == keptOldest+keptNewest {
@@ -104,12 +102,22 @@ func (a Attempts[T]) start(ctx context.Context, number int, outcomes chan<- outc
 	}
 
 	a.Group.Go(func() {
-		value, err := a.Try(WithOvertime(ctx, func(err error) { send(outcome[T]{attempt: number, err: err, late: true}) }))
+		began := time.Now()
+		var wasLate atomic.Bool
+		value, err := a.Try(WithOvertime(ctx, func(err error) {
+			wasLate.Store(true)
+			send(outcome[T]{attempt: number, err: err, late: true})
+		}))
+
+		result := outcome[T]{attempt: number, value: value, err: err}
+		if wasLate.Load() {
+			result.lateFor = time.Since(began)
+		}
 
 		// Once ctx has ended, nobody takes the result, and a connection in it would leak.
 		taken := false
 		if ctx.Err() == nil {
-			taken = send(outcome[T]{attempt: number, value: value, err: err})
+			taken = send(result)
 		}
 		if !taken && err == nil && a.Discard != nil {
 			a.Discard(value)
@@ -128,8 +136,10 @@ func Retry[T any](ctx context.Context, a Attempts[T]) (value T, ok bool) {
 		}
 
 		ReportLate(ctx, err)
+		a.Pace.recordMiss()
 		select {
-		case <-time.After(a.pause(1)):
+		case <-time.After(a.Pace.pause(1, a.Timeout)):
+		case <-a.Pace.Demand.nextHurry():
 		case <-ctx.Done():
 		}
 	}

@@ -15,6 +15,7 @@ type Watchdog struct {
 	group   *sync.WaitGroup
 	alarms  Alarms
 	shared  *Watchdog // nil except for a Cluster's bucket; see NewWatchdog
+	jitter  Jitter
 
 	mu        sync.Mutex
 	inFlight  int
@@ -22,6 +23,7 @@ type Watchdog struct {
 	timer     *time.Timer // nil if not set
 	lastTrip  time.Duration
 	slowSince time.Time // since when all replies were late, or the last OnSlow; zero after a reply in time
+	slowTries int       // the calls of OnSlow since the last reply in time, up to maxSlowTries
 	expected  time.Time // until when a silence is expected; see ExpectLate
 	stopped   bool
 	silent    chan struct{}   // closed when the connection is silent
@@ -36,8 +38,12 @@ type Alarms struct {
 }
 
 // slowFor is for how long all replies must be late before OnSlow is called. A shorter time would leave a bad connection
-// sooner, but cost a slow server more new connections.
-const slowFor = 2 * time.Second
+// sooner, but cost a slow server more new connections. A second connection that was no quicker shows that the server is to
+// blame, so the time then doubles, maxSlowTries times.
+const (
+	slowFor      = 2 * time.Second
+	maxSlowTries = 4
+)
 
 // NewWatchdog returns a Watchdog that raises alarms in goroutines of group.
 //
@@ -45,7 +51,7 @@ const slowFor = 2 * time.Second
 // Each bucket has a Watchdog for its own batches, and shared is that of the whole connection. A bucket is not silent
 // while other buckets get answers, and only shared calls OnSlow.
 func NewWatchdog(timeout time.Duration, shared *Watchdog, group *sync.WaitGroup, alarms Alarms) *Watchdog {
-	return &Watchdog{timeout: timeout, shared: shared, group: group, alarms: alarms, silent: make(chan struct{})}
+	return &Watchdog{timeout: timeout, shared: shared, group: group, alarms: alarms, jitter: NewJitter(), silent: make(chan struct{})}
 }
 
 // RecordSend records that a batch is about to be written.
@@ -73,15 +79,17 @@ func (w *Watchdog) RecordReply(trip time.Duration) {
 		w.expected = time.Time{}
 	}
 
-	// If all replies are late, another connection may be quicker. OnSlow tries one, at most once in slowFor.
+	// If all replies are late, another connection may be quicker. OnSlow tries one.
 	w.lastTrip = trip
 	switch {
 	case trip <= w.timeout || w.shared != nil:
 		w.slowSince = time.Time{}
+		w.slowTries = 0
 	case w.slowSince.IsZero():
 		w.slowSince = time.Now()
-	case time.Since(w.slowSince) >= slowFor:
+	case time.Since(w.slowSince) >= w.jitter.Shorten(slowFor<<w.slowTries):
 		w.slowSince = time.Now()
+		w.slowTries = min(w.slowTries+1, maxSlowTries)
 		w.group.Go(w.alarms.OnSlow)
 	}
 }
@@ -112,8 +120,11 @@ func (w *Watchdog) Silence() context.Context {
 	return w.silence
 }
 
-// maxUsual limits for how long a silence is blamed on a slow server, before a second connection is tried.
-const maxUsual = time.Second
+// These limit for how long a silence is blamed on a slow server, before a second connection is tried.
+const (
+	maxUsual        = time.Second // while Holding
+	maxUsualNoLease = Overtime / 2
+)
 
 // ExpectLate makes [Watchdog.AwaitUnusual] hold back a second connection until the batch that is about to be written is
 // late by maxUsual. The silence itself still begins at the timeout.
@@ -131,9 +142,9 @@ func (w *Watchdog) ExpectLate() {
 }
 
 // AwaitUnusual is called in a silence, before a second connection is tried. It waits while the silence is expected, or
-// for as long as the last reply took if that was late, but at most maxUsual. A slow server would otherwise get a second
-// connection for every reply. The wait counts as a late request of ctx, and ends with ctx.
-func (w *Watchdog) AwaitUnusual(ctx context.Context) {
+// for as long as the last reply took if that was late, within a limit that depends on need. A slow server would otherwise
+// get a second connection for every reply. The wait counts as a late request of ctx, and ends with ctx.
+func (w *Watchdog) AwaitUnusual(ctx context.Context, need Need) {
 	w.mu.Lock()
 	usual := time.Until(w.expected)
 	if w.lastTrip > w.timeout {
@@ -144,9 +155,14 @@ func (w *Watchdog) AwaitUnusual(ctx context.Context) {
 		return
 	}
 
+	limit := maxUsualNoLease
+	if need == Holding {
+		limit = maxUsual
+	}
+
 	ReportLate(ctx, os.ErrDeadlineExceeded)
 	select {
-	case <-time.After(min(usual, maxUsual)):
+	case <-time.After(min(usual, limit)):
 	case <-ctx.Done():
 	}
 }

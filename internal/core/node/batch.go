@@ -122,7 +122,7 @@ type upkeep struct {
 func (p *Pipeline) dueUpkeep(now clock.Moment) upkeep {
 	n := p.n
 	// Only a reply in time ends a stall, and the callers' calls that could bring one are held back until then.
-	testsPace := p.slow && !p.closing
+	testsPace := p.slow && p.paceTestAt == 0 && !p.closing
 	hasCallers := len(p.queue) > 0
 	purge := !p.closing && n.isPurgeDue(now, hasCallers)
 	return upkeep{purge: purge, seal: n.wantsSeal(now), check: n.wantsCheck(now) || testsPace || purge || p.released.checks}
@@ -159,6 +159,7 @@ func (p *Pipeline) nextBatch(now clock.Moment) Step {
 	}
 
 	p.beginOwedRetry(now)
+	p.beginPaceTest(now)
 	p.queueWriteTest(now)
 	if p.released.isCheckDue(now) {
 		p.beginLastCheck()

@@ -31,7 +31,7 @@ type Call struct {
 
 	// How the caller wants it handled.
 	Renews   bool // this Extend keeps a lease alive, so the node timeout does not end it
-	Patient  bool // if the node is down, stay queued instead of failing fast; a redial then skips the backoff
+	Patient  bool // if the node is down, stay queued instead of failing fast, and have it dialled early (redial.go)
 	Owed     bool // resend Own, like an owed delete, until the node has run it
 	OnlyMine bool // this Extend does not set an absent key
 	Undo     bool // this Release undoes a failed attempt, and is skipped if nothing was sent to the node

@@ -33,7 +33,7 @@ func (d dialled) close() {
 }
 
 func (v *Voter) attempts(try func(context.Context) (dialled, error)) hedge.Attempts[dialled] {
-	return hedge.Attempts[dialled]{Try: try, Discard: dialled.close, Timeout: v.state.Timeout, Group: &v.wg}
+	return hedge.Attempts[dialled]{Try: try, Discard: dialled.close, Timeout: v.state.Timeout, Pace: &v.dials, Group: &v.wg}
 }
 
 // withOvertime returns a context whose late requests go on, and are reported to the pipeline through mark.
@@ -125,7 +125,7 @@ func (v *Voter) handleSilence(silence context.Context) {
 	}
 
 	// Without this wait, a server that is known to be slow would get a second connection for every reply.
-	watchdog.AwaitUnusual(silence)
+	watchdog.AwaitUnusual(silence, v.dials.Demand.Need())
 	second, ok := hedge.Retry(v.withOvertime(silence, (*Pipeline).MarkStalled), v.attempts(v.openAndGreet))
 	if ok {
 		v.replaceBy(second, drops, func(*Pipeline) bool { return silence.Err() == nil })

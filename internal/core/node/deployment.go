@@ -8,6 +8,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/seal"
 )
 
@@ -30,6 +31,11 @@ type Deployment struct {
 	LedgerKey                       string // "" except in cache mode
 	ListsKey                        string // where clients record which list of nodes they use
 
+	// These pace the retries. All pipelines have one Jitter, so that the buckets of a Cluster stay in step, and can share a
+	// lookup or a dial. With the zero values nothing is random, and the Locker never rests.
+	Demand *hedge.Demand
+	Jitter hedge.Jitter
+
 	// The pipelines' findings, by Config.SealIndex. Each writes only its own element, and reads all. A change of the
 	// nodes also records foreign seals. freshAfter and quarantineEnd only move forward. mu guards these, and is taken
 	// after a Voter's mutex.
@@ -39,11 +45,13 @@ type Deployment struct {
 	quarantineEnd time.Duration // monotonic end of a quarantine for an earlier setting's longer leases
 	runIDs        []string      // of the servers that are currently connected
 	foreign       []foreignSeal
+	troubles      []troubledNode
 
-	// These are read without mu. The first two summarize the above for the hot path, and change only under mu. The last three
+	// These are read without mu. The first three summarize the above for the hot path, and change only under mu. The last three
 	// are never cleared.
 	nForeign       atomic.Int32 // number of foreign seals that block all votes
 	needsAttention atomic.Bool  // a node needs a seal, or has a foreign one
+	isShortOfVotes atomic.Bool  // the votes that have no trouble are no quorum
 	isIdle         atomic.Bool  // a server has hung up on the idle Locker, and the program has not used it since (idle.go)
 	manualSeals    atomic.Int32 // Init and changes (Reseal, Reconfigure, Retire) in progress; pipelines then write no seals
 	wasInUse       atomic.Bool  // a node has voted, or has shown a seal that this client did not write
@@ -58,7 +66,7 @@ func NewDeployment(names []string, mode, prefix string, maxTTL time.Duration) *D
 		Mode: mode, N: n, MaxTTL: maxTTL, Quarantine: seal.Quarantine(maxTTL),
 		SealKey: backend.SealPrefix + prefix, QuarantineKey: backend.QuarantinePrefix + prefix, termKey: backend.TermPrefix + prefix, TryKey: backend.TryPrefix + prefix,
 		ListsKey:     backend.ListsPrefix + prefix,
-		observations: make([]observation, n), runIDs: make([]string, n), Names: names, foreign: make([]foreignSeal, n),
+		observations: make([]observation, n), runIDs: make([]string, n), Names: names, foreign: make([]foreignSeal, n), troubles: make([]troubledNode, n),
 	}
 
 	switch mode {

@@ -45,7 +45,7 @@ func (p *Pipeline) dropExpired(now clock.Moment) {
 			p.expireAt(d, d.expiresAt)
 		}
 	}
-	p.owed.list = slices.DeleteFunc(p.owed.list, func(d *owedDelete) bool { return d.cancelled })
+	p.owed.dropCancelled()
 
 	for _, list := range [][]*owedDelete{r.answered, r.due} {
 		for _, d := range list {

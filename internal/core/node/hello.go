@@ -98,9 +98,14 @@ var ErrReplica = errors.New("it is a replica, and a vote on it would be lost at 
 func (p *Pipeline) addHello(b *Batch, now clock.Moment) {
 	b.hasHello = true
 	p.helloAt = now.Instant
-	hello := p.n.sealCall(backend.Hello)
-	hello.Brief = p.n.Deployment.IsTestMode()
-	b.Calls = append(b.Calls, hello)
+	b.Calls = append(b.Calls, p.n.helloCall())
+}
+
+// helloCall returns the node's connection check.
+func (n *State) helloCall() backend.Call {
+	hello := n.sealCall(backend.Hello)
+	hello.Brief = n.Deployment.IsTestMode()
+	return hello
 }
 
 // readGreeting processes the connection check of a new connection. Nothing else is sent until it has passed.
@@ -155,6 +160,7 @@ func (p *Pipeline) readHello(r *backend.Reply, sent clock.Instant, now clock.Mom
 type Greeting struct {
 	Reply          backend.Reply
 	Sent, Answered clock.Instant
+	Siblings       *Siblings // nil unless buckets share the connection
 }
 
 // adopt opens the pipeline if g, a check that the connection has already had, passes. That saves a round trip. The

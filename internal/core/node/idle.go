@@ -1,12 +1,13 @@
 package node
 
 import (
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
 // This file lets a quarantine pass while the Locker is idle. A quarantine begins when a client finds that the server has
@@ -19,6 +20,9 @@ import (
 //   - No seal. The pipeline leaves the server alone until the next call: a client that nobody uses may have outdated
 //     settings, and the first seal decides those of the deployment.
 //   - The same process as before, as after the server's idle timeout. The pipeline hangs up too, and stops dialling.
+//
+// A node that went down in use also gets the idle dials, once nothing needs it (restIfUnneeded). Those never stop, since
+// its failure was reported, and so its return must be.
 
 // VigilFor is for how long an idle Locker tries to reach a server that has hung up.
 const VigilFor = 10 * time.Minute
@@ -35,20 +39,22 @@ const (
 // not fall on the pipeline's own timer: a seeded schedule cannot order two timers of one select that fire together.
 const watchEvery = 997 * time.Millisecond
 
-// idleDials is the state of a pipeline whose server has hung up while it was idle. HandleHangUp sets all fields. They
-// are cleared when a connection is needed (endIdleDials), or is to stay (judgeIdleDial).
+// idleDials is the state of a pipeline that dials although nothing needs its node. It is cleared when a connection is
+// needed (endIdleDials), or is to stay (judgeIdleDial).
 type idleDials struct {
-	isOn    bool
-	stopped bool          // nothing is dialled any more: the process was the same, or VigilFor is over
-	runID   string        // of the process that has hung up
-	until   time.Duration // monotonic: when VigilFor is over
-	pause   time.Duration // before the next dial, without jitter
-	share   float64       // the part of each pause that this pipeline waits, from a half to one
+	isOn  bool
+	pause time.Duration // before the next dial, without jitter
+
+	// These are set only after a hang-up.
+	followsHangUp bool
+	stopped       bool          // nothing is dialled any more: the process was the same, or VigilFor is over
+	runID         string        // of the process that has hung up
+	until         time.Duration // monotonic: when VigilFor is over
 }
 
 // HandleHangUp records that the server has closed the connection while that was idle. It does nothing unless idle dials
-// could begin a quarantine sooner; the next batch then finds the connection broken. random is from 0 to 1.
-func (p *Pipeline) HandleHangUp(now clock.Moment, random float64) {
+// could begin a quarantine sooner; the next batch then finds the connection broken.
+func (p *Pipeline) HandleHangUp(now clock.Moment) {
 	n := p.n
 	// In cache mode the purges keep the connection busy, and notice a restart by themselves.
 	if !p.serves() || !n.Deployment.beginsQuarantines() || n.purgesLedger() {
@@ -63,9 +69,42 @@ func (p *Pipeline) HandleHangUp(now clock.Moment, random float64) {
 	n.Deployment.isIdle.Store(true)
 	hasWorkLeft := n.newSeal.needed || p.owed.retries || p.refusal.isOn
 	if !hasWorkLeft { // otherwise the pipeline dials as after a break
-		p.idleDials = idleDials{isOn: true, runID: p.conn.RunID, until: now.Mono + VigilFor, pause: firstIdlePause, share: (1 + random) / 2}
+		p.idleDials = idleDials{isOn: true, pause: firstIdlePause, followsHangUp: true, runID: p.conn.RunID, until: now.Mono + VigilFor}
 		p.planIdleDial(now)
 	}
+}
+
+// restIfUnneeded begins the idle dials of a node that has failed again, if nothing needs it. It ends them if something does,
+// such as a call to another bucket.
+func (p *Pipeline) restIfUnneeded(now clock.Moment) {
+	switch isReported := p.failure != nil && !p.n.reports.up; {
+	case p.idleDials.followsHangUp:
+	case !isReported || !p.isUnneeded(now):
+		p.idleDials = idleDials{}
+	case !p.idleDials.isOn:
+		p.idleDials = idleDials{isOn: true, pause: firstIdlePause}
+	}
+}
+
+// isUnneeded reports whether the Locker rests, and owes the node no delete of a key that may still exist.
+func (p *Pipeline) isUnneeded(now clock.Moment) bool {
+	d := p.n.Deployment
+	if len(p.queue) > 0 || d.Demand.Need() != hedge.Resting {
+		return false
+	}
+
+	shortKeysLast := d.Demand.SinceCall(now.Mono) < d.MaxTTL
+	for _, owed := range p.owed.of {
+		if shortKeysLast || owed.longUntil > now.Mono || owed.call != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// jitterIdlePause returns pause less up to half.
+func (d *Deployment) jitterIdlePause(pause time.Duration) time.Duration {
+	return d.Jitter.ShortenBy(pause, pause/2)
 }
 
 // beginsQuarantines reports whether the Locker has asked for a lock, in a mode that has quarantines.
@@ -74,9 +113,9 @@ func (d *Deployment) beginsQuarantines() bool { return d.IsSealingEnabled() && d
 // planIdleDial sets the time of the next idle dial, or stops them if VigilFor is over by then.
 func (p *Pipeline) planIdleDial(now clock.Moment) {
 	v := &p.idleDials
-	p.retryAt = now.Mono + time.Duration(v.share*float64(v.pause))
+	p.retryAt = now.Mono + p.n.Deployment.jitterIdlePause(v.pause)
 	v.pause = min(2*v.pause, maxIdlePause)
-	v.stopped = p.retryAt > v.until
+	v.stopped = v.followsHangUp && p.retryAt > v.until
 }
 
 // judgeIdleDial decides whether the connection of an idle dial stays, once its connection check has returned.
@@ -86,7 +125,7 @@ func (p *Pipeline) judgeIdleDial() {
 	}
 
 	// A server that has hung up without a restart closes idle connections, and would close this one too.
-	isSameProcess := p.conn.RunID == p.idleDials.runID
+	isSameProcess := p.idleDials.followsHangUp && p.conn.RunID == p.idleDials.runID
 	if isSameProcess && !p.n.newSeal.needed {
 		p.idleDials.stopped = true
 		p.hangUp = true
@@ -94,6 +133,20 @@ func (p *Pipeline) judgeIdleDial() {
 	}
 
 	p.idleDials = idleDials{}
+}
+
+// endRest makes the pipeline connect, and test a slow connection, as usual, because a call has come. needsTry says that the
+// call cannot do without the node.
+func (p *Pipeline) endRest(needsTry bool) {
+	p.paceTestAt = 0
+
+	// A node that has hung would most likely cost the call a timeout, so it stays down until it answers.
+	hasHung := p.idleDials.isOn && !p.idleDials.followsHangUp && diag.IsTimeout(p.failure)
+	if hasHung && !needsTry {
+		p.idleDials = idleDials{}
+		p.mustDial = p.phase == phaseDown
+	}
+	p.endIdleDials()
 }
 
 // endIdleDials makes the pipeline connect as usual. The failure of the last idle dial may be long past, so it is
@@ -120,6 +173,16 @@ func (c *Call) showsUse() bool {
 	return c.Op != backend.Lists && c.Op != backend.Identify && !c.isWriteTest
 }
 
+// recordCall tells the Locker's Demand of c and ends its idleness, if c comes from the program.
+func (p *Pipeline) recordCall(c *Call, now clock.Moment) {
+	if !c.showsUse() {
+		return
+	}
+
+	p.n.Deployment.Demand.RecordCall(now.Mono)
+	p.n.Deployment.endIdleness(c)
+}
+
 // endIdleness ends the Locker's idleness if one of the calls shows that it is in use.
 func (d *Deployment) endIdleness(calls ...*Call) {
 	if d.isIdle.Load() && slices.ContainsFunc(calls, (*Call).showsUse) {
@@ -141,9 +204,7 @@ func (p *Pipeline) noteUse(b *Batch, err error) {
 // HandleHangUp is [Pipeline.HandleHangUp], for a shared connection, which is watched as a whole.
 func (v *Voter) HandleHangUp() { v.change(v.handleHangUp) }
 
-func (v *Voter) handleHangUp(p *Pipeline) {
-	p.HandleHangUp(clock.Quick(v.clock), rand.Float64()) // #nosec G404 -- a jitter
-}
+func (v *Voter) handleHangUp(p *Pipeline) { p.HandleHangUp(clock.Quick(v.clock)) }
 
 // hangUpWatch is the driver goroutine's watch over an idle connection. While there is a connection, either the timer runs
 // or ended is set, unless the server has hung up and the pipeline has ignored that.

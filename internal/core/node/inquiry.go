@@ -25,6 +25,10 @@ const (
 	maxInquiryWait   = time.Second
 )
 
+// InquiryLinger is for how long the connections of an inquiry round are kept for the next. All clients inquire at once, and
+// a handshake costs a server far more than a query.
+const InquiryLinger = 3 * maxInquiryWait
+
 // Question identifies the old master that an inquiry round asks about.
 type Question struct {
 	Former string // the run_id of the old master
@@ -98,7 +102,7 @@ func (n *State) beginInquiry() Step {
 func (p *Pipeline) inquired(q Question, peers Peers, now clock.Moment) {
 	n := p.n
 	wait := min(max(n.inquiry.wait*5/4, firstInquiryWait), maxInquiryWait)
-	n.inquiry = inquiry{wait: wait, next: now.Mono + wait, of: q.seal}
+	n.inquiry = inquiry{wait: wait, next: now.Mono + n.Deployment.Jitter.Shorten(wait), of: q.seal}
 	n.sealing.wantRead = true
 	n.inquiry.found = n.judgePeers(n.originOf(q.seal), peers)
 }

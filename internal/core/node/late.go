@@ -82,9 +82,15 @@ func (p *Pipeline) wasLate(b *Batch, now clock.Moment) bool {
 // callers only wait. If a batch that was sent since is late too, the node is down for them.
 func (p *Pipeline) judgePace(b *Batch, late bool, now clock.Moment) []Result {
 	p.slow = late
+	p.paceTestAt = 0
 	if !late {
 		p.endStall()
 		return nil
+	}
+
+	// Checks in a row would keep the master confirmed, and so cost a slow server the probes of a Locker that is in use.
+	if p.isUnneeded(now) {
+		p.paceTestAt = now.Mono + p.n.Deployment.jitterIdlePause(maxIdlePause)
 	}
 
 	hasCallersToFail := p.backoff == 0 || len(p.queue) > 0
@@ -92,6 +98,13 @@ func (p *Pipeline) judgePace(b *Batch, late bool, now clock.Moment) []Result {
 		return p.MarkStalled(errLate, now)
 	}
 	return nil
+}
+
+// beginPaceTest ends the pause between two checks of a slow connection, if it is over.
+func (p *Pipeline) beginPaceTest(now clock.Moment) {
+	if now.Mono >= p.paceTestAt {
+		p.paceTestAt = 0
+	}
 }
 
 // isLate reports whether the connection is silent, or its last reply was late.

@@ -28,6 +28,7 @@ type owedDelete struct {
 	expiresAt            time.Duration // monotonic: when it is forgotten (expiry.go); 0 while that is not known
 	call                 *backend.Call // a ticket step or an undo to send instead of the delete
 	resumed              bool          // its last run met NOSCRIPT
+	wasPaced             bool          // it has been answered without being settled (owedDeletes.paced)
 	cancelled            bool          // another release of the token has succeeded, or it has expired
 }
 
@@ -43,8 +44,14 @@ type owedDeletes struct {
 	of   map[string]*owedDelete // by token
 	list []*owedDelete          // oldest first
 
+	// The first paced deletes of list have been answered without being settled: the server has refused them, or a lost
+	// connection may yet set their keys. They are sent at the rate repeatedDeletes, until one of them is settled. The others
+	// go into the next batch.
+	paced   int
+	repeats Allowance // unused if the pipeline has siblings
+
 	// Short keys soon expire, so their deletes wait for a caller's call or a new connection. Long ones are also retried
-	// by an idle pipeline: push sets retries, and beginOwedRetry clears it and moves retryAt.
+	// by an idle pipeline: noteRetry sets retries, and beginOwedRetry clears it and moves retryAt.
 	retries bool
 	retryAt time.Duration // monotonic: the earliest next retry
 }
@@ -68,29 +75,76 @@ func (ds *owedDeletes) add(d owedDelete) {
 
 // dropOldest forgets the first delete of the list. There must be one.
 func (ds *owedDeletes) dropOldest() {
-	if oldest := ds.list[0]; !oldest.cancelled {
+	if oldest := ds.removeOldest(); !oldest.cancelled {
 		delete(ds.of, oldest.Token)
 	}
+}
+
+// removeOldest removes and returns the first delete of the list. There must be one.
+func (ds *owedDeletes) removeOldest() *owedDelete {
+	oldest := ds.list[0]
 	ds.list = withoutOldest(ds.list)
+	ds.paced = max(ds.paced-1, 0)
+	return oldest
 }
 
 // push puts a delete at the end of the list, so that the others go first.
 func (ds *owedDeletes) push(d *owedDelete) {
 	ds.list = append(ds.list, d)
+	ds.noteRetry(d)
+}
+
+// pushPaced puts a delete at the end of the paced ones.
+func (ds *owedDeletes) pushPaced(d *owedDelete) {
+	d.wasPaced = true
+	ds.list = slices.Insert(ds.list, ds.paced, d)
+	ds.paced++
+	ds.noteRetry(d)
+}
+
+// noteRetry makes even an idle pipeline send d, if that is long.
+func (ds *owedDeletes) noteRetry(d *owedDelete) {
 	ds.retries = ds.retries || d.isLong() //mutant:IdleDebts false
 }
 
-// take removes and returns the oldest owed delete in the list, or nil if there is none.
+// hasUnpaced reports whether the list has a delete that is not paced, be it a cancelled one.
+func (ds *owedDeletes) hasUnpaced() bool { return len(ds.list) > ds.paced }
+
+// take removes and returns the oldest delete that is not paced, or nil if there is none.
 func (ds *owedDeletes) take() *owedDelete {
-	for len(ds.list) > 0 {
-		d := ds.list[0]
-		ds.list[0] = nil
-		ds.list = ds.list[1:]
+	for ds.hasUnpaced() {
+		d := ds.list[ds.paced]
+		if ds.paced == 0 {
+			ds.removeOldest() // moves no other element
+		} else {
+			ds.list = slices.Delete(ds.list, ds.paced, ds.paced+1)
+		}
+
 		if !d.cancelled {
 			return d
 		}
 	}
 	return nil
+}
+
+// takePaced removes and returns the oldest paced delete, or nil if there is none.
+func (ds *owedDeletes) takePaced() *owedDelete {
+	for ds.paced > 0 {
+		if d := ds.removeOldest(); !d.cancelled {
+			return d
+		}
+	}
+	return nil
+}
+
+// dropCancelled removes the cancelled deletes from the list.
+func (ds *owedDeletes) dropCancelled() {
+	for _, d := range ds.list[:ds.paced] {
+		if d.cancelled {
+			ds.paced--
+		}
+	}
+	ds.list = slices.DeleteFunc(ds.list, func(d *owedDelete) bool { return d.cancelled })
 }
 
 // cancel drops the owed delete of a token, because another release of the token has succeeded or the delete has expired.
@@ -104,11 +158,12 @@ func (ds *owedDeletes) cancel(token string) {
 // lostConn identifies a broken connection of ours. Its calls may still be in the server's buffer, and run when the
 // server resumes (hazard H1).
 type lostConn struct {
-	ID    int64
-	Addr  string
-	RunID string        // client IDs restart with the server, so after a restart ID is another client's
-	until time.Duration // if it cannot be killed: the monotonic time by which its writes have expired
-	call  int           // index of its Kill in the cleanup batch; -1 for none
+	ID     int64
+	Addr   string
+	RunID  string        // client IDs restart with the server, so after a restart ID is another client's
+	until  time.Duration // if it cannot be killed: the monotonic time by which its writes have expired
+	killAt time.Duration // monotonic: after a refused Kill, the earliest time of the next; else 0
+	call   int           // index of its Kill in the cleanup batch; -1 for none
 }
 
 const (
@@ -116,9 +171,14 @@ const (
 	maxOwed = 1 << 14
 	// maxLost bounds the broken connections that a pipeline remembers.
 	maxLost = 8
-	// owedRetryEvery is the pause before a server that has refused a long delete is asked again.
+	// owedRetryEvery is the pause before a server that has refused a kill or a long delete is asked again.
 	owedRetryEvery = time.Second
 )
+
+// repeatedDeletes is how many deletes are sent again to a server that has not settled them. If each batch had them all, the
+// load would be the rate of the calls times the number of the deletes. The burst lets a few go with every call, so that a
+// program does not meet its own key once the server takes deletes again.
+var repeatedDeletes = Rate{Burst: 32, Every: 100 * time.Millisecond}
 
 // oweIfNeeded records c as an owed delete, if it is a release or is Owed. It is for calls that may not have run, or
 // whose effect a lost connection may still reverse.
@@ -181,7 +241,7 @@ func (p *Pipeline) rememberLost(c lostConn) {
 func (p *Pipeline) beginOwedRetry(now clock.Moment) {
 	if ds := &p.owed; ds.retries && !p.cleaningUp && now.Mono >= ds.retryAt {
 		ds.retries = false
-		ds.retryAt = now.Mono + owedRetryEvery
+		ds.retryAt = now.Mono + p.n.Deployment.Jitter.Shorten(owedRetryEvery)
 		p.catchesUp = true
 	}
 }
@@ -209,26 +269,53 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 			c.until = cmp.Or(c.until, now.Mono+p.n.Deployment.MaxTTL)
 			continue
 		}
+		if c.killAt != 0 && now.Mono < c.killAt {
+			continue
+		}
 		c.call = len(b.Calls)
 		b.Calls = append(b.Calls, backend.Call{Op: backend.Kill, Client: backend.Client{ClientID: c.ID, Addr: c.Addr}})
 	}
 
+	// The paced deletes are the older ones, and the undo of a record must stay ahead of its lock's release.
 	b.owedAt = len(b.Calls)
+	p.addPaced(b, now)
 	for len(b.Calls)-b.owedAt < maxBatch {
 		d := p.takeDelete(now)
 		if d == nil {
 			break
 		}
-		b.owed = append(b.owed, d)
-		b.Calls = d.appendCalls(b.Calls, now.Mono, p.n.Deployment.MaxTTL)
+		p.addDelete(b, d, now)
 	}
 
-	if len(p.released.due) > 0 || slices.ContainsFunc(p.owed.list, (*owedDelete).isLong) { // the batch had no room for it
-		p.owed.retries = true
-	}
+	// The batch may have had no room for a long delete. Only a catch-up follows beginOwedRetry, so others are spared the search.
+	leavesLong := p.catchesUp && slices.ContainsFunc(p.owed.list, (*owedDelete).isLong)
+	p.owed.retries = p.owed.retries || len(p.released.due) > 0 || leavesLong
 
 	b.cleansUp = len(b.Calls) > first
 	p.cleaningUp = b.cleansUp
+}
+
+// addPaced adds to b as many paced deletes as their allowance has left.
+func (p *Pipeline) addPaced(b *Batch, now clock.Moment) {
+	if p.owed.paced == 0 {
+		return
+	}
+
+	p.withRepeats(func(a *Allowance) {
+		for a.Left(repeatedDeletes, now.Mono) > 0 {
+			d := p.owed.takePaced()
+			if d == nil {
+				return
+			}
+			a.Spend(repeatedDeletes, now.Mono)
+			p.addDelete(b, d, now)
+		}
+	})
+}
+
+func (p *Pipeline) addDelete(b *Batch, d *owedDelete, now clock.Moment) {
+	b.owed = append(b.owed, d)
+	b.Calls = d.appendCalls(b.Calls, now.Mono, p.n.Deployment.MaxTTL)
 }
 
 // appendCalls appends the calls that perform the delete.
@@ -255,7 +342,7 @@ func (d *owedDelete) calls() int { return 1 + len(d.also) }
 
 // readCleanup processes the replies to the kills and owed deletes in b. If all lost connections are known to be dead,
 // an owed delete is done once it has been answered. If one cannot be killed (the user lacks the permission, or the
-// server does not report client addresses), the deletes are repeated whenever the pipeline is used, for as long as a
+// server does not report client addresses), the deletes are repeated while the pipeline is used, for as long as a
 // key written by a buffered call could live.
 func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 	p.cleaningUp = false
@@ -270,6 +357,7 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 				continue
 			case backend.Error:
 				p.n.server.killRefused = r.Err
+				c.killAt = now.Mono + owedRetryEvery
 				if c.until == 0 {
 					c.until = now.Mono + p.n.Deployment.MaxTTL
 				}
@@ -283,6 +371,7 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 	unsure := len(p.lost) > 0 //mutant:ShortDebts false
 	at := b.owedAt
 	allDone := len(b.owed) > 0
+	hasSettledPaced := false
 
 	for _, d := range b.owed {
 		done := true
@@ -291,7 +380,8 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 			d.resumed = d.resumed || r.NoScript
 			done = done && r.Code != backend.None && r.Code != backend.Error
 		}
-		if b.Replies[at].Code != backend.None {
+		isAnswered := b.Replies[at].Code != backend.None
+		if isAnswered {
 			p.beginExpiry(d, now)
 		}
 		at += d.calls()
@@ -308,14 +398,29 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 		case d.cancelled: // cancel has removed it while the batch was in flight
 		case done && !repeats:
 			delete(p.owed.of, d.Token)
+			hasSettledPaced = hasSettledPaced || d.wasPaced
+			d.wasPaced = false
 			p.remember(d, now)
+		case isAnswered && !d.resumed:
+			p.owed.pushPaced(d)
+			allDone = false
 		default:
 			p.owed.push(d)
 			allDone = false
 		}
 	}
 
+	// What has kept this delete from being settled has most likely kept the others too.
+	if hasSettledPaced {
+		p.endPacing()
+	}
 	if allDone {
 		p.owed.retryAt = 0 // the server takes deletes, so those that did not fit the batch need no pause
 	}
+}
+
+// endPacing sends all paced deletes, even if no caller has a call.
+func (p *Pipeline) endPacing() {
+	p.catchesUp = p.catchesUp || p.owed.paced > 0
+	p.owed.paced = 0
 }

@@ -34,13 +34,6 @@ const (
 	maxCallsOut = 1 << 14 // calls in all batches in flight
 )
 
-// The bounds of the backoff between dials of a node that is down. They are not timeouts, so they do not depend on the
-// round-trip time.
-const (
-	firstWait = 10 * time.Millisecond
-	maxWait   = 500 * time.Millisecond
-)
-
 // helloEvery is the interval of the connection check. A repeated check is added to a batch, so it delays no call.
 const helloEvery = time.Minute
 
@@ -133,17 +126,20 @@ type Pipeline struct {
 	// calls at once, with failure. markDown sets backoff when there is no usable connection, and MarkStalled when a
 	// dial or a connection is late and goes on. So the node can be down for callers in any phase. Only markUp and
 	// endIdleDials clear backoff and failure.
-	backoff   time.Duration // the pause between dials, which doubles with each that fails
-	failure   error         // why the node is down; also set after a break or a silence that has not taken it down yet
-	breaks    int           // how many connections have broken since the last complete batch
-	dialledAt time.Duration // monotonic: when the last dial began, or the open connection was given up
-	retryAt   time.Duration // monotonic: dialledAt plus backoff, when the next dial is due in phaseDown
+	backoff    time.Duration // the pause between dials, which doubles with each that fails
+	failure    error         // why the node is down; also set after a break or a silence that has not taken it down yet
+	breaks     int           // how many connections have broken since the last complete batch
+	dialledAt  time.Duration // monotonic: when the last dial began, or the open connection was given up
+	retryAt    time.Duration // monotonic: when the next dial is due in phaseDown (redial.go)
+	earlyDials Allowance
+	paceTestAt time.Duration // monotonic: a resting Locker tests a slow connection again only then; else 0 (late.go)
 
-	// idleDials is on while the pipeline dials only because its server has hung up (idle.go). It is in phaseDown
-	// between those dials, but that is not reported, and the first call ends it.
+	// idleDials is on while the pipeline dials although nothing needs the node (idle.go). It is in phaseDown between those
+	// dials. Their failures are not reported, and the first call ends them.
 	idleDials idleDials
 
 	refusal  refusal      // whether the server takes no locks, although it answers; outlasts connections
+	siblings *Siblings    // nil except for a bucket that has connected
 	released releasedKeys // the long releases to send again if the server changes
 
 	nextExpiry time.Duration // monotonic: nothing in owed or released expires sooner; 0 if nothing will (expiry.go)
@@ -155,11 +151,12 @@ type Pipeline struct {
 
 // Submit queues a call and returns nil. If the call can be rejected immediately, Submit returns its answer instead.
 func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
-	p.n.Deployment.endIdleness(c)
-	p.endIdleDials()
+	p.recordCall(c, now)
+	needsTry := p.needsNewTry(c, now)
+	p.endRest(needsTry)
 
 	switch {
-	case p.backoff > 0 && !c.Patient && !p.staysQueued(c): // Patient: the caller would rather wait than fail fast
+	case p.backoff > 0 && !p.admitDespiteFailure(c, needsTry, now):
 		// A single break sets no backoff, so calls wait for the dial after it, and fail only once that has failed.
 		p.oweIfNeeded(c, now)
 		return &Answer{Vote: failVote(p.failure), Err: p.failure}
@@ -174,7 +171,7 @@ func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 	}
 
 	p.queue = append(p.queue, c)
-	p.mustDial = p.mustDial || p.phase == phaseDown // a Patient call does not wait for the backoff
+	p.mustDial = p.mustDial || p.phase == phaseDown // an admitted call does not wait for the backoff
 	return nil
 }
 
@@ -218,16 +215,6 @@ func (p *Pipeline) isAboutToDial() bool {
 	return p.mustDial || len(p.queue) > 0
 }
 
-// isRedialDue reports whether a node that is down should be dialled now.
-func (p *Pipeline) isRedialDue(now clock.Moment) bool {
-	if p.phase != phaseDown {
-		return false
-	}
-
-	isTime := !p.idleDials.stopped && now.Mono >= p.retryAt
-	return p.mustDial || isTime
-}
-
 // hasWork reports whether the result of Next or wakeAt may have changed, after a batch has returned.
 func (p *Pipeline) hasWork(now clock.Moment) bool {
 	n := p.n
@@ -269,6 +256,10 @@ func (p *Pipeline) wakeAt() (time.Duration, bool) {
 			at = testAt
 			wakes = true
 		}
+		if p.paceTestAt != 0 && (!wakes || p.paceTestAt < at) {
+			at = p.paceTestAt
+			wakes = true
+		}
 		return at, wakes
 	}
 	return 0, false
@@ -282,6 +273,9 @@ func (p *Pipeline) Dialled(err error, shared *Greeting, now clock.Moment) []Resu
 	}
 
 	p.phase = phaseGreeting
+	if shared != nil {
+		p.siblings = shared.Siblings
+	}
 	if shared != nil && !p.wasRefused() { // after a refusal, that check is not trusted
 		// A node that has timed out stays down until one of its own batches is answered in time.
 		wasLate := shared.Answered.Mono-shared.Sent.Mono > p.n.Timeout
@@ -333,19 +327,7 @@ func (p *Pipeline) markDown(err error, now clock.Moment, results []Result) []Res
 	}
 
 	p.phase = phaseDown
-
-	// Calls fail until the next dial, so the limit is for how long a server that is back may go unused. A lower limit
-	// costs more dials to a dead server, which 5*firstWait bounds if the node timeout is very short.
-	doubled := max(2*p.backoff, firstWait)
-	limit := min(max(2*n.Timeout, 5*firstWait), maxWait)
-	p.backoff = min(doubled, limit)
-
-	// The backoff counts from the start of the dial, so that a hung server has a dial waiting when it resumes.
-	p.retryAt = p.dialledAt + p.backoff
-	if p.idleDials.isOn {
-		p.planIdleDial(now)
-	}
-
+	p.planRedial(now)
 	return p.failQueued(err, now, results)
 }
 
@@ -394,6 +376,7 @@ func (p *Pipeline) endConnection() {
 	p.hangUp = false
 	p.silent = false
 	p.slow = false
+	p.paceTestAt = 0
 	p.broken = false
 	p.adopted = false
 	p.unfit = nil

@@ -112,7 +112,7 @@ func (p *Pipeline) learnServer(reply *backend.Reply) {
 // newest first, since a server loses its latest writes.
 func (p *Pipeline) takeDelete(now clock.Moment) *owedDelete {
 	r := &p.released
-	for len(p.owed.list) == 0 && len(r.due) > 0 {
+	for !p.owed.hasUnpaced() && len(r.due) > 0 {
 		last := len(r.due) - 1
 		d := r.due[last]
 		r.due[last] = nil

@@ -5,6 +5,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/seal"
 	"github.com/redlock-go/redlock/internal/core/vote"
 )
@@ -57,10 +58,10 @@ type sealing struct {
 }
 
 // backOff delays the next Seal call after a failed one.
-func (s *sealing) backOff(now clock.Instant) {
+func (s *sealing) backOff(now clock.Instant, jitter hedge.Jitter) {
 	s.wait = min(max(2*s.wait, firstWait), MaxSealWait)
 	s.next = now
-	s.next.Mono += s.wait
+	s.next.Mono += jitter.Shorten(s.wait)
 }
 
 // endBackoff forgets the failed Seal calls.
@@ -141,7 +142,7 @@ func (n *State) readSealReply(r *backend.Reply, now clock.Moment) {
 		n.sealing.err = n.Keys().Explain(r.Err)
 		n.reports.add(Event{SealRefused: true, Err: n.sealing.err})
 	}
-	n.sealing.backOff(now.Instant)
+	n.sealing.backOff(now.Instant, n.Deployment.Jitter)
 }
 
 // readQuarantine notes whether a wrong clock calls for a rewrite of the seal. It also records a quarantine that is

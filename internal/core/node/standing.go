@@ -45,6 +45,11 @@ func (p *Pipeline) queueWriteTest(now clock.Moment) {
 	}
 
 	p.refusal.testAt = now.Mono + writeTestEvery
+	isOwnTurn := p.siblings.takeWriteTest(now.Mono, p.refusal.testAt)
+	if !isOwnTurn {
+		return
+	}
+
 	test := WriteTest(p.n.Deployment.TryKey)
 	p.queue = append(p.queue, &Call{Op: test.Op, Own: &test, isWriteTest: true})
 }
@@ -61,6 +66,8 @@ func (p *Pipeline) followAnswer(c *Call, a *Answer, st *eligibility, now clock.M
 	hasPassed := c.isWriteTest && a.Code != backend.None && !p.hangUp // an error that ends the connection is no recovery
 	if hasPassed && p.refusal.isOn {
 		p.refusal = refusal{}
+		p.siblings.recordRefusal(false)
+		p.endPacing()
 		if n.reports.up { // otherwise markUp reports the node's return
 			n.reports.add(Event{Accepts: true})
 		}
@@ -86,9 +93,10 @@ func (p *Pipeline) followAnswer(c *Call, a *Answer, st *eligibility, now clock.M
 func (p *Pipeline) noteRefusal(c *Call, err error, now clock.Moment) {
 	begins := !p.refusal.isOn
 	if begins {
-		p.refusal = refusal{isOn: true, testAt: now.Mono + writeTestEvery}
+		p.refusal = refusal{isOn: true, testAt: now.Mono + p.n.Deployment.Jitter.Shorten(writeTestEvery)}
 	}
 
+	p.siblings.recordRefusal(true)
 	p.n.standing.hasMissedVote = true
 	if begins || c.isWriteTest {
 		p.n.reports.add(Event{Refuses: true, Err: err})

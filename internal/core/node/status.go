@@ -26,6 +26,9 @@ func (v *Voter) Spec() seal.Spec { return v.state.spec() }
 // SealCall is State.sealCall.
 func (v *Voter) SealCall(op backend.Op) backend.Call { return v.state.sealCall(op) }
 
+// HelloCall is State.helloCall.
+func (v *Voter) HelloCall() backend.Call { return v.state.helloCall() }
+
 // ClockAhead is State.clockAhead.
 func (v *Voter) ClockAhead() int64 { return v.state.clockAhead() }
 

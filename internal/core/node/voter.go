@@ -42,16 +42,18 @@ type Voter struct {
 	kick   chan struct{} // passes the claimed pipeline to the driver goroutine
 	wg     sync.WaitGroup
 
-	mu     sync.Mutex // guards the fields below, except state.Config
-	state  *Machine
-	expiry expiryTimer
+	mu      sync.Mutex // guards the fields below, except state.Config
+	state   *Machine
+	expiry  expiryTimer
+	trouble trouble // as the Deployment was last told
 
 	// The connections (connect.go). dial sets conn and watchdog, and a WantHangUp clears conn. replaceBy leaves a
 	// connection in second, which the next dial takes unless the master has changed meanwhile.
 	conn        backend.Conn    // nil if not connected
 	watchdog    *hedge.Watchdog // of conn; the goroutine that drives may read it without mu
 	second      dialled
-	secondDrops int // the pipeline's drops for which second is usable
+	secondDrops int        // the pipeline's drops for which second is usable
+	dials       hedge.Pace // has a mutex of its own
 
 	// The driver. Only the goroutine that has set driven (claim) may call Pipeline.Next. It either passes the claim on
 	// through kick, or gives it up under mu once Next has nothing to do. So a call that is queued meanwhile is never
@@ -90,6 +92,7 @@ type Follower interface {
 func NewVoter(c Config, d backend.Dialer, source clock.Source, w Watcher) *Voter {
 	v := &Voter{state: NewMachine(c), dialer: d, clock: source, watcher: w, kick: make(chan struct{}, 1)}
 	v.follower, _ = d.(Follower)
+	v.dials.Demand = c.Deployment.Demand
 	v.ctx, v.cancel = context.WithCancel(context.Background())
 	return v
 }
@@ -243,7 +246,7 @@ func (v *Voter) work() {
 		select {
 		case <-v.kick:
 		case <-timer.C:
-			v.Notify()
+			v.handleTimer()
 			continue
 		case <-watch.timer.C:
 			v.beginWatch(watch)
@@ -454,8 +457,10 @@ func (v *Voter) receive(conn backend.Conn, b *Batch) {
 func (v *Voter) update(f func(p *Pipeline, now clock.Moment) []Result) {
 	v.mu.Lock()
 	n := v.state
-	results := f(&n.Pipeline, clock.Quick(v.clock))
+	now := clock.Quick(v.clock)
+	results := f(&n.Pipeline, now)
 	v.account()
+	v.reportTrouble(now)
 	v.abortIfDue()
 	pending := n.reports.isPending()
 	v.serves.Store(n.Pipeline.phase == phaseOpen && n.Pipeline.failure == nil)

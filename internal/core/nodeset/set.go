@@ -15,6 +15,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/cluster"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
@@ -134,6 +135,8 @@ func deploymentOf(nodes []Site, set *Settings) *node.Deployment {
 	d.N = len(nodes)
 	d.List = set.List
 	d.Reader = set.Reader
+	d.Demand = hedge.NewDemand(set.Clock, set.Holds)
+	d.Jitter = hedge.NewJitter()
 	if len(clusters) > 0 {
 		d.Groups = groups
 	}

@@ -122,11 +122,16 @@ func (e *endpoint) probe(ctx context.Context, timeout time.Duration) (probeResul
 }
 
 // isOtherAndUnwritable reports whether s refuses writes for lack of replicas, and is not the server that the address
-// led to before.
+// led to before. Until a plain node's first probe, only the voter knows that one.
 func (e *endpoint) isOtherAndUnwritable(s probeResult) bool {
+	if !s.RefusesWrites {
+		return false
+	}
+
+	connectedID := e.voter.RunID()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	return s.RefusesWrites && s.ID != e.currentID
+	return s.ID != cmp.Or(e.currentID, connectedID)
 }
 
 var (

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -24,6 +25,9 @@ type majority struct {
 	discovered []string     // the sentinels that others have listed
 	witnesses  witnesses    // the sentinels that name the master
 }
+
+// errOutvoted is why a lookup no longer needs its late queries, if the other sentinels were a majority.
+var errOutvoted = errors.New("a majority has answered")
 
 // lookUp queries the roster concurrently, and the sentinels that others have listed, until a majority reports the same
 // master. A single sentinel may be on the wrong side of a partition. Several lookups run at once if one is late.
@@ -54,14 +58,19 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	needed, giveUp := context.WithCancel(w.ctx)
+	needed, giveUp := context.WithCancelCause(w.ctx)
 	// The limit has room for the roster, and for the sentinels that the last lookup and this one have discovered.
-	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) { return w.ask(ctx, needed, r, addr) })
+	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) {
+		if err := w.awaitOverdue(ctx, addr); err != nil {
+			return Report{}, err
+		}
+		return w.ask(ctx, needed, r, addr)
+	})
 	poll.Ask(slices.Concat(r.addrs, discovered))
 
 	m, err := w.awaitMajority(ctx, poll, view, r, search, node.Miss{Began: asked.Instant, Learned: discovered})
 	if errors.Is(err, errLeft) {
-		giveUp()
+		giveUp(err)
 		return w.lookUp(ctx, nil)
 	}
 	if err == nil {
@@ -69,13 +78,13 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 		m, err = w.probeForBlind(ctx, view, m)
 	}
 	if err != nil {
-		giveUp()
+		giveUp(err)
 		return majority{}, err
 	}
 
-	// Late queries get as much time again as the lookup took. Where all sentinels are slow, the last one would
-	// otherwise lose its connection in every lookup.
-	clock.AfterFunc(time.Since(began), giveUp)
+	// Late queries get as much time again as the lookup took. Where all sentinels are slow, the next lookup would
+	// otherwise hold back its query to the last one.
+	clock.AfterFunc(time.Since(began), func() { giveUp(errOutvoted) })
 
 	found := majority{m, asked, view.discovered, view.witnesses().naming(m.Addr)}
 	switch {
@@ -136,8 +145,8 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 }
 
 // ask queries one sentinel for a lookup. It first waits until any earlier query has ended or is late. A query that has
-// started outlasts its lookup, so that a distant sentinel gets a connection too. Once it is late, it is cancelled when
-// the context needed ends.
+// started outlasts its lookup, so that a distant sentinel gets a connection too. If it is late when the context needed
+// ends, it is cancelled, unless it becomes the sentinel's overdue query.
 func (w *Watch) ask(lookup, needed context.Context, r *roster, addr string) (Report, error) {
 	// An endpoint's query changes the current server, so it must end with its lookup.
 	if w.group.Endpoint != nil {
@@ -156,12 +165,55 @@ func (w *Watch) ask(lookup, needed context.Context, r *roster, addr string) (Rep
 
 	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
+	settle := func() {
+		isKept := errors.Is(context.Cause(needed), errOutvoted) && w.keepAsOverdue(ctx, addr)
+		if !isKept {
+			cancel()
+		}
+	}
+	settleLater := sync.OnceFunc(func() { context.AfterFunc(needed, settle) })
+
 	return w.askMember(hedge.WithOvertime(ctx, func(err error) {
 		// The late query's connection may have been dropped, so the next lookup must be free to try another.
 		admitNext()
-		context.AfterFunc(needed, cancel)
+		settleLater()
 		hedge.ReportLate(lookup, err)
 	}), r, addr)
+}
+
+// keepAsOverdue lets a late query go on whose lookup has succeeded without it, unless the sentinel has such a query
+// already. Cancelling it would close its connection, so a slow sentinel would be dialled in every lookup. query ends when the
+// query does.
+func (w *Watch) keepAsOverdue(query context.Context, addr string) (isKept bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+
+	if last := w.overdue[addr]; last != nil && last.Err() == nil {
+		return false
+	}
+
+	maps.DeleteFunc(w.overdue, func(_ string, query context.Context) bool { return query.Err() != nil })
+	w.overdue[addr] = query
+	return true
+}
+
+// awaitOverdue holds a lookup's query back while the sentinel has an overdue one, for at most the node timeout. Usually the
+// others are a majority by then. If not, the sentinel is dialled after all, since its connection may have been dropped.
+func (w *Watch) awaitOverdue(lookup context.Context, addr string) error {
+	w.mu.Lock()
+	query := w.overdue[addr]
+	w.mu.Unlock()
+	if query == nil || query.Err() != nil {
+		return nil
+	}
+
+	select {
+	case <-query.Done():
+	case <-time.After(w.timeout):
+	case <-lookup.Done():
+		return diag.ErrClosed
+	}
+	return nil
 }
 
 func (w *Watch) askSem(addr string) chan struct{} {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
@@ -28,29 +27,23 @@ func (w *Watch) Peers(ctx context.Context, q node.Question, timeout time.Duratio
 		return node.Peers{}
 	}
 
-	// The connections stay open until the end, since AskPeers may ask a server several times to compare clocks.
-	var all []*peerConn
-	defer func() {
-		for _, s := range all {
-			s.close()
-		}
-	}()
-	at := func(dial func() (backend.Conn, error)) node.Asker {
-		s := &peerConn{ctx: ctx, timeout: timeout, dial: dial}
-		all = append(all, s)
-		return s.ask
+	conns := w.peers.begin(q)
+	defer w.peers.end()
+	at := func(addr string, dial dialFunc) node.Asker {
+		conn := conns.to(addr, dial)
+		return func() backend.Reply { return conn.ask(ctx, timeout) }
 	}
 
 	// The master's reply lists the addresses of its replicas in Values. MaxSentinels serves only as a bound on their
 	// number; no sentinel is asked here.
-	master := at(func() (backend.Conn, error) { return w.wire.Dial(ctx, addr, timeout) })
+	master := at(addr, w.wire.Dial)
 	first := master()
 	var others []node.Asker
 	if w.group.Endpoint != nil {
-		others = append(others, at(func() (backend.Conn, error) { return w.wire.Dial(ctx, q.Former, timeout) }))
+		others = append(others, at(q.Former, w.wire.Dial))
 	}
 	for _, replica := range first.Values[:min(len(first.Values), MaxSentinels)] {
-		others = append(others, at(func() (backend.Conn, error) { return w.dialReplica(ctx, replica, timeout) }))
+		others = append(others, at(replica, w.dialReplica))
 	}
 
 	return node.AskPeers(master, first, others)
@@ -74,37 +67,4 @@ func (w *Watch) dialReplica(ctx context.Context, addr string, timeout time.Durat
 		}
 	}
 	return nil, errors.ErrUnsupported
-}
-
-// peerConn queries one server repeatedly over the same connection, which it dials on first use.
-type peerConn struct {
-	ctx     context.Context
-	timeout time.Duration
-	dial    func() (backend.Conn, error)
-	conn    backend.Conn
-	err     error
-}
-
-// ask is the [node.Asker] of the server. After any failure it returns the zero Reply, which proves nothing.
-func (s *peerConn) ask() backend.Reply {
-	if s.conn == nil && s.err == nil {
-		s.conn, s.err = s.dial()
-	}
-
-	var r [1]backend.Reply
-	if s.err != nil || s.ctx.Err() != nil {
-		return r[0]
-	}
-
-	s.err = hedge.Call(s.ctx, s.conn, s.timeout, node.IdentifyCalls(), r[:])
-	if s.err != nil {
-		return backend.Reply{}
-	}
-	return r[0]
-}
-
-func (s *peerConn) close() {
-	if s.conn != nil {
-		s.conn.Close()
-	}
 }

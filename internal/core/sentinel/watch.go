@@ -30,6 +30,7 @@ type Watch struct {
 
 	roster atomic.Pointer[roster] // nil until a failover client's sentinels are found
 	search *search                // nil unless the group is that of a failover client
+	peers  keptPeers              // the connections of an inquiry
 	home   node.Home              // see strangers.go
 
 	ctx    context.Context // for all queries; canceled by Close
@@ -37,6 +38,7 @@ type Watch struct {
 	wg     sync.WaitGroup // counts subscriptions, queries in flight and other goroutines
 
 	lookups     *hedge.Turns   // admits one lookup at a time, and guards the fields of this block
+	lookupPace  hedge.Pace     // of the attempts within the lookups
 	lookupEnded time.Time      // when the last lookup ended
 	lookupErr   error          // the error of the last lookup
 	follower    followedMaster // the master that a majority last reported
@@ -44,6 +46,7 @@ type Watch struct {
 
 	mu             sync.Mutex
 	askSems        map[string]chan struct{}        // by sentinel address; each admits one query that is not late
+	overdue        map[string]context.Context      // by sentinel address: a late query goes on, although its lookup is over
 	current        string                          // the address in follower
 	subscriptions  map[string]backend.Subscription // by sentinel address; nil while connecting
 	closed         bool
@@ -110,16 +113,17 @@ func (w *Watch) Master(maxAge time.Duration) (node.MasterInfo, error) {
 
 // master is Master as a request of ctx. A lookup that is late goes on even if ctx has no overtime.
 func (w *Watch) master(ctx context.Context, maxAge time.Duration) (node.MasterInfo, error) {
-	return hedge.InTurn(ctx, w.lookups, func(ctx context.Context) (node.MasterInfo, error) { return w.refresh(ctx, maxAge) })
+	calledAt := time.Now()
+	return hedge.InTurn(ctx, w.lookups, func(ctx context.Context) (node.MasterInfo, error) { return w.refresh(ctx, maxAge, calledAt) })
 }
 
-// canReuseLookup reports whether the last lookup serves a call of Master. It needs a turn of w.lookups.
-func (w *Watch) canReuseLookup(maxAge time.Duration) bool {
+// canReuseLookup reports whether the last lookup serves a call of Master that came at calledAt. It needs a turn of w.lookups.
+func (w *Watch) canReuseLookup(maxAge time.Duration, calledAt time.Time) bool {
 	if w.lookupEnded.IsZero() || time.Since(w.lookupEnded) >= maxAge {
 		return false
 	}
 	if w.lookupErr != nil {
-		return true
+		return node.IsFailureCurrent(w.lookupErr, w.lookupEnded, calledAt)
 	}
 
 	// time.Since misses a suspend. The voter's clock does not, and then shows that the confirmation has expired.
@@ -127,8 +131,8 @@ func (w *Watch) canReuseLookup(maxAge time.Duration) bool {
 }
 
 // refresh does the work of Master, in a turn of w.lookups.
-func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterInfo, error) {
-	if w.canReuseLookup(maxAge) {
+func (w *Watch) refresh(ctx context.Context, maxAge time.Duration, calledAt time.Time) (node.MasterInfo, error) {
+	if w.canReuseLookup(maxAge, calledAt) {
 		return w.follower.Now, w.lookupErr
 	}
 
@@ -136,7 +140,7 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 	discovered := w.discovered
 	found, err := hedge.Do(ctx, hedge.Attempts[majority]{
 		Try:     func(ctx context.Context) (majority, error) { return w.lookUp(ctx, discovered) },
-		Timeout: w.timeout, Group: &w.wg,
+		Timeout: w.timeout, Pace: &w.lookupPace, Group: &w.wg,
 	})
 	w.lookupEnded = time.Now()
 	w.lookupErr = err
@@ -172,30 +176,35 @@ func (w *Watch) refresh(ctx context.Context, maxAge time.Duration) (node.MasterI
 	}
 	w.voter.ConfirmMaster(m, moved, found.asked)
 
+	// A voter that still dials the silent old master must not sit out its pause. An endpoint's voter waits for this lookup.
+	if moved && w.group.Endpoint == nil {
+		w.lookupPace.Demand.Hurry()
+	}
+
 	// An endpoint needs no subscription, since it announces no failovers. It needs no polling, since it has no
 	// sentinels that could forget how long they have known the master.
 	if w.group.Endpoint == nil {
 		w.subscribe(slices.Concat(w.roster.Load().addrs, w.discovered))
-		w.startPolling()
+		w.startPolling(node.SentinelEvery)
 	}
 	return m, nil
 }
 
-// startPolling starts poll, unless it is running or the Watch is closed.
-func (w *Watch) startPolling() {
+// startPolling starts poll, unless it is running or the Watch is closed. first is the time until its first lookup.
+func (w *Watch) startPolling(first time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.polling && !w.closed {
 		w.polling = true
-		w.wg.Go(w.poll)
+		w.wg.Go(func() { w.poll(first) })
 	}
 }
 
 // poll looks up the master once a second while the Locker holds leases, however rarely they are renewed, and for one
 // quarantine after a sentinel has disconnected. Sentinels that restart forget how long they have known the master, and
 // only a client that has followed the master without a gap still knows.
-func (w *Watch) poll() {
-	tick := time.NewTicker(node.SentinelEvery)
+func (w *Watch) poll(first time.Duration) {
+	tick := time.NewTimer(first)
 	defer tick.Stop()
 	for {
 		select {
@@ -204,6 +213,7 @@ func (w *Watch) poll() {
 			return
 		}
 
+		tick.Reset(node.SentinelEvery)
 		if w.stopPollingIfIdle() {
 			return
 		}
@@ -233,12 +243,20 @@ func (w *Watch) subscribe(addrs []string) {
 	}
 }
 
+// resubscribeAfter is the pause after a subscription could not be opened. The lookups do not depend on it.
+const resubscribeAfter = 5 * time.Second
+
 // receiveSwitches looks up the master whenever the sentinel at addr announces a failover of the group. The announcement
 // is only a hint; the majority decides. A subscription that ends is restarted after the next successful lookup.
 func (w *Watch) receiveSwitches(addr string) {
 	defer w.setSubscription(addr, nil)
-	subscription, err := w.wire.Listen(w.ctx, addr, w.timeout)
+	subscription, err := w.wire.Listen(hedge.Patient(w.ctx), addr, w.timeout)
 	if err != nil {
+		// Meanwhile the entry stays, or each lookup would dial a sentinel that refuses the subscription.
+		select {
+		case <-time.After(hedge.NewJitter().Shorten(resubscribeAfter)):
+		case <-w.ctx.Done():
+		}
 		return
 	}
 	defer subscription.Close()
@@ -260,7 +278,9 @@ func (w *Watch) recordDisconnect() {
 	w.mu.Lock()
 	w.lastDisconnect = time.Now()
 	w.mu.Unlock()
-	w.startPolling()
+
+	// All clients lose a sentinel at once, and would then poll in step.
+	w.startPolling(hedge.NewJitter().Shorten(node.SentinelEvery))
 }
 
 // setSubscription stores the subscription to the sentinel at addr, or removes the entry if subscription is nil. It
@@ -333,6 +353,8 @@ func (w *Watch) MasterDialer() (backend.Dialer, error) {
 // Close cancels all queries and subscriptions, and closes the kept connections.
 func (w *Watch) Close() {
 	w.cancel()
+	w.peers.close()
+
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.closed = true
@@ -370,7 +392,8 @@ func isRetiredMaster(r *backend.Reply, old node.OldMaster, current string) bool 
 // voter asks after a failover: during the quarantine, a renewal counts only if no old master can still grant the lock.
 func (w *Watch) Retired(ctx context.Context, old node.OldMaster, timeout time.Duration) bool {
 	identify := func(ctx context.Context) (*backend.Reply, error) { return w.identify(ctx, old.Addr, timeout) }
-	r, err := hedge.Do(ctx, hedge.Attempts[*backend.Reply]{Try: identify, Timeout: timeout, Group: &w.wg})
+	pace := &hedge.Pace{Demand: w.lookupPace.Demand}
+	r, err := hedge.Do(ctx, hedge.Attempts[*backend.Reply]{Try: identify, Timeout: timeout, Pace: pace, Group: &w.wg})
 
 	// Read the current master only now, since it may have changed during the query.
 	current, open := w.currentMaster()
@@ -401,10 +424,12 @@ func (w *Watch) hasFoundMaster() bool {
 func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher, holdsLeases func() bool) *Watch {
 	w := &Watch{
 		group: g, wire: g.Wire, holdsLeases: holdsLeases, clock: source, timeout: c.Timeout, quarantine: c.Deployment.Quarantine + node.DeposedFor, follower: followedMaster{Name: g.Name},
-		askSems: make(map[string]chan struct{}), subscriptions: make(map[string]backend.Subscription),
+		askSems: make(map[string]chan struct{}), overdue: make(map[string]context.Context), subscriptions: make(map[string]backend.Subscription),
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.lookups = hedge.NewTurns(w.ctx, &w.wg)
+	w.peers = keptPeers{ctx: w.ctx, wg: &w.wg}
+	w.lookupPace.Demand = c.Deployment.Demand
 
 	c.Kind = node.Sentinel
 	// Lockers share a Group, but each closes its own connections to the sentinels.

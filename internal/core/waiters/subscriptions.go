@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
@@ -157,7 +158,7 @@ func (s *Subscriptions) unregister(i int) (noneLeft bool) {
 	// dialled in a busy loop.
 	a := &s.at[i]
 	if a.conn == nil || time.Since(a.dialled) < redialPause {
-		a.retryAt = time.Now().Add(redialPause)
+		a.retryAt = time.Now().Add(hedge.NewJitter().Shorten(redialPause))
 	}
 
 	if a.conn != nil {
