@@ -24,6 +24,7 @@ type bucketDialer struct {
 	lastAsked     atomic.Pointer[clock.Moment] // when the lookup began that showed it; nil once the bucket has connected
 	lastFailure   atomic.Pointer[failure]      // the last that the bucket got in an outage
 	lastConnected BucketOwner                  // the owner at the last Attach, whose calls never overlap
+	rounds        seenRounds                   // of Peers, whose calls never overlap
 }
 
 func (d *bucketDialer) Node() string       { return d.name }

@@ -14,7 +14,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
-	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // member is one server of the Cluster, used by up to 64 buckets. After a failover they all need the same information
@@ -39,10 +38,9 @@ type member struct {
 	viewQueries atomic.Uint64 // number of queries that fetchView has started
 	view        *mergedView   // the result of the last query; nil if it failed
 
-	peersSem     chan struct{} // admits one askPeers at a time, and guards peers and peersAsked
-	peersQueries atomic.Uint64 // number of rounds that askPeers has started
-	peers        node.Peers    // the result of the last round
-	peersAsked   []peer        // the members queried in the last round
+	peersSem     chan struct{}         // admits one askPeers at a time
+	peersQueries atomic.Uint64         // number of rounds that askPeers has started
+	lastRound    atomic.Pointer[round] // nil until one has ended
 }
 
 func newMember(o *Owners, addr string) *member {

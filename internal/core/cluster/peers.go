@@ -96,6 +96,10 @@ func (v *mergedView) possibleMasters(k int, epoch int64) (peers []peer) {
 // epoch under which the old master was sealed. The zero result proves nothing.
 func (d *bucketDialer) Peers(ctx context.Context, q node.Question, _ time.Duration) node.Peers {
 	o := d.owners
+	if d.rounds.takeFruitless(q) {
+		return node.Peers{}
+	}
+
 	view, err := o.freshView(ctx)
 	if err != nil {
 		return node.Peers{}
@@ -111,21 +115,23 @@ func (d *bucketDialer) Peers(ctx context.Context, q node.Question, _ time.Durati
 
 	m := o.retain(master.Addr)
 	defer o.release(m)
-	return m.askPeers(master.ID, others)
+	round := m.askPeers(master.ID, others)
+	d.rounds = seenRounds{question: q, own: round, ownAt: time.Now(), last: round}
+	return round.peers
 }
 
 // askPeers queries this server, which must have the given node ID, and its peers.
 // Buckets that wait share the next round. A round also compares the
 // servers' clocks, and with one round for each bucket, the replies would be so slow that the clocks would appear to be
 // far apart.
-func (m *member) askPeers(id string, peers []peer) node.Peers {
+func (m *member) askPeers(id string, peers []peer) *round {
 	before := m.peersQueries.Load()
 	m.peersSem <- struct{}{}
 	defer func() { <-m.peersSem }()
 
 	// Only a round that started after this call is shared, since an earlier one may predate the failover.
-	if m.peersQueries.Load() > before && slices.Equal(m.peersAsked, peers) {
-		return m.peers
+	if last := m.lastRound.Load(); m.peersQueries.Load() > before && slices.Equal(last.asked, peers) {
+		return last
 	}
 
 	m.peersQueries.Add(1)
@@ -138,9 +144,9 @@ func (m *member) askPeers(id string, peers []peer) node.Peers {
 	}
 
 	master := func() backend.Reply { return m.identify(id) }
-	m.peers = node.AskPeers(master, master(), others)
-	m.peersAsked = peers
-	return m.peers
+	r := &round{by: m, asked: peers, peers: node.AskPeers(master, master(), others)}
+	m.lastRound.Store(r)
+	return r
 }
 
 // identify sends the calls of a [node.Asker]. Without an answer from the member with the given node ID it returns the

@@ -179,6 +179,7 @@ func (p *Pipeline) recordCall(c *Call, now clock.Moment) {
 		return
 	}
 
+	p.n.inquiry.hasCallers = p.n.Kind == Bucket
 	p.n.Deployment.Demand.RecordCall(now.Mono)
 	p.n.Deployment.endIdleness(c)
 }

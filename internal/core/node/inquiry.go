@@ -67,6 +67,10 @@ type inquiry struct {
 	// The result of the last round. shorten uses it once, and only if the node still has that seal.
 	found proof
 	of    string // the seal that found applies to
+
+	// Whether a bucket rereads its seal after a round without a proof. Pipeline.inquired sets readAt, and clears hasCallers.
+	readAt     time.Duration // monotonic: it does from then on
+	hasCallers bool          // it does since a call has come
 }
 
 // canShortenQuarantine reports whether the node is in a quarantine that another inquiry round may shorten. The origin
@@ -98,13 +102,23 @@ func (n *State) beginInquiry() Step {
 	return Step{Want: WantInquiry, Question: Question{Former: n.origin.former.run, Epoch: n.origin.former.epoch, seal: n.seal.text}}
 }
 
-// inquired completes a WantInquiry. The seal is reread in any case, because another client may have found a proof.
+// bucketReadEvery is how often a bucket without callers rereads its seal while its rounds prove nothing. A read after each
+// round would cost the new master one for each of its buckets, from every client.
+const bucketReadEvery = 4 * time.Second
+
+// inquired completes a WantInquiry. The seal is reread even without a proof, because another client may have found one.
 func (p *Pipeline) inquired(q Question, peers Peers, now clock.Moment) {
 	n := p.n
-	wait := min(max(n.inquiry.wait*5/4, firstInquiryWait), maxInquiryWait)
-	n.inquiry = inquiry{wait: wait, next: now.Mono + n.Deployment.Jitter.Shorten(wait), of: q.seal}
-	n.sealing.wantRead = true
-	n.inquiry.found = n.judgePeers(n.originOf(q.seal), peers)
+	last := n.inquiry
+	wait := min(max(last.wait*5/4, firstInquiryWait), maxInquiryWait)
+	found := n.judgePeers(n.originOf(q.seal), peers)
+	n.inquiry = inquiry{wait: wait, next: now.Mono + n.Deployment.Jitter.Shorten(wait), found: found, of: q.seal, readAt: last.readAt}
+
+	isReadDue := last.wait == 0 || last.hasCallers || now.Mono >= last.readAt
+	if n.Kind != Bucket || found != noProof || isReadDue {
+		n.sealing.wantRead = true
+		n.inquiry.readAt = now.Mono + n.Deployment.Jitter.Shorten(bucketReadEvery)
+	}
 }
 
 // judgePeers returns what the servers' replies prove about the quarantine with origin o.
