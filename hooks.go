@@ -29,7 +29,7 @@ type Hooks struct {
 	// NodeDown is called when a node stops answering or refuses requests, and not again until the node is back. A server refuses
 	// them if it is full, cannot save, lacks replicas or is busy with a script. A quarantine alone does not count.
 	NodeDown func(e NodeEvent)
-	// NodeUp is called when a node that was down is back.
+	// NodeUp is called when a node that was down is back. A Locker without calls and leases may notice that some seconds late.
 	NodeUp func(e NodeEvent)
 	// OtherServers is called when another client is found to use other servers, so that both clients may hold the
 	// same lock. It is also called when an address of a Cluster or a Sentinel group leads to another deployment. It is

@@ -3,8 +3,11 @@ package nodes_test
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -54,10 +57,10 @@ var serverBudget = []ceiling{
 	{nil, idleLoads, nil, rate{0.6, 12}},
 
 	// These two loads are counted from the start. After a failover, each bucket has its own seal to write and to read.
-	{clusters, anyOf(restingLoad), failovers, rate{1.5, 80}},
+	{clusters, anyOf(restingLoad), failovers, rate{1.5, 40}},
 	{endpoints, anyOf(restingLoad), anyOf(stillLoading), rate{2, 20}},
 	{nil, anyOf(restingLoad), nil, rate{1, 15}},
-	{clusters, leaseLoads, anyOf(crashFailover, demotedMaster), rate{3, 160}},
+	{clusters, leaseLoads, anyOf(crashFailover, demotedMaster), rate{3, 85}},
 	{quorums, leaseLoads, lateFaults, rate{0.8, 10}},
 	{nil, leaseLoads, slowFaults, rate{2.5, 10}},
 	{nil, leaseLoads, failovers, rate{2, 25}},
@@ -75,7 +78,7 @@ var serverBudget = []ceiling{
 
 	{nil, nil, closedDoors, rate{3.8, 58}},
 	{clusters, nil, lateFaults, rate{0.3, 150}},
-	{clusters, nil, failovers, rate{1.8, 80}},
+	{clusters, nil, failovers, rate{1.8, 45}},
 	{nil, busyLoads, anyOf(lateMaster, veryLateMaster, silentMaster), rate{0.7, 12}},
 	{nil, busyLoads, failovers, rate{0.7, 20}},
 	{nil, anyOf(busyLoad), nil, rate{0.7, 225}},
@@ -202,6 +205,30 @@ func playFaults(t *testing.T, kind budgetKind, load budgetLoad) {
 				spent = playCell(t, kind, load, fault)
 			}
 			budgetCell{kind.name, load.name, fault.name}.check(t, spent, healthy)
+		})
+	}
+}
+
+// A Locker that sends nothing while it rests must first find out where its master is. docs/performance.md has these figures.
+func TestBudget_ACallAfterARest(t *testing.T) {
+	const trip = time.Millisecond // of the network, and of a TCP handshake
+	trips := map[string]time.Duration{onPlain: 1, onThree: 1, onReplicated: 4, onEndpoint: 4, onSentinel: 4, onCluster: 2}
+
+	locktest.PrepareNetworks()
+	for _, kind := range budgetKinds {
+		t.Run(kind.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := &budgetStage{T: t, network: locktest.NewNetwork()}
+				kind.build(s)
+				l := s.locker(s.network.NewClient())
+				require.NoError(t, l.Init(t.Context()))
+				pairTimes(t, l, "job")
+				time.Sleep(40 * time.Second)
+
+				acquire, release := pairTimes(t, l, "job")
+				assert.Equal(t, trips[kind.name]*trip, acquire)
+				assert.Equal(t, trip, release)
+			})
 		})
 	}
 }
