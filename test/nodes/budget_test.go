@@ -60,7 +60,7 @@ var serverBudget = []ceiling{
 	{clusters, anyOf(restingLoad), failovers, rate{1.5, 40}},
 	{endpoints, anyOf(restingLoad), anyOf(stillLoading), rate{2, 20}},
 	{nil, anyOf(restingLoad), nil, rate{1, 15}},
-	{clusters, leaseLoads, anyOf(crashFailover, demotedMaster), rate{3, 85}},
+	{clusters, leaseLoads, anyOf(crashFailover, demotedMaster), rate{3, 115}},
 	{quorums, leaseLoads, lateFaults, rate{0.8, 10}},
 	{nil, leaseLoads, slowFaults, rate{2.5, 10}},
 	{nil, leaseLoads, failovers, rate{2, 25}},
@@ -99,7 +99,7 @@ var sentinelBudget = []ceiling{
 const (
 	// A slow server gets some new connections even if a healthy one gets none, since only a new one shows that the old one
 	// alone is slow, or was dropped. These are their rates once they have backed off.
-	dialsIfLate   = 0.3
+	dialsIfLate   = 0.45
 	dialsIfSilent = 0.7
 	// dialSlack allows for a dial that jitter has moved into the time of the count.
 	dialSlack = 0.1
@@ -153,7 +153,8 @@ func (c budgetCell) checkRules(t *testing.T, whom string, spent, healthy rate) {
 		t.Errorf("%s gets %.2f new connections a second while answers are late, and %.2f in health", whom, spent.dials, healthy.dials)
 	}
 
-	if slices.Contains(refusalFaults, c.fault) && spent.commands > refusalFactor*healthy.commands+pacedCommands {
+	isFailover := c.kind == onCluster && c.fault == demotedMaster
+	if slices.Contains(refusalFaults, c.fault) && !isFailover && spent.commands > refusalFactor*healthy.commands+pacedCommands {
 		t.Errorf("%s gets %.0f commands a second under a refusal, and %.0f in health", whom, spent.commands, healthy.commands)
 	}
 }

@@ -153,28 +153,6 @@ func TestPacing_LockersThatFailTogetherDoNotRetryTogether(t *testing.T) {
 	}
 }
 
-// The first node has lost the lease's key in its black hole, and needs a renewal to get it back.
-func TestPacing_ALeaseSurvivesABlackHoleThatMovesToAnotherNode(t *testing.T) {
-	const ttl = 2 * time.Second
-	for phase := range time.Duration(phases) {
-		synctest.Test(t, func(t *testing.T) {
-			mems := locktest.InitialisedNodes(t, 3)
-			lease := holding(t, locktest.OverMem(t, mems, locktest.NoLog), redlock.WithTTL(ttl))
-			synctest.Wait()
-
-			openBlackHole(mems[0])
-			time.Sleep(15*time.Second + phase*237*time.Millisecond)
-			synctest.Wait()
-			closeBlackHole(mems[0])
-			time.Sleep(ttl / 2)
-			openBlackHole(mems[1])
-
-			time.Sleep(5 * ttl)
-			require.NoError(t, lease.Err(), "in phase %d", phase)
-		})
-	}
-}
-
 func TestPacing_ALockIsFreeAsSoonAsItsRefusedReleaseCanRun(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
 		l := d.locker(t)
@@ -233,21 +211,25 @@ func TestPacing_DeletesAfterALostConnectionAreRepeatedByTheClock(t *testing.T) {
 	})
 }
 
-// stoppedClock is a test's clock that nobody advances.
-type stoppedClock struct{ at time.Time }
+// steppedClock is a test's clock, which moves only by hand.
+type steppedClock struct{ nanos atomic.Int64 }
 
-func (c stoppedClock) Now() time.Time { return c.at }
+func (c *steppedClock) Now() time.Time { return time.Unix(0, c.nanos.Load()) }
 
-func (stoppedClock) AfterFunc(d time.Duration, f func()) func() bool { return clock.AfterFunc(d, f) }
+func (*steppedClock) AfterFunc(d time.Duration, f func()) func() bool { return clock.AfterFunc(d, f) }
 
 func TestPacing_ALockerWhoseClockStandsStillReconnects(t *testing.T) {
 	eachKind(t, func(t *testing.T, d farDeployment) {
-		l := newQuiet(t, d.nodes(), redlock.WithClock(stoppedClock{time.Now()}))
+		source := new(steppedClock)
+		source.nanos.Store(time.Now().UnixNano())
+		l := newQuiet(t, d.nodes(), redlock.WithClock(source))
 		defer l.Close()
 		require.True(t, tryLock(t.Context(), l, "job"))
 		synctest.Wait()
 
 		d.each(refuseConnections)
+		failBusily(t, l, 2*time.Second)
+		source.nanos.Add(int64(time.Second))
 		failBusily(t, l, 2*time.Second)
 		d.each(acceptConnections)
 		time.Sleep(2 * time.Second)

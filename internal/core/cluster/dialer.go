@@ -36,11 +36,11 @@ func (d *bucketDialer) Lag() time.Duration { return node.DeposedFor }
 func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn, error) {
 	var c *bucketConn
 	var err error
-	need := d.owners.buckets[d.bucket].QueuedNeed()
+	queued := d.owners.buckets[d.bucket].Queued()
 	if u := d.owners.outageOf(d.bucket); u != nil {
-		c, err = d.dialInOutage(ctx, u, need)
+		c, err = d.dialInOutage(ctx, u, queued)
 	} else {
-		c, err = d.dialOwner(ctx, need)
+		c, err = d.dialOwner(ctx, queued)
 	}
 
 	if err != nil {
@@ -49,8 +49,8 @@ func (d *bucketDialer) Dial(ctx context.Context, _ time.Duration) (backend.Conn,
 	return c, nil
 }
 
-// dialOwner does the work of Dial. need is that of the calls that wait for it.
-func (d *bucketDialer) dialOwner(ctx context.Context, need hedge.Need) (*bucketConn, error) {
+// dialOwner does the work of Dial. queued are the calls that wait for it.
+func (d *bucketDialer) dialOwner(ctx context.Context, queued node.Queued) (*bucketConn, error) {
 	o := d.owners
 	fail := func(tried *BucketOwner, err error) error {
 		if ctx.Err() == nil && !diag.IsTimeout(err) {
@@ -61,7 +61,7 @@ func (d *bucketDialer) dialOwner(ctx context.Context, need hedge.Need) (*bucketC
 
 	// The lookup may dial the owner too, and its failure then stands.
 	dialsBefore := o.dials.Load()
-	owner, asked, err := o.findOwner(ctx, d.bucket, d.suspect(need))
+	owner, asked, err := o.findOwner(ctx, d.bucket, d.suspect(queued))
 	if err != nil {
 		return nil, fail(nil, err)
 	}
@@ -83,14 +83,16 @@ func (d *bucketDialer) dialOwner(ctx context.Context, need hedge.Need) (*bucketC
 }
 
 // suspect returns the owner for which the bucket wants a new lookup. That is the one that it has dialed last, whose
-// connection has failed or is silent. But a bucket that goes on trying by itself is content with any lookup since its
-// last try, so that not each bucket of a silent master asks the others.
-func (d *bucketDialer) suspect(need hedge.Need) BucketOwner {
+// connection has failed or is silent. But a bucket that goes on trying by itself is content with a fresh lookup of
+// another, so that not each bucket of a silent master asks the others.
+func (d *bucketDialer) suspect(queued node.Queued) BucketOwner {
 	view := d.owners.published.Load()
 	lastAsked := d.lastAsked.Load()
-	hasNewerView := view != nil && lastAsked != nil && view.asked.Mono > lastAsked.Mono
-	if hasNewerView && need == hedge.Resting {
-		return BucketOwner{}
+	if queued == node.NoCalls && view != nil && lastAsked != nil {
+		isNewer := view.asked.Mono > lastAsked.Mono
+		if isNewer && clock.Quick(d.owners.clock).Since(view.asked.Instant) < freshFailure {
+			return BucketOwner{}
+		}
 	}
 	return *cmp.Or(d.lastDialed.Load(), new(BucketOwner))
 }

@@ -125,7 +125,7 @@ func (m *member) openAt(ctx context.Context, addr string) (*link, error) {
 	}
 
 	alarms := hedge.Alarms{OnSilent: m.handleSilence, OnSlow: m.tryQuicker}
-	l := newLink(conn, backend.Call{Op: backend.Hello, Brief: o.testMode}, o.clock, hedge.NewWatchdog(o.timeout, nil, &o.wg, alarms))
+	l := newLink(conn, backend.Call{Op: backend.Hello, Brief: o.testMode}, o.clock, hedge.NewWatchdog(o.timeout, nil, o.demand, &o.wg, alarms))
 	l.serial = m.links.Add(1)
 
 	// A bucket will need the node ID, and must not wait a round trip for it. An address that no reply has shown is dialed
@@ -182,7 +182,7 @@ func (m *member) replaceIfSilent(ctx context.Context, l *link) *link {
 	defer context.AfterFunc(silence, cancel)()
 
 	// A server that is known to be slow gets more time, or each of its replies would cost a second connection.
-	l.watchdog.AwaitUnusual(whileSilent, m.owners.demand.Need())
+	l.watchdog.AwaitUnusual(whileSilent)
 	second, ok := hedge.Retry(whileSilent, m.attempts(m.openAndGreet))
 	if !ok {
 		return l

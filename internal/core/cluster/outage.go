@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
-	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
@@ -21,8 +20,8 @@ import (
 // outage is a failure that concerns all buckets of an owner: it cannot be found or reached, or refuses the client. An owner
 // that is only late has none, since its buckets wait for one dial anyway (member.connect).
 type outage struct {
-	addr  string        // of the owner in the last view; "" if that shows none
-	began time.Duration // monotonic
+	addr  string    // of the owner in the last view; "" if that shows none
+	began time.Time // not by the Locker's clock, which may stand still in a test
 
 	turn     chan struct{} // admits one trial at a time, and guards the fields below
 	isOver   bool
@@ -34,14 +33,13 @@ type outage struct {
 // failure is one failed try of an owner. Buckets tell by its address whether they have been given it already.
 type failure struct {
 	err error
-	at  time.Duration // monotonic
+	at  time.Time
 }
 
-// The ages of a failure at which a bucket without calls takes it for its own. Below the first it always does, once the
-// outage has lasted four times as long. From the second on it never does.
+// A bucket that has no calls takes another's failure for its own, depending on its age.
 const (
-	freshFailure = 250 * time.Millisecond
-	staleFailure = 10 * time.Second
+	freshFailure = 250 * time.Millisecond // up to this age, even one that it has had before
+	staleFailure = 10 * time.Second       // from this age on, none
 )
 
 // outageOf returns the outage of the owner of bucket k, or nil. A bucket that is connected dials only beside a silent link,
@@ -67,7 +65,7 @@ func (o *Owners) ownerAddr(k int) string {
 // beginOutage records that the owner of bucket k has failed with err, unless it has an outage already. tried is the
 // owner that the bucket has tried, or nil if it has found none.
 func (o *Owners) beginOutage(k int, tried *BucketOwner, err error) {
-	now := clock.Quick(o.clock).Mono
+	now := time.Now()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
@@ -110,8 +108,8 @@ func (o *Owners) redialBuckets() {
 }
 
 // dialInOutage is Dial for a bucket whose owner has the outage u. It returns the last failure, or makes a trial.
-func (d *bucketDialer) dialInOutage(ctx context.Context, u *outage, need hedge.Need) (*bucketConn, error) {
-	arrived := clock.Quick(d.owners.clock).Mono
+func (d *bucketDialer) dialInOutage(ctx context.Context, u *outage, queued node.Queued) (*bucketConn, error) {
+	arrived := time.Now()
 	hasWaited, err := u.awaitTurn(ctx)
 	if err != nil {
 		return nil, err
@@ -120,10 +118,10 @@ func (d *bucketDialer) dialInOutage(ctx context.Context, u *outage, need hedge.N
 	switch {
 	case u.isOver:
 		<-u.turn
-		return d.dialOwner(ctx, need)
-	case hasWaited && u.last.at >= arrived: // the trial has served this bucket too
-	case d.takeTrial(u, need):
-		return d.runTrial(ctx, u, need)
+		return d.dialOwner(ctx, queued)
+	case hasWaited && !u.last.at.Before(arrived): // the trial has served this bucket too
+	case d.takeTrial(u, queued):
+		return d.runTrial(ctx, u, queued)
 	}
 
 	last := u.last
@@ -150,24 +148,25 @@ func (u *outage) awaitTurn(ctx context.Context) (hasWaited bool, err error) {
 
 // takeTrial reports whether the bucket is to try the owner, and takes one of the early dials if it needs that. The caller
 // must have the turn of u.
-func (d *bucketDialer) takeTrial(u *outage, need hedge.Need) bool {
-	now := clock.Quick(d.owners.clock).Mono
-	age := now - u.last.at
-	if need == hedge.Holding || age >= staleFailure {
+func (d *bucketDialer) takeTrial(u *outage, queued node.Queued) bool {
+	age := time.Since(u.last.at)
+	isDoubtful := !u.isProven && age >= freshFailure
+	if queued == node.LeaseCalls || age >= staleFailure || isDoubtful {
 		return true
 	}
 
 	// If no other bucket has tried during this one's backoff, this one does. So the owner is tried as often as a single
-	// node would be, also during a rest.
+	// node would be, also during a rest. A young outage is tried more often, as the backoff begins short.
+	lasted := time.Since(u.began)
 	hasNoNews := d.lastFailure.Load() == u.last
-	if hasNoNews && age >= min(freshFailure, (now-u.began)/4) {
+	if hasNoNews && age >= min(freshFailure, lasted/4) {
 		return true
 	}
-	return need == hedge.InUse && u.early.Take(node.EarlyDials, now)
+	return queued == node.OtherCalls && u.early.Take(node.EarlyDials, lasted)
 }
 
 // runTrial dials the owner, and checks whether it still refuses. It needs the turn of u, and gives that up.
-func (d *bucketDialer) runTrial(ctx context.Context, u *outage, need hedge.Need) (*bucketConn, error) {
+func (d *bucketDialer) runTrial(ctx context.Context, u *outage, queued node.Queued) (*bucketConn, error) {
 	o := d.owners
 
 	// Only the first of these counts: the trial's result, or the news that it is late.
@@ -185,7 +184,7 @@ func (d *bucketDialer) runTrial(ctx context.Context, u *outage, need hedge.Need)
 		hedge.ReportLate(ctx, err)
 	})
 
-	c, err := d.dialOwner(trial, need)
+	c, err := d.dialOwner(trial, queued)
 	if err == nil {
 		err = d.checkForRefusal(trial, c)
 	}
@@ -196,7 +195,7 @@ func (d *bucketDialer) runTrial(ctx context.Context, u *outage, need hedge.Need)
 		case ctx.Err() != nil: // the dial was cancelled, and shows nothing
 		case err != nil:
 			u.isProven = true
-			u.last = &failure{err, clock.Quick(o.clock).Mono}
+			u.last = &failure{err, time.Now()}
 			d.lastFailure.Store(u.last)
 		default:
 			hasRecovered = u.isProven // otherwise the others have hardly backed off

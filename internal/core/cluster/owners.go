@@ -73,7 +73,7 @@ func (o *Owners) Join(vote *Vote, c node.Config, w node.Watcher) (all *node.Vote
 	o.testMode = c.Deployment.IsTestMode()
 	o.takesProxies = !c.Deployment.HasQuarantine()
 	o.demand = c.Deployment.Demand
-	o.lookupPace.Demand = o.demand
+	o.lookupPace = hedge.Pace{Demand: o.demand, IsRoutine: true}
 
 	from, to := bucketsOf(vote.Index, c.Votes)
 	for k := from; k < to; k++ {

@@ -19,9 +19,9 @@ type Need uint8
 
 // The needs, from the least to the most urgent.
 const (
-	Resting Need = iota // no lease, and no call for RestAfter
+	Resting Need = iota // no lease or debt, and no call for RestAfter
 	InUse               // a later connection only delays a lock, or a vote that the leases can do without
-	Holding             // a later connection may cost a lease
+	Holding             // a later connection may cost a lease, or leave a lock blocked for long
 )
 
 // Demand follows the Need of one Locker. It admits and refuses no dial: each activity reads it, and paces itself. It is
@@ -31,14 +31,16 @@ type Demand struct {
 	holdsLeases func() bool
 	canSpare    atomic.Bool // see RecordSpare
 
-	// Both times are monotonic. calledAt lags by up to callSlack.
-	calledAt atomic.Int64
-	wokenAt  atomic.Int64 // of the last call that came wakeAfter or more behind another
+	// The times are monotonic.
+	calledAt   atomic.Int64 // lags by up to callSlack
+	wokenAt    atomic.Int64 // of the last call that came wakeAfter or more behind another
+	owedAt     atomic.Int64 // of the last RecordDebt
+	shortTTLAt atomic.Int64 // of the last call with a TTL below minSparingTTL; lags by up to callSlack
 
 	hurried atomic.Pointer[chan struct{}] // closed and replaced by Hurry
 }
 
-// callSlack is how old Demand.calledAt may get before a call updates it. Stores of every call would contend.
+// callSlack is how old a time of Demand may get before a call updates it. Stores of every call would contend.
 const callSlack = 100 * time.Millisecond
 
 // NewDemand returns the Demand of a Locker that is at rest. holdsLeases may be called with a node's mutex held. It is nil
@@ -49,9 +51,9 @@ func NewDemand(source clock.Source, holdsLeases func() bool) *Demand {
 	}
 
 	d := &Demand{clock: source, holdsLeases: holdsLeases}
-	longAgo := int64(clock.Quick(source).Mono - RestAfter)
-	d.calledAt.Store(longAgo)
-	d.wokenAt.Store(longAgo)
+	for _, at := range []*atomic.Int64{&d.calledAt, &d.wokenAt, &d.owedAt, &d.shortTTLAt} {
+		at.Store(int64(clock.Quick(source).Mono - time.Hour))
+	}
 	d.hurried.Store(newSignal())
 	return d
 }
@@ -67,13 +69,45 @@ func (d *Demand) Need() Need {
 		return Holding
 	}
 
-	switch holds := d.holdsLeases(); {
-	case holds && !d.canSpare.Load():
+	now := clock.Quick(d.clock).Mono
+	hasStake := d.holdsLeases() || since(&d.owedAt, now) < RestAfter
+	canSpare := d.canSpare.Load() && !d.hasShortTTLs()
+	switch {
+	case hasStake && !canSpare:
 		return Holding
-	case holds, d.SinceCall(clock.Quick(d.clock).Mono) < RestAfter:
+	case hasStake, since(&d.calledAt, now) < RestAfter:
 		return InUse
 	}
 	return Resting
+}
+
+// hasShortTTLs reports whether the Locker holds leases, and some may have a TTL below minSparingTTL.
+func (d *Demand) hasShortTTLs() bool {
+	if d == nil {
+		return true
+	}
+	return since(&d.shortTTLAt, clock.Quick(d.clock).Mono) < minSparingTTL && d.holdsLeases()
+}
+
+func since(at *atomic.Int64, now time.Duration) time.Duration { return now - time.Duration(at.Load()) }
+
+// minSparingTTL is the shortest TTL with which a lease can spare a slow node. A shorter key may expire there during a pause
+// between attempts, and the node would then be of no use to the lease if another failed.
+const minSparingTTL = 4 * maxPauseInUse
+
+// RecordTTL records that a lease is acquired or renewed for ttl, at the monotonic time now.
+func (d *Demand) RecordTTL(ttl, now time.Duration) {
+	if d != nil && ttl < minSparingTTL && since(&d.shortTTLAt, now) >= callSlack {
+		d.shortTTLAt.Store(int64(now))
+	}
+}
+
+// RecordDebt records that a node is owed the delete of something that would block other clients for long. That counts like
+// a lease for RestAfter, since the process may exit at any time, and nobody else would send the delete.
+func (d *Demand) RecordDebt(now time.Duration) {
+	if d != nil {
+		d.owedAt.Store(int64(now))
+	}
 }
 
 // RecordSpare records whether a node is slow while the others are a quorum. When that ends, a lease may need a
@@ -84,7 +118,7 @@ func (d *Demand) RecordSpare(canSpare bool) {
 	}
 
 	couldSpare := d.canSpare.Swap(canSpare)
-	if couldSpare && !canSpare && d.holdsLeases() {
+	if couldSpare && !canSpare && d.Need() == Holding {
 		d.Hurry()
 	}
 }
@@ -94,7 +128,7 @@ func (d *Demand) SinceCall(now time.Duration) time.Duration {
 	if d == nil {
 		return 0
 	}
-	return now - time.Duration(d.calledAt.Load())
+	return since(&d.calledAt, now)
 }
 
 // RecordCall records that the program uses the Locker at the monotonic time now. A call that follows a gap
@@ -118,7 +152,7 @@ func (d *Demand) HasWokenSince(at time.Duration) bool {
 	return d != nil && time.Duration(d.wokenAt.Load()) >= at
 }
 
-// Hurry ends the pause that each [Do] of the Locker is in. It is for news that makes another attempt worth its cost, such
+// Hurry ends the pause that each [Do] and each [Watchdog.AwaitUnusual] of the Locker is in. It is for news that makes another attempt worth its cost, such
 // as a new master.
 func (d *Demand) Hurry() {
 	if d != nil {

@@ -14,7 +14,7 @@ const (
 	minPause = 50 * time.Millisecond
 
 	maxPause        = 500 * time.Millisecond  // while Holding
-	maxPauseInUse   = 2500 * time.Millisecond // with its jitter, a little above the interval of a healthy endpoint's probes
+	maxPauseInUse   = 2500 * time.Millisecond // less its jitter, still about the interval of a healthy endpoint's probes
 	maxPauseResting = 8 * time.Second         // as between idle dials
 )
 
@@ -28,7 +28,11 @@ const paceMemory = 2 * Overtime
 // Pace is what one activity, such as the dials of a node, remembers from one [Do] to the next. Each would otherwise begin
 // with the shortest pauses again. It is safe for concurrent use.
 type Pace struct {
-	Demand *Demand // set before the first use
+	// These are set before the first use.
+	Demand *Demand
+	// IsRoutine says that the work recurs every second or two, as a lookup does. Only then does the time that it took last show
+	// how the server is now, and only then does a lease wait for that time.
+	IsRoutine bool
 
 	mu       sync.Mutex
 	usual    time.Duration // how long the last success took, if it was late
@@ -45,22 +49,27 @@ func (p *Pace) pause(attempt int, timeout time.Duration) time.Duration {
 	first := min(max(timeout, minPause), maxPause)
 	further := min(max(2*timeout, minPause), maxPause)
 	switch {
-	case need == Holding && attempt == 0:
+	case need == Holding && attempt == 0 && p.IsRoutine:
 		return min(first+usual, maxUsualHolding)
+	case need == Holding && attempt == 0:
+		return first
 	case need == Holding:
 		return NewJitter().Shorten(further)
 	case misses == 0 && usual == 0:
 		return first
 	}
 
-	limit := maxPauseInUse
-	if need == Resting {
-		limit = maxPauseResting
-	}
-	backoff := min(further<<max(misses-1, 0), limit)
-
 	// The answers of an overloaded server vary widely, so an attempt gets twice the time of the last.
-	return max(NewJitter().Shorten(backoff), min(2*usual, maxUsualNoLease))
+	backoff := max(further<<max(misses-1, 0), 2*usual)
+	return NewJitter().Shorten(min(backoff, need.longestPause()))
+}
+
+// longestPause returns for how long a Locker that is not Holding lets a late request go on alone.
+func (n Need) longestPause() time.Duration {
+	if n == Resting {
+		return maxPauseResting
+	}
+	return maxPauseInUse
 }
 
 // recall returns the usual time and the misses, unless they are too old to say anything about the server.

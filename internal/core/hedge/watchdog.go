@@ -15,6 +15,7 @@ type Watchdog struct {
 	group   *sync.WaitGroup
 	alarms  Alarms
 	shared  *Watchdog // nil except for a Cluster's bucket; see NewWatchdog
+	demand  *Demand
 	jitter  Jitter
 
 	mu        sync.Mutex
@@ -42,7 +43,7 @@ type Alarms struct {
 // blame, so the time then doubles, maxSlowTries times.
 const (
 	slowFor      = 2 * time.Second
-	maxSlowTries = 4
+	maxSlowTries = 2
 )
 
 // NewWatchdog returns a Watchdog that raises alarms in goroutines of group.
@@ -50,8 +51,8 @@ const (
 // shared is nil except in a Redis Cluster, where the buckets (groups of lock names) on one master use one connection.
 // Each bucket has a Watchdog for its own batches, and shared is that of the whole connection. A bucket is not silent
 // while other buckets get answers, and only shared calls OnSlow.
-func NewWatchdog(timeout time.Duration, shared *Watchdog, group *sync.WaitGroup, alarms Alarms) *Watchdog {
-	return &Watchdog{timeout: timeout, shared: shared, group: group, alarms: alarms, jitter: NewJitter(), silent: make(chan struct{})}
+func NewWatchdog(timeout time.Duration, shared *Watchdog, demand *Demand, group *sync.WaitGroup, alarms Alarms) *Watchdog {
+	return &Watchdog{timeout: timeout, shared: shared, demand: demand, group: group, alarms: alarms, jitter: NewJitter(), silent: make(chan struct{})}
 }
 
 // RecordSend records that a batch is about to be written.
@@ -87,11 +88,19 @@ func (w *Watchdog) RecordReply(trip time.Duration) {
 		w.slowTries = 0
 	case w.slowSince.IsZero():
 		w.slowSince = time.Now()
-	case time.Since(w.slowSince) >= w.jitter.Shorten(slowFor<<w.slowTries):
+	case time.Since(w.slowSince) >= w.slowPause():
 		w.slowSince = time.Now()
 		w.slowTries = min(w.slowTries+1, maxSlowTries)
 		w.group.Go(w.alarms.OnSlow)
 	}
+}
+
+// slowPause returns for how long all replies must be late before the next OnSlow. w.mu must be held.
+func (w *Watchdog) slowPause() time.Duration {
+	if w.demand.hasShortTTLs() { // such a lease cannot wait for a longer pause
+		return slowFor
+	}
+	return w.jitter.Shorten(slowFor << w.slowTries)
 }
 
 // Stop ends a silence, and begins no other.
@@ -120,11 +129,9 @@ func (w *Watchdog) Silence() context.Context {
 	return w.silence
 }
 
-// These limit for how long a silence is blamed on a slow server, before a second connection is tried.
-const (
-	maxUsual        = time.Second // while Holding
-	maxUsualNoLease = Overtime / 2
-)
+// maxUsual limits for how long a Locker that is Holding blames a silence on a slow server, before it tries a second
+// connection.
+const maxUsual = time.Second
 
 // ExpectLate makes [Watchdog.AwaitUnusual] hold back a second connection until the batch that is about to be written is
 // late by maxUsual. The silence itself still begins at the timeout.
@@ -142,9 +149,9 @@ func (w *Watchdog) ExpectLate() {
 }
 
 // AwaitUnusual is called in a silence, before a second connection is tried. It waits while the silence is expected, or
-// for as long as the last reply took if that was late, within a limit that depends on need. A slow server would otherwise
+// for as long as the last reply took if that was late, within a limit that depends on the Locker's need. A slow server would otherwise
 // get a second connection for every reply. The wait counts as a late request of ctx, and ends with ctx.
-func (w *Watchdog) AwaitUnusual(ctx context.Context, need Need) {
+func (w *Watchdog) AwaitUnusual(ctx context.Context) {
 	w.mu.Lock()
 	usual := time.Until(w.expected)
 	if w.lastTrip > w.timeout {
@@ -155,14 +162,18 @@ func (w *Watchdog) AwaitUnusual(ctx context.Context, need Need) {
 		return
 	}
 
-	limit := maxUsualNoLease
-	if need == Holding {
-		limit = maxUsual
+	hurry := w.demand.nextHurry()
+	limit := maxUsual
+	if need := w.demand.Need(); need != Holding {
+		limit = need.longestPause()
+	} else {
+		hurry = nil // this wait keeps a slow renewal from being cut off (ExpectLate)
 	}
 
 	ReportLate(ctx, os.ErrDeadlineExceeded)
 	select {
 	case <-time.After(min(usual, limit)):
+	case <-hurry:
 	case <-ctx.Done():
 	}
 }

@@ -65,7 +65,7 @@ func (v *Voter) dial() {
 
 	v.update(func(p *Pipeline, now clock.Moment) []Result {
 		v.conn = d.conn
-		v.watchdog = hedge.NewWatchdog(v.state.Timeout, whole, &v.wg, hedge.Alarms{OnSilent: v.handleSilence, OnSlow: v.tryQuicker})
+		v.watchdog = hedge.NewWatchdog(v.state.Timeout, whole, v.dials.Demand, &v.wg, hedge.Alarms{OnSilent: v.handleSilence, OnSlow: v.tryQuicker})
 		if p.closing {
 			return nil // an aborted dial says nothing about the node
 		}
@@ -125,7 +125,7 @@ func (v *Voter) handleSilence(silence context.Context) {
 	}
 
 	// Without this wait, a server that is known to be slow would get a second connection for every reply.
-	watchdog.AwaitUnusual(silence, v.dials.Demand.Need())
+	watchdog.AwaitUnusual(silence)
 	second, ok := hedge.Retry(v.withOvertime(silence, (*Pipeline).MarkStalled), v.attempts(v.openAndGreet))
 	if ok {
 		v.replaceBy(second, drops, func(*Pipeline) bool { return silence.Err() == nil })

@@ -7,7 +7,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/hedge"
 )
 
 // This file lets a quarantine pass while the Locker is idle. A quarantine begins when a client finds that the server has
@@ -86,22 +85,6 @@ func (p *Pipeline) restIfUnneeded(now clock.Moment) {
 	}
 }
 
-// isUnneeded reports whether the Locker rests, and owes the node no delete of a key that may still exist.
-func (p *Pipeline) isUnneeded(now clock.Moment) bool {
-	d := p.n.Deployment
-	if len(p.queue) > 0 || d.Demand.Need() != hedge.Resting {
-		return false
-	}
-
-	shortKeysLast := d.Demand.SinceCall(now.Mono) < d.MaxTTL
-	for _, owed := range p.owed.of {
-		if shortKeysLast || owed.longUntil > now.Mono || owed.call != nil {
-			return false
-		}
-	}
-	return true
-}
-
 // jitterIdlePause returns pause less up to half.
 func (d *Deployment) jitterIdlePause(pause time.Duration) time.Duration {
 	return d.Jitter.ShortenBy(pause, pause/2)
@@ -135,14 +118,13 @@ func (p *Pipeline) judgeIdleDial() {
 	p.idleDials = idleDials{}
 }
 
-// endRest makes the pipeline connect, and test a slow connection, as usual, because a call has come. needsTry says that the
-// call cannot do without the node.
-func (p *Pipeline) endRest(needsTry bool) {
+// endRest makes the pipeline connect, and test a slow connection, as usual, because c has come.
+func (p *Pipeline) endRest(c *Call) {
 	p.paceTestAt = 0
 
-	// A node that has hung would most likely cost the call a timeout, so it stays down until it answers.
+	// A node that has hung would most likely cost the next calls a timeout, so it stays down unless a quorum needs it.
 	hasHung := p.idleDials.isOn && !p.idleDials.followsHangUp && diag.IsTimeout(p.failure)
-	if hasHung && !needsTry {
+	if hasHung && !c.Patient && !p.n.Deployment.isShortOfVotes.Load() {
 		p.idleDials = idleDials{}
 		p.mustDial = p.phase == phaseDown
 	}
@@ -179,9 +161,14 @@ func (p *Pipeline) recordCall(c *Call, now clock.Moment) {
 		return
 	}
 
+	d := p.n.Deployment
+	d.Demand.RecordCall(now.Mono)
+	if c.Op == backend.Acquire || c.Op == backend.Extend {
+		d.Demand.RecordTTL(min(c.TTL, d.MaxTTL), now.Mono)
+	}
+
 	p.n.inquiry.hasCallers = p.n.Kind == Bucket
-	p.n.Deployment.Demand.RecordCall(now.Mono)
-	p.n.Deployment.endIdleness(c)
+	d.endIdleness(c)
 }
 
 // endIdleness ends the Locker's idleness if one of the calls shows that it is in use.

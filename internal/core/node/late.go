@@ -175,7 +175,13 @@ func (p *Pipeline) MarkStalled(err error, now clock.Moment) []Result {
 	}
 
 	p.backoff = max(p.backoff, firstWait)
-	return p.failQueued(diag.Explain(err), now, nil)
+	results := p.failQueued(diag.Explain(err), now, nil)
+
+	// Each late attempt comes here, so the debt counts for as long as it is owed.
+	if p.owesLastingDelete(now) {
+		p.n.Deployment.Demand.RecordDebt(now.Mono)
+	}
+	return results
 }
 
 // markConfirmationLate is MarkStalled for a late lookup. It does nothing while the last confirmation lasts.

@@ -28,6 +28,7 @@ type owedDelete struct {
 	expiresAt            time.Duration // monotonic: when it is forgotten (expiry.go); 0 while that is not known
 	call                 *backend.Call // a ticket step or an undo to send instead of the delete
 	resumed              bool          // its last run met NOSCRIPT
+	step                 int           // with call: its number among those of the pipeline, from 1; else 0
 	wasPaced             bool          // it has been answered without being settled (owedDeletes.paced)
 	cancelled            bool          // another release of the token has succeeded, or it has expired
 }
@@ -42,13 +43,13 @@ type owedDeletes struct {
 	// the batch in flight: take moves it there, and push brings it back if it must be sent again. A cancelled delete leaves
 	// of at once, and list when take reaches it.
 	of   map[string]*owedDelete // by token
-	list []*owedDelete          // oldest first
+	list []*owedDelete          // the paced ones, and then the others, oldest first
 
-	// The first paced deletes of list have been answered without being settled: the server has refused them, or a lost
-	// connection may yet set their keys. They are sent at the rate repeatedDeletes, until one of them is settled. The others
-	// go into the next batch.
-	paced   int
-	repeats Allowance // unused if the pipeline has siblings
+	// The first paced deletes of list wait for their allowance (paced.go). The others go into the next batch.
+	paced        int
+	repeats      Allowance // unused if the pipeline has siblings
+	steps        int       // counts the steps that were added, for owedDelete.step
+	mayPaceSteps bool      // false if no step is among the paced deletes
 
 	// Short keys soon expire, so their deletes wait for a caller's call or a new connection. Long ones are also retried
 	// by an idle pipeline: noteRetry sets retries, and beginOwedRetry clears it and moves retryAt.
@@ -67,6 +68,11 @@ func (ds *owedDeletes) add(d owedDelete) {
 	}
 	if len(ds.list) >= maxOwed {
 		ds.dropOldest()
+	}
+
+	if d.call != nil {
+		ds.steps++
+		d.step = ds.steps
 	}
 
 	ds.of[d.Token] = &d
@@ -94,14 +100,6 @@ func (ds *owedDeletes) push(d *owedDelete) {
 	ds.noteRetry(d)
 }
 
-// pushPaced puts a delete at the end of the paced ones.
-func (ds *owedDeletes) pushPaced(d *owedDelete) {
-	d.wasPaced = true
-	ds.list = slices.Insert(ds.list, ds.paced, d)
-	ds.paced++
-	ds.noteRetry(d)
-}
-
 // noteRetry makes even an idle pipeline send d, if that is long.
 func (ds *owedDeletes) noteRetry(d *owedDelete) {
 	ds.retries = ds.retries || d.isLong() //mutant:IdleDebts false
@@ -121,16 +119,6 @@ func (ds *owedDeletes) take() *owedDelete {
 		}
 
 		if !d.cancelled {
-			return d
-		}
-	}
-	return nil
-}
-
-// takePaced removes and returns the oldest paced delete, or nil if there is none.
-func (ds *owedDeletes) takePaced() *owedDelete {
-	for ds.paced > 0 {
-		if d := ds.removeOldest(); !d.cancelled {
 			return d
 		}
 	}
@@ -175,14 +163,13 @@ const (
 	owedRetryEvery = time.Second
 )
 
-// repeatedDeletes is how many deletes are sent again to a server that has not settled them. If each batch had them all, the
-// load would be the rate of the calls times the number of the deletes. The burst lets a few go with every call, so that a
-// program does not meet its own key once the server takes deletes again.
-var repeatedDeletes = Rate{Burst: 32, Every: 100 * time.Millisecond}
-
 // oweIfNeeded records c as an owed delete, if it is a release or is Owed. It is for calls that may not have run, or
 // whose effect a lost connection may still reverse.
 func (p *Pipeline) oweIfNeeded(c *Call, now clock.Moment) {
+	if c.isLastingDelete(now) {
+		p.n.Deployment.Demand.RecordDebt(now.Mono)
+	}
+
 	switch c.Op {
 	case backend.Release, OpRecheck:
 		p.oweRelease(c)
@@ -276,15 +263,20 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 		b.Calls = append(b.Calls, backend.Call{Op: backend.Kill, Client: backend.Client{ClientID: c.ID, Addr: c.Addr}})
 	}
 
-	// The paced deletes are the older ones, and the undo of a record must stay ahead of its lock's release.
-	b.owedAt = len(b.Calls)
-	p.addPaced(b, now)
-	for len(b.Calls)-b.owedAt < maxBatch {
+	b.owed = p.takePaced(b.owed, now)
+	for calls := 0; calls < maxBatch; {
 		d := p.takeDelete(now)
 		if d == nil {
 			break
 		}
-		p.addDelete(b, d, now)
+		b.owed = append(b.owed, d)
+		calls += d.calls()
+	}
+
+	b.owed = p.putStepsAhead(b.owed)
+	b.owedAt = len(b.Calls)
+	for _, d := range b.owed {
+		b.Calls = d.appendCalls(b.Calls, now.Mono, p.n.Deployment.MaxTTL)
 	}
 
 	// The batch may have had no room for a long delete. Only a catch-up follows beginOwedRetry, so others are spared the search.
@@ -293,29 +285,6 @@ func (p *Pipeline) addOwed(b *Batch, now clock.Moment) {
 
 	b.cleansUp = len(b.Calls) > first
 	p.cleaningUp = b.cleansUp
-}
-
-// addPaced adds to b as many paced deletes as their allowance has left.
-func (p *Pipeline) addPaced(b *Batch, now clock.Moment) {
-	if p.owed.paced == 0 {
-		return
-	}
-
-	p.withRepeats(func(a *Allowance) {
-		for a.Left(repeatedDeletes, now.Mono) > 0 {
-			d := p.owed.takePaced()
-			if d == nil {
-				return
-			}
-			a.Spend(repeatedDeletes, now.Mono)
-			p.addDelete(b, d, now)
-		}
-	})
-}
-
-func (p *Pipeline) addDelete(b *Batch, d *owedDelete, now clock.Moment) {
-	b.owed = append(b.owed, d)
-	b.Calls = d.appendCalls(b.Calls, now.Mono, p.n.Deployment.MaxTTL)
 }
 
 // appendCalls appends the calls that perform the delete.
@@ -417,10 +386,4 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 	if allDone {
 		p.owed.retryAt = 0 // the server takes deletes, so those that did not fit the batch need no pause
 	}
-}
-
-// endPacing sends all paced deletes, even if no caller has a call.
-func (p *Pipeline) endPacing() {
-	p.catchesUp = p.catchesUp || p.owed.paced > 0
-	p.owed.paced = 0
 }

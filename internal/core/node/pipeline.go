@@ -153,7 +153,7 @@ type Pipeline struct {
 func (p *Pipeline) Submit(c *Call, now clock.Moment) *Answer {
 	p.recordCall(c, now)
 	needsTry := p.needsNewTry(c, now)
-	p.endRest(needsTry)
+	p.endRest(c)
 
 	switch {
 	case p.backoff > 0 && !p.admitDespiteFailure(c, needsTry, now):

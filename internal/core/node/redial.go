@@ -44,11 +44,17 @@ func (p *Pipeline) planRedial(now clock.Moment) {
 // before the call ends the pipeline's rest.
 func (p *Pipeline) needsNewTry(c *Call, now clock.Moment) bool {
 	d := p.n.Deployment
-	if c.Patient || !d.isShortOfVotes.Load() {
-		return c.Patient
+	if c.Patient {
+		return true
 	}
 
-	// A call is not Patient on a Cluster while other buckets seem to serve. But this one's last try may be long past.
+	// An acquire ends with a quorum, so the wait costs it nothing, and a node that seems to serve may have failed unnoticed.
+	// Other calls wait only if they must. They are not Patient then on a Cluster, while other buckets seem to serve.
+	if c.Op != backend.Acquire && !d.isShortOfVotes.Load() {
+		return false
+	}
+
+	// During a rest the last try may be long past.
 	isResting := p.idleDials.isOn || p.paceTestAt != 0
 	return isResting || d.Demand.HasWokenSince(now.Mono-p.n.Timeout)
 }
@@ -67,7 +73,7 @@ func (p *Pipeline) admitDespiteFailure(c *Call, needsTry bool, now clock.Moment)
 	return p.earlyDials.Take(EarlyDials, now.Mono)
 }
 
-// servesLease reports whether c keeps a lease alive, or frees its lock. There are only as many such calls as leases allow.
+// servesLease reports whether c keeps a lease alive, or frees its lock. No allowance may refuse its dial.
 func (c *Call) servesLease() bool {
 	freesLock := c.Op == backend.Release && !c.Undo
 	return c.Renews || freesLock
@@ -100,15 +106,60 @@ func (v *Voter) handleTimer() {
 	})
 }
 
-// QueuedNeed returns what depends on the calls that wait for the node's connection. It is hedge.Resting if there are none.
-func (v *Voter) QueuedNeed() hedge.Need {
-	return guarded(v, func(n *Machine, _ clock.Moment) hedge.Need {
+// Queued says which calls wait for a node's connection.
+type Queued uint8
+
+// The values of Queued.
+const (
+	NoCalls    Queued = iota
+	OtherCalls        // none of them serves a lease
+	LeaseCalls        // a renewal or a release is among them
+)
+
+// Queued returns which calls wait for the node's connection.
+func (v *Voter) Queued() Queued {
+	return guarded(v, func(n *Machine, _ clock.Moment) Queued {
 		switch queue := n.Pipeline.queue; {
 		case slices.ContainsFunc(queue, (*Call).servesLease):
-			return hedge.Holding
+			return LeaseCalls
 		case len(queue) > 0:
-			return hedge.InUse
+			return OtherCalls
 		}
-		return hedge.Resting
+		return NoCalls
 	})
+}
+
+// isUnneeded reports whether the Locker rests, and owes the node no delete of a key that may still exist.
+func (p *Pipeline) isUnneeded(now clock.Moment) bool {
+	d := p.n.Deployment
+	if len(p.queue) > 0 || d.Demand.Need() != hedge.Resting {
+		return false
+	}
+
+	shortKeysLast := len(p.owed.of) > 0 && d.Demand.SinceCall(now.Mono) < d.MaxTTL
+	return !shortKeysLast && !p.owesLastingDelete(now)
+}
+
+// owesLastingDelete reports whether the node is owed the delete of a long key or a crash marker, an undo, or a step of a ticket.
+func (p *Pipeline) owesLastingDelete(now clock.Moment) bool {
+	for _, d := range p.owed.of {
+		if d.longUntil > now.Mono || d.call != nil || d.crashKey != "" {
+			return true
+		}
+	}
+
+	// A delete on a silent connection becomes owed only when that ends.
+	isLasting := func(c *Call) bool { return c.isLastingDelete(now) }
+	hasLasting := func(b *Batch) bool { return slices.ContainsFunc(b.out, isLasting) }
+	return slices.ContainsFunc(p.queue, isLasting) || slices.ContainsFunc(p.out, hasLasting)
+}
+
+// isLastingDelete reports whether c would become such a delete if it failed.
+func (c *Call) isLastingDelete(now clock.Moment) bool {
+	if c.Op != backend.Release || c.Token == nil {
+		return c.Owed
+	}
+
+	hasMarker := c.Token.CrashKey != "" && !c.Undo
+	return hasMarker || time.Duration(c.Token.LongUntil.Load()) > now.Mono
 }

@@ -5,8 +5,8 @@ import "github.com/redlock-go/redlock/internal/core/clock"
 // This file tells the Locker's Demand when its leases can spare a slow node. While the other nodes are a quorum, the leases
 // never end, so a fleet of holders would keep an overloaded server down for good.
 //
-// A node that has not answered at all is not spared. It may be behind a black hole, and once that is over it must get the
-// leases' keys back before another node fails.
+// A node that has not answered at all is no reason for that. It may be behind a black hole, and once that is over it must get
+// the leases' keys back before another node fails. The Demand is the Locker's, so a silent node is spared beside a slow one.
 
 // trouble is how a node stands for the leases.
 type trouble uint8

@@ -210,6 +210,7 @@ func (v *Voter) change(f func(p *Pipeline)) {
 	p := &v.state.Pipeline
 	f(p)
 	v.account()
+	v.reportTrouble(clock.Quick(v.clock))
 	v.abortIfDue()
 
 	// A Voter that has never been used gets no goroutine until it is to connect.

@@ -4,9 +4,9 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -61,7 +61,7 @@ func (w *Watch) lookUp(ctx context.Context, discovered []string) (majority, erro
 	needed, giveUp := context.WithCancelCause(w.ctx)
 	// The limit has room for the roster, and for the sentinels that the last lookup and this one have discovered.
 	poll := hedge.NewPoll(ctx, &w.wg, 3*MaxSentinels, func(ctx context.Context, addr string) (Report, error) {
-		if err := w.awaitOverdue(ctx, addr); err != nil {
+		if err := w.overdue.await(ctx, addr, w.timeout/4); err != nil {
 			return Report{}, err
 		}
 		return w.ask(ctx, needed, r, addr)
@@ -146,7 +146,7 @@ func (w *Watch) awaitMajority(ctx context.Context, poll *hedge.Poll[Report], vie
 
 // ask queries one sentinel for a lookup. It first waits until any earlier query has ended or is late. A query that has
 // started outlasts its lookup, so that a distant sentinel gets a connection too. If it is late when the context needed
-// ends, it is cancelled, unless it becomes the sentinel's overdue query.
+// ends, it is cancelled, unless it becomes the sentinel's overdue query (overdue.go).
 func (w *Watch) ask(lookup, needed context.Context, r *roster, addr string) (Report, error) {
 	// An endpoint's query changes the current server, so it must end with its lookup.
 	if w.group.Endpoint != nil {
@@ -166,54 +166,26 @@ func (w *Watch) ask(lookup, needed context.Context, r *roster, addr string) (Rep
 	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
 	settle := func() {
-		isKept := errors.Is(context.Cause(needed), errOutvoted) && w.keepAsOverdue(ctx, addr)
+		isKept := errors.Is(context.Cause(needed), errOutvoted) && w.overdue.keep(ctx, addr)
 		if !isKept {
 			cancel()
 		}
 	}
 	settleLater := sync.OnceFunc(func() { context.AfterFunc(needed, settle) })
 
-	return w.askMember(hedge.WithOvertime(ctx, func(err error) {
+	var wasLate atomic.Bool
+	report, err := w.askMember(hedge.WithOvertime(ctx, func(err error) {
 		// The late query's connection may have been dropped, so the next lookup must be free to try another.
+		wasLate.Store(true)
 		admitNext()
 		settleLater()
 		hedge.ReportLate(lookup, err)
 	}), r, addr)
-}
 
-// keepAsOverdue lets a late query go on whose lookup has succeeded without it, unless the sentinel has such a query
-// already. Cancelling it would close its connection, so a slow sentinel would be dialled in every lookup. query ends when the
-// query does.
-func (w *Watch) keepAsOverdue(query context.Context, addr string) (isKept bool) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-
-	if last := w.overdue[addr]; last != nil && last.Err() == nil {
-		return false
+	if !wasLate.Load() {
+		w.overdue.forget(addr)
 	}
-
-	maps.DeleteFunc(w.overdue, func(_ string, query context.Context) bool { return query.Err() != nil })
-	w.overdue[addr] = query
-	return true
-}
-
-// awaitOverdue holds a lookup's query back while the sentinel has an overdue one, for at most the node timeout. Usually the
-// others are a majority by then. If not, the sentinel is dialled after all, since its connection may have been dropped.
-func (w *Watch) awaitOverdue(lookup context.Context, addr string) error {
-	w.mu.Lock()
-	query := w.overdue[addr]
-	w.mu.Unlock()
-	if query == nil || query.Err() != nil {
-		return nil
-	}
-
-	select {
-	case <-query.Done():
-	case <-time.After(w.timeout):
-	case <-lookup.Done():
-		return diag.ErrClosed
-	}
-	return nil
+	return report, err
 }
 
 func (w *Watch) askSem(addr string) chan struct{} {

@@ -28,10 +28,11 @@ type Watch struct {
 	quarantine  time.Duration // the group's full quarantine, including the time in which an old master may grant locks
 	holdsLeases func() bool   // reports whether the Locker holds leases
 
-	roster atomic.Pointer[roster] // nil until a failover client's sentinels are found
-	search *search                // nil unless the group is that of a failover client
-	peers  keptPeers              // the connections of an inquiry
-	home   node.Home              // see strangers.go
+	roster  atomic.Pointer[roster] // nil until a failover client's sentinels are found
+	search  *search                // nil unless the group is that of a failover client
+	peers   keptPeers              // the connections of an inquiry
+	overdue overdueQueries
+	home    node.Home // see strangers.go
 
 	ctx    context.Context // for all queries; canceled by Close
 	cancel context.CancelFunc
@@ -46,7 +47,6 @@ type Watch struct {
 
 	mu             sync.Mutex
 	askSems        map[string]chan struct{}        // by sentinel address; each admits one query that is not late
-	overdue        map[string]context.Context      // by sentinel address: a late query goes on, although its lookup is over
 	current        string                          // the address in follower
 	subscriptions  map[string]backend.Subscription // by sentinel address; nil while connecting
 	closed         bool
@@ -424,12 +424,12 @@ func (w *Watch) hasFoundMaster() bool {
 func NewWatch(g *Group, c node.Config, source clock.Source, watcher node.Watcher, holdsLeases func() bool) *Watch {
 	w := &Watch{
 		group: g, wire: g.Wire, holdsLeases: holdsLeases, clock: source, timeout: c.Timeout, quarantine: c.Deployment.Quarantine + node.DeposedFor, follower: followedMaster{Name: g.Name},
-		askSems: make(map[string]chan struct{}), overdue: make(map[string]context.Context), subscriptions: make(map[string]backend.Subscription),
+		askSems: make(map[string]chan struct{}), subscriptions: make(map[string]backend.Subscription),
 	}
 	w.ctx, w.cancel = context.WithCancel(context.Background())
 	w.lookups = hedge.NewTurns(w.ctx, &w.wg)
 	w.peers = keptPeers{ctx: w.ctx, wg: &w.wg}
-	w.lookupPace.Demand = c.Deployment.Demand
+	w.lookupPace = hedge.Pace{Demand: c.Deployment.Demand, IsRoutine: true}
 
 	c.Kind = node.Sentinel
 	// Lockers share a Group, but each closes its own connections to the sentinels.

@@ -1,0 +1,69 @@
+package sentinel
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/redlock-go/redlock/internal/core/diag"
+)
+
+// This file keeps lookups from dialling a slow sentinel again and again. They end with a majority, and cancelling the late
+// query would close its connection. So that query goes on, and is called overdue. Lookups ask its sentinel only if the others
+// do not soon give them a majority. No answer comes over an older connection for that, so a sentinel whose address has moved
+// counts no longer than before.
+
+// overdueQueries has the sentinels whose last query was late. The zero value is ready for use.
+type overdueQueries struct {
+	mu sync.Mutex
+	at map[string]context.Context // by address; ends with the overdue query, and is nil if there has been none yet
+}
+
+// keep reports whether a late query, whose lookup has succeeded without it, is to go on. query ends when the query does.
+func (o *overdueQueries) keep(query context.Context, addr string) (isKept bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+
+	// Forgetting the addresses of sentinels that are gone costs the others only a connection.
+	if o.at == nil || len(o.at) > 3*MaxSentinels {
+		o.at = make(map[string]context.Context)
+	}
+
+	// After one late query the connection may only have been dropped, and a new one is the cure.
+	last, wasLate := o.at[addr]
+	if !wasLate {
+		o.at[addr] = nil
+		return false
+	}
+	if last != nil && last.Err() == nil {
+		return false
+	}
+
+	o.at[addr] = query
+	return true
+}
+
+// forget records that a query to addr has ended in time.
+func (o *overdueQueries) forget(addr string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	delete(o.at, addr)
+}
+
+// await gives the other sentinels a head start if the one at addr has an overdue query. It fails if the lookup ends first.
+func (o *overdueQueries) await(lookup context.Context, addr string, headStart time.Duration) error {
+	o.mu.Lock()
+	query := o.at[addr]
+	o.mu.Unlock()
+	if query == nil || query.Err() != nil {
+		return nil
+	}
+
+	select {
+	case <-query.Done():
+	case <-time.After(headStart):
+	case <-lookup.Done():
+		return diag.ErrClosed
+	}
+	return nil
+}
