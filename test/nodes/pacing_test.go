@@ -181,9 +181,28 @@ func TestPacing_AllRefusedDeletesFollowTheFirstThatRuns(t *testing.T) {
 		}
 		time.Sleep(1500 * time.Millisecond)
 
-		// Nobody calls, so a write test has to find the end of the refusal. On a Cluster the other buckets need a second one.
+		// Nobody calls, so a write test has to find the end of the refusal.
 		d.each(func(m *memnode.Node) { m.MinReplicas(true) })
-		time.Sleep(2*time.Second + 100*time.Millisecond)
+		time.Sleep(time.Second + 100*time.Millisecond)
+		d.requireNoLocks(t)
+	})
+}
+
+// The calls have used up the rate of the refused deletes.
+func TestPacing_CloseSendsAllRefusedDeletes(t *testing.T) {
+	eachKind(t, func(t *testing.T, d farDeployment) {
+		l := d.locker(t)
+		held := holdingMany(t, l, 50)
+		synctest.Wait()
+
+		d.each((*memnode.Node).LackReplicas)
+		for _, lease := range held {
+			require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
+		}
+		failBusily(t, l, 500*time.Millisecond)
+
+		d.each(func(m *memnode.Node) { m.MinReplicas(true) })
+		require.NoError(t, l.Close())
 		d.requireNoLocks(t)
 	})
 }

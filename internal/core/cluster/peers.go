@@ -145,6 +145,7 @@ func (m *member) askPeers(id string, peers []peer) *round {
 
 	master := func() backend.Reply { return m.identify(id) }
 	r := &round{by: m, asked: peers, peers: node.AskPeers(master, master(), others)}
+	r.ended = time.Now()
 	m.lastRound.Store(r)
 	return r
 }

@@ -16,6 +16,7 @@ type round struct {
 	by    *member
 	asked []peer
 	peers node.Peers
+	ended time.Time
 }
 
 // seenRounds is what a bucket knows of the rounds about one question.
@@ -30,7 +31,7 @@ type seenRounds struct {
 // as to a server that refused the seal.
 const ownRoundEvery = 3 * time.Second
 
-// takeFruitless reports whether another bucket has made a round since the last call, in which this one would have found
+// takeFruitless reports whether another bucket has just made a round, in which this one would have found
 // nothing new about q.
 func (s *seenRounds) takeFruitless(q node.Question) bool {
 	if s.own == nil || s.question != q {
@@ -39,6 +40,11 @@ func (s *seenRounds) takeFruitless(q node.Question) bool {
 
 	newest := s.own.by.lastRound.Load()
 	if newest == s.last || !slices.Equal(newest.asked, s.own.asked) {
+		return false
+	}
+
+	// An older round would delay this bucket's proof. And if a replica is missing, the bucket must reread its seal.
+	if time.Since(newest.ended) >= freshFailure || newest.peers.MissesReplica() {
 		return false
 	}
 

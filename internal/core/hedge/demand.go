@@ -152,7 +152,7 @@ func (d *Demand) HasWokenSince(at time.Duration) bool {
 	return d != nil && time.Duration(d.wokenAt.Load()) >= at
 }
 
-// Hurry ends the pause that each [Do] and each [Watchdog.AwaitUnusual] of the Locker is in. It is for news that makes another attempt worth its cost, such
+// Hurry ends the pause that each [Do] of the Locker is in, and a long [Watchdog.AwaitUnusual]. It is for news that makes another attempt worth its cost, such
 // as a new master.
 func (d *Demand) Hurry() {
 	if d != nil {

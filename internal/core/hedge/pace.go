@@ -54,7 +54,7 @@ func (p *Pace) pause(attempt int, timeout time.Duration) time.Duration {
 	case need == Holding && attempt == 0:
 		return first
 	case need == Holding:
-		return NewJitter().Shorten(further)
+		return further // needs no jitter, since each client's renewals have their own phase
 	case misses == 0 && usual == 0:
 		return first
 	}

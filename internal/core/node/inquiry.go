@@ -48,6 +48,17 @@ type Peer struct {
 	Behind time.Duration // upper bound on how far its clock is behind the master's
 }
 
+// MissesReplica reports whether the master lists more replicas than have answered. Another client may reach them all.
+func (p *Peers) MissesReplica() bool {
+	answered := 0
+	for i := range p.Others {
+		if p.Others[i].isReplica() {
+			answered++
+		}
+	}
+	return len(p.Master.Values) > answered
+}
+
 // proof is the result of an inquiry round.
 type proof uint8
 
@@ -106,7 +117,8 @@ func (n *State) beginInquiry() Step {
 // round would cost the new master one for each of its buckets, from every client.
 const bucketReadEvery = 4 * time.Second
 
-// inquired completes a WantInquiry. The seal is reread even without a proof, because another client may have found one.
+// inquired completes a WantInquiry. The seal is reread after a proof, and also without one, because another client may have
+// found one. A bucket does that less often while no client is likely to.
 func (p *Pipeline) inquired(q Question, peers Peers, now clock.Moment) {
 	n := p.n
 	last := n.inquiry
@@ -115,7 +127,8 @@ func (p *Pipeline) inquired(q Question, peers Peers, now clock.Moment) {
 	n.inquiry = inquiry{wait: wait, next: now.Mono + n.Deployment.Jitter.Shorten(wait), found: found, of: q.seal, readAt: last.readAt}
 
 	isReadDue := last.wait == 0 || last.hasCallers || now.Mono >= last.readAt
-	if n.Kind != Bucket || found != noProof || isReadDue {
+	mayBeProven := found != noProof || peers.MissesReplica()
+	if n.Kind != Bucket || mayBeProven || isReadDue {
 		n.sealing.wantRead = true
 		n.inquiry.readAt = now.Mono + n.Deployment.Jitter.Shorten(bucketReadEvery)
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 )
 
@@ -69,19 +70,27 @@ func (p *Pipeline) lockKeysWith(due []*owedDelete) map[string]bool {
 		if c.Token != nil {
 			keys[c.Token.Key] = true
 		}
+		if c.Own != nil {
+			keys[lockKeyOf(c.Own)] = true
+		}
 	}
 	return keys
 }
 
 // lockKey returns the key of the lock that d is about.
 func (d *owedDelete) lockKey() string {
-	switch {
-	case d.undoesRecord():
-		return d.call.Eval.Keys[0]
-	case d.call != nil:
-		return d.call.Key
+	if d.call != nil {
+		return lockKeyOf(d.call)
 	}
 	return d.Key
+}
+
+// lockKeyOf returns the key of the lock that c is about. A script has that first.
+func lockKeyOf(c *backend.Call) string {
+	if c.Eval != nil && len(c.Eval.Keys) > 0 {
+		return c.Eval.Keys[0]
+	}
+	return c.Key
 }
 
 // takePacedSteps removes and returns the paced steps of the locks with the given keys.
@@ -104,8 +113,8 @@ func (ds *owedDeletes) takePacedSteps(keys map[string]bool) (steps []*owedDelete
 	return steps
 }
 
-// endPacing sends all paced deletes, even if no caller has a call.
+// endPacing sends all owed deletes, even if no caller has a call.
 func (p *Pipeline) endPacing() {
-	p.catchesUp = p.catchesUp || p.owed.paced > 0
+	p.catchesUp = p.catchesUp || len(p.owed.list) > 0
 	p.owed.paced = 0
 }

@@ -31,6 +31,17 @@ func (s *Siblings) takeWriteTest(now, next time.Duration) bool {
 	return true
 }
 
+// isRefusing reports whether no write test has passed since the server last refused a bucket. s may be nil.
+func (s *Siblings) isRefusing() bool {
+	if s == nil {
+		return false
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.refuses
+}
+
 // recordRefusal records whether the server refuses locks. s may be nil.
 func (s *Siblings) recordRefusal(refuses bool) {
 	if s == nil {

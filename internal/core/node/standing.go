@@ -28,6 +28,7 @@ type standing struct {
 type refusal struct {
 	isOn   bool
 	testAt time.Duration // monotonic: when the next write test is due
+	yields bool          // the last test was left to a sibling, so the next is also due once that one's has passed
 }
 
 // writeTestEvery is the interval of the write tests. It delays no caller, only the report that a refusal is over.
@@ -39,13 +40,17 @@ func WriteTest(key string) backend.Call { return backend.Call{Op: backend.Try, K
 
 // queueWriteTest queues a write test if one is due.
 func (p *Pipeline) queueWriteTest(now clock.Moment) {
-	isDue := p.refusal.isOn && now.Mono >= p.refusal.testAt
-	if !isDue || p.closing {
+	if !p.refusal.isOn || p.closing {
+		return
+	}
+	hasSiblingPassed := p.refusal.yields && !p.siblings.isRefusing()
+	if now.Mono < p.refusal.testAt && !hasSiblingPassed {
 		return
 	}
 
 	p.refusal.testAt = now.Mono + writeTestEvery
 	isOwnTurn := p.siblings.takeWriteTest(now.Mono, p.refusal.testAt)
+	p.refusal.yields = !isOwnTurn
 	if !isOwnTurn {
 		return
 	}
@@ -66,6 +71,7 @@ func (p *Pipeline) followAnswer(c *Call, a *Answer, st *eligibility, now clock.M
 	hasPassed := c.isWriteTest && a.Code != backend.None && !p.hangUp // an error that ends the connection is no recovery
 	if hasPassed && p.refusal.isOn {
 		p.refusal = refusal{}
+		n.reports.wakeOthers = n.reports.wakeOthers || p.siblings.isRefusing() // the siblings that yield
 		p.siblings.recordRefusal(false)
 		p.endPacing()
 		if n.reports.up { // otherwise markUp reports the node's return

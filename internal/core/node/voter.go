@@ -567,6 +567,7 @@ func (v *Voter) Close() {
 	var greeting backend.Conn
 	v.change(func(p *Pipeline) {
 		p.closing = true
+		p.endPacing() // this is the last chance for those deletes
 		if p.phase == phaseGreeting {
 			greeting = v.conn
 		}
