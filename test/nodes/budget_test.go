@@ -213,7 +213,7 @@ func playFaults(t *testing.T, kind budgetKind, load budgetLoad) {
 // A Locker that sends nothing while it rests must first find out where its master is. docs/performance.md has these figures.
 func TestBudget_ACallAfterARest(t *testing.T) {
 	const trip = time.Millisecond // of the network, and of a TCP handshake
-	trips := map[string]time.Duration{onPlain: 1, onThree: 1, onReplicated: 4, onEndpoint: 4, onSentinel: 4, onCluster: 2}
+	trips := map[string]int{onPlain: 1, onThree: 1, onReplicated: 4, onEndpoint: 4, onSentinel: 4, onCluster: 2}
 
 	locktest.PrepareNetworks()
 	for _, kind := range budgetKinds {
@@ -227,7 +227,7 @@ func TestBudget_ACallAfterARest(t *testing.T) {
 				time.Sleep(40 * time.Second)
 
 				acquire, release := pairTimes(t, l, "job")
-				assert.Equal(t, trips[kind.name]*trip, acquire)
+				assert.Equal(t, time.Duration(trips[kind.name])*trip, acquire)
 				assert.Equal(t, trip, release)
 			})
 		})

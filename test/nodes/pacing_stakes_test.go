@@ -19,8 +19,8 @@ import (
 
 // inEachPhase runs f in virtual time over three plain nodes, with offsets that fall on all parts of a backoff.
 func inEachPhase(t *testing.T, f func(t *testing.T, mems []*memnode.Node, offset time.Duration)) {
-	for phase := range time.Duration(phases) {
-		offset := phase * 730 * time.Millisecond
+	for phase := range phases {
+		offset := time.Duration(phase) * 730 * time.Millisecond
 		t.Run(offset.String(), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) { f(t, locktest.InitialisedNodes(t, 3), offset) })
 		})

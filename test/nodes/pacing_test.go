@@ -159,7 +159,7 @@ func TestPacing_ALockIsFreeAsSoonAsItsRefusedReleaseCanRun(t *testing.T) {
 		lease := holding(t, l)
 		synctest.Wait()
 
-		d.each(func(m *memnode.Node) { m.RefuseAll(errors.New("NOREPLICAS Not enough good replicas to write.")) })
+		d.each(func(m *memnode.Node) { m.RefuseAll(errors.New("NOREPLICAS Not enough good replicas to write")) })
 		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
 		failBusily(t, l, 100*time.Millisecond)
 
@@ -262,7 +262,7 @@ func TestPacing_ANewMasterEndsThePauseOfADial(t *testing.T) {
 	isSentinel := func(k budgetKind) bool { return k.name == onSentinel }
 	kind := budgetKinds[slices.IndexFunc(budgetKinds, isSentinel)]
 
-	for phase := range time.Duration(phases) {
+	for phase := range phases {
 		synctest.Test(t, func(t *testing.T) {
 			s := &budgetStage{T: t, network: locktest.NewNetwork()}
 			kind.build(s)
@@ -273,7 +273,7 @@ func TestPacing_ANewMasterEndsThePauseOfADial(t *testing.T) {
 
 			s.master.Silence()
 			require.False(t, tryLock(t.Context(), l, "job"))
-			time.Sleep(30*time.Second + phase*700*time.Millisecond)
+			time.Sleep(30*time.Second + time.Duration(phase)*700*time.Millisecond)
 
 			// An attempt that has just begun must first be late.
 			client.TakeTraffic()

@@ -229,7 +229,7 @@ func timesToLock(t *testing.T, d farDeployment, b blackout, length time.Duration
 	wait := inPhases(t, d, ttl, func(phase int, l *redlock.Locker) {
 		if holdsLease {
 			_, err := l.Acquire(t.Context(), fmt.Sprint("job", phase))
-			assert.NoError(t, err)
+			assert.NoError(t, err) //nolint:testifylint // not the test's goroutine
 		}
 
 		for isOver := false; !isOver; {

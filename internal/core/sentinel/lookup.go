@@ -166,7 +166,7 @@ func (w *Watch) ask(lookup, needed context.Context, r *roster, addr string) (Rep
 	ctx, cancel := context.WithCancel(w.ctx)
 	defer cancel()
 	settle := func() {
-		isKept := errors.Is(context.Cause(needed), errOutvoted) && w.overdue.keep(ctx, addr)
+		isKept := errors.Is(context.Cause(needed), errOutvoted) && w.overdue.keep(ctx.Done(), addr)
 		if !isKept {
 			cancel()
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/usercode"
 )
 
 // This file keeps lookups from dialling a slow sentinel again and again. They end with a majority, and cancelling the late
@@ -16,17 +17,17 @@ import (
 // overdueQueries has the sentinels whose last query was late. The zero value is ready for use.
 type overdueQueries struct {
 	mu sync.Mutex
-	at map[string]context.Context // by address; ends with the overdue query, and is nil if there has been none yet
+	at map[string]<-chan struct{} // by address; closed when the overdue query ends, and nil if there has been none yet
 }
 
-// keep reports whether a late query, whose lookup has succeeded without it, is to go on. query ends when the query does.
-func (o *overdueQueries) keep(query context.Context, addr string) (isKept bool) {
+// keep reports whether a late query, whose lookup has succeeded without it, is to go on. ended is closed when the query ends.
+func (o *overdueQueries) keep(ended <-chan struct{}, addr string) (isKept bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 
 	// Forgetting the addresses of sentinels that are gone costs the others only a connection.
 	if o.at == nil || len(o.at) > 3*MaxSentinels {
-		o.at = make(map[string]context.Context)
+		o.at = make(map[string]<-chan struct{})
 	}
 
 	// After one late query the connection may only have been dropped, and a new one is the cure.
@@ -35,13 +36,16 @@ func (o *overdueQueries) keep(query context.Context, addr string) (isKept bool) 
 		o.at[addr] = nil
 		return false
 	}
-	if last != nil && last.Err() == nil {
+	if isRunning(last) {
 		return false
 	}
 
-	o.at[addr] = query
+	o.at[addr] = ended
 	return true
 }
+
+// isRunning reports whether ended belongs to a query that goes on.
+func isRunning(ended <-chan struct{}) bool { return ended != nil && !usercode.IsDone(ended) }
 
 // forget records that a query to addr has ended in time.
 func (o *overdueQueries) forget(addr string) {
@@ -53,14 +57,14 @@ func (o *overdueQueries) forget(addr string) {
 // await gives the other sentinels a head start if the one at addr has an overdue query. It fails if the lookup ends first.
 func (o *overdueQueries) await(lookup context.Context, addr string, headStart time.Duration) error {
 	o.mu.Lock()
-	query := o.at[addr]
+	ended := o.at[addr]
 	o.mu.Unlock()
-	if query == nil || query.Err() != nil {
+	if !isRunning(ended) {
 		return nil
 	}
 
 	select {
-	case <-query.Done():
+	case <-ended:
 	case <-time.After(headStart):
 	case <-lookup.Done():
 		return diag.ErrClosed
