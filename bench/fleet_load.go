@@ -91,9 +91,9 @@ func pauseUntil(ctx context.Context, t time.Time) bool {
 	return ctx.Err() == nil
 }
 
-// await waits for the beginning of a second, and reports whether ctx has lasted until then.
-func (f *fleet) await(ctx context.Context, second int) bool {
-	return pauseUntil(ctx, f.at(second, 0, 1))
+// await waits for the beginning of a second, or until ctx ends.
+func (f *fleet) await(ctx context.Context, second int) {
+	pauseUntil(ctx, f.at(second, 0, 1))
 }
 
 // awaitCounts waits until the counts of all seconds before end are final.
