@@ -61,7 +61,7 @@ var serverBudget = []ceiling{
 	{endpoints, anyOf(restingLoad), anyOf(stillLoading), rate{2, 20}},
 	{nil, anyOf(restingLoad), nil, rate{1, 15}},
 	{clusters, leaseLoads, anyOf(crashFailover, demotedMaster), rate{3, 115}},
-	{quorums, leaseLoads, lateFaults, rate{0.8, 10}},
+	{quorums, leaseLoads, lateFaults, rate{1.1, 10}},
 	{nil, leaseLoads, slowFaults, rate{2.5, 10}},
 	{nil, leaseLoads, failovers, rate{2, 25}},
 
@@ -77,7 +77,7 @@ var serverBudget = []ceiling{
 	{quorums, anyOf(busyCache), nil, rate{3.8, 380}},
 
 	{nil, nil, closedDoors, rate{3.8, 58}},
-	{clusters, nil, lateFaults, rate{0.3, 150}},
+	{clusters, nil, lateFaults, rate{0.4, 150}},
 	{clusters, nil, failovers, rate{1.8, 45}},
 	{nil, busyLoads, anyOf(lateMaster, veryLateMaster, silentMaster), rate{0.7, 12}},
 	{nil, busyLoads, failovers, rate{0.7, 20}},
@@ -92,7 +92,7 @@ var serverBudget = []ceiling{
 var sentinelBudget = []ceiling{
 	{nil, anyOf(idleLoad), anyOf(noFault), rate{0, 0}},
 	{nil, nil, sentinelFaults, rate{2.2, 10}},
-	{nil, nil, nil, rate{0.35, 16}},
+	{nil, nil, nil, rate{0.45, 16}},
 }
 
 // The rules, which compare a cell with the healthy one of its kind and load.
@@ -100,9 +100,10 @@ const (
 	// A slow server gets some new connections even if a healthy one gets none, since only a new one shows that the old one
 	// alone is slow, or was dropped. These are their rates once they have backed off.
 	dialsIfLate   = 0.45
-	dialsIfSilent = 0.7
-	// dialSlack allows for a dial that jitter has moved into the time of the count.
-	dialSlack = 0.1
+	dialsIfSilent = 0.8
+	// quickerDials comes on top of a healthy server's probes: the try for a quicker connection every 6 to 8 s, and a dial that
+	// jitter has moved into the time of the count.
+	quickerDials = 0.25
 
 	// refusalFactor bounds the commands to a server that refuses, as a multiple of those to a healthy one.
 	refusalFactor = 2
@@ -145,7 +146,7 @@ func (c budgetCell) leasesDependOnDials() bool {
 // checkRules fails if a fault makes the Locker send much more than in health.
 func (c budgetCell) checkRules(t *testing.T, whom string, spent, healthy rate) {
 	t.Helper()
-	allowed := max(healthy.dials+dialSlack, dialsIfLate)
+	allowed := max(healthy.dials+quickerDials, dialsIfLate)
 	if slices.Contains(silentFaults, c.fault) {
 		allowed = max(allowed, dialsIfSilent)
 	}
