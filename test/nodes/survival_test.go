@@ -34,13 +34,16 @@ const (
 	longestOutageAtHighTTL = 18 * time.Second // 19 s of refused connections cost some leases
 )
 
-// The longest times from the end of an outage to the next lock of a Locker that keeps trying. The last two are the price of
+// The longest times from the end of an outage to the next lock of a Locker that keeps trying. The last three are the price of
 // pacing (docs/design/decisions.md).
 const (
 	// afterALookup applies if no request stays unanswered. A failed lookup of the master stands for 100 ms.
 	afterALookup = 300 * time.Millisecond
 	// afterALateRequest applies otherwise. The request is answered or repeated within 600 ms, and a lookup may follow.
 	afterALateRequest = time.Second
+	// afterASlowLookup applies to a lease in a black hole that follows slow answers. A lookup gets the 800 ms that the last one
+	// took, and the node timeout, before another begins.
+	afterASlowLookup = 1500 * time.Millisecond
 	// afterARedial applies to a busy Locker whose connections are refused. It dials every 500 ms, and the bucket of a Cluster
 	// may be content with a failure that is 250 ms old, from a lookup of 100 ms before.
 	afterARedial = 900 * time.Millisecond
@@ -73,7 +76,7 @@ var blackouts = []blackout{
 	},
 	{
 		name: "slow answers and a black hole", slowBefore: 400 * time.Millisecond, begin: openBlackHole, end: closeBlackHole, drops: true,
-		withLease: afterALateRequest, withoutLease: afterABackoff,
+		withLease: afterASlowLookup, withoutLease: afterABackoff,
 	},
 	{
 		name: "refused connections", begin: refuseConnections, end: acceptConnections,
