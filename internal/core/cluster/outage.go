@@ -30,7 +30,7 @@ type outage struct {
 	early    node.Allowance // of the trials for waiting calls
 }
 
-// failure is one failed try of an owner. Buckets tell by its address whether they have been given it already.
+// failure is one failed try of an owner. A bucket compares pointers to tell whether it has been given this one already.
 type failure struct {
 	err error
 	at  time.Time

@@ -11,8 +11,7 @@ import (
 
 // This file keeps lookups from dialling a slow sentinel again and again. They end with a majority, and cancelling the late
 // query would close its connection. So that query goes on, and is called overdue. Lookups ask its sentinel only if the others
-// do not soon give them a majority. No answer comes over an older connection for that, so a sentinel whose address has moved
-// counts no longer than before.
+// do not soon give them a majority. The answer to an overdue query confirms nothing, since its lookup is over.
 
 // overdueQueries has the sentinels whose last query was late. The zero value is ready for use.
 type overdueQueries struct {
