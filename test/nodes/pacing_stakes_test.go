@@ -43,7 +43,7 @@ func TestPacing_AShortLeaseSurvivesAFaultThatMovesToAnotherNode(t *testing.T) {
 				time.Sleep(10*time.Second + offset)
 				synctest.Wait()
 				closeBlackHole(mems[0])
-				time.Sleep(2 * time.Second)
+				time.Sleep(1500 * time.Millisecond)
 				openBlackHole(mems[1])
 
 				time.Sleep(5 * ttl)
@@ -60,9 +60,11 @@ func TestPacing_ALeaseDoesNotWaitForADialThatWasOnceSlow(t *testing.T) {
 		l := locktest.OverMem(t, mems, locktest.NoLog)
 		d.slowDown(3 * slowReply)
 		require.False(t, tryLock(t.Context(), l, "job"))
-		time.Sleep(2 * slowReply)
+
+		// The first dial must be the one that succeeds, so the servers stay slow until just before its answer.
+		time.Sleep(3*slowReply - locktest.NodeTimeoutOf(l) - 10*time.Millisecond)
 		d.slowDown(0)
-		time.Sleep(2 * time.Second)
+		time.Sleep(time.Second)
 
 		lease := holding(t, l, redlock.WithTTL(ttl))
 		time.Sleep(offset)
@@ -128,6 +130,7 @@ func TestPacing_ARefusedUndoStaysAheadOfItsRelease(t *testing.T) {
 			}
 
 			mems[0].MinReplicas(true)
+			t.Cleanup(func() { time.Sleep(time.Second) }) // for the caller below to end
 			go func() {
 				for t.Context().Err() == nil {
 					tryLock(t.Context(), l, "other")
@@ -140,7 +143,6 @@ func TestPacing_ARefusedUndoStaysAheadOfItsRelease(t *testing.T) {
 
 			_, err := rival.TryAcquire(t.Context(), "job", redlock.WithOncePer(time.Hour))
 			require.NoError(t, err, "after %d calls", calls)
-			t.Cleanup(func() { time.Sleep(time.Second) }) // for the caller above to end
 		})
 	}
 }
