@@ -62,6 +62,10 @@ func (s *Semaphore) Acquire(ctx context.Context, opts ...LockOption) (*Lease, er
 }
 
 // TryAcquire acquires a permit if one is free and it is not a waiting process's turn. It never waits for a holder.
+//
+// It reads the permits, tries one that is free, and after a refusal reads them again, for at most n attempts. So it can
+// lose each race to other callers, and return [ErrHeld] although some permit was free at every moment. If that matters,
+// call [Semaphore.Acquire] with a short [WithWait], which also costs the nodes less.
 func (s *Semaphore) TryAcquire(ctx context.Context, opts ...LockOption) (*Lease, error) {
 	return s.acquire(ctx, opts, true)
 }

@@ -391,6 +391,44 @@ func TestSemaphore_PausesOnlyTheCrashedPermit(t *testing.T) {
 	})
 }
 
+// A rival takes the permit that the try has chosen, and has moved on to the other one when the try reads them again.
+func TestSemaphore_TriesAPermitAgainThatIsFreeAgain(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		var raced atomic.Bool
+		l := w.through(func(b batch) error {
+			at := slices.IndexFunc(b.calls, func(c backend.Call) bool { return c.Op == backend.Acquire })
+			if at < 0 || raced.Swap(true) {
+				return b.send()
+			}
+
+			w.mems.Put("lock:s#0", "rival", time.Minute)
+			w.mems.Put("lock:s#1", "rival", time.Minute)
+			defer w.mems.Delete(b.calls[at].Key)
+			return b.send()
+		})
+		require.NoError(t, errOf(redlock.NewSemaphore(l, "s", 2).TryAcquire(w.ctx)))
+	})
+}
+
+// All permits but one look free, and refuse each attempt.
+func TestSemaphore_TriesEachFreePermitBeforeOneAgain(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		l := w.through(func(b batch) error {
+			for _, c := range b.calls {
+				if c.Op == backend.Acquire && c.Key != "lock:s#3" {
+					w.mems.Put(c.Key, "rival", time.Minute)
+					defer w.mems.Delete(c.Key)
+				}
+			}
+			return b.send()
+		})
+
+		for range 20 { // the first permit is chosen at random
+			require.NoError(t, redlock.NewSemaphore(l, "s", 4).Do(w.ctx, nothing, redlock.WithWait(0)))
+		}
+	})
+}
+
 // The first waiter is due the first free permit, which is paused.
 func TestSemaphore_LooksPastAPausedPermit(t *testing.T) {
 	for _, crashed := range []int{0, 1} {

@@ -248,9 +248,12 @@ func (l *lineState[T]) handleLoss(c *Caller[T], loss Loss, now time.Duration) {
 			l.anchor = NoAnchor
 		}
 
-		retryIsFutile := loss.Paused || l.NoWait
-		if l.Kind == Permit && retryIsFutile {
+		switch {
+		case l.Kind != Permit:
+		case loss.Paused:
 			l.avoidPermit(c.Permit, loss.RetryAfter, now)
+		case l.NoWait:
+			l.refused = append(l.refused, c.Permit)
 		}
 		return
 	}

@@ -10,7 +10,8 @@ import (
 // permitState is what the line of a semaphore remembers of its permits. It guides which permit the line tries, and in
 // whose queue it also waits.
 type permitState struct {
-	avoid        map[int]time.Duration // by permit: until when it is not tried; set by avoidPermit after a refusal
+	avoid        map[int]time.Duration // by permit: until when it is not tried; set by avoidPermit
+	refused      []int                 // the permits that have refused a NoWait line, which it tries last
 	ceded        ceded                 // replaced by takeUnclaimed when this line has no share of the free permits
 	permitTokens []string              // by permit: its holder at the last poll; watchPermits clears it unless the line is first
 }
@@ -57,6 +58,7 @@ func (l *lineState[T]) pickPermits(s *situation) (try []*Caller[T], notify int) 
 	if len(remaining) == 0 {
 		remaining = l.takeUnclaimed(free, ahead, s)
 	}
+	remaining = l.preferUntried(remaining)
 
 	// A newcomer is not in the queue yet. It counts itself, and starts at random, since other newcomers see the same
 	// permits.
@@ -87,6 +89,21 @@ func (l *lineState[T]) pickPermits(s *situation) (try []*Caller[T], notify int) 
 		return try, served
 	}
 	return try, 0
+}
+
+// preferUntried returns those of the free permits that have not refused the line, or all of them if there is none. The
+// poll is newer than the refusals, so such a permit is worth another attempt. But it may look free and refuse each time,
+// as for waiters in its own queue, and must not use up the attempts that another permit would reward.
+func (l *lineState[T]) preferUntried(free []int) []int {
+	if l.refused == nil {
+		return free
+	}
+
+	untried := slices.DeleteFunc(slices.Clone(free), func(permit int) bool { return slices.Contains(l.refused, permit) })
+	if len(untried) == 0 {
+		return free
+	}
+	return untried
 }
 
 // placeInQueue returns how many processes are ahead of this line, and how many wait in all. The nodes may disagree, so
@@ -166,8 +183,8 @@ func (l *lineState[T]) watchPermits() {
 	}
 }
 
-// avoidPermit keeps the line from trying a permit that a NoWait line has already tried, or that looks free during the
-// pause that WithCrashPause imposes after a holder's crash. d is the rest of that pause.
+// avoidPermit keeps the line from trying a permit that looks free during the pause that WithCrashPause imposes
+// after a holder's crash. d is the rest of that pause.
 func (l *lineState[T]) avoidPermit(permit int, d, now time.Duration) {
 	if l.avoid == nil {
 		l.avoid = make(map[int]time.Duration)
