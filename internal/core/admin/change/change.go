@@ -1,10 +1,10 @@
 package change
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/admin/change/carry"
@@ -360,9 +360,10 @@ func (c *change) attempt(ctx context.Context, pass func(*participant) step) (all
 		}
 	}
 
-	// Only the code Other proves that a write was not applied. One without an answer may have been.
 	answers, err := c.set.AskOf(ctx, voters, nil, func(i int) backend.Call { return calls[i] })
-	c.inProgress = c.inProgress || slices.ContainsFunc(answers, func(a node.Answer) bool { return a.Code != backend.Other })
+	for i := range answers {
+		c.readOwnWrite(&calls[i], &answers[i])
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -384,6 +385,25 @@ func (c *change) attempt(ctx context.Context, pass func(*participant) step) (all
 		p.update(answers[i].Reply)
 	}
 	return all, failed.all.ErrorOrNil()
+}
+
+// readOwnWrite notes whether a node may have applied the write call, and corrects a refusal by that very write: a call is
+// sent again after a broken connection, and then no longer finds what it expects.
+func (c *change) readOwnWrite(call *backend.Call, a *node.Answer) {
+	// Only the code Other can prove that a write was not applied. One without an answer may have been.
+	if a.Code != backend.Other {
+		c.inProgress = true
+		return
+	}
+
+	// The record names this run and its pass, so nobody else has written it.
+	if a.Reply.Change != call.Change {
+		return
+	}
+	c.inProgress = true
+	if a.Reply.Seal == cmp.Or(call.Value, call.Expect) {
+		a.Code = backend.OK
+	}
 }
 
 // callFor returns the conditional write that applies s to p.
