@@ -41,7 +41,7 @@ func (l *Locker) holderOf(ctx context.Context, name, bucket string) (token strin
 	switch {
 	case err != nil:
 		return "", err
-	case s.Token == "" && !s.Known:
+	case s.Token == "" && !s.Known && !s.InDoubt:
 		return "", l.nodes.NoMajority(name, 0, nil)
 	}
 	return s.Token, nil

@@ -2,9 +2,11 @@ package redlock
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/admin/change"
+	"github.com/redlock-go/redlock/internal/core/inspect"
 )
 
 // commandAPI has methods of a Locker with the arguments and results that only the redlock command needs. The command
@@ -15,6 +17,17 @@ type commandAPI struct{ l *Locker }
 // Check is [Locker.Check] with a time limit for the scan of the nodes' keys; 0 means no limit.
 func (c commandAPI) Check(ctx context.Context, scanLimit time.Duration) []NodeReport {
 	return c.l.diagnose(ctx, scanLimit)
+}
+
+// Busy is [Locker.Busy], and also returns the names of the locks that are in doubt, be they in all or not.
+func (c commandAPI) Busy(ctx context.Context, pattern string) (all []Status, inDoubt []string, err error) {
+	all, err = c.l.list(ctx, pattern, inspect.Busy, func(s Status) bool { return isBusy(s) || s.InDoubt })
+	for _, s := range all {
+		if s.InDoubt {
+			inDoubt = append(inDoubt, s.Name)
+		}
+	}
+	return slices.DeleteFunc(all, func(s Status) bool { return !isBusy(s) }), inDoubt, err
 }
 
 // Reconfigure is [Locker.Reconfigure], and also returns what it did.

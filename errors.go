@@ -101,7 +101,7 @@ const (
 	// LostExpired means that the lease expired because it was not being renewed, or because its process had stalled.
 	LostExpired LostReason = iota + 1
 	// LostTaken means that a majority of the nodes that had confirmed the lease no longer has its key: the key was
-	// deleted by hand, evicted, or lost.
+	// deleted by hand, evicted, or lost. A release also reports it if a quorum answers, and too few of those have the key.
 	LostTaken
 	// LostBroken means that somebody released the lock with Break.
 	LostBroken

@@ -49,6 +49,8 @@ type leaseDriver struct {
 	releaseDone chan struct{} // closed when the running Release ends; created by a concurrent Release
 	left        time.Duration // the remaining validity when Release was first called
 
+	traces []node.DeleteTrace // by node: what the deletes of the release have found; the nodes' mutexes guard them once one is sent
+
 	cancel          context.CancelCauseFunc // cancels the Lease's Context; nil until Context is called
 	handles         handles                 // the Leases that share this token
 	maxHold         time.Duration           // the current holder's max hold; 0 if none
@@ -79,9 +81,10 @@ type waiter = waiters.Waiter[*leaseDriver, *lockSettings]
 const inlineNodes = 5
 
 type inlineBuffers struct {
-	nodes [inlineNodes]protocol.Node
-	votes [inlineNodes]vote.Vote
-	sent  [inlineNodes]bool
+	nodes  [inlineNodes]protocol.Node
+	traces [inlineNodes]node.DeleteTrace
+	votes  [2*inlineNodes + 1]vote.Vote // fills the padding
+	sent   [inlineNodes]bool
 }
 
 // init prepares the driver of a new attempt. opts must not be modified afterwards.
@@ -131,12 +134,13 @@ func (ld *leaseDriver) init(l *Locker, name string, opts *lockSettings) {
 	if n <= inlineNodes {
 		s.Nodes = ld.inline.nodes[:n]
 		s.Sent = ld.inline.sent[:n]
-		s.Round = vote.NewRound(l.rules, n, ld.inline.votes[:0])
+		ld.traces = ld.inline.traces[:n]
 	} else {
 		s.Nodes = make([]protocol.Node, n)
 		s.Sent = make([]bool, n)
-		s.Round = vote.NewRound(l.rules, n, nil)
+		ld.traces = make([]node.DeleteTrace, n)
 	}
+	s.Round = vote.NewRound(l.rules, n, ld.inline.votes[:0])
 }
 
 // Answered receives a node's answer to any call of the token, and signals the waiting goroutine if the answer decides

@@ -214,7 +214,8 @@ func (a *attempt) askNodes(ctx context.Context) {
 //
 // Release returns:
 //   - nil if the lease was valid until now;
-//   - a *[LostError] if the lease had already ended, so work may have overlapped with another holder's. Keys that
+//   - a *[LostError] if the lease had already ended or its keys were gone, so work may have overlapped with another
+//     holder's. A lost reply is no such case; docs/design/protocol.md#what-a-release-finds has the limits. Keys that
 //     outlast the max TTL are deleted all the same, as soon as the nodes answer and while the Locker is open;
 //   - a *[QuorumError] if no quorum answered. The holder may no longer use the lease, the deletes are still pending,
 //     and another call to Release retries them;
@@ -243,6 +244,7 @@ func (ld *leaseDriver) sendDeletes(seq uint32, now clock.Moment, inline bool) {
 	calls := ld.l.nodes.CallSet()
 	release := node.Call{Op: backend.Release, Seq: seq, Token: &ld.state.Token, Sink: ld, Patient: ld.shouldRedial()}
 	for i, v := range ld.l.nodes.Voters {
+		release.Trace = &ld.traces[i]
 		v.Submit(calls.Put(i, release), now, inline)
 	}
 

@@ -8,6 +8,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/marker"
+	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/protocol"
 )
 
@@ -124,16 +125,13 @@ func (ld *leaseDriver) beginRelease(h *hold, now clock.Moment) (p releasePlan) {
 		}
 	}
 
-	// If a long mutex of package redsync has gone unconfirmed for a max TTL, another holder may have won. Every node
-	// that lacks the key then counts towards a loss.
-	s.ExpectKeysAfterGap(now.Instant)
-	ld.beginDelete(&p)
+	ld.beginDelete(&p, now)
 	return p
 }
 
 // beginDelete ends the lease for its holder and begins a release round, whose deletes deleteKeys sends.
 // ld.mu must be held.
-func (ld *leaseDriver) beginDelete(p *releasePlan) {
+func (ld *leaseDriver) beginDelete(p *releasePlan, now clock.Moment) {
 	s := &ld.state
 	// A Release that retries its deletes keeps what the first one has found: the holder stopped working then.
 	if s.Phase != protocol.ReleaseOwed {
@@ -141,6 +139,13 @@ func (ld *leaseDriver) beginDelete(p *releasePlan) {
 		ld.clearMarkerOnRelease()
 		if s.MinHold > 0 {
 			s.KeepUntil = s.HeldSince.Mono + s.MinHold // the nodes then shorten the key to this time, and do not delete it
+		}
+
+		// If a long mutex of package redsync has gone unconfirmed for a max TTL, another holder may have won. Every node
+		// that lacks the key then counts towards a loss.
+		s.ExpectKeysAfterGap(now.Instant)
+		for i := range ld.traces {
+			ld.traces[i] = node.DeleteTrace{ValidUntil: s.Validity.End(), HasGap: s.IsPastQuarantine(now.Instant)}
 		}
 	}
 

@@ -223,7 +223,8 @@ func (t *term) onlyStopped() bool {
 
 // Leader describes the current leader, according to a majority of the nodes.
 type Leader struct {
-	// Known reports whether a majority of the nodes answered.
+	// Known reports whether the answers show who leads, or that nobody does. It is false if no majority of the nodes
+	// answered, and if a leader may have the rest of its majority on the silent ones ([redlock.Status.InDoubt]).
 	Known bool
 	// ID identifies the term, and is "" when nobody leads. It is [fence.Lease] of the lease's token. Consecutive terms within
 	// one process may have the same ID.

@@ -284,3 +284,28 @@ func TestExtendInAQuarantine(t *testing.T) {
 		requireKey(t, nodes, "job", "", 0)
 	})
 }
+
+// One server has the value "mine", one has none, and one is down.
+func TestValidAndUnlockDoubtOnlyTheirOwnValue(t *testing.T) {
+	onDistantNodes(t, func(w *longLock) {
+		w.mems[0].Put("job", "mine", time.Minute)
+		w.mems[2].Kill()
+
+		other := w.mutex("other", redsync.WithValue("other"))
+		valid, err := other.Valid()
+		require.NoError(w, err)
+		require.False(w, valid)
+		_, err = other.Unlock()
+		require.ErrorIs(w, err, redsync.ErrLockAlreadyExpired)
+
+		mine := w.mutex("mine", redsync.WithValue("mine"))
+		for _, call := range []func() (bool, error){mine.Valid, mine.Extend, mine.Unlock} {
+			ok, err := call()
+			require.False(w, ok)
+			require.ErrorAs(w, err, new(*redsync.RedisError))
+			require.NotErrorIs(w, err, redsync.ErrLockAlreadyExpired)
+			require.NotErrorIs(w, err, redlock.ErrHeld)
+		}
+		require.NotContains(w, w.mems[0].Keys(), "job")
+	})
+}

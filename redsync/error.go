@@ -119,6 +119,22 @@ func (k *link) unknown(found redlock.Status) error {
 	return errors.Join(errs...)
 }
 
+// doubt is unknown if the nodes that did not answer could complete a quorum for value, and otherwise returns nil.
+func (k *link) doubt(found redlock.Status, value string) error {
+	possible := 0
+	for _, node := range found.Nodes {
+		mayHaveLostKey := node.Quarantined && node.Type == "none"
+		if node.Token == value || node.Err != nil || mayHaveLostKey {
+			possible++
+		}
+	}
+
+	if possible <= len(found.Nodes)/2 {
+		return nil
+	}
+	return k.unknown(found)
+}
+
 // wasLost reports whether err is that of a lease that was lost for one of the reasons.
 func wasLost(err error, reasons ...redlock.LostReason) bool {
 	lost, ok := errtype.As[*redlock.LostError](err)

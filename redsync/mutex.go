@@ -125,6 +125,7 @@ func (m *Mutex) Unlock() (bool, error) { return m.UnlockContext(context.Backgrou
 
 // UnlockContext releases the lock, even if ctx is done. If the lock had already expired, so that somebody else may have
 // held it, it returns false and [ErrLockAlreadyExpired]. If somebody else holds it now, the error is also an *[ErrTaken].
+// If silent servers leave open whether it had expired, the error has a *[RedisError] for each of them instead.
 //
 // With an expiry above the max TTL it waits up to 500 ms for the connected servers outside the quorum, unless the mutex has
 // [WithFailFast]. An unlock by value ([WithValue]) waits for every server, so one that hangs costs up to four timeouts.
@@ -156,11 +157,14 @@ func (m *Mutex) unlock(ctx context.Context, k *link) error {
 		return k.failure(ended)
 	}
 	found, err := m.free(ctx, k, value)
+	doubt := k.doubt(found, value)
 	switch {
 	case err != nil && ended == nil:
 		return k.failure(err)
 	case err == nil && found.Token == value && !wasTaken(ended):
 		return nil
+	case ended == nil && doubt != nil:
+		return doubt // the keys are deleted now, but nothing shows that the lock had expired before
 	case found.Held && found.Token != value:
 		return k.taken(errors.Join(ErrLockAlreadyExpired, ended, redlock.ErrHeld))
 	case ended == nil:
@@ -176,8 +180,9 @@ func (m *Mutex) free(ctx context.Context, k *link, value string) (redlock.Status
 	if err != nil {
 		return found, err
 	}
+	hasQuorum := found.Known || found.InDoubt
 	for _, node := range found.Nodes {
-		if node.Token == value || node.Err != nil && !found.Known {
+		if node.Token == value || node.Err != nil && !hasQuorum {
 			err = k.locker.Break(ctx, m.name, value)
 			if errors.Is(err, redlock.ErrHeld) {
 				err = nil // another holder has the lock, so this mutex does not
@@ -271,7 +276,8 @@ func (c outside) Value(key any) any {
 func (m *Mutex) Valid() (bool, error) { return m.ValidContext(context.Background()) }
 
 // ValidContext reports whether a quorum of the servers has the lock with this mutex's value. It waits for every server,
-// and returns false without an error if the lock has expired.
+// and returns false without an error if the lock has expired. If the answer depends on servers that do not answer, the error
+// has a *[RedisError] for each of them.
 func (m *Mutex) ValidContext(ctx context.Context) (valid bool, err error) {
 	err = m.call(ctx, func(ctx context.Context, k *link) error {
 		lease, value := m.last()
@@ -285,8 +291,11 @@ func (m *Mutex) ValidContext(ctx context.Context) (valid bool, err error) {
 		}
 		found, err := k.locker.Inspect(ctx, m.name)
 		valid = found.Held && found.Token == value
-		if err != nil || found.Known {
+		switch {
+		case err != nil || valid || found.Known:
 			return err
+		case found.InDoubt:
+			return k.doubt(found, value) // the doubt may be about another holder
 		}
 		return k.unknown(found)
 	})

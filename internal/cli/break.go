@@ -96,7 +96,7 @@ func (c *breakCmd) report(a *app, before, after redlock.Status, confirmed bool) 
 			removed, c.Name, foreignHolder(after.Foreign), foreignAdvice(after.TTL < 0)))
 	case obstacle != "" || !confirmed:
 		return a.refuse(after, fmt.Sprintf("%s: %q is %s; redlock inspect shows the tokens", removed, c.Name, cmp.Or(obstacle, "taken by other tokens")))
-	case !before.Known:
+	case !hasQuorumAnswered(before):
 		return &rewordedError{fmt.Sprintf("%s: too few nodes vote to tell whether %q is held; redlock check says why", removed, c.Name), redlock.ErrNoQuorum}
 	case result.Removed > 0:
 		text = fmt.Sprintf("%s, too few to hold %q", removed, c.Name)

@@ -3,10 +3,13 @@ package cli
 import (
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/diag"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
 
 // lsCmd lists the locks that are held or have waiters.
@@ -66,7 +69,7 @@ func (c *lsCmd) Run(a *app) error {
 		return c.listJobs(a, l)
 	}
 
-	all, err := l.Busy(a.ctx, c.Pattern)
+	all, inDoubt, err := nodeset.CommandAPIOf(l).Busy(a.ctx, c.Pattern)
 	if err != nil {
 		return err
 	}
@@ -93,14 +96,37 @@ func (c *lsCmd) Run(a *app) error {
 	case unknown == nil: // without a quorum, an empty list proves nothing
 		fmt.Fprintf(a.stdout, "no lock%s is held\n", c.like())
 	}
+
+	a.noteDoubt(inDoubt)
 	return a.endList(unknown, err)
+}
+
+// maxDoubtsNamed keeps the notice of noteDoubt short.
+const maxDoubtsNamed = 5
+
+// noteDoubt names the locks that ls does not list as held, although the silent nodes may complete a holder's quorum.
+func (a *app) noteDoubt(names []string) {
+	if len(names) == 0 {
+		return
+	}
+
+	var shown []string
+	for _, name := range names[:min(len(names), maxDoubtsNamed)] {
+		shown = append(shown, strconv.Quote(name))
+	}
+	list := strings.Join(shown, ", ")
+	if more := len(names) - len(shown); more > 0 {
+		list += fmt.Sprintf(" and %d more", more)
+	}
+
+	fmt.Fprintf(a.stderr, "redlock: notice: %s may be held: that depends on nodes that are silent or in quarantine; redlock inspect NAME shows them\n", list)
 }
 
 // unlessQuorumVotes returns a failure with the given text if fewer than a quorum of the nodes vote. It needs its own
 // request, since Busy and Jobs do not say whether the nodes that answered vote.
 func (a *app) unlessQuorumVotes(l *redlock.Locker, text string) (unknown *failure, err error) {
 	nodes, err := l.Inspect(a.ctx, "redlock ls") // any name shows the state of the nodes
-	if err == nil && !nodes.Known {
+	if err == nil && !hasQuorumAnswered(nodes) {
 		unknown = pointerTo(failureOf(&rewordedError{text + "; redlock check says why", redlock.ErrNoQuorum}))
 	}
 	return unknown, err

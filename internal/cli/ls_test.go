@@ -66,6 +66,31 @@ func TestLs_FailsWhileAMajorityIsInQuarantine(t *testing.T) {
 	require.Equal(t, "no_quorum", list.Error.Kind)
 }
 
+// The holder of "a" may have its second key on the server that is down.
+func TestALockInDoubtIsNotCalledFree(t *testing.T) {
+	f := longFleet(t)
+	f.setLockKeys(t, "a", "", "")
+	require.Equal(t, said{0, "no lock is held\n", ""}, call(t, f.env, "ls"))
+	require.Equal(t, 1, call(t, f.env, "inspect", "job").code)
+
+	f.servers[2].Kill()
+	r := call(t, f.env, "inspect", "job")
+	require.Equal(t, 69, r.code)
+	require.Contains(t, r.out, "job: unknown")
+
+	r = call(t, f.env, "ls")
+	require.Equal(t, said{0, "no lock is held\n", r.err}, r)
+	require.Contains(t, r.err, `notice: "job" may be held`)
+	r = call(t, f.env, "ls", "--json")
+	require.JSONEq(t, `{"held": [], "awaited": []}`, r.out)
+	require.Contains(t, r.err, `notice: "job" may be held`)
+
+	require.Equal(t, 75, call(t, f.env, "break", "job", "--token=b", "--yes").code)
+	require.Equal(t, 0, call(t, f.env, "break", "job", "--token=a", "--yes").code)
+	require.Equal(t, 1, call(t, f.env, "inspect", "job").code)
+	require.NotContains(t, call(t, f.env, "ls").err, "may be held")
+}
+
 func TestLs_ShowsEveryKindOfHolder(t *testing.T) {
 	now := time.Date(2026, 12, 23, 4, 5, 6, 0, time.Local)
 	since := now.Add(-90 * time.Second)

@@ -149,7 +149,7 @@ func (c *topCmd) poll(ctx context.Context, l *redlock.Locker, seen *grantCounter
 	now := snapshot{at: time.Now(), grants: -1}
 	s, err := l.Inspect(ctx, "redlock top") // shows which nodes answer, even if no lock is held
 	if err == nil {
-		now.isReadable = s.Known
+		now.isReadable = hasQuorumAnswered(s)
 		set := nodeset.Of(l)
 		now.nodes, now.untested = askVotes(ctx, set, set.SealSites, s.Nodes)
 		now.locks, err = l.Busy(ctx, c.Pattern)

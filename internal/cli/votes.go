@@ -68,6 +68,9 @@ func withVotes(ctx context.Context, l *redlock.Locker, s redlock.Status, names .
 	return s
 }
 
+// hasQuorumAnswered reports whether s has the answers of a quorum, even if they leave the lock in doubt.
+func hasQuorumAnswered(s redlock.Status) bool { return s.Known || s.InDoubt }
+
 // whyNoVote returns why a node does not vote, or "" if it does.
 func whyNoVote(n redlock.NodeStatus) string {
 	switch {

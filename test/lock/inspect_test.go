@@ -19,6 +19,7 @@ import (
 	"github.com/redlock-go/redlock/internal/cli/acl"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/inspect"
+	"github.com/redlock-go/redlock/internal/core/nodeset"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -277,6 +278,69 @@ func TestInspect_ReportsUnknownInQuarantine(t *testing.T) {
 		s := statusOf(t, l, "x")
 		require.False(t, s.Known)
 		require.False(t, s.Held)
+	})
+}
+
+func TestInspect_KnowsALockFreeOnlyIfNoKeyCanHaveAQuorum(t *testing.T) {
+	// Each letter is a node: a token, r for a reader, h for a foreign hash, - for no key, ? for silence, q for a quarantine.
+	for nodes, inDoubt := range map[string]bool{
+		"--?": false, "a--": false, "ab-": false, "a-?": true, "ab?": true, "r-?": true, "h-?": true, "a-q": true,
+		"aa-?": true, "ab-?": false, "a--??": true, "aa--?": true, "ab--?": false, "abc-?": false,
+	} {
+		inCase(t, nodes, setup{nodes: len(nodes)}, func(t *testing.T, w *world) {
+			l := w.connected()
+			defer acquireShared(t, l, "x", redlock.WithoutRenewal()).Err()
+			synctest.Wait()
+			for i, n := range w.mems {
+				switch nodes[i] {
+				case 'r':
+				case 'h':
+					n.PutType("lock:x", "hash", time.Minute)
+				case '-':
+					n.Delete("lock:x")
+				case '?':
+					n.Kill()
+				case 'q':
+					n.Forget()
+				default:
+					n.Put("lock:x", nodes[i:i+1], time.Minute)
+				}
+			}
+
+			s := statusOf(t, l, "x")
+			require.Equal(t, []bool{!inDoubt, inDoubt, false}, []bool{s.Known, s.InDoubt, s.Held})
+
+			all, err := l.Busy(t.Context(), "")
+			require.NoError(t, err)
+			require.Empty(t, all)
+			require.NoError(t, l.AskFor(t.Context(), "x"))
+		})
+	}
+}
+
+// The scan of a Cluster does not ask the nodes on which it has found no key, and they are not silent for that.
+func TestBusy_DoubtsALockOfAClusterOnlyBesideASilentMaster(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := locktest.NewFakeCluster(3, 3)
+		l := newLocker(t, c.Votes(3))
+		require.NoError(t, l.Init(t.Context()))
+		defer acquire(t, l, "x", redlock.WithoutRenewal()).Err()
+		synctest.Wait()
+		for _, n := range c.Mems[1:] {
+			for _, key := range n.Keys() {
+				if strings.HasSuffix(key, "}lock:x") {
+					n.Delete(key)
+				}
+			}
+		}
+
+		for _, want := range [][]string{nil, {"x"}} {
+			all, inDoubt, err := nodeset.CommandAPIOf(l).Busy(t.Context(), "")
+			require.NoError(t, err)
+			require.Empty(t, all)
+			require.Equal(t, want, inDoubt)
+			c.Mems[1].Kill()
+		}
 	})
 }
 

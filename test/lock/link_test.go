@@ -15,6 +15,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
@@ -34,6 +35,7 @@ type batch struct {
 	replies []backend.Reply
 	send    func() error    // lets the node execute the calls, and fills in the replies
 	timeout time.Duration   // of the connection
+	limit   time.Duration   // the timeout, with the overtime that a late reply gets
 	closed  <-chan struct{} // with the connection
 }
 
@@ -100,8 +102,9 @@ func (d linkDialer) Dial(ctx context.Context, timeout time.Duration) (backend.Co
 		return nil, err
 	}
 	closed := make(chan struct{})
+	limit := hedge.Limit(ctx, timeout)
 	return locktest.Intercept(linkConn{conn, sync.OnceFunc(func() { close(closed) })}, func(calls []backend.Call, replies []backend.Reply, next locktest.Run) error {
-		return d.carry(batch{d.node, calls, replies, func() error { return next(calls, replies) }, timeout, closed})
+		return d.carry(batch{d.node, calls, replies, func() error { return next(calls, replies) }, timeout, limit, closed})
 	}), nil
 }
 

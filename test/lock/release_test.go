@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"slices"
 	"sync"
@@ -18,6 +19,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
+	"github.com/redlock-go/redlock/redsync"
 )
 
 func TestP07_Release_SucceedsWithOneNodeDown(t *testing.T) {
@@ -105,6 +107,98 @@ func TestP07_Release_FailsWithErrLostWhenAMajorityLacksTheKey(t *testing.T) {
 			w.gone("lock:x")
 		})
 	}
+}
+
+// A second round must neither hide a loss nor wait it out.
+func TestP07_Release_FailsWithErrLostWhenABareQuorumLacksAKey(t *testing.T) {
+	for nodes := 2; nodes <= 5; nodes++ {
+		for _, minority := range []outage{killed, hanging} {
+			inCase(t, fmt.Sprint(minority.name, " of ", nodes), setup{nodes: nodes, delay: time.Millisecond}, func(t *testing.T, w *world) {
+				lease := acquire(t, w.connected(), "x", redlock.WithQuorumWait(time.Minute))
+				time.Sleep(100 * time.Millisecond)
+				minority.begin(w.mems[:(nodes-1)/2])
+				w.mems[nodes-1].Delete("lock:x")
+
+				var err error
+				require.Less(t, took(func() { err = lease.Release(t.Context()) }), 2*time.Second)
+				requireLost(t, err, redlock.LostTaken)
+			})
+		}
+	}
+}
+
+// The first delete that reaches a node decides, and a later one whose reply is lost raises no doubt.
+func TestP07_Release_KeepsALossThatItHasSeen(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		var releases atomic.Int32
+		l := w.through(func(b batch) error {
+			if b.node == 1 && b.has(backend.Release) && releases.Add(1) == 2 {
+				return b.loseReply(io.EOF)
+			}
+			return b.send()
+		})
+		w.mems[0].Kill()
+		lease := acquire(t, l, "x", redlock.WithQuorumWait(time.Minute))
+
+		w.mems[1].Delete("lock:x")
+		requireLost(t, lease.Release(t.Context()), redlock.LostTaken)
+		require.EqualValues(t, 3, releases.Load())
+	})
+}
+
+// Only a quarantine makes it harmless that a server has restarted empty.
+func TestP07_Release_ReportsARestartOnlyWithBestEffort(t *testing.T) {
+	for want, opts := range map[error][]redlock.Option{nil: nil, redlock.ErrLost: {redlock.WithBestEffort()}} {
+		for _, fault := range []outage{killed, hanging} {
+			inCase(t, fmt.Sprint(fault.name, want), setup{nodes: 1, opts: opts}, func(t *testing.T, w *world) {
+				lease := acquire(t, w.connected(), "x")
+				fault.begin(w.mems)
+				synctest.Wait()
+				require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
+
+				w.mems.Forget()
+				time.Sleep(time.Minute) // outlasts the quarantine
+				require.ErrorIs(t, lease.Release(t.Context()), want)
+			})
+		}
+	}
+}
+
+// replacedInRelease returns a Locker whose first release gets no reply, and which then finds another server process that is
+// not in quarantine.
+func (w *world) replacedInRelease() *redlock.Locker {
+	var isReplaced atomic.Bool
+	return w.through(func(b batch) error {
+		if b.has(backend.Release) && !isReplaced.Swap(true) {
+			return b.loseReply(io.EOF)
+		}
+
+		err := b.send()
+		if facts := b.replies[0].Facts; facts != nil && isReplaced.Load() {
+			facts.RunID = "its successor"
+		}
+		return err
+	})
+}
+
+// The successor has all data of the server that has run the delete.
+func TestP07_Release_KnowsItsDeleteOnAnotherProcess(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		require.NoError(t, w.replacedInRelease().Do(t.Context(), "x", nothing))
+	})
+}
+
+// The successor may have lost the key, and served its quarantine, while the mutex went without a refresh.
+func TestP07_Release_TrustsNoOtherProcessAfterAGap(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		m := redsync.Over(w.replacedInRelease()).NewMutex("x", redsync.WithExpiry(time.Hour))
+		require.NoError(t, m.Lock())
+		w.mems.Refuse(backend.Extend, errRefused)
+		time.Sleep(time.Minute)
+
+		w.mems.Delete("lock:x")
+		require.ErrorIs(t, errOf(m.Unlock()), redlock.ErrLost)
+	})
 }
 
 func TestP07_Release_SucceedsOnNodesThatLostTheirData(t *testing.T) {

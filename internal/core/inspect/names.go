@@ -18,16 +18,20 @@ import (
 // index of the locks would cost every acquire a write, and be wrong after a crash.
 
 // Found receives the nodes' answers about one lock. at holds, by node, the voter that has the lock's keys. A node of a
-// Cluster on which no key was found is not asked, and has the zero Answer.
+// Cluster on which no key was found is not asked. It has the zero Answer, or the error of its scan.
 type Found func(name string, answers []node.Answer, at []*node.Voter)
 
-// search scans the keys of all nodes.
-type search struct{ *nodeset.Set }
+// search scans the keys of all nodes, and reads the locks that it finds.
+type search struct {
+	*nodeset.Set
+	pattern string
+	failed  []error // by node: why its keys were not all read; set by findKeys
+}
 
 // Names calls each, in sorted order, for the locks that match pattern and have a key on a majority of the nodes.
 func Names(ctx context.Context, set *nodeset.Set, pattern string, each Found) error {
-	s := search{set}
-	found, err := s.findKeys(ctx, pattern, "", "")
+	s := &search{Set: set, pattern: pattern}
+	found, err := s.findKeys(ctx, "", "")
 	if err != nil {
 		return err
 	}
@@ -39,8 +43,8 @@ func Names(ctx context.Context, set *nodeset.Set, pattern string, each Found) er
 // Busy calls each, in sorted order, for the locks that match pattern and have a key, a queue or older clients' waiters
 // on any node. Like Names, it takes one scan.
 func Busy(ctx context.Context, set *nodeset.Set, pattern string, each Found) error {
-	s := search{set}
-	found, err := s.findKeys(ctx, pattern, "*", "", backend.QueuePrefix, backend.WakePrefix)
+	s := &search{Set: set, pattern: pattern}
+	found, err := s.findKeys(ctx, "*", "", backend.QueuePrefix, backend.WakePrefix)
 	if err != nil {
 		return err
 	}
@@ -48,7 +52,7 @@ func Busy(ctx context.Context, set *nodeset.Set, pattern string, each Found) err
 }
 
 // inspectAll inspects the locks in batches. After each batch it sleeps for as long as the batch took, to limit the load.
-func (s search) inspectAll(ctx context.Context, found map[string]foundAt, each Found) error {
+func (s *search) inspectAll(ctx context.Context, found map[string]foundAt, each Found) error {
 	for names := range slices.Chunk(slices.Sorted(maps.Keys(found)), NamesAtOnce) {
 		began := time.Now()
 		if err := s.inspectBatch(ctx, names, found, each); err != nil {
@@ -64,7 +68,8 @@ func (s search) inspectAll(ctx context.Context, found map[string]foundAt, each F
 // Jobs returns the sorted names of the locks that match pattern and have a run record on any node.
 func Jobs(ctx context.Context, set *nodeset.Set, pattern string) ([]string, error) {
 	// The glob covers histories (j) and period markers (r). Older clients write only the marker.
-	found, err := search{set}.findKeys(ctx, pattern, backend.OwnKeys+"[jr]:", backend.HistoryPrefix, backend.RunPrefix)
+	s := &search{Set: set, pattern: pattern}
+	found, err := s.findKeys(ctx, backend.OwnKeys+"[jr]:", backend.HistoryPrefix, backend.RunPrefix)
 	return slices.Sorted(maps.Keys(found)), err
 }
 
@@ -74,10 +79,10 @@ const NamesAtOnce = 32
 // foundAt holds, by node, the voter at which a lock's key was found, or nil.
 type foundAt []*node.Voter
 
-// findKeys returns the locks that match pattern and have a key of one of the given kinds. A kind is the prefix before
+// findKeys returns the locks that match the pattern and have a key of one of the given kinds. A kind is the prefix before
 // the lock's key, or "" for the lock itself. glob must match all kinds, and may match more.
-func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...string) (map[string]foundAt, error) {
-	want, err := readPattern(s.Prefix, pattern)
+func (s *search) findKeys(ctx context.Context, glob string, kinds ...string) (map[string]foundAt, error) {
+	want, err := readPattern(s.Prefix, s.pattern)
 	if err != nil {
 		return nil, err
 	}
@@ -99,35 +104,43 @@ func (s search) findKeys(ctx context.Context, pattern, glob string, kinds ...str
 		return nil
 	}
 
-	var failed []error
 	if want.exact {
-		failed, err = s.findKeysOf(ctx, kinds, s.Prefix+want.start, add)
+		s.failed, err = s.findKeysOf(ctx, kinds, s.Prefix+want.start, add)
 	} else {
-		failed, err = s.Scan(ctx, nodeset.Search{Glob: glob + backend.GlobEscape(s.Prefix+want.start) + "*", Found: add})
+		s.failed, err = s.Scan(ctx, nodeset.Search{Glob: glob + backend.GlobEscape(s.Prefix+want.start) + "*", Found: add})
 	}
 	if err != nil {
 		return nil, err
 	}
 
 	// A held lock has its key on a majority. Only the complete scans of a majority are sure to meet one of those nodes.
+	if err := s.requireMajority(backend.Keys.String(), s.failed); err != nil {
+		return nil, err
+	}
+	return found, nil
+}
+
+// requireMajority returns an error unless op has succeeded on a majority. failed has each node's error, or nil.
+func (s *search) requireMajority(op string, failed []error) error {
 	var all *multierror.Error
 	complete := 0
 	for i, why := range failed {
 		if why == nil {
 			complete++
 		} else {
-			all = s.Failed(all, s.Names[i], backend.Keys.String(), why)
+			all = s.Failed(all, s.Names[i], op, why)
 		}
 	}
+
 	if complete < s.Majority {
-		return nil, s.NoMajority(pattern, complete, all)
+		return s.NoMajority(s.pattern, complete, all)
 	}
-	return found, nil
+	return nil
 }
 
 // findKeysOf replaces [nodeset.Set.Scan] for the keys of a single lock. It asks every bucket of a Cluster, since the holder
 // may have chosen any of them.
-func (s search) findKeysOf(ctx context.Context, kinds []string, key string, found func(*node.Voter, string) error) ([]error, error) {
+func (s *search) findKeysOf(ctx context.Context, kinds []string, key string, found func(*node.Voter, string) error) ([]error, error) {
 	failed := make([]error, len(s.Voters))
 	// SealSites has every voter, with each node of a Cluster replaced by its buckets. AskOf with nil asks them all.
 	for _, kind := range kinds {
@@ -159,7 +172,7 @@ func (p foundAt) count() (n int) {
 
 // inspectBatch inspects the named locks on every node, even one on which the scan found no key. In a Cluster it asks
 // only the buckets in which a key was found.
-func (s search) inspectBatch(ctx context.Context, names []string, found map[string]foundAt, each Found) error {
+func (s *search) inspectBatch(ctx context.Context, names []string, found map[string]foundAt, each Found) error {
 	type question struct {
 		name string
 		node int
@@ -192,10 +205,20 @@ func (s search) inspectBatch(ctx context.Context, names []string, found map[stri
 		name := questions[next].name
 		byNode := make([]node.Answer, len(s.Voters))
 		at := slices.Clone(s.Voters)
+		failed := slices.Clone(s.failed) // stays for the nodes that were not asked
 		for ; next < len(questions) && questions[next].name == name; next++ {
 			i := questions[next].node
 			byNode[i] = answers[next]
 			at[i] = voters[next]
+			failed[i] = answers[next].Err
+		}
+
+		// The nodes may have fallen silent since the scan. To leave the lock out would then call it free.
+		if err := s.requireMajority("inspect", failed); err != nil {
+			return err
+		}
+		for i := range byNode {
+			byNode[i].Err = failed[i]
 		}
 		each(name, byNode, at)
 	}

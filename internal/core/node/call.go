@@ -27,6 +27,7 @@ type Call struct {
 	TTL   time.Duration // for an Acquire or Extend with a Token
 	Own   *backend.Call // sent as it is; with a Token, only until the token has ended
 	Sink  Sink          // receives the answer; may be nil
+	Trace *DeleteTrace  // for the Release of a holder; else nil
 	set   *CallSet      // the set that the call belongs to; nil for a single call
 
 	// How the caller wants it handled.

@@ -107,7 +107,8 @@
 // may leave calls in the server's buffer, so the next connection first kills it and deletes the keys that it may have
 // written (owed.go). This only keeps the nodes clean. Mutual exclusion does not depend on the order, because no call
 // shortens or deletes the key of a token that can still win. The releases of long keys are remembered, and sent again after
-// a restart or a failover, which may have undone them (released.go).
+// a restart or a failover, which may have undone them (released.go). However often a lease's delete runs, its holder
+// learns what the first run has found (trace.go).
 //
 // The unsafe test mode uses neither seal nor quarantine, and refuses servers of real deployments (testmode.go).
 //

@@ -27,6 +27,7 @@ type owedDelete struct {
 	answeredAt           time.Duration // monotonic: when a server last answered it for good (released.go); else 0
 	expiresAt            time.Duration // monotonic: when it is forgotten (expiry.go); 0 while that is not known
 	call                 *backend.Call // a ticket step or an undo to send instead of the delete
+	trace                *DeleteTrace  // of the holder's release, while that is open; else nil
 	resumed              bool          // its last run met NOSCRIPT
 	step                 int           // with call: its number among those of the pipeline, from 1; else 0
 	wasPaced             bool          // it has been answered without being settled (owedDeletes.paced)
@@ -210,6 +211,11 @@ func (p *Pipeline) deleteOf(c *Call) (d owedDelete, ok bool) {
 	if !c.Undo {
 		d.crashKey = c.Token.CrashKey
 	}
+
+	// The trace keeps its whole lease in memory, so a delete has it no longer than necessary.
+	if c.Trace.isOpen() { //mutant:OwedUntraced false
+		d.trace = c.Trace
+	}
 	return d, true
 }
 
@@ -343,17 +349,20 @@ func (p *Pipeline) readCleanup(b *Batch, now clock.Moment) {
 	hasSettledPaced := false
 
 	for _, d := range b.owed {
-		done := true
-		d.resumed = false
-		for _, r := range b.Replies[at : at+d.calls()] {
-			d.resumed = d.resumed || r.NoScript
-			done = done && r.Code != backend.None && r.Code != backend.Error
+		replies := b.Replies[at : at+d.calls()]
+		at += d.calls()
+
+		p.traceDelete(d.trace, replies, now)
+		if !d.trace.isOpen() {
+			d.trace = nil
 		}
-		isAnswered := b.Replies[at].Code != backend.None
+
+		done := !slices.ContainsFunc(replies, hasNoResult)
+		d.resumed = slices.ContainsFunc(replies, func(r backend.Reply) bool { return r.NoScript })
+		isAnswered := replies[0].Code != backend.None
 		if isAnswered {
 			p.beginExpiry(d, now)
 		}
-		at += d.calls()
 
 		if done && d.until == 0 {
 			d.until = now.Mono + p.n.Deployment.MaxTTL

@@ -73,6 +73,10 @@ func (p *Pipeline) Replied(err error, now clock.Moment) []Result {
 	var again []*Call
 	for i, c := range b.out {
 		r := &b.Replies[b.outAt+i]
+		if c.Op == backend.Release {
+			p.traceDelete(c.Trace, b.Replies[b.outAt+i:][:1], now)
+		}
+
 		if c.abandoned {
 			// The caller has its answer already, but the reply may still leave a delete owed.
 			p.read(b, c, r, &st, err, now)
@@ -277,7 +281,10 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 	case backend.Extend:
 		again = p.readExtend(c, &a, st, b.sentAt, now)
 	case backend.Release:
-		again = p.readRelease(c, r.Code, b.checkAt >= 0, now)
+		if a.Code == backend.Gone && c.Trace.explainsAbsence() {
+			a.Code = backend.Deleted
+		}
+		again = p.readRelease(c, a.Code, b.checkAt >= 0, now)
 	case backend.Hello:
 		if r.Code == backend.OK && p.unfit == nil {
 			_ = p.readHello(r, b.sentAt, now) // the caller evaluates the reply itself

@@ -126,10 +126,14 @@ func (s *State) hasGap(now clock.Instant) bool {
 	return s.NeedsRefresh() && now.Since(s.Long.refreshedAt) >= s.Long.MaxTTL //mutant:RefillsAfterGap false
 }
 
+// IsPastQuarantine reports whether the lease is valid although a node may have lost its key, and served a whole
+// quarantine, since the last successful round.
+func (s *State) IsPastQuarantine(now clock.Instant) bool { return s.TrustsExpiry() && s.hasGap(now) }
+
 // ExpectKeysAfterGap makes every node that lacks the key count towards a loss, if the rounds have a gap. Another holder may
 // have won in the gap, with the votes of nodes that the last refresh had missed. It precedes an extend or a release.
 func (s *State) ExpectKeysAfterGap(now clock.Instant) {
-	if !s.TrustsExpiry() || !s.hasGap(now) { //mutant:GapExcused true
+	if !s.IsPastQuarantine(now) { //mutant:GapExcused true
 		return
 	}
 

@@ -20,7 +20,7 @@ type ReleaseOutcome uint8
 const (
 	ReleaseOpen     ReleaseOutcome = iota
 	ReleaseDone                    // a quorum no longer has the key, and there is no sign that the lease was lost
-	ReleaseLost                    // a majority of the nodes that had confirmed the lease had lost its key
+	ReleaseLost                    // a majority of the nodes that had confirmed the lease had lost its key, or no quorum shows it
 	ReleaseNoQuorum                // too few nodes answered to show either of these
 )
 
@@ -30,6 +30,7 @@ var errGone = errors.New("the key was gone before the release")
 // node. No acquire or extend of the token is sent from now on (promise P8). An extend in flight is not waited for:
 // the delete follows it on the same pipeline.
 func (s *State) BeginRelease() uint32 {
+	isRepeat := s.Phase == Releasing || s.Phase == ReleaseOwed
 	s.Seq++
 	s.Phase = Releasing
 	s.Ended.Store(true)
@@ -37,13 +38,15 @@ func (s *State) BeginRelease() uint32 {
 
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
+		n.owed = isRepeat && n.Code != backend.Deleted && n.Code != backend.Gone
 		n.Code = backend.None
 		n.Err = nil
 	}
 	return s.Seq
 }
 
-// RecordRelease records the answer of node i to release round seq, and returns the round's outcome.
+// RecordRelease records the answer of node i to release round seq, and returns the round's outcome. Gone means
+// that no delete of ours has removed the key: a node's pipeline answers Deleted if an earlier one may have.
 func (s *State) RecordRelease(i int, seq uint32, a *vote.Answer) ReleaseOutcome {
 	n := &s.Nodes[i]
 	if s.Phase != Releasing || seq != s.Seq {
@@ -52,20 +55,15 @@ func (s *State) RecordRelease(i int, seq uint32, a *vote.Answer) ReleaseOutcome 
 
 	n.Code = a.Code
 	n.Err = a.Err
-	mayLackKey := !n.Confirmed || n.owed || a.Quarantined
+	mayLackKey := !n.Confirmed || a.Quarantined
 	switch {
 	case a.Code == backend.Gone && mayLackKey:
-		// This is no sign of a loss: the node never had the key, ran an earlier delete of ours, or has lost its data
-		// and grants nothing for now.
+		// This is no sign of a loss: the node never had the key, or has lost its data and grants nothing for now.
 		n.Code = backend.Deleted
 	case a.Code == backend.Gone:
 		n.Err = errGone
-	case a.Code != backend.Deleted:
-		// The delete may have run, or may still run, so a repeated release has to expect Gone from this node.
-		n.owed = true
-		if n.Err == nil {
-			n.Err = vote.ErrNoReply
-		}
+	case a.Code != backend.Deleted && n.Err == nil:
+		n.Err = vote.ErrNoReply
 	}
 
 	return s.judgeRelease(false)
@@ -78,6 +76,7 @@ func (s *State) judgeRelease(final bool) ReleaseOutcome {
 	deleted := 0
 	gone := 0
 	failed := 0
+	failedAgain := 0
 	confirmed := 0
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
@@ -91,6 +90,9 @@ func (s *State) judgeRelease(final bool) ReleaseOutcome {
 			gone++
 		case n.Err != nil || final:
 			failed++
+			if n.owed {
+				failedAgain++
+			}
 		}
 	}
 
@@ -101,6 +103,10 @@ func (s *State) judgeRelease(final bool) ReleaseOutcome {
 	case deleted >= need:
 		// Nodes that had lost the key are not added, or the round could end before further answers show a lost lease.
 		return ReleaseDone
+	case deleted+gone >= need && deleted+gone+failedAgain == len(s.Nodes): //mutant:BareLossWaits false
+		// A quorum answers, so there is no outage to wait for, but too few of its nodes have kept the key. The others
+		// have had a second chance to show theirs.
+		return ReleaseLost
 	case deleted+gone+failed == len(s.Nodes), failed > len(s.Nodes)-need:
 		return ReleaseNoQuorum
 	}
@@ -112,7 +118,6 @@ func (s *State) ExpireRelease() ReleaseOutcome {
 	for i := range s.Nodes {
 		if n := &s.Nodes[i]; n.Code == backend.None && n.Err == nil {
 			n.Err = diag.ErrSilent
-			n.owed = true
 		}
 	}
 	return s.judgeRelease(true)

@@ -69,7 +69,7 @@ type State struct {
 type Node struct {
 	Backing     Backing
 	Confirmed   bool         // the key is expected there: the node counted in the last successful round, or see ExpectKeysAfterGap
-	owed        bool         // an earlier delete of ours may have run there, so the answer Gone proves nothing
+	owed        bool         // the node has failed the release round before this one
 	Queued      bool         // the node refused the acquire because another waiter has the turn
 	Code        backend.Code // the node's answer in the latest round
 	Counted     bool         // the node's answer to the latest extend round counts
