@@ -27,6 +27,7 @@ import (
 type mishap struct {
 	name   string
 	lasts  time.Duration // for how long the node is out of reach, even for a new connection
+	recurs bool          // while it lasts, it also befalls every later batch but a connection check
 	befall func(b batch, n *memnode.Node) error
 }
 
@@ -41,26 +42,29 @@ const (
 )
 
 var mishaps = []mishap{
-	{"the reply is lost in a reset", 0, func(b batch, _ *memnode.Node) error { return b.loseReply(io.EOF) }},
-	{"the node stalls", stallFor, func(b batch, n *memnode.Node) error {
-		n.Hang()
-		time.AfterFunc(stallFor, n.Resume)
-		return b.send()
-	}},
-	{"the request is lost in a reset", 0, func(batch, *memnode.Node) error { return io.EOF }},
-	{"the reply is lost in a proxy's restart", restartIn, func(b batch, n *memnode.Node) error {
+	{name: "the reply is lost in a reset", befall: resetAfter},
+	{name: "all replies are lost in resets", lasts: 500 * time.Millisecond, recurs: true, befall: resetAfter},
+	{name: "the request is lost in a reset", befall: func(batch, *memnode.Node) error { return io.EOF }},
+	{name: "the reply is lost in a proxy's restart", lasts: restartIn, befall: func(b batch, n *memnode.Node) error {
 		n.RefuseNew(true)
 		time.AfterFunc(restartIn, func() { n.RefuseNew(false) })
 		return b.loseReply(io.EOF)
 	}},
-	{"the request is lost in silence", 0, func(b batch, _ *memnode.Node) error { return b.staySilent() }},
-	{"the reply is lost in silence", 0, func(b batch, _ *memnode.Node) error {
+	{name: "the node stalls", lasts: stallFor, befall: func(b batch, n *memnode.Node) error {
+		n.Hang()
+		time.AfterFunc(stallFor, n.Resume)
+		return b.send()
+	}},
+	{name: "the request is lost in silence", befall: func(b batch, _ *memnode.Node) error { return b.staySilent() }},
+	{name: "the reply is lost in silence", befall: func(b batch, _ *memnode.Node) error {
 		_ = b.loseReply(nil)
 		return b.staySilent()
 	}},
-	{"the reply is slow", 0, func(b batch, _ *memnode.Node) error { return b.delayReply(200 * time.Millisecond) }},
-	{"the reply is late", 0, func(b batch, _ *memnode.Node) error { return b.delayReply(700 * time.Millisecond) }},
+	{name: "the reply is slow", befall: func(b batch, _ *memnode.Node) error { return b.delayReply(200 * time.Millisecond) }},
+	{name: "the reply is late", befall: func(b batch, _ *memnode.Node) error { return b.delayReply(700 * time.Millisecond) }},
 }
+
+func resetAfter(b batch, _ *memnode.Node) error { return b.loseReply(io.EOF) }
 
 // loseReply lets the node run the batch, and returns err in place of the replies.
 func (b batch) loseReply(err error) error {
@@ -89,6 +93,7 @@ type cast struct {
 	nodes     int
 	down      int  // so many of the first nodes are down
 	downEarly bool // they are down before the call's setup, and so lack its keys
+	downHangs bool // they hang, and are not killed
 	hitsAll   bool // the mishap befalls every node, and not just the last
 	waits     bool // the Lockers have WithQuorumWait
 	mode      string
@@ -114,15 +119,23 @@ func (c cast) options() (opts []redlock.Option) {
 	return opts
 }
 
+// isRedundant reports whether c sets a flag that makes no difference.
+func (c cast) isRedundant() bool {
+	if c.nodes == 1 && c.hitsAll {
+		return true
+	}
+	hasDownFlag := c.downEarly || c.downHangs
+	return hasDownFlag && c.down == 0
+}
+
 // allCasts returns every cast of one to five nodes.
 func allCasts() (all []cast) {
 	for nodes := 1; nodes <= 5; nodes++ {
 		for down := 0; 2*down < nodes; down++ {
 			for _, mode := range []string{byDefault, withLedger, withLongTTL} {
-				for flags := range 8 {
-					c := cast{nodes, down, flags&1 != 0, flags&2 != 0, flags&4 != 0, mode}
-					isRepeat := c.downEarly && down == 0 || c.hitsAll && nodes == 1
-					if !isRepeat {
+				for flags := range 16 {
+					c := cast{nodes, down, flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0, mode}
+					if !c.isRedundant() {
 						all = append(all, c)
 					}
 				}
@@ -148,28 +161,34 @@ type play struct {
 }
 
 func (p *play) carry(b batch) error {
-	if p.countBatch(b.node) {
+	if p.countBatch(b) {
 		return p.befall(b, p.mems[b.node])
 	}
 	return b.send()
 }
 
 // countBatch counts a batch for a node, and reports whether the mishap befalls it.
-func (p *play) countBatch(node int) bool {
+func (p *play) countBatch(b batch) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 
-	isTarget := p.hitsAll || node == len(p.mems)-1
-	if !p.armed || !isTarget {
+	firstTarget := len(p.mems) - 1
+	if p.hitsAll {
+		firstTarget = p.down
+	}
+	if !p.armed || b.node < firstTarget {
 		return false
 	}
 
-	p.batches[node]++
-	if p.batches[node] != p.at+1 {
-		return false
+	number := p.batches[b.node]
+	p.batches[b.node]++
+	if number == p.at {
+		p.hitAt = time.Now()
+		return true
 	}
-	p.hitAt = time.Now()
-	return true
+
+	isLasting := number > p.at && time.Since(p.hitAt) < p.lasts
+	return p.recurs && isLasting && !b.has(backend.Hello)
 }
 
 func (p *play) arm(armed bool) (hitAt time.Time) {
@@ -186,11 +205,19 @@ func (p *play) exposed(opts ...redlock.Option) *redlock.Locker {
 	return l
 }
 
+func (p *play) takeDown() {
+	if p.downHangs {
+		p.mems[:p.down].Hang()
+	} else {
+		p.mems[:p.down].Kill()
+	}
+}
+
 // run makes the call under test, once its setup is done. busy is for how long the call works or waits for a holder.
 func (p *play) run(busy time.Duration, call func()) {
 	p.t.Helper()
 	time.Sleep(50 * time.Millisecond)
-	p.mems[:p.down].Kill()
+	p.takeDown()
 
 	p.arm(true)
 	call()
@@ -261,7 +288,7 @@ func playCall(t *testing.T, call answerCall, c cast, m mishap, at int) (isHit bo
 		p.l = p.exposed()
 		require.NoError(t, p.l.Health(w.ctx).Err())
 		if c.downEarly {
-			w.mems[:c.down].Kill()
+			p.takeDown()
 		}
 		call.play(t, p)
 	})
@@ -290,7 +317,8 @@ func TestAnswers_AreTrueWhateverIsLost(t *testing.T) {
 				for k, c := range casts {
 					hasTurn := !testmain.Short(t) && (k+i*len(mishaps)+j)%stride == 0
 					isChosen := hasTurn || slices.Contains(always, c)
-					if !isChosen || call.isNotForCaches && c.mode == withLedger {
+					isRefused := call.isNotForCaches && c.mode == withLedger
+					if !isChosen || isRefused {
 						continue
 					}
 
