@@ -272,9 +272,6 @@ func (a *attempt) adopt(ctx context.Context) error {
 	}
 	if err := a.decide(ctx, a.awaitVerdict(ctx)); err != nil {
 		//mutant:AdoptionUndone a.undo()
-		if q, ok := asQuorum(err); ok {
-			q.doubtRefusal()
-		}
 		return err
 	}
 

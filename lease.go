@@ -87,11 +87,10 @@ func (le *Lease) Err() error { return le.hold.err() }
 // Extend sets the validity to at least ttl from now, less the drift, and never shortens it. With a ttl above the max
 // TTL the keys last that long, and the validity advances with each refresh, as for [WithTTL].
 //
-// If no quorum confirms the extension, the old validity remains and the error is a *[QuorumError]. It matches [ErrHeld]
-// only if other keys leave no room for a quorum, even with the nodes that are silent. After a loss the error is the
-// *[LostError], and after a Release it is [ErrReleased]. On a lease that renews itself, a quorum that answers after the
-// node timeout still extends the lease, although Extend has failed. With [WithQuorumWait], Extend tries again while the
-// lease is valid.
+// If no quorum confirms the extension, the old validity remains and the error is a *[QuorumError]. After a loss
+// the error is the *[LostError], and after a Release it is [ErrReleased]. On a lease that renews itself, a quorum that
+// answers after the node timeout still extends the lease, although Extend has failed. With [WithQuorumWait], Extend tries
+// again while the lease is valid.
 func (le *Lease) Extend(ctx context.Context, ttl time.Duration) error {
 	// ttl has to pass the checks of WithTTL, except that it may be below the min hold: Extend never shortens a lease.
 	opts := *le.hold.options()

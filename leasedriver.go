@@ -83,7 +83,7 @@ const inlineNodes = 5
 type inlineBuffers struct {
 	nodes  [inlineNodes]protocol.Node
 	traces [inlineNodes]node.DeleteTrace
-	votes  [2*inlineNodes + 1]vote.Vote // fills the padding
+	votes  [2*inlineNodes + 1]vote.Vote // longer, so that up to 11 nodes need no allocation for it; the padding has room
 	sent   [inlineNodes]bool
 }
 

@@ -115,12 +115,6 @@ type QuorumError struct {
 // isHeld reports whether e matches ErrHeld rather than ErrNoQuorum. No error matches both (promise P1).
 func (e *QuorumError) isHeld() bool { return !e.late && e.Granted+e.Held >= e.Need }
 
-// doubtRefusal makes the error of an extend match ErrNoQuorum unless the nodes that refused it rule out a quorum. The
-// silent ones may have the key, so nothing shows that the lock has another holder.
-func (e *QuorumError) doubtRefusal() {
-	e.late = e.late || e.N-e.Held >= e.Need
-}
-
 // quarantineLeft returns the time until enough of the quarantines in e.Nodes are over for a quorum, or 0 if they are too
 // few. It reads the nodes' errors, so that RetryAfter and their texts cannot disagree.
 func (e *QuorumError) quarantineLeft() time.Duration {

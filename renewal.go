@@ -216,12 +216,10 @@ func (ld *leaseDriver) renewEvent(err error) *RenewEvent {
 func (ld *leaseDriver) extendError() *QuorumError {
 	s := &ld.state
 	granted, held, failed, pending := s.ExtendCounts()
-	err := &QuorumError{
+	return &QuorumError{
 		Name: s.Name, N: len(s.Nodes), Need: s.Round.Need, Granted: granted, Held: held, Failed: failed, Pending: pending,
-		Nodes: ld.nodeErrors("extend"),
+		Nodes: ld.nodeErrors("extend"), late: granted >= s.Round.Need,
 	}
-	err.doubtRefusal()
-	return err
 }
 
 // whySilent returns why node i has not answered.

@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/memnode"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/redlocktest"
 	"github.com/redlock-go/redlock/redsync"
 )
@@ -285,27 +287,47 @@ func TestExtendInAQuarantine(t *testing.T) {
 	})
 }
 
-// One server has the value "mine", one has none, and one is down.
-func TestValidAndUnlockDoubtOnlyTheirOwnValue(t *testing.T) {
-	onDistantNodes(t, func(w *longLock) {
-		w.mems[0].Put("job", "mine", time.Minute)
-		w.mems[2].Kill()
+// One server has the value "mine", one has none, and one is down or has restarted empty.
+func TestAMutexDoubtsOnlyItsOwnValue(t *testing.T) {
+	for _, fail := range []func(*memnode.Node){(*memnode.Node).Kill, (*memnode.Node).Forget} {
+		onDistantNodes(t, func(w *longLock) {
+			w.mems[0].Put("job", "mine", time.Minute)
+			fail(w.mems[2])
 
-		other := w.mutex("other", redsync.WithValue("other"))
-		valid, err := other.Valid()
-		require.NoError(w, err)
-		require.False(w, valid)
-		_, err = other.Unlock()
-		require.ErrorIs(w, err, redsync.ErrLockAlreadyExpired)
+			other := w.mutex("other", redsync.WithValue("other"))
+			valid, err := other.Valid()
+			require.NoError(w, err)
+			require.False(w, valid)
+			_, err = other.Extend()
+			require.ErrorAs(w, err, new(*redsync.ErrTaken))
+			_, err = other.Unlock()
+			require.ErrorIs(w, err, redsync.ErrLockAlreadyExpired)
 
-		mine := w.mutex("mine", redsync.WithValue("mine"))
-		for _, call := range []func() (bool, error){mine.Valid, mine.Extend, mine.Unlock} {
-			ok, err := call()
-			require.False(w, ok)
-			require.ErrorAs(w, err, new(*redsync.RedisError))
-			require.NotErrorIs(w, err, redsync.ErrLockAlreadyExpired)
-			require.NotErrorIs(w, err, redlock.ErrHeld)
+			mine := w.mutex("mine", redsync.WithValue("mine"))
+			for _, call := range []func() (bool, error){mine.Valid, mine.Extend, mine.Unlock} {
+				ok, err := call()
+				require.False(w, ok)
+				require.ErrorAs(w, err, new(*redsync.RedisError))
+				require.NotErrorIs(w, err, redsync.ErrLockAlreadyExpired)
+				require.NotErrorIs(w, err, redlock.ErrHeld)
+			}
+			require.NotContains(w, w.mems[0].Keys(), "job")
+		})
+	}
+}
+
+// The rival's third server answers after the round is decided, and settles the doubt.
+func TestExtendFindsARivalOnASlowServer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 5)
+		mems[0].Kill()
+		mems[1].Put("lock:job", "mine", time.Minute)
+		for _, n := range mems[2:] {
+			n.Put("lock:job", "rival", time.Minute)
 		}
-		require.NotContains(w, w.mems[0].Keys(), "job")
+		mems[4].Delay(5 * time.Millisecond)
+
+		_, err := redsync.Over(locktest.OverMem(t, mems, locktest.NoLog)).NewMutex("job", redsync.WithValue("mine")).Extend()
+		require.ErrorAs(t, err, new(*redsync.ErrTaken))
 	})
 }

@@ -119,20 +119,29 @@ func (k *link) unknown(found redlock.Status) error {
 	return errors.Join(errs...)
 }
 
-// doubt is unknown if the nodes that did not answer could complete a quorum for value, and otherwise returns nil.
+// doubt returns a *RedisError for every node that could complete a quorum for value: one that did not answer the read, or
+// is in quarantine and may have lost the key. It returns nil if found settles whether value has the lock.
 func (k *link) doubt(found redlock.Status, value string) error {
-	possible := 0
+	shown := 0
+	var errs []error
 	for _, node := range found.Nodes {
-		mayHaveLostKey := node.Quarantined && node.Type == "none"
-		if node.Token == value || node.Err != nil || mayHaveLostKey {
-			possible++
+		switch index := slices.Index(k.nodes, node.Node); {
+		case node.Token == value:
+			shown++
+		case node.Err != nil:
+			errs = append(errs, &RedisError{Node: index, Err: node.Err})
+		case node.Quarantined && node.Type == "none":
+			errs = append(errs, &RedisError{Node: index, Err: redlock.ErrQuarantined})
 		}
 	}
 
-	if possible <= len(found.Nodes)/2 {
+	switch minority := len(found.Nodes) / 2; {
+	case shown > minority || shown+len(errs) <= minority:
 		return nil
+	case !found.InDoubt:
+		return k.unknown(found) // a lock that a quorum has lost counts as expired, as in redsync
 	}
-	return k.unknown(found)
+	return errors.Join(errs...)
 }
 
 // wasLost reports whether err is that of a lease that was lost for one of the reasons.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/clock"
+	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/token"
 )
 
@@ -202,12 +203,18 @@ func (m *Mutex) Extend() (bool, error) { return m.ExtendContext(context.Backgrou
 
 // ExtendContext makes the lock last for the expiry from now. It never shortens the lock, since another mutex may rely on
 // its end. Every error matches [ErrExtendFailed], and is an *[ErrTaken] if the lock has expired.
+// If silent servers leave that open, it has a *[RedisError] for each of them instead.
 //
 // An Extend by value ([WithValue]) fails while a quorum is in quarantine, even if the servers kept their data. The mutex
 // that acquired the lock can still extend it.
 func (m *Mutex) ExtendContext(ctx context.Context) (bool, error) {
 	err := m.call(ctx, func(ctx context.Context, k *link) error {
-		switch err := m.extend(ctx, k); {
+		err := m.extend(ctx, k)
+		if doubt := m.doubtRefusal(ctx, k, err); doubt != nil {
+			return doubt
+		}
+
+		switch {
 		case errors.Is(err, redlock.ErrLost), errors.Is(err, redlock.ErrReleased), errors.Is(err, redlock.ErrHeld):
 			return k.taken(errors.Join(ErrExtendFailed, err))
 		default:
@@ -218,6 +225,31 @@ func (m *Mutex) ExtendContext(ctx context.Context) (bool, error) {
 		err = errors.Join(ErrExtendFailed, err)
 	}
 	return err == nil, err
+}
+
+// doubtRefusal returns the errors of the silent servers, if an extend was refused with err although the mutex may have its
+// lock on them. Otherwise it returns nil.
+func (m *Mutex) doubtRefusal(ctx context.Context, k *link, err error) error {
+	refusal, ok := errtype.As[*redlock.QuorumError](err)
+	if !ok || !errors.Is(err, redlock.ErrHeld) || m.Value() == "" {
+		return nil
+	}
+	if refusal.N-refusal.Held < refusal.Need {
+		return nil // the servers that have refused leave no room for a quorum
+	}
+
+	// The round has ended before all servers had answered, and a read waits for them.
+	found, _ := k.locker.Inspect(ctx, m.name) // after an error it shows no node, and the refusal stands
+	if found.Token != m.Value() {
+		return k.doubt(found, m.Value())
+	}
+
+	// The silent servers are back, and have the lock.
+	var errs []error
+	for _, node := range k.silent(err) {
+		errs = append(errs, node)
+	}
+	return errors.Join(errs...)
 }
 
 func (m *Mutex) extend(ctx context.Context, k *link) error {

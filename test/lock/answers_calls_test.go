@@ -185,11 +185,15 @@ func playExtend(t *testing.T, p *play) {
 	p.requireHeld(lease)
 }
 
-// The nodes that are up may be too few to extend this lease, so the call does not wait for them.
+// A quorum may vote, and too few of it for the lease. That is ErrHeld, and no reason to wait.
 func playExtendBesideKey(t *testing.T, p *play) {
 	p.leaveBareQuorum("x", time.Minute)
-	lease := acquire(t, p.l, "x", unrenewed, redlock.WithQuorumWait(0))
-	p.run(0, func() { p.isKnown(lease.Extend(p.ctx, locktest.DefaultTTL)) })
+	lease := acquire(t, p.l, "x", unrenewed)
+	p.run(0, func() {
+		if err := lease.Extend(p.ctx, locktest.DefaultTTL); !errors.Is(err, redlock.ErrHeld) {
+			p.succeeds(err)
+		}
+	})
 	p.requireHeld(lease)
 }
 
@@ -569,7 +573,7 @@ func playSeal(t *testing.T, p *play) {
 		require.NotErrorIs(t, r.Err, redlock.ErrConfig)
 		if r.Err == nil {
 			wasFlushed := i == len(p.mems)-1
-			require.Equal(t, wasFlushed, r.Quarantine > 0, "node %d", i)
+			require.Equal(t, wasFlushed && p.mode != withBestEffort, r.Quarantine > 0, "node %d", i)
 			require.Equal(t, wasFlushed, r.Sealed, "node %d", i)
 		}
 	}

@@ -1,6 +1,7 @@
 package lock_test
 
 import (
+	"flag"
 	"fmt"
 	"io"
 	"os"
@@ -100,9 +101,10 @@ type cast struct {
 }
 
 const (
-	byDefault   = "default"
-	withLedger  = "cache mode"
-	withLongTTL = "long TTL"
+	byDefault      = "default"
+	withLedger     = "cache mode"
+	withBestEffort = "best effort"
+	withLongTTL    = "long TTL"
 )
 
 func (c cast) options() (opts []redlock.Option) {
@@ -113,6 +115,8 @@ func (c cast) options() (opts []redlock.Option) {
 	switch c.mode {
 	case withLedger:
 		opts = append(opts, redlock.WithCacheMode())
+	case withBestEffort:
+		opts = append(opts, redlock.WithBestEffort())
 	case withLongTTL:
 		opts = append(opts, redlock.WithTTL(time.Minute))
 	}
@@ -132,7 +136,7 @@ func (c cast) isRedundant() bool {
 func allCasts() (all []cast) {
 	for nodes := 1; nodes <= 5; nodes++ {
 		for down := 0; 2*down < nodes; down++ {
-			for _, mode := range []string{byDefault, withLedger, withLongTTL} {
+			for _, mode := range []string{byDefault, withLedger, withBestEffort, withLongTTL} {
 				for flags := range 16 {
 					c := cast{nodes, down, flags&1 != 0, flags&2 != 0, flags&4 != 0, flags&8 != 0, mode}
 					if !c.isRedundant() {
@@ -298,24 +302,33 @@ func playCall(t *testing.T, call answerCall, c cast, m mishap, at int) (isHit bo
 // maxBatches ends the plays of a call that sends requests for as long as it lasts.
 const maxBatches = 24
 
-// The gate plays each call with each mishap on one node and on three, and on a share of the other casts that differs from
-// one to the next. A soak plays them all.
+var answersAll = flag.Bool("answers.all", false, "play every cast in TestAnswers, which takes half an hour on two cores")
+
+// stride returns n if one in n casts is to be played. It is a prime, so that the flags of those casts differ.
+func stride(t *testing.T) int {
+	switch {
+	case *answersAll:
+		return 1
+	case testmain.Soak(t):
+		return 23
+	}
+	return 127
+}
+
+// Each call meets each mishap on one node, on three of which one is down, and on a share of the other casts that differs
+// from one pair to the next.
 //
 //gotest:compute
 func TestAnswers_AreTrueWhateverIsLost(t *testing.T) {
 	casts := allCasts()
 	always := []cast{{nodes: 1, mode: byDefault}, {nodes: 3, down: 1, waits: true, mode: byDefault}}
-	stride := 64
-	if testmain.Soak(t) {
-		stride = 1
-	}
 
 	for i, call := range answerCalls() {
 		t.Run(call.name, func(t *testing.T) {
 			t.Parallel()
 			for j, m := range firstOrAll(t, mishaps...) {
 				for k, c := range casts {
-					hasTurn := !testmain.Short(t) && (k+i*len(mishaps)+j)%stride == 0
+					hasTurn := !testmain.Short(t) && (k+i*len(mishaps)+j)%stride(t) == 0
 					isChosen := hasTurn || slices.Contains(always, c)
 					isRefused := call.isNotForCaches && c.mode == withLedger
 					if !isChosen || isRefused {

@@ -104,6 +104,26 @@ func TestHeld_CountsByMajority(t *testing.T) {
 	})
 }
 
+func TestHeld_LeavesOutWhatTheUserMayNotRead(t *testing.T) {
+	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
+		w.hold("mine")
+		w.hold("theirs")
+		l := w.through(func(b batch) error {
+			err := b.send()
+			for i, c := range b.calls {
+				if c.Op == backend.Eval && c.Eval.Keys[0] == "lock:theirs" {
+					b.replies[i] = backend.Reply{Code: backend.Error, Err: errors.New("NOPERM this user has no permissions to access one of the keys used as arguments")}
+				}
+			}
+			return err
+		})
+
+		all, err := l.Held(t.Context(), "")
+		require.NoError(t, err)
+		require.Equal(t, []string{"mine"}, namesOf(all))
+	})
+}
+
 func TestLastRun_RefusesAStrayLineEnd(t *testing.T) {
 	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 		require.ErrorIs(t, errOf(w.connected().LastRun(t.Context(), "backup\r")), redlock.ErrConfig)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/memnode"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redsync"
 )
@@ -162,6 +163,55 @@ func TestP07_Release_ReportsARestartOnlyWithBestEffort(t *testing.T) {
 			})
 		}
 	}
+}
+
+// A server that hides its run id shows a restart only by the loss of its seal.
+func TestP07_Release_KnowsAServerByItsSeal(t *testing.T) {
+	restart := mishap{name: "the server restarts empty", befall: func(_ batch, n *memnode.Node) error {
+		n.Forget()
+		return io.EOF
+	}}
+
+	for _, m := range append(slices.Clone(mishaps), restart) {
+		inCase(t, m.name, setup{nodes: 1, opts: []redlock.Option{redlock.WithBestEffort()}}, func(t *testing.T, w *world) {
+			var isHit atomic.Bool
+			l := w.through(func(b batch) error {
+				if b.has(backend.Release) && !isHit.Swap(true) {
+					return m.befall(b, w.mems[0])
+				}
+
+				err := b.send()
+				if facts := b.replies[0].Facts; facts != nil {
+					facts.RunID = ""
+				}
+				return err
+			})
+
+			err := acquire(t, l, "x", redlock.WithQuorumWait(time.Minute)).Release(t.Context())
+			if m.name == restart.name {
+				require.ErrorIs(t, err, redlock.ErrLost)
+			} else {
+				require.NoError(t, err)
+			}
+		})
+	}
+}
+
+// With best effort the server restarts empty, and the reply to the delete that finds this is lost as well.
+func TestP07_Release_ReportsARestartAfterTwoLostReplies(t *testing.T) {
+	inWorld(t, setup{nodes: 1, opts: []redlock.Option{redlock.WithBestEffort()}}, func(t *testing.T, w *world) {
+		var releases atomic.Int32
+		l := w.through(func(b batch) error {
+			if b.has(backend.Release) && releases.Add(1) <= 2 {
+				return b.loseReply(io.EOF)
+			}
+			return b.send()
+		})
+		lease := acquire(t, l, "x", redlock.WithQuorumWait(time.Minute))
+
+		w.mems.Forget()
+		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrLost)
+	})
 }
 
 // replacedInRelease returns a Locker whose first release gets no reply, and which then finds another server process that is

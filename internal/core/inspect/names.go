@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"github.com/hashicorp/go-multierror"
 
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/nodeset"
 )
@@ -211,6 +213,9 @@ func (s *search) inspectBatch(ctx context.Context, names []string, found map[str
 			byNode[i] = answers[next]
 			at[i] = voters[next]
 			failed[i] = answers[next].Err
+			if diag.LacksRight(failed[i]) {
+				failed[i] = nil // SCAN also finds the locks that this user may not read, which are none of its business
+			}
 		}
 
 		// The nodes may have fallen silent since the scan. To leave the lock out would then call it free.
@@ -218,7 +223,7 @@ func (s *search) inspectBatch(ctx context.Context, names []string, found map[str
 			return err
 		}
 		for i := range byNode {
-			byNode[i].Err = failed[i]
+			byNode[i].Err = cmp.Or(byNode[i].Err, failed[i])
 		}
 		each(name, byNode, at)
 	}

@@ -132,6 +132,7 @@ func (p *Pipeline) readGreeting(b *Batch, err error, now clock.Moment) []Result 
 
 	p.markOpen(r.Facts, now)
 	p.n.recordDial(p.dialBegan)
+	p.learnProcess(r)
 	p.n.learnHello(r, p.hangUp, b.sentAt, now)
 	p.learnServer(r)
 	return nil
@@ -149,6 +150,7 @@ func (p *Pipeline) explainGreeting(err error) error {
 func (p *Pipeline) readHello(r *backend.Reply, sent clock.Instant, now clock.Moment) error {
 	err := p.n.HelloError(r)
 	if err == nil {
+		p.learnProcess(r)
 		p.n.learnHello(r, p.hangUp, sent, now)
 		p.learnServer(r)
 	}

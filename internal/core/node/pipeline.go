@@ -89,9 +89,10 @@ type Pipeline struct {
 	// The connection check (hello.go). markOpen records conn, which outlasts its connection so that a break can add it
 	// to lost. addHello sets helloAt; zeroing it makes the next batch carry a check.
 	conn    lostConn      // how the server knows the connection
-	process uint32        // counts the server processes that conn has led to (trace.go)
 	helloAt clock.Instant // when the last check was sent
 	adopted bool          // the connection came with a check of its own (adopt), and the pipeline's has not returned yet
+
+	process serverProcess // which process the checks have shown (trace.go)
 
 	// The keys that the server may have although nobody wants them (owed.go). markBroken adds to lost, and a release
 	// that the server has not confirmed adds to owed. Both shrink when the server confirms a kill or a delete, or when
@@ -293,11 +294,6 @@ func (p *Pipeline) wasRefused() bool {
 
 // markOpen opens the pipeline after a successful connection check.
 func (p *Pipeline) markOpen(f *backend.Facts, now clock.Moment) {
-	// A server that shows no run_id may be another process on every connection.
-	if f.RunID != p.conn.RunID || f.RunID == "" {
-		p.process++
-	}
-
 	p.conn = lostConn{ID: f.ClientID, Addr: f.Addr, RunID: f.RunID}
 	p.phase = phaseOpen
 	p.progressAt = now.Mono

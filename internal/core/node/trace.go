@@ -20,7 +20,7 @@ type DeleteTrace struct {
 	HasGap     bool          // the lease has gone unconfirmed for so long that a quarantine may have come and gone
 
 	found   finding
-	process uint32 // with foundUnknown: the Pipeline.process that may have run a delete
+	process uint32 // with foundUnknown: the number of the first serverProcess that may have run a delete
 }
 
 // finding is what a delete has found at the lease's key.
@@ -32,6 +32,26 @@ const (
 	foundKey                    // the key was there, or nothing shows any more that it was not
 	foundMissing                // the key was gone before any delete of ours could remove it
 )
+
+// serverProcess is the process of the latest connection check.
+type serverProcess struct {
+	runID  string
+	number uint32 // changes with the process, and takes less room in each lease than runID
+}
+
+// learnProcess notes whether the connection check r shows another process than the last. It must precede learnHello, which
+// takes on the seal in r.
+func (p *Pipeline) learnProcess(r *backend.Reply) {
+	isSame := r.Facts.RunID == p.process.runID
+	if r.Facts.RunID == "" {
+		// The server hides its restarts, but loses its seal with its data. Another client's new seal has another time.
+		isSame = r.Seal != "" && r.Seal == p.n.seal.text
+	}
+
+	if !isSame {
+		p.process = serverProcess{runID: r.Facts.RunID, number: p.process.number + 1}
+	}
+}
 
 // isOpen reports whether a further delete can still change the finding.
 func (t *DeleteTrace) isOpen() bool {
@@ -51,8 +71,10 @@ func (p *Pipeline) traceDelete(t *DeleteTrace, replies []backend.Reply, now cloc
 
 	switch {
 	case slices.ContainsFunc(replies, hasNoResult):
-		t.found = foundUnknown
-		t.process = p.process
+		if t.found == foundNothing {
+			t.found = foundUnknown
+			t.process = p.process.number
+		}
 	case !slices.ContainsFunc(replies, isGone), p.isAbsenceHarmless(t, now), p.mayHaveDeleted(t):
 		t.found = foundKey
 	default:
@@ -75,7 +97,7 @@ func (p *Pipeline) mayHaveDeleted(t *DeleteTrace) bool {
 
 	// Another process may have lost the key instead. That is harmless only if a quarantine has kept others from its vote.
 	isProtected := p.n.Deployment.HasQuarantine() && !t.HasGap //mutant:RestartExcused true
-	return t.process == p.process || isProtected
+	return t.process == p.process.number || isProtected
 }
 
 // mayHaveRun reports whether the server may have begun the call's script.
