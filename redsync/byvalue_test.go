@@ -331,3 +331,19 @@ func TestExtendFindsARivalOnASlowServer(t *testing.T) {
 		require.ErrorAs(t, err, new(*redsync.ErrTaken))
 	})
 }
+
+func TestExtendStaysInDoubtIfItsContextEnds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 3)
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		require.NoError(t, l.Health(t.Context()).Err())
+		mems[0].Put("lock:job", "mine", time.Minute)
+		mems[1].Hang()
+
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond) // outlasts the round, and not the read after it
+		defer cancel()
+		_, err := redsync.Over(l).NewMutex("job", redsync.WithValue("mine")).ExtendContext(ctx)
+		require.ErrorAs(t, err, new(*redsync.RedisError))
+		require.NotErrorIs(t, err, redlock.ErrHeld)
+	})
+}

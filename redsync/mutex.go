@@ -239,13 +239,13 @@ func (m *Mutex) doubtRefusal(ctx context.Context, k *link, err error) error {
 	}
 
 	// The round has ended before all servers had answered, and a read waits for them.
-	found, _ := k.locker.Inspect(ctx, m.name) // after an error it shows no node, and the refusal stands
-	if found.Token != m.Value() {
+	found, readErr := k.locker.Inspect(ctx, m.name)
+	if readErr == nil && found.Token != m.Value() {
 		return k.doubt(found, m.Value())
 	}
 
-	// The silent servers are back, and have the lock.
-	var errs []error
+	// The doubt remains, or the silent servers are back and have the lock.
+	errs := []error{readErr}
 	for _, node := range k.silent(err) {
 		errs = append(errs, node)
 	}

@@ -302,7 +302,7 @@ func playCall(t *testing.T, call answerCall, c cast, m mishap, at int) (isHit bo
 // maxBatches ends the plays of a call that sends requests for as long as it lasts.
 const maxBatches = 24
 
-var answersAll = flag.Bool("answers.all", false, "play every cast in TestAnswers, which takes half an hour on two cores")
+var answersAll = flag.Bool("answers.all", false, "play every cast in TestAnswers, which takes over half an hour on two cores, and more than 10 GB")
 
 // stride returns n if one in n casts is to be played. It is a prime, so that the flags of those casts differ.
 func stride(t *testing.T) int {

@@ -214,6 +214,31 @@ func TestP07_Release_ReportsARestartAfterTwoLostReplies(t *testing.T) {
 	})
 }
 
+// The process is the same, and only its seal shows that it has lost the key before the delete that gets no reply.
+func TestP07_Release_ReportsAFlushBeforeALostReply(t *testing.T) {
+	inWorld(t, setup{nodes: 1, opts: []redlock.Option{redlock.WithBestEffort()}}, func(t *testing.T, w *world) {
+		lease := acquire(t, w.cutOff(func(batch) bool { return false }), "x")
+		w.mems[0].Flush()
+		w.mems[0].Reset()
+		defer acquire(t, w.locker(), "x").Release(t.Context())
+		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrLost)
+	})
+}
+
+// Only the check after the first delete finds the flush, and the quarantine is over before a quorum answers.
+func TestP07_Release_RemembersAQuarantine(t *testing.T) {
+	inWorld(t, setup{delay: time.Millisecond}, func(t *testing.T, w *world) {
+		lease := acquire(t, w.connected(), "x", redlock.WithTTL(5*time.Minute), redlock.WithQuorumWait(2*time.Minute))
+		time.Sleep(100 * time.Millisecond)
+
+		w.mems[0].Flush()
+		w.mems[1].Hang()
+		w.mems[2].Kill()
+		time.AfterFunc(40*time.Second, w.mems[1].Resume)
+		require.NoError(t, lease.Release(t.Context()))
+	})
+}
+
 // replacedInRelease returns a Locker whose first release gets no reply, and which then finds another server process that is
 // not in quarantine.
 func (w *world) replacedInRelease() *redlock.Locker {

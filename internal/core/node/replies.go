@@ -298,6 +298,10 @@ func (p *Pipeline) read(b *Batch, c *Call, r *backend.Reply, st *eligibility, er
 			a.Err = err
 		}
 	}
+
+	if a.Code == backend.Gone && a.Quarantined {
+		c.Trace.excuse()
+	}
 	return a, again
 }
 

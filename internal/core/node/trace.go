@@ -39,13 +39,16 @@ type serverProcess struct {
 	number uint32 // changes with the process, and takes less room in each lease than runID
 }
 
-// learnProcess notes whether the connection check r shows another process than the last. It must precede learnHello, which
-// takes on the seal in r.
+// learnProcess notes whether the connection check r shows another process than the last. One that has lost its data counts
+// as another. learnProcess must precede learnHello, which takes on the seal in r.
 func (p *Pipeline) learnProcess(r *backend.Reply) {
+	// The seal goes with the data, and another client's new one has another time. Without a run_id nothing else shows a
+	// restart.
 	isSame := r.Facts.RunID == p.process.runID
-	if r.Facts.RunID == "" {
-		// The server hides its restarts, but loses its seal with its data. Another client's new seal has another time.
-		isSame = r.Seal != "" && r.Seal == p.n.seal.text
+	if known := p.n.seal.text; known != "" {
+		isSame = isSame && r.Seal == known
+	} else {
+		isSame = isSame && r.Facts.RunID != ""
 	}
 
 	if !isSame {
@@ -61,6 +64,13 @@ func (t *DeleteTrace) isOpen() bool {
 // explainsAbsence reports whether it is no sign of a loss that the node lacks the key.
 func (t *DeleteTrace) explainsAbsence() bool {
 	return t != nil && t.found == foundKey //mutant:OwnDeleteIsLoss false
+}
+
+// excuse records that the node's quarantine has made a missing key harmless. It may be over by the next round.
+func (t *DeleteTrace) excuse() {
+	if t != nil {
+		t.found = foundKey
+	}
 }
 
 // traceDelete records the replies to one run of a lease's delete. An owed delete has one for each lock of the lease.
