@@ -152,9 +152,10 @@ func TestP07_Release_ReportsARestartOnlyWithBestEffort(t *testing.T) {
 	for want, opts := range map[error][]redlock.Option{nil: nil, redlock.ErrLost: {redlock.WithBestEffort()}} {
 		for _, fault := range []outage{killed, hanging} {
 			inCase(t, fmt.Sprint(fault.name, want), setup{nodes: 1, opts: opts}, func(t *testing.T, w *world) {
-				lease := acquire(t, w.connected(), "x")
+				l := w.connected()
+				lease := acquire(t, l, "x")
 				fault.begin(w.mems)
-				synctest.Wait()
+				require.Error(t, l.Health(t.Context()).Err()) // so that only an owed delete reaches the server
 				require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrNoQuorum)
 
 				w.mems.Forget()

@@ -394,16 +394,18 @@ func TestSemaphore_PausesOnlyTheCrashedPermit(t *testing.T) {
 // A rival takes the permit that the try has chosen, and has moved on to the other one when the try reads them again.
 func TestSemaphore_TriesAPermitAgainThatIsFreeAgain(t *testing.T) {
 	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
-		var raced atomic.Bool
+		var chosen atomic.Pointer[string]
 		l := w.through(func(b batch) error {
-			at := slices.IndexFunc(b.calls, func(c backend.Call) bool { return c.Op == backend.Acquire })
-			if at < 0 || raced.Swap(true) {
-				return b.send()
+			for _, c := range b.calls {
+				switch {
+				case c.Op == backend.Acquire && chosen.Load() == nil:
+					chosen.Store(&c.Key)
+					w.mems.Put("lock:s#0", "rival", time.Minute)
+					w.mems.Put("lock:s#1", "rival", time.Minute)
+				case c.Op == backend.Register && chosen.Load() != nil:
+					w.mems.Delete(*chosen.Load())
+				}
 			}
-
-			w.mems.Put("lock:s#0", "rival", time.Minute)
-			w.mems.Put("lock:s#1", "rival", time.Minute)
-			defer w.mems.Delete(b.calls[at].Key)
 			return b.send()
 		})
 		require.NoError(t, errOf(redlock.NewSemaphore(l, "s", 2).TryAcquire(w.ctx)))
@@ -415,15 +417,19 @@ func TestSemaphore_TriesEachFreePermitBeforeOneAgain(t *testing.T) {
 	inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
 		l := w.through(func(b batch) error {
 			for _, c := range b.calls {
-				if c.Op == backend.Acquire && c.Key != "lock:s#3" {
+				switch {
+				case c.Op == backend.Acquire && c.Key != "lock:s#3":
 					w.mems.Put(c.Key, "rival", time.Minute)
-					defer w.mems.Delete(c.Key)
+				case c.Op == backend.Register:
+					for _, key := range []string{"lock:s#0", "lock:s#1", "lock:s#2"} {
+						w.mems.Delete(key)
+					}
 				}
 			}
 			return b.send()
 		})
 
-		for range 20 { // the first permit is chosen at random
+		for range 40 { // the first permit is chosen at random
 			require.NoError(t, redlock.NewSemaphore(l, "s", 4).Do(w.ctx, nothing, redlock.WithWait(0)))
 		}
 	})
