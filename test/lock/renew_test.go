@@ -198,6 +198,13 @@ func TestRenewal_SurvivesAStallOfTheOnlyServer(t *testing.T) {
 	}
 }
 
+// letDueRenewalsRun waits for the renewals that are due now. The scheduler calls a lease at most once in a millisecond, and
+// a redial, whose time is random, may follow the last call by less.
+func letDueRenewalsRun() {
+	time.Sleep(time.Millisecond)
+	synctest.Wait()
+}
+
 func TestRenewal_GoesOutAsSoonAsANodeIsBack(t *testing.T) {
 	for away := 4 * time.Second; away < 9*time.Second; away += 330 * time.Millisecond {
 		inWorld(t, setup{nodes: 1}, func(t *testing.T, w *world) {
@@ -210,7 +217,7 @@ func TestRenewal_GoesOutAsSoonAsANodeIsBack(t *testing.T) {
 			time.Sleep(away)
 			w.mems[0].RefuseNew(false)
 			<-back
-			synctest.Wait()
+			letDueRenewalsRun()
 			require.True(t, lease.Until().After(until), "back after %v", away)
 			require.NoError(t, lease.Release(t.Context()))
 		})
@@ -231,7 +238,7 @@ func TestRenewal_AsksAReturnedNodeWhileAnotherHangs(t *testing.T) {
 		time.Sleep(5 * time.Second) // the first renewal is still out
 		w.mems[0].RefuseNew(false)
 		<-back
-		synctest.Wait()
+		letDueRenewalsRun()
 		require.True(t, lease.Until().After(until))
 	})
 }
