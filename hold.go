@@ -84,7 +84,17 @@ func (h *hold) extend(ctx context.Context, ttl time.Duration) error {
 	}
 
 	deadline := h.quorumDeadline()
-	err := h.retryWhileValid(ctx, deadline, func() error { return h.driver.extend(ctx, clock.CeilMillis(ttl), h.gen) })
+	isRetry := false
+	err := h.retryWhileValid(ctx, deadline, func() error {
+		if isRetry {
+			if refusal := h.driver.lateRefusal(h.gen); refusal != nil {
+				return refusal
+			}
+		}
+
+		isRetry = true
+		return h.driver.extend(ctx, clock.CeilMillis(ttl), h.gen)
+	})
 	runtime.KeepAlive(h)
 	return h.explainReleased(h.advise(err, deadline))
 }

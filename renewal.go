@@ -222,6 +222,24 @@ func (ld *leaseDriver) extendError() *QuorumError {
 	}
 }
 
+// lateRefusal returns the error of the latest extend round, if that has failed and its answers by now are those of a quorum.
+// A round fails as soon as it cannot succeed, so its own error may blame an outage although a quorum votes.
+func (ld *leaseDriver) lateRefusal(gen uint32) error {
+	ld.mu.Lock()
+	defer ld.mu.Unlock()
+
+	s := &ld.state
+	hasFailed := !s.InFlight && s.FailedExtends > 0
+	if s.Phase != protocol.Held || s.Generation != gen || !hasFailed {
+		return nil
+	}
+
+	if refusal := ld.extendError(); refusal.isHeld() {
+		return refusal
+	}
+	return nil
+}
+
 // whySilent returns why node i has not answered.
 func (ld *leaseDriver) whySilent(i int) error {
 	return cmp.Or(ld.l.nodes.Voters[i].ForKey(ld.state.RoutingKey).Failure(), diag.ErrSilent)
