@@ -144,6 +144,7 @@ func TestACLOfSentinels(t *testing.T) {
 	require.Eventually(t, func() bool { return w.SubscriptionCount() == 3 }, 5*time.Second, 10*time.Millisecond)
 	require.Empty(t, a.Refused(t))
 	require.NotContains(t, found(l.Check(t.Context())[0], redlock.Warning), "SUBSCRIBE")
+	require.Empty(t, a.Refused(t), "Check needs no other right")
 	for _, lacks := range []string{" +subscribe", " &+switch-master"} {
 		a.Allow(t, strings.Replace(acl.Sentinel, lacks, "", 1))
 		require.Contains(t, found(l.Check(t.Context())[0], redlock.Warning), "SUBSCRIBE is refused by a sentinel", lacks)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/redis/go-redis/v9"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
@@ -610,4 +611,44 @@ func TestCheckAsksSentinelsThatAreNotListed(t *testing.T) {
 	for _, l := range []*redlock.Locker{l, overClient} {
 		require.Regexp(t, "only 2 of its 3 sentinels answer.*no answer from "+g.Sentinels[0].Addr(), found(l.Check(t.Context())[0], redlock.Warning))
 	}
+}
+
+// The replica stays in sync, so only the sentinels show that the group cannot fail over.
+func TestCheckWarnsIfNoReplicaCanBePromoted(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	g := locktest.StartGroup(t)
+	l := locktest.OverRealGroup(t, []redlock.Node{locktest.GroupNode(g)})
+	require.NoError(t, l.Init(t.Context()))
+	await := func(says string, want bool) {
+		t.Helper()
+		require.EventuallyWithT(t, func(t *assert.CollectT) {
+			r := l.Check(context.Background())[0]
+			require.True(t, r.OK, "%+v", r)
+			require.Equal(t, want, strings.Contains(found(r, redlock.Warning), says), "%+v", r)
+		}, redisproc.Patience, 100*time.Millisecond)
+	}
+	tellSentinels := func(command string) {
+		for _, s := range g.Sentinels {
+			tellServer(t, s, command)
+		}
+	}
+	replica := g.Replicas[0]
+	await("promote", false)
+
+	tellServer(t, replica, "config set replica-priority 0")
+	await(replica.Addr()+" has replica-priority 0 -> ", true)
+
+	// The users that earlier releases have printed lack this right.
+	tellSentinels("acl setuser default -sentinel|replicas")
+	await("promote", false)
+	tellSentinels("acl setuser default +sentinel|replicas")
+
+	// The sentinels' new connections fail, while the replica's own connection to the master lasts.
+	tellServer(t, replica, "config set replica-priority 100")
+	await("promote", false)
+	admin := redistest.Admin(t, replica)
+	require.NoError(t, admin.ConfigSet(t.Context(), "requirepass", "unknown to the sentinels").Err())
+	require.NoError(t, admin.ClientKillByFilter(t.Context(), "type", "normal").Err())
+	await(replica.Addr()+" does not answer them -> ", true)
 }

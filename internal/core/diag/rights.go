@@ -29,7 +29,7 @@ const (
 // The rules for a sentinel.
 const (
 	SentinelCommandRules = "+ping +client|setname +subscribe" +
-		" +sentinel|myid +sentinel|get-master-addr-by-name +sentinel|master +sentinel|sentinels +sentinel|masters"
+		" +sentinel|myid +sentinel|get-master-addr-by-name +sentinel|master +sentinel|sentinels +sentinel|masters +sentinel|replicas"
 	SentinelChannelRule = "&+switch-master"
 )
 

@@ -22,6 +22,8 @@ type Census struct {
 	Strangers []string // those of them at which a sentinel of another group answered
 	Masters   []string // the masters that the sentinels name, sorted
 	RunIDs    []string // the processes that they watch at the address that a majority names, sorted
+
+	members []string // addresses at which a sentinel of the group answered, sorted
 }
 
 // TakeCensus asks the known sentinels, and all that they list, until each has answered or is late.
@@ -48,6 +50,7 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 	})
 
 	search := w.home.NewSearch(r.addrs)
+	var members []string
 	poll.Ask(known)
 	// IsOnTime holds while any answer is still due, even if other sentinels are late.
 	for poll.IsOnTime() {
@@ -55,11 +58,16 @@ func (w *Watch) TakeCensus(ctx context.Context) (Census, error) {
 		if !ok {
 			break
 		}
-		view.addAnswer(w.screenAnswer(search, r, view, a), slices.Contains(r.addrs, a.Addr))
+		a = w.screenAnswer(search, r, view, a)
+		view.addAnswer(a, slices.Contains(r.addrs, a.Addr))
+		if a.Err == nil && a.Value.Known {
+			members = append(members, a.Addr)
+		}
 		poll.Ask(view.discovered)
 	}
 
 	c := view.census()
+	c.members = slices.Sorted(slices.Values(members))
 	c.Listed = len(w.group.Addrs)
 	if w.search != nil {
 		// A failover client has no configured list, but never trusts a single sentinel (rosters.choose).

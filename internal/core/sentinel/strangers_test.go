@@ -135,6 +135,7 @@ func TestStranger_CountsForNoFailoverAndNoCensus(t *testing.T) {
 		census, err := w.TakeCensus(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, []string{"c"}, census.Silent)
+		require.NotContains(t, census.members, "c")
 	})
 }
 

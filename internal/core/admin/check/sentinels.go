@@ -12,8 +12,8 @@ import (
 	"github.com/redlock-go/redlock/internal/core/sentinel"
 )
 
-// This file checks that the sentinels of a group agree on one master. The main risk is stray sentinels: ones that start
-// apart from the others and watch a master of their own, on which their clients would lock.
+// This file checks that the sentinels of a group agree on one master, and could replace it. The main risk is stray
+// sentinels: ones that start apart from the others and watch a master of their own, on which their clients would lock.
 //
 // "Quorum" here is the sentinels' own setting of that name, not a majority of the lock's nodes.
 
@@ -30,6 +30,7 @@ func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *ba
 	} else {
 		checkCensus(r, &c)
 		checkProcesses(r, &c, f.RunID)
+		checkPromotion(ctx, r, w, &c)
 	}
 
 	// Either of two settings stops a single stray sentinel: a quorum above 1, or min-replicas-to-write on its master.
@@ -69,6 +70,19 @@ func checkCensus(r *Report, c *sentinel.Census) {
 		r.add(Warning, fmt.Sprintf("a quorum of %d is no majority of its %d sentinels, and not all are listed: if a minority starts apart from the others, with a master of its own, %s",
 			c.Quorum, c.Answered, twoHolders),
 			fmt.Sprintf("list all sentinels, or send SENTINEL SET %s quorum %d to each", c.Name, c.Answered/2+1))
+	}
+}
+
+// checkPromotion warns of a group that has replicas, none of which its sentinels could promote.
+func checkPromotion(ctx context.Context, r *Report, w *sentinel.Watch, c *sentinel.Census) {
+	unfit, err := w.FindUnfitReplicas(ctx, c)
+	switch {
+	case err != nil:
+		r.addUnchecked(ctx, "whether its sentinels could promote a replica", err)
+	case len(unfit) > 0:
+		r.add(Warning, "its sentinels could promote no replica, so if the master fails, the node does not vote until that master is back: "+strings.Join(unfit, ", "),
+			"keep a replica in sync that has a replica-priority above 0, and that the sentinels can reach and log in to at the address in SENTINEL REPLICAS "+c.Name+
+				"; behind NAT or a sidecar, set its replica-announce-ip")
 	}
 }
 
