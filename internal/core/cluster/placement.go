@@ -3,6 +3,8 @@ package cluster
 import (
 	"cmp"
 	"slices"
+
+	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // This file computes for Locker.Check which masters hold the votes of each lock name. Mutual exclusion does not depend
@@ -43,6 +45,16 @@ func (o *Owners) Placement() Placement {
 		}
 	}
 	return view.placement(listed, o.Cluster.Votes)
+}
+
+// SiteOf returns the voter of the bucket that the vote has for a [Share], and the ID of that bucket's owner according to
+// the last lookup. The ID is "" if that lookup failed.
+func (v *PlacedVote) SiteOf(share int) (site *node.Voter, ownerID string) {
+	k := BucketAt(share, v.Index, v.Cluster.Votes)
+	if view := v.Owners.published.Load(); view != nil {
+		ownerID = view.Owners[k].ID
+	}
+	return v.Owners.buckets[k], ownerID
 }
 
 // placement computes the Placement of the listed votes. votes is the Cluster's total number of votes.
