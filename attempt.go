@@ -157,7 +157,7 @@ func (a *attempt) roundError(late error) error {
 		return sealErr
 	case s.Round.Verdict == vote.BadConfig:
 		return &diag.ConfigOfNodes{
-			Conf:  diag.Wrong("nodes", fmt.Sprintf("%d of %d", s.Round.Misconfigured, len(s.Nodes)), "misconfigured, so no quorum can vote"),
+			Conf:  a.configKind().Wrong("nodes", fmt.Sprintf("%d of %d", s.Round.Misconfigured, len(s.Nodes)), "misconfigured, so no quorum can vote"),
 			Nodes: a.nodeErrors("acquire"),
 		}
 	}
@@ -171,6 +171,15 @@ func (a *attempt) roundError(late error) error {
 		e.RetryAfter = e.quarantineLeft()
 	}
 	return e
+}
+
+// configKind returns the kinds of the nodes' configuration errors. The list of those errors hides them (see
+// hiddenConfigError), so the error of the round has to carry them. a.mu must be held.
+func (a *attempt) configKind() (kind diag.Kind) {
+	for i := range a.state.Nodes {
+		kind |= diag.KindOf(a.state.Nodes[i].Err)
+	}
+	return kind
 }
 
 // newAttempt returns an attempt with a new token. opts must not be modified afterwards.

@@ -3,7 +3,6 @@ package redlock
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
@@ -25,14 +24,35 @@ var (
 	ErrLost = errors.New("redlock: lease lost")
 	// ErrReleased means that the lease was already released; nothing was sent to the nodes.
 	ErrReleased = errors.New("redlock: lease already released")
-	// ErrConfig means that an argument, a node or the deployment is set up in a way that cannot be safe. Retrying
-	// does not fix it.
+	// ErrConfig means that an argument, a node or the deployment is set up in a way that cannot be safe. No call
+	// waits for that to change, and retrying does not fix it. But the Locker recovers by itself once the servers are set
+	// right, or a rotated password or certificate arrives in its file or callback: calls fail until then, and no restart
+	// is needed. [ErrDenied] and the errors beside it tell the common causes apart.
 	ErrConfig = diag.ErrConfig
 	// ErrQuarantined means that a node may have lost locks that it had granted, and does not vote until all of them
 	// have expired. An acquire that fails for this reason matches both ErrNoQuorum and ErrQuarantined.
 	ErrQuarantined = diag.ErrQuarantined
 	// ErrClosed means that the Locker was closed.
 	ErrClosed = diag.ErrClosed
+)
+
+// The kinds of [ErrConfig] that whoever runs the program can mend, to test for with [errors.Is]. An error that matches
+// one of them also matches ErrConfig. It may match several, since nodes may have different faults, or none, as for a
+// bad argument. Like ErrConfig, they are not matched by a call for which enough other nodes are set up correctly.
+var (
+	// ErrDenied means that a server or a sentinel refuses the user or the password, or a command or key that the lock needs.
+	ErrDenied = diag.ErrDenied
+	// ErrNoInfo means that a server refuses INFO, or hides a field of it that shows a restart, a failover or an
+	// eviction. A refusal also matches [ErrDenied], so test for ErrNoInfo first.
+	ErrNoInfo = diag.ErrNoInfo
+	// ErrTLS means that the client or the server refuses the other's certificate, or that TLS fails for another reason
+	// that the handshake names. A port that only hangs up or stays silent looks like an outage: that is [ErrNoQuorum].
+	ErrTLS = diag.ErrTLS
+	// ErrTopology means that a single server, a sentinel or a member of a Cluster was given as one of the others.
+	ErrTopology = diag.ErrTopology
+	// ErrSealed means that the nodes are sealed for another mode, max TTL or list of nodes than this Locker has, or
+	// that a node was retired.
+	ErrSealed = diag.ErrSealed
 )
 
 // ConfigError reports an argument or a deployment that breaks a rule. It matches [ErrConfig].
@@ -148,8 +168,11 @@ type LostError struct {
 func (e *LostError) Error() string {
 	var b strings.Builder
 	why := e.Reason.String()
-	if e.Reason == LostTaken {
+	switch {
+	case e.Reason == LostTaken:
 		why += ": the nodes no longer have its key: they restarted, or the key was deleted or evicted"
+	case e.Stalled:
+		why += ": this process was paused or overloaded, and did not renew it in time; a lease needs that within its TTL or the max TTL, whichever is shorter"
 	}
 
 	fmt.Fprintf(&b, "redlock: lease of %q lost (%s); it was valid until %s", shownNames(strings.Join(e.Names, ", ")), why, e.Until.Format(time.RFC3339Nano))
@@ -166,41 +189,6 @@ func (e *LostError) Unwrap() error {
 		return nil
 	}
 	return e.Nodes
-}
-
-// writeNodes appends the errors of the nodes, which may be nil, to an error message.
-func writeNodes(b *strings.Builder, nodes *multierror.Error) {
-	if errs := nodes.WrappedErrors(); len(errs) > 0 {
-		b.WriteString("; ")
-		b.WriteString(listErrors(errs))
-	}
-}
-
-// listErrors formats the errors of several nodes as one line. Advice that several quarantines share is given only once,
-// and so is an error that several votes of one Cluster share.
-func listErrors(errs []error) string {
-	lines := make([]string, len(errs))
-	var advice, ofClusters []string
-	for i, err := range errs {
-		lines[i] = err.Error()
-
-		if q, ok := errtype.As[*diag.Quarantined](err); ok && q.Do != "" {
-			if slices.Contains(advice, q.Do) {
-				lines[i] = strings.TrimSuffix(lines[i], "; "+q.Do)
-			}
-			advice = append(advice, q.Do)
-		}
-
-		if e, ok := errtype.As[*NodeError](err); ok {
-			cluster, _, isVote := strings.Cut(e.Node, "#") // the votes of a Cluster are numbered
-			cause := cluster + " " + e.Err.Error()
-			if isVote && slices.Contains(ofClusters, cause) {
-				lines[i] = e.Node + ": " + e.Op + ": the same error"
-			}
-			ofClusters = append(ofClusters, cause)
-		}
-	}
-	return strings.Join(lines, "; ")
 }
 
 func asQuorum(err error) (*QuorumError, bool) { return errtype.As[*QuorumError](err) }

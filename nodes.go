@@ -303,7 +303,7 @@ func (n Node) Options() (*redis.Options, bool) {
 func Cluster(opt *redis.ClusterOptions, votes int) []Node {
 	c, err := cluster.New(opt, votes)
 	if err != nil {
-		return []Node{{err: (*ConfigError)(err)}}
+		return []Node{{err: (*ConfigError)(err.Fields())}}
 	}
 	return votesOf(c)
 }

@@ -51,7 +51,7 @@ import (
 func Sentinel(opt *redis.FailoverOptions, s ...SentinelOption) Node {
 	addrs, err := sentinel.Seeds(opt)
 	if err != nil {
-		return Node{err: (*ConfigError)(err)}
+		return Node{err: (*ConfigError)(err.Fields())}
 	}
 
 	g := &sentinel.Group{Name: opt.MasterName, Addrs: addrs, Database: opt.DB}

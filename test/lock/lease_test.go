@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"runtime"
 	"strconv"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -127,6 +128,27 @@ func TestLease_EndsOnlyWhenTheWallClockStepsForward(t *testing.T) {
 		require.ErrorIs(t, lease.Release(t.Context()), redlock.ErrLost)
 		require.NoError(t, l.Do(t.Context(), "x", nothing), "the name is free, and the Locker works on")
 	})
+}
+
+// The key of a long lease outlasts such a stall, so "expired" alone would puzzle whoever looks at its TTL.
+func TestLostError_NamesAStallAndTheMaxTTL(t *testing.T) {
+	for stalls, renewal := range map[bool]redlock.LockOption{true: redlock.WithRenewal(), false: redlock.WithoutRenewal()} {
+		inCase(t, fmt.Sprint(stalls), setup{}, func(t *testing.T, w *world) {
+			clock := newMovedClock()
+			ttl := time.Second
+			if stalls {
+				ttl = 10 * time.Minute
+			}
+			lease := acquire(t, w.connected(redlock.WithClock(clock)), "x", redlock.WithTTL(ttl), renewal)
+			synctest.Wait()
+
+			clock.move(15*time.Second, 15*time.Second)
+			require.Equal(t, stalls, requireLost(t, lease.Err(), redlock.LostExpired).Stalled)
+			for _, words := range []string{"this process was paused", "the max TTL"} {
+				require.Equal(t, stalls, strings.Contains(lease.Err().Error(), words), lease.Err())
+			}
+		})
+	}
 }
 
 // Go's monotonic clock stands still while the machine is suspended, so a lease counts by the clock that went furthest.

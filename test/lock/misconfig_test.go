@@ -83,7 +83,7 @@ func TestTryAcquire_NamesEachNodeThatRefusesThePassword_OnRedis(t *testing.T) {
 		_, err := l.TryAcquire(t.Context(), "x")
 		requireConfig(t, err, c.says)
 		if c.third == "" {
-			require.Equal(t, 2, strings.Count(err.Error(), c.says), "%v", err)
+			require.Equal(t, 1, strings.Count(err.Error(), c.says), "%v", err)
 		}
 		for _, s := range servers[:2] {
 			require.Equal(t, 1, strings.Count(err.Error(), s.Addr()), "%v", err)

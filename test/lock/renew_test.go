@@ -301,7 +301,7 @@ func TestLostError_SaysWhatTheNodesAnswered(t *testing.T) {
 			<-lease.Context().Done()
 			for _, err := range []error{context.Cause(lease.Context()), lease.Err(), lease.Extend(t.Context(), time.Second), lease.Release(t.Context())} {
 				require.ErrorIs(t, err, redlock.ErrLost)
-				require.Regexp(t, "mem0: extend: .*"+c.says+".*mem1: extend: .*"+c.says, err.Error())
+				require.Regexp(t, "mem0, mem1: extend: .*"+c.says, err.Error())
 				require.NotContains(t, err.Error(), "mem2")
 			}
 		})

@@ -69,7 +69,8 @@ func (d *bucketDialer) dialOwner(ctx context.Context, queued node.Queued) (*buck
 	d.lastAsked.Store(&asked)
 
 	explain := func(err error) error {
-		return diag.ExplainAnnounced(owner.Addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach (cluster-announce-ip)", diag.ClusterRefusal(err))
+		err = diag.AmongPeers(diag.ClusterRefusal(err)) // the members that have named the owner have answered
+		return diag.ExplainAnnounced(owner.Addr, "as CLUSTER NODES shows it", "let it announce an address that clients reach (cluster-announce-ip)", err)
 	}
 	// After a success, bucketConn.Close gives up this reference.
 	master := o.retain(owner.Addr)

@@ -116,7 +116,7 @@ func (r *replies) noMajorityError() error {
 		}
 		do = "join its nodes with redis-cli --cluster create, or give those of another Cluster"
 	case len(r.failuresOf(diag.ErrConfig)) > 0: // a wrong password is not an outage
-		return diag.Wrong("Cluster", "", "has no node that accepts this client"+what+"; "+do)
+		return diag.KindOfAll(r.failed).Wrong("Cluster", "", "has no node that accepts this client"+what+"; "+do)
 	default:
 		text = "no node of the Cluster answered"
 		do = cmp.Or(do, "start them, or correct the addresses")

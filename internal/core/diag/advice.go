@@ -1,6 +1,7 @@
 package diag
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -10,8 +11,7 @@ import (
 // Advice splits an error into a description of the problem and the advice on what to do. If the error has no advice,
 // the argument otherwise is returned as do.
 func Advice(err error, otherwise string) (what, do string) {
-	// A Config with the subject "refused" stands for a server's error, whose text is in Value.
-	if e, ok := errtype.As[*Config](err); ok && e.What == "refused" {
+	if e, ok := errtype.As[*Config](err); ok && e.What == refused {
 		return "the server refused: " + e.Value, e.Rule
 	}
 	if e, ok := errtype.As[*Slot](err); ok {
@@ -39,24 +39,21 @@ type Server struct {
 	Err  error
 }
 
-// Causes summarizes the errors of the servers that make up one vote. what lists each distinct error once, with the
-// addresses that had it. do joins the advice into one clause without semicolons, so that Advice can split it off again.
+// Causes summarizes the errors of the servers that make up one vote. what lists each cause once, with the addresses that
+// had it. do joins the advice into one clause without semicolons, so that Advice can split it off again.
 func Causes(all []Server) (what, do string) {
-	var texts, rules []string
-	addrsOf := make(map[string][]string)
+	var reports []Report
+	var rules []string
 	for _, s := range all {
-		// A timeout's own text names the connection, so it would differ for each server.
+		// A timeout's own text names the connection, and has no advice.
 		err := s.Err
 		if _, hinted := errtype.As[*Hinted](err); IsTimeout(err) && !hinted && !IsFromCallback(err) {
 			err = ErrSilent
 		}
 
 		text, rule := Advice(err, "")
-		text = strings.ReplaceAll(text, " "+s.Addr+":", ":") // so that servers with the same error share it
-		if addrsOf[text] == nil {
-			texts = append(texts, text)
-		}
-		addrsOf[text] = append(addrsOf[text], s.Addr)
+		text = strings.ReplaceAll(text, " "+s.Addr+":", ":") // the address precedes the text anyway
+		reports = append(reports, Report{Of: s.Addr, Text: text})
 
 		rule = strings.ReplaceAll(rule, "; ", ": ")
 		if rule != "" && !slices.Contains(rules, rule) {
@@ -65,11 +62,13 @@ func Causes(all []Server) (what, do string) {
 	}
 
 	// Replies arrive in any order, but the same problem should give the same text.
-	slices.Sort(texts)
+	slices.SortFunc(reports, func(a, b Report) int { return cmp.Or(cmp.Compare(a.Text, b.Text), cmp.Compare(a.Of, b.Of)) })
 	slices.Sort(rules)
-	for i, text := range texts {
-		slices.Sort(addrsOf[text])
-		texts[i] = strings.Join(addrsOf[text], ", ") + ": " + text
+
+	var texts []string
+	for _, g := range GroupByCause(reports) {
+		slices.Sort(g.Of)
+		texts = append(texts, g.Names()+": "+g.Text)
 	}
 	return strings.Join(texts, "; "), strings.Join(rules, ", and ")
 }

@@ -2,9 +2,9 @@
 //
 // A server only says "NOPERM", but the reader of the log needs to know which rights to grant, and where. So errors from
 // servers pass through [Explain], which adds that advice. Errors in the user's settings are created with their advice
-// by [Wrong]. The main kinds are:
+// by [Wrong]. The main types are:
 //
-//   - [Config]: a rule is broken. Waiting does not fix it, so callers stop retrying.
+//   - [Config]: a rule is broken. Waiting does not fix it, so callers stop retrying. Its [Kind] says what must be mended.
 //   - [Hinted]: the error may go away by itself, and the advice says how to fix it sooner.
 //   - [Slot] and [LookUp]: a vote of a Cluster or a Sentinel group has moved to another server, or its server is unknown.
 //

@@ -26,6 +26,27 @@ func (e *Hinted) Unwrap() error { return e.Err }
 // Is matches ErrSilent for a timeout, whose general advice Do replaces.
 func (e *Hinted) Is(target error) bool { return target == ErrSilent && IsTimeout(e.Err) }
 
+// guess is a Hinted whose advice suspects the port or the choice of TLS.
+type guess struct {
+	*Hinted
+	amongPeers string
+}
+
+func (e guess) Unwrap() error { return e.Hinted }
+
+// Guess returns err with the advice do, which suspects the port or the choice of TLS. amongPeers is the advice for
+// [AmongPeers].
+func Guess(err error, do, amongPeers string) error { return guess{&Hinted{err, do}, amongPeers} }
+
+// AmongPeers returns the error of a server whose peers, such as the other members of its Cluster, have answered a client
+// with the same settings. Advice to change those would mislead, and is replaced.
+func AmongPeers(err error) error {
+	if e, ok := errtype.As[guess](err); ok {
+		return &Hinted{e.Err, e.amongPeers}
+	}
+	return err
+}
+
 // LookUp reports that the master of a vote could not be determined. The errors of individual sentinels or Cluster
 // members appear only in Text and are not wrapped, because they are not errors of the vote itself.
 type LookUp struct {
@@ -99,10 +120,10 @@ func ClusterRefusal(err error) error {
 
 	// These replies show that the server is no member of a Cluster, which waiting does not fix.
 	if strings.Contains(text, "cluster support disabled") {
-		return Wrong("refused", text, "the server is not a member of a Redis Cluster; "+AsServer())
+		return WrongTopology.Refused(err, "the server is not a member of a Redis Cluster; "+AsServer())
 	}
 	if strings.Contains(text, "unknown command 'cluster'") || strings.Contains(text, "unknown command `cluster`") {
-		return Wrong("refused", text, "the server has no CLUSTER command, so it may be a sentinel; give addresses of the Cluster's members, or "+AsGroup())
+		return WrongTopology.Refused(err, "the server has no CLUSTER command, so it may be a sentinel; give addresses of the Cluster's members, or "+AsGroup())
 	}
 	return err
 }

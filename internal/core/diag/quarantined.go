@@ -14,8 +14,16 @@ type Quarantined struct {
 	Unsealed error  // why the new seal, which starts the quarantine, could not be written
 }
 
-func (e *Quarantined) Error() string {
-	text := fmt.Sprintf("quarantined for another %v: %s", e.Left.Round(time.Millisecond), e.Why)
+func (e *Quarantined) Error() string { return e.Between(e.Left, e.Left) }
+
+// Between returns the text of e for several nodes, whose quarantines last from shortest to longest.
+func (e *Quarantined) Between(shortest, longest time.Duration) string {
+	left := shortest.Round(time.Millisecond).String()
+	if upTo := longest.Round(time.Millisecond).String(); upTo != left {
+		left += " to " + upTo
+	}
+
+	text := fmt.Sprintf("quarantined for another %s: %s", left, e.Why)
 	if e.Unsealed != nil {
 		text += fmt.Sprintf("; the quarantine begins with its new seal, which could not be written: %v", e.Unsealed)
 	}

@@ -47,32 +47,36 @@ func Explain(err error) error {
 	text := err.Error()
 	isDenied := strings.Contains(text, "NOPERM") || ScriptRefused(text)
 	if isDenied && MayBeReply(err) {
-		return Wrong("refused", text, serverRightsAdvice(text))
+		return NoRight.Refused(err, serverRightsAdvice(text))
 	}
 
 	// Waiting fixes none of these. "nknown" matches both "Unknown" and "unknown".
-	for _, rule := range [...]struct{ word, do string }{
-		{"WRONGPASS", "give the node's user and password; the password goes " + wherePassword()},
-		{"NOAUTH", "the node requires a password; give it " + wherePassword()},
-		{"invalid password", "give the node's password " + wherePassword()},
-		{"without any password configured", "the node has no password; give none"},
-		{"unknown command", CommandAdvice},
-		{"not supported", notRedisAdvice},
-		{"nknown subcommand", CommandAdvice},
-		{"nknown Redis command", CommandAdvice}, // in a script
-		{"DB index is out of range", "the server has no database with this number; give a number below its databases setting, which is 16 by default"},
-		{"SELECT is not allowed in cluster mode", ClusterMember()},
-		{"in protected mode", "give the server a password (requirepass) or a user, or turn protected-mode off where nobody else can reach it"},
-		{"MOVED ", ClusterMember()},
-		{"CLUSTERDOWN", ClusterMember()},
-		{"CROSSSLOT", ClusterMember()},
+	for _, rule := range [...]struct {
+		word string
+		kind Kind
+		do   string
+	}{
+		{"WRONGPASS", NoAccess, "give the node's user and password; the password goes " + wherePassword() + LateSecret()},
+		{"NOAUTH", NoAccess, "the node requires a password; give it " + wherePassword()},
+		{"invalid password", NoAccess, "give the node's password " + wherePassword() + LateSecret()},
+		{"without any password configured", NoAccess, "the node has no password; give none"},
+		{"unknown command", NoCommand, CommandAdvice},
+		{"not supported", 0, notRedisAdvice},
+		{"nknown subcommand", NoCommand, CommandAdvice},
+		{"nknown Redis command", NoCommand, CommandAdvice}, // in a script
+		{"DB index is out of range", 0, "the server has no database with this number; give a number below its databases setting, which is 16 by default"},
+		{"SELECT is not allowed in cluster mode", WrongTopology, ClusterMember()},
+		{"in protected mode", NoAccess, "give the server a password (requirepass) or a user, or turn protected-mode off where nobody else can reach it"},
+		{"MOVED ", WrongTopology, ClusterMember()},
+		{"CLUSTERDOWN", WrongTopology, ClusterMember()},
+		{"CROSSSLOT", WrongTopology, ClusterMember()},
 	} {
 		if strings.Contains(text, rule.word) && MayBeReply(err) {
-			return Wrong("refused", text, rule.do)
+			return rule.kind.Refused(err, rule.do)
 		}
 	}
 	if do, ok := TLSAdvice(text); ok {
-		return Wrong("refused", text, do)
+		return WrongTLS.Refused(err, do)
 	}
 
 	// These may pass by themselves, so callers keep retrying.
@@ -95,13 +99,7 @@ func Explain(err error) error {
 
 // LacksRight reports whether err is a Config for a missing ACL right or a missing command. A server's raw error must
 // pass through Explain first.
-func LacksRight(err error) bool {
-	e, ok := errtype.As[*Config](err)
-	if !ok {
-		return false
-	}
-	return strings.HasPrefix(e.Rule, RightsAdvice) || e.Rule == CommandAdvice
-}
+func LacksRight(err error) bool { return KindOf(err).Has(NoRight | NoCommand) }
 
 // RefusesLocks reports whether err is from a server that takes no locks from anybody for now, although it keeps its
 // connections and may answer reads. Such a node is reported as down. err must have passed through Explain.

@@ -36,6 +36,13 @@ func ClusterMember() string {
 	return "the server is a member of a Redis Cluster, not an independent master; give the Cluster as " + Setting("redlock.Cluster", "redis+cluster://HOST:PORT")
 }
 
+// LateSecret continues the advice on a password or a certificate that is refused. One that is being rotated, and has yet
+// to arrive, looks like one that was revoked.
+func LateSecret() string {
+	return " (in a rotation, calls fail until the new secret arrives, and no restart is needed if it comes from " +
+		ForReader("a file or a callback", "a file") + ")"
+}
+
 // wherePassword says where a node's password is set. The colon matters, because redis-cli needs none.
 func wherePassword() string {
 	const inAddress = "in the address as redis://:PASSWORD@HOST, with the colon"

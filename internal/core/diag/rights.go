@@ -82,8 +82,8 @@ func (k Keys) Advice() string {
 // Explain is the function [Explain] for the error of a request that uses k.
 func (k Keys) Explain(err error) error {
 	err = Explain(err)
-	if e, ok := errtype.As[*Config](err); ok && e.Rule == RightsAdvice && deniedKey.MatchString(e.Value) {
-		return Wrong(e.What, e.Value, k.Advice())
+	if e, ok := errtype.As[*Config](err); ok && e.Kind.Has(NoRight) && deniedKey.MatchString(e.Value) {
+		return e.Kind.Wrong(e.What, e.Value, k.Advice())
 	}
 	return err
 }

@@ -21,8 +21,6 @@ func ExplainMissingSAN(err error) error {
 	return err
 }
 
-const untrustedCertAdvice = "the server does not trust the client's certificate; give one that its tls-ca-cert-file has signed"
-
 // ClientCertificate names the setting for the client's certificate.
 func ClientCertificate() string { return Setting("TLSConfig.Certificates", "cert_file and key_file") }
 
@@ -40,7 +38,8 @@ func TLSAdvice(text string) (do string, ok bool) {
 
 	serverName := "give the name from the server's certificate as " + Setting("TLSConfig.ServerName", "server_name=NAME")
 	unknownCA := "give the authority that has signed the server's certificate as " + Setting("TLSConfig.RootCAs", "ca_file=FILE") +
-		"; if the host hands out none, " + skipVerify()
+		LateSecret() + "; if the host hands out none, " + skipVerify()
+	untrustedCertAdvice := "the server does not trust the client's certificate; give one that its tls-ca-cert-file has signed" + LateSecret()
 
 	// The first match wins. missingSAN must precede the errors about names, since it is appended to one of them.
 	for _, hint := range [...]struct{ word, do string }{
@@ -49,7 +48,7 @@ func TLSAdvice(text string) (do string, ok bool) {
 		{"remote error: tls: unknown certificate authority", untrustedCertAdvice},
 		{"remote error: tls: error decrypting message", untrustedCertAdvice}, // signed by another CA with the same name
 		{"remote error: tls: bad certificate", untrustedCertAdvice},
-		{"remote error: tls: expired certificate", "renew the client's certificate in " + ClientCertificate()},
+		{"remote error: tls: expired certificate", "renew the client's certificate in " + ClientCertificate() + LateSecret()},
 		{missingSAN, "reissue the server's certificate with its host as subjectAltName, since a Common Name does not count " +
 			"(openssl req -addext subjectAltName=DNS:HOST, or IP:ADDRESS); until then " + skipVerify()},
 		{"has expired or is not yet valid", "renew the server's certificate, or set this machine's clock"},

@@ -72,9 +72,9 @@ func withNameAsText(args []any) []any {
 	return args
 }
 
-// tryBeginQuietTime reports whether a warning about subject may be written now. If so, it begins the subject's quiet
-// time.
-func (g *Log) tryBeginQuietTime(subject string) bool {
+// tryBeginQuietTime reports whether a warning about all of subjects may be written now. If so, it begins the quiet time
+// of each.
+func (g *Log) tryBeginQuietTime(subjects ...string) bool {
 	now := g.clock.Now()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -85,12 +85,16 @@ func (g *Log) tryBeginQuietTime(subject string) bool {
 		maps.DeleteFunc(g.last, func(_ string, last time.Time) bool { return now.Sub(last) >= quietFor })
 	}
 
-	last, ok := g.last[subject]
-	quiet := ok && now.Sub(last) < quietFor
-	if !quiet {
+	for _, subject := range subjects {
+		if last, ok := g.last[subject]; ok && now.Sub(last) < quietFor {
+			return false
+		}
+	}
+
+	for _, subject := range subjects {
 		g.last[subject] = now
 	}
-	return !quiet
+	return true
 }
 
 // maxOverdue limits the warnings that wait for a handler that hangs, as on a full pipe. Further ones are dropped.

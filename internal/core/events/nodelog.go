@@ -1,8 +1,11 @@
 package events
 
 import (
+	"errors"
+	"fmt"
 	"sync/atomic"
 
+	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
@@ -17,9 +20,14 @@ type NodeLog struct {
 // ForNode returns a NodeLog for the named node.
 func (g *Log) ForNode(name string) *NodeLog { return &NodeLog{log: g, subject: name} }
 
-// ReportNoVote logs why the node does not vote.
+// ReportNoVote logs why the node does not vote. A cause that several votes of a Cluster have is logged for the first.
 func (n *NodeLog) ReportNoVote(name string, why error) {
-	if !n.log.tryBeginQuietTime(n.subject) {
+	if errors.Is(why, diag.ErrClosed) { // Close has cut a dial short, which is not the node's fault
+		return
+	}
+
+	cause := fmt.Sprint(diag.DeploymentOf(n.subject), ": ", why)
+	if !n.log.tryBeginQuietTime(n.subject, diag.WithoutLocalAddress(cause)) {
 		return
 	}
 

@@ -15,7 +15,7 @@ import (
 // RecordForeign records a foreign seal on node i, and returns the error that describes it. A left-over seal (see
 // seal.Seal.IsLeftOver) invalidates only that node's vote.
 func (d *Deployment) RecordForeign(i int, spec seal.Spec, got seal.Seal, text string) error {
-	err := diag.Wrong("node "+d.Names[i], "", "is sealed for another setting: "+got.Contrast(text, "this client has", spec)+"; "+got.Advice(spec, d.Reader))
+	err := diag.OtherSeal.Wrong("node "+d.Names[i], "", "is sealed for another setting: "+got.Contrast(text, "this client has", spec)+"; "+got.Advice(spec, d.Reader))
 	d.setForeign(i, foreignSeal{err: err, blocksAll: !got.IsLeftOver(spec), retired: got.Mode == seal.Retired && got.List == spec.List})
 	return err
 }

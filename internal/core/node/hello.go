@@ -28,7 +28,7 @@ func (n *State) HelloError(r *backend.Reply) error {
 	// A sentinel may fail the check, so it is recognized first, to give better advice than its own error.
 	inSentinelMode := r.Facts != nil && r.Facts.Mode == "sentinel"
 	if errors.Is(r.Err, diag.ErrSentinel) || inSentinelMode {
-		return diag.Wrong("node "+n.Name, "", "is a Sentinel, not a Redis master; "+diag.AsGroup())
+		return diag.WrongTopology.Wrong("node "+n.Name, "", "is a Sentinel, not a Redis master; "+diag.AsGroup())
 	}
 	if !hasFacts(r) {
 		if r.Err == nil {
@@ -45,7 +45,7 @@ func (n *State) HelloError(r *backend.Reply) error {
 		}
 	}
 	if n.Votes == 0 && f.Mode == "cluster" {
-		return diag.Wrong("node "+n.Name, "", diag.ClusterMember())
+		return diag.WrongTopology.Wrong("node "+n.Name, "", diag.ClusterMember())
 	}
 
 	if r.Roleless && !r.Master {
@@ -79,9 +79,9 @@ func (n *State) noClusterError(r *backend.Reply) error {
 	const what = "is reached as a Redis Cluster, but the server is not in cluster mode; "
 	switch {
 	case !r.Miniredis:
-		return diag.Wrong("node "+n.Name, "", what+diag.AsServer())
+		return diag.WrongTopology.Wrong("node "+n.Name, "", what+diag.AsServer())
 	case !n.Deployment.IsTestMode():
-		return diag.Wrong("node "+n.Name, "", what+"it looks like miniredis, so in tests only, use "+n.Deployment.Reader.TestMode())
+		return diag.WrongTopology.Wrong("node "+n.Name, "", what+"it looks like miniredis, so in tests only, use "+n.Deployment.Reader.TestMode())
 	}
 	return nil // in test mode, miniredis may stand in for a Cluster
 }

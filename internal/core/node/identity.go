@@ -46,8 +46,7 @@ func (n *State) assumeHidden(r *backend.Reply) {
 	if n.Deployment.HasQuarantine() {
 		if r.InfoRefused != nil && r.Code == backend.OK {
 			r.Code = backend.Error
-			r.Err = fmt.Errorf("%w (INFO is needed to detect restarts, and an ACL grants it with +info; "+
-				"best effort works without it, but allows two holders)", r.InfoRefused)
+			r.Err = diag.NeedsInfo(r.InfoRefused)
 			r.Facts = nil
 		}
 		return
@@ -67,7 +66,7 @@ func (n *State) assumeHidden(r *backend.Reply) {
 // hiddenFieldError returns the error for a server whose INFO lacks field. without describes the consequence.
 func (n *State) hiddenFieldError(field, without string) error {
 	reader := n.Deployment.Reader
-	return diag.Wrong("node "+n.Name, "", "shows no "+field+" in INFO (as Redis Cloud, Redis Enterprise, Azure Managed Redis, Upstash or miniredis), without which "+without+"; "+
+	return diag.NoInfo.Wrong("node "+n.Name, "", "shows no "+field+" in INFO (as Redis Cloud, Redis Enterprise, Azure Managed Redis, Upstash or miniredis), without which "+without+"; "+
 		"if two holders after a restart or a failover are acceptable, choose best effort with "+reader.Setting("WithBestEffort()", "--best-effort")+
 		", and otherwise use another server. In tests only, use "+reader.TestMode())
 }

@@ -122,7 +122,7 @@ func (n *State) quarantined(left time.Duration, why string) eligibility {
 
 	var err error = &diag.Quarantined{Left: left, Why: why, Do: do, Evicted: n.evictionsRecur(), Unsealed: unsealed}
 	if c, ok := errtype.As[*diag.Config](n.sealing.err); ok { // waiting does not fix a configuration error
-		err = diag.Wrong("quarantined, and its seal was refused:", c.Value, c.Rule)
+		err = c.Kind.Wrong("quarantined, and its seal was refused:", c.Value, c.Rule)
 	}
 	return eligibility{vote: failVote(err), quarantined: true, left: left, err: err}
 }

@@ -62,7 +62,7 @@ func isReal(r *backend.Reply, wall time.Duration) bool {
 func (n *State) readInTestMode(r *backend.Reply, now clock.Moment) eligibility {
 	got, _ := seal.Parse(r.Seal)
 	if n.testMode.err == nil && isReal(r, now.Wall) { //mutant:TestModeAnywhere false
-		n.testMode.err = diag.Wrong("node "+n.Name, "", fmt.Sprintf("belongs to a real deployment, which test mode would make unsafe: it has %s; "+
+		n.testMode.err = diag.OtherSeal.Wrong("node "+n.Name, "", fmt.Sprintf("belongs to a real deployment, which test mode would make unsafe: it has %s; "+
 			"%s, or if it is a throw-away server, set test mode on all its clients, flush it and restart them", got.Describe(r.Seal), diag.TestModeOff))
 		n.Deployment.setForeign(n.SealIndex, foreignSeal{err: n.testMode.err, blocksAll: true, permanent: true})
 	}

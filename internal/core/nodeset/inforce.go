@@ -66,13 +66,13 @@ func (s *Set) readInForce(ctx context.Context, name, bucket string) error {
 		}
 		lacksLedger := s.Mode != seal.Cache && inCacheMode(a) && Count(answers, inCacheMode) >= s.Majority //mutant:LedgerUnread false
 		if lacksLedger {
-			return diag.Wrong("node "+s.Names[i], "", "is sealed for cache mode, without which its locks cannot be read; give this client "+seal.CacheSetting(s.Reader))
+			return diag.OtherSeal.Wrong("node "+s.Names[i], "", "is sealed for cache mode, without which its locks cannot be read; give this client "+seal.CacheSetting(s.Reader))
 		}
 
 		// The node may be closed or retired, or belong to a later list or to one of another size. Another max TTL does
 		// not matter here.
 		if got.Outdates(want) {
-			return diag.Wrong("node "+s.Names[i], "", fmt.Sprintf("shows that this list of nodes is not in force: %s; %s",
+			return diag.OtherSeal.Wrong("node "+s.Names[i], "", fmt.Sprintf("shows that this list of nodes is not in force: %s; %s",
 				got.Contrast(a.Reply.Seal, "this client has", own), got.Advice(own, s.Reader)))
 		}
 	}

@@ -38,6 +38,9 @@ func (d *Dialer) withTLS() string {
 // stoppedAdvice is for a server that hangs up, and has answered before.
 const stoppedAdvice = "it has answered before: see whether it has stopped or has too many clients"
 
+// peerAdvice is for a server that hangs up, while its peers answer.
+const peerAdvice = "its peers answer: see whether it has stopped, has too many clients, or is set up unlike them"
+
 // explainHangUp adds the likely causes to the error of a connection that was closed before its first reply. A server
 // that rejects the client's certificate closes the connection at once, and its alert is usually lost. A TLS port sends
 // nothing that a client without TLS could read. Other errors are returned unchanged.
@@ -51,8 +54,8 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 		return &diag.Hinted{Err: err, Do: stoppedAdvice + ", or no longer trusts the client's certificate"}
 	}
 	if d.speaksTLS() {
-		return &diag.Hinted{Err: err, Do: "over TLS a server hangs up like this on a client without a certificate that it trusts, and a proxy when its server is down: " +
-			"start that server, or give " + diag.ClientCertificate()}
+		return diag.Guess(err, "over TLS a server hangs up like this on a client without a certificate that it trusts, and a proxy when its server is down: "+
+			"start that server, or give "+diag.ClientCertificate(), peerAdvice)
 	}
 
 	// The server's own reason is better than a guess.
@@ -67,14 +70,15 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 	if d.hasAnswered() {
 		return &diag.Hinted{Err: err, Do: stoppedAdvice}
 	}
-	return &diag.Hinted{Err: err, Do: "a TLS port hangs up like this, and so do a proxy whose server is down and a server that is not Redis: " +
-		"check the port and the server, and for TLS " + d.withTLS()}
+	return diag.Guess(err, "a TLS port hangs up like this, and so do a proxy whose server is down and a server that is not Redis: "+
+		"check the port and the server, and for TLS "+d.withTLS(), peerAdvice)
 }
 
 // explainSilence adds the likely causes to the timeout of a connection's first request. Some TLS ports wait in silence
 // for a handshake, and a Redis without TLS waits for the end of what it takes for a command.
 func (d *Dialer) explainSilence(late error) error {
-	do := "see whether the server hangs or is cut off, or " + diag.MoreTime()
+	general := "see whether the server hangs or is cut off, or " + diag.MoreTime()
+	do := general
 	switch {
 	case d.hasAnswered(): // the port and the choice of TLS were right before
 	case d.speaksTLS():
@@ -82,7 +86,7 @@ func (d *Dialer) explainSilence(late error) error {
 	case d.Options.Network != "unix":
 		do = "if the port requires TLS, " + d.withTLS() + ", and otherwise " + do
 	}
-	return &diag.Hinted{Err: fmt.Errorf("connected, but no answer within the node timeout: %w", late), Do: do}
+	return diag.Guess(fmt.Errorf("connected, but no answer within the node timeout: %w", late), do, general)
 }
 
 // checkFirstByte returns an error if no reply of a Redis server begins with b.
@@ -172,8 +176,8 @@ func (d *Dialer) explainHandshake(err error) error {
 	if d.hasAnswered() {
 		return &diag.Hinted{Err: err, Do: stoppedAdvice}
 	}
-	return &diag.Hinted{Err: err, Do: "a port without TLS hangs up like this, and so does a proxy whose server is down: " +
-		"check the port and the server, and if it has no TLS, " + diag.WithoutTLS()}
+	return diag.Guess(err, "a port without TLS hangs up like this, and so does a proxy whose server is down: "+
+		"check the port and the server, and if it has no TLS, "+diag.WithoutTLS(), peerAdvice)
 }
 
 // explainSocketError explains a Unix socket that cannot be reached.

@@ -69,10 +69,10 @@ func hear(ctx context.Context, server backend.Listener, name string, timeout tim
 // explainHelloError adds advice to the error of a subscription to the hellos.
 func explainHelloError(err error) error {
 	if errors.Is(err, errHiddenTLS) {
-		return diag.Wrong("the failover client's Dialer", "", errHiddenTLS.Error()+"; "+ClientAdvice)
+		return diag.WrongTLS.Wrong("the failover client's Dialer", "", errHiddenTLS.Error()+"; "+ClientAdvice)
 	}
 	if strings.HasPrefix(err.Error(), "NOPERM") {
-		return diag.Wrong("refused", err.Error(), "let the user find the sentinels (ACL SETUSER name +subscribe &"+helloChannel+"), or "+ClientAdvice)
+		return diag.NoAccess.Refused(err, "let the user find the sentinels (ACL SETUSER name +subscribe &"+helloChannel+"), or "+ClientAdvice)
 	}
 	return fmt.Errorf("looking for the client's sentinels: %w", err)
 }

@@ -291,28 +291,31 @@ func Refusal(err error) error {
 	where := " as " + diag.ForReader("SentinelPassword, or in an address as sentinel_password, or for FromEnv in ", "sentinel_password in the address, or in ") + config.SentinelPassword
 
 	// The first match wins, so the specific texts come before "unknown command".
-	for _, rule := range [...]struct{ word, do string }{
-		{"WRONGPASS", "give the sentinels' own user and password" + where},
-		{"NOAUTH", "the sentinel requires a password of its own; give it" + where},
-		{"NOPERM", diag.SentinelAdvice(err.Error())},
-		{"invalid password", "give the sentinels' own password" + where},
-		{"without any password configured", "the sentinel has no password; give none for the sentinels"},
-		{"Unknown sentinel subcommand", "sentinels of Redis 6.2 or newer are needed, for SENTINEL MYID; upgrade the sentinels, even if the servers stay older"},
-		{doubleRefusal, "this looks like minisentinel, so in tests only, use " + diag.Reader{}.TestMode()},
-		{"unknown command 'auth'", diag.CommandAdvice},
-		{"unknown command `auth`", diag.CommandAdvice},
-		{"unknown command", "this is not a sentinel; give the addresses of the sentinels, usually on port 26379, or if it is a single server, " + diag.AsServer()},
+	for _, rule := range [...]struct {
+		word string
+		kind diag.Kind
+		do   string
+	}{
+		{"WRONGPASS", diag.NoAccess, "give the sentinels' own user and password" + where + diag.LateSecret()},
+		{"NOAUTH", diag.NoAccess, "the sentinel requires a password of its own; give it" + where},
+		{"NOPERM", diag.NoRight, diag.SentinelAdvice(err.Error())},
+		{"invalid password", diag.NoAccess, "give the sentinels' own password" + where + diag.LateSecret()},
+		{"without any password configured", diag.NoAccess, "the sentinel has no password; give none for the sentinels"},
+		{"Unknown sentinel subcommand", diag.NoCommand, "sentinels of Redis 6.2 or newer are needed, for SENTINEL MYID; upgrade the sentinels, even if the servers stay older"},
+		{doubleRefusal, 0, "this looks like minisentinel, so in tests only, use " + diag.Reader{}.TestMode()},
+		{"unknown command 'auth'", diag.NoCommand, diag.CommandAdvice},
+		{"unknown command `auth`", diag.NoCommand, diag.CommandAdvice},
+		{"unknown command", diag.WrongTopology, "this is not a sentinel; give the addresses of the sentinels, usually on port 26379, or if it is a single server, " + diag.AsServer()},
 	} {
 		if strings.Contains(err.Error(), rule.word) && diag.MayBeReply(err) {
-			return diag.Wrong("refused", err.Error(), rule.do)
+			return rule.kind.Refused(err, rule.do)
 		}
 	}
 
 	// Callers wait out any other refusal of a sentinel, such as protected mode, like an outage. It keeps its advice,
 	// but only a fault in the TLS settings becomes a configuration error.
 	explained := diag.Explain(err)
-	_, isTLS := diag.TLSAdvice(err.Error())
-	if e, ok := errtype.As[*diag.Config](explained); ok && !isTLS && !errors.Is(err, diag.ErrConfig) {
+	if e, ok := errtype.As[*diag.Config](explained); ok && !e.Kind.Has(diag.WrongTLS) && !errors.Is(err, diag.ErrConfig) {
 		return &diag.Hinted{Err: err, Do: e.Rule}
 	}
 	return explained

@@ -214,5 +214,5 @@ func (w *Watch) clientError(view *mergedView, isOver bool) error {
 	case !isOver:
 		return lookup
 	}
-	return diag.Wrong("failover client", "", lookup.Error())
+	return diag.KindOfAll(view.failed).Wrong("failover client", "", lookup.Error())
 }

@@ -222,12 +222,12 @@ func (v *mergedView) noMajorityError() error {
 		refused += v.discoveredConfigErrs
 	}
 
-	what, do := diag.Causes(v.failed)
+	what, do := diag.Causes(v.failures())
 	if strings.Contains(do, "TLS") {
 		do += " (" + diag.Setting("redlock.SentinelTLS", "sentinel_tls=true or false") + " sets TLS for the sentinels alone)"
 	}
 	if size-refused < need {
-		return diag.Wrong("Sentinel group", v.name, fmt.Sprintf("%d of its %d sentinels refuse, and %d must agree on the master: %s; %s",
+		return diag.KindOfAll(v.failed).Wrong("Sentinel group", v.name, fmt.Sprintf("%d of its %d sentinels refuse, and %d must agree on the master: %s; %s",
 			refused, size, need, what, do))
 	}
 
@@ -252,6 +252,19 @@ func (v *mergedView) noMajorityError() error {
 		do += "; if some are gone for good, run SENTINEL RESET " + v.name + " on the others, one sentinel at a time, 30 s apart"
 	}
 	return diag.LookUp{Late: v.timedOut, Text: text, Do: do}
+}
+
+// failures returns the errors of the sentinels, with the advice that fits what the others have answered.
+func (v *mergedView) failures() []diag.Server {
+	if len(v.reports) == 0 {
+		return v.failed
+	}
+
+	failed := slices.Clone(v.failed)
+	for i := range failed {
+		failed[i].Err = diag.AmongPeers(failed[i].Err)
+	}
+	return failed
 }
 
 // onlyStrays returns one of the reports, and whether there are some and all are of strays.

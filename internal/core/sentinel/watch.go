@@ -11,7 +11,6 @@ import (
 	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/clock"
 	"github.com/redlock-go/redlock/internal/core/diag"
-	"github.com/redlock-go/redlock/internal/core/errtype"
 	"github.com/redlock-go/redlock/internal/core/hedge"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
@@ -330,7 +329,7 @@ func (w *Watch) CheckSubscribe() (denied bool, err error) {
 
 	for range r.addrs {
 		why := <-failures
-		if e, ok := errtype.As[*diag.Config](Refusal(why)); ok && strings.HasPrefix(e.Rule, RightsAdvice) {
+		if diag.KindOf(Refusal(why)).Has(diag.NoRight) {
 			denied = true
 		} else if why != nil {
 			err = Refusal(why)

@@ -40,7 +40,7 @@ func survey(ctx context.Context, s *nodeset.Set, op string, excused func(site in
 
 	var granted, failed int
 	var all *multierror.Error
-	var conf error
+	var misconfigured []diag.Server
 	reported := make([]bool, len(s.Voters)) // report one error per vote, which may have many buckets
 	for _, i := range nodes {
 		a := &answers[i]
@@ -58,7 +58,7 @@ func survey(ctx context.Context, s *nodeset.Set, op string, excused func(site in
 			reported[vote] = true
 		}
 		if _, ok := errtype.As[*diag.Config](a.Err); ok {
-			conf = a.Err
+			misconfigured = append(misconfigured, diag.Server{Addr: s.Deployment.Names[i], Err: a.Err})
 		}
 	}
 
@@ -66,8 +66,8 @@ func survey(ctx context.Context, s *nodeset.Set, op string, excused func(site in
 	switch {
 	case failed == 0:
 		return answers, nil
-	case conf != nil:
-		return answers, &diag.ConfigOfNodes{Conf: diag.Wrong(op, "", "needs every node"), Nodes: all}
+	case misconfigured != nil:
+		return answers, &diag.ConfigOfNodes{Conf: diag.KindOfAll(misconfigured).Wrong(op, "", "needs every node"), Nodes: all}
 	}
 	return answers, &unansweredError{op, s.Missing(op, len(s.SealSites), granted, failed, all)}
 }
