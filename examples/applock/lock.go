@@ -10,7 +10,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -19,8 +18,16 @@ import (
 	"github.com/redlock-go/redlock"
 )
 
-// outageWait is how long a call waits for Redis. It covers a failover with Sentinel's defaults, and its quarantine.
+// outageWait is how long a call waits for Redis, unless it has [WaitForRedis]. It covers a failover with Sentinel's
+// defaults, and its quarantine.
 const outageWait = 90 * time.Second
+
+// WaitForRedis is the option of a call that has a short deadline, or can go on without the lock. Such a call returns
+// [redlock.ErrNoQuorum] once Redis has been down or in quarantine for d, which may be 0.
+func WaitForRedis(d time.Duration) redlock.LockOption {
+	// Beside a holder wait, which every call here has, a quorum wait of 0 would mean no limit.
+	return redlock.WithQuorumWait(max(d, time.Millisecond))
+}
 
 // Settings come from the installer, and must be the same in all instances of the program. Redis remembers some of them.
 // After a change of BestEffort or Addresses, the lock's error says how to make Redis forget the old ones.
@@ -88,8 +95,12 @@ func (l *Locker) Do(ctx context.Context, name string, wait time.Duration, fn fun
 }
 
 // Acquire returns the lock's lease, or [redlock.ErrHeld] once others have held the lock for wait, which may be 0 or
-// [redlock.Forever]. An outage does not count: even with 0 the call waits for Redis, so ctx should allow for outageWait.
-// After a longer outage it returns [redlock.ErrNoQuorum]. opts are for this lock alone, such as [redlock.WithTTL].
+// [redlock.Forever]. Give 0 only if the caller may skip work that another does: an outage gathers the calls, and when
+// it ends, all but one of them find the lock held.
+//
+// An outage does not use up wait. Even with 0 the call waits for Redis, so ctx should allow for outageWait, or opts
+// should have [WaitForRedis]. After a longer outage the call returns [redlock.ErrNoQuorum]. opts are for this lock
+// alone, such as [redlock.WithTTL].
 //
 // Keep the lease, which is renewed until you call its Release. If the lock is lost, the lease's Context is cancelled,
 // and Release returns [redlock.ErrLost]. Pass that error on, unless a second run of the work is harmless.
@@ -127,22 +138,22 @@ func (s Settings) nodes() ([]redlock.Node, error) {
 
 func badSettings(rule string) error { return &redlock.ConfigError{What: "settings", Rule: rule} }
 
-// advise adds the steps that an installer can take, since redlock's own advice names Go options. It has only
-// the text to go by; the tests notice if that changes.
+// advise adds the steps that an installer can take, since redlock's own advice names Go options.
 func (l *Locker) advise(err error) error {
-	if !errors.Is(err, redlock.ErrConfig) {
-		return err
-	}
-
-	switch text := err.Error(); {
-	case strings.Contains(text, "INFO is needed"), strings.Contains(text, " in INFO "):
+	switch {
+	case errors.Is(err, redlock.ErrNoInfo): // before ErrDenied, which a refusal of INFO matches too
 		return fmt.Errorf("the lock needs INFO: allow it with ACL SETUSER NAME +info, and do not rename the command. "+
 			"Only if your Redis cannot offer all of INFO, turn on BestEffort, with which two instances can hold the same lock "+
 			"after a restart, a failover or an eviction. Cause: %w", err)
-	case strings.Contains(text, "member of a Redis Cluster"), strings.Contains(text, "is a Sentinel"):
+	case errors.Is(err, redlock.ErrDenied):
+		return fmt.Errorf("check Username and Password in the settings (for sentinels SentinelUsername and SentinelPassword), "+
+			"and that this user may run the commands and use the keys that the cause names. Cause: %w", err)
+	case errors.Is(err, redlock.ErrTLS):
+		return fmt.Errorf("check the certificates in TLSConfig, and that Redis uses TLS on this port. Cause: %w", err)
+	case errors.Is(err, redlock.ErrTopology):
 		return fmt.Errorf("the settings describe another kind of Redis: a Sentinel group needs MasterName, a Cluster IsClusterMode, "+
 			"and independent servers belong in Addresses. Cause: %w", err)
-	case strings.Contains(text, "sealed for another setting"):
+	case errors.Is(err, redlock.ErrSealed):
 		return fmt.Errorf("this Redis remembers other lock settings. Give this instance the settings of the others. "+
 			"If another program locks with the prefix %q, use another database or Redis. "+
 			"If you changed BestEffort or Addresses, stop all instances, delete the keys whose names end in %q on every server, "+

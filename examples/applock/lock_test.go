@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
+	"crypto/tls"
 	"errors"
 	"log/slog"
 	"net"
@@ -75,6 +76,29 @@ func TestCallersWaitThroughARestart(t *testing.T) {
 	r.stop()
 	r.start(t)
 	contend(t, a, b)
+}
+
+func TestCallerChoosesItsWaitForRedis(t *testing.T) {
+	t.Parallel()
+	r := startRedis(t)
+	l := newLocker(t, r.settings())
+	r.stop()
+
+	// With the usual wait for Redis, or none, ctx would end first.
+	ctx := bounded(t)
+	for _, wait := range []time.Duration{0, 100 * time.Millisecond} {
+		began := time.Now()
+		_, err := l.Acquire(ctx, "page", patience, WaitForRedis(wait))
+		require.ErrorIs(t, err, redlock.ErrNoQuorum)
+		require.ErrorIs(t, l.Do(ctx, "page", patience, noWork, WaitForRedis(wait)), redlock.ErrNoQuorum)
+		require.GreaterOrEqual(t, time.Since(began), 2*wait)
+	}
+	require.NoError(t, ctx.Err())
+
+	// A call that does not wait for Redis gets its lock as long as Redis is up.
+	r.start(t)
+	contend(t, l)
+	require.NoError(t, l.Do(ctx, "page", patience, noWork, WaitForRedis(0)))
 }
 
 func TestReleaseWaitsForRedis(t *testing.T) {
@@ -150,6 +174,34 @@ func TestUserWithoutINFO(t *testing.T) {
 
 	require.NoError(t, r.Do(t.Context(), "ACL", "SETUSER", "app", "+info").Err())
 	require.Eventually(t, func() bool { return l.Do(t.Context(), "job", 0, noWork) == nil }, patience, poll)
+}
+
+func TestWrongPasswordOrRights(t *testing.T) {
+	t.Parallel()
+	r := startRedis(t)
+	require.NoError(t, r.Do(t.Context(), "ACL", "SETUSER", "app", "on", ">secret", "~other:*", "+@all").Err())
+
+	for _, password := range []string{"wrong", "secret"} {
+		s := r.settings()
+		s.Redis.Username, s.Redis.Password = "app", password
+		requireRefusal(t, newLocker(t, s), "^check Username and Password")
+	}
+}
+
+func TestTLSToAPortWithoutIt(t *testing.T) {
+	t.Parallel()
+	s := startRedis(t).settings()
+	s.Redis.Dialer = func(ctx context.Context, _, socket string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, "unix", socket)
+		if err != nil {
+			return nil, err
+		}
+
+		// Redis ignores a handshake until a line ends, so give it a line to answer.
+		conn.Write([]byte("PING\r\n"))
+		return tls.Client(conn, &tls.Config{ServerName: "redis"}), nil
+	}
+	requireRefusal(t, newLocker(t, s), "^check the certificates in TLSConfig")
 }
 
 // infoAdvice matches an error whose first sentence has the safe remedy, and whose second has best effort and its cost.
@@ -264,20 +316,13 @@ func TestShutdownWaitsForTheRelease(t *testing.T) {
 
 func TestWrongKindOfRedis(t *testing.T) {
 	t.Parallel()
-	plain := startRedis(t).settings()
-	socket := plain.Redis.Addrs[0]
-	plain.Redis = &redis.UniversalOptions{
-		Addrs: []string{"a:6379", "b:6379"},
-		Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) {
-			return new(net.Dialer).DialContext(ctx, "unix", socket)
-		},
-	}
-	requireRefusal(t, newLocker(t, plain), "^[^.]*belong in Addresses")
+	requireRefusal(t, newLocker(t, startRedis(t).underTwoAddrs()), "^[^.]*belong in Addresses")
 
 	conf := filepath.Join(t.TempDir(), "sentinel.conf")
 	require.NoError(t, os.WriteFile(conf, nil, 0o600))
-	sentinel := startRedis(t, conf, "--sentinel").settings()
-	requireRefusal(t, newLocker(t, sentinel), "^[^.]*needs MasterName")
+	sentinel := startRedis(t, conf, "--sentinel")
+	requireRefusal(t, newLocker(t, sentinel.settings()), "^[^.]*needs MasterName")
+	requireRefusal(t, newLocker(t, sentinel.underTwoAddrs()), "^[^.]*needs MasterName")
 }
 
 func TestBadSettings(t *testing.T) {
@@ -411,6 +456,16 @@ func (r *server) stop() {
 
 func (r *server) settings() Settings {
 	return Settings{Redis: &redis.UniversalOptions{Addrs: []string{r.socket}}}
+}
+
+// underTwoAddrs returns settings with several addresses and no MasterName, which describe a Cluster.
+func (r *server) underTwoAddrs() Settings {
+	return Settings{Redis: &redis.UniversalOptions{
+		Addrs: []string{"a:6379", "b:6379"},
+		Dialer: func(ctx context.Context, _, _ string) (net.Conn, error) {
+			return new(net.Dialer).DialContext(ctx, "unix", r.socket)
+		},
+	}}
 }
 
 // awaitSeal waits for the key with which a Locker begins the quarantine.
