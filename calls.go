@@ -83,7 +83,7 @@ var optionTable = [...]struct {
 	{optStandby, "WithStandby", "standby", uses{applies, applies, applies, applies, applies, applies}, optionField{}},
 	{optFair, "WithFair", "fair", uses{applies, applies, refused, skipped, warned, warned}, fieldOf(func(s *lockSettings) *bool { return &s.fair })},
 	{optAsking, "WithAsking", "asking", uses{applies, applies, applies, applies, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.asking })},
-	{optReentry, "WithReentry", "reentry", uses{applies, applies, warned, skipped, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.reentry })},
+	{optReentry, "WithReentry", "reentry", uses{applies, applies, warned, applies, applies, warned}, fieldOf(func(s *lockSettings) *bool { return &s.reentry })},
 	{optCrashPause, "WithCrashPause", "crash pause", uses{applies, carried, refused, skipped, applies, carried}, fieldOf(func(s *lockSettings) *time.Duration { return &s.crashPause })},
 	{optPeriod, "WithOncePer", "period", uses{applies, refused, refused, skipped, refused, carried}, fieldOf(func(s *lockSettings) *time.Duration { return &s.period })},
 	{optTick, "WithTick or WithSchedule", "tick", uses{applies, refused, refused, skipped, refused, carried}, tickField},
@@ -97,8 +97,6 @@ func whyRefused(option optionSet) string {
 		return "readers hold the lock together, so their tokens would have no order"
 	case optFair:
 		return "readers and multi-locks are queued per process, not per caller"
-	case optReentry:
-		return "a reader can use the lease of the outer call (FromContext)"
 	}
 	return "it depends on the previous holder of a single exclusive lock"
 }

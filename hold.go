@@ -398,7 +398,7 @@ func (h *hold) ifTransferable(run jobRun, do func()) error {
 	case err != nil:
 	case h.isHandleClosedLocked():
 		err = ErrReleased
-	case ld.state.Several != nil || ld.state.Shared || ld.handles.openCount() > 1:
+	case ld.state.Several != nil || h.isReaderOf(h.name()) || ld.handles.openCount() > 1:
 		err = &ConfigError{"ticket", "", "needs a single exclusive lock without nested leases; release nested leases first, or let the other process acquire the locks itself"}
 	case run.job != nil && run.rerun:
 		err = &ConfigError{"ticket", "", "would end the run, and another host would repeat it; leave WithRerun out"}

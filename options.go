@@ -539,6 +539,9 @@ const defaultQueueCapacity = 10_000
 // Extend lengthens the validity of both leases, and a loss ends both. Release each of them, in any order: a Release
 // ends its own Lease and Context, and the last one frees the lock. Hooks report only the outer lease. Reentry is off by
 // default.
+//
+// A reader ([Locker.AcquireShared]) can nest in a reader or a writer. Under a writer it has that writer's Fence, and the
+// lock stays exclusive until both are released. A writer never nests in a reader, even in one that is nested in a writer.
 func WithReentry() LockOption {
 	return lockOption(func(s *lockSettings) {
 		s.reentry = true

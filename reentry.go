@@ -3,6 +3,7 @@ package redlock
 import (
 	"context"
 	"runtime"
+	"slices"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/core/clock"
@@ -21,6 +22,9 @@ type handle struct {
 	// duringShutdown is set if the Lease was acquired during a Shutdown, which does not cancel its Context: the holder
 	// has been asked to stop, and needs a live context to finish its step.
 	duringShutdown bool
+
+	// readLocks are the locks that the Lease may only read, although its driver holds them exclusively. They never change.
+	readLocks []string
 }
 
 // handles tracks the Leases that share a driver: the first one, which was acquired, and the nested ones.
@@ -111,8 +115,21 @@ func (h *hold) limits() (maxHold, minHold time.Duration, hasCrashMarker bool) {
 	return ld.maxHold, ld.state.MinHold, ld.hasCrashMarker
 }
 
+// readLocks returns the locks that h may only read, although its driver holds them exclusively.
+func (h *hold) readLocks() []string {
+	if h.handle == nil {
+		return nil
+	}
+	return h.handle.readLocks
+}
+
+// isReaderOf reports whether h holds the lock on name as a reader, which includes a reader that is nested in a writer.
+func (h *hold) isReaderOf(name string) bool {
+	return h.isShared() || slices.Contains(h.readLocks(), name)
+}
+
 // nestIn nests h in outer, unless outer has ended or optionErr is set. It returns optionErr only if outer has not ended.
-func (h *hold) nestIn(outer *hold, optionErr error) (nested bool, err error) {
+func (h *hold) nestIn(outer *hold, readLocks []string, optionErr error) (nested bool, err error) {
 	ld := outer.driver
 	ld.mu.Lock()
 	defer ld.mu.Unlock()
@@ -128,7 +145,7 @@ func (h *hold) nestIn(outer *hold, optionErr error) (nested bool, err error) {
 		return false, optionErr
 	}
 
-	g := &handle{driver: ld, duringShutdown: ld.l.shutDown.Load()}
+	g := &handle{driver: ld, duringShutdown: ld.l.shutDown.Load(), readLocks: readLocks}
 	ld.handles.nested = append(ld.handles.nested, g)
 	h.driver = ld
 	h.gen = outer.gen

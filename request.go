@@ -153,7 +153,7 @@ func (r *request) nest(ctx context.Context) (*Lease, error) {
 
 	le := &Lease{l: r.l, base: ctx, jobRun: outer.jobRun}
 	le.hold.quorumWait = opts.quorumWait
-	nested, err := le.hold.nestIn(&outer.hold, optionErr)
+	nested, err := le.hold.nestIn(&outer.hold, r.nestedReadLocks(), optionErr)
 	if !nested {
 		return nil, err
 	}

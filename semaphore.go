@@ -99,11 +99,12 @@ func (s *Semaphore) acquire(ctx context.Context, opts []LockOption, noWait bool)
 	}
 
 	// If ctx carries a permit, a reentrant call nests in it. Any other call needs a permit that ctx does not carry.
+	// A read lock on a permit's name is no permit, since others may hold it too.
 	carried := 0
 	for _, name := range *s.permits {
 		if outer := s.l.leaseIn(ctx, name); outer != nil {
 			carried++
-			if r.opts.reentry {
+			if r.opts.reentry && !outer.hold.isReaderOf(name) {
 				nested := s.l.newRequest(kindExclusive, name)
 				nested.opts = r.opts
 				nested.outer = outer

@@ -3,6 +3,7 @@ package redlock
 import (
 	"context"
 	"fmt"
+	"slices"
 )
 
 // This file implements read locks, where several leases share one lock.
@@ -13,12 +14,13 @@ import (
 // writer. A reader's lease needs a quorum, and is renewed, lost, extended and released like any other, so no writer
 // acquires the lock while a reader may rely on it.
 //
-// AcquireShared waits as Acquire does. A reader has no label, and its Fence is 0.
+// AcquireShared waits as Acquire does. A reader has no label, and its Fence is 0, unless it is nested in a writer.
 //
-// [WithFencing], [WithFair], [WithReentry], [WithCrashPause] and the options of a job do not apply to readers. They are
-// ignored as defaults of the Locker, and are a *[ConfigError] if passed to the call. So is a context that carries a
-// lease of the same lock: the call would wait for itself, as a writer would under a reader. The other errors are those
-// of Acquire.
+// If ctx carries a read or a write lease of the same lock, the call needs [WithReentry], and returns a nested lease
+// without waiting. A writer under a reader is a *[ConfigError] even with that option.
+//
+// [WithFencing], [WithFair], [WithCrashPause] and the options of a job do not apply to readers. They are ignored as
+// defaults of the Locker, and are a *ConfigError if passed to the call. The other errors are those of Acquire.
 func (l *Locker) AcquireShared(ctx context.Context, name string, opts ...LockOption) (*Lease, error) {
 	r := l.newRequest(kindShared, name)
 	if err := r.applyOptions(ctx, opts); err != nil {
@@ -40,18 +42,25 @@ func (l *Locker) DoShared(ctx context.Context, name string, fn func(ctx context.
 	return lease.do(ctx, fn)
 }
 
-// checkSharedNesting returns an error if a call is nested in a lease of the same lock and either of them is a reader. A
-// writer under a reader would wait for itself, or with reentry get a lease that is not exclusive. Readers have no
-// reentry at all.
+// checkSharedNesting returns an error if a writer is nested in a reader of the same lock. It would wait for itself, or
+// with reentry write beside other readers. A reader may nest in any lease, since each keeps the writers out.
 func (r *request) checkSharedNesting() error {
 	switch {
-	case r.outer == nil:
+	case r.outer == nil || r.kind == kindShared:
 		return nil
-	case r.kind == kindShared:
-		return &ConfigError{"name", fmt.Sprintf("%q", r.name), "is held by the lease in this context; AcquireShared has no reentry, so use that lease (FromContext)"}
-	case !r.outer.hold.isShared(): //mutant:Upgrades true
+	case !r.outer.hold.isReaderOf(r.name): //mutant:Upgrades true
 		return nil
 	}
 	return &ConfigError{"name", fmt.Sprintf("%q", r.name), "is read-locked by the lease in this context, so a writer would wait for itself; " +
 		"release that lease first, or acquire the write lock from the start"}
+}
+
+// nestedReadLocks returns the locks that the call's nested lease may only read: those of the outer lease, and a reader's
+// own. The other locks of a multi-lock stay open to nested writers.
+func (r *request) nestedReadLocks() []string {
+	outer := &r.outer.hold
+	if r.kind != kindShared || outer.isReaderOf(r.name) {
+		return outer.readLocks()
+	}
+	return slices.Concat(outer.readLocks(), []string{r.name})
 }

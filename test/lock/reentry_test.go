@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"runtime"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/core/backend"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 )
 
 func TestAcquire_RefusesToNestWithoutWithReentry(t *testing.T) {
@@ -215,5 +217,184 @@ func TestWithReentry_FreesTheLockOfAForgottenLease(t *testing.T) {
 		require.NoError(t, outer.Release(t.Context()))
 		time.Sleep(20 * time.Second)
 		w.gone("lock:x")
+	})
+}
+
+// outerLeases are the ways to hold the lock "x" in which a reader can nest.
+var outerLeases = map[string]func(context.Context, *redlock.Locker) (*redlock.Lease, error){
+	"a reader": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) { return l.AcquireShared(ctx, "x") },
+	"a writer": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) { return l.Acquire(ctx, "x") },
+	"a multi-lock": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
+		return l.AcquireAll(ctx, []string{"y", "x"})
+	},
+	"a job": func(ctx context.Context, l *redlock.Locker) (*redlock.Lease, error) {
+		return l.Acquire(ctx, "x", redlock.WithOncePer(time.Hour), redlock.WithLabel("job"), redlock.WithFencing())
+	},
+}
+
+// underEachLease runs a test with each of outerLeases. The Locker has opts.
+func underEachLease(t *testing.T, test func(t *testing.T, w *world, l *redlock.Locker, outer *redlock.Lease), opts ...redlock.Option) {
+	t.Helper()
+	for name, hold := range outerLeases {
+		inCase(t, name, setup{}, func(t *testing.T, w *world) {
+			l := w.connected(opts...)
+			outer, err := hold(w.ctx, l)
+			require.NoError(t, err)
+			synctest.Wait()
+			test(t, w, l, outer)
+		})
+	}
+}
+
+func nestedReader(t *testing.T, l *redlock.Locker, outer *redlock.Lease, name string) *redlock.Lease {
+	t.Helper()
+	reader, err := l.AcquireShared(outer.Context(), name, redlock.WithReentry())
+	require.NoError(t, err)
+	return reader
+}
+
+func TestWithReentry_NestsAReaderInAnyLease(t *testing.T) {
+	for name, order := range map[string][2]int{"inside out": {1, 0}, "outside in": {0, 1}} {
+		t.Run(name, func(t *testing.T) {
+			underEachLease(t, func(t *testing.T, w *world, l *redlock.Locker, outer *redlock.Lease) {
+				other := w.connected()
+				mayRead := func() bool { return other.DoShared(w.ctx, "x", nothing, redlock.WithWait(0)) == nil }
+				wasShared := mayRead()
+				requireError(t, errOf(l.AcquireShared(outer.Context(), "x")), redlock.ErrConfig, "WithReentry")
+
+				reader := nestedReader(t, l, outer, "x")
+				innermost, _ := redlock.FromContext(reader.Context())
+				require.Same(t, reader, innermost)
+				require.Equal(t, outer.Token(), reader.Token())
+				require.Equal(t, outer.Fence(), reader.Fence())
+
+				both := []*redlock.Lease{outer, reader}
+				first, last := both[order[0]], both[order[1]]
+				require.NoError(t, first.Release(w.ctx))
+				time.Sleep(time.Minute)
+				require.NoError(t, last.Err(), "the lease is still renewed")
+				require.ErrorIs(t, errOf(other.TryAcquire(w.ctx, "x")), redlock.ErrHeld)
+				require.Equal(t, wasShared, mayRead())
+
+				require.NoError(t, last.Release(w.ctx))
+				w.gone("lock:x")
+			})
+		})
+	}
+}
+
+// An ordinary reader would queue behind the writer, which waits for the outer lease.
+func TestWithReentry_LetsAReaderPassAWaitingWriter(t *testing.T) {
+	underEachLease(t, func(t *testing.T, w *world, l *redlock.Locker, outer *redlock.Lease) {
+		other := w.connected()
+		written := make(chan error, 1)
+		w.callers.Go(func() { written <- other.Do(w.ctx, "x", nothing) })
+		time.Sleep(time.Second)
+
+		require.Zero(t, took(func() { require.NoError(t, l.DoShared(outer.Context(), "x", nothing)) }))
+		require.Empty(t, written)
+		require.NoError(t, outer.Release(w.ctx))
+		require.NoError(t, <-written)
+	}, redlock.WithReentry())
+}
+
+func TestWithReentry_NeverLetsAReaderWrite(t *testing.T) {
+	underEachLease(t, func(t *testing.T, w *world, l *redlock.Locker, outer *redlock.Lease) {
+		reader := nestedReader(t, l, outer, "x")
+		inner := nestedReader(t, l, reader, "x")
+		for _, lease := range []*redlock.Lease{reader, inner} {
+			requireError(t, errOf(l.Acquire(lease.Context(), "x")), redlock.ErrConfig, "read-locked")
+		}
+
+		require.NoError(t, errors.Join(inner.Release(w.ctx), outer.Release(w.ctx)))
+		requireError(t, errOf(l.Acquire(reader.Context(), "x")), redlock.ErrConfig, "read-locked")
+		requireError(t, errOf(reader.Ticket(w.ctx, time.Minute)), redlock.ErrConfig, "exclusive")
+		require.NoError(t, reader.Release(w.ctx))
+	}, redlock.WithReentry())
+}
+
+func TestWithReentry_KeepsTheOtherLocksOfAMultiLockWritable(t *testing.T) {
+	inWorld(t, setup{opts: []redlock.Option{redlock.WithReentry(), redlock.WithFencing()}}, func(t *testing.T, w *world) {
+		l := w.connected()
+		outer, err := l.AcquireAll(w.ctx, []string{"x", "y", "z"})
+		require.NoError(t, err)
+		reader := nestedReader(t, l, nestedReader(t, l, outer, "x"), "y")
+
+		writer, err := l.Acquire(reader.Context(), "z")
+		require.NoError(t, err)
+		require.Equal(t, outer.Fence(), writer.Fence())
+		for _, name := range []string{"x", "y"} {
+			requireError(t, errOf(l.Acquire(writer.Context(), name)), redlock.ErrConfig, "read-locked")
+			require.NoError(t, l.Do(outer.Context(), name, nothing), "the outer lease may still write")
+		}
+	})
+}
+
+func TestWithReentry_LosesAReaderWithTheOuterLease(t *testing.T) {
+	underEachLease(t, func(t *testing.T, w *world, l *redlock.Locker, outer *redlock.Lease) {
+		err := l.DoShared(outer.Context(), "x", func(ctx context.Context) error {
+			w.mems.Delete("lock:x")
+			<-ctx.Done()
+			return nil
+		})
+		require.ErrorIs(t, err, redlock.ErrLost)
+		require.ErrorIs(t, l.DoShared(outer.Context(), "x", nothing), context.Canceled)
+
+		// A lost lease protects nothing, so this reader has to ask the nodes.
+		reader, err := l.AcquireShared(context.WithoutCancel(outer.Context()), "x")
+		require.NoError(t, err)
+		require.NotEqual(t, outer.Token(), reader.Token())
+		require.NoError(t, reader.Release(w.ctx))
+	}, redlock.WithReentry())
+}
+
+func TestWithReentry_ReportsNoNestedReaderToTheHooks(t *testing.T) {
+	var acquires, releases atomic.Int32
+	hooks := redlock.WithHooks(redlock.Hooks{
+		AcquireDone: func(context.Context, redlock.AcquireEvent) { acquires.Add(1) },
+		Released:    func(context.Context, redlock.ReleaseEvent) { releases.Add(1) },
+	})
+	underEachLease(t, func(t *testing.T, w *world, l *redlock.Locker, outer *redlock.Lease) {
+		reader := nestedReader(t, l, outer, "x")
+		require.NoError(t, errors.Join(outer.Release(w.ctx), reader.Release(w.ctx)))
+		synctest.Wait()
+		require.EqualValues(t, 1, acquires.Swap(0))
+		require.EqualValues(t, 1, releases.Swap(0))
+	}, hooks)
+}
+
+func TestWithReentry_NestsAReaderInItsShard(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		mems := locktest.MemNodes(2)
+		s := redlock.Shard(newLocker(t, locktest.NodesAt(mems, 0)), newLocker(t, locktest.NodesAt(mems, 1)))
+		require.NoError(t, s.Init(w.ctx))
+		for _, name := range []string{"a", "b", "c", "d"} {
+			read := func(ctx context.Context) error { return s.DoShared(ctx, name, nothing, redlock.WithReentry()) }
+			require.NoError(t, errors.Join(s.Do(w.ctx, name, read), s.DoShared(w.ctx, name, read)))
+		}
+	})
+}
+
+func TestWithReentry_LeavesReadersWithoutAnOuterLeaseApart(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.connected(redlock.WithReentry())
+		first, second := acquireShared(t, l, "x"), acquireShared(t, l, "x")
+		require.NotEqual(t, first.Token(), second.Token())
+		require.NoError(t, errors.Join(first.Release(w.ctx), second.Release(w.ctx)))
+
+		writer := acquire(t, l, "x")
+		require.ErrorIs(t, l.DoShared(w.ctx, "x", nothing, redlock.WithWait(time.Second)), redlock.ErrHeld)
+		require.NoError(t, writer.Release(w.ctx))
+	})
+}
+
+func TestWithReentry_TakesNoReadLockForAPermit(t *testing.T) {
+	inWorld(t, setup{}, func(t *testing.T, w *world) {
+		l := w.connected(redlock.WithReentry())
+		reader := acquireShared(t, l, "s#0")
+		permit, err := redlock.NewSemaphore(l, "s", 2).Acquire(reader.Context())
+		require.NoError(t, err)
+		require.Equal(t, []string{"s#1"}, permit.Names())
+		require.Equal(t, permit.Token(), nestedReader(t, l, permit, "s#1").Token())
 	})
 }

@@ -118,17 +118,16 @@ func TestDoShared_KeepsWritersOutAndReportsALoss(t *testing.T) {
 	})
 }
 
-func TestAcquireShared_RefusesFencingReentryAndFairness(t *testing.T) {
+func TestAcquireShared_RefusesFencingFairnessAndUpgrades(t *testing.T) {
 	inWorld(t, setup{opts: []redlock.Option{redlock.WithFencing(), redlock.WithReentry()}}, func(t *testing.T, w *world) {
 		a := w.connected()
 		ctx := t.Context()
-		for want, opt := range map[string]redlock.LockOption{"leave WithFencing out": redlock.WithFencing(), "leave WithReentry out": redlock.WithReentry(), "leave WithFair out": redlock.WithFair()} {
+		for want, opt := range map[string]redlock.LockOption{"leave WithFencing out": redlock.WithFencing(), "leave WithFair out": redlock.WithFair()} {
 			requireError(t, errOf(a.AcquireShared(ctx, "x", opt)), redlock.ErrConfig, want)
 		}
 		require.ErrorIs(t, errOf(a.AcquireShared(ctx, "")), redlock.ErrConfig)
 		reader, err := a.AcquireShared(ctx, "x")
 		require.NoError(t, err, "a Locker's own fencing does not concern it")
-		require.ErrorContains(t, errOf(a.AcquireShared(reader.Context(), "x")), "AcquireShared has no reentry")
 		require.ErrorContains(t, errOf(a.Acquire(reader.Context(), "x", redlock.WithReentry())), "release that lease first")
 		require.NoError(t, reader.Release(ctx))
 		require.NoError(t, a.Close())
