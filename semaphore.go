@@ -52,8 +52,11 @@ func NewSemaphore(l *Locker, name string, n int) *Semaphore {
 // Acquire waits until it has a permit, ctx ends, or the time of [WithWait] is up. It returns an ordinary lease with the
 // name of the permit. One round trip reads all permits, and another acquires a free one. Waiting processes take turns
 // in the order of their arrival, and the release of any permit wakes them. A permit that expires before an older one may
-// stay free until the next poll, for 667 ms. If ctx carries a permit of this semaphore, Acquire takes another permit, or
-// with [WithReentry] returns a nested lease of the same one.
+// stay free until the next poll, for 667 ms.
+//
+// If ctx carries a permit of this semaphore, Acquire takes another permit, or with [WithReentry] returns a nested lease
+// of the same one. Callers that take several permits in this way can deadlock, each holding some and waiting for the
+// rest. Let them collect their permits under a second lock, as docs/recipes.md#several-permits-for-one-job does.
 //
 // WithWait, hooks and errors are as for [Locker.Acquire]. The error matches [ErrHeld] if all permits are taken. The
 // hooks are called with the name of the semaphore, and after a success with the name of the permit.

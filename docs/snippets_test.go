@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -13,6 +14,9 @@ import (
 
 // ways out of an example, as a service has them.
 var ways = strings.NewReplacer("panic(err)", "return err", "log.Fatal(err)", "return err")
+
+// wholeFiles have examples that are functions of their own, so that a test can call them.
+var wholeFiles = []string{"test/frameworks/recipes_test.go", "example_permits_test.go"}
 
 // bare is a line of code without its place, and with a service's way out.
 func bare(line string) string {
@@ -47,7 +51,7 @@ func TestSnippetsAreThoseOfExamples(t *testing.T) {
 			return err
 		}
 		text, err := os.ReadFile(path)
-		if path := filepath.ToSlash(path); strings.HasPrefix(path, "examples/") || path == "test/frameworks/recipes_test.go" {
+		if path := filepath.ToSlash(path); strings.HasPrefix(path, "examples/") || slices.Contains(wholeFiles, path) {
 			examples = append(examples, string(text))
 		} else if strings.HasSuffix(path, "_test.go") {
 			examples = append(examples, body.FindAllString(string(text), -1)...)
