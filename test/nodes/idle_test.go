@@ -19,26 +19,26 @@ import (
 // This file is what an idle Locker does when its server hangs up.
 
 // idleKinds make a Locker whose every vote is on the servers that they return.
-var idleKinds = map[string]func(t *testing.T) (*redlock.Locker, []*memnode.Node){
-	"plain": func(t *testing.T) (*redlock.Locker, []*memnode.Node) {
+var idleKinds = map[string]func(t *testing.T, opts ...redlock.Option) (*redlock.Locker, []*memnode.Node){
+	"plain": func(t *testing.T, opts ...redlock.Option) (*redlock.Locker, []*memnode.Node) {
 		mems := locktest.MemNodes(1)
-		return locktest.OverMem(t, mems, locktest.NoLog), mems
+		return locktest.OverMem(t, mems, append(opts, locktest.NoLog)...), mems
 	},
-	"three": func(t *testing.T) (*redlock.Locker, []*memnode.Node) {
+	"three": func(t *testing.T, opts ...redlock.Option) (*redlock.Locker, []*memnode.Node) {
 		mems := locktest.MemNodes(3)
-		return locktest.OverMem(t, mems, locktest.NoLog), mems
+		return locktest.OverMem(t, mems, append(opts, locktest.NoLog)...), mems
 	},
-	"sentinel": func(t *testing.T) (*redlock.Locker, []*memnode.Node) {
+	"sentinel": func(t *testing.T, opts ...redlock.Option) (*redlock.Locker, []*memnode.Node) {
 		mems := locktest.MemNodes(1)
-		return locktest.OverGroup(t, locktest.NewFakeGroup(mems).Names(0, 0, 0, 1, 2), locktest.NoLog), mems
+		return locktest.OverGroup(t, locktest.NewFakeGroup(mems).Names(0, 0, 0, 1, 2), append(opts, locktest.NoLog)...), mems
 	},
-	"endpoint": func(t *testing.T) (*redlock.Locker, []*memnode.Node) {
+	"endpoint": func(t *testing.T, opts ...redlock.Option) (*redlock.Locker, []*memnode.Node) {
 		mems := locktest.MemNodes(1)
-		return locktest.OverEndpoint(t, locktest.AddressOf(mems[0]), locktest.NoLog), mems
+		return locktest.OverEndpoint(t, locktest.AddressOf(mems[0]), append(opts, locktest.NoLog)...), mems
 	},
-	"cluster": func(t *testing.T) (*redlock.Locker, []*memnode.Node) {
+	"cluster": func(t *testing.T, opts ...redlock.Option) (*redlock.Locker, []*memnode.Node) {
 		f := locktest.NewFakeCluster(3, 3)
-		return locktest.OverFake(t, f.Votes(3, 0), locktest.NoLog), f.Mems
+		return locktest.OverFake(t, f.Votes(3, 0), append(opts, locktest.NoLog)...), f.Mems
 	},
 }
 
@@ -137,6 +137,24 @@ func TestIdleLocker_LeavesAnEmptyServerToTheNextCall(t *testing.T) {
 		time.Sleep(25 * time.Second)
 		require.NoError(s, s.try())
 	})
+}
+
+// In cache mode an idle Locker keeps purging the ledger, which counts as use.
+func TestIdleLocker_SealsAnEmptyServerInCacheMode(t *testing.T) {
+	for name, open := range idleKinds {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				l, mems := open(t, redlock.WithCacheMode())
+				s := idleService{t, l, mems}
+				require.NoError(t, errors.Join(l.Init(t.Context()), s.try()))
+				time.Sleep(time.Minute)
+
+				s.each((*memnode.Node).Forget)
+				time.Sleep(35 * time.Second)
+				require.NoError(t, s.try())
+			})
+		})
+	}
 }
 
 // What the Locker has seen of the empty server must not make it refuse a call after somebody has prepared it.
