@@ -15,8 +15,9 @@ import (
 // the lock held for d in all. With 0 it waits for the nodes, and for no holder.
 //
 // While no quorum votes, the call goes on until its context is done. A [WithQuorumWait] above 0 ends it sooner, that long
-// after the last quorum. To limit the whole call, give the context a deadline. A job's next tick ends the wait as
-// [WithSchedule] says.
+// after the last quorum. So the way not to wait for the nodes is WithQuorumWait(time.Millisecond): 0 sets no limit, and
+// logs a warning once if it is passed to the call. To limit the whole call, give the context a deadline. A job's next tick
+// ends the wait as [WithSchedule] says.
 //
 // WithWait and WithHolderWait are one setting: the last one given applies, and that of a call replaces the Locker's.
 // Whatever ignores WithWait ignores this option too, as TryAcquire, Redeem, elections and schedulers do.

@@ -20,6 +20,12 @@ import (
 // down, loading, stalled or being replaced, or while this process is too busy to read the answers in time. The default is
 // 0, with which the call returns [ErrNoQuorum] as soon as its [WithWait] allows. [Forever] waits until the context is done.
 //
+// With [WithHolderWait], 0 means no limit instead. For such a call not to wait for the nodes, pass time.Millisecond. A
+// Locker logs a warning the first time that a call with a holder wait is passed 0.
+//
+// Choose d for each kind of caller: docs/service.md#trying-and-waiting has a table. Tries that have waited through an
+// outage go on together, so they refuse each other even if they came seconds apart.
+//
 // To outlast an outage, d must cover the time until the server is back or replaced, and then the quarantine. With default
 // settings, 90 s covers a restart or a failover, also under Sentinel; docs/topologies.md#what-an-outage-costs has the figures.
 //
@@ -66,6 +72,21 @@ func (opts *lockSettings) acquireQuorumWait() time.Duration {
 		return opts.quorumWait
 	}
 	return opts.scheduled.QuorumWait
+}
+
+// warnOfZeroQuorumWait warns if the call was given a quorum wait of 0 that its holder wait turns into no limit. A zero
+// of the Locker only repeats the default. The remedy is a change of the program, so a Locker says it once.
+func (r *request) warnOfZeroQuorumWait() {
+	wasGivenZero := r.opts.given&optQuorumWait != 0 && r.opts.quorumWait == 0
+	if !wasGivenZero || !r.opts.holderWait.isSet {
+		return
+	}
+	if hasWarned := r.l.warnedOfZero.Swap(true); hasWarned {
+		return
+	}
+
+	r.l.log.Warn("quorum wait", "redlock: with WithHolderWait, WithQuorumWait(0) waits for Redis without a limit", "name", r.name,
+		"do", "not to wait for Redis, pass WithQuorumWait(time.Millisecond); for no limit, pass WithQuorumWait(redlock.Forever)")
 }
 
 // outage is what the calls of a Locker share while they wait for a quorum.

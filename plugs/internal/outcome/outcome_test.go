@@ -206,3 +206,17 @@ func TestTheTableWithALongTTL(t *testing.T) {
 		})
 	}
 }
+
+// The quorum wait of 0 is RecordSuccess' own, so its caller could do nothing about a warning.
+func TestRecordSuccessDoesNotWarnOfItsQuorumWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log bytes.Buffer
+		l, _ := redlocktest.NewLocker(t, 1, redlock.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		run := redlock.RunRecord{Outcome: redlock.RunSucceeded, Start: time.Now(), Period: time.Hour}
+		outcome.RecordSuccess(t.Context(), l, "job", run, []redlock.LockOption{redlock.WithHolderWait(time.Second)})
+
+		require.ErrorIs(t, l.Do(t.Context(), "job", context.Cause, redlock.WithOncePer(time.Hour)), redlock.ErrDone)
+		require.NoError(t, l.Close())
+		require.Empty(t, log.String())
+	})
+}
