@@ -5,7 +5,6 @@ import (
 	"log"
 	"os"
 	"slices"
-	"time"
 
 	"github.com/redis/go-redis/v9"
 
@@ -15,13 +14,12 @@ import (
 // These examples are the snippets of docs/topologies.md and docs/deploying.md. They need servers, so
 // TestDeploymentSnippets in docs runs them.
 
-// One server grants no locks while it is down or in quarantine, so the calls wait for it.
+// One server grants no locks while it is down or in quarantine.
 func Example_oneServer() { //nolint:testableexamples // needs servers
 	rdb := redis.NewClient(&redis.Options{Addr: "redis:6379"})
 	defer rdb.Close()
 
-	locker, err := redlock.New(redlock.Universal(rdb),
-		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
+	locker, err := redlock.New(redlock.Universal(rdb), redlock.WithKeyPrefix("shop:"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -37,8 +35,7 @@ func Example_threeServers() { //nolint:testableexamples // needs servers
 		nodes = append(nodes, redlock.Universal(rdb)...)
 	}
 
-	locker, err := redlock.New(nodes,
-		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
+	locker, err := redlock.New(nodes, redlock.WithKeyPrefix("shop:"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -53,8 +50,7 @@ func ExampleUniversal_sentinel() { //nolint:testableexamples // needs servers
 	})
 	defer rdb.Close()
 
-	locker, err := redlock.New(redlock.Universal(rdb),
-		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
+	locker, err := redlock.New(redlock.Universal(rdb), redlock.WithKeyPrefix("shop:"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -70,8 +66,7 @@ func ExampleSentinel_ownPassword() { //nolint:testableexamples // needs servers
 		SentinelPassword: os.Getenv("SENTINEL_PASSWORD"),
 	}
 
-	locker, err := redlock.New([]redlock.Node{redlock.Sentinel(options)},
-		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
+	locker, err := redlock.New([]redlock.Node{redlock.Sentinel(options)}, redlock.WithKeyPrefix("shop:"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -85,8 +80,7 @@ func ExampleUniversal_cluster() { //nolint:testableexamples // needs servers
 	})
 	defer rdb.Close()
 
-	locker, err := redlock.New(redlock.Universal(rdb),
-		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
+	locker, err := redlock.New(redlock.Universal(rdb), redlock.WithKeyPrefix("shop:"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -98,8 +92,7 @@ func ExampleEndpoint_managedPrimary() { //nolint:testableexamples // needs serve
 	rdb := redis.NewClient(&redis.Options{Addr: "primary.example.com:6379"})
 	defer rdb.Close()
 
-	locker, err := redlock.New([]redlock.Node{redlock.Endpoint(rdb.Options())},
-		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
+	locker, err := redlock.New([]redlock.Node{redlock.Endpoint(rdb.Options())}, redlock.WithKeyPrefix("shop:"))
 	if err != nil {
 		log.Fatal(err)
 	}
@@ -111,8 +104,7 @@ func ExampleWithCacheMode_sharedCache() { //nolint:testableexamples // needs ser
 	rdb := redis.NewClient(&redis.Options{Addr: "cache:6379"})
 	defer rdb.Close()
 
-	locker, err := redlock.New(redlock.Universal(rdb), redlock.WithCacheMode(),
-		redlock.WithKeyPrefix("shop:"), redlock.WithQuorumWait(90*time.Second))
+	locker, err := redlock.New(redlock.Universal(rdb), redlock.WithCacheMode(), redlock.WithKeyPrefix("shop:"))
 	if err != nil {
 		log.Fatal(err)
 	}

@@ -37,20 +37,24 @@ var outageTopologies = map[string]func() outageStage{
 
 // outagePlays has, for each row of the table, the ways in which its event can happen.
 var outagePlays = map[string][]outagePlay{
-	"one server: first start":                 {firstStart},
-	"one server: restart or crash":            {restartWithData, restartEmpty},
-	"three servers: first start":              {firstStart},
-	"three servers: restart or crash of one":  {restartWithData, restartEmpty},
-	"Sentinel: first start":                   {firstStart},
-	"Sentinel: restart":                       {restartWithData, restartEmpty},
-	"Sentinel: crash":                         {crashAndFailOver},
-	"Sentinel: planned failover":              {handOver, handOverAndStop},
-	"Cluster: first start":                    {firstStart},
-	"Cluster: restart or crash of one master": {restartWithData, restartEmpty, crashAndFailOver},
-	"Cluster: planned failover":               {handOver, handOverAndStop},
-	"managed primary: first start":            {firstStart},
-	"managed primary: restart or crash":       {restartWithData, restartEmpty, crashAndFailOver},
-	"managed primary: planned failover":       {handOver, handOverAndStop},
+	"one server: first start":                       {firstStart},
+	"one server: restart or crash":                  {restartWithData, restartEmpty},
+	"one server: flush":                             {flush},
+	"three servers: first start":                    {firstStart},
+	"three servers: restart, crash or flush of one": {restartWithData, restartEmpty, flushOne},
+	"Sentinel: first start":                         {firstStart},
+	"Sentinel: restart":                             {restartWithData, restartEmpty},
+	"Sentinel: crash":                               {crashAndFailOver},
+	"Sentinel: flush":                               {flush, flushEarly},
+	"Sentinel: planned failover":                    {handOver, handOverAndStop},
+	"Cluster: first start":                          {firstStart},
+	"Cluster: restart or crash of one master":       {restartWithData, restartEmpty, crashAndFailOver},
+	"Cluster: flush of all masters":                 {flush},
+	"Cluster: planned failover":                     {handOver, handOverAndStop},
+	"managed primary: first start":                  {firstStart},
+	"managed primary: restart or crash":             {restartWithData, restartEmpty, crashAndFailOver},
+	"managed primary: flush":                        {flush},
+	"managed primary: planned failover":             {handOver, handOverAndStop},
 }
 
 func TestTheOutageTableHasTheQuarantinesOfTheCode(t *testing.T) {
@@ -75,7 +79,8 @@ func TestTheOutageTableHasTheQuarantinesOfTheCode(t *testing.T) {
 
 func TestTheAdvisedQuorumWaitCoversTheOutageTable(t *testing.T) {
 	rows, section := outageTable(t)
-	advised := secondsIn(t, section, `WithQuorumWait\((\d+)\*time\.Second\)`)
+	advised := secondsIn(t, section, `quorum wait\S* of (\d+) s`)
+	require.Equal(t, advisedQuorumWait(t), advised, "the guide's figure")
 
 	crash := rows["Sentinel: crash"]
 	pause := secondsIn(t, crash.wait, `\*\*(\d+) s\*\*`)
@@ -88,7 +93,38 @@ func TestTheAdvisedQuorumWaitCoversTheOutageTable(t *testing.T) {
 	require.Greater(t, advised, away+sentinelInfoPeriod+quarantine, "the advised wait, for a server that is away for %v", away)
 }
 
-type outageRow struct{ topology, quarantine, wait string }
+func TestTheOutageTableSaysWhichLeasesAFlushEnds(t *testing.T) {
+	rows, _ := outageTable(t)
+	for name, row := range rows {
+		if !strings.Contains(name, "flush") {
+			continue
+		}
+
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				s := outageTopologies[row.topology]()
+				locker := s.newLocker(t)
+				s.warmUp(t, locker)
+				lease, err := locker.Acquire(t.Context(), "held")
+				require.NoError(t, err)
+				synctest.Wait()
+
+				if strings.HasSuffix(name, "of one") {
+					s.master.Flush()
+				} else {
+					s.flushAll()
+				}
+				_, err = locker.TryAcquire(t.Context(), "new")
+				require.Equal(t, row.wait == "nothing", err == nil, err)
+
+				time.Sleep(time.Minute)
+				require.Equal(t, row.leases == "lost", errors.Is(lease.Release(t.Context()), redlock.ErrLost))
+			})
+		})
+	}
+}
+
+type outageRow struct{ topology, quarantine, wait, leases string }
 
 // outageTable returns the table's rows by "topology: event", and the text of its section.
 func outageTable(t *testing.T) (rows map[string]outageRow, section string) {
@@ -104,7 +140,7 @@ func outageTable(t *testing.T) (rows map[string]outageRow, section string) {
 	for _, cells := range lines[2:] {
 		name := cells[0] + ": " + cells[1]
 		require.NotContains(t, rows, name, "a second row would hide the first")
-		rows[name] = outageRow{topology: cells[0], quarantine: cells[2], wait: cells[3]}
+		rows[name] = outageRow{topology: cells[0], quarantine: cells[2], wait: cells[3], leases: cells[4]}
 	}
 	return rows, section
 }
@@ -129,10 +165,7 @@ func measureQuarantine(t *testing.T, topology string, play outagePlay) (length t
 
 	synctest.Test(t, func(t *testing.T) {
 		s := outageTopologies[topology]()
-		locker, err := redlock.New(s.nodes, locktest.NoLog) // locktest's constructors would lower the max TTL
-		require.NoError(t, err)
-		t.Cleanup(func() { _ = locker.Close() })
-
+		locker := s.newLocker(t)
 		play(t, s, locker)
 
 		// An acquire would not show the quarantine of one node of three. Health does.
@@ -154,16 +187,26 @@ func measureQuarantine(t *testing.T, topology string, play outagePlay) (length t
 // outageStage is a deployment of new servers.
 type outageStage struct {
 	nodes         []redlock.Node
-	master        *memnode.Node // the server that the event hits
-	replica       *memnode.Node // nil for plain servers
-	leadToReplica func()        // lets clients find the replica after its promotion
-	noticeRestart func()        // nil unless sentinels must confirm the master's new process
+	masters       []*memnode.Node // all servers that hold locks
+	master        *memnode.Node   // the server that the event hits
+	replica       *memnode.Node   // nil for plain servers
+	leadToReplica func()          // lets clients find the replica after its promotion
+	noticeRestart func()          // nil unless sentinels must confirm the master's new process
+}
+
+// newLocker returns a Locker with default settings; locktest's constructors would lower the max TTL.
+func (s outageStage) newLocker(t *testing.T, opts ...redlock.Option) *redlock.Locker {
+	t.Helper()
+	locker, err := redlock.New(s.nodes, append([]redlock.Option{locktest.NoLog}, opts...)...)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = locker.Close() })
+	return locker
 }
 
 func stageServers(n int) outageStage {
 	servers := locktest.MemNodes(n)
 
-	s := outageStage{master: servers[0]}
+	s := outageStage{masters: servers, master: servers[0]}
 	for _, server := range servers {
 		s.nodes = append(s.nodes, redlock.NodeOver(server.Dialer()))
 	}
@@ -177,6 +220,7 @@ func stageSentinel() outageStage {
 
 	return outageStage{
 		nodes:         []redlock.Node{redlock.NodeOver(&sentinel.Group{Name: "mymaster", Addrs: sentinels, Wire: group})},
+		masters:       servers[:1],
 		master:        servers[0],
 		replica:       servers[1],
 		leadToReplica: func() { group.Names(1, 2).Now().Watches(servers[1], 0, 1, 2) },
@@ -191,6 +235,7 @@ func stageCluster() outageStage {
 
 	return outageStage{
 		nodes:         cluster.Votes(3, 0, 1, 2),
+		masters:       cluster.Mems[:3],
 		master:        cluster.Mems[0],
 		replica:       cluster.Mems[3],
 		leadToReplica: func() { cluster.Give(cluster.Those(0), 3, 4) },
@@ -204,6 +249,7 @@ func stageEndpoint() outageStage {
 
 	return outageStage{
 		nodes:         []redlock.Node{redlock.NodeOver(endpoint)},
+		masters:       servers[:1],
 		master:        servers[0],
 		replica:       servers[1],
 		leadToReplica: func() { address.Lead(servers[1]) },
@@ -223,6 +269,30 @@ func restartWithData(t *testing.T, s outageStage, locker *redlock.Locker) {
 func restartEmpty(t *testing.T, s outageStage, locker *redlock.Locker) {
 	s.warmUp(t, locker)
 	s.restart(s.master.Forget)
+}
+
+func flush(t *testing.T, s outageStage, locker *redlock.Locker) {
+	s.warmUp(t, locker)
+	time.Sleep(time.Minute) // under Sentinel, the quarantine of a server that has only just started is not shortened
+	s.flushAll()
+}
+
+func flushOne(t *testing.T, s outageStage, locker *redlock.Locker) {
+	s.warmUp(t, locker)
+	s.master.Flush()
+}
+
+// flushEarly is a flush that is noticed by a client that has only just met the master.
+func flushEarly(t *testing.T, s outageStage, locker *redlock.Locker) {
+	require.NoError(t, locker.Init(t.Context()))
+	synctest.Wait()
+	s.flushAll()
+}
+
+func (s outageStage) flushAll() {
+	for _, server := range s.masters {
+		server.Flush()
+	}
 }
 
 func crashAndFailOver(t *testing.T, s outageStage, locker *redlock.Locker) {

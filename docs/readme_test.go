@@ -76,8 +76,8 @@ func TestReadmeProgram(t *testing.T) {
 		wait    time.Duration
 	}{
 		{"plain", []string{"localhost:6379", plain.Addr()}, 12 * time.Second},
-		{"cache", []string{"localhost:6379", cache.Addr(), constructor, constructorOf(t, "A cache"), `"log"`, `"log"; "time"`}, 12 * time.Second},
-		{"primary", []string{"localhost:6379", primary.Addr(), constructor, constructorOf(t, "Managed primary"), `"log"`, `"log"; "time"`}, 24 * time.Second},
+		{"cache", []string{"localhost:6379", cache.Addr(), constructor, constructorOf(t, "A cache")}, 12 * time.Second},
+		{"primary", []string{"localhost:6379", primary.Addr(), constructor, constructorOf(t, "Managed primary")}, 24 * time.Second},
 		{"cluster", []string{plainClient, fmt.Sprintf("redis.NewClusterClient(&redis.ClusterOptions{Addrs: %#v})", cluster.Addrs())}, 24 * time.Second},
 		{"sentinel", []string{
 			plainClient, fmt.Sprintf(`redis.NewFailoverClient(&redis.FailoverOptions{MasterName: "mymaster", SentinelAddrs: %#v})`, group.Addrs()),
