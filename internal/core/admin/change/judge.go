@@ -17,9 +17,7 @@ import (
 // excluded participants, such as gone nodes. isOpened compares only the seal's settings, so it is also true for a node
 // that a client has sealed, and from the start in a Reseal that changes no setting.
 
-// retireName, oldListName and newListName return the names of Retire and of the two lists of a move, as a Go program or
-// the command line spells them.
-func retireName() string  { return diag.ForReader("Locker.Retire", "redlock init --retire") }
+// oldListName and newListName return the names of the two lists of a move, as a Go program or the command line spells them.
 func oldListName() string { return diag.ForReader("the argument from", "--from") }
 func newListName() string { return diag.ForReader("the Locker's nodes", "--to") }
 
@@ -27,7 +25,7 @@ func newListName() string { return diag.ForReader("the Locker's nodes", "--to") 
 func (c *change) startOverAdvice() string {
 	return fmt.Sprintf("If most nodes of a list are permanently lost, start over: shut the rest down or retire them (%s), and seal empty servers "+
 		"with a quarantine (%s, with the old max TTL). A server counts as empty without the key %q. Fence counters, run records and crash markers are not copied then. %s",
-		retireName(), seal.ResealName(), c.set.Deployment.SealKey, seal.ResealCaution)
+		diag.ForReader("Locker.Retire", "redlock init --retire URL, with the address of each"), seal.ResealName(), c.set.Deployment.SealKey, seal.ResealCaution)
 }
 
 // judge sets c.was, c.from and c.open, and returns an error if the change is not safe. opened reports that only the
@@ -323,7 +321,8 @@ func (c *change) judgeMove(p *participant) error {
 	case !p.inOther && c.count(hasOldSeal) == 0:
 		return c.nothingToMoveError()
 	case !p.inOther:
-		return p.refuse("is new to the list, but has a seal of its own (%s); if no client uses it for locks, retire it (%s), and repeat this command", s.Spec, retireName())
+		return p.refuse("is new to the list, but has a seal of its own (%s); if no client uses it for locks, retire it (%s), and repeat this command. "+
+			"If it is a copy of an old server, you can move to it without this command: see docs/operations.md#moving-to-a-copy", s.Spec, p.retireStep())
 	case s.List >= c.set.List:
 		return c.versionNotAboveError(s.List)
 	case s.List == c.was.List && s.N != len(c.other):
@@ -404,7 +403,7 @@ func (c *change) judgeLists() error {
 			for _, l := range p.record.Open {
 				if !c.hasMajority(l) {
 					return p.refuse("is closed by an unfinished change to %s, and this command does not reach a majority of %.300q; finish that change, or undo it. "+
-						"If a later change has superseded it, retire this node (%s). %s", p.movedTo(), l, retireName(), c.startOverAdvice())
+						"If a later change has superseded it, retire this node (%s). %s", p.movedTo(), l, p.retireStep(), c.startOverAdvice())
 				}
 				c.open = withList(c.open, l)
 			}
