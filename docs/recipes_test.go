@@ -4,12 +4,14 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/locktest"
 	"github.com/redlock-go/redlock/internal/testing/posix"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -71,6 +73,14 @@ func (f *fleet) follow(t *testing.T, lines string) string {
 const (
 	three = "export REDLOCK_NODES=redis1:6379,redis2:6379,redis3:6379\nredlock init\n"
 	sound = "until redlock check >/dev/null; do sleep 0.1; done\nredlock run --wait 0s job -- echo locked\n"
+
+	// In replicated, redis2 replicates redis1, on which a job has run. remembered ends well if the job's record has moved too.
+	replicated = "export REDLOCK_NODES=redis1:6379\nredlock init\nredlock run --once-per 1h daily -- true\n" +
+		"redis-cli -u redis://redis1:6379 CONFIG SET repl-diskless-sync-delay 0\n" +
+		"redis-cli -u redis://redis2:6379 REPLICAOF $(echo redis1:6379 | tr : ' ')\n" +
+		"until redis-cli -u redis://redis2:6379 INFO | grep -q link_status:up; do sleep 0.1; done\n"
+	promoted   = "redis-cli -u redis://redis2:6379 REPLICAOF NO ONE\n"
+	remembered = "redlock run --wait 1m job -- echo locked\nredlock run --once-per 1h --exit-done 0 daily -- false\n"
 )
 
 // recipes are the blocks that need only servers and the command.
@@ -79,6 +89,10 @@ var recipes = []struct{ page, heading, before, after, says string }{
 	{"operations", "Replacing a server", three + "ssh redis3 systemctl disable --now redis-server\n", sound, "locked"},
 	{"operations", "Adding nodes or changing the max TTL", "REDLOCK_NODES=redis1:6379 redlock init\n", sound, "locked"},
 	{"operations", "Moving to other or fewer servers", three, sound, "locked"},
+	{"operations", "Moving to a copy", replicated, remembered, "retired: no client counts its vote any more"},
+	{"operations", "If the copy is retired too", replicated + "redlock init --retire redis1:6379\n" +
+		"until redis-cli -u redis://redis2:6379 GET redlock:seal:lock: | grep -q retired; do sleep 0.1; done\n" + promoted,
+		"export REDLOCK_NODES=redis2:6379\n" + remembered, "locked"},
 	{"operations", "After losing most servers", three + "for s in redis2 redis3; do ssh $s systemctl disable --now redis-server; done\n", sound, "locked"},
 	{"operations", "Retiring a server that stays up", three, "redlock check || true\n", "the node was retired from its list"},
 	{"operations", "Health check", three, "", "ROUND TRIP"},
@@ -114,6 +128,36 @@ func TestRecipes(t *testing.T) {
 				"/usr/local/bin/prune", "sh -c 'echo pruned under $REDLOCK_NAME'").Replace(block)
 			said := newFleet(t).follow(t, c.before+block+c.after)
 			require.Contains(t, said+strings.Join(strings.Fields(said), " "), c.says) // check wraps its lines
+		})
+	}
+}
+
+// The command with which reconfigure advises to retire a new node works as it is printed, for each kind of address.
+func TestAdviceToRetireWorksAsPrinted(t *testing.T) {
+	testmain.Long(t)
+	advice := regexp.MustCompile(`(redlock init --retire .*)\), and repeat this command.* docs/operations.md#moving-to-a-copy`)
+	for kind, start := range map[string]func(*testing.T) string{
+		"plain":      func(*testing.T) string { return "redis2:6379" },
+		"a database": func(*testing.T) string { return "redis://redis2:6379/3" },
+		"endpoint":   func(*testing.T) string { return "redis+endpoint://redis2:6379/3" },
+		"Sentinel": func(t *testing.T) string {
+			return "redis+sentinel://" + strings.Join(locktest.StartGroup(t).Addrs(), ",") + "/main?db=3"
+		},
+		"Cluster": func(t *testing.T) string {
+			return "redis+cluster://" + locktest.StartCluster(t, 3, 0).Masters[0].Addr()
+		},
+	} {
+		t.Run(kind, func(t *testing.T) {
+			t.Parallel()
+			f := newFleet(t)
+			to := "'" + start(t) + "'"
+			const redlock = `redlock --prefix "Jo's app:" `
+			move := redlock + "--list-version 1 reconfigure --from redis1:6379 --to " + to
+
+			refusal := f.follow(t, redlock+"--nodes redis1:6379 init\n"+redlock+"--nodes "+to+" init\n! "+move)
+			require.Regexp(t, advice, refusal)
+
+			require.Contains(t, f.follow(t, advice.FindStringSubmatch(refusal)[1]+"\n"+move), "the new list is active")
 		})
 	}
 }
