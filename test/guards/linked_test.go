@@ -118,6 +118,8 @@ func TestLinkedGroup_IsReportedByCheck(t *testing.T) {
 		reports := overClient(t, groupOfOneSeed(wire)).Check(t.Context())
 
 		require.Contains(t, fmt.Sprint(reports), "another group of the same name answers at "+otherSentinels[0]+":")
+		require.Contains(t, fmt.Sprint(reports), "sentinels answer, and with fewer than")
+		require.NotContains(t, fmt.Sprint(reports), "one at a time", "such resets do not remove a stranger")
 	})
 }
 

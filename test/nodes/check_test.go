@@ -586,6 +586,7 @@ func TestCheckNamesSentinelsThatAreDeadOrDisagree(t *testing.T) {
 		require.Contains(t, warnings(), "name different masters")
 		f.Cut(2)
 		require.Contains(t, warnings(), "only 2 of its 3 sentinels answer, and with fewer than 2 it grants no locks: no answer from "+locktest.FakeAddr(2)+" -> ")
+		require.Contains(t, warnings(), "one at a time")
 	})
 }
 

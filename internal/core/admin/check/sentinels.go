@@ -50,8 +50,11 @@ func checkSentinels(ctx context.Context, s *nodeset.Set, r *Report, i int, f *ba
 func checkCensus(r *Report, c *sentinel.Census) {
 	// A silent address does not matter if all sentinels have answered at other addresses.
 	if c.Answered < c.Size && len(c.Silent) > 0 {
-		r.add(Warning, fmt.Sprintf("only %d of its %d sentinels answer, and with fewer than %d it grants no locks: no answer from %s", c.Answered, c.Size, c.Size/2+1, strings.Join(c.Silent, ", ")),
-			"start them, or make them reachable; if they are permanently gone, send SENTINEL RESET "+c.Name+" to the others, one at a time and 30 s apart, and list only those")
+		do := "start them, or make them reachable"
+		if len(c.Strangers) == 0 { // the next finding has the reset that removes a stranger
+			do += "; if they are permanently gone, send SENTINEL RESET " + c.Name + " to the others, one at a time and 30 s apart, and list only those"
+		}
+		r.add(Warning, fmt.Sprintf("only %d of its %d sentinels answer, and with fewer than %d it grants no locks: no answer from %s", c.Answered, c.Size, c.Size/2+1, strings.Join(c.Silent, ", ")), do)
 	}
 
 	// Resets one at a time would not help here: each side introduces itself to the other again.
