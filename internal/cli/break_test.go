@@ -104,11 +104,11 @@ func TestBreakInAnOutage(t *testing.T) {
 
 // The holder may release its lock, and another acquire it, after break has read it.
 func TestBreak_ReportsNoReleaseIfTheHolderChanged(t *testing.T) {
-	var errs strings.Builder
+	a := &app{flags: &grammar{}}
 	held := func(token string) redlock.Status {
 		return redlock.Status{Known: true, Held: true, Token: token, Label: "host " + token, Nodes: []redlock.NodeStatus{{Token: token}}}
 	}
-	err := (&breakCmd{Name: "job", Token: "a"}).report(&app{stderr: &errs, flags: &grammar{}}, held("a"), held("b"), false)
+	err := (&breakCmd{Name: "job", Token: "a"}).report(a, held("a"), held("b"), false)
 	require.Equal(t, exitError(exitHeld), err)
-	require.Contains(t, errs.String(), "by host b")
+	require.Contains(t, a.finalError.String(), "by host b")
 }

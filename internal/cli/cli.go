@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"io"
@@ -53,6 +54,7 @@ type app struct {
 	flags          *grammar
 	asyncStderr    *supervise.AsyncWriter // the stream under stderr in run and elect, which must never block on output
 	interrupt      int                    // groupInterrupted or commandInterrupted if SIGINT ended the work, else 0
+	finalError     bytes.Buffer           // what exit prints on stderr, after the Lockers are closed
 
 	shutdowns sync.WaitGroup // the Lockers of a second prefix that are being shut down
 }

@@ -35,8 +35,10 @@ type rewordedError struct {
 func (e *rewordedError) Error() string { return e.text }
 func (e *rewordedError) Unwrap() error { return e.err }
 
-// exit prints err, unless it is an exitError, and returns its exit code.
+// exit prints err, unless it is an exitError, and returns its exit code. It also prints what [app.fail] has held back.
 func (a *app) exit(err error) int {
+	defer a.finalError.WriteTo(a.errs) //nolint:errcheck // a failed write to stderr cannot be reported
+
 	if err == nil {
 		return exitOK
 	}
@@ -50,22 +52,26 @@ func (a *app) exit(err error) int {
 }
 
 // fail prints a failure: as a line on stderr, or with --json as an object on stdout. In run and elect, stdout belongs
-// to the command, so the object goes to stderr.
+// to the command, so the object goes to stderr. All that goes to stderr is held back until [app.exit].
 func (a *app) fail(f failure) {
 	f.Text += a.passwordHint(f.Text)
 	line := strings.ReplaceAll(f.Text, "\n", "; ") // errors.Join puts each error on its own line
 
 	switch {
 	case !a.flags.JSON:
-		fmt.Fprintln(a.stderr, "redlock:", line)
+		a.sayLast(line)
 	case a.asyncStderr != nil: // only run and elect have this stream
-		_ = encodeJSON(a.errs, failureJSON{f}, "  ")
+		_ = encodeJSON(&a.finalError, failureJSON{f}, "  ")
 	default:
 		if err := a.printJSON(failureJSON{f}); err != nil { // stdout is broken, but stderr may work
-			fmt.Fprintln(a.stderr, "redlock:", line)
+			a.sayLast(line)
 		}
 	}
 }
+
+// sayLast holds back the line of an error until [app.exit]. A subcommand's Locker logs until it is closed, and the error
+// has to be the last line.
+func (a *app) sayLast(text string) { fmt.Fprintln(lineWriter{&a.finalError}, "redlock:", text) }
 
 // failureOf classifies err, and determines its exit code.
 func failureOf(err error) failure {

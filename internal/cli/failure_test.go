@@ -2,10 +2,13 @@ package cli
 
 import (
 	"encoding/json"
+	"errors"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock"
 )
 
 func TestJSONFlag_PrintsFailuresAsObjects(t *testing.T) {
@@ -39,9 +42,28 @@ func TestRun_PrintsJSONFailuresOnStderr(t *testing.T) {
 	require.Equal(t, 9, r.code, r.err)
 	require.Empty(t, r.out)
 	var out failureJSON
-	_, object, _ := strings.Cut(r.err, "{\n") // the log may be before and after
-	require.NoError(t, json.NewDecoder(strings.NewReader("{"+object)).Decode(&out), r.err)
+	_, object, _ := strings.Cut(r.err, "{\n") // the log may be before
+	require.NoError(t, json.Unmarshal([]byte("{"+object), &out), r.err)
 	require.Equal(t, 9, out.Error.Status, "as the process, moved by the flag")
+}
+
+// A subcommand's Locker may log between the error and its deferred Close.
+func TestErrorIsTheLastLine(t *testing.T) {
+	for want, fail := range map[string]func(a *app) error{
+		"redlock: no quorum":          func(a *app) error { return new(runCmd).exitWith(a, redlock.ErrNoQuorum) },
+		"redlock: cannot run x: gone": func(a *app) error { return a.startFailure(errors.New("gone")) },
+		"redlock: held":               func(a *app) error { return a.refuse(redlock.Status{}, "held") },
+	} {
+		var errs strings.Builder
+		a := &app{flags: &grammar{}, command: []string{"x"}}
+		a.setStderr(&errs)
+
+		err := fail(a)
+		logTo(a.logOutput()).Warn("redlock: a node does not vote")
+		a.exit(err)
+
+		require.Regexp(t, "^redlock: warning: a node does not vote\n"+want+".*\n$", errs.String())
+	}
 }
 
 func TestChaos_PrefersFlagsToVariablesWhenChoosingServers(t *testing.T) {

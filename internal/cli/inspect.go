@@ -102,7 +102,7 @@ func (c *inspectCmd) Run(a *app) error {
 	}
 	// A failed write must not get the usual exit code 1, which here means that the lock is free.
 	if err != nil {
-		fmt.Fprintln(a.stderr, "redlock:", &outputError{err})
+		a.sayLast((&outputError{err}).Error())
 		return exitError(exitNoQuorum)
 	}
 

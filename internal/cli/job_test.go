@@ -329,10 +329,10 @@ func TestRun_PrintsASkipThatDropsARun(t *testing.T) {
 		{&redlock.DoneError{Name: "job", Outcome: redlock.RunSucceeded}, `^$`},
 		{&redlock.DoneError{Name: "job", Outcome: redlock.RunSucceeded, OffSchedule: true}, `redlock reset job --yes; .* dropped: use --schedule`},
 	} {
-		var errs strings.Builder
+		a := &app{flags: &grammar{}}
 		cmd := &runCmd{Name: "job", ExitDone: pointerTo(0)}
-		require.Equal(t, exitError(0), cmd.exitWith(&app{stderr: &errs, flags: &grammar{}}, c.err))
-		require.Regexp(t, c.want, errs.String())
+		require.Equal(t, exitError(0), cmd.exitWith(a, c.err))
+		require.Regexp(t, c.want, a.finalError.String())
 	}
 	require.Equal(t, `redlock reset --yes -- '-it'\''s '`, resetLine("-it's "))
 	require.Equal(t, `redlock reset --yes -- $'-it\'s\\\u202e\n'`, resetLine("-it's\\\u202e\n"))

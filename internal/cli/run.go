@@ -401,7 +401,7 @@ func (a *app) startFailure(err error) error {
 		return err
 	}
 
-	fmt.Fprintf(a.stderr, "redlock: cannot run %s: %v\n", a.command[0], err)
+	a.sayLast(fmt.Sprintf("cannot run %s: %v", a.command[0], err))
 	return exitError(startCode(err))
 }
 
