@@ -48,6 +48,26 @@ type NodeReport struct {
 	// OtherPrefixes lists the other key prefixes for which the node has a seal, sorted. The list may be incomplete if a
 	// Finding says that they were not checked.
 	OtherPrefixes []string
+	// Verdict is about all nodes of the Locker, and so is the same in each of its reports. In those of
+	// [Sharded.Check] it is about the node's group.
+	Verdict Verdict `json:"-"`
+}
+
+// Verdict says whether the nodes grant locks to a client with the Locker's settings, and how many failures that
+// survives. It does not say that the locks are safe; the findings do. On a Cluster each lock has its own votes, and
+// Voting and MayFail are those of the locks that have the fewest.
+type Verdict struct {
+	Granted bool // every lock has a quorum
+	// Known is false if only an acquire would show whether there is a quorum: the user lacks some rights, a promoted
+	// master may turn out to need no quarantine, or the context ended. Granted is false then.
+	Known   bool
+	Percent int // the percentage of lock names that are known to have a quorum; 0 or 100, except on a Cluster
+	Nodes   int // the number of nodes
+	Voting  int // how many of them are known to vote
+	// MayFail is how many more nodes may fail while every lock keeps its quorum; 0 unless Granted is set. On a Cluster it
+	// counts masters, which may have several votes, and assumes that the Cluster stays up without them.
+	MayFail int
+	Text    string // all this in one line
 }
 
 func (r *NodeReport) add(s Severity, what, do string) {
@@ -72,16 +92,17 @@ func (r *NodeReport) add(s Severity, what, do string) {
 // or a third of the max TTL if that is longer.
 //
 // The reports are in the order of the Locker's nodes. A check that could not be made, for example because ctx ended, is
-// reported as a Finding.
+// reported as a Finding. Each report also has the [Verdict], which says whether locks are granted now.
 func (l *Locker) Check(ctx context.Context) []NodeReport { return l.diagnose(ctx, 0) }
 
 // diagnose implements Check. scanLimit is that of [check.Nodes].
 func (l *Locker) diagnose(ctx context.Context, scanLimit time.Duration) []NodeReport {
-	all := check.Nodes(ctx, l.nodes, scanLimit)
+	all, verdict := check.Nodes(ctx, l.nodes, scanLimit)
 
 	reports := make([]NodeReport, len(all))
 	for i, r := range all {
 		reports[i] = reportOf(r)
+		reports[i].Verdict = Verdict(verdict)
 	}
 	return reports
 }

@@ -29,6 +29,18 @@ type checkJSON struct {
 	Sound          bool                 `json:"sound"`
 	MaxTTLFromSeal bool                 `json:"max_ttl_from_seal,omitempty"` // this host cannot lock with its own max TTL
 	Nodes          []redlock.NodeReport `json:"nodes"`
+	Verdict        verdictJSON          `json:"verdict"`
+}
+
+// verdictJSON is a [redlock.Verdict].
+type verdictJSON struct {
+	Granted bool   `json:"granted"`
+	Known   bool   `json:"known"`
+	Percent int    `json:"percent"`
+	Nodes   int    `json:"nodes"`
+	Voting  int    `json:"voting"`
+	MayFail int    `json:"may_fail"`
+	Text    string `json:"text"`
 }
 
 // Run is called by kong to execute the command.
@@ -53,7 +65,12 @@ func (c *checkCmd) Run(a *app) error {
 	defer l.Close()
 
 	reports := nodeset.CommandAPIOf(l).Check(a.ctx, time.Duration(c.ScanFor))
-	out := checkJSON{Sound: true, MaxTTLFromSeal: a.flags.MaxTTL != own, Nodes: reports}
+	out := checkJSON{Sound: true, MaxTTLFromSeal: a.flags.MaxTTL != own, Nodes: reports, Verdict: verdictJSON(reports[0].Verdict)}
+	if out.MaxTTLFromSeal {
+		// The check has counted the votes for other clients.
+		text := fmt.Sprintf("no lock is granted to this host; with a max TTL of %v, %s", time.Duration(a.flags.MaxTTL), out.Verdict.Text)
+		out.Verdict = verdictJSON{Known: true, Nodes: len(reports), Text: text}
+	}
 	for i := range out.Nodes {
 		r := &out.Nodes[i]
 		if out.MaxTTLFromSeal {
@@ -69,6 +86,8 @@ func (c *checkCmd) Run(a *app) error {
 		for _, line := range checkLines(out.Nodes, a.proseWidth()) {
 			fmt.Fprintln(a.stdout, line)
 		}
+		fmt.Fprintln(a.stdout)
+		fmt.Fprintln(a.stdout, out.Verdict.Text) // not wrapped, so that the last line has all of it
 	}
 
 	if err == nil && !out.Sound {

@@ -77,6 +77,32 @@ func TestCheckReportsADeadNodeOnce(t *testing.T) {
 	require.Empty(t, r.err)
 }
 
+func lastLine(text string) string {
+	text = strings.TrimSuffix(text, "\n")
+	return text[strings.LastIndexByte(text, '\n')+1:]
+}
+
+func TestCheckEndsWithItsVerdict(t *testing.T) {
+	f := longFleet(t)
+	for down, c := range []struct {
+		check, run int
+		want       verdictJSON
+	}{
+		{exitOK, exitOK, verdictJSON{true, true, 100, 3, 3, 1, "3 of 3 nodes vote: locks are granted, and 1 node may fail"}},
+		{exitFailed, exitOK, verdictJSON{true, true, 100, 3, 2, 0, "2 of 3 nodes vote: locks are granted, and one more failure stops them"}},
+		{exitFailed, exitNoQuorum, verdictJSON{false, true, 0, 3, 1, 0, "1 of 3 nodes vote: no quorum, so no lock is granted"}},
+	} {
+		r := call(t, f.env, "check")
+		require.Equal(t, c.check, r.code, r.out)
+		require.Equal(t, c.want.Text, lastLine(r.out))
+		var out struct{ Verdict verdictJSON }
+		require.NoError(t, json.Unmarshal([]byte(call(t, f.env, "check", "--json").out), &out))
+		require.Equal(t, c.want, out.Verdict)
+		require.Equal(t, c.run, call(t, f.env, "run", "-n", "x", "--", "true").code)
+		f.servers[down].Kill()
+	}
+}
+
 func TestCheckSaysThatTheMaxTTLCameFromTheSeals(t *testing.T) {
 	f := fleetOf(t, "1m", "2s")
 	r := call(t, f.withoutTTLs(), "check")
@@ -88,10 +114,14 @@ func TestCheckSaysThatTheMaxTTLCameFromTheSeals(t *testing.T) {
 	var out struct {
 		FromSeal bool `json:"max_ttl_from_seal"`
 		Sound    bool `json:"sound"`
+		Verdict  verdictJSON
 	}
 	require.NoError(t, json.Unmarshal([]byte(call(t, f.withoutTTLs(), "check", "--json").out), &out))
 	require.True(t, out.FromSeal)
 	require.False(t, out.Sound)
+	require.Equal(t, verdictJSON{Known: true, Nodes: 3, Text: lastLine(r.out)}, out.Verdict)
+	require.Equal(t, "no lock is granted to this host; with a max TTL of 1m0s, 3 of 3 nodes vote: locks are granted, and 1 node may fail", lastLine(r.out))
+	require.Equal(t, exitConfig, call(t, f.withoutTTLs(), "run", "-n", "x", "--", "true").code)
 
 	require.NotContains(t, call(t, f.env, "check").unwrapped(), "cannot lock")
 	r = call(t, f.withoutTTLs(), "check", "--max-ttl", "10s")

@@ -93,6 +93,11 @@ func (n *State) canShortenQuarantine() bool {
 	return n.quarantine.length > 0 && n.inquiry.next < n.quarantine.end() && n.Deployment.mayRewriteSeal()
 }
 
+// MayProveHandover reports whether the node needs a new seal, whose quarantine an inquiry may then end at once.
+func (v *Voter) MayProveHandover() bool {
+	return guarded(v, func(n *Machine, _ clock.Moment) bool { return n.newSeal.needed && n.newSeal.cause.former.run != "" })
+}
+
 // isInquiryDue reports whether an inquiry round should begin now.
 func (n *State) isInquiryDue(now clock.Moment) bool {
 	busy := n.inquiry.out || n.sealing.wantRead || n.sealing.out

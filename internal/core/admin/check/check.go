@@ -60,9 +60,9 @@ func (r *Report) addUnchecked(ctx context.Context, what string, why error) {
 	r.add(Warning, "not checked: "+what+": "+text, do)
 }
 
-// Nodes diagnoses every node, and returns one Report per node. scanLimit limits the scan for other prefixes; 0 means no
-// limit. A scan takes a round trip per page, which adds up to minutes on a large and distant server.
-func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) []Report {
+// Nodes diagnoses every node, and returns one Report per node and the Verdict on all. scanLimit limits the scan for other
+// prefixes; 0 means no limit. A scan takes a round trip per page, which adds up to minutes on a large and distant server.
+func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) ([]Report, Verdict) {
 	answers, err := s.Ask(ctx, nil, func(int) backend.Call { return s.About(backend.Hello) })
 	if err != nil && answers == nil {
 		answers = make([]node.Answer, len(s.Voters))
@@ -99,11 +99,15 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) []Repor
 	}
 
 	// Further requests go only to the nodes that have answered. Ask would take a nil list for all nodes.
+	writes := testWrites(ctx, s, answered)
+	var doubted []int
 	if len(answered) > 0 {
 		checkClocks(ctx, s, reports, answered)
-		checkRights(ctx, s, reports, answered)
+		doubted = checkRights(ctx, s, reports, answered, writes)
 		checkDatabases(ctx, s, reports, answered)
 	}
+	verdict := judge(s, ballotsOf(ctx, s, writes, doubted))
+
 	for _, i := range answered {
 		checkSentinels(ctx, s, &reports[i], i, answers[i].Reply.Facts)
 		checkReplicationSettings(ctx, s, &reports[i], i, answers[i].Reply.Facts)
@@ -126,7 +130,7 @@ func Nodes(ctx context.Context, s *nodeset.Set, scanLimit time.Duration) []Repor
 		reports[0].add(Warning, fmt.Sprintf("N = %d is even: it tolerates no more node failures than %d would", n, n-1),
 			"use an odd number of nodes, three or five")
 	}
-	return reports
+	return reports, verdict
 }
 
 // checkRoundTrip sets r.RoundTrip, and warns if it is close to the node timeout.

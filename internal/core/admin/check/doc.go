@@ -1,7 +1,8 @@
 // Package check diagnoses the nodes for an operator. It implements Locker.Check and the command redlock check.
 //
-// [Nodes] runs all checks, and returns a [Report] for each node. Every [Finding] says what is wrong and what to do. A
-// check that could not be made is a finding too, since silence would look like a pass.
+// [Nodes] runs all checks, and returns a [Report] for each node, and a [Verdict] on whether they grant locks. Every
+// [Finding] says what is wrong and what to do. A check that could not be made is a finding too, since silence would look
+// like a pass.
 //
 // Most checks start from a node's reply to a Hello, the call that reads the server's INFO and its seal. A node votes
 // only with a valid seal, and not in the quarantine that follows a loss of data (package seal). A node is listed as a

@@ -51,8 +51,11 @@ func percentAbove(p *cluster.Placement, votes int) int {
 			n++
 		}
 	}
-	return (100*n + cluster.Buckets/2) / cluster.Buckets
+	return percentOfNames(n)
 }
+
+// percentOfNames returns the rounded percentage of lock names that fall into the given number of shares.
+func percentOfNames(shares int) int { return (100*shares + cluster.Buckets/2) / cluster.Buckets }
 
 // spreadAdvice returns advice on how to give every vote its own master. redis-cli --cluster rebalance does not do that:
 // it evens out the number of slots per master, regardless of which slots they are.

@@ -38,19 +38,23 @@ func rightsCall(key, name string) backend.Call {
 }
 
 // checkRights tests the user's rights on the given nodes. It tries the commands of the lock's scripts on unused keys,
-// CLIENT KILL on a connection ID that cannot exist, and the SUBSCRIBE that waiters need.
-func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int) {
+// CLIENT KILL on a connection ID that cannot exist, and the SUBSCRIBE that waiters need. writes is the result of
+// testWrites. checkRights returns the nodes on which the script has failed, or was denied something.
+func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int, writes map[*node.Voter]node.Answer) (doubted []int) {
 	name := node.NewID()
 	key := s.Prefix + name
 	// The errors of Ask are also in the answers.
 	tried, _ := s.Ask(ctx, nodes, func(int) backend.Call { return rightsCall(key, name) })
-	unwritten := testWrites(ctx, s, nodes)
+	unwritten := refusedWrites(s, writes)
 	killed, _ := s.Ask(ctx, nodes, func(int) backend.Call {
 		return backend.Call{Op: backend.Kill, Key: key, Client: backend.Client{ClientID: 1 << 62}}
 	})
 
 	for _, i := range nodes {
 		r := &reports[i]
+		if a := &tried[i]; a.Err != nil || len(a.Reply.Result.Texts()) > 0 {
+			doubted = append(doubted, i)
+		}
 		if a := &tried[i]; a.Reply != nil {
 			for _, what := range a.Reply.Result.Texts() {
 				if why, ok := strings.CutPrefix(what, noWritesPrefix); ok {
@@ -94,17 +98,15 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 			r.addUnchecked(ctx, "the user's rights", why)
 		}
 	}
+	return doubted
 }
 
-// testWrites sends the given nodes a write that changes nothing, on a Cluster to every bucket. It returns by node the
-// first answer with an error, except those that checkSeal explains.
-func testWrites(ctx context.Context, s *nodeset.Set, nodes []int) []node.Answer {
-	sites := slices.DeleteFunc(slices.Clone(s.SealSites), func(v *node.Voter) bool { return !slices.Contains(nodes, v.Config().Index) })
-	answers, _ := s.AskVotesOf(ctx, sites)
-
+// refusedWrites returns by node the first answer in writes that has an error, except those that checkSeal explains.
+func refusedWrites(s *nodeset.Set, writes map[*node.Voter]node.Answer) []node.Answer {
 	unwritten := make([]node.Answer, len(s.Voters))
-	for at, a := range answers {
-		i := sites[at].Config().Index
+	for _, site := range s.SealSites {
+		a := writes[site]
+		i := site.Config().Index
 		if !isAboutSeal(&a) && unwritten[i].Err == nil {
 			unwritten[i] = a
 		}
