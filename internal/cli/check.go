@@ -110,8 +110,6 @@ func maxTTLFromSealFinding(own, sealed time.Duration) redlock.Finding {
 // severe findings come first.
 func checkLines(reports []redlock.NodeReport, width int) []string {
 	rows := [][]string{{"STATE", "ROUND TRIP", "NODE"}} // the node is last, since a Sentinel group's name is long
-	var findings []redlock.Finding
-	nodesOf := make(map[redlock.Finding][]string)
 	for _, r := range reports {
 		state := "healthy"
 		if !r.OK {
@@ -122,13 +120,6 @@ func checkLines(reports []redlock.NodeReport, width int) []string {
 			trip = shortDuration(r.RoundTrip)
 		}
 		rows = append(rows, []string{state, trip, r.Node})
-
-		for _, f := range r.Findings {
-			if nodesOf[f] == nil {
-				findings = append(findings, f)
-			}
-			nodesOf[f] = append(nodesOf[f], r.Node)
-		}
 	}
 
 	// Take the first two columns from the aligned table, and wrap a long node name within the third.
@@ -139,15 +130,44 @@ func checkLines(reports []redlock.NodeReport, width int) []string {
 		lines = append(lines, wrap(string([]rune(table[i])[:nodeColumn]), row[2], width)...)
 	}
 
-	slices.SortStableFunc(findings, func(a, b redlock.Finding) int { return cmp.Compare(b.Severity, a.Severity) })
-	for _, f := range findings {
-		nodes := strings.Join(nodesOf[f], ", ")
-		if len(reports) > 1 && len(nodesOf[f]) == len(reports) {
+	for _, f := range groupFindings(reports) {
+		nodes := f.nodes.Names()
+		if len(reports) > 1 && len(f.nodes.Of) == len(reports) {
 			nodes = "all nodes"
 		}
-		lines = slices.Concat(lines, []string{""}, wrap(f.Severity.String()+": ", nodes, width), wrap("  ", f.What, width), adviceLines(f.Do, width))
+		lines = slices.Concat(lines, []string{""}, wrap(f.severity.String()+": ", nodes, width), wrap("  ", f.nodes.Text, width), adviceLines(f.do, width))
 	}
 	return lines
+}
+
+// groupedFinding is a finding, with all nodes that have it.
+type groupedFinding struct {
+	severity redlock.Severity
+	do       string
+	nodes    diag.Group
+}
+
+// groupFindings returns each cause once, the most severe first. Causes that have the same advice stand together.
+func groupFindings(reports []redlock.NodeReport) (grouped []groupedFinding) {
+	var remedies []redlock.Finding // without What
+	causesOf := make(map[redlock.Finding][]diag.Report)
+	for _, r := range reports {
+		for _, f := range r.Findings {
+			remedy := redlock.Finding{Severity: f.Severity, Do: f.Do}
+			if causesOf[remedy] == nil {
+				remedies = append(remedies, remedy)
+			}
+			causesOf[remedy] = append(causesOf[remedy], diag.Report{Of: r.Node, Text: f.What})
+		}
+	}
+
+	slices.SortStableFunc(remedies, func(a, b redlock.Finding) int { return cmp.Compare(b.Severity, a.Severity) })
+	for _, remedy := range remedies {
+		for _, nodes := range diag.GroupByCause(causesOf[remedy]) {
+			grouped = append(grouped, groupedFinding{remedy.Severity, remedy.Do, nodes})
+		}
+	}
+	return grouped
 }
 
 // adviceLines wraps an advice. A Redis command at its end stays on one line, so that it can be pasted.

@@ -51,6 +51,16 @@ func FuzzWrap(f *testing.F) {
 	})
 }
 
+func TestCheckLines_GiveServersThatAreDownOneFinding(t *testing.T) {
+	down := func(node, addr string) redlock.NodeReport {
+		f := redlock.Finding{Severity: redlock.Problem, What: "dial tcp " + addr + ": connect: connection refused", Do: "start it"}
+		return redlock.NodeReport{Node: node, Findings: []redlock.Finding{f}}
+	}
+
+	lines := checkLines([]redlock.NodeReport{down("a:1", "10.0.0.1:1"), down("b:1", "10.0.0.2:1"), {Node: "c:1", OK: true}}, 80)
+	require.Equal(t, []string{"", "problem: a:1, b:1", "  dial tcp: connect: connection refused", "  do: start it"}, lines[4:])
+}
+
 func TestCheckNamesOtherPrefixes(t *testing.T) {
 	f := longFleet(t)
 	require.Zero(t, call(t, f.env, "init", "--prefix", "billing:").code)
