@@ -250,14 +250,18 @@ func nodeLines(rows [][]string, room int) []string {
 		return columns(rows)
 	}
 
-	var notes []string
+	var notes []diag.Report
 	for _, row := range rows[1:] {
-		node := row[0]
 		if note := row[len(row)-1]; note != "" {
-			notes = append(notes, node+": "+note)
+			notes = append(notes, diag.Report{Of: row[0], Text: note})
 		}
 	}
-	return append(columns(without("NOTE", rows)), notes...)
+
+	lines := columns(without("NOTE", rows))
+	for _, g := range diag.GroupByCause(notes) {
+		lines = append(lines, g.Names()+": "+g.Text)
+	}
+	return lines
 }
 
 // nodeRows returns a row with the lock's state for each node, and an extra row for each further reader.

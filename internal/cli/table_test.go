@@ -56,4 +56,7 @@ func TestRunsFitTheTerminal(t *testing.T) {
 func TestInspect_MovesNotesBelowATableThatIsTooWide(t *testing.T) {
 	s := statusJSON{Nodes: []nodeJSON{{Node: "n1", Token: "token", Left: "1s"}, {Node: "n2", Error: "connection refused"}}}
 	require.Equal(t, []string{"NODE  HOLDER  LEFT", "n1    token   1s", "n2", "n2: connection refused"}, nodeLines(nodeRows(s), 20))
+
+	s.Nodes = append(s.Nodes, nodeJSON{Node: "n3", Error: "connection refused"})
+	require.Equal(t, []string{"n2, n3: connection refused"}, nodeLines(nodeRows(s), 20)[4:], "one cause is printed once")
 }
