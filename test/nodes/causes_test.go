@@ -2,6 +2,7 @@ package nodes_test
 
 import (
 	"context"
+	"crypto/x509"
 	"errors"
 	"net"
 	"slices"
@@ -163,4 +164,30 @@ func TestAStoppedPeerGetsNoAdviceOnTLS_OnRedis(t *testing.T) {
 			require.Equal(t, c.blamesTLS, strings.Contains(said, "TLS"), said)
 		})
 	}
+}
+
+// The members answer at their TLS ports, but without tls-cluster they may announce the others.
+func TestAMemberAtItsPlainPortGetsAdviceOnTLS(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	a := newAuthority(t)
+	a.sign("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
+	c := locktest.StartCluster(t, 3, 0, "--tls-cert-file", a.file("server"), "--tls-key-file", a.file("server-key"), "--tls-auth-clients", "no")
+
+	var secured []string
+	for _, s := range c.Masters {
+		port := freePort(t)
+		_, plain, _ := net.SplitHostPort(s.Addr())
+		tellServer(t, s, "config set tls-port "+port)
+		_ = redistest.Admin(t, s).ConfigSet(t.Context(), "cluster-announce-tls-port", plain) // from Redis 7.2 on, it would announce the right one
+		secured = append(secured, "127.0.0.1:"+port)
+	}
+
+	nodes, err := redlock.ParseNodes("rediss+cluster://" + strings.Join(secured, ",") + "?ca_file=" + a.file("ca"))
+	require.NoError(t, err)
+	l := locktest.OverRealGroup(t, nodes, locktest.NoLog, redlock.WithNodeTimeout(time.Second))
+	require.Eventually(t, func() bool {
+		_, err := l.TryAcquire(t.Context(), "x")
+		return err != nil && strings.Contains(err.Error(), "set tls-cluster yes")
+	}, tablePatience, 100*time.Millisecond)
 }

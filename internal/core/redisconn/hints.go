@@ -41,6 +41,10 @@ const stoppedAdvice = "it has answered before: see whether it has stopped or has
 // peerAdvice is for a server that hangs up, while its peers answer.
 const peerAdvice = "its peers answer: see whether it has stopped, has too many clients, or is set up unlike them"
 
+// plainPortAdvice continues the advice for a server that fails the TLS handshake, while its peers answer. They may have
+// done so at configured ports, and announce those without TLS.
+const plainPortAdvice = "; if it is announced with its port without TLS, set tls-cluster yes, or for sentinels tls-replication yes"
+
 // explainHangUp adds the likely causes to the error of a connection that was closed before its first reply. A server
 // that rejects the client's certificate closes the connection at once, and its alert is usually lost. A TLS port sends
 // nothing that a client without TLS could read. Other errors are returned unchanged.
@@ -77,16 +81,17 @@ func (d *Dialer) explainHangUp(ctx context.Context, timeout time.Duration, err e
 // explainSilence adds the likely causes to the timeout of a connection's first request. Some TLS ports wait in silence
 // for a handshake, and a Redis without TLS waits for the end of what it takes for a command.
 func (d *Dialer) explainSilence(late error) error {
-	general := "see whether the server hangs or is cut off, or " + diag.MoreTime()
-	do := general
+	do := "see whether the server hangs or is cut off, or " + diag.MoreTime()
+	amongPeers := do
 	switch {
 	case d.hasAnswered(): // the port and the choice of TLS were right before
 	case d.speaksTLS():
 		do = "if the server speaks no TLS on its port, give its TLS port, or " + diag.WithoutTLS() + ", and otherwise " + do
+		amongPeers += plainPortAdvice
 	case d.Options.Network != "unix":
 		do = "if the port requires TLS, " + d.withTLS() + ", and otherwise " + do
 	}
-	return diag.Guess(fmt.Errorf("connected, but no answer within the node timeout: %w", late), do, general)
+	return diag.Guess(fmt.Errorf("connected, but no answer within the node timeout: %w", late), do, amongPeers)
 }
 
 // checkFirstByte returns an error if no reply of a Redis server begins with b.
@@ -177,7 +182,7 @@ func (d *Dialer) explainHandshake(err error) error {
 		return &diag.Hinted{Err: err, Do: stoppedAdvice}
 	}
 	return diag.Guess(err, "a port without TLS hangs up like this, and so does a proxy whose server is down: "+
-		"check the port and the server, and if it has no TLS, "+diag.WithoutTLS(), peerAdvice)
+		"check the port and the server, and if it has no TLS, "+diag.WithoutTLS(), peerAdvice+plainPortAdvice)
 }
 
 // explainSocketError explains a Unix socket that cannot be reached.
