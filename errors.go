@@ -36,9 +36,12 @@ var (
 	ErrClosed = diag.ErrClosed
 )
 
-// The kinds of [ErrConfig] that whoever runs the program can mend, to test for with [errors.Is]. An error that matches
+// The kinds of [ErrConfig] that whoever runs the program can fix, to test for with [errors.Is]. An error that matches
 // one of them also matches ErrConfig. It may match several, since nodes may have different faults, or none, as for a
-// bad argument. Like ErrConfig, they are not matched by a call for which enough other nodes are set up correctly.
+// bad argument.
+//
+// Except for ErrSealed, a minority of the nodes gives an acquire neither ErrConfig nor a kind. Calls that only read, such
+// as [Locker.Health] and [Locker.Held], report misconfigured nodes as [ErrNoQuorum]; each [NodeHealth] has its node's kind.
 var (
 	// ErrDenied means that a server or a sentinel refuses the user or the password, or a command or key that the lock needs.
 	ErrDenied = diag.ErrDenied

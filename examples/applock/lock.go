@@ -155,6 +155,7 @@ func (l *Locker) advise(err error) error {
 			"and independent servers belong in Addresses. Cause: %w", err)
 	case errors.Is(err, redlock.ErrSealed):
 		return fmt.Errorf("this Redis remembers other lock settings. Give this instance the settings of the others. "+
+			"If the cause says that the server was retired, give this instance the new address, and delete nothing. "+
 			"If another program locks with the prefix %q, use another database or Redis. "+
 			"If you changed BestEffort or Addresses, stop all instances, delete the keys whose names end in %q on every server, "+
 			"and start all instances with the same settings. Cause: %w", l.prefix, "redlock:seal:"+l.prefix, err)

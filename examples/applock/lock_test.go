@@ -262,6 +262,17 @@ func TestChangingBestEffort(t *testing.T) {
 	}
 }
 
+func TestRetiredServer(t *testing.T) {
+	t.Parallel()
+	r := startRedis(t)
+	operator, err := redlock.New(redlock.UniversalOptions(r.settings().Redis), redlock.WithKeyPrefix(prefix), redlock.WithNodeTimeout(patience/30))
+	require.NoError(t, err)
+	defer operator.Close()
+	require.NoError(t, operator.Retire(bounded(t)))
+
+	requireRefusal(t, newLocker(t, r.settings()), "new address, and delete nothing.*Cause: .*retired")
+}
+
 func TestManagedPrimary(t *testing.T) {
 	t.Parallel()
 	old, promoted := startRedis(t), startRedis(t)

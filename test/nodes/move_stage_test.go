@@ -118,9 +118,9 @@ type moveStage struct {
 }
 
 // newMoveStage starts both deployments. It returns when a job has run on the old one, and its clients hold the locks.
-func newMoveStage(t *testing.T, kind nodeKind, cacheMode bool) *moveStage {
+func newMoveStage(t *testing.T, kind nodeKind, cacheMode bool, opts ...redlock.Option) *moveStage {
 	s := &moveStage{t: t, kind: kind, seen: &tenures{all: map[tenureID]tenure{}}, fences: map[string]redlock.Fence{}}
-	s.settings = []redlock.Option{redlock.WithMaxTTL(moveMaxTTL)}
+	s.settings = append([]redlock.Option{redlock.WithMaxTTL(moveMaxTTL)}, opts...)
 	var args []string
 	if cacheMode {
 		s.settings = append(s.settings, redlock.WithCacheMode())

@@ -57,6 +57,21 @@ func TestMoveUnderLoad(t *testing.T) {
 	playing.Wait()
 }
 
+// Best effort has no quarantine, so the operator waits in its place.
+func TestMoveUnderLoad_WithBestEffort(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	s := newMoveStage(t, plainKind, false, redlock.WithBestEffort())
+	defer s.assertOneHolder()
+
+	s.replicate()
+	s.promote()
+	s.holdLateLock()
+	s.retire()
+	time.Sleep(moveMaxTTL + 2*time.Second)
+	s.switchClients()
+}
+
 // The judge can fail, and the retirement is what keeps it from failing.
 func TestMoveWithoutRetiringHasTwoHolders(t *testing.T) {
 	testmain.Long(t)
@@ -71,12 +86,20 @@ func TestMoveWithoutRetiringHasTwoHolders(t *testing.T) {
 }
 
 func moveToReplica(s *moveStage) {
+	// Both servers have one clock, so only a counter that is ahead of it shows that tokens continue from the copy.
+	ahead := time.Now().Add(time.Hour).UnixMicro()
+	require.NoError(s.t, s.old.admin.Set(s.t.Context(), "redlock:f:lock:ahead", ahead, time.Hour).Err())
+
 	s.replicate()
 	s.promote()
 	s.holdLateLock()
 	s.retire()
 	s.switchClients()
 	s.requireJobDone()
+
+	lease, err := s.newLocker(s.next.url, s.settings...).Acquire(s.t.Context(), "ahead", redlock.WithFencing(), redlock.WithWait(tablePatience))
+	require.NoError(s.t, err)
+	require.Greater(s.t, lease.Fence(), redlock.Fence(ahead))
 }
 
 func moveToCopiedKeys(s *moveStage) {

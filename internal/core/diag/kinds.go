@@ -7,7 +7,7 @@ import (
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
-// This file sorts configuration errors by what must be mended. Whoever makes a Config sets its kind, and whoever sums
+// This file sorts configuration errors by what must be fixed. Whoever makes a Config sets its kind, and whoever sums
 // up several passes theirs on, so that no caller has to read a message.
 
 // The kinds of ErrConfig that callers test for with errors.Is. The root package exports them.
