@@ -210,12 +210,43 @@ func advisedQuorumWait(t *testing.T) time.Duration {
 	t.Helper()
 	var advised []time.Duration
 	for caller, cells := range waitTable(t) {
-		if !callerKinds[caller].canGoOn && cells[1] != "none" {
+		if !callerKinds[caller].canGoOn {
 			advised = append(advised, durationIn(t, cells[1]))
 		}
 	}
 	require.Len(t, slices.Compact(advised), 1)
 	return advised[0]
+}
+
+// A port whose Unlock returns the error of Release must not fail for an outage that its lease survives.
+func TestTheGuidesWaitsLetAReleaseOutlastAShortOutage(t *testing.T) {
+	for caller, opts := range guidesWaits(t) {
+		if callerKinds[caller].canGoOn {
+			continue
+		}
+
+		synctest.Test(t, func(t *testing.T) {
+			mems := locktest.InitialisedNodes(t, 1)
+			lease, err := locktest.OverMem(t, mems, locktest.NoLog).Acquire(t.Context(), "x", opts...)
+			require.NoError(t, err)
+
+			mems[0].Kill()
+			time.AfterFunc(time.Second, mems[0].Start)
+			require.NoError(t, lease.Release(t.Context()), caller)
+		})
+	}
+}
+
+// In the first row, the quorum wait is for the release alone.
+func TestTheGuidesWaitsLetWorkComeHoweverLate(t *testing.T) {
+	opts := guidesWaits(t)["must do its work, however late"]
+	synctest.Test(t, func(t *testing.T) {
+		mems := locktest.InitialisedNodes(t, 1)
+		l := locktest.OverMem(t, mems, locktest.NoLog)
+		mems[0].Kill()
+		time.AfterFunc(10*time.Minute, mems[0].Start)
+		require.NoError(t, l.Do(t.Context(), "x", context.Cause, opts...))
+	})
 }
 
 func TestTheGuidesWaitsFailNoRequestAfterAFlush_OnRedis(t *testing.T) {
