@@ -51,8 +51,8 @@ func (r *request) checkSharedNesting() error {
 	case !r.outer.hold.isReaderOf(r.name): //mutant:Upgrades true
 		return nil
 	}
-	return &ConfigError{"name", fmt.Sprintf("%q", r.name), "is read-locked by the lease in this context, so a writer would wait for itself; " +
-		"release that lease first, or acquire the write lock from the start"}
+	return &ConfigError{"name", fmt.Sprintf("%q", r.name), "is read-locked by the lease in this context, and no writer may nest in a reader; " +
+		"release that lease first, or acquire the write lock in its place"}
 }
 
 // nestedReadLocks returns the locks that the call's nested lease may only read: those of the outer lease, and a reader's
