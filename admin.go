@@ -59,13 +59,13 @@ type NodeReport struct {
 type Verdict struct {
 	Granted bool // every lock has a quorum
 	// Known is false if only an acquire would show whether there is a quorum: the user lacks some rights, a promoted
-	// master may turn out to need no quarantine, or the context ended. Granted is false then.
+	// master may turn out to need no quarantine, or the context or the Locker has ended. Granted is false then.
 	Known   bool
 	Percent int // the percentage of lock names that are known to have a quorum; 0 or 100, except on a Cluster
 	Nodes   int // the number of nodes
 	Voting  int // how many of them are known to vote
 	// MayFail is how many more nodes may fail while every lock keeps its quorum; 0 unless Granted is set. On a Cluster it
-	// counts masters, which may have several votes, and assumes that the Cluster stays up without them.
+	// counts masters, which may have several votes, and assumes cluster-require-full-coverage no.
 	MayFail int
 	Text    string // all this in one line
 }

@@ -653,3 +653,30 @@ func TestCheckWarnsIfNoReplicaCanBePromoted(t *testing.T) {
 	require.NoError(t, admin.ClientKillByFilter(t.Context(), "type", "normal").Err())
 	await(replica.Addr()+" does not answer them -> ", true)
 }
+
+// cutAtReplicas is a connection that breaks when a sentinel is asked for its replicas.
+type cutAtReplicas struct{ net.Conn }
+
+func (c cutAtReplicas) Write(p []byte) (int, error) {
+	if strings.Contains(strings.ToLower(string(p)), "\r\nreplicas\r\n") {
+		_ = c.Close()
+	}
+	return c.Conn.Write(p)
+}
+
+func TestCheckSaysIfItCouldNotAskForTheReplicas(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	g := locktest.StartGroup(t)
+	dial := func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, addr)
+		if err != nil {
+			return nil, err
+		}
+		return cutAtReplicas{conn}, nil
+	}
+
+	node := redlock.Sentinel(&redis.FailoverOptions{MasterName: g.Name, SentinelAddrs: g.Addrs(), Dialer: dial})
+	r := locktest.OverRealGroup(t, []redlock.Node{node}, locktest.NoLog).Check(t.Context())[0]
+	require.Contains(t, found(r, redlock.Warning), "not checked: whether its sentinels could promote a replica")
+}

@@ -69,8 +69,8 @@ func fakeGroupNode(f *locktest.FakeGroup) redlock.Node {
 func TestVerdictOfEachFaultOnEachKindOfNode(t *testing.T) {
 	testmain.Long(t)
 	texts := []string{
-		"5 of 5 nodes vote: locks are granted, and 2 servers may fail if the Cluster stays up",
-		"4 of 5 nodes vote: locks are granted, and 1 more server may fail if the Cluster stays up",
+		"5 of 5 nodes vote: locks are granted, and 2 servers may fail if cluster-require-full-coverage is no",
+		"4 of 5 nodes vote: locks are granted, and 1 more server may fail if cluster-require-full-coverage is no",
 		"3 of 5 nodes vote: locks are granted, and one more failure may stop them",
 		"2 of 5 nodes vote: no quorum, so no lock is granted",
 	}
@@ -165,10 +165,10 @@ func TestVerdictOfAClusterCountsByLock(t *testing.T) {
 		down           []int
 		text           string
 	}{
-		"a master for each vote": {3, 3, nil, "3 of 3 nodes vote: locks are granted, and 1 server may fail if the Cluster stays up"},
+		"a master for each vote": {3, 3, nil, "3 of 3 nodes vote: locks are granted, and 1 server may fail if cluster-require-full-coverage is no"},
 		"one of them down":       {3, 3, []int{2}, "2 of 3 nodes vote: locks are granted, and one more failure may stop them"},
 		"one master":             {1, 3, nil, "3 of 3 nodes vote: locks are granted, and one failure may stop them"},
-		"more votes":             {3, 5, nil, "5 of 5 nodes vote: locks are granted, and 1 server may fail if the Cluster stays up"},
+		"more votes":             {3, 5, nil, "5 of 5 nodes vote: locks are granted, and 1 server may fail if cluster-require-full-coverage is no"},
 		"half a vote down":       {6, 3, []int{5}, "2 to 3 of 3 nodes vote, depending on the lock: locks are granted, and one more failure may stop them"},
 		"halves of two votes":    {6, 3, []int{3, 5}, "1 to 3 of 3 nodes vote, depending on the lock: 53 % of the locks are granted, and the others have no quorum"},
 		"one vote":               {4, 1, []int{3}, "0 to 1 of 1 nodes vote, depending on the lock: 75 % of the locks are granted, and the others have no quorum"},
@@ -194,7 +194,7 @@ func TestVerdictAfterAFailoverThatNobodyHasNoticed(t *testing.T) {
 		event func(heir, other *memnode.Node)
 		text  string
 	}{
-		"it is sealed":           {func(_, _ *memnode.Node) {}, "2 of 2 nodes vote: locks are granted, and one failure stops them"},
+		"it is sealed":           {func(_, _ *memnode.Node) {}, "2 of 2 nodes vote: locks are granted, and one failure of a master stops them, at least until a failover"},
 		"it refuses writes":      {func(heir, _ *memnode.Node) { heir.FillMemory() }, "1 of 2 nodes vote: no quorum, so no lock is granted"},
 		"it has lost its data":   {func(heir, _ *memnode.Node) { heir.Flush() }, "1 of 2 nodes vote: no quorum, so no lock is granted"},
 		"no node shows the list": {func(heir, other *memnode.Node) { heir.KeepSnapshots(); other.Kill() }, "0 of 2 nodes vote: no quorum, so no lock is granted"},
@@ -225,7 +225,7 @@ func TestVerdictAfterAFailoverThatNobodyHasNoticed(t *testing.T) {
 func TestVerdictIsUnknownBeforeAHandoverIsProven(t *testing.T) {
 	eachShard(t, func(t *testing.T, s shard, l *redlock.Locker) {
 		s.handOver()
-		require.Equal(t, redlock.Verdict{Nodes: 1, Text: "0 of 1 nodes vote: others may, so it is not known whether locks are granted"}, l.Check(t.Context())[0].Verdict)
+		require.Equal(t, redlock.Verdict{Nodes: 1, Text: "0 of 1 nodes are known to vote: only an acquire would show whether locks are granted"}, l.Check(t.Context())[0].Verdict)
 		requireFree(t, s.client())
 		require.True(t, l.Check(t.Context())[0].Verdict.Granted)
 	})
@@ -238,6 +238,10 @@ func TestVerdictIsUnknownIfCheckIsCutShort(t *testing.T) {
 		ctx, stop := context.WithTimeout(t.Context(), time.Millisecond)
 		defer stop()
 		require.False(t, locktest.OverMem(t, mems).Check(ctx)[0].Verdict.Known)
+
+		closed := locktest.OverMem(t, mems)
+		require.NoError(t, closed.Close())
+		require.False(t, closed.Check(t.Context())[0].Verdict.Known)
 	})
 }
 
@@ -248,6 +252,8 @@ func TestVerdictOfMissingRights(t *testing.T) {
 		return locktest.OverRealGroup(t, a.Nodes, locktest.NoLog, redlock.WithNodeTimeout(5*time.Second))
 	}
 	require.NoError(t, client().Init(t.Context()))
+	requireVerdict(t, client, "1 of 1 nodes vote: locks are granted, and one failure stops them")
+	a.Allow(t, a.Rules+" -publish")
 	requireVerdict(t, client, "1 of 1 nodes vote: locks are granted, and one failure stops them")
 	a.Allow(t, a.Rules+" -eval -evalsha")
 	requireVerdict(t, client, "0 of 1 nodes vote: no quorum, so no lock is granted")
@@ -260,7 +266,7 @@ func TestVerdictDoesNotCountOnANodeWhoseScriptFails(t *testing.T) {
 		mems := locktest.InitialisedNodes(t, 3)
 		mems[0].Refuse(backend.Eval, errors.New("ERR not now"))
 		v := locktest.OverMem(t, mems, locktest.NoLog).Check(t.Context())[0].Verdict
-		require.Equal(t, "2 of 3 nodes vote: locks are granted, and one more failure may stop them", v.Text)
+		require.Equal(t, "2 of 3 nodes are known to vote: locks are granted, and one more failure may stop them", v.Text)
 	})
 }
 
@@ -282,7 +288,7 @@ func TestVerdictOfARealCluster(t *testing.T) {
 	c := locktest.StartCluster(t, 3, 0, "--cluster-require-full-coverage", "no")
 	client := func() *redlock.Locker { return locktest.OverCluster(t, c, 3, locktest.NoLog) }
 	require.NoError(t, client().Init(t.Context()))
-	requireVerdict(t, client, "3 of 3 nodes vote: locks are granted, and 1 server may fail if the Cluster stays up")
+	requireVerdict(t, client, "3 of 3 nodes vote: locks are granted, and 1 server may fail if cluster-require-full-coverage is no")
 	c.Masters[2].Kill()
 	requireVerdict(t, client, "2 of 3 nodes vote: locks are granted, and one more failure may stop them")
 	c.Masters[1].Kill()

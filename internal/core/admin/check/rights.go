@@ -39,7 +39,8 @@ func rightsCall(key, name string) backend.Call {
 
 // checkRights tests the user's rights on the given nodes. It tries the commands of the lock's scripts on unused keys,
 // CLIENT KILL on a connection ID that cannot exist, and the SUBSCRIBE that waiters need. writes is the result of
-// testWrites. checkRights returns the nodes on which the script has failed, or was denied something.
+// testWrites. checkRights returns the nodes on which the script has failed, or was denied something that
+// locks may need.
 func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []int, writes map[*node.Voter]node.Answer) (doubted []int) {
 	name := node.NewID()
 	key := s.Prefix + name
@@ -52,7 +53,7 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 
 	for _, i := range nodes {
 		r := &reports[i]
-		if a := &tried[i]; a.Err != nil || len(a.Reply.Result.Texts()) > 0 {
+		if a := &tried[i]; a.Err != nil || slices.ContainsFunc(a.Reply.Result.Texts(), mayStopLocks) {
 			doubted = append(doubted, i)
 		}
 		if a := &tried[i]; a.Reply != nil {
@@ -100,6 +101,10 @@ func checkRights(ctx context.Context, s *nodeset.Set, reports []Report, nodes []
 	}
 	return doubted
 }
+
+// mayStopLocks reports whether a line in the reply of rights.lua may keep a node from granting locks. PUBLISH only wakes
+// waiters, and Redis 7 denies a new user all channels.
+func mayStopLocks(denial string) bool { return !strings.HasPrefix(denial, "PUBLISH ") }
 
 // refusedWrites returns by node the first answer in writes that has an error, except those that checkSeal explains.
 func refusedWrites(s *nodeset.Set, writes map[*node.Voter]node.Answer) []node.Answer {

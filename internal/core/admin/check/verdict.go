@@ -60,7 +60,7 @@ func ballotsOf(ctx context.Context, s *nodeset.Set, writes map[*node.Voter]node.
 		if slices.Contains(doubted, site.Config().Index) {
 			b = min(b, maybeVote)
 		}
-		if ctx.Err() != nil { // the site may not have had its time
+		if ctx.Err() != nil || s.IsClosed() { // the site may not have had its time
 			b = max(b, maybeVote)
 		}
 		ballots[site] = b
@@ -153,9 +153,13 @@ func judge(s *nodeset.Set, ballots map[*node.Voter]ballot) Verdict {
 	v.Granted = granted == cluster.Buckets
 	v.Percent = percentOfNames(granted)
 
-	count := fmt.Sprintf("%d of %d nodes vote", v.Voting, n)
+	verb := "vote"
+	if hasDoubt {
+		verb = "are known to vote"
+	}
+	count := fmt.Sprintf("%d of %d nodes %s", v.Voting, n, verb)
 	if mostVoting > v.Voting {
-		count = fmt.Sprintf("%d to %d of %d nodes vote, depending on the lock", v.Voting, mostVoting, n)
+		count = fmt.Sprintf("%d to %d of %d nodes %s, depending on the lock", v.Voting, mostVoting, n, verb)
 	}
 	v.Text = count + ": " + describeOutcome(s, &v, hasDoubt)
 	return v
@@ -165,9 +169,9 @@ func judge(s *nodeset.Set, ballots map[*node.Voter]ballot) Verdict {
 func describeOutcome(s *nodeset.Set, v *Verdict, hasDoubt bool) string {
 	switch {
 	case v.Granted:
-		return "locks are granted, and " + describeReserve(v, len(s.Owners) > 0, hasDoubt)
+		return "locks are granted, and " + describeReserve(s, v, hasDoubt)
 	case !v.Known:
-		return "others may, so it is not known whether locks are granted"
+		return "only an acquire would show whether locks are granted"
 	case v.Percent > 0:
 		return fmt.Sprintf("%d %% of the locks are granted, and the others have no quorum", v.Percent)
 	case s.Deployment.SealMismatch() != nil && s.Deployment.IsInForce():
@@ -180,7 +184,10 @@ func describeOutcome(s *nodeset.Set, v *Verdict, hasDoubt bool) string {
 }
 
 // describeReserve says how many failures the locks survive.
-func describeReserve(v *Verdict, onCluster, hasDoubt bool) string {
+func describeReserve(s *nodeset.Set, v *Verdict, hasDoubt bool) string {
+	onCluster := len(s.Owners) > 0
+	mayFailOver := slices.ContainsFunc(s.Voters, func(v *node.Voter) bool { return v.Config().Kind != node.Plain })
+
 	more := ""
 	if v.Voting < v.Nodes {
 		more = "more "
@@ -192,12 +199,14 @@ func describeReserve(v *Verdict, onCluster, hasDoubt bool) string {
 
 	switch {
 	case v.MayFail > 0 && onCluster:
-		// A Cluster stops as a whole without a majority of its masters, and by default with any slot that is not served.
-		return fmt.Sprintf("%d %sserver%s may fail if the Cluster stays up", v.MayFail, more, plural)
+		// By default a Cluster stops as a whole with any slot that is not served. The lock's user may not read that setting.
+		return fmt.Sprintf("%d %sserver%s may fail if cluster-require-full-coverage is no", v.MayFail, more, plural)
 	case v.MayFail > 0:
 		return fmt.Sprintf("%d %snode%s may fail", v.MayFail, more, plural)
 	case onCluster, hasDoubt:
 		return "one " + more + "failure may stop them"
+	case mayFailOver: // its replicas and sentinels are no nodes, and may fail
+		return "one " + more + "failure of a master stops them, at least until a failover"
 	}
 	return "one " + more + "failure stops them"
 }
