@@ -40,8 +40,8 @@ var (
 // one of them also matches ErrConfig. It may match several, since nodes may have different faults, or none, as for a
 // bad argument.
 //
-// Except for ErrSealed, a minority of the nodes gives an acquire neither ErrConfig nor a kind. Calls that only read, such
-// as [Locker.Health] and [Locker.Held], report misconfigured nodes as [ErrNoQuorum]; each [NodeHealth] has its node's kind.
+// One node can cause ErrSealed. The others take so many nodes that no quorum is left, and [Locker.Health] and
+// [Locker.Held] report even those as [ErrNoQuorum]. The error in each [NodeHealth] has its node's kind.
 var (
 	// ErrDenied means that a server or a sentinel refuses the user or the password, or a command or key that the lock needs.
 	ErrDenied = diag.ErrDenied
