@@ -24,10 +24,12 @@ var (
 	ErrLost = errors.New("redlock: lease lost")
 	// ErrReleased means that the lease was already released; nothing was sent to the nodes.
 	ErrReleased = errors.New("redlock: lease already released")
-	// ErrConfig means that an argument, a node or the deployment is set up in a way that cannot be safe. No call
-	// waits for that to change, and retrying does not fix it. But the Locker recovers by itself once the servers are set
-	// right, or a rotated password or certificate arrives in its file or callback: calls fail until then, and no restart
-	// is needed. [ErrDenied] and the errors beside it tell the common causes apart.
+	// ErrConfig means that an argument, a node or the deployment is set up in a way that cannot be safe. An acquire
+	// does not wait for that to change, and retrying does not fix it. [ErrDenied] and the errors beside it tell the
+	// common causes apart.
+	//
+	// A password or a certificate that is rotated, and reaches this process late, looks like a revoked one. Calls fail
+	// with ErrConfig until it arrives in its file or callback. The same Locker then works again, so no restart is needed.
 	ErrConfig = diag.ErrConfig
 	// ErrQuarantined means that a node may have lost locks that it had granted, and does not vote until all of them
 	// have expired. An acquire that fails for this reason matches both ErrNoQuorum and ErrQuarantined.
@@ -40,8 +42,8 @@ var (
 // one of them also matches ErrConfig. It may match several, since nodes may have different faults, or none, as for a
 // bad argument.
 //
-// One node can cause ErrSealed. The others take so many nodes that no quorum is left, and [Locker.Health] and
-// [Locker.Held] report even those as [ErrNoQuorum]. The error in each [NodeHealth] has its node's kind.
+// One node is enough for ErrSealed. An acquire matches the others only if the misconfigured nodes leave no quorum, and
+// [Locker.Health] and [Locker.Held] report even that as [ErrNoQuorum]. The error in each [NodeHealth] has its node's kind.
 var (
 	// ErrDenied means that a server or a sentinel refuses the user or the password, or a command or key that the lock needs.
 	ErrDenied = diag.ErrDenied
