@@ -235,7 +235,7 @@ func TestALatePasswordNeedsNoRestart_OnRedis(t *testing.T) {
 			return errors.Is(err, redlock.ErrConfig)
 		}, tablePatience, 50*time.Millisecond, scheme)
 		requireKinds(t, err, redlock.ErrDenied)
-		require.ErrorContains(t, err, "calls fail until the new secret arrives, and no restart is needed")
+		require.ErrorContains(t, err, "calls fail until the new one arrives, and no restart is needed")
 	}
 
 	require.NoError(t, os.WriteFile(file, []byte("new"), 0o600))

@@ -39,7 +39,7 @@ func ClusterMember() string {
 // LateSecret continues the advice on a password or a certificate that is refused. One that is being rotated, and has yet
 // to arrive, looks like one that was revoked.
 func LateSecret() string {
-	return " (in a rotation, calls fail until the new secret arrives, and no restart is needed if it comes from " +
+	return " (in a rotation, calls fail until the new one arrives, and no restart is needed if it comes from " +
 		ForReader("a file or a callback", "a file") + ")"
 }
 
