@@ -183,6 +183,6 @@ func TestAnErrorOfAWholeClusterIsGivenOnce(t *testing.T) {
 		err := l.Init(t.Context())
 		require.ErrorIs(t, err, redlock.ErrQuarantined)
 		require.Equal(t, 1, strings.Count(err.Error(), "has lost its data"), err)
-		require.Regexp(t, `#1, #2(, #3)?: `, err.Error(), "the votes share an entry")
+		require.Equal(t, 1, strings.Count(err.Error(), "redis+cluster://"), "the votes share an entry: %v", err)
 	})
 }
