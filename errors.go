@@ -173,14 +173,14 @@ type LostError struct {
 func (e *LostError) Error() string {
 	var b strings.Builder
 	why := e.Reason.String()
-	switch {
-	case e.Reason == LostTaken:
+	if e.Reason == LostTaken {
 		why += ": the nodes no longer have its key: they restarted, or the key was deleted or evicted"
-	case e.Stalled:
-		why += ": this process was paused or overloaded, and did not renew it in time; a lease needs that within its TTL or the max TTL, whichever is shorter"
 	}
 
 	fmt.Fprintf(&b, "redlock: lease of %q lost (%s); it was valid until %s", shownNames(strings.Join(e.Names, ", ")), why, e.Until.Format(time.RFC3339Nano))
+	if e.Stalled {
+		b.WriteString("; this process was paused or overloaded, and did not renew it within its TTL or the max TTL, whichever is shorter")
+	}
 	writeNodes(&b, e.Nodes)
 	return b.String()
 }
