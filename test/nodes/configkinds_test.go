@@ -243,3 +243,52 @@ func TestALatePasswordNeedsNoRestart_OnRedis(t *testing.T) {
 		require.Eventually(t, func() bool { return try(l) == nil }, tablePatience, 50*time.Millisecond, scheme)
 	}
 }
+
+// The servers already use a new authority, while a file of the client is still from the old one.
+func TestALateCertificateNeedsNoRestart_OnRedis(t *testing.T) {
+	testmain.Long(t)
+	t.Parallel()
+	current, old := newAuthority(t), newAuthority(t)
+	current.sign("server", &x509.Certificate{IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}})
+	for _, a := range []*authority{current, old} {
+		a.sign("client", &x509.Certificate{ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}})
+	}
+	ca, own := []string{"ca"}, []string{"client", "client-key"}
+	sentinels := strings.Join(securedGroup(t, current, "server"), ",")
+
+	for name, c := range map[string]struct {
+		url  string
+		late []string
+	}{
+		"the CA of a server":          {"rediss://" + startSecured(t, current).tls + "?", ca},
+		"the CA of an endpoint":       {"rediss+endpoint://" + startSecured(t, current).tls + "?", ca},
+		"the CA of a Sentinel group":  {"rediss+sentinel://:of-the-master@" + sentinels + "/main?sentinel_tls=false&sentinel_password=of-the-sentinels&", ca},
+		"the client's at a server":    {"rediss://" + startSecured(t, current).tls + "?", own},
+		"the client's at an endpoint": {"rediss+endpoint://" + startSecured(t, current).tls + "?", own},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := t.TempDir()
+			deliver := func(from *authority, files []string) {
+				for _, file := range files {
+					text, err := os.ReadFile(from.file(file))
+					require.NoError(t, err)
+					require.NoError(t, os.WriteFile(filepath.Join(dir, file), text, 0o600))
+				}
+			}
+			url := c.url + fmt.Sprintf("ca_file=%[1]s/ca&cert_file=%[1]s/client&key_file=%[1]s/client-key", dir)
+			deliver(current, slices.Concat(ca, own))
+			require.NoError(t, overURL(t, url).Init(t.Context()))
+
+			deliver(old, c.late)
+			l := overURL(t, url)
+			try := func() error {
+				return l.Do(t.Context(), "x", func(context.Context) error { return nil }, redlock.WithWait(0))
+			}
+			// A server's alert can be lost when it hangs up, so the first error may read as an outage.
+			require.Eventually(t, func() bool { return errors.Is(try(), redlock.ErrTLS) }, tablePatience, 50*time.Millisecond)
+
+			deliver(current, c.late)
+			require.Eventually(t, func() bool { return try() == nil }, tablePatience, 50*time.Millisecond)
+		})
+	}
+}
