@@ -337,8 +337,11 @@ func (l *Locker) UndoReconfigure(ctx context.Context, to []Node, gone ...Node) e
 
 // Retire removes all nodes of this Locker from whichever list they belonged to, by giving each a seal that no client
 // accepts. Use it for a node that leaves its deployment but stays up. Retire the node first, and give clients the
-// new list afterwards: while all nodes of both lists vote, two clients can hold one lock. A client that lists a retired
-// node acquires no lock ([ErrConfig]) until it has the new list. Its existing leases continue while a quorum is left.
+// new list afterwards: while all nodes of both lists vote, two clients can hold one lock.
+//
+// A retired node grants no lock. Once a client has its answer, that client acquires no lock ([ErrConfig]) until it has
+// the new list. Before that, a quorum of the other nodes may still grant one. Existing leases continue while a quorum
+// is left.
 //
 // All nodes must answer, and the call may be repeated. A retired node must not lose its data while clients of its
 // old list still run: shut the node down, or stop those clients.

@@ -42,8 +42,9 @@ var (
 // one of them also matches ErrConfig. It may match several, since nodes may have different faults, or none, as for a
 // bad argument.
 //
-// One node is enough for ErrSealed. An acquire matches the others only if the misconfigured nodes leave no quorum, and
-// [Locker.Health] and [Locker.Held] report even that as [ErrNoQuorum]. The error in each [NodeHealth] has its node's kind.
+// One node is enough for ErrSealed, once it has answered. An acquire matches the other kinds only if the misconfigured
+// nodes leave no quorum. [Locker.Health] and [Locker.Held] report that case as [ErrNoQuorum], but the error in each
+// [NodeHealth] has its node's kind.
 var (
 	// ErrDenied means that a server or a sentinel refuses the user or the password, or a command or key that the lock needs.
 	ErrDenied = diag.ErrDenied

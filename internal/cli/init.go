@@ -16,7 +16,7 @@ import (
 type initCmd struct {
 	Replace bool     `help:"Replace the seals, to add servers or to change --max-ttl, --cache-mode or --best-effort. Give the new values. All leases end, and no lock is granted for 12 seconds or more. To move to other or fewer servers, use reconfigure. One server that is shut down for good needs neither command: list an empty server in its place." xor:"how"`
 	Force   bool     `help:"Initialize even though keys with the prefix exist. Use it only if none of them is a lock that a redlock client holds." xor:"how"`
-	Retire  []string `help:"Take a server out of use for good, although it keeps running. Clients that still list this server acquire no locks until they get a new list." placeholder:"URL" xor:"how" sep:"none"`
+	Retire  []string `help:"Take a server out of use for good, although it keeps running. Clients that still list this server are refused as soon as it answers them, until they get a new list." placeholder:"URL" xor:"how" sep:"none"`
 }
 
 // startupScriptWarning warns against running init routinely.

@@ -404,6 +404,26 @@ func TestALongQuarantineOutlastsTheNextCommand(t *testing.T) {
 	}
 }
 
+// A round does not wait for a minority, so a new client can win a lock before it learns of the retirement.
+func TestRetireRefusesAClientOnceTheNodeHasAnswered(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const answersAfter = 20 * time.Millisecond
+		f := locktest.NewFleet(t, "012")
+		require.NoError(t, f.Retire("2"))
+		f.Mems[2].Delay(answersAfter)
+		l := f.Client("012", 0)
+
+		_, err := l.TryAcquire(t.Context(), "x")
+		require.NoError(t, err, "the other two nodes are a quorum")
+
+		time.Sleep(10 * answersAfter)
+		_, err = l.TryAcquire(t.Context(), "y")
+		require.ErrorIs(t, err, redlock.ErrSealed)
+		_, err = f.Client("013", 0).TryAcquire(t.Context(), "x")
+		require.ErrorIs(t, err, redlock.ErrHeld, "that lease excludes the clients of the new list")
+	})
+}
+
 // A lease outlives the retirement of a minority, and no other foreign seal.
 func TestRetireEndsNoLease(t *testing.T) {
 	for seal, lives := range map[string]bool{"": true, "retired|3@1": false, "strict|5": false} {
