@@ -13,27 +13,11 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 )
 
-// This file says what each kind of fault does to one node or client, and how that is undone. inject.go decides when.
+// This file says what each kind of fault does to one node, and how that is undone. The caller decides when.
 
-// apply begins a fault at node i, or at client i if the fault has no nodes.
-func (r *run) apply(ctx context.Context, f *Fault, i int) error {
-	switch f.Kind {
-	case PauseClient:
-		return r.clients.pause(i)
-	case KillClient:
-		return r.clients.replace(i)
-	case CutClient:
-		r.testbed.cutSide(r.c.sideOf(i), blackhole)
-		return nil
-	case HoldRequest, HoldReply, LoseReply:
-		// The script makes these faults itself, with a gate in the proxies.
-		return nil
-	}
-
-	m := r.testbed.members[i]
-	if f.Kind.isMaintenance() {
-		return r.maintain(ctx, f.Kind, m)
-	}
+// apply begins a fault at node i. side is that of the fault's client.
+func (tb *testbed) apply(ctx context.Context, f *Fault, i, side int) error {
+	m := tb.members[i]
 
 	ask := func(args ...any) error {
 		return withClient(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
@@ -41,6 +25,8 @@ func (r *run) apply(ctx context.Context, f *Fault, i int) error {
 	switch f.Kind {
 	case FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots, StallReplicas, ReplaceMaster:
 		return m.replicaSet.apply(ctx, f)
+	case Backup, FreeBacklog, PlannedFailover, RollingUpgrade, AddMaster, RemoveMaster:
+		return tb.maintain(ctx, f.Kind, m)
 	case KillEmpty, KillEverySec, KillAlways:
 		m.server.Kill()
 	case KillWrongClock:
@@ -61,36 +47,36 @@ func (r *run) apply(ctx context.Context, f *Fault, i int) error {
 		m.proxies.each((*faultproxy.Proxy).Reset)
 		return err
 	case EvictVolatile, EvictAllKeys:
-		return r.evict(ctx, f.Kind, m)
+		return tb.evict(ctx, f.Kind, m)
 	case ClockRate:
 		return m.clock.Set(0, f.Rate)
 	case ClockForward:
 		m.ahead += f.Offset // the jump is never undone, so jumps add up
 		return m.clock.Set(m.ahead, 1)
 	case CommandKill:
-		return r.harm(ctx, i, "kill")
+		return tb.harm(ctx, i, "kill")
 	case CommandStop:
-		return r.harm(ctx, i, "stop")
+		return tb.harm(ctx, i, "stop")
 	case ReplicaNowhere:
 		return ask("REPLICAOF", "127.0.0.1", "1")
 	case ReplicaPeer:
-		host, port, _ := strings.Cut(r.testbed.members[f.Peer].server.Addr(), ":")
+		host, port, _ := strings.Cut(tb.members[f.Peer].server.Addr(), ":")
 		return ask("REPLICAOF", host, port)
 	case DeleteKeys:
-		return r.deleteKeys(ctx, i)
+		return tb.deleteKeys(ctx, i)
 	default:
-		m.applyNetworkFault(f, r.c.sideOf(f.Client))
+		m.applyNetworkFault(f, side)
 	}
 	return nil
 }
 
 // deleteKeys deletes all keys of a member but its seals, in whichever database a program has them.
-func (r *run) deleteKeys(ctx context.Context, member int) error {
-	dbs, err := r.listDatabases(ctx, member)
+func (tb *testbed) deleteKeys(ctx context.Context, member int) error {
+	dbs, err := tb.listDatabases(ctx, member)
 	for _, db := range dbs {
-		err = errors.Join(err, r.withDatabase(ctx, member, db, func(c *redis.Client) error {
+		err = errors.Join(err, tb.withDatabase(ctx, member, db, func(c *redis.Client) error {
 			keys, err := scan(ctx, c, "*")
-			keys = slices.DeleteFunc(keys, func(key string) bool { return r.testbed.seals[key] })
+			keys = slices.DeleteFunc(keys, func(key string) bool { return tb.seals[key] })
 			return errors.Join(err, deleteEach(ctx, c, keys))
 		}))
 	}
@@ -134,27 +120,21 @@ func (m *member) applyNetworkFault(f *Fault, side int) {
 	}
 }
 
-// cutSide sets a fault between all nodes and the clients of one side.
-func (f *testbed) cutSide(side int, fault faultproxy.Fault) {
-	for _, m := range f.members {
-		m.proxies.onSide(side, func(p *faultproxy.Proxy) { p.Set(fault) })
+// cutSide loses all traffic between the nodes and the clients of one side, until healSide.
+func (tb *testbed) cutSide(side int) { tb.setSide(side, blackhole) }
+
+// healSide ends the network faults of one side.
+func (tb *testbed) healSide(side int) { tb.setSide(side, faultproxy.Fault{}) }
+
+func (tb *testbed) setSide(side int, to faultproxy.Fault) {
+	for _, m := range tb.members {
+		m.proxies.onSide(side, func(p *faultproxy.Proxy) { p.Set(to) })
 	}
 }
 
-// undo ends a fault at one node, or client.
-func (r *run) undo(ctx context.Context, f *Fault, i int) error {
-	switch {
-	case f.Kind == PauseClient:
-		r.clients.resume(i)
-		return nil
-	case f.Kind == CutClient:
-		r.testbed.cutSide(r.c.sideOf(i), faultproxy.Fault{})
-		return nil
-	case f.Kind == KillClient, f.Kind.isByGate(), f.Kind.isMaintenance():
-		return nil
-	}
-
-	m := r.testbed.members[i]
+// undo ends a fault at node i.
+func (tb *testbed) undo(ctx context.Context, f *Fault, i int) error {
+	m := tb.members[i]
 	ask := func(args ...any) error {
 		return withClient(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
 	}
@@ -176,9 +156,9 @@ func (r *run) undo(ctx context.Context, f *Fault, i int) error {
 			return errors.Join(ask("CONFIG", "SET", "maxmemory-policy", "noeviction"), ask("CONFIG", "SET", "maxmemory", "0"))
 		})
 	case CommandKill:
-		return r.restore(ctx, i, "start")
+		return tb.restore(ctx, i, "start")
 	case CommandStop:
-		return r.restore(ctx, i, "cont")
+		return tb.restore(ctx, i, "cont")
 	case FlushAll, ScriptFlush, DeleteKeys, ClockForward, StallReplicas, EvictVolatile, EvictAllKeys: // these are not undone
 	default:
 		m.proxies.each((*faultproxy.Proxy).Heal)

@@ -17,14 +17,14 @@ func TestKeysAreRemovedOrReported(t *testing.T) {
 	var notices []string
 	c := Config{URLs: []string{server.Addr()}, CacheMode: true, Notice: func(text string) { notices = append(notices, text) }}.withDefaults()
 
-	f, err := newTestbed(t.Context(), c)
+	f, err := newTestbed(t.Context(), c.testbedSpec())
 	require.NoError(t, err)
 	require.EqualValues(t, 1, admin.Exists(t.Context(), backend.LedgerPrefix+f.prefix).Val())
 	f.close()
 	require.Zero(t, admin.DBSize(t.Context()).Val())
 	require.Empty(t, notices)
 
-	f, err = newTestbed(t.Context(), c)
+	f, err = newTestbed(t.Context(), c.testbedSpec())
 	require.NoError(t, err)
 	late, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
@@ -38,7 +38,7 @@ func TestKeysAreRemovedOrReported(t *testing.T) {
 	}
 
 	c.URLs = []string{"redis://nobody:wrong@" + server.Addr()}
-	_, err = newTestbed(t.Context(), c)
+	_, err = newTestbed(t.Context(), c.testbedSpec())
 	require.Error(t, err)
 	require.Len(t, notices, 2, "a run that could not log in has written nothing")
 }

@@ -23,12 +23,12 @@ var ErrNoMinority = errors.New("--allow-node-faults harms only a minority of you
 
 // runNodeCommand has the user's command carry out an action on node i. Both are passed in the environment and not in
 // the command's text, so that nothing has to be quoted.
-func (r *run) runNodeCommand(ctx context.Context, i int, action string) error {
-	m := r.testbed.members[i]
+func (tb *testbed) runNodeCommand(ctx context.Context, i int, action string) error {
+	m := tb.members[i]
 	host, port, _ := net.SplitHostPort(m.opt.Addr)
 
 	last := new(tail)
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", r.c.NodeCommand)
+	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", tb.spec.NodeCommand)
 	cmd.Env = append(withoutSecrets(), "REDLOCK_ACTION="+action, "REDLOCK_NODE="+m.name, "REDLOCK_HOST="+cmp.Or(host, m.opt.Addr), "REDLOCK_PORT="+port,
 		fmt.Sprint("REDLOCK_INDEX=", i+1))
 	cmd.Stdout = last
@@ -36,7 +36,7 @@ func (r *run) runNodeCommand(ctx context.Context, i int, action string) error {
 	cmd.WaitDelay = 100 * time.Millisecond // a server that it starts may keep the output open
 
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return fmt.Errorf("the command for node faults, REDLOCK_ACTION=%s REDLOCK_NODE=%s: %w: %s", action, m.name, err, last.end(r.testbed.secrets))
+		return fmt.Errorf("the command for node faults, REDLOCK_ACTION=%s REDLOCK_NODE=%s: %w: %s", action, m.name, err, last.end(tb.secrets))
 	}
 	return nil
 }
@@ -45,16 +45,16 @@ func (r *run) runNodeCommand(ctx context.Context, i int, action string) error {
 const effectTimeout = 10 * time.Second
 
 // harm kills or stops the master of node i. A command that succeeds and leaves the same server answering has failed.
-func (r *run) harm(ctx context.Context, i int, action string) error {
+func (tb *testbed) harm(ctx context.Context, i int, action string) error {
 	// m.opt tells restore which server was harmed, since another may be the master by then.
-	m := r.testbed.members[i]
+	m := tb.members[i]
 	master, err := m.master(ctx)
 	m.opt = master
 	if err != nil {
 		m.opt = nil
 		return err
 	}
-	before := r.runID(ctx, master)
+	before := tb.runID(ctx, master)
 
 	// An interrupt lets the command finish, or its harm could arrive after the undoing.
 	finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -63,13 +63,13 @@ func (r *run) harm(ctx context.Context, i int, action string) error {
 		_ = sleep(finishing, undoTimeout)
 		cancel()
 	})()
-	if err := r.runNodeCommand(finishing, i, action); err != nil {
+	if err := tb.runNodeCommand(finishing, i, action); err != nil {
 		return err
 	}
 
 	// Wait until the old process no longer answers. If it did not answer before, there is nothing to compare.
-	for end := r.clock.now() + effectTimeout; before != "" && r.runID(finishing, master) == before; {
-		if r.clock.now() > end || sleep(finishing, 50*time.Millisecond) != nil {
+	for end := time.Now().Add(effectTimeout); before != "" && tb.runID(finishing, master) == before; {
+		if time.Now().After(end) || sleep(finishing, 50*time.Millisecond) != nil {
 			return fmt.Errorf("the command for node faults succeeded for REDLOCK_ACTION=%s, but the same server still answers at %s", action, master.Addr)
 		}
 	}
@@ -78,8 +78,8 @@ func (r *run) harm(ctx context.Context, i int, action string) error {
 
 // runID identifies the server process that answers. It is "" if none does. The limit is for each step of connecting and
 // asking, so a distant server has time for all its round trips, and a stopped one is noticed at the first.
-func (r *run) runID(ctx context.Context, at *redis.Options) (id string) {
-	_ = withTimeout(at, max(500*time.Millisecond, 2*r.c.NodeTimeout), func(c *redis.Client) error {
+func (tb *testbed) runID(ctx context.Context, at *redis.Options) (id string) {
+	_ = withTimeout(at, max(500*time.Millisecond, 2*tb.spec.Settings.NodeTimeout), func(c *redis.Client) error {
 		id = c.InfoMap(ctx, "server").Item("Server", "run_id")
 		return nil
 	})
@@ -88,20 +88,20 @@ func (r *run) runID(ctx context.Context, at *redis.Options) (id string) {
 
 // restore undoes harm by the action "start" or "cont", and waits until the server answers. A command may know "stop" as
 // a shutdown, as docker does. So if "cont" fails, "start" is tried before the run ends, provided that the user has allowed it.
-func (r *run) restore(ctx context.Context, i int, action string) error {
-	harmed := r.testbed.members[i].opt
+func (tb *testbed) restore(ctx context.Context, i int, action string) error {
+	harmed := tb.members[i].opt
 	if harmed == nil {
 		return nil // its master was not found, so it was not harmed
 	}
 
 	trying := ctx
 	cancel := func() {}
-	if action == "cont" && r.c.allowsAction("kill") {
+	if action == "cont" && tb.spec.MayKill {
 		trying, cancel = context.WithTimeout(ctx, effectTimeout) // leaves time for "start"
 	}
 	defer cancel()
 
-	err := retry(trying, func() error { return r.runNodeCommand(ctx, i, action) })
+	err := retry(trying, func() error { return tb.runNodeCommand(ctx, i, action) })
 	switch {
 	case err == nil:
 		ping := func(c *redis.Client) error { return c.Ping(ctx).Err() }
@@ -110,39 +110,35 @@ func (r *run) restore(ctx context.Context, i int, action string) error {
 			return nil
 		}
 		err = fmt.Errorf("the command for node faults succeeded for REDLOCK_ACTION=%s, but %s does not answer: %w", action, harmed.Addr, err)
-	case action == "cont" && r.c.allowsAction("kill"):
-		if startErr := r.runNodeCommand(ctx, i, "start"); startErr == nil {
+	case action == "cont" && tb.spec.MayKill:
+		if startErr := tb.runNodeCommand(ctx, i, "start"); startErr == nil {
 			return fmt.Errorf("%w; the node was started with REDLOCK_ACTION=start instead; if the command knows only kill and start, add --node-faults kill", err)
 		}
 	}
 	return fmt.Errorf("%w; the node may still be down, so look after it", err)
 }
 
-// othersQuarantine is how long a node that was killed does not vote for its other users, if they have the run's max TTL
-// or the default one.
-func (c Config) othersQuarantine() time.Duration {
-	c.MaxTTL = max(c.MaxTTL, 10*time.Second)
-	return c.quarantine()
-}
-
 // checkMinority refuses a command for node faults if the loss of one member could cost the quorum.
-func (f *testbed) checkMinority() error {
-	if slices.ContainsFunc(f.members, func(m *member) bool { return m.votes > minority(f.votes) }) {
+func (tb *testbed) checkMinority() error {
+	if slices.ContainsFunc(tb.members, func(m *member) bool { return m.votes > minority(tb.votes) }) {
 		return fmt.Errorf("chaos: %w", ErrNoMinority)
 	}
 	return nil
 }
 
+// checkEvery is the pause between two checks of nodes that recover.
+const checkEvery = 500 * time.Millisecond
+
 // awaitRecovery returns when all nodes vote again. A node that had a problem before the run only has to answer.
-func (f *testbed) awaitRecovery(ctx context.Context) {
+func (tb *testbed) awaitRecovery(ctx context.Context) {
 	isBehind := func(now redlock.NodeReport) bool {
 		if now.OK {
 			return false
 		}
-		return now.RoundTrip == 0 || !slices.Contains(f.unhealthy, now.Node)
+		return now.RoundTrip == 0 || !slices.Contains(tb.unhealthy, now.Node)
 	}
 
-	for sleep(ctx, reconnectTime) == nil && slices.ContainsFunc(f.locker.Check(ctx), isBehind) {
+	for sleep(ctx, checkEvery) == nil && slices.ContainsFunc(tb.locker.Check(ctx), isBehind) {
 		continue
 	}
 }

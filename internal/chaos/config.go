@@ -7,7 +7,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/node"
@@ -162,6 +161,21 @@ func (c Config) has(some ...Deployment) bool {
 	return slices.ContainsFunc(c.URLs, func(url string) bool { return slices.Contains(some, Deployment(config.Kind(url))) })
 }
 
+// replicated reports whether a self-hosted vote is more than one server, so that another can take
+// its master's place.
+func (c Config) replicated() bool {
+	return c.Deployment == Sentinel || c.Deployment == Cluster || c.Deployment == Endpoint
+}
+
+// sideOf returns the side, or set of proxies, that a client uses. In a scenario each client has its own. Under random
+// faults half of the clients share one.
+func (c Config) sideOf(client int) int {
+	if c.scenario != nil {
+		return client
+	}
+	return client % 2
+}
+
 // bypassesProxies reports whether the clients dial the addresses that sentinels or a Cluster announce. Only the
 // built-in client can be given a dialer that leads to the proxies.
 func (c Config) bypassesProxies() bool { return c.Program != nil && c.has(Sentinel, Cluster) }
@@ -186,6 +200,13 @@ func (c Config) quarantine() time.Duration {
 	return seal.Quarantine(c.MaxTTL)
 }
 
+// othersQuarantine is how long a node that was killed does not vote for its other users, if they have the run's max TTL
+// or the default one.
+func (c Config) othersQuarantine() time.Duration {
+	c.MaxTTL = max(c.MaxTTL, 10*time.Second)
+	return c.quarantine()
+}
+
 // progressBound is how long a lock may take to be granted once all faults are over. Every node may have begun its
 // quarantine just then.
 func (c Config) progressBound() judge.Bound {
@@ -197,30 +218,34 @@ func (c Config) progressBound() judge.Bound {
 	return judge.Bound{All: all, Slack: slack}
 }
 
-// settings are what all clients of a run share with the Locker that prepares the nodes.
-type settings struct {
-	Prefix      string        `json:"prefix"`
-	TTL         time.Duration `json:"ttl"`
-	MaxTTL      time.Duration `json:"max_ttl"`
-	NodeTimeout time.Duration `json:"node_timeout"`
-	BestEffort  bool          `json:"best_effort"`
-	CacheMode   bool          `json:"cache_mode"`
-}
-
+// settings returns the settings of the run's Lockers, for a key prefix.
 func (c Config) settings(prefix string) settings {
-	return settings{prefix, c.TTL, c.MaxTTL, c.NodeTimeout, c.BestEffort || c.Profile.bestEffort(), c.CacheMode}
+	return settings{
+		Prefix: prefix, TTL: c.TTL, MaxTTL: c.MaxTTL, NodeTimeout: c.NodeTimeout,
+		BestEffort: c.BestEffort || c.Profile.bestEffort(), CacheMode: c.CacheMode,
+	}
 }
 
-func (s settings) options() []redlock.Option {
-	opts := []redlock.Option{redlock.WithKeyPrefix(s.Prefix), redlock.WithTTL(s.TTL), redlock.WithMaxTTL(s.MaxTTL), redlock.WithLogger(quietLog())}
-	if s.NodeTimeout > 0 {
-		opts = append(opts, redlock.WithNodeTimeout(s.NodeTimeout))
+// testbedSpec says which servers the run needs.
+func (c Config) testbedSpec() Spec {
+	spec := Spec{
+		Nodes: c.Nodes, Deployment: c.Deployment, URLs: c.URLs, Settings: c.settings(c.Prefix),
+		UpgradeTo: c.UpgradeTo, NodeCommand: c.NodeCommand, MayKill: c.allowsAction("kill"), Notice: c.Notice,
 	}
-	if s.BestEffort {
-		opts = append(opts, redlock.WithBestEffort())
+
+	// A program might ignore REDLOCK_PREFIX, so the nodes are sealed for the prefix that the user has given.
+	spec.KeepsPrefix = c.isSelfHosted() && c.Program != nil
+
+	if c.scenario == nil {
+		spec.AOF = persistence
+		spec.SetsClocks = true
+		spec.HasSpares = c.Profile == Assume && c.makes(AddMaster)
+		return spec
 	}
-	if s.CacheMode {
-		opts = append(opts, redlock.WithCacheMode())
-	}
-	return opts
+
+	spec.AOF = func(int) aofMode { return c.scenario.aof }
+	spec.SetsClocks = c.scenario.setsClocks
+	spec.IsCache = c.scenario.evicts
+	spec.IsCalm = true // a scenario orders its failover itself, and a busy machine must not cause another
+	return spec
 }

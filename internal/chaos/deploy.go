@@ -23,12 +23,6 @@ const (
 // Deployments are all of them.
 func Deployments() []Deployment { return []Deployment{Masters, Sentinel, Cluster, Endpoint} }
 
-// replicated reports whether a self-hosted vote is more than one server, so that another can take
-// its master's place.
-func (c Config) replicated() bool {
-	return c.Deployment == Sentinel || c.Deployment == Cluster || c.Deployment == Endpoint
-}
-
 // replicaSet is the servers of a self-hosted node that has replicas: a Sentinel group, or a shard of a Cluster.
 type replicaSet interface {
 	maintainer
@@ -43,15 +37,6 @@ type replicaSet interface {
 
 // sides is how many sets of proxies lead to a server, so that a fault can cut off some clients while the others go on.
 const sides = 3
-
-// sideOf returns the side, or set of proxies, that a client uses. In a scenario each client has its own. Under random
-// faults half of the clients share one.
-func (c Config) sideOf(client int) int {
-	if c.scenario != nil {
-		return client
-	}
-	return client % 2
-}
 
 // proxySet has the proxies of a member: for each side, by the address under which clients know the server.
 type proxySet [sides]map[string]*faultproxy.Proxy

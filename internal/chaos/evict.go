@@ -11,8 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// This file makes self-hosted servers evict keys, for the scenario "eviction" and for random faults in cache mode. It
-// also tells whether an eviction took the lock's key.
+// This file makes self-hosted servers evict keys. It also tells whether an eviction took the lock's key.
 
 // The settings of a server that is a cache with room left. A server may evict every key that has a TTL.
 const (
@@ -26,8 +25,8 @@ type eviction struct {
 }
 
 // makeCaches gives the masters an eviction policy. It comes before the first client, which reads it when it connects.
-func (f *testbed) makeCaches(ctx context.Context) error {
-	for _, m := range f.members {
+func (tb *testbed) makeCaches(ctx context.Context) error {
+	for _, m := range tb.members {
 		if err := m.withMaster(ctx, func(c *redis.Client) error {
 			return errors.Join(c.ConfigSet(ctx, "maxmemory-policy", cachePolicy).Err(), c.ConfigSet(ctx, "maxmemory", cacheMemory).Err())
 		}); err != nil {
@@ -40,8 +39,8 @@ func (f *testbed) makeCaches(ctx context.Context) error {
 // evict makes a member's master evict all that the fault's policy allows, and notes what that was. The commands go in
 // one write, so the server has its memory back before it serves a client: no write is refused, and no key is restored
 // before it was seen to be gone.
-func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
-	if r.testbed.hasUserNodes {
+func (tb *testbed) evict(ctx context.Context, kind Kind, m *member) error {
+	if tb.hasUserNodes {
 		return errors.New("only self-hosted servers are made to evict") // on a user's server it would empty the cache
 	}
 
@@ -52,8 +51,8 @@ func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
 		policy = "allkeys-lru"
 	}
 
-	// In a scenario the server goes back to the settings of makeCaches.
-	if r.c.scenario != nil {
+	// A cache goes back to the settings of makeCaches.
+	if tb.spec.IsCache {
 		usualPolicy = cachePolicy
 		usualMemory = cacheMemory
 	}
@@ -71,22 +70,22 @@ func (r *run) evict(ctx context.Context, kind Kind, m *member) error {
 		stats := pipe.Info(ctx, "stats")
 		pipe.ConfigSet(ctx, "maxmemory", usualMemory)
 		pipe.ConfigSet(ctx, "maxmemory-policy", usualPolicy)
-		if _, err := pipe.Exec(ctx); err != nil || r.c.scenario == nil {
+		if _, err := pipe.Exec(ctx); err != nil || !tb.spec.IsCache {
 			return err
 		}
 
-		r.noteEviction(before.Val(), after.Val(), stats.Val())
+		tb.noteEviction(before.Val(), after.Val(), stats.Val())
 		return nil
 	})
 }
 
-// noteEviction adds one server's keys to the run's eviction. stats is its INFO stats afterwards: keys that are gone from
+// noteEviction adds one server's keys to tb.eviction. stats is its INFO stats afterwards: keys that are gone from
 // a server that has evicted nothing have expired.
-func (r *run) noteEviction(before, after []string, stats string) {
-	r.mu.Lock()
-	defer r.mu.Unlock()
+func (tb *testbed) noteEviction(before, after []string, stats string) {
+	tb.mu.Lock()
+	defer tb.mu.Unlock()
 
-	e := &r.eviction
+	e := &tb.eviction
 	hasEvicted := !strings.Contains(stats, "\nevicted_keys:0\r")
 	for _, key := range before {
 		bare := voteTag.ReplaceAllString(key, "")
@@ -107,9 +106,10 @@ var (
 	internalKey = regexp.MustCompile(`^redlock:(.|seal|quarantine):`)
 )
 
-// whyNothingShown returns why the eviction shows nothing about a lock, or "". The key must be gone from every server,
-// since those that kept it might still be a quorum.
-func (e eviction) whyNothingShown(lock string) string {
+// whyNotEvicted returns "" if the faults of caches have evicted a lock's key, and else an explanation. The key must be
+// gone from every server, since those that kept it might still be a quorum.
+func (tb *testbed) whyNotEvicted(lock string) string {
+	e := &tb.eviction
 	keys := namesOfLock(lock, e.before)
 	if slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(e.gone, key) && !slices.Contains(e.kept, key) }) {
 		return ""

@@ -27,15 +27,15 @@ func TestOnlyTheEvictionOfTheLocksKeyIsEvidence(t *testing.T) {
 		"only redlock's own keys": {"{b1}redlock:f:p:job redlock:v:p:", "", "2", false},
 		"no keys":                 {"", "", "0", false},
 	} {
-		r := new(run)
-		r.noteEviction(strings.Fields(c.before), strings.Fields(c.after), "# Stats\r\nevicted_keys:"+c.evicted+"\r\n")
-		require.Equal(t, c.shows, r.eviction.whyNothingShown("job") == "", name)
+		tb := new(testbed)
+		tb.noteEviction(strings.Fields(c.before), strings.Fields(c.after), "# Stats\r\nevicted_keys:"+c.evicted+"\r\n")
+		require.Equal(t, c.shows, tb.whyNotEvicted("job") == "", name)
 	}
 
-	r := new(run)
-	r.noteEviction([]string{"{b1}job"}, nil, "evicted_keys:1")
-	r.noteEviction([]string{"{b2}job"}, []string{"{b2}job"}, "evicted_keys:1")
-	require.NotEmpty(t, r.eviction.whyNothingShown("job"), "one server has kept it")
+	tb := new(testbed)
+	tb.noteEviction([]string{"{b1}job"}, nil, "evicted_keys:1")
+	tb.noteEviction([]string{"{b2}job"}, []string{"{b2}job"}, "evicted_keys:1")
+	require.NotEmpty(t, tb.whyNotEvicted("job"), "one server has kept it")
 }
 
 func TestAnEvictionIsRealAndLeavesTheSettings(t *testing.T) {
@@ -47,12 +47,12 @@ func TestAnEvictionIsRealAndLeavesTheSettings(t *testing.T) {
 	settings := admin.ConfigGet(t.Context(), "maxmemory").Val()
 	left := func() []string { return admin.Keys(t.Context(), "*").Val() }
 
-	require.Error(t, (&run{testbed: &testbed{hasUserNodes: true}}).evict(t.Context(), EvictAllKeys, m))
+	require.Error(t, (&testbed{hasUserNodes: true}).evict(t.Context(), EvictAllKeys, m))
 	require.Len(t, left(), 2, "the server is a user's")
-	r := &run{testbed: new(testbed)}
-	require.NoError(t, r.evict(t.Context(), EvictVolatile, m))
+	tb := new(testbed)
+	require.NoError(t, tb.evict(t.Context(), EvictVolatile, m))
 	require.Equal(t, []string{"ledger"}, left())
-	require.NoError(t, r.evict(t.Context(), EvictAllKeys, m))
+	require.NoError(t, tb.evict(t.Context(), EvictAllKeys, m))
 	require.Empty(t, left())
 	require.Equal(t, "2", admin.InfoMap(t.Context(), "stats").Item("Stats", "evicted_keys"))
 	require.Equal(t, settings, admin.ConfigGet(t.Context(), "maxmemory").Val())

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
@@ -33,17 +31,19 @@ func (r *run) awaitFaultFree(ctx context.Context, length time.Duration) judge.Wi
 	return judge.Window{From: end, To: end}
 }
 
-// replids are the replication ids of the votes that can fail over, as far as they answer. A promotion changes the id,
-// on the old master too once it follows the new one.
-func (f *testbed) replids(ctx context.Context) (ids []string) {
-	for _, m := range slices.Concat(f.members, f.added()) {
-		if m.replicaSet == nil && !m.failsOver {
-			continue
+// awaitLeftovers returns the keys that stay after the clients have ended. A key may live for a TTL after the last
+// operation, and one that was late for as long again. With a long TTL that wait is over once no key is left.
+func (r *run) awaitLeftovers(ctx context.Context) ([]judge.Leftover, error) {
+	end := r.clock.now() + 2*r.c.TTL + 200*time.Millisecond
+	for {
+		if sleep(ctx, min(2*r.c.validity()+200*time.Millisecond, end-r.clock.now())) != nil {
+			return nil, context.Cause(ctx)
 		}
-		_ = m.withMaster(ctx, func(c *redis.Client) error {
-			ids = append(ids, c.InfoMap(ctx, "replication").Item("Replication", "master_replid"))
-			return nil
-		})
+
+		// The time is taken before the scan, so that keys count only if they were read after the end.
+		isLast := r.clock.now() >= end
+		if left, err := r.testbed.leftovers(ctx, r.clock); err != nil || isLast || len(left) == 0 {
+			return left, err
+		}
 	}
-	return ids
 }

@@ -25,12 +25,12 @@ type group struct {
 }
 
 // startGroups starts a group for each node, all at once.
-func (f *testbed) startGroups(ctx context.Context, c Config) error {
-	groups := make([]*group, c.Nodes)
-	errs := make([]error, c.Nodes)
+func (tb *testbed) startGroups(ctx context.Context) error {
+	groups := make([]*group, tb.spec.Nodes)
+	errs := make([]error, tb.spec.Nodes)
 	var wg sync.WaitGroup
 	for i := range groups {
-		wg.Go(func() { groups[i], errs[i] = startGroup(ctx, fmt.Sprint("group", i+1), c) })
+		wg.Go(func() { groups[i], errs[i] = startGroup(ctx, fmt.Sprint("group", i+1), tb.spec) })
 	}
 	wg.Wait()
 
@@ -38,15 +38,15 @@ func (f *testbed) startGroups(ctx context.Context, c Config) error {
 	for _, g := range groups {
 		if g != nil {
 			m := &member{name: g.Name, replicaSet: g, proxies: g.proxies, votes: 1}
-			f.members = append(f.members, m)
-			f.addRoute(g.url, nil, m)
+			tb.members = append(tb.members, m)
+			tb.addRoute(g.url, nil, m)
 		}
 	}
 	return errors.Join(errs...)
 }
 
 // startGroup starts a master, two replicas and three sentinels, with their proxies.
-func startGroup(ctx context.Context, name string, c Config) (_ *group, err error) {
+func startGroup(ctx context.Context, name string, spec Spec) (_ *group, err error) {
 	g := &group{inner: make(map[string]*faultproxy.Proxy)}
 	defer func() {
 		if err != nil {
@@ -65,15 +65,14 @@ func startGroup(ctx context.Context, name string, c Config) (_ *group, err error
 
 	// The settings make a master that is cut off from its replicas stop granting locks, as the quarantine assumes.
 	g.Group, err = redisproc.StartGroupBehind(ctx, name, 2, 3, front, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "10")
-	if err == nil && c.scenario != nil {
-		// A scenario orders its failover itself, and a busy machine must not cause another.
+	if err == nil && spec.IsCalm {
 		err = g.Calm(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	if c.Deployment == Endpoint {
+	if spec.Deployment == Endpoint {
 		addr, err := g.openEndpoint()
 		if err != nil {
 			return nil, err

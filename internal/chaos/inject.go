@@ -4,13 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"time"
 )
 
 // This file carries out the schedule of random faults. It also begins, undoes and records each single fault, for the
-// scenarios too. apply.go has what each kind of fault does.
+// scenarios too. It makes the faults of clients itself, and leaves those of nodes to the testbed.
 
 // undoTimeout bounds how long a fault takes to be undone, on a machine with load.
 const undoTimeout = 30 * time.Second
@@ -98,7 +99,7 @@ func (r *run) skip() {
 // injectAndUndo makes a fault, and undoes it after its time.
 func (r *run) injectAndUndo(ctx context.Context, f *Fault) {
 	end := r.beginFault(ctx, f)
-	if !f.Kind.isMaintenance() {
+	if !isMaintenance(f.Kind) {
 		_ = sleep(ctx, f.For)
 	}
 	end()
@@ -190,4 +191,44 @@ func (r *run) clientName(f *Fault) string {
 		return ""
 	}
 	return clientName(f.Client)
+}
+
+// apply begins a fault at node i, or at client i if the fault has no nodes.
+func (r *run) apply(ctx context.Context, f *Fault, i int) error {
+	switch f.Kind {
+	case PauseClient:
+		return r.clients.pause(i)
+	case KillClient:
+		return r.clients.replace(i)
+	case CutClient:
+		r.testbed.cutSide(r.c.sideOf(i))
+		return nil
+	case HoldRequest, HoldReply, LoseReply:
+		// The script makes these faults itself, with a gate in the proxies.
+		return nil
+	}
+
+	err := r.testbed.apply(ctx, f, i, r.c.sideOf(f.Client))
+
+	// Servers that are left half upgraded or half resized are not the deployment that the run claims to test.
+	if err != nil && slices.Contains([]Kind{RollingUpgrade, AddMaster, RemoveMaster}, f.Kind) {
+		r.abort(fmt.Errorf("chaos: %s could not be finished: %w", f.Kind, err))
+	}
+	return err
+}
+
+// undo ends a fault at one node, or client.
+func (r *run) undo(ctx context.Context, f *Fault, i int) error {
+	switch {
+	case f.Kind == PauseClient:
+		r.clients.resume(i)
+		return nil
+	case f.Kind == CutClient:
+		r.testbed.healSide(r.c.sideOf(i))
+		return nil
+	case f.Kind == KillClient, f.Kind.isByGate(), isMaintenance(f.Kind):
+		return nil
+	}
+
+	return r.testbed.undo(ctx, f, i)
 }

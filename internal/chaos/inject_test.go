@@ -126,8 +126,8 @@ func TestAServerBehindASlowLinkIsIdentified(t *testing.T) {
 	require.NoError(t, err)
 	defer link.Close()
 	link.Set(faultproxy.Fault{DelayDown: 600 * time.Millisecond})
-	r := &run{c: Config{NodeTimeout: 2 * time.Second}}
-	require.NotEmpty(t, r.runID(t.Context(), &redis.Options{Addr: link.Addr()}))
+	tb := &testbed{spec: Spec{Settings: settings{NodeTimeout: 2 * time.Second}}}
+	require.NotEmpty(t, tb.runID(t.Context(), &redis.Options{Addr: link.Addr()}))
 }
 
 func TestACommandMayTakeItsTime(t *testing.T) {
@@ -157,10 +157,10 @@ func TestANodeThatCannotBeResumedIsStarted(t *testing.T) {
 func TestAServerThatDoesNotComeBackVoidsTheRun(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	server.Stop()
-	r := &run{c: Config{NodeCommand: "true"}, testbed: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
+	tb := &testbed{spec: Spec{NodeCommand: "true"}, members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
-	require.ErrorContains(t, r.restore(ctx, 0, "start"), "may still be down")
+	require.ErrorContains(t, tb.restore(ctx, 0, "start"), "may still be down")
 }
 
 // A kill that arrives after its start would leave the server down.
@@ -168,11 +168,11 @@ func TestAnInterruptLetsTheNodeCommandFinish(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	dir := t.TempDir()
 	script := `cd ` + dir + `; touch begun; until test -e interrupted; do sleep 0.01; done; kill -STOP ` + strconv.Itoa(server.PID()) + `; touch finished`
-	r := &run{c: Config{NodeCommand: script}, testbed: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
+	tb := &testbed{spec: Spec{NodeCommand: script}, members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}
 
 	ctx, cancel := context.WithCancel(t.Context())
 	var harming sync.WaitGroup
-	harming.Go(func() { _ = r.harm(ctx, 0, "kill") })
+	harming.Go(func() { _ = tb.harm(ctx, 0, "kill") })
 	require.Eventually(t, func() bool { _, err := os.Stat(filepath.Join(dir, "begun")); return err == nil }, time.Minute, time.Millisecond)
 
 	cancel()

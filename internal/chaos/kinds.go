@@ -115,6 +115,9 @@ const (
 	needsStopCommand                // a user's nodes, and a command that stops them and lets them go on
 )
 
+// persistence returns the mode of node i under random faults. A third of the servers has each.
+func persistence(i int) aofMode { return aofMode(i % 3) }
+
 // trait is what the schedule must know of a kind. Lengths are in thousandths of
 // a lease's validity.
 type trait struct {
@@ -216,13 +219,13 @@ func (c Config) affectsAllVotes(k Kind) bool {
 }
 
 // isMaintenance reports whether the kind is routine work, which ends by itself and is not undone.
-func (k Kind) isMaintenance() bool {
+func isMaintenance(k Kind) bool {
 	return slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.isMaintenance })
 }
 
 // resize reports whether a Cluster has the added master after a fault, and whether the fault can be made: one
 // master is added at most, and only that one is removed.
-func (k Kind) resize(grown bool) (after, possible bool) {
+func resize(k Kind, grown bool) (after, possible bool) {
 	if k != AddMaster && k != RemoveMaster {
 		return grown, true
 	}
@@ -236,7 +239,7 @@ func (k Kind) isByGate() bool { return k == HoldRequest || k == HoldReply || k =
 func (k Kind) isByCommand() bool { return k == CommandKill || k == CommandStop }
 
 // isOfTheNetwork reports whether proxies make the kind.
-func (k Kind) isOfTheNetwork() bool {
+func isOfTheNetwork(k Kind) bool {
 	return k == CutClient || slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.needs == needsProxies })
 }
 

@@ -101,7 +101,7 @@ func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(l
 	// The holder may have sent a release just before its pause, and a later grant would then be correct. Such a release
 	// gets the time to arrive, and shows as a change of the keys.
 	_ = sleep(ctx, max(l.validity/50, 50*time.Millisecond))
-	l.isIntact = s.r.areUnchanged(ctx, all.where(lockKey.hasTTL))
+	l.isIntact = s.r.keys.areUnchanged(ctx, all.where(lockKey.hasTTL))
 
 	s.noteFault()
 	s.began = s.now()
@@ -110,7 +110,7 @@ func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(l
 	s.ended = s.now()
 
 	// The listener starts before the rivals go on, so that it cannot miss their first request.
-	waiters := s.r.listen(ctx, keys, s.r.c.scenario.restarts)
+	waiters := s.r.keys.listen(ctx, keys, s.r.c.scenario.restarts)
 	defer waiters.close()
 	resumeRivals()
 	if err := s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasNext() || s.now() > l.watchedUntil() }); err != nil {
@@ -121,7 +121,7 @@ func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(l
 	l.isIntact = l.isIntact && s.stoodStill(lines)
 	if !s.hasNext() {
 		l.hasUnusedGrant = s.hasUnusedGrant(ctx, keys)
-		l.isUnharmed = s.r.c.scenario.part != nil && len(keys) > 0 && s.r.areUnchanged(ctx, keys)
+		l.isUnharmed = s.r.c.scenario.part != nil && len(keys) > 0 && s.r.keys.areUnchanged(ctx, keys)
 	}
 
 	// The holder gets a moment to work on beside its rival, since interleaved lines are plainer evidence than times.
@@ -137,7 +137,7 @@ func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(l
 // stayed for longer than a failed acquire takes to clean up.
 func (s *scenarioPlay) hasUnusedGrant(ctx context.Context, keys lockKeys) bool {
 	longAgo := s.now() - s.r.c.validity()/10
-	return slices.ContainsFunc(s.r.readAgain(ctx, keys), func(k lockKey) bool {
+	return slices.ContainsFunc(s.r.keys.readAgain(ctx, keys), func(k lockKey) bool {
 		set := k.expires - s.ttl // when the key was written, if it got the usual TTL
 		return !keys.has(k) && set > s.paused && set < longAgo
 	})

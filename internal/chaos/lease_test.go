@@ -78,6 +78,7 @@ func runOn(t *testing.T) (*run, *redis.Client) {
 	t.Cleanup(r.testbed.readers.close)
 	r.clock, err = newClock(origin)
 	require.NoError(t, err)
+	r.keys = newKeyReader(r.testbed, r.clock, r.requestedNames)
 	return r, redistest.Admin(t, server)
 }
 
@@ -88,7 +89,7 @@ func TestAReleaseShowsInTheKeysOfTheLease(t *testing.T) {
 		require.NoError(t, admin.Set(ctx, key, "a", ttl).Err())
 	}
 
-	all := r.scanKeys(ctx, "job")
+	all := r.keys.scanKeys(ctx, "job")
 	keys := all.ofLock("job", 2*time.Hour)
 	require.Len(t, all, 4, "redlock's own keys are left out")
 	require.Len(t, keys, 1)
@@ -96,11 +97,11 @@ func TestAReleaseShowsInTheKeysOfTheLease(t *testing.T) {
 	require.Greater(t, keys.firstExpiry(), 59*time.Minute)
 
 	require.NoError(t, admin.Expire(ctx, "p:job", 2*time.Hour).Err())
-	require.True(t, r.areUnchanged(ctx, keys), "a renewal is no release")
+	require.True(t, r.keys.areUnchanged(ctx, keys), "a renewal is no release")
 	require.NoError(t, admin.Set(ctx, "p:job", "b", time.Hour).Err())
-	require.False(t, r.areUnchanged(ctx, keys), "another client holds it")
+	require.False(t, r.keys.areUnchanged(ctx, keys), "another client holds it")
 	require.NoError(t, admin.Del(ctx, "p:job").Err())
-	require.False(t, r.areUnchanged(ctx, keys))
+	require.False(t, r.keys.areUnchanged(ctx, keys))
 }
 
 func TestAGrantThatNobodyUsedIsNoRefusal(t *testing.T) {
@@ -108,7 +109,7 @@ func TestAGrantThatNobodyUsedIsNoRefusal(t *testing.T) {
 	r.c = Config{TTL: 10 * time.Hour, MaxTTL: 10 * time.Hour}
 	s := &scenarioPlay{attempt: attempt{ttl: r.c.TTL, paused: -5 * time.Hour}, r: r}
 	require.NoError(t, admin.Set(t.Context(), "job", "holder", 8*time.Hour).Err())
-	keys := r.scanKeys(t.Context(), "job")
+	keys := r.keys.scanKeys(t.Context(), "job")
 	require.False(t, s.hasUnusedGrant(t.Context(), keys))
 
 	for left, isUnused := range map[time.Duration]bool{10 * time.Hour: false, 8 * time.Hour: true, time.Minute: false} {
@@ -127,18 +128,18 @@ func TestALockIsFoundInAnyDatabaseAndByAnyName(t *testing.T) {
 	require.NoError(t, admin.Set(t.Context(), "job:result", 1, 9*time.Hour).Err())
 	require.NoError(t, admin.Set(t.Context(), "5f3a", 1, time.Hour).Err())
 	require.NoError(t, admin.Move(t.Context(), "5f3a", 3).Err())
-	keys := r.scanKeys(t.Context(), "job").ofLock("job", 2*time.Hour)
+	keys := r.keys.scanKeys(t.Context(), "job").ofLock("job", 2*time.Hour)
 	require.Len(t, keys, 1)
 	require.Equal(t, "3 5f3a", fmt.Sprint(keys[0].db, " ", keys[0].name))
-	require.True(t, r.areUnchanged(t.Context(), keys))
+	require.True(t, r.keys.areUnchanged(t.Context(), keys))
 }
 
 func TestOnlyARequestForTheLockIsHeard(t *testing.T) {
 	const name = "jöb \"1\"\n\\"
 	r, admin := runOn(t)
-	waiters := r.listen(t.Context(), lockKeys{{name: name}}, false)
+	waiters := r.keys.listen(t.Context(), lockKeys{{name: name}}, false)
 	defer waiters.close()
-	afterRestart := r.listen(t.Context(), jobKeys, true)
+	afterRestart := r.keys.listen(t.Context(), jobKeys, true)
 	defer afterRestart.close()
 
 	require.NoError(t, admin.Info(t.Context(), "server").Err())
@@ -169,7 +170,7 @@ func TestAUsersServerIsScannedOnce(t *testing.T) {
 	r.testbed.prefix = "p:"
 	require.NoError(t, admin.MSet(t.Context(), "p:job", 1, "theirs", 1).Err())
 	for range 3 {
-		require.Len(t, r.scanKeys(t.Context(), "job"), 1)
+		require.Len(t, r.keys.scanKeys(t.Context(), "job"), 1)
 	}
 	require.Contains(t, admin.Info(t.Context(), "commandstats").Val(), "cmdstat_scan:calls=1,")
 }
@@ -179,7 +180,7 @@ func TestKeysAreDeletedInAnyDatabase(t *testing.T) {
 	require.NoError(t, admin.Set(t.Context(), "job", 1, time.Hour).Err())
 	require.NoError(t, admin.Move(t.Context(), "job", 3).Err())
 	require.NoError(t, r.apply(t.Context(), &Fault{Kind: DeleteKeys}, 0))
-	require.Empty(t, r.scanKeys(t.Context(), "job"))
+	require.Empty(t, r.keys.scanKeys(t.Context(), "job"))
 }
 
 func TestAnAddedWaiterThatStartsTooLateGetsAnotherPlay(t *testing.T) {

@@ -18,39 +18,22 @@ import (
 
 // keys returns the keys of the run's locks on one server, with those that redlock stores beside them. The seal and the
 // quarantine belong to the node, and are left out.
-func (f *testbed) keys(ctx context.Context, c *redis.Client, tag string) ([]string, error) {
-	return scan(ctx, c, tag+f.prefix+"*", tag+"redlock:?:"+f.prefix+"*")
-}
-
-// awaitLeftovers returns the keys that stay after the clients have ended. A key may live for a TTL after the last
-// operation, and one that was late for as long again. With a long TTL that wait is over once no key is left.
-func (r *run) awaitLeftovers(ctx context.Context) ([]judge.Leftover, error) {
-	end := r.clock.now() + 2*r.c.TTL + 200*time.Millisecond
-	for {
-		if sleep(ctx, min(2*r.c.validity()+200*time.Millisecond, end-r.clock.now())) != nil {
-			return nil, context.Cause(ctx)
-		}
-
-		// The time is taken before the scan, so that keys count only if they were read after the end.
-		isLast := r.clock.now() >= end
-		if left, err := r.testbed.leftovers(ctx, r.clock); err != nil || isLast || len(left) == 0 {
-			return left, err
-		}
-	}
+func (tb *testbed) keys(ctx context.Context, c *redis.Client, tag string) ([]string, error) {
+	return scan(ctx, c, tag+tb.prefix+"*", tag+"redlock:?:"+tb.prefix+"*")
 }
 
 // leftovers are the keys that are on the nodes now.
-func (f *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, error) {
+func (tb *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, error) {
 	var left []judge.Leftover
-	for _, m := range slices.Concat(f.members, f.added()) {
+	for _, m := range slices.Concat(tb.members, tb.added()) {
 		err := m.withMaster(ctx, func(c *redis.Client) error {
-			keys, err := f.keys(ctx, c, m.tag)
+			keys, err := tb.keys(ctx, c, m.tag)
 			if err != nil {
 				return err
 			}
 
 			for _, k := range keys {
-				l, isHarmless, err := f.leftover(ctx, c, k)
+				l, isHarmless, err := tb.leftover(ctx, c, k)
 				if err != nil {
 					return err
 				}
@@ -70,7 +53,7 @@ func (f *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, e
 }
 
 // leftover reads a key. isHarmless says that the key is gone, or is one that may outlast the clients.
-func (f *testbed) leftover(ctx context.Context, c *redis.Client, key string) (l judge.Leftover, isHarmless bool, err error) {
+func (tb *testbed) leftover(ctx context.Context, c *redis.Client, key string) (l judge.Leftover, isHarmless bool, err error) {
 	l.Key = key
 
 	// The value is read before the TTL, which tells whether the key has expired meanwhile. In the other order, a
@@ -96,7 +79,7 @@ func (f *testbed) leftover(ctx context.Context, c *redis.Client, key string) (l 
 		return l, true, nil // it belongs to the seal, which stays as long as the node
 	case strings.HasPrefix(bare, "redlock:f:") && l.TTL > 0 && l.TTL <= time.Hour:
 		return l, true, nil // the counter of fencing tokens outlives the leases, so that it never goes back
-	case strings.HasPrefix(bare, f.prefix):
+	case strings.HasPrefix(bare, tb.prefix):
 		l.Token = value
 	}
 	return l, false, nil

@@ -31,7 +31,7 @@ type listener struct {
 }
 
 // listen starts a listener on all members. A master that does not answer is not heard.
-func (r *run) listen(ctx context.Context, keys lockKeys, isAfterRestart bool) *listener {
+func (r *keyReader) listen(ctx context.Context, keys lockKeys, isAfterRestart bool) *listener {
 	l := &listener{clock: r.clock}
 	words := []string{quarantineKey}
 	for _, k := range keys {

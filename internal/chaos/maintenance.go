@@ -2,7 +2,6 @@ package chaos
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 )
@@ -19,25 +18,19 @@ type maintainer interface {
 }
 
 // maintain does one kind of maintenance on a member, or on the whole Cluster.
-func (r *run) maintain(ctx context.Context, kind Kind, m *member) (err error) {
+func (tb *testbed) maintain(ctx context.Context, kind Kind, m *member) error {
 	switch kind {
 	case PlannedFailover:
 		return m.replicaSet.plannedFailover(ctx)
 	case RollingUpgrade:
-		err = m.replicaSet.upgrade(ctx, r.c.UpgradeTo)
+		return m.replicaSet.upgrade(ctx, tb.spec.UpgradeTo)
 	case AddMaster:
-		err = r.testbed.cluster.Grow(ctx)
+		return tb.cluster.Grow(ctx)
 	case RemoveMaster:
-		err = r.testbed.cluster.Shrink(ctx)
+		return tb.cluster.Shrink(ctx)
 	default:
 		return m.backup(ctx, kind)
 	}
-
-	// Servers that are left half upgraded or half resized are not the deployment that the run claims to test.
-	if err != nil {
-		r.abort(fmt.Errorf("chaos: %s could not be finished: %w", kind, err))
-	}
-	return err
 }
 
 // backup makes a Backup of the node's master, or has it free its backlog.

@@ -22,7 +22,7 @@ import (
 // proveNeverFree applies the rule to a lock that no rival has acquired in time. If the rule does not hold, it returns
 // the error inconclusive.
 func (s *scenarioPlay) proveNeverFree(ctx context.Context, inconclusive error) error {
-	keys := s.r.scanKeys(ctx, s.target.Lock)
+	keys := s.r.keys.scanKeys(ctx, s.target.Lock)
 	if len(keys) == 0 {
 		return inconclusive
 	}
@@ -132,7 +132,7 @@ func (s *scenarioPlay) watchRemainingKeys(ctx context.Context, keys lockKeys) (l
 	logged := s.r.workLog.size()
 	end := s.now() + length
 
-	waiters := s.r.listen(ctx, keys, false)
+	waiters := s.r.keys.listen(ctx, keys, false)
 	defer waiters.close()
 	if err := s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasRival() || s.now() > end }); err != nil {
 		return remainingKeys{}, err
@@ -144,7 +144,7 @@ func (s *scenarioPlay) watchRemainingKeys(ctx context.Context, keys lockKeys) (l
 		return remainingKeys{}, nil
 	}
 
-	for _, k := range s.r.readAgain(ctx, keys) {
+	for _, k := range s.r.keys.readAgain(ctx, keys) {
 		earlier := keys[slices.IndexFunc(keys, k.isSameKey)]
 		switch {
 		case !k.hasTTL():
@@ -169,13 +169,13 @@ func (s *scenarioPlay) freeLock(ctx context.Context, keys lockKeys) (isAcquired 
 	}
 
 	for _, k := range keys {
-		err := s.r.withDatabase(ctx, k.member, k.db, func(c *redis.Client) error { return c.Del(ctx, k.name).Err() })
+		err := s.r.testbed.withDatabase(ctx, k.member, k.db, func(c *redis.Client) error { return c.Del(ctx, k.name).Err() })
 		if err != nil {
 			return false, err
 		}
 	}
 
-	waiters := s.r.listen(ctx, keys, false)
+	waiters := s.r.keys.listen(ctx, keys, false)
 	defer waiters.close()
 	end := s.now() + s.watchLength()
 	// The error is ignored: a violation from here on is the test's own doing, and playOnce reports an interrupt.
@@ -189,7 +189,7 @@ func (s *scenarioPlay) freeLock(ctx context.Context, keys lockKeys) (isAcquired 
 // mayStoreTime reports whether a key holds a time of day, or whether that cannot be seen.
 func (r *run) mayStoreTime(ctx context.Context, k lockKey) bool {
 	var content string
-	err := r.withDatabase(ctx, k.member, k.db, func(c *redis.Client) error {
+	err := r.testbed.withDatabase(ctx, k.member, k.db, func(c *redis.Client) error {
 		read, isKnown := map[string][]any{
 			"string": {"GET", k.name}, "hash": {"HGETALL", k.name}, "list": {"LRANGE", k.name, 0, -1},
 			"set": {"SMEMBERS", k.name}, "zset": {"ZRANGE", k.name, 0, -1, "WITHSCORES"},

@@ -78,7 +78,7 @@ func (s *scenarioPlay) runScript(ctx context.Context) error {
 	}
 
 	// An eviction has tested the lock only if it took the lock's key.
-	if why := s.r.eviction.whyNothingShown(s.target.Lock); why != "" {
+	if why := s.r.testbed.whyNotEvicted(s.target.Lock); why != "" {
 		return nothingShown("%s", why)
 	}
 	return err

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/redis/go-redis/v9"
 )
@@ -17,55 +15,24 @@ import (
 // maxKeys is how many keys of a database are read. If it has more, only those with the lock's name are read.
 const maxKeys = 200
 
-// readers are the connections to the databases of a run's masters.
-type readers struct {
-	mu      sync.Mutex
-	clients map[database]*redis.Client
+// keyReader reads the clients' keys on a testbed.
+type keyReader struct {
+	testbed   *testbed
+	clock     clock
+	requested func(member int) []string // the arguments of the clients' requests
 
-	// Only the script's goroutine sets these.
+	// Only the goroutine that scans sets these.
 	hasScanned bool
 	scanned    lockKeys // what the last scan has found
 }
 
-type database struct {
-	addr string
-	db   int
-}
-
-func (rs *readers) open(master redis.Options, db int) *redis.Client {
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-
-	at := database{master.Addr, db}
-	if rs.clients[at] == nil {
-		if rs.clients == nil {
-			rs.clients = make(map[database]*redis.Client)
-		}
-		master.DB = db
-		rs.clients[at] = newClient(&master, requestLimit, 4)
-	}
-	return rs.clients[at]
-}
-
-func (rs *readers) close() {
-	rs.mu.Lock()
-	defer rs.mu.Unlock()
-	for _, c := range rs.clients {
-		_ = c.Close()
-	}
-}
-
-// withDatabase lends a connection to a database of a member's master.
-func (r *run) withDatabase(ctx context.Context, member, db int, use func(*redis.Client) error) error {
-	master, err := r.testbed.members[member].master(ctx)
-	if err != nil {
-		return err
-	}
-	return use(r.testbed.readers.open(*master, db))
+// newKeyReader returns a reader that has not scanned yet.
+func newKeyReader(tb *testbed, now clock, requested func(member int) []string) *keyReader {
+	return &keyReader{testbed: tb, clock: now, requested: requested}
 }
 
 // readAll calls read for all members at once. It returns no keys if one fails, since the others prove nothing.
-func (r *run) readAll(read func(member int) (lockKeys, error)) lockKeys {
+func (r *keyReader) readAll(read func(member int) (lockKeys, error)) lockKeys {
 	keys := make([]lockKeys, len(r.testbed.members))
 	errs := make([]error, len(r.testbed.members))
 	r.testbed.eachMember(func(i int, _ *member) { keys[i], errs[i] = read(i) })
@@ -76,12 +43,12 @@ func (r *run) readAll(read func(member int) (lockKeys, error)) lockKeys {
 }
 
 // scanKeys reads the clients' keys on all members.
-func (r *run) scanKeys(ctx context.Context, lock string) lockKeys {
+func (r *keyReader) scanKeys(ctx context.Context, lock string) lockKeys {
 	// A scan of a user's server may take longer than a lease. So known names are tried first, and a run scans once at
 	// most.
 	if r.testbed.hasUserNodes {
 		known := r.readAll(func(member int) (lockKeys, error) { return r.readKnownKeys(ctx, member, lock) })
-		if len(known) > 0 || r.testbed.readers.hasScanned {
+		if len(known) > 0 || r.hasScanned {
 			return known
 		}
 	}
@@ -93,23 +60,20 @@ func (r *run) scanKeys(ctx context.Context, lock string) lockKeys {
 		}
 		return r.readKeys(ctx, member, wanted)
 	})
-	r.testbed.readers.scanned = keys
-	r.testbed.readers.hasScanned = true
+	r.scanned = keys
+	r.hasScanned = true
 	return keys
 }
 
 // readKnownKeys reads the keys of a user's server that a scan has found, or else those that the clients' requests name.
-func (r *run) readKnownKeys(ctx context.Context, member int, lock string) (lockKeys, error) {
-	if scanned := r.testbed.readers.scanned; len(scanned) > 0 {
+func (r *keyReader) readKnownKeys(ctx context.Context, member int, lock string) (lockKeys, error) {
+	if scanned := r.scanned; len(scanned) > 0 {
 		// The next holder may win other servers, but a key of a Cluster has only one.
-		isSharded := r.testbed.members[member].tag != ""
+		isSharded := r.testbed.members[member].isShard()
 		return r.readKeys(ctx, member, scanned.where(func(k lockKey) bool { return !isSharded || k.member == member }))
 	}
 
-	var names []string
-	for _, p := range r.clients.processes() {
-		names = append(names, r.traffic.Arguments(p.name, member)...)
-	}
+	names := r.requested(member)
 	names = slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name, r.testbed.prefix) || isInternalKey(name) })
 	if len(names) > maxKeys {
 		names = namesOfLock(lock, names)
@@ -127,27 +91,27 @@ func (r *run) readKnownKeys(ctx context.Context, member int, lock string) (lockK
 }
 
 // readAgain returns what the members have now in the places of the keys.
-func (r *run) readAgain(ctx context.Context, keys lockKeys) lockKeys {
+func (r *keyReader) readAgain(ctx context.Context, keys lockKeys) lockKeys {
 	return r.readAll(func(member int) (lockKeys, error) {
 		return r.readKeys(ctx, member, keys.where(func(k lockKey) bool { return k.member == member }))
 	})
 }
 
 // areUnchanged reports whether all the keys still have their values.
-func (r *run) areUnchanged(ctx context.Context, keys lockKeys) bool {
+func (r *keyReader) areUnchanged(ctx context.Context, keys lockKeys) bool {
 	return len(keys.where(r.readAgain(ctx, keys).has)) == len(keys)
 }
 
 // listKeys returns the names of the clients' keys on a member: all on a self-hosted one, and on a user's those with the prefix.
-func (r *run) listKeys(ctx context.Context, member int, lock string) (keys lockKeys, err error) {
+func (r *keyReader) listKeys(ctx context.Context, member int, lock string) (keys lockKeys, err error) {
 	pattern := "*"
 	if r.testbed.hasUserNodes {
 		pattern = "*" + r.testbed.prefix + "*"
 	}
 
-	dbs, err := r.listDatabases(ctx, member)
+	dbs, err := r.testbed.listDatabases(ctx, member)
 	for _, db := range dbs {
-		err = errors.Join(err, r.withDatabase(ctx, member, db, func(c *redis.Client) error {
+		err = errors.Join(err, r.testbed.withDatabase(ctx, member, db, func(c *redis.Client) error {
 			names, err := scan(ctx, c, pattern)
 			names = slices.DeleteFunc(names, isInternalKey)
 			if len(names) > maxKeys {
@@ -166,30 +130,8 @@ func (r *run) listKeys(ctx context.Context, member int, lock string) (keys lockK
 	return keys, err
 }
 
-// listDatabases returns the databases of a self-hosted member that have keys, or the one in a user's address.
-func (r *run) listDatabases(ctx context.Context, member int) (dbs []int, err error) {
-	if r.testbed.hasUserNodes {
-		master, err := r.testbed.members[member].master(ctx)
-		if err != nil {
-			return nil, err
-		}
-		return []int{master.DB}, nil
-	}
-
-	err = r.withDatabase(ctx, member, 0, func(c *redis.Client) error {
-		info, err := c.InfoMap(ctx, "keyspace").Result()
-		for field := range info["Keyspace"] {
-			if db, err := strconv.Atoi(strings.TrimPrefix(field, "db")); err == nil {
-				dbs = append(dbs, db)
-			}
-		}
-		return err
-	})
-	return dbs, err
-}
-
 // readKeys returns the keys of a member that have the database and the name of one of the wanted.
-func (r *run) readKeys(ctx context.Context, member int, wanted lockKeys) (keys lockKeys, err error) {
+func (r *keyReader) readKeys(ctx context.Context, member int, wanted lockKeys) (keys lockKeys, err error) {
 	names := make(map[int][]string) // by database
 	for _, k := range wanted {
 		if !slices.Contains(names[k.db], k.name) {
@@ -205,12 +147,12 @@ func (r *run) readKeys(ctx context.Context, member int, wanted lockKeys) (keys l
 	return keys, err
 }
 
-func (r *run) readDatabase(ctx context.Context, member, db int, names []string) (keys lockKeys, err error) {
+func (r *keyReader) readDatabase(ctx context.Context, member, db int, names []string) (keys lockKeys, err error) {
 	// The time is taken before the request, so that a key never seems to expire later than it does.
 	asked := r.clock.now()
 	ttls := make([]*redis.DurationCmd, len(names))
 	values := make([]*redis.StringCmd, len(names))
-	if err := r.withDatabase(ctx, member, db, func(c *redis.Client) error {
+	if err := r.testbed.withDatabase(ctx, member, db, func(c *redis.Client) error {
 		pipe := c.Pipeline()
 		for i, name := range names {
 			ttls[i] = pipe.PTTL(ctx, name)

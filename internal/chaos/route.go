@@ -27,17 +27,17 @@ type route struct {
 }
 
 // addRoute lists an address for the clients of each side, with the proxies of its members.
-func (f *testbed) addRoute(address string, sentinels []string, members ...*member) {
-	for side := range f.routes {
+func (tb *testbed) addRoute(address string, sentinels []string, members ...*member) {
+	for side := range tb.routes {
 		d := route{URL: address, Proxies: make(map[string]string), Sentinels: sentinels}
 		for _, m := range members {
 			for known, p := range m.proxies[side] {
 				d.Proxies[known] = p.Addr()
 			}
 		}
-		f.routes[side] = append(f.routes[side], d)
+		tb.routes[side] = append(tb.routes[side], d)
 	}
-	f.urls = append(f.urls, address)
+	tb.urls = append(tb.urls, address)
 }
 
 // nodes returns the nodes of the address, which the built-in client dials through the proxies.

@@ -37,6 +37,7 @@ type run struct {
 	clock          clock
 	testbed        *testbed
 	clients        *clientSet
+	keys           *keyReader
 	workLog        *logWatcher    // nil unless the clients write a work log
 	traffic        *wire.Recorder // nil under random faults
 	table          table          // the scenarios that were played before
@@ -51,8 +52,6 @@ type run struct {
 	done    []FaultRecord
 	skipped int
 	err     error // the first error that voids the run
-
-	eviction eviction // of a scenario; written under mu until its fault has ended
 }
 
 // Run plays the scenarios and then the random faults, unless a scenario has shown a violation. An error means that
@@ -112,10 +111,10 @@ func runTest(ctx context.Context, c Config, injectFaults func(context.Context, *
 // cannot go on, with the reason as its cause.
 func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Result, error)) (_ Result, err error) {
 	r := &run{c: c, phase: "starting"}
-	r.testbed, err = newTestbed(ctx, c)
+	r.testbed, err = newTestbed(ctx, c.testbedSpec())
 	if err != nil && c.replicated() && ctx.Err() == nil {
 		// On a busy machine so many servers may miss their first heartbeats, so they get a second try.
-		r.testbed, err = newTestbed(ctx, c)
+		r.testbed, err = newTestbed(ctx, c.testbedSpec())
 	}
 	if err != nil {
 		return Result{}, err
@@ -144,6 +143,7 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 	defer r.clients.close()
 
 	r.recordTraffic()
+	r.keys = newKeyReader(r.testbed, r.clock, r.requestedNames)
 	if c.usesWorkLog() {
 		r.workLog, err = newLogWatcher(r)
 		if err != nil {

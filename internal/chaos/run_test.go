@@ -121,9 +121,9 @@ func TestTheNodeCommandPausesUserNodes(t *testing.T) {
 }
 
 func TestACommandThatDoesNotWorkVoidsTheRun(t *testing.T) {
-	f := &testbed{members: []*member{{name: "10.0.0.1:7001", opt: &redis.Options{Addr: "10.0.0.1:7001"}}}}
-	r := &run{c: Config{URLs: []string{"10.0.0.1:7001"}, NodeCommand: `echo "no $REDLOCK_HOST $REDLOCK_PORT $REDLOCK_INDEX" >&2; exit 3`}, testbed: f}
-	err := r.runNodeCommand(t.Context(), 0, "kill")
+	tb := &testbed{members: []*member{{name: "10.0.0.1:7001", opt: &redis.Options{Addr: "10.0.0.1:7001"}}}}
+	tb.spec = Spec{NodeCommand: `echo "no $REDLOCK_HOST $REDLOCK_PORT $REDLOCK_INDEX" >&2; exit 3`}
+	err := tb.runNodeCommand(t.Context(), 0, "kill")
 	require.ErrorContains(t, err, "REDLOCK_ACTION=kill REDLOCK_NODE=10.0.0.1:7001")
 	require.ErrorContains(t, err, "exit status 3")
 	require.ErrorContains(t, err, "no 10.0.0.1 7001 1")

@@ -185,7 +185,7 @@ func (p *plan) addNextNodeFault(t time.Duration) {
 	}
 
 	for i, k := range p.pending {
-		grown, possible := k.kind.resize(p.grown)
+		grown, possible := resize(k.kind, p.grown)
 		if !possible {
 			continue
 		}
@@ -325,7 +325,7 @@ func (p *plan) addNodeFault(t time.Duration, k trait) bool {
 // detail chooses what else a fault of node i needs.
 func (p *plan) detail(f *Fault, i int) {
 	other := func() int { return (i + 1 + p.rnd.IntN(p.n-1)) % p.n }
-	if f.Kind.isOfTheNetwork() && p.chance(50) {
+	if isOfTheNetwork(f.Kind) && p.chance(50) {
 		f.OneSide = true
 		f.Client = p.rnd.IntN(len(p.clientHealthyAt))
 	}

@@ -91,8 +91,8 @@ func TestElectionsLoseAMinorityAtATime(t *testing.T) {
 func TestSomeNetworkFaultsAffectHalfOfTheClients(t *testing.T) {
 	oneSide := make(map[bool]int)
 	for _, f := range Schedule(1, Config{Nodes: 5, For: 3 * time.Minute}) {
-		require.True(t, f.Kind.isOfTheNetwork() || !f.OneSide, "%+v", f)
-		if f.Kind.isOfTheNetwork() {
+		require.True(t, isOfTheNetwork(f.Kind) || !f.OneSide, "%+v", f)
+		if isOfTheNetwork(f.Kind) {
 			oneSide[f.OneSide]++
 		}
 	}
@@ -102,7 +102,7 @@ func TestSomeNetworkFaultsAffectHalfOfTheClients(t *testing.T) {
 func TestAProgramGetsNoFaultThatItWouldBypass(t *testing.T) {
 	for d, proxied := range map[Deployment]bool{Masters: true, Endpoint: true, Sentinel: false, Cluster: false} {
 		c := Config{Nodes: 3, Deployment: d, Program: []string{"worker"}}
-		require.Equal(t, proxied, slices.ContainsFunc(c.kinds(), Kind.isOfTheNetwork), d)
+		require.Equal(t, proxied, slices.ContainsFunc(c.kinds(), isOfTheNetwork), d)
 		require.False(t, c.makes(IsolateMaster), d)
 	}
 }

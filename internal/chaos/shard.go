@@ -19,7 +19,7 @@ const clusterSlots = 16384
 
 // shard is the part of a Cluster that one vote lies on: a master and its replica.
 type shard struct {
-	f       *testbed
+	testbed *testbed
 	cluster *redisproc.Cluster
 	i       int               // the index in cluster.Masters
 	slot    int               // a slot that is never moved, so that its owner is the shard's master
@@ -28,34 +28,33 @@ type shard struct {
 }
 
 // startCluster starts a Cluster whose masters have a replica each, and spares if it is to grow.
-func (f *testbed) startCluster(ctx context.Context, cfg Config) error {
-	n := cfg.Nodes
+func (tb *testbed) startCluster(ctx context.Context) error {
+	n := tb.spec.Nodes
 
 	// If the Cluster required full coverage, the failure of one shard would take all votes down.
 	c, err := redisproc.StartCluster(ctx, n, 1, "--cluster-require-full-coverage", "no")
 	if err != nil {
 		return err
 	}
-	f.cluster = c
+	tb.cluster = c
 
 	for i := range n {
 		// A shard keeps its last slot: redlock stores no key there, and a rebalance takes the first ones.
-		set := &shard{f: f, cluster: c, i: i, slot: (i+1)*clusterSlots/n - 1}
+		set := &shard{testbed: tb, cluster: c, i: i, slot: (i+1)*clusterSlots/n - 1}
 		m := &member{name: fmt.Sprint("shard", i+1), replicaSet: set, votes: 1, tag: clusterTag}
-		f.members = append(f.members, m)
+		tb.members = append(tb.members, m)
 		for _, s := range append([]*redisproc.Server{c.Masters[i]}, c.Replicas[i]...) {
 			if err := m.proxies.open(s.Addr(), s.Addr()); err != nil {
 				return err
 			}
 		}
 	}
-	f.addRoute(fmt.Sprintf("redis+cluster://%s?votes=%d", strings.Join(c.Addrs(), ","), n), nil, f.members...)
+	tb.addRoute(fmt.Sprintf("redis+cluster://%s?votes=%d", strings.Join(c.Addrs(), ","), n), nil, tb.members...)
 
 	switch {
-	case cfg.scenario != nil:
-		// A scenario orders its failover itself, and a busy machine must not cause another.
+	case tb.spec.IsCalm:
 		err = errors.Join(c.Calm(ctx), c.Settled(ctx))
-	case cfg.Profile == Assume && cfg.makes(AddMaster):
+	case tb.spec.HasSpares:
 		// The spares get no proxies and no faults, since some locks will have all their votes there.
 		_, err = c.StartSpares(ctx)
 	}
@@ -104,13 +103,13 @@ func (s *shard) apply(ctx context.Context, f *Fault) error {
 
 // move gives the slots of the run's locks to another shard.
 func (s *shard) move(ctx context.Context, master *redisproc.Server, peer int) error {
-	to, _, err := s.f.members[peer].replicaSet.servers(ctx)
+	to, _, err := s.testbed.members[peer].replicaSet.servers(ctx)
 	if err != nil {
 		return err
 	}
 
 	return withClient(&redis.Options{Addr: master.Addr()}, func(c *redis.Client) error {
-		keys, err := s.f.keys(ctx, c, clusterTag)
+		keys, err := s.testbed.keys(ctx, c, clusterTag)
 		if err != nil {
 			return err
 		}
@@ -187,14 +186,14 @@ func (s *shard) master(ctx context.Context) (string, error) {
 }
 
 // added is the shard that a Cluster has grown by, if it has. It is no vote, but has keys of all votes.
-func (f *testbed) added() []*member {
-	n := len(f.members)
-	if f.cluster == nil || len(f.cluster.Masters) == n {
+func (tb *testbed) added() []*member {
+	n := len(tb.members)
+	if tb.cluster == nil || len(tb.cluster.Masters) == n {
 		return nil
 	}
 
 	// The added shard has taken the lowest slots of the first one, so the owner of slot 1 is its master.
-	return []*member{{name: fmt.Sprint("shard", n+1), tag: clusterTag, replicaSet: &shard{f: f, cluster: f.cluster, i: n, slot: 1}}}
+	return []*member{{name: fmt.Sprint("shard", n+1), tag: clusterTag, replicaSet: &shard{testbed: tb, cluster: tb.cluster, i: n, slot: 1}}}
 }
 
 // close ends the whole Cluster, which the first shard does for all.

@@ -35,7 +35,7 @@ func (s *scenarioPlay) recordSolo(ctx context.Context) (soloRun, error) {
 	if err := s.awaitHolder(ctx); err != nil {
 		return soloRun{}, err
 	}
-	keys := s.r.scanKeys(ctx, s.target.Lock)
+	keys := s.r.keys.scanKeys(ctx, s.target.Lock)
 
 	// A program may release long after its last line, rest after that, or never end its hold.
 	s.allowExit(sweptClient)
@@ -78,7 +78,7 @@ func (s *scenarioPlay) recordTakeover(ctx context.Context) (sweep.Plan, error) {
 	}
 
 	s.setTarget(next)
-	return sweep.Find(s.recordingOf(ctx, recorder, s.r.scanKeys(ctx, s.target.Lock))), nil
+	return sweep.Find(s.recordingOf(ctx, recorder, s.r.keys.scanKeys(ctx, s.target.Lock))), nil
 }
 
 // leaveDeadHolder lets a copy acquire the lock and die, and waits until its lease is over. The copy in its place stands
@@ -165,7 +165,7 @@ func (f keyFinder) askServer(ctx context.Context, c wire.Command) int {
 		words[i] = word
 	}
 	position := 0
-	_ = f.r.withDatabase(ctx, 0, 0, func(client *redis.Client) error { // a request without keys gets an error
+	_ = f.r.testbed.withDatabase(ctx, 0, 0, func(client *redis.Client) error { // a request without keys gets an error
 		keys, err := client.CommandGetKeys(ctx, words...).Result()
 		if len(keys) > 0 {
 			position = 1 + slices.Index(c[1:], keys[0])

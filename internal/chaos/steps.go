@@ -246,7 +246,7 @@ func (s *scenarioPlay) learnKeys(ctx context.Context) error {
 	}
 
 	began := s.now()
-	s.r.scanKeys(ctx, s.target.Lock)
+	s.r.keys.scanKeys(ctx, s.target.Lock)
 	if s.now() < began+s.r.c.validity()/10 {
 		return nil
 	}
@@ -283,13 +283,13 @@ func (s *scenarioPlay) replaceHolder(ctx context.Context) error {
 
 // hearWaiter pauses the holder until the servers have had a request for its keys, for at most a quarter of its lease.
 func (s *scenarioPlay) hearWaiter(ctx context.Context) (bool, error) {
-	keys := s.r.scanKeys(ctx, s.target.Lock).ofLock(s.target.Lock, s.latestExpiry())
+	keys := s.r.keys.scanKeys(ctx, s.target.Lock).ofLock(s.target.Lock, s.latestExpiry())
 
 	// With the holder paused and its last requests delivered, any request for the keys is a rival's.
 	s.allowExit(s.holder())
 	defer s.pauseUnrecorded(s.holder())()
 	_ = sleep(ctx, 2*pollInterval)
-	waiters := s.r.listen(ctx, keys, false)
+	waiters := s.r.keys.listen(ctx, keys, false)
 	defer waiters.close()
 
 	end := s.now() + s.r.c.validity()/4
@@ -308,7 +308,7 @@ func (s *scenarioPlay) latestExpiry() time.Duration { return s.now() + s.ttl*21/
 
 // findKeys returns all keys of the clients, and those of the target hold. The rivals must stand still.
 func (s *scenarioPlay) findKeys(ctx context.Context) (all, ofHold lockKeys, err error) {
-	all = s.r.scanKeys(ctx, s.target.Lock)
+	all = s.r.keys.scanKeys(ctx, s.target.Lock)
 	ofHold = all.ofLock(s.target.Lock, s.latestExpiry())
 
 	// Two more lines prove that the hold was still on when the keys were read. A single line would not, since the

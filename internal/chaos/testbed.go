@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"net"
 	"os"
 	"slices"
@@ -18,25 +17,11 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
-	"github.com/redlock-go/redlock/internal/core/backend"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
-// This file sets up the servers of a run and takes them down. It also has the connections by which the test itself
-// reaches them, without a proxy.
-
-// aofMode says whether a self-hosted server has an append-only file, and how often that is synced.
-type aofMode int
-
-const (
-	aofOff aofMode = iota
-	aofEverySec
-	aofAlways
-)
-
-// persistence returns the mode of node i under random faults. A third of the servers has each.
-func persistence(i int) aofMode { return aofMode(i % 3) }
+// This file sets up the servers of a run and takes them down.
 
 // member is a node, or a shard of a user's Cluster, and how to break it.
 type member struct {
@@ -68,6 +53,9 @@ func (m *member) master(ctx context.Context) (*redis.Options, error) {
 	return m.opt, nil
 }
 
+// isShard reports whether the member is a shard of a Cluster.
+func (m *member) isShard() bool { return m.tag != "" }
+
 // withMaster lends a connection to the member's master.
 func (m *member) withMaster(ctx context.Context, use func(*redis.Client) error) error {
 	opt, err := m.master(ctx)
@@ -79,6 +67,7 @@ func (m *member) withMaster(ctx context.Context, use func(*redis.Client) error) 
 
 // testbed is the nodes of one run, with their proxies.
 type testbed struct {
+	spec         Spec
 	members      []*member
 	votes        int
 	prefix       string
@@ -95,80 +84,81 @@ type testbed struct {
 	changes   []string        // the count of writes on each self-hosted master by then
 	unhealthy []string        // the nodes in which Check found a problem before the first client
 
-	notice     func(string) // Config.Notice
-	isPrepared bool         // the nodes are sealed
+	isPrepared bool // the nodes are sealed
 
 	dir      string // the folder for the files of the servers' clocks
 	noClocks error  // why those clocks cannot be set, or nil
-}
 
-func quietLog() *slog.Logger { return slog.New(slog.DiscardHandler) }
+	mu       sync.Mutex
+	eviction eviction // of servers that are caches; written under mu until its fault has ended
+}
 
 // aclRule lets a user of the servers use the keys of any run.
 const aclRule = "~*chaos-*"
 
 // newTestbed starts the servers or connects to the user's, and seals the nodes.
-func newTestbed(ctx context.Context, c Config) (_ *testbed, err error) {
-	f := &testbed{prefix: "chaos-" + uuid.NewString()[:8] + ":", hasUserNodes: !c.isSelfHosted(), notice: c.Notice}
-	if c.isSelfHosted() && c.Program != nil {
-		// A program might ignore REDLOCK_PREFIX, so the nodes are sealed for the prefix that the user has given.
-		f.prefix = c.Prefix
+func newTestbed(ctx context.Context, spec Spec) (_ *testbed, err error) {
+	tb := &testbed{spec: spec, prefix: "chaos-" + uuid.NewString()[:8] + ":", hasUserNodes: spec.Nodes == 0}
+	if spec.KeepsPrefix {
+		tb.prefix = spec.Settings.Prefix
 	}
 	defer func() {
 		if err != nil {
-			f.close()
+			tb.close()
 		}
 	}()
 
 	switch {
-	case !c.isSelfHosted():
-		f.kind = "nodes of yours"
-		err = f.connect(ctx, c.URLs)
-	case c.Deployment == Sentinel:
-		f.kind = "Sentinel groups"
-		err = f.startGroups(ctx, c)
-	case c.Deployment == Endpoint:
-		f.kind = "managed primaries"
-		err = f.startGroups(ctx, c)
-	case c.Deployment == Cluster:
-		f.kind = "votes on a Cluster"
-		err = f.startCluster(ctx, c)
+	case tb.hasUserNodes:
+		tb.kind = "nodes of yours"
+		err = tb.connect(ctx, spec.URLs)
+	case spec.Deployment == Sentinel:
+		tb.kind = "Sentinel groups"
+		err = tb.startGroups(ctx)
+	case spec.Deployment == Endpoint:
+		tb.kind = "managed primaries"
+		err = tb.startGroups(ctx)
+	case spec.Deployment == Cluster:
+		tb.kind = "votes on a Cluster"
+		err = tb.startCluster(ctx)
 	default:
-		f.kind = "redis-servers"
-		err = f.start(ctx, c)
+		tb.kind = "redis-servers"
+		err = tb.start(ctx)
 	}
-	if err == nil && c.scenario != nil && c.scenario.evicts {
-		err = f.makeCaches(ctx)
+	if err == nil && spec.IsCache {
+		err = tb.makeCaches(ctx)
 	}
 	if err != nil {
 		return nil, err
 	}
 
-	nodes, err := redlock.ParseNodes(f.urls...)
+	nodes, err := redlock.ParseNodes(tb.urls...)
 	if err != nil {
 		return nil, err
 	}
-	f.votes = len(nodes)
-	if c.NodeCommand != "" {
-		if err := f.checkMinority(); err != nil {
+	tb.votes = len(nodes)
+	if spec.NodeCommand != "" {
+		if err := tb.checkMinority(); err != nil {
 			return nil, err
 		}
 	}
 
-	if err := f.seal(ctx, c, nodes); err != nil {
+	if err := tb.seal(ctx, nodes); err != nil {
 		if strings.Contains(err.Error(), diag.RightsAdvice) {
 			return nil, fmt.Errorf("%w; chaos has a random prefix, so also run: ACL SETUSER NAME %s", err, aclRule)
 		}
 		return nil, err
 	}
-	f.isPrepared = true
-	return f, f.noteInitialState(ctx, c)
+	tb.isPrepared = true
+	return tb, tb.noteInitialState(ctx)
 }
 
 // seal prepares the nodes as redlock init does, and sets f.locker.
-func (f *testbed) seal(ctx context.Context, c Config, nodes []redlock.Node) (err error) {
-	opts := c.settings(f.prefix).options()
-	f.locker, err = redlock.New(nodes, opts...)
+func (tb *testbed) seal(ctx context.Context, nodes []redlock.Node) (err error) {
+	sealed := tb.spec.Settings
+	sealed.Prefix = tb.prefix
+	opts := sealed.options()
+	tb.locker, err = redlock.New(nodes, opts...)
 	if err != nil {
 		return err
 	}
@@ -182,26 +172,26 @@ func (f *testbed) seal(ctx context.Context, c Config, nodes []redlock.Node) (err
 }
 
 // noteInitialState notes how the nodes are before the first client, as far as faults need that.
-func (f *testbed) noteInitialState(ctx context.Context, c Config) error {
-	if c.NodeCommand != "" {
-		for _, report := range f.locker.Check(ctx) {
+func (tb *testbed) noteInitialState(ctx context.Context) error {
+	if tb.spec.NodeCommand != "" {
+		for _, report := range tb.locker.Check(ctx) {
 			if !report.OK {
-				f.unhealthy = append(f.unhealthy, report.Node)
+				tb.unhealthy = append(tb.unhealthy, report.Node)
 			}
 		}
 	}
-	if f.hasUserNodes {
+	if tb.hasUserNodes {
 		return nil
 	}
 
 	// DeleteKeys spares the keys that exist now, and isUsed compares the number of writes.
-	f.seals = make(map[string]bool)
-	f.changes = f.countChanges(ctx)
-	for _, m := range f.members {
+	tb.seals = make(map[string]bool)
+	tb.changes = tb.countChanges(ctx)
+	for _, m := range tb.members {
 		if err := m.withMaster(ctx, func(c *redis.Client) error {
 			keys, err := scan(ctx, c, "*")
 			for _, key := range keys {
-				f.seals[key] = true
+				tb.seals[key] = true
 			}
 			return err
 		}); err != nil {
@@ -212,9 +202,9 @@ func (f *testbed) noteInitialState(ctx context.Context, c Config) error {
 }
 
 // countChanges returns how many writes each master has had, in any database.
-func (f *testbed) countChanges(ctx context.Context) []string {
-	counts := make([]string, len(f.members))
-	f.eachMember(func(i int, m *member) {
+func (tb *testbed) countChanges(ctx context.Context) []string {
+	counts := make([]string, len(tb.members))
+	tb.eachMember(func(i int, m *member) {
 		_ = m.withMaster(ctx, func(c *redis.Client) error {
 			counts[i] = c.InfoMap(ctx, "persistence").Item("Persistence", "rdb_changes_since_last_save")
 			return nil
@@ -224,40 +214,37 @@ func (f *testbed) countChanges(ctx context.Context) []string {
 }
 
 // eachMember calls do for all members at once.
-func (f *testbed) eachMember(do func(int, *member)) {
+func (tb *testbed) eachMember(do func(int, *member)) {
 	var doing sync.WaitGroup
-	for i, m := range f.members {
+	for i, m := range tb.members {
 		doing.Go(func() { do(i, m) })
 	}
 	doing.Wait()
 }
 
 // isUsed reports whether the clients lock on these nodes. If they lock elsewhere, no fault of the nodes tests them.
-func (f *testbed) isUsed(ctx context.Context) bool {
-	if f.hasUserNodes {
+func (tb *testbed) isUsed(ctx context.Context) bool {
+	if tb.hasUserNodes {
 		// Others write to a user's nodes too, so a connection through a proxy has to do as evidence.
-		return slices.ContainsFunc(f.members, func(m *member) bool { return m.proxies.isUsed() })
+		return slices.ContainsFunc(tb.members, func(m *member) bool { return m.proxies.isUsed() })
 	}
-	return !slices.Equal(f.changes, f.countChanges(ctx))
+	return !slices.Equal(tb.changes, tb.countChanges(ctx))
 }
 
 // start starts plain servers. Their clocks can be set if the run may need that, and the machine allows it.
-func (f *testbed) start(ctx context.Context, c Config) (err error) {
+func (tb *testbed) start(ctx context.Context) (err error) {
 	var clocks *redisproc.Clocks
-	if c.scenario == nil || c.scenario.setsClocks {
-		f.dir, err = os.MkdirTemp("", "redlock-clocks-")
+	if tb.spec.SetsClocks {
+		tb.dir, err = os.MkdirTemp("", "redlock-clocks-")
 		if err != nil {
 			return err
 		}
-		clocks, f.noClocks = redisproc.NewClocks(ctx, f.dir)
+		clocks, tb.noClocks = redisproc.NewClocks(ctx, tb.dir)
 	}
 
-	for i := range c.Nodes {
+	for i := range tb.spec.Nodes {
 		m := &member{votes: 1}
-		o := serverOptions(persistence(i))
-		if c.scenario != nil {
-			o = serverOptions(c.scenario.aof)
-		}
+		o := serverOptions(tb.spec.AOF(i))
 		if clocks != nil {
 			m.clock, err = clocks.New()
 			if err != nil {
@@ -272,7 +259,7 @@ func (f *testbed) start(ctx context.Context, c Config) (err error) {
 		}
 		m.name = m.server.Addr()
 		m.opt = &redis.Options{Addr: m.server.Addr()}
-		if err := f.addServer(m.server.Addr(), m); err != nil {
+		if err := tb.addServer(m.server.Addr(), m); err != nil {
 			return err
 		}
 	}
@@ -289,114 +276,48 @@ func serverOptions(p aofMode) redisproc.Options {
 }
 
 // close takes everything down, and removes the run's keys from a user's nodes.
-func (f *testbed) close() {
-	f.readers.close()
-	if f.locker != nil {
-		_ = f.locker.Close()
+func (tb *testbed) close() {
+	tb.readers.close()
+	if tb.locker != nil {
+		_ = tb.locker.Close()
 	}
-	if f.dir != "" {
-		defer os.RemoveAll(f.dir) // only after the servers, which read their clocks from there
+	if tb.dir != "" {
+		defer os.RemoveAll(tb.dir) // only after the servers, which read their clocks from there
 	}
 
-	for _, m := range f.members {
+	for _, m := range tb.members {
 		m.proxies.each((*faultproxy.Proxy).Close)
 		switch {
 		case m.replicaSet != nil:
 			_ = m.replicaSet.close()
 		case m.server != nil:
 			_ = m.server.Close()
-		case f.locker != nil: // a user's node; without a Locker, nothing was written to it
+		case tb.locker != nil: // a user's node; without a Locker, nothing was written to it
 			ctx, cancel := context.WithTimeout(context.Background(), undoTimeout)
-			f.removeKeys(ctx, m)
+			tb.removeKeys(ctx, m)
 			cancel()
 		}
 	}
 }
 
 // removeKeys deletes the keys with the run's random prefix from a user's node, and gives notice if some may be left.
-func (f *testbed) removeKeys(ctx context.Context, m *member) {
+func (tb *testbed) removeKeys(ctx context.Context, m *member) {
 	err := m.withMaster(ctx, func(c *redis.Client) error {
-		keys, err := scan(ctx, c, "*"+f.prefix+"*")
+		keys, err := scan(ctx, c, "*"+tb.prefix+"*")
 		return errors.Join(err, deleteEach(ctx, c, keys))
 	})
-	if err == nil || f.notice == nil {
+	if err == nil || tb.spec.Notice == nil {
 		return
 	}
 
 	netErr, isOfNetwork := errtype.As[net.Error](err)
-	if isLate := isOfNetwork && netErr.Timeout(); !f.isPrepared && !isLate {
+	if isLate := isOfNetwork && netErr.Timeout(); !tb.isPrepared && !isLate {
 		return // a wrong address or password, which the run's own error explains
 	}
 
-	why, _, _ := strings.Cut(f.secrets.Hide(err.Error()), "\n")
+	why, _, _ := strings.Cut(tb.secrets.Hide(err.Error()), "\n")
 	if ctx.Err() != nil {
 		why = fmt.Sprintf("removing them took more than %v", undoTimeout)
 	}
-	f.notice(fmt.Sprintf("keys with the prefix %s may be left on %s (%s); delete those that match '*%s*'", f.prefix, m.name, why, f.prefix))
-}
-
-// deleteEach deletes keys one by one, since those of a Cluster are in different slots.
-func deleteEach(ctx context.Context, c *redis.Client, keys []string) error {
-	pipe := c.Pipeline()
-	for _, key := range keys {
-		pipe.Del(ctx, key)
-	}
-	_, err := pipe.Exec(ctx)
-	return err
-}
-
-// requestLimit bounds the dial and each request of the test itself.
-const requestLimit = 2 * time.Second
-
-// withClient lends a direct connection to a server. It is a new one each time, since the server may have been killed.
-func withClient(to *redis.Options, use func(*redis.Client) error) error {
-	return withTimeout(to, requestLimit, use)
-}
-
-// withTimeout is withClient with another limit for the dial and for each request.
-func withTimeout(to *redis.Options, limit time.Duration, use func(*redis.Client) error) error {
-	c := newClient(to, limit, 1)
-	// A server's error may quote the arguments of a command, among them a password.
-	return errors.Join(backend.WithoutArgs(use(c)), c.Close())
-}
-
-// newClient returns a client that repeats nothing.
-func newClient(to *redis.Options, limit time.Duration, connections int) *redis.Client {
-	opt := *to
-	opt.MaxRetries = -1
-	opt.DialerRetries = 1
-
-	// Once as many dials have failed as the pool has places, go-redis leaves a goroutine behind that dials again. So
-	// the pool is large, though not huge, since each place costs time when the client is made.
-	opt.PoolSize = 1000
-	opt.MaxActiveConns = connections
-
-	opt.DisableIdentity = true
-	opt.DialTimeout = limit
-	opt.ReadTimeout = limit
-	opt.WriteTimeout = limit
-	opt.ContextTimeoutEnabled = true
-	return redis.NewClient(&opt)
-}
-
-// sendCommand sends one command to a self-hosted server.
-func sendCommand(ctx context.Context, addr string, args ...any) error {
-	return withClient(&redis.Options{Addr: addr}, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
-}
-
-// scan returns the keys that match any of the patterns.
-func scan(ctx context.Context, c *redis.Client, patterns ...string) ([]string, error) {
-	var keys []string
-	for _, match := range patterns {
-		found := c.Scan(ctx, 0, match, 1000).Iterator()
-		for found.Next(ctx) {
-			keys = append(keys, found.Val())
-		}
-		if err := found.Err(); err != nil {
-			return nil, err
-		}
-	}
-
-	slices.Sort(keys)
-	return slices.Compact(keys), nil // SCAN may give a key twice
+	tb.spec.Notice(fmt.Sprintf("keys with the prefix %s may be left on %s (%s); delete those that match '*%s*'", tb.prefix, m.name, why, tb.prefix))
 }

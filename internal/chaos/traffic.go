@@ -29,3 +29,11 @@ func (r *run) recordTraffic() {
 		}
 	}
 }
+
+// requestedNames returns the arguments of the clients' requests to a member.
+func (r *run) requestedNames(member int) (names []string) {
+	for _, p := range r.clients.processes() {
+		names = append(names, r.traffic.Arguments(p.name, member)...)
+	}
+	return names
+}

@@ -21,7 +21,7 @@ import (
 const clusterTag = "{b*}"
 
 // connect makes members of a user's addresses.
-func (f *testbed) connect(ctx context.Context, urls []string) error {
+func (tb *testbed) connect(ctx context.Context, urls []string) error {
 	// ParseNodes reports all bad addresses together, and without their passwords.
 	if _, err := config.AwaitFiles(ctx, func() ([]redlock.Node, error) { return redlock.ParseNodes(urls...) }); err != nil {
 		return err
@@ -40,14 +40,14 @@ func (f *testbed) connect(ctx context.Context, urls []string) error {
 
 		switch name := nodes[0].String(); {
 		case a.Cluster != nil:
-			f.secrets = append(f.secrets, a.Cluster.Password)
-			err = f.connectCluster(ctx, url, a)
+			tb.secrets = append(tb.secrets, a.Cluster.Password)
+			err = tb.connectCluster(ctx, url, a)
 		case a.Group != nil:
-			f.secrets = append(f.secrets, a.Group.Password, a.Group.SentinelPassword)
-			err = f.connectGroup(ctx, url, name, a)
+			tb.secrets = append(tb.secrets, a.Group.Password, a.Group.SentinelPassword)
+			err = tb.connectGroup(ctx, url, name, a)
 		default:
-			f.secrets = append(f.secrets, a.Server.Password)
-			err = f.addServer(url, &member{name: name, opt: a.Server, votes: 1, failsOver: a.Moves})
+			tb.secrets = append(tb.secrets, a.Server.Password)
+			err = tb.addServer(url, &member{name: name, opt: a.Server, votes: 1, failsOver: a.Moves})
 		}
 		if err != nil {
 			return err
@@ -57,12 +57,12 @@ func (f *testbed) connect(ctx context.Context, urls []string) error {
 }
 
 // addServer adds a member that is one address.
-func (f *testbed) addServer(url string, m *member) error {
-	f.members = append(f.members, m)
+func (tb *testbed) addServer(url string, m *member) error {
+	tb.members = append(tb.members, m)
 	if err := m.proxies.open(m.opt.Addr, m.opt.Addr); err != nil {
 		return err
 	}
-	f.addRoute(url, nil, m)
+	tb.addRoute(url, nil, m)
 	return nil
 }
 
@@ -89,7 +89,7 @@ func askAny(addrs []string, options func(addr string) *redis.Options, use func(*
 }
 
 // connectGroup adds a Sentinel group as one member.
-func (f *testbed) connectGroup(ctx context.Context, url, name string, a config.Address) error {
+func (tb *testbed) connectGroup(ctx context.Context, url, name string, a config.Address) error {
 	g := a.Group
 	ask := func(use func(*redis.Client) error) error {
 		return askAny(g.SentinelAddrs, func(addr string) *redis.Options { return sentinelOptions(a, addr) }, use)
@@ -126,13 +126,13 @@ func (f *testbed) connectGroup(ctx context.Context, url, name string, a config.A
 		return c.Ping(ctx).Err() // listed hides errors, so this decides whether to ask the next sentinel
 	})
 
-	f.members = append(f.members, m)
+	tb.members = append(tb.members, m)
 	for _, addr := range slices.Concat(sentinels, servers) {
 		if err := m.proxies.open(addr, addr); err != nil {
 			return err
 		}
 	}
-	f.addRoute(url, sentinels, m)
+	tb.addRoute(url, sentinels, m)
 	return nil
 }
 
@@ -147,7 +147,7 @@ func listed(ctx context.Context, c *redis.Client, what, group string) (addrs []s
 }
 
 // connectCluster adds a member for each shard of a Cluster.
-func (f *testbed) connectCluster(ctx context.Context, url string, a config.Address) error {
+func (tb *testbed) connectCluster(ctx context.Context, url string, a config.Address) error {
 	options := func(addr string) *redis.Options {
 		return &redis.Options{Addr: addr, Username: a.Cluster.Username, Password: a.Cluster.Password, TLSConfig: a.Cluster.TLSConfig}
 	}
@@ -171,7 +171,7 @@ func (f *testbed) connectCluster(ctx context.Context, url string, a config.Addre
 	for _, master := range masters {
 		// The votes of a lock are spread over the masters, so one master is taken to have its share, rounded up.
 		m := &member{name: "the shard of " + master.addr, tag: clusterTag, votes: (a.Votes + len(masters) - 1) / len(masters), failsOver: true}
-		f.members = append(f.members, m)
+		tb.members = append(tb.members, m)
 		members = append(members, m)
 
 		var ids, addrs []string
@@ -199,7 +199,7 @@ func (f *testbed) connectCluster(ctx context.Context, url string, a config.Addre
 		}
 	}
 
-	f.addRoute(url, nil, members...)
+	tb.addRoute(url, nil, members...)
 	return nil
 }
 

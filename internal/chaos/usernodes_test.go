@@ -83,7 +83,7 @@ func TestAClusterOfOneMasterIsNotHarmed(t *testing.T) {
 
 func TestTheNodeCommandGetsTheMasterOfAShard(t *testing.T) {
 	c, url := startUserCluster(t, 3)
-	f, err := newTestbed(t.Context(), Config{URLs: []string{url}, NodeCommand: "true"}.withDefaults())
+	f, err := newTestbed(t.Context(), Config{URLs: []string{url}, NodeCommand: "true"}.withDefaults().testbedSpec())
 	require.NoError(t, err)
 	defer f.close()
 
