@@ -16,8 +16,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
 // This file is the client process of the load tests. startClients starts the test binary again with clientEnv set, and
@@ -34,7 +34,7 @@ type clientConfig struct {
 	URLs         []string // replaces Addrs, for Sentinel groups or a Cluster
 	Locks        int
 	Goroutines   int
-	End          time.Duration // when the run ends, on the clock of chaos.Monotonic
+	End          time.Duration // when the run ends, on the clock of runclock.Monotonic
 	TTL          time.Duration
 	StopsAtEOF   bool // the client also stops when its standard input is closed
 	CancelsWaits bool // that stop cancels the waiting acquires, as End does
@@ -101,7 +101,7 @@ func clientMain(text string) error {
 	if err := json.Unmarshal([]byte(text), &o); err != nil {
 		return err
 	}
-	now, err := chaos.Monotonic()
+	now, err := runclock.Monotonic()
 	if err != nil {
 		return err
 	}
@@ -181,12 +181,12 @@ func runWorkers(ctx context.Context, o *clientConfig, history *recorder, stop *a
 func lockOnce(ctx context.Context, o *clientConfig, l *redlock.Locker, history *recorder, ready *readiness) error {
 	op := judge.Op{Client: o.Client, Kind: judge.Acquire, Name: fmt.Sprintf("chaos-%d", rand.IntN(o.Locks))}
 	var err error
-	op.Start, err = chaos.Monotonic()
+	op.Start, err = runclock.Monotonic()
 	if err != nil {
 		return err
 	}
 	lease, lockErr := l.Acquire(ctx, op.Name)
-	op.End, err = chaos.Monotonic()
+	op.End, err = runclock.Monotonic()
 	if err != nil {
 		return err
 	}
@@ -229,13 +229,13 @@ func work(lease *redlock.Lease, ttl time.Duration) {
 func releaseAndRecord(lease *redlock.Lease, op judge.Op, history *recorder) (err error) {
 	// The clock is read before the lease is checked, so a lease that is still valid was valid at that time. A lost
 	// lease counts only to the end of its validity.
-	op.Until, err = chaos.Monotonic()
+	op.Until, err = runclock.Monotonic()
 	if err != nil {
 		return err
 	}
 	lost := lease.Err() != nil
 	if lost {
-		now, err := chaos.Monotonic()
+		now, err := runclock.Monotonic()
 		if err != nil {
 			return err
 		}

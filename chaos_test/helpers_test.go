@@ -17,8 +17,8 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
 // newLocker makes a Locker that is closed with the test.
@@ -111,7 +111,7 @@ func eventually(t *testing.T, within time.Duration, what string, ok func() bool)
 // monotonic reads the clock of the histories.
 func monotonic(t *testing.T) time.Duration {
 	t.Helper()
-	now, err := chaos.Monotonic()
+	now, err := runclock.Monotonic()
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
 // This file says what each kind of fault does to one node, and how that is undone. The caller decides when.
@@ -171,7 +172,7 @@ func (tb *testbed) undo(ctx context.Context, f *Fault, i int) error {
 func retry(ctx context.Context, do func() error) error {
 	for {
 		err := do()
-		if err == nil || sleep(ctx, 50*time.Millisecond) != nil {
+		if err == nil || runclock.Sleep(ctx, 50*time.Millisecond) != nil {
 			return err
 		}
 	}

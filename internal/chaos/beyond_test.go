@@ -82,7 +82,7 @@ func injectWhileHeld(ctx context.Context, t *testing.T, r *run) (Result, error) 
 	rival, err := r.clients.stopAll()
 	require.NoError(t, err)
 	h := judge.Merge(release(), rival)
-	return r.result(h, judge.Judge(h, judge.Options{TTL: r.c.TTL}), judge.Window{}, r.clock.now())
+	return r.result(h, judge.Judge(h, judge.Options{TTL: r.c.TTL}), judge.Window{}, r.clock.Now())
 }
 
 // holdOnAllNodes acquires the run's lock, and records that as a client does. It returns once every node has the key,
@@ -100,10 +100,10 @@ func holdOnAllNodes(ctx context.Context, t *testing.T, r *run) (release func() j
 	}}
 
 	l.Check(ctx) // connects, since an acquire that a majority has decided skips a node that is still connecting
-	op := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(0), Start: r.clock.now()}
+	op := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(0), Start: r.clock.Now()}
 	lease, err := l.Acquire(ctx, op.Name, redlock.WithWait(redisproc.Patience))
 	require.NoError(t, err)
-	op.End = r.clock.now()
+	op.End = r.clock.Now()
 	held := w.recordGrant(&op, lease)
 
 	lacksKey := func(m *member) bool {
@@ -121,7 +121,7 @@ func holdOnAllNodes(ctx context.Context, t *testing.T, r *run) (release func() j
 		require.NoError(t, w.rec.close())
 		text, err := os.ReadFile(file.Name())
 		require.NoError(t, err)
-		h, err := readHistory(text, r.clock.now())
+		h, err := readHistory(text, r.clock.Now())
 		require.NoError(t, err)
 		return h
 	}

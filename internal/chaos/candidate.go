@@ -26,7 +26,7 @@ func (w *worker) campaign(ctx context.Context) error {
 		o.Token = ""
 		o.Until = 0
 		o.Fence = 0
-		o.Start = w.clock.now()
+		o.Start = w.clock.Now()
 		w.rec.begin(o)
 	}
 
@@ -36,7 +36,7 @@ func (w *worker) campaign(ctx context.Context) error {
 	beginAcquire()
 	err := e.Run(ctx, func(ctx context.Context, _ election.Term) error {
 		lease, _ := redlock.FromContext(ctx)
-		o.End = w.clock.now()
+		o.End = w.clock.Now()
 		h := w.recordGrant(&o, lease)
 		w.lead(ctx, h)
 
@@ -61,7 +61,7 @@ func (w *worker) campaign(ctx context.Context) error {
 
 	// Without a resignation, the last acquire is still open in the history.
 	if !resigned {
-		o.End = w.clock.now()
+		o.End = w.clock.Now()
 		o.Outcome = judge.Failed
 		w.rec.done(o)
 		if ctx.Err() == nil {

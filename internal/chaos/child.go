@@ -15,6 +15,7 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
 // This file is the built-in client, which runs in a child process. Under random faults its workers acquire, hold and
@@ -94,7 +95,7 @@ func childMain(in io.Reader, out io.Writer) error {
 		return holdAndLog(ctx, &o)
 	}
 
-	now, err := newClock(o.Origin)
+	now, err := runclock.New(o.Origin)
 	if err != nil {
 		return err
 	}
@@ -109,7 +110,7 @@ func childMain(in io.Reader, out io.Writer) error {
 // client is a client process at work.
 type client struct {
 	o      *clientSpec
-	clock  clock
+	clock  runclock.Clock
 	rec    *recorder
 	locker *redlock.Locker
 	grants atomic.Int64
@@ -209,7 +210,7 @@ func (c *client) recordExtend(h *holding, until time.Time) {
 	o := h.op
 	o.Kind = judge.Extend
 	o.Outcome = judge.OK
-	o.Until = c.clock.of(until)
+	o.Until = c.clock.Of(until)
 
 	h.mu.Lock()
 	needless := h.released || h.noted[o.Until] || o.Until <= h.acquired
@@ -222,8 +223,8 @@ func (c *client) recordExtend(h *holding, until time.Time) {
 	// The renewal began one validity, less the drift margin, before its expiry. That start is exact, whereas the time
 	// of this call depends on how late the hook runs.
 	drift := time.Duration(math.Ceil(float64(c.o.validity())*0.01)) + 2*time.Millisecond
-	o.Start = max(0, o.Until-c.o.validity()+drift-anchorSlack)
-	o.End = c.clock.now()
+	o.Start = max(0, o.Until-c.o.validity()+drift-runclock.AnchorSlack)
+	o.End = c.clock.Now()
 	c.rec.done(o)
 }
 
@@ -242,10 +243,10 @@ func (w *worker) lockOnce(ctx context.Context) error {
 		opts = append(opts, redlock.WithFencing())
 	}
 
-	o := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(i), Start: w.clock.now()}
+	o := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(i), Start: w.clock.Now()}
 	w.rec.begin(o)
 	lease, err := w.locker.Acquire(ctx, o.Name, opts...)
-	o.End = w.clock.now()
+	o.End = w.clock.Now()
 	if err != nil {
 		o.Outcome = judge.Failed
 		w.rec.done(o)
@@ -254,7 +255,7 @@ func (w *worker) lockOnce(ctx context.Context) error {
 		}
 
 		// An acquire may fail at once, and the worker would then spin.
-		_ = sleep(ctx, time.Duration(rand.IntN(20))*time.Millisecond)
+		_ = runclock.Sleep(ctx, time.Duration(rand.IntN(20))*time.Millisecond)
 		return nil
 	}
 
@@ -268,7 +269,7 @@ func (w *worker) lockOnce(ctx context.Context) error {
 func (w *worker) recordGrant(o *judge.Op, lease *redlock.Lease) *holding {
 	o.Outcome = judge.OK
 	o.Token = w.historyToken(o.Name, lease.Token())
-	o.Until = w.clock.of(lease.Until())
+	o.Until = w.clock.Of(lease.Until())
 	o.Fence = uint64(lease.Fence())
 	w.rec.done(*o)
 	w.grants.Add(1)
@@ -324,7 +325,7 @@ func (w *worker) hold(ctx context.Context, h *holding) {
 			o := h.op
 			o.Kind = judge.Lost
 			o.Outcome = judge.OK
-			o.Start = w.clock.now()
+			o.Start = w.clock.Now()
 			o.End = o.Start
 			w.rec.done(o)
 		case <-end.C:
@@ -341,11 +342,11 @@ func (w *worker) checkLease(h *holding) bool {
 	o := h.op
 	o.Kind = judge.Check
 	o.Outcome = judge.OK
-	o.Start = w.clock.now()
+	o.Start = w.clock.Now()
 	if h.lease.Err() != nil {
 		o.Outcome = judge.Failed
 	}
-	o.End = w.clock.now()
+	o.End = w.clock.Now()
 
 	// The renewal is recorded before the check that relied on it, since the client may be killed between the two.
 	w.recordExtend(h, h.lease.Until())
@@ -365,7 +366,7 @@ func (w *worker) beginRelease(h *holding) judge.Op {
 
 	o := h.op
 	o.Kind = judge.Release
-	o.Start = w.clock.now()
+	o.Start = w.clock.Now()
 	return o
 }
 
@@ -374,7 +375,7 @@ func (w *worker) release(h *holding) {
 	o := w.beginRelease(h)
 	w.rec.begin(o)
 	err := h.lease.Release(context.Background())
-	o.End = w.clock.now()
+	o.End = w.clock.Now()
 
 	switch {
 	case err == nil:

@@ -151,7 +151,7 @@ func (cs *clientSet) spec(i, generation int) clientSpec {
 	c := cs.r.c
 	o := clientSpec{
 		Client: clientName(i), Nodes: cs.r.testbed.routes[c.sideOf(i)], Settings: c.settings(cs.r.testbed.prefix), Names: c.Names, Workers: c.Workers,
-		Origin: cs.r.clock.origin, Long: c.holdsWithoutRenewal(), Elections: c.Elections,
+		Origin: cs.r.clock.Origin(), Long: c.holdsWithoutRenewal(), Elections: c.Elections,
 	}
 
 	if generation > 1 {
@@ -225,7 +225,7 @@ func (cs *clientSet) start(i int) (*process, error) {
 		// Children that outlived the process could go on working under its lock.
 		err = p.cmd.Wait()
 		p.killTree()
-		p.ended = cs.r.clock.now()
+		p.ended = cs.r.clock.Now()
 		cs.noteExit(p, err)
 	}()
 	if err := <-started; err != nil {

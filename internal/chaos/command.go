@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
 // This file kills or pauses a user's nodes, one at a time, through the command of --allow-node-faults.
@@ -60,7 +61,7 @@ func (tb *testbed) harm(ctx context.Context, i int, action string) error {
 	finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
-		_ = sleep(finishing, undoTimeout)
+		_ = runclock.Sleep(finishing, undoTimeout)
 		cancel()
 	})()
 	if err := tb.runNodeCommand(finishing, i, action); err != nil {
@@ -69,7 +70,7 @@ func (tb *testbed) harm(ctx context.Context, i int, action string) error {
 
 	// Wait until the old process no longer answers. If it did not answer before, there is nothing to compare.
 	for end := time.Now().Add(effectTimeout); before != "" && tb.runID(finishing, master) == before; {
-		if time.Now().After(end) || sleep(finishing, 50*time.Millisecond) != nil {
+		if time.Now().After(end) || runclock.Sleep(finishing, 50*time.Millisecond) != nil {
 			return fmt.Errorf("the command for node faults succeeded for REDLOCK_ACTION=%s, but the same server still answers at %s", action, master.Addr)
 		}
 	}
@@ -138,7 +139,7 @@ func (tb *testbed) awaitRecovery(ctx context.Context) {
 		return now.RoundTrip == 0 || !slices.Contains(tb.unhealthy, now.Node)
 	}
 
-	for sleep(ctx, checkEvery) == nil && slices.ContainsFunc(tb.locker.Check(ctx), isBehind) {
+	for runclock.Sleep(ctx, checkEvery) == nil && slices.ContainsFunc(tb.locker.Check(ctx), isBehind) {
 		continue
 	}
 }

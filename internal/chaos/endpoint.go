@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
 // This file makes a managed primary of a group. Clients get one address, and its sentinels act as the service's
@@ -29,7 +30,7 @@ func (g *group) openEndpoint() (string, error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var following sync.WaitGroup
 	following.Go(func() {
-		for sleep(ctx, 100*time.Millisecond) == nil {
+		for runclock.Sleep(ctx, 100*time.Millisecond) == nil {
 			if named, err := g.Named(ctx, 0); err == nil && servers[named] != "" {
 				address.MoveTo(servers[named])
 			}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
 // quietTries is how often the fault-free end of a run begins, at most.
@@ -16,9 +17,9 @@ const quietTries = 3
 func (r *run) awaitFaultFree(ctx context.Context, length time.Duration) judge.Window {
 	for range quietTries {
 		before := r.testbed.replids(ctx)
-		window := judge.Window{From: r.clock.now()}
-		err := sleep(ctx, length)
-		window.To = r.clock.now()
+		window := judge.Window{From: r.clock.Now()}
+		err := runclock.Sleep(ctx, length)
+		window.To = r.clock.Now()
 
 		// On a busy machine, sentinels and Clusters replace healthy masters. That is a fault too, so the time then
 		// begins anew.
@@ -27,21 +28,21 @@ func (r *run) awaitFaultFree(ctx context.Context, length time.Duration) judge.Wi
 		}
 	}
 
-	end := r.clock.now()
+	end := r.clock.Now()
 	return judge.Window{From: end, To: end}
 }
 
 // awaitLeftovers returns the keys that stay after the clients have ended. A key may live for a TTL after the last
 // operation, and one that was late for as long again. With a long TTL that wait is over once no key is left.
 func (r *run) awaitLeftovers(ctx context.Context) ([]judge.Leftover, error) {
-	end := r.clock.now() + 2*r.c.TTL + 200*time.Millisecond
+	end := r.clock.Now() + 2*r.c.TTL + 200*time.Millisecond
 	for {
-		if sleep(ctx, min(2*r.c.validity()+200*time.Millisecond, end-r.clock.now())) != nil {
+		if runclock.Sleep(ctx, min(2*r.c.validity()+200*time.Millisecond, end-r.clock.Now())) != nil {
 			return nil, context.Cause(ctx)
 		}
 
 		// The time is taken before the scan, so that keys count only if they were read after the end.
-		isLast := r.clock.now() >= end
+		isLast := r.clock.Now() >= end
 		if left, err := r.testbed.leftovers(ctx, r.clock); err != nil || isLast || len(left) == 0 {
 			return left, err
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
 // holdAndLog is the built-in client of a scenario. Like a user's program, it locks again and again and appends a line
@@ -27,7 +28,7 @@ func holdAndLog(ctx context.Context, o *clientSpec) error {
 	}
 	defer locker.Close()
 
-	for n := 1; sleep(ctx, 2*step) == nil; n++ {
+	for n := 1; runclock.Sleep(ctx, 2*step) == nil; n++ {
 		lease, err := locker.TryAcquire(ctx, "job", redlock.WithFencing())
 		if errors.Is(err, redlock.ErrConfig) {
 			return err
@@ -41,14 +42,14 @@ func holdAndLog(ctx context.Context, o *clientSpec) error {
 		}
 
 		// The lease is checked before every write, since the judge ignores only one late line of a hold.
-		for end := time.Now().Add(o.Hold); time.Now().Before(end) && sleep(ctx, step) == nil && lease.Err() == nil; {
+		for end := time.Now().Add(o.Hold); time.Now().Before(end) && runclock.Sleep(ctx, step) == nil && lease.Err() == nil; {
 			if _, err := fmt.Fprintf(log, "job %s.%d %d\n", o.Client, n, lease.Fence()); err != nil {
 				return err
 			}
 		}
 
 		_ = lease.Release(ctx)
-		_ = sleep(ctx, 8*step) // longer than a rival's retry, so that the rival gets its turn
+		_ = runclock.Sleep(ctx, 8*step) // longer than a rival's retry, so that the rival gets its turn
 	}
 	return nil
 }

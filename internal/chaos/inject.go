@@ -8,6 +8,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
 // This file carries out the schedule of random faults. It also begins, undoes and records each single fault, for the
@@ -21,13 +23,13 @@ const undoTimeout = 30 * time.Second
 // be in quarantine.
 func (r *run) injectSchedule(ctx context.Context) {
 	end := r.began + r.c.For - r.c.Quiet
-	inTime, cancel := context.WithTimeout(ctx, end-r.clock.now())
+	inTime, cancel := context.WithTimeout(ctx, end-r.clock.Now())
 	defer cancel()
 
 	var injecting sync.WaitGroup
 	last := make(map[faultTarget]chan struct{})
 	for _, f := range r.schedule {
-		_ = sleep(inTime, r.began+f.At-r.clock.now())
+		_ = runclock.Sleep(inTime, r.began+f.At-r.clock.Now())
 
 		// The fault queues behind the last one of each of its targets. That is done here and not in its goroutine, so
 		// that the order is the schedule's.
@@ -50,13 +52,13 @@ func (r *run) injectSchedule(ctx context.Context) {
 				return
 			}
 
-			f.For = min(f.For, end-r.clock.now())
+			f.For = min(f.For, end-r.clock.Now())
 			r.injectAndUndo(ctx, &f)
 
 			// The fault of a user's node occupies its targets until the node votes again, so that two are never out at
 			// once.
 			if f.Kind == CommandKill {
-				_ = sleep(inTime, r.c.othersQuarantine())
+				_ = runclock.Sleep(inTime, r.c.othersQuarantine())
 			}
 			if f.Kind.isByCommand() {
 				r.testbed.awaitRecovery(inTime)
@@ -100,7 +102,7 @@ func (r *run) skip() {
 func (r *run) injectAndUndo(ctx context.Context, f *Fault) {
 	end := r.beginFault(ctx, f)
 	if !isMaintenance(f.Kind) {
-		_ = sleep(ctx, f.For)
+		_ = runclock.Sleep(ctx, f.For)
 	}
 	end()
 }
@@ -108,7 +110,7 @@ func (r *run) injectAndUndo(ctx context.Context, f *Fault) {
 // beginFault makes a fault. end undoes and records it.
 func (r *run) beginFault(ctx context.Context, f *Fault) (end func()) {
 	r.countActive(1)
-	rec := FaultRecord{AtMillis: r.clock.now().Milliseconds(), Kind: f.Kind, Node: r.nodeNames(f), Client: r.clientName(f), OneSide: f.OneSide, Hit: f.Nodes}
+	rec := FaultRecord{AtMillis: r.clock.Now().Milliseconds(), Kind: f.Kind, Node: r.nodeNames(f), Client: r.clientName(f), OneSide: f.OneSide, Hit: f.Nodes}
 	if err := r.eachTarget(f, func(i int) error { return r.apply(ctx, f, i) }); err != nil {
 		rec.Error = err.Error()
 	}
@@ -126,7 +128,7 @@ func (r *run) beginFault(ctx context.Context, f *Fault) (end func()) {
 		if err := r.eachTarget(f, func(i int) error { return r.undo(after, f, i) }); err != nil && !isMoot {
 			r.fail(&UndoError{rec, err})
 		}
-		rec.Millis = r.clock.now().Milliseconds() - rec.AtMillis
+		rec.Millis = r.clock.Now().Milliseconds() - rec.AtMillis
 		r.record(rec)
 	}
 }

@@ -62,7 +62,7 @@ func TestFaultsOfOneTargetTakeTurns(t *testing.T) {
 
 func TestAFaultThatIsTooLateIsLeftOut(t *testing.T) {
 	r := &run{c: Config{For: time.Second, Quiet: time.Second}, schedule: []Fault{{Kind: KillClient}, {Kind: KillClient, At: time.Hour}}}
-	r.began = r.clock.now()
+	r.began = r.clock.Now()
 	r.injectSchedule(t.Context())
 	require.Equal(t, 2, r.skipped)
 	require.Empty(t, r.done)

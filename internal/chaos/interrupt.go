@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
@@ -174,7 +175,7 @@ func (s *scenarioPlay) pauseSweptClient(ctx context.Context, kind Kind, lift fun
 		lift()
 		deliver()
 		// A process that finds its reply when it wakes does not time out, which would hide what it makes of that reply.
-		_ = sleep(ctx, max(s.r.c.validity()/50, 50*time.Millisecond))
+		_ = runclock.Sleep(ctx, max(s.r.c.validity()/50, 50*time.Millisecond))
 		resume()
 	}
 }
@@ -183,7 +184,7 @@ func (s *scenarioPlay) pauseSweptClient(ctx context.Context, kind Kind, lift fun
 func (s *scenarioPlay) startRivals(ctx context.Context) error {
 	for client := sweptClient + 1; client < s.r.c.Clients; client++ {
 		// Copies that ask in step could race with each other, and end the play before the swept client wakes.
-		if err := sleep(ctx, raceWindow*3/2); err != nil {
+		if err := runclock.Sleep(ctx, raceWindow*3/2); err != nil {
 			return err
 		}
 		if _, err := s.r.clients.start(client); err != nil {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
@@ -100,7 +101,7 @@ func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(l
 
 	// The holder may have sent a release just before its pause, and a later grant would then be correct. Such a release
 	// gets the time to arrive, and shows as a change of the keys.
-	_ = sleep(ctx, max(l.validity/50, 50*time.Millisecond))
+	_ = runclock.Sleep(ctx, max(l.validity/50, 50*time.Millisecond))
 	l.isIntact = s.r.keys.areUnchanged(ctx, all.where(lockKey.hasTTL))
 
 	s.noteFault()

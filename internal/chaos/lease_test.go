@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
@@ -72,11 +73,11 @@ func TestUnharmedKeysNeedNoRivalsRequest(t *testing.T) {
 func runOn(t *testing.T) (*run, *redis.Client) {
 	t.Helper()
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
-	origin, err := Monotonic()
+	origin, err := runclock.Monotonic()
 	require.NoError(t, err)
 	r := &run{testbed: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
 	t.Cleanup(r.testbed.readers.close)
-	r.clock, err = newClock(origin)
+	r.clock, err = runclock.New(origin)
 	require.NoError(t, err)
 	r.keys = newKeyReader(r.testbed, r.clock, r.requestedNames)
 	return r, redistest.Admin(t, server)

@@ -10,6 +10,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/core/backend"
 )
 
@@ -23,7 +24,7 @@ func (tb *testbed) keys(ctx context.Context, c *redis.Client, tag string) ([]str
 }
 
 // leftovers are the keys that are on the nodes now.
-func (tb *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, error) {
+func (tb *testbed) leftovers(ctx context.Context, now runclock.Clock) ([]judge.Leftover, error) {
 	var left []judge.Leftover
 	for _, m := range slices.Concat(tb.members, tb.added()) {
 		err := m.withMaster(ctx, func(c *redis.Client) error {
@@ -38,7 +39,7 @@ func (tb *testbed) leftovers(ctx context.Context, now clock) ([]judge.Leftover, 
 					return err
 				}
 				l.Node = m.name
-				l.At = now.now()
+				l.At = now.Now()
 				if !isHarmless {
 					left = append(left, l)
 				}

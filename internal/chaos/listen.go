@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
 // A lock that nobody asks for is never granted twice, so a pass needs proof that a rival has asked. This file gives the
@@ -24,7 +25,7 @@ const quarantineKey = "redlock:quarantine:"
 // listener notices a request for a lock's keys. While the holder is paused, that shows that a rival competes.
 // Without keys it notices any request.
 type listener struct {
-	clock   clock
+	clock   runclock.Clock
 	heard   atomic.Int64 // the time of the first request
 	stop    context.CancelFunc
 	reading sync.WaitGroup
@@ -61,7 +62,7 @@ func (r *keyReader) listen(ctx context.Context, keys lockKeys, isAfterRestart bo
 // heardAt returns the time of the first request, or 0.
 func (l *listener) heardAt() time.Duration { return time.Duration(l.heard.Load()) }
 
-func (l *listener) noteRequest() { l.heard.CompareAndSwap(0, int64(l.clock.now())) }
+func (l *listener) noteRequest() { l.heard.CompareAndSwap(0, int64(l.clock.Now())) }
 
 func (l *listener) close() {
 	l.stop()

@@ -12,6 +12,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -57,7 +58,7 @@ func newLogWatcher(r *run) (*logWatcher, error) {
 	w.reading.Go(func() {
 		// One more read follows the stop, so that finish returns the whole log.
 		for last := false; !last; {
-			last = sleep(ctx, pollInterval) != nil
+			last = runclock.Sleep(ctx, pollInterval) != nil
 			w.catchUp()
 		}
 	})
@@ -87,7 +88,7 @@ func (w *logWatcher) catchUp() {
 // isBuffered reports whether the lines come in blocks. Their order then says nothing about the holds.
 func (w *logWatcher) isBuffered() bool {
 	isOneBlock := w.firstBlock >= bufferedBlock && w.firstBlock == len(w.text)
-	return isOneBlock && w.r.clock.now() > w.at+bufferedSilence && w.size() == int64(w.firstBlock)
+	return isOneBlock && w.r.clock.Now() > w.at+bufferedSilence && w.size() == int64(w.firstBlock)
 }
 
 // size returns the length of the log, read or not.
@@ -132,7 +133,7 @@ func (w *logWatcher) checkAppended() error {
 
 func (w *logWatcher) add(line string) error {
 	// The log needs times that rise by at least two nanoseconds, also for lines that are read at once.
-	w.at = max(w.at+2, w.r.clock.now())
+	w.at = max(w.at+2, w.r.clock.Now())
 
 	w.mu.Lock()
 	defer w.mu.Unlock()

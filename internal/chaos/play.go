@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
 
@@ -24,7 +25,7 @@ func (r *run) playOnce(ctx context.Context) (Result, error) {
 	ending := s.runScript(ctx)
 	if errors.Is(ending, errViolated) {
 		// The copies work on for a moment, so that the story shows more than an instant of the violation.
-		_ = sleep(ctx, r.c.TTL/10)
+		_ = runclock.Sleep(ctx, r.c.TTL/10)
 	}
 
 	// The copies are killed first, since a paused one must not go on when its fault ends.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -125,10 +126,10 @@ func (r *run) awaitHolder(ctx context.Context) (worklog.Hold, error) {
 	patience := startUp + r.c.TTL + r.c.quarantine()
 	least := max(r.c.TTL/40, 100*time.Millisecond)
 
-	end := r.clock.now() + patience
+	end := r.clock.Now() + patience
 	var seen time.Duration
-	for r.clock.now() < end {
-		if sleep(ctx, pollInterval) != nil {
+	for r.clock.Now() < end {
+		if runclock.Sleep(ctx, pollInterval) != nil {
 			return worklog.Hold{}, r.stopped(ctx)
 		}
 
@@ -184,7 +185,7 @@ func (r *run) judgeLines(quiet judge.Window, scriptViolations []judge.Violation)
 		v.Violations = scriptViolations
 	}
 
-	out := r.describe(log.History(), v, quiet, r.clock.now()-r.began)
+	out := r.describe(log.History(), v, quiet, r.clock.Now()-r.began)
 	out.files = r.evidence()
 
 	// In the sweep, a copy that was stopped in its acquire need not log at all, so the checks below do not apply.

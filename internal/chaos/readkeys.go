@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
 // This file reads the clients' keys within a lease. On a busy machine each round trip is slow, so it keeps its connections,
@@ -18,7 +20,7 @@ const maxKeys = 200
 // keyReader reads the clients' keys on a testbed.
 type keyReader struct {
 	testbed   *testbed
-	clock     clock
+	clock     runclock.Clock
 	requested func(member int) []string // the arguments of the clients' requests
 
 	// Only the goroutine that scans sets these.
@@ -27,7 +29,7 @@ type keyReader struct {
 }
 
 // newKeyReader returns a reader that has not scanned yet.
-func newKeyReader(tb *testbed, now clock, requested func(member int) []string) *keyReader {
+func newKeyReader(tb *testbed, now runclock.Clock, requested func(member int) []string) *keyReader {
 	return &keyReader{testbed: tb, clock: now, requested: requested}
 }
 
@@ -149,7 +151,7 @@ func (r *keyReader) readKeys(ctx context.Context, member int, wanted lockKeys) (
 
 func (r *keyReader) readDatabase(ctx context.Context, member, db int, names []string) (keys lockKeys, err error) {
 	// The time is taken before the request, so that a key never seems to expire later than it does.
-	asked := r.clock.now()
+	asked := r.clock.Now()
 	ttls := make([]*redis.DurationCmd, len(names))
 	values := make([]*redis.StringCmd, len(names))
 	if err := r.testbed.withDatabase(ctx, member, db, func(c *redis.Client) error {

@@ -13,52 +13,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
-// This file writes and reads the history of a built-in client, which may be killed at any moment. It also has the clock
-// on which the histories of all processes can be compared.
-
-// clock is CLOCK_MONOTONIC since the origin of a run. It is one clock for all
-// processes of a machine, so no step of the wall clock makes or hides an overlap.
-type clock struct {
-	origin time.Duration
-	at     time.Time     // a moment as Go's clock shows it…
-	mono   time.Duration // …and as this one does
-}
-
-// anchorSlack bounds how far apart clock.at and clock.mono were read.
-const anchorSlack = 100 * time.Microsecond
-
-// newClock ties Go's clock, in which a lease states its expiry, to CLOCK_MONOTONIC. The remaining error makes a
-// validity look longer, never shorter, so no client seems to rely on an expired lease. It is far below the drift
-// margin, so it makes no overlap either.
-func newClock(origin time.Duration) (clock, error) {
-	c := clock{origin: origin}
-	for range 10_000 {
-		before, err := Monotonic()
-		if err != nil {
-			return c, err
-		}
-		c.at = time.Now()
-		c.mono, err = Monotonic()
-		if err != nil {
-			return c, err
-		}
-
-		// If the process was interrupted between the readings, they are taken again.
-		if c.mono-before < anchorSlack {
-			return c, nil
-		}
-	}
-	return c, errors.New("the machine is too busy to read two clocks at once")
-}
-
-// now returns the time since the origin. It ignores the error, since newClock has shown that the clock can be read.
-func (c clock) now() time.Duration {
-	now, _ := Monotonic()
-	return now - c.origin
-}
-
-// of converts a time of Go's clock to this one.
-func (c clock) of(t time.Time) time.Duration { return c.mono - c.origin + t.Sub(c.at) }
+// This file writes and reads the history of a built-in client, which may be killed at any moment.
 
 // beginMark stands before an operation that begins. The judge's reader takes
 // such a line for a comment, so the files are histories as they are.

@@ -18,6 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redlocktest"
 )
@@ -74,18 +75,6 @@ func TestAnOperationUnderWayAtADeathIsUnknown(t *testing.T) {
 	require.Empty(t, h)
 }
 
-func TestTheClockOfHistoriesIsThatOfLeases(t *testing.T) {
-	origin, err := Monotonic()
-	require.NoError(t, err)
-	c, err := newClock(origin)
-	require.NoError(t, err)
-	before := c.now()
-	at := c.of(time.Now())
-	after := c.now()
-	require.LessOrEqual(t, before, at+anchorSlack)
-	require.LessOrEqual(t, at, after+anchorSlack)
-}
-
 func TestAClientRecordsWhatItDoes(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -96,7 +85,7 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 	require.NoError(t, err)
 	defer proxy.Close()
 
-	origin, err := Monotonic()
+	origin, err := runclock.Monotonic()
 	require.NoError(t, err)
 	o := clientSpec{
 		Client: "me", File: filepath.Join(t.TempDir(), "me.jsonl"), Nodes: []route{{URL: server.Addr(), Proxies: map[string]string{server.Addr(): proxy.Addr()}}},
@@ -155,23 +144,23 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 func TestARenewalAfterTheReleaseBeganIsNoViolation(t *testing.T) {
 	const ttl = 10 * time.Second
 	locker, _ := redlocktest.NewLocker(t, 3, redlock.WithTTL(ttl), redlock.WithNodeTimeout(time.Second))
-	now, err := newClock(0)
+	now, err := runclock.New(0)
 	require.NoError(t, err)
 
 	text := recorded(t, func(r *recorder) {
 		w := &worker{name: "w", client: &client{o: &clientSpec{Settings: settings{TTL: ttl, MaxTTL: ttl}}, clock: now, rec: r, open: map[string]*holding{}, last: map[string]grant{}}}
-		acquire := judge.Op{Client: w.name, Kind: judge.Acquire, Name: "n", Start: now.now()}
+		acquire := judge.Op{Client: w.name, Kind: judge.Acquire, Name: "n", Start: now.Now()}
 		lease, err := locker.Acquire(t.Context(), acquire.Name)
 		require.NoError(t, err)
-		acquire.End = now.now()
+		acquire.End = now.Now()
 		r.begin(w.beginRelease(w.recordGrant(&acquire, lease)))
-		time.Sleep(10 * anchorSlack)
+		time.Sleep(10 * runclock.AnchorSlack)
 		require.NoError(t, lease.Extend(t.Context(), ttl))
 		w.renewed(redlock.RenewEvent{Names: lease.Names(), Until: lease.Until()})
 		require.NoError(t, lease.Release(t.Context()))
 	})
 
-	history, err := readHistory(text, now.now())
+	history, err := readHistory(text, now.Now())
 	require.NoError(t, err)
 	require.Empty(t, judge.Judge(history, judge.Options{TTL: ttl}).Violations)
 }

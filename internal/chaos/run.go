@@ -10,6 +10,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/wire"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -34,7 +35,7 @@ type Snapshot struct {
 // run is one set of servers and clients, under one scenario or under the random faults.
 type run struct {
 	c              Config
-	clock          clock
+	clock          runclock.Clock
 	testbed        *testbed
 	clients        *clientSet
 	keys           *keyReader
@@ -92,7 +93,7 @@ func runTest(ctx context.Context, c Config, injectFaults func(context.Context, *
 	// If a scenario has killed one of the user's nodes, harming another before that one votes again could cost the
 	// nodes' other users their quorum.
 	if slices.ContainsFunc(played, func(row Row) bool { return row.run.FaultCounts[CommandKill] > 0 }) {
-		_ = sleep(ctx, c.othersQuarantine())
+		_ = runclock.Sleep(ctx, c.othersQuarantine())
 	}
 
 	return withRun(ctx, c, func(ctx context.Context, r *run) (Result, error) {
@@ -125,11 +126,11 @@ func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Re
 	r.c.noClocks = r.testbed.noClocks != nil
 
 	// The run's clock starts only now, so that its times do not include the start of the servers.
-	origin, err := Monotonic()
+	origin, err := runclock.Monotonic()
 	if err != nil {
 		return Result{}, err
 	}
-	r.clock, err = newClock(origin)
+	r.clock, err = runclock.New(origin)
 	if err != nil {
 		return Result{}, err
 	}
@@ -184,13 +185,13 @@ func (r *run) playRandomFaults(ctx context.Context, injectFaults func(context.Co
 		return Result{}, err
 	}
 
-	r.began = r.clock.now()
+	r.began = r.clock.Now()
 	r.enterPhase("faults")
 	injectFaults(ctx, r)
 
 	r.enterPhase("quiet")
 	// The fault-free end keeps its full length, even if faults took longer to undo than planned.
-	quiet := r.awaitFaultFree(ctx, max(r.c.For-(r.clock.now()-r.began), r.c.Quiet))
+	quiet := r.awaitFaultFree(ctx, max(r.c.For-(r.clock.Now()-r.began), r.c.Quiet))
 
 	if r.c.usesWorkLog() {
 		out, err := r.judgeLog(ctx, quiet)
@@ -210,7 +211,7 @@ func (r *run) playRandomFaults(ctx context.Context, injectFaults func(context.Co
 	if err != nil {
 		return Result{}, err
 	}
-	length := r.clock.now() - r.began
+	length := r.clock.Now() - r.began
 
 	left, err := r.awaitLeftovers(ctx)
 	if err != nil {
@@ -283,7 +284,7 @@ func reportProgress(progress func(Snapshot), snapshot func() Snapshot) (stop fun
 	var reporting sync.WaitGroup
 	reporting.Go(func() {
 		for report(); ctx.Err() == nil; report() {
-			_ = sleep(ctx, 100*time.Millisecond)
+			_ = runclock.Sleep(ctx, 100*time.Millisecond)
 		}
 	})
 
@@ -291,21 +292,5 @@ func reportProgress(progress func(Snapshot), snapshot func() Snapshot) (stop fun
 		cancel()
 		reporting.Wait()
 		report()
-	}
-}
-
-// sleep waits, or ends with the context.
-func sleep(ctx context.Context, d time.Duration) error {
-	if d <= 0 {
-		return ctx.Err()
-	}
-
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }

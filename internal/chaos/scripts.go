@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
 // This file has the scripts of the scenarios, apart from those of the sweep (interrupt.go).
@@ -181,7 +182,7 @@ func (s *scenarioPlay) wakeWithinLease(ctx context.Context, wake func()) error {
 	err := s.injectWithinLease(ctx, func(lockKeys) {
 		wake()
 		// The copy gets time to release before the listener starts, which would take that request for a waiter's.
-		_ = sleep(ctx, s.r.c.validity()/10)
+		_ = runclock.Sleep(ctx, s.r.c.validity()/10)
 	})
 	if err != nil {
 		return err

@@ -104,7 +104,7 @@ func (s *scenarioPlay) outlastLease(ctx context.Context) error {
 func (s *scenarioPlay) recordSweptClient() *sweep.Recorder {
 	recorder := &sweep.Recorder{Stamp: func() (time.Duration, int64) {
 		s.r.workLog.catchUp() // a line gets its time when it is read
-		return s.r.clock.now(), s.r.workLog.size()
+		return s.r.clock.Now(), s.r.workLog.size()
 	}}
 	s.addGates(sweptClient, recorder.Gate)
 	return recorder

@@ -11,6 +11,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
@@ -42,7 +43,7 @@ type scenarioPlay struct {
 	note       string            // for the row, unless the attempt shows nothing
 }
 
-func (s *scenarioPlay) now() time.Duration { return s.r.clock.now() }
+func (s *scenarioPlay) now() time.Duration { return s.r.clock.Now() }
 
 // patience is how long a lock may take to pass on.
 func (s *scenarioPlay) patience() time.Duration { return s.ttl + s.r.c.quarantine() + startUp }
@@ -82,7 +83,7 @@ func (s *scenarioPlay) await(ctx context.Context, isDone func() bool) error {
 			return nil
 		}
 
-		if err := sleep(ctx, 3*pollInterval); err != nil {
+		if err := runclock.Sleep(ctx, 3*pollInterval); err != nil {
 			return err
 		}
 	}
@@ -288,7 +289,7 @@ func (s *scenarioPlay) hearWaiter(ctx context.Context) (bool, error) {
 	// With the holder paused and its last requests delivered, any request for the keys is a rival's.
 	s.allowExit(s.holder())
 	defer s.pauseUnrecorded(s.holder())()
-	_ = sleep(ctx, 2*pollInterval)
+	_ = runclock.Sleep(ctx, 2*pollInterval)
 	waiters := s.r.keys.listen(ctx, keys, false)
 	defer waiters.close()
 

@@ -12,9 +12,7 @@ func (r *run) recordTraffic() {
 		return
 	}
 
-	// The recorder uses Go's clock, so it needs the moment at which the run's clock was zero.
-	origin := r.clock.at.Add(-r.clock.of(r.clock.at))
-	r.traffic = wire.NewRecorder(wire.Options{Origin: origin, Secrets: r.testbed.secrets, KeysOnly: r.testbed.hasUserNodes})
+	r.traffic = wire.NewRecorder(wire.Options{Origin: r.clock.Zero(), Secrets: r.testbed.secrets, KeysOnly: r.testbed.hasUserNodes})
 
 	for client := range r.c.Clients {
 		for server, m := range r.testbed.members {
