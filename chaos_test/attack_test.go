@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -89,8 +90,8 @@ func TestAttackReplicas(t *testing.T) {
 
 			// The run is evidence only if votes really moved from one server to another.
 			promotions := 0
-			for _, k := range []chaos.Kind{chaos.FailoverByHand, chaos.KillMaster, chaos.StopMaster, chaos.LaggingReplica, chaos.IsolateMaster, chaos.MoveSlots,
-				chaos.PlannedFailover, chaos.RollingUpgrade, chaos.AddMaster, chaos.RemoveMaster} {
+			for _, k := range []fault.Kind{fault.FailoverByHand, fault.KillMaster, fault.StopMaster, fault.LaggingReplica, fault.IsolateMaster, fault.MoveSlots,
+				fault.PlannedFailover, fault.RollingUpgrade, fault.AddMaster, fault.RemoveMaster} {
 				promotions += out.FaultCounts[k]
 			}
 

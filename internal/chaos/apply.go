@@ -10,6 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
@@ -17,53 +18,53 @@ import (
 // This file says what each kind of fault does to one node, and how that is undone. The caller decides when.
 
 // apply begins a fault at node i. side is that of the fault's client.
-func (tb *testbed) apply(ctx context.Context, f *Fault, i, side int) error {
+func (tb *testbed) apply(ctx context.Context, f *fault.Fault, i, side int) error {
 	m := tb.members[i]
 
 	ask := func(args ...any) error {
 		return withClient(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
 	}
 	switch f.Kind {
-	case FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots, StallReplicas, ReplaceMaster:
+	case fault.FailoverByHand, fault.KillMaster, fault.StopMaster, fault.LaggingReplica, fault.IsolateMaster, fault.MoveSlots, fault.StallReplicas, fault.ReplaceMaster:
 		return m.replicaSet.apply(ctx, f)
-	case Backup, FreeBacklog, PlannedFailover, RollingUpgrade, AddMaster, RemoveMaster:
+	case fault.Backup, fault.FreeBacklog, fault.PlannedFailover, fault.RollingUpgrade, fault.AddMaster, fault.RemoveMaster:
 		return tb.maintain(ctx, f.Kind, m)
-	case KillEmpty, KillEverySec, KillAlways:
+	case fault.KillEmpty, fault.KillEverySec, fault.KillAlways:
 		m.server.Kill()
-	case KillWrongClock:
+	case fault.KillWrongClock:
 		m.server.Kill()
 		return errors.Join(m.clock.Set(f.Offset, 1), m.server.Restart(ctx, true))
-	case StopServer:
+	case fault.StopServer:
 		m.server.Stop()
-	case FlushAll:
+	case fault.FlushAll:
 		return ask("FLUSHALL")
-	case ScriptFlush:
+	case fault.ScriptFlush:
 		return ask("SCRIPT", "FLUSH")
-	case MaxMemory:
+	case fault.MaxMemory:
 		return ask("CONFIG", "SET", "maxmemory", "1")
-	case Eviction:
+	case fault.Eviction:
 		// With so much room nothing is evicted, but clients must notice the policy all the same. They read it when they
 		// connect, so their connections are reset.
 		err := errors.Join(ask("CONFIG", "SET", "maxmemory", "1gb"), ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"))
 		m.proxies.each((*faultproxy.Proxy).Reset)
 		return err
-	case EvictVolatile, EvictAllKeys:
+	case fault.EvictVolatile, fault.EvictAllKeys:
 		return tb.evict(ctx, f.Kind, m)
-	case ClockRate:
+	case fault.ClockRate:
 		return m.clock.Set(0, f.Rate)
-	case ClockForward:
+	case fault.ClockForward:
 		m.ahead += f.Offset // the jump is never undone, so jumps add up
 		return m.clock.Set(m.ahead, 1)
-	case CommandKill:
+	case fault.CommandKill:
 		return tb.harm(ctx, i, "kill")
-	case CommandStop:
+	case fault.CommandStop:
 		return tb.harm(ctx, i, "stop")
-	case ReplicaNowhere:
+	case fault.ReplicaNowhere:
 		return ask("REPLICAOF", "127.0.0.1", "1")
-	case ReplicaPeer:
+	case fault.ReplicaPeer:
 		host, port, _ := strings.Cut(tb.members[f.Peer].server.Addr(), ":")
 		return ask("REPLICAOF", host, port)
-	case DeleteKeys:
+	case fault.DeleteKeys:
 		return tb.deleteKeys(ctx, i)
 	default:
 		m.applyNetworkFault(f, side)
@@ -85,32 +86,32 @@ func (tb *testbed) deleteKeys(ctx context.Context, member int) error {
 }
 
 // applyNetworkFault sets a fault in the member's proxies. side is that of the fault's client.
-func (m *member) applyNetworkFault(f *Fault, side int) {
+func (m *member) applyNetworkFault(f *fault.Fault, side int) {
 	var p faultproxy.Fault
 	switch f.Kind {
-	case BlackholeUp:
+	case fault.BlackholeUp:
 		p.BlackholeUp = true
-	case BlackholeDown:
+	case fault.BlackholeDown:
 		p.BlackholeDown = true
-	case HoldUp:
+	case fault.HoldUp:
 		p.HoldUp = true
-	case HoldDown:
+	case fault.HoldDown:
 		p.HoldDown = true
-	case Delay:
+	case fault.Delay:
 		p.DelayUp = f.Delay
 		p.DelayDown = f.Delay
-	case CutReply:
+	case fault.CutReply:
 		p.CutReplyAfter = f.Amount
-	case DropReplies:
+	case fault.DropReplies:
 		p.DropReplies = f.Amount
 		p.DropThenReset = true
-	case Refuse:
+	case fault.Refuse:
 		p.RefuseNew = true
 	}
 
 	set := func(proxy *faultproxy.Proxy) {
 		proxy.Set(p)
-		if f.Kind == Refuse || f.Kind == Reset {
+		if f.Kind == fault.Refuse || f.Kind == fault.Reset {
 			proxy.Reset()
 		}
 	}
@@ -134,33 +135,33 @@ func (tb *testbed) setSide(side int, to faultproxy.Fault) {
 }
 
 // undo ends a fault at node i.
-func (tb *testbed) undo(ctx context.Context, f *Fault, i int) error {
+func (tb *testbed) undo(ctx context.Context, f *fault.Fault, i int) error {
 	m := tb.members[i]
 	ask := func(args ...any) error {
 		return withClient(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
 	}
 	switch f.Kind {
-	case FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots, ReplaceMaster:
+	case fault.FailoverByHand, fault.KillMaster, fault.StopMaster, fault.LaggingReplica, fault.IsolateMaster, fault.MoveSlots, fault.ReplaceMaster:
 		return m.replicaSet.undo(ctx, f)
-	case KillEmpty, KillEverySec, KillAlways:
-		return m.server.Restart(ctx, f.Kind == KillEmpty)
-	case KillWrongClock, ClockRate:
+	case fault.KillEmpty, fault.KillEverySec, fault.KillAlways:
+		return m.server.Restart(ctx, f.Kind == fault.KillEmpty)
+	case fault.KillWrongClock, fault.ClockRate:
 		return m.clock.Set(0, 1)
-	case StopServer:
+	case fault.StopServer:
 		m.server.Cont()
-	case MaxMemory:
+	case fault.MaxMemory:
 		return retry(ctx, func() error { return ask("CONFIG", "SET", "maxmemory", strconv.Itoa(0)) })
-	case ReplicaNowhere, ReplicaPeer:
+	case fault.ReplicaNowhere, fault.ReplicaPeer:
 		return retry(ctx, func() error { return ask("REPLICAOF", "NO", "ONE") })
-	case Eviction:
+	case fault.Eviction:
 		return retry(ctx, func() error {
 			return errors.Join(ask("CONFIG", "SET", "maxmemory-policy", "noeviction"), ask("CONFIG", "SET", "maxmemory", "0"))
 		})
-	case CommandKill:
+	case fault.CommandKill:
 		return tb.restore(ctx, i, "start")
-	case CommandStop:
+	case fault.CommandStop:
 		return tb.restore(ctx, i, "cont")
-	case FlushAll, ScriptFlush, DeleteKeys, ClockForward, StallReplicas, EvictVolatile, EvictAllKeys: // these are not undone
+	case fault.FlushAll, fault.ScriptFlush, fault.DeleteKeys, fault.ClockForward, fault.StallReplicas, fault.EvictVolatile, fault.EvictAllKeys: // these are not undone
 	default:
 		m.proxies.each((*faultproxy.Proxy).Heal)
 	}

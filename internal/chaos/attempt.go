@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
@@ -37,7 +38,7 @@ func notApplicable(format string, args ...any) error {
 // attempt is what one play of a scenario has seen.
 type attempt struct {
 	ttl    time.Duration
-	fault  Kind
+	fault  fault.Kind
 	target worklog.Hold   // the hold at which the fault is aimed
 	holds  []worklog.Hold // the holds of that lock with two lines or more
 	began  time.Duration  // when the fault began; 0 before that
@@ -98,7 +99,7 @@ func (a *attempt) hasPassed() bool {
 // longest is the longest time that the lines of a hold prove, apart from a hold that was paused.
 func (a *attempt) longest() (length time.Duration) {
 	for _, h := range a.holds {
-		if a.fault != PauseClient || h.ID != a.target.ID {
+		if a.fault != fault.PauseClient || h.ID != a.target.ID {
 			length = max(length, h.Proven-h.First)
 		}
 	}
@@ -154,8 +155,8 @@ func (a *attempt) keepsTheLock() bool {
 
 // ignoresSignal reports whether the holder has worked on for a TTL while it should have been paused or dead.
 func (a *attempt) ignoresSignal() bool {
-	isPaused := a.fault == PauseClient && a.ended == 0
-	isDown := isPaused || a.fault == KillClient
+	isPaused := a.fault == fault.PauseClient && a.ended == 0
+	isDown := isPaused || a.fault == fault.KillClient
 	hasWorkedOn := a.target.Proven > a.began+a.ttl*5/4
 	return isDown && hasWorkedOn && !a.hasRival()
 }

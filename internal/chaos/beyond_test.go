@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -62,17 +63,17 @@ func injectWhileHeld(ctx context.Context, t *testing.T, r *run) (Result, error) 
 	}
 
 	r.schedule = Schedule(r.c.Seed, r.c)[:1]
-	fault := &r.schedule[0]
+	f := &r.schedule[0]
 	var release func() judge.History
-	if fault.Kind == LaggingReplica {
+	if f.Kind == fault.LaggingReplica {
 		suspendFailovers(ctx, t, r)
-		end := r.beginFault(ctx, fault)
+		end := r.beginFault(ctx, f)
 		release = holdOnAllNodes(ctx, t, r)
-		promoteInGroups(ctx, t, r, fault)
+		promoteInGroups(ctx, t, r, f)
 		end()
 	} else {
 		release = holdOnAllNodes(ctx, t, r)
-		r.injectAndUndo(ctx, fault)
+		r.injectAndUndo(ctx, f)
 	}
 	require.NoError(t, r.stopped(ctx))
 	require.Empty(t, r.done[0].Error)
@@ -140,7 +141,7 @@ func suspendFailovers(ctx context.Context, t *testing.T, r *run) {
 
 // promoteInGroups has a replica promoted in each Sentinel group of a fault, while the master is still cut off from it.
 // A Cluster's replica is promoted when the fault ends.
-func promoteInGroups(ctx context.Context, t *testing.T, r *run, f *Fault) {
+func promoteInGroups(ctx context.Context, t *testing.T, r *run, f *fault.Fault) {
 	for _, i := range f.Nodes {
 		if g, ok := r.testbed.members[i].replicaSet.(*group); ok {
 			require.NoError(t, g.OrderFailover(ctx, 0))

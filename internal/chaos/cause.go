@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
 )
@@ -104,7 +105,7 @@ func (t table) moveToSimplerScenario(row *Row) {
 
 // hadCrashBy reports whether a copy was killed before a violation.
 func (r *Result) hadCrashBy(v Violation) bool {
-	return slices.ContainsFunc(r.Faults, func(f FaultRecord) bool { return f.Kind == KillClient && f.AtMillis <= v.AtMillis })
+	return slices.ContainsFunc(r.Faults, func(f FaultRecord) bool { return f.Kind == fault.KillClient && f.AtMillis <= v.AtMillis })
 }
 
 // originOf returns the row whose bug explains that of another, or nil.

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
@@ -24,7 +25,7 @@ func failedIn(failures string) table {
 			row.run.isBeforeFault = true
 		case "after a crash":
 			row.run.isBeforeFault = true
-			row.run.Faults = []FaultRecord{{Kind: KillClient}}
+			row.run.Faults = []FaultRecord{{Kind: fault.KillClient}}
 		case "by a race":
 			row.run.isRace = true
 			row.run.isBeforeFault = true

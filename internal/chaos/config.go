@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/node"
@@ -57,7 +58,7 @@ type Config struct {
 	Seed        uint64        // of the schedule
 
 	// Faults are the kinds that a run of profile Assume is made of; all that fit, if it is empty.
-	Faults []Kind
+	Faults []fault.Kind
 	// UpgradeTo is the path of the server binary that a RollingUpgrade starts; the same again, if it is empty.
 	UpgradeTo string
 
@@ -239,7 +240,7 @@ func (c Config) testbedSpec() Spec {
 	if c.scenario == nil {
 		spec.AOF = persistence
 		spec.SetsClocks = true
-		spec.HasSpares = c.Profile == Assume && c.makes(AddMaster)
+		spec.HasSpares = c.Profile == Assume && c.makes(fault.AddMaster)
 		return spec
 	}
 

@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 )
 
@@ -27,9 +28,9 @@ func Deployments() []Deployment { return []Deployment{Masters, Sentinel, Cluster
 type replicaSet interface {
 	maintainer
 	// apply begins a fault.
-	apply(ctx context.Context, f *Fault) error
+	apply(ctx context.Context, f *fault.Fault) error
 	// undo ends a fault. Except after ReplaceMaster, it waits until all servers run again and agree on the master.
-	undo(ctx context.Context, f *Fault) error
+	undo(ctx context.Context, f *fault.Fault) error
 	// master returns the address of the current master.
 	master(ctx context.Context) (string, error)
 	close() error

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/redis/go-redis/v9"
+
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 )
 
 // This file makes self-hosted servers evict keys. It also tells whether an eviction took the lock's key.
@@ -39,7 +41,7 @@ func (tb *testbed) makeCaches(ctx context.Context) error {
 // evict makes a member's master evict all that the fault's policy allows, and notes what that was. The commands go in
 // one write, so the server has its memory back before it serves a client: no write is refused, and no key is restored
 // before it was seen to be gone.
-func (tb *testbed) evict(ctx context.Context, kind Kind, m *member) error {
+func (tb *testbed) evict(ctx context.Context, kind fault.Kind, m *member) error {
 	if tb.hasUserNodes {
 		return errors.New("only self-hosted servers are made to evict") // on a user's server it would empty the cache
 	}
@@ -47,7 +49,7 @@ func (tb *testbed) evict(ctx context.Context, kind Kind, m *member) error {
 	policy := cachePolicy
 	usualPolicy := "noeviction"
 	usualMemory := "0"
-	if kind == EvictAllKeys {
+	if kind == fault.EvictAllKeys {
 		policy = "allkeys-lru"
 	}
 

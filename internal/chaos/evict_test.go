@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -47,12 +48,12 @@ func TestAnEvictionIsRealAndLeavesTheSettings(t *testing.T) {
 	settings := admin.ConfigGet(t.Context(), "maxmemory").Val()
 	left := func() []string { return admin.Keys(t.Context(), "*").Val() }
 
-	require.Error(t, (&testbed{hasUserNodes: true}).evict(t.Context(), EvictAllKeys, m))
+	require.Error(t, (&testbed{hasUserNodes: true}).evict(t.Context(), fault.EvictAllKeys, m))
 	require.Len(t, left(), 2, "the server is a user's")
 	tb := new(testbed)
-	require.NoError(t, tb.evict(t.Context(), EvictVolatile, m))
+	require.NoError(t, tb.evict(t.Context(), fault.EvictVolatile, m))
 	require.Equal(t, []string{"ledger"}, left())
-	require.NoError(t, tb.evict(t.Context(), EvictAllKeys, m))
+	require.NoError(t, tb.evict(t.Context(), fault.EvictAllKeys, m))
 	require.Empty(t, left())
 	require.Equal(t, "2", admin.InfoMap(t.Context(), "stats").Item("Stats", "evicted_keys"))
 	require.Equal(t, settings, admin.ConfigGet(t.Context(), "maxmemory").Val())
@@ -63,22 +64,22 @@ func TestUserServersAreNeverMadeToEvict(t *testing.T) {
 	c := Config{URLs: []string{"a", "b", "c"}, NodeCommand: "true", CacheMode: true}
 	eviction := scenarios[slices.Index(ScenarioNames(), "eviction")]
 	require.Contains(t, eviction.lacking(c), "would evict your own keys")
-	require.False(t, c.makes(EvictVolatile) || c.makes(EvictAllKeys))
+	require.False(t, c.makes(fault.EvictVolatile) || c.makes(fault.EvictAllKeys))
 }
 
 func TestRandomFaultsEvictOnlyInCacheMode(t *testing.T) {
 	for _, d := range Deployments() {
 		for _, mode := range []bool{false, true} {
 			seen := countKinds(Schedule(1, Config{Nodes: 3, Deployment: d, For: 10 * time.Minute, CacheMode: mode}))
-			require.Equal(t, mode, seen[EvictVolatile] > 0, d)
-			require.Equal(t, mode, seen[EvictAllKeys] > 0, d)
+			require.Equal(t, mode, seen[fault.EvictVolatile] > 0, d)
+			require.Equal(t, mode, seen[fault.EvictAllKeys] > 0, d)
 		}
 	}
 }
 
 func TestCacheModeIsCleanUnderEvictions(t *testing.T) {
 	all := []int{0, 1, 2}
-	out, err := runSchedule(t, Config{Nodes: 3, CacheMode: true}, Fault{Kind: EvictVolatile, Nodes: all}, Fault{Kind: EvictAllKeys, Nodes: all[:1]})
+	out, err := runSchedule(t, Config{Nodes: 3, CacheMode: true}, fault.Fault{Kind: fault.EvictVolatile, Nodes: all}, fault.Fault{Kind: fault.EvictAllKeys, Nodes: all[:1]})
 	require.NoError(t, err)
 	require.Equal(t, Clean, out.Verdict, "the ledger is no leftover: %s %+v", out.Reason, out.Violations)
 	require.True(t, out.CacheMode)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 )
@@ -93,23 +94,23 @@ func startGroup(ctx context.Context, name string, spec Spec) (_ *group, err erro
 // blackhole loses all traffic in both directions.
 var blackhole = faultproxy.Fault{BlackholeUp: true, BlackholeDown: true}
 
-func (g *group) apply(ctx context.Context, f *Fault) error {
+func (g *group) apply(ctx context.Context, f *fault.Fault) error {
 	g.faulty = g.Master
 	switch f.Kind {
-	case FailoverByHand:
+	case fault.FailoverByHand:
 		return g.OrderFailover(ctx, 0)
-	case KillMaster:
+	case fault.KillMaster:
 		g.faulty.Kill()
-	case StallReplicas:
+	case fault.StallReplicas:
 		return errors.Join(g.Replicas[0].Stall(ctx), g.Replicas[1].Stall(ctx))
-	case ReplaceMaster:
+	case fault.ReplaceMaster:
 		return g.ReplaceMaster(ctx)
-	case StopMaster:
+	case fault.StopMaster:
 		g.faulty.Stop()
-	case LaggingReplica:
+	case fault.LaggingReplica:
 		// Clients still reach the master, but its replicas and sentinels do not.
 		g.inner[g.faulty.Known()].Set(blackhole)
-	case IsolateMaster:
+	case fault.IsolateMaster:
 		g.inner[g.faulty.Known()].Set(blackhole)
 
 		// The clients of side 0 reach all but the master, and those of side 1 only the master.
@@ -127,18 +128,18 @@ func (g *group) apply(ctx context.Context, f *Fault) error {
 	return nil
 }
 
-func (g *group) undo(ctx context.Context, f *Fault) error {
+func (g *group) undo(ctx context.Context, f *fault.Fault) error {
 	switch f.Kind {
-	case ReplaceMaster:
+	case fault.ReplaceMaster:
 		// The old master stays down. It would come back as a second master, which is another fault.
 		return nil
-	case KillMaster:
+	case fault.KillMaster:
 		if err := g.faulty.Restart(ctx, false); err != nil {
 			return err
 		}
-	case StopMaster:
+	case fault.StopMaster:
 		g.faulty.Cont()
-	case LaggingReplica, IsolateMaster:
+	case fault.LaggingReplica, fault.IsolateMaster:
 		for _, side := range append(g.proxies[:], g.inner) {
 			for _, p := range side {
 				p.Heal()

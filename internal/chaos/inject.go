@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
@@ -57,10 +58,10 @@ func (r *run) injectSchedule(ctx context.Context) {
 
 			// The fault of a user's node occupies its targets until the node votes again, so that two are never out at
 			// once.
-			if f.Kind == CommandKill {
+			if f.Kind == fault.CommandKill {
 				_ = runclock.Sleep(inTime, r.c.othersQuarantine())
 			}
-			if f.Kind.isByCommand() {
+			if f.Kind.IsByCommand() {
 				r.testbed.awaitRecovery(inTime)
 			}
 		})
@@ -75,7 +76,7 @@ type faultTarget struct {
 }
 
 // targets are what a fault occupies until it is undone.
-func (c Config) targets(f *Fault) []faultTarget {
+func (c Config) targets(f *fault.Fault) []faultTarget {
 	if len(f.Nodes) == 0 {
 		return []faultTarget{{"client", f.Client}}
 	}
@@ -86,7 +87,7 @@ func (c Config) targets(f *Fault) []faultTarget {
 	}
 
 	// A Cluster agrees on one change at a time. A user's nodes are harmed one at a time, which always leaves a quorum.
-	if c.reconfiguresCluster(f.Kind) || f.Kind.isByCommand() {
+	if c.reconfiguresCluster(f.Kind) || f.Kind.IsByCommand() {
 		all = append(all, faultTarget{what: "deployment"})
 	}
 	return all
@@ -99,7 +100,7 @@ func (r *run) skip() {
 }
 
 // injectAndUndo makes a fault, and undoes it after its time.
-func (r *run) injectAndUndo(ctx context.Context, f *Fault) {
+func (r *run) injectAndUndo(ctx context.Context, f *fault.Fault) {
 	end := r.beginFault(ctx, f)
 	if !isMaintenance(f.Kind) {
 		_ = runclock.Sleep(ctx, f.For)
@@ -108,7 +109,7 @@ func (r *run) injectAndUndo(ctx context.Context, f *Fault) {
 }
 
 // beginFault makes a fault. end undoes and records it.
-func (r *run) beginFault(ctx context.Context, f *Fault) (end func()) {
+func (r *run) beginFault(ctx context.Context, f *fault.Fault) (end func()) {
 	r.countActive(1)
 	rec := FaultRecord{AtMillis: r.clock.Now().Milliseconds(), Kind: f.Kind, Node: r.nodeNames(f), Client: r.clientName(f), OneSide: f.OneSide, Hit: f.Nodes}
 	if err := r.eachTarget(f, func(i int) error { return r.apply(ctx, f, i) }); err != nil {
@@ -159,7 +160,7 @@ func (r *run) record(rec FaultRecord) {
 }
 
 // eachTarget calls do for the fault's client, or for all its nodes at once: a majority has to fail within one hold.
-func (r *run) eachTarget(f *Fault, do func(int) error) error {
+func (r *run) eachTarget(f *fault.Fault, do func(int) error) error {
 	if len(f.Nodes) == 0 {
 		return do(f.Client)
 	}
@@ -171,7 +172,7 @@ func (r *run) eachTarget(f *Fault, do func(int) error) error {
 	var wg sync.WaitGroup
 	for i, node := range f.Nodes {
 		wg.Go(func() { errs[i] = do(node) })
-		if f.Kind == ReplaceMaster && r.c.Deployment == Cluster {
+		if f.Kind == fault.ReplaceMaster && r.c.Deployment == Cluster {
 			wg.Wait() // a promotion needs the votes of the other masters
 		}
 	}
@@ -179,7 +180,7 @@ func (r *run) eachTarget(f *Fault, do func(int) error) error {
 	return errors.Join(errs...)
 }
 
-func (r *run) nodeNames(f *Fault) string {
+func (r *run) nodeNames(f *fault.Fault) string {
 	var names []string
 	for _, i := range f.Nodes {
 		names = append(names, r.testbed.members[i].name)
@@ -187,7 +188,7 @@ func (r *run) nodeNames(f *Fault) string {
 	return strings.Join(names, ", ")
 }
 
-func (r *run) clientName(f *Fault) string {
+func (r *run) clientName(f *fault.Fault) string {
 	isAimed := f.OneSide && r.c.scenario != nil // in a scenario, a side has only one client
 	if len(f.Nodes) > 0 && !isAimed {
 		return ""
@@ -196,16 +197,16 @@ func (r *run) clientName(f *Fault) string {
 }
 
 // apply begins a fault at node i, or at client i if the fault has no nodes.
-func (r *run) apply(ctx context.Context, f *Fault, i int) error {
+func (r *run) apply(ctx context.Context, f *fault.Fault, i int) error {
 	switch f.Kind {
-	case PauseClient:
+	case fault.PauseClient:
 		return r.clients.pause(i)
-	case KillClient:
+	case fault.KillClient:
 		return r.clients.replace(i)
-	case CutClient:
+	case fault.CutClient:
 		r.testbed.cutSide(r.c.sideOf(i))
 		return nil
-	case HoldRequest, HoldReply, LoseReply:
+	case fault.HoldRequest, fault.HoldReply, fault.LoseReply:
 		// The script makes these faults itself, with a gate in the proxies.
 		return nil
 	}
@@ -213,22 +214,22 @@ func (r *run) apply(ctx context.Context, f *Fault, i int) error {
 	err := r.testbed.apply(ctx, f, i, r.c.sideOf(f.Client))
 
 	// Servers that are left half upgraded or half resized are not the deployment that the run claims to test.
-	if err != nil && slices.Contains([]Kind{RollingUpgrade, AddMaster, RemoveMaster}, f.Kind) {
+	if err != nil && slices.Contains([]fault.Kind{fault.RollingUpgrade, fault.AddMaster, fault.RemoveMaster}, f.Kind) {
 		r.abort(fmt.Errorf("chaos: %s could not be finished: %w", f.Kind, err))
 	}
 	return err
 }
 
 // undo ends a fault at one node, or client.
-func (r *run) undo(ctx context.Context, f *Fault, i int) error {
+func (r *run) undo(ctx context.Context, f *fault.Fault, i int) error {
 	switch {
-	case f.Kind == PauseClient:
+	case f.Kind == fault.PauseClient:
 		r.clients.resume(i)
 		return nil
-	case f.Kind == CutClient:
+	case f.Kind == fault.CutClient:
 		r.testbed.healSide(r.c.sideOf(i))
 		return nil
-	case f.Kind == KillClient, f.Kind.isByGate(), isMaintenance(f.Kind):
+	case f.Kind == fault.KillClient, f.Kind.IsByGate(), isMaintenance(f.Kind):
 		return nil
 	}
 

@@ -13,6 +13,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
@@ -20,7 +21,7 @@ import (
 )
 
 // runSchedule is a run whose schedule is faults, for up to a minute.
-func runSchedule(t *testing.T, c Config, faults ...Fault) (Result, error) {
+func runSchedule(t *testing.T, c Config, faults ...fault.Fault) (Result, error) {
 	t.Helper()
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -42,8 +43,8 @@ func runSchedule(t *testing.T, c Config, faults ...Fault) (Result, error) {
 
 // Two successors of one client would leave one that nobody stops, whose keys look like leftovers.
 func TestFaultsOfOneTargetTakeTurns(t *testing.T) {
-	kill := Fault{Kind: KillClient}
-	hang := Fault{Kind: StopServer, Nodes: []int{0}, For: 100 * time.Millisecond}
+	kill := fault.Fault{Kind: fault.KillClient}
+	hang := fault.Fault{Kind: fault.StopServer, Nodes: []int{0}, For: 100 * time.Millisecond}
 	out, err := runSchedule(t, Config{Nodes: 3}, kill, kill, kill, kill, hang, hang, hang)
 	require.NoError(t, err)
 	require.Equal(t, Clean, out.Verdict, "%+v", out.Violations)
@@ -53,7 +54,7 @@ func TestFaultsOfOneTargetTakeTurns(t *testing.T) {
 	for _, f := range out.Faults {
 		require.Empty(t, f.Error)
 		require.GreaterOrEqual(t, f.AtMillis+f.Millis, free[f.Target()], "%+v", out.Faults)
-		if f.Kind == StopServer {
+		if f.Kind == fault.StopServer {
 			require.GreaterOrEqual(t, f.AtMillis, free[f.Target()], "%+v", out.Faults)
 		}
 		free[f.Target()] = f.AtMillis + f.Millis
@@ -61,7 +62,7 @@ func TestFaultsOfOneTargetTakeTurns(t *testing.T) {
 }
 
 func TestAFaultThatIsTooLateIsLeftOut(t *testing.T) {
-	r := &run{c: Config{For: time.Second, Quiet: time.Second}, schedule: []Fault{{Kind: KillClient}, {Kind: KillClient, At: time.Hour}}}
+	r := &run{c: Config{For: time.Second, Quiet: time.Second}, schedule: []fault.Fault{{Kind: fault.KillClient}, {Kind: fault.KillClient, At: time.Hour}}}
 	r.began = r.clock.Now()
 	r.injectSchedule(t.Context())
 	require.Equal(t, 2, r.skipped)
@@ -89,7 +90,7 @@ func userNodesWithCommand(t *testing.T, script string) (c Config, actions func()
 	}
 }
 
-func stopOf(node int) Fault { return Fault{Kind: CommandStop, Nodes: []int{node}} }
+func stopOf(node int) fault.Fault { return fault.Fault{Kind: fault.CommandStop, Nodes: []int{node}} }
 
 func TestUserNodesAreHarmedOneAtATime(t *testing.T) {
 	testmain.ReleaseOnly(t)
@@ -112,7 +113,7 @@ func TestACommandThatHarmsNothingShowsNothing(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	for script, says := range map[string]string{"exit 0": "the same server still answers", "test $REDLOCK_ACTION = cont || exit 3": "exit status 3"} {
 		c, _ := userNodesWithCommand(t, script)
-		out, err := runSchedule(t, c, stopOf(0), Fault{Kind: Reset, Nodes: []int{1}})
+		out, err := runSchedule(t, c, stopOf(0), fault.Fault{Kind: fault.Reset, Nodes: []int{1}})
 		require.NoError(t, err)
 		require.Equal(t, Nothing, out.Verdict)
 		require.Contains(t, out.Reason, says)
@@ -186,10 +187,10 @@ func TestAKillLeavesOtherUsersTheirQuorum(t *testing.T) {
 	votes := time.Duration(0)
 	kills := 0
 	for _, f := range Schedule(1, c) {
-		if f.Kind.isByCommand() {
+		if f.Kind.IsByCommand() {
 			require.GreaterOrEqual(t, f.At, votes)
 		}
-		if f.Kind == CommandKill {
+		if f.Kind == fault.CommandKill {
 			votes = f.At + f.For + 12*time.Second // the quarantine of the default max TTL
 			kills++
 		}

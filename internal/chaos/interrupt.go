@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
@@ -37,7 +38,7 @@ type interruption struct {
 
 // script returns the script for all attempts at the play.
 func (i interruption) script() script {
-	return func(s *scenarioPlay, ctx context.Context, f Fault) error {
+	return func(s *scenarioPlay, ctx context.Context, f fault.Fault) error {
 		err := s.interrupt(ctx, i, f)
 		if errors.Is(err, errNotSent) {
 			// The lock may write its token into the text of a Lua script, so the next attempt matches any such script.
@@ -53,7 +54,7 @@ func (i interruption) script() script {
 }
 
 // interrupt stops the swept client at a place, and then kills it, or resumes it once a rival has had the lock.
-func (s *scenarioPlay) interrupt(ctx context.Context, i interruption, f Fault) error {
+func (s *scenarioPlay) interrupt(ctx context.Context, i interruption, f fault.Fault) error {
 	s.soloKeys = i.solo.keys
 	lift, err := s.runTo(ctx, i.place, i.solo.lock)
 	if err != nil {
@@ -164,12 +165,12 @@ func (s *scenarioPlay) awaitTrap(ctx context.Context, trap *sweep.Trap, place sw
 }
 
 // pauseSweptClient pauses the client, and records that and the held-back message as faults for the story.
-func (s *scenarioPlay) pauseSweptClient(ctx context.Context, kind Kind, lift func()) (wake func()) {
+func (s *scenarioPlay) pauseSweptClient(ctx context.Context, kind fault.Kind, lift func()) (wake func()) {
 	deliver := func() {}
-	if kind.isByGate() {
-		deliver = s.inject(ctx, Fault{Kind: kind, Client: sweptClient})
+	if kind.IsByGate() {
+		deliver = s.inject(ctx, fault.Fault{Kind: kind, Client: sweptClient})
 	}
-	resume := s.injectAtHolder(ctx, Fault{Kind: PauseClient})
+	resume := s.injectAtHolder(ctx, fault.Fault{Kind: fault.PauseClient})
 
 	return func() {
 		lift()
@@ -197,7 +198,7 @@ func (s *scenarioPlay) startRivals(ctx context.Context) error {
 
 // wakeAfterLease lets the rival's lease expire before the swept client goes on, which then finds the lock free.
 func (s *scenarioPlay) wakeAfterLease(ctx context.Context, wake func()) error {
-	s.inject(ctx, Fault{Kind: PauseClient, Client: s.holder()})
+	s.inject(ctx, fault.Fault{Kind: fault.PauseClient, Client: s.holder()})
 	if err := s.outlastLease(ctx); err != nil {
 		return err
 	}
@@ -222,7 +223,7 @@ func (s *scenarioPlay) killSweptClient(ctx context.Context, lift func()) error {
 	lift()
 
 	// The process is dead already. This records the fault, and starts its replacement.
-	s.injectAtHolder(ctx, Fault{Kind: KillClient})()
+	s.injectAtHolder(ctx, fault.Fault{Kind: fault.KillClient})()
 	if err := s.startRivals(ctx); err != nil {
 		return err
 	}

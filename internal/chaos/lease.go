@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
@@ -94,7 +95,7 @@ func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(l
 		l.expires = keys.firstExpiry()
 	}
 
-	resumeHolder := s.inject(ctx, Fault{Kind: PauseClient, Client: s.holder()})
+	resumeHolder := s.inject(ctx, fault.Fault{Kind: fault.PauseClient, Client: s.holder()})
 	s.readLog()
 	lines := s.target.Lines
 	s.paused = s.now()

@@ -8,6 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
@@ -180,7 +181,7 @@ func TestKeysAreDeletedInAnyDatabase(t *testing.T) {
 	r, admin := runOn(t)
 	require.NoError(t, admin.Set(t.Context(), "job", 1, time.Hour).Err())
 	require.NoError(t, admin.Move(t.Context(), "job", 3).Err())
-	require.NoError(t, r.apply(t.Context(), &Fault{Kind: DeleteKeys}, 0))
+	require.NoError(t, r.apply(t.Context(), &fault.Fault{Kind: fault.DeleteKeys}, 0))
 	require.Empty(t, r.keys.scanKeys(t.Context(), "job"))
 }
 

@@ -3,6 +3,7 @@ package chaos
 import (
 	"context"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 )
 
@@ -18,15 +19,15 @@ type maintainer interface {
 }
 
 // maintain does one kind of maintenance on a member, or on the whole Cluster.
-func (tb *testbed) maintain(ctx context.Context, kind Kind, m *member) error {
+func (tb *testbed) maintain(ctx context.Context, kind fault.Kind, m *member) error {
 	switch kind {
-	case PlannedFailover:
+	case fault.PlannedFailover:
 		return m.replicaSet.plannedFailover(ctx)
-	case RollingUpgrade:
+	case fault.RollingUpgrade:
 		return m.replicaSet.upgrade(ctx, tb.spec.UpgradeTo)
-	case AddMaster:
+	case fault.AddMaster:
 		return tb.cluster.Grow(ctx)
-	case RemoveMaster:
+	case fault.RemoveMaster:
 		return tb.cluster.Shrink(ctx)
 	default:
 		return m.backup(ctx, kind)
@@ -34,7 +35,7 @@ func (tb *testbed) maintain(ctx context.Context, kind Kind, m *member) error {
 }
 
 // backup makes a Backup of the node's master, or has it free its backlog.
-func (m *member) backup(ctx context.Context, kind Kind) (err error) {
+func (m *member) backup(ctx context.Context, kind fault.Kind) (err error) {
 	master := m.server
 	var replicas []*redisproc.Server
 	if m.replicaSet != nil {
@@ -44,7 +45,7 @@ func (m *member) backup(ctx context.Context, kind Kind) (err error) {
 		}
 	}
 
-	if kind == FreeBacklog {
+	if kind == fault.FreeBacklog {
 		return master.FreeBacklog(ctx, replicas...)
 	}
 	return master.Backup(ctx)

@@ -11,6 +11,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -68,14 +69,14 @@ func (d maintenance) master() *redisproc.Server {
 }
 
 // inject makes a fault, and returns its error.
-func (d maintenance) inject(k Kind) string {
-	d.r.injectAndUndo(d.t.Context(), &Fault{Kind: k, Nodes: []int{0}})
+func (d maintenance) inject(k fault.Kind) string {
+	d.r.injectAndUndo(d.t.Context(), &fault.Fault{Kind: k, Nodes: []int{0}})
 	return d.r.done[len(d.r.done)-1].Error
 }
 
 // injectUntilShown makes a fault until the INFO of the master before it and of the master after it show it. On a busy
 // machine a failover that nobody ordered may come between.
-func (d maintenance) injectUntilShown(k Kind, shown func(old *redisproc.Server, before, after map[string]string) bool) {
+func (d maintenance) injectUntilShown(k fault.Kind, shown func(old *redisproc.Server, before, after map[string]string) bool) {
 	var failed string
 	for range 5 {
 		old := d.master()
@@ -89,17 +90,17 @@ func (d maintenance) injectUntilShown(k Kind, shown func(old *redisproc.Server, 
 }
 
 func (d maintenance) backups() {
-	d.injectUntilShown(Backup, func(_ *redisproc.Server, before, after map[string]string) bool {
+	d.injectUntilShown(fault.Backup, func(_ *redisproc.Server, before, after map[string]string) bool {
 		return before["run_id"] == after["run_id"] && before["sync_full"] != after["sync_full"]
 	})
-	d.injectUntilShown(FreeBacklog, func(_ *redisproc.Server, before, after map[string]string) bool {
+	d.injectUntilShown(fault.FreeBacklog, func(_ *redisproc.Server, before, after map[string]string) bool {
 		return before["run_id"] == after["run_id"] && before["master_replid"] != after["master_replid"]
 	})
 }
 
 // plannedFailover demands that the history of the new master begins at the byte at which that of the old one ends.
 func (d maintenance) plannedFailover() {
-	d.injectUntilShown(PlannedFailover, func(old *redisproc.Server, before, after map[string]string) bool {
+	d.injectUntilShown(fault.PlannedFailover, func(old *redisproc.Server, before, after map[string]string) bool {
 		return before["run_id"] != after["run_id"] && before["master_replid"] == after["master_replid2"] &&
 			d.info(old)["second_repl_offset"] == after["second_repl_offset"]
 	})
@@ -113,7 +114,7 @@ func newServer(t *testing.T) string {
 }
 
 func (d maintenance) upgrade(servers []*redisproc.Server) {
-	d.injectUntilShown(RollingUpgrade, func(_ *redisproc.Server, before, after map[string]string) bool {
+	d.injectUntilShown(fault.RollingUpgrade, func(_ *redisproc.Server, before, after map[string]string) bool {
 		return before["tcp_port"] != after["tcp_port"] && before["master_replid"] == after["master_replid2"]
 	})
 	for _, s := range servers {
@@ -148,11 +149,11 @@ func TestMaintenanceOfACluster(t *testing.T) {
 	runMaintenance(t, Config{Deployment: Cluster, UpgradeTo: newServer(t)}, func(d maintenance) {
 		d.backups()
 		d.plannedFailover()
-		require.Empty(t, d.inject(AddMaster))
+		require.Empty(t, d.inject(fault.AddMaster))
 		d.cluster(4, 3)
 		require.Len(t, d.r.testbed.added(), 1, "it is searched for leftovers, too")
 		d.upgrade(d.r.testbed.cluster.Servers())
-		require.Empty(t, d.inject(RemoveMaster))
+		require.Empty(t, d.inject(fault.RemoveMaster))
 		d.cluster(3, 0)
 	})
 }

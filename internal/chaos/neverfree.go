@@ -12,6 +12,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
@@ -29,7 +30,7 @@ func (s *scenarioPlay) proveNeverFree(ctx context.Context, inconclusive error) e
 
 	// A holder that lives may keep the lock by right.
 	if s.r.clients.current(s.holder()).name == s.target.Client {
-		s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})()
+		s.inject(ctx, fault.Fault{Kind: fault.KillClient, Client: s.holder()})()
 	}
 	stuck, err := s.findStuck(ctx, keys)
 	if err != nil {

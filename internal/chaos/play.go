@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/core/errtype"
@@ -74,7 +75,7 @@ func (s *scenarioPlay) runScript(ctx context.Context) error {
 	}
 
 	err := sc.script(s, ctx, during)
-	if during.Kind != EvictVolatile || s.ended == 0 || errors.Is(err, errViolated) {
+	if during.Kind != fault.EvictVolatile || s.ended == 0 || errors.Is(err, errViolated) {
 		return err
 	}
 
@@ -177,9 +178,9 @@ func (r *run) describeSetupFault() string {
 		return ""
 	}
 	switch before, _ := r.c.scenario.faults(r.c); before.Kind {
-	case Refuse:
+	case fault.Refuse:
 		return ", while a minority of the servers refused connections"
-	case StallReplicas:
+	case fault.StallReplicas:
 		return ", while the replicas lagged"
 	}
 	return ""

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -19,7 +20,7 @@ func holdOf(id string, from, to float64) worklog.Hold {
 }
 
 // attemptOf has a TTL of 10 s, and a fault from 0 to ended that was aimed at the first of the holds.
-func attemptOf(kind Kind, ended float64, holds ...worklog.Hold) *attempt {
+func attemptOf(kind fault.Kind, ended float64, holds ...worklog.Hold) *attempt {
 	a := &attempt{ttl: 10 * time.Second, fault: kind, target: holds[0], ended: inSeconds(ended)}
 	a.update(holds)
 	return a
@@ -52,7 +53,7 @@ func TestAHolderThatWasHinderedMustHaveLostALongHold(t *testing.T) {
 		"all holds are short":                  {[]worklog.Hold{holdOf("a.1", 0, 0.5), holdOf("b.1", 10, 11)}, "nothing", 9.5},
 		"only a last line made a hold long":    {[]worklog.Hold{holdOf("a.1", 0, 0.5), twoLines}, "nothing", 9.5},
 	} {
-		a := attemptOf(PauseClient, 15, c.holds...)
+		a := attemptOf(fault.PauseClient, 15, c.holds...)
 		require.Equal(t, c.ending, endingOf(cmp.Or(a.checkLongHold(), a.checkLoss())), name)
 		without, _ := a.withoutHolder()
 		require.InDelta(t, c.without, without.Seconds(), 0.001, name)
@@ -60,8 +61,8 @@ func TestAHolderThatWasHinderedMustHaveLostALongHold(t *testing.T) {
 }
 
 func TestAScenarioWhoseFaultFailedShowsNothing(t *testing.T) {
-	out := Result{Verdict: Clean, Faults: []FaultRecord{{Kind: KillEmpty, Node: "n", Error: "no"}}}
-	(&scenarioPlay{attempt: *attemptOf(KillEmpty, 1, holdOf("a.1", 0, 20), holdOf("b.1", 20, 24))}).completeResult(&out, nil)
+	out := Result{Verdict: Clean, Faults: []FaultRecord{{Kind: fault.KillEmpty, Node: "n", Error: "no"}}}
+	(&scenarioPlay{attempt: *attemptOf(fault.KillEmpty, 1, holdOf("a.1", 0, 20), holdOf("b.1", 20, 24))}).completeResult(&out, nil)
 	require.Equal(t, Nothing, out.Verdict)
 	require.Equal(t, "kill_restart_empty of n failed: no", out.Reason)
 	require.True(t, out.mayRepeat)
@@ -69,7 +70,7 @@ func TestAScenarioWhoseFaultFailedShowsNothing(t *testing.T) {
 
 func TestAPauseCountsAsTimeWithoutAHolderIfTheHolderThenGivesUp(t *testing.T) {
 	for lastLine, want := range map[float64]float64{0.4: 12.6, 7.6: 12.5, 12: 1} {
-		a := attemptOf(KillEmpty, 1, holdOf("a.1", 0, lastLine), holdOf("b.1", 13, 20))
+		a := attemptOf(fault.KillEmpty, 1, holdOf("a.1", 0, lastLine), holdOf("b.1", 13, 20))
 		a.paused = inSeconds(0.5)
 		a.resumed = inSeconds(7.5)
 		without, _ := a.withoutHolder()
@@ -79,9 +80,9 @@ func TestAPauseCountsAsTimeWithoutAHolderIfTheHolderThenGivesUp(t *testing.T) {
 
 func TestAHolderThatWorksOrLocksAgainHasNotStoodStill(t *testing.T) {
 	first := holdOf("a.1", 0, 0.3)
-	require.True(t, attemptOf(KillEmpty, 1, first, holdOf("b.1", 1, 2)).stoodStill(first.Lines-1))
-	require.False(t, attemptOf(KillEmpty, 1, first, holdOf("b.1", 1, 2)).stoodStill(first.Lines-2))
-	require.False(t, attemptOf(KillEmpty, 1, first, holdOf("a.2", 0.3, 0.4)).stoodStill(first.Lines))
+	require.True(t, attemptOf(fault.KillEmpty, 1, first, holdOf("b.1", 1, 2)).stoodStill(first.Lines-1))
+	require.False(t, attemptOf(fault.KillEmpty, 1, first, holdOf("b.1", 1, 2)).stoodStill(first.Lines-2))
+	require.False(t, attemptOf(fault.KillEmpty, 1, first, holdOf("a.2", 0.3, 0.4)).stoodStill(first.Lines))
 }
 
 func TestOnlyALostKeyExcusesAViolation(t *testing.T) {
@@ -110,11 +111,11 @@ func TestAScenarioThatDoesNotApplyCountsOnlyByName(t *testing.T) {
 func TestAnAttemptIsWatchedUntilBothCouldWrite(t *testing.T) {
 	first := holdOf("a.1", 0, 0.1)
 	rival := holdOf("b.1", 10, 19)
-	require.False(t, attemptOf(PauseClient, 0, first, rival).isComplete(inSeconds(16)), "the holder is still paused")
-	require.False(t, attemptOf(PauseClient, 15, first, rival).isComplete(inSeconds(16)))
-	require.True(t, attemptOf(PauseClient, 15, first, rival).isComplete(inSeconds(19)))
-	require.False(t, attemptOf(PauseClient, 15, first, holdOf("a.2", 15, 30)).isComplete(inSeconds(30)), "no other client came")
-	require.False(t, attemptOf(KillClient, 0.1, first, holdOf("b.1", 10, 14)).isComplete(inSeconds(14)), "its holds may be short")
+	require.False(t, attemptOf(fault.PauseClient, 0, first, rival).isComplete(inSeconds(16)), "the holder is still paused")
+	require.False(t, attemptOf(fault.PauseClient, 15, first, rival).isComplete(inSeconds(16)))
+	require.True(t, attemptOf(fault.PauseClient, 15, first, rival).isComplete(inSeconds(19)))
+	require.False(t, attemptOf(fault.PauseClient, 15, first, holdOf("a.2", 15, 30)).isComplete(inSeconds(30)), "no other client came")
+	require.False(t, attemptOf(fault.KillClient, 0.1, first, holdOf("b.1", 10, 14)).isComplete(inSeconds(14)), "its holds may be short")
 }
 
 func TestAHolderThatLeavesNoTurnIsSeen(t *testing.T) {
@@ -125,10 +126,10 @@ func TestAHolderThatLeavesNoTurnIsSeen(t *testing.T) {
 }
 
 func TestAHolderThatSignalsDoNotReachIsSeen(t *testing.T) {
-	require.True(t, attemptOf(PauseClient, 0, holdOf("a.1", 0, 13)).ignoresSignal())
-	require.True(t, attemptOf(KillClient, 0.1, holdOf("a.1", 0, 13)).ignoresSignal())
-	require.False(t, attemptOf(PauseClient, 0, holdOf("a.1", 0, 8)).ignoresSignal(), "a watchdog ended the job in time")
-	require.False(t, attemptOf(PauseClient, 15, holdOf("a.1", 0, 16)).ignoresSignal(), "it was resumed")
+	require.True(t, attemptOf(fault.PauseClient, 0, holdOf("a.1", 0, 13)).ignoresSignal())
+	require.True(t, attemptOf(fault.KillClient, 0.1, holdOf("a.1", 0, 13)).ignoresSignal())
+	require.False(t, attemptOf(fault.PauseClient, 0, holdOf("a.1", 0, 8)).ignoresSignal(), "a watchdog ended the job in time")
+	require.False(t, attemptOf(fault.PauseClient, 15, holdOf("a.1", 0, 16)).ignoresSignal(), "it was resumed")
 }
 
 func TestOnlyRowsThatCountDecide(t *testing.T) {

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 )
 
 // This file has the profiles of the random faults, and refuses settings that do not go together. A2 to A4 are the
@@ -28,20 +30,20 @@ func Profiles() []Profile { return []Profile{Assume, Beyond, BeyondForget, Beyon
 
 // beyondKinds returns the faults that a profile other than Assume makes on a majority, in turn. Each takes away the
 // keys of a held lock. Where there are replicas, that needs the promotion of one that lags.
-func (c Config) beyondKinds() []Kind {
+func (c Config) beyondKinds() []fault.Kind {
 	if c.replicated() && c.Profile == BeyondForget {
-		return []Kind{LaggingReplica}
+		return []fault.Kind{fault.LaggingReplica}
 	}
 
 	switch c.Profile {
 	case Beyond:
-		return []Kind{DeleteKeys, KillEmpty, ClockForward, FlushAll}
+		return []fault.Kind{fault.DeleteKeys, fault.KillEmpty, fault.ClockForward, fault.FlushAll}
 	case BeyondForget:
-		return []Kind{KillEmpty, FlushAll}
+		return []fault.Kind{fault.KillEmpty, fault.FlushAll}
 	case BeyondClock:
-		return []Kind{ClockForward}
+		return []fault.Kind{fault.ClockForward}
 	case BeyondDeletes:
-		return []Kind{DeleteKeys}
+		return []fault.Kind{fault.DeleteKeys}
 	default:
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 	"github.com/redlock-go/redlock/internal/core/config"
@@ -23,7 +24,7 @@ func Judge(recorded io.Reader) (Result, error) {
 		return Result{}, err
 	}
 
-	out := Result{Verdict: Clean, Profile: Assume, NodeNames: []string{}, Faults: []FaultRecord{}, FaultCounts: map[Kind]int{}}
+	out := Result{Verdict: Clean, Profile: Assume, NodeNames: []string{}, Faults: []FaultRecord{}, FaultCounts: map[fault.Kind]int{}}
 	in := bufio.NewReader(lineFeedReader{text})
 	span := worklog.Seconds
 	isSparse := false

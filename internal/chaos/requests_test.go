@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/wire"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
@@ -21,7 +22,7 @@ func TestAStoryHasTheRequestOfAHolderThatWakes(t *testing.T) {
 	h := judge.History{held("a#2", "one", s, s, 10*s), held("b", "two", 5*s, 5*s, 7*s)}
 	out := Result{
 		Scenario: "pause", History: h, Judged: judge.Judge(h, judge.Options{}), NodeNames: []string{"n1"},
-		Faults: []FaultRecord{{AtMillis: 2000, Millis: 7000, Kind: PauseClient, Client: "a"}},
+		Faults: []FaultRecord{{AtMillis: 2000, Millis: 7000, Kind: fault.PauseClient, Client: "a"}},
 	}
 	out.setViolations(out.Judged, worklog.Seconds)
 	r.addRequests(&out)
@@ -47,8 +48,8 @@ func TestAStoryHasTheFaultsAmongItsRequests(t *testing.T) {
 	const s = time.Second
 	h := judge.History{held("a", "one", s, s, 10*s), held("b", "two", 5*s, 5*s, 6*s)}
 	out := Result{Scenario: "stall-renewal", History: h, Faults: []FaultRecord{
-		{AtMillis: 6000, Millis: 5000, Kind: PauseClient, Client: "b"},
-		{AtMillis: 11000, Millis: 1000, Kind: PauseClient, Client: "a"},
+		{AtMillis: 6000, Millis: 5000, Kind: fault.PauseClient, Client: "b"},
+		{AtMillis: 11000, Millis: 1000, Kind: fault.PauseClient, Client: "a"},
 	}}
 	out.setViolations(judge.Judge(h, judge.Options{}), worklog.Seconds)
 

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
@@ -18,40 +19,40 @@ import (
 // Result is what came of a test. Its verdict and Scenarios are of the whole test. The rest is of one run: that under
 // random faults, or if there was none, the first scenario with the worst verdict.
 type Result struct {
-	Seed           uint64        `json:"seed"`
-	Profile        Profile       `json:"profile"`
-	Deployment     Deployment    `json:"deployment"`
-	Kind           string        `json:"kind"` // of the nodes
-	Nodes          int           `json:"nodes"`
-	NodeNames      []string      `json:"node_names"` // without secrets
-	Clients        int           `json:"clients"`
-	Workers        int           `json:"workers"`
-	Names          int           `json:"names"`
-	Fenced         int           `json:"fenced_grants"` // of each second name, whose fences have to rise
-	TTLMillis      int64         `json:"ttl_ms"`
-	MaxTTLMillis   int64         `json:"max_ttl_ms"`
-	CacheMode      bool          `json:"cache_mode,omitempty"`
-	Seconds        float64       `json:"seconds"`
-	QuietSeconds   float64       `json:"quiet_seconds"`
-	ProgressJudged bool          `json:"progress_judged"` // the quiet part was long enough
-	Ops            int           `json:"ops"`
-	Unknowns       int           `json:"unknowns"`
-	Grants         int           `json:"grants"`
-	GrantsPerSec   float64       `json:"grants_per_second"`
-	LocalHandovers int           `json:"local_handovers"` // grants that were another worker's lease of the same process before
-	Handover       Latency       `json:"handover"`        // from a Release to the next grant, where somebody waited
-	Loss           Latency       `json:"loss"`            // from the end of a hold without one to the next grant
-	Losses         int           `json:"losses"`          // leases that ended before their release
-	Faults         []FaultRecord `json:"faults"`
-	FaultCounts    map[Kind]int  `json:"fault_counts"`        // by kind, also of those that could have been and were not
-	FaultsSkipped  int           `json:"faults_skipped"`      // earlier faults of their targets took until the fault-free end
-	NoClocks       string        `json:"no_clocks,omitempty"` // why no clock of a server was set
-	Verdict        Verdict       `json:"verdict"`
-	Reason         string        `json:"reason,omitempty"` // why nothing was shown
-	Violations     []Violation   `json:"violations"`
-	Scenario       string        `json:"scenario,omitempty"` // of the run, unless it had random faults
-	Scenarios      []Row         `json:"scenarios,omitempty"`
-	Kept           string        `json:"history,omitempty"` // the folder with the history, if it was kept
+	Seed           uint64             `json:"seed"`
+	Profile        Profile            `json:"profile"`
+	Deployment     Deployment         `json:"deployment"`
+	Kind           string             `json:"kind"` // of the nodes
+	Nodes          int                `json:"nodes"`
+	NodeNames      []string           `json:"node_names"` // without secrets
+	Clients        int                `json:"clients"`
+	Workers        int                `json:"workers"`
+	Names          int                `json:"names"`
+	Fenced         int                `json:"fenced_grants"` // of each second name, whose fences have to rise
+	TTLMillis      int64              `json:"ttl_ms"`
+	MaxTTLMillis   int64              `json:"max_ttl_ms"`
+	CacheMode      bool               `json:"cache_mode,omitempty"`
+	Seconds        float64            `json:"seconds"`
+	QuietSeconds   float64            `json:"quiet_seconds"`
+	ProgressJudged bool               `json:"progress_judged"` // the quiet part was long enough
+	Ops            int                `json:"ops"`
+	Unknowns       int                `json:"unknowns"`
+	Grants         int                `json:"grants"`
+	GrantsPerSec   float64            `json:"grants_per_second"`
+	LocalHandovers int                `json:"local_handovers"` // grants that were another worker's lease of the same process before
+	Handover       Latency            `json:"handover"`        // from a Release to the next grant, where somebody waited
+	Loss           Latency            `json:"loss"`            // from the end of a hold without one to the next grant
+	Losses         int                `json:"losses"`          // leases that ended before their release
+	Faults         []FaultRecord      `json:"faults"`
+	FaultCounts    map[fault.Kind]int `json:"fault_counts"`        // by kind, also of those that could have been and were not
+	FaultsSkipped  int                `json:"faults_skipped"`      // earlier faults of their targets took until the fault-free end
+	NoClocks       string             `json:"no_clocks,omitempty"` // why no clock of a server was set
+	Verdict        Verdict            `json:"verdict"`
+	Reason         string             `json:"reason,omitempty"` // why nothing was shown
+	Violations     []Violation        `json:"violations"`
+	Scenario       string             `json:"scenario,omitempty"` // of the run, unless it had random faults
+	Scenarios      []Row              `json:"scenarios,omitempty"`
+	Kept           string             `json:"history,omitempty"` // the folder with the history, if it was kept
 
 	// History is what the clients saw, on the clock of the faults' AtMillis,
 	// and Judged what the judge said of it.
@@ -88,13 +89,13 @@ const (
 
 // FaultRecord is a fault as it happened.
 type FaultRecord struct {
-	AtMillis int64  `json:"at_ms"`  // on the history's clock
-	Millis   int64  `json:"for_ms"` // until it was undone
-	Kind     Kind   `json:"kind"`
-	Node     string `json:"node,omitempty"`
-	Client   string `json:"client,omitempty"`
-	OneSide  bool   `json:"half_of_the_clients,omitempty"` // the others reached the node
-	Error    string `json:"error,omitempty"`               // it was not made, or not wholly
+	AtMillis int64      `json:"at_ms"`  // on the history's clock
+	Millis   int64      `json:"for_ms"` // until it was undone
+	Kind     fault.Kind `json:"kind"`
+	Node     string     `json:"node,omitempty"`
+	Client   string     `json:"client,omitempty"`
+	OneSide  bool       `json:"half_of_the_clients,omitempty"` // the others reached the node
+	Error    string     `json:"error,omitempty"`               // it was not made, or not wholly
 
 	Hit []int `json:"-"` // the nodes, by their place in the list
 }
@@ -195,7 +196,7 @@ func (r *run) describe(h judge.History, v judge.Verdict, quiet judge.Window, len
 // lackOfFaults returns why the faults of a random run show nothing, or "". Some fault must have worked, and one of each
 // kind that the user has chosen or given a command for, if it was tried.
 func (c Config) lackOfFaults(faults []FaultRecord) string {
-	worked := make(map[Kind]bool)
+	worked := make(map[fault.Kind]bool)
 	for _, f := range faults {
 		if f.Error == "" {
 			worked[f.Kind] = true
@@ -203,7 +204,7 @@ func (c Config) lackOfFaults(faults []FaultRecord) string {
 	}
 
 	for _, f := range faults {
-		isWanted := len(worked) == 0 || f.Kind.isByCommand() || slices.Contains(c.Faults, f.Kind)
+		isWanted := len(worked) == 0 || f.Kind.IsByCommand() || slices.Contains(c.Faults, f.Kind)
 		if isWanted && !worked[f.Kind] {
 			return fmt.Sprintf("no %s worked; %s", f.Kind, f.Failure())
 		}
@@ -252,11 +253,11 @@ func (r *Result) countFaults(c Config) {
 	case c.scenario != nil:
 		kinds = nil
 	case c.Profile != Assume:
-		kinds = slices.Concat(c.beyondKinds(), []Kind{PauseClient, KillClient})
+		kinds = slices.Concat(c.beyondKinds(), []fault.Kind{fault.PauseClient, fault.KillClient})
 	}
 
 	// Kinds that could have occurred are listed with 0, so that the reader sees what was not tested.
-	r.FaultCounts = make(map[Kind]int, len(kinds))
+	r.FaultCounts = make(map[fault.Kind]int, len(kinds))
 	for _, k := range kinds {
 		r.FaultCounts[k] = 0
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
@@ -42,7 +43,7 @@ type run struct {
 	workLog        *logWatcher    // nil unless the clients write a work log
 	traffic        *wire.Recorder // nil under random faults
 	table          table          // the scenarios that were played before
-	schedule       []Fault
+	schedule       []fault.Fault
 	began          time.Duration           // the start of the schedule, on clock
 	locksElsewhere bool                    // the clients do not use the nodes
 	abort          context.CancelCauseFunc // ends the run without a verdict
@@ -92,7 +93,7 @@ func runTest(ctx context.Context, c Config, injectFaults func(context.Context, *
 
 	// If a scenario has killed one of the user's nodes, harming another before that one votes again could cost the
 	// nodes' other users their quorum.
-	if slices.ContainsFunc(played, func(row Row) bool { return row.run.FaultCounts[CommandKill] > 0 }) {
+	if slices.ContainsFunc(played, func(row Row) bool { return row.run.FaultCounts[fault.CommandKill] > 0 }) {
 		_ = runclock.Sleep(ctx, c.othersQuarantine())
 	}
 

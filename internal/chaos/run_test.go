@@ -15,6 +15,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -101,15 +102,15 @@ func TestTheNodeCommandPausesUserNodes(t *testing.T) {
 		_, port, _ := strings.Cut(s.Addr(), ":")
 		require.NoError(t, os.WriteFile(filepath.Join(dir, port), []byte(strconv.Itoa(s.PID())), 0o600))
 	}
-	for Schedule(c.Seed, c)[0].Kind != CommandStop { // only the first fault waits for no other
+	for Schedule(c.Seed, c)[0].Kind != fault.CommandStop { // only the first fault waits for no other
 		c.Seed++
 	}
 
 	out, err := Run(t.Context(), c)
 	require.NoError(t, err)
 	require.Equal(t, Clean, out.Verdict, "kept in %s: %+v", out.Kept, out.Violations)
-	require.Positive(t, out.FaultCounts[CommandStop])
-	require.NotContains(t, out.FaultCounts, CommandKill)
+	require.Positive(t, out.FaultCounts[fault.CommandStop])
+	require.NotContains(t, out.FaultCounts, fault.CommandKill)
 	for _, f := range out.Faults {
 		require.Empty(t, f.Error, "%+v", f)
 	}
@@ -117,7 +118,7 @@ func TestTheNodeCommandPausesUserNodes(t *testing.T) {
 	log, err := os.ReadFile(filepath.Join(dir, "log"))
 	require.NoError(t, err)
 	require.Equal(t, strings.Count(string(log), "stop "), strings.Count(string(log), "cont "), "%s", log)
-	require.Equal(t, out.FaultCounts[CommandStop], strings.Count(string(log), "stop "))
+	require.Equal(t, out.FaultCounts[fault.CommandStop], strings.Count(string(log), "stop "))
 }
 
 func TestACommandThatDoesNotWorkVoidsTheRun(t *testing.T) {

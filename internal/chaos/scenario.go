@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
 )
 
@@ -21,7 +22,7 @@ type scenario struct {
 	// lacks returns what a run would need for the scenario, or "".
 	lacks func(Config) string
 	// faults returns the fault under which the lock is acquired, and the one that the script makes. Either may have no Kind.
-	faults func(Config) (before, during Fault)
+	faults func(Config) (before, during fault.Fault)
 	script script
 	// part is its share of the sweep, or nil. Each play of that is a copy of the scenario with a script of its own.
 	part *part
@@ -42,8 +43,8 @@ type scenario struct {
 }
 
 // only returns the faults of a scenario that has one, of a client.
-func only(kind Kind) func(Config) (before, during Fault) {
-	return func(Config) (_, _ Fault) { return Fault{}, Fault{Kind: kind} }
+func only(kind fault.Kind) func(Config) (before, during fault.Fault) {
+	return func(Config) (_, _ fault.Fault) { return fault.Fault{}, fault.Fault{Kind: kind} }
 }
 
 // usualHold is how many TTLs a hold lasts: so long that it has to be renewed.
@@ -67,25 +68,27 @@ func partOfSweep(name, breaks string, p *part, includes []string, more ...string
 // scenarios are in the order of the table.
 var scenarios = []*scenario{
 	{name: "long-work", breaks: "the work ends within the TTL", faults: only(""), script: (*scenarioPlay).workLong},
-	{name: "pause", breaks: "the holder never pauses for a TTL", includes: []string{withCrash}, faults: only(PauseClient), script: (*scenarioPlay).hinderHolder},
-	{name: "cut-off", breaks: "the holder reaches the servers", includes: upToPause, lacks: lacksProxies, faults: only(CutClient), script: (*scenarioPlay).hinderHolder},
-	{name: "crash", breaks: "the holder releases the lock", faults: only(KillClient), script: (*scenarioPlay).killHolder},
+	{name: "pause", breaks: "the holder never pauses for a TTL", includes: []string{withCrash}, faults: only(fault.PauseClient), script: (*scenarioPlay).hinderHolder},
+	{name: "cut-off", breaks: "the holder reaches the servers", includes: upToPause, lacks: lacksProxies, faults: only(fault.CutClient), script: (*scenarioPlay).hinderHolder},
+	{name: "crash", breaks: "the holder releases the lock", faults: only(fault.KillClient), script: (*scenarioPlay).killHolder},
 	{
 		name: "restart", breaks: "a server keeps its keys, or stays down for a TTL", restarts: true, losesKeys: true, script: (*scenarioPlay).harmServers,
 		lacks: func(c Config) string {
 			harmable := c.allowsAction("kill") && !c.has(Sentinel, Cluster, Endpoint)
 			return unless(c.can(needsPlainServers) || harmable, "plain servers: self-hosted, or three of yours that --allow-node-faults may kill")
 		},
-		faults: func(c Config) (_, _ Fault) {
+		faults: func(c Config) (_, _ fault.Fault) {
 			if c.isSelfHosted() {
-				return c.inBareQuorum(), Fault{Kind: KillEmpty, Nodes: []int{0}}
+				return c.inBareQuorum(), fault.Fault{Kind: fault.KillEmpty, Nodes: []int{0}}
 			}
-			return c.inBareQuorum(), Fault{Kind: CommandKill, Nodes: []int{0}}
+			return c.inBareQuorum(), fault.Fault{Kind: fault.CommandKill, Nodes: []int{0}}
 		},
 	},
 	{
 		name: "restart-aof", breaks: "no server restarts", restarts: true, aof: aofAlways, lacks: lacksSelfHostedMasters, script: (*scenarioPlay).harmServers,
-		faults: func(c Config) (_, _ Fault) { return c.inBareQuorum(), Fault{Kind: KillAlways, Nodes: []int{0}} },
+		faults: func(c Config) (_, _ fault.Fault) {
+			return c.inBareQuorum(), fault.Fault{Kind: fault.KillAlways, Nodes: []int{0}}
+		},
 	},
 	{
 		name: "failover", breaks: "a promoted replica has every write", losesKeys: true, script: (*scenarioPlay).harmServers,
@@ -93,8 +96,8 @@ var scenarios = []*scenario{
 			return unless(c.replicated(), "self-hosted servers with --as sentinel, cluster or endpoint")
 		},
 		// All masters, because the engine does not know where a lock has its keys.
-		faults: func(c Config) (_, _ Fault) {
-			return Fault{Kind: StallReplicas, Nodes: c.all()}, Fault{Kind: ReplaceMaster, Nodes: c.all()}
+		faults: func(c Config) (_, _ fault.Fault) {
+			return fault.Fault{Kind: fault.StallReplicas, Nodes: c.all()}, fault.Fault{Kind: fault.ReplaceMaster, Nodes: c.all()}
 		},
 	},
 	{
@@ -102,44 +105,50 @@ var scenarios = []*scenario{
 		lacks: func(c Config) string {
 			return unless(c.isSelfHosted(), "self-hosted servers, since it would evict your own keys too")
 		},
-		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: EvictVolatile, Nodes: c.all()} },
+		faults: func(c Config) (_, _ fault.Fault) {
+			return fault.Fault{}, fault.Fault{Kind: fault.EvictVolatile, Nodes: c.all()}
+		},
 	},
 	{
 		name: "clock-jump", breaks: "no server's clock jumps forward", losesKeys: true, beyond: true, setsClocks: true,
 		lacks: lacksSelfHostedMasters, script: (*scenarioPlay).harmServers,
-		faults: func(c Config) (_, _ Fault) {
-			return Fault{}, Fault{Kind: ClockForward, Nodes: c.all(), Offset: 2 * c.TTL}
+		faults: func(c Config) (_, _ fault.Fault) {
+			return fault.Fault{}, fault.Fault{Kind: fault.ClockForward, Nodes: c.all(), Offset: 2 * c.TTL}
 		},
 	},
 	{
 		name: "delete-key", breaks: "nobody else deletes the key", losesKeys: true, beyond: true, script: (*scenarioPlay).harmServers,
-		lacks:  func(c Config) string { return unless(c.isSelfHosted(), "self-hosted servers") },
-		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: DeleteKeys, Nodes: c.all()} },
+		lacks: func(c Config) string { return unless(c.isSelfHosted(), "self-hosted servers") },
+		faults: func(c Config) (_, _ fault.Fault) {
+			return fault.Fault{}, fault.Fault{Kind: fault.DeleteKeys, Nodes: c.all()}
+		},
 	},
 	{
-		name: "late-release", breaks: "a release comes within the TTL", includes: upToPause, hasThird: true, faults: only(PauseClient), script: (*scenarioPlay).releaseLate,
+		name: "late-release", breaks: "a release comes within the TTL", includes: upToPause, hasThird: true, faults: only(fault.PauseClient), script: (*scenarioPlay).releaseLate,
 		lacks: func(c Config) string {
 			return unless(c.isSelfHosted() || !c.bypassesProxies(), "self-hosted or plain servers, to see that the waiters ask for the lock")
 		},
 	},
 	{
 		name: "late-reply", breaks: "a reply comes within the TTL", includes: upToCutOff, lacks: lacksProxies, script: (*scenarioPlay).delayReplies,
-		faults: func(c Config) (_, _ Fault) { return Fault{}, Fault{Kind: HoldDown, Nodes: c.all(), OneSide: true} },
+		faults: func(c Config) (_, _ fault.Fault) {
+			return fault.Fault{}, fault.Fault{Kind: fault.HoldDown, Nodes: c.all(), OneSide: true}
+		},
 	},
 	partOfSweep("late-grant", "a grant is heard of at once", pausesIn(sweep.Acquire, sweep.AtReply), upToLateRelease, "stall-acquire"),
-	{name: "lost-reply", breaks: "every request gets its reply", lacks: lacksProxies, faults: only(LoseReply), script: (*scenarioPlay).misleadWaiter},
+	{name: "lost-reply", breaks: "every request gets its reply", lacks: lacksProxies, faults: only(fault.LoseReply), script: (*scenarioPlay).misleadWaiter},
 	{
 		name: "minority-holder", breaks: "the holder reaches a majority", includes: upToCutOff, lacks: lacksMinority, script: (*scenarioPlay).hinderHolder,
-		faults: func(c Config) (_, _ Fault) {
+		faults: func(c Config) (_, _ fault.Fault) {
 			// The holder loses half of the servers, rounded up, which leaves it one short of a quorum.
-			return Fault{}, Fault{Kind: Refuse, Nodes: c.all()[:(c.size()+1)/2], OneSide: true}
+			return fault.Fault{}, fault.Fault{Kind: fault.Refuse, Nodes: c.all()[:(c.size()+1)/2], OneSide: true}
 		},
 	},
 	{
 		name: "minority-waiter", breaks: "a waiter reaches a majority", splits: true, lacks: lacksMinority, script: (*scenarioPlay).misleadWaiter,
-		faults: func(c Config) (_, _ Fault) {
+		faults: func(c Config) (_, _ fault.Fault) {
 			// The waiter loses exactly the quorum that has the holder's key.
-			return c.inBareQuorum(), Fault{Kind: Refuse, Nodes: c.all()[:c.size()/2+1], OneSide: true}
+			return c.inBareQuorum(), fault.Fault{Kind: fault.Refuse, Nodes: c.all()[:c.size()/2+1], OneSide: true}
 		},
 	},
 	partOfSweep("stall-acquire", "no acquire stalls halfway", pausesIn(sweep.Acquire, sweep.BeforeRequest), upToLateRelease),
@@ -181,11 +190,11 @@ func (c Config) all() []int {
 
 // inBareQuorum lets the holder reach just a quorum, which begins with the first server. When the fault has ended, the
 // other servers do not have the holder's key.
-func (c Config) inBareQuorum() Fault {
+func (c Config) inBareQuorum() fault.Fault {
 	if rest := c.all()[c.size()/2+1:]; len(rest) > 0 {
-		return Fault{Kind: Refuse, Nodes: rest}
+		return fault.Fault{Kind: fault.Refuse, Nodes: rest}
 	}
-	return Fault{}
+	return fault.Fault{}
 }
 
 // lacking returns what the run would need for the scenario, or "".

@@ -6,27 +6,12 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
 // This file plans the random faults, and inject.go carries them out. All choices come from one seeded generator, so a
 // change in the order of its calls changes the schedule of every seed.
-
-// Fault is one entry of a schedule.
-type Fault struct {
-	At     time.Duration // from the start
-	For    time.Duration // until it is undone
-	Kind   Kind
-	Nodes  []int // the affected nodes; none for a fault of a client
-	Client int   // which client, where there are no Nodes
-	// OneSide limits a fault of the network to the clients on the side of Client.
-	OneSide bool
-	Peer    int           // ReplicaPeer: of whom
-	Amount  int           // bytes of CutReply, chunks of DropReplies
-	Delay   time.Duration // each way
-	Offset  time.Duration // KillWrongClock: how far off; ClockForward: by how much
-	Rate    float64       // ClockRate: how fast, where 1 is right
-}
 
 const (
 	// firstFault leaves the clients a moment in which all is well.
@@ -50,7 +35,7 @@ func minority(n int) int { return (n - 1) / 2 }
 // In profile Assume most faults leave a majority of the nodes voting, because a run without grants shows nothing. That
 // is an estimate, on which no verdict depends. Now and then a majority of self-hosted nodes loses its data at once,
 // which only the quarantine makes safe.
-func Schedule(seed uint64, c Config) []Fault {
+func Schedule(seed uint64, c Config) []fault.Fault {
 	c = c.withDefaults()
 	p := &plan{
 		c: c, rnd: rand.New(rand.NewPCG(seed, 0x63_68_61_6f_73)), n: c.size(), end: c.For - c.Quiet, // the constant spells "chaos"
@@ -74,7 +59,7 @@ type plan struct {
 	nodeHealthyAt, clientHealthyAt []time.Duration // when each has recovered from its faults so far
 	undoneAt                       time.Duration   // when the last fault of a node is undone
 	nextCommandAt                  time.Duration   // from when the user's command may harm another node
-	faults                         []Fault
+	faults                         []fault.Fault
 	pending                        []trait       // kinds that have not had their turn yet
 	agreedAt                       time.Duration // from when a Cluster agrees on its masters again
 	grown                          bool          // a Cluster has the added master
@@ -128,7 +113,7 @@ func (p *plan) assume() {
 // an election do only by luck.
 func (p *plan) pauseAll(t time.Duration) {
 	for i := range p.clientHealthyAt {
-		f := Fault{At: t, Kind: PauseClient, Client: i, Peer: -1, For: p.length(t, 1250, 1250)}
+		f := fault.Fault{At: t, Kind: fault.PauseClient, Client: i, Peer: -1, For: p.length(t, 1250, 1250)}
 		p.clientHealthyAt[i] = t + f.For + reconnectTime
 		p.faults = append(p.faults, f)
 	}
@@ -136,20 +121,20 @@ func (p *plan) pauseAll(t time.Duration) {
 
 // wipes returns the kinds by which a majority may lose its data. One or two nodes need none, since there every fault
 // hits a vote that the quorum needs. Elections get none, since they keep a majority healthy.
-func (c Config) wipes() []Kind {
+func (c Config) wipes() []fault.Kind {
 	if c.Elections || minority(c.size()) == 0 {
 		return nil
 	}
-	return slices.DeleteFunc([]Kind{KillEmpty, FlushAll, KillMaster, EvictAllKeys}, func(k Kind) bool { return !c.makes(k) })
+	return slices.DeleteFunc([]fault.Kind{fault.KillEmpty, fault.FlushAll, fault.KillMaster, fault.EvictAllKeys}, func(k fault.Kind) bool { return !c.makes(k) })
 }
 
 // wipeMajority makes a majority lose its data, once no other fault is on: the lock has to be held when it happens.
-func (p *plan) wipeMajority(t time.Duration, kind Kind) bool {
+func (p *plan) wipeMajority(t time.Duration, kind fault.Kind) bool {
 	if t < max(p.undoneAt+reconnectTime, p.agreedAt) {
 		return false
 	}
 
-	f := Fault{At: t, Kind: kind, Nodes: p.majority(), Client: -1, Peer: -1}
+	f := fault.Fault{At: t, Kind: kind, Nodes: p.majority(), Client: -1, Peer: -1}
 	if p.c.reconfiguresCluster(kind) {
 		p.agreedAt = t + agreementTime
 	}
@@ -203,18 +188,18 @@ func (p *plan) addNextNodeFault(t time.Duration) {
 
 // beyond plans the faults of the other profiles, each on a majority of the nodes.
 func (p *plan) beyond() {
-	kinds := slices.DeleteFunc(p.c.beyondKinds(), func(k Kind) bool { return k == ClockForward && p.c.noClocks })
+	kinds := slices.DeleteFunc(p.c.beyondKinds(), func(k fault.Kind) bool { return k == fault.ClockForward && p.c.noClocks })
 	if len(kinds) == 0 {
 		return
 	}
 
 	t := firstFault + p.c.validity()/2
 	for i := 0; t < p.end; i++ {
-		f := Fault{At: t, Kind: kinds[i%len(kinds)], Nodes: p.majority(), Client: -1, Peer: -1}
+		f := fault.Fault{At: t, Kind: kinds[i%len(kinds)], Nodes: p.majority(), Client: -1, Peer: -1}
 		switch f.Kind {
-		case ClockForward:
+		case fault.ClockForward:
 			f.Offset = 2 * p.c.TTL
-		case LaggingReplica:
+		case fault.LaggingReplica:
 			// The fault lasts until the replica is promoted, and the next one waits until the servers agree again.
 			f.For = promotionTime
 			t += promotionTime + agreementTime
@@ -227,7 +212,7 @@ func (p *plan) beyond() {
 		t += p.between(1200*time.Millisecond, 2200*time.Millisecond)
 	}
 
-	slices.SortStableFunc(p.faults, func(a, b Fault) int { return cmp.Compare(a.At, b.At) })
+	slices.SortStableFunc(p.faults, func(a, b fault.Fault) int { return cmp.Compare(a.At, b.At) })
 }
 
 // length draws the length of a fault that begins at t, between least and most thousandths of a lease's validity. The
@@ -240,16 +225,16 @@ func (p *plan) length(t time.Duration, least, most int) time.Duration {
 // addClientFault plans a pause or a kill of a random client, and reports whether that was possible.
 func (p *plan) addClientFault(t time.Duration) bool {
 	i := p.rnd.IntN(len(p.clientHealthyAt))
-	kind := PauseClient
+	kind := fault.PauseClient
 	if p.c.isSelfHosted() && p.chance(25) {
-		kind = KillClient
+		kind = fault.KillClient
 	}
 	if p.clientHealthyAt[i] > t || t >= p.end || !p.c.makes(kind) {
 		return false
 	}
 
-	f := Fault{At: t, Kind: kind, Client: i, Peer: -1}
-	if kind == PauseClient {
+	f := fault.Fault{At: t, Kind: kind, Client: i, Peer: -1}
+	if kind == fault.PauseClient {
 		f.For = p.length(t, 100, 2500)
 	}
 	p.clientHealthyAt[i] = t + f.For + reconnectTime
@@ -284,12 +269,12 @@ func (p *plan) addNodeFault(t time.Duration, k trait) bool {
 	switch {
 	case faulty >= max(1, minority(p.n)), len(free) == 0:
 		return false
-	case p.c.reconfiguresCluster(k.kind) && t < p.agreedAt, p.c.affectsAllVotes(k.kind) && faulty > 0, k.kind.isByCommand() && t < p.nextCommandAt:
+	case p.c.reconfiguresCluster(k.kind) && t < p.agreedAt, p.c.affectsAllVotes(k.kind) && faulty > 0, k.kind.IsByCommand() && t < p.nextCommandAt:
 		return false
 	}
 
 	i := free[p.rnd.IntN(len(free))]
-	f := Fault{At: t, Kind: k.kind, Nodes: []int{i}, Client: -1, Peer: -1, For: p.length(t, k.least, k.most)}
+	f := fault.Fault{At: t, Kind: k.kind, Nodes: []int{i}, Client: -1, Peer: -1, For: p.length(t, k.least, k.most)}
 	p.detail(&f, i)
 
 	healthyAt := t + f.For + reconnectTime
@@ -303,15 +288,15 @@ func (p *plan) addNodeFault(t time.Duration, k trait) bool {
 	switch {
 	case p.c.reconfiguresCluster(k.kind):
 		p.agreedAt = t + f.For + agreementTime
-	case k.kind == CommandKill:
+	case k.kind == fault.CommandKill:
 		p.nextCommandAt = t + f.For + detectionTime + p.c.othersQuarantine()
-	case k.kind == CommandStop:
+	case k.kind == fault.CommandStop:
 		p.nextCommandAt = healthyAt
 	}
 
 	// EvictVolatile goes to all healthy nodes. On a minority it would not test cache mode, since the lock survives that
 	// without a ledger.
-	if p.c.affectsAllVotes(k.kind) || k.kind == EvictVolatile {
+	if p.c.affectsAllVotes(k.kind) || k.kind == fault.EvictVolatile {
 		f.Nodes = free
 	}
 	for _, i := range f.Nodes {
@@ -323,7 +308,7 @@ func (p *plan) addNodeFault(t time.Duration, k trait) bool {
 }
 
 // detail chooses what else a fault of node i needs.
-func (p *plan) detail(f *Fault, i int) {
+func (p *plan) detail(f *fault.Fault, i int) {
 	other := func() int { return (i + 1 + p.rnd.IntN(p.n-1)) % p.n }
 	if isOfTheNetwork(f.Kind) && p.chance(50) {
 		f.OneSide = true
@@ -331,25 +316,25 @@ func (p *plan) detail(f *Fault, i int) {
 	}
 
 	switch f.Kind {
-	case ReplicaNowhere:
+	case fault.ReplicaNowhere:
 		p.wasReplica[i] = true
-	case ReplicaPeer:
+	case fault.ReplicaPeer:
 		p.wasReplica[i] = true
 		f.Peer = other()
-	case MoveSlots:
+	case fault.MoveSlots:
 		f.Peer = other()
-	case Delay:
+	case fault.Delay:
 		f.Delay = p.between(5*time.Millisecond, p.c.validity()*3/4)
-	case CutReply:
+	case fault.CutReply:
 		f.Amount = 1 + p.rnd.IntN(200)
-	case DropReplies:
+	case fault.DropReplies:
 		f.Amount = 1 + p.rnd.IntN(5)
-	case KillEmpty:
+	case fault.KillEmpty:
 		p.wasReplica[i] = false // an empty server no longer shows that it was a replica
-	case KillWrongClock:
+	case fault.KillWrongClock:
 		p.wasReplica[i] = false
 		f.Offset = -p.between(2*p.c.validity(), time.Minute)
-	case ClockRate:
+	case fault.ClockRate:
 		// The rate is off by at most 0.4 %, so that any two clocks stay within the 1 % that the lock assumes.
 		f.Rate = 1 + float64(1+p.rnd.IntN(4))/1000
 		if p.chance(50) {

@@ -1,12 +1,16 @@
 package chaos
 
 import (
+	"bytes"
 	"maps"
+	"os"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 )
 
 func TestAScheduleIsAFunctionOfItsSeed(t *testing.T) {
@@ -23,30 +27,30 @@ func TestAScheduleIsAFunctionOfItsSeed(t *testing.T) {
 }
 
 // quarantining are the kinds after which a node is quarantined.
-var quarantining = []Kind{KillEmpty, KillEverySec, KillAlways, KillWrongClock, CommandKill, FlushAll, ReplicaNowhere, ReplicaPeer,
-	FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, MoveSlots, PlannedFailover, RollingUpgrade, AddMaster, RemoveMaster}
+var quarantining = []fault.Kind{fault.KillEmpty, fault.KillEverySec, fault.KillAlways, fault.KillWrongClock, fault.CommandKill, fault.FlushAll, fault.ReplicaNowhere, fault.ReplicaPeer,
+	fault.FailoverByHand, fault.KillMaster, fault.StopMaster, fault.LaggingReplica, fault.IsolateMaster, fault.MoveSlots, fault.PlannedFailover, fault.RollingUpgrade, fault.AddMaster, fault.RemoveMaster}
 
 func TestAScheduleKeepsTheAssumptions(t *testing.T) {
 	for seed := range uint64(300) {
 		c := Config{Nodes: 1 + int(seed%7), For: 90 * time.Second, Deployment: Deployments()[seed%4]}.withDefaults()
 		faults := Schedule(seed, c)
-		require.True(t, slices.IsSortedFunc(faults, func(a, b Fault) int { return int(a.At - b.At) }))
+		require.True(t, slices.IsSortedFunc(faults, func(a, b fault.Fault) int { return int(a.At - b.At) }))
 
 		for i, f := range faults {
 			require.LessOrEqual(t, f.At+f.For, c.For-c.Quiet, "%+v is undone before the quiet part", f)
 			require.Less(t, f.Client, c.Clients)
 			switch f.Kind {
-			case KillEverySec:
+			case fault.KillEverySec:
 				require.Equal(t, aofEverySec, persistence(f.Nodes[0]))
-			case KillAlways:
+			case fault.KillAlways:
 				require.Equal(t, aofAlways, persistence(f.Nodes[0]))
-			case ClockRate:
+			case fault.ClockRate:
 				require.InDelta(t, 1, f.Rate, 0.0041, "within the drift of 1 %")
 				require.NotEqual(t, 1.0, f.Rate)
-			case KillWrongClock:
+			case fault.KillWrongClock:
 				require.Negative(t, f.Offset, "put right it ends the node's own quarantine, never a key late")
 				require.GreaterOrEqual(t, c.Nodes, 3, "fencing tokens need the right time on a majority")
-			case ReplicaPeer, MoveSlots:
+			case fault.ReplicaPeer, fault.MoveSlots:
 				require.NotEqual(t, f.Nodes[0], f.Peer)
 			}
 
@@ -62,7 +66,7 @@ func TestAScheduleKeepsTheAssumptions(t *testing.T) {
 func TestAMajorityLosesItsDataInEveryDefaultRun(t *testing.T) {
 	for seed := range uint64(200) {
 		c := Config{Nodes: 3 + int(seed%3), Deployment: Deployments()[seed%4]}
-		require.True(t, slices.ContainsFunc(Schedule(seed, c), func(f Fault) bool {
+		require.True(t, slices.ContainsFunc(Schedule(seed, c), func(f fault.Fault) bool {
 			return len(f.Nodes) > minority(c.Nodes) && slices.Contains(c.wipes(), f.Kind)
 		}), "seed %d: %+v", seed, c)
 	}
@@ -103,7 +107,7 @@ func TestAProgramGetsNoFaultThatItWouldBypass(t *testing.T) {
 	for d, proxied := range map[Deployment]bool{Masters: true, Endpoint: true, Sentinel: false, Cluster: false} {
 		c := Config{Nodes: 3, Deployment: d, Program: []string{"worker"}}
 		require.Equal(t, proxied, slices.ContainsFunc(c.kinds(), isOfTheNetwork), d)
-		require.False(t, c.makes(IsolateMaster), d)
+		require.False(t, c.makes(fault.IsolateMaster), d)
 	}
 }
 
@@ -124,10 +128,10 @@ func TestEveryKindOccurs(t *testing.T) {
 
 func TestOnlyAnAddedMasterIsRemoved(t *testing.T) {
 	for seed := range uint64(20) {
-		var sizes []Kind
+		var sizes []fault.Kind
 		for _, f := range Schedule(seed, Config{Nodes: 3, Deployment: Cluster, For: 10 * time.Minute}) {
-			if f.Kind == AddMaster || f.Kind == RemoveMaster {
-				require.Equal(t, []Kind{AddMaster, RemoveMaster}[len(sizes)%2], f.Kind, "seed %d after %v", seed, sizes)
+			if f.Kind == fault.AddMaster || f.Kind == fault.RemoveMaster {
+				require.Equal(t, []fault.Kind{fault.AddMaster, fault.RemoveMaster}[len(sizes)%2], f.Kind, "seed %d after %v", seed, sizes)
 				sizes = append(sizes, f.Kind)
 			}
 		}
@@ -136,15 +140,15 @@ func TestOnlyAnAddedMasterIsRemoved(t *testing.T) {
 }
 
 func TestOnlyChosenFaultsAreMade(t *testing.T) {
-	for _, chosen := range [][]Kind{{Backup}, {KillClient}, {PauseClient, Reset}, {AddMaster}, {AddMaster, RemoveMaster, RollingUpgrade}} {
+	for _, chosen := range [][]fault.Kind{{fault.Backup}, {fault.KillClient}, {fault.PauseClient, fault.Reset}, {fault.AddMaster}, {fault.AddMaster, fault.RemoveMaster, fault.RollingUpgrade}} {
 		c := Config{Nodes: 3, Deployment: Cluster, For: 3 * time.Minute, Faults: chosen}
 		require.NoError(t, c.CheckFaults())
 		require.ElementsMatch(t, chosen, slices.Collect(maps.Keys(countKinds(Schedule(1, c)))))
 	}
 }
 
-func countKinds(faults []Fault) map[Kind]int {
-	seen := make(map[Kind]int)
+func countKinds(faults []fault.Fault) map[fault.Kind]int {
+	seen := make(map[fault.Kind]int)
 	for _, f := range faults {
 		seen[f.Kind]++
 	}
@@ -153,23 +157,23 @@ func countKinds(faults []Fault) map[Kind]int {
 
 func TestWithoutClocksNoneIsSet(t *testing.T) {
 	seen := countKinds(Schedule(1, Config{Nodes: 5, For: 10 * time.Minute, noClocks: true}))
-	require.Zero(t, seen[ClockRate])
-	require.Zero(t, seen[KillWrongClock])
-	require.Positive(t, seen[KillEmpty])
+	require.Zero(t, seen[fault.ClockRate])
+	require.Zero(t, seen[fault.KillWrongClock])
+	require.Positive(t, seen[fault.KillEmpty])
 	require.Empty(t, Schedule(1, Config{Nodes: 5, Profile: BeyondClock, noClocks: true}))
 }
 
 // A user's nodes are cut off, and stopped or killed only by the user's command.
 func TestUserNodesAreOnlyCutOff(t *testing.T) {
 	urls := []string{"a:1", "b:1", "c:1"}
-	proxied := []Kind{PauseClient, BlackholeUp, BlackholeDown, HoldUp, HoldDown, Delay, Reset, CutReply, DropReplies, Refuse}
+	proxied := []fault.Kind{fault.PauseClient, fault.BlackholeUp, fault.BlackholeDown, fault.HoldUp, fault.HoldDown, fault.Delay, fault.Reset, fault.CutReply, fault.DropReplies, fault.Refuse}
 	for _, with := range []struct {
 		c     Config
-		kinds []Kind
+		kinds []fault.Kind
 	}{
 		{Config{URLs: urls}, proxied},
-		{Config{URLs: urls, NodeCommand: "true"}, append(slices.Clone(proxied), CommandKill, CommandStop)},
-		{Config{URLs: urls, NodeCommand: "true", NodeActions: []string{"stop"}}, append(slices.Clone(proxied), CommandStop)},
+		{Config{URLs: urls, NodeCommand: "true"}, append(slices.Clone(proxied), fault.CommandKill, fault.CommandStop)},
+		{Config{URLs: urls, NodeCommand: "true", NodeActions: []string{"stop"}}, append(slices.Clone(proxied), fault.CommandStop)},
 		{Config{URLs: urls, NodeActions: []string{"kill"}}, proxied},
 	} {
 		require.ElementsMatch(t, with.kinds, with.c.kinds())
@@ -182,20 +186,20 @@ func TestUserNodesAreOnlyCutOff(t *testing.T) {
 }
 
 func TestEachReplicatedDeploymentHasItsOwnFaults(t *testing.T) {
-	only := func(d Deployment) (own []Kind) {
+	only := func(d Deployment) (own []fault.Kind) {
 		for _, k := range (Config{Nodes: 3, Deployment: d}).kinds() {
-			if !slices.Contains(Config{URLs: []string{"a", "b", "c"}}.kinds(), k) && k != KillClient {
+			if !slices.Contains(Config{URLs: []string{"a", "b", "c"}}.kinds(), k) && k != fault.KillClient {
 				own = append(own, k)
 			}
 		}
 		return own
 	}
-	require.Equal(t, []Kind{FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, Backup, FreeBacklog, PlannedFailover, RollingUpgrade}, only(Sentinel))
-	require.Equal(t, []Kind{FailoverByHand, KillMaster, StopMaster, LaggingReplica, MoveSlots, Backup, FreeBacklog, PlannedFailover, RollingUpgrade, AddMaster, RemoveMaster}, only(Cluster))
+	require.Equal(t, []fault.Kind{fault.FailoverByHand, fault.KillMaster, fault.StopMaster, fault.LaggingReplica, fault.IsolateMaster, fault.Backup, fault.FreeBacklog, fault.PlannedFailover, fault.RollingUpgrade}, only(Sentinel))
+	require.Equal(t, []fault.Kind{fault.FailoverByHand, fault.KillMaster, fault.StopMaster, fault.LaggingReplica, fault.MoveSlots, fault.Backup, fault.FreeBacklog, fault.PlannedFailover, fault.RollingUpgrade, fault.AddMaster, fault.RemoveMaster}, only(Cluster))
 
 	for _, d := range Deployments()[1:] {
 		faults := Schedule(1, Config{Nodes: 3, Deployment: d, Profile: BeyondForget, For: 30 * time.Second})
-		lagging := countKinds(faults)[LaggingReplica]
+		lagging := countKinds(faults)[fault.LaggingReplica]
 		require.Greater(t, lagging, 1)
 		for _, f := range faults {
 			require.True(t, len(f.Nodes) == 2 && f.For == promotionTime || len(f.Nodes) == 0, "%+v", f)
@@ -227,12 +231,15 @@ func TestEveryKindIsExplained(t *testing.T) {
 		before, during := s.faults(Config{Nodes: 3})
 		kinds = append(kinds, before.Kind, during.Kind)
 	}
-	kinds = slices.DeleteFunc(kinds, func(k Kind) bool { return k == "" })
+	kinds = slices.DeleteFunc(kinds, func(k fault.Kind) bool { return k == "" })
 
-	seen := make(map[Kind]bool)
+	seen := make(map[fault.Kind]bool)
 	for _, k := range kinds {
 		require.NotEmpty(t, k.Says(), k)
 		seen[k] = true
 	}
-	require.Len(t, descriptions, len(seen), "a kind that nothing makes")
+
+	source, err := os.ReadFile("fault/kind.go")
+	require.NoError(t, err)
+	require.Len(t, seen, bytes.Count(source, []byte(` Kind = "`)), "a kind that nothing makes")
 }

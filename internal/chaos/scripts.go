@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync/atomic"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
@@ -12,10 +13,10 @@ import (
 // This file has the scripts of the scenarios, apart from those of the sweep (interrupt.go).
 
 // script plays a scenario from its first hold on. It returns nil only if the attempt is evidence for a pass.
-type script func(s *scenarioPlay, ctx context.Context, f Fault) error
+type script func(s *scenarioPlay, ctx context.Context, f fault.Fault) error
 
 // workLong watches a whole hold while a rival waits. If none was heard, it watches the next hold too, whose rival is known.
-func (s *scenarioPlay) workLong(ctx context.Context, _ Fault) error {
+func (s *scenarioPlay) workLong(ctx context.Context, _ fault.Fault) error {
 	isHeard, err := s.awaitWaiter(ctx)
 	if err == nil {
 		err = s.watchHandover(ctx)
@@ -34,7 +35,7 @@ func (s *scenarioPlay) workLong(ctx context.Context, _ Fault) error {
 }
 
 // hinderHolder keeps the holder from renewing until a rival has the lock.
-func (s *scenarioPlay) hinderHolder(ctx context.Context, f Fault) error {
+func (s *scenarioPlay) hinderHolder(ctx context.Context, f fault.Fault) error {
 	end := s.injectAtHolder(ctx, f)
 	err := s.outwaitHolder(ctx)
 	end()
@@ -64,13 +65,13 @@ func (s *scenarioPlay) outwaitHolder(ctx context.Context) error {
 }
 
 // killHolder kills the holder, and waits for the lock to come free.
-func (s *scenarioPlay) killHolder(ctx context.Context, f Fault) error {
+func (s *scenarioPlay) killHolder(ctx context.Context, f fault.Fault) error {
 	s.injectAtHolder(ctx, f)()
 	return s.watchHandover(ctx)
 }
 
 // delayReplies lets the holder have its replies only when a rival has the lock.
-func (s *scenarioPlay) delayReplies(ctx context.Context, f Fault) error {
+func (s *scenarioPlay) delayReplies(ctx context.Context, f fault.Fault) error {
 	// At first the holder's renewals reach the servers, so that there is a successful reply to deliver late.
 	end := s.injectAtHolder(ctx, f)
 	if err := s.await(ctx, func() bool { return s.hasRival() || s.now() > s.began+s.ttl*4/5 }); err != nil {
@@ -99,7 +100,7 @@ func (s *scenarioPlay) delayReplies(ctx context.Context, f Fault) error {
 }
 
 // harmServers makes the servers lose the lock, or seem to, within a lease.
-func (s *scenarioPlay) harmServers(ctx context.Context, f Fault) error {
+func (s *scenarioPlay) harmServers(ctx context.Context, f fault.Fault) error {
 	if _, err := s.awaitWaiter(ctx); err != nil {
 		return err
 	}
@@ -120,7 +121,7 @@ func (s *scenarioPlay) harmServers(ctx context.Context, f Fault) error {
 }
 
 // misleadWaiter disturbs the waiter's connections to the servers for the length of a lease.
-func (s *scenarioPlay) misleadWaiter(ctx context.Context, f Fault) error {
+func (s *scenarioPlay) misleadWaiter(ctx context.Context, f fault.Fault) error {
 	if _, err := s.awaitWaiter(ctx); err != nil {
 		return err
 	}
@@ -131,7 +132,7 @@ func (s *scenarioPlay) misleadWaiter(ctx context.Context, f Fault) error {
 	if err := s.injectWithinLease(ctx, func(keys lockKeys) {
 		s.endSetupFault()
 		end = s.inject(ctx, f)
-		if f.Kind == LoseReply {
+		if f.Kind == fault.LoseReply {
 			s.addGates(f.Client, func(int) faultproxy.Gate { return loseOneReply(keys) })
 		}
 	}); err != nil {
@@ -163,7 +164,7 @@ func loseOneReply(keys lockKeys) faultproxy.Gate {
 
 // releaseLate pauses the holder until a second client has the lock, and lets it release within that client's lease. The
 // third client finds out whether that has freed the lock.
-func (s *scenarioPlay) releaseLate(ctx context.Context, f Fault) error {
+func (s *scenarioPlay) releaseLate(ctx context.Context, f fault.Fault) error {
 	if err := s.learnKeys(ctx); err != nil {
 		return err
 	}

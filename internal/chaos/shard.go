@@ -9,6 +9,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 )
 
@@ -73,7 +74,7 @@ func (s *shard) roles(ctx context.Context) (master, replica *redisproc.Server, e
 	return nil, nil, fmt.Errorf("chaos: no master serves shard%d", s.i+1)
 }
 
-func (s *shard) apply(ctx context.Context, f *Fault) error {
+func (s *shard) apply(ctx context.Context, f *fault.Fault) error {
 	master, replica, err := s.roles(ctx)
 	if err != nil {
 		return err
@@ -81,21 +82,21 @@ func (s *shard) apply(ctx context.Context, f *Fault) error {
 
 	s.faulty = master
 	switch f.Kind {
-	case FailoverByHand:
+	case fault.FailoverByHand:
 		return s.cluster.Failover(ctx, replica)
-	case KillMaster:
+	case fault.KillMaster:
 		master.Kill()
-	case StallReplicas:
+	case fault.StallReplicas:
 		return replica.Stall(ctx)
-	case ReplaceMaster:
+	case fault.ReplaceMaster:
 		return s.cluster.ReplaceMaster(ctx, master, replica)
-	case StopMaster:
+	case fault.StopMaster:
 		master.Stop()
-	case LaggingReplica:
+	case fault.LaggingReplica:
 		// The replica loses its link and cannot log in again. undo promotes it.
 		s.faulty = replica
 		return errors.Join(replica.Login(ctx, "nobody", "nothing"), master.DropReplicas(ctx))
-	case MoveSlots:
+	case fault.MoveSlots:
 		return s.move(ctx, master, f.Peer)
 	}
 	return nil
@@ -133,25 +134,25 @@ func (s *shard) move(ctx context.Context, master *redisproc.Server, peer int) er
 	})
 }
 
-func (s *shard) undo(ctx context.Context, f *Fault) error {
+func (s *shard) undo(ctx context.Context, f *fault.Fault) error {
 	switch f.Kind {
-	case ReplaceMaster:
+	case fault.ReplaceMaster:
 		// The old master comes back, since go-redis looks for a new one only once a minute unless it is redirected.
 		return s.faulty.Restart(ctx, false)
-	case KillMaster:
+	case fault.KillMaster:
 		if err := s.faulty.Restart(ctx, false); err != nil {
 			return err
 		}
-	case StopMaster:
+	case fault.StopMaster:
 		s.faulty.Cont()
-	case LaggingReplica:
+	case fault.LaggingReplica:
 		// TAKEOVER promotes the replica without letting it catch up.
 		err := retry(ctx, func() error { return sendCommand(ctx, s.faulty.Addr(), "cluster", "failover", "takeover") })
 		err = errors.Join(err, s.faulty.Login(ctx, "", ""))
 		if err != nil {
 			return err
 		}
-	case MoveSlots:
+	case fault.MoveSlots:
 		for _, slot := range s.moved {
 			from := s.faulty
 			if err := retry(ctx, func() error {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
 	"github.com/redlock-go/redlock/internal/chaos/wire"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
@@ -91,7 +92,7 @@ func (s *scenarioPlay) leaveDeadHolder(ctx context.Context) (resume func(), err 
 		return nil, err
 	}
 
-	s.inject(ctx, Fault{Kind: KillClient, Client: sweptClient})()
+	s.inject(ctx, fault.Fault{Kind: fault.KillClient, Client: sweptClient})()
 	resume = s.pauseUnrecorded(sweptClient)
 	return resume, s.outlastLease(ctx)
 }

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
@@ -110,7 +111,7 @@ func (s *scenarioPlay) endAll() {
 }
 
 // inject begins a fault. A copy that the fault is aimed at may exit from then on.
-func (s *scenarioPlay) inject(ctx context.Context, f Fault) (end func()) {
+func (s *scenarioPlay) inject(ctx context.Context, f fault.Fault) (end func()) {
 	if len(f.Nodes) == 0 || f.OneSide {
 		s.allowExit(f.Client)
 	}
@@ -130,7 +131,7 @@ func (s *scenarioPlay) addGates(client int, gate func(server int) faultproxy.Gat
 }
 
 // injectAtHolder makes the fault of the scenario, at the holder.
-func (s *scenarioPlay) injectAtHolder(ctx context.Context, f Fault) (end func()) {
+func (s *scenarioPlay) injectAtHolder(ctx context.Context, f fault.Fault) (end func()) {
 	s.noteFault()
 	f.Client = s.holder()
 	s.fault = f.Kind
@@ -274,7 +275,7 @@ func (s *scenarioPlay) awaitNextHold(ctx context.Context) error {
 
 // replaceHolder kills the holder, and aims at the next hold.
 func (s *scenarioPlay) replaceHolder(ctx context.Context) error {
-	s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})()
+	s.inject(ctx, fault.Fault{Kind: fault.KillClient, Client: s.holder()})()
 	if err := s.awaitRival(ctx, func() {}); err != nil {
 		return err
 	}
@@ -330,7 +331,7 @@ func (s *scenarioPlay) watchHandover(ctx context.Context) error {
 	if err := s.awaitRival(ctx, func() {
 		// A holder that keeps the lock is killed. Its replacement stands still, since a hold of that copy would not
 		// show that the rival competes.
-		s.inject(ctx, Fault{Kind: KillClient, Client: s.holder()})()
+		s.inject(ctx, fault.Fault{Kind: fault.KillClient, Client: s.holder()})()
 		if len(s.rivals()) > 0 {
 			s.pauseUnrecorded(s.holder())
 		}

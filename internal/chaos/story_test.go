@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
@@ -14,10 +15,10 @@ func TestAStoryHasTheHoldsAndTheFaultsBetween(t *testing.T) {
 	const s = time.Second
 	h := judge.History{held("c", "early", 0, 0, s), held("a", "one", 5*s, 5*s, 9*s), held("b", "two", 7*s, 7*s, 10*s)}
 	out := Result{History: h, TTLMillis: 10_000, Faults: []FaultRecord{
-		{AtMillis: 1000, Millis: 500, Kind: Reset, Node: "n1"},
-		{AtMillis: 4000, Millis: 2000, Kind: Refuse, Node: "n3", OneSide: true},
-		{AtMillis: 6000, Millis: 100, Kind: FlushAll, Node: "n1"},
-		{AtMillis: 8000, Kind: Reset, Node: "n2"},
+		{AtMillis: 1000, Millis: 500, Kind: fault.Reset, Node: "n1"},
+		{AtMillis: 4000, Millis: 2000, Kind: fault.Refuse, Node: "n3", OneSide: true},
+		{AtMillis: 6000, Millis: 100, Kind: fault.FlushAll, Node: "n1"},
+		{AtMillis: 8000, Kind: fault.Reset, Node: "n2"},
 	}}
 	out.setViolations(judge.Judge(h, judge.Options{}), worklog.Seconds)
 
@@ -39,8 +40,8 @@ func TestTheStoryOfAScenarioHasEveryHoldAndTheFault(t *testing.T) {
 	const s = time.Second
 	h := judge.History{held("a", "one", s, s, 2*s), held("b", "two", 11*s, 11*s, 18*s), held("a", "three", 17*s, 17*s, 18*s), held("c", "later", 19*s, 19*s, 20*s)}
 	out := Result{Scenario: "pause", History: h, TTLMillis: 10_000, Faults: []FaultRecord{
-		{AtMillis: 1500, Millis: 100, Kind: Reset, Node: "n1", Client: "b", OneSide: true},
-		{AtMillis: 2000, Millis: 15_000, Kind: PauseClient, Client: "a"},
+		{AtMillis: 1500, Millis: 100, Kind: fault.Reset, Node: "n1", Client: "b", OneSide: true},
+		{AtMillis: 2000, Millis: 15_000, Kind: fault.PauseClient, Client: "a"},
 	}}
 	out.setViolations(judge.Judge(h, judge.Options{}), worklog.Seconds)
 

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
 )
 
@@ -35,16 +36,16 @@ func crashesIn(operation sweep.Operation) *part {
 }
 
 // faultAt returns the fault by which a story tells that a copy was stopped at a moment.
-func (p *part) faultAt(moment sweep.Moment) Kind {
+func (p *part) faultAt(moment sweep.Moment) fault.Kind {
 	switch {
 	case p.kills:
-		return KillClient
+		return fault.KillClient
 	case moment == sweep.BeforeRequest:
-		return HoldRequest
+		return fault.HoldRequest
 	case moment == sweep.AtReply:
-		return HoldReply
+		return fault.HoldReply
 	}
-	return PauseClient
+	return fault.PauseClient
 }
 
 // fatesAt returns the plays of a place.
@@ -134,7 +135,7 @@ func (w *sweeper) playVariant(ctx context.Context, sc scenario) outcome {
 
 func (w *sweeper) playControl(ctx context.Context, sc *scenario) {
 	control := *sc
-	control.script = func(s *scenarioPlay, ctx context.Context, _ Fault) error { return s.watchHandover(ctx) }
+	control.script = func(s *scenarioPlay, ctx context.Context, _ fault.Fault) error { return s.watchHandover(ctx) }
 	w.control = w.playVariant(ctx, control)
 }
 
@@ -147,11 +148,11 @@ func (w *sweeper) findPlaces(ctx context.Context, sc *scenario) {
 	var takeover sweep.Plan
 	alone := solo
 	afterCrash := solo
-	alone.script = func(s *scenarioPlay, ctx context.Context, _ Fault) (err error) {
+	alone.script = func(s *scenarioPlay, ctx context.Context, _ fault.Fault) (err error) {
 		w.solo, err = s.recordSolo(ctx)
 		return err
 	}
-	afterCrash.script = func(s *scenarioPlay, ctx context.Context, _ Fault) (err error) {
+	afterCrash.script = func(s *scenarioPlay, ctx context.Context, _ fault.Fault) (err error) {
 		takeover, err = s.recordTakeover(ctx)
 		return err
 	}

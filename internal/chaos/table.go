@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -254,7 +255,7 @@ func (c Config) resultOfFailure(err error) Result {
 	return Result{
 		Verdict: Nothing, Reason: why, Scenario: c.scenarioName(), Profile: c.Profile, Deployment: c.Deployment, Kind: "nodes", Nodes: c.size(),
 		Clients: c.Clients, TTLMillis: c.TTL.Milliseconds(), MaxTTLMillis: c.MaxTTL.Milliseconds(), Theirs: !c.isSelfHosted(), FromLog: true,
-		NodeNames: []string{}, Faults: []FaultRecord{}, FaultCounts: map[Kind]int{}, Violations: []Violation{},
+		NodeNames: []string{}, Faults: []FaultRecord{}, FaultCounts: map[fault.Kind]int{}, Violations: []Violation{},
 	}
 }
 

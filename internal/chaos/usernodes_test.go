@@ -12,6 +12,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -21,7 +22,7 @@ import (
 func requireCutOffAndCleanup(t *testing.T, url string, servers ...*redisproc.Server) {
 	t.Helper()
 	out, err := Run(t.Context(), Config{URLs: []string{url}, Scenarios: []string{"cut-off"}, TTL: 2 * time.Second, NodeTimeout: nodeTimeout,
-		For: 3 * time.Second, Faults: []Kind{Delay, Reset}, Dir: t.TempDir()})
+		For: 3 * time.Second, Faults: []fault.Kind{fault.Delay, fault.Reset}, Dir: t.TempDir()})
 	require.NoError(t, err)
 	require.Equal(t, Clean, out.Verdict, "%s %+v", out.Reason, out.Violations)
 

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -199,7 +200,7 @@ func (c *chaosCmd) chooseParts(a *app, cfg *chaos.Config) error {
 // chooseFaults applies --faults and --upgrade-to to cfg.
 func (c *chaosCmd) chooseFaults(cfg *chaos.Config) (err error) {
 	for _, name := range c.Faults {
-		cfg.Faults = append(cfg.Faults, chaos.Kind(name))
+		cfg.Faults = append(cfg.Faults, fault.Kind(name))
 	}
 
 	if c.UpgradeTo != "" {

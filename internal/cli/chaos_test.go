@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -102,7 +103,7 @@ func TestChaosFaultsCanBeChosen(t *testing.T) {
 	a, cmd := parse(t, nil, "chaos", "--as", "cluster", "--faults", "backup,rolling_upgrade", "--upgrade-to", "sh")
 	cfg, err := cmd.config(a)
 	require.NoError(t, err)
-	require.Equal(t, []chaos.Kind{chaos.Backup, chaos.RollingUpgrade}, cfg.Faults)
+	require.Equal(t, []fault.Kind{fault.Backup, fault.RollingUpgrade}, cfg.Faults)
 	require.FileExists(t, cfg.UpgradeTo)
 	require.Contains(t, cmd.replayCommand(&chaos.Result{Deployment: chaos.Cluster}), "--as cluster --faults backup,rolling_upgrade --upgrade-to sh")
 	require.Contains(t, call(t, nil, "chaos", "--faults", "hope").err, "backlog_freed", "the error lists the names")
@@ -116,10 +117,10 @@ func TestChaosProgressIsALine(t *testing.T) {
 
 // A run proves nothing about a fault that it never injected, so the result has to name that fault.
 func TestChaos_ListsFaultsThatFailedOrWereNotInjected(t *testing.T) {
-	out := &chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1, chaos.FlushAll: 0, chaos.Delay: 0}}
+	out := &chaos.Result{FaultCounts: map[fault.Kind]int{fault.Reset: 1, fault.FlushAll: 0, fault.Delay: 0}}
 	require.Equal(t, "; not injected: delay, flushall", faultNotes(out))
-	require.Empty(t, faultNotes(&chaos.Result{FaultCounts: map[chaos.Kind]int{chaos.Reset: 1}}))
-	failed := []chaos.FaultRecord{{Kind: chaos.Reset}, {Kind: chaos.Backup, Node: "group1", Error: "EOF\nits log"}}
+	require.Empty(t, faultNotes(&chaos.Result{FaultCounts: map[fault.Kind]int{fault.Reset: 1}}))
+	failed := []chaos.FaultRecord{{Kind: fault.Reset}, {Kind: fault.Backup, Node: "group1", Error: "EOF\nits log"}}
 	require.Equal(t, "; backup of group1 failed: EOF", faultNotes(&chaos.Result{Faults: failed}))
 	require.Contains(t, faultNotes(&chaos.Result{NoClocks: "no compiler"}), "no compiler")
 }

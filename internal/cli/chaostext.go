@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
@@ -287,8 +288,8 @@ func notInjected(out *chaos.Result) (never []string) {
 
 // kinds formats the number of faults of each kind, in order of first occurrence.
 func kinds(faults []chaos.FaultRecord) string {
-	var order []chaos.Kind
-	count := make(map[chaos.Kind]int)
+	var order []fault.Kind
+	count := make(map[fault.Kind]int)
 	for _, f := range faults {
 		count[f.Kind]++
 		if count[f.Kind] == 1 {
