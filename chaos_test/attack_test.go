@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/chaos/fault"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -78,7 +79,7 @@ func TestAttackReplicas(t *testing.T) {
 	testmain.Long(t)
 	heavyQueue.join(t)
 
-	for _, d := range []chaos.Deployment{chaos.Sentinel, chaos.Cluster} {
+	for _, d := range []testbed.Deployment{testbed.Sentinel, testbed.Cluster} {
 		t.Run(string(d), func(t *testing.T) {
 			out := runRandomFaults(t, chaos.Config{For: 65 * time.Second, Seed: *attackSeed, Deployment: d})
 			if !out.AsExpected() {

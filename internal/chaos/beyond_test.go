@@ -9,13 +9,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
+	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -31,8 +32,8 @@ func TestBeyondProfilesShowTwoHolders(t *testing.T) {
 		{Profile: BeyondForget, Nodes: 5},
 		{Profile: BeyondClock, Nodes: 5},
 		{Profile: BeyondDeletes, Nodes: 5},
-		{Profile: BeyondForget, Nodes: 3, Deployment: Sentinel},
-		{Profile: BeyondForget, Nodes: 3, Deployment: Cluster},
+		{Profile: BeyondForget, Nodes: 3, Deployment: testbed.Sentinel},
+		{Profile: BeyondForget, Nodes: 3, Deployment: testbed.Cluster},
 	} {
 		t.Run(strings.TrimPrefix(string(c.Deployment)+" "+string(c.Profile), " "), func(t *testing.T) {
 			c.Clients = 1
@@ -44,7 +45,11 @@ func TestBeyondProfilesShowTwoHolders(t *testing.T) {
 			c.For = time.Hour
 			c.NodeTimeout = 2 * time.Second
 
-			out, err := withRun(t.Context(), c.withDefaults(), func(ctx context.Context, r *run) (Result, error) {
+			c = c.withDefaults()
+			servers := c.testbedSpec()
+			servers.IsCalm = true // no master is replaced before the test does that
+
+			out, err := withRun(t.Context(), c, servers, func(ctx context.Context, r *run) (Result, error) {
 				return injectWhileHeld(ctx, t, r)
 			})
 			require.NoError(t, err)
@@ -59,14 +64,13 @@ func TestBeyondProfilesShowTwoHolders(t *testing.T) {
 // process acquire that lock, and judges both histories.
 func injectWhileHeld(ctx context.Context, t *testing.T, r *run) (Result, error) {
 	if r.c.Profile == BeyondClock {
-		require.NoError(t, r.testbed.noClocks)
+		require.NoError(t, r.testbed.NoClocks)
 	}
 
 	r.schedule = Schedule(r.c.Seed, r.c)[:1]
 	f := &r.schedule[0]
 	var release func() judge.History
 	if f.Kind == fault.LaggingReplica {
-		suspendFailovers(ctx, t, r)
 		end := r.beginFault(ctx, f)
 		release = holdOnAllNodes(ctx, t, r)
 		promoteInGroups(ctx, t, r, f)
@@ -107,15 +111,14 @@ func holdOnAllNodes(ctx context.Context, t *testing.T, r *run) (release func() j
 	op.End = r.clock.Now()
 	held := w.recordGrant(&op, lease)
 
-	lacksKey := func(m *member) bool {
-		var keys []string
-		_ = m.withMaster(ctx, func(c *redis.Client) (err error) {
-			keys, err = scan(ctx, c, m.tag+r.testbed.prefix+op.Name)
-			return err
-		})
-		return len(keys) == 0
+	for i := range r.testbed.Members {
+		master := masterOf(t, r, i)
+		key := r.testbed.Prefix + op.Name
+		if r.testbed.Members[i].IsShard() {
+			key = "{b*}" + key
+		}
+		require.Eventually(t, func() bool { return len(master.Keys(ctx, key).Val()) > 0 }, redisproc.Patience, 10*time.Millisecond)
 	}
-	require.Eventually(t, func() bool { return !slices.ContainsFunc(r.testbed.members, lacksKey) }, redisproc.Patience, 10*time.Millisecond)
 
 	return func() judge.History {
 		w.release(held)
@@ -128,28 +131,28 @@ func holdOnAllNodes(ctx context.Context, t *testing.T, r *run) (release func() j
 	}
 }
 
-// suspendFailovers keeps sentinels and Clusters from replacing a master before the test does.
-func suspendFailovers(ctx context.Context, t *testing.T, r *run) {
-	if r.testbed.cluster != nil {
-		require.NoError(t, r.testbed.cluster.Calm(ctx))
-		return
-	}
-	for _, m := range r.testbed.members {
-		require.NoError(t, m.replicaSet.(*group).Calm(ctx))
-	}
-}
-
 // promoteInGroups has a replica promoted in each Sentinel group of a fault, while the master is still cut off from it.
 // A Cluster's replica is promoted when the fault ends.
 func promoteInGroups(ctx context.Context, t *testing.T, r *run, f *fault.Fault) {
+	if r.c.Deployment != testbed.Sentinel {
+		return
+	}
+
 	for _, i := range f.Nodes {
-		if g, ok := r.testbed.members[i].replicaSet.(*group); ok {
-			require.NoError(t, g.OrderFailover(ctx, 0))
-			require.Eventually(t, func() bool {
-				named, err := g.Named(ctx, 0)
-				return err == nil && named != g.faulty.Known()
-			}, redisproc.Patience, 10*time.Millisecond)
+		a, err := config.Parse(r.testbed.Routes[0][i].URL)
+		require.NoError(t, err)
+		sentinel := clientOf(t, a.Group.SentinelAddrs[0])
+		askForMaster := func() ([]string, error) {
+			return sentinel.Do(ctx, "sentinel", "get-master-addr-by-name", a.Group.MasterName).StringSlice()
 		}
+		old, err := askForMaster()
+		require.NoError(t, err)
+
+		require.NoError(t, r.apply(ctx, &fault.Fault{Kind: fault.FailoverByHand}, i))
+		require.Eventually(t, func() bool {
+			named, err := askForMaster()
+			return err == nil && !slices.Equal(named, old)
+		}, redisproc.Patience, 10*time.Millisecond)
 	}
 }
 

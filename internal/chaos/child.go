@@ -16,6 +16,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 )
 
 // This file is the built-in client, which runs in a child process. Under random faults its workers acquire, hold and
@@ -27,16 +28,16 @@ const childEnv = "REDLOCK_ATTACK_CHILD"
 
 // clientSpec tells a client process what to do.
 type clientSpec struct {
-	Client    string        `json:"client"`
-	File      string        `json:"file"` // where the history or the work log goes
-	Nodes     []route       `json:"nodes"`
-	Settings  settings      `json:"settings"`
-	Names     int           `json:"names"`
-	Workers   int           `json:"workers"`
-	Long      bool          `json:"long"` // holds last about a TTL, without renewal
-	Hold      time.Duration `json:"hold"` // in a scenario: how long to hold; see holdAndLog
-	Elections bool          `json:"elections"`
-	Origin    time.Duration `json:"origin"` // of the history's clock
+	Client    string           `json:"client"`
+	File      string           `json:"file"` // where the history or the work log goes
+	Nodes     []testbed.Route  `json:"nodes"`
+	Settings  testbed.Settings `json:"settings"`
+	Names     int              `json:"names"`
+	Workers   int              `json:"workers"`
+	Long      bool             `json:"long"` // holds last about a TTL, without renewal
+	Hold      time.Duration    `json:"hold"` // in a scenario: how long to hold; see holdAndLog
+	Elections bool             `json:"elections"`
+	Origin    time.Duration    `json:"origin"` // of the history's clock
 }
 
 // validity is how long a holder trusts one renewal.
@@ -46,13 +47,13 @@ func (o *clientSpec) validity() time.Duration { return min(o.Settings.TTL, o.Set
 func (o *clientSpec) locker(more ...redlock.Option) (*redlock.Locker, error) {
 	var all []redlock.Node
 	for _, d := range o.Nodes {
-		nodes, err := d.nodes()
+		nodes, err := d.Nodes()
 		if err != nil {
 			return nil, err
 		}
 		all = append(all, nodes...)
 	}
-	return redlock.New(all, append(o.Settings.options(), more...)...)
+	return redlock.New(all, append(o.Settings.Options(), more...)...)
 }
 
 // lockName returns the name of the i-th lock under random faults.

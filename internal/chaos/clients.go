@@ -19,6 +19,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 )
 
 // This file starts, pauses and kills the client processes of a run, and collects their output and their histories.
@@ -43,7 +44,7 @@ type process struct {
 	stdin    io.WriteCloser
 	ownEnv   []string // variables that only a copy of a program and its descendants have
 	counter  *grantCounter
-	output   *tail         // the end of its error output
+	output   *testbed.Tail // the end of its error output
 	done     chan struct{} // closed when it has ended and was waited for
 	ended    time.Duration // on the history's clock, once done
 	err      error         // of Wait, once done
@@ -104,53 +105,11 @@ func (g *grantCounter) grants() int {
 	return g.last
 }
 
-// tail keeps the last 64 KiB of what is written to it.
-type tail struct {
-	mu   sync.Mutex
-	text []byte
-}
-
-func (t *tail) Write(p []byte) (int, error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.text = append(t.text, p...)
-	t.text = t.text[max(0, len(t.text)-64<<10):]
-	return len(p), nil
-}
-
-// all returns what was kept.
-func (t *tail) all() string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return string(t.text)
-}
-
-// end returns as much as a message has room for.
-func (t *tail) end(secrets Secrets) string {
-	// Passwords are hidden before the text is cut, since a part of one would not be recognised.
-	text := secrets.Hide(t.all())
-	return strings.TrimSpace(text[max(0, len(text)-2000):])
-}
-
-// withoutSecrets returns this process's environment without the variables that may contain passwords. Clients get those
-// with their addresses.
-func withoutSecrets() []string {
-	var env []string
-	for _, line := range os.Environ() {
-		switch name, _, _ := strings.Cut(line, "="); name {
-		case "REDLOCK_NODES", "REDLOCK_PASSWORD", "REDLOCK_PASSWORD_FILE", "REDLOCK_SENTINEL_PASSWORD", "REDLOCK_SENTINEL_PASSWORD_FILE":
-		default:
-			env = append(env, line)
-		}
-	}
-	return env
-}
-
 // spec returns the instructions for a process of client i. generation counts that client's processes, from 1.
 func (cs *clientSet) spec(i, generation int) clientSpec {
 	c := cs.r.c
 	o := clientSpec{
-		Client: clientName(i), Nodes: cs.r.testbed.routes[c.sideOf(i)], Settings: c.settings(cs.r.testbed.prefix), Names: c.Names, Workers: c.Workers,
+		Client: clientName(i), Nodes: cs.r.testbed.Routes[c.sideOf(i)], Settings: c.settings(cs.r.testbed.Prefix), Names: c.Names, Workers: c.Workers,
 		Origin: cs.r.clock.Origin(), Long: c.holdsWithoutRenewal(), Elections: c.Elections,
 	}
 
@@ -168,7 +127,7 @@ func (cs *clientSet) spec(i, generation int) clientSpec {
 // builtIn prepares a process of this binary, which ends when its input does.
 func (cs *clientSet) builtIn(p *process, o clientSpec) (input []byte, err error) {
 	p.cmd = exec.Command(cs.exe) //nolint:noctx // it ends when its input does, or by close
-	p.cmd.Env = append(withoutSecrets(), childEnv+"=1")
+	p.cmd.Env = append(testbed.WithoutSecrets(), childEnv+"=1")
 	p.cmd.Stdout = p.counter
 	p.cmd.Stderr = p.output
 	input, err = json.Marshal(o)
@@ -187,7 +146,7 @@ func (cs *clientSet) start(i int) (*process, error) {
 		}
 	}
 	o := cs.spec(i, generation)
-	p := &process{name: o.Client, file: o.File, counter: &grantCounter{ready: make(chan struct{})}, output: new(tail), done: make(chan struct{})}
+	p := &process{name: o.Client, file: o.File, counter: &grantCounter{ready: make(chan struct{})}, output: new(testbed.Tail), done: make(chan struct{})}
 
 	prepare := cs.builtIn
 	if cs.r.c.Program != nil {

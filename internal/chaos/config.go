@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/node"
 	"github.com/redlock-go/redlock/internal/core/seal"
@@ -21,7 +22,7 @@ type Config struct {
 	// Nodes is how many votes servers are started for. Zero: URLs.
 	Nodes int
 	// Deployment is what these are started as; Masters.
-	Deployment Deployment
+	Deployment testbed.Deployment
 	// URLs are a user's own nodes. They are never stopped, flushed or reconfigured, except by NodeCommand: only the
 	// connections to them fail. All keys of a run have a prefix of its own, and are removed at the end.
 	URLs []string
@@ -86,7 +87,7 @@ func (c Config) withDefaults() Config {
 	c.Names = cmp.Or(c.Names, 4)
 	c.For = cmp.Or(c.For, time.Minute)
 	c.Profile = cmp.Or(c.Profile, Assume)
-	c.Deployment = cmp.Or(c.Deployment, Masters)
+	c.Deployment = cmp.Or(c.Deployment, testbed.Masters)
 
 	switch {
 	case c.TTL != 0:
@@ -155,17 +156,17 @@ func (c Config) isSelfHosted() bool { return c.Nodes > 0 }
 func (c Config) size() int { return cmp.Or(c.members, c.Nodes, len(c.URLs)) }
 
 // has reports whether some node, self-hosted or the user's, is of one of the deployments.
-func (c Config) has(some ...Deployment) bool {
+func (c Config) has(some ...testbed.Deployment) bool {
 	if c.isSelfHosted() {
 		return slices.Contains(some, c.Deployment)
 	}
-	return slices.ContainsFunc(c.URLs, func(url string) bool { return slices.Contains(some, Deployment(config.Kind(url))) })
+	return slices.ContainsFunc(c.URLs, func(url string) bool { return slices.Contains(some, testbed.Deployment(config.Kind(url))) })
 }
 
 // replicated reports whether a self-hosted vote is more than one server, so that another can take
 // its master's place.
 func (c Config) replicated() bool {
-	return c.Deployment == Sentinel || c.Deployment == Cluster || c.Deployment == Endpoint
+	return c.Deployment == testbed.Sentinel || c.Deployment == testbed.Cluster || c.Deployment == testbed.Endpoint
 }
 
 // sideOf returns the side, or set of proxies, that a client uses. In a scenario each client has its own. Under random
@@ -179,7 +180,9 @@ func (c Config) sideOf(client int) int {
 
 // bypassesProxies reports whether the clients dial the addresses that sentinels or a Cluster announce. Only the
 // built-in client can be given a dialer that leads to the proxies.
-func (c Config) bypassesProxies() bool { return c.Program != nil && c.has(Sentinel, Cluster) }
+func (c Config) bypassesProxies() bool {
+	return c.Program != nil && c.has(testbed.Sentinel, testbed.Cluster)
+}
 
 // validity is how long a holder trusts one renewal.
 func (c Config) validity() time.Duration { return min(c.TTL, c.MaxTTL) }
@@ -195,7 +198,7 @@ func (c Config) hold() time.Duration {
 // quarantine is how long a node does not vote after it may have lost keys. It is longer for nodes that can fail over,
 // since a replaced master may go on granting locks for a while.
 func (c Config) quarantine() time.Duration {
-	if c.has(Sentinel, Cluster, Endpoint) {
+	if c.has(testbed.Sentinel, testbed.Cluster, testbed.Endpoint) {
 		return seal.Quarantine(c.MaxTTL) + node.DeposedFor
 	}
 	return seal.Quarantine(c.MaxTTL)
@@ -220,16 +223,16 @@ func (c Config) progressBound() judge.Bound {
 }
 
 // settings returns the settings of the run's Lockers, for a key prefix.
-func (c Config) settings(prefix string) settings {
-	return settings{
+func (c Config) settings(prefix string) testbed.Settings {
+	return testbed.Settings{
 		Prefix: prefix, TTL: c.TTL, MaxTTL: c.MaxTTL, NodeTimeout: c.NodeTimeout,
 		BestEffort: c.BestEffort || c.Profile.bestEffort(), CacheMode: c.CacheMode,
 	}
 }
 
 // testbedSpec says which servers the run needs.
-func (c Config) testbedSpec() Spec {
-	spec := Spec{
+func (c Config) testbedSpec() testbed.Spec {
+	spec := testbed.Spec{
 		Nodes: c.Nodes, Deployment: c.Deployment, URLs: c.URLs, Settings: c.settings(c.Prefix),
 		UpgradeTo: c.UpgradeTo, NodeCommand: c.NodeCommand, MayKill: c.allowsAction("kill"), Notice: c.Notice,
 	}
@@ -244,7 +247,7 @@ func (c Config) testbedSpec() Spec {
 		return spec
 	}
 
-	spec.AOF = func(int) aofMode { return c.scenario.aof }
+	spec.AOF = func(int) testbed.AOFMode { return c.scenario.aof }
 	spec.SetsClocks = c.scenario.setsClocks
 	spec.IsCache = c.scenario.evicts
 	spec.IsCalm = true // a scenario orders its failover itself, and a busy machine must not cause another

@@ -16,14 +16,14 @@ const quietTries = 3
 // again. It returns that time, or an empty window if no try was free of faults.
 func (r *run) awaitFaultFree(ctx context.Context, length time.Duration) judge.Window {
 	for range quietTries {
-		before := r.testbed.replids(ctx)
+		before := r.testbed.ReplicationIDs(ctx)
 		window := judge.Window{From: r.clock.Now()}
 		err := runclock.Sleep(ctx, length)
 		window.To = r.clock.Now()
 
 		// On a busy machine, sentinels and Clusters replace healthy masters. That is a fault too, so the time then
 		// begins anew.
-		if err != nil || slices.Equal(before, r.testbed.replids(ctx)) {
+		if err != nil || slices.Equal(before, r.testbed.ReplicationIDs(ctx)) {
 			return window
 		}
 	}
@@ -43,7 +43,7 @@ func (r *run) awaitLeftovers(ctx context.Context) ([]judge.Leftover, error) {
 
 		// The time is taken before the scan, so that keys count only if they were read after the end.
 		isLast := r.clock.Now() >= end
-		if left, err := r.testbed.leftovers(ctx, r.clock); err != nil || isLast || len(left) == 0 {
+		if left, err := r.testbed.Leftovers(ctx, r.clock); err != nil || isLast || len(left) == 0 {
 			return left, err
 		}
 	}

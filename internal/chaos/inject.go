@@ -7,17 +7,14 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 )
 
 // This file carries out the schedule of random faults. It also begins, undoes and records each single fault, for the
 // scenarios too. It makes the faults of clients itself, and leaves those of nodes to the testbed.
-
-// undoTimeout bounds how long a fault takes to be undone, on a machine with load.
-const undoTimeout = 30 * time.Second
 
 // injectSchedule carries out the schedule. A fault begins at its time, or once the earlier faults of its targets are
 // over, and is left out if only the fault-free end remains by then. On return everything is undone, but nodes may still
@@ -62,7 +59,7 @@ func (r *run) injectSchedule(ctx context.Context) {
 				_ = runclock.Sleep(inTime, r.c.othersQuarantine())
 			}
 			if f.Kind.IsByCommand() {
-				r.testbed.awaitRecovery(inTime)
+				r.testbed.AwaitRecovery(inTime)
 			}
 		})
 	}
@@ -119,7 +116,7 @@ func (r *run) beginFault(ctx context.Context, f *fault.Fault) (end func()) {
 	return func() {
 		// A fault is undone even after an interrupt, so that no server is left hanging. Self-hosted groups and Clusters
 		// are not waited for then: they end with the run, and take long to recover.
-		after, cancel := context.WithTimeout(context.WithoutCancel(ctx), undoTimeout)
+		after, cancel := context.WithTimeout(context.WithoutCancel(ctx), testbed.UndoTimeout)
 		defer cancel()
 		isMoot := ctx.Err() != nil && r.c.replicated()
 		if isMoot {
@@ -172,7 +169,7 @@ func (r *run) eachTarget(f *fault.Fault, do func(int) error) error {
 	var wg sync.WaitGroup
 	for i, node := range f.Nodes {
 		wg.Go(func() { errs[i] = do(node) })
-		if f.Kind == fault.ReplaceMaster && r.c.Deployment == Cluster {
+		if f.Kind == fault.ReplaceMaster && r.c.Deployment == testbed.Cluster {
 			wg.Wait() // a promotion needs the votes of the other masters
 		}
 	}
@@ -183,7 +180,7 @@ func (r *run) eachTarget(f *fault.Fault, do func(int) error) error {
 func (r *run) nodeNames(f *fault.Fault) string {
 	var names []string
 	for _, i := range f.Nodes {
-		names = append(names, r.testbed.members[i].name)
+		names = append(names, r.testbed.Members[i].Name)
 	}
 	return strings.Join(names, ", ")
 }
@@ -204,14 +201,14 @@ func (r *run) apply(ctx context.Context, f *fault.Fault, i int) error {
 	case fault.KillClient:
 		return r.clients.replace(i)
 	case fault.CutClient:
-		r.testbed.cutSide(r.c.sideOf(i))
+		r.testbed.CutSide(r.c.sideOf(i))
 		return nil
 	case fault.HoldRequest, fault.HoldReply, fault.LoseReply:
 		// The script makes these faults itself, with a gate in the proxies.
 		return nil
 	}
 
-	err := r.testbed.apply(ctx, f, i, r.c.sideOf(f.Client))
+	err := r.testbed.Apply(ctx, f, i, r.c.sideOf(f.Client))
 
 	// Servers that are left half upgraded or half resized are not the deployment that the run claims to test.
 	if err != nil && slices.Contains([]fault.Kind{fault.RollingUpgrade, fault.AddMaster, fault.RemoveMaster}, f.Kind) {
@@ -227,11 +224,11 @@ func (r *run) undo(ctx context.Context, f *fault.Fault, i int) error {
 		r.clients.resume(i)
 		return nil
 	case f.Kind == fault.CutClient:
-		r.testbed.healSide(r.c.sideOf(i))
+		r.testbed.HealSide(r.c.sideOf(i))
 		return nil
 	case f.Kind == fault.KillClient, f.Kind.IsByGate(), isMaintenance(f.Kind):
 		return nil
 	}
 
-	return r.testbed.undo(ctx, f, i)
+	return r.testbed.Undo(ctx, f, i)
 }

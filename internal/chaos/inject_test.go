@@ -4,17 +4,13 @@ import (
 	"context"
 	"os"
 	"path/filepath"
-	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
-	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -120,17 +116,6 @@ func TestACommandThatHarmsNothingShowsNothing(t *testing.T) {
 	}
 }
 
-// A server that is taken for dead would let a harmless command count as a fault.
-func TestAServerBehindASlowLinkIsIdentified(t *testing.T) {
-	testmain.Long(t)
-	link, err := faultproxy.New(redistest.Start(t, 1, redisproc.Options{})[0].Addr())
-	require.NoError(t, err)
-	defer link.Close()
-	link.Set(faultproxy.Fault{DelayDown: 600 * time.Millisecond})
-	tb := &testbed{spec: Spec{Settings: settings{NodeTimeout: 2 * time.Second}}}
-	require.NotEmpty(t, tb.runID(t.Context(), &redis.Options{Addr: link.Addr()}))
-}
-
 func TestACommandMayTakeItsTime(t *testing.T) {
 	testmain.ReleaseOnly(t)
 	for _, script := range []string{
@@ -153,33 +138,6 @@ func TestANodeThatCannotBeResumedIsStarted(t *testing.T) {
 	require.ErrorContains(t, err, "unknown command")
 	require.ErrorContains(t, err, "--node-faults kill")
 	require.Regexp(t, `^stop1( cont1)+ start1$`, actions())
-}
-
-func TestAServerThatDoesNotComeBackVoidsTheRun(t *testing.T) {
-	server := redistest.Start(t, 1, redisproc.Options{})[0]
-	server.Stop()
-	tb := &testbed{spec: Spec{NodeCommand: "true"}, members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
-	require.ErrorContains(t, tb.restore(ctx, 0, "start"), "may still be down")
-}
-
-// A kill that arrives after its start would leave the server down.
-func TestAnInterruptLetsTheNodeCommandFinish(t *testing.T) {
-	server := redistest.Start(t, 1, redisproc.Options{})[0]
-	dir := t.TempDir()
-	script := `cd ` + dir + `; touch begun; until test -e interrupted; do sleep 0.01; done; kill -STOP ` + strconv.Itoa(server.PID()) + `; touch finished`
-	tb := &testbed{spec: Spec{NodeCommand: script}, members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}
-
-	ctx, cancel := context.WithCancel(t.Context())
-	var harming sync.WaitGroup
-	harming.Go(func() { _ = tb.harm(ctx, 0, "kill") })
-	require.Eventually(t, func() bool { _, err := os.Stat(filepath.Join(dir, "begun")); return err == nil }, time.Minute, time.Millisecond)
-
-	cancel()
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "interrupted"), nil, 0o600))
-	harming.Wait()
-	require.FileExists(t, filepath.Join(dir, "finished"))
 }
 
 func TestAKillLeavesOtherUsersTheirQuorum(t *testing.T) {

@@ -217,8 +217,8 @@ func (s *scenarioPlay) killSweptClient(ctx context.Context, lift func()) error {
 	s.r.clients.kill(s.r.clients.current(sweptClient))
 
 	// The connections are reset before the trap is lifted, so that the held-back request never reaches a server.
-	for _, m := range s.r.testbed.members {
-		m.proxies.onSide(s.r.c.sideOf(sweptClient), (*faultproxy.Proxy).Reset)
+	for _, m := range s.r.testbed.Members {
+		m.Proxies.OnSide(s.r.c.sideOf(sweptClient), (*faultproxy.Proxy).Reset)
 	}
 	lift()
 

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -23,7 +24,7 @@ func judged(t *testing.T, h judge.History, patience time.Duration) Result {
 func judgedIn(t *testing.T, dir string, h judge.History, patience time.Duration) Result {
 	t.Helper()
 	c := Config{Nodes: 3, Seed: 9, Dir: dir}.withDefaults()
-	r := &run{c: c, testbed: &testbed{kind: "redis-servers"}}
+	r := &run{c: c, testbed: &testbed.Testbed{Kind: "redis-servers"}}
 	out, err := r.result(h, judge.Judge(h, judge.Options{TTL: c.TTL, Timeout: patience}), judge.Window{}, time.Second)
 	require.NoError(t, err)
 	return out

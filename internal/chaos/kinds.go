@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 )
 
 // This file says what the schedule must know of each kind of fault, and which kinds a run can make.
@@ -28,7 +29,7 @@ const (
 )
 
 // persistence returns the mode of node i under random faults. A third of the servers has each.
-func persistence(i int) aofMode { return aofMode(i % 3) }
+func persistence(i int) testbed.AOFMode { return testbed.AOFMode(i % 3) }
 
 // trait is what the schedule must know of a kind. Lengths are in thousandths of
 // a lease's validity.
@@ -36,15 +37,15 @@ type trait struct {
 	kind          fault.Kind
 	least, most   int
 	needs         needs
-	quarantines   bool      // the node is quarantined afterwards
-	isMaintenance bool      // see testbed/maintenance.go; the length is what the work is expected to take
-	only          []aofMode // persistence that the node must have; any, if empty
+	quarantines   bool              // the node is quarantined afterwards
+	isMaintenance bool              // see testbed/maintenance.go; the length is what the work is expected to take
+	only          []testbed.AOFMode // persistence that the node must have; any, if empty
 }
 
 var nodeTraits = []trait{
 	{kind: fault.KillEmpty, most: 1000, quarantines: true, needs: needsPlainServers},
-	{kind: fault.KillEverySec, most: 1000, quarantines: true, needs: needsPlainServers, only: []aofMode{aofEverySec}},
-	{kind: fault.KillAlways, most: 1000, quarantines: true, needs: needsPlainServers, only: []aofMode{aofAlways}},
+	{kind: fault.KillEverySec, most: 1000, quarantines: true, needs: needsPlainServers, only: []testbed.AOFMode{testbed.AOFEverySec}},
+	{kind: fault.KillAlways, most: 1000, quarantines: true, needs: needsPlainServers, only: []testbed.AOFMode{testbed.AOFAlways}},
 	{kind: fault.KillWrongClock, least: 100, most: 1500, quarantines: true, needs: needsClocks},
 	{kind: fault.FlushAll, quarantines: true, needs: needsPlainServers},
 	{kind: fault.ReplicaNowhere, least: 100, most: 1000, quarantines: true, needs: needsPlainServers},
@@ -97,11 +98,11 @@ func (c Config) can(n needs) bool {
 	case needsReplicas:
 		return c.replicated()
 	case needsSafePromotion:
-		return c.can(needsThreeShards) || c.replicated() && c.Deployment != Cluster
+		return c.can(needsThreeShards) || c.replicated() && c.Deployment != testbed.Cluster
 	case needsProxiedGroup:
-		return c.Deployment == Sentinel && !c.bypassesProxies()
+		return c.Deployment == testbed.Sentinel && !c.bypassesProxies()
 	case needsThreeShards:
-		return c.Deployment == Cluster && c.size() >= 3
+		return c.Deployment == testbed.Cluster && c.size() >= 3
 	case needsKillCommand:
 		return c.allowsAction("kill")
 	case needsStopCommand:
@@ -122,12 +123,12 @@ func (n needs) promotes() int {
 // reconfiguresCluster reports whether the whole Cluster has to agree on its masters again after a kind of fault. Only
 // one such fault is on at a time.
 func (c Config) reconfiguresCluster(k fault.Kind) bool {
-	return c.Deployment == Cluster && slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.needs.promotes() == 1 })
+	return c.Deployment == testbed.Cluster && slices.ContainsFunc(nodeTraits, func(t trait) bool { return t.kind == k && t.needs.promotes() == 1 })
 }
 
 // affectsAllVotes reports whether a kind of fault is made on all votes together. These kinds lose no data.
 func (c Config) affectsAllVotes(k fault.Kind) bool {
-	return c.Deployment == Cluster && (k == fault.AddMaster || k == fault.RemoveMaster || k == fault.RollingUpgrade)
+	return c.Deployment == testbed.Cluster && (k == fault.AddMaster || k == fault.RemoveMaster || k == fault.RollingUpgrade)
 }
 
 // isMaintenance reports whether the kind is routine work, which ends by itself and is not undone.

@@ -5,12 +5,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
-	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 )
 
@@ -68,20 +66,6 @@ func TestUnharmedKeysNeedNoRivalsRequest(t *testing.T) {
 	require.NoError(t, l.checkRefusal(0))
 	l.faultEnded = 7 * time.Second
 	require.Equal(t, "repeat", endingOf(l.checkRefusal(0)), "the first holder had no time to do harm")
-}
-
-// runOn returns a run on one real server, and a client of that.
-func runOn(t *testing.T) (*run, *redis.Client) {
-	t.Helper()
-	server := redistest.Start(t, 1, redisproc.Options{})[0]
-	origin, err := runclock.Monotonic()
-	require.NoError(t, err)
-	r := &run{testbed: &testbed{members: []*member{{opt: &redis.Options{Addr: server.Addr()}}}}}
-	t.Cleanup(r.testbed.readers.close)
-	r.clock, err = runclock.New(origin)
-	require.NoError(t, err)
-	r.keys = newKeyReader(r.testbed, r.clock, r.requestedNames)
-	return r, redistest.Admin(t, server)
 }
 
 func TestAReleaseShowsInTheKeysOfTheLease(t *testing.T) {
@@ -166,11 +150,11 @@ func TestOnlyAReplyAboutTheLockIsLost(t *testing.T) {
 }
 
 func TestAUsersServerIsScannedOnce(t *testing.T) {
-	r, admin := runOn(t)
-	r.clients = &clientSet{r: r}
-	r.testbed.hasUserNodes = true
-	r.testbed.prefix = "p:"
-	require.NoError(t, admin.MSet(t.Context(), "p:job", 1, "theirs", 1).Err())
+	server := redistest.Start(t, 1, redisproc.Options{})[0]
+	admin := redistest.Admin(t, server)
+	r := runWith(t, Config{URLs: []string{server.Addr()}})
+	require.NoError(t, admin.ConfigResetStat(t.Context()).Err())
+	require.NoError(t, admin.MSet(t.Context(), r.testbed.Prefix+"job", 1, "theirs", 1).Err())
 	for range 3 {
 		require.Len(t, r.keys.scanKeys(t.Context(), "job"), 1)
 	}

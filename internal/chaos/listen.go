@@ -13,6 +13,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 )
 
 // A lock that nobody asks for is never granted twice, so a pass needs proof that a rival has asked. This file gives the
@@ -49,10 +50,10 @@ func (r *keyReader) listen(ctx context.Context, keys lockKeys, isAfterRestart bo
 	// A program may reach self-hosted masters without a proxy, so these are watched with MONITOR. On a user's nodes
 	// that would expose the traffic of others, so the proxies are used there.
 	ctx, l.stop = context.WithCancel(ctx)
-	r.testbed.eachMember(func(_ int, m *member) {
-		if r.testbed.hasUserNodes {
+	r.testbed.EachMember(func(_ int, m *testbed.Member) {
+		if r.testbed.HasUserNodes {
 			l.tapProxies(ctx, m, keys)
-		} else if master, err := m.master(ctx); err == nil {
+		} else if master, err := m.Master(ctx); err == nil {
 			l.monitor(ctx, master.Addr, isForLock)
 		}
 	})
@@ -69,26 +70,26 @@ func (l *listener) close() {
 	l.reading.Wait()
 }
 
-func (l *listener) tapProxies(ctx context.Context, m *member, keys lockKeys) {
+func (l *listener) tapProxies(ctx context.Context, m *testbed.Member, keys lockKeys) {
 	gate := faultproxy.Gate{Request: func(_ context.Context, request []byte) {
 		if keys.mayBeNamedBy(request) {
 			l.noteRequest()
 		}
 	}}
-	m.proxies.each(func(p *faultproxy.Proxy) { context.AfterFunc(ctx, p.AddGate(gate)) })
+	m.Proxies.Each(func(p *faultproxy.Proxy) { context.AfterFunc(ctx, p.AddGate(gate)) })
 }
 
 // monitor watches a server's commands in the background. It returns once the server has confirmed MONITOR, so that no
 // later request is missed.
 func (l *listener) monitor(ctx context.Context, addr string, isForLock func(line string) bool) {
-	conn, err := (&net.Dialer{Timeout: requestLimit}).DialContext(ctx, "tcp", addr)
+	conn, err := (&net.Dialer{Timeout: testbed.RequestLimit}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return
 	}
 	context.AfterFunc(ctx, func() { _ = conn.Close() })
 
 	in := bufio.NewReader(conn)
-	_ = conn.SetDeadline(time.Now().Add(requestLimit))
+	_ = conn.SetDeadline(time.Now().Add(testbed.RequestLimit))
 	fmt.Fprint(conn, "MONITOR\r\n")
 	if _, err := in.ReadString('\n'); err != nil {
 		return

@@ -84,17 +84,3 @@ func (keys lockKeys) mayBeNamedBy(request []byte) bool {
 	const tlsData = 0x17 // the first byte of an encrypted TLS record
 	return len(keys) == 0 || request[0] == tlsData || keys.indexIn(request) >= 0
 }
-
-// namesOfLock returns the names that may be those of a lock's keys. A program chooses its keys, so any may be, unless some
-// contain the lock's name.
-func namesOfLock(lock string, names []string) []string {
-	names = slices.DeleteFunc(slices.Clone(names), isInternalKey)
-	if named := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !strings.Contains(name, lock) }); len(named) > 0 {
-		return named
-	}
-	return names
-}
-
-func isInternalKey(name string) bool {
-	return internalKey.MatchString(voteTag.ReplaceAllString(name, ""))
-}

@@ -139,7 +139,7 @@ func (w *logWatcher) add(line string) error {
 	defer w.mu.Unlock()
 	err := w.log.Add(line, w.at)
 	if malformed, is := errtype.As[*worklog.LineError](err); is {
-		malformed.Line = w.r.testbed.secrets.Hide(malformed.Line)
+		malformed.Line = w.r.testbed.Secrets.Hide(malformed.Line)
 	}
 	return err
 }

@@ -3,7 +3,9 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"net"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -12,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
-	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -45,28 +47,19 @@ func runMaintenance(t *testing.T, c Config, work func(maintenance)) {
 }
 
 // info is the INFO of a server.
-func (d maintenance) info(s *redisproc.Server) map[string]string {
+func (d maintenance) info(server *redis.Client) map[string]string {
+	text, err := server.Info(d.t.Context()).Result()
+	require.NoError(d.t, err)
+
 	fields := make(map[string]string)
-	require.NoError(d.t, withClient(&redis.Options{Addr: s.Addr()}, func(c *redis.Client) error {
-		text, err := c.Info(d.t.Context()).Result()
-		for line := range strings.Lines(text) {
-			name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
-			fields[name] = value
-		}
-		return err
-	}))
+	for line := range strings.Lines(text) {
+		name, value, _ := strings.Cut(strings.TrimSpace(line), ":")
+		fields[name] = value
+	}
 	return fields
 }
 
-func (d maintenance) master() *redisproc.Server {
-	m := d.r.testbed.members[0]
-	if m.replicaSet == nil {
-		return m.server
-	}
-	master, _, err := m.replicaSet.servers(d.t.Context())
-	require.NoError(d.t, err)
-	return master
-}
+func (d maintenance) master() *redis.Client { return masterOf(d.t, d.r, 0) }
 
 // inject makes a fault, and returns its error.
 func (d maintenance) inject(k fault.Kind) string {
@@ -76,7 +69,7 @@ func (d maintenance) inject(k fault.Kind) string {
 
 // injectUntilShown makes a fault until the INFO of the master before it and of the master after it show it. On a busy
 // machine a failover that nobody ordered may come between.
-func (d maintenance) injectUntilShown(k fault.Kind, shown func(old *redisproc.Server, before, after map[string]string) bool) {
+func (d maintenance) injectUntilShown(k fault.Kind, shown func(old *redis.Client, before, after map[string]string) bool) {
 	var failed string
 	for range 5 {
 		old := d.master()
@@ -90,17 +83,17 @@ func (d maintenance) injectUntilShown(k fault.Kind, shown func(old *redisproc.Se
 }
 
 func (d maintenance) backups() {
-	d.injectUntilShown(fault.Backup, func(_ *redisproc.Server, before, after map[string]string) bool {
+	d.injectUntilShown(fault.Backup, func(_ *redis.Client, before, after map[string]string) bool {
 		return before["run_id"] == after["run_id"] && before["sync_full"] != after["sync_full"]
 	})
-	d.injectUntilShown(fault.FreeBacklog, func(_ *redisproc.Server, before, after map[string]string) bool {
+	d.injectUntilShown(fault.FreeBacklog, func(_ *redis.Client, before, after map[string]string) bool {
 		return before["run_id"] == after["run_id"] && before["master_replid"] != after["master_replid"]
 	})
 }
 
 // plannedFailover demands that the history of the new master begins at the byte at which that of the old one ends.
 func (d maintenance) plannedFailover() {
-	d.injectUntilShown(fault.PlannedFailover, func(old *redisproc.Server, before, after map[string]string) bool {
+	d.injectUntilShown(fault.PlannedFailover, func(old *redis.Client, before, after map[string]string) bool {
 		return before["run_id"] != after["run_id"] && before["master_replid"] == after["master_replid2"] &&
 			d.info(old)["second_repl_offset"] == after["second_repl_offset"]
 	})
@@ -113,47 +106,66 @@ func newServer(t *testing.T) string {
 	return path
 }
 
-func (d maintenance) upgrade(servers []*redisproc.Server) {
-	d.injectUntilShown(fault.RollingUpgrade, func(_ *redisproc.Server, before, after map[string]string) bool {
+func (d maintenance) upgrade(addrs []string) {
+	d.injectUntilShown(fault.RollingUpgrade, func(_ *redis.Client, before, after map[string]string) bool {
 		return before["tcp_port"] != after["tcp_port"] && before["master_replid"] == after["master_replid2"]
 	})
-	for _, s := range servers {
-		require.Equal(d.t, "11", d.info(s)["configured_hz"], s.Addr())
+	for _, addr := range addrs {
+		require.Equal(d.t, "11", d.info(clientOf(d.t, addr))["configured_hz"], addr)
 	}
 }
 
-// cluster demands that the Cluster has so many shards, and which master has the first slot.
-func (d maintenance) cluster(shards, first int) {
-	c := d.r.testbed.cluster
-	require.NoError(d.t, withClient(&redis.Options{Addr: d.master().Addr()}, func(cl *redis.Client) error {
-		info, err := cl.ClusterInfo(d.t.Context()).Result()
-		require.Contains(d.t, info, fmt.Sprintf("cluster_known_nodes:%d\r\ncluster_size:%d\r\n", 2*shards, shards))
-		return err
-	}))
-	require.Contains(d.t, append(c.Replicas[first], c.Masters[first]), c.Owner(d.t.Context(), 0))
+// groupServers returns the addresses of the first group's master and replicas.
+func (d maintenance) groupServers() []string {
+	master := d.master()
+	addrs := []string{master.Options().Addr}
+	replica := regexp.MustCompile(`(?m)^slave\d:ip=([^,]+),port=(\d+)`)
+	for _, found := range replica.FindAllStringSubmatch(master.Info(d.t.Context(), "replication").Val(), -1) {
+		addrs = append(addrs, net.JoinHostPort(found[1], found[2]))
+	}
+	require.Len(d.t, addrs, 3)
+	return addrs
+}
+
+// cluster demands that the Cluster has so many shards, and whether the first shard has the first slot. It returns the
+// addresses of all servers.
+func (d maintenance) cluster(shards int, hasFirstSlot bool) (addrs []string) {
+	master := d.master()
+	info, err := master.ClusterInfo(d.t.Context()).Result()
+	require.NoError(d.t, err)
+	require.Contains(d.t, info, fmt.Sprintf("cluster_known_nodes:%d\r\ncluster_size:%d\r\n", 2*shards, shards))
+
+	nodes, err := master.ClusterNodes(d.t.Context()).Result()
+	require.NoError(d.t, err)
+	require.Equal(d.t, hasFirstSlot, regexp.MustCompile(`myself.* connected 0-`).MatchString(nodes), nodes)
+	for line := range strings.Lines(nodes) {
+		addr, _, _ := strings.Cut(strings.Fields(line)[1], "@")
+		addrs = append(addrs, addr)
+	}
+	return addrs
 }
 
 func TestMaintenanceOfMasters(t *testing.T) { runMaintenance(t, Config{}, maintenance.backups) }
 
 func TestMaintenanceOfSentinelGroups(t *testing.T) {
 	testmain.ReleaseOnly(t)
-	runMaintenance(t, Config{Deployment: Sentinel, UpgradeTo: newServer(t)}, func(d maintenance) {
+	runMaintenance(t, Config{Deployment: testbed.Sentinel, UpgradeTo: newServer(t)}, func(d maintenance) {
 		d.backups()
 		d.plannedFailover()
-		d.upgrade(d.r.testbed.members[0].replicaSet.(*group).Servers())
+		d.upgrade(d.groupServers())
 	})
 }
 
 func TestMaintenanceOfACluster(t *testing.T) {
 	testmain.ReleaseOnly(t)
-	runMaintenance(t, Config{Deployment: Cluster, UpgradeTo: newServer(t)}, func(d maintenance) {
+	runMaintenance(t, Config{Deployment: testbed.Cluster, UpgradeTo: newServer(t)}, func(d maintenance) {
 		d.backups()
 		d.plannedFailover()
 		require.Empty(t, d.inject(fault.AddMaster))
-		d.cluster(4, 3)
-		require.Len(t, d.r.testbed.added(), 1, "it is searched for leftovers, too")
-		d.upgrade(d.r.testbed.cluster.Servers())
+		servers := d.cluster(4, false)
+		require.Len(t, d.r.testbed.ReplicationIDs(t.Context()), 4, "the added shard is watched, too")
+		d.upgrade(servers)
 		require.Empty(t, d.inject(fault.RemoveMaster))
-		d.cluster(3, 0)
+		d.cluster(3, true)
 	})
 }

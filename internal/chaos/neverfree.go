@@ -44,7 +44,7 @@ func (s *scenarioPlay) proveNeverFree(ctx context.Context, inconclusive error) e
 	isAcquired, err := s.freeLock(ctx, stuck)
 	if err != nil {
 		return nothingShown("nobody acquired the lock after its holder's death, and the test could not delete its keys to find out why: %s",
-			s.r.testbed.secrets.Hide(err.Error()))
+			s.r.testbed.Secrets.Hide(err.Error()))
 	}
 	if !isAcquired {
 		return inconclusive
@@ -63,7 +63,7 @@ func (s *scenarioPlay) describeStuck(keys lockKeys) string {
 		if k.hasTTL() {
 			why = "whose TTL the waiters set again and again"
 		}
-		part := fmt.Sprintf("%.60q, %s", s.r.testbed.secrets.Hide(k.name), why)
+		part := fmt.Sprintf("%.60q, %s", s.r.testbed.Secrets.Hide(k.name), why)
 		if len(parts) < 3 && !slices.Contains(parts, part) {
 			parts = append(parts, part)
 		}
@@ -170,7 +170,7 @@ func (s *scenarioPlay) freeLock(ctx context.Context, keys lockKeys) (isAcquired 
 	}
 
 	for _, k := range keys {
-		err := s.r.testbed.withDatabase(ctx, k.member, k.db, func(c *redis.Client) error { return c.Del(ctx, k.name).Err() })
+		err := s.r.testbed.WithDatabase(ctx, k.member, k.db, func(c *redis.Client) error { return c.Del(ctx, k.name).Err() })
 		if err != nil {
 			return false, err
 		}
@@ -190,7 +190,7 @@ func (s *scenarioPlay) freeLock(ctx context.Context, keys lockKeys) (isAcquired 
 // mayStoreTime reports whether a key holds a time of day, or whether that cannot be seen.
 func (r *run) mayStoreTime(ctx context.Context, k lockKey) bool {
 	var content string
-	err := r.testbed.withDatabase(ctx, k.member, k.db, func(c *redis.Client) error {
+	err := r.testbed.WithDatabase(ctx, k.member, k.db, func(c *redis.Client) error {
 		read, isKnown := map[string][]any{
 			"string": {"GET", k.name}, "hash": {"HGETALL", k.name}, "list": {"LRANGE", k.name, 0, -1},
 			"set": {"SMEMBERS", k.name}, "zset": {"ZRANGE", k.name, 0, -1, "WITHSCORES"},

@@ -19,7 +19,7 @@ import (
 // playOnce plays the run's scenario. A failure of the program is a result, and no error.
 func (r *run) playOnce(ctx context.Context) (Result, error) {
 	if r.c.scenario.setsClocks && r.c.noClocks {
-		return Result{Verdict: NotRun, Reason: r.testbed.noClocks.Error()}, nil
+		return Result{Verdict: NotRun, Reason: r.testbed.NoClocks.Error()}, nil
 	}
 
 	s := &scenarioPlay{attempt: attempt{ttl: r.c.TTL}, r: r, endSetupFault: func() {}}
@@ -80,7 +80,7 @@ func (s *scenarioPlay) runScript(ctx context.Context) error {
 	}
 
 	// An eviction has tested the lock only if it took the lock's key.
-	if why := s.r.testbed.whyNotEvicted(s.target.Lock); why != "" {
+	if why := s.r.testbed.WhyNotEvicted(s.target.Lock); why != "" {
 		return nothingShown("%s", why)
 	}
 	return err

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 )
 
 // This file has the profiles of the random faults, and refuses settings that do not go together. A2 to A4 are the
@@ -83,8 +84,8 @@ func (c Config) CheckCacheMode() error {
 // checkDeployment refuses a deployment that is unknown, or chosen for a user's nodes.
 func (c Config) checkDeployment() error {
 	switch {
-	case !slices.Contains(Deployments(), c.Deployment):
-		return fmt.Errorf("chaos: unknown deployment %q; choose from %v", c.Deployment, Deployments())
+	case !slices.Contains(testbed.Deployments(), c.Deployment):
+		return fmt.Errorf("chaos: unknown deployment %q; choose from %v", c.Deployment, testbed.Deployments())
 	case c.replicated() && !c.isSelfHosted():
 		return errors.New("chaos: a deployment can be chosen only for self-hosted servers")
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -50,14 +51,14 @@ func (e *ProgramError) lastLine() string {
 }
 
 func (cs *clientSet) programError(p *process, problem string) *ProgramError {
-	return &ProgramError{Scenario: cs.r.c.scenarioName(), Problem: problem, Client: p.name, Output: p.output.end(cs.r.testbed.secrets)}
+	return &ProgramError{Scenario: cs.r.c.scenarioName(), Problem: problem, Client: p.name, Output: p.output.End(cs.r.testbed.Secrets)}
 }
 
 // unattributedError returns an error that no single client is known to have caused, with the output of the first that
 // has any.
 func (cs *clientSet) unattributedError(problem string) *ProgramError {
 	for _, p := range cs.processes() {
-		if p.output.end(nil) != "" {
+		if p.output.End(nil) != "" {
 			return cs.programError(p, problem)
 		}
 	}
@@ -75,7 +76,7 @@ func (r *run) completeOutput(failure *ProgramError) *ProgramError {
 
 // giveUp returns the error of a test that has no verdict. It keeps the clients' files if that was asked for.
 func (c Config) giveUp(failure *ProgramError, hasLocked bool, files map[string][]byte) error {
-	hasList := c.Nodes > 1 && c.Deployment != Cluster
+	hasList := c.Nodes > 1 && c.Deployment != testbed.Cluster
 	if c.Program != nil && hasList && !hasLocked {
 		failure.Problem += fmt.Sprintf("; $REDLOCK_NODES has %d addresses, so pass --self-hosted 1 if the program takes only one", c.Nodes)
 	}
@@ -90,7 +91,7 @@ func (c Config) giveUp(failure *ProgramError, hasLocked bool, files map[string][
 func (cs *clientSet) copyOfProgram(p *process, o clientSpec) (input []byte, err error) {
 	nodes := make([]string, len(o.Nodes))
 	for i, d := range o.Nodes {
-		nodes[i], err = d.forProgram()
+		nodes[i], err = d.ForProgram()
 		if err != nil {
 			return nil, err
 		}
@@ -102,7 +103,7 @@ func (cs *clientSet) copyOfProgram(p *process, o clientSpec) (input []byte, err 
 	p.ownEnv = []string{"CHAOS_CLIENT=" + o.Client, "CHAOS_LOG=" + o.File}
 
 	// The empty values override what the user's environment may have set for other servers.
-	p.cmd.Env = append(slices.Concat(withoutSecrets(), p.ownEnv),
+	p.cmd.Env = append(slices.Concat(testbed.WithoutSecrets(), p.ownEnv),
 		"REDLOCK_NODES="+strings.Join(nodes, ","), "REDLOCK_PREFIX="+s.Prefix, fmt.Sprint("REDLOCK_TTL=", s.TTL), fmt.Sprint("REDLOCK_MAX_TTL=", s.MaxTTL),
 		"REDLOCK_LIST_VERSION=", "REDLOCK_UNSAFE_TEST_MODE=", fmt.Sprint("REDLOCK_BEST_EFFORT=", s.BestEffort), fmt.Sprint("REDLOCK_CACHE_MODE=", s.CacheMode),
 		"CHAOS_TTL="+inSeconds(s.TTL), "CHAOS_HOLD="+inSeconds(o.Hold))
@@ -142,7 +143,7 @@ func (r *run) awaitHolder(ctx context.Context) (worklog.Hold, error) {
 			if h.Counts() && h.Last > since && isLong {
 				// On a user's nodes only the proxies show whether the program uses them.
 				canTell := r.c.isSelfHosted() || !r.c.bypassesProxies()
-				r.locksElsewhere = canTell && !r.testbed.isUsed(ctx)
+				r.locksElsewhere = canTell && !r.testbed.IsUsed(ctx)
 				return h, nil
 			}
 		}
@@ -209,8 +210,8 @@ func (r *run) evidence() map[string][]byte {
 
 	files := map[string][]byte{"log.txt": r.workLog.text[:r.workLog.line]}
 	for _, p := range r.clients.processes() {
-		if text := p.output.all(); text != "" {
-			files[p.name+".out"] = []byte(r.testbed.secrets.Hide(text))
+		if text := p.output.All(); text != "" {
+			files[p.name+".out"] = []byte(r.testbed.Secrets.Hide(text))
 		}
 	}
 	return files

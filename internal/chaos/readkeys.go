@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 )
 
 // This file reads the clients' keys within a lease. On a busy machine each round trip is slow, so it keeps its connections,
@@ -19,7 +20,7 @@ const maxKeys = 200
 
 // keyReader reads the clients' keys on a testbed.
 type keyReader struct {
-	testbed   *testbed
+	testbed   *testbed.Testbed
 	clock     runclock.Clock
 	requested func(member int) []string // the arguments of the clients' requests
 
@@ -29,15 +30,15 @@ type keyReader struct {
 }
 
 // newKeyReader returns a reader that has not scanned yet.
-func newKeyReader(tb *testbed, now runclock.Clock, requested func(member int) []string) *keyReader {
+func newKeyReader(tb *testbed.Testbed, now runclock.Clock, requested func(member int) []string) *keyReader {
 	return &keyReader{testbed: tb, clock: now, requested: requested}
 }
 
 // readAll calls read for all members at once. It returns no keys if one fails, since the others prove nothing.
 func (r *keyReader) readAll(read func(member int) (lockKeys, error)) lockKeys {
-	keys := make([]lockKeys, len(r.testbed.members))
-	errs := make([]error, len(r.testbed.members))
-	r.testbed.eachMember(func(i int, _ *member) { keys[i], errs[i] = read(i) })
+	keys := make([]lockKeys, len(r.testbed.Members))
+	errs := make([]error, len(r.testbed.Members))
+	r.testbed.EachMember(func(i int, _ *testbed.Member) { keys[i], errs[i] = read(i) })
 	if errors.Join(errs...) != nil {
 		return nil
 	}
@@ -48,7 +49,7 @@ func (r *keyReader) readAll(read func(member int) (lockKeys, error)) lockKeys {
 func (r *keyReader) scanKeys(ctx context.Context, lock string) lockKeys {
 	// A scan of a user's server may take longer than a lease. So known names are tried first, and a run scans once at
 	// most.
-	if r.testbed.hasUserNodes {
+	if r.testbed.HasUserNodes {
 		known := r.readAll(func(member int) (lockKeys, error) { return r.readKnownKeys(ctx, member, lock) })
 		if len(known) > 0 || r.hasScanned {
 			return known
@@ -71,17 +72,19 @@ func (r *keyReader) scanKeys(ctx context.Context, lock string) lockKeys {
 func (r *keyReader) readKnownKeys(ctx context.Context, member int, lock string) (lockKeys, error) {
 	if scanned := r.scanned; len(scanned) > 0 {
 		// The next holder may win other servers, but a key of a Cluster has only one.
-		isSharded := r.testbed.members[member].isShard()
+		isSharded := r.testbed.Members[member].IsShard()
 		return r.readKeys(ctx, member, scanned.where(func(k lockKey) bool { return !isSharded || k.member == member }))
 	}
 
 	names := r.requested(member)
-	names = slices.DeleteFunc(names, func(name string) bool { return !strings.Contains(name, r.testbed.prefix) || isInternalKey(name) })
+	names = slices.DeleteFunc(names, func(name string) bool {
+		return !strings.Contains(name, r.testbed.Prefix) || testbed.IsInternalKey(name)
+	})
 	if len(names) > maxKeys {
-		names = namesOfLock(lock, names)
+		names = testbed.NamesOfLock(lock, names)
 	}
 
-	master, err := r.testbed.members[member].master(ctx)
+	master, err := r.testbed.Members[member].Master(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -107,17 +110,17 @@ func (r *keyReader) areUnchanged(ctx context.Context, keys lockKeys) bool {
 // listKeys returns the names of the clients' keys on a member: all on a self-hosted one, and on a user's those with the prefix.
 func (r *keyReader) listKeys(ctx context.Context, member int, lock string) (keys lockKeys, err error) {
 	pattern := "*"
-	if r.testbed.hasUserNodes {
-		pattern = "*" + r.testbed.prefix + "*"
+	if r.testbed.HasUserNodes {
+		pattern = "*" + r.testbed.Prefix + "*"
 	}
 
-	dbs, err := r.testbed.listDatabases(ctx, member)
+	dbs, err := r.testbed.ListDatabases(ctx, member)
 	for _, db := range dbs {
-		err = errors.Join(err, r.testbed.withDatabase(ctx, member, db, func(c *redis.Client) error {
-			names, err := scan(ctx, c, pattern)
-			names = slices.DeleteFunc(names, isInternalKey)
+		err = errors.Join(err, r.testbed.WithDatabase(ctx, member, db, func(c *redis.Client) error {
+			names, err := testbed.Scan(ctx, c, pattern)
+			names = slices.DeleteFunc(names, testbed.IsInternalKey)
 			if len(names) > maxKeys {
-				names = namesOfLock(lock, names)
+				names = testbed.NamesOfLock(lock, names)
 			}
 			if len(names) > maxKeys {
 				return errors.New("too many keys")
@@ -154,7 +157,7 @@ func (r *keyReader) readDatabase(ctx context.Context, member, db int, names []st
 	asked := r.clock.Now()
 	ttls := make([]*redis.DurationCmd, len(names))
 	values := make([]*redis.StringCmd, len(names))
-	if err := r.testbed.withDatabase(ctx, member, db, func(c *redis.Client) error {
+	if err := r.testbed.WithDatabase(ctx, member, db, func(c *redis.Client) error {
 		pipe := c.Pipeline()
 		for i, name := range names {
 			ttls[i] = pipe.PTTL(ctx, name)

@@ -19,6 +19,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redlocktest"
 )
@@ -88,9 +89,9 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 	origin, err := runclock.Monotonic()
 	require.NoError(t, err)
 	o := clientSpec{
-		Client: "me", File: filepath.Join(t.TempDir(), "me.jsonl"), Nodes: []route{{URL: server.Addr(), Proxies: map[string]string{server.Addr(): proxy.Addr()}}},
+		Client: "me", File: filepath.Join(t.TempDir(), "me.jsonl"), Nodes: []testbed.Route{{URL: server.Addr(), Proxies: map[string]string{server.Addr(): proxy.Addr()}}},
 		Names: 1, Workers: 3, Origin: origin,
-		Settings: settings{
+		Settings: testbed.Settings{
 			Prefix: "p:", TTL: 300 * time.Millisecond, MaxTTL: 300 * time.Millisecond, BestEffort: true, // no quarantine to wait for
 			NodeTimeout: 250 * time.Millisecond, // or a release on a busy machine is of unknown outcome
 		},
@@ -148,7 +149,7 @@ func TestARenewalAfterTheReleaseBeganIsNoViolation(t *testing.T) {
 	require.NoError(t, err)
 
 	text := recorded(t, func(r *recorder) {
-		w := &worker{name: "w", client: &client{o: &clientSpec{Settings: settings{TTL: ttl, MaxTTL: ttl}}, clock: now, rec: r, open: map[string]*holding{}, last: map[string]grant{}}}
+		w := &worker{name: "w", client: &client{o: &clientSpec{Settings: testbed.Settings{TTL: ttl, MaxTTL: ttl}}, clock: now, rec: r, open: map[string]*holding{}, last: map[string]grant{}}}
 		acquire := judge.Op{Client: w.name, Kind: judge.Acquire, Name: "n", Start: now.Now()}
 		lease, err := locker.Acquire(t.Context(), acquire.Name)
 		require.NoError(t, err)

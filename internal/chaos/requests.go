@@ -101,7 +101,7 @@ func (r *run) noteOnRequests(hasLines, isPartial bool) string {
 
 	switch {
 	case !hasLines:
-	case r.testbed.hasUserNodes:
+	case r.testbed.HasUserNodes:
 		notes = append(notes, fmt.Sprintf("on your servers only command and key are shown, cut to %d characters", wire.KeyLength))
 	default:
 		notes = append(notes, fmt.Sprintf("values are cut to %d characters, keys to %d, requests and replies to %d", wire.ValueLength, wire.KeyLength, wire.TextLength))

@@ -8,13 +8,14 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/chaos/wire"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
 func TestAStoryHasTheRequestOfAHolderThatWakes(t *testing.T) {
 	const s = time.Second
-	r := &run{testbed: new(testbed), clients: &clientSet{all: []*process{{name: "a"}, {name: "a#2"}, {name: "a#3"}}}, traffic: wire.NewRecorder(wire.Options{})}
+	r := &run{testbed: new(testbed.Testbed), clients: &clientSet{all: []*process{{name: "a"}, {name: "a#2"}, {name: "a#3"}}}, traffic: wire.NewRecorder(wire.Options{})}
 	conn := r.traffic.Open("a#2", 0)
 	for i, request := range []string{"GET job\n", "DEL job\n", "TTL job\n"} {
 		conn.Sent([]byte(request), time.Time{}.Add(s+time.Duration(i)*8*s))
@@ -34,13 +35,13 @@ func TestAStoryHasTheRequestOfAHolderThatWakes(t *testing.T) {
 }
 
 func TestAStorySaysWhyItHasNoRequests(t *testing.T) {
-	r := &run{c: Config{Nodes: 1, Program: []string{"true"}}, testbed: new(testbed)}
+	r := &run{c: Config{Nodes: 1, Program: []string{"true"}}, testbed: new(testbed.Testbed)}
 	require.Contains(t, r.noteOnRequests(false, false), "only in scenarios")
 	r.traffic = wire.NewRecorder(wire.Options{})
 	require.Empty(t, r.noteOnRequests(false, false))
 	r.traffic.Open("a", 0).Sent([]byte("\x16\x03"), time.Now())
 	require.Contains(t, r.noteOnRequests(false, false), "TLS")
-	r.c.Deployment = Sentinel
+	r.c.Deployment = testbed.Sentinel
 	require.Contains(t, r.noteOnRequests(false, false), "Sentinel")
 }
 

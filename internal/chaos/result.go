@@ -10,6 +10,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
@@ -21,7 +22,7 @@ import (
 type Result struct {
 	Seed           uint64             `json:"seed"`
 	Profile        Profile            `json:"profile"`
-	Deployment     Deployment         `json:"deployment"`
+	Deployment     testbed.Deployment `json:"deployment"`
 	Kind           string             `json:"kind"` // of the nodes
 	Nodes          int                `json:"nodes"`
 	NodeNames      []string           `json:"node_names"` // without secrets
@@ -56,12 +57,12 @@ type Result struct {
 
 	// History is what the clients saw, on the clock of the faults' AtMillis,
 	// and Judged what the judge said of it.
-	History judge.History `json:"-"`
-	Judged  judge.Verdict `json:"-"`
-	Theirs  bool          `json:"-"` // the nodes are a user's
-	Secrets Secrets       `json:"-"`
-	FromLog bool          `json:"-"` // History was made of a work log
-	Untimed bool          `json:"-"` // of one without times: line N is at N seconds
+	History judge.History   `json:"-"`
+	Judged  judge.Verdict   `json:"-"`
+	Theirs  bool            `json:"-"` // the nodes are a user's
+	Secrets testbed.Secrets `json:"-"`
+	FromLog bool            `json:"-"` // History was made of a work log
+	Untimed bool            `json:"-"` // of one without times: line N is at N seconds
 
 	files           map[string][]byte // the work log and the clients' output, by file name
 	withoutHolder   *float64          // see Row
@@ -152,18 +153,18 @@ func (r *run) result(h judge.History, v judge.Verdict, quiet judge.Window, lengt
 // describe puts together what is known of a run.
 func (r *run) describe(h judge.History, v judge.Verdict, quiet judge.Window, length time.Duration) Result {
 	out := Result{
-		Seed: r.c.Seed, Profile: r.c.Profile, Deployment: r.c.Deployment, Kind: r.testbed.kind, Nodes: r.testbed.votes, Clients: r.c.Clients, Workers: r.c.Workers,
+		Seed: r.c.Seed, Profile: r.c.Profile, Deployment: r.c.Deployment, Kind: r.testbed.Kind, Nodes: r.testbed.Votes, Clients: r.c.Clients, Workers: r.c.Workers,
 		Names: r.c.Names, TTLMillis: r.c.TTL.Milliseconds(), MaxTTLMillis: r.c.MaxTTL.Milliseconds(), Seconds: seconds(length),
 		QuietSeconds: seconds(quiet.To - quiet.From), ProgressJudged: quiet.To-quiet.From >= r.c.progressBound().All, Ops: v.Ops, Unknowns: v.Unknowns, Grants: v.Grants,
 		GrantsPerSec: math.Round(float64(v.Grants)/length.Seconds()*10) / 10, Faults: append([]FaultRecord{}, r.done...), FaultsSkipped: r.skipped,
 		Verdict: Clean, History: h, Judged: v, Theirs: !r.c.isSelfHosted(), FromLog: r.c.usesWorkLog(), Fenced: countFenced(h),
-		Scenario: r.c.scenarioName(), Secrets: r.testbed.secrets, CacheMode: r.c.CacheMode,
+		Scenario: r.c.scenarioName(), Secrets: r.testbed.Secrets, CacheMode: r.c.CacheMode,
 	}
-	for _, m := range r.testbed.members {
-		out.NodeNames = append(out.NodeNames, m.name)
+	for _, m := range r.testbed.Members {
+		out.NodeNames = append(out.NodeNames, m.Name)
 	}
-	if r.c.isSelfHosted() && r.testbed.noClocks != nil {
-		out.NoClocks = r.testbed.noClocks.Error()
+	if r.c.isSelfHosted() && r.testbed.NoClocks != nil {
+		out.NoClocks = r.testbed.NoClocks.Error()
 	}
 	slices.SortStableFunc(out.Faults, func(a, b FaultRecord) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
 

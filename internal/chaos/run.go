@@ -12,6 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/chaos/wire"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -37,7 +38,7 @@ type Snapshot struct {
 type run struct {
 	c              Config
 	clock          runclock.Clock
-	testbed        *testbed
+	testbed        *testbed.Testbed
 	clients        *clientSet
 	keys           *keyReader
 	workLog        *logWatcher    // nil unless the clients write a work log
@@ -97,9 +98,9 @@ func runTest(ctx context.Context, c Config, injectFaults func(context.Context, *
 		_ = runclock.Sleep(ctx, c.othersQuarantine())
 	}
 
-	return withRun(ctx, c, func(ctx context.Context, r *run) (Result, error) {
+	return withRun(ctx, c, c.testbedSpec(), func(ctx context.Context, r *run) (Result, error) {
 		if c.Profile == BeyondClock && r.c.noClocks {
-			return Result{}, fmt.Errorf("chaos: profile %s: %w", c.Profile, r.testbed.noClocks)
+			return Result{}, fmt.Errorf("chaos: profile %s: %w", c.Profile, r.testbed.NoClocks)
 		}
 		r.table = played
 		r.schedule = Schedule(c.Seed, r.c)
@@ -111,20 +112,20 @@ func runTest(ctx context.Context, c Config, injectFaults func(context.Context, *
 
 // withRun prepares the servers, calls play, and takes servers and clients down. The context of play ends when the run
 // cannot go on, with the reason as its cause.
-func withRun(ctx context.Context, c Config, play func(context.Context, *run) (Result, error)) (_ Result, err error) {
+func withRun(ctx context.Context, c Config, servers testbed.Spec, play func(context.Context, *run) (Result, error)) (_ Result, err error) {
 	r := &run{c: c, phase: "starting"}
-	r.testbed, err = newTestbed(ctx, c.testbedSpec())
+	r.testbed, err = testbed.New(ctx, servers)
 	if err != nil && c.replicated() && ctx.Err() == nil {
 		// On a busy machine so many servers may miss their first heartbeats, so they get a second try.
-		r.testbed, err = newTestbed(ctx, c.testbedSpec())
+		r.testbed, err = testbed.New(ctx, servers)
 	}
 	if err != nil {
 		return Result{}, err
 	}
-	defer r.testbed.close()
+	defer r.testbed.Close()
 
-	r.c.members = len(r.testbed.members)
-	r.c.noClocks = r.testbed.noClocks != nil
+	r.c.members = len(r.testbed.Members)
+	r.c.noClocks = r.testbed.NoClocks != nil
 
 	// The run's clock starts only now, so that its times do not include the start of the servers.
 	origin, err := runclock.Monotonic()
@@ -205,7 +206,7 @@ func (r *run) playRandomFaults(ctx context.Context, injectFaults func(context.Co
 	if err := r.stopped(ctx); err != nil {
 		return Result{}, err
 	}
-	r.locksElsewhere = r.testbed.hasUserNodes && !r.testbed.isUsed(ctx)
+	r.locksElsewhere = r.testbed.HasUserNodes && !r.testbed.IsUsed(ctx)
 
 	r.enterPhase("settling")
 	h, err := r.clients.stopAll()

@@ -18,6 +18,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -121,15 +122,6 @@ func TestTheNodeCommandPausesUserNodes(t *testing.T) {
 	require.Equal(t, out.FaultCounts[fault.CommandStop], strings.Count(string(log), "stop "))
 }
 
-func TestACommandThatDoesNotWorkVoidsTheRun(t *testing.T) {
-	tb := &testbed{members: []*member{{name: "10.0.0.1:7001", opt: &redis.Options{Addr: "10.0.0.1:7001"}}}}
-	tb.spec = Spec{NodeCommand: `echo "no $REDLOCK_HOST $REDLOCK_PORT $REDLOCK_INDEX" >&2; exit 3`}
-	err := tb.runNodeCommand(t.Context(), 0, "kill")
-	require.ErrorContains(t, err, "REDLOCK_ACTION=kill REDLOCK_NODE=10.0.0.1:7001")
-	require.ErrorContains(t, err, "exit status 3")
-	require.ErrorContains(t, err, "no 10.0.0.1 7001 1")
-}
-
 func TestACancelledRunLeavesNothingBehind(t *testing.T) {
 	testmain.Long(t)
 	testmain.NeedRedis(t)
@@ -156,8 +148,8 @@ func TestRunRefusesInvalidConfigs(t *testing.T) {
 		{Nodes: 5, NodeCommand: "true"},
 		{Nodes: 5, For: time.Second},
 		{Nodes: 5, Deployment: "hope"},
-		{URLs: []string{"a:1", "b:1", "c:1"}, Deployment: Cluster},
-		{Nodes: 3, Deployment: Sentinel, Profile: BeyondClock},
+		{URLs: []string{"a:1", "b:1", "c:1"}, Deployment: testbed.Cluster},
+		{Nodes: 3, Deployment: testbed.Sentinel, Profile: BeyondClock},
 		{URLs: []string{"hope://a"}},
 	} {
 		_, err := Run(t.Context(), c)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 )
 
 // This file lists the scenarios, which docs/chaos-reference.md describes. table.go plays them.
@@ -32,9 +33,9 @@ type scenario struct {
 	startsClients bool // the script starts the clients, and its error alone says whether the play is evidence
 	hold          int  // $CHAOS_HOLD in TTLs; 0 is usualHold
 
-	hasThird   bool    // a third client competes
-	aof        aofMode // the persistence of the plain servers
-	restarts   bool    // the fault restarts a server
+	hasThird   bool            // a third client competes
+	aof        testbed.AOFMode // the persistence of the plain servers
+	restarts   bool            // the fault restarts a server
 	setsClocks bool
 	evicts     bool // the servers have an eviction policy from the start
 	splits     bool // the waiter reaches only some servers, which a lock on one server does not use
@@ -74,7 +75,7 @@ var scenarios = []*scenario{
 	{
 		name: "restart", breaks: "a server keeps its keys, or stays down for a TTL", restarts: true, losesKeys: true, script: (*scenarioPlay).harmServers,
 		lacks: func(c Config) string {
-			harmable := c.allowsAction("kill") && !c.has(Sentinel, Cluster, Endpoint)
+			harmable := c.allowsAction("kill") && !c.has(testbed.Sentinel, testbed.Cluster, testbed.Endpoint)
 			return unless(c.can(needsPlainServers) || harmable, "plain servers: self-hosted, or three of yours that --allow-node-faults may kill")
 		},
 		faults: func(c Config) (_, _ fault.Fault) {
@@ -85,7 +86,7 @@ var scenarios = []*scenario{
 		},
 	},
 	{
-		name: "restart-aof", breaks: "no server restarts", restarts: true, aof: aofAlways, lacks: lacksSelfHostedMasters, script: (*scenarioPlay).harmServers,
+		name: "restart-aof", breaks: "no server restarts", restarts: true, aof: testbed.AOFAlways, lacks: lacksSelfHostedMasters, script: (*scenarioPlay).harmServers,
 		faults: func(c Config) (_, _ fault.Fault) {
 			return c.inBareQuorum(), fault.Fault{Kind: fault.KillAlways, Nodes: []int{0}}
 		},
@@ -176,7 +177,7 @@ func lacksProxies(c Config) string {
 }
 
 func lacksMinority(c Config) string {
-	return unless(c.size() >= 3 && !c.has(Sentinel, Cluster, Endpoint), "three or more plain servers")
+	return unless(c.size() >= 3 && !c.has(testbed.Sentinel, testbed.Cluster, testbed.Endpoint), "three or more plain servers")
 }
 
 // all returns the indexes of all members.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/core/node"
 )
 
@@ -26,9 +27,6 @@ const (
 	// agreementTime is how long a Cluster takes to agree on its masters again.
 	agreementTime = 5 * time.Second
 )
-
-// minority is how many of n nodes a quorum can do without.
-func minority(n int) int { return (n - 1) / 2 }
 
 // Schedule is what goes wrong in a run, in order of time. It depends on nothing but the seed and the Config.
 //
@@ -122,7 +120,7 @@ func (p *plan) pauseAll(t time.Duration) {
 // wipes returns the kinds by which a majority may lose its data. One or two nodes need none, since there every fault
 // hits a vote that the quorum needs. Elections get none, since they keep a majority healthy.
 func (c Config) wipes() []fault.Kind {
-	if c.Elections || minority(c.size()) == 0 {
+	if c.Elections || testbed.Minority(c.size()) == 0 {
 		return nil
 	}
 	return slices.DeleteFunc([]fault.Kind{fault.KillEmpty, fault.FlushAll, fault.KillMaster, fault.EvictAllKeys}, func(k fault.Kind) bool { return !c.makes(k) })
@@ -267,7 +265,7 @@ func (p *plan) addNodeFault(t time.Duration, k trait) bool {
 
 	// One or two nodes have no minority to spare, but still get one fault at a time.
 	switch {
-	case faulty >= max(1, minority(p.n)), len(free) == 0:
+	case faulty >= max(1, testbed.Minority(p.n)), len(free) == 0:
 		return false
 	case p.c.reconfiguresCluster(k.kind) && t < p.agreedAt, p.c.affectsAllVotes(k.kind) && faulty > 0, k.kind.IsByCommand() && t < p.nextCommandAt:
 		return false
@@ -281,7 +279,7 @@ func (p *plan) addNodeFault(t time.Duration, k trait) bool {
 	if k.quarantines {
 		healthyAt = t + f.For + detectionTime + p.quarantine(i)
 	}
-	if minority(p.n) == 0 {
+	if testbed.Minority(p.n) == 0 {
 		healthyAt += p.c.validity() // the fault has cost the quorum, and the clients need time for grants
 	}
 

@@ -11,13 +11,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 )
 
 func TestAScheduleIsAFunctionOfItsSeed(t *testing.T) {
 	for i, p := range append(Profiles(), Assume, Assume, BeyondForget, BeyondForget) {
 		c := Config{Nodes: 5, Profile: p}
 		if i >= len(Profiles()) {
-			c.Deployment = Deployments()[1+i%2]
+			c.Deployment = testbed.Deployments()[1+i%2]
 		}
 		first := Schedule(1, c)
 		require.NotEqual(t, first, Schedule(2, c))
@@ -32,7 +33,7 @@ var quarantining = []fault.Kind{fault.KillEmpty, fault.KillEverySec, fault.KillA
 
 func TestAScheduleKeepsTheAssumptions(t *testing.T) {
 	for seed := range uint64(300) {
-		c := Config{Nodes: 1 + int(seed%7), For: 90 * time.Second, Deployment: Deployments()[seed%4]}.withDefaults()
+		c := Config{Nodes: 1 + int(seed%7), For: 90 * time.Second, Deployment: testbed.Deployments()[seed%4]}.withDefaults()
 		faults := Schedule(seed, c)
 		require.True(t, slices.IsSortedFunc(faults, func(a, b fault.Fault) int { return int(a.At - b.At) }))
 
@@ -41,9 +42,9 @@ func TestAScheduleKeepsTheAssumptions(t *testing.T) {
 			require.Less(t, f.Client, c.Clients)
 			switch f.Kind {
 			case fault.KillEverySec:
-				require.Equal(t, aofEverySec, persistence(f.Nodes[0]))
+				require.Equal(t, testbed.AOFEverySec, persistence(f.Nodes[0]))
 			case fault.KillAlways:
-				require.Equal(t, aofAlways, persistence(f.Nodes[0]))
+				require.Equal(t, testbed.AOFAlways, persistence(f.Nodes[0]))
 			case fault.ClockRate:
 				require.InDelta(t, 1, f.Rate, 0.0041, "within the drift of 1 %")
 				require.NotEqual(t, 1.0, f.Rate)
@@ -65,9 +66,9 @@ func TestAScheduleKeepsTheAssumptions(t *testing.T) {
 // The quarantine is what makes this safe, so without it a default run would not test the quarantine.
 func TestAMajorityLosesItsDataInEveryDefaultRun(t *testing.T) {
 	for seed := range uint64(200) {
-		c := Config{Nodes: 3 + int(seed%3), Deployment: Deployments()[seed%4]}
+		c := Config{Nodes: 3 + int(seed%3), Deployment: testbed.Deployments()[seed%4]}
 		require.True(t, slices.ContainsFunc(Schedule(seed, c), func(f fault.Fault) bool {
-			return len(f.Nodes) > minority(c.Nodes) && slices.Contains(c.wipes(), f.Kind)
+			return len(f.Nodes) > testbed.Minority(c.Nodes) && slices.Contains(c.wipes(), f.Kind)
 		}), "seed %d: %+v", seed, c)
 	}
 }
@@ -87,7 +88,7 @@ func TestElectionsLoseAMinorityAtATime(t *testing.T) {
 					faulty += len(e.Nodes)
 				}
 			}
-			require.LessOrEqual(t, faulty, minority(c.Nodes), "seed %d at %v", seed, f.At)
+			require.LessOrEqual(t, faulty, testbed.Minority(c.Nodes), "seed %d at %v", seed, f.At)
 		}
 	}
 }
@@ -104,7 +105,7 @@ func TestSomeNetworkFaultsAffectHalfOfTheClients(t *testing.T) {
 }
 
 func TestAProgramGetsNoFaultThatItWouldBypass(t *testing.T) {
-	for d, proxied := range map[Deployment]bool{Masters: true, Endpoint: true, Sentinel: false, Cluster: false} {
+	for d, proxied := range map[testbed.Deployment]bool{testbed.Masters: true, testbed.Endpoint: true, testbed.Sentinel: false, testbed.Cluster: false} {
 		c := Config{Nodes: 3, Deployment: d, Program: []string{"worker"}}
 		require.Equal(t, proxied, slices.ContainsFunc(c.kinds(), isOfTheNetwork), d)
 		require.False(t, c.makes(fault.IsolateMaster), d)
@@ -114,7 +115,7 @@ func TestAProgramGetsNoFaultThatItWouldBypass(t *testing.T) {
 // Three minutes are what the release check has: every kind has to be in them.
 func TestEveryKindOccurs(t *testing.T) {
 	for seed := range uint64(20) {
-		for _, d := range Deployments() {
+		for _, d := range testbed.Deployments() {
 			c := Config{Nodes: 5, For: 3 * time.Minute, Deployment: d}
 			seen := countKinds(Schedule(seed, c))
 			for _, k := range c.kinds() {
@@ -129,7 +130,7 @@ func TestEveryKindOccurs(t *testing.T) {
 func TestOnlyAnAddedMasterIsRemoved(t *testing.T) {
 	for seed := range uint64(20) {
 		var sizes []fault.Kind
-		for _, f := range Schedule(seed, Config{Nodes: 3, Deployment: Cluster, For: 10 * time.Minute}) {
+		for _, f := range Schedule(seed, Config{Nodes: 3, Deployment: testbed.Cluster, For: 10 * time.Minute}) {
 			if f.Kind == fault.AddMaster || f.Kind == fault.RemoveMaster {
 				require.Equal(t, []fault.Kind{fault.AddMaster, fault.RemoveMaster}[len(sizes)%2], f.Kind, "seed %d after %v", seed, sizes)
 				sizes = append(sizes, f.Kind)
@@ -141,7 +142,7 @@ func TestOnlyAnAddedMasterIsRemoved(t *testing.T) {
 
 func TestOnlyChosenFaultsAreMade(t *testing.T) {
 	for _, chosen := range [][]fault.Kind{{fault.Backup}, {fault.KillClient}, {fault.PauseClient, fault.Reset}, {fault.AddMaster}, {fault.AddMaster, fault.RemoveMaster, fault.RollingUpgrade}} {
-		c := Config{Nodes: 3, Deployment: Cluster, For: 3 * time.Minute, Faults: chosen}
+		c := Config{Nodes: 3, Deployment: testbed.Cluster, For: 3 * time.Minute, Faults: chosen}
 		require.NoError(t, c.CheckFaults())
 		require.ElementsMatch(t, chosen, slices.Collect(maps.Keys(countKinds(Schedule(1, c)))))
 	}
@@ -186,7 +187,7 @@ func TestUserNodesAreOnlyCutOff(t *testing.T) {
 }
 
 func TestEachReplicatedDeploymentHasItsOwnFaults(t *testing.T) {
-	only := func(d Deployment) (own []fault.Kind) {
+	only := func(d testbed.Deployment) (own []fault.Kind) {
 		for _, k := range (Config{Nodes: 3, Deployment: d}).kinds() {
 			if !slices.Contains(Config{URLs: []string{"a", "b", "c"}}.kinds(), k) && k != fault.KillClient {
 				own = append(own, k)
@@ -194,10 +195,10 @@ func TestEachReplicatedDeploymentHasItsOwnFaults(t *testing.T) {
 		}
 		return own
 	}
-	require.Equal(t, []fault.Kind{fault.FailoverByHand, fault.KillMaster, fault.StopMaster, fault.LaggingReplica, fault.IsolateMaster, fault.Backup, fault.FreeBacklog, fault.PlannedFailover, fault.RollingUpgrade}, only(Sentinel))
-	require.Equal(t, []fault.Kind{fault.FailoverByHand, fault.KillMaster, fault.StopMaster, fault.LaggingReplica, fault.MoveSlots, fault.Backup, fault.FreeBacklog, fault.PlannedFailover, fault.RollingUpgrade, fault.AddMaster, fault.RemoveMaster}, only(Cluster))
+	require.Equal(t, []fault.Kind{fault.FailoverByHand, fault.KillMaster, fault.StopMaster, fault.LaggingReplica, fault.IsolateMaster, fault.Backup, fault.FreeBacklog, fault.PlannedFailover, fault.RollingUpgrade}, only(testbed.Sentinel))
+	require.Equal(t, []fault.Kind{fault.FailoverByHand, fault.KillMaster, fault.StopMaster, fault.LaggingReplica, fault.MoveSlots, fault.Backup, fault.FreeBacklog, fault.PlannedFailover, fault.RollingUpgrade, fault.AddMaster, fault.RemoveMaster}, only(testbed.Cluster))
 
-	for _, d := range Deployments()[1:] {
+	for _, d := range testbed.Deployments()[1:] {
 		faults := Schedule(1, Config{Nodes: 3, Deployment: d, Profile: BeyondForget, For: 30 * time.Second})
 		lagging := countKinds(faults)[fault.LaggingReplica]
 		require.Greater(t, lagging, 1)
@@ -225,7 +226,7 @@ func TestBeyondBreaksMajorities(t *testing.T) {
 // The reader of a run's report has no source code at hand.
 func TestEveryKindIsExplained(t *testing.T) {
 	kinds := slices.Concat(
-		Config{Nodes: 5, Deployment: Sentinel}.kinds(), Config{Nodes: 5, Deployment: Cluster}.kinds(),
+		Config{Nodes: 5, Deployment: testbed.Sentinel}.kinds(), Config{Nodes: 5, Deployment: testbed.Cluster}.kinds(),
 		Config{Nodes: 5, CacheMode: true}.kinds(), Config{URLs: []string{"a", "b", "c"}, NodeCommand: "x"}.kinds(), Config{Profile: Beyond}.beyondKinds())
 	for _, s := range scenarios {
 		before, during := s.faults(Config{Nodes: 3})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/chaos/wire"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
@@ -147,7 +148,7 @@ func (f keyFinder) find(ctx context.Context, c wire.Command) int {
 	})
 
 	declared := f.askServer(ctx, c)
-	isHousekeeping := named == 0 && isInternalKey(c[declared])
+	isHousekeeping := named == 0 && testbed.IsInternalKey(c[declared])
 	if declared == 0 || isHousekeeping {
 		return named
 	}
@@ -166,7 +167,7 @@ func (f keyFinder) askServer(ctx context.Context, c wire.Command) int {
 		words[i] = word
 	}
 	position := 0
-	_ = f.r.testbed.withDatabase(ctx, 0, 0, func(client *redis.Client) error { // a request without keys gets an error
+	_ = f.r.testbed.WithDatabase(ctx, 0, 0, func(client *redis.Client) error { // a request without keys gets an error
 		keys, err := client.CommandGetKeys(ctx, words...).Result()
 		if len(keys) > 0 {
 			position = 1 + slices.Index(c[1:], keys[0])

@@ -124,9 +124,9 @@ func (s *scenarioPlay) allowExit(client int) {
 
 // addGates gives each proxy of a client the gate for its server, until the play ends.
 func (s *scenarioPlay) addGates(client int, gate func(server int) faultproxy.Gate) {
-	for i, m := range s.r.testbed.members {
+	for i, m := range s.r.testbed.Members {
 		g := gate(i)
-		m.proxies.onSide(s.r.c.sideOf(client), func(p *faultproxy.Proxy) { s.deferEnd(p.AddGate(g)) })
+		m.Proxies.OnSide(s.r.c.sideOf(client), func(p *faultproxy.Proxy) { s.deferEnd(p.AddGate(g)) })
 	}
 }
 
@@ -243,7 +243,7 @@ func (s *scenarioPlay) awaitWaiter(ctx context.Context) (isHeard bool, err error
 
 // learnKeys finds the names of the lock's keys. If that has taken a long scan, it aims at the next hold.
 func (s *scenarioPlay) learnKeys(ctx context.Context) error {
-	if !s.r.testbed.hasUserNodes {
+	if !s.r.testbed.HasUserNodes {
 		return nil
 	}
 

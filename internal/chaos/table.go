@@ -231,7 +231,7 @@ func (c Config) playScenario(ctx context.Context, sc *scenario, attempts int) (r
 			return outcome{}, context.Cause(ctx)
 		}
 
-		out, err := withRun(ctx, c, func(ctx context.Context, r *run) (Result, error) { return r.playOnce(ctx) })
+		out, err := withRun(ctx, c, c.testbedSpec(), func(ctx context.Context, r *run) (Result, error) { return r.playOnce(ctx) })
 		_, isHarmed := errtype.As[*UndoError](err)
 		switch {
 		case err == nil:

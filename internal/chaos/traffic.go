@@ -12,10 +12,10 @@ func (r *run) recordTraffic() {
 		return
 	}
 
-	r.traffic = wire.NewRecorder(wire.Options{Origin: r.clock.Zero(), Secrets: r.testbed.secrets, KeysOnly: r.testbed.hasUserNodes})
+	r.traffic = wire.NewRecorder(wire.Options{Origin: r.clock.Zero(), Secrets: r.testbed.Secrets, KeysOnly: r.testbed.HasUserNodes})
 
 	for client := range r.c.Clients {
-		for server, m := range r.testbed.members {
+		for server, m := range r.testbed.Members {
 			open := func() faultproxy.Tap {
 				// The name is looked up for each connection, since a client's process may have been replaced.
 				if p := r.clients.current(client); p != nil {
@@ -23,7 +23,7 @@ func (r *run) recordTraffic() {
 				}
 				return nil
 			}
-			m.proxies.onSide(r.c.sideOf(client), func(p *faultproxy.Proxy) { p.SetTap(open) })
+			m.Proxies.OnSide(r.c.sideOf(client), func(p *faultproxy.Proxy) { p.SetTap(open) })
 		}
 	}
 }

@@ -2,18 +2,16 @@ package chaos
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -63,14 +61,14 @@ func TestUserDeploymentsAreCutOffAndCleanedUp(t *testing.T) {
 		g, err := redisproc.StartGroup(context.Background(), "m", 1, 1)
 		require.NoError(t, err)
 		defer g.Close()
-		require.NoError(t, sendCommand(t.Context(), g.Addrs()[0], "sentinel", "set", "m", "down-after-milliseconds", 60_000))
+		require.NoError(t, redistest.Admin(t, g.Sentinels[0]).Do(t.Context(), "sentinel", "set", "m", "down-after-milliseconds", 60_000).Err())
 		requireCutOffAndCleanup(t, "redis+sentinel://"+g.Addrs()[0]+"/m", g.Servers()...)
 	})
 
 	t.Run("a Cluster", func(t *testing.T) {
 		c, url := startUserCluster(t, 3)
-		for _, addr := range c.Addrs() {
-			require.NoError(t, sendCommand(t.Context(), addr, "config", "set", "cluster-node-timeout", 60_000))
+		for _, s := range c.Servers() {
+			require.NoError(t, redistest.Admin(t, s).ConfigSet(t.Context(), "cluster-node-timeout", "60000").Err())
 		}
 		requireCutOffAndCleanup(t, url, c.Servers()...)
 	})
@@ -79,51 +77,5 @@ func TestUserDeploymentsAreCutOffAndCleanedUp(t *testing.T) {
 func TestAClusterOfOneMasterIsNotHarmed(t *testing.T) {
 	_, url := startUserCluster(t, 1)
 	_, err := Run(t.Context(), Config{URLs: []string{url}, NodeCommand: "true"})
-	require.ErrorIs(t, err, ErrNoMinority)
-}
-
-func TestTheNodeCommandGetsTheMasterOfAShard(t *testing.T) {
-	c, url := startUserCluster(t, 3)
-	f, err := newTestbed(t.Context(), Config{URLs: []string{url}, NodeCommand: "true"}.withDefaults().testbedSpec())
-	require.NoError(t, err)
-	defer f.close()
-
-	var masters []string
-	for _, m := range f.members {
-		require.NoError(t, m.withMaster(t.Context(), func(c *redis.Client) error { masters = append(masters, c.Options().Addr); return nil }))
-	}
-	require.ElementsMatch(t, c.Addrs(), masters)
-}
-
-func TestClusterNodesAreReachedAsTheLockReachesThem(t *testing.T) {
-	var got []string
-	for _, s := range parseClusterNodes(strings.Join([]string{
-		"a :7000@17000 myself,master - 0 0 1 connected 0-99",
-		"b 127.0.0.1:7001@17001 slave a 0 0 1 connected",
-		"c 10.0.0.3:7002@17002,redis3,tls-port=0 master - 0 0 2 connected 100-16383",
-		"d ::1:7003@17003, slave c 0 0 2 connected",
-		"e :0@0 master,noaddr - 0 0 0 disconnected",
-		"nonsense",
-	}, "\n"), "seed:7000") {
-		got = append(got, fmt.Sprintf("%s,%s,%s,%s,%v", s.id, s.follows, s.addr, s.announced, s.hasSlots))
-	}
-	require.Equal(t, []string{
-		"a,-,seed:7000,seed:7000,true", "b,a,seed:7001,127.0.0.1:7001,false", "c,-,redis3:7002,10.0.0.3:7002,true", "d,c,seed:7003,[::1]:7003,false",
-	}, got)
-}
-
-func TestAProgramGetsTheProxysAddressWithTheUsersSettings(t *testing.T) {
-	for url, want := range map[string]string{
-		"redis1":                           "127.0.0.1:9",
-		"unix:///run/redis.sock?db=2":      "redis://127.0.0.1:9/2",
-		"redis://app:p%2Fw@redis1":         "redis://app:p%2Fw@127.0.0.1:9",
-		"rediss+endpoint://redis1:6380":    "rediss+endpoint://127.0.0.1:9?server_name=redis1",
-		"rediss://redis1?skip_verify=true": "rediss://127.0.0.1:9?server_name=redis1&skip_verify=true",
-		"redis+sentinel://s1,s2/m":         "redis+sentinel://s1,s2/m",
-	} {
-		got, err := route{URL: url, Proxies: map[string]string{"server": "127.0.0.1:9"}}.forProgram()
-		require.NoError(t, err)
-		require.Equal(t, want, got)
-	}
-	require.Equal(t, "no redis://:(a password)@h, (a password)", Secrets{"", "p/w"}.Hide("no redis://:p%2Fw@h, p/w"))
+	require.ErrorIs(t, err, testbed.ErrNoMinority)
 }

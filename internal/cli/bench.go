@@ -113,12 +113,12 @@ func (c *benchCmd) Run(a *app) (err error) {
 }
 
 // testbed returns the nodes to measure, and starts them if they are self-hosted.
-func (c *benchCmd) testbed(a *app) (*testbed, error) {
+func (c *benchCmd) testbed(a *app) (*trialNodes, error) {
 	if c.SelfHosted > 0 {
 		return redisTestbed(a.ctx, c.SelfHosted)
 	}
 	nodes, err := config.AwaitFiles(a.ctx, a.nodes)
-	return &testbed{nodes: nodes, kind: "nodes of yours", close: func() {}}, err
+	return &trialNodes{nodes: nodes, kind: "nodes of yours", close: func() {}}, err
 }
 
 // measure runs all measurements and fills in out.

@@ -17,6 +17,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/chaos/fault"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -69,10 +70,10 @@ func (c *chaosCmd) config(a *app) (chaos.Config, error) {
 		return cfg, err
 	}
 
-	cfg.Deployment = chaos.Deployment(c.Deployment)
+	cfg.Deployment = testbed.Deployment(c.Deployment)
 	if cfg.Nodes == 0 && len(cfg.URLs) == 0 {
 		cfg.Nodes = 5
-		if cfg.Deployment != chaos.Masters {
+		if cfg.Deployment != testbed.Masters {
 			cfg.Nodes = 3 // each of these nodes takes several servers
 		}
 	}
@@ -93,7 +94,7 @@ func (c *chaosCmd) config(a *app) (chaos.Config, error) {
 
 // checkRanges refuses numbers out of range, and flags that do not go together.
 func (c *chaosCmd) checkRanges(cfg *chaos.Config) error {
-	isCluster := func(url string) bool { return config.Kind(url) == string(chaos.Cluster) }
+	isCluster := func(url string) bool { return config.Kind(url) == string(testbed.Cluster) }
 	switch n := max(cfg.Nodes, len(cfg.URLs)); {
 	case c.SelfHosted < 0 || c.SelfHosted > chaos.MaxNodes:
 		return &usageError{fmt.Sprintf("--self-hosted %d must be from 1 to %d", c.SelfHosted, chaos.MaxNodes)}
@@ -101,15 +102,15 @@ func (c *chaosCmd) checkRanges(cfg *chaos.Config) error {
 		return &usageError{fmt.Sprintf("chaos takes at most %d nodes, not %d", chaos.MaxNodes, n)}
 	case cfg.Profile != chaos.Assume && len(cfg.URLs) > 0:
 		return &usageError{fmt.Sprintf("--profile %s damages a majority of the nodes, so it works only with --self-hosted", cfg.Profile)}
-	case cfg.Deployment != chaos.Masters && len(cfg.URLs) > 0:
+	case cfg.Deployment != testbed.Masters && len(cfg.URLs) > 0:
 		return &usageError{fmt.Sprintf("--as %s is a topology for chaos to start, so it cannot be used with --nodes", cfg.Deployment)}
-	case cfg.Deployment != chaos.Masters && cfg.Profile != chaos.Assume && cfg.Profile != chaos.BeyondForget:
+	case cfg.Deployment != testbed.Masters && cfg.Profile != chaos.Assume && cfg.Profile != chaos.BeyondForget:
 		return &usageError{fmt.Sprintf("--profile %s needs --as masters; with --as %s, use assume or beyond-forget", cfg.Profile, cfg.Deployment)}
 	case cfg.NodeCommand != "" && len(cfg.URLs) == 0:
 		return &usageError{"--allow-node-faults needs --nodes; servers that chaos starts get all faults without it"}
 	// Of fewer than three nodes none may fail. One Cluster URL may stand for several votes.
 	case cfg.NodeCommand != "" && n < 3 && !slices.ContainsFunc(cfg.URLs, isCluster):
-		return &usageError{chaos.ErrNoMinority.Error()}
+		return &usageError{testbed.ErrNoMinority.Error()}
 	case cfg.For < 2*time.Second || cfg.For > 24*time.Hour:
 		return &usageError{fmt.Sprintf("--for %v must be from 2s to 24h", cfg.For)}
 	case c.Clients < 1 || c.Clients > 64:

@@ -12,6 +12,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/chaos/fault"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -96,7 +97,7 @@ func TestChaos_DefaultsToThreeNodesForSentinelAndCluster(t *testing.T) {
 		require.Equal(t, nodes, cfg.Nodes, args)
 	}
 	_, cmd := parse(t, nil, "chaos")
-	require.Contains(t, cmd.replayCommand(&chaos.Result{Nodes: 3, Deployment: chaos.Sentinel}), "redlock chaos --self-hosted 3 --as sentinel --for")
+	require.Contains(t, cmd.replayCommand(&chaos.Result{Nodes: 3, Deployment: testbed.Sentinel}), "redlock chaos --self-hosted 3 --as sentinel --for")
 }
 
 func TestChaosFaultsCanBeChosen(t *testing.T) {
@@ -105,7 +106,7 @@ func TestChaosFaultsCanBeChosen(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []fault.Kind{fault.Backup, fault.RollingUpgrade}, cfg.Faults)
 	require.FileExists(t, cfg.UpgradeTo)
-	require.Contains(t, cmd.replayCommand(&chaos.Result{Deployment: chaos.Cluster}), "--as cluster --faults backup,rolling_upgrade --upgrade-to sh")
+	require.Contains(t, cmd.replayCommand(&chaos.Result{Deployment: testbed.Cluster}), "--as cluster --faults backup,rolling_upgrade --upgrade-to sh")
 	require.Contains(t, call(t, nil, "chaos", "--faults", "hope").err, "backlog_freed", "the error lists the names")
 }
 

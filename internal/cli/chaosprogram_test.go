@@ -17,6 +17,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/testing/redistest"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
@@ -316,7 +317,7 @@ func TestChaosUsesTheUsersSettings(t *testing.T) {
 
 	cmd, _ := chosen(t, nil, "--ttl 30s --node-timeout 1s --best-effort --prefix a: --scenario pause -- sh x.py --password hush --api-key=hush TOKEN=hush redis://:hush@h it's")
 	require.Equal(t, "redlock chaos --self-hosted 5 --scenario pause --ttl 30s --max-ttl 10s --node-timeout 1s --best-effort --prefix=a: "+
-		`-- sh x.py --password … --api-key=… TOKEN=… … 'it'\''s'`, cmd.replayCommand(&chaos.Result{Nodes: 5, Deployment: chaos.Masters}))
+		`-- sh x.py --password … --api-key=… TOKEN=… … 'it'\''s'`, cmd.replayCommand(&chaos.Result{Nodes: 5, Deployment: testbed.Masters}))
 
 	r := underChaos(t, `echo $REDLOCK_TTL $REDLOCK_MAX_TTL $CHAOS_TTL $CHAOS_HOLD $REDLOCK_PREFIX $REDLOCK_BEST_EFFORT $REDLOCK_NODE_TIMEOUT "[$REDLOCK_LIST_VERSION]"`,
 		"--scenario", "pause", "--ttl", "2500ms", "--best-effort", "--prefix", "shop:", "--node-timeout", "90ms", "--list-version", "2")
@@ -328,7 +329,7 @@ func TestChaosUsesCacheMode(t *testing.T) {
 	testmain.NeedRedis(t)
 	inherited := []string{"REDLOCK_CACHE_MODE=true", "TMPDIR=" + t.TempDir()}
 	cmd, _ := chosen(t, inherited, "--scenario eviction")
-	out := &chaos.Result{Nodes: 5, Deployment: chaos.Masters, Scenario: "eviction"}
+	out := &chaos.Result{Nodes: 5, Deployment: testbed.Masters, Scenario: "eviction"}
 	require.Equal(t, "redlock chaos --self-hosted 5 --scenario eviction --cache-mode", cmd.replayCommand(out))
 	require.Contains(t, cmd.facts(out)[1][1], ", cache mode")
 

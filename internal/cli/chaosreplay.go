@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
@@ -49,7 +50,7 @@ func (c *chaosCmd) commandLine(out *chaos.Result, what ...string) string {
 		words = []string{"redlock", "--nodes", omitted, "chaos", "--allow-node-faults", omitted, "--node-faults", strings.Join(c.NodeFaults, ",")}
 	case out.Theirs:
 		words = []string{"redlock", "--nodes", omitted, "chaos"}
-	case out.Deployment != chaos.Masters:
+	case out.Deployment != testbed.Masters:
 		words = append(words, "--as", string(out.Deployment))
 	}
 	words = append(words, what...)
@@ -86,7 +87,7 @@ func (c *chaosCmd) commandLine(out *chaos.Result, what ...string) string {
 var secretName = regexp.MustCompile(`(?i)^(-[\w-]*(pass|secret|token|auth|key)[\w-]*(=|$)|\w*(pass|secret|token|auth|key)\w*=)`)
 
 // withoutSecretArgs replaces the arguments that look like secrets.
-func withoutSecretArgs(args []string, secrets chaos.Secrets) (shown []string) {
+func withoutSecretArgs(args []string, secrets testbed.Secrets) (shown []string) {
 	isSecretValue := false
 	for _, arg := range args {
 		name := secretName.FindString(arg)

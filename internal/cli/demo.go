@@ -107,7 +107,7 @@ func (c *demoCmd) Run(a *app) (err error) {
 }
 
 // runSales runs the sale twice: with local mutexes, and then with the lock while nodes fail.
-func (c *demoCmd) runSales(a *app, bed *testbed) (*demoJSON, error) {
+func (c *demoCmd) runSales(a *app, bed *trialNodes) (*demoJSON, error) {
 	out := &demoJSON{
 		Stock: c.Stock, Buyers: c.Buyers, Products: c.Products,
 		Nodes: len(bed.nodes), Kind: bed.kind, Faults: []faultJSON{},
@@ -143,7 +143,7 @@ func (c *demoCmd) runSales(a *app, bed *testbed) (*demoJSON, error) {
 }
 
 // servers returns a Locker for each of the shop's app servers, as separate processes would have.
-func (c *demoCmd) servers(a *app, bed *testbed) ([]*redlock.Locker, error) {
+func (c *demoCmd) servers(a *app, bed *trialNodes) ([]*redlock.Locker, error) {
 	quiet := slog.New(slog.DiscardHandler) // the demo prints the faults itself
 	timeout := cmp.Or(time.Duration(a.flags.NodeTimeout), demoTimeout)
 	ttl := 4 * max(timeout, demoTimeout)
@@ -176,7 +176,7 @@ func closeAll(lockers []*redlock.Locker) {
 
 // breakNodes kills one node when a third of the stock is sold, and erases another at two thirds. It sends the injected
 // faults on the returned channel when it is done.
-func (c *demoCmd) breakNodes(ctx context.Context, bed *testbed, s *shop) <-chan []faultJSON {
+func (c *demoCmd) breakNodes(ctx context.Context, bed *trialNodes, s *shop) <-chan []faultJSON {
 	rnd := rand.New(rand.NewPCG(c.Seed, 2)) // newShop uses stream 1 of the same seed
 	order := rnd.Perm(len(bed.nodes))
 	plan := []struct {

@@ -85,7 +85,7 @@ func TestDemoRemovesItsOwnKeysOnly(t *testing.T) {
 func TestDemo_WorksWithHighLatency(t *testing.T) {
 	for timeout, roundTrip := range map[time.Duration]time.Duration{0: 110 * time.Millisecond, 4 * time.Second: time.Second} {
 		synctest.Test(t, func(t *testing.T) {
-			f := &testbed{prefix: "demo:"}
+			f := &trialNodes{prefix: "demo:"}
 			for _, n := range locktest.MemNodes(3) {
 				f.nodes = append(f.nodes, redlock.NodeOver(locktest.FarDialer{Dialer: n.Dialer(), Trip: func() time.Duration { return roundTrip / 2 }}))
 			}

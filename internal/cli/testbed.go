@@ -18,8 +18,8 @@ import (
 	"github.com/redlock-go/redlock/internal/memnode"
 )
 
-// testbed is a set of nodes for demo or bench, with the functions that break them.
-type testbed struct {
+// trialNodes is a set of nodes for demo or bench, with the functions that break them.
+type trialNodes struct {
 	nodes          []redlock.Node
 	kind, prefix   string
 	killed, forgot string // descriptions of the two faults
@@ -28,7 +28,7 @@ type testbed struct {
 }
 
 // demoTestbed returns the testbed that the flags select.
-func (a *app) demoTestbed(c *demoCmd) (*testbed, error) {
+func (a *app) demoTestbed(c *demoCmd) (*trialNodes, error) {
 	switch {
 	case c.SelfHosted > 0:
 		return redisTestbed(a.ctx, c.SelfHosted)
@@ -39,9 +39,9 @@ func (a *app) demoTestbed(c *demoCmd) (*testbed, error) {
 }
 
 // memTestbed returns n in-memory nodes.
-func memTestbed(n int) *testbed {
+func memTestbed(n int) *trialNodes {
 	var mems []*memnode.Node
-	bed := &testbed{kind: "nodes in memory", prefix: "demo:", killed: "was killed", forgot: "forgot everything", close: func() {}}
+	bed := &trialNodes{kind: "nodes in memory", prefix: "demo:", killed: "was killed", forgot: "forgot everything", close: func() {}}
 	for i := range n {
 		m := memnode.New(fmt.Sprint("node", i+1), nil)
 		mems = append(mems, m)
@@ -54,13 +54,13 @@ func memTestbed(n int) *testbed {
 }
 
 // redisTestbed starts n redis-servers.
-func redisTestbed(ctx context.Context, n int) (*testbed, error) {
+func redisTestbed(ctx context.Context, n int) (*trialNodes, error) {
 	servers, err := redisproc.StartN(ctx, n, redisproc.Options{})
 	if err != nil {
 		return nil, err
 	}
 
-	bed := &testbed{kind: "redis-servers", prefix: "demo:", killed: "was killed (SIGKILL)", forgot: "was restarted empty"}
+	bed := &trialNodes{kind: "redis-servers", prefix: "demo:", killed: "was killed (SIGKILL)", forgot: "was restarted empty"}
 	for _, s := range servers {
 		bed.nodes = append(bed.nodes, redlock.Master(&redis.Options{Addr: s.Addr()}))
 	}
@@ -77,7 +77,7 @@ func redisTestbed(ctx context.Context, n int) (*testbed, error) {
 
 // userTestbed uses the user's nodes without stopping, flushing or reconfiguring any of them. Its kill cuts only the
 // demo's own connections, and its forget deletes only the demo's own keys and seal.
-func (a *app) userTestbed() (*testbed, error) {
+func (a *app) userTestbed() (*trialNodes, error) {
 	userNodes, err := config.AwaitFiles(a.ctx, a.nodes)
 	if err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func (a *app) userTestbed() (*testbed, error) {
 		return nil, &usageError{fmt.Sprintf("the demo disconnects one node and erases another, so it needs at least 3 nodes, not %d", len(userNodes))}
 	}
 
-	bed := &testbed{
+	bed := &trialNodes{
 		kind: "nodes of yours", prefix: "demo-" + uuid.NewString()[:8] + ":",
 		killed: "was cut off (by a gate of the demo's own)", forgot: "forgot the demo's keys and seal",
 	}

@@ -1,4 +1,4 @@
-package chaos
+package testbed
 
 import (
 	"context"
@@ -19,7 +19,7 @@ type maintainer interface {
 }
 
 // maintain does one kind of maintenance on a member, or on the whole Cluster.
-func (tb *testbed) maintain(ctx context.Context, kind fault.Kind, m *member) error {
+func (tb *Testbed) maintain(ctx context.Context, kind fault.Kind, m *Member) error {
 	switch kind {
 	case fault.PlannedFailover:
 		return m.replicaSet.plannedFailover(ctx)
@@ -35,7 +35,7 @@ func (tb *testbed) maintain(ctx context.Context, kind fault.Kind, m *member) err
 }
 
 // backup makes a Backup of the node's master, or has it free its backlog.
-func (m *member) backup(ctx context.Context, kind fault.Kind) (err error) {
+func (m *Member) backup(ctx context.Context, kind fault.Kind) (err error) {
 	master := m.server
 	var replicas []*redisproc.Server
 	if m.replicaSet != nil {

@@ -1,4 +1,4 @@
-package chaos
+package testbed
 
 import (
 	"cmp"
@@ -24,20 +24,20 @@ var ErrNoMinority = errors.New("--allow-node-faults harms only a minority of you
 
 // runNodeCommand has the user's command carry out an action on node i. Both are passed in the environment and not in
 // the command's text, so that nothing has to be quoted.
-func (tb *testbed) runNodeCommand(ctx context.Context, i int, action string) error {
-	m := tb.members[i]
+func (tb *Testbed) runNodeCommand(ctx context.Context, i int, action string) error {
+	m := tb.Members[i]
 	host, port, _ := net.SplitHostPort(m.opt.Addr)
 
-	last := new(tail)
+	last := new(Tail)
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", tb.spec.NodeCommand)
-	cmd.Env = append(withoutSecrets(), "REDLOCK_ACTION="+action, "REDLOCK_NODE="+m.name, "REDLOCK_HOST="+cmp.Or(host, m.opt.Addr), "REDLOCK_PORT="+port,
+	cmd.Env = append(WithoutSecrets(), "REDLOCK_ACTION="+action, "REDLOCK_NODE="+m.Name, "REDLOCK_HOST="+cmp.Or(host, m.opt.Addr), "REDLOCK_PORT="+port,
 		fmt.Sprint("REDLOCK_INDEX=", i+1))
 	cmd.Stdout = last
 	cmd.Stderr = last
 	cmd.WaitDelay = 100 * time.Millisecond // a server that it starts may keep the output open
 
 	if err := cmd.Run(); err != nil && !errors.Is(err, exec.ErrWaitDelay) {
-		return fmt.Errorf("the command for node faults, REDLOCK_ACTION=%s REDLOCK_NODE=%s: %w: %s", action, m.name, err, last.end(tb.secrets))
+		return fmt.Errorf("the command for node faults, REDLOCK_ACTION=%s REDLOCK_NODE=%s: %w: %s", action, m.Name, err, last.End(tb.Secrets))
 	}
 	return nil
 }
@@ -46,10 +46,10 @@ func (tb *testbed) runNodeCommand(ctx context.Context, i int, action string) err
 const effectTimeout = 10 * time.Second
 
 // harm kills or stops the master of node i. A command that succeeds and leaves the same server answering has failed.
-func (tb *testbed) harm(ctx context.Context, i int, action string) error {
+func (tb *Testbed) harm(ctx context.Context, i int, action string) error {
 	// m.opt tells restore which server was harmed, since another may be the master by then.
-	m := tb.members[i]
-	master, err := m.master(ctx)
+	m := tb.Members[i]
+	master, err := m.Master(ctx)
 	m.opt = master
 	if err != nil {
 		m.opt = nil
@@ -61,7 +61,7 @@ func (tb *testbed) harm(ctx context.Context, i int, action string) error {
 	finishing, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	defer cancel()
 	defer context.AfterFunc(ctx, func() {
-		_ = runclock.Sleep(finishing, undoTimeout)
+		_ = runclock.Sleep(finishing, UndoTimeout)
 		cancel()
 	})()
 	if err := tb.runNodeCommand(finishing, i, action); err != nil {
@@ -79,7 +79,7 @@ func (tb *testbed) harm(ctx context.Context, i int, action string) error {
 
 // runID identifies the server process that answers. It is "" if none does. The limit is for each step of connecting and
 // asking, so a distant server has time for all its round trips, and a stopped one is noticed at the first.
-func (tb *testbed) runID(ctx context.Context, at *redis.Options) (id string) {
+func (tb *Testbed) runID(ctx context.Context, at *redis.Options) (id string) {
 	_ = withTimeout(at, max(500*time.Millisecond, 2*tb.spec.Settings.NodeTimeout), func(c *redis.Client) error {
 		id = c.InfoMap(ctx, "server").Item("Server", "run_id")
 		return nil
@@ -89,8 +89,8 @@ func (tb *testbed) runID(ctx context.Context, at *redis.Options) (id string) {
 
 // restore undoes harm by the action "start" or "cont", and waits until the server answers. A command may know "stop" as
 // a shutdown, as docker does. So if "cont" fails, "start" is tried before the run ends, provided that the user has allowed it.
-func (tb *testbed) restore(ctx context.Context, i int, action string) error {
-	harmed := tb.members[i].opt
+func (tb *Testbed) restore(ctx context.Context, i int, action string) error {
+	harmed := tb.Members[i].opt
 	if harmed == nil {
 		return nil // its master was not found, so it was not harmed
 	}
@@ -120,8 +120,8 @@ func (tb *testbed) restore(ctx context.Context, i int, action string) error {
 }
 
 // checkMinority refuses a command for node faults if the loss of one member could cost the quorum.
-func (tb *testbed) checkMinority() error {
-	if slices.ContainsFunc(tb.members, func(m *member) bool { return m.votes > minority(tb.votes) }) {
+func (tb *Testbed) checkMinority() error {
+	if slices.ContainsFunc(tb.Members, func(m *Member) bool { return m.votes > Minority(tb.Votes) }) {
 		return fmt.Errorf("chaos: %w", ErrNoMinority)
 	}
 	return nil
@@ -130,8 +130,8 @@ func (tb *testbed) checkMinority() error {
 // checkEvery is the pause between two checks of nodes that recover.
 const checkEvery = 500 * time.Millisecond
 
-// awaitRecovery returns when all nodes vote again. A node that had a problem before the run only has to answer.
-func (tb *testbed) awaitRecovery(ctx context.Context) {
+// AwaitRecovery returns when all nodes vote again. A node that had a problem before the run only has to answer.
+func (tb *Testbed) AwaitRecovery(ctx context.Context) {
 	isBehind := func(now redlock.NodeReport) bool {
 		if now.OK {
 			return false

@@ -1,4 +1,4 @@
-package chaos
+package testbed
 
 import (
 	"context"
@@ -17,9 +17,12 @@ import (
 
 // This file says what each kind of fault does to one node, and how that is undone. The caller decides when.
 
-// apply begins a fault at node i. side is that of the fault's client.
-func (tb *testbed) apply(ctx context.Context, f *fault.Fault, i, side int) error {
-	m := tb.members[i]
+// UndoTimeout bounds how long a fault takes to be undone, on a machine with load.
+const UndoTimeout = 30 * time.Second
+
+// Apply begins a fault at node i. side is that of the fault's client.
+func (tb *Testbed) Apply(ctx context.Context, f *fault.Fault, i, side int) error {
+	m := tb.Members[i]
 
 	ask := func(args ...any) error {
 		return withClient(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
@@ -46,7 +49,7 @@ func (tb *testbed) apply(ctx context.Context, f *fault.Fault, i, side int) error
 		// With so much room nothing is evicted, but clients must notice the policy all the same. They read it when they
 		// connect, so their connections are reset.
 		err := errors.Join(ask("CONFIG", "SET", "maxmemory", "1gb"), ask("CONFIG", "SET", "maxmemory-policy", "allkeys-lru"))
-		m.proxies.each((*faultproxy.Proxy).Reset)
+		m.Proxies.Each((*faultproxy.Proxy).Reset)
 		return err
 	case fault.EvictVolatile, fault.EvictAllKeys:
 		return tb.evict(ctx, f.Kind, m)
@@ -62,7 +65,7 @@ func (tb *testbed) apply(ctx context.Context, f *fault.Fault, i, side int) error
 	case fault.ReplicaNowhere:
 		return ask("REPLICAOF", "127.0.0.1", "1")
 	case fault.ReplicaPeer:
-		host, port, _ := strings.Cut(tb.members[f.Peer].server.Addr(), ":")
+		host, port, _ := strings.Cut(tb.Members[f.Peer].server.Addr(), ":")
 		return ask("REPLICAOF", host, port)
 	case fault.DeleteKeys:
 		return tb.deleteKeys(ctx, i)
@@ -73,11 +76,11 @@ func (tb *testbed) apply(ctx context.Context, f *fault.Fault, i, side int) error
 }
 
 // deleteKeys deletes all keys of a member but its seals, in whichever database a program has them.
-func (tb *testbed) deleteKeys(ctx context.Context, member int) error {
-	dbs, err := tb.listDatabases(ctx, member)
+func (tb *Testbed) deleteKeys(ctx context.Context, member int) error {
+	dbs, err := tb.ListDatabases(ctx, member)
 	for _, db := range dbs {
-		err = errors.Join(err, tb.withDatabase(ctx, member, db, func(c *redis.Client) error {
-			keys, err := scan(ctx, c, "*")
+		err = errors.Join(err, tb.WithDatabase(ctx, member, db, func(c *redis.Client) error {
+			keys, err := Scan(ctx, c, "*")
 			keys = slices.DeleteFunc(keys, func(key string) bool { return tb.seals[key] })
 			return errors.Join(err, deleteEach(ctx, c, keys))
 		}))
@@ -86,7 +89,7 @@ func (tb *testbed) deleteKeys(ctx context.Context, member int) error {
 }
 
 // applyNetworkFault sets a fault in the member's proxies. side is that of the fault's client.
-func (m *member) applyNetworkFault(f *fault.Fault, side int) {
+func (m *Member) applyNetworkFault(f *fault.Fault, side int) {
 	var p faultproxy.Fault
 	switch f.Kind {
 	case fault.BlackholeUp:
@@ -116,27 +119,27 @@ func (m *member) applyNetworkFault(f *fault.Fault, side int) {
 		}
 	}
 	if f.OneSide {
-		m.proxies.onSide(side, set)
+		m.Proxies.OnSide(side, set)
 	} else {
-		m.proxies.each(set)
+		m.Proxies.Each(set)
 	}
 }
 
-// cutSide loses all traffic between the nodes and the clients of one side, until healSide.
-func (tb *testbed) cutSide(side int) { tb.setSide(side, blackhole) }
+// CutSide loses all traffic between the nodes and the clients of one side, until HealSide.
+func (tb *Testbed) CutSide(side int) { tb.setSide(side, blackhole) }
 
-// healSide ends the network faults of one side.
-func (tb *testbed) healSide(side int) { tb.setSide(side, faultproxy.Fault{}) }
+// HealSide ends the network faults of one side.
+func (tb *Testbed) HealSide(side int) { tb.setSide(side, faultproxy.Fault{}) }
 
-func (tb *testbed) setSide(side int, to faultproxy.Fault) {
-	for _, m := range tb.members {
-		m.proxies.onSide(side, func(p *faultproxy.Proxy) { p.Set(to) })
+func (tb *Testbed) setSide(side int, to faultproxy.Fault) {
+	for _, m := range tb.Members {
+		m.Proxies.OnSide(side, func(p *faultproxy.Proxy) { p.Set(to) })
 	}
 }
 
-// undo ends a fault at node i.
-func (tb *testbed) undo(ctx context.Context, f *fault.Fault, i int) error {
-	m := tb.members[i]
+// Undo ends a fault at node i.
+func (tb *Testbed) Undo(ctx context.Context, f *fault.Fault, i int) error {
+	m := tb.Members[i]
 	ask := func(args ...any) error {
 		return withClient(m.opt, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
 	}
@@ -163,7 +166,7 @@ func (tb *testbed) undo(ctx context.Context, f *fault.Fault, i int) error {
 		return tb.restore(ctx, i, "cont")
 	case fault.FlushAll, fault.ScriptFlush, fault.DeleteKeys, fault.ClockForward, fault.StallReplicas, fault.EvictVolatile, fault.EvictAllKeys: // these are not undone
 	default:
-		m.proxies.each((*faultproxy.Proxy).Heal)
+		m.Proxies.Each((*faultproxy.Proxy).Heal)
 	}
 	return nil
 }

@@ -1,4 +1,4 @@
-package chaos
+package testbed
 
 import (
 	"context"
@@ -37,7 +37,7 @@ func (rs *readers) open(master redis.Options, db int) *redis.Client {
 			rs.clients = make(map[database]*redis.Client)
 		}
 		master.DB = db
-		rs.clients[at] = newClient(&master, requestLimit, 4)
+		rs.clients[at] = newClient(&master, RequestLimit, 4)
 	}
 	return rs.clients[at]
 }
@@ -50,26 +50,26 @@ func (rs *readers) close() {
 	}
 }
 
-// withDatabase lends a connection to a database of a member's master.
-func (tb *testbed) withDatabase(ctx context.Context, member, db int, use func(*redis.Client) error) error {
-	master, err := tb.members[member].master(ctx)
+// WithDatabase lends a connection to a database of a member's master.
+func (tb *Testbed) WithDatabase(ctx context.Context, member, db int, use func(*redis.Client) error) error {
+	master, err := tb.Members[member].Master(ctx)
 	if err != nil {
 		return err
 	}
 	return use(tb.readers.open(*master, db))
 }
 
-// listDatabases returns the databases of a self-hosted member that have keys, or the one in a user's address.
-func (tb *testbed) listDatabases(ctx context.Context, member int) (dbs []int, err error) {
-	if tb.hasUserNodes {
-		master, err := tb.members[member].master(ctx)
+// ListDatabases returns the databases of a self-hosted member that have keys, or the one in a user's address.
+func (tb *Testbed) ListDatabases(ctx context.Context, member int) (dbs []int, err error) {
+	if tb.HasUserNodes {
+		master, err := tb.Members[member].Master(ctx)
 		if err != nil {
 			return nil, err
 		}
 		return []int{master.DB}, nil
 	}
 
-	err = tb.withDatabase(ctx, member, 0, func(c *redis.Client) error {
+	err = tb.WithDatabase(ctx, member, 0, func(c *redis.Client) error {
 		info, err := c.InfoMap(ctx, "keyspace").Result()
 		for field := range info["Keyspace"] {
 			if db, err := strconv.Atoi(strings.TrimPrefix(field, "db")); err == nil {
@@ -81,12 +81,12 @@ func (tb *testbed) listDatabases(ctx context.Context, member int) (dbs []int, er
 	return dbs, err
 }
 
-// requestLimit bounds the dial and each request of the test itself.
-const requestLimit = 2 * time.Second
+// RequestLimit bounds the dial and each request of the test itself.
+const RequestLimit = 2 * time.Second
 
 // withClient lends a direct connection to a server. It is a new one each time, since the server may have been killed.
 func withClient(to *redis.Options, use func(*redis.Client) error) error {
-	return withTimeout(to, requestLimit, use)
+	return withTimeout(to, RequestLimit, use)
 }
 
 // withTimeout is withClient with another limit for the dial and for each request.
@@ -120,8 +120,8 @@ func sendCommand(ctx context.Context, addr string, args ...any) error {
 	return withClient(&redis.Options{Addr: addr}, func(c *redis.Client) error { return c.Do(ctx, args...).Err() })
 }
 
-// scan returns the keys that match any of the patterns.
-func scan(ctx context.Context, c *redis.Client, patterns ...string) ([]string, error) {
+// Scan returns the keys that match any of the patterns.
+func Scan(ctx context.Context, c *redis.Client, patterns ...string) ([]string, error) {
 	var keys []string
 	for _, match := range patterns {
 		found := c.Scan(ctx, 0, match, 1000).Iterator()
@@ -147,10 +147,10 @@ func deleteEach(ctx context.Context, c *redis.Client, keys []string) error {
 	return err
 }
 
-// replids are the replication ids of the votes that can fail over, as far as they answer. A promotion changes the id,
+// ReplicationIDs are the replication ids of the votes that can fail over, as far as they answer. A promotion changes the id,
 // on the old master too once it follows the new one.
-func (tb *testbed) replids(ctx context.Context) (ids []string) {
-	for _, m := range slices.Concat(tb.members, tb.added()) {
+func (tb *Testbed) ReplicationIDs(ctx context.Context) (ids []string) {
+	for _, m := range slices.Concat(tb.Members, tb.added()) {
 		if m.replicaSet == nil && !m.failsOver {
 			continue
 		}

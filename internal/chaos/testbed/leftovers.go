@@ -1,4 +1,4 @@
-package chaos
+package testbed
 
 import (
 	"context"
@@ -19,14 +19,14 @@ import (
 
 // keys returns the keys of the run's locks on one server, with those that redlock stores beside them. The seal and the
 // quarantine belong to the node, and are left out.
-func (tb *testbed) keys(ctx context.Context, c *redis.Client, tag string) ([]string, error) {
-	return scan(ctx, c, tag+tb.prefix+"*", tag+"redlock:?:"+tb.prefix+"*")
+func (tb *Testbed) keys(ctx context.Context, c *redis.Client, tag string) ([]string, error) {
+	return Scan(ctx, c, tag+tb.Prefix+"*", tag+"redlock:?:"+tb.Prefix+"*")
 }
 
-// leftovers are the keys that are on the nodes now.
-func (tb *testbed) leftovers(ctx context.Context, now runclock.Clock) ([]judge.Leftover, error) {
+// Leftovers are the keys that are on the nodes now.
+func (tb *Testbed) Leftovers(ctx context.Context, now runclock.Clock) ([]judge.Leftover, error) {
 	var left []judge.Leftover
-	for _, m := range slices.Concat(tb.members, tb.added()) {
+	for _, m := range slices.Concat(tb.Members, tb.added()) {
 		err := m.withMaster(ctx, func(c *redis.Client) error {
 			keys, err := tb.keys(ctx, c, m.tag)
 			if err != nil {
@@ -38,7 +38,7 @@ func (tb *testbed) leftovers(ctx context.Context, now runclock.Clock) ([]judge.L
 				if err != nil {
 					return err
 				}
-				l.Node = m.name
+				l.Node = m.Name
 				l.At = now.Now()
 				if !isHarmless {
 					left = append(left, l)
@@ -47,14 +47,14 @@ func (tb *testbed) leftovers(ctx context.Context, now runclock.Clock) ([]judge.L
 			return nil
 		})
 		if err != nil {
-			return nil, fmt.Errorf("chaos: reading the leftover keys of node %s: %w", m.name, err)
+			return nil, fmt.Errorf("chaos: reading the leftover keys of node %s: %w", m.Name, err)
 		}
 	}
 	return left, nil
 }
 
 // leftover reads a key. isHarmless says that the key is gone, or is one that may outlast the clients.
-func (tb *testbed) leftover(ctx context.Context, c *redis.Client, key string) (l judge.Leftover, isHarmless bool, err error) {
+func (tb *Testbed) leftover(ctx context.Context, c *redis.Client, key string) (l judge.Leftover, isHarmless bool, err error) {
 	l.Key = key
 
 	// The value is read before the TTL, which tells whether the key has expired meanwhile. In the other order, a
@@ -80,7 +80,7 @@ func (tb *testbed) leftover(ctx context.Context, c *redis.Client, key string) (l
 		return l, true, nil // it belongs to the seal, which stays as long as the node
 	case strings.HasPrefix(bare, "redlock:f:") && l.TTL > 0 && l.TTL <= time.Hour:
 		return l, true, nil // the counter of fencing tokens outlives the leases, so that it never goes back
-	case strings.HasPrefix(bare, tb.prefix):
+	case strings.HasPrefix(bare, tb.Prefix):
 		l.Token = value
 	}
 	return l, false, nil

@@ -1,8 +1,9 @@
-package chaos
+package testbed
 
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -15,30 +16,33 @@ func TestKeysAreRemovedOrReported(t *testing.T) {
 	server := redistest.Start(t, 1, redisproc.Options{})[0]
 	admin := redistest.Admin(t, server)
 	var notices []string
-	c := Config{URLs: []string{server.Addr()}, CacheMode: true, Notice: func(text string) { notices = append(notices, text) }}.withDefaults()
+	spec := Spec{
+		URLs: []string{server.Addr()}, Settings: Settings{TTL: time.Second, MaxTTL: time.Second, CacheMode: true},
+		Notice: func(text string) { notices = append(notices, text) },
+	}
 
-	f, err := newTestbed(t.Context(), c.testbedSpec())
+	tb, err := New(t.Context(), spec)
 	require.NoError(t, err)
-	require.EqualValues(t, 1, admin.Exists(t.Context(), backend.LedgerPrefix+f.prefix).Val())
-	f.close()
+	require.EqualValues(t, 1, admin.Exists(t.Context(), backend.LedgerPrefix+tb.Prefix).Val())
+	tb.Close()
 	require.Zero(t, admin.DBSize(t.Context()).Val())
 	require.Empty(t, notices)
 
-	f, err = newTestbed(t.Context(), c.testbedSpec())
+	tb, err = New(t.Context(), spec)
 	require.NoError(t, err)
 	late, cancel := context.WithTimeout(t.Context(), 0)
 	defer cancel()
-	f.removeKeys(late, f.members[0])
+	tb.removeKeys(late, tb.Members[0])
 	require.NoError(t, admin.Do(t.Context(), "acl", "setuser", "default", "-del").Err())
-	f.close()
+	tb.Close()
 	require.Len(t, notices, 2)
 	for i, why := range []string{"took more than 30s", "NOPERM"} {
-		require.Contains(t, notices[i], "keys with the prefix "+f.prefix+" may be left on "+server.Addr())
+		require.Contains(t, notices[i], "keys with the prefix "+tb.Prefix+" may be left on "+server.Addr())
 		require.Contains(t, notices[i], why)
 	}
 
-	c.URLs = []string{"redis://nobody:wrong@" + server.Addr()}
-	_, err = newTestbed(t.Context(), c.testbedSpec())
+	spec.URLs = []string{"redis://nobody:wrong@" + server.Addr()}
+	_, err = New(t.Context(), spec)
 	require.Error(t, err)
 	require.Len(t, notices, 2, "a run that could not log in has written nothing")
 }

@@ -1,4 +1,4 @@
-package chaos
+package testbed
 
 import (
 	"context"
@@ -19,14 +19,14 @@ import (
 type group struct {
 	*redisproc.Group
 	inner         map[string]*faultproxy.Proxy // between the servers, by the address that a server is known by
-	proxies       proxySet                     // from the clients to the servers and sentinels, or to the endpoint
+	proxies       ProxySet                     // from the clients to the servers and sentinels, or to the endpoint
 	url           string
 	faulty        *redisproc.Server // the master at the start of the last fault
 	closeEndpoint func()            // nil unless the group acts as a managed primary
 }
 
 // startGroups starts a group for each node, all at once.
-func (tb *testbed) startGroups(ctx context.Context) error {
+func (tb *Testbed) startGroups(ctx context.Context) error {
 	groups := make([]*group, tb.spec.Nodes)
 	errs := make([]error, tb.spec.Nodes)
 	var wg sync.WaitGroup
@@ -38,8 +38,8 @@ func (tb *testbed) startGroups(ctx context.Context) error {
 	// The groups that have started become members even if another has failed, so that close stops them.
 	for _, g := range groups {
 		if g != nil {
-			m := &member{name: g.Name, replicaSet: g, proxies: g.proxies, votes: 1}
-			tb.members = append(tb.members, m)
+			m := &Member{Name: g.Name, replicaSet: g, Proxies: g.proxies, votes: 1}
+			tb.Members = append(tb.Members, m)
 			tb.addRoute(g.url, nil, m)
 		}
 	}
@@ -159,7 +159,7 @@ func (g *group) close() error {
 	for _, p := range g.inner {
 		p.Close()
 	}
-	g.proxies.each((*faultproxy.Proxy).Close)
+	g.proxies.Each((*faultproxy.Proxy).Close)
 
 	if g.Group == nil {
 		return nil

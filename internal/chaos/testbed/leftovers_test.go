@@ -1,4 +1,4 @@
-package chaos
+package testbed
 
 import (
 	"context"
@@ -38,7 +38,7 @@ func TestAReservationThatEndsWhileItIsReadIsNoLeftover(t *testing.T) {
 	require.NoError(t, c.Set(t.Context(), "lock:x", backend.Reserved+"waiter", 5*time.Second).Err())
 	c.AddHook(afterEachRead(func() { require.NoError(t, c.Del(t.Context(), "lock:x").Err()) }))
 
-	_, isHarmless, err := (&testbed{prefix: "lock:"}).leftover(t.Context(), c, "lock:x")
+	_, isHarmless, err := (&Testbed{Prefix: "lock:"}).leftover(t.Context(), c, "lock:x")
 	require.NoError(t, err)
 	require.True(t, isHarmless)
 }
@@ -50,7 +50,7 @@ func TestAKeyInAnotherMastersSlotIsNoLeftover(t *testing.T) {
 	for _, s := range cluster.Servers() {
 		admin := redistest.Admin(t, s)
 		if redis.HasErrorPrefix(admin.Set(t.Context(), key, "token", 0).Err(), "MOVED") {
-			_, isHarmless, err := (&testbed{prefix: "lock:"}).leftover(t.Context(), admin, key)
+			_, isHarmless, err := (&Testbed{Prefix: "lock:"}).leftover(t.Context(), admin, key)
 			require.NoError(t, err)
 			require.True(t, isHarmless)
 			moved++

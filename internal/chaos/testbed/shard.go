@@ -1,4 +1,4 @@
-package chaos
+package testbed
 
 import (
 	"context"
@@ -20,7 +20,7 @@ const clusterSlots = 16384
 
 // shard is the part of a Cluster that one vote lies on: a master and its replica.
 type shard struct {
-	testbed *testbed
+	testbed *Testbed
 	cluster *redisproc.Cluster
 	i       int               // the index in cluster.Masters
 	slot    int               // a slot that is never moved, so that its owner is the shard's master
@@ -29,7 +29,7 @@ type shard struct {
 }
 
 // startCluster starts a Cluster whose masters have a replica each, and spares if it is to grow.
-func (tb *testbed) startCluster(ctx context.Context) error {
+func (tb *Testbed) startCluster(ctx context.Context) error {
 	n := tb.spec.Nodes
 
 	// If the Cluster required full coverage, the failure of one shard would take all votes down.
@@ -42,15 +42,15 @@ func (tb *testbed) startCluster(ctx context.Context) error {
 	for i := range n {
 		// A shard keeps its last slot: redlock stores no key there, and a rebalance takes the first ones.
 		set := &shard{testbed: tb, cluster: c, i: i, slot: (i+1)*clusterSlots/n - 1}
-		m := &member{name: fmt.Sprint("shard", i+1), replicaSet: set, votes: 1, tag: clusterTag}
-		tb.members = append(tb.members, m)
+		m := &Member{Name: fmt.Sprint("shard", i+1), replicaSet: set, votes: 1, tag: clusterTag}
+		tb.Members = append(tb.Members, m)
 		for _, s := range append([]*redisproc.Server{c.Masters[i]}, c.Replicas[i]...) {
-			if err := m.proxies.open(s.Addr(), s.Addr()); err != nil {
+			if err := m.Proxies.open(s.Addr(), s.Addr()); err != nil {
 				return err
 			}
 		}
 	}
-	tb.addRoute(fmt.Sprintf("redis+cluster://%s?votes=%d", strings.Join(c.Addrs(), ","), n), nil, tb.members...)
+	tb.addRoute(fmt.Sprintf("redis+cluster://%s?votes=%d", strings.Join(c.Addrs(), ","), n), nil, tb.Members...)
 
 	switch {
 	case tb.spec.IsCalm:
@@ -104,7 +104,7 @@ func (s *shard) apply(ctx context.Context, f *fault.Fault) error {
 
 // move gives the slots of the run's locks to another shard.
 func (s *shard) move(ctx context.Context, master *redisproc.Server, peer int) error {
-	to, _, err := s.testbed.members[peer].replicaSet.servers(ctx)
+	to, _, err := s.testbed.Members[peer].replicaSet.servers(ctx)
 	if err != nil {
 		return err
 	}
@@ -187,14 +187,14 @@ func (s *shard) master(ctx context.Context) (string, error) {
 }
 
 // added is the shard that a Cluster has grown by, if it has. It is no vote, but has keys of all votes.
-func (tb *testbed) added() []*member {
-	n := len(tb.members)
+func (tb *Testbed) added() []*Member {
+	n := len(tb.Members)
 	if tb.cluster == nil || len(tb.cluster.Masters) == n {
 		return nil
 	}
 
 	// The added shard has taken the lowest slots of the first one, so the owner of slot 1 is its master.
-	return []*member{{name: fmt.Sprint("shard", n+1), tag: clusterTag, replicaSet: &shard{testbed: tb, cluster: tb.cluster, i: n, slot: 1}}}
+	return []*Member{{Name: fmt.Sprint("shard", n+1), tag: clusterTag, replicaSet: &shard{testbed: tb, cluster: tb.cluster, i: n, slot: 1}}}
 }
 
 // close ends the whole Cluster, which the first shard does for all.

@@ -1,10 +1,9 @@
-package chaos
+package testbed
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -27,12 +26,12 @@ type eviction struct {
 }
 
 // makeCaches gives the masters an eviction policy. It comes before the first client, which reads it when it connects.
-func (tb *testbed) makeCaches(ctx context.Context) error {
-	for _, m := range tb.members {
+func (tb *Testbed) makeCaches(ctx context.Context) error {
+	for _, m := range tb.Members {
 		if err := m.withMaster(ctx, func(c *redis.Client) error {
 			return errors.Join(c.ConfigSet(ctx, "maxmemory-policy", cachePolicy).Err(), c.ConfigSet(ctx, "maxmemory", cacheMemory).Err())
 		}); err != nil {
-			return fmt.Errorf("chaos: setting the eviction policy of node %s: %w", m.name, err)
+			return fmt.Errorf("chaos: setting the eviction policy of node %s: %w", m.Name, err)
 		}
 	}
 	return nil
@@ -41,8 +40,8 @@ func (tb *testbed) makeCaches(ctx context.Context) error {
 // evict makes a member's master evict all that the fault's policy allows, and notes what that was. The commands go in
 // one write, so the server has its memory back before it serves a client: no write is refused, and no key is restored
 // before it was seen to be gone.
-func (tb *testbed) evict(ctx context.Context, kind fault.Kind, m *member) error {
-	if tb.hasUserNodes {
+func (tb *Testbed) evict(ctx context.Context, kind fault.Kind, m *Member) error {
+	if tb.HasUserNodes {
 		return errors.New("only self-hosted servers are made to evict") // on a user's server it would empty the cache
 	}
 
@@ -83,7 +82,7 @@ func (tb *testbed) evict(ctx context.Context, kind fault.Kind, m *member) error 
 
 // noteEviction adds one server's keys to tb.eviction. stats is its INFO stats afterwards: keys that are gone from
 // a server that has evicted nothing have expired.
-func (tb *testbed) noteEviction(before, after []string, stats string) {
+func (tb *Testbed) noteEviction(before, after []string, stats string) {
 	tb.mu.Lock()
 	defer tb.mu.Unlock()
 
@@ -101,18 +100,11 @@ func (tb *testbed) noteEviction(before, after []string, stats string) {
 	}
 }
 
-var (
-	// voteTag matches the hash tag by which the keys of a lock's votes differ on a Cluster.
-	voteTag = regexp.MustCompile(`^\{b[^}]*\}`)
-	// internalKey matches the keys that redlock stores beside its locks.
-	internalKey = regexp.MustCompile(`^redlock:(.|seal|quarantine):`)
-)
-
-// whyNotEvicted returns "" if the faults of caches have evicted a lock's key, and else an explanation. The key must be
+// WhyNotEvicted returns "" if the faults of caches have evicted a lock's key, and else an explanation. The key must be
 // gone from every server, since those that kept it might still be a quorum.
-func (tb *testbed) whyNotEvicted(lock string) string {
+func (tb *Testbed) WhyNotEvicted(lock string) string {
 	e := &tb.eviction
-	keys := namesOfLock(lock, e.before)
+	keys := NamesOfLock(lock, e.before)
 	if slices.ContainsFunc(keys, func(key string) bool { return slices.Contains(e.gone, key) && !slices.Contains(e.kept, key) }) {
 		return ""
 	}

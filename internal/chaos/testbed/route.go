@@ -1,4 +1,4 @@
-package chaos
+package testbed
 
 import (
 	"cmp"
@@ -19,29 +19,29 @@ import (
 // This file leads the clients through the proxies, where network faults are made. The built-in client gets a dialer,
 // and a user's program gets the proxy's address in place of the server's.
 
-// route is one address of the node list, with the proxies through which a client reaches its servers.
-type route struct {
+// Route is one address of the node list, with the proxies through which a client reaches its servers.
+type Route struct {
 	URL       string            `json:"url"`
 	Proxies   map[string]string `json:"ways"`                // the proxy before each server; others are dialled directly
 	Sentinels []string          `json:"sentinels,omitempty"` // which addresses these are, since they may have their own TLS settings
 }
 
 // addRoute lists an address for the clients of each side, with the proxies of its members.
-func (tb *testbed) addRoute(address string, sentinels []string, members ...*member) {
-	for side := range tb.routes {
-		d := route{URL: address, Proxies: make(map[string]string), Sentinels: sentinels}
+func (tb *Testbed) addRoute(address string, sentinels []string, members ...*Member) {
+	for side := range tb.Routes {
+		d := Route{URL: address, Proxies: make(map[string]string), Sentinels: sentinels}
 		for _, m := range members {
-			for known, p := range m.proxies[side] {
+			for known, p := range m.Proxies[side] {
 				d.Proxies[known] = p.Addr()
 			}
 		}
-		tb.routes[side] = append(tb.routes[side], d)
+		tb.Routes[side] = append(tb.Routes[side], d)
 	}
 	tb.urls = append(tb.urls, address)
 }
 
-// nodes returns the nodes of the address, which the built-in client dials through the proxies.
-func (d route) nodes() ([]redlock.Node, error) {
+// Nodes returns the nodes of the address, which the built-in client dials through the proxies.
+func (d Route) Nodes() ([]redlock.Node, error) {
 	a, err := config.Parse(d.URL)
 	if err != nil {
 		return nil, err
@@ -64,7 +64,7 @@ func (d route) nodes() ([]redlock.Node, error) {
 }
 
 // dialer connects through the proxies. TLS is with the server itself, whose name the certificate has.
-func (d route) dialer(ofServers, ofSentinels *tls.Config) func(context.Context, string, string) (net.Conn, error) {
+func (d Route) dialer(ofServers, ofSentinels *tls.Config) func(context.Context, string, string) (net.Conn, error) {
 	return func(ctx context.Context, _, addr string) (net.Conn, error) {
 		opt := &redis.Options{TLSConfig: ofServers}
 		if slices.Contains(d.Sentinels, addr) {
@@ -78,10 +78,10 @@ func (d route) dialer(ofServers, ofSentinels *tls.Config) func(context.Context, 
 	}
 }
 
-// forProgram returns the address as a user's program gets it. That of a single server names its proxy, and is a bare
+// ForProgram returns the address as a user's program gets it. That of a single server names its proxy, and is a bare
 // host:port if it needs no more. A Sentinel group and a Cluster announce their servers, so their addresses stay as they
 // are.
-func (d route) forProgram() (string, error) {
+func (d Route) ForProgram() (string, error) {
 	a, err := config.Parse(d.URL)
 	if err != nil || a.Server == nil {
 		return d.URL, err

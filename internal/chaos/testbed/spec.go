@@ -1,4 +1,4 @@
-package chaos
+package testbed
 
 import (
 	"log/slog"
@@ -12,10 +12,10 @@ type Spec struct {
 	Nodes       int        // how many votes servers are started for; 0 with URLs
 	Deployment  Deployment // what those servers are started as
 	URLs        []string   // a user's nodes
-	Settings    settings   // for which the nodes are sealed
+	Settings    Settings   // for which the nodes are sealed
 	KeepsPrefix bool       // Settings.Prefix is used in place of a random prefix
 
-	AOF        func(node int) aofMode // the persistence of each plain server
+	AOF        func(node int) AOFMode // the persistence of each plain server
 	SetsClocks bool                   // the clocks of plain servers can be set, if the machine allows it
 	IsCache    bool                   // the masters have an eviction policy from the start
 	IsCalm     bool                   // no failover happens unless a fault orders it
@@ -27,17 +27,18 @@ type Spec struct {
 	Notice      func(string) // is told of keys that may be left on a user's nodes; may be nil
 }
 
-// aofMode says whether a self-hosted server has an append-only file, and how often that is synced.
-type aofMode int
+// AOFMode says whether a self-hosted server has an append-only file, and how often that is synced.
+type AOFMode int
 
+// The modes of persistence.
 const (
-	aofOff aofMode = iota
-	aofEverySec
-	aofAlways
+	AOFOff      AOFMode = iota // no file
+	AOFEverySec                // synced once a second
+	AOFAlways                  // synced at each write
 )
 
-// settings are what all clients of a run share with the Locker that prepares the nodes.
-type settings struct {
+// Settings are what all clients of a run share with the Locker that prepares the nodes.
+type Settings struct {
 	Prefix      string        `json:"prefix"`
 	TTL         time.Duration `json:"ttl"`
 	MaxTTL      time.Duration `json:"max_ttl"`
@@ -46,8 +47,10 @@ type settings struct {
 	CacheMode   bool          `json:"cache_mode"`
 }
 
-func (s settings) options() []redlock.Option {
-	opts := []redlock.Option{redlock.WithKeyPrefix(s.Prefix), redlock.WithTTL(s.TTL), redlock.WithMaxTTL(s.MaxTTL), redlock.WithLogger(quietLog())}
+// Options returns the options of a Locker with these settings, which logs nothing.
+func (s Settings) Options() []redlock.Option {
+	quiet := slog.New(slog.DiscardHandler)
+	opts := []redlock.Option{redlock.WithKeyPrefix(s.Prefix), redlock.WithTTL(s.TTL), redlock.WithMaxTTL(s.MaxTTL), redlock.WithLogger(quiet)}
 	if s.NodeTimeout > 0 {
 		opts = append(opts, redlock.WithNodeTimeout(s.NodeTimeout))
 	}
@@ -59,5 +62,3 @@ func (s settings) options() []redlock.Option {
 	}
 	return opts
 }
-
-func quietLog() *slog.Logger { return slog.New(slog.DiscardHandler) }

@@ -1,4 +1,4 @@
-package chaos
+package testbed
 
 import (
 	"context"
@@ -23,12 +23,16 @@ import (
 
 // This file sets up the servers of a run and takes them down.
 
-// member is a node, or a shard of a user's Cluster, and how to break it.
-type member struct {
-	name      string   // without secrets
-	proxies   proxySet // between the clients and its servers
-	votes     int      // how many votes of one lock it has at most
-	tag       string   // the pattern of the hash tag before its keys on a Cluster; else ""
+// Minority is how many of n nodes a quorum can do without.
+func Minority(n int) int { return (n - 1) / 2 }
+
+// Member is a node, or a shard of a user's Cluster, and how to break it.
+type Member struct {
+	Name    string   // without secrets
+	Proxies ProxySet // between the clients and its servers
+
+	votes     int    // how many votes of one lock it has at most
+	tag       string // the pattern of the hash tag before its keys on a Cluster; else ""
 	failsOver bool
 
 	// Its master is that of replicaSet, or the one that find returns, or else the server at opt.
@@ -41,8 +45,8 @@ type member struct {
 	ahead  time.Duration     // by how much the clock was put forward for good
 }
 
-// master returns the options for the server that is the member's master now.
-func (m *member) master(ctx context.Context) (*redis.Options, error) {
+// Master returns the options for the server that is the member's master now.
+func (m *Member) Master(ctx context.Context) (*redis.Options, error) {
 	switch {
 	case m.replicaSet != nil:
 		addr, err := m.replicaSet.master(ctx)
@@ -53,41 +57,40 @@ func (m *member) master(ctx context.Context) (*redis.Options, error) {
 	return m.opt, nil
 }
 
-// isShard reports whether the member is a shard of a Cluster.
-func (m *member) isShard() bool { return m.tag != "" }
+// IsShard reports whether the member is a shard of a Cluster.
+func (m *Member) IsShard() bool { return m.tag != "" }
 
 // withMaster lends a connection to the member's master.
-func (m *member) withMaster(ctx context.Context, use func(*redis.Client) error) error {
-	opt, err := m.master(ctx)
+func (m *Member) withMaster(ctx context.Context, use func(*redis.Client) error) error {
+	opt, err := m.Master(ctx)
 	if err != nil {
 		return err
 	}
 	return withClient(opt, use)
 }
 
-// testbed is the nodes of one run, with their proxies.
-type testbed struct {
-	spec         Spec
-	members      []*member
-	votes        int
-	prefix       string
-	kind         string
-	hasUserNodes bool               // the nodes are a user's
-	cluster      *redisproc.Cluster // if the votes lie on a self-hosted one
-	locker       *redlock.Locker    // directly to the nodes; for Check
-	readers      readers
+// Testbed is the nodes of one run, with their proxies.
+type Testbed struct {
+	Members      []*Member      // in the order of the node list
+	Votes        int            // how many votes a lock has
+	Prefix       string         // the key prefix for which the nodes are sealed
+	Kind         string         // what the nodes are, in words
+	HasUserNodes bool           // the nodes are a user's
+	Routes       [sides][]Route // the addresses of all nodes, for the clients of each side
+	Secrets      Secrets        // the passwords in those addresses
+	NoClocks     error          // why the servers' clocks cannot be set, or nil
 
-	urls      []string        // the addresses of all nodes, without proxies
-	routes    [sides][]route  // the same, for the clients
-	secrets   Secrets         // the passwords in urls
-	seals     map[string]bool // the keys of self-hosted servers before the first client
-	changes   []string        // the count of writes on each self-hosted master by then
-	unhealthy []string        // the nodes in which Check found a problem before the first client
+	spec    Spec
+	urls    []string           // the addresses of all nodes, without proxies
+	cluster *redisproc.Cluster // if the votes lie on a self-hosted one
+	locker  *redlock.Locker    // directly to the nodes; for Check
+	readers readers
+	dir     string // the folder for the files of the servers' clocks
 
-	isPrepared bool // the nodes are sealed
-
-	dir      string // the folder for the files of the servers' clocks
-	noClocks error  // why those clocks cannot be set, or nil
+	isPrepared bool            // the nodes are sealed
+	seals      map[string]bool // the keys of self-hosted servers before the first client
+	changes    []string        // the count of writes on each self-hosted master by then
+	unhealthy  []string        // the nodes in which Check found a problem before the first client
 
 	mu       sync.Mutex
 	eviction eviction // of servers that are caches; written under mu until its fault has ended
@@ -96,33 +99,33 @@ type testbed struct {
 // aclRule lets a user of the servers use the keys of any run.
 const aclRule = "~*chaos-*"
 
-// newTestbed starts the servers or connects to the user's, and seals the nodes.
-func newTestbed(ctx context.Context, spec Spec) (_ *testbed, err error) {
-	tb := &testbed{spec: spec, prefix: "chaos-" + uuid.NewString()[:8] + ":", hasUserNodes: spec.Nodes == 0}
+// New starts the servers or connects to the user's, and seals the nodes.
+func New(ctx context.Context, spec Spec) (_ *Testbed, err error) {
+	tb := &Testbed{spec: spec, Prefix: "chaos-" + uuid.NewString()[:8] + ":", HasUserNodes: spec.Nodes == 0}
 	if spec.KeepsPrefix {
-		tb.prefix = spec.Settings.Prefix
+		tb.Prefix = spec.Settings.Prefix
 	}
 	defer func() {
 		if err != nil {
-			tb.close()
+			tb.Close()
 		}
 	}()
 
 	switch {
-	case tb.hasUserNodes:
-		tb.kind = "nodes of yours"
+	case tb.HasUserNodes:
+		tb.Kind = "nodes of yours"
 		err = tb.connect(ctx, spec.URLs)
 	case spec.Deployment == Sentinel:
-		tb.kind = "Sentinel groups"
+		tb.Kind = "Sentinel groups"
 		err = tb.startGroups(ctx)
 	case spec.Deployment == Endpoint:
-		tb.kind = "managed primaries"
+		tb.Kind = "managed primaries"
 		err = tb.startGroups(ctx)
 	case spec.Deployment == Cluster:
-		tb.kind = "votes on a Cluster"
+		tb.Kind = "votes on a Cluster"
 		err = tb.startCluster(ctx)
 	default:
-		tb.kind = "redis-servers"
+		tb.Kind = "redis-servers"
 		err = tb.start(ctx)
 	}
 	if err == nil && spec.IsCache {
@@ -136,7 +139,7 @@ func newTestbed(ctx context.Context, spec Spec) (_ *testbed, err error) {
 	if err != nil {
 		return nil, err
 	}
-	tb.votes = len(nodes)
+	tb.Votes = len(nodes)
 	if spec.NodeCommand != "" {
 		if err := tb.checkMinority(); err != nil {
 			return nil, err
@@ -154,10 +157,10 @@ func newTestbed(ctx context.Context, spec Spec) (_ *testbed, err error) {
 }
 
 // seal prepares the nodes as redlock init does, and sets f.locker.
-func (tb *testbed) seal(ctx context.Context, nodes []redlock.Node) (err error) {
+func (tb *Testbed) seal(ctx context.Context, nodes []redlock.Node) (err error) {
 	sealed := tb.spec.Settings
-	sealed.Prefix = tb.prefix
-	opts := sealed.options()
+	sealed.Prefix = tb.Prefix
+	opts := sealed.Options()
 	tb.locker, err = redlock.New(nodes, opts...)
 	if err != nil {
 		return err
@@ -172,7 +175,7 @@ func (tb *testbed) seal(ctx context.Context, nodes []redlock.Node) (err error) {
 }
 
 // noteInitialState notes how the nodes are before the first client, as far as faults need that.
-func (tb *testbed) noteInitialState(ctx context.Context) error {
+func (tb *Testbed) noteInitialState(ctx context.Context) error {
 	if tb.spec.NodeCommand != "" {
 		for _, report := range tb.locker.Check(ctx) {
 			if !report.OK {
@@ -180,16 +183,16 @@ func (tb *testbed) noteInitialState(ctx context.Context) error {
 			}
 		}
 	}
-	if tb.hasUserNodes {
+	if tb.HasUserNodes {
 		return nil
 	}
 
-	// DeleteKeys spares the keys that exist now, and isUsed compares the number of writes.
+	// DeleteKeys spares the keys that exist now, and IsUsed compares the number of writes.
 	tb.seals = make(map[string]bool)
 	tb.changes = tb.countChanges(ctx)
-	for _, m := range tb.members {
+	for _, m := range tb.Members {
 		if err := m.withMaster(ctx, func(c *redis.Client) error {
-			keys, err := scan(ctx, c, "*")
+			keys, err := Scan(ctx, c, "*")
 			for _, key := range keys {
 				tb.seals[key] = true
 			}
@@ -202,9 +205,9 @@ func (tb *testbed) noteInitialState(ctx context.Context) error {
 }
 
 // countChanges returns how many writes each master has had, in any database.
-func (tb *testbed) countChanges(ctx context.Context) []string {
-	counts := make([]string, len(tb.members))
-	tb.eachMember(func(i int, m *member) {
+func (tb *Testbed) countChanges(ctx context.Context) []string {
+	counts := make([]string, len(tb.Members))
+	tb.EachMember(func(i int, m *Member) {
 		_ = m.withMaster(ctx, func(c *redis.Client) error {
 			counts[i] = c.InfoMap(ctx, "persistence").Item("Persistence", "rdb_changes_since_last_save")
 			return nil
@@ -213,37 +216,37 @@ func (tb *testbed) countChanges(ctx context.Context) []string {
 	return counts
 }
 
-// eachMember calls do for all members at once.
-func (tb *testbed) eachMember(do func(int, *member)) {
+// EachMember calls do for all members at once.
+func (tb *Testbed) EachMember(do func(int, *Member)) {
 	var doing sync.WaitGroup
-	for i, m := range tb.members {
+	for i, m := range tb.Members {
 		doing.Go(func() { do(i, m) })
 	}
 	doing.Wait()
 }
 
-// isUsed reports whether the clients lock on these nodes. If they lock elsewhere, no fault of the nodes tests them.
-func (tb *testbed) isUsed(ctx context.Context) bool {
-	if tb.hasUserNodes {
+// IsUsed reports whether the clients lock on these nodes. If they lock elsewhere, no fault of the nodes tests them.
+func (tb *Testbed) IsUsed(ctx context.Context) bool {
+	if tb.HasUserNodes {
 		// Others write to a user's nodes too, so a connection through a proxy has to do as evidence.
-		return slices.ContainsFunc(tb.members, func(m *member) bool { return m.proxies.isUsed() })
+		return slices.ContainsFunc(tb.Members, func(m *Member) bool { return m.Proxies.isUsed() })
 	}
 	return !slices.Equal(tb.changes, tb.countChanges(ctx))
 }
 
 // start starts plain servers. Their clocks can be set if the run may need that, and the machine allows it.
-func (tb *testbed) start(ctx context.Context) (err error) {
+func (tb *Testbed) start(ctx context.Context) (err error) {
 	var clocks *redisproc.Clocks
 	if tb.spec.SetsClocks {
 		tb.dir, err = os.MkdirTemp("", "redlock-clocks-")
 		if err != nil {
 			return err
 		}
-		clocks, tb.noClocks = redisproc.NewClocks(ctx, tb.dir)
+		clocks, tb.NoClocks = redisproc.NewClocks(ctx, tb.dir)
 	}
 
 	for i := range tb.spec.Nodes {
-		m := &member{votes: 1}
+		m := &Member{votes: 1}
 		o := serverOptions(tb.spec.AOF(i))
 		if clocks != nil {
 			m.clock, err = clocks.New()
@@ -257,7 +260,7 @@ func (tb *testbed) start(ctx context.Context) (err error) {
 		if err != nil {
 			return err
 		}
-		m.name = m.server.Addr()
+		m.Name = m.server.Addr()
 		m.opt = &redis.Options{Addr: m.server.Addr()}
 		if err := tb.addServer(m.server.Addr(), m); err != nil {
 			return err
@@ -267,16 +270,16 @@ func (tb *testbed) start(ctx context.Context) (err error) {
 }
 
 // serverOptions returns the options of a plain server. It sends its data to a new replica at once, not after 5 s.
-func serverOptions(p aofMode) redisproc.Options {
-	o := redisproc.Options{AppendOnly: p != aofOff, Args: []string{"--repl-diskless-sync-delay", "0"}}
-	if p == aofEverySec {
+func serverOptions(p AOFMode) redisproc.Options {
+	o := redisproc.Options{AppendOnly: p != AOFOff, Args: []string{"--repl-diskless-sync-delay", "0"}}
+	if p == AOFEverySec {
 		o.Args = append(o.Args, "--appendfsync", "everysec")
 	}
 	return o
 }
 
-// close takes everything down, and removes the run's keys from a user's nodes.
-func (tb *testbed) close() {
+// Close takes everything down, and removes the run's keys from a user's nodes.
+func (tb *Testbed) Close() {
 	tb.readers.close()
 	if tb.locker != nil {
 		_ = tb.locker.Close()
@@ -285,15 +288,15 @@ func (tb *testbed) close() {
 		defer os.RemoveAll(tb.dir) // only after the servers, which read their clocks from there
 	}
 
-	for _, m := range tb.members {
-		m.proxies.each((*faultproxy.Proxy).Close)
+	for _, m := range tb.Members {
+		m.Proxies.Each((*faultproxy.Proxy).Close)
 		switch {
 		case m.replicaSet != nil:
 			_ = m.replicaSet.close()
 		case m.server != nil:
 			_ = m.server.Close()
 		case tb.locker != nil: // a user's node; without a Locker, nothing was written to it
-			ctx, cancel := context.WithTimeout(context.Background(), undoTimeout)
+			ctx, cancel := context.WithTimeout(context.Background(), UndoTimeout)
 			tb.removeKeys(ctx, m)
 			cancel()
 		}
@@ -301,9 +304,9 @@ func (tb *testbed) close() {
 }
 
 // removeKeys deletes the keys with the run's random prefix from a user's node, and gives notice if some may be left.
-func (tb *testbed) removeKeys(ctx context.Context, m *member) {
+func (tb *Testbed) removeKeys(ctx context.Context, m *Member) {
 	err := m.withMaster(ctx, func(c *redis.Client) error {
-		keys, err := scan(ctx, c, "*"+tb.prefix+"*")
+		keys, err := Scan(ctx, c, "*"+tb.Prefix+"*")
 		return errors.Join(err, deleteEach(ctx, c, keys))
 	})
 	if err == nil || tb.spec.Notice == nil {
@@ -315,9 +318,9 @@ func (tb *testbed) removeKeys(ctx context.Context, m *member) {
 		return // a wrong address or password, which the run's own error explains
 	}
 
-	why, _, _ := strings.Cut(tb.secrets.Hide(err.Error()), "\n")
+	why, _, _ := strings.Cut(tb.Secrets.Hide(err.Error()), "\n")
 	if ctx.Err() != nil {
-		why = fmt.Sprintf("removing them took more than %v", undoTimeout)
+		why = fmt.Sprintf("removing them took more than %v", UndoTimeout)
 	}
-	tb.spec.Notice(fmt.Sprintf("keys with the prefix %s may be left on %s (%s); delete those that match '*%s*'", tb.prefix, m.name, why, tb.prefix))
+	tb.spec.Notice(fmt.Sprintf("keys with the prefix %s may be left on %s (%s); delete those that match '*%s*'", tb.Prefix, m.Name, why, tb.Prefix))
 }

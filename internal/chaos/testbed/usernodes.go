@@ -1,4 +1,4 @@
-package chaos
+package testbed
 
 import (
 	"cmp"
@@ -21,7 +21,7 @@ import (
 const clusterTag = "{b*}"
 
 // connect makes members of a user's addresses.
-func (tb *testbed) connect(ctx context.Context, urls []string) error {
+func (tb *Testbed) connect(ctx context.Context, urls []string) error {
 	// ParseNodes reports all bad addresses together, and without their passwords.
 	if _, err := config.AwaitFiles(ctx, func() ([]redlock.Node, error) { return redlock.ParseNodes(urls...) }); err != nil {
 		return err
@@ -40,14 +40,14 @@ func (tb *testbed) connect(ctx context.Context, urls []string) error {
 
 		switch name := nodes[0].String(); {
 		case a.Cluster != nil:
-			tb.secrets = append(tb.secrets, a.Cluster.Password)
+			tb.Secrets = append(tb.Secrets, a.Cluster.Password)
 			err = tb.connectCluster(ctx, url, a)
 		case a.Group != nil:
-			tb.secrets = append(tb.secrets, a.Group.Password, a.Group.SentinelPassword)
+			tb.Secrets = append(tb.Secrets, a.Group.Password, a.Group.SentinelPassword)
 			err = tb.connectGroup(ctx, url, name, a)
 		default:
-			tb.secrets = append(tb.secrets, a.Server.Password)
-			err = tb.addServer(url, &member{name: name, opt: a.Server, votes: 1, failsOver: a.Moves})
+			tb.Secrets = append(tb.Secrets, a.Server.Password)
+			err = tb.addServer(url, &Member{Name: name, opt: a.Server, votes: 1, failsOver: a.Moves})
 		}
 		if err != nil {
 			return err
@@ -57,9 +57,9 @@ func (tb *testbed) connect(ctx context.Context, urls []string) error {
 }
 
 // addServer adds a member that is one address.
-func (tb *testbed) addServer(url string, m *member) error {
-	tb.members = append(tb.members, m)
-	if err := m.proxies.open(m.opt.Addr, m.opt.Addr); err != nil {
+func (tb *Testbed) addServer(url string, m *Member) error {
+	tb.Members = append(tb.Members, m)
+	if err := m.Proxies.open(m.opt.Addr, m.opt.Addr); err != nil {
 		return err
 	}
 	tb.addRoute(url, nil, m)
@@ -89,13 +89,13 @@ func askAny(addrs []string, options func(addr string) *redis.Options, use func(*
 }
 
 // connectGroup adds a Sentinel group as one member.
-func (tb *testbed) connectGroup(ctx context.Context, url, name string, a config.Address) error {
+func (tb *Testbed) connectGroup(ctx context.Context, url, name string, a config.Address) error {
 	g := a.Group
 	ask := func(use func(*redis.Client) error) error {
 		return askAny(g.SentinelAddrs, func(addr string) *redis.Options { return sentinelOptions(a, addr) }, use)
 	}
 
-	m := &member{name: name, votes: 1, failsOver: true}
+	m := &Member{Name: name, votes: 1, failsOver: true}
 	m.find = func(ctx context.Context) (*redis.Options, error) {
 		opt := &redis.Options{Username: g.Username, Password: g.Password, TLSConfig: g.TLSConfig, DB: g.DB}
 		return opt, ask(func(c *redis.Client) error {
@@ -126,9 +126,9 @@ func (tb *testbed) connectGroup(ctx context.Context, url, name string, a config.
 		return c.Ping(ctx).Err() // listed hides errors, so this decides whether to ask the next sentinel
 	})
 
-	tb.members = append(tb.members, m)
+	tb.Members = append(tb.Members, m)
 	for _, addr := range slices.Concat(sentinels, servers) {
-		if err := m.proxies.open(addr, addr); err != nil {
+		if err := m.Proxies.open(addr, addr); err != nil {
 			return err
 		}
 	}
@@ -147,7 +147,7 @@ func listed(ctx context.Context, c *redis.Client, what, group string) (addrs []s
 }
 
 // connectCluster adds a member for each shard of a Cluster.
-func (tb *testbed) connectCluster(ctx context.Context, url string, a config.Address) error {
+func (tb *Testbed) connectCluster(ctx context.Context, url string, a config.Address) error {
 	options := func(addr string) *redis.Options {
 		return &redis.Options{Addr: addr, Username: a.Cluster.Username, Password: a.Cluster.Password, TLSConfig: a.Cluster.TLSConfig}
 	}
@@ -167,11 +167,11 @@ func (tb *testbed) connectCluster(ctx context.Context, url string, a config.Addr
 	}
 	slices.SortFunc(masters, func(a, b clusterServer) int { return cmp.Compare(a.addr, b.addr) })
 
-	var members []*member
+	var members []*Member
 	for _, master := range masters {
 		// The votes of a lock are spread over the masters, so one master is taken to have its share, rounded up.
-		m := &member{name: "the shard of " + master.addr, tag: clusterTag, votes: (a.Votes + len(masters) - 1) / len(masters), failsOver: true}
-		tb.members = append(tb.members, m)
+		m := &Member{Name: "the shard of " + master.addr, tag: clusterTag, votes: (a.Votes + len(masters) - 1) / len(masters), failsOver: true}
+		tb.Members = append(tb.Members, m)
 		members = append(members, m)
 
 		var ids, addrs []string
@@ -183,7 +183,7 @@ func (tb *testbed) connectCluster(ctx context.Context, url string, a config.Addr
 			addrs = append(addrs, s.addr)
 
 			// A client may dial either address of the server.
-			if err := errors.Join(m.proxies.open(s.addr, s.addr), m.proxies.open(s.announced, s.addr)); err != nil {
+			if err := errors.Join(m.Proxies.open(s.addr, s.addr), m.Proxies.open(s.announced, s.addr)); err != nil {
 				return err
 			}
 		}
@@ -193,7 +193,7 @@ func (tb *testbed) connectCluster(ctx context.Context, url string, a config.Addr
 			now, err := lookUp(ctx, slices.Concat(addrs, a.Cluster.Addrs))
 			i := slices.IndexFunc(now, func(s clusterServer) bool { return s.hasSlots && slices.Contains(ids, s.id) })
 			if i < 0 {
-				return nil, cmp.Or(err, fmt.Errorf("%s has no master", m.name))
+				return nil, cmp.Or(err, fmt.Errorf("%s has no master", m.Name))
 			}
 			return options(now[i].addr), nil
 		}

@@ -1,4 +1,4 @@
-package chaos
+package testbed
 
 import (
 	"context"
@@ -39,11 +39,11 @@ type replicaSet interface {
 // sides is how many sets of proxies lead to a server, so that a fault can cut off some clients while the others go on.
 const sides = 3
 
-// proxySet has the proxies of a member: for each side, by the address under which clients know the server.
-type proxySet [sides]map[string]*faultproxy.Proxy
+// ProxySet has the proxies of a member: for each side, by the address under which clients know the server.
+type ProxySet [sides]map[string]*faultproxy.Proxy
 
 // open puts a proxy before a server on each side. Clients may know the server by another address than its own.
-func (w *proxySet) open(known, addr string) error {
+func (w *ProxySet) open(known, addr string) error {
 	for side := range w {
 		if w[side][known] != nil {
 			continue
@@ -61,22 +61,23 @@ func (w *proxySet) open(known, addr string) error {
 	return nil
 }
 
-// each calls do for the proxies of all sides.
-func (w *proxySet) each(do func(*faultproxy.Proxy)) {
+// Each calls do for the proxies of all sides.
+func (w *ProxySet) Each(do func(*faultproxy.Proxy)) {
 	for side := range w {
-		w.onSide(side, do)
+		w.OnSide(side, do)
 	}
 }
 
-func (w *proxySet) onSide(side int, do func(*faultproxy.Proxy)) {
+// OnSide calls do for the proxies of one side.
+func (w *ProxySet) OnSide(side int, do func(*faultproxy.Proxy)) {
 	for _, p := range w[side] {
 		do(p)
 	}
 }
 
 // isUsed reports whether some client has ever connected through one of the proxies.
-func (w *proxySet) isUsed() bool {
+func (w *ProxySet) isUsed() bool {
 	used := false
-	w.each(func(p *faultproxy.Proxy) { used = used || p.Stats().Accepted > 0 })
+	w.Each(func(p *faultproxy.Proxy) { used = used || p.Stats().Accepted > 0 })
 	return used
 }

@@ -1,0 +1,9 @@
+package testbed
+
+import (
+	"testing"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+func TestMain(m *testing.M) { testmain.Run(m) }
