@@ -47,7 +47,7 @@ func (i interruption) script() script {
 
 		// A key that has lost its TTL may be why the play showed nothing. sumUp then keeps the row from passing.
 		if isNothingShown(err) {
-			s.isBlocked = len(s.r.keys.readAgain(ctx, s.soloKeys).withLostTTL(s.soloKeys)) > 0
+			s.isBlocked = len(s.r.keys.ReadAgain(ctx, s.soloKeys).WithLostTTL(s.soloKeys)) > 0
 		}
 		return err
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
@@ -83,16 +84,16 @@ func (l lease) checkRefusal(granted time.Duration) error {
 
 // injectWithinLease calls injectFault with the holder's keys while all clients stand still, and then resumes all but
 // the holder. It returns nil if the lock was refused to them until shortly before the lease ends.
-func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(lockKeys)) error {
+func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(lockkeys.Keys)) error {
 	// The rivals stand still while the keys are read, so that none of their keys is taken for the holder's.
 	resumeRivals := s.pauseUnrecorded(s.rivals()...)
 	all, keys, err := s.findKeys(ctx)
 	if err != nil {
 		return err
 	}
-	l := lease{from: s.target.First, validity: s.r.c.validity(), soonest: all.firstExpiry()}
-	if keys.firstExpiry() <= s.latestExpiry() {
-		l.expires = keys.firstExpiry()
+	l := lease{from: s.target.First, validity: s.r.c.validity(), soonest: all.FirstExpiry()}
+	if keys.FirstExpiry() <= s.latestExpiry() {
+		l.expires = keys.FirstExpiry()
 	}
 
 	resumeHolder := s.inject(ctx, fault.Fault{Kind: fault.PauseClient, Client: s.holder()})
@@ -103,7 +104,7 @@ func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(l
 	// The holder may have sent a release just before its pause, and a later grant would then be correct. Such a release
 	// gets the time to arrive, and shows as a change of the keys.
 	_ = runclock.Sleep(ctx, max(l.validity/50, 50*time.Millisecond))
-	l.isIntact = s.r.keys.areUnchanged(ctx, all.where(lockKey.hasTTL))
+	l.isIntact = s.r.keys.AreUnchanged(ctx, all.Where(lockkeys.Key.HasTTL))
 
 	s.noteFault()
 	s.began = s.now()
@@ -112,18 +113,18 @@ func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(l
 	s.ended = s.now()
 
 	// The listener starts before the rivals go on, so that it cannot miss their first request.
-	waiters := s.r.keys.listen(ctx, keys, s.r.c.scenario.restarts)
-	defer waiters.close()
+	waiters := s.r.keys.Listen(ctx, keys, s.r.c.scenario.restarts)
+	defer waiters.Close()
 	resumeRivals()
 	if err := s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasNext() || s.now() > l.watchedUntil() }); err != nil {
 		return err
 	}
 
-	l.asked = waiters.heardAt()
+	l.asked = waiters.HeardAt()
 	l.isIntact = l.isIntact && s.stoodStill(lines)
 	if !s.hasNext() {
 		l.hasUnusedGrant = s.hasUnusedGrant(ctx, keys)
-		l.isUnharmed = s.r.c.scenario.part != nil && len(keys) > 0 && s.r.keys.areUnchanged(ctx, keys)
+		l.isUnharmed = s.r.c.scenario.part != nil && len(keys) > 0 && s.r.keys.AreUnchanged(ctx, keys)
 	}
 
 	// The holder gets a moment to work on beside its rival, since interleaved lines are plainer evidence than times.
@@ -137,11 +138,11 @@ func (s *scenarioPlay) injectWithinLease(ctx context.Context, injectFault func(l
 
 // hasUnusedGrant reports whether another value has taken the place of one of the holder's keys since its pause, and has
 // stayed for longer than a failed acquire takes to clean up.
-func (s *scenarioPlay) hasUnusedGrant(ctx context.Context, keys lockKeys) bool {
+func (s *scenarioPlay) hasUnusedGrant(ctx context.Context, keys lockkeys.Keys) bool {
 	longAgo := s.now() - s.r.c.validity()/10
-	return slices.ContainsFunc(s.r.keys.readAgain(ctx, keys), func(k lockKey) bool {
-		set := k.expires - s.ttl // when the key was written, if it got the usual TTL
-		return !keys.has(k) && set > s.paused && set < longAgo
+	return slices.ContainsFunc(s.r.keys.ReadAgain(ctx, keys), func(k lockkeys.Key) bool {
+		set := k.Expires - s.ttl // when the key was written, if it got the usual TTL
+		return !keys.Has(k) && set > s.paused && set < longAgo
 	})
 }
 

@@ -1,18 +1,14 @@
 package chaos
 
 import (
-	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
-	"github.com/redlock-go/redlock/internal/chaos/redisproc"
-	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 )
-
-var jobKeys = lockKeys{{name: "job"}}
 
 func TestOnlyAGrantWithinACertainLeaseIsAViolation(t *testing.T) {
 	for name, c := range map[string]struct {
@@ -68,34 +64,12 @@ func TestUnharmedKeysNeedNoRivalsRequest(t *testing.T) {
 	require.Equal(t, "repeat", endingOf(l.checkRefusal(0)), "the first holder had no time to do harm")
 }
 
-func TestAReleaseShowsInTheKeysOfTheLease(t *testing.T) {
-	r, admin := runOn(t)
-	ctx := t.Context()
-	for key, ttl := range map[string]time.Duration{"p:job": time.Hour, "p:job:counter": 0, "p:job:result": 9 * time.Hour, "session": time.Minute, "redlock:q:p:job": time.Second * 30} {
-		require.NoError(t, admin.Set(ctx, key, "a", ttl).Err())
-	}
-
-	all := r.keys.scanKeys(ctx, "job")
-	keys := all.ofLock("job", 2*time.Hour)
-	require.Len(t, all, 4, "redlock's own keys are left out")
-	require.Len(t, keys, 1)
-	require.Equal(t, "p:job", keys[0].name)
-	require.Greater(t, keys.firstExpiry(), 59*time.Minute)
-
-	require.NoError(t, admin.Expire(ctx, "p:job", 2*time.Hour).Err())
-	require.True(t, r.keys.areUnchanged(ctx, keys), "a renewal is no release")
-	require.NoError(t, admin.Set(ctx, "p:job", "b", time.Hour).Err())
-	require.False(t, r.keys.areUnchanged(ctx, keys), "another client holds it")
-	require.NoError(t, admin.Del(ctx, "p:job").Err())
-	require.False(t, r.keys.areUnchanged(ctx, keys))
-}
-
 func TestAGrantThatNobodyUsedIsNoRefusal(t *testing.T) {
 	r, admin := runOn(t)
 	r.c = Config{TTL: 10 * time.Hour, MaxTTL: 10 * time.Hour}
 	s := &scenarioPlay{attempt: attempt{ttl: r.c.TTL, paused: -5 * time.Hour}, r: r}
 	require.NoError(t, admin.Set(t.Context(), "job", "holder", 8*time.Hour).Err())
-	keys := r.keys.scanKeys(t.Context(), "job")
+	keys := r.keys.Scan(t.Context(), "job")
 	require.False(t, s.hasUnusedGrant(t.Context(), keys))
 
 	for left, isUnused := range map[time.Duration]bool{10 * time.Hour: false, 8 * time.Hour: true, time.Minute: false} {
@@ -109,38 +83,8 @@ func TestAGrantThatNobodyUsedIsNoRefusal(t *testing.T) {
 	require.Equal(t, "repeat", endingOf(refused.checkRefusal(0)))
 }
 
-func TestALockIsFoundInAnyDatabaseAndByAnyName(t *testing.T) {
-	r, admin := runOn(t)
-	require.NoError(t, admin.Set(t.Context(), "job:result", 1, 9*time.Hour).Err())
-	require.NoError(t, admin.Set(t.Context(), "5f3a", 1, time.Hour).Err())
-	require.NoError(t, admin.Move(t.Context(), "5f3a", 3).Err())
-	keys := r.keys.scanKeys(t.Context(), "job").ofLock("job", 2*time.Hour)
-	require.Len(t, keys, 1)
-	require.Equal(t, "3 5f3a", fmt.Sprint(keys[0].db, " ", keys[0].name))
-	require.True(t, r.keys.areUnchanged(t.Context(), keys))
-}
-
-func TestOnlyARequestForTheLockIsHeard(t *testing.T) {
-	const name = "jöb \"1\"\n\\"
-	r, admin := runOn(t)
-	waiters := r.keys.listen(t.Context(), lockKeys{{name: name}}, false)
-	defer waiters.close()
-	afterRestart := r.keys.listen(t.Context(), jobKeys, true)
-	defer afterRestart.close()
-
-	require.NoError(t, admin.Info(t.Context(), "server").Err())
-	require.Eventually(t, func() bool { return afterRestart.heardAt() != 0 }, time.Minute, time.Millisecond)
-
-	require.NoError(t, admin.Ping(t.Context()).Err())
-	require.NoError(t, admin.Exists(t.Context(), "config", name+":signal").Err())
-	require.Never(t, func() bool { return waiters.heardAt() != 0 }, 100*time.Millisecond, 10*time.Millisecond)
-
-	require.NoError(t, admin.Eval(t.Context(), "return redis.call('exists', ARGV[1] .. ARGV[2])", nil, name[:1], name[1:]).Err())
-	require.Eventually(t, func() bool { return waiters.heardAt() != 0 }, time.Minute, time.Millisecond)
-}
-
 func TestOnlyAReplyAboutTheLockIsLost(t *testing.T) {
-	gate := loseOneReply(lockKeys{{name: "job"}})
+	gate := loseOneReply(lockkeys.Keys{{Name: "job"}})
 	var passed []bool
 	for _, request := range []string{"ping", "set job", "set job"} {
 		gate.Request(t.Context(), []byte(request))
@@ -149,24 +93,12 @@ func TestOnlyAReplyAboutTheLockIsLost(t *testing.T) {
 	require.Equal(t, []bool{true, false, true}, passed)
 }
 
-func TestAUsersServerIsScannedOnce(t *testing.T) {
-	server := redistest.Start(t, 1, redisproc.Options{})[0]
-	admin := redistest.Admin(t, server)
-	r := runWith(t, Config{URLs: []string{server.Addr()}})
-	require.NoError(t, admin.ConfigResetStat(t.Context()).Err())
-	require.NoError(t, admin.MSet(t.Context(), r.testbed.Prefix+"job", 1, "theirs", 1).Err())
-	for range 3 {
-		require.Len(t, r.keys.scanKeys(t.Context(), "job"), 1)
-	}
-	require.Contains(t, admin.Info(t.Context(), "commandstats").Val(), "cmdstat_scan:calls=1,")
-}
-
 func TestKeysAreDeletedInAnyDatabase(t *testing.T) {
 	r, admin := runOn(t)
 	require.NoError(t, admin.Set(t.Context(), "job", 1, time.Hour).Err())
 	require.NoError(t, admin.Move(t.Context(), "job", 3).Err())
 	require.NoError(t, r.apply(t.Context(), &fault.Fault{Kind: fault.DeleteKeys}, 0))
-	require.Empty(t, r.keys.scanKeys(t.Context(), "job"))
+	require.Empty(t, r.keys.Scan(t.Context(), "job"))
 }
 
 func TestAnAddedWaiterThatStartsTooLateGetsAnotherPlay(t *testing.T) {

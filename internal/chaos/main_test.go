@@ -7,6 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -34,7 +35,7 @@ func runWith(t *testing.T, c Config) *run {
 	r.testbed, err = testbed.New(t.Context(), r.c.testbedSpec())
 	require.NoError(t, err)
 	t.Cleanup(r.testbed.Close)
-	r.keys = newKeyReader(r.testbed, r.clock, func(int) []string { return nil })
+	r.keys = lockkeys.NewReader(r.testbed, r.clock, func(int) []string { return nil })
 	return r
 }
 

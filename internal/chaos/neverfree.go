@@ -14,6 +14,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 	"github.com/redlock-go/redlock/internal/core/diag"
 )
 
@@ -23,7 +24,7 @@ import (
 // proveNeverFree applies the rule to a lock that no rival has acquired in time. If the rule does not hold, it returns
 // the error inconclusive.
 func (s *scenarioPlay) proveNeverFree(ctx context.Context, inconclusive error) error {
-	keys := s.r.keys.scanKeys(ctx, s.target.Lock)
+	keys := s.r.keys.Scan(ctx, s.target.Lock)
 	if len(keys) == 0 {
 		return inconclusive
 	}
@@ -56,14 +57,14 @@ func (s *scenarioPlay) proveNeverFree(ctx context.Context, inconclusive error) e
 }
 
 // describeStuck names some of the keys, and says why they would not expire.
-func (s *scenarioPlay) describeStuck(keys lockKeys) string {
+func (s *scenarioPlay) describeStuck(keys lockkeys.Keys) string {
 	var parts []string
-	for _, k := range keys.preferring(func(k lockKey) bool { return strings.Contains(k.name, s.target.Lock) }) {
+	for _, k := range keys.Preferring(func(k lockkeys.Key) bool { return strings.Contains(k.Name, s.target.Lock) }) {
 		why := "which had no TTL"
-		if k.hasTTL() {
+		if k.HasTTL() {
 			why = "whose TTL the waiters set again and again"
 		}
-		part := fmt.Sprintf("%.60q, %s", s.r.testbed.Secrets.Hide(k.name), why)
+		part := fmt.Sprintf("%.60q, %s", s.r.testbed.Secrets.Hide(k.Name), why)
 		if len(parts) < 3 && !slices.Contains(parts, part) {
 			parts = append(parts, part)
 		}
@@ -73,7 +74,7 @@ func (s *scenarioPlay) describeStuck(keys lockKeys) string {
 
 // findStuck returns the keys that will stay for ever. It waits out the expiries that are near, since the acquire after
 // one would be taken for the proof.
-func (s *scenarioPlay) findStuck(ctx context.Context, keys lockKeys) (lockKeys, error) {
+func (s *scenarioPlay) findStuck(ctx context.Context, keys lockkeys.Keys) (lockkeys.Keys, error) {
 	const watches = 4 // enough for a key that is near its expiry after the first
 	for range watches {
 		left, err := s.watchRemainingKeys(ctx, keys)
@@ -95,26 +96,26 @@ func (s *scenarioPlay) watchLength() time.Duration { return max(s.ttl, 4*time.Se
 
 // remainingKeys are the keys that have outlasted a dead holder.
 type remainingKeys struct {
-	expiring   lockKeys // their TTL runs down
-	renewed    lockKeys // their TTL is set again and again
-	persistent lockKeys // they have no TTL
-	hasTime    bool     // a persistent key stores a time of day, or could not be read
+	expiring   lockkeys.Keys // their TTL runs down
+	renewed    lockkeys.Keys // their TTL is set again and again
+	persistent lockkeys.Keys // they have no TTL
+	hasTime    bool          // a persistent key stores a time of day, or could not be read
 }
 
-func (left remainingKeys) all() lockKeys {
+func (left remainingKeys) all() lockkeys.Keys {
 	return slices.Concat(left.expiring, left.renewed, left.persistent)
 }
 
 // isSettled reports whether none of the watched keys has just expired, and none will before a time.
-func (left remainingKeys) isSettled(watched lockKeys, until time.Duration) bool {
-	soonest := left.expiring.firstExpiry()
+func (left remainingKeys) isSettled(watched lockkeys.Keys, until time.Duration) bool {
+	soonest := left.expiring.FirstExpiry()
 	isNear := soonest != 0 && soonest < until
 	return !isNear && len(left.all()) == len(watched)
 }
 
 // stuck returns the keys that will never expire. soloKeys are the keys of an undisturbed hold, if they are known.
-func (left remainingKeys) stuck(soloKeys lockKeys) lockKeys {
-	withLostTTL := left.persistent.withLostTTL(soloKeys)
+func (left remainingKeys) stuck(soloKeys lockkeys.Keys) lockkeys.Keys {
+	withLostTTL := left.persistent.WithLostTTL(soloKeys)
 	switch {
 	case len(withLostTTL) > 0:
 		return withLostTTL
@@ -128,30 +129,30 @@ func (left remainingKeys) stuck(soloKeys lockKeys) lockKeys {
 
 // watchRemainingKeys watches keys for a TTL. It returns none if anybody has worked meanwhile, or nobody has asked for
 // them.
-func (s *scenarioPlay) watchRemainingKeys(ctx context.Context, keys lockKeys) (left remainingKeys, err error) {
+func (s *scenarioPlay) watchRemainingKeys(ctx context.Context, keys lockkeys.Keys) (left remainingKeys, err error) {
 	length := s.watchLength()
 	logged := s.r.workLog.size()
 	end := s.now() + length
 
-	waiters := s.r.keys.listen(ctx, keys, false)
-	defer waiters.close()
+	waiters := s.r.keys.Listen(ctx, keys, false)
+	defer waiters.Close()
 	if err := s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasRival() || s.now() > end }); err != nil {
 		return remainingKeys{}, err
 	}
 
 	// The listener is closed now, or it would take the reads below for a rival's.
-	waiters.close()
-	if waiters.heardAt() == 0 || s.r.workLog.size() != logged {
+	waiters.Close()
+	if waiters.HeardAt() == 0 || s.r.workLog.size() != logged {
 		return remainingKeys{}, nil
 	}
 
-	for _, k := range s.r.keys.readAgain(ctx, keys) {
-		earlier := keys[slices.IndexFunc(keys, k.isSameKey)]
+	for _, k := range s.r.keys.ReadAgain(ctx, keys) {
+		earlier := keys[slices.IndexFunc(keys, k.IsSameKey)]
 		switch {
-		case !k.hasTTL():
+		case !k.HasTTL():
 			left.persistent = append(left.persistent, k)
 			left.hasTime = left.hasTime || s.r.mayStoreTime(ctx, k)
-		case earlier.hasTTL() && k.expires > earlier.expires+length/2:
+		case earlier.HasTTL() && k.Expires > earlier.Expires+length/2:
 			// The expiry is only an estimate from PTTL, so a small shift of it does not count as a renewal.
 			left.renewed = append(left.renewed, k)
 		default:
@@ -163,21 +164,21 @@ func (s *scenarioPlay) watchRemainingKeys(ctx context.Context, keys lockKeys) (l
 
 // freeLock deletes keys, and tells whether a rival has then acquired the lock. It ends the clients, since the test itself
 // has now broken the lock.
-func (s *scenarioPlay) freeLock(ctx context.Context, keys lockKeys) (isAcquired bool, _ error) {
+func (s *scenarioPlay) freeLock(ctx context.Context, keys lockkeys.Keys) (isAcquired bool, _ error) {
 	s.readLog()
 	if s.hasRival() { // it did not need the deletion
 		return false, nil
 	}
 
 	for _, k := range keys {
-		err := s.r.testbed.WithDatabase(ctx, k.member, k.db, func(c *redis.Client) error { return c.Del(ctx, k.name).Err() })
+		err := s.r.testbed.WithDatabase(ctx, k.Member, k.DB, func(c *redis.Client) error { return c.Del(ctx, k.Name).Err() })
 		if err != nil {
 			return false, err
 		}
 	}
 
-	waiters := s.r.keys.listen(ctx, keys, false)
-	defer waiters.close()
+	waiters := s.r.keys.Listen(ctx, keys, false)
+	defer waiters.Close()
 	end := s.now() + s.watchLength()
 	// The error is ignored: a violation from here on is the test's own doing, and playOnce reports an interrupt.
 	_ = s.awaitAsking(ctx, waiters, keys, func() bool { return s.hasRival() || s.now() > end })
@@ -188,13 +189,13 @@ func (s *scenarioPlay) freeLock(ctx context.Context, keys lockKeys) (isAcquired 
 }
 
 // mayStoreTime reports whether a key holds a time of day, or whether that cannot be seen.
-func (r *run) mayStoreTime(ctx context.Context, k lockKey) bool {
+func (r *run) mayStoreTime(ctx context.Context, k lockkeys.Key) bool {
 	var content string
-	err := r.testbed.WithDatabase(ctx, k.member, k.db, func(c *redis.Client) error {
+	err := r.testbed.WithDatabase(ctx, k.Member, k.DB, func(c *redis.Client) error {
 		read, isKnown := map[string][]any{
-			"string": {"GET", k.name}, "hash": {"HGETALL", k.name}, "list": {"LRANGE", k.name, 0, -1},
-			"set": {"SMEMBERS", k.name}, "zset": {"ZRANGE", k.name, 0, -1, "WITHSCORES"},
-		}[c.Type(ctx, k.name).Val()]
+			"string": {"GET", k.Name}, "hash": {"HGETALL", k.Name}, "list": {"LRANGE", k.Name, 0, -1},
+			"set": {"SMEMBERS", k.Name}, "zset": {"ZRANGE", k.Name, 0, -1, "WITHSCORES"},
+		}[c.Type(ctx, k.Name).Val()]
 		if !isKnown {
 			return errors.ErrUnsupported
 		}

@@ -6,15 +6,17 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 )
 
 func TestNoKeyThatMayExpireIsStuck(t *testing.T) {
-	bare := lockKeys{{name: "job"}}
-	soon := lockKeys{{name: "job", expires: time.Second}}
-	late := lockKeys{{name: "job", expires: time.Hour}}
+	bare := lockkeys.Keys{{Name: "job"}}
+	soon := lockkeys.Keys{{Name: "job", Expires: time.Second}}
+	late := lockkeys.Keys{{Name: "job", Expires: time.Hour}}
 	for name, c := range map[string]struct {
 		left     remainingKeys
-		soloKeys lockKeys
+		soloKeys lockkeys.Keys
 		isStuck  bool
 	}{
 		"no TTL":                          {remainingKeys{persistent: bare}, nil, true},
@@ -30,7 +32,7 @@ func TestNoKeyThatMayExpireIsStuck(t *testing.T) {
 }
 
 func TestNoKeyIsDeletedAroundAnExpiry(t *testing.T) {
-	watched := lockKeys{{name: "counter"}, {name: "job", expires: time.Minute}}
+	watched := lockkeys.Keys{{Name: "counter"}, {Name: "job", Expires: time.Minute}}
 	left := remainingKeys{persistent: watched[:1], expiring: watched[1:]}
 	require.True(t, left.isSettled(watched, time.Second))
 	require.False(t, left.isSettled(watched, time.Hour))
@@ -55,6 +57,6 @@ func TestAnExpiryIsSeenInAnyValue(t *testing.T) {
 	} {
 		require.NoError(t, admin.Del(t.Context(), "job").Err())
 		require.NoError(t, admin.Do(t.Context(), c.write...).Err())
-		require.Equal(t, c.hasTime, r.mayStoreTime(t.Context(), lockKey{name: "job"}), c.write)
+		require.Equal(t, c.hasTime, r.mayStoreTime(t.Context(), lockkeys.Key{Name: "job"}), c.write)
 	}
 }

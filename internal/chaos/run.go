@@ -10,6 +10,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/testbed"
@@ -40,7 +41,7 @@ type run struct {
 	clock          runclock.Clock
 	testbed        *testbed.Testbed
 	clients        *clientSet
-	keys           *keyReader
+	keys           *lockkeys.Reader
 	workLog        *logWatcher    // nil unless the clients write a work log
 	traffic        *wire.Recorder // nil under random faults
 	table          table          // the scenarios that were played before
@@ -146,7 +147,7 @@ func withRun(ctx context.Context, c Config, servers testbed.Spec, play func(cont
 	defer r.clients.close()
 
 	r.recordTraffic()
-	r.keys = newKeyReader(r.testbed, r.clock, r.requestedNames)
+	r.keys = lockkeys.NewReader(r.testbed, r.clock, r.requestedNames)
 	if c.usesWorkLog() {
 		r.workLog, err = newLogWatcher(r)
 		if err != nil {

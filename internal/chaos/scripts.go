@@ -7,6 +7,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 )
 
@@ -106,8 +107,8 @@ func (s *scenarioPlay) harmServers(ctx context.Context, f fault.Fault) error {
 	}
 
 	isElsewhere := false
-	err := s.injectWithinLease(ctx, func(keys lockKeys) {
-		isElsewhere = len(keys) > 0 && !slices.ContainsFunc(keys, func(k lockKey) bool { return slices.Contains(f.Nodes, k.member) })
+	err := s.injectWithinLease(ctx, func(keys lockkeys.Keys) {
+		isElsewhere = len(keys) > 0 && !slices.ContainsFunc(keys, func(k lockkeys.Key) bool { return slices.Contains(f.Nodes, k.Member) })
 		s.inject(ctx, f)()
 		s.endSetupFault()
 	})
@@ -129,7 +130,7 @@ func (s *scenarioPlay) misleadWaiter(ctx context.Context, f fault.Fault) error {
 	// These scenarios have two clients, so the waiter is the one that does not hold the lock.
 	f.Client = 1 - s.holder()
 	var end func()
-	if err := s.injectWithinLease(ctx, func(keys lockKeys) {
+	if err := s.injectWithinLease(ctx, func(keys lockkeys.Keys) {
 		s.endSetupFault()
 		end = s.inject(ctx, f)
 		if f.Kind == fault.LoseReply {
@@ -144,11 +145,11 @@ func (s *scenarioPlay) misleadWaiter(ctx context.Context, f fault.Fault) error {
 }
 
 // loseOneReply returns a gate that loses the reply to the first request for the keys, and not that to a health check.
-func loseOneReply(keys lockKeys) faultproxy.Gate {
+func loseOneReply(keys lockkeys.Keys) faultproxy.Gate {
 	var isAsked, isLost atomic.Bool
 	return faultproxy.Gate{
 		Request: func(_ context.Context, request []byte) {
-			if keys.mayBeNamedBy(request) {
+			if keys.MayBeNamedBy(request) {
 				isAsked.Store(true)
 			}
 		},
@@ -180,7 +181,7 @@ func (s *scenarioPlay) releaseLate(ctx context.Context, f fault.Fault) error {
 
 // wakeWithinLease resumes a copy whose lease is over, within the lease of the target hold.
 func (s *scenarioPlay) wakeWithinLease(ctx context.Context, wake func()) error {
-	err := s.injectWithinLease(ctx, func(lockKeys) {
+	err := s.injectWithinLease(ctx, func(lockkeys.Keys) {
 		wake()
 		// The copy gets time to release before the listener starts, which would take that request for a waiter's.
 		_ = runclock.Sleep(ctx, s.r.c.validity()/10)

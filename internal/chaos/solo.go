@@ -9,6 +9,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
+	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
 	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/chaos/wire"
@@ -23,7 +24,7 @@ const sweptClient = 0
 // soloRun is what a copy did that ran alone and undisturbed.
 type soloRun struct {
 	lock    string
-	keys    lockKeys // the keys on the servers during its hold
+	keys    lockkeys.Keys // the keys on the servers during its hold
 	plan    sweep.Plan
 	startUp time.Duration // how long it took until that hold
 }
@@ -37,7 +38,7 @@ func (s *scenarioPlay) recordSolo(ctx context.Context) (soloRun, error) {
 	if err := s.awaitHolder(ctx); err != nil {
 		return soloRun{}, err
 	}
-	keys := s.r.keys.scanKeys(ctx, s.target.Lock)
+	keys := s.r.keys.Scan(ctx, s.target.Lock)
 
 	// A program may release long after its last line, rest after that, or never end its hold.
 	s.allowExit(sweptClient)
@@ -80,7 +81,7 @@ func (s *scenarioPlay) recordTakeover(ctx context.Context) (sweep.Plan, error) {
 	}
 
 	s.setTarget(next)
-	return sweep.Find(s.recordingOf(ctx, recorder, s.r.keys.scanKeys(ctx, s.target.Lock))), nil
+	return sweep.Find(s.recordingOf(ctx, recorder, s.r.keys.Scan(ctx, s.target.Lock))), nil
 }
 
 // leaveDeadHolder lets a copy acquire the lock and die, and waits until its lease is over. The copy in its place stands
@@ -113,12 +114,12 @@ func (s *scenarioPlay) recordSweptClient() *sweep.Recorder {
 }
 
 // recordingOf returns the requests around the target hold. stored are the keys during that hold.
-func (s *scenarioPlay) recordingOf(ctx context.Context, recorder *sweep.Recorder, stored lockKeys) sweep.Recording {
+func (s *scenarioPlay) recordingOf(ctx context.Context, recorder *sweep.Recorder, stored lockkeys.Keys) sweep.Recording {
 	finder := keyFinder{r: s.r, hold: s.target, stored: stored, positions: make(map[commandShape]int)}
 
 	var names []string
-	for _, k := range stored.ofLock(s.target.Lock, s.latestExpiry()) {
-		names = append(names, k.name)
+	for _, k := range stored.OfLock(s.target.Lock, s.latestExpiry()) {
+		names = append(names, k.Name)
 	}
 
 	return sweep.Recording{
@@ -131,7 +132,7 @@ func (s *scenarioPlay) recordingOf(ctx context.Context, recorder *sweep.Recorder
 type keyFinder struct {
 	r         *run
 	hold      worklog.Hold
-	stored    lockKeys
+	stored    lockkeys.Keys
 	positions map[commandShape]int // the server's answers to COMMAND GETKEYS
 }
 
@@ -144,7 +145,7 @@ type commandShape struct {
 func (f keyFinder) find(ctx context.Context, c wire.Command) int {
 	// A script may take its key as an argument, or make it of the lock's name. Then the server knows of none.
 	named := 1 + slices.IndexFunc(c[1:], func(word string) bool {
-		return strings.Contains(word, f.hold.Lock) || f.stored.indexIn([]byte(word)) >= 0
+		return strings.Contains(word, f.hold.Lock) || f.stored.IndexIn([]byte(word)) >= 0
 	})
 
 	declared := f.askServer(ctx, c)

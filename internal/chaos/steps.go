@@ -12,6 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
+	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
@@ -34,7 +35,7 @@ type scenarioPlay struct {
 	mayExit       []*process // the copies that a fault has affected, and that may give up
 
 	firstFaultAt time.Duration // when the first of the scenario's own faults began; 0 before that
-	soloKeys     lockKeys      // the keys of an undisturbed hold, which only the sweep knows
+	soloKeys     lockkeys.Keys // the keys of an undisturbed hold, which only the sweep knows
 
 	isOnMinority   bool // the swept client was stopped on fewer servers than a majority
 	isBlocked      bool // the swept client has left a key without the TTL that it normally has
@@ -248,7 +249,7 @@ func (s *scenarioPlay) learnKeys(ctx context.Context) error {
 	}
 
 	began := s.now()
-	s.r.keys.scanKeys(ctx, s.target.Lock)
+	s.r.keys.Scan(ctx, s.target.Lock)
 	if s.now() < began+s.r.c.validity()/10 {
 		return nil
 	}
@@ -285,21 +286,21 @@ func (s *scenarioPlay) replaceHolder(ctx context.Context) error {
 
 // hearWaiter pauses the holder until the servers have had a request for its keys, for at most a quarter of its lease.
 func (s *scenarioPlay) hearWaiter(ctx context.Context) (bool, error) {
-	keys := s.r.keys.scanKeys(ctx, s.target.Lock).ofLock(s.target.Lock, s.latestExpiry())
+	keys := s.r.keys.Scan(ctx, s.target.Lock).OfLock(s.target.Lock, s.latestExpiry())
 
 	// With the holder paused and its last requests delivered, any request for the keys is a rival's.
 	s.allowExit(s.holder())
 	defer s.pauseUnrecorded(s.holder())()
 	_ = runclock.Sleep(ctx, 2*pollInterval)
-	waiters := s.r.keys.listen(ctx, keys, false)
-	defer waiters.close()
+	waiters := s.r.keys.Listen(ctx, keys, false)
+	defer waiters.Close()
 
 	end := s.now() + s.r.c.validity()/4
 	isHeard := func() bool {
 		// A waiter that blocks has asked earlier, and is silent now. A rival that rests after a hold of its own looks
 		// the same, so earlier requests count only until the lock has changed hands.
 		isBlocking := s.hasWaiter(keys) && !s.hasPassed()
-		return waiters.heardAt() != 0 || isBlocking
+		return waiters.HeardAt() != 0 || isBlocking
 	}
 	err := s.await(ctx, func() bool { return isHeard() || s.now() > end })
 	return isHeard(), err
@@ -309,9 +310,9 @@ func (s *scenarioPlay) hearWaiter(ctx context.Context) (bool, error) {
 func (s *scenarioPlay) latestExpiry() time.Duration { return s.now() + s.ttl*21/20 }
 
 // findKeys returns all keys of the clients, and those of the target hold. The rivals must stand still.
-func (s *scenarioPlay) findKeys(ctx context.Context) (all, ofHold lockKeys, err error) {
-	all = s.r.keys.scanKeys(ctx, s.target.Lock)
-	ofHold = all.ofLock(s.target.Lock, s.latestExpiry())
+func (s *scenarioPlay) findKeys(ctx context.Context) (all, ofHold lockkeys.Keys, err error) {
+	all = s.r.keys.Scan(ctx, s.target.Lock)
+	ofHold = all.OfLock(s.target.Lock, s.latestExpiry())
 
 	// Two more lines prove that the hold was still on when the keys were read. A single line would not, since the
 	// holder may have checked its lease for that line before.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 	"github.com/redlock-go/redlock/internal/chaos/sweep"
 	"github.com/redlock-go/redlock/internal/chaos/wire"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
@@ -37,7 +38,7 @@ func TestARowCountsOnlyThePlacesThatShowedSomething(t *testing.T) {
 
 func TestAKeyIsFoundInAnyRequest(t *testing.T) {
 	r, _ := runOn(t)
-	finder := keyFinder{r: r, hold: worklog.Hold{Lock: "job"}, stored: lockKeys{{name: "5f3a"}}, positions: make(map[commandShape]int)}
+	finder := keyFinder{r: r, hold: worklog.Hold{Lock: "job"}, stored: lockkeys.Keys{{Name: "5f3a"}}, positions: make(map[commandShape]int)}
 	for _, c := range []struct {
 		request wire.Command
 		want    int

@@ -1,4 +1,4 @@
-package chaos
+package lockkeys
 
 import (
 	"context"
@@ -18,25 +18,25 @@ import (
 // maxKeys is how many keys of a database are read. If it has more, only those with the lock's name are read.
 const maxKeys = 200
 
-// keyReader reads the clients' keys on a testbed.
-type keyReader struct {
+// Reader reads the clients' keys on a testbed.
+type Reader struct {
 	testbed   *testbed.Testbed
 	clock     runclock.Clock
 	requested func(member int) []string // the arguments of the clients' requests
 
 	// Only the goroutine that scans sets these.
 	hasScanned bool
-	scanned    lockKeys // what the last scan has found
+	scanned    Keys // what the last scan has found
 }
 
-// newKeyReader returns a reader that has not scanned yet.
-func newKeyReader(tb *testbed.Testbed, now runclock.Clock, requested func(member int) []string) *keyReader {
-	return &keyReader{testbed: tb, clock: now, requested: requested}
+// NewReader returns a reader that has not scanned yet. requested returns the arguments of the clients' requests to a member.
+func NewReader(tb *testbed.Testbed, now runclock.Clock, requested func(member int) []string) *Reader {
+	return &Reader{testbed: tb, clock: now, requested: requested}
 }
 
 // readAll calls read for all members at once. It returns no keys if one fails, since the others prove nothing.
-func (r *keyReader) readAll(read func(member int) (lockKeys, error)) lockKeys {
-	keys := make([]lockKeys, len(r.testbed.Members))
+func (r *Reader) readAll(read func(member int) (Keys, error)) Keys {
+	keys := make([]Keys, len(r.testbed.Members))
 	errs := make([]error, len(r.testbed.Members))
 	r.testbed.EachMember(func(i int, _ *testbed.Member) { keys[i], errs[i] = read(i) })
 	if errors.Join(errs...) != nil {
@@ -45,18 +45,18 @@ func (r *keyReader) readAll(read func(member int) (lockKeys, error)) lockKeys {
 	return slices.Concat(keys...)
 }
 
-// scanKeys reads the clients' keys on all members.
-func (r *keyReader) scanKeys(ctx context.Context, lock string) lockKeys {
+// Scan reads the clients' keys on all members.
+func (r *Reader) Scan(ctx context.Context, lock string) Keys {
 	// A scan of a user's server may take longer than a lease. So known names are tried first, and a run scans once at
 	// most.
 	if r.testbed.HasUserNodes {
-		known := r.readAll(func(member int) (lockKeys, error) { return r.readKnownKeys(ctx, member, lock) })
+		known := r.readAll(func(member int) (Keys, error) { return r.readKnownKeys(ctx, member, lock) })
 		if len(known) > 0 || r.hasScanned {
 			return known
 		}
 	}
 
-	keys := r.readAll(func(member int) (lockKeys, error) {
+	keys := r.readAll(func(member int) (Keys, error) {
 		wanted, err := r.listKeys(ctx, member, lock)
 		if err != nil {
 			return nil, err
@@ -69,11 +69,11 @@ func (r *keyReader) scanKeys(ctx context.Context, lock string) lockKeys {
 }
 
 // readKnownKeys reads the keys of a user's server that a scan has found, or else those that the clients' requests name.
-func (r *keyReader) readKnownKeys(ctx context.Context, member int, lock string) (lockKeys, error) {
+func (r *Reader) readKnownKeys(ctx context.Context, member int, lock string) (Keys, error) {
 	if scanned := r.scanned; len(scanned) > 0 {
 		// The next holder may win other servers, but a key of a Cluster has only one.
 		isSharded := r.testbed.Members[member].IsShard()
-		return r.readKeys(ctx, member, scanned.where(func(k lockKey) bool { return !isSharded || k.member == member }))
+		return r.readKeys(ctx, member, scanned.Where(func(k Key) bool { return !isSharded || k.Member == member }))
 	}
 
 	names := r.requested(member)
@@ -88,27 +88,27 @@ func (r *keyReader) readKnownKeys(ctx context.Context, member int, lock string) 
 	if err != nil {
 		return nil, err
 	}
-	wanted := make(lockKeys, len(names))
+	wanted := make(Keys, len(names))
 	for i, name := range names {
-		wanted[i] = lockKey{db: master.DB, name: name}
+		wanted[i] = Key{DB: master.DB, Name: name}
 	}
 	return r.readKeys(ctx, member, wanted)
 }
 
-// readAgain returns what the members have now in the places of the keys.
-func (r *keyReader) readAgain(ctx context.Context, keys lockKeys) lockKeys {
-	return r.readAll(func(member int) (lockKeys, error) {
-		return r.readKeys(ctx, member, keys.where(func(k lockKey) bool { return k.member == member }))
+// ReadAgain returns what the members have now in the places of the keys.
+func (r *Reader) ReadAgain(ctx context.Context, keys Keys) Keys {
+	return r.readAll(func(member int) (Keys, error) {
+		return r.readKeys(ctx, member, keys.Where(func(k Key) bool { return k.Member == member }))
 	})
 }
 
-// areUnchanged reports whether all the keys still have their values.
-func (r *keyReader) areUnchanged(ctx context.Context, keys lockKeys) bool {
-	return len(keys.where(r.readAgain(ctx, keys).has)) == len(keys)
+// AreUnchanged reports whether all the keys still have their values.
+func (r *Reader) AreUnchanged(ctx context.Context, keys Keys) bool {
+	return len(keys.Where(r.ReadAgain(ctx, keys).Has)) == len(keys)
 }
 
 // listKeys returns the names of the clients' keys on a member: all on a self-hosted one, and on a user's those with the prefix.
-func (r *keyReader) listKeys(ctx context.Context, member int, lock string) (keys lockKeys, err error) {
+func (r *Reader) listKeys(ctx context.Context, member int, lock string) (keys Keys, err error) {
 	pattern := "*"
 	if r.testbed.HasUserNodes {
 		pattern = "*" + r.testbed.Prefix + "*"
@@ -127,7 +127,7 @@ func (r *keyReader) listKeys(ctx context.Context, member int, lock string) (keys
 			}
 
 			for _, name := range names {
-				keys = append(keys, lockKey{db: db, name: name})
+				keys = append(keys, Key{DB: db, Name: name})
 			}
 			return err
 		}))
@@ -136,11 +136,11 @@ func (r *keyReader) listKeys(ctx context.Context, member int, lock string) (keys
 }
 
 // readKeys returns the keys of a member that have the database and the name of one of the wanted.
-func (r *keyReader) readKeys(ctx context.Context, member int, wanted lockKeys) (keys lockKeys, err error) {
+func (r *Reader) readKeys(ctx context.Context, member int, wanted Keys) (keys Keys, err error) {
 	names := make(map[int][]string) // by database
 	for _, k := range wanted {
-		if !slices.Contains(names[k.db], k.name) {
-			names[k.db] = append(names[k.db], k.name)
+		if !slices.Contains(names[k.DB], k.Name) {
+			names[k.DB] = append(names[k.DB], k.Name)
 		}
 	}
 
@@ -152,7 +152,7 @@ func (r *keyReader) readKeys(ctx context.Context, member int, wanted lockKeys) (
 	return keys, err
 }
 
-func (r *keyReader) readDatabase(ctx context.Context, member, db int, names []string) (keys lockKeys, err error) {
+func (r *Reader) readDatabase(ctx context.Context, member, db int, names []string) (keys Keys, err error) {
 	// The time is taken before the request, so that a key never seems to expire later than it does.
 	asked := r.clock.Now()
 	ttls := make([]*redis.DurationCmd, len(names))
@@ -174,9 +174,9 @@ func (r *keyReader) readDatabase(ctx context.Context, member, db int, names []st
 		if errors.Is(values[i].Err(), redis.Nil) {
 			continue
 		}
-		k := lockKey{member: member, db: db, name: name, value: values[i].Val()}
+		k := Key{Member: member, DB: db, Name: name, value: values[i].Val()}
 		if left := ttls[i].Val(); left >= 0 {
-			k.expires = asked + left
+			k.Expires = asked + left
 		}
 		keys = append(keys, k)
 		err = errors.Join(err, values[i].Err(), ttls[i].Err())

@@ -1,4 +1,4 @@
-package chaos
+package lockkeys
 
 import (
 	"bufio"
@@ -23,21 +23,22 @@ import (
 // sends no request for the lock itself, so a request for this key counts as one.
 const quarantineKey = "redlock:quarantine:"
 
-// listener notices a request for a lock's keys. While the holder is paused, that shows that a rival competes.
+// Listener notices a request for a lock's keys. While the holder is paused, that shows that a rival competes.
 // Without keys it notices any request.
-type listener struct {
+type Listener struct {
 	clock   runclock.Clock
 	heard   atomic.Int64 // the time of the first request
 	stop    context.CancelFunc
 	reading sync.WaitGroup
 }
 
-// listen starts a listener on all members. A master that does not answer is not heard.
-func (r *keyReader) listen(ctx context.Context, keys lockKeys, isAfterRestart bool) *listener {
-	l := &listener{clock: r.clock}
+// Listen starts a listener on all members. A master that does not answer is not heard. With isAfterRestart, a request
+// for a server's INFO counts too.
+func (r *Reader) Listen(ctx context.Context, keys Keys, isAfterRestart bool) *Listener {
+	l := &Listener{clock: r.clock}
 	words := []string{quarantineKey}
 	for _, k := range keys {
-		words = append(words, quoteAsMonitor(k.name))
+		words = append(words, quoteAsMonitor(k.Name))
 	}
 	if isAfterRestart {
 		// A careful lock reads the uptime, and then does not ask a restarted server for its key.
@@ -60,19 +61,20 @@ func (r *keyReader) listen(ctx context.Context, keys lockKeys, isAfterRestart bo
 	return l
 }
 
-// heardAt returns the time of the first request, or 0.
-func (l *listener) heardAt() time.Duration { return time.Duration(l.heard.Load()) }
+// HeardAt returns the time of the first request, or 0.
+func (l *Listener) HeardAt() time.Duration { return time.Duration(l.heard.Load()) }
 
-func (l *listener) noteRequest() { l.heard.CompareAndSwap(0, int64(l.clock.Now())) }
+func (l *Listener) noteRequest() { l.heard.CompareAndSwap(0, int64(l.clock.Now())) }
 
-func (l *listener) close() {
+// Close stops listening. It may be called again.
+func (l *Listener) Close() {
 	l.stop()
 	l.reading.Wait()
 }
 
-func (l *listener) tapProxies(ctx context.Context, m *testbed.Member, keys lockKeys) {
+func (l *Listener) tapProxies(ctx context.Context, m *testbed.Member, keys Keys) {
 	gate := faultproxy.Gate{Request: func(_ context.Context, request []byte) {
-		if keys.mayBeNamedBy(request) {
+		if keys.MayBeNamedBy(request) {
 			l.noteRequest()
 		}
 	}}
@@ -81,7 +83,7 @@ func (l *listener) tapProxies(ctx context.Context, m *testbed.Member, keys lockK
 
 // monitor watches a server's commands in the background. It returns once the server has confirmed MONITOR, so that no
 // later request is missed.
-func (l *listener) monitor(ctx context.Context, addr string, isForLock func(line string) bool) {
+func (l *Listener) monitor(ctx context.Context, addr string, isForLock func(line string) bool) {
 	conn, err := (&net.Dialer{Timeout: testbed.RequestLimit}).DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return
@@ -98,7 +100,7 @@ func (l *listener) monitor(ctx context.Context, addr string, isForLock func(line
 
 	l.reading.Go(func() {
 		defer conn.Close()
-		for l.heardAt() == 0 {
+		for l.HeardAt() == 0 {
 			line, err := in.ReadString('\n')
 			if err != nil {
 				return
