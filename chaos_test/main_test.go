@@ -6,7 +6,7 @@ import (
 	"os"
 	"testing"
 
-	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/builtin"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -14,8 +14,8 @@ import (
 // itself, so clients need no build of their own and have the race detector when
 // the tests have it.
 func TestMain(m *testing.M) {
-	// ChildMain runs the clients of chaos.Run, and clientMain those of startClients.
-	if chaos.ChildMain() {
+	// builtin.Main runs the clients of chaos.Run, and clientMain those of startClients.
+	if builtin.Main() {
 		os.Exit(0)
 	}
 	if text := os.Getenv(clientEnv); text != "" {

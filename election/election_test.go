@@ -16,13 +16,13 @@ import (
 
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/election"
-	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/builtin"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 	"github.com/redlock-go/redlock/redlocktest"
 )
 
 func TestMain(m *testing.M) {
-	if chaos.ChildMain() { // a process of candidates
+	if builtin.Main() { // a process of candidates
 		os.Exit(0)
 	}
 	testmain.Run(m)

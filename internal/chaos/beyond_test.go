@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
+	"github.com/redlock-go/redlock/internal/chaos/builtin"
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
@@ -93,23 +94,24 @@ func injectWhileHeld(ctx context.Context, t *testing.T, r *run) (Result, error) 
 // holdOnAllNodes acquires the run's lock, and records that as a client does. It returns once every node has the key,
 // since a request that arrived after the fault would write the key again.
 func holdOnAllNodes(ctx context.Context, t *testing.T, r *run) (release func() judge.History) {
-	o := r.clients.spec(0, 1)
-	l, err := o.locker(redlock.WithoutRenewal())
+	var nodes []redlock.Node
+	for _, route := range r.testbed.Routes[0] {
+		some, err := route.Nodes()
+		require.NoError(t, err)
+		nodes = append(nodes, some...)
+	}
+	l, err := redlock.New(nodes, append(r.c.settings(r.testbed.Prefix).Options(), redlock.WithoutRenewal())...)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = l.Close() })
 
-	file, err := os.Create(filepath.Join(t.TempDir(), "holder.jsonl"))
-	require.NoError(t, err)
-	w := &worker{name: "holder", client: &client{
-		o: &o, clock: r.clock, rec: &recorder{file: file}, open: make(map[string]*holding), last: make(map[string]grant),
-	}}
-
+	name := builtin.LockName(0)
 	l.Check(ctx) // connects, since an acquire that a majority has decided skips a node that is still connecting
-	op := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(0), Start: r.clock.Now()}
+	op := judge.Op{Client: "holder", Kind: judge.Acquire, Name: name, Start: r.clock.Now(), Outcome: judge.OK}
 	lease, err := l.Acquire(ctx, op.Name, redlock.WithWait(redisproc.Patience))
 	require.NoError(t, err)
 	op.End = r.clock.Now()
-	held := w.recordGrant(&op, lease)
+	op.Token = lease.Token()
+	op.Until = r.clock.Of(lease.Until())
 
 	for i := range r.testbed.Members {
 		master := masterOf(t, r, i)
@@ -121,13 +123,11 @@ func holdOnAllNodes(ctx context.Context, t *testing.T, r *run) (release func() j
 	}
 
 	return func() judge.History {
-		w.release(held)
-		require.NoError(t, w.rec.close())
-		text, err := os.ReadFile(file.Name())
-		require.NoError(t, err)
-		h, err := readHistory(text, r.clock.Now())
-		require.NoError(t, err)
-		return h
+		// The hold ends with the start of its release, whatever the nodes answer after the fault.
+		end := judge.Op{Client: op.Client, Kind: judge.Release, Name: name, Token: op.Token, Start: r.clock.Now(), Outcome: judge.Unknown}
+		_ = lease.Release(ctx)
+		end.End = r.clock.Now()
+		return judge.History{op, end}
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/builtin"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/testbed"
 )
@@ -106,9 +107,9 @@ func (g *grantCounter) grants() int {
 }
 
 // spec returns the instructions for a process of client i. generation counts that client's processes, from 1.
-func (cs *clientSet) spec(i, generation int) clientSpec {
+func (cs *clientSet) spec(i, generation int) builtin.Spec {
 	c := cs.r.c
-	o := clientSpec{
+	o := builtin.Spec{
 		Client: clientName(i), Nodes: cs.r.testbed.Routes[c.sideOf(i)], Settings: c.settings(cs.r.testbed.Prefix), Names: c.Names, Workers: c.Workers,
 		Origin: cs.r.clock.Origin(), Long: c.holdsWithoutRenewal(), Elections: c.Elections,
 	}
@@ -125,9 +126,9 @@ func (cs *clientSet) spec(i, generation int) clientSpec {
 }
 
 // builtIn prepares a process of this binary, which ends when its input does.
-func (cs *clientSet) builtIn(p *process, o clientSpec) (input []byte, err error) {
+func (cs *clientSet) builtIn(p *process, o builtin.Spec) (input []byte, err error) {
 	p.cmd = exec.Command(cs.exe) //nolint:noctx // it ends when its input does, or by close
-	p.cmd.Env = append(testbed.WithoutSecrets(), childEnv+"=1")
+	p.cmd.Env = append(testbed.WithoutSecrets(), builtin.Env+"=1")
 	p.cmd.Stdout = p.counter
 	p.cmd.Stderr = p.output
 	input, err = json.Marshal(o)
@@ -354,7 +355,7 @@ func (cs *clientSet) stopAll() (judge.History, error) {
 			}
 			return nil, err
 		}
-		h, err := readHistory(text, p.ended)
+		h, err := builtin.ReadHistory(text, p.ended)
 		if err != nil {
 			return nil, fmt.Errorf("chaos: history of %s: %w", p.name, err)
 		}

@@ -23,13 +23,26 @@
 //     which another play pauses or kills a copy (the swept client); see package sweep.
 //   - A story is the holds, faults and requests that led to a violation.
 //
+// # Packages
+//
+// This package decides what happens and when. The packages below it are told what to do, and know no scenario. Each
+// imports only those after it in this list, which test/repo checks.
+//
+//   - builtin is the built-in client.
+//   - lockkeys finds a lock's keys on the servers, and notices requests for them.
+//   - testbed starts the servers and their proxies, and makes the faults of nodes.
+//   - fault names the kinds of faults, and runclock is the clock that all processes share.
+//
+// They and this package build on redisproc (server processes), faultproxy, wire (recorded requests), sweep, worklog
+// and judge.
+//
 // # Files
 //
-//   - The test: run.go has its course, and config.go and profile.go its settings.
-//   - Servers: testbed.go, with group.go, shard.go, endpoint.go and usernodes.go for the deployments.
-//   - Clients: clients.go runs the processes. child.go and holder.go are the built-in client, and program.go runs a
-//     user's. route.go leads them through the proxies, and logwatcher.go reads their work log.
-//   - Faults: kinds.go lists them, schedule.go plans the random ones, inject.go times them, and apply.go makes them.
+//   - The test: run.go has its course, and config.go and profile.go its settings. Config.testbedSpec says which
+//     servers a run needs.
+//   - Clients: clients.go runs the processes. program.go prepares those of a user's program, and logwatcher.go reads
+//     their work log.
+//   - Faults: kinds.go says which a run can make, schedule.go plans the random ones, and inject.go begins and ends them.
 //   - Scenarios: scenario.go lists them, play.go plays one, and table.go all. Their scripts are in scripts.go, and
 //     consist of the steps in steps.go, lease.go and neverfree.go.
 //   - The sweep: solo.go finds the places, interrupt.go plays one, and sweeper.go all.

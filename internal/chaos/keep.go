@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/builtin"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
@@ -74,7 +75,7 @@ func (r *Result) writeTo(dir string) error {
 		}))
 
 	for i := range r.Names {
-		name := lockName(i)
+		name := builtin.LockName(i)
 		if !r.FromLog && slices.ContainsFunc(r.Violations, func(v Violation) bool { return v.Name == name }) {
 			err = errors.Join(err, write(name+".html", func(f *os.File) error {
 				_, err := judge.Visualize(f, r.History, name, pagePatience)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/builtin"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/testbed"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
@@ -32,7 +33,7 @@ func judgedIn(t *testing.T, dir string, h judge.History, patience time.Duration)
 
 // held is a lease from an Acquire that took from start to end.
 func held(client, token string, start, end, until time.Duration) judge.Op {
-	return judge.Op{Client: client, Kind: judge.Acquire, Name: lockName(0), Token: token, Start: start, End: end, Outcome: judge.OK, Until: until}
+	return judge.Op{Client: client, Kind: judge.Acquire, Name: builtin.LockName(0), Token: token, Start: start, End: end, Outcome: judge.OK, Until: until}
 }
 
 func TestAHistoryWithAViolationIsKeptWithItsPage(t *testing.T) {
@@ -52,10 +53,10 @@ func TestAHistoryWithAViolationIsKeptWithItsPage(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(result), `"seed": 9`)
 
-	page, err := os.ReadFile(filepath.Join(out.Kept, lockName(0)+".html"))
+	page, err := os.ReadFile(filepath.Join(out.Kept, builtin.LockName(0)+".html"))
 	require.NoError(t, err)
 	require.Contains(t, string(page), "acquire (token two)")
-	require.NoFileExists(t, filepath.Join(out.Kept, lockName(1)+".html"), "that name broke no rule")
+	require.NoFileExists(t, filepath.Join(out.Kept, builtin.LockName(1)+".html"), "that name broke no rule")
 }
 
 // Porcupine gives up on a history with too many possible orders. The run then fails, and is saved like any failed run.
@@ -72,7 +73,7 @@ func TestATimeoutOfTheJudgeFailsTheRun(t *testing.T) {
 	require.False(t, out.AsExpected())
 	require.Equal(t, judge.RuleTimeout, out.Violations[len(out.Violations)-1].Rule)
 	require.FileExists(t, filepath.Join(out.Kept, "history.jsonl"))
-	require.FileExists(t, filepath.Join(out.Kept, lockName(0)+".html"))
+	require.FileExists(t, filepath.Join(out.Kept, builtin.LockName(0)+".html"))
 }
 
 func TestACleanHistoryIsKeptOnRequest(t *testing.T) {
@@ -84,9 +85,9 @@ func TestACleanHistoryIsKeptOnRequest(t *testing.T) {
 	require.Equal(t, Clean, out.Verdict)
 	text, err := os.ReadFile(filepath.Join(out.Kept, "history.jsonl"))
 	require.NoError(t, err)
-	require.JSONEq(t, `{"c":"a","k":"acquire","n":"`+lockName(0)+`","t":"one","s":0,"e":1,"o":"ok","u":900}`, string(text), "the documented format")
+	require.JSONEq(t, `{"c":"a","k":"acquire","n":"`+builtin.LockName(0)+`","t":"one","s":0,"e":1,"o":"ok","u":900}`, string(text), "the documented format")
 	require.FileExists(t, filepath.Join(dir, "result.json"))
-	require.NoFileExists(t, filepath.Join(dir, lockName(0)+".html"), "that page was of the run before")
+	require.NoFileExists(t, filepath.Join(dir, builtin.LockName(0)+".html"), "that page was of the run before")
 }
 
 func TestAFolderThatCannotBeMadeIsRefusedBeforeTheRun(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos/builtin"
 	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/testbed"
@@ -16,7 +17,7 @@ import (
 // TestMain is also the main of the client processes: the test binary starts
 // itself, so they have the race detector when the tests have it.
 func TestMain(m *testing.M) {
-	if ChildMain() {
+	if builtin.Main() {
 		os.Exit(0)
 	}
 	testmain.Run(m)

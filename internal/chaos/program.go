@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/redlock-go/redlock/internal/chaos/builtin"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
 	"github.com/redlock-go/redlock/internal/chaos/testbed"
@@ -88,7 +89,7 @@ func (c Config) giveUp(failure *ProgramError, hasLocked bool, files map[string][
 }
 
 // copyOfProgram prepares a process of the user's program. Its environment is all that it is told.
-func (cs *clientSet) copyOfProgram(p *process, o clientSpec) (input []byte, err error) {
+func (cs *clientSet) copyOfProgram(p *process, o builtin.Spec) (input []byte, err error) {
 	nodes := make([]string, len(o.Nodes))
 	for i, d := range o.Nodes {
 		nodes[i], err = d.ForProgram()

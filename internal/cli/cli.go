@@ -16,7 +16,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/builtin"
 	"github.com/redlock-go/redlock/internal/cli/supervise"
 	"github.com/redlock-go/redlock/internal/core/config"
 	"github.com/redlock-go/redlock/internal/core/diag"
@@ -91,7 +91,7 @@ func Run(ctx context.Context, args, environ []string, stdin io.Reader, stdout, s
 	diag.AdviseCommand()
 
 	// chaos, run and elect start this binary again, as a client or as the watchdog.
-	if chaos.ChildMain() || supervise.Watchdog(args) {
+	if builtin.Main() || supervise.Watchdog(args) {
 		return exitOK
 	}
 

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock"
-	"github.com/redlock-go/redlock/internal/chaos"
+	"github.com/redlock-go/redlock/internal/chaos/builtin"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/testing/posix"
@@ -31,7 +31,7 @@ func TestMain(m *testing.M) {
 	if delay, err := time.ParseDuration(os.Getenv(slowWatchdog)); err == nil && os.Args[0] == "watchdog" {
 		time.Sleep(delay)
 	}
-	if chaos.ChildMain() { // the test binary as a client of chaos
+	if builtin.Main() { // the test binary as a client of chaos
 		os.Exit(0)
 	}
 	if os.Getenv("REDLOCK_TEST_MAIN") != "" { // the test binary as the command itself

@@ -1,4 +1,4 @@
-package chaos
+package builtin
 
 import (
 	"context"
@@ -12,7 +12,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 )
 
-// This file is the built-in client with [Config.Elections]. Each term of a leader is recorded as a hold, so that the
+// This file is the built-in client with [Spec.Elections]. Each term of a leader is recorded as a hold, so that the
 // judge finds two leaders as it finds two holders.
 
 // errLeft is the error of a candidate whose election ended although it neither resigned nor was stopped.
@@ -20,7 +20,7 @@ var errLeft = errors.New("a candidate has left its election")
 
 // campaign takes part in one election until the worker resigns. It returns only errors that no fault explains.
 func (w *worker) campaign(ctx context.Context) error {
-	o := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(rand.IntN(w.o.Names))}
+	o := judge.Op{Client: w.name, Kind: judge.Acquire, Name: LockName(rand.IntN(w.o.Names))}
 	beginAcquire := func() {
 		o.Outcome = ""
 		o.Token = ""

@@ -1,4 +1,4 @@
-package chaos
+package builtin
 
 import (
 	"bytes"
@@ -66,8 +66,8 @@ type opKey struct {
 
 func keyOf(o *judge.Op) opKey { return opKey{o.Client, o.Name, o.Kind, o.Start} }
 
-// readHistory parses the history of a client whose process was gone at the time ended.
-func readHistory(text []byte, ended time.Duration) (judge.History, error) {
+// ReadHistory parses the history of a client whose process was gone at the time ended.
+func ReadHistory(text []byte, ended time.Duration) (judge.History, error) {
 	// A last line without its end was being written when the client was killed.
 	text = text[:bytes.LastIndexByte(text, '\n')+1]
 	h, err := judge.Read(bytes.NewReader(text))

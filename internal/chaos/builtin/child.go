@@ -1,4 +1,4 @@
-package chaos
+package builtin
 
 import (
 	"context"
@@ -22,12 +22,12 @@ import (
 // This file is the built-in client, which runs in a child process. Under random faults its workers acquire, hold and
 // release locks, and record each operation in a history for the judge.
 
-// childEnv makes this process a built-in client. Its clientSpec comes on standard input, since addresses may contain
-// passwords.
-const childEnv = "REDLOCK_ATTACK_CHILD"
+// Env is the environment variable that makes this process a built-in client. Its [Spec] comes on standard input, since
+// addresses may contain passwords.
+const Env = "REDLOCK_ATTACK_CHILD"
 
-// clientSpec tells a client process what to do.
-type clientSpec struct {
+// Spec tells a client process what to do.
+type Spec struct {
 	Client    string           `json:"client"`
 	File      string           `json:"file"` // where the history or the work log goes
 	Nodes     []testbed.Route  `json:"nodes"`
@@ -41,10 +41,10 @@ type clientSpec struct {
 }
 
 // validity is how long a holder trusts one renewal.
-func (o *clientSpec) validity() time.Duration { return min(o.Settings.TTL, o.Settings.MaxTTL) }
+func (o *Spec) validity() time.Duration { return min(o.Settings.TTL, o.Settings.MaxTTL) }
 
 // locker returns the client's Locker, which dials each server through its proxy.
-func (o *clientSpec) locker(more ...redlock.Option) (*redlock.Locker, error) {
+func (o *Spec) locker(more ...redlock.Option) (*redlock.Locker, error) {
 	var all []redlock.Node
 	for _, d := range o.Nodes {
 		nodes, err := d.Nodes()
@@ -56,18 +56,18 @@ func (o *clientSpec) locker(more ...redlock.Option) (*redlock.Locker, error) {
 	return redlock.New(all, append(o.Settings.Options(), more...)...)
 }
 
-// lockName returns the name of the i-th lock under random faults.
-func lockName(i int) string { return fmt.Sprintf("chaos-%d", i) }
+// LockName returns the name of the i-th lock under random faults.
+func LockName(i int) string { return fmt.Sprintf("chaos-%d", i) }
 
 // fenced reports whether the i-th lock is acquired with a fencing token. Every second lock is, so that a run tests both
 // kinds of lease. All clients choose alike, since a plain lease has no token whose order could be judged.
 func fenced(i int) bool { return i%2 == 1 }
 
-// ChildMain is the main of a client process, which is this binary, started again. It reports whether the process was
+// Main is the main of a client process, which is this binary, started again. It reports whether the process was
 // one; then its work is done, and the caller ends. A failure ends the process with exit code 1. Call it first thing in
-// main, and in TestMain of tests that call [Run].
-func ChildMain() bool {
-	if os.Getenv(childEnv) == "" {
+// main, and in TestMain of tests that call chaos.Run.
+func Main() bool {
+	if os.Getenv(Env) == "" {
 		return false
 	}
 	if err := childMain(os.Stdin, os.Stdout); err != nil {
@@ -80,7 +80,7 @@ func ChildMain() bool {
 // childMain acquires and releases locks until its input ends, as it also does when the parent dies. From time to time
 // it prints the number of grants to out.
 func childMain(in io.Reader, out io.Writer) error {
-	var o clientSpec
+	var o Spec
 	if err := json.NewDecoder(in).Decode(&o); err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func childMain(in io.Reader, out io.Writer) error {
 
 // client is a client process at work.
 type client struct {
-	o      *clientSpec
+	o      *Spec
 	clock  runclock.Clock
 	rec    *recorder
 	locker *redlock.Locker
@@ -244,7 +244,7 @@ func (w *worker) lockOnce(ctx context.Context) error {
 		opts = append(opts, redlock.WithFencing())
 	}
 
-	o := judge.Op{Client: w.name, Kind: judge.Acquire, Name: lockName(i), Start: w.clock.Now()}
+	o := judge.Op{Client: w.name, Kind: judge.Acquire, Name: LockName(i), Start: w.clock.Now()}
 	w.rec.begin(o)
 	lease, err := w.locker.Acquire(ctx, o.Name, opts...)
 	o.End = w.clock.Now()

@@ -1,4 +1,4 @@
-package chaos
+package builtin
 
 import (
 	"context"
@@ -13,7 +13,7 @@ import (
 
 // holdAndLog is the built-in client of a scenario. Like a user's program, it locks again and again and appends a line
 // to the work log at each step, so both are judged alike.
-func holdAndLog(ctx context.Context, o *clientSpec) error {
+func holdAndLog(ctx context.Context, o *Spec) error {
 	const step = 25 * time.Millisecond
 
 	log, err := os.OpenFile(o.File, os.O_WRONLY|os.O_APPEND, 0)

@@ -1,4 +1,4 @@
-package chaos
+package builtin
 
 import (
 	"bufio"
@@ -54,7 +54,7 @@ func TestAnOperationUnderWayAtADeathIsUnknown(t *testing.T) {
 		r.begin(release)
 	})
 
-	h, err := readHistory(text, 50)
+	h, err := ReadHistory(text, 50)
 	require.NoError(t, err)
 	release.Outcome = judge.Unknown
 	release.End = 50
@@ -64,14 +64,14 @@ func TestAnOperationUnderWayAtADeathIsUnknown(t *testing.T) {
 	require.True(t, judge.Judge(h, judge.Options{TTL: time.Second}).OK())
 
 	// It dies while it writes that it begins to release: then it has not begun.
-	h, err = readHistory(text[:len(text)-5], 50)
+	h, err = ReadHistory(text[:len(text)-5], 50)
 	require.NoError(t, err)
 	require.Equal(t, judge.History{got, other}, h)
 
 	// What is broken elsewhere is no death.
-	_, err = readHistory(bytes.Replace(text, []byte(`{"c":"c/w1","k":"acquire","n":"n","t"`), []byte(`{"c":`), 1), 50)
+	_, err = ReadHistory(bytes.Replace(text, []byte(`{"c":"c/w1","k":"acquire","n":"n","t"`), []byte(`{"c":`), 1), 50)
 	require.Error(t, err)
-	h, err = readHistory(nil, 50)
+	h, err = ReadHistory(nil, 50)
 	require.NoError(t, err)
 	require.Empty(t, h)
 }
@@ -88,7 +88,7 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 
 	origin, err := runclock.Monotonic()
 	require.NoError(t, err)
-	o := clientSpec{
+	o := Spec{
 		Client: "me", File: filepath.Join(t.TempDir(), "me.jsonl"), Nodes: []testbed.Route{{URL: server.Addr(), Proxies: map[string]string{server.Addr(): proxy.Addr()}}},
 		Names: 1, Workers: 3, Origin: origin,
 		Settings: testbed.Settings{
@@ -125,7 +125,7 @@ func TestAClientRecordsWhatItDoes(t *testing.T) {
 
 	raw, err := os.ReadFile(o.File)
 	require.NoError(t, err)
-	h, err := readHistory(raw, 0)
+	h, err := ReadHistory(raw, 0)
 	require.NoError(t, err)
 	v := judge.Judge(h, judge.Options{TTL: o.Settings.TTL})
 	require.True(t, v.OK(), v)
@@ -149,7 +149,7 @@ func TestARenewalAfterTheReleaseBeganIsNoViolation(t *testing.T) {
 	require.NoError(t, err)
 
 	text := recorded(t, func(r *recorder) {
-		w := &worker{name: "w", client: &client{o: &clientSpec{Settings: testbed.Settings{TTL: ttl, MaxTTL: ttl}}, clock: now, rec: r, open: map[string]*holding{}, last: map[string]grant{}}}
+		w := &worker{name: "w", client: &client{o: &Spec{Settings: testbed.Settings{TTL: ttl, MaxTTL: ttl}}, clock: now, rec: r, open: map[string]*holding{}, last: map[string]grant{}}}
 		acquire := judge.Op{Client: w.name, Kind: judge.Acquire, Name: "n", Start: now.Now()}
 		lease, err := locker.Acquire(t.Context(), acquire.Name)
 		require.NoError(t, err)
@@ -161,7 +161,7 @@ func TestARenewalAfterTheReleaseBeganIsNoViolation(t *testing.T) {
 		require.NoError(t, lease.Release(t.Context()))
 	})
 
-	history, err := readHistory(text, now.Now())
+	history, err := ReadHistory(text, now.Now())
 	require.NoError(t, err)
 	require.Empty(t, judge.Judge(history, judge.Options{TTL: ttl}).Violations)
 }

@@ -1,0 +1,9 @@
+package builtin
+
+import (
+	"testing"
+
+	"github.com/redlock-go/redlock/internal/testing/testmain"
+)
+
+func TestMain(m *testing.M) { testmain.Run(m) }
