@@ -74,6 +74,59 @@ func TestChaosLoopWithoutRenewalPassesLongWork(t *testing.T) {
 	})
 }
 
+// plainLockMain is a main for the Go example, with a lock whose validity counts from the moment SINCE. Its client has no
+// timeout, which would hide a late reply.
+const plainLockMain = `func main() {
+	client := redis.NewClient(&redis.Options{Addr: env("REDLOCK_NODES"), ReadTimeout: -1})
+	loop(lock{
+		acquire: func(ctx context.Context, h *hold) (bool, error) {
+			ok, err := client.SetNX(ctx, h.key, h.id, h.ttl).Result()
+			validUntil := SINCE.Add(h.ttl)
+			h.asked = validUntil.Add(-h.ttl)
+			return ok, err
+		},
+		release: func(ctx context.Context, h *hold) error {
+			return client.Eval(ctx, "return redis.call('get',KEYS[1]) == ARGV[1] and redis.call('del',KEYS[1])", []string{h.key}, h.id).Err()
+		},
+	})
+}
+
+func exampleMain() {`
+
+func TestChaosLoop_LetsLateGrantTestALibrarysValidity(t *testing.T) {
+	testmain.ReleaseOnly(t)
+	testmain.NeedRedis(t)
+	needs(t, "python3-redis", "/usr/bin/python3 -c 'import redis'")
+
+	inGo := func(since string) string {
+		return changed(t, page(t, "examples/chaostest/main.go"), "func main() {", changed(t, plainLockMain, "SINCE", since),
+			`"github.com/redlock-go/redlock"`, `"github.com/redlock-go/redlock"; "github.com/redis/go-redis/v9"`)
+	}
+	inPython := func(since string) string {
+		return changed(t, page(t, "examples/chaostest/lock.py"), "socket_timeout=TTL / 10, **login)\n\n", "**login)\n\n",
+			"return hold.lock.acquire(blocking=False)", "ok = hold.lock.acquire(blocking=False); hold.asked = "+since+"; return ok")
+	}
+	const play = "redlock chaos --self-hosted 1 --scenario late-grant --ttl 4s -- "
+	const playGo = "go build -o $DIR/lock $DIR/lock.go\n" + play + "$DIR/lock"
+	const playPython = play + "/usr/bin/python3 $DIR/lock.py"
+
+	for name, c := range map[string]struct{ file, program, script, says string }{
+		"Go, from the reply":       {"lock.go", inGo("time.Now()"), playGo, "VIOLATED in late-grant"},
+		"Go, from the request":     {"lock.go", inGo("h.asked"), playGo, "no violation"},
+		"Python, from the reply":   {"lock.py", inPython("time.monotonic()"), playPython, "VIOLATED in late-grant"},
+		"Python, from the request": {"lock.py", inPython("hold.asked"), playPython, "no violation"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dir := withRedlock(t)
+			write(t, dir+"/"+c.file, c.program)
+
+			out := sh(t, dir, "", offline+c.script+" || true", testmain.BuildFlags(), "DIR="+dir, "TMPDIR="+t.TempDir())
+
+			require.Contains(t, out, c.says)
+		})
+	}
+}
+
 func TestChaosPageIsWhole(t *testing.T) {
 	text := page(t, "docs/chaos-testing.md")
 	python := regexp.MustCompile("(?s)```python\n(.*?)```").FindStringSubmatch(text)

@@ -37,6 +37,10 @@ class Hold:
         self.fence = 0  # acquire sets fence if there is a fencing token
         self.lost = lambda: False  # acquire sets lost if the library tells of a lost lock
 
+        # asked is when the TTL began. The loop takes the time before each request, because a reply can be late, and so
+        # hides a library's wrong validity. To test that validity, acquire and renew set asked to its end minus TTL.
+        self.asked = time.monotonic()
+
 
 def connect(nodes):
     url = urlsplit(nodes if "://" in nodes else "//" + nodes)
@@ -54,33 +58,32 @@ def connect(nodes):
 
 def attempt(server, hold):
     """Acquires, works and releases once. Returns how long to rest before the next attempt."""
-    asked = time.monotonic()  # the TTL counts from before the request, because a reply can be late
     if not acquire(server, hold):
         return 0.1
 
     try:
         # An acquire that has blocked does not say when the TTL began, and a verdict needs half a TTL of work.
-        if not renew and time.monotonic() - asked > TTL / 5:
+        if not renew and time.monotonic() - hold.asked > TTL / 5:
             print("the acquire took too much of the TTL; acquiring again", file=sys.stderr)
             return 0  # the lock is free then, so the next acquire is quick
-        work(server, hold, asked)
+        work(server, hold)
         return 0.3  # few locks have a queue: give the other copies a turn
     finally:
         release(server, hold)  # also a lost lock: that is when a wrong release does its harm
 
 
-def work(server, hold, asked):
+def work(server, hold):
     """Logs steps until the work is done, or the lock can no longer be relied on."""
     trusted = TTL / 3 if renew else TTL * 4 / 5
     end = time.monotonic() + HOLD
     while time.monotonic() < end and not hold.lost():
-        if time.monotonic() - asked < trusted:
+        if time.monotonic() - hold.asked < trusted:
             steps.write(f"job {hold.id} {hold.fence}\n".encode())
             time.sleep(0.02)
         elif not renew:
             return
         else:
-            asked = time.monotonic()
+            hold.asked = time.monotonic()
             if not renew(server, hold):
                 print("the renewal was refused", file=sys.stderr)
                 return

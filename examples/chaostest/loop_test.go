@@ -22,6 +22,11 @@ func TestAttemptWorksOnlyWhileTheLockIsValid(t *testing.T) {
 		time.Sleep(ttl / 2)
 		return true, nil
 	}
+	slowButValid := func(ctx context.Context, h *hold) (bool, error) {
+		time.Sleep(ttl / 2)
+		h.asked = time.Now()
+		return true, nil
+	}
 	lostSoon := func(ctx context.Context, h *hold) (bool, error) {
 		held, cancel := context.WithCancel(ctx)
 		time.AfterFunc(ttl/10-time.Millisecond, cancel)
@@ -45,6 +50,8 @@ func TestAttemptWorksOnlyWhileTheLockIsValid(t *testing.T) {
 		"late grant, renewed":      {slow, yes, 2 * ttl, 1, true},
 		"late grant, lost":         {slow, no, 0, 1, true},
 		"late grant, no renewal":   {slow, nil, 0, 1, false},
+		"a grant's own validity":   {slowButValid, nil, ttl * 4 / 5, 1, true},
+		"a renewal's own validity": {yes, slowButValid, ttl, 1, true},
 		"the library tells a loss": {lostSoon, yes, ttl / 10, 1, true},
 	} {
 		t.Run(name, func(t *testing.T) {

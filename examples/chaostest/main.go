@@ -48,10 +48,13 @@ type hold struct {
 	ctx   context.Context // acquire sets ctx if the library tells of a lost lock
 	fence uint64          // acquire sets fence if there is a fencing token
 
+	// asked is when the TTL began. The loop takes the time before each request, because a reply can be late, and so
+	// hides a library's wrong validity. To test that validity, acquire and renew set asked to its end minus ttl.
+	asked time.Time
+
 	lock   lock
 	length time.Duration // how long the work takes
 	steps  io.Writer     // the log that redlock chaos judges
-	asked  time.Time     // the TTL counts from before the request, because a reply can be late
 }
 
 var (
