@@ -39,7 +39,7 @@ type Config struct {
 	Program []string
 	// Prefix is the key prefix of a Program on self-hosted servers. All other runs have a random one.
 	Prefix string
-	// Scenarios are played before the random faults: their names, or AllScenarios.
+	// Scenarios are played before the random faults: their names, BugScenarios or AllScenarios.
 	Scenarios []string
 	// ScenariosOnly leaves the random faults out.
 	ScenariosOnly bool

@@ -1,8 +1,6 @@
 package chaos
 
 import (
-	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
@@ -11,9 +9,6 @@ import (
 )
 
 // This file lists the scenarios, which docs/chaos-reference.md describes. table.go plays them.
-
-// AllScenarios in [Config.Scenarios] stands for all of them. Those that cannot be played get a row that says why.
-const AllScenarios = "all"
 
 // scenario is one fault, aimed at one hold while another client waits.
 type scenario struct {
@@ -212,29 +207,4 @@ func ScenarioNames() (names []string) {
 		names = append(names, s.name)
 	}
 	return names
-}
-
-// CheckScenarios returns an error if Scenarios names one that is unknown, or that the run cannot play, or if
-// nothing would use NodeCommand.
-func (c Config) CheckScenarios() error {
-	restart := scenarios[slices.Index(ScenarioNames(), "restart")]
-	isChosen := slices.Contains(c.Scenarios, restart.name) || slices.Contains(c.Scenarios, AllScenarios)
-	restarts := restart.lacking(c) == "" && isChosen
-	if c.NodeCommand != "" && c.ScenariosOnly && !restarts {
-		return errors.New("only random faults and the scenario restart, on plain servers, use --allow-node-faults; add --for 60s for random faults")
-	}
-
-	for _, name := range c.Scenarios {
-		if name == AllScenarios {
-			continue
-		}
-		i := slices.Index(ScenarioNames(), name)
-		if i < 0 {
-			return fmt.Errorf("%q is not a scenario; choose %s, or from %v", name, AllScenarios, ScenarioNames())
-		}
-		if need := scenarios[i].lacking(c); need != "" {
-			return fmt.Errorf("the scenario %s needs %s", name, need)
-		}
-	}
-	return nil
 }

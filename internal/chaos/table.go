@@ -76,7 +76,7 @@ const (
 )
 
 // playScenarios plays the scenarios of c, several at a time. The failure of one scenario goes into its row. There is an
-// error only if the test was interrupted, a user's server may be down, or no scenario got as far as a hold.
+// error only if the test was interrupted, a user's server may be down, or no scenario got as far as a hold, or counts.
 func playScenarios(ctx context.Context, c Config) (table, error) {
 	if len(c.Scenarios) == 0 {
 		return nil, nil
@@ -137,18 +137,14 @@ func playScenarios(ctx context.Context, c Config) (table, error) {
 	if undo, found := errtype.As[*UndoError](errors.Join(errs...)); found {
 		return nil, undo // the user must hear of it, whatever has ended the test
 	}
-	return rows, cmp.Or(context.Cause(ctx), c.checkLocked(due))
+	return rows, cmp.Or(context.Cause(ctx), c.checkLocked(due), rows.checkCounted())
 }
-
-// isNamed reports whether a scenario was asked for by its name.
-func (c Config) isNamed(scenario string) bool { return slices.Contains(c.Scenarios, scenario) }
 
 // planTable returns a row for each scenario that was asked for, and those of them that can be played.
 func (c Config) planTable() (rows table, due []*Row) {
 	rows = make(table, 0, len(scenarios)) // due points into rows, so append must not move them
 	for _, s := range scenarios {
-		named := c.isNamed(s.name)
-		if !named && !slices.Contains(c.Scenarios, AllScenarios) {
+		if !c.isChosen(s) {
 			continue
 		}
 
@@ -157,7 +153,7 @@ func (c Config) planTable() (rows table, due []*Row) {
 		if need := s.lacking(c); need != "" {
 			row.Note = "needs " + need
 		} else {
-			row.Counts = named || !s.beyond
+			row.Counts = c.isNamed(s.name) || !s.beyond
 			due = append(due, row)
 		}
 	}
@@ -179,6 +175,14 @@ func (c Config) checkLocked(played []*Row) error {
 		}
 	}
 	return nil
+}
+
+// checkCounted returns an error if no row counts, since such a test must not pass.
+func (t table) checkCounted() error {
+	if slices.ContainsFunc(t, func(row Row) bool { return row.Counts }) {
+		return nil
+	}
+	return fmt.Errorf("chaos: no scenario could test the lock; %s: %s", t[0].Name, t[0].Note)
 }
 
 func (row *Row) hasLocked() bool { return row.run.Grants > 0 }

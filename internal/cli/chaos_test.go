@@ -80,6 +80,7 @@ func TestChaos_UsesTheNodeFaultCommandButOmitsItFromTheReplay(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "docker $REDLOCK_ACTION n$REDLOCK_INDEX", cfg.NodeCommand)
 	require.Equal(t, []string{"kill", "stop"}, cfg.NodeActions)
+	cmd.chosen = cfg
 	require.Contains(t, cmd.replayCommand(&chaos.Result{Theirs: true}), "--allow-node-faults … --node-faults kill,stop")
 	require.NotContains(t, cmd.replayCommand(&chaos.Result{Theirs: true}), "docker")
 
@@ -154,6 +155,9 @@ func TestChaos_RefusesBadFlags(t *testing.T) {
 		{"chaos", "--as", "sentinel", "--profile", "beyond-clock"},
 		{"chaos", "--scenario", "hope"},
 		{"chaos", "--scenario", "failover"},
+		{"chaos", "--scenario", "bugs,failover"},
+		{"chaos", "--scenario", "bugs", "--profile", "beyond"},
+		{"--nodes", "a:1,b:1,c:1", "chaos", "--scenario", "bugs", "--allow-node-faults", "true"},
 		{"chaos", "--scenario", "pause", "--profile", "beyond"},
 		{"--nodes", "a:1,b:1,c:1", "chaos", "--scenario", "restart"},
 		{"--nodes", "a:1,b:1,c:1", "chaos", "--scenario", "delete-key", "--allow-node-faults", "true"},

@@ -5,6 +5,8 @@ import (
 
 	"github.com/alecthomas/kong"
 	"github.com/spf13/cobra"
+
+	"github.com/redlock-go/redlock/internal/chaos"
 )
 
 // This file implements shell completion. kong has none, so its model of the command line is copied into cobra.
@@ -102,7 +104,10 @@ func addFlag(command *cobra.Command, flag *kong.Flag) {
 	_ = command.RegisterFlagCompletionFunc(flag.Name, cobra.FixedCompletions(choicesOf(flag.Value), files))
 }
 
-// choicesOf returns the values of an enum, and nothing for other values.
+// choicesOf returns the values of an enum or of --scenario, and nothing for other values.
 func choicesOf(value *kong.Value) []string {
+	if value.Name == "scenario" { // no enum, since package chaos checks the names against the servers
+		return chaos.ScenarioChoices()
+	}
 	return strings.FieldsFunc(value.Enum, func(r rune) bool { return r == ',' })
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
@@ -26,6 +27,7 @@ func TestCompletionCandidates(t *testing.T) {
 		"ls --ttl ":             noFiles,
 		"ls --onc":              noFiles,
 		"chaos --as ":           "masters sentinel cluster endpoint " + noFiles,
+		"chaos --scenario ":     strings.Join(chaos.ScenarioChoices(), " ") + " " + noFiles,
 		"chaos --html ":         files,
 		"chaos --keep ":         files,
 		"inspect job ":          noFiles,

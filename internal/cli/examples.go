@@ -66,7 +66,7 @@ var examples = map[string][]helpRow{
 	},
 	"chaos": {
 		{"redlock chaos --self-hosted 5 --for 30s --html chaos.html", "Start five servers, inject faults for 30 seconds, and write a report."},
-		{"redlock chaos --self-hosted 1 -- python3 lock.py", "Play all scenarios against your own program, on one server."},
+		{"redlock chaos --self-hosted 1 --scenario bugs -- python3 lock.py", "Look for bugs in your own lock, on one server. A correct lock exits with 0."},
 		{"redlock chaos --as cluster --scenario failover -- ./worker", "Play one scenario on a Cluster."},
 		{"redlock chaos --judge work.log", "Look for two holders in a log that your own setup has written."},
 		{"redlock chaos --self-hosted 3 --as sentinel --seed 7", "Use Sentinel groups, with a reproducible sequence of faults."},

@@ -52,7 +52,7 @@ var stages = map[string]stage{
 	"bench":       {servers: 1, before: initialized + "export REDLOCK_FOR=100ms\n", quick: []string{" --for 10s", ""}},
 	"chaos": {
 		before: `for client in a b; do for step in 1 2 3; do echo job $client.1; done; done >work.log` + "\n",
-		quick:  []string{"--for 30s", "--for 4s --clients 2", "--seed 7", "--seed 7 --for 20s", "redlock chaos --self-hosted 1", shortChaos + " --scenario crash --self-hosted 1"},
+		quick:  []string{"--for 30s", "--for 4s --clients 2", "--seed 7", "--seed 7 --for 20s", "redlock chaos --self-hosted 1 --scenario bugs", shortChaos + " --self-hosted 1 --scenario crash"},
 	},
 	"version":    {needs: []string{"jq"}},
 	"completion": {needs: []string{"zsh", "fish"}},

@@ -1,7 +1,11 @@
 package cli
 
 import (
+	"strings"
+
 	"github.com/alecthomas/kong"
+
+	"github.com/redlock-go/redlock/internal/chaos"
 )
 
 // grammar declares the global flags and the commands for kong. The first sentence of a command's help is its line in
@@ -51,6 +55,7 @@ func (a *app) parser() (*kong.Kong, error) {
 		kong.Writers(a.out, a.stderr), // help is our own text, and needs no escaping
 		// Run recovers this panic, and returns its exit code.
 		kong.Help(printHelp), kong.Exit(func(c int) { panic(exitError(c)) }),
+		kong.Vars{"scenarios": strings.Join(chaos.ScenarioChoices(), ", ")},
 		kong.Resolvers(kong.ResolverFunc(a.resolve)), kong.Bind(a),
 	)
 }
