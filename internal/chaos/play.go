@@ -150,7 +150,7 @@ func (s *scenarioPlay) explain(out *Result, v *judge.Violation) {
 // but not the built-in client where redlock promises to survive the loss.
 func (s *scenarioPlay) causeOf(violated time.Duration) Cause {
 	c := s.r.c
-	isPlain := c.Program != nil || c.BestEffort || c.scenario.beyond
+	isPlain := c.MayBePlainLock() || c.scenario.beyond
 	if isAfterFault := s.began != 0 && violated >= s.began; c.scenario.losesKeys && isPlain && isAfterFault {
 		return PlainLock
 	}

@@ -64,6 +64,9 @@ type Result struct {
 	FromLog bool            `json:"-"` // History was made of a work log
 	Untimed bool            `json:"-"` // of one without times: line N is at N seconds
 
+	// KeyLoss is the last random fault before the first violation that may have lost the key of a plain lock, or nil.
+	KeyLoss *FaultRecord `json:"-"`
+
 	files           map[string][]byte // the work log and the clients' output, by file name
 	withoutHolder   *float64          // see Row
 	cause           Cause             // see Row
@@ -228,6 +231,7 @@ func (r *Result) showsNothing(reason string) {
 // conclude adds the scenarios to the result of a run. It keeps the evidence if that was asked for, or has to be looked at.
 func (c Config) conclude(out Result, played table) (Result, error) {
 	out.Scenarios = played
+	out.KeyLoss = c.keyLossIn(&out)
 	if out.Verdict != Nothing {
 		out.Reason = ""
 	}
@@ -245,6 +249,26 @@ func (c Config) conclude(out Result, played table) (Result, error) {
 		return out, fmt.Errorf("chaos: the history could not be saved: %w", err)
 	}
 	return out, nil
+}
+
+// MayBePlainLock reports whether the clients may lack a quarantine, so that a lost key excuses two holders.
+func (c Config) MayBePlainLock() bool { return c.Program != nil || c.BestEffort }
+
+// keyLossIn returns [Result.KeyLoss].
+func (c Config) keyLossIn(out *Result) *FaultRecord {
+	// A scenario has a Cause, and the other profiles expect their violations.
+	needsExcuse := out.Scenario == "" && c.Profile == Assume && len(out.Violations) > 0
+	if !needsExcuse || !c.MayBePlainLock() {
+		return nil
+	}
+
+	first := slices.MinFunc(out.Violations, func(a, b Violation) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
+	for _, f := range slices.Backward(out.Faults) {
+		if f.AtMillis <= first.AtMillis && f.Kind.MayLoseKeys() {
+			return &f
+		}
+	}
+	return nil
 }
 
 // countFaults counts the faults by kind.

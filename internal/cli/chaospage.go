@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos"
@@ -23,7 +24,7 @@ func (c *chaosCmd) write(w io.Writer, out *chaos.Result) error {
 	r := report.Run{
 		Title: "redlock chaos on " + nodesOf(out), Nodes: len(out.NodeNames), Clients: out.Clients,
 		TTL: time.Duration(out.TTLMillis) * time.Millisecond, Took: ms(out.Seconds * 1000), Ops: out.History, Verdict: out.Judged,
-		Note: note(out), Unshown: out.Reason, FromLog: out.FromLog, Untimed: out.Untimed, NotInjected: notInjected(out),
+		Note: c.note(out), Unshown: out.Reason, FromLog: out.FromLog, Untimed: out.Untimed, NotInjected: notInjected(out),
 		Scenarios: scenarioRows(out), Limits: causedBy(chaos.PlainLock, failedRows(out)), Command: c.replayCommand(out),
 		Facts: []report.Fact{{Name: "Grants with a fencing token", Value: strconv.Itoa(out.Fenced)}, {Name: "Rules checked", Value: c.judgedRules(out)}},
 	}
@@ -100,7 +101,7 @@ func (c *chaosCmd) stories(out *chaos.Result) (stories []chaosStory) {
 	}
 
 	for _, row := range failedRows(out) {
-		tell(row.Name+": ", row.Violations[0], c.commandLine(out, "--scenario", row.Name))
+		tell(row.Name+": ", row.Violations[0], c.scenarioCommand(out, row.Name))
 	}
 
 	// Without random faults, out.Violations are those of a scenario, and need no second story.
@@ -131,15 +132,33 @@ func headlineOf(v chaos.Violation) string {
 	return v.Rule + ": " + v.Text
 }
 
-// note explains the verdict of a profile that breaks the lock's assumptions. It returns "" for the profile assume.
-func note(out *chaos.Result) string {
+// note returns what the page says below its verdict: the part of the summary that the verdict lacks, or what to expect
+// of a profile that breaks the lock's assumptions.
+func (c *chaosCmd) note(out *chaos.Result) string {
 	switch {
 	case out.Profile == chaos.Assume:
-		return ""
+		return c.summaryInSentences(out)
 	case out.AsExpected():
 		return fmt.Sprintf("This is expected: profile %s deliberately breaks the lock's assumptions, to show that violations are detected.", out.Profile)
 	}
 	return fmt.Sprintf("This is not expected: profile %s deliberately breaks the lock's assumptions, but no lock was seen with two holders. That depends on chance: try another seed, or a longer run.", out.Profile)
+}
+
+// summaryInSentences returns how much was tested, the limit of the random faults, and the advice.
+func (c *chaosCmd) summaryInSentences(out *chaos.Result) string {
+	var sentences []string
+	if len(out.Scenarios) > 0 {
+		sentences = append(sentences, coverage(out)+" tested the lock")
+	}
+	if limit := limitOfRandomFaults(out); limit != "" {
+		sentences = append(sentences, limit)
+	}
+	sentences = append(sentences, c.advice(out)...)
+
+	for i, sentence := range sentences {
+		sentences[i] = strings.ToUpper(sentence[:1]) + sentence[1:] + "."
+	}
+	return strings.Join(sentences, " ")
 }
 
 // judgedRules lists the rules that the history was checked against.

@@ -142,10 +142,11 @@ func TestChaosFitsItsTableIn80Columns(t *testing.T) {
 	for i, name := range chaos.ScenarioNames() {
 		rows = append(rows, chaos.Row{
 			Name: name, Verdict: chaos.Violated, Violations: []chaos.Violation{{Rule: judge.RuleFence}}, Breaks: long, Note: long + name,
-			Cause: []chaos.Cause{chaos.Bug, chaos.PlainLock}[i%2],
+			Cause: []chaos.Cause{chaos.Bug, chaos.PlainLock}[i%2], Counts: true,
 		})
 	}
-	lines := append(scenarioTable(rows, 80), causes(rows, 80)...)
+	summary := new(chaosCmd).summary(&chaos.Result{Profile: chaos.Assume, Verdict: chaos.Violated, Scenario: rows[0].Name, Scenarios: rows})
+	lines := append(scenarioTable(rows, 80), wrapLastColumn(summary, 80)...)
 	for _, line := range lines {
 		require.LessOrEqual(t, len(line), 80, line)
 	}

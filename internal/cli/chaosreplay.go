@@ -42,11 +42,19 @@ func (c *chaosCmd) replayCommand(out *chaos.Result) string {
 		"--seed", strconv.FormatUint(out.Seed, 10), "--clients", strconv.Itoa(c.Clients))...)
 }
 
+// scenarioCommand returns a command line that plays only one scenario of the run.
+func (c *chaosCmd) scenarioCommand(out *chaos.Result, name string) string {
+	alone := *c
+	alone.chosen.Scenarios = []string{name}
+	alone.chosen.ScenariosOnly = true
+	return alone.commandLine(out, "--scenario", name)
+}
+
 // commandLine returns a command line with the run's servers, settings and program, and with the flags in what.
 func (c *chaosCmd) commandLine(out *chaos.Result, what ...string) string {
 	words := []string{"redlock", "chaos", "--self-hosted", strconv.Itoa(out.Nodes)}
 	switch {
-	case out.Theirs && c.AllowNodeFaults != "":
+	case out.Theirs && c.chosen.UsesNodeCommand(): // a run that would not use the flag refuses it
 		words = []string{"redlock", "--nodes", omitted, "chaos", "--allow-node-faults", omitted, "--node-faults", strings.Join(c.NodeFaults, ",")}
 	case out.Theirs:
 		words = []string{"redlock", "--nodes", omitted, "chaos"}

@@ -68,35 +68,6 @@ func bar(s chaos.Snapshot) string {
 	return line
 }
 
-// verdict summarizes the result in one sentence.
-func verdict(out *chaos.Result) string {
-	switch {
-	case out.Profile != chaos.Assume && out.AsExpected():
-		return fmt.Sprintf("as expected: with the assumptions broken, %d violations were detected", len(out.Violations))
-	case out.Profile != chaos.Assume:
-		return "NOT as expected: the assumptions were broken, but no lock was seen with two holders"
-	case out.Verdict == chaos.Nothing:
-		return "NOTHING SHOWN: " + out.Reason
-	case out.AsExpected():
-		return "no violation"
-	case out.Scenario == "" && len(out.Violations) == 1: // the violations are from random faults or a judged file
-		return "VIOLATED: 1 violation"
-	case out.Scenario == "":
-		return fmt.Sprintf("VIOLATED: %d violations", len(out.Violations))
-	}
-
-	var failed []string
-	for _, row := range failedRows(out) {
-		failed = append(failed, row.Name)
-	}
-	return "VIOLATED in " + strings.Join(failed, ", ")
-}
-
-// failedRows returns the scenarios whose violations count, apart from those that repeat another.
-func failedRows(out *chaos.Result) []chaos.Row {
-	return slices.DeleteFunc(slices.Clone(out.Scenarios), func(row chaos.Row) bool { return !row.Counts || row.Verdict != chaos.Violated || row.SameAs != "" })
-}
-
 // violationWords name the rules that a scenario can find broken.
 var violationWords = map[string]string{
 	judge.RuleOverlap: "two holders", judge.RuleFence: "tokens out of order", judge.RuleTwice: "granted twice", judge.RuleNeverFree: "never free",
@@ -129,32 +100,36 @@ func scenarioWords(row chaos.Row) (verdict, without, note string) {
 	return verdict, without, note
 }
 
-// print prints the result: the scenarios, the random faults, the verdict, and the stories of violations.
+// print prints the result: the scenarios, the stories of violations, the files that were written, and the summary.
 func (c *chaosCmd) print(a *app, out *chaos.Result) {
+	paragraph := func(lines []string) {
+		if len(lines) > 0 {
+			a.printLines(append(lines, ""))
+		}
+	}
+
 	width := min(80, max(a.outputWidth(), 70))
 	if len(out.Scenarios) > 0 {
-		a.printLines(scenarioTable(out.Scenarios, width))
-		fmt.Fprintln(a.stdout)
+		paragraph(scenarioTable(out.Scenarios, width))
 	}
-
-	// In a file the verdict stays on one line, so that grep finds all of it.
-	a.printLines(wrapLastColumn(append(c.facts(out), []string{"verdict", verdict(out)}), max(a.outputWidth(), 70)))
-	a.printLines(causes(failedRows(out), width))
-
 	for _, s := range c.stories(out) {
-		fmt.Fprintln(a.stdout)
-		a.printLines(storyLines(&s, width))
-	}
-	if more := len(out.Violations) - chaos.MaxStories; more > 0 {
-		fmt.Fprintf(a.stdout, "and %d more\n", more)
+		paragraph(storyLines(&s, width))
 	}
 
+	var rest []string
+	if more := len(out.Violations) - chaos.MaxStories; more > 0 {
+		rest = append(rest, fmt.Sprintf("and %d more", more))
+	}
 	if out.Kept != "" {
-		fmt.Fprintln(a.stdout, "the history is in", out.Kept)
+		rest = append(rest, "the history is in "+out.Kept)
 	}
 	if c.HTML != "" {
-		fmt.Fprintln(a.stdout, "the report is in", c.HTML)
+		rest = append(rest, "the report is in "+c.HTML)
 	}
+	paragraph(rest)
+
+	// In a file each row stays on one line, so that grep finds all of it.
+	a.printLines(wrapLastColumn(c.summary(out), max(a.outputWidth(), 70)))
 }
 
 // scenarioTable formats the scenarios and their footnotes.
@@ -176,35 +151,6 @@ func scenarioTable(scenarios []chaos.Row, width int) []string {
 	lines := wrapLastColumn(rows, width)
 	for i, note := range notes {
 		lines = append(lines, wrap(fmt.Sprintf("(%d) ", i+1), note, width)...)
-	}
-	return lines
-}
-
-// causedBy returns the names of the scenarios whose violation has that cause.
-func causedBy(cause chaos.Cause, failed []chaos.Row) (names []string) {
-	for _, row := range failed {
-		if row.Cause == cause {
-			names = append(names, row.Name)
-		}
-	}
-	return names
-}
-
-// causes separates the failed scenarios that show a bug from those that every plain Redis lock fails, because the
-// servers lose its key.
-func causes(failed []chaos.Row, width int) []string {
-	if len(failed) == 0 {
-		return nil
-	}
-
-	bugs := "none found"
-	if found := causedBy(chaos.Bug, failed); len(found) > 0 {
-		bugs = strings.Join(found, ", ") + ": a correct lock would pass"
-	}
-	lines := wrap("bugs     ", bugs, width)
-
-	if limits := causedBy(chaos.PlainLock, failed); len(limits) > 0 {
-		lines = append(lines, wrap("limits   ", strings.Join(limits, ", ")+": every plain Redis lock fails here, since the servers lose its key", width)...)
 	}
 	return lines
 }

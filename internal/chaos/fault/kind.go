@@ -149,3 +149,14 @@ func (k Kind) IsByGate() bool { return k == HoldRequest || k == HoldReply || k =
 
 // IsByCommand reports whether the kind harms a user's node.
 func (k Kind) IsByCommand() bool { return k == CommandKill || k == CommandStop }
+
+// MayLoseKeys reports whether a server may lack a key that it has granted, after a random fault of the profile assume.
+func (k Kind) MayLoseKeys() bool {
+	switch k {
+	case KillEmpty, KillEverySec, KillWrongClock, FlushAll, ReplicaPeer, EvictVolatile, EvictAllKeys,
+		FailoverByHand, KillMaster, StopMaster, LaggingReplica, IsolateMaster, CommandKill:
+		return true
+	default:
+		return false
+	}
+}
