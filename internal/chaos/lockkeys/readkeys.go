@@ -29,7 +29,8 @@ type Reader struct {
 	scanned    Keys // what the last scan has found
 }
 
-// NewReader returns a reader that has not scanned yet. requested returns the arguments of the clients' requests to a member.
+// NewReader returns a reader that has not scanned yet. requested returns the arguments of the clients'
+// requests to a member.
 func NewReader(tb *testbed.Testbed, now runclock.Clock, requested func(member int) []string) *Reader {
 	return &Reader{testbed: tb, clock: now, requested: requested}
 }

@@ -147,8 +147,8 @@ func deleteEach(ctx context.Context, c *redis.Client, keys []string) error {
 	return err
 }
 
-// ReplicationIDs are the replication ids of the votes that can fail over, as far as they answer. A promotion changes the id,
-// on the old master too once it follows the new one.
+// ReplicationIDs returns the replication ids of the votes that can fail over, as far as they answer. A promotion changes
+// the id, on the old master too once it follows the new one.
 func (tb *Testbed) ReplicationIDs(ctx context.Context) (ids []string) {
 	for _, m := range slices.Concat(tb.Members, tb.added()) {
 		if m.replicaSet == nil && !m.failsOver {
