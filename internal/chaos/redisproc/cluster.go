@@ -58,7 +58,8 @@ func StartCluster(ctx context.Context, masters, replicas int, args ...string) (*
 func startMember(ctx context.Context, args []string) (s *Server, err error) {
 	// A port that is free now may be taken when the server binds it.
 	for range 5 {
-		bus, err := freePort()
+		var bus int
+		bus, err = freePort()
 		if err != nil {
 			return nil, err
 		}
@@ -67,7 +68,7 @@ func startMember(ctx context.Context, args []string) (s *Server, err error) {
 			"--cluster-enabled", "yes", "--cluster-node-timeout", strconv.FormatInt(nodeTimeout.Milliseconds(), 10),
 			"--cluster-port", strconv.Itoa(bus), "--repl-diskless-sync-delay", "0",
 		}, args...)})
-		if err == nil || !strings.Contains(err.Error(), "ddress already in use") {
+		if err == nil || !strings.Contains(err.Error(), portTaken) {
 			return s, err
 		}
 	}

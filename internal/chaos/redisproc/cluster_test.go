@@ -1,6 +1,8 @@
 package redisproc
 
 import (
+	"net"
+	"strconv"
 	"testing"
 	"time"
 
@@ -39,4 +41,17 @@ func TestClusterFailsOverAndMovesSlots(t *testing.T) {
 		return send(t.Context(), c.Replicas[2][0], "set", "{foobar}", "y")
 	}))
 	t.Log("a master was replaced after", time.Since(start))
+}
+
+func TestStartMember_FailsIfItsPortsStayTaken(t *testing.T) {
+	testmain.Long(t)
+	taken, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer taken.Close()
+
+	// The last --cluster-port counts, so each attempt meets the taken port.
+	s, err := startMember(t.Context(), []string{"--cluster-port", strconv.Itoa(taken.Addr().(*net.TCPAddr).Port)})
+
+	require.ErrorContains(t, err, portTaken)
+	require.Nil(t, s)
 }
