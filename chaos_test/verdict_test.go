@@ -60,12 +60,29 @@ func playTrials(t *testing.T, ttl string, trials []trial) {
 				got = row.Violations[0].Rule
 				// Every plain Redis lock fails these two scenarios. Any other violation is the fault of this lock.
 				require.Equal(t, c.scenario == "restart" || c.scenario == "eviction", row.Cause == chaos.PlainLock, text)
+				checkMarks(t, c, row.Violations[0].Requests)
 			}
 
 			require.Contains(t, strings.Split(c.want, "|"), got, text)
 			require.Contains(t, row.Note, c.note)
 			require.Equal(t, c.want == passes, code == 0, text)
 		})
+	}
+}
+
+// checkMarks checks that a story marks the message that the test has held back, and none if it has held back nothing.
+func checkMarks(t *testing.T, c trial, requests []chaos.Request) {
+	t.Helper()
+	hasHeldRequest := slices.ContainsFunc(requests, func(q chaos.Request) bool { return q.SentMillis != 0 })
+	hasHeldReply := slices.ContainsFunc(requests, func(q chaos.Request) bool { return q.ReceivedMillis != 0 })
+
+	switch {
+	case c.note == "before the DEL":
+		require.True(t, hasHeldRequest, "%+v", requests)
+	case c.note == "at the reply to SET":
+		require.True(t, hasHeldReply, "%+v", requests)
+	case c.scenario == "restart", c.scenario == "eviction":
+		require.False(t, hasHeldRequest || hasHeldReply, "%+v", requests)
 	}
 }
 

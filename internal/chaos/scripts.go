@@ -84,12 +84,7 @@ func (s *scenarioPlay) delayReplies(ctx context.Context, f fault.Fault) error {
 	lifted := make(chan struct{})
 	lift := s.deferEnd(func() { close(lifted) })
 	s.addGates(s.holder(), func(int) faultproxy.Gate {
-		return faultproxy.Gate{Request: func(ctx context.Context, _ []byte) {
-			select {
-			case <-lifted:
-			case <-ctx.Done():
-			}
-		}}
+		return faultproxy.Gate{Request: func(ctx context.Context, _ []byte) { faultproxy.HoldRequest(ctx, lifted) }}
 	})
 	if err := s.awaitRival(ctx, func() {}); err != nil {
 		return err

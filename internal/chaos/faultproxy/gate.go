@@ -7,7 +7,7 @@ import (
 
 // Gate sees each chunk of a connection before its receiver can. A function that blocks holds back that chunk and the rest
 // of its direction, while other connections go on. It must return when ctx ends, which it does with the connection.
-// Either function may be nil.
+// It blocks in [HoldRequest] or [HoldReply], so that the Tap learns of it. Either function may be nil.
 type Gate struct {
 	Request func(ctx context.Context, chunk []byte)
 	// Reply returns false to have the chunk lost and the connection reset.

@@ -16,10 +16,7 @@ func holdBack(p *Proxy) (held, lift chan struct{}) {
 			return
 		}
 		held <- struct{}{}
-		select {
-		case <-lift:
-		case <-ctx.Done():
-		}
+		HoldRequest(ctx, lift)
 	}})
 	return held, lift
 }

@@ -29,6 +29,8 @@ type chunk struct {
 	data []byte
 	end  ending
 	at   time.Time // of arrival
+
+	wasHeld bool // by a gate, or by a fault that has ended
 }
 
 // link is one direction of a pair: a reader fills its queue, a writer empties it.
@@ -38,6 +40,8 @@ type link struct {
 	src, dst stream
 	wake     chan struct{} // tells the writer that the queue or the fault has changed
 	space    chan struct{} // tells the reader that the queue has room again
+
+	isGated bool // a gate has held back the last chunk that was read; only the reader uses it
 
 	// Under p.mu.
 	queue    []chunk
@@ -82,8 +86,9 @@ func (l *link) read() {
 		n, err := l.src.Read(buf[:min(room, len(buf))])
 		l.reportRead(buf[:n])
 		if n > 0 {
+			l.isGated = false
 			if passes := l.passGates(buf[:n]); passes {
-				l.push(chunk{data: bytes.Clone(buf[:n])})
+				l.push(chunk{data: bytes.Clone(buf[:n]), wasHeld: l.isGated})
 			}
 		}
 

@@ -99,6 +99,7 @@ func (p *Proxy) Set(f Fault) {
 
 	f.CutReplyAfter = max(0, f.CutReplyAfter)
 	f.DropReplies = max(0, f.DropReplies)
+	p.markHeld()
 	p.fault = f
 	p.epoch++
 	p.cut = nil
@@ -201,7 +202,8 @@ func (p *Proxy) add(client *net.TCPConn) {
 	defer p.mu.Unlock()
 
 	ctx, cancel := context.WithCancel(context.Background())
-	c := &pair{p: p, target: p.target, ctx: ctx, cancel: cancel, client: client, done: make(chan struct{})}
+	c := &pair{p: p, target: p.target, cancel: cancel, client: client, done: make(chan struct{})}
+	c.ctx = context.WithValue(ctx, pairKey{}, c)
 	c.tap = sync.OnceValue(p.newTap)
 	p.pairs[c] = struct{}{}
 	p.stats.Accepted++

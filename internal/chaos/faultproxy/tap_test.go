@@ -11,10 +11,10 @@ import (
 // meter counts the bytes that were sent, arrived, were answered and were received.
 type meter [4]atomic.Int64
 
-func (m *meter) Sent(chunk []byte, _ time.Time)     { m[0].Add(int64(len(chunk))) }
-func (m *meter) Arrived(n int, _ time.Time)         { m[1].Add(int64(n)) }
-func (m *meter) Answered(chunk []byte, _ time.Time) { m[2].Add(int64(len(chunk))) }
-func (m *meter) Received(n int, _ time.Time)        { m[3].Add(int64(n)) }
+func (m *meter) Sent(chunk []byte, _ time.Time)      { m[0].Add(int64(len(chunk))) }
+func (m *meter) Arrived(n int, _ time.Time, _ bool)  { m[1].Add(int64(n)) }
+func (m *meter) Answered(chunk []byte, _ time.Time)  { m[2].Add(int64(len(chunk))) }
+func (m *meter) Received(n int, _ time.Time, _ bool) { m[3].Add(int64(n)) }
 
 func TestATapTellsSentBytesFromDeliveredOnes(t *testing.T) {
 	b := serve(t)

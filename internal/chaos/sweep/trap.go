@@ -42,18 +42,18 @@ func (t *Trap) Gate(server int) faultproxy.Gate {
 			isAtPlace, isPast := t.count(server, conn.decoder.Feed(chunk))
 			switch {
 			case isPast: // a retry or a clean-up after a timeout, which a stopped process would not have sent
-				t.awaitLift(ctx)
+				faultproxy.HoldRequest(ctx, t.lifted)
 			case isAtPlace && t.place.Moment == AtReply:
 				conn.holdsReply.Store(true)
 			case isAtPlace:
 				t.countHeld()
-				t.awaitLift(ctx)
+				faultproxy.HoldRequest(ctx, t.lifted)
 			}
 		},
 		Reply: func(ctx context.Context, _ []byte) bool {
 			if t.connections.track(ctx).holdsReply.Swap(false) {
 				t.countHeld()
-				t.awaitLift(ctx)
+				faultproxy.HoldReply(ctx, t.lifted)
 			}
 			return true
 		},
@@ -83,13 +83,6 @@ func (t *Trap) countHeld() {
 }
 
 func (t *Trap) majority() int { return t.place.servers/2 + 1 }
-
-func (t *Trap) awaitLift(ctx context.Context) {
-	select {
-	case <-t.lifted:
-	case <-ctx.Done():
-	}
-}
 
 // Held returns on how many servers the copy has come to the place.
 func (t *Trap) Held() int {

@@ -83,14 +83,15 @@ func (c *Conn) expectReply(e *exchange, command Command) {
 	}
 }
 
-// Arrived notes that the server was given n more bytes.
-func (c *Conn) Arrived(n int, at time.Time) {
+// Arrived notes that the server was given n more bytes. wasHeld says that the test had held them back.
+func (c *Conn) Arrived(n int, at time.Time, wasHeld bool) {
 	c.recorder.mu.Lock()
 	defer c.recorder.mu.Unlock()
 
 	c.arrived += int64(n)
 	for len(c.unarrived) > 0 && c.unarrived[0].requestEnd <= c.arrived {
 		c.unarrived[0].arrived = at.Sub(c.recorder.origin)
+		c.unarrived[0].wasRequestHeld = wasHeld
 		c.unarrived = c.unarrived[1:]
 	}
 }
@@ -179,14 +180,15 @@ func (c *Conn) addPush(now time.Duration) *exchange {
 	return e
 }
 
-// Received notes that the client was given n more bytes.
-func (c *Conn) Received(n int, at time.Time) {
+// Received notes that the client was given n more bytes. wasHeld says that the test had held them back.
+func (c *Conn) Received(n int, at time.Time, wasHeld bool) {
 	c.recorder.mu.Lock()
 	defer c.recorder.mu.Unlock()
 
 	c.received += int64(n)
 	for len(c.unreceived) > 0 && c.unreceived[0].replyEnd <= c.received {
 		c.unreceived[0].received = at.Sub(c.recorder.origin)
+		c.unreceived[0].wasReplyHeld = wasHeld
 		c.unreceived = c.unreceived[1:]
 	}
 }

@@ -104,7 +104,7 @@ func (r *Recorder) sharedKeys() map[string]bool {
 	return shared
 }
 
-// lines returns a line for each exchange in the window. A routine command gets one only if it was late or lost.
+// lines returns a line for each exchange in the window. A routine command gets one only if it was held back or lost.
 func (j *journal) lines(client string, w Window) (lines []*Line) {
 	for _, e := range j.exchanges {
 		l := e.lineAt(w.End)
@@ -144,7 +144,7 @@ func (c *choice) choose(all []*Line, client string, marks []Mark) {
 	isOfLock := func(l *Line) bool { return c.lockKeys[l.first.request.key] }
 	ofLock := where(latest, isOfLock)
 
-	// The lock's keys come first: requests that were late or lost, the latest ones, and those around the client's
+	// The lock's keys come first: requests that were held back or lost, the latest ones, and those around the client's
 	// marks. The marks leave some room for the steps below.
 	c.take(where(ofLock, (*Line).isDisturbed), nearMark, 1, MaxLines)
 	c.take(ofLock, nearMark, 1, MaxLines)

@@ -10,11 +10,14 @@ import (
 // one line.
 
 const (
-	// lateAfter is how long a message may take through a proxy without being called late.
-	lateAfter = 100 * time.Millisecond
+	// cutOffWithin is how shortly before the end of a story a request may stay unfinished without a fault.
+	cutOffWithin = 100 * time.Millisecond
 	// broadcastWithin is how far apart the same request may arrive at several servers to be one line.
 	broadcastWithin = 250 * time.Millisecond
 )
+
+// blockingCommands let the server wait before it answers.
+var blockingCommands = setOf("BLPOP BRPOP BLMPOP BLMOVE BRPOPLPUSH BZPOPMIN BZPOPMAX BZMPOP XREAD XREADGROUP WAIT WAITAOF")
 
 // Fate is how far a request had come by the end of a story.
 type Fate string
@@ -38,10 +41,10 @@ type Line struct {
 	Count    int           // at the server that got the most
 	Varies   bool          // the repeats differ in an argument, such as a token
 
-	// These times are 0 unless the message took long.
-	Sent     time.Duration // of a request that was held back
-	Answered time.Duration // of a request that blocked
-	Received time.Duration // of a reply that was held back
+	// These times are 0 for any other message, however long it took, since that depends on the machine's load.
+	Sent     time.Duration // of a request that the test held back
+	Answered time.Duration // of a blocking command
+	Received time.Duration // of a reply that the test held back
 
 	first   *exchange
 	reply   reply // empty if there was none in time
@@ -59,7 +62,7 @@ type kind struct{ action, outcome, key string }
 
 func (e *exchange) kind() kind { return kind{action: e.request.action, outcome: e.reply.outcome} }
 
-// isDisturbed reports whether the request or its reply was late, or never came.
+// isDisturbed reports whether the request or its reply was held back, or never came.
 func (l *Line) isDisturbed() bool { return l.Fate != Answered || l.Sent != 0 || l.Received != 0 }
 
 // lineAt returns what had become of an exchange at the time end, or nil if it came later.
@@ -67,40 +70,45 @@ func (e *exchange) lineAt(end time.Duration) *Line {
 	if e.sent > end {
 		return nil
 	}
-	isUnderWay := e.sent > end-lateAfter
+	isUnderWay := e.sent > end-cutOffWithin
 	if isUnderWay && e.received == 0 { // the end of the run has cut it off, not a fault
 		return nil
 	}
 
-	// A request that was sent just before the end gets the usual time to complete, or it would seem lost.
-	hasHappened := func(at time.Duration) bool { return at != 0 && at <= max(end, e.sent+lateAfter) }
-	ifLate := func(at, from, to time.Duration) time.Duration {
-		if hasHappened(to) && to-from > lateAfter {
-			return at
-		}
-		return 0
+	// A step that was merely slow counts even if it came after the end, or a busy machine would seem to lose messages.
+	isMissing := func(at time.Duration, hadToWait bool) bool {
+		stillWaits := hadToWait && at > end
+		return at == 0 || stillWaits
+	}
+	blocks := blockingCommands[e.request.name]
+
+	l := &Line{Servers: []int{e.server}, Request: e.request.text, Fate: NotArrived, From: e.sent, To: e.sent, Count: e.count, first: e}
+	if isMissing(e.arrived, e.wasRequestHeld) {
+		return l
 	}
 
-	l := &Line{
-		Servers: []int{e.server}, Request: e.request.text, Fate: Answered, From: e.arrived, To: e.arrived, Count: e.count, first: e,
-		Sent:     ifLate(e.sent, e.sent, e.arrived),
-		Answered: ifLate(e.answered, e.arrived, e.answered),
-		Received: ifLate(e.received, e.answered, e.received),
+	l.Fate = Unanswered
+	l.From, l.To = e.arrived, e.arrived
+	if e.wasRequestHeld {
+		l.Sent = e.sent
+	}
+	if isMissing(e.answered, blocks) {
+		return l
 	}
 
-	switch {
-	case !hasHappened(e.arrived):
-		l.Fate = NotArrived
-		l.From = e.sent
-		l.To = e.sent
-	case !hasHappened(e.answered):
-		l.Fate = Unanswered
-	case !hasHappened(e.received):
-		l.Fate = NotReceived
+	l.Fate = NotReceived
+	l.Reply = e.reply.text
+	l.reply = e.reply
+	if blocks {
+		l.Answered = e.answered
 	}
-	if hasHappened(e.answered) {
-		l.Reply = e.reply.text
-		l.reply = e.reply
+	if isMissing(e.received, e.wasReplyHeld) {
+		return l
+	}
+
+	l.Fate = Answered
+	if e.wasReplyHeld {
+		l.Received = e.received
 	}
 	return l
 }

@@ -87,6 +87,7 @@ type exchange struct {
 	count   int // more than 1 if it stands for repeats
 
 	sent, arrived, answered, received time.Duration
+	wasRequestHeld, wasReplyHeld      bool // by a fault of the test
 
 	requestEnd, replyEnd int64 // offsets in the streams of its connection
 }
@@ -129,8 +130,8 @@ func (j *journal) add(e *exchange) {
 func (j *journal) mergeRepeats() {
 	latest := make(map[slot]*exchange)
 	j.exchanges = slices.DeleteFunc(j.exchanges, func(e *exchange) bool {
-		// A pending exchange is still being filled in by its Conn, and a late one may show a fault.
-		if e.received == 0 || e.received-e.sent > lateAfter {
+		// A pending exchange is still being filled in by its Conn, and one that was held back shows a fault.
+		if e.received == 0 || e.wasRequestHeld || e.wasReplyHeld {
 			return false
 		}
 

@@ -25,14 +25,14 @@ func newBench(o Options) *bench {
 func (b *bench) send(words ...string) {
 	b.now = b.now.Add(time.Millisecond)
 	b.conn.Sent(encode(words...), b.now)
-	b.conn.Arrived(len(encode(words...)), b.now)
+	b.conn.Arrived(len(encode(words...)), b.now, false)
 }
 
 // answer takes a reply with spaces for its line breaks, and with ~ for its spaces.
 func (b *bench) answer(reply string) {
 	reply = strings.NewReplacer(" ", "\r\n", "~", " ").Replace(reply + " ")
 	b.conn.Answered([]byte(reply), b.now)
-	b.conn.Received(len(reply), b.now)
+	b.conn.Received(len(reply), b.now, false)
 }
 
 // play takes requests and replies in turn. Either may be "".
@@ -131,25 +131,6 @@ func TestABusyLoopIsCounted(t *testing.T) {
 	require.Equal(t, "GET job>nil x20001", b.story())
 }
 
-func TestALineTellsHowFarItsRequestHadCome(t *testing.T) {
-	const s = time.Second
-	b := newBench(Options{})
-	b.conn.Sent([]byte("DEL job\n"), b.origin.Add(s))
-	b.conn.Arrived(8, b.origin.Add(3*s))
-	b.conn.Answered([]byte(":1\r\n"), b.origin.Add(5*s))
-	b.conn.Received(4, b.origin.Add(7*s))
-
-	for end, want := range map[time.Duration]string{
-		2 * s: "not arrived 1s 0s 0s 0s ", 4 * s: "no reply 3s 1s 0s 0s ", 6 * s: "reply not received 3s 1s 5s 0s 1", 8 * s: "answered 3s 1s 5s 7s 1",
-	} {
-		lines, _ := b.Excerpt(Window{End: end})
-		l := lines[0]
-		require.Equal(t, want+"\n", fmt.Sprintln(l.Fate, l.From, l.Sent, l.Answered, l.Received, l.Reply))
-	}
-	early, _ := b.Excerpt(Window{End: s / 2})
-	require.Empty(t, early)
-}
-
 func TestNoPasswordIsShown(t *testing.T) {
 	const given = "zq/with-more-than-sixteen-characters"
 	for _, turns := range [][]string{
@@ -231,4 +212,15 @@ func TestATransactionKeepsItsResult(t *testing.T) {
 	}
 	require.Regexp(t, `^DEL job>QUEUED; EXEC>\[1\]; SETNX job a>QUEUED; EXEC>\[1\]; `, b.story())
 	require.NotContains(t, b.story(), "MULTI")
+}
+
+func TestJournal_MergesNoRepeatThatWasHeldBack(t *testing.T) {
+	b := newBench(Options{})
+	b.play("GET job", "_", "GET job", "")
+	b.conn.Answered([]byte("_\r\n"), b.now)
+	b.conn.Received(3, b.now, true)
+
+	b.journals["a"].mergeRepeats()
+
+	require.Len(t, b.journals["a"].exchanges, 2)
 }
