@@ -49,7 +49,10 @@ func (r *Recorder) Excerpt(w Window) (lines []Line, isPartial bool) {
 	lockKeys := r.keysOf(w.Lock)
 	for _, client := range slices.Sorted(maps.Keys(r.journals)) {
 		j := r.journals[client]
-		all := foldServers(foldRepeats(j.lines(client, w)))
+		all := j.lines(client, w)
+		slices.SortStableFunc(all, byTime)
+		all = foldServers(foldRepeats(all))
+
 		c := choice{lockKeys: lockKeys}
 		c.choose(all, client, w.Marks)
 
@@ -104,14 +107,12 @@ func (r *Recorder) sharedKeys() map[string]bool {
 	return shared
 }
 
-// lines returns a line for each exchange in the window. A routine command gets one only if it was held back or lost.
+// lines returns a line for each exchange in the window, in the order in which they were sent. A routine command gets
+// one only if it was held back or lost.
 func (j *journal) lines(client string, w Window) (lines []*Line) {
 	for _, e := range j.exchanges {
 		l := e.lineAt(w.End)
 		if l == nil {
-			continue
-		}
-		if routineCommands[e.request.name] && !l.isDisturbed() {
 			continue
 		}
 
@@ -124,8 +125,9 @@ func (j *journal) lines(client string, w Window) (lines []*Line) {
 		lines = append(lines, l)
 	}
 
-	slices.SortStableFunc(lines, byTime)
-	return lines
+	// SCRIPT LOAD is routine, but has to be seen first: it tells a retry from a new EVALSHA.
+	lines = withoutScriptMisses(lines)
+	return where(lines, func(l *Line) bool { return !routineCommands[l.first.request.name] || l.isDisturbed() })
 }
 
 // choice picks the lines of one client. It goes by kinds of request, so that a frequent one takes no other's place.

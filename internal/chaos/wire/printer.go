@@ -56,6 +56,7 @@ type request struct {
 	name, key, text string
 	action          string // the name, the script and the options
 	form            string // all but the words that may be tokens
+	script          string // the hash of the script that it runs or loads; not for printing
 	arguments       int
 	knownPasswords  int // how many the printer had when it worded the request
 	isSecret        bool
@@ -66,6 +67,8 @@ type reply struct {
 	text    string
 	digest  string // differs for different replies, even if the text is cut or left out
 	outcome string // tells success from refusal, but not one value from another
+
+	lacksScript bool // it is the error NOSCRIPT
 }
 
 // printer turns messages into short texts without passwords.
@@ -94,10 +97,12 @@ func (p *printer) readRequest(c Command) request {
 		args = nil
 	case name == "SCRIPT" && len(args) == 2 && strings.EqualFold(args[0], "LOAD"):
 		script = "LOAD " + p.readScript("EVAL", args[1])
+		r.script = hashOf(args[1])
 		args = nil
 	case scriptCommands[name] && len(args) >= 2:
 		// The arguments are the script, the number of keys, the keys, and the rest. The client's number may be wrong.
 		script = p.readScript(name, args[0])
+		r.script = scriptHash(name, args[0])
 		keys, _ := strconv.Atoi(args[1])
 		keys = max(0, min(keys, len(args)-2))
 		if keys > 0 {
@@ -158,6 +163,17 @@ func (p *printer) readScript(command, script string) string {
 	return "{" + join(escape(hash[:min(len(hash), 6)]), p.scripts[hash]) + "}"
 }
 
+// scriptHash returns the hash of the script that a command runs, or "" if it names none.
+func scriptHash(command, script string) string {
+	switch {
+	case command == "EVAL", command == "EVAL_RO":
+		return hashOf(script)
+	case strings.HasPrefix(command, "EVALSHA") && len(script) == 2*sha1.Size:
+		return strings.ToLower(script)
+	}
+	return ""
+}
+
 func callsOf(script string) string {
 	var calls []string
 	for _, match := range scriptCall.FindAllStringSubmatch(script, -1) {
@@ -174,7 +190,7 @@ func callsOf(script string) string {
 }
 
 func (p *printer) reply(m message, isSecret bool) reply {
-	r := reply{outcome: string(m.kind)}
+	r := reply{outcome: string(m.kind), lacksScript: m.kind == '-' && strings.HasPrefix(m.head(), "NOSCRIPT")}
 	var words, whole []string
 	for i, a := range m.atoms {
 		whole = append(whole, a.text)
