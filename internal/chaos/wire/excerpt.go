@@ -193,9 +193,22 @@ func (c *choice) take(lines []*Line, n, ofAKind, total int) {
 // completeBroadcasts adds what the other servers said to the requests that are taken, since a quorum depends on it.
 func (c *choice) completeBroadcasts(all []*Line) {
 	for _, taken := range slices.Clone(c.taken) {
-		for _, l := range all {
-			isBeside := l.isBeside(taken) && l.first.request.form == taken.first.request.form
-			if isBeside && len(c.taken) < MaxLines && !c.has(l) {
+		// A busy machine spreads a broadcast over any time, so the same request counts however far away it is.
+		others := where(all, func(l *Line) bool {
+			isAlikeAndNear := l.first.request.form == taken.first.request.form && l.isBeside(taken)
+			return isAlikeAndNear || l.Request == taken.Request
+		})
+		slices.SortStableFunc(others, func(a, b *Line) int { return cmp.Compare((a.From - taken.From).Abs(), (b.From - taken.From).Abs()) })
+
+		// Each server gets its nearest line only, since the others belong to other rounds.
+		shown := slices.Clone(taken.Servers)
+		for _, l := range others {
+			if slices.ContainsFunc(l.Servers, func(server int) bool { return slices.Contains(shown, server) }) {
+				continue
+			}
+
+			shown = append(shown, l.Servers...)
+			if len(c.taken) < MaxLines && !c.has(l) {
 				c.taken = append(c.taken, l)
 			}
 		}
