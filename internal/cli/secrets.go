@@ -66,8 +66,9 @@ func (a *app) passwordHint(text string) string {
 
 // warnOfPasswords warns about a password on the command line, which every user of the machine can read.
 func (a *app) warnOfPasswords(args []string) {
-	for _, list := range a.flags.Nodes {
-		// A list from REDLOCK_NODES needs no warning. The suffix matches both "--nodes LIST" and "--nodes=LIST".
+	change := &a.flags.Reconfigure
+	for _, list := range slices.Concat(a.flags.Nodes, change.From, change.To, change.Gone, a.flags.Init.Retire) {
+		// A list from a variable needs no warning. The suffix matches both "--nodes LIST" and "--nodes=LIST".
 		given := slices.ContainsFunc(args, func(arg string) bool { return strings.HasSuffix(arg, list) })
 		if given && config.HasPassword(list) {
 			fmt.Fprintln(a.stderr, "redlock: warning: a password on the command line can be read by every user of this machine; "+

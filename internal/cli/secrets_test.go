@@ -135,3 +135,24 @@ func TestAListInTheWrongPlaceShowsNoPassword(t *testing.T) {
 		require.NotContains(t, r.err, "S3CRET")
 	}
 }
+
+func TestPasswordWarning_CoversEveryFlagWithAddresses(t *testing.T) {
+	// The port is no number, so each command ends before it connects.
+	const plain, secret = "redis://127.0.0.1:x", "redis://:S3CRET@127.0.0.1:x"
+	const warning = "warning: a password on the command line"
+
+	for _, args := range [][]string{
+		{"reconfigure", "--from", secret, "--to", plain},
+		{"reconfigure", "--from", plain, "--to=" + secret},
+		{"reconfigure", "--from", plain, "--to", plain, "--gone", secret},
+		{"init", "--nodes", plain, "--retire", secret},
+	} {
+		r := call(t, nil, args...)
+
+		require.Equal(t, 1, strings.Count(r.err, warning), "%q: %s", args, r.err)
+		require.NotContains(t, r.out+r.err, "S3CRET")
+	}
+
+	fromVariable := call(t, []string{"REDLOCK_FROM=" + secret}, "reconfigure", "--to", plain)
+	require.NotContains(t, fromVariable.err, warning)
+}
