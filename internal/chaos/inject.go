@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
@@ -221,6 +222,7 @@ func (r *run) apply(ctx context.Context, f *fault.Fault, i int) error {
 func (r *run) undo(ctx context.Context, f *fault.Fault, i int) error {
 	switch {
 	case f.Kind == fault.PauseClient:
+		r.traffic.NoteWake(r.clients.current(i).name, time.Now())
 		r.clients.resume(i)
 		return nil
 	case f.Kind == fault.CutClient:

@@ -27,6 +27,8 @@ type Request struct {
 	AnsweredMillis int64     `json:"answered_ms,omitempty"`
 	ReceivedMillis int64     `json:"received_ms,omitempty"`
 
+	IsFirstAfterPause bool `json:"first_after_pause,omitempty"`
+
 	At time.Duration `json:"-"` // AtMillis, exactly
 }
 
@@ -77,7 +79,7 @@ func (r *run) copyAt(client string, at time.Duration) string {
 
 func newRequest(l *wire.Line, nodes []string) Request {
 	q := Request{
-		Client: l.Client, Command: l.Request, Reply: l.Reply, Fate: l.Fate, Count: l.Count, Varies: l.Varies,
+		Client: l.Client, Command: l.Request, Reply: l.Reply, Fate: l.Fate, Count: l.Count, Varies: l.Varies, IsFirstAfterPause: l.IsFirstAfterPause,
 		At: l.From, AtMillis: l.From.Milliseconds(), LastMillis: l.To.Milliseconds(),
 		SentMillis: l.Sent.Milliseconds(), AnsweredMillis: l.Answered.Milliseconds(), ReceivedMillis: l.Received.Milliseconds(),
 	}

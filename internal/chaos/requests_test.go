@@ -1,6 +1,8 @@
 package chaos
 
 import (
+	"encoding/json"
+	"strings"
 	"testing"
 	"time"
 
@@ -32,6 +34,27 @@ func TestAStoryHasTheRequestOfAHolderThatWakes(t *testing.T) {
 	require.Len(t, v.Requests, 2)
 	require.Equal(t, "DEL job", v.Requests[1].Command)
 	require.Equal(t, "a#2", v.Story[1].Client)
+}
+
+func TestRequests_MarkTheFirstAfterARecordedPause(t *testing.T) {
+	// The process has ended, so that it gets no signal.
+	paused := &process{name: "a", done: make(chan struct{})}
+	close(paused.done)
+	origin := time.Now().Add(-time.Hour)
+	r := &run{clients: &clientSet{latest: []*process{paused}}, traffic: wire.NewRecorder(wire.Options{Origin: origin})}
+	conn := r.traffic.Open("a", 0)
+
+	conn.Sent([]byte("GET job\n"), origin.Add(time.Second))
+	require.NoError(t, r.undo(t.Context(), &fault.Fault{Kind: fault.PauseClient}, 0))
+	conn.Sent([]byte("DEL job\n"), time.Now())
+
+	lines, _ := r.traffic.Excerpt(wire.Window{Lock: "job", End: 24 * time.Hour})
+	require.Len(t, lines, 2)
+	for i, isMarked := range []bool{false, true} {
+		text, err := json.Marshal(newRequest(&lines[i], []string{"n1"}))
+		require.NoError(t, err)
+		require.Equal(t, isMarked, strings.Contains(string(text), `"first_after_pause":true`), string(text))
+	}
 }
 
 func TestAStorySaysWhyItHasNoRequests(t *testing.T) {

@@ -77,7 +77,7 @@ func requestEvent(q *chaos.Request, nodes []string) report.Event {
 		remarks = append(remarks, "servers "+strings.Join(numbers, ","))
 	}
 
-	e.Exchange = &report.Exchange{Remark: strings.Join(remarks, "; ")}
+	e.Exchange = &report.Exchange{Remark: strings.Join(remarks, "; "), IsFirstAfterPause: q.IsFirstAfterPause}
 	e.Exchange.Request, e.Exchange.Reply = passagesOf(q)
 	switch {
 	case q.Command == "": // a push from the server, which has no request
@@ -90,8 +90,11 @@ func requestEvent(q *chaos.Request, nodes []string) report.Event {
 	return e
 }
 
-// remarksOn says how often a request was repeated, and how faults delayed or dropped it.
+// remarksOn says whether a request followed a pause, how often it was repeated, and how faults delayed or dropped it.
 func remarksOn(q *chaos.Request) (remarks []string) {
+	if q.IsFirstAfterPause {
+		remarks = append(remarks, "first request after the pause")
+	}
 	switch {
 	case q.Varies:
 		remarks = append(remarks, fmt.Sprintf("%d times, values vary", q.Count))

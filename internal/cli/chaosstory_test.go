@@ -48,6 +48,21 @@ func TestAStoryShowsWhatBecameOfEachRequest(t *testing.T) {
 	}
 }
 
+func TestStory_MarksTheFirstRequestAfterAPause(t *testing.T) {
+	nodes := []string{"n1"}
+	story := newStory("title", chaos.Violation{Nodes: nodes, Requests: []chaos.Request{
+		{At: time.Second, Client: "a", Nodes: nodes, Command: "GET job", Reply: "x", Fate: wire.Answered, IsFirstAfterPause: true},
+		{At: 2 * time.Second, Client: "a", Nodes: nodes, Command: "DEL job", Reply: "1", Fate: wire.Answered},
+	}}, "")
+
+	var page strings.Builder
+	require.NoError(t, report.Write(&page, report.Run{Stories: []report.Story{story.Story}, Traffic: []report.Traffic{story.Traffic}}))
+
+	require.Equal(t, []string{"title", "  1.00 s    a GET job → x (first request after the pause)", "  2.00 s    a DEL job → 1"}, storyLines(&story, 80))
+	require.Equal(t, 1, strings.Count(page.String(), `<li class="request woke"`))
+	require.NotContains(t, page.String(), `<g class="late`, "the test has held nothing back")
+}
+
 func TestChaosShowsValuesOnlyOnItsOwnServers(t *testing.T) {
 	testmain.Long(t)
 	const script = `redis-cli -u redis://$REDLOCK_NODES set ${REDLOCK_PREFIX}job value$((6*7)); while ` + step + `; do sleep 0.02; done`

@@ -34,6 +34,8 @@ type Event struct {
 type Exchange struct {
 	Request, Reply Passage
 	Remark         string
+
+	IsFirstAfterPause bool
 }
 
 // Passage is what became of a message. It is "" if there was none.
@@ -67,8 +69,9 @@ type lifeline struct {
 
 type sequenceRow struct {
 	When, Text, Client, Remark string
-	Class                      string  // "request", "holds" or "fault"
-	IsRight                    bool    // its client is to the right of the servers
+	Class                      string // "request", "holds" or "fault"
+	IsRight                    bool   // its client is to the right of the servers
+	IsFirstAfterPause          bool
 	X                          percent // of its client
 	Holding, Faulty            []percent
 	Arrows                     []arrow
@@ -157,6 +160,7 @@ func (d *sequence) addRow(e *Event) {
 	case e.Exchange != nil:
 		row.Class = "request"
 		row.Client = clean(e.Client, 40)
+		row.IsFirstAfterPause = e.Exchange.IsFirstAfterPause
 		row.Remark = clean(e.Exchange.Remark, 200)
 		for _, server := range servers {
 			row.addArrow(arrow{From: client, To: server, Passage: e.Exchange.Request})

@@ -50,6 +50,9 @@ func (r *Recorder) Excerpt(w Window) (lines []Line, isPartial bool) {
 	for _, client := range slices.Sorted(maps.Keys(r.journals)) {
 		j := r.journals[client]
 		all := j.lines(client, w)
+		for _, wake := range j.wakes {
+			markFirstAfterPause(all, wake, lockKeys)
+		}
 		slices.SortStableFunc(all, byTime)
 		all = foldServers(foldRepeats(all))
 
@@ -130,6 +133,20 @@ func (j *journal) lines(client string, w Window) (lines []*Line) {
 	return where(lines, func(l *Line) bool { return !routineCommands[l.first.request.name] || l.isDisturbed() })
 }
 
+// markFirstAfterPause marks the first request for the lock that was sent from wake on, at each server at which it was the
+// first.
+func markFirstAfterPause(lines []*Line, wake time.Duration, lockKeys map[string]bool) {
+	lines = where(lines, func(l *Line) bool { return l.first.sent >= wake && lockKeys[l.first.request.key] })
+
+	isAsked := make(map[int]bool) // by server
+	for _, l := range lines {
+		if !isAsked[l.first.server] && l.first.request.form == lines[0].first.request.form {
+			l.IsFirstAfterPause = true
+		}
+		isAsked[l.first.server] = true
+	}
+}
+
 // choice picks the lines of one client. It goes by kinds of request, so that a frequent one takes no other's place.
 type choice struct {
 	lockKeys map[string]bool
@@ -146,9 +163,10 @@ func (c *choice) choose(all []*Line, client string, marks []Mark) {
 	isOfLock := func(l *Line) bool { return c.lockKeys[l.first.request.key] }
 	ofLock := where(latest, isOfLock)
 
-	// The lock's keys come first: requests that were held back or lost, the latest ones, and those around the client's
-	// marks. The marks leave some room for the steps below.
+	// The lock's keys come first: requests that were held back or lost, the first after a pause, the latest ones, and
+	// those around the client's marks. The marks leave some room for the steps below.
 	c.take(where(ofLock, (*Line).isDisturbed), nearMark, 1, MaxLines)
+	c.take(where(ofLock, func(l *Line) bool { return l.IsFirstAfterPause }), nearMark, 1, MaxLines)
 	c.take(ofLock, nearMark, 1, MaxLines)
 	for _, m := range marks {
 		if m.Client == client {
@@ -195,8 +213,9 @@ func (c *choice) completeBroadcasts(all []*Line) {
 	for _, taken := range slices.Clone(c.taken) {
 		// A busy machine spreads a broadcast over any time, so the same request counts however far away it is.
 		others := where(all, func(l *Line) bool {
-			isAlikeAndNear := l.first.request.form == taken.first.request.form && l.isBeside(taken)
-			return isAlikeAndNear || l.Request == taken.Request
+			isSame := l.Request == taken.Request && l.Request != "" // "" stands for any push
+			isOfRound := isSame || l.isBeside(taken)
+			return isOfRound && l.first.request.form == taken.first.request.form
 		})
 		slices.SortStableFunc(others, func(a, b *Line) int { return cmp.Compare((a.From - taken.From).Abs(), (b.From - taken.From).Abs()) })
 

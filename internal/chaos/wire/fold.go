@@ -41,6 +41,8 @@ type Line struct {
 	Count    int           // at the server that got the most
 	Varies   bool          // the repeats differ in an argument, such as a token
 
+	IsFirstAfterPause bool // the client's first request for the lock after it woke
+
 	// These times are 0 for any other message, however long it took, since that depends on the machine's load.
 	Sent     time.Duration // of a request that the test held back
 	Answered time.Duration // of a blocking command
@@ -117,7 +119,8 @@ func (e *exchange) lineAt(end time.Duration) *Line {
 func (l *Line) isLike(o *Line) bool {
 	isSame := l.first.request.form == o.first.request.form && l.reply == o.reply && l.Fate == o.Fate
 	isAsLate := (l.Sent-o.Sent).Abs() < broadcastWithin && (l.Received-o.Received).Abs() < broadcastWithin
-	return isSame && isAsLate && l.isDisturbed() == o.isDisturbed()
+	isAsMarked := l.isDisturbed() == o.isDisturbed() && l.IsFirstAfterPause == o.IsFirstAfterPause
+	return isSame && isAsLate && isAsMarked
 }
 
 // foldRepeats joins the repeats at each server, also those of a cycle. A repeat begins a new line after a mark, after

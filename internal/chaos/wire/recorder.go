@@ -50,10 +50,29 @@ func (r *Recorder) Open(client string, server int) *Conn {
 	if r.arguments[way] == nil {
 		r.arguments[way] = &arguments{lastUse: make(map[string]int)}
 	}
+	r.openJournal(client)
+	return &Conn{recorder: r, route: way}
+}
+
+// openJournal returns a client's journal, which it creates if there is none. The caller holds r.mu.
+func (r *Recorder) openJournal(client string) *journal {
 	if r.journals[client] == nil {
 		r.journals[client] = new(journal)
 	}
-	return &Conn{recorder: r, route: way}
+	return r.journals[client]
+}
+
+// NoteWake notes that a pause of a client ends. The client must not have been resumed yet, or its first request could
+// seem to be from before.
+func (r *Recorder) NoteWake(client string, at time.Time) {
+	if r == nil {
+		return
+	}
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	j := r.openJournal(client)
+	j.wakes = append(j.wakes, at.Sub(r.origin))
 }
 
 // HasUnreadable reports whether a client has sent something other than RESP, such as TLS.
@@ -103,6 +122,7 @@ const (
 // journal is the exchanges of one client.
 type journal struct {
 	exchanges []*exchange
+	wakes     []time.Duration // when pauses of the client ended
 	began     time.Duration
 	hasGaps   bool
 }
