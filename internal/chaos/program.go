@@ -211,8 +211,8 @@ func (r *run) evidence() map[string][]byte {
 
 	files := map[string][]byte{"log.txt": r.workLog.text[:r.workLog.line]}
 	for _, p := range r.clients.processes() {
-		if text := p.output.All(); text != "" {
-			files[p.name+".out"] = []byte(r.testbed.Secrets.Hide(text))
+		if text := p.output.All(r.testbed.Secrets); text != "" {
+			files[p.name+".out"] = []byte(text)
 		}
 	}
 	return files

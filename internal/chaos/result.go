@@ -11,6 +11,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/fault"
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/testbed"
+	"github.com/redlock-go/redlock/internal/chaos/wire"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
@@ -57,12 +58,12 @@ type Result struct {
 
 	// History is what the clients saw, on the clock of the faults' AtMillis,
 	// and Judged what the judge said of it.
-	History judge.History   `json:"-"`
-	Judged  judge.Verdict   `json:"-"`
-	Theirs  bool            `json:"-"` // the nodes are a user's
-	Secrets testbed.Secrets `json:"-"`
-	FromLog bool            `json:"-"` // History was made of a work log
-	Untimed bool            `json:"-"` // of one without times: line N is at N seconds
+	History judge.History  `json:"-"`
+	Judged  judge.Verdict  `json:"-"`
+	Theirs  bool           `json:"-"` // the nodes are a user's
+	Secrets wire.Passwords `json:"-"`
+	FromLog bool           `json:"-"` // History was made of a work log
+	Untimed bool           `json:"-"` // of one without times: line N is at N seconds
 
 	// KeyLoss is the last random fault before the first violation that may have lost the key of a plain lock, or nil.
 	KeyLoss *FaultRecord `json:"-"`

@@ -316,9 +316,9 @@ func TestChaosUsesTheUsersSettings(t *testing.T) {
 	_, cfg = chosen(t, []string{"REDLOCK_TTL=2h"}, "")
 	require.Zero(t, cfg.TTL, "a run would take hours")
 
-	cmd, _ := chosen(t, nil, "--ttl 30s --node-timeout 1s --best-effort --prefix a: --scenario pause -- sh x.py --password hush --api-key=hush TOKEN=hush redis://:hush@h it's")
+	cmd, _ := chosen(t, nil, "--ttl 30s --node-timeout 1s --best-effort --prefix a: --scenario pause -- sh x.py --password hush --password=hush --api-key=hush TOKEN=hush redis://:hush@h it's")
 	require.Equal(t, "redlock chaos --self-hosted 5 --scenario pause --ttl 30s --max-ttl 10s --node-timeout 1s --best-effort --prefix=a: "+
-		`-- sh x.py --password … --api-key=… TOKEN=… … 'it'\''s'`, cmd.replayCommand(&chaos.Result{Nodes: 5, Deployment: testbed.Masters}))
+		`-- sh x.py --password … --password=… --api-key=… TOKEN=… … 'it'\''s'`, cmd.replayCommand(&chaos.Result{Nodes: 5, Deployment: testbed.Masters}))
 
 	r := underChaos(t, `echo $REDLOCK_TTL $REDLOCK_MAX_TTL $CHAOS_TTL $CHAOS_HOLD $REDLOCK_PREFIX $REDLOCK_BEST_EFFORT $REDLOCK_NODE_TIMEOUT "[$REDLOCK_LIST_VERSION]"`,
 		"--scenario", "pause", "--ttl", "2500ms", "--best-effort", "--prefix", "shop:", "--node-timeout", "90ms", "--list-version", "2")

@@ -9,6 +9,7 @@ import (
 
 	"github.com/redlock-go/redlock/internal/chaos"
 	"github.com/redlock-go/redlock/internal/chaos/testbed"
+	"github.com/redlock-go/redlock/internal/chaos/wire"
 	"github.com/redlock-go/redlock/internal/core/config"
 )
 
@@ -95,15 +96,18 @@ func (c *chaosCmd) commandLine(out *chaos.Result, what ...string) string {
 var secretName = regexp.MustCompile(`(?i)^(-[\w-]*(pass|secret|token|auth|key)[\w-]*(=|$)|\w*(pass|secret|token|auth|key)\w*=)`)
 
 // withoutSecretArgs replaces the arguments that look like secrets.
-func withoutSecretArgs(args []string, secrets testbed.Secrets) (shown []string) {
+func withoutSecretArgs(args []string, secrets wire.Passwords) (shown []string) {
 	isSecretValue := false
 	for _, arg := range args {
 		name := secretName.FindString(arg)
-		switch {
-		case isSecretValue || config.HasPassword(arg) || secrets.Hide(arg) != arg:
-			arg = omitted
-		case strings.HasSuffix(name, "="):
+		if strings.HasSuffix(name, "=") {
 			arg = name + omitted
+		}
+
+		// Hide takes whatever follows "password=" for a password, so it gets the argument without the omitted value.
+		rest := strings.TrimSuffix(arg, omitted)
+		if isSecretValue || config.HasPassword(rest) || secrets.Hide(rest) != rest {
+			arg = omitted
 		}
 		shown = append(shown, arg)
 

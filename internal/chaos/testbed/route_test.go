@@ -19,5 +19,4 @@ func TestAProgramGetsTheProxysAddressWithTheUsersSettings(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}
-	require.Equal(t, "no redis://:(a password)@h, (a password)", Secrets{"", "p/w"}.Hide("no redis://:p%2Fw@h, p/w"))
 }

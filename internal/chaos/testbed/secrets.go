@@ -1,26 +1,12 @@
 package testbed
 
 import (
-	"net/url"
 	"os"
 	"strings"
 	"sync"
+
+	"github.com/redlock-go/redlock/internal/chaos/wire"
 )
-
-// Secrets are the passwords of a user's nodes. A program gets them, and may print them or have them among its arguments.
-type Secrets []string
-
-// Hide removes the secrets from a text, also in the form that they have in an address.
-func (s Secrets) Hide(text string) string {
-	var pairs []string
-	for _, secret := range s {
-		if secret != "" {
-			_, escaped, _ := strings.Cut(url.UserPassword("", secret).String(), ":")
-			pairs = append(pairs, secret, "(a password)", escaped, "(a password)")
-		}
-	}
-	return strings.NewReplacer(pairs...).Replace(text)
-}
 
 // WithoutSecrets returns this process's environment without the variables that may contain passwords. Clients get those
 // with their addresses.
@@ -36,10 +22,13 @@ func WithoutSecrets() []string {
 	return env
 }
 
-// Tail keeps the last 64 KiB of what is written to it.
+const tailSize = 64 << 10
+
+// Tail keeps the last tailSize bytes of what is written to it.
 type Tail struct {
-	mu   sync.Mutex
-	text []byte
+	mu    sync.Mutex
+	text  []byte
+	isCut bool
 }
 
 // Write keeps the end of p, and never fails.
@@ -47,20 +36,23 @@ func (t *Tail) Write(p []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.text = append(t.text, p...)
-	t.text = t.text[max(0, len(t.text)-64<<10):]
+	if excess := len(t.text) - tailSize; excess > 0 {
+		t.text = t.text[excess:]
+		t.isCut = true
+	}
 	return len(p), nil
 }
 
-// All returns what was kept.
-func (t *Tail) All() string {
+// All returns what was kept, without the secrets.
+func (t *Tail) All(secrets wire.Passwords) string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return string(t.text)
+	return secrets.HideInOutput(string(t.text), t.isCut)
 }
 
 // End returns as much as a message has room for, without the secrets.
-func (t *Tail) End(secrets Secrets) string {
+func (t *Tail) End(secrets wire.Passwords) string {
 	// Passwords are hidden before the text is cut, since a part of one would not be recognised.
-	text := secrets.Hide(t.All())
+	text := t.All(secrets)
 	return strings.TrimSpace(text[max(0, len(text)-2000):])
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/redlock-go/redlock"
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/chaos/wire"
 	"github.com/redlock-go/redlock/internal/core/diag"
 	"github.com/redlock-go/redlock/internal/core/errtype"
 )
@@ -77,7 +78,7 @@ type Testbed struct {
 	Kind         string         // what the nodes are, in words
 	HasUserNodes bool           // the nodes are a user's
 	Routes       [sides][]Route // the addresses of all nodes, for the clients of each side
-	Secrets      Secrets        // the passwords in those addresses
+	Secrets      wire.Passwords // the passwords in those addresses
 	NoClocks     error          // why the servers' clocks cannot be set, or nil
 
 	spec    Spec

@@ -40,13 +40,13 @@ func (tb *Testbed) connect(ctx context.Context, urls []string) error {
 
 		switch name := nodes[0].String(); {
 		case a.Cluster != nil:
-			tb.Secrets = append(tb.Secrets, a.Cluster.Password)
+			tb.Secrets.Add(a.Cluster.Password)
 			err = tb.connectCluster(ctx, url, a)
 		case a.Group != nil:
-			tb.Secrets = append(tb.Secrets, a.Group.Password, a.Group.SentinelPassword)
+			tb.Secrets.Add(a.Group.Password, a.Group.SentinelPassword)
 			err = tb.connectGroup(ctx, url, name, a)
 		default:
-			tb.Secrets = append(tb.Secrets, a.Server.Password)
+			tb.Secrets.Add(a.Server.Password)
 			err = tb.addServer(url, &Member{Name: name, opt: a.Server, votes: 1, failsOver: a.Moves})
 		}
 		if err != nil {

@@ -74,7 +74,7 @@ type reply struct {
 // printer turns messages into short texts without passwords.
 type printer struct {
 	keysOnly  bool
-	passwords passwords
+	passwords Passwords
 	scripts   map[string]string // the commands that a script calls, by its hash
 }
 
@@ -85,7 +85,7 @@ func (p *printer) readRequest(c Command) request {
 
 	// A first word that is no command's name, or contains a password, is not shown, and neither are its arguments.
 	r := request{name: "(unknown)", arguments: len(args), knownPasswords: len(p.passwords), isSecret: true}
-	if commandName.MatchString(name) && p.passwords.hide(c[0]) == c[0] {
+	if commandName.MatchString(name) && p.passwords.Hide(c[0]) == c[0] {
 		r.name = name
 		r.isSecret = secretCommands[name]
 	}
@@ -153,11 +153,11 @@ func (p *printer) readScript(command, script string) string {
 		return p.word(script, KeyLength)
 	}
 
-	hash := strings.ToLower(p.passwords.hide(script))
+	hash := strings.ToLower(p.passwords.Hide(script))
 	if !strings.HasPrefix(command, "EVALSHA") {
 		hash = hashOf(script)
 		if _, isKnown := p.scripts[hash]; !isKnown && len(p.scripts) < maxScripts {
-			p.scripts[hash] = callsOf(p.passwords.hide(script))
+			p.scripts[hash] = callsOf(p.passwords.Hide(script))
 		}
 	}
 	return "{" + join(escape(hash[:min(len(hash), 6)]), p.scripts[hash]) + "}"
@@ -232,12 +232,12 @@ func (p *printer) atom(a atom, isSecret bool) string {
 	case '#':
 		return strconv.FormatBool(a.text == "t")
 	case '-', '!':
-		text := p.passwords.hide(a.text)
+		text := p.passwords.Hide(a.text)
 		if isSecret {
 			return join("error:", errorCode.FindString(text))
 		}
 
-		// A server cuts the arguments that it quotes, and hide would not recognize half a password.
+		// A server cuts the arguments that it quotes, and Hide would not recognize half a password.
 		if quote := strings.IndexAny(text, "'`"); quote >= 0 {
 			text = text[:quote] + "…"
 		}
@@ -249,7 +249,7 @@ func (p *printer) atom(a atom, isSecret bool) string {
 // word shows a key or a value. One that is cut ends in a checksum, since tokens may differ anywhere.
 func (p *printer) word(text string, length int) string {
 	// Passwords are hidden before the cut, which could leave an unrecognizable part of one.
-	text = p.passwords.hide(text)
+	text = p.passwords.Hide(text)
 	shown := escape(text[:min(len(text), utf8.UTFMax*(length+1))])
 
 	// Without quotes these would read as no word, a null reply, or several words.

@@ -37,7 +37,7 @@ func NewRecorder(o Options) *Recorder {
 		origin: o.Origin, printer: printer{keysOnly: o.KeysOnly, scripts: make(map[string]string)},
 		arguments: make(map[route]*arguments), journals: make(map[string]*journal),
 	}
-	r.printer.passwords.add(o.Secrets...)
+	r.printer.passwords.Add(o.Secrets...)
 	return r
 }
 
