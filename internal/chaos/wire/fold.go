@@ -3,6 +3,7 @@ package wire
 import (
 	"cmp"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -123,6 +124,12 @@ func (l *Line) isLike(o *Line) bool {
 	return isSame && isAsLate && isAsMarked
 }
 
+// arguments returns the request without its command, by which alone an EVALSHA differs from its EVAL.
+func (l *Line) arguments() string {
+	_, arguments, _ := strings.Cut(l.Request, " ")
+	return arguments
+}
+
 // foldRepeats joins the repeats at each server, also those of a cycle. A repeat begins a new line after a mark, after
 // another reply, and after a request that is no part of a cycle, since the order matters there.
 func foldRepeats(lines []*Line) (folded []*Line) {
@@ -152,7 +159,7 @@ func foldRepeats(lines []*Line) (folded []*Line) {
 		}
 
 		run.Count += l.Count
-		run.Varies = run.Varies || run.Request != l.Request
+		run.Varies = run.Varies || run.arguments() != l.arguments()
 		run.Request = l.Request
 		run.To = l.To
 		run.Answered = l.Answered

@@ -71,3 +71,12 @@ func TestFold_IgnoresSlowness(t *testing.T) {
 		require.Equal(t, want, b.story())
 	}
 }
+
+func TestFold_TakesNoEvalForAnotherValue(t *testing.T) {
+	b := newBench(Options{})
+
+	b.play(eval, ":1", evalSHA, ":1")
+
+	require.Equal(t, 2, b.lines()[0].Count)
+	require.False(t, b.lines()[0].Varies)
+}
