@@ -80,7 +80,10 @@ func (a *app) warnOfPasswords(args []string) {
 
 // hidePasswords removes from text every argument that contains a password.
 func hidePasswords(text string, args []string) string {
-	for _, arg := range args {
+	// Longer arguments come first, or one that begins with another would keep its end.
+	longestFirst := slices.SortedFunc(slices.Values(args), func(a, b string) int { return len(b) - len(a) })
+
+	for _, arg := range longestFirst {
 		// redis-cli reads redis://secret@host as a password, so users may write one that way.
 		hasLoneSecret := strings.Contains(arg, "://") && strings.Contains(arg, "@")
 		if hasLoneSecret || config.HasPassword(arg) {

@@ -156,3 +156,13 @@ func TestPasswordWarning_CoversEveryFlagWithAddresses(t *testing.T) {
 	fromVariable := call(t, []string{"REDLOCK_FROM=" + secret}, "reconfigure", "--to", plain)
 	require.NotContains(t, fromVariable.err, warning)
 }
+
+func TestUsageError_HidesAnAddressThatBeginsWithAnother(t *testing.T) {
+	const address = "redis://127.0.0.1:1?password=staging"
+
+	r := call(t, nil, "--nodes", address, "check", address+"-K7x2q")
+
+	require.Equal(t, exitUsage, r.code)
+	require.Contains(t, r.err, "(an address with a password)")
+	require.NotContains(t, r.err, "K7x2q")
+}
