@@ -116,12 +116,8 @@ func countClients(r *Run) string {
 // tallyScenarios counts the scenarios that failed, and tells bugs from limits. It returns "" if none failed.
 func tallyScenarios(r *Run) string {
 	var bugs, limits []string
-	counted := 0
 	for i := range r.Scenarios {
 		s := &r.Scenarios[i]
-		if s.Class != "" {
-			counted++
-		}
 		switch {
 		case s.Class != "bad":
 		case slices.Contains(r.Limits, s.Name):
@@ -135,7 +131,7 @@ func tallyScenarios(r *Run) string {
 		return ""
 	}
 
-	text := fmt.Sprintf("%s of %s failed.", number(len(bugs)+len(limits)), count(counted, "scenario", "scenarios"))
+	text := count(len(bugs)+len(limits), "scenario", "scenarios") + " failed."
 	if len(bugs) > 0 {
 		text += " A correct lock would pass " + clean(strings.Join(bugs, ", "), 300) + "."
 	}

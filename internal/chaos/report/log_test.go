@@ -16,7 +16,7 @@ func TestLogPageSaysOnlyWhatALogShows(t *testing.T) {
 		run  Run
 		want []string
 	}{
-		{program(), []string{"2 holds by 2 clients", "1 of 3 scenarios failed.", "client1 held job from 610ms to 1.68s (hold client1.1)"}},
+		{program(), []string{"2 holds by 2 clients", "1 scenario failed.", "client1 held job from 610ms to 1.68s (hold client1.1)"}},
 		{cleanProgram(), []string{"<title>No overlap seen –", "last but one", "<dt>Seed"}},
 		{short, []string{"<title>Nothing shown", "1 hold is not drawn"}},
 		{fenced, []string{"<title>No overlap seen, other rules broken", "fencing token 2"}},

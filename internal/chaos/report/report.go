@@ -197,7 +197,7 @@ func newView(r *Run) *view {
 	v := &view{
 		Title:   clean(r.Title, 200),
 		Verdict: newHeadline(r),
-		Note:    clean(r.Note, 300),
+		Note:    clean(r.Note, 500),
 		Command: command(r.Command),
 		Facts:   facts(r, d.axis),
 		Plot:    d.plot(),

@@ -38,7 +38,7 @@ func TestTheHeadlineCountsAllScenarios(t *testing.T) {
 		{Name: "restart", Class: "bad"}, {Name: "eviction", Class: "bad"},
 	}
 	r.Limits = []string{"restart", "eviction"}
-	const tally = "3 of 4 scenarios failed. A correct lock would pass pause. Every plain Redis lock fails restart, eviction."
+	const tally = "3 scenarios failed. A correct lock would pass pause. Every plain Redis lock fails restart, eviction."
 	says(t, write(t, r), "A lock had two holders at once. "+tally)
 	r.Verdict.Violations = []judge.Violation{{Rule: judge.RuleTwice}}
 	says(t, write(t, r), "<title>Exclusion violated", "A lock was granted again within its lease. "+tally)
