@@ -53,7 +53,7 @@ var toolBlocks = []struct {
 	{"redsync", "Change only the imports", importing(".", "github.com/go-redsync/redsync/v4", "github.com/go-redsync/redsync/v4/redis/goredis/v9")},
 	{"command-line", "systemd", runService},
 	{"performance", "Capacity", inReleaseCheck(runCapacity)},
-	{"chaos-testing", "A first run", inReleaseCheck(runFirstChaos)},
+	{"chaos-testing", "The limits of a plain lock", inReleaseCheck(runChaosLimits)},
 	{"chaos-testing", "Shell", inReleaseCheck(runShellUnderChaos)},
 	{"chaos-testing", "Judging your own log", runJudge},
 }
@@ -81,7 +81,7 @@ func notRun(text string, headings []string) []shellBlock {
 // A page that gets a shell block needs a test that runs it. TestReadme and TestGettingStarted run
 // all blocks of their pages, new ones too.
 func TestStyleShellBlocksAreRun(t *testing.T) {
-	run := map[string][]string{"command-line": {bareDebian}}
+	run := map[string][]string{"command-line": {bareDebian}, "chaos-testing": {firstChaosRun}}
 	for _, c := range recipes {
 		run[c.page] = append(run[c.page], c.heading)
 	}

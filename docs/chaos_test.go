@@ -11,18 +11,38 @@ import (
 	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
-// runFirstChaos compares what the page's first command prints with the page, apart from numbers and progress.
-func runFirstChaos(t *testing.T, lines string) {
+// requireChaosTranscript compares what a command prints with its transcript on the page, apart from numbers, progress
+// and what the page leaves out.
+func requireChaosTranscript(t *testing.T, lines, exitCode string) {
 	t.Helper()
 	testmain.NeedRedis(t)
 	needs(t, "python3-redis", "/usr/bin/python3 -c 'import redis'")
-	out := sh(t, withRedlock(t), "", strings.TrimSpace(lines)+" 2>/dev/null || echo exit $?", "TMPDIR="+t.TempDir())
-	shape := func(text string) string { return regexp.MustCompile(`\w+…#\w+|[\d.]+| +`).ReplaceAllString(text, "") }
-	_, shown, _ := strings.Cut(page(t, "docs/chaos-testing.md"), "lock.py\n")
+
+	command := strings.TrimSpace(strings.TrimPrefix(lines, "set -e\n"))
+	_, shown, _ := strings.Cut(page(t, "docs/chaos-testing.md"), "$ "+command+"\n")
 	shown, _, _ = strings.Cut(shown, "```")
-	for line := range strings.Lines(shown + "exit 1\n") {
-		require.Contains(t, shape(out), shape(line), out)
+	require.NotEmpty(t, shown)
+
+	out := sh(t, withRedlock(t), "", command+" 2>/dev/null; echo exit $?", "TMPDIR="+t.TempDir())
+
+	varying := regexp.MustCompile(`\w+…#\w+|…|\b[NM]\b|[\d.]+| +`)
+	for line := range strings.Lines(shown) {
+		require.Contains(t, varying.ReplaceAllString(out, ""), varying.ReplaceAllString(line, ""), out)
 	}
+	require.True(t, strings.HasSuffix(out, "\nexit "+exitCode+"\n"), out)
+}
+
+const firstChaosRun = "A first run"
+
+//gotest:campaign
+func TestChaosPage_FirstRunPassesAPlainLock(t *testing.T) {
+	testmain.Long(t)
+	requireChaosTranscript(t, blockUnder(t, "chaos-testing", firstChaosRun), "0")
+}
+
+func runChaosLimits(t *testing.T, lines string) {
+	t.Helper()
+	requireChaosTranscript(t, lines, "1")
 }
 
 // runShellUnderChaos gives the page's loop to redlock chaos.
@@ -42,8 +62,10 @@ func runJudge(t *testing.T, lines string) {
 }
 
 // The recipe's program is the page's Go program.
+//
+//gotest:campaign
 func TestChaosInGoTest(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	testmain.NeedRedis(t)
 	out := sh(t, withRedlock(t), "", offline+"go test -count=1 -v ./examples/chaostest", testmain.BuildFlags(), "TMPDIR="+t.TempDir())
 	require.Contains(t, out, "--- PASS: TestChaos")
@@ -72,6 +94,19 @@ func TestChaosLoopWithoutRenewalPassesLongWork(t *testing.T) {
 			"blocking=False", "blocking=True", "def release(", "renew = None\ndef release("))
 		require.Contains(t, sh(t, dir, dir, play+"/usr/bin/python3 lock.py", "TMPDIR="+t.TempDir()), "no overlap seen")
 	})
+}
+
+//gotest:campaign
+func TestChaosLoop_PassesBugsWithoutRenewal(t *testing.T) {
+	testmain.Long(t)
+	testmain.NeedRedis(t)
+	needs(t, "python3-redis", "/usr/bin/python3 -c 'import redis'")
+	dir := withRedlock(t)
+	write(t, dir+"/lock.py", changed(t, page(t, "examples/chaostest/lock.py"), "def release(", "renew = None\ndef release("))
+
+	out := sh(t, dir, dir, "redlock chaos --self-hosted 1 --scenario bugs -- /usr/bin/python3 lock.py", "TMPDIR="+t.TempDir())
+
+	require.Regexp(t, `\nstall-renewal +not run`, out)
 }
 
 // plainLockMain is a main for the Go example, with a lock whose validity counts from the moment SINCE. Its client has no

@@ -137,15 +137,16 @@ func keepFull(t *testing.T, cache *redis.Client) {
 	})
 }
 
+//gotest:campaign
 func TestReadmeChaosTest(t *testing.T) {
-	testmain.ReleaseOnly(t)
+	testmain.Long(t)
 	testmain.NeedRedis(t)
 	blocks := shellBlocks(page(t, "README.md"))
 	i := slices.IndexFunc(blocks, func(b shellBlock) bool { return b.heading == "Chaos-test your own code" })
 	require.NotEqual(t, -1, i)
 	dir := withRedlock(t)
 	out := sh(t, dir, "", offline+changed(t, blocks[i].lines, "bin/worker", dir+"/worker"), testmain.BuildFlags(), "TMPDIR="+t.TempDir())
-	require.Equal(t, 2, strings.Count(out, "no overlap seen"), out)
+	require.Contains(t, out, "bugs     none found in")
 }
 
 // A reader's wrapper gives the work its caller's context, which has no lease. The example reports that as two holders.

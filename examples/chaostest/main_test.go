@@ -18,7 +18,7 @@ func TestChaos(t *testing.T) {
 		t.Skip("needs redlock on PATH, and no -short")
 	}
 	out, err := exec.Command("redlock", "chaos", "--self-hosted", "1",
-		"--scenario", "pause,restart", "--ttl", "4s", "--", os.Args[0]).CombinedOutput()
+		"--scenario", "bugs", "--ttl", "4s", "--", os.Args[0]).CombinedOutput()
 	if err != nil {
 		t.Fatalf("redlock chaos: %v\n%s", err, out)
 	}
