@@ -55,6 +55,8 @@ func (a *attempt) update(all []worklog.Hold) {
 	}
 }
 
+func (a *attempt) isOfHolder(h worklog.Hold) bool { return h.Client == a.target.Client }
+
 // next returns the first hold that began after the target.
 func (a *attempt) next() (worklog.Hold, bool) {
 	return a.later(func(worklog.Hold) bool { return true })

@@ -115,8 +115,8 @@ func (t table) originOf(row *Row) *Row {
 	}
 
 	simpler := append([]string{withoutFault}, row.scenario.includes...)
-	if row.symptom() == judge.RuleNeverFree { // that rule needs a dead holder, in any scenario
-		simpler = []string{withCrash}
+	if row.symptom() == judge.RuleNeverFree { // any scenario may kill a holder to apply that rule
+		simpler[0] = withCrash
 	}
 
 	for _, name := range simpler {

@@ -18,9 +18,9 @@
 //   - The testbed is the servers of a run: self-hosted ones, which the test starts and may break, or a user's.
 //     A member is the part of it that a fault can break: a node, which has one vote, or a shard of a user's Cluster.
 //   - Clients reach the servers through proxies, which make the network faults. A side is the set of proxies that some
-//     clients share. A gate is a hook in a proxy that sees each message, and can hold it back.
+//     clients share. A gate is a hook in a proxy that sees each message, and can hold it back or let it fail.
 //   - The sweep records the requests of a copy that runs alone (the solo run). Each request or reply is a place, at
-//     which another play pauses or kills a copy (the swept client); see package sweep.
+//     which another play pauses or kills a copy (the swept client), or lets its request fail; see package sweep.
 //   - A story is the holds, faults and requests that led to a violation.
 //
 // # Packages
@@ -44,8 +44,8 @@
 //     their work log.
 //   - Faults: kinds.go says which a run can make, schedule.go plans the random ones, and inject.go begins and ends them.
 //   - Scenarios: scenario.go lists them, choice.go picks some, play.go plays one, and table.go all. Their scripts are
-//     in scripts.go, and consist of the steps in steps.go, lease.go and neverfree.go.
-//   - The sweep: solo.go finds the places, interrupt.go plays one, and sweeper.go all.
+//     in scripts.go, and consist of the steps in steps.go, lease.go and progress.go.
+//   - The sweep: solo.go finds the places, interrupt.go and failure.go play one, and sweeper.go all.
 //   - Results: result.go has the verdict, cause.go leaves each bug in one row, story.go explains it, and keep.go saves
 //     the evidence.
 package chaos

@@ -204,8 +204,8 @@ func (r *run) apply(ctx context.Context, f *fault.Fault, i int) error {
 	case fault.CutClient:
 		r.testbed.CutSide(r.c.sideOf(i))
 		return nil
-	case fault.HoldRequest, fault.HoldReply, fault.LoseReply:
-		// The script makes these faults itself, with a gate in the proxies.
+	}
+	if f.Kind.IsByGate() { // the script makes the fault itself
 		return nil
 	}
 

@@ -15,15 +15,17 @@ import (
 )
 
 // This file plays one place of the sweep. The swept client runs alone until a trap in its proxies holds back the
-// request or reply of that place. It is paused or killed there, and only then do its rivals start.
+// request or reply of that place. It is paused or killed there, and only then do its rivals start. failure.go has the
+// plays in which the request fails.
 
-// fate is what becomes of the copy that was stopped.
+// fate is what becomes of the copy at its place.
 type fate string
 
 const (
 	wakesWithin fate = "resumed within the next lease"
 	wakesAfter  fate = "resumed after the next lease"
 	dies        fate = "killed"
+	fails       fate = "left with a failed request"
 )
 
 // errNotSent says that the swept client never came to the place.
@@ -31,15 +33,28 @@ var errNotSent = missedByChance("another copy did not send that request")
 
 // interruption is one play of the sweep.
 type interruption struct {
-	solo  *soloRun
-	place sweep.Place
-	fate  fate
+	solo    *soloRun
+	place   sweep.Place
+	fate    fate
+	failure failure // if the fate is fails
+}
+
+// meetsALease reports whether the swept client goes on from its place while a rival holds the lock.
+func (i interruption) meetsALease() bool {
+	failsToAcquire := i.fate == fails && i.place.Operation == sweep.Acquire && i.failure.isOnAll
+	return i.fate == wakesWithin || failsToAcquire
 }
 
 // script returns the script for all attempts at the play.
 func (i interruption) script() script {
 	return func(s *scenarioPlay, ctx context.Context, f fault.Fault) error {
-		err := s.interrupt(ctx, i, f)
+		s.acquired = i.solo.acquired
+		play := s.interrupt
+		if i.fate == fails {
+			play = s.failRequest
+		}
+
+		err := play(ctx, i, f)
 		if errors.Is(err, errNotSent) {
 			// The lock may write its token into the text of a Lua script, so the next attempt matches any such script.
 			i.place = i.place.WithAnyScript()
@@ -47,7 +62,7 @@ func (i interruption) script() script {
 
 		// A key that has lost its TTL may be why the play showed nothing. sumUp then keeps the row from passing.
 		if isNothingShown(err) {
-			s.isBlocked = len(s.r.keys.ReadAgain(ctx, s.soloKeys).WithLostTTL(s.soloKeys)) > 0
+			s.isBlocked = slices.ContainsFunc(s.r.keys.ReadAgain(ctx, i.solo.keys), s.acquired.hasLostItsTTL)
 		}
 		return err
 	}
@@ -55,7 +70,6 @@ func (i interruption) script() script {
 
 // interrupt stops the swept client at a place, and then kills it, or resumes it once a rival has had the lock.
 func (s *scenarioPlay) interrupt(ctx context.Context, i interruption, f fault.Fault) error {
-	s.soloKeys = i.solo.keys
 	lift, err := s.runTo(ctx, i.place, i.solo.lock)
 	if err != nil {
 		return err
@@ -87,8 +101,11 @@ func (s *scenarioPlay) interrupt(ctx context.Context, i interruption, f fault.Fa
 	return s.wakeAfterLease(ctx, wake)
 }
 
+// gates returns the gate for each proxy of a client.
+type gates = func(server int) faultproxy.Gate
+
 // runTo starts the swept client, and returns when it has come to the place. lift delivers what is held back there.
-func (s *scenarioPlay) runTo(ctx context.Context, place sweep.Place, lock string) (lift func(), err error) {
+func (s *scenarioPlay) runTo(ctx context.Context, place sweep.Place, lock string, more ...gates) (lift func(), err error) {
 	if place.Moment == sweep.InWork {
 		if _, err := s.r.clients.start(sweptClient); err != nil {
 			return nil, err
@@ -97,71 +114,91 @@ func (s *scenarioPlay) runTo(ctx context.Context, place sweep.Place, lock string
 	}
 
 	trap := sweep.NewTrap(place, func() { _ = s.r.clients.pause(sweptClient) })
-	if err := s.startWithTrap(ctx, trap, place.AfterCrash); err != nil {
+	lift = s.deferEnd(trap.Lift)
+	if err := s.startSweptClient(ctx, place, append(more, trap.Gate)...); err != nil {
 		return nil, err
 	}
-	return s.deferEnd(trap.Lift), s.awaitTrap(ctx, trap, place, lock)
+	if err := s.awaitSweptClient(ctx, lock, trap.HasSprung); err != nil {
+		return nil, err
+	}
+	return lift, s.awaitTrap(ctx, trap, place)
 }
 
-// startWithTrap lets the swept client begin, with the trap in its proxies.
-func (s *scenarioPlay) startWithTrap(ctx context.Context, trap *sweep.Trap, isAfterCrash bool) error {
-	if !isAfterCrash {
-		s.addGates(sweptClient, trap.Gate)
+// startSweptClient lets the swept client begin, with gates in its proxies.
+func (s *scenarioPlay) startSweptClient(ctx context.Context, place sweep.Place, all ...gates) error {
+	begin := func() error {
 		_, err := s.r.clients.start(sweptClient)
 		return err
 	}
 
-	// The trap is set only after the first holder has died, since that copy uses the same proxies.
-	resume, err := s.leaveDeadHolder(ctx)
-	if err != nil {
-		return err
+	// The gates are set only after the first holder has died, since that copy uses the same proxies.
+	if place.AfterCrash {
+		resume, err := s.leaveDeadHolder(ctx)
+		if err != nil {
+			return err
+		}
+		begin = func() error {
+			resume()
+			return nil
+		}
 	}
-	s.addGates(sweptClient, trap.Gate)
-	resume()
-	return nil
+
+	for _, gate := range all {
+		s.addGates(sweptClient, gate)
+	}
+	return begin()
 }
 
-// awaitTrap returns when the swept client is at the place, and makes its hold the target.
-func (s *scenarioPlay) awaitTrap(ctx context.Context, trap *sweep.Trap, place sweep.Place, lock string) error {
+// awaitSweptClient returns when the swept client holds the lock, or is at a place before that.
+func (s *scenarioPlay) awaitSweptClient(ctx context.Context, lock string, isAtPlace func() bool) error {
 	// Within its acquire the client has logged nothing, so a hold without lines stands for it.
 	s.setTarget(worklog.Hold{Lock: lock, Client: s.r.clients.current(sweptClient).name})
-	isOfSweptClient := func(h worklog.Hold) bool { return h.Client == s.target.Client }
+	defer s.r.c.onStarted()
 
-	// place.Due counts from the first line of the hold, so the client's start gets a wait of its own.
 	end := s.now() + s.patience()
-	if err := s.await(ctx, func() bool { return trap.HasSprung() || slices.ContainsFunc(s.holds, isOfSweptClient) || s.now() > end }); err != nil {
-		return err
-	}
-	s.r.c.onStarted()
+	return s.await(ctx, func() bool { return isAtPlace() || slices.ContainsFunc(s.holds, s.isOfHolder) || s.now() > end })
+}
 
-	end = s.now() + place.Due + s.ttl/2
-	if err := s.await(ctx, func() bool { return trap.HasSprung() || s.now() > end }); err != nil {
+// awaitPlace follows awaitSweptClient, since place.Due counts from the first line of the hold.
+func (s *scenarioPlay) awaitPlace(ctx context.Context, place sweep.Place, isAtPlace func() bool) error {
+	end := s.now() + place.Due + s.ttl/2
+	if err := s.await(ctx, func() bool { return isAtPlace() || s.now() > end }); err != nil || isAtPlace() {
 		return err
 	}
-	if !trap.HasSprung() {
-		return errNotSent
+	return errNotSent
+}
+
+// awaitTrap returns when the trap has stopped the swept client, and makes its hold the target.
+func (s *scenarioPlay) awaitTrap(ctx context.Context, trap *sweep.Trap, place sweep.Place) error {
+	if err := s.awaitPlace(ctx, place, trap.HasSprung); err != nil {
+		return err
 	}
 
 	// A lock that asks its servers in turn comes to the next one by a timeout. Without one it stays at the first.
 	s.allowExit(sweptClient)
 	for held := 0; !trap.HasStopped() && trap.Held() > held; {
 		held = trap.Held()
-		end = s.now() + s.ttl
+		end := s.now() + s.ttl
 		if err := s.await(ctx, func() bool { return trap.Held() > held || s.now() > end }); err != nil {
 			return err
 		}
 	}
 	s.isOnMinority = !trap.HasStopped()
 
-	// Only holds that begin from now on are a rival's. If the client has logged a hold, that replaces the empty one.
+	s.targetSweptClient()
+	return nil
+}
+
+// targetSweptClient aims at the swept client's last hold. If it has logged none, only holds that begin from now on are a
+// rival's.
+func (s *scenarioPlay) targetSweptClient() {
 	s.target.First = s.now()
 	s.target.Proven = s.now()
 	for _, h := range s.holds {
-		if isOfSweptClient(h) {
+		if s.isOfHolder(h) {
 			s.setTarget(h)
 		}
 	}
-	return nil
 }
 
 // pauseSweptClient pauses the client, and records that and the held-back message as faults for the story.

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/fault"
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 )
 
@@ -83,14 +84,21 @@ func TestAGrantThatNobodyUsedIsNoRefusal(t *testing.T) {
 	require.Equal(t, "repeat", endingOf(refused.checkRefusal(0)))
 }
 
-func TestOnlyAReplyAboutTheLockIsLost(t *testing.T) {
-	gate := loseOneReply(lockkeys.Keys{{Name: "job"}})
-	var passed []bool
-	for _, request := range []string{"ping", "set job", "set job"} {
-		gate.Request(t.Context(), []byte(request))
-		passed = append(passed, gate.Reply(t.Context(), nil))
+func TestLostReply_HitsOneRequestForTheLockAndLaterAll(t *testing.T) {
+	losesAll := false
+	gate := loseReplies(lockkeys.Keys{{Name: "job"}}, func() bool { return losesAll })
+	areLost := func(requests ...string) (lost []bool) {
+		for _, request := range requests {
+			_, loss := gate.Fail(t.Context(), []byte(request))
+			lost = append(lost, loss == faultproxy.ReplyLost)
+		}
+		return lost
 	}
-	require.Equal(t, []bool{true, false, true}, passed)
+
+	require.Equal(t, []bool{false, true, false}, areLost("ping", "set job", "set job"))
+
+	losesAll = true
+	require.Equal(t, []bool{false, true, true}, areLost("ping", "set job", "set job"))
 }
 
 func TestKeysAreDeletedInAnyDatabase(t *testing.T) {

@@ -67,6 +67,12 @@ func (s *scenarioPlay) runScript(ctx context.Context) error {
 		s.endSetupFault = s.inject(ctx, before)
 	}
 
+	if sc.recordsRequests {
+		for client := range s.r.c.Clients {
+			s.requests = append(s.requests, s.recordClient(client))
+		}
+	}
+
 	if err := s.r.clients.startAll(ctx); err != nil {
 		return err
 	}

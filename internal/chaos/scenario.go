@@ -25,8 +25,9 @@ type scenario struct {
 	// includes are the scenarios whose faults are contained in this one's, so that their bugs show here too.
 	includes []string
 
-	startsClients bool // the script starts the clients, and its error alone says whether the play is evidence
-	hold          int  // $CHAOS_HOLD in TTLs; 0 is usualHold
+	startsClients   bool // the script starts the clients, and its error alone says whether the play is evidence
+	recordsRequests bool // the script reads the clients' requests, from their start
+	hold            int  // $CHAOS_HOLD in TTLs; 0 is usualHold
 
 	hasThird   bool            // a third client competes
 	aof        testbed.AOFMode // the persistence of the plain servers
@@ -53,7 +54,7 @@ var (
 	upToLateRelease = []string{withCrash, "pause", "late-release"}
 )
 
-// partOfSweep returns a scenario that stops a copy at each request of an operation.
+// partOfSweep returns a scenario that stops a copy at each request of an operation, or lets that request fail.
 func partOfSweep(name, breaks string, p *part, includes []string, more ...string) *scenario {
 	return &scenario{
 		name: name, breaks: breaks, part: p, includes: slices.Concat(includes, more),
@@ -63,7 +64,7 @@ func partOfSweep(name, breaks string, p *part, includes []string, more ...string
 
 // scenarios are in the order of the table.
 var scenarios = []*scenario{
-	{name: "long-work", breaks: "the work ends within the TTL", faults: only(""), script: (*scenarioPlay).workLong},
+	{name: "long-work", breaks: "the work ends within the TTL", recordsRequests: true, faults: only(""), script: (*scenarioPlay).workLong},
 	{name: "pause", breaks: "the holder never pauses for a TTL", includes: []string{withCrash}, faults: only(fault.PauseClient), script: (*scenarioPlay).hinderHolder},
 	{name: "cut-off", breaks: "the holder reaches the servers", includes: upToPause, lacks: lacksProxies, faults: only(fault.CutClient), script: (*scenarioPlay).hinderHolder},
 	{name: "crash", breaks: "the holder releases the lock", faults: only(fault.KillClient), script: (*scenarioPlay).killHolder},
@@ -153,6 +154,12 @@ var scenarios = []*scenario{
 	partOfSweep("crash-release", "no client dies in its release", crashesIn(sweep.Release), nil, withCrash),
 	partOfSweep("stall-renewal", "no renewal stalls halfway", pausesIn(sweep.Renewal, sweep.InWork, sweep.BeforeRequest, sweep.AtReply),
 		upToLateRelease, "cut-off", "late-reply"),
+	partOfSweep("fail-acquire", "no request of an acquire fails", failsIn(sweep.Acquire),
+		upToLateRelease, "lost-reply", "minority-waiter", "stall-acquire", "crash-acquire", "late-grant"),
+	partOfSweep("fail-renewal", "no request of a renewal fails", failsIn(sweep.Renewal),
+		upToLateRelease, "cut-off", "minority-holder", "stall-renewal"),
+	partOfSweep("fail-release", "no request of a release fails", failsIn(sweep.Release),
+		upToLateRelease, "cut-off", "stall-release", "crash-release"),
 }
 
 // unless returns need, or "" if what it names is present.

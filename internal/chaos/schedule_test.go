@@ -232,6 +232,9 @@ func TestEveryKindIsExplained(t *testing.T) {
 		before, during := s.faults(Config{Nodes: 3})
 		kinds = append(kinds, before.Kind, during.Kind)
 	}
+	for _, way := range ways {
+		kinds = append(kinds, way.kind)
+	}
 	kinds = slices.DeleteFunc(kinds, func(k fault.Kind) bool { return k == "" })
 
 	seen := make(map[fault.Kind]bool)

@@ -9,9 +9,10 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
+	"github.com/redlock-go/redlock/internal/chaos/sweep"
 )
 
-// This file has the scripts of the scenarios, apart from those of the sweep (interrupt.go).
+// This file has the scripts of the scenarios, apart from those of the sweep (interrupt.go, failure.go).
 
 // script plays a scenario from its first hold on. It returns nil only if the attempt is evidence for a pass.
 type script func(s *scenarioPlay, ctx context.Context, f fault.Fault) error
@@ -19,6 +20,9 @@ type script func(s *scenarioPlay, ctx context.Context, f fault.Fault) error
 // workLong watches a whole hold while a rival waits. If none was heard, it watches the next hold too, whose rival is known.
 func (s *scenarioPlay) workLong(ctx context.Context, _ fault.Fault) error {
 	isHeard, err := s.awaitWaiter(ctx)
+	if err == nil {
+		err = s.watchRelease(ctx)
+	}
 	if err == nil {
 		err = s.watchHandover(ctx)
 	}
@@ -33,6 +37,40 @@ func (s *scenarioPlay) workLong(ctx context.Context, _ fault.Fault) error {
 		s.note = "the program ended its work within the TTL, so no renewal was tested"
 	}
 	return err
+}
+
+// watchRelease waits for the end of the target hold. If the servers refuse its release, the rule of progress applies.
+func (s *scenarioPlay) watchRelease(ctx context.Context) error {
+	if s.r.c.bypassesProxies() { // no request can be read
+		return nil
+	}
+
+	keys := s.r.keys.Scan(ctx, s.target.Lock).OfLock(s.target.Lock, s.latestExpiry())
+	isRefused := false
+	err := s.await(ctx, func() bool {
+		// A release follows the last line, so the requests need no reading while the holder logs.
+		silence := s.now() - s.target.Last
+		isRefused = silence > raceWindow && !s.hasNext() && s.hasRefusedRelease(keys)
+		return isRefused || s.hasNext() || s.isEndless() || silence > s.ttl
+	})
+	if err != nil || !isRefused {
+		return err
+	}
+	return s.demandProgress(ctx, releaseRefused, keys)
+}
+
+// hasRefusedRelease reports whether the holder's release was refused on every server that has one of its keys.
+func (s *scenarioPlay) hasRefusedRelease(keys lockkeys.Keys) bool {
+	var ofAll []sweep.Request
+	for _, recorder := range s.requests {
+		ofAll = append(ofAll, recorder.Requests()...)
+	}
+	ofHolder := sweep.Recording{
+		Lock: s.target.Lock, Keys: keys.Names(), Requests: s.requests[s.holder()].Requests(), First: s.target.First, Last: s.target.Last,
+	}
+
+	refused := keys.Where(func(k lockkeys.Key) bool { return ofHolder.HasRefusedRelease(k.Member, ofAll) })
+	return len(keys) > 0 && len(refused) == len(keys)
 }
 
 // hinderHolder keeps the holder from renewing until a rival has the lock.
@@ -65,10 +103,33 @@ func (s *scenarioPlay) outwaitHolder(ctx context.Context) error {
 	return s.watchFor(ctx, s.ttl*7/20)
 }
 
-// killHolder kills the holder, and waits for the lock to come free.
+// killHolder kills the holder before it has renewed, and waits for the lock to come free.
 func (s *scenarioPlay) killHolder(ctx context.Context, f fault.Fault) error {
 	s.injectAtHolder(ctx, f)()
-	return s.watchHandover(ctx)
+	s.acquired = ttlsOf(s.r.keys.Scan(ctx, s.target.Lock), s.target)
+	if err := s.watchHandover(ctx); err != nil {
+		return err
+	}
+	return s.killRenewedHolder(ctx, f)
+}
+
+// killRenewedHolder lets the rival renew its lease. If that gives a key too long a TTL, the rival is killed too.
+func (s *scenarioPlay) killRenewedHolder(ctx context.Context, f fault.Fault) error {
+	rival, _ := s.rival()
+	if err := s.watchFor(ctx, rival.First+s.ttl-s.now()); err != nil {
+		return err
+	}
+
+	keys := s.r.keys.Scan(ctx, s.target.Lock)
+	afterDeath := standstill{since: s.now(), ttl: s.ttl, acquired: s.acquired}
+	if !slices.ContainsFunc(keys, afterDeath.outlastsItsTTLs) {
+		return nil
+	}
+
+	s.readLog()
+	s.targetLastHold()
+	s.injectAtHolder(ctx, f)()
+	return s.awaitRival(ctx, func() {})
 }
 
 // delayReplies lets the holder have its replies only when a rival has the lock.
@@ -125,37 +186,46 @@ func (s *scenarioPlay) misleadWaiter(ctx context.Context, f fault.Fault) error {
 	// These scenarios have two clients, so the waiter is the one that does not hold the lock.
 	f.Client = 1 - s.holder()
 	var end func()
+	removeGates := func() {}
 	if err := s.injectWithinLease(ctx, func(keys lockkeys.Keys) {
 		s.endSetupFault()
 		end = s.inject(ctx, f)
 		if f.Kind == fault.LoseReply {
-			s.addGates(f.Client, func(int) faultproxy.Gate { return loseOneReply(keys) })
+			from := s.now() + s.r.c.validity()/4
+			losesAll := func() bool { return s.now() > from }
+			removeGates = s.addGates(f.Client, func(int) faultproxy.Gate { return loseReplies(keys, losesAll) })
 		}
 	}); err != nil {
 		return err
 	}
-
+	removeGates()
 	end()
+
+	// A waiter that gives up after errors has done nothing wrong, but the handover needs a rival.
+	if s.r.clients.current(f.Client).hasEnded() {
+		if _, err := s.r.clients.start(f.Client); err != nil {
+			return err
+		}
+	}
 	return s.watchHandover(ctx)
 }
 
-// loseOneReply returns a gate that loses the reply to the first request for the keys, and not that to a health check.
-func loseOneReply(keys lockkeys.Keys) faultproxy.Gate {
-	var isAsked, isLost atomic.Bool
-	return faultproxy.Gate{
-		Request: func(_ context.Context, request []byte) {
-			if keys.MayBeNamedBy(request) {
-				isAsked.Store(true)
-			}
-		},
-		Reply: func(context.Context, []byte) (passes bool) {
-			if !isAsked.Load() {
-				return true
-			}
-			hasLostOne := isLost.Swap(true)
-			return hasLostOne
-		},
-	}
+// loseReplies returns a gate that loses the replies to requests for the keys, and not those to health checks: at first a
+// single one, so that a retry succeeds, and later all. Unlike the sweep it needs no recording, so it also serves on a managed
+// primary, on a user's servers and with TLS.
+func loseReplies(keys lockkeys.Keys, losesAll func() bool) faultproxy.Gate {
+	var hasLostOne atomic.Bool
+	return faultproxy.Gate{Fail: func(_ context.Context, request []byte) ([]byte, faultproxy.Loss) {
+		if !keys.MayBeNamedBy(request) {
+			return request, faultproxy.NoLoss
+		}
+
+		isFirst := !hasLostOne.Swap(true)
+		if isFirst || losesAll() {
+			return request, faultproxy.ReplyLost
+		}
+		return request, faultproxy.NoLoss
+	}}
 }
 
 // releaseLate pauses the holder until a second client has the lock, and lets it release within that client's lease. The

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -23,15 +24,52 @@ const sweptClient = 0
 
 // soloRun is what a copy did that ran alone and undisturbed.
 type soloRun struct {
-	lock    string
-	keys    lockkeys.Keys // the keys on the servers during its hold
-	plan    sweep.Plan
-	startUp time.Duration // how long it took until that hold
+	lock     string
+	keys     lockkeys.Keys // the keys on the servers during its hold
+	acquired acquiredTTLs
+	plan     sweep.Plan
+	startUp  time.Duration // how long it took until that hold
+	length   float64       // of that hold, in TTLs
+
+	isDisturbed bool // no recording could be trusted, so the plan may lack places
+}
+
+// maxRecordings is how often the solo run is recorded, if no recording can be trusted.
+const maxRecordings = 3
+
+// bestOf returns the recording that has most. On a busy machine a request may time out and end the hold, and the recording
+// then looks like that of a lock without renewal. So one that lacks something is trusted only if another agrees.
+func bestOf(recordings []soloRun) soloRun {
+	best := slices.MaxFunc(recordings, func(a, b soloRun) int {
+		return cmp.Or(cmp.Compare(a.operations(), b.operations()), cmp.Compare(a.length, b.length))
+	})
+
+	agreeing := 0
+	for _, r := range recordings {
+		if r.operations() == best.operations() {
+			agreeing++
+		}
+	}
+
+	const allOperations, wholeHold = 3, 0.9
+	isWhole := best.operations() == allOperations && best.length >= wholeHold
+	isConfirmed := best.operations() > 0 && agreeing > 1
+	best.isDisturbed = !isWhole && !isConfirmed
+	return best
+}
+
+// operations returns how many operations have a place. None counts in a hold that ended before half of the TTL, since a
+// program works for longer even if it does not renew.
+func (r soloRun) operations() int {
+	if r.length < 0.5 {
+		return 0
+	}
+	return len(r.plan.Operations())
 }
 
 // recordSolo records an acquire, the renewals of one hold, and a release.
 func (s *scenarioPlay) recordSolo(ctx context.Context) (soloRun, error) {
-	recorder := s.recordSweptClient()
+	recorder := s.recordClient(sweptClient)
 	if _, err := s.r.clients.start(sweptClient); err != nil {
 		return soloRun{}, err
 	}
@@ -52,7 +90,10 @@ func (s *scenarioPlay) recordSolo(ctx context.Context) (soloRun, error) {
 	if s.isEndless() {
 		recording.Last = s.now() // no request is a release
 	}
-	return soloRun{lock: s.target.Lock, keys: keys, startUp: s.target.First, plan: sweep.Find(recording)}, nil
+	return soloRun{
+		lock: s.target.Lock, keys: keys, acquired: ttlsOf(keys, s.target), plan: sweep.Find(recording),
+		startUp: s.target.First, length: float64(s.target.Last-s.target.First) / float64(s.ttl),
+	}, nil
 }
 
 // recordTakeover records an acquire that follows the crash of a holder.
@@ -61,7 +102,7 @@ func (s *scenarioPlay) recordTakeover(ctx context.Context) (sweep.Plan, error) {
 	if err != nil {
 		return sweep.Plan{}, err
 	}
-	recorder := s.recordSweptClient()
+	recorder := s.recordClient(sweptClient)
 	resume()
 
 	// The copy starts among all other plays, so its TTL counts from its first request.
@@ -104,23 +145,19 @@ func (s *scenarioPlay) outlastLease(ctx context.Context) error {
 	return s.watchFor(ctx, s.ttl+2*time.Second)
 }
 
-func (s *scenarioPlay) recordSweptClient() *sweep.Recorder {
+func (s *scenarioPlay) recordClient(client int) *sweep.Recorder {
 	recorder := &sweep.Recorder{Stamp: func() (time.Duration, int64) {
 		s.r.workLog.catchUp() // a line gets its time when it is read
 		return s.r.clock.Now(), s.r.workLog.size()
 	}}
-	s.addGates(sweptClient, recorder.Gate)
+	s.addGates(client, recorder.Gate)
 	return recorder
 }
 
 // recordingOf returns the requests around the target hold. stored are the keys during that hold.
 func (s *scenarioPlay) recordingOf(ctx context.Context, recorder *sweep.Recorder, stored lockkeys.Keys) sweep.Recording {
 	finder := keyFinder{r: s.r, hold: s.target, stored: stored, positions: make(map[commandShape]int)}
-
-	var names []string
-	for _, k := range stored.OfLock(s.target.Lock, s.latestExpiry()) {
-		names = append(names, k.Name)
-	}
+	names := stored.OfLock(s.target.Lock, s.latestExpiry()).Names()
 
 	return sweep.Recording{
 		Lock: s.target.Lock, Keys: names, Requests: recorder.Requests(), First: s.target.First, Last: s.target.Last,

@@ -14,6 +14,7 @@ import (
 	"github.com/redlock-go/redlock/internal/chaos/judge"
 	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
 	"github.com/redlock-go/redlock/internal/chaos/runclock"
+	"github.com/redlock-go/redlock/internal/chaos/sweep"
 	"github.com/redlock-go/redlock/internal/chaos/worklog"
 )
 
@@ -34,8 +35,9 @@ type scenarioPlay struct {
 	ends          []func()   // undo all that was begun; each may be called again
 	mayExit       []*process // the copies that a fault has affected, and that may give up
 
-	firstFaultAt time.Duration // when the first of the scenario's own faults began; 0 before that
-	soloKeys     lockkeys.Keys // the keys of an undisturbed hold, which only the sweep knows
+	firstFaultAt time.Duration     // when the first of the scenario's own faults began; 0 before that
+	acquired     acquiredTTLs      // nil unless the script has seen an undisturbed acquire
+	requests     []*sweep.Recorder // by client; nil unless the scenario has recordsRequests
 
 	isOnMinority   bool // the swept client was stopped on fewer servers than a majority
 	isBlocked      bool // the swept client has left a key without the TTL that it normally has
@@ -123,12 +125,19 @@ func (s *scenarioPlay) allowExit(client int) {
 	s.mayExit = append(s.mayExit, s.r.clients.allowExit(client))
 }
 
-// addGates gives each proxy of a client the gate for its server, until the play ends.
-func (s *scenarioPlay) addGates(client int, gate func(server int) faultproxy.Gate) {
+// addGates gives each proxy of a client the gate for its server, until the play ends or remove is called.
+func (s *scenarioPlay) addGates(client int, gate func(server int) faultproxy.Gate) (remove func()) {
+	var removers []func()
 	for i, m := range s.r.testbed.Members {
 		g := gate(i)
-		m.Proxies.OnSide(s.r.c.sideOf(client), func(p *faultproxy.Proxy) { s.deferEnd(p.AddGate(g)) })
+		m.Proxies.OnSide(s.r.c.sideOf(client), func(p *faultproxy.Proxy) { removers = append(removers, p.AddGate(g)) })
 	}
+
+	return s.deferEnd(func() {
+		for _, remove := range removers {
+			remove()
+		}
+	})
 }
 
 // injectAtHolder makes the fault of the scenario, at the holder.
@@ -207,15 +216,27 @@ func (s *scenarioPlay) awaitRival(ctx context.Context, unblock func()) error {
 		return err
 	}
 
+	return s.explainStandstill(ctx, died)
+}
+
+// explainStandstill ends a play in which no rival has acquired the lock in time: as a bug, or without a result.
+func (s *scenarioPlay) explainStandstill(ctx context.Context, end holdEnd) error {
 	inconclusive := nothingShown("no other client acquired the lock within %.0f s; its lease may be longer than $CHAOS_TTL, "+
 		"or the program may not reconnect%s", s.patience().Seconds(), s.r.clients.unattributedError("").lastLine())
-	return s.proveNeverFree(ctx, inconclusive)
+	return cmp.Or(s.demandProgress(ctx, end, s.r.keys.Scan(ctx, s.target.Lock)), inconclusive)
 }
 
 // targetRival makes the rival's hold the one that the next fault meets.
 func (s *scenarioPlay) targetRival() {
 	rival, _ := s.rival()
 	s.setTarget(rival)
+}
+
+// targetLastHold makes the newest hold the target, unless that began before it.
+func (s *scenarioPlay) targetLastHold() {
+	if n := len(s.holds); n > 0 && s.holds[n-1].First > s.target.First {
+		s.setTarget(s.holds[n-1])
+	}
 }
 
 // awaitWaiter aims at a hold that has just begun, while a rival asks for the lock. If none is heard at the first hold, it
@@ -256,7 +277,7 @@ func (s *scenarioPlay) learnKeys(ctx context.Context) error {
 
 	// Too much of this lease is over for a fault within it.
 	s.readLog()
-	s.setTarget(s.holds[len(s.holds)-1])
+	s.targetLastHold()
 	return s.awaitNextHold(ctx)
 }
 

@@ -20,7 +20,7 @@ const (
 	placeAttempts = 2
 )
 
-// part is the share of the sweep that one scenario plays: at which moments of which operation a copy is stopped.
+// part is the share of the sweep that one scenario plays: at which moments of which operation a copy is disturbed.
 type part struct {
 	operation sweep.Operation
 	moments   []sweep.Moment
@@ -35,12 +35,16 @@ func crashesIn(operation sweep.Operation) *part {
 	return &part{operation: operation, moments: []sweep.Moment{sweep.BeforeRequest}, kills: true}
 }
 
+func failsIn(operation sweep.Operation) *part {
+	return &part{operation: operation, moments: []sweep.Moment{sweep.InFailure}}
+}
+
 // faultAt returns the fault by which a story tells that a copy was stopped at a moment.
 func (p *part) faultAt(moment sweep.Moment) fault.Kind {
 	switch {
 	case p.kills:
 		return fault.KillClient
-	case moment == sweep.BeforeRequest:
+	case moment == sweep.BeforeRequest, moment == sweep.InFailure:
 		return fault.HoldRequest
 	case moment == sweep.AtReply:
 		return fault.HoldReply
@@ -48,17 +52,29 @@ func (p *part) faultAt(moment sweep.Moment) fault.Kind {
 	return fault.PauseClient
 }
 
-// fatesAt returns the plays of a place.
-func (p *part) fatesAt(place sweep.Place) []fate {
+// playsAt returns the plays of a place.
+func (p *part) playsAt(place sweep.Place, solo *soloRun) (plays []interruption) {
+	add := func(fates ...fate) {
+		for _, fate := range fates {
+			plays = append(plays, interruption{solo: solo, place: place, fate: fate})
+		}
+	}
+
 	switch {
 	case p.kills:
-		return []fate{dies}
+		add(dies)
+	case place.Moment == sweep.InFailure:
+		for _, f := range failuresAt(place) {
+			plays = append(plays, interruption{solo: solo, place: place, fate: fails, failure: f})
+		}
 	case place.Moment == sweep.InWork:
-		return []fate{wakesAfter} // the scenario late-release plays wakesWithin
+		add(wakesAfter) // the scenario late-release plays wakesWithin
 	case place.Moment == sweep.AtReply:
-		return []fate{wakesWithin} // the reply is stale by then, so a longer pause would add nothing
+		add(wakesWithin) // the reply is stale by then, so a longer pause would add nothing
+	default:
+		add(wakesWithin, wakesAfter)
 	}
-	return []fate{wakesWithin, wakesAfter}
+	return plays
 }
 
 // holdIn returns $CHAOS_HOLD for the plays of an operation, in TTLs.
@@ -114,8 +130,9 @@ func (w *sweeper) play(ctx context.Context, row *Row) error {
 	row.take(result)
 	row.run.Scenario = row.Name // the solo run and the control serve all rows
 
-	// A sweep without a result does not fit the program. One that could not begin counts, as in any other scenario.
-	hasBegun := w.alone.err == nil && w.alone.run.programErr == nil
+	// A sweep without a result does not fit the program. One that could not begin counts, as in any other scenario,
+	// and so does one whose recordings were disturbed.
+	hasBegun := w.alone.err == nil && w.alone.run.programErr == nil && !w.solo.isDisturbed
 	row.run.isNotApplicable = row.run.Verdict == Nothing && hasBegun
 	return row.fill(isNamed)
 }
@@ -146,23 +163,45 @@ func (w *sweeper) findPlaces(ctx context.Context, sc *scenario) {
 	solo.hold = holdIn(sweep.Release)
 
 	var takeover sweep.Plan
-	alone := solo
 	afterCrash := solo
-	alone.script = func(s *scenarioPlay, ctx context.Context, _ fault.Fault) (err error) {
-		w.solo, err = s.recordSolo(ctx)
-		return err
-	}
 	afterCrash.script = func(s *scenarioPlay, ctx context.Context, _ fault.Fault) (err error) {
 		takeover, err = s.recordTakeover(ctx)
 		return err
 	}
 
 	var playing sync.WaitGroup
-	playing.Go(func() { w.alone = w.playVariant(ctx, alone) })
+	playing.Go(func() { w.recordAlone(ctx, solo) })
 	playing.Go(func() { w.afterCrash = w.playVariant(ctx, afterCrash) })
 	playing.Wait()
 	w.solo.plan.AddTakeover(takeover)
 }
+
+// recordAlone records the solo run until a recording can be trusted.
+func (w *sweeper) recordAlone(ctx context.Context, sc scenario) {
+	var recording soloRun
+	sc.script = func(s *scenarioPlay, ctx context.Context, _ fault.Fault) (err error) {
+		recording, err = s.recordSolo(ctx)
+		return err
+	}
+
+	// A program that cannot be recorded at all would only take as long to fail again.
+	w.alone = w.playVariant(ctx, sc)
+	if w.alone.run.Verdict != Clean {
+		return
+	}
+
+	recordings := []soloRun{recording}
+	for played := 1; played < maxRecordings && bestOf(recordings).isDisturbed; played++ {
+		if again := w.playVariant(ctx, sc); again.run.Verdict == Clean {
+			recordings = append(recordings, recording)
+		}
+	}
+	w.solo = bestOf(recordings)
+}
+
+// disturbed says why the sweep may lack places.
+const disturbed = "three recordings of a copy that ran alone differed, or had a hold of less than half the TTL; " +
+	"run the test on a calmer machine, or with a longer --ttl and --max-ttl"
 
 // playPlaces plays all places of a row side by side, and returns the play that stands for them.
 func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
@@ -174,9 +213,16 @@ func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
 
 	places, coverage := w.solo.plan.Choose(part.operation, part.moments, most)
 	if len(places) == 0 {
+		why := "the test saw no " + string(part.operation) + " of the lock's key"
+		if w.solo.isDisturbed {
+			why += "; " + disturbed
+		}
 		result := w.alone
-		result.run.showsNothing("the test saw no " + string(part.operation) + " of the lock's key")
+		result.run.showsNothing(why)
 		return result
+	}
+	if w.solo.isDisturbed {
+		coverage.LeaveOut("requests that were not recorded", disturbed)
 	}
 	if part.operation == sweep.Acquire && w.afterCrash.run.Verdict != Clean {
 		coverage.LeaveOut("the acquire after a holder's crash", w.afterCrash.run.Reason)
@@ -185,15 +231,15 @@ func (w *sweeper) playPlaces(ctx context.Context, row *Row) outcome {
 	plays := make([][]outcome, len(places))
 	var playing sync.WaitGroup
 	for i, place := range places {
-		fates := part.fatesAt(place)
-		plays[i] = make([]outcome, len(fates))
-		for j, fate := range fates {
+		interruptions := part.playsAt(place, &w.solo)
+		plays[i] = make([]outcome, len(interruptions))
+		for j, interruption := range interruptions {
 			sc := *row.scenario
 			sc.startsClients = true
 			sc.hold = holdIn(part.operation)
-			sc.hasThird = fate == wakesWithin // the third finds out whether the swept client has freed the rival's lock
+			sc.hasThird = interruption.meetsALease() // the third finds out whether the swept client has freed the rival's lock
 			sc.faults = only(part.faultAt(place.Moment))
-			sc.script = interruption{&w.solo, place, fate}.script()
+			sc.script = interruption.script()
 			playing.Go(func() { plays[i][j] = w.playVariant(ctx, sc) })
 		}
 	}
@@ -212,7 +258,8 @@ func (row *Row) sumUp(places []sweep.Place, plays [][]outcome) outcome {
 		case result.run.isRace: // a race between the rivals says nothing about the place
 			raced = append(raced, result)
 		case result.run.Verdict == Violated:
-			if len(violated) == 0 {
+			// A failure's harm may show only by chance, so its pass at an earlier request does not tell two bugs apart.
+			if len(violated) == 0 && place.Moment != sweep.InFailure {
 				row.passedEarlierRequest = hasPassedBefore(places[:i], plays, place.Moment)
 			}
 			violated = append(violated, result)

@@ -1,7 +1,10 @@
 package chaos
 
 import (
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -61,5 +64,35 @@ func TestASweepThatCouldNotBeginCounts(t *testing.T) {
 		require.NoError(t, w.play(t.Context(), &row))
 		require.Equal(t, want, row.Verdict)
 		require.Equal(t, programErr != nil, row.Counts)
+	}
+}
+
+func TestSweep_CountsWithoutAPlaceIfItsRecordingsWereDisturbed(t *testing.T) {
+	for isDisturbed, want := range map[bool]Verdict{true: Nothing, false: NotRun} {
+		w := &sweeper{alone: outcome{run: Result{Verdict: Clean}}, solo: soloRun{isDisturbed: isDisturbed}}
+		w.recordOnce.Do(func() {})
+		row := Row{Counts: true, scenario: &scenario{part: failsIn(sweep.Renewal)}}
+
+		require.NoError(t, w.play(t.Context(), &row))
+
+		require.Equal(t, want, row.Verdict)
+		require.Equal(t, isDisturbed, row.Counts)
+		require.Equal(t, isDisturbed, strings.Contains(row.Note, disturbed))
+	}
+}
+
+func TestSweep_FailsARequestInEachWayOnOneServerAndOnAll(t *testing.T) {
+	onAll := []failure{{sweep.LosesRequest, true}, {sweep.LosesReply, true}, {sweep.GetsError, true}}
+	onOne := []failure{{sweep.LosesRequest, false}, {sweep.LosesReply, false}, {sweep.GetsError, false}}
+
+	for servers, want := range map[int][]failure{1: onAll, 3: slices.Concat(onOne, onAll)} {
+		recording := sweep.Recording{Lock: "job", First: time.Second, FirstKey: func(wire.Command) int { return 1 }}
+		for server := range servers {
+			recording.Requests = append(recording.Requests, sweep.Request{Server: server, Commands: []wire.Command{{"SET", "job"}}})
+		}
+		plan := sweep.Find(recording)
+		places, _ := plan.Choose(sweep.Acquire, failsIn(sweep.Acquire).moments, 1)
+
+		require.Equal(t, want, failuresAt(places[0]))
 	}
 }

@@ -165,7 +165,7 @@ func (c *chaosCmd) summaryInSentences(out *chaos.Result) string {
 func (c *chaosCmd) judgedRules(out *chaos.Result) string {
 	switch {
 	case out.Scenario != "":
-		return "overlap, order of fencing tokens, and in some scenarios a second grant within a lease, or a lock that never comes free"
+		return "overlap, order of fencing tokens, and in some scenarios a second grant within a lease, or a lock that does not come free"
 	case out.FromLog:
 		return "overlap, order of fencing tokens"
 	case c.Judge != "":

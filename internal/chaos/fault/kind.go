@@ -1,5 +1,7 @@
 package fault
 
+import "slices"
+
 // Kind is what goes wrong.
 type Kind string
 
@@ -82,6 +84,8 @@ const (
 	HoldRequest Kind = "request_held_back" // a request arrives late
 	HoldReply   Kind = "reply_held_back"   // a reply arrives late
 	LoseReply   Kind = "reply_lost"        // the reply to a request for the lock is lost, with its connection
+	LoseRequest Kind = "request_lost"      // a request is lost, with its connection
+	ErrorReply  Kind = "error_reply"       // a request is not executed, and gets an error
 )
 
 // Faults that break redlock's assumptions. Only the profiles "beyond" and two scenarios make them.
@@ -134,7 +138,9 @@ var descriptions = map[Kind]string{
 	CutClient:       "a client process reaches no node",
 	HoldRequest:     "a request is held back until the end of the fault",
 	HoldReply:       "a reply is held back until the end of the fault",
-	LoseReply:       "the reply to its next request for the lock is lost, and the connection reset",
+	LoseReply:       "a request is executed, but its connection is reset before the reply; so are those of its repeats",
+	LoseRequest:     "a request is lost, and its connection reset; so are its repeats",
+	ErrorReply:      "a request gets an error (BUSY), and so do its repeats",
 	StallReplicas:   "the replicas stop applying their master's writes",
 	ReplaceMaster:   "the master is killed, and a replica that lacks its latest writes is promoted",
 	DeleteKeys:      "the locks' keys are deleted",
@@ -145,7 +151,9 @@ var descriptions = map[Kind]string{
 func (k Kind) Says() string { return descriptions[k] }
 
 // IsByGate reports whether a script makes the fault itself, so that it only has to be recorded.
-func (k Kind) IsByGate() bool { return k == HoldRequest || k == HoldReply || k == LoseReply }
+func (k Kind) IsByGate() bool {
+	return slices.Contains([]Kind{HoldRequest, HoldReply, LoseReply, LoseRequest, ErrorReply}, k)
+}
 
 // IsByCommand reports whether the kind harms a user's node.
 func (k Kind) IsByCommand() bool { return k == CommandKill || k == CommandStop }

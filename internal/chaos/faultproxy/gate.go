@@ -7,12 +7,25 @@ import (
 
 // Gate sees each chunk of a connection before its receiver can. A function that blocks holds back that chunk and the rest
 // of its direction, while other connections go on. It must return when ctx ends, which it does with the connection.
-// It blocks in [HoldRequest] or [HoldReply], so that the Tap learns of it. Either function may be nil.
+// It blocks in [HoldRequest] or [HoldReply], so that the Tap learns of it. Each function may be nil.
 type Gate struct {
 	Request func(ctx context.Context, chunk []byte)
-	// Reply returns false to have the chunk lost and the connection reset.
-	Reply func(ctx context.Context, chunk []byte) (passes bool)
+	Reply   func(ctx context.Context, chunk []byte)
+
+	// Fail decides what becomes of a chunk of requests that all gates have let go: what the server gets in its place, and
+	// whether the connection breaks. It does not block.
+	Fail func(ctx context.Context, chunk []byte) (forward []byte, loss Loss)
 }
+
+// Loss is the message that a connection loses as it is reset.
+type Loss int
+
+// The losses.
+const (
+	NoLoss      Loss = iota // the connection goes on
+	RequestLost             // the server does not get the request
+	ReplyLost               // the server gets the request, and the client no further reply
+)
 
 // AddGate puts a gate before all connections, until it is removed. A call that blocks by then goes on.
 func (p *Proxy) AddGate(gate Gate) (remove func()) {
@@ -34,23 +47,55 @@ func (p *Proxy) currentGates() []*Gate {
 	return p.gates
 }
 
-// passGates shows a chunk to each gate, and blocks while one holds it back. If a gate rejects a reply, passGates resets
-// the connection and returns false.
-func (l *link) passGates(chunk []byte) (passes bool) {
-	for _, gate := range l.pair.p.currentGates() {
+// passGates shows a chunk to each gate, and blocks while one holds it back. It returns what the receiver is to get, which
+// is nothing if a gate has broken the connection.
+func (l *link) passGates(chunk []byte) (forward []byte) {
+	gates := l.pair.p.currentGates()
+	for _, gate := range gates {
 		switch {
 		case l.dir == up && gate.Request != nil:
 			gate.Request(l.pair.ctx, chunk)
 		case l.dir == down && gate.Reply != nil:
-			if gate.Reply(l.pair.ctx, chunk) {
-				continue
-			}
-
-			l.pair.p.mu.Lock()
-			l.pair.abort(true)
-			l.pair.p.mu.Unlock()
-			return false
+			gate.Reply(l.pair.ctx, chunk)
 		}
 	}
-	return true
+
+	if l.dir == up {
+		return l.failRequest(gates, chunk)
+	}
+	if l.pair.losesReply.Load() {
+		l.pair.breakOff()
+		return nil
+	}
+	return chunk
+}
+
+// failRequest lets the gates replace a chunk of requests, or lose it or its reply.
+func (l *link) failRequest(gates []*Gate, chunk []byte) (forward []byte) {
+	forward = chunk
+	for _, gate := range gates {
+		if gate.Fail == nil {
+			continue
+		}
+
+		var loss Loss
+		forward, loss = gate.Fail(l.pair.ctx, forward)
+		switch loss {
+		case RequestLost:
+			l.pair.breakOff()
+			return nil
+		case ReplyLost:
+			l.pair.losesReply.Store(true)
+		}
+	}
+
+	l.shortenedBy.Add(int64(len(chunk) - len(forward)))
+	return forward
+}
+
+// breakOff resets the connection towards both ends.
+func (c *pair) breakOff() {
+	c.p.mu.Lock()
+	defer c.p.mu.Unlock()
+	c.abort(true)
 }

@@ -64,11 +64,10 @@ func TestHeld_IsOnlyTheChunkThatAGateKeptWaiting(t *testing.T) {
 	lifted := make(chan struct{})
 
 	// The gate needs no second goroutine to lift it: it gives up at once, as if its connection had ended.
-	p.AddGate(Gate{Reply: func(ctx context.Context, _ []byte) bool {
+	p.AddGate(Gate{Reply: func(ctx context.Context, _ []byte) {
 		ended, end := context.WithCancel(ctx)
 		end()
 		HoldReply(ended, lifted)
-		return true
 	}})
 
 	send(t, server, "a")

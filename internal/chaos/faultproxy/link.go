@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"os"
+	"sync/atomic"
 	"time"
 )
 
@@ -42,6 +43,9 @@ type link struct {
 	space    chan struct{} // tells the reader that the queue has room again
 
 	isGated bool // a gate has held back the last chunk that was read; only the reader uses it
+
+	// shortenedBy is how many bytes fewer than were sent a gate has forwarded, until the tap has been told.
+	shortenedBy atomic.Int64
 
 	// Under p.mu.
 	queue    []chunk
@@ -87,8 +91,8 @@ func (l *link) read() {
 		l.reportRead(buf[:n])
 		if n > 0 {
 			l.isGated = false
-			if passes := l.passGates(buf[:n]); passes {
-				l.push(chunk{data: bytes.Clone(buf[:n]), wasHeld: l.isGated})
+			if forward := l.passGates(buf[:n]); len(forward) > 0 {
+				l.push(chunk{data: bytes.Clone(forward), wasHeld: l.isGated})
 			}
 		}
 
@@ -108,7 +112,7 @@ func (l *link) read() {
 func (l *link) room() int {
 	l.pair.p.mu.Lock()
 	defer l.pair.p.mu.Unlock()
-	return queueLimit - l.size
+	return max(0, queueLimit-l.size) // a gate may have forwarded more than was read
 }
 
 func (l *link) push(c chunk) {

@@ -5,6 +5,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -34,6 +35,8 @@ type pair struct {
 	client *net.TCPConn
 	done   chan struct{} // closed when both connections are closed
 	tap    func() Tap    // returns the connection's Tap, which the first call opens, or nil
+
+	losesReply atomic.Bool // a gate has decided that the next reply breaks the connection
 
 	// Under p.mu.
 	server   stream // nil until connected, as are the links

@@ -45,7 +45,7 @@ func (l *link) deliver(data []byte) (int, error) {
 	switch tap := l.pair.tap(); {
 	case tap == nil:
 	case l.dir == up:
-		tap.Arrived(n, at, wasHeld)
+		tap.Arrived(n+int(l.shortenedBy.Swap(0)), at, wasHeld) // a tap counts the bytes as they were sent
 	default:
 		tap.Received(n, at, wasHeld)
 	}

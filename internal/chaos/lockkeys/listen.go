@@ -53,11 +53,23 @@ func (r *Reader) Listen(ctx context.Context, keys Keys, isAfterRestart bool) *Li
 	ctx, l.stop = context.WithCancel(ctx)
 	r.testbed.EachMember(func(_ int, m *testbed.Member) {
 		if r.testbed.HasUserNodes {
-			l.tapProxies(ctx, m, keys)
+			m.Proxies.Each(l.tap(ctx, keys))
 		} else if master, err := m.Master(ctx); err == nil {
 			l.monitor(ctx, master.Addr, isForLock)
 		}
 	})
+	return l
+}
+
+// ListenAt starts a listener that hears only the clients of some sides, at their proxies. So the holder need not be paused.
+func (r *Reader) ListenAt(ctx context.Context, keys Keys, sides []int) *Listener {
+	l := &Listener{clock: r.clock}
+	ctx, l.stop = context.WithCancel(ctx)
+	for _, m := range r.testbed.Members {
+		for _, side := range sides {
+			m.Proxies.OnSide(side, l.tap(ctx, keys))
+		}
+	}
 	return l
 }
 
@@ -72,13 +84,14 @@ func (l *Listener) Close() {
 	l.reading.Wait()
 }
 
-func (l *Listener) tapProxies(ctx context.Context, m *testbed.Member, keys Keys) {
+// tap returns a function that lets the listener hear the requests at a proxy, until ctx ends.
+func (l *Listener) tap(ctx context.Context, keys Keys) func(*faultproxy.Proxy) {
 	gate := faultproxy.Gate{Request: func(_ context.Context, request []byte) {
 		if keys.MayBeNamedBy(request) {
 			l.noteRequest()
 		}
 	}}
-	m.Proxies.Each(func(p *faultproxy.Proxy) { context.AfterFunc(ctx, p.AddGate(gate)) })
+	return func(p *faultproxy.Proxy) { context.AfterFunc(ctx, p.AddGate(gate)) }
 }
 
 // monitor watches a server's commands in the background. It returns once the server has confirmed MONITOR, so that no

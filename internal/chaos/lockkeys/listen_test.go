@@ -4,7 +4,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
 )
 
 func TestOnlyARequestForTheLockIsHeard(t *testing.T) {
@@ -24,4 +27,23 @@ func TestOnlyARequestForTheLockIsHeard(t *testing.T) {
 
 	require.NoError(t, admin.Eval(t.Context(), "return redis.call('exists', ARGV[1] .. ARGV[2])", nil, name[:1], name[1:]).Err())
 	require.Eventually(t, func() bool { return waiters.HeardAt() != 0 }, time.Minute, time.Millisecond)
+}
+
+func TestListenAt_HearsOnlyItsSides(t *testing.T) {
+	r, _ := readerOn(t)
+	askAt := func(side int) {
+		r.testbed.Members[0].Proxies.OnSide(side, func(p *faultproxy.Proxy) {
+			client := redis.NewClient(&redis.Options{Addr: p.Addr(), Protocol: 2, DisableIdentity: true})
+			defer client.Close()
+			require.NoError(t, client.Exists(t.Context(), "job").Err())
+		})
+	}
+	waiters := r.ListenAt(t.Context(), Keys{{Name: "job"}}, []int{1, 2})
+	defer waiters.Close()
+
+	askAt(0)
+	require.Zero(t, waiters.HeardAt())
+
+	askAt(2)
+	require.NotZero(t, waiters.HeardAt())
 }

@@ -49,11 +49,12 @@ func (keys Keys) OfLock(lock string, end time.Duration) Keys {
 		Preferring(Key.HasTTL)
 }
 
-// WithLostTTL returns the keys that have no TTL, although they had one while a copy ran alone and undisturbed.
-func (keys Keys) WithLostTTL(soloKeys Keys) Keys {
-	return keys.Where(func(k Key) bool {
-		return !k.HasTTL() && slices.ContainsFunc(soloKeys, func(o Key) bool { return o.Name == k.Name && o.HasTTL() })
-	})
+// Names returns the name of each key, also if another member has the same.
+func (keys Keys) Names() (names []string) {
+	for _, k := range keys {
+		names = append(names, k.Name)
+	}
+	return names
 }
 
 // FirstExpiry returns when the first key expires, or 0 if none has a TTL.

@@ -5,6 +5,9 @@
 // its work (see package worklog). Those lines tell the requests of the acquire, the renewals and the release apart.
 //
 // A [Recorder] takes down the requests of a copy that runs alone, and [Find] makes a [Plan] of them. For each [Place] of
-// the plan, a new copy runs alone on new servers, so that it sends the same requests, until a [Trap] stops it. Package
-// chaos starts those copies, brings in their rivals and judges the log. [Coverage] says which places were tried.
+// the plan, a new copy runs alone on new servers, so that it sends the same requests, until a [Trap] stops it or a
+// [Failure] lets its request fail. Package chaos starts those copies, brings in their rivals and judges the log.
+// [Coverage] says which places were tried.
+//
+// [Recording.HasRefusedRelease] reads from the same requests whether a holder has tried in vain to give the lock back.
 package sweep

@@ -2,7 +2,9 @@ package sweep
 
 import (
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/redlock-go/redlock/internal/chaos/wire"
@@ -30,7 +32,7 @@ type step struct {
 // Find returns a place for each request that differs from the earlier ones of its operation, by itself or by the request
 // before it. So a loop is tried once, and the second GET of GET, SET, GET is tried too.
 func Find(r Recording) Plan {
-	plan := Plan{keyless: make(map[Operation][]string), seen: make(map[string]bool)}
+	plan := Plan{Scripts: scriptsIn(r.Requests), keyless: make(map[Operation][]string), seen: make(map[string]bool)}
 	requests := r.toBusiestServer()
 
 	steps := make(map[Operation][]step)
@@ -68,17 +70,17 @@ func (r Recording) addPlaces(plan *Plan, operation Operation, steps []step, requ
 			previous = ""
 			follows = ""
 		}
-
-		pair := string(operation) + previous + s.form.id()
-		isNew := !plan.seen[pair]
-		plan.seen[pair] = true
-		previous = s.form.id()
 		logged = s.Logged
 
 		// A failed request has changed nothing, so a pause before it is the same as one before the next request.
 		if s.Failed {
 			continue
 		}
+
+		pair := string(operation) + previous + s.form.id()
+		isNew := !plan.seen[pair]
+		plan.seen[pair] = true
+		previous = s.form.id()
 
 		command := nameOf(s.form.head)
 		if isNew {
@@ -90,8 +92,8 @@ func (r Recording) addPlaces(plan *Plan, operation Operation, steps []step, requ
 			// A Trap finds the request again by counting those of its form from the start of the copy.
 			plan.places = append(plan.places, found{pair: pair, isOfLock: r.isOfLock(s.Request), Place: Place{
 				Operation: operation, Due: max(0, s.At-r.First), command: command, follows: follows,
-				form: s.form, nth: count(requests[:s.index], s.form) + 1, servers: r.serversWith(s.form),
-				nthOfAnyScript: count(requests[:s.index], s.form.withAnyScript()) + 1,
+				form: s.form, nth: count(requests[:s.index], s.form) + 1, servers: r.serversWith(s.form), Server: s.Server,
+				nthOfAnyScript: count(requests[:s.index], s.form.withAnyScript()) + 1, nthRepeat: countRepeats(requests[:s.index], s.form) + 1,
 			}})
 		}
 		follows = command
@@ -162,9 +164,36 @@ func (r Recording) serversWith(f form) int {
 // count returns how many commands have a form.
 func count(requests []Request, f form) (n int) {
 	for _, request := range requests {
-		n += f.countIn(request.Commands)
+		n += countOf(request.Commands, f.matches)
 	}
 	return n
+}
+
+// countRepeats returns how many commands have done the same as a form's, without an error.
+func countRepeats(requests []Request, f form) (n int) {
+	for _, request := range requests {
+		if !request.Failed {
+			n += countOf(request.Commands, f.isRepeatedBy)
+		}
+	}
+	return n
+}
+
+// scriptsIn returns the text of each script that was sent, once.
+func scriptsIn(requests []Request) []string {
+	scripts := make(map[string]bool)
+	for _, request := range requests {
+		for _, c := range request.Commands {
+			switch name := strings.ToUpper(c[0]); {
+			case len(c) < 3:
+			case name == "EVAL", name == "EVAL_RO":
+				scripts[c[1]] = true
+			case name == "SCRIPT" && strings.EqualFold(c[1], "LOAD"):
+				scripts[c[2]] = true
+			}
+		}
+	}
+	return slices.Sorted(maps.Keys(scripts))
 }
 
 // withoutNextAcquire takes the requests between two holds, and removes those from the end that repeat the first acquire.

@@ -12,7 +12,8 @@ import (
 )
 
 // recordingOf reads events between commas: "-" is a line of the first hold, "=" one of the second, and all else a request
-// to each server. "+" joins the commands of a pipeline, and a final "?" is an error. The keys are "job" and "other".
+// to each server. "+" joins the commands of a pipeline, a final "?" is an error, and a final "!" another refusal. The
+// keys are "job" and "other".
 func recordingOf(events string, servers ...int) Recording {
 	r := Recording{Lock: "job", Keys: []string{"job"}, FirstKey: func(c wire.Command) int {
 		return max(0, slices.IndexFunc(c, func(word string) bool { return word == "job" || word == "other" }))
@@ -32,7 +33,8 @@ func recordingOf(events string, servers ...int) Recording {
 			r.Next = at
 		default:
 			event, failed := strings.CutSuffix(event, "?")
-			request := Request{At: at, Logged: logged, Failed: failed}
+			event, refused := strings.CutSuffix(event, "!")
+			request := Request{At: at, Logged: logged, Failed: failed, Refused: failed || refused}
 			for command := range strings.SplitSeq(event, "+") {
 				request.Commands = append(request.Commands, strings.Fields(command))
 			}
@@ -71,6 +73,9 @@ func TestEachDistinctRequestIsAPlace(t *testing.T) {
 		},
 		"one script that the server does not know yet": {
 			"evalsha " + hash + " 1 job?, eval a 1 job, -, -, evalsha " + hash + " 1 job, evalsha " + hash + " 1 job, =", "before the EVAL", "", "before the EVALSHA",
+		},
+		"a line of the work between NOSCRIPT and the script": {
+			"set job, -, evalsha " + hash + " 1 job?, -, eval a 1 job, -, del job", "before the SET", "before the EVAL", "before the DEL",
 		},
 		"a name that is no text": {"\x1b[2J job, -, -", "before the request", "", ""},
 	} {

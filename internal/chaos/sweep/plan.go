@@ -7,6 +7,8 @@ import (
 
 // Plan is the places of a program.
 type Plan struct {
+	Scripts []string // the texts of those that the copy has sent
+
 	places  []found                // before each request, in the order of the recording
 	keyless map[Operation][]string // the commands that name no key
 	seen    map[string]bool        // the pairs of successive requests
@@ -25,9 +27,20 @@ func (p *Plan) addKeyless(operation Operation, command string) {
 	}
 }
 
+// Operations returns those that have a place, in the order of a hold.
+func (p *Plan) Operations() (operations []Operation) {
+	for _, f := range p.places {
+		if !slices.Contains(operations, f.Operation) {
+			operations = append(operations, f.Operation)
+		}
+	}
+	return operations
+}
+
 // AddTakeover adds the requests that only an acquire after a holder's crash has. A lock that keeps its expiry in the
 // value has its races there.
 func (p *Plan) AddTakeover(afterCrash Plan) {
+	p.Scripts = append(p.Scripts, afterCrash.Scripts...)
 	for _, f := range afterCrash.places {
 		if f.Operation == Acquire && !p.seen[f.pair] {
 			f.AfterCrash = true

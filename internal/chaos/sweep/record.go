@@ -2,6 +2,7 @@ package sweep
 
 import (
 	"context"
+	"regexp"
 	"slices"
 	"sync"
 	"time"
@@ -20,6 +21,7 @@ type Request struct {
 	At       time.Duration // later than every line that was logged before it, and earlier than all others
 	Logged   int64         // the size of the work log by then
 	Failed   bool          // its only command got an error, as a script does that the server does not know yet
+	Refused  bool          // its only command got an error, nil, or a number below 1
 }
 
 // Recorder takes down the requests of one copy. Its methods are safe for concurrent use.
@@ -43,10 +45,7 @@ type recordedConnection struct {
 func (r *Recorder) Gate(server int) faultproxy.Gate {
 	return faultproxy.Gate{
 		Request: func(ctx context.Context, chunk []byte) { r.addRequest(r.connections.track(ctx), server, chunk) },
-		Reply: func(ctx context.Context, chunk []byte) bool {
-			r.addReply(r.connections.track(ctx), chunk)
-			return true
-		},
+		Reply:   func(ctx context.Context, chunk []byte) { r.addReply(r.connections.track(ctx), chunk) },
 	}
 }
 
@@ -65,8 +64,11 @@ func (r *Recorder) addRequest(conn *recordedConnection, server int, chunk []byte
 	r.requests = append(r.requests, Request{Server: server, Commands: commands, At: at, Logged: logged})
 }
 
-// addReply marks a request as failed if its reply is an error. Replies are not parsed, so this works only while a
-// single command awaits one. An overlooked error only makes the sweep try one place more.
+// refusal matches the start of a reply that says that nothing was done.
+var refusal = regexp.MustCompile(`^(-|_|#f|\$-1|:0\r|:-)`)
+
+// addReply notes whether a request has failed or was refused. Replies are not parsed, so this works only while a single
+// command awaits one. An overlooked error only makes the sweep try one place more, and an overlooked refusal accuses nobody.
 func (r *Recorder) addReply(conn *recordedConnection, chunk []byte) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -74,6 +76,7 @@ func (r *Recorder) addReply(conn *recordedConnection, chunk []byte) {
 	if len(conn.unanswered) == 1 {
 		request := &r.requests[conn.unanswered[0]]
 		request.Failed = len(request.Commands) == 1 && chunk[0] == '-'
+		request.Refused = len(request.Commands) == 1 && refusal.Match(chunk)
 	}
 	conn.unanswered = nil
 }

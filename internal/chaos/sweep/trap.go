@@ -50,12 +50,11 @@ func (t *Trap) Gate(server int) faultproxy.Gate {
 				faultproxy.HoldRequest(ctx, t.lifted)
 			}
 		},
-		Reply: func(ctx context.Context, _ []byte) bool {
+		Reply: func(ctx context.Context, _ []byte) {
 			if t.connections.track(ctx).holdsReply.Swap(false) {
 				t.countHeld()
 				faultproxy.HoldReply(ctx, t.lifted)
 			}
-			return true
 		},
 	}
 }
@@ -65,11 +64,11 @@ func (t *Trap) count(server int, commands []wire.Command) (isAtPlace, isPast boo
 	t.mu.Lock()
 	defer t.mu.Unlock()
 
-	if t.seen[server] >= t.place.nth {
+	if t.seen[server] >= t.place.number() {
 		return false, true
 	}
-	t.seen[server] += t.place.form.countIn(commands)
-	return t.seen[server] >= t.place.nth, false
+	t.seen[server] += t.place.countIn(commands...)
+	return t.seen[server] >= t.place.number(), false
 }
 
 // countHeld notes that the message is held back on one more server, and stops the copy at a majority.

@@ -35,7 +35,8 @@ func send(t *testing.T, gate faultproxy.Gate, command, reply string) *exchange {
 		defer closeConnection()
 		gate.Request(ctx, encode(command))
 		e.isExecuted.Store(true)
-		e.isAnswered.Store(gate.Reply(ctx, []byte(reply)))
+		gate.Reply(ctx, []byte(reply))
+		e.isAnswered.Store(true)
 	}()
 	synctest.Wait()
 	return e
@@ -99,7 +100,7 @@ func TestARecorderNotesWhichRequestsFailed(t *testing.T) {
 		recorder := &Recorder{Stamp: func() (time.Duration, int64) { return time.Second, 7 }}
 		send(t, recorder.Gate(1), "evalsha h 1 job", "-NOSCRIPT")
 		send(t, recorder.Gate(1), "eval a 1 job", ":1")
-		require.Equal(t, "[{1 [[evalsha h 1 job]] 1s 7 true} {1 [[eval a 1 job]] 1s 7 false}]", fmt.Sprint(recorder.Requests()))
+		require.Equal(t, "[{1 [[evalsha h 1 job]] 1s 7 true true} {1 [[eval a 1 job]] 1s 7 false false}]", fmt.Sprint(recorder.Requests()))
 		require.Empty(t, recorder.connections.open)
 	})
 }

@@ -1,0 +1,94 @@
+package chaos
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/redlock-go/redlock/internal/chaos/lockkeys"
+	"github.com/redlock-go/redlock/internal/chaos/worklog"
+)
+
+// The tests' standstills begin at 0, and have a TTL and a watch of 10 s.
+const progressTTL = 10 * time.Second
+
+// keyUntil returns a key that expires at a time, or never if that is 0.
+func keyUntil(name string, expires time.Duration) lockkeys.Key {
+	return lockkeys.Key{Name: name, Expires: expires}
+}
+
+// unchanged returns a standstill whose keys have stayed as they were.
+func unchanged(acquired acquiredTTLs, keys ...lockkeys.Key) standstill {
+	return standstill{ttl: progressTTL, watched: progressTTL, acquired: acquired, before: keys, after: keys}
+}
+
+// withRenewed adds a key whose TTL was set again during the watch.
+func (st standstill) withRenewed(name string) standstill {
+	st.before = append(lockkeys.Keys{keyUntil(name, progressTTL)}, st.before...)
+	st.after = append(lockkeys.Keys{keyUntil(name, 2*progressTTL)}, st.after...)
+	return st
+}
+
+func (st standstill) withStoredTime() standstill {
+	st.hasTime = true
+	return st
+}
+
+func (st standstill) endedBy(end holdEnd) standstill {
+	st.end = end
+	return st
+}
+
+func TestProgress_OnlyAKeyThatCannotExpireInTimeIsOverdue(t *testing.T) {
+	usual := acquiredTTLs{"job": progressTTL}
+	bare, soon, late := keyUntil("job", 0), keyUntil("job", progressTTL), keyUntil("job", time.Hour)
+	cached, counter := keyUntil("cached", time.Hour), keyUntil("counter", 0)
+
+	for name, c := range map[string]struct {
+		standstill standstill
+		overdue    []string
+	}{
+		"no TTL":                              {unchanged(nil, bare), []string{"job"}},
+		"it has lost its TTL":                 {unchanged(usual, bare, cached).withStoredTime(), []string{"job"}},
+		"the waiters renew it":                {unchanged(nil, cached).withRenewed("job"), []string{"job"}},
+		"a renewal gave it an hour":           {unchanged(usual, late, counter), []string{"job"}},
+		"a refused release":                   {unchanged(usual, soon).endedBy(releaseRefused), []string{"job"}},
+		"a renewal after a failed release":    {unchanged(usual).withRenewed("job").endedBy(releaseFailed), []string{"job"}},
+		"an expiry after a failed release":    {unchanged(usual, soon).endedBy(releaseFailed), nil},
+		"a fixed long TTL":                    {unchanged(acquiredTTLs{"job": time.Hour}, late), nil},
+		"a long TTL of an unseen acquire":     {unchanged(nil, late), nil},
+		"a few TTLs":                          {unchanged(usual, keyUntil("job", fewTTLs*progressTTL)), nil},
+		"a short TTL until the first renewal": {unchanged(acquiredTTLs{"job": time.Second}, soon), nil},
+		"an expiry in the value":              {unchanged(nil, bare).withStoredTime(), nil},
+		"an expiry in another key":            {unchanged(nil, bare, cached), nil},
+		"a heartbeat beside such a value":     {unchanged(nil, bare).withRenewed("heartbeat").withStoredTime(), nil},
+	} {
+		require.Equal(t, c.overdue, c.standstill.overdue().Names(), name)
+	}
+}
+
+func TestProgress_NoKeyIsDeletedAroundAnExpiry(t *testing.T) {
+	st := unchanged(nil, keyUntil("counter", 0), keyUntil("job", time.Minute))
+	require.True(t, st.isSettled(time.Second))
+	require.False(t, st.isSettled(time.Hour))
+
+	st.after = st.before[:1]
+	require.False(t, st.isSettled(time.Second), "the rival may not have asked since")
+}
+
+func TestProgress_TheAcquiresTTLCountsFromTheFirstLine(t *testing.T) {
+	keys := lockkeys.Keys{keyUntil("job", 12*time.Second), keyUntil("job", 13*time.Second), keyUntil("counter", 0)}
+
+	ttls := ttlsOf(keys, worklog.Hold{First: 3 * time.Second})
+
+	require.Equal(t, acquiredTTLs{"job": 10 * time.Second}, ttls)
+}
+
+func TestProgress_IsNotDemandedWhereAQuarantineMayBeOn(t *testing.T) {
+	for _, sc := range []*scenario{{restarts: true}, {losesKeys: true}} {
+		s := &scenarioPlay{r: &run{c: Config{scenario: sc}}} // without servers and clients, which the rule would need
+
+		require.NoError(t, s.demandProgress(t.Context(), died, lockkeys.Keys{keyUntil("counter", 0)}))
+	}
+}
