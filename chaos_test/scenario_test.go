@@ -109,7 +109,7 @@ func TestScenarios(t *testing.T) {
 			"long-work": clean, "pause": clean, "cut-off": clean, "crash": clean, "restart": clean, "restart-aof": clean,
 			"eviction": clean, "clock-jump": violated, "delete-key": violated, "late-release": clean, "late-reply": clean, "late-grant": clean, "lost-reply": clean,
 			"minority-holder": clean, "minority-waiter": clean, "stall-acquire": clean, "crash-acquire": clean, "stall-release": clean, "crash-release": clean,
-			"stall-renewal": clean,
+			"stall-renewal": clean, "fail-acquire": clean, "fail-renewal": clean, "fail-release": clean,
 		}},
 		{"--self-hosted 1 --scenario delete-key", 1, map[string]chaos.Verdict{"delete-key": violated}},
 		{"--self-hosted 1 --as sentinel --scenario failover", 0, map[string]chaos.Verdict{"failover": clean}},

@@ -118,6 +118,12 @@ func TestVerdictsRestOnEvidence(t *testing.T) {
 		{"1", "crash", "", "CHAOS_TTL=600", showsNothing, "no other client acquired"},
 		{"1", "lost-reply", "blocks", "", passes, ""},
 		{"1", "eviction", "blocks", "", twoHolders, ""},
+		{"3", "fail-renewal", "cleans-up", "", twoHolders, "on one server"},
+		{"1", "fail-acquire", "fail-open retries", "", twoHolders, "at the SET"},
+		{"1", "fail-release", "", "", passes, "at the EVAL"},
+		{"1", "crash", "seconds", "", judge.RuleNeverFree, ""},
+		{"1", "long-work", "wrong-token", "", judge.RuleNeverFree, ""},
+		{"1", "long-work", "keeps", "", passes, ""},
 	})
 }
 
@@ -138,6 +144,16 @@ func TestClassicBugsAreFound(t *testing.T) {
 		{"3", "crash-acquire", "setnx-expire", "", judge.RuleNeverFree, ""},
 		{"3", "crash-release", "get-del", "", passes, "before the DEL"},
 		{"1", "stall-acquire", "setnx-expire", "", showsNothing, "did not come free"},
+		{"1", "fail-acquire", "setnx-expire", "", judge.RuleNeverFree, "at the PEXPIRE"},
+		{"1", "fail-release", "renews-on", "", judge.RuleNeverFree, "at the EVAL"},
+		{"3", "long-work", "wrong-token", "", judge.RuleNeverFree, ""},
+		{"3", "crash", "seconds", "", judge.RuleNeverFree, ""},
+		{"3", "long-work", "keeps", "", passes, ""},
+		{"1", "long-work", "cools-down", "", passes, ""},
+		{"1", "crash", "adds", "", passes, ""},
+		{"1", "lost-reply", "exits retries", "", passes, ""},
+		{"1", "fail-acquire", "exits", "", passes, "at the SET"},
+		{"1", "fail-renewal", "", isIdle, showsNothing, "no other client"},
 	}
 
 	// Each bug gets a control: the same lock without the bug must pass the same scenario.
@@ -158,6 +174,10 @@ func TestClassicBugsAreFound(t *testing.T) {
 		{"1", "late-reply", "elapsed", "patient"},
 		{"1", "lost-reply", "fail-open"},
 		{"1", "lost-reply", "lost-reply"},
+		{"1", "lost-reply", "fail-open", "retries"},
+		{"3", "fail-acquire", "del-on-error", "retries"},
+		{"3", "fail-renewal", "cleans-up", "retries"},
+		{"1", "fail-renewal", "ignore-error"},
 	} {
 		servers, scenario, bug, habit := c[0], c[1], c[2], c[3]
 		trials = append(trials, trial{servers, scenario, bug + " " + habit, "", twoHolders, ""})

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"log"
 	"slices"
 	"sync"
 	"time"
@@ -22,6 +23,7 @@ var traits = []string{
 	"fail-open",     // an error counts as a vote
 	"lost-reply",    // after an error, any key counts as a vote
 	"always-expire", // a refused one sets the TTL too
+	"del-on-error",  // after an error it deletes the key, whoever has it
 	// Bugs of counting.
 	"half",      // half of the servers are a quorum
 	"reachable", // a majority of those that answer are a quorum
@@ -34,26 +36,38 @@ var traits = []string{
 	"no-renew",     // there is none
 	"ignore-renew", // its result is ignored
 	"ignore-error", // an error counts as a renewal
+	"cleans-up",    // after one server's error it releases everywhere, and still counts the votes
+	"seconds",      // it gives milliseconds to EXPIRE
 	// Bugs of the release.
-	"plain-del", // it does not compare the token
-	"get-del",   // it is GET and then DEL
+	"plain-del",   // it does not compare the token
+	"get-del",     // it is GET and then DEL
+	"wrong-token", // it compares with another token
+	"renews-on",   // if it fails, the key is renewed for ever
 	// Habits, which are no bugs.
-	"asks",      // it reads the key before each step
-	"rests",     // it waits a fifth of the TTL after a hold
-	"greedy",    // it acquires again at once
-	"threads",   // three threads want the lock
-	"patient",   // requests have no timeout
-	"short-ttl", // it asks for half of $CHAOS_TTL
-	"blocks",    // a waiter blocks until the key expires or is released
-	"in-turn",   // it asks one server after the other, with a timeout of 0.6 TTLs
-	"retires",   // after its first hold it waits for an hour
+	"asks",       // it reads the key before each step
+	"rests",      // it waits a fifth of the TTL after a hold
+	"greedy",     // it acquires again at once
+	"threads",    // three threads want the lock
+	"patient",    // requests have no timeout
+	"short-ttl",  // it asks for half of $CHAOS_TTL
+	"blocks",     // a waiter blocks until the key expires or is released
+	"in-turn",    // it asks one server after the other, with a timeout of 0.6 TTLs
+	"retires",    // after its first hold it waits for an hour
+	"retries",    // the client retries a failed request, as go-redis does by default
+	"adds",       // a renewal adds a TTL to what is left
+	"keeps",      // there is no release, so the key stays until it expires
+	"cools-down", // the release leaves the key for a third of the TTL
+	"exits",      // the process ends if no server answers its acquire
 }
 
 const (
-	ifMine        = "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end "
-	renewScript   = ifMine + "return redis.call('pexpire', KEYS[1], ARGV[2])"
-	retakeScript  = "redis.call('set', KEYS[1], ARGV[1], 'NX') " + renewScript
-	releaseScript = ifMine + "return redis.call('del', KEYS[1])"
+	ifMine         = "if redis.call('get', KEYS[1]) ~= ARGV[1] then return 0 end "
+	renewScript    = ifMine + "return redis.call('pexpire', KEYS[1], ARGV[2])"
+	retakeScript   = "redis.call('set', KEYS[1], ARGV[1], 'NX') " + renewScript
+	secondsScript  = ifMine + "return redis.call('expire', KEYS[1], ARGV[2])"
+	addScript      = ifMine + "return redis.call('pexpire', KEYS[1], ARGV[2] + redis.call('pttl', KEYS[1]))"
+	coolDownScript = ifMine + "if ARGV[2] == '0' then redis.call('del', KEYS[1]) else redis.call('pexpire', KEYS[1], ARGV[2]) end return 1"
+	releaseScript  = ifMine + "return redis.call('del', KEYS[1])"
 )
 
 var errLost = errors.New("the lock is lost")
@@ -80,7 +94,11 @@ func withHomemade(j *job) (turn, error) {
 		j.ttl /= 2
 	}
 	for _, n := range j.nodes {
-		h.servers = append(h.servers, redis.NewClient(&redis.Options{Addr: n.addrs[0], MaxRetries: -1, DialerRetries: 1, PoolSize: 1000, ReadTimeout: timeout}))
+		options := &redis.Options{Addr: n.addrs[0], MaxRetries: -1, DialerRetries: 1, PoolSize: 1000, ReadTimeout: timeout}
+		if h.has("retries") {
+			options.MaxRetries = 0
+		}
+		h.servers = append(h.servers, redis.NewClient(options))
 	}
 	if h.has("threads") {
 		go repeat(h.take)
@@ -112,8 +130,11 @@ func (h *homemade) holdOnce() (held bool, err error) {
 		token = h.process
 	}
 	last := h.ask(h.acquire, token)
-	if last.yes > 0 {
-		defer h.ask(h.release, token)
+	if last.failed == len(h.servers) && h.has("exits") {
+		log.Fatal("no server answers")
+	}
+	if last.yes > 0 && !h.has("keeps") {
+		defer h.giveBack(token)
 	}
 	if !h.wins(last) {
 		if h.has("blocks") {
@@ -124,6 +145,9 @@ func (h *homemade) holdOnce() (held bool, err error) {
 	return true, h.work(func() error {
 		for time.Since(last.at) > h.ttl/3 && !h.has("no-renew") {
 			last = h.ask(h.renew, token)
+			if last.failed > 0 && h.has("cleans-up") {
+				h.giveBack(token)
+			}
 			isIgnored := h.has("ignore-renew") || h.has("ignore-error") && last.failed > 0
 			if !h.wins(last) && !isIgnored {
 				return errLost
@@ -134,6 +158,19 @@ func (h *homemade) holdOnce() (held bool, err error) {
 		}
 		return nil
 	})
+}
+
+// giveBack releases on all servers.
+func (h *homemade) giveBack(token string) {
+	if released := h.ask(h.release, token); released.failed == 0 || !h.has("renews-on") {
+		return
+	}
+
+	go func() {
+		for range time.Tick(h.ttl / 4) {
+			h.ask(h.renew, token)
+		}
+	}()
 }
 
 // awaitRelease sends nothing until the first server's key is released or expires.
@@ -208,6 +245,9 @@ func (h *homemade) acquire(ctx context.Context, server *redis.Client, token stri
 		n, err := server.Exists(ctx, h.key()).Result()
 		return n > 0, err
 	}
+	if err != nil && h.has("del-on-error") {
+		server.Del(ctx, h.key())
+	}
 	if h.has("always-expire") {
 		server.PExpire(ctx, h.key(), h.ttl)
 	}
@@ -226,8 +266,10 @@ func (h *homemade) owns(ctx context.Context, server *redis.Client, token string)
 }
 
 func (h *homemade) renew(ctx context.Context, server *redis.Client, token string) (bool, error) {
-	if h.has("retake") {
-		return server.Eval(ctx, retakeScript, []string{h.key()}, token, h.ttl.Milliseconds()).Bool()
+	for trait, script := range map[string]string{"retake": retakeScript, "seconds": secondsScript, "adds": addScript} {
+		if h.has(trait) {
+			return server.Eval(ctx, script, []string{h.key()}, token, h.ttl.Milliseconds()).Bool()
+		}
 	}
 	if h.has("get-expire") || h.has("get-set") {
 		if isMine, err := h.owns(ctx, server, token); !isMine {
@@ -245,6 +287,12 @@ func (h *homemade) renew(ctx context.Context, server *redis.Client, token string
 func (h *homemade) release(ctx context.Context, server *redis.Client, token string) (bool, error) {
 	if h.has("blocks") {
 		defer server.Publish(ctx, h.prefix+"released", "")
+	}
+	if h.has("cools-down") {
+		return server.Eval(ctx, coolDownScript, []string{h.key()}, token, (h.ttl / 3).Milliseconds()).Bool()
+	}
+	if h.has("wrong-token") {
+		token = "another"
 	}
 	if h.has("get-del") {
 		if isMine, err := h.owns(ctx, server, token); !isMine {
