@@ -16,6 +16,9 @@ const deletingCommands = `del|unlink|getdel|delex|delifeq|hdel|srem|zrem`
 var (
 	deletingCommand = regexp.MustCompile(`(?i)^(` + deletingCommands + `)$`)
 	deletingScript  = regexp.MustCompile(`(?i)call\s*\(\s*['"](` + deletingCommands + `)['"]`)
+
+	// A script that can also set a TTL may have chosen to keep the key, whatever it returns.
+	keepingScript = regexp.MustCompile(`(?i)call\s*\(\s*['"](p?expire(at)?|p?setex|set)['"]`)
 )
 
 // HasRefusedRelease reports whether the copy has asked a server to delete the lock after its hold, was refused, and has
@@ -64,11 +67,11 @@ func actionOf(c wire.Command) string {
 	return name
 }
 
-// deletersIn returns whether an action can delete a key. The requests have the texts of the scripts.
+// deletersIn returns whether an action is there to delete a key. The requests have the texts of the scripts.
 func deletersIn(requests []Request) (deletes func(action string) bool) {
 	scripts := make(map[string]bool)
 	for _, script := range scriptsIn(requests) {
-		scripts[hashOf(script)] = deletingScript.MatchString(script)
+		scripts[hashOf(script)] = deletingScript.MatchString(script) && !keepingScript.MatchString(script)
 	}
 	return func(action string) bool { return scripts[action] || deletingCommand.MatchString(action) }
 }

@@ -31,6 +31,7 @@ func TestRefusedRelease_IsToldFromAKeyThatIsKeptOnPurpose(t *testing.T) {
 		"no release":                          {"set job, -, -, set job!, set job!", false},
 		"no release, but a clean-up":          {"set job, -, -, set job!, FREE!, set job!", false},
 		"a release that sets a TTL":           {"set job, -, -, eval expire 1 job!, set job!", false},
+		"a script that deletes or sets a TTL": {"set job, -, -, eval " + ifMine + "call('pexpire') 1 job!, set job!", false},
 		"an acquire that can delete":          {"FREE, -, -, FREE!, FREE!", false},
 		"a check that can delete":             {"set job, -, FREE!, -, FREE!, set job!", false},
 		"the deletion of another key":         {"set job, -, -, del other!, set job!", false},
