@@ -20,6 +20,6 @@ func TestTail_ShowsNoPartOfAPasswordThatItCuts(t *testing.T) {
 
 		fmt.Fprint(&tail, "staging-K7x2q", strings.Repeat(".", kept-len("K7x2q")))
 
-		require.False(t, strings.Contains(tail.All(secrets)+tail.End(secrets), "K7x2q"), kept)
+		require.NotContains(t, tail.All(secrets)+tail.End(secrets), "K7x2q", kept)
 	}
 }
