@@ -3,6 +3,7 @@ package sweep
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync"
 
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
@@ -25,13 +26,36 @@ const busyScript = "return redis.error_reply('BUSY Redis is busy running a scrip
 
 var busyRequest = fmt.Appendf(nil, "*3\r\n$4\r\nEVAL\r\n$%d\r\n%s\r\n$1\r\n0\r\n", len(busyScript), busyScript)
 
+// Within a transaction a busy server refuses to queue the command, so that EXEC runs none of the others. A script would be
+// queued, and fail alone. An unknown command is refused in the right way.
+var unqueuedRequest = []byte("*1\r\n$4\r\nBUSY\r\n")
+
+type failingConnection struct {
+	wire.Splitter
+	isInTransaction bool
+}
+
+// follow notes the start and the end of a transaction.
+func (conn *failingConnection) follow(c wire.Command) {
+	if len(c) == 0 {
+		return
+	}
+
+	switch strings.ToUpper(c[0]) {
+	case "MULTI":
+		conn.isInTransaction = true
+	case "EXEC", "DISCARD", "RESET":
+		conn.isInTransaction = false
+	}
+}
+
 // Failure lets the request of a place fail, and every repeat of it, until it is ended. Other requests pass, so a lock can
 // act on the failure. It must see all requests of a copy, from its start, and the servers must have [Plan.Scripts] by then:
 // else a rival that happens to load one would change which requests the copy sends. Its methods are safe for concurrent use.
 type Failure struct {
 	place       Place
 	way         Way
-	connections connections[wire.Splitter]
+	connections connections[failingConnection]
 
 	mu        sync.Mutex
 	onStrike  func()
@@ -48,13 +72,17 @@ func NewFailure(place Place, way Way, onStrike func()) *Failure {
 // Gate returns the gate for the copy's proxy before a server.
 func (f *Failure) Gate(server int) faultproxy.Gate {
 	return faultproxy.Gate{Fail: func(ctx context.Context, chunk []byte) (forward []byte, loss faultproxy.Loss) {
-		for _, piece := range f.connections.track(ctx).Split(chunk) {
+		conn := f.connections.track(ctx)
+		for _, piece := range conn.Split(chunk) {
+			conn.follow(piece.Command)
 			switch {
 			case !f.strike(server, piece.Command):
 			case f.way == LosesRequest:
 				return nil, faultproxy.RequestLost
 			case f.way == LosesReply:
 				loss = faultproxy.ReplyLost
+			case conn.isInTransaction:
+				piece.Bytes = unqueuedRequest
 			default:
 				piece.Bytes = busyRequest
 			}

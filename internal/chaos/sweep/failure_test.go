@@ -3,10 +3,15 @@ package sweep
 import (
 	"slices"
 	"testing"
+	"time"
 
+	"github.com/redis/go-redis/v9"
 	"github.com/stretchr/testify/require"
 
 	"github.com/redlock-go/redlock/internal/chaos/faultproxy"
+	"github.com/redlock-go/redlock/internal/chaos/redisproc"
+	"github.com/redlock-go/redlock/internal/testing/redistest"
+	"github.com/redlock-go/redlock/internal/testing/testmain"
 )
 
 // fails sends a command through a failure that loses requests, and reports whether it was lost.
@@ -56,7 +61,7 @@ func TestFailure_FailsAPipelineInItsWay(t *testing.T) {
 	}{
 		LosesRequest: {nil, faultproxy.RequestLost},
 		LosesReply:   {pipeline, faultproxy.ReplyLost},
-		GetsError:    {slices.Concat(encode("multi"), busyRequest, encode("exec")), faultproxy.NoLoss},
+		GetsError:    {slices.Concat(encode("multi"), unqueuedRequest, encode("exec")), faultproxy.NoLoss},
 	} {
 		gate := NewFailure(lastPlace(InFailure, "multi+set job t+exec", 0), way, func() {}).Gate(0)
 
@@ -77,4 +82,23 @@ func TestFailure_ForwardsNoPartOfARequestThatItReplaces(t *testing.T) {
 	}
 
 	require.Equal(t, busyRequest, arrived)
+}
+
+func TestFailure_AbortsATransactionAsABusyServerDoes(t *testing.T) {
+	testmain.NeedRedis(t)
+	proxy, err := faultproxy.New(redistest.Start(t, 1, redisproc.Options{})[0].Addr())
+	require.NoError(t, err)
+	defer proxy.Close()
+	proxy.AddGate(NewFailure(lastPlace(InFailure, "pexpire job 1", 0), GetsError, func() {}).Gate(0))
+	client := redis.NewClient(&redis.Options{Addr: proxy.Addr(), Protocol: 2, DisableIdentity: true})
+	defer client.Close()
+
+	transaction := client.TxPipeline()
+	transaction.Set(t.Context(), "job", "token", 0)
+	transaction.PExpire(t.Context(), "job", time.Minute)
+	_, err = transaction.Exec(t.Context())
+
+	require.Error(t, err)
+	require.Zero(t, client.Exists(t.Context(), "job").Val(), "no command of the transaction has run")
+	require.ErrorContains(t, client.PExpire(t.Context(), "job", time.Minute).Err(), "BUSY Redis is busy")
 }
